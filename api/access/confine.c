@@ -321,8 +321,8 @@ int confine_arguments(const struct scope *scope, const struct operation *row, js
 	if (r < 0)
 		return r;
 	if (right->needed && !names_own_vport(scope, right->needed, arguments))
-		return forbid("%s: an editor must name an own vport, by \"%s\"", row->name,
-			      right->needed);
+		return forbid("%s: an editor must name one of their own vports in \"%s\"",
+			      row->name, right->needed);
 	if (operation_argument(row, "tenant_etag") && json_text(arguments, "if_match"))
 		json_object_set_new(arguments, "tenant_etag", json_true());
 	return narrow_arguments(scope, row, arguments);

@@ -61,8 +61,8 @@ static int read_known_tokens(struct login *login, const char *id)
 	if (r == -EACCES)
 		return -EPERM;
 	if (r == 0 && !login->known.informed)
-		return fail(-EAGAIN, "this host has just started, and still learns the cluster's "
-				     "tokens: try again in some seconds");
+		return fail(-EAGAIN, "this host has just started, and is still synchronising the "
+				     "cluster's tokens: try again in a few seconds");
 	if (r == 0 && id && login->known.incomplete)
 		return fail(-EAGAIN, "this host's dfwd has not saved the token yet: try again");
 	return r;
@@ -333,7 +333,8 @@ int session_begin(const char *instance, const struct api_user *user, char sessio
 					    .expires = time(NULL) + SESSION_SECONDS};
 
 	if (user_is_person(user))
-		return fail(-EACCES, "a session cannot begin another one: log in at the provider");
+		return fail(-EACCES,
+			    "a session cannot create another session: log in at the provider");
 	return add_session(instance, &added, "", session);
 }
 

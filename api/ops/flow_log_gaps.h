@@ -11,11 +11,11 @@
 	X(UNSAMPLED, "unsampled", "dropped or logged packets came too fast to be recorded") \
 	X(EVENTS, "events", "events were lost, so denied packets may be missing")           \
 	X(UNWRITTEN, "unwritten", "flows could not be stored, and are missing")             \
-	X(FULL, "full", "flows found no space within history-size, and are missing")        \
-	X(FOLDED, "folded", "flows are summed with others, without their address or port")  \
+	X(FULL, "full", "flows did not fit within history-size, and are missing")           \
+	X(FOLDED, "folded", "flows were aggregated, without their address or port")         \
 	X(AWAY, "away", "seconds were not recorded: dfwd did not run, or kept no flow log") \
 	X(OFF, "off", "seconds were not recorded: the flow log was switched off")           \
-	X(DAMAGED, "damaged", "damaged files were put aside, with all earlier traffic")
+	X(DAMAGED, "damaged", "damaged files were set aside, with all earlier traffic")
 
 #define FLOW_LOG_LOSS_ENUM(symbol, ...) LOSS_##symbol,
 enum flow_log_loss {

@@ -376,7 +376,8 @@ static int confirm_policy(const struct dfw_context *context, struct arena *arena
 	if (r < 0)
 		return r;
 	if (!bundle_unconfirmed(base))
-		return fail(-EINVAL, "the active policy, generation %u, waits for no confirmation",
+		return fail(-EINVAL,
+			    "the active policy, generation %u, is not awaiting confirmation",
 			    bundle_generation(base));
 	options.comment = json_text(base, "comment");
 	change.bundle = base;

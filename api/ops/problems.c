@@ -161,7 +161,7 @@ void judge_devices(struct findings at, const struct host_status *status)
 			    counter_by_name(&flow_log->losses, "unwritten"), flow_log->error);
 	else if (flow_log->damaged)
 		add_problem(at, PROBLEM_FLOW_LOG,
-			    "its flow log was damaged, and has begun anew; the old one is %s",
+			    "its flow log was damaged, and has been recreated; the old one is %s",
 			    flow_log->damaged);
 	list_for_each (one, &status->open)
 		add_problem(about(at, one->vport), PROBLEM_VPORT_OPEN, "%s", one->why);
@@ -201,7 +201,7 @@ static void judge_disk(struct findings at, struct optional_i64 free_bytes,
 {
 	if (free_bytes.set && free_bytes.value < DISK_FULL_BYTES)
 		add_problem(at, PROBLEM_DISK_FULL,
-			    "its disk is full or read-only, so it can save no policy and no vport");
+			    "its disk is full or read-only, so it cannot save policies or vports");
 	list_for_each (secret, secrets)
 		add_problem(at, PROBLEM_SECRET, "%s", *secret);
 }
@@ -242,12 +242,12 @@ static void judge_living_host(struct findings at, const struct member_status *ho
 
 	if (reports_health && !host->health.dfwd)
 		add_problem(at, PROBLEM_DFWD_DOWN,
-			    "its dfwd does not run, so it follows no change");
+			    "its dfwd does not run, so it receives no changes");
 	if (reports_health && host->health.dfwd_silent)
 		add_problem(at, PROBLEM_DFWD_SILENT,
-			    "its dfwd does not answer, so it follows no change");
+			    "its dfwd does not answer, so it receives no changes");
 	if (host->behind)
-		add_problem(at, PROBLEM_LAG, "it enforces another policy than the cluster's%s%s",
+		add_problem(at, PROBLEM_LAG, "its policy differs from the cluster's%s%s",
 			    error ? ": " : "", string_or(error, ""));
 	else if (host->cluster_log_lags)
 		add_problem(at, PROBLEM_LAG, "it lacks decisions of the cluster, such as blocks");
@@ -275,7 +275,8 @@ static void judge_host(struct findings at, const struct member_status *host)
 	if (host->state != MEMBER_IS_DEAD)
 		judge_living_host(at, host);
 	else
-		add_problem(at, PROBLEM_HOST_DOWN, "it is down or cut off, and follows no change%s",
+		add_problem(at, PROBLEM_HOST_DOWN,
+			    "it is down or cut off, and receives no changes%s",
 			    host->writer ? "; it writes the policy, see `dfwctl cluster takeover`"
 					 : "");
 }
@@ -345,10 +346,10 @@ static void judge_cluster(struct findings here, const struct cluster_status *clu
 		add_problem(here, PROBLEM_ETCD,
 			    "etcd does not answer, so the policy cannot change: %s", etcd->error);
 	list_for_each (one, &cluster->forks)
-		add_problem(
-			at, PROBLEM_FORK,
-			"two hosts have written a policy at once; that of %s on host %s has lost",
-			string_or(one->who, "somebody"), one->host);
+		add_problem(at, PROBLEM_FORK,
+			    "two hosts have written a policy concurrently; the one by %s on host "
+			    "%s was superseded",
+			    string_or(one->who, "somebody"), one->host);
 	list_for_each (one, &cluster->duplicates)
 		if (one->hosts.nr == 2)
 			add_problem(at, PROBLEM_DUPLICATE,
@@ -360,8 +361,8 @@ static void judge_cluster(struct findings here, const struct cluster_status *clu
 			    cluster->conflicts);
 	if (cluster->oversized_vports)
 		add_problem(here, PROBLEM_OVERSIZED,
-			    "vports have more tags or addresses than other hosts can be told, so "
-			    "rules there may miss them: %" PRIu64,
+			    "vports have more tags or addresses than can be sent to other hosts, "
+			    "so rules there may miss them: %" PRIu64,
 			    cluster->oversized_vports);
 	if (cluster->lost_vports)
 		add_problem(at, PROBLEM_LOST_VPORTS,
@@ -429,7 +430,7 @@ static void judge_missing_report(struct findings at, const struct query_outcome 
 			return;
 	if (entry->status == -ETIMEDOUT)
 		add_problem(at, PROBLEM_DFWD_SILENT,
-			    "its dfwd does not answer, so it follows no change");
+			    "its dfwd does not answer, so it receives no changes");
 	else
 		add_problem(at, PROBLEM_UNCHECKED, "the state of its kernel is unknown: %s",
 			    string_or(entry->error, "?"));

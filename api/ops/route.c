@@ -602,7 +602,7 @@ static int begin_outer_call(const struct dfw_context *context, const struct oper
 	if (!own->reply)
 		return -ENOMEM;
 	if (own->local && own->host)
-		return fail_invalid("--local and --host exclude each other");
+		return fail_invalid("--local and --host are mutually exclusive");
 	if (operation->runner == IN_CALLER && !operation->run)
 		return fail_invalid("there is no operation \"%s\"", operation->name);
 	return 0;

@@ -140,7 +140,7 @@ static int dfwd_dead_fail(const char *instance, struct arena *arena)
 	status_read_back(instance, NULL, arena, &status);
 	fail(r, "dfwd of instance '%s' does not run", instance);
 	if (view_active(instance, &layout, &revision) == 0)
-		fail(r, "%s; the kernel goes on enforcing policy generation %u", failure_text(r),
+		fail(r, "%s; the kernel keeps enforcing policy generation %u", failure_text(r),
 		     revision.generation);
 	if (status.monitoring.nr)
 		fail(r, "%s\nvports in monitor mode, which drop nothing: %zu", failure_text(r),

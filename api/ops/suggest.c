@@ -343,7 +343,7 @@ OPERATION_RUNS(policy_suggest, suggest_policy);
 
 const struct operation operation_policy_suggest = {
 	.name = "policy-suggest",
-	.help = "a policy that allows the remembered traffic",
+	.help = "a policy that allows the recorded traffic",
 	.signature = signature_of_policy_suggest,
 	.run = stub_policy_suggest,
 };

@@ -706,7 +706,8 @@ static const char *head_text(struct draft *made)
 	struct string_list out = {}, odd = {};
 	char since[32];
 
-	add_text(made, &out, "# Made of %llu answered flows. All other traffic%s is dropped.\n",
+	add_text(made, &out,
+		 "# Generated from %llu answered flows. All other traffic%s is dropped.\n",
 		 (unsigned long long)result->flows,
 		 made->plan->all_vports ? "" : " of the selected vports");
 	add_text(made, &out, "# The vports are grouped by %s.\n",
@@ -720,7 +721,7 @@ static const char *head_text(struct draft *made)
 			 time_text(result->coverage.since, since));
 	write_list_comment(made, &out, "Incomplete", &result->coverage.notes);
 	if (made->graph->nr_gone)
-		add_text(made, &out, "# %zu kinds of traffic of deleted vports have no rule.\n",
+		add_text(made, &out, "# %zu flow log rows of deleted vports have no rule.\n",
 			 made->graph->nr_gone);
 	write_probes(made, &out, "Scanner, no rule", &result->scanners);
 	write_probes(made, &out, "Unanswered, no rule", &result->unanswered);
@@ -787,8 +788,8 @@ int write_suggestion(const struct segmentation *graph, const struct merge_plan *
 	list_odd_vports(&made);
 	if (made.nr_unconfirmed)
 		add_text(&made, &result->coverage.notes,
-			 "%zu kinds of traffic are reported only by a host without those vports; "
-			 "their rules are comments",
+			 "%zu flow log rows are reported only by a host without those vports; "
+			 "their rules are commented out",
 			 made.nr_unconfirmed);
 	result->coverage.complete = result->coverage.notes.nr == 0;
 

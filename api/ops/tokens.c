@@ -342,9 +342,9 @@ static int make_token(struct arena *arena, const struct token_add_arguments *arg
 		return fail(-EINVAL, "name: must be 1 to %d letters, digits and \"_.-+@\"",
 			    USER_NAME_MAX);
 	if (seconds < 1 || seconds > SECONDS_MAX)
-		return fail(-EINVAL, "a token lasts from a second to 3650 days");
+		return fail(-EINVAL, "a token's lifetime must be between 1 second and 3650 days");
 	if (arguments->sso && arguments->certificate)
-		return fail(-EINVAL, "a certificate and single sign-on exclude each other");
+		return fail(-EINVAL, "a certificate and single sign-on are mutually exclusive");
 	r = check_role(arguments);
 	if (r == 0)
 		r = check_group(arguments);
@@ -487,7 +487,7 @@ const struct operation operation_token_list = {
 const struct operation operation_token_revoke = {
 	.name = "token-revoke",
 	.signature = signature_of_token_revoke,
-	.help = "end a token and its sessions, on all hosts",
+	.help = "revoke a token and its sessions, on all hosts",
 	.writes = true,
 	.run = stub_token_revoke,
 };

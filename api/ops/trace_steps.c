@@ -187,6 +187,8 @@ static const char *describe_verdict(struct arena *arena, const struct traced_fra
 		return "pass";
 	if (frame->would_drop)
 		verdict = "pass in monitor mode, but would drop";
+	if (frame->reason == DFW_REASON_RULE && frame->rule)
+		return arena_printf(arena, "%s: denied by rule %s", verdict, frame->rule);
 	return arena_printf(arena, "%s: %s: %s", verdict, reason_texts[frame->reason].name,
 			    reason_texts[frame->reason].help);
 }

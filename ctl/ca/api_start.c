@@ -183,8 +183,8 @@ static enum exit_status start_api_unit(const char *instance, const char *const *
 	    tool_run(WORDS("systemctl", "--quiet", "enable", unit), -1, -1) == 0)
 		return EXIT_DONE;
 	restore_api_unit(unit, path, previous, ran);
-	return command_error("dfw-api does not start like this, so it keeps its options: see "
-			     "`journalctl -u %s`",
+	return command_error("dfw-api does not start with these options, so it keeps the previous "
+			     "ones: see `journalctl -u %s`",
 			     unit);
 }
 
@@ -299,11 +299,11 @@ static enum exit_status run_api_start(const struct invocation *call)
 	VALUE_OPTION("--name", "NAME", check_alt_name, text, .repeats = true, __VA_ARGS__)
 
 static const struct option_spec api_start_options[] = {
-	NAME_OPTION("a further name or address by which clients reach this host"),
+	NAME_OPTION("an additional name or address by which clients reach this host"),
 	FILE_OPTION("--cert", "your own certificate with its chain, in PEM"),
 	FILE_OPTION("--key", "its key, unless that is in the same file"),
 	TEXT_OPTION("--proxy-header", "NAME", "a registered proxy names the user in this header"),
-	TEXT_OPTION("--oidc-issuer", "URL", "people log in at this OpenID provider"),
+	TEXT_OPTION("--oidc-issuer", "URL", "the OpenID provider that authenticates users"),
 	TEXT_OPTION("--oidc-client-id", "ID", "the client that is registered there for dfw"),
 	FILE_OPTION("--oidc-secret-file", "that client's secret, with mode 0600"),
 	FILE_OPTION("--oidc-ca-file", "the provider's CA, in place of the system's"),
@@ -321,9 +321,10 @@ const struct command api_start_command = {
 		     .optional = true},
 	OPTIONS(api_start_options),
 	.help = "serve the API and the console over HTTPS",
-	.details = "Makes a certificate for this host's name and addresses, and starts dfw-api(8), "
-		   "also at each boot. The certificate holds for " API_DAYS " days; running the "
-		   "command again renews it. Without systemd the server runs in the foreground.",
+	.details =
+		"Creates a certificate for this host's name and addresses, and starts dfw-api(8), "
+		"now and at each boot. The certificate is valid for " API_DAYS " days; running the "
+		"command again renews it. Without systemd the server runs in the foreground.",
 	.signature = signature_of_api_started,
 	.audited = true,
 	.run = run_api_start,
@@ -337,7 +338,7 @@ const struct command api_certificate_command = {
 	.name = "api certificate",
 	.argument = FILE_ARGUMENT("the file to write, for `api start --cert`"),
 	OPTIONS(api_certificate_options),
-	.help = "make a certificate for the API of another host",
+	.help = "issue a certificate for the API of another host",
 	.details =
 		"Run it on the host that has the cluster's CA. Clients then need only one CA for "
 		"all hosts. The file holds a secret key.",

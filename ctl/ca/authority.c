@@ -597,9 +597,8 @@ enum exit_status authority_may_sign(const struct authority *authority)
 {
 	if (!authority->index.restored || given(authority->call, "--force"))
 		return EXIT_DONE;
-	print_error(
-		"this host may come from a backup, and has met no other host since: it could undo "
-		"a later revocation; --force goes on anyway");
+	print_error("this host may come from a backup, and has met no other host since: it could "
+		    "undo a later revocation; --force overrides this check");
 	return EXIT_FAILED;
 }
 

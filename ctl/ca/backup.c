@@ -193,9 +193,9 @@ static const char *state_fault(const char *state, bool ca_only)
 
 	if (!has_entry(state, STATE_DB_FILE) && !has_entry(state, "policy") &&
 	    !has_entry(state, "cluster"))
-		return "it has no state of dfw";
+		return "it contains no dfw state";
 	if (format == STATE_FORMAT_UNMARKED)
-		return "it is of a release before 0.4.0, and only that release can restore it";
+		return "it is from a release before 0.4.0, and only that release can restore it";
 	if (format != STATE_FORMAT)
 		return "it has another state format, and needs the release that made it";
 	if (ca_only && !has_entry(state, "ca/ca.key"))
@@ -445,10 +445,8 @@ static enum exit_status run_restore(const struct invocation *call)
 	}
 	if (!given(call, "--ca") && (daemon_running(call->instance, DFWD) > 0 ||
 				     daemon_running(call->instance, DFWSYNCD) > 0)) {
-		print_error(
-			"stop the daemons first: `systemctl stop dfwsyncd dfwd`; the kernel goes "
-			"on "
-			"enforcing meanwhile");
+		print_error("stop the daemons first: `systemctl stop dfwsyncd dfwd`; the kernel "
+			    "keeps enforcing meanwhile");
 		return EXIT_FAILED;
 	}
 	/* A restore keeps parts of the present state, so that must have this release's format. */
@@ -478,7 +476,7 @@ static const struct option_spec restore_options[] = {
 	{.name = "--report",
 	 .help = "wait until the restored host has caught up, and list what was newer"},
 	{.name = "--force",
-	 .help = "with FILE: go on despite the risk of a lockout; without: stop waiting for lost "
+	 .help = "with FILE: proceed despite the risk of a lockout; without: stop waiting for lost "
 		 "hosts, although later changes of vports may be lost"},
 };
 
@@ -486,11 +484,11 @@ const struct command backup_command = {
 	.name = "backup",
 	.audited = true,
 	.argument = {BACKUP_ARGUMENT},
-	.help = "save all that this host needs into one file",
+	.help = "back up this host's state and configuration to a file",
 	.details = "The file is a compressed tar archive of mode 0600. It has dfwd's configuration "
 		   "and the state folder: vports, policies and their history, the host's key, and "
-		   "the cluster's CA if it is on this host. The daemons may run meanwhile. "
-		   "The flow log is left out, and a restore keeps the present one.",
+		   "the cluster's CA if it is on this host. The daemons can keep running. The flow "
+		   "log is not included, and a restore keeps the current one.",
 	.signature = signature_of_backup_result,
 	.run = run_backup,
 };
@@ -500,15 +498,15 @@ const struct command restore_command = {
 	.audited = true,
 	.argument = {BACKUP_ARGUMENT, .optional = true},
 	OPTIONS(restore_options),
-	.help = "put a backup in the place of this host's state",
+	.help = "restore this host's state from a backup",
 	.details =
 		"The daemons must be stopped, except with --ca. A damaged file changes nothing. "
-		"The previous state stays in the folder " PREVIOUS " of the state folder, until "
-		"the next restore. An existing configuration stays.\n"
-		"What is newer than the backup wins, and is listed. If the disk still has an "
-		"intact later state of this host, its vports, policy, blocks and tokens stay. "
-		"Otherwise a member of a cluster gets them from the other hosts when its "
-		"daemons start. Until then its VMs are blocked, and it accepts no login.\n"
+		"The previous state stays in the folder " PREVIOUS
+		" of the state folder, until the next restore. An existing configuration stays.\n"
+		"State that is newer than the backup takes precedence, and is listed. If the disk "
+		"still has an intact later state of this host, its vports, policy, blocks and "
+		"tokens stay. Otherwise a member of a cluster gets them from the other hosts when "
+		"its daemons start. Until then its VMs are blocked, and it accepts no login.\n"
 		"If the host's own vport would then enforce the backup's policy and blocks, the "
 		"restore needs --force: they may no longer admit you.\n"
 		"The host waits for one host that was not restored, or else for all hosts. "

@@ -122,7 +122,7 @@ static enum exit_status run_cluster_init(const struct invocation *call)
 			return EXIT_FAILED;
 		return status;
 	}
-	printf("cluster made; this host, %s, is its first member and the writer of its policy\n"
+	printf("cluster created; this host, %s, is its first member and the writer of its policy\n"
 	       "its CA is in %s: `dfwctl backup` saves it\n",
 	       name, authority->directory);
 	if (generation)
@@ -332,7 +332,7 @@ static void succeed_writer(const struct invocation *call)
 	_cleanup_json_ json_t *result = NULL;
 
 	if (call_operation(call, "cluster-takeover", NULL, &result) == EXIT_DONE)
-		print_error("note: that host wrote the policy; this host does so now");
+		print_error("note: that host was the policy writer; this host has taken over");
 	else
 		print_error(
 			"that host wrote the policy: run `cluster takeover` on an operator's host");
@@ -538,10 +538,9 @@ static enum exit_status check_renewed(const struct invocation *call,
 			continue;
 		if (host->certificate && streq(host->certificate->issuer, issuer))
 			continue;
-		print_error(
-			"host %s has no certificate of the new key yet and would be locked out; "
-			"--force goes on anyway",
-			host->host);
+		print_error("host %s has no certificate of the new key yet and would be locked "
+			    "out; --force overrides this check",
+			    host->host);
 		status = EXIT_FAILED;
 	}
 	return status;
@@ -568,7 +567,7 @@ static enum exit_status run_cluster_rotate(const struct invocation *call)
 	enum exit_status status;
 
 	if (!given(call, "--ca") && (given(call, "--retire") || given(call, "--force"))) {
-		print_error("--retire and --force go with --ca");
+		print_error("--retire and --force require --ca");
 		return EXIT_INPUT;
 	}
 	if (!given(call, "--ca"))
@@ -582,7 +581,7 @@ static enum exit_status run_cluster_rotate(const struct invocation *call)
 static const struct option_spec cluster_init_options[] = {
 	{.name = "--name",
 	 .argument = "NAME",
-	 .help = "name of this host (the machine's)",
+	 .help = "name of this host (default: the machine's host name)",
 	 .check = check_host_name},
 	LOCKOUT_OPTION,
 	OWN_ADDRESS(true),
@@ -591,8 +590,9 @@ static const struct option_spec cluster_init_options[] = {
 	STORE_OPTIONS,
 };
 
-#define FORCE_RESTORED \
-	{.name = "--force", .help = "go on although this host was restored, and has met no other"}
+#define FORCE_RESTORED      \
+	{.name = "--force", \
+	 .help = "proceed even if this host has not contacted another host since its restore"}
 
 static const struct option_spec cluster_invite_options[] = {
 	{.name = "--request",
@@ -613,10 +613,10 @@ static const struct option_spec cluster_invite_options[] = {
 	 .completion = COMPLETE_FILE},
 };
 
-#define FORCE_REVOCATION                                                                        \
-	{.name = "--force",                                                                     \
-	 .help = "go on despite the risk of a lockout, or although this host was restored and " \
-		 "has met no other"}
+#define FORCE_REVOCATION                                                                          \
+	{.name = "--force",                                                                       \
+	 .help = "proceed despite the risk of a lockout, or even if this host has not contacted " \
+		 "another host since its restore"}
 
 static const struct option_spec cluster_revoke_options[] = {
 	{.name = "--old", .help = "revoke only its previous certificates; it stays a member"},
@@ -626,20 +626,22 @@ static const struct option_spec cluster_revoke_options[] = {
 static const struct option_spec cluster_forget_options[] = {FORCE_REVOCATION};
 
 static const struct option_spec cluster_rotate_options[] = {
-	{.name = "--ca", .help = "make a new key for the CA, and new certificates for all hosts"},
+	{.name = "--ca",
+	 .help = "generate a new key for the CA, and new certificates for all hosts"},
 	{.name = "--retire", .help = "with --ca: trust only the CA's newest key"},
 	{.name = "--force",
-	 .help = "with --ca: go on even if hosts are away, or have no new certificate yet"},
+	 .help = "with --ca: proceed even if hosts are unreachable, or have no new certificate "
+		 "yet"},
 };
 
 const struct command cluster_init_command = {
 	.name = "cluster init",
 	.audited = true,
 	OPTIONS(cluster_init_options),
-	.help = "make a cluster, with this host as its first member",
+	.help = "create a cluster with this host as its first member",
 	.details = "This host gets the cluster's CA, and a certificate as operator and writer of "
-		   "the policy. The active policy becomes the cluster's, as a new generation. For "
-		   "that dfwd and dfwsyncd must run.",
+		   "the policy. The active policy becomes the cluster's, as a new generation. This "
+		   "requires dfwd and dfwsyncd to be running.",
 	.signature = signature_of_new_cluster,
 	.run = run_cluster_init,
 };
@@ -649,12 +651,12 @@ const struct command cluster_invite_command = {
 	.audited = true,
 	.argument = {.name = "NAME", .help = "name of the new host", .check = check_host_name},
 	OPTIONS(cluster_invite_options),
-	.help = "on the CA's host: make an invitation for a new host",
-	.details = "An invitation holds a certificate, the trust bundle and the cluster's "
-		   "addresses. Without --request it also holds the new host's secret key: keep it "
-		   "secret on its way. For a host that is a member already, the invitation holds "
-		   "another certificate: for its new key with --request, with the operator's role "
-		   "with --operator.",
+	.help = "on the CA's host: create an invitation for a new host",
+	.details =
+		"An invitation holds a certificate, the trust bundle and the cluster's addresses. "
+		"Without --request it also holds the new host's secret key: transfer it securely. "
+		"For a host that is a member already, the invitation holds another certificate: "
+		"for its new key with --request, with the operator's role with --operator.",
 	.run = run_cluster_invite,
 };
 
@@ -667,11 +669,12 @@ const struct command cluster_revoke_command = {
 	.argument = {.name = "NAME", .help = "name or id of the host", .check = check_host_name},
 	OPTIONS(cluster_revoke_options),
 	.help = "on the CA's host: remove a host from the cluster",
-	.details = "The trust bundle records the revocation, and spreads from host to host. Each "
-		   "host ends its sessions with the revoked one at once. The revoked host's own "
-		   "vports stay as they are.\n"
-		   "Its decisions that have reached this host stay. All hosts drop its other ones. "
-		   "If it was the writer of the policy, this host takes over. " LOST_WITH_HOST,
+	.details =
+		"The trust bundle records the revocation, and spreads from host to host. Each host "
+		"ends its sessions with the revoked one at once. The revoked host's own vports "
+		"stay as they are.\n"
+		"Its changes remain valid if they have reached this host; all hosts discard the "
+		"others. If it was the writer of the policy, this host takes over. " LOST_WITH_HOST,
 	.signature = signature_of_trust_change,
 	.run = run_cluster_revoke,
 };
@@ -681,8 +684,8 @@ const struct command cluster_forget_command = {
 	.audited = true,
 	.argument = {.name = "NAME", .help = "name or id of the host", .check = check_host_name},
 	OPTIONS(cluster_forget_options),
-	.help = "on the CA's host: revoke a host, and take it out of all lists",
-	.details = "Use it for a host that is lost for good, has left, or was installed again. Its "
+	.help = "on the CA's host: revoke a host, and remove all records of it",
+	.details = "Use it for a host that is permanently lost, has left, or was reinstalled. Its "
 		   "vports leave their groups, and a new host can take its name. If it is the "
 		   "writer of the policy, this host takes over. " LOST_WITH_HOST,
 	.signature = signature_of_trust_change,

@@ -231,7 +231,7 @@ static enum exit_status begin_commit_confirms(const struct invocation *call)
 		}
 		print_error(
 			"warning: vport %s returns to monitor mode in %lld s. Once this host has "
-			"the cluster's policy, log in anew and run `dfwctl vport confirm %s`",
+			"the cluster's policy, log in again and run `dfwctl vport confirm %s`",
 			name, seconds, name);
 	}
 	return EXIT_DONE;
@@ -243,7 +243,8 @@ static void note_ended_tokens(const struct invocation *call)
 	struct stored_token_map tokens;
 
 	if (saved_tokens_of(call->instance, NULL, &arena, &tokens) == 0 && tokens.nr)
-		print_error("note: this host's tokens have ended; only those of the cluster hold");
+		print_error(
+			"note: this host's tokens have ended; only the cluster's tokens are valid");
 }
 
 static enum exit_status run_cluster_join(const struct invocation *call)
@@ -305,7 +306,7 @@ static const struct option_spec cluster_join_options[] = {
 const struct command cluster_request_command = {
 	.name = "cluster request",
 	.argument = {.name = "NAME", .help = "name of this host", .check = check_host_name},
-	.help = "on the new host: make its key, and ask for a certificate",
+	.help = "on the new host: generate its key and a certificate request",
 	.details = "Prints the request for `cluster invite --request`. The secret key never "
 		   "leaves the host.",
 	.run = run_cluster_request,

@@ -112,9 +112,10 @@ static void print_general_usage(void)
 		printf("  %-16s %s\n", commands[i]->name, command_help(commands[i]));
 	puts("\nOptions of all commands:");
 	print_options(global_options, nr_global_options);
-	puts("\nExit status: 0 done, 1 failed, 2 wrong usage or input, 3 dfwd is not reachable,\n"
-	     "4 the answer lacks a host.\n"
-	     "`dfwctl help COMMAND` says more.");
+	puts("\n"
+	     "Exit status: 0 done, 1 failed, 2 wrong usage or input, 3 dfwd is not reachable,\n"
+	     "4 a host did not respond.\n"
+	     "Run `dfwctl help COMMAND` for details.");
 }
 
 enum exit_status print_usage(const struct invocation *call)

@@ -68,14 +68,13 @@ const struct command bridge_guard_command = {
 	.name = "bridge guard",
 	.argument = BRIDGE_ARGUMENT,
 	OPTIONS(bridge_options),
-	.details =
-		"The bridge forwards no frame from or to a bridge port until a vport filters it. "
-		"BR is a Linux bridge, or a bridge of Open vSwitch's kernel datapath. It need not "
-		"exist yet. Uplinks, the host itself and the devices of --trust are trusted. "
-		"Running the command again replaces the list of --trust.\n"
-		"The command refuses a guard that would have no effect, or that would block a "
-		"network card, bond, VLAN device or tunnel of the host. dfwctl(8), GUARDS, says "
-		"how far each guard works without dfwd.",
+	.details = "The bridge forwards no frame from or to a bridge port until a vport filters "
+		   "it. BR is a Linux bridge, or a bridge of Open vSwitch's kernel datapath. It "
+		   "need not exist yet. Uplinks, the host itself and the devices of --trust are "
+		   "trusted. Running the command again replaces the list of --trust.\n"
+		   "The command refuses a guard that would have no effect, or that would block a "
+		   "network card, bond, VLAN device or tunnel of the host. dfwctl(8), GUARDS, "
+		   "describes what each guard guarantees while dfwd is not running.",
 	.operation = "bridge-guard",
 	.run = run_guard,
 };
@@ -92,9 +91,9 @@ const struct command routed_guard_command = {
 	.name = "routed guard",
 	.argument = ROUTED_ARGUMENT,
 	OPTIONS(bridge_options),
-	.details = "The equal of `bridge guard` for guests' devices that are on no switch. The "
-		   "host neither takes nor sends IP or ARP packets by a device of that name until "
-		   "a vport filters it. See dfwctl(8), GUARDS.",
+	.details = "The equivalent of `bridge guard` for guest devices that are not attached to a "
+		   "switch. The host neither accepts nor sends IP or ARP packets on a matching "
+		   "device until a vport filters it. See dfwctl(8), GUARDS.",
 	.operation = "routed-guard",
 	.run = run_guard,
 };

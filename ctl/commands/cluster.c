@@ -106,7 +106,8 @@ static void print_forks(const struct policy_fork_list *forks)
 		putchar('\n');
 	}
 	if (forks->nr)
-		puts("apply the policy that shall hold, even if it is the active one");
+		puts("to resolve the fork, apply the intended policy, even if it is already "
+		     "active");
 }
 
 static void print_summary(const struct cluster_status *status)
@@ -173,14 +174,12 @@ static enum exit_status print_leave(const struct invocation *call, const json_t 
 const struct command cluster_status_command = {
 	.name = "cluster status",
 	.help = "the hosts of the cluster and its policy",
-	.details =
-		"STATE is as this host sees it. LAG counts the generations that a host is behind, "
-		"and is at least 1 if the host has another policy.\n"
-		"A fork arises if two hosts write the policy without hearing each other. The "
-		"policy "
-		"of the later takeover then holds on all hosts, or else the one with the higher "
-		"number. The others stay in `policy history` under new numbers, and are named here "
-		"until the next policy is applied.",
+	.details = "STATE is as this host sees it. LAG counts the generations that a host is "
+		   "behind, and is at least 1 if the host has another policy.\n"
+		   "A fork arises if two hosts write the policy during a network partition. The "
+		   "policy of the later takeover then wins on all hosts, or else the one with the "
+		   "higher number. The others stay in `policy history` under new numbers, and are "
+		   "named here until the next policy is applied.",
 	.operation = "cluster-status",
 	.print = print_cluster_stub,
 };
@@ -188,15 +187,15 @@ const struct command cluster_status_command = {
 static const struct option_spec takeover_options[] = {
 	HOST_OPTION,
 	{.name = "--force",
-	 .help = "also if a live host has a generation that this host cannot fetch"},
+	 .help = "even if a live host has a generation that this host cannot fetch"},
 };
 
 const struct command cluster_takeover_command = {
 	.name = "cluster takeover",
 	OPTIONS(takeover_options),
 	.help = "make this host the writer of the policy",
-	.details = "Use it when the writer is lost, or when this host shall write the policy from "
-		   "now on. This host first fetches the newest policy that any live host has.",
+	.details = "Use it when the writer is lost, or to transfer that role to this host. This "
+		   "host first fetches the newest policy that any live host has.",
 	.operation = "cluster-takeover",
 	.print = print_takeover_stub,
 };
@@ -206,8 +205,8 @@ static const struct option_spec cluster_leave_options[] = {LOCKOUT_OPTION};
 const struct command cluster_leave_command = {
 	.name = "cluster leave",
 	.help = "leave the cluster",
-	.details = "The other hosts are told. Key and certificate are deleted. The policy stays "
-		   "active, but its groups contain only the vports of this host.",
+	.details = "The other hosts are notified, and this host's key and certificate are deleted. "
+		   "The policy stays active, but its groups contain only the vports of this host.",
 	OPTIONS(cluster_leave_options),
 	.operation = "cluster-leave",
 	.print = print_leave,

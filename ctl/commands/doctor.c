@@ -74,11 +74,10 @@ static enum exit_status run_doctor(const struct invocation *call)
 const struct command doctor_command = {
 	.name = "doctor",
 	.help = "check this host and the cluster, and give advice",
-	.details = "It lists the problems of `status`, also while dfwd does not run. It also "
+	.details = "Lists the same problems as `status`, even if dfwd is not running. It also "
 		   "lists the warnings about the vports and uplinks of all hosts, and waits for a "
-		   "complete comparison of their kernels with the policy. "
-		   "See PROBLEMS. The exit status is 1 if there is an error; warnings do not "
-		   "change it.",
+		   "complete comparison of their kernels with the policy. See PROBLEMS. The exit "
+		   "status is 1 if there is an error; warnings do not change it.",
 	.operation = "doctor",
 	.run = run_doctor,
 };

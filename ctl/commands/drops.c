@@ -150,8 +150,8 @@ static enum exit_status run_drops(const struct invocation *call)
 
 static const struct option_spec drops_options[] = {
 	NUMERIC_OPTION,
-	{.name = "--all", .help = "also the harmless drops of IPv6's start-up"},
-	COUNT_OPTION("--last", "only the newest N (20; with --since all)"),
+	{.name = "--all", .help = "include the harmless drops caused by IPv6 autoconfiguration"},
+	COUNT_OPTION("--last", "only the most recent N (default: 20, or all with --since)"),
 	DURATION_OPTION("--since", "TIME", "only drops not older than this: 90s, 10m, 2h, 3d",
 			.key = "ago_ms"),
 	FILTER_OPTIONS,
@@ -172,15 +172,13 @@ const struct command drops_command = {
 	.name = "drops",
 	OPTIONS(drops_options),
 	.details =
-		"In a cluster all hosts are asked. A host keeps the last 16384 drops, also across "
-		"a restart of dfwd. In a flood it keeps some drops and counts the others. "
-		"The vport with most drops loses its oldest first. A host that is no operator gets "
-		"no bytes of other hosts' packets. "
-		"Every guest starts IPv6, even if its vport has no IPv6 address. These drops and "
-		"the neighbours' solicitations and MLD reports are hidden and counted, unless "
-		"--all "
-		"or --reason is given. A VM that claims another machine's address is never "
-		"hidden.",
+		"In a cluster, all hosts are queried. Each host keeps its last 16384 drops, even "
+		"across a restart of dfwd. During a flood it records a sample and counts the rest, "
+		"evicting the oldest records of the vport with the most drops. Only hosts with the "
+		"operator role receive packet contents from other hosts. Every guest runs IPv6 "
+		"autoconfiguration, even if its vport has no IPv6 address. These drops and the "
+		"neighbours' solicitations and MLD reports are hidden and counted, unless --all or "
+		"--reason is given. A VM that claims another machine's address is never hidden.",
 	.operation = "drops",
 	.run = run_drops,
 };

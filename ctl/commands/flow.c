@@ -292,7 +292,7 @@ static const struct option_spec flow_find_options[] = {
 static const struct option_spec flow_kill_options[] = {
 	FILTER_OPTIONS,
 	{.name = "--host", .argument = "HOST", .help = "only on that host", .check = check_vport},
-	{.name = "--everywhere", .help = "on all hosts, as without this option", .rare = true},
+	{.name = "--everywhere", .help = "on all hosts (the default)", .rare = true},
 	{.name = "--force",
 	 .help = "end every flow of every vport, if no other option selects flows"},
 };
@@ -301,10 +301,9 @@ const struct command flow_list_command = {
 	.name = "flow list",
 	OPTIONS(flow_options),
 	.help = "active flows, of all hosts",
-	.details =
-		"PACKETS and BYTES show the end that began the flow first, then the other end. "
-		"Each other host sends at most 5000 flows. If one has more, the exit status is 4. "
-		"With --sort rate and --most, each host sends its busiest flows.",
+	.details = "PACKETS and BYTES show the initiator first, then the responder. Each other "
+		   "host sends at most 5000 flows. If one has more, the exit status is 4. With "
+		   "--sort rate and --most, each host sends its busiest flows.",
 	.operation = "flow-list",
 	.run = run_flow_list,
 };
@@ -324,12 +323,11 @@ const struct command flow_kill_command = {
 	.name = "flow kill",
 	OPTIONS(flow_kill_options),
 	.help = "end flows",
-	.details =
-		"The rules decide the next packet of such a flow. A TCP connection ends, "
-		"because that packet is not a SYN (unless the profile says `strict off`). "
-		"Without an option that selects flows, every connection of every VM of the cluster "
-		"would end: that needs --force. Only an operator's host can end flows on other "
-		"hosts.",
+	.details = "The next packet of a killed flow is evaluated against the rules. A TCP "
+		   "connection ends, because that packet is not a SYN (unless the profile says "
+		   "`strict off`). Without an option that selects flows, every connection of every "
+		   "VM of the cluster would end: that needs --force. Only an operator's host can "
+		   "end flows on other hosts.",
 	.operation = "flow-kill",
 	.if_open = IF_OPEN_WARNS,
 	.run = run_flow_kill,

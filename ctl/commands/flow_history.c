@@ -81,7 +81,7 @@ static void print_coverage(int64_t since, const struct string_list *notes, bool 
 	char time[32];
 
 	if (since)
-		printf("all hosts remember since %s\n", time_text(since, time));
+		printf("the flow history starts at %s\n", time_text(since, time));
 	if (has_gaps && !notes->nr)
 		puts("incomplete: a part of the flow log is missing");
 	list_for_each (note, notes) {
@@ -122,10 +122,11 @@ enum exit_status print_past_traffic(const struct invocation *call, const struct 
 		puts("\nthis change would have blocked past traffic:");
 		status = print_blocked_rows(call, &past->rows);
 	} else {
-		puts("\nno remembered traffic would have been blocked");
+		puts("\n"
+		     "no recorded traffic would have been blocked");
 	}
 	if (past->gone)
-		puts("the traffic of deleted vports is not judged");
+		puts("the traffic of deleted vports is not evaluated");
 	print_coverage(past->since, &past->notes, !past->complete);
 	return status;
 }
@@ -169,10 +170,10 @@ static enum exit_status print_flow_history(const struct invocation *call,
 RESULT_PRINTER(flow_history, print_flow_history);
 
 static const struct option_spec flow_history_options[] = {
-	FLOW_LOG_OPTIONS("sum the vports by vport, tag, tag:KEY, or their first group"),
+	FLOW_LOG_OPTIONS("aggregate vports by vport, tag, tag:KEY, or their first group"),
 	TEXT_OPTION("--outside", "HOW",
-		    "sum the other ends by address (with host names), named (with the policy's "
-		    "groups, too) or group (all nameless addresses are one)"),
+		    "aggregate external peers by address (with host names), named (with the "
+		    "policy's groups, too) or group (all unnamed addresses share one row)"),
 	VALUE_OPTION("--tag", "K=V", check_tag, "only with a vport of this tag at either end"),
 	TEXT_OPTION("--addr", "ADDR", "only with this address or prefix at either end"),
 	VALUE_OPTION("--proto", "P", check_protocol, "only this IP protocol: a name or a number",
@@ -186,14 +187,13 @@ static const struct option_spec flow_history_options[] = {
 const struct command flow_history_command = {
 	.name = "flow history",
 	OPTIONS(flow_history_options),
-	.details =
-		"Each host remembers the traffic of its vports for 30 days: see THE FLOW LOG "
-		"in dfwd(8). Flows that are still open are included. A connection between two "
-		"vports counts once. Vports have their present names and tags; a deleted one has "
-		"its last.\n"
-		"A row is listed if it had a packet within the time. Its counts are those of whole "
-		"periods: of 5 minutes within the last 2 hours, of an hour within 2 days, else of "
-		"a day. Lines that begin with \"incomplete\" name the hosts' gaps.",
+	.details = "Each host records the traffic of its vports for 30 days: see THE FLOW LOG in "
+		   "dfwd(8). Flows that are still open are included. A connection between two "
+		   "vports counts once. Vports are shown with their current names and tags, and "
+		   "deleted vports with their last ones.\n"
+		   "A row is listed if it had traffic in the time range. Counters have a "
+		   "resolution of 5 minutes for the last 2 hours, an hour for the last 2 days, and "
+		   "a day before that. Lines that begin with \"incomplete\" name the hosts' gaps.",
 	.operation = "flow-history",
 	.print = print_flow_history_stub,
 };

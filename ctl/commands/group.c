@@ -167,9 +167,9 @@ static void print_counts(const struct invocation *call, const struct members_res
 		printf("group %s: %lld added, %lld removed, %llu at run time now\n", group, added,
 		       removed, now);
 	else if (blocks && result->added.set)
-		printf("%lld blocked, %llu blocked now\n", added, now);
+		printf("%lld blocked, %llu blocked in total\n", added, now);
 	else if (blocks)
-		printf("%lld unblocked, %llu blocked now\n", removed, now);
+		printf("%lld unblocked, %llu blocked in total\n", removed, now);
 	else if (result->added.set)
 		printf("group %s: %lld member%s added, %llu at run time now\n", group, added,
 		       plural(added), now);
@@ -196,10 +196,10 @@ static enum exit_status print_members_changed(const struct invocation *call,
 	if (given(call, "--follow"))
 		return EXIT_DONE;
 	if (result->local)
-		print_error("note: only this host has changed: it is no operator");
+		print_error("note: only this host has changed: it is not an operator");
 	else if (network && network_is_in(network, NETWORK_LOCAL) && on_all_hosts)
-		print_error("note: each host has a network %s of its own, and this holds in all of "
-			    "them; --host chooses one",
+		print_error("note: each host has a network %s of its own, and this applies to all "
+			    "of them; --host chooses one",
 			    network);
 	print_counts(call, result);
 	return EXIT_DONE;
@@ -329,7 +329,8 @@ static enum exit_status run_group_change(const struct invocation *call)
 		return send_members(call, &list);
 	}
 	if (given(call, "--replace")) {
-		print_error("%s: --follow and --replace exclude each other", call->command->name);
+		print_error("%s: --follow and --replace are mutually exclusive",
+			    call->command->name);
 		return EXIT_INPUT;
 	}
 	if (!given(call, "--file") && call->nr_arguments == first)
@@ -339,30 +340,31 @@ static enum exit_status run_group_change(const struct invocation *call)
 	return EXIT_INPUT;
 }
 
-#define MEMBER_FILE                                                                              \
-	{.name = "--file",                                                                       \
-	 .argument = "FILE",                                                                     \
-	 .help = "read the addresses from a file, one a line, with comments after # or ;. - is " \
-		 "the standard input",                                                           \
-	 .check = check_file,                                                                    \
+#define MEMBER_FILE                                                                                \
+	{.name = "--file",                                                                         \
+	 .argument = "FILE",                                                                       \
+	 .help = "read the addresses from a file, one per line, with comments after # or ;. - is " \
+		 "the standard input",                                                             \
+	 .check = check_file,                                                                      \
 	 .completion = COMPLETE_FILE}
 
-#define MEMBER_OPTIONS                                                                      \
-	MEMBER_FILE, LOCKOUT_OPTION,                                                        \
-		{.name = "--follow",                                                        \
-		 .help = "read the standard input until it ends, and apply lines as they "  \
-			 "come"},                                                           \
-		{.name = "--network",                                                       \
-		 .argument = "NAME",                                                        \
-		 .help = "only in the address space of this network; otherwise in all",     \
-		 .check = check_network_name},                                              \
-		{.name = "--host",                                                          \
-		 .argument = "HOST",                                                        \
-		 .help = "only on that host of the cluster",                                \
-		 .check = check_vport},                                                     \
-	{                                                                                   \
-		.name = "--everywhere", .help = "on all hosts, the default of an operator", \
-		.rare = true                                                                \
+#define MEMBER_OPTIONS                                                                     \
+	MEMBER_FILE, LOCKOUT_OPTION,                                                       \
+		{.name = "--follow",                                                       \
+		 .help = "read the standard input until it ends, and apply lines as they " \
+			 "come"},                                                          \
+		{.name = "--network",                                                      \
+		 .argument = "NAME",                                                       \
+		 .help = "only in the address space of this network; otherwise in all",    \
+		 .check = check_network_name},                                             \
+		{.name = "--host",                                                         \
+		 .argument = "HOST",                                                       \
+		 .help = "only on that host of the cluster",                               \
+		 .check = check_vport},                                                    \
+	{                                                                                  \
+		.name = "--everywhere",                                                    \
+		.help = "on all hosts (the default on a host with the operator role)",     \
+		.rare = true                                                               \
 	}
 
 static const struct option_spec group_options[] = {MEMBER_OPTIONS};
@@ -375,7 +377,8 @@ static const struct option_spec group_add_options[] = {
 		 "time, but a permanent member stays permanent",
 	 .check = check_duration},
 	{.name = "--replace",
-	 .help = "then remove all other addresses that were added; only the differences cost time"},
+	 .help = "then remove all other addresses that were added; only the differences are "
+		 "applied"},
 };
 
 #define GROUP_ARGUMENT                            \
@@ -404,9 +407,8 @@ const struct command group_show_command = {
 	.name = "group show",
 	.argument = GROUP_ARGUMENT,
 	.help = "the members of a group",
-	.details = "Below a tag, a vport or a group stand the addresses that it has now, on all "
-		   "hosts. "
-		   "Below a host name stand the addresses that VMs have learned for it.",
+	.details = "Each tag, vport and nested group is followed by its current addresses on all "
+		   "hosts, and each host name by the addresses that VMs have resolved for it.",
 	.operation = "group-show",
 	.print = print_group_stub,
 };
@@ -418,17 +420,16 @@ const struct command group_add_command = {
 	OPTIONS(group_add_options),
 	.help = "add addresses to a group",
 	.details =
-		"The change is active when the command returns. Existing flows are decided "
-		"again on their next packet. No packet sees half a change of an address. The "
-		"addresses stay in the group when a new policy has a group of that name, and "
-		"when dfwd starts again. A range joins as the prefixes that make it up.\n"
-		"To follow a published list, give each new version to --file with --replace. "
-		"The new addresses join before the old ones leave. An empty file is refused.\n"
-		"In a cluster the change enters the cluster log. A host that is away is "
-		"named, and the exit status is 4. It gets the change when it is back, and so does "
-		"a new host. A change with --local or --host does not enter the cluster log; a "
-		"member "
-		"that is removed this way returns when that host's daemons start again.",
+		"The change is active when the command returns. Existing flows are re-evaluated on "
+		"their next packet. The change is atomic for each address. The addresses stay in "
+		"the group when a new policy has a group of that name, and when dfwd starts again. "
+		"A range is added as the equivalent list of prefixes.\n"
+		"To follow a published list, give each new version to --file with --replace. New "
+		"addresses are added before old ones are removed. An empty file is refused.\n"
+		"In a cluster the change enters the cluster log. Unreachable hosts are reported "
+		"with exit status 4, and receive the change when they return, as do new hosts. A "
+		"change with --local or --host does not enter the cluster log; a member that is "
+		"removed this way returns when that host's daemons start again.",
 	.if_open = IF_OPEN_WARNS,
 	.operation = "group-add",
 	.run = run_group_change,
@@ -453,21 +454,20 @@ const struct command block_command = {
 	OPTIONS(group_add_options),
 	.help = "drop all packets from or to an address",
 	.details =
-		"A block comes before all rules, and stays when the policy changes. Active "
-		"flows end, too. A block of a VM's own address stops that address at the VM's "
-		"vport; "
-		"`quarantine` isolates a VM with all its addresses. Addresses in `management` "
-		"of dfwd's configuration still "
-		"reach vports. `group show dfw-blocked` lists the blocked addresses. For "
-		"fail2ban there is an action in /usr/share/dfw/fail2ban.\n"
+		"A block takes precedence over all rules, persists across policy changes, and also "
+		"terminates active flows. A block of a VM's own address stops that address at the "
+		"VM's vport; `quarantine` isolates a VM with all its addresses. Addresses in "
+		"`management` of dfwd's configuration still reach vports. `group show dfw-blocked` "
+		"lists the blocked addresses. For fail2ban there is an action in "
+		"/usr/share/dfw/fail2ban.\n"
 		"If hosts have vports of their own, a block that covers a host or a member of the "
 		"cluster needs --force. The cluster's ports stay open even then.\n"
 		"In a cluster the command blocks on all hosts, as `group add` does. Other hosts "
-		"obey only a host that is an operator, so that an intruder on one host cannot "
-		"block addresses for all. Any other host blocks for its own vports and says so. "
-		"With --everywhere it names the hosts that refuse, and exits with 4.\n"
-		"Each run takes some milliseconds. To block hundreds of addresses a second, "
-		"write them to one `block --follow`.",
+		"accept blocks only from a host with the operator role, so that an intruder on one "
+		"host cannot block addresses for all. Any other host blocks for its own vports and "
+		"says so. With --everywhere it names the hosts that refuse, and exits with 4.\n"
+		"Each invocation takes a few milliseconds. To block hundreds of addresses a "
+		"second, write them to one `block --follow`.",
 	.if_open = IF_OPEN_WARNS,
 	.operation = "group-add",
 	.run = run_group_change,

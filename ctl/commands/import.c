@@ -304,16 +304,14 @@ static enum exit_status write_result(const struct invocation *call, struct firew
 		return EXIT_FAILED;
 	}
 	if (refused && refused->rank == RANK_WIDER)
-		print_error(
-			"no policy is written, since it would allow more than the original (%s); "
-			"--accept wider writes it all the same",
-			refused->place);
+		print_error("no policy is written, since it would allow more than the original "
+			    "(%s); --accept wider writes it anyway",
+			    refused->place);
 	else if (refused)
-		print_error(
-			"no policy is written, since it would drop a whole service or most of "
-			"the allowed traffic (%s); --accept blocking writes it all the same, and "
-			"--lenient leaves out the drops that cannot be expressed",
-			refused->place);
+		print_error("no policy is written, since it would drop a whole service or most of "
+			    "the allowed traffic (%s); --accept blocking writes it anyway, and "
+			    "--lenient leaves out the drops that cannot be expressed",
+			    refused->place);
 	if (refused)
 		return EXIT_FAILED;
 	return EXIT_DONE;
@@ -371,7 +369,8 @@ static const struct option_spec import_options[] = {
 	 .repeats = true},
 	{.name = "--family",
 	 .argument = "FAMILY",
-	 .help = "ipv4 or ipv6, for a file of iptables whose text does not tell (by its name)",
+	 .help = "ipv4 or ipv6, for a file of iptables whose content is ambiguous (default: by its "
+		 "name)",
 	 .check = check_import_family},
 	{.name = "--verify",
 	 .help = "send packets through the original and the policy, and print the differences"},
@@ -381,7 +380,7 @@ static const struct option_spec import_options[] = {
 	 .check = check_rank,
 	 .repeats = true},
 	{.name = "--lenient",
-	 .help = "leave out the drops and limits that cannot be expressed, in place of widening "
+	 .help = "leave out the drops and limits that cannot be expressed, instead of widening "
 		 "them"},
 	{.name = "--add-to",
 	 .argument = "FILE",
@@ -391,7 +390,7 @@ static const struct option_spec import_options[] = {
 	{.name = "--output",
 	 .argument = "FILE",
 	 .letter = 'o',
-	 .help = "write the policy into a file (standard output)",
+	 .help = "write the policy to a file (default: standard output)",
 	 .check = check_file,
 	 .completion = COMPLETE_FILE},
 };

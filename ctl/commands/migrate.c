@@ -137,18 +137,19 @@ static const struct option_spec migrate_prepare_options[] = {
 	 .help = "the destination host",
 	 .check = check_vport,
 	 .required = true},
-	{.name = "--strict", .help = "refuse the move if a flow would be lost"},
-	SECONDS_OPTION("--wait", "SECONDS",
-		       "wait up to this long (60) until the VM could be paused; 0: only begin"),
+	{.name = "--strict", .help = "refuse the migration if a flow would be lost"},
+	SECONDS_OPTION(
+		"--wait", "SECONDS",
+		"wait up to this long until the VM can be paused (default: 60); 0: do not wait"),
 };
 
 const struct command sync_status_command = {
 	.name = "sync status",
 	OPTIONS(host_options),
-	.help = "state of the copies of this host's flows",
-	.details = "TO MOVE is \"safe\" when the vport could be paused for a move to PEER now: "
-		   "copying the rest takes some milliseconds. SHARE is the vport's share group, "
-		   "if PEER has another member of it.",
+	.help = "show the replication state of this host's flows",
+	.details = "TO MOVE is \"safe\" when the vport could be paused for a migration to PEER "
+		   "now: copying the rest takes a few milliseconds. SHARE is the vport's share "
+		   "group, if PEER has another member of it.",
 	.operation = "sync-status",
 	.print = print_host_stub,
 };
@@ -157,11 +158,11 @@ const struct command migrate_prepare_command = {
 	.name = "migrate prepare",
 	.argument = VPORT_ARGUMENT("name of the vport"),
 	OPTIONS(migrate_prepare_options),
-	.help = "begin to move a vport, while its VM runs",
-	.details = "The destination makes the vport, and the flows are copied there. The new "
-		   "vport denies everything until it is activated. The command works on every "
-		   "host of the cluster. It fails if the destination still lacks the cluster's "
-		   "policy after 10 seconds.",
+	.help = "start migrating a vport while its VM is running",
+	.details = "The destination creates the vport, and the flows are copied there. The new "
+		   "vport denies everything until it is activated. The command works on every host "
+		   "of the cluster. It fails if the destination still lacks the cluster's policy "
+		   "after 10 seconds.",
 	.operation = "migrate-prepare",
 	.run = run_migrate_prepare,
 };
@@ -171,7 +172,7 @@ const struct command migrate_start_command = {
 	.argument = VPORT_ARGUMENT("name of the vport"),
 	.help = "hand the vport over, while its VM is paused",
 	.details = "From now on the source denies everything. It copies the last changes. Both "
-		   "hosts then compare number and hash of all flows.",
+		   "hosts then compare the number and hash of their flows.",
 	.operation = "migrate-start",
 	.run = run_migrate_start,
 };
@@ -191,7 +192,7 @@ const struct command migrate_activate_command = {
 const struct command migrate_rollback_command = {
 	.name = "migrate rollback",
 	.argument = VPORT_ARGUMENT("name of the vport"),
-	.help = "end a move: the vport stays where it was",
+	.help = "abort a migration, leaving the vport on its source host",
 	.details =
 		"Works after `migrate start` too, until the destination has activated the vport.",
 	.operation = "migrate-rollback",

@@ -110,7 +110,8 @@ static enum exit_status print_change(const struct invocation *call, json_t *resu
 	if (status == EXIT_DONE)
 		print_generation(call, &change);
 	if (confirm && change.written.changed.value)
-		printf("the policy is rolled back in %s unless you run `dfwctl policy confirm`\n",
+		printf("the policy will be rolled back in %s unless you run `dfwctl policy "
+		       "confirm`\n",
 		       confirm);
 	return status;
 }
@@ -181,7 +182,7 @@ void policy_status_lines(struct table *table, uint32_t generation, int64_t confi
 
 	if (confirm_left_s) {
 		table_line(table, "unconfirmed", COLOR_YELLOW,
-			   "generation %u is rolled back in %s unless you run `dfwctl policy "
+			   "generation %u will be rolled back in %s unless you run `dfwctl policy "
 			   "confirm`",
 			   generation, duration_text(confirm_left_s * 1000, time));
 	}
@@ -384,7 +385,7 @@ static void add_revision_row(struct table *table, const struct policy_revision *
 		table_cell(table, COLOR_YELLOW, "not confirmed, went back to %lld",
 			   (long long)revision->went_back_to.value);
 	else if (revision->confirm_left_s.set)
-		table_cell(table, COLOR_YELLOW, "goes back in %lld s unless confirmed",
+		table_cell(table, COLOR_YELLOW, "rolls back in %lld s unless confirmed",
 			   (long long)revision->confirm_left_s.value);
 	else
 		table_cell(table, COLOR_NONE, "%s", string_or(origin->comment, "-"));
@@ -520,10 +521,11 @@ const struct command policy_apply_command = {
 	.help = "activate a policy",
 	.details = "The file and all that it includes are checked here, then sent to dfwd, which "
 		   "activates them as a new generation. Every packet sees either the old policy or "
-		   "the new one. After an error nothing has changed. The same files with the same "
-		   "texts make no new generation.\nIn a cluster run the command on any operator's "
-		   "host: it finds its way to the writer. All hosts prepare the new generation "
-		   "first, and then activate it together.",
+		   "the new one. If there is an error, nothing is changed. Applying identical "
+		   "files does not create a new generation.\n"
+		   "In a cluster run the command on any operator's host: it is forwarded to the "
+		   "writer. All hosts prepare the new generation first, and then activate it "
+		   "together.",
 	.if_open = IF_OPEN_WARNS,
 	.operation = "policy-apply",
 	.run = run_policy_apply,
@@ -532,7 +534,7 @@ const struct command policy_apply_command = {
 const struct command policy_show_command = {
 	.name = "policy show",
 	.argument = GENERATION_ARGUMENT(
-		"an earlier generation, as `policy history` lists them (the active one)"),
+		"an earlier generation, as `policy history` lists them (default: the active one)"),
 	OPTIONS(policy_show_options),
 	.help = "the active policy, or an earlier one",
 	.details = "Prints the text as it was applied. A policy in several files is printed with "
@@ -545,11 +547,11 @@ const struct command policy_stage_command = {
 	.name = "policy stage",
 	.argument = POLICY_FILE,
 	OPTIONS(policy_check_options),
-	.details = "The staged policy decides nothing. The kernel checks each packet that may "
-		   "begin a flow against both policies, also after a restart. `stage report` shows "
+	.details = "The staged policy is not enforced. The kernel checks each packet that may "
+		   "begin a flow against both policies, even after a restart. `stage report` shows "
 		   "the differences, `stage promote` activates the policy, and `stage discard` "
-		   "removes it. Without a staged policy, packets pay nothing for this. In a "
-		   "cluster, an operator's host stages the policy on all live hosts.",
+		   "removes it. There is no overhead while no policy is staged. In a cluster, an "
+		   "operator's host stages the policy on all live hosts.",
 	.operation = "policy-stage",
 	.run = run_policy_stage,
 };
@@ -572,7 +574,7 @@ const struct command stage_promote_command = {
 
 const struct command stage_discard_command = {
 	.name = "stage discard",
-	.details = "In a cluster all hosts forget it. It is not an error if no policy "
+	.details = "In a cluster, it is discarded on all hosts. It is not an error if no policy "
 		   "was staged.",
 	.operation = "stage-discard",
 	.run = run_stage_discard,
@@ -590,7 +592,8 @@ const struct command policy_confirm_command = {
 
 const struct command policy_history_command = {
 	.name = "policy history",
-	.argument = GENERATION_ARGUMENT("show this generation and its changes (all, in a table)"),
+	.argument = GENERATION_ARGUMENT(
+		"show this generation and its changes (default: list all generations)"),
 	.details = "The newest comes first; * marks the active one. With GENERATION, its changes "
 		   "are shown as by `policy diff`. `policy show GENERATION` prints its text, which "
 		   "can be applied again.",
@@ -600,7 +603,7 @@ const struct command policy_history_command = {
 
 const struct command policy_rollback_command = {
 	.name = "policy rollback",
-	.argument = GENERATION_ARGUMENT("the generation to return to (the previous one)"),
+	.argument = GENERATION_ARGUMENT("the generation to return to (default: the previous one)"),
 	OPTIONS(policy_rollback_options),
 	.help = "activate the policy of an earlier generation",
 	.details =
@@ -616,13 +619,13 @@ static const struct option_spec policy_suggest_options[] = {
 	FLOW_LOG_OPTIONS("group the vports by tag:KEY,KEY..., name, group or vport (auto)"),
 	TEXT_OPTION("--tag", "K=V", "only rules for the vports with this tag"),
 	TEXT_OPTION("--addr", "PREFIX", "only rules for the vports with an address in this prefix"),
-	TEXT_OPTION("--disable", "RULE", "comment this suggested rule out; may repeat",
+	TEXT_OPTION("--disable", "RULE", "comment this suggested rule out; can be repeated",
 		    .repeats = true),
-	TEXT_OPTION("--enable", "RULE", "keep this rule despite weak evidence; may repeat",
+	TEXT_OPTION("--enable", "RULE", "keep this rule despite weak evidence; can be repeated",
 		    .repeats = true),
-	TEXT_OPTION("--trust", "SOURCE", "this vport or address is not a scanner; may repeat",
+	TEXT_OPTION("--trust", "SOURCE", "this vport or address is not a scanner; can be repeated",
 		    .repeats = true),
-	DURATION_OPTION("--for", "DURATION", "first wait so long, for more traffic"),
+	DURATION_OPTION("--for", "DURATION", "first wait this long to record more traffic"),
 	{.name = "--from-flows", .help = "has no effect", .rare = true},
 };
 

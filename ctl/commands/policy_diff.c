@@ -114,7 +114,7 @@ static void print_other_profiles(const struct string_list *vports, uint64_t nr_a
 	if (!vports->nr)
 		return;
 	print_vport_names(vports, nr_all);
-	printf(": the profile has other settings, which can change verdicts\n");
+	printf(": the profile has different settings, which can change verdicts\n");
 }
 
 static const char *past_tense(enum dfw_action action)
@@ -205,7 +205,7 @@ static enum exit_status print_diff(const struct invocation *call,
 	enum exit_status status;
 
 	if (!differs && diff->complete)
-		printf("no packet gets another verdict\n");
+		printf("no effect on traffic\n");
 	print_changes(call, diff);
 	list_for_each (queries, &diff->queries)
 		print_queries(queries, diff->nr_vports);
@@ -214,7 +214,7 @@ static enum exit_status print_diff(const struct invocation *call,
 		printf(": other resolvers are trusted, which can change the verdicts by name\n");
 	}
 	if (!diff->complete)
-		printf("and more: the policies differ in too much to list all of it\n");
+		printf("and more: there are too many differences to list\n");
 	print_other_profiles(&diff->profiles, diff->nr_vports);
 	if (diff->lockout)
 		print_error("warning: %s", diff->lockout);
@@ -274,17 +274,17 @@ const struct command policy_diff_command = {
 	.more = POLICY_SIDE("B"),
 	.help = "which packets, and which active flows, another policy decides differently",
 	.details =
-		"A and B are each a file, the number of a generation, or \"active\", the policy "
-		"active. The command compares verdicts, so a difference in wording is not a "
+		"A and B are each a file, the number of a generation, or \"active\" for the active "
+		"policy. The command compares verdicts, so a difference in wording is not a "
 		"change. It covers the vports of all hosts, and group members added at run time.\n"
 		"A stopped VM counts as running. Changes that exist only while its addresses are "
 		"ambiguous follow, with the words \"while VMs are stopped\".\n"
 		"When A is \"active\", all hosts are asked for active flows, and those that would "
 		"end are listed with the rule that allows them and the one that would not.\n"
-		"The flow log is replayed, too: traffic that A allows and B would have "
-		"blocked is listed with its last time. Each row of the log is judged by one "
-		"packet, with today's vports, at its first and its last time. The gaps of the "
-		"log are named; less than a week is one.\n"
+		"The flow log is replayed, too: traffic that A allows and B would have blocked is "
+		"listed with its last time. Each row of the log is evaluated as one packet, "
+		"against the current vports, at its first and last timestamps. Gaps in the log are "
+		"reported, including a history of less than a week.\n"
 		"Logging and limits are not compared. Packets that SpoofGuard drops are left out. "
 		"Vports whose profile changes are named. So are the names that guard-dns lets a "
 		"vport ask for in only one of the policies.",
@@ -303,9 +303,9 @@ static enum exit_status print_lint(const struct invocation *call,
 		       finding->column, lint_kind_names[finding->kind], finding->name,
 		       finding->text);
 	if (lint->unsure == 1)
-		puts("1 rule could not be judged: too many others overlap it");
+		puts("1 rule could not be analysed: too many others overlap it");
 	else if (lint->unsure)
-		printf("%llu rules could not be judged: too many others overlap them\n",
+		printf("%llu rules could not be analysed: too many others overlap them\n",
 		       (unsigned long long)lint->unsure);
 	else if (!lint->findings.nr)
 		puts("nothing found");
@@ -335,19 +335,17 @@ const struct command policy_lint_command = {
 		 .completion = COMPLETE_FILE,
 		 .optional = true},
 	.details = "Each rule is checked against the packets that reach it on any vport of any "
-		   "host, at all times from now on. "
-		   "never: no packet matches it, or it has ended. shadowed: rules before it decide "
-		   "all "
-		   "packets that it matches. redundant: without it, later rules or the default "
-		   "would decide the same; each rule is judged alone, so run the command again "
-		   "after you remove one. conflict: a rule with another action decides a part of "
-		   "it, and neither is an exception of the other. wide: it lets every address in "
-		   "to every service, or it allows all but some vports, which takes in the whole "
-		   "internet. empty: a group without address or vport. nameless: it has "
-		   "server-name for a protocol that begins with no hello, such as SMTP. dns: "
-		   "guard-dns refuses every query of a vport, the rule lets DNS over TLS or HTTPS "
-		   "evade that guard, or it does nothing but let its names be asked. "
-		   "resolver: it has host names, but no rule names a resolver for a vport.\n"
+		   "host, at all times from now on. never: no packet matches it, or it has ended. "
+		   "shadowed: earlier rules match all of its packets. redundant: later rules or "
+		   "the default give the same verdict; each rule is checked separately, so run the "
+		   "command again after you remove one. conflict: it is partly shadowed by a rule "
+		   "with a different action, and neither is a subset of the other. wide: it allows "
+		   "inbound traffic from any address to any service, or it allows all but some "
+		   "vports, which includes the whole internet. empty: a group without address or "
+		   "vport. nameless: it has server-name for a protocol that begins with no hello, "
+		   "such as SMTP. dns: guard-dns refuses every query of a vport, the rule lets DNS "
+		   "over TLS or HTTPS evade that guard, or it does nothing but let its names be "
+		   "asked. resolver: it has host names, but no rule names a resolver for a vport.\n"
 		   "tenant: a rule or a tier rests on a tag, a label, a name or a DNS answer that "
 		   "a tenant of Proxmox VE or Kubernetes controls.\n"
 		   "A stopped VM counts as running. But a rule is not called never, shadowed or "

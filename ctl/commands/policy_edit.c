@@ -219,10 +219,10 @@ static enum exit_status run_policy_edit(const struct invocation *call)
 /* ---- The commands ---------------------------------------------------------------------------- */
 
 static const struct option_spec rule_add_options[] = {
-	TEXT_OPTION("--tier", "TIER", "put the rule into this tier (the last one)"),
+	TEXT_OPTION("--tier", "TIER", "put the rule into this tier (default: the last one)"),
 	TEXT_OPTION("--before", "RULE", "put it before this rule: NAME or TIER/NAME"),
 	TEXT_OPTION("--after", "RULE", "put it after this rule"),
-	{.name = "--first", .help = "put it at the start of its tier (the first one)"},
+	{.name = "--first", .help = "put it at the start of its tier (default tier: the first)"},
 	WRITE_OPTIONS,
 	LOCKOUT_OPTION,
 	DRY_RUN_OPTION,
@@ -244,15 +244,14 @@ const struct command rule_add_command = {
 		     .help = "a rule as in dfw-policy(5), such as: allow in to web service ssh",
 		     .repeats = true},
 	OPTIONS(rule_add_options),
-	.details =
-		"The rule goes to the end of the last tier, unless an option gives its position. "
-		"The first rule that matches decides. Ports may be given as in ufw, for all "
-		"vports: allow 22/tcp, deny out 25. A rule without NAME: is named rule-N. If "
-		"the tier has the same rule already, nothing changes. Without a policy, one is "
-		"made that drops all other traffic.\nThe changed text becomes a new generation, "
-		"with all its comments and its layout. The file from which the policy was once "
-		"applied does not change: `policy show` prints the new text. Changes that are "
-		"made at the same time are all kept.",
+	.details = "The rule goes to the end of the last tier, unless an option gives its "
+		   "position. The first rule that matches decides. Ports may be given as in ufw, "
+		   "for all vports: allow 22/tcp, deny out 25. A rule without NAME: is named "
+		   "rule-N. If the tier has the same rule already, nothing changes. If there is no "
+		   "policy, one is created that drops all other traffic.\n"
+		   "The changed text becomes a new generation, with all its comments and its "
+		   "layout. The file from which the policy was once applied does not change: "
+		   "`policy show` prints the new text. Concurrent changes are all kept.",
 	.operation = "rule-add",
 	.if_open = IF_OPEN_WARNS,
 	.run = run_rule_change,
@@ -264,7 +263,8 @@ const struct command rule_del_command = {
 		     .help = "NAME or TIER/NAME, as `rules` shows it, or the words of `rule add`",
 		     .repeats = true},
 	OPTIONS(rule_del_options),
-	.details = "A comment at the end of the rule's line goes with it. All other text stays.",
+	.details = "A comment at the end of the rule's line is deleted with it. All other text is "
+		   "preserved.",
 	.operation = "rule-del",
 	.if_open = IF_OPEN_WARNS,
 	.run = run_rule_change,
@@ -273,7 +273,7 @@ const struct command rule_del_command = {
 const struct command policy_edit_command = {
 	.name = "policy edit",
 	.argument = {.name = "FILE",
-		     .help = "a file that the policy includes (its main file)",
+		     .help = "a file that the policy includes (default: its main file)",
 		     .optional = true},
 	OPTIONS(policy_edit_options),
 	.help = "change the active policy in an editor",

@@ -27,13 +27,12 @@ const struct command quarantine_command = {
 	.argument = VPORT_ARGUMENT("name of the vport"),
 	.help = "isolate a VM: drop its traffic, regardless of the policy",
 	.details =
-		"It holds for all addresses, in both directions, and active flows end. Only "
-		"connections from `management` of dfwd's configuration pass, and the frames that "
-		"the vport's "
-		"profile passes without a rule, such as ARP and DHCP.\n"
+		"A quarantine applies to all addresses and both directions, and terminates active "
+		"flows. Only connections from `management` of dfwd's configuration pass, and the "
+		"frames that the vport's profile passes without a rule, such as ARP and DHCP.\n"
 		"The vport gets the tag dfw-quarantine, which only `unquarantine` removes. The tag "
-		"stays through restarts, live migrations and `vport apply`. It goes when the vport "
-		"is deleted.",
+		"persists across restarts, live migrations and `vport apply`, until the vport is "
+		"deleted.",
 	.if_open = IF_OPEN_WARNS,
 	OPTIONS(quarantine_options),
 	.operation = "quarantine",

@@ -107,22 +107,20 @@ static const struct option_spec rules_options[] = {
 const struct command rules_command = {
 	.name = "rules",
 	.argument = {.name = "VPORT",
-		     .help = "name of the vport (the whole policy)",
+		     .help = "name of the vport (default: the whole policy)",
 		     .check = check_vport,
 		     .completion = COMPLETE_VPORT,
 		     .optional = true},
 	OPTIONS(rules_options),
 	.details =
 		"Rules are listed in the order of evaluation, the default last. Hits of previous "
-		"generations of the same rule and action are included. A rule that ends has its "
-		"time left "
-		"after its text. A rule that is only about the addresses of other machines is left "
-		"out "
-		"until it has a hit. A vport without a policy has no "
-		"rules. For a vport of another host, that host is asked.\n"
-		"Without VPORT each rule of the policy is shown once, with its hits on all "
-		"vports, in a cluster those of all hosts. VPORTS 0 means that no vport has the "
-		"rule. These hits are kept when vports are deleted or move, and across a reboot.",
+		"generations of the same rule and action are included. A temporary rule is "
+		"followed by its remaining time. A rule that is only about the addresses of other "
+		"machines is left out until it has a hit. A vport without a policy has no rules. "
+		"For a vport of another host, that host is asked.\n"
+		"Without VPORT each rule of the policy is shown once, with its hits on all vports, "
+		"in a cluster those of all hosts. VPORTS 0 means that no vport has the rule. These "
+		"hits are kept when vports are deleted or move, and across a reboot.",
 	.operation = "rules",
 	.run = run_rules,
 };

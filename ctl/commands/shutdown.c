@@ -8,8 +8,8 @@ static enum exit_status print_shutdown(const struct invocation *call,
 				       const struct shutdown_result *result)
 {
 	(void)call;
-	puts(result->detached ? "dfwd has ended; nothing is enforced any more"
-			      : "dfwd has ended; the kernel goes on enforcing");
+	puts(result->detached ? "dfwd has stopped; nothing is enforced any more"
+			      : "dfwd has stopped; the kernel keeps enforcing");
 	return EXIT_DONE;
 }
 RESULT_PRINTER(shutdown, print_shutdown);
@@ -24,11 +24,11 @@ const struct command shutdown_command = {
 	.name = "shutdown",
 	OPTIONS(shutdown_options),
 	.help = "end dfwd; enforcement goes on",
-	.details = "Returns when dfwd has ended. With --detach everything is taken out of the "
-		   "kernel: flows are lost, and nothing is filtered any more. Since Linux 6.6 "
-		   "that takes about 30 ms a device, because the kernel removes one link at a "
-		   "time. dfwctl waits until dfwd has finished. If dfwd does not run, "
-		   "`dfwd --detach` ends the enforcement.",
+	.details = "Returns when dfwd has exited. With --detach everything is removed from the "
+		   "kernel: flows are lost, and nothing is filtered any more. Since Linux 6.6 that "
+		   "takes about 30 ms a device, because the kernel removes one link at a time. "
+		   "dfwctl waits until dfwd has finished. If dfwd does not run, `dfwd --detach` "
+		   "ends the enforcement.",
 	.operation = "shutdown",
 	.print = print_shutdown_stub,
 };

@@ -289,15 +289,13 @@ const struct command status_command = {
 	.details = "The exit status is 1 if any host or the cluster has an error of PROBLEMS, such "
 		   "as an open vport, drift, or a daemon that is dead or does not answer. It is 3 "
 		   "if dfwd is not running or does not answer within 6 s. If dfwd is not running, "
-		   "open vports are named all the same. "
-
-		   "Warnings do not change the exit status. --local and --wait leave out the other "
-		   "hosts.\n"
-		   "Each host checks its own kernel within a budget of time. On a host with "
-		   "thousands of vports the result may be some seconds old, and drift may show "
-		   "only in a later call; --drift and `doctor` wait for a complete comparison.\n"
-		   "With --wait the command waits until dfwd is ready, and its exit status tells "
-		   "only that: 0, or when the time is over 3 (not running) or 1 (not ready).",
+		   "open vports are still listed. Warnings do not change the exit status. --local "
+		   "and --wait leave out the other hosts.\n"
+		   "Each host checks its own kernel within a time budget. On a host with thousands "
+		   "of vports the result may be some seconds old, and drift may show only in a "
+		   "later call; --drift and `doctor` wait for a complete comparison.\n"
+		   "With --wait the command waits until dfwd is ready, and the exit status reports "
+		   "only that: 0, or after a timeout 3 (not running) or 1 (not ready).",
 	.operation = "status",
 	.run = run_status,
 };

@@ -27,7 +27,8 @@ static const struct option_spec token_options[] = {
 	TEXT_OPTION("--tier", "TIER", "an editor's tier", .key = "tiers", .repeats = true),
 	VALUE_OPTION("--network", "NAME", check_network_name,
 		     "an editor's network, or address space", .key = "networks", .repeats = true),
-	DURATION_OPTION("--for", "TIME", "it expires after this time (90d; a group: 3650d)"),
+	DURATION_OPTION("--for", "TIME",
+			"it expires after this time (default: 90d, or 3650d for a group)"),
 	TEXT_OPTION("--certificate", "SHA256",
 		    "no secret: log in by the client certificate with this fingerprint"),
 	TEXT_OPTION("--group", "GROUP", "no secret: admit this group of the OpenID provider"),
@@ -38,21 +39,19 @@ const struct command token_add_command = {
 	.name = "token add",
 	.argument = {.name = "NAME", .help = "the user, a program, or a team", .check = check_utf8},
 	OPTIONS(token_options),
-	.details =
-		"It prints the token, which holds on all hosts. dfw keeps only its hash. A name "
-		"may have several tokens.\n"
-		"A viewer reads everything but tokens and the bytes of packets. An operator calls "
-		"every operation. A proxy only names users that have --sso.\n"
-		"With --group, the members of that group get the role when they log in by OpenID "
-		"Connect, see dfw-api(8). A member of several groups gets the highest role, and as "
-		"an editor the tiers and networks of all of them.\n"
-		"An editor changes the rules of the named tiers, and of the tiers that are "
-		"confined "
-		"to the named networks. An editor sees only these tiers, the vports that they are "
-		"confined to, and the vports in these networks. Groups, services and keys of tags "
-		"whose names begin with \"TIER-\" are the editor's, unless the rest of the policy "
-		"uses them. Every editor may use the groups and services that begin with "
-		"\"shared-\".",
+	.details = "Prints the token, which is valid on all hosts. dfw stores only its hash. A "
+		   "name may have several tokens.\n"
+		   "A viewer can read everything except tokens and packet contents. An operator "
+		   "can call every operation. A proxy only names users that have --sso.\n"
+		   "With --group, the members of that group get the role when they log in by "
+		   "OpenID Connect, see dfw-api(8). A member of several groups gets the highest "
+		   "role, and as an editor the tiers and networks of all of them.\n"
+		   "An editor changes the rules of the named tiers, and of the tiers that are "
+		   "confined to the named networks. An editor sees only these tiers, the vports "
+		   "that they are confined to, and the vports in these networks. Groups, services "
+		   "and keys of tags whose names begin with \"TIER-\" are the editor's, unless the "
+		   "rest of the policy uses them. Every editor may use the groups and services "
+		   "that begin with \"shared-\".",
 	.operation = "token-add",
 	.print = print_new_token_stub,
 };
@@ -79,8 +78,8 @@ const struct command token_revoke_command = {
 	.argument = {.name = "NAME|ID",
 		     .help = "a user, for all of their tokens; or one token",
 		     .check = check_utf8},
-	.details = "It waits until all hosts refuse the token, and names those that do not yet. "
-		   "They learn it from the cluster log.",
+	.details = "Waits until all hosts reject the token, and lists any that still accept it. "
+		   "These receive the revocation through the cluster log.",
 	.operation = "token-revoke",
 	.print = print_revoked_stub,
 };

@@ -396,7 +396,7 @@ static enum exit_status run_top(const struct invocation *call)
 static const struct option_spec top_options[] = {
 	{.name = "--view",
 	 .argument = "VIEW",
-	 .help = "begin with vports, flows, rules or drops (vports)",
+	 .help = "the initial view: vports (default), flows, rules or drops",
 	 .check = check_view},
 	TEXT_OPTION("--host", "HOST", "only that host, or all"),
 	NUMERIC_OPTION,
@@ -411,11 +411,10 @@ const struct command top_command = {
 	.help = "vports, flows, rules and drops by their rates, live",
 	.details = "Reads the kernel's maps, and needs no dfwd. In a cluster it shows all hosts, "
 		   "and the key h switches to this host and back. The options that select flows "
-		   "apply to the view of flows, and begin with it. A text that is cut ends with ~. "
-		   "The last line names hosts that do not "
-		   "answer. Keys: 1 to 4 choose the view, < and > (or left and right) the column "
-		   "to sort by, r reverses the order, / filters by text and Escape ends that, p "
-		   "pauses, arrows and pages scroll, q quits.",
+		   "apply to the view of flows, and begin with it. Truncated text ends with ~. The "
+		   "last line names hosts that do not answer. Keys: 1 to 4 choose the view, < and "
+		   "> (or left and right) the column to sort by, r reverses the order, / filters "
+		   "by text and Escape ends that, p pauses, arrows and pages scroll, q quits.",
 	.anywhere = true,
 	.run = run_top,
 };

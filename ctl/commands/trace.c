@@ -202,7 +202,7 @@ static const struct option_spec trace_options[] = {
 	END_OPTION("--from", check_utf8, "the sender"),
 	END_OPTION("--to", check_utf8, "the receiver; either end may be a host name"),
 	VALUE_OPTION("--network", "NAME", check_network_name,
-		     "the packet's network, unless the name of a vport tells it"),
+		     "the packet's network, unless a vport's name implies it"),
 	TEXT_OPTION("--service", "SERVICE", "the same as the argument", .rare = true),
 	{.name = "--flags",
 	 .argument = "FLAGS",
@@ -213,7 +213,7 @@ static const struct option_spec trace_options[] = {
 	/* clang-format off */
 	DFW_HEADER_FIELDS(FIELD_OPTION)
 	VALUE_OPTION("--vlan", "N", check_field_vlan,
-		     "the VLAN at an end that is a trunk; 0 is untagged (its lowest)"),
+		     "the VLAN at an end that is a trunk; 0 is untagged (default: lowest)"),
 	/* clang-format on */
 	FILE_OPTION(
 		"--pcap",

@@ -184,7 +184,7 @@ static const struct option_spec uplink_options[] = {
 
 const struct command uplink_add_command = {
 	.name = "uplink add",
-	.argument = DEVICE_ARGUMENT("IF", "the device that leads to the wire"),
+	.argument = DEVICE_ARGUMENT("IF", "the device that connects to the physical network"),
 	OPTIONS(uplink_options),
 	.help = "filter frames at the wire, and let packets bypass the bridge",
 	.details =

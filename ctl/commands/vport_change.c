@@ -157,14 +157,14 @@ static void print_changed_vport(const char *name, const char *done,
 		done = "unchanged";
 	printf("vport %s %s: %s\n", name, done, outlook(result));
 	if (status->local.confirm_left_s)
-		printf("it returns to monitor mode in %lld s, unless you log in anew and run "
+		printf("it returns to monitor mode in %lld s, unless you log in again and run "
 		       "`dfwctl vport confirm %s`\n",
 		       (long long)status->local.confirm_left_s, name);
 	if (streq(status->settings.type, TYPE_HOST))
 		return;
 	if (streq(done, "added") && result->now.adopts_s.value) {
-		printf("its VM runs already: for %lld s the vport adopts connections that the "
-		       "policy allows",
+		printf("its VM is already running: for %lld s the vport adopts connections that "
+		       "the policy allows",
 		       (long long)result->now.adopts_s.value);
 		if (!status->ready)
 			printf(", once there is one: `dfwctl policy apply FILE`");
@@ -312,8 +312,8 @@ RESULT_PRINTER(vport_del, print_deleted_vport);
 
 static const struct option_spec vport_add_options[] = {
 	VPORT_FIELDS(FIELD_OPTION, ADD){.name = "--moved",
-					.help = "in a cluster: the VM has come here from the host "
-						"that still has the vport"},
+					.help = "in a cluster: the VM has migrated here from the "
+						"host that still has the vport"},
 	SECONDS_OPTION(
 		"--adopt", "SECONDS",
 		"how long to pick up existing connections that the policy allows; 0: never (600 "
@@ -337,29 +337,27 @@ const struct command vport_add_command = {
 	.argument = {.name = "NAME", .help = "name of the new vport", .check = check_vport},
 	OPTIONS(vport_add_options),
 	.details =
-		"Without --dev the vport finds the tap that libvirt makes for the VM. The tap "
-		"has the MAC of the VM, but with fe as its first byte. So its name, such as "
-		"vnet3, may change at each start of the VM. Other devices need --dev.\n"
-		"The device need not exist yet. dfwd filters it as soon as it "
-		"appears. Without a policy everything is dropped; at a terminal, dfwctl asks "
-		"before it cuts off a VM that runs. A vport with an IPv6 address also owns the "
-		"link-local address derived from its MAC, unless --ip names one.\n"
-		"In a cluster, names are unique on all hosts. --moved is for a VM that moved "
-		"here without `migrate`. The vport keeps each setting that no option names. "
-		"It then denies everything until its flows have "
-		"arrived. They come from the host that had the vport, once the device is gone "
-		"there, or from a copy if that host is gone.\n"
+		"Without --dev the vport finds the tap that libvirt makes for the VM. The tap has "
+		"the MAC of the VM, but with fe as its first byte. So its name, such as vnet3, may "
+		"change at each start of the VM. Other devices need --dev.\n"
+		"The device need not exist yet. dfwd filters it as soon as it appears. Without a "
+		"policy everything is dropped; at a terminal, dfwctl asks before it cuts off a VM "
+		"that runs. A vport with an IPv6 address also owns the link-local address derived "
+		"from its MAC, unless --ip names one.\n"
+		"In a cluster, names are unique on all hosts. --moved is for a VM that moved here "
+		"without `migrate`. The vport keeps each setting that no option names. It then "
+		"denies everything until its flows have arrived. They come from the host that had "
+		"the vport, once the device is gone there, or from a copy if that host is gone.\n"
 		"Vports on different hosts with the same --share stand for the same addresses, "
-		"such as two routers or next hops of equal cost. Give these addresses to each "
-		"by --ip. Up to eight vports report every flow to each other at once. So a "
-		"connection may leave through one host and return through another, and it "
-		"survives when a host dies. `flow kill` on one ends the flow on all. Each "
-		"vport follows its own policy. TCP sequence numbers may be 16 MiB ahead of "
-		"those that a host has seen.\n"
+		"such as two routers or next hops of equal cost. Give these addresses to each by "
+		"--ip. Up to eight vports report every flow to each other at once. So a connection "
+		"may leave through one host and return through another, and it survives when a "
+		"host dies. `flow kill` on one ends the flow on all. Each vport follows its own "
+		"policy. TCP sequence numbers may be 16 MiB ahead of those that a host has seen.\n"
 		"With --type host the vport filters this host's own packets: on --dev, or else on "
-		"all devices that have no such vport, also later ones. It takes no --mac, and "
-		"follows the devices' addresses. Bridged, routed and translated packets of guests "
-		"pass. It begins with a commit-confirm, see `vport confirm`.",
+		"all devices that have no such vport, including those added later. It takes no "
+		"--mac, and follows the devices' addresses. Bridged, routed and translated packets "
+		"of guests pass. It begins with a commit-confirm, see `vport confirm`.",
 	.operation = "vport-add",
 	.run = run_vport_add,
 };
@@ -371,11 +369,11 @@ const struct command vport_set_command = {
 	.details =
 		"Only the given options change. --mac, --ip, --shared-ip, --vlan and --tag K=V "
 		"replace all values of their kind. With a + before the value they add one, and "
-		"with a - they remove one: --ip +10.0.0.7, --tag +K=V, --tag -K. The others "
-		"stay.\nIn a cluster the command goes to the vport's host, which obeys only "
-		"itself and operators' hosts.\n"
-		"In monitor mode the vport judges, counts and records all packets, but drops and "
-		"answers none, not even forged ones or those of a blocked address. `drops`, "
+		"with a - they remove one: --ip +10.0.0.7, --tag +K=V, --tag -K. The others stay.\n"
+		"In a cluster the command goes to the vport's host, which accepts changes only "
+		"locally and from hosts with the operator role.\n"
+		"In monitor mode the vport evaluates, counts and records all packets, but drops "
+		"and rejects none, not even forged ones or those of a blocked address. `drops`, "
 		"`stats` and `flow list` say \"would drop\". A denied connection is recorded once, "
 		"and ends when the vport enforces. A quarantine suspends monitor mode.",
 	.operation = "vport-set",
@@ -436,8 +434,8 @@ const struct command vport_grant_command = {
 	.argument = VPORT_ARGUMENT("name of the vport"),
 	.details = "The policy's group dfw-reserved names the tags and addresses that only an "
 		   "operator assigns, see dfw-policy(5). Run this on an operator's host, for a "
-		   "vport of a host that is no operator. It grants the name, the tags and the "
-		   "addresses that the vport has now, and prints them. It replaces an earlier "
+		   "vport of a host without the operator role. It grants the name, the tags and "
+		   "the addresses that the vport has now, and prints them. It replaces an earlier "
 		   "grant. An operator's host grants its own vports by itself, and a grant follows "
 		   "a running VM to any host. The grant of a stopped VM stays on its host.",
 	.operation = "vport-grant",

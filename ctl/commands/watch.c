@@ -122,7 +122,7 @@ static enum exit_status run_watch(const struct invocation *call)
 
 static const struct option_spec watch_options[] = {
 	NUMERIC_OPTION,
-	{.name = "--flows", .help = "flows that begin, are confirmed, live on or end"},
+	{.name = "--flows", .help = "new, confirmed, active and closed flows"},
 	{.name = "--verdicts", .help = "verdicts of rules with `log`"},
 	{.name = "--drops", .help = "blocked packets"},
 	FILTER_OPTIONS,
@@ -134,11 +134,11 @@ static const struct option_spec watch_options[] = {
 const struct command watch_command = {
 	.name = "watch",
 	OPTIONS(watch_options),
-	.help = "events as they come, until interrupted",
+	.help = "stream events until interrupted",
 	.details = "Without --flows, --verdicts and --drops all events are shown, among them "
-		   "learned addresses and those of dfwd itself. When dfwd ends, watch waits until "
-		   "it starts again. The events of other hosts come once a second, at most 4096 of "
-		   "each host; watch counts the others on stderr.",
+		   "learned addresses and those of dfwd itself. If dfwd stops, watch waits for it "
+		   "to restart. The events of other hosts come once a second, at most 4096 of each "
+		   "host; watch counts the others on stderr.",
 	.operation = "watch",
 	.run = run_watch,
 };

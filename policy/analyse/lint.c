@@ -817,7 +817,7 @@ static void report_unknown_peers(struct linter *linter, const struct rule *rule,
 		    excludes_only_vports(in ? &rule->from : &rule->to))
 			add_finding(
 				linter, LINT_WIDE, &rule->place, name,
-				"`%s not` takes in the whole internet, not only the other vports: "
+				"`%s not` includes the whole internet, not only the other vports: "
 				"write `%s any-vport, not`, or `any, not` if that is meant",
 				in ? "from" : "to", in ? "from" : "to");
 }
@@ -892,17 +892,16 @@ static void tell_linted_rule(struct linter *linter, const struct rule_record *re
 		return;
 	if (!record->used) {
 		if (record->hidden_by)
-			add_finding(linter, LINT_SHADOWED, place, name,
-				    "%s comes before it and decides all of it",
+			add_finding(linter, LINT_SHADOWED, place, name, "fully shadowed by %s",
 				    record->hidden_by->name);
 		else
 			add_finding(linter, LINT_SHADOWED, place, name,
-				    "rules before it together decide all of it");
+				    "fully shadowed by a combination of earlier rules");
 		return;
 	}
 	if (!record->needed && !record->unsure && !record->asks && !rule->resolver)
 		add_finding(linter, LINT_REDUNDANT, place, name,
-			    "without it, later rules would decide the same");
+			    "later rules give the same verdict");
 	if (record->conflict)
 		add_finding(linter, LINT_CONFLICT, place, name, "partly shadowed by %s (%s)",
 			    record->conflict->name,
@@ -913,8 +912,9 @@ static void tell_linted_rule(struct linter *linter, const struct rule_record *re
 		return;
 	timeline_rows(timeline, 0, rule->id, true, rows);
 	when = timeline_text(timeline, rows, &linter->work, &linter->arena);
-	add_finding(linter, LINT_WIDE, place, name, "%s%sit lets every address in to every service",
-		    when, when[0] ? ": " : "");
+	add_finding(linter, LINT_WIDE, place, name,
+		    "%s%sit allows inbound traffic from any address to any service", when,
+		    when[0] ? ": " : "");
 }
 
 /* Whether the group has an address, from the policy or from run time. */

@@ -128,7 +128,7 @@ static void look_at_rule(struct notes *notes, const struct rule *rule)
 		if (!all_nobody(notes, clauses[i].list))
 			continue;
 		errors_add(notes->errors, &rule->place,
-			   "rule '%s' %ss nothing: its '%s' means no vport now", rule->name,
+			   "rule '%s' %ss nothing: its '%s' currently matches no vport", rule->name,
 			   word_name(action_words, (int)rule->action), clauses[i].word);
 		return;
 	}
@@ -252,7 +252,8 @@ static int look_at_policy(void *data)
 		look_at_members(notes, &tier->applied_to);
 		if (all_nobody(notes, &tier->applied_to))
 			errors_add(notes->errors, &tier->place,
-				   "tier '%s' decides nothing: its 'applied-to' means no vport now",
+				   "tier '%s' decides nothing: its 'applied-to' currently matches "
+				   "no vport",
 				   tier->name);
 	}
 	for (size_t i = 0; i < policy->nr_rules; i++)

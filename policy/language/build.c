@@ -99,8 +99,8 @@ static void prefix_error(struct parser *parser, const struct place *place, const
 	if (error == -EDOM) {
 		prefix_parse(text, &addr, &bits);
 		parser_error(parser, place,
-			     "%s has bits behind the prefix length, write %s, or %s alone", text,
-			     prefix_format(&addr, bits, right), host);
+			     "%s has bits set beyond the prefix length, write %s, or %s alone",
+			     text, prefix_format(&addr, bits, right), host);
 	} else if (error == -ERANGE) {
 		addr_parse(host, &addr);
 		parser_error(parser, place,

@@ -185,8 +185,7 @@ static bool find_group(struct resolver *resolver, struct operand *operand)
 			     "'%.80s' is not a group, address or prefix", operand->name);
 	else if (strcmp(operand->name, "any") == 0 || strcmp(operand->name, "any-vport") == 0)
 		parser_error(resolver->parser, &operand->place,
-			     "there is no group '%s', without quotes it would be the word of the "
-			     "language",
+			     "there is no group '%s', without quotes it would be a keyword",
 			     operand->name);
 	else if (suggestion.best && is_name_with_number(operand->name, suggestion.best))
 		parser_error(resolver->parser, &operand->place,
@@ -325,7 +324,7 @@ static void walk_operand(struct resolver *resolver, struct group *group, struct 
 	 * check_names(). */
 	if (inner->has_names && group->exceptions.nr)
 		parser_error(resolver->parser, &operand->place,
-			     "group '%s': names of hosts do not go with 'not'", group->name);
+			     "group '%s': host names cannot be combined with 'not'", group->name);
 }
 
 static void walk_group(struct resolver *resolver, struct group *group, const struct place *place)
@@ -424,7 +423,7 @@ static void check_names(struct resolver *resolver, struct rule *rule,
 		if (names && (operand->negated || rule->action == DFW_ACTION_PASS))
 			parser_error(
 				resolver->parser, &operand->place,
-				"rule '%s': names of hosts go neither with 'not' nor with 'pass'",
+				"rule '%s': host names cannot be combined with 'not' or 'pass'",
 				rule->name);
 	}
 }
@@ -494,7 +493,7 @@ static void check_server_name(struct resolver *resolver, const struct rule *rule
 	if (rule->action != DFW_ACTION_ALLOW || rule->direction != RULE_OUT || rule->stateless)
 		needs = "'allow out', without 'stateless'";
 	else if (!names)
-		needs = "names of hosts, or groups with such names, and nothing else after 'to'";
+		needs = "host names, or groups of host names, and nothing else after 'to'";
 	else if (traffic && (traffic->any || traffic->others.nr || traffic->helpers[0].kind ||
 			     traffic->ports[PORTS_UDP].given || traffic->ports[PORTS_SCTP].given))
 		needs = "services of TCP alone, without helpers";
@@ -582,15 +581,15 @@ static void resolve_rule(struct resolver *resolver, struct rule *rule)
 		check_server_name(resolver, rule);
 	if (rule->private_addresses && (!rule->names || rule->action != DFW_ACTION_ALLOW))
 		parser_error(parser, &rule->place,
-			     "rule '%s': private-addresses needs 'allow' and names of hosts",
+			     "rule '%s': private-addresses needs 'allow' and host names",
 			     rule->name);
 	if (rule->action != DFW_ACTION_ALLOW && (rule->limit || rule->max_flows))
 		parser_error(parser, &rule->place,
-			     "rule '%s': %s counts flows, so it goes with 'allow' only", rule->name,
+			     "rule '%s': %s counts flows, so it requires 'allow'", rule->name,
 			     rule->limit ? "limit" : "max-flows");
 	if (rule->stateless && rule->max_flows)
 		parser_error(parser, &rule->place,
-			     "rule '%s': a stateless rule makes no flows for max-flows to count",
+			     "rule '%s': a stateless rule creates no flows for max-flows to count",
 			     rule->name);
 }
 
@@ -645,8 +644,8 @@ static void check_tiers(struct resolver *resolver)
 		if (tier == implicit || file_is_followed(tier->place.file))
 			continue;
 		parser_error(resolver->parser, &implicit->place,
-			     "a rule stands outside of the tiers, but the policy has tiers: put it "
-			     "into one, '%s' for example",
+			     "a rule is outside the tiers, but the policy has tiers: put it into "
+			     "one, '%s' for example",
 			     tier->name);
 		break;
 	}

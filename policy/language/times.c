@@ -80,8 +80,8 @@ void build_for(struct parser *parser, const struct place *place, const char *tex
 	times->for_text = arena_strdup(&parser->policy->arena, text);
 	if (duration_parse(text, &times->for_ns) < 0 || times->for_ns < NS_PER_SECOND)
 		parser_error(parser, place,
-			     "'%.80s' is not a time for a rule to hold; write for example 90s, "
-			     "10m, 2h or 3d",
+			     "'%.80s' is not a valid rule lifetime; write for example 90s, 10m, 2h "
+			     "or 3d",
 			     text);
 }
 

@@ -31,7 +31,7 @@ one_ca() {
     ctl_on a api certificate "$TMP/b.pem" --name 127.0.0.1 >/dev/null &&
         background api-b exec nsenter --net="/run/netns/${HOST_SPACE[b]}" \
             "$DFWCTL" -i "${HOST_INSTANCE[b]}" api start --foreground --cert "$TMP/b.pem" &&
-        until_true 60 at_b vport show far && refuses 2 "only reads" at_b vport del far &&
+        until_true 60 at_b vport show far && refuses 2 "read-only" at_b vport del far &&
         pid_end "$LAST" TERM
 }
 it "a host without the CA serves with a certificate from it; as no operator, it only reads" one_ca

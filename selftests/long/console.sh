@@ -201,8 +201,9 @@ warns() {
 it "the review names the active and the past flows that a change would end" warns
 lints() {
     drafts 'one: drop service tcp 7002\ntwo: reject service tcp 7002' &&
-        shows "seen/one comes before it" ".CodeMirror .remark.warn" && press "Review the change" &&
-        press Apply button.primary && shows "seen/one comes before it" .tier &&
+        shows "fully shadowed by seen/one" ".CodeMirror .remark.warn" &&
+        press "Review the change" &&
+        press Apply button.primary && shows "fully shadowed by seen/one" .tier &&
         view "policy?unused=86400000" && holds "!the('.tier tr', '7002')" &&
         view "policy?unused=Infinity" && shows "no hits" .tier && shows shadowed .remark &&
         holds "the('.tier tr', '7002') && !the('.tier tr', 'redis')" && picture lint &&

@@ -85,7 +85,7 @@ revoked() {
         ctl token revoke staff >out && refuses 1 "log in first" as vera vport list
 }
 it "a revoked group loses its role at once, also in running sessions" revoked
-prolonged() { post login "{\"token\": \"$(session_of ed)\"}" | grep -q "cannot begin another"; }
+prolonged() { post login "{\"token\": \"$(session_of ed)\"}" | grep -q "cannot create another"; }
 it "a session cannot be traded for a newer one" prolonged
 logout() {
     local session

@@ -147,7 +147,7 @@ plain_json() {
         "^(host|hosts|slot|uuid|epoch|ifindex|who|time|since|first|last|frame)$|" +
         "^(past_since|past_hosts|reported_by)$|_(ms|us|s|bps|at)$") | not))
         elif type == "array" then map(select(type != "string" or (test("begins only at") | not)))
-        elif type == "string" then gsub("# [^\n]*(remember since|begins only at)[^\n]*\n"; "")
+        elif type == "string" then gsub("# [^\n]*(history starts at|begins only at)[^\n]*\n"; "")
         else . end)' | sed -E "s/${ID}[a-d]/INSTANCE/g; $EVIDENCE"
 }
 
@@ -367,7 +367,7 @@ long_lists() {
     printf '%s\n' 10.1.{0..5}.{1..200} >addresses
     ctl_on a -j vport apply many --host b --dry-run --prune |
         jq -e '(.added | length) == 250 and .removed == ["vm2"]' >/dev/null &&
-        [[ $(ctl_on a block --file addresses) == "1200 blocked, 1200 blocked now" ]] &&
+        [[ $(ctl_on a block --file addresses) == "1200 blocked, 1200 blocked in total" ]] &&
         works b unblock --file addresses && not blocked_on c
 }
 on_hosts it "lists that are longer than a request between hosts arrive whole" long_lists

@@ -38,7 +38,7 @@ told() {
         ctl policy history | grep -q "not confirmed, went back to 1" &&
         ctl policy show | cmp -s - "$TMP/7000.dfw" &&
         ctl policy show 2 | cmp -s - "$TMP/7001.dfw" &&
-        refuses 2 "no confirmation" ctl policy confirm
+        refuses 2 "not awaiting confirmation" ctl policy confirm
 }
 it "history says so, with author and reason; the texts of both can be read" told
 

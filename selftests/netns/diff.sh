@@ -72,7 +72,7 @@ it "once applied, that connection stands still, and the others go on" true_
 rollback_told() {
     ctl -j policy rollback --dry-run >"$TMP/diff" &&
         changes '.changes | any(.service == "tcp 7001" and .after.rule == "test/http")' &&
-        ctl policy rollback --dry-run 2 >"$TMP/words" && grep -q "^no packet" "$TMP/words" &&
+        ctl policy rollback --dry-run 2 >"$TMP/words" && grep -q "^no effect" "$TMP/words" &&
         [[ $(generation) == 2 ]] || because "${FAIL_REASON:-$(cat "$TMP/words")}"
 }
 it "rollback --dry-run does the same for an earlier policy, and changes nothing" rollback_told
@@ -118,7 +118,7 @@ same() {
         "web: allow in from 10.77.0.0/25, 10.77.0.128/25 to vport vm1 service tcp 7000" \
         "names: allow in to vport vm2 service udp 53" "}" "default in drop" "default out allow" \
         >"$TMP/same.dfw"
-    [[ $(ctl policy diff "$THEN" "$TMP/same.dfw") == "no packet gets another verdict" ]] ||
+    [[ $(ctl policy diff "$THEN" "$TMP/same.dfw") == "no effect on traffic" ]] ||
         because "$(ctl policy diff "$THEN" "$TMP/same.dfw")"
 }
 it "a policy that is only written differently shows no change" same

@@ -101,7 +101,7 @@ nft_json() {
     ctl import nft --vport '*' "$TMP/rules.json" --output "$TMP/other" 2>"$TMP/out" ||
         because "$(cat "$TMP/out")" || return 1
     ctl policy diff "$TMP/imported" "$TMP/other" >"$TMP/out"
-    [[ $(cat "$TMP/out") == "no packet gets another verdict" ]] || because "$(cat "$TMP/out")"
+    [[ $(cat "$TMP/out") == "no effect on traffic" ]] || because "$(cat "$TMP/out")"
 }
 it "nft's JSON makes a policy that decides the same" nft_json
 

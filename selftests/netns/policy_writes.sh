@@ -112,7 +112,7 @@ promoted() {
     until_true 60 says_no "staged" ctl_on b "${@: -1}" && says . policy stage "$TMP/7001" &&
         in_status "^staged policy .*/7001" "$@" && shows "$TMP/7001" --staged &&
         says "rolled back in 1h unless" stage promote --confirm 1h &&
-        in_status "^unconfirmed .* is rolled back in" "$@" &&
+        in_status "^unconfirmed .* will be rolled back in" "$@" &&
         refuses 1 "no policy is staged" ctl_on b stage show &&
         refuses 2 "waits for its confirmation" ctl_on b rule add drop out &&
         says "rolled back in 1s unless" rule add drop out --confirm 1s &&

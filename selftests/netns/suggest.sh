@@ -27,7 +27,7 @@ must "the active flows make a policy, which is valid" made
 says() {
     grep -q 'allow from web to db service postgresql' "$TMP/made.dfw" &&
         grep -q "allow in from host-$WIRE_IP to web service http" "$TMP/made.dfw" &&
-        grep -q 'Made of 2 answered flows' "$TMP/made.dfw" &&
+        grep -q 'Generated from 2 answered flows' "$TMP/made.dfw" &&
         not grep -q 5433 "$TMP/made.dfw" || because "$(cat "$TMP/made.dfw")"
 }
 it "with groups by name, a rule for each service, and its evidence" says

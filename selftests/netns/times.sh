@@ -63,7 +63,7 @@ it "an unknown time zone is an error" no_zone
 blocks() {
     policy "a: allow in service tcp 7000" && talk victim "$WIRE" "${VM_IP[1]}" 7000 &&
         from "$OTHER" 7000 &&
-        [[ $(ctl block "$OTHER" "$WIRE_IP") == "2 blocked, 2 blocked now" ]] &&
+        [[ $(ctl block "$OTHER" "$WIRE_IP") == "2 blocked, 2 blocked in total" ]] &&
         not_from "$OTHER" 7000 && silent victim &&
         no_ping "${VM[1]}" "$OTHER" &&
         ctl unblock "$WIRE_IP" 192.0.2.1 && from "$WIRE_IP" 7000 && not_from "$OTHER" 7000
@@ -123,7 +123,7 @@ it "so does a quarantine" isolates unquarantine quarantine-out quarantine vm1
 linted() {
     ctl block "$OTHER" && ctl policy lint active >"$TMP/out" 2>&1
     not grep -q "dfw/\|dfw-blocked" "$TMP/out" &&
-        ctl policy diff active "$TMP/policy.dfw" | grep -q "no packet" ||
+        ctl policy diff active "$TMP/policy.dfw" | grep -q "no effect" ||
         because "$(cat "$TMP/out")"
 }
 it "policy lint and diff do not complain about a block" linted

@@ -146,7 +146,7 @@ static void test_states(void)
 		CHECK(shows("-j policy diff active " POLICY_FILE, "{'profiles':['vm1']}"));
 		CHECK(shows("-j policy lint " POLICY_FILE, "{'findings':[]}"));
 		CHECK(does("policy stage " POLICY_FILE) && !reaches(20, 1, 25));
-		CHECK(shows("stage report", "vm1: the profile has other settings"));
+		CHECK(shows("stage report", "vm1: the profile has different settings"));
 		CHECK(does("stage promote") && reaches(20, 1, 25));
 		CHECK(does("policy stage " POLICY_FILE));
 		CHECK(shows("-j stage report", "{'profiles':[],'ends':0}"));

@@ -132,9 +132,8 @@ static const struct {
 	 " \"tiers\": [{\"name\": \"t\", \"rules\": [{\"name\": \"r\"}, {\"name\": \"q\", "
 	 "\"action\": \"alow\","
 	 " \"from\": [], \"limit\": {\"burst\": 5}}, 7]}]}",
-	 "a.dfw: groups[0].members[0]: 10.0.0.1/8 has bits behind the prefix length, write "
-	 "10.0.0.0/8, or "
-	 "10.0.0.1 alone\n"
+	 "a.dfw: groups[0].members[0]: 10.0.0.1/8 has bits set beyond the prefix length, write "
+	 "10.0.0.0/8, or 10.0.0.1 alone\n"
 	 "a.dfw: groups[0].members[1].vport: this is a string, not a number\n"
 	 "a.dfw: groups[0].members[3]: any and any_vport must be true, in a rule, and without "
 	 "'not'\n"

@@ -38,11 +38,11 @@ static const struct bad bads[] = {
 	 "a.dfw:1:44: '::1-::1::2' is not a range of two whole addresses, such as "
 	 "10.0.0.5-10.0.0.20\n"},
 	{"host bits behind a prefix are refused, v4", "group a { 10.0.0.1/8 }\n",
-	 "a.dfw:1:11: 10.0.0.1/8 has bits behind the prefix length, write 10.0.0.0/8, or 10.0.0.1 "
-	 "alone\n"},
+	 "a.dfw:1:11: 10.0.0.1/8 has bits set beyond the prefix length, write 10.0.0.0/8, or "
+	 "10.0.0.1 alone\n"},
 	{"host bits behind a prefix are refused, v6", "group a { 2001:db8::1/32 }\n",
-	 "a.dfw:1:11: 2001:db8::1/32 has bits behind the prefix length, write 2001:db8::/32, or "
-	 "2001:db8::1 alone\n"},
+	 "a.dfw:1:11: 2001:db8::1/32 has bits set beyond the prefix length, write 2001:db8::/32, "
+	 "or 2001:db8::1 alone\n"},
 	{"a prefix longer than its family is refused", "group a { 10.0.0.0/33, ::/129 }\n",
 	 "a.dfw:1:11: '10.0.0.0/33' is too long a prefix, an IPv4 prefix has at most 32 bits\n"
 	 "a.dfw:1:24: '::/129' is too long a prefix, an IPv6 prefix has at most 128 bits\n"},
@@ -72,12 +72,11 @@ static const struct bad bads[] = {
 	 "group d { tag x, not ::1 }\ngroup e { d }\nr: allow applied-to e\ngroup f { d, not f }\n",
 	 "a.dfw:1:7: group 'a' has only exceptions: add the members that they are taken from, such "
 	 "as 0.0.0.0/0 and ::/0\n"
-	 "a.dfw:2:16: group 'b': names of hosts do not go with 'not'\n"
-	 "a.dfw:3:21: group 'c': names of hosts do not go with 'not'\n"
+	 "a.dfw:2:16: group 'b': host names cannot be combined with 'not'\n"
+	 "a.dfw:3:21: group 'c': host names cannot be combined with 'not'\n"
 	 "a.dfw:7:18: group 'f' contains itself: f -> f\n"
 	 "a.dfw:6:21: applied-to names vports, and group 'e' excepts addresses: except the vports "
-	 "by "
-	 "name or tag\n"},
+	 "by name or tag\n"},
 	{"a group in itself is a cycle", "group a { a }\n",
 	 "a.dfw:1:11: group 'a' contains itself: a -> a\n"},
 	{"a cycle of services is reported by its names", "service a { b }\nservice b { a }\n",
@@ -91,9 +90,8 @@ static const struct bad bads[] = {
 	 "a.dfw:8:6: tier 't' is defined twice, first at a.dfw:5:6\n"
 	 "a.dfw:6:2: rule 'r' is defined twice, first at a.dfw:5:10\n"},
 	{"rules stand in tiers, or all outside", "r: allow\ntier t { }\n",
-	 "a.dfw:1:1: a rule stands outside of the tiers, but the policy has tiers: put it into "
-	 "one, "
-	 "'t' for example\n"},
+	 "a.dfw:1:1: a rule is outside the tiers, but the policy has tiers: put it into one, 't' "
+	 "for example\n"},
 	{"ids that collide are refused", "tier t { adhhmp: allow; xuuyna: allow }\n",
 	 "a.dfw:1:25: rules 't/adhhmp' and 't/xuuyna' have the same id 4036866276, give one "
 	 "another "
@@ -137,8 +135,8 @@ static const struct bad bads[] = {
 	 "a.dfw:1:21: unexpected '}', expected end of file or end of line\n"},
 	{"a string ends on its line", "group a { vport \"x }\ngroup b { 10.0.0.1/8 }\n",
 	 "a.dfw:1:17: a string ends with '\"' on its own line; in it write \\\" and \\\\\n"
-	 "a.dfw:2:11: 10.0.0.1/8 has bits behind the prefix length, write 10.0.0.0/8, or 10.0.0.1 "
-	 "alone\n"},
+	 "a.dfw:2:11: 10.0.0.1/8 has bits set beyond the prefix length, write 10.0.0.0/8, or "
+	 "10.0.0.1 alone\n"},
 	{"a word is cut between its characters, or a '?' replaces a partial one",
 	 "r: allow in "
 	 "\xe2\x82\xac\xe2\x82\xac\xe2\x82\xac\xe2\x82\xac\xe2\x82\xac\xe2\x82\xac\xe2\x82\xac"
@@ -197,15 +195,15 @@ static const struct bad bads[] = {
 	 " ethertype cfm; ethertype fcoe; ethertype roce; ethertype lldp; ethertype eapol\n}\n",
 	 "a.dfw:3:75: a profile lets 8 EtherTypes pass, not more\n"},
 	{"limits go with allow", "r: drop limit 5/second\ns: reject max-flows 3\n",
-	 "a.dfw:1:1: rule 'r': limit counts flows, so it goes with 'allow' only\n"
-	 "a.dfw:2:1: rule 's': max-flows counts flows, so it goes with 'allow' only\n"},
+	 "a.dfw:1:1: rule 'r': limit counts flows, so it requires 'allow'\n"
+	 "a.dfw:2:1: rule 's': max-flows counts flows, so it requires 'allow'\n"},
 	{"server-name needs allow out, names and TCP",
 	 "a: drop out to fqdn a.test service https server-name\n"
 	 "b: allow out to fqdn a.test, 10.0.0.1 service https server-name\n"
 	 "c: allow out to fqdn a.test service dns server-name\n",
 	 "a.dfw:1:1: rule 'a': server-name needs 'allow out', without 'stateless'\n"
-	 "a.dfw:2:1: rule 'b': server-name needs names of hosts, or groups with such names, and "
-	 "nothing else after 'to'\n"
+	 "a.dfw:2:1: rule 'b': server-name needs host names, or groups of host names, and nothing "
+	 "else after 'to'\n"
 	 "a.dfw:3:1: rule 'c': server-name needs services of TCP alone, without helpers\n"},
 	{"a limit is per second and per source", "r: allow limit 5/minute per port\n", NULL},
 	{"each option of a limit may appear only once",

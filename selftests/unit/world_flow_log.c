@@ -293,7 +293,7 @@ static void test_users(void)
 				    "(rsync) 1 Sun*drop by default in"));
 		CHECK(dry_run_shows(NEEDED PAYS, "-j", "{'past':[{'dport':873}]}"));
 		CHECK(dry_run_shows(NEEDED PAYS "c: allow in service rsync\n", "",
-				    "no remembered traffic would have been blocked"));
+				    "no recorded traffic would have been blocked"));
 	}
 	TEST("it follows schedules and host names")
 	{
@@ -322,7 +322,7 @@ static void test_users(void)
 				!strstr(text, "service telnet"),
 			"policy suggest"));
 		CHECK(dry_run_shows(text, "-j", "{'past':[]}"));
-		CHECK(shows("policy suggest --since 1d", "Made of 0 "));
+		CHECK(shows("policy suggest --since 1d", "Generated from 0 "));
 	}
 	TEST("a suggestion for some vports binds only those")
 	{
@@ -381,7 +381,7 @@ static void test_harm(void)
 	TEST("less than a week of history is complete for no dry run and no suggestion")
 	{
 		CHECK(dry_run_shows("t: drop in service udp 515\n" OPEN, "",
-				    "no remembered*all hosts remember since 2*"
+				    "no recorded*the flow history starts at 2*"
 				    "incomplete: host h0: the flow log begins only at 2"));
 		CHECK(dry_run_shows("t: drop in service udp 515\n" OPEN, "-j",
 				    "{'past_complete':false,'past_hosts':[{'host':'h0','gaps':"
@@ -432,7 +432,7 @@ static void test_harm(void)
 		CHECK(shows("-j flow history --port 9101", "{'complete':true}"));
 		CHECK(shows("-j flow history --addr 10.77.0.100", "{'complete':false}"));
 		CHECK(dry_run_shows("t: drop in service udp 515\n" OPEN, "",
-				    "incomplete: *6 flows are summed with others"));
+				    "incomplete: *6 flows were aggregated"));
 		CHECK(shows("policy suggest",
 			    "10.77.0.0/24, *wider than the traffic *from net-10.77.0.0 to web"));
 	}
@@ -497,7 +497,7 @@ static void test_limits(void)
 			on(2);
 			CHECK(floods(600) && vm_calls_vm(2, 3, 9004));
 		}
-		CHECK(shows("flow history --local", "(many)*incomplete: *summed with others"));
+		CHECK(shows("flow history --local", "(many)*incomplete: *were aggregated"));
 		CHECK(database_bytes() > 0 && database_bytes() < 400 << 10);
 		CHECK(has_rows("--local --port 9004", "{'from':{'name':'vm2'},'flows':3}"));
 		CHECK(has_rows("--local --port 9003", "{'flows':1}"));
@@ -530,7 +530,7 @@ static void test_limits(void)
 		CHECK(writes(DATABASE,
 			     "This is no database, although it is long enough for a header."
 			     "This is no database, although it is long enough for a header."));
-		CHECK(is_called(20, 3, 9007) && shows("flow history --local", "put aside"));
+		CHECK(is_called(20, 3, 9007) && shows("flow history --local", "set aside"));
 		CHECK(is_called(20, 3, 9007) && has_rows("--local", "{'dport':9007,'flows':1}"));
 		CHECK(access(DATABASE ".damaged", F_OK) == 0);
 		CHECK(dry_run_shows(

@@ -309,7 +309,7 @@ static void test_list(void)
 		      fails("block --replace --file " LIST_FILE, 2, "no address is given"));
 		CHECK(writes(LIST_FILE, "10.77.0.20\n<html>\n") &&
 		      fails("block --replace --file " LIST_FILE, 2, "list:2: '<html>'"));
-		CHECK(fails("block --replace --follow", 2, "exclude each other"));
+		CHECK(fails("block --replace --follow", 2, "mutually exclusive"));
 		CHECK(fails("group add nosuch --replace 10.0.0.1", 2, "nosuch"));
 		CHECK(reaches(20, 1, 80) && !reaches(21, 1, 80));
 	}

@@ -141,7 +141,7 @@ static void test_resolvers(void)
 	TEST("diff tells of other resolvers, although the same queries pass")
 	{
 		CHECK(applies_all(ASK_ANY TRUST REPO));
-		CHECK(differs(TRUST ASK_ANY REPO, "no packet gets another verdict"));
+		CHECK(differs(TRUST ASK_ANY REPO, "no effect on traffic"));
 		CHECK(differs(ASK_ANY REPO, "{'changes':[],'resolvers':['vm1']}"));
 		CHECK(differs(ASK_ANY REPO, "vm1: other resolvers are trusted"));
 	}

@@ -1030,7 +1030,7 @@ static void test_cluster(void)
 		on(1);
 		CHECK(calls(tokens[OPERATOR], "vport-list", "{}") == DFW_DONE);
 		calls(tokens[OPERATOR], "vport-del", "{'name':'vm3'}");
-		CHECK(or_show(is_forbidden() && strstr(printed, "no operator"), "vport-del"));
+		CHECK(or_show(is_forbidden() && strstr(printed, "read-only"), "vport-del"));
 		CHECK(fails("token add mallory --role operator", 2, "operator"));
 		CHECK(fails("token revoke olga", 2, "operator"));
 	}
