@@ -58,7 +58,8 @@ static const char add_to_sum[] =
 static const char insert_sum[] =
 	"INSERT INTO sums VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)";
 static const char count_peers[] =
-	"SELECT count(*) FROM (SELECT 1 FROM sums" OF_SERVICE " LIMIT 256)";
+	"SELECT count(*) FROM (SELECT DISTINCT peer, address, name FROM sums" OF_SERVICE
+	" LIMIT 256)";
 static const char count_services[] =
 	"SELECT count(*) FROM (SELECT DISTINCT proto, port FROM sums" OF_CLASS ")";
 

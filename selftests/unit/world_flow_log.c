@@ -425,6 +425,17 @@ static void test_harm(void)
 		CHECK(shows("policy suggest --by tag:version", "to x-1.2.3.4 service postgres") &&
 		      !strstr(printed, "wider"));
 	}
+	TEST("a client counts once towards the limit on peers, whichever rules have allowed it")
+	{
+		for (int peer = 100; peer < 160; peer++)
+			CHECK(is_called(peer, 3, 9102));
+		CHECK(shows("-j flow history --addr 10.77.0.159", "{'complete':true}"));
+		CHECK(enforces_everywhere("other: allow in service tcp 9102\n" OPEN));
+		for (int peer = 100; peer < 110; peer++)
+			CHECK(is_called(peer, 3, 9102));
+		CHECK(shows("-j flow history --addr 10.77.0.109", "{'complete':true}"));
+		CHECK(enforces_everywhere(OPEN));
+	}
 	TEST("peers that are summed by prefix make a dry run incomplete, and a suggestion wider")
 	{
 		for (int peer = 100; peer < 170; peer++)
