@@ -29,22 +29,32 @@ static bool has(struct value object, const char *key)
 	return json_object_get(object.json, key);
 }
 
+/* Returns the path of a value within `outer`. Every value gets one, so this avoids printf(). */
+static const char *inner_path(struct value outer, const char *separator, const char *step)
+{
+	const size_t length = strlen(outer.place.path) + strlen(separator) + strlen(step);
+	char *path = arena_alloc(arena_of(outer), length + 1);
+
+	strcpy(stpcpy(stpcpy(path, outer.place.path), separator), step);
+	return path;
+}
+
 static struct value member(struct value object, const char *key)
 {
 	struct value inner = {object.parser, json_object_get(object.json, key), object.place};
-	const char *path = object.place.path;
 
 	if (inner.json)
-		inner.place.path =
-			arena_printf(arena_of(object), "%s%s%s", path, *path ? "." : "", key);
+		inner.place.path = inner_path(object, *object.place.path ? "." : "", key);
 	return inner;
 }
 
 static struct value element(struct value array, size_t index)
 {
 	struct value inner = {array.parser, json_array_get(array.json, index), array.place};
+	char step[24];
 
-	inner.place.path = arena_printf(arena_of(array), "%s[%zu]", array.place.path, index);
+	snprintf(step, sizeof(step), "[%zu]", index);
+	inner.place.path = inner_path(array, "", step);
 	return inner;
 }
 

@@ -30,6 +30,8 @@ static bool is_utf8(const char *text)
 {
 	size_t length;
 
+	while (*text >= ' ' && *text <= '~')
+		text++;
 	for (size_t left = strlen(text); left; left -= length, text += length) {
 		length = character_length((const unsigned char *)text, left);
 		if (!length)

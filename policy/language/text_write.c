@@ -3,6 +3,7 @@
 #include <ctype.h>
 #include <errno.h>
 #include <inttypes.h>
+#include <stdio_ext.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -13,6 +14,16 @@
 #include "text_write.h"
 #include "util.h"
 #include "words.h"
+
+/* Like open_memstream(), but without the lock that each of the many small writes would take. */
+static FILE *open_text(char **text, size_t *bytes)
+{
+	FILE *out = open_memstream(text, bytes);
+
+	if (out)
+		__fsetlocking(out, FSETLOCKING_BYCALLER);
+	return out;
+}
 
 static void write_quoted(FILE *out, const char *text)
 {
@@ -131,7 +142,7 @@ static void write_operand(FILE *out, const struct operand *operand)
 int group_member_text(const struct group *group, size_t n, char **text)
 {
 	size_t bytes;
-	FILE *out = open_memstream(text, &bytes);
+	FILE *out = open_text(text, &bytes);
 
 	if (!out)
 		return -ENOMEM;
@@ -376,7 +387,7 @@ static void write_profiles(FILE *out, const struct policy *policy)
 	}
 }
 
-/* Ends an open_memstream() of *text. After an error *text is NULL. */
+/* Ends an open_text() of *text. After an error *text is NULL. */
 static int finish_text(FILE *out, char **text)
 {
 	bool failed = ferror(out);
@@ -391,7 +402,7 @@ static int finish_text(FILE *out, char **text)
 int policy_to_text(const struct policy *policy, char **text)
 {
 	size_t bytes = 0;
-	FILE *out = open_memstream(text, &bytes);
+	FILE *out = open_text(text, &bytes);
 
 	if (!out)
 		return -ENOMEM;
@@ -417,11 +428,23 @@ const char *model_text(struct arena *arena, const struct policy *model)
 	return arena_strdup(arena, text);
 }
 
+const char *model_tier_head_text(struct arena *arena, const struct tier *tier)
+{
+	_cleanup_free_ char *text = NULL;
+	size_t bytes;
+	FILE *out = must_have(open_text(&text, &bytes));
+
+	write_head(out, "tier", tier->name, tier);
+	if (finish_text(out, &text) < 0)
+		out_of_memory();
+	return arena_strdup(arena, text);
+}
+
 const char *model_rule_text(struct arena *arena, const struct rule *rule)
 {
 	_cleanup_free_ char *text = NULL;
 	size_t bytes;
-	FILE *out = must_have(open_memstream(&text, &bytes));
+	FILE *out = must_have(open_text(&text, &bytes));
 
 	write_rule(out, rule);
 	if (finish_text(out, &text) < 0)
@@ -433,7 +456,7 @@ const char *model_operand_text(struct arena *arena, const struct operand *operan
 {
 	_cleanup_free_ char *text = NULL;
 	size_t bytes;
-	FILE *out = must_have(open_memstream(&text, &bytes));
+	FILE *out = must_have(open_text(&text, &bytes));
 
 	write_operand(out, operand);
 	if (finish_text(out, &text) < 0)
@@ -445,7 +468,7 @@ const char *model_item_text(struct arena *arena, const struct service_item *item
 {
 	_cleanup_free_ char *text = NULL;
 	size_t bytes;
-	FILE *out = must_have(open_memstream(&text, &bytes));
+	FILE *out = must_have(open_text(&text, &bytes));
 
 	write_item(out, item);
 	if (finish_text(out, &text) < 0)
@@ -576,7 +599,7 @@ int policy_rule_text(const struct policy *policy, uint32_t rule_id, char **text)
 
 	if (!rule && !in && rule_id != policy_rule_id("default", "out"))
 		return -ENOENT;
-	out = open_memstream(text, &bytes);
+	out = open_text(text, &bytes);
 	if (!out)
 		return -ENOMEM;
 	if (rule)
@@ -610,7 +633,7 @@ int policy_rule_texts(const struct policy *policy, uint32_t generation,
 	_cleanup_free_ char *line = NULL;
 	size_t bytes;
 	/* One stream serves all rules: opening it takes as long as writing a rule. */
-	_cleanup_fclose_ FILE *out = to ? open_memstream(&line, &bytes) : NULL;
+	_cleanup_fclose_ FILE *out = to ? open_text(&line, &bytes) : NULL;
 	int r = out ? 0 : -ENOMEM;
 
 	*texts = to;

@@ -9,6 +9,8 @@
 
 /* Like policy_to_text(). Only the lists of definitions and the defaults need to be set. */
 const char *model_text(struct arena *arena, const struct policy *model);
+/* Returns a tier's first line, with the opening brace and the newline. */
+const char *model_tier_head_text(struct arena *arena, const struct tier *tier);
 /* Returns a rule without its name. */
 const char *model_rule_text(struct arena *arena, const struct rule *rule);
 /* Returns one source or destination, such as "not tag env=prod". */
