@@ -6,7 +6,6 @@
  * depends only on the objects, so all hosts decide alike. */
 #include "loop.h"
 #include "policy/compile/shares.h"
-#include "policy/language/text_write.h"
 
 #define MAX_LISTED 20 /* `dfwctl quota` shows so many of the largest objects */
 
@@ -20,54 +19,6 @@
 static bool adds_up(enum quota_resource resource)
 {
 	return quota_limits[resource].pooled || resource == QUOTA_RULES;
-}
-
-static size_t text_bytes(const struct policy *model)
-{
-	_cleanup_arena_ struct arena arena = {};
-
-	return strlen(model_text(&arena, model));
-}
-
-/* Takes a definition's cost out of that of the tiers, since other objects may share it. `alone` is
- * a policy of only that definition. */
-static void add_definition(struct arena *arena, struct policy_fragment *fragment, const char *key,
-			   const struct policy *alone)
-{
-	struct definition_cost *definition = list_push(arena, &fragment->definition_costs);
-	struct quota_amounts *rest = &fragment->tiers_cost;
-
-	definition->key = key;
-	list_for_each (group, &alone->groups) {
-		definition->group = (*group)->name;
-		definition->cost = quota_group_use(*group);
-	}
-	for (enum quota_resource i = 0; i < QUOTA_RESOURCES; i++)
-		rest->of[i] -= MIN(rest->of[i], definition->cost.of[i]);
-	definition->cost.of[QUOTA_TEXT_BYTES] = text_bytes(alone);
-}
-
-int follow_count_costs(struct arena *arena, const struct policy *policy,
-		       struct policy_fragment *fragment)
-{
-	const struct quota_request request = {.policy = policy, .stop_at = quota_object_share()};
-	const int r = quota_measure(&request, &fragment->tiers_cost);
-	const struct policy *model = fragment->model;
-
-	if (r < 0)
-		return fail_errno(r, "cannot compile them");
-	list_for_each (group, &model->groups)
-		add_definition(arena, fragment, arena_printf(arena, "group %s", (*group)->name),
-			       &(struct policy){.groups = {.items = group, .nr = 1}});
-	list_for_each (service, &model->services)
-		add_definition(arena, fragment, arena_printf(arena, "service %s", (*service)->name),
-			       &(struct policy){.services = {.items = service, .nr = 1}});
-	list_for_each (profile, &model->profiles)
-		add_definition(arena, fragment, arena_printf(arena, "profile %s", (*profile)->name),
-			       &(struct policy){.profiles = {.items = profile, .nr = 1}});
-	fragment->tiers_cost.of[QUOTA_TEXT_BYTES] =
-		text_bytes(&(struct policy){.tiers = model->tiers});
-	return 0;
 }
 
 struct account {
@@ -90,7 +41,7 @@ static struct quota_amounts price_of(const struct account *account,
 {
 	struct quota_amounts sum = fragment->tiers_cost;
 
-	list_for_each (definition, &fragment->definition_costs) {
+	list_for_each (definition, &fragment->definitions) {
 		struct quota_amounts cost = definition->cost;
 		uint64_t nr_payers = 1;
 
@@ -112,7 +63,7 @@ static void pay(struct account *account, const struct policy_fragment *fragment)
 
 	for (enum quota_resource i = 0; i < QUOTA_RESOURCES; i++)
 		account->used.of[i] += price.of[i];
-	list_for_each (definition, &fragment->definition_costs)
+	list_for_each (definition, &fragment->definitions)
 		string_set_add(&account->paid, definition->key);
 }
 
@@ -120,7 +71,7 @@ static void pay(struct account *account, const struct policy_fragment *fragment)
  * fallback. */
 static void reserve(struct account *account, const struct tracked_object *object)
 {
-	list_for_each (definition, &object->policy->definition_costs)
+	list_for_each (definition, &object->policy->definitions)
 		++*dict_ensure(&account->nr_users, definition->key, free);
 	if (object->fallback)
 		pay(account, object->fallback);

@@ -17,19 +17,32 @@
 
 /* ---- Objects --------------------------------------------------------------------------------- */
 
-/* The capacity that a group, service or profile takes. Several objects may share one. */
-struct definition_cost {
+/* A group, service or profile. Several objects may share one. */
+struct fragment_definition {
+	enum definition_kind { DEFINES_GROUP, DEFINES_SERVICE, DEFINES_PROFILE } kind;
 	const char *key;   /* its kind and name */
 	const char *group; /* its name, if it is a group */
+	const char *text;
 	struct quota_amounts cost;
 };
 
-/* A valid policy of one object. */
+struct fragment_rule {
+	const char *name;
+	const char *text; /* without the name */
+};
+
+struct fragment_tier {
+	const char *name;
+	const char *head; /* its first line */
+	int64_t order;
+	LIST_OF(struct fragment_rule) rules;
+};
+
+/* A valid policy of one object, as the pieces of text that the follower's files are made of. */
 struct policy_fragment {
-	struct policy *model; /* parsed, but references to groups and services are unresolved */
-	int64_t *orders;      /* the sort order of each of its tiers */
+	LIST_OF(struct fragment_definition) definitions;
+	LIST_OF(struct fragment_tier) tiers;
 	struct quota_amounts tiers_cost;
-	LIST_OF(struct definition_cost) definition_costs;
 };
 
 /* Maps each group's name to a reference-counted list of its addresses. */
@@ -212,9 +225,9 @@ struct object_warning_list follow_warnings(const struct follow *follow, struct a
 
 /* Returns the group members that all objects supply. The caller clears the dictionary. */
 struct member_lists follow_all_members(const struct follow *follow);
-/* Fills in the costs of a fragment from its resolved policy. Returns 0 or fail(). */
-int follow_count_costs(struct arena *arena, const struct policy *policy,
-		       struct policy_fragment *fragment);
+/* Validates and measures an object's policy. The result is in the arena. Returns NULL after fail()
+ * if the policy is not valid by itself. */
+const struct policy_fragment *follow_make_fragment(struct arena *arena, const json_t *policy);
 /* Divides dfw's capacity among the objects. Sets `denial` in each one that does not fit, and in the
  * largest tiers.nr_denied_suspects of the rest. Also sets tiers.nr_suspects. */
 void follow_share_limits(struct follow *follow);

@@ -2,9 +2,7 @@
 /* Stores the objects that a platform's reader supplies: guests, namespaces and the like, each with
  * its vports, group members and part of the policy. Each policy is validated on its own, so an
  * invalid one affects no other object. */
-#include "api/model/bundle.h"
 #include "loop.h"
-#include "policy/language/syntax.h"
 #include "sandbox.h"
 
 /* per object, so that one object cannot crowd out the others' warnings */
@@ -49,67 +47,6 @@ void follow_limit_nics(struct follow *follow, size_t max)
 
 /* ---- Policies -------------------------------------------------------------------------------- */
 
-/* Returns the policy as malloc'd JSON, without its tiers' "order": that key is internal to
- * dfw-follow, and the policy parser does not accept it. */
-static char *dump_without_order(const json_t *given)
-{
-	_cleanup_json_ json_t *policy = json_copy((json_t *)given), *tiers = json_array();
-	json_t *tier;
-	size_t i;
-
-	json_array_foreach (json_object_get(given, "tiers"), i, tier) {
-		json_t *copy = json_copy(tier);
-
-		json_object_del(copy, "order");
-		json_array_append_new(tiers, copy);
-	}
-	if (i > 0)
-		json_object_set(policy, "tiers", tiers);
-	return json_dumps(policy, JSON_COMPACT);
-}
-
-/* Validates and parses a policy. Returns NULL after fail(). The result has unresolved names, since
- * resolving adds all built-in definitions, which are too large to keep for each object. The caller
- * frees *resolved. */
-static struct policy *model_of_policy(const json_t *policy, struct policy **resolved)
-{
-	_cleanup_(policy_errors_free) struct policy_errors errors = {};
-	_cleanup_free_ char *json = dump_without_order(policy);
-	_cleanup_json_ json_t *bundle = bundle_of_text("policy", json_string(json));
-	struct policy *model = NULL;
-
-	if (!bundle || bundle_parse_texts(bundle, resolved, &errors) < 0 ||
-	    policy_parse_fragment("policy", json, &model, NULL, &errors) < 0)
-		fail(-EINVAL, "%s", errors.nr ? errors.list[0].text : "no memory");
-	return model;
-}
-
-static void release_model(void *model)
-{
-	policy_free(model);
-}
-
-/* Returns NULL after fail() if the policy is not valid by itself. */
-static const struct policy_fragment *make_fragment(struct arena *arena, const json_t *policy)
-{
-	const json_t *tiers = json_object_get(policy, "tiers");
-	_cleanup_policy_ struct policy *resolved = NULL;
-	struct policy *model = model_of_policy(policy, &resolved);
-	struct policy_fragment *fragment;
-
-	if (!model)
-		return NULL;
-	arena_on_free(arena, release_model, model);
-	fragment = arena_new(arena, struct policy_fragment, 1);
-	fragment->model = model;
-	fragment->orders = arena_new(arena, int64_t, model->tiers.nr);
-	for (size_t i = 0; i < model->tiers.nr; i++)
-		fragment->orders[i] = json_number(json_array_get(tiers, i), "order");
-	if (follow_count_costs(arena, resolved, fragment) < 0)
-		return NULL;
-	return fragment;
-}
-
 static bool same_policy(const json_t *a, const json_t *b)
 {
 	return a == b || json_equal(a, b);
@@ -129,8 +66,8 @@ static void take_policy(struct tracked_object *object, const struct follow_objec
 		return;
 	sandbox_forget_failure();
 	if (given->fallback && !same_policy(given->policy, given->fallback))
-		object->fallback = make_fragment(arena, given->fallback);
-	object->policy = make_fragment(arena, given->policy);
+		object->fallback = follow_make_fragment(arena, given->fallback);
+	object->policy = follow_make_fragment(arena, given->policy);
 	/* Going on would leave the object's guests without rules. dfwd keeps the present ones. */
 	if (sandbox_any_failed() && !object->fallback) {
 		log_error("cannot read the platform's rules: %s", sandbox_failure_text());

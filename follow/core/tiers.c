@@ -45,69 +45,44 @@ static struct tier_files copy_files(const char *first, const char *last)
 
 /* ---- The wanted files ------------------------------------------------------------------------ */
 
-/* A tier with the rules of all objects. Its applied-to and order come from the first object that
- * defines it. */
-struct joined_tier {
-	struct tier tier;
-	int64_t order;
-};
-
 struct joined_policy {
 	struct arena arena;
-	struct string_set definitions; /* "KIND NAME" of each group, service and profile */
-	struct policy first, last;     /* the two files, in parsed form */
-	LIST_OF(struct joined_tier) tiers;
+	struct string_set keys; /* "KIND NAME" of each group, service and profile */
+	struct string_list definitions[DEFINES_PROFILE + 1]; /* their texts, by kind */
+	/* Each has the rules of all objects. Its applied-to and order come from the first object
+	 * that defines it. */
+	LIST_OF(struct fragment_tier) tiers;
 	struct hash_table tier_numbers;
 	struct hash_table rule_names;
 };
 
-static const char *definition_key(struct arena *arena, const char *kind, const char *name)
-{
-	return arena_printf(arena, "%s %s", kind, name);
-}
-
-/* Returns false if another object has this definition already. */
-static bool claim_definition(struct joined_policy *joined, const char *kind, const char *name)
-{
-	return string_set_add(&joined->definitions, definition_key(&joined->arena, kind, name));
-}
-
 static void join_fragment(struct joined_policy *joined, const struct policy_fragment *fragment)
 {
-	const struct policy *model = fragment->model;
 	struct arena *arena = &joined->arena;
 
-	list_for_each (group, &model->groups)
-		if (claim_definition(joined, "group", (*group)->name))
-			*list_push(arena, &joined->first.groups) = *group;
-	list_for_each (service, &model->services)
-		if (claim_definition(joined, "service", (*service)->name))
-			*list_push(arena, &joined->first.services) = *service;
-	list_for_each (profile, &model->profiles)
-		if (claim_definition(joined, "profile", (*profile)->name))
-			*list_push(arena, &joined->first.profiles) = *profile;
-	for (size_t i = 0; i < model->tiers.nr; i++) {
-		const struct tier *tier = model->tiers.items[i];
+	list_for_each (definition, &fragment->definitions)
+		if (string_set_add(&joined->keys, definition->key))
+			*list_push(arena, &joined->definitions[definition->kind]) =
+				definition->text;
+	list_for_each (tier, &fragment->tiers) {
 		uint32_t number;
 
 		if (table_number(arena, &joined->tier_numbers, tier->name, strlen(tier->name),
 				 &number))
-			*list_push(arena, &joined->tiers) = (struct joined_tier){
-				.tier = {.name = tier->name, .applied_to = tier->applied_to},
-				.order = fragment->orders[i],
-			};
+			*list_push(arena, &joined->tiers) = (struct fragment_tier){
+				.name = tier->name, .head = tier->head, .order = tier->order};
 		list_for_each (rule, &tier->rules)
-			*list_push(arena, &joined->tiers.items[number].tier.rules) = *rule;
+			*list_push(arena, &joined->tiers.items[number].rules) = *rule;
 	}
 }
 
 static int by_order_and_name(const void *left, const void *right)
 {
-	const struct joined_tier *a = left, *b = right;
+	const struct fragment_tier *a = left, *b = right;
 
 	if (a->order != b->order)
 		return COMPARE(a->order, b->order);
-	return strcmp(a->tier.name, b->tier.name);
+	return strcmp(a->name, b->name);
 }
 
 /* Returns false if the tier has a rule of this name already. */
@@ -119,35 +94,41 @@ static bool claim_rule_name(struct joined_policy *joined, const char *tier, cons
 	return table_number(&joined->arena, &joined->rule_names, key, strlen(key), &number);
 }
 
-/* Replaces each rule whose name is taken by a copy whose name has a suffix. */
-static void make_names_unique(struct joined_policy *joined, struct tier *tier)
+/* A rule whose name is taken gets a suffix. */
+static void print_tier(struct joined_policy *joined, const struct fragment_tier *tier, FILE *out)
 {
+	fputs(tier->head, out);
 	list_for_each (rule, &tier->rules) {
-		char name[DFW_RULE_NAME_LEN + 16];
-		unsigned int suffix = 2;
+		const char *name = rule->name;
+		char renamed[DFW_RULE_NAME_LEN + 16];
 
-		if (claim_rule_name(joined, tier->name, (*rule)->name))
-			continue;
-		do
-			snprintf(name, sizeof(name), "%.*s_%u", RULE_STEM_BYTES, (*rule)->name,
-				 suffix++);
-		while (!claim_rule_name(joined, tier->name, name));
-		*rule = arena_copy(&joined->arena, *rule, sizeof(**rule));
-		(*rule)->name = arena_strdup(&joined->arena, name);
+		for (unsigned int suffix = 2; !claim_rule_name(joined, tier->name, name);
+		     suffix++) {
+			snprintf(renamed, sizeof(renamed), "%.*s_%u", RULE_STEM_BYTES, rule->name,
+				 suffix);
+			name = renamed;
+		}
+		fprintf(out, "\t%s: %s\n", name, rule->text);
 	}
+	fputs("}\n\n", out);
 }
 
-/* Sorts the tiers, and assigns each to the first or the last file. */
-static void place_tiers(struct joined_policy *joined)
+static struct tier_files print_files(struct joined_policy *joined)
 {
+	struct tier_files files;
+	size_t first_bytes, last_bytes;
+	FILE *first = must_have(open_memstream(&files.first, &first_bytes));
+	FILE *last = must_have(open_memstream(&files.last, &last_bytes));
+
+	for (size_t kind = 0; kind < ARRAY_SIZE(joined->definitions); kind++)
+		list_for_each (text, &joined->definitions[kind])
+			fputs(*text, first);
 	list_sort(&joined->tiers, by_order_and_name);
-	list_for_each (one, &joined->tiers) {
-		make_names_unique(joined, &one->tier);
-		if (one->order < FOLLOW_LAST)
-			*list_push(&joined->arena, &joined->first.tiers) = &one->tier;
-		else
-			*list_push(&joined->arena, &joined->last.tiers) = &one->tier;
-	}
+	list_for_each (tier, &joined->tiers)
+		print_tier(joined, tier, tier->order < FOLLOW_LAST ? first : last);
+	if (ferror(first) || ferror(last) || fclose(first) != 0 || fclose(last) != 0)
+		out_of_memory();
+	return (struct tier_files){must_have(files.first), must_have(files.last)};
 }
 
 static void make_wanted_files(struct follow *follow)
@@ -166,16 +147,13 @@ static void make_wanted_files(struct follow *follow)
 		else if (object->policy)
 			join_fragment(&joined, object->policy);
 	}
-	place_tiers(&joined);
-	if (policy_to_text(&joined.first, &files.first) < 0 ||
-	    policy_to_text(&joined.last, &files.last) < 0)
-		out_of_memory();
+	files = print_files(&joined);
 	arena_free(&joined.arena);
 
-	if (!dict_same_keys(&state->definitions, &joined.definitions))
+	if (!dict_same_keys(&state->definitions, &joined.keys))
 		state->redefined = true;
 	dict_clear(&state->definitions);
-	state->definitions = joined.definitions;
+	state->definitions = joined.keys;
 	if (!same_files(&state->wanted, &files))
 		state->pending = true;
 	tier_files_free(&state->wanted);
@@ -280,7 +258,7 @@ static bool define_new_groups(const struct follow *follow, const struct member_l
 		table_add_name(arena, &defined, (*group)->name, *group);
 	dict_for_each (list, members) {
 		const struct group empty = {.name = dict_key(list)};
-		const char *key = definition_key(arena, "group", empty.name);
+		const char *key = arena_printf(arena, "group %s", empty.name);
 
 		if (list->nr > 0 && dict_has(&follow->tiers.definitions, key) &&
 		    !table_find_name(&defined, empty.name))
@@ -329,6 +307,7 @@ static int offer_files(struct follow *follow)
 	_cleanup_(active_tiers_free) struct active_tiers active = {};
 	struct tiers_state *state = &follow->tiers;
 	int r = read_active_tiers(follow, &active);
+	bool was_current;
 
 	if (r < 0)
 		return fail_errno(r, "cannot make the tiers");
@@ -336,6 +315,7 @@ static int offer_files(struct follow *follow)
 	if (active.generation != state->generation)
 		readmit_suspects(state);
 	state->generation = active.generation;
+	was_current = same_files(&active.files, &state->wanted);
 	if (state->stale || !state->wanted.first)
 		make_wanted_files(follow);
 	state->present = active.present || are_empty(&state->wanted);
@@ -344,7 +324,9 @@ static int offer_files(struct follow *follow)
 	if (!is_our_turn(follow, &active))
 		return fail(-EAGAIN, "host %s has written other tiers than this host would",
 			    active.writer);
-	r = fill_new_groups(follow, &active.files);
+	/* Most changes define no new group, and then the active files need not be parsed. */
+	if (!was_current || state->redefined)
+		r = fill_new_groups(follow, &active.files);
 	if (r < 0)
 		return r;
 	return write_files(follow, &state->wanted);

@@ -159,7 +159,19 @@ json_t *kube_tier_policy(struct translation *t, enum kube_tier tier, json_t *gro
 
 long kube_json_bytes(const json_t *value)
 {
-	return (long)json_dumpb(value, NULL, 0, JSON_COMPACT);
+	/* Two bytes are for the quotes or brackets. Escapes and digits are too few to count. */
+	long bytes = 2 + (long)json_string_length(value);
+	const char *key;
+	json_t *inner;
+	size_t i, nr_items;
+
+	json_array_foreach (value, i, inner)
+		bytes += kube_json_bytes(inner);
+	json_object_foreach ((json_t *)value, key, inner)
+		bytes += (long)(strlen(key) + strlen("\"\":")) + kube_json_bytes(inner);
+	/* Commas separate the items. */
+	nr_items = json_array_size(value) + json_object_size(value);
+	return bytes + (long)MAX(nr_items, 1) - 1;
 }
 
 static void release_item(void *item)

@@ -273,8 +273,8 @@ static void share_one_budget(enum quota_resource resource, int64_t limit)
 	sharing.reader = &reader;
 	fallback.tiers_cost.of[resource] = unit;
 	for (int i = APPLICANTS - 1; i >= 0; i--) {
-		struct definition_cost *definition =
-			list_push(&arena, &policies[i].definition_costs);
+		struct fragment_definition *definition =
+			list_push(&arena, &policies[i].definitions);
 
 		definition->key = "shared";
 		definition->cost.of[resource] = shared;
