@@ -175,7 +175,36 @@ struct lists_builder {
 	struct vports_match applied;
 	struct vports_match confined; /* the vports to which the rule's tier is confined */
 	bool *seen;		      /* marks the groups that note_telling() has visited */
+	uint64_t *here;		      /* the bitmap of this host's vports */
+	uint32_t *positions;	      /* the index of each of these in compiled.vports */
+	uint64_t *selected;
 };
+
+/* Returns the index of the first set bit from `first` on. If there is none, it is at least `nr`. */
+static size_t next_set_bit(const uint64_t *bits, size_t first, size_t nr)
+{
+	for (; first < nr; first += 64 - first % 64) {
+		const uint64_t rest = bits[first / 64] >> first % 64;
+
+		if (rest)
+			return first + (size_t)__builtin_ctzll(rest);
+	}
+	return nr;
+}
+
+/* Sets builder->selected to the vports of this host that the rule may apply to. */
+static void select_vports(struct lists_builder *builder, bool mixed)
+{
+	for (size_t word = 0; word < builder->compiler->vport_index.words; word++) {
+		uint64_t bits = builder->here[word];
+
+		bits &= builder->applied.in[word] & ~builder->applied.out[word];
+		bits &= builder->confined.in[word] & ~builder->confined.out[word];
+		if (!mixed && !builder->local.has_addresses)
+			bits &= builder->local.in[word];
+		builder->selected[word] = bits;
+	}
+}
 
 static void add_entries(struct lists_builder *builder, size_t index, const struct rule *rule,
 			enum dfw_direction direction)
@@ -185,23 +214,21 @@ static void add_entries(struct lists_builder *builder, size_t index, const struc
 	const struct operand_list *local =
 		operands_of(rule, direction == DFW_IN ? END_TO : END_FROM);
 	const bool mixed = end_is_mixed(compiler, local);
+	const size_t nr = compiler->nr_vports;
 
 	if (mixed)
 		note_telling(compiler, local, builder->seen);
 	match_vports(compiler, local, &builder->local);
 	if (compiler->measures)
 		meter_add(&compiler->meter, QUOTA_COMPILE_STEPS, out->nr_vports);
-	for (size_t i = 0; i < out->nr_vports; i++) {
-		size_t vport = out->vports[i].vport;
+	select_vports(builder, mixed);
+	for (size_t vport = next_set_bit(builder->selected, 0, nr); vport < nr;
+	     vport = next_set_bit(builder->selected, vport + 1, nr)) {
+		const size_t i = builder->positions[vport];
 		bool in = mixed || bitmap_test(builder->local.in, vport);
 		bool excluded = !mixed && bitmap_test(builder->local.out, vport);
 		bool has_addresses = vport_has_addresses(&compiler->vports[vport]);
 
-		if (!bitmap_test(builder->applied.in, vport) ||
-		    bitmap_test(builder->applied.out, vport) ||
-		    !bitmap_test(builder->confined.in, vport) ||
-		    bitmap_test(builder->confined.out, vport))
-			continue;
 		/* An address that a rule names may be local on any vport: it may be multicast, or
 		 * behind a router. If a vport has no addresses, every local address counts as its
 		 * own. */
@@ -283,8 +310,15 @@ static void build_lists(struct compiler *compiler)
 		.confined = {.in = arena_alloc(&compiler->scratch, bytes),
 			     .out = arena_alloc(&compiler->scratch, bytes)},
 		.seen = arena_new(&compiler->scratch, bool, compiler->policy->groups.nr),
+		.here = arena_alloc(&compiler->scratch, bytes),
+		.positions = arena_new(&compiler->scratch, uint32_t, compiler->nr_vports),
+		.selected = arena_alloc(&compiler->scratch, bytes),
 	};
 
+	for (uint32_t i = 0; i < compiler->out->nr_vports; i++) {
+		bitmap_set(builder.here, compiler->out->vports[i].vport);
+		builder.positions[compiler->out->vports[i].vport] = i;
+	}
 	compiler->known = arena_alloc(&compiler->scratch, compiler->policy->groups.nr);
 	for (size_t i = 0; i < compiler->nr_rules; i++) {
 		const struct rule *rule = compiler->matches[i].rule;
@@ -714,13 +748,13 @@ static void add_vport_addresses(struct compiler *compiler, const struct policy_v
 static void add_vports(struct compiler *compiler, const struct operand *operand, uint32_t set)
 {
 	const uint64_t *vports = vport_bitmap_of(&compiler->vport_index, operand);
+	const size_t nr = compiler->nr_vports;
 
-	for (size_t i = 0; i < compiler->nr_vports; i++) {
+	for (size_t i = next_set_bit(vports, 0, nr); i < nr; i = next_set_bit(vports, i + 1, nr)) {
 		const struct policy_vport *vport = &compiler->vports[i];
 		uint64_t layer;
 
-		if (!bitmap_test(vports, i) ||
-		    vport->ambiguous != compiler->address_sets.items[set].ambiguous)
+		if (vport->ambiguous != compiler->address_sets.items[set].ambiguous)
 			continue;
 		for (size_t k = 0; k < vport_nr_spaces(vport); k++)
 			if (layer_of_space(compiler->out, vport_space(vport, k), &layer))

@@ -3,6 +3,8 @@
 #include <errno.h>
 #include <string.h>
 
+#include "hash.h"
+#include "util.h"
 #include "policy/followed.h"
 #include "policy/language/parser.h"
 #include "vport_bitmaps.h"
@@ -15,6 +17,7 @@ struct notes {
 	struct arena arena;
 	const struct policy_vport *given; /* NULL: the vports are not known */
 	size_t nr_given;
+	LIST_OF(const struct policy_tag *) tags; /* the vports' distinct tags, once needed */
 };
 
 /* ---- Members --------------------------------------------------------------------------------- */
@@ -29,6 +32,24 @@ static bool means_nobody(struct notes *notes, const struct operand *operand)
 	    (operand->group->has_addresses || !operand->group->members.nr))
 		return false;
 	return !vport_bitmaps_any(&notes->vports, operand);
+}
+
+/* A collision of hashes only costs a suggestion. */
+static void list_distinct_tags(struct notes *notes)
+{
+	struct hash_table seen = {};
+	uint32_t number;
+
+	for (size_t i = 0; i < notes->vports.nr; i++)
+		for (size_t j = 0; j < notes->vports.items[i].nr_tags; j++) {
+			const struct policy_tag *tag = &notes->vports.items[i].tags[j];
+			const char *value = string_or(tag->value, "");
+			uint64_t hash = hash_bytes(0, tag->key, strlen(tag->key));
+
+			hash = hash_bytes(hash, value, strlen(value));
+			if (table_number(&notes->arena, &seen, &hash, sizeof(hash), &number))
+				*list_push(&notes->arena, &notes->tags) = tag;
+		}
 }
 
 /* Warns of each tag in the expression that no vport has. */
@@ -47,14 +68,15 @@ static void look_at_tag(struct notes *notes, const struct place *place, const st
 			   tag->text);
 		return;
 	}
-	for (size_t i = 0; i < notes->vports.nr; i++)
-		for (size_t j = 0; j < notes->vports.items[i].nr_tags; j++) {
-			const struct policy_tag *other = &notes->vports.items[i].tags[j];
-			const char *both =
-				arena_printf(&notes->arena, "%s=%s", other->key, other->value);
+	if (!notes->tags.nr)
+		list_distinct_tags(notes);
+	list_for_each (other, &notes->tags) {
+		const char *text = (*other)->key;
 
-			suggestion_offer(&suggestion, tag->kind == TAG_EQUALS ? both : other->key);
-		}
+		if (tag->kind == TAG_EQUALS)
+			text = arena_printf(&notes->arena, "%s=%s", text, (*other)->value);
+		suggestion_offer(&suggestion, text);
+	}
 	errors_add(notes->errors, place, "no vport has the tag %s%s", tag->text,
 		   suggestion_text(&suggestion, mean));
 }

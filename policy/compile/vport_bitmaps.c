@@ -8,7 +8,7 @@
 #include "vport_bitmaps.h"
 
 struct vport_indices {
-	size_t *items;
+	uint32_t *items;
 	size_t nr;
 	size_t capacity;
 };
@@ -20,7 +20,24 @@ static void index_tag(struct vport_bitmaps *vports, const char *key, size_t vpor
 	if (!list)
 		list = table_add_name(vports->arena, &vports->by_tag, key,
 				      arena_new(vports->arena, struct vport_indices, 1));
-	*list_push(vports->arena, list) = vport;
+	*list_push(vports->arena, list) = (uint32_t)vport;
+}
+
+/* Indexes the vport by "KEY=VALUE". Most vports share these texts, so only a new one is stored. */
+static void index_tag_value(struct vport_bitmaps *vports, const char *key, const char *value,
+			    size_t vport)
+{
+	struct vport_indices *list = NULL;
+	char text[2 * TAG_VALUE_BYTES];
+
+	if (strlen(key) + strlen("=") + strlen(value) < sizeof(text)) {
+		strcpy(stpcpy(stpcpy(text, key), "="), value);
+		list = table_find_name(&vports->by_tag, text);
+	}
+	if (list)
+		*list_push(vports->arena, list) = (uint32_t)vport;
+	else
+		index_tag(vports, arena_printf(vports->arena, "%s=%s", key, value), vport);
 }
 
 /* Returns the name of the vport's n-th network, or NULL after the last. Untagged packets without a
@@ -78,11 +95,11 @@ const struct policy_vport *vport_bitmaps_init(struct vport_bitmaps *vports, stru
 			const struct policy_tag *tag = &vport->tags[j];
 			char value[TAG_VALUE_BYTES];
 
-			index_tag(vports, arena_printf(arena, "%s=%s", tag->key, tag->value), i);
+			index_tag_value(vports, tag->key, tag->value, i);
 			index_tag(vports, tag->key, i);
 			for (const char *rest = tag_values(tag->value);
 			     tag_next_value(&rest, value);)
-				index_tag(vports, arena_printf(arena, "%s=%s", tag->key, value), i);
+				index_tag_value(vports, tag->key, value, i);
 		}
 	}
 	return NULL;
