@@ -12,6 +12,7 @@
 
 #include "addr.h"
 #include "claims.h"
+#include "hash.h"
 #include "hash_table.h"
 #include "json.h"
 #include "util.h"
@@ -426,23 +427,65 @@ static const struct address_claim *end_of_key(const struct address_claim *first,
 	return end;
 }
 
-int claims_resolve(struct candidate *candidates, size_t nr, struct space_address *ambiguous,
-		   size_t *nr_ambiguous)
+/* ---- Resolving ------------------------------------------------------------------------------- */
+
+/* Conflicts are rare, so only vports with a claim whose hash occurs twice are sorted. A collision
+ * of hashes merely adds a vport to those. */
+struct claim_filter {
+	struct claim_filter_word {
+		uint32_t seen;
+		uint32_t repeated;
+	} *words;
+	size_t nr_words;
+};
+
+/* Returns whether the hash was added more than once. With `adds`, it is added first. */
+static bool filter_hash(struct claim_filter *filter, uint64_t hash, bool adds)
 {
-	_cleanup_free_ struct candidate **sorted = calloc(nr + 1, sizeof(struct candidate *));
+	struct claim_filter_word *word = &filter->words[(hash >> 32) * filter->nr_words >> 32];
+	const uint32_t bit = 1U << hash % 32;
+
+	if (adds) {
+		word->repeated |= word->seen & bit;
+		word->seen |= bit;
+	}
+	return word->repeated & bit;
+}
+
+/* Like filter_hash(), for the vport's name and all its addresses. */
+static bool filter_vport(struct claim_filter *filter, const struct policy_vport *vport, bool adds)
+{
+	bool repeated = filter_hash(filter, hash_bytes(0, vport->name, strlen(vport->name)), adds);
+	const size_t bytes = sizeof(struct dfw_addr);
+
+	for (size_t k = 0; k < vport_nr_spaces(vport); k++) {
+		const uint64_t seed = vport_space(vport, k);
+
+		for (size_t i = 0; i < vport->nr_addresses; i++)
+			if (filter_hash(filter, hash_bytes(seed, &vport->addresses[i], bytes),
+					adds))
+				repeated = true;
+		for (size_t i = 0; i < vport->nr_prefixes; i++)
+			if (filter_hash(filter,
+					hash_bytes(seed, &vport->prefixes[i].address, bytes), adds))
+				repeated = true;
+	}
+	return repeated;
+}
+
+/* Like claims_resolve(), for the candidates that may conflict. Sorts the array. */
+static int resolve_contested(struct candidate **sorted, size_t nr, struct space_address *ambiguous,
+			     size_t *nr_ambiguous)
+{
 	_cleanup_free_ struct address_claim *claims = NULL;
 	struct address_claim *last;
 	size_t capacity = 1;
 	int conflicts;
 
-	for (size_t i = 0; sorted && i < nr; i++) {
-		sorted[i] = &candidates[i];
-		if (candidates[i].entry)
-			candidates[i].entry->seems_duplicate = false;
-		capacity += nr_claims(candidates[i].vport) - 2;
-	}
+	for (size_t i = 0; i < nr; i++)
+		capacity += nr_claims(sorted[i]->vport) - 2;
 	last = claims = calloc(capacity, sizeof(*claims));
-	if (!sorted || !claims)
+	if (!claims)
 		return -ENOMEM;
 	qsort(sorted, nr, sizeof(struct candidate *), by_name_and_right);
 	conflicts = resolve_names(sorted, nr);
@@ -473,6 +516,32 @@ int claims_resolve(struct candidate *candidates, size_t nr, struct space_address
 				at->candidate->disputed_addresses |= 1U << at->index;
 	}
 	return conflicts;
+}
+
+int claims_resolve(struct candidate *candidates, size_t nr, struct space_address *ambiguous,
+		   size_t *nr_ambiguous)
+{
+	_cleanup_free_ struct candidate **contested = calloc(nr + 1, sizeof(struct candidate *));
+	struct claim_filter filter = {.nr_words = 1};
+	size_t nr_contested = 0;
+
+	if (!contested)
+		return -ENOMEM;
+	for (size_t i = 0; i < nr; i++)
+		filter.nr_words += nr_claims(candidates[i].vport);
+	filter.words = calloc(filter.nr_words, sizeof(*filter.words));
+	if (!filter.words)
+		return -ENOMEM;
+	for (size_t i = 0; i < nr; i++) {
+		if (candidates[i].entry)
+			candidates[i].entry->seems_duplicate = false;
+		filter_vport(&filter, candidates[i].vport, true);
+	}
+	for (size_t i = 0; i < nr; i++)
+		if (filter_vport(&filter, candidates[i].vport, false))
+			contested[nr_contested++] = &candidates[i];
+	free(filter.words);
+	return resolve_contested(contested, nr_contested, ambiguous, nr_ambiguous);
 }
 
 /* ---- The outcome ----------------------------------------------------------------------------- */

@@ -35,10 +35,33 @@ enum liveness liveness_of(const json_t *json)
 	return LIVENESS_NO_DEVICE;
 }
 
-/* Makes the vport and its arrays in one block. `spec` was read from `json`. NULL: no memory. */
+/* Returns the space that the vport's name, profile and tags need. */
+static size_t vport_text_bytes(json_t *tags, const struct vport_spec *spec, const char *profile)
+{
+	size_t bytes = strlen(spec->name) + strlen(profile) + 2;
+	const char *key;
+	json_t *value;
+
+	json_object_foreach (tags, key, value)
+		bytes += strlen(key) + json_string_length(value) + 2;
+	return bytes;
+}
+
+/* Copies the text to *end, moves *end behind it, and returns the copy. */
+static const char *append_vport_text(char **end, const char *text)
+{
+	const char *copy = *end;
+
+	*end = stpcpy(*end, text) + 1;
+	return copy;
+}
+
+/* Makes the vport, its arrays and its texts in one block, since each compile reads those of all
+ * vports. `spec` was read from `json`. NULL: no memory. */
 static struct remote_vport *remote_vport_new(json_t *json, const struct vport_spec *spec)
 {
 	json_t *tags = json_object_get(json, "tags"), *value;
+	const char *profile = json_text_or(json, "profile", DEFAULT_PROFILE);
 	const size_t address_bytes = spec->nr_addresses * sizeof(*spec->addresses);
 	const size_t prefix_bytes = spec->nr_prefixes * sizeof(*spec->prefixes);
 	const size_t space_bytes = spec->nr_spaces * sizeof(*spec->spaces);
@@ -48,10 +71,11 @@ static struct remote_vport *remote_vport_new(json_t *json, const struct vport_sp
 								.nr_spaces = spec->nr_spaces});
 	struct remote_vport *new = malloc(
 		sizeof(*new) + nr_keys * sizeof(*new->keys) + address_bytes + prefix_bytes +
-		space_bytes + network_bytes + json_object_size(tags) * sizeof(struct policy_tag));
+		space_bytes + network_bytes + json_object_size(tags) * sizeof(struct policy_tag) +
+		vport_text_bytes(tags, spec, profile));
 	struct policy_tag *tag;
 	const char *key;
-	char *addresses, *rest;
+	char *addresses, *rest, *texts;
 
 	if (!new)
 		return NULL;
@@ -71,8 +95,7 @@ static struct remote_vport *remote_vport_new(json_t *json, const struct vport_sp
 		.duplicate_claim = json_is_true(json_object_get(json, "duplicate_claim")),
 		.over_quota = json_is_true(json_object_get(json, "over_quota")),
 		.nr_learned = spec->nr_learned,
-		.vport = {.name = json_text(json, "name"),
-			  .tags = tag,
+		.vport = {.tags = tag,
 			  .addresses = memcpy(addresses, spec->addresses, address_bytes),
 			  .nr_addresses = spec->nr_addresses,
 			  .prefixes =
@@ -81,14 +104,20 @@ static struct remote_vport *remote_vport_new(json_t *json, const struct vport_sp
 			  .spaces = memcpy(rest, spec->spaces, space_bytes),
 			  .nr_spaces = spec->nr_spaces,
 			  .networks = memcpy(rest + space_bytes, spec->networks, network_bytes),
-			  .nr_networks = spec->nr_networks,
-			  .profile = json_text_or(json, "profile", DEFAULT_PROFILE)},
+			  .nr_networks = spec->nr_networks},
 	};
+	texts = rest + space_bytes + network_bytes;
+	new->vport.name = append_vport_text(&texts, spec->name);
+	new->vport.profile = append_vport_text(&texts, profile);
 	memcpy(new->uuid, spec->uuid, sizeof(new->uuid));
-	json_object_foreach (tags, key, value)
-		if (json_is_string(value) && (spec_is_host(spec) || strcmp(key, POLICY_HOST) != 0))
-			tag[new->vport.nr_tags++] =
-				(struct policy_tag){key, json_string_value(value)};
+	json_object_foreach (tags, key, value) {
+		if (!json_is_string(value) ||
+		    (!spec_is_host(spec) && strcmp(key, POLICY_HOST) == 0))
+			continue;
+		tag[new->vport.nr_tags].key = append_vport_text(&texts, key);
+		tag[new->vport.nr_tags++].value =
+			append_vport_text(&texts, json_string_value(value));
+	}
 	claims_of_vport(&new->vport, new->uuid, new, new->keys);
 	return new;
 }

@@ -37,7 +37,7 @@ enum liveness liveness_of(const json_t *json);
 /* Another host's vport, with the fields that the policy's groups need. Its claims are its name and
  * its addresses, over which it may conflict with other vports. */
 struct remote_vport {
-	json_t *json; /* owned; the source of the other members, and the owner of their strings */
+	json_t *json; /* owned; the source of the other members, which may point into it */
 	const char *host;
 	const char *share;
 	uint8_t uuid[16];
