@@ -8,7 +8,7 @@
 #include <endian.h>
 
 #include "record_packed.h"
-#include "codec.h"
+#include "codec_text.h"
 
 /* What a byte of JSON costs of the budget: about the size of the tree that it is parsed into. */
 #define JSON_COST 16
@@ -299,55 +299,6 @@ void codec_record(struct codec *codec, const struct value_type *type, void *valu
 	}
 }
 
-/* ---- Base64 (RFC 4648 section 4) ------------------------------------------------------------- */
-
-/* libsodium's functions are made for keys. They run in constant time, and are too slow here. */
-static const char base64_digits[] =
-	"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-
-static json_t *to_base64(const struct encoded *message)
-{
-	_cleanup_free_ char *text = must_have(malloc(message->bytes / 3 * 4 + 4));
-	uint32_t bits = 0, nr_bits = 0;
-	size_t length = 0;
-
-	for (size_t i = 0; i < message->bytes; i++) {
-		bits = bits << 8 | message->data[i];
-		for (nr_bits += 8; nr_bits >= 6; nr_bits -= 6)
-			text[length++] = base64_digits[bits >> (nr_bits - 6) & 63];
-	}
-	if (nr_bits)
-		text[length++] = base64_digits[bits << (6 - nr_bits) & 63];
-	text[length] = '\0';
-	return must_have(json_stringn_nocheck(text, length));
-}
-
-/* Returns false if a character is no digit. The caller frees *message in both cases. */
-static bool from_base64(const char *text, size_t length, struct encoded *message)
-{
-	uint8_t values[UINT8_MAX + 1], *out = must_have(malloc(length + 1));
-	uint32_t bits = 0, nr_bits = 0;
-
-	message->data = out;
-	memset(values, UINT8_MAX, sizeof(values));
-	for (uint8_t i = 0; base64_digits[i]; i++)
-		values[(uint8_t)base64_digits[i]] = i;
-	for (size_t i = 0; i < length; i++) {
-		const uint8_t digit = values[(uint8_t)text[i]];
-
-		if (digit == UINT8_MAX)
-			return false;
-		bits = bits << 6 | digit;
-		nr_bits += 6;
-		if (nr_bits >= 8) {
-			nr_bits -= 8;
-			*out++ = (uint8_t)(bits >> nr_bits);
-		}
-	}
-	message->bytes = (size_t)(out - message->data);
-	return true;
-}
-
 /* ---- Packed values --------------------------------------------------------------------------- */
 
 struct typed_value {
@@ -369,7 +320,7 @@ json_t *value_pack(const struct value_type *type, const void *value)
 
 	if (codec_encode(code_typed_value, &typed, &message) < 0)
 		out_of_memory();
-	return to_base64(&message);
+	return encoded_to_text(&message);
 }
 
 const char *value_unpack(const struct value_type *type, const json_t *json, struct arena *arena,
@@ -378,7 +329,7 @@ const char *value_unpack(const struct value_type *type, const json_t *json, stru
 	_cleanup_(encoded_free) struct encoded message = {};
 	struct typed_value typed = {type, value};
 
-	if (!from_base64(json_string_value(json), json_string_length(json), &message))
+	if (!encoded_from_text(json_string_value(json), json_string_length(json), &message))
 		return "must be base64";
 	if (codec_decode(code_typed_value, &typed, &message, arena,
 			 BUDGET_BASE + BUDGET_PER_BYTE * message.bytes) < 0)

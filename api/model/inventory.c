@@ -3,16 +3,14 @@
  * count for it: those that it has not lost in a conflict with another vport. An address that counts
  * for no running VM is ambiguous: it matches every group in rules that deny, and none in rules that
  * allow. Vports conflict only within one address space ("space"). */
-#include <sodium.h>
-
 #include "addr.h"
 #include "claims.h"
+#include "codec_text.h"
 #include "dict.h"
 #include "inventory.h"
 #include "json.h"
 #include "policy/compile/tables_codec.h"
 
-#define BASE64		   sodium_base64_VARIANT_ORIGINAL
 #define MAX_UNPACKED_BYTES (1UL << 30)
 
 /* ---- The list of vports ---------------------------------------------------------------------- */
@@ -341,23 +339,18 @@ const char *inventory_pack(struct arena *arena, const struct vport_spec *const *
 {
 	_cleanup_(listing_free) struct listing listing = {};
 	_cleanup_(encoded_free) struct encoded message = {};
-	size_t size;
 
 	if (list_candidates(&listing, specs, nr_specs, remote) < 0 ||
 	    codec_encode(code_candidates, &listing, &message) < 0)
 		out_of_memory();
-	size = sodium_base64_encoded_len(message.bytes, BASE64);
-	return sodium_bin2base64(arena_alloc(arena, size), size, message.data, message.bytes,
-				 BASE64);
+	return json_string_value(arena_take_json(arena, encoded_to_text(&message)));
 }
 
 static int unpack_candidates(struct inventory *inventory, const char *text)
 {
-	const size_t length = strlen(text);
-	_cleanup_(encoded_free) struct encoded message = {.data = must_have(malloc(length + 1))};
+	_cleanup_(encoded_free) struct encoded message = {};
 
-	if (sodium_base642bin(message.data, length, text, length, NULL, &message.bytes, NULL,
-			      BASE64))
+	if (!encoded_from_text(text, strlen(text), &message))
 		return -EBADMSG;
 	return codec_decode(code_candidates, &inventory->unresolved, &message, &inventory->arena,
 			    MAX_UNPACKED_BYTES);

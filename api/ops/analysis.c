@@ -281,6 +281,31 @@ static int analyse_in_this_process(const struct analysis_job *job, struct arena 
 	return compare_sides(analysis, arena, job->diff);
 }
 
+static bool have_same_vports(const struct compile_input *input, const struct analysis *analysis)
+{
+	return input->nr_vports && input->nr_vports == analysis->nr_vports &&
+	       memcmp(input->vports, analysis->vports, input->nr_vports * sizeof(*input->vports)) ==
+		       0;
+}
+
+/* Both policies usually have the vports of the analysis, which are then sent only once. */
+static void code_side(struct codec *codec, const struct analysis *analysis,
+		      struct compile_input *input)
+{
+	const bool shares_vports = codec_value(codec, have_same_vports(input, analysis), 1);
+	struct compile_input sent = *input;
+
+	if (shares_vports)
+		sent.nr_vports = 0;
+	codec_compile_input(codec, &sent, true);
+	if (shares_vports) {
+		sent.vports = analysis->vports;
+		sent.nr_vports = analysis->nr_vports;
+	}
+	if (codec->decoding)
+		*input = sent;
+}
+
 static void code_analysis_request(struct codec *codec, void *data)
 {
 	/* The ends of rules are known already, so only schedules need time zones. */
@@ -293,7 +318,7 @@ static void code_analysis_request(struct codec *codec, void *data)
 	codec_bool(codec, analysis->refuses_closing);
 	codec_vports(codec, &analysis->vports, &analysis->nr_vports);
 	for (int side = first_side(job); side < SIDES; side++) {
-		codec_compile_input(codec, &analysis->inputs[side], true);
+		code_side(codec, analysis, &analysis->inputs[side]);
 		codec_set(codec, ((struct policy *)analysis->inputs[side].policy)->zones,
 			  &parents_zones);
 	}

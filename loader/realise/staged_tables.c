@@ -12,6 +12,7 @@
 #include "dfw_judge.skel.h"
 #include "loader/kernel/maps.h"
 #include "api/pins/view.h"
+#include "api/pins/view_pins.h"
 #include "log.h"
 #include "revision.h"
 
@@ -172,10 +173,14 @@ static bool is_shared(const char *name)
 	       strcmp(name, "hellos") != 0 && strcmp(name, "host_names") != 0;
 }
 
-static int load_judge(const struct object *object, struct dfw_judge *judge)
+static int load_judge(const struct object *object, struct dfw_judge **loaded)
 {
+	struct dfw_judge *judge = dfw_judge__open();
 	int r;
 
+	if (!judge)
+		return -errno;
+	*loaded = judge;
 	object_keep_secret(object, judge->rodata->flow_hash_secret);
 	r = object_share_maps(object, judge->obj, is_shared);
 	if (r != 0)
@@ -184,21 +189,40 @@ static int load_judge(const struct object *object, struct dfw_judge *judge)
 }
 
 struct judging {
-	const struct dfw_judge *judge;
-	const struct compiled *compiled;
+	const struct object *object;
+	const struct staged_tables *tables;
+	struct dfw_judge **judge;	/* NULL until a flow needs it: loading takes long */
+	const struct vport *configured; /* the vport whose config the program has */
 	const struct vport *vport;
 	void (*each)(void *data, const struct vport *vport, const struct view_flow *flow,
 		     union dfw_judge_verdict verdict);
 	void *data;
 };
 
+static int prepare_judge(struct judging *judging)
+{
+	struct dfw_judge_request request = {};
+	int r = 0;
+
+	if (judging->configured == judging->vport)
+		return 0;
+	if (!*judging->judge)
+		r = load_judge(judging->object, judging->judge);
+	if (r == 0)
+		r = future_config(judging->tables, judging->vport, &request.config);
+	if (r < 0)
+		return r;
+	judging->configured = judging->vport;
+	return map_put(bpf_map__fd((*judging->judge)->maps.living), ONLY_KEY, &request);
+}
+
 /* Evaluates the flow as if its reply packets had these match fields; see dfw_fields_word(). */
 static int run_judge(const struct judging *judging, const struct view_flow *flow, uint32_t packed,
 		     union dfw_judge_verdict *verdict)
 {
 	const struct dfw_judge_query query = {{flow->key, flow->flow}, dfw_fields_word(packed)};
-	int r = program_run(bpf_program__fd(judging->judge->progs.dfw_judge), &query, sizeof(query),
-			    &verdict->word);
+	int r = program_run(bpf_program__fd((*judging->judge)->progs.dfw_judge), &query,
+			    sizeof(query), &verdict->word);
 
 	if (r == 0 && verdict->reason == DFW_REASON_INTERNAL)
 		return -EIO;
@@ -216,14 +240,17 @@ static uint32_t class_of_fields(const struct compiled *compiled, uint32_t packed
  * rule must allow the replies, this tries all values that the policy distinguishes. */
 static int judge_flow(const struct view_flow *flow, void *data)
 {
-	const struct judging *judging = data;
+	struct judging *judging = data;
 	union dfw_judge_verdict verdict = {}, other = {};
-	int r = run_judge(judging, flow, 0, &verdict);
-	bool may_stay = verdict.reason == DFW_REASON_PASSED;
+	int r = prepare_judge(judging);
+	bool may_stay;
 
+	if (r == 0)
+		r = run_judge(judging, flow, 0, &verdict);
+	may_stay = verdict.reason == DFW_REASON_PASSED;
 	for (uint32_t i = 1; r == 0 && verdict.of_answers && i < 1U << DFW_FIELD_BITS; i++) {
-		if (class_of_fields(judging->compiled, i, flow->key.vlan) ==
-		    class_of_fields(judging->compiled, i - 1, flow->key.vlan))
+		if (class_of_fields(judging->tables->compiled, i, flow->key.vlan) ==
+		    class_of_fields(judging->tables->compiled, i - 1, flow->key.vlan))
 			continue;
 		r = run_judge(judging, flow, i, &other);
 		may_stay |= other.reason == DFW_REASON_PASSED;
@@ -241,11 +268,9 @@ int staged_tables_judge(const struct realised *realised, const struct staged_tab
 				     const struct view_flow *flow, union dfw_judge_verdict verdict),
 			void *data)
 {
-	_cleanup_judge_ struct dfw_judge *judge = dfw_judge__open();
-	struct judging judging = {
-		.judge = judge, .compiled = tables->compiled, .each = each, .data = data};
-	struct dfw_judge_request request = {};
-	int r = judge ? load_judge(realised->object, judge) : -errno;
+	_cleanup_judge_ struct dfw_judge *judge = NULL;
+	struct judging judging = {realised->object, tables, &judge, .each = each, .data = data};
+	int r = 0;
 
 	for (size_t i = 0; i < realised->vports->nr && r == 0; i++) {
 		judging.vport = realised->vports->list[i];
@@ -254,12 +279,10 @@ int staged_tables_judge(const struct realised *realised, const struct staged_tab
 		if (!tables->of_slot[judging.vport->slot] ||
 		    judging.vport->config.flags & DFW_VPORT_HELD)
 			continue;
-		r = future_config(tables, judging.vport, &request.config);
-		if (r == 0)
-			r = map_put(bpf_map__fd(judge->maps.living), ONLY_KEY, &request);
-		if (r == 0)
-			r = view_flows(realised->instance->name, judging.vport->spec->name, NULL,
-				       judge_flow, &judging);
+		if (vport_has_no_flows(realised->instance->name, judging.vport->spec->name, true))
+			continue;
+		r = view_flows(realised->instance->name, judging.vport->spec->name, NULL,
+			       judge_flow, &judging);
 	}
 	if (r < 0)
 		return fail_errno(r, "cannot check the active flows against the policy");
