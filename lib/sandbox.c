@@ -467,6 +467,23 @@ bool sandbox_task_is_starved(const struct sandbox_task *task)
 	return task->nr_outdated >= FEW_OUTDATED;
 }
 
+void sandbox_task_hand_over(struct sandbox_task *from, struct sandbox_task *to)
+{
+	size_t nr_left = 0;
+
+	list_for_each (child, &from->children) {
+		const bool has_succeeded = (*child)->state == CHILD_HAS_REPLIED &&
+					   (*child)->in.header.subject == SANDBOX_ACCEPTED;
+
+		if ((*child)->used && has_succeeded &&
+		    !((*child)->pid && sandbox_has_failed(*child)))
+			*list_push(NULL, &to->children) = *child;
+		else
+			from->children.items[nr_left++] = *child;
+	}
+	from->children.nr = nr_left;
+}
+
 void sandbox_task_free(struct sandbox_task *task)
 {
 	list_for_each (child, &task->children) {

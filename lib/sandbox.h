@@ -135,6 +135,9 @@ bool sandbox_task_step(struct sandbox_task *task);
 /* Whether several replies were outdated when they arrived. The loop should then keep the task's
  * input stable, since a task whose input goes on changing ends with -EBUSY. */
 bool sandbox_task_is_starved(const struct sandbox_task *task);
+/* Gives the successful replies of a task's last attempt to another task, whose equal requests then
+ * get them. The first task must have made no sandbox_call() to these children. */
+void sandbox_task_hand_over(struct sandbox_task *from, struct sandbox_task *to);
 void sandbox_task_free(struct sandbox_task *task);
 
 #endif

@@ -17,6 +17,9 @@
 #define RESERVED   8  /* the last places, which users of the API do not get */
 #define USER_SHARE 8  /* the most for one user of the API; only one once half are taken */
 
+/* How long the sandbox of a cluster's generation waits for the next step of its rollout. */
+#define ROLLOUT_WAIT_NS (10 * SECOND_NS)
+
 /* No call waits for one of another kind, so a viewer's dry runs never delay an apply. */
 enum call_kind {
 	CALL_DRY_RUN,
@@ -282,9 +285,21 @@ static void wake_loop(void *data, uint32_t events)
 	(void)data, (void)events;
 }
 
+/* A host probes a cluster's generation, then prepares it, and then activates it. */
+static void keep_for_next_step(struct policy_queue *queue, struct sandbox_task *task,
+			       const struct operation *step)
+{
+	if (step != OPERATION(policy_probe) && step != OPERATION(link_policy_prepare))
+		return;
+	sandbox_task_free(&queue->rollout);
+	sandbox_task_hand_over(task, &queue->rollout);
+	queue->rollout_expires_ns = monotonic_ns() + ROLLOUT_WAIT_NS;
+}
+
 /* Does what is due for a call, and returns whether it has ended. */
 static bool advance_call(struct policy_queue *queue, struct queued_call *queued)
 {
+	const struct operation *operation = queued->call->operation;
 	struct sandbox_task *task = &queued->task;
 
 	failure_forget();
@@ -298,6 +313,8 @@ static bool advance_call(struct policy_queue *queue, struct queued_call *queued)
 	}
 	if (task->awaited && !sandbox_task_step(task))
 		return false;
+	if (queued->kind == CALL_ROLLOUT && !task->awaited)
+		sandbox_task_hand_over(&queue->rollout, task);
 	sandbox_task_enter(task);
 	if (call_is_rollback(queue, queued->call))
 		sandbox_task_commit();
@@ -305,7 +322,10 @@ static bool advance_call(struct policy_queue *queue, struct queued_call *queued)
 	queue->attempt(queued->call);
 	queue->waited_ns = 0;
 	sandbox_task_leave();
-	return !task->awaited;
+	if (task->awaited)
+		return false;
+	keep_for_next_step(queue, task, operation);
+	return true;
 }
 
 static bool advance_and_watch(struct policy_queue *queue, struct queued_call *queued)
@@ -334,6 +354,8 @@ void policy_queue_turn(struct policy_queue *queue)
 	size_t nr_running[ARRAY_SIZE(max_running)] = {};
 	struct queued_call **link = &queue->first;
 
+	if (monotonic_ns() >= queue->rollout_expires_ns)
+		sandbox_task_free(&queue->rollout);
 	while (*link) {
 		struct queued_call *queued = *link;
 		const bool may_run = nr_running[queued->kind] < max_running[queued->kind] &&
@@ -352,6 +374,7 @@ void policy_queue_turn(struct policy_queue *queue)
 
 void policy_queue_cancel(struct policy_queue *queue, const struct rpc_service *service)
 {
+	sandbox_task_free(&queue->rollout);
 	for (struct queued_call *queued = queue->first; queued; queued = queued->next)
 		if (!service || queued->service == service)
 			queued->cancelled = true;

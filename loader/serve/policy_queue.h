@@ -9,6 +9,7 @@
 
 #include "api/ops/server.h"
 #include "loop.h"
+#include "sandbox.h"
 
 struct policies;
 
@@ -20,6 +21,10 @@ struct policy_queue {
 	struct queued_call *first; /* in the order of arrival */
 	size_t nr;		   /* without the deferred changes */
 	uint64_t waited_ns;	   /* during an attempt: how long its call has been in the queue */
+	/* What the latest step of a cluster's generation has parsed and compiled. The next step
+	 * continues this task, so it compiles again only if the input has changed. */
+	struct sandbox_task rollout;
+	uint64_t rollout_expires_ns;
 };
 
 /* Attempts a call at once, or queues it if it brings a policy. Returns 0, or fail() if the queue or

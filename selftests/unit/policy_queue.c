@@ -3,30 +3,40 @@
 #include <sys/eventfd.h>
 
 #include "check.h"
+#include "clock.h"
 #include "loader/change/policies.h"
 #include "loader/serve/policy_queue.h"
 #include "sandbox.h"
 
 static struct arena arena;
 static struct policy_queue queue;
-static uint32_t input;	/* of each compile; all other calls change it */
-static char ended[256]; /* the first letter of each ended call's user; '!' for a failure */
+static uint32_t input;	     /* of each compile; all other calls change it */
+static uint64_t compiled_ns; /* when a sandbox has made the latest reply */
+static char ended[256];	     /* the first letter of each ended call's user; '!' for a failure */
 
 static void code_input(struct codec *codec, void *data)
 {
 	codec_plain(codec, *(uint32_t *)data);
 }
 
+static void code_output(struct codec *codec, void *data)
+{
+	code_input(codec, data);
+	codec_plain(codec, compiled_ns);
+}
+
 static bool echo_input(struct codec *request, struct codec *reply)
 {
 	code_input(request, &input);
-	code_input(reply, &input);
+	compiled_ns = monotonic_ns();
+	code_output(reply, &input);
 	return true;
 }
 
 static void attempt(struct control_call *call)
 {
-	const struct sandbox_request request = {echo_input, code_input, code_input, .data = &input};
+	const struct sandbox_request request = {echo_input, code_input, code_output,
+						.data = &input};
 	int r = 0;
 
 	if (strstr(call->operation->name, "policy"))
@@ -153,11 +163,40 @@ static void test_urgency(void)
 		submits("flip", "link-policy-flip", NULL);
 		submits("prepare", "link-policy-prepare", NULL);
 		CHECK(streq(drain(), "fp"));
+		input++;
 		submits("flip", "link-policy-flip", NULL);
 		turn();
 		submits("rollback", "link-policy-prepare",
 			json_pack("{s:{s:s}}", "bundle", "cause", "rollback to 1"));
 		CHECK(streq(drain(), "!r"));
+	}
+}
+
+/* Runs a call, and returns whether a sandbox has worked for it. */
+static bool compiles(const char *operation)
+{
+	const uint64_t begin_ns = monotonic_ns();
+
+	CHECK(submits("root", operation, NULL) && streq(drain(), "r"));
+	queue.rollout_expires_ns = UINT64_MAX;
+	return compiled_ns >= begin_ns;
+}
+
+static void test_rollout(void)
+{
+	TEST("the steps of a generation compile it once, and its activation ends the sharing")
+	{
+		CHECK(compiles("policy-probe") && compiles("policy-flows"));
+		CHECK(!compiles("link-policy-prepare") && !compiles("link-policy-flip"));
+		CHECK(compiles("link-policy-prepare"));
+	}
+	TEST("...but again after a change of vports, or a long wait")
+	{
+		submits("vport", "vport-set", NULL);
+		CHECK(streq(drain(), "v") && compiles("link-policy-flip"));
+		CHECK(compiles("link-policy-prepare"));
+		queue.rollout_expires_ns = 0;
+		CHECK(compiles("link-policy-flip"));
 	}
 }
 
@@ -176,6 +215,7 @@ int main(int argc, char **argv)
 	queue = (struct policy_queue){.loop = &loop, .policies = &policies, .attempt = attempt};
 	test_shares();
 	test_urgency();
+	test_rollout();
 	loop_close(&loop);
 	arena_free(&arena);
 	return check_done();
