@@ -22,6 +22,7 @@
 #include "sync/hash.h"
 
 #define RETRY_MS  1000
+#define LISTEN_MS 2000 /* how long a start waits to hear which hosts are alive */
 #define DUE_SLACK 1024
 /* A list of vports is one message, and an entry can expand to many times its size. So one host's
  * vports may take only this much of it, as JSON. */
@@ -540,13 +541,18 @@ static int hash_text(const char *text, size_t nr, void *hash)
 static uint64_t hash_of_found(const struct found_vport *found)
 {
 	const struct sync_vport *entry = &found->entry;
-	uint64_t hash = sync_hash_bytes(
-		found->host, sizeof(*found->host),
+	const bool has_learned = vport_has_learned_addresses(entry->description);
+	struct host_view host = *found->host;
+	uint64_t hash;
+
+	/* A restart of either host concerns only learned addresses; see mark_stale_addresses(). */
+	if (!has_learned)
+		host.unheard = false;
+	hash = sync_hash_bytes(
+		&host, sizeof(host),
 		sync_hash_mix(entry->epoch) ^
 			(entry->duplicate << 2 | found->duplicate_claim << 1 | entry->ended));
-
-	/* A restart changes nothing else for dfwd; see mark_stale_addresses(). */
-	if (found->previous_start && vport_has_learned_addresses(entry->description))
+	if (found->previous_start && has_learned)
 		hash = sync_hash_mix(hash);
 	if (found->grant)
 		json_dump_callback(found->grant, hash_text, &hash, JSON_COMPACT);
@@ -837,6 +843,8 @@ void remote_start(struct syncd *d)
 	 * sent. */
 	if (!d->saved_registry.whole)
 		list_changes(d, false, &unsent);
+	else
+		d->remote.listens_until_ms = d->loop.now_ms + LISTEN_MS;
 	remote_resend(d);
 }
 
@@ -846,6 +854,17 @@ void remote_left(struct syncd *d)
 	remote_all_changed(d);
 }
 
+/* After a start, each host counts as dead until it is heard of. dfwd keeps its own list for that
+ * moment: otherwise it would compile and save all vports as lost, and then again as alive. */
+static bool listens_for_hosts(struct syncd *d)
+{
+	bool any_unheard = false;
+
+	if (d->loop.now_ms < d->remote.listens_until_ms && d->cluster.sync && !knows_liveness(d))
+		sync_each_member(d->cluster.sync, note_dead_host, &any_unheard);
+	return any_unheard;
+}
+
 /* One request is under way at a time. So the busier dfwd is, the more changes it gets at once. */
 void remote_turn(struct syncd *d)
 {
@@ -853,6 +872,10 @@ void remote_turn(struct syncd *d)
 
 	if (remote->under_way || !dfwd_connected(d) || !(d->cluster.sync || remote->left))
 		return;
+	if (listens_for_hosts(d)) {
+		loop_wake(&d->loop, remote->listens_until_ms);
+		return;
+	}
 	if (d->cluster.sync && remote->knew_liveness != knows_liveness(d)) {
 		remote->knew_liveness = knows_liveness(d);
 		remote_hosts_changed(d);

@@ -26,6 +26,7 @@ struct remote {
 	bool left;	    /* the cluster was left: there are no remote vports */
 	bool knew_liveness; /* the daemon had run long enough to know which hosts are dead */
 	int64_t retry_ms;   /* earliest next send after a failure */
+	int64_t listens_until_ms; /* the end of a start's wait to hear which hosts are alive */
 	/* when a local vport without a device next counts as stopped, or INT64_MAX */
 	int64_t vm_stopped_ms;
 	uint64_t hosts;	  /* hash of the host states that affect their vports */
