@@ -225,8 +225,8 @@ int pin_replace(int fd, const char *path)
 	if (snprintf(temporary, sizeof(temporary), "%s" PIN_TEMPORARY, path) >=
 	    (int)sizeof(temporary))
 		return -ENAMETOOLONG;
-	r = pin_remove(temporary);
-	if (r == 0)
+	r = bpf_obj_pin(fd, temporary);
+	if (r == -EEXIST && pin_remove(temporary) == 0)
 		r = bpf_obj_pin(fd, temporary);
 	if (r == 0 && rename(temporary, path) < 0) {
 		r = -errno;

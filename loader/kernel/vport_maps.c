@@ -509,23 +509,30 @@ int vport_destroy(const struct object *object, const char *name, uint32_t slot)
 
 /* ---- Changing -------------------------------------------------------------------------------- */
 
+int vport_pin_map(const struct object *object, const struct vport *vport, const char *pin,
+		  uint32_t bank)
+{
+	const struct part *part = find_part(pin);
+	_cleanup_close_ int map =
+		map_open_inner(part_outer(object, part)->fd, part_key(part, vport->slot, bank));
+	char path[PATH_MAX];
+	int r;
+
+	pin_vport_path(object->instance, vport->spec->name, pin, path);
+	r = map < 0 ? map : pin_replace(map, path);
+	if (r < 0)
+		return fail_errno(r, "%s", path);
+	return 0;
+}
+
 int vport_pin_bank(const struct object *object, const struct vport *vport, uint32_t bank)
 {
-	for (size_t i = 0; i < ARRAY_SIZE(parts); i++) {
-		_cleanup_close_ int map = -1;
-		char path[PATH_MAX];
-		int r;
+	int r = 0;
 
-		if (!parts[i].banked)
-			continue;
-		map = map_open_inner(part_outer(object, &parts[i])->fd,
-				     bank_index(vport->slot, bank));
-		pin_vport_path(object->instance, vport->spec->name, parts[i].pin, path);
-		r = map < 0 ? map : pin_replace(map, path);
-		if (r < 0)
-			return fail_errno(r, "%s", path);
-	}
-	return 0;
+	for (size_t i = 0; i < ARRAY_SIZE(parts) && r == 0; i++)
+		if (parts[i].banked)
+			r = vport_pin_map(object, vport, parts[i].pin, bank);
+	return r;
 }
 
 int vport_restore_pins(const struct object *object, const struct vport *vport, uint32_t bank)

@@ -160,6 +160,9 @@ int vport_resize(const struct object *object, struct vport *vport,
 
 /* Points the vport's pins `config` and `hits` to the maps of `bank`. */
 int vport_pin_bank(const struct object *object, const struct vport *vport, uint32_t bank);
+/* The same for one of these pins. */
+int vport_pin_map(const struct object *object, const struct vport *vport, const char *pin,
+		  uint32_t bank);
 
 /* Restores deleted pins of the vport's maps, with `bank` active. Returns their number. */
 int vport_restore_pins(const struct object *object, const struct vport *vport, uint32_t bank);

@@ -67,13 +67,22 @@ static void take_tables(struct live *live, struct revision *revision)
 
 void live_take(struct live *live, struct revision *revision)
 {
+	const bool keeps_vports = revision->keeps_vports && live->resolved;
+	struct effective_vports kept = {};
+
+	if (keeps_vports) {
+		kept = live->effective_vports;
+		live->effective_vports = (struct effective_vports){};
+	}
 	live_forget(live);
 	if (!revision->compiled)
 		return;
 	if (revision->compiled->nr_vports)
 		take_tables(live, revision);
-	live->resolved = effective_vports_take(&live->effective_vports, &revision->resolution) == 0;
-	if (!live->resolved)
+	live->resolved = true;
+	if (keeps_vports)
+		live->effective_vports = kept;
+	else if (effective_vports_take(&live->effective_vports, &revision->resolution) < 0)
 		live_forget(live);
 }
 

@@ -318,11 +318,34 @@ static struct revision *revision_new(struct realised *realised, const struct pol
 	return new;
 }
 
+/* Whether all vports keep their names and addresses under a new policy. Only two parts of a policy
+ * bear on these: what it reserves, and the profiles without which a vport is left out. */
+static bool policy_keeps_vports(const struct realised *realised, const struct policy *policy)
+{
+	const struct vports *vports = realised->vports;
+	const bool has_pending_changes = vports->news.unresolved.nr ||
+					 !realised->remote.tracks_changes ||
+					 dict_size(&realised->remote.unresolved);
+
+	if (!policy || !realised->policy || has_pending_changes)
+		return false;
+	if (policy_group(policy, POLICY_RESERVED) ||
+	    policy_group(realised->policy, POLICY_RESERVED))
+		return false;
+	for (size_t i = 0; i < vports->nr; i++)
+		if (vports->list[i]->left_out || !(vports->list[i]->config.flags & DFW_VPORT_READY))
+			return false;
+	return true;
+}
+
 int revision_prepare(struct realised *realised, const struct policy *policy, uint32_t generation,
 		     struct revision **revision, struct policy_errors *errors)
 {
-	return prepare_revision(revision_new(realised, policy, generation), SCOPE_COMPILE, revision,
-				errors);
+	struct revision *new = revision_new(realised, policy, generation);
+
+	if (new && policy != realised->policy)
+		new->keeps_vports = policy_keeps_vports(realised, policy);
+	return prepare_revision(new, SCOPE_COMPILE, revision, errors);
 }
 
 int revision_prepare_rollback(struct realised *realised, const struct policy *policy,
@@ -389,12 +412,16 @@ static int flip_revision(struct revision *revision)
 static void resolve_vport(struct realised *realised, struct vport *vport,
 			  struct installed_vport *installed)
 {
+	const uint32_t bank = realised->revision.bank;
 	struct vport previous = *vport;
 
 	slot_set_put(&realised->vports->uneven, vport->slot,
 		     !installed->same_config || !installed->same_rules);
 	if (vport->config.limited_rules && !installed->same_config)
 		vport->limits_swept = false;
+	if (vport->config.flags != installed->config.flags ||
+	    vport->config.confirm_until_s != installed->config.confirm_until_s)
+		slot_set_put(&realised->vports->news.unsent, vport->slot, true);
 	vport->config = installed->config;
 	vport->rules = TAKE_PTR(installed->rules);
 	memcpy(vport->actions, installed->actions, sizeof(vport->actions));
@@ -408,8 +435,9 @@ static void resolve_vport(struct realised *realised, struct vport *vport,
 				  previous.config.hits_count);
 	}
 	free(previous.rules);
-	if ((!installed->same_config || !installed->same_rules) &&
-	    vport_pin_bank(realised->object, vport, realised->revision.bank) < 0)
+	if (!installed->same_config && vport_pin_map(realised->object, vport, "config", bank) < 0)
+		realised->stale_pins = true;
+	if (!installed->same_rules && vport_pin_map(realised->object, vport, "hits", bank) < 0)
 		realised->stale_pins = true;
 }
 
@@ -496,6 +524,8 @@ static void take_specs(struct revision *revision)
 {
 	struct vports *vports = revision->realised->vports;
 	struct remote_vports *remote = &revision->realised->remote;
+	/* Of a new policy, dfwsyncd needs to hear only where a vport's mode or maps change. */
+	const bool reports_all = revision->changed && !revision->keeps_vports;
 
 	note_conflicts(revision);
 	vports->news.unresolved = (struct slot_set){};
@@ -503,7 +533,7 @@ static void take_specs(struct revision *revision)
 	for (size_t i = 0; i < revision->wanted.nr; i++) {
 		struct wanted_vport *wanted = &revision->wanted.list[i];
 
-		if (revision->changed || wanted->spec != wanted->vport->spec)
+		if (reports_all || wanted->spec != wanted->vport->spec)
 			slot_set_put(&vports->news.unsent, wanted->vport->slot, true);
 		if (!wanted->vport->listed || wanted->spec != wanted->vport->spec)
 			slot_set_put(&vports->news.unsaved, wanted->vport->slot, true);
@@ -521,9 +551,13 @@ static void take_specs(struct revision *revision)
 static int resize_vports(struct revision *revision)
 {
 	for (size_t i = 0; i < revision->wanted.nr; i++) {
-		int r = vport_resize(revision->realised->object, revision->wanted.list[i].vport,
+		struct vport *vport = revision->wanted.list[i].vport;
+		const uint32_t maps = vport->maps;
+		int r = vport_resize(revision->realised->object, vport,
 				     revision_profile(revision, i));
 
+		if (revision->keeps_vports && vport->maps != maps)
+			slot_set_put(&revision->realised->vports->news.unsent, vport->slot, true);
 		if (r < 0)
 			return r;
 	}

@@ -32,6 +32,7 @@ struct revision {
 	struct wanted wanted;
 	/* The vports' names and addresses once conflicts are resolved; empty without a policy. */
 	struct resolution resolution;
+	bool keeps_vports; /* that is the same outcome as in the active tables */
 
 	bool in_place;		    /* the active tables can be changed in place */
 	struct compiled *compiled;  /* the new tables; NULL without a policy, or if `in_place` */

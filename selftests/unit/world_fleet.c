@@ -60,6 +60,16 @@ static struct work change(void)
 	return work_done();
 }
 
+/* vm2 is the last vport of the list. */
+static bool vm2_monitors(void)
+{
+	const char *line;
+
+	dfwctl("vport list");
+	line = strstr(printed, "\nvm2");
+	return line && strstr(line, "monitoring");
+}
+
 int main(void)
 {
 	struct work few = {}, many;
@@ -89,6 +99,46 @@ int main(void)
 		       many.turns, few.comparisons, many.comparisons);
 		CHECK(many.turns < few.turns + MANY / 2 &&
 		      many.comparisons < few.comparisons + MANY / 2);
+	}
+	TEST("a new policy gives dfwsyncd no work for each vport")
+	{
+		on(0);
+		CHECK(writes(POLICY_FILE, RULES "more: allow in service tcp 5433\n"));
+		CHECK(does("policy apply --wait 30 " POLICY_FILE));
+		poll(NULL, 0, 2000);
+		many = work_done();
+		printf("# turns: %lld\n", many.turns);
+		CHECK(many.turns < MANY / 2);
+	}
+	TEST("...and later changes of vports still fit its tables")
+	{
+		change();
+		on(0);
+		CHECK(does("status --drift"));
+	}
+	TEST("other hosts still learn of a mode that only the policy changes")
+	{
+		CHECK(!vm2_monitors());
+		CHECK(writes(POLICY_FILE, RULES "profile default { monitor on }\n"));
+		CHECK(does("policy apply --wait 30 " POLICY_FILE));
+		poll(NULL, 0, 2000);
+		CHECK(vm2_monitors());
+	}
+	TEST("after a restart, dfwd hears of each vport once, and not first as a dead host's")
+	{
+		_cleanup_json_ json_t *json = NULL;
+		json_int_t compared;
+
+		on(0);
+		syncd_end(0, SIGKILL);
+		syncd_start(0);
+		poll(NULL, 0, 5000);
+		on(0);
+		CHECK(does("-j sync counters --local"));
+		json = json_within(printed);
+		compared = json_number(json_object_get(json, "core"), "vports_compared");
+		printf("# comparisons: %lld\n", compared);
+		CHECK(compared >= MANY && compared < 2 * MANY);
 	}
 	return cluster_end();
 }
