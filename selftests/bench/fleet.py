@@ -116,6 +116,7 @@ class Member:
     def start(self):
         """Starts both daemons. dfwsyncd is first, so that dfwd connects at once."""
         config = self.file("dfwd.conf", f"[daemon]\nhook = {self.hook}\n")
+        begin = time.monotonic()
         for name, words in (("dfwsyncd", []), ("dfwd", ["-c", config])):
             with self.inside(), socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as ready, \
                     open(f"{self.work}/{name}.log", "ab") as log:
@@ -126,6 +127,7 @@ class Member:
                     env=os.environ | {"NOTIFY_SOCKET": "@ready"}, stdin=subprocess.DEVNULL,
                     stdout=log, stderr=log)
                 ready.recv(4096)
+        self.start_ms = 1000 * (time.monotonic() - begin)
 
     def stop(self):
         for daemon in self.daemons.values():

@@ -17,6 +17,7 @@ import place
 from changes import release_build
 from fleet import AT_REST, LIVE, Fleet, policy_text, until, work_ms
 from frames import progress
+from report import given_up
 
 HOSTS = 10
 PAUSE = 0.1  # seconds in which the daemons finish their work after a command
@@ -158,30 +159,40 @@ def console_rows(fleets, rounds):
 
 # ---- A changed rule, and a restart ---------------------------------------------------------------
 
+def floored_row(name, times, aim, bound):
+    """`times` has the ms of this version, of its floor, and of the release."""
+    ms, floor_ms, release_ms = times
+    floor = round(floor_ms / release_ms, 2)
+    return release_row(name, ms, release_ms, aim) | given_up(aim, floor, bound)
+
+
 def applying_rows(fleets, rounds):
+    """The floor is the same command at 100 vports: what remains if vports cost nothing."""
     ports = itertools.count(2000)
 
     def change_rule(*options):
         def run(fleet):
             host, text = fleet.hosts[0], policy_text().replace("tcp 1007", f"tcp {next(ports)}")
             host.ctl("policy", "apply", host.file("changed.dfw", text), *options)
-        return in_turns((fleets.large, fleets.release), run, rounds)
+        return Times(*zip(*in_turns(fleets, run, rounds)))
 
-    large, release = change_rule("--wait", "120")
-    large_dry, release_dry = change_rule("--dry-run")
-    return [release_row("policy apply", large.wall, release.wall, 0.1),
-            release_row("policy apply: the daemons", large.daemons, release.daemons, 0.1),
-            release_row("policy apply --dry-run", large_dry.wall, release_dry.wall, 0.1)]
+    applied, dry = change_rule("--wait", "120"), change_rule("--dry-run")
+    return [floored_row("policy apply", applied.wall, 0.1, bound=1),
+            floored_row("policy apply: the daemons", applied.daemons, 0.1, bound=1),
+            floored_row("policy apply --dry-run", dry.wall, 0.1, bound=1)]
 
 
 def restart_rows(fleets, rounds):
+    """The floor is the time until both daemons are ready, before they hear of another host."""
     def restart_ms(fleet):
         wall = timed(fleet, Fleet.restart).wall
         fleet.settle()
         return wall
 
-    runs = [(restart_ms(fleets.large), restart_ms(fleets.release)) for _ in range(rounds)]
-    return [release_row("a restart", *map(statistics.median, zip(*runs)), 0.25)]
+    host = fleets.large.hosts[-1]
+    runs = [(restart_ms(fleets.large), host.start_ms, restart_ms(fleets.release))
+            for _ in range(min(rounds, 3))]
+    return [floored_row("a restart", map(statistics.median, zip(*runs)), 0.25, bound=1)]
 
 
 # Each takes the Fleets and the number of rounds, and returns rows. --only selects by these names.

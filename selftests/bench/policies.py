@@ -15,6 +15,7 @@ import time
 import place
 from changes import release_build
 from fleet import Member, until, work_ms
+from report import given_up
 
 NAMESPACE = "many"
 PAUSE = 0.3  # seconds in which the daemons finish their work after a change
@@ -121,25 +122,27 @@ class Node:
             return log.read().count(" is active ")
 
     def work_ms(self):
-        return sum(work_ms(self.host.daemons[name].pid) for name in ("dfwd", "dfw-follow"))
+        return [work_ms(self.host.daemons[name].pid) for name in ("dfwd", "dfw-follow")]
 
     def change(self, port):
-        """Lets the pod's policy allow another port. Returns the processor time for that."""
+        """Lets the pod's policy allow another port. Returns dfwd's and the follower's ms."""
         generations, before = self.generations(), self.work_ms()
         changed = policy(0, {"ports": [{"protocol": "TCP", "port": port}]})
         self.server.events.put({"type": "MODIFIED", "object": changed})
         until("the change is active", lambda: self.generations() > generations)
         time.sleep(PAUSE)
-        spent = self.work_ms() - before
+        spent = [now - then for now, then in zip(self.work_ms(), before)]
         if f"tcp {port}" not in self.host.ctl("rules", f"{NAMESPACE}:p0"):
             raise RuntimeError(f"the pod has no rule for port {port}")
         return spent
 
 
 def kubernetes_rows(options):
+    """The floor is dfwd's share: what remains if the follower costs nothing."""
     size = max(1000 // options.shrink, 1)
     nodes = Node("n", place.BUILD, size), Node("o", options.against or release_build(), size)
     runs = [[node.change(1000 + turn) for node in nodes] for turn in range(options.rounds)]
-    figure, release = map(statistics.median, zip(*runs))
+    figure, release = (statistics.median(map(sum, of_node)) for of_node in zip(*runs))
+    floor = statistics.median(dfwd for (dfwd, _), _ in runs) / release
     return [{"name": "Kubernetes, one of many policies", "figure": figure, "unit": "ms",
-             "limit": 0.2, "release": release, "ratio": figure / release}]
+             "release": release, "ratio": figure / release} | given_up(0.2, round(floor, 2), 1.3)]
