@@ -159,7 +159,8 @@ static struct bundle_file_list choose_followed(struct joining *joining,
 	return files;
 }
 
-/* Replaces the followers' files of `bundle` by those of `active`, unless it has errors. */
+/* Replaces the followers' files of `bundle` by those of `active`. If `bundle` has errors, it is
+ * left unchanged. */
 static void join_followed(struct arena *arena, struct policy_bundle *bundle,
 			  const struct policy_bundle *active)
 {

@@ -125,9 +125,10 @@ static size_t field_entry_bytes(const struct vport_spec *spec, const struct vpor
 static size_t untagged_entry_bytes(const struct vport_spec *spec)
 {
 	const size_t unused = DFW_VPORT_ADDRESSES - spec->nr_ips - spec->nr_shared_ips;
-	/* The name, the three attributes of the state, and learned addresses. */
-	size_t bytes =
-		3 + strlen(spec->name) + 8 + 18 * (unused < LEARNED_KEPT ? unused : LEARNED_KEPT);
+	const size_t name_bytes = 3 + strlen(spec->name);
+	const size_t learned_bytes = 18 * MIN(unused, (size_t)LEARNED_KEPT);
+	const size_t state_bytes = 8; /* what the host adds about the vport's current state */
+	size_t bytes = name_bytes + state_bytes + learned_bytes;
 
 	for (size_t i = 0; i < nr_vport_fields; i++)
 		bytes += field_entry_bytes(spec, &vport_fields[i]);

@@ -121,9 +121,10 @@ RECORD_DECLARE(vport_activation, VPORT_ACTIVATION_FIELDS);
 	F(optional_string, host, OPERATOR, "its new owner, as whose vport it stays in its groups")
 RECORD_DECLARE(vport_release, VPORT_RELEASE_FIELDS);
 
-/* Tells dfwd about the vports of other hosts, whose descriptions also have "host", "ended" and
- * "lost". A vport of this host is listed only if another VM had its name or address first
- * ("duplicate_claim"), or if the host has too many such conflicts ("over_quota"). */
+/* Tells dfwd about the vports of other hosts. Each description also names the "host", and says
+ * whether an operator removed it ("ended") and whether its host is dead ("lost"). The request
+ * includes a vport of this host only if another VM had its name or address first
+ * ("duplicate_claim"), or if this host has too many such conflicts ("over_quota"). */
 OPERATION_DECLARE(link_remote_vports, remote_news, duplicate_claims);
 /* Reports the changes of the vport's flows in the ring buffer, until the link closes. */
 OPERATION_DECLARE(link_vport_watch, vport_watch, empty);

@@ -30,7 +30,7 @@ bool is_change(const char *value);
 const char *check_profile(const char *value);
 const char *check_text(const char *value);  /* up to 63 bytes of text, or "" */
 const char *check_share(const char *value); /* "" clears the setting */
-const char *check_mode(const char *value);  /* "" selects the profile's mode */
+const char *check_mode(const char *value);  /* monitor, enforce, or "" for the profile's mode */
 const char *check_type(const char *value);
 const char *check_network(const char *value);
 const char *check_network_name(const char *value);

@@ -116,7 +116,7 @@ static enum exit_status print_change(const struct invocation *call, json_t *resu
 	return status;
 }
 
-/* Prints the errors that a daemon has found in the form of `policy check -j`. */
+/* Prints a daemon's policy errors as JSON, in the same format as `policy check -j`. */
 static void print_refusal(const json_t *errors, const char *file)
 {
 	_cleanup_arena_ struct arena arena = {};

@@ -4,8 +4,8 @@
 #include "api/model/link_table.h"
 #include "pve.h"
 
-/* These only read. A program that is not installed has no rules. If iptables uses nftables,
- * both programs may list a rule. */
+/* These commands change nothing. A program that is not installed has no rules. If iptables uses
+ * nftables, a rule may be listed twice. */
 #define LIST_NAT_RULES "exec 2>/dev/null; iptables-save; ip6tables-save; nft --terse list ruleset"
 
 struct node_check {

@@ -234,7 +234,7 @@ int filters_redirect_anywhere(void)
 
 /* ---- Foreign filters that change their qdisc ------------------------------------------------- */
 
-#define PRIORITIES_KEPT 2	    /* tc priorities reserved for FILTER_MAIN and FILTER_BEHIND */
+#define PRIORITIES_KEPT 2	    /* tc priorities reserved for dfw's own filters */
 #define U32_ROOT_TABLES 0x80000000U /* the kernel numbers its own tables from 800: on */
 
 /* Whether an attribute of a dumped filter is a setting, which a request to add the filter may have.

@@ -366,7 +366,7 @@ static uint64_t hash_values(uint64_t hash, const void *values, size_t bytes, siz
 	return hash_pages(hash_word(hash, MAX(capacity, 1)), values, bytes);
 }
 
-/* A batch of elements ends at a page boundary whatever their size, and fits into the CPU's cache. */
+/* So many elements end at a page boundary whatever their size, and fit into the CPU's cache. */
 #define HASH_BATCH PAGE_BYTES
 
 static int hash_elements(int map, size_t nr, size_t value_bytes, uint64_t *hash)
