@@ -141,6 +141,12 @@ static int wait_for_hosts(const struct dfw_context *context, struct arena *arena
 	return 0;
 }
 
+/* Judges the writer's own report: it enforces the generation, or is still compiling it. */
+static bool is_worth_waiting(const struct policy_rollout *rollout)
+{
+	return rollout->realised.value || (rollout->hosts.nr && !rollout->hosts.items[0].error);
+}
+
 /* Checks the other hosts, has the daemon write a whole policy, and waits as the options say. */
 static int send_change(const struct dfw_context *context, struct arena *arena,
 		       const struct policy_change *change, struct written_policy *written)
@@ -179,7 +185,7 @@ static int send_change(const struct dfw_context *context, struct arena *arena,
 	*written = reply.written;
 	written->blockers = blockers;
 
-	if (options->wait_ms.set && written->rollout.realised.value) {
+	if (options->wait_ms.set && is_worth_waiting(&written->rollout)) {
 		r = wait_for_hosts(context, arena, MAX(options->wait_ms.value, 0), written);
 		if (r < 0)
 			return r;
