@@ -256,7 +256,11 @@ static void test_running_vm(void)
 	{
 		const char *moved = "[{},{'host':'h0','duplicate':'h2','tags':{'app':'web'}}]";
 
-		CHECK(adds_vport(2, "--tag app=web") && is_listed_on(VICTIM) && claims_round(0));
+		CHECK(adds_vport(2, "--tag app=web") && is_listed_on(VICTIM));
+		on(THIEF);
+		CHECK(soon_shows("-j vport list", "[{},{'name':'vm2','host':'h1'}]"));
+		poll(NULL, 0, 2000); /* until its dfwd has saved that */
+		CHECK(claims_round(0));
 		on(0);
 		CHECK(soon_shows("-j vport list", "[{},{'host':'h1','duplicate':'h2'}]"));
 		CHECK(does_on(VICTIM, "migrate prepare vm2 --to h0 --wait 20"));
