@@ -40,7 +40,7 @@ struct {
 } secrets SEC(".maps");
 
 /* The senders that have answered a challenge. Forged sources never get in, so a flood evicts
- * nobody. */
+ * nobody. Real senders at other vports can, so each vport's state has copies of its latest ones. */
 struct {
 	__uint(type, BPF_MAP_TYPE_ARRAY);
 	__uint(max_entries, DFW_MAX_PROVEN);
@@ -102,23 +102,55 @@ static __always_inline struct dfw_secrets *challenge_secret(void)
 
 #define PROVEN_TIME(ns) ((__u32)((ns) >> 30))
 
-/* Returns the sender's entry in `proven`, and its fingerprint in `sender`. */
-static __always_inline struct dfw_proven *proven_index(const struct packet *p, __u32 *sender)
+/* The upper half selects the sender's entries, and the lower half is its fingerprint. */
+static __always_inline __u64 sender_hash(const struct packet *p)
 {
-	struct dfw_flow_key name = {.remote = p->key.remote, .local_port = (__u16)p->slot};
-	__u64 hash = flow_hash(&name);
-	__u32 index = (hash >> 32) % DFW_MAX_PROVEN;
+	struct dfw_flow_key name = {.remote = p->key.remote};
 
-	*sender = (__u32)hash;
+	return flow_hash(&name);
+}
+
+/* Returns the sender's entry in `proven`, which is a different one for each vport. */
+static __always_inline struct dfw_proven *common_proof(const struct packet *p, __u64 hash)
+{
+	__u32 index = ((hash >> 32) + p->slot) % DFW_MAX_PROVEN;
+
 	return bpf_map_lookup_elem(&proven, &index);
 }
 
-static __always_inline bool challenge_proven(const struct packet *p)
+static __always_inline struct dfw_proven *own_proof(struct dfw_vport_state *state, __u64 hash)
 {
-	__u32 sender;
-	const struct dfw_proven *cell = proven_index(p, &sender);
+	return &state->proven[(hash >> 32) % DFW_OWN_PROVEN];
+}
 
-	return cell && cell->sender == sender && (__s32)(cell->until - PROVEN_TIME(p->now_ns)) > 0;
+static __always_inline bool proof_holds(const struct dfw_proven *proof, __u64 hash, __u64 now_ns)
+{
+	return proof->sender == (__u32)hash && (__s32)(proof->until - PROVEN_TIME(now_ns)) > 0;
+}
+
+static __always_inline bool challenge_proven(const struct packet *p, struct dfw_vport_state *state)
+{
+	const __u64 hash = sender_hash(p);
+	const struct dfw_proven *common;
+
+	if (proof_holds(own_proof(state, hash), hash, p->now_ns))
+		return true;
+	common = common_proof(p, hash);
+	return common && proof_holds(common, hash, p->now_ns);
+}
+
+static __always_inline void remember_proof(const struct packet *p)
+{
+	const __u64 hash = sender_hash(p);
+	struct dfw_proven *common = common_proof(p, hash), *own;
+	struct dfw_vport_state *state = vport_state(p->slot);
+
+	if (!common || !state)
+		return;
+	own = own_proof(state, hash);
+	own->sender = (__u32)hash;
+	own->until = PROVEN_TIME(p->now_ns + PROVEN_SECONDS * NS_PER_SECOND) + 1;
+	*common = *own;
 }
 
 /* Must the sender of this allowed SYN be challenged? If so, sets p->challenge. If not, charges the
@@ -144,7 +176,7 @@ DFW_STEP bool challenge_due(struct packet *p, const struct dfw_vport_config *con
 			state->bucket_syn_ns = due;
 		return false;
 	}
-	if (challenge_proven(p))
+	if (challenge_proven(p, state))
 		return false;
 	if (!ahead && p->tcp_signed &&
 	    bucket_take(&state->bucket_signed_ns, p->now_ns, max / CHALLENGE_SECONDS / 2,
@@ -172,8 +204,6 @@ static __always_inline void challenge_finished(const struct packet *p)
 DFW_STEP bool challenge_answered(struct packet *p, const struct dfw_vport_config *config)
 {
 	struct dfw_secrets *secret;
-	struct dfw_proven *cell;
-	__u32 sender;
 	__u64 slot;
 
 	if (!p || !config || p->direction != DFW_IN || p->key.protocol != PROTOCOL_TCP ||
@@ -187,12 +217,7 @@ DFW_STEP bool challenge_answered(struct packet *p, const struct dfw_vport_config
 	if (p->tcp_seq != challenge_number(secret, &p->key, slot) &&
 	    p->tcp_seq != challenge_number(secret, &p->key, slot - 1))
 		return false;
-	cell = proven_index(p, &sender);
-	if (cell)
-		*cell = (struct dfw_proven){
-			.sender = sender,
-			.until = PROVEN_TIME(p->now_ns + PROVEN_SECONDS * NS_PER_SECOND) + 1,
-		};
+	remember_proof(p);
 	return true;
 }
 

@@ -3,18 +3,43 @@
 #define DFW_BPF_CHANGE_H
 
 #include "packet.h"
+#include "verdict.h"
 
 /* Reports flow changes to dfwsyncd for replication, see <dfw/change.h>. A vport whose flows are not
  * replicated pays only for one flag test. */
 
+#define RESERVED_CHANGES_PER_SECOND 2000
+#define RESERVED_CHANGES_BURST	    200
+
+/* Reserves a record in the ring, or counts the vport's loss and returns NULL. Each vport gets only
+ * a few records of the ring's last quarter, so that a flood at one leaves space for the others. */
+static __always_inline struct dfw_change *change_reserve(__u32 slot)
+{
+	struct dfw_change *change = NULL;
+	struct dfw_vport_state *state;
+
+	if (likely(bpf_ringbuf_query(&changes, BPF_RB_AVAIL_DATA) <= DFW_CHANGES_BYTES / 4 * 3))
+		change = bpf_ringbuf_reserve(&changes, sizeof(*change), 0);
+	if (likely(change))
+		return change;
+	state = vport_state(slot);
+	if (!state)
+		return NULL;
+	if (bucket_take(&state->bucket_changes_ns, context_now_ns(), RESERVED_CHANGES_PER_SECOND,
+			RESERVED_CHANGES_BURST))
+		change = bpf_ringbuf_reserve(&changes, sizeof(*change), 0);
+	if (!change)
+		__sync_fetch_and_add(&state->changes_lost, 1);
+	return change;
+}
+
 static __always_inline int change_submit(const struct dfw_flow_key *key, __u32 slot, __u32 kind,
 					 __u32 incarnation)
 {
-	struct dfw_change *change;
+	struct dfw_change *change = change_reserve(slot);
 	__u32 zero = 0;
 	__u64 *losses;
 
-	change = bpf_ringbuf_reserve(&changes, sizeof(*change), 0);
 	if (!change) {
 		losses = bpf_map_lookup_elem(&change_losses, &zero);
 		if (losses)

@@ -21,8 +21,9 @@
  *   - A connection that the rules would drop gets no answer.
  *   - A RST travels onward only if the rules would allow a SYN with the same addresses and ports.
  *     That is also when conntrack would pick the connection up.
- *   - A vport records at most `reject-per-second` segments a second, so a flood at one vport does
- *     not displace the records of the others. The RSTs count towards that limit of `reject`.
+ *   - A vport records at most `reject-per-second` segments a second, and its state has copies of
+ *     its latest records, which no flood at other vports displaces. The RSTs count towards that
+ *     limit of `reject`.
  */
 
 #define LOST_SEGMENTS 16384
@@ -35,11 +36,7 @@
 
 /* Recently dropped segments, indexed by their hash. A collision or a race between CPUs only moves
  * the RST to another retransmission, so there is no lock. */
-static struct lost_segment {
-	__u32 fingerprint;
-	__u32 first_seen_cs; /* hundredths of a second */
-	__u32 retransmissions;
-} lost_segments[LOST_SEGMENTS];
+static struct dfw_lost_segment lost_segments[LOST_SEGMENTS];
 
 /* Returns the enum dfw_action for a SYN of this connection in the direction `initiator`. */
 DFW_STEP int action_for_syn(struct packet *p, const struct dfw_vport_config *config,
@@ -66,29 +63,38 @@ DFW_STEP __u32 count_retransmission(const struct packet *p, const struct dfw_vpo
 {
 	const __u64 golden_ratio = 0x9e3779b97f4a7c15ULL;
 	struct dfw_vport_state *state;
-	struct lost_segment *record;
+	struct dfw_lost_segment *record, *own;
 	__u32 now_cs, delay_cs, per_second;
 	__u64 hash;
 
 	if (!p || !config)
 		return 0;
-	hash = ((p->hash + p->slot) * golden_ratio + p->tcp_seq) * golden_ratio;
+	state = vport_state(p->slot);
+	if (!state)
+		return 0;
+	hash = (p->hash * golden_ratio + p->tcp_seq) * golden_ratio;
 	/* Probes that share only their sequence number are not retransmissions. */
 	hash = (hash + p->tcp_ack) * golden_ratio;
 	hash = (hash + (p->l4_bytes << 8 | p->tcp_flags)) * golden_ratio;
-	record = &lost_segments[(hash >> 32) % LOST_SEGMENTS];
+	record = &lost_segments[((hash >> 32) + p->slot) % LOST_SEGMENTS];
+	own = &state->lost_segments[(hash >> 32) % DFW_OWN_LOST_SEGMENTS];
+	if (record->fingerprint != (__u32)hash && own->fingerprint == (__u32)hash)
+		record = own;
 	now_cs = p->now_ns / DFW_NS_PER_CS;
 	delay_cs = packet_has_unseen(p) ? LOST_SHARED_DELAY_CS : LOST_DELAY_CS;
 	if (record->fingerprint == (__u32)hash) {
 		if ((__s32)(now_cs - record->first_seen_cs) < (__s32)delay_cs)
 			return 0;
-		return ++record->retransmissions;
+		record->retransmissions++;
+		if (own->fingerprint == (__u32)hash)
+			own->retransmissions = record->retransmissions;
+		return record->retransmissions;
 	}
-	state = vport_state(p->slot);
 	per_second = config->profile.reject_per_second;
-	if (state && per_second &&
-	    bucket_take(&state->bucket_lost_ns, p->now_ns, per_second, per_second))
-		*record = (struct lost_segment){.fingerprint = hash, .first_seen_cs = now_cs};
+	if (per_second && bucket_take(&state->bucket_lost_ns, p->now_ns, per_second, per_second)) {
+		*own = (struct dfw_lost_segment){.fingerprint = hash, .first_seen_cs = now_cs};
+		*record = *own;
+	}
 	return 0;
 }
 

@@ -34,8 +34,8 @@ enum dfw_change_kind {
 /* The flags that collecting a flow clears. */
 #define DFW_FLOW_DIRTY (DFW_FLOW_TOUCHED | DFW_FLOW_CHANGED | DFW_FLOW_UNCOLLECTED)
 
-/* One record of `changes`. `change_losses` counts overflows; the reader must then scan all
- * flows. */
+/* One record of `changes`. `change_losses` counts overflows; the reader must then scan the flows of
+ * each vport whose `changes_lost` has risen. */
 struct dfw_change {
 	__u32 slot; /* the vport's index in the maps */
 	__u32 kind; /* enum dfw_change_kind */

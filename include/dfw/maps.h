@@ -72,7 +72,7 @@
 /* Raise this when a map changes its shape or meaning. A new member in `reserved` (see
  * <dfw/types.h>) needs no new version. */
 #ifndef DFW_LAYOUT_VERSION /* the upgrade test builds a later version */
-#define DFW_LAYOUT_VERSION 21
+#define DFW_LAYOUT_VERSION 22
 #endif
 /* The oldest layout version with the present format of flows. An upgrade can keep the flows only if
  * both builds have the same number here; dfwd refuses other pins. */
@@ -215,15 +215,6 @@ struct dfw_secrets {
 	__u64 flows[DFW_HASH_WORDS]; /* key of the flow hash; also loaded into the programs */
 };
 DFW_ASSERT_SIZE(struct dfw_secrets, 56);
-
-/* A sender that has proven its address by answering a SYN challenge during a flood. The index is
- * part of the hash of its address and the vport's slot. A collision evicts the sender, which is
- * then challenged again. */
-struct dfw_proven {
-	__u32 sender; /* the rest of that hash */
-	__u32 until;  /* expiry: CLOCK_MONOTONIC in units of 2^30 ns */
-};
-DFW_ASSERT_SIZE(struct dfw_proven, 8);
 
 #define DFW_MAX_PROVEN 65536
 

@@ -235,6 +235,25 @@ DFW_INLINE int dfw_vport_monitors(const struct dfw_vport_config *config, __u64 n
 	       now_ns >= config->confirm_until_s * 1000000000ULL;
 }
 
+/* A sender that has proven its address by answering a SYN challenge during a flood. The index comes
+ * from a hash of its address. A collision evicts the sender, which is then challenged again. */
+struct dfw_proven {
+	__u32 sender; /* the rest of that hash */
+	__u32 until;  /* expiry: CLOCK_MONOTONIC in units of 2^30 ns */
+};
+DFW_ASSERT_SIZE(struct dfw_proven, 8);
+
+/* A TCP segment that was dropped because its flow is lost. The index comes from its hash. */
+struct dfw_lost_segment {
+	__u32 fingerprint;   /* the rest of that hash */
+	__u32 first_seen_cs; /* hundredths of a second */
+	__u32 retransmissions;
+};
+DFW_ASSERT_SIZE(struct dfw_lost_segment, 12);
+
+#define DFW_OWN_PROVEN	      64
+#define DFW_OWN_LOST_SEGMENTS 16
+
 /* The state that the datapath itself changes, by atomic operations: the only value of a vport's
  * `state` map. */
 struct dfw_vport_state {
@@ -265,7 +284,12 @@ struct dfw_vport_state {
 	__u64 awaits_names_until_ns;
 	__u64 bucket_events_ns;	    /* token bucket of events while their ring is nearly full */
 	__u64 bucket_tombstones_ns; /* token bucket of the tombstones that are reserved for it */
+	__u64 bucket_changes_ns; /* token bucket of flow changes while their ring is nearly full */
+	__u64 changes_lost;	 /* flow changes that found no space in that ring */
+	/* Copies of its latest entries in the host's caches, which no other vport can evict. */
+	struct dfw_proven proven[DFW_OWN_PROVEN];
+	struct dfw_lost_segment lost_segments[DFW_OWN_LOST_SEGMENTS];
 };
-DFW_ASSERT_SIZE(struct dfw_vport_state, 160);
+DFW_ASSERT_SIZE(struct dfw_vport_state, 176 + 8 * DFW_OWN_PROVEN + 12 * DFW_OWN_LOST_SEGMENTS);
 
 #endif

@@ -177,7 +177,7 @@ static inline __u64 bpf_ringbuf_query(void *map, __u64 flags)
 {
 	(void)map;
 	(void)flags;
-	return 0;
+	return host_ring_used;
 }
 
 /* The kernel's bound is 8 Mi steps. */

@@ -10,6 +10,7 @@
 __u64 host_now_ns;
 context_t *host_current;
 bool host_ring_full;
+uint64_t host_ring_used;
 unsigned int host_ring_held;
 void (*host_ring_seen)(const void *record);
 

@@ -68,7 +68,8 @@ void host_map_put_inner(void *outer, uint32_t index, struct host_map *inner);
 		      HOST_SIZE((struct template *)0, value),  \
 		      (entries) ? (entries) : HOST_NUMBER((struct template *)0, max_entries))
 
-extern bool host_ring_full; /* reserve finds no space */
+extern bool host_ring_full;	/* reserve finds no space */
+extern uint64_t host_ring_used; /* the bytes that each ring reports as unread */
 /* records reserved and not submitted: 0 between packets */
 extern unsigned int host_ring_held;
 extern void (*host_ring_seen)(const void *record);

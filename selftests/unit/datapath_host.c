@@ -1070,6 +1070,74 @@ static void test_takeover(void)
 	}
 }
 
+/* ---- What the vports share ------------------------------------------------------------------- */
+
+/* Sends a segment from the peer with this number to port 80 of a vport. */
+static enum dfw_reason from_sender(uint32_t slot, uint16_t sender, uint8_t flags, uint32_t seq)
+{
+	const struct tcp_fields tcp = {
+		.source = 7000, .destination = 80, .seq = seq, .flags = flags, .window = 1000};
+	struct side from = peer;
+	struct frame f;
+
+	from.ip4[1] = (uint8_t)(1 + (sender >> 8));
+	from.ip4[2] = (uint8_t)sender;
+	f = tcp_frame(&from, &vm, false, tcp);
+	return send_skb(slot, DFW_IN, &f, NULL);
+}
+
+/* Returns the TCP header of the last frame, which may have become an answer. */
+static struct tcp_fields answered_header(void)
+{
+	uint8_t tcp[20] = {};
+
+	context_load_bytes(&answer, ETHERNET_BYTES + 20, tcp, sizeof(tcp));
+	return (struct tcp_fields){.ack = (uint32_t)get16(tcp + 8) << 16 | get16(tcp + 10),
+				   .flags = tcp[13]};
+}
+
+/* Emptying a cache is the worst that other vports can do to it. */
+static void test_shared_caches(void)
+{
+	TEST("no other vport displaces a sender's answer to a challenge, or profits from it")
+	{
+		uint16_t sender = 0;
+
+		while (from_sender(0, ++sender, TH_SYN, 1) == DFW_REASON_PASSED)
+			from_sender(1, sender, TH_SYN, 1);
+		CHECK(from_sender(0, sender, TH_RST, answered_header().ack) ==
+		      DFW_REASON_SYN_PROVEN);
+		CHECK(from_sender(1, sender, TH_SYN, 1) == DFW_REASON_SYN_CHALLENGE);
+		host_map_clear(&proven);
+		CHECK(from_sender(0, sender, TH_SYN, 1) == DFW_REASON_PASSED);
+		CHECK(from_sender(0, sender + 1, TH_SYN, 1) == DFW_REASON_SYN_CHALLENGE);
+		host_forget(0);
+		host_forget(1);
+	}
+	TEST("...nor keeps a lost connection from its RST")
+	{
+		from_sender(0, 1, TH_ACK, 77);
+		CHECK(!(answered_header().flags & TH_RST));
+		memset(lost_segments, 0, sizeof(lost_segments));
+		host_now_ns += NS_PER_SECOND;
+		from_sender(0, 1, TH_ACK, 77);
+		CHECK(answered_header().flags & TH_RST);
+	}
+	TEST("a vport that fills the ring of changes leaves space for its neighbour's")
+	{
+		const struct dfw_flow_key key = {};
+
+		for (int i = 0; i < 1000; i++)
+			change_tell(&key, 0, DFW_CHANGE_STATE, 0);
+		CHECK(vport_state(0)->changes_lost == 0);
+		host_ring_used = DFW_CHANGES_BYTES / 4 * 3 + 1;
+		for (int i = 0; i < 1000; i++)
+			change_tell(&key, i < 900 ? 0 : 1, DFW_CHANGE_STATE, 0);
+		host_ring_used = 0;
+		CHECK(vport_state(0)->changes_lost > 600 && vport_state(1)->changes_lost == 0);
+	}
+}
+
 int main(int argc, char **argv)
 {
 	struct compiled *compiled;
@@ -1088,6 +1156,8 @@ int main(int argc, char **argv)
 	host_flip(0, 1, 1);
 
 	test_spoiled(&vm, &peer, send_frame);
+	host_forget(0);
+	test_shared_caches();
 	host_forget(0);
 	test_checksums();
 	test_offloads();

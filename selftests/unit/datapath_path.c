@@ -389,6 +389,9 @@ static void live(void)
 			filters[1] = !filters[1];
 			dfwd_sees_devices();
 		}
+		/* Other stations may displace any entry of these caches at any time. */
+		if (step == STEPS / 2)
+			host_map_clear(one_in(2) ? (void *)&paths : (void *)&fdb);
 		if (one_in(30))
 			route_frame(&f);
 		else

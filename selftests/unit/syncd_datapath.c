@@ -34,6 +34,15 @@ int bpf_prog_test_run_opts(int program, struct bpf_test_run_opts *options)
 	return 0;
 }
 
+static struct dfw_vport_state vport_state;
+
+int bpf_map_lookup_elem(int map, const void *key, void *value)
+{
+	(void)map, (void)key;
+	memcpy(value, &vport_state, sizeof(vport_state));
+	return 0;
+}
+
 static uint64_t env_random(void *data)
 {
 	(void)data;
@@ -131,6 +140,24 @@ int main(void)
 	TEST("the new dfwd is asked at once")
 	{
 		CHECK(refuse("link-vport-maps", 1) == 1);
+	}
+	TEST("a vport is scanned if the ring has lost its changes, and not for those of another")
+	{
+		static unsigned long position;
+		static uint64_t losses = 1;
+
+		d.datapath.ring = (struct change_ring){
+			.consumer = &position, .producer = &position, .losses = &losses};
+		d.datapath.open = true;
+		vport->watch = WATCH_ON;
+		vport->state_map = 0;
+		vport->scan_wanted = false;
+		collect_ring(&d);
+		CHECK(!vport->scan_wanted);
+		losses++;
+		vport_state.changes_lost++;
+		collect_ring(&d);
+		CHECK(vport->scan_wanted);
 	}
 	return check_done();
 }

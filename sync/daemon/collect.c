@@ -9,6 +9,8 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include <bpf/bpf.h>
+
 #include "api/pins/flow_table.h"
 #include "log.h"
 #include "sync/daemon/daemon.h"
@@ -29,8 +31,9 @@
 #define TOUCHED_AT_ONCE 1024 /* flows per iteration of the event loop */
 /* Limit on the addresses that keep_foreign() stores for one move. Any more count as refused flows,
  * which fail the move. */
-#define FOREIGN_MAX (1 << 20)
-#define DNS_PORT    53
+#define FOREIGN_MAX	(1 << 20)
+#define MAX_QUEUED_KEYS (1 << 21) /* in one queue of a vport; a scan finds any more */
+#define DNS_PORT	53
 
 struct queued_key {
 	struct dfw_flow_key key;
@@ -54,6 +57,8 @@ void datapath_wake(struct syncd *d, struct datapath_vport *vport)
 
 static int queue_put(struct key_queue *queue, struct queued_key queued)
 {
+	if (queue->end - queue->begin >= MAX_QUEUED_KEYS)
+		return -ENOSPC;
 	if (ARRAY_GROW(&queue->keys, queue->end, &queue->capacity, 256) < 0)
 		return -ENOMEM;
 	queue->keys[queue->end++] = queued;
@@ -390,7 +395,21 @@ static void on_flow_change(void *data, const struct dfw_change *change)
 	}
 }
 
-/* A change that the ring lost is still marked in its flow, so a scan finds it. */
+/* Whether the ring may have lost a change of the vport since the last call. */
+static bool has_new_losses(struct datapath_vport *vport)
+{
+	const uint64_t known = vport->changes_lost;
+	struct dfw_vport_state state;
+	const uint32_t zero = 0;
+
+	if (vport->state_map < 0 || bpf_map_lookup_elem(vport->state_map, &zero, &state) < 0)
+		return true;
+	vport->changes_lost = state.changes_lost;
+	return state.changes_lost != known;
+}
+
+/* A change that the ring lost is still marked in its flow, so a scan finds it. Other vports are not
+ * scanned, since a migration waits for the scan of its vport. */
 static void check_losses(struct syncd *d)
 {
 	struct datapath *datapath = &d->datapath;
@@ -398,14 +417,18 @@ static void check_losses(struct syncd *d)
 
 	if (losses == datapath->losses)
 		return;
-	log_notice("%llu changes of flows came faster than they were read: looking at all flows",
+	log_notice("%llu changes of flows came faster than they were read: scanning their vports",
 		   (unsigned long long)(losses - datapath->losses));
 	datapath->losses = losses;
 	datapath->losses_reported++;
 	datapath->tombstones_wanted = true;
 	for (size_t i = 0; i < datapath->nr_vports; i++) {
-		datapath->vports[i]->scan_wanted |= datapath->vports[i]->watch != WATCH_OFF;
-		datapath_wake(d, datapath->vports[i]);
+		struct datapath_vport *vport = datapath->vports[i];
+
+		if (vport->watch == WATCH_OFF || !has_new_losses(vport))
+			continue;
+		vport->scan_wanted = true;
+		datapath_wake(d, vport);
 	}
 }
 

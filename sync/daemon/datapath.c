@@ -125,6 +125,8 @@ static void take_slot(struct syncd *d, struct datapath_vport *vport, json_int_t 
 {
 	if (slot < 0 || slot >= DFW_MAX_VPORTS || vport->slot == (uint32_t)slot)
 		return;
+	/* The ring may still have changes of the slot's previous vport. */
+	collect_ring(d);
 	leave_slot(d, vport);
 	vport->slot = (uint32_t)slot;
 	d->datapath.by_slot[slot] = vport;
@@ -262,6 +264,7 @@ static void on_maps(void *data, int status, const struct dfwd_reply *reply)
 	vport->more_flows_map = dup(reply->fds[1]);
 	vport->half_open_map = dup(reply->fds[2]);
 	vport->state_map = dup(reply->fds[3]);
+	vport->changes_lost = 0;
 	vport->scan_wanted = true;
 }
 

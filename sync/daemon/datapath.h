@@ -33,7 +33,7 @@ struct syncd;
 
 #define MIN_AGE_MS 2000 /* replica hosts get only flows of at least this age */
 #define RING_MS	   10	/* changes wait this long to be batched */
-/* The same while new connections are the only news. The ring holds those of 600,000 a second. */
+/* The same while new connections are the only news. The ring holds those of 450,000 a second. */
 #define RING_LAZY_MS 50
 #define OPENED_HINTS (1 << 16)
 
@@ -114,7 +114,8 @@ struct datapath_vport {
 	/* read-only descriptors; -1: not open */
 	int flows_map, more_flows_map, half_open_map, state_map;
 
-	uint64_t version; /* highest flow version assigned or received */
+	uint64_t version;      /* highest flow version assigned or received */
+	uint64_t changes_lost; /* the kernel's count of its changes that the ring has lost */
 	bool scan_wanted, scanning;
 	int64_t scan_ms; /* earliest start of the scan */
 	struct flow_walk walk;
