@@ -7,12 +7,17 @@
 #include <time.h>
 
 #include "clock.h"
+#include "hash.h"
 #include "log.h"
 #include "utf8.h"
 #include "rate.h"
 
-#define LOG_LINE_BYTES 2048
-#define KINDS	       1024
+#define LOG_LINE_BYTES	 2048
+#define KINDS		 1024
+#define SUBJECTS	 4096
+#define SUBJECT_BURST	 10
+#define SUBJECT_A_SECOND 0.1
+#define RESERVE_BURST	 100
 
 static const char *log_ident = "dfw";
 static int log_level = LOG_INFO;
@@ -26,8 +31,10 @@ static struct {
 static struct limited_format {
 	const char *format; /* the message's format string; NULL in a free slot */
 	struct rate rate;
+	struct rate reserve; /* for subjects with few lines */
 	uint64_t left_out;
 } *log_kinds; /* a hash table by the format's address; NULL while rate limiting is off */
+static struct rate *log_subjects; /* by a hash of the format and the subject */
 static uint64_t log_left_out;
 static uint64_t log_reported_ns;
 
@@ -66,6 +73,7 @@ void failure_forget(void)
 void log_limit(void)
 {
 	log_kinds = calloc(KINDS, sizeof(*log_kinds));
+	log_subjects = calloc(SUBJECTS, sizeof(*log_subjects));
 }
 
 /* Finds or adds the rate limiter of a format string. A program has fewer formats than KINDS; if the
@@ -84,14 +92,30 @@ static struct limited_format *kind_of_message(const char *format)
 	return &log_kinds[at];
 }
 
-static bool may_log(const char *format)
+/* Counts the line for its subject, and returns whether that has had few lines of this format. */
+static bool subject_logs_little(const char *format, const char *line)
 {
+	const char *end = strstr(line, ": ");
+	uint64_t hash;
+
+	if (!end || !log_subjects)
+		return false;
+	hash = hash_bytes(hash_bytes(0, format, strlen(format)), line, (size_t)(end - line));
+	return rate_take(&log_subjects[hash % SUBJECTS], monotonic_ns(), SUBJECT_A_SECOND,
+			 SUBJECT_BURST);
+}
+
+static bool may_log(const char *format, const char *line)
+{
+	const bool logs_little = subject_logs_little(format, line);
 	struct limited_format *kind;
 
 	if (!log_kinds)
 		return true;
 	kind = kind_of_message(format);
 	if (rate_take(&kind->rate, monotonic_ns(), LOG_A_SECOND, LOG_BURST))
+		return true;
+	if (logs_little && rate_take(&kind->reserve, monotonic_ns(), LOG_A_SECOND, RESERVE_BURST))
 		return true;
 	kind->left_out++;
 	log_left_out++;
@@ -143,7 +167,7 @@ void log_at(int level, const char *format, ...)
 	va_start(arguments, format);
 	vsnprintf(line, sizeof(line), format, arguments);
 	va_end(arguments);
-	if (level <= log_level && may_log(format))
+	if (level <= log_level && may_log(format, line))
 		log_unlimited(level, line);
 }
 
@@ -154,7 +178,7 @@ static void log_with_errno(int r, const char *format, va_list arguments, char *l
 	vsnprintf(line, LOG_LINE_BYTES, format, arguments);
 	used = strlen(line);
 	snprintf(line + used, LOG_LINE_BYTES - used, ": %s", strerror(-r));
-	if (may_log(format))
+	if (may_log(format, line))
 		log_unlimited(LOG_ERR, line);
 }
 
@@ -180,7 +204,7 @@ int fail(int r, const char *format, ...)
 	va_start(arguments, format);
 	vsnprintf(line, sizeof(line), format, arguments);
 	va_end(arguments);
-	if (may_log(format))
+	if (may_log(format, line))
 		log_unlimited(LOG_ERR, line);
 	failure.r = r;
 	failure.serial++;

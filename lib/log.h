@@ -21,7 +21,8 @@ void log_at(int level, const char *format, ...) __attribute__((format(printf, 2,
 #define log_debug(...)	 log_at(LOG_DEBUG, __VA_ARGS__)
 
 /* Turns on rate limiting, for daemons whose messages others can trigger. Each format string gets a
- * burst of LOG_BURST lines, then LOG_A_SECOND lines per second. The rest is only counted. */
+ * burst of LOG_BURST lines, then LOG_A_SECOND lines per second. Beyond that it has a reserve for
+ * lines whose subject, the text before the first ": ", is rare. The rest is only counted. */
 #define LOG_BURST    500
 #define LOG_A_SECOND 5
 void log_limit(void);

@@ -122,6 +122,17 @@ int main(void)
 		CHECK(strstr(text, "lines were left out that look like \"vport %s makes no sense"));
 		CHECK(strtoul(strchr(text, ' '), NULL, 10) > LINES - LOG_BURST - 5 * LOG_A_SECOND);
 	}
+	TEST("a flood about one vport leaves the same kind of line about another")
+	{
+		_cleanup_free_ char *text = NULL;
+
+		catch_log();
+		for (int i = 0; i < LINES; i++)
+			log_notice("vport %s: learned address %d", i < LINES - 5 ? "loud" : "quiet",
+				   i);
+		text = let_go();
+		CHECK(count(text, "quiet") == 5 && count(text, "loud") < LINES / 2);
+	}
 	TEST("an untrusted name can neither start a line nor control the terminal")
 	{
 		_cleanup_free_ char *text = NULL;
