@@ -5,6 +5,7 @@
 #include "api/pins/event_text.h"
 #include "api/pins/view_pins.h"
 #include "audit_log.h"
+#include "dict.h"
 #include "file.h"
 #include "json.h"
 #include "prefix_list.h"
@@ -201,11 +202,54 @@ void audit_backlog_drop(struct audit_backlog *backlog, size_t nr)
 	*backlog = rest;
 }
 
+struct ranked_entry {
+	size_t index;
+	size_t nr_later; /* entries of the same user */
+};
+
+/* Sorts the entries in the order in which they are removed. */
+static int compare_ranked_entries(const void *a, const void *b)
+{
+	const struct ranked_entry *left = a, *right = b;
+
+	if (left->nr_later != right->nr_later)
+		return COMPARE(right->nr_later, left->nr_later);
+	return COMPARE(left->index, right->index);
+}
+
+void audit_backlog_make_room(struct audit_backlog *backlog,
+			     void (*lose)(const struct audit_entry *entry))
+{
+	const struct audit_entry *entries = backlog->batch.entries.items;
+	_cleanup_dict_ DICT_OF(size_t) nr_by_user = {};
+	struct ranked_entry ranked[AUDIT_BACKLOG_MAX];
+	bool is_lost[AUDIT_BACKLOG_MAX] = {};
+	struct audit_backlog rest = {};
+
+	if (backlog->batch.entries.nr < AUDIT_BACKLOG_MAX)
+		return;
+	for (size_t i = AUDIT_BACKLOG_MAX; i-- > 0;) {
+		size_t *nr = dict_ensure(&nr_by_user, string_or(entries[i].who, ""), free);
+
+		ranked[i] = (struct ranked_entry){i, (*nr)++};
+	}
+	qsort(ranked, AUDIT_BACKLOG_MAX, sizeof(*ranked), compare_ranked_entries);
+	/* Removing entries copies the remaining ones, so remove many at once. */
+	for (size_t i = 0; i < AUDIT_BACKLOG_MAX / 4; i++)
+		is_lost[ranked[i].index] = true;
+	for (size_t i = 0; i < AUDIT_BACKLOG_MAX; i++) {
+		if (!is_lost[i])
+			push_copy(&rest, &entries[i]);
+		else if (lose)
+			lose(&entries[i]);
+	}
+	arena_free(&backlog->arena);
+	*backlog = rest;
+}
+
 void audit_backlog_push(struct audit_backlog *backlog, const struct audit_entry *entry)
 {
-	/* Removing entries copies the remaining ones, so remove many at once. */
-	if (backlog->batch.entries.nr >= AUDIT_BACKLOG_MAX)
-		audit_backlog_drop(backlog, AUDIT_BACKLOG_MAX / 4);
+	audit_backlog_make_room(backlog, NULL);
 	push_copy(backlog, entry);
 }
 

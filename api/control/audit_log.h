@@ -44,7 +44,11 @@ struct audit_backlog {
 	struct audit_batch batch;
 };
 
-/* Appends a copy of the entry. A full backlog loses its oldest entries. */
+/* If the backlog is full, removes a quarter: the oldest entries of the users who have the most.
+ * Calls `lose`, unless it is NULL, for each of them. */
+void audit_backlog_make_room(struct audit_backlog *backlog,
+			     void (*lose)(const struct audit_entry *entry));
+/* Makes room, and appends a copy of the entry. */
 void audit_backlog_push(struct audit_backlog *backlog, const struct audit_entry *entry);
 /* Removes and frees the oldest `nr` entries. SIZE_MAX: all. */
 void audit_backlog_drop(struct audit_backlog *backlog, size_t nr);

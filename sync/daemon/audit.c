@@ -11,23 +11,22 @@
 #define COPY_WAIT_MS 5000
 #define COPY_BYTES   (QUERY_BYTES - 1024)
 
+static void log_lost_entry(const struct audit_entry *entry)
+{
+	log_error("dfwd does not take the entries of the audit log: one is lost");
+	audit_tell(entry);
+}
+
 void audit_write(void *daemon, const struct audit_entry *entry)
 {
 	struct syncd *d = daemon;
-	size_t limit = AUDIT_BACKLOG_MAX;
-	bool full;
+	struct audit_backlog *backlog =
+		entry->outcome == AUDIT_DONE ? &d->audit.changes : &d->audit.failures;
 
-	/* Keep a flood of failed requests from crowding successful changes out of the queue. */
-	if (entry->outcome != AUDIT_DONE)
-		limit /= 2;
-	full = d->audit.waiting.batch.entries.nr >= limit;
-	if (full || !dfwd_connected(d))
+	if (!dfwd_connected(d))
 		audit_tell(entry);
-	if (full) {
-		log_error("dfwd does not take the entries of the audit log: one is lost");
-		return;
-	}
-	audit_backlog_push(&d->audit.waiting, entry);
+	audit_backlog_make_room(backlog, log_lost_entry);
+	audit_backlog_push(backlog, entry);
 	audit_turn(d);
 }
 
@@ -36,11 +35,13 @@ static void on_audit_taken(void *data, int status, const struct dfwd_reply *repl
 {
 	struct audit_queue *queue = &((struct syncd *)data)->audit;
 
-	for (size_t i = 0; reply && status < 0 && i < queue->nr_sent; i++)
-		audit_tell(&queue->waiting.batch.entries.items[i]);
-	if (reply)
-		audit_backlog_drop(&queue->waiting, queue->nr_sent);
-	queue->nr_sent = 0;
+	queue->is_sent = false;
+	if (!reply)
+		return;
+	if (status < 0)
+		list_for_each (entry, &queue->sending.batch.entries)
+			audit_tell(entry);
+	audit_backlog_drop(&queue->sending, SIZE_MAX);
 }
 
 /* ---- The copy on another host ---------------------------------------------------------------- */
@@ -126,9 +127,19 @@ static void copy_changes(struct syncd *d)
 
 void audit_turn(struct syncd *d)
 {
+	struct audit_queue *queue = &d->audit;
+
 	copy_changes(d);
-	if (d->audit.nr_sent || !d->audit.waiting.batch.entries.nr || !dfwd_connected(d))
+	if (queue->is_sent || !dfwd_connected(d))
 		return;
-	if (dfwd_call(d, link_audit, &d->audit.waiting.batch, on_audit_taken, d) == 0)
-		d->audit.nr_sent = d->audit.waiting.batch.entries.nr;
+	if (!queue->sending.batch.entries.nr) {
+		struct audit_backlog *next =
+			queue->changes.batch.entries.nr ? &queue->changes : &queue->failures;
+
+		queue->sending = *next;
+		*next = (struct audit_backlog){};
+	}
+	if (queue->sending.batch.entries.nr)
+		queue->is_sent =
+			dfwd_call(d, link_audit, &queue->sending.batch, on_audit_taken, d) == 0;
 }

@@ -7,8 +7,10 @@
 
 /* dfwsyncd's entries for the audit log. dfwd writes them, so they wait here while it is away. */
 struct audit_queue {
-	struct audit_backlog waiting;
-	size_t nr_sent; /* entries at the head of the queue that were sent to dfwd */
+	/* Failed requests wait apart, so that a flood of them displaces no change. */
+	struct audit_backlog changes, failures;
+	struct audit_backlog sending; /* the next batch for dfwd */
+	bool is_sent;		      /* dfwd has not answered for that batch yet */
 
 	/* This host's changes, on their way to the host that keeps a copy. */
 	struct audit_backlog uncopied, copying;

@@ -113,7 +113,9 @@ void syncd_stop(struct syncd *d)
 	peers_free(&d->peers);
 	vports_free(&d->vports);
 	disk_close(d);
-	audit_backlog_drop(&d->audit.waiting, SIZE_MAX);
+	audit_backlog_drop(&d->audit.changes, SIZE_MAX);
+	audit_backlog_drop(&d->audit.failures, SIZE_MAX);
+	audit_backlog_drop(&d->audit.sending, SIZE_MAX);
 	audit_backlog_drop(&d->audit.uncopied, SIZE_MAX);
 	audit_backlog_drop(&d->audit.copying, SIZE_MAX);
 	loop_close(&d->loop);
