@@ -1,55 +1,33 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Passes dfwd's events from an exporter's privileged process to its unprivileged worker. */
-#include <nanomsg/nn.h>
-#include <nanomsg/pubsub.h>
-
+#include "api/ops/subscription.h"
 #include "api/control/request.h"
 #include "events.h"
 #include "api/pins/event_text.h"
 #include "lib/json.h"
 #include "lib/log.h"
 
-#define AT_ONCE	      4096	 /* the most events in one answer to the worker */
-#define QUEUE_BYTES   (16 << 20) /* receive buffer for events that the worker has not fetched yet */
-#define LOOK_AGAIN_MS 500	 /* retry interval while dfwd is down */
+#define AT_ONCE	      4096 /* an answer to the worker ends once it has so many events */
+#define LOOK_AGAIN_MS 500  /* retry interval while dfwd is down */
 
 /* ---- The monitor ----------------------------------------------------------------------------- */
 
 /* Subscribed once: nanomsg reconnects after a restart of dfwd. */
-static int subscription = -1;
-
-static int subscribe_to_events(const char *instance)
-{
-	const int queue = QUEUE_BYTES;
-	int nn = daemon_socket(instance, DFWD, NN_SUB, "exports.sock"), r = 0;
-
-	if (nn < 0)
-		return nn;
-	if (nn_setsockopt(nn, NN_SOL_SOCKET, NN_RCVBUF, &queue, sizeof(queue)) < 0 ||
-	    nn_setsockopt(nn, NN_SUB, NN_SUB_SUBSCRIBE, "", 0) < 0) {
-		r = -nn_errno();
-		nn_close(nn);
-	}
-	if (r < 0)
-		return r;
-	return nn;
-}
+static struct subscription subscription = {.exports = true, .nn = -1};
 
 /* Writes the queued events as lines of JSON, without their nanomsg topic. */
 static void write_events(FILE *out)
 {
-	for (int i = 0; i < AT_ONCE; i++) {
-		char *message = NULL;
-		int bytes = nn_recv(subscription, &message, NN_MSG, i ? NN_DONTWAIT : 0);
+	_cleanup_arena_ struct arena arena = {};
+	struct received_events received;
 
-		if (bytes < 0)
+	for (size_t nr = 0; nr < AT_ONCE; nr += received.messages.nr) {
+		if (subscription_receive(&subscription, &arena, nr == 0, &received) < 0 ||
+		    received.messages.nr == 0)
 			return;
-		if (bytes > EVENT_TOPIC_BYTES) {
-			fwrite(message + EVENT_TOPIC_BYTES, 1, (size_t)bytes - EVENT_TOPIC_BYTES,
-			       out);
-			fputc('\n', out);
-		}
-		nn_freemsg(message);
+		list_for_each (message, &received.messages)
+			if (strlen(*message) > EVENT_TOPIC_BYTES)
+				fprintf(out, "%s\n", *message + EVENT_TOPIC_BYTES);
 	}
 }
 
@@ -61,9 +39,8 @@ static int events_answer(const char *instance, const char *rest, char **text, si
 	(void)rest;
 	if (!out)
 		return -ENOMEM;
-	if (subscription < 0)
-		subscription = subscribe_to_events(instance);
-	if (subscription >= 0)
+	subscription.instance = instance;
+	if (subscription.nn >= 0 || subscription_open(&subscription) == 0)
 		write_events(out);
 	else
 		sleep_ms(LOOK_AGAIN_MS);

@@ -42,7 +42,7 @@ bool exported_flow_read(const struct event_record *event, struct exported_flow *
 	const int64_t time_ms = time_parse_us(event->head.time) / 1000;
 
 	*flow = (struct exported_flow){
-		.vport = event->head.vport,
+		.vport = string_or(event->head.vport, ""),
 		.rule = string_or(packet->rule, ""),
 		.network = packet->names.network,
 		.reason = packet->reason,
@@ -69,17 +69,29 @@ bool exported_flow_read(const struct event_record *event, struct exported_flow *
 
 /* ---- Flows that are reported more than once -------------------------------------------------- */
 
-/* the most live flows remembered; any others are reported only when they end */
-#define MAX_FLOWS 200000
-#define FORGET_MS (2 * 86400 * 1000LL)
+/* Any vport's live flows are remembered up to COMMON_FLOWS in all. The rest of MAX_FLOWS is
+ * reserved for vports with fewer than OWN_FLOWS. Other flows are reported only when they end. */
+#define COMMON_FLOWS 200000
+#define MAX_FLOWS    400000
+#define OWN_FLOWS    256
+#define FORGET_MS    (2 * 86400 * 1000LL)
+#define SWEEP_MS     60000
+
+struct vport_use {
+	size_t nr_flows;
+	char name[];
+};
 
 struct reported {
-	int64_t end_ms;
+	struct vport_use *vport;
+	int64_t at_ms;
 	uint64_t packets[DFW_LEGS];
 	uint64_t bytes[DFW_LEGS];
 };
 
 static GHashTable *exported_flows;
+static GHashTable *vport_uses; /* by name; only vports with remembered flows */
+static int64_t swept_ms;
 static int64_t begin_ms; /* when this process handled its first event */
 
 static gboolean is_old(gpointer key, gpointer value, gpointer now_ms)
@@ -87,7 +99,7 @@ static gboolean is_old(gpointer key, gpointer value, gpointer now_ms)
 	const struct reported *reported = value;
 
 	(void)key;
-	return *(const int64_t *)now_ms - reported->end_ms > FORGET_MS;
+	return *(const int64_t *)now_ms - reported->at_ms > FORGET_MS;
 }
 
 /* Returns a flow's key. It is made from the endpoints, which are the same in each report. */
@@ -101,11 +113,45 @@ static char *key_of_flow(const struct exported_flow *flow)
 			       flow->icmp_type + flow->destination_port);
 }
 
+static void forget_flow(gpointer value)
+{
+	struct reported *reported = value;
+
+	if (--reported->vport->nr_flows == 0)
+		g_hash_table_remove(vport_uses, reported->vport->name);
+	g_free(reported);
+}
+
+/* Forgets the flows whose end was missed. */
+static void sweep_reported(int64_t now_ms)
+{
+	if (llabs(now_ms - swept_ms) < SWEEP_MS)
+		return;
+	swept_ms = now_ms;
+	g_hash_table_foreach_remove(exported_flows, is_old, &now_ms);
+}
+
+static bool may_remember(const char *vport)
+{
+	const struct vport_use *use = g_hash_table_lookup(vport_uses, vport);
+	const bool has_few = !use || use->nr_flows < OWN_FLOWS;
+
+	return g_hash_table_size(exported_flows) < (has_few ? MAX_FLOWS : COMMON_FLOWS);
+}
+
 static void remember_flow(char *key, const struct exported_flow *flow)
 {
+	struct vport_use *use = g_hash_table_lookup(vport_uses, flow->vport);
 	struct reported *reported = g_new(struct reported, 1);
 
-	reported->end_ms = flow->end_ms;
+	if (!use) {
+		use = g_malloc0(sizeof(*use) + strlen(flow->vport) + 1);
+		strcpy(use->name, flow->vport);
+		g_hash_table_insert(vport_uses, use->name, use);
+	}
+	use->nr_flows++;
+	reported->vport = use;
+	reported->at_ms = (int64_t)time(NULL) * 1000;
 	memcpy(reported->packets, flow->packets, sizeof(reported->packets));
 	memcpy(reported->bytes, flow->bytes, sizeof(reported->bytes));
 	g_hash_table_replace(exported_flows, key, reported);
@@ -131,16 +177,18 @@ bool exported_flow_since(struct exported_flow *flow)
 
 	if (!exported_flows) {
 		begin_ms = (int64_t)time(NULL) * 1000;
-		exported_flows = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
+		exported_flows =
+			g_hash_table_new_full(g_str_hash, g_str_equal, g_free, forget_flow);
+		vport_uses = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, g_free);
 	}
 	if (flow->denied)
 		return true;
+	sweep_reported((int64_t)time(NULL) * 1000);
 	key = key_of_flow(flow);
 	before = g_hash_table_lookup(exported_flows, key);
 	if (before)
 		take_off(flow, before);
-	if (flow->active && !before && g_hash_table_size(exported_flows) >= MAX_FLOWS &&
-	    !g_hash_table_foreach_remove(exported_flows, is_old, &flow->end_ms))
+	if (flow->active && !before && !may_remember(flow->vport))
 		return false;
 	if (flow->active) {
 		remember_flow(TAKE_PTR(key), &whole);

@@ -57,6 +57,18 @@ static void learn_from_event(void *learn, const struct event_view *view)
 	learn_note(learn, view->event);
 }
 
+static void forget_claims(void *learn, uint32_t slot)
+{
+	learn_forget(learn, slot);
+}
+
+static void close_learning(void *part)
+{
+	struct learn *learn = part;
+
+	dict_clear(&learn->recent);
+}
+
 static void see(void *part, const struct event_view *view)
 {
 	struct vports *vports = part;
@@ -75,6 +87,8 @@ static void see(void *part, const struct event_view *view)
 static const struct listener learning = {
 	.types = HEARS(DFW_EVENT_ADDRESS),
 	.take = learn_from_event,
+	.slot_freed = forget_claims,
+	.close = close_learning,
 };
 static const struct listener moves = {
 	.types = HEARS(DFW_EVENT_SEEN),
@@ -93,7 +107,7 @@ static const struct listening *listeners_of(struct dfwd *d)
 		{&listener_name_lookups, &d->name_lookups},
 		{&moves, &d->vports},
 		{&listener_staged_policy, &d->realised},
-		{&listener_subscribers, &d->instance},
+		{&listener_subscribers, &d->vports},
 		{},
 	};
 	static struct listening kept[ARRAY_SIZE(table)];

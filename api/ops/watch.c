@@ -3,14 +3,12 @@
  *
  * Each polled host buffers its recent events in a backlog. A note is a warning that is inserted
  * into the stream, such as "3 events were missed". */
-#include <nanomsg/nn.h>
-#include <nanomsg/pubsub.h>
-
 #include "api/control/request.h"
 #include "api/pins/event_text.h"
 #include "api/pins/view_pins.h"
 #include "instance.h"
 #include "stream.h"
+#include "subscription.h"
 #include "watch.h"
 
 #define POLL_NS	 1000000000ULL	/* polling interval; not shorter, since hosts cache each reply */
@@ -34,12 +32,11 @@ struct watching {
 	struct filter filter;
 	struct naming naming;
 	uint64_t named_ns;
-	char topics[4];	   /* first letters of the subscribed topics; empty: all */
-	const char *host;  /* the name of this host */
-	int nn;		   /* the nanomsg SUB socket; negative if this host is not watched */
-	uint64_t sequence; /* sequence number of this host's last event; 0: none yet */
-	bool running;	   /* dfwd was running at the last check */
-	bool polls;	   /* other hosts are watched */
+	char topics[4];		 /* first letters of the wanted topics; empty: all */
+	const char *host;	 /* the name of this host */
+	struct subscription own; /* not open if this host is not watched */
+	bool running;		 /* dfwd was running at the last check */
+	bool polls;		 /* other hosts are watched */
 	LIST_OF(struct host_cursor) cursors;
 	uint64_t delivered; /* number of events delivered, not counting notes */
 	/* 0 while running, 1 if the caller wants no more, or a negative errno */
@@ -104,37 +101,41 @@ static void add_event(struct watching *watching, const char *host, struct event_
 		watching->ended = 1;
 }
 
+/* Decodes a published message. Returns false if it is no event. */
+static bool decode_message(const char *message, struct arena *arena, struct event_record *event)
+{
+	_cleanup_json_ json_t *json = NULL;
+
+	if (strlen(message) >= EVENT_TOPIC_BYTES)
+		json = json_loads(message + EVENT_TOPIC_BYTES, 0, NULL);
+	return json && record_decode(event_record, json, arena, event) == 0;
+}
+
 /* ---- This host ------------------------------------------------------------------------------- */
 
-/* Waits a fraction of a second for an event. */
-static void receive_own_event(struct watching *watching)
+/* Waits a fraction of a second for events. */
+static void receive_own_events(struct watching *watching)
 {
 	_cleanup_arena_ struct arena scratch = {};
-	_cleanup_json_ json_t *json = NULL;
-	const uint64_t last = watching->sequence;
-	struct event_record event;
-	char *message = NULL;
-	const int bytes = nn_recv(watching->nn, &message, NN_MSG, 0);
+	struct received_events received;
+	const int r = subscription_receive(&watching->own, &scratch, true, &received);
 
-	if (bytes < 0) {
-		if (nn_errno() != ETIMEDOUT && nn_errno() != EAGAIN && nn_errno() != EINTR)
-			watching->ended = daemon_fail(watching->context, DFWD, -nn_errno());
+	if (r < 0) {
+		watching->ended = daemon_fail(watching->context, DFWD, r);
 		return;
 	}
-	if (bytes >= EVENT_TOPIC_BYTES)
-		json = json_loadb(message + EVENT_TOPIC_BYTES, (size_t)bytes - EVENT_TOPIC_BYTES, 0,
-				  NULL);
-	nn_freemsg(message);
-	if (!json || record_decode(event_record, json, &scratch, &event) < 0) {
-		add_note(watching, "cannot read an event: is dfwd of another version?");
-		return;
+	if (received.missed)
+		add_note(watching, "%llu events were missed", (unsigned long long)received.missed);
+	list_for_each (message, &received.messages) {
+		struct event_record event;
+
+		if (watching->topics[0] && !strchr(watching->topics, (*message)[0]))
+			continue;
+		if (decode_message(*message, &scratch, &event))
+			add_event(watching, watching->host, &event);
+		else
+			add_note(watching, "cannot read an event: is dfwd of another version?");
 	}
-	watching->sequence = event.head.seq;
-	/* If all topics are subscribed, a gap in the numbers means that events were missed. */
-	if (!watching->topics[0] && last && event.head.seq > last + 1)
-		add_note(watching, "%llu events were missed",
-			 (unsigned long long)(event.head.seq - last - 1));
-	add_event(watching, watching->host, &event);
 }
 
 /* Notes once when dfwd ends, and once when it is back. A new dfwd restarts the numbering. */
@@ -145,26 +146,21 @@ static void check_dfwd(struct watching *watching)
 	if (running == watching->running)
 		return;
 	watching->running = running;
-	watching->sequence = 0;
+	if (!running)
+		watching->own.delivered = 0;
 	if (running)
 		add_note(watching, "dfwd runs again");
 	else
 		add_note(watching, "dfwd has ended; waiting for it to start again");
 }
 
-/* Subscribes to the topics at this host's dfwd. Returns 0 or fail(). */
-static int subscribe_to_topics(struct watching *watching)
+/* Subscribes to the events of this host's dfwd. Returns 0 or fail(). */
+static int subscribe_to_dfwd(struct watching *watching)
 {
-	const char *topics = watching->topics;
+	const int r = subscription_open(&watching->own);
 
-	watching->nn = daemon_socket(watching->context->instance, DFWD, NN_SUB, "events.sock");
-	if (watching->nn < 0)
-		return daemon_fail(watching->context, DFWD, watching->nn);
-	/* The empty topic stands for all. */
-	for (size_t i = 0; i == 0 || topics[i]; i++)
-		if (nn_setsockopt(watching->nn, NN_SUB, NN_SUB_SUBSCRIBE, topics + i,
-				  strnlen(topics + i, 1)) < 0)
-			return daemon_fail(watching->context, DFWD, -nn_errno());
+	if (r < 0)
+		return daemon_fail(watching->context, DFWD, r);
 	return 0;
 }
 
@@ -188,18 +184,16 @@ static void take_backlog(struct watching *watching, struct arena *scratch, const
 {
 	struct host_cursor *cursor = cursor_of(watching, host);
 	unsigned long long missed = backlog->missed;
-	const json_t *json;
-	size_t i;
 
 	/* A host forgets its events when it restarts, or when no poll reaches it. */
 	if (cursor->id[0] && !streq(cursor->id, backlog->id))
 		add_note(watching, "host %s is back; its events until now are missing", host);
 	snprintf(cursor->id, sizeof(cursor->id), "%s", backlog->id);
 	cursor->last = backlog->last;
-	json_array_foreach (backlog->events, i, json) {
+	list_for_each (message, &backlog->events) {
 		struct event_record *event = arena_new(scratch, struct event_record, 1);
 
-		if (record_decode(event_record, json, scratch, event) < 0)
+		if (!decode_message(*message, scratch, event))
 			missed++;
 		else
 			event_merge_add(scratch, merge, host, event->head.time, event);
@@ -260,12 +254,12 @@ static int watch_until(struct watching *watching, uint64_t end_ns)
 			watching->named_ns = now;
 		}
 		if (now >= due_ns) {
-			if (watching->nn >= 0)
+			if (watching->own.nn >= 0)
 				check_dfwd(watching);
 			poll_other_hosts(watching);
 			due_ns = monotonic_ns() + POLL_NS;
-		} else if (watching->nn >= 0) {
-			receive_own_event(watching);
+		} else if (watching->own.nn >= 0) {
+			receive_own_events(watching);
 		} else {
 			sleep_ms(100);
 		}
@@ -290,7 +284,7 @@ static int watch_hosts(const struct dfw_context *context, struct arena *arena,
 		.result = result,
 		.naming.instance = context->instance,
 		.host = host,
-		.nn = -1,
+		.own = {.instance = context->instance, .nn = -1},
 		.running = true,
 		.polls = !own || (host && !context->local && !context->host),
 	};
@@ -306,26 +300,17 @@ static int watch_hosts(const struct dfw_context *context, struct arena *arena,
 	if (r == 0 && !context->each && !arguments->count)
 		r = fail_invalid("watch needs \"count\", or a function for each event");
 	if (r == 0 && own)
-		r = subscribe_to_topics(&watching);
+		r = subscribe_to_dfwd(&watching);
 	if (arguments->ms.set)
 		end_ns = monotonic_ns() + (uint64_t)arguments->ms.value * 1000000;
 	if (r == 0)
 		r = watch_until(&watching, end_ns);
-	if (watching.nn >= 0)
-		nn_close(watching.nn);
+	subscription_close(&watching.own);
 	filter_close(&watching.filter);
 	naming_close(&watching.naming);
 	return r;
 }
 OPERATION_RUNS(watch, watch_hosts);
-
-const struct operation operation_events = {
-	.name = "host-events",
-	.signature = signature_of_events,
-	.route = ROUTE_ALL,
-	.allowed_hosts = ANY_HOST,
-	.runner = IN_DFWD,
-};
 
 const struct operation operation_watch = {
 	.name = "watch",

@@ -10,6 +10,7 @@
 #include "addr.h"
 #include "drop_log.h"
 #include "event_text.h"
+#include "fair_ring.h"
 #include "util.h"
 
 /* "dfwdrop" and the version of the file format. */
@@ -26,18 +27,9 @@ struct drop_file {
 	struct drop_record records[DROP_LOG_RECORDS];
 };
 
-/* The records of one vport, the oldest first. Both ends are positions in `records`. */
-struct drop_queue {
-	uint16_t first, last, nr;
-};
-
-#define LOOK_EVERY 64 /* records between two searches for the longest queue */
-
 struct drop_log {
 	struct drop_file *file;
-	struct drop_queue unused, queues[DFW_MAX_VPORTS]; /* `queues` has one for each vport */
-	struct drop_queue *longest;
-	uint16_t next[DROP_LOG_RECORDS]; /* the following position in the same queue */
+	struct fair_ring *positions; /* of its records; their owners are the vports' slots */
 };
 
 struct drop_position {
@@ -123,42 +115,6 @@ static int map_file(const char *path, int flags, int protection, struct drop_fil
 	return 0;
 }
 
-/* Appends the position to the queue of its record's vport, or to the unused positions. */
-static void queue_record(struct drop_log *log, uint16_t position, bool used)
-{
-	struct drop_queue *queue =
-		used ? &log->queues[log->file->records[position].packet.event.slot % DFW_MAX_VPORTS]
-		     : &log->unused;
-
-	if (queue->nr == 0)
-		queue->first = position;
-	else
-		log->next[queue->last] = position;
-	queue->nr++;
-	queue->last = position;
-	if (used && queue->nr > log->longest->nr)
-		log->longest = queue;
-}
-
-/* Returns the position for a new record: an unused one, or else that of the oldest record of the
- * vport with the most records. */
-static uint16_t take_position(struct drop_log *log, uint64_t sequence)
-{
-	struct drop_queue *queue = &log->unused;
-	uint16_t position;
-
-	if (!queue->nr && (!log->longest->nr || sequence % LOOK_EVERY == 0))
-		for (size_t i = 0; i < DFW_MAX_VPORTS; i++)
-			if (log->queues[i].nr > log->longest->nr)
-				log->longest = &log->queues[i];
-	if (queue->nr == 0)
-		queue = log->longest;
-	position = queue->first;
-	queue->first = log->next[position];
-	queue->nr--;
-	return position;
-}
-
 int drop_log_create(const char *path, struct drop_log **log)
 {
 	_cleanup_free_ struct drop_position *positions = NULL;
@@ -179,9 +135,15 @@ int drop_log_create(const char *path, struct drop_log **log)
 		return -ENOMEM;
 	}
 	(*log)->file = file;
-	(*log)->longest = (*log)->queues;
-	for (size_t i = 0; i < DROP_LOG_RECORDS; i++)
-		queue_record(*log, positions[i].position, positions[i].sequence);
+	(*log)->positions = fair_ring_new(DROP_LOG_RECORDS, DFW_MAX_VPORTS);
+	for (size_t i = 0; i < DROP_LOG_RECORDS; i++) {
+		const uint16_t position = positions[i].position;
+		uint32_t owner = FAIR_RING_UNUSED;
+
+		if (positions[i].sequence)
+			owner = file->records[position].packet.event.slot % DFW_MAX_VPORTS;
+		fair_ring_put((*log)->positions, position, owner);
+	}
 	return 0;
 }
 
@@ -190,6 +152,7 @@ void drop_log_close(struct drop_log *log)
 	if (!log)
 		return;
 	munmap(log->file, sizeof(*log->file));
+	fair_ring_free(log->positions);
 	free(log);
 }
 
@@ -198,7 +161,8 @@ void drop_log_add(struct drop_log *log, int64_t time_us, const char *vport, cons
 		  const char *name, const struct dfw_packet_event *packet, bool harmless)
 {
 	uint64_t sequence = atomic_load_explicit(&log->file->last, memory_order_relaxed) + 1;
-	const uint16_t position = take_position(log, sequence);
+	const uint16_t position =
+		fair_ring_take(log->positions, packet->event.slot % DFW_MAX_VPORTS);
 	struct drop_record *record = &log->file->records[position];
 	const size_t bytes = name ? strlen(name) : 0;
 	const size_t kept = MIN(bytes, (size_t)DROP_NAME_LEN - 1);
@@ -215,7 +179,6 @@ void drop_log_add(struct drop_log *log, int64_t time_us, const char *vport, cons
 	record->packet.event.harmless = harmless;
 	__atomic_store_n(&record->sequence, sequence, __ATOMIC_RELEASE);
 	atomic_store_explicit(&log->file->last, sequence, memory_order_release);
-	queue_record(log, position, true);
 }
 
 /* ---- Reading --------------------------------------------------------------------------------- */

@@ -131,9 +131,11 @@ RECORD_DECLARE(logged_drop, LOGGED_DROP_FIELDS);
 	  .omit_empty = true, .subject = true)
 RECORD_DECLARE(event_record, EVENT_RECORD_FIELDS);
 
-/* Another host's poll for events, and its answer. */
-#define EVENT_POLL_FIELDS(F)                                                            \
-	F(u64_map, after, VIEWER, "the \"last\" of each earlier answer, by its \"id\"") \
+/* A request for the events that dfwd keeps, from another host or a subscriber, and its answer. */
+#define EVENT_POLL_FIELDS(F)                                                             \
+	F(u64_map, after, VIEWER, "the \"last\" of each earlier answer, by its \"id\"")  \
+	F(u64, since, VIEWER, "instead, for a subscriber: the number of its last event") \
+	F(boolean, exports, VIEWER, "that number counts the events of exports.sock")     \
 	F(string, topics, VIEWER, "the letters of the topics; empty: all")
 RECORD_DECLARE(event_poll, EVENT_POLL_FIELDS);
 
@@ -143,7 +145,7 @@ RECORD_DECLARE(event_poll, EVENT_POLL_FIELDS);
 	  " while")                                                                            \
 	F(u64, last, VIEWER, "the number of the newest event")                                 \
 	F(u64, missed, VIEWER, "the events since the previous poll that are no longer kept")   \
-	F(json, events, VIEWER, "an array of the published events, which are only passed on")
+	F(string_list, events, VIEWER, "the published messages, each with its topic")
 RECORD_DECLARE(event_backlog, EVENT_BACKLOG_FIELDS);
 
 /* Whether the event is about a whole flow, and not about one packet or about dfwd. */

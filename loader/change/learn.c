@@ -14,6 +14,7 @@
 #include "api/model/claims.h"
 #include "file.h"
 #include "json.h"
+#include "api/pins/view_pins.h"
 #include "learn.h"
 #include "loader/kernel/ask.h"
 #include "loader/kernel/maps.h"
@@ -77,32 +78,37 @@ static uint64_t read_probe(const struct object *object, const struct claim *clai
 	return 0;
 }
 
-/* Finds or creates the record of recent queries for the address. Returns NULL if another address
- * has used that hash slot recently. */
-static struct asked_address *find_asked_address(struct learn *learn, struct space_address address)
+/* Finds or creates the record of the address. */
+static struct recent_address *recent_address(struct learn *learn, struct space_address address)
 {
-	const uint8_t *bytes = address.address.bytes;
-	struct asked_address *asked =
-		&learn->asked[(address.space / 4 + (bytes[15] | bytes[14] << 8)) % LEARN_ASKED];
-	uint64_t last =
-		asked->probed_ns > asked->answered_ns ? asked->probed_ns : asked->answered_ns;
+	char key[2 * sizeof(address) + 1];
 
-	if (memcmp(&asked->address, &address, sizeof(address)) == 0)
-		return asked;
-	if (last && monotonic_ns() - last < PROBING_NS)
-		return NULL;
-	*asked = (struct asked_address){.address = address};
-	return asked;
+	return dict_ensure(&learn->recent,
+			   hex_format((const uint8_t *)&address, sizeof(address), key), free);
+}
+
+static void sweep_recent_addresses(struct learn *learn)
+{
+	const uint64_t now = monotonic_ns();
+
+	dict_for_each (recent, &learn->recent) {
+		const bool was_asked =
+			now - MAX(recent->probed_ns, recent->answered_ns) < PROBING_NS;
+		const bool has_moved = recent->nr_moves && now - recent->first_move_ns <= MOVES_NS;
+
+		if (!was_asked && !has_moved)
+			dict_remove(&learn->recent, dict_key(recent));
+	}
 }
 
 /* Rate-limits the probes for an address. A host that is still doing duplicate address detection
  * could take a second probe for a conflict, and give its address up. */
 static bool may_probe(struct learn *learn, struct space_address address)
 {
-	struct asked_address *asked = find_asked_address(learn, address);
+	struct recent_address *asked = recent_address(learn, address);
 	uint64_t now = monotonic_ns();
 
-	if (!asked || (asked->probed_ns && now - asked->probed_ns < PROBING_NS))
+	if (asked->probed_ns && now - asked->probed_ns < PROBING_NS)
 		return false;
 	asked->probed_ns = now;
 	return true;
@@ -327,7 +333,7 @@ static void note_claim(struct learn *learn, const struct vport *vport,
 		       const struct dfw_event *event)
 {
 	struct claim *claim = find_claim(learn, event->slot, &event->key.local);
-	const struct asked_address *asked;
+	const struct recent_address *asked;
 	uint64_t now = monotonic_ns();
 
 	if (claim) {
@@ -351,8 +357,8 @@ static void note_claim(struct learn *learn, const struct vport *vport,
 	};
 	memcpy(claim->mac, event->mac, sizeof(claim->mac));
 	/* Reuse a recent answer: some hosts answer only probes, and those are rate-limited. */
-	asked = find_asked_address(learn, address_on(vport, claim->vlan, &claim->address));
-	if (asked && asked->answered_ns && now - asked->answered_ns < PROBING_NS)
+	asked = recent_address(learn, address_on(vport, claim->vlan, &claim->address));
+	if (asked->answered_ns && now - asked->answered_ns < PROBING_NS)
 		note_station(claim, asked->station);
 	if (event->reason != DFW_CLAIM_FREE)
 		ask_others(learn, vport, claim);
@@ -362,8 +368,8 @@ static void note_probe_answer(struct learn *learn, const struct vport *vport,
 			      const struct dfw_event *event)
 {
 	struct claim *claim = find_claim(learn, event->slot, &event->key.local);
-	struct asked_address *asked =
-		find_asked_address(learn, address_on(vport, event->key.vlan, &event->key.local));
+	struct recent_address *asked =
+		recent_address(learn, address_on(vport, event->key.vlan, &event->key.local));
 
 	if (claim && event->reason == DFW_CLAIM_TAKEN) {
 		claim->taken = true;
@@ -371,10 +377,8 @@ static void note_probe_answer(struct learn *learn, const struct vport *vport,
 	} else if (claim) {
 		note_station(claim, event->mac);
 	}
-	if (asked) {
-		asked->answered_ns = monotonic_ns();
-		memcpy(asked->station, event->mac, sizeof(asked->station));
-	}
+	asked->answered_ns = monotonic_ns();
+	memcpy(asked->station, event->mac, sizeof(asked->station));
 }
 
 void learn_note(struct learn *learn, const struct dfw_event *event)
@@ -402,28 +406,54 @@ void learn_note(struct learn *learn, const struct dfw_event *event)
 	}
 }
 
+struct probe_search {
+	uint32_t slot;
+	LIST_OF(struct dfw_probe_key) found;
+};
+
+static int collect_probe(const void *key, const void *value, void *data)
+{
+	const struct dfw_probe_key *probe = key;
+	struct probe_search *search = data;
+
+	(void)value;
+	if (probe->slot == search->slot)
+		*list_push(NULL, &search->found) = *probe;
+	return 0;
+}
+
+void learn_forget(struct learn *learn, uint32_t slot)
+{
+	struct probe_search search = {.slot = slot};
+	int r = map_each(learn->object->probes, collect_probe, &search);
+	size_t nr_kept = 0;
+
+	for (size_t i = 0; i < search.found.nr && r == 0; i++)
+		r = map_remove(learn->object->probes, &search.found.items[i]);
+	free(search.found.items);
+	if (r < 0)
+		log_errno(r, "cannot remove the address probes of a removed vport");
+	for (size_t i = 0; i < learn->nr; i++)
+		if (learn->claims[i].slot != slot)
+			learn->claims[nr_kept++] = learn->claims[i];
+	learn->nr = nr_kept;
+}
+
 /* ---- Moves ----------------------------------------------------------------------------------- */
 
 /* Stops an address from flapping between two VMs: each move costs both their connections. */
 static bool moves_too_often(struct learn *learn, struct space_address address)
 {
 	uint64_t now = monotonic_ns();
-	struct address_move *move = &learn->moves[0];
+	struct recent_address *recent = recent_address(learn, address);
 
-	for (size_t i = 0; i < LEARN_MOVES; i++) {
-		if (memcmp(&learn->moves[i].address, &address, sizeof(address)) == 0) {
-			move = &learn->moves[i];
-			break;
-		}
-		if (learn->moves[i].first_ns < move->first_ns)
-			move = &learn->moves[i];
+	if (!recent->nr_moves || now - recent->first_move_ns > MOVES_NS) {
+		recent->first_move_ns = now;
+		recent->nr_moves = 0;
 	}
-	if (memcmp(&move->address, &address, sizeof(address)) != 0 ||
-	    now - move->first_ns > MOVES_NS)
-		*move = (struct address_move){.address = address, .first_ns = now};
-	if (move->nr >= MOVES_MAX)
+	if (recent->nr_moves >= MOVES_MAX)
 		return true;
-	move->nr++;
+	recent->nr_moves++;
 	return false;
 }
 
@@ -915,6 +945,7 @@ bool learn_tick(struct learn *learn)
 	if (now < learn->tick_ns || now < learn->wait_ns)
 		return false;
 	learn->tick_ns = now + SECOND_NS;
+	sweep_recent_addresses(learn);
 	end_silent(learn);
 	return true;
 }

@@ -8,6 +8,7 @@
 
 #include <dfw/event.h>
 
+#include "dict.h"
 #include "loader/realise/realised.h"
 
 /* Learns a vport's addresses from its traffic. docs/design.md, "Whose address is it?", has the
@@ -19,7 +20,6 @@
  * the address, or the claim is refused. All due claims share one update of the kernel's tables. */
 
 #define LEARN_CLAIMS   1024
-#define LEARN_MOVES    64
 #define LEARN_STATIONS 4
 
 struct claim {
@@ -36,22 +36,13 @@ struct claim {
 	uint64_t due_ns;
 };
 
-/* An address that moved from one vport to another. */
-struct address_move {
-	struct space_address address;
-	uint64_t first_ns;
-	uint32_t nr;
-};
-
-#define LEARN_ASKED 1024
-
-/* An address for which dfwd has sent an ARP or ND query. The table is indexed by its address space
- * and its last two bytes. */
-struct asked_address {
-	struct space_address address;
+/* An address that dfwd has recently asked for by ARP or ND, or has moved to another vport. */
+struct recent_address {
 	uint64_t probed_ns;   /* when a probe was last sent */
 	uint64_t answered_ns; /* when an answer last named `station` */
 	uint8_t station[6];
+	uint64_t first_move_ns;
+	uint32_t nr_moves; /* since then */
 };
 
 struct learn {
@@ -59,16 +50,19 @@ struct learn {
 	struct vports *vports;
 	struct realised *realised;
 
-	struct asked_address asked[LEARN_ASKED];
+	/* By address space and address. No vport displaces another's entry: the datapath limits the
+	 * rate of each one's claims, and entries expire. */
+	DICT_OF(struct recent_address) recent;
 	struct claim claims[LEARN_CLAIMS]; /* one per vport and address */
 	size_t nr;
-	struct address_move moves[LEARN_MOVES];
 	uint64_t wait_ns; /* after a failed table update, learning pauses until this time */
 	uint64_t tick_ns;
 };
 
 /* Records a DFW_EVENT_ADDRESS. Drops it if there are too many claims; the VM will repeat it. */
 void learn_note(struct learn *learn, const struct dfw_event *event);
+/* Drops the claims and probes of a removed vport, which the next one in its slot would inherit. */
+void learn_forget(struct learn *learn, uint32_t slot);
 
 /* Decides the due claims, and reports each outcome to subscribers and the log. Once a second it
  * also asks VMs about their learned addresses, ends unanswered ones, and returns true. */

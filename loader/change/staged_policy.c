@@ -689,9 +689,30 @@ static void close_staged_policy(void *realised)
 	forget_staged_policy();
 }
 
+/* Reads the vport's last differences while its name is known. */
+static void read_last_differences(void *realised, const struct vport *vport)
+{
+	(void)vport;
+	if (staged.policy)
+		read_differences(realised);
+}
+
+/* Freezes the rows of a removed vport, and keeps its counts from the next one in its slot. */
+static void freeze_differences(void *part, uint32_t slot)
+{
+	struct realised *realised = part;
+
+	if (!staged.policy)
+		return;
+	read_differences(realised);
+	staged_tables_forget(realised->object, &(uint16_t){(uint16_t)slot});
+}
+
 const struct listener listener_staged_policy = {
 	.types = HEARS(DFW_EVENT_DIFFERS),
 	.take = staged_policy_take,
+	.vport_leaves = read_last_differences,
+	.slot_freed = freeze_differences,
 	.tick = staged_policy_tick,
 	.close = close_staged_policy,
 };

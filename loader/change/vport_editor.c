@@ -405,7 +405,7 @@ int vport_del(struct vport_editor *editor, struct vport *vport, struct policy_er
 {
 	_cleanup_revision_ struct revision *revision = NULL;
 	_cleanup_transaction_ struct db_transaction transaction = {};
-	const uint32_t ifindex = vport->ifindex;
+	const uint32_t ifindex = vport->ifindex, slot = vport->slot;
 	int r = prepare_change(editor->realised, vport, NULL, &revision, &transaction, errors);
 
 	if (r == 0)
@@ -420,12 +420,13 @@ int vport_del(struct vport_editor *editor, struct vport *vport, struct policy_er
 		vports_touch(editor->vports, vport, false);
 		return r;
 	}
-	tell_of_vport(editor, "removed", vport);
 	events_vport_leaves(editor->events, vport);
+	tell_of_vport(editor, "removed", vport);
 	bridge_guard_blocked(editor->bridge_guard, vport->ifindex);
 	vports_take(editor->vports, vport);
 	update_host_firewall(editor, vport);
 	vport_remove(editor->vports, vport);
+	events_slot_freed(editor->events, slot);
 	hand_on_device(editor, ifindex);
 	return 0;
 }

@@ -14,7 +14,6 @@
 #include "log.h"
 #include "scan.h"
 
-#define CLOCK_LAG_NS 30000000ULL /* how far the datapath's coarse clock may be behind ours */
 /* The most batches of flows that are read when a vport is removed. Further flows count as
  * missed. */
 #define LAST_PARTS     128
@@ -521,7 +520,7 @@ void scan_take_drop(struct scan *scan, const struct event_view *view)
 	struct seen_drop drop = {.scan = scan};
 
 	scan->batch->losses[LOSS_UNSAMPLED] += event->suppressed;
-	if (!scanned || event->time_ns + CLOCK_LAG_NS < scanned->made_ns)
+	if (!scanned)
 		return;
 	if (event->reason == DFW_REASON_NO_SERVER_NAME ||
 	    event->reason == DFW_REASON_OTHER_SERVER_NAME)

@@ -145,6 +145,11 @@ void events_tell(struct events *events, const struct dfw_event *event, size_t by
 		.rule = events_rule_name(events, event->rule),
 	};
 
+	/* A previous dfwd may have removed the event's vport, and ended before reading it. */
+	if (vport && event->time_ns + CLOCK_LAG_NS < vport->made_ns) {
+		log_info("an event of a removed vport is left out");
+		return;
+	}
 	if (vport) {
 		view.vport = vport->spec->name;
 		view.network = network_of_vlan(vport->spec->networks, vport->spec->nr_networks,
@@ -174,13 +179,6 @@ void events_publish(struct events *events, enum event_kind kind, struct event_re
 	EACH_LISTENER(events, at)
 	if (at->listener->take_own)
 		at->listener->take_own(at->part, topic, &event);
-}
-
-void events_vport_leaves(struct events *events, const struct vport *vport)
-{
-	EACH_LISTENER(events, at)
-	if (at->listener->vport_leaves)
-		at->listener->vport_leaves(at->part, vport);
 }
 
 /* ---- From the datapath ----------------------------------------------------------------------- */
@@ -224,12 +222,40 @@ static void tell_datapath_heard(struct events *events)
 		log_errno(r, "cannot tell the datapath whether anybody reads its events");
 }
 
-void events_consume(struct events *events)
+static void consume_up_to(struct events *events, unsigned int nr)
 {
-	events->left = CONSUME_AT_ONCE;
-	tell_datapath_heard(events);
+	events->left = nr;
 	ring_buffer__consume(events->ring);
 	server_names_close(&events->names);
+}
+
+void events_consume(struct events *events)
+{
+	tell_datapath_heard(events);
+	consume_up_to(events, CONSUME_AT_ONCE);
+}
+
+/* Delivers all events that are in the ring now. It ends even if more keep coming. */
+static void consume_waiting(struct events *events)
+{
+	if (events->ring)
+		consume_up_to(events, DFW_EVENTS_BYTES / sizeof(struct dfw_event));
+}
+
+void events_vport_leaves(struct events *events, const struct vport *vport)
+{
+	consume_waiting(events);
+	EACH_LISTENER(events, at)
+	if (at->listener->vport_leaves)
+		at->listener->vport_leaves(at->part, vport);
+}
+
+void events_slot_freed(struct events *events, uint32_t slot)
+{
+	consume_waiting(events);
+	EACH_LISTENER(events, at)
+	if (at->listener->slot_freed)
+		at->listener->slot_freed(at->part, slot);
 }
 
 static uint64_t read_losses(const struct object *object)

@@ -22,6 +22,8 @@ struct vport;
 #define EVENT_TOPIC_ADDRESS 'a'
 #define EVENT_TOPIC_DAEMON  's'
 
+#define CLOCK_LAG_NS 30000000ULL /* how far the datapath's coarse clock may be behind ours */
+
 struct rule_name {
 	uint32_t id;
 	char name[DFW_RULE_NAME_LEN];
@@ -58,8 +60,11 @@ void events_tick(struct events *events);
  * frame is a struct dfw_packet_event. */
 void events_tell(struct events *events, const struct dfw_event *event, size_t bytes);
 
-/* Tells the listeners that the vport is about to lose its flows. */
+/* Delivers waiting events, and tells the listeners that the vport is about to lose its flows. */
 void events_vport_leaves(struct events *events, const struct vport *vport);
+/* Call this once a vport has left the kernel, and before another one gets its slot. Events name
+ * their vport only by that number, so this delivers the last ones, without a name. */
+void events_slot_freed(struct events *events, uint32_t slot);
 
 /* Sets the names by which events report rule ids, from a compiled policy. */
 void events_set_rules(struct events *events, const struct compiled *compiled);

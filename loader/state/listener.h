@@ -35,6 +35,9 @@ struct listener {
 	void (*take_own)(void *part, char topic, const struct event_record *event);
 	/* Called when a vport is deleted or has migrated away, while its flows still exist. */
 	void (*vport_leaves)(void *part, const struct vport *vport);
+	/* Called after the last event of a removed vport. Its slot may go to another tenant's next,
+	 * so the listener must forget what it knows by that number. */
+	void (*slot_freed)(void *part, uint32_t slot);
 	void (*tick)(void *part); /* each second */
 	void (*close)(void *part);
 };
@@ -52,14 +55,16 @@ struct drop_recorder {
 /* Records dropped packets for `dfwctl drops`. Its context is a struct drop_recorder. */
 extern const struct listener listener_drop_log;
 
-/* The context of these listeners is the struct instance. */
+/* Its context is the struct instance. */
 extern const struct listener listener_verdict_log;
+/* Its context is the struct vports. */
 extern const struct listener listener_subscribers;
 
 /* Logged verdicts that were left out, since they came faster than `log-limit`. */
 uint64_t verdict_log_suppressed(void);
 
-/* Returns the events since another host's previous poll. Events are kept only while hosts poll. */
+/* Returns the events since another host's previous poll, or since a subscriber's last one. Events
+ * are kept only while somebody polls or subscribes. */
 struct event_backlog subscribers_backlog(struct arena *arena, const struct event_poll *poll);
 
 #endif

@@ -17,6 +17,7 @@ static struct {
 	uint64_t begin_ns; /* when the round began; 0 before the first */
 	uint32_t slot;	   /* the current vport's slot; DFW_MAX_VPORTS: the round is over */
 	bool walks;	   /* `walk` is open on the current vport's flow table */
+	uint64_t made_ns;  /* tells that vport from a later one in its slot */
 	struct flow_walk walk;
 } scan = {.slot = DFW_MAX_VPORTS};
 
@@ -48,6 +49,7 @@ static int enter_vport(const struct object *object, const struct vport *vport)
 		cleanup_close(&more);
 	}
 	scan.walks = r == 0;
+	scan.made_ns = vport->made_ns;
 	return r;
 }
 
@@ -96,6 +98,12 @@ static void tell_part(struct events *events)
 /* Finds the next vport whose flows are to be reported. Returns false at the end of the round. */
 static bool find_walked_vport(const struct vports *vports)
 {
+	if (scan.walks) {
+		const struct vport *vport = vports->slots[scan.slot];
+
+		if (!vport || vport->made_ns != scan.made_ns)
+			leave_vport();
+	}
 	while (scan.slot < DFW_MAX_VPORTS && !scan.walks && !vports->slots[scan.slot])
 		scan.slot++;
 	return scan.slot < DFW_MAX_VPORTS;

@@ -13,8 +13,10 @@
 #include "clock.h"
 #include "instance.h"
 #include "json.h"
+#include "kept_events.h"
 #include "listener.h"
 #include "log.h"
+#include "vports.h"
 
 #define QUEUE_BYTES (4 << 20) /* the send buffer of each subscriber */
 #define ENDS                                                                                      \
@@ -27,18 +29,18 @@ struct publisher {
 	int socket;	  /* a nanomsg PUB socket, or -1 */
 	/* Numbers the events, so that a slow subscriber sees its losses as gaps. */
 	uint64_t sequence;
+	struct kept_events *kept; /* NULL while nobody listens */
 };
 
 /* Exporters need only the ends of flows. They have their own socket, since an event for a new flow
  * costs the datapath more than the flow itself. */
-static struct publisher all = {"events.sock", -1, 0}, ends = {"exports.sock", -1, 0};
+static struct publisher all = {.file = "events.sock", .socket = -1};
+static struct publisher ends = {.file = "exports.sock", .socket = -1};
 
-#define BACKLOG_EVENTS 4096
-#define BACKLOG_NS     15000000000ULL /* events are kept for this long after a poll */
+#define BACKLOG_NS 15000000000ULL /* events are kept for this long after a poll */
 
-/* The newest events, by sequence number, for other hosts that poll for them. */
+/* The recording of events for other hosts, which poll for them. */
 static struct {
-	char *messages[BACKLOG_EVENTS];
 	uint64_t until_ns; /* when recording stops unless a host polls again; 0: stopped */
 	uint32_t id;	   /* changes when recording restarts, so that pollers notice the gap */
 } backlog;
@@ -49,14 +51,11 @@ static bool is_subscribed(const struct publisher *publisher)
 }
 
 /* `text` begins with the topic. Never blocks: a subscriber whose queue is full misses the event. */
-static void publish_text(const struct publisher *publisher, const char *text, size_t bytes)
+static void publish_text(struct publisher *publisher, uint32_t slot, const char *text, size_t bytes)
 {
-	char **kept = &backlog.messages[all.sequence % BACKLOG_EVENTS];
-
-	if (publisher == &all && backlog.until_ns) {
-		free(*kept);
-		*kept = strndup(text, bytes);
-	}
+	if (!publisher->kept)
+		publisher->kept = kept_events_new();
+	kept_events_add(publisher->kept, publisher->sequence, slot, text);
 	if (nn_send(publisher->socket, text, bytes, NN_DONTWAIT) < 0 && errno != EAGAIN)
 		log_debug("cannot publish: %s", nn_strerror(errno));
 }
@@ -67,7 +66,7 @@ static void publish_event(struct publisher *publisher, const struct event_view *
 	char text[EVENT_TEXT_LEN];
 
 	numbered.sequence = ++publisher->sequence;
-	publish_text(publisher, text, event_json(&numbered, text));
+	publish_text(publisher, view->event->slot, text, event_json(&numbered, text));
 }
 
 static int open_publisher(const struct instance *instance, struct publisher *publisher)
@@ -92,10 +91,12 @@ static void close_publisher(const struct instance *instance, struct publisher *p
 	if (publisher->socket >= 0 && !instance->detached)
 		nn_close(publisher->socket);
 	publisher->socket = -1;
+	kept_events_free(TAKE_PTR(publisher->kept));
 }
 
-static int open_all(void *instance)
+static int open_all(void *vports)
 {
+	const struct instance *instance = ((const struct vports *)vports)->instance;
 	int r = open_publisher(instance, &all);
 
 	if (r < 0)
@@ -117,60 +118,67 @@ static uint32_t wanted_types(void)
 	return 0;
 }
 
-static void expire_backlog(void *instance)
+static void expire_backlog(void *vports)
 {
-	(void)instance;
-	if (!backlog.until_ns || monotonic_ns() < backlog.until_ns)
-		return;
-	for (size_t i = 0; i < BACKLOG_EVENTS; i++)
-		free(TAKE_PTR(backlog.messages[i]));
-	backlog.until_ns = 0;
+	(void)vports;
+	if (monotonic_ns() >= backlog.until_ns)
+		backlog.until_ns = 0;
+	if (!hears_all())
+		kept_events_free(TAKE_PTR(all.kept));
+	if (!is_subscribed(&ends))
+		kept_events_free(TAKE_PTR(ends.kept));
+}
+
+static struct event_backlog read_backlog(const struct publisher *publisher, struct arena *arena,
+					 uint64_t since, const char *topics)
+{
+	struct event_backlog result = {.id = arena_printf(arena, "%08x", backlog.id),
+				       .last = publisher->sequence};
+	struct string_list messages = {};
+
+	if (since >= publisher->sequence)
+		return result;
+	if (publisher->kept)
+		messages = kept_events_after(publisher->kept, arena, since);
+	result.missed = publisher->sequence - since - messages.nr;
+	list_for_each (message, &messages)
+		if (!topics[0] || strchr(topics, (*message)[0]))
+			*list_push(arena, &result.events) = *message;
+	return result;
 }
 
 struct event_backlog subscribers_backlog(struct arena *arena, const struct event_poll *poll)
 {
-	struct event_backlog result = {
-		.last = all.sequence,
-		.events = arena_take_json(arena, must_have(json_array())),
-	};
-	uint64_t last = all.sequence;
+	uint64_t since = all.sequence;
 
+	if (poll->since)
+		return read_backlog(poll->exports ? &ends : &all, arena, poll->since, poll->topics);
 	if (!backlog.until_ns && getrandom(&backlog.id, sizeof(backlog.id), 0) < 0)
 		backlog.id++;
 	backlog.until_ns = monotonic_ns() + BACKLOG_NS;
-	result.id = arena_printf(arena, "%08x", backlog.id);
 	list_for_each (after, &poll->after)
-		if (streq(after->key, result.id))
-			last = MIN(after->value, all.sequence);
-	if (all.sequence - last > BACKLOG_EVENTS)
-		result.missed = all.sequence - last - BACKLOG_EVENTS;
-	for (last += result.missed; last < all.sequence; last++) {
-		const char *message = backlog.messages[(last + 1) % BACKLOG_EVENTS];
-
-		if (message && (!poll->topics[0] || strchr(poll->topics, message[0])))
-			json_array_append_new(result.events,
-					      json_loads(message + EVENT_TOPIC_BYTES, 0, NULL));
-	}
-	return result;
+		if (strtoul(after->key, NULL, 16) == backlog.id)
+			since = after->value;
+	return read_backlog(&all, arena, since, poll->topics);
 }
 
-static void take_all(void *instance, const struct event_view *view)
+static void take_all(void *vports, const struct event_view *view)
 {
-	(void)instance;
+	(void)vports;
 	if (hears_all())
 		publish_event(&all, view);
 	if (HEARS(view->event->type) & ENDS && is_subscribed(&ends))
 		publish_event(&ends, view);
 }
 
-static void take_own(void *instance, char topic, const struct event_record *event)
+static void take_own(void *vports, char topic, const struct event_record *event)
 {
 	struct event_record numbered = *event;
 	_cleanup_json_ json_t *json = NULL;
 	_cleanup_free_ char *text = NULL;
+	const struct vport *vport;
 	char *message;
 
-	(void)instance;
 	if (!hears_all())
 		return;
 	numbered.head.seq = ++all.sequence;
@@ -178,14 +186,16 @@ static void take_own(void *instance, char topic, const struct event_record *even
 	text = json_dumps(json, JSON_COMPACT);
 	if (!text || asprintf(&message, "%c %s", topic, text) < 0)
 		return;
-	publish_text(&all, message, strlen(message));
+	vport = vports_find(vports, string_or(event->head.vport, ""));
+	publish_text(&all, vport ? vport->slot : DFW_MAX_VPORTS, message, strlen(message));
 	free(message);
 }
 
-static void close_all(void *instance)
+static void close_all(void *vports)
 {
-	backlog.until_ns = 1;
-	expire_backlog(instance);
+	const struct instance *instance = ((const struct vports *)vports)->instance;
+
+	backlog.until_ns = 0;
 	close_publisher(instance, &all);
 	close_publisher(instance, &ends);
 }

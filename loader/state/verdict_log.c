@@ -46,6 +46,12 @@ static void verdict_log_take(void *part, const struct event_view *view)
 	log_unlimited(LOG_NOTICE, text);
 }
 
+static void reset_vport_rate(void *part, uint32_t slot)
+{
+	(void)part;
+	vport_rates[slot] = (struct rate){};
+}
+
 static void verdict_log_tick(void *part)
 {
 	const struct instance *instance = part;
@@ -59,5 +65,6 @@ static void verdict_log_tick(void *part)
 const struct listener listener_verdict_log = {
 	.types = HEARS(DFW_EVENT_VERDICT),
 	.take = verdict_log_take,
+	.slot_freed = reset_vport_rate,
 	.tick = verdict_log_tick,
 };

@@ -1,0 +1,26 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_LOADER_KEPT_EVENTS_H
+#define DFW_LOADER_KEPT_EVENTS_H
+
+/* Published events, for subscribers that have missed some and for other hosts that poll. The newest
+ * KEPT_EVENTS all stay. As many older ones are shared among the vports: the one that has the most
+ * loses its oldest. So a flood at one vport leaves the events of the others. */
+
+#include "record.h"
+
+#define KEPT_EVENTS 4096
+
+struct kept_events;
+
+struct kept_events *kept_events_new(void);
+/* Accepts NULL. */
+void kept_events_free(struct kept_events *kept);
+/* Keeps a copy of the message. Sequence numbers rise, and begin above 0. `slot` is that of the
+ * event's vport, or DFW_MAX_VPORTS if it has none. */
+void kept_events_add(struct kept_events *kept, uint64_t sequence, uint32_t slot,
+		     const char *message);
+/* Returns copies of the messages with higher sequence numbers, the oldest first. */
+struct string_list kept_events_after(const struct kept_events *kept, struct arena *arena,
+				     uint64_t sequence);
+
+#endif
