@@ -108,7 +108,8 @@ void sandbox_ask(codec_function *question, codec_function *answer, void *data, s
 struct sandbox_task {
 	struct sandbox_limits limits;
 	int interrupt; /* a descriptor that is readable when the loop has other work */
-	/* Without this, a slow request gets -EBUSY as soon as the task is starved. */
+	/* If its input goes on changing, the task is finally no longer suspended. Without this it
+	 * gets -EBUSY then, or for a slow request as soon as it is starved. */
 	bool must_finish;
 
 	struct sandbox *awaited; /* the child that a suspended task waits for */
@@ -133,7 +134,7 @@ struct pollfd sandbox_task_pollfd(const struct sandbox_task *task);
  * a second. Returns whether the next attempt is due. */
 bool sandbox_task_step(struct sandbox_task *task);
 /* Whether several replies were outdated when they arrived. The loop should then keep the task's
- * input stable, since a task whose input goes on changing ends with -EBUSY. */
+ * input stable, as far as it can; see `must_finish`. */
 bool sandbox_task_is_starved(const struct sandbox_task *task);
 /* Gives the successful replies of a task's last attempt to another task, whose equal requests then
  * get them. The first task must have made no sandbox_call() to these children. */

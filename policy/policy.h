@@ -457,6 +457,7 @@ struct compiled_space_prefix {
 struct closed_tier {
 	char name[DFW_RULE_NAME_LEN];
 	char reason[256];
+	bool is_crowded_out; /* it fits by itself, but all tenants together have too many classes */
 };
 
 struct closed_tiers {
@@ -498,6 +499,7 @@ struct compiled {
 	/* a hash of the address and port tables, to recognise equal ones */
 	uint8_t hash[16];
 	struct closed_tiers closed;
+	uint64_t class_bytes; /* what the classes take in all rule sets; 0 if no limit applies */
 	struct quota_amounts use;	/* only for quota_measure() */
 	struct compiler *compiler;	/* state for later changes; points into the policy */
 	struct remote_compiler *remote; /* instead of `compiler`, if a sandbox has that state */
@@ -536,9 +538,25 @@ int policy_admit(struct policy *policy, const struct policy_vport *vports, size_
 		 const struct address_list *list, struct compiled **compiled,
 		 struct policy_errors *errors);
 /* Adds an error for each tier that is closed in `compiled` but not in `before`, which may be NULL.
- * Returns -EINVAL if there is one. */
+ * Returns -EINVAL if there is one. A tier that is crowded out is no error: what tenants use must
+ * not hold up an operator. */
 int compiled_refuse_closing(const struct compiled *compiled, const struct compiled *before,
 			    struct policy_errors *errors);
+
+/* Of the tiers of an editor who changes the policy, the one with the most classes. */
+struct edited_tier {
+	const char *name; /* NULL: the change is not an editor's */
+	uint64_t nr_classes;
+};
+
+/* Whether the classes reach into the part of their limit that is reserved for small tenants and the
+ * operator. */
+bool compiled_is_crowded(const struct compiled *compiled);
+/* Refuses an editor's change from `before` to `compiled` that crowds a tier out, or by which a
+ * large tier takes from the reserve. Returns 0, or -EINVAL with an error for the editor's tier. */
+int compiled_refuse_crowding(const struct compiled *compiled, const struct compiled *before,
+			     const struct policy *policy, struct edited_tier edited,
+			     struct policy_errors *errors);
 void compiled_free(struct compiled *compiled);
 
 /* ---- Changes of membership ------------------------------------------------------------------- */

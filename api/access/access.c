@@ -37,6 +37,7 @@ struct user_call {
 	bool editor;
 	bool is_repeated; /* a first attempt with a part of the scope was not enough */
 	struct scope scope;
+	struct edited_tier edited;
 	uint64_t read_ns; /* when the scope was read, by CLOCK_MONOTONIC */
 	struct list_window window;
 };
@@ -236,13 +237,13 @@ static int make_editors_view(void *data, const json_t *saved, json_t **view)
 static int merge_editors_view(void *data, const struct dfw_context *context, const json_t *view,
 			      json_t **whole, const json_t **base)
 {
-	const struct user_call *call = data;
+	struct user_call *call = data;
 	const int r = scope_merge(context, &call->scope, view, whole);
 
 	*base = call->scope.saved;
 	if (r < 0)
 		return r;
-	return admit_policy(&call->scope, *whole);
+	return admit_policy(&call->scope, *whole, &call->edited);
 }
 
 /* Whether the editor's view of this generation is the present one (policy_view.is_current). */
@@ -372,8 +373,12 @@ static enum dfw_status explain_failed_sandbox(const struct user_call *call, enum
 static enum dfw_status admit_and_run(struct dfw_context *context, struct user_call *call,
 				     const char *name, const json_t *given, json_t **reply)
 {
-	const struct policy_view view = {call, make_editors_view, merge_editors_view,
-					 is_editors_view_current, is_editors_vport};
+	const struct policy_view view = {call,
+					 make_editors_view,
+					 merge_editors_view,
+					 is_editors_view_current,
+					 is_editors_vport,
+					 &call->edited};
 	_cleanup_json_ json_t *checked = call->row ? operation_arguments(call->row, given) : NULL;
 	enum dfw_status status;
 	int r;

@@ -7,8 +7,9 @@
 #include "api/store/members.h"
 #include "policy/compile/shares.h"
 
+/* Sets *nr_classes to the tier's classes after the change. */
 static int admit_tier(const struct quota_state *before, const struct quota_state *after,
-		      const struct tier *old)
+		      const struct tier *old, uint64_t *nr_classes)
 {
 	/* An editor neither adds, removes nor moves a tier. */
 	const struct tier *new = after->policy->tiers.items[old->index];
@@ -20,6 +21,7 @@ static int admit_tier(const struct quota_state *before, const struct quota_state
 	if (r < 0)
 		return r;
 	r = quota_of_tier(after, new, share, &use);
+	*nr_classes = use.of[QUOTA_CLASSES];
 	if (r < 0 || quota_excess(&use, &share) == QUOTA_RESOURCES)
 		return r;
 	r = quota_of_tier(before, old, quota_whole_limits(), &allowed);
@@ -30,6 +32,7 @@ static int admit_tier(const struct quota_state *before, const struct quota_state
 		allowed.of[i] = MIN(MAX(allowed.of[i], share.of[i]), quota_limits[i].limit);
 	if (quota_excess(&use, &allowed) == QUOTA_RESOURCES)
 		r = quota_of_tier(after, new, allowed, &use);
+	*nr_classes = use.of[QUOTA_CLASSES];
 	excess = quota_excess(&use, &allowed);
 	if (r < 0 || excess == QUOTA_RESOURCES)
 		return r;
@@ -47,8 +50,9 @@ static int read_members(const struct scope *scope, struct group_members *members
 	return 0;
 }
 
-/* `after` has only the parts that change. */
-static int admit_change(const struct scope *scope, struct quota_state after)
+/* `after` has only the parts that change. `largest` may be NULL. */
+static int admit_change(const struct scope *scope, struct quota_state after,
+			struct edited_tier *largest)
 {
 	_cleanup_(members_close) struct group_members members = {};
 	const struct quota_state before = {
@@ -60,20 +64,27 @@ static int admit_change(const struct scope *scope, struct quota_state after)
 		after.policy = before.policy;
 	if (!after.members)
 		after.members = before.members;
-	list_for_each (object, &scope->objects)
-		if (r == 0 && (*object)->is_own_tier)
-			r = admit_tier(&before, &after, (*object)->tier);
+	list_for_each (object, &scope->objects) {
+		uint64_t nr_classes = 0;
+
+		if (r < 0 || !(*object)->is_own_tier)
+			continue;
+		r = admit_tier(&before, &after, (*object)->tier, &nr_classes);
+		if (largest && nr_classes >= largest->nr_classes)
+			*largest = (struct edited_tier){(*object)->tier->name, nr_classes};
+	}
 	return r;
 }
 
-int admit_policy(const struct scope *scope, const json_t *whole)
+int admit_policy(const struct scope *scope, const json_t *whole, struct edited_tier *largest)
 {
 	_cleanup_(draft_free) struct policy_draft draft = {};
 	const int r = bundle_open_draft(whole, &draft);
 
 	if (r < 0)
 		return fail_errno(r, "cannot read the changed policy");
-	return admit_change(scope, (struct quota_state){.policy = draft.policy});
+	*largest = (struct edited_tier){};
+	return admit_change(scope, (struct quota_state){.policy = draft.policy}, largest);
 }
 
 int admit_members(const struct scope *scope, const struct group_add_arguments *arguments)
@@ -91,12 +102,13 @@ int admit_members(const struct scope *scope, const struct group_add_arguments *a
 	if (arguments->replace)
 		members_group(&members, change->name)->list.nr = 0;
 	members_change(&members, change->name, &given, true);
-	return admit_change(scope, (struct quota_state){.members = &members});
+	return admit_change(scope, (struct quota_state){.members = &members}, NULL);
 }
 
 int admit_tags(const struct scope *scope, const char *vport, const struct string_map *changes)
 {
 	if (!changes->nr)
 		return 0;
-	return admit_change(scope, (struct quota_state){.retagged = vport, .tag_changes = changes});
+	return admit_change(scope, (struct quota_state){.retagged = vport, .tag_changes = changes},
+			    NULL);
 }

@@ -8,8 +8,9 @@
 #include "api/ops/group_records.h"
 #include "scope.h"
 
-/* `whole` is the policy with the editor's changes, from scope_merge(). */
-int admit_policy(const struct scope *scope, const json_t *whole);
+/* `whole` is the policy with the editor's changes, from scope_merge(). Sets *largest, whose name
+ * belongs to the scope. */
+int admit_policy(const struct scope *scope, const json_t *whole, struct edited_tier *largest);
 /* Checks the members that group-add would leave in the group. */
 int admit_members(const struct scope *scope, const struct group_add_arguments *arguments);
 /* `changes` are the `tag_changes` of vport-set. */

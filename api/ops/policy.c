@@ -104,6 +104,10 @@ static int make_request(struct arena *arena, const struct policy_change *change,
 		.allow_lockout = options->force,
 		.by_follower = change->origin == POLICY_FROM_FOLLOWER,
 	};
+	if (policy_view && policy_view->edited) {
+		request->editor_tier = policy_view->edited->name;
+		request->editor_classes = policy_view->edited->nr_classes;
+	}
 	if (change->base) {
 		request->base = SOME_I64(bundle_generation(change->base));
 		request->base_object = json_text(change->base, "object");

@@ -265,6 +265,8 @@ RECORD_DECLARE(confirm_request, CONFIRM_REQUEST_FIELDS);
 	F(optional_i64, base, VIEWER, "answer \"stale\" unless this generation is the active one") \
 	F(optional_string, base_object, VIEWER, "the hash of that generation, in a cluster")       \
 	F(u32, confirms, VIEWER, "the generation that must still wait for its confirmation")       \
+	F(optional_string, editor_tier, VIEWER, "if an editor writes: its tier with most classes") \
+	F(u64, editor_classes, VIEWER, "their number")                                             \
 	F(boolean, allow_lockout, VIEWER, "skip the lockout check")                                \
 	F(boolean, by_follower, VIEWER, "for that check: the policy comes from a platform")
 RECORD_DECLARE(policy_write_arguments, POLICY_WRITE_ARGUMENTS_FIELDS);

@@ -45,6 +45,8 @@ extern const struct policy_view {
 	bool (*is_current)(void *data, uint32_t generation);
 	/* Whether the vport of this name is the editor's. */
 	bool (*has_vport)(void *data, const char *name);
+	/* Filled by merge(), for the check of the classes that all tenants share. May be NULL. */
+	const struct edited_tier *edited;
 } *policy_view;
 
 /* Returns `bundle` together with the followers' current files, which is what an apply would

@@ -178,11 +178,19 @@ static uint64_t texts_hash(const json_t *bundle)
 	return hash ? hash : 1;
 }
 
-/* Refuses tables that close a tenant's tier, unless the active policy closes it as well, now or
- * when its timed rules begin. Such a tier must not hold up the changes of others. */
-static int refuse_closing(struct realised *realised, const struct compiled *compiled,
-			  struct policy_errors *errors)
+static struct edited_tier edited_tier_of(const json_t *bundle)
 {
+	return (struct edited_tier){json_text(bundle, "editor_tier"),
+				    (uint64_t)json_number(bundle, "editor_classes")};
+}
+
+/* Refuses tables that close a tenant's tier, unless the active policy closes it as well, now or
+ * when its timed rules begin. Such a tier must not hold up the changes of others. An editor is
+ * also refused before the classes of all tenants reach their limit. */
+static int refuse_closing(struct realised *realised, const struct compiled *compiled,
+			  struct edited_tier edited, struct policy_errors *errors)
+{
+	const bool may_crowd = edited.name && compiled_is_crowded(compiled);
 	_cleanup_(policy_errors_free) struct policy_errors ignored = {};
 	_cleanup_free_ struct policy_vport *vports = NULL;
 	struct compiled *before = NULL;
@@ -190,7 +198,7 @@ static int refuse_closing(struct realised *realised, const struct compiled *comp
 	size_t nr;
 	int r;
 
-	if (!compiled->closed.nr || !realised->policy)
+	if ((!compiled->closed.nr && !may_crowd) || !realised->policy)
 		return compiled_refuse_closing(compiled, NULL, errors);
 	active = *realised->policy;
 	active.options.all_times = true;
@@ -199,13 +207,15 @@ static int refuse_closing(struct realised *realised, const struct compiled *comp
 		r = realised_compile(realised, &active, vports, nr, &before, &ignored);
 	if (r == 0 || r == -EINVAL)
 		r = compiled_refuse_closing(compiled, before, errors);
+	if (r == 0 && before && edited.name)
+		r = compiled_refuse_crowding(compiled, before, &active, edited, errors);
 	compiled_free(before);
 	return r;
 }
 
 /* Like policies_admit(). With `may_close`, it admits a policy that closes a tenant's tier. */
 static int admit_timed_rules(struct realised *realised, struct policy *policy, bool may_close,
-			     struct policy_errors *errors)
+			     struct edited_tier edited, struct policy_errors *errors)
 {
 	_cleanup_free_ struct policy_member *members = NULL;
 	_cleanup_free_ struct policy_vport *vports = NULL;
@@ -225,7 +235,7 @@ static int admit_timed_rules(struct realised *realised, struct policy *policy, b
 	r = policy_admit(policy, vports, nr_vports, members, nr_members, &realised->lists.list,
 			 &compiled, errors);
 	if (r == 0 && !may_close)
-		r = refuse_closing(realised, compiled, errors);
+		r = refuse_closing(realised, compiled, edited, errors);
 	compiled_free(compiled);
 	policy_set_time(policy, &host_zones, 0, time(NULL));
 	return r;
@@ -233,7 +243,7 @@ static int admit_timed_rules(struct realised *realised, struct policy *policy, b
 
 int policies_admit(struct realised *realised, struct policy *policy, struct policy_errors *errors)
 {
-	return admit_timed_rules(realised, policy, false, errors);
+	return admit_timed_rules(realised, policy, false, (struct edited_tier){}, errors);
 }
 
 /* Compiles a generation for all vports, with the timed rules that apply now. */
@@ -265,12 +275,14 @@ int policies_apply(struct policies *policies, const json_t *given, const char *c
 	r = settle_starts(policies, bundle, cause, policy);
 	durations_select(&policies->durations, policies->instance, policy);
 	if (r == 0 && !cause_is_rollback(cause))
-		r = policies_admit(policies->realised, policy, errors);
+		r = admit_timed_rules(policies->realised, policy, false, edited_tier_of(bundle),
+				      errors);
 	if (r == 0)
 		r = prepare_generation(policies->realised, policy, number, cause, &revision,
 				       errors);
 	if (r == 0 && !cause_is_rollback(cause))
-		r = refuse_closing(policies->realised, revision_tables(revision), errors);
+		r = refuse_closing(policies->realised, revision_tables(revision),
+				   edited_tier_of(bundle), errors);
 	if (r == 0)
 		r = sandbox_task_commit();
 	if (r == 0)
@@ -348,12 +360,13 @@ static int check_generation(struct policies *policies, json_t *bundle, struct po
 	if (!is_decided)
 		r = settle_starts(policies, bundle, json_text(bundle, "cause"), policy);
 	if (r == 0 && !rolls_back)
-		r = admit_timed_rules(realised, policy, is_decided, errors);
+		r = admit_timed_rules(realised, policy, is_decided, edited_tier_of(bundle), errors);
 	if (r == 0)
 		r = prepare_generation(realised, policy, 0, json_text(bundle, "cause"), &revision,
 				       errors);
 	if (r == 0 && !rolls_back && !is_decided)
-		r = refuse_closing(realised, revision_tables(revision), errors);
+		r = refuse_closing(realised, revision_tables(revision), edited_tier_of(bundle),
+				   errors);
 	leave_out_again(realised);
 	return r;
 }

@@ -50,6 +50,11 @@ static struct string_list list_notes(struct realised *realised, struct arena *ar
 		*list_push(arena, &notes) =
 			arena_printf(arena, "the kernel enforces this policy only in part: %s",
 				     realised->failure);
+	if (realised->live.compiled)
+		list_for_each (tier, &realised->live.compiled->closed)
+			*list_push(arena, &notes) =
+				arena_printf(arena, "tier %s is closed on this host: %s",
+					     tier->name, tier->reason);
 	if (policies_notes(realised, &found) == 0)
 		lines = error_lines(arena, &found);
 	list_for_each (line, &lines)
@@ -132,6 +137,7 @@ static int write_policy(const struct dfwd_request *request, struct arena *arena,
 	if (arguments->base.set && arguments->base.value != active) {
 		result->written.generation = active;
 		result->stale = true;
+		request->d->policy_queue.was_stale = true;
 		return 0;
 	}
 	/* A confirmation that comes after its deadline must not bring the policy back. */

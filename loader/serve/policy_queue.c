@@ -39,7 +39,8 @@ static const size_t max_running[] = {[CALL_DRY_RUN] = 1,
 struct queued_call {
 	struct queued_call *next;
 	enum call_kind kind;
-	const char *user; /* of the API; NULL for root, a follower and dfwsyncd */
+	const char *user;   /* of the API; NULL for root, a follower and dfwsyncd */
+	const char *author; /* of a policy-write, for write_turns.h; otherwise NULL */
 	bool cancelled;
 	uint64_t arrived_ns;
 	struct control_call *call;
@@ -244,6 +245,8 @@ static void append_call(struct policy_queue *queue, struct control_call *call, e
 	record_copy(rpc_request, &queued->arena, &queued->request, call->request);
 	call->request = &queued->request;
 	queued->user = user_of_call(&queued->arena, call);
+	if (call->operation == OPERATION(policy_write))
+		queued->author = json_text(queued->request.arguments, "who");
 	if (kind != CALL_DEFERRED)
 		queue->nr++;
 }
@@ -319,12 +322,14 @@ static bool advance_call(struct policy_queue *queue, struct queued_call *queued)
 	if (call_is_rollback(queue, queued->call))
 		sandbox_task_commit();
 	queue->waited_ns = monotonic_ns() - queued->arrived_ns;
+	queue->was_stale = false;
 	queue->attempt(queued->call);
 	queue->waited_ns = 0;
 	sandbox_task_leave();
 	if (task->awaited)
 		return false;
 	keep_for_next_step(queue, task, operation);
+	write_turns_end(&queue->turns, queued->author, queue->was_stale, queue->loop->now_ms);
 	return true;
 }
 
@@ -342,11 +347,24 @@ static bool advance_and_watch(struct policy_queue *queue, struct queued_call *qu
 	return false;
 }
 
+/* A confirmation never waits, since it has a deadline. */
+static bool waits_for_turn(const struct policy_queue *queue, const struct queued_call *queued)
+{
+	const struct operation *operation = queued->call->operation;
+
+	if (operation != OPERATION(policy_write) && operation != OPERATION(follower_write))
+		return false;
+	if (json_number(queued->request.arguments, "confirms"))
+		return false;
+	return write_turns_must_wait(&queue->turns, queued->author,
+				     (int64_t)(queued->arrived_ns / 1000000), queue->loop->now_ms);
+}
+
 static bool must_wait(const struct policy_queue *queue, const struct queued_call *queued)
 {
 	if (queued->kind == CALL_DEFERRED)
 		return policy_queue_defers_changes(queue);
-	return waits_for_own_call(queue, queued);
+	return waits_for_own_call(queue, queued) || waits_for_turn(queue, queued);
 }
 
 void policy_queue_turn(struct policy_queue *queue)
@@ -356,14 +374,20 @@ void policy_queue_turn(struct policy_queue *queue)
 
 	if (monotonic_ns() >= queue->rollout_expires_ns)
 		sandbox_task_free(&queue->rollout);
+	for (const struct queued_call *queued = queue->first; queued; queued = queued->next) {
+		write_turns_renew(&queue->turns, queued->author, queue->loop->now_ms);
+		if (queued->task.awaited)
+			nr_running[queued->kind]++;
+	}
 	while (*link) {
 		struct queued_call *queued = *link;
+		const bool is_running = queued->task.awaited;
 		const bool may_run = nr_running[queued->kind] < max_running[queued->kind] &&
 				     !must_wait(queue, queued);
-		const bool is_due = may_run || queued->cancelled;
+		const bool is_due = is_running || may_run || queued->cancelled;
 
 		/* A call that ends still counts, so that other work comes before the next one. */
-		if (is_due)
+		if (is_due && !is_running)
 			nr_running[queued->kind]++;
 		if (is_due && advance_and_watch(queue, queued))
 			remove_call(queue, link);

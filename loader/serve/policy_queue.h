@@ -5,9 +5,11 @@
 /* The requests that bring a new policy. Each is a task of lib/sandbox.h, so dfwd serves other
  * requests while its policy is parsed and compiled. A change of vports or members makes such a
  * compile start over. Once that has happened several times, these changes are deferred until the
- * request has ended. Quarantines, blocks, rollbacks and migrations are never deferred. */
+ * request has ended. Quarantines, blocks, rollbacks and migrations are never deferred. If these
+ * go on too, dfwd finally serves nothing else during one compile, so that no apply starves. */
 
 #include "api/ops/server.h"
+#include "api/ops/write_turns.h"
 #include "loop.h"
 #include "sandbox.h"
 
@@ -25,6 +27,8 @@ struct policy_queue {
 	 * continues this task, so it compiles again only if the input has changed. */
 	struct sandbox_task rollout;
 	uint64_t rollout_expires_ns;
+	bool was_stale; /* set by an attempt whose policy was made from an outdated generation */
+	struct write_turns turns;
 };
 
 /* Attempts a call at once, or queues it if it brings a policy. Returns 0, or fail() if the queue or

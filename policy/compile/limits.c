@@ -40,6 +40,7 @@ void close_tier(struct closed_tiers *closed, const struct tier *tier, const char
 {
 	struct closed_tier *entry = list_push(NULL, closed);
 
+	*entry = (struct closed_tier){};
 	snprintf(entry->name, sizeof(entry->name), "%s", tier->name);
 	snprintf(entry->reason, sizeof(entry->reason), "%s", reason);
 }
@@ -85,21 +86,26 @@ bool closed_tier_has_vport(const struct compiled *compiled, const struct policy_
 	return false;
 }
 
+static int refuse_tier(struct policy_errors *errors, const char *tier, const char *reason)
+{
+	const size_t index = errors->nr;
+
+	errors_add(errors, &(struct place){.file = tier}, "this tier does not fit: %s", reason);
+	if (errors->nr > index)
+		errors->list[index].limit = POLICY_LIMIT_OF_TIER;
+	return -EINVAL;
+}
+
 int compiled_refuse_closing(const struct compiled *compiled, const struct compiled *before,
 			    struct policy_errors *errors)
 {
 	int r = 0;
 
 	list_for_each (tier, &compiled->closed) {
-		const size_t index = errors->nr;
+		const bool was_closed = before && closed_tiers_have(&before->closed, tier->name);
 
-		if (before && closed_tiers_have(&before->closed, tier->name))
-			continue;
-		errors_add(errors, &(struct place){.file = tier->name},
-			   "this tier does not fit: %s", tier->reason);
-		if (errors->nr > index)
-			errors->list[index].limit = POLICY_LIMIT_OF_TIER;
-		r = -EINVAL;
+		if (!was_closed && !tier->is_crowded_out)
+			r = refuse_tier(errors, tier->name, tier->reason);
 	}
 	return r;
 }
@@ -314,7 +320,7 @@ int check_field_limit(struct compiler *compiler)
 
 int check_class_limit(struct compiler *compiler)
 {
-	const struct compiled *out = compiler->out;
+	struct compiled *out = compiler->out;
 	struct class_limit *limit = compiler->class_limit;
 	uint64_t bytes = 0;
 
@@ -322,6 +328,7 @@ int check_class_limit(struct compiler *compiler)
 		return 0;
 	list_for_each (list, &compiler->lists)
 		bytes += ruleset_class_bytes(compiler->matches, &compiler->classes, *list);
+	out->class_bytes = bytes;
 	if (bytes <= MAX_CLASS_BYTES)
 		return 0;
 	limit->nr_classes =
@@ -361,8 +368,41 @@ bool close_for_classes(const struct compiler *plan)
 		const size_t index = tier_with_most_classes(plan);
 
 		close_tier(plan->closed, plan->policy->tiers.items[index], reason);
+		plan->closed->items[plan->closed->nr - 1].is_crowded_out = true;
 		nr_freed += limit->of_tier[index];
 		limit->of_tier[index] = 0;
 	} while (nr_freed < MIN(excess / 4, nr_closable));
 	return true;
+}
+
+bool compiled_is_crowded(const struct compiled *compiled)
+{
+	return compiled->class_bytes > MAX_CLASS_BYTES / 4 * 3;
+}
+
+/* Returns the classes that each tenant may have on a crowded host. Together these add an eighth to
+ * the host's classes, which leaves the operator more than an eighth of the limit. */
+static uint64_t reserved_classes(const struct compiled *compiled, const struct policy *policy)
+{
+	const uint64_t nr_classes = (uint64_t)compiled->nr_address_classes +
+				    compiled->nr_l4_classes + compiled->nr_source_classes;
+
+	return MAX(nr_classes / 8 / MAX(policy->tiers.nr, (size_t)1), (uint64_t)ASSURED_CLASSES);
+}
+
+int compiled_refuse_crowding(const struct compiled *compiled, const struct compiled *before,
+			     const struct policy *policy, struct edited_tier edited,
+			     struct policy_errors *errors)
+{
+	const char *reason = "the host has no room for more of its classes (limit classes)";
+	const bool reopens_tier = compiled->closed.nr < before->closed.nr;
+	const bool grows = compiled->class_bytes > before->class_bytes && !reopens_tier;
+	const bool is_large = edited.nr_classes > reserved_classes(compiled, policy);
+
+	list_for_each (tier, &compiled->closed)
+		if (tier->is_crowded_out && !closed_tiers_have(&before->closed, tier->name))
+			return refuse_tier(errors, edited.name, reason);
+	if (grows && is_large && compiled_is_crowded(compiled))
+		return refuse_tier(errors, edited.name, reason);
+	return 0;
 }

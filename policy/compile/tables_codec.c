@@ -231,9 +231,12 @@ void codec_tables(struct codec *codec, struct compiled *tables, const struct com
 		codec_plain(codec, tables->use);
 		return;
 	}
+	codec_plain(codec, tables->class_bytes);
 	codec_list(codec, &tables->closed);
 	list_for_each (tier, &tables->closed) {
-		codec_plain(codec, *tier);
+		codec_plain(codec, tier->name);
+		codec_plain(codec, tier->reason);
+		codec_bool(codec, tier->is_crowded_out);
 		codec_require(codec, is_printable(tier->name, sizeof(tier->name)));
 		codec_require(codec, is_printable(tier->reason, sizeof(tier->reason)));
 	}

@@ -2,6 +2,7 @@
 /* The order in which dfwd's queue of policy requests runs its calls, with real sandboxes. */
 #include <sys/eventfd.h>
 
+#include "api/ops/policy_follow.h"
 #include "check.h"
 #include "clock.h"
 #include "loader/change/policies.h"
@@ -43,6 +44,7 @@ static void attempt(struct control_call *call)
 		r = sandbox_run(&request, NULL);
 	else
 		input++;
+	queue.was_stale = json_object_get(call->request->arguments, "base");
 	if (r == 0)
 		control_done(call, NULL);
 	else if (r != -EINPROGRESS)
@@ -200,6 +202,39 @@ static void test_rollout(void)
 	}
 }
 
+/* Ann's write is stale twice. Returns the order of the next two writes, of which hers is later. */
+static const char *order_after_losses(int64_t pause_ms)
+{
+	queue.loop->now_ms = (int64_t)(monotonic_ns() / 1000000);
+	for (int i = 0; i < 2; i++)
+		submits("ann@h1/1", "policy-write",
+			json_pack("{s:s, s:i}", "who", "ann", "base", 1));
+	drain();
+	queue.loop->now_ms += pause_ms;
+	submits("follower", OPERATION(follower_write)->name, NULL);
+	do
+		turn();
+	while (queue.first && pause_ms);
+	submits("ann@h1/1", "policy-write", json_pack("{s:s}", "who", "ann"));
+	return drain();
+}
+
+static void test_starvation(void)
+{
+	TEST("an apply succeeds although changes that are never deferred go on")
+	{
+		CHECK(submits("apply", "policy-write", NULL));
+		for (; queue.first; input++)
+			turn();
+		CHECK(streq(drain(), "a"));
+	}
+	TEST("others wait for an author who keeps losing the race, but not for long")
+	{
+		CHECK(streq(order_after_losses(0), "af"));
+		CHECK(streq(order_after_losses(3000), "fa"));
+	}
+}
+
 int main(int argc, char **argv)
 {
 	static const struct instance instance = {.config.compiler = {256, 600}};
@@ -216,6 +251,7 @@ int main(int argc, char **argv)
 	test_shares();
 	test_urgency();
 	test_rollout();
+	test_starvation();
 	loop_close(&loop);
 	arena_free(&arena);
 	return check_done();

@@ -341,6 +341,62 @@ static int count_logged(const char *words)
 	return nr;
 }
 
+/* The VM at the third tap announces a new address, from the MAC of VM `vm`. */
+static void claim_address(int vm, uint8_t last_byte)
+{
+	const struct side own = dual_side(vm), all = {.mac = {255, 255, 255, 255, 255, 255}};
+	const uint8_t address[4] = {10, 77, 0, last_byte}, nobody[6] = {};
+	struct frame frame = frame_ethernet(&own, &all, 0x0806);
+
+	frame_arp(&frame, 1, own.mac, address, nobody, address);
+	frame_passes(3, false, &frame);
+}
+
+/* The new vport has another MAC, or the flow log would take it for the same VM. */
+static bool replaces_vm3(void)
+{
+	return does("vport del vm3") &&
+	       does("vport add heir --dev tap3 --mac 02:00:00:00:77:09 --ip 10.77.0.9 "
+		    "--profile learns");
+}
+
+static void test_slot_reuse(void)
+{
+	const struct frame to_heir = tcp_frame(9, true, new_syn(6101));
+
+	TEST("a vport's last events keep its name, although another gets its slot at once")
+	{
+		CHECK(enforces("profile learns { learn-addresses on }\n"
+			       "early: drop in service tcp 6100 log\nlate: drop in log\n"));
+		for (int i = 0; i < 3; i++) {
+			CHECK(adds_vport(3, "") && !reaches(20, 3, 6100) && replaces_vm3());
+			CHECK(!device_passes(host->taps[3], true, &to_heir));
+			CHECK(soon_shows("drops --vport heir", ":6101") &&
+			      !strstr(printed, ":6100"));
+			CHECK(soon_shows("flow history --by vport --only heir", "late") &&
+			      !strstr(printed, "early"));
+			CHECK(shows("rules heir", "early drop 0 0 *late drop 1 "));
+			CHECK(does("vport del heir"));
+		}
+		CHECK(count_logged("vport=vm3 *dport=6100") == 3);
+		CHECK(shows("drops --vport vm3", ":6100") &&
+		      shows("flow history --by vport --only vm3", "early"));
+	}
+	TEST("...nor does the other learn an address that the first has claimed")
+	{
+		CHECK(adds_vport(3, "--profile learns"));
+		poll(NULL, 0, 100);
+		claim_address(3, 100);
+		poll(NULL, 0, 100);
+		CHECK(replaces_vm3());
+		poll(NULL, 0, 100);
+		claim_address(9, 101);
+		CHECK(soon_shows("vport show heir", "10.77.0.101") &&
+		      !strstr(printed, "10.77.0.100"));
+		CHECK(does("vport del heir"));
+	}
+}
+
 static void test_floods(void)
 {
 	TEST("a flood hides no drop record and no logged verdict of the vport 32 slots on")
@@ -428,8 +484,11 @@ static void test_classes_of_all(void)
 		few = compile_crowd(policy, 10);
 		many = compile_crowd(policy, 1400);
 		CHECK(few->closed.nr == 0 && many->closed.nr == 1);
-		CHECK(compiled_refuse_closing(many, few, &errors) == -EINVAL &&
-		      streq(errors.list[0].file, "acme") &&
+		CHECK(streq(many->closed.items[0].name, "acme"));
+		CHECK(compiled_refuse_closing(many, few, &errors) == 0);
+		CHECK(compiled_refuse_crowding(many, few, policy, (struct edited_tier){"bolt", 1},
+					       &errors) == -EINVAL &&
+		      streq(errors.list[0].file, "bolt") &&
 		      strstr(errors.list[0].text, "limit classes"));
 		compiled_free(few);
 		compiled_free(many);
@@ -475,6 +534,7 @@ int main(void)
 	if (!check_quickly())
 		test_history();
 	test_limit_maps();
+	test_slot_reuse();
 	test_floods();
 	if (!check_quickly()) {
 		test_whole_limits();

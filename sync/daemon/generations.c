@@ -495,6 +495,8 @@ struct apply {
 		APPLY_READY,
 		APPLY_ENDED,
 	} state;
+	bool was_stale;
+	int64_t arrived_ms;
 	int64_t again_ms;
 	int64_t learn_ms; /* until then it waits for the cluster log of other hosts */
 	int64_t deadline_ms;
@@ -708,6 +710,24 @@ static int write_generation(struct apply *apply, const struct generation *active
 	return r;
 }
 
+/* Returns the author as write_turns.h wants it. */
+static const char *author_of_apply(const struct apply *apply)
+{
+	if (json_is_true(json_object_get(apply->request, "by_follower")))
+		return NULL;
+	return json_text(apply->request, "who");
+}
+
+static bool apply_waits_for_turn(const struct apply *apply)
+{
+	const struct syncd *d = apply->d;
+
+	if (is_rollback(apply) || json_number(apply->request, "confirms"))
+		return false;
+	return write_turns_must_wait(&d->generations.turns, author_of_apply(apply),
+				     apply->arrived_ms, d->loop.now_ms);
+}
+
 /* Tries to publish the checked policy. If that must wait, leaves it for a retry. */
 static void commit(struct apply *apply)
 {
@@ -725,8 +745,13 @@ static void commit(struct apply *apply)
 			apply_fail(apply, election_refuse_writing(d));
 		return;
 	}
+	if (apply_waits_for_turn(apply)) {
+		apply->deadline_ms = d->loop.now_ms + TIMEOUT_MS;
+		return;
+	}
 	sync_policy_manifest(d->cluster.sync, &manifest, &writer);
 	if (is_stale(apply, &manifest.active)) {
+		apply->was_stale = true;
 		apply_end(apply, manifest.active.number, WRITE_STALE);
 		return;
 	}
@@ -782,7 +807,8 @@ static json_t *object_json(const json_t *arguments)
 }
 
 /* Arguments that dfwd's check needs, and that are no part of the generation. */
-static const char *const check_options[] = {"force", "allow_lockout", "by_follower"};
+static const char *const check_options[] = {"force", "allow_lockout", "by_follower", "editor_tier",
+					    "editor_classes"};
 
 int generations_apply(struct syncd *d, struct control_call *call, const json_t *arguments)
 {
@@ -801,6 +827,7 @@ int generations_apply(struct syncd *d, struct control_call *call, const json_t *
 	if (!apply)
 		return fail_errno(-ENOMEM, "the policy");
 	*apply = (struct apply){.d = d,
+				.arrived_ms = d->loop.now_ms,
 				.call = call,
 				.learn_ms = d->loop.now_ms + LEARN_MS,
 				.deadline_ms = d->loop.now_ms + TIMEOUT_MS};
@@ -828,7 +855,10 @@ int generations_apply(struct syncd *d, struct control_call *call, const json_t *
 static void turn_applies(struct syncd *d)
 {
 	struct apply **at = &d->generations.applies;
+	struct write_turns *turns = &d->generations.turns;
 
+	for (const struct apply *apply = *at; apply; apply = apply->next_apply)
+		write_turns_renew(turns, author_of_apply(apply), d->loop.now_ms);
 	while (*at) {
 		struct apply *apply = *at;
 
@@ -842,6 +872,7 @@ static void turn_applies(struct syncd *d)
 			at = &apply->next_apply;
 			continue;
 		}
+		write_turns_end(turns, author_of_apply(apply), apply->was_stale, d->loop.now_ms);
 		*at = apply->next_apply;
 		json_decref(apply->object);
 		json_decref(apply->request);

@@ -5,6 +5,7 @@
 #include <jansson.h>
 #include <stdint.h>
 
+#include "api/ops/write_turns.h"
 #include "sync/daemon/disk.h"
 
 struct control_call;
@@ -45,6 +46,7 @@ struct generations {
 	char dfwd_object[DIGEST_TEXT_LEN];
 	struct generation written; /* the last generation that this host has published */
 	struct apply *applies;
+	struct write_turns turns;
 	struct wait *waits;
 };
 

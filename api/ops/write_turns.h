@@ -1,0 +1,39 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_OPS_WRITE_TURNS_H
+#define DFW_OPS_WRITE_TURNS_H
+
+/*
+ * A change of the policy is refused as stale if another one has come first, and its author then
+ * repeats it. A slow author would always lose to a fast one. So the daemon that numbers the
+ * generations reserves a turn for an author who has lost twice: the changes of others wait while
+ * that author's is on its way. Several such authors get their turns in the order of their losses.
+ *
+ * `who` names an author as the policy's history does. NULL stands for a follower, which gets no
+ * turn since it never gives up. Times are those of the event loop.
+ */
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#define WRITE_TURNS_MAX 64
+
+/* A zeroed struct has no turns. */
+struct write_turns {
+	struct write_turn {
+		uint64_t author; /* a hash of `who` */
+		unsigned int nr_lost;
+		int64_t seen_ms;
+	} items[WRITE_TURNS_MAX];
+	size_t nr;
+};
+
+/* Keeps the author's turn from expiring. Call it regularly for each change that the daemon has. */
+void write_turns_renew(struct write_turns *turns, const char *who, int64_t now_ms);
+/* Notes that a change has ended: as stale, or else in any way that uses up the turn. */
+void write_turns_end(struct write_turns *turns, const char *who, bool stale, int64_t now_ms);
+/* Whether a change must wait for another author's. It waits for 15 seconds at most. */
+bool write_turns_must_wait(const struct write_turns *turns, const char *who, int64_t arrived_ms,
+			   int64_t now_ms);
+
+#endif
