@@ -63,6 +63,8 @@ $(call tests,platform_proxmox): $(B)/san/ctl.a $(call san,follow/core/files.c fo
 $(call tests,host_queries): $(call san,sync/daemon/queries.c) $(B)/san/sync.a
 $(call tests,api_isolation): $(call san,server/isolation.c)
 $(call tests,policy_queue): $(call san,loader/serve/policy_queue.c)
+$(call tests,shared_queues): $(call san,loader/state/kept_events.c export/exported_flow.c)
+$(call san,export/exported_flow.c): private CPPFLAGS += $(GLIB)
 $(call tests,id_token): $(call san,server/oidc/id_token.c)
 $(call tests,flow_io): $(call san,sync/daemon/flow_io.c)
 $(call tests,syncd_datapath): $(call obj,$(filter-out %/main.c,$(SOURCES_dfwsyncd))) $(B)/obj/sync.a

@@ -1,0 +1,108 @@
+#!/bin/bash
+# SPDX-License-Identifier: GPL-2.0
+# What one tenant does leaves the others their events, their turn to write, and room for classes.
+# shellcheck source=selftests/cluster_lib.sh disable=SC2015,SC2119,SC2317
+. "$(dirname "$0")/../cluster_lib.sh"
+. "$HERE/api_lib.sh"
+need_root
+
+declare -A TOKENS
+as() { DFW_TOKEN=${TOKENS[$1]} desk "${HOST_SPACE[a]}" "${HOST_INSTANCE[a]}" "${@:2}"; }
+# tier NAME NUMBER: a tenant's tier with so many classes. Names are hexadecimal numbers.
+tier() {
+    echo "tier $1 applied-to tag tenant=$1 {"
+    seq "$2" | awk -v tier="$1" '{ printf "r%d: drop in from 2001:%s::%x\n", $1, tier, $1 }'
+    echo "}"
+}
+# edits NAME NUMBER: its editor applies that tier
+edits() {
+    tier "$1" "$2" >"$TMP/$1.dfw" && chmod 0644 "$TMP/$1.dfw" &&
+        as "$1" policy apply "$TMP/$1.dfw" >"$TMP/out" 2>&1 || because "$(head -n 3 "$TMP/out")"
+}
+# site RULE-SETS CLASSES..: the operator gives so many vports rules of their own
+site() {
+    printf '%s\n' "default in allow" "default out allow" "tier infra {"
+    seq "$1" | sed 's/.*/v&: drop from ::2 to ::2 applied-to vport v&/'
+    echo "}"
+    tier ace "$2" && tier bee "$3" && tier cab "$4"
+}
+begin() {
+    local name n=0
+    cluster_hosts a && host_rise a && site 0 0 0 0 | apply_on a &&
+        api_up "${HOST_SPACE[a]}" "${HOST_INSTANCE[a]}" || return 1
+    for name in ace bee cab; do
+        vm_on a $((++n)) --tag tenant=$name || return 1
+        TOKENS[$name]=$(ctl_on a token add $name --role editor --tier $name 2>/dev/null |
+            grep -o 'dfw_[0-9a-f_]*')
+    done
+}
+must "a host with three tenants" begin
+
+# ---- events --------------------------------------------------------------------------------------
+
+# sends VM FIRST LAST: a datagram to each of these ports
+sends() {
+    in_space "${VM[$1]}" bash -c \
+        "for port in {$2..$3}; do echo >/dev/udp/$WIRE_IP/\$port; done 2>/dev/null; true"
+}
+is_watched() { sends 3 9 9 && grep -q vm3 "$TMP/watch"; }
+has_quiet_flows() { (($(grep -c 'flow-new.*"dport": *70[0-9][0-9]\b' "$TMP/watch") == 50)); }
+stalled_watch() {
+    local watch
+    background watch ctl_on a -j watch --flows && watch=$LAST && until_true 60 is_watched &&
+        kill -STOP "$watch" && sends 1 10000 50000 && sends 2 7000 7049 && sends 1 20000 32000
+    kill -CONT "$watch"
+    until_true 60 grep -q "events were missed" "$TMP/watch" && until_true 60 has_quiet_flows &&
+        kill "$watch" || because "$(grep -c vm2 "$TMP/watch") events of vm2"
+}
+it "a stalled watcher misses events of a flood, and none of the neighbour" stalled_watch
+
+# ---- turns ---------------------------------------------------------------------------------------
+
+# Unlike an editor's, root's writes have no rate limit.
+keep_writing() {
+    for ((n = 1; ; n++)); do
+        [[ ! -e $TMP/enough ]] || return 0
+        EXEC='' ctl_on a rule add --tier infra "w$n: drop in service tcp $n" || return
+    done
+}
+beside_writes() {
+    local status=0
+    rm -f "$TMP/enough"
+    site 0 0 0 0 | apply_on a && background writes keep_writing &&
+        until_true 60 test -s "$TMP/writes" && edits ace 8000 || status=1
+    touch "$TMP/enough"
+    wait "$LAST" || because "$(tail -n 1 "$TMP/writes")" || status=1
+    return $status
+}
+it "a slow apply succeeds while another author writes all the time" beside_writes
+
+# ---- classes -------------------------------------------------------------------------------------
+
+crowd() {
+    for ((n = 1; n <= 90; n++)); do
+        printf 'v%d --dev v%d --mac 02:00:00:00:79:%02x\n' $n $n $n
+    done >"$TMP/vports"
+    ctl_on a vport apply "$TMP/vports" >/dev/null && site 84 16000 15000 0 | apply_on a &&
+        not grep closed "$TMP/out" || because "$(cat "$TMP/out")"
+}
+must "two tenants within their shares fill most of the host's classes" crowd
+is_refused() { ! edits bee 15900 && grep -q "bee.*no room.*limit classes" "$TMP/out"; }
+it "a large tenant gets no more, and the refusal names its tier and the limit" is_refused
+it "a small one does" edits cab 100
+closes_largest() {
+    site 90 16000 15000 9000 | apply_on a &&
+        [[ $(grep -o 'tier .* is closed' "$TMP/out") == "tier ace is closed" ]] ||
+        because "$(cat "$TMP/out")" || return 1
+    no_ping "$WIRE" "${VM_IP[1]}" && pings "$WIRE" "${VM_IP[2]}" && pings "$WIRE" "${VM_IP[3]}"
+}
+it "the operator's apply beyond the limit succeeds, and closes only the largest" closes_largest
+reopens() { edits ace 10 && pings "$WIRE" "${VM_IP[1]}"; }
+it "its editor opens it again by using less" reopens
+
+# ---- in a cluster --------------------------------------------------------------------------------
+
+must "the host is crowded again" crowd
+must "...and founds a cluster" cluster_init a
+it "the large tenant is refused there, too" until_true 180 is_refused
+it "...and the slow apply succeeds" beside_writes

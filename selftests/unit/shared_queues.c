@@ -1,0 +1,130 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Checks that a flood of one vport or user displaces nothing of another from the queues that they
+ * share. */
+#include "api/control/audit_log.h"
+#include "api/ops/write_turns.h"
+#include "check.h"
+#include "export/exported_flow.h"
+#include "loader/state/kept_events.h"
+#include "util.h"
+
+static size_t nr_lost_entries;
+
+static void count_lost_entry(const struct audit_entry *entry)
+{
+	CHECK(streq(entry->who, "loud"));
+	nr_lost_entries++;
+}
+
+static void test_audit(void)
+{
+	TEST("a full audit backlog loses the oldest entries of the user who has the most")
+	{
+		const size_t nr = 3 * AUDIT_BACKLOG_MAX;
+		struct audit_backlog backlog = {};
+		const struct audit_entry_list *kept = &backlog.batch.entries;
+
+		for (size_t i = 0; i < nr; i++) {
+			const struct audit_entry entry = {.who = i < 300 ? "quiet" : "loud",
+							  .generation = i};
+
+			audit_backlog_make_room(&backlog, count_lost_entry);
+			audit_backlog_push(&backlog, &entry);
+		}
+		CHECK(kept->nr <= AUDIT_BACKLOG_MAX && kept->nr + nr_lost_entries == nr);
+		for (size_t i = 0; i < kept->nr; i++)
+			CHECK(kept->items[i].generation == (i < 300 ? i : i + nr_lost_entries));
+		audit_backlog_drop(&backlog, SIZE_MAX);
+	}
+}
+
+static void test_events(void)
+{
+	TEST("the kept events include all of a quiet vport, and the newest of a flood, in order")
+	{
+		_cleanup_arena_ struct arena arena = {};
+		struct kept_events *kept = kept_events_new();
+		int previous = 0, nr_quiet = 0;
+		struct string_list messages;
+
+		for (int i = 1; i <= 20000; i++)
+			kept_events_add(kept, (uint64_t)i, i % 20 ? 7 : 8,
+					arena_printf(&arena, "%d", i));
+		messages = kept_events_after(kept, &arena, 0);
+		list_for_each (message, &messages) {
+			const int number = (int)strtol(*message, NULL, 10);
+
+			CHECK(number > previous);
+			previous = number;
+			if (number % 20 == 0)
+				nr_quiet++;
+		}
+		CHECK(nr_quiet == 1000 && messages.nr == 2 * KEPT_EVENTS);
+		CHECK(kept_events_after(kept, &arena, 20000 - KEPT_EVENTS).nr == KEPT_EVENTS);
+		kept_events_free(kept);
+	}
+}
+
+static void test_turns(void)
+{
+	TEST("authors who have lost twice write in turn, and then nobody waits")
+	{
+		struct write_turns turns = {};
+
+		write_turns_end(&turns, "ann", true, 0);
+		write_turns_end(&turns, "bob", true, 0);
+		CHECK(!write_turns_must_wait(&turns, "eve", 0, 0));
+		write_turns_end(&turns, "bob", true, 0);
+		write_turns_end(&turns, "ann", true, 0);
+		CHECK(!write_turns_must_wait(&turns, "ann", 0, 0));
+		CHECK(write_turns_must_wait(&turns, "bob", 0, 0));
+		write_turns_end(&turns, "ann", false, 0);
+		CHECK(!write_turns_must_wait(&turns, "bob", 0, 0));
+		CHECK(write_turns_must_wait(&turns, "ann", 0, 0));
+		write_turns_renew(&turns, "bob", 15000);
+		CHECK(write_turns_must_wait(&turns, NULL, 15000, 15000));
+		CHECK(!write_turns_must_wait(&turns, NULL, 0, 15000));
+		write_turns_end(&turns, "bob", false, 15000);
+		CHECK(!write_turns_must_wait(&turns, "eve", 15000, 15000));
+	}
+}
+
+/* Returns the packets that dfw-export reports of a flow that has had `packets` in all. */
+static uint64_t exported_packets(const char *vport, uint32_t number, bool active, uint64_t packets)
+{
+	struct exported_flow flow = {.vport = vport,
+				     .active = active,
+				     .source_port = (uint16_t)number,
+				     .destination_port = (uint16_t)(number >> 16),
+				     .start_ms = INT64_MAX,
+				     .packets = {packets}};
+
+	if (!exported_flow_since(&flow))
+		return 0;
+	return flow.packets[DFW_ORIG];
+}
+
+static void test_long_flows(void)
+{
+	TEST("a vport with too many long flows delays only its own reports, and loses no count")
+	{
+		uint32_t nr = 0;
+
+		while (nr < 1000000 && exported_packets("loud", nr, true, 5) == 5)
+			nr++;
+		CHECK(nr == 200000 && exported_packets("loud", nr, false, 7) == 7);
+		CHECK(exported_packets("quiet", 0, true, 5) == 5);
+		CHECK(exported_packets("quiet", 0, true, 7) == 2);
+		CHECK(exported_packets("quiet", 0, false, 8) == 1);
+	}
+}
+
+int main(void)
+{
+	test_audit();
+	test_events();
+	test_turns();
+	if (!check_quickly())
+		test_long_flows();
+	return check_done();
+}
