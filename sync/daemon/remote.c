@@ -273,23 +273,25 @@ static void set_vport_member(json_t *vport, const char *key, json_t *value)
 		out_of_memory();
 }
 
-/* Sets *vport to the entry as JSON, with all that the cluster knows about it. Errors: -EBADMSG for
- * the entry of a faulty host, -ENOSPC if the host's share is full, -ENOMEM. */
-static int describe_found(const struct syncd *d, const struct found_vport *found,
-			  const struct host_share *share, json_t **vport)
+/* Returns 0 if a host's share of a message has room, -ENOSPC if not, or -ENOMEM. */
+static int check_share(const struct host_share *share)
+{
+	if (!share)
+		return -ENOMEM;
+	if (share->bytes >= SHARE_BYTES)
+		return -ENOSPC;
+	return 0;
+}
+
+/* Sets *vport to the entry as dfwd gets it, with all that the cluster knows about it. Errors:
+ * -EBADMSG for the entry of a faulty host, -ENOMEM. */
+static int describe_found(const struct syncd *d, const struct found_vport *found, json_t **vport)
 {
 	const struct sync_vport *entry = &found->entry;
 	const char *host = found->host->name;
 	char other[WIRE_TEXT_LEN];
 	json_t *json;
-	int r;
-
-	if (!share)
-		r = -ENOMEM;
-	else if (share->bytes >= SHARE_BYTES)
-		r = -ENOSPC;
-	else
-		r = vport_to_json(entry->vport, entry->epoch, entry->description, &json);
+	const int r = vport_to_json(entry->vport, entry->epoch, entry->description, &json);
 
 	if (r < 0)
 		return r;
@@ -316,14 +318,16 @@ static int describe_found(const struct syncd *d, const struct found_vport *found
 	return 0;
 }
 
-/* Adds the vport's bytes to `share`, and returns them, or an error of describe_found(). */
+/* Adds the vport's bytes to `share`, and returns them, or an error of the two functions above. */
 static int append_found(const struct syncd *d, json_t *list, const struct found_vport *found,
 			struct host_share *share)
 {
 	json_t *json;
 	size_t bytes;
-	const int r = describe_found(d, found, share, &json);
+	int r = check_share(share);
 
+	if (r == 0)
+		r = describe_found(d, found, &json);
 	if (r < 0)
 		return r;
 	bytes = json_dumpb(json, NULL, 0, JSON_COMPACT);
@@ -334,13 +338,14 @@ static int append_found(const struct syncd *d, json_t *list, const struct found_
 }
 
 /* Whether the vport uses a reserved name, tag or address that no operator has granted to it. */
-static bool lacks_grant(const struct syncd *d, json_t *vport)
+static bool lacks_grant(const struct syncd *d, const struct found_vport *found)
 {
 	const struct policy *policy = d->vport_records.policy;
 	_cleanup_(remote_vports_free) struct remote_vports one = {};
-	_cleanup_json_ json_t *list = NULL;
+	_cleanup_json_ json_t *list = NULL, *vport = NULL;
 
-	if (!policy || !policy_group(policy, POLICY_RESERVED))
+	if (!policy || !policy_group(policy, POLICY_RESERVED) ||
+	    describe_found(d, found, &vport) < 0)
 		return false;
 	list = json_pack("[O]", vport);
 	return remote_vports_put(&one, list) > 0 && remote_lacks_grant(one.list[0], policy) > 0;
@@ -349,10 +354,9 @@ static bool lacks_grant(const struct syncd *d, json_t *vport)
 /* dfwd resolves conflicts between vports, but does not know all decisions of operators. Marks a
  * vport that was removed, and a local one that lacks a grant for something reserved. */
 static void mark_operators_decision(const struct syncd *d, const struct found_vport *found,
-				    json_t *vport)
+				    struct arena *arena, struct vport_cluster_status *status)
 {
 	const struct vport_conflict reserved = {.loss = LOSS_RESERVED, .vport = found->name};
-	_cleanup_arena_ struct arena arena = {};
 	const char *text;
 
 	if (found->removed)
@@ -361,29 +365,57 @@ static void mark_operators_decision(const struct syncd *d, const struct found_vp
 		       "addresses get " AMBIGUOUS_TEXT
 		       "; stop the VM, or remove the vport and add it again";
 	else if (found->entry.host == d->cluster.host && found->host->plain &&
-		 lacks_grant(d, vport))
-		text = conflict_text(&reserved, found->host->name, &arena);
+		 lacks_grant(d, found))
+		text = conflict_text(&reserved, found->host->name, arena);
 	else
 		return;
-	json_object_set_new(vport, "conflict", json_string(found->host->name));
-	json_object_set_new(vport, "conflict_text", json_string(text));
+	status->conflict = found->host->name;
+	status->conflict_text = text;
+}
+
+/* Adds to a vport of an operator's list what the cluster knows about it. */
+static void add_cluster_status(const struct syncd *d, const struct found_vport *found,
+			       struct arena *arena, struct vport_cluster_status *status)
+{
+	const struct host_view *host = found->host;
+
+	if (found->entry.duplicate)
+		status->duplicate = cluster_host_name(d, found->entry.duplicate,
+						      arena_alloc(arena, WIRE_TEXT_LEN));
+	status->duplicate_claim = found->duplicate_claim;
+	status->over_quota = host->over_quota;
+	status->learned_stale = status->learned->nr && host->dead && !host->unheard;
+	status->lost = host->dead;
+	status->plain = host->plain;
+	status->removed = found->removed;
+	status->ended = found->entry.ended;
+	record_decode(optional_vport_grant, found->grant, arena, &status->grant);
+	mark_operators_decision(d, found, arena, status);
 }
 
 /* Appends a vport to `list` in its packed form, if it matches the query's filter and falls on the
- * requested page. It is charged to `share` in any case, which also bounds the work. */
-static void offer_vport(struct vport_page *page, const json_t *vport, struct host_share *share,
-			json_t *list)
+ * requested page. It is charged to `share` in any case, which also bounds the work. Errors: as
+ * append_found(). */
+static int offer_vport(const struct syncd *d, const struct found_vport *found,
+		       struct vport_page *page, struct host_share *share, json_t *list)
 {
+	const struct sync_vport *entry = &found->entry;
 	_cleanup_arena_ struct arena arena = {};
 	_cleanup_json_ json_t *packed = NULL;
 	struct vport_info info;
+	int r = check_share(share);
 
-	if (record_decode(vport_info, vport, &arena, &info) < 0)
-		return;
+	if (r == 0)
+		r = vport_to_info(entry->vport, entry->epoch, entry->description, &arena, &info);
+	if (r < 0)
+		return r;
+	info.status.host = found->host->name;
+	add_cluster_status(d, found, &arena, &info.status.cluster);
 	packed = record_encode(packed_vport_info, &info);
 	share->bytes += json_string_length(packed);
 	if (vport_page_takes(page, &info) && json_array_append(list, packed) < 0)
-		out_of_memory();
+		return -ENOMEM;
+	return 0;
 }
 
 static int by_name_and_host(const void *a, const void *b)
@@ -432,20 +464,13 @@ json_t *remote_list(const struct syncd *d, const struct registry_query *query)
 		qsort(all.list, all.nr, sizeof(*all.list), by_name_and_host);
 	for (size_t i = 0; i < all.nr && page.left; i++) {
 		const struct found_vport *found = &all.list[i];
-		_cleanup_json_ json_t *vport = NULL;
 		struct host_share *share;
-		int r;
 
 		if (!vport_page_wants(&page, found->name, found->host->name))
 			continue;
 		share = share_of_host(&shares, found->entry.host);
-		r = describe_found(d, found, share, &vport);
-		if (r == -ENOMEM)
+		if (offer_vport(d, found, &page, share, list) == -ENOMEM)
 			return NULL;
-		if (r < 0)
-			continue;
-		mark_operators_decision(d, found, vport);
-		offer_vport(&page, vport, share, list);
 	}
 	return json_incref(list);
 }

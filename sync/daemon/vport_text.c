@@ -7,6 +7,7 @@
 #include "json.h"
 #include "api/model/open_reason.h"
 #include "api/model/packed_tags.h"
+#include "api/ops/vport_records.h"
 #include "sync/daemon/vport_text.h"
 #include "uuid.h"
 #include "api/model/vport.h"
@@ -167,7 +168,7 @@ int vport_from_json(const json_t *json, uint8_t value[ENTRY_VALUE_MAX], uint16_t
 	return value_end(&writer, nr);
 }
 
-/* ---- To dfwd --------------------------------------------------------------------------------- */
+/* ---- From the registry ----------------------------------------------------------------------- */
 
 static const struct vport_field *find_field(uint8_t number)
 {
@@ -177,24 +178,44 @@ static const struct vport_field *find_field(uint8_t number)
 	return NULL;
 }
 
-static int get_text_field(struct reader *value, const char *key, json_t *json)
+#define RETURN_SETTING(F, shape, kind, member, role, wire, ...) \
+	case wire:                                              \
+		return &status->settings.member;
+
+/* Returns the member of *status that holds the field. */
+static void *member_of_field(struct vport_status *status, const struct vport_field *field)
+{
+	switch (field->wire) {
+		VPORT_FIELDS(RETURN_SETTING, )
+	}
+	return status->cluster.learned;
+}
+
+static int get_text_field(struct reader *value, struct arena *arena, const char **member)
 {
 	char text[WIRE_TEXT_LEN];
 
 	get_text(value, text);
 	if (value->bad)
 		return -EBADMSG;
-	return json_object_set_new(json, key, json_string(text));
+	*member = arena_strdup(arena, text);
+	return 0;
 }
 
-static int get_element(struct reader *value, const struct vport_field *field, json_t *list)
+static int get_element(struct reader *value, const struct vport_field *field, struct arena *arena,
+		       struct string_list *list)
 {
+	_cleanup_json_ json_t *text = NULL;
 	union vport_element element = {};
 
-	if (reader_left(value) > field->kind->wire_bytes || json_array_size(list) == field->max)
+	if (reader_left(value) > field->kind->wire_bytes || list->nr == field->max)
 		return -EBADMSG;
 	get_bytes(value, &element, reader_left(value));
-	return json_array_append_new(list, field->kind->json(&element));
+	text = field->kind->json(&element);
+	if (!json_is_string(text))
+		return -EBADMSG;
+	*list_push(arena, list) = arena_strdup(arena, json_string_value(text));
+	return 0;
 }
 
 /* Adds the VLANs of one attribute, see put_vlans. */
@@ -216,64 +237,45 @@ static int get_vlans(struct reader *value, struct dfw_vlans *vlans)
 	return 0;
 }
 
-static int get_tag(const struct reader *value, json_t *tags)
+static int add_tag(const char *key, const char *value, struct arena *arena, struct string_map *tags)
 {
-	const uint8_t *key = value->at;
-	size_t nr = reader_left(value);
-	const uint8_t *nul = nr ? memchr(key, 0, nr) : NULL;
-	size_t key_nr = nul ? (size_t)(nul - key) : 0, value_nr = nul ? nr - key_nr - 1 : 0;
-
-	if (!key_nr || !text_valid(key, key_nr) || !text_valid(nul + 1, value_nr))
+	if (!key[0] || tags->nr == SPEC_TAGS || string_map_get(tags, key))
 		return -EBADMSG;
-	return json_object_set_new(tags, (const char *)key,
-				   json_stringn((const char *)nul + 1, value_nr));
+	if (!text_valid((const uint8_t *)key, strlen(key)) ||
+	    !text_valid((const uint8_t *)value, strlen(value)))
+		return -EBADMSG;
+	*list_push(arena, tags) =
+		(struct string_entry){arena_strdup(arena, key), arena_strdup(arena, value)};
+	return 0;
 }
 
 /* Adds the tags that put_tags() has written. */
-static int get_packed_tags(const struct writer *chunks, const uint8_t *packed, json_t *tags)
+static int get_packed_tags(const struct writer *chunks, const uint8_t *packed, struct arena *arena,
+			   struct string_map *tags)
 {
 	char texts[TAGS_UNPACKED_MAX];
 	const int bytes = chunks->full ? -EBADMSG : tags_unpack(packed, writer_used(chunks), texts);
 
-	for (int at = 0; at < bytes;) {
-		const int value = at + (int)strlen(&texts[at]) + 1;
-		const int end = value < bytes ? value + (int)strlen(&texts[value]) : 0;
-		struct reader tag;
+	for (int key = 0; key < bytes;) {
+		const int value = key + (int)strlen(&texts[key]) + 1;
 
-		if (!end || json_object_size(tags) >= SPEC_TAGS)
+		if (value >= bytes || add_tag(&texts[key], &texts[value], arena, tags) < 0)
 			return -EBADMSG;
-		reader_init(&tag, &texts[at], (size_t)(end - at));
-		if (get_tag(&tag, tags) < 0)
-			return -EBADMSG;
-		at = end + 1;
+		key = value + (int)strlen(&texts[value]) + 1;
 	}
-	if (bytes < 0)
-		return bytes;
-	return 0;
+	return MIN(bytes, 0);
 }
 
-static int get_field(struct reader *value, const struct vport_field *field, json_t *json)
+static void get_state(struct reader *value, struct vport_status *status)
 {
-	json_t *list = json_object_get(json, field->key);
-
-	if (field->max)
-		return get_element(value, field, list);
-	return get_text_field(value, field->key, json);
-}
-
-static void get_state(struct reader *value, json_t *json)
-{
-	uint8_t state;
+	uint8_t state = 0;
 
 	get_u8(value, &state);
-	if (value->bad)
-		return;
-	json_object_set_new(json, "open",
-			    json_pack("s?", open_reason_name(state >> VPORT_OPEN_SHIFT)));
-	if (state >> VPORT_OPEN_SHIFT)
-		state &= (uint8_t)~VPORT_ATTACHED;
-	for (size_t i = 0; i < ARRAY_SIZE(states); i++)
-		json_object_set_new(json, states[i].key, json_boolean(state & states[i].bit));
+	status->open = open_reason_parse(open_reason_name(state >> VPORT_OPEN_SHIFT));
+	status->attached = state & VPORT_ATTACHED && !(state >> VPORT_OPEN_SHIFT);
+	status->ready = state & VPORT_READY;
+	status->held = state & VPORT_HELD;
+	status->cluster.by_pattern = SOME_BOOLEAN(state & VPORT_BY_PATTERN);
 }
 
 bool vport_value_is_open(struct slice slice)
@@ -300,76 +302,99 @@ bool vport_has_learned_addresses(struct slice slice)
 	return false;
 }
 
-static json_t *empty_value(const struct vport_field *field)
+/* Sets the defaults for the fields that a value leaves out. */
+static void init_info(struct uuid vport, uint64_t epoch, struct arena *arena,
+		      struct vport_info *info)
 {
-	if (!field->kind)
-		return json_object();
-	if (field->max)
-		return json_array();
-	return json_string("");
+	*info = (struct vport_info){
+		.name = "",
+		.status.uuid = uuid_format(vport.bytes, arena_alloc(arena, UUID_TEXT_LEN)),
+		.status.epoch = (int64_t)epoch,
+		.status.cluster.learned = arena_new(arena, struct string_list, 1),
+		.status.cluster.by_pattern = SOME_BOOLEAN(false),
+	};
+	for (size_t i = 0; i < nr_vport_fields; i++) {
+		const struct vport_field *field = &vport_fields[i];
+		const bool is_text = field->kind && !field->kind->set && !field->max;
+
+		if (is_text)
+			*(const char **)member_of_field(&info->status, field) = "";
+	}
 }
 
-/* Returns the defaults for the fields that a value leaves out. */
-static json_t *empty_json(struct uuid vport, uint64_t epoch)
+static int list_vlans(const struct dfw_vlans *vlans, struct arena *arena,
+		      struct vlan_item_list *list)
 {
-	char uuid[UUID_TEXT_LEN];
-	json_t *json = json_pack("{s:s, s:s, s:I}", "name", "", "uuid",
-				 uuid_format(vport.bytes, uuid), "epoch", (json_int_t)epoch);
+	static const struct dfw_vlans none;
+	_cleanup_json_ json_t *json = NULL;
 
-	for (size_t i = 0; i < nr_vport_fields; i++)
-		json_object_set_new(json, vport_fields[i].key, empty_value(&vport_fields[i]));
-	for (size_t i = 0; i < ARRAY_SIZE(states); i++)
-		json_object_set_new(json, states[i].key, json_false());
-	json_object_set_new(json, "open", json_null());
-	return json;
+	if (memcmp(vlans, &none, sizeof(none)) == 0)
+		return 0;
+	json = must_have(vlans_to_json(vlans));
+	return record_decode(vlan_item_list, json, arena, list);
 }
 
-int vport_to_json(struct uuid vport, uint64_t epoch, struct slice slice, json_t **json)
+int vport_to_info(struct uuid vport, uint64_t epoch, struct slice slice, struct arena *arena,
+		  struct vport_info *info)
 {
-	_cleanup_json_ json_t *read = empty_json(vport, epoch);
+	struct vport_status *status = &info->status;
 	struct dfw_vlans vlans = {};
 	uint8_t packed[TAGS_PACKED_MAX];
 	struct reader reader, value;
 	struct writer chunks;
 	uint8_t number;
-	int r = read ? 0 : -ENOMEM;
+	int r = 0;
 
+	init_info(vport, epoch, arena, info);
 	writer_init(&chunks, packed, sizeof(packed));
 	reader_init(&reader, slice.bytes, slice.nr);
-	while (r == 0 && next_value(&reader, &number, &value)) {
+	while (next_value(&reader, &number, &value)) {
 		const struct vport_field *field = find_field(number);
 
-		if (field && field->kind && field->kind->set)
-			r = get_vlans(&value, &vlans);
-		else if (field && !field->kind)
+		if (field && !field->kind)
 			put_bytes(&chunks, value.at, reader_left(&value));
+		else if (field && field->kind->set)
+			r = get_vlans(&value, &vlans);
+		else if (field && field->max)
+			r = get_element(&value, field, arena, member_of_field(status, field));
 		else if (field)
-			r = get_field(&value, field, read);
+			r = get_text_field(&value, arena, member_of_field(status, field));
 		else if (number == VPORT_NAME)
-			r = get_text_field(&value, "name", read);
+			r = get_text_field(&value, arena, &info->name);
 		else if (number == VPORT_STATE)
-			get_state(&value, read);
+			get_state(&value, status);
 		else if (number == VPORT_MANAGED)
-			r = json_object_set_new(read, "managed", json_true());
+			status->cluster.managed = true;
 		else if (number == VPORT_VM_STOPPED)
-			r = json_object_set_new(read, "vm_stopped", json_true());
+			status->vm_stopped = true;
 		else if (number == VPORT_MONITORING)
-			r = json_object_set_new(read, "monitoring", json_true());
+			status->monitoring = true;
 		if (r < 0 || value.bad)
 			return -EBADMSG;
 	}
-	if (r == 0 && (writer_used(&chunks) || chunks.full))
-		r = get_packed_tags(&chunks, packed, json_object_get(read, "tags"));
-	if (r < 0)
-		return r;
 	if (reader.bad)
 		return -EBADMSG;
-	if (json_object_set_new(read, "vlans", vlans_to_json(&vlans)) < 0)
-		return -ENOMEM;
+	if (writer_used(&chunks) || chunks.full)
+		r = get_packed_tags(&chunks, packed, arena, &status->settings.tags);
+	if (r < 0)
+		return r;
 	/* An empty text means the same as none, as in put_text_field(). */
-	if (!json_string_length(json_object_get(read, "profile")) &&
-	    json_object_set_new(read, "profile", json_string(DEFAULT_PROFILE)) < 0)
-		return -ENOMEM;
-	*json = json_incref(read);
+	if (!status->settings.profile[0])
+		status->settings.profile = DEFAULT_PROFILE;
+	return list_vlans(&vlans, arena, &status->settings.vlans);
+}
+
+int vport_to_json(struct uuid vport, uint64_t epoch, struct slice slice, json_t **json)
+{
+	_cleanup_arena_ struct arena arena = {};
+	struct vport_info info;
+	const int r = vport_to_info(vport, epoch, slice, &arena, &info);
+
+	if (r < 0)
+		return r;
+	*json = record_encode(vport_info, &info);
+	/* The registry has neither of these. */
+	json_object_del(*json, "state");
+	json_object_del(*json, "conflict");
 	return 0;
 }
