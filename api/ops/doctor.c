@@ -38,7 +38,8 @@ static int run_checks(const struct dfw_context *context, struct arena *arena,
 		      const struct doctor_arguments *arguments, struct found_problem_list *result)
 {
 	_cleanup_free_ char *name = own_host_name(context->instance);
-	const struct host_status_arguments asked = {.warnings = !arguments->quick};
+	struct host_status_arguments asked = {.warnings = !arguments->quick,
+					      .skip_drift = !arguments->no_drift};
 	const struct findings here = {arena, result, name, NULL};
 	struct dfw_context answering = *context;
 	struct host_status status;
@@ -53,6 +54,8 @@ static int run_checks(const struct dfw_context *context, struct arena *arena,
 
 		add_problem(here, silent ? PROBLEM_DFWD_SILENT : PROBLEM_DFWD_DOWN, "%s",
 			    failure_text(r));
+		if (silent) /* check_drift() will not run */
+			asked.skip_drift = false;
 		status_read_back(context->instance, NULL, arena, &status);
 		status.problems = problems_find(context->instance, arena, &status, &no_drift,
 						status_scope(context, &asked));

@@ -465,9 +465,13 @@ static int read_cluster(const struct dfw_context *context, struct arena *arena,
 }
 
 /* Adds the problems of the cluster and of the other hosts. Returns as dfw_run(). */
-static int ask_cluster(const struct dfw_context *context, struct findings here, bool warnings)
+static int ask_cluster(const struct dfw_context *context, struct findings here,
+		       enum problem_scope scope)
 {
-	const struct host_problems_arguments arguments = {.warnings = warnings};
+	const struct host_problems_arguments arguments = {
+		.warnings = scope != PROBLEMS_OF_CLUSTER,
+		.skip_drift = scope == PROBLEMS_BUT_DRIFT,
+	};
 	_cleanup_json_ json_t *encoded = record_encode(host_problems_arguments, &arguments);
 	const struct ask_arguments request = {.command = "host-problems", .arguments = encoded};
 	struct query_outcome_list outcomes;
@@ -527,7 +531,7 @@ struct found_problem_list problems_find(const char *instance, struct arena *aren
 	if (name && daemon_running(instance, DFWSYNCD) == 0)
 		r = daemon_fail(&context, DFWSYNCD, -ECONNREFUSED);
 	else if (name && scope != PROBLEMS_OF_HOST)
-		r = ask_cluster(&context, here, scope == PROBLEMS_OF_ALL);
+		r = ask_cluster(&context, here, scope);
 	daemon_hurry_ms = hurry_ms;
 	if (r < 0)
 		judge_dfwsyncd(here, r);

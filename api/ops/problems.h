@@ -42,6 +42,7 @@ enum problem_scope {
 	PROBLEMS_OF_HOST,    /* only this host's problems */
 	PROBLEMS_OF_CLUSTER, /* also those of the cluster, and the errors that other hosts report */
 	PROBLEMS_OF_ALL,     /* also the warnings that other hosts report */
+	PROBLEMS_BUT_DRIFT,  /* the same without their drift, which the caller checks */
 };
 
 /* Returns the scope that a call of status with these arguments asks for. */

@@ -193,6 +193,8 @@ enum problem_scope status_scope(const struct dfw_context *context,
 {
 	if (context->local || arguments->wait_ms)
 		return PROBLEMS_OF_HOST;
+	if (arguments->warnings && arguments->skip_drift)
+		return PROBLEMS_BUT_DRIFT;
 	if (arguments->warnings)
 		return PROBLEMS_OF_ALL;
 	return PROBLEMS_OF_CLUSTER;

@@ -42,7 +42,9 @@ RECORD_DECLARE(reported_problem, REPORTED_PROBLEM_FIELDS);
 	F(reported_problem_list, problems, VIEWER, "the problems that the host has found on itself")
 RECORD_DECLARE(problem_report, PROBLEM_REPORT_FIELDS);
 
-#define HOST_PROBLEMS_ARGUMENTS_FIELDS(F) F(boolean, warnings, VIEWER, "not only the errors")
+#define HOST_PROBLEMS_ARGUMENTS_FIELDS(F)                   \
+	F(boolean, warnings, VIEWER, "not only the errors") \
+	F(boolean, skip_drift, VIEWER, "do not compare the kernel's tables with the policy")
 RECORD_DECLARE(host_problems_arguments, HOST_PROBLEMS_ARGUMENTS_FIELDS);
 
 #define DOCTOR_ARGUMENTS_FIELDS(F)                                       \
@@ -171,9 +173,10 @@ struct followed_platform_list followers_read(const char *instance, struct arena 
 
 /* ---- status ---------------------------------------------------------------------------------- */
 
-#define HOST_STATUS_ARGUMENTS_FIELDS(F)                                     \
-	F(u64, wait_ms, VIEWER, "wait up to this long until dfwd is ready") \
-	F(boolean, warnings, VIEWER, "also list the warnings about the vports of other hosts")
+#define HOST_STATUS_ARGUMENTS_FIELDS(F)                                                        \
+	F(u64, wait_ms, VIEWER, "wait up to this long until dfwd is ready")                    \
+	F(boolean, warnings, VIEWER, "also list the warnings about the vports of other hosts") \
+	F(boolean, skip_drift, VIEWER, "with warnings: leave out the drift of other hosts")
 RECORD_DECLARE(host_status_arguments, HOST_STATUS_ARGUMENTS_FIELDS);
 
 enum cluster_membership {

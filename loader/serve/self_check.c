@@ -54,15 +54,12 @@ int self_check_judge(struct self_check *check, const struct dfwd_status *dfwd, u
 	_cleanup_arena_ struct arena arena = {};
 	struct host_status status = {.dfwd = *dfwd};
 	const int r = read_vports_back(check->realised, &arena, &status);
-	struct vport_drift_list drifted;
 
 	time_budget_charge(&check->problems_time, begin_ns);
 	forget_problems(check);
 	if (r < 0)
 		return fail_errno(r, "cannot read the vports back from the kernel");
-	drifted = self_check_drift(check);
 	judge_devices(here, &status);
-	judge_drift(here, &drifted);
 	check->judged = true;
 	return 0;
 }

@@ -29,8 +29,8 @@ struct self_check {
 struct vport_drift_list self_check_drift(struct self_check *check);
 /* Whether there is time to renew `problems`. */
 bool self_check_is_due(const struct self_check *check);
-/* Renews `problems` from dfwd's answer to "status", which it began to make at `begin_ns`. Returns 0
- * or fail(). */
+/* Renews `problems`, which has no drift, from dfwd's answer to "status". dfwd began to make that at
+ * `begin_ns`. Returns 0 or fail(). */
 int self_check_judge(struct self_check *check, const struct dfwd_status *dfwd, uint64_t begin_ns);
 /* Continues a scan that a request has begun. Call it once a second. */
 void self_check_tick(struct self_check *check);

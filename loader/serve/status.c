@@ -109,6 +109,7 @@ static int report_problems(const struct dfwd_request *request, struct arena *are
 			   struct problem_report *result)
 {
 	struct self_check *check = &request->d->self_check;
+	struct found_problem_list problems = {};
 
 	if (self_check_is_due(check)) {
 		const uint64_t begin_ns = monotonic_ns();
@@ -120,7 +121,14 @@ static int report_problems(const struct dfwd_request *request, struct arena *are
 		if (r < 0)
 			return r;
 	}
-	result->problems = problems_report(arena, &check->problems, arguments->warnings);
+	list_for_each (problem, &check->problems)
+		*list_push(arena, &problems) = *problem;
+	if (!arguments->skip_drift) {
+		const struct vport_drift_list drifted = self_check_drift(check);
+
+		judge_drift((struct findings){.arena = arena, .list = &problems}, &drifted);
+	}
+	result->problems = problems_report(arena, &problems, arguments->warnings);
 	return 0;
 }
 DFWD_SERVES(host_problems, report_problems);
