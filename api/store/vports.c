@@ -296,12 +296,23 @@ int store_open_vports(const char *instance, struct db **db)
 	"json_each(?) AS p CROSS JOIN vport_keys AS k " \
 	"ON k.key >= p.value || '' AND k.key < p.value || x'ff' "
 #define ALL_MATCHES "SELECT k.vport FROM " MATCHING_KEYS
-#define FIRST_MATCHES                                                                             \
-	"SELECT vport FROM vport_keys INDEXED BY keys_of_vport WHERE vport IN (" ALL_MATCHES ") " \
+/* Walks the names in their order, which is several times faster than sorting the matches. */
+#define FIRST_MATCHES                                                     \
+	"SELECT vport FROM vport_keys WHERE +vport IN (" ALL_MATCHES ") " \
 	"AND key > '" KEY_NAME "' AND key < '" KEY_NAME "' || x'ff' ORDER BY key LIMIT ?"
 /* The plus signs keep SQLite from using the index on `remote`. */
 #define SELECT_AMONG(ids) \
 	SELECT_VPORTS "WHERE id IN (" ids ") AND +remote <= ? ORDER BY +remote, handle"
+
+/* Whether more than `limit` keys begin with one of the prefixes. */
+static bool has_more_matches(struct db *db, const struct string_list *prefixes, size_t limit)
+{
+	_cleanup_query_ struct db_query beyond =
+		db_query(db, ALL_MATCHES "LIMIT 1 OFFSET ?", DB_RECORD(string_list, prefixes),
+			 DB_INT(limit));
+
+	return db_next(&beyond);
+}
 
 struct vport_cursor store_select_vports(struct db *db, const struct vport_selection *selection)
 {
@@ -322,7 +333,7 @@ struct vport_cursor store_select_vports(struct db *db, const struct vport_select
 		*list_push(&arena, &prefixes) = KEY_NAME;
 	else
 		prefixes = dict_sorted_keys(&arena, &selection->key_prefixes);
-	if (selection->limit)
+	if (selection->limit && has_more_matches(db, &prefixes, selection->limit))
 		cursor.query =
 			db_query(db, SELECT_AMONG(FIRST_MATCHES), DB_RECORD(string_list, &prefixes),
 				 DB_INT(selection->limit), DB_INT(with_remote));
