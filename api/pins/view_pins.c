@@ -86,8 +86,9 @@ int percpu_sum(int fd, uint32_t index, void *sum, size_t bytes)
 	if (!parts)
 		return -ENOMEM;
 	r = array_read(fd, index, parts);
-	for (size_t i = 0; r == 0 && i < (size_t)cpus * words; i++)
-		((uint64_t *)sum)[i % words] += parts[i];
+	for (size_t cpu = 0; r == 0 && cpu < (size_t)cpus; cpu++)
+		for (size_t i = 0; i < words; i++)
+			((uint64_t *)sum)[i] += parts[cpu * words + i];
 	return r;
 }
 
