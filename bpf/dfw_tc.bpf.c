@@ -1154,8 +1154,50 @@ static __always_inline int sweep_kill(struct packet *p)
 	return ended;
 }
 
-/* Run by dfwd through BPF_PROG_RUN; the packet's bytes are a struct dfw_sweep_request. Returns the
- * number of flows removed, or ERRNO_BUSY if the flow to kill was locked. */
+static long stop_at_used_page(void *map __attribute__((unused)),
+			      const void *key __attribute__((unused)), void *page, void *is_used)
+{
+	if (page_is_empty(page))
+		return 0;
+	*(__u64 *)is_used = true;
+	return 1;
+}
+
+/* Does either flow table of the vport have an entry? */
+DFW_STEP int vport_has_flows(__u32 slot)
+{
+	void *table = bpf_map_lookup_elem(&half_open, &slot);
+	const struct dfw_vport_state *state;
+	__u64 is_used = false;
+
+	if (!table)
+		return false;
+	/* Half-open flows come first, or one that is being confirmed could be missed. */
+	bpf_for_each_map_elem(table, stop_at_used_page, &is_used, 0);
+	state = vport_state(slot);
+	return is_used || !state || state->flows || state->overflows;
+}
+
+static long stop_at_flows(__u64 index, void *first_slot)
+{
+	const __u32 slot = *(__u32 *)first_slot + (__u32)index;
+
+	if (slot >= DFW_MAX_VPORTS || vport_has_flows(slot))
+		return 1;
+	return 0;
+}
+
+/* Returns the first slot from `slot` on whose vport has flows, or DFW_MAX_VPORTS. */
+static __always_inline int find_flows(__u32 slot)
+{
+	const int nr_visited = bpf_loop(DFW_MAX_VPORTS + 1, stop_at_flows, &slot, 0);
+
+	return slot + nr_visited - 1;
+}
+
+/* Run through BPF_PROG_RUN; the packet's bytes are a struct dfw_sweep_request. Returns the number
+ * of flows removed, or ERRNO_BUSY if the flow to kill was locked. Only dfwd runs it, except for
+ * DFW_SWEEP_FIND, which returns a slot and writes nothing. */
 SEC("tc")
 int dfw_sweep(struct __sk_buff *skb)
 {
@@ -1166,6 +1208,8 @@ int dfw_sweep(struct __sk_buff *skb)
 
 	if (!context_load(skb, 0, &request, sizeof(request)))
 		return 0;
+	if (request.op == DFW_SWEEP_FIND)
+		return find_flows(request.slot);
 	p = packet_enter(PACKET_INDEX_SWEEP, DFW_IN, request.slot);
 	if (!p)
 		return 0;

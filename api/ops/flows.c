@@ -7,10 +7,10 @@
 #include "api/control/request.h"
 #include "api/pins/drop_log.h"
 #include "api/pins/view_pins.h"
+#include "dict.h"
 #include "instance.h"
 #include "rule_names.h"
 #include "stream.h"
-#include "vport_view.h"
 
 #define MAX_FLOWS 5000 /* maximum number of flows in one host's reply */
 #define TRUNCATED "sent only some of its flows: narrow the search"
@@ -136,9 +136,7 @@ struct flow_search {
 	struct filter filter;
 	struct rule_names names;
 	const char *vport;
-	/* if set, the vports that have a device; the others are skipped if they have only half-open
-	 * flows */
-	const json_t *attached;
+	const struct string_set *with_flows; /* if set, all other vports are skipped */
 };
 
 /* Gives an entry of a flow table to the search. Returns 1 when the search has enough. */
@@ -169,10 +167,10 @@ static int take_pinned_flow(const struct view_flow *entry, void *data)
 static int search_vport(const char *instance, const char *vport, void *data)
 {
 	struct flow_search *search = data;
-	const bool with_half_open = !search->attached || json_object_get(search->attached, vport);
+	const bool is_idle = search->with_flows && !dict_has(search->with_flows, vport);
 
 	search->vport = vport;
-	if (search->more || vport_has_no_flows(instance, vport, with_half_open))
+	if (search->more || is_idle)
 		return 0;
 	return view_flows(instance, vport, &search->filter.flow, take_pinned_flow, search);
 }
@@ -181,19 +179,18 @@ static int search_vport(const char *instance, const char *vport, void *data)
 static int search_host(const struct dfw_context *context,
 		       const struct host_flows_arguments *request, struct flow_search *search)
 {
-	_cleanup_json_ json_t *attached = NULL;
+	_cleanup_dict_ struct string_set with_flows = {};
 	int r = filter_read(context->instance, &request->filter, &search->filter);
 
-	/* Skip vports without a device and without confirmed flows: they cannot have any of the
-	 * busiest. */
-	if (request->busiest && !request->filter.vport && !search->more)
-		attached = vports_with_devices(context->instance);
-	search->attached = attached;
+	/* If this fails, as while a vport is being removed, all tables are read. */
+	if (!request->filter.vport && !search->more &&
+	    vports_with_flows(context->instance, &with_flows) == 0)
+		search->with_flows = &with_flows;
 	search->filter.flow.expired = request->expired;
 	search->names.instance = context->instance;
 	if (r == 0)
 		r = each_asked_vport(context, request->filter.vport, search_vport, search);
-	search->attached = NULL;
+	search->with_flows = NULL;
 	rule_names_close(&search->names);
 	filter_close(&search->filter);
 	return r;

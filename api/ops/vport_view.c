@@ -9,41 +9,6 @@
 #include "policy/policy.h"
 #include "vport_view.h"
 
-struct attached_search {
-	const char *instance;
-	uint32_t bank;
-	json_t *names;
-};
-
-/* Adds the vport's name for one entry of the BPF map `port_slots`, which maps an ifindex to a
- * vport's index. */
-static int add_attached_name(const void *ifindex, const void *slot, void *data)
-{
-	const struct attached_search *search = data;
-	struct dfw_vport_config config;
-	int r = config_active(search->instance, *(const uint32_t *)slot, search->bank, &config);
-
-	(void)ifindex;
-	if (r != 0)
-		return r;
-	return json_object_setn_new_nocheck(search->names, config.name,
-					    strnlen(config.name, sizeof(config.name)), json_true());
-}
-
-json_t *vports_with_devices(const char *instance)
-{
-	_cleanup_close_ int slots = instance_map_open(instance, "port_slots", sizeof(uint32_t));
-	_cleanup_json_ json_t *names = json_object();
-	struct dfw_revision revision;
-	struct dfw_layout layout;
-
-	if (slots < 0 || view_active(instance, &layout, &revision) < 0 ||
-	    map_each(slots, add_attached_name,
-		     &(struct attached_search){instance, revision.bank, names}) < 0)
-		return NULL;
-	return TAKE_PTR(names);
-}
-
 void vport_reader_open(struct vport_reader *reader, const char *instance, bool reads_state)
 {
 	*reader = (struct vport_reader){.configs.instance = instance, .reads_state = reads_state};

@@ -74,10 +74,6 @@ int vports_each_shown(const char *instance, struct vport_page *page,
 int vports_each_device(const char *instance, const struct spec_dict *known,
 		       int (*each)(const struct shown_vport *vport, void *data), void *data);
 
-/* Returns the names of the vports that have a device in the kernel, as the keys of an object. NULL:
- * they cannot be read. */
-json_t *vports_with_devices(const char *instance);
-
 enum device_check {
 	INSPECT_DEVICES,
 	TRUST_REGISTRY, /* faster, but the state of this host's vports may be out of date */

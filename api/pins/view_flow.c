@@ -1,8 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Reads a vport's flows, and the DNS answers stored among them, from its pinned maps. */
+#include <limits.h>
 #include <netinet/in.h>
 #include <stdlib.h>
 
+#include <bpf/bpf.h>
+
+#include "dict.h"
 #include "flow_table.h"
 #include "resolved.h"
 #include "server_names.h"
@@ -89,32 +93,47 @@ static int walk_table(const char *instance, const char *vport, const char *pin,
 	return flow_table_each(table, more, each, data);
 }
 
-/* Whether the vport has no half-open flow. There is no counter for these, so this reads the
- * table. */
-static bool has_no_half_open(const char *instance, const char *vport)
+/* Advances *slot to the next vport that has flows, or to DFW_MAX_VPORTS. `sweep` is the datapath's
+ * program of that name. Returns 0 or a negative errno. */
+static int find_flows(int sweep, uint32_t *slot)
 {
-	const struct dfw_flow_entry *entries[FLOW_PAGE_ENTRIES];
-	struct dfw_flow_page page;
-	_cleanup_close_ int half_open = vport_map_open(instance, vport, "half_open", sizeof(page));
-	int r = half_open < 0 ? -EBADF : 0;
+	/* The kernel takes the request for a frame, and refuses one that is too short. */
+	const struct dfw_sweep_request padded[2] = {{.slot = *slot, .op = DFW_SWEEP_FIND}};
+	LIBBPF_OPTS(bpf_test_run_opts, options, .data_in = padded, .data_size_in = sizeof(padded));
+	const int r = bpf_prog_test_run_opts(sweep, &options);
 
-	for (uint32_t i = 0; r == 0 && (r = array_read(half_open, i, &page)) == 0; i++)
-		if (page.elsewhere || flow_page_entries(&page, entries))
-			return false;
-	return r == -ENOENT;
+	if (r < 0)
+		return r;
+	if (options.retval < *slot || options.retval > DFW_MAX_VPORTS)
+		return -ESTALE;
+	*slot = options.retval;
+	return 0;
 }
 
-bool vport_has_no_flows(const char *instance, const char *vport, bool or_half_open)
+int vports_with_flows(const char *instance, struct string_set *names)
 {
-	struct dfw_vport_state state;
-	/* Walk the half-open flows first, so that one that is confirmed meanwhile is not missed. */
-	_cleanup_close_ int counts =
-		!or_half_open || has_no_half_open(instance, vport)
-			? vport_map_open(instance, vport, "state", sizeof(state))
-			: -1;
+	char path[PATH_MAX];
+	_cleanup_close_ int sweep = bpf_obj_get(pin_path(instance, "programs/sweep", path));
+	struct dfw_revision revision;
+	struct dfw_layout layout;
+	int r = view_active(instance, &layout, &revision);
 
-	return counts >= 0 && array_read(counts, 0, &state) == 0 && !state.flows &&
-	       !state.overflows;
+	if (r < 0)
+		return r;
+	if (sweep < 0)
+		return sweep;
+	for (uint32_t slot = 0;; slot++) {
+		struct dfw_vport_config config;
+
+		r = find_flows(sweep, &slot);
+		if (r < 0 || slot == DFW_MAX_VPORTS)
+			return r;
+		r = config_active(instance, slot, revision.bank, &config);
+		if (r < 0)
+			return r;
+		config.name[sizeof(config.name) - 1] = '\0';
+		string_set_add(names, config.name);
+	}
 }
 
 int view_flows(const char *instance, const char *vport, const struct flow_filter *filter,

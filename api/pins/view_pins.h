@@ -39,8 +39,11 @@ int map_each(int fd, int (*each)(const void *key, const void *value, void *data)
 
 /* Whether no packet has ever hit a rule of the vport. */
 bool vport_has_no_hits(const char *instance, const char *vport);
-/* Whether the vport's table of confirmed flows is empty. With `or_half_open`, the other one too. */
-bool vport_has_no_flows(const char *instance, const char *vport, bool or_half_open);
+
+struct string_set;
+/* Adds the names of the vports whose flow tables are not empty. The kernel searches for them, so
+ * an idle vport costs no system call. Returns 0 or a negative errno. */
+int vports_with_flows(const char *instance, struct string_set *names);
 
 /* Reads the configuration that the datapath uses. A vport's own pin may lag behind a policy
  * switch. */

@@ -131,6 +131,7 @@ enum dfw_sweep_op {
 	/* also remove ended connections that were idle for 4 minutes; used when there are many */
 	DFW_SWEEP_CROWDED = 4,
 	DFW_SWEEP_ALL_OVER = 5, /* remove expired flows and all ended connections */
+	DFW_SWEEP_FIND = 6, /* return the first slot from `slot` on with flows, or DFW_MAX_VPORTS */
 };
 
 struct dfw_sweep_request {

@@ -270,6 +270,8 @@ int staged_tables_judge(const struct realised *realised, const struct staged_tab
 {
 	_cleanup_judge_ struct dfw_judge *judge = NULL;
 	struct judging judging = {realised->object, tables, &judge, .each = each, .data = data};
+	_cleanup_dict_ struct string_set with_flows = {};
+	const bool skips_idle = vports_with_flows(realised->instance->name, &with_flows) == 0;
 	int r = 0;
 
 	for (size_t i = 0; i < realised->vports->nr && r == 0; i++) {
@@ -279,7 +281,7 @@ int staged_tables_judge(const struct realised *realised, const struct staged_tab
 		if (!tables->of_slot[judging.vport->slot] ||
 		    judging.vport->config.flags & DFW_VPORT_HELD)
 			continue;
-		if (vport_has_no_flows(realised->instance->name, judging.vport->spec->name, true))
+		if (skips_idle && !dict_has(&with_flows, judging.vport->spec->name))
 			continue;
 		r = view_flows(realised->instance->name, judging.vport->spec->name, NULL,
 			       judge_flow, &judging);

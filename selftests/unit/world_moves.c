@@ -96,7 +96,7 @@ static bool lists_flow(uint16_t port)
 {
 	_cleanup_json_ json_t *flows = NULL;
 
-	CHECK(say(ctl("-j flow list --local --vport vm1 --port %u", port)));
+	CHECK(say(ctl("-j flow list --local --port %u", port)));
 	flows = json_load_file("/etc/dfw/said", 0, NULL);
 	return json_array_size(flows) > 0;
 }

@@ -127,10 +127,10 @@ static const struct {
 	{"trace --from vm2 --to vm1 7000", 0, 0},
 	{"trace --from 10.77.0.2 --to vm1 7000", 0, 0},
 	{"flow list --vport vm1", 0, 0},
+	{"flow list", 0, 0},
 	{NULL, 0, 0},
 	/* These read each vport of a host back from its kernel. */
 	{"stats", 0, 4},
-	{"flow list", 0, 10},
 	{"status", 30, 7},
 };
 
