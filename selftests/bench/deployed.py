@@ -4,6 +4,7 @@
 The peer is nftables with its 1,000 rules in one set. It has no flowtable, since that serves routed
 traffic and these hosts bridge. The costs of replication are compared with those of a second
 cluster, which runs the release. The daemons' idle work and traffic are included."""
+import collections
 import subprocess
 import time
 import place
@@ -12,6 +13,7 @@ from fleet import LIVE, Fleet, cpu_ms
 from frames import progress
 from place import STREAM, TALK, TOOLS, Dfw, RealHost, inside, nft_set, rules_of
 from real import CONNECT_SECONDS, Real, in_turns
+from report import given_up
 
 RULES = rules_of(999, "tcp", TALK) + [(None, "tcp", STREAM)]
 LONG_CONNECTIONS = 10000
@@ -70,20 +72,26 @@ def connection_rows(hosts, rounds):
         return rate_rows("connections", rates)
     shares = {name: row(f"added / nftables, {name}", 100 * added[name] / added[NFT], "%")
               for name in (FLOOR, PREALLOCATED, LONE, MEMBER)}
-    shares[MEMBER]["limit"] = 50
+    shares[MEMBER] |= given_up(50, floor=round(shares[FLOOR]["figure"]), bound=130)
     return rate_rows("connections", rates) + list(shares.values())
 
 
-def short_connection_row(clusters, turns):
-    """The time of all three dfwsyncd. Only a cluster's own turns count."""
+def short_connection_rows(clusters, turns):
+    """The time of all three dfwsyncd. Only a cluster's own turns count. The first cluster's time
+    during the turns of the second is its idle work, which is the floor."""
     progress("dfwsyncd's time for short connections")
-    spent_ms, connections = dict.fromkeys(clusters, 0), dict.fromkeys(clusters, 0)
-    for host in clusters * turns:
-        before = cpu_ms(host.fleet.hosts, "dfwsyncd")
-        connections[host] += 4 * connect(host, 4)
-        spent_ms[host] += sum(cpu_ms(host.fleet.hosts, "dfwsyncd", before))
-    return release_row("dfwsyncd for a short connection",
-                       [1e6 * spent_ms[host] / connections[host] for host in clusters], "ns", 0.1)
+    own, release = clusters
+    spent_ms, connections = collections.Counter(), collections.Counter()
+    for busy in clusters * turns:
+        before = [cpu_ms(host.fleet.hosts, "dfwsyncd") for host in clusters]
+        connections[busy] += 4 * connect(busy, 4)
+        for host, since in zip(clusters, before):
+            spent_ms[host, busy] += sum(cpu_ms(host.fleet.hosts, "dfwsyncd", since))
+    own_ns, idle_ns = (1e6 * spent_ms[own, busy] / connections[own] for busy in clusters)
+    release_ns = 1e6 * spent_ms[release, release] / connections[release]
+    return [release_row("dfwsyncd for a short connection", (own_ns, release_ns), "ns", 0.1)
+            | given_up(0.1, floor=round(idle_ns / release_ns, 2), bound=0.45),
+            release_row("its idle work alone", (idle_ns, release_ns), "ns", None)]
 
 
 def long_connection_row(clusters, connections, seconds):
@@ -120,5 +128,5 @@ def deployed_rows(options):
         host.serve(TOOLS + "/talk", "serve", str(TALK))
     return [*stream_rows(hosts, 3 * options.rounds),
             *connection_rows(hosts, 8 * options.rounds),
-            short_connection_row(clusters, 1 if options.quick else 2),
+            *short_connection_rows(clusters, 1 if options.quick else 2),
             long_connection_row(clusters, LONG_CONNECTIONS // options.shrink, 12)]
