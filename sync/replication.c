@@ -785,6 +785,11 @@ static void renew(struct sync *sync, struct core_vport *vport)
 	vport_wake(sync, vport, sync->now + RENEW_MS);
 }
 
+bool replicates_lazily(const struct core_vport *vport)
+{
+	return !vport->share[0] && vport->move.state == MOVE_IDLE;
+}
+
 void replication_tick(struct sync *sync, struct core_vport *vport)
 {
 	if (vport->role == VPORT_REPLICA) {

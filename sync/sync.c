@@ -173,11 +173,6 @@ static bool known_as_it_is(const struct flow_entry *old, const struct flow_recor
 	       flow_record_same(&old->record, record, false);
 }
 
-bool replicates_lazily(const struct core_vport *vport)
-{
-	return !vport->share[0] && vport->move.state == MOVE_IDLE;
-}
-
 static int put_report(struct sync *sync, struct core_vport *vport, const struct flow_record *record,
 		      uint64_t key_hash, struct flow_entry **entry)
 {
