@@ -3,8 +3,8 @@
 """coverage.py BUILD [PATH...]: reports which branches of the product the tests have taken.
 
 BUILD holds objects that gcc has compiled with --coverage, and their counts; see `make coverage`.
-Without a PATH, the report has a line for each folder. With one, it has a line for each file below
-that path, with the numbers of the lines on which a branch was never taken.
+Without a PATH, the report has a line for each folder, which includes its subfolders. With one, it
+has a line for each file below that path, with the lines on which a branch was never taken.
 
 A source can be compiled into several objects, and a branch counts if any of them took it. A daemon
 that a test kills writes no counts, unless it runs in a world test.
@@ -46,10 +46,13 @@ def main():
         sys.exit(__doc__)
     paths = tuple(sys.argv[2:])
     folders = defaultdict(list)
+    total = []
     for source, branches in sorted(read_branches(sys.argv[1]).items()):
         if paths and not source.startswith(paths):
             continue
-        folders[os.path.dirname(source) + "/"] += branches.values()
+        total += branches.values()
+        for folder in list(Path(source).parents)[:-1]:
+            folders[f"{folder}/"] += branches.values()
         if paths:
             print_share(source, branches.values())
             missed = sorted({line for (line, _, _), taken in branches.items() if not taken})
@@ -59,7 +62,7 @@ def main():
         sys.exit(f"coverage.py: {sys.argv[1]} has no counts for these sources")
     for folder, taken in sorted(folders.items()):
         print_share(folder, taken)
-    print_share("total", [one for taken in folders.values() for one in taken])
+    print_share("total", total)
 
 
 if __name__ == "__main__":
