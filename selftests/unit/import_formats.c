@@ -77,6 +77,21 @@ static void test_host_bits(void)
 	}
 }
 
+#define ACCEPT_SSH "-A INPUT -p tcp --dport 22 -j ACCEPT\n"
+#define DROP_ABOVE(flows) \
+	"-A INPUT -p tcp -m connlimit --connlimit-mask 0 --connlimit-above " flows " -j DROP\n"
+
+static void test_flush(void)
+{
+	TEST("a flush removes the earlier rules of its chain, or of all chains")
+	{
+		read_v4(CLOSED "-A INPUT -j DROP\n-F\n" FOLLOWS ACCEPT_SSH);
+		CHECK(gives("allow in from 0.0.0.0/0 service ssh"));
+		read_v4(CLOSED "-A INPUT -j DROP\n-F INPUT\n" FOLLOWS ACCEPT_SSH "-F OUTPUT\n");
+		CHECK(gives("allow in from 0.0.0.0/0 service ssh"));
+	}
+}
+
 static void test_limits(void)
 {
 	TEST("a limit on accepted packets stays with the rule")
@@ -84,6 +99,13 @@ static void test_limits(void)
 		read_v4(CLOSED FOLLOWS "-A INPUT -p tcp --dport 22 -m limit --limit 10/min "
 				       "--limit-burst 7 -j ACCEPT\n");
 		CHECK(gives("service ssh limit 10/minute burst 7"));
+	}
+	TEST("the stricter of two connection limits holds, in either order")
+	{
+		read_v4(CLOSED FOLLOWS DROP_ABOVE("3") DROP_ABOVE("9") ACCEPT_SSH);
+		CHECK(gives("max-flows 3"));
+		read_v4(CLOSED FOLLOWS DROP_ABOVE("9") DROP_ABOVE("3") ACCEPT_SSH);
+		CHECK(gives("max-flows 3"));
 	}
 	TEST("a rule that drops above a limit limits the later rules")
 	{
@@ -645,6 +667,7 @@ static void test_nsx(void)
 int main(void)
 {
 	test_host_bits();
+	test_flush();
 	test_limits();
 	test_states();
 	test_unsupported();

@@ -1085,6 +1085,25 @@ static void relist(struct kube_store *store, const struct kube_store *source)
 
 static void test_changes(void)
 {
+	TEST("a namespace's policies take effect when its first pod comes to this node")
+	{
+		_cleanup_(fed_free) struct fed fed = fed_new();
+		_cleanup_(fed_free) struct fed fresh = fed_new();
+		_cleanup_json_ json_t *kept = NULL, *made = NULL;
+
+		begin_cluster();
+		add("{'kind': 'Namespace', 'metadata': {'name': 'empty'}}");
+		add_policy("empty", "'ingress': [{'ports': [{'port': 80}]}]");
+		follow_cluster(&fed);
+		add("{'kind': 'Pod', 'metadata': {'namespace': 'empty', 'name': 'first'}, 'spec':"
+		    "{'nodeName': 'here'}}");
+		follow_cluster(&fed);
+		relist(fresh.store, fed.store);
+		translate_fed(&fresh);
+		kept = fed_objects(&fed);
+		made = fed_objects(&fresh);
+		CHECK(json_equal(kept, made));
+	}
 	TEST("after any changes, the objects are those of a new follower")
 	{
 		_cleanup_(fed_free) struct fed fed = fed_new();

@@ -485,6 +485,16 @@ static void test_cases(void)
 		group.members = (struct string_list){(const char *[]){"::1 }; group h {"}, .nr = 1};
 		CHECK(draft_put(&draft, &group, anywhere) == -EINVAL);
 	}
+	TEST("a new tier cannot stand beside one that does not exist")
+	{
+		const struct draft_object tier = {.kind = SYNTAX_TIER, .name = "u"};
+		_cleanup_draft_ struct policy_draft tiers = {};
+
+		CHECK(opens(&tiers, "tier t {\n}\n"));
+		CHECK(draft_put(&tiers, &tier, (struct draft_position){.before = "x"}) == -EINVAL);
+		CHECK(draft_put(&tiers, &tier, (struct draft_position){.after = "x"}) == -EINVAL);
+		CHECK(draft_put(&tiers, &tier, (struct draft_position){.after = "t"}) == 0);
+	}
 	TEST("a rule moves with its comments")
 	{
 		const struct draft_position first = {.first = true};

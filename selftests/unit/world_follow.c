@@ -866,8 +866,37 @@ static void test_operators_settings(void)
 	}
 }
 
+/* Has `--print` shown a guard for devices whose names begin with `ports`? */
+static bool prints_guard(const char *bridge, const char *ports)
+{
+	_cleanup_json_ json_t *all = json_within(printed);
+	_cleanup_free_ char *dump = json_dumps(all, JSON_COMPACT | JSON_SORT_KEYS);
+
+	return dump && strstr(dump, text("\"bridge\":\"%s\",\"ports\":\"%s", bridge, ports));
+}
+
 static void test_command_line(void)
 {
+	TEST("libvirt's taps are guarded outside bridges only if a domain routes them")
+	{
+		static const char *const types[] = {"bridge", "ethernet"};
+
+		begin_platform(LIBVIRT);
+		for (size_t i = 0; i < ARRAY_SIZE(types); i++) {
+			const bool routed = streq(types[i], "ethernet");
+
+			put_file("h0/qemu/a.xml",
+				 text("<domain><name>a</name><uuid>101</uuid><devices>"
+				      "<interface type='%s'><mac address='" MAC "'/></interface>"
+				      "<interface type='%s'><mac address='" MAC "'/>"
+				      "<target dev='chosen0'/></interface></devices></domain>",
+				      types[i], 1, types[i], 2));
+			CHECK(follower_ends(0, "--print", 0, ""));
+			CHECK(prints_guard("*", "vnet") && prints_guard("", "vnet") == routed);
+			CHECK(prints_guard("*", "chosen0") &&
+			      prints_guard("", "chosen0") == routed);
+		}
+	}
 	TEST("the command line is checked, and libvirt's setup names its hook")
 	{
 		begin_platform(LIBVIRT);

@@ -224,6 +224,16 @@ static void test_chain(void)
 		CHECK(file_has("05.conflist", own) && access(text("%s/05.conf", folder), F_OK) < 0);
 		CHECK(follow.reader->leave(&follow) == 0 && file_has("05.conflist", plain));
 	}
+	TEST("without remembered options dfw-cni gets its instance, and --leave may be repeated")
+	{
+		CHECK(follow.reader->leave(&follow) == 0 && file_has("05.conflist", plain));
+		CHECK(installs("01.conflist", "{'plugins': [{'type': 'multus-shim'}]}"));
+		CHECK(installs("02.json", "[]") && follow.reader->leave(&follow) < 0);
+		failure_forget();
+		CHECK(installs("02.json", "{'name': 'n', 'type': 'flannel'}") && follows());
+		CHECK(file_has("02.conflist",
+			       "{'plugins': [{}, {'type': 'dfw-cni', 'instance': 't'}]}"));
+	}
 }
 
 static void test_guard(void)

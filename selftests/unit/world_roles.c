@@ -514,6 +514,8 @@ static void test_editor_reads(void)
 	{
 		static const char *const spying[][2] = {
 			{"flow-list", "{'service':'globe-sql'}"},
+			{"flow-list", "{'port':'globex-sql'}"},
+			{"drops", "{'port':'globe-sql'}"},
 			{"drops", "{'port':'tcp 1 from globe-db'}"},
 			{"trace", "{'from':'10.77.0.2','to':'vm1','service':'globex-sql'}"},
 		};
