@@ -7,6 +7,9 @@ endif
 OBJCOPY ?= objcopy
 S := $(B)/selftests
 SANITIZE := -fsanitize=address,undefined -fno-sanitize-recover=all -fno-omit-frame-pointer -O1
+# These checks take a quarter of the compiler's time, and AddressSanitizer stops the access to which
+# each such error leads. The searching fuzzers keep them.
+SANITIZE += -fno-sanitize=null,object-size,pointer-overflow
 # The datapath's headers, compiled for this machine's CPU.
 HOST_FLAGS := -DDFW_HOST -Iselftests/host -fno-strict-aliasing
 TEST_FLAGS = $(if $(filter selftests/%,$<),-Iselftests/unit -Iselftests/lib)
@@ -73,17 +76,35 @@ HOST_TESTS := $(notdir $(call tests,datapath_% tcp_twin))
 HOST := $(wildcard selftests/host/*.c)
 $(call unit,$(HOST_TESTS)): $(call san,$(HOST))
 $(call unit,$(HOST_TESTS)) $(BPF_TESTS): $(B)/obj/loader.a
-$(call san,$(HOST_TESTS:%=selftests/unit/%.c) $(HOST)): CPPFLAGS += $(HOST_FLAGS)
+HOST_SOURCES := $(HOST_TESTS:%=selftests/unit/%.c) $(HOST)
+$(call san,$(HOST_SOURCES)) $(call obj,$(HOST_SOURCES)): CPPFLAGS += $(HOST_FLAGS)
 
 # Optimising a test's own source takes longer than the time that it saves, except for these.
-OPTIMISED_TESTS := datapath_fast_path datapath_soak datapath_table policy_classbench policy_random \
-	tcp_twin
+OPTIMISED_TESTS := $(HOST_TESTS) policy_classbench policy_random
 UNOPTIMISED := $(filter-out $(OPTIMISED_TESTS:%=selftests/unit/%.c),$(wildcard selftests/unit/*.c))
 $(call san,$(UNOPTIMISED)): private SANITIZE += -O0
 $(call obj,$(UNOPTIMISED)): private CFLAGS += -O0
 $(call obj,$(UNOPTIMISED)): private FORTIFY := -U_FORTIFY_SOURCE
+# The same holds for the code in which tests with sanitizers spend little time.
+SELDOM_RUN := $(call sources,api/access api/ops ctl follow server selftests/fuzz)
+$(call san,$(filter-out $(KUBERNETES),$(SELDOM_RUN))): private SANITIZE += -O0
 
-$(call unit,kubernetes): private LDLIBS += -Wl,--wrap=calloc
+# These tests compute much, and sanitizers make them several times slower. `make check` runs them
+# with sanitizers. `make test` runs NAME.fast, which is linked with the product's own objects.
+HEAVY_TESTS := daemon_link db group_members history_entries import_random kubernetes \
+	log_limit platform_proxmox policy_diff policy_edit policy_random policy_tables \
+	policy_times secure_channels suggest_fleets sync_fleet sync_pull sync_registry tcp_twin \
+	vport_changes vport_forms vport_networks
+HEAVY_TESTS += $(addprefix datapath_,allows fast_path fields hello helpers host protocols)
+FAST_TESTS := $(call unit,$(HEAVY_TESTS:=.fast))
+ARCHIVES += $(B)/obj/tested.a
+$(B)/obj/tested.a: $(call obj,$(TESTLIB) $(SYNC_PARTS) $(CTL_PARTS) sync/daemon/queries.c \
+	$(filter-out %/main.c,$(SOURCES_dfw-follow)))
+$(FAST_TESTS): $(S)/unit/%.fast: $(B)/obj/selftests/unit/%.o $(B)/libdfw.a $(B)/obj/tested.a
+$(filter $(call unit,datapath_%),$(FAST_TESTS)): $(call obj,$(HOST)) $(B)/obj/loader.a
+$(call obj,$(HOST_SOURCES)): private CFLAGS += $(if $(COVERAGE),,-O1)
+
+$(call unit,kubernetes kubernetes.fast): private LDLIBS += -Wl,--wrap=calloc
 $(call unit,policy_memory): private LDLIBS += -Wl,--wrap=calloc -Wl,--wrap=realloc
 
 # dfwd itself runs in a simulated kernel: selftests/kernel/kernel.h.
@@ -112,17 +133,20 @@ $(WORLD_TESTS): $(S)/unit/%: $(B)/obj/selftests/unit/%.o $(WORLD_PROGRAMS) \
 		$(call obj,$(WORLD) $(KERNEL)) $(B)/libdfw.a | $(S)/kernel.so $(BPF_OBJECTS)
 $(WORLD_TESTS): private LDLIBS := $(filter-out -lnanomsg,$(LDLIBS)) \
 	${shell sed -n 's/^REPLACE(\([a-z_]*\),.*/-Wl,--wrap=\1/p' $(WORLD)}
-# world_year has a copy of the daemons for each host.
+# A test of a cluster has a copy of the daemons for each host, which saves a tenth of its time.
 WORLD_COPIES := $(foreach copy,second third,$(patsubst %,$(S)/world/$(copy)_%.o,dfwd dfwsyncd))
 $(filter %_dfwd.o,$(WORLD_COPIES)): $(S)/world/dfwd.o
 $(filter %_dfwsyncd.o,$(WORLD_COPIES)): $(S)/world/dfwsyncd.o
 $(WORLD_COPIES): $(S)/world/%.o:
 	$(Q)$(OBJCOPY) --redefine-sym $(basename $(<F))_main=$*_main \
 		--rename-section $(basename $(<F))_statics=$*_statics $< $@
-$(call tests,world_year): $(WORLD_COPIES)
+CLUSTER_SOURCES := $(shell grep -slE 'cluster_begin|make_cluster' selftests/unit/world_*.c)
+$(CLUSTER_SOURCES:%.c=$(B)/%): $(WORLD_COPIES)
 $(call tests,world_certificates world_history world_member world_roles world_theft): \
 		$(B)/obj/sync.a
-$(call tests,world_follow): $(S)/world/follow.o
+$(call tests,world_follow world_follow_setup): $(S)/world/follow.o
+$(call tests,world_follow_setup): private LDLIBS += \
+	-Wl,--wrap=getifaddrs,--wrap=freeifaddrs,--wrap=popen,--wrap=posix_spawnp
 $(call tests,world_follow_core): $(call obj,$(call sources,follow/core follow/proxmox)) \
 		$(B)/obj/import.a
 $(call tests,world_follow_containers): $(call obj,$(call sources,follow/core follow/containers)) \
@@ -200,7 +224,8 @@ $(B)/fuzz/obj/%.o: %.c | $(GENERATED_HEADERS)
 HOST_FUZZERS := $(patsubst %,selftests/fuzz/%_fuzz.c,datapath hello named)
 $(call fuzzed,$(HOST_FUZZERS) $(HOST)): CPPFLAGS += $(HOST_FLAGS)
 $(call san,$(HOST_FUZZERS)): CPPFLAGS += $(HOST_FLAGS)
-$(call san,$(HOST_FUZZERS)): SANITIZE += -O0
+# Without optimisation, gcc would also compile the unused callbacks in the datapath's headers.
+$(call san,$(HOST_FUZZERS)): private SANITIZE += -O1
 ARCHIVES += $(B)/fuzz/obj/fuzzed.a $(B)/san/fuzzed.a
 $(B)/fuzz/obj/fuzzed.a: $(call fuzzed,$(FUZZED))
 $(B)/san/fuzzed.a: $(call san,$(FUZZED))
@@ -226,8 +251,12 @@ search-operations: export DFW_BUILD = $(B)
 $(B)/fuzz/secure_% $(S)/fuzz/secure_%: private LDLIBS += -Wl,--wrap=signature_right
 
 # A program that has an object with sanitizers is linked with them.
-LINKED += $(UNIT_TESTS) $(TOOLS) $(BENCH_TOOLS) $(B)/sim $(SEARCHERS) $(REPLAYS)
+LINKED += $(UNIT_TESTS) $(FAST_TESTS) $(TOOLS) $(BENCH_TOOLS) $(B)/sim $(SEARCHERS) $(REPLAYS)
 LINK_FLAGS = $(if $(filter $(B)/san/%,$^),$(SANITIZE))
+# gold links the many tests in half the time.
+ifneq ($(and $(filter cc gcc,$(CC)),$(shell command -v ld.gold)),)
+$(UNIT_TESTS) $(FAST_TESTS) $(REPLAYS): private LDFLAGS += -fuse-ld=gold
+endif
 
 ##@ Try
 .PHONY: demo bench bench-tools
@@ -244,16 +273,24 @@ bench-tools: $(BENCH_TOOLS)
 .PHONY: test check check-long kernels unit-tests conformance sim fuzz lint
 # `make test` runs every unit test but these. None needs a package beyond those of the build.
 ROOT_TESTS := api_isolation bpf_% ctl_client view_pins
-SLOW_TESTS := datapath_soak datapath_table dfwd_hosts dfwd_judge dfwd_moves policy_classbench \
-	world_attack world_lockout world_moves world_name_lookups world_quota world_registry
-QUICK_TESTS := $(filter-out $(ROOT_TESTS) $(SLOW_TESTS),$(notdir $(UNIT_TESTS)))
-QUICK_SETTINGS := DFW_KILL_STEP=61 DFW_QUICK=1 DFW_STORIES=0
+SLOW_TESTS := datapath_soak datapath_table dfwd_hosts dfwd_judge dfwd_moves dfwd_rule_stats \
+	host_queries policy_classbench seed_replay world_attack world_fleet world_growth \
+	world_lockout world_member world_moves world_name_lookups world_name_moves \
+	world_overrides world_quota world_registry world_theft world_times
+QUICK_TESTS := $(filter-out $(ROOT_TESTS) $(SLOW_TESTS) $(HEAVY_TESTS),\
+	$(notdir $(UNIT_TESTS) $(FAST_TESTS)))
+# dfwd_dies then kills dfwd after each request, and once in the middle of each upgrade.
+QUICK_SETTINGS := DFW_KILL_FROM=250 DFW_KILL_STEP=999 DFW_QUICK=1 DFW_STORIES=0
+# Overwriting freed memory and faulting in small pages would take a sixth of a world test's time.
+QUICK_SETTINGS += MALLOC_PERTURB_=0 GLIBC_TUNABLES=glibc.malloc.hugetlb=1
 QUICK_SEEDS := 1..200
+# Two more than there are processors, since some tests wait for real timers.
+QUICK_JOBS = $$(($$(OMP_THREAD_LIMIT=8 nproc) + 2))
 ifeq ($(origin T),command line)
 # Each word of T selects the test of that name, or else all tests whose names contain it.
 containing = $(foreach name,$(notdir $(filter-out $(LONG_TESTS),$(UNIT_TESTS))),\
 	$(if $(findstring $(1),$(name)),$(name)))
-SELECTED := $(foreach word,$(T),$(or $(notdir $(call tests,$(word))),\
+SELECTED := $(foreach word,$(T),$(or $(filter $(word),$(notdir $(UNIT_TESTS) $(FAST_TESTS))),\
 	$(strip $(call containing,$(word))),$(error no unit test has "$(word)" in its name)))
 else
 SELECTED := $(QUICK_TESTS)
@@ -263,7 +300,7 @@ test: export DFW_BUILD = $(B)
 test: export DFW_CASE = $(CASE)
 test: $(call unit,$(SELECTED)) ## quick tests without root; a single one: T=roles CASE='a viewer'
 	@tools/compile_commands.sh $(B)
-	@$(QUICK_SETTINGS) selftests/run -j 2 --exact unit $(SELECTED)
+	@$(QUICK_SETTINGS) selftests/run -j $(QUICK_JOBS) --exact unit $(SELECTED)
 	@$(if $(filter $(B)/sim,$^),$(B)/sim --seeds $(QUICK_SEEDS))
 
 # -fdata-sections lets selftests/world/statics.ld tell gcov's counters from a program's variables.

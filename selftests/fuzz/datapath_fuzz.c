@@ -603,7 +603,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	host_ring_full = false;
 	nr_syns = 0;
 	memset(tcp_ends, 0, sizeof(tcp_ends));
-	memset(lost_segments, 0, sizeof(lost_segments));
+	host_forget_lost_segments();
 	if (bank)
 		flip();
 	for (int i = 0; i < MAX_STEPS && (bytes = step_bytes(data, size, at)); i++) {

@@ -34,7 +34,8 @@
 /* Only the verifier needs the inlining. With sanitizers it makes the compiler many times slower. */
 #undef __always_inline
 #define __always_inline inline
-#define SEC(name)
+/* Each file that includes a map's header defines the map, and the linker keeps one. */
+#define SEC(name)	      __attribute__((weak))
 #define __uint(name, value)   int(*name)[value]
 #define __type(name, value)   __typeof__(value) *name
 #define __array(name, value)  __typeof__(value) *name[]

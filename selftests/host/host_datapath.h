@@ -3,7 +3,7 @@
 #define SELFTESTS_HOST_DATAPATH_H
 
 /*
- * The whole datapath, compiled for user space. One file of a test includes it, with -DDFW_HOST.
+ * The whole datapath, compiled for user space in host_datapath.c. A test needs -DDFW_HOST.
  *
  *	host_begin();                           makes the maps
  *	host_put_vport(slot, limits...);             adds a vport with ifindex HOST_IFINDEX + slot
@@ -12,7 +12,27 @@
  *	host_run(slot, direction, &skb);        runs a frame and returns the tc action
  */
 
-#include "bpf/dfw_tc.bpf.c"
+#include "bpf/context.h"
+
+/* A test may also call the functions in the datapath's headers, and compiles only those that it
+ * calls. They share the maps and these constants with the programs, but no static variable. */
+#undef DFW_STEP
+#define DFW_STEP static inline
+#pragma weak dfw_btf_types
+#pragma weak flow_hash_secret
+#pragma weak preemption
+#pragma weak shared_parts
+
+#include "bpf/maps.h"
+
+#include "bpf/challenge.h"
+#include "bpf/dns.h"
+#include "bpf/flow.h"
+#include "bpf/hello.h"
+#include "bpf/helpers.h"
+#include "bpf/offload.h"
+#include "bpf/path.h"
+#include "bpf/reject.h"
 
 #include "api/pins/flow_table.h"
 #include "frames.h"
@@ -33,61 +53,7 @@ struct hosted_vport {
 	const char *profile;
 };
 
-static inline void host_begin(void)
-{
-	HOST_MAP(layout);
-	HOST_MAP(active);
-	HOST_MAP(port_slots);
-	HOST_MAP(near_slots);
-	HOST_MAP(host_devices);
-	HOST_OUTER(configs);
-	HOST_OUTER(hits);
-	HOST_OUTER(flows);
-	HOST_OUTER(more_flows);
-	HOST_OUTER(half_open);
-	HOST_OUTER(fragments);
-	HOST_OUTER(counters);
-	HOST_OUTER(states);
-	host_object.rulesets = host_descriptor(HOST_MAP(rulesets));
-	HOST_LOADED(rule_infos);
-	HOST_LOADED(row_refs);
-	HOST_LOADED(row_chunks);
-	HOST_LOADED(addr_exact);
-	HOST_LOADED(addr_prefix4);
-	HOST_LOADED(addr_prefix);
-	HOST_LOADED(addr_spaces);
-	HOST_LOADED(l4_classes);
-	HOST_MAP(staged_rulesets);
-	HOST_MAP(disagreements);
-	HOST_OUTER(limits);
-	HOST_MAP(probes);
-	HOST_MAP(would_drops);
-	HOST_MAP(secrets);
-	HOST_MAP(proven);
-	HOST_RING(events);
-	HOST_MAP(event_losses);
-	HOST_MAP(listeners);
-	host_map_update(&listeners, &(uint32_t){0}, &(uint32_t){1}, BPF_ANY);
-	HOST_RING(changes);
-	HOST_MAP(change_losses);
-	HOST_MAP(tombstones);
-	HOST_MAP(tombstone_names);
-	HOST_MAP(exchange);
-	HOST_MAP(exchange_copies);
-	HOST_MAP(path_state);
-	HOST_MAP(paths);
-	HOST_MAP(fdb);
-	HOST_MAP(devices);
-	HOST_MAP(path_outcomes);
-	HOST_MAP(scratches);
-	HOST_MAP(packets);
-	HOST_MAP(queries);
-	HOST_MAP(overrides);
-	HOST_MAP(decisions);
-	HOST_MAP(hellos);
-	HOST_MAP(dns_messages);
-	HOST_MAP(host_names);
-}
+void host_begin(void);
 
 static inline void *host_inner(void *outer, uint32_t index)
 {
@@ -242,32 +208,10 @@ static inline void host_flip(uint32_t bank, uint32_t generation, uint16_t revisi
 }
 
 /* The caller still owns the frame, and frees it with host_skb_drop. */
-static inline int host_run(uint32_t slot, enum dfw_direction direction, context_t *skb)
-{
-	int action;
-
-	skb->ifindex = HOST_IFINDEX + slot;
-	host_current = skb;
-	action = direction == DFW_OUT ? dfw_out(skb) : dfw_in(skb);
-	if (host_ring_held)
-		abort();
-	return action;
-}
+int host_run(uint32_t slot, enum dfw_direction direction, context_t *skb);
 
 /* Like host_run, but always takes the slow path, never the fast path. */
-static inline int host_run_fully(uint32_t slot, enum dfw_direction direction, context_t *skb)
-{
-	struct packet *p = packet_enter(PACKET_INDEX_TRAFFIC, direction, slot);
-
-	skb->ifindex = HOST_IFINDEX + slot;
-	host_current = skb;
-	p->parsed = parse_fully(skb, p, vport_config(slot, p->bank), ETHERNET_BYTES);
-	if (decide_parsed(skb, p, vport_config(slot, p->bank)))
-		p->parsed = hello_decide(skb, p, vport_config(slot, p->bank));
-	if (p->has_dns)
-		inspect_dns(skb, p, vport_config(slot, p->bank));
-	return handle_fully(skb, p, vport_config(slot, p->bank));
-}
+int host_run_fully(uint32_t slot, enum dfw_direction direction, context_t *skb);
 
 /* Returns the name of the first map in which two vports differ, or NULL. The maps of hits belong to
  * a bank. */
@@ -291,16 +235,16 @@ static inline const char *host_difference(uint32_t one, uint32_t other)
 	return NULL;
 }
 
-static inline int host_sweep(uint32_t slot, enum dfw_sweep_op op, const struct dfw_flow_key *key)
-{
-	struct dfw_sweep_request request = {.slot = slot, .op = op};
-	context_t skb = {.bytes = (__u8 *)&request, .len = sizeof(request)};
+int host_sweep(uint32_t slot, enum dfw_sweep_op op, const struct dfw_flow_key *key);
 
-	if (key)
-		request.key = *key;
-	host_current = &skb;
-	return dfw_sweep(&skb);
-}
+/* Makes it look as if other vports had used up the tombstones that all share, or undoes that. */
+void host_exhaust_common_tombstones(bool exhausted);
+
+/* Forgets the segments that have arrived for lost flows; see bpf/lost_flow.h. */
+void host_forget_lost_segments(void);
+
+/* Returns the datapath's notes on the last frame. */
+const struct packet *host_last_packet(void);
 
 struct host_flows {
 	void (*each)(struct dfw_flow_entry *entry, void *data);

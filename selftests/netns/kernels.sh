@@ -1,8 +1,8 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# The kernel on which the datapath is most likely to be refused: the oldest. DFW_LONG asks the one
-# whose verifier counts highest instead, and the newest. The unit test bpf_verifier_stats covers the
-# running kernel. `make kernels` tests all kernels with each compiler.
+# The kernel on which the datapath is most likely to be refused: the oldest. DFW_LONG also sends
+# packets there, and asks the kernel whose verifier counts highest, and the newest. The unit tests
+# bpf_* cover the running kernel. `make kernels` tests all kernels with each compiler.
 # shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"
 [[ -x $BUILD/selftests/verifier && -x $BUILD/selftests/unit/bpf_prog_run ]] ||
@@ -21,8 +21,9 @@ ask() {
 }
 TAKES="takes every program within the budget"
 if [[ ${DFW_LONG:-} ]]; then
+    ask "Linux 6.1 $TAKES, and decides packets as it should" -k 6.1 -r
     ask "Linux 7.0 $TAKES, and decides packets as it should" -k 7.0 -r
     ask "Linux 7.3 $TAKES" -k 7.3
 else
-    ask "Linux 6.1 $TAKES, and decides packets as it should" -k 6.1 -r
+    ask "Linux 6.1 $TAKES" -k 6.1
 fi

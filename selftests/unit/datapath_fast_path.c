@@ -100,7 +100,7 @@ static bool send_both(uint32_t vport, bool out, const struct frame *f, const con
 	bool same;
 
 	/* Both vports share this table, where a collision would delay the RST of only one. */
-	memset(lost_segments, 0, sizeof(lost_segments));
+	host_forget_lost_segments();
 	host_skb_put(&one, f->bytes, (uint32_t)f->len, (uint32_t)f->len);
 	host_skb_put(&other, f->bytes, (uint32_t)f->len, (uint32_t)f->len);
 	memcpy(p->source_mac, untouched, sizeof(untouched)); /* which only the slow path writes */
@@ -441,7 +441,7 @@ int main(int argc, char **argv)
 
 	TEST("the fast path changes flows and counters exactly as the slow path does")
 	{
-		for (uint32_t i = 0; i < CONVERSATIONS / (check_quickly() ? 8 : 1); i++)
+		for (uint32_t i = 0; i < CONVERSATIONS / (check_quickly() ? 16 : 1); i++)
 			converse(i % NR_VPORTS);
 	}
 	TEST("the fast path handles a good part of the passed frames")

@@ -3,6 +3,8 @@
  * Tests each row of DFW_HEADER_FIELDS on frames: where the field lies, and its meaning for the
  * later packets of a flow. Every test runs for each row, over IPv4 and IPv6.
  */
+#include <dfw/merge.h>
+
 #include "check.h"
 #include "selftests/host/talks.h"
 #include "util.h"

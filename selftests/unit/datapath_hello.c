@@ -192,11 +192,12 @@ static void test_segments(void)
 		text("GET /%s HTTP/1.1\r\nAccept: */*\r\nHost: a.test:80\r\n\r\n", "a"),
 		text("GET /%s HTTP/1.1\r\nHost: a.test\r\nA: b\r\n\r\n", letters(501)),
 	};
+	const size_t step = check_quickly() ? 5 : 1;
 
 	for (size_t i = 0; i < sizeof(streams) / sizeof(streams[0]); i++) {
 		TEST("the name is found with every split, overlap and repetition of segments")
 		{
-			CHECK(survives_splits(&streams[i], streams[i].nr > 200 ? 97 : 1));
+			CHECK(survives_splits(&streams[i], streams[i].nr > 200 ? 97 : step));
 		}
 		TEST("no changed byte of a retransmission shows the server another name")
 		{

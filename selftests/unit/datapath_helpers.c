@@ -1347,7 +1347,7 @@ static void test_dns_streams(void)
 	TEST("each address of a TCP connection's answers counts, however the stream is cut")
 	{
 		random_state = 1;
-		for (int round = 0; round < 40; round++) {
+		for (int round = 0; round < (check_quickly() ? 8 : 40); round++) {
 			size_t nr_queries = 0, nr_answers = 0;
 			uint16_t sizes[8];
 
@@ -1397,7 +1397,7 @@ static void test_dns_streams(void)
 		enforce(ONLY("*.example.org"));
 		CHECK(says_bytes(&c, 1, answers, put_stream(answers, 0, &answer)));
 		CHECK(!reaches_number(0, 0) && vport_state(0)->dns_unread == 2);
-		CHECK(!says_bytes(&c, 0, asked, bytes) && packet_handed_over()->resets);
+		CHECK(!says_bytes(&c, 0, asked, bytes) && host_last_packet()->resets);
 	}
 }
 
@@ -1514,9 +1514,10 @@ static void test_queries_slowly(void)
 		static const char *const patterns[] = {"*.example.org", "example.net", "a*a.b",
 						       "*.a.*.b",	"*ab.a.b",     "a*.b.*b.b",
 						       "b*.*.*b.a*.b"};
+		const size_t rounds = check_quickly() ? 900 : 3000;
 		size_t passed = 0;
 
-		for (int i = 0; i < 3000; i++) {
+		for (size_t i = 0; i < rounds; i++) {
 			const struct message m = any_query();
 			bool covered = false;
 
@@ -1529,7 +1530,7 @@ static void test_queries_slowly(void)
 				covered |= policy_name_covers(patterns[k], named.name + 1);
 			CHECK(covered == host_is_wanted());
 		}
-		CHECK(passed > 200 && passed < 2000);
+		CHECK(passed > rounds / 15 && passed < rounds * 2 / 3);
 	}
 }
 
@@ -1543,6 +1544,7 @@ static void test_slowly(void)
 		"...answers of DNS",
 	};
 	const char *seed = getenv("DFW_SEED");
+	const size_t rounds = check_quickly() ? 1000 : 4000;
 
 	named_begin();
 	for (enum named_kind kind = 0; kind < NAMED_KINDS; kind++) {
@@ -1551,7 +1553,7 @@ static void test_slowly(void)
 		TEST(titles[kind])
 		{
 			random_state = seed ? (uint32_t)strtoul(seed, NULL, 0) : 1;
-			for (int i = 0; i < 4000; i++) {
+			for (size_t i = 0; i < rounds; i++) {
 				uint32_t began = random_state;
 				struct message m = kind == NAMED_DNS ? any_answer() : any_text();
 				const char *wrong = named_wrong(kind, m.bytes, m.nr);
@@ -1562,7 +1564,7 @@ static void test_slowly(void)
 					break;
 				}
 			}
-			CHECK(named_some > 100);
+			CHECK(named_some > rounds / 40);
 		}
 	}
 }

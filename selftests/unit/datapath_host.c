@@ -314,7 +314,7 @@ static void test_options(void)
 {
 	TEST("IPv4 options are walked to their end")
 	{
-		for (int i = 0; i < 20000; i++) {
+		for (int i = 0; i < (check_quickly() ? 5000 : 20000); i++) {
 			static const uint8_t kinds[] = {0, 1, 1, 7, 68, 131, 137, 148, 2, 3};
 			uint8_t list[40];
 			size_t bytes = 4 + 4 * below(10);
@@ -815,7 +815,7 @@ static void test_classifier(void)
 	{
 		struct packet p;
 
-		for (int round = 0; round < 60; round++) {
+		for (int round = 0; round < (check_quickly() ? 15 : 60); round++) {
 			char *text = random_policy();
 			struct policy *policy = text ? must_parse(text) : NULL;
 			struct compiled *compiled =
@@ -1118,7 +1118,7 @@ static void test_shared_caches(void)
 	{
 		from_sender(0, 1, TH_ACK, 77);
 		CHECK(!(answered_header().flags & TH_RST));
-		memset(lost_segments, 0, sizeof(lost_segments));
+		host_forget_lost_segments();
 		host_now_ns += NS_PER_SECOND;
 		from_sender(0, 1, TH_ACK, 77);
 		CHECK(answered_header().flags & TH_RST);

@@ -401,11 +401,13 @@ static void live(void)
 
 int main(int argc, char **argv)
 {
+	const int rounds = check_quickly() ? ROUNDS / 4 : ROUNDS;
+
 	if (argc > 1)
 		random_state = strtoull(argv[1], NULL, 0) | 1;
 	host_begin();
 	TEST("a frame on the bridge bypass leaves as the bridge would send it")
-	for (int round = 0; round < ROUNDS && check_state.ok; round++)
+	for (int round = 0; round < rounds && check_state.ok; round++)
 		live();
 	printf("# %llu frames, %llu past the bridge\n", (unsigned long long)frames,
 	       (unsigned long long)direct);

@@ -109,7 +109,7 @@ static void join_in_any_order(void)
 {
 	TEST("the join of members' states is the same in any order, and however often")
 	{
-		for (int i = 0; i < 200000; i++) {
+		for (int i = 0; i < (check_quickly() ? 20000 : 200000); i++) {
 			struct dfw_flow x = some_view(), y = some_view(), z = some_view();
 			struct dfw_flow xy = x, yx = y, left, right = y, again;
 

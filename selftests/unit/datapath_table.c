@@ -599,11 +599,12 @@ static void test_full_tombstones(void)
 	const struct dfw_flow_key key = nth(1), other = nth(2);
 
 	host_forget(0);
-	common_tombstones_ns = UINT64_MAX;
+	host_exhaust_common_tombstones(true);
 	TEST("a vport has tombstones of its own when other vports have used up the common ones")
 	{
 		const struct dfw_vport_config config = {};
 
+		common_tombstones_ns = UINT64_MAX; /* this file's copy, for tombstone_set() */
 		for (uint32_t i = 1; i <= DFW_OWN_TOMBSTONES + 1; i++) {
 			const struct dfw_flow_key killed = nth(100 + i);
 
@@ -628,7 +629,7 @@ static void test_full_tombstones(void)
 		CHECK(vport_numbers()->tombstones_lost == 2);
 	}
 	host_map_clear(&tombstones);
-	common_tombstones_ns = 0;
+	host_exhaust_common_tombstones(false);
 }
 
 int main(void)

@@ -177,7 +177,7 @@ static void test_transactions(struct twin *twin)
 {
 	TEST("readers see exactly what is committed, also after a power failure")
 	{
-		for (int i = 0; i < 300 && check_state.ok; i++) {
+		for (int i = 0; i < (check_quickly() ? 60 : 300) && check_state.ok; i++) {
 			random_transaction(twin, 0);
 			CHECK(has(PATH, twin) && has(AFTER_LOSS, twin));
 		}

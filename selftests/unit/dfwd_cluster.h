@@ -16,6 +16,8 @@
 #define POLICY(port) \
 	"default in drop\ndefault out allow\nall: allow in service tcp 7000, tcp " port "\n"
 
+extern bool world_is_sleepy; /* see selftests/world/world.h */
+
 static pid_t syncds[HOSTS + SPARES];
 static const char *subnet; /* the first three bytes of the hosts' addresses; NULL: loopback */
 static int operators = 1;  /* the first hosts */

@@ -3,8 +3,9 @@
  * dfwd dies at each call that changes the kernel or the disk, and starts again. No forbidden packet
  * ever passes, a connection survives, and each request takes effect fully or not at all.
  *
- * With DFW_KILL_STEP=7 dfwd dies only at every seventh call. DFW_SEED shifts the first of these
- * calls. `dfwd_dies NAME` runs only the scenarios whose names contain NAME.
+ * With DFW_KILL_STEP=7 dfwd dies only at every seventh call. DFW_KILL_FROM names the first of
+ * these calls, or DFW_SEED draws it. `dfwd_dies NAME` runs only the scenarios whose names contain
+ * NAME.
  */
 #include "dfwd_xdp.h"
 
@@ -587,10 +588,14 @@ static void die_with_uplink(void)
 int main(int argc, char **argv)
 {
 	only = argc > 1 ? argv[1] : NULL;
-	if (check_quickly())
-		kill_step = 4;
+	if (check_quickly()) {
+		kill_step = 7;
+		upgrade_step = 53;
+	}
 	if (getenv("DFW_KILL_STEP"))
 		kill_step = upgrade_step = (unsigned int)atoi(getenv("DFW_KILL_STEP"));
+	if (getenv("DFW_KILL_FROM"))
+		first_call = (unsigned int)atoi(getenv("DFW_KILL_FROM"));
 	if (getenv("DFW_SEED"))
 		first_call = 1 + (unsigned int)atoi(getenv("DFW_SEED")) % upgrade_step;
 	host_begin();

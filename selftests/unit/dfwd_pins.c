@@ -81,7 +81,9 @@ static void test_temporary_pin(void)
 {
 	TEST("a link that has only its temporary pin stays, wherever the next dfwd dies")
 	{
-		for (int64_t call = 1; !starts_on_temporary_pin(call); call++) {
+		const int step = check_quickly() ? 7 : 1;
+
+		for (int64_t call = 1; !starts_on_temporary_pin(call); call += step) {
 			*host->calls_left = 0;
 			kernel_collect();
 			if (!CHECK(!opens(1, 7000)) || !CHECK(dfwd_start()))

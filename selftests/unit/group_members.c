@@ -91,10 +91,12 @@ static void test_random(void)
 
 	TEST("the members in memory and those in the database agree with a plain list")
 	{
-		for (int round = 0; round < 400; round++) {
+		const int rounds = check_quickly() ? 100 : 400;
+
+		for (int round = 0; round < rounds; round++) {
 			_cleanup_prefixes_ struct prefix_list some = {};
 			uint32_t group = below(GROUPS), nr = 1 + below(round % 10 ? 40 : 9000);
-			bool in = below(100) < (round < 200 ? 65 : 40);
+			bool in = below(100) < (round < rounds / 2 ? 65 : 40);
 
 			for (uint32_t i = 0; i < nr; i++) {
 				uint32_t n = below(MAX_MEMBERS);

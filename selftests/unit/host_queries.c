@@ -110,7 +110,7 @@ int main(void)
 
 	TEST("a request of any size runs once, and its answer is whole, whatever is lost")
 	{
-		for (int i = 0; i < 52; i++) {
+		for (int i = 0; i < (check_quickly() ? 26 : 52); i++) {
 			loss_percent = below(25);
 			CHECK(ask(OPERATOR_PEER, below(1U << (8 + i % 13))) == 0 && nr_runs == 1);
 		}

@@ -91,7 +91,7 @@ int main(void)
 		int r;
 
 		do {
-			nr += check_quickly() ? 7 : 1;
+			nr += check_quickly() ? 61 : 1;
 			until_failure = nr;
 			r = use_all();
 		} while (until_failure == 0 && CHECK(r == -ENOMEM));

@@ -188,6 +188,7 @@ static void test_refused_rotation(void)
 
 int main(void)
 {
+	world_is_sleepy = check_quickly();
 	cluster_begin();
 	test_expiry();
 	test_restored();

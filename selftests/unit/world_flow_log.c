@@ -7,8 +7,6 @@
 #include "dfwd_cluster.h"
 #include "dfwd_ctl.h"
 
-extern bool world_is_sleepy;
-
 #define DATABASE    "/var/lib/dfw/t/flows.db"
 #define OTHER	    "/etc/dfw/other.dfw"
 #define DAY	    86400
@@ -185,7 +183,7 @@ static void test_counts(void)
 		world_is_sleepy = true;
 		passes_seconds(40);
 		moves_clocks(600);
-		world_is_sleepy = false;
+		world_is_sleepy = check_quickly();
 		CHECK(has_rows("--port 8443 --since 1m", ""));
 		on(2);
 		CHECK(goes_on(&c));
@@ -561,7 +559,7 @@ static bool pauses_dfwd(int seconds, const char *configuration)
 	host_configure(configuration);
 	world_is_sleepy = true;
 	passes_seconds(seconds);
-	world_is_sleepy = false;
+	world_is_sleepy = check_quickly();
 	return dfwd_start();
 }
 
@@ -821,6 +819,7 @@ static void test_features(void)
 
 int main(void)
 {
+	world_is_sleepy = check_quickly();
 	cluster_begin();
 	test_counts();
 	test_changes();

@@ -23,8 +23,6 @@
 #define WAL_MAX_BYTES	       (12 << 20)
 #define SYNC_FOLDER	       "/var/lib/dfw/t/sync"
 
-extern bool world_is_sleepy;
-
 struct usage {
 	json_int_t entries;
 	size_t heap_bytes;

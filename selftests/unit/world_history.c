@@ -553,6 +553,7 @@ static void test_revocation(void)
 
 int main(void)
 {
+	world_is_sleepy = check_quickly();
 	cluster_begin();
 	test_setup();
 	test_policies();

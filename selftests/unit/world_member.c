@@ -471,6 +471,7 @@ static void test_bloat(void)
 
 int main(void)
 {
+	world_is_sleepy = check_quickly();
 	cluster_begin();
 	test_stopped_vm();
 	collect();

@@ -451,6 +451,7 @@ static void test_small_words(void)
 
 int main(void)
 {
+	world_is_sleepy = check_quickly();
 	cluster_begin();
 	TEST("its connection ends")
 	{

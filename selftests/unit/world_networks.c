@@ -203,6 +203,7 @@ static void test_hosts(void)
 
 int main(void)
 {
+	world_is_sleepy = check_quickly();
 	cluster_begin();
 	test_tools();
 	test_hosts();

@@ -408,7 +408,7 @@ static void test_each_call(void)
 			bool failed = true;
 			int call, lagged = 0;
 
-			for (call = 1; failed && check_state.ok; call += check_quickly() ? 5 : 1) {
+			for (call = 1; failed && check_state.ok; call += check_quickly() ? 23 : 1) {
 				CHECK(enforces(BASE) &&
 				      enforces(BASE "tier t { new: allow in service tcp 26 }\n"));
 				CHECK(reaches(70, 1, 26));
@@ -463,6 +463,7 @@ static void test_cluster(void)
 
 int main(void)
 {
+	world_is_sleepy = check_quickly();
 	host = &hosts[HOSTS];
 	host_begin();
 	host_configure("[daemon]\nmanagement = 10.77.0.99\n");

@@ -211,6 +211,7 @@ static void test_members(void)
 
 int main(void)
 {
+	world_is_sleepy = check_quickly();
 	cluster_begin();
 	test_vports();
 	test_questions();

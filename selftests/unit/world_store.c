@@ -4,6 +4,7 @@
 #include <sqlite3.h>
 
 #include "api/access/access.h"
+#include "api/store/vports.h"
 #include "dfwd_cluster.h"
 #include "dfwd_ctl.h"
 
@@ -240,6 +241,33 @@ static void test_pages(void)
 	}
 }
 
+static bool index_lists(const char *network, const char *vport)
+{
+	_cleanup_db_ struct db *db = NULL;
+	_cleanup_selection_ struct vport_selection selection = {};
+	_cleanup_cursor_ struct vport_cursor cursor = {};
+
+	CHECK(store_open_vports("t", &db) == 0);
+	select_by_network(&selection, network);
+	cursor = store_select_vports(db, &selection);
+	while (vport_cursor_next(&cursor))
+		if (streq(cursor.spec->name, vport))
+			return true;
+	return false;
+}
+
+static void test_index(void)
+{
+	TEST("a trunk is found in the networks of its VLANs, and in that of its untagged frames")
+	{
+		CHECK(does("vport add trunk --mac 02:00:00:00:79:01 --vlan 20 --network 20=beta"));
+		CHECK(index_lists("beta", "trunk") && index_lists("default", "trunk"));
+		CHECK(does("vport set trunk --network +acme"));
+		CHECK(index_lists("acme", "trunk") && !index_lists("default", "trunk"));
+		CHECK(does("vport del trunk"));
+	}
+}
+
 /* Takes most of dfwsyncd's reserved space, as some thousand blocks would. */
 static bool uses_up_reserve(void)
 {
@@ -272,11 +300,13 @@ static void test_flood(void)
 
 int main(void)
 {
+	world_is_sleepy = check_quickly();
 	cluster_begin();
 	test_disk();
 	test_conflicts();
 	test_work();
 	test_pages();
+	test_index();
 	if (!check_quickly())
 		test_flood();
 	return cluster_end();

@@ -361,7 +361,7 @@ static bool applies_suggestion(const char *options)
 
 int main(int argc, char **argv)
 {
-	const int usual = check_quickly() ? 50 : 500;
+	const int usual = check_quickly() ? 20 : 500;
 	const int policies = argc > 2 ? atoi(argv[2]) : usual;
 
 	seed = argc > 1 ? (unsigned int)atoi(argv[1]) : 1;

@@ -719,7 +719,8 @@ static void test_full_results(void)
 
 int main(int argc, char **argv)
 {
-	const int rounds = argc > 2 ? atoi(argv[2]) : 4;
+	const int usual = check_quickly() ? 1 : 4;
+	const int rounds = argc > 2 ? atoi(argv[2]) : usual;
 
 	if (argc > 1)
 		random_state = 2 * strtoull(argv[1], NULL, 10) + 1;

@@ -299,6 +299,7 @@ static void test_groups(void)
 
 int main(void)
 {
+	world_is_sleepy = check_quickly();
 	cluster_begin();
 	test_for();
 	test_groups();

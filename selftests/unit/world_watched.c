@@ -458,6 +458,7 @@ static void test_problems(void)
 
 int main(void)
 {
+	world_is_sleepy = check_quickly();
 	cluster_begin();
 	test_disks();
 	test_clocks();

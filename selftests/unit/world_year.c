@@ -1547,6 +1547,9 @@ static int live_year(long year, long last, long wanted)
 {
 	static void (*const written[])(void) = {test_ownership, test_restart,	  test_decisions,
 						test_terms,	test_catching_up, test_clone};
+	/* `make test` leaves out the last two, which let minutes pass. */
+	const bool is_short = check_quickly() && getenv("DFW_STORIES");
+	const size_t nr_written = ARRAY_SIZE(written) - (is_short ? 2 : 0);
 
 	story = stdout;
 	subnet = ground.subnet;
@@ -1557,7 +1560,7 @@ static int live_year(long year, long last, long wanted)
 	{
 		begin_year();
 	}
-	for (size_t i = 0; i < ARRAY_SIZE(written) && !year && !check_state.failed; i++)
+	for (size_t i = 0; i < nr_written && !year && !check_state.failed; i++)
 		written[i]();
 	for (long seed = (year - 1) * YEAR_SEEDS + 1;
 	     year && seed <= last && seed <= year * YEAR_SEEDS && !check_state.failed; seed++)

@@ -234,7 +234,10 @@ REPLACE(posix_spawn, int, pid_t *pid, const char *path, void *actions UNUSED, vo
 	struct program *program = program_at(path);
 	struct process *new = must(process_of(0));
 
-	/* an unconfirmed policy has no watchdog here, so dfwd alone rolls it back. */
+	/* A test starts the timer of a follower's setup itself. */
+	if (self->program && strcmp(arguments[0], "dfw-follow") == 0)
+		return 0;
+	/* An unconfirmed policy has no watchdog here, so dfwd alone rolls it back. */
 	if (strcmp(path, "/proc/self/exe") == 0)
 		return ENOSYS;
 	if (!program)
