@@ -253,8 +253,10 @@ static struct policy *built_in_policy(void)
 	if (!out)
 		return NULL;
 	fputs("tier all {\n", out);
+	/* So many programs use port 9000 that the name fastcgi would mostly be wrong. */
 	for (size_t i = 0; built_in_services[i].name; i++)
-		fprintf(out, "r%zu: allow service %s\n", i, built_in_services[i].name);
+		if (!streq(built_in_services[i].name, "fastcgi"))
+			fprintf(out, "r%zu: allow service %s\n", i, built_in_services[i].name);
 	fputs("}\n", out);
 	if (fclose(out) == 0)
 		parse_one_text(text, &policy, &errors);

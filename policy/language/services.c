@@ -61,6 +61,7 @@ const struct built_in_service built_in_services[] = {
 	{"socks", "tcp 1080"},
 	{"memcached", "tcp 11211, udp 11211"},
 	{"varnish", "tcp 6081"},
+	{"fastcgi", "tcp 9000"},
 	{"ajp", "tcp 8009"},
 	{"stun", "tcp 3478, udp 3478"},
 	{"stuns", "tcp 5349, udp 5349"},
