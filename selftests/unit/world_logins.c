@@ -187,8 +187,11 @@ static void test_editor(void)
 		CHECK(shows("-j vport show vm2", "{'tags':{'a-z':'1','dfw-quarantine':'yes'}}"));
 		CHECK(!strstr(printed, "a-y") && does("unquarantine vm2"));
 	}
-	TEST("an editor's diff has each direction and vport that changes")
+	TEST("an editor's diff has each direction and vport that changes, and names no foreign "
+	     "peer")
 	{
+		CHECK(handshake(&(struct conversation){.vm = 2, .peer = 3, .vm_port = 1}));
+		poll(NULL, 0, 2000);
 		CHECK(does("vport set vm1 --tag -off"));
 		CHECK(answers("policy-diff",
 			      "{'after':{'main':'p','files':[{'name':'p','text':'" OWN_TIER "{ "
@@ -196,6 +199,7 @@ static void test_editor(void)
 			      "s: allow service tcp 6 applied-to vport vm2 }'}]}}",
 			      "{'status':0}"));
 		CHECK(has_words(printed, "vm1*vm2*vm1*vm2") && !strstr(printed, "vm3"));
+		CHECK(or_show(strstr(printed, "other vports"), "the recorded connection"));
 	}
 	TEST("an editor can neither add a default, nor remove the own tier")
 	{
