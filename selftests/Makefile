@@ -273,10 +273,11 @@ bench-tools: $(BENCH_TOOLS)
 .PHONY: test check check-long kernels unit-tests conformance sim fuzz lint
 # `make test` runs every unit test but these. None needs a package beyond those of the build.
 ROOT_TESTS := api_isolation bpf_% ctl_client view_pins
-SLOW_TESTS := datapath_soak datapath_table dfwd_hosts dfwd_judge dfwd_moves dfwd_rule_stats \
-	host_queries policy_classbench seed_replay world_attack world_fleet world_growth \
-	world_lockout world_member world_moves world_name_lookups world_name_moves \
-	world_overrides world_quota world_registry world_theft world_times
+SLOW_TESTS := datapath_soak datapath_table dfwd_hosts dfwd_judge dfwd_moves \
+	dfwd_rule_stats host_queries policy_classbench seed_replay world_attack \
+	world_certificates world_fleet world_growth world_history world_lockout world_member \
+	world_moves world_name_lookups world_name_moves world_networks world_overrides \
+	world_quota world_registry world_theft world_times world_watched
 QUICK_TESTS := $(filter-out $(ROOT_TESTS) $(SLOW_TESTS) $(HEAVY_TESTS),\
 	$(notdir $(UNIT_TESTS) $(FAST_TESTS)))
 # dfwd_dies then kills dfwd after each request, and once in the middle of each upgrade.
