@@ -156,7 +156,8 @@ static const struct {
 	[VPORT_TINY] = {3, 3, 2, true, true},
 };
 
-static struct compiled *compiled[DFW_BANKS];
+/* The attribute keeps these pointers where LeakSanitizer finds them. */
+__attribute__((used)) static struct compiled *compiled[DFW_BANKS];
 static uint32_t bank;
 static uint16_t revision;
 
