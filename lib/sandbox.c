@@ -14,7 +14,7 @@
 #define MS_NS	     1000000ULL
 #define POLL_MS	     100
 #define PATIENCE_NS  (500 * MS_NS) /* how long a task waits for a child while its loop is idle */
-#define MAX_OUTDATED 6		   /* how often a task repeats a request whose input has changed */
+#define MAX_OUTDATED 12		   /* how often a task repeats a request whose input has changed */
 #define FEW_OUTDATED 3		   /* after so many repetitions it is starved */
 #define STEP_BYTES   (1U << 20)	   /* the most bytes that one step moves */
 
@@ -550,16 +550,13 @@ static int find_child(struct sandbox_task *task, const struct sandbox_request *r
 			return 0;
 	}
 	drop_outdated(task);
-	if (task->nr_outdated >= MAX_OUTDATED && !task->must_finish)
+	if (task->nr_outdated >= MAX_OUTDATED)
 		return fail(-EBUSY,
 			    "vports or members have changed during each compile: try again");
 	if (sandbox_task_is_starved(task) && task->is_slow && !task->must_finish)
 		return -EBUSY;
 	*found = child = start_child(request, message, task->limits, find_spare(task));
 	*list_push(NULL, &task->children) = child;
-	/* The last resort: while the loop waits for the child, nothing can change the input. */
-	if (task->nr_outdated >= MAX_OUTDATED)
-		return 0;
 	await_child(child, task->interrupt);
 	if (child->state != CHILD_WORKS)
 		return 0;

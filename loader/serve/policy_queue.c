@@ -164,8 +164,19 @@ static bool sets_quarantine(const json_t *arguments)
 	       json_text(json_object_get(arguments, "tag_changes"), POLICY_QUARANTINE);
 }
 
-/* Whether the call changes the compiler's input, and is not urgent. link-change never waits:
- * dfwsyncd sends one at a time, and the next may be a block. */
+/* Whether a change from the cluster log has members of groups, but no blocks and no tokens. */
+static bool changes_only_members(const json_t *change)
+{
+	const json_t *updates = json_object_get(change, "groups"), *update;
+	size_t i;
+
+	json_array_foreach (updates, i, update)
+		if (members_are_blocks(json_text_or(update, "group", "")))
+			return false;
+	return json_array_size(updates) > 0 && !json_is_object(json_object_get(change, "tokens"));
+}
+
+/* Whether the call changes the compiler's input, and is not urgent. */
 static bool may_be_deferred(const struct control_call *call)
 {
 	const json_t *arguments = call->request->arguments;
@@ -175,6 +186,8 @@ static bool may_be_deferred(const struct control_call *call)
 		return !members_are_blocks(json_text_or(arguments, "name", ""));
 	if (word_listed("vport-add vport-set", name))
 		return !sets_quarantine(arguments);
+	if (call->operation == OPERATION(link_change))
+		return changes_only_members(arguments);
 	return word_listed("apply-here link-remote-vports vport-del", name);
 }
 
@@ -204,17 +217,26 @@ static void remove_call(struct policy_queue *queue, struct queued_call **link)
 	loop_wake(queue->loop, queue->loop->now_ms);
 }
 
-/* The steps of a migration or a recovery rely on the news of other hosts' vports that dfwsyncd has
- * sent before them. Runs such news now, if it is deferred. */
+/* Returns the operation whose earlier calls must have run before this one, or NULL. A migration or
+ * a recovery relies on the news of other hosts' vports, and a policy on the members of its groups.
+ * Changes from the cluster log keep their order. */
+static const struct operation *prerequisite_of(const struct operation *next)
+{
+	if (next == OPERATION(link_change) || kind_of_call(next) == CALL_ROLLOUT)
+		return OPERATION(link_change);
+	if (next->link_only && (strstr(next->name, "vport") || strstr(next->name, "recovery")))
+		return OPERATION(link_remote_vports);
+	return NULL;
+}
+
+/* Runs the deferred calls of dfwsyncd on which its next one relies. */
 static void keep_link_in_order(struct policy_queue *queue, const struct operation *next)
 {
+	const struct operation *prerequisite = prerequisite_of(next);
 	struct queued_call **link = &queue->first;
 
-	if (!next->link_only || !(strstr(next->name, "vport") || strstr(next->name, "recovery")))
-		return;
-	while (*link) {
-		if ((*link)->cancelled ||
-		    (*link)->call->operation != OPERATION(link_remote_vports)) {
+	while (prerequisite && *link) {
+		if ((*link)->cancelled || (*link)->call->operation != prerequisite) {
 			link = &(*link)->next;
 			continue;
 		}

@@ -5,8 +5,7 @@
 /* The requests that bring a new policy. Each is a task of lib/sandbox.h, so dfwd serves other
  * requests while its policy is parsed and compiled. A change of vports or members makes such a
  * compile start over. Once that has happened several times, these changes are deferred until the
- * request has ended. Quarantines, blocks, rollbacks and migrations are never deferred. If these
- * go on too, dfwd finally serves nothing else during one compile, so that no apply starves. */
+ * request has ended. Quarantines, blocks, rollbacks and migrations are never deferred. */
 
 #include "api/ops/server.h"
 #include "api/ops/write_turns.h"

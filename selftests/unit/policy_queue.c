@@ -137,6 +137,11 @@ static void starve_an_apply(void)
 	}
 }
 
+static json_t *logged_change(const char *group)
+{
+	return json_pack("{s:[{s:s}]}", "groups", "group", group);
+}
+
 static void test_urgency(void)
 {
 	TEST("changes wait for a starved apply, but a quarantine and a block do not")
@@ -148,8 +153,7 @@ static void test_urgency(void)
 		submits("block", "members-add", json_pack("{s:s}", "name", POLICY_BLOCKED));
 		submits("follower", "vport-set",
 			json_pack("{s:{s:s}}", "tag_changes", POLICY_QUARANTINE, "fault"));
-		submits("cluster", "link-change",
-			json_pack("{s:[{s:s}]}", "groups", "group", "web"));
+		submits("cluster", "link-change", logged_change(POLICY_BLOCKED));
 		CHECK(streq(drain(), "qbfcavm"));
 	}
 	TEST("...nor does a migration, which still comes after the earlier news of vports")
@@ -159,6 +163,20 @@ static void test_urgency(void)
 		CHECK(!ended[0]);
 		submits("migration", "link-vport-activate", NULL);
 		CHECK(streq(drain(), "nma"));
+	}
+	TEST("members from the cluster log wait, but not beyond its next change or generation")
+	{
+		starve_an_apply();
+		submits("member", "link-change", logged_change("web"));
+		CHECK(streq(drain(), "am"));
+		starve_an_apply();
+		submits("member", "link-change", logged_change("web"));
+		submits("empty", "link-change", NULL);
+		submits("member", "link-change", logged_change("web"));
+		CHECK(streq(ended, "me"));
+		submits("flip", "link-policy-flip", NULL);
+		CHECK(streq(ended, "mem"));
+		drain();
 	}
 	TEST("a cluster's rollback cancels the running step, and another generation waits for it")
 	{
@@ -221,12 +239,12 @@ static const char *order_after_losses(int64_t pause_ms)
 
 static void test_starvation(void)
 {
-	TEST("an apply succeeds although changes that are never deferred go on")
+	TEST("urgent changes interrupt each compile of an apply, however often it starts over")
 	{
 		CHECK(submits("apply", "policy-write", NULL));
 		for (; queue.first; input++)
 			turn();
-		CHECK(streq(drain(), "a"));
+		CHECK(streq(drain(), "!"));
 	}
 	TEST("others wait for an author who keeps losing the race, but not for long")
 	{

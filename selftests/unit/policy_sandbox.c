@@ -153,11 +153,9 @@ static void test_children(void)
 		task.is_slow = true;
 		CHECK(attempt(&task, ECHO, 4) == -EBUSY);
 		task.must_finish = true;
-		for (uint32_t number = 4; number <= 6; number++)
+		for (uint32_t number = 4; number <= 12; number++)
 			CHECK(attempt(&task, ECHO, number) == -EINPROGRESS);
-		CHECK(attempt(&task, ECHO, 6) == 6 && attempt(&task, ECHO, 7) == 7);
-		task.must_finish = task.is_slow = false;
-		CHECK(attempt(&task, ECHO, 8) == -EBUSY);
+		CHECK(attempt(&task, ECHO, 12) == 12 && attempt(&task, ECHO, 13) == -EBUSY);
 		sandbox_task_free(&task);
 	}
 	TEST("a task repeats neither a refused request nor a failed one")

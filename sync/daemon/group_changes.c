@@ -382,6 +382,7 @@ static void send_changes(struct syncd *d)
 
 	take_changes(&d->log.set.changed, true, sent, &nr);
 	take_changes(&d->log.set.changed, false, sent, &nr);
+	changes->hurried = false;
 	changes->recounting = changes->recount;
 	changes->recount = false;
 	if (changes->recounting)
@@ -396,13 +397,29 @@ static void send_changes(struct syncd *d)
 	dict_clear(sent);
 }
 
+/* While dfwd compiles a policy, it may defer the pending request until a further one arrives. If a
+ * block is waiting behind that request, sends an empty one. */
+static void hurry_for_blocks(struct syncd *d)
+{
+	static const struct state_change nothing;
+	struct group_changes *changes = &d->group_changes;
+
+	dict_for_each_key (group, &d->log.set.changed)
+		if (!changes->hurried && members_are_blocks(group))
+			changes->hurried = dfwd_call(d, link_change, &nothing, NULL, NULL) == 0;
+}
+
 void group_changes_turn(struct syncd *d)
 {
 	struct group_changes *changes = &d->group_changes;
 	struct entries *set = &d->log.set;
 
-	if (dict_size(&changes->sent) || !dfwd_connected(d))
+	if (!dfwd_connected(d))
 		return;
+	if (dict_size(&changes->sent)) {
+		hurry_for_blocks(d);
+		return;
+	}
 	if (changes->repeat)
 		dict_for_each_key (group, &set->members)
 			repeat_group(d, group, time(NULL), false);

@@ -34,6 +34,7 @@ struct group_changes {
 	bool repeat;	 /* send all members again, since dfwd may have lost some */
 	bool recount;	 /* the policy has changed, so ask dfwd which groups it has now */
 	bool recounting; /* the pending request asks that */
+	bool hurried;	 /* dfwd has been told not to defer the pending request */
 	/* Corrects clock skew: `seconds` is added to the expiry of entries that the host `author`
 	 * has signed from `since` on. */
 	struct clock_skew {
