@@ -38,8 +38,6 @@ int replace_followed_files(const json_t *base, const struct policy_follow_argume
 		return r;
 	if (!instance_name_valid(arguments->name))
 		return fail(-EINVAL, "name: no follower can have it");
-	if (bundle_generation(base) != arguments->base)
-		return fail(-ESTALE, "the policy has changed meanwhile");
 	r = record_decode(policy_bundle, bundle_meant(base), &arena, &next);
 	if (r < 0)
 		return r;

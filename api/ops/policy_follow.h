@@ -31,7 +31,7 @@ OPERATION_DECLARE(follower_publish, policy_follow_arguments, policy_write_result
 OPERATION_DECLARE(follower_merge, policy_follow_arguments, policy_write_arguments);
 
 /* Sets *bundle to the files of the active policy `base`, with the follower's two files replaced.
- * Returns 0 or fail(); -ESTALE: the follower has seen another generation. */
+ * Returns 0 or fail(). */
 int replace_followed_files(const json_t *base, const struct policy_follow_arguments *arguments,
 			   json_t **bundle);
 

@@ -6,11 +6,17 @@
 #include "write_turns.h"
 
 #define LOSSES_FOR_TURN 2
+#define MAX_LOSSES	5
 #define RETURN_MS	1000  /* for each loss, the author has this long to send the change again */
 #define MAX_WAIT_MS	15000 /* below the timeout of a request to the writer */
 
+/* A user of the API appears as NAME@HOST/TOKEN, of which only the name counts. */
 static uint64_t author_hash(const char *who)
 {
+	const char *host = strrchr(who, '@');
+
+	if (host && strchr(host, '/'))
+		return hash_bytes(1, who, (size_t)(host - who));
 	return hash_bytes(0, who, strlen(who));
 }
 
@@ -36,25 +42,42 @@ void write_turns_renew(struct write_turns *turns, const char *who, int64_t now_m
 		turns->items[index].seen_ms = now_ms;
 }
 
-void write_turns_end(struct write_turns *turns, const char *who, bool stale, int64_t now_ms)
+static void count_loss(struct write_turns *turns, const char *who, int64_t now_ms)
 {
-	size_t index = find_turn(turns, who), nr_kept = 0;
+	const size_t index = find_turn(turns, who);
+	struct write_turn *turn;
+
+	if (index == WRITE_TURNS_MAX || author_hash(who) == turns->latest_author)
+		return;
+	if (index == turns->nr)
+		turns->items[turns->nr++] = (struct write_turn){.author = author_hash(who)};
+	turn = &turns->items[index];
+	if (!turn->lost_to_latest && turn->nr_lost < MAX_LOSSES)
+		turn->nr_lost++;
+	turn->lost_to_latest = true;
+	turn->seen_ms = now_ms;
+}
+
+void write_turns_end(struct write_turns *turns, const char *who, enum write_outcome outcome,
+		     int64_t now_ms)
+{
+	const size_t index = find_turn(turns, who);
+	size_t nr_kept = 0;
 
 	for (size_t i = 0; i < turns->nr; i++) {
-		const bool is_used_up = i == index && !stale;
+		const bool is_used_up = i == index && outcome != WRITE_STALE;
 
+		if (outcome == WRITE_DONE)
+			turns->items[i].lost_to_latest = false;
 		if (!is_used_up && !is_forgotten(&turns->items[i], now_ms))
 			turns->items[nr_kept++] = turns->items[i];
 	}
 	turns->nr = nr_kept;
 
-	index = find_turn(turns, who);
-	if (!stale || !who || index == WRITE_TURNS_MAX)
-		return;
-	if (index == turns->nr)
-		turns->items[turns->nr++] = (struct write_turn){.author = author_hash(who)};
-	turns->items[index].nr_lost++;
-	turns->items[index].seen_ms = now_ms;
+	if (outcome == WRITE_DONE)
+		turns->latest_author = who ? author_hash(who) : 0;
+	if (outcome == WRITE_STALE && who)
+		count_loss(turns, who, now_ms);
 }
 
 bool write_turns_must_wait(const struct write_turns *turns, const char *who, int64_t arrived_ms,

@@ -101,6 +101,7 @@ static int apply_policy(const struct dfwd_request *request, struct arena *arena,
 	if (r < 0)
 		return r;
 
+	d->policy_queue.outcome = WRITE_DONE;
 	written->generation = applied.generation;
 	written->changed = SOME_BOOLEAN(true);
 	written->took_us = arena_new(arena, struct apply_times, 1);
@@ -137,7 +138,7 @@ static int write_policy(const struct dfwd_request *request, struct arena *arena,
 	if (arguments->base.set && arguments->base.value != active) {
 		result->written.generation = active;
 		result->stale = true;
-		request->d->policy_queue.was_stale = true;
+		request->d->policy_queue.outcome = WRITE_STALE;
 		return 0;
 	}
 	/* A confirmation that comes after its deadline must not bring the policy back. */
@@ -150,7 +151,9 @@ static int write_policy(const struct dfwd_request *request, struct arena *arena,
 }
 DFWD_SERVES(policy_write, write_policy);
 
-/* Replaces the files of a follower (dfw-follow), which may not send a whole policy. */
+/* Replaces the files of a follower (dfw-follow), which may not send a whole policy. If the follower
+ * has seen another generation, the result has no `base_object`. The daemon that numbers the
+ * generations refuses it as stale, and counts the loss towards the follower's turn. */
 static int merge_followed_files(const struct dfwd_request *request, struct arena *arena,
 				const struct policy_follow_arguments *arguments,
 				struct policy_write_arguments *whole)
@@ -168,10 +171,11 @@ static int merge_followed_files(const struct dfwd_request *request, struct arena
 		.force = SOME_BOOLEAN(true),
 		.cause = arena_printf(arena, "follow %s", arguments->name),
 		.who = request->reply->call->request->by,
-		.base = SOME_I64(bundle_generation(base)),
-		.base_object = arena_strdup(arena, json_text_or(base, "object", "")),
+		.base = SOME_I64(arguments->base),
 		.by_follower = true,
 	};
+	if (arguments->base == bundle_generation(base))
+		whole->base_object = arena_strdup(arena, json_text_or(base, "object", ""));
 	return record_decode(policy_bundle, bundle, arena, &whole->bundle);
 }
 DFWD_SERVES(follower_merge, merge_followed_files);
@@ -187,6 +191,10 @@ static int write_followed_files(const struct dfwd_request *request, struct arena
 		r = merge_followed_files(request, arena, arguments, &whole);
 	if (r < 0)
 		return r;
+	if (!whole.base_object) {
+		request->d->policy_queue.outcome = WRITE_STALE;
+		return fail(-ESTALE, "the policy has changed meanwhile");
+	}
 	return apply_policy(request, arena, &whole, written);
 }
 DFWD_SERVES(follower_write, write_followed_files);

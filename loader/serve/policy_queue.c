@@ -40,7 +40,7 @@ struct queued_call {
 	struct queued_call *next;
 	enum call_kind kind;
 	const char *user;   /* of the API; NULL for root, a follower and dfwsyncd */
-	const char *author; /* of a policy-write, for write_turns.h; otherwise NULL */
+	const char *author; /* of a new generation, for write_turns.h; otherwise NULL */
 	bool cancelled;
 	uint64_t arrived_ns;
 	struct control_call *call;
@@ -269,6 +269,8 @@ static void append_call(struct policy_queue *queue, struct control_call *call, e
 	queued->user = user_of_call(&queued->arena, call);
 	if (call->operation == OPERATION(policy_write))
 		queued->author = json_text(queued->request.arguments, "who");
+	if (call->operation == OPERATION(follower_write))
+		queued->author = json_text(queued->request.arguments, "name");
 	if (kind != CALL_DEFERRED)
 		queue->nr++;
 }
@@ -344,14 +346,14 @@ static bool advance_call(struct policy_queue *queue, struct queued_call *queued)
 	if (call_is_rollback(queue, queued->call))
 		sandbox_task_commit();
 	queue->waited_ns = monotonic_ns() - queued->arrived_ns;
-	queue->was_stale = false;
+	queue->outcome = WRITE_UNCHANGED;
 	queue->attempt(queued->call);
 	queue->waited_ns = 0;
 	sandbox_task_leave();
 	if (task->awaited)
 		return false;
 	keep_for_next_step(queue, task, operation);
-	write_turns_end(&queue->turns, queued->author, queue->was_stale, queue->loop->now_ms);
+	write_turns_end(&queue->turns, queued->author, queue->outcome, queue->loop->now_ms);
 	return true;
 }
 

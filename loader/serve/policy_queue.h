@@ -26,7 +26,7 @@ struct policy_queue {
 	 * continues this task, so it compiles again only if the input has changed. */
 	struct sandbox_task rollout;
 	uint64_t rollout_expires_ns;
-	bool was_stale; /* set by an attempt whose policy was made from an outdated generation */
+	enum write_outcome outcome; /* set by an attempt to write a generation */
 	struct write_turns turns;
 };
 

@@ -2,7 +2,6 @@
 /* The order in which dfwd's queue of policy requests runs its calls, with real sandboxes. */
 #include <sys/eventfd.h>
 
-#include "api/ops/policy_follow.h"
 #include "check.h"
 #include "clock.h"
 #include "loader/change/policies.h"
@@ -13,6 +12,7 @@ static struct arena arena;
 static struct policy_queue queue;
 static uint32_t input;	     /* of each compile; all other calls change it */
 static uint64_t compiled_ns; /* when a sandbox has made the latest reply */
+static bool was_attempted;
 static char ended[256];	     /* the first letter of each ended call's user; '!' for a failure */
 
 static void code_input(struct codec *codec, void *data)
@@ -40,11 +40,12 @@ static void attempt(struct control_call *call)
 						.data = &input};
 	int r = 0;
 
+	was_attempted = true;
 	if (strstr(call->operation->name, "policy"))
 		r = sandbox_run(&request, NULL);
 	else
 		input++;
-	queue.was_stale = json_object_get(call->request->arguments, "base");
+	queue.outcome = (enum write_outcome)json_number(call->request->arguments, "outcome");
 	if (r == 0)
 		control_done(call, NULL);
 	else if (r != -EINPROGRESS)
@@ -220,20 +221,32 @@ static void test_rollout(void)
 	}
 }
 
-/* Ann's write is stale twice. Returns the order of the next two writes, of which hers is later. */
-static const char *order_after_losses(int64_t pause_ms)
+static void submit_write(const char *author, enum write_outcome outcome)
+{
+	const char *operation = streq(author, "follower") ? "follower-write" : "policy-write";
+
+	submits(author, operation,
+		json_pack("{s:s, s:s, s:i}", "who", author, "name", author, "outcome", outcome));
+}
+
+/* One author loses twice. Returns the order of the next two writes, of which the loser's is sent
+ * later. */
+static const char *order_after_losses(const char *loser, const char *winner, int64_t pause_ms)
 {
 	queue.loop->now_ms = (int64_t)(monotonic_ns() / 1000000);
-	for (int i = 0; i < 2; i++)
-		submits("ann@h1/1", "policy-write",
-			json_pack("{s:s, s:i}", "who", "ann", "base", 1));
-	drain();
+	for (int i = 0; i < 2; i++) {
+		submit_write(winner, WRITE_DONE);
+		drain();
+		submit_write(loser, WRITE_STALE);
+		drain();
+	}
 	queue.loop->now_ms += pause_ms;
-	submits("follower", OPERATION(follower_write)->name, NULL);
+	was_attempted = false;
+	submit_write(winner, WRITE_DONE);
 	do
 		turn();
-	while (queue.first && pause_ms);
-	submits("ann@h1/1", "policy-write", json_pack("{s:s}", "who", "ann"));
+	while (queue.first && was_attempted);
+	submit_write(loser, WRITE_DONE);
 	return drain();
 }
 
@@ -248,8 +261,9 @@ static void test_starvation(void)
 	}
 	TEST("others wait for an author who keeps losing the race, but not for long")
 	{
-		CHECK(streq(order_after_losses(0), "af"));
-		CHECK(streq(order_after_losses(3000), "fa"));
+		CHECK(streq(order_after_losses("ann", "follower", 0), "af"));
+		CHECK(streq(order_after_losses("follower", "ann", 0), "fa"));
+		CHECK(streq(order_after_losses("ann", "follower", 3000), "fa"));
 	}
 }
 

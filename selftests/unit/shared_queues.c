@@ -71,21 +71,45 @@ static void test_turns(void)
 	{
 		struct write_turns turns = {};
 
-		write_turns_end(&turns, "ann", true, 0);
-		write_turns_end(&turns, "bob", true, 0);
-		CHECK(!write_turns_must_wait(&turns, "eve", 0, 0));
-		write_turns_end(&turns, "bob", true, 0);
-		write_turns_end(&turns, "ann", true, 0);
+		for (int i = 0; i < 2; i++) {
+			CHECK(!write_turns_must_wait(&turns, "eve", 0, 0));
+			write_turns_end(&turns, "eve", WRITE_DONE, 0);
+			write_turns_end(&turns, "ann", WRITE_STALE, 0);
+			write_turns_end(&turns, "bob", WRITE_STALE, 0);
+		}
 		CHECK(!write_turns_must_wait(&turns, "ann", 0, 0));
 		CHECK(write_turns_must_wait(&turns, "bob", 0, 0));
-		write_turns_end(&turns, "ann", false, 0);
+		write_turns_end(&turns, "ann", WRITE_DONE, 0);
 		CHECK(!write_turns_must_wait(&turns, "bob", 0, 0));
 		CHECK(write_turns_must_wait(&turns, "ann", 0, 0));
 		write_turns_renew(&turns, "bob", 15000);
 		CHECK(write_turns_must_wait(&turns, NULL, 15000, 15000));
 		CHECK(!write_turns_must_wait(&turns, NULL, 0, 15000));
-		write_turns_end(&turns, "bob", false, 15000);
+		write_turns_end(&turns, "bob", WRITE_DONE, 15000);
 		CHECK(!write_turns_must_wait(&turns, "eve", 15000, 15000));
+	}
+	TEST("many changes at once earn no turn, even with several tokens")
+	{
+		struct write_turns turns = {};
+
+		write_turns_end(&turns, "eve@h1/1", WRITE_DONE, 0);
+		for (int i = 0; i < 7; i++)
+			write_turns_end(&turns, "eve@h2/2", WRITE_STALE, 0);
+		write_turns_end(&turns, "ann", WRITE_DONE, 0);
+		for (int i = 0; i < 7; i++)
+			write_turns_end(&turns, "eve@h2/2", WRITE_STALE, 0);
+		CHECK(!write_turns_must_wait(&turns, "ann", 0, 0));
+	}
+	TEST("nobody waits more than five seconds for an author who does not return")
+	{
+		struct write_turns turns = {};
+
+		for (int i = 0; i < 10; i++) {
+			write_turns_end(&turns, "ann", WRITE_DONE, 0);
+			write_turns_end(&turns, "eve", WRITE_STALE, 0);
+		}
+		CHECK(write_turns_must_wait(&turns, "ann", 0, 4999));
+		CHECK(!write_turns_must_wait(&turns, "ann", 0, 5000));
 	}
 }
 

@@ -495,7 +495,7 @@ struct apply {
 		APPLY_READY,
 		APPLY_ENDED,
 	} state;
-	bool was_stale;
+	enum write_outcome outcome;
 	int64_t arrived_ms;
 	int64_t again_ms;
 	int64_t learn_ms; /* until then it waits for the cluster log of other hosts */
@@ -510,8 +510,6 @@ static void apply_fail(struct apply *apply, int r)
 	apply->state = APPLY_ENDED;
 }
 
-enum write_outcome { WRITE_DONE, WRITE_UNCHANGED, WRITE_STALE };
-
 /* Answers the call once this host has the generation. */
 static void apply_end(struct apply *apply, uint32_t generation, enum write_outcome outcome)
 {
@@ -524,6 +522,7 @@ static void apply_end(struct apply *apply, uint32_t generation, enum write_outco
 	int r = generations_await(apply->d, apply->call, TIMEOUT_MS, result);
 
 	apply->state = APPLY_ENDED;
+	apply->outcome = outcome;
 	if (r < 0)
 		apply_fail(apply, r);
 }
@@ -710,11 +709,11 @@ static int write_generation(struct apply *apply, const struct generation *active
 	return r;
 }
 
-/* Returns the author as write_turns.h wants it. */
+/* Returns the author as write_turns.h wants it. The followers of one platform are one author. */
 static const char *author_of_apply(const struct apply *apply)
 {
 	if (json_is_true(json_object_get(apply->request, "by_follower")))
-		return NULL;
+		return json_text(apply->request, "cause");
 	return json_text(apply->request, "who");
 }
 
@@ -751,7 +750,6 @@ static void commit(struct apply *apply)
 	}
 	sync_policy_manifest(d->cluster.sync, &manifest, &writer);
 	if (is_stale(apply, &manifest.active)) {
-		apply->was_stale = true;
 		apply_end(apply, manifest.active.number, WRITE_STALE);
 		return;
 	}
@@ -872,7 +870,7 @@ static void turn_applies(struct syncd *d)
 			at = &apply->next_apply;
 			continue;
 		}
-		write_turns_end(turns, author_of_apply(apply), apply->was_stale, d->loop.now_ms);
+		write_turns_end(turns, author_of_apply(apply), apply->outcome, d->loop.now_ms);
 		*at = apply->next_apply;
 		json_decref(apply->object);
 		json_decref(apply->request);
