@@ -160,6 +160,9 @@ static int add_tiers(const char *instance, struct arena *arena, const struct pol
 	_cleanup_(members_close) struct group_members members = {};
 	_cleanup_(db_close) struct db *db = NULL;
 	LIST_OF(const struct tier *) tiers = {};
+	struct quota_amounts share;
+	uint64_t assured_classes;
+	int64_t nr_vports = 0;
 	int r;
 
 	list_for_each (tier, &policy->tiers)
@@ -170,22 +173,25 @@ static int add_tiers(const char *instance, struct arena *arena, const struct pol
 	r = store_open_vports(instance, &db);
 	if (db)
 		r = saved_members_read(db, &members);
+	if (r >= 0)
+		r = store_count_vports(db, &nr_vports);
 	if (r < 0)
 		return fail(-EIO, "cannot read vports and groups: %s", strerror(-r));
+	share = quota_tier_share(policy, (size_t)nr_vports);
+	assured_classes = quota_assured_classes(policy, (size_t)nr_vports);
 	list_for_each (tier, &tiers) {
 		const struct quota_state state = {.policy = policy, .db = db, .members = &members};
 		const char *name = arena_strdup(arena, (*tier)->name);
-		struct quota_amounts share, use;
+		struct quota_amounts use;
 
-		r = quota_read_share(&state, &share);
-		if (r < 0)
-			return r;
 		r = quota_of_tier(&state, *tier, quota_whole_limits(), &use);
 		if (r < 0)
 			return r;
 		for (enum quota_resource i = 0; i < QUOTA_RESOURCES; i++)
 			*list_push(arena, result) = (struct quota_use){name, quota_limits[i].name,
 								       use.of[i], share.of[i]};
+		*list_push(arena, result) = (struct quota_use){
+			name, "assured-classes", use.of[QUOTA_CLASSES], assured_classes};
 	}
 	return 0;
 }

@@ -21,6 +21,7 @@
 #include "log.h"
 #include "hash.h"
 #include "policies.h"
+#include "policy/compile/shares.h"
 #include "policy/language/model.h"
 #include "api/pins/view_pins.h"
 #include "vport_editor.h"
@@ -178,18 +179,29 @@ static uint64_t texts_hash(const json_t *bundle)
 	return hash ? hash : 1;
 }
 
-static struct edited_tier edited_tier_of(const json_t *bundle)
+/* Returns who is refused if the bundle leaves the host too little room for classes. That is nobody
+ * for an operator, or for an editor within the assured share. A follower counts as a tier without
+ * classes: it may use the reserve, but not crowd a tier out. */
+static struct edited_tier liable_for_classes(const json_t *bundle, const struct policy *policy,
+					     const struct compiled *compiled)
 {
-	return (struct edited_tier){json_text(bundle, "editor_tier"),
-				    (uint64_t)json_number(bundle, "editor_classes")};
+	const uint64_t nr_classes = (uint64_t)json_number(bundle, "editor_classes");
+
+	if (json_is_true(json_object_get(bundle, "by_follower")) && compiled->closed.nr)
+		return (struct edited_tier){.name = json_text_or(bundle, "cause", "follow")};
+	if (!policy || nr_classes <= quota_assured_classes(policy, compiled->nr_vports))
+		return (struct edited_tier){};
+	return (struct edited_tier){json_text(bundle, "editor_tier"), nr_classes};
 }
 
 /* Refuses tables that close a tenant's tier, unless the active policy closes it as well, now or
- * when its timed rules begin. Such a tier must not hold up the changes of others. An editor is
- * also refused before the classes of all tenants reach their limit. */
+ * when its timed rules begin. Such a tier must not hold up the changes of others. A large tier's
+ * editor is also refused before the classes of all tenants reach their limit. `bundle` tells who
+ * the author is; NULL stands for an operator. */
 static int refuse_closing(struct realised *realised, const struct compiled *compiled,
-			  struct edited_tier edited, struct policy_errors *errors)
+			  const json_t *bundle, struct policy_errors *errors)
 {
+	const struct edited_tier edited = liable_for_classes(bundle, realised->policy, compiled);
 	const bool may_crowd = edited.name && compiled_is_crowded(compiled);
 	_cleanup_(policy_errors_free) struct policy_errors ignored = {};
 	_cleanup_free_ struct policy_vport *vports = NULL;
@@ -215,7 +227,7 @@ static int refuse_closing(struct realised *realised, const struct compiled *comp
 
 /* Like policies_admit(). With `may_close`, it admits a policy that closes a tenant's tier. */
 static int admit_timed_rules(struct realised *realised, struct policy *policy, bool may_close,
-			     struct edited_tier edited, struct policy_errors *errors)
+			     const json_t *bundle, struct policy_errors *errors)
 {
 	_cleanup_free_ struct policy_member *members = NULL;
 	_cleanup_free_ struct policy_vport *vports = NULL;
@@ -235,7 +247,7 @@ static int admit_timed_rules(struct realised *realised, struct policy *policy, b
 	r = policy_admit(policy, vports, nr_vports, members, nr_members, &realised->lists.list,
 			 &compiled, errors);
 	if (r == 0 && !may_close)
-		r = refuse_closing(realised, compiled, edited, errors);
+		r = refuse_closing(realised, compiled, bundle, errors);
 	compiled_free(compiled);
 	policy_set_time(policy, &host_zones, 0, time(NULL));
 	return r;
@@ -243,7 +255,7 @@ static int admit_timed_rules(struct realised *realised, struct policy *policy, b
 
 int policies_admit(struct realised *realised, struct policy *policy, struct policy_errors *errors)
 {
-	return admit_timed_rules(realised, policy, false, (struct edited_tier){}, errors);
+	return admit_timed_rules(realised, policy, false, NULL, errors);
 }
 
 /* Compiles a generation for all vports, with the timed rules that apply now. */
@@ -275,14 +287,12 @@ int policies_apply(struct policies *policies, const json_t *given, const char *c
 	r = settle_starts(policies, bundle, cause, policy);
 	durations_select(&policies->durations, policies->instance, policy);
 	if (r == 0 && !cause_is_rollback(cause))
-		r = admit_timed_rules(policies->realised, policy, false, edited_tier_of(bundle),
-				      errors);
+		r = admit_timed_rules(policies->realised, policy, false, bundle, errors);
 	if (r == 0)
 		r = prepare_generation(policies->realised, policy, number, cause, &revision,
 				       errors);
 	if (r == 0 && !cause_is_rollback(cause))
-		r = refuse_closing(policies->realised, revision_tables(revision),
-				   edited_tier_of(bundle), errors);
+		r = refuse_closing(policies->realised, revision_tables(revision), bundle, errors);
 	if (r == 0)
 		r = sandbox_task_commit();
 	if (r == 0)
@@ -360,13 +370,12 @@ static int check_generation(struct policies *policies, json_t *bundle, struct po
 	if (!is_decided)
 		r = settle_starts(policies, bundle, json_text(bundle, "cause"), policy);
 	if (r == 0 && !rolls_back)
-		r = admit_timed_rules(realised, policy, is_decided, edited_tier_of(bundle), errors);
+		r = admit_timed_rules(realised, policy, is_decided, bundle, errors);
 	if (r == 0)
 		r = prepare_generation(realised, policy, 0, json_text(bundle, "cause"), &revision,
 				       errors);
 	if (r == 0 && !rolls_back && !is_decided)
-		r = refuse_closing(realised, revision_tables(revision), edited_tier_of(bundle),
-				   errors);
+		r = refuse_closing(realised, revision_tables(revision), bundle, errors);
 	leave_out_again(realised);
 	return r;
 }

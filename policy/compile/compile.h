@@ -289,6 +289,7 @@ int check_field_limit(struct compiler *compiler);
 struct class_limit {
 	uint64_t nr_classes; /* in the last run */
 	uint64_t nr_allowed;
+	uint64_t nr_assured; /* a tier with no more than these stays open */
 	uint64_t *of_tier; /* by index: a closable tier's classes. malloc'd; NULL until measured */
 };
 

@@ -6,7 +6,7 @@
  *
  * Invariant: a tier is closed only if it exceeds a limit by itself, or together with the other
  * rules of one of its vports. The rules of other vports close it only if the host has too many
- * classes, and no open tier has more of them.
+ * classes, the tier has more than quota_assured_classes(), and no open tier has more than it.
  */
 #include <errno.h>
 
@@ -314,10 +314,6 @@ int check_field_limit(struct compiler *compiler)
 
 /* ---- The classes of all tenants -------------------------------------------------------------- */
 
-/* With the rows themselves and the encoded reply, this fits into a sandbox's default memory. */
-#define MAX_CLASS_BYTES (256ULL << 20)
-#define ASSURED_CLASSES 64 /* a tier with no more than these is never closed for them */
-
 int check_class_limit(struct compiler *compiler)
 {
 	struct compiled *out = compiler->out;
@@ -333,6 +329,7 @@ int check_class_limit(struct compiler *compiler)
 		return 0;
 	limit->nr_classes =
 		compiler->addresses.classes.nr + out->nr_l4_classes + out->nr_source_classes;
+	limit->nr_assured = quota_assured_classes(compiler->policy, out->nr_vports);
 	limit->nr_allowed = limit->nr_classes * MAX_CLASS_BYTES / bytes;
 	return -E2BIG;
 }
@@ -357,7 +354,7 @@ bool close_for_classes(const struct compiler *plan)
 	uint64_t nr_closable = 0, nr_freed = 0;
 
 	for (size_t i = 0; i < plan->policy->tiers.nr; i++)
-		if (limit->of_tier[i] > ASSURED_CLASSES)
+		if (limit->of_tier[i] > limit->nr_assured)
 			nr_closable += limit->of_tier[i];
 	if (nr_closable <= limit->nr_classes / 4)
 		return false;
@@ -380,16 +377,6 @@ bool compiled_is_crowded(const struct compiled *compiled)
 	return compiled->class_bytes > MAX_CLASS_BYTES / 4 * 3;
 }
 
-/* Returns the classes that each tenant may have on a crowded host. Together these add an eighth to
- * the host's classes, which leaves the operator more than an eighth of the limit. */
-static uint64_t reserved_classes(const struct compiled *compiled, const struct policy *policy)
-{
-	const uint64_t nr_classes = (uint64_t)compiled->nr_address_classes +
-				    compiled->nr_l4_classes + compiled->nr_source_classes;
-
-	return MAX(nr_classes / 8 / MAX(policy->tiers.nr, (size_t)1), (uint64_t)ASSURED_CLASSES);
-}
-
 int compiled_refuse_crowding(const struct compiled *compiled, const struct compiled *before,
 			     const struct policy *policy, struct edited_tier edited,
 			     struct policy_errors *errors)
@@ -397,7 +384,8 @@ int compiled_refuse_crowding(const struct compiled *compiled, const struct compi
 	const char *reason = "the host has no room for more of its classes (limit classes)";
 	const bool reopens_tier = compiled->closed.nr < before->closed.nr;
 	const bool grows = compiled->class_bytes > before->class_bytes && !reopens_tier;
-	const bool is_large = edited.nr_classes > reserved_classes(compiled, policy);
+	const bool is_large =
+		edited.nr_classes > quota_assured_classes(policy, compiled->nr_vports);
 
 	list_for_each (tier, &compiled->closed)
 		if (tier->is_crowded_out && !closed_tiers_have(&before->closed, tier->name))

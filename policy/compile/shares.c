@@ -15,6 +15,12 @@
 #define MAX_ROWS    (4 * MI) /* that one tier adds to the rule sets of a host */
 #define MIN_CLASSES (4 * KI)
 
+#define MIN_ASSURED_CLASSES 64
+#define FEW_VPORTS	    64 /* fewer vports give no larger share */
+/* The most that a class adds to a rule set: a row in each dimension of addresses, and a quarter
+ * more as spare capacity. */
+#define CLASS_BYTES (DFW_DIM_L4 * sizeof(struct dfw_row_ref) * 5 / 4)
+
 /* A platform's object includes the provider's address sets that it uses, and the addresses of all
  * pods that it selects. So it may have more text and members than an editor. */
 const struct quota_limit quota_limits[QUOTA_RESOURCES] = {
@@ -54,9 +60,14 @@ struct quota_amounts quota_whole_limits(void)
 	return limits;
 }
 
+static uint64_t platform_part(uint64_t limit)
+{
+	return limit / 4 * 3;
+}
+
 uint64_t quota_platform_pool(enum quota_resource resource)
 {
-	return quota_limits[resource].limit / 4 * 3;
+	return platform_part(quota_limits[resource].limit);
 }
 
 struct quota_amounts quota_object_share(void)
@@ -79,9 +90,10 @@ static uint64_t affordable_classes(size_t nr_vports)
 	return classes;
 }
 
-struct quota_amounts quota_tier_share(const struct policy *policy, size_t nr_vports)
+/* Returns each tenant's tier's equal part of a pooled limit. */
+static uint64_t part_of_pool(const struct policy *policy, uint64_t limit)
 {
-	struct quota_amounts share;
+	uint64_t pool = limit / 8 * 7;
 	bool has_platform = false;
 	size_t nr_tenants = 0;
 
@@ -91,17 +103,37 @@ struct quota_amounts quota_tier_share(const struct policy *policy, size_t nr_vpo
 		else if (tier_is_tenant(*tier))
 			nr_tenants++;
 	}
-	for (enum quota_resource i = 0; i < QUOTA_RESOURCES; i++) {
-		uint64_t pool = quota_limits[i].limit / 8 * 7;
+	if (nr_tenants == 0)
+		return limit;
+	if (has_platform)
+		pool -= platform_part(limit);
+	return pool / nr_tenants;
+}
 
-		if (has_platform)
-			pool -= quota_platform_pool(i);
+struct quota_amounts quota_tier_share(const struct policy *policy, size_t nr_vports)
+{
+	struct quota_amounts share;
+
+	for (enum quota_resource i = 0; i < QUOTA_RESOURCES; i++) {
 		share.of[i] = quota_limits[i].share;
-		if (quota_limits[i].pooled && nr_tenants > 0)
-			share.of[i] = MIN(share.of[i], pool / nr_tenants);
+		if (quota_limits[i].pooled)
+			share.of[i] = MIN(share.of[i], part_of_pool(policy, quota_limits[i].limit));
 	}
 	share.of[QUOTA_CLASSES] = MIN(share.of[QUOTA_CLASSES], affordable_classes(nr_vports));
 	return share;
+}
+
+/* Tenants decide which vports share a rule set, so this assumes that none do. It goes by halves, so
+ * that it seldom changes, and tells a tenant little about the others. */
+uint64_t quota_assured_classes(const struct policy *policy, size_t nr_vports)
+{
+	const uint64_t nr_rulesets = DFW_DIRECTIONS * MAX(nr_vports, (size_t)FEW_VPORTS);
+	const uint64_t bytes = part_of_pool(policy, MAX_CLASS_BYTES);
+	uint64_t classes = quota_limits[QUOTA_CLASSES].share;
+
+	while (classes > MIN_ASSURED_CLASSES && classes * nr_rulesets * CLASS_BYTES > bytes)
+		classes /= 2;
+	return classes;
 }
 
 enum quota_resource quota_excess(const struct quota_amounts *use,

@@ -19,10 +19,18 @@ extern const struct quota_limit quota_limits[QUOTA_RESOURCES];
 
 #define QUOTA_TEXT_LEN 160
 
+/* What the classes of all tenants may take in the rule sets of a host. With the rows themselves and
+ * the encoded reply, this fits into a sandbox's default memory. */
+#define MAX_CLASS_BYTES (256ULL << 20)
+
 /* Returns the limits themselves. */
 struct quota_amounts quota_whole_limits(void);
 /* Returns the share of each tenant's tier in this policy, with so many vports on all hosts. */
 struct quota_amounts quota_tier_share(const struct policy *policy, size_t nr_vports);
+/* Returns each tier's share of MAX_CLASS_BYTES, in classes, on a host with so many vports. A tier
+ * within it is neither closed nor refused for that limit. More vports never raise the result, so
+ * that for all vports of a cluster holds on each host. */
+uint64_t quota_assured_classes(const struct policy *policy, size_t nr_vports);
 /* Returns the share of one object of a followed platform. */
 struct quota_amounts quota_object_share(void);
 /* Returns how much all objects of a followed platform may use together. */

@@ -26,6 +26,24 @@ site() {
     echo "}"
     tier ace "$2" && tier bee "$3" && tier cab "$4"
 }
+# follows NUMBER [BASE]: a follower writes a tier with so many classes, by the request in FOLLOW
+FOLLOW=(follow-socket/dfwd.sock follower-write)
+follows() {
+    tier fed "$1" | sed '1s/tenant=fed/tenant=cab/' | /usr/bin/python3 -c '
+import ctypes, json, sys
+AF_SP, NN_REQ = 1, 48
+nn = ctypes.CDLL("libnanomsg.so.5")
+socket, reply = nn.nn_socket(AF_SP, NN_REQ), ctypes.create_string_buffer(65536)
+files = {"name": "fed", "text": sys.stdin.read(), "last_text": "", "base": int(sys.argv[3])}
+request = json.dumps({"command": sys.argv[2], "arguments": files}).encode()
+nn.nn_connect(socket, sys.argv[1].encode())
+nn.nn_send(socket, request, len(request), 0)
+nn.nn_recv(socket, reply, len(reply), 0)
+print(reply.value.decode())' "ipc:///run/dfw/${HOST_INSTANCE[a]}/${FOLLOW[0]}" "${FOLLOW[1]}" \
+        "${2:-$(generation_of a)}" >"$TMP/out"
+    jq -e '.status == 0 and (.result.stale | not)' "$TMP/out" >/dev/null ||
+        because "$(cat "$TMP/out")"
+}
 begin() {
     local name n=0
     cluster_hosts a && host_rise a && site 0 0 0 0 | apply_on a &&
@@ -66,16 +84,17 @@ keep_writing() {
         EXEC='' ctl_on a rule add --tier infra "w$n: drop in service tcp $n" || return
     done
 }
+# beside_writes COMMAND..
 beside_writes() {
     local status=0
     rm -f "$TMP/enough"
     site 0 0 0 0 | apply_on a && background writes keep_writing &&
-        until_true 60 test -s "$TMP/writes" && edits ace 8000 || status=1
+        until_true 60 test -s "$TMP/writes" && "$@" || status=1
     touch "$TMP/enough"
     wait "$LAST" || because "$(tail -n 1 "$TMP/writes")" || status=1
     return $status
 }
-it "a slow apply succeeds while another author writes all the time" beside_writes
+it "a slow apply succeeds while another author writes all the time" beside_writes edits ace 8000
 
 # ---- classes -------------------------------------------------------------------------------------
 
@@ -100,9 +119,44 @@ it "the operator's apply beyond the limit succeeds, and closes only the largest"
 reopens() { edits ace 10 && pings "$WIRE" "${VM_IP[1]}"; }
 it "its editor opens it again by using less" reopens
 
+is_assured() { as cab -j quota | jq -e 'any(.limit == "assured-classes" and .share == 4096)'; }
+it "an editor sees how many classes it is assured of" is_assured
+fill() { site 90 17500 16500 0 | apply_on a && not grep closed "$TMP/out"; }
+must "two tiers above that leave the host almost no room" fill
+claims_share() {
+    not edits cab 4200 && edits cab 4000 && pings "$WIRE" "${VM_IP[3]}" &&
+        no_ping "$WIRE" "${VM_IP[1]}"
+}
+it "a third still gets its assured classes, at the cost of the largest" claims_share
+spares_assured() {
+    local unconfine='1s/applied.*/{/; /^r/s/$/ applied-to vport v1/'
+    { site 90 4000 4000 4000 && tier dad 26000 | sed "$unconfine"; } |
+        apply_on a && not grep closed "$TMP/out" && pings "$WIRE" "${VM_IP[3]}"
+}
+it "no tier within its assured classes is closed, although the host is beyond the limit" \
+    spares_assured
+
+# ---- followers -----------------------------------------------------------------------------------
+
+refuses_follower() {
+    fill && not follows 4000 && grep -q "limit classes" "$TMP/out" && follows 10 &&
+        pings "$WIRE" "${VM_IP[1]}"
+}
+it "a follower's policy is refused if it would close a tier" refuses_follower
+follows_slowly() {
+    local base
+    for _ in {1..10}; do
+        base=$(generation_of a) && sleep 1 && follows 1 "$base" && return
+    done
+}
+it "a slow follower gets a turn" beside_writes follows_slowly
+
 # ---- in a cluster --------------------------------------------------------------------------------
 
 must "the host is crowded again" crowd
 must "...and founds a cluster" cluster_init a
 it "the large tenant is refused there, too" until_true 180 is_refused
-it "...and the slow apply succeeds" beside_writes
+it "...and the slow apply succeeds" beside_writes edits ace 8000
+FOLLOW=(sync-follower.sock follower-publish)
+it "...and so does the slow follower" beside_writes follows_slowly
+it "...but not with an old generation" not follows 2 1

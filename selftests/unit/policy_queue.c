@@ -13,7 +13,7 @@ static struct policy_queue queue;
 static uint32_t input;	     /* of each compile; all other calls change it */
 static uint64_t compiled_ns; /* when a sandbox has made the latest reply */
 static bool was_attempted;
-static char ended[256];	     /* the first letter of each ended call's user; '!' for a failure */
+static char ended[256]; /* the first letter of each ended call's user; '!' for a failure */
 
 static void code_input(struct codec *codec, void *data)
 {

@@ -444,6 +444,7 @@ static void test_many_vports(void)
 					i, i)));
 		CHECK(!editor_applies("acme", "", rules) && acme_exceeds("classes"));
 		CHECK(shows("quota acme", " classes* 4096*field-classes"));
+		CHECK(shows("quota acme", "assured-classes* 2048"));
 	}
 }
 
