@@ -643,7 +643,7 @@ static bool is_stale(const struct apply *apply, const struct generation *active)
 	if (!json_object_get(apply->request, "base"))
 		return false;
 	if (!active->number)
-		return json_number(apply->request, "base") != apply->d->generations.dfwd_generation;
+		return json_number(apply->request, "base") != apply->checked;
 	if (overtakes_rollout(apply))
 		return false;
 	return strcmp(json_text_or(apply->request, "base_object", ""),
