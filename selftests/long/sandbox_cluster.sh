@@ -85,27 +85,30 @@ beside_changes() {
 }
 it "a large policy becomes active while the vports change all the time" beside_changes
 
-# Adds members while the writer's compiler is stopped, until dfwd defers one. $HELD stays stopped.
+# Adds members on a while the compiler of b is stopped, until b defers one. $HELD stays stopped.
 starve_by_members() {
-    for ((n = 0; ; n++)); do
+    for ((n = 1; ; n++)); do
         kill -0 "$APPLY" || because "no member was deferred: $(cat "$TMP/large")" || return 1
         nap 0.02
-        HELD=$(pgrep -n -r R -P "${DFWD_PIDS[a]}" -x dfw-sandbox) && kill -STOP "$HELD" || continue
+        HELD=$(pgrep -n -r R -P "${DFWD_PIDS[b]}" -x dfw-sandbox) && kill -STOP "$HELD" || continue
         on a timeout 5 "$DFWCTL" -i "${HOST_INSTANCE[a]}" group add guests \
             "2001:db8:$n::/48" >/dev/null || return 0
-        kill -CONT "$HELD"
+        kill -CONT "$HELD" 2>/dev/null
     done
 }
+# If either had waited, the stopped compiler would have reached its time limit.
 overtakes_members() {
     local status=0 guests=$'group guests { }\nguests: drop in from guests'
     apply_on a --wait 120 <<<"$guests" && sed -i '$d' "$TMP/large.dfw" &&
         printf '%s\n' "$guests" "large: allow in" >>"$TMP/large.dfw" || return 1
-    background large ctl_on a policy apply "$TMP/large.dfw"
+    background large ctl_on a policy apply "$TMP/large.dfw" --wait 120
     APPLY=$LAST
-    starve_by_members && ctl_on a quarantine vm1 && ctl_on a block 192.0.2.77 &&
-        kill -0 "$HELD" || status=1
+    renice -20 $$ >/dev/null
+    starve_by_members && ctl_on a quarantine vm2 && ctl_on a block --everywhere 192.0.2.77 &&
+        ctl_on b -j status --local | jq -e '.sandbox_failures | add == 0' || status=1
     kill -CONT "$HELD"
-    ctl_on a unquarantine vm1 && until_true 120 decides /large && return $status
+    renice 0 $$ >/dev/null
+    ctl_on a unquarantine vm2 && until_true 120 decides /large && return $status
 }
 it "members wait for a starved apply, but a quarantine and a block behind them do not" \
     overtakes_members

@@ -119,7 +119,9 @@ it "the operator's apply beyond the limit succeeds, and closes only the largest"
 reopens() { edits ace 10 && pings "$WIRE" "${VM_IP[1]}"; }
 it "its editor opens it again by using less" reopens
 
-is_assured() { as cab -j quota | jq -e 'any(.limit == "assured-classes" and .share == 4096)'; }
+is_assured() {
+    as cab -j quota | jq -e 'any(.limit == "assured-classes" and .share == 4096)' >/dev/null
+}
 it "an editor sees how many classes it is assured of" is_assured
 fill() { site 90 17500 16500 0 | apply_on a && not grep closed "$TMP/out"; }
 must "two tiers above that leave the host almost no room" fill
