@@ -108,8 +108,8 @@ void sandbox_ask(codec_function *question, codec_function *answer, void *data, s
 struct sandbox_task {
 	struct sandbox_limits limits;
 	int interrupt; /* a descriptor that is readable when the loop has other work */
-	/* If its input goes on changing, the task is finally no longer suspended. Without this it
-	 * gets -EBUSY then, or for a slow request as soon as it is starved. */
+	/* If its input goes on changing, a task finally gets -EBUSY. Without this, it does so for a
+	 * slow request as soon as it is starved. */
 	bool must_finish;
 
 	struct sandbox *awaited; /* the child that a suspended task waits for */
