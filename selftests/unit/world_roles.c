@@ -307,6 +307,7 @@ static bool makes_tenants(void)
 
 static void test_joining(void)
 {
+	json_int_t generation;
 	char token[128];
 
 	TEST("a cluster has the tokens of its first host, and none of a host that joins")
@@ -323,7 +324,12 @@ static void test_joining(void)
 		PATIENTLY ()
 			if (daemon_running("t", DFWSYNCD) > 0)
 				break;
+		/* The numbering goes on after changes that dfwsyncd has not seen. */
+		poll(NULL, 0, 1000);
+		CHECK(does("rule add late:\tallow\tin\tservice\tldap") && does("rule del late"));
+		generation = number_of("-j status", "generation");
 		CHECK(say(ctl("cluster init --name h0 --address %s", address(0))));
+		CHECK(number_of("-j status", "generation") > generation);
 		CHECK(say(joins(1) && joins(2) && until(sees_all)));
 		on(1);
 		CHECK(settles_on(tokens[VIEWER], "vera", 0) && logs_in(token, "joe") == -EACCES);

@@ -777,9 +777,12 @@ static void on_policy_checked(void *data, int status, const struct dfwd_reply *r
 
 	if (status == 0) {
 		const struct checked_policy *checked = dfwd_result(link_policy_check, reply);
+		struct generations *generations = &apply->d->generations;
 
 		json_object_set(apply->object, "started", checked->started);
 		apply->checked = checked->generation;
+		/* Outside a cluster, dfwd may have numbered generations since it connected. */
+		generations->dfwd_last = MAX(generations->dfwd_last, checked->generation);
 		apply->state = APPLY_READY;
 		return;
 	}
