@@ -14,39 +14,28 @@
 #include <ftw.h>
 #include <linux/capability.h>
 #include <sys/prctl.h>
-#include <sys/stat.h>
 
 #include "check.h"
-#include "file.h"
 #include "import/proxmox.h"
 #include "import/sandbox.h"
 #include "json.h"
 #include "log.h"
-
-struct lines {
-	const char **items;
-	size_t nr, capacity;
-};
+#include "recorded.h"
 
 struct rule_set {
 	const char *heading;
-	struct lines paths, texts;
-	struct lines first_result;
+	struct string_list paths, texts;
+	struct string_list first_result;
 };
 
 /* One import of a rule set. */
 struct run {
 	struct firewall firewall;
-	struct lines interfaces;
-	struct lines result;
+	struct string_list interfaces;
+	struct string_list result;
 	bool verifies, nftables, shows_loads;
 	const char *other_policy; /* verified in place of the imported one */
 };
-
-static struct arena arena;
-
-#define TEXT(...)	arena_printf(&arena, __VA_ARGS__)
-#define ADD(lines, ...) (*list_push(&arena, (lines)) = TEXT(__VA_ARGS__))
 
 /* A sandbox ends by _exit(), which would lose its counts in `make coverage`. */
 void __gcov_exit(void) __attribute__((weak));
@@ -55,37 +44,6 @@ void _exit(int status)
 	if (__gcov_exit)
 		__gcov_exit();
 	_Exit(status);
-}
-
-static const char *replaced(const char *text, const char *old, const char *new)
-{
-	const char *at = strstr(text, old);
-
-	if (!at)
-		return text;
-	return TEXT("%.*s%s%s", (int)(at - text), text, new, replaced(at + strlen(old), old, new));
-}
-
-static const char *text_of(const char *path)
-{
-	_cleanup_free_ char *text = NULL;
-	size_t bytes;
-
-	if (file_read(path, IMPORT_MAX_BYTES, &text, &bytes) < 0)
-		return "";
-	return TEXT("%s", text);
-}
-
-static void put_file(const char *path, const char *text)
-{
-	FILE *file;
-
-	for (const char *slash = path; (slash = strchr(slash + 1, '/'));)
-		mkdir(TEXT("%.*s", (int)(slash - path), path), 0700);
-	unlink(path);
-	file = must_have(fopen(path, "we"));
-	fputs(text, file);
-	CHECK(fclose(file) == 0);
 }
 
 static int remove_entry(const char *path, const struct stat *status, int kind, struct FTW *walk)
@@ -148,7 +106,7 @@ static void read_followed(struct run *run, const char *kind)
 	}
 }
 
-static int read_format(struct run *run, const char *format, const struct lines *paths)
+static int read_format(struct run *run, const char *format, const struct string_list *paths)
 {
 	struct firewall *firewall = &run->firewall;
 	_cleanup_json_ json_t *root = NULL;
@@ -177,7 +135,7 @@ static int read_format(struct run *run, const char *format, const struct lines *
 }
 
 /* Adds the lines of a policy, with each group and each service on a single line. */
-static void add_policy(struct lines *result, char *policy)
+static void add_policy(struct string_list *result, char *policy)
 {
 	const char *line;
 
@@ -209,14 +167,14 @@ static void add_verification(struct run *run, const char *policy)
 		    difference->rule);
 }
 
-static struct lines import_case(const struct rule_set *set, const char *variant)
+static struct string_list import_case(const struct rule_set *set, const char *variant)
 {
 	char *words = TEXT("%s", replaced(set->heading, "$CASE", variant));
 	const char *format = strsep(&words, " ");
 	_cleanup_free_ char *policy = NULL, *error = NULL;
 	struct run run = {};
 	struct firewall *firewall = &run.firewall;
-	struct lines paths = {};
+	struct string_list paths = {};
 
 	for (size_t i = 0; i < set->paths.nr; i++) {
 		char *text = TEXT("%s", replaced(set->texts.items[i], "$CASE", variant));
@@ -251,71 +209,28 @@ static struct lines import_case(const struct rule_set *set, const char *variant)
 	return run.result;
 }
 
-/* Writes the lines of `these` that `others` lacks, or has in another order. */
-static void write_missing(FILE *out, char mark, const struct lines *these,
-			  const struct lines *others)
+static void take_line(const char *line, FILE *out)
 {
-	size_t next = 0;
+	static struct rule_set set;
 
-	list_for_each (line, these) {
-		size_t at = next;
-
-		while (at < others->nr && !streq(*line, others->items[at]))
-			at++;
-		if (at < others->nr)
-			next = at + 1;
-		else
-			fprintf(out, "%c %s\n", mark, *line);
-	}
-}
-
-/* Copies a line of a file of cases to `out`, and acts on it. */
-static void take_line(struct rule_set *set, const char *line, FILE *out)
-{
-	if (*line == '>' || *line == '<')
-		return;
-	fprintf(out, "%s\n", line);
 	if (strncmp(line, "=== ", 4) == 0) {
 		nftw(".", remove_entry, 8, FTW_DEPTH | FTW_PHYS);
-		*set = (struct rule_set){.heading = line + 4};
+		set = (struct rule_set){.heading = line + 4};
 	} else if (strncmp(line, "--- ", 4) == 0) {
-		ADD(&set->paths, "%s", line + 4);
-		ADD(&set->texts, "%s", "");
+		ADD(&set.paths, "%s", line + 4);
+		ADD(&set.texts, "%s", "");
 	} else if (*line == '?') {
-		const struct lines result =
-			import_case(set, replaced(line + strspn(line, "? "), " ;; ", "\n"));
+		const struct string_list result =
+			import_case(&set, replaced(line + strspn(line, "? "), " ;; ", "\n"));
 
-		write_missing(out, '<', &set->first_result, &result);
-		write_missing(out, '>', &result, &set->first_result);
-		if (!set->first_result.nr)
-			set->first_result = result;
-	} else if (*line && strncmp(line, "//", 2) != 0) {
-		const char **text = &set->texts.items[set->texts.nr - 1];
+		write_difference(out, &set.first_result, &result);
+		if (!set.first_result.nr)
+			set.first_result = result;
+	} else {
+		const char **text = &set.texts.items[set.texts.nr - 1];
 
 		*text = TEXT("%s%s\n", *text, line);
 	}
-}
-
-static void check_cases(const char *folder, const char *name)
-{
-	const char *path = TEXT("%s/%s.txt", folder, name), *recorded = text_of(path);
-	_cleanup_free_ char *text = NULL;
-	struct rule_set set = {};
-	size_t bytes;
-	FILE *out = must_have(open_memstream(&text, &bytes));
-
-	for (char *rest = TEXT("%s", recorded); rest && *rest;)
-		take_line(&set, strsep(&rest, "\n"), out);
-	CHECK(fclose(out) == 0 && bytes > 0);
-	if (getenv("DFW_RECORD")) {
-		put_file(path, text);
-	} else if (!CHECK(streq(text, recorded))) {
-		put_file("result", text);
-		fflush(stdout);
-		CHECK(system(TEXT("diff -u '%s' result | head -n 60", path)) == 0);
-	}
-	arena_free(&arena);
-	arena = (struct arena){};
 }
 
 /* --verify needs namespaces, tun devices and netfilter's programs. */
@@ -340,7 +255,7 @@ int main(void)
 			 formats[i]);
 		TEST(name)
 		{
-			check_cases(folder, formats[i]);
+			check_recorded(folder, formats[i], take_line);
 		}
 	}
 	/* Without CAP_BPF, --verify starts no dfwd, and root gets the same results as any user. */
@@ -348,7 +263,7 @@ int main(void)
 	if (can_verify()) {
 		TEST("--verify finds the differences, and names the true error")
 		{
-			check_cases(folder, "verify");
+			check_recorded(folder, "verify", take_line);
 		}
 	} else {
 		printf("ok %u - --verify # SKIP needs nft, tun devices and user namespaces\n",
