@@ -3,9 +3,14 @@
  * a session. The test calls api/access/ on a lone host, as dfw-api does. */
 #define PER_PROCESS _Thread_local
 #include "api/access/access.h"
+#include "api/access/redact.h"
 #include "api/control/request.h"
+#include "api/model/tokens.h"
+#include "api/ops/flow_log_records.h"
+#include "api/pins/event_records.h"
 #include "dfwd_ctl.h"
 #include "dict.h"
+#include "policy/followed.h"
 
 #define ISSUER	 "https://id.example"
 #define OWN_TIER "tier a applied-to tag t=a, not tag off "
@@ -103,12 +108,53 @@ static void test_people(void)
 		world->clock_offset_s += SESSION_SECONDS + 1;
 		CHECK(resume(ISSUER) == -EACCES && log_in(A_TEAM) == 0 && resume(ISSUER) == 0);
 	}
+	TEST("a session loses the role of a group whose token has expired")
+	{
+		CHECK(does("token add brief --group admins --role operator --for 1m"));
+		CHECK(log_in(A_TEAM | ADMINS) == 0 && user.role == USER_OPERATOR);
+		world->clock_offset_s += 61;
+		CHECK(resume(ISSUER) == 0 && user.role == USER_EDITOR);
+	}
 	TEST("no session begins or ends in an instance that does not run")
 	{
 		char other[SESSION_TEXT_LEN];
 
 		CHECK(session_begin("none", &(struct api_user){.name = "x", .id = "0"}, other) < 0);
 		CHECK(session_end("none", session) < 0);
+	}
+}
+
+/* Whether the credentials log in the user of that name. */
+static bool is_user(const char *name, struct credentials credentials)
+{
+	struct api_user found;
+
+	return access_identify("t", &credentials, &arena, &found) == 0 && streq(found.name, name);
+}
+
+static void test_certificates(void)
+{
+	/* A certificate is public. This one also has the form of a token's secret. */
+	const char *bytes = text("%064d", 7);
+	const struct credentials shown = {.certificate = bytes, .certificate_bytes = strlen(bytes)};
+	char hash[TOKEN_HASH_LEN + 1];
+
+	token_hash(bytes, strlen(bytes), hash);
+	TEST("a certificate is no secret of a bearer token")
+	{
+		struct api_user found;
+
+		CHECK(does(text("token add old --role viewer --for 1m --certificate %s", hash)));
+		CHECK(access_identify("t", &shown, &arena, &found) == 0);
+		CHECK(!is_user("old", (struct credentials){.token = text(TOKEN_PREFIX "%s_%s",
+									 found.id, bytes)}));
+	}
+	TEST("a certificate whose token has expired can get a new one")
+	{
+		world->clock_offset_s += 61;
+		CHECK(!is_user("old", shown));
+		CHECK(does(text("token add new --role viewer --certificate %s", hash)));
+		CHECK(is_user("new", shown));
 	}
 }
 
@@ -141,6 +187,154 @@ static bool edit_gives(int base, int port, const char *wanted)
 			    "{ r: allow in service tcp %d }'}]}",
 			    base, port),
 		       wanted);
+}
+
+#define SITE                                                                     \
+	"service a-own { tcp 1 }\nservice secret { tcp 2 }\ngroup a-list { }\n"  \
+	"tier all { r: drop in service tcp 3 }\n" OWN_TIER                       \
+	"{ r: allow in service a-own; s: allow in from a-list service tcp 4 }\n" \
+	"tier b applied-to tag t=b { r: allow in service secret }\n"
+
+static bool sees_row(const struct scope *scope, const char *vport, bool gone)
+{
+	struct flow_log_row row = {
+		.path.from = {.kind = END_KIND_VPORT, .name = vport, .inside = true, .gone = gone}};
+	_cleanup_json_ json_t *shown = redact_value(scope, &type_flow_log_row, &arena, &row);
+
+	return shown != NULL;
+}
+
+static bool sees_event(const struct scope *scope, struct event_record event)
+{
+	_cleanup_json_ json_t *shown = redact_value(scope, &type_event_record, &arena, &event);
+
+	return shown != NULL;
+}
+
+static bool owns_tier_in(const char *file)
+{
+	_cleanup_json_ json_t *texts = bundle_of_text(file, json_string("tier a { }"));
+	_cleanup_scope_ struct scope scope = {.user = &user};
+
+	return CHECK(scope_read(&scope, texts) == 0) && scope_owns(&scope, SCOPE_TIER, "a");
+}
+
+static void test_names(void)
+{
+	static const struct {
+		const char *name;
+		enum reference kind;
+		bool is_seen;
+	} names[] = {
+		{"a/r", REF_RULE, true},       {"all/r", REF_RULE, true},
+		{"dfw/block", REF_RULE, true}, {"default", REF_RULE, true},
+		{"b/r", REF_RULE, false},      {"gone/r", REF_RULE, false},
+		{"a/r", REF_OWN_RULE, true},   {"all/r", REF_OWN_RULE, false},
+		{"a", REF_OWN_RULE, false},    {"a", REF_TIER, true},
+		{"all", REF_TIER, false},      {"a-own", REF_SERVICE, true},
+		{"ssh", REF_SERVICE, true},    {"secret", REF_SERVICE, false},
+		{"vm1", REF_VPORT, true},      {"vm3", REF_VPORT, false},
+	};
+	_cleanup_scope_ struct scope scope = {.user = &user};
+
+	TEST("an editor sees the own names and those that hold for all, but no other tenant's")
+	{
+		CHECK(enforces(SITE) && scope_read_active(&scope, "t") == 0);
+		for (size_t i = 0; i < ARRAY_SIZE(names); i++)
+			if (!CHECK(scope_may_see(&scope, names[i].kind, names[i].name) ==
+				   names[i].is_seen))
+				printf("# %s\n", names[i].name);
+	}
+	TEST("an editor gets no flows of a deleted vport of the same name, and no foreign note")
+	{
+		CHECK(sees_row(&scope, "vm1", false) && !sees_row(&scope, "vm1", true));
+		CHECK(sees_event(&scope, (struct event_record){.note = "events were lost"}));
+		CHECK(!sees_event(&scope, (struct event_record){.note = "x", .head.vport = "vm3"}));
+		CHECK(!sees_event(&scope, (struct event_record){}));
+	}
+	TEST("a follower's tier belongs to no editor")
+	{
+		CHECK(owns_tier_in("p") && !owns_tier_in(FOLLOWED_FOLDER "proxmox"));
+	}
+	TEST("another tenant's vport is not taken for an address, nor a word for a host name")
+	{
+		const char *trace = "{'from':'vm1','to':'fd77::9','service':'ssh'}";
+
+		CHECK(answers("trace", trace, "{'status':0}"));
+		CHECK(does("vport add fd77::9 --mac 02:00:00:00:77:09 --ip 10.77.0.9"));
+		CHECK(answers("trace", trace, "{'code':'forbidden'}") && does("vport del fd77::9"));
+		CHECK(answers("trace", "{'from':'vm1','to':'db','service':'ssh'}",
+			      "{'code':'forbidden'}"));
+	}
+}
+
+/* While the first element arrives, an operator takes all vports away from the editor. */
+static int count_and_take_away(json_t *element, void *nr)
+{
+	if (element && ++*(int *)nr == 1) {
+		CHECK(does("vport set vm1 --tag +off=1") && does("vport set vm2 --tag +off=1"));
+		poll(NULL, 0, 6000);
+	}
+	return 0;
+}
+
+static const char *address_list(int nr)
+{
+	char *list = arena_alloc(&arena, (size_t)nr * sizeof("10.8.255.255")), *end = list;
+
+	for (int i = 0; i < nr; i++)
+		end += sprintf(end, "10.8.%d.%d\n", i / 256, i % 256);
+	return list;
+}
+
+static void test_limits(void)
+{
+	TEST("a stream ends with the editor's right to its vports")
+	{
+		int nr = 0;
+		const struct dfw_context context = {
+			.instance = "t", .each = count_and_take_away, .data = &nr};
+		_cleanup_json_ json_t *reply = NULL;
+
+		for (int vm = 1; vm <= 2; vm++)
+			CHECK(handshake(&(struct conversation){.vm = vm, .peer = 3, .vm_port = 1}));
+		CHECK(call("flow-list", "{}") == DFW_DONE && strstr(printed, "vm1") &&
+		      strstr(printed, "vm2"));
+		CHECK(access_call(&context, &user, "flow-list", NULL, &reply) == DFW_DONE &&
+		      nr == 1);
+		CHECK(does("vport set vm1 --tag -off") && does("vport set vm2 --tag -off"));
+	}
+	TEST("an editor's query of the flow log keeps its choice of the own vports")
+	{
+		CHECK(call("flow-history", "{}") == DFW_DONE && has_words(printed, "vm1") &&
+		      has_words(printed, "vm2"));
+		CHECK(call("flow-history", "{'ends':['vm1','vm3']}") == DFW_DONE &&
+		      has_words(printed, "vm1") && !has_words(printed, "vm2"));
+	}
+	TEST("an editor's text has a limit, and is compared only with the active policy")
+	{
+		const char *texts =
+			"'main':'p','files':[{'name':'p','text':'" OWN_TIER "{ } #%*s'}]";
+
+		CHECK(answers("policy-diff",
+			      text("{'before':'active','after':{%s}}", text(texts, 9, "")),
+			      "{'status':0}"));
+		CHECK(answers("policy-diff", text("{'before':1,'after':{%s}}", text(texts, 9, "")),
+			      "{'code':'forbidden'}"));
+		CHECK(call("policy-apply", text("{%s}", text(texts, SCOPE_TEXT_MAX, ""))) ==
+			      DFW_WRONG_INPUT &&
+		      strstr(printed, "at most"));
+	}
+	TEST("an editor keeps what an operator has given beyond the share, but cannot add to it")
+	{
+		CHECK(writes("/etc/dfw/list", address_list(32770)) &&
+		      does("group add a-list --file /etc/dfw/list"));
+		CHECK(answers("rule-add",
+			      "{'tier':'a','rule':'drop in service tcp 9','dry_run':true}",
+			      "{'status':0}"));
+		CHECK(answers("group-add", "{'name':'a-list','members':['10.9.9.9']}",
+			      "{'code':'quota'}"));
+	}
 }
 
 static void test_editor(void)
@@ -211,6 +405,10 @@ static void test_editor(void)
 			      "{'main':'p','files':[{'name':'p','text':'group a-g { }'}]}",
 			      "{'code':'forbidden'}"));
 	}
+}
+
+static void test_odd_states(void)
+{
 	TEST("rules outside tiers are closed to an editor, whose other calls work")
 	{
 		CHECK(enforces("r: allow in\n"));
@@ -245,6 +443,10 @@ int main(void)
 	if (!dfwd_start())
 		host_fail("no dfwd");
 	test_people();
+	test_certificates();
 	test_editor();
+	test_names();
+	test_limits();
+	test_odd_states();
 	return host_end();
 }

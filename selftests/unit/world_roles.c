@@ -755,6 +755,7 @@ static void test_editor_writes(void)
 	}
 	TEST("an editor's groups have a limited number of added members")
 	{
+		_cleanup_arena_ struct arena arena = {};
 		char *text = NULL;
 		size_t bytes;
 		FILE *out = open_memstream(&text, &bytes);
@@ -767,6 +768,8 @@ static void test_editor_writes(void)
 		fclose(out);
 		CHECK(calls(tokens[EDITOR], "group-add", text) == DFW_WRONG_INPUT &&
 		      has_words(printed, "tier acme:*32768*limit members"));
+		CHECK(editor_gets("group-add", arena_printf(&arena, "{'replace':true,%s", text + 1),
+				  "{'added':32768}"));
 		CHECK(editor_gets("group-del", "{'name':'acme-new','members':['10.9.9.9']}",
 				  "{'removed':1}"));
 		CHECK(editor_gets("group-add", text, "{'added':32768}"));
