@@ -154,8 +154,10 @@ $(call tests,world_follow_containers): $(call obj,$(call sources,follow/core fol
 $(call tests,world_follow_kubernetes): $(call obj,$(call sources,follow/core follow/kubernetes))
 $(call tests,world_attack): $(call obj,$(call sources,follow/core follow/kubernetes)) \
 		$(call obj,$(call sources,follow/proxmox)) $(B)/obj/import.a
-$(call tests,world_followers): $(call obj,$(filter-out %/main.c,$(SOURCES_dfw-follow))) \
-		$(B)/obj/import.a
+$(call tests,world_followers world_platforms): $(B)/obj/import.a \
+		$(call obj,$(filter-out %/main.c,$(SOURCES_dfw-follow)))
+$(call tests,world_platforms): private LDLIBS += \
+	-Wl,--wrap=getifaddrs,--wrap=freeifaddrs,--wrap=file_read,--wrap=broker_list
 $(call tests,world_member): $(call obj,sync/daemon/ledger.c sync/daemon/vport_text.c)
 $(call tests,seed_replay): | $(S)/unit/world_hosts
 

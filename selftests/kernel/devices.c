@@ -435,6 +435,18 @@ uint32_t kernel_add_device(const char *name)
 	return kernel_add_device_of(name, "tun", if_nametoindex("br0"));
 }
 
+uint32_t kernel_add_tap(const char *name, uint32_t bridge, const uint8_t guest[6])
+{
+	struct device *device = device_of(kernel_add_device_of(name, "tun", bridge));
+
+	if (!device)
+		abort();
+	memcpy(device->mac, guest, sizeof(device->mac));
+	device->mac[0] = 0xfe;
+	tell_watchers(device, RTM_NEWLINK);
+	return device->ifindex;
+}
+
 uint32_t kernel_add_veth(const char *name, uint32_t bridge, uint32_t pid)
 {
 	struct device *device = device_of(kernel_add_device_of(name, "veth", bridge));

@@ -202,6 +202,8 @@ void kernel_enter(const char *folder);
 uint32_t kernel_add_device(const char *name);
 /* `kind` is the kernel's name, such as "bridge". `bridge` is 0 for a device outside bridges. */
 uint32_t kernel_add_device_of(const char *name, const char *kind, uint32_t bridge);
+/* Adds a tap as libvirt does: with the guest's MAC, but 0xfe as its first byte. */
+uint32_t kernel_add_tap(const char *name, uint32_t bridge, const uint8_t guest[6]);
 /* Adds a veth that leads into the network namespace of that process. */
 uint32_t kernel_add_veth(const char *name, uint32_t bridge, uint32_t pid);
 void kernel_remove_device(uint32_t ifindex);

@@ -421,6 +421,13 @@ static void test_tenant_values(void)
 			CHECK_TEXT(tags.fault ? "fault" : value, cases[i][2]);
 		}
 	}
+	TEST("a guest whose tags give one key too many values is in quarantine")
+	{
+		const struct pve_tag_access all = {};
+
+		CHECK(!pve_read_tags(&arena, &all, text("a-%0150d;a-%0150d", 1, 2)).fault);
+		CHECK(pve_read_tags(&arena, &all, text("a-%0160d;a-%0160d", 1, 2)).fault);
+	}
 	TEST("lint warns of a rule that selects peers, unless the IPAM assigns the addresses")
 	{
 		static const char *const rules[] = {"r: allow in from 10.0.0.1",

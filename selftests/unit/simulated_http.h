@@ -43,7 +43,7 @@ static void finish(struct http_call *call, int error, long status, const char *b
 	call->done(call->data, &result);
 }
 
-static void send_event(const struct http_call *call, const char *event)
+static inline void send_event(const struct http_call *call, const char *event)
 {
 	call->line(call->data, with_quotes(text("%s", event)), strlen(event));
 }

@@ -372,6 +372,42 @@ static void test_events_and_errors(void)
 	}
 }
 
+static bool names_container(const struct engine *api, const char *event, const char *path)
+{
+	return streq(api->decode_event(&engine.arena, parsed(event)).container, path);
+}
+
+static void test_events_of_containers(void)
+{
+	static const char *const of_docker[] = {"start",   "restart", "die",   "stop",
+						"destroy", "rename",  "update"};
+	static const char *const of_incus[] = {"created", "started", "restarted", "migrated",
+					       "updated", "stopped", "shutdown",  "deleted"};
+	const char *id = engine_text("%064x", 7), *path = engine_text("/containers/%s/json", id);
+
+	TEST("each event that can change a container's NICs or tags names that container")
+	{
+		for (size_t i = 0; i < ARRAY_SIZE(of_docker); i++)
+			CHECK(names_container(&docker_engine,
+					      engine_text("{'Type': 'container', 'Action': '%s', "
+							  "'Actor': {'ID': '%s'}}",
+							  of_docker[i], id),
+					      path));
+		for (size_t i = 0; i < ARRAY_SIZE(of_incus); i++)
+			CHECK(names_container(&incus_engine,
+					      engine_text("{'metadata': {'action': 'instance-%s', "
+							  "'source': '/1.0/instances/a'}}",
+							  of_incus[i]),
+					      "/1.0/instances/a"));
+		CHECK(names_container(
+			&docker_engine,
+			engine_text("{'Type': 'network', 'Action': 'connect', 'Actor': "
+				    "{'ID': '%064x', 'Attributes': {'container': '%s'}}}",
+				    8, id),
+			path));
+	}
+}
+
 /* Translates an instance with many kinds of devices, for the member "a" of a cluster of Incus. */
 static struct follow_object clustered_instance(const char *location)
 {
@@ -492,6 +528,7 @@ int main(void)
 	world_is_sleepy = true;
 	log_set_level(LOG_CRIT);
 	test_events_and_errors();
+	test_events_of_containers();
 	test_devices_of_incus();
 	test_engine(DOCKER);
 	test_engine(PODMAN);

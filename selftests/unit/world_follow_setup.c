@@ -314,6 +314,18 @@ static void test_undo(void)
 		CHECK(does("vport del one") && does("vport del two"));
 		put_guest("here", 101, NIC("1") ",firewall=1");
 	}
+	TEST("--undo restores the settings of a vport that runs under its guest's name")
+	{
+		kernel_remove_device(host->taps[1]);
+		poll(NULL, 0, 2000);
+		CHECK(does("vport add one --dev tap101i0 --mac 02:00:00:00:77:01 --tag a=1"));
+		CHECK(follow("--setup --take-over", 0, ""));
+		host->taps[1] = kernel_add_device("tap101i0");
+		CHECK(soon_shows("-j vport show 101", "{'attached': true}") &&
+		      follow("--undo", 0, ""));
+		CHECK(shows("-j vport show 101", "{'tags':{'a':'1'}}") && !strstr(printed, "dfw-"));
+		CHECK(does("vport del 101"));
+	}
 	TEST("with systemd, dfw leaves only after the platform's firewall has started again")
 	{
 		static const char *const verbs[] = {"unmask", "start", "disable"};
