@@ -247,13 +247,29 @@ static void add_object_warnings(struct warning_collector *collector, const char 
 	}
 }
 
+/* The NICs of one guest often have the same warning, which is listed once. */
+static void add_vport_warnings(struct warning_collector *collector, const struct follow *follow)
+{
+	struct string_set listed = {};
+
+	dict_for_each (outcome, &follow->vports.outcomes) {
+		const struct object_warning *warning = &outcome->warning;
+		const char *line;
+
+		if (!warning->text)
+			continue;
+		line = arena_printf(collector->arena, "%s: %s", warning->object, warning->text);
+		if (string_set_add(&listed, line))
+			*list_push(collector->arena, &collector->list) = *warning;
+	}
+	dict_clear(&listed);
+}
+
 struct object_warning_list follow_warnings(const struct follow *follow, struct arena *arena)
 {
 	struct warning_collector collector = {.arena = arena};
 
-	dict_for_each (outcome, &follow->vports.outcomes)
-		if (outcome->warning.text)
-			*list_push(arena, &collector.list) = outcome->warning;
+	add_vport_warnings(&collector, follow);
 	dict_for_each (object, &follow->objects)
 		add_object_warnings(&collector, dict_key(object), object);
 	dict_clear(&collector.about_files);
