@@ -115,6 +115,22 @@ static void test_people(void)
 		world->clock_offset_s += 61;
 		CHECK(resume(ISSUER) == 0 && user.role == USER_EDITOR);
 	}
+	TEST("a later token of a lower role takes no right away")
+	{
+		CHECK(does("token add late --group staff --role viewer"));
+		CHECK(log_in(STAFF | A_TEAM) == 0 && user.role == USER_EDITOR);
+	}
+	TEST("a logout ends no other session, and a failed login leaves no user")
+	{
+		char ended[SESSION_TEXT_LEN];
+
+		memcpy(ended, session, sizeof(ended));
+		CHECK(log_in(A_TEAM) == 0 && session_end("t", ended) == 0 && resume(ISSUER) == 0);
+		CHECK(user.expires && *user.expires);
+		CHECK(resume("https://other.example") == -EACCES && !user.name && !user.tiers.nr);
+		CHECK(resume(ISSUER) == 0 && log_in(0) == -EACCES && !user.name);
+		CHECK(log_in(A_TEAM) == 0);
+	}
 	TEST("no session begins or ends in an instance that does not run")
 	{
 		char other[SESSION_TEXT_LEN];

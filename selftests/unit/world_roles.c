@@ -450,6 +450,38 @@ static int drop_and_collect(json_t *element, void *list)
 	return passed;
 }
 
+static bool may_quarantine_twin(const char *token)
+{
+	return calls(token, "quarantine", "{'name':'twin','dry_run':true}") == DFW_DONE;
+}
+
+static void test_namesakes(void)
+{
+	char blue[128], red[128];
+
+	TEST("a name is no editor's while the vports of two tenants have it")
+	{
+		CHECK(makes_token("bea --role editor --network blue", blue));
+		CHECK(makes_token("rob --role editor --network red", red));
+		syncd_end(1, SIGTERM);
+		CHECK(does("vport add twin --mac 02:00:00:00:77:06 --network blue"));
+		CHECK(may_quarantine_twin(blue));
+		on(1);
+		CHECK(does("vport add twin --mac 02:00:00:00:77:07 --network red"));
+		syncd_start(1);
+		on(0);
+		PATIENTLY ()
+			if (!may_quarantine_twin(blue))
+				break;
+		CHECK(is_forbidden());
+		CHECK(!may_quarantine_twin(red) && is_forbidden());
+		on(1);
+		CHECK(does("vport del twin"));
+		on(0);
+		CHECK(does("vport del twin"));
+	}
+}
+
 static void test_editor_reads(void)
 {
 	TEST("an editor sees the own vports, flows, drops, rules and groups")
@@ -1201,6 +1233,7 @@ int main(void)
 	test_joining();
 	test_walk();
 	test_editor_reads();
+	test_namesakes();
 	test_editor_messages();
 	test_editor_writes();
 	test_audit();
