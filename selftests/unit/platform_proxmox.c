@@ -421,6 +421,16 @@ static void test_tenant_values(void)
 			CHECK_TEXT(tags.fault ? "fault" : value, cases[i][2]);
 		}
 	}
+	TEST("a registered tag is protected even if the list for users has it")
+	{
+		const struct pve_tag_access access = pve_read_tag_access(
+			pve_firewall_new(&arena),
+			"registered-tags: a-1\n"
+			"user-tag-access: user-allow-list=a-1;a-2,user-allow=list\n");
+
+		CHECK_TEXT(string_map_get(pve_read_tags(&arena, &access, "a-1;a-2").tags, "a"),
+			   "1");
+	}
 	TEST("a guest whose tags give one key too many values is in quarantine")
 	{
 		const struct pve_tag_access all = {};

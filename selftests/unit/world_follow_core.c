@@ -333,6 +333,21 @@ static void test_budget(void)
 			share_one_budget(QUOTA_RANGE_PREFIXES, MODEL_MAX_RANGE_PREFIXES);
 		}
 	}
+	TEST("a change of the fallback alone is taken")
+	{
+		_cleanup_(follow_free) struct follow changing = FOLLOW_INIT;
+		struct follow_object given = {.policy = policy_with("", false, "'action': 'allow'"),
+					      .fallback = parse(text("{}"))};
+		const struct tracked_object *object;
+
+		changing.reader = &reader;
+		follow_put(&changing, "one", &given);
+		given.fallback = policy_with("", false, "'action': 'drop'");
+		changing.tiers.stale = false;
+		follow_put(&changing, "one", &given);
+		object = dict_get(&changing.objects, "one");
+		CHECK(changing.tiers.stale && object->fallback->tiers.nr == 1);
+	}
 	TEST("an object pays for its rules, its ranges and the members of its groups")
 	{
 		_cleanup_(follow_free) struct follow sharing = FOLLOW_INIT;
