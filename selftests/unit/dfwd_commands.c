@@ -61,6 +61,21 @@ static void test_input(void)
 	}
 }
 
+static bool bypass_knows_uplink(void)
+{
+	char path[PATH_MAX];
+	_cleanup_close_ int devices = bpf_obj_get(pin_path(host->instance, "devices", path));
+	const uint32_t ifindex = if_nametoindex("up0");
+	struct dfw_device device;
+
+	return CHECK(devices >= 0) && bpf_map_lookup_elem(devices, &ifindex, &device) == 0;
+}
+
+static bool bypass_has_forgotten_uplink(void)
+{
+	return !bypass_knows_uplink();
+}
+
 static void test_vports(void)
 {
 	TEST("vports are listed and shown as they were added")
@@ -104,7 +119,9 @@ static void test_vports(void)
 		CHECK(shows("-j uplink add up0", "{'name':'up0','mode':'auto'}"));
 		CHECK(does("uplink set up0 --mode generic"));
 		CHECK(shows("-j uplink list", "[{'name':'up0','attached':true,'hook':'generic'}]"));
+		CHECK(until(bypass_knows_uplink));
 		CHECK(does("uplink del up0") && shows("-j uplink list", "[]"));
+		CHECK(until(bypass_has_forgotten_uplink));
 	}
 }
 

@@ -53,7 +53,8 @@ static struct host {
 	char *folder, *log, *config;
 	char *counter; /* see DIE_AT */
 	int64_t *calls_left;
-	const char *build; /* the folder of the dfwd to run; NULL: our build */
+	const char *build;  /* the folder of the dfwd to run; NULL: our build */
+	const char *editor; /* the command for `dfwctl policy edit`, or NULL */
 	pid_t dfwd;
 	uint32_t taps[TAPS + 1]; /* from 1 on */
 	char said[512];		 /* why the last request was refused */
@@ -288,9 +289,13 @@ static inline pid_t host_spawn(const char *name, const char *output, char *const
 	_cleanup_free_ char *preload = host_text("LD_PRELOAD=%s", library),
 			    *kernel = host_text(KERNEL_FOLDER "=%s", host->folder),
 			    *counter = host_text(DIE_AT "=%s", host->counter);
+	_cleanup_free_ char *editor = host_text("VISUAL=%s", host->editor ? host->editor : "false");
 	/* Only dfwd gets the counter that kills. */
-	char *environment[] = {preload, (char[]){"PATH=/usr/sbin:/usr/bin:/sbin:/bin"},
-			       is_dfwd ? counter : (char[]){"LANG=C"}, host->real ? NULL : kernel,
+	char *environment[] = {preload,
+			       editor,
+			       (char[]){"PATH=/usr/sbin:/usr/bin:/sbin:/bin"},
+			       is_dfwd ? counter : (char[]){"LANG=C"},
+			       host->real ? NULL : kernel,
 			       NULL};
 	posix_spawn_file_actions_t files;
 	pid_t pid;

@@ -573,6 +573,20 @@ static void test_generations(void)
 			CHECK(does("policy rollback") && reaches(20, 1, port) &&
 			      !reaches(20, 1, port + 1));
 	}
+	TEST("`policy edit` applies the editor's changes, and nothing if there are none")
+	{
+		json_int_t generation;
+
+		CHECK(enforces("a: allow in service tcp 2\n"));
+		generation = number_of("-j status", "generation");
+		host->editor = "true";
+		CHECK(shows("policy edit", "unchanged"));
+		host->editor = "false";
+		CHECK(fails("policy edit", 1, "the editor has failed"));
+		CHECK(number_of("-j status", "generation") == generation);
+		host->editor = "sed -i s/2/3/";
+		CHECK(does("policy edit") && reaches(20, 1, 3) && !reaches(20, 1, 2));
+	}
 	TEST("a policy's included files are applied, too")
 	{
 		CHECK(writes("/etc/dfw/more.dfw", "b: allow in service tcp 2\n"));

@@ -21,6 +21,11 @@ static bool closed(void)
 	return !opens(2, 7002);
 }
 
+static bool is_blocked(void)
+{
+	return !opens(2, 7000);
+}
+
 int main(void)
 {
 	host_begin();
@@ -68,6 +73,21 @@ int main(void)
 		CHECK(dfwd_start());
 		CHECK(opens(1, 7000) && opens(1, 7001) && !opens(1, 7002));
 		CHECK(connection_goes_on());
+	}
+	TEST("a dfwd that cannot start blocks a vport's new device, until the next one enforces it")
+	{
+		int status;
+
+		dfwd_end(SIGTERM);
+		kernel_remove_device(host->taps[2]);
+		host->taps[2] = kernel_add_device("tap2");
+		CHECK(!is_blocked());
+		host_configure("[odd\n");
+		dfwd_spawn();
+		CHECK(waitpid(host->dfwd, &status, 0) == host->dfwd && WEXITSTATUS(status) != 0);
+		CHECK(until(is_blocked));
+		host_configure("");
+		CHECK(dfwd_start() && opens(2, 7000) && closed());
 	}
 	TEST("a vport that is deleted leaves its device as it was")
 	{

@@ -431,6 +431,24 @@ static void test_tenant_values(void)
 		CHECK_TEXT(string_map_get(pve_read_tags(&arena, &access, "a-1;a-2").tags, "a"),
 			   "1");
 	}
+	TEST("a guest cannot make the follower scan a long file again and again")
+	{
+		struct proxmox_files files = {.id = "100", .sdn = "", .max_rules = 20};
+		const char *lines = "10.0.0.1\n";
+
+		for (int i = 0; i < 13; i++)
+			lines = text("%s%s", lines, lines);
+		files.cluster = text("[OPTIONS]\nenable: 1\n[group g]\n[IPSET s]\n%s", lines);
+		for (int nr = 1; nr <= 9; nr += 8) {
+			struct firewall *firewall = pve_firewall_new(&arena);
+
+			files.own = "[OPTIONS]\nenable: 1\n[RULES]\n";
+			for (int i = 0; i < nr; i++)
+				files.own = text("%sGROUP g\n", files.own);
+			read_proxmox_nic(firewall, &files, 0, "firewall=1");
+			CHECK(!firewall->refusal == (nr == 1));
+		}
+	}
 	TEST("a guest whose tags give one key too many values is in quarantine")
 	{
 		const struct pve_tag_access all = {};
