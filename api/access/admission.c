@@ -50,7 +50,8 @@ static int read_members(const struct scope *scope, struct group_members *members
 	return 0;
 }
 
-/* `after` has only the parts that change. `largest` may be NULL. */
+/* Checks each tier of the editor against its share. `after` has only the parts that change.
+ * `largest`, which may be NULL, gets the tier with the most classes. */
 static int admit_change(const struct scope *scope, struct quota_state after,
 			struct edited_tier *largest)
 {

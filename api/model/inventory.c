@@ -278,8 +278,8 @@ int inventory_list(struct listing *listing, const struct policy *policy,
 
 /* ---- Outside dfwd ---------------------------------------------------------------------------- */
 
-/* Codes what resolve_listing() reads of a vport's entry in the cluster's list. It reads the JSON
- * only to compare a vport with its grant. */
+/* Encodes or decodes what resolve_listing() reads of a vport's entry in the cluster's list. It
+ * reads the JSON only to compare a vport with its grant. */
 static void code_cluster_entry(struct codec *codec, struct remote_vport *entry)
 {
 	const char *json = NULL;

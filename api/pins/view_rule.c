@@ -47,7 +47,7 @@ static int take_hits(const void *key, const void *value, void *data)
 	return 0;
 }
 
-/* Gives `take` each element of a map that inner_map_open() opens. */
+/* Gives `take` each element of the BPF map at `index` in the instance's array of maps `part`. */
 static int read_inner_map(const char *instance, const char *part, uint32_t index, size_t value_size,
 			  int (*take)(const void *key, const void *value, void *data),
 			  struct rules_reader *reader)

@@ -16,7 +16,7 @@ const char state_db_schema[] =
 	" conflict TEXT NOT NULL) WITHOUT ROWID;"
 	"CREATE TABLE migrated_vports (id INTEGER PRIMARY KEY, entry TEXT NOT NULL);"
 
-	/* Single values; see state_get(). */
+	/* Single values of the daemon, by name. */
 	"CREATE TABLE settings (key TEXT PRIMARY KEY, value TEXT NOT NULL) WITHOUT ROWID;"
 
 	/* The policies (policies.c). `description` is a policy's JSON without its files. `texts` is

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* The table of dfwctl's commands: see command.h. */
+/* Lists all of dfwctl's commands, for the parser, the help, the completion and the man page. */
 #include "ctl/cli/options.h"
 
 /* All commands, in the order of the help. Each NAME_command is defined in the file that implements

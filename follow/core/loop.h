@@ -146,7 +146,7 @@ struct vports_state {
 struct guards_state {
 	bool stale;	   /* dfwd may have other guards than the objects want */
 	char refusal[200]; /* why dfwd has refused them, as without nftables; or "" */
-	bool inferred;	   /* see follow_infer_guards() */
+	bool inferred;	   /* they come from running guests, and stay when no object lists any */
 };
 
 struct round_state {

@@ -12,9 +12,11 @@ int recovery_hold_vports(struct vports *vports);
 /* Called each second. Unblocks those vports if the host has left its cluster. */
 void recovery_tick(struct vports *vports);
 
-/* The requests link-recovery-vports and link-recovery-end of dfwsyncd, see api/ops/link.h. */
+/* Serves dfwsyncd after a restore: updates this host's vports to what the cluster has learned of
+ * them since the backup. */
 int run_recovery_vports(struct vport_editor *editor, struct arena *arena,
 			const struct recovered_vports *request, struct recovery_progress *result);
+/* Ends that recovery, so that the restored vports may be activated. */
 int run_recovery_end(struct vport_editor *editor, const struct recovery_summary *request);
 
 #endif

@@ -105,7 +105,7 @@ static void decode_excerpt(struct codec *codec)
 
 /* ---- Requests after a compile ---------------------------------------------------------------- */
 
-/* Codes a result of 0, -ENOSPC or -ENOTSUP, and returns whether it is 0. */
+/* Encodes or decodes a result of 0, -ENOSPC or -ENOTSUP, and returns whether it is 0. */
 static bool code_status(struct codec *codec, int *r)
 {
 	if (*r == -ENOMEM)

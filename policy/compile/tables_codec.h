@@ -18,9 +18,9 @@ struct compile_input {
 /* ---- To the sandbox -------------------------------------------------------------------------- */
 
 void codec_vports(struct codec *codec, const struct policy_vport **vports, size_t *nr);
-/* Codes the vports and the members. The decoder must have input->policy already. */
+/* Encodes or decodes the vports and the members. The decoder must have input->policy already. */
 void codec_vports_and_members(struct codec *codec, struct compile_input *input);
-/* Codes all of the input. `with_clock` is that of struct model_form. */
+/* Encodes or decodes all of the input. `with_clock` is that of struct model_form. */
 void codec_compile_input(struct codec *codec, struct compile_input *input, bool with_clock);
 void codec_address_list(struct codec *codec, struct address_list *list);
 
@@ -29,11 +29,11 @@ void codec_address_list(struct codec *codec, struct address_list *list);
 /* These decode into malloc'd memory, so the codec must have no arena. */
 
 void codec_tables(struct codec *codec, struct compiled *tables, const struct compile_input *input);
-/* Codes which rule sets of the tables suit a vport. The decoder adds its profile. */
+/* Encodes or decodes which rule sets of the tables suit a vport. The decoder adds its profile. */
 void codec_vport_fit(struct codec *codec, const struct compiled *tables,
 		     const struct policy *policy, const struct policy_vport *vport,
 		     struct compiled_vport *fit);
-/* Codes an incremental change. The decoder also makes it in its copy of the tables. */
+/* Encodes or decodes an incremental change. The decoder also makes it in its copy of the tables. */
 void codec_table_changes(struct codec *codec, struct compiled *tables,
 			 struct compiled_changes *changes);
 void codec_addresses(struct codec *codec, struct compiled_address **addresses, size_t *nr);

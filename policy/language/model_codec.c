@@ -147,7 +147,7 @@ static void code_syntax_file(struct model_codec *model, struct syntax_file *file
 	}
 }
 
-/* Codes which statement defines an object. */
+/* Encodes or decodes which statement defines an object. */
 static void code_statement(struct model_codec *model, const struct syntax_node **node,
 			   enum syntax_kind kind)
 {
@@ -632,7 +632,7 @@ void codec_compile_options(struct codec *codec, struct policy *policy)
 	codec_plain(codec, policy->options.stop_at);
 }
 
-/* Codes the parts that a fragment lacks. The receiver sets policy.zones for itself. */
+/* Encodes or decodes the parts that a fragment lacks. The receiver sets policy.zones for itself. */
 static void code_resolved_parts(struct model_codec *model)
 {
 	struct codec *codec = model->codec;

@@ -14,11 +14,11 @@ struct model_form {
 	struct syntax_files *syntax; /* the syntax tree, or NULL */
 };
 
-/* Codes a policy. The caller frees a decoded *policy, also after an error. */
+/* Encodes or decodes a policy. The caller frees a decoded *policy, also after an error. */
 void codec_policy(struct codec *codec, struct policy **policy, const struct model_form *form);
-/* Codes policy->options, which only go to a sandbox. */
+/* Encodes or decodes policy->options, which only go to a sandbox. */
 void codec_compile_options(struct codec *codec, struct policy *policy);
-/* Codes a list of errors, and returns whether there is any. The decoder needs an arena. */
+/* Encodes or decodes errors, and returns whether there is any. The decoder needs an arena. */
 bool codec_policy_errors(struct codec *codec, struct policy_errors *errors);
 
 /* If `r` is the -ECHILD of a failed sandbox, replaces *errors by its reason. Returns r. */

@@ -59,7 +59,7 @@ struct registry_query;
 json_t *remote_list(const struct syncd *d, const struct registry_query *query);
 /* Whether an operator has removed the vport, and it has not changed owner since. */
 bool vport_is_removed(const struct syncd *d, const struct sync_vport *vport);
-/* Returns the vport's grant as in vport_grant(), or NULL. */
+/* Returns the reserved names, tags and addresses that the vport may use, or NULL. */
 json_t *vport_granted(const struct syncd *d, struct uuid vport);
 /* Returns the host to which a stopped VM's grant of reserved names and addresses is bound, or 0. */
 uint32_t vport_stopped_on(const struct syncd *d, struct uuid vport);

@@ -112,8 +112,8 @@ struct channel {
 	/* `next` is a session whose handshake we have answered. We use it only once the peer
 	 * has. */
 	struct session *current, *previous, *next;
+	/* The peer's restart count and address, which are adopted once it sends in `next`. */
 	uint32_t next_incarnation;
-	/* the peer's restart count, adopted once it sends in `next` */
 	char next_address[WIRE_TEXT_LEN];
 
 	/* The handshake that we began. */
