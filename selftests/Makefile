@@ -278,7 +278,7 @@ ROOT_TESTS := api_isolation bpf_% ctl_client view_pins
 SLOW_TESTS := datapath_soak datapath_table dfwd_hosts dfwd_judge dfwd_moves \
 	dfwd_rule_stats host_queries policy_classbench seed_replay world_attack \
 	world_certificates world_fleet world_growth world_history world_lockout world_member \
-	world_moves world_name_lookups world_name_moves world_networks world_overrides \
+	world_moves world_name_moves world_networks world_overrides \
 	world_quota world_registry world_theft world_times world_watched
 QUICK_TESTS := $(filter-out $(ROOT_TESTS) $(SLOW_TESTS) $(HEAVY_TESTS),\
 	$(notdir $(UNIT_TESTS) $(FAST_TESTS)))
