@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Sets a follower up on a host, with a commit-confirm, and undoes that.
+/* Sets up a follower on a host: a dfw-follow process, which mirrors a platform such as Kubernetes
+ * into dfw. The setup is undone on request, or if the operator does not confirm it in time.
  *
  * Before --setup changes anything, it saves what --undo needs, and starts a process that waits for
  * the confirmation. That process depends neither on the operator's session nor on the daemon, and a

@@ -3,8 +3,8 @@
 #define DFW_LOADER_KEPT_EVENTS_H
 
 /* Published events, for subscribers that have missed some and for other hosts that poll. The newest
- * KEPT_EVENTS all stay. As many older ones are shared among the vports: the one that has the most
- * loses its oldest. So a flood at one vport leaves the events of the others. */
+ * KEPT_EVENTS all stay. A second pool of that size keeps older ones. When it is full, the vport
+ * with the most events there loses its oldest, so a flood at one vport displaces no others. */
 
 #include "record.h"
 

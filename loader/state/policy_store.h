@@ -54,7 +54,7 @@ void store_abort(struct policy_store *store);
 int store_flush(struct policy_store *store);
 
 /* Saves an inactive generation of the cluster. One that a concurrent apply has superseded is
- * renumbered: "lost" in the bundle is then its old number, whose record is deleted. */
+ * renumbered. The bundle's key "lost" then has the old number, whose record is deleted. */
 int store_save(struct policy_store *store, uint32_t number, const json_t *bundle);
 
 /* Reads a generation; generation_json() lists its keys. Errors are logged, even -ENOENT. */

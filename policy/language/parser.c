@@ -151,7 +151,8 @@ void parser_file(struct parser *parser, const char *from, const char *name,
 	}
 }
 
-/* `on-change kill` ends a flow only if the rules of its own vport change. The hashes tell that. */
+/* Hashes the text of each rule. With `on-change kill`, a new policy ends a flow only if the rules
+ * of its own vport have changed, and comparing their hashes shows whether they have. */
 static void hash_rule_texts(const struct policy *policy)
 {
 	bool kills = false;
