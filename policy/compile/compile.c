@@ -180,18 +180,6 @@ struct lists_builder {
 	uint64_t *selected;
 };
 
-/* Returns the index of the first set bit from `first` on. If there is none, it is at least `nr`. */
-static size_t next_set_bit(const uint64_t *bits, size_t first, size_t nr)
-{
-	for (; first < nr; first += 64 - first % 64) {
-		const uint64_t rest = bits[first / 64] >> first % 64;
-
-		if (rest)
-			return first + (size_t)__builtin_ctzll(rest);
-	}
-	return nr;
-}
-
 /* Sets builder->selected to the vports of this host that the rule may apply to. */
 static void select_vports(struct lists_builder *builder, bool mixed)
 {
@@ -378,20 +366,44 @@ struct address_set_key {
 	uint16_t with_vports;
 };
 
+struct characters {
+	char *items;
+	size_t nr;
+	size_t capacity;
+};
+
+static void append_text(struct arena *arena, struct characters *out, const char *text)
+{
+	for (const char *at = text; *at; at++)
+		*list_push(arena, out) = *at;
+}
+
+static void append_tag(struct arena *arena, struct characters *out, const struct tag_expr *expr)
+{
+	static const char *const marks[] = {[TAG_NOT] = "!(", [TAG_AND] = "&(", [TAG_OR] = "|("};
+	char head[32];
+
+	if (expr->text) {
+		snprintf(head, sizeof(head), "%zu%c", strlen(expr->text),
+			 expr->pattern ? '*' : ':');
+		append_text(arena, out, head);
+		append_text(arena, out, expr->text);
+		return;
+	}
+	append_text(arena, out, marks[expr->kind]);
+	list_for_each (child, &expr->children)
+		append_tag(arena, out, *child);
+	append_text(arena, out, ")");
+}
+
 /* Encodes a tag expression as text that is unambiguous for any keys and values. */
 static const char *tag_text(struct compiler *compiler, const struct tag_expr *expr)
 {
-	static const char *const marks[] = {[TAG_NOT] = "!", [TAG_AND] = "&", [TAG_OR] = "|"};
-	const char *text;
+	struct characters text = {};
 
-	if (expr->text)
-		return arena_printf(&compiler->scratch, "%zu%c%s", strlen(expr->text),
-				    expr->pattern ? '*' : ':', expr->text);
-	text = arena_printf(&compiler->scratch, "%s(", marks[expr->kind]);
-	for (size_t i = 0; i < expr->children.nr; i++)
-		text = arena_printf(&compiler->scratch, "%s%s,", text,
-				    tag_text(compiler, expr->children.items[i]));
-	return arena_printf(&compiler->scratch, "%s)", text);
+	append_tag(&compiler->scratch, &text, expr);
+	*list_push(&compiler->scratch, &text) = '\0';
+	return text.items;
 }
 
 /* Finds or creates the set of an operand. Different operands get different sets even if their
@@ -1075,6 +1087,7 @@ static int measure_policy(void *data)
 	if (vport_bitmaps_init(&compiler->vport_index, &compiler->scratch, compiler->policy,
 			       compiler->vports, compiler->nr_vports))
 		return -EINVAL;
+	compiler->vport_index.meter = &compiler->meter;
 	list_vports(compiler);
 	build_groups(compiler);
 	list_rules(compiler);
@@ -1099,6 +1112,7 @@ static int compile_policy(void *data)
 		vport_error(compiler, again->name, "there are two vports of this name");
 		return -EINVAL;
 	}
+	compiler->vport_index.meter = &compiler->meter;
 	check_vports(compiler);
 	list_vports(compiler);
 	build_groups(compiler);

@@ -10,10 +10,16 @@
 #include "vport_bitmaps.h"
 #include "policy/language/words.h"
 
+/* The limit on matching patterns, about a tenth of a second. dfwd makes the notes in its own
+ * thread, and for them it tries a tenant's patterns on all vports. */
+#define MAX_STEPS (64 << 20)
+
 struct notes {
 	const struct policy *policy;
 	struct policy_errors *errors;
 	struct vport_bitmaps vports;
+	struct meter meter;
+	uint64_t *matched; /* a bitmap of vports */
 	struct arena arena;
 	const struct policy_vport *given; /* NULL: the vports are not known */
 	size_t nr_given;
@@ -68,6 +74,10 @@ static void look_at_tag(struct notes *notes, const struct place *place, const st
 			   tag->text);
 		return;
 	}
+	if (notes->errors->nr == POLICY_MAX_ERRORS) {
+		notes->errors->nr_unreported++;
+		return;
+	}
 	if (!notes->tags.nr)
 		list_distinct_tags(notes);
 	list_for_each (other, &notes->tags) {
@@ -112,16 +122,18 @@ static bool all_nobody(struct notes *notes, const struct operand_list *list)
 /* Warns of each selector that would match more vports outside its delegated tier. */
 static void look_at_peers(struct notes *notes, const struct operand_list *list)
 {
+	const size_t bytes = notes->vports.words * sizeof(uint64_t);
+
 	list_for_each (operand, list) {
 		struct operand everywhere = *operand;
-		const uint64_t *matched, *all;
+		const uint64_t *all;
 
 		if (!operand->within)
 			continue;
 		everywhere.within = NULL;
-		matched = vport_bitmap_of(&notes->vports, operand);
+		memcpy(notes->matched, vport_bitmap_of(&notes->vports, operand), bytes);
 		all = vport_bitmap_of(&notes->vports, &everywhere);
-		if (memcmp(matched, all, notes->vports.words * sizeof(*all)) != 0)
+		if (memcmp(notes->matched, all, bytes) != 0)
 			errors_add(
 				notes->errors, &operand->place,
 				"this matches only the vports of the delegated tier '%s'; to "
@@ -258,6 +270,10 @@ static int look_at_policy(void *data)
 	if (vport_bitmaps_init(&notes->vports, &notes->arena, policy, notes->given,
 			       notes->nr_given))
 		return -EEXIST;
+	notes->meter.stop_at.of[QUOTA_COMPILE_STEPS] = MAX_STEPS;
+	notes->vports.meter = &notes->meter;
+	notes->vports.meters_all = true;
+	notes->matched = arena_new(&notes->arena, uint64_t, notes->vports.words + 1);
 	/* Skip the files of dfw-follow, which also writes rules for VMs that have no vport yet. */
 	for (size_t i = 0; i < policy->groups.nr; i++)
 		if (!file_is_followed(policy->groups.items[i]->place.file))
@@ -291,5 +307,9 @@ int policy_notes(const struct policy *policy, const struct policy_vport *vports,
 	int r = arena_try(look_at_policy, &notes);
 
 	arena_free(&notes.arena);
-	return r;
+	if (!notes.meter.stopped)
+		return r;
+	errors_add(errors, &(struct place){},
+		   "the policy has too many patterns to check that each selector matches a vport");
+	return 0;
 }

@@ -7,6 +7,8 @@
 #include "util.h"
 #include "vport_bitmaps.h"
 
+#define MATCH_STEPS 32 /* the fixed cost of matching a pattern, in steps of the compiler */
+
 struct vport_indices {
 	uint32_t *items;
 	size_t nr;
@@ -110,75 +112,170 @@ static uint64_t *new_bitmap(struct vport_bitmaps *vports)
 	return arena_alloc(vports->arena, vports->words * sizeof(uint64_t));
 }
 
+/* Returns an empty bitmap, which the next call with this level reuses. */
+static uint64_t *scratch_bitmap(struct vport_bitmaps *vports, size_t level)
+{
+	while (vports->scratch.nr <= level) {
+		uint64_t *bits = new_bitmap(vports);
+
+		*list_push(vports->arena, &vports->scratch) = bits;
+	}
+	return memset(vports->scratch.items[level], 0, vports->words * sizeof(uint64_t));
+}
+
+/* ---- Patterns -------------------------------------------------------------------------------- */
+
+/* In the functions below, `meter` may be NULL. */
+static bool pattern_matches(const char *pattern, const char *text, struct meter *meter)
+{
+	if (meter)
+		meter_add(meter, QUOTA_COMPILE_STEPS, MATCH_STEPS + strlen(pattern) * strlen(text));
+	return fnmatch(pattern, text, 0) == 0;
+}
+
 /* Matches a vport's name, ignoring a suffix that begins with POLICY_ALIAS. */
-static bool name_matches(const char *pattern, const char *name)
+static bool name_matches(const char *pattern, const char *name, struct meter *meter)
 {
 	const char *alias = strchr(name, POLICY_ALIAS);
 	char plain[DFW_VPORT_NAME_LEN];
 
 	if (alias)
 		snprintf(plain, sizeof(plain), "%.*s", (int)(alias - name), name);
-	return fnmatch(pattern, alias ? plain : name, 0) == 0;
+	return pattern_matches(pattern, alias ? plain : name, meter);
 }
 
-static uint64_t *vports_of_pattern(struct vport_bitmaps *vports, const char *pattern)
-{
-	uint64_t *bits = table_find_name(&vports->patterns, pattern);
-	const struct policy_vport *vport;
-
-	if (bits)
-		return bits;
-	bits = new_bitmap(vports);
-	if (!strpbrk(pattern, "*?") && !vports->aliases) {
-		vport = table_find_name(&vports->by_name, pattern);
-		if (vport)
-			bitmap_set(bits, (size_t)(vport - vports->items));
-	} else {
-		for (size_t i = 0; i < vports->nr; i++)
-			if (name_matches(pattern, vports->items[i].name))
-				bitmap_set(bits, i);
-	}
-	return table_add_name(vports->arena, &vports->patterns, pattern, bits);
-}
-
-static bool value_matches(const struct tag_expr *expr, const char *value)
+static bool value_matches(const struct tag_expr *expr, const char *value, struct meter *meter)
 {
 	if (expr->pattern)
-		return fnmatch(expr->value, value, 0) == 0;
+		return pattern_matches(expr->value, value, meter);
 	return !expr->value || strcmp(expr->value, value) == 0;
 }
 
 /* Whether one of the vport's tags matches a leaf of a tag expression. */
-static bool has_tag(const struct policy_vport *vport, const struct tag_expr *expr)
+static bool has_tag(const struct policy_vport *vport, const struct tag_expr *expr,
+		    struct meter *meter)
 {
+	meter_add(meter, QUOTA_COMPILE_STEPS, vport->nr_tags);
 	for (size_t i = 0; i < vport->nr_tags; i++) {
 		const struct policy_tag *tag = &vport->tags[i];
 		char value[TAG_VALUE_BYTES];
 
 		if (strcmp(tag->key, expr->key) != 0)
 			continue;
-		if (value_matches(expr, tag->value))
+		if (value_matches(expr, tag->value, meter))
 			return true;
 		for (const char *rest = tag_values(tag->value); tag_next_value(&rest, value);)
-			if (value_matches(expr, value))
+			if (value_matches(expr, value, meter))
 				return true;
 	}
 	return false;
 }
 
-/* Returns the bitmap of the vports that match a tag expression. */
-static uint64_t *vports_of_tag(struct vport_bitmaps *vports, const struct tag_expr *expr)
-{
-	const char *key = expr->pattern ? expr->key : expr->text;
-	const struct vport_indices *list =
-		expr->text ? table_find_name(&vports->by_tag, key) : NULL;
-	uint64_t *bits = new_bitmap(vports);
+/* ---- Selectors ------------------------------------------------------------------------------- */
 
-	for (size_t i = 0; list && i < list->nr; i++)
-		if (!expr->pattern || has_tag(&vports->items[list->items[i]], expr))
-			bitmap_set(bits, list->items[i]);
+/* In the functions below, `own` is NULL, or the vports of the selector's delegated tier. The result
+ * is then right only for these: a tenant's patterns are not tried on the vports of others, for
+ * which its share does not pay. */
+
+/* Returns the meter for a pattern that is tried on all vports. */
+static struct meter *meter_of_open_pattern(const struct vport_bitmaps *vports)
+{
+	if (vports->meters_all)
+		return vports->meter;
+	return NULL;
+}
+
+static const uint64_t *vports_of_open_pattern(struct vport_bitmaps *vports, const char *pattern)
+{
+	uint64_t *bits = table_find_name(&vports->name_patterns, pattern);
+
+	if (bits)
+		return bits;
+	bits = new_bitmap(vports);
+	for (size_t i = 0; i < vports->nr; i++)
+		if (name_matches(pattern, vports->items[i].name, meter_of_open_pattern(vports)))
+			bitmap_set(bits, i);
+	return table_add_name(vports->arena, &vports->name_patterns, pattern, bits);
+}
+
+static const uint64_t *vports_of_name(struct vport_bitmaps *vports, const char *pattern,
+				      const uint64_t *own)
+{
+	uint64_t *bits = scratch_bitmap(vports, 0);
+	const size_t nr = vports->nr;
+
+	if (!strpbrk(pattern, "*?") && !vports->aliases) {
+		const struct policy_vport *vport = table_find_name(&vports->by_name, pattern);
+
+		if (vport)
+			bitmap_set(bits, (size_t)(vport - vports->items));
+		return bits;
+	}
+	if (!own)
+		return vports_of_open_pattern(vports, pattern);
+	for (size_t i = next_set_bit(own, 0, nr); i < nr; i = next_set_bit(own, i + 1, nr))
+		if (name_matches(pattern, vports->items[i].name, vports->meter))
+			bitmap_set(bits, i);
+	return bits;
+}
+
+/* Adds to `bits` those of the listed vports that match a leaf of a tag expression. */
+static void add_tagged(const struct vport_bitmaps *vports, const struct vport_indices *list,
+		       const struct tag_expr *leaf, uint64_t *bits)
+{
+	list_for_each (index, list)
+		if (!leaf->pattern ||
+		    has_tag(&vports->items[*index], leaf, meter_of_open_pattern(vports)))
+			bitmap_set(bits, *index);
+}
+
+static const uint64_t *vports_of_common_tag(struct vport_bitmaps *vports,
+					    const struct vport_indices *list,
+					    const struct tag_expr *leaf)
+{
+	struct hash_table *cache = leaf->pattern ? &vports->tag_patterns : &vports->common_tags;
+	uint64_t *bits = table_find_name(cache, leaf->text);
+
+	if (bits)
+		return bits;
+	bits = new_bitmap(vports);
+	add_tagged(vports, list, leaf, bits);
+	return table_add_name(vports->arena, cache, leaf->text, bits);
+}
+
+static const uint64_t *vports_of_leaf(struct vport_bitmaps *vports, const struct tag_expr *leaf,
+				      const uint64_t *own, size_t level)
+{
+	const struct vport_indices *list =
+		table_find_name(&vports->by_tag, leaf->pattern ? leaf->key : leaf->text);
+	uint64_t *bits = scratch_bitmap(vports, level);
+	const size_t nr = vports->nr;
+
+	if (leaf->pattern && own) {
+		for (size_t i = next_set_bit(own, 0, nr); i < nr; i = next_set_bit(own, i + 1, nr))
+			if (has_tag(&vports->items[i], leaf, vports->meter))
+				bitmap_set(bits, i);
+		return bits;
+	}
+	if (list && list->nr > vports->words)
+		return vports_of_common_tag(vports, list, leaf);
+	if (list)
+		add_tagged(vports, list, leaf, bits);
+	return bits;
+}
+
+/* Returns the bitmap of the vports that match a tag expression, at this level of nesting. */
+static const uint64_t *vports_of_tag(struct vport_bitmaps *vports, const struct tag_expr *expr,
+				     const uint64_t *own, size_t level)
+{
+	uint64_t *bits;
+
+	if (expr->text)
+		return vports_of_leaf(vports, expr, own, level);
+	bits = scratch_bitmap(vports, level);
 	for (size_t i = 0; i < expr->children.nr; i++) {
-		const uint64_t *child = vports_of_tag(vports, expr->children.items[i]);
+		const uint64_t *child =
+			vports_of_tag(vports, expr->children.items[i], own, level + 1);
 
 		for (size_t word = 0; word < vports->words; word++) {
 			if (expr->kind == TAG_NOT)
@@ -233,40 +330,42 @@ static const uint64_t *vports_of_tier(struct vport_bitmaps *vports, const struct
 	return table_add_name(vports->arena, &vports->tiers, tier->name, in);
 }
 
-/* Like vport_bitmap_of(), regardless of operand->within. */
 static const uint64_t *vports_of_operand(struct vport_bitmaps *vports,
-					 const struct operand *operand)
+					 const struct operand *operand, const uint64_t *own)
 {
 	uint64_t *bits;
 
 	if (operand->kind == OPERAND_VPORT)
-		return vports_of_pattern(vports, operand->pattern);
+		return vports_of_name(vports, operand->pattern, own);
 	if (operand->kind == OPERAND_GROUP)
 		return vports_of_group(vports, operand->group);
 	if (operand->kind == OPERAND_TAG)
-		return vports_of_tag(vports, operand->tag);
-	if (operand->kind == OPERAND_NETWORK)
-		return vports_of_tag(vports,
-				     &(struct tag_expr){.kind = TAG_PRESENT,
-							.text = arena_printf(vports->arena, "=%s",
-									     operand->pattern)});
-	bits = new_bitmap(vports);
+		return vports_of_tag(vports, operand->tag, own, 0);
+	if (operand->kind == OPERAND_NETWORK) {
+		const struct tag_expr network = {
+			.kind = TAG_PRESENT,
+			.text = arena_printf(vports->arena, "=%s", operand->pattern)};
+
+		return vports_of_leaf(vports, &network, own, 0);
+	}
+	bits = scratch_bitmap(vports, 0);
 	vport_bitmaps_add(vports, operand, bits);
 	return bits;
 }
 
 const uint64_t *vport_bitmap_of(struct vport_bitmaps *vports, const struct operand *operand)
 {
-	const uint64_t *selected = vports_of_operand(vports, operand), *own;
-	uint64_t *bits;
+	const uint64_t *selected, *own;
 
 	if (!operand->within)
-		return selected;
+		return vports_of_operand(vports, operand, NULL);
 	own = vports_of_tier(vports, operand->within);
-	bits = new_bitmap(vports);
+	selected = vports_of_operand(vports, operand, own);
+	if (!vports->confined)
+		vports->confined = new_bitmap(vports);
 	for (size_t word = 0; word < vports->words; word++)
-		bits[word] = selected[word] & own[word];
-	return bits;
+		vports->confined[word] = selected[word] & own[word];
+	return vports->confined;
 }
 
 void vport_bitmaps_add(struct vport_bitmaps *vports, const struct operand *operand, uint64_t *bits)
@@ -298,7 +397,7 @@ static bool tag_holds(const struct policy_vport *vport, const struct tag_expr *e
 	switch (expr->kind) {
 	case TAG_PRESENT:
 	case TAG_EQUALS:
-		return has_tag(vport, expr);
+		return has_tag(vport, expr, NULL);
 	case TAG_NOT:
 		return !tag_holds(vport, expr->children.items[0]);
 	case TAG_AND:
@@ -336,7 +435,7 @@ static bool operand_selects(const struct vport_query *query, const struct operan
 	case OPERAND_ANY_VPORT:
 		return true;
 	case OPERAND_VPORT:
-		return name_matches(operand->pattern, query->vport->name);
+		return name_matches(operand->pattern, query->vport->name, NULL);
 	case OPERAND_NETWORK:
 		for (size_t n = 0; nth_network(query->vport, n); n++)
 			if (network_is_in(nth_network(query->vport, n), operand->pattern))
@@ -381,7 +480,7 @@ bool tier_selects_vport(const struct tier *tier, const struct policy_vport *vpor
 
 bool vport_meant(const struct vport_query *query, const struct operand *operand)
 {
-	if (!operand_selects(query, operand))
+	if (operand->within && !tier_applies_to(query, operand->within))
 		return false;
-	return !operand->within || tier_applies_to(query, operand->within);
+	return operand_selects(query, operand);
 }

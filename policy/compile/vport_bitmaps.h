@@ -8,6 +8,7 @@
 #include "policy/language/model.h"
 #include "policy/policy.h"
 #include "hash_table.h"
+#include "meter.h"
 
 struct vport_bitmaps {
 	struct arena *arena;
@@ -17,12 +18,20 @@ struct vport_bitmaps {
 	struct hash_table by_name; /* name -> policy_vport */
 	/* maps "key", "key=value" and "=network" to the vports with that tag or network */
 	struct hash_table by_tag;
-	struct hash_table patterns; /* pattern -> bitmap */
+	/* The bitmaps that take long to make, by their text: those of patterns for names, and of
+	 * common tags with and without a pattern. */
+	struct hash_table name_patterns, tag_patterns, common_tags;
+	LIST_OF(uint64_t *) scratch; /* a bitmap for each level of a tag expression */
+	uint64_t *confined;	     /* the latest result for a delegated tier's selector */
 	/* some vport's name has an '@' suffix, which patterns ignore, so an exact lookup in
 	 * `by_name` could miss it */
 	bool aliases;
 	uint64_t **groups;	 /* the cached bitmap of each group; NULL until it is needed */
 	struct hash_table tiers; /* a tier's name -> the bitmap of the vports that it applies to */
+	/* Set these after vport_bitmaps_init(). The meter, if any, counts the work of the patterns
+	 * in delegated tiers, or with `meters_all` that of all patterns. */
+	struct meter *meter;
+	bool meters_all;
 };
 
 /* Returns the first vport that has the name of an earlier one, or NULL. */
@@ -30,7 +39,8 @@ const struct policy_vport *vport_bitmaps_init(struct vport_bitmaps *vports, stru
 					      const struct policy *policy,
 					      const struct policy_vport *items, size_t nr);
 
-/* Returns the bitmap of the vports that an operand selects. An IP prefix selects none. */
+/* Returns the bitmap of the vports that an operand selects, which is valid until the next call with
+ * these `vports`. An IP prefix selects none. */
 const uint64_t *vport_bitmap_of(struct vport_bitmaps *vports, const struct operand *operand);
 /* Whether the operand selects at least one vport. */
 bool vport_bitmaps_any(struct vport_bitmaps *vports, const struct operand *operand);
@@ -61,6 +71,18 @@ static inline void bitmap_set(uint64_t *bits, size_t index)
 static inline void bitmap_clear(uint64_t *bits, size_t index)
 {
 	bits[index / 64] &= ~(1ULL << (index % 64));
+}
+
+/* Returns the index of the first set bit from `first` on. If there is none, it is at least `nr`. */
+static inline size_t next_set_bit(const uint64_t *bits, size_t first, size_t nr)
+{
+	for (; first < nr; first += 64 - first % 64) {
+		const uint64_t rest = bits[first / 64] >> first % 64;
+
+		if (rest)
+			return first + (size_t)__builtin_ctzll(rest);
+	}
+	return nr;
 }
 
 #endif
