@@ -3,6 +3,7 @@
  * editor changes the cost of a tier by its text, by the members of its groups, and by the tags of
  * its vports. An operator may take a tier beyond a share; the editor then cannot raise that use. */
 #include "admission.h"
+#include "api/model/bundle.h"
 #include "api/ops/quota.h"
 #include "api/store/members.h"
 #include "policy/compile/shares.h"
@@ -60,6 +61,7 @@ static int admit_change(const struct scope *scope, struct quota_state after,
 		.policy = scope->draft.policy, .db = scope->db, .members = &members};
 	int r = read_members(scope, &members);
 
+	bundle_continue_times(bundle_meant(scope->saved), scope->draft.policy);
 	after.db = before.db;
 	if (!after.policy)
 		after.policy = before.policy;
@@ -84,6 +86,7 @@ int admit_policy(const struct scope *scope, const json_t *whole, struct edited_t
 
 	if (r < 0)
 		return fail_errno(r, "cannot read the changed policy");
+	bundle_continue_times(bundle_meant(scope->saved), draft.policy);
 	*largest = (struct edited_tier){};
 	return admit_change(scope, (struct quota_state){.policy = draft.policy}, largest);
 }

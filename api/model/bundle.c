@@ -98,6 +98,13 @@ static void read_starts(const json_t *starts, struct policy *policy)
 	policy_set_time(policy, &host_zones, 0, time(NULL));
 }
 
+void bundle_continue_times(const json_t *active, struct policy *policy)
+{
+	policy_set_time(policy, &host_zones, time(NULL), time(NULL));
+	if (json_object_size(json_object_get(active, "started")))
+		read_starts(json_object_get(active, "started"), policy);
+}
+
 int bundle_set_time(const json_t *bundle, struct policy **policy, struct policy_errors *errors)
 {
 	int r = policy_check_zones(*policy, &host_zones, errors);

@@ -37,6 +37,10 @@ int64_t bundle_applied_at(const json_t *bundle);
  * hosts count from the same time. NULL: no memory. */
 json_t *bundle_starts(const struct policy *policy);
 
+/* Evaluates the policy's timed rules as if it replaced `active` now: a rule with `for` keeps its
+ * start there, or else starts now. */
+void bundle_continue_times(const json_t *active, struct policy *policy);
+
 /* Evaluates the timed rules of a policy that was parsed in another way. For an unknown time zone,
  * frees the policy and returns -EINVAL. */
 int bundle_set_time(const json_t *bundle, struct policy **policy, struct policy_errors *errors);

@@ -6,6 +6,7 @@
 #include "quota.h"
 #include "followers.h"
 #include "instance.h"
+#include "api/model/bundle.h"
 #include "api/model/inventory.h"
 #include "api/model/bundle_draft.h"
 #include "api/model/policy_members.h"
@@ -14,6 +15,8 @@
 #include "policy/compile/shares.h"
 #include "policy/compile/vport_bitmaps.h"
 #include "revisions.h"
+
+#define MINUTE_S 60
 
 /* ---- One tier -------------------------------------------------------------------------------- */
 
@@ -38,6 +41,74 @@ static size_t count_text(struct arena *arena, const struct policy *policy, const
 	return bytes;
 }
 
+/* Counts the tags that editors may set. */
+static size_t count_tag_bytes(const struct policy *policy, const struct policy_vport *vport)
+{
+	size_t bytes = 0;
+
+	for (size_t i = 0; i < vport->nr_tags; i++) {
+		const struct policy_tag *tag = &vport->tags[i];
+		const struct tier *tier = policy_tier_of_name(policy, tag->key);
+
+		if (tier && tier_is_tenant(tier))
+			bytes += strlen(tag->key) + strlen(tag->value) + strlen("=,");
+	}
+	return bytes;
+}
+
+static size_t most_tag_bytes(const struct quota_state *state, const struct quota_request *request)
+{
+	size_t most = 0;
+
+	for (size_t i = 0; i < request->nr_vports; i++) {
+		const struct policy_vport *vport = &request->vports[i];
+
+		if (vport->here || streq(vport->name, state->retagged))
+			most = MAX(most, count_tag_bytes(state->policy, vport));
+	}
+	return most;
+}
+
+static size_t count_timed_rules(const struct tier *tier)
+{
+	size_t nr = 0;
+
+	list_for_each (rule, &tier->rules)
+		if ((*rule)->times)
+			nr++;
+	return nr;
+}
+
+static int earliest_first(const void *a, const void *b)
+{
+	return COMPARE(*(const int64_t *)a, *(const int64_t *)b);
+}
+
+/* Returns at how many different times the tier's rules end within its busiest future minute. */
+static size_t most_ends_in_a_minute(struct arena *arena, const struct policy *policy,
+				    const struct tier *tier)
+{
+	LIST_OF(int64_t) ends = {}, distinct = {};
+	size_t first = 0, most = 0;
+
+	list_for_each (rule, &tier->rules) {
+		const int64_t end = rule_end(*rule);
+
+		if (!(*rule)->disabled && end > policy->now && end < INT64_MAX)
+			*list_push(arena, &ends) = end;
+	}
+	list_sort(&ends, earliest_first);
+	list_for_each (end, &ends) {
+		if (distinct.nr && distinct.items[distinct.nr - 1] == *end)
+			continue;
+		*list_push(arena, &distinct) = *end;
+		while (*end - distinct.items[first] >= MINUTE_S)
+			first++;
+		most = MAX(most, distinct.nr - first);
+	}
+	return most;
+}
+
 static void mark_nested(const struct group *group, bool *marked)
 {
 	if (marked[group->index])
@@ -48,18 +119,26 @@ static void mark_nested(const struct group *group, bool *marked)
 			mark_nested(group_operand(group, i)->group, marked);
 }
 
+/* Marks, by their indexes, the tier's groups and all that are nested in them. */
+static const bool *find_reached_groups(struct arena *arena, const struct policy *policy,
+				       const struct tier *tier)
+{
+	bool *reached = arena_new(arena, bool, policy->groups.nr);
+
+	list_for_each (group, &policy->groups)
+		if (quota_tier_pays(policy, tier, (*group)->name))
+			mark_nested(*group, reached);
+	return reached;
+}
+
 /* Lists the run-time members of the tier's groups, and the prefixes of other groups within them.
  * The single addresses of those are stored only once, however many groups contain them. */
-static void list_members(struct arena *arena, const struct group_members *all,
+static void list_members(struct arena *arena, const struct group_members *all, const bool *reached,
 			 struct quota_request *request)
 {
 	const struct policy *policy = request->policy;
-	bool *reached = arena_new(arena, bool, policy->groups.nr);
 	LIST_OF(struct policy_member) members = {};
 
-	list_for_each (group, &policy->groups)
-		if (quota_tier_pays(policy, request->tier, (*group)->name))
-			mark_nested(*group, reached);
 	for (size_t i = 0; i < all->nr_groups; i++) {
 		uint64_t space = DFW_SPACE_ALL;
 		const struct group *group = members_target(policy, all->groups[i].name, &space);
@@ -82,9 +161,37 @@ static void release_spec(void *spec)
 	spec_free(spec);
 }
 
-static int list_vports(struct arena *arena, const struct quota_state *state,
+/* Returns the operator's groups of vports that are nested in the tier's groups. Each of the tier's
+ * groups stores their addresses again. */
+static struct operand_list borrowed_groups(struct arena *arena, const struct quota_request *request,
+					   const bool *reached)
+{
+	const struct policy *policy = request->policy;
+	struct operand_list borrowed = {};
+
+	list_for_each (group, &policy->groups)
+		if (reached[(*group)->index] && (*group)->has_vports &&
+		    !quota_tier_pays(policy, request->tier, (*group)->name))
+			*list_push(arena, &borrowed) =
+				(struct operand){.kind = OPERAND_GROUP, .group = *group};
+	return borrowed;
+}
+
+static bool is_in_any(const struct policy *policy, const struct operand_list *groups,
+		      const struct policy_vport *vport)
+{
+	_cleanup_free_ unsigned char *known = must_have(calloc(policy->groups.nr, 1));
+
+	list_for_each (group, groups)
+		if (vport_meant(&(struct vport_query){vport, known}, group))
+			return true;
+	return false;
+}
+
+static int list_vports(struct arena *arena, const struct quota_state *state, const bool *reached,
 		       struct quota_request *request)
 {
+	const struct operand_list borrowed = borrowed_groups(arena, request, reached);
 	const struct operand_list *applied_to = &request->tier->applied_to;
 	_cleanup_selection_ struct vport_selection selection = {.all = true};
 	_cleanup_cursor_ struct vport_cursor cursor = {};
@@ -96,15 +203,21 @@ static int list_vports(struct arena *arena, const struct quota_state *state,
 	list_for_each (operand, applied_to)
 		selection.all &= operand->negated;
 	select_by_operands(&selection, state->policy, applied_to);
+	select_by_operands(&selection, state->policy, &borrowed);
+	/* An editor may also own a vport by its network, outside all of its tiers. */
+	if (state->retagged)
+		select_by_name(&selection, state->retagged);
 	cursor = store_select_vports(state->db, &selection);
 	while (vport_cursor_next(&cursor)) {
 		struct policy_vport vport = vport_of_spec(cursor.spec);
+		const bool is_retagged = streq(vport.name, state->retagged);
 
-		if (cursor.liveness == LIVENESS_ENDED ||
-		    !tier_selects_vport(request->tier, &vport) ||
-		    !string_set_add(&names, vport.name))
+		vport.here = tier_selects_vport(request->tier, &vport);
+		if (!vport.here && !is_retagged && !is_in_any(state->policy, &borrowed, &vport))
 			continue;
-		if (streq(vport.name, state->retagged))
+		if (cursor.liveness == LIVENESS_ENDED || !string_set_add(&names, vport.name))
+			continue;
+		if (is_retagged)
 			inventory_change_tags(arena, &vport, state->tag_changes);
 		*list_push(arena, &vports) = vport;
 		arena_on_free(arena, release_spec, TAKE_PTR(cursor.spec));
@@ -119,16 +232,20 @@ int quota_of_tier(const struct quota_state *state, const struct tier *tier,
 {
 	struct quota_request request = {.policy = state->policy, .tier = tier, .stop_at = stop_at};
 	_cleanup_arena_ struct arena arena = {};
-	int r = list_vports(&arena, state, &request);
+	const bool *reached = find_reached_groups(&arena, state->policy, tier);
+	int r = list_vports(&arena, state, reached, &request);
 
 	*use = (struct quota_amounts){};
 	if (r < 0)
 		return fail_errno(r, "cannot read the vports of tier %s", tier->name);
-	list_members(&arena, state->members, &request);
+	list_members(&arena, state->members, reached, &request);
 	r = quota_measure(&request, use);
 	if (r < 0)
 		return fail_errno(r, "cannot measure tier %s", tier->name);
 	use->of[QUOTA_TEXT_BYTES] = count_text(&arena, state->policy, tier);
+	use->of[QUOTA_TAG_BYTES] = most_tag_bytes(state, &request);
+	use->of[QUOTA_TIMED_RULES] = count_timed_rules(tier);
+	use->of[QUOTA_RULE_ENDS] = most_ends_in_a_minute(&arena, state->policy, tier);
 	return 0;
 }
 
@@ -230,6 +347,7 @@ static int list_quotas(const struct dfw_context *context, struct arena *arena,
 		return r;
 	if (bundle_open_draft(bundle_meant(saved), &draft) < 0)
 		return fail(-EIO, "cannot read the active policy");
+	bundle_continue_times(bundle_meant(saved), draft.policy);
 	r = add_tiers(context->instance, arena, draft.policy, arguments, result);
 	if (r < 0)
 		return r;

@@ -1051,7 +1051,11 @@ static void list_tier(struct compiler *compiler, const struct tier *tier)
 	for (size_t i = 0; i < tier->rules.nr; i++) {
 		const struct rule *rule = tier->rules.items[i];
 
-		if (rule->disabled || (rule->off && !compiler->policy->options.all_times))
+		/* A tenant pays for a disabled rule, since the parser expands its ranges and ports,
+		 * and checks its host names. */
+		if (rule->disabled && !compiler->policy->options.measures)
+			continue;
+		if (rule->off && !compiler->policy->options.all_times)
 			continue;
 		/* The rules of the built-in groups cost nothing while those are empty. */
 		if (tier == compiler->policy->first && !compiler->built_in_groups &&

@@ -17,10 +17,8 @@ int quota_measure(const struct quota_request *request, struct quota_amounts *use
 	if (!vports)
 		return -ENOMEM;
 	vports[0] = (struct policy_vport){.name = "(every rule)", .here = true};
-	for (size_t i = 0; i < request->nr_vports; i++) {
+	for (size_t i = 0; i < request->nr_vports; i++)
 		vports[i + 1] = request->vports[i];
-		vports[i + 1].here = true;
-	}
 	policy.options = (struct compile_options){
 		.all_times = true, .measures = true, .stop_at = request->stop_at};
 	if (request->tier)

@@ -47,6 +47,14 @@ const struct quota_limit quota_limits[QUOTA_RESOURCES] = {
 				DFW_NAME_MATCHES, DFW_NAME_MATCHES / 2},
 	[QUOTA_NAME_STEPS] = {"name-steps", "steps to match the wildcards of one name",
 			      WILDCARD_MAX_STEPS, WILDCARD_MAX_STEPS / 2},
+	/* In a cluster, all tags of a vport must fit into about 750 bytes. */
+	[QUOTA_TAG_BYTES] = {"tag-bytes", "bytes of its tags on one vport", 32 * KI, 384},
+	/* Each may load a time zone, whenever the policy is read and once a minute. */
+	[QUOTA_TIMED_RULES] = {"timed-rules", "rules with for, until or schedule", DFW_MAX_RULES,
+			       256},
+	/* At each of these times, every host compiles the whole policy. */
+	[QUOTA_RULE_ENDS] = {"rule-ends", "different times within a minute at which rules end", 60,
+			     8},
 };
 
 /* ---- Shares ---------------------------------------------------------------------------------- */

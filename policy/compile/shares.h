@@ -52,17 +52,20 @@ struct quota_amounts quota_group_use(const struct group *group);
 
 struct quota_request {
 	const struct policy *policy;
-	const struct tier *tier;	   /* NULL: the whole policy is one tenant's */
-	const struct policy_vport *vports; /* the tier's vports on all hosts, with distinct names */
+	const struct tier *tier; /* NULL: the whole policy is one tenant's */
+	/* With distinct names: the tier's vports on all hosts, which are marked `here`, and those
+	 * of the operator's groups within the tier's groups. */
+	const struct policy_vport *vports;
 	size_t nr_vports;
 	const struct policy_member *members;
 	size_t nr_members;
 	struct quota_amounts stop_at; /* bounds the work of measuring */
 };
 
-/* Measures a tenant's use of all resources but QUOTA_TEXT_BYTES. Every rule counts, even if it
- * applies to no vport or not at this time. If one use exceeds `stop_at`, all are lower bounds.
- * Returns 0, or a negative errno as policy_compile() does. */
+/* Measures a tenant's use of the resources that the compiler counts: all but text, tags and times.
+ * Every rule counts, even if it is disabled, or applies to no vport or not at this time. If one use
+ * exceeds `stop_at`, all are lower bounds. Returns 0, or a negative errno as policy_compile()
+ * does. */
 int quota_measure(const struct quota_request *request, struct quota_amounts *use);
 
 #endif

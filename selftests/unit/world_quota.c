@@ -134,6 +134,92 @@ static void test_shares(void)
 	}
 }
 
+#define SHARED_GROUP "group shared-all { tag all }\n"
+
+static bool acme_tags(const char *key, const char *value)
+{
+	return editor_calls("acme", "vport-set",
+			    json_pack("{s:s, s:{s:s?}}", "name", "vm1", "tag_changes", key, value));
+}
+
+static bool acme_matches_patterns(int nr)
+{
+	return editor_applies("acme", text("group acme-g {\n%s}", repeat(nr, "tag acme-k=*x@\n")),
+			      "r: drop in from acme-g\n");
+}
+
+static bool acme_nests_shared_group(int nr)
+{
+	const char *groups = text(SHARED_GROUP "%s", repeat(nr, "group acme-@ { shared-all }\n"));
+
+	return editor_applies("acme", groups, repeat(nr, "r@: drop in from acme-@\n"));
+}
+
+static void test_hidden_costs(void)
+{
+	const char *crowd = repeat(510, "tier t@ applied-to vport t@ { }\n");
+	const char *many_values = repeat(150, "v;");
+
+	TEST("a disabled rule counts, since the parser expands it")
+	{
+		const char *rule = "r@: drop in from 2001:@::1-2001:@::fffe disabled\n";
+
+		CHECK(enforces(site("", text("%s" SHARED_GROUP, crowd))));
+		CHECK(editor_applies("acme", "", repeat(59, rule)));
+		CHECK(!editor_applies("acme", "", repeat(60, rule)) &&
+		      acme_exceeds("range-prefixes"));
+	}
+	TEST("an editor's tags leave the operator space on the vport")
+	{
+		CHECK(editor_applies("acme", "", "") && acme_tags("acme-k", many_values));
+		CHECK(!acme_tags("acme-more", many_values) && acme_exceeds("tag-bytes"));
+		CHECK(acme_tags("acme-more", "short") && acme_tags("acme-more", NULL));
+	}
+	TEST("a pattern costs a match for each value of the tier's vports")
+	{
+		CHECK(acme_matches_patterns(50));
+		CHECK(!acme_matches_patterns(1200) && acme_exceeds("compile-steps"));
+		CHECK(acme_tags("acme-k", NULL) && acme_matches_patterns(1200));
+		CHECK(!acme_tags("acme-k", many_values) && acme_exceeds("compile-steps"));
+	}
+	TEST("a shared group's vports cost entries in each group that contains it")
+	{
+		for (int i = 1; i <= 9; i++)
+			CHECK(does(text("vport add far%d --dev far%d --mac 02:00:00:00:7a:0%d "
+					"--tag all=1 %s",
+					i, i, i, repeat(10, text("--ip=10.8.%d.@ ", i)))));
+		CHECK(acme_nests_shared_group(40));
+		CHECK(!acme_nests_shared_group(400) && acme_exceeds("entries"));
+		for (int i = 1; i <= 9; i++)
+			CHECK(does(text("vport del far%d", i)));
+	}
+	TEST("a tier has a share of timed rules")
+	{
+		const char *rule = "r@: drop in schedule \"mon\"\n";
+
+		CHECK(editor_applies("acme", "", repeat(256, rule)));
+		CHECK(!editor_applies("acme", "", repeat(257, rule)) &&
+		      acme_exceeds("timed-rules"));
+	}
+	TEST("a tier cannot make the hosts compile each second by rules that end")
+	{
+		CHECK(!editor_applies("acme", "", repeat(9, "r@: drop in for 360@s\n")) &&
+		      acme_exceeds("rule-ends"));
+		CHECK(editor_applies("acme", "", repeat(20, "r@: drop in for @h\n")));
+		CHECK(editor_applies("acme", "", repeat(8, "r@: drop in for 360@s\n")));
+	}
+	TEST("...nor by equal lifetimes that begin a second apart")
+	{
+		const char *rule = "s@: drop in for 1h\n";
+
+		for (int nr = 1; nr <= 8; nr++) {
+			CHECK(editor_applies("acme", "", repeat(nr, rule)));
+			poll(NULL, 0, 1000);
+		}
+		CHECK(!editor_applies("acme", "", repeat(9, rule)) && acme_exceeds("rule-ends"));
+	}
+}
+
 static void test_products(void)
 {
 	TEST("one tenant's VLANs and another's code points do not multiply into a refusal")
@@ -529,6 +615,7 @@ int main(void)
 	    !adds_vport(2, "--tag tenant=bolt"))
 		host_fail("no dfwd");
 	test_shares();
+	test_hidden_costs();
 	test_products();
 	test_closing();
 	test_race();
