@@ -278,12 +278,13 @@ int inventory_list(struct listing *listing, const struct policy *policy,
 
 /* ---- Outside dfwd ---------------------------------------------------------------------------- */
 
-/* Encodes or decodes what resolve_listing() reads of a vport's entry in the cluster's list. It
- * reads the JSON only to compare a vport with its grant. */
+/* Encodes or decodes the host of a vport's entry in the cluster's list, and what resolve_listing()
+ * reads of it. That function reads the JSON only to compare a vport with its grant. */
 static void code_cluster_entry(struct codec *codec, struct remote_vport *entry)
 {
 	const char *json = NULL;
 
+	codec_string(codec, &entry->host);
 	codec_bool(codec, entry->learned_stale);
 	codec_bool(codec, entry->plain);
 	codec_bool(codec, entry->duplicate_claim);

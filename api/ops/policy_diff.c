@@ -21,6 +21,7 @@
 #include "policy/compile/vport_bitmaps.h"
 #include "policy_diff.h"
 #include "analysis.h"
+#include "vport_view.h"
 
 #define MAX_TAG_CHANGES 64
 
@@ -52,19 +53,16 @@ static void pair_free(struct policy_pair *pair)
 	}
 }
 
-/* Asks this host's dfwd for the vports of all hosts. Returns 0 or fail(). */
-static int ask_inventory(const struct dfw_context *context, struct inventory *inventory)
+/* Reads the vports of all hosts, and the members of groups. Returns 0 or fail(). */
+static int read_inventory(const struct dfw_context *context, struct inventory *inventory)
 {
-	_cleanup_json_ json_t *answer = NULL;
-	int r = dfw_run(context, OPERATION(inventory), NULL, &answer);
+	int r = inventory_ask(context, inventory);
 
 	if (r < 0)
 		return r;
-	r = inventory_read(inventory, answer);
-	if (r == 0)
-		r = saved_members_of(context->instance, &inventory->members);
+	r = saved_members_of(context->instance, &inventory->members);
 	if (r < 0)
-		return fail(-EIO, "cannot read vports and groups: %s", strerror(-r));
+		return fail(-EIO, "cannot read the members of groups: %s", strerror(-r));
 	return 0;
 }
 
@@ -348,7 +346,7 @@ static int run_diff(const struct dfw_context *context, struct arena *arena,
 {
 	_cleanup_inventory_ struct inventory inventory = {};
 	_cleanup_(pair_free) struct policy_pair pair = {};
-	int r = ask_inventory(context, &inventory);
+	int r = read_inventory(context, &inventory);
 
 	if (r < 0)
 		return r;
@@ -435,7 +433,7 @@ static int run_lint(const struct dfw_context *context, struct arena *arena,
 		    struct policy_lint_result *result)
 {
 	_cleanup_inventory_ struct inventory inventory = {};
-	int r = ask_inventory(context, &inventory);
+	int r = read_inventory(context, &inventory);
 
 	if (r < 0)
 		return r;

@@ -3,6 +3,7 @@
  * vports for which rules are wanted. segmentation.h derives the groups and rules, suggest_text.h
  * writes them, and api/model/suggestion_merge.h decides their position in the active policy. */
 #include "addr.h"
+#include "api/model/claims.h"
 #include "api/pins/view.h"
 #include "flow_log.h"
 #include "instance.h"
@@ -17,6 +18,12 @@ RECORD_DEFINE(suggested_rule, SUGGESTED_RULE_FIELDS);
 RECORD_DEFINE(probing_source, PROBING_SOURCE_FIELDS);
 RECORD_DEFINE(odd_vport, ODD_VPORT_FIELDS);
 RECORD_DEFINE(policy_suggestion, POLICY_SUGGESTION_FIELDS);
+
+struct hosted_vport {
+	const struct policy_vport *model;
+	const char *host; /* NULL outside a cluster */
+	bool has_moved;
+};
 
 struct known_vport {
 	struct traffic_node *node;
@@ -86,42 +93,76 @@ static int parse_suggest_arguments(struct suggest_request *request)
 /* ---- Vports and traffic ---------------------------------------------------------------------- */
 
 /* Fills in the vport's `groups` and `has_address`. */
-static void examine_vport(struct suggest_request *request, const struct vport_info *info,
+static void examine_vport(struct suggest_request *request, const struct policy_vport *model,
 			  struct known_vport *vport)
 {
 	const struct policy *active = request->plan->draft.policy;
-	_cleanup_json_ json_t *json = record_encode(vport_info, info);
-	_cleanup_spec_ struct vport_spec *spec = NULL;
-	_cleanup_free_ bool *holds = NULL;
-	struct policy_vport model;
+	_cleanup_free_ bool *holds =
+		policy_groups_of(active, &(struct group_query){.vport = model});
 
-	if (spec_from_json(json, &spec) < 0)
-		return;
-	model = vport_of_spec(spec);
-	for (size_t i = 0; i < model.nr_addresses; i++)
-		if (prefix_has(&request->prefix, request->prefix_bits, &model.addresses[i]))
+	for (size_t i = 0; i < model->nr_addresses; i++)
+		if (prefix_has(&request->prefix, request->prefix_bits, &model->addresses[i]))
 			vport->has_address = true;
-	holds = policy_groups_of(active, &(struct group_query){.vport = &model});
 	for (size_t i = 0; holds && policy_nth_group(active, i); i++)
 		if (holds[i])
 			*list_push(request->arena, &vport->groups) =
 				group_name(policy_nth_group(active, i));
 }
 
-static void add_known_vport(struct suggest_request *request, const struct vport_info *info)
+static void add_known_vport(struct suggest_request *request, const struct hosted_vport *hosted)
 {
 	const bool by_policy = request->graph.grouping == GROUP_BY_POLICY;
-	struct known_vport *vport = list_push(request->arena, &request->vports);
+	const struct policy_vport *model = hosted->model;
+	struct arena *arena = request->arena;
+	struct known_vport *vport = list_push(arena, &request->vports);
+	struct string_map tags = {};
 
-	vport->node =
-		segmentation_add_vport(&request->graph, info->name, info->status.settings.tags);
-	vport->node->end.host = info->status.host;
-	if (EPOCH_HAS_MOVED(info->status.epoch))
+	for (size_t i = 0; i < model->nr_tags; i++)
+		*list_push(arena, &tags) =
+			(struct string_entry){model->tags[i].key, model->tags[i].value};
+	vport->node = segmentation_add_vport(&request->graph, model->name, tags);
+	vport->node->end.host = hosted->host;
+	if (hosted->has_moved)
 		vport->node->has_moved = true;
 	if (by_policy || request->ends_by == GROUP_BY_POLICY || request->arguments->addr)
-		examine_vport(request, info, vport);
+		examine_vport(request, model, vport);
 	if (by_policy && vport->groups.nr)
 		vport->node->policy_group = vport->groups.items[0];
+}
+
+static int compare_hosted_vports(const void *a, const void *b)
+{
+	const struct hosted_vport *left = a, *right = b;
+	const int order = strcmp(left->model->name, right->model->name);
+
+	if (order)
+		return order;
+	return strcmp(string_or(left->host, ""), string_or(right->host, ""));
+}
+
+/* Adds the vports of the hosts that the context asks. They are sorted, so that every host makes the
+ * same suggestion. */
+static void add_known_vports(const struct dfw_context *context, struct suggest_request *request,
+			     const struct listing *listing)
+{
+	_cleanup_free_ char *name = own_host_name(context->instance);
+	const char *own_host = name ? arena_strdup(request->arena, name) : NULL;
+	LIST_OF(struct hosted_vport) vports = {};
+
+	for (size_t i = 0; i < listing->nr; i++) {
+		const struct candidate *candidate = &listing->candidates[i];
+		const char *host = candidate->entry ? candidate->entry->host : own_host;
+
+		if (context->local && candidate->remote)
+			continue;
+		if (context->host && !streq(host, context->host))
+			continue;
+		*list_push(request->arena, &vports) = (struct hosted_vport){
+			&listing->vports[i], host, EPOCH_HAS_MOVED(candidate->epoch)};
+	}
+	list_sort(&vports, compare_hosted_vports);
+	list_for_each (vport, &vports)
+		add_known_vport(request, vport);
 }
 
 /* Whether the named service, the policy's own or a built-in one, has a connection tracking helper,
@@ -286,15 +327,9 @@ static int select_vports(struct suggest_request *request, struct string_list *se
 	return 0;
 }
 
-/* A suggestion does not depend on the state of the vports' devices. */
-static int read_vports(const struct dfw_context *context, struct arena *arena,
-		       struct vport_info_list *vports)
+static void release_inventory(void *inventory)
 {
-	const struct vport_list_arguments all = {};
-
-	if (context->local)
-		return operation_invoke(vport_list, context, arena, &all, vports);
-	return vport_list_read(context, arena, &all, TRUST_REGISTRY, vports);
+	inventory_free(inventory);
 }
 
 static int suggest_policy(const struct dfw_context *context, struct arena *arena,
@@ -310,14 +345,16 @@ static int suggest_policy(const struct dfw_context *context, struct arena *arena
 		.plan = &plan,
 		.graph = {.arena = arena, .trusted = arguments->trust},
 	};
+	struct inventory *inventory = arena_new(arena, struct inventory, 1);
 	_cleanup_json_ json_t *active = NULL;
 	struct string_list selection = {};
-	struct vport_info_list vports = {};
 	int r = parse_suggest_arguments(&request);
 
 	if (r < 0)
 		return r;
-	r = read_vports(context, arena, &vports);
+	/* The result points to the names and tags of the vports. */
+	arena_on_free(arena, release_inventory, inventory);
+	r = inventory_ask(context, inventory);
 	if (r < 0)
 		return r;
 	r = revisions_base(context->instance, &active);
@@ -326,8 +363,7 @@ static int suggest_policy(const struct dfw_context *context, struct arena *arena
 	r = merge_plan_make(bundle_meant(active), !selects, &plan);
 	if (r < 0)
 		return r;
-	list_for_each (vport, &vports)
-		add_known_vport(&request, vport);
+	add_known_vports(context, &request, &inventory->unresolved);
 	r = read_traffic(context, &request, &result->coverage);
 	if (r < 0)
 		return r;

@@ -6,6 +6,7 @@
 #include <limits.h>
 #include <net/if.h>
 
+#include "api/model/inventory.h"
 #include "api/store/vports.h"
 #include "api/control/request.h"
 #include "api/pins/view_pins.h"
@@ -136,9 +137,8 @@ const struct operation operation_registry_list = {
 
 /* Lists the cluster's vports from the registry, of which each host has a full copy. No other host
  * is asked, so a dead one does not delay the hooks that start VMs. */
-int vport_list_read(const struct dfw_context *context, struct arena *arena,
-		    const struct vport_list_arguments *arguments, enum device_check check,
-		    struct vport_info_list *result)
+static int list_vports(const struct dfw_context *context, struct arena *arena,
+		       const struct vport_list_arguments *arguments, struct vport_info_list *result)
 {
 	struct registry_query query = {.selection = *arguments, .host = context->host};
 	_cleanup_free_ char *own = NULL;
@@ -165,18 +165,11 @@ int vport_list_read(const struct dfw_context *context, struct arena *arena,
 
 	result->items = registry.vports.items;
 	result->nr = result->capacity = registry.vports.nr;
-	if (check == INSPECT_DEVICES)
-		inspect_own_devices(context->instance, own, result);
+	inspect_own_devices(context->instance, own, result);
 	list_for_each (vport, result)
 		vport_update_state(&vport->status, STATUS_FROM_REGISTRY);
 	add_conflicts(context->instance, arena, result->items, result->nr, STATUS_FROM_REGISTRY);
 	return 0;
-}
-
-static int list_vports(const struct dfw_context *context, struct arena *arena,
-		       const struct vport_list_arguments *arguments, struct vport_info_list *result)
-{
-	return vport_list_read(context, arena, arguments, INSPECT_DEVICES, result);
 }
 OPERATION_RUNS(vport_list, list_vports);
 
@@ -384,3 +377,18 @@ const struct operation operation_inventory = {
 	.signature = signature_of_inventory,
 	.runner = IN_DFWD,
 };
+
+int inventory_ask(const struct dfw_context *context, struct inventory *inventory)
+{
+	const struct dfw_context here = {
+		.instance = context->instance, .local = true, .reply = context->reply};
+	_cleanup_json_ json_t *answer = NULL;
+	int r = dfw_run(&here, OPERATION(inventory), NULL, &answer);
+
+	if (r < 0)
+		return r;
+	r = inventory_read(inventory, answer);
+	if (r < 0)
+		return fail(-EIO, "cannot read the vports: %s", strerror(-r));
+	return 0;
+}

@@ -74,15 +74,11 @@ int vports_each_shown(const char *instance, struct vport_page *page,
 int vports_each_device(const char *instance, const struct spec_dict *known,
 		       int (*each)(const struct shown_vport *vport, void *data), void *data);
 
-enum device_check {
-	INSPECT_DEVICES,
-	TRUST_REGISTRY, /* faster, but the state of this host's vports may be out of date */
-};
-
-/* Implements the operation vport-list. Returns 0 or fail(). */
-int vport_list_read(const struct dfw_context *context, struct arena *arena,
-		    const struct vport_list_arguments *arguments, enum device_check check,
-		    struct vport_info_list *result);
+struct dfw_context;
+struct inventory;
+/* Asks this host's dfwd for the vports of all hosts. Returns 0 or fail(). Call inventory_free() in
+ * both cases. */
+int inventory_ask(const struct dfw_context *context, struct inventory *inventory);
 
 /* The state of filtering and paging a sorted sequence of vports by the arguments of vport-list. */
 struct vport_page {

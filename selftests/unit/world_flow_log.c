@@ -4,6 +4,8 @@
 #define PER_PROCESS _Thread_local
 #include <sys/stat.h>
 
+#include <dfw/api.h>
+
 #include "dfwd_cluster.h"
 #include "dfwd_ctl.h"
 
@@ -278,6 +280,15 @@ static char *suggested_text(const char *options)
 	return strdup(json_text_or(result, "text", ""));
 }
 
+/* Asks one host, as only the API can. */
+static bool suggests_for_db(const char *asked)
+{
+	_cleanup_json_ json_t *reply = NULL;
+
+	return dfw_call(&(struct dfw_context){.instance = "t", .host = asked}, "policy-suggest",
+			json_pack("{s:[s]}", "ends", "db"), &reply) == DFW_DONE;
+}
+
 static void test_users(void)
 {
 	TEST("the dry run tells that a change would have blocked the backup of last Sunday")
@@ -321,6 +332,15 @@ static void test_users(void)
 			"policy suggest"));
 		CHECK(dry_run_shows(text, "-j", "{'past':[]}"));
 		CHECK(shows("policy suggest --since 1d", "Generated from 0 "));
+	}
+	TEST("a suggestion knows the vports of the hosts that it asks, and no others")
+	{
+		on(1);
+		CHECK(shows("policy suggest --local --only db", "applied-to tag app=db"));
+		on(2);
+		CHECK(fails("policy suggest --local --only db", 2, "selection"));
+		on(0);
+		CHECK(suggests_for_db("h1") && !suggests_for_db("h2"));
 	}
 	TEST("a suggestion for some vports binds only those")
 	{
