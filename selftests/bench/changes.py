@@ -5,6 +5,7 @@ import os
 import resource
 import statistics
 import subprocess
+import sys
 import time
 from frames import DENIED, DRAWS, FLOWS, NEW_SOURCE, TURNS, Row, progress
 from place import BUILD, DAEMONS, HERE, TOOLS, Dfw, Host, RealHost, inside, rules_of
@@ -16,12 +17,17 @@ EDIT_LIMIT = 3      # `vport set` and `vport del` may take three times as long a
 MANY = FLOWS["1k"]
 
 
-def release_build():
+def release_build(*programs):
+    """Returns the folder of the release's daemons and dfwctl, and of these other programs."""
     script = f'. {HERE}/../lib.sh; echo "$(build_of "$(release 0.3.0)")"'
     said = subprocess.run(["bash", "-c", script], stdout=subprocess.PIPE, text=True, check=False)
     folder = said.stdout.partition("\n")[0]
     if not folder.endswith("/build"):
         raise RuntimeError("release 0.3.0 is not in the repository's history: give --against")
+    if programs:
+        subprocess.run(["make", "-s", "-C", os.path.dirname(folder), "WERROR=",
+                        *("build/" + name for name in programs)],
+                       env=os.environ | {"CFLAGS": "-O2"}, stdout=sys.stderr, check=True)
     return folder
 
 

@@ -218,7 +218,7 @@ SECTIONS = {
 
 def operation_rows(options):
     vports = HOSTS * max(1000 // options.shrink, LIVE)
-    fleets = Fleets(release=Fleet("o", options.against or release_build(), HOSTS, vports),
+    fleets = Fleets(release=Fleet("o", options.against or release_build("dfw-api"), HOSTS, vports),
                     large=Fleet("l", place.BUILD, HOSTS, vports),
                     small=Fleet("s", place.BUILD, HOSTS, HOSTS * LIVE))
     fleets.large.settle()

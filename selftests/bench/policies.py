@@ -140,7 +140,8 @@ class Node:
 def kubernetes_rows(options):
     """The floor is dfwd's share: what remains if the follower costs nothing."""
     size = max(1000 // options.shrink, 1)
-    nodes = Node("n", place.BUILD, size), Node("o", options.against or release_build(), size)
+    release_folder = options.against or release_build("dfw-cni", "dfw-follow")
+    nodes = Node("n", place.BUILD, size), Node("o", release_folder, size)
     runs = [[node.change(1000 + turn) for node in nodes] for turn in range(options.rounds)]
     figure, release = (statistics.median(map(sum, of_node)) for of_node in zip(*runs))
     floor = statistics.median(dfwd for (dfwd, _), _ in runs) / release
