@@ -113,7 +113,7 @@ static inline bool has_words(const char *text, const char *wanted)
 /* Shows the last output, unless `holds`. */
 static inline bool or_show(bool holds, const char *command)
 {
-	const char *line = printed;
+	const char *line = string_or(printed, "");
 
 	if (!holds)
 		printf("# %s\n", command);
