@@ -1135,6 +1135,17 @@ static void test_cluster(void)
 		on(2);
 		CHECK(logs_in(token, "ulla") == -EACCES && dfwd_start());
 	}
+	TEST("a token that this host's dfwd has not saved yet is not called unknown")
+	{
+		dfwd_end(SIGKILL);
+		on(0);
+		CHECK(makes_token("nora --role viewer", token));
+		on(2);
+		CHECK(logs_in(token, "nora") == -EAGAIN &&
+		      strstr(failure_text(-EAGAIN), "not saved"));
+		CHECK(logs_in(tokens[VIEWER], "vera") == 0);
+		CHECK(dfwd_start() && settles_on(token, "nora", 0));
+	}
 	TEST("the tokens that an operator's host has added end with its revocation")
 	{
 		operators = HOSTS;

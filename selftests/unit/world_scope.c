@@ -111,13 +111,12 @@ static void test_objects(void)
 /* ---- Edited texts ---------------------------------------------------------------------------- */
 
 /* Merges the editor's text. Returns the reason for its refusal, or else the whole policy. */
-static const char *merged(const char *policy, const char *edited)
+static const char *merged(const char *edited)
 {
 	_cleanup_json_ json_t *view = bundle_of_text("v", json_string(edited));
 	_cleanup_json_ json_t *whole = NULL, *reply = json_object();
 	int r;
 
-	CHECK(reads(policy));
 	failure_forget();
 	r = scope_merge(&(struct dfw_context){.reply = reply}, &scope, view, &whole);
 	if (r < 0)
@@ -138,14 +137,25 @@ static void test_edits(void)
 		{OWN "{ }", OWN "{ r: drop applied-to tag u }", "tier a delegated"},
 		{"tier a { }", "tier a { r: drop from tag u }", "tier a { r: drop"},
 	};
+	const char *result;
 
 	TEST("an edited text is refused for its true reason, and a new selector is confined")
 	{
 		for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
-			const char *result = merged(cases[i][0], cases[i][1]);
-
+			CHECK(reads(cases[i][0]));
+			result = merged(cases[i][1]);
 			CHECK(or_show(has_words(result, cases[i][2]), result));
 		}
+	}
+	TEST("another tier's group stays as it is, even if the scope takes it for the editor's")
+	{
+		CHECK(reads("group a-g { 10.0.0.1 }\n" OWN "{ }\n" OTHER "{ r: drop from a-g }"));
+		scope_find(&scope, SCOPE_GROUP, "a-g")->foreign = false;
+		CHECK(has_words(merged("group a-g { 10.0.0.2 }\n" OWN "{ }"),
+				"refused: *collides"));
+		CHECK(has_words(merged(OWN "{ }"), "refused: *collides"));
+		CHECK(reads("group a-g { 10.0.0.1 }\n" OWN "{ }\n" OTHER "{ }"));
+		CHECK(has_words(merged("group a-g { 10.0.0.2 }\n" OWN "{ }"), "10.0.0.2*tier b"));
 	}
 }
 
