@@ -65,6 +65,8 @@ $(call tests,platform_proxmox): $(B)/san/ctl.a $(call san,follow/core/files.c fo
 	follow/core/records.c $(filter-out %/reader.c,$(wildcard follow/proxmox/*.c)))
 $(call tests,host_queries): $(call san,sync/daemon/queries.c) $(B)/san/sync.a
 $(call tests,api_isolation): $(call san,server/isolation.c)
+$(call tests,api_credentials): $(call san,server/exchange.c server/shapes.c)
+$(call tests,commit_confirm): $(call san,loader/state/commit_confirm.c)
 $(call tests,policy_queue): $(call san,loader/serve/policy_queue.c)
 $(call tests,shared_queues): $(call san,loader/state/kept_events.c export/exported_flow.c)
 $(call san,export/exported_flow.c): private CPPFLAGS += $(GLIB)

@@ -23,7 +23,9 @@ static const struct hosted_vport vports[] = {
 		       {{0xfd, 0, [15] = 2}},
 		       {{[10] = 0xff, 0xff, 10, 0, 0, 3}},
 		       {{0xfd, 0, [15] = 3}}},
-	 .nr_addresses = 4},
+	 .nr_addresses = 4,
+	 .vlans = {7, 8},
+	 .nr_vlans = 2},
 };
 
 static void enforce(const char *text)
@@ -730,6 +732,38 @@ static void test_edges(void)
 	}
 }
 
+static struct frame tagged(uint16_t vlan, struct frame f)
+{
+	frame_tag(&f, 0x8100, vlan);
+	return f;
+}
+
+static void test_vlans(void)
+{
+	enforce("ask: allow out service udp 53\n");
+	TEST("answers, ICMP errors and fragments belong to a flow only in its VLAN")
+	{
+		for (int v6 = 0; v6 < 2; v6++) {
+			const struct frame ask = udp(&vm, &peer, v6, 4700, 53);
+			const struct frame answer = udp(&peer, &vm, v6, 53, 4700);
+			const struct frame error = too_big(&vm, ask, v6);
+			const struct frame data = big(&peer, &vm, v6, 53, 4700);
+			const struct frame rest = frame_fragment(&data, 800, 608, false, 91);
+
+			CHECK_TEXT(out(tagged(7, ask)), "passed");
+			CHECK_TEXT(in(tagged(8, error)), "icmp-error");
+			CHECK_TEXT(in(error), "icmp-error");
+			CHECK_TEXT(in(tagged(7, error)), "passed");
+			CHECK_TEXT(in(tagged(8, answer)), "default");
+			CHECK_TEXT(in(tagged(7, answer)), "passed");
+			CHECK_TEXT(in(tagged(7, frame_fragment(&data, 0, 800, true, 91))),
+				   "passed");
+			CHECK_TEXT(in(tagged(8, rest)), "fragment-orphan");
+			CHECK_TEXT(in(tagged(7, rest)), "passed");
+		}
+	}
+}
+
 /* Sends a segment without a flow, a copy, and a retransmission. Is the last one answered? */
 static bool retransmission_is_reset(enum dfw_direction direction, struct frame f)
 {
@@ -1011,6 +1045,7 @@ int main(void)
 	test_ethertypes();
 	test_without_flow();
 	test_edges();
+	test_vlans();
 	test_lost_flows();
 	test_bfd_echoes();
 	test_delayed_copies();

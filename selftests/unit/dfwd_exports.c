@@ -133,7 +133,7 @@ static void passes_and_is_denied(void)
 /* The peer sends 3 packets of 130 bytes in all, and the VM sends 2 of 90. */
 static void connects_and_ends(void)
 {
-	struct conversation c = {.vm = 1, .peer = 40, .vm_port = 80};
+	struct conversation c = {.vm = 1, .peer = 40, .vm_port = 80, .peer_port = 99};
 
 	CHECK(handshake(&c) && goes_on(&c) && does("flow kill --addr 10.77.0.40"));
 }
@@ -168,8 +168,12 @@ static void test_senders(void)
 	}
 	TEST("IPFIX gets a record for each direction of a flow that has ended")
 	{
-		static const uint8_t to_vm[] = {10, 77, 0, 40, 10, 77, 0, 1},
-				     from_vm[] = {10, 77, 0, 1, 10, 77, 0, 40, 0, 80};
+		/* After the addresses: the ports, no VLAN, TCP, ended, forwarded, deleted, and the
+		 * direction. */
+		static const uint8_t to_vm[] = {10, 77, 0, 40, 10, 77, 0,  1, 0, 99,
+						0,  80, 0, 0,  6,  3,  64, 2, 1};
+		static const uint8_t from_vm[] = {10, 77, 0, 1, 10, 77, 0,  40, 0, 80,
+						  0,  99, 0, 0, 6,  3,	64, 2,	0};
 		_cleanup_close_ int fd = bind_place(SOCK_DGRAM);
 
 		export_start("ipfix");

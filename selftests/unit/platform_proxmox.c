@@ -14,6 +14,7 @@
 #include "policy/compile/vport_bitmaps.h"
 #include "policy_files.h"
 #include "random.h"
+#include "sandbox.h"
 
 #define text(...)    arena_printf(&arena, __VA_ARGS__)
 #define ANY_OF(list) ((list)[below(ARRAY_SIZE(list))])
@@ -139,6 +140,19 @@ static struct pve_cluster random_cluster(void)
 	};
 }
 
+/* Reads the guest's rules in a sandbox, as dfw-follow does. */
+static const struct follow_object *read_guest(const struct pve_cluster *cluster,
+					      const struct pve_guest *guest)
+{
+	const struct follow_object *object;
+
+	sandbox_bypass(false);
+	object = pve_guest_object(&arena, cluster, guest);
+	sandbox_bypass(true);
+	CHECK(!sandbox_any_failed());
+	return object;
+}
+
 /* `before` is the text of earlier tiers. Returns the guest's object. */
 static const struct follow_object *compile_guest(const struct pve_cluster *cluster,
 						 const char *before, const char *rules)
@@ -149,7 +163,7 @@ static const struct follow_object *compile_guest(const struct pve_cluster *clust
 		.configuration = "net0: virtio=02:00:00:00:00:07,bridge=v,firewall=1\n",
 		.rules = rules,
 	};
-	const struct follow_object *object = pve_guest_object(&arena, cluster, &guest);
+	const struct follow_object *object = read_guest(cluster, &guest);
 	const struct vport_update *settings = &object->vports.items[0].settings;
 
 	set_tags("proxmox", settings->tags);
@@ -528,8 +542,12 @@ static void repeat(const char *name, int rounds, void (*check)(void))
 	}
 }
 
-int main(void)
+int main(int argc, char **argv)
 {
+	(void)argc;
+	sandbox_init(argv);
+	sandbox_bypass(true);
+	sandbox_reuse(true);
 	repeat("a guest's rules and the sets of SDN give the twin's verdicts", 14,
 	       check_guest_rules);
 	repeat("a guest's options give its guards", 12, check_guest_options);
@@ -539,6 +557,7 @@ int main(void)
 	test_tenant_values();
 	repeat("lint warns of a tag if a guest's owner can change whether it matches", 300,
 	       check_tag_access);
+	sandbox_reuse(false);
 	forget_policy();
 	arena_free(&arena);
 	return check_done();

@@ -86,6 +86,17 @@ static void test_vports(void)
 		on(0);
 		CHECK(soon_reaches(2, VM, 5432, true));
 	}
+	TEST("`vport apply` adds a vport on the host that its line names, or else here")
+	{
+		on(0);
+		CHECK(writes("/etc/dfw/vports", "here --mac 02:00:00:00:79:01\n"
+						"there --mac 02:00:00:00:79:02 --host h1\n"));
+		CHECK(does("vport apply /etc/dfw/vports"));
+		CHECK(soon_shows("-j vport list",
+				 "[{'name':'here','host':'h0'},{'name':'there','host':'h1'},"
+				 "{'name':'vm1'},{'name':'vm2'}]"));
+		CHECK(does("vport del here") && does("vport del there"));
+	}
 	TEST("a removed vport leaves its groups, and does not come back with dfwsyncd")
 	{
 		on(2);
