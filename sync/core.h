@@ -11,9 +11,10 @@
  * for each vport. The registry is the replicated table in which each host publishes its state and
  * its vports. A share group is a set of vports that share their flows, such as a VRRP pair.
  *
- * A generation is a numbered revision of the policy, stored as objects that are named by their
- * hashes. Hosts first prepare (compile) it, and then flip to it (activate it). The writer is the
- * one host that publishes generations, and its manifest names the active and the prepared one. */
+ * The cluster log is the replicated, signed log of operators' changes, and decides which policy is
+ * active. A generation is a numbered revision of the policy, stored as an object that is named by
+ * its hash. Hosts first prepare (compile) it, and then flip to it (activate it). The writer is the
+ * one host that enters generations into the log. */
 
 #include "sync/flows.h"
 #include "sync/members.h"
@@ -193,18 +194,59 @@ static inline bool is_copy(const struct core_vport *vport)
 	return vport->role >= VPORT_REPLICA && vport->role <= VPORT_PULLING;
 }
 
+/* ---- The cluster log ------------------------------------------------------------------------- */
+
+#define LOG_HEADS     32
+#define LOG_PULLS_MAX 3
+
+/* A transfer of the entries that this host lacks from another one. */
+struct log_pull {
+	uint32_t host;			    /* 0: the slot is free */
+	struct digest head;		    /* that host's, when the pull began */
+	int64_t asked_ms;		    /* when the outstanding page was requested */
+	bool is_outdated;		    /* a trust bundle or its seal has come since it began */
+	LIST_OF(struct log_entry *) staged; /* the new entries so far, the newest first */
+	struct string_set received;	    /* the names of all valid entries so far */
+	struct string_set parents;	    /* of the staged entries */
+	size_t good_bytes, bad_bytes;	    /* the size of the accepted and the refused lines */
+};
+
+/* The last complete pull from a host. */
+struct pulled {
+	struct digest head;
+	int64_t again_ms;
+};
+
+struct log_state {
+	struct entries set;
+	struct ancestry ancestry;
+
+	struct log_trust trust;
+	bool has_seal;
+	struct string_set sealed; /* the names that the seal lists */
+	int64_t vouch_ms;	  /* when to vouch for the newest entries, if there is no seal */
+	/* when an entry about the policy became void; 0: the datapath has followed since */
+	int64_t voided_ms;
+	int64_t record_ms, pause_ms; /* see sync_log_may_record() */
+
+	/* The head, and after it the earlier ones: a host that names one has nothing new. */
+	struct digest heads[LOG_HEADS];
+	uint64_t hashed_at;	  /* set.changes when heads[0] was computed */
+	int64_t announce_ms;	  /* earliest time to tell other hosts of a new head */
+	int64_t compare_ms;	  /* when to compare the heads of other hosts */
+	int64_t compared_ms;	  /* when that was last done */
+	int64_t alone_ms;	  /* a host that has met no other waits for one until then */
+	bool caught_up, informed; /* see struct sync_log_status */
+	struct log_pull pulls[LOG_PULLS_MAX];
+	DICT_OF(struct pulled) pulled; /* by host id */
+	uint32_t expected;	       /* the host to ask next, see sync_log_expect() */
+};
+
 /* ---- Policy ---------------------------------------------------------------------------------- */
 
 struct policy_state {
-	struct manifest manifest; /* the manifest that this host follows */
-	uint32_t writer;	  /* the host that wrote it */
-	bool is_writer;
-	/* numbers of the generations that are prepared and active on this host */
-	uint32_t prepared;
-	uint32_t active;
-	/* Hashes of those two generations. After a partition, one number may stand for two
-	 * policies. */
-	struct digest prepared_object, active_object;
+	struct manifest followed;	    /* the manifest for which the timers below were set */
+	struct generation prepared, active; /* on this host */
 	/* the object that is being fetched */
 	struct digest fetching;
 	bool is_fetching;
@@ -220,6 +262,7 @@ struct policy_state {
 	int64_t reminding_ms; /* interval until the reminder after that */
 	int64_t stuck_ms;     /* when a generation that is still prepared may be replaced */
 	int64_t write_ms;     /* earliest next write after a failed one */
+	int64_t orphaned_ms;  /* since when a policy has needed a new number; 0: none does */
 };
 
 /* ---- The host -------------------------------------------------------------------------------- */
@@ -254,6 +297,7 @@ struct sync {
 	bool shares;	      /* a vport of this host is, or was, in a share group */
 	bool members_changed; /* replica hosts must be chosen again */
 	int64_t choose_ms;
+	struct log_state log;
 	struct policy_state policy;
 	struct host_info info;
 	struct sync_counters counters;
@@ -366,15 +410,44 @@ void move_on_claimed(struct sync *sync, uint32_t from, const struct move_claimed
 void move_on_abort(struct sync *sync, uint32_t from, const struct move_abort *message);
 void move_on_pull(struct sync *sync, uint32_t from, const struct move_pull *message);
 
-/* store.c */
+/* log.c */
+void log_free(struct sync *sync);
+void log_tick(struct sync *sync);
+/* Whether an entry is valid. `is_parent`: a valid entry has this one as a parent. */
+bool log_entry_counts(const struct sync *sync, const struct log_entry *entry, bool is_parent);
+/* Adds valid entries, the last one first, and takes ownership. Returns 0, or -E2BIG if one did not
+ * fit. */
+int log_add(struct sync *sync, struct log_entry **entries, size_t nr);
+/* Adds the seal that the trust bundle names, takes ownership, and judges all entries again. */
+void log_add_seal(struct sync *sync, struct log_entry *seal);
+/* Whether this host lacks an entry that the seal lists, and no later checkpoint has dropped. */
+bool log_lacks_sealed(const struct sync *sync);
+/* Appends an entry about the policy. Unlike sync_log_append(), it fails if the disk does. */
+int log_append_policy(struct sync *sync, enum log_type type, const struct policy_content *policy,
+		      const char *who);
+
+/* log_pull.c */
+void log_pull_init(struct sync *sync);
+void log_pull_free(struct sync *sync);
+/* Computes the head, if entries have come or gone. */
+void log_update_head(struct sync *sync);
+/* Another host has come or gone, or has published a new head. */
+void log_on_host(struct sync *sync);
+void log_pull_tick(struct sync *sync);
+void log_announce(struct sync *sync);
+
+/* rollout.c */
 void policy_init(struct sync *sync);
 void policy_tick(struct sync *sync);
-/* Does the host report an older generation than both the cluster's and ours? */
+/* Whether the host reports a policy that the log lacks, or one that is older than both the
+ * cluster's and ours. */
 bool policy_lags_on(const struct sync *sync, uint32_t host);
-void policy_on_entry(struct sync *sync, const struct entry *entry);
+/* Another host has published its generations. */
+void policy_on_host(struct sync *sync);
 
 /* objects.c */
-void objects_fetch(struct sync *sync, const struct digest *name, uint32_t generation);
+/* Fetches the object of the policy that the entry prepares or activates. */
+void objects_fetch(struct sync *sync, const struct log_entry *entry);
 void objects_free(struct sync *sync);
 void policy_on_object_get(struct sync *sync, uint32_t from, const struct object_get *message);
 void policy_on_object(struct sync *sync, uint32_t from, const struct object *message);

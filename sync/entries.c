@@ -197,11 +197,17 @@ bool entries_lack(const struct entries *set, const struct log_entry *entry)
 	return !dict_has(&set->names, entry->hex_name) && !is_ended(set, entry);
 }
 
-static bool entries_have_space(const struct entries *set, const struct log_entry *entry)
+bool entries_have_space(const struct entries *set, const struct log_entry *entry)
 {
+	size_t nr_max = LOG_ENTRIES_MAX, bytes_max = LOG_BYTES_MAX;
+
 	if (entry->type == LOG_CHECKPOINT || digest_equal(&entry->name, &set->seal))
 		return true;
-	return set->nr < LOG_ENTRIES_MAX && set->bytes < LOG_BYTES_MAX;
+	if (is_policy_entry(entry)) {
+		nr_max += nr_max / LOG_RESERVE_SHARE;
+		bytes_max += bytes_max / LOG_RESERVE_SHARE;
+	}
+	return set->nr < nr_max && set->bytes < bytes_max;
 }
 
 bool entries_user_has_space(const struct entries *set, const char *who)
@@ -240,6 +246,7 @@ void entries_drop(struct entries *set, bool (*is_void)(void *data, const struct 
 		return;
 	set->nr = nr;
 	set->changes++;
+	set->drops++;
 	set->record_changes++;
 	set->policy_changes++;
 	fold_anew(set, now);
@@ -311,6 +318,8 @@ static struct digest hash_first(const struct entries *set, size_t nr)
 
 struct digest entries_head(const struct entries *set)
 {
+	if (!set->nr)
+		return (struct digest){};
 	return hash_first(set, set->nr);
 }
 
@@ -402,7 +411,7 @@ static void keep_recent(const struct entries *set, struct string_set *keeps)
 
 	for (size_t back = 0; back < set->nr; back++) {
 		const struct log_entry *entry = set->items[set->nr - 1 - back];
-		const bool is_revision = entry->type == LOG_POLICY;
+		const bool is_revision = entry->type == LOG_ACTIVATE || entry->type == LOG_RENUMBER;
 
 		if (entry->type == LOG_CHECKPOINT)
 			continue;

@@ -18,6 +18,9 @@
 #define LOG_POLICIES	256  /* it also keeps this many that activate or renumber a policy */
 #define LOG_ENTRIES_MAX 65536
 #define LOG_BYTES_MAX	(256U << 20)
+/* Entries about the policy may exceed both limits by this fraction, so that a rollback works in a
+ * full log. That is more than the recent entries which a checkpoint keeps. */
+#define LOG_RESERVE_SHARE 16
 
 struct entry_dict {
 	DICT_OF(const struct log_entry);
@@ -49,6 +52,7 @@ struct entries {
 	size_t bytes;
 	size_t kept, kept_bytes; /* the set's size just after the last checkpoint */
 	uint64_t changes;	 /* grows whenever entries come or go */
+	uint64_t drops;		 /* grows whenever entries go */
 	uint64_t record_changes; /* grows with each change of `records` */
 	uint64_t policy_changes; /* grows when entries about the policy may have come or gone */
 	struct entry_dict names;
@@ -66,6 +70,8 @@ struct entries {
 /* Takes ownership of the entry. Returns 1 if it was added; 0 if the set has it already, or a
  * checkpoint has discarded it; or -E2BIG if the set is full. */
 int entries_add(struct entries *set, struct log_entry *entry, int64_t now);
+/* Whether entries_add() would find room for the entry. */
+bool entries_have_space(const struct entries *set, const struct log_entry *entry);
 /* Whether a user of the API, "NAME@HOST/TOKEN", may add members to groups. Half of the log is open
  * to all. Beyond that each user has 1/64 of it, and the last eighth is reserved for other
  * changes. */
@@ -84,7 +90,7 @@ struct changed_members *changed_group(struct changed_groups *changed, const char
 void changed_groups_add(struct changed_groups *changed, const char *group, const char *member,
 			int64_t until);
 
-/* Returns one hash over all names. It is never zero. */
+/* Returns one hash over all names. It is zero for an empty set. */
 struct digest entries_head(const struct entries *set);
 /* Returns the clock for a new entry. `now_ms` counts from 1970. */
 int64_t entries_next_clock(const struct entries *set, int64_t now_ms);

@@ -5,7 +5,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "sync/messages.h"
+#include "sync/log_entry.h"
 
 /* The interface through which the core, the cluster's state machine, reaches the network, the disk
  * and the datapath.
@@ -98,6 +98,27 @@ enum share_how {
 	SHARE_REPLACE, /* replaces the member's flow, which is an earlier flow of that key */
 };
 
+#define LOG_PAGE_MS 5000
+
+/* A request for a page of another host's cluster log, the signed log of operators' changes. */
+struct page_request {
+	struct slice marks; /* which entries the requester has, see entries_marks() */
+	const char *after;  /* the name of the previous page's last entry; NULL: the first page */
+};
+
+struct entries_page {
+	struct string_list lines; /* the newest entry first */
+	const char *more_after;	  /* `after` for the next request; NULL: this page is the last */
+};
+
+/* What has happened to an entry of the cluster log. */
+enum log_event {
+	LOG_EVENT_VOIDED,    /* it is dropped, since its author was revoked before making it */
+	LOG_EVENT_ORPHANED,  /* its policy has lost after a split brain, and has got a new number */
+	LOG_EVENT_NO_SPACE,  /* it is refused, since the log is full */
+	LOG_EVENT_NO_NUMBER, /* it is refused, since a host has used up the clocks or the terms */
+};
+
 /*
  * The callbacks through which the core acts. All get `data`. None may call back into the core,
  * except that `vport_pause` may report the last changes by sync_flow_update and sync_flow_remove.
@@ -106,6 +127,8 @@ struct sync_env {
 	void *data;
 
 	uint64_t (*random)(void *data);
+	/* Returns the milliseconds since 1970. */
+	int64_t (*real_time_ms)(void *data);
 
 	/* Sends a datagram of at most WIRE_DATAGRAM bytes without blocking. It may be lost,
 	 * duplicated or reordered. The session layer encrypts and authenticates it. */
@@ -177,10 +200,19 @@ struct sync_env {
 	 * negative errno. After -EINPROGRESS the core asks again at sync_policy_continue. */
 	int (*policy_prepare)(void *data, const struct generation *generation);
 	int (*policy_flip)(void *data, uint32_t generation);
-	/* Durably saves the manifest, which names the cluster's active and prepared policy
-	 * generations, and the host that wrote it. Returns 0 or a negative errno; -ERANGE if its
-	 * term or generation numbers are implausibly high. */
-	int (*policy_keep)(void *data, const struct manifest *manifest, uint32_t writer);
+
+	/* The cluster log. log_sign returns this host's signature of an entry's text, as a malloc'd
+	 * string without spaces. log_verify tells whether an entry has the signature of its author,
+	 * and that host is an operator now. */
+	char *(*log_sign)(void *data, const char *text);
+	bool (*log_verify)(void *data, const struct log_entry *entry);
+	/* Durably appends the lines of new entries, all or none. Returns 0 or a negative errno. */
+	int (*log_save)(void *data, const struct string_list *lines);
+	/* Asks a host for the result of its sync_log_page(). Returns 0 or a negative errno. After 0
+	 * the caller must call sync_log_on_page() once, within LOG_PAGE_MS. */
+	int (*log_fetch)(void *data, uint32_t host, const struct page_request *request);
+	/* For the daemon's log and status. May be NULL. */
+	void (*log_event)(void *data, enum log_event event, const struct log_entry *entry);
 
 	/* Sign and verify the `bytes` of a registry entry. If both are NULL, entries are unsigned.
 	 * entry_verify returns 0, -ENOKEY if the origin's certificate is not known yet, or
@@ -193,8 +225,8 @@ struct sync_env {
 	bool (*host_proven)(void *data, uint32_t host);
 	/* Whether the host is revoked, and so gets no gossip. If NULL, no host is. */
 	bool (*host_revoked)(void *data, uint32_t host);
-	/* May the host write the policy? NULL: any may. */
-	bool (*policy_writer)(void *data, uint32_t host);
+	/* Whether the host's certificate is known and still valid. If NULL, each one is. */
+	bool (*host_admitted)(void *data, uint32_t host);
 
 	/* Another host is new, or its state or address changed. May be NULL. */
 	void (*member_changed)(void *data, const struct member_record *member);

@@ -18,7 +18,7 @@ int host_info_publish(struct sync *sync)
 
 	sync->info.prepared = sync->policy.prepared;
 	sync->info.active = sync->policy.active;
-	sync->info.object = sync->policy.active_object;
+	sync->info.head = sync->log.heads[0];
 	r = host_info_encode(&sync->info, value, &nr);
 	if (r < 0)
 		return r;
@@ -29,14 +29,6 @@ int host_info_publish(struct sync *sync)
 const struct host_info *sync_own_info(const struct sync *sync)
 {
 	return &sync->info;
-}
-
-void sync_history_head(struct sync *sync, const struct digest *head)
-{
-	sync->info.head = *head;
-	if (sync->started && host_info_publish(sync))
-		sync->counters.no_memory++;
-	wake(sync, sync->now);
 }
 
 void sync_each_member(const struct sync *sync,

@@ -9,7 +9,8 @@
 
 static const char *const kinds[] = {
 	[LOG_MEMBERS] = "members",   [LOG_CHECKPOINT] = "checkpoint", [LOG_SEAL] = "seal",
-	[LOG_TAKEOVER] = "takeover", [LOG_POLICY] = "policy",
+	[LOG_TAKEOVER] = "takeover", [LOG_PREPARE] = "prepare",	      [LOG_ACTIVATE] = "activate",
+	[LOG_RENUMBER] = "renumber",
 };
 
 enum log_type log_type_of(const char *kind)
@@ -18,6 +19,27 @@ enum log_type log_type_of(const char *kind)
 		if (streq(kind, kinds[type]))
 			return (enum log_type)type;
 	return LOG_OTHER;
+}
+
+const char *log_kind_of(enum log_type type)
+{
+	return kinds[type];
+}
+
+char *digest_format(const struct digest *digest, char text[DIGEST_TEXT_LEN])
+{
+	return sodium_bin2hex(text, DIGEST_TEXT_LEN, digest->bytes, sizeof(digest->bytes));
+}
+
+struct digest digest_parse(const char *text)
+{
+	const size_t digits = DIGEST_TEXT_LEN - 1;
+	struct digest digest;
+
+	if (!text || strlen(text) != digits ||
+	    sodium_hex2bin(digest.bytes, sizeof(digest), text, digits, NULL, NULL, NULL) != 0)
+		return (struct digest){};
+	return digest;
 }
 
 /* ---- Contents -------------------------------------------------------------------------------- */
@@ -43,6 +65,47 @@ static bool decode_members(struct log_entry *entry)
 	return entry->members.group && entry->members.members;
 }
 
+static bool decode_policy(struct log_entry *entry)
+{
+	const json_t *content = entry->content;
+	struct policy_content *policy = &entry->policy;
+
+	*policy = (struct policy_content){
+		.term = number_in(content, "term"),
+		.generation.number = number_in(content, "generation"),
+		.generation.object = digest_parse(json_text(content, "object")),
+		.previous = digest_parse(json_text(content, "previous")),
+		.applied_at = json_text_or(content, "applied_at", ""),
+		.cause = json_text(content, "cause"),
+		.comment = json_text(content, "comment"),
+	};
+	if (!policy->term)
+		return false;
+	if (entry->type == LOG_TAKEOVER)
+		return true;
+	return policy->generation.number && !digest_is_zero(&policy->generation.object);
+}
+
+/* Returns a hash as a string, or NULL if it is zero. */
+static json_t *digest_json(const struct digest *digest)
+{
+	char text[DIGEST_TEXT_LEN];
+
+	if (digest_is_zero(digest))
+		return NULL;
+	return json_string(digest_format(digest, text));
+}
+
+json_t *policy_content_json(const struct policy_content *policy)
+{
+	return json_pack("{s:I, s:I, s:o*, s:o*, s:s*, s:s*, s:s*}", "term",
+			 (json_int_t)policy->term, "generation",
+			 (json_int_t)policy->generation.number, "object",
+			 digest_json(&policy->generation.object), "previous",
+			 digest_json(&policy->previous), "applied_at", policy->applied_at, "cause",
+			 policy->cause, "comment", policy->comment);
+}
+
 bool members_entry_holds(const struct log_entry *entry, int64_t now)
 {
 	return entry && entry->members.in && (!entry->members.until || entry->members.until > now);
@@ -64,7 +127,7 @@ static bool decode_text(struct log_entry *entry)
 	entry->host = number_in(json, "host");
 	entry->serial = json_number(json, "serial");
 	entry->where = json_text_or(json, "where", "?");
-	entry->at = json_text_or(json, "at", "?");
+	entry->time = json_number(json, "time");
 	entry->who = json_text(json, "who");
 	entry->kind = json_text(json, "kind");
 	entry->key = json_text(json, "key");
@@ -76,6 +139,8 @@ static bool decode_text(struct log_entry *entry)
 	entry->type = log_type_of(entry->kind);
 	if (entry->type == LOG_MEMBERS)
 		return decode_members(entry);
+	if (is_policy_entry(entry))
+		return decode_policy(entry);
 	return true;
 }
 

@@ -10,13 +10,14 @@
 /*
  * One entry of the cluster log. On disk and between hosts it is a line, "NAME SIGNATURE TEXT". NAME
  * is the hash of the rest. TEXT is JSON: {"parents", "clock", "host", "serial", "where", "who",
- * "at", "kind", "key", "content"}.
+ * "time", "kind", "key", "content"}.
  *
  * The cluster log is the replicated, signed log of operators' changes. An entry's parents are the
  * earlier entries that it refers to. An entry with a key sets or deletes a key-value record. */
 
-#define ENTRY_LINE_MAX (5U << 20)
-#define ENTRY_NAME_LEN 64 /* hexadecimal digits */
+#define ENTRY_LINE_MAX	(5U << 20)
+#define ENTRY_NAME_LEN	64 /* hexadecimal digits */
+#define DIGEST_TEXT_LEN (2 * sizeof(struct digest) + 1)
 
 /* The kinds of entry that the log itself understands. */
 enum log_type {
@@ -24,9 +25,10 @@ enum log_type {
 	LOG_MEMBERS,	/* adds members to a group, or removes them */
 	LOG_CHECKPOINT, /* compacts the log: discards the older entries that are not its parents */
 	LOG_SEAL,	/* its parents stay valid when their authors are revoked */
-	LOG_TAKEOVER,	/* a new writer of the policy begins its term */
-	/* a policy revision has become active, or is renumbered after a split brain */
-	LOG_POLICY,
+	LOG_TAKEOVER,	/* its author becomes the writer of the policy, in a new term */
+	LOG_PREPARE,	/* all hosts shall compile a new policy */
+	LOG_ACTIVATE,	/* all hosts shall enforce it */
+	LOG_RENUMBER,	/* a policy that has lost after a split brain gets a new number */
 };
 
 struct members_content {
@@ -34,6 +36,18 @@ struct members_content {
 	const char *members; /* separated by spaces */
 	bool in;
 	int64_t until; /* the members' expiry in seconds since 1970; 0: never */
+};
+
+/* The content of the four kinds of entry about the policy. */
+struct policy_content {
+	/* The term in which the policy was written, or that a takeover begins. A term is the time
+	 * in office of one writer. */
+	uint32_t term;
+	/* The policy. A takeover names the one whose rollout the new writer will finish, if any. */
+	struct generation generation;
+	struct digest previous;	     /* the hash of the policy that it replaces; zero: none */
+	const char *applied_at;	     /* RFC 3339; never NULL in a decoded entry */
+	const char *cause, *comment; /* for people; may be NULL */
 };
 
 struct log_entry {
@@ -46,16 +60,18 @@ struct log_entry {
 
 	struct string_list parents; /* their names, in hex */
 	int64_t clock;
-	uint32_t host;		/* its author */
-	int64_t serial;		/* the serial number of the author's certificate */
-	const char *where, *at; /* the author's name and time; "?": unknown */
-	const char *who;	/* "USER@HOST"; NULL: dfwsyncd has made it by itself */
+	uint32_t host;	   /* its author */
+	int64_t serial;	   /* the serial number of the author's certificate */
+	const char *where; /* the author's name; "?": unknown */
+	int64_t time;	   /* the author's time, in seconds since 1970 */
+	const char *who;   /* "USER@HOST"; NULL: dfwsyncd has made it by itself */
 	const char *kind;
 	const char *key;       /* the record that it sets; NULL: none */
 	const json_t *content; /* NULL: none; with a key, the record is deleted */
 
 	enum log_type type; /* follows from `kind` */
 	struct members_content members;
+	struct policy_content policy;
 };
 
 #define _cleanup_entry_ __attribute__((cleanup(log_entry_cleanup)))
@@ -69,6 +85,15 @@ void log_entry_free(struct log_entry *entry);
 void log_entry_cleanup(struct log_entry **entry);
 
 enum log_type log_type_of(const char *kind);
+/* Returns the kind of any type but LOG_OTHER. */
+const char *log_kind_of(enum log_type type);
+/* Returns the content of an entry about the policy, as a new reference. */
+json_t *policy_content_json(const struct policy_content *policy);
+
+/* Writes a hash in hex, and returns `text`. */
+char *digest_format(const struct digest *digest, char text[DIGEST_TEXT_LEN]);
+/* Reads a hash in hex. Returns zeros if `text` is NULL or malformed. */
+struct digest digest_parse(const char *text);
 
 static inline bool is_policy_entry(const struct log_entry *entry)
 {

@@ -697,6 +697,14 @@ static void send_gossip(struct gossip *gossip, const struct member *member)
 	gossip_send(gossip, member->host, &packet);
 }
 
+void members_gossip_to(struct members *members, uint32_t host)
+{
+	const struct member *member = hostmap_find(&members->map, host);
+
+	if (member && living(member))
+		send_gossip(members->gossip, member);
+}
+
 /* Gossip to random hosts spreads a change quickly, but among ten hosts it misses one for a third of
  * all changes. So each change is also passed around the ring of host ids (Voulgaris and van Steen,
  * "Hybrid Dissemination", 2007). */

@@ -494,15 +494,26 @@ void vport_mark_held(uint8_t *bytes, uint16_t nr)
 			bytes[value.at - bytes] |= VPORT_HELD;
 }
 
+static void put_generation(struct writer *writer, const struct generation *generation)
+{
+	put_u32(writer, generation->number);
+	put_digest(writer, generation->object);
+}
+
+static void get_generation(struct reader *reader, struct generation *generation)
+{
+	get_u32(reader, &generation->number);
+	get_digest(reader, &generation->object);
+}
+
 int host_info_encode(const struct host_info *info, uint8_t value[ENTRY_VALUE_MAX], uint16_t *nr)
 {
 	struct writer writer;
 
 	writer_init(&writer, value, ENTRY_VALUE_MAX);
 	put_text(&writer, info->name);
-	put_u32(&writer, info->prepared);
-	put_u32(&writer, info->active);
-	put_digest(&writer, info->object);
+	put_generation(&writer, &info->prepared);
+	put_generation(&writer, &info->active);
 	put_digest(&writer, info->head);
 	return value_end(&writer, nr);
 }
@@ -513,55 +524,9 @@ int host_info_decode(struct slice value, struct host_info *info)
 
 	reader_init(&reader, value.bytes, value.nr);
 	get_text(&reader, info->name);
-	get_u32(&reader, &info->prepared);
-	get_u32(&reader, &info->active);
-	get_digest(&reader, &info->object);
+	get_generation(&reader, &info->prepared);
+	get_generation(&reader, &info->active);
 	get_digest(&reader, &info->head);
-	if (reader.bad)
-		return -EBADMSG;
-	return 0;
-}
-
-static void put_generation(struct writer *writer, const struct generation *generation)
-{
-	put_u32(writer, generation->number);
-	put_u8(writer, generation->nr_objects);
-	for (size_t i = 0; i < generation->nr_objects; i++)
-		put_digest(writer, generation->objects[i]);
-}
-
-static void get_generation(struct reader *reader, struct generation *generation)
-{
-	memset(generation, 0, sizeof(*generation));
-	get_u32(reader, &generation->number);
-	get_u8(reader, &generation->nr_objects);
-	if (generation->nr_objects > GENERATION_OBJECTS) {
-		generation->nr_objects = 0;
-		reader->bad = true;
-	}
-	for (size_t i = 0; i < generation->nr_objects; i++)
-		get_digest(reader, &generation->objects[i]);
-}
-
-int manifest_encode(const struct manifest *manifest, uint8_t value[ENTRY_VALUE_MAX], uint16_t *nr)
-{
-	struct writer writer;
-
-	writer_init(&writer, value, ENTRY_VALUE_MAX);
-	put_u32(&writer, manifest->term);
-	put_generation(&writer, &manifest->active);
-	put_generation(&writer, &manifest->prepared);
-	return value_end(&writer, nr);
-}
-
-int manifest_decode(struct slice value, struct manifest *manifest)
-{
-	struct reader reader;
-
-	reader_init(&reader, value.bytes, value.nr);
-	get_u32(&reader, &manifest->term);
-	get_generation(&reader, &manifest->active);
-	get_generation(&reader, &manifest->prepared);
 	if (reader.bad)
 		return -EBADMSG;
 	return 0;

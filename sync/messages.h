@@ -26,6 +26,11 @@ static inline bool digest_equal(const struct digest *a, const struct digest *b)
 	return memcmp(a, b, sizeof(*a)) == 0;
 }
 
+static inline bool digest_is_zero(const struct digest *digest)
+{
+	return digest_equal(digest, &(struct digest){});
+}
+
 #define FIELDS_PING(F)   \
 	F(u32, sequence) \
 	F(u32, target) /* so that a misdirected probe is not answered */
@@ -202,7 +207,6 @@ enum entry_kind {
 	/* a struct host_info; the host's entries up to the version in `epoch` are obsolete */
 	ENTRY_HOST = 1,
 	ENTRY_VPORT = 2,       /* `id` and `epoch` are the vport's */
-	ENTRY_POLICY = 3,      /* a struct manifest: the cluster's active and prepared policy */
 	ENTRY_CERTIFICATE = 4, /* verifies the signatures of the origin's entries */
 };
 
@@ -355,32 +359,26 @@ void vport_mark_held(uint8_t *bytes, uint16_t nr);
 /* Extracts one text attribute; "" if it is absent. Returns 0 or -EBADMSG. */
 int vport_text(struct slice value, uint8_t number, char text[WIRE_TEXT_LEN]);
 
+/* A revision of the policy. After a partition two policies may have one number, so compare both
+ * members. */
+struct generation {
+	uint32_t number;      /* 0: none */
+	struct digest object; /* the hash of the policy's texts */
+};
+
+static inline bool generation_equal(const struct generation *a, const struct generation *b)
+{
+	return a->number == b->number && digest_equal(&a->object, &b->object);
+}
+
 struct host_info {
 	char name[WIRE_TEXT_LEN];
-	uint32_t prepared;    /* policy generation that is compiled and ready to activate */
-	uint32_t active;      /* policy generation that the host enforces */
-	struct digest object; /* hash of the policy of generation `active` */
-	struct digest head;   /* hash of the host's copy of the cluster log */
+	struct generation prepared; /* compiled, and ready to be activated */
+	struct generation active;   /* enforced by the host */
+	struct digest head;	    /* hash of the host's copy of the cluster log */
 };
 
 int host_info_encode(const struct host_info *info, uint8_t value[ENTRY_VALUE_MAX], uint16_t *nr);
 int host_info_decode(struct slice value, struct host_info *info);
-
-#define GENERATION_OBJECTS 8
-
-struct generation {
-	uint32_t number; /* the policy's revision number; 0: none */
-	uint8_t nr_objects;
-	struct digest objects[GENERATION_OBJECTS];
-};
-
-struct manifest {
-	uint32_t term; /* rises each time that a host takes over as the policy's writer */
-	struct generation active;
-	struct generation prepared;
-};
-
-int manifest_encode(const struct manifest *manifest, uint8_t value[ENTRY_VALUE_MAX], uint16_t *nr);
-int manifest_decode(struct slice value, struct manifest *manifest);
 
 #endif

@@ -11,19 +11,22 @@
 #define CHUNK_BYTES    32768
 #define OBJECT_MAX     (16U << 20)
 
-/* Chooses a host that has the generation, or else the host that published it. A host that has just
+/* Chooses a host that has the entry's policy, or else the entry's author. A host that has just
  * failed to answer comes last: it may be alive, but unreachable from here. */
-static uint32_t holder(const struct sync *sync, uint32_t generation)
+static uint32_t holder(const struct sync *sync, const struct log_entry *entry)
 {
+	const struct generation *generation = &entry->policy.generation;
 	const struct policy_state *policy = &sync->policy;
-	uint32_t found = policy->writer;
+	uint32_t found = entry->host;
 
 	for (size_t tries = 0; tries < 8; tries++) {
 		uint32_t host = members_random(&sync->members);
 		struct host_info info;
 
-		if (!host || sync_host_info(sync, host, &info) ||
-		    (info.prepared != generation && info.active != generation))
+		if (!host || sync_host_info(sync, host, &info))
+			continue;
+		if (!generation_equal(&info.prepared, generation) &&
+		    !generation_equal(&info.active, generation))
 			continue;
 		found = host;
 		if (!policy->is_fetching || host != policy->fetch_from)
@@ -79,21 +82,23 @@ static void fetch_object(struct sync *sync, const struct digest *name, uint32_t 
 		policy->fetch_ms = sync->now + RETRY_MS;
 }
 
-void objects_fetch(struct sync *sync, const struct digest *name, uint32_t generation)
+void objects_fetch(struct sync *sync, const struct log_entry *entry)
 {
+	const struct digest *name = &entry->policy.generation.object;
+
 	if (!sync->policy.is_fetching || sync->now >= sync->policy.fetch_ms ||
 	    !digest_equal(&sync->policy.fetching, name))
-		fetch_object(sync, name, holder(sync, generation));
+		fetch_object(sync, name, holder(sync, entry));
 }
 
 void sync_policy_fetch(struct sync *sync, int64_t wall, const struct digest *name, uint32_t host)
 {
+	const struct manifest *manifest = &sync->log.ancestry.manifest;
 	const struct policy_state *policy = &sync->policy;
 
 	advance(sync, wall);
-	if (policy->is_fetching &&
-	    (digest_equal(&policy->fetching, &policy->manifest.active.objects[0]) ||
-	     digest_equal(&policy->fetching, &policy->manifest.prepared.objects[0])))
+	if (policy->is_fetching && (digest_equal(&policy->fetching, &manifest->active.object) ||
+				    digest_equal(&policy->fetching, &manifest->prepared.object)))
 		return;
 	fetch_object(sync, name,
 		     members_alive(&sync->members, host) && host != sync->config.host

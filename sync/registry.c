@@ -590,13 +590,17 @@ static int write_own(struct registry *registry, struct entry_record *record)
 	struct origin *own = registry->own;
 	struct entry *old = find_entry(registry, own, record->kind, record->id), *entry;
 	uint8_t signature[ENTRY_SIGNATURE];
+	uint64_t previous = own->known;
 	int r;
 
+	/* A host that has missed the replaced entry then sees no gap in the versions. */
+	if (old && old->version == previous)
+		previous = old->previous;
 	record->version = registry->last_version + 1;
 	r = sign_record(registry, record, signature);
 	if (r < 0)
 		return r;
-	entry = entry_insert(registry, own, record, own->known);
+	entry = entry_insert(registry, own, record, previous);
 	if (!entry)
 		return -ENOMEM;
 	note_running(registry, entry, old);

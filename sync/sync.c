@@ -440,6 +440,7 @@ static void member_changed(void *data, const struct member *member)
 	if (member->state >= MEMBER_DEAD)
 		registry_outdate(hostmap_find(&sync->registry.origins, member->host));
 	sync->members_changed = sync->unsaved = true;
+	log_on_host(sync);
 	wake(sync, sync->now);
 	if (sync->env->member_changed) {
 		struct member_record record = member_to_record(member);
@@ -474,8 +475,10 @@ static void entry_changed(void *data, const struct entry *entry)
 		}
 		break;
 	case ENTRY_HOST:
-	case ENTRY_POLICY:
-		policy_on_entry(sync, entry);
+		log_on_host(sync);
+		policy_on_host(sync);
+		if (sync->env->host_changed)
+			sync->env->host_changed(sync->env->data);
 		break;
 	}
 }
@@ -595,7 +598,10 @@ void sync_tick(struct sync *sync, int64_t wall)
 	if (sync->started && !sync->members.leaving)
 		antientropy_tick(sync);
 	vports_tick(sync);
+	log_pull_tick(sync);
+	log_tick(sync);
 	policy_tick(sync);
+	log_announce(sync);
 	if (sync->gossip.nr)
 		wake(sync, members_gossip_ms(&sync->members));
 }
@@ -620,10 +626,12 @@ static bool env_is_complete(const struct sync_env *env)
 				 env->vport_stranded && env->vport_epoch && env->vport_active &&
 				 env->vport_gone;
 	const bool flows = env->flow_apply && env->flow_share && env->flows_held;
-	const bool policy = env->object_get && env->object_put && env->policy_prepare &&
-			    env->policy_flip && env->policy_keep;
+	const bool policy =
+		env->object_get && env->object_put && env->policy_prepare && env->policy_flip;
+	const bool log = env->real_time_ms && env->log_sign && env->log_verify && env->log_save &&
+			 env->log_fetch;
 
-	return env->random && network && ledger && moves && vport_state && flows && policy;
+	return env->random && network && ledger && moves && vport_state && flows && policy && log;
 }
 
 /* Returns NULL for an invalid configuration, if a required callback is missing, or without
@@ -659,6 +667,7 @@ struct sync *sync_new(const struct sync_config *config, const struct sync_env *e
 	sync->members.contact = antientropy_contact;
 	sync->members.data = sync;
 	strncpy(sync->info.name, config->name, sizeof(sync->info.name) - 1);
+	log_pull_init(sync);
 	policy_init(sync);
 	antientropy_init(sync);
 	return sync;
@@ -673,6 +682,8 @@ void sync_free(struct sync *sync)
 	free(sync->vports);
 	free(sync->timers);
 	objects_free(sync);
+	log_pull_free(sync);
+	log_free(sync);
 	members_free(&sync->members);
 	registry_free(&sync->registry);
 	free(sync);
@@ -682,6 +693,7 @@ int sync_start(struct sync *sync)
 {
 	int r;
 
+	log_update_head(sync);
 	r = host_info_publish(sync);
 	if (r == 0)
 		r = registry_rebase(&sync->registry);

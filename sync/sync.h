@@ -2,6 +2,7 @@
 #ifndef SYNC_SYNC_H
 #define SYNC_SYNC_H
 
+#include "sync/ancestry.h"
 #include "sync/env.h"
 
 /*
@@ -9,7 +10,8 @@
  * invariants. The order of calls is:
  *
  *	sync_new; sync_restore for each record on disk; sync_vport_add for each local vport;
- *	sync_start; then sync_on_message for each message, and sync_tick at sync_next.
+ *	sync_log_load for each entry on disk; sync_log_trust; sync_start;
+ *	then sync_on_message for each message, and sync_tick at sync_next.
  *
  * Functions return 0 or a negative errno. Times are milliseconds of any clock of the caller.
  *
@@ -21,9 +23,10 @@
  * and epoch for each vport. A share group is a set of vports that share their flows, such as a VRRP
  * pair.
  *
- * A generation is a numbered revision of the policy, stored as objects that are named by their
- * hashes. Hosts first prepare (compile) it, and then flip to it (activate it). The writer is the
- * one host that publishes generations, and its manifest names the active and the prepared one. */
+ * The cluster log is the replicated, signed log of operators' changes, and decides which policy is
+ * active. A generation is a numbered revision of the policy, stored as an object that is named by
+ * its hash. Hosts first prepare (compile) it, and then flip to it (activate it). The writer is the
+ * one host that enters generations into the log. */
 
 struct sync;
 
@@ -41,7 +44,7 @@ struct sync_config {
 	uint32_t replicas;
 	uint32_t min_age_ms;	   /* replica hosts get only flows of at least this age */
 	uint64_t replica_capacity; /* most flows that this host keeps for others */
-	bool writer;		   /* this host writes the policy */
+	bool writer;		   /* this host writes the policy until the log names a writer */
 	/* restored from a backup: publish nothing, and take no vport, until
 	 * sync_reclaim_entries() */
 	bool restored;
@@ -70,7 +73,7 @@ struct sync_config {
 	X(reclaimed, "vports claimed back from another host, because their VM runs here")        \
 	X(flows_lost, "unannounced moves that found no state")                                   \
 	X(bad_objects, "policy objects that could not be kept, or of a wrong hash")              \
-	X(foreign_writers, "manifests of a host that is not the writer, not followed")           \
+	X(log_refused, "entries of the cluster log that were malformed, forged or too many")     \
 	X(forged_entries, "entries that their origin has not signed, or may not write, refused") \
 	X(unknown_origins, "entries of hosts whose certificate is not known yet, put off")
 
@@ -159,9 +162,6 @@ bool sync_in_step(const struct sync *sync);
 int sync_host_info(const struct sync *sync, uint32_t host, struct host_info *info);
 /* Returns this host's own entry. */
 const struct host_info *sync_own_info(const struct sync *sync);
-/* Publishes the hash of this host's log of operators' changes, so that other hosts can tell whether
- * theirs differs. */
-void sync_history_head(struct sync *sync, const struct digest *head);
 
 /* Encodes the unsaved members and registry entries of other hosts, for storage on disk. Returns the
  * length, or 0 if nothing is left. With `anew` everything counts as unsaved. */
@@ -310,39 +310,99 @@ struct sync_move {
 /* Reads the progress of a vport's migration. Returns -ENOENT for an unknown vport. */
 int sync_move_status(const struct sync *sync, struct uuid vport, struct sync_move *status);
 
+/* ---- The cluster log ------------------------------------------------------------------------- */
+
+/* What the CA's trust bundle and this host's certificate mean for the cluster log. */
+struct log_trust {
+	uint64_t version;    /* of the trust bundle */
+	uint64_t serial;     /* of the certificate */
+	bool is_operator;    /* this host may append entries */
+	int64_t revocations; /* a number that grows with each revocation */
+	/* The name of the seal, which lists the valid entries of revoked hosts; zero: none. */
+	struct digest seal;
+};
+
+/* An entry to append. With a `key` it is a record: the newest entry of a kind and key holds, and
+ * one without content deletes it. Any other entry stays while it is among the newest. */
+struct log_change {
+	const char *kind, *key;
+	const char *who; /* "USER@HOST", or NULL */
+	const json_t *content;
+};
+
+/* Returns the entries. Before the first sync_log_load() the caller sets their `seal`. Later it only
+ * removes the changed members that it has handled. */
+struct entries *sync_log(struct sync *sync);
+/* Adds a saved entry without checking its signature. Returns 0, -EBADMSG or -E2BIG. */
+int sync_log_load(struct sync *sync, const char *line);
+/* Judges all entries by a new trust bundle or certificate. `seal` is the entry that `trust` names,
+ * if the caller has it; the core takes ownership. */
+void sync_log_trust(struct sync *sync, const struct log_trust *trust, struct log_entry *seal);
+
+/* Signs and appends an entry. If the disk refuses it, it still reaches other hosts. Returns 0,
+ * -EPERM if this host is no operator, -E2BIG if the log is full, -ERANGE if a host has used up the
+ * clocks, or -EBADMSG if the entry is malformed or too long. */
+int sync_log_append(struct sync *sync, const struct log_change *change);
+/* Whether this host may append entries of its own accord: only an operator, and with growing pauses
+ * after a refusal. */
+bool sync_log_may_record(const struct sync *sync);
+/* Makes the seal for the next trust bundle, without appending it. `revoked` is the host that this
+ * bundle revokes, or 0. -ENOENT: this host lacks the present seal, so it may lack valid entries. */
+int sync_log_make_seal(struct sync *sync, uint32_t revoked, struct log_entry **seal);
+
+struct sync_log_status {
+	struct digest head; /* one hash over all entries */
+	bool has_seal;	    /* this host has the seal that the trust bundle names */
+	bool caught_up;	    /* it has all entries of all live hosts */
+	bool informed;	    /* it has once caught up with another host, or there is none */
+	bool is_starting;   /* it has only just started, and may not have met the others yet */
+};
+struct sync_log_status sync_log_status(const struct sync *sync);
+
+/* Answers another host's request. The page is valid until the log changes. -EAGAIN: a checkpoint
+ * has dropped the entry `after`. */
+int sync_log_page(const struct sync *sync, const struct page_request *request, struct arena *arena,
+		  struct entries_page *page);
+/* Takes the untrusted answer to log_fetch. `page` is NULL if the request has failed. */
+void sync_log_on_page(struct sync *sync, int64_t now_ms, uint32_t from,
+		      const struct entries_page *page);
+/* Pulls from the host at once, since it has just made an entry. */
+void sync_log_expect(struct sync *sync, uint32_t host);
+
 /* ---- Policy ---------------------------------------------------------------------------------- */
 
-/* Begins to distribute a new generation. Returns 0, an error of the disk, or:
+/* Returns what the cluster log says about the policy. It is valid until the log changes. */
+const struct ancestry *sync_ancestry(const struct sync *sync);
+
+static inline const struct manifest *sync_manifest(const struct sync *sync)
+{
+	return &sync_ancestry(sync)->manifest;
+}
+
+/* Begins to roll out a new generation; the core sets its term and its predecessor. `who` is
+ * "USER@HOST" or NULL. Returns 0, an error of the disk or of sync_log_append(), or:
  *   - -EPERM: this host is not the writer.
  *   - -EAGAIN: the previous generation is still being prepared.
  *   - -EINVAL: the number is not above all known ones.
- *   - -ENOENT: an object is not here.
- * A rollback never gets -EAGAIN: it replaces the generation that is being distributed. */
-int sync_policy_propose(struct sync *sync, const struct generation *next, bool is_rollback);
+ *   - -ENOENT: the object is not here.
+ * A rollback never gets -EAGAIN: it replaces the generation that is being rolled out. */
+int sync_policy_propose(struct sync *sync, struct policy_content policy, const char *who,
+			bool is_rollback);
+/* Enters a policy that the founding host had before the cluster existed. Returns -EINVAL unless its
+ * number is below all in the log, or an error of the disk or of sync_log_append(). */
+int sync_policy_inherit(struct sync *sync, struct policy_content policy, const char *who);
+/* Makes this host the writer, in a new term. Returns an error of the disk or of
+ * sync_log_append(). */
+int sync_policy_take_over(struct sync *sync);
 
-/* Restores the manifest that the callback policy_keep last saved. Call it before sync_start. */
-int sync_policy_restore(struct sync *sync, const struct manifest *manifest, uint32_t writer);
 /* Reports the generation that the datapath enforces (number 0: none). Call it after the core or
- * dfwd has started, or after a flip that the manifest no longer asks for. No other generation then
+ * dfwd has started, and after a flip that the log no longer asks for. No other generation then
  * counts as prepared. */
 void sync_policy_realised(struct sync *sync, int64_t now_ms, const struct generation *generation);
-/* Switches to a manifest that the caller has derived from the signed cluster log, even if it is
- * older than the current one. */
-void sync_policy_adopt(struct sync *sync, int64_t now_ms, const struct manifest *manifest,
-		       uint32_t writer);
-/* Asks `host`, or any if it is 0, for an object that the manifest does not name. Does nothing while
- * the manifest's objects are fetched. Call it again until object_get has the object. */
+/* Asks `host`, or any if it is 0, for the object of an earlier generation. Does nothing while that
+ * of the active or the prepared one is fetched. Call it again until object_get has the object. */
 void sync_policy_fetch(struct sync *sync, int64_t now_ms, const struct digest *name, uint32_t host);
 /* Reports that a policy_prepare or policy_flip that returned -EINPROGRESS has finished. */
 void sync_policy_continue(struct sync *sync, int64_t now_ms);
-/* The manifest that is followed, and its writer. */
-void sync_policy_manifest(const struct sync *sync, struct manifest *manifest, uint32_t *writer);
-/* Makes this host the writer, in a new term. */
-int sync_policy_take_over(struct sync *sync);
-
-/* Return the generation that this host enforces, and the one that it has compiled and could
- * activate at once. */
-uint32_t sync_policy_active(const struct sync *sync);
-uint32_t sync_policy_prepared(const struct sync *sync);
 
 #endif

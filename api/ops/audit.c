@@ -212,6 +212,9 @@ static void add_absent_decisions(const char *instance, struct arena *arena,
 		/* Skip the cluster log's housekeeping entries, which have no author. */
 		if (has_answered(answers, entry.host) || !entry.who)
 			continue;
+		/* An apply has two entries, of which the activation stands for the act. */
+		if (streq(decisions.items[i - 1].kind, "prepare"))
+			continue;
 		json = record_encode(audit_entry, &entry);
 		text = must_have(json_dumps(json, JSON_COMPACT));
 		if (!consider_entry(&entry, text, &search))

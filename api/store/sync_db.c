@@ -9,8 +9,6 @@ static const char schema[] =
 	"CREATE TABLE log (id INTEGER PRIMARY KEY AUTOINCREMENT, line TEXT NOT NULL);"
 	/* The files of each recent policy, named by their hash. */
 	"CREATE TABLE objects (id INTEGER PRIMARY KEY, name BLOB UNIQUE, content BLOB NOT NULL);"
-	/* One row: the last manifest that this host has followed, in its wire format. */
-	"CREATE TABLE manifest (id INTEGER PRIMARY KEY, writer INTEGER, content BLOB NOT NULL);"
 	/* This host's role in the ownership and migration of each vport; see struct ledger. */
 	"CREATE TABLE ledger (vport BLOB PRIMARY KEY, epoch INTEGER, move INTEGER, peer INTEGER,"
 	" role INTEGER) WITHOUT ROWID;"

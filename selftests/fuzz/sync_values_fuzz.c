@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * Fuzzes the data that the core carries for dfwsyncd: values of registry entries, manifests,
- * questions and answers. The input is u8 enum value, then bytes.
+ * Fuzzes the data that the core carries for dfwsyncd: values of registry entries, questions and
+ * answers. The input is u8 enum value, then bytes.
  *
  * A value must either be refused, or convert to JSON for dfwd and survive a round trip.
  */
@@ -11,7 +11,7 @@
 
 #include "sync/daemon/vport_text.h"
 
-enum value { VPORT, HOST_INFO, MANIFEST, MESSAGES, VALUES };
+enum value { VPORT, HOST_INFO, MESSAGES, VALUES };
 
 static void must(bool holds)
 {
@@ -56,21 +56,6 @@ static void read_host_info(struct slice value)
 	json_decref(name);
 }
 
-static void read_manifest(struct slice value)
-{
-	uint8_t again[ENTRY_VALUE_MAX];
-	struct manifest manifest, same;
-	uint16_t nr;
-
-	memset(&manifest, 0, sizeof(manifest));
-	memset(&same, 0, sizeof(same));
-	if (manifest_decode(value, &manifest) < 0)
-		return;
-	must(manifest_encode(&manifest, again, &nr) == 0 && nr <= value.nr);
-	must(manifest_decode((struct slice){.bytes = again, .nr = nr}, &same) == 0);
-	must(memcmp(&manifest, &same, sizeof(manifest)) == 0);
-}
-
 static void read_text(struct slice text)
 {
 	json_decref(json_loadb((const char *)text.bytes, text.nr, JSON_DECODE_ANY, NULL));
@@ -109,9 +94,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t nr)
 		break;
 	case HOST_INFO:
 		read_host_info(value);
-		break;
-	case MANIFEST:
-		read_manifest(value);
 		break;
 	default:
 		read_messages(value.bytes, value.nr);

@@ -2,8 +2,10 @@
 #ifndef DFW_SELFTESTS_IDLE_ENV_H
 #define DFW_SELFTESTS_IDLE_ENV_H
 
+#include <errno.h>
 #include <stdbool.h>
 #include <stddef.h>
+#include <string.h>
 
 #include "sync/sync.h"
 
@@ -80,12 +82,40 @@ IDLE void idle_flow_apply(void *data, struct uuid vport, const struct flow_recor
 	(void)record;
 }
 
-IDLE int idle_policy_keep(void *data, const struct manifest *manifest, uint32_t writer)
+IDLE int64_t idle_real_time_ms(void *data)
 {
 	(void)data;
-	(void)manifest;
-	(void)writer;
 	return 0;
+}
+
+IDLE char *idle_log_sign(void *data, const char *text)
+{
+	(void)data;
+	(void)text;
+	return strdup("unsigned");
+}
+
+IDLE bool idle_log_verify(void *data, const struct log_entry *entry)
+{
+	(void)data;
+	(void)entry;
+	return true;
+}
+
+IDLE int idle_log_save(void *data, const struct string_list *lines)
+{
+	(void)data;
+	(void)lines;
+	return 0;
+}
+
+/* The only callback that fails: a success would oblige the caller to deliver a page. */
+IDLE int idle_log_fetch(void *data, uint32_t host, const struct page_request *request)
+{
+	(void)data;
+	(void)host;
+	(void)request;
+	return -EHOSTUNREACH;
 }
 
 IDLE int idle_policy_prepare(void *data, const struct generation *generation)
@@ -186,7 +216,11 @@ IDLE const struct sync_env *with_idle_callbacks(struct sync_env *env)
 	env->object_put = env->object_put ?: idle_object_put;
 	env->policy_prepare = env->policy_prepare ?: idle_policy_prepare;
 	env->policy_flip = env->policy_flip ?: idle_policy_flip;
-	env->policy_keep = env->policy_keep ?: idle_policy_keep;
+	env->real_time_ms = env->real_time_ms ?: idle_real_time_ms;
+	env->log_sign = env->log_sign ?: idle_log_sign;
+	env->log_verify = env->log_verify ?: idle_log_verify;
+	env->log_save = env->log_save ?: idle_log_save;
+	env->log_fetch = env->log_fetch ?: idle_log_fetch;
 	return env;
 }
 

@@ -34,9 +34,9 @@ is_idle() { ctl_on "$1" -j status --local | jq -e '.policies_queued == 0' >/dev/
 is_stored() {
     local log
     read -rd '' log <"${SYNCD_LOG[a]}"
-    [[ $log == *"generation $1 is in the store"* ]]
+    [[ $log == *"generation $1 is in the cluster log"* ]]
 }
-# try_hold HOST: applies the large policy in the background, as $APPLY. Once it is in the store, the
+# try_hold HOST: applies the large policy in the background, as $APPLY. Once it is in the log, the
 # next sandbox of that host, $HELD, is stopped. Fails if the compiler was faster.
 try_hold() {
     local next active

@@ -5,6 +5,7 @@
 
 #include "selftests/sim/measure.h"
 #include "selftests/sim/scenario.h"
+#include "selftests/sim/policy.h"
 #include "sync/members.h"
 
 #define ROUND_MS	  200
@@ -14,7 +15,7 @@
 #define TARGET_IDLE_KBITS 300
 #define IDLE_MS		  60000
 #define SETTLE_MS	  60000
-#define APPLIES		  1000 /* in worlds of WORLD_GENERATIONS - 1 each */
+#define APPLIES		  1000 /* in worlds of WORLD_POLICIES - 1 each */
 #define TARGET_APPLY_MS	  1000
 
 static void run_for(struct world *world, int64_t ms)
@@ -167,7 +168,7 @@ static uint32_t nr_late(const struct world *world)
 	uint32_t nr = 0;
 
 	for (uint32_t i = 0; i < world->nr_hosts; i++)
-		nr += sync_policy_active(world->hosts[i].sync) != world->generation;
+		nr += world->hosts[i].enforced.number != world->nr_policies;
 	return nr;
 }
 
@@ -178,7 +179,8 @@ static bool apply_often(struct world *world, int64_t *took, int64_t *alike, uint
 	for (uint32_t i = 0; i < nr; i++) {
 		int64_t begin = world->now, end = begin + TARGET_ALL_MS;
 
-		apply_next(world);
+		if (!policy_apply(&world->hosts[0], false))
+			return false;
 		while (!world->failure[0] && nr_late(world) && world->now < end)
 			run_for(world, 10);
 		took[i] = world->now - begin;
@@ -210,8 +212,7 @@ int measure_apply(const struct measure *measure)
 	for (; ok && nr < APPLIES; nr += at_once, next.seed++) {
 		struct world *world = world_new(next.seed, next.hosts, next.vports);
 
-		at_once =
-			APPLIES - nr < WORLD_GENERATIONS - 1 ? APPLIES - nr : WORLD_GENERATIONS - 1;
+		at_once = APPLIES - nr < WORLD_POLICIES - 1 ? APPLIES - nr : WORLD_POLICIES - 1;
 		world->delay_max = 5;
 		world->loss = next.loss;
 		ok = come_together(world) >= 0 &&

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "selftests/sim/policy.h"
 #include "selftests/sim/scenario.h"
 
 #define TROUBLE_MS     12000 /* things happen this long, */
@@ -259,26 +260,50 @@ static void do_disk(struct world *world, struct trouble *trouble)
 	world_log(world, "the disk of host %u is full", host + 1);
 }
 
-void apply_next(struct world *world)
+/* Applies a policy on a host that takes itself for the writer. There may be several. */
+static void do_policy(struct world *world, struct trouble *trouble)
 {
-	struct sim_host *host = &world->hosts[0];
-	struct generation next = {.number = world->generation + 1, .nr_objects = 1};
+	const uint32_t first = any_host(world);
+	const bool is_rollback = world_chance(world, 0.2);
 
-	if (!usable(world, host) || next.number >= WORLD_GENERATIONS)
-		return;
-	next.objects[0] = object_name(next.number);
-	host->objects[next.number] = true;
-	if (sync_policy_propose(host->sync, &next, false) == 0) {
-		world->generation = next.number;
-		world_log(world, "generation %u is applied", next.number);
+	(void)trouble;
+	for (uint32_t i = 0; i < world->nr_hosts; i++) {
+		struct sim_host *host = &world->hosts[(first + i) % world->nr_hosts];
+
+		if (usable(world, host) && policy_apply(host, is_rollback))
+			return;
 	}
+}
+
+/* As with --force: the host does not wait for the entries of others. */
+static void do_takeover(struct world *world, struct trouble *trouble)
+{
+	struct sim_host *host = &world->hosts[any_host(world)];
+
+	(void)trouble;
+	if (!usable(world, host) || sync_policy_take_over(host->sync) < 0)
+		return;
+	world_log(world, "host %u takes over, term %u", host->id, sync_manifest(host->sync)->term);
+	world->writer_doubted = true;
 	host_schedule(world, host);
 }
 
-static void do_policy(struct world *world, struct trouble *trouble)
+/* Makes a host die just after it has saved an entry of the cluster log. */
+static void do_log_trap(struct world *world, struct trouble *trouble)
 {
-	(void)trouble;
-	apply_next(world);
+	world->trap_type = TRAP_LOG;
+	world->trap_skip = (uint8_t)world_below(world, 2 * (uint64_t)world->nr_hosts);
+	do_policy(world, trouble);
+}
+
+static void do_damage(struct world *world, struct trouble *trouble)
+{
+	const uint32_t host = any_host(world);
+
+	if (world->hosts[host].sync)
+		host_crash(world, &world->hosts[host]);
+	policy_damage_log(&world->hosts[host]);
+	trouble->restart_ms[host] = some_time(world, 1000);
 }
 
 struct action {
@@ -289,7 +314,7 @@ struct action {
 /* Weights by scenario: calm, move, crash, partition, pause, disk, unannounced, policy, share,
  * all. */
 static const struct action actions[] = {
-	{do_flow, {950, 850, 850, 850, 850, 850, 900, 835, 880, 850}},
+	{do_flow, {950, 850, 850, 850, 850, 850, 900, 790, 880, 840}},
 	{do_move, {40, 140, 60, 70, 70, 90, 0, 20, 0, 50}},
 	{do_jump, {0, 0, 0, 10, 0, 0, 30, 0, 0, 10}},
 	{do_crash, {0, 0, 25, 0, 0, 10, 30, 25, 20, 15}},
@@ -299,7 +324,10 @@ static const struct action actions[] = {
 	{do_pause, {0, 0, 0, 0, 50, 0, 10, 10, 30, 10}},
 	{do_clock, {0, 0, 0, 0, 20, 0, 0, 5, 0, 5}},
 	{do_disk, {0, 0, 0, 0, 0, 40, 0, 10, 0, 10}},
-	{do_policy, {10, 10, 10, 10, 10, 10, 10, 75, 10, 8}},
+	{do_policy, {10, 10, 10, 10, 10, 10, 10, 85, 10, 8}},
+	{do_takeover, {0, 0, 0, 0, 0, 0, 0, 15, 0, 4}},
+	{do_log_trap, {0, 0, 0, 0, 0, 0, 0, 10, 0, 3}},
+	{do_damage, {0, 0, 0, 0, 0, 0, 0, 10, 0, 3}},
 };
 
 const char *const scenario_names[SCENARIOS] = {"calm",	"move", "crash",       "partition",
@@ -454,9 +482,8 @@ const char *world_unsettled(const struct world *world, char text[128])
 				 host->id);
 			return text;
 		}
-		if (sync_policy_active(host->sync) != world->generation) {
-			snprintf(text, 128, "host %u is at generation %u, not %u", host->id,
-				 sync_policy_active(host->sync), world->generation);
+		if (policy_unsettled(host)) {
+			snprintf(text, 128, "host %u: %s", host->id, policy_unsettled(host));
 			return text;
 		}
 	}

@@ -23,9 +23,6 @@ extern const char *const scenario_names[SCENARIOS];
 /* Starts all hosts and adds all vports where their VMs are. */
 void world_boot(struct world *world);
 
-/* Applies the next generation at the writer. Does nothing if that host cannot accept it. */
-void apply_next(struct world *world);
-
 /* Injects faults, then lets the cluster settle. Sets world->failure on error. At most 64 hosts. */
 void scenario_run(struct world *world, enum scenario scenario);
 

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "selftests/sim/world.h"
+#include "selftests/sim/policy.h"
 #include "sync/hash.h"
 
 /* ---- Chance ---------------------------------------------------------------------------------- */
@@ -63,11 +63,11 @@ static bool before(const struct event *a, const struct event *b)
 	return a->at != b->at ? a->at < b->at : a->order < b->order;
 }
 
-static void push(struct world *world, int64_t at, uint32_t host, struct packet *packet)
+static void push(struct world *world, struct event event)
 {
-	struct event event = {at, ++world->order, host, packet};
 	size_t hole;
 
+	event.order = ++world->order;
 	if (world->nr_heap == world->capacity_heap) {
 		size_t capacity = world->capacity_heap ? 2 * world->capacity_heap : 256;
 		struct event *heap = realloc(world->heap, capacity * sizeof(*heap));
@@ -83,6 +83,11 @@ static void push(struct world *world, int64_t at, uint32_t host, struct packet *
 		world->heap[hole] = world->heap[(hole - 1) / 2];
 	}
 	world->heap[hole] = event;
+}
+
+void world_push_call(struct world *world, int64_t at, struct page_call *call)
+{
+	push(world, (struct event){.at = at, .call = call});
 }
 
 static struct event pop(struct world *world)
@@ -103,7 +108,7 @@ static struct event pop(struct world *world)
 	return first;
 }
 
-static int64_t host_clock(const struct sim_host *host)
+int64_t host_clock(const struct sim_host *host)
 {
 	return host->world->now + host->skew;
 }
@@ -122,7 +127,7 @@ void host_schedule(struct world *world, struct sim_host *host)
 	if (host->tick_at > world->now && host->tick_at <= at)
 		return;
 	host->tick_at = at;
-	push(world, at, host->id, NULL);
+	push(world, (struct event){.at = at, .host = host->id});
 }
 
 struct sim_host *world_host(struct world *world, uint32_t id)
@@ -190,6 +195,11 @@ static void trap(struct world *world, uint16_t type, uint32_t victim)
 		world->trapped = victim;
 }
 
+void host_trap(struct sim_host *host, enum trap step)
+{
+	trap(host->world, (uint16_t)step, host->id);
+}
+
 /* Invariant V2: no host hears of a claim before the claim would survive a crash of the daemon. */
 static void inspect_claimed(struct world *world, struct sim_host *host, struct reader reader)
 {
@@ -238,19 +248,37 @@ static void inspect(struct world *world, struct sim_host *host, uint32_t to, con
 		world_fail(world, "host %u sent a malformed packet", host->id);
 }
 
+int64_t world_delay(struct world *world, bool bulk)
+{
+	const int64_t spread = world->delay_max - world->delay_min;
+
+	/* The bulk plane keeps its order: one delay for all. */
+	if (bulk)
+		return world->delay_max;
+	return world->delay_min + (int64_t)world_below(world, (uint64_t)spread + 1);
+}
+
 static void deliver_later(struct world *world, struct sim_host *from, struct sim_host *to,
 			  const void *bytes, size_t nr, bool bulk)
 {
 	struct packet *packet = packet_new(world, bytes, nr);
-	int64_t delay =
-		world->delay_min +
-		(int64_t)world_below(world, (uint64_t)(world->delay_max - world->delay_min + 1));
 
 	packet->from = from->id;
 	packet->to = to->id;
 	packet->bulk = bulk;
-	/* The bulk plane keeps its order: one delay for all. */
-	push(world, world->now + (bulk ? world->delay_max : delay), 0, packet);
+	push(world, (struct event){.at = world->now + world_delay(world, bulk), .packet = packet});
+}
+
+bool world_transmits(struct sim_host *from, const struct sim_host *to, size_t nr, bool bulk)
+{
+	struct world *world = from->world;
+
+	from->bytes_out += nr + WORLD_OVERHEAD;
+	from->packets_out++;
+	if (!reachable(world, from, to))
+		return false;
+	/* Bulk runs over TCP, so data is lost only if the connection breaks. */
+	return !world_chance(world, bulk ? world->loss / 20 : world->loss);
 }
 
 static void transmit(struct sim_host *from, uint32_t to_id, const void *bytes, size_t nr, bool bulk)
@@ -259,14 +287,7 @@ static void transmit(struct sim_host *from, uint32_t to_id, const void *bytes, s
 	struct sim_host *to = world_host(world, to_id);
 
 	inspect(world, from, to_id, bytes, nr);
-	if (!to)
-		return;
-	from->bytes_out += nr + WORLD_OVERHEAD;
-	from->packets_out++;
-	if (!reachable(world, from, to))
-		return;
-	/* Bulk runs over TCP, so data is lost only if the connection breaks. */
-	if (world_chance(world, bulk ? world->loss / 20 : world->loss))
+	if (!to || !world_transmits(from, to, nr, bulk))
 		return;
 	deliver_later(world, from, to, bytes, nr, bulk);
 	if (!bulk && world_chance(world, world->duplicate))
@@ -359,7 +380,7 @@ static int env_ledger_write(void *data, const struct ledger *ledger)
 	if (host->disk_full)
 		return -ENOSPC;
 	host->ledgers[index] = *ledger;
-	trap(world, TRAP_LEDGER, host->id);
+	host_trap(host, TRAP_LEDGER);
 	return 0;
 }
 
@@ -368,97 +389,6 @@ static void env_ledger_drop(void *data, struct uuid vport)
 	struct sim_host *host = data;
 
 	host->ledgers[sim_vport_index(host->world, vport)].role = VPORT_NONE;
-}
-
-static int env_policy_keep(void *data, const struct manifest *manifest, uint32_t writer)
-{
-	struct sim_host *host = data;
-
-	if (host->disk_full) {
-		host->disk_lost = true;
-		return -ENOSPC;
-	}
-	host->manifest = *manifest;
-	host->manifest_writer = writer;
-	return 0;
-}
-
-struct digest object_name(uint32_t generation)
-{
-	struct digest name = {0};
-
-	memcpy(name.bytes, &generation, sizeof(generation));
-	return name;
-}
-
-/* The object of a generation: its number, over and over. */
-const uint8_t *object_bytes(uint32_t generation, uint32_t *nr)
-{
-	static uint8_t bytes[40000];
-
-	*nr = generation % 2 ? sizeof(bytes) : 500;
-	memset(bytes, (int)generation, *nr);
-	return bytes;
-}
-
-static const uint8_t *env_object_get(void *data, const struct digest *name, uint32_t *nr)
-{
-	const struct sim_host *host = data;
-	uint32_t generation;
-
-	memcpy(&generation, name->bytes, sizeof(generation));
-	if (generation >= WORLD_GENERATIONS || !host->objects[generation])
-		return NULL;
-	return object_bytes(generation, nr);
-}
-
-static int env_object_put(void *data, const struct digest *name, const uint8_t *bytes, uint32_t nr)
-{
-	struct sim_host *host = data;
-	uint32_t generation, expected;
-	const uint8_t *object;
-
-	memcpy(&generation, name->bytes, sizeof(generation));
-	object = object_bytes(generation, &expected);
-	if (nr != expected || memcmp(bytes, object, nr) != 0) {
-		world_fail(host->world, "host %u got a broken object of generation %u", host->id,
-			   generation);
-		return -EBADMSG;
-	}
-	if (host->disk_full)
-		return -ENOSPC;
-	host->objects[generation] = true;
-	return 0;
-}
-
-static int env_policy_prepare(void *data, const struct generation *generation)
-{
-	struct sim_host *host = data;
-
-	if (!host->objects[generation->number])
-		world_fail(host->world, "host %u staged generation %u without its object", host->id,
-			   generation->number);
-	if (host->staging != generation->number) {
-		host->staging = generation->number;
-		return -EINPROGRESS;
-	}
-	host->prepared = generation->number;
-	return 0;
-}
-
-static int env_policy_flip(void *data, uint32_t generation)
-{
-	struct sim_host *host = data;
-
-	world_log(host->world, "host %u flips to generation %u", host->id, generation);
-	if (host->prepared != generation)
-		world_fail(host->world, "host %u flipped to %u but had staged %u", host->id,
-			   generation, host->prepared);
-	if (generation < host->flipped)
-		world_fail(host->world, "host %u went back from generation %u to %u", host->id,
-			   host->flipped, generation);
-	host->flipped = generation;
-	return 0;
 }
 
 /* ---- Datapath -------------------------------------------------------------------------------- */
@@ -711,7 +641,7 @@ static int env_vport_pause(void *data, struct uuid id)
 	uint32_t vport = sim_vport_index(world, id);
 
 	end_activation(world, host, vport);
-	trap(world, TRAP_PAUSE, host->id);
+	host_trap(host, TRAP_PAUSE);
 	if (world_chance(world, 0.5)) {
 		host_twin(host, vport)->pausing = true;
 		return -EINPROGRESS;
@@ -859,7 +789,7 @@ static int env_vport_activate(void *data, struct uuid id, uint64_t epoch, bool r
 	struct twin *twin = host_twin(host, index);
 	bool slow = world_chance(world, 0.5);
 
-	trap(world, TRAP_ACTIVATE, host->id);
+	host_trap(host, TRAP_ACTIVATE);
 	twin->pausing = false;
 	twin->activating = slow ? epoch : 0;
 	twin->activating_resync = resync;
@@ -1052,11 +982,6 @@ static const struct sync_env env_template = {
 	.flow_share = env_flow_share,
 	.flows_held = env_flows_held,
 	.move_event = env_move_event,
-	.object_get = env_object_get,
-	.object_put = env_object_put,
-	.policy_prepare = env_policy_prepare,
-	.policy_flip = env_policy_flip,
-	.policy_keep = env_policy_keep,
 };
 
 /* ---- Hosts ----------------------------------------------------------------------------------- */
@@ -1109,11 +1034,12 @@ void host_start(struct world *world, struct sim_host *host)
 		.replicas = world->replicas,
 		.min_age_ms = 2000,
 		.replica_capacity = 1000000,
-		.writer = host->id == 1 && host->incarnation == 1,
+		.writer = host->id == 1,
 	};
 
 	host->env = env_template;
 	host->env.data = host;
+	policy_callbacks(&host->env);
 	if (world->nr_hosts < WORLD_SIGNED_HOSTS) {
 		host->env.entry_sign = env_entry_sign;
 		host->env.entry_verify = env_entry_verify;
@@ -1121,7 +1047,6 @@ void host_start(struct world *world, struct sim_host *host)
 	host->sync = sync_new(&config, &host->env, host_clock(host));
 	if (!host->sync)
 		abort();
-	host->flipped = host->prepared = host->staging = 0;
 	memset(host->certified, 0, sizeof(host->certified));
 	if (world->nr_hosts < WORLD_SIGNED_HOSTS &&
 	    sync_certificate(host->sync, (struct slice){(const uint8_t *)"certificate", 11}))
@@ -1129,8 +1054,7 @@ void host_start(struct world *world, struct sim_host *host)
 	for (uint32_t i = 0; i < world->nr_vports; i++)
 		if (host->ledgers[i].role || host->twins[i])
 			restore_vport(world, host, i);
-	if (host->manifest.term)
-		sync_policy_restore(host->sync, &host->manifest, host->manifest_writer);
+	policy_restore(host);
 	if (sync_start(host->sync))
 		abort();
 	host->paused_until = 0;
@@ -1175,7 +1099,7 @@ static void deliver(struct world *world, struct packet *packet)
 	struct sim_host *host = world_host(world, packet->to);
 
 	if (host->sync && host->paused_until > world->now) {
-		push(world, host->paused_until, 0, packet);
+		push(world, (struct event){.at = host->paused_until, .packet = packet});
 		return;
 	}
 	if (host->sync) {
@@ -1200,6 +1124,8 @@ bool world_step(struct world *world, int64_t until)
 	world->nr_events++;
 	if (event.packet) {
 		deliver(world, event.packet);
+	} else if (event.call) {
+		page_call_step(world, event.call);
 	} else {
 		host = world_host(world, event.host);
 		if (host->sync && host->tick_at == event.at) {
@@ -1209,8 +1135,7 @@ bool world_step(struct world *world, int64_t until)
 				sync_bulk_ready(host->sync, host_clock(host), host->bulk_refused);
 			host->bulk_refused = 0;
 			sync_tick(host->sync, host_clock(host));
-			if (host->staging != host->prepared)
-				sync_policy_continue(host->sync, host_clock(host));
+			policy_end_compiling(host);
 			end_pauses(world, host);
 			check_known(world, host);
 			host_schedule(world, host);
@@ -1299,9 +1224,11 @@ void world_free(struct world *world)
 {
 	struct packet *packet;
 
-	while (world->nr_heap)
-		if ((packet = world->heap[--world->nr_heap].packet))
-			free(packet);
+	for (size_t i = 0; i < world->nr_heap; i++) {
+		free(world->heap[i].packet);
+		if (world->heap[i].call)
+			page_call_free(world->heap[i].call);
+	}
 	while ((packet = world->free_small)) {
 		world->free_small = packet->next_free;
 		free(packet);
@@ -1319,6 +1246,7 @@ void world_free(struct world *world)
 		free(host->twins);
 		free(host->known);
 		free(host->ledgers);
+		arena_free(&host->arena);
 	}
 	free(world->hosts);
 	free(world->vports);

@@ -13,10 +13,10 @@
 
 #include "sync/sync.h"
 
-#define WORLD_GENERATIONS 32
-#define WORLD_KEYS	  16 /* flows a vport can have */
-#define WORLD_BIRTHS	  4096
-#define WORLD_OVERHEAD	  120 /* bytes around a message: nanomsg, AEAD, TCP, IP, Ethernet */
+#define WORLD_POLICIES 32
+#define WORLD_KEYS     16 /* flows a vport can have */
+#define WORLD_BIRTHS   4096
+#define WORLD_OVERHEAD 120 /* bytes around a message: nanomsg, AEAD, TCP, IP, Ethernet */
 
 struct twin_flow {
 	bool present;
@@ -56,6 +56,7 @@ enum trap {
 	TRAP_PAUSE = 0x8000, /* the datapath was asked to deny */
 	TRAP_ACTIVATE,	     /* the datapath was asked to activate a vport */
 	TRAP_LEDGER,	     /* a record is on disk */
+	TRAP_LOG,	     /* an entry of the cluster log is on disk */
 };
 
 enum vm_state {
@@ -96,19 +97,18 @@ struct sim_host {
 	int64_t tick_at;
 	uint32_t side; /* the host's side of the partition */
 	bool disk_full;
-	bool disk_lost;			    /* something of the policy was not kept */
+	bool lost_entries;		    /* its disk has refused or lost a part of the log */
 	bool certified[WORLD_SIGNED_HOSTS]; /* by host id: its certificate is known */
 	bool *known;			    /* by vport: heard of since the last start */
 	/* disk */
 	struct ledger *ledgers; /* by vport, role 0: none */
-	struct manifest manifest;
-	uint32_t manifest_writer;
-	bool objects[WORLD_GENERATIONS];
+	struct string_list log;
+	struct arena arena; /* has the log */
+	bool objects[WORLD_POLICIES];
 	/* kernel */
-	struct twin **twins; /* by vport, NULL: never touched */
-	uint32_t prepared, flipped;
-	/* the generation being prepared; the second request for it succeeds */
-	uint32_t staging;
+	struct twin **twins;	     /* by vport, NULL: never touched */
+	struct generation compiling; /* the second request for it succeeds */
+	struct generation compiled, enforced;
 	uint32_t bulk_refused; /* the last host whose frames were refused; 0: none */
 	uint64_t bytes_out, bytes_in, packets_out;
 };
@@ -124,8 +124,15 @@ struct packet {
 struct event {
 	int64_t at;
 	uint64_t order;
-	uint32_t host; /* the host to tick, if packet is NULL */
+	/* One of these is set. */
+	uint32_t host; /* the host to tick */
 	struct packet *packet;
+	struct page_call *call;
+};
+
+struct sim_policy {
+	uint32_t term, number;
+	bool activated;
 };
 
 struct world {
@@ -163,7 +170,10 @@ struct world {
 	uint32_t births;
 	bool ended[WORLD_BIRTHS]; /* births that were killed */
 
-	uint32_t generation; /* last one applied */
+	struct sim_policy policies[WORLD_POLICIES]; /* in the order of their applies, from 1 */
+	uint32_t nr_policies;
+	bool writer_doubted; /* a host has taken over, or a disk has lost an entry */
+
 	bool verbose;
 	char failure[256]; /* first violation, "" while all is well */
 };
@@ -183,7 +193,17 @@ void world_log(const struct world *world, const char *format, ...)
 /* One event, if it comes before `until`; false when there is none. */
 bool world_step(struct world *world, int64_t until);
 
+/* Calls page_call_step() at the given time. */
+void world_push_call(struct world *world, int64_t at, struct page_call *call);
+/* Returns the time that a message takes, in ms. */
+int64_t world_delay(struct world *world, bool bulk);
+/* Counts a message, and returns whether it arrives. */
+bool world_transmits(struct sim_host *from, const struct sim_host *to, size_t nr, bool bulk);
+
 struct sim_host *world_host(struct world *world, uint32_t id);
+int64_t host_clock(const struct sim_host *host);
+/* The host has reached a step, and dies after it if the world's trap is set there. */
+void host_trap(struct sim_host *host, enum trap step);
 void host_start(struct world *world, struct sim_host *host);
 void host_crash(struct world *world, struct sim_host *host);
 /* After a call into the host's core from outside: its next tick may be earlier. */
@@ -192,7 +212,5 @@ struct twin *host_twin(struct sim_host *host, uint32_t vport);
 struct dfw_flow_key flow_key(uint32_t key);
 /* Changes a random flow of the vport, in the kernel of the host that runs it. */
 void flow_change(struct world *world, struct sim_host *host, uint32_t vport);
-struct digest object_name(uint32_t generation);
-const uint8_t *object_bytes(uint32_t generation, uint32_t *nr);
 
 #endif

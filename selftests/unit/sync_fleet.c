@@ -348,12 +348,13 @@ static void test_fetch(void)
 {
 	TEST("after a timeout, another host is asked for a policy")
 	{
+		const struct log_entry entry = {};
 		struct sync *sync = hosts[1].sync;
 		uint32_t asked = 0, repeats = 0;
 
 		for (int i = 0; i < 100; i++, now += 1000) {
 			sync_clock(sync, now);
-			objects_fetch(sync, &(struct digest){{1}}, 0);
+			objects_fetch(sync, &entry);
 			repeats += sync->policy.fetch_from == asked;
 			asked = sync->policy.fetch_from;
 		}

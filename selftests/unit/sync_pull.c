@@ -14,7 +14,7 @@ enum { OWNER = 1, HOST = 2, REPLICA_HOST = 3 };
 #define WAVES	       100   /* times that all of them begin and end */
 #define MAX_TOMBSTONES 65536 /* tombstones; the core may keep fewer */
 
-static struct sync *sync;
+static struct sync *core;
 static const struct uuid id = {.bytes = {7}};
 static const uint64_t epoch = 5ULL << 24 | OWNER;
 static int64_t now = 1;
@@ -125,7 +125,7 @@ static struct sync_env env = {
 static void run(int64_t ms)
 {
 	for (int64_t until = now + ms; now < until; now += 20)
-		sync_tick(sync, now);
+		sync_tick(core, now);
 }
 
 /* Announces the host as alive, overriding its previous state. */
@@ -138,7 +138,7 @@ static void meet(uint32_t host)
 	put_member_record(&packet, &(struct member_record){.host = host,
 							   .incarnation = (uint64_t)now,
 							   .address = "x"});
-	sync_on_message(sync, now, host, bytes, writer_used(&packet));
+	sync_on_message(core, now, host, bytes, writer_used(&packet));
 }
 
 static struct flow_record flow(uint32_t number, bool gone)
@@ -174,7 +174,7 @@ static void tell(uint32_t from, uint32_t stream, uint64_t before, const struct f
 	for (size_t i = 0; i < nr; i++)
 		CHECK(put_flow_record(&packet, &records[i], before + 1 + i));
 	tlv_end(&packet, begin);
-	sync_on_message(sync, now, from, bytes, writer_used(&packet));
+	sync_on_message(core, now, from, bytes, writer_used(&packet));
 }
 
 static void owner_tells(uint32_t first, uint32_t nr, bool gone)
@@ -195,7 +195,7 @@ static void owner_tells(uint32_t first, uint32_t nr, bool gone)
 static bool is_here(uint32_t number)
 {
 	const struct flow_record record = flow(number, false);
-	const struct flow_entry *entry = flows_find(&vport_find(sync, id)->flows, &record.key);
+	const struct flow_entry *entry = flows_find(&vport_find(core, id)->flows, &record.key);
 
 	return entry && !(entry->record.flags & FLOW_GONE);
 }
@@ -212,14 +212,14 @@ static void begin(const struct ledger *ledger)
 	struct writer writer;
 	uint16_t nr = 0;
 
-	sync = sync_new(&config, with_idle_callbacks(&env), now);
-	CHECK(sync && sync_restore(sync, ledger) == 0 && sync_start(sync) == 0);
+	core = sync_new(&config, with_idle_callbacks(&env), now);
+	CHECK(core && sync_restore(core, ledger) == 0 && sync_start(core) == 0);
 	meet(OWNER);
 	meet(REPLICA_HOST);
 	writer_init(&writer, value, sizeof(value));
 	put_text_value(&writer, VPORT_NAME, "vm");
 	CHECK(value_end(&writer, &nr) == 0);
-	CHECK(sync_vport_add(sync, id, (struct slice){value, nr}, false) == 0);
+	CHECK(sync_vport_add(core, id, (struct slice){value, nr}, false) == 0);
 }
 
 static void claimed_by_owner(uint64_t claimed)
@@ -229,7 +229,7 @@ static void claimed_by_owner(uint64_t claimed)
 
 	packet_begin(&packet, bytes, sizeof(bytes));
 	put_move_claimed(&packet, &(struct move_claimed){.vport = id, .move = 9, .epoch = claimed});
-	sync_on_message(sync, now, OWNER, bytes, writer_used(&packet));
+	sync_on_message(core, now, OWNER, bytes, writer_used(&packet));
 }
 
 /* Begins a pull, in which the owner has sent the flows 0 to 3. */
@@ -252,8 +252,8 @@ static void begin_with_flows(const struct ledger *ledger, uint8_t flags)
 
 static void own_and_scan(void)
 {
-	become_owner(sync, vport_find(sync, id), 6ULL << 24 | HOST, false);
-	CHECK(sync_scan_begin(sync, id) == 0 && sync_scan_end(sync, id, ++version) == 0);
+	become_owner(core, vport_find(core, id), 6ULL << 24 | HOST, false);
+	CHECK(sync_scan_begin(core, id) == 0 && sync_scan_end(core, id, ++version) == 0);
 }
 
 static void test_first_scan(const struct ledger *ledger)
@@ -263,18 +263,18 @@ static void test_first_scan(const struct ledger *ledger)
 		begin_with_flows(ledger, 0);
 		own_and_scan();
 		CHECK(!is_here(0));
-		sync_free(sync);
+		sync_free(core);
 	}
 	TEST("a scan takes the mark RESYNC from a flow that has not changed")
 	{
 		struct flow_record record;
 
 		begin_with_flows(ledger, FLOW_RESYNC);
-		become_owner(sync, vport_find(sync, id), 6ULL << 24 | HOST, false);
+		become_owner(core, vport_find(core, id), 6ULL << 24 | HOST, false);
 		record = flow(0, false);
-		CHECK(sync_scan_begin(sync, id) == 0 && sync_flow_update(sync, id, &record) == 0);
-		CHECK(!flows_find(&vport_find(sync, id)->flows, &record.key)->record.flags);
-		sync_free(sync);
+		CHECK(sync_scan_begin(core, id) == 0 && sync_flow_update(core, id, &record) == 0);
+		CHECK(!flows_find(&vport_find(core, id)->flows, &record.key)->record.flags);
+		sync_free(core);
 	}
 	TEST("a tombstone tells the datapath the last state of its flow")
 	{
@@ -286,14 +286,14 @@ static void test_first_scan(const struct ledger *ledger)
 		tell(OWNER, 1, 4, &record, 1, ++sequence);
 		owner_tells(0, 1, true);
 		CHECK(!confirmed[0].used && confirmed[0].state == DFW_FLOW_TCP_TIME_WAIT);
-		sync_free(sync);
+		sync_free(core);
 	}
 }
 
 static void replica_host_offers(const struct flow_record *records, size_t nr)
 {
 	struct move_final offer = {.vport = id,
-				   .move = vport_find(sync, id)->move.id,
+				   .move = vport_find(core, id)->move.id,
 				   .epoch = epoch,
 				   .incarnation = 1,
 				   .stream = 1,
@@ -307,7 +307,7 @@ static void replica_host_offers(const struct flow_record *records, size_t nr)
 		offer.hash += flow_record_hash(&records[i]);
 	packet_begin(&packet, bytes, sizeof(bytes));
 	put_move_final(&packet, &offer);
-	sync_on_message(sync, now, REPLICA_HOST, bytes, writer_used(&packet));
+	sync_on_message(core, now, REPLICA_HOST, bytes, writer_used(&packet));
 }
 
 static void test_idle_times(const struct ledger *ledger)
@@ -332,7 +332,7 @@ static void test_idle_times(const struct ledger *ledger)
 		replica_host_offers(copies, 2);
 		CHECK(active && confirmed[0].used && confirmed[0].idle_ms == 0);
 		CHECK(confirmed[1].idle_ms > 8 * FLOW_DEFER_MS);
-		sync_free(sync);
+		sync_free(core);
 	}
 }
 
@@ -343,12 +343,12 @@ static void test_half_open(const struct ledger *ledger)
 	TEST("half-open flows that arrive are counted as half-open")
 	{
 		begin_with_flows(ledger, FLOW_HALF_OPEN);
-		CHECK(sync_flows(sync, id, &flows) == 0 && flows.half_open == 4);
+		CHECK(sync_flows(core, id, &flows) == 0 && flows.half_open == 4);
 	}
 	TEST("a half-open flow of a copy grows older until the datapath gets it")
 	{
 		run(100);
-		vport_feed(sync, vport_find(sync, id));
+		vport_feed(core, vport_find(core, id));
 		CHECK(half_open[0].used && half_open[0].idle_ms >= 80);
 	}
 	TEST("a flow leaves the half-open table if it ends, is confirmed, or is in no new stream")
@@ -367,30 +367,30 @@ static void test_half_open(const struct ledger *ledger)
 	TEST("the new owner's core forgets half-open flows, and its datapath keeps them")
 	{
 		own_and_scan();
-		CHECK(sync_flows(sync, id, &flows) == 0 && !flows.count && !flows.half_open);
+		CHECK(sync_flows(core, id, &flows) == 0 && !flows.count && !flows.half_open);
 		CHECK(half_open[3].used);
 	}
 	TEST("...and keeps no half-open flow that is reported before the next pause")
 	{
 		struct flow_record record = flow(1, false);
 
-		CHECK(sync_flow_update(sync, id, &record) == 0 && is_here(1));
+		CHECK(sync_flow_update(core, id, &record) == 0 && is_here(1));
 		record = flow(1, false);
 		record.flags = FLOW_HALF_OPEN;
-		CHECK(sync_flow_update(sync, id, &record) == 0 && !is_here(1));
+		CHECK(sync_flow_update(core, id, &record) == 0 && !is_here(1));
 	}
-	sync_free(sync);
+	sync_free(core);
 }
 
 /* Begins a move to the replica host, whose pause the datapath does not finish. */
 static bool begins_to_pause(void)
 {
-	struct core_vport *vport = vport_find(sync, id);
+	struct core_vport *vport = vport_find(core, id);
 
 	vport->move = (struct move){.state = MOVE_PRECOPY, .id = 9, .peer = REPLICA_HOST};
-	peer_add(sync, vport, REPLICA_HOST, true);
+	peer_add(core, vport, REPLICA_HOST, true);
 	peer_find(vport, REPLICA_HOST)->answered = true;
-	return sync_move_pause(sync, id) == 0 && !active;
+	return sync_move_pause(core, id) == 0 && !active;
 }
 
 static void test_owner(const struct ledger *ledger)
@@ -400,9 +400,9 @@ static void test_owner(const struct ledger *ledger)
 	slow_pause = true;
 	TEST("a vport passes packets again if its pause is rolled back, fails or takes too long")
 	{
-		CHECK(begins_to_pause() && sync_move_rollback(sync, id) == 0 && active);
+		CHECK(begins_to_pause() && sync_move_rollback(core, id) == 0 && active);
 		CHECK(begins_to_pause());
-		sync_vport_paused(sync, now, id, -EIO);
+		sync_vport_paused(core, now, id, -EIO);
 		CHECK(active && begins_to_pause());
 		run(60000);
 		CHECK(active);
@@ -410,10 +410,10 @@ static void test_owner(const struct ledger *ledger)
 	TEST("a removed vport leaves the ledger")
 	{
 		written = (struct ledger){.vport = id, .role = VPORT_ACTIVE};
-		sync_vport_remove(sync, id);
-		CHECK(!vport_find(sync, id) && written.role == VPORT_NONE);
+		sync_vport_remove(core, id);
+		CHECK(!vport_find(core, id) && written.role == VPORT_NONE);
 	}
-	sync_free(sync);
+	sync_free(core);
 }
 
 int main(void)
@@ -434,7 +434,7 @@ int main(void)
 		for (int i = 0; i < 200 && !asked; i++)
 			run(100);
 		CHECK(asked == OWNER && !active);
-		CHECK(vport_find(sync, id)->role == VPORT_PULLING);
+		CHECK(vport_find(core, id)->role == VPORT_PULLING);
 	}
 	TEST("...and keeps a bounded number of tombstones, however long it waits")
 	{
@@ -445,13 +445,13 @@ int main(void)
 		for (uint32_t wave = 0; wave < WAVES; wave++) {
 			owner_tells(1000 + wave * KEYS, KEYS, false);
 			owner_tells(1000 + wave * KEYS, KEYS, true);
-			if (vport_find(sync, id)->flows.dead > max)
-				max = vport_find(sync, id)->flows.dead;
+			if (vport_find(core, id)->flows.dead > max)
+				max = vport_find(core, id)->flows.dead;
 		}
-		CHECK(vport_find(sync, id)->role == VPORT_PULLING);
-		CHECK(vport_find(sync, id)->flows.count == 50);
+		CHECK(vport_find(core, id)->role == VPORT_PULLING);
+		CHECK(vport_find(core, id)->flows.count == 50);
 		CHECK(max < MAX_TOMBSTONES);
-		CHECK(sync_counters(sync)->tombstones_dropped >= KEYS * WAVES - MAX_TOMBSTONES);
+		CHECK(sync_counters(core)->tombstones_dropped >= KEYS * WAVES - MAX_TOMBSTONES);
 	}
 	TEST("a replica host that has not heard of the ends brings nothing back; its newer flows "
 	     "are taken")
@@ -471,9 +471,9 @@ int main(void)
 		tell(REPLICA_HOST, 1, 2, newer, 1, 3);
 		CHECK(!is_here(1) && !is_here(50));
 		CHECK(is_here(KEYS * WAVES + 2000));
-		CHECK(sync_counters(sync)->flows_maybe_ended == 2);
+		CHECK(sync_counters(core)->flows_maybe_ended == 2);
 	}
-	sync_free(sync);
+	sync_free(core);
 
 	TEST("a vport that has gone is written down as soon as the disk takes it, however late "
 	     "that is")
@@ -482,14 +482,14 @@ int main(void)
 		written = offered;
 		disk_full = true;
 		claimed_by_owner(epoch);
-		CHECK(vport_find(sync, id)->role == VPORT_RELEASED);
+		CHECK(vport_find(core, id)->role == VPORT_RELEASED);
 		run(300000);
 		CHECK(written.role == VPORT_HANDOVER);
 		disk_full = false;
 		run(2000);
 		CHECK(written.role == VPORT_RELEASED && written.epoch == epoch);
-		CHECK(sync_counters(sync)->ledger_errors > 100);
-		sync_free(sync);
+		CHECK(sync_counters(core)->ledger_errors > 100);
+		sync_free(core);
 	}
 	test_first_scan(&released);
 	test_half_open(&released);

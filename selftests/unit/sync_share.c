@@ -223,7 +223,7 @@ static void kill_unheard(struct host *host)
 	host->buried = ++host->incarnation;
 }
 
-static void kill(struct host *host)
+static void kill_flow(struct host *host)
 {
 	kill_unheard(host);
 	CHECK(sync_flow_kill(host->sync, host->vport, &key, host->incarnation - 1,
@@ -345,7 +345,7 @@ static void killed_on_all(void)
 		const uint64_t buried = sync_counters(a->sync)->buried;
 
 		report(b, DFW_FLOW_TCP_ESTABLISHED, 700);
-		kill(a);
+		kill_flow(a);
 		run(200);
 		CHECK(last_update(b)->record.flags & FLOW_GONE);
 		CHECK(count_of(a) == 0 && count_of(b) == 0);
@@ -394,7 +394,7 @@ static void killed_while_cut_off(void)
 	TEST("a member that was cut off during a kill learns of it, and brings nothing back")
 	{
 		cut = true;
-		kill(a);
+		kill_flow(a);
 		run(500);
 		report(b, DFW_FLOW_TCP_ESTABLISHED, 20000);
 		run(60000);
@@ -451,7 +451,7 @@ static void new_flow_lives_on_all(void)
 		run(1000);
 		CHECK(count_of(a) == 1 && count_of(b) == 1);
 		CHECK(last_update(b)->record.incarnation == b->buried);
-		kill(a);
+		kill_flow(a);
 		run(1000);
 		CHECK(count_of(a) == 0 && count_of(b) == 0);
 	}

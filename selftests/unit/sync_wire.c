@@ -262,26 +262,6 @@ static void full_digest(void)
 	}
 }
 
-static void full_manifest(void)
-{
-	TEST("a manifest with all its objects fits an entry")
-	{
-		struct manifest out = {.term = 3,
-				       .active = {4, GENERATION_OBJECTS, {{{1}}}},
-				       .prepared = {5, GENERATION_OBJECTS, {{{2}}}}},
-				in;
-		uint8_t value[ENTRY_VALUE_MAX], again[ENTRY_VALUE_MAX];
-		uint16_t nr, nr_again;
-
-		CHECK(manifest_encode(&out, value, &nr) == 0);
-		CHECK(manifest_decode((struct slice){value, nr}, &in) == 0);
-		CHECK(in.term == out.term && in.prepared.number == out.prepared.number);
-		CHECK(manifest_encode(&in, again, &nr_again) == 0);
-		CHECK(nr_again == nr && memcmp(value, again, nr) == 0);
-		CHECK(manifest_decode((struct slice){value, (uint16_t)(nr - 1)}, &in) == -EBADMSG);
-	}
-}
-
 int main(void)
 {
 	reads_back();
@@ -295,6 +275,5 @@ int main(void)
 	unknown_attributes();
 	digest_order();
 	full_digest();
-	full_manifest();
 	return check_done();
 }

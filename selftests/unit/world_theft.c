@@ -118,13 +118,18 @@ static bool floods_h2(int author)
 	return false;
 }
 
-static bool sets_manifest(uint32_t writer, uint32_t term)
+/* Returns the fields of a takeover by the entry's author. */
+static json_t *takeover_of(json_int_t term)
 {
-	const char *rest = host_sql(SYNC_DB, "SELECT hex(substr(content, 5)) FROM manifest");
+	return json_pack("{s:s, s:s, s:{s:I}}", "kind", "takeover", "key", "9", "content", "term",
+			 term);
+}
 
-	return rest && rest[0] &&
-	       host_sql(SYNC_DB, "UPDATE manifest SET writer = %u, content = x'%08x%s'", writer,
-			__builtin_bswap32(term), rest);
+/* Returns the fields of an entry for a policy that has lost against the first one. */
+static json_t *orphaned_policy(void)
+{
+	return json_pack("{s:s, s:{s:i, s:i, s:o}}", "kind", "activate", "content", "term", 1,
+			 "generation", 1, "object", json_sprintf("%064d", 1));
 }
 
 /* Returns the time that is left of the peer's block on the host, or 0. */
@@ -266,28 +271,9 @@ static void test_entries(void)
 	TEST("an entry with the highest clock or term is refused, and blocks no later one")
 	{
 		CHECK(is_refused(json_pack("{s:I}", "clock", (json_int_t)INT64_MAX / 2)));
-		CHECK(is_refused(json_pack("{s:s, s:s, s:{s:I, s:i}}", "kind", "takeover", "key",
-					   "9", "content", "term", (json_int_t)UINT32_MAX, "writer",
-					   1)));
+		CHECK(is_refused(takeover_of(UINT32_MAX)));
 		on(0);
 		CHECK(does("block 10.77.0.28") && in_step());
-	}
-	TEST("so is a manifest with the highest term")
-	{
-		stop_on(1);
-		CHECK(sets_manifest(2, UINT32_MAX));
-		start_on(1);
-		on(0);
-		PATIENTLY ()
-			if (!ends_with("-j sync counters", 0, "{'core':{'malformed':0}}"))
-				break;
-		CHECK(!has_json(printed, "{'core':{'malformed':0}}") &&
-		      has_json(printed, "{'core':{}}"));
-		CHECK(soon_shows_on(0, "{'writer':'h0','term':1}"));
-		stop_on(1);
-		CHECK(host_sql(SYNC_DB, "DELETE FROM manifest"));
-		start_on(1);
-		CHECK(in_step());
 	}
 	TEST("an entry counts only with the certificate that it names, so it has no copies")
 	{
@@ -320,10 +306,6 @@ static void test_revocation(void)
 		/* It is as if dfwsyncd had ended before it read the new trust bundle. */
 		CHECK(history_has("\"seal\"", "", true));
 		CHECK(forges(1, 1, wide_checkpoint(false)));
-		/* h2 records a manifest of the thief in its place. */
-		CHECK(forges(2, 2,
-			     json_pack("{s:s, s:s, s:{s:i, s:i}}", "kind", "takeover", "key", "9",
-				       "content", "term", 50, "writer", 2)));
 		start_on(1);
 		start_on(2);
 		CHECK(soon_shows_on(1, "{'hosts':[{},{},{'state':'alive'}]}"));
@@ -377,14 +359,15 @@ static void test_revocation(void)
 		CHECK(soon_shows_on(0, "{'hosts':[" IN_STEP ",{}," IN_STEP "]}"));
 		CHECK(honest_decide(30, 7000, false));
 	}
-	TEST("a host keeps a revoked writer's policy while sealed entries are on their way")
+	TEST("a host keeps its policy while the entries that it has lost are on their way")
 	{
 		stop_on(0);
 		stop_on(2);
-		CHECK(history_has("\"policy\"", "\"generation\":2", true) && sets_manifest(2, 1));
+		CHECK(history_has("\"object\"", "\"generation\":2", true));
 		start_on(2);
-		CHECK(soon_shows_on(2, "{'entries_refused':0}"));
-		CHECK(shows("-j cluster status", "{'generation':2}"));
+		CHECK(soon_shows_on(2, "{'generation':1}"));
+		poll(NULL, 0, 30000);
+		CHECK(reaches(20, 3, 7002));
 		start_on(0);
 		CHECK(soon_shows_on(0, "{'hosts':[" IN_STEP ",{}," IN_STEP "]}"));
 		CHECK(soon_shows_on(2, "{'writer':'h0','generation':2}"));
@@ -411,12 +394,18 @@ static void test_revocation(void)
 	}
 	TEST("a revocation leaves space above the highest clock and term that a thief can take")
 	{
-		CHECK(plants(2, json_pack("{s:I, s:s, s:s, s:{s:I, s:i}}", "clock",
-					  CEILING(5) << 18, "kind", "takeover", "key", "3",
-					  "content", "term", CEILING(5), "writer", 3)));
+		json_t *takeover = takeover_of(CEILING(5));
+
+		json_object_set_new(takeover, "clock", json_integer(CEILING(5) << 18));
+		CHECK(plants(2, takeover));
 		CHECK(soon_shows_on(0, "{'writer':'h2'}"));
 		CHECK(fails("block 10.77.0.33", 4, "revoke") && dfwctl("cluster takeover") == 1);
-		CHECK(opens_port(0, 7004) && logs_rarely("used up the cluster log's numbers"));
+		CHECK(writes(POLICY_FILE, POLICY("7004")));
+		CHECK(fails("policy apply --force " POLICY_FILE, 1, "revoke"));
+		/* h0 tries to give that policy a new number. */
+		CHECK(plants(2, orphaned_policy()));
+		on(0);
+		CHECK(logs_rarely("used up the cluster log's numbers"));
 		CHECK(does("cluster revoke h2") && does("block 10.77.0.34"));
 		CHECK(opens_port(0, 7003) && passes_on(0, 20, 7003, true));
 	}

@@ -1369,7 +1369,7 @@ static void test_decisions(void)
 		tell(power_off, 0);
 		tell(apply, 1);
 		tell(power_off, 1);
-		/* The registry has the writer's manifest. Then only the history is left. */
+		/* Without its saved registry, h2 has only its cluster log to go by. */
 		tell(power_off, 2);
 		on(2);
 		change_sync_db("DELETE FROM settings WHERE key = 'registry_host'");
@@ -1410,6 +1410,18 @@ static void test_terms(void)
 		tell(heal, 0);
 		tell(linger, 0);
 		CHECK(term_of(0) == term_of(2));
+		settle();
+	}
+	STORY("the error of a rollout ends when a takeover has abandoned it")
+	{
+		tell(take_over, 1);
+		tell(pause_briefly, 0);
+		tell(isolate, 0);
+		tell(fill_disk, 1);
+		CHECK(!write_policy(1));
+		tell(take_over, 0);
+		tell(heal, 0);
+		tell(linger, 0);
 		settle();
 	}
 }

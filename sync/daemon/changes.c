@@ -34,7 +34,7 @@ static int publish_change(struct syncd *d, struct control_call *call, struct are
 	(void)arena;
 	if (r < 0)
 		return r;
-	set = &d->log.set;
+	set = d->log.set;
 	published.local = !change->tokens && !signatures_operator(d, d->cluster.host);
 	if (!published.local) {
 		r = append_entries(d, change);
@@ -61,7 +61,7 @@ struct change_waiter {
 
 static bool has_entry(const struct syncd *d, const struct published_change *published)
 {
-	return !published->entry || dict_has(&d->log.set.names, published->entry);
+	return !published->entry || dict_has(&d->log.set->names, published->entry);
 }
 
 static int await_change(struct syncd *d, struct control_call *call, struct arena *arena,
@@ -81,7 +81,7 @@ static int await_change(struct syncd *d, struct control_call *call, struct arena
 		waiter->clock_ahead = time(NULL) - awaited->now;
 	d->change_waiters = waiter;
 	if (!has_entry(d, &awaited->published))
-		cluster_log_expect(d, awaited->published.author);
+		sync_log_expect(d->cluster.sync, awaited->published.author);
 	loop_wake(&d->loop, d->loop.now_ms);
 	return 0;
 }

@@ -168,18 +168,6 @@ static int open_xport(struct syncd *d, struct identity *identity)
 
 /* ---- The core -------------------------------------------------------------------------------- */
 
-static int restore_manifest(struct syncd *d)
-{
-	struct manifest manifest;
-	uint32_t writer;
-
-	cluster_log_start(d);
-	d->recovery.backup_entries = d->log.set.nr;
-	if (disk_manifest_read(&d->disk, &manifest, &writer) < 0)
-		return 0;
-	return sync_policy_restore(d->cluster.sync, &manifest, writer);
-}
-
 /* Chooses the version from which this run numbers the entries that it publishes. It decreases with
  * wall-clock time, so a recent run with the same incarnation has higher versions and is
  * detected. */
@@ -224,9 +212,9 @@ static int start_core(struct syncd *d)
 	recovery_start(d);
 	if (!recovery_withholds(&d->recovery))
 		vports_start(d);
-	r = restore_manifest(d);
-	if (r == 0)
-		r = election_start(d);
+	cluster_log_start(d);
+	d->recovery.backup_entries = d->log.set->nr;
+	r = election_start(d);
 	if (r == 0)
 		r = sync_start(cluster->sync);
 	if (r < 0)
@@ -263,7 +251,7 @@ static void stop(struct syncd *d)
 		recovery_stop(d);
 		queries_stop(d);
 		changes_stop(d);
-		ancestry_stop(d);
+		revisions_stop(d);
 		cluster_log_stop(d);
 		moves_stop(d);
 		datapath_stop(d);

@@ -82,7 +82,7 @@ static void turn(void *data)
 	moves_turn(d);
 	queries_turn(d);
 	cluster_log_turn(d);
-	ancestry_turn(d);
+	revisions_turn(d);
 	generations_turn(d);
 	changes_turn(d);
 	saved_registry_turn(d);

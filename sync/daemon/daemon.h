@@ -16,7 +16,6 @@
 #include "sync/daemon/generations.h"
 #include "sync/daemon/group_changes.h"
 #include "sync/daemon/cluster_log.h"
-#include "sync/daemon/ancestry.h"
 #include "sync/daemon/link.h"
 #include "loop.h"
 #include "sync/daemon/peers.h"
@@ -25,6 +24,7 @@
 #include "sync/daemon/recovery.h"
 #include "sync/daemon/saved_registry.h"
 #include "sync/daemon/remote.h"
+#include "sync/daemon/revisions.h"
 #include "sync/daemon/signatures.h"
 #include "sync/daemon/tokens.h"
 #include "sync/daemon/vport_records.h"
@@ -53,7 +53,7 @@ struct syncd {
 	struct election election;
 	struct generations generations;
 	struct cluster_log log;
-	struct ancestry ancestry;
+	struct revisions revisions;
 	struct group_changes group_changes;
 	struct token_delivery tokens;
 	struct change_waiter *change_waiters;

@@ -98,7 +98,7 @@ int disk_make(struct syncd *d)
  * supply the rest. */
 static int replace_damaged(struct disk *disk, const char *path)
 {
-	static const char *const tables[] = {"ledger", "log", "objects", "manifest"};
+	static const char *const tables[] = {"ledger", "log", "objects"};
 	_cleanup_db_ struct db *damaged = NULL;
 	_cleanup_transaction_ struct db_transaction snapshot = {};
 	int64_t nr_tables = 0;
@@ -187,7 +187,6 @@ void disk_forget(struct disk *disk)
 		db_run(disk->db, "DELETE FROM ledger");
 		db_run(disk->db, "DELETE FROM log");
 		db_run(disk->db, "DELETE FROM objects");
-		db_run(disk->db, "DELETE FROM manifest");
 		db_run(disk->db, "DELETE FROM registry");
 		db_run(disk->db, "DELETE FROM settings");
 		sync_db_set(disk->db, DB_URGENT, SYNC_INCARNATION, DB_INT(incarnation));
@@ -262,39 +261,6 @@ int disk_log_mark_applied(struct disk *disk)
 	return sync_db_set(disk->db, DB_URGENT | DB_NO_SYNC, SYNC_LOG_APPLIED, DB_INT(last));
 }
 
-/* ---- Manifest -------------------------------------------------------------------------------- */
-
-int disk_manifest_read(const struct disk *disk, struct manifest *manifest, uint32_t *writer)
-{
-	_cleanup_query_ struct db_query query =
-		db_query(disk->db, "SELECT writer, content FROM manifest");
-	const uint8_t *bytes;
-	int r = -EBADMSG;
-	size_t nr;
-
-	if (!db_next(&query))
-		return -ENOENT;
-	*writer = (uint32_t)db_int(&query, 0);
-	bytes = db_blob(&query, 1, &nr);
-	if (nr <= ENTRY_VALUE_MAX)
-		r = manifest_decode((struct slice){.bytes = bytes, .nr = (uint16_t)nr}, manifest);
-	if (r < 0)
-		log_errno(r, "the saved manifest is left out, and made again from the cluster log");
-	return r;
-}
-
-int disk_manifest_write(const struct disk *disk, const struct manifest *manifest, uint32_t writer)
-{
-	uint8_t bytes[ENTRY_VALUE_MAX];
-	uint16_t nr;
-	int r = manifest_encode(manifest, bytes, &nr);
-
-	if (r < 0)
-		return fail_errno(r, "cannot encode the manifest");
-	return db_run_as(disk->db, DB_URGENT, "REPLACE INTO manifest VALUES (1, ?, ?)",
-			 DB_INT(writer), DB_BLOB(bytes, nr));
-}
-
 /* ---- Objects --------------------------------------------------------------------------------- */
 
 struct digest object_digest(const void *bytes, size_t nr)
@@ -303,11 +269,6 @@ struct digest object_digest(const void *bytes, size_t nr)
 
 	crypto_generichash(digest.bytes, sizeof(digest.bytes), bytes, nr, NULL, 0);
 	return digest;
-}
-
-char *digest_format(const struct digest *digest, char text[DIGEST_TEXT_LEN])
-{
-	return sodium_bin2hex(text, DIGEST_TEXT_LEN, digest->bytes, sizeof(digest->bytes));
 }
 
 /* Copies the bytes. A full cache evicts the least recently used object. */

@@ -7,6 +7,7 @@
 
 #include "api/store/sync_db.h"
 #include "sync/daemon/ledger.h"
+#include "sync/log_entry.h"
 
 struct syncd;
 
@@ -61,11 +62,6 @@ int disk_log_replace(struct disk *disk, const struct string_list *lines);
  * some changes. */
 int disk_log_mark_applied(struct disk *disk);
 
-/* Reads the saved manifest, which names the cluster's active and prepared policy, and the host that
- * wrote it. -ENOENT: none is saved. Other errors are logged. */
-int disk_manifest_read(const struct disk *disk, struct manifest *manifest, uint32_t *writer);
-int disk_manifest_write(const struct disk *disk, const struct manifest *manifest, uint32_t writer);
-
 struct digest object_digest(const void *bytes, size_t nr);
 /* Returns a policy object, or NULL if this host lacks it. The bytes stay valid until DISK_OBJECTS
  * other objects have been requested. */
@@ -73,8 +69,5 @@ const uint8_t *disk_object_get(struct disk *disk, const struct digest *name, uin
 /* Stores a policy object. Returns -EBADMSG if its hash is not `name`. */
 int disk_object_put(struct disk *disk, const struct digest *name, const uint8_t *bytes,
 		    uint32_t nr);
-
-#define DIGEST_TEXT_LEN (2 * sizeof(struct digest) + 1)
-char *digest_format(const struct digest *digest, char text[DIGEST_TEXT_LEN]);
 
 #endif

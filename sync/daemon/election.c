@@ -21,10 +21,8 @@
 
 uint32_t election_writer(const struct syncd *d)
 {
-	struct manifest manifest;
-	uint32_t writer;
+	const uint32_t writer = sync_manifest(d->cluster.sync)->writer;
 
-	sync_policy_manifest(d->cluster.sync, &manifest, &writer);
 	if (!writer && d->cluster.config.writer)
 		return d->cluster.host;
 	if (!writer)
@@ -104,18 +102,15 @@ static void follow_key(struct syncd *d)
 {
 	const struct etcd_status status = etcd_status(d->election.etcd, d->loop.now_ms);
 	const bool eligible = signatures_operator(d, d->cluster.host) && !d->cluster.leave_ms;
-	struct manifest manifest;
-	uint32_t writer;
+	const uint32_t term = sync_manifest(d->cluster.sync)->term;
+	const uint32_t writer = election_writer(d);
 
-	sync_policy_manifest(d->cluster.sync, &manifest, &writer);
-	writer = election_writer(d);
 	if (status.leads && eligible) {
-		lead(d, status.key.term, manifest.term, writer);
+		lead(d, status.key.term, term, writer);
 	} else if (status.leads) {
 		etcd_resign(d->election.etcd);
-	} else if (eligible && status.reachable &&
-		   !key_is_valid(d, &status.key, manifest.term, writer)) {
-		campaign(d, manifest.term, writer);
+	} else if (eligible && status.reachable && !key_is_valid(d, &status.key, term, writer)) {
+		campaign(d, term, writer);
 		return;
 	}
 	d->election.vacant_ms = 0;

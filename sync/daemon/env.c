@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The callbacks of the cluster's state machine. Each forwards to the file that does the work. */
-#include <errno.h>
+#include <time.h>
 
 #include <sodium.h>
 
@@ -14,6 +14,15 @@ static uint64_t env_random(void *data)
 	(void)data;
 	randombytes_buf(&number, sizeof(number));
 	return number;
+}
+
+static int64_t env_real_time_ms(void *data)
+{
+	struct timespec now;
+
+	(void)data;
+	clock_gettime(CLOCK_REALTIME, &now);
+	return now.tv_sec * 1000 + now.tv_nsec / 1000000;
 }
 
 /* ---- Network --------------------------------------------------------------------------------- */
@@ -49,7 +58,6 @@ static void env_member_changed(void *data, const struct member_record *member)
 		xport_peer(d->cluster.xport, member->host, member->address);
 	d->datapath.endpoints_changed = true;
 	peers_changed(d);
-	cluster_log_on_host(d);
 	remote_hosts_changed(d);
 }
 
@@ -58,7 +66,6 @@ static void env_host_changed(void *data)
 	struct syncd *d = data;
 
 	d->datapath.endpoints_changed = true;
-	cluster_log_on_host(data);
 	remote_hosts_changed(data);
 }
 
@@ -103,17 +110,6 @@ static int env_object_put(void *data, const struct digest *name, const uint8_t *
 	return disk_object_put(&d->disk, name, bytes, nr);
 }
 
-static int env_policy_keep(void *data, const struct manifest *manifest, uint32_t writer)
-{
-	struct syncd *d = data;
-	const uint32_t ceiling = cluster_log_ceiling(d);
-
-	if (manifest->term > ceiling || manifest->active.number > ceiling ||
-	    manifest->prepared.number > ceiling)
-		return -ERANGE;
-	return disk_manifest_write(&d->disk, manifest, writer);
-}
-
 /* ---- Policy ---------------------------------------------------------------------------------- */
 
 static int env_policy_prepare(void *data, const struct generation *generation)
@@ -136,8 +132,14 @@ static bool env_host_revoked(void *data, uint32_t host)
 	return cluster_bans(data, host);
 }
 
+static bool env_host_admitted(void *data, uint32_t host)
+{
+	return signatures_proven(data, host) && !signatures_revoked(data, host);
+}
+
 const struct sync_env cluster_env = {
 	.random = env_random,
+	.real_time_ms = env_real_time_ms,
 	.send = env_send,
 	.send_seed = env_send_seed,
 	.bulk = env_bulk,
@@ -149,12 +151,16 @@ const struct sync_env cluster_env = {
 	.entry_verify = signatures_verify,
 	.host_proven = signatures_proven,
 	.host_revoked = env_host_revoked,
-	.policy_writer = signatures_operator,
+	.host_admitted = env_host_admitted,
 	.ledger_write = env_ledger_write,
 	.ledger_drop = env_ledger_drop,
 	.object_get = env_object_get,
 	.object_put = env_object_put,
-	.policy_keep = env_policy_keep,
+	.log_sign = cluster_log_sign,
+	.log_verify = cluster_log_verify,
+	.log_save = cluster_log_save,
+	.log_fetch = cluster_log_fetch,
+	.log_event = cluster_log_on_event,
 	.policy_prepare = env_policy_prepare,
 	.policy_flip = env_policy_flip,
 	.vport_prepare = datapath_prepare,

@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Writes new policy generations to the cluster's store, has dfwd prepare and activate them, and
- * waits until the hosts enforce them.
+/* Enters new policy generations into the cluster log, has dfwd prepare and activate them, and waits
+ * until the hosts enforce them.
  *
- * A generation is a numbered revision of the policy, stored as objects that are named by their
- * hashes. Hosts first prepare (compile) it, and then flip to it (activate it). The writer is the
- * one host that publishes generations, and its manifest names the active and the prepared one. Each
- * change of writer begins a new term. The core is the cluster's state machine (sync/sync.h), which
- * does no I/O itself. The cluster log is the replicated, signed log of operators' changes. */
+ * The cluster log is the replicated, signed log of operators' changes. A generation is a numbered
+ * revision of the policy, stored as an object that is named by its hash. Hosts first prepare
+ * (compile) it, and then flip to it (activate it). The writer is the one host that enters
+ * generations, and each change of writer begins a new term. The manifest names the writer, the
+ * active and the prepared generation. The core, the cluster's state machine (sync/sync.h), computes
+ * it from the log. */
 #include <errno.h>
 #include <string.h>
 #include <time.h>
@@ -22,7 +23,7 @@
 #define OBJECT_MAX (16 << 20) /* the largest object that the core transfers */
 #define TIMEOUT_MS 10000      /* an apply waits this long for the previous one, and for dfwd */
 #define AGAIN_MS   50
-#define LEARN_MS   3000	 /* the longest wait for the cluster log of live hosts */
+#define LEARN_MS   3000	 /* the wait for the cluster log of live hosts */
 #define LONGEST_MS 20000 /* the length of one wait; a caller may ask again */
 
 /* ---- Steps of the core ----------------------------------------------------------------------- */
@@ -31,20 +32,22 @@ static void forget_error(struct generations *generations)
 {
 	json_decref(generations->error);
 	generations->error = NULL;
-	generations->failed = 0;
+	generations->failed = (struct generation){};
 }
 
-static void remember_error(struct syncd *d, uint32_t generation, const struct dfwd_reply *reply)
+static void remember_error(struct syncd *d, const struct generation *generation,
+			   const struct dfwd_reply *reply)
 {
 	struct generations *generations = &d->generations;
 	json_t *error = json_string(reply ? rpc_reason(&reply->envelope) : "dfwd has gone");
 
 	/* The step is retried each second, so log only a new error. */
-	if (generations->failed != generation || !json_equal(generations->error, error))
-		log_error("policy generation %u: %s", generation,
+	if (!generation_equal(&generations->failed, generation) ||
+	    !json_equal(generations->error, error))
+		log_error("policy generation %u: %s", generation->number,
 			  json_is_string(error) ? json_string_value(error) : "dfwd gave no reason");
 	forget_error(generations);
-	generations->failed = generation;
+	generations->failed = *generation;
 	generations->error = error;
 }
 
@@ -71,7 +74,7 @@ static void on_generation_prepared(void *data, int status, const struct dfwd_rep
 		return;
 	}
 	if (status < 0)
-		remember_error(d, step->generation, reply);
+		remember_error(d, &step->generation, reply);
 	else
 		forget_error(&d->generations);
 	/* Forget the last flip's result: it may have been for another policy with the same
@@ -82,62 +85,55 @@ static void on_generation_prepared(void *data, int status, const struct dfwd_rep
 }
 
 /* Tells the core if dfwd has activated a policy that the manifest no longer names. The manifest may
- * have reverted during the flip, and the core would assume that the old policy is still
- * enforced. */
-static void report_stray_flip(struct syncd *d, const struct policy_step *flip)
+ * have changed during the flip, and the core would assume that the old policy is still enforced. */
+static void report_stray_flip(struct syncd *d, const struct generation *flipped)
 {
-	struct manifest manifest;
-	uint32_t writer;
-
-	sync_policy_manifest(d->cluster.sync, &manifest, &writer);
-	if (!digest_equal(&flip->object, &manifest.active.objects[0]))
-		sync_policy_realised(d->cluster.sync, d->loop.now_ms,
-				     &(struct generation){flip->generation, 1, {flip->object}});
+	if (!generation_equal(flipped, &sync_manifest(d->cluster.sync)->active))
+		sync_policy_realised(d->cluster.sync, d->loop.now_ms, flipped);
 }
 
 static void on_flipped(void *data, int status, const struct dfwd_reply *reply)
 {
 	struct syncd *d = data;
 	struct generations *generations = &d->generations;
+	const struct generation *generation = &generations->flip.generation;
 
 	if (status < 0) {
-		remember_error(d, generations->flip.generation, reply);
+		remember_error(d, generation, reply);
 	} else {
-		generations->flipped = generations->dfwd_generation = generations->flip.generation;
+		generations->enforced = *generation;
+		generations->flipped = generation->number;
 		generations->flipped_us = now_us() - dfwd_result(link_policy_flip, reply)->ago_us;
-		digest_format(&generations->flip.object, generations->dfwd_object);
 		log_info("policy generation %u is active", generations->flipped);
 		d->group_changes.recount = true;
 	}
 	if (status == 0 && d->cluster.sync) {
-		ancestry_saved(d, generations->flipped, &generations->flip.object);
-		report_stray_flip(d, &generations->flip);
+		revisions_saved(d, generation);
+		report_stray_flip(d, generation);
 	}
 	step_end(d, &generations->flip, status);
 }
 
 /* Returns a step's result, or -EBADR if dfwd must be asked. A failure is returned once; then the
  * step is retried. */
-static int step_result(struct policy_step *step, uint32_t generation, const struct digest *object)
+static int step_result(struct policy_step *step, const struct generation *generation)
 {
 	if (step->state == STEP_ASKED)
 		return -EINPROGRESS;
-	if (step->generation != generation || !digest_equal(&step->object, object) ||
-	    step->state == STEP_NONE)
+	if (!generation_equal(&step->generation, generation) || step->state == STEP_NONE)
 		return -EBADR;
 	if (step->result < 0)
 		step->state = STEP_NONE;
 	return step->result;
 }
 
-static int step_begin(struct policy_step *step, uint32_t generation, struct digest object, int r)
+static int step_begin(struct policy_step *step, const struct generation *generation, int r)
 {
 	if (r < 0)
 		return r;
 	if (step->state == STEP_ASKED)
 		step->nr_replaced++;
-	step->generation = generation;
-	step->object = object;
+	step->generation = *generation;
 	step->state = STEP_ASKED;
 	return -EINPROGRESS;
 }
@@ -148,8 +144,9 @@ int generations_prepare(struct syncd *d, const struct generation *generation)
 	_cleanup_json_ json_t *bundle = NULL;
 	struct numbered_policy policy = {.generation = generation->number};
 	char object[DIGEST_TEXT_LEN];
-	int r = step_result(step, generation->number, &generation->objects[0]);
-	const bool prepares_earlier = r == -EINPROGRESS && step->generation < generation->number;
+	int r = step_result(step, generation);
+	const bool prepares_earlier =
+		r == -EINPROGRESS && step->generation.number < generation->number;
 
 	if (r != -EBADR && !prepares_earlier)
 		return r;
@@ -159,54 +156,36 @@ int generations_prepare(struct syncd *d, const struct generation *generation)
 		return r;
 	if (!json_is_object(bundle))
 		return -EBADMSG;
-	digest_format(&generation->objects[0], object);
+	digest_format(&generation->object, object);
 	json_object_set_new(bundle, "object", json_string(object));
 	policy.bundle = bundle;
 	r = dfwd_call(d, link_policy_prepare, &policy, on_generation_prepared, d);
-	return step_begin(step, generation->number, generation->objects[0], r);
+	return step_begin(step, generation, r);
 }
 
-int generations_flip(struct syncd *d, uint32_t generation)
+int generations_flip(struct syncd *d, uint32_t number)
 {
+	const struct generation generation = {number, d->generations.prepare.generation.object};
 	struct policy_step *step = &d->generations.flip;
-	const struct digest object = d->generations.prepare.object;
-	int r = step_result(step, generation, &object);
+	int r = step_result(step, &generation);
 
 	if (r != -EBADR)
 		return r;
-	r = dfwd_call(d, link_policy_flip, &(struct numbered_policy){.generation = generation},
+	r = dfwd_call(d, link_policy_flip, &(struct numbered_policy){.generation = number},
 		      on_flipped, d);
 	/* A flip that failed begins again with preparing. */
 	d->generations.prepare.state = STEP_NONE;
-	return step_begin(step, generation, object, r);
+	return step_begin(step, &generation, r);
 }
 
 /* ---- dfwd's generation ----------------------------------------------------------------------- */
 
-/* Whether dfwd enforces this generation. Compares the hash too, since the host numbered its own
- * generations before it joined. */
-static bool generation_activated(const struct syncd *d, const struct generation *generation)
-{
-	char object[DIGEST_TEXT_LEN];
-
-	return generation->number && generation->nr_objects &&
-	       generation->number == d->generations.dfwd_generation &&
-	       strcmp(digest_format(&generation->objects[0], object), d->generations.dfwd_object) ==
-		       0;
-}
-
 void generations_start(struct syncd *d)
 {
-	struct manifest manifest;
-	uint32_t writer;
-
 	if (!d->cluster.sync || !dfwd_connected(d))
 		return;
 	d->generations.prepare.state = d->generations.flip.state = STEP_NONE;
-	sync_policy_manifest(d->cluster.sync, &manifest, &writer);
-	sync_policy_realised(d->cluster.sync, d->loop.now_ms,
-			     generation_activated(d, &manifest.active) ? &manifest.active
-								       : &(struct generation){});
+	sync_policy_realised(d->cluster.sync, d->loop.now_ms, &d->generations.enforced);
 	d->group_changes.repeat = true;
 	d->tokens.saved = 0;
 }
@@ -215,17 +194,31 @@ void generations_on_hello(struct syncd *d, const struct dfwd_hello *hello)
 {
 	struct generations *generations = &d->generations;
 
-	generations->dfwd_generation = hello->generation;
+	generations->enforced = (struct generation){.object = digest_parse(hello->object)};
+	/* A policy without a hash is from before this host joined, and its number means nothing. */
+	if (!digest_is_zero(&generations->enforced.object))
+		generations->enforced.number = hello->generation;
 	generations->dfwd_last = hello->last;
-	snprintf(generations->dfwd_object, sizeof(generations->dfwd_object), "%s", hello->object);
 	generations_start(d);
+}
+
+/* Whether the cluster still asks for this generation. A takeover may have abandoned its rollout. */
+static bool is_wanted(const struct syncd *d, const struct generation *generation)
+{
+	const struct manifest *manifest;
+
+	if (!d->cluster.sync || !generation->number)
+		return false;
+	manifest = sync_manifest(d->cluster.sync);
+	return generation_equal(generation, &manifest->active) ||
+	       generation_equal(generation, &manifest->prepared);
 }
 
 const char *generations_error(const struct syncd *d)
 {
 	const struct generations *generations = &d->generations;
 
-	if (!generations->failed)
+	if (!is_wanted(d, &generations->failed))
 		return NULL;
 	if (json_is_string(generations->error))
 		return json_string_value(generations->error);
@@ -241,14 +234,11 @@ int64_t generations_flipped_ago_us(const struct syncd *d)
 
 uint32_t generations_behind(const struct syncd *d, const struct host_info *info)
 {
-	struct manifest manifest;
-	uint32_t writer;
+	const struct generation *active = &sync_manifest(d->cluster.sync)->active;
 
-	sync_policy_manifest(d->cluster.sync, &manifest, &writer);
-	if (info->active < manifest.active.number)
-		return manifest.active.number - info->active;
-	return info->active > manifest.active.number ||
-	       !digest_equal(&info->object, &manifest.active.objects[0]);
+	if (info->active.number < active->number)
+		return active->number - info->active.number;
+	return !generation_equal(&info->active, active);
 }
 
 /* ---- Waiting for hosts ----------------------------------------------------------------------- */
@@ -275,15 +265,15 @@ struct hosts {
 /* Does the host have this generation, or one that descends from it? */
 static bool has_realised(const struct syncd *d, const struct host_info *info, uint32_t generation)
 {
+	const struct ancestry *ancestry = sync_ancestry(d->cluster.sync);
 	const struct generation *written = &d->generations.written;
-	struct manifest manifest;
-	uint32_t writer;
 
-	sync_policy_manifest(d->cluster.sync, &manifest, &writer);
-	if (info->active < generation || info->active > manifest.active.number ||
-	    (written->number == generation && !ancestry_has(d, &written->objects[0])))
+	if (info->active.number < generation ||
+	    info->active.number > ancestry->manifest.active.number)
 		return false;
-	return !info->active || ancestry_has(d, &info->object);
+	if (written->number == generation && !ancestry_has(ancestry, &written->object))
+		return false;
+	return !info->active.number || ancestry_has(ancestry, &info->active.object);
 }
 
 static void add_host_generation(struct hosts *hosts, uint32_t host, const struct host_info *info,
@@ -293,13 +283,13 @@ static void add_host_generation(struct hosts *hosts, uint32_t host, const struct
 	struct host_generation *entry = list_push(hosts->arena, &hosts->rollout.hosts);
 
 	entry->host = arena_strdup(hosts->arena, cluster_host_name(hosts->d, host, name));
-	entry->active = info->active;
+	entry->active = info->active.number;
 	entry->realised = has_realised(hosts->d, info, hosts->wait->generation);
 	if (entry->realised)
 		return;
 	hosts->rollout.realised = SOME_BOOLEAN(false);
 	entry->error = error;
-	if (!error && info->active >= hosts->wait->generation)
+	if (!error && info->active.number >= hosts->wait->generation)
 		entry->error = "has another policy: see `dfwctl cluster status`";
 }
 
@@ -332,8 +322,9 @@ static struct policy_rollout list_hosts(const struct syncd *d, struct arena *are
  * just started. */
 static bool still_learns(const struct syncd *d, int64_t until_ms)
 {
-	return !cluster_log_caught_up(d) &&
-	       (d->loop.now_ms < until_ms || d->loop.now_ms < d->log.alone_ms + LEARN_MS);
+	const struct sync_log_status log = sync_log_status(d->cluster.sync);
+
+	return !log.caught_up && (d->loop.now_ms < until_ms || log.is_starting);
 }
 
 struct newest_host {
@@ -348,10 +339,10 @@ static void find_newest_host(void *data, const struct member_record *member)
 
 	if (member->state != MEMBER_ALIVE || signatures_revoked(newest->d, member->host) ||
 	    sync_host_info(newest->d->cluster.sync, member->host, &info) < 0 ||
-	    info.active <= newest->generation)
+	    info.active.number <= newest->generation)
 		return;
 	newest->host = member->host;
-	newest->generation = info.active;
+	newest->generation = info.active.number;
 }
 
 /* Makes this host the writer. Without `force`, refuses if another host enforces a generation that
@@ -361,8 +352,7 @@ static int become_writer(struct syncd *d, struct control_call *call, bool force)
 	struct newest_host newest = {.d = d, .generation = next_generation_number(d) - 1};
 	struct cluster_takeover result;
 	char name[WIRE_TEXT_LEN];
-	struct manifest manifest;
-	uint32_t writer;
+	const struct manifest *manifest;
 	int r;
 
 	sync_each_member(d->cluster.sync, find_newest_host, &newest);
@@ -373,12 +363,11 @@ static int become_writer(struct syncd *d, struct control_call *call, bool force)
 			    cluster_host_name(d, newest.host, name), newest.generation);
 	r = sync_policy_take_over(d->cluster.sync);
 	if (r < 0)
-		return fail_errno(r, "cannot become the writer");
-	loop_wake(&d->loop, d->loop.now_ms);
-	sync_policy_manifest(d->cluster.sync, &manifest, &writer);
-	log_notice("this host is the writer of the policy, term %u", manifest.term);
-	result = (struct cluster_takeover){d->cluster.config.name, manifest.term,
-					   manifest.active.number};
+		return cluster_log_fail(r);
+	manifest = sync_manifest(d->cluster.sync);
+	log_notice("this host is the writer of the policy, term %u", manifest->term);
+	result = (struct cluster_takeover){d->cluster.config.name, manifest->term,
+					   manifest->active.number};
 	control_result(cluster_takeover, call, &result);
 	return 0;
 }
@@ -483,7 +472,7 @@ SYNCD_SERVES(policy_wait, wait_for_all);
 
 /* ---- Applying -------------------------------------------------------------------------------- */
 
-/* A policy on its way into the store. */
+/* A policy on its way into the cluster log. */
 struct apply {
 	struct syncd *d;
 	struct control_call *call;
@@ -552,12 +541,16 @@ static int keep_object(struct syncd *d, const json_t *object, struct digest *nam
 	return disk_object_put(&d->disk, name, (const uint8_t *)text, (uint32_t)nr);
 }
 
-static bool is_below_all_generations(const struct ancestry *ancestry, int64_t number)
+/* Returns what the cluster log says about a bundle. The strings are the bundle's. */
+static struct policy_content describe_bundle(const json_t *bundle,
+					     const struct generation *generation)
 {
-	list_for_each (policy, &ancestry->policies)
-		if (policy->generation.number <= number)
-			return false;
-	return ancestry->policies.nr > 0;
+	return (struct policy_content){
+		.generation = *generation,
+		.applied_at = json_text(bundle, "applied_at"),
+		.cause = json_text(bundle, "cause"),
+		.comment = json_text(bundle, "comment"),
+	};
 }
 
 /* Enters a policy into the cluster log that the first host had before `cluster init`. */
@@ -565,9 +558,7 @@ static int inherit_policy(struct syncd *d, struct control_call *call, struct are
 			  const struct policy_inherit_arguments *arguments)
 {
 	const json_t *bundle = arguments->bundle;
-	const json_int_t number = arguments->generation;
-	char object[DIGEST_TEXT_LEN];
-	struct digest name;
+	struct generation generation = {};
 	int r = cluster_ready(d);
 
 	(void)arena;
@@ -575,22 +566,19 @@ static int inherit_policy(struct syncd *d, struct control_call *call, struct are
 		return fail(-EINVAL, "bundle: the value has the wrong type");
 	if (r < 0)
 		return r;
-	ancestry_turn(d);
-	if (number < 1 || !is_below_all_generations(&d->ancestry, number))
-		return fail(-EINVAL, "generation: must be below all that the cluster has");
-	r = keep_object(d, bundle, &name);
+	if (arguments->generation > 0 && arguments->generation <= UINT32_MAX)
+		generation.number = (uint32_t)arguments->generation;
+	r = keep_object(d, bundle, &generation.object);
 	if (r < 0)
 		return r;
-	r = cluster_log_append(d, "policy", NULL, json_text(bundle, "who"),
-			       json_pack("{s:i, s:I, s:s, s:O*, s:O*, s:O*}", "term", 1,
-					 "generation", number, "object",
-					 digest_format(&name, object), "applied_at",
-					 json_object_get(bundle, "applied_at"), "cause",
-					 json_object_get(bundle, "cause"), "comment",
-					 json_object_get(bundle, "comment")));
-	if (r == 0)
-		control_done(call, NULL);
-	return r;
+	r = sync_policy_inherit(d->cluster.sync, describe_bundle(bundle, &generation),
+				json_text(bundle, "who"));
+	if (r == -EINVAL)
+		return fail(r, "generation: must be below all that the cluster has");
+	if (r < 0)
+		return cluster_log_fail(r);
+	control_done(call, NULL);
+	return 0;
 }
 SYNCD_SERVES(policy_inherit, inherit_policy);
 
@@ -616,6 +604,14 @@ static bool is_rollback(const struct apply *apply)
 	return bundle_rolled_back_to(apply->object) != 0;
 }
 
+/* Whether the user made the request from this generation. */
+static bool is_based_on(const struct apply *apply, const struct generation *generation)
+{
+	const struct digest base = digest_parse(json_text(apply->request, "base_object"));
+
+	return digest_equal(&base, &generation->object);
+}
+
 /* Whether this is a rollback from the policy that this host enforces, while dfwd still compiles the
  * next one. It then counts as earlier than the apply of that policy. */
 static bool overtakes_rollout(const struct apply *apply)
@@ -623,31 +619,26 @@ static bool overtakes_rollout(const struct apply *apply)
 	const struct generations *generations = &apply->d->generations;
 
 	return is_rollback(apply) && generations->flip.state == STEP_ASKED &&
-	       streq(json_text(apply->request, "base_object"), generations->dfwd_object);
+	       is_based_on(apply, &generations->enforced);
 }
 
 /* Marks the commands that wait for a generation which this host has not activated yet. */
 static void mark_waits_replaced(struct generations *generations)
 {
 	for (struct wait *wait = generations->waits; wait; wait = wait->next)
-		if (wait->generation > generations->dfwd_generation)
+		if (wait->generation > generations->enforced.number)
 			wait->replaced = true;
 }
 
-/* Whether the request was made from another generation than the store's active one. Before its
+/* Whether the request was made from another generation than the cluster's active one. Before its
  * first generation a cluster has the writer's own policy. */
 static bool is_stale(const struct apply *apply, const struct generation *active)
 {
-	char object[DIGEST_TEXT_LEN];
-
 	if (!json_object_get(apply->request, "base"))
 		return false;
 	if (!active->number)
 		return json_number(apply->request, "base") != apply->checked;
-	if (overtakes_rollout(apply))
-		return false;
-	return strcmp(json_text_or(apply->request, "base_object", ""),
-		      digest_format(&active->objects[0], object)) != 0;
+	return !overtakes_rollout(apply) && !is_based_on(apply, active);
 }
 
 /* Whether the policy equals the cluster's latest, so that no new generation is needed. A policy
@@ -657,32 +648,29 @@ static bool is_unchanged(const struct apply *apply)
 {
 	_cleanup_json_ json_t *active = NULL;
 	_cleanup_arena_ struct arena arena = {};
-	const struct policy_fork_list forks = ancestry_forks(apply->d, &arena);
-	struct manifest manifest;
-	uint32_t writer;
+	const struct policy_fork_list forks = revisions_forks(apply->d, &arena);
+	const struct manifest *manifest = sync_manifest(apply->d->cluster.sync);
 
-	sync_policy_manifest(apply->d->cluster.sync, &manifest, &writer);
-	if (manifest.prepared.number || forks.nr)
+	if (manifest->prepared.number || forks.nr)
 		return false;
-	active = stored_bundle(apply->d, &manifest.active);
+	active = stored_bundle(apply->d, &manifest->active);
 	return active && !json_object_get(active, "confirm") && bundle_equal(active, apply->object);
 }
 
-/* Records the writer's term and the previous policy's hash in the object, so that forks of the
- * history can be detected. */
+/* Records the writer's term and the previous policy's hash in the object, so that the same text has
+ * another hash at each place of the history. */
 static void place_in_ancestry(const struct apply *apply)
 {
-	const struct syncd *d = apply->d;
-	char parent[DIGEST_TEXT_LEN];
-	struct manifest manifest;
-	uint32_t writer;
+	const struct manifest *manifest = sync_manifest(apply->d->cluster.sync);
+	const struct generation *parent = &manifest->active;
+	char hash[DIGEST_TEXT_LEN] = "";
 
-	sync_policy_manifest(d->cluster.sync, &manifest, &writer);
-	json_object_set_new(apply->object, "term", json_integer(manifest.term ?: 1));
-	json_object_set_new(apply->object, "previous",
-			    json_string(manifest.active.number
-						? digest_format(&manifest.active.objects[0], parent)
-						: d->generations.dfwd_object));
+	if (!parent->number)
+		parent = &apply->d->generations.enforced;
+	if (parent->number)
+		digest_format(&parent->object, hash);
+	json_object_set_new(apply->object, "term", json_integer(MAX(manifest->term, 1U)));
+	json_object_set_new(apply->object, "previous", json_string(hash));
 }
 
 /* Returns 0, -EAGAIN while the previous generation is being distributed, or fail(). */
@@ -691,19 +679,22 @@ static int write_generation(struct apply *apply, const struct generation *active
 	struct syncd *d = apply->d;
 	int r;
 
-	apply->next = (struct generation){.number = next_generation_number(d), .nr_objects = 1};
+	apply->next = (struct generation){.number = next_generation_number(d)};
 	place_in_ancestry(apply);
 	r = keep_starts(apply, active);
 	if (r < 0)
 		return r;
-	r = keep_object(d, apply->object, &apply->next.objects[0]);
+	r = keep_object(d, apply->object, &apply->next.object);
 	if (r < 0)
 		return r;
-	r = sync_policy_propose(d->cluster.sync, &apply->next, is_rollback(apply));
+	r = sync_policy_propose(d->cluster.sync, describe_bundle(apply->object, &apply->next),
+				json_text(apply->object, "who"), is_rollback(apply));
 	if (r == 0 && is_rollback(apply))
 		mark_waits_replaced(&d->generations);
 	if (r == -EPERM)
 		return refuse_writing(d);
+	if (r == -E2BIG || r == -ERANGE)
+		return cluster_log_fail(r);
 	if (r < 0 && r != -EAGAIN)
 		return fail(r, "cannot write the policy: %s; nothing was changed", strerror(-r));
 	return r;
@@ -732,8 +723,7 @@ static void commit(struct apply *apply)
 {
 	struct syncd *d = apply->d;
 	const bool timed_out = d->loop.now_ms >= apply->deadline_ms;
-	struct manifest manifest;
-	uint32_t writer;
+	struct generation active;
 	int r;
 
 	apply->again_ms = d->loop.now_ms + AGAIN_MS;
@@ -748,16 +738,16 @@ static void commit(struct apply *apply)
 		apply->deadline_ms = d->loop.now_ms + TIMEOUT_MS;
 		return;
 	}
-	sync_policy_manifest(d->cluster.sync, &manifest, &writer);
-	if (is_stale(apply, &manifest.active)) {
-		apply_end(apply, manifest.active.number, WRITE_STALE);
+	active = sync_manifest(d->cluster.sync)->active;
+	if (is_stale(apply, &active)) {
+		apply_end(apply, active.number, WRITE_STALE);
 		return;
 	}
 	if (is_unchanged(apply)) {
-		apply_end(apply, manifest.active.number, WRITE_UNCHANGED);
+		apply_end(apply, active.number, WRITE_UNCHANGED);
 		return;
 	}
-	r = write_generation(apply, &manifest.active);
+	r = write_generation(apply, &active);
 	if (r == -EAGAIN && !timed_out)
 		return;
 	if (r == -EAGAIN)
@@ -767,7 +757,7 @@ static void commit(struct apply *apply)
 		return;
 	}
 	d->generations.written = apply->next;
-	log_notice("policy generation %u is in the store", apply->next.number);
+	log_notice("policy generation %u is in the cluster log", apply->next.number);
 	apply_end(apply, apply->next.number, WRITE_DONE);
 }
 

@@ -16,10 +16,9 @@ struct syncd;
  * generations from this host, and waits until other hosts have them.
  *
  * The core is the cluster's state machine (sync/sync.h), which does no I/O itself. A generation is
- * a numbered revision of the policy, stored as objects that are named by their hashes. Hosts first
- * prepare (compile) it, and then flip to it (activate it). The writer is the one host that
- * publishes generations, and its manifest names the active and the prepared one. The cluster log is
- * the replicated, signed log of operators' changes. */
+ * a numbered revision of the policy. Hosts first prepare (compile) it, and then flip to it
+ * (activate it). The writer is the one host that enters generations into the cluster log, the
+ * replicated, signed log of operators' changes. */
 
 enum step_state {
 	STEP_NONE,
@@ -28,8 +27,7 @@ enum step_state {
 };
 
 struct policy_step {
-	uint32_t generation;
-	struct digest object;
+	struct generation generation;
 	enum step_state state;
 	int result;
 	unsigned int nr_replaced; /* earlier requests, whose replies come first and do not count */
@@ -37,14 +35,13 @@ struct policy_step {
 
 struct generations {
 	struct policy_step prepare, flip;
-	uint32_t failed; /* the last generation that dfwd refused, and why */
+	struct generation failed; /* the last generation that dfwd refused, and why */
 	json_t *error;
 	uint32_t flipped; /* the last generation flipped since this start, and when */
 	int64_t flipped_us;
-	/* dfwd's active generation, and the highest that it had seen when it connected. */
-	uint32_t dfwd_generation, dfwd_last;
-	char dfwd_object[DIGEST_TEXT_LEN];
-	struct generation written; /* the last generation that this host has published */
+	struct generation enforced; /* by dfwd; number 0: its policy is not from a cluster */
+	uint32_t dfwd_last;	    /* the highest number that dfwd had seen when it connected */
+	struct generation written;  /* the last generation that this host has published */
 	struct apply *applies;
 	struct write_turns turns;
 	struct wait *waits;
@@ -59,7 +56,7 @@ void generations_free(struct syncd *d);
 
 /* For the core, see <sync/env.h>. */
 int generations_prepare(struct syncd *d, const struct generation *generation);
-int generations_flip(struct syncd *d, uint32_t generation);
+int generations_flip(struct syncd *d, uint32_t number);
 
 /* Returns by how many generations a host lags: at least 1 if its policy is not the cluster's. */
 uint32_t generations_behind(const struct syncd *d, const struct host_info *info);

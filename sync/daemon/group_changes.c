@@ -24,7 +24,7 @@ RECORD_DEFINE(members_entry, MEMBERS_ENTRY_FIELDS);
 /* Returns the newest entry for each member of the group, or NULL. */
 static const struct entry_dict *logged_members(const struct syncd *d, const char *group)
 {
-	return dict_get(&d->log.set.members, group);
+	return dict_get(&d->log.set->members, group);
 }
 
 /* Fills the empty list with the group's unexpired members. `until` is 0 for a permanent one, else
@@ -93,7 +93,7 @@ int group_changes_append(struct syncd *d, const struct group_update *update, con
 	const bool is_api_user = who && strchr(who, '/');
 
 	if (update->added.nr && is_api_user && !members_are_blocks(update->group) &&
-	    !entries_user_has_space(&d->log.set, who))
+	    !entries_user_has_space(d->log.set, who))
 		return fail_detail(ERROR_LIMIT, "your share of the cluster log is used up: remove "
 						"members, and add them again in one command");
 	list_for_each (addition, &update->added) {
@@ -132,7 +132,7 @@ SYNCD_SERVES(record_compare, compare_with_log);
 /* Marks the members that are unexpired at `now` as changed, so that dfwd gets them again. */
 static void repeat_group(struct syncd *d, const char *group, int64_t now, bool only_timed)
 {
-	struct changed_groups *changed = &d->log.set.changed;
+	struct changed_groups *changed = &d->log.set->changed;
 
 	changed_group(changed, group);
 	dict_for_each (entry, logged_members(d, group)) {
@@ -146,14 +146,12 @@ static void repeat_group(struct syncd *d, const char *group, int64_t now, bool o
 /* Whether this host is the writer, and dfwd has just listed the groups of the cluster's policy. */
 static bool may_remove_groups(struct syncd *d)
 {
-	struct manifest manifest;
-	uint32_t writer;
+	const struct manifest *manifest = sync_manifest(d->cluster.sync);
 
 	if (!d->group_changes.recounting || d->group_changes.recount)
 		return false;
-	sync_policy_manifest(d->cluster.sync, &manifest, &writer);
-	return writer == d->cluster.host && cluster_log_caught_up(d) &&
-	       digest_equal(&d->generations.flip.object, &manifest.active.objects[0]);
+	return manifest->writer == d->cluster.host && cluster_log_caught_up(d) &&
+	       generation_equal(&d->generations.flip.generation, &manifest->active);
 }
 
 /* dfwd gets a group's members once its policy has the group. If the cluster's policy has dropped
@@ -188,7 +186,7 @@ static void copy_changes(struct changed_groups *to, const char *group,
 static void put_back(struct syncd *d, const struct changed_groups *taken)
 {
 	dict_for_each (members, taken)
-		copy_changes(&d->log.set.changed, dict_key(members), members);
+		copy_changes(&d->log.set->changed, dict_key(members), members);
 }
 
 static void retry_later(struct syncd *d, const char *group, const struct changed_members *members,
@@ -253,7 +251,7 @@ int group_changes_progress(const struct syncd *d, const char *group)
 	const struct group_changes *changes = &d->group_changes;
 	const struct group_delivery *delivery = dict_get(&changes->groups, group);
 
-	if (dict_size(dict_get(&d->log.set.changed, group)) || dict_has(&changes->sent, group))
+	if (dict_size(dict_get(&d->log.set->changed, group)) || dict_has(&changes->sent, group))
 		return -EINPROGRESS;
 	if (delivery && delivery->skipped)
 		return with_code(
@@ -306,7 +304,7 @@ static void end_run(const struct clock_skew *skew, struct arena *arena, struct r
 	if (run->members.nr == 0)
 		return;
 	addition.until = (uint32_t)run->entry->members.until;
-	addition.decided_at = time_parse_us(run->entry->at) / 1000000;
+	addition.decided_at = run->entry->time;
 	is_skewed = run->entry->host == skew->author && addition.decided_at >= skew->since;
 	if (prefix_list_sort(&run->members) < 0)
 		out_of_memory();
@@ -380,13 +378,13 @@ static void send_changes(struct syncd *d)
 	struct state_change change = {};
 	size_t nr = 0;
 
-	take_changes(&d->log.set.changed, true, sent, &nr);
-	take_changes(&d->log.set.changed, false, sent, &nr);
+	take_changes(&d->log.set->changed, true, sent, &nr);
+	take_changes(&d->log.set->changed, false, sent, &nr);
 	changes->hurried = false;
 	changes->recounting = changes->recount;
 	changes->recount = false;
 	if (changes->recounting)
-		dict_for_each_key (group, &d->log.set.members)
+		dict_for_each_key (group, &d->log.set->members)
 			changed_group(sent, group);
 	dict_for_each (members, sent)
 		*list_push(&arena, &change.groups) =
@@ -404,7 +402,7 @@ static void hurry_for_blocks(struct syncd *d)
 	static const struct state_change nothing;
 	struct group_changes *changes = &d->group_changes;
 
-	dict_for_each_key (group, &d->log.set.changed)
+	dict_for_each_key (group, &d->log.set->changed)
 		if (!changes->hurried && members_are_blocks(group))
 			changes->hurried = dfwd_call(d, link_change, &nothing, NULL, NULL) == 0;
 }
@@ -412,7 +410,7 @@ static void hurry_for_blocks(struct syncd *d)
 void group_changes_turn(struct syncd *d)
 {
 	struct group_changes *changes = &d->group_changes;
-	struct entries *set = &d->log.set;
+	struct entries *set = d->log.set;
 
 	if (!dfwd_connected(d))
 		return;

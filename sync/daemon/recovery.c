@@ -221,7 +221,7 @@ static const char *missing_in_dfwd(const struct syncd *d)
 	if (generations_behind(d, sync_own_info(d->cluster.sync)))
 		return "the cluster's policy";
 	if (dict_size(&d->group_changes.sent) || dict_size(&d->group_changes.retries) ||
-	    d->group_changes.recount || d->group_changes.repeat || dict_size(&d->log.set.changed))
+	    d->group_changes.recount || d->group_changes.repeat || dict_size(&d->log.set->changed))
 		return "the blocks and the members of groups";
 	if (d->remote.changed || d->remote.under_way ||
 	    (!d->saved_registry.whole && sync_alive(d->cluster.sync) > 1))
@@ -245,7 +245,7 @@ static void on_ended(void *data, int status, const struct dfwd_reply *reply)
 static int ask_dfwd_to_end(struct syncd *d)
 {
 	const struct recovery *recovery = &d->recovery;
-	const uint32_t generation = sync_policy_active(d->cluster.sync);
+	const uint32_t generation = sync_own_info(d->cluster.sync)->active.number;
 	_cleanup_arena_ struct arena arena = {};
 	struct string_list report;
 
@@ -254,12 +254,12 @@ static int ask_dfwd_to_end(struct syncd *d)
 		*list_push(&arena, &report) =
 			arena_printf(&arena, "policy: generation %u; the backup had %u", generation,
 				     recovery->backup_generation);
-	if (d->log.set.nr > recovery->backup_entries)
+	if (d->log.set->nr > recovery->backup_entries)
 		*list_push(&arena, &report) =
 			arena_printf(&arena,
 				     "later decisions, such as blocks and tokens: %zu; see `dfwctl "
 				     "audit`",
-				     d->log.set.nr - recovery->backup_entries);
+				     d->log.set->nr - recovery->backup_entries);
 	if (recovery->forced)
 		*list_push(&arena, &report) = "--force has ended the wait for other "
 					      "hosts: later changes may be lost";
@@ -459,7 +459,7 @@ void recovery_start(struct syncd *d)
 	recovery->agreed = false;
 	recovery->saved_version = sync_db_number(d->disk.db, SYNC_PUBLISHED);
 	recovery->search_ms = d->loop.now_ms + SEARCH_MS;
-	recovery->backup_generation = d->generations.dfwd_generation;
+	recovery->backup_generation = d->generations.enforced.number;
 	wait_for(d, "it looks for the other hosts", "");
 }
 

@@ -26,7 +26,6 @@ struct status_call {
 	struct arena arena;
 	struct member_status_list hosts;
 	struct manifest manifest;
-	uint32_t writer;
 
 	int pending; /* how many of the two replies below are outstanding */
 	struct query_outcome_list reports;
@@ -90,6 +89,7 @@ static struct member_status *add_host(struct status_call *status, uint32_t id, c
 	struct arena *arena = &status->arena;
 	struct member_status *host = list_push(arena, &status->hosts);
 	struct syncd *d = status->d;
+	const struct digest head = sync_log_status(d->cluster.sync).head;
 	char name[WIRE_TEXT_LEN];
 
 	*host = (struct member_status){
@@ -97,14 +97,16 @@ static struct member_status *add_host(struct status_call *status, uint32_t id, c
 		.id = id,
 		.address = arena_strdup(arena, address),
 		.self = id == d->cluster.host,
-		.writer = id == status->writer,
-		.staged = info->prepared,
-		.active = info->active,
+		.writer = id == status->manifest.writer,
+		.staged = info->prepared.number,
+		.active = info->active.number,
 		.behind = generations_behind(d, info),
-		.object = hash_text(arena, &info->object),
+		.object = hash_text(arena, &info->active.object),
 		.head = hash_text(arena, &info->head),
-		.cluster_log_lags = id != d->cluster.host && cluster_log_lags(d, info),
 	};
+	/* A host without a name has published nothing yet. */
+	if (!host->self && info->name[0])
+		host->cluster_log_lags = !digest_equal(&info->head, &head);
 	if (certificate)
 		host->certificate = describe_certificate(d, arena, certificate);
 	return host;
@@ -224,6 +226,7 @@ static void send_status(struct status_call *status)
 {
 	struct arena *arena = &status->arena;
 	struct syncd *d = status->d;
+	const struct sync_log_status log = sync_log_status(d->cluster.sync);
 	struct cluster_status result = {
 		.instance = d->instance,
 		.host = d->cluster.config.name,
@@ -233,11 +236,11 @@ static void send_status(struct status_call *status)
 		.generation = status->manifest.active.number,
 		.staged = status->manifest.prepared.number,
 		.duplicates = moves_duplicates(d, arena),
-		.object = hash_text(arena, &status->manifest.active.objects[0]),
-		.head = hash_text(arena, &d->log.heads[0]),
-		.entries = d->log.set.nr,
-		.entries_refused = d->log.refused,
-		.forks = ancestry_forks(d, arena),
+		.object = hash_text(arena, &status->manifest.active.object),
+		.head = hash_text(arena, &log.head),
+		.entries = d->log.set->nr,
+		.entries_refused = sync_counters(d->cluster.sync)->log_refused,
+		.forks = revisions_forks(d, arena),
 		.clone_of = xport_clone(d->cluster.xport, d->cluster.host),
 		.void_tokens = tokens_count_void(d),
 	};
@@ -255,8 +258,8 @@ static void send_status(struct status_call *status)
 		result.skew_ms = &skew_ms;
 		result.skew_error_ms = &skew_error_ms;
 	}
-	if (status->writer)
-		result.writer = cluster_host_name(d, status->writer, writer);
+	if (status->manifest.writer)
+		result.writer = cluster_host_name(d, status->manifest.writer, writer);
 	remote_count(d, status->dfwd.conflicts, &result);
 	control_result(cluster_status, status->call, &result);
 }
@@ -303,9 +306,9 @@ static int begin_status(struct syncd *d, struct control_call *call, struct arena
 		return r;
 	status = must_have(malloc(sizeof(*status)));
 	*status = (struct status_call){.d = d, .call = call, .pending = 2};
-	sync_policy_manifest(d->cluster.sync, &status->manifest, &status->writer);
-	/* Until the first policy is written, the manifest names no writer. */
-	status->writer = election_writer(d);
+	status->manifest = *sync_manifest(d->cluster.sync);
+	/* Until the first policy is written, the log names no writer. */
+	status->manifest.writer = election_writer(d);
 	add_self(status);
 	sync_each_member(d->cluster.sync, add_member_status, status);
 	r = query_gather(d, 0, query_request("host", json_object()), ASK_MS, on_dfwsyncds, status);
@@ -361,7 +364,7 @@ static int report_certificates(struct syncd *d, struct control_call *call, struc
 		add_member_certificate(&list, &self);
 	sync_each_member(d->cluster.sync, add_member_certificate, &list);
 	result.writer = election_writer(d);
-	result.sealed = d->log.has_seal;
+	result.sealed = sync_log_status(d->cluster.sync).has_seal;
 	result.records = arena_take_json(arena, json_object());
 	dict_for_each (entry, cluster_log_records(d, "host"))
 		json_object_set(result.records, entry->key, entry->json);

@@ -128,9 +128,9 @@ void tokens_turn(struct syncd *d)
 	const struct state_change change = {.tokens = &update};
 	_cleanup_arena_ struct arena arena = {};
 
-	if (!delivery->logged || delivery->hashed_at != d->log.set.record_changes)
+	if (!delivery->logged || delivery->hashed_at != d->log.set->record_changes)
 		delivery->logged = hash_tokens(d);
-	delivery->hashed_at = d->log.set.record_changes;
+	delivery->hashed_at = d->log.set->record_changes;
 	if (delivery->saved == delivery->logged || delivery->sent)
 		return;
 	if (!dfwd_connected(d) || d->loop.now_ms < delivery->retry_ms)
@@ -161,7 +161,8 @@ static bool knows_revocations(const struct syncd *d)
 {
 	if (d->recovery.pending)
 		return false;
-	return d->log.informed || d->loop.now_ms >= d->started_ms + INFORMED_MS;
+	return sync_log_status(d->cluster.sync).informed ||
+	       d->loop.now_ms >= d->started_ms + INFORMED_MS;
 }
 
 static int report_tokens(struct syncd *d, struct control_call *call, struct arena *arena,

@@ -256,19 +256,17 @@ static bool follow_policy(struct syncd *d)
 	_cleanup_(policy_errors_free) struct policy_errors errors = {};
 	struct vport_records *records = &d->vport_records;
 	_cleanup_json_ json_t *bundle = NULL;
-	struct manifest manifest;
-	uint32_t writer;
+	const struct generation *active = &sync_manifest(d->cluster.sync)->active;
 	const json_t *file;
 	bool reserves = false;
 	size_t i;
 
-	sync_policy_manifest(d->cluster.sync, &manifest, &writer);
-	if (manifest.active.number != sync_policy_active(d->cluster.sync) ||
-	    memcmp(&manifest.active.objects[0], &records->object, sizeof(records->object)) == 0)
+	if (!generation_equal(active, &sync_own_info(d->cluster.sync)->active) ||
+	    digest_equal(&active->object, &records->object))
 		return false;
-	records->object = manifest.active.objects[0];
+	records->object = active->object;
 	policy_free(TAKE_PTR(records->policy));
-	bundle = stored_bundle(d, &manifest.active);
+	bundle = stored_bundle(d, active);
 	json_array_foreach (json_object_get(bundle, "files"), i, file)
 		reserves |= strstr(json_text_or(file, "text", POLICY_RESERVED), POLICY_RESERVED) !=
 			    NULL;
@@ -283,11 +281,11 @@ void vport_records_turn(struct syncd *d)
 
 	if (!d->cluster.sync)
 		return;
-	if (records->changes != d->log.set.record_changes) {
+	if (records->changes != d->log.set->record_changes) {
 		remote_all_changed(d);
 		records->due = true;
 	}
-	records->changes = d->log.set.record_changes;
+	records->changes = d->log.set->record_changes;
 	records->due |= follow_policy(d) || knows_all_vports(d) > records->knew_all ||
 			cluster_log_may_record(d) > records->might_record;
 	records->knew_all = knows_all_vports(d);

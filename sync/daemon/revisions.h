@@ -1,0 +1,39 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef SYNC_DAEMON_REVISIONS_H
+#define SYNC_DAEMON_REVISIONS_H
+
+#include <jansson.h>
+
+#include "api/ops/cluster_records.h"
+#include "dict.h"
+#include "sync/messages.h"
+
+struct syncd;
+
+/* Keeps dfwd's history of policies complete: a host that was away gets the revisions that it has
+ * missed, and each host gets those that have lost after a split brain. A generation is a numbered
+ * revision. See "Policy generations" in docs/sync-design.md. */
+
+struct revisions {
+	/* How often each generation was fetched in vain, by "NUMBER HASH". The highest count also
+	 * stands for one that dfwd has. */
+	DICT_OF(unsigned int) tries;
+	uint64_t policy_changes; /* those of the cluster log when save_ms was last reset */
+	int64_t save_ms;	 /* when to look for the next generation that dfwd may lack */
+	bool saving;		 /* dfwd has not answered yet */
+};
+
+/* Once in each turn of the loop. */
+void revisions_turn(struct syncd *d);
+void revisions_stop(struct syncd *d);
+/* Notes that dfwd has saved this generation. */
+void revisions_saved(struct syncd *d, const struct generation *generation);
+
+/* Returns the generation's bundle, or NULL if it is not on disk. */
+json_t *stored_bundle(struct syncd *d, const struct generation *generation);
+/* Returns a number above those of all known generations. */
+uint32_t next_generation_number(const struct syncd *d);
+/* Lists the policies that have lost a fork, unless a later policy has been applied since. */
+struct policy_fork_list revisions_forks(const struct syncd *d, struct arena *arena);
+
+#endif

@@ -1,0 +1,392 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Replicates the cluster log, the signed log of operators' changes. Each host publishes its head,
+ * one hash over all its entries. A host that sees an unknown head pulls the entries that it lacks
+ * from that host, in pages. */
+#include <errno.h>
+
+#include "sync/core.h"
+
+#define COMPARE_MS   1000
+#define RETRY_MS     100   /* after a pull has failed */
+#define STALL_MS     250   /* a page that takes longer lets another pull begin */
+#define REPORT_MS    1000  /* a new head waits this long for a report about the policy */
+#define REPULL_MS    10000 /* a host whose head stays different is asked again after this */
+#define ALONE_MS     15000 /* longer than other hosts take to find one that was dead */
+#define MEET_MS	     500   /* from meeting one host until the others are known */
+#define LEARN_MS     3000  /* from then until their entries can be expected here */
+#define PAGE_BYTES   (256U << 10)
+#define BAD_BYTES    (64U << 10) /* refused lines that end a pull; each counts 1 KiB more */
+#define HOST_KEY_LEN 16
+
+static const char *host_key(uint32_t host, char key[HOST_KEY_LEN])
+{
+	snprintf(key, HOST_KEY_LEN, "%u", host);
+	return key;
+}
+
+static void compare_at(struct sync *sync, int64_t at)
+{
+	sync->log.compare_ms = earlier(sync->log.compare_ms, at);
+	wake(sync, at);
+}
+
+/* ---- Serving --------------------------------------------------------------------------------- */
+
+int sync_log_page(const struct sync *sync, const struct page_request *request, struct arena *arena,
+		  struct entries_page *page)
+{
+	const struct entries *set = &sync->log.set;
+	const size_t shared = entries_shared(set, request->marks);
+	size_t at = set->nr, bytes = 0;
+
+	*page = (struct entries_page){};
+	if (request->after) {
+		const struct log_entry *last = dict_get(&set->names, request->after);
+
+		if (!last)
+			return -EAGAIN;
+		do
+			at--;
+		while (set->items[at] != last);
+	}
+	while (at > shared && bytes < PAGE_BYTES) {
+		at--;
+		*list_push(arena, &page->lines) = set->items[at]->line;
+		bytes += set->items[at]->bytes;
+	}
+	if (at > shared)
+		page->more_after = set->items[at]->hex_name;
+	return 0;
+}
+
+/* ---- Pulling --------------------------------------------------------------------------------- */
+
+/* Returns the running pull from a host, or with 0 a free slot; else NULL. */
+static struct log_pull *find_pull(struct log_state *log, uint32_t host)
+{
+	for (size_t i = 0; i < LOG_PULLS_MAX; i++)
+		if (log->pulls[i].host == host)
+			return &log->pulls[i];
+	return NULL;
+}
+
+static void forget_pull(struct log_pull *pull)
+{
+	list_for_each (entry, &pull->staged)
+		log_entry_free(*entry);
+	free(pull->staged.items);
+	dict_clear(&pull->received);
+	dict_clear(&pull->parents);
+	*pull = (struct log_pull){};
+}
+
+static void fail_pull(struct sync *sync, struct log_pull *pull)
+{
+	forget_pull(pull);
+	compare_at(sync, sync->now + RETRY_MS);
+}
+
+/* Takes all entries of the pull together, so that no host acts on a part of another's log. */
+static void finish_pull(struct sync *sync, struct log_pull *pull)
+{
+	struct log_state *log = &sync->log;
+	const struct manifest before = log->ancestry.manifest;
+	char key[HOST_KEY_LEN];
+
+	if (log_add(sync, pull->staged.items, pull->staged.nr) < 0)
+		sync->counters.log_refused++;
+	*dict_ensure(&log->pulled, host_key(pull->host, key), free) =
+		(struct pulled){pull->head, sync->now + REPULL_MS};
+	/* This host will soon report that it has compiled or activated the policy, and that report
+	 * carries the new head. */
+	if (!manifest_equal(&before, &log->ancestry.manifest))
+		log->announce_ms = sync->now + REPORT_MS;
+	forget_pull(pull);
+	compare_at(sync, sync->now);
+}
+
+/* `after` is the name of the last entry of the previous page, or NULL. */
+static void ask_page(struct sync *sync, struct log_pull *pull, const char *after)
+{
+	uint8_t marks[LOG_MARKS_BYTES];
+	const struct page_request request = {entries_marks(&sync->log.set, marks), after};
+
+	pull->asked_ms = sync->now;
+	if (sync->env->log_fetch(sync->env->data, pull->host, &request) < 0)
+		fail_pull(sync, pull);
+}
+
+/* Keeps a line until the pull is complete, if it is valid and new. Returns false if it is refused.
+ * Children come first, since they may vouch for their parents. */
+static bool stage_line(struct sync *sync, struct log_pull *pull, const char *line)
+{
+	_cleanup_entry_ struct log_entry *entry = log_entry_read(line, strlen(line));
+	const struct entries *set = &sync->log.set;
+	bool is_parent;
+
+	if (!entry || dict_has(&pull->received, entry->hex_name))
+		return false;
+	is_parent = dict_has(&pull->parents, entry->hex_name) ||
+		    dict_has(&set->parents, entry->hex_name);
+	if (!dict_has(&set->names, entry->hex_name) && !log_entry_counts(sync, entry, is_parent))
+		return false;
+	string_set_add(&pull->received, entry->hex_name);
+	if (!entries_lack(set, entry))
+		return true;
+	if (digest_equal(&entry->name, &set->seal)) {
+		log_add_seal(sync, TAKE_PTR(entry));
+		return true;
+	}
+	list_for_each (parent, &entry->parents)
+		string_set_add(&pull->parents, *parent);
+	*list_push(NULL, &pull->staged) = TAKE_PTR(entry);
+	return true;
+}
+
+static void stage_page(struct sync *sync, struct log_pull *pull, const struct entries_page *page)
+{
+	list_for_each (line, &page->lines) {
+		if (pull->is_outdated || pull->bad_bytes >= BAD_BYTES)
+			return;
+		if (stage_line(sync, pull, *line)) {
+			pull->good_bytes += strlen(*line);
+		} else {
+			pull->bad_bytes += strlen(*line) + 1024;
+			sync->counters.log_refused++;
+		}
+	}
+}
+
+/* Each page but the last must be full of valid entries that have not come yet. So a host can
+ * neither fill this one's memory, nor hold a pull for longer than the log is large. */
+void sync_log_on_page(struct sync *sync, int64_t wall, uint32_t from,
+		      const struct entries_page *page)
+{
+	struct log_pull *pull = find_pull(&sync->log, from);
+	bool is_last, is_full, is_too_large;
+	size_t before;
+
+	advance(sync, wall);
+	if (!pull)
+		return;
+	if (!page) {
+		fail_pull(sync, pull);
+		return;
+	}
+	before = pull->good_bytes + pull->bad_bytes;
+	stage_page(sync, pull, page);
+	is_last = !page->more_after || pull->bad_bytes >= BAD_BYTES;
+	is_full = pull->good_bytes + pull->bad_bytes >= before + PAGE_BYTES;
+	is_too_large = pull->staged.nr > (size_t)2 * LOG_ENTRIES_MAX ||
+		       pull->good_bytes > (size_t)2 * LOG_BYTES_MAX;
+	if (pull->is_outdated) {
+		forget_pull(pull);
+		compare_at(sync, sync->now);
+	} else if (is_too_large || (!is_last && !is_full)) {
+		fail_pull(sync, pull);
+	} else if (is_last) {
+		finish_pull(sync, pull);
+	} else {
+		ask_page(sync, pull, page->more_after);
+	}
+}
+
+/* Returns false if a pull from that host runs already, or too many others do. */
+static bool begin_pull(struct sync *sync, uint32_t host)
+{
+	struct log_pull *pull = find_pull(&sync->log, 0);
+	struct host_info info = {};
+
+	if (!pull || find_pull(&sync->log, host))
+		return false;
+	sync_host_info(sync, host, &info);
+	*pull = (struct log_pull){.host = host, .head = info.head};
+	ask_page(sync, pull, NULL);
+	return true;
+}
+
+/* Returns when all running pulls count as stalled. One pull at a time is enough while its pages
+ * arrive, but a host that does not answer must not hold up a policy. */
+static int64_t stalled_ms(const struct sync *sync)
+{
+	int64_t at = sync->now;
+
+	for (size_t i = 0; i < LOG_PULLS_MAX; i++)
+		if (sync->log.pulls[i].host)
+			at = higher_ms(at, sync->log.pulls[i].asked_ms + STALL_MS);
+	return at;
+}
+
+/* ---- Comparing heads ------------------------------------------------------------------------- */
+
+void log_update_head(struct sync *sync)
+{
+	struct log_state *log = &sync->log;
+
+	if (log->hashed_at == log->set.changes)
+		return;
+	log->hashed_at = log->set.changes;
+	memmove(log->heads + 1, log->heads, sizeof(log->heads) - sizeof(log->heads[0]));
+	log->heads[0] = entries_head(&log->set);
+}
+
+/* Whether a host with this head has no entry that this one lacks. */
+static bool is_known_head(const struct log_state *log, const struct digest *head)
+{
+	for (size_t i = 0; i < LOG_HEADS; i++)
+		if (digest_equal(head, &log->heads[i]))
+			return true;
+	return digest_is_zero(head);
+}
+
+struct head_scan {
+	uint32_t living;    /* how many other hosts are alive, */
+	uint32_t unheard;   /* how many of those may have entries that were not pulled yet, */
+	uint32_t differing; /* and how many may be asked now */
+	uint32_t chosen;    /* one of the last; 0: none */
+};
+
+static void scan_head(struct sync *sync, uint32_t host, struct head_scan *scan)
+{
+	const struct sync_env *env = sync->env;
+	struct log_state *log = &sync->log;
+	const struct pulled *pulled;
+	char key[HOST_KEY_LEN];
+	struct host_info info;
+
+	if (env->host_admitted && !env->host_admitted(env->data, host))
+		return;
+	scan->living++;
+	if (sync_host_info(sync, host, &info) < 0) {
+		scan->unheard++;
+		return;
+	}
+	if (is_known_head(log, &info.head))
+		return;
+	pulled = dict_get(&log->pulled, host_key(host, key));
+	if (!pulled || !digest_equal(&pulled->head, &info.head))
+		scan->unheard++;
+	else if (sync->now < pulled->again_ms)
+		return;
+	if (find_pull(log, host))
+		return;
+	/* By chance, so that a host that never answers cannot keep this one from the others. */
+	scan->differing++;
+	if (random_below(env, scan->differing) == 0)
+		scan->chosen = host;
+}
+
+static void judge_progress(struct sync *sync, const struct head_scan *scan)
+{
+	struct log_state *log = &sync->log;
+
+	if (scan->living)
+		log->alone_ms = earlier(log->alone_ms, sync->now + MEET_MS);
+	if (sync->now < log->alone_ms)
+		compare_at(sync, log->alone_ms);
+	log->caught_up = !scan->unheard && sync->now >= log->alone_ms;
+	if (!log->caught_up)
+		return;
+	/* Until the registry has matched a peer's, the heads may be those from this host's disk. */
+	if (scan->living)
+		log->informed |= sync->in_step;
+	else
+		log->informed |= dict_size(dict_get(&log->set.records, "host")) <= 1;
+}
+
+static void compare_heads(struct sync *sync)
+{
+	const struct hostmap *members = &sync->members.map;
+	struct log_state *log = &sync->log;
+	struct head_scan scan = {};
+
+	log->compared_ms = sync->now;
+	log->compare_ms = sync->now + COMPARE_MS;
+	for (size_t i = 0; i < members->nr; i++)
+		if (members_alive(&sync->members, members->hosts[i]))
+			scan_head(sync, members->hosts[i], &scan);
+	judge_progress(sync, &scan);
+	if (log->expected && begin_pull(sync, log->expected))
+		log->expected = 0;
+	if (!scan.chosen)
+		return;
+	if (sync->now >= stalled_ms(sync))
+		begin_pull(sync, scan.chosen);
+	compare_at(sync, higher_ms(stalled_ms(sync), sync->now + RETRY_MS));
+}
+
+/* A comparison reads the entries of all hosts, so a large cluster collects their news first. */
+void log_on_host(struct sync *sync)
+{
+	const int64_t pause_ms = (int64_t)sync_alive(sync) / 32;
+
+	compare_at(sync, higher_ms(sync->now, sync->log.compared_ms + pause_ms));
+}
+
+void sync_log_expect(struct sync *sync, uint32_t host)
+{
+	if (!members_find(&sync->members, host))
+		return;
+	sync->log.expected = host;
+	compare_at(sync, sync->now);
+}
+
+struct sync_log_status sync_log_status(const struct sync *sync)
+{
+	const struct log_state *log = &sync->log;
+
+	return (struct sync_log_status){
+		.head = log->heads[0],
+		.has_seal = log->has_seal,
+		.caught_up = log->caught_up,
+		.informed = log->informed,
+		.is_starting = sync->now < log->alone_ms + LEARN_MS,
+	};
+}
+
+/* ---- Ticks ----------------------------------------------------------------------------------- */
+
+void log_pull_tick(struct sync *sync)
+{
+	log_update_head(sync);
+	if (sync->now >= sync->log.compare_ms)
+		compare_heads(sync);
+	wake(sync, sync->log.compare_ms);
+}
+
+void log_announce(struct sync *sync)
+{
+	struct log_state *log = &sync->log;
+
+	log_update_head(sync);
+	if (!sync->started || digest_equal(&sync->info.head, &log->heads[0]))
+		return;
+	if (sync->now < log->announce_ms) {
+		wake(sync, log->announce_ms);
+		return;
+	}
+	/* Each announcement costs all hosts a signature to check, so they are rarer in a large
+	 * cluster. */
+	log->announce_ms = sync->now + 10 * (int64_t)sync_alive(sync);
+	if (host_info_publish(sync))
+		sync->counters.no_memory++;
+}
+
+void log_pull_init(struct sync *sync)
+{
+	struct log_state *log = &sync->log;
+
+	log->compare_ms = log->compared_ms = log->announce_ms = sync->now;
+	/* A host without seeds knows of no other that it could wait for. */
+	if (sync->config.nr_seeds)
+		log->alone_ms = sync->now + ALONE_MS;
+	else
+		log->alone_ms = sync->now - LEARN_MS;
+}
+
+void log_pull_free(struct sync *sync)
+{
+	for (size_t i = 0; i < LOG_PULLS_MAX; i++)
+		forget_pull(&sync->log.pulls[i]);
+	dict_clear(&sync->log.pulled);
+}

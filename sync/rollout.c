@@ -1,0 +1,409 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Rolls a policy out in two phases, each an entry of the cluster log: all hosts prepare (compile)
+ * it, and then activate it. The writer is the one host that appends these entries. The manifest,
+ * which names the writer and the two policies, is computed from the log. */
+#include <errno.h>
+
+#include "sync/core.h"
+
+#define TIMEOUT_MS  5000  /* the writer waits this long for all hosts to prepare */
+#define STUCK_MS    20000 /* after this the next generation may replace it */
+#define RETRY_MS    1000
+#define STAND_IN_MS 3000 /* other operators wait this long for the writer to renumber a policy */
+#define VOIDED_MS   3000 /* the wait for other hosts' entries after a policy has become void */
+/* The writer contacts hosts that have not reported: first after REMIND_MS, then at doubling
+ * intervals up to REMIND_LAST, and REMIND_MAX hosts at a time. */
+#define REMIND_MS   150
+#define REMIND_LAST 8000
+#define REMIND_MAX  8
+
+static bool is_writer(const struct sync *sync)
+{
+	const uint32_t writer = sync_manifest(sync)->writer;
+
+	if (!writer)
+		return sync->config.writer;
+	return writer == sync->config.host;
+}
+
+/* Starts the timers of a rollout, if the manifest has changed. */
+static void notice_manifest(struct sync *sync)
+{
+	struct policy_state *policy = &sync->policy;
+
+	if (manifest_equal(&policy->followed, sync_manifest(sync)))
+		return;
+	policy->followed = *sync_manifest(sync);
+	policy->retry_ms = sync->now;
+	policy->flip_ms = sync->now + TIMEOUT_MS;
+	policy->stuck_ms = sync->now + STUCK_MS;
+	policy->reminding_ms = REMIND_MS;
+	policy->remind_ms = sync->now + REMIND_MS;
+}
+
+/* Returns the generation that is being rolled out, unless a revoked host has prepared it. */
+static struct generation trusted_preparation(const struct sync *sync)
+{
+	const struct log_entry *entry = sync->log.ancestry.preparation;
+	const struct sync_env *env = sync->env;
+
+	if (!entry || (env->host_revoked && env->host_revoked(env->data, entry->host)))
+		return (struct generation){};
+	return entry->policy.generation;
+}
+
+/* ---- Following the log ----------------------------------------------------------------------- */
+
+/* Sets when to try again. */
+static void put_off(struct sync *sync, int r)
+{
+	if (r != -EINPROGRESS)
+		sync->policy.retry_ms = sync->now + RETRY_MS;
+}
+
+/* Prepares the entry's generation. Returns true when it is ready to be activated. */
+static bool prepare_generation(struct sync *sync, const struct log_entry *entry)
+{
+	const struct generation *generation = &entry->policy.generation;
+	struct policy_state *policy = &sync->policy;
+	uint32_t nr;
+	int r;
+
+	if (generation_equal(&policy->prepared, generation))
+		return true;
+	if (!sync->env->object_get(sync->env->data, &generation->object, &nr)) {
+		objects_fetch(sync, entry);
+		policy->retry_ms = policy->fetch_ms;
+		return false;
+	}
+	r = sync->env->policy_prepare(sync->env->data, generation);
+	if (r < 0) {
+		put_off(sync, r);
+		return false;
+	}
+	policy->prepared = *generation;
+	return true;
+}
+
+/* A flip that fails begins again with preparing: the datapath may have restarted. */
+static void flip_to_prepared(struct sync *sync)
+{
+	struct policy_state *policy = &sync->policy;
+	int r = sync->env->policy_flip(sync->env->data, policy->prepared.number);
+
+	if (r == 0) {
+		policy->active = policy->prepared;
+		return;
+	}
+	if (r != -EINPROGRESS)
+		policy->prepared = (struct generation){};
+	put_off(sync, r);
+}
+
+/* Whether the datapath enforces a newer policy than the log's, and must keep it for now. This host
+ * may have lost that entry to a damaged or full disk, or to a checkpoint of a revoked host. It goes
+ * back only when it knows that the other hosts lack the entry, too. */
+static bool waits_for_lost_entry(const struct sync *sync)
+{
+	const struct generation *enforced = &sync->policy.active;
+	const struct generation prepared = trusted_preparation(sync);
+	const struct log_state *log = &sync->log;
+
+	if (enforced->number < log->ancestry.manifest.active.number ||
+	    ancestry_find(&log->ancestry, &enforced->object))
+		return false;
+	/* The writer will activate it again. */
+	if (generation_equal(enforced, &prepared))
+		return true;
+	if (!log->voided_ms)
+		return !log->informed;
+	/* A compromised host could keep this one from catching up. */
+	if (sync->now >= log->voided_ms + VOIDED_MS && !log_lacks_sealed(sync))
+		return false;
+	return !log->caught_up;
+}
+
+/* Whether this host enforces the log's active policy, or the log has none. */
+static bool has_active_policy(const struct sync *sync)
+{
+	const struct generation *active = &sync_manifest(sync)->active;
+
+	return !active->number || generation_equal(&sync->policy.active, active);
+}
+
+static void report_generations(struct sync *sync)
+{
+	const struct policy_state *policy = &sync->policy;
+
+	if (generation_equal(&sync->info.prepared, &policy->prepared) &&
+	    generation_equal(&sync->info.active, &policy->active))
+		return;
+	if (host_info_publish(sync))
+		sync->counters.no_memory++;
+	/* The writer is waiting for this report. */
+	members_gossip_to(&sync->members, sync_manifest(sync)->writer);
+}
+
+static void follow_log(struct sync *sync)
+{
+	const struct ancestry *ancestry = &sync->log.ancestry;
+
+	if (!has_active_policy(sync)) {
+		if (waits_for_lost_entry(sync))
+			sync->policy.retry_ms = sync->now + RETRY_MS / 4;
+		else if (prepare_generation(sync, ancestry->activation))
+			flip_to_prepared(sync);
+	}
+	if (has_active_policy(sync) && ancestry->preparation)
+		prepare_generation(sync, ancestry->preparation);
+	report_generations(sync);
+}
+
+void sync_policy_realised(struct sync *sync, int64_t wall, const struct generation *generation)
+{
+	sync->policy.prepared = sync->policy.active = *generation;
+	sync_policy_continue(sync, wall);
+	if (sync->started)
+		report_generations(sync);
+}
+
+void sync_policy_continue(struct sync *sync, int64_t wall)
+{
+	advance(sync, wall);
+	sync->policy.retry_ms = sync->now;
+	wake(sync, sync->now);
+}
+
+bool policy_lags_on(const struct sync *sync, uint32_t host)
+{
+	const struct ancestry *ancestry = &sync->log.ancestry;
+	const uint32_t own = sync->policy.active.number;
+	struct host_info info = {};
+
+	sync_host_info(sync, host, &info);
+	/* The number of a policy from another cluster means nothing. */
+	if (!ancestry_find(ancestry, &info.active.object) &&
+	    !generation_equal(&info.active, &sync->policy.active))
+		info.active.number = 0;
+	return info.active.number < ancestry->manifest.active.number &&
+	       (!own || info.active.number < own);
+}
+
+/* ---- The writer ------------------------------------------------------------------------------ */
+
+/* The writer does not wait for unproven hosts. */
+static bool waited_for(const struct sync *sync, uint32_t host)
+{
+	const struct sync_env *env = sync->env;
+
+	return members_alive(&sync->members, host) &&
+	       (!env->host_proven || env->host_proven(env->data, host));
+}
+
+/* Has the host reported the generation that the manifest asks for? */
+static bool reported(const struct sync *sync, uint32_t host)
+{
+	const struct manifest *manifest = sync_manifest(sync);
+	struct host_info info;
+
+	if (sync_host_info(sync, host, &info))
+		return false;
+	if (manifest->prepared.number)
+		return generation_equal(&info.prepared, &manifest->prepared);
+	return generation_equal(&info.active, &manifest->active);
+}
+
+static bool all_reported(const struct sync *sync)
+{
+	const struct hostmap *map = &sync->members.map;
+
+	/* A host that has just started does not know the live members yet. */
+	if (sync->now < sync->ready_ms)
+		return false;
+	for (size_t i = 0; i < map->nr; i++)
+		if (waited_for(sync, map->hosts[i]) && !reported(sync, map->hosts[i]))
+			return false;
+	return true;
+}
+
+void policy_on_host(struct sync *sync)
+{
+	if (sync_manifest(sync)->prepared.number && is_writer(sync))
+		wake(sync, sync->now);
+}
+
+/* Gossip may miss a host. A comparison of the registries then delivers the writer's new head to the
+ * host, or the host's report to the writer. */
+static void remind_tick(struct sync *sync)
+{
+	struct policy_state *policy = &sync->policy;
+	const struct hostmap *map = &sync->members.map;
+	size_t reminded = 0, begin;
+
+	if (policy->remind_ms == INT64_MAX)
+		return;
+	if (sync->now < policy->remind_ms) {
+		wake(sync, policy->remind_ms);
+		return;
+	}
+	begin = map->nr ? random_below(sync->env, map->nr) : 0;
+	for (size_t i = 0; i < map->nr && reminded < REMIND_MAX; i++) {
+		uint32_t host = map->hosts[(begin + i) % map->nr];
+
+		if (!waited_for(sync, host) || reported(sync, host))
+			continue;
+		antientropy_contact(sync, host, NULL);
+		reminded++;
+	}
+	policy->remind_ms = INT64_MAX;
+	if (reminded && policy->reminding_ms <= REMIND_LAST) {
+		policy->remind_ms = sync->now + policy->reminding_ms;
+		policy->reminding_ms *= 2;
+		wake(sync, policy->remind_ms);
+	}
+}
+
+/* Activates the prepared generation once all hosts have it, or the wait for them has ended. */
+static void activate_tick(struct sync *sync)
+{
+	const struct log_entry *entry = sync->log.ancestry.preparation;
+	struct policy_state *policy = &sync->policy;
+	int64_t at = policy->write_ms;
+
+	if (!entry || !generation_equal(&policy->prepared, &entry->policy.generation))
+		return;
+	if (!all_reported(sync))
+		at = higher_ms(at, policy->flip_ms);
+	if (sync->now < at) {
+		wake(sync, at);
+		return;
+	}
+	if (log_append_policy(sync, LOG_ACTIVATE, &entry->policy, entry->who) < 0) {
+		policy->write_ms = sync->now + RETRY_MS;
+		wake(sync, policy->write_ms);
+	}
+}
+
+static bool has_object(const struct sync *sync, const struct generation *generation)
+{
+	uint32_t nr;
+
+	return sync->env->object_get(sync->env->data, &generation->object, &nr) != NULL;
+}
+
+int sync_policy_propose(struct sync *sync, struct policy_content policy, const char *who,
+			bool is_rollback)
+{
+	const struct manifest *manifest = sync_manifest(sync);
+	const bool is_preparing = manifest->prepared.number != 0;
+
+	notice_manifest(sync);
+	if (!is_writer(sync))
+		return -EPERM;
+	if (is_preparing && sync->now < sync->policy.stuck_ms && !is_rollback)
+		return -EAGAIN;
+	if (policy.generation.number <= sync->log.ancestry.highest)
+		return -EINVAL;
+	if (!has_object(sync, &policy.generation))
+		return -ENOENT;
+	policy.term = MAX(manifest->term, 1U);
+	policy.previous = manifest->active.object;
+	/* A host prepares a generation only when it has the active one. A rollback must not wait
+	 * for that, so it becomes the active one at once. */
+	if (is_rollback && (is_preparing || !has_active_policy(sync) || !all_reported(sync)))
+		return log_append_policy(sync, LOG_ACTIVATE, &policy, who);
+	return log_append_policy(sync, LOG_PREPARE, &policy, who);
+}
+
+int sync_policy_inherit(struct sync *sync, struct policy_content policy, const char *who)
+{
+	const struct ancestry *ancestry = &sync->log.ancestry;
+
+	if (!policy.generation.number || !ancestry->activation)
+		return -EINVAL;
+	list_for_each (other, &ancestry->policies)
+		if (other->activation->policy.generation.number <= policy.generation.number)
+			return -EINVAL;
+	policy.term = 1;
+	return log_append_policy(sync, LOG_ACTIVATE, &policy, who);
+}
+
+/* The new writer finishes a rollout: its predecessor may have activated that policy just before it
+ * failed, and have told the user so. */
+int sync_policy_take_over(struct sync *sync)
+{
+	const struct policy_content takeover = {.term = sync_manifest(sync)->term + 1,
+						.generation = trusted_preparation(sync)};
+
+	return log_append_policy(sync, LOG_TAKEOVER, &takeover, NULL);
+}
+
+/* ---- Orphans --------------------------------------------------------------------------------- */
+
+/* Returns the oldest policy that has lost after a split brain and has no new number, or NULL. */
+static const struct log_entry *unnumbered_orphan(const struct ancestry *ancestry)
+{
+	const struct log_entry *found = NULL;
+
+	list_for_each (policy, &ancestry->policies)
+		if (!policy->number)
+			found = policy->activation;
+	return found;
+}
+
+/* Keeps an orphaned policy available, under a number above all others. */
+static void renumber_tick(struct sync *sync)
+{
+	const struct log_entry *orphan = unnumbered_orphan(&sync->log.ancestry);
+	struct policy_state *policy = &sync->policy;
+	struct policy_content renumbered;
+
+	if (!orphan) {
+		policy->orphaned_ms = 0;
+		return;
+	}
+	if (!policy->orphaned_ms)
+		policy->orphaned_ms = sync->now;
+	if (!sync_log_may_record(sync))
+		return;
+	/* The writer does not wait any longer than the others to catch up: a compromised host could
+	 * prevent that. */
+	if (sync->now < policy->orphaned_ms + STAND_IN_MS &&
+	    !(is_writer(sync) && sync->log.caught_up))
+		return;
+	renumbered = (struct policy_content){
+		.term = orphan->policy.term,
+		.generation = {sync->log.ancestry.highest + 1, orphan->policy.generation.object},
+	};
+	if (log_append_policy(sync, LOG_RENUMBER, &renumbered, NULL) == 0 && sync->env->log_event)
+		sync->env->log_event(sync->env->data, LOG_EVENT_ORPHANED, orphan);
+}
+
+/* ---- Ticks ----------------------------------------------------------------------------------- */
+
+void policy_tick(struct sync *sync)
+{
+	struct policy_state *policy = &sync->policy;
+
+	if (!sync->started)
+		return;
+	notice_manifest(sync);
+	if (sync->now >= policy->retry_ms) {
+		policy->retry_ms = INT64_MAX;
+		follow_log(sync);
+	}
+	if (has_active_policy(sync))
+		sync->log.voided_ms = 0;
+	if (is_writer(sync)) {
+		activate_tick(sync);
+		remind_tick(sync);
+	}
+	renumber_tick(sync);
+	wake(sync, policy->retry_ms);
+}
+
+void policy_init(struct sync *sync)
+{
+	sync->policy.flip_ms = sync->policy.retry_ms = sync->policy.remind_ms = INT64_MAX;
+	sync->policy.write_ms = sync->now;
+}
