@@ -771,6 +771,42 @@ static void test_identities(void)
 			world_end();
 		}
 	}
+	TEST("a machine that leaves just after its start still frees its place")
+	{
+		world_begin(76, 2);
+		meet(1, 2);
+		start_twin(true);
+		CHECK(twin_talks(10) == 0);
+		host_stop(1);
+		host_start(1);
+		channels_peer(A->channels, 2, B->address);
+		channels_leave(A->channels);
+		twin_talks(1);
+		host_stop(1);
+		twin_talks(10);
+		CHECK(twin_talks(5) == 10 && !channels_clone(B->channels, 1));
+		world_end();
+	}
+	TEST("a machine is not its own clone, if gossip names its address during its handshake")
+	{
+		for (int steps = 1; steps <= 4; steps++) {
+			world_begin(77, 2);
+			channels_peer(B->channels, 1, A->address);
+			host_stop(1);
+			start_twin(true);
+			send_number(3, 2, 1);
+			for (int i = 0; i < steps; i++)
+				deliver_one();
+			channels_peer(B->channels, 1, world.hosts[3].address);
+			for (int i = 0; i < 20; i++) {
+				send_number(3, 2, 1);
+				deliver_one();
+			}
+			twin_talks(7);
+			CHECK(!channels_clone(B->channels, 1) && twin_talks(5) == 10);
+			world_end();
+		}
+	}
 	TEST("one member cannot make a host take itself for a clone, while others talk to it")
 	{
 		world_begin(74, 2);

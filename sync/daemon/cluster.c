@@ -19,6 +19,7 @@
 
 #define LOOK_MS		 1000
 #define ADDRESS_MS	 200
+#define CONNECT_MS	 2000	 /* after a start, connecting to other hosts may take this long */
 #define LEAVE_MS	 1200	 /* how long this host keeps announcing its departure */
 #define REPLICA_CAPACITY 4000000 /* flows kept for other hosts */
 #define OVERTAKES_MAX	 3
@@ -198,6 +199,7 @@ static int start_core(struct syncd *d)
 	};
 	int r;
 
+	cluster->connected_ms = d->loop.now_ms + CONNECT_MS;
 	cluster->env = cluster_env;
 	cluster->env.data = d;
 	cluster->sync = sync_new(&config, &cluster->env, d->loop.now_ms);
@@ -429,7 +431,7 @@ int cluster_leave(struct syncd *d, struct control_call *call)
 		sync_leave(d->cluster.sync);
 		xport_leave(d->cluster.xport);
 	}
-	d->cluster.leave_ms = d->loop.now_ms + LEAVE_MS;
+	d->cluster.leave_ms = MAX(d->loop.now_ms, d->cluster.connected_ms) + LEAVE_MS;
 	d->cluster.leave_call = call;
 	return 0;
 }

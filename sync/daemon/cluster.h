@@ -31,9 +31,10 @@ struct cluster {
 	char dir[PATH_MAX / 2];
 	char waits_for[128]; /* why the core has not started; "" if it runs, or without a cluster */
 	uint64_t config_stamp, identity_stamp;
-	int64_t address_ms; /* when to check that the machine still has its address; 0: never */
-	int64_t look_ms;    /* when to look at the files again */
-	int64_t leave_ms;   /* when leaving is complete; 0: not leaving */
+	int64_t address_ms;   /* when to check that the machine still has its address; 0: never */
+	int64_t look_ms;      /* when to look at the files again */
+	int64_t connected_ms; /* before this, other hosts might not hear that this one leaves */
+	int64_t leave_ms;     /* when leaving is complete; 0: not leaving */
 	struct control_call *leave_call;
 };
 

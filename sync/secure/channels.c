@@ -983,6 +983,17 @@ static struct channel *find_contender(const struct channel *channel, const char 
 	return NULL;
 }
 
+/* Gives the channel another address. A contender from there is the same machine, and would be
+ * refused as its own clone, so it is dropped. */
+static void set_address(struct channels *channels, struct channel *channel, const char *address)
+{
+	snprintf(channel->address, sizeof(channel->address), "%s", address);
+	for (size_t i = 0; i < CONTENDERS_MAX; i++)
+		if (channel->contenders[i] &&
+		    streq(channel->contenders[i]->address, channel->address))
+			drop_channel(channels, &channel->contenders[i]);
+}
+
 /* Returns the channel for `host` at `address`: the established one, or a contender if the address
  * differs. On failure, counts the error and returns NULL. */
 static struct channel *get_channel_at(struct channels *channels, uint32_t host, const char *address)
@@ -1067,10 +1078,9 @@ static int64_t tick_contenders(struct channels *channels, struct channel *channe
 			continue;
 		}
 		close_channel(channels, channel);
-		memcpy(channel->address, contender->address, sizeof(channel->address));
 		channel->stamp = contender->stamp;
 		channel->wanted_ms = channels->now;
-		drop_channel(channels, &channel->contenders[i]);
+		set_address(channels, channel, contender->address);
 		begin_handshake(channels, channel);
 		/* Any further machines that claim this host id must now challenge the new
 		 * address. */
@@ -1094,14 +1104,17 @@ static void on_leaving(struct channels *channels, struct channel *channel)
 	}
 }
 
+/* Also opens the sessions that are missing, as after a start. A host that misses the notice would
+ * go on refusing the other machine with this id. */
 static void say_farewell(struct channels *channels)
 {
 	channels->farewell_ms = channels->now + FAREWELL_MS;
 	for (size_t i = 0; i < channels->map.nr; i++) {
 		struct channel *channel = channels->map.values[i];
+		struct session *session = sending_session(channels, channel);
 
-		if (channel->current)
-			send_in(channels, channel, channel->current, KIND_LEAVING, NULL, 0);
+		if (session)
+			send_in(channels, channel, session, KIND_LEAVING, NULL, 0);
 	}
 }
 
@@ -1240,9 +1253,9 @@ static void learn_certificate(struct channels *channels, struct channel *channel
 		channels->env.on_certificate(channels->env.data, certificate);
 }
 
-static void learn_address(struct channel *channel, const char *address)
+static void learn_address(struct channels *channels, struct channel *channel, const char *address)
 {
-	snprintf(channel->address, sizeof(channel->address), "%s", address);
+	set_address(channels, channel, address);
 	channel->address_announced = true;
 }
 
@@ -1409,7 +1422,7 @@ static void on_offer(struct channels *channels, struct reader *plain)
 	learn_certificate(channels, channel, &offer.certificate);
 	memcpy(channel->next_address, offer.address, sizeof(offer.address));
 	if (!channel->address[0])
-		learn_address(channel, offer.address);
+		learn_address(channels, channel, offer.address);
 	/* Our last handshake reply has not arrived. It may have gone to a previous machine at that
 	 * address. */
 	if (channel->next)
@@ -1496,7 +1509,7 @@ static void on_handshake_answer(struct channels *channels, struct reader *plain)
 	session->made_ms = channels->now;
 	channel->trust_bundle = said.trust_bundle;
 	learn_certificate(channels, channel, &said.certificate);
-	learn_address(channel, said.address);
+	learn_address(channels, channel, said.address);
 	if (!channel->incumbent)
 		hand_over_queue(asked, channel);
 	use_session(channels, channel, session, said.incarnation);
@@ -1615,7 +1628,7 @@ static struct session *open_message(struct channels *channels, enum plane plane,
 	reader_init(reader, packet + SESSION_HEAD, (size_t)r);
 	if (session == (*channel)->next) {
 		(*channel)->next = NULL;
-		learn_address(*channel, (*channel)->next_address);
+		learn_address(channels, *channel, (*channel)->next_address);
 		use_session(channels, *channel, session, (*channel)->next_incarnation);
 	}
 	if (!(*channel)->incumbent)
@@ -1848,7 +1861,7 @@ int channels_peer(struct channels *channels, uint32_t host, const char *address)
 	/* The address from the host's own handshake wins while the host answers there. */
 	if (channel->address_announced && channel->current && channel->attempts < 2)
 		return 0;
-	strcpy(channel->address, address);
+	set_address(channels, channel, address);
 	channel->address_announced = false;
 	channel->gone_ms = 0;
 	return 0;
