@@ -82,13 +82,27 @@ static void fetch_object(struct sync *sync, const struct digest *name, uint32_t 
 		policy->fetch_ms = sync->now + RETRY_MS;
 }
 
+/* Whether the host was asked last, and the timeouts have grown to their longest. */
+static bool keeps_silent(const struct policy_state *policy, uint32_t host)
+{
+	return policy->is_fetching && host == policy->fetch_from &&
+	       FETCH_FIRST_MS << policy->fetch_tries >= FETCH_LAST_MS;
+}
+
 void objects_fetch(struct sync *sync, const struct log_entry *entry)
 {
 	const struct digest *name = &entry->policy.generation.object;
+	const struct policy_state *policy = &sync->policy;
+	uint32_t host;
 
-	if (!sync->policy.is_fetching || sync->now >= sync->policy.fetch_ms ||
-	    !digest_equal(&sync->policy.fetching, name))
-		fetch_object(sync, name, holder(sync, entry));
+	if (policy->is_fetching && sync->now < policy->fetch_ms &&
+	    digest_equal(&policy->fetching, name))
+		return;
+	host = holder(sync, entry);
+	/* A host that cannot compile the policy does not report it, but may have the object. */
+	if (host == sync->config.host || keeps_silent(policy, host))
+		host = members_random(&sync->members);
+	fetch_object(sync, name, host);
 }
 
 void sync_policy_fetch(struct sync *sync, int64_t wall, const struct digest *name, uint32_t host)

@@ -360,6 +360,21 @@ static void test_fetch(void)
 		}
 		CHECK(asked > 1 && repeats == 0);
 	}
+	TEST("if the only host that is known to have it stays silent, others are asked in between")
+	{
+		const struct log_entry entry = {.host = 3, .policy.generation = {7, {{7}}}};
+		struct sync *sync = hosts[1].sync;
+		uint32_t others = 0;
+
+		for (int i = 0; i < 20; i++, now += 1000) {
+			sync_clock(sync, now);
+			objects_fetch(sync, &entry);
+			if (sync->policy.fetch_from != entry.host)
+				others++;
+			CHECK(i >= 3 || others == 0);
+		}
+		CHECK(others > 0 && others <= 10);
+	}
 }
 
 int main(void)
