@@ -771,6 +771,19 @@ static void test_identities(void)
 			world_end();
 		}
 	}
+	TEST("a refused machine that other hosts accept gets the place of a silent one")
+	{
+		world_begin(78, 2);
+		meet(1, 2);
+		start_twin(true);
+		CHECK(twin_talks(10) == 0);
+		channels_peer(B->channels, 1, world.hosts[3].address);
+		CHECK(twin_talks(20) == 0 && channels_clone(B->channels, 1));
+		host_stop(1);
+		twin_talks(15);
+		CHECK(twin_talks(5) == 10 && !channels_clone(B->channels, 1));
+		world_end();
+	}
 	TEST("a machine that leaves just after its start still frees its place")
 	{
 		world_begin(76, 2);

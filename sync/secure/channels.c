@@ -156,6 +156,8 @@ struct channel {
 	struct channel *incumbent; /* in a contender: the established channel for that host id */
 	int64_t challenged_ms;	   /* when this second machine proved its key, or NEVER */
 	bool clone;
+	char gossiped
+		[WIRE_TEXT_LEN]; /* in an incumbent: the host's address, as other hosts tell it */
 	/* The peer has left the cluster. Until this time, its answers do not cause a contender to
 	 * be refused. */
 	int64_t gone_ms;
@@ -1037,6 +1039,16 @@ static bool is_superseded(const struct channels *channels, const struct channel 
 	       check_certificate(channels, contender->incumbent, contender->certificate) < 0;
 }
 
+/* Whether other hosts accept this refused machine, while the one that we accept has fallen silent.
+ * That one may have left the cluster without our hearing of it. */
+static bool deserves_retrial(const struct channel *contender)
+{
+	const struct channel *incumbent = contender->incumbent;
+
+	return contender->clone && incumbent->attempts >= 2 &&
+	       streq(incumbent->gossiped, contender->address);
+}
+
 /* A second machine with a known host's id has used its session, which proves that it has the key
  * and is alive. */
 static void on_contender_message(struct channels *channels, struct channel *contender)
@@ -1044,6 +1056,10 @@ static void on_contender_message(struct channels *channels, struct channel *cont
 	struct channel *incumbent = contender->incumbent;
 
 	contender->heard_ms = channels->now;
+	if (deserves_retrial(contender)) {
+		contender->clone = false;
+		contender->challenged_ms = NEVER;
+	}
 	if (contender->challenged_ms == NEVER) {
 		contender->challenged_ms = incumbent->wanted_ms = channels->now;
 		begin_handshake(channels, incumbent);
@@ -1853,6 +1869,7 @@ int channels_peer(struct channels *channels, uint32_t host, const char *address)
 	channel = get_channel(channels, host);
 	if (!channel)
 		return -ENOSPC;
+	strcpy(channel->gossiped, address);
 	/* If two machines claim one host id, our own challenge decides between them, not gossip. */
 	contender = find_contender(channel, address);
 	if (strcmp(channel->address, address) == 0 ||
