@@ -739,6 +739,8 @@ static bool restore(struct cast cast)
 /* The first host has the CA. It forgets the host, and invites the new installation. */
 static bool lose_disk(struct cast cast)
 {
+	const char *force = "--force";
+
 	if (cast.host == 0 || cast.host == cloned || troubled[0] || cut[0][cast.host])
 		return false;
 	if (cast.host == policies.host && troubled[cast.host])
@@ -748,7 +750,11 @@ static bool lose_disk(struct cast cast)
 	on(0);
 	if (cast.host < operators)
 		CHECK(say(ctl("cluster takeover")));
-	CHECK(say(ctl("cluster forget h%d", cast.host)));
+	/* A CA that was once restored wants to see another host alive before it signs. */
+	EACH_HOST (h)
+		if (h != 0 && !troubled[h])
+			force = "";
+	CHECK(say(ctl("cluster forget h%d %s", cast.host, force)));
 	on(cast.host);
 	remove_part(DISK);
 	boot(cast.host);
