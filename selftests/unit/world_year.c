@@ -1049,9 +1049,10 @@ static void remove_idle_vports(int h)
 	const json_t *one;
 	size_t i;
 
+	/* Another host may take a vport over in between. If one stays, so does its report. */
 	json_array_foreach (list, i, one)
 		if (!json_is_true(json_object_get(one, "attached")))
-			CHECK(say(ctl("vport del %s", json_text(one, "name"))));
+			ctl("vport del --local %s", json_text(one, "name"));
 }
 
 static void end_clone(void)
