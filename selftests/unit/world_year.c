@@ -24,20 +24,21 @@
 #include "ground.h"
 #include "random.h"
 
-#define FOLLOWS_S    5
-#define SETTLES_S    30
-#define OVERTAKES_MS 2000
-#define TO_WEB	     7003 /* open on the VMs with the tag app=web */
-#define FROM_WEB     7004 /* open to them */
-#define FROM_GUEST   7005 /* open to the VMs with the tag app=guest */
-#define FIRST_PORT   7100 /* each policy opens one port of its own, from this one on */
-#define STORY_MAX    8	  /* steps; the first SEEDS stories have half as many */
-#define YEAR_SEEDS   25
-#define SEEDS	     200
-#define QUICK_SEEDS  50	   /* the default with DFW_QUICK */
-#define CLONE	     HOSTS /* the spare machine */
-#define NEVER	     INT64_MAX
-#define UNUSED	     __attribute__((unused))
+#define FOLLOWS_S     5
+#define SETTLES_S     30
+#define HANDED_OVER_S 120 /* a host keeps the entry of a vport that has moved away */
+#define OVERTAKES_MS  2000
+#define TO_WEB	      7003 /* open on the VMs with the tag app=web */
+#define FROM_WEB      7004 /* open to them */
+#define FROM_GUEST    7005 /* open to the VMs with the tag app=guest */
+#define FIRST_PORT    7100 /* each policy opens one port of its own, from this one on */
+#define STORY_MAX     8	   /* steps; the first SEEDS stories have half as many */
+#define YEAR_SEEDS    25
+#define SEEDS	      200
+#define QUICK_SEEDS   50    /* the default with DFW_QUICK */
+#define CLONE	      HOSTS /* the spare machine */
+#define NEVER	      INT64_MAX
+#define UNUSED	      __attribute__((unused))
 
 /* The first VMs wander. Each host also has a witness, which stays and starts with the host. */
 #define WANDERERS     2
@@ -701,6 +702,7 @@ static bool copy_disk(int from_host, const char *from, int to_host, const char *
 }
 
 static int backed_up_policy[HOSTS];
+static int64_t restored_ms; /* the last restore */
 
 static bool back_up(struct cast cast)
 {
@@ -726,6 +728,7 @@ static bool restore(struct cast cast)
 	for (int vm = 0; vm < WANDERERS; vm++)
 		vms[vm].sure_ms = NEVER;
 	copy_disk(cast.host, "backup", cast.host, DISK);
+	restored_ms = now_ms();
 	power_on(cast);
 	/* The host learns that it is behind, starts its core again, and is dialled again (I4). */
 	EACH_HOST (h)
@@ -1136,10 +1139,20 @@ static bool is_settled(void)
 	       all_decide_right();
 }
 
+/* A host keeps the entry of a vport that it has handed over. If a restore has made the new owner
+ * forget the vport, no operator can remove that entry, and it may conflict until it expires. */
+static bool gets_decided(void)
+{
+	const bool entry_may_stay = now_ms() < restored_ms + 1000 * HANDED_OVER_S;
+
+	if (within(SETTLES_S, is_decided))
+		return true;
+	return entry_may_stay && any_reports("conflict") && within(HANDED_OVER_S, is_decided);
+}
+
 static void settle(void)
 {
-	if (!check_state.ok || !repair() ||
-	    (decide() && !CHECK(say(within(SETTLES_S, is_decided)))) ||
+	if (!check_state.ok || !repair() || (decide() && !CHECK(say(gets_decided()))) ||
 	    !CHECK(say(within(FOLLOWS_S, is_settled))))
 		return;
 	for (int vm = 0; vm < WANDERERS; vm++)
@@ -1548,16 +1561,22 @@ static void begin_year(void)
 		back_up((struct cast){.host = h});
 }
 
+static void show_output(const char *command)
+{
+	ctl("%s", command);
+	fflush(stdout);
+	if (system("sed 's/^/# /' ${DFW_KERNEL:-}/etc/dfw/said") != 0)
+		printf("# `%s` has no output\n", command);
+}
+
 static void show_status(void)
 {
 	for (int machine = 0; machine < HOSTS + (cloned >= 0); machine++) {
 		if (hosts[machine].off)
 			continue;
 		on(machine);
-		ctl("cluster status");
-		fflush(stdout);
-		if (system("sed 's/^/# /' ${DFW_KERNEL:-}/etc/dfw/said") != 0)
-			return;
+		show_output("cluster status");
+		show_output("vport list");
 	}
 }
 
