@@ -123,7 +123,7 @@ check_sparse() {
 check_shell() {
     {
         named '*.sh'
-        grep -lE '^#!.*\b(ba)?sh$' "${FILES[@]}"
+        awk '/^#!.*[ \/](ba)?sh$/ { print FILENAME } { nextfile }' "${FILES[@]}"
     } | sort -u | xargs -P "$JOBS" "${SHELLCHECK[@]}"
 }
 
