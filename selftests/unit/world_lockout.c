@@ -226,7 +226,8 @@ static void set_up(const struct site *site)
 	on(1);
 	CHECK(say(call("vport-apply",
 		       "'force':true,'vports':[{" JUMP_VPORT ",'tags':{'role':'jump'}}]")));
-	CHECK(does("unquarantine jump"));
+	/* A new vport is held until dfwsyncd has made this host its owner. */
+	CHECK(soon_shows("unquarantine jump", ""));
 	CHECK(say(call("policy-follow", "'name':'f','text':'','last_text':''")));
 	settle();
 	CHECK(logs_in(site->client) && cluster_is_open());
