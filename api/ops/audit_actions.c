@@ -77,6 +77,25 @@ static bool publishes(const struct audit_entry *publication, const struct audit_
 	return false;
 }
 
+/* Whether the publication shows that it is about another change of the group than `entry`. A search
+ * may begin between a change and its publication, which must not join the next change. */
+static bool publishes_other_members(const struct audit_entry *publication,
+				    const struct audit_entry *entry)
+{
+	const json_t *group = json_array_get(json_object_get(publication->arguments, "groups"), 0);
+	const json_t *addition = json_array_get(json_object_get(group, "added"), 0);
+	const json_t *given = json_object_get(entry->arguments, "members");
+	const json_t *published = json_object_get(addition, "members");
+
+	if (!group || !json_is_array(given) ||
+	    json_is_true(json_object_get(entry->arguments, "replace")))
+		return false;
+	if (streq(entry->operation, "group-del"))
+		published = json_object_get(group, "removed");
+	return json_array_size(published) != json_array_size(given) ||
+	       (json_array_size(given) == 1 && !json_equal(published, given));
+}
+
 static bool have_same_arguments(const struct audit_entry *a, const struct audit_entry *b)
 {
 	_cleanup_json_ json_t *left = json_copy(a->arguments), *right = json_copy(b->arguments);
@@ -127,7 +146,8 @@ static bool join_action(struct arena *arena, struct open_action *open, struct au
 			const struct audit_entry *entry)
 {
 	/* A publication can precede the entry that describes the change. */
-	const bool describes = !action->steps.nr && publishes(&action->entry, entry);
+	const bool describes = !action->steps.nr && publishes(&action->entry, entry) &&
+			       !publishes_other_members(&action->entry, entry);
 
 	if (!entry->who || seconds_of(entry) - open->last > SAME_ACTION_S)
 		return false;
