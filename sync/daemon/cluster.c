@@ -216,6 +216,10 @@ static int start_core(struct syncd *d)
 		vports_start(d);
 	cluster_log_start(d);
 	d->recovery.backup_entries = d->log.set->nr;
+	/* A host that joins has an empty log. While it was on its own, dfwd may have replaced its
+	 * policy without telling dfwsyncd. */
+	if (!d->log.set->nr)
+		d->generations.enforced = (struct generation){};
 	r = election_start(d);
 	if (r == 0)
 		r = sync_start(cluster->sync);
