@@ -391,8 +391,14 @@ static int apply_entry(struct registry *registry, struct origin *origin,
 			old->previous = previous;
 		return 0;
 	}
-	if (record->version <= origin->known || (old && old->version > record->version))
+	if (record->version <= origin->known)
 		return 0;
+	/* Usually the two have only overtaken each other. But ours may be from a clone of the
+	 * origin, and would then hide the origin's entries until that host hears of it. */
+	if (old && old->version > record->version) {
+		gossip_tell(registry->gossip, &old->rumour);
+		return 0;
+	}
 	if (has_version(origin, record->version))
 		return 0;
 	if (!old && origin->nr >= ENTRIES_MAX)

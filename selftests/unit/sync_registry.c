@@ -216,6 +216,24 @@ static int verify(void *data, uint32_t origin, const struct entry_record *record
 
 static void claimed_versions(void)
 {
+	TEST("an entry that hides its origin's newest one is gossiped again")
+	{
+		static struct host origin, clone, peer;
+
+		host_init(&origin, 1);
+		host_init(&clone, 1);
+		host_init(&peer, 2);
+		for (uint8_t number = 9; number > 0; number--)
+			put(&clone, number, 1, 1);
+		CHECK(pass(&clone, &peer, 1, registry_origin(&clone.registry, 1)->known - 1));
+		put(&origin, 2, 1, 1);
+		CHECK(pass(&origin, &peer, 1, 0) && peer.gossip.nr == 0);
+		put(&origin, 1, 1, 1);
+		CHECK(pass(&origin, &peer, 1, 0) && peer.gossip.nr == 1);
+		registry_free(&origin.registry);
+		registry_free(&clone.registry);
+		registry_free(&peer.registry);
+	}
 	TEST("a peer's word makes a host republish only a few times; its own signature always does")
 	{
 		static const struct sync_env verifying = {.random = no_random,
