@@ -421,11 +421,23 @@ static bool has_last_policy(int h)
 	return true;
 }
 
+/* Whether the other hosts have taken the clone for this host, and its status says so. */
+static bool is_refused_as_clone(int h)
+{
+	_cleanup_json_ json_t *status = NULL;
+
+	if (h != cloned)
+		return false;
+	status = ask(h, "cluster status");
+	return json_text(status, "clone_of") != NULL;
+}
+
 static bool all_follow(void)
 {
 	EACH_HOST (h) {
 		if (policies.holds && !policies.may_fork &&
-		    must_follow(h, policies.host, policies.written_ms) && !has_last_policy(h))
+		    must_follow(h, policies.host, policies.written_ms) && !has_last_policy(h) &&
+		    !is_refused_as_clone(h))
 			return false;
 		for (int vm = 0; vm < WANDERERS; vm++)
 			if (copies_of(vm) == 1 && !vms[vm].web &&
