@@ -85,27 +85,31 @@ beside_changes() {
 }
 it "a large policy becomes active while the vports change all the time" beside_changes
 
-# Adds members on a while the compiler of b is stopped, until b defers one. $HELD stays stopped.
-starve_by_members() {
-    for ((n = 1; ; n++)); do
-        kill -0 "$APPLY" || because "no member was deferred: $(cat "$TMP/large")" || return 1
+GUESTS=$'group guests { }\nguests: drop in from guests'
+MEMBERS=0
+# Applies the large policy, and adds members on a while the compiler of b is stopped, until b defers
+# one. $HELD stays stopped. Fails if the compiler was faster.
+try_starve() {
+    apply_on a --wait 120 <<<"$GUESTS" || return 1
+    background large ctl_on a policy apply "$TMP/large.dfw" --wait 120
+    APPLY=$LAST
+    while kill -0 "$APPLY" 2>/dev/null; do
         nap 0.02
         HELD=$(pgrep -n -r R -P "${DFWD_PIDS[b]}" -x dfw-sandbox) && kill -STOP "$HELD" || continue
         on a timeout 5 "$DFWCTL" -i "${HOST_INSTANCE[a]}" group add guests \
-            "2001:db8:$n::/48" >/dev/null || return 0
+            "2001:db8:$((++MEMBERS))::/48" >/dev/null || return 0
         kill -CONT "$HELD" 2>/dev/null
     done
+    because "no member was deferred: $(cat "$TMP/large")"
 }
 # If either had waited, the stopped compiler would have reached its time limit.
 overtakes_members() {
-    local status=0 guests=$'group guests { }\nguests: drop in from guests'
-    apply_on a --wait 120 <<<"$guests" && sed -i '$d' "$TMP/large.dfw" &&
-        printf '%s\n' "$guests" "large: allow in" >>"$TMP/large.dfw" || return 1
-    background large ctl_on a policy apply "$TMP/large.dfw" --wait 120
-    APPLY=$LAST
+    local status=0
+    sed -i '$d' "$TMP/large.dfw"
+    printf '%s\n' "$GUESTS" "large: allow in" >>"$TMP/large.dfw"
     renice -20 $$ >/dev/null
-    starve_by_members && ctl_on a quarantine vm2 && ctl_on a block --everywhere 192.0.2.77 &&
-        kill -0 "$HELD" || status=1
+    until_true 120 try_starve && ctl_on a quarantine vm2 &&
+        ctl_on a block --everywhere 192.0.2.77 && kill -0 "$HELD" || status=1
     kill -CONT "$HELD"
     renice 0 $$ >/dev/null
     ctl_on a unquarantine vm2 && until_true 120 decides /large && return $status
