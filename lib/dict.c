@@ -4,6 +4,7 @@
 
 #include "dict.h"
 #include "hash.h"
+#include "sorted.h"
 
 struct dict_entry {
 	struct dict_entry *next, *previous;
@@ -212,11 +213,6 @@ bool dict_next(struct dict_cursor *cursor)
 	*cursor =
 		(struct dict_cursor){.next = entry->next, .key = entry->key, .item = entry->value};
 	return true;
-}
-
-static int compare_strings(const void *a, const void *b)
-{
-	return strcmp(*(const char *const *)a, *(const char *const *)b);
 }
 
 struct string_list dict_base_sorted_keys(struct arena *arena, const struct dict *dict)

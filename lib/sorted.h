@@ -3,6 +3,13 @@
 #define DFW_SORTED_H
 
 #include <stddef.h>
+#include <string.h>
+
+/* Compares two pointers to strings, for qsort() and bsearch(). */
+static inline int compare_strings(const void *a, const void *b)
+{
+	return strcmp(*(const char *const *)a, *(const char *const *)b);
+}
 
 /*
  * Binary search. Returns the first index from `begin` to before `end` for which `sorts_before` is

@@ -10,6 +10,7 @@
 #include "admission.h"
 #include "api/ops/audit.h"
 #include "api/ops/drops.h"
+#include "api/ops/filter.h"
 #include "api/ops/flow_log_records.h"
 #include "api/ops/flows.h"
 #include "api/ops/group_records.h"
@@ -22,8 +23,6 @@
 
 /* limit for a policy revision's comment, which every host stores */
 #define COMMENT_BYTES 1024
-/* limit for a list of vport names that is sent to other hosts as a filter */
-#define ENDS_BYTES 16384
 
 /* Returns the field with this key if it and all enclosing fields are open to tenants; else NULL. */
 static const struct record_field *find_tenant_field(const struct value_type *record,
@@ -198,24 +197,13 @@ static struct string_list *own_vport_names(const struct scope *scope, struct are
 	return names;
 }
 
-/* Whether the list can be sent to other hosts. A longer one is left out, since the result is
- * redacted in any case. */
-static bool fits_request(const struct string_list *names)
-{
-	size_t bytes = 0;
-
-	list_for_each (name, names)
-		bytes += strlen(*name) + strlen("\"\",");
-	return bytes <= ENDS_BYTES;
-}
-
 /* A host sends only so many flows or drops. Those of other tenants must not use up that number. */
 static void confine_filter(const struct scope *scope, struct arena *arena,
 			   struct filter_arguments *filter)
 {
 	struct string_list *names = own_vport_names(scope, arena);
 
-	if (!filter->vport && fits_request(names))
+	if (!filter->vport && filter_names_fit(names))
 		filter->at = names;
 }
 
@@ -246,7 +234,7 @@ static void confine_ends(const struct scope *scope, struct arena *arena,
 			*list_push(arena, &ends) = *name;
 	if (!ends.nr)
 		ends = *arguments->at;
-	if (!fits_request(&ends))
+	if (!filter_names_fit(&ends))
 		ends.nr = 0;
 	arguments->selection.ends = ends;
 	arguments->selection.sum_by = NULL;

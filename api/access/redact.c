@@ -8,6 +8,7 @@
 #include "api/ops/trace.h"
 #include "api/pins/event_records.h"
 #include "redact.h"
+#include "sorted.h"
 
 static json_t *encode_for_tenant(const struct scope *scope, const struct value_type *type,
 				 const void *value)
@@ -97,6 +98,12 @@ static void anonymise_end(const struct scope *scope, struct traffic_end *end)
 {
 	if (end->inside && !is_own_end(scope, end))
 		*end = OTHER_VPORTS;
+}
+
+/* A row can sum several rows of a host, whose order depends on other tenants' traffic. */
+static void sort_rule_names(struct flow_log_row *row)
+{
+	list_sort(&row->rules, compare_strings);
 }
 
 /* Removes the peers from the description of a verdict change: they may be other tenants' vports. */
@@ -197,6 +204,8 @@ static void rewrite_for_tenant(const struct scope *scope, const struct value_typ
 {
 	if (type == &type_traffic_end)
 		anonymise_end(scope, value);
+	else if (type == &type_flow_log_row)
+		sort_rule_names(value);
 	else if (type == &type_verdict_change)
 		shorten_change_text(arena, value);
 	else if (type == &type_policy_diff_result)

@@ -13,6 +13,8 @@
 #include "naming.h"
 #include "policy/compile/vport_bitmaps.h"
 
+#define MAX_NAMES_BYTES 16384
+
 static json_t *encode_port(const void *value)
 {
 	const struct port_or_service *port = value;
@@ -359,4 +361,13 @@ bool filter_has_event(const struct filter *filter, const struct event_record *ev
 	if (tuple->icmp_type.set)
 		key.remote_port = (uint16_t)tuple->icmp_type.value;
 	return view_flow_matches(event->head.vport, &key, direction, &filter->flow);
+}
+
+bool filter_names_fit(const struct string_list *names)
+{
+	size_t bytes = 0;
+
+	list_for_each (name, names)
+		bytes += strlen(*name) + strlen("\"\",");
+	return bytes <= MAX_NAMES_BYTES;
 }

@@ -84,4 +84,8 @@ bool filter_has_event(const struct filter *filter, const struct event_record *ev
 /* Checks the arguments before they go to other hosts. Returns as filter_read(). */
 int filter_check(const char *instance, const struct filter_arguments *arguments);
 
+/* Whether a list of vport names is short enough to be sent to other hosts as a filter. A longer one
+ * must be left out, and applied to the answers instead. */
+bool filter_names_fit(const struct string_list *names);
+
 #endif

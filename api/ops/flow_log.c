@@ -257,9 +257,7 @@ static bool is_among(const struct string_set *vports, const struct traffic_end *
 	return end->kind == END_KIND_VPORT && !end->gone && dict_has(vports, end->name);
 }
 
-/* Keeps the rows that were logged at these vports, and hides the names of all others. This precedes
- * the join, whose sums and order would reveal those names, and the verdicts there. */
-static void keep_rows_at(const struct string_list *names, struct gathered_rows *rows)
+void keep_rows_at(const struct string_list *names, struct gathered_rows *rows)
 {
 	_cleanup_dict_ struct string_set vports = {};
 	size_t kept = 0;

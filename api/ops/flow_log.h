@@ -65,6 +65,10 @@ int read_flow_log(const struct dfw_context *context, struct arena *arena,
 		  const struct flow_log_arguments *arguments, int64_t least_s,
 		  struct flow_log_result *result);
 
+/* Keeps the rows that were logged at these vports, and hides the names of all others. This must
+ * precede the join, whose sums and order would reveal those names, and the verdicts there. */
+void keep_rows_at(const struct string_list *names, struct gathered_rows *rows);
+
 /* Decodes and checks the hosts' untrusted answers to a query with this `sum_by`. A host whose
  * answer is unusable is added to the context's missing hosts. */
 struct gathered_log unpack_reports(const struct dfw_context *context, struct arena *arena,

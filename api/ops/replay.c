@@ -8,9 +8,11 @@
 #include "addr.h"
 #include "analysis.h"
 #include "api/pins/view.h"
+#include "filter.h"
 #include "flow_log.h"
 #include "hash_table.h"
 #include "naming.h"
+#include "revisions.h"
 #include "rules.h"
 #include "policy/analyse/lookup.h"
 #include "policy/language/model.h"
@@ -307,14 +309,17 @@ void note_stateless_rules(const struct dfw_context *context, struct arena *arena
 }
 
 /* Fetches the flow logs of all hosts, with a sample packet for each row. A missing log only adds a
- * warning, and does not fail the dry run. */
+ * warning, and does not fail the dry run. With `only`, the rows of other vports do not fill the
+ * hosts' answers. */
 static void gather_samples(const struct dfw_context *context, struct arena *arena,
-			   struct gathered_log *log)
+			   const struct string_list *only, struct gathered_log *log)
 {
-	const struct flow_log_request request = {.samples = true};
+	struct flow_log_request request = {.samples = true};
 	struct dfw_context own = *context;
 	int r;
 
+	if (only && filter_names_fit(only))
+		request.query.selection.ends = *only;
 	own.reply = arena_take_json(arena, json_object());
 	r = gather_flow_log(&own, arena, &request, WEEK_S, log);
 	if (r < 0)
@@ -322,11 +327,26 @@ static void gather_samples(const struct dfw_context *context, struct arena *aren
 	failure_forget();
 }
 
+/* Returns the names of the calling editor's vports, or NULL if the caller is no editor. */
+static struct string_list *editors_vports(struct arena *arena, const struct inventory *inventory)
+{
+	struct string_list *names;
+
+	if (!policy_view)
+		return NULL;
+	names = arena_new(arena, struct string_list, 1);
+	for (size_t i = 0; i < inventory->nr; i++)
+		if (policy_view->has_vport(policy_view->data, inventory->vports[i].name))
+			*list_push(arena, names) = inventory->vports[i].name;
+	return names;
+}
+
 void replay_flow_log(const struct dfw_context *context, struct arena *arena,
 		     const struct inventory *inventory, struct analysis *diff,
 		     const struct denied_rules *denied, struct past_traffic *past)
 {
 	_cleanup_naming_ struct naming naming = {.instance = context->instance};
+	const struct string_list *only = editors_vports(arena, inventory);
 	struct replay_job job = {.diff = diff};
 	struct gathered_rows blocked = {};
 	struct gathered_log log = {};
@@ -334,7 +354,7 @@ void replay_flow_log(const struct dfw_context *context, struct arena *arena,
 	uint64_t more = 0;
 
 	if (denied->unknown || denied->names.nr)
-		gather_samples(context, arena, &log);
+		gather_samples(context, arena, only, &log);
 	*past = (struct past_traffic){
 		.notes = log.coverage.notes,
 		.since = log.coverage.since,
@@ -363,6 +383,8 @@ void replay_flow_log(const struct dfw_context *context, struct arena *arena,
 		if (one->after)
 			*list_push(arena, &blocked) = *one->row;
 	}
+	if (only)
+		keep_rows_at(only, &blocked);
 	past->rows = join_flow_log(context->instance, arena, &blocked, NULL, MAX_PAST, &more);
 
 	note_stateless_rules(context, arena, diff->inputs[SIDE_BEFORE].policy, denied,

@@ -5,6 +5,7 @@
 
 #include <bpf/bpf.h>
 
+#include "sorted.h"
 #include "util.h"
 #include "view_pins.h"
 
@@ -13,12 +14,6 @@ void names_free(char **names, size_t nr)
 	for (size_t i = 0; i < nr; i++)
 		free(names[i]);
 	free(names);
-}
-
-/* Compares two pointers to strings, for qsort(). */
-static int compare_names(const void *a, const void *b)
-{
-	return strcmp(*(char *const *)a, *(char *const *)b);
 }
 
 int view_vports(const char *instance, char ***names, size_t *nr)
@@ -57,7 +52,7 @@ int view_vports(const char *instance, char ***names, size_t *nr)
 		*nr = 0;
 	}
 	if (*nr)
-		qsort(*names, *nr, sizeof(**names), compare_names);
+		qsort(*names, *nr, sizeof(**names), compare_strings);
 	return r;
 }
 

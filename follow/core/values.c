@@ -2,6 +2,7 @@
 /* Reference counts, lists of strings, and sorted lists. */
 #include <stdalign.h>
 
+#include "sorted.h"
 #include "values.h"
 
 struct counted {
@@ -140,11 +141,6 @@ void tags_add(struct arena *arena, struct string_map *tags, const char *key, con
 	*list_push(arena, tags) = (struct string_entry){key, value};
 }
 
-static int compare_keys(const void *a, const void *b)
-{
-	return strcmp(*(const char *const *)a, *(const char *const *)b);
-}
-
 size_t keyed_sort_items(void *items, size_t nr, size_t item_bytes)
 {
 	char *const bytes = items;
@@ -152,11 +148,11 @@ size_t keyed_sort_items(void *items, size_t nr, size_t item_bytes)
 
 	if (nr < 2)
 		return nr;
-	sort_stably(items, nr, item_bytes, compare_keys);
+	sort_stably(items, nr, item_bytes, compare_strings);
 	for (size_t i = 0; i < nr; i++) {
 		const char *item = bytes + i * item_bytes;
 
-		if (i + 1 == nr || compare_keys(item, item + item_bytes) != 0)
+		if (i + 1 == nr || compare_strings(item, item + item_bytes) != 0)
 			memmove(bytes + kept++ * item_bytes, item, item_bytes);
 	}
 	return kept;
@@ -166,5 +162,5 @@ void *keyed_find_item(const void *items, size_t nr, size_t item_bytes, const cha
 {
 	if (nr == 0 || !key)
 		return NULL;
-	return bsearch(&key, items, nr, item_bytes, compare_keys);
+	return bsearch(&key, items, nr, item_bytes, compare_strings);
 }

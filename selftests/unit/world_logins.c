@@ -400,7 +400,10 @@ static void test_editor(void)
 	TEST("an editor's diff has each direction and vport that changes, and names no foreign "
 	     "peer")
 	{
-		CHECK(handshake(&(struct conversation){.vm = 2, .peer = 3, .vm_port = 1}));
+		CHECK(does("vport add vm4 --mac 02:00:00:00:77:04 --ip 10.77.0.4"));
+		for (int peer = 3; peer <= 4; peer++)
+			CHECK(handshake(
+				&(struct conversation){.vm = 2, .peer = peer, .vm_port = 1}));
 		poll(NULL, 0, 2000);
 		CHECK(does("vport set vm1 --tag -off"));
 		CHECK(answers("policy-diff",
@@ -409,7 +412,10 @@ static void test_editor(void)
 			      "s: allow service tcp 6 applied-to vport vm2 }'}]}}",
 			      "{'status':0}"));
 		CHECK(has_words(printed, "vm1*vm2*vm1*vm2") && !strstr(printed, "vm3"));
-		CHECK(or_show(strstr(printed, "other vports"), "the recorded connection"));
+		CHECK(or_show(strstr(printed, "other vports"), "the recorded connections"));
+		CHECK(or_show(!has_words(printed, "other vports*other vports"),
+			      "one row for both"));
+		CHECK(does("vport del vm4"));
 	}
 	TEST("an editor can neither add a default, nor remove the own tier")
 	{
