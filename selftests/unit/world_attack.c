@@ -914,7 +914,7 @@ static void observe_as_owner(void)
 	probe_peers();
 	if (acting->is_hostile)
 		return;
-	poll(NULL, 0, 1000);
+	poll(NULL, 0, 2000); /* a sleepy dfwd reads its events only once a second */
 	for (size_t i = 0; i < ARRAY_SIZE(commands); i++) {
 		json_t *records;
 
