@@ -348,6 +348,9 @@ int uplink_find(const struct hooks *hooks, struct uplink *uplink)
 	if (r < 0)
 		return fail_errno(r, "uplink %s: cannot read which programs are attached",
 				  uplink->name);
+	/* After a boot the list is empty, and an uplink without a device is never attached. */
+	if (!known.name[0])
+		return uplink_publish(hooks->object, uplink);
 	if (!uplink->ifindex)
 		return 0;
 	uplink->cause = known.cause < DFW_UPLINK_CAUSE_COUNT ? known.cause : 0;
