@@ -246,6 +246,18 @@ int faccessat(int folder, const char *path, int mode, int flags)
 	return NEXT(faccessat)(folder, kernel_path(path, buffer), mode, flags);
 }
 
+/* The redirected folders have no symbolic links, so a path in them is its own real path. */
+char *realpath(const char *path, char *resolved)
+{
+	char buffer[PATH_MAX];
+
+	if (kernel_path(path, buffer) == path)
+		return NEXT(realpath)(path, resolved);
+	if (access(path, F_OK) < 0)
+		return NULL;
+	return resolved ? strcpy(resolved, path) : strdup(path);
+}
+
 #define TELLS_BPFFS(name)                                                     \
 	int name(const char *path, struct name *to)                           \
 	{                                                                     \
@@ -293,6 +305,51 @@ int rename(const char *from, const char *to)
 	    a.st_ino == b.st_ino)
 		return NEXT(unlink)(from);
 	return NEXT(rename)(from, to);
+}
+
+int renameat2(int from_folder, const char *from, int to_folder, const char *to, unsigned int flags)
+{
+	char old[PATH_MAX], new[PATH_MAX];
+
+	count_call();
+	return NEXT(renameat2)(from_folder, kernel_path(from, old), to_folder, kernel_path(to, new),
+			       flags);
+}
+
+int link(const char *from, const char *to)
+{
+	char old[PATH_MAX], new[PATH_MAX];
+
+	count_call();
+	return NEXT(link)(kernel_path(from, old), kernel_path(to, new));
+}
+
+/* Copies the name that replaced the final XXXXXX of `made` into the caller's template. */
+static void fill_template(char *template, const char *made)
+{
+	const size_t length = strlen("XXXXXX");
+
+	memmove(strchr(template, '\0') - length, strchr(made, '\0') - length, length);
+}
+
+char *mkdtemp(char *template)
+{
+	char buffer[PATH_MAX], *path = (char *)kernel_path(template, buffer);
+
+	if (!NEXT(mkdtemp)(path))
+		return NULL;
+	fill_template(template, path);
+	return template;
+}
+
+int mkostemp(char *template, int flags)
+{
+	char buffer[PATH_MAX], *path = (char *)kernel_path(template, buffer);
+	const int fd = NEXT(mkostemp)(path, flags);
+
+	if (fd >= 0)
+		fill_template(template, path);
+	return fd;
 }
 
 int unlinkat(int folder, const char *path, int flags)

@@ -13,6 +13,8 @@
 #include "calls.h"
 #include "kernel.h"
 
+#define MAX_ARGUMENTS 32
+
 static const char *table_path(char *path)
 {
 	snprintf(path, PATH_MAX, "%s/nft", getenv(KERNEL_FOLDER));
@@ -69,17 +71,24 @@ static int run(const char *script)
 	return 0;
 }
 
+/* Other tools, such as tar, are the real ones. They get the redirected paths as arguments. */
 int posix_spawnp(pid_t *pid, const char *file, const posix_spawn_file_actions_t *actions,
 		 const posix_spawnattr_t *attributes, char *const arguments[],
 		 char *const environment[])
 {
 	const bool nft = strcmp(file, "nft") == 0;
+	char *words[MAX_ARGUMENTS + 1] = {}, paths[MAX_ARGUMENTS][PATH_MAX];
 
 	if (nft)
 		count_call();
 	if (nft && world && run(arguments[2]) < 0)
 		return EIO;
-	return NEXT(posix_spawnp)(pid, nft && world ? "true" : file, actions, attributes, arguments,
+	for (size_t i = 0; arguments[i]; i++) {
+		if (i == MAX_ARGUMENTS)
+			return E2BIG;
+		words[i] = (char *)kernel_path(arguments[i], paths[i]);
+	}
+	return NEXT(posix_spawnp)(pid, nft && world ? "true" : file, actions, attributes, words,
 				  environment);
 }
 
