@@ -107,6 +107,9 @@ $(filter $(call unit,datapath_%),$(FAST_TESTS)): $(call obj,$(HOST)) $(B)/obj/lo
 $(call obj,$(HOST_SOURCES)): private CFLAGS += $(if $(COVERAGE),,-O1)
 
 $(call unit,kubernetes kubernetes.fast): private LDLIBS += -Wl,--wrap=calloc
+$(call unit,device_states): private LDLIBS += -Wl,--wrap=netlink_ask,--wrap=netlink_dump \
+	-Wl,--wrap=if_indextoname,--wrap=bpf_prog_query,--wrap=bpf_prog_get_fd_by_id \
+	-Wl,--wrap=bpf_obj_get_info_by_fd,--wrap=links_list,--wrap=links_index,--wrap=fopen
 $(call unit,policy_memory): private LDLIBS += -Wl,--wrap=calloc -Wl,--wrap=realloc
 
 # dfwd itself runs in a simulated kernel: selftests/kernel/kernel.h.
@@ -149,6 +152,8 @@ $(call tests,world_certificates world_history world_member world_roles world_the
 $(call tests,world_follow world_follow_setup): $(S)/world/follow.o
 $(call tests,world_follow_setup): private LDLIBS += \
 	-Wl,--wrap=getifaddrs,--wrap=freeifaddrs,--wrap=popen,--wrap=posix_spawnp
+$(call tests,world_setup): private LDLIBS += \
+	-Wl,--wrap=popen,--wrap=posix_spawnp,--wrap=readlink,--wrap=realpath
 $(call tests,world_follow_core): $(call obj,$(call sources,follow/core follow/proxmox)) \
 		$(B)/obj/import.a
 $(call tests,world_follow_containers): $(call obj,$(call sources,follow/core follow/containers)) \
