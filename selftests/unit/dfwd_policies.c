@@ -587,6 +587,25 @@ static void test_generations(void)
 		host->editor = "sed -i s/2/3/";
 		CHECK(does("policy edit") && reaches(20, 1, 3) && !reaches(20, 1, 2));
 	}
+	TEST("`policy edit` keeps its copy, and applies nothing, if the policy changed meanwhile")
+	{
+		char path[PATH_MAX], *copy;
+		_cleanup_free_ char *editor =
+			host_text("sh -c '%s -i %s rule add allow 4/tcp && sed -i s/3/5/ $0'",
+				  host_program("dfwctl", path), host->instance);
+
+		host->editor = editor;
+		CHECK(freopen("/dev/null", "r", stdin)); /* dfwctl may ask whether to edit again */
+		CHECK(dfwctl("policy edit") > 0 && reaches(20, 1, 4) && !reaches(20, 1, 5));
+		host->editor = NULL;
+		copy = strstr(printed, "/tmp/dfw-edit.");
+		if (!CHECK(or_show(copy, "policy edit")))
+			continue;
+		copy[strcspn(copy, "\n")] = '\0';
+		CHECK(unlink(copy) == 0);
+		*strrchr(copy, '/') = '\0';
+		CHECK(rmdir(copy) == 0);
+	}
 	TEST("a policy's included files are applied, too")
 	{
 		CHECK(writes("/etc/dfw/more.dfw", "b: allow in service tcp 2\n"));
