@@ -394,8 +394,13 @@ static int make_changes(struct api_write *write, const struct policy_bundle *act
 		if (write->is_list)
 			snprintf(pointer, sizeof(pointer), "/changes/%zu/object", i);
 		r = make_change(write, draft, &write->changes.items[i], pointer);
-		if (r < 0 && write->is_list)
-			fail(r, "changes[%zu]: %s", i, failure_text(r));
+		if (r < 0 && write->is_list) {
+			struct saved_failure failure = failure_save(write->arena, r);
+
+			failure.text =
+				arena_printf(write->arena, "changes[%zu]: %s", i, failure.text);
+			failure_restore(&failure);
+		}
 	}
 	return r;
 }
