@@ -66,6 +66,7 @@ $(call tests,platform_proxmox): $(B)/san/ctl.a $(call san,follow/core/files.c fo
 $(call tests,host_queries): $(call san,sync/daemon/queries.c) $(B)/san/sync.a
 $(call tests,api_isolation): $(call san,server/isolation.c)
 $(call tests,api_credentials): $(call san,server/exchange.c server/shapes.c)
+$(call tests,api_share dfwd_api): $(call san,server/share.c)
 $(call tests,commit_confirm): $(call san,loader/state/commit_confirm.c)
 $(call tests,policy_queue): $(call san,loader/serve/policy_queue.c)
 $(call tests,shared_queues): $(call san,loader/state/kept_events.c export/exported_flow.c)
@@ -97,6 +98,8 @@ HEAVY_TESTS := daemon_link db group_members history_entries import_random kubern
 	log_limit platform_proxmox policy_diff policy_edit policy_random policy_tables \
 	policy_times secure_channels suggest_fleets sync_fleet sync_pull sync_registry tcp_twin \
 	vport_changes vport_forms vport_networks
+# Sanitizers also slow down the many forks and requests of these.
+HEAVY_TESTS += api_isolation api_share dfwd_api
 HEAVY_TESTS += $(addprefix datapath_,allows fast_path fields hello helpers host protocols)
 FAST_TESTS := $(call unit,$(HEAVY_TESTS:=.fast))
 ARCHIVES += $(B)/obj/tested.a
@@ -104,6 +107,9 @@ $(B)/obj/tested.a: $(call obj,$(TESTLIB) $(SYNC_PARTS) $(CTL_PARTS) sync/daemon/
 	$(filter-out %/main.c,$(SOURCES_dfw-follow)))
 $(FAST_TESTS): $(S)/unit/%.fast: $(B)/obj/selftests/unit/%.o $(B)/libdfw.a $(B)/obj/tested.a
 $(filter $(call unit,datapath_%),$(FAST_TESTS)): $(call obj,$(HOST)) $(B)/obj/loader.a
+$(call unit,api_isolation.fast): $(call obj,server/isolation.c)
+$(call unit,api_share.fast dfwd_api.fast): $(call obj,server/share.c)
+$(call unit,dfwd_api.fast): $(call obj,$(KERNEL)) | $(S)/kernel.so $(addprefix $(B)/,$(PROGRAMS))
 $(call obj,$(HOST_SOURCES)): private CFLAGS += $(if $(COVERAGE),,-O1)
 
 $(call unit,kubernetes kubernetes.fast): private LDLIBS += -Wl,--wrap=calloc
@@ -281,7 +287,7 @@ bench-tools: $(BENCH_TOOLS)
 ##@ Test
 .PHONY: test check check-long kernels unit-tests conformance sim fuzz lint
 # `make test` runs every unit test but these. None needs a package beyond those of the build.
-ROOT_TESTS := api_isolation bpf_% ctl_client view_pins
+ROOT_TESTS := bpf_% ctl_client view_pins
 SLOW_TESTS := datapath_soak datapath_table dfwd_hosts dfwd_judge dfwd_moves \
 	dfwd_rule_stats host_queries policy_classbench seed_replay world_attack \
 	world_certificates world_fleet world_growth world_history world_lockout world_member \

@@ -696,6 +696,11 @@ long syscall(long number, ...)
 		return have_all_capabilities((void *)a[1]);
 	if (number == SYS_capset && world)
 		return 0;
+	/* Landlock would close the folder of this kernel's own state. */
+	if (number == SYS_landlock_create_ruleset && world) {
+		errno = ENOSYS;
+		return -1;
+	}
 	if (number == SYS_bpf && changes((int)a[0]))
 		count_call();
 	if (number != SYS_bpf || !world)

@@ -95,6 +95,8 @@ static struct nlmsghdr *put_link(char *buffer, const struct device *device, uint
 		mnl_attr_put_u32(message, IFLA_MASTER, device->bridge);
 	if (device->pid)
 		mnl_attr_put_u32(message, IFLA_LINK_NETNSID, device->pid);
+	if (device->peer)
+		mnl_attr_put_u32(message, IFLA_LINK, device->peer);
 	kind = mnl_attr_nest_start(message, IFLA_LINKINFO);
 	mnl_attr_put_strz(message, IFLA_INFO_KIND, device->kind);
 	if (device->bridge)

@@ -238,6 +238,18 @@ PATH_CALL(int, lstat, AND(struct stat *to), to)
 PATH_CALL(int, stat64, AND(struct stat64 *to), to) /* for SQLite */
 PATH_CALL(int, lstat64, AND(struct stat64 *to), to)
 PATH_CALL(int, nftw, AND(__nftw_func_t each, int fds, int flags), each, fds, flags)
+PATH_CALL(int, mknod, AND(mode_t mode, dev_t device), mode, device)
+
+/* dfw-api enters /run, and makes a mount point for each of its folders that it needs. */
+int chdir(const char *path)
+{
+	char buffer[PATH_MAX];
+
+	if (!world || strcmp(path, "/run/") != 0)
+		return NEXT(chdir)(path);
+	snprintf(buffer, sizeof(buffer), "%s%s", getenv(KERNEL_FOLDER), path);
+	return NEXT(chdir)(buffer);
+}
 
 int faccessat(int folder, const char *path, int mode, int flags)
 {

@@ -1,7 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Every user is root in the simulated kernel. Calls that drop privileges succeed, and are noted. */
+/* Every user is root in the simulated kernel. Calls that drop privileges succeed, and are noted.
+ * There is one namespace of each kind: calls that enter another, and mounts, change nothing. */
 #include <grp.h>
+#include <sched.h>
 #include <stdarg.h>
+#include <sys/mount.h>
 #include <sys/prctl.h>
 #include <unistd.h>
 
@@ -50,6 +53,22 @@ int fchown(int fd, uid_t user, gid_t group)
 int fchownat(int folder, const char *path, uid_t user, gid_t group, int flags)
 {
 	return world ? 0 : NEXT(fchownat)(folder, path, user, group, flags);
+}
+
+int unshare(int flags)
+{
+	return world ? 0 : NEXT(unshare)(flags);
+}
+
+int setns(int fd, int kind)
+{
+	return world ? 0 : NEXT(setns)(fd, kind);
+}
+
+int mount(const char *source, const char *target, const char *type, unsigned long flags,
+	  const void *options)
+{
+	return world ? 0 : NEXT(mount)(source, target, type, flags, options);
 }
 
 int prctl(int option, ...)

@@ -4,31 +4,16 @@
 #include <signal.h>
 #include <sys/socket.h>
 
-#include <gnutls/gnutls.h>
-#include <gnutls/x509.h>
-
-#include "check.h"
+#include "self_signed.h"
 #include "server/exchange.h"
 
-#define DAY 86400
-
-static gnutls_x509_privkey_t key;
 static json_t *taken; /* the credentials of the last request, and its "condition" */
 
-/* Returns a self-signed certificate that is valid between these days, counted from now. */
-static gnutls_x509_crt_t certificate_for(time_t first_day, time_t last_day)
+static const char *certificate_for(time_t first_day, time_t last_day)
 {
-	gnutls_x509_crt_t certificate;
+	static char pem[PEM_LEN];
 
-	gnutls_x509_crt_init(&certificate);
-	gnutls_x509_crt_set_version(certificate, 3);
-	gnutls_x509_crt_set_serial(certificate, "\1", 1);
-	gnutls_x509_crt_set_dn(certificate, "CN=test", NULL);
-	gnutls_x509_crt_set_key(certificate, key);
-	gnutls_x509_crt_set_activation_time(certificate, time(NULL) + first_day * DAY);
-	gnutls_x509_crt_set_expiration_time(certificate, time(NULL) + last_day * DAY);
-	CHECK(gnutls_x509_crt_sign2(certificate, certificate, key, GNUTLS_DIG_SHA256, 0) == 0);
-	return certificate;
+	return self_signed(pem, (struct in_addr){}, first_day, last_day);
 }
 
 static void take_request(struct http_exchange *http)
@@ -49,10 +34,10 @@ static void *serve(void *fd)
 	return NULL;
 }
 
-/* Sends a request, and sets `taken`. Frees the client's certificate, which may be NULL. */
-static void request(gnutls_x509_crt_t certificate, const char *headers)
+/* Sends a request, and sets `taken`. The client's certificate may be NULL. */
+static void request(const char *certificate, const char *headers)
 {
-	gnutls_certificate_credentials_t credentials;
+	gnutls_certificate_credentials_t credentials = client_credentials(certificate);
 	gnutls_session_t session;
 	pthread_t server;
 	char text[512];
@@ -62,9 +47,6 @@ static void request(gnutls_x509_crt_t certificate, const char *headers)
 	if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends) < 0 ||
 	    pthread_create(&server, NULL, serve, &ends[1]) != 0)
 		exit(EXIT_FAILURE);
-	gnutls_certificate_allocate_credentials(&credentials);
-	if (certificate)
-		CHECK(gnutls_certificate_set_x509_key(credentials, &certificate, 1, key) == 0);
 	gnutls_init(&session, GNUTLS_CLIENT);
 	gnutls_set_default_priority(session);
 	gnutls_credentials_set(session, GNUTLS_CRD_CERTIFICATE, credentials);
@@ -78,7 +60,6 @@ static void request(gnutls_x509_crt_t certificate, const char *headers)
 	CHECK(taken != NULL);
 	gnutls_deinit(session);
 	gnutls_certificate_free_credentials(credentials);
-	gnutls_x509_crt_deinit(certificate);
 }
 
 static void test_requests(void)
@@ -121,20 +102,8 @@ static void test_requests(void)
 
 int main(void)
 {
-	static char certificate_text[2048], key_text[2048];
-	gnutls_x509_crt_t own;
-
 	signal(SIGPIPE, SIG_IGN);
-	gnutls_x509_privkey_init(&key);
-	gnutls_x509_privkey_generate(key, GNUTLS_PK_ECDSA,
-				     GNUTLS_CURVE_TO_BITS(GNUTLS_ECC_CURVE_SECP256R1), 0);
-	gnutls_x509_privkey_export(key, GNUTLS_X509_FMT_PEM, key_text, &(size_t){sizeof(key_text)});
-	own = certificate_for(-1, 1);
-	gnutls_x509_crt_export(own, GNUTLS_X509_FMT_PEM, certificate_text,
-			       &(size_t){sizeof(certificate_text)});
-	gnutls_x509_crt_deinit(own);
-	site.certificate = certificate_text;
-	site.key = key_text;
+	site.certificate = site.key = certificate_for(-1, 1);
 	if (CHECK(http_prepare(&site) == 0))
 		test_requests();
 	return check_done();

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* A root process of dfw-api cannot reach the CA's key. Each attempt succeeds before the isolation,
- * and must fail after it. The test has mounts of its own, and needs root. */
+ * and must fail after it. The test has mounts of its own. It needs root, or a user namespace. */
 #include <fcntl.h>
 #include <sched.h>
 #include <sys/mount.h>
@@ -79,12 +79,32 @@ static const char *new_file(const char *path)
 	return path;
 }
 
+static bool write_setting(const char *path, const char *format, unsigned int id)
+{
+	_cleanup_close_ int fd = open(path, O_WRONLY | O_CLOEXEC);
+
+	return fd >= 0 && dprintf(fd, format, id) > 0;
+}
+
+static bool become_root(void)
+{
+	const uid_t user = geteuid();
+	const gid_t group = getegid();
+
+	if (user == 0)
+		return true;
+	return unshare(CLONE_NEWUSER) == 0 && write_setting("/proc/self/uid_map", "0 %u 1", user) &&
+	       write_setting("/proc/self/setgroups", "deny", 0) &&
+	       write_setting("/proc/self/gid_map", "0 %u 1", group);
+}
+
 int main(void)
 {
-	if (unshare(CLONE_NEWNS) < 0 || mount(NULL, "/", NULL, MS_PRIVATE | MS_REC, NULL) < 0 ||
+	if (!become_root() || unshare(CLONE_NEWNS) < 0 ||
+	    mount(NULL, "/", NULL, MS_PRIVATE | MS_REC, NULL) < 0 ||
 	    mount("var", "/var", "tmpfs", 0, NULL) < 0 ||
 	    mount("run", "/run", "tmpfs", 0, NULL) < 0) {
-		puts("ok - the isolation of dfw-api # SKIP needs root");
+		puts("ok - the isolation of dfw-api # SKIP needs root or a user namespace");
 		return 0;
 	}
 	outer_mounts = open("/proc/self/ns/mnt", O_RDONLY | O_CLOEXEC);

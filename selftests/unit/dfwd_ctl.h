@@ -41,14 +41,19 @@ static inline pid_t spawn_words(const char *program, const char *words, const ch
 	return host_spawn(program, file, arguments);
 }
 
-/* Returns the exit status, or -1 after a signal. */
-static inline int dfwctl(const char *command)
+/* Waits for a program that prints to PRINTED_FILE. Returns its status, or -1 after a signal. */
+static inline int await_printed(pid_t program)
 {
 	int status = -1;
 
-	waitpid(spawn_words("dfwctl", command, PRINTED_FILE), &status, 0);
+	waitpid(program, &status, 0);
 	read_printed(PRINTED_FILE);
 	return WIFEXITED(status) ? WEXITSTATUS(status) : -1;
+}
+
+static inline int dfwctl(const char *command)
+{
+	return await_printed(spawn_words("dfwctl", command, PRINTED_FILE));
 }
 
 /* ---- Output ---------------------------------------------------------------------------------- */

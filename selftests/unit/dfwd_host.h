@@ -279,6 +279,26 @@ static inline bool host_is_ready(void)
 
 /* ---- dfwd ------------------------------------------------------------------------------------ */
 
+/* Starts a program that reads the file `input`, unless that is NULL, and appends to `output`. */
+static inline pid_t spawn_program(const char *program, char *const *arguments,
+				  char *const *environment, const char *input, const char *output)
+{
+	posix_spawn_file_actions_t files;
+	char path[PATH_MAX];
+	pid_t pid;
+
+	posix_spawn_file_actions_init(&files);
+	if (input)
+		posix_spawn_file_actions_addopen(&files, 0, kernel_path(input, path), O_RDONLY, 0);
+	posix_spawn_file_actions_addopen(&files, 1, kernel_path(output, path),
+					 O_WRONLY | O_CREAT | O_APPEND, 0600);
+	posix_spawn_file_actions_adddup2(&files, 1, 2);
+	if (posix_spawn(&pid, program, &files, NULL, arguments, environment) != 0)
+		host_fail(program);
+	posix_spawn_file_actions_destroy(&files);
+	return pid;
+}
+
 /* Runs one of dfw's programs in the host's kernel. `arguments` ends with NULL. */
 static inline pid_t host_spawn(const char *name, const char *output, char *const *arguments)
 {
@@ -297,8 +317,6 @@ static inline pid_t host_spawn(const char *name, const char *output, char *const
 			       is_dfwd ? counter : (char[]){"LANG=C"},
 			       host->real ? NULL : kernel,
 			       NULL};
-	posix_spawn_file_actions_t files;
-	pid_t pid;
 
 	if (build)
 		snprintf(program, sizeof(program), "%s/%s", build, name);
@@ -306,14 +324,7 @@ static inline pid_t host_spawn(const char *name, const char *output, char *const
 		host_program(name, program);
 	if (!found)
 		host_fail(path);
-	posix_spawn_file_actions_init(&files);
-	posix_spawn_file_actions_addopen(&files, 1, kernel_path(output, path),
-					 O_WRONLY | O_CREAT | O_APPEND, 0600);
-	posix_spawn_file_actions_adddup2(&files, 1, 2);
-	if (posix_spawn(&pid, program, &files, NULL, arguments, environment) != 0)
-		host_fail(program);
-	posix_spawn_file_actions_destroy(&files);
-	return pid;
+	return spawn_program(program, arguments, environment, NULL, output);
 }
 
 static inline void dfwd_spawn(void)
