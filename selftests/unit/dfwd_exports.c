@@ -1,32 +1,15 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Checks each exporter of the real dfw-export, and `dfwctl watch`, on known packets. */
-#include <arpa/inet.h>
-
 #include "dfwd_ctl.h"
+#include "loopback.h"
 
 #define LOG_FILE "/etc/dfw/export.log"
 
 static pid_t exporter;
-static struct sockaddr_in place; /* where the exporter listens, or where it sends to */
-
-/* Returns a socket at a loopback address that no other test uses, and sets `place`. */
-static int bind_place(int type)
-{
-	const int fd = socket(AF_INET, type | SOCK_CLOEXEC, 0);
-	socklen_t bytes = sizeof(place);
-
-	place = (struct sockaddr_in){.sin_family = AF_INET,
-				     .sin_addr = {htonl(127U << 24 | (uint32_t)getpid())}};
-	if (bind(fd, (struct sockaddr *)&place, bytes) < 0 ||
-	    getsockname(fd, (struct sockaddr *)&place, &bytes) < 0)
-		host_fail("cannot bind to a loopback address");
-	return fd;
-}
 
 static void export_start(const char *name)
 {
-	_cleanup_free_ char *words =
-		host_text("%s %s:%u", name, inet_ntoa(place.sin_addr), ntohs(place.sin_port));
+	_cleanup_free_ char *words = host_text("%s %s", name, place_text());
 
 	exporter = spawn_words("dfw-export", words, LOG_FILE);
 }
@@ -69,6 +52,14 @@ static bool soon_serves(const char *request, const char *wanted)
 	return or_show(false, request);
 }
 
+/* Returns the value of the first sample in `printed` that begins like this, or -1. */
+static long value_after(const char *beginning)
+{
+	const char *sample = strstr(printed, beginning);
+
+	return sample ? strtol(strchr(sample, '}') + 1, NULL, 10) : -1;
+}
+
 static void test_metrics(void)
 {
 	close(bind_place(SOCK_STREAM));
@@ -85,11 +76,32 @@ static void test_metrics(void)
 			"passed_bytes_total{vport=\"vm1\",direction=\"out\"} 40 ",
 			("dropped_packets_total{vport=\"vm2\",direction=\"in\",reason="
 			 "\"default\"} 1 "),
+			"passed_packets_total{vport=\"vm1\",direction=\"out\"} 1 ",
+			"passed_bytes_total{vport=\"vm1\",direction=\"in\"} 80 ",
+			"dfw_vport_attached{vport=\"vm1\"} 1 ",
+			"dfw_vport_monitoring{vport=\"vm1\"} 0 ",
+			"dfw_vport_open{vport=\"vm1\"} 0 ",
+			"dfw_vport_flows_limit{vport=\"vm1\"} 65536 ",
+			"dfw_vport_flows_unreported_total{vport=\"vm1\"} 0 ",
+			"dfw_events_lost_total 0 ",
+			"dfw_flow_log_losses_total{reason=\"full\"} 0 ",
+			"dfw_sandbox_failures_total{reason=\"crash\"} 0 ",
+			"dfw_problems{problem=\"unguarded\",severity=\"warning\"} 2 ",
+			"dfw_problems{problem=\"dfwd-down\",severity=\"error\"} 0 ",
+			"dfw_unguarded_devices 2 ",
+			"dfw_vport_attached{vport=\"idle\"} 0 ",
+			"dfw_vport_enforced{vport=\"idle\"} 0 ",
+			"# TYPE dfw_vport_flows gauge ",
+			"# TYPE dfw_vport_dropped_packets_total counter ",
 		};
 
 		CHECK(soon_serves("GET /metrics", " 200 "));
 		for (size_t i = 0; i < ARRAY_SIZE(lines); i++)
 			CHECK(or_show(has_words(printed, lines[i]), lines[i]));
+		CHECK(value_after("dfw_rule_packets_total{vport=\"vm1\",direction=\"in\","
+				  "rule=\"default/www\"") == 3);
+		CHECK(value_after("dfw_rule_flows_total{vport=\"vm1\"") == 1);
+		CHECK(value_after("dfw_rule_flows_total{vport=\"vm2\"") == -1);
 		CHECK(serves("GET /other", " 404 ") && serves("POST /metrics", " 405 "));
 	}
 	TEST("the process on the network gives up root's user and group")
@@ -348,6 +360,28 @@ static void test_vlan(void)
 	}
 }
 
+static void test_without_dfwd(void)
+{
+	TEST("the metrics tell that dfwd has ended, and that the kernel still enforces")
+	{
+		CHECK(applies("tier shop applied-to vport vm1 { web: allow in service tcp 80 }\n"
+			      "profile small { }\n"));
+		dfwd_end(SIGTERM);
+		close(bind_place(SOCK_STREAM));
+		export_start("metrics");
+		CHECK(soon_serves("GET /metrics", "dfw_daemon_running 0 "));
+		CHECK(value_after("dfw_problems{problem=\"dfwd-down\"") == 1);
+		CHECK(value_after("dfw_vport_enforced{vport=\"vm1\"") == 1);
+		CHECK(!strstr(printed, "dfw_unguarded_devices"));
+		export_end();
+	}
+	TEST("they tell a tenant's use and share of a limit")
+	{
+		CHECK(value_after("dfw_quota_used{tier=\"shop\",limit=\"rules\"") == 1);
+		CHECK(value_after("dfw_quota_share{tier=\"shop\",limit=\"rules\"") == 16384);
+	}
+}
+
 int main(void)
 {
 	host_begin();
@@ -359,6 +393,7 @@ int main(void)
 					       "profile small { max-half-open 1\n"
 					       "timeout udp-new 2s, timeout udp-replied 2s }\n"));
 		CHECK(adds_vport(1, "") && adds_vport(2, ""));
+		CHECK(host_asks("vport-add", json_pack("{s:s,s:s}", "name", "idle", "dev", "no")));
 		CHECK(handshake(&(struct conversation){.vm = 1, .vm_port = 80}));
 		CHECK(!reaches(20, 2, 23));
 	}
@@ -367,5 +402,6 @@ int main(void)
 	test_queries();
 	test_marks();
 	test_vlan();
+	test_without_dfwd();
 	return host_end();
 }

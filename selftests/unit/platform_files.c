@@ -2,6 +2,9 @@
 /* A platform's file that an editor is writing keeps its old text, and a broker hands out only the
  * files of its patterns. */
 #include <fcntl.h>
+#include <poll.h>
+#include <sys/socket.h>
+#include <sys/un.h>
 #include <unistd.h>
 
 #include "broker.h"
@@ -40,14 +43,27 @@ static int open_below(const char *name)
 	return broker_open(whole, 0);
 }
 
+static int listen_at(const char *name)
+{
+	struct sockaddr_un address = {.sun_family = AF_UNIX};
+	_cleanup_close_ int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
+
+	snprintf(address.sun_path, sizeof(address.sun_path), "%s", name);
+	if (bind(fd, (struct sockaddr *)&address, sizeof(address)) < 0 || listen(fd, 1) < 0)
+		return -1;
+	return TAKE_FD(fd);
+}
+
 static void test_broker(void)
 {
-	char in_subfolders[64];
+	char in_subfolders[64], socket_path[64], other_path[64];
 
+	snprintf(socket_path, sizeof(socket_path), "%s/api.sock", folder);
+	snprintf(other_path, sizeof(other_path), "%s/other.sock", folder);
 	snprintf(in_subfolders, sizeof(in_subfolders), "%s/*/*.fw", folder);
 	TEST("a broker reads the files of its patterns")
 	{
-		const char *const patterns[] = {path, in_subfolders, folder, NULL};
+		const char *const patterns[] = {path, in_subfolders, folder, socket_path, NULL};
 
 		CHECK(broker_start(patterns, keep_privileges) == 0);
 		CHECK(file_replace(path, "through", 7) == 0);
@@ -65,6 +81,18 @@ static void test_broker(void)
 		CHECK(broker_open(folder, 0) == -EINVAL);
 		CHECK(platform_files_scan(&files, (const char *[]){"/*", NULL}) == -EACCES);
 	}
+	TEST("it connects to the sockets of its patterns, and to no others")
+	{
+		_cleanup_close_ int listed = listen_at(socket_path), other = listen_at(other_path);
+		_cleanup_close_ int client = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
+
+		CHECK(listed >= 0 && other >= 0);
+		CHECK(broker_connect(client, other_path) == -EACCES);
+		CHECK(broker_connect(client, socket_path) == 0);
+		CHECK(poll(&(struct pollfd){listed, POLLIN, 0}, 1, 0) == 1);
+	}
+	unlink(socket_path);
+	unlink(other_path);
 	unlink(path);
 }
 
