@@ -372,19 +372,18 @@ int ioctl(int fd, unsigned long request, ...)
 	return -1;
 }
 
-bool kernel_polls_changes;
-
 /* epoll cannot watch the file behind a ring. So dfwd reads its events at its next tick, and
- * dfwsyncd reads its changes only in a move, unless a test sets kernel_polls_changes. */
+ * dfwsyncd reads its changes only in a move, unless its environment has POLLS_CHANGES=1. */
 int epoll_ctl(int epoll, int op, int fd, struct epoll_event *event)
 {
 	static PER_PROCESS int always_readable = -1;
 	const bool by_libbpf = event && event->data.fd != fd;
+	const char *polls = getenv(POLLS_CHANGES);
 	struct stat stat;
 
 	if (!world || fstat(fd, &stat) < 0 || !S_ISREG(stat.st_mode))
 		return NEXT(epoll_ctl)(epoll, op, fd, event);
-	if (by_libbpf || !kernel_polls_changes)
+	if (by_libbpf || !polls || strcmp(polls, "1") != 0)
 		return 0;
 	if (always_readable < 0)
 		always_readable = eventfd(1, EFD_CLOEXEC);

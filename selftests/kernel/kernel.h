@@ -32,6 +32,7 @@
 
 #define KERNEL_FOLDER "DFW_KERNEL"
 #define DIE_AT	      "DIE_AT"
+#define POLLS_CHANGES "POLLS_CHANGES" /* 1: dfwsyncd reads its ring of changes every 10 ms */
 
 #define PAGE	     4096UL
 #define MAX_KERNELS  8 /* that a test may make */
@@ -170,9 +171,6 @@ size_t map_value_stride(const struct object *map);
 uint32_t map_next(struct handle *map, uint32_t slot, void **key, void **value);
 /* The slot of a key, or 0. */
 uint32_t map_slot(struct handle *map, const void *key);
-
-/* A world test sets this to let each dfwsyncd read its ring of changes every 10 ms. */
-extern bool kernel_polls_changes;
 
 void *ring_reserve(struct handle *map, uint64_t bytes);
 void ring_submit(void *record);

@@ -299,6 +299,9 @@ static inline pid_t spawn_program(const char *program, char *const *arguments,
 	return pid;
 }
 
+/* While this is set, a dfwsyncd that starts reads its ring of changes also outside of moves. */
+static bool kernel_polls_changes;
+
 /* Runs one of dfw's programs in the host's kernel. `arguments` ends with NULL. */
 static inline pid_t host_spawn(const char *name, const char *output, char *const *arguments)
 {
@@ -310,9 +313,11 @@ static inline pid_t host_spawn(const char *name, const char *output, char *const
 			    *kernel = host_text(KERNEL_FOLDER "=%s", host->folder),
 			    *counter = host_text(DIE_AT "=%s", host->counter);
 	_cleanup_free_ char *editor = host_text("VISUAL=%s", host->editor ? host->editor : "false");
+	_cleanup_free_ char *polls = host_text(POLLS_CHANGES "=%d", kernel_polls_changes);
 	/* Only dfwd gets the counter that kills. */
 	char *environment[] = {preload,
 			       editor,
+			       polls,
 			       (char[]){"PATH=/usr/sbin:/usr/bin:/sbin:/bin"},
 			       is_dfwd ? counter : (char[]){"LANG=C"},
 			       host->real ? NULL : kernel,
