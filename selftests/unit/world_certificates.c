@@ -121,6 +121,44 @@ static void test_expiry(void)
 	}
 }
 
+/* Returns the inode of a file in this host's cluster folder. It changes when the file is saved. */
+static ino_t inode_of(const char *name)
+{
+	_cleanup_free_ char *path = host_text("/var/lib/dfw/t/cluster/%s", name);
+	struct stat file = {};
+
+	CHECK(stat(path, &file) == 0);
+	return file.st_ino;
+}
+
+static void test_failing_disk(void)
+{
+	TEST("a certificate and a trust bundle that met a failing disk are saved later")
+	{
+		ino_t certificate, trust_bundle;
+
+		on(1);
+		certificate = inode_of("host.cert");
+		trust_bundle = inode_of("trust-bundle");
+		world->disk_stuck = true;
+		on(0);
+		CHECK(does("cluster renew h1"));
+		poll(NULL, 0, 5000);
+		CHECK(does("cluster revoke h1 --old"));
+		poll(NULL, 0, 5000);
+		on(1);
+		CHECK(inode_of("host.cert") == certificate);
+		CHECK(inode_of("trust-bundle") == trust_bundle);
+		world->disk_stuck = false;
+		poll(NULL, 0, 3000);
+		CHECK(inode_of("host.cert") != certificate);
+		CHECK(inode_of("trust-bundle") != trust_bundle);
+		syncd_falls(1);
+		syncd_rises(1);
+		CHECK(until(sees_all));
+	}
+}
+
 static void test_restored(void)
 {
 	TEST("a CA that may be old signs no revocation until it has met another host")
@@ -191,6 +229,7 @@ int main(void)
 	world_is_sleepy = check_quickly();
 	cluster_begin();
 	test_expiry();
+	test_failing_disk();
 	test_restored();
 	test_recorded();
 	test_refused_rotation();

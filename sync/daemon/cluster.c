@@ -71,31 +71,52 @@ static void sign_anew(struct syncd *d)
 		log_errno(r, "cannot sign this host's messages with the new key");
 }
 
+/* Saves the trust bundle and the certificate that other hosts have sent, unless they are saved.
+ * Returns 0 or a negative errno; follow_identity() then tries again. */
+static int save_identity(struct cluster *cluster)
+{
+	const struct identity *identity = cluster->identity;
+	int r = 0;
+
+	if (cluster->unsaved_certificate) {
+		r = identity_keep_certificate(cluster->dir, &identity->certificate);
+		cluster->unsaved_certificate = r < 0;
+	}
+	if (r == 0 && cluster->unsaved_trust_bundle) {
+		r = identity_keep_trust_bundle(cluster->dir, &identity->trust_bundle);
+		cluster->unsaved_trust_bundle = r < 0;
+	}
+	cluster->identity_stamp = identity_stamp(cluster->dir);
+	return r;
+}
+
 static void on_trust_bundle(void *data, const struct trust_bundle *trust_bundle)
 {
 	struct syncd *d = data;
-	int r = identity_keep_trust_bundle(d->cluster.dir, trust_bundle);
+	int r;
 
-	if (r < 0)
-		log_errno(r, "cannot keep the cluster's new trust bundle");
 	d->cluster.identity->trust_bundle = *trust_bundle;
+	d->cluster.unsaved_trust_bundle = true;
+	r = save_identity(&d->cluster);
+	if (r < 0)
+		log_errno(r, "cannot save the cluster's new trust bundle yet");
 	log_notice("trust bundle %llu holds", (unsigned long long)trust_bundle->version);
 	/* The vports of newly revoked hosts must leave their groups. */
 	remote_hosts_changed(d);
-	d->cluster.identity_stamp = identity_stamp(d->cluster.dir);
 }
 
 static void on_renewed(void *data, const struct certificate *certificate)
 {
 	struct syncd *d = data;
-	int r = identity_keep_certificate(d->cluster.dir, certificate);
+	int r;
 
-	if (r < 0)
-		log_errno(r, "cannot keep the new certificate of this host");
 	d->cluster.identity->certificate = *certificate;
+	d->cluster.unsaved_certificate = true;
+	r = save_identity(&d->cluster);
+	if (r < 0)
+		log_errno(r, "cannot save the new certificate of this host yet");
 	log_notice("this host has certificate %llu", (unsigned long long)certificate->serial);
 	sign_anew(d);
-	d->cluster.identity_stamp = identity_stamp(d->cluster.dir);
 }
 
 static void on_clone(void *data, uint32_t host, const char *address)
@@ -350,6 +371,11 @@ static void try_start(struct syncd *d)
 
 /* ---- Files that change ----------------------------------------------------------------------- */
 
+static bool has_unsaved_identity(const struct cluster *cluster)
+{
+	return cluster->unsaved_certificate || cluster->unsaved_trust_bundle;
+}
+
 static void follow_identity(struct syncd *d)
 {
 	struct cluster *cluster = &d->cluster;
@@ -357,13 +383,21 @@ static void follow_identity(struct syncd *d)
 	struct identity *own = NULL, *identity = NULL;
 	int r;
 
-	if (stamp == cluster->identity_stamp)
+	if (stamp == cluster->identity_stamp) {
+		if (has_unsaved_identity(cluster) && save_identity(cluster) == 0)
+			log_notice("the certificate and the trust bundle are saved now");
 		return;
+	}
 	cluster->identity_stamp = stamp;
 	r = load_identity(d, &own, &identity);
 	if (r == 0) {
 		r = xport_identity(cluster->xport, TAKE_PTR(identity));
 		if (r == 0) {
+			const struct trust_bundle *received = &cluster->identity->trust_bundle;
+
+			/* The trust bundle in the file is older if saving has failed. */
+			if (trust_bundle_follows(&own->trust_bundle, received) == 0)
+				own->trust_bundle = *received;
 			identity_free(cluster->identity);
 			cluster->identity = TAKE_PTR(own);
 			hand_out_renewals(d);
