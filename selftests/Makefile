@@ -103,6 +103,9 @@ HEAVY_TESTS := daemon_link db group_members history_entries import_random kubern
 HEAVY_TESTS += api_isolation api_share dfwd_api
 HEAVY_TESTS += $(addprefix datapath_,allows fast_path fields hello helpers host protocols)
 FAST_TESTS := $(call unit,$(HEAVY_TESTS:=.fast))
+# These spend their time on starting dfwctl and on real timers. Their NAME.fast is a world test.
+SPAWNING_TESTS := $(addprefix dfwd_,adds commands monitor pins policies)
+FAST_WORLDS := $(call unit,$(SPAWNING_TESTS:=.fast))
 ARCHIVES += $(B)/obj/tested.a
 $(B)/obj/tested.a: $(call obj,$(TESTLIB) $(SYNC_PARTS) $(CTL_PARTS) sync/daemon/queries.c \
 	$(filter-out %/main.c,$(SOURCES_dfw-follow)))
@@ -140,10 +143,13 @@ $(WORLD_PROGRAMS) $(S)/world/follow.o: $(S)/world/%.o: selftests/world/statics.l
 	$(Q)$(LD) -r -o $@ -T $< $(filter %.o,$^) --start-group $(filter %.a,$^) --end-group
 	$(Q)$(OBJCOPY) --redefine-sym main=$*_main -G $*_main --rename-section statics=$*_statics $@
 $(call obj,$(WORLD) $(KERNEL)): CPPFLAGS += -DPER_PROCESS=_Thread_local
+$(call obj,$(SPAWNING_TESTS:%=selftests/unit/%.c)): private CPPFLAGS += -DPER_PROCESS=_Thread_local
 $(call obj,$(WORLD) $(KERNEL)): FORTIFY := -U_FORTIFY_SOURCE
-$(WORLD_TESTS): $(S)/unit/%: $(B)/obj/selftests/unit/%.o $(WORLD_PROGRAMS) \
-		$(call obj,$(WORLD) $(KERNEL)) $(B)/libdfw.a | $(S)/kernel.so $(BPF_OBJECTS)
-$(WORLD_TESTS): private LDLIBS := $(filter-out -lnanomsg,$(LDLIBS)) \
+$(WORLD_TESTS): $(S)/unit/%: $(B)/obj/selftests/unit/%.o
+$(FAST_WORLDS): $(S)/unit/%.fast: $(B)/obj/selftests/unit/%.o
+$(WORLD_TESTS) $(FAST_WORLDS): $(WORLD_PROGRAMS) $(call obj,$(WORLD) $(KERNEL)) $(B)/libdfw.a | \
+		$(S)/kernel.so $(BPF_OBJECTS)
+$(WORLD_TESTS) $(FAST_WORLDS): private LDLIBS := $(filter-out -lnanomsg,$(LDLIBS)) \
 	${shell sed -n 's/^REPLACE(\([a-z_]*\),.*/-Wl,--wrap=\1/p' $(WORLD)}
 # A test of a cluster has a copy of the daemons for each host, which saves a tenth of its time.
 WORLD_COPIES := $(foreach copy,second third,$(patsubst %,$(S)/world/$(copy)_%.o,dfwd dfwsyncd))
@@ -267,11 +273,12 @@ search-operations: export DFW_BUILD = $(B)
 $(B)/fuzz/secure_% $(S)/fuzz/secure_%: private LDLIBS += -Wl,--wrap=signature_right
 
 # A program that has an object with sanitizers is linked with them.
-LINKED += $(UNIT_TESTS) $(FAST_TESTS) $(TOOLS) $(BENCH_TOOLS) $(B)/sim $(SEARCHERS) $(REPLAYS)
+LINKED += $(UNIT_TESTS) $(FAST_TESTS) $(FAST_WORLDS)
+LINKED += $(TOOLS) $(BENCH_TOOLS) $(B)/sim $(SEARCHERS) $(REPLAYS)
 LINK_FLAGS = $(if $(filter $(B)/san/%,$^),$(SANITIZE))
 # gold links the many tests in half the time.
 ifneq ($(and $(filter cc gcc,$(CC)),$(shell command -v ld.gold)),)
-$(UNIT_TESTS) $(FAST_TESTS) $(REPLAYS): private LDFLAGS += -fuse-ld=gold
+$(UNIT_TESTS) $(FAST_TESTS) $(FAST_WORLDS) $(REPLAYS): private LDFLAGS += -fuse-ld=gold
 endif
 
 ##@ Try
@@ -294,8 +301,9 @@ SLOW_TESTS := datapath_soak datapath_table dfwd_hosts dfwd_judge dfwd_moves \
 	world_certificates world_fleet world_growth world_history world_lockout world_member \
 	world_moves world_name_moves world_networks world_overrides \
 	world_quota world_registry world_theft world_times world_watched
-QUICK_TESTS := $(filter-out $(ROOT_TESTS) $(SLOW_TESTS) $(HEAVY_TESTS),\
-	$(notdir $(UNIT_TESTS) $(FAST_TESTS)))
+TEST_NAMES := $(notdir $(UNIT_TESTS) $(FAST_TESTS) $(FAST_WORLDS))
+QUICK_TESTS := $(filter-out $(ROOT_TESTS) $(SLOW_TESTS) $(HEAVY_TESTS) $(SPAWNING_TESTS),\
+	$(TEST_NAMES))
 # dfwd_dies then kills dfwd after each request, and once in the middle of each upgrade.
 QUICK_SETTINGS := DFW_KILL_FROM=250 DFW_KILL_STEP=999 DFW_QUICK=1 DFW_STORIES=0
 # Overwriting freed memory and faulting in small pages would take a sixth of a world test's time.
@@ -307,7 +315,7 @@ ifeq ($(origin T),command line)
 # Each word of T selects the test of that name, or else all tests whose names contain it.
 containing = $(foreach name,$(notdir $(filter-out $(LONG_TESTS),$(UNIT_TESTS))),\
 	$(if $(findstring $(1),$(name)),$(name)))
-SELECTED := $(foreach word,$(T),$(or $(filter $(word),$(notdir $(UNIT_TESTS) $(FAST_TESTS))),\
+SELECTED := $(foreach word,$(T),$(or $(filter $(word),$(TEST_NAMES)),\
 	$(strip $(call containing,$(word))),$(error no unit test has "$(word)" in its name)))
 else
 SELECTED := $(QUICK_TESTS)
