@@ -298,14 +298,13 @@ bench-tools: $(BENCH_TOOLS)
 ROOT_TESTS := bpf_% ctl_client view_pins
 SLOW_TESTS := datapath_soak datapath_table dfwd_hosts dfwd_judge dfwd_moves \
 	dfwd_rule_stats host_queries policy_classbench seed_replay world_attack \
-	world_certificates world_fleet world_growth world_history world_lockout world_member \
-	world_moves world_name_moves world_networks world_overrides \
-	world_quota world_registry world_theft world_times world_watched
+	world_certificates world_fleet world_growth world_history world_member world_moves \
+	world_name_moves world_networks world_registry world_theft world_times world_watched
 TEST_NAMES := $(notdir $(UNIT_TESTS) $(FAST_TESTS) $(FAST_WORLDS))
 QUICK_TESTS := $(filter-out $(ROOT_TESTS) $(SLOW_TESTS) $(HEAVY_TESTS) $(SPAWNING_TESTS),\
 	$(TEST_NAMES))
 # dfwd_dies then kills dfwd after each request, and once in the middle of each upgrade.
-QUICK_SETTINGS := DFW_KILL_FROM=250 DFW_KILL_STEP=999 DFW_QUICK=1 DFW_STORIES=0
+QUICK_SETTINGS := DFW_KILL_FROM=250 DFW_KILL_STEP=999 DFW_QUICK=1 DFW_BRIEF=1 DFW_STORIES=0
 # Overwriting freed memory and faulting in small pages would take a sixth of a world test's time.
 QUICK_SETTINGS += MALLOC_PERTURB_=0 GLIBC_TUNABLES=glibc.malloc.hugetlb=1
 QUICK_SEEDS := 1..200

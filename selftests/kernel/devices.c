@@ -207,7 +207,7 @@ static int answer_nftables(const struct mnl_socket *mnl, const struct nlmsghdr *
 	char buffer[MESSAGE_BYTES];
 
 	/* These rules count as present, or dfwd would run nft for them each second. */
-	if (message->nfgen_family == NFPROTO_IPV4 || message->nfgen_family == NFPROTO_IPV6)
+	if (message->nfgen_family != NFPROTO_BRIDGE)
 		exists = NFNL_MSG_TYPE(request->nlmsg_type) == NFT_MSG_GETRULE;
 	if (!exists)
 		return -ENOENT;

@@ -288,6 +288,8 @@ static void test_blocks(void)
 		CHECK(or_show(has_words(printed, "h1 at 10.77.0.2 is blocked"), "doctor"));
 		CHECK(does("unblock 10.0.0.0/8") && logs_in(DESK));
 	}
+	if (is_brief())
+		return;
 	TEST("an ssh client is blocked, and a VM is quarantined, while a host is down")
 	{
 		set_up(&sites[0]);
@@ -340,6 +342,52 @@ static void test_policies(void)
 		CHECK(is_refused("policy apply " POLICY_FILE));
 		CHECK(does("policy confirm --wait") && !logs_in(DESK));
 	}
+	TEST("a follower may take ssh from one source, but not from all")
+	{
+		set_up(&sites[1]);
+		CHECK(say(call("policy-follow", "'name':'f','last_text':'','text':'tier f { x: "
+						"allow in from 10.77.0.222, 10.77.0.223 }'")));
+		CHECK(does("rule del ssh --force --wait"));
+		CHECK(say(call("policy-follow", "'name':'f','last_text':'','text':'tier f { x: "
+						"allow in from 10.77.0.222 }'")));
+		CHECK(!call("policy-follow", "'name':'f','text':'','last_text':''"));
+		CHECK(say(strstr(said, "risk of a lockout")) && logs_in(STRANGER));
+	}
+	TEST("ssh may be closed once each host has a management address in its configuration")
+	{
+		set_up(&sites[0]);
+		for (int i = 0; i < HOSTS; i++) {
+			CHECK(is_refused("rule del ssh"));
+			configure(i, "[daemon]\nmanagement = 10.77.0.200\n");
+		}
+		CHECK(does("rule del ssh --wait") && logs_in(DESK) && !logs_in(STRANGER));
+		CHECK(is_refused("vport set hv1 --network other"));
+	}
+	TEST("a reload may change the management address, but not remove the last way in")
+	{
+		configure(1, "");
+		CHECK(logs_in(DESK));
+		configure(1, "[daemon]\nmanagement = 10.77.0.222\n");
+		CHECK(reaches_host(STRANGER, 1, 22) && !reaches_host(DESK, 1, 22));
+		on(0);
+		CHECK(does("policy rollback --wait"));
+		for (int i = 0; i < HOSTS; i++)
+			configure(i, "");
+		CHECK(!reaches_host(STRANGER, 1, 23));
+	}
+}
+
+static void test_lifetimes(void)
+{
+	TEST("a temporary member does not replace permanent access")
+	{
+		set_up(&sites[1]);
+		CHECK(does("group add admins 10.77.0.192/26 --for 1h"));
+		CHECK(is_refused("group del admins 10.77.0.200"));
+		CHECK(does("group add dfw-management 10.77.0.192/26 --for 1h"));
+		CHECK(is_refused("rule del ssh"));
+		CHECK(does("group add dfw-management 10.77.0.200") && does("rule del ssh --wait"));
+	}
 	TEST("a commit-confirm brings back the members of a group that the new policy lacked")
 	{
 		set_up(&sites[0]);
@@ -372,48 +420,6 @@ static void test_policies(void)
 		CHECK(does("policy apply --confirm 60 " POLICY_FILE " --wait"));
 		CHECK(does("policy confirm --wait") && does("vport set jump --profile new"));
 		CHECK(does("vport set jump --profile default"));
-	}
-	TEST("a follower may take ssh from one source, but not from all")
-	{
-		set_up(&sites[1]);
-		CHECK(say(call("policy-follow", "'name':'f','last_text':'','text':'tier f { x: "
-						"allow in from 10.77.0.222, 10.77.0.223 }'")));
-		CHECK(does("rule del ssh --force --wait"));
-		CHECK(say(call("policy-follow", "'name':'f','last_text':'','text':'tier f { x: "
-						"allow in from 10.77.0.222 }'")));
-		CHECK(!call("policy-follow", "'name':'f','text':'','last_text':''"));
-		CHECK(say(strstr(said, "risk of a lockout")) && logs_in(STRANGER));
-	}
-	TEST("a temporary member does not replace permanent access")
-	{
-		set_up(&sites[1]);
-		CHECK(does("group add admins 10.77.0.192/26 --for 1h"));
-		CHECK(is_refused("group del admins 10.77.0.200"));
-		CHECK(does("group add dfw-management 10.77.0.192/26 --for 1h"));
-		CHECK(is_refused("rule del ssh"));
-		CHECK(does("group add dfw-management 10.77.0.200") && does("rule del ssh --wait"));
-	}
-	TEST("ssh may be closed once each host has a management address in its configuration")
-	{
-		set_up(&sites[0]);
-		for (int i = 0; i < HOSTS; i++) {
-			CHECK(is_refused("rule del ssh"));
-			configure(i, "[daemon]\nmanagement = 10.77.0.200\n");
-		}
-		CHECK(does("rule del ssh --wait") && logs_in(DESK) && !logs_in(STRANGER));
-		CHECK(is_refused("vport set hv1 --network other"));
-	}
-	TEST("a reload may change the management address, but not remove the last way in")
-	{
-		configure(1, "");
-		CHECK(logs_in(DESK));
-		configure(1, "[daemon]\nmanagement = 10.77.0.222\n");
-		CHECK(reaches_host(STRANGER, 1, 22) && !reaches_host(DESK, 1, 22));
-		on(0);
-		CHECK(does("policy rollback --wait"));
-		for (int i = 0; i < HOSTS; i++)
-			configure(i, "");
-		CHECK(!reaches_host(STRANGER, 1, 23));
 	}
 }
 
@@ -476,6 +482,7 @@ int main(int argc, char **argv)
 	if (argc > 1)
 		random_state = strtoull(argv[1], NULL, 10);
 	printf("# seed %llu\n", (unsigned long long)random_state);
+	world_is_sleepy = is_brief();
 	subnet = "10.77.0";
 	operators = HOSTS;
 	if (!CHECK(say(make_cluster() && enforces(CLOSED) && protect_hosts())))
@@ -485,7 +492,7 @@ int main(int argc, char **argv)
 		for (size_t i = 0; i < nr_operations; i++)
 			CHECK(!operations[i]->writes || is_covered(operations[i]->name));
 	}
-	for (size_t i = 0; i < ARRAY_SIZE(sites); i++) {
+	for (size_t i = 0; i < ARRAY_SIZE(sites) && !is_brief(); i++) {
 		TEST(sites[i].name)
 		{
 			set_up(&sites[i]);
@@ -494,6 +501,8 @@ int main(int argc, char **argv)
 	}
 	test_blocks();
 	test_policies();
+	if (!is_brief())
+		test_lifetimes();
 	test_membership();
 	return cluster_end();
 }

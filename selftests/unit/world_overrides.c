@@ -268,7 +268,8 @@ static void test_resources(void)
 	}
 	TEST("a full disk saves a block, a revocation, and a rollback to a policy of any size")
 	{
-		_cleanup_free_ char *large = host_text("%s#%3000000s\n", BASE, "");
+		_cleanup_free_ char *large =
+			host_text("%s#%*s\n", BASE, is_brief() ? 100000 : 3000000, "");
 
 		CHECK(enforces(large) && does("token add vera --role viewer"));
 		CHECK(enforces(BASE "tier more { new: allow in service tcp 26 }\n"));
@@ -352,8 +353,10 @@ static void test_lost_commits(void)
 
 	TEST("dfwd refuses a database whose write-ahead log has lost a change")
 	{
+		const size_t nr = is_brief() ? 1 : ARRAY_SIZE(commands);
+
 		CHECK(does("token add tom --role viewer"));
-		for (size_t i = 0; i < ARRAY_SIZE(commands) && check_state.ok; i++) {
+		for (size_t i = 0; i < nr && check_state.ok; i++) {
 			int status = 0;
 
 			CHECK(loses_commits_of(commands[i]));
@@ -474,6 +477,8 @@ int main(void)
 	test_unreadable();
 	test_resources();
 	test_lost_commits();
+	if (is_brief())
+		return host_end();
 	test_each_call();
 	host_remove();
 	cluster_begin();

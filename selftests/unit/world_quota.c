@@ -623,7 +623,8 @@ int main(void)
 		test_history();
 	test_limit_maps();
 	test_slot_reuse();
-	test_floods();
+	if (!is_brief())
+		test_floods();
 	if (!check_quickly()) {
 		test_whole_limits();
 		test_many_vports();

@@ -1598,8 +1598,7 @@ static int live_year(long year, long last, long wanted)
 	static void (*const written[])(void) = {test_ownership, test_restart,	  test_decisions,
 						test_terms,	test_catching_up, test_clone};
 	/* `make test` leaves out the last two, which let minutes pass. */
-	const bool is_short = check_quickly() && getenv("DFW_STORIES");
-	const size_t nr_written = ARRAY_SIZE(written) - (is_short ? 2 : 0);
+	const size_t nr_written = ARRAY_SIZE(written) - (is_brief() ? 2 : 0);
 
 	story = stdout;
 	subnet = ground.subnet;
