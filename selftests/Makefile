@@ -101,7 +101,8 @@ HEAVY_TESTS := daemon_link db group_members history_entries import_random kubern
 	vport_changes vport_forms vport_networks
 # Sanitizers also slow down the many forks and requests of these.
 HEAVY_TESTS += api_isolation api_share dfwd_api
-HEAVY_TESTS += $(addprefix datapath_,allows fast_path fields hello helpers host protocols)
+HEAVY_TESTS += $(addprefix datapath_,allows exchange fast_path fields hello helpers host \
+	own_host protocols)
 FAST_TESTS := $(call unit,$(HEAVY_TESTS:=.fast))
 # These spend their time on starting dfwctl and on real timers. Their NAME.fast is a world test.
 SPAWNING_TESTS := $(addprefix dfwd_,adds commands monitor pins policies)

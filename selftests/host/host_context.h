@@ -80,6 +80,10 @@ struct __sk_buff {
 	__u32 redirect_ifindex; /* the argument of bpf_redirect, if it was called */
 	__u64 redirect_flags;
 	bool redirected;
+	bool for_others;  /* the packet's type is PACKET_OTHERHOST */
+	bool forwards;	  /* IP forwarding is enabled on the device */
+	bool has_route;	  /* the host would forward a packet for this destination */
+	int link_surplus; /* the length of the link-layer header, minus that of Ethernet */
 };
 
 typedef struct __sk_buff context_t;
@@ -228,16 +232,12 @@ static inline long bpf_skb_change_tail(context_t *ctx, __u32 bytes, __u64 flags)
 /* As on a kernel that cannot cancel the segmentation of a tunnel. */
 #define bpf_skb_adjust_room(ctx, bytes, mode, flags) ((void)(bytes), (void)(flags), -22)
 
-static inline bool context_for_others(context_t *ctx __attribute__((unused)))
-{
-	return false;
-}
-
-#define context_is_routed(ctx, v6, to)	false
-#define context_forwards(ctx, v6)	false
-#define context_for_host(ctx)		true
-#define context_set_for_others(ctx)	false
-#define context_link_within(ctx, bytes) ((void)(ctx), (bytes) >= ETHERNET_BYTES)
+#define context_for_others(ctx)		((ctx)->for_others)
+#define context_for_host(ctx)		(!(ctx)->for_others)
+#define context_set_for_others(ctx)	((ctx)->for_others = true)
+#define context_is_routed(ctx, v6, to)	((ctx)->has_route)
+#define context_forwards(ctx, v6)	((ctx)->forwards)
+#define context_link_within(ctx, bytes) ((int)(bytes) >= (int)ETHERNET_BYTES + (ctx)->link_surplus)
 
 static inline long bpf_redirect(__u32 ifindex, __u64 flags)
 {

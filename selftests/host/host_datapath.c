@@ -97,6 +97,15 @@ int host_sweep(uint32_t slot, enum dfw_sweep_op op, const struct dfw_flow_key *k
 	return dfw_sweep(&skb);
 }
 
+int host_exchange(uint32_t slot, uint32_t nr)
+{
+	struct dfw_exchange_request request = {.slot = slot, .nr = nr};
+	context_t skb = {.bytes = (__u8 *)&request, .len = sizeof(request)};
+
+	host_current = &skb;
+	return dfw_exchange(&skb);
+}
+
 void host_exhaust_common_tombstones(bool exhausted)
 {
 	common_tombstones_ns = exhausted ? UINT64_MAX : 0;

@@ -237,6 +237,9 @@ static inline const char *host_difference(uint32_t one, uint32_t other)
 
 int host_sweep(uint32_t slot, enum dfw_sweep_op op, const struct dfw_flow_key *key);
 
+/* Executes the first requests of the map `exchange`, and returns how many have succeeded. */
+int host_exchange(uint32_t slot, uint32_t nr);
+
 /* Makes it look as if other vports had used up the tombstones that all share, or undoes that. */
 void host_exhaust_common_tombstones(bool exhausted);
 
