@@ -69,6 +69,7 @@ $(call tests,api_credentials): $(call san,server/exchange.c server/shapes.c)
 $(call tests,api_share dfwd_api): $(call san,server/share.c)
 $(call tests,export_records): $(call obj,$(filter-out %/main.c,$(SOURCES_dfw-export)))
 $(call tests,commit_confirm): $(call san,loader/state/commit_confirm.c)
+$(call tests,config_file): $(call san,loader/state/config.c) $(B)/obj/loader.a
 $(call tests,policy_queue): $(call san,loader/serve/policy_queue.c)
 $(call tests,shared_queues): $(call san,loader/state/kept_events.c export/exported_flow.c)
 $(call san,export/exported_flow.c): private CPPFLAGS += $(GLIB)
