@@ -75,6 +75,17 @@ char *if_indextoname(unsigned int ifindex, char name[IF_NAMESIZE])
 
 /* ---- Messages -------------------------------------------------------------------------------- */
 
+static void put_settings(struct nlmsghdr *message, const struct device *device)
+{
+	struct nlattr *nest = mnl_attr_nest_start(message, device->bridge ? IFLA_INFO_SLAVE_DATA
+									  : IFLA_INFO_DATA);
+
+	for (uint16_t type = 0; type < DEVICE_SETTINGS; type++)
+		if (device->settings[type])
+			mnl_attr_put_u32(message, type, device->settings[type]);
+	mnl_attr_nest_end(message, nest);
+}
+
 static struct nlmsghdr *put_link(char *buffer, const struct device *device, uint16_t type)
 {
 	const struct rtnl_link_stats64 stats = {.rx_packets = device->received};
@@ -85,7 +96,7 @@ static struct nlmsghdr *put_link(char *buffer, const struct device *device, uint
 	message->nlmsg_type = type;
 	info->ifi_index = (int)device->ifindex;
 	info->ifi_type = device->ifindex == 1 ? ARPHRD_LOOPBACK : ARPHRD_ETHER;
-	info->ifi_flags = IFF_UP | IFF_RUNNING;
+	info->ifi_flags = device->down ? IFF_UP : IFF_UP | IFF_RUNNING;
 	mnl_attr_put_strz(message, IFLA_IFNAME, device->name);
 	mnl_attr_put(message, IFLA_ADDRESS, sizeof(device->mac), device->mac);
 	mnl_attr_put(message, IFLA_STATS64, sizeof(stats), &stats);
@@ -97,10 +108,12 @@ static struct nlmsghdr *put_link(char *buffer, const struct device *device, uint
 		mnl_attr_put_u32(message, IFLA_LINK_NETNSID, device->pid);
 	if (device->peer)
 		mnl_attr_put_u32(message, IFLA_LINK, device->peer);
+	mnl_attr_put_u32(message, IFLA_PROMISCUITY, device->promiscuous);
 	kind = mnl_attr_nest_start(message, IFLA_LINKINFO);
 	mnl_attr_put_strz(message, IFLA_INFO_KIND, device->kind);
 	if (device->bridge)
 		mnl_attr_put_strz(message, IFLA_INFO_SLAVE_KIND, "bridge");
+	put_settings(message, device);
 	mnl_attr_nest_end(message, kind);
 	return message;
 }
@@ -122,6 +135,34 @@ static void answer_links(const struct mnl_socket *mnl, const struct nlmsghdr *re
 			one->nlmsg_flags = NLM_F_MULTI;
 			answer(mnl, one, request->nlmsg_seq);
 		}
+}
+
+static struct nlmsghdr *put_address(char *buffer, const struct device *device, const char *text)
+{
+	struct nlmsghdr *message = mnl_nlmsg_put_header(buffer);
+	struct ifaddrmsg *info = mnl_nlmsg_put_extra_header(message, sizeof(*info));
+	const bool v6 = strchr(text, ':');
+	uint8_t bytes[16] = {};
+
+	message->nlmsg_type = RTM_NEWADDR;
+	message->nlmsg_flags = NLM_F_MULTI;
+	info->ifa_family = v6 ? AF_INET6 : AF_INET;
+	info->ifa_index = device->ifindex;
+	info->ifa_scope = strncmp(text, "fe80:", 5) == 0 ? RT_SCOPE_LINK : RT_SCOPE_UNIVERSE;
+	inet_pton(info->ifa_family, text, bytes);
+	mnl_attr_put(message, v6 ? IFA_ADDRESS : IFA_LOCAL, v6 ? 16 : 4, bytes);
+	return message;
+}
+
+static void answer_addresses(const struct mnl_socket *mnl, const struct nlmsghdr *request)
+{
+	char buffer[MESSAGE_BYTES];
+
+	for (const struct device *one = world->devices; one < world->devices + MAX_DEVICES; one++)
+		for (size_t i = 0; i < DEVICE_ADDRESSES; i++)
+			if (one->ifindex && one->addresses[i][0])
+				answer(mnl, put_address(buffer, one, one->addresses[i]),
+				       request->nlmsg_seq);
 }
 
 static struct nlmsghdr *put_tc_filter(char *buffer, const struct filter *filter)
@@ -213,6 +254,30 @@ static int answer_nftables(const struct mnl_socket *mnl, const struct nlmsghdr *
 		return -ENOENT;
 	answer(mnl, memcpy(buffer, request, request->nlmsg_len), request->nlmsg_seq);
 	return 0;
+}
+
+static void answer_chains(const struct mnl_socket *mnl, const struct nlmsghdr *request)
+{
+	const struct foreign_chain *chain = &world->chain;
+	char buffer[MESSAGE_BYTES];
+	struct nlmsghdr *message = mnl_nlmsg_put_header(buffer);
+	struct nfgenmsg *head = mnl_nlmsg_put_extra_header(message, sizeof(*head));
+	struct nlattr *hook;
+
+	if (!chain->family)
+		return;
+	message->nlmsg_type = NFNL_SUBSYS_NFTABLES << 8 | NFT_MSG_NEWCHAIN;
+	message->nlmsg_flags = NLM_F_MULTI;
+	head->nfgen_family = chain->family;
+	mnl_attr_put_strz(message, NFTA_CHAIN_TABLE, chain->table);
+	mnl_attr_put_u32(message, NFTA_CHAIN_USE, htonl(chain->nr_rules));
+	mnl_attr_put_u32(message, NFTA_CHAIN_POLICY, htonl(chain->drops ? NF_DROP : NF_ACCEPT));
+	hook = mnl_attr_nest_start(message, NFTA_CHAIN_HOOK);
+	mnl_attr_put_u32(message, NFTA_HOOK_PRIORITY, 0);
+	if (chain->device[0])
+		mnl_attr_put_strz(message, NFTA_HOOK_DEV, chain->device);
+	mnl_attr_nest_end(message, hook);
+	answer(mnl, message, request->nlmsg_seq);
 }
 
 /* Ends an answer. Dumps of VLANs and neighbours consist of this end alone. */
@@ -322,6 +387,10 @@ ssize_t mnl_socket_sendto(const struct mnl_socket *mnl, const void *request, siz
 			answer_links(mnl, header);
 		else
 			error = answer_link(mnl, header);
+	} else if (header->nlmsg_type == RTM_GETADDR) {
+		answer_addresses(mnl, header);
+	} else if (header->nlmsg_type == (NFNL_SUBSYS_NFTABLES << 8 | NFT_MSG_GETCHAIN)) {
+		answer_chains(mnl, header);
 	} else if (header->nlmsg_type == RTM_GETNSID) {
 		answer_namespace_id(mnl, header);
 	} else if (header->nlmsg_type == RTM_GETTFILTER) {
@@ -392,10 +461,8 @@ int epoll_ctl(int epoll, int op, int fd, struct epoll_event *event)
 
 /* ---- For tests ------------------------------------------------------------------------------- */
 
-static void tell_watchers(const struct device *device, uint16_t type)
+void kernel_announce(const struct nlmsghdr *message)
 {
-	char buffer[MESSAGE_BYTES];
-	const struct nlmsghdr *message = put_link(buffer, device, type);
 	int fd = NEXT(socket)(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
 	const char *folder = getenv(KERNEL_FOLDER);
 	DIR *dir = opendir(folder);
@@ -414,6 +481,23 @@ static void tell_watchers(const struct device *device, uint16_t type)
 	if (dir)
 		closedir(dir);
 	close(fd);
+}
+
+static void tell_watchers(const struct device *device, uint16_t type)
+{
+	char buffer[MESSAGE_BYTES];
+
+	kernel_announce(put_link(buffer, device, type));
+}
+
+struct device *kernel_device(const char *name)
+{
+	return device_of(if_nametoindex(name));
+}
+
+void kernel_announce_device(const struct device *device)
+{
+	tell_watchers(device, RTM_NEWLINK);
 }
 
 uint32_t kernel_add_device_of(const char *name, const char *kind, uint32_t bridge)

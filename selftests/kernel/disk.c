@@ -26,9 +26,9 @@
 PER_PROCESS struct world *world;
 static PER_PROCESS int64_t *calls_left;
 
-static const char *const folders[] = {"/sys/fs/bpf",  "/sys/kernel/btf", "/run/dfw",
-				      "/var/lib/dfw", "/etc/dfw",	 "/etc/default",
-				      "/run/systemd"};
+static const char *const folders[] = {
+	"/sys/fs/bpf", "/sys/kernel/btf", "/run/dfw",	  "/var/lib/dfw",
+	"/etc/dfw",    "/etc/default",	  "/run/systemd", "/proc/sys/net/bridge"};
 #define NR_FOLDERS (sizeof(folders) / sizeof(folders[0]))
 
 const char *kernel_path(const char *path, char *buffer)
@@ -36,6 +36,9 @@ const char *kernel_path(const char *path, char *buffer)
 	const char *folder = getenv(KERNEL_FOLDER);
 
 	if (world && world->no_zones && strstr(path, "/zoneinfo/"))
+		return "/nonexistent";
+	/* The real machine's ebtables and iptables do not concern a simulated one. */
+	if (world && (strstr(path, "/sys/module/ebtable_") || strstr(path, "_tables_names")))
 		return "/nonexistent";
 	for (size_t i = 0; folder && i < NR_FOLDERS; i++)
 		if (strncmp(path, folders[i], strlen(folders[i])) == 0) {

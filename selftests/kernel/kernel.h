@@ -40,6 +40,9 @@
 #define MAX_ATTACHED 192
 #define CPUS	     1 /* CPUs that run programs; per-CPU maps have space for all CPUs */
 
+#define DEVICE_ADDRESSES 4
+#define DEVICE_SETTINGS	 64
+
 struct device {
 	uint32_t ifindex; /* 0: none */
 	char name[16];
@@ -52,6 +55,11 @@ struct device {
 	bool clsact;
 	uint32_t xdp; /* its program */
 	bool generic; /* the program sees skbs */
+	/* A test may change the rest, and then calls kernel_announce_device(). */
+	bool down, promiscuous;
+	char addresses[DEVICE_ADDRESSES][40]; /* IP addresses, as text; "": none */
+	/* A bridge's IFLA_BR_* attributes, or a port's IFLA_BRPORT_*. 0 is not reported. */
+	uint32_t settings[DEVICE_SETTINGS];
 };
 
 /* A TCX link. Links are listed in the order in which they see a packet. */
@@ -66,6 +74,15 @@ struct filter {
 	uint32_t ifindex; /* 0: none */
 	uint32_t point;	  /* BPF_TC_INGRESS, BPF_TC_EGRESS */
 	uint32_t priority, handle, program;
+};
+
+/* A base chain of another program's nftables table. */
+struct foreign_chain {
+	uint8_t family; /* NFPROTO_*; 0: there is none */
+	char table[16];
+	char device[16]; /* "": the hook has no device */
+	uint32_t nr_rules;
+	bool drops; /* by its policy */
 };
 
 struct world {
@@ -84,6 +101,7 @@ struct world {
 	struct attached attached[MAX_ATTACHED];
 	uint32_t nr_attached;
 	struct filter filters[MAX_ATTACHED];
+	struct foreign_chain chain;
 };
 
 enum object_kind { OBJECT_MAP = 0x6466770a, OBJECT_PROGRAM, OBJECT_LINK, OBJECT_BTF };
@@ -206,6 +224,11 @@ uint32_t kernel_add_tap(const char *name, uint32_t bridge, const uint8_t guest[6
 /* Adds a veth that leads into the network namespace of that process. */
 uint32_t kernel_add_veth(const char *name, uint32_t bridge, uint32_t pid);
 void kernel_remove_device(uint32_t ifindex);
+struct device *kernel_device(const char *name);
+void kernel_announce_device(const struct device *device);
+/* Sends a notification to all netlink sockets that have joined any group. */
+struct nlmsghdr;
+void kernel_announce(const struct nlmsghdr *message);
 /* Does the nft table of guarded bridges exist, and does it let a device send? */
 bool kernel_has_table(void);
 bool kernel_lets_speak(uint32_t ifindex);
