@@ -304,6 +304,15 @@ REPLACE(getpid, pid_t, void)
 	return self->pid;
 }
 
+/* After a failed start, dfwd forks a daemon. That copy of the world has no other thread to give it
+ * a turn, so it would stay for ever. */
+REPLACE(daemon, int, int keeps_folder UNUSED, int keeps_streams UNUSED)
+{
+	if (gettid() != REAL(getpid)())
+		world_fail("only a forked process can become a daemon");
+	_exit(EXIT_SUCCESS);
+}
+
 char *process_variable(const struct process *process, const char *name)
 {
 	const size_t length = strlen(name);
