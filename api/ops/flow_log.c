@@ -7,6 +7,7 @@
 #include "flow_log.h"
 
 #include "addr.h"
+#include "api/model/tag_label.h"
 #include "api/pins/view.h"
 #include "dict.h"
 #include "hash_table.h"
@@ -207,6 +208,16 @@ static void refuse_foreign_rows(const char *instance, struct gathered_rows *rows
 
 /* ---- The operations -------------------------------------------------------------------------- */
 
+static size_t count_keys(const char *sum_by)
+{
+	size_t nr = 1;
+
+	for (const char *c = sum_by; *c; c++)
+		if (*c == ',')
+			nr++;
+	return nr;
+}
+
 /* Returns 0, or -EINVAL by fail() for a wrong value. */
 static int check_query(const struct flow_log_arguments *query)
 {
@@ -217,6 +228,8 @@ static int check_query(const struct flow_log_arguments *query)
 	if (!streq(sum_by, "vport") && !streq(sum_by, "tag") && !streq(sum_by, "group") &&
 	    !sums_by_tag_key(sum_by))
 		return fail_invalid("\"%s\" is not one of vport, tag, tag:KEY and group", sum_by);
+	if (count_keys(sum_by) > MAX_LABEL_KEYS)
+		return fail_invalid("at most %d tag keys can be combined", MAX_LABEL_KEYS);
 	if (query->addr && prefix_parse(query->addr, &address, &bits) < 0)
 		return fail_invalid("\"%s\" is not an address or a prefix", query->addr);
 	if (query->proto && protocol_parse(query->proto) < 0)
@@ -332,7 +345,7 @@ const struct operation operation_first_hosts = {
 
 const struct operation operation_flow_history = {
 	.name = "flow-history",
-	.help = "past and present traffic of all hosts, summed by ends and service",
+	.help = "past and present traffic of all hosts, aggregated by endpoints and service",
 	.signature = signature_of_flow_history,
 	.run = stub_flow_history,
 };

@@ -4,6 +4,7 @@
  * writes them, and api/model/suggestion_merge.h decides their position in the active policy. */
 #include "addr.h"
 #include "api/model/claims.h"
+#include "api/model/tag_label.h"
 #include "api/pins/view.h"
 #include "flow_log.h"
 #include "instance.h"
@@ -28,6 +29,7 @@ struct hosted_vport {
 struct known_vport {
 	struct traffic_node *node;
 	struct string_list groups; /* of the active policy that contain it, if they are needed */
+	const char *label;	   /* in a flow history that is aggregated by `ends_keys` */
 	bool has_address;	   /* in the prefix of the argument `addr` */
 };
 
@@ -126,6 +128,9 @@ static void add_known_vport(struct suggest_request *request, const struct hosted
 		vport->node->has_moved = true;
 	if (by_policy || request->ends_by == GROUP_BY_POLICY || request->arguments->addr)
 		examine_vport(request, model, vport);
+	if (request->ends_keys.nr)
+		vport->label =
+			tag_label(arena, model, strings_joined(arena, &request->ends_keys, ","));
 	if (by_policy && vport->groups.nr)
 		vport->node->policy_group = vport->groups.items[0];
 }
@@ -256,8 +261,33 @@ static bool name_selects(const struct suggest_request *request, const struct kno
 {
 	if (!request->arguments->ends_by && streq(vport->node->group->name, name))
 		return true;
+	if (streq(vport->label, name))
+		return true;
 	return streq(vport->node->end.name, name) || key_with_value(request, vport, name) ||
 	       is_in_named_group(request, vport, name);
+}
+
+/* Adds the tags by which `name` selects the vport. Returns false if no tags describe that. */
+static bool add_selecting_tags(const struct suggest_request *request,
+			       const struct known_vport *vport, const char *name,
+			       struct string_map *tags)
+{
+	const char *single_key = key_with_value(request, vport, name);
+
+	if (single_key) {
+		*list_push(request->arena, tags) = (struct string_entry){single_key, name};
+		return true;
+	}
+	if (!streq(vport->label, name))
+		return false;
+	list_for_each (key, &request->ends_keys) {
+		const char *value = string_map_get(&vport->node->end.tags, *key);
+
+		if (!value)
+			return false;
+		*list_push(request->arena, tags) = (struct string_entry){*key, value};
+	}
+	return true;
 }
 
 /* Returns the member of `applied-to` that covers the vport, or NULL if it is not selected. Tags and
@@ -268,7 +298,7 @@ static const char *selector_of(const struct suggest_request *request,
 	const struct suggest_arguments *arguments = request->arguments;
 	struct arena *arena = request->arena;
 	struct string_map tags = {};
-	const char *name = NULL, *key;
+	const char *name = NULL;
 
 	list_for_each (end, &arguments->ends)
 		if (!name && name_selects(request, vport, *end))
@@ -291,10 +321,8 @@ static const char *selector_of(const struct suggest_request *request,
 		return tags_selector(arena, &tags);
 	if (!tags.nr && is_in_named_group(request, vport, name))
 		return quoted_if_needed(arena, name);
-	key = key_with_value(request, vport, name);
-	if (!key)
+	if (!add_selecting_tags(request, vport, name, &tags))
 		return vport_selector(arena, vport->node->end.name);
-	*list_push(arena, &tags) = (struct string_entry){key, name};
 	return tags_selector(arena, &tags);
 }
 

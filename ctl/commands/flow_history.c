@@ -170,7 +170,7 @@ static enum exit_status print_flow_history(const struct invocation *call,
 RESULT_PRINTER(flow_history, print_flow_history);
 
 static const struct option_spec flow_history_options[] = {
-	FLOW_LOG_OPTIONS("aggregate vports by vport, tag, tag:KEY, or their first group"),
+	FLOW_LOG_OPTIONS("aggregate vports by vport, tag, tag:KEY,KEY..., or their first group"),
 	TEXT_OPTION("--outside", "HOW",
 		    "aggregate external peers by address (with host names), named (with the "
 		    "policy's groups, too) or group (all unnamed addresses share one row)"),

@@ -5,6 +5,7 @@
 
 #include "api/model/bundle.h"
 #include "api/model/policy_members.h"
+#include "api/model/tag_label.h"
 #include "api/ops/instance.h"
 #include "api/pins/view.h"
 #include "api/store/policies.h"
@@ -103,7 +104,7 @@ struct answering {
 	const struct flow_log_arguments *query;
 	const bool *abandoned;
 	struct arena arena;
-	const char *by; /* how vports are grouped: "vport", "group" or "tag:KEY" */
+	const char *by; /* how vports are grouped: "vport", "group" or "tag:KEY,.." */
 	bool replays;	/* a dry run asks for sample packets */
 	int protocol;	/* the IP protocol to select; negative: any */
 	struct policy_prefix prefix;
@@ -157,15 +158,6 @@ static const char *first_group(const struct answering *a, const struct group_que
 	return NULL;
 }
 
-/* Returns the value of the tag whose key is the first `length` bytes of `key`, or NULL. */
-static const char *tag_value(const struct policy_vport *vport, const char *key, size_t length)
-{
-	for (size_t i = 0; i < vport->nr_tags; i++)
-		if (strncmp(vport->tags[i].key, key, length) == 0 && !vport->tags[i].key[length])
-			return vport->tags[i].value;
-	return NULL;
-}
-
 /* Rates a tag key for grouping vports. It is of little use if all values are equal, or all
  * differ. */
 static size_t usefulness(const struct tag_use *use)
@@ -189,7 +181,7 @@ static int compare_tag_uses(const void *a, const void *b)
 }
 
 /* Lists the tag keys, those most useful for grouping first. Every host computes the same order. */
-static void choose_tag_key(struct answering *a)
+static void list_tag_keys(struct answering *a)
 {
 	struct hash_table uses = {};
 
@@ -210,21 +202,36 @@ static void choose_tag_key(struct answering *a)
 			table_add_name(&a->arena, &use->values, tag->value, use);
 		}
 	list_sort(&a->keys, compare_tag_uses);
+}
+
+static void choose_tag_key(struct answering *a)
+{
 	if (a->keys.nr && usefulness(a->keys.items[0]))
 		a->by = arena_printf(&a->arena, "tag:%s", a->keys.items[0]->key);
 	else
 		a->by = "vport";
 }
 
-static void count_tagged_vports(struct answering *a, const char *key)
+/* Whether the vport has the tag "KEY=VALUE", or any value of "KEY". */
+static bool has_tag(const struct policy_vport *vport, const char *tag)
+{
+	const size_t key_length = strcspn(tag, "=");
+	const char *value = tag_value(vport, tag, key_length);
+
+	return value && (!tag[key_length] || streq(value, tag + key_length + 1));
+}
+
+/* Counts the vports of each label. With a filter by tag, only those that pass it count. */
+static void count_tagged_vports(struct answering *a, const char *keys)
 {
 	struct hash_table labels = {};
 
 	for (size_t i = 0; i < a->cluster->vports.nr; i++) {
-		const char *value = tag_value(a->cluster->vports.items[i], key, strlen(key));
+		const struct policy_vport *vport = a->cluster->vports.items[i];
+		const char *value = tag_label(&a->arena, vport, keys);
 		struct end_label *label;
 
-		if (!value)
+		if (!value || (a->query->tag && !has_tag(vport, a->query->tag)))
 			continue;
 		label = table_find_name(&labels, value);
 		if (!label)
@@ -248,15 +255,6 @@ static const struct logged_vport *successor_of(const struct answering *a,
 	return now;
 }
 
-/* Whether the vport has the tag "KEY=VALUE", or any value of "KEY". */
-static bool has_tag(const struct policy_vport *vport, const char *tag)
-{
-	const size_t key_length = strcspn(tag, "=");
-	const char *value = tag_value(vport, tag, key_length);
-
-	return value && (!tag[key_length] || streq(value, tag + key_length + 1));
-}
-
 /* Returns the tag or group under which the query sums the vport, or NULL if it stands alone. */
 static struct end_label *shared_label(struct answering *a, const struct policy_vport *vport)
 {
@@ -264,7 +262,7 @@ static struct end_label *shared_label(struct answering *a, const struct policy_v
 	const char *name = NULL;
 
 	if (strncmp(a->by, "tag:", 4) == 0) {
-		name = tag_value(vport, a->by + 4, strlen(a->by + 4));
+		name = tag_label(&a->arena, vport, a->by + 4);
 	} else if (streq(a->by, "group")) {
 		kind = END_KIND_GROUP;
 		name = first_group(a, &(struct group_query){.vport = vport}, NULL);
@@ -551,6 +549,8 @@ static int find_lines(void *data)
 		table_add_name(&a->arena, &a->chosen, *name, a);
 	prefix_parse(string_or(a->query->addr, ""), &a->prefix.address, &bits);
 	a->prefix.bits = (uint8_t)bits;
+	if (strncmp(a->by, "tag", 3) == 0)
+		list_tag_keys(a);
 	if (strcmp(a->by, "tag") == 0)
 		choose_tag_key(a);
 	if (strncmp(a->by, "tag:", 4) == 0)

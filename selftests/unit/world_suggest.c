@@ -409,6 +409,24 @@ int main(int argc, char **argv)
 		      !reaches(2, 3, UNUSED_PORT) && reaches(2, 1, UNUSED_PORT));
 		CHECK(enforces("default allow\n"));
 	}
+	TEST("the flow history aggregates by several tags, and their label selects vports")
+	{
+		CHECK(shows("flow history --by tag:app,env --port 5432", "web/prod*db/prod"));
+		CHECK(shows("flow history --by tag:none,env --port 5432", "-/prod*-/prod"));
+		CHECK(fails("flow history --by tag:a,b,c,d,e,f,g,h,i", 2, "at most 8"));
+		CHECK(shows("policy suggest --by tag:app,env --only web/staging",
+			    "seen applied-to tag app=web and env=staging {"));
+		CHECK(shows("policy suggest --by tag:app,env --only=-/staging",
+			    "seen applied-to vport \"vm5\" {"));
+	}
+	TEST("with a filter by tag, a label counts only the vports that pass it")
+	{
+		CHECK(shows("-j flow history --by tag:app --only vm3 --verdict allowed --most 1",
+			    "{'keys':['app','env'],'rows':[{'to':{'name':'web','vports':2}}]}"));
+		CHECK(shows(
+			"-j flow history --by tag:app --tag env=staging --verdict allowed --most 1",
+			"{'rows':[{'to':{'name':'web','vports':1}}]}"));
+	}
 	TEST("no suggested group falls to the editor of a tier")
 	{
 		CHECK(enforces("tier web applied-to tag app=web { }\ndefault allow\n"));

@@ -1,0 +1,34 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Names the vports that have the same values of some tags. */
+#include "tag_label.h"
+
+#include <string.h>
+
+#include "util.h"
+
+const char *tag_value(const struct policy_vport *vport, const char *key, size_t length)
+{
+	for (size_t i = 0; i < vport->nr_tags; i++)
+		if (strncmp(vport->tags[i].key, key, length) == 0 && !vport->tags[i].key[length])
+			return vport->tags[i].value;
+	return NULL;
+}
+
+const char *tag_label(struct arena *arena, const struct policy_vport *vport, const char *keys)
+{
+	const char *label = NULL, *key = keys;
+	bool has_any = false;
+
+	for (int i = 0; i < MAX_LABEL_KEYS; i++) {
+		const size_t length = strcspn(key, ",");
+		const char *value = tag_value(vport, key, length);
+		const char *part = string_or(value, "-");
+
+		has_any |= value != NULL;
+		label = label ? arena_printf(arena, "%s/%s", label, part) : part;
+		if (!key[length])
+			break;
+		key += length + 1;
+	}
+	return has_any ? label : NULL;
+}
