@@ -180,16 +180,42 @@ static void print_changed_vport(const char *name, const char *done,
 			name);
 }
 
+/* Returns the vport's present tags as a new reference, or NULL if they cannot be read. */
+static json_t *present_tags(const struct invocation *call)
+{
+	const struct dfw_context context = context_of(call);
+	_cleanup_json_ json_t *reply = NULL;
+
+	ctl_call(&context, "vport-show", json_pack("{s:s}", "vport", given_argument(call)), &reply);
+	return json_incref(json_object_get(json_object_get(reply, "result"), "tags"));
+}
+
+/* A lost tag takes the VM out of its groups, and it is easy to forget the + before a new tag. */
+static void note_removed_tags(json_t *before, const struct string_map *after)
+{
+	const json_t *value;
+	const char *key;
+
+	json_object_foreach (before, key, value)
+		if (!string_map_get(after, key))
+			fprintf(stderr,
+				"note: removed the tag %s=%s; `--tag +K=V` keeps the others\n", key,
+				string_or(json_string_value(value), ""));
+}
+
 /* Runs vport-add or vport-set. Fails unless the vport's device is then filtered or absent. */
 static enum exit_status change_vport(const struct invocation *call, const char *done)
 {
 	const char *name = given_argument(call);
 	_cleanup_json_ json_t *arguments = must_have(json_object()), *json = NULL;
+	_cleanup_json_ json_t *previous_tags = NULL;
 	_cleanup_arena_ struct arena arena = {};
 	struct vport_edit_result result;
 	const struct vport_status *vport = &result.now.vport.status;
 	enum exit_status status = vport_arguments(call, arguments);
 
+	if (status == EXIT_DONE && streq(done, "changed") && json_object_get(arguments, "tags"))
+		previous_tags = present_tags(call);
 	if (status == EXIT_DONE)
 		status = call_operation(call, call->command->operation, TAKE_PTR(arguments), &json);
 	if (status == EXIT_DONE)
@@ -200,6 +226,7 @@ static enum exit_status change_vport(const struct invocation *call, const char *
 		status = print_json(TAKE_PTR(json));
 	else
 		print_changed_vport(name, done, &result);
+	note_removed_tags(previous_tags, &vport->settings.tags);
 
 	if (vport->state == VPORT_STATE_OPEN) {
 		warn_of_open_vport(name, NULL, vport->open);

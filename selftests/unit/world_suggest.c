@@ -427,6 +427,13 @@ int main(int argc, char **argv)
 			"-j flow history --by tag:app --tag env=staging --verdict allowed --most 1",
 			"{'rows':[{'to':{'name':'web','vports':1}}]}"));
 	}
+	TEST("vport set names the tags that it removes")
+	{
+		CHECK(does("vport set vm4 --tag +owner=kim") && !strstr(printed, "removed"));
+		CHECK(does("vport set vm4 --tag app=idle,env=prod") &&
+		      or_show(strstr(printed, "removed the tag owner=kim;"), "no note"));
+		CHECK(does("vport set vm4 --tag app=idle,env=prod") && !strstr(printed, "removed"));
+	}
 	TEST("no suggested group falls to the editor of a tier")
 	{
 		CHECK(enforces("tier web applied-to tag app=web { }\ndefault allow\n"));
