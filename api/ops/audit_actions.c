@@ -10,6 +10,7 @@
 #include "hash_table.h"
 #include "json.h"
 #include "util.h"
+#include "word_list.h"
 
 #define SAME_ACTION_S 10 /* the longest time between two entries of one action */
 
@@ -51,7 +52,23 @@ static time_t seconds_of(const struct audit_entry *entry)
 	return timegm(&parts);
 }
 
-/* Whether `publication` is the entry that sends a change of a group or token to the other hosts. */
+/* Whether `entry` is a command such as `cluster invite`, and `step` its call to dfwsyncd. */
+static bool is_call_of_cluster_command(const struct audit_entry *step,
+				       const struct audit_entry *entry)
+{
+	const char *host = json_text_or(entry->arguments, "argument", object_name(entry));
+
+	if (strncmp(entry->operation, "cluster-", strlen("cluster-")) != 0 ||
+	    word_listed("cluster-reload cluster-log-append", entry->operation))
+		return false;
+	if (streq(step->operation, "cluster-reload"))
+		return true;
+	return streq(step->operation, "cluster-log-append") &&
+	       streq(json_text(json_object_get(step->arguments, "content"), "name"), host);
+}
+
+/* Whether `publication` is the entry that makes a change of a group, a token or the cluster's
+ * members known to the other hosts. */
 static bool publishes(const struct audit_entry *publication, const struct audit_entry *entry)
 {
 	const json_t *groups = json_object_get(publication->arguments, "groups");
@@ -61,7 +78,7 @@ static bool publishes(const struct audit_entry *publication, const struct audit_
 	size_t i;
 
 	if (!streq(publication->operation, "change-publish"))
-		return false;
+		return is_call_of_cluster_command(publication, entry);
 	if (streq(entry->operation, "group-add") || streq(entry->operation, "group-del")) {
 		/* The log keeps only the start of a long list, as a string. */
 		if (json_is_string(groups))

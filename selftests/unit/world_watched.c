@@ -255,6 +255,10 @@ static void test_audit(void)
 	{
 		CHECK(shows("-j audit --operation cluster-invite --last 1",
 			    "[{'host':'h0','arguments':{'argument':'h2'}}]"));
+		CHECK(shows("audit --since 1d", "cluster-init*cluster-invite*cluster-join") &&
+		      or_show(!strstr(printed, "cluster-log-append") &&
+				      !strstr(printed, "cluster-reload"),
+			      "internal calls have rows"));
 		on(0);
 		syncd_end(0, SIGKILL);
 		on(2);
