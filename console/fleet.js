@@ -26,7 +26,7 @@ const hostTable = ({hosts}) => table(hosts, {
   Host: host => [to({view: 'vms', host: host.host}, h('b', host.host)), ' ',
     h('span.dim', host.address)],
   State: host => [badge(host.state), host.error && h('div.remark.bad', host.error)],
-  Role: host => [host.certificate?.operator && 'operator', host.writer && 'policy writer']
+  Role: host => [host.certificate?.operator && 'operator host', host.writer && 'policy writer']
     .filter(Boolean).join(', '),
   Generation: host => [host.active, ' ', host.behind > 0 && badge(`${host.behind} behind`, 'warn')],
   Version: host => host.version,

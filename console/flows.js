@@ -31,7 +31,7 @@ function hop({vport, host, open}, frame) {
     open && note('bad', `This vport is open: ${open}`),
     h('ol', frame.steps?.map(({step, said}) => (step !== 'advice' || !byRule(frame)) &&
       h('li', h('span.dim', step), ' ', prose(said)))),
-    frame.rule && h('p', ruleLink(frame.rule), ' ', h('code', frame.text)));
+    frame.rule && h('p', h('span.dim', 'Go to the rule '), ruleLink(frame.rule)));
 }
 
 // Offers the narrowest rule that allows the packet, in front of the rule that drops it.

@@ -102,7 +102,7 @@ export function kindOf({gone, addresses, kind, vports}) {
 }
 
 function labelOf({from, names, denied}) {
-  if (from.scans && names.size) return `${names.size} allowed`;
+  if (from.scans && names.size) return `${count(names.size, 'port')} allowed`;
   const list = services => cut(some([...services].sort(), services.size > 2 ? 1 : 2));
   if (names.size && denied.size) return `${list(names)} ✕${denied.size}`;
   return list(names.size ? names : denied);

@@ -119,6 +119,7 @@ function card(place, node, chosen, dimmed) {
 function line(place, edge, state) {
   const list = (verdict, names) => names.size > 0 && `\n${verdict}: ${[...names].join(', ')}`;
   const mixed = edge.names.size > 0 && edge.denied.size > 0;
+  const [services, denied] = place.text.split(/(?= ✕\d+$)/);
   return h('g.edge', {key: edge.id, class: [TONES[edge.verdict], mixed && 'mixed', state,
     edge.from.scans && 'scan']},
     h('title', `${edge.from.name} → ${edge.to.name}: ${count(edge.flows, 'flow')}`,
@@ -127,7 +128,7 @@ function line(place, edge, state) {
       h('path.line', {d: place.path, 'stroke-width': 1 + Math.log10(edge.flows + 1) / 4}),
       h('path.head', {d: place.head})),
     box(place, place.height / 2),
-    h('text', {x: place.x, y: place.y + 4}, place.text));
+    h('text', {x: place.x, y: place.y + 4}, services, denied && h('tspan', denied)));
 }
 
 function rearrange() {
@@ -168,8 +169,9 @@ function directory(nodes, found) {
   h('option', {value: '', selected: !focusIds().length},
     phone.matches ? 'Go to a card' : 'Overview'),
   entries.slice(0, 500).map(({node, dropped}) => h('option', {value: node.id,
-    class: dropped && 'bad', selected: focusIds()[0] === node.id},
-  node.name, dropped > 0 && ` · ${number(dropped)} dropped`))));
+    class: dropped && 'bad', title: dropped ? `${count(dropped, 'flow')} dropped` : null,
+    selected: focusIds()[0] === node.id},
+  node.name, dropped > 0 && ` ✕${number(dropped)}`))));
 }
 
 // Names the busier end of each folded line: the resolver, the scraper.
@@ -181,14 +183,14 @@ function footer(folded, shown, all, start) {
     hubs.set(hub, new Set([...hubs.get(hub) ?? [], ...names]));
   }
   return h('footer',
-    h('div.folded', hubs.size > 0 && 'Folded:', [...hubs].slice(0, 6).map(([hub, names]) =>
+    h('div.folded', hubs.size > 0 && 'Collapsed:', [...hubs].slice(0, 6).map(([hub, names]) =>
       h('button', {onClick: event => choose(hub.id, event)}, hub.name, ' ',
         h('span.dim', [...names].join(', ')))),
     shown < all && badge(`${shown} of ${count(all, 'line')}: search, or click a card`, 'warn')),
     start && h('span.start', start),
     h('div.links', h('span.key', 'allowed'), h('span.key.bad', 'dropped'),
-      h('span.key.warn', 'would drop'), h('span.key.scan', 'scan'),
-      h('span.key.outside', 'external')));
+      h('span.key.warn', 'would drop'), h('span.key.mixed', 'partly dropped'),
+      h('span.key.scan', 'scan'), h('span.key.outside', 'external')));
 }
 
 // ---- The selection ------------------------------------------------------------------------------
@@ -213,7 +215,9 @@ function selection(chosen, question, allVms) {
     own.length > 30 && h('p.dim', `and ${own.length - 30} more`)];
   };
   const From = row => name(row.from), To = row => name(row.to);
-  const tag = first.kind === 'tag' && `${question.sum_by.slice('tag:'.length)}=${first.name}`;
+  // The other views filter by a single tag.
+  const tag = first.kind === 'tag' && !question.sum_by.includes(',') &&
+    `${question.sum_by.slice('tag:'.length)}=${first.name}`;
   const filter = tag ? {tag} : first.kind === 'vport' && {addr: first.name};
   return panel(chosen.map(node => node.name).join(', '), () => change({focus: null}),
     h('p.links', h('span.dim', chosen.length > 1 ? `${chosen.length} selected` : kindOf(first)),
@@ -227,8 +231,8 @@ function selection(chosen, question, allVms) {
       h('p.dim', 'The draft allows the traffic of this time range and drops the rest at ' +
         `${allVms ? 'all' : 'these'} VMs`, address().filter && ` if they match ${address().filter}`,
       '. Existing denials stay in force. Shift-click to select more.')],
-    part('Incoming', false, true, {From}), part('Outgoing', true, false, {To}),
-    part('Within', true, true, {From, To}));
+    part('Inbound', false, true, {From}), part('Outbound', true, false, {To}),
+    part('Internal', true, true, {From, To}));
 }
 
 // ---- The view -----------------------------------------------------------------------------------
@@ -236,6 +240,18 @@ function selection(chosen, question, allVms) {
 let keys = []; // the tags that exist
 // The questions whose answer has no room for each external address. These share one card then.
 const crowded = new Set();
+
+// The choices for the cards: each tag, and the most useful one combined with the next two.
+function groupings(current) {
+  const [first, ...next] = keys.slice(0, 3);
+  const lists = [...keys.map(key => [key]), ...next.map(key => [first, key])];
+  if (next.length === 2) lists.push([first, ...next]);
+  const byTags = list => [`tag:${list.join()}`, `By tag ${list.join(' + ')}`];
+  const choices = new Map(lists.map(byTags));
+  if (current.startsWith('tag:')) choices.set(...byTags(current.slice('tag:'.length).split(',')));
+  if (!choices.size) choices.set('tag', 'By tag');
+  return [...choices, ['group', 'By group'], ['vport', 'By VM']];
+}
 
 export function mapView(values) {
   const question = {ago_ms: rangeMs(values.last), verdict: values.verdict,
@@ -248,7 +264,7 @@ export function mapView(values) {
   const {nodes, edges} = history.result ? history.result.graph ??= graphOf(history.result.rows)
     : graphOf([]);
   const by = history.result?.sum_by ?? question.sum_by;
-  keys = history.result?.keys ?? keys;
+  if (history.result?.keys?.length) keys = history.result.keys;
   const chosen = focusIds().map(id => nodes.get(id)).filter(Boolean);
   const found = [...nodes.values()].filter(node =>
     values.find && node.name.toLowerCase().includes(values.find.toLowerCase()));
@@ -276,8 +292,7 @@ export function mapView(values) {
   return [h('div.map',
     h('div.toolbar', field('find', 'Search', {instant: true}),
       field('filter', 'Filter', {hint: isEditor() ? 'name, address' : 'name, tag, address'}),
-      !isEditor() && choice('by', 'Cards', [...keys.map(key => [`tag:${key}`, `By tag ${key}`]),
-        ['group', 'By group'], ['vport', 'By VM']], by),
+      !isEditor() && choice('by', 'Cards', groupings(by), by),
       range(), verdictChoice(),
       toggle('infrastructure', 'Infrastructure'), toggle('hosts', 'Hosts'),
       applications.length > 0 && applications.length <= 50 && h('button.last',

@@ -124,10 +124,11 @@ function objectList(kind, objects, outline, find, itemsOf) {
     table(rows.slice(0, most()), {
       Name: object => h('b', object.name),
       Definition: object => chips(object.members, 'empty'),
-      '#Named in': ({name, reference}) =>
+      '#Used in': ({name, reference}) =>
         to({view: 'policy', find: name}, count(uses.get(reference)?.length ?? 0, 'rule')),
-    }, {empty: `The policy defines no matching ${kind}.`, open: object => openObject(kind, object),
-      chosen: object => isOpen(kind, object.name)}), more(rows.length, 'first')];
+    }, {empty: find ? `No matching ${kind}s.` : `The policy defines no ${kind}s.`,
+      open: object => openObject(kind, object), chosen: object => isOpen(kind, object.name)}),
+    more(rows.length, 'first')];
 }
 
 export const groupsTab = ({find = ''}, {outline}) => objectList('group', outline.groups, outline,

@@ -34,9 +34,9 @@ export function connections(flows) {
 export const endFilter = text => (!text ? {} : text.includes('=') ? {tag: text}
   : /^[\d.]+(\/\d+)?$|:/.test(text) ? {addr: text} : {ends: [text]});
 
-const GAPS = {away: 'dfwd did not run', off: 'it is turned off', silent: 'there is no answer',
-  removed: 'it was lost with the removal from the cluster',
-  damaged: 'its file was damaged', folded: 'some flows were aggregated'};
+const GAPS = {away: 'dfwd was not running', off: 'logging is off', silent: 'there is no answer',
+  removed: 'records were lost on removal from the cluster',
+  damaged: 'the log file was damaged', folded: 'some flows were aggregated'};
 
 // Says where the flow log lacks something, other than by its youth. An editor gets no notes.
 export function historyGaps({complete, more: left, hosts = [], notes = []}) {
@@ -49,7 +49,7 @@ export function historyGaps({complete, more: left, hosts = [], notes = []}) {
     (since && until && !second ? ` from ${time(since)} to ${time(until)}` : '');
   const text = [...kinds].map(([what, list]) => what + where(list) + when(list)).join('; ');
   if (!text) return !complete && !left && !gaps.length &&
-    note('warn', 'A part of the flow log is missing. ', notes[0]);
+    note('warn', 'Part of the flow log is missing. ', notes[0]);
   return !notes.length ? note('warn', `The flow log has gaps: ${text}.`)
     : h('details.note.warn', h('summary', `The flow log has gaps: ${text}.`),
       notes.slice(0, 10).map(line => h('div', line)));

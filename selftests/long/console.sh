@@ -57,6 +57,11 @@ narrows() {
         view map
 }
 it "a filter and a time range narrow the map, and are in the address" narrows
+several_tags() {
+    view "map?by=tag:app,none" && holds "card('web/-') && the('option:checked', 'app + none')" &&
+        holds "all('option').some(option => option.value == 'tag:app')" && view map
+}
+it "cards can combine several tags, and the other choices outlast a reload" several_tags
 by_keyboard() {
     browse key / && browse type cach && holds "cards(':not(.dimmed)') == 'app cache'" &&
         view map && holds "the('.canvas svg').focus() ?? (window.wide = the('.node')
@@ -391,7 +396,7 @@ it "after a logout, a link logs in, and its token leaves the address bar" by_lin
 viewer() {
     view "vms?vm=app1" && shows enforcing .panel &&
         holds "!the('button', 'Quarantine') && !the('input[name=tag]')" &&
-        view "map?focus=tag:db" && shows Incoming .panel && holds "!the('button', 'Suggest')" &&
+        view "map?focus=tag:db" && shows Inbound .panel && holds "!the('button', 'Suggest')" &&
         view "policy?tab=edit" && holds "the('.CodeMirror').CodeMirror.isReadOnly()" &&
         view "drops?from=web1&to=db1" && press postgres td && shows "would allow it" &&
         holds "!the('button', 'Add it')"
@@ -434,9 +439,9 @@ it "an editor sees only their part, and changes it" editor
 gaps() {
     dfwd_end_on b TERM && nap 32 && dfwd_on b || return 1
     for _ in editor operator; do
-        view map && shows "dfwd did not run on host b" .note.warn && picture map-gap &&
+        view map && shows "dfwd was not running on host b" .note.warn && picture map-gap &&
             drafts "gap: drop service tcp 7003" && press "Review the change" &&
-            shows "dfwd did not run on host b" ".review .note.warn" && picture review-gap &&
+            shows "dfwd was not running on host b" ".review .note.warn" && picture review-gap &&
             press "Discard the draft" && log_in_anew "cy$LOADS" --role operator || return 1
     done
 }
