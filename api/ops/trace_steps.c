@@ -84,12 +84,12 @@ static const char *describe_flow(struct arena *arena, const struct traced_frame 
 	char age[DURATION_TEXT_LEN];
 
 	if (flow)
-		return arena_printf(arena, "known: %s, begun %s ago by %s, %llu packets",
+		return arena_printf(arena, "known: %s, started %s ago by %s, %llu packets",
 				    flow_state_name(flow->state), duration_text(flow->age_ms, age),
 				    flow->initiator == DFW_OUT ? "the vport" : "the other end",
 				    (unsigned long long)flow->packets);
 	if (frame->flow_after)
-		return "new: this packet begins it";
+		return "new: created by this packet";
 	return "none";
 }
 
@@ -122,6 +122,9 @@ static const char *describe_rule(struct arena *arena, const struct traced_frame 
 	if (frame->file && frame->line.value)
 		return arena_printf(arena, "%s, %s:%lld: %s", frame->rule, frame->file,
 				    (long long)frame->line.value, frame->text);
+	/* The text of a default begins with its name. */
+	if (strncmp(frame->rule, "default ", strlen("default ")) == 0)
+		return frame->text;
 	return arena_printf(arena, "%s: %s", frame->rule, frame->text);
 }
 
@@ -132,7 +135,7 @@ static const char *describe_state(struct arena *arena, const struct traced_frame
 	const char *verb = "stays";
 
 	if (!after)
-		return "nothing is kept";
+		return "no flow is tracked";
 	if (!before)
 		verb = "is";
 	else if (before->state != after->state)
@@ -181,16 +184,21 @@ static const char *describe_name(struct arena *arena, const struct traced_name *
 
 static const char *describe_verdict(struct arena *arena, const struct traced_frame *frame)
 {
-	const char *verdict = enum_name(&type_traced_verdict, frame->verdict);
+	const struct reason_text *reason = &reason_texts[frame->reason];
+	const char *verdict = "dropped";
 
 	if (frame->reason == DFW_REASON_PASSED)
 		return "pass";
 	if (frame->would_drop)
-		verdict = "pass in monitor mode, but would drop";
-	if (frame->reason == DFW_REASON_RULE && frame->rule)
-		return arena_printf(arena, "%s: denied by rule %s", verdict, frame->rule);
-	return arena_printf(arena, "%s: %s: %s", verdict, reason_texts[frame->reason].name,
-			    reason_texts[frame->reason].help);
+		verdict = "pass in monitor mode, but would be dropped";
+	else if (frame->verdict == TRACED_REJECT)
+		verdict = "rejected";
+	if (frame->reason == DFW_REASON_DEFAULT)
+		return arena_printf(arena, "%s by default: %s", verdict, reason->help);
+	if (frame->rule &&
+	    (frame->reason == DFW_REASON_RULE || frame->reason == DFW_REASON_REJECTED))
+		return arena_printf(arena, "%s by rule %s", verdict, frame->rule);
+	return arena_printf(arena, "%s (%s): %s", verdict, reason->name, reason->help);
 }
 
 struct explanation {
@@ -254,8 +262,8 @@ static void add_policy_steps(struct explanation *out, const struct trace_hop *ho
 	add_private_step(out);
 	if (frame->server_name && frame->reason == DFW_REASON_PASSED)
 		add_step(out, "server name",
-			 "the connection lasts only if its hello shows a "
-			 "name of the rule that DNS gave this address");
+			 "the connection continues only if the client asks for a "
+			 "name that the rule allows, and that resolved to this address");
 }
 
 struct trace_step_list trace_steps(struct arena *arena, const struct trace_hop *hop,

@@ -122,7 +122,7 @@ words() {
     local said
     said=$(ctl trace --from vm1 --to vm2 ssh)
     [[ $said == *"vm2, to the VM"*"app/no-ssh, "*":6: reject in service"* &&
-        $said == *":6: reject in service"*"verdict"*"refused with an answer"* ]] ||
+        $said == *":6: reject in service"*"verdict"*"rejected by rule app/no-ssh"* ]] ||
         because "$said"
 }
 it "the text form shows each step" words

@@ -113,7 +113,7 @@ static void test_states(void)
 			    "[{'frames': [{'verdict': 'pass', 'would_drop': true, "
 			    "'reason': 'rejected'}]}]"));
 		CHECK(shows("trace --from 10.77.0.20 --to vm1 80", "verdict pass"));
-		CHECK(!strstr(printed, "would drop"));
+		CHECK(!strstr(printed, "would be dropped"));
 		CHECK(does("flow kill --vport vm2") && writes(POLICY_FILE, "default in drop\n"));
 		CHECK(does("policy apply --dry-run " POLICY_FILE) &&
 		      !strstr(printed, "10.77.0.254:"));

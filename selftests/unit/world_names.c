@@ -271,7 +271,7 @@ static void test_server_name(void)
 		CHECK(resolves(VM, "b.repo.test", "10.77.0.80"));
 		on(0);
 		CHECK(shows("trace --from vm1 --to 10.77.0.80 tcp 443",
-			    "default/repo*only if its hello shows"));
+			    "default/repo*only if the client asks for"));
 	}
 	TEST("a staged policy judges a connection by its server name")
 	{
