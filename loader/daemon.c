@@ -667,7 +667,7 @@ int daemon_run(struct dfwd *d)
 		return r;
 	notify("STOPPING=1");
 	log_info(d->instance.detached ? "enforcement has ended; nothing is left in the kernel"
-				      : "leaving; enforcement goes on");
+				      : "leaving; enforcement continues");
 	return 0;
 }
 

@@ -65,7 +65,7 @@ vport() {
         end_demo
 }
 
-echo "${BOLD}dfw: one stateful firewall for many hosts, one port per VM, decided in the kernel" \
+echo "${BOLD}dfw: one stateful firewall for many hosts, one vport per VM, decided in the kernel" \
     "$NORMAL"
 words "Three hosts, a, b and c, are network namespaces, each with a bridge, dfwd and dfwsyncd;" \
     "so are their six VMs, and \"outside\", at $WIRE_IP." \
@@ -143,12 +143,12 @@ step "Any host lists the connections, and the rule that allowed each"
 talk session "$WEB1" 10.77.0.3 5432 && talks session || end_demo
 on_host c flow find --port 5432
 on_host b rules db1
-words "" "A port is a folder of pinned maps, which any tool can read:"
+words "" "A vport is a folder of pinned maps, which any tool can read:"
 run "b\$ ls $PINS""b/vports/db1" ls -x -T 0 -w 100 "${PINS}b/vports/db1"
 
-step "db1 moves from host b to host c, with its connections: strict TCP, and c never saw their SYNs"
+step "db1 migrates from host b to host c with its connections, although c never saw their SYNs"
 on_host b migrate prepare db1 --to c
-words "Its VM is paused and its memory moved; the cable is pulled here. Then the ports move:"
+words "The VM is paused and unplugged from host b. Then its vport is handed over:"
 ip -n "${VM[3]}" link del eth0
 on_host b migrate start db1
 words "The VM runs on host c and announces itself, as QEMU does:"
@@ -193,7 +193,7 @@ nap 2 # --since counts whole seconds
 opened=$SECONDS
 shop_open || end_demo
 since() { echo "$((SECONDS - opened + 1))s"; }
-words "Each host remembers the traffic of its VMs:"
+words "Each host logs the traffic of its VMs:"
 on_host a flow history --since "$(since)" --by tag --outside group
 
 step "The shop gets a policy made of that traffic, and loses no request"

@@ -88,7 +88,7 @@ void api_operation(const struct api_request *request)
 		return;
 	}
 	if (paged && !operation_returns_array(row)) {
-		answer_problem(http, 400, "the result of %s is no list, and has no pages",
+		answer_problem(http, 400, "the result of %s is not a list, and has no pages",
 			       row->name);
 		return;
 	}

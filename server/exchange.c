@@ -244,9 +244,9 @@ int monitor_ask(struct http_exchange *http, enum monitor_verb verb, json_t *requ
 		return number;
 	if (!number) {
 		http_set(http, "Connection", "close");
-		return answer_problem(http, 500,
-				      "the call has broken off; it may or may not have been "
-				      "carried out");
+		return answer_problem(
+			http, 500,
+			"the call was interrupted; it may or may not have been carried out");
 	}
 	reply = json_loads(*text, JSON_ALLOW_NUL, NULL);
 	worker->last_error = reply_code(reply);

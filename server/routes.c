@@ -237,7 +237,7 @@ void api_handle(struct http_exchange *http)
 	const struct api_route *route = find_route(http);
 
 	if (http->too_long)
-		answer_problem(http, 413, "the body may have %zu bytes", http->max_body);
+		answer_problem(http, 413, "the body is limited to %zu bytes", http->max_body);
 	else if (route)
 		follow_route(http, route);
 	else if (strcmp(http->method, "GET") == 0 && *http->path == '/' && !is_api_path(http->path))

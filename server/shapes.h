@@ -44,11 +44,11 @@ RECORD_DECLARE(write_query, WRITE_QUERY_FIELDS);
 	F(string, host, TENANT, "the host of a new vport (that of the server)")
 RECORD_DECLARE(vport_write_query, VPORT_WRITE_QUERY_FIELDS);
 
-#define POLICY_WRITE_QUERY_FIELDS(F)                                       \
-	F(write_query, write, TENANT, "", .embedded = true)                \
-	F(optional_string, comment, TENANT, "the reason, for the history") \
-	F(optional_i64, confirm_s, OPERATOR,                               \
-	  "roll back after so many seconds unless it is confirmed")        \
+#define POLICY_WRITE_QUERY_FIELDS(F)                                          \
+	F(write_query, write, TENANT, "", .embedded = true)                   \
+	F(optional_string, comment, TENANT, "the reason, for policy-history") \
+	F(optional_i64, confirm_s, OPERATOR,                                  \
+	  "roll back after so many seconds unless it is confirmed")           \
 	F(optional_i64, wait_ms, TENANT, "wait so long until every active host enforces the policy")
 RECORD_DECLARE(policy_write_query, POLICY_WRITE_QUERY_FIELDS);
 

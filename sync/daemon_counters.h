@@ -30,7 +30,7 @@
 	X(not_shared, datapath.not_shared,                                                         \
 	  "flows from other members of share groups that the kernel did not take")                 \
 	X(foreign_flows, datapath.foreign_flows,                                                   \
-	  "records of flows left out of a move because the vport does not own their address")      \
+	  "records of flows left out of a migration because the vport does not own their address") \
 	X(vport_turns, datapath.turns, "times that the daemon has worked on a vport of this host") \
 	X(vports_compared, remote.compared, "comparisons of a vport with the copy that dfwd has")  \
 	X(registry_errors, saved_registry.errors,                                                  \

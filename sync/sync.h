@@ -71,7 +71,7 @@ struct sync_config {
 	X(ledger_errors, "records that could not be written to disk")                            \
 	X(stood_down, "vports given up because a higher epoch exists")                           \
 	X(reclaimed, "vports claimed back from another host, because their VM runs here")        \
-	X(flows_lost, "unannounced moves that found no state")                                   \
+	X(flows_lost, "unannounced migrations that found no state")                              \
 	X(bad_objects, "policy objects that could not be kept, or of a wrong hash")              \
 	X(log_refused, "entries of the cluster log that were malformed, forged or too many")     \
 	X(forged_entries, "entries that their origin has not signed, or may not write, refused") \

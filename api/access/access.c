@@ -310,8 +310,8 @@ static int admit_call(const struct dfw_context *context, struct user_call *call,
 		return forbid("the role %s cannot call %s",
 			      enum_name(&type_user_role, call->user->role), name);
 	if (is_read_only_here(call->user, call->row))
-		return forbid("this host lacks the operator role, so its API is read-only: use the "
-			      "API of an operator's host");
+		return forbid("this is not an operator host, so its API is read-only: use the API "
+			      "of an operator host");
 	if (!arguments)
 		return -ENOMEM;
 	call->read_ns = monotonic_ns();

@@ -39,7 +39,7 @@ struct credentials {
 	F(string_list, networks, TENANT, "the networks of an editor")         \
 	F(string, id, TENANT, "the id of the user's token, or of the person") \
 	F(string, expires, TENANT, "the login's end, RFC 3339, UTC")          \
-	F(boolean, read_only, TENANT, "the user is a viewer, or this host is no operator")
+	F(boolean, read_only, TENANT, "the user is a viewer, or this is not an operator host")
 RECORD_DECLARE(api_user, API_USER_FIELDS);
 
 #define OIDC_PERSON_FIELDS(F)                                                            \

@@ -143,8 +143,8 @@ static int check_edited_object(const struct scope *scope, const struct scope_obj
 				       strncmp(edited->name, OWN_PREFIX, strlen(OWN_PREFIX)) == 0;
 
 	if (is_declared && !is_unchanged && !scope_owns(scope, edited->kind, edited->name))
-		return forbid("%s %s is not yours: an editor changes the rules of the own tiers, "
-			      "and the groups and services \"TIER-...\" that only they use",
+		return forbid("%s %s is not yours: an editor can change the rules of their own "
+			      "tiers, and the groups and services \"TIER-...\" that only they use",
 			      kind, edited->name);
 	if (edited->tier && !is_unchanged)
 		return forbid("%s %s: only an operator changes its applied-to", kind, edited->name);

@@ -22,7 +22,7 @@
 	F(json, arguments, OPERATOR, "its record of arguments")                    \
 	F(optional_string, by, OPERATOR, "the user, for the audit log")            \
 	F(optional_string, from, OPERATOR, "the other host that asks")             \
-	F(boolean, untrusted, OPERATOR, "that host is no operator")                \
+	F(boolean, untrusted, OPERATOR, "that is not an operator host")            \
 	F(u64, id, OPERATOR, "on the link: names the request; 0: it needs no reply")
 RECORD_DECLARE(rpc_request, RPC_REQUEST_FIELDS);
 

@@ -581,7 +581,7 @@ const char *conflict_text(const struct vport_conflict *conflict, const char *hos
 			arena,
 			"it has a name, a tag or an address of the group " POLICY_RESERVED
 			" that no operator has granted, so its addresses get " AMBIGUOUS_TEXT
-			"; check it, and give `dfwctl vport grant %s` on an operator's host",
+			"; check it, and run `dfwctl vport grant %s` on an operator host",
 			conflict->vport);
 	if (conflict->loss == LOSS_NAME)
 		return arena_printf(

@@ -14,42 +14,42 @@
 #include "log.h"
 
 /* E(symbol, name, errno, whether nothing was changed and a later attempt may succeed, template) */
-#define ERRORS(E)                                                                                 \
-	E(OTHER, "unknown", EIO, false, "the reason lies outside your scope: ask an operator")    \
-	E(INVALID, "invalid", EINVAL, false, "{detail}")                                          \
-	E(FORBIDDEN, "forbidden", EINVAL, false, "{detail}")                                      \
-	E(PRECONDITION, "precondition", ECANCELED, false,                                         \
-	  "the condition does not hold: {detail}; nothing was changed")                           \
-	E(NO_VPORT, "no-vport", EINVAL, false, "there is no vport \"{vport}\"")                   \
-	E(NO_GROUP, "no-group", EINVAL, false,                                                    \
-	  "there is no group \"{group}\" in the active policy")                                   \
-	E(POLICY_ERRORS, "policy-errors", EINVAL, false,                                          \
-	  "the policy has errors; nothing was changed")                                           \
-	E(POLICY_REFUSED, "policy-refused", EINVAL, false,                                        \
-	  "the whole policy would have errors; nothing was changed")                              \
-	E(LIMIT, "limit", ENOSPC, false, "{detail}")                                              \
-	E(VPORT_LIMIT, "vport-limit", EINVAL, false, "vport {vport}: {detail}")                   \
-	E(QUOTA, "quota", EINVAL, false, "tier {tier}: {detail}")                                 \
-	E(NO_MEMORY, "no-memory", ENOMEM, false, "the host has too little memory")                \
-	E(LOCKOUT, "lockout", ENOLINK, false,                                                     \
-	  "the change might cut the operators off from a host")                                   \
-	E(STALE, "stale", ESTALE, true,                                                           \
-	  "the policy is at generation {generation} by now; nothing was changed")                 \
-	E(UNCONFIRMED, "unconfirmed", EINVAL, true,                                               \
-	  "generation {generation} waits for its confirmation: try again later")                  \
-	E(VPORT_MOVING, "vport-moving", EBUSY, true,                                              \
-	  "vport {vport} is moving to another host: try again")                                   \
-	E(POLICY_LAGS, "policy-lags", ESTALE, true,                                               \
-	  "the destination of vport {vport} lacks the cluster's policy")                          \
-	E(BUSY, "busy", EBUSY, true, "the firewall is busy: try again")                           \
-	E(VPORT_UNREACHABLE, "vport-unreachable", EIO, false,                                     \
-	  "none of the hosts that answer has vport {vport}")                                      \
-	E(DAEMON_DOWN, "daemon-down", ECONNREFUSED, false,                                        \
-	  "a daemon does not answer; a change may or may not have been made")                     \
-	E(HOST_SILENT, "host-silent", EHOSTUNREACH, false,                                        \
-	  "a host does not answer; a change may or may not have been made")                       \
-	E(TRUNCATED, "truncated", E2BIG, false, "has more than fits an answer: narrow the query") \
-	E(HOST_LAGS, "host-lags", EIO, false, "has not applied the change yet")                   \
+#define ERRORS(E)                                                                              \
+	E(OTHER, "unknown", EIO, false, "the reason lies outside your scope: ask an operator") \
+	E(INVALID, "invalid", EINVAL, false, "{detail}")                                       \
+	E(FORBIDDEN, "forbidden", EINVAL, false, "{detail}")                                   \
+	E(PRECONDITION, "precondition", ECANCELED, false,                                      \
+	  "the precondition failed: {detail}; nothing was changed")                            \
+	E(NO_VPORT, "no-vport", EINVAL, false, "there is no vport \"{vport}\"")                \
+	E(NO_GROUP, "no-group", EINVAL, false,                                                 \
+	  "there is no group \"{group}\" in the active policy")                                \
+	E(POLICY_ERRORS, "policy-errors", EINVAL, false,                                       \
+	  "the policy has errors; nothing was changed")                                        \
+	E(POLICY_REFUSED, "policy-refused", EINVAL, false,                                     \
+	  "the whole policy would have errors; nothing was changed")                           \
+	E(LIMIT, "limit", ENOSPC, false, "{detail}")                                           \
+	E(VPORT_LIMIT, "vport-limit", EINVAL, false, "vport {vport}: {detail}")                \
+	E(QUOTA, "quota", EINVAL, false, "tier {tier}: {detail}")                              \
+	E(NO_MEMORY, "no-memory", ENOMEM, false, "the host has too little memory")             \
+	E(LOCKOUT, "lockout", ENOLINK, false,                                                  \
+	  "the change might cut the operators off from a host")                                \
+	E(STALE, "stale", ESTALE, true,                                                        \
+	  "the policy is now at generation {generation}; nothing was changed")                 \
+	E(UNCONFIRMED, "unconfirmed", EINVAL, true,                                            \
+	  "generation {generation} is awaiting confirmation: try again later")                 \
+	E(VPORT_MOVING, "vport-moving", EBUSY, true,                                           \
+	  "vport {vport} is migrating to another host: try again")                             \
+	E(POLICY_LAGS, "policy-lags", ESTALE, true,                                            \
+	  "the destination of vport {vport} lacks the cluster's policy")                       \
+	E(BUSY, "busy", EBUSY, true, "the firewall is busy: try again")                        \
+	E(VPORT_UNREACHABLE, "vport-unreachable", EIO, false,                                  \
+	  "none of the hosts that answer has vport {vport}")                                   \
+	E(DAEMON_DOWN, "daemon-down", ECONNREFUSED, false,                                     \
+	  "a daemon does not answer; a change may or may not have been made")                  \
+	E(HOST_SILENT, "host-silent", EHOSTUNREACH, false,                                     \
+	  "a host does not answer; a change may or may not have been made")                    \
+	E(TRUNCATED, "truncated", E2BIG, false, "has too many results: narrow the query")      \
+	E(HOST_LAGS, "host-lags", EIO, false, "has not applied the change yet")                \
 	E(HOST_DOWN, "host-down", EHOSTDOWN, false, "is down")
 
 enum error_code {

@@ -66,7 +66,7 @@ RECORD_DECLARE(change_outcome, CHANGE_OUTCOME_FIELDS);
 	  "the name of its last entry; null: nothing was signed")                    \
 	F(u32, author, OPERATOR, "the id of the host that has signed it")            \
 	F(i64, signed_at, OPERATOR, "when the signing began, in seconds since 1970") \
-	F(boolean, local, OPERATOR, "the host is no operator, and changes only its own groups")
+	F(boolean, local, OPERATOR, "not an operator host: it changes only its own groups")
 RECORD_DECLARE(published_change, PUBLISHED_CHANGE_FIELDS);
 /* Signs a change and appends it to the cluster log. Any host with the operator role can do so, even
  * if the host that writes the policy is down. */

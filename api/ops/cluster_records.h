@@ -146,13 +146,13 @@ RECORD_DECLARE(etcd_connection, ETCD_CONNECTION_FIELDS);
 	F(string_list, hosts, VIEWER, "the host that owns the vport, and the other one")
 RECORD_DECLARE(duplicate_vm, DUPLICATE_VM_FIELDS);
 
-#define POLICY_FORK_FIELDS(F)                                                            \
-	F(optional_i64, generation, VIEWER,                                              \
-	  "its number in policy-history; null: no operator's host has given it one yet") \
-	F(i64, was, VIEWER, "its number before")                                         \
-	F(string, host, VIEWER, "the host that recorded it")                             \
-	F(optional_string, who, VIEWER, "the user that applied it")                      \
-	F(string, applied_at, VIEWER, "the time of that")                                \
+#define POLICY_FORK_FIELDS(F)                                                          \
+	F(optional_i64, generation, VIEWER,                                            \
+	  "its number in policy-history; null: no operator host has given it one yet") \
+	F(i64, was, VIEWER, "its number before")                                       \
+	F(string, host, VIEWER, "the host that recorded it")                           \
+	F(optional_string, who, VIEWER, "the user that applied it")                    \
+	F(string, applied_at, VIEWER, "the time of that")                              \
 	F(string, object, VIEWER, "its hash")
 RECORD_DECLARE(policy_fork, POLICY_FORK_FIELDS);
 

@@ -27,24 +27,24 @@ enum outside_sum { OUTSIDE_BY_ADDRESS, OUTSIDE_BY_NAME, OUTSIDE_BY_GROUP };
 ENUM_DECLARE(outside_sum);
 
 /* The arguments that `flow history` shares with `policy suggest`. */
-#define FLOW_LOG_SELECTION_FIELDS(F)                                                    \
-	F(u64, ago_ms, TENANT, "only traffic that is not older than this")              \
-	F(u64, before_ms, TENANT, "only traffic that is older than this")               \
-	F(optional_string, sum_by, TENANT,                                              \
-	  "\"vport\"; \"tag:KEY\"; \"tag\": by the most useful key; \"group\": by the " \
-	  "policy's first group that holds the vport")                                  \
-	F(string_list, ends, TENANT,                                                    \
-	  "only with one of these at either end: names of vports, or of ends")          \
-	F(optional_string, network, TENANT,                                             \
+#define FLOW_LOG_SELECTION_FIELDS(F)                                                           \
+	F(u64, ago_ms, TENANT, "only traffic that is not older than this")                     \
+	F(u64, before_ms, TENANT, "only traffic that is older than this")                      \
+	F(optional_string, sum_by, TENANT,                                                     \
+	  "\"vport\"; \"tag:KEY,KEY...\"; \"tag\": by the most useful key; \"group\": by the " \
+	  "policy's first group that holds the vport")                                         \
+	F(string_list, ends, TENANT,                                                           \
+	  "only with one of these at either end: names of vports, or of ends")                 \
+	F(optional_string, network, TENANT,                                                    \
 	  "only in this network, or in the networks of this space")
 RECORD_DECLARE(flow_log_selection, FLOW_LOG_SELECTION_FIELDS);
 
 #define FLOW_LOG_ARGUMENTS_FIELDS(F)                                                              \
 	F(flow_log_selection, selection, TENANT, "", .embedded = true)                            \
 	F(outside_sum, outside, TENANT,                                                           \
-	  "how ends outside are summed. \"address\": by host name, or else address; "             \
-	  "\"named\": by the policy's first group, or else likewise; \"group\": like "            \
-	  "\"named\", but all addresses are one end")                                             \
+	  "how external peers are aggregated. \"address\": by host name, or else address; "       \
+	  "\"named\": by the policy's first group, or else likewise; \"group\": like \"named\", " \
+	  "but all addresses are one end")                                                        \
 	F(optional_string_list, at, VIEWER,                                                       \
 	  "only what was logged at these vports; all other vports are one end")                   \
 	F(optional_string, tag, VIEWER, "only with a vport at either end that has this tag: K=V") \
@@ -160,7 +160,7 @@ RECORD_DECLARE(flow_log_coverage, FLOW_LOG_COVERAGE_FIELDS);
 #define FLOW_LOG_RESULT_FIELDS(F)                                                                 \
 	F(flow_log_row_list, rows, TENANT,                                                        \
 	  "a row for each pair of ends, service and verdict, most flows first")                   \
-	F(string, sum_by, TENANT, "how the vports are summed, with the key that was chosen")      \
+	F(string, sum_by, TENANT, "how the vports are aggregated, with the key that was chosen")  \
 	F(string_list, keys, VIEWER,                                                              \
 	  "if a key was chosen: the keys of all tags, the most useful first", .omit_empty = true) \
 	F(u64, more, VIEWER, "number of rows that are left out")                                  \
@@ -232,8 +232,8 @@ RECORD_DECLARE(reported_row, REPORTED_ROW_FIELDS);
 	F(flow_log_gap_list, gaps, VIEWER, "the losses within the time")                    \
 	F(u32, since, VIEWER, "the start of the flow log, in seconds since 1970")           \
 	F(u32, now, VIEWER, "the host's time")                                              \
-	F(string, sum_by, VIEWER, "how the vports are summed", .required = true)            \
-	F(string_list, keys, VIEWER, "the keys of all tags, if the host had to choose one")
+	F(string, sum_by, VIEWER, "how the vports are aggregated", .required = true)        \
+	F(string_list, keys, VIEWER, "the keys of all tags, if the vports are aggregated by tag")
 RECORD_DECLARE(flow_log_report, FLOW_LOG_REPORT_FIELDS);
 
 /* A report serialised into one string, so that the daemons which relay it need not parse megabytes

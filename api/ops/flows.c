@@ -551,7 +551,7 @@ const struct operation operation_flow_kill = {
 
 const struct operation operation_kill_flows = {
 	.name = "flow-kill",
-	.help = "end flows; those of other hosts only for an operator's host",
+	.help = "end flows; only an operator host can end those of other hosts",
 	.signature = signature_of_kill_flows,
 	.writes = true,
 	.run = stub_kill_flows,

@@ -77,9 +77,9 @@ json_t *encode_prefixes(struct arena *arena, const struct prefix_list *list);
 	F(boolean, force, OPERATOR, "make the change even if it may lock a host out")
 RECORD_DECLARE(members_change, MEMBERS_CHANGE_FIELDS);
 
-#define GROUP_CHANGE_ARGUMENTS_FIELDS(F)                                                        \
-	F(members_change, change, TENANT, "", .embedded = true)                                 \
-	F(boolean, everywhere, OPERATOR, "ask the other hosts even if this one is no operator") \
+#define GROUP_CHANGE_ARGUMENTS_FIELDS(F)                                                      \
+	F(members_change, change, TENANT, "", .embedded = true)                               \
+	F(boolean, everywhere, OPERATOR, "ask the other hosts even from a non-operator host") \
 	F(boolean, dry_run, TENANT, "change nothing, and count by this host's members")
 RECORD_DECLARE(group_change_arguments, GROUP_CHANGE_ARGUMENTS_FIELDS);
 
@@ -98,7 +98,7 @@ RECORD_DECLARE(group_add_arguments, GROUP_ADD_ARGUMENTS_FIELDS);
 	F(u64, members, TENANT, "current number of members added at run time")                     \
 	F(u64, permanent, TENANT,                                                                  \
 	  "members that stay for good although a time is given; absent: none", .omit_empty = true) \
-	F(boolean, local, TENANT, "true: only this host has changed, since it is no operator",     \
+	F(boolean, local, TENANT, "true: only this non-operator host has changed",                 \
 	  .omit_empty = true)                                                                      \
 	F(boolean, unsaved, TENANT, "true: it is enforced, but the disk has not taken it yet",     \
 	  .omit_empty = true)

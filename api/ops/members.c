@@ -333,7 +333,7 @@ static int add_members(const struct dfw_context *context, struct arena *arena,
 		return change_members(context, &update, result);
 	r = replace_members(context, arena, &common->change, result);
 	if (r == 0 && result->local && common->everywhere)
-		reply_lacks(context, NULL, "they obey only hosts that are operators");
+		reply_lacks(context, NULL, "they obey only operator hosts");
 	return r;
 }
 OPERATION_RUNS(group_add, add_members);

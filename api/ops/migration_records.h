@@ -58,19 +58,19 @@ RECORD_DECLARE(migrate_activate_arguments, MIGRATE_ACTIVATE_ARGUMENTS_FIELDS);
 	F(string, to, OPERATOR, "the destination host", .required = true)
 RECORD_DECLARE(migrate_prepare_arguments, MIGRATE_PREPARE_ARGUMENTS_FIELDS);
 
-#define MIGRATION_STATE_FIELDS(F)                                                             \
-	F(string, vport, VIEWER, "name of the vport")                                         \
-	F(migration_role, role, VIEWER,                                                       \
-	  "role of the host for the vport: active, handover, released, replica, prepared, "   \
-	  "staged, pulling, none")                                                            \
-	F(migration_phase, phase, VIEWER,                                                     \
-	  "where the move stands: none; on the source preparing, precopy, pausing, offered, " \
-	  "handed-over, rolling-back; on the destination arriving, staged, pulling")          \
+#define MIGRATION_STATE_FIELDS(F)                                                                  \
+	F(string, vport, VIEWER, "name of the vport")                                              \
+	F(migration_role, role, VIEWER,                                                            \
+	  "role of the host for the vport: active, handover, released, replica, prepared, "        \
+	  "staged, pulling, none")                                                                 \
+	F(migration_phase, phase, VIEWER,                                                          \
+	  "the phase of the migration: none; on the source preparing, precopy, pausing, offered, " \
+	  "handed-over, rolling-back; on the destination arriving, staged, pulling")               \
 	F(u64, flows, VIEWER, "number of the vport's flows on that host")
 RECORD_DECLARE(migration_state, MIGRATION_STATE_FIELDS);
 
 #define MIGRATION_PROGRESS_FIELDS(F)                                                      \
-	F(string, peer, VIEWER, "the other host of the move; \"\": none")                 \
+	F(string, peer, VIEWER, "the other host of the migration; \"\": none")            \
 	F(boolean, safe, VIEWER, "true: the VM could be paused now")                      \
 	F(u64, behind, VIEWER, "number of changes that the other host does not have yet") \
 	F(i64, behind_ms, VIEWER, "age of the oldest of them")
@@ -85,12 +85,12 @@ RECORD_DECLARE(migration_progress, MIGRATION_PROGRESS_FIELDS);
 	  .omit_empty = true)
 RECORD_DECLARE(migration_step, MIGRATION_STEP_FIELDS);
 
-#define REPLICA_LAG_FIELDS(F)                                                  \
-	F(string, host, VIEWER, "its name")                                    \
-	F(u64, changes, VIEWER, "changes that it does not have yet (BEHIND)")  \
-	F(i64, ms, VIEWER, "age of the oldest of them")                        \
-	F(boolean, safe, VIEWER, "true: a move to it could be paused now")     \
-	F(boolean, has_space, VIEWER, "false: it has no space for more flows") \
+#define REPLICA_LAG_FIELDS(F)                                                     \
+	F(string, host, VIEWER, "its name")                                       \
+	F(u64, changes, VIEWER, "changes that it does not have yet (BEHIND)")     \
+	F(i64, ms, VIEWER, "age of the oldest of them")                           \
+	F(boolean, safe, VIEWER, "true: the VM could be paused to migrate there") \
+	F(boolean, has_space, VIEWER, "false: it has no space for more flows")    \
 	F(boolean, shares, VIEWER, "true: a member of the vport's share group is there")
 RECORD_DECLARE(replica_lag, REPLICA_LAG_FIELDS);
 
@@ -98,12 +98,12 @@ RECORD_DECLARE(replica_lag, REPLICA_LAG_FIELDS);
 	F(migration_state, state, VIEWER, "", .embedded = true)                                  \
 	F(string, share, VIEWER, "its share group; \"\": none")                                  \
 	F(string, host, VIEWER, "the host that has answered")                                    \
-	F(u64, epoch, VIEWER, "counts the vport's owners, so it grows with each move")           \
-	F(boolean, strict, VIEWER, "true: the move is refused if a flow would be lost")          \
+	F(u64, epoch, VIEWER, "counts the vport's owners; each migration increments it")         \
+	F(boolean, strict, VIEWER, "true: the migration fails if a flow would be lost")          \
 	F(boolean, held, VIEWER, "true: it denies everything")                                   \
 	F(replica_lag_list, peers, VIEWER, "the hosts that get its flows")                       \
 	F(migration_progress, progress, VIEWER, "", .embedded = true, .omit_empty = true)        \
-	F(optional_string, result, VIEWER, "how its last move ended, or why it waits, in words", \
+	F(optional_string, result, VIEWER, "how its last migration ended, or why it is waiting", \
 	  .omit_empty = true)
 RECORD_DECLARE(vport_replication, VPORT_REPLICATION_FIELDS);
 

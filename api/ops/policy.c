@@ -181,11 +181,11 @@ static int send_change(const struct dfw_context *context, struct arena *arena,
 	if (r < 0)
 		return r;
 	if (reply.stale)
-		return with_code(CODED(STALE, .generation = reply.written.generation),
-				 fail(-ESTALE,
-				      "the policy is at generation %u by now, not at %u; nothing "
-				      "was changed",
-				      reply.written.generation, bundle_generation(change->base)));
+		return with_code(
+			CODED(STALE, .generation = reply.written.generation),
+			fail(-ESTALE,
+			     "the policy is now at generation %u, not %u; nothing was changed",
+			     reply.written.generation, bundle_generation(change->base)));
 	*written = reply.written;
 	written->blockers = blockers;
 
@@ -355,7 +355,8 @@ static int apply_edited(const struct dfw_context *context, struct arena *arena,
 	if (!is_current_base(base, arguments->base)) {
 		return with_code(
 			CODED(STALE, .generation = bundle_generation(base)),
-			fail(-ESTALE, "%s has made generation %u meanwhile; nothing was changed",
+			fail(-ESTALE,
+			     "%s has created generation %u in the meantime; nothing was changed",
 			     json_text_or(base, "who", "somebody"), bundle_generation(base)));
 	}
 	if (!arguments->options.confirm_s.set) {
@@ -510,7 +511,7 @@ const struct operation operation_policy_edit = {
 
 const struct operation operation_policy_confirm = {
 	.name = "policy-confirm",
-	.help = "keep the policy that waits for its confirmation",
+	.help = "keep the policy that is awaiting confirmation",
 	.signature = signature_of_policy_confirm,
 	.writes = true,
 	.run = stub_policy_confirm,

@@ -225,7 +225,7 @@ RECORD_DECLARE(policy_revision, POLICY_REVISION_FIELDS);
 	F(boolean, staged, VIEWER, "the staged policy")                                      \
 	F(boolean, to_edit, TENANT, "without any policy, return one that drops everything")  \
 	F(optional_boolean, unconfirmed, TENANT,                                             \
-	  "false: fail if the policy waits for its confirmation")
+	  "false: fail if the policy is awaiting confirmation")
 RECORD_DECLARE(policy_show_arguments, POLICY_SHOW_ARGUMENTS_FIELDS);
 
 #define POLICY_TEXT_RESULT_FIELDS(F)                                                     \

@@ -46,10 +46,10 @@ static const char *delay_text(struct arena *arena, const struct policy_probe_ans
 		return "its disk is full, so it may keep its policy until it has space";
 	if (llabs(offset_ms) <= CLOCK_DIFFERS_MS + one_way_us / 1000)
 		return NULL;
-	return arena_printf(arena,
-			    "its clock is %lld s %s this host's, which concerns rules by time and "
-			    "--confirm",
-			    llabs(offset_ms) / 1000, offset_ms > 0 ? "ahead of" : "behind");
+	return arena_printf(
+		arena,
+		"its clock is %lld s %s this host's, which affects time-based rules and --confirm",
+		llabs(offset_ms) / 1000, offset_ms > 0 ? "ahead of" : "behind");
 }
 
 /* Whether the policy fails to parse on this host, too. The errors are then reported when it is

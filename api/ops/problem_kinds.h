@@ -11,9 +11,9 @@
 /* clang-format off */
 #define PROBLEMS(X) \
 	X(DFWD_DOWN, "dfwd-down", true, \
-	  "start it: `systemctl start dfwd`; `journalctl -u dfwd` says why it has ended") \
+	  "start it: `systemctl start dfwd`; `journalctl -u dfwd` shows why it stopped") \
 	X(DFWSYNCD_DOWN, "dfwsyncd-down", true, \
-	  "start it: `systemctl start dfwsyncd`; `journalctl -u dfwsyncd` says why it has ended") \
+	  "start it: `systemctl start dfwsyncd`; `journalctl -u dfwsyncd` shows why it stopped") \
 	X(NOT_REALISED, "not-realised", true, \
 	  "remove the cause, or run `dfwctl policy rollback`; dfwd keeps trying, see dfwd(8)") \
 	X(TIER_CLOSED, "tier-closed", true, \
@@ -26,7 +26,7 @@
 	X(DFWSYNCD_SILENT, "dfwsyncd-silent", true, \
 	  "check the host's disk and load, and run `systemctl restart dfwsyncd`") \
 	X(NOT_JOINED, "not-joined", true, \
-	  "remove the reason; after a change of address, run `dfwctl cluster address ADDRESS`") \
+	  "fix the cause; after a change of address, run `dfwctl cluster address ADDRESS`") \
 	X(VPORT_OPEN, "vport-open", true, \
 	  "remove the cause: see OPEN VPORTS in dfwctl(8)") \
 	X(VPORT_BLOCKED, "vport-blocked", false, \
@@ -49,12 +49,12 @@
 	X(GUARD, "guard", false, \
 	  "correct the guard or its --trust: see GUARDS in dfwctl(8)") \
 	X(DISK_FULL, "disk-full", true, \
-	  "make space in /var/lib/dfw, or mount it for writing; the host then catches up") \
+	  "free up space in /var/lib/dfw, or mount it for writing; the host then catches up") \
 	X(NOT_SAVED, "not-saved", true, \
-	  "make space in /var/lib/dfw, or repair the disk; do not restart dfwd before that") \
+	  "free up space in /var/lib/dfw, or repair the disk; do not restart dfwd before that") \
 	X(FLOW_LOG, "flow-log", false, \
-	  "make space in /var/lib/dfw, or repair the disk; delete a damaged file that was put " \
-	  "aside. No packet is affected") \
+	  "free up space in /var/lib/dfw, or repair the disk; delete a damaged file that was " \
+	  "set aside. No packet is affected") \
 	X(SECRET, "secret-readable", true, \
 	  "give the file mode 0600; if somebody may have read it, replace the key with " \
 	  "`dfwctl cluster rotate`") \
@@ -66,7 +66,7 @@
 	X(UNCHECKED, "host-unchecked", true, \
 	  "run `dfwctl doctor` on that host") \
 	X(LAG, "lag", true, \
-	  "if it lasts for more than seconds, remove the reason; the host then catches up") \
+	  "if it lasts for more than a few seconds, fix the cause; the host then catches up") \
 	X(FORK, "fork", true, \
 	  "compare the two policies with `dfwctl policy history` and `policy diff`, and apply " \
 	  "the right one") \
@@ -81,7 +81,7 @@
 	X(CLONE, "clone", true, \
 	  "on the clone, run `dfwctl cluster leave`, and join with an invitation of its own") \
 	X(CLOCK, "clock", true, \
-	  "synchronise the clocks by NTP: rules by time and --confirm depend on them") \
+	  "synchronise the clocks by NTP: time-based rules and --confirm depend on them") \
 	X(CERTIFICATE_EXPIRED, "certificate-expired", true, \
 	  "run `dfwctl cluster renew HOST` on the host that has the CA") \
 	X(ISOLATED, "isolated", false, \
@@ -99,19 +99,19 @@
 	X(ONE_OPERATOR, "single-operator", false, \
 	  "invite a second host with `dfwctl cluster invite NAME --operator`, and join it again") \
 	X(ETCD, "etcd-down", true, \
-	  "restore etcd's quorum or the way to it, see dfw-etcd(7); the hosts' firewalls admit " \
+	  "restore etcd's quorum or connectivity, see dfw-etcd(7); the hosts' firewalls admit " \
 	  "only a host with a vport of its own: `dfwctl vport add NAME --type host`") \
 	X(FOLLOWER_DOWN, "follower-down", true, \
 	  "start it: `systemctl start dfw-follow@PLATFORM`; or end it for good with `dfw-follow " \
 	  "PLATFORM --leave`") \
 	X(FOLLOWER_LAG, "follower-lag", true, \
-	  "remove the reason; the follower then catches up") \
+	  "fix the cause; the follower then catches up") \
 	X(FOLLOWER_WARNING, "follower-warning", false, \
 	  "correct the object on its platform; see dfw-follow(8)") \
 	X(DRIFT, "drift", true, \
 	  "restart dfwd, and find the program that has changed the kernel's maps") \
 	X(FAST_PATH, "fast-path", false, \
-	  "packets take the slower way through the bridge; see UPLINKS in dfwctl(8)")
+	  "packets take the slower path through the bridge; see UPLINKS in dfwctl(8)")
 /* clang-format on */
 
 #define PROBLEM_ENUMERATOR(id, ...) PROBLEM_##id,

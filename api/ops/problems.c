@@ -186,7 +186,7 @@ void judge_devices(struct findings at, const struct host_status *status)
 	list_for_each (one, &dfwd->unguarded)
 		if (!one->blocked)
 			add_problem(about(at, one->device), PROBLEM_UNGUARDED,
-				    "it has no vport: nothing is enforced there");
+				    "the device has no vport: nothing is enforced there");
 	list_for_each (one, &dfwd->guards)
 		if (one->fault)
 			add_problem(about(at, one->name), PROBLEM_GUARD, "%s", one->fault);
@@ -299,7 +299,7 @@ static void judge_operators(struct findings at, const struct member_status_list 
 	if (members > 1 && operators < 2)
 		add_problem(
 			at, PROBLEM_ONE_OPERATOR,
-			"only one host is an operator: without it nobody can change the policy");
+			"there is only one operator host: without it nobody can change the policy");
 }
 
 /* Peers do not say why they refuse a host, so an isolated host suggests that its certificate may

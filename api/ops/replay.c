@@ -298,8 +298,8 @@ void note_stateless_rules(const struct dfw_context *context, struct arena *arena
 			knows_hits = read_all_hits(context, arena, &hits);
 		asked = true;
 		packets = packets_of_rule(&hits, rule->id);
-		note = arena_printf(
-			arena, "the rule %s is stateless, so its traffic is not remembered", name);
+		note = arena_printf(arena, "the rule %s is stateless, so its traffic is not logged",
+				    name);
 		if (!knows_hits)
 			*list_push(arena, notes) = note;
 		else if (packets)
@@ -391,7 +391,7 @@ void replay_flow_log(const struct dfw_context *context, struct arena *arena,
 			     &past->notes);
 	if (log.more)
 		*list_push(arena, &past->notes) =
-			arena_printf(arena, "%llu rows were too many to be judged",
+			arena_printf(arena, "%llu rows exceeded the limit and were not evaluated",
 				     (unsigned long long)log.more);
 	if (more)
 		*list_push(arena, &past->notes) = arena_printf(arena, "%llu more rows are left out",

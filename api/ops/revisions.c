@@ -251,12 +251,11 @@ int policy_check_confirmed(const json_t *base)
 {
 	if (!bundle_unconfirmed(base))
 		return 0;
-	return with_code(
-		CODED(UNCONFIRMED, .generation = bundle_generation(base)),
-		fail(-EINVAL,
-		     "generation %u waits for its confirmation: run `dfwctl policy confirm` or "
-		     "`dfwctl policy rollback` first, or add --confirm",
-		     bundle_generation(base)));
+	return with_code(CODED(UNCONFIRMED, .generation = bundle_generation(base)),
+			 fail(-EINVAL,
+			      "generation %u is awaiting confirmation: run `dfwctl policy confirm` "
+			      "or `dfwctl policy rollback` first, or add --confirm",
+			      bundle_generation(base)));
 }
 
 /* ---- policy-history -------------------------------------------------------------------------- */

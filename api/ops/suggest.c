@@ -233,7 +233,7 @@ static int read_traffic(const struct dfw_context *context, struct suggest_reques
 	note_stateless_rules(context, arena, active, NULL, &coverage->notes);
 	if (log.more)
 		*list_push(arena, &coverage->notes) =
-			arena_printf(arena, "%llu rows of the flow log were too many",
+			arena_printf(arena, "%llu rows of the flow log exceeded the limit",
 				     (unsigned long long)log.more);
 	return 0;
 }

@@ -129,7 +129,7 @@ RECORD_DECLARE(vport_local_status, VPORT_LOCAL_STATUS_FIELDS);
 	F(boolean, managed, TENANT, "true: it filters a host that has management addresses",       \
 	  .omit_empty = true)                                                                      \
 	F(boolean, lost, TENANT, "true: its host is dead", .omit_empty = true)                     \
-	F(boolean, plain, TENANT, "true: its host is no operator", .omit_empty = true)             \
+	F(boolean, plain, TENANT, "true: its host is not an operator host", .omit_empty = true)    \
 	F(optional_vport_grant, grant, TENANT, "what `vport grant` has granted it",                \
 	  .omit_empty = true)                                                                      \
 	F(boolean, removed, TENANT, "true: an operator has removed it, but its VM runs",           \
@@ -143,7 +143,7 @@ RECORD_DECLARE(vport_cluster_status, VPORT_CLUSTER_STATUS_FIELDS);
 	F(optional_string, host, TENANT, "its host, in a cluster", .omit_empty = true)             \
 	F(vport_settings, settings, TENANT, "", .embedded = true)                                  \
 	F(optional_string, uuid, TENANT, "its id on all hosts")                                    \
-	F(i64, epoch, TENANT, "counts the vport's owners, so it grows with each move")             \
+	F(i64, epoch, TENANT, "counts the vport's owners; each migration increments it")           \
 	F(vport_state, state, TENANT, "its state, see `vport list`")                               \
 	F(boolean, attached, TENANT, "true: its device is there and filtered in both directions")  \
 	F(open_reason, open, TENANT,                                                               \
@@ -153,7 +153,7 @@ RECORD_DECLARE(vport_cluster_status, VPORT_CLUSTER_STATUS_FIELDS);
 	F(boolean, ready, TENANT,                                                                  \
 	  "true: a policy is active on the vport; until then everything is dropped")               \
 	F(boolean, held, TENANT,                                                                   \
-	  "true: everything is dropped until it has moved, see Vports that are held in "           \
+	  "true: everything is dropped until it has migrated, see Vports that are held in "        \
 	  "dfwsyncd(8)")                                                                           \
 	F(boolean, monitoring, TENANT, "only if it is in monitor mode now, and so drops nothing",  \
 	  .omit_empty = true)                                                                      \

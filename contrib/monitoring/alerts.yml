@@ -51,7 +51,7 @@ groups:
         annotations:
           summary: vport {{ $labels.vport }} on {{ $labels.instance }} drops everything
           description: >-
-            It has no policy, its move has not ended, or dfw cannot filter its device.
+            It has no policy, it is still migrating, or dfw cannot filter its device.
             `dfwctl vport show {{ $labels.vport }}` says which.
       - alert: DfwVportFull
         expr: dfw_vport_flows > 0.9 * dfw_vport_flows_limit

@@ -747,7 +747,7 @@ static void record_hosts(struct authority *authority)
 		if (record_host(authority, host))
 			continue;
 		print_error("note: the cluster log lacks this change until this host is an "
-			    "operator and runs `cluster renew`");
+			    "operator host and runs `cluster renew`");
 		return;
 	}
 }

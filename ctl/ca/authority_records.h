@@ -32,10 +32,10 @@ RECORD_DECLARE(ca_index, CA_INDEX_FIELDS);
 enum admission { ADMISSION_ADMITTED, ADMISSION_REVOKED, ADMISSION_FORGOTTEN };
 ENUM_DECLARE(admission);
 
-#define HOST_DECISION_FIELDS(F)                                                            \
-	F(string, name, OPERATOR, "the host's name")                                       \
-	F(admission, state, OPERATOR, "whether it is a member")                            \
-	F(boolean, is_operator, OPERATOR, "it has the operator's role", .key = "operator") \
+#define HOST_DECISION_FIELDS(F)                                                        \
+	F(string, name, OPERATOR, "the host's name")                                   \
+	F(admission, state, OPERATOR, "whether it is a member")                        \
+	F(boolean, is_operator, OPERATOR, "it is an operator host", .key = "operator") \
 	F(u64, revoked_below, OPERATOR, "its lowest valid serial number", .omit_empty = true)
 RECORD_DECLARE(host_decision, HOST_DECISION_FIELDS);
 

@@ -335,7 +335,7 @@ static void succeed_writer(const struct invocation *call)
 		print_error("note: that host was the policy writer; this host has taken over");
 	else
 		print_error(
-			"that host wrote the policy: run `cluster takeover` on an operator's host");
+			"that host wrote the policy: run `cluster takeover` on an operator host");
 }
 
 /* Prints the API tokens that were added on a revoked host. They are no longer valid, since that
@@ -454,9 +454,8 @@ static enum exit_status rotate_host(const struct invocation *call)
 	if (access(state_path(call->instance, "ca/ca.key", path), F_OK) < 0 && errno == ENOENT) {
 		print_error("the CA is not here. Three steps give this host a new key:\n"
 			    "  here:                   dfwctl cluster request %s > request\n"
-			    "  on the operator's host: dfwctl cluster invite %s --request request "
-			    "--out "
-			    "certificate\n"
+			    "  on the CA's host:       dfwctl cluster invite %s --request request "
+			    "--out certificate\n"
 			    "  here:                   dfwctl cluster join certificate",
 			    self->certificate.name, self->certificate.name);
 		return EXIT_FAILED;
@@ -656,7 +655,7 @@ const struct command cluster_invite_command = {
 		"An invitation holds a certificate, the trust bundle and the cluster's addresses. "
 		"Without --request it also holds the new host's secret key: transfer it securely. "
 		"For a host that is a member already, the invitation holds another certificate: "
-		"for its new key with --request, with the operator's role with --operator.",
+		"for its new key with --request, or as an operator host with --operator.",
 	.run = run_cluster_invite,
 };
 

@@ -47,8 +47,8 @@ static const struct {
 	{"restart", "`systemctl restart dfwd` restarts dfwd; packets are decided meanwhile"},
 	{"disable", "`dfwctl shutdown --detach` ends all filtering, and `systemctl disable dfwd` "
 		    "keeps dfwd from starting at the next boot"},
-	{"stop", "`dfwctl shutdown` ends dfwd while enforcement goes on; with --detach nothing is "
-		 "filtered any more"},
+	{"stop", "`dfwctl shutdown` ends dfwd while enforcement continues; with --detach nothing "
+		 "is filtered any more"},
 	{"reload", "`dfwctl policy apply FILE` activates a changed policy; `systemctl reload dfwd` "
 		   "reads dfwd's configuration again"},
 	{"reset", "`dfwctl policy rollback` activates the previous policy"},

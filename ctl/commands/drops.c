@@ -174,8 +174,8 @@ const struct command drops_command = {
 	.details =
 		"In a cluster, all hosts are queried. Each host keeps its last 16384 drops, even "
 		"across a restart of dfwd. During a flood it records a sample and counts the rest, "
-		"evicting the oldest records of the vport with the most drops. Only hosts with the "
-		"operator role receive packet contents from other hosts. Every guest runs IPv6 "
+		"evicting the oldest records of the vport with the most drops. Only operator hosts "
+		"receive packet contents from other hosts. Every guest runs IPv6 "
 		"autoconfiguration, even if its vport has no IPv6 address. These drops and the "
 		"neighbours' solicitations and MLD reports are hidden and counted, unless --all or "
 		"--reason is given. A VM that claims another machine's address is never hidden.",

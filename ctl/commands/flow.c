@@ -326,8 +326,8 @@ const struct command flow_kill_command = {
 	.details = "The next packet of a killed flow is evaluated against the rules. A TCP "
 		   "connection ends, because that packet is not a SYN (unless the profile says "
 		   "`strict off`). Without an option that selects flows, every connection of every "
-		   "VM of the cluster would end: that needs --force. Only an operator's host can "
-		   "end flows on other hosts.",
+		   "VM of the cluster would end: that needs --force. Only an operator host can end "
+		   "flows on other hosts.",
 	.operation = "flow-kill",
 	.if_open = IF_OPEN_WARNS,
 	.run = run_flow_kill,

@@ -83,7 +83,7 @@ static void print_coverage(int64_t since, const struct string_list *notes, bool 
 	if (since)
 		printf("the flow history starts at %s\n", time_text(since, time));
 	if (has_gaps && !notes->nr)
-		puts("incomplete: a part of the flow log is missing");
+		puts("incomplete: part of the flow log is missing");
 	list_for_each (note, notes) {
 		_cleanup_free_ char *text = must_have(strdup(*note));
 

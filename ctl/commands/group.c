@@ -196,7 +196,7 @@ static enum exit_status print_members_changed(const struct invocation *call,
 	if (given(call, "--follow"))
 		return EXIT_DONE;
 	if (result->local)
-		print_error("note: only this host has changed: it is not an operator");
+		print_error("note: only this host has changed: it is not an operator host");
 	else if (network && network_is_in(network, NETWORK_LOCAL) && on_all_hosts)
 		print_error("note: each host has a network %s of its own, and this applies to all "
 			    "of them; --host chooses one",
@@ -348,23 +348,22 @@ static enum exit_status run_group_change(const struct invocation *call)
 	 .check = check_file,                                                                      \
 	 .completion = COMPLETE_FILE}
 
-#define MEMBER_OPTIONS                                                                     \
-	MEMBER_FILE, LOCKOUT_OPTION,                                                       \
-		{.name = "--follow",                                                       \
-		 .help = "read the standard input until it ends, and apply lines as they " \
-			 "come"},                                                          \
-		{.name = "--network",                                                      \
-		 .argument = "NAME",                                                       \
-		 .help = "only in the address space of this network; otherwise in all",    \
-		 .check = check_network_name},                                             \
-		{.name = "--host",                                                         \
-		 .argument = "HOST",                                                       \
-		 .help = "only on that host of the cluster",                               \
-		 .check = check_vport},                                                    \
-	{                                                                                  \
-		.name = "--everywhere",                                                    \
-		.help = "on all hosts (the default on a host with the operator role)",     \
-		.rare = true                                                               \
+#define MEMBER_OPTIONS                                                                            \
+	MEMBER_FILE, LOCKOUT_OPTION,                                                              \
+		{.name = "--follow",                                                              \
+		 .help = "read the standard input until it ends, and apply lines as they "        \
+			 "come"},                                                                 \
+		{.name = "--network",                                                             \
+		 .argument = "NAME",                                                              \
+		 .help = "only in the address space of this network; otherwise in all",           \
+		 .check = check_network_name},                                                    \
+		{.name = "--host",                                                                \
+		 .argument = "HOST",                                                              \
+		 .help = "only on that host of the cluster",                                      \
+		 .check = check_vport},                                                           \
+	{                                                                                         \
+		.name = "--everywhere", .help = "on all hosts (the default on an operator host)", \
+		.rare = true                                                                      \
 	}
 
 static const struct option_spec group_options[] = {MEMBER_OPTIONS};
@@ -453,21 +452,20 @@ const struct command block_command = {
 	.argument = MEMBER_ARGUMENTS("an address, a prefix, or a range as FIRST-LAST"),
 	OPTIONS(group_add_options),
 	.help = "drop all packets from or to an address",
-	.details =
-		"A block takes precedence over all rules, persists across policy changes, and also "
-		"terminates active flows. A block of a VM's own address stops that address at the "
-		"VM's vport; `quarantine` isolates a VM with all its addresses. Addresses in "
-		"`management` of dfwd's configuration still reach vports. `group show dfw-blocked` "
-		"lists the blocked addresses. For fail2ban there is an action in "
-		"/usr/share/dfw/fail2ban.\n"
-		"If hosts have vports of their own, a block that covers a host or a member of the "
-		"cluster needs --force. The cluster's ports stay open even then.\n"
-		"In a cluster the command blocks on all hosts, as `group add` does. Other hosts "
-		"accept blocks only from a host with the operator role, so that an intruder on one "
-		"host cannot block addresses for all. Any other host blocks for its own vports and "
-		"says so. With --everywhere it names the hosts that refuse, and exits with 4.\n"
-		"Each invocation takes a few milliseconds. To block hundreds of addresses a "
-		"second, write them to one `block --follow`.",
+	.details = "A block takes precedence over all rules, persists across policy changes, and "
+		   "also terminates active flows. A block of a VM's own address stops that address "
+		   "at the VM's vport; `quarantine` isolates a VM with all its addresses. "
+		   "Addresses in `management` of dfwd's configuration still reach vports. `group "
+		   "show dfw-blocked` lists the blocked addresses. For fail2ban there is an action "
+		   "in /usr/share/dfw/fail2ban.\n"
+		   "If hosts have vports of their own, a block that covers a host or a member of "
+		   "the cluster needs --force. The cluster's ports stay open even then.\n"
+		   "In a cluster the command blocks on all hosts, as `group add` does. Other hosts "
+		   "accept blocks only from an operator host, so that an intruder on one host "
+		   "cannot block addresses for all. Any other host blocks for its own vports and "
+		   "says so. With --everywhere it names the hosts that refuse, and exits with 4.\n"
+		   "Each invocation takes a few milliseconds. To block hundreds of addresses a "
+		   "second, write them to one `block --follow`.",
 	.if_open = IF_OPEN_WARNS,
 	.operation = "group-add",
 	.run = run_group_change,

@@ -27,7 +27,7 @@ static enum exit_status migration_step(const struct invocation *call, const char
 		warn_of_open_vport(given_argument(call), NULL, open_reason_parse(step.open));
 		done = "is here, but open";
 	} else if (!done) {
-		done = step.progress.safe ? "is ready to be moved" : "is being prepared";
+		done = step.progress.safe ? "is ready to migrate" : "is being prepared";
 	}
 	if (call->json)
 		status = print_json(TAKE_PTR(result));
@@ -102,9 +102,9 @@ static enum exit_status print_replicas(const struct invocation *call,
 				       const struct vport_replication *vports, size_t nr)
 {
 	static const struct column columns[] = {
-		COLUMN("VPORT"),   COLUMN("ROLE"), COLUMN("PHASE"),   NUMBERS("FLOWS"),
-		COLUMN("SHARE"),   COLUMN("PEER"), NUMBERS("BEHIND"), NUMBERS("MS"),
-		COLUMN("TO MOVE"), COLUMN("LAST"),
+		COLUMN("VPORT"), COLUMN("ROLE"), COLUMN("PHASE"),   NUMBERS("FLOWS"),
+		COLUMN("SHARE"), COLUMN("PEER"), NUMBERS("BEHIND"), NUMBERS("MS"),
+		COLUMN("READY"), COLUMN("LAST"),
 	};
 	_cleanup_table_ struct table *table = table_new(columns, ARRAY_SIZE(columns), call->color);
 
@@ -147,9 +147,9 @@ const struct command sync_status_command = {
 	.name = "sync status",
 	OPTIONS(host_options),
 	.help = "show the replication state of this host's flows",
-	.details = "TO MOVE is \"safe\" when the vport could be paused for a migration to PEER "
-		   "now: copying the rest takes a few milliseconds. SHARE is the vport's share "
-		   "group, if PEER has another member of it.",
+	.details = "READY is \"safe\" when the vport could be paused for a migration to PEER now: "
+		   "copying the rest takes a few milliseconds. SHARE is the vport's share group, "
+		   "if PEER has another member of it.",
 	.operation = "sync-status",
 	.print = print_host_stub,
 };
@@ -202,7 +202,7 @@ const struct command migrate_rollback_command = {
 const struct command migrate_status_command = {
 	.name = "migrate status",
 	.argument = VPORT_ARGUMENT("name of the vport"),
-	.help = "state of a move",
+	.help = "the state of a vport's migration",
 	.operation = "migrate-status",
 	.print = print_migration_stub,
 };

@@ -519,13 +519,13 @@ const struct command policy_apply_command = {
 	.argument = POLICY_FILE,
 	OPTIONS(policy_new_options),
 	.help = "activate a policy",
-	.details = "The file and all that it includes are checked here, then sent to dfwd, which "
-		   "activates them as a new generation. Every packet sees either the old policy or "
-		   "the new one. If there is an error, nothing is changed. Applying identical "
-		   "files does not create a new generation.\n"
-		   "In a cluster run the command on any operator's host: it is forwarded to the "
-		   "writer. All hosts prepare the new generation first, and then activate it "
-		   "together.",
+	.details =
+		"The file and all that it includes are checked here, then sent to dfwd, which "
+		"activates them as a new generation. Every packet sees either the old policy or "
+		"the new one. If there is an error, nothing is changed. Applying identical files "
+		"does not create a new generation.\n"
+		"In a cluster run the command on any operator host: it is forwarded to the writer. "
+		"All hosts prepare the new generation first, and then activate it together.",
 	.if_open = IF_OPEN_WARNS,
 	.operation = "policy-apply",
 	.run = run_policy_apply,
@@ -551,7 +551,7 @@ const struct command policy_stage_command = {
 		   "begin a flow against both policies, even after a restart. `stage report` shows "
 		   "the differences, `stage promote` activates the policy, and `stage discard` "
 		   "removes it. There is no overhead while no policy is staged. In a cluster, an "
-		   "operator's host stages the policy on all live hosts.",
+		   "operator host stages the policy on all live hosts.",
 	.operation = "policy-stage",
 	.run = run_policy_stage,
 };
@@ -640,19 +640,18 @@ const struct command policy_suggest_command = {
 		"comment above each rule says how many of the pairs that it opens were seen. All "
 		"other traffic is dropped, so run `policy stage` before `policy apply`.\n"
 		"Port scans and unanswered probes get no rule. Comments list them, the vports with "
-		"missing or odd tags, and the gaps of the flow log; less than a week of history is "
-		"a gap, unless --since is given. A rule is commented out if only a host without "
-		"its vports reports the traffic, or if it is for unanswered UDP, unless at least "
-		"three vports send that to the same vport.\n"
+		"missing or odd tags, and the gaps of the flow log; a log of less than a week "
+		"counts as a gap, unless --since is given. A rule is commented out if only a host "
+		"without its vports reports the traffic, or if it is for unanswered UDP, unless at "
+		"least three vports send that to the same vport.\n"
 		"The result is a whole policy. It keeps the groups, services and profiles of the "
 		"active one, and all rules up to the last that drops, rejects or limits traffic. "
 		"The suggested rules come after these and after the tiers of dfw-follow, so they "
 		"never open what a rule denies. They replace the remaining rules. `default allow` "
 		"becomes `default drop`, so a VM that fits no group is closed.\n"
 		"With --only, --tag or --addr the rules apply to those vports alone, and no rule "
-		"is "
-		"removed. If the default was to allow, a last tier keeps the other existing groups "
-		"open.",
+		"is removed. If the default was to allow, a last tier keeps the other existing "
+		"groups open.",
 	.operation = "policy-suggest",
 	.run = run_policy_suggest,
 };

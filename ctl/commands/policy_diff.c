@@ -284,7 +284,7 @@ const struct command policy_diff_command = {
 		"The flow log is replayed, too: traffic that A allows and B would have blocked is "
 		"listed with its last time. Each row of the log is evaluated as one packet, "
 		"against the current vports, at its first and last timestamps. Gaps in the log are "
-		"reported, including a history of less than a week.\n"
+		"reported, including a flow log of less than a week.\n"
 		"Logging and limits are not compared. Packets that SpoofGuard drops are left out. "
 		"Vports whose profile changes are named. So are the names that guard-dns lets a "
 		"vport ask for in only one of the policies.",
@@ -334,22 +334,23 @@ const struct command policy_lint_command = {
 		 .check = check_policy,
 		 .completion = COMPLETE_FILE,
 		 .optional = true},
-	.details = "Each rule is checked against the packets that reach it on any vport of any "
-		   "host, at all times from now on. never: no packet matches it, or it has ended. "
-		   "shadowed: earlier rules match all of its packets. redundant: later rules or "
-		   "the default give the same verdict; each rule is checked separately, so run the "
-		   "command again after you remove one. conflict: it is partly shadowed by a rule "
-		   "with a different action, and neither is a subset of the other. wide: it allows "
-		   "inbound traffic from any address to any service, or it allows all but some "
-		   "vports, which includes the whole internet. empty: a group without address or "
-		   "vport. nameless: it has server-name for a protocol that begins with no hello, "
-		   "such as SMTP. dns: guard-dns refuses every query of a vport, the rule lets DNS "
-		   "over TLS or HTTPS evade that guard, or it does nothing but let its names be "
-		   "asked. resolver: it has host names, but no rule names a resolver for a vport.\n"
-		   "tenant: a rule or a tier rests on a tag, a label, a name or a DNS answer that "
-		   "a tenant of Proxmox VE or Kubernetes controls.\n"
-		   "A stopped VM counts as running. But a rule is not called never, shadowed or "
-		   "redundant if it matters while that VM's addresses are ambiguous.",
+	.details =
+		"Each rule is checked against the packets that reach it on any vport of any host, "
+		"at all times from now on. never: no packet matches it, or it has ended. shadowed: "
+		"earlier rules match all of its packets. redundant: later rules or the default "
+		"give the same verdict; each rule is checked separately, so run the command again "
+		"after you remove one. conflict: it is partly shadowed by a rule with a different "
+		"action, and neither is a subset of the other. wide: it allows inbound traffic "
+		"from any address to any service, or it allows all but some vports, which includes "
+		"the whole internet. empty: a group without address or vport. nameless: it has "
+		"server-name for a protocol that begins with no hello, such as SMTP. dns: "
+		"guard-dns refuses every query of a vport, the rule lets DNS over TLS or HTTPS "
+		"evade that guard, or its only effect is to permit queries for its names. "
+		"resolver: it has host names, but no rule names a resolver for a vport.\n"
+		"tenant: a rule or a tier rests on a tag, a label, a name or a DNS answer that a "
+		"tenant of Proxmox VE or Kubernetes controls.\n"
+		"A stopped VM counts as running, but a rule is not called never, shadowed or "
+		"redundant if it matters while that VM's addresses are ambiguous.",
 	.operation = "policy-lint",
 	.run = run_policy_lint,
 };

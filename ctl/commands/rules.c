@@ -120,7 +120,7 @@ const struct command rules_command = {
 		"For a vport of another host, that host is asked.\n"
 		"Without VPORT each rule of the policy is shown once, with its hits on all vports, "
 		"in a cluster those of all hosts. VPORTS 0 means that no vport has the rule. These "
-		"hits are kept when vports are deleted or move, and across a reboot.",
+		"hits are kept when vports are deleted or migrated, and across a reboot.",
 	.operation = "rules",
 	.run = run_rules,
 };

@@ -23,7 +23,7 @@ static const struct option_spec shutdown_options[] = {
 const struct command shutdown_command = {
 	.name = "shutdown",
 	OPTIONS(shutdown_options),
-	.help = "end dfwd; enforcement goes on",
+	.help = "end dfwd; enforcement continues",
 	.details = "Returns when dfwd has exited. With --detach everything is removed from the "
 		   "kernel: flows are lost, and nothing is filtered any more. Since Linux 6.6 that "
 		   "takes about 30 ms a device, because the kernel removes one link at a time. "

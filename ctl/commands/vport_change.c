@@ -364,22 +364,23 @@ const struct command vport_add_command = {
 	.argument = {.name = "NAME", .help = "name of the new vport", .check = check_vport},
 	OPTIONS(vport_add_options),
 	.details =
-		"Without --dev the vport finds the tap that libvirt makes for the VM. The tap has "
-		"the MAC of the VM, but with fe as its first byte. So its name, such as vnet3, may "
-		"change at each start of the VM. Other devices need --dev.\n"
-		"The device need not exist yet. dfwd filters it as soon as it appears. Without a "
-		"policy everything is dropped; at a terminal, dfwctl asks before it cuts off a VM "
-		"that runs. A vport with an IPv6 address also owns the link-local address derived "
+		"Without --dev, the vport finds the tap that libvirt creates for the VM by its MAC "
+		"address, which is the VM's with fe as the first byte. The tap's name, such as "
+		"vnet3, may therefore change whenever the VM starts. Other devices need --dev.\n"
+		"The device need not exist yet: dfwd filters it as soon as it appears. Without a "
+		"policy, all traffic is dropped; at a terminal, dfwctl asks before it cuts off a "
+		"running VM. A vport with an IPv6 address also owns the link-local address derived "
 		"from its MAC, unless --ip names one.\n"
-		"In a cluster, names are unique on all hosts. --moved is for a VM that moved here "
-		"without `migrate`. The vport keeps each setting that no option names. It then "
-		"denies everything until its flows have arrived. They come from the host that had "
-		"the vport, once the device is gone there, or from a copy if that host is gone.\n"
+		"In a cluster, names are unique on all hosts. --moved is for a VM that migrated "
+		"here without `migrate`. The vport keeps all settings that are not given, and "
+		"denies all traffic until its flows have arrived. They are fetched from the "
+		"previous host once the device has disappeared there, or from a replica if that "
+		"host is down.\n"
 		"Vports on different hosts with the same --share stand for the same addresses, "
-		"such as two routers or next hops of equal cost. Give these addresses to each by "
-		"--ip. Up to eight vports report every flow to each other at once. So a connection "
-		"may leave through one host and return through another, and it survives when a "
-		"host dies. `flow kill` on one ends the flow on all. Each vport follows its own "
+		"such as two routers or next hops of equal cost. Assign these addresses to each "
+		"with --ip. Up to eight vports synchronise every flow immediately, so a connection "
+		"may leave through one host and return through another, and survives the failure "
+		"of a host. `flow kill` on one ends the flow on all. Each vport follows its own "
 		"policy. TCP sequence numbers may be 16 MiB ahead of those that a host has seen.\n"
 		"With --type host the vport filters this host's own packets: on --dev, or else on "
 		"all devices that have no such vport, including those added later. It takes no "
@@ -398,7 +399,7 @@ const struct command vport_set_command = {
 		"replace all values of their kind. With a + before the value they add one, and "
 		"with a - they remove one: --ip +10.0.0.7, --tag +K=V, --tag -K. The others stay.\n"
 		"In a cluster the command goes to the vport's host, which accepts changes only "
-		"locally and from hosts with the operator role.\n"
+		"locally and from operator hosts.\n"
 		"In monitor mode the vport evaluates, counts and records all packets, but drops "
 		"and rejects none, not even forged ones or those of a blocked address. `drops`, "
 		"`stats` and `flow list` say \"would drop\". A denied connection is recorded once, "
@@ -434,15 +435,15 @@ static const struct option_spec vport_del_options[] = {LOCKOUT_OPTION};
 const struct command vport_del_command = {
 	.name = "vport del",
 	.argument = VPORT_ARGUMENT("name of the vport"),
-	.details = "Its device is not filtered any more. A vport that a [vports] section of the "
-		   "configuration made stays while its device exists, see dfwd(8).\nIn a cluster "
-		   "the command goes to the "
-		   "vport's host, as `vport set` does. A script that cleans up after a VM has left "
-		   "this host must give --local. The host then forgets the vport; "
-		   "otherwise it filters the VM again if that comes back.\nIf the vport's host is "
-		   "dead, an operator's host "
-		   "removes the vport for all hosts, also for those that are away. Its own host "
-		   "deletes it when it is back, unless the VM runs there.",
+	.details =
+		"Its device is no longer filtered. A vport that was created by a [vports] section "
+		"of the configuration remains while its device exists, see dfwd(8).\n"
+		"In a cluster, the command is sent to the vport's host, as `vport set` does. A "
+		"script that cleans up after a VM has left this host must give --local. The host "
+		"then forgets the vport; otherwise it filters the VM again if that comes back.\n"
+		"If the vport's host is dead, an operator host removes the vport for all hosts, "
+		"including those that are down. Its own host deletes it when it returns, unless "
+		"the VM runs there.",
 	OPTIONS(vport_del_options),
 	.operation = "vport-del",
 	.print = print_deleted_vport_stub,
@@ -460,11 +461,11 @@ const struct command vport_grant_command = {
 	.name = "vport grant",
 	.argument = VPORT_ARGUMENT("name of the vport"),
 	.details = "The policy's group dfw-reserved names the tags and addresses that only an "
-		   "operator assigns, see dfw-policy(5). Run this on an operator's host, for a "
-		   "vport of a host without the operator role. It grants the name, the tags and "
-		   "the addresses that the vport has now, and prints them. It replaces an earlier "
-		   "grant. An operator's host grants its own vports by itself, and a grant follows "
-		   "a running VM to any host. The grant of a stopped VM stays on its host.",
+		   "operator assigns, see dfw-policy(5). Run this on an operator host, for a vport "
+		   "of a non-operator host. It grants the name, the tags and the addresses that "
+		   "the vport has now, and prints them. It replaces an earlier grant. An operator "
+		   "host grants its own vports by itself, and a grant follows a running VM to any "
+		   "host. The grant of a stopped VM stays on its host.",
 	.operation = "vport-grant",
 	.print = print_grant,
 };

@@ -244,8 +244,8 @@ static int libvirt_guest(struct follow *follow, void *state, const char *guest)
 static int libvirt_setup(struct follow *follow, void *state)
 {
 	(void)follow, (void)state;
-	puts("Install the hook, so that a guest runs only when it is filtered, and moves with its "
-	     "flows:\n"
+	puts("Install the hook, so that a guest runs only when it is filtered, and migrates with "
+	     "its flows:\n"
 	     "  ln -s /usr/share/dfw/hooks/libvirt /etc/libvirt/hooks/qemu\n"
 	     "  systemctl restart libvirtd");
 	return 0;

@@ -10,26 +10,25 @@
  * by a packet's values. `passed` is first; all others are drops. Append only: the order is the
  * layout of the counters' map. */
 #define DFW_REASONS(X)                                                                             \
-	X(PASSED, passed, "passed", "forwarded", "no action is needed: the packet went on")        \
+	X(PASSED, passed, "passed", "forwarded", "no action is needed: the packet was forwarded")  \
 	X(NO_VPORT, no_vport, "no-vport", "the device belongs to no vport",                        \
 	  "add a vport for the device; no action is needed if the device has just left its vport") \
 	X(NOT_READY, not_ready, "not-ready", "the vport has no active policy yet",                 \
 	  "apply a policy; `dfwctl status` tells why none is active")                              \
-	X(RULE, rule, "rule", "a rule says drop",                                                  \
+	X(RULE, rule, "rule", "dropped by a rule",                                                 \
 	  "look at the rule in `dfwctl rules VPORT`; put an allow rule before it if the packet "   \
 	  "is wanted")                                                                             \
 	X(DEFAULT, default_, "default", "no rule allows it",                                       \
 	  "if the packet is wanted, add a rule such as `RULE`, or find out why the intended rule " \
 	  "did not match: `dfwctl rules VPORT`")                                                   \
-	X(REJECTED, rejected, "rejected", "refused with an answer",                                \
-	  "look at the rule in `dfwctl rules VPORT`; the sender got an answer")                    \
+	X(REJECTED, rejected, "rejected", "rejected by a rule",                                    \
+	  "look at the rule in `dfwctl rules VPORT`; the sender got a TCP reset or ICMP error")    \
 	X(REJECT_LIMIT, reject_limit, "reject-limit",                                              \
-	  "refused, without an answer: answers are rate limited",                                  \
+	  "rejected silently: responses are rate limited",                                         \
 	  "no action is needed: the policy refuses the packet; only the answer to the sender was " \
 	  "left out")                                                                              \
 	X(REJECT_SILENT, reject_silent, "reject-silent",                                           \
-	  "refused, without an answer: RFCs forbid one, or a new vport's names are being looked "  \
-	  "up",                                                                                    \
+	  "rejected silently: RFCs forbid a response, or a new vport's names are being looked up", \
 	  "no action is needed: the policy refuses the packet; only the answer to the sender was " \
 	  "left out")                                                                              \
 	X(TRUNCATED, truncated, "truncated", "the frame ends within a header",                     \
@@ -162,9 +161,9 @@
 	X(INTERNAL, internal, "internal",                                                          \
 	  "a map of the datapath is missing: a bug, or somebody removed it",                       \
 	  "restart dfwd, and report the fault")                                                    \
-	X(MOVING, moving, "moving", "the vport moves between hosts and is not active here",        \
-	  "no action is needed: the vport becomes active when the move ends; `dfwctl status` "     \
-	  "lists moves that are stuck")                                                            \
+	X(MOVING, moving, "moving", "the vport is migrating and is not active on this host",       \
+	  "no action is needed: the vport becomes active when the migration ends; `dfwctl "        \
+	  "status` lists stuck migrations")                                                        \
 	X(NO_SERVER_NAME, no_server_name, "no-server-name",                                        \
 	  "a rule asks for the server's name, and the connection has shown none",                  \
 	  "give the client the host name, or allow it by a rule without `server-name`; a "         \

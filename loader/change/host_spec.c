@@ -210,7 +210,7 @@ static int check_host_spec(const struct vport_spec *spec)
 	else if (spec->nr_macs || spec->share[0] || vlans_count(&spec->vlans))
 		why = "takes no --mac, --vlan or --share";
 	else if (spec->arriving || spec->pattern[0])
-		why = "never moves, and only an operator of its host adds it";
+		why = "cannot migrate, and can be added only on its own host";
 	else if (spec_is_quarantined(spec))
 		why = "cannot be in quarantine";
 	if (why)

@@ -109,7 +109,8 @@ static void vet_mode(const struct vport_editor *editor, struct vport_spec *spec,
 	if (owners && !owners->plain &&
 	    strcmp(json_text_or(owners->json, "mode", ""), MODE_MONITOR) == 0)
 		return;
-	log_warning("vport %s: its monitor mode is ignored, since it comes from no operator's host",
+	log_warning("vport %s: its monitor mode is ignored, since it does not come from an "
+		    "operator host",
 		    spec->name);
 	strcpy(spec->mode, before);
 }
@@ -223,7 +224,7 @@ int moves_inherit(const struct vport_editor *editor, struct vport_spec *spec)
 	if (!json || uuid_parse(json_text(json, "uuid"), spec->uuid) < 0)
 		return fail(-EINVAL, "no other host of the cluster has a vport %s", spec->name);
 	if (json_text_or(json, "type", "")[0])
-		return fail(-EINVAL, "vport %s is a host's own: it never moves", spec->name);
+		return fail(-EINVAL, "vport %s is a host's own, and cannot migrate", spec->name);
 	text = own ? NULL : migrated_of_uuid(&editor->vports->migrated, spec->uuid);
 	if (!text) {
 		r = spec_follow(spec, NULL, json);
@@ -279,7 +280,8 @@ int run_vport_copied(struct vport_editor *editor, const struct vport_uuid *reque
 	/* Only a vport created for an incoming migration qualifies, since no other VM has used
 	 * it. */
 	if (!vport->spec->arriving || !(vport->config.flags & DFW_VPORT_HELD))
-		return fail(-EINVAL, "vport %s: no move brings it to this host", vport->spec->name);
+		return fail(-EINVAL, "vport %s: it is not migrating to this host",
+			    vport->spec->name);
 	return switches_set(editor->object, vport, DFW_VPORT_COPIED, 0);
 }
 
@@ -704,10 +706,10 @@ static const char *held_why(const struct vports *vports, const struct vport *vpo
 	if (vport->spec->released)
 		return "another host has the vport, but its device is still here";
 	if (vport->spec->arriving)
-		return "a move to this host has not ended";
+		return "its migration to this host has not finished";
 	if (vport->pulled)
 		return "it has come from another host, which has not given it up yet";
-	return "it is handed over to another host, or a move has not ended";
+	return "it is handed over to another host, or its migration has not finished";
 }
 
 struct held_vport_list moves_held(const struct vports *vports, struct arena *arena)

@@ -205,7 +205,7 @@ int remote_vports_give(struct vport_editor *editor, struct vport *vport, const c
 		if (json_object_set_new(json_array_get(list, 0), "host", json_string(host)) < 0 ||
 		    remote_vports_put(remote, list) < 0)
 			return fail_errno(-ENOMEM,
-					  "cannot save a vport that moves to another host");
+					  "cannot save a vport that is migrating to another host");
 	}
 	return vport_del(editor, vport, errors);
 }

@@ -330,10 +330,10 @@ static int carry_vport(struct takeover *takeover, struct carrying *carrying,
 		return fail_errno(r, "vport %s: cannot take its flows over", vport->spec->name);
 	if (!carrying->lost)
 		return 0;
-	return fail(
-		-ENOSPC,
-		"vport %s: %zu of its flows find no space in the new maps; the previous ones go on",
-		vport->spec->name, carrying->lost);
+	return fail(-ENOSPC,
+		    "vport %s: %zu of its flows do not fit into the new maps; the previous ones "
+		    "remain in use",
+		    vport->spec->name, carrying->lost);
 }
 
 /* Adds the previous datapath's rule hits to the vport's rule_totals. Hits between now and the

@@ -87,7 +87,7 @@ int object_unpin(const char *instance)
 static int refuse_pin(const char *pin, const char *why, const char *instance)
 {
 	return fail(-ESTALE,
-		    "%s: %s; enforcement goes on as it is. To start over, run `dfwctl -i %s "
+		    "%s: %s; enforcement continues as it is. To start over, run `dfwctl -i %s "
 		    "shutdown --detach` with the version that made it, or `dfwd -i %s --detach`",
 		    pin, why, instance, instance);
 }
@@ -429,7 +429,7 @@ static int load_object(struct object *object)
 	if (r < 0)
 		return fail_errno(r, object->reopened
 					     ? "cannot load the programs on the pinned maps; "
-					       "enforcement goes on with the previous ones"
+					       "enforcement continues with the previous ones"
 					     : "cannot load the programs");
 	free(TAKE_PTR(object->load_log));
 	object_find_maps(object, object->skeleton->obj);

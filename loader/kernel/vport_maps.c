@@ -417,16 +417,16 @@ static int check_part(const struct object *object, const struct vport *vport,
 	pin_vport_path(object->instance, vport->spec->name, pin, path);
 	if (map == -ENOENT)
 		return fail(-ESTALE,
-			    "%s is missing: somebody removed it; enforcement goes on as it is. "
+			    "%s is missing: somebody removed it; enforcement continues as it is. "
 			    "`dfwd -i %s --detach` ends it, so that you can start over",
 			    path, object->instance);
 	if (map < 0)
 		return fail_errno(map, "%s", path);
 	if (!map_has_shape(map, shape))
 		return fail(-ESTALE,
-			    "%s has another shape than this build's; enforcement goes on as it is. "
-			    "To start over, run `dfwctl -i %s shutdown --detach` with the version "
-			    "that made it, or `dfwd -i %s --detach`",
+			    "%s has another shape than this build's; enforcement continues as it "
+			    "is. To start over, run `dfwctl -i %s shutdown --detach` with the "
+			    "version that made it, or `dfwd -i %s --detach`",
 			    path, object->instance, object->instance);
 	return 0;
 }

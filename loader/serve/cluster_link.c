@@ -29,7 +29,7 @@ static void disconnect_dfwsyncd(struct dfwd *d, const char *why)
 {
 	if (d->cluster.link.fd < 0)
 		return;
-	log_notice("dfwsyncd: %s; enforcement goes on with the last known state of other hosts",
+	log_notice("dfwsyncd: %s; enforcement continues with the last known state of other hosts",
 		   why);
 	loop_remove(&d->loop, d->cluster.link.fd);
 	sync_link_close(&d->cluster.link);

@@ -21,8 +21,7 @@ int time_budget_check(const struct time_budget *budget)
 
 	if (budget->paid_ns <= limit)
 		return 0;
-	return fail(-EBUSY,
-		    "hosts that are no operators have asked for too much work: try again in %llu s",
+	return fail(-EBUSY, "non-operator hosts have asked for too much work: try again in %llu s",
 		    (budget->paid_ns - limit) / SECOND_NS + 1);
 }
 

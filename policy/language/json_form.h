@@ -106,14 +106,14 @@ RECORD_DECLARE(form_group, FORM_GROUP_FIELDS);
 	F(form_item_list, items, TENANT, "its protocols and ports", .omit_empty = true)
 RECORD_DECLARE(form_service, FORM_SERVICE_FIELDS);
 
-#define FORM_PROFILE_FIELDS(F)                                                  \
-	F(string, name, TENANT, "its name")                                     \
-	F(boolean_map, flags, TENANT, "the switches that it sets")              \
-	F(u64_map, limits, TENANT, "the limits that it sets")                   \
-	F(optional_string_list, ethertypes, TENANT, "the EtherTypes that pass", \
-	  .omit_empty = true)                                                   \
-	F(string, resync, TENANT, "how long moved TCP flows may resynchronise", \
-	  .omit_empty = true)                                                   \
+#define FORM_PROFILE_FIELDS(F)                                                     \
+	F(string, name, TENANT, "its name")                                        \
+	F(boolean_map, flags, TENANT, "the switches that it sets")                 \
+	F(u64_map, limits, TENANT, "the limits that it sets")                      \
+	F(optional_string_list, ethertypes, TENANT, "the EtherTypes that pass",    \
+	  .omit_empty = true)                                                      \
+	F(string, resync, TENANT, "how long migrated TCP flows may resynchronise", \
+	  .omit_empty = true)                                                      \
 	F(string_map, timeouts, TENANT, "durations, by the state of a flow")
 RECORD_DECLARE(form_profile, FORM_PROFILE_FIELDS);
 

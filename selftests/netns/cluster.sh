@@ -253,8 +253,8 @@ drift() {
 }
 it "and finds the host on which another tool has changed addresses, services, rows or rules" drift
 not_operator() {
-    refuses 1 "only hosts that are operators" ctl_on b flow kill --host a --port 5432 &&
-        refuses 4 "only hosts that are operators" ctl_on b flow kill --port 9 && talks web
+    refuses 1 "only operator hosts" ctl_on b flow kill --host a --port 5432 &&
+        refuses 4 "only operator hosts" ctl_on b flow kill --port 9 && talks web
 }
 it "a host without the operator's role cannot end flows of others" not_operator
 kill_all() {
@@ -274,7 +274,7 @@ it "or on one other host" kill_there
 blocked_on() { ctl_on "$1" -j group show --local dfw-blocked | jq -e 'length == 1' >/dev/null; }
 block_all() {
     ctl_on b block "${VM_IP[2]}" && blocked_on b &&
-        refuses 4 "only hosts that are operators" ctl_on b block --everywhere "${VM_IP[2]}" &&
+        refuses 4 "only operator hosts" ctl_on b block --everywhere "${VM_IP[2]}" &&
         not blocked_on c && ctl_on a block "${VM_IP[2]}" &&
         blocked_on c && no_ping "${VM[1]}" "${VM_IP[2]}" &&
         ctl_on a unblock --everywhere "${VM_IP[2]}" && not blocked_on b &&
@@ -291,7 +291,7 @@ staged() {
                 "comment \"für \\\"$i\\\"\""
         done
     } >"$TMP/staged.dfw"
-    refuses 1 "only hosts that are operators" ctl_on b policy stage "$TMP/staged.dfw" &&
+    refuses 1 "only operator hosts" ctl_on b policy stage "$TMP/staged.dfw" &&
         ctl_on a policy stage "$TMP/staged.dfw" >/dev/null && pings "${VM[1]}" "${VM_IP[2]}" &&
         until_true 30 differs && ctl_on a stage discard >/dev/null &&
         refuses 2 "no policy is staged" ctl_on c stage report &&

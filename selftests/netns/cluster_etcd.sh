@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# Tests three hosts whose writer is elected through etcd. a and b are operators' hosts.
+# Tests three hosts whose writer is elected through etcd. a and b are operator hosts.
 # Enforcement goes on without etcd.
 # shellcheck disable=SC2015,SC2317
 

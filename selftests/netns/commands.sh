@@ -324,7 +324,7 @@ must "the VMs have vports again" vms
 own_only() {
     local words
     while read -ra words; do
-        refuses 1 "only hosts that are operators" ctl_on c "${words[@]}" || return 1
+        refuses 1 "only operator hosts" ctl_on c "${words[@]}" || return 1
     done <<END
 vport set vm2 --tag app=bastion
 vport del vm2
@@ -343,7 +343,7 @@ END
 }
 on_hosts it "a host that is no operator changes only its own vports" own_only
 blocks_for_itself() {
-    refuses 4 "host b: only hosts that are operators" ctl_on c block --everywhere 192.0.2.1 &&
+    refuses 4 "host b: only operator hosts" ctl_on c block --everywhere 192.0.2.1 &&
         blocked_on c && not blocked_on b && works c unblock 192.0.2.1 && not blocked_on c
 }
 on_hosts it "its block holds for its own vports, and names the hosts that refuse" \

@@ -126,7 +126,7 @@ tests:
             exp_annotations:
               summary: vport vm1 on  drops everything
               description: >-
-                It has no policy, its move has not ended, or dfw cannot filter its device.
+                It has no policy, it is still migrating, or dfw cannot filter its device.
                 \`dfwctl vport show vm1\` says which.
 EOR
     promtool test rules "$TMP/alerts.yml" >"$TMP/said" 2>&1 || because "$(cat "$TMP/said")"

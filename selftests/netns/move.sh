@@ -134,7 +134,7 @@ it "migrate prepare on the destination: it denies, the source runs on, the move 
     prepared
 # The vport still denies on host b.
 not_by_others() {
-    not migrate b start vm1 && grep -q "operators' hosts" "$TMP/out" ||
+    not migrate b start vm1 && grep -q "operator hosts" "$TMP/out" ||
         because "$(cat "$TMP/out")" ||
         return 1
     not migrate c rollback vm1 && role_is a 1 active && role_is b 1 prepared && talks tcp

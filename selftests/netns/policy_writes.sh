@@ -90,7 +90,7 @@ edits() {
 overtaken() {
     printf '%s\n' "echo '# mine' >>\"\$1\"" \
         "$DFWCTL -i ${HOST_INSTANCE[b]} rule add theirs: drop out" >"$TMP/editor"
-    EDITOR="sh $TMP/editor" refuses 1 "meanwhile" ctl_on b policy edit &&
+    EDITOR="sh $TMP/editor" refuses 1 "in the meantime" ctl_on b policy edit &&
         says theirs policy show && says . policy apply "$TMP/7000"
 }
 includes() {
@@ -114,7 +114,7 @@ promoted() {
         says "rolled back in 1h unless" stage promote --confirm 1h &&
         in_status "^unconfirmed .* will be rolled back in" "$@" &&
         refuses 1 "no policy is staged" ctl_on b stage show &&
-        refuses 2 "waits for its confirmation" ctl_on b rule add drop out &&
+        refuses 2 "is awaiting confirmation" ctl_on b rule add drop out &&
         says "rolled back in 1s unless" rule add drop out --confirm 1s &&
         in_status "not confirmed: the policy of generation $before is active" "$@" &&
         says "^$before \*" policy history && shows "$TMP/7000" && shows "$TMP/7000" "$before"

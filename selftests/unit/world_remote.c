@@ -144,7 +144,7 @@ static void test_questions(void)
 		CHECK(fails("flow kill --host h1 --port 4000", 1, "operator"));
 		CHECK(fails("block 10.77.0.20 --host h1", 1, "operator"));
 		CHECK(shows("block 10.77.0.40", "only this host has changed*1 blocked"));
-		CHECK(fails("block 10.77.0.40 --everywhere", 4, "operators"));
+		CHECK(fails("block 10.77.0.40 --everywhere", 4, "operator hosts"));
 		CHECK(shows("-j unblock 10.77.0.40", "{'removed':1,'local':true}"));
 		CHECK(fails("group add guests 10.77.0.22 --host h1", 1, "operator"));
 		CHECK(fails("migrate prepare vm2 --to h0", 1, "operator"));

@@ -983,7 +983,7 @@ static void test_error_codes(void)
 			CHECK(fails_with(ERROR_STALE, role, "policy-edit",
 					 "{'main':'m','files':[],'base':1}"));
 			CHECK(fails_with(ERROR_POLICY_ERRORS, role, "rule-del",
-					 "{'rule':'the condition does not hold'}"));
+					 "{'rule':'the precondition failed'}"));
 		}
 		CHECK(fails_with(ERROR_PRECONDITION, OPERATOR, "vport-apply",
 				 "{'vports':[{'name':'vm3','macs':['02:00:00:00:77:03']}],"

@@ -206,13 +206,13 @@ static void test_members(void)
 	TEST("only an operator's host makes others compile a large policy")
 	{
 		CHECK(asks_h1(2, "policy-flows", 100000, "\"ends\""));
-		CHECK(asks_h1(2, "policy-flows", 4 << 20, "only operators' hosts"));
+		CHECK(asks_h1(2, "policy-flows", 4 << 20, "only operator hosts"));
 	}
 	TEST("a member's other requests are short")
 	{
 		CHECK(asks_h1(2, "host-health", 100, "\"clock_ms\""));
 		CHECK(asks_h1(0, "host-health", 100000, "\"clock_ms\""));
-		CHECK(asks_h1(2, "host-health", 100000, "only operators' hosts"));
+		CHECK(asks_h1(2, "host-health", 100000, "only operator hosts"));
 	}
 	TEST("the operations of the daemons' link are offered nowhere else")
 	{

@@ -162,7 +162,7 @@ int cluster_log_fail(int r)
 {
 	switch (r) {
 	case -EPERM:
-		return fail(r, "only a host that is an operator may decide for the cluster");
+		return fail(r, "only an operator host may decide for the cluster");
 	case -E2BIG:
 		return fail(r, NO_SPACE_TEXT);
 	case -ERANGE:

@@ -676,10 +676,9 @@ static void follow_prepare(struct syncd *d, struct datapath_vport *vport)
 	if (!vport->arriving)
 		vport->left_over_ms = 0;
 	if (vport->left_over_ms && now >= vport->left_over_ms) {
-		log_notice(
-			"vport %s: released; it belongs to a move that was abandoned before this "
-			"dfwsyncd started",
-			name_of_vport(d, vport->id));
+		log_notice("vport %s: released; it belongs to a migration that was abandoned "
+			   "before this dfwsyncd started",
+			   name_of_vport(d, vport->id));
 		vport->left_over_ms = 0;
 		vport->release_wanted = true;
 	}

@@ -71,7 +71,7 @@ static int take_writer_reply(struct control_call *call, const struct query *quer
 	struct syncd *d = call->daemon;
 
 	if (query_status(query) == -EACCES)
-		return writer_fail(d, writer, -EPERM, "takes it only from operators' hosts");
+		return writer_fail(d, writer, -EPERM, "takes it only from operator hosts");
 	if (query_status(query) == -EBUSY)
 		return writer_fail(d, writer, -EBUSY, "is busy: try again");
 	if (!reply)
@@ -102,8 +102,7 @@ static int forward_to_writer(struct syncd *d, struct control_call *call)
 	    member.state == MEMBER_LEFT)
 		return writer_fail(
 			d, writer, -EPERM,
-			"is down: `dfwctl cluster takeover` makes an operator's host the "
-			"writer");
+			"is down: `dfwctl cluster takeover` makes an operator host the writer");
 	r = query_ask(d, writer, rpc_request_encode(call->request), WRITER_MS, on_writer_reply,
 		      call);
 	if (r < 0)

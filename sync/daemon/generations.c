@@ -447,8 +447,8 @@ int syncd_cluster_takeover(struct syncd *d, struct control_call *call, const jso
 	if (r < 0)
 		return r;
 	if (!signatures_operator(d, d->cluster.host))
-		return fail(-EPERM, "only a host that is an operator may write the policy: others "
-				    "would not follow this one");
+		return fail(-EPERM, "only an operator host may write the policy: others would not "
+				    "follow this one");
 	r = wait_begin(d, call, 0, false, LEARN_MS, json_deep_copy(arguments));
 	if (r == 0)
 		d->generations.waits->takeover = true;

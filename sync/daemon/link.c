@@ -252,7 +252,7 @@ static void on_link_ready(void *data, uint32_t events)
 		link_packet_clear(&packet);
 	}
 	if (r == -ECONNRESET)
-		disconnect_dfwd(d, "has gone; enforcement goes on");
+		disconnect_dfwd(d, "has gone; enforcement continues");
 	else if (r < 0 && r != -EAGAIN && r != -ENOTCONN)
 		disconnect_dfwd(d, r == -EBADMSG ? "sent a malformed message" : "the link broke");
 }

@@ -26,14 +26,14 @@ static const char *const result_texts[MOVE_RESULTS] = {
 	[MOVE_NOT_YET] = "not yet",
 	[MOVE_NO_SPACE] = "the destination has no space for its flows",
 	[MOVE_REFUSED] = "refused: the datapath failed, or the VM is still there",
-	[MOVE_UNKNOWN] = "the destination knows of no such move any more",
+	[MOVE_UNKNOWN] = "the destination no longer knows of this migration",
 	[MOVE_FENCED] = "another host has taken the vport over",
 	[MOVE_MISMATCH] = "the destination's flows differ from the source's",
 	[MOVE_CLAIMED] = "too late: the destination has the vport",
 	[MOVE_DISK] = "the ledger on disk could not be written",
 	[MOVE_TIMEOUT] = "the other host did not answer in time",
 	[MOVE_PEER_DEAD] = "the other host is not alive",
-	[MOVE_NO_STATE] = "nobody has the flows",
+	[MOVE_NO_STATE] = "no host has the flows",
 	[MOVE_ABORTED] = "taken back",
 	[MOVE_NO_POLICY] =
 		"the destination lacks the cluster's policy: see `dfwctl cluster status`",
@@ -187,9 +187,9 @@ void moves_on_event(struct syncd *d, struct uuid id, enum move_result result)
 	if (vport)
 		vport->result = (int8_t)result;
 	if (local && result == MOVE_OK)
-		log_info("vport %s: its move is done", local->name);
+		log_info("vport %s: its migration is complete", local->name);
 	else if (local)
-		log_notice("vport %s: its move: %s", local->name, result_texts[result]);
+		log_notice("vport %s: its migration: %s", local->name, result_texts[result]);
 	for (struct move_call *call = d->moves.waiting; call; call = call->next)
 		if (memcmp(&call->id, &id, sizeof(id)) == 0)
 			call->result = (int)result;
@@ -247,12 +247,12 @@ static void complete(struct syncd *d, const struct move_call *call)
 static void give_up_call(const struct move_call *call, bool overdue)
 {
 	static const char *const wanted[] = {
-		[WAIT_SAFE] = "is not ready to be moved",
+		[WAIT_SAFE] = "is not ready to migrate",
 		[WAIT_HANDED_OVER] = "could not be handed over",
 		[WAIT_ACTIVE] = "is not active here",
 		[WAIT_BACK] = "could not be taken back",
 	};
-	const char *why = "the move has ended";
+	const char *why = "the migration has ended";
 	char text[256];
 	struct rpc_reply reply = {.status = DFW_FAILED, .error = text};
 
@@ -358,13 +358,14 @@ static int begin_migration(struct syncd *d, struct control_call *call, struct ar
 	if (r < 0)
 		return r;
 	if (json_text_or(vport->json, "type", "")[0])
-		return fail(-EINVAL, "vport %s is a host's own: it never moves", vport->name);
+		return fail(-EINVAL, "vport %s is a host's own, and cannot migrate", vport->name);
 	forget_result(d, vport->id);
 	r = sync_move_begin(d->cluster.sync, vport->id, host, arguments->strict);
 	if (r == -ENOENT)
 		return fail(-EINVAL, "vport %s is not active on this host", vport->name);
 	if (r == -EALREADY)
-		return fail(-EINVAL, "vport %s: a move is under way: `migrate rollback` ends it",
+		return fail(-EINVAL,
+			    "vport %s: a migration is in progress: `migrate rollback` aborts it",
 			    vport->name);
 	if (r == -EHOSTUNREACH)
 		fail(r, "host %s is not alive", arguments->to);
@@ -407,7 +408,8 @@ static int start_migration(struct syncd *d, struct control_call *call, struct ar
 	forget_result(d, vport->id);
 	r = sync_move_pause(d->cluster.sync, vport->id);
 	if (r == -ENOENT || r == -EAGAIN) {
-		return fail(-EINVAL, "vport %s: no move is prepared: `migrate prepare` first",
+		return fail(-EINVAL,
+			    "vport %s: no migration is prepared: run `migrate prepare` first",
 			    vport->name);
 	}
 	if (r < 0)
@@ -452,7 +454,7 @@ static int roll_back_migration(struct syncd *d, struct control_call *call, struc
 	forget_result(d, vport->id);
 	r = sync_move_rollback(d->cluster.sync, vport->id);
 	if (r == -ENOENT) {
-		return fail(-EINVAL, "vport %s: no move is under way from this host", vport->name);
+		return fail(-EINVAL, "vport %s: it is not migrating from this host", vport->name);
 	}
 	if (r < 0 && r != -EALREADY)
 		return fail_errno(r, "vport %s", vport->name);

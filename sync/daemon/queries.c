@@ -617,7 +617,7 @@ static void limit_size(struct syncd *d, struct peer_request *request, uint32_t t
 	if (total > QUERY_OPERATOR_BYTES)
 		reject_request(request, -EMSGSIZE, "the request is too large");
 	else if (!request->by_operator && total > QUERY_MEMBER_BYTES)
-		reject_request(request, -EACCES, "only operators' hosts may send more than 4 MiB");
+		reject_request(request, -EACCES, "only operator hosts may send more than 4 MiB");
 	else if (total > QUERY_BYTES && !admit_large_request(d, request))
 		reject_request(request, -EBUSY, "it gets too many large requests: try again");
 }

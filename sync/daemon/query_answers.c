@@ -15,12 +15,12 @@ static const char *missing_right(const struct control_call *call)
 	if (signatures_operator(call->daemon, sender))
 		return NULL;
 	if (operation->allowed_hosts == OPERATOR_HOST)
-		return "only hosts that are operators may ask for this";
+		return "only operator hosts may ask for this";
 	if (operation->allowed_hosts == MOVE_PEER &&
 	    !moves_concern(call->daemon, sender, operation->name, call->request->arguments))
-		return "only the other host of the move, and operators' hosts, may ask for this";
+		return "only the other host of the migration, and operator hosts, may ask for this";
 	if (!operation->large_request && peer_request_bytes(call->sender) > QUERY_BYTES)
-		return "only operators' hosts may send such a large request";
+		return "only operator hosts may send such a large request";
 	return NULL;
 }
 

@@ -29,7 +29,7 @@ static int find_decided(struct syncd *d, const char *name, struct sync_vport *vp
 	if (!remote_find(d, name, vport))
 		return fail(-EINVAL, "there is no vport \"%s\" in the cluster", name);
 	if (!signatures_operator(d, d->cluster.host))
-		return fail(-EPERM, "vport %s: only an operator's host may decide that", name);
+		return fail(-EPERM, "vport %s: only an operator host may decide that", name);
 	return 0;
 }
 
