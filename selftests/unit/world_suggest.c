@@ -505,6 +505,12 @@ int main(int argc, char **argv)
 		CHECK(does("vport set vm3 --tag app=web,env=prod"));
 		CHECK(applies_suggestion("") && reaches(3, 2, 5432));
 	}
+	TEST("port 9000 is shown as a number, since many programs besides FastCGI use it")
+	{
+		CHECK(enforces("default allow\n") &&
+		      records(&(struct connection){OUTSIDER, 2, 9000}));
+		CHECK(shows("flow history --port 9000", "tcp 9000") && !strstr(printed, "fastcgi"));
+	}
 	host_remove();
 	return check_done();
 }
