@@ -15,6 +15,9 @@ const KEPT_LAYOUTS = 8;
 const MARGIN = 24;
 const CARD_HEIGHT = 48;
 const LABEL_HEIGHT = 20;
+const ROOMY_WIDTH = 1500; // a wider map is drawn in the compact style
+
+const edgeId = (from, to, common) => [from, to, common].join(' ');
 
 // Returns {nodes: Map by id, edges}. An edge is the traffic from one node to another. It has the
 // `names` of the allowed services, those of the `denied` ones, and the worst verdict.
@@ -29,7 +32,7 @@ export function graphOf(rows) {
   markInfrastructure(all, [...nodes.values()].filter(({inside}) => inside).length);
   for (const row of all) {
     const {from, to, verdict} = row, common = Boolean(row.common);
-    const id = [from.id, to.id, common].join(' ');
+    const id = edgeId(from.id, to.id, common);
     if (!edges.has(id))
       edges.set(id, {id, from, to, verdict, common, flows: 0, names: new Set(), denied: new Set()});
     const edge = edges.get(id);
@@ -55,6 +58,7 @@ function markInfrastructure(rows, applications) {
 
 // Returns as many edges as fit: the nearest to the nodes `seeds`, or else to the first edge. Drops
 // and busy lines come first. The way ends at a hub, so the part that is drawn belongs together.
+// Without seeds, the scanners' busiest line is always among them.
 export function fitting(edges, seeds, upright) {
   const urgent = edge => edge.verdict !== 'allowed' && !edge.from.scans;
   const rest = edges.toSorted((a, b) => urgent(b) - urgent(a) || b.flows - a.flows);
@@ -67,16 +71,19 @@ export function fitting(edges, seeds, upright) {
     ? Infinity : steps.get(node) ?? Infinity);
   const far = edge => Math.min(reach(edge.from, edge), reach(edge.to, edge));
   const enough = () => large && cards.size > (seeds.size ? 0 : most / 2);
+  const take = edge => {
+    cards.add(edge.from).add(edge.to);
+    taken.push(...rest.splice(rest.indexOf(edge), 1));
+  };
+  const scan = rest.find(edge => edge.from.scans);
+  if (scan && !seeds.size) take(scan);
   while (taken.length < MOST_LINES) {
     const edge = rest.filter(next => cards.size + added(next) <= most)
       .reduce((best, next) => (best && far(best) <= far(next) ? best : next), null);
     if (!edge || (far(edge) === Infinity && enough())) break;
     const next = far(edge) === Infinity ? 1 : far(edge) + 1;
-    for (const node of [edge.from, edge.to]) {
-      steps.set(node, steps.get(node) ?? next);
-      cards.add(node);
-    }
-    taken.push(...rest.splice(rest.indexOf(edge), 1));
+    for (const node of [edge.from, edge.to]) steps.set(node, steps.get(node) ?? next);
+    take(edge);
   }
   return taken;
 }
@@ -108,9 +115,14 @@ function labelOf({from, names, denied}) {
   return list(names.size ? names : denied);
 }
 
-const cardWidth = ({name, detail}) =>
-  54 + Math.max(44, widthOf(name, '600 14px'), widthOf(detail, '11px'));
-const labelWidth = ({text}) => widthOf(text, '12px') + 16;
+// The compact style has no icons, shorter details and larger type, so that its text stays legible
+// when the map is scaled down. The font sizes must agree with those of the style sheet.
+function cardWidth({name, detail, brief}, compact) {
+  if (compact) return 26 + Math.max(44, widthOf(name, '600 14px'), widthOf(brief, '13px'));
+  return 54 + Math.max(44, widthOf(name, '600 14px'), widthOf(detail, '11px'));
+}
+
+const labelWidth = ({text}, compact) => widthOf(text, compact ? '14px' : '12px') + 16;
 
 // Traffic within a node is written on its card. Only a drop there gets a line.
 const within = edge => edge.from === edge.to && edge.verdict === 'allowed';
@@ -119,15 +131,16 @@ function shapeOf(edges, hidden, withHosts, upright) {
   const byId = (a, b) => a.id.localeCompare(b.id);
   const card = node => {
     const own = edges.find(edge => within(edge) && edge.from === node && !edge.common);
-    return {id: node.id, name: cut(node.name), host: withHosts && node.host,
+    return {id: node.id, name: cut(node.name), inside: node.inside, host: withHosts && node.host,
       more: hidden.filter(edge => !within(edge) && [edge.from, edge.to].includes(node)).length,
+      brief: cut(kindOf(node) + (own ? ` · ↻ ${own.names.size}` : '')),
       detail: cut(kindOf(node) + (own ? ` · ↻ ${some([...own.names].sort(), 1)}` : ''))};
   };
   return {
     upright,
     cards: [...new Set(edges.flatMap(edge => [edge.from, edge.to]))].sort(byId).map(card),
     lines: edges.filter(edge => !within(edge)).sort(byId).map(edge => ({id: edge.id,
-      from: edge.from.id, to: edge.to.id, text: labelOf(edge)})),
+      from: edge.from.id, to: edge.to.id, common: edge.common, text: labelOf(edge)})),
   };
 }
 
@@ -192,17 +205,30 @@ function reordered(list, attempt) {
   return attempt % 2 ? turned.reverse() : turned;
 }
 
+// Gives a path to each line that has `stops`. `cards` is a Map by id.
+function connect(lines, cards) {
+  const columns = new Map();
+  for (const {x, width} of [...cards.values(), ...lines])
+    columns.set(x, Math.max(columns.get(x) ?? 0, width / 2));
+  dock(lines, cards);
+  for (const line of lines) Object.assign(line, route(line, columns));
+}
+
+// Width is scarce on each screen. Along the calls that is `ranksep`, across them `nodesep`.
+function gapsOf({upright, compact}) {
+  if (upright) return {ranksep: 44, nodesep: 12, edgesep: 6};
+  if (compact) return {ranksep: 44, nodesep: 22, edgesep: 12};
+  return {ranksep: 60, nodesep: 36, edgesep: 18};
+}
+
 // Lays out one part of the map, below `top`.
 function placePart(shape, top, attempt) {
-  // Width is scarce on each screen. Along the calls that is `ranksep`, across them `nodesep`.
-  const gaps = shape.upright ? {ranksep: 64, nodesep: 12, edgesep: 6}
-    : {ranksep: 60, nodesep: 36, edgesep: 18};
   const graph = new dagre.graphlib.Graph({multigraph: true, compound: true})
-    .setGraph({rankdir: 'LR', ...gaps, marginx: MARGIN});
+    .setGraph({rankdir: 'LR', ...gapsOf(shape), marginx: MARGIN});
   const cards = new Map(shape.cards.map(card => [card.id, {...card, height: CARD_HEIGHT,
-    width: cardWidth(card)}]));
+    width: cardWidth(card, shape.compact)}]));
   const lines = shape.lines.map(line => ({...line, labelpos: 'c', height: LABEL_HEIGHT,
-    width: labelWidth(line)}));
+    width: labelWidth(line, shape.compact)}));
   const hosts = new Map(shape.cards.filter(card => card.host)
     .map(({host}) => [`host ${host}`, {name: host}]));
   if (shape.upright) [...cards.values(), ...lines].forEach(mirror);
@@ -213,13 +239,10 @@ function placePart(shape, top, attempt) {
   const boxes = [...cards.values(), ...lines, ...hosts.values()];
   for (const point of [...boxes, ...lines.flatMap(line => line.points)]) point.y += top;
 
-  const columns = new Map(), between = lines.filter(line => line.from !== line.to);
-  for (const {x, width} of [...cards.values(), ...between])
-    columns.set(x, Math.max(columns.get(x) ?? 0, width / 2));
+  const between = lines.filter(line => line.from !== line.to);
   for (const line of between) line.stops = line.points.slice(1, -1);
-  dock(between, cards);
-  for (const line of lines)
-    Object.assign(line, line.stops ? route(line, columns) : loop(line, cards.get(line.from)));
+  connect(between, cards);
+  for (const line of lines) if (!line.stops) Object.assign(line, loop(line, cards.get(line.from)));
   const crossings = tangle(between, cards);
   if (shape.upright) boxes.forEach(mirror);
   return {...graph.graph(), cards: [...cards.values()], lines, hosts: [...hosts.values()],
@@ -242,11 +265,12 @@ function partsOf(shape) {
 
 // dagre would interleave the parts, so they are stacked. Its result depends on the order of its
 // input, so a part with crossings gets more attempts.
-function place(shape) {
-  const places = {width: 0, height: MARGIN, cards: [], lines: [], hosts: []};
+function placeParts(shape, attempts) {
+  const places = {width: 0, height: MARGIN, cards: [], lines: [], hosts: [],
+    compact: shape.compact};
   for (const part of partsOf(shape)) {
     let best = {crossings: Infinity};
-    for (let attempt = 0; attempt < ATTEMPTS && best.crossings; attempt++) {
+    for (let attempt = 0; attempt < attempts && best.crossings; attempt++) {
       const next = placePart(part, places.height, attempt);
       if (next.crossings < best.crossings) best = next;
     }
@@ -257,21 +281,27 @@ function place(shape) {
   return shape.upright ? mirror(places) : places;
 }
 
+function place(shape) {
+  const compact = shape.upright || placeParts(shape, 1).width > ROOMY_WIDTH;
+  return placeParts({...shape, compact}, ATTEMPTS);
+}
+
 // ---- Keeping the layout -------------------------------------------------------------------------
 
 const collide = (a, b) => Math.abs(a.x - b.x) < (a.width + b.width) / 2 + 4 &&
   Math.abs(a.y - b.y) < (a.height + b.height) / 2 + 4;
 
-// Moves the box to the free spot of the map that is nearest to a point. False if there is none.
-function placeNear(box, point, {width, height, cards, lines}) {
-  const spots = [], taken = [...cards, ...lines];
+// Moves the box to the free spot that is nearest to a point. A full map grows at the bottom.
+function placeNear(box, point, places, lanes = []) {
+  const {width, height} = places, spots = [], taken = [...places.cards, ...places.lines, ...lanes];
   for (let x = box.width / 2; x < width - box.width / 2; x += LABEL_HEIGHT)
     for (let y = box.height / 2; y < height - box.height / 2; y += LABEL_HEIGHT) spots.push({x, y});
   const distance = ({x, y}) => Math.hypot(x - point.x, y - point.y);
   const spot = spots.sort((a, b) => distance(a) - distance(b))
     .find(next => !taken.some(other => collide({...box, ...next}, other)));
-  Object.assign(box, spot);
-  return Boolean(spot);
+  const below = {x: spots[0]?.x ?? width / 2, y: height + (box.height + MARGIN) / 2};
+  if (!spot) places.height += box.height + MARGIN;
+  Object.assign(box, spot ?? below);
 }
 
 // Returns the path of an added line: from card to card through its label.
@@ -283,32 +313,97 @@ function directRoute(boxes, upright) {
     `Q${edgeOf(from, 40)} ${label.x},${label.y}Q${edgeOf(to, 40)} ${edgeOf(to, 6)}`};
 }
 
-// Fits a changed shape into the previous layout, without moving any card or line. Returns null if
-// there is no room, or if so much is new that a fresh layout is easier to read.
+const find = (list, id) => list.find(item => item.id === id);
+
+// External cards are named after the policy's groups, so a new policy can rename all of them.
+// Returns the previous layout with the id of each such card that has gone replaced by that of the
+// new card that shares most of its lines.
+function withSuccessors(previous, shape) {
+  const onlyIn = (one, other) =>
+    one.cards.filter(card => !card.inside && !find(other.cards, card.id)).map(card => card.id);
+  const peers = (id, {lines}) => lines.filter(line => line.from === id || line.to === id)
+    .map(line => (line.from === id ? `to ${line.to}` : `from ${line.from}`));
+  const pairs = onlyIn(previous, shape).flatMap(gone => onlyIn(shape, previous).map(id => ({gone,
+    id, shared: peers(id, shape).filter(peer => peers(gone, previous).includes(peer)).length})));
+  const successors = new Map();
+  for (const {gone, id, shared} of pairs.sort((a, b) => b.shared - a.shared))
+    if (shared && !successors.has(gone) && ![...successors.values()].includes(id))
+      successors.set(gone, id);
+  const renamed = id => successors.get(id) ?? id;
+  return {...previous, cards: previous.cards.map(card => ({...card, id: renamed(card.id)})),
+    lines: previous.lines.map(line =>
+      ({...line, id: edgeId(renamed(line.from), renamed(line.to), line.common)}))};
+}
+
+// Whether a third of the VMs' cards and of the lines among them is new. External cards do not
+// count, since they must never make the VMs' cards move.
+function isMuchNew(previous, shape) {
+  const isInside = id => find(shape.cards, id).inside;
+  const known = [...previous.cards, ...previous.lines];
+  const items = [...shape.cards.filter(card => card.inside),
+    ...shape.lines.filter(line => isInside(line.from) && isInside(line.to))];
+  return items.filter(({id}) => !find(known, id)).length > items.length / 3;
+}
+
+// Returns the best point for a new card: before a card that it calls, or else after a caller.
+function besidePeers(card, {lines, upright}, places) {
+  const peer = (own, other) => lines.filter(line => line[own] === card.id)
+    .map(line => find(places.cards, line[other])).find(Boolean);
+  const called = peer('from', 'to'), near = called ?? peer('to', 'from'), way = called ? -1 : 1;
+  if (!near) return {x: 0, y: places.height};
+  if (upright) return {x: near.x, y: near.y + way * 2.5 * CARD_HEIGHT};
+  return {x: near.x + way * (near.width + card.width), y: near.y};
+}
+
+// Returns boxes that cover the lines. A card there would look like the end of a line.
+function lanesOf(lines, upright) {
+  const between = (a, b) => ({x: (a.x + b.x) / 2, y: (a.y + b.y) / 2, width: Math.abs(a.x - b.x),
+    height: Math.abs(a.y - b.y)});
+  const lanes = lines.filter(line => line.stops).flatMap(({start, stops, end}) =>
+    [...stops, end].map((point, i) => between(stops[i - 1] ?? start, point)));
+  return upright ? lanes.map(mirror) : lanes;
+}
+
+// Routes all lines again, because the widths of their cards may have changed.
+function reconnect({cards, lines}, upright) {
+  const between = lines.filter(line => line.stops), boxes = upright ? [...cards, ...between] : [];
+  for (const line of lines.filter(({direct}) => direct))
+    Object.assign(line, directRoute([find(cards, line.from), line, find(cards, line.to)], upright));
+  boxes.forEach(mirror);
+  connect(between, new Map(cards.map(card => [card.id, card])));
+  boxes.forEach(mirror);
+}
+
+// Fits a changed shape into the previous layout. A card or label keeps its place unless it has
+// grown into another one; then labels yield to cards, and external cards to those of VMs.
 function extend(previous, shape) {
-  const find = (list, id) => list.find(item => item.id === id);
-  const update = (kind, measure) => shape[kind].filter(({id}) => find(previous[kind], id))
-    .map(item => ({...find(previous[kind], item.id), ...item, width: measure(item)}));
-  const places = {...previous, cards: update('cards', cardWidth),
-    lines: update('lines', labelWidth)};
-  const added = kind => shape[kind].filter(({id}) => !find(previous[kind], id));
-  const kept = [...places.cards, ...places.lines];
-  const isMuchNew = added('cards').length + added('lines').length > kept.length / 2;
-  const overlaps = kept.some((box, i) => kept.slice(0, i).some(other => collide(box, other)));
-  if (isMuchNew || overlaps) return null;
-  for (const card of added('cards')) {
-    const box = {...card, width: cardWidth(card), height: CARD_HEIGHT};
-    const calls = shape.lines.some(line => line.from === card.id);
-    if (!placeNear(box, {x: calls ? 0 : places.width, y: places.height}, places)) return null;
-    places.cards.push(box);
+  const places = {...previous, cards: [], lines: [], extended: true};
+  // Adds the item at its previous place. False if it has none, or if that is taken.
+  const keep = (kind, item) => {
+    const before = find(previous[kind], item.id), box = {...before, ...item};
+    if (!before || [...places.cards, ...places.lines].some(other => collide(box, other)))
+      return false;
+    places[kind].push(box);
+    return true;
+  };
+  const newCards = shape.cards.toSorted((a, b) => Boolean(b.inside) - Boolean(a.inside))
+    .map(card => ({...card, width: cardWidth(card, places.compact), height: CARD_HEIGHT}))
+    .filter(card => !keep('cards', card));
+  const hasNewEnd = line => find(newCards, line.from) || find(newCards, line.to);
+  const newLines = shape.lines
+    .map(line => ({...line, width: labelWidth(line, places.compact), height: LABEL_HEIGHT}))
+    .filter(line => hasNewEnd(line) || !keep('lines', line));
+  for (const card of newCards) {
+    placeNear(card, besidePeers(card, shape, places), places, lanesOf(places.lines, shape.upright));
+    places.cards.push(card);
   }
-  for (const line of added('lines')) {
-    const box = {...line, width: labelWidth(line), height: LABEL_HEIGHT};
+  for (const line of newLines) {
     const from = find(places.cards, line.from), to = find(places.cards, line.to);
-    if (!placeNear(box, {x: (from.x + to.x) / 2, y: (from.y + to.y) / 2}, places)) return null;
-    places.lines.push({...box, ...directRoute([from, box, to], shape.upright)});
+    placeNear(line, {x: (from.x + to.x) / 2, y: (from.y + to.y) / 2}, places);
+    places.lines.push({...line, direct: true});
   }
-  return {...places, extended: true};
+  reconnect(places, shape.upright);
+  return places;
 }
 
 // The most recent layouts as {scope, key, places}, newest first. They name VMs, so they are kept in
@@ -327,15 +422,16 @@ function remember(next) {
 // Forgets the layout that is on the screen, in all scopes that share it.
 export const forgetLayout = () => (layouts = layouts.filter(({key}) => key !== layouts[0].key));
 
-// Returns {width, height, cards, lines, hosts, extended}; x and y are centres. Calls run from left
-// to right, or downwards if `upright`. A card's `more` counts its edges in `hidden`. Within one
-// `scope`, neither new traffic nor a reload moves anything that is already drawn.
+// Returns {width, height, cards, lines, hosts, compact, extended}; x and y are centres. Calls run
+// from left to right, or downwards if `upright`. A card's `more` counts its edges in `hidden`.
+// Within one `scope`, new traffic, a new policy and a reload leave the drawn cards in place.
 export function layout(edges, hidden, withHosts, upright, scope) {
   const shape = shapeOf(edges, hidden, withHosts, upright), key = JSON.stringify(shape);
   if (layouts[0]?.key === key && layouts[0].scope === scope) return layouts[0].places;
   const previous = layouts.find(kept => kept.scope === scope);
   let places = [layouts[0], previous].find(kept => kept?.key === key)?.places;
-  if (!places && previous && !withHosts) places = extend(previous.places, shape);
+  if (!places && previous && !withHosts && !isMuchNew(previous.places, shape))
+    places = extend(withSuccessors(previous.places, shape), shape);
   remember({scope, key, places: places ?? place(shape)});
   return layouts[0].places;
 }

@@ -99,17 +99,18 @@ const box = ({x, y, width, height}, rx) =>
 const hostBox = host => h('g.host', box(host, 12), h('text',
   {x: host.x - host.width / 2 + 10, y: host.y - host.height / 2 + 16}, `Host ${host.name}`));
 
-function card(place, node, chosen, dimmed) {
+function card(place, node, {chosen, dimmed, compact}) {
   const left = place.x - place.width / 2, side = node.inside ? 'inside' : 'outside';
+  const textLeft = left + (compact ? 14 : 39);
   return h('g.node', {key: node.id,
     class: [side, node.scans && 'scanner', chosen && 'chosen', dimmed && 'dimmed'],
     tabindex: 0, role: 'button', 'aria-pressed': String(chosen), 'data-name': node.name,
     onClick: event => dragged > 4 || choose(node.id, event),
     onKeyDown: event => ['Enter', ' '].includes(event.key) && choose(node.id, event)},
   h('title', node.name), box(place, node.inside ? 8 : place.height / 2),
-  h('path', {d: ICONS[side], transform: `translate(${left + 13},${place.y - 8})`}),
-  h('text.name', {x: left + 39, y: place.y - 2}, place.name),
-  h('text.detail', {x: left + 39, y: place.y + 13}, place.detail),
+  !compact && h('path', {d: ICONS[side], transform: `translate(${left + 13},${place.y - 8})`}),
+  h('text.name', {x: textLeft, y: place.y - 2}, place.name),
+  h('text.detail', {x: textLeft, y: place.y + 13}, compact ? place.brief : place.detail),
   place.more > 0 && h('g.more', h('title', `${count(place.more, 'line')} not drawn: click`),
     box({x: left + place.width - 18, y: place.y - place.height / 2, width: 30, height: 16}, 8),
     h('text', {x: left + place.width - 18, y: place.y - place.height / 2 + 4},
@@ -145,12 +146,14 @@ function picture(nodes, edges, hidden, lit, withHosts) {
   const near = lit && new Set(edges.filter(touches).flatMap(edge => [edge.from.id, edge.to.id]));
   const button = (text, label, onClick) => h('button', {'aria-label': label, onClick}, text);
   return h('div.canvas',
-    h('svg', {viewBox: viewBox(places), tabindex: 0, 'aria-label': 'Map', ...STEERING},
+    h('svg', {viewBox: viewBox(places), class: places.compact && 'compact', tabindex: 0,
+      'aria-label': 'Map', ...STEERING},
       h('g', places.hosts.map(hostBox)),
       h('g', places.lines.map(place => line(place, byId.get(place.id),
         lit && (touches(byId.get(place.id)) ? 'lit' : 'dimmed')))),
       h('g', places.cards.toSorted((a, b) => a.x - b.x || a.y - b.y).map(place => card(place,
-        nodes.get(place.id), focusIds().includes(place.id), near && !near.has(place.id))))),
+        nodes.get(place.id), {chosen: focusIds().includes(place.id), compact: places.compact,
+          dimmed: near && !near.has(place.id)})))),
     h('div.zoom', places.extended && button('Rearrange', 'Rearrange', rearrange),
       button('−', 'Zoom out', () => zoomBy(0.8)),
       button('+', 'Zoom in', () => zoomBy(1.25)), button('Fit', 'Fit', () => look(WHOLE))));

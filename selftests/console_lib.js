@@ -13,6 +13,9 @@ const leftToRight = (...names) => names.map(name => card(name).getBBox().x)
 
 const places = () => all('.node > rect').map(rect => rect.getBBox())
   .map(({x, y, width}) => `${Math.round(x + width / 2)} ${Math.round(y)}`);
+// The size on the screen, in pixels, of the smallest name of a card or label of a line.
+const smallestType = () => the('.canvas svg').getScreenCTM().a * Math.min(
+  ...all('.node .name, .edge text').map(text => parseFloat(getComputedStyle(text).fontSize)));
 const rule = name => document.getElementById(`seen/${name}`);
 
 function drag(source, target) {

@@ -146,6 +146,22 @@ stays_put() {
         holds "!the('button', 'Rearrange')"
 }
 it "the scanner has its own card, and neither a new line nor a reload moves a card" stays_put
+# The stored layout is changed as if an earlier policy had named the external cards differently.
+renamed() {
+    local drawn
+    view map && holds "card('clients') && places()" && drawn=$SAID &&
+        holds "sessionStorage.layouts =
+            sessionStorage.layouts.replace(/(group|name|outside):/g, '\$1:old-')" &&
+        view map && holds "the('button', 'Rearrange') && !overlaps()" &&
+        holds "$drawn.join() == places().join()" && press Rearrange
+}
+it "external cards that get new names keep their places, and so do all others" renamed
+legible() {
+    view map && holds "card('Scanners') && smallestType() >= 11 && !overlaps()"
+}
+browse size 390 800
+it "a phone's overview is legible, and has the scanner" legible
+browse size 1440 800
 flows() {
     view flows && shows seen/ tbody && picture flows && fill to db1 &&
         holds "location.hash == '#flows?to=db1' && the('tbody') && all('[data-label=To] b')
