@@ -6,6 +6,7 @@
 #include "ctl/cli/client.h"
 #include "ctl/cli/columns.h"
 #include "ctl/cli/options.h"
+#include "ctl/cli/user_names.h"
 #include "word_list.h"
 
 #define USUAL_ACTIONS	 50
@@ -105,14 +106,18 @@ static enum exit_status print_audit(const struct invocation *call,
 	};
 	const bool in_cluster = actions->nr && actions->items[0].entry.host[0];
 	struct table *table = host_table_new(call, columns, ARRAY_SIZE(columns), in_cluster);
+	_cleanup_arena_ struct arena users_arena = {};
+	struct string_list users = {};
 
+	list_for_each (action, actions)
+		users_add(&users_arena, &users, action->entry.who);
 	list_for_each (action, actions) {
 		_cleanup_arena_ struct arena arena = {};
 
 		if (in_cluster)
 			text_cell(table, hosts_text(&arena, action));
 		table_cell(table, COLOR_NONE, "%.19sZ", action->entry.time);
-		text_cell(table, action->entry.who);
+		text_cell(table, user_name(&arena, &users, action->entry.who));
 		text_cell(table, action->entry.from);
 		text_cell(table, action->name);
 		text_cell(table, enum_name(&type_audit_outcome, action->entry.outcome));
@@ -152,7 +157,9 @@ const struct command audit_command = {
 		   "each action of a user; -j also shows the underlying entries. A change of a "
 		   "vport shows the old and new values, and `policy history GENERATION` shows a "
 		   "change of the policy. FROM is authenticated by the host's certificate; USER is "
-		   "as reported by that host.\n"
+		   "as reported by that host. A user of the API is shown by name, followed by the "
+		   "token's ID if the table has several users of that name; -j always shows "
+		   "NAME@HOST/TOKEN.\n"
 		   "The changes of an unreachable host are taken from another host's copy, which "
 		   "may lack the most recent ones.\n"
 		   "A host keeps 4 to 8 MiB of changes (at least 20,000 typical entries), and the "

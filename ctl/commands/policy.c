@@ -11,6 +11,7 @@
 #include "api/ops/stage.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/output.h"
+#include "ctl/cli/user_names.h"
 #include "policy.h"
 
 /* ---- Printing a new generation --------------------------------------------------------------- */
@@ -367,8 +368,9 @@ static enum exit_status run_policy_show(const struct invocation *call)
 }
 
 static void add_revision_row(struct table *table, const struct policy_revision *revision,
-			     bool enforced)
+			     const struct string_list *users, bool enforced)
 {
+	_cleanup_arena_ struct arena arena = {};
 	const struct revision_origin *origin = &revision->origin;
 
 	if (enforced)
@@ -377,7 +379,7 @@ static void add_revision_row(struct table *table, const struct policy_revision *
 		table_cell(table, COLOR_NONE, "%u", revision->generation);
 	table_cell(table, COLOR_NONE, "%s", string_or(origin->applied_at, "-"));
 	table_cell(table, COLOR_NONE, "%s", string_or(origin->cause, "-"));
-	table_cell(table, COLOR_NONE, "%s", string_or(origin->who, "-"));
+	table_cell(table, COLOR_NONE, "%s", user_name(&arena, users, origin->who));
 	table_cell(table, COLOR_NONE, "%s", string_or(origin->main, "-"));
 	if (revision->error)
 		table_cell(table, COLOR_RED, "%s", revision->error);
@@ -399,13 +401,17 @@ static enum exit_status print_revisions(const struct invocation *call,
 						COLUMN("FILE"),	      COLUMN("COMMENT")};
 	_cleanup_table_ struct table *table = table_new(columns, ARRAY_SIZE(columns), call->color);
 	int64_t enforced = 0; /* the generation whose policy is active */
+	_cleanup_arena_ struct arena arena = {};
+	struct string_list users = {};
 
+	list_for_each (revision, revisions)
+		users_add(&arena, &users, revision->origin.who);
 	list_for_each (revision, revisions) {
 		if (revision->active && revision->went_back_to.set)
 			enforced = revision->went_back_to.value;
 		else if (revision->active)
 			enforced = revision->generation;
-		add_revision_row(table, revision, revision->generation == enforced);
+		add_revision_row(table, revision, &users, revision->generation == enforced);
 	}
 	return finish_table(table);
 }

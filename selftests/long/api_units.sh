@@ -86,7 +86,7 @@ refusal() {
     local token
     token=$(on dfwctl token add vera --role viewer) &&
         not ann "DFW_TOKEN=$token dfwctl vport del web1" &&
-        answers "dfwctl audit --failed" "vera@.*vport-del"
+        answers "dfwctl audit --failed" " vera .*vport-del"
 }
 it "a refused write reaches the audit log" refusal
 worker() {

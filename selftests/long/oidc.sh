@@ -66,7 +66,7 @@ operator() {
         [[ $(stat -c %a home-ann/.local/state/dfw/session-*) == 600 ]]
 }
 must "dfwctl logs in by a code, and the highest role of the groups holds" operator
-named() { ctl audit | grep -q "oidc:ann@.*policy" && ctl policy history | grep -q oidc:ann@; }
+named() { ctl audit | grep -q "oidc:ann .*policy" && ctl policy history | grep -q "oidc:ann "; }
 it "the audit log and the history name the person" named
 viewer() { logs_in vera && as vera vport list >out && refuses 2 "role viewer" adds vera shop 2; }
 it "a viewer's group only reads" viewer

@@ -995,15 +995,24 @@ static void test_audit(void)
 {
 	TEST("each write has its user in the audit log, on the host that ran it")
 	{
-		CHECK(shows("audit --user ed@ --host h1",
-			    "ed@*/* h0 vport-set done*quarantine done"));
+		CHECK(shows("audit --user ed@ --host h1", " ed h0 vport-set done*quarantine done"));
 		CHECK(shows("audit --user ed@ --host h0", "group-add done"));
 		CHECK(shows("audit --user ed@ --host h0", "policy-apply done*flow-kill done"));
 		CHECK(shows("audit --user ed@ --failed --last 999",
 			    "vport-del refused*role editor"));
-		CHECK(shows("policy history", "ed@*/"));
+		CHECK(shows("policy history", " ed ") && !strstr(printed, "ed@"));
+		CHECK(shows("-j policy history", "ed@*/"));
 		CHECK(calls(tokens[OPERATOR], "token-revoke", "{'name':'ian'}") == DFW_DONE);
 		CHECK(soon_shows("audit --user olga@", "token-revoke done*ian"));
+	}
+	TEST("a table adds the token's ID only if two of its users have the same name")
+	{
+		char namesake[128];
+
+		CHECK(shows("audit --user olga@", " olga ") && !strstr(printed, "olga ("));
+		CHECK(makes_token("olga --role operator", namesake));
+		CHECK(calls(namesake, "token-add", "{'name':'guest','role':'viewer'}") == DFW_DONE);
+		CHECK(soon_shows("audit --user olga@", " olga (*) *token-revoke* olga (*) *guest"));
 	}
 	TEST("an editor reads only the own changes")
 	{

@@ -1,0 +1,16 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFWCTL_USER_NAMES_H
+#define DFWCTL_USER_NAMES_H
+
+/* Names the users in a table. The logs record a local user as USER@HOST, which is shown unchanged,
+ * and a user of the API as NAME@HOST/TOKEN, which is shown as NAME. */
+
+#include "record.h"
+
+/* Adds `who`, which may be NULL, to the users of a table. */
+void users_add(struct arena *arena, struct string_list *users, const char *who);
+/* Returns the name for `who`, or "-" for NULL. If another of the `users` has the same name, the
+ * token's ID follows in parentheses. */
+const char *user_name(struct arena *arena, const struct string_list *users, const char *who);
+
+#endif
