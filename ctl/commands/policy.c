@@ -367,18 +367,39 @@ static enum exit_status run_policy_show(const struct invocation *call)
 	return print_json(record_encode(policy_model, &model));
 }
 
+/* A confirmation reaches the hosts as a new generation with the same text. Returns whether
+ * `newer` is that of `applied`, and has arrived before this host rolled back. */
+static bool confirms(const struct policy_revision *newer, const struct policy_revision *applied)
+{
+	char cause[32];
+
+	snprintf(cause, sizeof(cause), "confirm %u", applied->generation);
+	return streq(string_or(newer->origin.cause, ""), cause) && !applied->went_back;
+}
+
+/* A change shares its row with its `confirmation`, which may be NULL. `enforced` is the generation
+ * whose policy is active. */
 static void add_revision_row(struct table *table, const struct policy_revision *revision,
-			     const struct string_list *users, bool enforced)
+			     const struct policy_revision *confirmation,
+			     const struct string_list *users, int64_t enforced)
 {
 	_cleanup_arena_ struct arena arena = {};
 	const struct revision_origin *origin = &revision->origin;
+	const char *numbers = arena_printf(&arena, "%u", revision->generation);
+	const char *cause = string_or(origin->cause, "-");
 
-	if (enforced)
-		table_cell(table, COLOR_GREEN, "%u *", revision->generation);
+	if (confirmation) {
+		numbers = arena_printf(&arena, "%s-%u", numbers, confirmation->generation);
+		cause = arena_printf(&arena, "%s, confirmed by %s", cause,
+				     user_name(&arena, users, confirmation->origin.who));
+	}
+	if (revision->generation == enforced ||
+	    (confirmation && confirmation->generation == enforced))
+		table_cell(table, COLOR_GREEN, "%s *", numbers);
 	else
-		table_cell(table, COLOR_NONE, "%u", revision->generation);
+		table_cell(table, COLOR_NONE, "%s", numbers);
 	table_cell(table, COLOR_NONE, "%s", string_or(origin->applied_at, "-"));
-	table_cell(table, COLOR_NONE, "%s", string_or(origin->cause, "-"));
+	table_cell(table, COLOR_NONE, "%s", cause);
 	table_cell(table, COLOR_NONE, "%s", user_name(&arena, users, origin->who));
 	table_cell(table, COLOR_NONE, "%s", string_or(origin->main, "-"));
 	if (revision->error)
@@ -404,14 +425,20 @@ static enum exit_status print_revisions(const struct invocation *call,
 	_cleanup_arena_ struct arena arena = {};
 	struct string_list users = {};
 
-	list_for_each (revision, revisions)
-		users_add(&arena, &users, revision->origin.who);
 	list_for_each (revision, revisions) {
+		users_add(&arena, &users, revision->origin.who);
 		if (revision->active && revision->went_back_to.set)
 			enforced = revision->went_back_to.value;
 		else if (revision->active)
 			enforced = revision->generation;
-		add_revision_row(table, revision, &users, revision->generation == enforced);
+	}
+	for (size_t i = 0; i < revisions->nr; i++) {
+		const struct policy_revision *confirmation = NULL;
+
+		if (i + 1 < revisions->nr &&
+		    confirms(&revisions->items[i], &revisions->items[i + 1]))
+			confirmation = &revisions->items[i++];
+		add_revision_row(table, &revisions->items[i], confirmation, &users, enforced);
 	}
 	return finish_table(table);
 }
@@ -600,9 +627,12 @@ const struct command policy_history_command = {
 	.name = "policy history",
 	.argument = GENERATION_ARGUMENT(
 		"show this generation and its changes (default: list all generations)"),
-	.details = "The newest comes first; * marks the active one. With GENERATION, its changes "
-		   "are shown as by `policy diff`. `policy show GENERATION` prints its text, which "
-		   "can be applied again.",
+	.details =
+		"The newest comes first; * marks the active one. A confirmation is a generation of "
+		"its own, and shares a row with the change that it confirms, as in \"6-7\". With "
+		"GENERATION, its changes "
+		"are shown as by `policy diff`. `policy show GENERATION` prints its text, which "
+		"can be applied again.",
 	.operation = "policy-history",
 	.run = run_policy_history,
 };

@@ -49,6 +49,7 @@ stays() {
         [[ $(ctl -j status | jq .confirm_left_s) == 0 ]] &&
         of_active '.cause == "confirm 3" and .confirm_left_s == null' &&
         opens "$WIRE" "${VM_IP[1]}" 7001 &&
+        ctl policy history | grep -q '^3-4 \* .* apply, confirmed by .*another port' &&
         ctl policy history 4 >"$TMP/out" && grep -q "confirm 3" "$TMP/out"
 }
 it "a confirmed policy stays" stays
