@@ -282,6 +282,7 @@ struct side_text {
 	struct string_list members;
 	const char *label; /* for the rule's name; NULL unless there is a single member */
 	bool wide;	   /* it has addresses that were not seen */
+	bool by_address;   /* the label is made of an address, such as host-192.0.2.1 */
 };
 
 static void add_to_side(struct draft *made, struct side_text *text, const char *label,
@@ -411,6 +412,7 @@ static struct side_text outside_text(struct draft *made, const struct rule_side 
 	list_for_each (address, &addresses)
 		if (strchr(*address, '/'))
 			text.wide = true;
+	text.by_address = subnets.names.nr == 1;
 	if (addresses.nr == 1 && !text.wide)
 		wanted = arena_printf(arena, "host-%s", addresses.items[0]);
 	else if (subnets.names.nr == 1)
@@ -448,6 +450,8 @@ static const char *wanted_rule_name(struct arena *arena, const char *from, const
 		return arena_printf(arena, "%.25s-to-%.25s", from, to);
 	if (from)
 		return arena_printf(arena, "%.30s-%s", from, service);
+	if (to && streq(to, service))
+		return arena_printf(arena, "clients-to-%s", to);
 	if (to)
 		return arena_printf(arena, "%.20s-to-%s", service, to);
 	return service;
@@ -460,11 +464,14 @@ static struct suggested_rule describe_rule(struct draft *made, const struct deri
 	const char *service = rule->services.items[0];
 	const struct side_text to =
 		text_of_side(made, &rule->to, arena_printf(arena, "%s-servers", service));
-	const struct side_text from = text_of_side(
-		made, &rule->from, arena_printf(arena, "%s-clients", string_or(to.label, service)));
+	const char *clients =
+		arena_printf(arena, "%s-clients", to.label && !to.by_address ? to.label : service);
+	const struct side_text from = text_of_side(made, &rule->from, clients);
+	/* Otherwise the rule would be named web-clients-to-web. */
+	const char *from_label = from.label && streq(from.label, clients) ? NULL : from.label;
 	struct suggested_rule described = {
 		.name = new_name(made, "rule",
-				 wanted_rule_name(arena, from.label, to.label, service)),
+				 wanted_rule_name(arena, from_label, to.label, service)),
 		.from = strings_joined(arena, &from.members, ", "),
 		.to = strings_joined(arena, &to.members, ", "),
 		.pairs = rule->pairs,

@@ -497,6 +497,37 @@ static void test_client_samples(void)
 	policy_free(policy);
 }
 
+/* Six applications use a resolver and an external mirror, and two subnets reach one of them. */
+static void test_names(void)
+{
+	static const char *const apps[] = {"web", "db", "mail", "wiki", "git", "chat"};
+	_cleanup_arena_ struct arena arena = {};
+	struct fleet fleet = {.arena = &arena, .shape = &shapes[0]};
+	enum { MIRROR, CLIENTS, DNS = CLIENTS + 2, WEB };
+	const struct span all_apps = {WEB, ARRAY_SIZE(apps)};
+	struct policy_suggestion result = {};
+
+	add_outsiders(&fleet, "192.0.2", 1);
+	add_outsiders(&fleet, "198.51.100", 1);
+	add_outsiders(&fleet, "203.0.113", 1);
+	add_vms(&fleet, "dns", "prod", "server", 1);
+	for (size_t i = 0; i < ARRAY_SIZE(apps); i++)
+		add_vms(&fleet, apps[i], "prod", "server", 1);
+	list_for_each (machine, &fleet.machines)
+		machine->end.tags.nr = MIN(machine->end.tags.nr, 1); /* only the tag app */
+	add_rule(&fleet, all_apps, (struct span){DNS, 1}, 53, 1);
+	add_rule(&fleet, (struct span){WEB + 1, 5}, (struct span){MIRROR, 1}, 80, 1);
+	add_rule(&fleet, (struct span){CLIENTS, 2}, (struct span){WEB, 1}, 443, 1);
+	list_for_each (row, &fleet.rows)
+		if (row->path.dport == 53)
+			row->service = "dns";
+	if (!CHECK(suggests(&fleet, &result)))
+		return;
+	CHECK(strstr(result.text, "\tclients-to-dns: "));
+	CHECK(strstr(result.text, "group tcp_80-clients {"));
+	CHECK(strstr(result.text, "\ttcp_443-to-web: allow in from web-clients to web "));
+}
+
 int main(int argc, char **argv)
 {
 	const unsigned int first_seed = argc > 1 ? (unsigned int)atoi(argv[1]) : 1;
@@ -518,6 +549,10 @@ int main(int argc, char **argv)
 	TEST("servers with mostly the same external clients share a rule, and nothing else")
 	{
 		test_client_samples();
+	}
+	TEST("names neither repeat a word nor are derived from an address's group")
+	{
+		test_names();
 	}
 	TEST("a large fleet gets no more rules than it needs")
 	{
