@@ -6,6 +6,7 @@
 #include <errno.h>
 #include <net/if.h>
 #include <net/if_arp.h>
+#include <netinet/ether.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -22,6 +23,7 @@
 #include <bpf/libbpf.h>
 #include <linux/if_ether.h>
 #include <linux/if_link.h>
+#include <linux/neighbour.h>
 #include <linux/net_namespace.h>
 #include <linux/netfilter.h>
 #include <linux/netfilter/nf_tables.h>
@@ -165,6 +167,36 @@ static void answer_addresses(const struct mnl_socket *mnl, const struct nlmsghdr
 				       request->nlmsg_seq);
 }
 
+/* A test may list neighbours in the file `neighbours` of the kernel's folder. Each line has an IP
+ * address and a MAC. */
+static void answer_neighbours(const struct mnl_socket *mnl, const struct nlmsghdr *request)
+{
+	const uint8_t family = ((const struct ndmsg *)mnl_nlmsg_get_payload(request))->ndm_family;
+	char path[PATH_MAX], buffer[MESSAGE_BYTES], address[INET6_ADDRSTRLEN], mac[18];
+	FILE *file;
+
+	snprintf(path, sizeof(path), "%s/neighbours", getenv(KERNEL_FOLDER));
+	file = fopen(path, "re");
+	if (!file)
+		return;
+	while (fscanf(file, "%45s %17s", address, mac) == 2) {
+		struct nlmsghdr *message = mnl_nlmsg_put_header(buffer);
+		struct ndmsg *entry = mnl_nlmsg_put_extra_header(message, sizeof(*entry));
+		uint8_t bytes[16];
+
+		if (inet_pton(family, address, bytes) != 1)
+			continue;
+		message->nlmsg_type = RTM_NEWNEIGH;
+		message->nlmsg_flags = NLM_F_MULTI;
+		entry->ndm_family = family;
+		entry->ndm_state = NUD_REACHABLE;
+		mnl_attr_put(message, NDA_DST, family == AF_INET ? 4 : 16, bytes);
+		mnl_attr_put(message, NDA_LLADDR, ETH_ALEN, ether_aton(mac));
+		answer(mnl, message, request->nlmsg_seq);
+	}
+	fclose(file);
+}
+
 static struct nlmsghdr *put_tc_filter(char *buffer, const struct filter *filter)
 {
 	struct nlmsghdr *message = mnl_nlmsg_put_header(buffer);
@@ -280,7 +312,7 @@ static void answer_chains(const struct mnl_socket *mnl, const struct nlmsghdr *r
 	answer(mnl, message, request->nlmsg_seq);
 }
 
-/* Ends an answer. Dumps of VLANs and neighbours consist of this end alone. */
+/* Ends an answer. A dump of VLANs consists of this end alone. */
 static void answer_end(const struct mnl_socket *mnl, const struct nlmsghdr *request, int error)
 {
 	char buffer[MESSAGE_BYTES] = {};
@@ -389,6 +421,8 @@ ssize_t mnl_socket_sendto(const struct mnl_socket *mnl, const void *request, siz
 			error = answer_link(mnl, header);
 	} else if (header->nlmsg_type == RTM_GETADDR) {
 		answer_addresses(mnl, header);
+	} else if (header->nlmsg_type == RTM_GETNEIGH) {
+		answer_neighbours(mnl, header);
 	} else if (header->nlmsg_type == (NFNL_SUBSYS_NFTABLES << 8 | NFT_MSG_GETCHAIN)) {
 		answer_chains(mnl, header);
 	} else if (header->nlmsg_type == RTM_GETNSID) {

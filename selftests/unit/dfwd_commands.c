@@ -114,6 +114,13 @@ static void test_vports(void)
 		CHECK(shows("-j group show guests", "[{'member':'10.1.0.0/16','added':true}]"));
 		CHECK(shows("group list", "web 1 0 *guests 0 1"));
 	}
+	TEST("an uplink is refused as the device of a vport")
+	{
+		static const char add[] = "vport add vm3 --dev tap3 --mac 02:00:00:00:77:03";
+
+		CHECK(does("uplink add tap3") && fails(add, 2, "tap3 is an uplink*--force"));
+		CHECK(does("uplink del tap3") && does(add) && does("vport del vm3"));
+	}
 	TEST("uplinks are added, changed and removed")
 	{
 		CHECK(shows("-j uplink add up0", "{'name':'up0','mode':'auto'}"));
@@ -162,6 +169,12 @@ static void test_flows(void)
 		CHECK(selects("--sort bytes --most 1", "[{'dport':80,'dst_name':'vm1'}]"));
 		CHECK(selects("--to vm2", "[{'dport':22}]") &&
 		      selects("--tag b=2", "[{'dport':22}]"));
+	}
+	TEST("sorted by idle time, the flow that has been silent longest comes first")
+	{
+		poll(NULL, 0, 30);
+		CHECK(datagram(&dns, false, 12));
+		CHECK(selects("--vport vm1 --sort idle", "[{'dport':80},{'dport':53}]"));
 	}
 	TEST("an address is named by its vport, also one that is derived from the MAC")
 	{

@@ -89,6 +89,27 @@ static void test_sessions(void)
 		CHECK(B->datagrams == 1);
 		world_end();
 	}
+	TEST("gossip changes a host's address only once the host is silent at the old one")
+	{
+		static const char elsewhere[] = "10.0.0.99:7472";
+
+		world_begin(90, 2);
+		meet(1, 2);
+		channels_peer(A->channels, 2, elsewhere);
+		send_number(1, 2, 0);
+		run_world(1000);
+		CHECK(B->datagrams == 2);
+		host_stop(2);
+		strcpy(B->address, elsewhere);
+		host_start(2);
+		for (uint64_t i = 1; i <= 20; i++) {
+			channels_peer(A->channels, 2, elsewhere);
+			send_number(1, 2, i);
+			run_world(1000);
+		}
+		CHECK(B->datagrams > 2);
+		world_end();
+	}
 	TEST("nothing can be read on the wire")
 	{
 		static const char secret[] = "the text that nobody may see";

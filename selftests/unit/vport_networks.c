@@ -361,6 +361,21 @@ static enum claim_loss loss_beside(const char *first, json_t *second, const stru
 	return listing.candidates[1].loss;
 }
 
+/* Whether one of two vports loses the address that they list under these keys. */
+static bool is_in_conflict(const char *first_key, const char *second_key)
+{
+	_cleanup_(remote_vports_free) struct remote_vports both = {};
+	_cleanup_(listing_free) struct listing listing = {};
+	json_t *first = vport_json(1, NULL, "web"), *second = vport_json(2, NULL, "db");
+
+	give(first, first_key, json_string("10.0.0.1"));
+	give(second, second_key, json_string("10.0.0.1"));
+	put(&both, first);
+	put(&both, second);
+	CHECK(inventory_list(&listing, NULL, NULL, 0, &both) == 0);
+	return listing.candidates[0].loss != LOSS_NONE || listing.candidates[1].loss != LOSS_NONE;
+}
+
 /* A plain host's vport in the network `now`, with a grant from the network `then`. */
 static json_t *granted(const char *then, const char *now)
 {
@@ -463,6 +478,11 @@ static void test_claims(void)
 		CHECK(loss_beside("acme/a", vport_json(2, "acme/b", "db"), NULL) == LOSS_AMBIGUOUS);
 		CHECK(loss_beside("default/dmz", vport_json(2, NULL, "db"), NULL) ==
 		      LOSS_AMBIGUOUS);
+	}
+	TEST("two vports may have an address only if both mark it as shared")
+	{
+		CHECK(!is_in_conflict("shared_ips", "shared_ips"));
+		CHECK(is_in_conflict("ips", "shared_ips") && is_in_conflict("shared_ips", "ips"));
 	}
 	TEST("a grant does not follow a vport into another network")
 	{

@@ -236,6 +236,18 @@ static void test_histories(void)
 		read_result = 0;
 		CHECK(follows() && !follow.round.behind_since && reaches(FIRST_PEER, 1, PORT));
 	}
+	TEST("a lag counts from the first round that has failed")
+	{
+		int64_t since;
+
+		read_result = -ENOENT;
+		CHECK(follow_round(&follow) == -EIO);
+		since = follow.round.behind_since;
+		poll(NULL, 0, 1100);
+		CHECK(follow_round(&follow) == -EIO && follow.round.behind_since == since);
+		read_result = 0;
+		CHECK(since && follows());
+	}
 	TEST("if dfwd refuses the policy, a large object is denied, and a small one is not blamed")
 	{
 		/* The operator's policy has a group of this name, too. */

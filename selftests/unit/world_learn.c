@@ -276,6 +276,16 @@ static void test_new_addresses(void)
 		CHECK(takes(2, 100) && has_logged("which vport vm1 does not have any more"));
 		CHECK(!owns(1, 100) && !sends(1, 100));
 	}
+	TEST(in_family("a silent VM's address in the host's neighbour table is learned"))
+	{
+		_cleanup_free_ char *table = host_text("%s/neighbours", host->folder);
+
+		CHECK(writes(table, "10.77.0.120 02:00:00:00:77:01\nfd77::78 02:00:00:00:77:01\n"));
+		begin("", "");
+		has[1][120] = has[1][121] = true;
+		live(2000);
+		CHECK(owns(1, 120) && !owns(1, 121) && unlink(table) == 0);
+	}
 }
 
 static void test_limits(void)

@@ -188,9 +188,30 @@ static void test_moves(void)
 		CHECK(does("migrate start vm1") && !reaches(20, VM, 7000));
 		CHECK(does("migrate rollback vm1") && until(goes_on_at_home) && is_closed());
 	}
+	TEST("a connection that has closed at once is copied before the VM pauses")
+	{
+		struct conversation brief = {.vm = VM, .peer = 21, .vm_port = 7000};
+
+		/* As on a real kernel, dfwsyncd shall see the connection before the move begins. */
+		kernel_polls_changes = true;
+		syncd_end(0, SIGTERM);
+		syncd_start(0);
+		kernel_polls_changes = false;
+		CHECK(until(sees_all));
+		poll(NULL, 0, 2000);
+		CHECK(handshake(&brief) && segment(&brief, true, TH_FIN | TH_ACK, 0) &&
+		      segment(&brief, false, TH_FIN | TH_ACK, 0) &&
+		      segment(&brief, true, TH_ACK, 0));
+		poll(NULL, 0, 500);
+		CHECK(say(until(ready_to_leave)));
+		on(1);
+		CHECK(soon_shows("-j flow list --host h1 --addr 10.77.0.21",
+				 "[{'state':'tcp-time-wait'}]"));
+	}
 	TEST("a finished move takes the connection along")
 	{
-		CHECK(say(move()) && until(goes_on_at_home));
+		on(0);
+		CHECK(say(finish_move()) && until(goes_on_at_home));
 		collect();
 	}
 }

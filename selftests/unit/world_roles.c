@@ -1144,6 +1144,16 @@ static void test_cluster(void)
 		on(2);
 		CHECK(logs_in(token, "ulla") == -EACCES && dfwd_start());
 	}
+	TEST("a host deletes its copy of a revoked token, and keeps the others")
+	{
+		static const char names[] = "SELECT group_concat(token ->> '$.name') FROM tokens "
+					    "WHERE token ->> '$.name' IN ('ulla', 'vera')";
+
+		PATIENTLY ()
+			if (streq(host_sql("/var/lib/dfw/t/state.db", names), "vera"))
+				break;
+		CHECK(streq(host_sql("/var/lib/dfw/t/state.db", names), "vera"));
+	}
 	TEST("a token that this host's dfwd has not saved yet is not called unknown")
 	{
 		dfwd_end(SIGKILL);

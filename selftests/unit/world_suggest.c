@@ -511,6 +511,22 @@ int main(int argc, char **argv)
 		      records(&(struct connection){OUTSIDER, 2, 9000}));
 		CHECK(shows("flow history --port 9000", "tcp 9000") && !strstr(printed, "fastcgi"));
 	}
+	TEST("a rule gets a warning if its destinations are widened to their subnet")
+	{
+		static const char suggest[] = "-j policy suggest --by vport --only vm2";
+		static const char warning[] = "wider than the traffic";
+
+		for (int peer = 100; peer < 117; peer++) {
+			struct conversation c = {.vm = 2, .peer = peer, .peer_port = 8443};
+
+			if (peer == 116)
+				CHECK(does(suggest) && !strstr(printed, warning));
+			CHECK(segment(&c, false, TH_SYN, 0) &&
+			      segment(&c, true, TH_SYN | TH_ACK, 0) &&
+			      segment(&c, false, TH_ACK, 0));
+		}
+		CHECK(shows(suggest, warning));
+	}
 	host_remove();
 	return check_done();
 }
