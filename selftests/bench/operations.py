@@ -206,7 +206,8 @@ def restart_rows(fleets, rounds):
     host = fleets.large.hosts[-1]
     runs = [(restart_ms(fleets.large), host.start_ms, restart_ms(fleets.release))
             for _ in range(min(rounds, 3))]
-    return [floored_row("a restart", map(statistics.median, zip(*runs)), 0.25, bound=0.7)]
+    # Both versions wait about 2 s for the other hosts, so a faster processor gives a higher ratio.
+    return [floored_row("a restart", map(statistics.median, zip(*runs)), 0.25, bound=0.85)]
 
 
 # Each takes the Fleets and the number of rounds, and returns rows. --only selects by these names.
