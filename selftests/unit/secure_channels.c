@@ -776,6 +776,31 @@ static void test_identities(void)
 		CHECK_TEXT(channels_clone(A->channels, 1) ?: "", "10.0.0.3:7472");
 		world_end();
 	}
+	TEST("a new host takes its seed for the original, even if a clone calls it first")
+	{
+		world_begin(79, 2);
+		host_stop(1);
+		start_twin(true);
+		channels_send_seed(B->channels, A->address, "12345678", 8);
+		CHECK(twin_talks(1) == 0);
+		host_start(1);
+		twin_talks(5);
+		CHECK(twin_talks(5) == 0);
+		CHECK_TEXT(channels_clone(B->channels, 1) ?: "", "10.0.0.3:7472");
+		world_end();
+	}
+	TEST("...but a silent seed keeps no host out")
+	{
+		world_begin(79, 2);
+		host_stop(1);
+		start_twin(true);
+		for (int i = 0; i < 6; i++) {
+			channels_send_seed(B->channels, A->address, "12345678", 8);
+			twin_talks(1);
+		}
+		CHECK(twin_talks(5) == 10);
+		world_end();
+	}
 	TEST("only the accepted machine's leave frees its place for the refused one")
 	{
 		for (int leaver = 1; leaver <= 3; leaver += 2) {

@@ -40,6 +40,7 @@
 #define TELL_AGAIN_MS 2000 /* minimum interval between repeats to the same host */
 
 #define CONTENDERS_MAX 4    /* other addresses that claim one host's id */
+#define SEEDS_FIRST_MS 2500 /* after a start, the seeds have this long to answer */
 #define CHALLENGE_MS   5000 /* the known address has this long to answer */
 /* a second machine with a host's id is forgotten after this much silence */
 #define CONTENDER_MS 15000
@@ -189,6 +190,7 @@ struct channels {
 	struct channel *seeds[SEEDS_MAX];
 	uint32_t seed_hosts[SEEDS_MAX]; /* the host that last answered at each seed */
 	size_t nr_seeds;
+	int64_t started_ms;
 	struct slot *slots;
 	struct token_bucket unauthenticated;
 	size_t spread; /* index of the next host to get the trust bundle */
@@ -1408,6 +1410,23 @@ static void answer_offer(struct channels *channels, struct channel *channel,
 	send_handshake_answer(channels, channel);
 }
 
+/* Whether an unknown host at this address must wait for the seeds' answers. The first machine to
+ * present a host id keeps it, so a clone could otherwise displace the host that has invited us. */
+static bool must_wait_for_seeds(const struct channels *channels, const char *address)
+{
+	bool any_unanswered = false;
+
+	if (channels->now - channels->started_ms >= SEEDS_FIRST_MS)
+		return false;
+	for (size_t i = 0; i < channels->nr_seeds; i++) {
+		if (streq(channels->seeds[i]->address, address))
+			return false;
+		if (!channels->seed_hosts[i])
+			any_unanswered = true;
+	}
+	return any_unanswered;
+}
+
 static void on_offer(struct channels *channels, struct reader *plain)
 {
 	struct handshake_offer offer;
@@ -1419,6 +1438,10 @@ static void on_offer(struct channels *channels, struct reader *plain)
 		return;
 	}
 	channel = hostmap_find(&channels->map, offer.certificate.host);
+	if (!channel && must_wait_for_seeds(channels, offer.address)) {
+		channels->counters.early_handshakes++;
+		return;
+	}
 	if (channel)
 		offer_renewal(channels, channel, &offer);
 	if (is_elsewhere(channel, offer.address))
@@ -2077,7 +2100,7 @@ struct channels *channels_new(const struct channels_config *config, const struct
 	channels->rekey_ms = config->rekey_ms ? config->rekey_ms : CHANNEL_REKEY_MS;
 	channels->rekey_messages = config->rekey_messages ? config->rekey_messages : REKEY_MESSAGES;
 	channels->env = *env;
-	channels->now = now;
+	channels->now = channels->started_ms = now;
 	channels->unauthenticated = (struct token_bucket){now, UNAUTHENTICATED_BURST * 1000};
 	channels->spread_ms = channels->farewell_ms = NEVER;
 	channels->sweep_ms = channels->next_ms = now + SWEEP_MS;

@@ -50,6 +50,7 @@ struct channels;
 	X(misdirected, "handshakes meant for another host, or that name this one, refused")    \
 	X(unasked, "answers to handshakes that this host did not begin, dropped")              \
 	X(stale_handshakes, "handshakes older than one seen from the same host, dropped")      \
+	X(early_handshakes, "handshakes of unknown hosts before the seeds' answers, dropped")  \
 	X(flooded, "handshakes beyond the rate that is served, dropped")                       \
 	X(no_space, "messages and handshakes dropped because a table or a queue is full")      \
 	X(no_route, "messages for hosts of unknown address, dropped")                          \
