@@ -356,6 +356,25 @@ static void learn_hosts(struct authority *authority, const struct certificate *s
 	}
 }
 
+/* A CA from a backup signs only if another host is alive. dfwsyncd restarts its core after a
+ * restore, and then needs up to 3 s to meet the others again. */
+static void wait_for_another_host(struct authority *authority)
+{
+	for (int tries = 0; tries < 30; tries++) {
+		struct cluster_certificates cluster = {};
+		size_t alive = 0;
+
+		if (!ask_dfwsyncd(authority, cluster_certificates, NULL, &cluster))
+			return;
+		list_for_each (host, &cluster.hosts)
+			if (host->alive)
+				alive++;
+		if (alive > 1 || alive == cluster.hosts.nr)
+			return;
+		usleep(100000);
+	}
+}
+
 static enum exit_status learn_from_host(struct authority *authority)
 {
 	_cleanup_identity_ struct identity *self = NULL;
@@ -423,6 +442,8 @@ enum exit_status authority_open(const struct invocation *call, struct authority 
 	r = identity_load_trust_bundle(new->directory, &new->trust_bundle);
 	if (r < 0)
 		return ca_file_error(new, "trust-bundle", r);
+	if (new->index.restored || new->index.key_ctime_us != key_ctime_us(new))
+		wait_for_another_host(new);
 	status = learn_from_host(new);
 	if (status == EXIT_DONE)
 		*authority = TAKE_PTR(new);

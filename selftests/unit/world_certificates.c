@@ -167,7 +167,10 @@ static void test_restored(void)
 		syncd_falls(2);
 		CHECK(chmod("/var/lib/dfw/t/ca/ca.key", 0600) == 0);
 		CHECK(fails("cluster revoke h2", 1, "may come from a backup"));
-		syncd_rises(1);
+		/* The command waits for a host that is just starting. */
+		on(1);
+		syncd_start(1);
+		on(0);
 		CHECK(does("cluster revoke h2") && shows("cluster status", "h2 * revoked"));
 		syncd_rises(2);
 	}
