@@ -1495,6 +1495,20 @@ static void test_catching_up(void)
 	}
 }
 
+/* How often the host has restarted its core, to get ahead of another machine with its id. */
+static int restarts_of(int h)
+{
+	_cleanup_free_ char *log = NULL;
+	size_t bytes;
+	int nr = 0;
+
+	if (file_read(hosts[h].log, 1 << 24, &log, &bytes) < 0)
+		return 0;
+	for (const char *at = log; (at = strstr(at, "know an earlier start")); at++)
+		nr++;
+	return nr;
+}
+
 static void test_clone(void)
 {
 	STORY("a clone is named, and the original goes on")
@@ -1516,6 +1530,19 @@ static void test_clone(void)
 		tell(cut_link, 1);
 		tell(clone_host, 1);
 		tell(linger, 0);
+		settle();
+	}
+	STORY("a host that has often restarted to get ahead of a clone still does so for the next")
+	{
+		const int before = restarts_of(1);
+
+		tell(isolate, 1);
+		tell(clone_host, 1);
+		tell(linger, 0);
+		settle();
+		for (int seconds = 0; seconds < 120 && restarts_of(1) == before; seconds++)
+			live(1);
+		CHECK(restarts_of(1) > before);
 		settle();
 	}
 }

@@ -22,7 +22,9 @@
 #define CONNECT_MS	 2000	 /* after a start, connecting to other hosts may take this long */
 #define LEAVE_MS	 1200	 /* how long this host keeps announcing its departure */
 #define REPLICA_CAPACITY 4000000 /* flows kept for other hosts */
-#define OVERTAKES_MAX	 3
+/* Any member can make the core restart. After the first few times, the pauses therefore double. */
+#define OVERTAKES_AT_ONCE 3
+#define OVERTAKE_PAUSE_MS 5000LL
 /* Peers' reports of a higher incarnation than this are ignored, since they could exhaust the
  * counter. */
 #define INCARNATION_MAX (1U << 30)
@@ -415,17 +417,23 @@ static void follow_identity(struct syncd *d)
 /* Whether the core must restart with a higher incarnation. That happens after a restore from a
  * backup, if the restart counter was damaged, or if this machine has replaced another with the same
  * id. */
-static bool must_overtake(struct cluster *cluster)
+static bool must_overtake(struct cluster *cluster, int64_t now_ms)
 {
 	uint32_t former = sync_previous_incarnation(cluster->sync);
 
-	if (!former && cluster->was_refused && !xport_clone(cluster->xport, cluster->host))
+	/* While both machines run, each restart would only make the other one restart. */
+	if (xport_clone(cluster->xport, cluster->host))
+		return false;
+	if (!former && cluster->was_refused)
 		former = cluster->incarnation;
-	if (!former || former >= INCARNATION_MAX || cluster->overtakes == OVERTAKES_MAX ||
+	if (!former || former >= INCARNATION_MAX || now_ms < cluster->overtake_ms ||
 	    cluster->leave_ms)
 		return false;
 	log_notice("other hosts know an earlier start %u of this host: restarting", former);
 	cluster->overtakes++;
+	if (cluster->overtakes >= OVERTAKES_AT_ONCE)
+		cluster->overtake_ms =
+			now_ms + (OVERTAKE_PAUSE_MS << (cluster->overtakes - OVERTAKES_AT_ONCE));
 	cluster->was_refused = false;
 	cluster->incarnation = former;
 	return true;
@@ -443,7 +451,7 @@ static void check_cluster_files(struct syncd *d)
 	}
 	if (stamp_of(folder_file(cluster, "cluster.json", path)) != cluster->config_stamp) {
 		log_notice("%s has changed: restarting", path);
-	} else if (!must_overtake(cluster)) {
+	} else if (!must_overtake(cluster, d->loop.now_ms)) {
 		follow_identity(d);
 		return;
 	}

@@ -26,6 +26,7 @@ struct cluster {
 	uint32_t incarnation;
 	/* restarts of the core because peers knew an equal or higher incarnation */
 	unsigned int overtakes;
+	int64_t overtake_ms; /* the earliest time for the next such restart */
 	/* peers have refused this host as a clone since the last such restart */
 	bool was_refused;
 	/* these parts of `identity` are newer than their files, since the disk has failed */
