@@ -110,8 +110,8 @@ DFW_STEP bool association_allowed(struct packet *p)
 	return info && info->action == DFW_ACTION_ALLOW && !(info->flags & DFW_RULE_STATELESS);
 }
 
-/* Undoes association_find's change of the packet. If `allowed`, the packet gets the association's
- * key. */
+/* Restores the packet's direction and ports, which association_find has changed for the rule
+ * lookup. If the rules have `allowed` the packet, it gets the key of the association's flow. */
 DFW_STEP bool association_take(struct packet *p, bool allowed)
 {
 	if (!p)

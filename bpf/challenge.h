@@ -39,8 +39,9 @@ struct {
 	__type(value, struct dfw_secrets);
 } secrets SEC(".maps");
 
-/* The senders that have answered a challenge. Forged sources never get in, so a flood evicts
- * nobody. Real senders at other vports can, so each vport's state has copies of its latest ones. */
+/* A host-wide cache of the senders that have answered a challenge. Forged sources never get in, so
+ * a spoofed flood evicts nobody. Real senders at other vports can evict an entry, so each vport
+ * also keeps private copies of its latest entries in its own state. */
 struct {
 	__uint(type, BPF_MAP_TYPE_ARRAY);
 	__uint(max_entries, DFW_MAX_PROVEN);
@@ -66,7 +67,8 @@ static __always_inline void sip_round(__u64 *v)
 	v[2] = rotate_left(v[2], 32);
 }
 
-/* SipHash-2-4 (Aumasson and Bernstein 2012) of 43 bytes: a flow's key and three of the time. */
+/* Returns the challenge's number: SipHash-2-4 (Aumasson and Bernstein 2012) of 43 bytes, which are
+ * the flow's key and three bytes of the time slot. */
 static __always_inline __u32 challenge_number(const struct dfw_secrets *secret,
 					      const struct dfw_flow_key *key, __u64 slot)
 {
@@ -102,7 +104,8 @@ static __always_inline struct dfw_secrets *challenge_secret(void)
 
 #define PROVEN_TIME(ns) ((__u32)((ns) >> 30))
 
-/* The upper half selects the sender's entries, and the lower half is its fingerprint. */
+/* Hashes the sender's address. The upper 32 bits select its entry in the caches of proven senders,
+ * and the lower 32 bits are stored there as its fingerprint. */
 static __always_inline __u64 sender_hash(const struct packet *p)
 {
 	struct dfw_flow_key name = {.remote = p->key.remote};
@@ -110,7 +113,8 @@ static __always_inline __u64 sender_hash(const struct packet *p)
 	return flow_hash(&name);
 }
 
-/* Returns the sender's entry in `proven`, which is a different one for each vport. */
+/* Returns the sender's entry in the host-wide cache `proven`. The index also depends on the vport,
+ * so a sender must prove itself to each vport separately. */
 static __always_inline struct dfw_proven *common_proof(const struct packet *p, __u64 hash)
 {
 	__u32 index = ((hash >> 32) + p->slot) % DFW_MAX_PROVEN;

@@ -6,13 +6,17 @@
 #include "verdict.h"
 
 /* Reports flow changes to dfwsyncd for replication, see <dfw/change.h>. A vport whose flows are not
- * replicated pays only for one flag test. */
+ * replicated pays only for one flag test.
+ *
+ * A report is a record with the flow's key in a ring buffer. Dirty flags in the flow suppress
+ * further reports until dfwsyncd has read ("collected") the flow. */
 
 #define RESERVED_CHANGES_PER_SECOND 2000
 #define RESERVED_CHANGES_BURST	    200
 
-/* Reserves a record in the ring, or counts the vport's loss and returns NULL. Each vport gets only
- * a few records of the ring's last quarter, so that a flood at one leaves space for the others. */
+/* Reserves a record in the ring buffer, or counts a lost report for the vport and returns NULL.
+ * Once the ring is three quarters full, each vport is rate-limited, so that a flood at one vport
+ * leaves space for the others. */
 static __always_inline struct dfw_change *change_reserve(__u32 slot)
 {
 	struct dfw_change *change = NULL;
@@ -91,7 +95,8 @@ static __always_inline bool change_note(struct dfw_flow *flow, __u32 kind)
 	return true;
 }
 
-/* Sets the dirty flags of the packet's flow, which is about to enter the confirmed flows. */
+/* Sets the dirty flags of the packet's flow, which is about to move from the half-open table to the
+ * table of confirmed flows. */
 static __always_inline void change_note_confirmed(const struct packet *p, struct dfw_flow *flow)
 {
 	flow->flags |= DFW_FLOW_TOUCHED | DFW_FLOW_CHANGED;
@@ -99,7 +104,7 @@ static __always_inline void change_note_confirmed(const struct packet *p, struct
 		flow->flags |= DFW_FLOW_UNCOLLECTED;
 }
 
-/* Reports that flow once it has entered them. */
+/* Reports the packet's flow after it has been inserted into the table of confirmed flows. */
 static __always_inline void change_tell_confirmed(const struct packet *p,
 						  const struct dfw_flow *flow)
 {

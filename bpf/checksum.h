@@ -70,7 +70,8 @@ static long checksum_part(__u64 index __attribute__((unused)), void *data)
 
 	if (part > SCRATCH_BYTES)
 		part = SCRATCH_BYTES;
-	/* Bound the last byte: Linux 6.1 does not infer part >= 1 from part != 0. */
+	/* Check the index of the last byte instead of the length: the verifier of Linux 6.1 does
+	 * not infer part >= 1 from part != 0. */
 	last = part - 1;
 	barrier_var(last);
 	if (last >= SCRATCH_BYTES)

@@ -18,7 +18,7 @@
  *			Otherwise the packet drops, and dfwd asks on the VM's behalf.
  *	claim_keep	the VM confirms that it still has one of its addresses
  *
- * Probes are stored in the LRU map `limits`. If one is evicted, dfwd asks again.
+ * Probes are stored in the LRU map `probes`. If one is evicted, dfwd asks again.
  *
  * This is address learning. A vport is the firewall's port of a VM's NIC, and a claim is an event
  * that gives dfwd evidence of who owns an address. */
@@ -79,7 +79,8 @@ DFW_STEP int probe_ask(struct packet *p, const struct dfw_addr *addr)
 }
 
 /* Records that another station uses an address which the VM has probed. p->source_mac is the MAC
- * that the answer names. `proves`: the frame may be the reply to dfwd's unicast check. */
+ * that the ARP or ND answer names. Since a proxy may have answered, dfwd then asks that MAC by
+ * unicast. `proves` is true if this frame may be the reply to that second probe. */
 DFW_STEP int probe_hear(struct packet *p, const struct dfw_addr *addr, bool proves)
 {
 	struct dfw_probe_key key;

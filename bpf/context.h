@@ -245,7 +245,8 @@ static __always_inline enum ip_summed context_infer_summed(context_t *ctx)
 	return CHECKSUM_NONE;
 }
 
-/* A hook calls this before it takes a pointer into the frame, which may move. */
+/* Saves the inferred ip_summed if the skb cannot be read. Call this before taking any pointer into
+ * the frame, since the helpers that infer the value may reallocate the frame's data. */
 static __always_inline void context_begin(context_t *ctx)
 {
 	if (context_infers())
@@ -326,9 +327,10 @@ static __always_inline __u32 context_gso_type(context_t *ctx)
 	return BPF_CORE_READ(info, gso_type);
 }
 
-/* Does the checksum that a guest requests start at the frame offset `offset` or later? This works
- * without reading the skb, because the kernel refuses to cut a frame before that start. (Without
- * commit 3b55f350c68a, the bound is the end of the checksum field.) On false the frame is cut. */
+/* Does the offloaded checksum that a guest requests start at the frame offset `offset` or later?
+ * This finds out without reading the skb, by trying to truncate the frame: the kernel refuses to
+ * cut before the checksum's start. (Without commit 3b55f350c68a, the bound is the end of the
+ * checksum field.) If the result is false, the frame has been truncated. */
 static __always_inline bool context_checksum_not_before(context_t *ctx, __u32 offset)
 {
 	const long invalid = -22; /* EINVAL */

@@ -40,7 +40,8 @@ static __always_inline __u64 local_port_hash(const struct packet *p)
 	return flow_hash(&key);
 }
 
-/* Call this for a packet that the host forwards with its own source address. */
+/* Handles an outgoing packet that the host forwards with its own source address. If it is the reply
+ * to a denied packet, remembers that its local port is forwarded by DNAT. */
 DFW_STEP int note_forwarded_reply(const struct packet *p)
 {
 	__u64 hash;
@@ -61,8 +62,9 @@ static __always_inline bool port_is_forwarded(const struct packet *p)
 	return port->hash == hash && p->now_ns < port->until_ns;
 }
 
-/* Whether netfilter may still forward this incoming packet, or has to answer it. The datapath
- * itself can answer only on Ethernet. */
+/* Must the drop of this incoming packet be left to nftables? That is so if the host may still
+ * forward the packet, and on a device without Ethernet headers, where the datapath cannot send a
+ * rejection itself. */
 DFW_STEP bool drop_must_wait(context_t *ctx, const struct packet *p)
 {
 	if (!p || ctx->ifindex == LOOPBACK_IFINDEX || !context_for_host(ctx))
@@ -124,7 +126,7 @@ DFW_STEP bool host_lets_go(context_t *ctx, struct packet *p, const struct dfw_vp
 	}
 	if (p->parsed == STEP_PASS && !p->would_drop)
 		return false;
-	/* The reset by which nftables rejects a packet has no flow. */
+	/* Let outgoing RSTs pass: those by which nftables rejects a packet have no flow. */
 	if (p->direction == DFW_OUT)
 		return p->key.protocol == PROTOCOL_TCP && p->tcp_flags & TCP_RST;
 	if (p->parsed == DFW_REASON_SYN_CHALLENGE || p->parsed == DFW_REASON_SYN_PROVEN)

@@ -32,7 +32,8 @@ int dfw_dry(struct __sk_buff *skb)
 
 	if (!frame)
 		return DFW_DRY_FAILED;
-	/* Bound the last byte: Linux 6.1 infers no lower bound from a comparison with 0. */
+	/* Check the index of the last byte instead of the length: the verifier of Linux 6.1 infers
+	 * no lower bound from a comparison with 0. */
 	last = frame->bytes - 1;
 	barrier_var(last);
 	if (last >= sizeof(frame->frame))

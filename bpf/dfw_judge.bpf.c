@@ -22,7 +22,8 @@ struct {
 	__type(value, struct dfw_judge_request);
 } living SEC(".maps");
 
-/* A stateless rule passes the packets of the flow's initiator. The answers need a rule, too. */
+/* Would the flow's replies pass? This is asked if a stateless rule would pass the initiator's
+ * packets, because the replies then need a rule of their own. */
 static __always_inline bool answers_pass(struct packet *p, const struct dfw_vport_config *config,
 					 __u16 fields, union dfw_judge_verdict *verdict)
 {
@@ -81,7 +82,7 @@ int dfw_judge(struct __sk_buff *skb)
 	if (!info)
 		return verdict.word;
 	if (flow_expired(config, flow, p->now_ns))
-		reason = DFW_REASON_TCP_NO_FLOW; /* the other policy has a shorter timeout */
+		reason = DFW_REASON_TCP_NO_FLOW; /* the policy being tested has a shorter timeout */
 	else if (flow_is_kept(flow, config, info))
 		reason = STEP_PASS;
 	else if (flow_is_killed(flow, config))

@@ -42,9 +42,10 @@
 #include "transparent.h"
 #include "verdict.h"
 
-/* Has the host turned a frame of the VM back to it? A bridge port in hairpin mode does so when the
- * VM calls its own forwarded address. No other station's frame has come in by this device, except
- * on a macvtap: all frames for its VM have. */
+/* Is this one of the VM's own frames, which the host has sent back to it? A bridge port in hairpin
+ * mode does so when the VM connects to an address that is forwarded to itself. Such a frame leaves
+ * by the device on which it arrived. That test fails on a macvtap, where all frames for the VM
+ * arrive on this device. */
 static __always_inline bool is_hairpin(const context_t *ctx, const struct dfw_vport_config *config,
 				       const struct ethernet *ethernet)
 {
@@ -735,8 +736,9 @@ static __always_inline void inspect_dns(context_t *ctx, struct packet *p,
 	p->has_dns = false;
 }
 
-/* When a running VM gets its vport, dfwd needs a moment to look up the names that the VM may have
- * cached. Meanwhile a RST could end an allowed connection, so only a retransmission gets one. */
+/* Should the RST for this rejected segment be withheld? When a running VM gets its vport, dfwd
+ * needs a moment to resolve the DNS names that the VM may have cached. Until then, rules with host
+ * names may fail to match an allowed connection, so only a retransmission gets a RST. */
 DFW_STEP bool reject_awaits_names(const struct packet *p, const struct dfw_vport_config *config)
 {
 	const struct dfw_vport_state *state;
@@ -852,7 +854,8 @@ static __always_inline int handle_own(context_t *ctx, const __u32 direction)
 			ctx->mark = 0;
 		return TC_ACT_UNSPEC;
 	}
-	/* A macvtap's ingress leads to the VM. dfwd's probes to the VM need no rule. */
+	/* Redirect dfwd's probe to the ingress of the macvtap, which leads to the VM. The mark lets
+	 * it pass there without a rule. */
 	if (direction == DFW_OUT && flags & DFW_VPORT_REVERSED) {
 		ctx->mark = DFW_MARK_PASS;
 		return bpf_redirect(ctx->ifindex, BPF_F_INGRESS);
@@ -940,7 +943,8 @@ int dfw_hello(struct __sk_buff *skb)
 	return hand_over(skb, p, DFW_SLOW_PATH_DECIDE);
 }
 
-/* Reads the DNS messages of a packet that passes. Then dfw_decide runs again, as above. */
+/* Reads the DNS messages of a packet that passes. Then it tail-calls dfw_decide, which finds the
+ * packet already decided and carries out the verdict. */
 SEC("tc")
 int dfw_dns(struct __sk_buff *skb)
 {
@@ -1077,13 +1081,14 @@ int dfw_in(struct __sk_buff *skb)
 	return handle(skb, DFW_IN);
 }
 
-/* Like handle, for the vport that filters the host's packets on all devices. The device of a routed
- * guest also has the guest's vport, whose programs then deal with the frames that dfw has made. */
+/* Decides a packet for the vport that filters the host's own traffic on all devices. Frames that
+ * dfw itself has made carry an skb->mark, and pass. If the device also has a guest's vport, the
+ * mark is left for that vport's programs to clear. */
 static __always_inline int handle_for_host(context_t *ctx, const __u32 direction)
 {
 	const struct dfw_host_device *device = host_device(ctx);
 
-	/* The device has taken the programs into another network namespace. */
+	/* The device was moved to another network namespace, with the programs attached. */
 	if (!device)
 		return TC_ACT_UNSPEC;
 	if (likely((ctx->mark | 1) != DFW_MARK_PASS))

@@ -84,7 +84,8 @@ static __always_inline const struct dfw_vport_config *ready_config(const struct 
 		       : NULL;
 }
 
-/* Decides a frame without a flow. `whole`: no tag was stripped from the frame. */
+/* Decides a frame without a flow. `whole` is true if no VLAN tag was stripped from the frame; only
+ * then can it be turned into a challenge. */
 DFW_STEP enum dfw_outcome decide_new(struct xdp_md *ctx, struct packet *p, bool whole)
 {
 	const struct dfw_vport_config *config = ready_config(p);

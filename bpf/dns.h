@@ -66,7 +66,8 @@ enum dns_state {
 	DNS_VALUE,
 };
 
-/* An answer is stored under its question's name first. This says which name comes next. */
+/* An answer's addresses are stored under the queried name first, and then under each further name
+ * that the answer counts for. This says which kind of name comes next. */
 enum dns_next_name {
 	DNS_NEXT_MESSAGE = 0,
 	DNS_NEXT_DOMAIN, /* DOMAIN, if the question was _service._protocol.DOMAIN */
@@ -628,8 +629,8 @@ static __always_inline bool dns_note_question(const struct packet *p,
 	return true;
 }
 
-/* Looks at the next message that passes between the VM and a resolver. Returns true if it has
- * something for dns_keep. */
+/* Parses the packet's next DNS message between the VM and a resolver. Returns true if there is
+ * something for dns_keep to store: a pending query, or an answer's addresses or targets. */
 DFW_STEP bool dns_look(context_t *ctx, struct packet *p, const struct dfw_vport_config *config)
 {
 	struct host_name *name = p ? host_name_of(p) : NULL;

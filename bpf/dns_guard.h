@@ -58,8 +58,9 @@ struct dns_option {
 
 /* ---- The names of a vport's rules ------------------------------------------------------------ */
 
-/* Looks up the hash of a name, or an address, in the classifier's tables, and returns its class. As
- * a global function it is verified only once. */
+/* Looks up an address, or the hash of a name, in the classifier's tables. Returns its class, the
+ * number that selects the bitmap of matching rules. As a global function it is verified only
+ * once. */
 DFW_STEP __u32 name_class(__u32 tables, const struct dfw_addr *address, __u32 in_space)
 {
 	return address ? class_of_address(tables, address, in_space) : CLASS_UNKNOWN;
@@ -266,7 +267,8 @@ DFW_STEP int dns_report(struct host_name *name, int result)
 	return result;
 }
 
-/* Counts a query that only one of the two policies refuses. `result` is the active one's. */
+/* Counts a query that either the active or the staged policy refuses, but not both. `result` is the
+ * verdict of the active policy. */
 DFW_STEP int dns_compare(context_t *ctx, struct packet *p, const struct host_name *name, int result)
 {
 	struct dfw_difference_key key;
@@ -295,8 +297,8 @@ DFW_STEP int event_query(context_t *ctx, struct packet *p, __u32 reason)
 	return event_frame(ctx, p, DFW_EVENT_DROP, reason, suppressed, &name->refused);
 }
 
-/* May the resolver get this segment? With data, it must keep the boundaries of the messages.
- * Without, it must not move the end of the VM's data. */
+/* May this TCP segment go to the resolver? A segment with data must not shift the boundaries of the
+ * DNS messages. An empty one must not have a sequence number beyond the data sent so far. */
 DFW_STEP bool dns_segment_in_place(struct packet *p)
 {
 	const struct dfw_flow_entry *entry;
@@ -316,7 +318,8 @@ DFW_STEP bool dns_segment_in_place(struct packet *p)
 	barrier_var(from);
 	if (!bytes)
 		return !seq_after(p->tcp_seq, entry->flow.legs[from & 1].end);
-	/* If one of several segments is lost, only a new connection helps: ask for a RST. */
+	/* With several unacknowledged segments, a retransmission cannot be checked. So ask for a
+	 * RST, which makes the client connect again. */
 	if (queries_pipelined(&entry->flow) && p->tcp_seq == entry->flow.legs[DFW_REPLY].ack)
 		p->named_port = 1;
 	return queries_in_place(p, &entry->flow);

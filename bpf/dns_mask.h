@@ -112,9 +112,9 @@ static __always_inline void dns_mask_key(const struct packet *p, struct dfw_flow
 	key->remote_port = id;
 }
 
-/* Saves a part of the buffered name in a flow table entry, whose `rule` holds the name's length.
- * The initiator DFW_IN puts it into another eviction class than the TCP reassembly state, which
- * many refused names therefore cannot displace. */
+/* Saves a part of the buffered name in a flow table entry, whose member `rule` is reused for the
+ * name's length. The table evicts inbound and outbound entries separately. This entry is marked as
+ * inbound, so that a flood of refused names cannot evict the DNS reassembly state. */
 DFW_STEP bool dns_mask_keep(const struct packet *p, const struct dfw_vport_config *config,
 			    const struct dns_stream *buffer, __u32 id, __u32 part)
 {

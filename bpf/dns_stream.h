@@ -127,8 +127,10 @@ static __always_inline __u32 dns_message_seq(const struct dns_stream *stream)
 	return stream->position.next_seq - stream->position.got;
 }
 
-/* Stores the position, or a part of the current message. The note's `rule` identifies the
- * connection or the message, and its `incarnation` says how much of that was read. */
+/* Saves a note: the reader's position if `part` is DNS_POSITION_PART, or else that 64-byte part of
+ * the unfinished message. Two members of the flow entry are reused, so that a stale note can be
+ * recognised. For a position, `rule` identifies the connection and `incarnation` counts all bytes
+ * read. For a part, they hold the message's first sequence number and its size so far. */
 DFW_STEP bool dns_note_store(const struct packet *p, const struct dns_stream *stream,
 			     __u32 direction, __u32 part)
 {
@@ -208,8 +210,9 @@ DFW_STEP int dns_stream_prolong(const struct packet *p, const struct dfw_flow_en
 
 /* ---- Segments -------------------------------------------------------------------------------- */
 
-/* Handles a segment that cannot be read now. If verdicts depend on names, drops it, so that its
- * sender repeats it, or with `reset` connects again. */
+/* Handles a segment that cannot be read now. If the vport enforces rules with host names, the
+ * segment is dropped, so that its sender retransmits it; with `reset`, the sender gets a RST and
+ * connects again. Otherwise the segment passes, and is counted as unread. */
 DFW_STEP int dns_refuse_segment(struct packet *p, const struct dfw_vport_config *config, bool reset)
 {
 	if (!p || !config)

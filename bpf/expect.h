@@ -30,7 +30,7 @@ static __always_inline void expectation_key(struct dfw_flow_key *key, __u32 resp
 	key->vlan |= DFW_KEY_EXPECTED;
 }
 
-/* Initializes a helper's entry for `half_open`. */
+/* Initialises an expectation, or another entry of `half_open` that is not a real flow. */
 static __always_inline void expect_fill(const struct packet *p, struct dfw_flow *flow,
 					__u32 initiator, __u32 rule, __u32 helper, __u32 asked_port)
 {

@@ -32,6 +32,9 @@
  *	fast_refuse	drops or challenges it and counts it, or changes nothing
  *
  * `p` comes from packet_enter.
+ *
+ * The revision is the version of the rules now in force. A challenge is an ACK that makes the
+ * sender of a SYN prove its address.
  */
 
 /* Pointers and values that the fast path's steps share. */
@@ -306,8 +309,8 @@ static __always_inline bool fast_track(const struct packet *p, struct dfw_flow *
 
 	if (unlikely(!flow_stamped(p, flow) || flow_expired(config, flow, p->now_ns)))
 		return false;
-	/* The first change of a replicated flow must be reported, by the slow path. One test serves
-	 * all flags. */
+	/* Only the slow path can report the first change of a replicated flow, or filter a DNS
+	 * query. The outer test lets vports with neither feature skip both checks at once. */
 	if (unlikely(config->flags & (DFW_VPORT_WATCHED | DNS_GUARD_FLAGS)) &&
 	    ((watched && !(flow->flags & DFW_FLOW_TOUCHED)) || dns_guarded(p, config)))
 		return false;

@@ -413,7 +413,8 @@ static __always_inline int hello_take(context_t *ctx, struct hello *hello)
 	return hello->reader.state < HTTP_METHOD ? tls_byte(hello, byte) : http_byte(hello, byte);
 }
 
-/* Returns 1 when there is a result. */
+/* One step of the reader's loop: consumes a byte. Returns 1 to end the loop, once
+ * hello->reader.result is final. */
 DFW_STEP int hello_step(context_t *ctx, struct hello *hello)
 {
 	if (!hello)

@@ -15,6 +15,9 @@
  *   - Such a flow of a denying rule is not parsed: it opens no related flow, and no DNS answer is
  *     learned from it.
  *   - A vport that is closed for a migration still drops, since its flows are being transferred.
+ *
+ * A revision is a version of the rules and configuration. A rule's `on-change keep` normally lets
+ * its flows survive a new one.
  */
 
 /* Is the vport closed for a migration? */

@@ -113,9 +113,9 @@ static __always_inline __u32 tables_of(__u32 ruleset)
 
 /* ---- From a text to the policy's names ------------------------------------------------------- */
 
-/* Whether a rule of the rule set has the pattern of this class. Otherwise the class has the same
- * row as class 0, which is that of unknown addresses. It is inlined, since BPF calls may nest only
- * 8 deep. `key` is scratch space on the stack. */
+/* Does a rule of the rule set use this name pattern? `class` is the pattern's number in the address
+ * tables. An unused pattern has the same rule bitmap as an unknown address (class 0). This is
+ * inlined, since BPF calls may nest only 8 deep. `key` is scratch space on the stack. */
 static __always_inline bool ruleset_has_pattern(__u32 ruleset, __u32 class, __u32 *key)
 {
 	const struct dfw_ruleset *header;
@@ -278,7 +278,8 @@ DFW_STEP int name_match(struct host_name *name, __u32 ruleset, __u32 other)
 	return name->nr_matches;
 }
 
-/* Returns the longest match for `rank` 0, and the next for 1. It is zero if there is none. */
+/* Returns the hash of the longest matching pattern if `rank` is 0, or of the second longest if it
+ * is 1. The hash is zero if there is no such match. */
 static __always_inline const struct dfw_addr *name_longest(const struct host_name *name, __u32 rank)
 {
 	__u32 index = name->found - 1 - rank;
@@ -309,8 +310,9 @@ DFW_STEP int name_weigh(const struct packet *p, const struct dfw_vport_config *c
 
 /* ---- The entries ----------------------------------------------------------------------------- */
 
-/* Copies the entry about a name or an address to name->entry, and keeps it until name->until_ns.
- * Without a live entry, makes a blank one there and returns false. */
+/* Copies the flow table entry about a name or an address to name->entry, and extends the stored
+ * entry's life to name->until_ns. If there is no live entry, initialises name->entry as a blank one
+ * and returns false. */
 DFW_STEP bool known_load(const struct packet *p, struct host_name *name,
 			 const struct dfw_addr *about, __u32 port, __u32 number)
 {
@@ -456,15 +458,16 @@ static __always_inline void name_keep(const struct packet *p, struct host_name *
 	known_put(p, name);
 }
 
-/* Does an address's entry cache all of its name's matches in these tables? */
+/* The entry of a resolved address caches the patterns that match its name. Is that cache complete,
+ * and was it made with the active policy and these address tables? */
 static __always_inline bool known_matched(const struct packet *p, const struct dfw_flow *flow,
 					  __u32 tables)
 {
 	return flow_stamped(p, flow) && flow->rule_slot == tables;
 }
 
-/* Returns the next name slot to search. A free slot ends its half: the names that the policy
- * covers, or the other names after them. */
+/* Returns the next name slot to search. The first half of an address's slots holds the names that
+ * the policy covers, and the second half the others. A free slot ends the search of its half. */
 static __always_inline __u32 slot_after(__u32 slot, bool used)
 {
 	return used ? slot + 1 : (slot | (DFW_NAME_SLOTS - 1)) + 1;
@@ -715,7 +718,7 @@ DFW_STEP int names_add(const struct dfw_addr *address, __u32 ruleset)
 	return 0;
 }
 
-/* Adds the matches of a name to the query's names. */
+/* Adds all patterns that match the name to the current rule lookup. */
 DFW_STEP int names_add_matches(const struct host_name *name)
 {
 	for (__u32 i = 0; name && i < DFW_NAME_MATCHES && i < name->nr_matches; i++)

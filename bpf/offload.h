@@ -57,8 +57,9 @@ static __always_inline bool checksum_is_outer(const struct packet *p,
 	return checksum.start == p->l4_offset && checksum.field == checksum_field(p->key.protocol);
 }
 
-/* Returns the frame offset from which a tunneled packet may begin. Returns 0 if the packet cannot
- * be a tunnel, because the firewall may read its payload. */
+/* Returns the frame offset from which a tunneled packet may begin. Returns 0 for protocols whose
+ * payload the firewall may read: they never count as tunnels, or offload could change that
+ * payload. */
 static __always_inline __u32 tunnel_payload(const struct packet *p)
 {
 	if (!p->l4_offset) /* not IP: MPLS or PPPoE, for example */

@@ -120,7 +120,8 @@ DFW_STEP int overflow_make(__u32 slot, __u32 number, struct dfw_flow_page *owner
 		state->overflows = 1;
 	if (owner) {
 		__sync_fetch_and_add(&owner->elsewhere, 1);
-		/* Wait for a CPU that has not seen the page and puts a key into the array. */
+		/* Another CPU may not have seen the new page yet, and may be inserting a key into
+		 * the array. Taking the array page's lock waits for it to finish. */
 		if (!lock_take(&owner->lock)) {
 			if (overflow_free(slot, page))
 				__sync_fetch_and_add(&owner->elsewhere, -1);
@@ -147,8 +148,8 @@ static __always_inline struct dfw_flow_entry *place_entry(__u32 slot, struct dfw
 
 /* ---- Confirmed flows ------------------------------------------------------------------------- */
 
-/* In this part `head` is the flow's page of the array, and `home` the number of its bucket. The
- * flow has that bucket in each page of its chain. */
+/* In the functions below, `head` is the flow's page of the array, and `home` the number of its
+ * bucket within a page. That number is the same in each page of the flow's chain. */
 
 static __always_inline bool chain_goes_on(struct dfw_flow_page *page, __u32 home)
 {
@@ -253,7 +254,8 @@ static __always_inline struct dfw_flow_entry *chain_guess(__u32 slot, struct dfw
 	return entry;
 }
 
-/* Takes a flow out of the counts of the pages before its overflow page at `depth`. */
+/* Each page of a chain counts the flows that have overflowed past it. This subtracts one flow from
+ * those counts, in all pages before the overflow page at `depth`. */
 DFW_STEP int chain_uncount(__u32 slot, struct dfw_flow_page *head, __u32 home, __u64 hash,
 			   __u32 depth)
 {
@@ -270,8 +272,9 @@ DFW_STEP int chain_uncount(__u32 slot, struct dfw_flow_page *head, __u32 home, _
 	return 0;
 }
 
-/* Puts a new flow into an overflow page, which is made if need be. Returns 0; PAGE_PASSED if the
- * page is full and now counts the flow; or a negative errno. */
+/* Inserts a new flow into an overflow page, which is allocated if necessary. Returns 0 or a
+ * negative errno. If the page is full, it counts the flow as having overflowed, and the result is
+ * PAGE_PASSED: try the next page. */
 #define PAGE_PASSED 1
 DFW_STEP int chain_put_at(__u32 slot, __u32 number, __u32 home, const struct dfw_flow_entry *entry,
 			  __u64 hash)
@@ -422,7 +425,8 @@ DFW_STEP int half_open_insert(__u32 slot, const struct dfw_flow_entry *new, __u6
 
 /* ---- Shrinking ------------------------------------------------------------------------------- */
 
-/* Frees an overflow page if an earlier call has found it empty, too. True: it is freed. */
+/* Frees an overflow page that has stayed empty for OVERFLOW_IDLE since an earlier call. Returns
+ * true if it was freed. */
 DFW_STEP bool overflow_release(__u32 slot, struct dfw_flow_page *page, __u64 now_ns)
 {
 	void *table = bpf_map_lookup_elem(&half_open, &slot);

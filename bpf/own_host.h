@@ -97,7 +97,8 @@ DFW_STEP int frame_owner(context_t *ctx, struct packet *p, const struct dfw_vpor
 		return FRAME_OF_HOST;
 	if (link_bytes == ETHERNET_BYTES && !context_load(ctx, 0, &ethernet, sizeof(ethernet)))
 		return FRAME_OF_HOST;
-	/* A VLAN has a device of its own. The stack takes any number of tags with VLAN 0. */
+	/* A tagged frame belongs to its VLAN's device, not to this one. VLAN 0 is the exception:
+	 * the stack strips any number of such tags and accepts the frame here. */
 	if (ctx->vlan_present && ctx->vlan_tci & VLAN_VID_MASK)
 		return FRAME_OF_OTHERS;
 	if (p->direction == DFW_IN && context_for_others(ctx))

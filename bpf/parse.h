@@ -149,7 +149,8 @@ static __always_inline bool options_walk(context_t *ctx, __u32 offset, __u32 byt
 
 	__builtin_memset(options, 0, sizeof(*options));
 	options->scale = TCP_NO_SCALE;
-	/* Bound the last byte: the verifier of Linux 6.1 does not infer bytes >= 1 from != 0. */
+	/* Check the index of the last byte instead of the length: the verifier of Linux 6.1 does
+	 * not infer bytes >= 1 from bytes != 0. */
 	barrier_var(last);
 	if (last >= MAX_OPTIONS_BYTES)
 		return false;
@@ -258,7 +259,8 @@ struct ip6_chain {
 	__u16 fragment_offset; /* that header's offset in its datagram, bytes */
 	__u16 flags;	       /* enum packet_flag */
 	__u8 protocol;
-	/* how many were seen; in a register, the verifier would follow each value */
+	/* These count the extension headers of each type. As local variables, they would make the
+	 * verifier follow each value separately. */
 	__u8 routing_headers;
 	__u8 destination_options;
 	__u8 zero;

@@ -116,9 +116,10 @@ DFW_STEP bool has_inner_checksum(context_t *ctx, const struct packet *p)
 	       context_checksum_request(ctx).start > p->l4_offset;
 }
 
-/* Stores the checksum of an ICMP error that fills the frame. Offload will make the bytes from the
- * request's start on sum up to the complement of the present value of its field, so they need not
- * be read (the kernel's "local checksum offload"). Returns 0, or a negative number on failure. */
+/* Stores the checksum of an ICMP error whose frame still requests checksum offload for the tunneled
+ * packet. After offload, the bytes from inner.start on will sum to the complement of the value now
+ * in the inner checksum field. So those bytes need not be read (the kernel calls this "local
+ * checksum offload"). Returns 0, or a negative number on failure. */
 DFW_STEP int reject_tunnel_checksum(context_t *ctx, const struct packet *p)
 {
 	const struct checksum_request inner = context_checksum_request(ctx);
@@ -229,7 +230,8 @@ DFW_STEP int refusal_write(context_t *ctx, struct packet *p)
 	udp = (struct udp *)scratch->bytes;
 	message = scratch->bytes + sizeof(*udp);
 	l4_offset = ETHERNET_BYTES + answer_ip_bytes(p);
-	/* As in reject_write, the headers must stay where they are. */
+	/* Checksum offload writes at the offset of the query's UDP header, so the response's header
+	 * must have the same offset. */
 	if (p->l4_offset != l4_offset ||
 	    !context_load(ctx, 0, &frame.ethernet, sizeof(frame.ethernet)))
 		return -1;

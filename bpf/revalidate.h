@@ -11,17 +11,20 @@
  * An expected flow is decided like its control flow. But a tenant may write a confined tier, and
  * its guest can announce any port. So if such a tier allows the control flow, the earlier tiers
  * also judge the expected flow by its own ports and DSCP.
+ *
+ * A tier is a named section of the policy's rules. A confined tier applies only to some vports, and
+ * a tenant may write it. A rule's slot is its index.
  */
 
-/* Would the rule let any new flow pass that it matches? */
+/* Does the rule allow every new flow that it matches, without a limit or a server name check? */
 static __always_inline bool rule_allows_freely(const struct dfw_rule_info *info)
 {
 	return info->action == DFW_ACTION_ALLOW && !info->max_flows && !info->new_flows &&
 	       !dfw_rule_has_server_name(info);
 }
 
-/* Returns how many tiers come before the confined tier on which a flow with a helper depends, or 0
- * if there is none. The rule at `slot` decides its control flow. */
+/* If a flow with a helper is allowed only by a confined tier, returns the number of earlier tiers,
+ * which may overrule that. Otherwise returns 0. The rule at `slot` decides the control flow. */
 DFW_STEP __u32 tiers_before_helper(const struct dfw_vport_config *config,
 				   const struct dfw_flow *flow, int slot)
 {
@@ -39,8 +42,9 @@ DFW_STEP __u32 tiers_before_helper(const struct dfw_vport_config *config,
 	return 0;
 }
 
-/* Returns the index of the rule that decides the flow, or -1. `slot` is the rules' answer for the
- * packet as revalidate_view has left it. Afterwards p->direction is that of the deciding rule. */
+/* Returns the index of the rule that decides the flow, or -1. `slot` is the rule that matches the
+ * flow's first packet or, for an expected flow, the first packet of its control flow. Afterwards
+ * p->direction is the direction of the deciding rule. */
 DFW_STEP int revalidate_expected(struct packet *p, const struct dfw_vport_config *config,
 				 const struct dfw_flow *flow, int slot)
 {

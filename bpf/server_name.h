@@ -29,6 +29,9 @@
  *   - Until the hello is acknowledged, the VM sends no fragments and no urgent data: the server
  *     would take other bytes for the stream than the reader. No SYN carries data.
  *   - The transcript changes only under its flow's lock.
+ *
+ * `hellos` is the per-CPU buffer for the hello and its name. A flow is nameless if no server name
+ * can be read from it.
  */
 
 struct {
@@ -102,7 +105,8 @@ DFW_STEP bool note_read_part(const struct packet *p, struct hello *hello, __u32 
 		hello->stamp = entry->flow.rule;
 	valid = hello->stamp == entry->flow.rule && !flow_expired(config, &entry->flow, p->now_ns);
 	*note_part(hello, tag, part) = *(const struct note_part *)entry->flow.legs;
-	/* The parts of another host's transcript arrive one by one. */
+	/* The parts of a transcript are replicated one by one, so this part may be older than the
+	 * first. Its `incarnation` is the number of stream bytes covered when it was saved. */
 	if (!tag && entry->flow.incarnation < hello->transcript.known)
 		valid = false;
 	flow_unlock(entry);
@@ -258,9 +262,10 @@ DFW_STEP bool name_is_local(const struct host_name *name)
 	return suffix == 0x2e6c6f63616cULL; /* ".local" */
 }
 
-/* Can the hello's name be `name` without its search domain? If so, looks `name` up in the policy.
- * A short name with dots might be another public site, as in other.org.example.com. So no wildcard
- * covers it, except below `local`, and a top-level domain is not taken for a search domain. */
+/* Can the hello's name be the resolved `name` without its search domain, as "db" is for
+ * db.example.com? If so, looks `name` up in the policy. A short name with dots might be another
+ * public site, as "other.org" in other.org.example.com. So, except below `local`, such a name
+ * matches no wildcard pattern, and its search domain must be more than a top-level domain. */
 DFW_STEP bool server_name_abbreviates(struct host_name *name, __u32 ruleset)
 {
 	const struct hello *hello = hello_scratch();
@@ -293,8 +298,9 @@ DFW_STEP bool short_name_in_rule(struct packet *p, __u32 ruleset, __u32 own, __u
 /* the most rules that a server name may fail before the packet is dropped */
 #define SERVER_NAME_RULES 32
 
-/* Returns the slot that decides a flow with the name in `hellos`, or -1. `slot` has decided the
- * flow by its address. The packet must look like the flow's first one. */
+/* Returns the index of the rule that decides a flow with the server name in `hellos`, or -1. The
+ * search starts at `slot`, the rule that has matched the flow by its address. The packet must look
+ * like the flow's first one. */
 DFW_STEP int hello_rule(struct packet *p, __u32 ruleset, __u32 own, int slot)
 {
 	for (int i = 0; p && i < SERVER_NAME_RULES && slot >= 0; i++) {
@@ -390,7 +396,8 @@ static __always_inline int hello_segment(context_t *ctx, const struct packet *p,
 	return hello_read(ctx, hello);
 }
 
-/* Returns the enum hello_result for a flow whose transcript lacks what the packet needs. */
+/* Returns the enum hello_result for a flow whose saved transcript is missing or incomplete. If
+ * another host may still send the rest, the packet is dropped; otherwise the flow is nameless. */
 static __always_inline int hello_incomplete(const struct packet *p, const struct dfw_flow *flow)
 {
 	return hello_may_lag(p, flow) ? HELLO_REFUSED : HELLO_NAMELESS;

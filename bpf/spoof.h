@@ -103,8 +103,9 @@ enum dhcp_port {
 	DHCP6_SERVER = 547,
 };
 
-/* Is this the broadcast of a DHCP client that has no address yet (RFC 2131 4.1)? Only a VM that may
- * be a server or a relay needs those of others. */
+/* Is this an acceptable broadcast of a DHCP client that has no address yet (RFC 2131 4.1)? The VM
+ * may always send one, but receives those of other clients only if it may be a server or a
+ * relay. */
 static __always_inline bool dhcp_from_nobody(struct packet *p,
 					     const struct dfw_vport_config *config)
 {
@@ -595,8 +596,9 @@ struct bootp {
 #define DHCP_OPTION_MESSAGE 53
 #define DHCP_ACK	    5
 
-/* Is this an answer to the VM's client? If the VM may use any MAC, the frame's destination decides.
- * But a vport with MACs learns no address from a flooded frame. */
+/* Is this BOOTP reply for the VM's DHCP client? Normally it must name one of the vport's MACs. If
+ * the vport has no MACs, or neither checks MACs nor learns addresses, it is enough that the frame
+ * is unicast to the MAC that the reply names. */
 static __always_inline bool dhcp_names_us(context_t *ctx, const struct packet *p,
 					  const struct dfw_vport_config *config,
 					  const struct bootp *bootp)

@@ -62,7 +62,8 @@ static __always_inline bool stateless_carries(struct packet *p,
 
 	p->source_port = p->direction == DFW_OUT ? p->key.local_port : p->key.remote_port;
 	p->destination_port = p->direction == DFW_OUT ? p->key.remote_port : p->key.local_port;
-	/* Host names are left to error_allowed, which decides the error itself. */
+	/* This lookup ignores rules with host names. They apply in error_allowed, which asks the
+	 * rules about the ICMP error itself. */
 	slot = classify(p, ruleset, local_is_own(p, config));
 	info = slot < 0 ? NULL : rule_info(ruleset, slot);
 	return info && info->action == DFW_ACTION_ALLOW && info->flags & DFW_RULE_STATELESS;

@@ -19,6 +19,8 @@
  *   s->max_end     highest ack + window that r has sent; no segment of s begins beyond it
  *   s->ack         highest acknowledgement that s has sent; at first r's initial sequence number
  *   s->max_window  bounds how far a segment of r, or an acknowledgement, may lag behind s->ack
+ *
+ * A leg is the state of one end of the connection.
  */
 
 struct tcp_segment {
@@ -224,7 +226,8 @@ static __always_inline int tcp_reset(struct dfw_flow *flow, const struct tcp_seg
 	switch ((__u8)flow->state) {
 	case DFW_FLOW_TCP_SYN_SENT:
 		if (from == DFW_REPLY) {
-			/* RFC 9293 3.10.7.3: refused, if it acknowledges the SYN */
+			/* A RST refuses the connection only if it acknowledges the SYN (RFC 9293
+			 * 3.10.7.3). */
 			if (!tcp_answers_syn(flow, segment, from))
 				return DFW_REASON_TCP_RST;
 			break;
@@ -330,13 +333,14 @@ static __always_inline void tcp_take_answer(struct dfw_flow *flow,
 	flow->state = DFW_FLOW_TCP_SYN_RECEIVED;
 }
 
-/* Tracks a SYN,ACK whose number differs from that of the first, which nobody has acknowledged. */
+/* Tracks a second SYN,ACK with a different sequence number, while the first is unacknowledged. */
 static __always_inline int tcp_replace_answer(struct dfw_flow *flow,
 					      const struct tcp_segment *segment, __u32 from)
 {
 	if (!tcp_answers_syn_again(flow, segment, from))
 		return DFW_REASON_TCP_STATE;
-	/* An answer without window scaling has erased the initiator's scale. */
+	/* If the first SYN,ACK had no window scale option, the initiator's scale was discarded.
+	 * Assume the largest. */
 	if (!(flow->leg_flags[DFW_REPLY] & DFW_LEG_SCALE))
 		flow->orig_scale = TCP_MAX_SCALE;
 	flow->leg_flags[DFW_ORIG] &= ~DFW_LEG_SYN_REPEATED;
@@ -534,7 +538,8 @@ static __always_inline int tcp_after_reset(struct dfw_flow *flow, const struct t
 	const __u32 frozen_end = r->end;
 	int verdict;
 
-	/* The SYN's sender has given up, and the answer crosses its RST. */
+	/* The initiator has reset its own attempt, and this may be the SYN,ACK that was already on
+	 * its way. */
 	if (!(flow->leg_flags[from & 1] & DFW_LEG_SYN))
 		return segment->flags & TCP_SYN && tcp_acknowledges_syn(flow, segment->ack)
 			       ? TCP_PASS

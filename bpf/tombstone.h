@@ -9,7 +9,9 @@
  * vport, the firewall's port of one NIC, needs them in two cases. In a share group, whose vports
  * replicate flows to each other, a late update could restore a killed flow. While a new vport
  * adopts connections in mid-stream, a late segment could. The incarnation number tells successive
- * flows with one key apart. */
+ * flows with one key apart.
+ *
+ * A flow is killed when it is ended on purpose, as by an operator's command. */
 
 #define INCARNATION_MAX 0xffffffff
 
@@ -55,10 +57,10 @@ static __always_inline bool tombstone_is_old(const struct dfw_tombstone *tombsto
 	return now_ns >= tombstone->set_ns + DFW_TOMBSTONE_SECONDS * 1000000000ULL;
 }
 
-/* The token bucket of the tombstones that all vports have in common. */
+/* A host-wide token bucket, from which a vport takes tombstones once its own allowance is spent. */
 static __u64 common_tombstones_ns;
 
-/* Takes a token from a bucket that gives `nr` in the lifetime of a tombstone. */
+/* Takes a token, or returns false. The bucket gains `nr` tokens every DFW_TOMBSTONE_SECONDS. */
 static __always_inline bool tombstone_token(__u64 *bucket, __u64 now_ns, const __u64 nr)
 {
 	const __u64 lifetime_ns = DFW_TOMBSTONE_SECONDS * NS_PER_SECOND;
@@ -72,8 +74,8 @@ static __always_inline bool tombstone_token(__u64 *bucket, __u64 now_ns, const _
 }
 
 /* Stores a tombstone, and returns NULL. If the vport has no space left, it counts the loss and
- * returns the vport's state. tombstone->zero holds the keys of both lookups, because vport_state
- * would need more stack. */
+ * returns the vport's state. To save stack, the state is looked up here, with the padding
+ * tombstone->zero as the map key. */
 static __always_inline struct dfw_vport_state *tombstone_put(const struct dfw_vport_config *config,
 							     const struct dfw_tombstone_key *name,
 							     struct dfw_tombstone *tombstone,

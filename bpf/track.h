@@ -14,7 +14,10 @@
  * changed. A rule's slot is its index. A helper parses a protocol that opens related (expected)
  * flows, such as FTP. The hello is the TLS ClientHello or HTTP request from which a flow's server
  * name is read. A vport is the firewall's port of one NIC; those of a share group have common
- * flows. */
+ * flows.
+ *
+ * A confined tier is a section of the policy that applies only to some vports, and that a tenant
+ * may write. A rule's `on-change` says what a new policy does to its existing flows. */
 
 /* An answered UDP flow that is older than this, in centiseconds, counts as a stream and gets a
  * longer timeout. */
@@ -244,7 +247,8 @@ DFW_STEP int track_stream(const struct packet *p, struct dfw_flow *flow)
 		return DFW_REASON_TCP_STATE;
 	if (dfw_flow_hello(flow) != DFW_HELLO_AWAITED)
 		return STEP_PASS;
-	/* If the server acknowledges more than a FIN, the hello has begun on another host. */
+	/* No data of the client have passed here. If the server acknowledges some (more than a
+	 * FIN), the hello has gone through another host. */
 	packet_segment(p, &segment);
 	if ((__s32)(segment.ack - flow->legs[DFW_REPLY].ack) >
 		    (flow->leg_flags[DFW_ORIG] & DFW_LEG_FIN &&
@@ -558,9 +562,9 @@ DFW_STEP int flow_begin(struct packet *p, const struct dfw_vport_config *config)
 #define TCP_MSL_CS 12000 /* the maximum segment lifetime, RFC 9293 3.4.2 */
 
 /* Is the packet a delayed copy of the live flow's own SYN,ACK? Together with a copy of the SYN it
- * looks like a new handshake. A flow does not keep its initial sequence numbers, but they lie no
- * further back than the bytes that it has counted, and a window of data that were lost before
- * it. */
+ * would look like a new handshake. A flow does not keep its initial sequence numbers, so they are
+ * estimated: each lies behind the current number by at most the bytes counted in that direction,
+ * plus one window for data that were lost before they reached the firewall. */
 DFW_STEP bool repeats_handshake(struct packet *p)
 {
 	const struct dfw_flow_entry *entry;
@@ -722,7 +726,8 @@ static __always_inline int revalidate_view(struct packet *p, const struct dfw_vp
 	return flow->on_change == DFW_ON_CHANGE_KEEP ? STEP_PASS : spoof_flow_addresses(p, config);
 }
 
-/* Does the confined tier that has, or had, the rule with this id apply to the vport? */
+/* Does the confined tier of the rule with this id still apply to the vport? The id's upper bits
+ * identify the tier, even if the rule has been deleted. */
 static __always_inline bool tier_of_rule_applies(const struct dfw_vport_config *config, __u32 rule)
 {
 	for (int i = 0; i < DFW_VPORT_TIER_BLOCKS; i++)
@@ -731,9 +736,10 @@ static __always_inline bool tier_of_rule_applies(const struct dfw_vport_config *
 	return false;
 }
 
-/* Does the flow survive because it has `on-change keep`? Only a built-in drop rule, for a blocked
- * address or a quarantined VM, ends such a flow. One that a confined tier keeps is protected only
- * from the default, and only while the vport is in that tier. */
+/* Does the flow survive because it has `on-change keep`, although the rule `info` now matches it?
+ * Normally only a built-in drop rule, for a blocked address or a quarantined VM, ends such a flow.
+ * If the `keep` comes from a confined tier, the flow survives only the default action, and only
+ * while that tier applies to the vport. */
 static __always_inline bool flow_is_kept(const struct dfw_flow *flow,
 					 const struct dfw_vport_config *config,
 					 const struct dfw_rule_info *info)
@@ -744,8 +750,8 @@ static __always_inline bool flow_is_kept(const struct dfw_flow *flow,
 	       !(info->flags & DFW_RULE_BUILT_IN && info->action == DFW_ACTION_DROP);
 }
 
-/* Does the flow end because it has `on-change kill`? A policy that leaves its vport's rules as they
- * are does not count, or any tenant could end the flows of all others. */
+/* Does the flow end because it has `on-change kill`? It ends only if a new policy has changed the
+ * rules of its own vport. Otherwise any tenant's edit would end the flows of all other tenants. */
 static __always_inline bool flow_is_killed(const struct dfw_flow *flow,
 					   const struct dfw_vport_config *config)
 {

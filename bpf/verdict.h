@@ -143,8 +143,8 @@ static __always_inline void event_lost(void)
 #define RESERVED_EVENTS_PER_SECOND 50
 #define RESERVED_EVENTS_BURST	   50
 
-/* Reserves a record in the ring, or returns NULL. Each vport gets only a few records of the ring's
- * last quarter, so that a flood of flows at one leaves space for the others. */
+/* Reserves a record in the event ring buffer, or returns NULL. Once the ring is three quarters
+ * full, each vport is rate-limited, so that a flood at one vport leaves space for the others. */
 static __always_inline void *event_reserve(__u32 slot, __u64 bytes)
 {
 	if (unlikely(bpf_ringbuf_query(&events, BPF_RB_AVAIL_DATA) > DFW_EVENTS_BYTES / 4 * 3)) {
@@ -317,7 +317,7 @@ static __always_inline int event_frame(context_t *ctx, struct packet *p, __u32 t
 		event_capture_ip(record, ctx, p);
 	else
 		event_capture(record, ctx);
-	/* Not p->source_mac: the fast path has not read it. */
+	/* Take the source MAC from the frame, since the fast path does not set p->source_mac. */
 	__builtin_memcpy(record->event.mac, record->frame + sizeof(record->event.mac),
 			 sizeof(record->event.mac));
 	event_submit(&record->event);

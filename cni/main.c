@@ -144,8 +144,9 @@ static json_t *source_towards(const char *text)
 	return NULL;
 }
 
-/* Whether this node has the address. A new bridge's IPv6 address is tentative at first, so the
- * kernel does not choose it as a source yet. */
+/* Whether this node has the address. For IPv6 the interfaces' addresses are searched, since a new
+ * bridge's address is tentative at first, and a route lookup would not yet return it as the
+ * source. */
 static bool is_own_address(const json_t *text)
 {
 	struct ifaddrs *all;

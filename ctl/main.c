@@ -73,7 +73,9 @@ static enum exit_status run_invocation(const struct invocation *call)
 	status = remote_begin(call);
 	if (status != EXIT_DONE)
 		return status;
-	/* dfw-export runs this command unattended, on the texts of all tenants. */
+	/* dfwctl normally parses policies in its own process. `quota` uses a sandboxed child,
+	 * because dfw-export runs it unattended, and it parses the untrusted policies of all
+	 * tenants. */
 	if (streq(call->command->operation, "quota")) {
 		sandbox_bypass(false);
 		sandbox_reuse(true);

@@ -69,8 +69,9 @@ bool exported_flow_read(const struct event_record *event, struct exported_flow *
 
 /* ---- Flows that are reported more than once -------------------------------------------------- */
 
-/* Any vport's live flows are remembered up to COMMON_FLOWS in all. The rest of MAX_FLOWS is
- * reserved for vports with fewer than OWN_FLOWS. Other flows are reported only when they end. */
+/* Limits on the active flows whose reported counts are remembered. Until there are COMMON_FLOWS in
+ * total, any vport may add more. From there up to MAX_FLOWS, only vports with fewer than OWN_FLOWS
+ * may. A flow that is not remembered is reported only when it ends. */
 #define COMMON_FLOWS 200000
 #define MAX_FLOWS    400000
 #define OWN_FLOWS    256
@@ -159,7 +160,8 @@ static void remember_flow(char *key, const struct exported_flow *flow)
 
 static void take_off(struct exported_flow *flow, const struct reported *before)
 {
-	/* Lower counters belong to a new flow with the same ends; the old flow's end was missed. */
+	/* Subtract nothing if the counters have gone down: this is a new flow with the same
+	 * addresses and ports, and the event for the old flow's end was missed. */
 	if (flow->packets[DFW_ORIG] < before->packets[DFW_ORIG] ||
 	    flow->packets[DFW_REPLY] < before->packets[DFW_REPLY])
 		return;

@@ -318,7 +318,8 @@ static void print_followers(FILE *out, const char *instance)
 
 static void print_quota(FILE *out, const char *metric, const struct quota_use *use, uint64_t value)
 {
-	/* A platform chooses the names of its objects. */
+	/* Skip names that would need escaping in a label. They can come from a platform such as
+	 * Kubernetes, and so may contain any character. */
 	if (!strpbrk(use->tier, "\"\\\n"))
 		fprintf(out, "%s{tier=\"%s\",limit=\"%s\"} %" PRIu64 "\n", metric, use->tier,
 			use->limit, value);
@@ -362,7 +363,7 @@ static int print_vport_metrics(FILE *out, const char *instance)
 	for (size_t i = 0; i < FAMILIES; i++)
 		samples.lines[i] = json_array();
 	r = vports_each_shown(instance, NULL, sample_vport, &samples);
-	/* The kernel's vports have been sampled even if the database is damaged. */
+	/* A damaged state.db is no error: the vports in the kernel have still been sampled. */
 	if (r == -EBADMSG)
 		r = 0;
 	for (size_t i = 0; i < FAMILIES; i++) {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Gets the tenants' use of their shares for the metrics. Measuring it compiles their rules, which
- * this program never does, so it runs the dfwctl in its own folder. */
+/* Gets the tenants' quota usage for the metrics. Measuring it means compiling their rules, which
+ * this program never does. So it runs the dfwctl that is installed beside its own executable. */
 #include <libgen.h>
 #include <spawn.h>
 #include <sys/mman.h>
@@ -9,7 +9,8 @@
 #include "clock.h"
 #include "quotas.h"
 
-#define KEEP_FACTOR 20 /* a result is kept for so many times as long as it took */
+/* a result is cached for this multiple of the time that it took to measure */
+#define KEEP_FACTOR 20
 
 /* Runs `dfwctl quota` with its output in a file. Returns 0 or a negative errno. */
 static int run_dfwctl(struct arena *arena, const char *instance, int output)

@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Drops the privileges of a follower that runs as a service.
+/* Drops the privileges of a dfw-follow process (a follower) that runs as a service.
  *
- * A follower that only reads a platform's files becomes the user dfwfollow, without capabilities.
- * A broker (lib/broker.h) opens those files for it, and the daemons' sockets for followers. File
- * modes cannot do that, since /etc/pve has fixed ones, and its group also reads private keys.
+ * A follower that only reads a platform's files becomes the user dfwfollow, without capabilities. A
+ * privileged helper process, the broker (lib/broker.h), opens those files for it, and also the
+ * daemons' sockets for followers. File modes cannot grant this access, since those in /etc/pve are
+ * fixed, and the group that may read it can also read private keys.
  *
- * The other followers stay root, since an engine's socket and the folder of CNI configurations
- * give root's power to whoever can write to them. */
+ * The other followers stay root, since a container engine's socket and the folder of CNI
+ * configurations give root's power to whoever can write to them. */
 #include <grp.h>
 #include <linux/capability.h>
 #include <pwd.h>
@@ -55,7 +56,7 @@ static int start_broker(const struct follow *follow)
 	for (size_t i = 0; i < ARRAY_SIZE(run_files); i++)
 		*list_push(&arena, &patterns) =
 			arena_strdup(&arena, run_path(follow->instance, run_files[i], path));
-	/* It has the host's name, and no secret. */
+	/* The follower needs this host's name from the cluster settings, which hold no secret. */
 	*list_push(&arena, &patterns) = state_path(follow->instance, CONTROL_CLUSTER_FILE, path);
 	*list_push(&arena, &patterns) = NULL;
 	return broker_start(patterns.items, confine_broker);

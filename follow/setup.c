@@ -92,7 +92,8 @@ static int remove_if_present(const char *path)
 	return 0;
 }
 
-/* Locks and reads the saved setup. The lock orders a confirmation and the undo at the deadline. */
+/* Locks and reads the saved setup. The lock keeps a confirmation from racing with the undo at the
+ * deadline. */
 static int setup_open(struct setup *setup, struct follow *follow)
 {
 	_cleanup_json_ json_t *json = NULL;
@@ -200,7 +201,8 @@ static void print_once(struct string_set *printed, const char *object, const cha
 
 	if (!has_text(text))
 		return;
-	/* A warning "FILE:LINE: text" about a shared file comes from many objects. */
+	/* A warning "FILE:LINE: text" about a shared file comes from many guests, so it is shown
+	 * without a guest's name. */
 	if (text[strcspn(text, " :")] == ':')
 		snprintf(line, sizeof(line), "%s", text);
 	else
@@ -271,7 +273,7 @@ static int note_earlier_state(struct setup *setup, bool *is_followed)
 	return 0;
 }
 
-/* Saves the way back, and starts the commit-confirm. */
+/* Saves what --undo needs, and starts the timer that undoes an unconfirmed setup. */
 static int prepare_setup(struct setup *setup, struct optional_i64 confirm_s)
 {
 	struct follow *follow = setup->follow;
@@ -283,7 +285,8 @@ static int prepare_setup(struct setup *setup, struct optional_i64 confirm_s)
 		r = note_earlier_state(setup, &is_followed);
 	if (r < 0)
 		return r;
-	/* Repeating the command must not put a firewall at stake that is in use. */
+	/* Only a first setup gets a deadline by default. Otherwise, repeating --setup and
+	 * forgetting to confirm it would remove a firewall that is in use. */
 	if (!confirm_s.set && !is_followed && follow->reader->firewall_units)
 		confirm_s.value = DEFAULT_CONFIRM_S;
 	setup->saved.has_service = uses_systemd(follow);
@@ -367,7 +370,8 @@ static int leave_locked(struct follow *follow)
 	follow->leaves = true;
 	free(follow->host);
 	follow->host = own_host_name(follow->instance);
-	/* The guards go first, since they would block each guest that loses its vport. */
+	/* Remove the guards first. They block devices without a vport, and so would cut off each
+	 * guest whose vport is deleted. */
 	r = follow_guards(follow);
 	if (r == 0)
 		r = follow_vports(follow);
@@ -412,7 +416,8 @@ static int restart_platform_firewall(const struct setup *setup)
 	return 0;
 }
 
-/* Ends the daemon, and takes its lock. An empty file tells a daemon that systemd does not run. */
+/* Stops the dfw-follow daemon, and takes its lock. A daemon that was started without systemd exits
+ * when it finds the empty marker file written here. */
 static int end_daemon(struct setup *setup)
 {
 	const uint64_t end_ns = monotonic_ns() + DAEMON_END_NS;
@@ -443,14 +448,16 @@ static int restore_vport(struct setup *setup, const struct earlier_vport *earlie
 	struct follow *follow = setup->follow;
 	int r;
 
-	/* The quarantine is the operator's, and stays as it is now. */
+	/* Do not restore the saved quarantine tag. A quarantine that the operator has imposed or
+	 * lifted since the setup stays as it is now. */
 	json_object_del(tags, POLICY_QUARANTINE);
 	if (existing_quarantine(now) == OPERATORS_QUARANTINE)
 		json_object_set_new(tags, POLICY_QUARANTINE, json_string("yes"));
 	r = record_decode(vport_update, settings, &setup->arena, &edit.update);
 	if (r < 0)
 		return r;
-	/* A vport that has got its guest's name keeps it while the guest runs. */
+	/* Restoring the old name means recreating the vport, which is safe only while it has no
+	 * device. A running guest's vport therefore keeps its new name. */
 	if (!streq(earlier->name, now->name) && existing_is_idle(follow, now)) {
 		strings_add(&follow->arena, &follow->spared,
 			    arena_strdup(&follow->arena, earlier->name));

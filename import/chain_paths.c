@@ -16,7 +16,8 @@
 #define MAX_SAMPLES  2000     /* allow rules that are sampled in one chain */
 #define MAX_PAIRS    10000000 /* limit on comparisons in a search for redundant rules */
 #define MAX_DIVERTED 2000
-#define MAX_WIDENED  100 /* this many widened drops in a chain are reported as blocking */
+/* A chain with this many widened drops is reported as likely to block wanted traffic. */
+#define MAX_WIDENED 100
 
 struct collector {
 	struct firewall *firewall;
@@ -459,7 +460,8 @@ static bool may_pass(const struct decisions *list, const struct import_match *pa
 struct loss {
 	size_t tried; /* packets that the original may pass */
 	size_t lost;
-	/* More is lost than individual services whose own accept rules are unsupported. */
+	/* Set if the loss goes beyond single services whose own accept rules are unsupported. It is
+	 * then reported even if only a few sample packets are lost. */
 	bool refused;
 	LIST_OF(const struct caveat *) causes;
 };
@@ -503,8 +505,8 @@ static const char *direction_word(const struct chain_path *path)
 	return "forwarded";
 }
 
-/* Tests one sample packet for each allow rule, and reports the import as blocking if unsupported
- * conditions make the policy drop most of them. */
+/* Tests one sample packet for each allow rule. If unsupported conditions make the imported policy
+ * drop most of them, adds a diagnostic of the severity RANK_BLOCKING. */
 static void judge_losses(struct firewall *firewall, const struct chain_path *path, bool v6)
 {
 	const struct import_match all = MATCH_ALL;
@@ -831,7 +833,7 @@ static uint8_t families_of_list(const struct decisions *list)
 	return families;
 }
 
-/* Joins each list with a later one of the other family. */
+/* Merges each list that is only for IPv4 or only for IPv6 with a later list of the other family. */
 static void join_families(struct firewall *firewall, struct lists *lists)
 {
 	for (size_t i = lists->nr; i-- > 0;)

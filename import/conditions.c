@@ -159,7 +159,10 @@ void rule_ports(struct firewall *firewall, struct import_rule *rule, enum match_
 void rule_tcp_flags(struct firewall *firewall, struct import_rule *rule, const bool holds[256])
 {
 	enum { FIN = 1, SYN = 2, RST = 4, ACK = 16, FREE = 0xe8 /* PSH, URG, ECE, CWR */ };
-	/* The valid combinations of TCP flags. dfw drops all others itself, except for resets. */
+	/* The TCP segments of a normal connection: the SYN, the SYN-ACK, and all later ones.
+	 * `plain` has the flags that such a segment must have, `free` those that it may also have,
+	 * and `packets` its position in the flow. Resets are handled below. No other combination of
+	 * flags needs translating, since dfw drops it whatever the rules say. */
 	static const struct {
 		uint8_t plain, free;
 		uint16_t packets;
@@ -240,8 +243,8 @@ static size_t own_interfaces(const struct firewall *firewall)
 	return nr;
 }
 
-/* Adds matches for an interface that was declared with networks: their addresses stand in for
- * it. */
+/* Adds the matches for an interface that --interface has declared with the networks behind it.
+ * dfw's rules cannot match an interface, so they match the addresses of those networks instead. */
 static void add_networks(struct firewall *firewall, const struct import_rule *rule,
 			 const struct import_group *networks, bool out, struct import_match match,
 			 struct import_matches *choices)
@@ -392,7 +395,8 @@ static bool add_kind(struct firewall *firewall, struct import_matches *choices, 
 		match.groups[destination].out[0] = &firewall->own;
 		match.barred = destination ? HOOKS & ~near : HOOKS;
 	} else {
-		/* never matches, as only routers have these */
+		/* "anycast" is valid but adds no match, since only routers have anycast
+		 * addresses. */
 		return strcasecmp(kind, "anycast") == 0;
 	}
 	*list_push(arena, choices) = match;
@@ -430,7 +434,8 @@ void rule_frame_kind(struct firewall *firewall, struct import_rule *rule, const 
 
 void rule_fragments(struct firewall *firewall, struct import_rule *rule, bool negated)
 {
-	/* After the ingress hook, conntrack has already reassembled the fragments. */
+	/* Only a rule at the ingress hook can match fragments. At later hooks, conntrack has
+	 * already reassembled them. */
 	const struct import_match early = {.families = FAMILIES,
 					   .barred = HOOKS & ~HOOK_INGRESS,
 					   .only = caveat_new(firewall, rule->place, "fragments")};

@@ -155,11 +155,13 @@ struct import_group {
 	LIST_OF(struct set_entry) entries; /* group_settle() moves these into `addresses` */
 };
 
-/* A condition that no policy can express. */
+/* A condition of an original rule that a dfw policy cannot express. */
 struct caveat {
 	const char *place;
 	const char *text;
-	const char *interface; /* --interface would express it, for this name */
+	/* If set, declaring this interface with --interface would make the condition
+	 * expressible. */
+	const char *interface;
 };
 
 #define SIDE_EXCLUSIONS 4

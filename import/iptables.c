@@ -191,7 +191,8 @@ static void find_changed_sets(struct iptables_reader *reader)
 		group = group_add(reader->firewall,
 				  import_text(reader->firewall, "ipset %s", words[i + 1]),
 				  words[i + 1]);
-		/* Even if rules only delete members, the files may not list them all. */
+		/* Treat the set as filled at run time even if rules only delete from it, since the
+		 * files may not list all its members. */
 		group->filled_at = reader_place(reader);
 		if (words[i][2] == 'd')
 			group->expires_at = group->filled_at;

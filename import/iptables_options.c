@@ -130,7 +130,7 @@ static void take_protocol(struct option_reader *reader)
 		*letter = (char)tolower((unsigned char)*letter);
 	if (word_listed("all 0 ip", word) && !reader->negated)
 		return;
-	/* In IPv6, AH is an extension header. */
+	/* In IPv6, AH (51) is an extension header, so it is not supported as a protocol. */
 	if (protocol_number(word, &protocol) < 0 || !protocol || (reader->v6 && protocol == 51)) {
 		unsupported_option(reader);
 		return;
@@ -547,8 +547,8 @@ static bool take_target_option(struct option_reader *reader)
 	if (word_listed("CT", reader->target) && option_has(reader, "--helper"))
 		diagnose(reader->firewall, RANK_NARROWER, rule->place,
 			 "the helper %s is left out: see `helper` in dfw-policy(5)", value);
-	/* CT can change verdicts, so an unknown option, which may be an abbreviated match, is not
-	 * ignored. */
+	/* The CT target can change verdicts, so only its known options are accepted. An unknown one
+	 * might be an abbreviated match option, and must not be ignored. */
 	if (word_listed("CT", reader->target))
 		return word_listed("--notrack --helper --ctevents --expevents --timeout --zone "
 				   "--zone-orig --zone-reply",

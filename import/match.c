@@ -425,7 +425,8 @@ struct import_match match_own(struct firewall *firewall)
 
 struct sample match_sample(const struct import_match *match, bool v6)
 {
-	/* The addresses are public ones that rule sets rarely name. */
+	/* Default values for the fields that the match leaves open. The addresses are arbitrary
+	 * public ones, which other rules are unlikely to name. */
 	const number ordinary6 = (number)0x2a0f1234 << 96;
 	struct sample sample = {v6,
 				{[MATCH_SOURCE4] = 0x2d4f2b11,

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Looks up ports and protocols by name. A sandbox can open no file, so it asks its parent. */
+/* Looks up ports and protocols by name. A sandboxed child process cannot open /etc/services or
+ * /etc/protocols, so it asks its parent to do the lookup. */
 #include <netdb.h>
 
 #include "lib/sandbox.h"

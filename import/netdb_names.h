@@ -2,7 +2,8 @@
 #ifndef IMPORT_NETDB_NAMES_H
 #define IMPORT_NETDB_NAMES_H
 
-/* Lookups in /etc/services and /etc/protocols that also work in a child of lib/sandbox.h. */
+/* Lookups in /etc/services and /etc/protocols. They also work in a sandboxed child process
+ * (lib/sandbox.h), which can open no file and asks its parent instead. */
 
 #include "codec.h"
 
@@ -15,7 +16,8 @@ enum netdb_query {
 
 /* Returns the port in host byte order or the protocol's number, or -1 if the file lacks it. */
 int netdb_lookup(enum netdb_query query, const char *name);
-/* Implements sandbox_request.answer for a job that makes such lookups. */
+/* Answers a child's lookup in the parent. Set it as sandbox_request.answer if the child calls
+ * netdb_lookup(). */
 void netdb_answer(struct codec *question, struct codec *answer, void *unused);
 
 #endif

@@ -331,9 +331,10 @@ static bool is_payload(const json_t *json, const char *protocol, const char *fie
 	       is(json_text(json_object_get(json, "payload"), "field"), field);
 }
 
-/* `ip6 nexthdr` sees the first extension header, while dfw sees the protocol after the last one. If
- * a rule merely fails to match packets with extension headers, the difference gives no access: a
- * sender could as well omit the header. */
+/* Translates `ip6 nexthdr`, which sees the first extension header, while dfw sees the protocol
+ * after the last one. So the imported rule also matches packets with extension headers that the
+ * original misses. That gives a sender no new access, since it could just as well omit those
+ * headers. */
 static void apply_next_header(struct nft_reader *reader, const json_t *left, const char *op,
 			      const json_t *right)
 {
@@ -1186,7 +1187,8 @@ static void find_devices(struct firewall *firewall, char *text)
 	}
 }
 
-/* nft loads the text in a sandbox, so the host's rules stay untouched. */
+/* Has nft load the text and list it as JSON. This runs in a private network namespace, so the
+ * host's rules stay untouched. */
 static int list_in_sandbox(struct firewall *firewall, FILE *out, void *data)
 {
 	const struct load_step list = {"nft -f \"$1\" && exec nft -j list ruleset", data, NULL};

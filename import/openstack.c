@@ -260,7 +260,8 @@ static const char *missing_field(struct openstack_reader *reader, const json_t *
 		    !(remote && !client && *names[i][0] == 'r') &&
 		    !(strstr(names[i][0], "range") && json_object_get(json, "port_range")))
 			return names[i][client];
-	/* Older releases have no address groups. */
+	/* A missing field for address groups causes only a warning, since older releases of
+	 * OpenStack do not have it. */
 	if ((client || !remote) &&
 	    !json_object_get(json, client ? "Remote Address Group" : "remote_address_group_id"))
 		diagnose(reader->firewall, RANK_APPROXIMATE, reader->file,

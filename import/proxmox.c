@@ -998,7 +998,8 @@ static void drop_unresolvable(struct proxmox_reader *reader)
 		struct import_rule **rules = chains[out]->rules.items;
 
 		rule_family(firewall, rule, families);
-		/* The rule for established flows stays the first. */
+		/* Move the new rule to second place, after the rule that accepts established
+		 * flows. */
 		memmove(&rules[2], &rules[1], (chains[out]->rules.nr - 2) * sizeof(*rules));
 		rules[1] = rule;
 	}
@@ -1359,8 +1360,8 @@ static int read_proxmox_path(struct firewall *firewall, const char *folder, stru
 	return 0;
 }
 
-/* `folder` is /etc/pve or /etc/pve/firewall. The top-level qemu-server and lxc folders hold only
- * the local node's guests. */
+/* Reads all guests. `folder` is /etc/pve or /etc/pve/firewall. Each node's folder is searched,
+ * since the top-level qemu-server and lxc folders hold only the local node's guests. */
 int read_proxmox(struct firewall *firewall, const char *folder)
 {
 	static const char *const patterns[] = {"../nodes/*/qemu-server/*.conf",

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Defines the records in which an import reports its diagnostics and the outcome of --verify. */
+/* Type descriptors for the structs that hold an import's diagnostics and the outcome of
+ * --verify. */
 #include "report.h"
 
 ENUM_DEFINE(

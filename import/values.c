@@ -50,8 +50,8 @@ static int prefix_range(const char *text, uint8_t *family, struct number_range *
 	int r = prefix_parse(text, &address, &bits);
 	number free;
 
-	/* dfw drops packets with IPv4-mapped addresses, so such a prefix matches nothing, like
-	 * ::1. */
+	/* dfw drops packets with IPv4-mapped addresses, so such a prefix matches nothing.
+	 * Substitute ::1, which never matches either. */
 	if (r < 0 && strncasecmp(text, "::ffff:", 7) == 0 && is_mapped_prefix(text))
 		return prefix_range("::1", family, range);
 	/* Other firewalls ignore host bits: 192.168.1.10/24 is 192.168.1.0/24. */

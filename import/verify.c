@@ -143,7 +143,8 @@ static void add_probe(struct verifier *verifier, struct sample packet, bool out)
 		tuple[3 + swap] = packet.values[MATCH_SOURCE_PORT];
 		tuple[4 - swap] = packet.values[MATCH_DESTINATION_PORT];
 	}
-	/* Masquerading cannot tell apart two flows without ports to one address. */
+	/* Masquerading cannot tell apart two flows to the same address if their protocol has no
+	 * ports. Shorten the tuple, so that the second such probe is skipped as a duplicate. */
 	if (verifier->translates && !ported &&
 	    !protocol_has_types((uint8_t)packet.values[MATCH_PROTOCOL])) {
 		tuple[0] = tuple[1] = 0;
@@ -342,7 +343,7 @@ static int add_sandbox_device(struct verifier *verifier, FILE *out, const char *
 				    fd == -EACCES ? "this user may not open /dev/net/tun"
 						  : strerror(-fd));
 	fprintf(out, "link set dev %s up\n", name);
-	/* Masquerading needs an address. */
+	/* Give the device addresses, which a masquerading rule needs as the new source. */
 	if (!verifier->firewall->vport)
 		fprintf(out,
 			"addr add 169.254.77.%zu/32 dev %s\naddr add 64::%zx/128 dev %s nodad\n",
@@ -788,7 +789,9 @@ static int verify_in_sandbox(struct firewall *firewall, FILE *out, void *data)
 		return r;
 	result.datapath = may_run_dfwd();
 	if (result.datapath) {
-		/* Once the new PID namespace has ended, this process cannot fork again. */
+		/* Run dfwd in a new PID namespace, so that it is killed with its sandbox. This must
+		 * be the last step that forks, since fork() fails once that namespace's first
+		 * process has exited. */
 		if (unshare(CLONE_NEWPID) < 0)
 			return sandbox_fail("cannot create a PID namespace: %s", strerror(errno));
 		sent = sandbox_json(firewall, try_datapath, &verifier, NULL);

@@ -634,8 +634,9 @@ static bool merge_with_earlier(json_t *rules, const json_t *rule, bool same_line
 	return false;
 }
 
-/* An inbound TCP connection always goes to one of the VM's own addresses, so this removes that
- * condition. An accept for other addresses is emptied by clearing its families. */
+/* Removes the condition "the destination is the VM" from a decision for inbound TCP or SCTP, where
+ * it always holds. An accept for other destinations can never match, and is disabled by clearing
+ * its address families. */
 static void assume_own(struct firewall *firewall, struct decision *decision)
 {
 	struct import_match *match = &decision->match, own;

@@ -2,7 +2,9 @@
 /* Opens and lists files for a process that has dropped its privileges.
  *
  * A request is one packet: a byte with its kind, and a path. The reply is 0 with a descriptor, or a
- * negative errno. No folder's descriptor is ever passed, since it would lead to other files. */
+ * negative errno. No folder's descriptor is ever passed, since it would lead to other files.
+ *
+ * A privileged child, the broker, does this work for its parent. */
 #include <fcntl.h>
 #include <fnmatch.h>
 #include <glob.h>
@@ -122,7 +124,7 @@ static int answer_request(const char *const *patterns, char kind, const char *pa
 	return -EACCES;
 }
 
-/* `fd` is a descriptor or a negative errno. */
+/* Sends the reply to a request. `fd` is the descriptor to pass, or a negative errno. */
 static bool send_reply(int parent, int fd)
 {
 	union passed_descriptor passed = {.bytes = {}};
@@ -142,7 +144,7 @@ static bool send_reply(int parent, int fd)
 	return sendmsg(parent, &message, MSG_NOSIGNAL) > 0;
 }
 
-/* Returns false once the parent is gone. */
+/* Reads and answers one request. Returns false once the parent is gone. */
 static bool serve_request(int parent, const char *const *patterns)
 {
 	char request[1 + PATH_MAX] = "";
@@ -190,7 +192,7 @@ int broker_start(const char *const *patterns, int (*confine)(void))
 
 /* ---- The parent ------------------------------------------------------------------------------ */
 
-/* Returns a descriptor or a negative errno. */
+/* Sends a request to the broker. Returns the descriptor from its reply, or a negative errno. */
 static int ask_broker(enum request_kind kind, const char *path)
 {
 	char request[1 + PATH_MAX];
@@ -207,7 +209,8 @@ static int ask_broker(enum request_kind kind, const char *path)
 		return -ENAMETOOLONG;
 	if (send(broker_socket, request, bytes, MSG_NOSIGNAL) < 0 ||
 	    TEMP_FAILURE_RETRY(recvmsg(broker_socket, &reply, MSG_CMSG_CLOEXEC)) <= 0) {
-		/* Only a restart as root brings another one. */
+		/* Without privileges this process cannot start a new broker, so it must be
+		 * restarted as root. */
 		log_unlimited(LOG_ERR, "cannot go on, since dfw-broker has ended");
 		exit(EXIT_FAILURE);
 	}

@@ -6,7 +6,9 @@
  * broker, opens them and passes the descriptors. It never looks at their content.
  *
  * In a process that has started no broker, the functions use the process's own rights. With a
- * broker they are not thread-safe, and they end the process if the broker is gone. */
+ * broker they are not thread-safe, and they end the process if the broker is gone.
+ *
+ * fail() logs an error message, keeps it for the caller, and returns a negative errno. */
 
 #include <sys/stat.h>
 

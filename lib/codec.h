@@ -9,6 +9,10 @@
  *
  * The decoder trusts nothing: each number has a maximum, and all allocations share one budget. The
  * first violation ends the decoding at once, in the way of out_of_memory().
+ *
+ * A sandbox is an unprivileged child process that works on untrusted input. "To code" means to
+ * encode or to decode, depending on the codec's direction. An arena is a pool of memory that is
+ * freed all at once.
  */
 
 #include <stdbool.h>
@@ -71,23 +75,24 @@ uint64_t codec_value(struct codec *codec, uint64_t value, uint64_t max);
 		codec_set(codec, lvalue, (__typeof__(lvalue))_number);                \
 	} while (0)
 #define codec_bool(codec, lvalue) codec_number(codec, lvalue, 1)
-/* An index into an array of `nr` elements. */
+/* Codes an index into an array of `nr` elements. The decoder rejects one that is out of range. */
 #define codec_index(codec, lvalue, nr)                 \
 	do {                                           \
 		codec_require(codec, (nr) > 0);        \
 		codec_number(codec, lvalue, (nr) - 1); \
 	} while (0)
 
-/* Bytes in which every value is valid: no pointer, bool or padding. */
+/* Codes raw bytes, unchecked. Use it only for data in which every bit pattern is valid: no pointer,
+ * bool or padding. */
 void codec_bytes(struct codec *codec, const void *data, size_t bytes);
 #define codec_plain(codec, lvalue) codec_bytes(codec, &(lvalue), sizeof(lvalue))
 
 void codec_string(struct codec *codec, const char **text);
-/* A string or NULL. */
+/* Codes a string that may be NULL. */
 void codec_optional_string(struct codec *codec, const char **text);
 
 struct value_type;
-/* A value of lib/record.h, see record_packed.c. The decoder needs an arena. */
+/* Codes a value by its type descriptor from lib/record.h. The decoder needs an arena. */
 void codec_record(struct codec *codec, const struct value_type *type, void *value);
 
 /* Returns zeroed memory from the decoder's budget. It is NULL if `nr` is 0. */
@@ -121,7 +126,8 @@ size_t codec_count(struct codec *codec, size_t nr);
 		codec_array(codec, (list)->items, (list)->nr);  \
 		codec_set(codec, (list)->capacity, (list)->nr); \
 	} while (0)
-/* An array with its elements, which must suit codec_bytes(). */
+/* Codes an array together with its elements, as raw bytes. The elements must have no pointer, bool
+ * or padding. */
 #define codec_plain_array(codec, items, nr)                         \
 	do {                                                        \
 		codec_array(codec, items, nr);                      \

@@ -131,10 +131,9 @@ static bool disk_is_full(const struct db *db)
 	return file_system_free(db->path) < FREE_BYTES_MIN;
 }
 
-/*
- * A commit only appends to the write-ahead log, so a run of blocks is allocated to that file in
- * advance. No other program can take them. SQLite holds no lock on this file.
- */
+/* Preallocates blocks to the write-ahead log. A commit only appends to that file, so it then
+ * succeeds even if other programs fill the disk. Closing a descriptor releases the process's POSIX
+ * locks on its file, but opening and closing the log here is safe: SQLite does not lock it. */
 static void reserve_in_wal(struct db *db)
 {
 	const int64_t used = (int64_t)db->wal_pages * PAGE_BYTES;
@@ -167,8 +166,8 @@ static int64_t allocated_pages(const struct db *db)
 	return (int64_t)file.st_blocks * S_BLKSIZE / PAGE_BYTES;
 }
 
-/* The write-ahead log starts over only once a checkpoint has copied it into the main file. So that
- * file must be able to grow on a full disk, too. */
+/* Preallocates blocks to the main file. The write-ahead log can be reused only after a checkpoint
+ * has copied it there, so the main file must be able to grow on a full disk, too. */
 static void reserve_in_main_file(struct db *db)
 {
 	int64_t spare_bytes, pages;
@@ -190,7 +189,8 @@ static int64_t max_pages_on_full_disk(const struct db *db, unsigned int mode)
 	const int64_t allocated = allocated_pages(db);
 	const int64_t reserve = allocated - db->ordinary_pages;
 
-	/* The file system may not support preallocation. Whatever still fits is then welcome. */
+	/* There is no reserve to ration, as on a file system without preallocation. Set no
+	 * limit. */
 	if (reserve <= 0)
 		return PAGES_MAX;
 	if (mode & DB_LEAVES_HALF)
@@ -206,7 +206,8 @@ static int set_max_pages(struct db *db, int64_t pages)
 	char sql[64];
 	int r;
 
-	/* SQLite raises a limit to the present size, so only the default is known to stay. */
+	/* Skip the statement only for the default limit. SQLite silently raises a lower one to the
+	 * database's present size, so db->max_pages may not be the limit in force. */
 	if (pages == PAGES_MAX && db->max_pages == PAGES_MAX)
 		return 0;
 	snprintf(sql, sizeof(sql), "PRAGMA max_page_count = %lld", (long long)pages);
@@ -592,7 +593,8 @@ int db_sync(struct db *db)
 	return 0;
 }
 
-/* A checkpoint that fails loses nothing, and is tried again after the next commit. */
+/* SQLite calls this after each commit, so that a long write-ahead log can be checkpointed. A
+ * checkpoint that fails loses nothing, and is tried again after the next commit. */
 static int on_commit(void *data, sqlite3 *sqlite, const char *name, int wal_pages)
 {
 	struct db *db = data;
@@ -709,7 +711,7 @@ int db_check(struct db *db, const char *table)
 	_cleanup_query_ struct db_query query = {};
 	char sql[100];
 
-	/* The argument is a table, or else the number of errors to report. */
+	/* The pragma takes a table's name, or else the most errors to report for the whole file. */
 	snprintf(sql, sizeof(sql), "PRAGMA integrity_check(%s)", string_or(table, "1"));
 	query = db_query(db, sql);
 	if (db_next(&query) && !streq(db_text(&query, 0), "ok"))
@@ -868,7 +870,7 @@ static int chown_if_different(int fd, uid_t user, gid_t group)
 
 	if (fstat64(fd, &file) < 0)
 		return -1;
-	/* A file with a second hard link may be somebody else's, and is never given away. */
+	/* Never change the owner of a file with a second hard link: it may be somebody else's. */
 	if (file.st_nlink != 1 || (file.st_uid == user && file.st_gid == group))
 		return 0;
 	return fchown(fd, user, group);

@@ -29,6 +29,9 @@
  * One thread at a time may use a handle, and a forked child must neither use nor close it. While a
  * process has a handle, it must not open(2) the file itself: closing that descriptor would release
  * SQLite's POSIX locks. Closing a handle for writing does that too, so close the others first.
+ *
+ * fail() logs an error message, keeps it for the caller, and returns a negative errno. A record is
+ * a C struct that lib/record.h converts to and from JSON.
  */
 
 #include "record.h"
@@ -42,8 +45,9 @@ struct db_format {
 	const char *schema;	 /* the statements that make a new database */
 	size_t reserve_bytes;	 /* disk space that is set aside for DB_URGENT transactions */
 	bool defers_checkpoints; /* the writer calls db_checkpoint() when it has time */
-	/* Bulk data that a helper thread writes. The file has a rollback journal instead of a
-	 * write-ahead log, and no integrity check when it is opened. Errors are not logged. */
+	/* Set for a database of bulk data that is written outside the daemon's main thread. The
+	 * file has a rollback journal instead of a write-ahead log, and no integrity check when it
+	 * is opened. Errors are not logged. */
 	bool bulk;
 	/* Optional. Called outside of any transaction, when db_commit() or db_sync() has made all
 	 * commits so far durable. It may read the database. */
@@ -78,8 +82,8 @@ enum db_mode {
 	DB_URGENT = 1 << 0,  /* may use the reserved space of a full disk */
 	DB_NO_SYNC = 1 << 1, /* atomic, but a power failure before the next sync may undo it */
 	DB_READ = 1 << 2,    /* writes nothing; all of its queries see the same snapshot */
-	/* With DB_URGENT, for what may come in floods: this much of the reserved space is left for
-	 * other transactions. */
+	/* Add one of these to DB_URGENT for writes that may come in floods. They then leave a half,
+	 * or an eighth, of the reserved space to other transactions. */
 	DB_LEAVES_HALF = 1 << 3,
 	DB_LEAVES_EIGHTH = 1 << 4,
 };

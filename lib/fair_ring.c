@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Chooses which record of a full log a new one replaces. */
+/* Chooses which record of a full, fixed-size log a new record replaces. Several owners share the
+ * log, and each has a queue of the array positions that its records occupy. The longest queue gives
+ * up its oldest position. */
 #include "fair_ring.h"
 #include "arena.h"
 #include "util.h"

@@ -31,7 +31,7 @@ static struct {
 static struct limited_format {
 	const char *format; /* the message's format string; NULL in a free slot */
 	struct rate rate;
-	struct rate reserve; /* for subjects with few lines */
+	struct rate reserve; /* extra allowance for lines about a rarely logged subject */
 	uint64_t left_out;
 } *log_kinds; /* a hash table by the format's address; NULL while rate limiting is off */
 static struct rate *log_subjects; /* by a hash of the format and the subject */
@@ -92,7 +92,8 @@ static struct limited_format *kind_of_message(const char *format)
 	return &log_kinds[at];
 }
 
-/* Counts the line for its subject, and returns whether that has had few lines of this format. */
+/* A line's subject is its text before the first ": ", such as a vport's name. Charges the line to
+ * the rate limit for its subject and format, and returns whether it is within that limit. */
 static bool subject_logs_little(const char *format, const char *line)
 {
 	const char *end = strstr(line, ": ");

@@ -1,5 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Encodes and decodes typed values by their descriptors, and enforces each field's visibility. */
+/* Encodes and decodes typed values by their descriptors, and enforces each field's visibility.
+ *
+ * A record is a C struct whose fields are described by a table, and which is encoded as a JSON
+ * object. The audience is the client that gets or has sent the JSON. A field or an object's name is
+ * hidden if that client may not see it. */
 #include "record.h"
 #include "log.h"
 
@@ -163,7 +167,8 @@ static json_t *encode_field(const struct record_field *field, const void *value,
 	for (size_t i = json_array_size(json); i > 0; i--)
 		if (is_hidden_name(audience, field, json_array_get(json, i - 1)))
 			json_array_remove(json, i - 1);
-	/* Otherwise an empty list would tell that it has hidden items. */
+	/* Omit a list that has become empty, as one without items would be. An empty array would
+	 * reveal that there are hidden items. */
 	if (field->omit_empty && field->type->kind == TYPE_LIST && !json_array_size(json))
 		return NULL;
 	return TAKE_PTR(json);

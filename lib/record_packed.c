@@ -4,13 +4,17 @@
  * A record is a sequence of fields that ends with a zero byte. A field has the length of its value,
  * a hash of its name, and the value. As in JSON, a missing field is empty, and an unknown one is
  * skipped. Scalars and enums pass through their JSON decoders, so both forms admit the same
- * values. */
+ * values.
+ *
+ * In memory, a record is a C struct whose fields are described by a table (record.h). The decoder
+ * may allocate only a limited amount of memory, its budget. */
 #include <endian.h>
 
 #include "record_packed.h"
 #include "codec_text.h"
 
-/* What a byte of JSON costs of the budget: about the size of the tree that it is parsed into. */
+/* Each byte of embedded JSON is charged to the budget as this many bytes, which is about the memory
+ * that it takes once parsed. */
 #define JSON_COST 16
 /* The memory that a packed value may take: this much for each byte, and some more. */
 #define BUDGET_PER_BYTE 64
@@ -76,7 +80,8 @@ static void pack_scalar(struct codec *codec, const struct value_type *type, cons
 
 static void pack_value(struct codec *codec, const struct value_type *type, const char *value);
 
-/* The length is known only after the value, so the field's head is moved in front of it. */
+/* Writes a field: its length, the hash of its name, and its value. The length is known only once
+ * the value is written, so the first two are appended and then moved in front of the value. */
 static void pack_field(struct codec *codec, const struct record_field *field, const char *value)
 {
 	struct encoded *message = &codec->message;
@@ -125,7 +130,8 @@ static void pack_items(struct codec *codec, const struct value_type *type, const
 	}
 }
 
-/* Writes at least one byte. */
+/* Writes a value of any type. That takes at least one byte, so a field's length is never the zero
+ * that ends a record. */
 static void pack_value(struct codec *codec, const struct value_type *type, const char *value)
 {
 	const char *target;

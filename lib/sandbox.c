@@ -1,5 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Starts sandboxes, exchanges messages with them, and enforces their time limit. */
+/* Starts sandboxes, exchanges messages with them, and enforces their time limit.
+ *
+ * A sandbox is an unprivileged child process that works on untrusted input. A task is a piece of an
+ * event loop's work that needs such children. While one is busy, the task is suspended. Later the
+ * loop makes another attempt, which runs the work again from its start and reuses the saved
+ * replies. A reply is outdated if the request has changed in the meantime. */
 #include <signal.h>
 #include <spawn.h>
 #include <sys/resource.h>
@@ -15,7 +20,7 @@
 #define POLL_MS	     100
 #define PATIENCE_NS  (500 * MS_NS) /* how long a task waits for a child while its loop is idle */
 #define MAX_OUTDATED 12		   /* how often a task repeats a request whose input has changed */
-#define FEW_OUTDATED 3		   /* after so many repetitions it is starved */
+#define FEW_OUTDATED 3		   /* after so many, the task counts as starved */
 #define STEP_BYTES   (1U << 20)	   /* the most bytes that one step moves */
 
 /* A message on its way. */
@@ -240,7 +245,7 @@ static uint64_t subject_of(const struct sandbox_request *request)
 	return (uintptr_t)request->job - (uintptr_t)sandbox_serve;
 }
 
-/* Queues a message for the child, and takes it. */
+/* Queues a message for the child, and takes ownership of its buffer. */
 static void begin_message(struct sandbox *child, uint64_t subject, struct encoded *message)
 {
 	free_messages(child);
@@ -261,7 +266,8 @@ static void begin_request(struct sandbox *child, const struct sandbox_request *r
 	child->stepped_ns = monotonic_ns();
 }
 
-/* Takes over the process of `spare`, or starts one if that is NULL. */
+/* Begins a request in a new sandbox. It reuses the idle process of `spare`, or starts a process if
+ * `spare` is NULL. */
 static struct sandbox *start_child(const struct sandbox_request *request, struct encoded *message,
 				   struct sandbox_limits limits, struct sandbox *spare)
 {
@@ -560,7 +566,8 @@ static int find_child(struct sandbox_task *task, const struct sandbox_request *r
 	await_child(child, task->interrupt);
 	if (child->state != CHILD_WORKS)
 		return 0;
-	/* The child has inherited a daemon's high priority, but now the other work comes first. */
+	/* The child has inherited the daemon's high priority. Lower it, since the daemon now goes
+	 * on with other work instead of waiting. */
 	setpriority(PRIO_PROCESS, (id_t)child->pid, 0);
 	task->awaited = child;
 	return -EINPROGRESS;
@@ -568,7 +575,8 @@ static int find_child(struct sandbox_task *task, const struct sandbox_request *r
 
 /* ---- Requests -------------------------------------------------------------------------------- */
 
-/* The task keeps the request and the reply for its later attempts. */
+/* Runs a request within the current task, which saves the request and the reply for its later
+ * attempts. */
 static int run_in_task(const struct sandbox_request *request, struct encoded *message,
 		       struct sandbox **kept)
 {

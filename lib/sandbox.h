@@ -9,6 +9,11 @@
  * reads a request, it closes all descriptors but the socket to its parent, drops all capabilities,
  * limits its memory, and installs a seccomp filter that allows only that socket and allocation. The
  * parent limits its time, and decodes its replies as untrusted input.
+ *
+ * A job is the function that handles a request in the child. A child normally ends after one
+ * request, but the caller may keep it for more. A task is a piece of an event loop's work that uses
+ * sandboxes without blocking the loop. It is suspended while a child is busy, and is then run again
+ * from its start; each such run is an attempt.
  */
 
 #include <poll.h>
@@ -32,8 +37,9 @@ bool sandbox_enabled(void);
 bool sandbox_is_child(void);
 /* Turns sandboxes off, or on again, for this thread. */
 void sandbox_bypass(bool bypass);
-/* While this is on, the requests that keep no child share one, which saves its start. So their jobs
- * must free what they allocate. Turning it off ends that child. */
+/* While this is on, all calls of sandbox_run() without `kept` share one child, which saves starting
+ * a process for each. Their jobs must then free what they allocate. Turning it off ends that
+ * child. */
 void sandbox_reuse(bool reuse);
 /* Sets the limits of future children outside tasks. */
 void sandbox_set_limits(struct sandbox_limits limits);
@@ -52,8 +58,9 @@ enum sandbox_failure {
 /* The reason for this thread's latest -ECHILD, and a sentence about it that tenants may read. */
 enum sandbox_failure sandbox_last_failure(void);
 const char *sandbox_failure_text(void);
-/* Whether a child of this thread has failed since the last sandbox_forget_failure(). Code that goes
- * on without a text that it cannot parse must not cause a change then. */
+/* Whether a child of this thread has failed since the last sandbox_forget_failure(). Code that
+ * skips a text which it cannot parse must check this before it changes anything: the text may be
+ * valid, and only the sandbox at fault. */
 bool sandbox_any_failed(void);
 void sandbox_forget_failure(void);
 /* Returns how many children of this process have failed in this way. */
@@ -77,8 +84,9 @@ struct sandbox_request {
 	struct arena *arena; /* for the decoded reply, see struct codec */
 	/* Answers the job's calls of sandbox_ask(); may be NULL. Not for use within a task. */
 	void (*answer)(struct codec *question, struct codec *answer, void *data);
-	bool brief; /* it gets a tenth of the time limit */
-	/* Within a task, a refusal holds even if the next attempt makes a different request. */
+	bool brief; /* the request gets only a tenth of the time limit */
+	/* Within a task: if the job has rejected the input, later attempts reuse that reply even if
+	 * their input differs. */
 	bool refusal_is_final;
 };
 
@@ -108,8 +116,8 @@ void sandbox_ask(codec_function *question, codec_function *answer, void *data, s
 struct sandbox_task {
 	struct sandbox_limits limits;
 	int interrupt; /* a descriptor that is readable when the loop has other work */
-	/* If its input goes on changing, a task finally gets -EBUSY. Without this, it does so for a
-	 * slow request as soon as it is starved. */
+	/* A task whose input keeps changing between attempts eventually fails with -EBUSY. Unless
+	 * this is set, a task with a slow request gives up after only a few attempts. */
 	bool must_finish;
 
 	struct sandbox *awaited; /* the child that a suspended task waits for */
@@ -119,7 +127,8 @@ struct sandbox_task {
 	bool committed;
 };
 
-/* These enclose an attempt. */
+/* Call these before and after each attempt at the task's work. In between, this thread's calls of
+ * sandbox_run() belong to the task, and may suspend it. */
 void sandbox_task_enter(struct sandbox_task *task);
 void sandbox_task_leave(void);
 /* Whether this thread is in an attempt that has been suspended. */
@@ -133,8 +142,9 @@ struct pollfd sandbox_task_pollfd(const struct sandbox_task *task);
 /* Serves the child of a suspended task without blocking. Call it on these events, and several times
  * a second. Returns whether the next attempt is due. */
 bool sandbox_task_step(struct sandbox_task *task);
-/* Whether several replies were outdated when they arrived. The loop should then keep the task's
- * input stable, as far as it can; see `must_finish`. */
+/* Whether the task has had to repeat several requests, because its input changed while the child
+ * was working. The loop should then hold back such changes as far as it can, or the task will fail
+ * with -EBUSY. */
 bool sandbox_task_is_starved(const struct sandbox_task *task);
 /* Gives the successful replies of a task's last attempt to another task, whose equal requests then
  * get them. The first task must have made no sandbox_call() to these children. */

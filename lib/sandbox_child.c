@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
-/* The inside of a sandbox: gives up all privileges, and then runs the jobs of its parent. */
+/* The inside of a sandbox: gives up all privileges, and then runs the jobs of its parent.
+ *
+ * A sandbox is an unprivileged child process that works on untrusted input. A job is the function
+ * that handles one request. */
 #include <fcntl.h>
 #include <limits.h>
 #include <linux/capability.h>
@@ -112,7 +115,8 @@ static void write_to_parent(const void *data, size_t bytes)
 	}
 }
 
-/* Sets up a decoder for the parent's next message, and returns its subject. */
+/* Reads the parent's next message, and sets up a decoder for it. Returns the header's `subject`,
+ * which in a request identifies the job to run. */
 static uint64_t receive_from_parent(struct codec *decoder, struct arena *arena)
 {
 	struct sandbox_header header;

@@ -2,7 +2,10 @@
 #ifndef DFW_SANDBOX_CHILD_H
 #define DFW_SANDBOX_CHILD_H
 
-/* The protocol between a sandbox and its parent, on the child's standard input. */
+/* The protocol between a sandbox and its parent, on the child's standard input.
+ *
+ * A sandbox is an unprivileged child process that works on untrusted input. A job is the function
+ * that handles one request there. */
 
 #include "sandbox.h"
 

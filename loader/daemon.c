@@ -74,8 +74,8 @@ static void see(void *part, const struct event_view *view)
 	struct vports *vports = part;
 	struct vport *vport = vports->slots[view->event->slot];
 
-	/* The event may be from an earlier vport in this slot. Its time is coarse, so that is
-	 * certain only while the present one has no device. */
+	/* Ignore an event of a removed vport that had the same index (slot). Event timestamps are
+	 * coarse, so one that predates this vport is proof only while the vport has no device. */
 	if (!vport || (!vport_has_device(vport) && view->event->time_ns < vport->made_ns))
 		return;
 	/* If the vport was re-created for a returning VM, another VM may have reused its device's
@@ -260,7 +260,8 @@ static int start_vports(struct dfwd *d)
 	return r;
 }
 
-/* A policy that has only just passed the limits must still compile when vports are added. */
+/* Gives recompilations twice the memory and time that a new policy gets, so that a policy that has
+ * only just passed those limits still compiles when vports are added. */
 static void limit_recompiles(const struct config *config)
 {
 	sandbox_set_limits(
@@ -498,12 +499,14 @@ static void reload(struct dfwd *d)
 		config_free(&d->instance.config);
 		d->instance.config = config;
 		limit_recompiles(&config);
-		/* The compiled tables have the previous management addresses. */
+		/* The management addresses, which no policy can lock out, are compiled into the
+		 * kernel's tables. Rebuild the tables if they have changed. */
 		if (others && (config.management || d->realised.policy)) {
 			live_forget(&d->realised.live);
 			vports_realise(&d->realised);
 		}
-		/* A host's vport tells the cluster whether there are management addresses. */
+		/* Publish the vports that protect this host again, since other hosts learn from
+		 * them whether it has management addresses. */
 		for (size_t i = 0; others && i < d->vports.nr; i++)
 			if (spec_is_host(d->vports.list[i]->spec))
 				vports_touch(&d->vports, d->vports.list[i], false);

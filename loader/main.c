@@ -167,7 +167,8 @@ static bool has_run_before(const struct instance *instance)
 
 /* ---- Main ------------------------------------------------------------------------------------ */
 
-/* Writes the directory that the option gives, or else the instance's in `parent`. */
+/* Stores a directory's path in `directory`: `given`, from the command line, or PARENT/INSTANCE if
+ * that is NULL. */
 static int set_directory(char *directory, size_t bytes, const char *given, const char *parent,
 			 const char *instance)
 {
@@ -183,7 +184,8 @@ static int set_directory(char *directory, size_t bytes, const char *given, const
 static int give_up(struct dfwd *d, int error, int *lock)
 {
 	const bool refused = refusal_lasts(&d->object, error);
-	/* The devices may be those of another dfwd. */
+	/* Block nothing if another dfwd runs this instance, or if its pins belong to another
+	 * network namespace. The devices are not ours to block then. */
 	const bool ours = error != -EBUSY && namespace_is_ours(d->instance.name);
 	const bool blocks = ours && guest_devices_any(&d->early_block.devices);
 

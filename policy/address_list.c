@@ -37,7 +37,8 @@ static bool same_groups(const struct list_class *a, const struct list_class *b)
 	return a->nr_groups == b->nr_groups;
 }
 
-/* Sets *id to the class with these groups. If there is none, the list takes *class. */
+/* Sets *id to the id of the class that has the same groups as *class. If there is none yet, *class
+ * is added to the list, which takes ownership of it. */
 static int intern_class(struct address_list *list, struct list_class **class, uint32_t *id)
 {
 	const struct list_class *there = NULL;

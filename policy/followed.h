@@ -15,11 +15,12 @@
 
 #define FOLLOW_TAG    "dfw-follow" /* marks a follower's vports; its value is the follower's name */
 #define FOLLOW_ID_TAG "dfw-id"
-/* A vport with this tag takes the device of its name only if that also has this index. */
+/* A vport with this tag is attached to its named device only if the device's ifindex equals the
+ * tag's value, and not to a later device that reuses the name. */
 #define FOLLOW_IFINDEX_TAG "dfw-ifindex"
 
-/* The prefixes of a container's tags: for what its owner or its image says, and what its engine
- * does. */
+/* The prefixes of a container's tags. The first is for labels, which the container's owner or its
+ * image sets. The second is for facts that the container engine reports. */
 #define LABEL_TAG     "label:"
 #define CONTAINER_TAG "container:"
 

@@ -11,7 +11,12 @@
  * domain, like a VRF. The compiled tables map each address and port to a class: a number for all
  * values that the rules treat alike. A rule set holds a vport's rules of one direction. For each
  * class it has a reference to a row, the bitmap of the matching rules, which is stored in
- * fixed-size chunks. Host names are represented by pseudo-addresses. */
+ * fixed-size chunks. Host names are represented by pseudo-addresses.
+ *
+ * A tier is a named section of the policy's rules. A tenant's tier that exceeds a limit is
+ * "closed": its rules are replaced by one that drops all traffic of its vports. It is "crowded out"
+ * if it is closed only because all tenants together have too many classes. An editor is an API user
+ * who may change only certain tiers. */
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -198,7 +203,8 @@ enum dfw_action policy_rule_action(const struct policy *policy, uint32_t id);
 size_t policy_nr_rules(const struct policy *policy);
 
 /* The stable id of an operator's rule: FNV-1a (32 bit) over "tier/name", but never 0. A collision
- * is an error of policy_parse. Confined and followed tiers get other ids: language/rule_ids.c. */
+ * is an error of policy_parse. The rules of tenants and those that dfw-follow generates get other
+ * ids, see language/rule_ids.c. */
 uint32_t policy_rule_id(const char *tier, const char *name);
 
 /* ---- Model + vports -> tables ---------------------------------------------------------------- */
@@ -543,17 +549,18 @@ int policy_admit(struct policy *policy, const struct policy_vport *vports, size_
 int compiled_refuse_closing(const struct compiled *compiled, const struct compiled *before,
 			    struct policy_errors *errors);
 
-/* Of the tiers of an editor who changes the policy, the one with the most classes. */
+/* Describes who changes the policy, by the editor's tier that has the most classes. */
 struct edited_tier {
 	const char *name; /* NULL: the change is not an editor's */
 	uint64_t nr_classes;
 };
 
-/* Whether the classes reach into the part of their limit that is reserved for small tenants and the
- * operator. */
+/* Whether the classes take more than three quarters of their memory limit. The last quarter is
+ * reserved for small tenants and the operator. */
 bool compiled_is_crowded(const struct compiled *compiled);
-/* Refuses an editor's change from `before` to `compiled` that crowds a tier out, or by which a
- * large tier takes from the reserve. Returns 0, or -EINVAL with an error for the editor's tier. */
+/* Checks an editor's change from `before` to `compiled`. It is refused if it crowds a tier out, or
+ * if it grows into the reserved quarter while the editor's tier has more classes than it is
+ * guaranteed. Returns 0, or -EINVAL with an error for the editor's tier. */
 int compiled_refuse_crowding(const struct compiled *compiled, const struct compiled *before,
 			     const struct policy *policy, struct edited_tier edited,
 			     struct policy_errors *errors);
@@ -642,7 +649,8 @@ int compiled_follow_list(struct compiled *compiled, struct compiled_changes *cha
 int compiled_fit_vports(const struct compiled *compiled, const struct policy_vport *vports,
 			size_t nr, struct compiled_vport *fits);
 
-/* Whether the sandbox that computes these changes has ended. Then compile again. */
+/* Whether the child process that holds the compiler's state has ended. Incremental changes are then
+ * impossible, and the caller must compile again. */
 bool compiled_has_lost_compiler(const struct compiled *compiled);
 
 /* The old and the new version of some vports. */

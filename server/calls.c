@@ -181,7 +181,8 @@ void api_oidc_finish(const struct api_request *request)
 
 	if (!login)
 		return;
-	/* A browser's scripts never see the session's secret. */
+	/* A browser, recognised by its "redirect_uri", gets the session's secret only as a cookie,
+	 * so that scripts never see it. */
 	if (json_text(request->body, "redirect_uri")) {
 		set_session_cookie(request->http, json_text_or(login, "session", ""));
 		json_object_del(login, "session");

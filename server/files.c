@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* The console's files. They lie in one folder, without subfolders. */
+/* Serves the static files of the web console. They are all in one directory, without
+ * subdirectories. */
 #include <fcntl.h>
 #include <sys/stat.h>
 

@@ -82,8 +82,8 @@ static int keep_in_run(const char *path)
 	return 0;
 }
 
-/* Leaves only what dfw-api needs in /run. The sockets of systemd, libvirt and their like obey every
- * process of root. */
+/* Hides everything in /run that dfw-api does not need. The sockets of systemd, libvirt and similar
+ * services accept commands from any root process, and so would be a way out. */
 static int narrow_run(void)
 {
 	_cleanup_free_ char *resolver = realpath("/etc/resolv.conf", NULL);
@@ -180,7 +180,8 @@ bool kernel_has_landlock(void)
 	return syscall(SYS_landlock_create_ruleset, NULL, 0, LANDLOCK_CREATE_RULESET_VERSION) > 0;
 }
 
-/* Allows access to a file, or below a folder. After a failure it stays closed. */
+/* Adds a Landlock rule that allows access to a file, or below a folder. Errors are ignored, since
+ * access then simply stays denied. */
 static void allow_fd(int ruleset, int fd, uint64_t access)
 {
 	struct landlock_path_beneath_attr rule = {.allowed_access = access, .parent_fd = fd};
@@ -224,7 +225,9 @@ static int restrict_files(const char *instance, int console)
 
 /* ---- System calls ---------------------------------------------------------------------------- */
 
-#define FIRST_UNKNOWN_CALL 451 /* later than Linux 6.1; the numbers of x32 are higher, too */
+/* System calls from this number on are refused. They are newer than Linux 6.1, or belong to the x32
+ * ABI. */
+#define FIRST_UNKNOWN_CALL 451
 
 static const struct sock_filter filter[] = {
 	FILTER_START,
@@ -258,13 +261,14 @@ static const struct sock_filter filter[] = {
 	REFUSE,
 	ANSWER(SECCOMP_RET_ALLOW),
 
-	/* Devices are inspected in dfwd's network namespace. */
+	/* Allow setns() only for network namespaces, since devices are inspected in dfwd's. */
 	UNLESS(__NR_setns, CHECK_OF(1)),
 	LOAD_LOW(1),
 	ALLOW_VALUE(CLONE_NEWNET),
 	REFUSE,
 
-	/* Some file systems hand out any file by ioctl(2). */
+	/* Allow only a few harmless ioctls, since some file systems have one that opens any
+	 * file. */
 	UNLESS(__NR_ioctl, CHECK_OF(4)),
 	LOAD_LOW(1),
 	ALLOW_VALUE(FIONBIO),

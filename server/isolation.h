@@ -7,21 +7,23 @@
 
 #include <stdbool.h>
 
-/* Moves the first process into a mount namespace of its own. */
+/* Moves the server's main process into a mount namespace of its own. */
 int enter_own_mounts(void);
-/* Then, once it has read its own key: hides the folders of keys and the sockets of other services,
- * and drops needless capabilities. */
+/* Hides the folders of keys and the sockets of other services, and drops needless capabilities.
+ * Call it after enter_own_mounts(), once the server has read its own TLS key. */
 int isolate_server(const char *instance);
 
 /* Hides the folders of keys again if they have been replaced, as by `dfwctl restore`. This also
  * protects the connections that are open. */
 int hide_key_folders(const char *instance);
 
-/* For the process of a connection: forbids it to undo that, and to open files that dfw-api does not
- * need. `console` is the folder of the console's files, or -1. */
+/* For the process of a connection: forbids it to change the mounts that hide the keys, and to open
+ * files that dfw-api does not need. `console` is a descriptor of the web console's folder, or
+ * -1. */
 int isolate_connection(const char *instance, int console);
 
-/* Without Landlock, isolate_connection() cannot limit the files. */
+/* Whether the kernel supports Landlock, without which isolate_connection() cannot restrict file
+ * access. */
 bool kernel_has_landlock(void);
 
 #endif

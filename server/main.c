@@ -78,7 +78,9 @@ static int serve_client(struct api_server *server, int fd, const struct sockaddr
 		if (prctl(PR_SET_DUMPABLE, 0) < 0 ||
 		    setrlimit(RLIMIT_NPROC, &(struct rlimit){}) < 0)
 			return EXIT_FAILURE;
-		sandbox_bypass(true);	 /* it has no privileges, and cannot start a child */
+		/* the worker needs no sandbox child for untrusted input: it has no privileges, and
+		 * cannot fork */
+		sandbox_bypass(true);
 		log_set_level(LOG_CRIT); /* errors go to the client, not to the log */
 		server->worker.monitor = monitor.worker;
 		return http_serve_one(&server->site, fd, peer, bytes) < 0;
@@ -359,7 +361,8 @@ static int open_server(struct api_server *server)
 	server->listener = endpoint_listen(server->address);
 	if (server->listener < 0)
 		return server->listener;
-	/* A folder that was opened earlier would lead back to the host's mounts. */
+	/* Enter the private mount namespace before opening the console's folder. A descriptor
+	 * opened earlier would lead back to the host's mounts, where the CA keys are not hidden. */
 	r = enter_own_mounts();
 	if (r == 0)
 		r = open_console(server);

@@ -215,7 +215,7 @@ static int answer_oidc(const struct api_monitor *monitor, int verb, const json_t
 	return 200;
 }
 
-/* Returns an HTTP status, and sets *reply. */
+/* Handles one request from the worker. Returns an HTTP status, and sets *reply. */
 static int answer_verb(struct api_monitor *monitor, int verb, const json_t *request, json_t **reply)
 {
 	_cleanup_arena_ struct arena arena = {};

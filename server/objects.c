@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Serves the policy, its parts and the vports as REST objects, with ETags and dry runs. Policy
  * changes are made in a draft, an editable copy of the active policy, which is then applied as a
- * new generation (version). */
+ * new generation (version).
+ *
+ * fail() records an error message and returns a negative errno. */
 #include "objects.h"
 #include "api/control/request.h"
 #include "api/model/bundle.h"
@@ -213,7 +215,9 @@ static bool delete_vport(struct api_write *write, const struct api_change *chang
 		if (r < 0)
 			return answer_errno(http, r, NULL);
 	} else if (http->status == 502) {
-		http->status = 0; /* vport-del works even if the vport's host is unreachable */
+		/* discard the error: the operation `vport-del` works even if the vport's host is
+		 * unreachable */
+		http->status = 0;
 	} else {
 		return false;
 	}

@@ -9,7 +9,8 @@
 #include "shapes.h"
 
 #define LOGIN_BYTES 1024
-#define PROOF_BYTES 8192 /* the codes of some OpenID providers are long */
+/* largest request body of an OpenID login; some providers' authorization codes are long */
+#define PROOF_BYTES 8192
 /* Largest request body from a viewer or an editor. Parsed JSON can be 50 times as large. */
 #define LESSER_BYTES (2 << 20)
 #define CONTENT_POLICY                                                              \

@@ -1,5 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Computes the policy's writer, the active policy and its ancestors from the cluster log. */
+/* Computes the policy's writer, the active policy and its ancestors from the cluster log.
+ *
+ * The cluster log is the replicated, signed log of operators' changes. The writer is the one host
+ * that enters policies into it. A host becomes the writer by a takeover entry, which begins a new
+ * term. An orphan is a policy that was activated on the losing side of a split brain. It stays
+ * available under a new revision number. */
 #include "sync/ancestry.h"
 #include "util.h"
 
@@ -22,8 +27,8 @@ static int compare_rank(const struct log_entry *left, const struct log_entry *ri
 	return memcmp(&b->generation.object, &a->generation.object, sizeof(struct digest));
 }
 
-/* Two writers may have activated one policy. Their entries are ordered by name, so that all hosts
- * take the same one. */
+/* Orders entries as compare_rank() does. If two writers have activated the same policy, the hashes
+ * of their entries break the tie, so that all hosts choose the same entry. */
 static int by_rank(const void *left, const void *right)
 {
 	const struct log_entry *a = *(const struct log_entry *const *)left;
@@ -67,12 +72,13 @@ bool ancestry_has(const struct ancestry *ancestry, const struct digest *object)
 
 /* ---- The activated policies ------------------------------------------------------------------ */
 
-/* Lists each policy once, with the highest of its activations. These are sorted by rank. */
+/* Fills ancestry->policies from `activations`, which must be sorted by by_rank(). A policy that was
+ * activated more than once is listed once, with its highest-ranking entry. */
 static void list_policies(struct ancestry *ancestry, const struct entry_list *activations)
 {
 	struct arena *arena = &ancestry->arena;
 
-	/* The table points into the list, which therefore must not grow. */
+	/* Allocate the whole list now: `by_object` points into it, so it must never move. */
 	ancestry->policies.items = arena_new(arena, struct logged_policy, activations->nr);
 	list_for_each (entry, activations) {
 		struct logged_policy *policy = &ancestry->policies.items[ancestry->policies.nr];
@@ -86,7 +92,8 @@ static void list_policies(struct ancestry *ancestry, const struct entry_list *ac
 	}
 }
 
-/* Whether `child` has replaced the policy. If the log lacks its predecessor, the numbers decide. */
+/* Whether `policy` comes before `child` in the history. `child` names its predecessor by hash. If
+ * the log lacks that predecessor, any policy with a lower number qualifies. */
 static bool precedes(const struct ancestry *ancestry, const struct policy_content *policy,
 		     const struct policy_content *child)
 {
@@ -112,7 +119,8 @@ static void find_orphans(struct ancestry *ancestry)
 	}
 }
 
-/* Gives each orphan the highest of its new numbers that no other policy has. */
+/* Gives each orphan its new number. The log may have several renumbering entries for one orphan;
+ * the highest number that no other policy has is used. */
 static void number_orphans(struct ancestry *ancestry, const struct entry_list *renumberings)
 {
 	struct arena *arena = &ancestry->arena;
@@ -135,8 +143,9 @@ static void number_orphans(struct ancestry *ancestry, const struct entry_list *r
 
 /* ---- The manifest ---------------------------------------------------------------------------- */
 
-/* The highest term wins, even against a later entry: a restored writer may repeat an old term. If
- * two hosts have taken the same term, the higher id wins. */
+/* Whether `takeover` wins against the takeover `other`, which may be NULL. The higher term wins,
+ * even against a later entry, since a writer that was restored from a backup may repeat an old
+ * term. Within one term, the higher host id wins. */
 static bool overrules(const struct log_entry *takeover, const struct log_entry *other)
 {
 	if (!other)
@@ -146,8 +155,9 @@ static bool overrules(const struct log_entry *takeover, const struct log_entry *
 	return takeover->host >= other->host;
 }
 
-/* A policy of a later term than any takeover also names the writer. The founder's term has no
- * takeover, and a damaged log may have lost one. */
+/* Makes the author of the highest-ranking policy entry the writer, if that entry has a later term
+ * than the one found so far. Takeover entries alone are not enough: the cluster's first term has
+ * none, and a damaged log may have lost one. */
 static void raise_writer(struct manifest *manifest, const struct entry_list *ranked)
 {
 	if (!ranked->nr || ranked->items[0]->policy.term <= manifest->term)

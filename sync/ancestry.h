@@ -8,7 +8,10 @@
 /* What the cluster log says about the policy: who writes it, which revision is active, which ones
  * led to it, and which ones have lost after a split brain. All of it is computed from the set of
  * entries alone, so hosts with the same entries agree. See "Policy generations" in
- * docs/sync-design.md. */
+ * docs/sync-design.md.
+ *
+ * The cluster log is the replicated, signed log of operators' changes. The writer is the one host
+ * that enters policies into it, and a takeover is an entry by which a host becomes the writer. */
 
 struct manifest {
 	uint32_t term;	 /* rises with each takeover; 0: no host has written yet */
@@ -28,7 +31,8 @@ static inline bool manifest_equal(const struct manifest *a, const struct manifes
 struct logged_policy {
 	const struct log_entry *activation;
 	bool orphaned; /* it is neither the active policy nor one of its ancestors */
-	/* An orphan gives up its first number, and has 0 until the log gives it a new one. */
+	/* Its revision number. An orphaned policy loses its original number, and has 0 here until a
+	 * log entry assigns a new one. */
 	uint32_t number;
 };
 
@@ -42,7 +46,7 @@ struct ancestry {
 
 	struct hash_table by_object;
 	struct arena arena;
-	uint64_t traced_at; /* the set's policy_changes */
+	uint64_t traced_at; /* the log's counter `policy_changes` when all this was last computed */
 };
 
 /* Brings the ancestry up to date. Call it after each change of the set. */

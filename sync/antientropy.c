@@ -1,5 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Repairs what gossip has missed, by periodically comparing digests with another host. */
+/* Repairs what gossip has missed, by periodically comparing digests with another host.
+ *
+ * The state that is compared is the membership and the registry. The registry is the replicated
+ * table in which each host publishes its state and its vports. An entry's origin is the host that
+ * published it. A digest has one line per host, with that host's membership state and the version
+ * up to which its entries are known. */
 #include "sync/core.h"
 #include "sync/hash.h"
 
@@ -81,8 +86,9 @@ static void pack_entries(struct packer *packer, const struct origin *origin, uin
 				break;
 			packer_flush(packer);
 		}
-	/* Also send the entries that arrived out of order. One of them may have replaced an entry
-	 * of the delta, and a dead origin will never fill that gap. */
+	/* Also send the entries that have arrived here out of order, after a gap in the versions.
+	 * One of them may have replaced an entry in the range sent above, and if the origin is
+	 * dead, the gap will never be filled. */
 	for (size_t i = origin->nr;
 	     i > 0 && origin->entries[i - 1]->version > origin->known && packer_open(packer); i--)
 		if (!registry_put_single(&packer->writer, origin->entries[i - 1], false)) {
@@ -237,7 +243,8 @@ void antientropy_on_compare(struct sync *sync, uint32_t from, const struct compa
 	gossip_send(&sync->gossip, from, &packet);
 }
 
-/* Compares two membership records: the higher incarnation wins, and then the worse state (M1). */
+/* Compares two membership records: the higher incarnation wins, and then the worse state (invariant
+ * M1 in docs/sync-design.md). */
 static bool line_is_newer(const struct digest_line *a, const struct digest_line *b)
 {
 	if (a->incarnation != b->incarnation)

@@ -14,7 +14,11 @@
  * The cluster log is the replicated, signed log of operators' changes, and decides which policy is
  * active. A generation is a numbered revision of the policy, stored as an object that is named by
  * its hash. Hosts first prepare (compile) it, and then flip to it (activate it). The writer is the
- * one host that enters generations into the log. */
+ * one host that enters generations into the log.
+ *
+ * A log entry's name is its hash, and a log's head is one hash over all its entries. The trust
+ * bundle is the signed list of the cluster's CA keys and revoked certificates. It names a seal: a
+ * log entry that lists the entries which stay valid although their authors are revoked. */
 
 #include "sync/flows.h"
 #include "sync/members.h"
@@ -74,8 +78,8 @@ struct stream_reading {
 	uint32_t source; /* the sending host; 0: none */
 	uint32_t incarnation;
 	uint32_t stream;
-	/* stamped on each flow that this stream sends; the others are deleted once it has caught
-	 * up */
+	/* A mark that is put on each flow received in this stream. Once the stream has caught up,
+	 * flows without the mark are deleted. */
 	uint32_t pass;
 	uint64_t position;
 	bool complete; /* has caught up once in this stream */
@@ -150,7 +154,9 @@ struct core_vport {
 	/* its share group, from the registry if another host owns the vport; "": none */
 	char share[WIRE_TEXT_LEN];
 	struct flow_table flows;
-	struct flow_table tombstones; /* share group: flows that were killed, for TOMBSTONE_MS */
+	/* share group: flows that a command has ended, remembered for TOMBSTONE_MS so that no
+	 * member revives them */
+	struct flow_table tombstones;
 	/* share group: highest version that was reported, or assigned to an imported flow */
 	uint64_t version;
 	/* share group: a hash that identifies the local member into which these flows were
@@ -199,16 +205,19 @@ static inline bool is_copy(const struct core_vport *vport)
 #define LOG_HEADS     32
 #define LOG_PULLS_MAX 3
 
-/* A transfer of the entries that this host lacks from another one. */
+/* A transfer in progress, which fetches from another host the cluster log entries that this host
+ * lacks. */
 struct log_pull {
-	uint32_t host;			    /* 0: the slot is free */
-	struct digest head;		    /* that host's, when the pull began */
-	int64_t asked_ms;		    /* when the outstanding page was requested */
-	bool is_outdated;		    /* a trust bundle or its seal has come since it began */
+	uint32_t host;	    /* 0: the slot is free */
+	struct digest head; /* the head of that host's log when the pull began */
+	int64_t asked_ms;   /* when the outstanding page was requested */
+	/* a new trust bundle or seal has arrived meanwhile, so the pull must start again */
+	bool is_outdated;
 	LIST_OF(struct log_entry *) staged; /* the new entries so far, the newest first */
 	struct string_set received;	    /* the names of all valid entries so far */
-	struct string_set parents;	    /* of the staged entries */
-	size_t good_bytes, bad_bytes;	    /* the size of the accepted and the refused lines */
+	/* the names of the entries that those in `staged` refer to */
+	struct string_set parents;
+	size_t good_bytes, bad_bytes; /* the size of the accepted and the refused lines */
 };
 
 /* The last complete pull from a host. */
@@ -224,12 +233,18 @@ struct log_state {
 	struct log_trust trust;
 	bool has_seal;
 	struct string_set sealed; /* the names that the seal lists */
-	int64_t vouch_ms;	  /* when to vouch for the newest entries, if there is no seal */
-	/* when an entry about the policy became void; 0: the datapath has followed since */
+	/* If the seal is still missing at this time, this host appends an entry that refers to the
+	 * newest ones, which keeps them valid although their author's certificate is revoked. */
+	int64_t vouch_ms;
+	/* when an entry about the policy was dropped as no longer valid; 0: the datapath has caught
+	 * up with the log since */
 	int64_t voided_ms;
-	int64_t record_ms, pause_ms; /* see sync_log_may_record() */
+	/* After a failed append: the earliest time for the next automatic one, and the current
+	 * backoff. */
+	int64_t record_ms, pause_ms;
 
-	/* The head, and after it the earlier ones: a host that names one has nothing new. */
+	/* This host's current head, followed by its previous ones. A host that publishes any of
+	 * them has no entry that we lack. */
 	struct digest heads[LOG_HEADS];
 	uint64_t hashed_at;	  /* set.changes when heads[0] was computed */
 	int64_t announce_ms;	  /* earliest time to tell other hosts of a new head */
@@ -262,7 +277,9 @@ struct policy_state {
 	int64_t reminding_ms; /* interval until the reminder after that */
 	int64_t stuck_ms;     /* when a generation that is still prepared may be replaced */
 	int64_t write_ms;     /* earliest next write after a failed one */
-	int64_t orphaned_ms;  /* since when a policy has needed a new number; 0: none does */
+	/* since when a policy that lost in a split brain has awaited a new number; 0: none is
+	 * waiting */
+	int64_t orphaned_ms;
 };
 
 /* ---- The host -------------------------------------------------------------------------------- */
@@ -351,7 +368,8 @@ int64_t peer_lag_ms(const struct sync *sync, const struct core_vport *vport,
 		    const struct peer *peer);
 /* Destination: passes the flows that are already here to the datapath. */
 void vport_feed(struct sync *sync, struct core_vport *vport);
-/* Whether only replica hosts read the vport's log, so that new flows and light traffic may wait. */
+/* Whether the vport's flow changes go only to replica hosts, and not to a move's destination or a
+ * share group. If so, the replication of new flows and of light traffic may be delayed. */
 bool replicates_lazily(const struct core_vport *vport);
 uint32_t rendezvous(const struct sync *sync, struct uuid vport, uint32_t without, uint32_t *hosts,
 		    uint32_t capacity);
@@ -385,9 +403,11 @@ struct core_vport *share_mate(const struct sync *sync, const struct core_vport *
 void share_take(struct sync *sync, struct core_vport *vport, const struct flow_record *record);
 /* Gives local members the flows of other members that they have not received yet. */
 void share_feed(struct sync *sync);
-/* Logs all tombstones of killed flows again, for a new member of the share group. */
+/* Queues the deletions of all flows that a command has ended for replication again, so that a new
+ * member of the share group learns of them. */
 void share_resend_tombstones(struct sync *sync, struct core_vport *vport);
-/* Adapts a report of the local datapath for the share group. False: do not log it. */
+/* Adjusts `record`, a flow change from the local datapath, to what other members of the share group
+ * have reported. Returns false if the change must not be replicated. */
 bool share_report(struct sync *sync, struct core_vport *vport, const struct flow_entry *old,
 		  struct flow_record *record);
 void share_tick(struct sync *sync, struct core_vport *vport);

@@ -4,7 +4,11 @@
  * The cluster log is the replicated, signed log of operators' changes. An entry's name is its hash.
  * A checkpoint is an entry that compacts the log: it discards the entries that it covers, except
  * those that it lists as its parents. A seal lists the entries that stay valid when their author is
- * revoked. */
+ * revoked.
+ *
+ * An entry's clock is a timestamp in ms, which its author raises above that of all entries it
+ * knows. A record is a key-value pair that an entry sets. Members are the addresses that entries
+ * add to address groups. */
 #include <errno.h>
 
 #include <sodium.h>
@@ -133,8 +137,9 @@ static void forget_state(struct entries *set)
 	memset(&set->checkpoints, 0, sizeof(set->checkpoints));
 }
 
-/* Computes the state again after entries were removed, and notes the members that differ. A host
- * that was away may have members whose removal a checkpoint has dropped. */
+/* Recomputes the derived state after entries were removed, and adds the members that differ to
+ * set->changed. The comparison is needed on a host that was offline: it may never see the entry
+ * that removed a member, if a checkpoint has discarded that entry meanwhile. */
 static void fold_anew(struct entries *set, int64_t now)
 {
 	_cleanup_dict_ struct entry_dicts before = set->members;
@@ -323,8 +328,9 @@ struct digest entries_head(const struct entries *set)
 	return hash_first(set, set->nr);
 }
 
-/* Summarises the log for another host, as hashes of prefixes of several lengths. Hosts mostly
- * differ in their newest entries, so most prefixes end near there. */
+/* Summarises the log for another host, as hashes of its first N entries for several values of N.
+ * Most of these values are close to the log's length, since hosts usually differ only in their
+ * newest entries. */
 struct slice entries_marks(const struct entries *set, uint8_t bytes[LOG_MARKS_BYTES])
 {
 	struct writer writer;

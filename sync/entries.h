@@ -18,8 +18,9 @@
 #define LOG_POLICIES	256  /* it also keeps this many that activate or renumber a policy */
 #define LOG_ENTRIES_MAX 65536
 #define LOG_BYTES_MAX	(256U << 20)
-/* Entries about the policy may exceed both limits by this fraction, so that a rollback works in a
- * full log. That is more than the recent entries which a checkpoint keeps. */
+/* Entries about the policy may exceed the log's limits on entries and bytes by 1/LOG_RESERVE_SHARE,
+ * so that a rollback works in a full log. This reserve is larger than the recent entries that a
+ * checkpoint keeps. */
 #define LOG_RESERVE_SHARE 16
 
 struct entry_dict {
@@ -92,7 +93,8 @@ void changed_groups_add(struct changed_groups *changed, const char *group, const
 
 /* Returns one hash over all names. It is zero for an empty set. */
 struct digest entries_head(const struct entries *set);
-/* Returns the clock for a new entry. `now_ms` counts from 1970. */
+/* Returns the timestamp that orders a new entry: `now_ms` (since 1970), raised if necessary above
+ * that of every entry in the set. */
 int64_t entries_next_clock(const struct entries *set, int64_t now_ms);
 
 /* Marks describe a set to another host. Each is a number N, and the hash of the first N names. */
@@ -101,7 +103,8 @@ int64_t entries_next_clock(const struct entries *set, int64_t now_ms);
 
 /* Encodes the set's marks, and returns the part of `bytes` that they take. */
 struct slice entries_marks(const struct entries *set, uint8_t bytes[LOG_MARKS_BYTES]);
-/* Returns how many of the first entries the host with these untrusted marks has for certain. */
+/* Compares another host's marks, which are untrusted input, with this set. Returns N such that the
+ * host is known to have our first N entries. */
 size_t entries_shared(const struct entries *set, struct slice marks);
 
 /* Has the set grown enough for a checkpoint? */

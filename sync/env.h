@@ -113,10 +113,12 @@ struct entries_page {
 
 /* What has happened to an entry of the cluster log. */
 enum log_event {
-	LOG_EVENT_VOIDED,    /* it is dropped, since its author was revoked before making it */
-	LOG_EVENT_ORPHANED,  /* its policy has lost after a split brain, and has got a new number */
-	LOG_EVENT_NO_SPACE,  /* it is refused, since the log is full */
-	LOG_EVENT_NO_NUMBER, /* it is refused, since a host has used up the clocks or the terms */
+	LOG_EVENT_VOIDED,   /* it is dropped, since its author was revoked before making it */
+	LOG_EVENT_ORPHANED, /* its policy has lost after a split brain, and has got a new number */
+	LOG_EVENT_NO_SPACE, /* it is refused, since the log is full */
+	/* it is refused, since its timestamp, writer's term or policy number exceeds the allowed
+	 * maximum */
+	LOG_EVENT_NO_NUMBER,
 };
 
 /*
@@ -234,8 +236,8 @@ struct sync_env {
 	void (*host_changed)(void *data);
 	/* A vport in the registry is new, changed or gone; one of this host too. May be NULL. */
 	void (*vport_changed)(void *data, struct uuid vport);
-	/* The core has worked on a vport of the datapath. Its role, its move and
-	 * sync_vport_followed() may have changed. May be NULL. */
+	/* The core has processed a local vport. The vport's role, the state of its move, and
+	 * whether its flows are replicated may have changed. May be NULL. */
 	void (*vport_ticked)(void *data, struct uuid vport);
 };
 

@@ -1,5 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Keeps one vport's flows and the compacted log of their changes. */
+/* Keeps one vport's flows and the compacted log of their changes.
+ *
+ * The log has each flow once, at its last change, and is replicated to other hosts. A young flow is
+ * kept out of the log until it reaches a minimum age. A deferred flow has only light traffic, which
+ * is logged with a delay. */
 #include <errno.h>
 #include <stdlib.h>
 #include <sys/mman.h>

@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
-/* The queue of updates that are piggybacked on messages, each a bounded number of times. */
+/* The queue of updates that are piggybacked on messages, each a bounded number of times.
+ *
+ * Such an update is called a rumour. There is one queue, or level, for each number of times that a
+ * rumour has been sent. */
 #include "sync/gossip.h"
 
 /* A packet counts as full after this many rumours did not fit: the next one may be shorter. */
@@ -90,7 +93,8 @@ static void fill_packet(struct gossip *gossip, struct writer *packet)
 		}
 	}
 
-	/* Requeue them only now, or the next level would put them into the same packet again. */
+	/* Move the sent rumours to their next level only now. Otherwise the loop above would meet
+	 * them again, and put them into the packet twice. */
 	for (size_t i = 0; i < nr; i++) {
 		uint8_t level = (uint8_t)(sent[i]->sent + 1);
 

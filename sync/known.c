@@ -82,7 +82,7 @@ static bool is_competitor_entry(const struct entry *entry, const struct entry *o
 }
 
 /* Returns the entry of the host on which the VM ran first. That host keeps the vport, since any
- * member could publish a higher epoch (O4). */
+ * member could publish a higher epoch (invariant O4 in docs/sync-design.md). */
 static const struct entry *first_running(const struct sync *sync, const struct entry *owner)
 {
 	const struct entry *first = owner;
@@ -239,7 +239,8 @@ int sync_host_info(const struct sync *sync, uint32_t host, struct host_info *inf
 	return host_info_decode(entry_value(entry), info);
 }
 
-/* ---- Across restarts (R9) -------------------------------------------------------------------- */
+/* ---- Across restarts (invariant R9 in docs/sync-design.md)
+ * -------------------------------------------------------------------- */
 
 /* Writes the unsaved member records, and returns false if the packet is full. A host without
  * registry entries may be forged, and is skipped. */

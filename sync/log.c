@@ -2,18 +2,23 @@
 /* Appends entries to the cluster log, and decides which entries are valid.
  *
  * The cluster log is the replicated, signed log of operators' changes. An entry's parents are the
- * earlier entries that it refers to. With each trust bundle the CA names a seal: an entry whose
- * parents stay valid although their authors are revoked. A checkpoint is an entry that compacts the
- * log. */
+ * earlier entries that it refers to, and its clock is the timestamp that orders it. The trust
+ * bundle is the signed list of the cluster's CA keys and revoked certificates. With each trust
+ * bundle the CA names a seal: an entry whose parents stay valid although their authors are revoked.
+ * A checkpoint is an entry that compacts the log, by discarding obsolete entries.
+ *
+ * The writer is the one host that enters policies. A host becomes the writer by a takeover entry,
+ * which begins a new term. A generation is a numbered revision of the policy. */
 #include <errno.h>
 
 #include "json.h"
 #include "sync/core.h"
 
 #define SEAL_MS	       3000 /* the wait for the seal of a new trust bundle */
-#define PAUSE_FIRST_MS 1000 /* between tries of a record that the log refuses */
+#define PAUSE_FIRST_MS 1000 /* initial backoff after a failed append */
 #define PAUSE_MAX_MS   60000
-#define CLOCK_SHIFT    18 /* from the ceiling of terms to that of clocks */
+/* the highest allowed clock is the highest allowed term, shifted left by this */
+#define CLOCK_SHIFT 18
 
 static int64_t real_time_ms(const struct sync *sync)
 {
@@ -27,7 +32,7 @@ static void report_event(const struct sync *sync, enum log_event event,
 		sync->env->log_event(sync->env->data, event, entry);
 }
 
-/* Call it after entries have come or gone. */
+/* Recomputes what the log says about the policy. Call it after entries were added or removed. */
 static void follow_entries(struct sync *sync)
 {
 	ancestry_trace(&sync->log.ancestry, &sync->log.set);
@@ -64,8 +69,9 @@ void log_free(struct sync *sync)
 
 /* ---- Valid entries --------------------------------------------------------------------------- */
 
-/* Terms, generations and clocks have a ceiling that rises with each trust bundle. A compromised
- * host can take the highest number, but its revocation makes room again. */
+/* Whether the entry's clock, term and generation number are within their limits. The limits rise
+ * with each new trust bundle. So if a compromised host uses up the numbers, the bundle that revokes
+ * it makes room again. */
 static bool is_below_ceiling(const struct log_state *log, const struct log_entry *entry)
 {
 	const uint64_t bundles = MIN(log->trust.version, 15000U);
@@ -80,7 +86,8 @@ static bool is_signed(const struct sync *sync, const struct log_entry *entry)
 	return sync->env->log_verify(sync->env->data, entry);
 }
 
-/* Returns a number that grows with each revocation, or 0 until the seal has voided entries. */
+/* Returns a number that grows with each revocation. Returns 0 while this host lacks the seal, and
+ * so has not yet dropped the invalid entries of revoked hosts. */
 static int64_t sealed_revocations(const struct log_state *log)
 {
 	if (!log->has_seal)
@@ -88,8 +95,9 @@ static int64_t sealed_revocations(const struct log_state *log)
 	return log->trust.revocations;
 }
 
-/* An entry counts if an operator has signed it, or the seal lists it. Without a seal, the parents
- * of a valid entry count instead. */
+/* Whether an entry is valid: an operator's host has signed it, or the seal lists it. While this
+ * host has no seal, being the parent of a valid entry (`is_parent`) takes the place of being
+ * listed. */
 bool log_entry_counts(const struct sync *sync, const struct log_entry *entry, bool is_parent)
 {
 	const struct log_state *log = &sync->log;
@@ -100,8 +108,8 @@ bool log_entry_counts(const struct sync *sync, const struct log_entry *entry, bo
 		return false;
 	if (!log->has_seal)
 		return is_parent || is_signed(sync, entry);
-	/* A checkpoint from before a revocation may have dropped entries that only the revoked host
-	 * had overruled. */
+	/* Reject a checkpoint from before the last revocation. It may have discarded entries as
+	 * obsolete that only the revoked host had overridden, and that now apply again. */
 	if (entry->type == LOG_CHECKPOINT &&
 	    json_number(entry->content, "revocations") != sealed_revocations(log))
 		return false;
@@ -128,7 +136,7 @@ int log_add(struct sync *sync, struct log_entry **entries, size_t nr)
 			r = -E2BIG;
 			continue;
 		}
-		/* A later checkpoint of this batch may free the entry. */
+		/* Copy the line, since a checkpoint later in this batch may free the entry. */
 		*list_push(&arena, &lines) = arena_strdup(&arena, entry->line);
 		entries_add(set, TAKE_PTR(entry), now);
 	}
@@ -181,7 +189,7 @@ static int add_durably(struct sync *sync, struct log_entry **entry)
 	return 0;
 }
 
-/* Takes ownership of the entry if it succeeds. */
+/* Adds an entry that this host has just signed. On success, takes ownership of it. */
 static int add_own(struct sync *sync, struct log_entry **entry)
 {
 	if (!is_below_ceiling(&sync->log, *entry)) {
@@ -230,7 +238,8 @@ int log_append_policy(struct sync *sync, enum log_type type, const struct policy
 	struct log_change change = {.kind = log_kind_of(type), .who = who, .content = content};
 	char writer[16];
 
-	/* As a record, each writer's latest takeover survives checkpoints. */
+	/* Give a takeover the host's id as its key. Checkpoints keep the newest entry for each key,
+	 * so each host's latest takeover survives them. */
 	if (type == LOG_TAKEOVER) {
 		snprintf(writer, sizeof(writer), "%u", sync->config.host);
 		change.key = writer;
@@ -253,14 +262,16 @@ static bool is_void_entry(void *data, const struct log_entry *entry)
 		return false;
 	if (is_policy_entry(entry))
 		sync->log.voided_ms = sync->now;
-	/* Earlier seals and honest checkpoints end here too, but they are no decisions. */
+	/* Earlier seals and validly signed checkpoints are dropped too. Do not report those, since
+	 * no operator's change is lost with them. */
 	if (entry->type != LOG_SEAL && !(entry->type == LOG_CHECKPOINT && is_signed(sync, entry)))
 		report_event(sync, LOG_EVENT_VOIDED, entry);
 	return true;
 }
 
-/* Judges all entries again, and then pulls anew: other hosts may have entries that a void
- * checkpoint has dropped here. */
+/* Drops the entries that are invalid under the current seal. Then fetches the other hosts' logs
+ * again: if a checkpoint has become invalid, they may still have the entries that it discarded
+ * here. */
 static void apply_seal(struct sync *sync)
 {
 	struct log_state *log = &sync->log;
@@ -334,7 +345,8 @@ int sync_log_make_seal(struct sync *sync, uint32_t revoked, struct log_entry **s
 	if (!log->has_seal && !digest_is_zero(&log->set.seal))
 		return -ENOENT;
 	entries_seal(&log->set, revoked, real_time_ms(sync), &parents);
-	/* Other hosts may have entries that this one has lost, and that only a seal keeps valid. */
+	/* Carry over the entries of the current seal that this host has lost. Other hosts may still
+	 * have them, and they would become invalid if the new seal omitted them. */
 	dict_for_each_key (name, &log->sealed)
 		if (is_missing(log, name))
 			string_set_add(&parents, name);
@@ -343,7 +355,9 @@ int sync_log_make_seal(struct sync *sync, uint32_t revoked, struct log_entry **s
 
 /* ---- Housekeeping ---------------------------------------------------------------------------- */
 
-/* Without a seal, the entries of a revoked certificate count only if they have a valid child. */
+/* Without a seal, an entry that was signed with a revoked certificate is valid only as the parent
+ * of a valid entry. If any such entry is nobody's parent yet, appends an empty entry that refers to
+ * it. */
 static void vouch_for_heads(struct sync *sync)
 {
 	struct log_state *log = &sync->log;
@@ -372,7 +386,8 @@ static void make_checkpoint(struct sync *sync)
 	_cleanup_json_ json_t *content = NULL;
 	struct log_change change = {.kind = log_kind_of(LOG_CHECKPOINT)};
 
-	/* The entries that decide the policy need not be among the newest. */
+	/* Keep the entries that determine the writer and the current policies, however old they
+	 * are. */
 	keep_entry(&keeps, log->ancestry.takeover);
 	keep_entry(&keeps, log->ancestry.activation);
 	keep_entry(&keeps, log->ancestry.preparation);
@@ -389,7 +404,8 @@ void log_tick(struct sync *sync)
 	if (!sync_log_may_record(sync))
 		return;
 	vouch_for_heads(sync);
-	/* Only the author of the newest entry, so that one host makes it. */
+	/* Only the author of the newest entry makes a checkpoint, so that the hosts do not all make
+	 * one at once. */
 	if (sync->log.caught_up && entries_want_checkpoint(set) &&
 	    set->items[set->nr - 1]->host == sync->config.host)
 		make_checkpoint(sync);

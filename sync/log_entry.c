@@ -144,7 +144,8 @@ static bool decode_text(struct log_entry *entry)
 	return true;
 }
 
-/* Hashes all of the line that follows its name. */
+/* Computes an entry's name, the first word of its line, which is the hash of the rest of the
+ * line. */
 static struct digest name_line(const char *line, size_t bytes, char hex[ENTRY_NAME_LEN + 1])
 {
 	struct digest name;

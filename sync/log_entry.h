@@ -85,7 +85,7 @@ void log_entry_free(struct log_entry *entry);
 void log_entry_cleanup(struct log_entry **entry);
 
 enum log_type log_type_of(const char *kind);
-/* Returns the kind of any type but LOG_OTHER. */
+/* Returns the string that stands for `type` in an entry's "kind". LOG_OTHER has none. */
 const char *log_kind_of(enum log_type type);
 /* Returns the content of an entry about the policy, as a new reference. */
 json_t *policy_content_json(const struct policy_content *policy);

@@ -1,21 +1,30 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Replicates the cluster log, the signed log of operators' changes. Each host publishes its head,
  * one hash over all its entries. A host that sees an unknown head pulls the entries that it lacks
- * from that host, in pages. */
+ * from that host, in pages.
+ *
+ * An entry travels as one line of text. Its name is its hash, and its parents are the earlier
+ * entries that it refers to. The heads are published in the registry, the replicated table of the
+ * hosts' states. */
 #include <errno.h>
 
 #include "sync/core.h"
 
-#define COMPARE_MS   1000
-#define RETRY_MS     100   /* after a pull has failed */
-#define STALL_MS     250   /* a page that takes longer lets another pull begin */
-#define REPORT_MS    1000  /* a new head waits this long for a report about the policy */
-#define REPULL_MS    10000 /* a host whose head stays different is asked again after this */
-#define ALONE_MS     15000 /* longer than other hosts take to find one that was dead */
-#define MEET_MS	     500   /* from meeting one host until the others are known */
-#define LEARN_MS     3000  /* from then until their entries can be expected here */
-#define PAGE_BYTES   (256U << 10)
-#define BAD_BYTES    (64U << 10) /* refused lines that end a pull; each counts 1 KiB more */
+#define COMPARE_MS 1000
+#define RETRY_MS   100 /* after a pull has failed */
+#define STALL_MS   250 /* a page that takes longer lets another pull begin */
+/* After a policy change, the new head is announced this much later, since this host's report on
+ * that policy will usually carry it first. */
+#define REPORT_MS 1000
+#define REPULL_MS 10000 /* a host whose head stays different is asked again after this */
+/* How long a starting host waits to meet another. It is longer than other hosts take to rediscover
+ * a host that they considered dead. */
+#define ALONE_MS   15000
+#define MEET_MS	   500	/* after meeting the first host: time allowed to learn of the others */
+#define LEARN_MS   3000 /* further time allowed for their entries to arrive */
+#define PAGE_BYTES (256U << 10)
+/* A pull ends after this many bytes of refused lines. Each such line is charged an extra 1 KiB. */
+#define BAD_BYTES    (64U << 10)
 #define HOST_KEY_LEN 16
 
 static const char *host_key(uint32_t host, char key[HOST_KEY_LEN])
@@ -61,7 +70,8 @@ int sync_log_page(const struct sync *sync, const struct page_request *request, s
 
 /* ---- Pulling --------------------------------------------------------------------------------- */
 
-/* Returns the running pull from a host, or with 0 a free slot; else NULL. */
+/* Returns the pull from `host` that is in progress, or a free slot if `host` is 0. Returns NULL if
+ * there is none. */
 static struct log_pull *find_pull(struct log_state *log, uint32_t host)
 {
 	for (size_t i = 0; i < LOG_PULLS_MAX; i++)
@@ -86,7 +96,8 @@ static void fail_pull(struct sync *sync, struct log_pull *pull)
 	compare_at(sync, sync->now + RETRY_MS);
 }
 
-/* Takes all entries of the pull together, so that no host acts on a part of another's log. */
+/* Adds all pulled entries to the log in one step, so that this host never acts on only a part of
+ * another host's log. */
 static void finish_pull(struct sync *sync, struct log_pull *pull)
 {
 	struct log_state *log = &sync->log;
@@ -97,8 +108,9 @@ static void finish_pull(struct sync *sync, struct log_pull *pull)
 		sync->counters.log_refused++;
 	*dict_ensure(&log->pulled, host_key(pull->host, key), free) =
 		(struct pulled){pull->head, sync->now + REPULL_MS};
-	/* This host will soon report that it has compiled or activated the policy, and that report
-	 * carries the new head. */
+	/* If the entries change the policy, delay announcing the new head. This host will soon
+	 * report that it has compiled or activated the policy, and that report carries the head
+	 * anyway. */
 	if (!manifest_equal(&before, &log->ancestry.manifest))
 		log->announce_ms = sync->now + REPORT_MS;
 	forget_pull(pull);
@@ -116,8 +128,9 @@ static void ask_page(struct sync *sync, struct log_pull *pull, const char *after
 		fail_pull(sync, pull);
 }
 
-/* Keeps a line until the pull is complete, if it is valid and new. Returns false if it is refused.
- * Children come first, since they may vouch for their parents. */
+/* Keeps a received entry until the pull is complete, if it is valid and new. Returns false if it is
+ * refused. Entries arrive newest first, since an older entry may be valid only as the parent of a
+ * newer one. */
 static bool stage_line(struct sync *sync, struct log_pull *pull, const char *line)
 {
 	_cleanup_entry_ struct log_entry *entry = log_entry_read(line, strlen(line));
@@ -157,8 +170,9 @@ static void stage_page(struct sync *sync, struct log_pull *pull, const struct en
 	}
 }
 
-/* Each page but the last must be full of valid entries that have not come yet. So a host can
- * neither fill this one's memory, nor hold a pull for longer than the log is large. */
+/* Handles a page of another host's log; NULL means that the request has failed. Every page but the
+ * last must be full, and only a few entries may be invalid or repeated. So a malicious host can
+ * neither exhaust our memory nor keep a pull going indefinitely. */
 void sync_log_on_page(struct sync *sync, int64_t wall, uint32_t from,
 		      const struct entries_page *page)
 {
@@ -243,7 +257,7 @@ struct head_scan {
 	uint32_t living;    /* how many other hosts are alive, */
 	uint32_t unheard;   /* how many of those may have entries that were not pulled yet, */
 	uint32_t differing; /* and how many may be asked now */
-	uint32_t chosen;    /* one of the last; 0: none */
+	uint32_t chosen;    /* a random host of those that may be asked; 0: none */
 };
 
 static void scan_head(struct sync *sync, uint32_t host, struct head_scan *scan)
@@ -270,7 +284,8 @@ static void scan_head(struct sync *sync, uint32_t host, struct head_scan *scan)
 		return;
 	if (find_pull(log, host))
 		return;
-	/* By chance, so that a host that never answers cannot keep this one from the others. */
+	/* Choose among the candidates at random (reservoir sampling), so that a host that never
+	 * answers cannot keep us from pulling from the others. */
 	scan->differing++;
 	if (random_below(env, scan->differing) == 0)
 		scan->chosen = host;
@@ -287,7 +302,8 @@ static void judge_progress(struct sync *sync, const struct head_scan *scan)
 	log->caught_up = !scan->unheard && sync->now >= log->alone_ms;
 	if (!log->caught_up)
 		return;
-	/* Until the registry has matched a peer's, the heads may be those from this host's disk. */
+	/* Having caught up proves nothing until our registry has matched a peer's. Before that, the
+	 * other hosts' heads may be outdated ones that were loaded from our disk. */
 	if (scan->living)
 		log->informed |= sync->in_step;
 	else
@@ -315,7 +331,8 @@ static void compare_heads(struct sync *sync)
 	compare_at(sync, higher_ms(stalled_ms(sync), sync->now + RETRY_MS));
 }
 
-/* A comparison reads the entries of all hosts, so a large cluster collects their news first. */
+/* Schedules a comparison of heads, after another host has changed. A comparison looks at every
+ * host, so the larger the cluster, the longer it is delayed to batch such changes. */
 void log_on_host(struct sync *sync)
 {
 	const int64_t pause_ms = (int64_t)sync_alive(sync) / 32;

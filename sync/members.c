@@ -4,7 +4,8 @@
 
 #include "sync/members.h"
 
-/* Only a forged record brings a host this far. */
+/* The highest SWIM incarnation number. A host reaches it only through a forged membership
+ * record. */
 #define LAST_INCARNATION UINT64_MAX
 
 static const struct sync_env *env_of_members(const struct members *members)
@@ -267,7 +268,8 @@ static void learn_self(struct members *members, const struct member_record *reco
 		refute(members, record->incarnation);
 }
 
-/* A record wins with a higher incarnation, or with the same incarnation and a worse state (M1). */
+/* A record wins with a higher incarnation, or with the same incarnation and a worse state
+ * (invariant M1 in docs/sync-design.md). */
 static bool supersedes(const struct member_record *record, const struct member *member)
 {
 	if (record->incarnation != member->incarnation)
@@ -330,7 +332,7 @@ static int apply_member_record(struct members *members, int64_t now,
 }
 
 /* A report that a live host has died or left only makes it a suspect, until it fails to answer us
- * (M7). */
+ * (invariant M7 in docs/sync-design.md). */
 int members_learn(struct members *members, int64_t now, const struct member_record *record)
 {
 	struct member *member = hostmap_find(&members->map, record->host);
@@ -347,8 +349,10 @@ int members_learn(struct members *members, int64_t now, const struct member_reco
 	return 0;
 }
 
-/* A host at the last incarnation cannot refute a report with a higher one. From then on, only its
- * own records and this host's probes decide its state (M8). */
+/* Applies a membership record that the host `from` has sent. A host normally refutes a false report
+ * by raising its incarnation, which is impossible at LAST_INCARNATION. The state of such a host is
+ * therefore decided only by its own records and by our probes (invariant M8 in
+ * docs/sync-design.md). */
 int members_on_record(struct members *members, int64_t now, uint32_t from,
 		      const struct member_record *record)
 {

@@ -14,8 +14,8 @@ static void get_digest(struct reader *reader, struct digest *digest)
 	get_bytes(reader, digest, sizeof(*digest));
 }
 
-/* Fields of structs are passed by value to put_ and by address to get_; a text is an array and
- * decays to the same. */
+/* Adapters for the generated decoders. The get_ functions need a field's address, whereas the put_
+ * functions take its value. A text field is an array, and so is a pointer in both cases. */
 #define GET_u8(reader, field)	  get_u8(reader, &(field))
 #define GET_u32(reader, field)	  get_u32(reader, &(field))
 #define GET_u64(reader, field)	  get_u64(reader, &(field))

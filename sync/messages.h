@@ -232,7 +232,7 @@ struct entries_head {
 	uint8_t rumour; /* gossip to pass on, as opposed to an anti-entropy reply */
 };
 
-/* A TLV is: head, then records until its end. */
+/* A MESSAGE_ENTRIES TLV has one struct entries_head, followed by entry records up to its end. */
 void put_entries_head(struct writer *writer, const struct entries_head *head);
 void get_entries_head(struct reader *reader, struct entries_head *head);
 void put_entry_record(struct writer *writer, const struct entry_record *record);
@@ -304,8 +304,8 @@ bool get_flow_record(struct reader *reader, struct flow_record *record, uint64_t
 
 /* ---- Values of registry entries -------------------------------------------------------------- */
 
-/* Values are attributes: u8 number, u8 length, bytes. Readers skip numbers that they do not
- * know. */
+/* The value of a registry entry is a list of attributes: u8 number, u8 length, bytes. Readers skip
+ * numbers that they do not know. */
 void put_value(struct writer *writer, uint8_t number, const void *bytes, size_t nr);
 void put_text_value(struct writer *writer, uint8_t number, const char *text);
 /* Sets *nr to the bytes written. Returns -EMSGSIZE if they did not fit. */

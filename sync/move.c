@@ -10,7 +10,10 @@
  * A vport's epoch is a fencing token that rises with each change of owner. The ledger is this
  * host's record on disk of its role and epoch for each vport. The registry is the replicated table
  * in which each host publishes its state and its vports. See "Move" and "Ownership" in
- * docs/sync-design.md. */
+ * docs/sync-design.md.
+ *
+ * A passive vport is one that its source holds during a handover. A tombstone is the record of a
+ * deleted flow. */
 #include <errno.h>
 
 #include "sync/core.h"
@@ -116,8 +119,8 @@ static void pay_ledger(struct sync *sync, struct core_vport *vport)
 		vport_wake(sync, vport, higher_ms(vport->owes_ms + OWED_MS, sync->now + SEND_MS));
 }
 
-/* Records on disk that this host may hand the vport over, before it does (V1). Returns -EINPROGRESS
- * while another VM is paused. */
+/* Records on disk that this host may hand the vport over, before it does (invariant V1 in
+ * docs/sync-design.md). Returns -EINPROGRESS while another VM is paused. */
 static int intend_offer(struct sync *sync, struct core_vport *vport)
 {
 	if (vport->disk.role == VPORT_OFFERING && vport->disk.move == vport->move.id)
@@ -240,11 +243,12 @@ static int take_ownership(struct sync *sync, struct core_vport *vport, uint64_t 
 	sync->shares |= vport->share[0] != '\0';
 	vport->epoch = vport->fence = epoch;
 	vport->reading = (struct stream_reading){.pass = vport->reading.pass};
-	/* New streams begin at 0 and need no tombstones; the datapath may count its versions from
-	 * the start. */
+	/* Replication starts afresh, so no peer needs the log's tombstones. Drop them, since the
+	 * datapath may number its flow versions from the start again. */
 	vport->nr_peers = 0;
 	flows_trim(&vport->flows, vport->flows.head);
-	/* Tombstones from an earlier epoch may not refer to the flows that are here now. */
+	/* Also forget which flows a command has ended in earlier epochs: their keys may belong to
+	 * other flows by now. */
 	flows_free(&vport->tombstones);
 	vport->prune_ms = sync->now;
 	return env_of(sync)->vport_activate(env_of(sync)->data, vport->id, epoch, resync);
@@ -337,8 +341,8 @@ static void stop_move(struct sync *sync, struct core_vport *vport, enum move_res
 	sync->members_changed = true;
 }
 
-/* Delays the migration until the destination has the current policy (V12). An anti-entropy exchange
- * makes up for any lost gossip about it. */
+/* Delays the migration until the destination has the current policy (invariant V12 in
+ * docs/sync-design.md). An anti-entropy exchange makes up for any lost gossip about it. */
 static void await_policy(struct sync *sync, struct move *move)
 {
 	if (policy_lags_on(sync, move->peer)) {
@@ -497,8 +501,9 @@ void move_resume(struct sync *sync, struct core_vport *vport)
 		resume_offer(sync, vport);
 }
 
-/* Publishes the vport again, if this host's entry says that its VM runs, or to name a `successor`
- * other than 0. */
+/* Publishes this host's registry entry for the vport again. A nonzero `successor` is added to it,
+ * as the host that has taken the vport over. Without a successor, this is done only if the entry
+ * says that the VM runs here. */
 static void repeat_entry(struct sync *sync, struct core_vport *vport, uint32_t successor)
 {
 	const struct entry *own =
@@ -837,9 +842,9 @@ static bool is_behind(const struct sync *sync, const struct core_vport *vport)
 	       env_of(sync)->vport_missed_packets(env_of(sync)->data, vport->id);
 }
 
-/* A replica host's record may be older than its flow's last packet, since the owner defers light
- * traffic. Shortens the idle times by the most that they can be too long, so that no flow expires
- * early. */
+/* Shortens the idle times of flows that came from a replica host, so that none expires early. The
+ * owner replicates light traffic with a delay, so a flow may have had packets up to `lag_ms` later
+ * than its record says. */
 static void allow_for_deferred_traffic(struct core_vport *vport)
 {
 	const uint64_t lag_ms = FLOW_DEFER_MS + FLOW_IDLE_MS;
@@ -1063,8 +1068,9 @@ static void tell_final(struct sync *sync, const struct core_vport *vport, struct
 		env_of(sync)->vport_final(env_of(sync)->data, vport->id, description);
 }
 
-/* Applies the vport's configuration as of the handover, so that no change is lost (O5). A prepared
- * vport publishes it with its claim; a pulled one has its own. */
+/* Applies the vport's configuration as of the handover, so that no change is lost (invariant O5 in
+ * docs/sync-design.md). In a planned move, this host also stores it, to publish it when it claims
+ * the vport. In a pull, the vport was added locally, and keeps publishing that description. */
 static void take_description(struct sync *sync, struct core_vport *vport, struct slice description)
 {
 	if (vport->role != VPORT_PULLING && description.nr &&
@@ -1128,7 +1134,8 @@ void move_progress(struct sync *sync, struct core_vport *vport)
 
 	if (move->state != MOVE_ARRIVING)
 		return;
-	/* The replica host's older set must not replace the owner's (V6): ask the owner again. */
+	/* The replica host's older set must not replace the owner's (invariant V6 in
+	 * docs/sync-design.md): ask the owner again. */
 	if (owner_is_back(vport)) {
 		begin_cycle(sync, vport);
 		return;
@@ -1642,8 +1649,8 @@ void move_higher_epoch(struct sync *sync, struct core_vport *vport, uint64_t epo
 		break;
 	case VPORT_PREPARED:
 	case VPORT_COMPLETE:
-		/* The VM is here, but it was rolled back or claimed elsewhere: the new owner is
-		 * asked. */
+		/* The source has rolled the move back, or a third host has claimed the vport. If
+		 * the VM is here, pull the vport from its new owner; otherwise give it up. */
 		report_move(sync, vport, MOVE_FENCED);
 		if (vport->move.wanted)
 			move_pull(sync, vport, vport->move.strict);

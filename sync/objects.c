@@ -82,7 +82,8 @@ static void fetch_object(struct sync *sync, const struct digest *name, uint32_t 
 		policy->fetch_ms = sync->now + RETRY_MS;
 }
 
-/* Whether the host was asked last, and the timeouts have grown to their longest. */
+/* Whether the current fetch last asked this host, and has gone unanswered for so long that its
+ * backoff has reached the maximum. */
 static bool keeps_silent(const struct policy_state *policy, uint32_t host)
 {
 	return policy->is_fetching && host == policy->fetch_from &&

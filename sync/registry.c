@@ -1,7 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The replicated registry of hosts and vports. Each entry is written only by its origin, the host
  * that published it. An origin numbers its writes with rising versions, and `known` is the version
- * up to which they have all arrived here. */
+ * up to which they have all arrived here.
+ *
+ * A tombstone is an entry that marks a deletion. The host entry is the one in which an origin
+ * describes itself. */
 #include <errno.h>
 
 #include <util.h>
@@ -14,8 +17,9 @@
  * it. */
 #define REBASE_SLACK 16
 #define OVERTAKE_BY  (1U << 20)
-/* A peer can claim any version. So it is believed only this often in one run of the daemon, and
- * only for this distance, which is 65,536 restarts. */
+/* If a peer reports a higher version of our entries than we have written, we republish them above
+ * it. Without a signed entry as proof, the report may be false. So it is believed only this many
+ * times per run of the daemon, and only up to this distance, which equals 65,536 restarts. */
 #define UNPROVEN_OVERTAKES_MAX 4
 #define UNPROVEN_DISTANCE_MAX  (1ULL << 48)
 
@@ -317,7 +321,8 @@ void registry_outdate(struct origin *origin)
 		origin->outdated = origin->entries[origin->nr - 1]->version;
 }
 
-/* After the origin has republished its entries, drops the older ones up to `floor` (R3). */
+/* After the origin has republished its entries, drops the older ones up to `floor` (invariant R3 in
+ * docs/sync-design.md). */
 static void drop_below(struct registry *registry, struct origin *origin, uint64_t floor)
 {
 	size_t nr = upper(origin, floor);
@@ -393,8 +398,10 @@ static int apply_entry(struct registry *registry, struct origin *origin,
 	}
 	if (record->version <= origin->known)
 		return 0;
-	/* Usually the two have only overtaken each other. But ours may be from a clone of the
-	 * origin, and would then hide the origin's entries until that host hears of it. */
+	/* We have a newer version of this entry, usually just because messages were reordered. But
+	 * our copy may come from a second machine with the origin's id, and would then hide the
+	 * real origin's updates. Gossip it, so that the origin hears of it and republishes with
+	 * higher versions. */
 	if (old && old->version > record->version) {
 		gossip_tell(registry->gossip, &old->rumour);
 		return 0;
@@ -599,7 +606,8 @@ static int write_own(struct registry *registry, struct entry_record *record)
 	uint64_t previous = own->known;
 	int r;
 
-	/* A host that has missed the replaced entry then sees no gap in the versions. */
+	/* If the new entry replaces our latest one, let it cover that version too. A host that has
+	 * missed the replaced entry then sees no gap in the versions. */
 	if (old && old->version == previous)
 		previous = old->previous;
 	record->version = registry->last_version + 1;

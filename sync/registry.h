@@ -11,7 +11,7 @@
  * Reconciliation and Flow Control for Anti-Entropy Protocols", 2008). In addition each delta names
  * its range of versions, so deltas may arrive in any order. See docs/sync-design.md R1-R5.
  *
- * An entry describes a host, its certificate, a vport or the policy. Its origin is the host that
+ * An entry describes a host, its certificate or one of its vports. Its origin is the host that
  * published it. A vport's epoch is a fencing token that rises with each change of owner. */
 
 struct origin;
@@ -63,9 +63,11 @@ struct registry {
 	 * `origins` instead has this host's earlier entries, as relayed by other hosts. */
 	bool withheld;
 	bool overtaken; /* other hosts have entries of ours whose versions clash with this run's */
-	unsigned int unproven_overtakes; /* republications on the mere word of a peer */
-	uint64_t base_version;		 /* this run of the daemon numbers its entries from here */
-	uint64_t last_version;		 /* the last version assigned to an entry of this host */
+	/* how often a peer's unproven report of a higher version has made us republish our
+	 * entries */
+	unsigned int unproven_overtakes;
+	uint64_t base_version; /* this run of the daemon numbers its entries from here */
+	uint64_t last_version; /* the last version assigned to an entry of this host */
 	/* The vports' entries in two hash tables, one after the other: by id, and by name. */
 	struct entry **buckets;
 	size_t nr_buckets; /* of each table; a power of two */

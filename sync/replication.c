@@ -5,7 +5,10 @@
  * A new stream resends the whole log. The peers are the replica hosts, the destination of a move (a
  * migration), and the hosts of the vport's share group, whose members share their flows. A host on
  * which a VM arrives unannounced pulls the flows from the owner or a replica host. A vport's epoch
- * is a fencing token that rises with each change of owner. See docs/sync-design.md. */
+ * is a fencing token that rises with each change of owner. See docs/sync-design.md.
+ *
+ * A tombstone is the log's record of a deleted flow. The registry is the replicated table in which
+ * each host publishes its state and its vports. */
 #include <errno.h>
 #include <stdlib.h>
 
@@ -157,7 +160,8 @@ static bool send_flow_frame(struct sync *sync, struct core_vport *vport, struct 
 	return true;
 }
 
-/* The replica host of a vport without flows needs no heartbeats (F9). */
+/* The replica host of a vport without flows needs no heartbeats (invariant F9 in
+ * docs/sync-design.md). */
 static bool peer_rests(const struct core_vport *vport, const struct peer *peer)
 {
 	return !vport->flows.count && peer->acked == vport->flows.head && peer->answered &&
@@ -184,7 +188,8 @@ static void peer_tick(struct sync *sync, struct core_vport *vport, struct peer *
 		peer->timeout_ms = earlier(2 * peer->timeout_ms, TIMEOUT_MAX_MS);
 		peer->idle_ms = sync->now;
 	}
-	/* The peer has missed tombstones that are gone: send the whole set again (F4). */
+	/* The peer has missed tombstones that are gone: send the whole set again (invariant F4 in
+	 * docs/sync-design.md). */
 	if (peer->sent && peer->sent < flows->floor)
 		peer_restart(sync, vport, peer);
 
@@ -452,8 +457,9 @@ static void supersede(struct sync *sync, const struct core_vport *vport,
 	}
 }
 
-/* The stream has caught up, so the flows that it did not name were deleted (F2). A pulling host
- * keeps its tombstones, since it may yet ask a replica host that has missed them. */
+/* The stream has caught up, so the flows that it did not name were deleted (invariant F2 in
+ * docs/sync-design.md). A pulling host keeps its tombstones, since it may yet ask a replica host
+ * that has missed them. */
 static void sweep_flows(struct sync *sync, struct core_vport *vport)
 {
 	struct flow_entry *entry, *next;
@@ -747,7 +753,8 @@ void replication_on_drop(struct sync *sync, uint32_t from, const struct flows_dr
 	replica_drop(sync, vport);
 }
 
-/* Does the owner choose this host for the vport, if it knows the same members? */
+/* Whether `owner` would choose this host as a replica host for the vport, assuming that it sees the
+ * same live hosts as we do. */
 static bool is_replica_host(const struct sync *sync, struct uuid vport, uint32_t owner)
 {
 	uint32_t hosts[PULL_CANDIDATES];
@@ -772,7 +779,8 @@ static bool replica_is_useless(const struct sync *sync, const struct core_vport 
 	       (vport->flows.count || !is_replica_host(sync, vport->id, owner->origin->host));
 }
 
-/* A new local member of a share group needs the whole log. Asks until a new stream begins. */
+/* Asks the owner of a remote vport to resend all its flows, which a new local member of its share
+ * group needs. Repeats the request until a new stream begins. */
 static void renew(struct sync *sync, struct core_vport *vport)
 {
 	if (!vport->renew)

@@ -1,16 +1,23 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Rolls a policy out in two phases, each an entry of the cluster log: all hosts prepare (compile)
  * it, and then activate it. The writer is the one host that appends these entries. The manifest,
- * which names the writer and the two policies, is computed from the log. */
+ * which names the writer and the two policies, is computed from the log.
+ *
+ * The cluster log is the replicated, signed log of operators' changes. A generation is a numbered
+ * revision of the policy, and to flip to it is to activate it. An orphan is a policy that was
+ * activated on the losing side of a split brain. */
 #include <errno.h>
 
 #include "sync/core.h"
 
-#define TIMEOUT_MS  5000  /* the writer waits this long for all hosts to prepare */
-#define STUCK_MS    20000 /* after this the next generation may replace it */
-#define RETRY_MS    1000
-#define STAND_IN_MS 3000 /* other operators wait this long for the writer to renumber a policy */
-#define VOIDED_MS   3000 /* the wait for other hosts' entries after a policy has become void */
+#define TIMEOUT_MS 5000	 /* the writer waits this long for all hosts to prepare */
+#define STUCK_MS   20000 /* a rollout that is stuck this long may be replaced by the next */
+#define RETRY_MS   1000
+/* other operator hosts wait this long for the writer to give an orphan a new number */
+#define STAND_IN_MS 3000
+/* how long to wait for other hosts' entries, after a revocation has invalidated an entry about the
+ * policy */
+#define VOIDED_MS 3000
 /* The writer contacts hosts that have not reported: first after REMIND_MS, then at doubling
  * intervals up to REMIND_LAST, and REMIND_MAX hosts at a time. */
 #define REMIND_MS   150
@@ -54,7 +61,8 @@ static struct generation trusted_preparation(const struct sync *sync)
 
 /* ---- Following the log ----------------------------------------------------------------------- */
 
-/* Sets when to try again. */
+/* Schedules a retry after the error `r`. -EINPROGRESS needs none, since sync_policy_continue() will
+ * be called. */
 static void put_off(struct sync *sync, int r)
 {
 	if (r != -EINPROGRESS)
@@ -85,7 +93,8 @@ static bool prepare_generation(struct sync *sync, const struct log_entry *entry)
 	return true;
 }
 
-/* A flip that fails begins again with preparing: the datapath may have restarted. */
+/* Activates the prepared generation. If that fails, the generation is prepared again, since the
+ * datapath may have restarted and lost it. */
 static void flip_to_prepared(struct sync *sync)
 {
 	struct policy_state *policy = &sync->policy;
@@ -100,9 +109,10 @@ static void flip_to_prepared(struct sync *sync)
 	put_off(sync, r);
 }
 
-/* Whether the datapath enforces a newer policy than the log's, and must keep it for now. This host
- * may have lost that entry to a damaged or full disk, or to a checkpoint of a revoked host. It goes
- * back only when it knows that the other hosts lack the entry, too. */
+/* Whether the datapath enforces a newer policy than the log knows, and must keep it for now. This
+ * host may have lost the policy's log entry, through a damaged or full disk, or because a revoked
+ * host compacted the log. It reverts to the log's policy only when it knows that the other hosts
+ * lack the entry too. */
 static bool waits_for_lost_entry(const struct sync *sync)
 {
 	const struct generation *enforced = &sync->policy.active;
@@ -112,12 +122,13 @@ static bool waits_for_lost_entry(const struct sync *sync)
 	if (enforced->number < log->ancestry.manifest.active.number ||
 	    ancestry_find(&log->ancestry, &enforced->object))
 		return false;
-	/* The writer will activate it again. */
+	/* Keep the enforced policy if it is the one being rolled out: the writer will activate it
+	 * again. */
 	if (generation_equal(enforced, &prepared))
 		return true;
 	if (!log->voided_ms)
 		return !log->informed;
-	/* A compromised host could keep this one from catching up. */
+	/* Limit the wait, since a compromised host could keep us from ever catching up. */
 	if (sync->now >= log->voided_ms + VOIDED_MS && !log_lacks_sealed(sync))
 		return false;
 	return !log->caught_up;
@@ -191,7 +202,8 @@ bool policy_lags_on(const struct sync *sync, uint32_t host)
 
 /* ---- The writer ------------------------------------------------------------------------------ */
 
-/* The writer does not wait for unproven hosts. */
+/* Whether the writer waits for this host's report. It waits only for live hosts whose certificate
+ * is known, since any other may be forged. */
 static bool waited_for(const struct sync *sync, uint32_t host)
 {
 	const struct sync_env *env = sync->env;
@@ -232,8 +244,9 @@ void policy_on_host(struct sync *sync)
 		wake(sync, sync->now);
 }
 
-/* Gossip may miss a host. A comparison of the registries then delivers the writer's new head to the
- * host, or the host's report to the writer. */
+/* Starts an anti-entropy exchange with hosts that have not reported the generation, in case gossip
+ * was lost. The exchange tells the host that the writer has new log entries, or brings the host's
+ * report to the writer. */
 static void remind_tick(struct sync *sync)
 {
 	struct policy_state *policy = &sync->policy;
@@ -308,8 +321,9 @@ int sync_policy_propose(struct sync *sync, struct policy_content policy, const c
 		return -ENOENT;
 	policy.term = MAX(manifest->term, 1U);
 	policy.previous = manifest->active.object;
-	/* A host prepares a generation only when it has the active one. A rollback must not wait
-	 * for that, so it becomes the active one at once. */
+	/* Hosts prepare a new generation only once they enforce the active one. A rollback must not
+	 * wait for an unfinished rollout, so in that case it skips the prepare phase and is
+	 * activated at once. */
 	if (is_rollback && (is_preparing || !has_active_policy(sync) || !all_reported(sync)))
 		return log_append_policy(sync, LOG_ACTIVATE, &policy, who);
 	return log_append_policy(sync, LOG_PREPARE, &policy, who);
@@ -328,8 +342,8 @@ int sync_policy_inherit(struct sync *sync, struct policy_content policy, const c
 	return log_append_policy(sync, LOG_ACTIVATE, &policy, who);
 }
 
-/* The new writer finishes a rollout: its predecessor may have activated that policy just before it
- * failed, and have told the user so. */
+/* Makes this host the writer. It adopts any rollout in progress: the previous writer may have
+ * activated that policy just before it failed, and have told the user so. */
 int sync_policy_take_over(struct sync *sync)
 {
 	const struct policy_content takeover = {.term = sync_manifest(sync)->term + 1,
@@ -366,8 +380,9 @@ static void renumber_tick(struct sync *sync)
 		policy->orphaned_ms = sync->now;
 	if (!sync_log_may_record(sync))
 		return;
-	/* The writer does not wait any longer than the others to catch up: a compromised host could
-	 * prevent that. */
+	/* The writer renumbers the orphan as soon as it has the entries of all live hosts. After
+	 * STAND_IN_MS any operator host does so, even without them, since a compromised host could
+	 * keep it from ever catching up. */
 	if (sync->now < policy->orphaned_ms + STAND_IN_MS &&
 	    !(is_writer(sync) && sync->log.caught_up))
 		return;

@@ -347,8 +347,9 @@ int sync_flow_tombstone(struct sync *sync, struct uuid id, const struct dfw_flow
 	return 0;
 }
 
-/* A member that still reports a killed flow has missed the tombstone, which has left the log. Logs
- * the tombstone again, or the flow that has reused the key. */
+/* Handles a member that still reports a killed flow: it has missed the tombstone, which is no
+ * longer in the replication log. Logs the tombstone again or, if a new flow has reused the key,
+ * that flow. */
 static void remind(struct sync *sync, struct core_vport *vport, const struct flow_entry *tombstone,
 		   struct flow_entry *here)
 {

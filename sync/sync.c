@@ -28,7 +28,8 @@ int sync_restore(struct sync *sync, const struct ledger *ledger)
 	vport = vport_get(sync, ledger->vport);
 	if (!vport)
 		return -ENOMEM;
-	/* A restored host may have become a replica host before it reads its ledger. */
+	/* A host that was restored from a backup reads its ledger late, and may hold a replica of
+	 * the vport by then. Keep that newer role. */
 	if (vport->role != VPORT_NONE)
 		return 0;
 	vport->role = (uint8_t)ledger->role;
@@ -298,7 +299,8 @@ static int tombstone_unseen(struct sync *sync, struct core_vport *vport, uint64_
 	for (entry = flows_after(&vport->flows, 0); entry && entry->sequence <= head && r == 0;
 	     entry = next) {
 		next = flows_next(&vport->flows, entry);
-		/* A scan skips half-open flows. Only a share group keeps them in the log (F8). */
+		/* A scan skips half-open flows. Only a share group keeps them in the log (invariant
+		 * F8 in docs/sync-design.md). */
 		if (vport->share[0] && is_half_open_flow(&entry->record))
 			continue;
 		if (entry->stream != vport->scan && !(entry->record.flags & FLOW_GONE))
@@ -608,7 +610,8 @@ void sync_tick(struct sync *sync, int64_t wall)
 
 int64_t sync_next(const struct sync *sync)
 {
-	/* Messages and reports also advance the clock, but leave the due work to the next tick. */
+	/* Never return a time at or before the last tick. Received messages and flow reports
+	 * advance the clock too, but the work that becomes due is left to the next tick. */
 	return higher_ms(sync->wall + sync->next - sync->now, sync->ticked + 1);
 }
 

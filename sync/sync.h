@@ -26,7 +26,11 @@
  * The cluster log is the replicated, signed log of operators' changes, and decides which policy is
  * active. A generation is a numbered revision of the policy, stored as an object that is named by
  * its hash. Hosts first prepare (compile) it, and then flip to it (activate it). The writer is the
- * one host that enters generations into the log. */
+ * one host that enters generations into the log.
+ *
+ * A log entry's name is its hash. The trust bundle is the signed list of the cluster's CA keys and
+ * revoked certificates. It names a seal: a log entry that lists the entries which stay valid
+ * although their authors are revoked. */
 
 struct sync;
 
@@ -150,7 +154,8 @@ void sync_each_vport_of(const struct sync *sync, uint32_t host,
 uint64_t sync_vport_epoch(const struct sync *sync, struct uuid vport);
 /* Returns the version up to which all entries of the host are here, or 0. */
 uint64_t sync_version(const struct sync *sync, uint32_t host);
-/* Sums up a host's entries. Two hosts with the same vport entries of it get the same result. */
+/* A summary of the registry entries that one host has published. It is equal on any two hosts that
+ * have the same vport entries from that host. */
 struct sync_origin {
 	uint64_t version;
 	uint64_t checksum;
@@ -213,9 +218,10 @@ bool sync_flow_confirmed(const struct sync *sync, struct uuid vport,
 int sync_flow_kill(struct sync *sync, struct uuid vport, const struct dfw_flow_key *key,
 		   uint64_t incarnation, uint64_t version);
 
-/* Reports a tombstone of the datapath: flows of the key were killed up to `incarnation`, while no
- * daemon listened. Call it before the vport's flows are reported; repeats are harmless. -ENOENT:
- * the vport is not active here, or in no share group. */
+/* Reports a tombstone, the datapath's note that a command has ended the flows with this key up to
+ * `incarnation`. This covers flows that were ended while no daemon was listening. Call it before
+ * the vport's flows are reported; repeats are harmless. -ENOENT: the vport is not active here, or
+ * in no share group. */
 int sync_flow_tombstone(struct sync *sync, struct uuid vport, const struct dfw_flow_key *key,
 			uint64_t incarnation);
 
@@ -322,26 +328,29 @@ struct log_trust {
 	struct digest seal;
 };
 
-/* An entry to append. With a `key` it is a record: the newest entry of a kind and key holds, and
- * one without content deletes it. Any other entry stays while it is among the newest. */
+/* An entry to append to the cluster log. With a `key` it sets a key-value record: the newest entry
+ * of that kind and key wins, and an entry without content deletes the record. An entry without a
+ * key is kept only while it is among the newest. */
 struct log_change {
 	const char *kind, *key;
 	const char *who; /* "USER@HOST", or NULL */
 	const json_t *content;
 };
 
-/* Returns the entries. Before the first sync_log_load() the caller sets their `seal`. Later it only
- * removes the changed members that it has handled. */
+/* Returns the cluster log's set of entries. The caller may change only two of its fields: it sets
+ * `seal` before the first sync_log_load(), and removes from `changed` the address group members
+ * that it has handled. */
 struct entries *sync_log(struct sync *sync);
 /* Adds a saved entry without checking its signature. Returns 0, -EBADMSG or -E2BIG. */
 int sync_log_load(struct sync *sync, const char *line);
-/* Judges all entries by a new trust bundle or certificate. `seal` is the entry that `trust` names,
- * if the caller has it; the core takes ownership. */
+/* Checks again which entries are valid, after the trust bundle or this host's certificate has
+ * changed. `seal` is the entry that `trust` names, or NULL if the caller lacks it; the core takes
+ * ownership. */
 void sync_log_trust(struct sync *sync, const struct log_trust *trust, struct log_entry *seal);
 
-/* Signs and appends an entry. If the disk refuses it, it still reaches other hosts. Returns 0,
- * -EPERM if this host is no operator, -E2BIG if the log is full, -ERANGE if a host has used up the
- * clocks, or -EBADMSG if the entry is malformed or too long. */
+/* Signs and appends an entry. Even if it cannot be written to disk, it still reaches other hosts.
+ * Returns 0, -EPERM if this host is no operator, -E2BIG if the log is full, -ERANGE if the entries'
+ * timestamps have reached their limit, or -EBADMSG if the entry is malformed or too long. */
 int sync_log_append(struct sync *sync, const struct log_change *change);
 /* Whether this host may append entries of its own accord: only an operator, and with growing pauses
  * after a refusal. */
@@ -359,14 +368,15 @@ struct sync_log_status {
 };
 struct sync_log_status sync_log_status(const struct sync *sync);
 
-/* Answers another host's request. The page is valid until the log changes. -EAGAIN: a checkpoint
- * has dropped the entry `after`. */
+/* Answers another host's request for a page of the cluster log. The page is valid until the log
+ * changes. -EAGAIN: the log was compacted, and no longer has the entry request->after. */
 int sync_log_page(const struct sync *sync, const struct page_request *request, struct arena *arena,
 		  struct entries_page *page);
 /* Takes the untrusted answer to log_fetch. `page` is NULL if the request has failed. */
 void sync_log_on_page(struct sync *sync, int64_t now_ms, uint32_t from,
 		      const struct entries_page *page);
-/* Pulls from the host at once, since it has just made an entry. */
+/* Fetches new log entries from the host at once. Call it when that host is known to have just
+ * appended one. */
 void sync_log_expect(struct sync *sync, uint32_t host);
 
 /* ---- Policy ---------------------------------------------------------------------------------- */

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Runs an operation for a user: checks the role and the arguments, and redacts the result. An
- * editor is a tenant, who sees only a scope: some tiers of the policy, and their vports. */
+ * editor is a tenant, who sees only a scope: some tiers of the policy, and their vports.
+ *
+ * An editor's view is the part of the policy that it may read. */
 #include "access.h"
 #include "admission.h"
 #include "api/control/audit_log.h"
@@ -23,8 +25,8 @@ struct list_window {
 	size_t skip;
 	size_t left; /* elements that are still wanted */
 	bool at_end;
-	/* only elements whose JSON has this text, or NULL; before the redaction, a search could
-	 * spell out the hidden parts */
+	/* Keep only the elements whose JSON contains this text; NULL keeps all. The search runs
+	 * after the redaction, or an editor could use it to guess the hidden parts. */
 	const char *match;
 };
 
@@ -35,7 +37,9 @@ struct user_call {
 	const struct operation *row;
 	const struct api_user *user;
 	bool editor;
-	bool is_repeated; /* a first attempt with a part of the scope was not enough */
+	/* the call is being run again with all of the editor's vports, because the first attempt
+	 * read too few of them to fill the requested page */
+	bool is_repeated;
 	struct scope scope;
 	struct edited_tier edited;
 	uint64_t read_ns; /* when the scope was read, by CLOCK_MONOTONIC */
@@ -246,7 +250,8 @@ static int merge_editors_view(void *data, const struct dfw_context *context, con
 	return admit_policy(&call->scope, *whole, &call->edited);
 }
 
-/* Whether the editor's view of this generation is the present one (policy_view.is_current). */
+/* Whether the editor's part of the policy was the same in this generation (policy version) as it is
+ * now. Implements policy_view.is_current. */
 static bool is_editors_view_current(void *data, uint32_t generation)
 {
 	const struct user_call *call = data;
@@ -269,8 +274,8 @@ static bool is_editors_vport(void *data, const char *name)
 	return scope_has_vport(&call->scope, name);
 }
 
-/* Returns how many of the editor's vports the call needs if it asks for a page of them, or else 0,
- * which means all. */
+/* For a call of `vport-list` that asks for one page, returns how many of the editor's vports must
+ * be read to fill that page. Otherwise returns 0, which means all of them. */
 static size_t vports_for_page(const struct operation *row, const json_t *arguments)
 {
 	_cleanup_arena_ struct arena arena = {};
@@ -285,8 +290,8 @@ static size_t vports_for_page(const struct operation *row, const json_t *argumen
 	return (size_t)(page.skip + page.most);
 }
 
-/* Whether the reply may lack vports, because some of those in a partial scope were not the editor's
- * or were not listed. */
+/* Whether the call must be repeated with all vports: only the first few were read for the editor's
+ * scope, and they did not fill the requested page. */
 static bool is_page_short(const struct user_call *call, const json_t *arguments,
 			  const json_t *reply)
 {
@@ -354,7 +359,8 @@ static void audit_forbidden(const char *instance, const char *name, json_t *argu
 	}
 }
 
-/* Replaces the reply by the reason why a sandbox has failed, unless a change may have been made. */
+/* Handles the failure of a sandbox, the unprivileged child process that works on untrusted policy
+ * text. Replaces the reply by that error, unless the call is a write that may have taken effect. */
 static enum dfw_status explain_failed_sandbox(const struct user_call *call, enum dfw_status status,
 					      json_t *reply)
 {

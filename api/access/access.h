@@ -7,15 +7,18 @@
  * tiers of the policy, and their vports. See "Roles of users" in SECURITY.md.
  *
  * Root on a host needs none of this. The caller is a privileged process, and may be a new one for
- * each request. */
+ * each request.
+ *
+ * fail() records an error message and returns a negative errno. */
 
 #include "api/model/tokens.h"
 #include "api/ops/operation.h"
 
 #define SESSION_TEXT_LEN 96 /* buffer size for a session's secret, with the NUL */
 #define SESSION_SECONDS	 (12 * 3600)
-/* A person has logged in by OpenID Connect. The secret of such a session also serves as a bearer
- * token. The name has a prefix that the name of a token cannot have. */
+/* The prefixes of the session secret and the user name of a person, that is, a user who has logged
+ * in by OpenID Connect. The secret also serves as a bearer token. No API token's name can have the
+ * name prefix, so a person cannot pose as a token. */
 #define PERSON_SESSION_PREFIX "dfw-session_"
 #define PERSON_NAME_PREFIX    "oidc:"
 

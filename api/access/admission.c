@@ -1,18 +1,22 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Keeps an editor's tiers within their shares of the limits that all tenants have in common. An
- * editor changes the cost of a tier by its text, by the members of its groups, and by the tags of
- * its vports. An operator may take a tier beyond a share; the editor then cannot raise that use. */
+/* Enforces the quotas of editors. An editor is a tenant of the API who manages some tiers of the
+ * policy, and each tier gets a share of the limits that all tenants have in common. A tier's use
+ * depends on its text, the members of its groups, and the tags of its vports. An operator may take
+ * a tier beyond its share; the editor then cannot raise that use further.
+ *
+ * A class is a set of addresses that no rule tells apart; their number is one of the limits. */
 #include "admission.h"
 #include "api/model/bundle.h"
 #include "api/ops/quota.h"
 #include "api/store/members.h"
 #include "policy/compile/shares.h"
 
-/* Sets *nr_classes to the tier's classes after the change. */
+/* Refuses the change if the tier `old` would use more of a resource than both its share and its use
+ * before the change. Sets *nr_classes to its number of classes after the change. */
 static int admit_tier(const struct quota_state *before, const struct quota_state *after,
 		      const struct tier *old, uint64_t *nr_classes)
 {
-	/* An editor neither adds, removes nor moves a tier. */
+	/* The tier keeps its index, since an editor cannot add, remove or reorder tiers. */
 	const struct tier *new = after->policy->tiers.items[old->index];
 	struct quota_amounts share, allowed, use;
 	char text[QUOTA_TEXT_LEN], detail[2 * QUOTA_TEXT_LEN];
@@ -28,7 +32,8 @@ static int admit_tier(const struct quota_state *before, const struct quota_state
 	r = quota_of_tier(before, old, quota_whole_limits(), &allowed);
 	if (r < 0)
 		return r;
-	/* Measuring has stopped at a limit, so nothing beyond it is known to be in use. */
+	/* Allow the share or the previous use, whichever is larger. Cap that at the overall limit,
+	 * where the measurement of the previous use has stopped. */
 	for (enum quota_resource i = 0; i < QUOTA_RESOURCES; i++)
 		allowed.of[i] = MIN(MAX(allowed.of[i], share.of[i]), quota_limits[i].limit);
 	if (quota_excess(&use, &allowed) == QUOTA_RESOURCES)

@@ -2,18 +2,21 @@
 #ifndef DFW_ACCESS_ADMISSION_H
 #define DFW_ACCESS_ADMISSION_H
 
-/* Each function checks one kind of change against the shares of the editor's tiers. It returns 0 or
- * fail(), with ERROR_QUOTA if a tier would exceed a share. */
+/* Quota checks for an editor, a tenant of the API who manages some tiers of the policy. Each
+ * function checks one kind of change against those tiers' shares of the common limits. It returns 0
+ * or a negative errno, with the error code ERROR_QUOTA if a share would be exceeded. */
 
 #include "api/ops/group_records.h"
 #include "scope.h"
 
-/* `whole` is the policy with the editor's changes, from scope_merge(). Sets *largest, whose name
- * belongs to the scope. */
+/* Checks a change of the policy's text. `whole` is the complete policy with the editor's changes.
+ * Sets *largest to the editor's tier with the most classes (sets of addresses that no rule tells
+ * apart); its name points into `scope`. */
 int admit_policy(const struct scope *scope, const json_t *whole, struct edited_tier *largest);
 /* Checks the members that group-add would leave in the group. */
 int admit_members(const struct scope *scope, const struct group_add_arguments *arguments);
-/* `changes` are the `tag_changes` of vport-set. */
+/* Checks a change of a vport's tags. `changes` maps each key to its new value, or to NULL to remove
+ * the tag. */
 int admit_tags(const struct scope *scope, const char *vport, const struct string_map *changes);
 
 #endif

@@ -163,8 +163,9 @@ static struct string_map changes_of_tags(struct arena *arena, const struct strin
 	return changes;
 }
 
-/* Turns "tags" into "tag_changes", so that other tags stay even if they change meanwhile. Refuses
- * keys that are not the editor's: the rest of the policy may give rights by them. */
+/* Turns the argument "tags", which replaces all tags, into "tag_changes", so that concurrent
+ * changes of other tags are not lost. Refuses tag keys that are not the editor's, since the rest of
+ * the policy may allow traffic based on them. */
 static int confine_tags(const struct scope *scope, struct arena *arena,
 			struct vport_edit_arguments *arguments)
 {
@@ -197,7 +198,8 @@ static struct string_list *own_vport_names(const struct scope *scope, struct are
 	return names;
 }
 
-/* A host sends only so many flows or drops. Those of other tenants must not use up that number. */
+/* Restricts a query for flows or drops to the editor's vports. Each host returns a limited number
+ * of them, which other tenants' traffic must not use up. */
 static void confine_filter(const struct scope *scope, struct arena *arena,
 			   struct filter_arguments *filter)
 {
@@ -207,7 +209,8 @@ static void confine_filter(const struct scope *scope, struct arena *arena,
 		filter->at = names;
 }
 
-/* Leaves out other tenants' vports: whether a packet gets past one would reveal its rules. */
+/* Restricts a packet trace to the editor's vports. The verdict at another tenant's vport would
+ * reveal that tenant's rules. */
 static void confine_trace(const struct scope *scope, struct arena *arena,
 			  struct trace_arguments *arguments)
 {
@@ -248,7 +251,8 @@ static void confine_author(const struct scope *scope, struct arena *arena,
 	arguments->who = arena_printf(arena, "%s@", scope->user->name);
 }
 
-/* Measures only the editor's tiers. The empty name keeps the list from meaning all tiers. */
+/* Restricts the operation `quota` to the editor's tiers. An empty list would mean all tiers, so it
+ * always gets the dummy name "". */
 static void confine_quota(const struct scope *scope, struct arena *arena,
 			  struct quota_arguments *arguments)
 {

@@ -1,5 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Finds the user of a request, and keeps the sessions. */
+/* Authenticates the user of an API request, and keeps the login sessions.
+ *
+ * A token is a stored entry that gives a role to a bearer secret, a client certificate, a user
+ * named by a reverse proxy, or an OpenID group. A person is a user who logs in by OpenID
+ * Connect. */
 #include <ctype.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -172,7 +176,8 @@ static void add_missing(struct arena *arena, struct string_list *list,
 			*list_push(arena, list) = *name;
 }
 
-/* Logs in a person with the highest role of the groups whose tokens are still valid. */
+/* Logs in the person of an OpenID Connect session. The session lists a token for each of the
+ * person's groups, and the person gets the highest role among those that are still valid. */
 static int accept_person(const struct login *login, const struct login_session *session)
 {
 	struct api_user user = {.name = session->name, .id = session->id, .role = USER_PROXY};
@@ -280,8 +285,9 @@ static int log_in_by_session(struct login *login, const char *secret)
 	return refuse_login();
 }
 
-/* Returns the sessions that stay when the token `id` begins another one. Its own oldest sessions
- * give way, so that nobody can end those of another token. */
+/* Returns the unexpired sessions to keep when the token `id` begins a new session. At
+ * SESSIONS_PER_TOKEN, that token's own oldest sessions are dropped, so that nobody can evict
+ * another user's. */
 static struct login_session_map remaining_sessions(const char *instance, struct arena *arena,
 						   const char *id)
 {

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Defines the records of a login by OpenID Connect, for dfw-api and dfwctl. */
+/* Defines the records of a login by OpenID Connect, for dfw-api and dfwctl.
+ *
+ * A record is a C struct with a field table that converts it to and from JSON. */
 #include "oidc_records.h"
 
 RECORD_DEFINE(oidc_offer, OIDC_OFFER_FIELDS);

@@ -1,7 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Removes from a result all that the user must not see, as declared in the field tables
  * (lib/record.h). This file adds the few rules for tenants that a table cannot express, and
- * rewrites their error messages. */
+ * rewrites their error messages.
+ *
+ * An editor is a tenant of the API, who manages only some tiers of the policy and their vports. A
+ * record is a C struct with a field table that converts it to and from JSON. */
 #include "api/ops/audit.h"
 #include "api/ops/flow_log.h"
 #include "api/ops/policy_records.h"
@@ -40,8 +43,8 @@ static bool has_own_end(const struct scope *scope, const struct flow_log_row *ro
 	return is_own_end(scope, &row->path.from) || is_own_end(scope, &row->path.to);
 }
 
-/* Whether a tenant may see this gap in the flow log. The times of other gaps would reveal other
- * tenants' traffic. */
+/* Whether a tenant may see this gap, a period for which the flow log is incomplete. Gaps that
+ * traffic has caused are hidden, since their times would reveal other tenants' activity. */
 static bool is_independent_of_traffic(const struct flow_log_gap *gap)
 {
 	switch (gap->reason) {
@@ -100,7 +103,8 @@ static void anonymise_end(const struct scope *scope, struct traffic_end *end)
 		*end = OTHER_VPORTS;
 }
 
-/* A row can sum several rows of a host, whose order depends on other tenants' traffic. */
+/* Sorts the rule names of an aggregated flow log row. Their original order depends on other
+ * tenants' traffic, and so would leak information about it. */
 static void sort_rule_names(struct flow_log_row *row)
 {
 	list_sort(&row->rules, compare_strings);
@@ -152,7 +156,8 @@ static void rewrite_diff(const struct scope *scope, struct policy_diff_result *d
 			diff->ends.value++;
 }
 
-/* The steps of a trace quote its other fields, so they are made from those that the tenant sees. */
+/* Regenerates the explanatory texts (steps) of a packet trace from the fields that the tenant may
+ * see. The original texts may quote hidden fields. */
 static void rewrite_steps(const struct scope *scope, struct arena *arena, struct trace_hop *hop)
 {
 	_cleanup_json_ json_t *visible = encode_for_tenant(scope, &type_trace_hop, hop);
@@ -163,7 +168,8 @@ static void rewrite_steps(const struct scope *scope, struct arena *arena, struct
 		frame->steps = trace_steps(arena, hop, frame);
 }
 
-/* Hides the name of the whole policy's main file, with which an editor's change is logged. */
+/* Removes the name of the policy's main file from an audit log entry. An editor's change is logged
+ * as a change of the whole policy, whose file names the editor must not see. */
 static void hide_main_file(struct audit_entry *entry)
 {
 	json_object_del(entry->arguments, "main");

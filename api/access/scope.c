@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Computes the scope of an editor (a tenant of the API): its tiers, groups, services, tags and
  * vports. An object is marked visible if the editor may read and use it. It is marked foreign if
- * the rest of the policy depends on it, so that the editor must not change it. */
+ * the rest of the policy depends on it, so that the editor must not change it.
+ *
+ * A tier is confined if its applied-to limits it to some vports. */
 #include "api/ops/revisions.h"
 #include "api/store/vports.h"
 #include "scope.h"
@@ -110,7 +112,9 @@ static void mark_tag_keys(struct scope *scope, enum mark mark, const struct tag_
 		mark_tag_keys(scope, mark, *child);
 }
 
-/* Records the editor's keys that somebody else's selector uses within a confined tier. */
+/* Records the editor's tag keys that appear in `expression`, a tag selector that somebody else has
+ * written for the confined tier `tier`. If that tier turns out to apply to a vport of the editor,
+ * protect_borrowed_keys() makes these keys read-only. */
 static void note_borrowed_keys(struct scope *scope, const struct tier *tier,
 			       const struct tag_expr *expression)
 {
@@ -298,7 +302,8 @@ static bool is_editors_in(const struct vport_sorting *sorting, struct policy_vpo
 	return is_editors_network(sorting->scope, network.name) || editors_tier_at(sorting, &vport);
 }
 
-/* Requests go by name, so a name is the editor's only if all vports with that name are. */
+/* Records the vport in the scope, and whether it is the editor's (`own`). Requests identify vports
+ * by name, so if several have the same name, all of them must be the editor's. */
 static void remember_vport(struct scope *scope, const struct vport_spec *spec, bool own)
 {
 	struct scope_vport *vport = scope_find_vport(scope, spec->name);
@@ -319,7 +324,8 @@ static void remember_vport(struct scope *scope, const struct vport_spec *spec, b
 		};
 }
 
-/* Makes the keys read-only by which another tier decides at this vport of the editor. */
+/* If somebody else's tier applies to this vport of the editor, makes the tag keys that the tier
+ * uses read-only. The editor could otherwise change that tier's verdicts by retagging. */
 static void protect_borrowed_keys(const struct scope *scope, const struct policy_vport *vport)
 {
 	list_for_each (key, &scope->borrowed_keys)
@@ -346,8 +352,8 @@ static void scope_add_vport(const struct vport_sorting *sorting, const struct vp
 	if (own && !untagged)
 		own = is_editors_in(sorting, vport,
 				    (struct policy_network){.name = POLICY_DEFAULT_NETWORK});
-	/* A host's vport never belongs to an editor. A tier applies to it only if it selects it
-	 * explicitly, not merely by network. */
+	/* A vport that protects the host itself never belongs to an editor. A tier applies to such
+	 * a vport only if it selects it explicitly, not merely by network. */
 	if (is_host)
 		may_overlap = !is_editors_in(sorting, vport, (struct policy_network){.name = "?"});
 	else
@@ -374,7 +380,8 @@ static int add_selected(const struct vport_sorting *sorting,
 	return cursor.query.error;
 }
 
-/* A tier that names only exceptions applies to all other vports. */
+/* Whether all operands of the tier's applied-to are negated. The tier then applies to all vports
+ * but those. */
 static bool names_only_exceptions(const struct tier *tier)
 {
 	list_for_each (operand, &tier->applied_to)

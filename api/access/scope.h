@@ -4,7 +4,10 @@
 
 /* An editor is a tenant of the API. Its scope is the tiers, groups, services, tags and vports that
  * it sees or may change. Its view is a policy text with only those parts. A bundle is the JSON that
- * holds all files of a policy. "Roles of users" in SECURITY.md gives the rules. */
+ * holds all files of a policy. "Roles of users" in SECURITY.md gives the rules.
+ *
+ * A generation is a numbered version of the policy. fail() records an error message and returns a
+ * negative errno. */
 
 #include "access.h"
 #include "api/model/errors.h"
@@ -33,8 +36,8 @@ struct scope_object {
 	bool is_own_tier;
 	bool visible; /* the editor may use it */
 	bool foreign; /* the rest of the policy uses it, so the editor cannot change it */
-	/* For a tag's key: the confined tiers in which others use it. It is foreign only if one of
-	 * them applies to a vport of the editor. */
+	/* For a tag key: the tiers with applied-to in which other authors select by this key. The
+	 * key is `foreign` only if one of these tiers applies to a vport of the editor. */
 	LIST_OF(const struct tier *) used_within;
 };
 

@@ -1,6 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Extracts an editor's view, the part of the policy that this tenant may read, and merges an edited
- * view back into the policy's files. */
+/* Extracts an editor's view of the policy, and merges an edited view back into the policy's files.
+ * An editor is a tenant of the API; its scope is the tiers, groups and vports that it manages, and
+ * its view is the part of the policy that it may read.
+ *
+ * A selector matches vports by name, tag or network. In a tier that is marked `delegated`,
+ * selectors match only the vports to which the tier applies. */
 #include "api/ops/revisions.h"
 #include "policy/language/text_write.h"
 #include "scope.h"
@@ -8,8 +12,8 @@
 
 #define VIEW_FILE "policy.dfw"
 
-/* Returns 0, or fail() if the editor owns the implicit tier, which has no `tier` block to
- * extract. */
+/* Fails if the editor owns the implicit tier, which holds the rules outside any `tier` block, since
+ * there is no block to extract. Otherwise returns 0. */
 static int check_blocks(const struct scope *scope)
 {
 	list_for_each (object, &scope->objects)
@@ -291,8 +295,9 @@ static struct string_list open_selectors(struct arena *arena, const struct scope
 	return texts;
 }
 
-/* Whether the change gives the editor a new selector by which to probe the vports of others. The
- * editor of a tier without applied-to is trusted with all vports. */
+/* Whether the change adds a selector that may match other tenants' vports, so that verdicts would
+ * reveal their names or tags. Always false for the editor of a tier without applied-to, who is
+ * trusted with all vports. */
 static bool adds_probe(const struct scope *before, const struct scope *after)
 {
 	_cleanup_arena_ struct arena arena = {};
@@ -311,9 +316,9 @@ static bool adds_probe(const struct scope *before, const struct scope *after)
 	return false;
 }
 
-/* Marks the editor's tiers in *after as `delegated`, which limits their selectors to their own
- * vports: all of them if the editor has written a selector, and else those that had the mark. So
- * other changes leave an operator's selectors as they are. Returns 0 or fail(). */
+/* Adds the keyword `delegated` to the editor's tiers in *after. If the editor has added a selector
+ * that may match other tenants' vports, all of its tiers get the keyword. Otherwise only those that
+ * had it before do, so that an operator's selectors keep their meaning. Returns 0 or fail(). */
 static int delegate_tiers(const struct scope *before, struct scope *after)
 {
 	_cleanup_splices_ struct splices splices = {};
@@ -329,7 +334,8 @@ static int delegate_tiers(const struct scope *before, struct scope *after)
 		at = (struct text_span){tier->node->head.begin, tier->node->head.begin};
 		if (tier->delegated || !(probes || (*old)->tier->delegated))
 			continue;
-		/* A name in quotes needs no space after it, but the mark does. */
+		/* Always put a space after `delegated`, replacing the one after the tier's name if
+		 * there is one. A quoted name may have none. */
 		if (tier->node->file->text[at.end] == ' ')
 			at.end++;
 		splice_span(&splices, tier->node->file, at, " delegated ");

@@ -204,7 +204,7 @@ void audit_backlog_drop(struct audit_backlog *backlog, size_t nr)
 
 struct ranked_entry {
 	size_t index;
-	size_t nr_later; /* entries of the same user */
+	size_t nr_later; /* number of newer entries by the same user */
 };
 
 /* Sorts the entries in the order in which they are removed. */

@@ -24,8 +24,8 @@ struct audited_request {
 struct audited_request audit_begin(const char *operation, const struct rpc_request *request);
 /* Adds the old and new value of each setting that differs between two JSON objects. */
 void audit_add_changes(struct audited_request *audited, json_t *before, json_t *after);
-/* Completes the entry by the reply. Returns false if the request has succeeded
- * without a change: a dry run or a repetition. */
+/* Completes the entry with the outcome in `reply`. Returns false if the request has succeeded
+ * without changing anything, as a dry run or a repeated request does. */
 bool audit_end(struct audited_request *audited, const struct rpc_reply *reply);
 /* Frees the entry. */
 void audit_free(struct audited_request *audited);

@@ -2,7 +2,9 @@
 #ifndef DFW_CONTROL_FOLLOWER_SOCKET_H
 #define DFW_CONTROL_FOLLOWER_SOCKET_H
 
-/* The files by which a follower (dfw-follow) that is not root reaches the daemons. */
+/* The files by which a follower (dfw-follow) that is not root reaches the daemons.
+ *
+ * A follower is a dfw-follow process, which mirrors a platform such as Kubernetes into dfw. */
 
 #include <limits.h>
 #include <stdio.h>
@@ -13,8 +15,9 @@
 #define FOLLOWER_SYNC_SOCKET "sync-follower.sock"
 #define FOLLOWER_VPORTS_LOCK FOLLOWER_RUN_FOLDER "/vports.lock"
 
-/* Opens a socket to whoever can enter the run directory, whose mode is 0700: root, and a follower
- * through its broker (lib/broker.h). After a failure only root can connect. */
+/* Makes the socket file `name` world-writable. The run directory's mode of 0700 still limits access
+ * to root, and to a follower, whose privileged helper process opens files for it (lib/broker.h). If
+ * the chmod fails, only root can connect. */
 static inline void follower_socket_permit(const char *run_dir, const char *name)
 {
 	char path[PATH_MAX];

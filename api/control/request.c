@@ -89,7 +89,8 @@ int daemon_running(const char *instance, enum daemon_id daemon)
 	pid_t pid;
 
 	if (fd < 0) {
-		/* A follower in a container sees nothing of dfwd but its socket. */
+		/* dfw-follow may run in a container that has dfwd's socket, but not its lock file.
+		 * Test the socket instead. */
 		if (fd == -ENOENT && calls_as_follower)
 			return daemon_listens(instance, daemon);
 		if (fd == -ENOENT || fd == -ENOTDIR)
@@ -102,7 +103,8 @@ int daemon_running(const char *instance, enum daemon_id daemon)
 	pid = owner(fd);
 	if (pid <= 0)
 		return 0;
-	/* A caller in a container does not see the daemon's process, but reaches its socket. */
+	/* In another PID namespace the daemon's process is invisible, so also try its socket before
+	 * concluding that it is gone. */
 	if (kill(pid, 0) < 0 && errno == ESRCH && !daemon_listens(instance, daemon))
 		return 0;
 	if (flock(fd, LOCK_SH | LOCK_NB) < 0) {

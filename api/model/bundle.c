@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Parses and compares bundles, which hold all files of a policy, and reads the state of a saved
- * generation's commit-confirm. */
+ * generation's commit-confirm.
+ *
+ * A generation is a numbered version of the policy. With commit-confirm, a new policy is rolled
+ * back unless the operator confirms it in time. */
 #include <time.h>
 
 #include "bundle.h"

@@ -5,6 +5,8 @@
 /*
  * A bundle holds a policy's texts: the main file and all its includes. It is sent to dfwd and saved
  * in this form: {"main", "files": [{"name", "text"}]}.
+ *
+ * A generation is a numbered version of the policy.
  */
 
 #include <jansson.h>
@@ -37,8 +39,8 @@ int64_t bundle_applied_at(const json_t *bundle);
  * hosts count from the same time. NULL: no memory. */
 json_t *bundle_starts(const struct policy *policy);
 
-/* Evaluates the policy's timed rules as if it replaced `active` now: a rule with `for` keeps its
- * start there, or else starts now. */
+/* Evaluates the policy's timed rules as if it replaced `active` now. A rule with `for DURATION`
+ * keeps the start time that it has in `active`, and a new one starts now. */
 void bundle_continue_times(const json_t *active, struct policy *policy);
 
 /* Evaluates the timed rules of a policy that was parsed in another way. For an unknown time zone,

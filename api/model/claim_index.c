@@ -119,7 +119,9 @@ struct descent {
 	const struct claim_key **least;
 };
 
-/* Leads tfind() down to a leaf. The last turn to the left was at the next greater key. */
+/* A comparator that makes tfind() search for the successor of `descent->after`. It never reports a
+ * match, so tfind() descends to a leaf. The last key at which it turns left is the successor, which
+ * is left in *descent->least. */
 static int descend(const void *data, const void *key)
 {
 	const struct descent *descent = data;

@@ -18,10 +18,12 @@
 #include "util.h"
 #include "vport.h"
 
-#define EPOCH_HOST_MASK 0xffffff /* the low bits of an epoch are the owning host's id */
+/* the low bits of a vport's epoch (its ownership counter) are the owning host's id */
+#define EPOCH_HOST_MASK 0xffffff
 /* The most duplicates that one host records, so that no member can fill the cluster log. */
-#define DUPLICATES_MAX	    256
-#define DUPLICATES_PER_HOST 128 /* beyond this, their host is recorded as over quota */
+#define DUPLICATES_MAX 256
+/* if a host has more duplicates, the host as a whole is recorded as over quota instead */
+#define DUPLICATES_PER_HOST 128
 
 _Static_assert(DFW_VPORT_ADDRESSES <= 32, "`lost_addresses` has a bit for each address");
 
@@ -52,8 +54,8 @@ enum rank {
 	RANK_FRESH, /* only just claimed, by a VM on a non-operator host */
 	/* its host has more duplicate claims than the cluster log records individually */
 	RANK_OVER_QUOTA,
-	/* A learned address ranks no higher than that, since any host of the cluster can push
-	 * another over its quota, or fake a learned address. */
+	/* A learned address must not outrank RANK_OVER_QUOTA, since any host of the cluster can
+	 * both push another over its quota and fake a learned address. */
 	RANK_LEARNED = RANK_OVER_QUOTA,
 	RANK_ESTABLISHED,
 };
@@ -79,7 +81,8 @@ static enum rank rank_of(const struct candidate *candidate, bool learned)
 }
 
 /* Notes which of two conflicting vports the cluster log should record as the duplicate, so that the
- * VM that ran first keeps its address (A7). The record lasts while the winner's host is alive. */
+ * VM that ran first keeps its address (invariant A7 in docs/sync-design.md). The record lasts while
+ * the winner's host is alive. */
 static void note_conflicts(const struct candidate *winner, enum rank won,
 			   const struct candidate *loser, enum rank lost)
 {
@@ -176,8 +179,8 @@ static bool is_subset(const json_t *part, const json_t *whole)
 	return found == json_array_size(part);
 }
 
-/* Returns whether the vport exceeds its grant, or -ENOMEM. Its host may drop addresses, and set
- * tags that are not reserved by themselves. */
+/* Returns whether the vport has more than its grant approves, or -ENOMEM. Without a new grant, its
+ * host may remove addresses, and add tags that would not make a vport reserved on their own. */
 static int exceeds_grant(const struct remote_vport *remote, const struct policy *policy)
 {
 	const json_t *grant = json_object_get(remote->json, "grant");
@@ -350,7 +353,8 @@ static const struct dfw_addr *claimed_address(const struct address_claim *claim)
 	return &vport->addresses[claim->index];
 }
 
-/* Whether the vport is a host's own. A quarantine would cut that host off from the cluster. */
+/* Whether the vport protects a host itself rather than a VM. It is then never blocked for a
+ * conflict, since that would cut the host off from the cluster. */
 static bool is_of_host(const struct policy_vport *vport)
 {
 	for (size_t i = 0; i < vport->nr_tags; i++)

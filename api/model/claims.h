@@ -11,7 +11,9 @@
  * may use them only with a grant, which is an operator's recorded approval.
  *
  * The result depends on the vports alone, so all hosts reach the same one, once a new claim is a
- * few seconds old. docs/sync-design.md has the invariants. */
+ * few seconds old. docs/sync-design.md has the invariants.
+ *
+ * The cluster log is the signed log of changes that every host replicates. */
 
 #include "arena.h"
 #include "remote_list.h"
@@ -89,9 +91,9 @@ int candidate_check_grant(struct candidate *candidate, const struct policy *poli
 int claims_resolve(struct candidate *candidates, size_t nr, struct space_address *ambiguous,
 		   size_t *nr_ambiguous);
 
-/* Returns the duplicates that the cluster log should record, so that the VM that ran first keeps
- * its address (A7). A key of the object is the uuid of a duplicate vport, or the name of a host
- * with too many of them. Its value names that host. NULL: no memory. */
+/* Returns the duplicates that the cluster log should record: the vports that claim what a running
+ * VM had first. In the JSON object, a key is the uuid of such a vport, or the name of a host that
+ * has too many to list. The value is always the host's name. NULL: no memory. */
 json_t *claims_duplicates(struct remote_vports *remote);
 
 /* Whether this remote vport's configured address overrides a local VM that has only learned it. */

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Converts a member's settings to and from the JSON of cluster.json. */
+/* Converts this host's cluster settings to and from the JSON of cluster.json. */
 #include "cluster_settings.h"
 
 static json_t *encode_store(const void *value)

@@ -4,7 +4,9 @@
  *
  * A vport claims its uuid, name, addresses and prefixes, and each claim is a key in an index. If
  * vports claim the same, one wins and the others lose it. An address that nobody wins is ambiguous,
- * and gets a placeholder vport. */
+ * and gets a placeholder vport.
+ *
+ * A spec is a vport's configuration. */
 #include "addr.h"
 #include "claims.h"
 #include "effective_vports.h"
@@ -240,9 +242,9 @@ struct walk {
 	const struct vport_change *change;
 };
 
-/* Whether `other` alone proves that the searched prefix is lost. A vport keeps a prefix only if no
- * other vport overlaps it. So after one overlapping vport that the change leaves as it is, the rest
- * of the prefix need not be searched. */
+/* Whether `other`, an overlapping vport that the change leaves as it is, settles the search within
+ * a prefix. A vport keeps a prefix only if no other vport overlaps it, so a single such overlap
+ * proves that the prefix is lost. */
 static bool is_witness(const struct effective_vport *other, const struct claim_search *search)
 {
 	const struct claim_key *key = &search->key, *found = search->found;

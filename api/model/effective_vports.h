@@ -6,7 +6,9 @@
  * the addresses that it has not lost to another vport. That depends only on the vport and on those
  * with the same uuid, name or addresses. So after a change, conflicts are resolved only among the
  * changed vports, those that conflict with them, and those that conflict with these in turn.
- * docs/performance.md, "A change of a vport", has the invariants. */
+ * docs/performance.md, "A change of a vport", has the invariants.
+ *
+ * A spec is a vport's configuration. */
 
 #include "arena.h"
 #include "inventory.h"
@@ -18,7 +20,9 @@ struct effective_vports {
 	/* finds them by uuid, name or address, even one that was lost in a conflict */
 	struct claim_index index;
 	size_t nr;
-	size_t nr_reserved; /* vports with an address in 240.0.0.0/4 */
+	/* vports with an address in 240.0.0.0/4; while there are any, the datapath treats that
+	 * reserved range as ordinary addresses */
+	size_t nr_reserved;
 };
 
 /* Frees all effective vports, and leaves none. */

@@ -82,8 +82,8 @@ RECORD_DECLARE(coded_error, CODED_ERROR_FIELDS);
 
 /* Like fail(), with the errno and the template of the error's code. */
 int fail_with(const struct coded_error *error);
-/* Likewise, with a formatted `detail` as the only argument. Tenants read it, so it may quote only
- * the caller's request, the objects that this names, and constants. */
+/* Like fail_with(), with a formatted `detail` as the error's only argument. Tenants read the
+ * detail, so it may quote only the request, the objects that the request names, and constants. */
 int fail_detail(enum error_code code, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));
 /* Refuses wrong input with -EINVAL. Tenants read the text, as with fail_detail(). */

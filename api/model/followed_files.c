@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Keeps the files that dfw-follow writes in a policy when an operator replaces the other files. */
+/* Keeps the files that dfw-follow writes in a policy when an operator replaces the other files.
+ *
+ * A follower is a dfw-follow process, which mirrors a platform such as Kubernetes into dfw. A
+ * bundle holds all source files of a policy. */
 #include "errors.h"
 #include "followed_files.h"
 #include "json.h"

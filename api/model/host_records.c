@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Defines the JSON form of a host's status records: uplinks, guards, blocked traffic and drift. */
+/* Defines the JSON form of a host's status records: uplinks, guards, blocked traffic and drift.
+ *
+ * A record is a C struct with a field table that converts it to and from JSON. */
 #include "host_records.h"
 
 ENUM_DEFINE(uplink_mode, [UPLINK_AUTO] = "auto", [UPLINK_NATIVE] = "native",

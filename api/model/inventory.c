@@ -68,9 +68,10 @@ static bool is_overlapped(const struct listing *listing, const struct candidate 
 	return false;
 }
 
-/* Returns whether the vport's prefix k counts for it: a shared address that it has not lost, or a
- * prefix that no other vport overlaps. A trunk that loses a prefix in one address space loses it in
- * all (N4). In its other spaces, a placeholder vport then makes the prefix ambiguous. */
+/* Returns whether the vport's prefix k counts for it. An address that several VMs may share counts
+ * unless it was lost in a conflict, and a prefix counts unless another vport overlaps it. A trunk
+ * that loses a prefix in one address space loses it in all (N4 in docs/design.md). In its other
+ * spaces, a placeholder vport then makes the prefix ambiguous. */
 static bool resolve_prefix(struct listing *listing, const struct candidate *owner, size_t k)
 {
 	const struct policy_vport *vport = owner->vport;
@@ -278,8 +279,9 @@ int inventory_list(struct listing *listing, const struct policy *policy,
 
 /* ---- Outside dfwd ---------------------------------------------------------------------------- */
 
-/* Encodes or decodes the host of a vport's entry in the cluster's list, and what resolve_listing()
- * reads of it. That function reads the JSON only to compare a vport with its grant. */
+/* Encodes or decodes the parts of a remote vport that the analysis needs: its host, and the flags
+ * by which conflicts are resolved. Its full JSON is included only if it has a grant (an operator's
+ * approval of reserved names, tags or addresses) to be compared with. */
 static void code_cluster_entry(struct codec *codec, struct remote_vport *entry)
 {
 	const char *json = NULL;

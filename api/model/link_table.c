@@ -202,8 +202,8 @@ bool link_on_socket(struct link_table *table, const struct link_event *link)
 	if (link->on != LINK_ALONE || link->reversed ||
 	    !ifindex_in(devices_with_sockets(table), link->ifindex))
 		return false;
-	/* A port of Open vSwitch can have a stray route. It has IFF_PROMISC, which a capture does
-	 * not set. */
+	/* A port of Open vSwitch counts even if a stray route uses it. IFF_PROMISC tells it apart
+	 * from a device with a packet capture, which does not set that flag. */
 	return (link->promiscuous && links_index(OVS_USER_TAP)) ||
 	       !ifindex_in(&with_routes(table)->routed, link->ifindex);
 }

@@ -38,10 +38,12 @@ struct link_event {
 	uint64_t received;  /* packets received from the guest; may be 0 after links_list() */
 	uint64_t delivered; /* packets sent to the guest; likewise */
 	enum link_master on;
-	uint32_t master;    /* ifindex, or 0 */
-	uint32_t bridge;    /* the master if that is a Linux bridge, or 0 */
-	uint32_t lower;	    /* its lower device or veth peer, if that is in this namespace; or 0 */
-	int peer_namespace; /* the id of the other namespace in which that is, or -1 */
+	uint32_t master; /* ifindex, or 0 */
+	uint32_t bridge; /* the master if that is a Linux bridge, or 0 */
+	uint32_t lower;	 /* its lower device or veth peer, if that is in this namespace; or 0 */
+	/* the id of the namespace of its lower device or veth peer, if that is another one; or
+	 * -1 */
+	int peer_namespace;
 	bool gone;
 };
 

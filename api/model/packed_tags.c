@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Compresses a vport's tags, so that its registry entry fits into one datagram. */
+/* Compresses a vport's tags, so that its entry, the description of the vport that is sent to the
+ * other hosts, fits into one datagram. */
 #include <errno.h>
 #include <string.h>
 #include <zlib.h>
@@ -149,7 +150,8 @@ static json_t *tags_with_built_in(const struct vport_spec *spec)
 	return json_incref(tags);
 }
 
-/* Other hosts refuse an entry with a control character, and would not know the vport at all. */
+/* Whether a text of the vport has a control character. Other hosts would refuse its entry, and so
+ * would not know the vport at all. */
 static bool spec_has_control(const struct vport_spec *spec)
 {
 	bool found = has_control(spec->dev) || has_control(spec->profile);

@@ -11,7 +11,9 @@
  *
  * Members that are limited to one address space are stored under the name GROUP%NETWORK, as in RFC
  * 4007 11. They are always compiled into the policy's tables. Other single addresses go into the
- * address list, a kernel map that changes without a compilation. */
+ * address list, a kernel map that changes without a compilation.
+ *
+ * An address space is a set of networks within which IP addresses are unique, like a VRF. */
 #define MEMBERS_ZONE '%'
 
 /* Returns the group that "GROUP" or "GROUP%NETWORK" names, or NULL. Sets *space to the network's
@@ -24,9 +26,10 @@ uint64_t members_space(const char *name);
 bool members_are_blocks(const char *name);
 
 /* Lists the group members that the policy's text does not name: those added at run time, and the
- * addresses of `management` (an array of strings) for POLICY_MANAGEMENT. Those hold in the default
- * space alone, since a tenant may have the same. Members of unknown groups are skipped until a
- * policy has the group. Returns *nr members, malloc'd; NULL without memory. */
+ * addresses in `management` (an array of strings) for the built-in group POLICY_MANAGEMENT. The
+ * management addresses apply only in the default address space, since a tenant may use the same
+ * addresses in another. Members of unknown groups are skipped until a policy has the group. Returns
+ * *nr members, malloc'd; NULL without memory. */
 struct policy_member *policy_members(const struct group_members *members, const json_t *management,
 				     const struct policy *policy, size_t *nr);
 /* Likewise, without the members that belong into the address list: see policy/address_list.h. */

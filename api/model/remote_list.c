@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Keeps the vports of other hosts, as dfwsyncd reports them, and finds those that conflict with a
- * vport of this host. */
+ * vport of this host.
+ *
+ * A spec is a vport's configuration. A shared address is one that several VMs may use, such as a
+ * VRRP address. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -142,7 +145,8 @@ static bool has_shared(const struct policy_prefix *prefixes, size_t nr,
 	return false;
 }
 
-/* Whether the vport has a new name, share group, address space or configured address. */
+/* Whether `new` has a name, a share group (vports that share their flows), an address space or a
+ * configured address that `old` did not have. */
 static bool claims_more(const struct remote_vport *new, const struct remote_vport *old)
 {
 	const struct policy_vport *vport = &new->vport;

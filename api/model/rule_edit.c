@@ -42,7 +42,8 @@ static size_t match_rules(const struct policy_draft *draft, struct rule_query qu
 	return nr;
 }
 
-/* Returns the only rule that matches, or else NULL with the draft's refusal. */
+/* Returns the only rule that matches. Otherwise returns NULL, with an error message in
+ * draft->refusal. */
 static const struct rule *match_one_rule(struct policy_draft *draft, struct rule_query query)
 {
 	const char *wanted = string_or(query.text, query.name);
@@ -127,7 +128,7 @@ static int parse_given(struct arena *arena, struct policy_draft *draft, const ch
 
 /* ---- Adding and removing --------------------------------------------------------------------- */
 
-/* Returns the tier for a new rule, or NULL with the draft's refusal. */
+/* Returns the tier for a new rule, or NULL with an error message in draft->refusal. */
 static const char *choose_tier(struct policy_draft *draft, const struct rule_edit *edit)
 {
 	const char *neighbour = string_or(edit->position.before, edit->position.after);

@@ -15,7 +15,8 @@
 #include "util.h"
 
 #define MARK_PREFIX "format-"
-/* The releases before 0.4.0 write this file, even beside the mark of a later release. */
+/* Only releases before 0.4.0 write this file. They ignore a later release's "format-N" file, so a
+ * directory with both counts as having the old format. */
 #define UNMARKED_FILE "vports.json"
 
 /* Whether the directory has a file or a subdirectory of this name. */

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Places suggested rules in the active policy, after its denials. The files are edited in place, so
- * that the operator's comments and layout stay. */
+ * that the operator's comments and layout stay.
+ *
+ * A follower is a dfw-follow process, which mirrors a platform such as Kubernetes into dfw. */
 #include "suggestion_merge.h"
 #include "followed_files.h"
 #include "log.h"
@@ -65,7 +67,8 @@ static const char *flatten(struct arena *arena, const struct policy *policy)
 
 /* ---- The position ---------------------------------------------------------------------------- */
 
-/* An allow with a limit drops the flows beyond it, and one with `server-name` rejects QUIC. */
+/* Whether the rule can deny a packet. Even an allow rule can: with a limit it drops the flows
+ * beyond the limit, and with `server-name` it rejects QUIC. */
 static bool rule_can_deny(const struct rule *rule)
 {
 	return rule->action == DFW_ACTION_DROP || rule->action == DFW_ACTION_REJECT ||

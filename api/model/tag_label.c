@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Names the vports that have the same values of some tags. */
+/* Builds a label such as "crm/prod" from a vport's tag values, under which the flow log aggregates
+ * vports. */
 #include "tag_label.h"
 
 #include <string.h>

@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Parses, checks and compares the configuration of a vport, and derives its addresses. */
+/* Parses, checks and compares the configuration of a vport, and derives its addresses.
+ *
+ * A spec is a vport's configuration. A shared address is one that several VMs may use, such as a
+ * VRRP address. */
 #include <sys/random.h>
 
 #include <dfw/mac.h>
@@ -399,7 +402,8 @@ bool spec_takes_mac(const struct vport_spec *spec, const uint8_t mac[6])
 	return !spec->nr_macs;
 }
 
-/* A container engine gives the name of a deleted device to the next container. */
+/* Whether a tag binds the vport to another ifindex than this device's. The name alone is not
+ * enough, since a container engine reuses a deleted device's name for the next container. */
 static bool is_bound_to_other_device(const struct vport_spec *spec, const struct link_event *link)
 {
 	for (size_t i = 0; i < spec->nr_tags; i++)
@@ -413,7 +417,8 @@ bool spec_is_named(const struct vport_spec *spec, const struct link_event *link)
 	if (spec->found || strcmp(spec->dev, link->name) != 0 || spec_has_all_devices(spec) ||
 	    is_bound_to_other_device(spec, link))
 		return false;
-	/* libvirt may have given the name to another guest since. */
+	/* libvirt reuses names such as "vnet0" for other guests, so such a name does not count if
+	 * the device's MAC can identify the guest instead. */
 	return spec_names_device(spec) || !link_shows_guest(link);
 }
 
@@ -610,7 +615,8 @@ size_t spec_tag_bytes(const struct vport_spec *spec)
 	return bytes;
 }
 
-/* Whether the vport can take this tag, too. The other tags leave space for the built-in ones. */
+/* Whether the vport has space for this additional tag. Ordinary tags must leave space for the
+ * quarantine tag and the host tag, which dfwd itself sets. */
 static bool has_space_for_tag(const struct vport_spec *spec, const char *key, const char *value)
 {
 	size_t missing = 0;
@@ -954,8 +960,8 @@ void spec_take_profile(const struct vport_spec *spec, const struct dfw_profile *
 		config->flags |= DFW_VPORT_MONITOR;
 	if (!spec_is_host(spec))
 		return;
-	/* Relax anti-spoofing and learning for a host's vport: the host may be a router or a DHCP
-	 * server, and the kernel knows its addresses. */
+	/* Relax anti-spoofing and address learning for a vport that protects the host itself: the
+	 * host may be a router or a DHCP server, and the kernel knows its addresses. */
 	config->profile.flags &=
 		~(uint32_t)(DFW_PROFILE_GUARD_MAC | DFW_PROFILE_GUARD_ADDRESS |
 			    DFW_PROFILE_GUARD_DHCP | DFW_PROFILE_GUARD_RA | DFW_PROFILE_LEARN);

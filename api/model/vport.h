@@ -23,6 +23,9 @@
  * One row of VPORT_FIELDS gives the member of struct vport_spec, its place in state.db, its form
  * on the wire (sync/daemon/vport_text.c), the argument of vport-add and vport-set, the member of
  * their results with its visibility (api/ops/vport_records.h), and dfwctl's option and output.
+ *
+ * A shared address is one that several VMs may use, such as a VRRP address. An address space is a
+ * set of networks within which IP addresses are unique, like a VRF.
  */
 
 #define SPEC_TAGS	     256
@@ -123,8 +126,9 @@ struct vport_spec {
 	struct dfw_vport_spaces by_vlan;
 	uint64_t spaces[VPORT_SPACES];
 	size_t nr_spaces;
-	/* The state of a vport that protects the host itself (TYPE_HOST). Its changes use
-	 * commit-confirm against a lockout. Only `confirmed` is in JSON. */
+	/* The state of a vport that protects the host itself (TYPE_HOST). The operator must confirm
+	 * its changes in time, which guards against locking everybody out. Only `confirmed` is in
+	 * JSON. */
 	struct {
 		bool confirmed;
 		bool asked; /* this change waits asked_s seconds for a confirmation */
@@ -142,7 +146,8 @@ struct vport_spec {
 	uint8_t uuid[16];
 	uint64_t epoch;
 	bool arriving; /* created for an incoming migration; denies all traffic until that ends */
-	/* still `arriving`, but with no migration under way: deleted with its device */
+	/* This host has given the vport up, as after a migration, but its device still exists. It
+	 * stays `arriving`, and so denies all traffic, until it is deleted with that device. */
 	bool released;
 	bool found;	 /* the device was found by the VM's MAC; `dev` is only its latest name */
 	bool vm_stopped; /* its VM has stopped, so its addresses lose the rights of its groups */
@@ -155,7 +160,9 @@ struct vport_spec {
 	char pattern[DEVICE_NAME_LEN];
 };
 
-#define ADOPT_IF_BUSY UINT32_MAX /* ADOPT_SECONDS, if the device carries packets already */
+/* A value of `adopt_seconds`. It means ADOPT_SECONDS if the device already carries packets, or if
+ * the vport protects the host itself, and otherwise 0. */
+#define ADOPT_IF_BUSY UINT32_MAX
 #define ADOPT_SECONDS 600
 
 #define _cleanup_spec_ _cleanup_(spec_cleanup)
@@ -194,7 +201,8 @@ int spec_quarantine(struct vport_spec *spec, bool on);
 bool spec_is_followed(const struct vport_spec *spec);
 /* Whether the vport filters the host's own packets. */
 bool spec_is_host(const struct vport_spec *spec);
-/* The `dev` of a host's vport that covers every device without a host's vport of its own. */
+/* As the `dev` of a vport that protects the host itself: it covers every device that has no such
+ * vport of its own. */
 #define ALL_DEVICES "*"
 /* Whether this is a host's vport on ALL_DEVICES. */
 bool spec_has_all_devices(const struct vport_spec *spec);

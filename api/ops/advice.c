@@ -152,7 +152,8 @@ const char *drop_advice(struct arena *arena, const struct logged_drop *drop)
 
 	if (strstr(rule, POLICY_FIRST_TIER "/blocked-vm-") == rule)
 		seen.address = strstr(rule, "-in") ? tuple->dst : tuple->src;
-	/* The built-in tier drops only for `quarantine` and for `block`. */
+	/* dfw's built-in tier drops packets only because of `dfwctl quarantine` or `dfwctl
+	 * block`. */
 	if (strstr(rule, POLICY_FIRST_TIER "/quarantine-") == rule)
 		advice = "the vport is in quarantine: `dfwctl unquarantine VPORT` ends it";
 	else if (strstr(rule, POLICY_FIRST_TIER "/") == rule)

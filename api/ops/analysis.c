@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Runs the compiler with the diff or the lint, in this process or in a sandbox, and turns their
- * findings into records. */
+/* Compiles policies, and then compares two of them (diff) or checks one for mistakes (lint), in
+ * this process or in a sandbox. Converts the findings to the API's result types.
+ *
+ * A sandbox is an unprivileged child process that works on untrusted input, such as a tenant's
+ * policy. */
 #include "analysis.h"
 #include "api/model/zones.h"
 #include "policy/analyse/diff.h"
@@ -288,7 +291,8 @@ static bool have_same_vports(const struct compile_input *input, const struct ana
 		       0;
 }
 
-/* Both policies usually have the vports of the analysis, which are then sent only once. */
+/* Encodes or decodes the compiler's input for one of the two policies. Its vports usually equal
+ * analysis->vports, and are then not sent to the sandbox a second time. */
 static void code_side(struct codec *codec, const struct analysis *analysis,
 		      struct compile_input *input)
 {
@@ -308,7 +312,8 @@ static void code_side(struct codec *codec, const struct analysis *analysis,
 
 static void code_analysis_request(struct codec *codec, void *data)
 {
-	/* The ends of rules are known already, so only schedules need time zones. */
+	/* The sandbox asks its parent for local times, which rule schedules need. It needs no other
+	 * time zone function, since the rules' expiry times are already computed. */
 	static const struct policy_zones parents_zones = {.local = ask_local_time};
 	struct analysis_job *job = data;
 	struct analysis *analysis = job->analysis;

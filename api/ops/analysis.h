@@ -3,7 +3,10 @@
 #define DFW_OPS_ANALYSIS_H
 
 /* Compiles policies for all vports of the cluster, and analyses their tables. If the program has
- * enabled sandboxes (lib/sandbox.h), the tables exist only there. */
+ * enabled sandboxes (lib/sandbox.h), the tables exist only there.
+ *
+ * A sandbox is an unprivileged child process that works on untrusted input, such as a tenant's
+ * policy. */
 
 #include "naming.h"
 #include "policy/compile/tables_codec.h"
@@ -13,16 +16,21 @@
 enum { SIDE_BEFORE, SIDE_AFTER, SIDES };
 
 struct analysis {
-	/* The caller sets these. A lint has only the side SIDE_AFTER. */
+	/* The caller sets these. A diff compares the old policy, inputs[SIDE_BEFORE], with the new
+	 * one, inputs[SIDE_AFTER]. A lint uses only SIDE_AFTER. */
 	struct compile_input inputs[SIDES];
-	const struct policy_vport *vports; /* those of struct inventory */
+	const struct policy_vport *vports; /* the vports of all hosts */
 	size_t nr_vports;
 	struct naming naming;
-	bool refuses_closing; /* it is an error if only SIDE_AFTER closes a tenant's tier */
+	/* Fail if a tenant's tier exceeds a limit in the new policy, but not in the old one. The
+	 * compiler would "close" such a tier: replace its rules by one that drops everything. */
+	bool refuses_closing;
 
 	struct policy_errors errors;
 	struct compiled *compiled[SIDES];
-	struct sandbox *sandbox; /* has `compiled` instead, after a diff */
+	/* after a sandboxed diff: the child process that holds the tables, in place of
+	 * `compiled` */
+	struct sandbox *sandbox;
 };
 
 /* Frees all but the inputs. */
@@ -38,7 +46,8 @@ int analysis_lint(struct analysis *analysis, struct arena *arena,
 
 /* In a sandbox that has made a diff: returns its analysis, for further jobs. */
 const struct analysis *analysis_of_sandbox(void);
-/* Answers such a job's question about a name or a time zone. */
+/* In the parent: answers a sandbox's query for the name of an address or a port, or for a local
+ * time, which the sandbox cannot look up itself. */
 void analysis_answer(struct analysis *analysis, struct codec *question, struct codec *answer);
 
 #endif

@@ -51,8 +51,9 @@ static bool begins_with(const char *text, const char *prefix)
 	return strncmp(text, prefix, strlen(prefix)) == 0;
 }
 
-/* Whether the search has found more than the wanted number of actions, so that these are complete.
- * They are counted only when the number of entries has doubled, which keeps the search linear. */
+/* Whether the search can stop. An action is the set of entries that one user command has left, so
+ * the wanted actions are complete once a further one is found. Actions are counted only when the
+ * number of entries has doubled, which keeps the search linear. */
 static bool has_enough_actions(struct audit_search *search)
 {
 	const uint64_t wanted = search->arguments->last;
@@ -212,7 +213,8 @@ static void add_absent_decisions(const char *instance, struct arena *arena,
 		/* Skip the cluster log's housekeeping entries, which have no author. */
 		if (has_answered(answers, entry.host) || !entry.who)
 			continue;
-		/* An apply has two entries, of which the activation stands for the act. */
+		/* Applying a policy logs a "prepare" entry and an activation. Show only the
+		 * activation. */
 		if (streq(decisions.items[i - 1].kind, "prepare"))
 			continue;
 		json = record_encode(audit_entry, &entry);

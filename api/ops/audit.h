@@ -2,7 +2,9 @@
 #ifndef DFW_OPS_AUDIT_H
 #define DFW_OPS_AUDIT_H
 
-/* The records of the operation `audit`: who has changed what, on all hosts. */
+/* The records of the operation `audit`: who has changed what, on all hosts.
+ *
+ * A record is a C struct with a field table that converts it to and from JSON. */
 
 #include "api/store/audit.h"
 #include "operation.h"

@@ -94,8 +94,9 @@ static bool publishes(const struct audit_entry *publication, const struct audit_
 	return false;
 }
 
-/* Whether the publication shows that it is about another change of the group than `entry`. A search
- * may begin between a change and its publication, which must not join the next change. */
+/* Whether `publication`, the entry that announces a group's change to the other hosts, lists other
+ * members than the change in `entry`. The searched period may begin between a change and its
+ * publication, which must then not be attributed to the next change. */
 static bool publishes_other_members(const struct audit_entry *publication,
 				    const struct audit_entry *entry)
 {
@@ -118,7 +119,8 @@ static bool have_same_arguments(const struct audit_entry *a, const struct audit_
 	_cleanup_json_ json_t *left = json_copy(a->arguments), *right = json_copy(b->arguments);
 	const bool through_api = strchr(a->who, '/');
 
-	/* The console changes several selected VMs by one request each. */
+	/* The web console sends one request for each selected VM. Ignore the vport's name, so that
+	 * these requests form one action. */
 	if (through_api && streq(a->operation, "vport-set")) {
 		json_object_del(left, "name");
 		json_object_del(right, "name");

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Defines the change record for members and tokens, and waits until all hosts have applied one. */
+/* Defines the message that describes a change of group members or API tokens, and waits until all
+ * hosts have applied such a change. */
 #include <time.h>
 
 #include "changes.h"

@@ -7,7 +7,9 @@
  * only adds two steps: dfwsyncd signs the record into the log, and the command waits until the
  * hosts have applied it. On a lone host both steps do nothing.
  *
- * The cluster log is the signed log of changes that every host replicates. */
+ * The cluster log is the signed log of changes that every host replicates.
+ *
+ * A record is a C struct with a field table that converts it to and from JSON. */
 
 #include "api/model/tokens.h"
 #include "group_records.h"

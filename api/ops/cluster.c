@@ -99,7 +99,8 @@ const struct operation operation_leave_now = {
 	.runner = IN_DFWSYNCD,
 };
 
-/* Leaves unless the lockout check refuses. A host must be able to leave without its dfwd. */
+/* Leaves the cluster, unless dfwd's lockout check refuses. Other errors of that check are ignored,
+ * since a host must be able to leave while its dfwd is down. */
 static int leave_cluster(const struct dfw_context *context, struct arena *arena,
 			 const struct cluster_leave_arguments *arguments, struct empty *result)
 {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Defines the records of dfwsyncd's internal operations on the cluster log, for the CA and a
- * restore. */
+/* Defines the JSON conversion for the arguments and results of dfwsyncd's internal operations.
+ * These serve the cluster log (the signed log of changes that every host replicates), the
+ * certificate authority, and restoring a backup. */
 #include "cluster_log_records.h"
 
 RECORD_DEFINE(log_append_arguments, LOG_APPEND_ARGUMENTS_FIELDS);

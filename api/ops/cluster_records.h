@@ -2,7 +2,8 @@
 #ifndef DFW_CLUSTER_RECORDS_H
 #define DFW_CLUSTER_RECORDS_H
 
-/* The records of the operations on the cluster and its members. */
+/* The arguments and results of the API operations that show and manage the cluster and its member
+ * hosts, such as `cluster-status` and `cluster-leave`. */
 
 #include "api/control/envelope.h"
 #include "operation.h"

@@ -33,7 +33,8 @@ static void check_uplinks(const struct dfw_context *context, struct findings at)
 	}
 }
 
-/* Lists the problems of `status`, also without dfwd, and those that take longer to find. */
+/* Lists the problems that `dfwctl status` would show, even if dfwd is down, and adds those found by
+ * slower checks. */
 static int run_checks(const struct dfw_context *context, struct arena *arena,
 		      const struct doctor_arguments *arguments, struct found_problem_list *result)
 {
@@ -54,7 +55,9 @@ static int run_checks(const struct dfw_context *context, struct arena *arena,
 
 		add_problem(here, silent ? PROBLEM_DFWD_SILENT : PROBLEM_DFWD_DOWN, "%s",
 			    failure_text(r));
-		if (silent) /* check_drift() will not run */
+		/* check_drift() is skipped if dfwd hangs, so let the other hosts report their own
+		 * drift (differences between kernel and policy) */
+		if (silent)
 			asked.skip_drift = false;
 		status_read_back(context->instance, NULL, arena, &status);
 		status.problems = problems_find(context->instance, arena, &status, &no_drift,
@@ -62,7 +65,7 @@ static int run_checks(const struct dfw_context *context, struct arena *arena,
 	}
 	list_for_each (problem, &status.problems)
 		*list_push(arena, result) = *problem;
-	/* A daemon that hangs is not asked again. */
+	/* Other hosts are reached through dfwsyncd. If it hangs, check only this host. */
 	if (problems_have(result, PROBLEM_DFWSYNCD_SILENT, name))
 		answering.local = true;
 	if (!arguments->quick && !silent) {

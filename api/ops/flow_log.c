@@ -264,7 +264,8 @@ int gather_flow_log(const struct dfw_context *context, struct arena *arena,
 	return 0;
 }
 
-/* A deleted vport does not count: it may have been another one under the same name. */
+/* Whether the end is one of these vports. A deleted vport never is, since its name may now belong
+ * to a different vport. */
 static bool is_among(const struct string_set *vports, const struct traffic_end *end)
 {
 	return end->kind == END_KIND_VPORT && !end->gone && dict_has(vports, end->name);

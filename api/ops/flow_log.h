@@ -65,8 +65,9 @@ int read_flow_log(const struct dfw_context *context, struct arena *arena,
 		  const struct flow_log_arguments *arguments, int64_t least_s,
 		  struct flow_log_result *result);
 
-/* Keeps the rows that were logged at these vports, and hides the names of all others. This must
- * precede the join, whose sums and order would reveal those names, and the verdicts there. */
+/* Keeps only the rows that were logged at the vports in `names`, and replaces any other vport in
+ * them by OTHER_VPORTS. Call it before join_flow_log(), whose sums and order would reveal the other
+ * vports' names and verdicts. */
 void keep_rows_at(const struct string_list *names, struct gathered_rows *rows);
 
 /* Decodes and checks the hosts' untrusted answers to a query with this `sum_by`. A host whose
@@ -112,8 +113,9 @@ void note_stateless_rules(const struct dfw_context *context, struct arena *arena
 			  const struct policy *policy, const struct denied_rules *denied,
 			  struct string_list *notes);
 
-/* Finds the logged traffic that the first policy allows and the second would have blocked. A host
- * that cannot be queried is only named in the notes. */
+/* Fills *past with the logged traffic that the old policy in `diff` allows, but that the new policy
+ * in `diff` would have blocked. A host that cannot be queried is no error, and is named in
+ * past->notes. */
 void replay_flow_log(const struct dfw_context *context, struct arena *arena,
 		     const struct inventory *inventory, struct analysis *diff,
 		     const struct denied_rules *denied, struct past_traffic *past);

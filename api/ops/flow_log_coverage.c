@@ -105,7 +105,8 @@ void describe_removed_hosts(const char *instance, struct arena *arena,
 	struct listed_decision_list entries;
 	struct hash_table seen = {};
 
-	/* Without dfwsyncd, all other hosts are named as missing anyway. */
+	/* Ignore a failure: if dfwsyncd is down, the result already reports all other hosts as
+	 * missing. */
 	if (operation_invoke(cluster_log_list, &here, arena, &query, &entries) < 0)
 		return;
 	list_for_each (entry, &entries) {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* A connection between two vports is logged at both. Joins such rows, so that it counts once. */
+/* A connection between two vports appears in the flow log twice, as a row at its source and a row
+ * at its destination. This file joins such rows, so that the connection counts once. */
 #include "flow_log.h"
 #include "hash_table.h"
 #include "naming.h"
@@ -74,7 +75,8 @@ static void add_name(struct arena *arena, struct string_list *names, const char 
 		*list_push(arena, names) = name;
 }
 
-/* If any host saw a reply, `reported_by` lists only the hosts that saw one. */
+/* Adds the row's host to `reported_by`. If any host saw a reply, that list has only the hosts that
+ * saw one. */
 static void add_reporter(struct arena *arena, struct flow_log_row *sum,
 			 const struct gathered_row *gathered)
 {

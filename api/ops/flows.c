@@ -182,7 +182,8 @@ static int search_host(const struct dfw_context *context,
 	_cleanup_dict_ struct string_set with_flows = {};
 	int r = filter_read(context->instance, &request->filter, &search->filter);
 
-	/* If this fails, as while a vport is being removed, all tables are read. */
+	/* Ask the kernel which vports have flows, to skip the others. If that fails, as while a
+	 * vport is being removed, the flow tables of all vports are read. */
 	if (!request->filter.vport && !search->more &&
 	    vports_with_flows(context->instance, &with_flows) == 0)
 		search->with_flows = &with_flows;

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Defines the records of the group operations, and compares a list with a group's members. */
+/* Defines the records of the group operations, and compares a list with a group's members.
+ *
+ * A record is a C struct with a field table that converts it to and from JSON. */
 #include "group_records.h"
 #include "api/model/group_members.h"
 

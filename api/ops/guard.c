@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Guards block the devices of a host that have no vport. */
+/* The operations on guards. A guard blocks each device of a bridge, or of a name pattern, until a
+ * vport filters it. */
 #include "uplink_records.h"
 
 const struct operation operation_bridge_guard = {

@@ -17,6 +17,8 @@
  *   arriving  link-vport-prepare has made it, or it is released
  *   released  see link-vport-release
  *   returned  it had migrated away, and its device is here again
+ *
+ * A generation is a numbered version of the policy.
  */
 
 #include "api/store/audit.h"

@@ -228,7 +228,7 @@ static int replace_half(const struct dfw_context *context, struct update *update
 	struct members_result done;
 	int r;
 
-	/* The replacement has passed the lockout check as a whole. */
+	/* Skip the lockout check for this half, since the replacement has passed it as a whole. */
 	update->arguments.change.force = true;
 	r = change_members(context, update, &done);
 	if (r < 0)

@@ -2,7 +2,8 @@
 #ifndef DFW_OPS_MEMBERSHIP_CHECK_H
 #define DFW_OPS_MEMBERSHIP_CHECK_H
 
-/* Asks dfwd whether a change of the cluster's membership would cut a protected host off. */
+/* Asks dfwd whether a change of the cluster's membership would cut off access to a host whose own
+ * traffic dfw filters. */
 
 #include "operation.h"
 

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Live migration. dfwsyncd passes a request on to the vport's owner. */
+/* The operations for the live migration of a VM. dfwsyncd forwards each request to the host that
+ * has the vport. */
 #include <dfw/migrate.h>
 
 #include "api/control/request.h"

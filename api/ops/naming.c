@@ -184,7 +184,8 @@ int naming_service(const char *instance, const char *text, struct policy **servi
 	_cleanup_arena_ struct arena arena = {};
 	struct policy only_services = {};
 
-	/* The rules are left out, or one of them could take the id of SERVICE_RULE. */
+	/* Take only the services of the active policy. One of its rules could otherwise take the id
+	 * of SERVICE_RULE, the temporary rule in which `text` is parsed. */
 	if (active)
 		only_services.services = active->services;
 	return naming_service_in(model_text(&arena, &only_services), text, service);
@@ -220,7 +221,8 @@ static void name_ports(struct naming *naming, const struct policy *policy, bool 
 		const struct tier *owner = policy_tier_of_name(policy, service->name);
 		char *name;
 
-		/* A tenant must not choose the name of a port in everybody's lists. */
+		/* Skip the services that a tenant has defined, since these port names are shown to
+		 * all users. */
 		if (owner && tier_is_tenant(owner))
 			continue;
 		/* A service of the policy hides the built-in one of its name. */

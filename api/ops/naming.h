@@ -38,7 +38,8 @@ const char *naming_network(struct naming *naming, const char *vport, json_int_t 
 const char *naming_address(struct naming *naming, const char *address);
 
 /* Returns the name of a service that has exactly this one port for the protocol ("tcp"), or NULL.
- * The policy's services precede the built-in ones. Those of confined tiers do not count. */
+ * The policy's services take precedence over the built-in ones. Services that belong to a tenant's
+ * tier are ignored. */
 const char *naming_port(struct naming *naming, const char *protocol, json_int_t port);
 
 /* Returns the names for the tuple of a packet at `vport`, on a VLAN. Without a vport (NULL), the

@@ -167,7 +167,8 @@ struct operation {
 		return r;                                                                     \
 	}                                                                                     \
 	extern const struct operation operation_##name
-/* Defines stub_NAME, the `run` of an operation that runs in the caller, from such a handler. */
+/* Defines stub_NAME, the `run` function of an operation that runs in the calling process. `handler`
+ * has the form described at OPERATION_STUB(). */
 #define OPERATION_RUNS(name, handler)                                                       \
 	static int stub_##name(const struct dfw_context *context, struct arena *arena,      \
 			       const json_t *request, void *result)                         \

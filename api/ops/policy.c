@@ -2,7 +2,10 @@
 /* The operations that check or change the policy. The changes all go through policy_write().
  *
  * A bundle is a JSON object with the source files of a policy. Each policy that is applied gets a
- * number, its generation. The lockout check refuses changes that could cut off access to a host. */
+ * number, its generation. The lockout check refuses changes that could cut off access to a host.
+ *
+ * A follower is a dfw-follow process, which mirrors a platform such as Kubernetes into dfw. An
+ * editor is a tenant of the API, who manages only some tiers of the policy and their vports. */
 #include "api/control/audit_log.h"
 #include "api/model/errors.h"
 #include "api/control/request.h"
@@ -145,7 +148,8 @@ static int wait_for_hosts(const struct dfw_context *context, struct arena *arena
 	return 0;
 }
 
-/* Judges the writer's own report: it enforces the generation, or is still compiling it. */
+/* Whether it makes sense to wait for the other hosts. That is so if the host that has written the
+ * new generation enforces it, or is still compiling it without an error. */
 static bool is_worth_waiting(const struct policy_rollout *rollout)
 {
 	return rollout->realised.value || (rollout->hosts.nr && !rollout->hosts.items[0].error);
@@ -164,11 +168,13 @@ static int send_change(const struct dfw_context *context, struct arena *arena,
 
 	if (r < 0)
 		return r;
-	/* Texts that could not be parsed have not been joined with the followers' files. */
+	/* Stop if the sandbox process that parses policies has failed during this call. The bundle
+	 * may then lack the followers' files, and applying it would remove their rules. */
 	r = sandbox_check_call();
 	if (r < 0)
 		return r;
-	/* A rollback does not wait for the other hosts, which may be busy with a tenant's text. */
+	/* Check that the other hosts can accept the policy. A rollback skips this, since they may
+	 * be busy with a tenant's policy text. */
 	if (change->origin != POLICY_FROM_ROLLBACK)
 		r = preflight_policy(context, arena, change->bundle, !request.force.value,
 				     &blockers);
@@ -324,8 +330,8 @@ static int apply_policy(const struct dfw_context *context, struct arena *arena,
 }
 OPERATION_RUNS(policy_apply, apply_policy);
 
-/* Whether texts that were made from this generation undo no later change. Other tenants' changes
- * do not concern an editor. */
+/* Whether a policy that was edited from this generation can be applied without undoing a later
+ * change. For an editor, only changes to its own part of the policy count. */
 static bool is_current_base(const json_t *active, int64_t generation)
 {
 	if (generation == bundle_generation(active))

@@ -3,7 +3,9 @@
  * that the compiler makes from dfwd's inventory. The kernel of each host judges its own flows.
  *
  * The inventory is the list of all vports in the cluster. A bundle is a JSON object with the source
- * files of a policy. */
+ * files of a policy.
+ *
+ * An editor is a tenant of the API, who manages only some tiers of the policy and their vports. */
 #include <limits.h>
 
 #include "api/model/bundle.h"
@@ -204,7 +206,8 @@ static int add_ending_flows(const struct dfw_context *context, struct arena *are
 
 /* ---- policy-diff ----------------------------------------------------------------------------- */
 
-/* Changes the tags of the vports that the arguments name, under policy B only. */
+/* Applies the requested tag changes to the vports in `retagged`, but only for the new policy
+ * (SIDE_AFTER), so that the diff shows their effect. */
 static int retag_vports(struct arena *arena, const struct policy_diff_arguments *arguments,
 			struct analysis *analysis)
 {
@@ -227,8 +230,9 @@ static int retag_vports(struct arena *arena, const struct policy_diff_arguments 
 	return 0;
 }
 
-/* The diff describes times by the conditions of any rule. So for an editor, this removes them from
- * the confined tiers that decide at none of its vports. */
+/* For an editor's diff: removes the schedules and `private-addresses` from the rules of tiers whose
+ * applied-to selects none of the editor's vports. The diff says when a difference exists by quoting
+ * such conditions, and would reveal those of other tenants. */
 static void hide_foreign_conditions(struct arena *arena, const struct compile_input *input)
 {
 	LIST_OF(const struct policy_vport *) own = {};
@@ -324,7 +328,7 @@ static int add_changes_while_stopped(const struct dfw_context *context, struct a
 	return 0;
 }
 
-/* Adds the traffic in the flow log that the second policy would have blocked. */
+/* Adds to the diff the traffic in the flow log that the new policy of `pair` would have blocked. */
 static void add_past_traffic(const struct dfw_context *context, struct arena *arena,
 			     const struct inventory *inventory, struct policy_pair *pair,
 			     struct policy_diff_result *diff)

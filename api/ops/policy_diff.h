@@ -2,7 +2,9 @@
 #ifndef DFW_OPS_POLICY_DIFF_H
 #define DFW_OPS_POLICY_DIFF_H
 
-/* The records of the operations that show what a policy would do, without applying it. */
+/* The records of the operations that show what a policy would do, without applying it.
+ *
+ * A record is a C struct with a field table that converts it to and from JSON. */
 
 #include "api/pins/flow_records.h"
 #include "flow_log_records.h"

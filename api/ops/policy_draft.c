@@ -150,7 +150,8 @@ static enum dfw_action action_of_default(const struct default_rule *rule)
 	return rule->given ? rule->action : DFW_ACTION_DROP;
 }
 
-/* The result points into the draft. */
+/* Lists the draft's tiers, rules, groups, services and defaults in *result, whose strings point
+ * into the draft. */
 static void outline_draft(struct arena *arena, const struct policy_draft *draft,
 			  struct policy_draft_result *result)
 {
@@ -171,7 +172,8 @@ static void outline_draft(struct arena *arena, const struct policy_draft *draft,
 
 /* ---- Changing -------------------------------------------------------------------------------- */
 
-/* Returns as the functions of draft.h. */
+/* Applies the requested change to the draft. Returns 0, or a negative errno with the reason
+ * recorded in the draft. */
 static int make_draft_change(struct arena *arena, struct policy_draft *draft,
 			     const struct draft_change *change)
 {

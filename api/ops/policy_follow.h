@@ -3,7 +3,10 @@
 #define DFW_OPS_POLICY_FOLLOW_H
 
 /* The operations with which a follower (dfw-follow) reads and writes its own part of the policy.
- * dfwd answers them, so a follower needs no access to dfwd's database. */
+ * dfwd answers them, so a follower needs no access to dfwd's database.
+ *
+ * A follower is a dfw-follow process, which mirrors a platform such as Kubernetes into dfw. A
+ * generation is a numbered version of the policy. */
 
 #include "group_records.h"
 #include "policy_records.h"

@@ -2,7 +2,9 @@
 #ifndef DFW_OPS_POLICY_RECORDS_H
 #define DFW_OPS_POLICY_RECORDS_H
 
-/* The records of the operations that check, change and show the policy. */
+/* The records of the operations that check, change and show the policy.
+ *
+ * A record is a C struct with a field table that converts it to and from JSON. */
 
 #include "policy/edit/texts.h"
 #include "policy_diff.h"

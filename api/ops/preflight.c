@@ -41,7 +41,8 @@ static const char *delay_text(struct arena *arena, const struct policy_probe_ans
 	const uint64_t answered_ns = (uint64_t)(answer->origin.at_us - one_way_us) * 1000;
 	const int64_t offset_ms = MAX(health->clock_ms, 0) - event_time_us(answered_ns) / 1000;
 
-	/* Both daemons save the policy, and a commit-confirm needs a third copy. */
+	/* Allow for three copies: both daemons save the policy, and --confirm keeps another one to
+	 * roll back to. */
 	if (health->free_bytes < DISK_FULL_BYTES + 3 * (int64_t)bytes)
 		return "its disk is full, so it may keep its policy until it has space";
 	if (llabs(offset_ms) <= CLOCK_DIFFERS_MS + one_way_us / 1000)

@@ -124,7 +124,8 @@ static void judge_follower(struct findings at, const struct followed_platform *p
 		add_problem(at, PROBLEM_FOLLOWER_WARNING, "%s: %s", warning->object, warning->text);
 }
 
-/* `expires` is in seconds since 1970, or 0 if dfw-api does not run. */
+/* Reports an expired or expiring TLS certificate of dfw-api. `expires` is in seconds since 1970, or
+ * 0 if dfw-api does not run. */
 static void judge_api_certificate(struct findings at, int64_t expires)
 {
 	const int64_t now = time(NULL);
@@ -302,8 +303,8 @@ static void judge_operators(struct findings at, const struct member_status_list 
 			"there is only one operator host: without it nobody can change the policy");
 }
 
-/* Peers do not say why they refuse a host, so an isolated host suggests that its certificate may
- * have expired. */
+/* Reports that this host reaches no other host. Peers do not say why they refuse a connection, so
+ * the message names an expired or revoked certificate as a possible cause. */
 static void judge_isolation(struct findings here, const struct member_status_list *hosts)
 {
 	size_t down = 0;

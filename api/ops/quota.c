@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Measures what each tenant's tier uses of the shared limits. The vports of all hosts count as if
- * they ran on one, so every host gives the same answer, and no migration changes it. */
+ * they ran on one, so every host gives the same answer, and no migration changes it.
+ *
+ * An editor is a tenant of the API, who manages only some tiers of the policy and their vports. A
+ * follower is a dfw-follow process, which mirrors a platform such as Kubernetes into dfw. */
 #include <glob.h>
 
 #include "quota.h"
@@ -131,8 +134,9 @@ static const bool *find_reached_groups(struct arena *arena, const struct policy 
 	return reached;
 }
 
-/* Lists the run-time members of the tier's groups, and the prefixes of other groups within them.
- * The single addresses of those are stored only once, however many groups contain them. */
+/* Lists the group members, added at run time, that count against the tier's quota: all members of
+ * its own groups, but only the prefixes of other groups nested in them. The single addresses of a
+ * nested group cost nothing extra, since they are stored only once. */
 static void list_members(struct arena *arena, const struct group_members *all, const bool *reached,
 			 struct quota_request *request)
 {
@@ -161,8 +165,8 @@ static void release_spec(void *spec)
 	spec_free(spec);
 }
 
-/* Returns the operator's groups of vports that are nested in the tier's groups. Each of the tier's
- * groups stores their addresses again. */
+/* Returns the operator's groups of vports that are nested in the tier's groups. They count against
+ * the tier's quota, since each enclosing group stores their addresses again. */
 static struct operand_list borrowed_groups(struct arena *arena, const struct quota_request *request,
 					   const bool *reached)
 {
@@ -204,7 +208,8 @@ static int list_vports(struct arena *arena, const struct quota_state *state, con
 		selection.all &= operand->negated;
 	select_by_operands(&selection, state->policy, applied_to);
 	select_by_operands(&selection, state->policy, &borrowed);
-	/* An editor may also own a vport by its network, outside all of its tiers. */
+	/* Include the vport whose tags are being changed. An editor may own it through its network,
+	 * even if none of the editor's tiers selects it yet. */
 	if (state->retagged)
 		select_by_name(&selection, state->retagged);
 	cursor = store_select_vports(state->db, &selection);

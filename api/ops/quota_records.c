@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Defines the records of `quota`, for programs that must not contain the policy's compiler. */
+/* Defines the JSON conversion for the arguments and results of the operation `quota`. It is
+ * separate from quota.c, for programs that must not link the policy compiler. */
 #include "quota.h"
 
 RECORD_DEFINE(quota_arguments, QUOTA_ARGUMENTS_FIELDS);

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Replays the flow log against the old and the new policy, to find past traffic that the new one
- * would block. It uses the current vports of the cluster (the inventory). */
+ * would block. It uses the current vports of the cluster (the inventory).
+ *
+ * An editor is a tenant of the API, who manages only some tiers of the policy and their vports. */
 #include <netinet/in.h>
 
 #include <dfw/name.h>
@@ -19,7 +21,7 @@
 
 #define MAX_PAST 1000 /* maximum number of rows in the result */
 
-/* A logged first packet at a vport. */
+/* The first packet of a logged flow, as seen at one vport. */
 struct replayed {
 	size_t vport; /* index into the inventory's vports */
 	enum dfw_direction direction;
@@ -156,8 +158,8 @@ static bool read_replayed(const struct inventory *inventory, const struct hash_t
 	return true;
 }
 
-/* Returns the second policy's rule if it blocks the packet at that time, and the first policy
- * allows it. Otherwise returns NULL. */
+/* Returns the rule of the new policy that blocks the packet at the time `seconds`, provided that
+ * the old policy allows it. Otherwise returns NULL. */
 static struct blocking_rule *blocked_at(struct arena *arena, const struct analysis *diff,
 					struct replayed *one, int64_t seconds)
 {
@@ -229,7 +231,8 @@ static void answer_replay(struct codec *question, struct codec *answer, void *da
 	analysis_answer(job->diff, question, answer);
 }
 
-/* Judges the packets in the process that has the tables. Returns as sandbox_call(). */
+/* Evaluates the packets in the process that holds the compiled policies: this one, or its sandbox
+ * child. Returns as sandbox_call(). */
 static int run_replay(struct arena *arena, struct replay_job *job)
 {
 	const struct sandbox_request request = {
@@ -309,8 +312,8 @@ void note_stateless_rules(const struct dfw_context *context, struct arena *arena
 }
 
 /* Fetches the flow logs of all hosts, with a sample packet for each row. A missing log only adds a
- * warning, and does not fail the dry run. With `only`, the rows of other vports do not fill the
- * hosts' answers. */
+ * warning, and does not fail the dry run. `only`, unless NULL, names the vports to ask for, so that
+ * other rows do not use up the size limit of the hosts' answers. */
 static void gather_samples(const struct dfw_context *context, struct arena *arena,
 			   const struct string_list *only, struct gathered_log *log)
 {

@@ -394,8 +394,9 @@ static int show_model(const struct dfw_context *context, struct arena *arena,
 }
 OPERATION_RUNS(policy_show, show_model);
 
-/* Returns the files of a policy. Several files are also joined, so that the text can be applied.
- * The files of followers do not count, since each apply keeps them. */
+/* Returns the files of a policy, and a single text that can be applied again. If there is only one
+ * file apart from the followers', which each apply keeps anyway, the text is that file. Otherwise
+ * it is generated from the parsed policy. */
 static int show_texts(const struct dfw_context *context, struct arena *arena,
 		      const struct policy_show_arguments *arguments,
 		      struct policy_text_result *result)

@@ -45,7 +45,9 @@ extern const struct policy_view {
 	bool (*is_current)(void *data, uint32_t generation);
 	/* Whether the vport of this name is the editor's. */
 	bool (*has_vport)(void *data, const char *name);
-	/* Filled by merge(), for the check of the classes that all tenants share. May be NULL. */
+	/* Filled by merge(): the editor's tier with the most classes (sets of addresses that no
+	 * rule tells apart), for checking the limit on classes that all tenants share. May be
+	 * NULL. */
 	const struct edited_tier *edited;
 } *policy_view;
 

@@ -293,7 +293,8 @@ static int read_host_rules(const struct dfw_context *context, struct arena *aren
 	if (arguments->sum) {
 		reading.sums = &sums;
 		reading.skips_idle = arguments->only_hits;
-		/* Each host is asked for a vport's sums, so it is no error if this one lacks it. */
+		/* In a cluster, every host is asked for the hits of a vport, so it is no error if
+		 * this host does not have that vport. */
 		lenient.remote |= in_cluster(context->instance);
 	}
 	if (policy && !reading.skips_idle && state_db_read(context->instance, &reading.db) == 0 &&

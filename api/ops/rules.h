@@ -2,7 +2,9 @@
 #ifndef DFW_OPS_RULES_H
 #define DFW_OPS_RULES_H
 
-/* The records of the operation `rules`: the rules in the kernel, with their hits. */
+/* The records of the operation `rules`: the rules in the kernel, with their hits.
+ *
+ * A record is a C struct with a field table that converts it to and from JSON. */
 
 #include "api/store/rule_hits.h"
 #include "operation.h"

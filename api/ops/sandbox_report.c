@@ -1,5 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Turns the failure of a sandbox into a refusal, and has dfwd count it. */
+/* Turns the failure of a sandbox into an error of the API call, and reports it to dfwd, which
+ * counts such failures.
+ *
+ * A sandbox is an unprivileged child process that works on untrusted input, such as a tenant's
+ * policy. */
 #include "sandbox_report.h"
 #include "api/model/errors.h"
 

@@ -2,7 +2,11 @@
 #ifndef DFW_OPS_SANDBOX_REPORT_H
 #define DFW_OPS_SANDBOX_REPORT_H
 
-/* dfwd counts the failed sandboxes of dfw-api too, whose processes last only for a connection. */
+/* Reports failed sandboxes to dfwd, which counts them. dfw-api cannot keep that count itself, since
+ * its processes last only for one connection.
+ *
+ * A sandbox is an unprivileged child process that works on untrusted input, such as a tenant's
+ * policy. */
 
 #include "operation.h"
 #include "sandbox.h"

@@ -1,14 +1,22 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Builds the traffic graph for `policy suggest`, and finds the port scans in it. A probe is an
- * attempt to reach a port of a vport that was denied or not answered. */
+ * attempt to reach a port of a vport that was denied or not answered.
+ *
+ * In the traffic graph, a node is a vport or an outside peer, and an edge is the logged traffic
+ * between two nodes on one service. */
 #include "segmentation.h"
 #include "addr.h"
 #include "util.h"
 
-#define SCAN_PORTS	 4     /* a source that probes so many ports in vain is a scanner */
-#define SCAN_TARGETS	 6     /* so is one that probes so many vports on a port, mostly in vain */
-#define POLL_FLOWS	 5     /* unless it is a vport that retries so often, as a monitor does */
-#define MAX_PROBE_BYTES	 16384 /* a larger flow is more than a banner grab */
+/* a source is a scanner if it probes this many ports, mostly in vain */
+#define SCAN_PORTS 4
+/* a source is also a scanner if it probes this many vports on one port, mostly in vain */
+#define SCAN_TARGETS 6
+/* a vport that repeats its probes this often is taken for a monitoring system, and SCAN_TARGETS
+ * does not apply to it */
+#define POLL_FLOWS 5
+/* a flow with more bytes is real use of a service, not a scanner's banner grab */
+#define MAX_PROBE_BYTES	 16384
 #define MIN_SHARED_PEERS 6
 
 uint32_t *counter_of(struct arena *arena, struct hash_table *table, uint32_t a, uint32_t b,
@@ -82,8 +90,8 @@ struct attempts {
 	struct arena *arena;
 	struct hash_table counters;
 	struct edge_list probes, answered;
-	size_t nr_ports, nr_targets; /* of the probes */
-	uint64_t probe_flows;	     /* nine in ten probes were sent at most so often */
+	size_t nr_ports, nr_targets; /* number of distinct ports and vports in `probes` */
+	uint64_t probe_flows;	     /* the 90th percentile of the number of flows per probe */
 };
 
 static uint32_t *attempts_of(struct attempts *tried, enum attempt_counter counter, uint32_t id)
@@ -111,7 +119,7 @@ static void count_attempts(struct attempts *tried, const struct traffic_node *so
 			continue;
 		}
 		if (edge->kind == EDGE_ONE_WAY && edge->fan_in > 1)
-			continue; /* other vports send there, too */
+			continue; /* not a probe, since other vports send there too */
 		*list_push(tried->arena, &tried->probes) = edge;
 		if (++*attempts_of(tried, PROBES_OF_SERVICE, edge->service) == 1)
 			tried->nr_ports++;
@@ -144,8 +152,9 @@ static bool is_scan(struct attempts *tried, const struct traffic_node *source)
 	return nr_futile_ports >= SCAN_PORTS;
 }
 
-/* A single outside address that scans gets no rule at all. A vport, or a peer that stands for many
- * addresses, also has regular traffic, which must not be lost. */
+/* Whether this answered traffic of a scanner is part of its scan, and so must get no rule. For a
+ * single outside address, all traffic is. A vport, or a peer that stands for many addresses, also
+ * has regular traffic, which still needs rules. */
 static bool is_scan_hit(struct attempts *tried, const struct traffic_edge *edge)
 {
 	const struct traffic_end *source = &edge->from->end;
@@ -161,8 +170,8 @@ static bool is_scan_hit(struct attempts *tried, const struct traffic_edge *edge)
 		return false;
 	if (*attempts_of(tried, PROBES_OF_SERVICE, edge->service))
 		return true;
-	/* A port that is open everywhere, as SSH often is, leaves no failed probe. It was tried
-	 * about as often as the other ports. */
+	/* A port that is open everywhere, as SSH often is, leaves no failed probe. Count it as
+	 * scanned if it was tried on about as many vports as the other ports. */
 	return tried->nr_ports > 1 && 4 * answers * tried->nr_ports >= 3 * tried->probes.nr;
 }
 
@@ -195,7 +204,8 @@ static struct traffic_node *node_of_end(struct segmentation *graph, const struct
 		return node;
 	node = arena_new(graph->arena, struct traffic_node, 1);
 	node->end = *end;
-	node->end.gone = end->inside; /* unless segmentation_add_vport() says otherwise */
+	/* a vport counts as deleted until segmentation_add_vport() has added it */
+	node->end.gone = end->inside;
 	node->selected = end->inside;
 	node->id = ++graph->last_id;
 	*list_push(graph->arena, &graph->nodes) = node;
@@ -209,7 +219,8 @@ struct traffic_node *segmentation_add_vport(struct segmentation *graph, const ch
 		.kind = END_KIND_VPORT, .name = name, .inside = true, .tags = tags};
 	struct traffic_node *node = node_of_end(graph, &end);
 
-	if (node->end.gone) /* a migrating vport is listed by two hosts */
+	/* add the vport only once, although two hosts list it during a migration */
+	if (node->end.gone)
 		*list_push(graph->arena, &graph->vports) = node;
 	node->end.gone = false;
 	return node;

@@ -66,7 +66,8 @@ struct traffic_edge {
 	struct traffic_node *from, *to;
 	uint32_t service; /* equal for edges with the same protocol and port */
 	enum edge_kind kind;
-	/* the source's destinations, and the destination's sources, on this service; only vports */
+	/* On this service: the number of vports that the source sends to, and the number of vports
+	 * that send to the destination. */
 	uint32_t fan_out, fan_in;
 };
 
@@ -83,7 +84,8 @@ struct derived_rule {
 	struct edge_list edges;
 	bool one_way;
 	bool private_addresses; /* a public host name has resolved to a private address */
-	/* the only host to report this traffic, if it lacks the vports concerned; otherwise NULL */
+	/* the host that alone reports this traffic, although it does not have the vports concerned
+	 * and so may have invented it; otherwise NULL */
 	const char *sole_reporter;
 	bool recommended; /* false: the evidence is weak */
 	/* Pairs of source and destination, counted once for each service. */
@@ -101,7 +103,9 @@ enum grouping {
 struct segmentation {
 	struct arena *arena;
 	enum grouping grouping;
-	struct string_list keys;    /* of the grouping tags: given for GROUP_BY_TAGS, else found */
+	/* the tag keys to group by: given by the user for GROUP_BY_TAGS, otherwise chosen
+	 * automatically */
+	struct string_list keys;
 	struct string_list trusted; /* sources that are never taken for scanners */
 
 	struct node_list vports; /* those that exist */
@@ -129,7 +133,7 @@ void segmentation_find_rules(struct segmentation *graph);
 
 /* ---- Shared by these steps ------------------------------------------------------------------- */
 
-/* Returns the counter for three numbers in a table of counters. A new one is 0. */
+/* Returns the counter with the key (a, b, c) in the hash table. A new counter starts at 0. */
 uint32_t *counter_of(struct arena *arena, struct hash_table *table, uint32_t a, uint32_t b,
 		     uint32_t c);
 /* Whether a node with so many peers serves much of the fleet, as a resolver or a monitor does. */

@@ -4,7 +4,12 @@
  *
  * Vports are compared by their traffic profile: the set of (peer, service, direction) of their
  * answered flows. In doubt a group is split, since that costs a longer rule, while a wrong merger
- * opens traffic. */
+ * opens traffic.
+ *
+ * In the traffic graph, a node is a vport or an outside peer, and an edge is the logged traffic
+ * between two nodes on one service. A stem is a vport's name without the part that tells replicas
+ * apart: "crm-web" for "crm-web2". A vport is untidy if one of its grouping tags is missing or
+ * misspelt. */
 #include "log.h"
 #include "segmentation_labels.h"
 #include "util.h"
@@ -25,11 +30,12 @@ struct partition {
 struct grouper {
 	struct segmentation *graph;
 	struct arena *arena;
-	struct tag_keys keys; /* those that the groups are made of */
+	struct tag_keys keys; /* the tag keys by which the vports are grouped */
 	/* These are indexed by a node's id. */
 	const char **stems;
-	const char **marks; /* the input of split_by_marks() */
-	bool *untidy;	    /* one of the tags is missing or misspelt */
+	/* a text for each node; split_by_marks() puts nodes with equal texts together */
+	const char **marks;
+	bool *untidy; /* one of the tags is missing or misspelt */
 };
 
 static bool stem_is_telling(const char *stem)
@@ -62,7 +68,8 @@ static void add_to_profile(const struct grouper *grouper, struct arena *arena,
 			peer_fan = edge->fan_out;
 			direction = DFW_IN;
 		}
-		/* The use of a shared service says nothing about a vport. */
+		/* Skip services that much of the fleet uses, such as DNS: they say nothing about a
+		 * vport's role. */
 		if (edge->kind != EDGE_ANSWERED || is_shared_service(grouper->graph, peer_fan))
 			continue;
 		if (detail == PEER_TIDY_GROUPS && grouper->untidy[peer->id])
@@ -376,7 +383,8 @@ static void index_group(const struct grouper *grouper, struct group_index *index
 			add_match(arena, &index->by_stem, grouper->stems[(*member)->id], &match);
 }
 
-/* Whether none of the node's tags contradicts the group, which has all traffic of the profile. */
+/* Whether the node fits the group of `match`: none of its tags contradicts the group's, and all of
+ * its traffic (`profile`) also occurs in the group's profile. */
 static bool fits_group(const struct grouper *grouper, const struct traffic_node *node,
 		       struct i64_list profile, const struct group_match *match)
 {
@@ -439,7 +447,8 @@ static struct node_list adopt_untidy(struct grouper *grouper, struct partition *
 	return rest;
 }
 
-/* The traffic of a deleted vport counts for the group of its successors. */
+/* Assigns each deleted vport to the group that its tags or name point to, so that its logged
+ * traffic yields rules for the VMs that have replaced it. */
 static void place_deleted_vports(struct grouper *grouper, const struct partition *groups)
 {
 	struct group_index index = {};
@@ -545,7 +554,9 @@ static const char *tag_problem_of(const struct grouper *grouper, const struct tr
 	return strings_joined(arena, &problems, ", ");
 }
 
-/* `by_tags`: no other group has vports with the tags of the first member. */
+/* Proposes a name for the group, and decides which members are selected by tags and which are
+ * listed by name. `by_tags` says that tags can be used, because no other group has vports with the
+ * tags of the first member. */
 static void describe_group(const struct grouper *grouper, struct node_group *group, bool by_tags)
 {
 	struct arena *arena = grouper->arena;

@@ -1,5 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Normalises the tags and names of vports, so that untidy ones still lead to the right group. */
+/* Normalises the tags and names by which `policy suggest` groups vports, so that misspelt or
+ * inconsistent ones still lead to the right group.
+ *
+ * In the traffic graph, a node is a vport or an outside peer, and an edge is the logged traffic
+ * between two nodes on one service. */
 #include <ctype.h>
 
 #include "segmentation_labels.h"
@@ -94,7 +98,9 @@ static void collect_values(const struct segmentation *graph, struct tag_key *key
 		if (!text)
 			continue;
 		value = object_named(arena, &labels, in_lower_case(arena, text), sizeof(*value));
-		/* The tags of deleted vports come last, and from hosts that are not trusted. */
+		/* A deleted vport's tags come from the hosts' flow logs, which are not trusted. Use
+		 * its spelling only if there is no other; existing vports come first in the
+		 * list. */
 		if (!(*node)->end.gone || !value->text)
 			count_spelling(arena, &spellings, value, text);
 		key->values[(*node)->id] = value;
@@ -289,7 +295,9 @@ const char **find_name_stems(const struct segmentation *graph)
 			object_named(arena, &numbers, number, sizeof(struct tag_label));
 		inner.values[(*node)->id]->text = number;
 	}
-	/* The number in "shop2-db" names an application, and that in "db2-prod" a replica. */
+	/* A number inside a name may identify an application ("shop2-db") or a replica
+	 * ("db2-prod"). Keep it only in the first case, where traffic stays among the vports with
+	 * the same number. */
 	keeps_inner_number = key_confines_traffic(graph, &inner);
 
 	list_for_each (node, &graph->nodes) {

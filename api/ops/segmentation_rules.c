@@ -3,7 +3,10 @@
  *
  * It begins with a rule for each source group, destination group and service that have an edge.
  * Rules that differ in only one of the three are then merged, which opens nothing more.
- * Only merge_client_samples() widens rules, for vports that neither tags nor names identify. */
+ * Only merge_client_samples() widens rules, for vports that neither tags nor names identify.
+ *
+ * In the traffic graph, a node is a vport or an outside peer, and an edge is the logged traffic
+ * between two nodes on one service. */
 #include <netinet/in.h>
 
 #include "addr.h"
@@ -12,9 +15,11 @@
 #include "segmentation.h"
 #include "util.h"
 
-#define FIRST_HIGH_PORT	   1024
-#define MAX_HIGH_PORTS	   8 /* more unnamed ones between two groups become a range */
-#define MIN_SENDERS	   3 /* so many vports make one-way UDP to a vport a service */
+#define FIRST_HIGH_PORT 1024
+/* if two groups use more high ports without a service name, these become one port range */
+#define MAX_HIGH_PORTS 8
+/* unanswered UDP to a vport counts as a service if this many vports send it */
+#define MIN_SENDERS	   3
 #define MIN_SAMPLES	   6 /* rules that are needed to estimate the density of the traffic */
 #define MIN_CLIENT_SAMPLES 3
 #define DENSE		   0.8
@@ -43,7 +48,8 @@ struct rule_drafts {
 
 /* ---- Edges ----------------------------------------------------------------------------------- */
 
-/* A scanning vport keeps what the rest of its group, or much of the fleet, uses as well. */
+/* Reclassifies a scanning vport's successful connections as regular traffic, which gets a rule, if
+ * the rest of its group or most of the fleet uses the same service. */
 static void keep_regular_traffic(struct segmentation *graph)
 {
 	_cleanup_arena_ struct arena scratch = {};
@@ -258,13 +264,14 @@ static struct rule_drafts merge_rules(struct arena *arena, struct rule_drafts ru
 	return merged;
 }
 
-/* Whether a vport's group rests on nothing but its traffic. */
+/* Whether the vport was grouped by its traffic alone, because neither tags nor name identify it. */
 static bool is_unidentified(const struct traffic_node *vport)
 {
 	return vport->group && vport->group->unidentified;
 }
 
-/* Whether a rule leads to unidentified vports, from others or from one external subnet. */
+/* Whether a rule is a candidate for merge_client_samples(): all its destinations are unidentified
+ * vports, and its sources are either unidentified too or in one external subnet. */
 static bool may_be_sample(struct arena *arena, const struct rule_edges *rule)
 {
 	const char *subnet = subnet_around(arena, rule->items[0]->edge->from->end.name, 64);
@@ -292,8 +299,10 @@ static uint32_t root_of(uint32_t *parents, uint32_t index)
 	return index;
 }
 
-/* Whether a rule has at least half of the clients, and no vport among them that no other rule has.
- * `uses` counts the rules of each client. A client of its own suggests a separate application. */
+/* Whether a rule's clients look like a random sample of the clients of a set of similar rules.
+ * `uses` counts in how many of these rules each client appears. The rule must have at least half of
+ * the clients. It must have no client vport to itself, which would suggest a separate
+ * application. */
 static bool is_sample(struct arena *arena, const struct rule_edges *rule, struct hash_table *uses)
 {
 	struct hash_table clients = {};
@@ -308,8 +317,8 @@ static bool is_sample(struct arena *arena, const struct rule_edges *rule, struct
 	return 2 * clients.nr >= uses->nr;
 }
 
-/* Appends rules that have one service and overlapping clients to *result. The samples among them
- * become one rule. */
+/* Appends `rules`, which have the same service and overlapping clients, to *result. Those for which
+ * is_sample() holds are merged into one rule. */
 static void add_client_samples(struct arena *arena, const struct rule_drafts *rules,
 			       struct rule_drafts *result)
 {
@@ -397,8 +406,9 @@ static double traffic_density(const struct segmentation *graph, const struct rul
 
 /* ---- The finished rules ---------------------------------------------------------------------- */
 
-/* Whether the rule is for only the `nr_seen` members of a group that have used it, as when one of
- * two databases is backed up. Idle members are no evidence for that. */
+/* Whether a rule should name only the `nr_seen` members that had such traffic instead of their
+ * whole group, as when one of two databases is backed up. Members without any traffic are left out
+ * of the comparison. */
 static bool is_for_some_members(const struct node_group *group, size_t nr_seen, double density)
 {
 	return density >= DENSE && 4 * nr_seen <= 3 * group->nr_active;
@@ -437,7 +447,8 @@ static struct rule_side side_of_rule(struct arena *arena, const struct rule_edge
 			continue;
 		*list_push(&scratch, &seen) = node;
 		side.inside = node->end.inside;
-		/* Any member may be the successor of a deleted vport. */
+		/* A deleted vport counts as its whole group, since any member may have replaced
+		 * it. */
 		if (node->end.gone)
 			*counter_of(&scratch, &counts, node->group->id, 0, 0) =
 				(uint32_t)node->group->members.nr;

@@ -24,8 +24,9 @@ static void find_rule_gaps(const char *name, const struct dfw_vport_config *conf
 	char prefix[PREFIX_TEXT_LEN];
 	bool several_spaces = false;
 
-	/* A prefix that overlaps another vport's is in no group. That is harmless with SpoofGuard,
-	 * which limits the VM to its learned addresses, since the rules know those. */
+	/* A prefix that overlaps another vport's is in no group. That is harmless with IP
+	 * anti-spoofing, which limits the VM to its learned addresses, since the rules know
+	 * those. */
 	for (uint32_t i = 0; i < config->nr_addresses && i < DFW_VPORT_ADDRESSES; i++)
 		if (config->address_flags[i] & DFW_ADDRESS_ONCE_USED &&
 		    config->address_bits[i] != DFW_ADDR_BITS &&
@@ -122,7 +123,8 @@ int status_read_back(const char *instance, const struct spec_dict *known, struct
 	 * count. */
 	status->dfwd.attached = 0;
 	r = vports_each_device(instance, known, count_device, &reader);
-	/* The kernel's vports have been examined even if the database is damaged. */
+	/* A missing or damaged state.db is no error: the vports in the kernel have still been
+	 * examined. */
 	if (r == -ENOENT || r == -EBADMSG)
 		return 0;
 	return r;

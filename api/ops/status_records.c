@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Defines the records of status, doctor, drift and shutdown. */
+/* Defines the JSON conversion for the arguments and results of the operations `status`, `doctor`,
+ * `drift` and `shutdown`. */
 #include "status_records.h"
 
 #define PROBLEM_NAME(id, name, ...) [PROBLEM_##id] = name,

@@ -4,7 +4,9 @@
 
 /* The records of status, doctor, drift and shutdown.
  *
- * Drift is a difference between what the kernel enforces and what the policy requires. */
+ * Drift is a difference between what the kernel enforces and what the policy requires.
+ *
+ * A record is a C struct with a field table that converts it to and from JSON. */
 
 #include "api/model/host_records.h"
 #include "api/model/open_reason.h"

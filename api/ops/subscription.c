@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Subscribes to dfwd's events, and fills the gaps that a full socket leaves. */
+/* Subscribes to dfwd's events. Events that were dropped because the socket was full are fetched
+ * from dfwd's backlog of recent events. */
 #include <nanomsg/nn.h>
 #include <nanomsg/pubsub.h>
 
@@ -8,7 +9,7 @@
 #include "watch.h"
 
 #define RECEIVE_BYTES (16 << 20)
-#define SHORT_BURST   16 /* so few events cannot have filled the socket */
+#define SHORT_BURST   16 /* a burst of up to this many events cannot have overflowed the socket */
 
 int subscription_open(struct subscription *subscription)
 {
@@ -59,7 +60,8 @@ static bool fetch_backlog(struct subscription *subscription, struct arena *arena
 	return true;
 }
 
-/* Reads the number without parsing the JSON. Within a string, the quotes would be escaped. */
+/* Returns an event's sequence number without parsing its JSON, or 0. The search cannot match inside
+ * a string value, where the quotes would be escaped. */
 static uint64_t sequence_of_message(const char *message)
 {
 	static const char key[] = "\"seq\":";
@@ -89,7 +91,8 @@ static void take_published(struct subscription *subscription, struct arena *aren
 	*list_push(arena, &events->messages) = message;
 }
 
-/* If the socket has dropped the end of a burst, no later event shows the gap. */
+/* Asks dfwd for missed events after a long burst. If the socket has dropped the last events of the
+ * burst, no later sequence number would reveal the loss. */
 static void end_burst(struct subscription *subscription, struct arena *arena,
 		      struct received_events *events)
 {

@@ -28,9 +28,12 @@ struct hosted_vport {
 
 struct known_vport {
 	struct traffic_node *node;
-	struct string_list groups; /* of the active policy that contain it, if they are needed */
-	const char *label;	   /* in a flow history that is aggregated by `ends_keys` */
-	bool has_address;	   /* in the prefix of the argument `addr` */
+	/* the groups of the active policy that contain the vport; filled only if needed */
+	struct string_list groups;
+	/* its name in a flow history that is aggregated by the tags `ends_keys`, such as
+	 * "crm/prod" */
+	const char *label;
+	bool has_address; /* it has an address within the prefix of the argument `addr` */
 };
 
 struct suggest_request {
@@ -42,7 +45,8 @@ struct suggest_request {
 	struct string_entry tag; /* the argument `tag`; a NULL value matches any */
 	struct dfw_addr prefix;	 /* the argument `addr` */
 	uint32_t prefix_bits;
-	/* Whether the names of `ends` are groups of the policy, or values of these tags. */
+	/* How the names in the argument `ends` select vports: as groups of the policy, or as values
+	 * of the tags in `ends_keys`. */
 	enum grouping ends_by;
 	struct string_list ends_keys;
 };
@@ -196,8 +200,8 @@ static bool is_usable_end(const struct policy *active, const struct traffic_end 
 	return end->kind != END_KIND_NAME || policy_name_valid(end->name);
 }
 
-/* Reads the traffic of all vports, even for a selection: the groups and the scanners must not
- * depend on it. */
+/* Reads the traffic of all vports, even if rules are wanted for only some of them. The grouping and
+ * the detection of port scanners must not depend on that selection. */
 static int read_traffic(const struct dfw_context *context, struct suggest_request *request,
 			struct flow_log_coverage *coverage)
 {
@@ -240,7 +244,7 @@ static int read_traffic(const struct dfw_context *context, struct suggest_reques
 
 /* ---- The selection --------------------------------------------------------------------------- */
 
-/* Returns the key of the tag by whose value `name` selects the vport, or NULL. */
+/* Returns the key among `ends_keys` for which the vport's tag has the value `name`, or NULL. */
 static const char *key_with_value(const struct suggest_request *request,
 				  const struct known_vport *vport, const char *name)
 {
@@ -380,7 +384,8 @@ static int suggest_policy(const struct dfw_context *context, struct arena *arena
 
 	if (r < 0)
 		return r;
-	/* The result points to the names and tags of the vports. */
+	/* Keep the inventory as long as the arena, since the result points to its vports' names and
+	 * tags. */
 	arena_on_free(arena, release_inventory, inventory);
 	r = inventory_ask(context, inventory);
 	if (r < 0)

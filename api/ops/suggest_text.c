@@ -13,10 +13,12 @@
 #include "policy/language/words.h"
 #include "suggest_text.h"
 
-#define MAX_ADDRESSES 16  /* listed of one subnet; more are summarised as the subnet */
-#define MAX_SUBNETS   32  /* public ones in one rule; more become all outside addresses */
-#define MAX_INLINE    4	  /* members of a rule's source or destination; more become a group */
-#define MAX_LISTED    100 /* scanners or vports that a comment lists */
+/* the most addresses to list from one subnet; more are summarised as the subnet */
+#define MAX_ADDRESSES 16
+/* the most public subnets in one rule; with more, the rule covers all outside addresses */
+#define MAX_SUBNETS 32
+#define MAX_INLINE  4	/* members of a rule's source or destination; more become a group */
+#define MAX_LISTED  100 /* scanners or vports that a comment lists */
 
 /* At the VM's end of a rule, `any` would leave out multicast and routed addresses. */
 #define ALL_ADDRESSES "0.0.0.0/0, ::/0"
@@ -48,7 +50,8 @@ struct draft {
 	struct string_list groups;     /* the lines that define the new groups */
 	const char *all_vports;	       /* the name of a group of all vports, if a rule needs it */
 	struct name_set rule_names;
-	size_t nr_unconfirmed; /* rows with a `sole_reporter` */
+	/* flow log rows that are reported only by a host that lacks their vports */
+	size_t nr_unconfirmed;
 };
 
 #define add_text(made, list, ...) \
@@ -297,7 +300,8 @@ static void add_group_to_side(struct draft *made, struct side_text *text, const 
 	add_to_side(made, text, name, quoted_if_needed(made->arena, name));
 }
 
-/* `wanted` names the group that replaces a long list. */
+/* Returns the text for a rule's source or destination that consists of vports. A long list is
+ * replaced by a new group, whose name is based on `wanted`. */
 static struct side_text inside_text(struct draft *made, const struct rule_side *side,
 				    const char *wanted)
 {
@@ -305,7 +309,8 @@ static struct side_text inside_text(struct draft *made, const struct rule_side *
 
 	list_for_each (group, &side->groups)
 		add_group_to_side(made, &text, name_of_group(made, *group));
-	/* In a tier with `applied-to`, a bare `vport` would match only that tier's vports. */
+	/* Wrap each single vport in a group. In a tier with `applied-to`, a bare `vport` selector
+	 * would match only that tier's vports. */
 	list_for_each (vport, &side->nodes) {
 		const char *name = (*vport)->end.name;
 		struct string_list member = {};
@@ -353,8 +358,8 @@ static bool is_public_address(const char *text)
 	return prefix_parse(text, &address, &bits) == 0 && !dfw_address_is_private(&address);
 }
 
-/* A prefix must let in neither the vports nor the scanners that lie in it. `prefixes` is NULL for
- * all addresses. */
+/* Appends exceptions to `members`, so that a rule for whole subnets admits neither the vports nor
+ * the port scanners within them. `subnets` is NULL if the rule covers all addresses. */
 static void add_exceptions(struct draft *made, struct string_list *members,
 			   const struct name_set *subnets)
 {
@@ -366,7 +371,8 @@ static void add_exceptions(struct draft *made, struct string_list *members,
 			add_text(made, members, "not %s", *scanner);
 }
 
-/* `wanted` names the group of the addresses, unless they are all in one subnet. */
+/* Returns the text for a rule's source or destination that consists of peers other than vports.
+ * `wanted` names the group of their addresses, unless they are all in one subnet. */
 static struct side_text outside_text(struct draft *made, const struct rule_side *side,
 				     const char *wanted)
 {
@@ -389,7 +395,8 @@ static struct side_text outside_text(struct draft *made, const struct rule_side 
 			set_add(arena, &public_subnets, subnet_around(arena, end->name, 48));
 	}
 	if (countless || public_subnets.names.nr > MAX_SUBNETS) {
-		/* As a group, this would be the name of every outside peer in the flow log. */
+		/* Write the addresses inline. If they were a group, the flow log would show every
+		 * outside peer under that group's name. */
 		add_to_side(made, &text, "internet", ALL_ADDRESSES);
 		add_exceptions(made, &text.members, NULL);
 		text.wide = true;
@@ -467,7 +474,8 @@ static struct suggested_rule describe_rule(struct draft *made, const struct deri
 	const char *clients =
 		arena_printf(arena, "%s-clients", to.label && !to.by_address ? to.label : service);
 	const struct side_text from = text_of_side(made, &rule->from, clients);
-	/* Otherwise the rule would be named web-clients-to-web. */
+	/* Leave a generated "-clients" group out of the rule's name, to avoid names such as
+	 * web-clients-to-web. */
 	const char *from_label = from.label && streq(from.label, clients) ? NULL : from.label;
 	struct suggested_rule described = {
 		.name = new_name(made, "rule",
@@ -752,7 +760,8 @@ static const char *grouping_text(const struct segmentation *graph)
 	return "name";
 }
 
-/* A mistyped name must not leave a rule enabled. */
+/* Fails unless each name is that of a suggested rule. Otherwise a typo could silently leave a rule
+ * enabled that the user meant to disable. */
 static int check_rule_names(const struct draft *made, const struct string_list *names)
 {
 	list_for_each (name, names)
@@ -800,7 +809,8 @@ int write_suggestion(const struct segmentation *graph, const struct merge_plan *
 			 made.nr_unconfirmed);
 	result->coverage.complete = result->coverage.notes.nr == 0;
 
-	/* This one comes last, since the flow history shows a vport under its first group. */
+	/* Define the group of all vports last, since the flow history shows each vport under the
+	 * first group that contains it. */
 	if (made.all_vports)
 		add_text(&made, &made.groups, "group %s { vport \"*\" }\n", made.all_vports);
 	texts.groups = strings_joined(arena, &made.groups, "");

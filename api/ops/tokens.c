@@ -141,7 +141,7 @@ static int store_token(const struct dfw_context *context, struct arena *arena,
 	r = operation_invoke(token_store, context, arena, store, &stored);
 	if (r < 0 && !awaited.published.entry)
 		return r;
-	/* A host that is away is no failure: it learns the token when it returns. */
+	/* An unreachable host is no failure: it learns the token when it returns. */
 	wait_for_change(&all, awaited, SPREAD_MS);
 	return 0;
 }
@@ -325,7 +325,8 @@ static int64_t lifetime_s(const struct token_add_arguments *arguments)
 {
 	if (arguments->for_s.set)
 		return arguments->for_s.value;
-	/* A group's role has no secret that could leak, and the provider ends memberships. */
+	/* A token for an OpenID group gets the longest lifetime: it has no secret that could leak,
+	 * and the provider controls who is in the group. */
 	if (arguments->group)
 		return SECONDS_MAX;
 	return DEFAULT_SECONDS;

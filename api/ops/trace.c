@@ -82,7 +82,8 @@ static int find_end(const char *instance, const char *key, struct end *end)
 		return pins_fail(instance, NULL, -ENOENT);
 	if (end->vport.name[0] || end->is_address)
 		return 0;
-	/* A vport's name has no dot, and a mistyped address ends in a digit. */
+	/* Take it for a host name if it has a dot, which no vport's name has, and its last label
+	 * does not begin with a digit, as that of a mistyped address would. */
 	if (strchr(end->given, '.') && policy_name_valid(end->given) &&
 	    !isdigit((unsigned char)strrchr(end->given, '.')[1])) {
 		end->name = end->given;
@@ -199,8 +200,9 @@ static bool choose_address(struct end *end, bool v4)
 	return found;
 }
 
-/* Turns an ICMP packet into the service's first ICMPv6 message, or else into an echo request if the
- * service has that of IPv4. Returns false if it has neither. */
+/* Turns an ICMP packet into ICMPv6, with the first type and code that the service matches. If there
+ * is none, but the service matches an IPv4 echo request, uses an ICMPv6 echo request. Otherwise
+ * returns false. */
 static bool choose_icmp6(const struct policy *service, struct policy_packet *packet)
 {
 	const struct policy_packet echo4 = {.protocol = IPPROTO_ICMP,
@@ -293,8 +295,8 @@ static struct string_list next_frames(struct arena *arena, const struct string_l
 	return part;
 }
 
-/* Has the vport's host trace the request's frames. Its first trace waits until its programs are
- * loaded. Returns as dfw_run() does. */
+/* Asks the vport's host to trace the request's frames. Retries while that host is still loading the
+ * BPF programs for tracing, as it does on first use. Returns as dfw_run() does. */
 static int ask_owner(const struct dfw_context *context, struct arena *arena,
 		     const struct host_trace_arguments *request, struct trace_hop *hop)
 {

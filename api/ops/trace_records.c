@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Defines the records of a trace: its arguments, and its hops, frames and steps. */
+/* Defines the records of a trace: its arguments, and its hops, frames and steps.
+ *
+ * A record is a C struct with a field table that converts it to and from JSON. */
 #include "trace.h"
 
 ENUM_DEFINE(

@@ -224,7 +224,8 @@ static void add_check(struct explanation *out, enum datapath_step step, const ch
 		add_step(out, name, reason_texts[out->frame->reason].help);
 }
 
-/* Tells why a rule for one of the peer's names may not have matched. */
+/* If a dropped packet's peer has a public host name but a private address, explains that a rule for
+ * that name needs `private-addresses` to match. */
 static void add_private_step(struct explanation *out)
 {
 	const struct traced_frame *frame = out->frame;

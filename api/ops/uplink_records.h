@@ -5,7 +5,9 @@
 /* The records of the operations on uplinks and guards.
  *
  * An uplink is a bridge port that leads to the physical network. A guard blocks the guests' devices
- * that have no vport. */
+ * that have no vport.
+ *
+ * A record is a C struct with a field table that converts it to and from JSON. */
 
 #include <dfw/path.h>
 

@@ -202,7 +202,7 @@ static void distribute(struct distribution *plan, const struct vport_document_li
 	}
 }
 
-/* Runs apply-here on one host. */
+/* Sends one host its part of the list, by the internal operation `apply-here`. */
 static int apply_on_host(const struct distribution *plan, const char *host,
 			 const struct vport_apply_arguments *request,
 			 struct vport_apply_result *result)

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Defines the records of the vport operations, and derives a vport's state from its status. */
+/* Defines the records of the vport operations, and derives a vport's state from its status.
+ *
+ * A record is a C struct with a field table that converts it to and from JSON. */
 #include "vport_records.h"
 
 /* ---- The state ------------------------------------------------------------------------------- */

@@ -86,8 +86,9 @@ static int list_own_vports(const char *instance, const char *host, struct arena 
 	return 0;
 }
 
-/* Reads a vport without its spec, and returns whether that was enough. The spec is needed only for
- * a host's vport, and to find a device that the datapath does not filter. */
+/* Tries to read a vport from the kernel alone, and returns whether that was enough. Its stored
+ * configuration is needed only if it protects the host itself, or to find a device that the
+ * datapath does not filter. */
 static bool read_filtered_guest(struct vport_reader *reader, const struct vport_info *info,
 				struct shown_vport *vport)
 {

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Lets the authors of the policy take turns, once one of them keeps losing the race to write. */
+/* Prevents starvation among concurrent authors of the policy. An author loses a race if another
+ * change is applied first, and must then send its change again. After repeated losses it gets a
+ * turn, during which the other authors' changes wait. */
 #include <string.h>
 
 #include "hash.h"
@@ -7,10 +9,13 @@
 
 #define LOSSES_FOR_TURN 2
 #define MAX_LOSSES	5
-#define RETURN_MS	1000  /* for each loss, the author has this long to send the change again */
-#define MAX_WAIT_MS	15000 /* below the timeout of a request to the writer */
+/* a turn stays reserved for this long, multiplied by the author's number of losses */
+#define RETURN_MS 1000
+/* the longest wait for another author; shorter than the timeout of the waiting request */
+#define MAX_WAIT_MS 15000
 
-/* A user of the API appears as NAME@HOST/TOKEN, of which only the name counts. */
+/* Returns the hash that identifies an author. For an API user, `who` is NAME@HOST/TOKEN and only
+ * NAME is hashed, so that all logins of one user are one author. */
 static uint64_t author_hash(const char *who)
 {
 	const char *host = strrchr(who, '@');

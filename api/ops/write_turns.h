@@ -13,6 +13,9 @@
  *
  * `who` names a user as the policy's history does, or a follower. All logins of one user of the API
  * are one author. NULL gets no turn. Times are those of the event loop.
+ *
+ * A generation is a numbered version of the policy. A follower is a dfw-follow process, which
+ * mirrors a platform such as Kubernetes into dfw.
  */
 
 #include <stdbool.h>
@@ -26,11 +29,12 @@ struct write_turns {
 	struct write_turn {
 		uint64_t author; /* a hash of `who` */
 		unsigned int nr_lost;
-		bool lost_to_latest; /* the latest generation is counted in `nr_lost` */
+		/* `nr_lost` already includes a loss to the latest generation */
+		bool lost_to_latest;
 		int64_t seen_ms;
 	} items[WRITE_TURNS_MAX];
 	size_t nr;
-	uint64_t latest_author; /* of the latest generation */
+	uint64_t latest_author; /* hash of the author who has written the latest generation */
 };
 
 enum write_outcome {

@@ -29,7 +29,9 @@ struct drop_file {
 
 struct drop_log {
 	struct drop_file *file;
-	struct fair_ring *positions; /* of its records; their owners are the vports' slots */
+	/* chooses the position in the file for each new record; when all are used, the vport with
+	 * the most records loses its oldest */
+	struct fair_ring *positions;
 };
 
 struct drop_position {

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Defines the records of events and dropped packets, and merges those of several hosts. */
+/* Defines the records of events and dropped packets, and merges those of several hosts.
+ *
+ * A record is a C struct with a field table that converts it to and from JSON. */
 #include "event_records.h"
 
 ENUM_DEFINE(

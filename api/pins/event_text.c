@@ -82,8 +82,8 @@ static bool is_flow(const struct dfw_event *event)
 	       (event->type == DFW_EVENT_DIFFERS && !event->ethertype);
 }
 
-/* Returns the event's EtherType. That of a flow is derived from its addresses, since a flow that
- * expires or is killed has no packet. */
+/* Returns the event's EtherType. For a flow event it is derived from the addresses, since there is
+ * no packet when a flow expires or is forcibly ended. */
 static uint16_t ethertype(const struct dfw_event *event)
 {
 	if (!is_flow(event))
@@ -133,7 +133,8 @@ static void event_ends(const struct dfw_event *event, struct endpoint_texts *end
 
 /* ---- JSON ------------------------------------------------------------------------------------ */
 
-/* Rule names come from the policy and may need escaping. */
+/* Appends a value in quotes, with escapes. Rule names come from the policy, and may contain special
+ * characters. */
 static void append_quoted(struct text_buffer *text, const char *value)
 {
 	append_text(text, "\"");

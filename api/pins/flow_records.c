@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Turns the entries of the kernel's flow tables into records. */
+/* Turns the entries of the kernel's flow tables into records.
+ *
+ * A record is a C struct with a field table that converts it to and from JSON. */
 #include <netinet/in.h>
 
 #include <dfw/server_name.h>

@@ -27,9 +27,10 @@ static uint32_t divide_up(uint32_t number, uint32_t by)
 	return 1;
 }
 
-/* Sizes the table of confirmed flows. An array with as many slots as flows holds five sixths of
- * them, even under churn (Erlang's loss formula for 24 slots). One that is an eighth larger holds
- * nine tenths. */
+/* Sizes the table of confirmed flows. Pages fill unevenly, so some flows overflow before the array
+ * is full. By Erlang's loss formula for 24 slots, an array with one slot per flow holds five sixths
+ * of the flows, even under churn, and one that is an eighth larger holds nine tenths. The overflow
+ * pages are sized for the rest. */
 static struct flow_table_size confirmed_size(const struct dfw_profile *profile)
 {
 	uint32_t sure = profile->flow_table / 6 * 5;

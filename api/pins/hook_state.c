@@ -423,8 +423,8 @@ static int walk_filters(struct side_walk *walk, uint32_t ifindex, struct tc_filt
 }
 
 /* Checks the ingress qdisc of a device with a redirect veth. A policer is harmless there, but a
- * filter that redirects is not. If FILTER_LEAVE lets frames skip the veth, our program must run
- * directly before it. */
+ * filter that redirects is not. Our filters FILTER_ENTER and FILTER_LEAVE together let frames skip
+ * the veth. If both are present, our datapath program must run directly before FILTER_LEAVE. */
 static int check_shortcut(struct side_walk *walk, uint32_t ifindex)
 {
 	const struct tc_filter *leave;

@@ -28,7 +28,8 @@ int view_vports(const char *instance, char ***names, size_t *nr)
 
 	*names = NULL;
 	*nr = 0;
-	/* A missing folder means an instance without vports. */
+	/* Each vport has a directory of pinned maps in bpffs. If their parent directory is missing,
+	 * the instance has no vports. */
 	if (!dir && (r < 0 || errno == ENOENT))
 		return r;
 	if (!dir) {
@@ -36,7 +37,8 @@ int view_vports(const char *instance, char ***names, size_t *nr)
 			return -EPERM;
 		return -errno;
 	}
-	/* Skip the folders of vports that dfwd is still creating, which are named NAME%new. */
+	/* Skip the bpffs directories of vports that dfwd is still creating, which are named
+	 * NAME%new. */
 	while (r == 0 && (entry = readdir(dir))) {
 		if (!vport_name_valid(entry->d_name))
 			continue;

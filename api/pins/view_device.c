@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Determines from the kernel whether a device is filtered, blocked, or open (frames pass without a
- * verdict). A slot is a vport's index in the kernel's maps. */
+ * verdict). A slot is a vport's index in the kernel's maps.
+ *
+ * A host's vport filters the traffic of the host itself, not that of a VM. */
 #include <fcntl.h>
 #include <glob.h>
 #include <sched.h>
@@ -140,7 +142,8 @@ struct view_device device_probe_link(struct device_probe *probe, const struct li
 
 	if (fault == 0)
 		fault = hook_check(&probe->hooks, link->ifindex, layout);
-	/* Without tcx, a device that has gone since it was read seems to have lost its filters. */
+	/* Without tcx, a device that has just been deleted looks like one without filters, so check
+	 * whether it still exists. */
 	if (fault == -ENODEV ||
 	    (fault == HOOK_MISSING && links_get(link->ifindex, &now) == -ENODEV))
 		return (struct view_device){DEVICE_ABSENT, OPEN_NOT};

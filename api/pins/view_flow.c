@@ -69,7 +69,8 @@ static int visit_flow(const struct dfw_flow_entry *entry, void *data)
 		return 0;
 	flow.age_ms =
 		10 * (int64_t)((uint32_t)(walk->now_ns / DFW_NS_PER_CS) - flow.flow.created_cs);
-	/* Another CPU may have written after we read the clock. */
+	/* The datapath may have updated the flow after we read the clock, so avoid a negative idle
+	 * time. */
 	if (flow.flow.last_seen_ns < walk->now_ns)
 		flow.idle_ms = ms_between(walk->now_ns, flow.flow.last_seen_ns);
 	flow.expires_ms = ms_between(expires_ns, walk->now_ns);
@@ -97,7 +98,8 @@ static int walk_table(const char *instance, const char *vport, const char *pin,
  * program of that name. Returns 0 or a negative errno. */
 static int find_flows(int sweep, uint32_t *slot)
 {
-	/* The kernel takes the request for a frame, and refuses one that is too short. */
+	/* BPF_PROG_TEST_RUN treats the request as a frame and refuses one that is too short, so pad
+	 * it. */
 	const struct dfw_sweep_request padded[2] = {{.slot = *slot, .op = DFW_SWEEP_FIND}};
 	LIBBPF_OPTS(bpf_test_run_opts, options, .data_in = padded, .data_size_in = sizeof(padded));
 	const int r = bpf_prog_test_run_opts(sweep, &options);

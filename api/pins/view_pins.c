@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Opens pinned maps and reads them whole. */
+/* Opens pinned maps and reads them whole.
+ *
+ * A slot is a vport's index in the maps. */
 #include <limits.h>
 #include <time.h>
 
@@ -38,7 +40,8 @@ static int with_value_size(int opened, size_t value_size)
 		r = bpf_obj_get_info_by_fd(fd, &info, &len);
 	if (r < 0)
 		return r;
-	/* An object that is not a map fills in another struct, so its size differs, too. */
+	/* This also rejects a pinned object that is not a map: the kernel then fills in a different
+	 * info struct, so `value_size` does not match. */
 	if (info.value_size != value_size)
 		return -ESTALE;
 	return TAKE_FD(fd);
@@ -123,7 +126,7 @@ int map_each(int fd, int (*each)(const void *key, const void *value, void *data)
 		return r;
 	keys = reallocarray(NULL, BATCH_ELEMENTS, info.key_size);
 	values = reallocarray(NULL, BATCH_ELEMENTS, info.value_size);
-	/* The cursor is a key, or the number of a hash's bucket. */
+	/* The batch cursor is a key or, for a hash map, a bucket number. Make space for either. */
 	cursor = calloc(1, info.key_size + sizeof(uint32_t));
 	if (!keys || !values || !cursor)
 		return -ENOMEM;

@@ -10,9 +10,9 @@ RECORD_DEFINE(audit_batch, AUDIT_BATCH_FIELDS);
 
 #define TRIM_BYTES (256 << 10) /* a full log is trimmed after so many new bytes */
 
-/* Ranks each entry by the bytes that its user has written since, and keeps the best
- * AUDIT_LOG_BYTES. So the user who has written the most loses entries first, beginning with the
- * oldest. */
+/* Trims a log to AUDIT_LOG_BYTES. Each entry is ranked by how many bytes the same user has logged
+ * since, and those with the highest counts are deleted. So the user who has written the most loses
+ * entries first, beginning with the oldest. */
 static void trim_log(struct db *db, struct audit_log log)
 {
 	db_run(db,

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Reads and writes the policy generations and the staged policy in state.db. */
+/* Reads and writes the policy generations and the staged policy in state.db.
+ *
+ * A generation is a numbered version of the policy. A bundle holds all source files of a policy. */
 #include "policies.h"
 #include "api/model/bundle.h"
 #include "hash.h"
@@ -145,9 +147,10 @@ int saved_policy_write(struct db *db, const json_t *bundle, enum revision_state 
 	return delete_unused_texts(db);
 }
 
-/* Keeps the newest generations, and up to as many again that are among the latest of their author.
- * Thus a busy editor or follower does not displace what the operator would roll back to. A user of
- * the API is known by the id after the slash, since a person can choose another name. */
+/* Deletes old generations. It keeps the newest POLICY_REVISIONS_KEPT, and up to as many again that
+ * are among the latest of their author. So frequent changes by a tenant or by dfw-follow do not
+ * displace what the operator would roll back to. An API user, NAME@HOST/ID, is identified by the
+ * ID, since an OpenID user can change the name. */
 static void delete_old_revisions(struct db *db)
 {
 	db_run(db,

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Opens state.db, for dfwd and for the programs that read it. */
+/* Opens state.db, dfwd's SQLite database, for dfwd and for the programs that read it. A marker file
+ * beside it (STATE_DB_MARK) holds the number of committed changes, so that the loss of the database
+ * or of its latest changes is noticed. */
 #include <fcntl.h>
 #include <inttypes.h>
 #include <libgen.h>
@@ -28,7 +30,8 @@ static bool is_missing(const char *directory, const char *file)
 	return access(path_in(directory, file, path), F_OK) < 0 && errno == ENOENT;
 }
 
-/* An empty database in place of a lost one would leave the devices of all VMs unfiltered. */
+/* Fails if the database is missing although one has existed here. Starting with an empty database
+ * instead would leave the devices of all VMs unfiltered. */
 static int check_not_lost(const char *directory)
 {
 	if (!is_missing(directory, STATE_DB_FILE))
@@ -44,7 +47,7 @@ static int check_not_lost(const char *directory)
 		    directory);
 }
 
-/* Returns 0 if there was no change yet, or if the number cannot be read. */
+/* Returns the number of changes that the database has counted; 0 if it cannot be read. */
 static int64_t read_changes(struct db *db)
 {
 	_cleanup_arena_ struct arena arena = {};
@@ -133,7 +136,9 @@ int state_db_open_locked(const char *directory, struct db **opened)
 		r = file_replace(path_in(directory, STATE_DB_MARK, path), "", 0);
 		if (r < 0)
 			return fail_errno(r, "cannot write %s", path);
-		db_sync(db); /* this fills the marker file, while the disk has a block for it */
+		/* this writes the count to the marker file now, so that its disk block is allocated
+		 * before the disk can fill up */
+		db_sync(db);
 	}
 	*opened = TAKE_PTR(db);
 	return 0;

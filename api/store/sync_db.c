@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Defines the tables of sync.db, and reads and writes its single values. */
+/* Defines the tables of sync.db, and reads and writes its single values.
+ *
+ * The cluster log is the signed log of changes that every host replicates. */
 #include "sync_db.h"
 
 static const char schema[] =

@@ -3,7 +3,9 @@
 #define DFW_SYNC_DB_H
 
 /* sync.db is the SQLite database in which dfwsyncd keeps its state; sync_db.c lists the tables.
- * Apart from that daemon, only `dfwctl backup` and `dfwctl restore` open it. */
+ * Apart from that daemon, only `dfwctl backup` and `dfwctl restore` open it.
+ *
+ * The cluster log is the signed log of changes that every host replicates. */
 
 #include "db.h"
 

@@ -66,7 +66,8 @@ static void list_keys(const struct policy_vport *vport, struct string_set *keys)
 
 /* ---- Writing --------------------------------------------------------------------------------- */
 
-/* Keys that stay are not written again, since each would cost a page of the write-ahead log. */
+/* Updates the vport's keys in the search index. Unchanged keys are not rewritten, since each would
+ * cost a page of the write-ahead log. */
 static void update_keys(struct db *db, int64_t id, const struct policy_vport *vport)
 {
 	_cleanup_query_ struct db_query stored =

@@ -51,9 +51,10 @@ void select_by_name(struct vport_selection *selection, const char *name);
 void select_by_tag(struct vport_selection *selection, const char *tag);
 /* Adds the vports of a network, or of an address space. */
 void select_by_network(struct vport_selection *selection, const char *network);
-/* Adds the vports that have this address for themselves alone. */
+/* Adds the vports that have this address as an exclusive one, that is, neither within a prefix nor
+ * shared with other VMs. */
 void select_by_address(struct vport_selection *selection, const struct dfw_addr *address);
-/* Adds the vports that have prefixes or shared addresses. */
+/* Adds the vports that have prefixes, or addresses that they may share with other VMs. */
 void select_with_prefixes(struct vport_selection *selection);
 
 struct operand_list;

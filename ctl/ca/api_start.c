@@ -60,10 +60,13 @@ static const char *check_alt_name(const char *value)
 	return "is not a host name or an address";
 }
 
-/* Writes the key, the certificate and the CA certificate to `file`, and the CA certificate alone to
- * api/ca.pem. `hostname` is NULL for another host's certificate. The X.509 CA is stored beside the
- * cluster's CA, if this host has that. A host that made an X.509 CA before it joined a cluster
- * keeps using it, since its clients trust it. */
+/* Issues dfw-api's TLS certificate. Writes the key, the certificate and the CA certificate to
+ * `file`, and the CA certificate alone to api/ca.pem. `hostname` is NULL if the certificate is for
+ * another host.
+ *
+ * The issuing X.509 CA is separate from the CA that certifies the cluster's hosts. It is stored in
+ * ca/ on the host that holds the cluster's CA, and otherwise in api/. A host that already has one
+ * in api/ keeps using it, since its clients trust it. */
 static enum exit_status issue_api_certificate(const struct invocation *call, const char *hostname,
 					      const char *file, char ca[PATH_MAX])
 {

@@ -4,7 +4,9 @@
  * The trust bundle is the signed list of CA keys and revocations that every host keeps. The cluster
  * log is the signed log of changes that every host replicates. The CA may be an old copy, so it
  * first learns what this host knows: no host id is issued twice (I1), and no revocation is undone
- * (I2). */
+ * (I2).
+ *
+ * Labels such as I1 and L8 name invariants in docs/sync-design.md. */
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -29,8 +31,8 @@
 
 #define BASE64 sodium_base64_VARIANT_ORIGINAL
 
-/* A copied or restored CA skips this many ids, so that no id is issued twice (I1). A random
- * addition keeps two copies apart. */
+/* A copied or restored CA skips this many host ids, which the original may have issued meanwhile
+ * (I1). It skips a random number more, so that two copies do not continue with the same id. */
 #define SKIP_LEAST  4096
 #define SKIP_RANDOM 65536
 
@@ -356,8 +358,9 @@ static void learn_hosts(struct authority *authority, const struct certificate *s
 	}
 }
 
-/* A CA from a backup signs only if another host is alive. dfwsyncd restarts its core after a
- * restore, and then needs up to 3 s to meet the others again. */
+/* Waits up to 3 s until another host is alive. A CA from a backup signs nothing before then, since
+ * it may lack recent revocations. After a restore, dfwsyncd needs that long to reconnect to the
+ * other hosts. */
 static void wait_for_another_host(struct authority *authority)
 {
 	for (int tries = 0; tries < 30; tries++) {
@@ -737,7 +740,8 @@ static struct host_decision decision_about(const struct authority *authority,
 	return decision;
 }
 
-/* Appends the decision about a host unless the cluster log has it. Returns false if that fails. */
+/* Appends the host's name, admission, role and revocation to the cluster log, unless the log has
+ * them already. Returns false if that fails. */
 static bool record_host(struct authority *authority, const struct ca_host *host)
 {
 	const struct logged_host record = {decision_about(authority, host), host->certificate,

@@ -17,7 +17,7 @@
 	F(u32, missed, OPERATOR, "the runs of `cluster renew` since the host was alive")
 RECORD_DECLARE(ca_host, CA_HOST_FIELDS);
 
-/* The file hosts.json. It lists every host ever certified, so that no number is given twice. */
+/* The file hosts.json. It lists every host ever certified, so that no host id is issued twice. */
 #define CA_INDEX_FIELDS(F)                                                                       \
 	F(string, cluster, OPERATOR, "the cluster's id, in hex")                                 \
 	F(u64, next, OPERATOR, "the next host id")                                               \

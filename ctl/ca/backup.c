@@ -273,7 +273,8 @@ static enum exit_status print_report(const struct invocation *call, const char *
 	return EXIT_DONE;
 }
 
-/* Implements `restore --report` and `--force`: waits until the host has caught up. */
+/* Implements `restore --report` and `--force`: waits until the restored host has caught up with its
+ * cluster, and prints the recovery report. */
 static enum exit_status await_recovery(const struct invocation *call)
 {
 	_cleanup_json_ json_t *result = NULL;

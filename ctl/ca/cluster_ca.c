@@ -325,8 +325,8 @@ static enum exit_status run_cluster_invite(const struct invocation *call)
 
 /* ---- revoke ---------------------------------------------------------------------------------- */
 
-/* Takes over from a revoked host as the policy's writer. The revocation holds even if this
- * fails. */
+/* Makes this host the writer, the one host that writes the cluster's policy, after the previous
+ * writer was revoked. The revocation holds even if this fails. */
 static void succeed_writer(const struct invocation *call)
 {
 	_cleanup_json_ json_t *result = NULL;

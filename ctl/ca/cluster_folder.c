@@ -37,7 +37,8 @@ enum exit_status cluster_folder_failed(const char *directory, int r)
 	return EXIT_FAILED;
 }
 
-/* An existing folder keeps its mode and owner, which are set for dfwsyncd. */
+/* Creates the folder if it is missing. An existing folder keeps its mode and owner, which give
+ * dfwsyncd access to it. */
 enum exit_status cluster_folder_make(const char *directory)
 {
 	int r;
@@ -87,7 +88,8 @@ int cluster_folder_trust(const char *directory, const struct trust_bundle *trust
 	return identity_keep_trust_bundle(directory, trust_bundle);
 }
 
-/* Gives the key file its final name. The key has been in use since its certificate was written. */
+/* Renames host.key.new to host.key if it holds the certificate's key. This only tidies up: the new
+ * key has been in use since its certificate was written. */
 static int name_folder_key(const char *directory, const struct certificate *certificate)
 {
 	struct secret_key secret;

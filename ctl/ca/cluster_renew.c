@@ -115,8 +115,9 @@ static enum exit_status look_after_host(struct renewal *renewal, struct ca_host 
 	return EXIT_DONE;
 }
 
-/* Certificates expire by the time in the trust bundle. Advances that time if a certificate is due,
- * or sets it back if it lies in the future. Returns whether it has changed. */
+/* A certificate's expiry is compared with a timestamp in the trust bundle, not with each host's
+ * clock. Advances that timestamp if a certificate is due to expire, or sets it back if it lies in
+ * the future. Returns whether it has changed. */
 static bool move_time(struct renewal *renewal)
 {
 	struct authority *authority = renewal->authority;

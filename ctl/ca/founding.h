@@ -17,8 +17,8 @@ struct founding_records {
  * could not be imported afterwards. */
 enum exit_status founding_read(const struct invocation *call, struct arena *arena,
 			       struct founding_records *records);
-/* Signs the records and the earlier policy generations into the cluster log. *generation gets the
- * number of the cluster's active policy. */
+/* Appends what founding_read() has read, and the earlier versions of the policy, to the cluster's
+ * signed log. *generation gets the version number of the cluster's active policy. */
 enum exit_status founding_sign(const struct invocation *call,
 			       const struct founding_records *records, json_int_t *generation);
 

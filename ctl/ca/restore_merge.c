@@ -2,6 +2,10 @@
 /*
  * Merges a backup with the state that is still on the host, so that a restore does not undo a later
  * quarantine, block or revocation. See "Recovery" in docs/sync-design.md.
+ *
+ * The "present" state is the one on the host. The "restored" state is the unpacked backup, into
+ * which the parts worth keeping are copied. A generation is a numbered version of the policy, and a
+ * member is a host in a cluster.
  */
 #include <sodium.h>
 
@@ -124,7 +128,8 @@ static uint32_t active_generation(const struct host_state *state)
 	return generations.active;
 }
 
-/* Returns the bundle of a generation, or NULL if it is missing or its tables are damaged. */
+/* Returns the source files of a policy generation as JSON, or NULL if it is missing or its tables
+ * are damaged. */
 static json_t *read_policy(struct arena *arena, const struct host_state *state, uint32_t generation)
 {
 	json_t *bundle;
@@ -272,8 +277,8 @@ static void keep_guards(struct merge *merge)
 		store_set_guards(merge->restored.db, guards);
 }
 
-/* Keeps the present uplinks. One that was added after the backup would no longer be filtered, and
- * a guard of its bridge would block it. */
+/* Keeps the present list of uplinks. Otherwise an uplink that was added after the backup would no
+ * longer be filtered, or would be blocked if its bridge blocks ports without a vport. */
 static void keep_uplinks(struct merge *merge)
 {
 	struct stored_uplink_list uplinks;
@@ -281,7 +286,7 @@ static void keep_uplinks(struct merge *merge)
 	if (!has_intact_table(&merge->present, "settings") ||
 	    store_get_uplinks(merge->present.db, &merge->arena, &uplinks) < 0)
 		return;
-	/* A host that was installed anew has none yet, and gets those of the backup. */
+	/* A reinstalled host has no uplinks yet, and gets those of the backup. */
 	if (merge->continues || uplinks.nr > 0)
 		store_set_uplinks(merge->restored.db, &uplinks);
 }
@@ -411,7 +416,8 @@ static int merge_sync_db(struct merge *merge)
 }
 
 /* Advances the counter of dfwsyncd's starts, since other hosts could miss a restart that reuses a
- * number (I4). A random addition keeps two restores of one backup apart. */
+ * number (I4 in docs/sync-design.md). A random amount is added, so that two restores of one backup
+ * get different numbers. */
 static int skip_starts(struct db *sync)
 {
 	const uint64_t starts = sync_db_number(sync, SYNC_INCARNATION) + STARTS_AHEAD +

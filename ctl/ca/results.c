@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Defines the records that the commands for keys and backups print with -j. */
+/* Defines the JSON that the commands for keys and backups print with -j. */
 #include "results.h"
 
 RECORD_DEFINE(api_started, API_STARTED_FIELDS);

@@ -8,7 +8,7 @@
 /* Parses and saves a cluster's store setting, which says how the host that writes the policy is
  * chosen: by hand ("local"), or by election ("etcd=URL[,URL]..."). */
 
-/* The options that accompany --store; see store_files_copy(). */
+/* The options that accompany --store, with the credentials for etcd. */
 #define STORE_OPTIONS                                                                      \
 	{.name = "--etcd-ca",                                                              \
 	 .argument = "FILE",                                                               \

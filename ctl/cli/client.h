@@ -2,7 +2,8 @@
 #ifndef DFWCTL_CLIENT_H
 #define DFWCTL_CLIENT_H
 
-/* Calls libdfw, and prints its errors. */
+/* Calls the operations of dfw's API through libdfw, and prints their errors. With the option -j,
+ * dfwctl prints results as JSON. */
 
 #include <dfw/api.h>
 

@@ -104,7 +104,8 @@ static enum exit_status unknown_option(const struct argv_parser *parser, const c
 	const struct command *command = parser->call->command;
 	struct guess guess = {.word = word, .distance = SIZE_MAX};
 
-	/* A command's options are known only after its name. */
+	/* No command has been named yet. Check whether the option belongs to one, since a command's
+	 * options are accepted only after its name. */
 	for (size_t i = 0; !command && i < nr_commands; i++) {
 		const struct option_spec *spec =
 			find_option(commands[i]->options, commands[i]->nr_options, word,

@@ -248,8 +248,9 @@ static bool is_set(const char *variable)
 	return *string_or(getenv(variable), "");
 }
 
-/* Chooses the token, or else the session of `dfwctl login`. Neither is ever given on the command
- * line, which other users can see. */
+/* Chooses the bearer token: from --token-file or $DFW_TOKEN, or else the session that `dfwctl
+ * login` has saved. The token itself is never given on the command line, which other users can
+ * see. */
 static enum exit_status set_remote_token(const struct invocation *call)
 {
 	const char *file = given_value(call, "--token-file");

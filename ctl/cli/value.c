@@ -232,7 +232,7 @@ bool is_number(const char *value)
 	return value[0] && !value[strspn(value, "0123456789")];
 }
 
-/* Returns 0 for any other text than a number of 32 bits. */
+/* Returns the value of a 32-bit number, or 0 if the text is anything else. */
 unsigned long number_value(const char *value)
 {
 	uint64_t number;

@@ -70,7 +70,8 @@ static enum exit_status print_drops(const struct invocation *call,
 
 #define MAX_ADVICES 5 /* maximum number of advice lines for one drop reason */
 
-/* If the reason has occurred, prints its meaning, and its drops' advice without repeats. */
+/* If any of the drops has this reason, prints what the reason means, followed by the advice that
+ * comes with those drops, without duplicates. */
 static void explain_reason(const struct logged_drop_list *drops, const struct reason_text *reason)
 {
 	_cleanup_arena_ struct arena arena = {};
@@ -93,7 +94,8 @@ static void explain_reason(const struct logged_drop_list *drops, const struct re
 		printf("  ... and the same for %zu more.\n", said.nr - MAX_ADVICES);
 }
 
-/* Prints or saves the result. The reply counts the drops that are not listed. */
+/* Prints the drops in `result`, or saves them with --pcap. `reply` has the counts of further drops
+ * that are not listed. */
 static enum exit_status show_drops(const struct invocation *call, struct arena *arena,
 				   const json_t *reply, json_t *result)
 {

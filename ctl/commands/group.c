@@ -148,7 +148,8 @@ static enum exit_status collect_members(const struct invocation *call, size_t n,
 	return status;
 }
 
-/* The group that the command changes. `block` and `unblock` have no such argument. */
+/* Returns the name of the group that the command changes. `block` and `unblock` take no group
+ * argument, and always change the same group. */
 static const char *changed_group(const struct invocation *call)
 {
 	if (call->command->more.name)
@@ -220,7 +221,8 @@ static const char *members_name(const struct invocation *call, struct arena *are
 	return arena_printf(arena, "%s%c%s", changed_group(call), MEMBERS_ZONE, space);
 }
 
-/* Runs group-add or group-del. Their arguments differ only in `replace`, which is sent if set. */
+/* Sends the list with the API operation "group-add" or "group-del". Their arguments differ only in
+ * `replace`, which is sent only if it is set. */
 static enum exit_status send_sorted_members(const struct invocation *call,
 					    const struct prefix_list *list)
 {

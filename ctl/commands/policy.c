@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/* The commands that check, apply, stage, show and roll back a whole policy. */
+/* The commands that check, apply, stage, show and roll back a whole policy.
+ *
+ * Each version of the policy that is applied gets a number, its generation. */
 #include <inttypes.h>
 #include <limits.h>
 #include <poll.h>
@@ -162,7 +164,9 @@ enum exit_status change_policy(const struct invocation *call, json_t *more)
 	json_object_update(own, more);
 	context.each = warn_of_blocker;
 	ctl_call(&context, operation, json_incref(own), &reply);
-	/* A text that has exceeded a limit of dfwd's sandbox would meet none here. */
+	/* If the request has failed, parse the policy here to show its errors. Skip that if it has
+	 * exceeded a resource limit of dfwd's sandboxed parser, since dfwctl would parse it without
+	 * such limits. */
 	if (!json_object_get(reply, "result") && reply_code(reply) != ERROR_LIMIT &&
 	    has_own_errors(call, own))
 		return EXIT_INPUT;
@@ -367,8 +371,9 @@ static enum exit_status run_policy_show(const struct invocation *call)
 	return print_json(record_encode(policy_model, &model));
 }
 
-/* A confirmation reaches the hosts as a new generation with the same text. Returns whether
- * `newer` is that of `applied`, and has arrived before this host rolled back. */
+/* Whether `newer` is the confirmation of the commit-confirm change `applied`, and arrived before
+ * this host rolled that change back. A confirmation reaches the hosts as a new generation with the
+ * same text. */
 static bool confirms(const struct policy_revision *newer, const struct policy_revision *applied)
 {
 	char cause[32];
@@ -377,8 +382,8 @@ static bool confirms(const struct policy_revision *newer, const struct policy_re
 	return streq(string_or(newer->origin.cause, ""), cause) && !applied->went_back;
 }
 
-/* A change shares its row with its `confirmation`, which may be NULL. `enforced` is the generation
- * whose policy is active. */
+/* Adds a row to the policy history. `confirmation` is the generation that confirmed this one, or
+ * NULL, and is shown in the same row. `enforced` is the generation whose policy is active. */
 static void add_revision_row(struct table *table, const struct policy_revision *revision,
 			     const struct policy_revision *confirmation,
 			     const struct string_list *users, int64_t enforced)

@@ -7,7 +7,8 @@
 
 #define MAX_NAMES 8 /* maximum number of vport or host names on a line; -j lists all */
 
-/* Turns the name of a policy into an argument of the operations. Shows a file's errors. */
+/* Sets *choice to the policy that `name` stands for: "active", a version number (generation), or a
+ * file. With `file` it is always a file. Prints the errors in a file. */
 static enum exit_status choose_policy(struct arena *arena, const char *name, bool file,
 				      struct policy_choice *choice)
 {

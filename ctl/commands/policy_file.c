@@ -51,7 +51,8 @@ static int read_policy_file(void *data, const char *from, const char *name, char
 		read = must_have(malloc(*bytes + 1));
 		memcpy(read, json_string_value(known), *bytes);
 	} else if (file_is_followed(path)) {
-		/* dfw-follow generates this file, and the operation fills in its text. */
+		/* dfw-follow generates this file, so it is not on disk. Send it empty: the API
+		 * operation that receives the bundle fills in its text. */
 		*bytes = 0;
 		read = must_have(strdup(""));
 	} else {
@@ -106,7 +107,8 @@ enum exit_status bundle_read(const char *file, const json_t *known, bool json, j
 	return EXIT_DONE;
 }
 
-/* Accepts only regular files: a pipe could not be read again. */
+/* Makes a bundle of a file without includes, and does not parse it. Accepts only regular files,
+ * since after a NULL result the caller reads the file again, which a pipe does not allow. */
 json_t *bundle_read_alone(const char *file)
 {
 	_cleanup_free_ char *text = NULL;

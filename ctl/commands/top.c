@@ -330,7 +330,8 @@ const char *check_view(const char *value)
 	return "is not a view: use vports, flows, rules or drops";
 }
 
-/* Reads the counters once, which tell whether there is a cluster, and then the first view. */
+/* Takes a first sample, which shows whether this host is in a cluster, and then reads the view that
+ * is displayed first. */
 static enum exit_status begin_top(struct top *top)
 {
 	_cleanup_json_ json_t *filter = given_arguments(top->call, "flow-list");

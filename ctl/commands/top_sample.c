@@ -88,8 +88,8 @@ static void take_rule_rows(struct top_sample *sample, const void *item)
 	}
 }
 
-/* Adds a flow's row. Its rates are computed from the flow's age, since hosts answer at different
- * times. */
+/* Adds a flow's row. The flow's age serves as the timestamp for its rates. The local clock would
+ * distort them, since hosts answer at different times. */
 static void take_flow_row(struct top_sample *sample, const void *item)
 {
 	const struct active_flow *flow = item;

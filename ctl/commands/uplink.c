@@ -45,8 +45,8 @@ static enum exit_status run_uplink_set(const struct invocation *call)
 
 #define VPORTS_NAMED 5
 
-/* Names the vports that cannot use the bridge bypass for this reason. Several uplinks may list the
- * same vport. */
+/* Prints the vports that `blocker` keeps from using the bridge bypass, in which packets are
+ * redirected past the bridge. Each is printed once, although several uplinks may list it. */
 static void print_excluded(const struct uplink_status_list *uplinks,
 			   enum dfw_bypass_blocker blocker)
 {

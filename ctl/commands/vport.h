@@ -2,7 +2,7 @@
 #ifndef DFWCTL_VPORT_H
 #define DFWCTL_VPORT_H
 
-/* Helpers that the vport commands share. */
+/* Helpers that the vport commands share. vport-add and vport-apply are operations of dfw's API. */
 
 #include <jansson.h>
 

@@ -81,7 +81,7 @@ static enum exit_status take_tags(const struct invocation *call, json_t *argumen
 
 		if (!copy)
 			return no_memory();
-		/* "a=b,c=d" is two tags, as lists print them. */
+		/* Split "a=b,c=d" into two tags, since that is how listings print them. */
 		while (status == EXIT_DONE && (text = strsep(&rest, ",")))
 			status = take_tag(text, is_change(text) ? changes : plain);
 	}
@@ -190,7 +190,8 @@ static json_t *present_tags(const struct invocation *call)
 	return json_incref(json_object_get(json_object_get(reply, "result"), "tags"));
 }
 
-/* A lost tag takes the VM out of its groups, and it is easy to forget the + before a new tag. */
+/* Prints a note for each tag that the change has removed. `--tag K=V` without a + replaces all
+ * tags, which is easily overlooked, and a lost tag takes the VM out of its groups. */
 static void note_removed_tags(json_t *before, const struct string_map *after)
 {
 	const json_t *value;
@@ -203,7 +204,7 @@ static void note_removed_tags(json_t *before, const struct string_map *after)
 				string_or(json_string_value(value), ""));
 }
 
-/* Runs vport-add or vport-set. Fails unless the vport's device is then filtered or absent. */
+/* Runs `vport add` or `vport set`. Fails unless the vport's device is then filtered or absent. */
 static enum exit_status change_vport(const struct invocation *call, const char *done)
 {
 	const char *name = given_argument(call);
@@ -242,7 +243,7 @@ static enum exit_status change_vport(const struct invocation *call, const char *
 	return status;
 }
 
-/* Whether a VM has sent something by that device. */
+/* Whether the host has received any packet on `device`, which shows that a VM is using it. */
 static bool is_used(const char *device)
 {
 	_cleanup_fclose_ FILE *table = fopen("/proc/net/dev", "re");

@@ -131,7 +131,8 @@ static void list_row(struct table *table, const struct optional_columns *with,
 static enum exit_status print_vports(const struct invocation *call,
 				     const struct vport_info_list *vports)
 {
-	/* Only a vport's own host counts its flows. */
+	/* The number of flows is shown only with --local, since only a vport's own host knows
+	 * it. */
 	struct optional_columns with = {.flows = given(call, "--local")};
 	struct column columns[MAX_COLUMNS];
 	_cleanup_table_ struct table *table = NULL;

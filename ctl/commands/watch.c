@@ -15,7 +15,8 @@ static void interrupt(int signal)
 	interrupted = 1;
 }
 
-/* Returns the event without the fields that have a column, or that add little beside those. */
+/* Returns a copy of the event with only the fields to print as KEY=VALUE at the end of its line.
+ * Fields that have their own column, or would be redundant, are cleared. */
 static struct event_record rest_of(const struct event_record *event)
 {
 	struct event_record rest = *event;

@@ -10,7 +10,8 @@
  *
  * A container's device passes packets only through a vport that was made for that very device:
  *
- * - Guards block the devices that an engine names, on any bridge, until they have a vport.
+ * - Guards, which are rules in nftables, block every bridge port with a name of the kind that the
+ *   engine generates, until that port has a vport.
  * - A vport is bound to the index of its device, since an engine may reuse the device's name.
  * - The device is identified on the host's side. A container can change its own MAC and addresses.
  */

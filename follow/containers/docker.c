@@ -4,7 +4,8 @@
 #include "word_list.h"
 
 #define ID_DIGITS 64
-/* Other actions, such as the frequent ones of health checks, change nothing that dfw reads. */
+/* The actions of the events after which a container is read again. Other actions, such as the
+ * frequent ones of health checks, change nothing that dfw reads. */
 #define CONTAINER_ACTIONS \
 	"init start restart restore die died stop cleanup destroy remove rename update"
 
@@ -27,7 +28,8 @@ static struct engine_change decode_event(struct arena *arena, const json_t *even
 	const char *id = TEXT_AT(event, "Actor", "ID");
 
 	if (streq(type, "network") && word_listed("connect disconnect", action)) {
-		/* The actor is the network with Docker, and the container with Podman. */
+		/* In a network event, Docker's "Actor" is the network, and an attribute names the
+		 * container. Podman's "Actor" is the container itself. */
 		id = json_text_or(JSON_AT(event, "Actor", "Attributes"), "container", id);
 		return (struct engine_change){.container = container_path(arena, id)};
 	}
@@ -116,7 +118,8 @@ static bool publishes_ports(const json_t *answer)
 	return false;
 }
 
-/* Lists first the network with which the container was created, since that vport has its name. */
+/* Decodes the container's NICs. The NIC in the network with which the container was created comes
+ * first, since the first NIC's vport gets the container's name without a suffix. */
 static void decode_nics(struct arena *arena, const json_t *answer, const char *mode,
 			struct container *container)
 {
@@ -153,7 +156,8 @@ static bool decode_container(struct arena *arena, const struct engine_overview *
 	if (publishes_ports(answer))
 		container_add_tag(arena, &container->tags, CONTAINER_TAG, "published", "yes");
 
-	/* With "container:ID", as in a pod, it is behind the vports of that other container. */
+	/* The network mode "container:ID", as in a pod, needs no warning: the traffic passes the
+	 * vports of the container whose network namespace is shared. */
 	if (streq(mode, "host"))
 		strings_add(arena, &container->warnings,
 			    "it is not filtered: it uses the host network");

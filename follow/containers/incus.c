@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Decodes the REST API of Incus: its projects, networks, and instances, which may also be VMs. */
+/* Decodes the REST API of Incus: its projects, networks, and instances, which may also be VMs.
+ *
+ * A tenant is a user of a restricted project, and is not trusted. A label is a vport tag whose key
+ * has the prefix LABEL_TAG, so that it cannot imitate a tag that dfw or the operator sets. */
 #include <ctype.h>
 
 #include "containers.h"
@@ -50,7 +53,8 @@ static struct engine_change decode_event(struct arena *arena, const json_t *even
 			      word_listed("profile project network cluster", subject)};
 }
 
-/* Adds the tag PREFIXKEY for each setting user.KEY. Those of cloud-init may hold secrets. */
+/* Adds the vport tag PREFIXKEY for each setting user.KEY. The settings of cloud-init are skipped,
+ * since they may hold secrets. */
 static void add_user_keys(struct arena *arena, struct string_map *tags, const char *prefix,
 			  const json_t *config)
 {
@@ -162,7 +166,8 @@ static void decode_device(struct arena *arena, const json_t *config, const char 
 
 	if (streq(type, "nic"))
 		*list_push(arena, &container->nics) = decode_nic(arena, config, key, device);
-	/* Such a proxy connects from within the container's network namespace. */
+	/* A proxy device without nat=true connects from within the container's network namespace,
+	 * so its traffic crosses no vport. */
 	if (streq(type, "proxy") && !is_true(TEXT_AT(device, "nat")))
 		strings_add(arena, &container->warnings,
 			    arena_printf(arena,
@@ -170,8 +175,8 @@ static void decode_device(struct arena *arena, const json_t *config, const char 
 					 key));
 }
 
-/* Reads user.dfw.tag. Keys with a colon and those of dfw itself are the follower's, so like a
- * tenant's tags they only become labels. */
+/* Turns the setting user.dfw.tag into vport tags. Keys that contain a colon or begin with "dfw-"
+ * are reserved for dfw, so they get the prefix LABEL_TAG. So do all of a tenant's keys. */
 static void decode_tags(struct arena *arena, const json_t *config, bool is_tenant,
 			struct container *container)
 {
@@ -208,7 +213,8 @@ static void decode_dfw_keys(struct arena *arena, const json_t *config, bool is_t
 	}
 }
 
-/* An import keeps an instance's UUID, so the id includes the project, whose name has no '_'. */
+/* Returns "UUID@PROJECT". The UUID alone is not unique, since `incus import` preserves it.
+ * Characters that an id must not contain become '_', which occurs in no project's name. */
 static const char *instance_id(struct arena *arena, const char *project, const char *uuid)
 {
 	char *id = arena_printf(arena, "%.64s@%.128s", uuid, project);
@@ -240,7 +246,8 @@ static bool decode_container(struct arena *arena, const struct engine_overview *
 	container->runs = is_here && !streq(TEXT_AT(instance, "status"), "Stopped");
 	EACH_MEMBER (device, JSON_AT(instance, "expanded_devices"))
 		decode_device(arena, config, KEY_OF(device), device, container);
-	/* A tenant must not be able to block the device of another program by naming it. */
+	/* A configured device name gets a guard, which blocks that device until it has a vport.
+	 * Ignore a tenant's names, or the tenant could block the device of another program. */
 	if (project->is_restricted || !is_here)
 		list_for_each (nic, &container->nics)
 			nic->chosen_dev = NULL;

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/* The readers of Incus, Docker and Podman. They give the core one object for each container, and
- * describe them again whenever the engine's state or the host's devices have changed. */
+/* Connects dfw-follow to the container engines Incus, Docker and Podman. Each container is passed
+ * to dfw-follow's core as a named object that lists the vports it needs. The objects are rebuilt
+ * whenever the engine's state or the host's devices have changed. */
 #include <glob.h>
 
 #include "clock.h"
@@ -9,7 +10,7 @@
 /* A container that cannot be read so many times in a row is quarantined. Until then it keeps its
  * vports, since an engine that shuts down fails requests, too. */
 #define MAX_FAILURES 5
-/* how long a device may come or go before the engine's event about it */
+/* how long to wait for the engine's event after a device has appeared or disappeared */
 #define EVENT_DELAY_NS (3 * SECOND_NS)
 
 struct container_reader {
@@ -19,7 +20,7 @@ struct container_reader {
 	/* The guests' devices that have appeared, and that no container is known to have. If any is
 	 * left at `deadline_ns`, an event may be lost, and everything is read again. */
 	struct string_set unexplained;
-	uint64_t deadline_ns; /* 0: no device has changed since the last one */
+	uint64_t deadline_ns; /* 0: no device has changed since the previous deadline */
 };
 
 static int open_engine(struct follow *follow, const struct engine *engine, void **state)
@@ -61,11 +62,12 @@ static void put_engine(struct follow *follow, const struct container_host *host)
 					 "a user's rootless containers are not filtered (%s)",
 					 found.gl_pathv[i]));
 	globfree(&found);
-	/* No container has a blank in its name. */
+	/* The blank keeps this name from clashing with that of any container. */
 	follow_put(follow, arena_printf(&arena, "%s engine", engine->name), &object);
 }
 
-/* `names` holds the names of the objects so far. */
+/* Passes the container at this API path to the core. `names` holds the object names that are
+ * already taken. */
 static void put_container(struct follow *follow, struct container_reader *reader,
 			  const struct container_host *host, const char *path,
 			  struct string_set *names)
@@ -84,7 +86,8 @@ static void put_container(struct follow *follow, struct container_reader *reader
 		object = container_object(&arena, host, container, fault);
 	else
 		strings_add(&arena, &object.warnings, fault);
-	/* While containers are renamed or replaced, two of them may seem to have one name. */
+	/* While containers are renamed or replaced, two of them may seem to have the same name. The
+	 * second is then named by its API path. */
 	if (container && string_set_add(names, container->name))
 		name = container->name;
 	follow_put(follow, name, &object);

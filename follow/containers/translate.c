@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Finds the devices of a container on the host, and describes their vports and guards. */
+/* Finds the devices of a container on the host, and describes their vports and guards.
+ *
+ * A guard is a rule in nftables that blocks a device until it has a vport. The engine is Incus,
+ * Docker or Podman. */
 #include <ctype.h>
 
 #include "containers.h"
@@ -92,8 +95,9 @@ static const char *profile_of(const struct container_draft *draft, const struct 
 	return DEFAULT_PROFILE;
 }
 
-/* The first NIC has the container's name. The others add their key, and not a number, which would
- * change when an earlier NIC is unplugged. */
+/* Returns the name of a NIC's vport: the container's name for the first NIC, and "CONTAINER:KEY"
+ * for the others. A NIC's key is stable, whereas its position would change when an earlier NIC is
+ * unplugged. */
 static const char *name_of_nic(const struct container_draft *draft, const struct container_nic *nic)
 {
 	const char *name = draft->container->name;
@@ -140,7 +144,8 @@ static void warn_of_nic(struct container_draft *draft, const struct container_ni
 		    arena_printf(draft->arena, "its NIC \"%.64s\" %s", nic->key, text));
 }
 
-/* Guards a NIC in advance, so that this also holds for a container that is stopped. */
+/* Requests the guard for a NIC even while its container is stopped, so that the device is blocked
+ * from the moment it appears. */
 static void guard_nic(struct container_draft *draft, const struct container_nic *nic)
 {
 	if (streq(nic->type, "bridged"))

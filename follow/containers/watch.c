@@ -1,14 +1,18 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Keeps a copy of a container engine's state. It subscribes to the events before it reads anything,
  * so that no change is missed. Each container is read by a request of its own, so that one which
- * hangs or is too large does not hide the others. */
+ * hangs or is too large does not hide the others.
+ *
+ * The overview is the rest of that state: the engine's networks, projects and list of
+ * containers. */
 #include "clock.h"
 #include "watch.h"
 
 #define LONGEST_BYTES (32U << 20)
 #define REQUEST_MS    15000
 #define RETRY_MS      1000
-/* Engines drop events for a slow client, and Podman can be configured to have none. */
+/* The interval at which everything is read again. Events alone are not enough: engines drop them
+ * for a slow client, and Podman can be configured to send none. */
 #define REFRESH_MS   60000
 #define MAX_REQUESTS 8
 
@@ -168,7 +172,8 @@ static void on_overview(void *data, const struct http_result *result)
 	counted_unref(watch->overview);
 	watch->overview = TAKE_PTR(watch->next_overview);
 	watch->changed = true;
-	/* A container that is not listed may be newer than the list. Its own answer decides. */
+	/* Read all known containers again, even those missing from the list, which may be newer
+	 * than it. A container counts as deleted only when its own request returns 404. */
 	dict_for_each (watched, &watch->containers)
 		watched->due_ms = 0;
 	list_for_each (path, &overview->containers)
@@ -263,7 +268,9 @@ static int start_requests(struct engine_watch *watch)
 		r = request_containers(watch);
 	if (r < 0)
 		return r;
-	/* Each overview has all containers read again. Let them have their turn first. */
+	/* Each new overview causes all containers to be read again. Start one only when a
+	 * connection is free, so that the containers still waiting from the last overview are read
+	 * first. */
 	if (watch->next_overview ||
 	    (watch->overview_due_ms <= now_ms() && count_requests(watch) < MAX_REQUESTS))
 		return request_overview(watch);

@@ -2,7 +2,10 @@
 #ifndef DFW_CONTAINERS_WATCH_H
 #define DFW_CONTAINERS_WATCH_H
 
-/* Keeps a copy of a container engine's state. An event only says what to read again. */
+/* Keeps a copy of a container engine's state. An event only says what to read again.
+ *
+ * The overview is the engine's networks, projects and list of containers. The engine is "away"
+ * while its API cannot be read. */
 
 #include "containers.h"
 #include "http_client.h"
@@ -17,7 +20,7 @@ struct watched_container {
 	bool is_gone;
 	struct container *container; /* reference counted; NULL: it was never read */
 	unsigned int failures;	     /* of requests, in a row */
-	char why[128];		     /* the reason of the last one */
+	char why[128];		     /* why the last request failed */
 };
 
 struct engine_watch {

@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Keeps a guest's owner from claiming the address of another vport, on a platform where owners
- * choose addresses. An address has the tags of its vports, so a claim would change the verdicts of
- * others.
+ * choose addresses. Rules that select by tag match the addresses of the vports with that tag, so a
+ * false claim would change the verdicts for another guest's traffic.
  *
- * A vport keeps each address for as long as its NIC lists it. Another NIC gets that address only
- * if both share it and have the same owners and tags, or if an operator gives it to the second
- * vport. Equal tags alone prove nothing, since an owner can copy them. */
+ * A vport keeps each address for as long as its NIC lists it. Another NIC gets that address only if
+ * both list it as shared (`shared_ips`, as for VRRP) and have the same owners and tags, or if an
+ * operator gives it to the second vport. Equal tags alone prove nothing, since an owner can copy
+ * them. */
 #include "vports.h"
 
 struct address_claim {
@@ -15,7 +16,8 @@ struct address_claim {
 	bool is_shared;
 };
 
-/* A network's name begins with its address space, as in "SPACE/NAME". */
+/* Whether the first of `networks` is in the same address space as the claiming NIC. A network's
+ * name begins with its address space, as in "SPACE/NAME". */
 static bool is_in_claims_space(const struct address_claim *claim,
 			       const struct string_list *networks)
 {
@@ -58,7 +60,8 @@ static bool opposes_claim(const struct vport_info *holder, const struct address_
 	const struct vport_settings *held = &holder->status.settings;
 	const char *holders_owners = nic ? nic->wanted.owners : NULL;
 
-	/* A restored copy takes the place of a stopped guest, with its MAC. */
+	/* Neither the NIC's own vport nor one with the same MAC is a rival. The latter belongs to a
+	 * stopped guest that is being replaced by a copy restored from a backup. */
 	if (nic == claim->task->nic || streq(existing_mac(holder), first_mac(claim->settings)))
 		return false;
 	if (nic && !lists_address(nic->wanted.settings.ips, claim) &&
@@ -72,7 +75,7 @@ static bool opposes_claim(const struct vport_info *holder, const struct address_
 	       !includes_tags(claim->settings->tags, &held->tags);
 }
 
-/* Returns the vport or the object that has a better right to the address, or NULL. */
+/* Returns the name of the vport or guest that has a better right to the address, or NULL. */
 static const char *find_rival(const struct address_claim *claim)
 {
 	struct vport_pass *pass = claim->task->pass;
@@ -90,7 +93,8 @@ static const char *find_rival(const struct address_claim *claim)
 	}
 	if (is_held || !claim->is_shared)
 		return NULL;
-	/* Of two new claims, the exclusive one wins. */
+	/* No vport has the address yet. This NIC would share it, so it yields to any NIC that wants
+	 * the address for itself alone. */
 	dict_for_each (nic, &pass->nics)
 		if (lists_address(nic->wanted.settings.ips, claim) &&
 		    is_in_claims_space(claim, nic->wanted.settings.networks))
@@ -106,7 +110,8 @@ static struct string_list *free_addresses(struct address_claim claim, const stru
 	struct string_list *kept = strings_new(arena);
 
 	list_for_each (address, wanted) {
-		/* A prefix gives no tags to the addresses of other vports within it. */
+		/* A prefix needs no check: other vports' addresses within it do not get this
+		 * vport's tags. */
 		const bool is_prefix = strchr(*address, '/');
 		const char *rival = NULL;
 

@@ -50,7 +50,8 @@ static int release_vport(struct vport_pass *pass, const struct vport_info *vport
 		return 0;
 	if (quarantine != OPERATORS_QUARANTINE || !dict_has(&pass->guests, guest_of_id(id, guest)))
 		return existing_delete(pass, vport);
-	/* An operator's quarantine outlasts a restart of the container. */
+	/* A quarantine that an operator has imposed must outlast a restart of the container. So
+	 * keep the vport, but give it a placeholder for its device's name. */
 	placeholder = arena_printf(&pass->arena, "none-%.8s", string_or(vport->status.uuid, ""));
 	if (streq(vport->status.settings.dev, placeholder))
 		return 0;

@@ -3,7 +3,10 @@
  * An object that exceeds its share gets its fallback policy, which blocks its guests. A platform
  * has no bound on the number of its objects, so their shares may add up to more than its pool. If
  * the pool runs out, the largest tenants' largest objects get their fallback, too. The result
- * depends only on the objects, so all hosts decide alike. */
+ * depends only on the objects, so all hosts decide alike.
+ *
+ * The pool is the amount of a resource, such as group members, that the whole platform may use. A
+ * share is the amount that one object may use. An object that gets its fallback is "denied". */
 #include "loop.h"
 #include "policy/compile/shares.h"
 
@@ -15,7 +18,8 @@
 
 /* ---- Costs ----------------------------------------------------------------------------------- */
 
-/* Several objects can have rules for one vport, so their rules add up as well. */
+/* Whether the limit applies to the sum of all objects' use. Besides the pooled resources, that is
+ * so for rules, since several objects can have rules for the same vport. */
 static bool adds_up(enum quota_resource resource)
 {
 	return quota_limits[resource].pooled || resource == QUOTA_RULES;
@@ -28,7 +32,7 @@ struct account {
 	struct string_set paid;	    /* shared definitions that are already charged */
 };
 
-/* How the groups, services and profiles count that several objects share. */
+/* How an object is charged for a group, service or profile that other objects use as well. */
 enum pricing {
 	ALONE,		   /* in full, as if there were no other object */
 	UNPAID,		   /* in full, unless another object has paid for them */
@@ -107,8 +111,8 @@ static int lightest_tenant_first(const void *left, const void *right)
 	return lightest_first(left, right);
 }
 
-/* Admission by these weights is max-min fair: a tenant gains nothing by spreading its rules over
- * many small objects. */
+/* Computes each object's `tenant_weight`. Admitting objects in that order is max-min fair: a tenant
+ * gains nothing by spreading its rules over many small objects. */
 static void weigh_tenants(struct applicant *sorted, size_t nr)
 {
 	DICT_OF(uint64_t) sums = {};

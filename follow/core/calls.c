@@ -8,8 +8,9 @@
 #include "api/control/request.h"
 #include "loop.h"
 
-/* Whether the follower uses the restricted sockets. A hook, the setup and --take-over also change
- * what belongs to the operator, and need root's socket. */
+/* Whether calls go to the daemons' sockets for followers, which permit only some operations. A
+ * guest's start hook, --setup and --take-over also change what the operator has configured, and so
+ * need the unrestricted socket, which is for root. */
 static bool is_restricted(const struct follow *follow)
 {
 	return !follow->once && !follow->take_over;

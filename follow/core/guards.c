@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Keeps the follower's guards in sync with the platform's objects. A guard is a rule in nftables
- * that blocks a guest's device until it has a vport, also while dfwd and dfw-follow are dead. */
+ * that blocks a guest's device until it has a vport, also while dfwd and dfw-follow are dead.
+ *
+ * The follower is this dfw-follow process, and the objects are the guests, namespaces and the like
+ * that it reads from the platform. A guard applies to one bridge, or to all bridges ("*"). */
 #include "api/model/link_table.h"
 #include "api/ops/uplink_records.h"
 #include "loop.h"
@@ -55,12 +58,14 @@ static const struct port_guard *guard_on(const struct port_guard_list *list, con
 	return NULL;
 }
 
-/* A bridge that is absent, as during a boot, keeps the guard that it has. */
+/* Whether a guard must name this bridge, as is the case for Open vSwitch. If the bridge does not
+ * exist at present, as during a boot, it keeps any guard that it has in `active`. */
 static bool needs_own_guard(const struct port_guard_list *active, const char *bridge)
 {
 	struct link_event link;
 
-	/* OVN's controller owns the OpenFlow rules of its integration bridge. */
+	/* Never guard br-int: OVN's controller owns the OpenFlow rules of its integration
+	 * bridge. */
 	if (!is_literal_name(bridge) || streq(bridge, "br-int"))
 		return false;
 	if (links_find(bridge, &link) < 0)
@@ -68,15 +73,16 @@ static bool needs_own_guard(const struct port_guard_list *active, const char *br
 	return streq(link.kind, "openvswitch");
 }
 
-/* Extends the guards for all bridges to the platform's bridges of Open vSwitch. dfwd applies all of
- * them to such a bridge as soon as one guard names it. */
+/* Adds a guard for each of the platform's Open vSwitch bridges. dfwd applies the "*" guards to an
+ * Open vSwitch bridge only if at least one guard names that bridge. */
 static void guard_ovs_bridges(const struct follow *follow, struct arena *arena,
 			      const struct port_guard_list *active, struct port_guard_list *wanted)
 {
 	_cleanup_dict_ struct string_set bridges = {};
 	const char *ports = NULL;
 
-	/* Prefer a pattern to the name of one guest's device. */
+	/* The added guards copy the port names of one "*" guard. Prefer a pattern to the name of a
+	 * single guest's device. */
 	list_for_each (guard, wanted)
 		if (streq(guard->bridge, "*") && (!ports || is_literal_name(ports)))
 			ports = guard->ports;
@@ -109,7 +115,7 @@ static bool is_wanted_device(const struct follow *follow, const char *name)
 	return false;
 }
 
-/* Lets a new guard trust the devices that it covers now. Returns 0 or fail(). */
+/* Exempts from a new guard all existing devices that it would block. Returns 0 or fail(). */
 static int trust_present_devices(struct arena *arena, struct port_guard *guard)
 {
 	_cleanup_link_table_ struct link_table table = {};
@@ -149,8 +155,8 @@ static int exempt_earlier_guests(const struct follow *follow, struct arena *aren
 	return r;
 }
 
-/* After a refusal, the next attempt waits for the periodic check, so as not to flood dfwd's
- * logs. */
+/* Sends the guards to dfwd. If dfwd refuses them, the next attempt waits for the periodic check, so
+ * as not to flood its logs. */
 static int send_guards(struct follow *follow, const struct follower_guards *wanted)
 {
 	struct guards_state *state = &follow->guards;

@@ -28,12 +28,12 @@ struct fragment_definition {
 
 struct fragment_rule {
 	const char *name;
-	const char *text; /* without the name */
+	const char *text; /* the rule in the policy language, without its name */
 };
 
 struct fragment_tier {
 	const char *name;
-	const char *head; /* its first line */
+	const char *head; /* the line that opens the tier in the policy language */
 	int64_t order;
 	LIST_OF(struct fragment_rule) rules;
 };
@@ -72,7 +72,8 @@ struct tracked_object {
 	char denial[256];    /* why it gets its fallback for lack of space, or "" */
 };
 
-/* A follower that is not root writes its report there through the group. */
+/* The mode of the folder with the followers' status reports. It is group-writable, so that a
+ * dfw-follow that has given up root can still write its report. */
 #define FOLLOWERS_FOLDER_MODE 0770
 
 #define OBJECT_WARNING_FIELDS(F)                        \
@@ -214,7 +215,7 @@ void follow_free(struct follow *follow);
 
 /* ---- calls.c and objects.c ------------------------------------------------------------------- */
 
-/* Sets *vports to the result of vport-list for all hosts. Returns false if some may be missing. */
+/* Sets *vports to the vports of all hosts. Returns false if some may be missing. */
 bool follow_all_vports(const struct follow *follow, struct arena *arena,
 		       struct vport_info_list *vports);
 bool follow_dfwd_runs(const struct follow *follow);
@@ -242,8 +243,9 @@ bool follow_members_are_scarce(const struct follow *follow);
 int follow_tiers(struct follow *follow);
 int follow_vports(struct follow *follow);
 int follow_guards(struct follow *follow);
-/* Like follow_guards(), but does not add the follower's first guards. Those would block the running
- * guests that are about to get their vports. */
+/* Like follow_guards(), but does nothing if the follower has no guards yet. A guard blocks devices
+ * without a vport, so the first ones would cut off running guests that are about to get their
+ * vports. */
 int follow_existing_guards(struct follow *follow);
 /* Updates the members of groups. With `checks`, first compares the groups' sizes in dfwd, to detect
  * changes by others. */

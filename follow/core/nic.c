@@ -118,7 +118,9 @@ static bool has_tap_of_duplicate(const struct vport_task *task, const struct vpo
 	       own == dict_get(&task->pass->here->by_mac, existing_mac(own));
 }
 
-/* Docker derives a MAC from the address, so the containers behind each host's NAT have the same. */
+/* Whether the NIC is a container's, in a network local to this host. Its MAC need not be unique in
+ * the cluster: Docker derives the MAC from the IP address, and every host uses the same addresses
+ * behind its NAT. */
 static bool is_local_container(const struct wanted_vport *wanted)
 {
 	const char *network = string_or(strings_first(wanted->settings.networks), "");
@@ -127,12 +129,11 @@ static bool is_local_container(const struct wanted_vport *wanted)
 	       strncmp(network, FOLLOW_LOCAL_NETWORK, strlen(FOLLOW_LOCAL_NETWORK)) == 0;
 }
 
-/*
- * Returns why the NIC must not have its MAC, or NULL. `own` is its vport on any host, or NULL.
+/* Returns why the NIC must not have its MAC, or NULL. `own` is its vport on any host, or NULL.
  *
- * The first vport keeps the MAC, unless only the other guest runs. This function compares with the
- * other hosts, since dfwd itself refuses a MAC that another vport of this host has.
- */
+ * If two guests have the same MAC, the one whose vport had it first keeps it, unless that guest is
+ * stopped and the other runs. This function looks for duplicates on the other hosts, since dfwd
+ * itself refuses a MAC that another vport of this host has. */
 static const char *mac_fault(const struct vport_task *task, const struct vport_info *own)
 {
 	const struct nic *nic = task->nic;
@@ -188,7 +189,8 @@ static void take_mac_from_stopped_nic(const struct vport_task *task)
 	if (!may_leave_tap && !existing_is_idle(pass->follow, holder))
 		return;
 	if (device_is_found_by_mac(dev)) {
-		/* Such a vport cannot exist without its MAC. */
+		/* A vport that finds its device by its MAC cannot exist without one, so delete
+		 * it. */
 		if (existing_quarantine(holder) != OPERATORS_QUARANTINE)
 			existing_delete(pass, holder);
 	} else if (!if_nametoindex(dev)) {
@@ -362,7 +364,8 @@ static int provide_vport(struct vport_task *task)
 		return 0;
 
 	task->base.adopt = wanted->adopt;
-	/* A container that has started behind the guards has no connections to adopt. */
+	/* A new container's device has been blocked while it had no vport, so it has no established
+	 * connections to pick up midstream. */
 	if (wanted->ifindex && !follow->guards.stale && !task->is_renamed)
 		task->base.adopt = SOME_I64(0);
 	if (is_host)

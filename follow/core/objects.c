@@ -68,7 +68,8 @@ static void take_policy(struct tracked_object *object, const struct follow_objec
 	if (given->fallback && !same_policy(given->policy, given->fallback))
 		object->fallback = follow_make_fragment(arena, given->fallback);
 	object->policy = follow_make_fragment(arena, given->policy);
-	/* Going on would leave the object's guests without rules. dfwd keeps the present ones. */
+	/* The sandboxed parser process has failed. Going on would leave the object's guests without
+	 * rules, so exit. dfwd keeps enforcing the present rules. */
 	if (sandbox_any_failed() && !object->fallback) {
 		log_error("cannot read the platform's rules: %s", sandbox_failure_text());
 		exit(EXIT_FAILURE);

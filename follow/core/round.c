@@ -99,7 +99,8 @@ static int save_report(const struct follow *follow, const struct follow_report *
 		r = file_prepare(follow_report_path(follow, path), text, bytes, &file);
 	if (r < 0)
 		return r;
-	/* dfwd has no capability to read another user's file. The folder keeps others out. */
+	/* Make the report world-readable, since dfwd lacks the capability to read another user's
+	 * private file. The folder's mode keeps other users out. */
 	if (geteuid() != 0 && chmod(file.temporary, 0644) < 0)
 		return -errno;
 	return file_commit(&file);
@@ -224,7 +225,8 @@ static int reconcile(struct follow *follow)
 		follow->guards.stale = true;
 		follow->guards.refusal[0] = '\0';
 	}
-	/* A failure must not hold up the rules. The second attempt below reports it. */
+	/* Update the guards, which block devices that have no vport. A failure must not hold up the
+	 * policy update, so it is ignored here; follow_guards() below retries and reports it. */
 	if (follow->guards.stale && !follow->one_guest && follow_existing_guards(follow) < 0)
 		failure_forget();
 
@@ -243,8 +245,9 @@ static int reconcile(struct follow *follow)
 		return fail(-EAGAIN, "%s", string_or(why, "the policy lacks the follower's tiers"));
 	if (follow->vports.stale)
 		r = follow_vports(follow);
-	/* The cache has this round's own changes, so they must not invalidate it. A change that an
-	 * operator has made meanwhile is found by the next full check. */
+	/* Mark dfwd's vport change counter as seen, since the cached vport list already includes
+	 * this round's changes. A change that an operator has made meanwhile is found by the next
+	 * full check. */
 	if (r == 0 && follow->vports.cached)
 		vports_have_changed(follow);
 	if (r == 0 && follow->guards.stale && !follow->one_guest)

@@ -272,7 +272,8 @@ static bool write_quarantine(const struct vport_task *task, const struct vport_u
 		.dev = given->dev, .macs = given->macs, .ips = remaining_ips(task, given->ips)};
 	struct string_list none = {};
 
-	/* The guest that has taken the MAC over is a copy, and needs the addresses, too. */
+	/* An empty list means that the vport gives up its MAC, as to a restored copy of its guest.
+	 * Release the addresses too, since the copy needs them. */
 	if (given->macs && given->macs->nr == 0) {
 		settings.ips = &none;
 		settings.shared_ips = &none;

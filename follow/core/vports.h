@@ -67,7 +67,8 @@ struct vport_task {
 	struct vport_info *vport;
 	/* Arguments for adding the vport that do not come from the platform's settings. */
 	struct vport_edit_arguments base;
-	bool is_renamed; /* the vport of a running container is replaced for the sake of its name */
+	/* a running container was renamed, so its vport is replaced by one with the new name */
+	bool is_renamed;
 	bool inherits_quarantine; /* an operator has put another NIC of the guest into quarantine */
 };
 

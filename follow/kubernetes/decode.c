@@ -11,8 +11,8 @@
 
 #define BEGINS_WITH(text, start) (__builtin_strncmp(text, start, sizeof(start) - 1) == 0)
 
-/* Sets a field of *out that has READ_BY(), from `object`. kube_read_rows() sets those with
- * FROM(). */
+/* Expands to the code that sets one field of *out from the JSON `object`, if the field is declared
+ * with READ_BY(function). Fields declared with FROM(path) are set by kube_read_rows() instead. */
 #define READ_FIELD(type, member, role, help, ...)                                               \
 	{                                                                                       \
 		_Static_assert(BEGINS_WITH(#__VA_ARGS__, "FROM(\"/") ||                         \
@@ -412,7 +412,8 @@ static struct u64_map slice_ports(struct arena *arena, const json_t *object)
 	return ports;
 }
 
-/* Only kube_shrink_slice() marks a slice as oversized. */
+/* Supplies the initial value of a slice's `oversized`. kube_shrink_slice() sets that field later if
+ * the slice exceeds its namespace's quota. */
 static bool not_oversized(struct arena *arena, const json_t *object)
 {
 	(void)arena, (void)object;

@@ -14,7 +14,7 @@
 
 #include "services.h"
 
-/* the owner of cluster-wide classes; no namespace has a capital letter */
+/* The owner of cluster-wide classes. The capital letter avoids a clash with any namespace. */
 #define CLUSTER	   "Cluster"
 #define PAIR_WORK  (1L << 20)
 #define PAIR_BYTES (512L << 10)

@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Connects dfw-follow to Kubernetes. Pods and policies come from the API server. The CNI plugin
- * dfw-cni reports each new NIC over a Unix socket, and is told whether its vport is filtering. */
+ * dfw-cni reports each new NIC over a Unix socket, and is told whether its vport is filtering.
+ *
+ * The chain is the list of plugins in the pod network's CNI configuration. A guard is a rule in
+ * nftables that blocks a pod's device until it has a vport. */
 #include <limits.h>
 #include <poll.h>
 #include <sodium.h>
@@ -122,8 +125,9 @@ static int check_nic(const struct kubernetes *kube, struct kube_nic *nic)
 	if (!streq(pod->node, kube->node))
 		return fail(-EINVAL, "the pod is on the node %s, but dfw-follow has node=%s",
 			    pod->node, kube->node);
-	/* The UID keeps a later pod of the same name from getting this NIC. A UID from the runtime
-	 * is kept, since a static pod may get a new mirror pod. */
+	/* The UID keeps a later pod of the same name from getting this NIC. Prefer the UID that the
+	 * container runtime has supplied: for a static pod the API has only the mirror pod's UID,
+	 * which changes if the mirror pod is recreated. */
 	if (!*nic->uid)
 		nic->uid = pod->uid;
 	return 0;
@@ -248,8 +252,8 @@ static bool find_chain(const struct follow *follow, struct cni_chain *chain)
 	return true;
 }
 
-/* Puts dfw-cni back into the chain. It looks after each event, and every second in case the folder
- * is new. */
+/* Puts dfw-cni back into the chain if it is missing. The check runs after each inotify event, and
+ * every second in case the folder is new and not yet watched. */
 static void keep_chain(struct follow *follow, struct kubernetes *kube)
 {
 	bool is_due = monotonic_ns() >= kube->chain_due_ns;
@@ -271,7 +275,8 @@ static void keep_chain(struct follow *follow, struct kubernetes *kube)
 			    arena_printf(&arena, "cannot keep dfw-cni in the chain: %s",
 					 failure_text(r)));
 		failure_forget();
-		/* The failed attempt's own events must not cause the next one. */
+		/* Discard the inotify events that the failed attempt has caused, or it would be
+		 * retried in a busy loop. */
 		while (read(kube->chain_events, events, sizeof(events)) > 0)
 			;
 	}
@@ -293,7 +298,8 @@ static const char *veth_pattern(struct arena *arena, const char *name)
 }
 
 /* Guards the pod network: a device that is named and connected like those that dfw-cni reports is
- * blocked unless it has a vport. That closes a pod which has started without dfw-cni. */
+ * blocked unless it has a vport. A pod that has started without dfw-cni is thus cut off rather than
+ * unfiltered. */
 static void put_guards(struct follow *follow, struct kubernetes *kube)
 {
 	_cleanup_arena_ struct arena arena = {};

@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Finds the endpoints of Services and host ports, together called frontends, and evaluates network
- * policies for them. */
+ * policies for them.
+ *
+ * If the exact rules for a namespace's frontends would be too large, they are replaced by a denial:
+ * a small set of rules that blocks all those frontends. */
 #include "services.h"
 #include "addr.h"
 
@@ -375,7 +378,8 @@ static void append_covering(json_t *to, const struct string_list *addresses, boo
 	json_array_extend(to, arena_take_json(&arena, kube_operands("address", &sorted)));
 }
 
-/* The Services for which a denial has no exact rule. One rule of bounded size covers them all. */
+/* The Services whose external IPs and ports do not fit into a denial individually. One wider rule
+ * of bounded size covers them all. */
 struct denial_rest {
 	struct string_list addresses;
 	struct {

@@ -69,8 +69,8 @@ json_t *kube_frontend_rule(const struct frontend_port *at, enum frontend_address
 /* Returns rules that block all these frontends. Other ports on the same nodes and external IPs are
  * unaffected, unless those are too many to list. */
 json_t *kube_deny_frontends(const struct frontends *all);
-/* A denial must be small, since it replaces rules that are too large. Warns if that makes it block
- * more than the frontends. */
+/* Warns if the rules of kube_deny_frontends() would block more than these frontends. They replace
+ * rules that are too large, so they must stay small even at the cost of precision. */
 void kube_warn_of_wide_denial(struct translation *t, const struct frontends *all);
 void kube_schedule_pair(struct translation *t, const char *owner, const char *namespace);
 

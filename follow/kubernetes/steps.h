@@ -13,7 +13,10 @@
  *
  * A pod's key is "NAMESPACE/NAME". A pod claims the addresses that are reported for it, although
  * they may since have gone to another pod. Local pods with the same egress rules form a class,
- * whose owner is their namespace, or the cluster if only cluster-wide policies apply. */
+ * whose owner is their namespace, or the cluster if only cluster-wide policies apply.
+ *
+ * The draft is the object that the current step is building. If its rules are too large, they are
+ * replaced by a denial: a few rules that block all the traffic concerned. */
 
 #include "translate.h"
 

@@ -21,9 +21,9 @@ void kube_translation_free(struct translation *t);
  * `sink`. */
 void kube_translate(struct translation *t, kube_sink *sink, void *data);
 
-/* Returns the tag for a new NIC that names its class (the pods with the same egress rules), or
- * NULL. Any other tag gives the same verdicts, but needs a policy update. A NIC's tag must never
- * change. */
+/* Returns the vport tag for a new NIC, or NULL. The tag names the pod's class: the pods with the
+ * same egress rules. With a different tag the NIC would still get the right verdicts, but the
+ * policy would have to be updated to list its pod. A NIC's tag must never change. */
 const char *kube_class_of(const struct translation *t, const struct kube_nic *nic);
 
 #endif

@@ -100,7 +100,7 @@ static struct string_list *read_addresses(struct arena *arena, const struct xml_
 		xml_for_each_child (parameter, xml_child(interface, "filterref"))
 			if (streq(xml_attribute(parameter, "name"), "IP"))
 				strings_add(arena, ips, xml_attribute(parameter, "value"));
-	/* "10.0.0.11/24" is an address, not a prefix. */
+	/* Cut off any prefix length: "10.0.0.11/24" means one address, not the whole subnet. */
 	list_for_each (ip, ips)
 		*ip = arena_copy(arena, *ip, strcspn(*ip, "/"));
 	return ips;
@@ -205,7 +205,8 @@ static const char *chosen_name(const struct xml_element *interface)
 	return name;
 }
 
-/* Guards the interface's device. Returns false if it can pass traffic before it has a vport. */
+/* Requests a guard for the interface's device: a rule that blocks it until it has a vport. Returns
+ * false if the device can pass traffic before then. */
 static bool guard_interface(struct domain_reader *reader, const struct xml_element *interface)
 {
 	if (!has_tap(interface))
@@ -267,7 +268,7 @@ struct libvirt_taps libvirt_domain_taps(const char *xml)
 	const struct xml_element *domain;
 	struct libvirt_taps taps = {};
 
-	/* The search saves parsing most domains. */
+	/* Most domains contain neither word, and need not be parsed. */
 	if (!strstr(xml, "enforce") && !strstr(xml, "ethernet"))
 		return taps;
 	domain = find_top(xml_parse(&arena, xml), "domain");
@@ -311,7 +312,8 @@ struct follow_object *libvirt_domain(struct arena *arena, const struct libvirt_h
 		.place = GUEST_DEFINED_HERE,
 	};
 
-	/* A broken definition does not matter as long as the domain runs. */
+	/* The XML of a running domain must be valid. Its persistent definition must be valid only
+	 * while it is stopped. */
 	if ((live && !running) || (!live && !next_start))
 		return NULL;
 	if (streq(xml_attribute(find_top(status, "job"), "async"), "migration in"))

@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Reads libvirt's QEMU domains directly from their XML files, since a hook must not call back into
- * libvirtd. libvirt replaces these files atomically. */
+ * libvirtd. libvirt replaces these files atomically.
+ *
+ * A guard is a rule in nftables that blocks a tap until it has a vport. A domain is exempt from
+ * filtering if its metadata has enforce="no". */
 #include <limits.h>
 #include <sys/inotify.h>
 
@@ -23,7 +26,8 @@ struct libvirt {
 	int inotify;
 };
 
-/* The events only wake the follower. A folder that it may not watch is still polled. */
+/* Adds the inotify watches. Their events only wake dfw-follow early, so errors are ignored: a
+ * folder that cannot be watched is still polled. */
 static void watch_folders(const struct libvirt *libvirt)
 {
 	for (size_t i = 0; i < LIBVIRT_FOLDERS; i++)
@@ -175,7 +179,7 @@ static void put_guard(struct follow *follow, const struct libvirt *libvirt)
 				     basename(dict_key(file))));
 		break;
 	}
-	/* No domain has a slash in its name. */
+	/* The slash keeps this name from clashing with that of any domain. */
 	follow_put(follow, "libvirt/guard", &object);
 }
 

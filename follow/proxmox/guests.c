@@ -184,7 +184,8 @@ static struct string_list *guarded_addresses(struct arena *arena, const char *id
 
 /* ---- The guest's firewall file --------------------------------------------------------------- */
 
-/* The guest's owner writes this file, so it is read in a sandbox. */
+/* The input and results of parsing a guest's firewall file for one NIC. The guest's owner writes
+ * that file, so it is parsed in a sandboxed child process. */
 struct nic_job {
 	struct proxmox_files files;
 	unsigned int nic;
@@ -295,7 +296,8 @@ static void set_spoof_guard(const struct guest_reader *reader, const struct nic_
 		options.macfilter = true;
 		options.radv = false;
 	} else if (job->guarded_ips) {
-		/* The ipfilters of several NICs may have one address, as for VRRP. */
+		/* Mark the addresses as shared, since the ipfilter sets of several NICs may list
+		 * the same one, as for VRRP. */
 		settings->shared_ips = job->guarded_ips;
 		settings->ips = strings_new(reader->arena);
 	} else {
@@ -379,8 +381,8 @@ static void add_nic(const struct guest_reader *reader, unsigned int nic, const c
 	};
 	if (cluster->only_ipam)
 		tags_add(arena, vport.settings.tags, PVE_IPAM_TAG, "yes");
-	/* A vport without addresses may send from any. It gives its MAC up, too, which the owner
-	 * may have copied from another guest. */
+	/* Quarantine a NIC that has no address, since its vport would accept any source address.
+	 * Withhold its MAC too, which the owner may have copied from another guest. */
 	if (cluster->only_ipam && vport.settings.ips->nr == 0) {
 		vport.fault = "the IPAM has no address for it";
 		vport.settings.macs = strings_new(arena);

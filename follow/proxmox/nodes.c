@@ -198,7 +198,8 @@ static const struct pve_address *lone_address(const struct pve_cluster *cluster)
 	return &cluster->addresses.items[0];
 }
 
-/* The prefix lengths of other nodes are unknown, so they are assumed to equal this node's. */
+/* Returns a node's management network. The prefix lengths of other nodes are unknown, so they are
+ * assumed to equal this node's. */
 const char *pve_node_network(struct firewall *scratch, const struct pve_cluster *cluster,
 			     const char *node)
 {
@@ -210,7 +211,9 @@ const char *pve_node_network(struct firewall *scratch, const struct pve_cluster 
 		return alias;
 	if (in_cluster)
 		own = find_own_address(cluster, in_cluster);
-	/* This node may write the rules of all nodes, so its new subnet must not lock those. */
+	/* This node is in no cluster, or has moved to another subnet. Use its present address,
+	 * since it may write the rules of all nodes, and the fallback below would lock the operator
+	 * out of them. */
 	if (!own)
 		own = lone_address(cluster);
 	if (!own || (in_cluster && is_ipv6(in_cluster) != is_ipv6(own->address)))
@@ -401,8 +404,9 @@ static void add_vport(const struct node_reader *reader, const char *dev, const c
 	};
 }
 
-/* A device that the rules name gets its vport before it exists, so that its rules hold from its
- * first packet on. The name may be an altname. The node gets no packets on a bridge's port. */
+/* Adds the node's vports. A device that the rules name, perhaps by an altname, gets its vport
+ * before it exists, so that its rules hold from its first packet on. Bridge ports are skipped,
+ * since the node's own stack receives no packets on them. */
 static void add_vports(const struct node_reader *reader)
 {
 	_cleanup_dict_ struct string_set with_vport = {};

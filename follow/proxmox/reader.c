@@ -17,7 +17,8 @@
 /* Each NIC takes two of the datapath's rule sets, one per direction, and two more during a policy
  * update. An eighth of the capacity is left for the operator. */
 #define PVE_MAX_NICS (DFW_MAX_RULESETS / 4 * 7 / 8)
-/* Even a denied guest takes a rule for each NIC, so a resource pool's guests are limited. */
+/* The default limit on the guests of a resource pool. A limit is needed because even a guest that
+ * is blocked for exceeding its quota takes a rule for each NIC. */
 #define POOL_GUESTS 1024
 
 static const char *const pve_patterns[] = {".members",
@@ -46,8 +47,9 @@ struct pve {
 	uint64_t ports; /* the result of pve_hash_ports() */
 	unsigned long addresses_version;
 	uint64_t addresses_due_ns;
-	uint64_t addresses_seen_ns; /* when the host last had as many as `addresses` */
-	const char *only;	    /* for a hook: the id of the one guest that is wanted */
+	/* when the host last had at least as many addresses as `addresses` lists */
+	uint64_t addresses_seen_ns;
+	const char *only; /* for a hook: the id of the one guest that is wanted */
 	bool found;
 	bool has_deferred; /* the last pass has left a guest for the next one */
 };
@@ -72,7 +74,8 @@ struct pass {
 	const char *version; /* changes with the files that all objects depend on */
 	DICT_OF(struct node_facts) nodes;
 	DICT_OF(struct pool_member) pool_members; /* by the guests' ids */
-	DICT_OF(const char *) owners;		  /* likewise: see struct pve_guest */
+	/* by guest id: its resource pool and the users with permissions on it */
+	DICT_OF(const char *) owners;
 	bool has_tenants; /* some user has permissions on a single guest or pool */
 };
 
@@ -327,7 +330,8 @@ static const struct node_facts *facts_of(struct pass *pass, const char *node)
 	return facts;
 }
 
-/* Returns the guest's object with its tenant. A surplus guest has a quarantine instead of rules. */
+/* Returns a copy of the guest's object, with its resource pool as the tenant. A guest beyond the
+ * pool's limit (max-pool-guests) is quarantined, and gets no rules. */
 static const struct follow_object *in_pool(struct arena *arena, const struct follow_object *guest,
 					   const struct pool_member *member)
 {
@@ -367,8 +371,9 @@ static void put_guest(struct pass *pass, struct pve_guest guest,
 	if (member)
 		version =
 			arena_printf(&arena, "%s %s %d", version, member->pool, member->is_surplus);
-	/* While the change of its rules is debounced, a new guest would get those of the destroyed
-	 * one that had its number. */
+	/* The guest's firewall file has just changed, and the cache keeps the old text during the
+	 * debounce time. Wait, or a new guest could get the rules of a destroyed one with the same
+	 * VM id. */
 	if (rules && rules->held_until_ns) {
 		follow_keep(pass->pve->follow, name);
 		pass->pve->has_deferred = true;
@@ -469,7 +474,8 @@ static void put_guards(struct follow *follow)
 		   &(struct follow_object){.guards = {.items = guards, .nr = ARRAY_SIZE(guards)}});
 }
 
-/* Warns while tenants choose their addresses, unless the operator has asked for that. */
+/* Warns that guests' owners can choose any address, unless the operator has made an explicit choice
+ * with the setting addresses=. */
 static void put_address_warning(struct pass *pass)
 {
 	struct follow *follow = pass->pve->follow;
@@ -517,7 +523,8 @@ static int update_addresses(struct pve *pve)
 	if (r < 0)
 		return r;
 	pve->addresses_due_ns = monotonic_ns() + ADDRESSES_NS;
-	/* Rules without the management network would end the operator's connections. */
+	/* Addresses vanish briefly while the network is reloaded, so keep the old list for a while.
+	 * Rules generated without the management network would cut the operator's connections. */
 	if (now.nr < pve->addresses.nr && monotonic_ns() - pve->addresses_seen_ns < RELOAD_NS)
 		return 0;
 	pve->addresses_seen_ns = monotonic_ns();

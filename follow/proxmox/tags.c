@@ -50,7 +50,7 @@ static bool is_protected(const struct pve_tag_access *access, const char *tag)
 
 /* ---- A guest's tags -------------------------------------------------------------------------- */
 
-/* The values of one key, from equally protected tags. */
+/* The values of one key. If any come from protected tags, those from free tags are left out. */
 struct key_value {
 	/* empty if the key occurs only as a whole tag, which gives KEY=yes */
 	struct string_list values;
@@ -70,7 +70,8 @@ static void offer_value(struct arena *arena, struct key_values *keys, const char
 		return;
 	if (protected && !known->is_protected)
 		*known = (struct key_value){.is_protected = true};
-	/* With more values the text is too long in any case. */
+	/* Stop collecting at TAG_VALUE_BYTES values, which are already too many to fit into a
+	 * tag. */
 	if (value && known->values.nr < TAG_VALUE_BYTES && !string_list_has(&known->values, value))
 		strings_add(arena, &known->values, value);
 }
@@ -81,12 +82,13 @@ static void offer_tag(struct arena *arena, const struct pve_tag_access *access,
 	const bool protected = is_protected(access, tag);
 	const char *dash = strchr(tag, '-'), *key;
 
-	/* The free tag "admin" would match `tag admin=yes`, like a registered "admin-yes". */
+	/* Skip a free tag that would imitate a protected one: "admin" matches `tag admin=yes`, as a
+	 * registered "admin-yes" does. */
 	if (protected || !string_list_has(&access->registered, arena_printf(arena, "%s-yes", tag)))
 		offer_value(arena, keys, tag, NULL, protected);
 	if (!dash || dash == tag)
 		return;
-	/* The free tag "prod-x" would match `tag prod`, like a registered "prod". */
+	/* Likewise, the free tag "prod-x" must not match `tag prod` if "prod" is registered. */
 	key = arena_copy(arena, tag, (size_t)(dash - tag));
 	if (protected || !string_list_has(&access->registered, key))
 		offer_value(arena, keys, key, dash + 1, protected);
@@ -121,7 +123,8 @@ struct pve_tags pve_read_tags(struct arena *arena, const struct pve_tag_access *
 		const char *key = arena_strdup(arena, dict_key(known));
 		const char *values = join_values(arena, &known->values);
 
-		/* Without one of its values, the guest would escape the rules that deny by it. */
+		/* If the values do not fit into a tag, quarantine the guest. Omitting a value would
+		 * let the guest escape the drop rules that match it. */
 		if (values)
 			tags_add(arena, result.tags, key, values);
 		else

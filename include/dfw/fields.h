@@ -72,8 +72,9 @@ DFW_INLINE _Bool dfw_fields_known(__u16 word)
 
 #define DFW_FIELDS_MASK (0xffff & ~(0xffff >> DFW_FIELD_BITS))
 
-/* Returns the word of a flow that a helper has expected. It has the fields of the control flow. The
- * bits after the terminator say where the flow's `own` fields differ, as far as they fit. */
+/* Returns the word for a related flow, such as FTP data, which needs two sets of fields. Those of
+ * the control flow are in the usual place. The bits after the terminator record where the flow's
+ * `own` fields differ from them, as far as there is room. */
 DFW_INLINE __u16 dfw_fields_pair(__u16 control, __u16 own)
 {
 	const __u32 difference = (control ^ own) & DFW_FIELDS_MASK;

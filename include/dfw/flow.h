@@ -212,7 +212,7 @@ struct dfw_flow {
 	__u32 created_cs;	  /* creation time in centiseconds; wraps after 497 days */
 	/* the rule's position among the vport's rules, for its hit counters */
 	__u16 rule_slot;
-	/* counts this host's updates of that policy, such as new group members */
+	/* the version within `generation`; updates such as new group members raise it */
 	__u16 revision;
 	struct dfw_leg legs[DFW_LEGS];
 };
@@ -225,7 +225,8 @@ static inline __attribute__((always_inline)) __u16 dfw_asked_port(const struct d
 	return flow->legs[DFW_ORIG].saved;
 }
 
-/* Returns the protocol of that port. A SIP call over TCP has its streams over UDP. */
+/* Returns the protocol of the helper's control flow. It may differ from the flow's own: a SIP call
+ * over TCP has its streams over UDP. */
 static inline __attribute__((always_inline)) __u8 dfw_asked_protocol(const struct dfw_flow_key *key,
 								     const struct dfw_flow *flow)
 {
@@ -267,8 +268,9 @@ struct dfw_overflow {
 /* An insertion of a confirmed flow probes this many overflow pages. A table has at least as
  * many. */
 #define DFW_OVERFLOW_DEPTH 8
-/* Average entries per overflow page. The table is sized for the first number of live flows at its
- * quota, so few pages are full. Ended connections may fill it up to the second. */
+/* Average entries per overflow page. The table is sized so that the vport's quota of live flows
+ * gives DFW_OVERFLOW_FILL, at which few pages are full. Ended connections may raise the average to
+ * DFW_OVERFLOW_FILL_MAX. */
 #define DFW_OVERFLOW_FILL     17
 #define DFW_OVERFLOW_FILL_MAX 19
 

@@ -9,6 +9,9 @@
  * the LPM trie `overrides`, which is empty at all other times. The classifier consults it only for
  * a rule set whose header has `overridden`. A new rule set never has that mark, so the overrides
  * end with the same atomic write that activates the rules which replace them.
+ *
+ * A rule set is a vport's compiled rules for one direction. An override either drops packets or
+ * disables a rule.
  */
 
 #define DFW_MAX_OVERRIDES (1 << 20)

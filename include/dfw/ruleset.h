@@ -44,7 +44,9 @@
  *
  * A vport is the firewall's port of one NIC. A rule's slot is its index in its rule set. A tier is
  * a section of the policy, which the action `pass` leaves. A space is a tenant network whose
- * addresses may overlap with those of others. */
+ * addresses may overlap with those of others.
+ *
+ * A confined tier applies only to some vports, and a tenant may write it. */
 #define DFW_CHUNK_WORDS 8 /* a chunk of a rule bitmap fills one cache line */
 #define DFW_CHUNK_RULES (DFW_CHUNK_WORDS * 64)
 #define DFW_SPANS	32
@@ -146,7 +148,8 @@ DFW_ASSERT_SIZE(struct dfw_decision, 28);
 #define DFW_DECISION_UNKNOWN 2 /* the fields of the IP header are unknown */
 #define DFW_DECISION_CLASS   4
 
-/* The combinations of match fields that the operator's rules, or one tenant's, may tell apart. */
+/* The most classes of match fields (combinations of VLAN and DSCP) that the operator's rules may
+ * need. The same limit applies to each tenant's rules. */
 #define DFW_MAX_FIELD_CLASSES 16384
 
 #define DFW_DECISION_INDICES 4096
@@ -190,7 +193,8 @@ DFW_ASSERT_SIZE(struct dfw_helper_ports, 4);
 
 #define DFW_NO_RESOLVER 0xffff
 
-/* The ids of a confined tier's rules form a block: they agree in all bits from this one up. */
+/* The ids of a confined tier's rules form a block: shifted right by this many bits, they are equal.
+ * So a flow's rule id also identifies its tier. */
 #define DFW_RULE_BLOCK_SHIFT 18
 
 struct dfw_rule_info {

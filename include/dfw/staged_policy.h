@@ -11,6 +11,8 @@
  * rule sets are in the same maps, under their own indices. For a vport with
  * DFW_VPORT_STAGED_POLICY, the datapath asks both policies about each packet that may begin a flow,
  * and counts disagreements.
+ *
+ * The staged policy is only on trial, and changes no verdict.
  */
 
 /* A vport's rules under the staged policy: its element of the map `staged_rulesets`. It is valid

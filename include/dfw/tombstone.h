@@ -26,8 +26,9 @@ struct dfw_tombstone {
 };
 DFW_ASSERT_SIZE(struct dfw_tombstone, 16);
 
-/* The tombstones that may be set at once, and again per lifetime: by each vport, and beyond that by
- * all together. The latter is as many as a vport of the default profile has flows. */
+/* Rate limits on new tombstones: each number is both the burst and the rate per
+ * DFW_TOMBSTONE_SECONDS. A vport first spends its own allowance, and then the one that all vports
+ * have in common. The common one suffices for all flows of a vport with the default limits. */
 #define DFW_OWN_TOMBSTONES    256
 #define DFW_COMMON_TOMBSTONES 65536
 #define DFW_MAX_TOMBSTONES    (4 * DFW_COMMON_TOMBSTONES)

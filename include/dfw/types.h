@@ -59,8 +59,9 @@ enum DFW_BYTE dfw_on_change {
 	/* Like REVALIDATE. Marks a flow that was denied, but passes because the firewall only
 	 * monitors. No rule has this value. */
 	DFW_ON_CHANGE_MONITORED = 3,
-	/* `keep` in a confined tier, which must not outrank other tiers: the flow lives on while
-	 * no rule matches it and the tier applies to its vport. */
+	/* The weaker `keep` of a tenant's section (tier) of the policy, which must not outrank
+	 * other rules: the flow lives on while no rule matches it and the tier still applies to its
+	 * vport. */
 	DFW_ON_CHANGE_KEEP_UNMATCHED = 4,
 };
 

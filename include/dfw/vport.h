@@ -216,8 +216,9 @@ struct dfw_vport_config {
 	 * that has changed it. */
 	__u32 rules_hash;
 	__u32 rules_generation;
-	/* For `on-change keep`: the blocks of rule ids (DFW_RULE_BLOCK_SHIFT) of the last confined
-	 * tiers that apply to the vport. 0: none. */
+	/* Identifies the last few tenants' sections (tiers) of the policy that apply to the vport,
+	 * each by the upper bits of its rule ids (DFW_RULE_BLOCK_SHIFT); 0: unused. A tenant's
+	 * `on-change keep` preserves a flow only while its tier is listed here. */
 	__u16 tier_blocks[DFW_VPORT_TIER_BLOCKS];
 	__u32 reserved[9];
 	struct dfw_vlans vlans;
@@ -283,10 +284,12 @@ struct dfw_vport_state {
 	 * rejects are delayed */
 	__u64 awaits_names_until_ns;
 	__u64 bucket_events_ns;	    /* token bucket of events while their ring is nearly full */
-	__u64 bucket_tombstones_ns; /* token bucket of the tombstones that are reserved for it */
+	__u64 bucket_tombstones_ns; /* token bucket of the vport's new entries in `tombstones` */
 	__u64 bucket_changes_ns; /* token bucket of flow changes while their ring is nearly full */
 	__u64 changes_lost;	 /* flow changes that found no space in that ring */
-	/* Copies of its latest entries in the host's caches, which no other vport can evict. */
+	/* Private copies of the vport's latest entries in two host-wide caches, so that a flood at
+	 * another vport cannot evict them: senders that have answered a SYN challenge, and dropped
+	 * TCP segments without a flow. */
 	struct dfw_proven proven[DFW_OWN_PROVEN];
 	struct dfw_lost_segment lost_segments[DFW_OWN_LOST_SEGMENTS];
 };

@@ -1,6 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Maintains the guards: rules in nftables and Open vSwitch that block devices without a vport. A
- * guard covers the ports of a bridge, or routed devices with a given name. */
+ * guard covers the ports of a bridge, or routed devices with a given name.
+ *
+ * The boot script is the file guard.nft, from which nft restores the tables at boot, before dfwd
+ * starts. A host's vport filters the traffic of the host itself, not that of a guest. Its nftables
+ * tables (HOST_*_TABLE) are maintained here, too. */
 #include <errno.h>
 #include <poll.h>
 
@@ -233,7 +237,9 @@ static bool table_is_needed(const struct bridge_guard *guard, size_t i)
 	case HOST_IP4_TABLE:
 	case HOST_IP6_TABLE:
 	case HOST_INGRESS_TABLE:
-		/* They complete HOST_TABLE. Without it, the last would let denied packets in. */
+		/* These three tables only complement HOST_TABLE. HOST_INGRESS_TABLE lets denied
+		 * packets go on to DNAT, so it must not be loaded without HOST_TABLE, which drops
+		 * them afterwards. */
 		return host_has_vport(guard->vports) && guard->tables[HOST_TABLE].text;
 	case HOST_BOOT_TABLE:
 		return false;
@@ -321,7 +327,8 @@ static int write_boot_file(struct bridge_guard *guard)
 	char path[PATH_MAX];
 	int r = 0;
 
-	/* Without the policy, as in `dfwd --guard`, the host's rules would be lost. */
+	/* Keep the existing file if the policy is not available, as in `dfwd --guard`. A new file
+	 * would lack the rules that protect the host itself. */
 	if (!guard->host.realised || host_lacks_policy(&guard->host))
 		return 0;
 	host_tables_refresh(&guard->host);
@@ -430,7 +437,8 @@ static void update_host_tables(struct bridge_guard *guard)
 	update_guard_table(guard, HOST_INGRESS_TABLE, false);
 	if (r < 0 || host_lacks_policy(&guard->host))
 		return;
-	/* A restart of nftables.service loads the boot script again. */
+	/* A restart of nftables.service loads the boot script again, so the table that protects the
+	 * host during the boot may have reappeared. */
 	if (guard->host.rules)
 		guard->tables[HOST_BOOT_TABLE].absent = false;
 	update_guard_table(guard, HOST_BOOT_TABLE, false);
@@ -692,7 +700,8 @@ static enum guard_verdict bridge_guard_verdict(struct bridge_guard *guard, uint3
 		return GUARD_NONE;
 	if (device->kind == GUARD_OF_OVS && !nft_can_quote(link->name))
 		return GUARD_NONE;
-	/* A switch in user space takes the frames before any hook. */
+	/* A user-space switch reads frames from a socket before any netfilter hook sees them, so
+	 * the guard cannot block its ports. */
 	return link_on_socket(&guard->scan.table, link) ? GUARD_NONE : GUARD_BLOCKS;
 }
 
@@ -824,7 +833,8 @@ struct guard_status_list bridge_guard_status(struct bridge_guard *guard, struct 
 
 /* ---- Guests without a vport ------------------------------------------------------------------ */
 
-/* Returns the part of the host that takes the device's frames. */
+/* Returns how the device is connected within the host: to a Linux bridge, Open vSwitch or a socket,
+ * as a macvtap, or by routing. */
 static enum device_wiring wiring_of(struct link_table *table, const struct link_event *link)
 {
 	if (link->on == LINK_ON_BRIDGE)

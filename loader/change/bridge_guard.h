@@ -71,7 +71,8 @@ int bridge_guard(struct bridge_guard *guard, const char *name, bool routed,
 		 struct guard_status *result);
 /* Removes a guard that bridge_guard() has added. */
 int bridge_open(struct bridge_guard *guard, const char *name, bool routed);
-/* Replaces all guards of a platform's follower. Returns 0 or fail(). */
+/* Replaces all the guards that dfw-follow has set for `platform`. dfw-follow is the agent that
+ * creates vports for the guests of a platform such as Kubernetes. Returns 0 or fail(). */
 int bridge_guard_follow(struct bridge_guard *guard, const char *platform,
 			const struct port_guard_list *list);
 
@@ -80,8 +81,8 @@ struct guard_status_list bridge_guard_status(struct bridge_guard *guard, struct 
 /* Returns the number of dropped packets for each kind of guard. */
 struct u64_map bridge_guard_drops(const struct bridge_guard *guard, struct arena *arena);
 
-/* Takes all rules away until the next start, whether a daemon runs or not. 0 or a negative errno,
- * logged. */
+/* Removes the guards' rules until dfwd next starts. It works whether or not dfwd is running.
+ * Returns 0 or a negative errno, which is logged. */
 int bridge_guard_end(const char *instance, const char *run_dir);
 
 /* Lists the guests' devices that have no vport, and are neither uplinks nor trusted.

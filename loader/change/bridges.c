@@ -1,5 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Decides for which devices frames may bypass the bridge, and revokes that upon changes. */
+/* Decides for which devices frames may bypass the bridge, and revokes that upon changes.
+ *
+ * With this bypass, the datapath forwards frames directly between VMs and uplinks (the devices that
+ * lead to the physical network). It caches each forwarding decision as a path, and has its own copy
+ * of the bridges' forwarding databases (FDB). */
 #include <errno.h>
 #include <libmnl/libmnl.h>
 #include <stdlib.h>
@@ -583,7 +587,8 @@ static int take_entry(const struct nlmsghdr *header, void *data)
 /* Copies all entries. Errors are only logged, since the datapath also learns by itself. */
 static void fdb_scan(struct bridges *bridges)
 {
-	/* The kernel takes a struct ifinfomsg here, too, and tells them apart by their sizes. */
+	/* For this dump the kernel accepts either a struct ndmsg or a struct ifinfomsg, and tells
+	 * them apart by their size. */
 	struct nlmsghdr *request =
 		NETLINK_REQUEST(RTM_GETNEIGH, struct ndmsg, .ndm_family = AF_BRIDGE);
 	int r = netlink_dump(NETLINK_ROUTE, request, take_entry, bridges);
@@ -752,7 +757,8 @@ static int take_news(const struct nlmsghdr *header, void *data)
 	case RTM_NEWLINK:
 	case RTM_DELLINK:
 		ifindex = (uint32_t)((const struct ifinfomsg *)payload)->ifi_index;
-		/* A guard may block a device until dfwd has seen that it needs no vport. */
+		/* Update the rules that block devices without a vport (guards). They may be
+		 * blocking this device although it needs no vport. */
 		bridges->guard_dirty = true;
 		break;
 	case RTM_NEWQDISC:

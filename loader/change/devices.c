@@ -84,7 +84,8 @@ static void seen(struct devices *devices, const struct link_event *event)
 
 	if (owner)
 		owner->inspected = false;
-	/* Mostly nothing has changed, and the kernel need not be asked. */
+	/* In the usual case the device still has the same name and vport. Return early then, to
+	 * save the query to the kernel below. */
 	if (holder && holder == owner && strcmp(holder->spec->dev, event->name) == 0 &&
 	    !uplinks_find(devices->uplinks->list, event->name) &&
 	    !uplinks_find_ifindex(devices->uplinks->list, event->ifindex))
@@ -193,8 +194,8 @@ void devices_forget_previous(const struct vports *vports)
 	}
 }
 
-/* Whether a vport that ends with its device has lost it, while dfwd was down or to another
- * vport. */
+/* Whether the vport should have been deleted with its device: the device disappeared while dfwd was
+ * down, or belongs to another vport now. */
 static bool is_left_over(const struct vports *vports, const struct vport *vport)
 {
 	uint32_t ifindex;

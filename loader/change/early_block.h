@@ -47,10 +47,10 @@ void early_block_pause(struct early_block *early_block);
 /* Ends the thread. Blocked devices stay blocked. */
 void early_block_end(struct early_block *early_block);
 
-/* After a failed start and early_block_end(), these block devices as they appear.
- * early_block_stay() returns when a signal arrives on the signalfd. early_block_leave_process()
- * forks for that and returns at once, or waits as well if it cannot fork. The child closes
- * `*lock`. */
+/* These two keep blocking new devices after dfwd has failed to start. Call early_block_end() first.
+ * early_block_stay() does the work in this process, until a signal arrives on the signalfd
+ * `signals`. early_block_leave_process() leaves it to a child process, which closes `*lock`, and
+ * returns at once; if fork() fails, it behaves like early_block_stay(). */
 void early_block_stay(struct early_block *early_block, int signals);
 void early_block_leave_process(struct early_block *early_block, int signals, int *lock);
 /* Ends the process that a failed start has left. It blocks no device after this call. */

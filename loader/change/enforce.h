@@ -24,9 +24,9 @@ struct enforcer {
 
 /* Enforces the vport if its device exists. */
 int device_enforce(struct enforcer *enforcer, struct vport *vport);
-/* Finds the tap by the guest's MAC, unless the device that the operator named exists; see
- * vports_find_owner. Without such a tap, `dev` stays unchanged. A host's vport without a device
- * gets ALL_DEVICES. Returns 0 or a negative errno. */
+/* Sets spec->dev to the tap that matches the guest's MAC, unless the device that the operator named
+ * exists. If there is no such tap, spec->dev stays unchanged. A vport that protects the host itself
+ * and names no device gets the wildcard ALL_DEVICES. Returns 0 or a negative errno. */
 int device_find(struct enforcer *enforcer, struct vport_spec *spec);
 /* Returns -EINVAL (logged) if the spec has another guest's tap, or the MAC of a host device. */
 int device_check_macs(struct enforcer *enforcer, const struct vport_spec *spec);

@@ -1,6 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Adds, removes and expires the run-time members of groups. A block is a member of the built-in
- * group of blocked addresses. */
+ * group of blocked addresses.
+ *
+ * Members that are single addresses are normally kept in the address list, which is a hash map in
+ * the kernel and has a copy in dfwd. Other members are compiled into the policy's lookup tables. An
+ * address class is a set of addresses that no rule tells apart. The override map has entries that
+ * correct the active rules while no new tables can be built. */
 #include <errno.h>
 #include <malloc.h>
 #include <stdlib.h>
@@ -187,7 +192,8 @@ static int change_members_now(struct realised *realised, const char *group,
 
 /* ---- Existing members ------------------------------------------------------------------------ */
 
-/* Drops the members of groups that the policy no longer has. `enforced`: they are in the kernel. */
+/* Drops the members of groups that the policy no longer has. With `enforced`, those members are
+ * already in the kernel's maps, and are removed from there too. */
 static void forget_groups(struct realised *realised, bool enforced)
 {
 	/* While the policy awaits confirmation, keep all members: a revert would need them. */

@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Finds the bridge ports and routed devices without a vport, and whether they are blocked. A guard
- * names a bridge, or routed devices, for which such devices are blocked unless they are trusted. */
+ * names a bridge, or routed devices, for which such devices are blocked unless they are trusted.
+ *
+ * A guard is set either by an operator or by a follower. A follower is a dfw-follow process, which
+ * creates vports for the guests of a platform such as Kubernetes. */
 #include <limits.h>
 #include <stdarg.h>
 
@@ -59,7 +62,7 @@ const char *guard_of_ovs(const json_t *guards, const char *name)
 
 /* Whether the device may pass traffic without a vport. A trusted name applies to all guards, and a
  * trusted pattern only to the guard that lists it. `under` is the name of the device's guarded
- * switch, its own if it is routed, or NULL. */
+ * switch, or the device's own name if it is routed. It may be NULL. */
 static bool is_trusted(const struct guard_scan *scan, const char *name, const char *under,
 		       bool routed)
 {
@@ -139,7 +142,8 @@ static bool is_routed(const struct link_event *link)
 	return link->on != LINK_ON_BRIDGE && link->on != LINK_ON_OVS && !link->reversed;
 }
 
-/* Whether an operator guards the device's bridge of Open vSwitch, and so all of its ports. */
+/* Whether the device is on an Open vSwitch bridge that has an operator's guard. Unlike a follower's
+ * guard, that covers every port of the bridge. */
 static bool is_on_operators_ovs(const struct guard_scan *scan, const struct scanned_device *device)
 {
 	return device->ovs && guard_covering(scan->guards, false, device->ovs);
@@ -167,8 +171,9 @@ static void place_device(const struct guard_scan *scan, const struct link_event 
 
 /* ---- Bridges behind a guarded switch --------------------------------------------------------- */
 
-/* The port by which the frames of a guarded switch's port enter another switch of this host: the
- * peer of a veth, or an internal port of Open vSwitch itself. */
+/* If `link`, a port of a guarded switch, leads to another switch on this host, returns the port of
+ * that other switch: the peer of a veth, or `link` itself if it is an internal port of Open
+ * vSwitch. Otherwise returns NULL. */
 static const struct link_event *far_end(const struct guard_scan *scan,
 					const struct link_event *link)
 {

@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Writes the nftables tables that block devices which have no vport. Each guard names a bridge, or
- * routed devices, to which that applies. The set `open` lists the devices that may pass traffic. */
+ * routed devices, to which that applies. The set `open` lists the devices that may pass traffic.
+ *
+ * A follower is a dfw-follow process, which creates vports for the guests of a platform such as
+ * Kubernetes. Its guards cover only the devices that match a name or a pattern. */
 #include <limits.h>
 #include <linux/netfilter.h>
 
@@ -140,8 +143,8 @@ static void write_named_sets(const struct table_writer *out)
 			add_set_name(out, "trusted", scan->vports->uplinks[i]->name);
 }
 
-/* Whether the table must list the device as allowed. A filtered device may join a bridge at any
- * time. */
+/* Whether device i of the scan belongs in this table's set `open`. An allowed device that a vport
+ * filters is listed in every table, since it may join a bridge at any time. */
 static bool is_open_in(const struct table_writer *out, size_t i)
 {
 	const struct scanned_device *device = &out->scan->devices[i];

@@ -17,7 +17,8 @@
 #define HOST_INGRESS_TABLE 7
 #define HOST_BOOT_TABLE	   8
 #define GUARD_COUNTER	   "dropped"
-/* An unused counter that the boot script lacks. It shows that a table lists the allowed devices. */
+/* A counter that serves only as a marker: a table that has it includes the list of allowed devices.
+ * The tables that are loaded at boot, before dfwd starts, have neither. */
 #define GUARD_COMPLETE "complete"
 
 #define GUARD_DROP "counter name \"" GUARD_COUNTER "\" drop\n"

@@ -1,5 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Attaches the host's own firewall to the host's devices as they come, change and go. */
+/* Attaches the host's own firewall to the host's devices as they come, change and go.
+ *
+ * A host's vport filters the traffic of the host itself, not that of a guest. It either names one
+ * device, or is the "vport on all devices", which covers every device that has no host's vport of
+ * its own. */
 #include <errno.h>
 #include <limits.h>
 #include <linux/rtnetlink.h>
@@ -171,22 +175,25 @@ static int host_scan_read(struct host_scan *scan)
 			    note_addressed_device, scan);
 }
 
-/* Whether the vport on all devices is to be attached to this one. */
+/* Whether the host's vport on all devices should be attached to the device `link`. */
 static bool carries_host_traffic(const struct host_scan *scan, const struct link_event *link)
 {
 	if (link->ifindex == LOOPBACK_INDEX || link->on != LINK_ALONE)
 		return false;
-	/* The first two repeat the packets of other devices. The others carry a guest's. */
+	/* A VRF or an ifb only sees the packets of other devices a second time. A macvtap or an
+	 * ipvtap carries a guest's traffic. */
 	if (streq(link->kind, "vrf") || streq(link->kind, "ifb") || streq(link->kind, "macvtap") ||
 	    streq(link->kind, "ipvtap"))
 		return false;
 	/* Without tcx, our qdisc would displace the guest's rate limit. */
 	if (link->guest && redirect_veth_exists(link->ifindex))
 		return false;
-	/* nftables trusts a device that was attached, so it stays so while it is down. */
+	/* Stay attached to a known device even while it is down. Our nftables rules accept its
+	 * packets, on the assumption that the datapath has filtered them. */
 	if (find_host_device(scan->devices, link->ifindex))
 		return true;
-	/* Proxmox VE has a bridge for each guest, and each would report every broadcast. */
+	/* Skip bridges without an IP address. Proxmox VE has one for each guest, and a broadcast
+	 * would be reported once for each of them. */
 	if (streq(link->kind, "bridge") && !scan->has_address[link - scan->table.links])
 		return false;
 	return link->up;
@@ -259,7 +266,8 @@ void host_devices_update(struct host_devices *devices)
 	const struct vports *vports = devices->vports;
 	_cleanup_(host_scan_free) struct host_scan scan = {.devices = devices,
 							   .of_all = host_vport_of_all(vports)};
-	/* A build with other maps may have left filters on a device that is now a bridge's port. */
+	/* After an upgrade that has replaced the BPF maps, the previous version's tc filters may
+	 * remain on a device that has since become a bridge port. */
 	const bool may_have_leftovers =
 		scan.of_all && !devices->covers_all && vports->object->took_over;
 	int r = 0;

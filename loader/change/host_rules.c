@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Translates the incoming rules of a vport that protects the host into nftables chains. */
+/* Translates the incoming rules of a vport that protects the host into nftables chains.
+ *
+ * A tier is one of the policy's ordered lists of rules. */
 #include <arpa/inet.h>
 
 #include "api/model/policy_members.h"
@@ -16,7 +18,8 @@
 #define FIRST_IP4    ((number)0xffff << 32)
 #define LAST_IP4     (FIRST_IP4 | UINT32_MAX)
 
-/* The meaning of a selector of vports depends on where it stands. */
+/* Where in a rule an operand that selects vports appears: in the destination, or in the source of a
+ * rule that allows or denies. That decides which addresses it stands for. */
 enum position {
 	IN_DESTINATION, /* any address of the host, if it selects the host's vport */
 	IN_PERMISSION,	/* the addresses of the selected vports */
@@ -241,7 +244,8 @@ static void begin_rule(const struct translation *t, const struct family_rule *ru
 	write_address_match(t, rule->family, "daddr", rule->to);
 }
 
-/* Returns the values from `base` to `base + last`, counted from `base`. */
+/* Returns those of the `values` that lie between `base` and `base + last`, with `base` subtracted
+ * from each. */
 static struct ranges values_from(const struct translation *t, const struct range_list *values,
 				 uint32_t base, uint32_t last)
 {
@@ -266,8 +270,9 @@ static void write_value_match(FILE *file, const char *field, const struct ranges
 	fputs("} ", file);
 }
 
-/* For each part of the values of a struct traffic: where it begins, and nft's match for it. The
- * first two bytes of an ICMP header are its type and code. */
+/* A struct traffic holds ports, ICMP types and protocol numbers in one number space, in which each
+ * protocol has the range from `base` to `base + last`. This table gives nft's match expressions for
+ * each range. "@th,0,16" reads the first two bytes of an ICMP header, its type and code. */
 static const struct service_match {
 	uint32_t base, last;
 	const char *destination, *source;

@@ -18,8 +18,9 @@
 #include "netlink.h"
 #include "vport_editor.h"
 
-/* How long a host keeps an address that its device has lost. A reload of the network removes the
- * addresses for seconds, and other hosts would end the connections that they allow by group. */
+/* How long the host's vport keeps an address that its device has lost. Reloading the network
+ * configuration removes addresses for a few seconds. Without this delay they would leave the
+ * vport's groups, and other hosts would end the connections that rules for those groups allow. */
 #define ADDRESS_GRACE_S 60
 
 uint32_t confirm_clock_s(void)

@@ -1,6 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Writes the nftables tables that protect the host where its datapath in tc cannot: after NAT, on
- * new devices, and during the boot. */
+ * new devices, and during the boot.
+ *
+ * tc runs before DNAT, which may still forward a packet to a guest. So the datapath may record its
+ * denial in skb->priority instead of dropping the packet, and these tables drop it if it reaches
+ * the input hook. The fallback rules are the host's incoming rules, translated for nftables. They
+ * apply on devices to which the datapath is not attached. */
 #include <limits.h>
 
 #include "addr.h"
@@ -37,7 +42,8 @@ static bool names_host_device(const struct vport *vport)
 	return spec_is_host(vport->spec) && nft_can_quote(vport->spec->dev);
 }
 
-/* Hashes what must reach the fallback rules without delay. */
+/* Hashes the inputs whose changes must reach the fallback rules without delay: the policy's version
+ * and confirmation deadline, and the settings of the vports that protect the host. */
 static uint64_t hash_settings(const struct realised *realised)
 {
 	const uint64_t policy[] = {realised->revision.generation, realised->store->confirm_ms};
@@ -158,8 +164,9 @@ static const char reject_chain[] = "\tchain " HOST_REJECT_CHAIN " {\n"
 				   "\t\treject with icmpx type admin-prohibited\n"
 				   "\t}\n";
 
-/* Other software's prerouting rules may overwrite a packet's priority. So while they run, its type
- * also says that it is not for the host. */
+/* Other software's prerouting rules may overwrite skb->priority, which marks a packet as denied. So
+ * a denied packet also has the packet type `other` while those rules run, and a lost mark is set
+ * again from that type afterwards. */
 static const char prerouting_chains[] =
 	"\tchain before_nat {\n"
 	"\t\ttype filter hook prerouting priority -100000; policy accept;\n"
@@ -244,8 +251,10 @@ static void write_boot_chain(FILE *file, const struct host_tables *tables)
 	fputs("\t\tgoto fallback\n\t}\n", file);
 }
 
-/* The chains run last, so that a packet stays undeliverable if another chain changes its priority.
- * The index in their names makes dfwd load the table again when a new device has a known name. */
+/* Writes the netdev table that lets denied packets reach DNAT, by changing their type from `other`,
+ * which the IP stack discards, back to `host`. Its chains run last, so a packet whose skb->priority
+ * another chain has overwritten is still discarded. Their names include the ifindex, so that the
+ * script changes, and is loaded again, when a new device reuses a name. */
 static void write_ingress_table(FILE *file, const char *name, const struct host_devices *devices)
 {
 	fprintf(file, "table netdev %s\ndelete table netdev %s\ntable netdev %s {\n", name, name,

@@ -229,9 +229,9 @@ static bool find_remote_claims(const struct realised *realised, const struct vpo
 	return contested;
 }
 
-/* Resolves a learned address that another host's vport has, too. Ours loses it if the other was
- * given it first, or by an operator. Otherwise our VM must confirm that it still uses the
- * address. */
+/* Handles a learned address that a vport of another host has, too. The local vport loses it if it
+ * is configured on the other vport and takes precedence there. Otherwise the local VM must confirm
+ * that it still uses the address. */
 static void compare_with_remote(const struct realised *realised, const struct vport *vport,
 				struct kept_address *kept)
 {
@@ -459,7 +459,8 @@ static bool moves_too_often(struct learn *learn, struct space_address address)
 
 /* ---- Deciding -------------------------------------------------------------------------------- */
 
-/* Whether the vport was given the address through an exclusive prefix, or as a shared address. */
+/* Whether the address lies in a prefix that is configured for this vport alone, or is one that the
+ * vport is configured to share with other vports, such as a keepalived address. */
 static bool has_by_prefix(const struct vport *vport, const struct dfw_addr *address)
 {
 	for (uint32_t i = 0; vport && i < vport->config.nr_addresses; i++) {
@@ -585,7 +586,8 @@ static int decide(struct learn *learn, const struct wanted *wanted, const struct
 		unconfirm_all(vport);
 		return 0;
 	}
-	/* Find this out first, or the owner would lose an address that nobody gets. */
+	/* Check for space before taking the address from its present owner, which would otherwise
+	 * lose it for nothing. */
 	if (candidate->spec->nr_addresses + candidate->spec->nr_prefixes >= DFW_VPORT_ADDRESSES) {
 		decision->outcome = OUTCOME_LIMIT;
 		return 0;

@@ -42,7 +42,7 @@ struct recent_address {
 	uint64_t answered_ns; /* when an answer last named `station` */
 	uint8_t station[6];
 	uint64_t first_move_ns;
-	uint32_t nr_moves; /* since then */
+	uint32_t nr_moves; /* moves between vports since `first_move_ns` */
 };
 
 struct learn {

@@ -1,7 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Refuses changes that would cut a protected host off from its cluster or its operators. A host is
  * protected if a vport filters its own traffic. A source is an address, a prefix or a set of vports
- * from which the policy allows ssh to a host. */
+ * from which the policy allows ssh to a host.
+ *
+ * A management address is one that the operator has listed as always allowed, ahead of the policy's
+ * rules. dfwsyncd is the daemon that connects a host to the rest of its cluster. */
 #include <errno.h>
 
 #include "hash_table.h"
@@ -88,7 +91,8 @@ static bool changes_host_vport(const struct proposed_change *change)
 	return false;
 }
 
-/* Lists the vport's addresses if it is a host's, and enforces after the change. */
+/* Adds the vport's addresses to check->hosts, if the vport protects a host and is in enforce mode
+ * after the change. */
 static void add_host(struct check *check, struct peer host)
 {
 	struct policy_vport vport;
@@ -370,8 +374,9 @@ static bool is_management(const struct ssh_source *source, const struct peer *ho
 	       (source->origin == SOURCE_OF_CONFIGURATION && host->local);
 }
 
-/* Whether a management address reaches the host after the change. Another host's configuration is
- * not known here, so its vport tells whether it has such an address. */
+/* Whether a management address can reach the host after the change. The configuration file of
+ * another host is not known here, so the flag "managed" of that host's vport tells whether the file
+ * lists management addresses. */
 static bool is_managed(struct check *check, const struct ssh_sources *sources,
 		       const struct peer *host)
 {

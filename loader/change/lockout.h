@@ -20,6 +20,9 @@
  * The check compiles nothing, writes nothing and asks no other host, so it cannot stall a block, a
  * quarantine or a rollback. It does not look at connections either: an attacker who holds one open
  * must not be able to prevent a block.
+ *
+ * A management address is one that the operator has listed as always allowed, ahead of the policy's
+ * rules.
  */
 
 #include "api/model/host_records.h"
@@ -33,8 +36,8 @@ int lockout_check(const struct vport_editor *editor, const struct proposed_chang
 /* Checks a change of one vport. `old` is NULL for a new vport, and `spec` for a deleted one. */
 int lockout_check_vport(const struct vport_editor *editor, const struct vport_spec *old,
 			const struct vport_spec *spec);
-/* Checks a new policy, given as the arguments of the operation policy-write. A policy with errors
- * passes, since applying it reports them. */
+/* Checks a new policy. `bundle` has its files, as in the arguments of the request `policy-write`. A
+ * policy with errors passes, since applying it reports them. */
 int lockout_check_policy(const struct vport_editor *editor, const json_t *bundle);
 
 /* Lists the cluster members and protected hosts that this host blocks. */

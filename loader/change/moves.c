@@ -4,7 +4,11 @@
  *
  * The policy can reserve names, tags and addresses. A host without the operator role may give them
  * to a vport only with a grant, which is an operator's permission. O1, O5 and O6 refer to the
- * invariants in docs/sync-design.md. */
+ * invariants in docs/sync-design.md.
+ *
+ * dfwsyncd is the daemon that connects a host to the rest of its cluster. A spec is a vport's
+ * settings. A description is a spec in JSON, as another host has sent it. A [vports] pattern in the
+ * configuration gives each device with a matching name a vport automatically. */
 #include <errno.h>
 #include <inttypes.h>
 #include <limits.h>
@@ -277,8 +281,8 @@ int run_vport_copied(struct vport_editor *editor, const struct vport_uuid *reque
 
 	if (r < 0)
 		return r;
-	/* Only a vport created for an incoming migration qualifies, since no other VM has used
-	 * it. */
+	/* DFW_VPORT_COPIED lets packets pass as soon as the VM sends on this host. Allow that only
+	 * for a vport created for an incoming migration, since no other VM has used it. */
 	if (!vport->spec->arriving || !(vport->config.flags & DFW_VPORT_HELD))
 		return fail(-EINVAL, "vport %s: it is not migrating to this host",
 			    vport->spec->name);
@@ -527,8 +531,9 @@ static const struct remote_vport *find_renamed(const struct vport_editor *editor
 	return NULL;
 }
 
-/* Another host may have replaced the VM's vport by one of the same name, or by a renamed one. The
- * replacement returns then, since it has the operator's latest settings. */
+/* Called when a VM comes back to this host. Meanwhile, another host may have replaced its vport by
+ * a new one, of the same or another name. If so, `spec` takes the uuid and the name of that
+ * replacement, which has the operator's latest settings. */
 static void take_successor(const struct vport_editor *editor, struct vport_spec *spec)
 {
 	const struct remote_vports *remote = &editor->realised->remote;

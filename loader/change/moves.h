@@ -25,8 +25,9 @@ int run_vport_maps(struct vport_editor *editor, const struct vport_layout *reque
 
 /* When dfwsyncd connects, dfwd passes it the descriptors of the BPF objects that replication needs:
  * the ring buffer of flow changes, the counters of that ring's losses, the program that reads and
- * writes flows, that program's buffer, and the map of killed flows. moves_hello_fds() stores them
- * in this order, and returns their number. `object` still owns them. */
+ * writes flows, that program's buffer, and the map that remembers forcibly ended flows.
+ * moves_hello_fds() stores them in this order, and returns their number. `object` still owns
+ * them. */
 #define HELLO_FDS 5
 int moves_hello_fds(const struct object *object, int fds[HELLO_FDS]);
 

@@ -1,5 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Sends DNS queries on a VM's behalf, so that the addresses that it has cached stay allowed. */
+/* Sends DNS queries on a VM's behalf, so that the addresses that it has cached stay allowed.
+ *
+ * A rule for a host name allows the addresses that the datapath has seen in DNS answers to the VM.
+ * A periodic check repeats the queries for addresses that are about to expire. A search asks, in
+ * rounds, for the names that have no address yet. An exact name is one without a wildcard. A route
+ * is the set of MAC and IP addresses with which the VM sends to a resolver. */
 #include <errno.h>
 #include <linux/if_ether.h>
 #include <netinet/in.h>
@@ -162,8 +167,9 @@ static void send_query(const struct vport *vport, const struct dfw_resolver_rout
 		log_debug("vport %s: cannot ask for %s: %s", vport->spec->name, name, strerror(-r));
 }
 
-/* Only the VM knows its next hop to a resolver. It shows it in its reply to an echo request from
- * that address. The reply has no flow, so it is dropped and reported. */
+/* Finds the VM's next hop to a resolver, by sending the VM an echo request from the resolver's
+ * address. The reply belongs to no flow, so the datapath drops it and reports it to dfwd, and its
+ * destination MAC is the next hop. */
 static void send_echo(const struct vport *vport, const struct dfw_addr *resolver,
 		      const struct dfw_addr *local)
 {
@@ -401,8 +407,9 @@ static void find_resolvers(struct realised *realised, const struct rule_peers *p
 
 	list_for_each (rule, &peers->resolver_rules)
 		rule_walk_peers(realised->policy, *rule, DFW_OUT, &walk);
-	/* Listing the cluster's vports takes time, so it is left for rules without an address, and
-	 * for the early rounds. */
+	/* A rule may also name its resolvers by selecting vports. Listing the cluster's vports is
+	 * slow, so do that only if no resolver was found above, and only in a search's early
+	 * rounds. */
 	if (state->nr_resolvers || state->round > SEARCH_DOUBLINGS ||
 	    realised_vports(realised, realised->policy, &vports, &walk.nr_vports) < 0)
 		return;
@@ -494,7 +501,8 @@ static void probe_routes(struct realised *realised, struct vport *vport,
 	}
 }
 
-/* Asks by the routes of the VM's recent answers. Without one, it probes the VM. */
+/* Runs one round of a search: sends queries for the missing names along the routes of the VM's
+ * recent DNS answers. If no route is known, it probes the VM to find one. */
 static void search_round(struct realised *realised, struct vport *vport,
 			 const struct rule_peers *peers)
 {
@@ -532,7 +540,8 @@ static void try_route(const struct realised *realised, struct vport *vport,
 	find_rule_peers(realised->policy, vport, &peers);
 	find_missing(realised, vport, &peers, &missing);
 	ask_for_missing(vport, route, &missing);
-	/* By the next round, another VM may have taken over a virtual router's MAC. */
+	/* If the route's source is a virtual router's MAC, schedule no further round: by then
+	 * another VM may have taken that MAC over. */
 	if (mac_shared((const void *)&route->local_mac))
 		vport->lookups.round_ns = 0;
 }
@@ -603,8 +612,8 @@ static uint64_t hash_rule_peers(const struct policy *policy, const struct rule_p
 	return hash;
 }
 
-/* Whether the VM has recently got its vport, and may have resolved names before that. The map
- * outlasts a restart of dfwd. */
+/* Whether the VM has recently got its vport, and may have resolved names before that. This is read
+ * from the vport's BPF map `state`, so that it survives a restart of dfwd. */
 static bool is_adopting(const struct vport *vport)
 {
 	struct dfw_vport_state state;
@@ -613,8 +622,8 @@ static bool is_adopting(const struct vport *vport)
 	       monotonic_ns() < state.adopts_until_ns;
 }
 
-/* Whether the VM can have asked a resolver by now: before it had its vport, on another host, or by
- * a flow of this vport. If that is unknown, it can. */
+/* Whether the VM may have sent a DNS query by now: before it had its vport, on another host, or
+ * through this vport. If in doubt, returns true. */
 static bool may_have_asked(const struct realised *realised, const struct vport *vport)
 {
 	struct dfw_direction_counters counters[DFW_DIRECTIONS];

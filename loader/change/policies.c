@@ -1,7 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Activates policy generations (numbered versions) in the kernel, and reverts one that is not
  * confirmed in time (commit-confirm). A bundle is the JSON object with a policy's files and
- * metadata. */
+ * metadata.
+ *
+ * A tier is one of the policy's ordered lists of rules. If a tenant's tier exceeds a size limit,
+ * the compiler closes it: it then drops all traffic of its vports. One such limit is on the number
+ * of classes, the sets of addresses or ports that no rule tells apart. */
 #include <errno.h>
 #include <string.h>
 
@@ -122,7 +126,8 @@ static int parse_bundle(const json_t *bundle, bool is_rollback, struct policy **
 {
 	int r = bundle_parse(bundle_meant(bundle), policy, errors);
 
-	/* A rollback must work even if the host cannot start a process. Its texts were active. */
+	/* If the sandbox process for the parser cannot be started, a rollback must still work.
+	 * Parsing in dfwd itself is safe then, since this policy has been active before. */
 	if (r == -ECHILD && is_rollback && sandbox_last_failure() == SANDBOX_NO_START) {
 		policy_errors_free(errors);
 		sandbox_bypass(true);
@@ -179,9 +184,11 @@ static uint64_t texts_hash(const json_t *bundle)
 	return hash ? hash : 1;
 }
 
-/* Returns who is refused if the bundle leaves the host too little room for classes. That is nobody
- * for an operator, or for an editor within the assured share. A follower counts as a tier without
- * classes: it may use the reserve, but not crowd a tier out. */
+/* Returns the tier whose change is to be refused if the new policy leaves the host too little room
+ * for classes. The result is empty if the author is an operator, or a tenant who stays within its
+ * guaranteed number of classes. A change by dfw-follow, which imports a platform's policies, counts
+ * as a tier without classes: it may use the room reserved for small tenants, but must not cause
+ * another tier to be closed. */
 static struct edited_tier liable_for_classes(const json_t *bundle, const struct policy *policy,
 					     const struct compiled *compiled)
 {
@@ -194,10 +201,10 @@ static struct edited_tier liable_for_classes(const json_t *bundle, const struct 
 	return (struct edited_tier){json_text(bundle, "editor_tier"), nr_classes};
 }
 
-/* Refuses tables that close a tenant's tier, unless the active policy closes it as well, now or
- * when its timed rules begin. Such a tier must not hold up the changes of others. A large tier's
- * editor is also refused before the classes of all tenants reach their limit. `bundle` tells who
- * the author is; NULL stands for an operator. */
+/* Refuses a compiled policy that closes a tenant's tier. A tier that the active policy closes as
+ * well, now or when its timed rules begin, is ignored, so that it does not hold up other people's
+ * changes. A tenant's change to a large tier is refused earlier, when the classes of all tenants
+ * come close to their limit. `bundle` identifies the author; NULL stands for an operator. */
 static int refuse_closing(struct realised *realised, const struct compiled *compiled,
 			  const json_t *bundle, struct policy_errors *errors)
 {
@@ -543,7 +550,8 @@ void policies_follow_time(struct policies *policies)
 	    !durations_select(&policies->durations, policies->instance, realised->policy))
 		return;
 	log_notice("the policy changes: the times of some rules have begun or ended");
-	/* The compiled tables have the previous rules. */
+	/* dfwd's copy of the compiled tables still has the previous rules. Discard it, to force a
+	 * new compilation. */
 	live_forget(&realised->live);
 	vports_realise(realised);
 }
@@ -585,7 +593,7 @@ void policies_retry(struct policies *policies)
 	}
 	if (realised->overrides.incomplete)
 		overrides_update(realised);
-	/* A policy that is being reverted is not wanted any more. */
+	/* Do not retry loading a policy that is about to be reverted. */
 	if (revert_is_due)
 		return;
 	if (policies->retry.wait)

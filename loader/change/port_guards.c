@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Validates and stores the guards of dfw-follow, which cover devices by their names. */
+/* Validates and stores the guards of followers. A follower is a dfw-follow process, which creates
+ * vports for the guests of a platform such as Kubernetes. Each of its guards blocks the devices
+ * that match a name or a pattern until they have a vport. */
 #include <ctype.h>
 
 #include "api/model/valid_names.h"

@@ -97,8 +97,10 @@ static int remove_vport(struct merge *merge, struct vport *vport)
 	return vport_del(editor, vport, &merge->errors);
 }
 
-/* The vport's profile may exist only in a later policy, which in turn may lack the profile of the
- * backup. The default profile lets that policy become active; a later pass sets the right one. */
+/* Gives the vport the default profile (its set of limits and timeouts) if the active policy lacks
+ * the one that it names. That profile may exist only in a newer policy, which in turn may lack the
+ * profile that the vport had in the backup. The default suits both policies, so the newer one can
+ * become active, and a later pass then sets the right profile. */
 static void defer_unknown_profile(struct merge *merge, struct vport_spec *spec)
 {
 	const struct policy *policy = merge->editor->realised->policy;
@@ -181,7 +183,9 @@ static int update_vport(struct merge *merge, json_t *description)
 	r = vport_set(merge->editor, vport, &spec, &merge->errors);
 	if (r != -EEXIST || !spec)
 		return r;
-	/* Two vports may have swapped an address, so that neither can change first. */
+	/* The new settings conflict with another vport. Two vports may have swapped addresses, so
+	 * that neither can change first. Remove this one, and add it again at the end of the
+	 * pass. */
 	if (json_array_append_new(merge->missing, spec_to_json(spec)) < 0)
 		return -ENOMEM;
 	return remove_vport(merge, vport);

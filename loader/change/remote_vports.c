@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Applies changes of other hosts' vports to this host's groups. */
+/* Applies changes of other hosts' vports to this host's groups.
+ *
+ * dfwsyncd is the daemon that connects a host to the rest of its cluster. It reports these
+ * changes. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -69,13 +72,15 @@ static int take_remote_changes(struct remote_vports *remote, const struct vport_
 	return changes || dropped;
 }
 
-/* Marks the vport as stopped, unless its VM has come meanwhile. */
+/* Records that the vport's VM has stopped, unless the vport has got a device meanwhile, or is
+ * blocked for a migration. */
 static void mark_vm_stopped(struct vports *vports, struct vport *vport)
 {
 	if (!vport || vport_has_device(vport) || vport->config.flags & DFW_VPORT_HELD ||
 	    vport->spec->vm_stopped)
 		return;
-	/* A reload of the network may remove a host's bridge or bond along with its addresses. */
+	/* A vport that protects the host does not count as stopped just after losing its addresses.
+	 * Reloading the network configuration may remove its bridge or bond for a moment. */
 	if (vport->spec->host.nr_absent)
 		return;
 	vport->spec->vm_stopped = true;

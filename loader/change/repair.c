@@ -2,7 +2,9 @@
 /* Restores dfw's hooks and bpffs pins after other software has removed or displaced them.
  *
  * Without tcx, a tc rate limit needs the qdisc that dfw's filters occupy. The device's frames are
- * then diverted through a helper device, its redirect veth, and are filtered there. */
+ * then diverted through a helper device, its redirect veth, and are filtered there.
+ *
+ * A vport's folder is the bpffs directory in which its maps and links are pinned. */
 #include <errno.h>
 #include <limits.h>
 #include <string.h>
@@ -27,7 +29,9 @@
 #include "uplinks.h"
 #include "clock.h"
 
-/* Number of devices whose tcx programs are listed per tick. With clsact, none of these is ours. */
+/* How many vports are polled per tick. TCX_A_TICK devices have their tcx programs listed, or only
+ * FILTERS_A_TICK if dfw uses clsact filters and so has no tcx programs of its own. FOLDERS_A_TICK
+ * vports have their bpffs directory checked. */
 #define TCX_A_TICK     64
 #define FILTERS_A_TICK 4
 #define FOLDERS_A_TICK 4

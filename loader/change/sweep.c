@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Removes expired flows from the kernel, a few vports at a time. Also removes old tombstones, the
- * records that keep a killed flow from coming back. */
+/* Removes expired flows from the kernel, a few vports at a time. Also removes old tombstones: the
+ * map entries that remember a forcibly ended flow, so that it cannot come back. */
 #include <bpf/bpf.h>
 
 #include <dfw/tombstone.h>

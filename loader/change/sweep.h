@@ -11,9 +11,10 @@ struct sweep {
 	const struct object *object;
 	const struct vports *vports;
 
-	size_t next;		/* the position of the next vport to sweep */
-	uint64_t due_ns;	/* when the next sweep is due */
-	uint64_t tombstones_ns; /* when the records of killed flows were last swept */
+	size_t next;	 /* the position of the next vport to sweep */
+	uint64_t due_ns; /* when the next sweep is due */
+	/* when the map that remembers forcibly ended flows was last swept */
+	uint64_t tombstones_ns;
 };
 
 /* Removes expired flows, from a few vports per call, so that each vport is swept once per

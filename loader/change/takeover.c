@@ -46,8 +46,9 @@ static int copy_element(const void *key, const void *value, void *data)
 	return map_put(copy->to, key, value);
 }
 
-/* Copies a map of ended flows (tombstones) or verified senders from the previous datapath. If its
- * format has changed, the new map stays empty. */
+/* Copies the previous datapath's map that is pinned as `pin` into the map `to`. This serves for the
+ * maps that remember ended flows, and senders that have passed a SYN challenge. If the format has
+ * changed, the new map stays empty. */
 static void copy_memory(struct takeover *takeover, const char *pin, int to)
 {
 	char path[PATH_MAX];
@@ -439,8 +440,9 @@ static int lead_vport(struct takeover *takeover, struct vport *vport)
 	return switches_write(takeover->object, vport, &next);
 }
 
-/* The host's vport on all devices has not run beside the previous datapath. It is attached now, and
- * like any new device picks up the connections that have begun since the flows were copied. */
+/* Switches over the vport that protects the host on all its devices. Unlike other vports, it has
+ * not run beside the previous datapath, and is attached only now. As on any new device, it picks up
+ * in mid-stream the connections that have begun since the flows were copied. */
 static int lead_on_all_devices(struct takeover *takeover)
 {
 	struct vport *vport = host_vport_of_all(takeover->vports);

@@ -127,8 +127,8 @@ static void tell_of_vport(struct vport_editor *editor, const char *what, const s
 		       (struct event_record){.head.vport = vport->spec->name, .change = what});
 }
 
-/* Call this when a vport has changed, and before it leaves its device. A host's vport on all
- * devices then takes that device over without a gap. */
+/* Call this when a vport has changed, and before it leaves its device. If a vport protects the host
+ * on all devices, it then takes that device over without a gap in filtering. */
 static void update_host_firewall(struct vport_editor *editor, const struct vport *vport)
 {
 	if (spec_is_host(vport->spec))
@@ -312,8 +312,8 @@ int vport_add(struct vport_editor *editor, struct vport_spec **spec, struct poli
 
 /* ---- Set ------------------------------------------------------------------------------------- */
 
-/* Gives a device that a vport has left to another that waits for it. Two vports name one tap if the
- * first has found it by its MAC. */
+/* Attaches the vport, if any, that is waiting for a device which another vport has just left. Two
+ * vports can refer to the same tap if the one that had it found it by MAC. */
 static void hand_on_device(struct vport_editor *editor, uint32_t ifindex)
 {
 	struct link_event link;
@@ -634,8 +634,9 @@ static bool prepares(struct realised *realised)
 	return r == 0;
 }
 
-/* Whether the vport may be excluded from compiling, so that it drops everything. Only a vport from
- * a pattern may, and an active one only if the policy lacks its profile, as after a revert. */
+/* Whether the vport may be excluded from compiling, so that it drops everything. That is allowed
+ * only for a vport created by a pattern. If the vport already passes traffic, it is allowed only if
+ * the policy lacks the vport's profile, as may happen after a policy is reverted. */
 static bool may_leave_out(const struct policy *policy, const struct vport *vport)
 {
 	if (!vport->spec->pattern[0])

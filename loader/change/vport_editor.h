@@ -7,7 +7,11 @@
 #include "policy/policy.h"
 
 /* Changes to the list of vports. Each is all or nothing in the kernel, in the list and on disk.
- * -EINVAL and -EEXIST mean wrong input. Policy errors go to *errors; other errors are logged. */
+ * -EINVAL and -EEXIST mean wrong input. Policy errors go to *errors; other errors are logged.
+ *
+ * A spec is a vport's settings. A [vports] pattern in the configuration gives each device with a
+ * matching name a vport automatically. The override map has entries that correct the active rules
+ * while no new tables can be built. */
 
 /* The components of dfwd that a change of a vport involves. */
 struct vport_editor {
@@ -46,7 +50,8 @@ int vport_quarantine(struct vport_editor *editor, struct vport *vport, bool on,
 		     struct policy_errors *errors);
 int vport_del(struct vport_editor *editor, struct vport *vport, struct policy_errors *errors);
 
-/* For an operator's command: forgets migrated vports, as migrated_forget() does. */
+/* For an operator's command: forgets the vports that have migrated away from this host and have
+ * this name, or the device of `spec`. Returns whether there were any. */
 bool vport_forget_migrated(struct vport_editor *editor, const char *name,
 			   const struct vport_spec *spec);
 

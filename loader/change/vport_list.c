@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Applies a whole list of vports. */
+/* Makes this host's vports match a given list, by adding, changing and removing vports. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -50,7 +50,8 @@ static int inherit(struct vport_spec *spec, const struct vport_spec *from)
 	spec->released = from->released;
 	spec->vm_stopped = from->vm_stopped;
 	spec->attached = from->attached;
-	/* The tap may have gone since it was found. */
+	/* Keep the name of a tap that was found by its MAC. The tap may be gone for now, so that a
+	 * new search would not find it. */
 	if (from->found && !spec_names_device(spec)) {
 		strcpy(spec->dev, from->dev);
 		spec->found = true;

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Starts and runs the process that reverts an unconfirmed policy for a dead or hung dfwd. */
+/* Starts and runs the process that reverts an unconfirmed policy for a dead or hung dfwd.
+ *
+ * A generation is a numbered version of the policy. */
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -57,7 +59,7 @@ void watchdog_init(int argc, char **argv)
 	own.argc = argc;
 	own.argv = argv;
 	sigaction(FENCE_SIGNAL, &action, NULL);
-	/* After a restart the process is named "exe". */
+	/* A restart through /proc/self/exe names the process "exe", so restore its name. */
 	prctl(PR_SET_NAME, program_invocation_short_name, 0, 0, 0);
 }
 
@@ -179,7 +181,9 @@ static void wait_for_dfwd(struct watchdog *watchdog)
 	}
 }
 
-/* Keeps every dfwd away from the kernel. Returns false if there is nothing to revert any more. */
+/* Stops dfwd from changing the kernel's maps during the revert: takes the lock for which a starting
+ * dfwd waits, and signals a running dfwd to restart. Returns false if there is nothing to revert
+ * any more, or if the lock cannot be taken. */
 static bool fence_dfwd(struct watchdog *watchdog)
 {
 	char path[PATH_MAX];

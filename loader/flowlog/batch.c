@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Sums flows in memory by vport, peer, service, rule and verdict, until they are written to the
- * database. The limits keep a port scan or a flood from exhausting the memory. */
+ * database. The limits keep a port scan or a flood from exhausting the memory.
+ *
+ * Each such sum is an aggregate, and the aggregates that await the next write are a batch. An
+ * address space is a network within which IP addresses are unique. */
 #include <netinet/in.h>
 
 #include "batch.h"
@@ -83,7 +86,8 @@ static struct logged_vport *batch_vport(struct batch *batch, const struct vport_
 	return table_add(&batch->arena, &batch->vports, copy->uuid, sizeof(copy->uuid), copy);
 }
 
-/* Whether the vport has this very address, alone or shared. */
+/* Whether the vport has exactly this address, and not just a wider prefix that contains it. An
+ * address that several vports share, as with keepalived, is stored as a full-length prefix. */
 static bool has_whole_address(const struct policy_vport *vport, const struct dfw_addr *address)
 {
 	for (size_t i = 0; i < vport->nr_addresses; i++)
@@ -190,8 +194,8 @@ static struct aggregate *make_aggregate(struct batch *batch, const struct aggreg
 	return batch->first = aggregate;
 }
 
-/* Returns the aggregate for a key that has none yet. A vport with too many peers or services gets
- * an aggregate for all further ones. */
+/* Returns the aggregate for a key that has none yet. Once a vport has too many peers or services,
+ * all further ones are summed in a catch-all aggregate. */
 static struct aggregate *place_aggregate(struct batch *batch, const struct realised *realised,
 					 const struct sighting *seen,
 					 const struct aggregate_key *key)

@@ -41,7 +41,8 @@ struct logged_vport {
 	int64_t counted_span;
 };
 
-/* The first packet of one of an aggregate's flows, for dry runs. It is stored in this layout. */
+/* The first packet of one of an aggregate's flows, which the dry run of a new policy replays. The
+ * database stores the struct in this binary layout. */
 struct aggregate_sample {
 	struct dfw_addr local;
 	struct dfw_addr remote;
@@ -93,13 +94,15 @@ struct batch {
 	int64_t losses[NR_LOSSES];
 };
 
-/* Returns how much of a capacity is reserved for each of the host's vports: together a quarter. */
+/* Returns each vport's guaranteed share of `capacity`. A quarter of the capacity is divided equally
+ * among this host's vports. */
 static inline int64_t reserved_for_vport(const struct batch *batch, int64_t capacity)
 {
 	return capacity / 4 / MAX(batch->nr_vports, 1);
 }
 
-/* Returns up to which total use a vport may take more than is reserved for it. */
+/* Returns the threshold for exceeding that share: a vport may take more only while all vports
+ * together use less than this. */
 static inline int64_t open_to_all(const struct batch *batch, int64_t capacity)
 {
 	return capacity - capacity / 4 + reserved_for_vport(batch, capacity);

@@ -2,8 +2,9 @@
 #ifndef DFW_LOADER_DATABASE_H
 #define DFW_LOADER_DATABASE_H
 
-/* The flow log on disk, in SQLite. The helper thread calls these functions, so they do
- * not log. They return 0, or a negative errno of <db.h>, which they also leave in `error`. */
+/* The flow log on disk, in SQLite. These functions run in a background thread, which keeps disk I/O
+ * out of dfwd's event loop and must not log. They return 0, or a negative errno of <db.h>, which
+ * they also leave in `error`. */
 
 #include "scan.h"
 

@@ -1,6 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Runs the flow log: schedules the scans of the flow tables, hands batches and queries to a helper
- * thread, and counts all that could not be logged. */
+ * thread, and counts all that could not be logged.
+ *
+ * A batch is the flows that were summed in memory since the last write to the database. The helper
+ * thread writes it and answers the queries, so that dfwd's event loop does not wait for the
+ * disk. */
 #include <pthread.h>
 #include <sys/resource.h>
 
@@ -120,7 +124,8 @@ static void count_unwritten(struct flow_log_job *job)
 	for (const struct aggregate *aggregate = job->batch->first; aggregate;
 	     aggregate = aggregate->next)
 		flows += aggregate->flows;
-	/* A batch with only the bytes of older flows is a loss, too. */
+	/* Count at least one loss: a batch without new flows still has byte counts of older
+	 * ones. */
 	if (job->batch->first)
 		job_loses(job, LOSS_UNWRITTEN, MAX(flows, 1));
 }

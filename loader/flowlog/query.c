@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Answers a query of the flow log: selects the stored aggregates, names their ends by today's
- * vports, tags and groups, and sums them into the rows of this host's report. */
+ * vports, tags and groups, and sums them into the rows of this host's report.
+ *
+ * An aggregate is the sum of the flows with the same vport, peer, service, rule and verdict. Its
+ * sample is the first packet of one of them, which a dry run replays to test a new policy. */
 #include <netinet/in.h>
 
 #include "api/model/bundle.h"
@@ -34,8 +37,8 @@ static void index_copy(struct logged_vport *vport, void *data)
 	if (table_add_name(to->arena, &to->copy->by_name, vport->vport.name, vport) == vport)
 		*list_push(to->arena, &to->copy->vports) = &vport->vport;
 	first = table_add_name(to->arena, &to->copy->by_mac, vport->mac, vport);
-	/* The copies do not use `id`, so it serves as a flag: this MAC does not identify a single
-	 * vport. */
+	/* `id` is otherwise unused in these copies of vports. Set it as a flag if the MAC is
+	 * missing or belongs to several vports, and so cannot identify one. */
 	first->id |= !vport->mac[0] || strcmp(first->vport.name, vport->vport.name) != 0;
 }
 
@@ -379,8 +382,8 @@ static const struct end_label *outsider_of(struct answering *a, const struct sto
 
 /* ---- Lines ----------------------------------------------------------------------------------- */
 
-/* Whether the aggregate has many peers of a prefix or a host name. Its sample has only one of
- * them. */
+/* Whether the aggregate sums several peers under one prefix or host name. Its sample packet then
+ * represents only one of those peers. */
 static bool has_many_addresses(const struct stored_aggregate *sum)
 {
 	if (sum->address[0])
@@ -395,12 +398,14 @@ static bool is_asked_traffic(const struct answering *a, const struct stored_aggr
 	const char *network = sum->network[0] ? sum->network : POLICY_DEFAULT_NETWORK;
 	const bool stream = sum->protocol == IPPROTO_TCP || sum->protocol == IPPROTO_SCTP;
 
-	/* A VM may well send datagrams that get no answer, as for syslog. */
+	/* A dry run skips traffic that did not work anyway: denied or unanswered flows. But it
+	 * keeps unanswered datagrams from VMs, since protocols such as syslog never answer. */
 	if (a->replays &&
 	    (sum->verdict == TRAFFIC_DENIED ||
 	     (!sum->answered && (stream || (sum->direction == DFW_IN && !sum->peer)))))
 		return false;
-	/* The other verdicts can be selected only after the rows of both ends are joined. */
+	/* Only a filter for denied traffic can be applied here. Any other verdict is known only
+	 * once the rows from the flow's source and destination have been joined. */
 	if (query->verdict && *query->verdict == TRAFFIC_DENIED && sum->verdict != TRAFFIC_DENIED)
 		return false;
 	if (a->protocol >= 0 && sum->protocol != a->protocol)
@@ -440,7 +445,8 @@ static void add_to_line(struct answering *a, const struct line_key *key,
 		*line = (struct answer_line){.key = *key, .first = sum->first};
 		table_add(&a->arena, &a->lines, &line->key, sizeof(*key), line);
 	}
-	/* The aggregates come in the order of time, so the newest rule takes the last place. */
+	/* Add the rule to the row's list. If that is full, overwrite its last entry: aggregates
+	 * arrive oldest first, so the most recent rule is always listed. */
 	while (n + 1 < MAX_RULES && line->rules[n] && line->rules[n] != rule)
 		n++;
 	line->rules[n] = rule;

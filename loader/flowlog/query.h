@@ -2,11 +2,13 @@
 #ifndef DFW_LOADER_QUERY_H
 #define DFW_LOADER_QUERY_H
 
-/* Answers host-flow-log from the database. This runs in the helper thread. */
+/* Answers the request `host-flow-log`, a query of this host's flow log, from the database. The work
+ * is done in a background thread, so that dfwd's event loop does not wait for the disk. */
 
 #include "database.h"
 
-/* The cluster as dfwd knew it when the thread began. */
+/* A snapshot of the cluster's vports and group members. It is taken before the background thread
+ * starts, so that the thread need not read data that dfwd is changing. */
 struct cluster_copy {
 	const char *instance;
 	uint32_t generation;
@@ -21,7 +23,8 @@ struct cluster_copy {
 	struct policy *policy; /* the active policy; NULL until a query needs it */
 };
 
-/* Fills in a zeroed copy. dfwd's thread calls this within arena_try(). */
+/* Fills in a zeroed copy. dfwd's main thread calls this within arena_try(), which catches
+ * allocation failures. */
 void cluster_copy_take(struct cluster_copy *copy, struct arena *arena,
 		       const struct realised *realised);
 

@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Scans the vports' flow tables a part at a time, and adds new flows, byte deltas and denied
- * packets to the flow log's batch. */
+ * packets to the flow log's batch.
+ *
+ * The batch holds, in memory, one sum (aggregate) for the flows with the same vport, peer, service,
+ * rule and verdict. Each vport has two flow tables, for half-open and for confirmed flows. */
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 
@@ -121,9 +124,10 @@ static void see_flow(struct vport_scan *vport_scan, const struct dfw_flow_entry 
 	const uint64_t created_ns =
 		(now_cs - (uint64_t)(int32_t)((uint32_t)now_cs - flow->created_cs)) * DFW_NS_PER_CS;
 	const int64_t since_ns = (int64_t)vport_scan->scanned->since_ns;
-	/* Flows that arrived with a migrating VM were logged by its previous host. Their age may
-	 * have restarted just before the arrival; DFW_LEG_RESYNC and the datapath's count then tell
-	 * them from new flows. */
+	/* Flows that arrived with a migrating VM were logged by its previous host, and must not
+	 * count as new. Their creation time may have been reset just before the arrival. So they
+	 * are recognised by the flag DFW_LEG_RESYNC, or because the scan has already found as many
+	 * new flows as the datapath has counted. */
 	const uint64_t here_ns = vport->arrived_ns ?: vport->made_ns;
 	const bool brought = vport->arrived_ns && created_ns <= vport->arrived_ns &&
 			     (flow->leg_flags[DFW_ORIG] & DFW_LEG_RESYNC ||
@@ -163,7 +167,8 @@ static void see_flow(struct vport_scan *vport_scan, const struct dfw_flow_entry 
 	/* Until its server name is read, a connection may still be refused. */
 	seen.key.answered &= !dfw_hello_undecided(seen.key.hello);
 	seen.key.port = service_port(&entry->key, seen.key.direction);
-	/* A flow that a helper has expected counts for the service of its control flow. */
+	/* A related flow that a protocol helper has admitted, such as FTP data, is logged under the
+	 * service of its control connection. */
 	if (helper) {
 		seen.key.direction ^=
 			helper == DFW_HELPER_FTP_BACK || helper == DFW_HELPER_SIP_BACK;
@@ -365,8 +370,8 @@ static struct vport_scan *begin_vport_scan(struct scan *scan, uint32_t slot, uin
 	return vport_scan;
 }
 
-/* Reads a part of the vport's flows. A flow that is confirmed meanwhile moves to the table that is
- * read last. Returns false at the end. */
+/* Reads the next part of the vport's flows. The half-open table is read first, so that a flow that
+ * moves to the confirmed table meanwhile is not missed. Returns false at the end. */
 static bool scan_part(struct vport_scan *vport_scan)
 {
 	int r = 0;
@@ -408,7 +413,8 @@ static void end_vport_scan(struct vport_scan *vport_scan)
 	/* Carry the flows that began after this scan's cutoff over to the next scan. Leave out
 	 * those that began after the counters were read, since the next reading includes them. */
 	scanned->early = sooner_of(MAX(open, 0), vport_scan->early);
-	/* With an unchanged packet count, the next scan would skip the vport. */
+	/* The next scan skips a vport whose packet count is unchanged. Make the saved count differ,
+	 * so that it picks up the flows that were carried over. */
 	if (vport_scan->early)
 		scanned->passed--;
 	if (open > vport_scan->early + scanned->refused)

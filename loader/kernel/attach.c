@@ -95,7 +95,8 @@ static bool is_in_use(const char *device)
 /* A DNS lookup takes two packets each way: one to find the next hop, and one for the name. */
 #define LOOKUP_PACKETS 2
 
-/* A guest whose link has just come up announces itself, but has had no answer from anybody. */
+/* Whether the device has carried enough packets for a DNS lookup. Both directions are checked,
+ * since a guest whose link has just come up sends announcements, but has had no answers yet. */
 static bool may_have_resolved_names(const char *device)
 {
 	struct link_event link;
@@ -305,7 +306,8 @@ int attach_read_devices(const struct hooks *hooks, struct slot_devices *devices)
 	return 0;
 }
 
-/* port_slots decides which vport has a device: a daemon may have died before it moved the links. */
+/* If the vport's pinned tcx links disagree with port_slots about its device, the map wins: dfwd may
+ * have died after it gave the device to another vport, but before it moved the links. */
 int attach_find(const struct hooks *hooks, const struct slot_devices *devices, struct vport *vport)
 {
 	const struct hook_owner owner = attach_owner(vport);

@@ -30,7 +30,8 @@
 
 #define LOOPBACK 1 /* the device that BPF_PROG_RUN gives a frame */
 
-/* Maps of a vport that packets change. `pin` is the name in the vport's folder. */
+/* The maps of a vport that packets change. `pin` is the file name in the vport's bpffs
+ * directory. */
 enum dry_part { FLOWS, HALF_OPEN, MORE_FLOWS, FRAGMENTS, LIMITS, COUNTERS, STATE, HITS, PARTS };
 static const struct {
 	const char *pin;
@@ -99,7 +100,8 @@ static bool is_only_read(const char *name)
 	return false;
 }
 
-/* Shrinks the maps that only other programs or listeners need. */
+/* Saves memory by shrinking the twin's maps that a dry run does not need, such as the ring
+ * buffers. */
 static int shrink_maps(const struct dry_run *dry)
 {
 	static const struct {
@@ -263,7 +265,8 @@ static int make_maps(struct dry_run *dry, const struct vport *vport)
 
 /* ---- Copies ---------------------------------------------------------------------------------- */
 
-/* Copies a page of flows without its locks. Packets go on meanwhile, so a flow may be torn. */
+/* Copies one element (page) of a flow table, and clears the locks in the copy. Packets keep
+ * changing the original meanwhile, so a copied flow may be inconsistent. */
 static int copy_page(const void *key, const void *value, void *to)
 {
 	struct dfw_flow_page page = *(const struct dfw_flow_page *)value;

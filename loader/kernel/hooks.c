@@ -345,7 +345,8 @@ static const char *rate_limits_mark(const struct hooks *hooks, char *path)
 	return path;
 }
 
-/* A follower that is not root leaves the mark in the followers' folder. */
+/* Whether a marker file says that this host uses tc rate limits. There are two places for it, since
+ * dfw-follow, when it does not run as root, creates it in the subdirectory `follow`. */
 static bool has_rate_limits_mark(const struct hooks *hooks)
 {
 	char path[PATH_MAX];
@@ -853,8 +854,9 @@ static int update_side(const struct hooks *hooks, const struct hook_owner *owner
 
 	if (r != -ENOENT)
 		return r;
-	/* A missing filter is left to hooks_repair(). While a device changes to a redirect veth,
-	 * both have filters. */
+	/* There is no tcx link, so update the clsact filters that exist; hooks_repair() adds
+	 * missing ones. Check both the device and its redirect veth, since both have filters while
+	 * the filtering moves to the veth. */
 	r = redirect_veth_shortcut_end(ifindex);
 	if (r == 0 && filter_exists(ifindex, side->egress, role_of_owner(owner)))
 		r = filter_set(ifindex, side->egress, role_of_owner(owner), program);

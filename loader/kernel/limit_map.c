@@ -8,8 +8,9 @@
 #include "limit_map.h"
 #include "maps.h"
 
-/* The kernel allocates 16 bytes for each possible entry, rounded up to a power of two. During a
- * change of policy, the old and the new rules have entries. */
+/* Returns the map's size for this config. It is a power of two, since the kernel rounds its hash
+ * buckets, of 16 bytes each, up to one anyway. Each rule counts twice, since old and new rules both
+ * have entries during a change of policy. */
 static uint32_t entries_needed(const struct dfw_vport_config *config)
 {
 	uint32_t entries = 1;
@@ -29,8 +30,8 @@ static int copy_limit(const void *key, const void *value, void *map)
 	return map_put(*(const int *)map, key, value);
 }
 
-/* The copy misses the flows that begin or end before it is installed. A map that is in use grows
- * only for more than 512 rules with limits. */
+/* Flows that begin or end between copying the map and installing the larger copy are miscounted.
+ * That is rare: a map that is in use grows only for more than 512 rules with limits. */
 int limit_map_grow(const struct object *object, const struct vport *vport,
 		   const struct dfw_vport_config *next, struct outer_batch *batch)
 {
@@ -88,7 +89,8 @@ static int note_unused_limit(const void *key, const void *value, void *data)
 		return 0;
 	if (table_find(&sweep->limited, &entry->rule, sizeof(entry->rule)))
 		return 0;
-	/* These flows will be subtracted when they end, even if the rule has returned by then. */
+	/* Keep the entry of a removed rule while it still counts flows. Each is subtracted when it
+	 * ends, which would corrupt a new entry if the rule had been added again by then. */
 	if (limit->flows > 0)
 		sweep->is_complete = false;
 	else

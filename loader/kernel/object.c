@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Loads the BPF object, and creates, reuses and pins its maps. */
+/* Loads the BPF object, and creates, reuses and pins its maps.
+ *
+ * A build is one version of the BPF object. The pins outlive dfwd, so after an upgrade they may be
+ * those of another build. */
 #include <errno.h>
 #include <limits.h>
 #include <stdio.h>
@@ -478,8 +481,8 @@ void object_hear_libbpf(void)
 	libbpf_set_strict_mode(LIBBPF_STRICT_ALL);
 }
 
-/* Does the kernel keep programs from reading its memory? Lockdown may begin at any time. It then
- * applies to later loads. */
+/* Whether kernel lockdown forbids BPF programs to read kernel memory. Lockdown can be turned on at
+ * any time, and then affects only the programs that are loaded afterwards. */
 static bool kernel_hides_memory(void)
 {
 	return libbpf_probe_bpf_helper(BPF_PROG_TYPE_SCHED_CLS, BPF_FUNC_probe_read_kernel, NULL) <=

@@ -174,8 +174,8 @@ int object_pin_programs(struct object *object);
 /* Restores deleted pins of the maps and the programs. Returns their number. */
 int object_restore_pins(const struct object *object);
 
-/* Switches the datapath to a revision. Its half (bank) of the double-buffered vport maps must be
- * complete. */
+/* Switches the datapath to a revision, that is, a version of the compiled policy. The vports' maps
+ * are double-buffered, and the half (bank) that the revision names must be complete. */
 void object_activate(const struct object *object, struct dfw_revision revision);
 
 /* Creates an inner map. `entries` 0: the template's size. `name` is cut to the kernel's limit. */
@@ -192,8 +192,8 @@ int object_packets_end(const struct object *object);
 
 /* Runs the garbage collection of a vport's flow table. Returns the number of flows removed. */
 int object_sweep(const struct object *object, uint32_t slot, enum dfw_sweep_op op);
-/* Kills one flow of a vport. Returns 1, or 0 if no flow has that key. -EBUSY: another CPU holds the
- * flow; retry. */
+/* Forcibly ends one flow of a vport. Returns 1, or 0 if no flow has that key. -EBUSY: another CPU
+ * holds the flow's lock; retry. */
 int object_kill_flow(const struct object *object, uint32_t slot, const struct dfw_flow_key *key);
 
 /* Moves addresses to other classes, in place. A class is a set of addresses that no rule tells

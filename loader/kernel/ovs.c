@@ -242,7 +242,8 @@ void ovs_ask(struct ovs *ovs)
 	}
 	ovs->coming =
 		(struct ovs_ports){.list = ovs->coming.list, .capacity = ovs->coming.capacity};
-	/* Packets that a controller sends have this port, which no switch lists. */
+	/* Add the pseudo-port on which packets from an OpenFlow controller arrive. It needs a rule
+	 * like any other port, but the switch does not list it. */
 	if (r == 0)
 		r = add_ovs_port(&ovs->coming, &(struct ovs_port){.number = OFPP_CONTROLLER,
 								  .name = ":controller"});
@@ -275,7 +276,8 @@ void ovs_write(struct ovs *ovs, bool guarded)
 			put_deletion(&out, cookie | port->number, UINT64_MAX);
 		changes++;
 	}
-	/* The rule that drops comes last, so that no open port loses a packet. */
+	/* Add the catch-all drop rule only after the rules for the allowed ports, so that these
+	 * lose no packet. */
 	if (guarded && !ovs->ports.drops && changes < CHANGES_AT_ONCE)
 		put_drop_rule(&out, cookie);
 	if (!guarded && any)
@@ -348,7 +350,8 @@ static int read_ovs_rules(struct ovs_ports *ports, const uint8_t *at, size_t byt
 	return r;
 }
 
-/* Returns 1 for the last message of a round, 0 for another, or a negative errno. */
+/* Handles one message from the switch. Returns 1 if it is the last reply to our requests, 0 for any
+ * other, or a negative errno. */
 static int read_openflow(struct ovs *ovs, const uint8_t *at, size_t bytes)
 {
 	if (bytes < HEADER_BYTES || at[1] == OFPT_ERROR)

@@ -2,9 +2,10 @@
 #ifndef DFW_LOADER_PINS_LOCK_H
 #define DFW_LOADER_PINS_LOCK_H
 
-/* Locks the folder of an instance's pins, so that only one dfwd uses them. The lock in the run
+/* Locks the bpffs directory (folder) with an instance's pins, so that only one dfwd uses them. Two
+ * daemons would give the same index in the BPF maps to different vports. The lock in the run
  * directory is not enough: a second dfwd may have another run directory, or the directory may have
- * been removed. Two daemons would give one slot to two vports. */
+ * been removed. */
 
 /* A first start creates its pins in this folder and then renames it, so a crash leaves no partial
  * instance. The name contains '%', which no instance name may. */

@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
-/* During an upgrade, reads and finally removes the pinned maps of the previous build. */
+/* During an upgrade, reads and finally removes the pinned maps of the previous build.
+ *
+ * A build is one version of the BPF programs. The previous datapath keeps deciding packets while
+ * the new one runs beside it and gets its flows. Only then does the new one take over (lead). */
 #include <dirent.h>
 #include <errno.h>
 #include <limits.h>

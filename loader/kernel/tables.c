@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Loads the compiled policy into BPF maps: the tables that map addresses and ports to classes, and
- * the rule sets, which have a bitmap of the matching rules for each class. */
+ * the rule sets, which have a bitmap of the matching rules for each class.
+ *
+ * A class is a set of addresses, or of ports, that no rule tells apart. The datapath caches its
+ * verdicts under a rule set's serial number. */
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -203,7 +206,8 @@ void row_maps_close(struct row_maps *maps)
 	cleanup_close(&maps->chunks);
 }
 
-/* The map goes into the batch, and a second fd of it to *kept. */
+/* Queues `map` for insertion into the outer map. The batch takes ownership of that descriptor, so
+ * *kept gets a duplicate for the caller. */
 static int add_kept(struct outer_batch *batch, const struct outer_map *outer, uint32_t index,
 		    int map, int *kept)
 {
@@ -366,7 +370,8 @@ static uint64_t hash_values(uint64_t hash, const void *values, size_t bytes, siz
 	return hash_pages(hash_word(hash, MAX(capacity, 1)), values, bytes);
 }
 
-/* So many elements end at a page boundary whatever their size, and fit into the CPU's cache. */
+/* The number of array elements that are read at once. Whatever their size, this many fill whole
+ * pages, as hashing by pages requires, and still fit into the CPU's cache. */
 #define HASH_BATCH PAGE_BYTES
 
 static int hash_elements(int map, size_t nr, size_t value_bytes, uint64_t *hash)

@@ -348,7 +348,8 @@ int uplink_find(const struct hooks *hooks, struct uplink *uplink)
 	if (r < 0)
 		return fail_errno(r, "uplink %s: cannot read which programs are attached",
 				  uplink->name);
-	/* After a boot the list is empty, and an uplink without a device is never attached. */
+	/* After a boot the map `uplink_list` is empty. Write the entry now: attaching would also do
+	 * so, but never happens for an uplink whose device is missing. */
 	if (!known.name[0])
 		return uplink_publish(hooks->object, uplink);
 	if (!uplink->ifindex)

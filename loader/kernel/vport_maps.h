@@ -38,7 +38,7 @@ struct vport_lookups {
 	uint64_t refreshed_ns; /* when the VM's resolved names were last checked for expiry */
 	/* The exact names and the resolvers of its rules, as last read. */
 	bool rules_known;
-	bool spec_changed;   /* since then */
+	bool spec_changed;   /* the vport's settings have changed since they were read */
 	uint32_t generation; /* of the policy at that time */
 	uint64_t rules_hash; /* 0: there are no such names */
 	/* The search for missing addresses. */
@@ -98,8 +98,9 @@ struct vport {
 	uint64_t refused_ns;
 	uint32_t refusals_suppressed; /* refusals since then */
 	struct kept_address kept[DFW_VPORT_ADDRESSES];
-	/* the search for the addresses of an already running VM: in progress, and begun at some
-	 * time */
+	/* dfwd looks once in the host's neighbour tables for the addresses of a VM that was already
+	 * running. `discoveries`: that search is in progress. `discovered`: it has been started,
+	 * and is not repeated. */
 	bool discoveries, discovered;
 	struct vport_lookups lookups;
 };
@@ -119,9 +120,9 @@ static inline void vport_cleanup(struct vport **vport)
 	vport_free(*vport);
 }
 
-/* Creates the folder and the maps of a new vport, sized by the profile, with a config that denies
- * everything. The vport is not listed yet. Takes ownership of the spec on success. Errors are
- * logged. */
+/* Creates the maps of a new vport, sized by the profile, and pins them in a new bpffs directory.
+ * The vport denies everything, and is marked as not yet saved in state.db. Takes ownership of the
+ * spec on success. Errors are logged. */
 int vport_create(const struct object *object, struct vport_spec **spec, uint32_t slot,
 		 const struct dfw_profile *profile, struct vport **vport);
 /* vport_create() in two steps, for a caller that adds to the config in between. */
@@ -135,21 +136,22 @@ int vport_create_with(const struct object *object, struct vport_spec **spec,
 int vports_install(const struct object *object, struct vport *const *vports, size_t nr);
 
 /* Reopens a vport that the kernel has; `config` is its active config. -ESTALE: its maps do not have
- * this build's shape. */
+ * the format that this version of dfwd uses. */
 int vport_open_pins(const struct object *object, struct vport_spec **spec,
 		    const struct dfw_vport_config *config, struct vport **vport);
 
-/* Whether the pinned vports' maps have this build's shape. Checks only one vport, since the same
- * build made them all. */
+/* Whether the pinned vports' maps have the format that this version of dfwd uses. Checks only one
+ * vport, since the same version made them all. */
 bool vports_fit(const struct object *object);
 
-/* While a vport is added or removed, the kernel may have it although state.db does not. Its pin
- * folder is marked as unlisted for that time. At a start, only unlisted vports may be missing from
- * the file. */
+/* While a vport is added or removed, the kernel may have it although state.db does not. Its bpffs
+ * directory is marked as unlisted for that time. When dfwd starts, only unlisted vports may be
+ * missing from state.db. */
 int vport_set_listed(const struct object *object, struct vport *vport, bool listed);
 bool vport_is_listed(const char *instance, const char *name);
 
-/* Removes a vport's folder and maps. The vport must be detached. */
+/* Removes a vport's maps from the maps of maps, in which `slot` is its index, and deletes the bpffs
+ * directory with its pins. The vport must already be detached from its device. */
 int vport_destroy(const struct object *object, const char *name, uint32_t slot);
 
 /* Resizes the vport's maps as the profile says, and keeps the flows. This is safe only while the
@@ -158,7 +160,8 @@ int vport_destroy(const struct object *object, const char *name, uint32_t slot);
 int vport_resize(const struct object *object, struct vport *vport,
 		 const struct dfw_profile *profile);
 
-/* Points the vport's pins `config` and `hits` to the maps of `bank`. */
+/* A vport's maps `config` and `hits` are double-buffered. Points their bpffs pins to the copies in
+ * the half `bank`. */
 int vport_pin_bank(const struct object *object, const struct vport *vport, uint32_t bank);
 /* The same for one of these pins. */
 int vport_pin_map(const struct object *object, const struct vport *vport, const char *pin,

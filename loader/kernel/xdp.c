@@ -91,7 +91,8 @@ static int detach_program(const struct xdp_multiprog *programs, struct xdp_progr
 	return xdp_program__detach(program, (int)ifindex, xdp_multiprog__attach_mode(programs), 0);
 }
 
-/* Our program is the one that uses our map `paths`. A crash may have kept it from being pinned. */
+/* Finds our program among a device's XDP programs, by its use of our map `paths`. Its pin would not
+ * be reliable, since dfwd may have crashed before pinning it. */
 static struct xdp_program *find_ours(int paths, const struct xdp_multiprog *programs)
 {
 	struct xdp_program *program = NULL;

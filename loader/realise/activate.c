@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Tells the datapath which policy generation, revision and bank (one of two sets of maps) are
- * active. */
+ * active.
+ *
+ * A generation is a numbered version of the policy. The revision number changes whenever existing
+ * flows must be checked against the rules again. */
 #include "clock.h"
 #include "log.h"
 #include "revision.h"

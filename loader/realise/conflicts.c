@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Keeps the outcome of conflicts between vports, so that no reader has to resolve them again. */
+/* Records which vports have lost a name or an address because another vport of the cluster has it
+ * too, so that readers of state.db need not resolve these conflicts again. */
 #include "conflicts.h"
 #include "api/store/vports.h"
 
@@ -39,7 +40,9 @@ void conflicts_note(struct conflicts *conflicts, const struct listing *listing,
 	for (size_t i = 0; i < listing->nr_candidates; i++) {
 		const struct candidate *candidate = &listing->candidates[i];
 		const struct vport_conflict conflict = candidate_conflict(candidate);
-		/* During a migration, the VM of this host's vport may run on the other host. */
+		/* The ownership of a local vport's addresses normally counts as uncertain
+		 * (`ambiguous`) exactly when its VM is stopped. Record the exceptions, as when a
+		 * migrating VM is running on the other host. */
 		const bool follows_other_host =
 			!candidate->remote && conflict.ambiguous != specs[i]->vm_stopped;
 		const bool is_restricted = conflict.loss || conflict.lost_addresses ||

@@ -7,8 +7,9 @@
 #include "loader/kernel/object.h"
 #include "loader/kernel/vport_maps.h"
 
-/* Adds the counts of a vport's previous `hits` map to its rule_totals, by stable id and direction.
- * The map must be idle: call this an RCU grace period after the switch to the new revision. */
+/* When a vport's rules change, it gets a new map of hit counters. This adds the counts of the old
+ * map to the vport's long-term map `rule_totals`, by stable rule id and direction. The old map must
+ * be idle: call this an RCU grace period after the switch to the new rules. */
 int hits_fold(const struct object *object, const struct vport *vport, int previous_hits,
 	      const struct dfw_rule_total_key *rules, uint32_t hits_count);
 /* During an upgrade, adds the old datapath's rule_totals to the vport's. Errors are logged. */

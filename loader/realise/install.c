@@ -346,7 +346,9 @@ static int fill_config(const struct revision *revision, size_t i,
 				     revision->of_vport[i], installed);
 	if (r < 0)
 		return fail_errno(r, "vport %s", spec->name);
-	/* Only a new policy counts for `on-change kill`, not a schedule or a change of tags. */
+	/* Record the version (generation) of the policy that last changed the vport's rules, for
+	 * the setting `on-change kill`, which ends older flows. Changes that come from a schedule
+	 * or from the vport's tags do not count. */
 	if (is_new_policy && config->rules_hash != active->rules_hash)
 		config->rules_generation = revision->generation;
 	else
@@ -354,8 +356,9 @@ static int fill_config(const struct revision *revision, size_t i,
 	return 0;
 }
 
-/* A starting VM waits for its vport, so this must be quick. For an in-place change the vport gets
- * its final maps at once, in both the active and the inactive bank, and needs no flip. */
+/* A starting VM waits for its vport, so this must be quick. If the active tables can be changed in
+ * place, the vport gets its final maps at once, in both banks, and the banks need not be
+ * switched. */
 int revision_create_vport(struct revision *revision, struct vport_spec **spec, uint32_t slot,
 			  struct vport **vport)
 {

@@ -35,7 +35,8 @@ struct live {
 	uint64_t changed_ns; /* time of the last change */
 };
 
-/* Takes ownership of the tables that the revision has activated. */
+/* Takes ownership of the compiled tables that `revision`, an update of the kernel's maps, has just
+ * activated. */
 void live_take(struct live *live, struct revision *revision);
 void live_forget(struct live *live);
 

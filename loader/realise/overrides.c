@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Writes overrides: entries in a preallocated map that correct the active rules while no new tables
- * can be built. They block an address, quarantine a vport, or withdraw (disable) a rule. */
+ * can be built. They block an address, quarantine a vport, or withdraw (disable) a rule.
+ *
+ * A tier is one of the policy's ordered lists of rules. A timed rule applies only on a schedule, or
+ * for a limited time. */
 #include <errno.h>
 
 #include <bpf/bpf.h>
@@ -189,8 +192,9 @@ static bool scheduled_denial_holds(const struct policy *policy)
 	return false;
 }
 
-/* Withdraws the timed rules that have ended. A deny rule stays while another timed deny rule is
- * due, since that may be its successor, which the kernel lacks. */
+/* Withdraws the timed rules that have ended. An ended deny rule stays while any timed deny rule
+ * should apply now: that rule may be meant to replace it, but may be missing from the kernel's
+ * outdated tables. */
 static int follow_times(struct realised *realised, const struct policy *policy)
 {
 	const bool denials_stay = scheduled_denial_holds(policy);
@@ -277,9 +281,10 @@ static void find_use(const struct operand_list *list, struct group_use *groups,
 	}
 }
 
-/* Withdraws what the tier's rules allowed to the former members of the group `name`. Deny rules
- * keep matching them, since they may also match for another reason. The built-in block rules are
- * the exception, if the remaining blocks have been copied into the overrides. */
+/* The prefixes in `list` have left the group `name`. Withdraws what this tier's rules allowed them
+ * as members. Deny rules keep matching them, since a rule may also match them for another reason.
+ * Only the built-in rules for blocked addresses are withdrawn, too, provided that the addresses
+ * that stay blocked have been copied into the overrides. */
 static int leave_tier(struct realised *realised, const struct tier *tier, struct group_use *groups,
 		      const char *name, const struct prefix_list *list)
 {
@@ -320,7 +325,8 @@ static int leave_group(struct realised *realised, const char *name, const struct
 		groups = calloc(policy->groups.nr, sizeof(*groups));
 	if (!groups && members_are_blocks(name))
 		return 0;
-	/* Without the policy or without memory, it is unknown what the group has granted. */
+	/* Without the policy or without memory, we cannot tell which rules use the group. To be
+	 * safe, block the former members altogether. */
 	if (!groups)
 		return set_prefixes(realised, subject_key(DFW_OVERRIDE_EXPIRED, 0), name, list,
 				    true);
@@ -388,7 +394,8 @@ static bool same_ranges(const struct range_list *a, const struct range_list *b)
 	       (!a->nr || memcmp(a->items, b->items, a->nr * sizeof(*a->items)) == 0);
 }
 
-/* Whether the groups and services of a rule that `target` has, too, mean the same there. */
+/* For a rule that also exists in the policy `target`: whether the groups and services that it uses
+ * have the same definitions in both policies. */
 static bool same_definitions(const struct rule *rule, const struct policy *target,
 			     struct group_use *changed_groups)
 {

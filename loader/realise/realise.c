@@ -1,7 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Compiles a policy for the vports, installs its tables, and switches to them atomically. One such
  * update is a revision, and the switch is its flip. A small change is made in place instead, in the
- * active tables. */
+ * active tables.
+ *
+ * A generation is a numbered version of the policy. A spec is a vport's settings. Overrides are map
+ * entries that correct the active rules while no new tables can be built. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -267,7 +270,9 @@ static int fit(struct revision *revision, enum scope scope)
 		return r;
 	if (resolution->specs.nr && !live->compiled)
 		return -ENOTSUP;
-	/* Every vport's config has a flag that says whether any vport has a reserved address. */
+	/* Give up the change in place if it affects too many vports. It affects all if the first
+	 * address that the policy reserves comes into use, or the last goes out of use, since every
+	 * vport's config has a flag for that. */
 	if (!resolution->nr_reserved != !live->effective_vports.nr_reserved ||
 	    (scope == SCOPE_CHANGE &&
 	     resolution->now.nr > FEW_VPORTS + live->effective_vports.nr / 4))
@@ -318,8 +323,9 @@ static struct revision *revision_new(struct realised *realised, const struct pol
 	return new;
 }
 
-/* Whether all vports keep their names and addresses under a new policy. Only two parts of a policy
- * bear on these: what it reserves, and the profiles without which a vport is left out. */
+/* Whether all vports are sure to keep their names and addresses under a new policy. A policy can
+ * affect these in only two ways: by reserving names or addresses, and by lacking a vport's profile,
+ * which excludes that vport from the compilation. */
 static bool policy_keeps_vports(const struct realised *realised, const struct policy *policy)
 {
 	const struct vports *vports = realised->vports;
@@ -441,8 +447,8 @@ static void resolve_vport(struct realised *realised, struct vport *vport,
 		realised->stale_pins = true;
 }
 
-/* Repairs pins that point to old maps. A vport's flags are written through its pin, and would be
- * lost. */
+/* Repairs the vports' pins that still point to a previous revision's maps. dfwd writes a vport's
+ * flags through its pin, so they would otherwise go to a map that no packet reads. */
 static int renew_stale_pins(struct realised *realised)
 {
 	const struct vports *vports = realised->vports;
@@ -524,7 +530,8 @@ static void take_specs(struct revision *revision)
 {
 	struct vports *vports = revision->realised->vports;
 	struct remote_vports *remote = &revision->realised->remote;
-	/* Of a new policy, dfwsyncd needs to hear only where a vport's mode or maps change. */
+	/* Whether to report all these vports to dfwsyncd, the cluster daemon. If a new policy
+	 * leaves names and addresses as they are, it needs only those whose mode or maps change. */
 	const bool reports_all = revision->changed && !revision->keeps_vports;
 
 	note_conflicts(revision);

@@ -28,6 +28,8 @@
  *
  * realise_tidy() frees the previous bank's tables soon after the flip. Memory holds two revisions
  * only from the installation until then.
+ *
+ * A bank is one of the two copies of the vports' double-buffered maps.
  */
 
 struct realised;

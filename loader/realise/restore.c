@@ -244,7 +244,8 @@ static int restore_existing(struct realised *realised, struct found *found,
 {
 	int r;
 
-	/* The kernel is authoritative for the outcome of a move; state.db is written later. */
+	/* Take the outcome of a migration from the kernel, since state.db is written later and may
+	 * be out of date. */
 	(*spec)->epoch = config->epoch;
 	(*spec)->arriving &= (config->flags & DFW_VPORT_HELD) != 0;
 	(*spec)->released &= (*spec)->arriving;
@@ -291,8 +292,9 @@ static int restore_one(struct realised *realised, struct vport_spec *stored, str
 			slot = previous->slot;
 		if (slot == DFW_MAX_VPORTS)
 			return fail_errno(-ENOSPC, "vport %s: no slot is free", spec->name);
-		/* Unless a previous datapath has it, the vport was not active: its flows are lost,
-		 * and another host may own it by now. */
+		/* The epoch orders the successive owners of a vport. Restart it at 1, unless this
+		 * is an upgrade and the previous datapath has the vport. Otherwise the vport was
+		 * not active: its flows are lost, and another host may own it by now. */
 		spec->epoch = previous ? previous->config.epoch : 1;
 		r = vport_create(realised->object, &spec, slot, &default_profile, &vport);
 		if (r == 0 && !previous)

@@ -2,8 +2,8 @@
 #ifndef DFW_LOADER_RESTORE_H
 #define DFW_LOADER_RESTORE_H
 
-/* At a start, reopens the previous dfwd's revision, and the vports of the kernel and
- * state.db. */
+/* When dfwd starts, these take over what the previous dfwd has left: the active revision (version
+ * of the compiled policy), and the vports in the kernel and in state.db. */
 
 struct realised;
 

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/* dfwd's end of the socket to dfwsyncd: connects, reports changes, and takes requests. */
+/* dfwd's end of the socket to dfwsyncd: connects, reports changes, and takes requests.
+ *
+ * dfwsyncd is the daemon that connects a host to the rest of its cluster. */
 #include <errno.h>
 
 #include "cluster_link.h"

@@ -209,7 +209,8 @@ static void reply_with_failure(int r, const struct reply *reply)
 	control_reply(reply->call, &failure);
 }
 
-/* Runs dfwd's handler, or else the one that a local caller would run by itself. */
+/* Runs dfwd's handler for the operation. If dfwd has none, it runs the library's handler, which a
+ * local client such as dfwctl would run in its own process. */
 static int run_handler(struct dfwd *d, const struct control_call *call, struct reply *reply)
 {
 	_cleanup_json_ json_t *unused = json_object();
@@ -222,7 +223,8 @@ static int run_handler(struct dfwd *d, const struct control_call *call, struct r
 				&reply->result);
 }
 
-/* Runs the handler and ends the call, unless it waits for a sandbox; see policy_queue.h. */
+/* Runs the handler and sends the reply, unless the handler must wait for a sandboxed child process
+ * to parse or compile a policy. The call is then attempted again later; see policy_queue.h. */
 static void attempt_call(struct control_call *call)
 {
 	struct dfwd *d = call->daemon;
@@ -325,7 +327,8 @@ void control_serve(struct dfwd *d)
 	for (int i = 0; i < SERVE_AT_ONCE && !d->instance.detached; i++)
 		if (!rpc_socket_serve(&d->control))
 			break;
-	/* Only one, so that an operator never waits for a queue of a follower's requests. */
+	/* Serve only one request from dfw-follow, the agent for platforms such as Kubernetes, so
+	 * that an operator never waits behind a queue of them. */
 	if (!d->instance.detached)
 		rpc_socket_serve(&d->followers);
 }

@@ -4,7 +4,8 @@
 
 #include "dfwd.h"
 
-/* What dfwsyncd may ask for on the link, for itself and for other hosts. */
+/* The operations that the cluster daemon dfwsyncd may request on its socket to dfwd, for itself and
+ * for other hosts. */
 extern const struct rpc_service dfwd_link_service;
 
 /* Opens the control socket, which only root can reach. Returns 0 or fail(). */

@@ -5,7 +5,8 @@
 #include "dfwd.h"
 #include "request.h"
 
-/* The reply is sent later, once the helper thread has read the database. */
+/* Queues a query of the flow log. The reply is sent later, once a background thread has read the
+ * database. */
 static int queue_query(const struct dfwd_request *request, struct arena *arena,
 		       const struct flow_log_request *query, struct packed_report *result)
 {

@@ -32,7 +32,8 @@ static int list_one(const struct view_flow *flow, void *data)
 #define KILL_TRIES	  5
 #define KILL_TRY_AGAIN_US 200 /* doubled each time; a flow is locked only for one packet */
 
-/* Kills the listed flows. Flows that another CPU has locked stay in the list. */
+/* Forcibly ends the listed flows. Flows that another CPU has locked stay in the list, for a
+ * retry. */
 static int kill_listed(const struct object *object, const struct vport *vport,
 		       struct kill_list *list, uint64_t *killed)
 {

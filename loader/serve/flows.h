@@ -6,8 +6,8 @@
 
 struct vports;
 
-/* Kills the flows that match the filter of api/ops/filter.h; their next packet counts as a first
- * packet. Adds their numbers to *kills. Returns 0 or fail(). */
+/* Forcibly ends the flows that match the filter in `arguments`. The next packet of such a flow is
+ * treated as the first of a new one. Counts the ended flows in *kills. Returns 0 or fail(). */
 int flows_kill_matching(const struct vports *vports, const struct filter_arguments *arguments,
 			struct killed_flows *kills);
 

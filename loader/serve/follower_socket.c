@@ -106,7 +106,7 @@ int follower_socket_open(struct rpc_socket *socket, const char *run_dir)
 		if (r < 0)
 			return fail_errno(r, "%s", path);
 	}
-	/* A follower that is not root cannot create this file. */
+	/* Create the followers' lock file for them, since one that does not run as root cannot. */
 	snprintf(path, sizeof(path), "%s/" FOLLOWER_VPORTS_LOCK, run_dir);
 	lock = open(path, O_RDONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
 	if (lock < 0 && errno != EEXIST)

@@ -42,7 +42,8 @@ static int apply_requested(struct dfwd *d, const struct host_members_arguments *
 	r = groups_apply(&d->realised, &plan, arguments->dry_run ? PLAN_DRY_RUN : PLAN_REQUESTED);
 	if (r < 0)
 		return r;
-	/* A block is durable before it is acknowledged. Other members are within a second. */
+	/* A change of the blocked addresses is synced to disk before it is acknowledged. Changes of
+	 * other groups are synced within a second. */
 	if (!arguments->dry_run && members_are_blocks(update->group))
 		result->unsaved = groups_sync(&d->realised) < 0;
 	result->group = update->group;
@@ -109,7 +110,8 @@ static struct group_outcome apply_decided(struct realised *realised, struct aren
 	return outcome;
 }
 
-/* Applies a change from the cluster log. A group that fails does not hold up the others. */
+/* Applies an entry of the cluster log, the sequence of changes that all hosts follow. A group that
+ * fails does not hold up the others. */
 static int follow_log(const struct dfwd_request *request, struct arena *arena,
 		      const struct state_change *change, struct change_outcome *result)
 {
@@ -127,7 +129,8 @@ static int follow_log(const struct dfwd_request *request, struct arena *arena,
 }
 DFWD_SERVES(link_change, follow_log);
 
-/* Compares a list with a group, and makes the lockout check for the change that is planned. */
+/* Compares a list with a group's members, and checks that the planned change would not lock the
+ * operators out of a host. */
 static int compare_members(const struct dfwd_request *request, struct arena *arena,
 			   const struct members_compare_arguments *arguments,
 			   struct members_difference *result)

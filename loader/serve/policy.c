@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Serves dfwd's part of the operations that apply, try or stage a policy. */
+/* Serves dfwd's part of the operations that apply, try or stage a policy.
+ *
+ * A generation is a numbered version of the policy. */
 #include <limits.h>
 
 #include "api/control/control.h"
@@ -151,9 +153,10 @@ static int write_policy(const struct dfwd_request *request, struct arena *arena,
 }
 DFWD_SERVES(policy_write, write_policy);
 
-/* Replaces the files of a follower (dfw-follow), which may not send a whole policy. If the follower
- * has seen another generation, the result has no `base_object`. The daemon that numbers the
- * generations refuses it as stale, and counts the loss towards the follower's turn. */
+/* Builds a request to write the whole policy from a request of dfw-follow, which imports a
+ * platform's policies and may replace only its own files. If dfw-follow has worked from an outdated
+ * generation, `base_object` is left unset, so that the write is later refused as stale. That
+ * refusal is counted, and an author who is refused repeatedly gets priority. */
 static int merge_followed_files(const struct dfwd_request *request, struct arena *arena,
 				const struct policy_follow_arguments *arguments,
 				struct policy_write_arguments *whole)
@@ -244,7 +247,8 @@ static int find_ending_flows(const struct dfwd_request *request, struct arena *a
 	struct dfwd *d = request->d;
 	struct applied applied;
 
-	/* An unchanged policy makes no generation, so not even `on-change kill` ends a flow. */
+	/* Applying an unchanged policy creates no generation, so it ends no flow, not even with the
+	 * setting `on-change kill`. */
 	if (policies_active(&d->policies, bundle, &applied))
 		return 0;
 	if (!reply->from && lockout_check_policy(&d->editor, bundle) == -ENOLINK) {

@@ -1,5 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Holds the requests whose policy a sandbox is compiling, and limits how many do so at once. */
+/* Holds the requests whose policy a sandbox is compiling, and limits how many do so at once.
+ *
+ * A sandbox is a child process with limited memory and time. A call is a request that awaits its
+ * reply. A generation is a numbered version of the policy. Its rollout in a cluster takes three
+ * requests to each host: probe, prepare and activate. A follower is a dfw-follow process, which
+ * creates vports for the guests of a platform such as Kubernetes. */
 #include "policy_queue.h"
 #include "api/model/errors.h"
 #include "api/model/policy_members.h"
@@ -25,8 +30,10 @@ enum call_kind {
 	CALL_DRY_RUN,
 	CALL_PROBE, /* another host asks whether this one can parse a policy */
 	CALL_APPLY,
-	CALL_ROLLOUT,  /* the steps of a cluster's generation, which must keep their order */
-	CALL_DEFERRED, /* a change that would make a starved compile start over */
+	CALL_ROLLOUT, /* the steps of a cluster's generation, which must keep their order */
+	/* a change of vports or groups, postponed because such changes keep restarting a
+	 * compilation */
+	CALL_DEFERRED,
 	CALL_NOT_QUEUED,
 };
 
@@ -39,8 +46,9 @@ static const size_t max_running[] = {[CALL_DRY_RUN] = 1,
 struct queued_call {
 	struct queued_call *next;
 	enum call_kind kind;
-	const char *user;   /* of the API; NULL for root, a follower and dfwsyncd */
-	const char *author; /* of a new generation, for write_turns.h; otherwise NULL */
+	const char *user; /* the API user who sent it; NULL for root, a follower and dfwsyncd */
+	/* who is writing a new generation, so that authors can take turns; NULL for other calls */
+	const char *author;
 	bool cancelled;
 	uint64_t arrived_ns;
 	struct control_call *call;
@@ -157,14 +165,16 @@ bool policy_queue_defers_changes(const struct policy_queue *queue)
 	return false;
 }
 
-/* A follower quarantines a vport by its tags. */
+/* Whether a request to add or change a vport sets the quarantine tag, which is how a follower
+ * quarantines a vport. */
 static bool sets_quarantine(const json_t *arguments)
 {
 	return json_text(json_object_get(arguments, "tags"), POLICY_QUARANTINE) ||
 	       json_text(json_object_get(arguments, "tag_changes"), POLICY_QUARANTINE);
 }
 
-/* Whether a change from the cluster log has members of groups, but no blocks and no tokens. */
+/* Whether a change that the cluster distributes affects only group members, and neither blocked
+ * addresses nor API tokens. */
 static bool changes_only_members(const json_t *change)
 {
 	const json_t *updates = json_object_get(change, "groups"), *update;
@@ -193,7 +203,8 @@ static bool may_be_deferred(const struct control_call *call)
 
 static void run_deferred(struct policy_queue *queue, struct control_call *call)
 {
-	/* The call's object may have another owner by now. */
+	/* Check the permission again: the vport or group may have changed owner while the call
+	 * waited. */
 	const int r = call->service->admit(call);
 
 	if (r < 0)
@@ -312,7 +323,8 @@ static void wake_loop(void *data, uint32_t events)
 	(void)data, (void)events;
 }
 
-/* A host probes a cluster's generation, then prepares it, and then activates it. */
+/* After the probe or prepare step of a rollout, keeps the sandbox's results, so that the next step
+ * need not parse and compile the policy again. */
 static void keep_for_next_step(struct policy_queue *queue, struct sandbox_task *task,
 			       const struct operation *step)
 {
@@ -371,7 +383,9 @@ static bool advance_and_watch(struct policy_queue *queue, struct queued_call *qu
 	return false;
 }
 
-/* A confirmation never waits, since it has a deadline. */
+/* Whether a write of the policy must give way to another author, whose writes have repeatedly been
+ * refused as stale. A request that confirms the active policy never waits, since it must arrive
+ * before that policy is automatically reverted. */
 static bool waits_for_turn(const struct policy_queue *queue, const struct queued_call *queued)
 {
 	const struct operation *operation = queued->call->operation;
@@ -410,7 +424,8 @@ void policy_queue_turn(struct policy_queue *queue)
 				     !must_wait(queue, queued);
 		const bool is_due = is_running || may_run || queued->cancelled;
 
-		/* A call that ends still counts, so that other work comes before the next one. */
+		/* Count the call as running even if it ends at once, so that the event loop does
+		 * other work before it starts further calls of this kind. */
 		if (is_due && !is_running)
 			nr_running[queued->kind]++;
 		if (is_due && advance_and_watch(queue, queued))

@@ -2,10 +2,14 @@
 #ifndef DFWD_POLICY_QUEUE_H
 #define DFWD_POLICY_QUEUE_H
 
-/* The requests that bring a new policy. Each is a task of lib/sandbox.h, so dfwd serves other
- * requests while its policy is parsed and compiled. A change of vports or members makes such a
- * compile start over. Once that has happened several times, these changes are deferred until the
- * request has ended. Quarantines, blocks, rollbacks and migrations are never deferred. */
+/* Queues the requests that bring a new policy. The policy is parsed and compiled in a sandboxed
+ * child process (lib/sandbox.h). Meanwhile the request's task is suspended, and dfwd serves other
+ * requests. An attempt is one run of the request's handler, which is repeated once the child has
+ * answered.
+ *
+ * A change of vports or group members makes the compilation start over. Once that has happened
+ * several times, these changes are deferred until the request has ended. Quarantines, blocked
+ * addresses, rollbacks and migrations are never deferred. */
 
 #include "api/ops/server.h"
 #include "api/ops/write_turns.h"
@@ -22,8 +26,8 @@ struct policy_queue {
 	struct queued_call *first; /* in the order of arrival */
 	size_t nr;		   /* without the deferred changes */
 	uint64_t waited_ns;	   /* during an attempt: how long its call has been in the queue */
-	/* What the latest step of a cluster's generation has parsed and compiled. The next step
-	 * continues this task, so it compiles again only if the input has changed. */
+	/* A cluster rolls a new policy out in several requests. This holds what the latest one has
+	 * parsed and compiled, so that the next compiles again only if the input has changed. */
 	struct sandbox_task rollout;
 	uint64_t rollout_expires_ns;
 	enum write_outcome outcome; /* set by an attempt to write a generation */

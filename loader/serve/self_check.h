@@ -8,12 +8,12 @@
 #include "time_budget.h"
 #include "loader/realise/drift.h"
 
-/*
- * Reads this host's kernel and devices back, for `status` on this host and on all others.
+/* Checks this host for the `status` command, which may be run on any host of the cluster. One check
+ * looks for drift: differences between the kernel's tables and the policy. The other looks for all
+ * remaining problems, such as those of devices.
  *
- * Invariant: however often hosts ask, each of the two checks stays within its budget of
- * time. Beyond that, a request gets the previous result. Nothing is checked while nobody asks.
- */
+ * Invariant: however often hosts ask, each check stays within its time budget. Beyond that, a
+ * request gets the previous result. Nothing is checked while nobody asks. */
 struct self_check {
 	struct realised *realised;
 
@@ -29,8 +29,9 @@ struct self_check {
 struct vport_drift_list self_check_drift(struct self_check *check);
 /* Whether there is time to renew `problems`. */
 bool self_check_is_due(const struct self_check *check);
-/* Renews `problems`, which has no drift, from dfwd's answer to "status". dfwd began to make that at
- * `begin_ns`. Returns 0 or fail(). */
+/* Recomputes `problems`, which does not include drift, from dfwd's status report. `begin_ns` is
+ * when dfwd began to collect that report, so that this work counts against the budget too. Returns
+ * 0 or fail(). */
 int self_check_judge(struct self_check *check, const struct dfwd_status *dfwd, uint64_t begin_ns);
 /* Continues a scan that a request has begun. Call it once a second. */
 void self_check_tick(struct self_check *check);

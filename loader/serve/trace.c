@@ -59,7 +59,8 @@ static int read_traced_frame(const char *text, uint8_t frame[DFW_DRY_FRAME_BYTES
 	return 0;
 }
 
-/* Gives a crafted frame the vport's MAC and the VLAN `wanted`, or else its lowest. */
+/* Gives a crafted frame the vport's MAC, and tags it with the VLAN `wanted` or, if that is not set,
+ * with the vport's lowest VLAN. */
 static void address_frame(const struct vport *vport, struct optional_i64 wanted,
 			  enum dfw_direction direction, uint8_t *frame, size_t *bytes)
 {
@@ -307,9 +308,9 @@ static int find_resolved(const char *name, struct dfw_addr *address)
 	return r;
 }
 
-/* Finds the name's address of each family. Where the VM has learned none, an address for
- * documentation stands in (RFC 5737, RFC 3849). The dry run takes it as learned, unless the vport
- * has no trusted resolver to learn it from. */
+/* Finds an IPv4 and an IPv6 address that the VM has resolved for the host name. If it has none of a
+ * family, a documentation address stands in (RFC 5737, RFC 3849). The trace then pretends that DNS
+ * has returned that address, unless the vport has no trusted resolver that could have done so. */
 static int resolve_traced_name(struct arena *arena, const struct vport *vport, const char *name,
 			       struct traced_name *result)
 {

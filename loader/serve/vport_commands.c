@@ -49,7 +49,7 @@ static int check_etag(const struct dfwd *d, const struct vport_target *target)
 
 /* ---- vport-add and vport-set ----------------------------------------------------------------- */
 
-/* One request of vport-add or vport-set. */
+/* The state of one `vport-add` or `vport-set` request. */
 struct edit {
 	struct dfwd *d;
 	struct arena *arena;
@@ -207,7 +207,8 @@ static int add_vport(struct edit *edit)
 	vport->returned = was_here_before && vport->config.flags & DFW_VPORT_HELD;
 	if (arguments->moved)
 		moves_vm_came(&d->editor, vport);
-	/* A pod starts when it gets this answer, and the guard must not drop its first packet. */
+	/* A pod starts as soon as this reply arrives. So first update the rules that block devices
+	 * without a vport, or they could drop its first packet. */
 	if (vport->ifindex && spec_is_followed(vport->spec))
 		bridge_guard_refresh(&d->bridge_guard);
 	answer_with_vport(edit, vport);

@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Keeps the deadline of an unconfirmed policy, also across a restart or a reboot. */
+/* Keeps the deadline of an unconfirmed policy, also across a restart or a reboot.
+ *
+ * With commit-confirm, a new policy is reverted unless the operator confirms it by that deadline. A
+ * bundle is the JSON object with a policy's files and metadata. */
 #include <stdlib.h>
 #include <string.h>
 

@@ -365,7 +365,8 @@ static bool matches_some(const char *element, size_t length)
 	return false;
 }
 
-/* The pattern is no longer than a device name, so only its characters need a check. */
+/* Whether the pattern can match any valid device name. It is known not to be too long, so only its
+ * characters need a check. */
 static bool pattern_matches_some(const char *pattern)
 {
 	while (*pattern) {

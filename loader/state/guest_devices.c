@@ -140,7 +140,8 @@ static int read_device_keys(struct guest_devices *list, struct db *db)
 	return add_migrated_keys(list, &migrated);
 }
 
-/* A damaged database may answer a query with fewer rows, and without an error. */
+/* Checks that the database's list of vports is complete. A damaged database may answer a query with
+ * too few rows, and without an error. */
 static bool has_all_vports(const struct instance *instance, struct db *db)
 {
 	if (!db)

@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Saves each policy generation before the kernel gets it, and records which one is active. */
+/* Saves each policy generation before the kernel gets it, and records which one is active.
+ *
+ * A generation is a numbered version of the policy. It is first saved as prepared, and is marked as
+ * active once the kernel has it. */
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
@@ -151,8 +154,8 @@ int store_prepare(struct policy_store *store, uint32_t number, const json_t *bun
 
 	if (!saved)
 		return fail(-EINVAL, BUNDLE_FORM_TEXT);
-	/* First record the active generation. While it is marked as prepared, the new one would
-	 * replace it. */
+	/* If the database still lists the active generation as prepared, correct that first.
+	 * Otherwise the newly prepared generation would overwrite it. */
 	if (store->active_unsaved)
 		r = store_flush(store);
 	if (r == 0)

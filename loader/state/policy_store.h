@@ -18,6 +18,9 @@
  *
  * After a crash, the next start activates a prepared generation if the kernel has it. Otherwise it
  * was never acknowledged, and is deleted. The functions return 0 or fail().
+ *
+ * A generation is a numbered version of the policy. A bundle is the JSON object with its files and
+ * metadata.
  */
 struct policy_store {
 	const struct instance *instance;

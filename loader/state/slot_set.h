@@ -8,7 +8,8 @@
 
 #include <dfw/maps.h>
 
-/* A set of vports, by their slots. A zeroed set is empty. */
+/* A set of vports, as a bitmap of their slots (their indices in the BPF maps). A zeroed set is
+ * empty. */
 struct slot_set {
 	uint64_t words[(DFW_MAX_VPORTS + 63) / 64];
 	size_t nr;

@@ -44,7 +44,8 @@ static void *copy_if_changed(void *data)
 	return NULL;
 }
 
-/* A dfwd that hangs in a write may hold a lock that keeps all ordinary readers out. */
+/* Copies the database without taking SQLite's locks, since a dfwd that hangs in a write may hold
+ * one that keeps all ordinary readers out. */
 static void *copy_unlocked(void *data)
 {
 	struct snapshot_copier *copier = data;

@@ -139,8 +139,9 @@ struct view_device vport_examine(const struct vports *vports, struct device_prob
 	return device_probe_link(probe, &link);
 }
 
-/* Whether a new vport replaces this one, which dfwd has re-created for a returning VM. Once it is
- * active, only an operator's command replaces it, not a migration. */
+/* Whether a new vport with `spec` replaces `vport`. That is possible only if both have the same
+ * device, and dfwd has re-created `vport` for a VM that came back from another host. Once `vport`
+ * is active, only an operator's command replaces it, not an incoming migration. */
 static bool gives_way(const struct vport *vport, const struct vport_spec *spec)
 {
 	struct device_key own, other;
@@ -395,7 +396,8 @@ struct vport_spec *wanted_change(struct wanted_vport *wanted)
 /* How long a new vport is blocked while dfwsyncd checks whether another host has it. */
 #define ANSWER_NS 3000000000ULL
 
-/* Writes the vport's flags into its active config in place. The next revision inherits them. */
+/* Writes the vport's flags into its active config map in place. They are carried over when the
+ * policy is next installed. */
 int switches_write(const struct object *object, struct vport *vport,
 		   const struct dfw_vport_config *next)
 {

@@ -4,7 +4,12 @@
  * A search takes one dimension (level) at a time: service, source port, remote address and so on.
  * Each level is a matrix. A row stands for values that the same rules match, and a rule's column
  * lists the rows that it matches. A part is a group of rows that the rules still under
- * consideration do not tell apart. */
+ * consideration do not tell apart.
+ *
+ * A rule set is a vport's compiled rules for one direction. A class is a number for all addresses,
+ * or ports, that the rules treat alike. A tier is a section of the policy; the action `pass` skips
+ * to the next one. A rule is shadowed, or hidden, if earlier rules decide all of its remaining
+ * packets. */
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -214,7 +219,8 @@ static void fill_accepts(struct boxes *boxes, struct box_dimension *dimension)
 				1ULL << i % 64;
 }
 
-/* `columns` has a bitmap over the dimension's rows for each rule. */
+/* Stores the dimension's distinct columns, and which one each rule has. `columns` holds, for each
+ * rule, a bitmap of the rows that it matches. */
 static void index_columns(struct boxes *boxes, const uint64_t *columns,
 			  struct box_dimension *dimension)
 {
@@ -283,7 +289,8 @@ static void build_rests(struct boxes *boxes, struct box_dimension *dimension,
 
 /* ---- Services -------------------------------------------------------------------------------- */
 
-/* Builds a level for the values of l4_classes from `low` to `high`. */
+/* Builds a level for ports, protocols or header fields. `low` and `high` give its range of indices
+ * in the datapath's table l4_classes. */
 static void build_box_values(struct boxes *boxes, enum dfw_dimension source, uint32_t low,
 			     uint32_t high, struct box_dimension *dimension)
 {
@@ -344,7 +351,8 @@ static void build_remote(struct boxes *boxes)
 
 struct box_shade {
 	uint32_t round;
-	/* rules before these numbers are shadowed at least once, and at least twice */
+	/* A rule with a number below until[0] is shadowed by at least one earlier rule, and below
+	 * until[1] by at least two. */
 	uint32_t until[2];
 };
 

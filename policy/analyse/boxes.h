@@ -11,7 +11,11 @@
  *
  * The search carries a list of the rules that can still match (live rules). Choosing a row keeps
  * the rules that match it. A rule is left out if an earlier rule shadows it on all remaining
- * levels, so lists stay short and equal lists recur. */
+ * levels, so lists stay short and equal lists recur.
+ *
+ * A rule set is a vport's compiled rules for one direction. A class is a numbered set of addresses
+ * or ports that the whole policies treat alike; a row merges one or more classes. A tier is a
+ * section of the policy; the action `pass` skips to the next one. */
 
 #include "arena.h"
 #include "policy/policy.h"
@@ -47,7 +51,8 @@ struct box_column {
 struct box_dimension {
 	uint32_t nr_rows;
 	uint32_t nr_columns;
-	/* the row of each class of addresses or ports; REGION_NONE if no packet has that class */
+	/* Maps the number of an address or port class to the matrix row that stands for it.
+	 * REGION_NONE marks a class that cannot occur in the packets being analysed. */
 	uint32_t *row_of;
 	struct box_column *columns;
 	uint32_t *column_of; /* the column of each rule */
@@ -99,7 +104,8 @@ struct box_locals {
 	bool own;
 };
 
-/* Call boxes_free() afterwards. */
+/* Builds the matrices of all levels for one or two rule sets; `second` may be NULL. Call
+ * boxes_free() afterwards. */
 void boxes_init(struct boxes *boxes, const struct regions *regions,
 		const struct compiled_ruleset *first, const struct compiled_ruleset *second,
 		const struct box_locals *locals);

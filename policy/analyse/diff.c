@@ -4,7 +4,10 @@
  * A class is a set of addresses or ports that neither policy tells apart, and a region is a prefix
  * or a range with its class. For one pair of rule sets, classes that match the same rules are
  * merged into a row. diff_walk() returns the differences as boxes, each a set of rows for every
- * packet field. This file turns them back into prefixes, ports and vports. */
+ * packet field. This file turns them back into prefixes, ports and vports.
+ *
+ * A rule set is a vport's compiled rules for one direction. An address space is a routing domain,
+ * like a VRF. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -228,7 +231,8 @@ static unsigned __int128 count_own(const struct own_regions *own, const struct b
 	return nr;
 }
 
-/* Whether the vport is a trunk that the change already lists because of another address space. */
+/* Whether the change already lists the vport. That can happen only to a VLAN trunk in several
+ * address spaces, since each space is compared separately. */
 static bool lists_trunk(const struct differ *differ, const struct diff_change *change,
 			uint32_t vport)
 {
@@ -515,7 +519,8 @@ static void compare_queries(struct differ *differ)
 
 /* ---- Resolvers ------------------------------------------------------------------------------- */
 
-/* Whether a rule of the outbound rule set names the addresses of this class as resolvers. */
+/* Whether a rule of the outbound rule set makes the addresses of this class trusted DNS resolvers,
+ * whose answers decide which addresses the `fqdn` rules cover. */
 static bool trusts_class(struct differ *differ, const struct compiled_ruleset *ruleset,
 			 uint32_t address_class)
 {

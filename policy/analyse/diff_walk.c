@@ -3,7 +3,10 @@
  *
  * Each level of the diagram tests one packet field. A row stands for values of that field which no
  * rule tells apart. Each path to a leaf yields a box: the packets that lie in the path's set of
- * rows on every level. */
+ * rows on every level.
+ *
+ * A rule set is a vport's compiled rules for one direction. A tier is a section of the policy; the
+ * action `pass` skips to the next one. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -54,7 +57,8 @@ struct diagram {
 
 /* ---- Which rules are new --------------------------------------------------------------------- */
 
-/* Two rules are equal if their packets, their actions and the reach of a `pass` are equal. */
+/* The key by which rules of the two sets are compared. Two rules are equal if they match the same
+ * packets and have the same action. Where `pass` is used, their tier must be the same, too. */
 struct likeness {
 	uint32_t rests[BOX_PROTOCOLS];
 	uint32_t action;

@@ -4,7 +4,12 @@
  * A rule is "used" if it decides some packet, and "needed" if some packet would be treated
  * differently without it. The search for such a packet fixes one packet field (level) at a time. A
  * row stands for values of that field which no rule tells apart. `guard-dns` is the filter that
- * lets a vport query only the host names that its rules allow. */
+ * lets a vport query only the host names that its rules allow.
+ *
+ * A rule set is a vport's compiled rules for one direction. A class is a number for all addresses,
+ * or ports, that the rules treat alike. A tier is a named section of the policy's rules. A trusted
+ * resolver is a DNS server whose answers decide which addresses a rule's host names cover.
+ * dfw-follow generates parts of the policy from a platform such as Kubernetes. */
 #include <errno.h>
 #include <netinet/in.h>
 #include <stdlib.h>
@@ -563,7 +568,8 @@ static void init_seeker(struct seeker *seeker)
 						sizeof(ruleset->rules[i].id));
 	seeker->records[nr] = &linter->records[linter->policy->nr_rules];
 	seeker->on_way = arena_new(&boxes->arena, bool, boxes->nr_rules);
-	/* A fleet has hundreds of small rule sets, and clearing a large table takes long. */
+	/* Size the cache of rule overlaps by the number of rules. There may be hundreds of small
+	 * rule sets, and clearing a large table for each would be slow. */
 	seeker->nr_meetings = 256;
 	while (seeker->nr_meetings < MAX_MEETINGS && seeker->nr_meetings < 64 * (size_t)nr * nr)
 		seeker->nr_meetings *= 2;
@@ -985,7 +991,8 @@ static const char *tenant_value_of_rule(const struct policy *policy, struct tena
 	return NULL;
 }
 
-/* Reports only the first such rule, since one setting mends them all. */
+/* Reports a rule that identifies peers by addresses which a tenant could forge. Only the first is
+ * reported, since the same setting fixes all such rules. */
 static void lint_forged_peers(struct linter *linter, const struct tenant_values *values)
 {
 	list_for_each (tier, &linter->policy->tiers) {

@@ -1,7 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Partitions addresses and ports into joint classes: sets that neither of two policies tells apart.
  * A region is a prefix, a host name or a port range with its joint class. Address regions nest, and
- * the innermost one decides. */
+ * the innermost one decides.
+ *
+ * Each compiled policy also has classes of its own: numbers for the values that its rules treat
+ * alike. An address space is a routing domain, like a VRF. */
 #include <ctype.h>
 #include <stdlib.h>
 #include <string.h>

@@ -688,7 +688,8 @@ int address_space_change(struct address_space *space, uint64_t layer,
 		changed |= node_count(node, sets->join[i], true);
 	for (size_t i = 0; i < sets->nr_leave; i++)
 		changed |= node_count(node, sets->leave[i], false);
-	/* A set that the node had inherited from DFW_SPACE_ALL shows no change above. */
+	/* In a single address space the node also counts the sets copied from DFW_SPACE_ALL, so
+	 * node_count() may miss a change. Assume that there is one. */
 	changed |= layer != DFW_SPACE_ALL;
 	if (changed)
 		r = relist(space, layer, node, around ? around->class : no_class(space), changes);

@@ -4,7 +4,10 @@
  * A set is a collection of addresses that rules refer to, and addresses in the same sets form a
  * class. So an address that joins or leaves sets gets another class. If that class is new, each
  * rule set gets a bitmap of the rules that match it. docs/design.md explains why no packet sees
- * half of a change. */
+ * half of a change.
+ *
+ * A rule set is a vport's compiled rules for one direction. An address space is a routing domain,
+ * like a VRF. The result -ENOTSUP tells the caller that a full compile is needed. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -236,7 +239,8 @@ struct vport_fit {
 	const struct compiled_vport *vport;
 };
 
-/* Each of two existing rule sets is within the limits, but their host names count together. */
+/* Checks a vport that reuses two existing rule sets against the limits. Each rule set is within
+ * them by itself, but the host names of both directions count together. */
 static int check_fit(void *data)
 {
 	const struct vport_fit *fit = data;
@@ -392,7 +396,8 @@ static int change_vports(struct compiled *compiled, const struct vports_change *
 	struct memberships list = {};
 	int r = 0;
 
-	/* A closed tier may fit without this vport, or with its new tags. */
+	/* A tenant's tier (its section of the policy) is closed if it exceeds a limit. Removing or
+	 * retagging one of its vports may bring it within the limit, so compile again. */
 	if (closed_tier_has_vport(compiled, vports->before, vports->nr_before))
 		return -ENOTSUP;
 	for (size_t i = 0; i < vports->nr_before; i++)

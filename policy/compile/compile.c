@@ -4,7 +4,12 @@
  * An operand is an item of a rule's `from`, `to` or `applied-to`, or of a group. A set is the
  * addresses or ports that an operand or a service selects; a derived set is a formula over other
  * sets. Values that are in the same sets form a class, and a row is the bitmap of the rules that
- * match a class. A rule's local end is the vport's side: `to` inbound, `from` outbound. */
+ * match a class. A rule's local end is the vport's side: `to` inbound, `from` outbound.
+ *
+ * A rule set is a vport's compiled rules for one direction. A tier is a named section of the
+ * policy's rules. A tenant's tier that exceeds a limit is "closed": its rules are replaced by one
+ * that drops all traffic of its vports. The meter counts the resources that a compile uses, and
+ * aborts it at a limit. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -861,7 +866,7 @@ static void list_classes(struct compiler *compiler)
 	uint32_t *subtree_size = arena_new(unsorted, uint32_t, nr_classes);
 
 	classes->nr_in_set = arena_new(scratch, uint32_t, classes->nr_address_sets + 1);
-	/* Children come before their parents in this order. */
+	/* Go backwards, so that each class is visited before its parent, which has a lower id. */
 	for (uint32_t id = nr_classes; id-- > 0;) {
 		const struct address_class *class = space->classes.items[id];
 
@@ -891,7 +896,8 @@ static void add_address_set(struct compiler *compiler, uint32_t id, uint32_t *vi
 
 	if (operand && operand->kind == OPERAND_GROUP)
 		group = operand->group;
-	/* The set of an operator's group exists once, however many tenants use it. */
+	/* When one tenant is measured, skip the groups that are not its own. The set of an
+	 * operator's group exists only once, however many tenants use it. */
 	if (group && !quota_tier_pays(compiler->policy, compiler->only_tier, group->name))
 		return;
 	if (set->group && set->direct == &set->group->members)
@@ -1051,8 +1057,8 @@ static void list_tier(struct compiler *compiler, const struct tier *tier)
 	for (size_t i = 0; i < tier->rules.nr; i++) {
 		const struct rule *rule = tier->rules.items[i];
 
-		/* A tenant pays for a disabled rule, since the parser expands its ranges and ports,
-		 * and checks its host names. */
+		/* A disabled rule is not compiled, but does count towards a tenant's quota, since
+		 * the parser still expands its ranges and ports, and checks its host names. */
 		if (rule->disabled && !compiler->policy->options.measures)
 			continue;
 		if (rule->off && !compiler->policy->options.all_times)
@@ -1070,7 +1076,7 @@ static void list_rules(struct compiler *compiler)
 	const struct policy *policy = compiler->policy;
 	size_t max = policy->nr_rules + policy->implied.nr + policy->first->rules.nr + 1;
 
-	/* Each rule may imply another. */
+	/* Leave room for one generated rule after each rule, such as one that rejects QUIC. */
 	if (compiler->only_tier)
 		max = 2 * compiler->only_tier->rules.nr + 1;
 	compiler->matches = arena_alloc(&compiler->scratch, max * sizeof(*compiler->matches));
@@ -1083,7 +1089,7 @@ static void list_rules(struct compiler *compiler)
 		list_tier(compiler, policy->tiers.items[i]);
 }
 
-/* The steps of compile_policy() that the meter counts. */
+/* Runs only those steps of compile_policy() that use metered resources, to measure that use. */
 static int measure_policy(void *data)
 {
 	struct compiler *compiler = data;
@@ -1103,7 +1109,8 @@ static int measure_policy(void *data)
 	return 0;
 }
 
-/* Returns -EAGAIN if it has closed a tier, or -E2BIG as check_class_limit(). */
+/* Runs all steps of one compile. Returns 0 or a negative errno: -EAGAIN if it has closed a tier and
+ * must be run again, or -E2BIG if the host's rule sets would have too many classes. */
 static int compile_policy(void *data)
 {
 	struct compiler *compiler = data;
@@ -1161,8 +1168,8 @@ static void release_inputs(struct compiler *compiler)
 	arena_free(&compiler->scratch);
 }
 
-/* Runs a copy of `plan`, which has only the inputs set. *meter gets its use, also after an
- * error. */
+/* Runs the compiler once, on a copy of `plan`, in which only the inputs are set. *meter receives
+ * the resources that the run has used, also after an error. */
 static int run_compiler(const struct compiler *plan, struct compiled **compiled,
 			struct meter *meter)
 {
@@ -1204,7 +1211,8 @@ static int measure_tier(struct compiler plan, const struct tier *tier, struct me
 	return r;
 }
 
-/* Implements compile_options.measures. */
+/* Measures the resources that the policy, or one of its tiers, would use. *compiled gets only these
+ * amounts, and no tables. */
 static int report_use(struct compiler *plan, struct compiled **compiled)
 {
 	const struct compile_options *options = &plan->policy->options;
@@ -1225,7 +1233,8 @@ static int report_use(struct compiler *plan, struct compiled **compiled)
 	return 0;
 }
 
-/* Closes each tenant's tier that stops the meter all by itself. `data` is the plan. */
+/* Measures each tenant's tier alone, and closes it if it exceeds a limit of the whole host. `data`
+ * is the struct compiler with the inputs. */
 static int close_oversized_tiers(void *data)
 {
 	const struct compiler *plan = data;
@@ -1272,8 +1281,9 @@ static int measure_classes(const struct compiler *plan)
 	return 0;
 }
 
-/* Closes tiers after a run with too many classes, or else lifts that limit. `data` is the plan.
- * Returns -EAGAIN for the next run. */
+/* After a run with too many classes, closes the tenants' tiers that have the most. If the tenants
+ * are not the cause, it lifts the limit instead. `data` is the struct compiler with the inputs.
+ * Returns -EAGAIN, so that the caller compiles again. */
 static int reduce_classes(void *data)
 {
 	struct compiler *plan = data;
@@ -1294,8 +1304,9 @@ static bool has_tenants(const struct policy *policy)
 	return false;
 }
 
-/* Compiles until no further tier is closed. The meter stops at the pooled limits only if
- * `is_limited`; limits.c checks the others. */
+/* Repeats the compile until no further tier has to be closed. If `is_limited`, the meter aborts a
+ * run that exceeds a limit on the sum of all tenants (a pooled limit). limits.c checks the other
+ * limits. */
 static int compile_and_close(struct compiler *plan, bool is_limited, struct compiled **compiled,
 			     struct meter *meter)
 {
@@ -1340,7 +1351,8 @@ int compile_in_this_process(struct compile_job *job)
 	if (policy->options.measures)
 		return report_use(&plan, compiled);
 	r = compile_and_close(&plan, has_tenants(policy), compiled, &meter);
-	/* Whatever remains without the oversized tiers is the operator's to decide. */
+	/* If the meter has aborted the run, close the tiers that are too large by themselves. Then
+	 * compile without the meter's limits: any remaining excess is the operator's concern. */
 	if (meter.stopped) {
 		r = arena_try(close_oversized_tiers, &plan);
 		if (r == 0)

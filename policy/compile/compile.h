@@ -8,7 +8,13 @@
  * A set is a numbered collection of addresses or ports that rules refer to. Values that are in the
  * same sets form a class. A row is the bitmap of the rules that match one class in one dimension (a
  * packet field). A rule's local end is the vport's side: `to` inbound, `from` outbound. The other
- * end is remote. A derived set is a formula over other sets. */
+ * end is remote. A derived set is a formula over other sets.
+ *
+ * A rule set is a vport's compiled rules for one direction. An operand is an item of a group, or of
+ * a rule's `from`, `to` or `applied-to`. A tier is a named section of the policy's rules. A
+ * tenant's tier that exceeds a limit is "closed": its rules are replaced by one that drops all
+ * traffic of its vports. The meter counts the resources that a compile uses, and aborts it at a
+ * limit. */
 
 #include "address_space.h"
 #include "policy/address_list.h"
@@ -258,7 +264,8 @@ void pair_all(struct compiler *compiler);
 int pair_prefix(struct compiler *compiler, uint64_t layer, const struct dfw_addr *address,
 		uint32_t bits, struct address_changes *changes);
 int pair_planned(struct compiler *compiler, struct address_changes *changes);
-/* If a prefix has more listed addresses than this, it does not matter which they are. */
+/* Returns the most run-time addresses within one prefix that are examined one by one. A prefix with
+ * more is assumed to contain every class of the list. */
 size_t pair_scan_limit(const struct address_list *list);
 /* Makes the compiled tables point to the current tree of IPv4 prefixes. */
 void show_v4_tree(struct compiler *compiler);
@@ -270,30 +277,34 @@ void quota_charge_model(struct compiler *compiler);
 
 bool closed_tiers_have(const struct closed_tiers *closed, const char *name);
 void close_tier(struct closed_tiers *closed, const struct tier *tier, const char *reason);
-/* Returns how many vports of this host a tenant's tier would close. Returns 0 for other tiers, for
- * a closed one, and if one of the vports protects the host itself. */
+/* Returns how many vports of this host would lose their traffic if this tenant's tier were closed.
+ * Returns 0 if the tier cannot be closed: it is not a tenant's, is closed already, or applies to a
+ * vport that protects the host itself. */
 size_t closable_vports(const struct compiler *compiler, const struct tier *tier);
 /* Whether a closed tier applies to one of the vports. */
 bool closed_tier_has_vport(const struct compiled *compiled, const struct policy_vport *vports,
 			   size_t nr);
-/* Describes a limit that the vport's rules exceed in `text`, and returns that, or else NULL. The
- * rules of the tier `without`, which may be NULL, do not count. */
+/* If the vport's rules exceed a limit, writes a description to `text` and returns it. Otherwise
+ * returns NULL. The rules of the tier `without`, which may be NULL, do not count. */
 const char *vport_excess(struct compiler *compiler, const struct compiled_vport *vport,
 			 const struct tier *without, char text[QUOTA_TEXT_LEN]);
-/* These return 0, -EAGAIN after closing a tier, or -EINVAL after adding an error. */
+/* These check the limits on each vport's rules, and on the combinations of VLAN and DSCP. They
+ * return 0, -EAGAIN after closing a tier, or -EINVAL after adding an error. */
 int check_vport_limits(struct compiler *compiler);
 int check_field_limit(struct compiler *compiler);
 
-/* Each rule set has a row for each class of the host, so all tenants' classes multiply with the
- * number of rule sets. This is the state of the limit on that product, across a compile's runs. */
+/* Each rule set has a row for every class on the host, so memory grows with the classes of all
+ * tenants times the number of rule sets. This struct tracks the limit on that memory while a
+ * compile is repeated with more and more tiers closed. */
 struct class_limit {
 	uint64_t nr_classes; /* in the last run */
 	uint64_t nr_allowed;
-	uint64_t nr_assured; /* a tier with no more than these stays open */
+	uint64_t nr_assured; /* a tier with at most so many classes is not closed */
 	uint64_t *of_tier; /* by index: a closable tier's classes. malloc'd; NULL until measured */
 };
 
-/* Returns 0, or -E2BIG after setting the numbers in compiler->class_limit, unless that is NULL. */
+/* Checks the memory that the classes need in all rule sets. Returns 0 if it is within the limit, or
+ * if compiler->class_limit is NULL. Otherwise fills in that struct and returns -E2BIG. */
 int check_class_limit(struct compiler *compiler);
 /* Closes the tiers with the most classes. Returns false if the tenants are not the cause. */
 bool close_for_classes(const struct compiler *plan);

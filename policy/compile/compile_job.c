@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Runs the compiler, in a sandbox if the program has enabled them. Has both sides of a full
- * compile there, and of each later request. */
+/* Runs the compiler, in a sandbox (an unprivileged child process) if the program has enabled
+ * sandboxes. This file has both the parent's and the child's side of each request: the full
+ * compile, and the incremental changes that follow it. The address list holds the single addresses
+ * that were added to groups at run time. */
 #include "compile_job.h"
 #include "sandbox.h"
 #include "util.h"
@@ -82,7 +84,8 @@ static void take_vports_and_members(struct excerpt *excerpt, const struct compil
 		take_prefix(excerpt, &input->members[i].address, input->members[i].prefix_bits);
 }
 
-/* Encodes the list with only the addresses that were taken, and frees the excerpt. */
+/* Encodes the address list with only the entries that the excerpt selects, and frees the
+ * excerpt. */
 static void encode_excerpt(struct codec *codec, const struct address_list *list,
 			   struct excerpt *excerpt)
 {
@@ -132,8 +135,9 @@ static void code_change(struct codec *codec, struct change_job *job)
 	codec_bool(codec, job->change.list);
 }
 
-/* A changed prefix gives new classes to the table entries within it, which only the compiler knows.
- * So it needs all listed addresses of that prefix. */
+/* Encodes a request for an incremental change. A changed prefix affects all table entries within
+ * it, and only the child knows where those are. So the request carries every entry of the address
+ * list that lies in such a prefix. */
 static void encode_change_request(struct codec *codec, void *data)
 {
 	struct change_job *job = data;

@@ -4,7 +4,9 @@
 
 /* The compiler in a sandbox (lib/sandbox.h). The parent gets a copy of the tables. The compiler's
  * state stays in the child, which lives as long as that copy and computes its incremental changes.
- * The functions of policy.h lead here if the program has enabled sandboxes. */
+ * The functions of policy.h lead here if the program has enabled sandboxes.
+ *
+ * A sandbox is an unprivileged child process that works on untrusted input. */
 
 #include "compile.h"
 #include "tables_codec.h"
@@ -33,7 +35,8 @@ struct compile_job {
 	struct policy_errors *errors;
 };
 
-/* Returns as policy_compile_beside(). */
+/* Compiles without a sandbox, and fills in the job's results. Returns 0, -EINVAL with job->errors
+ * filled, or -ENOMEM. */
 int compile_in_this_process(struct compile_job *job);
 /* The codec_function for the results of a struct compile_job. */
 void compile_job_code_reply(struct codec *codec, void *job);

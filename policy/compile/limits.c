@@ -7,6 +7,9 @@
  * Invariant: a tier is closed only if it exceeds a limit by itself, or together with the other
  * rules of one of its vports. The rules of other vports close it only if the host has too many
  * classes, the tier has more than quota_assured_classes(), and no open tier has more than it.
+ *
+ * A tier is a named section of the policy's rules. A rule set is a vport's compiled rules for one
+ * direction. A class is a number for all addresses, or ports, that the rules treat alike.
  */
 #include <errno.h>
 
@@ -117,7 +120,8 @@ static const struct rule *rule_of_entry(const struct compiler *compiler, uint32_
 	return compiler->rules[entry >> ENTRY_SHIFT];
 }
 
-/* Returns the cost of these rules' host names. Most vports have the same such rules. */
+/* Returns the datapath's worst-case cost of matching a DNS name against the patterns of these
+ * rules. The result is cached, since most vports have the same rules with host names. */
 static struct wildcard_cost cached_names_cost(struct compiler *compiler, const struct rule **rules,
 					      size_t nr)
 {
@@ -134,7 +138,8 @@ static struct wildcard_cost cached_names_cost(struct compiler *compiler, const s
 	return *cost;
 }
 
-/* Like vport_excess(), for the limits on host names. */
+/* Returns a description in `text` if the vport's host name patterns exceed a limit, or else NULL.
+ * The rules of the tier `without` do not count. */
 static const char *names_excess(struct compiler *compiler, const struct compiled_vport *vport,
 				const struct tier *without, char text[QUOTA_TEXT_LEN])
 {
@@ -161,7 +166,8 @@ static const char *names_excess(struct compiler *compiler, const struct compiled
 	return NULL;
 }
 
-/* Like vport_excess(), for the rules of one direction. */
+/* Returns a description in `text` if a vport's rules of one direction exceed a limit, or else NULL.
+ * The rules of the tier `without` do not count. */
 static const char *list_excess(const struct compiler *compiler, const struct rule_list *list,
 			       const struct tier *without, char text[QUOTA_TEXT_LEN])
 {
@@ -259,7 +265,8 @@ int check_vport_limits(struct compiler *compiler)
 
 /* ---- Combinations of VLAN and DSCP ----------------------------------------------------------- */
 
-/* Whether the rules of a tenant's tier, or with NULL all other rules, tell too many apart. */
+/* Whether the rules of a tenant's tier distinguish too many combinations of VLAN and DSCP. If
+ * `tenant` is NULL, the rules that belong to no tenant are checked. */
 static bool has_too_many_fields(struct compiler *compiler, const struct tier *tenant)
 {
 	const struct value_sets *all = &compiler->values[VALUES_FIELDS];
@@ -285,8 +292,9 @@ static bool has_too_many_fields(struct compiler *compiler, const struct tier *te
 	return classes.nr > DFW_MAX_FIELD_CLASSES;
 }
 
-/* One tier's VLANs multiply with another's code points. So the limit holds for each tenant and for
- * the operator separately, and the datapath can tell all combinations apart. */
+/* Checks the limit on combinations of VLAN and DSCP. One tier's VLANs multiply with another's DSCP
+ * values, so the limit applies to each tenant and to the operator separately. The total needs no
+ * limit, since the datapath can distinguish all combinations. */
 int check_field_limit(struct compiler *compiler)
 {
 	char text[QUOTA_TEXT_LEN];
@@ -334,7 +342,7 @@ int check_class_limit(struct compiler *compiler)
 	return -E2BIG;
 }
 
-/* Among equals, returns the last tier. */
+/* Returns the index of the closable tier with the most classes, or of the last one in a tie. */
 static size_t tier_with_most_classes(const struct compiler *plan)
 {
 	const uint64_t *of_tier = plan->class_limit->of_tier;
@@ -360,7 +368,8 @@ bool close_for_classes(const struct compiler *plan)
 		return false;
 	snprintf(reason, sizeof(reason), "it is among the largest of tiers that together have %s",
 		 quota_excess_text(QUOTA_CLASSES, limit->nr_allowed, text));
-	/* A closed tier's vports also need fewer rule sets, so the next run may fit already. */
+	/* Remove only a quarter of the excess at a time. The vports of a closed tier also need
+	 * fewer rule sets, so that may be enough for the next run to fit. */
 	do {
 		const size_t index = tier_with_most_classes(plan);
 

@@ -13,8 +13,8 @@ struct meter {
 	bool stopped;
 };
 
-/* Adds to a use. Beyond `stop_at`, it leaves the compiler as a lack of memory does. `meter` may be
- * NULL. */
+/* Adds `amount` to the use of a resource. If the total exceeds `stop_at`, this does not return: it
+ * sets `stopped` and aborts the compile through out_of_memory(). `meter` may be NULL. */
 static inline void meter_add(struct meter *meter, enum quota_resource resource, uint64_t amount)
 {
 	if (!meter)
@@ -26,7 +26,7 @@ static inline void meter_add(struct meter *meter, enum quota_resource resource, 
 	}
 }
 
-/* Like meter_add(), for a resource of which the greatest use counts. */
+/* Like meter_add(), for a resource that is measured by its peak: raises the use to `amount`. */
 static inline void meter_raise(struct meter *meter, enum quota_resource resource, uint64_t amount)
 {
 	if (amount > meter->use.of[resource])

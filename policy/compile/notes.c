@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Warns of parts of a policy that are valid but probably mistakes. */
+/* Warns of parts of a policy that are valid but probably mistakes.
+ *
+ * These warnings are called notes. An operand is an item of a group, or of a rule's `from`, `to` or
+ * `applied-to`. A tier is a named section of the policy's rules. */
 #include <errno.h>
 #include <string.h>
 
@@ -40,7 +43,8 @@ static bool means_nobody(struct notes *notes, const struct operand *operand)
 	return !vport_bitmaps_any(&notes->vports, operand);
 }
 
-/* A collision of hashes only costs a suggestion. */
+/* Lists the vports' distinct tags, from which spelling suggestions are taken. Tags are compared
+ * only by hash, since a collision merely loses a suggestion. */
 static void list_distinct_tags(struct notes *notes)
 {
 	struct hash_table seen = {};
@@ -119,7 +123,8 @@ static bool all_nobody(struct notes *notes, const struct operand_list *list)
 	return list->nr > 0;
 }
 
-/* Warns of each selector that would match more vports outside its delegated tier. */
+/* In a tier that is delegated to a tenant, a selector (`vport`, `tag`, `network`) matches only the
+ * tier's own vports. Warns of each selector that would otherwise match more. */
 static void look_at_peers(struct notes *notes, const struct operand_list *list)
 {
 	const size_t bytes = notes->vports.words * sizeof(uint64_t);
@@ -235,7 +240,8 @@ static bool some_profile_guards_dns(const struct policy *policy)
 	return false;
 }
 
-/* Warns at each confined tier's first rule that allows names, since `guard-dns` ignores them. */
+/* Warns at the first rule of each tenant's tier that allows host names. The DNS query filter
+ * (`guard-dns`) ignores such rules, so the VM may be unable to resolve those names. */
 static void look_at_guarded_names(struct notes *notes)
 {
 	const struct tier *warned = NULL;

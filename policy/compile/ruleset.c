@@ -499,8 +499,9 @@ static uint8_t rule_flags(const struct policy *policy, const struct rule *rule)
 	return flags;
 }
 
-/* Whether `guard-dns` passes queries for the names at the rule's remote end. The guard is the
- * operator's setting, and a tenant could tunnel through any name that it may choose. */
+/* Whether the rule lets the VM query its remote host names through the DNS filter (`guard-dns`). A
+ * tenant's rule does not: the filter is the operator's defence against DNS tunnels, and a tenant
+ * could allow a domain of its own. */
 static bool allows_queries(const struct rule *rule, enum dfw_direction direction)
 {
 	const struct operand_list *remote = direction == DFW_IN ? &rule->from : &rule->to;

@@ -1,5 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Divides the limits of a policy among its tenants, and decides what each one pays for. */
+/* Divides the limits of a policy among its tenants, and decides what each one pays for.
+ *
+ * A tenant is either a tier (a section of the policy) that applies only to some vports, or an
+ * object, such as a guest or a namespace, of a platform that dfw-follow generates rules from. A
+ * pooled limit applies to the sum of all tenants' uses. A rule set is a vport's compiled rules for
+ * one direction. A class is a number for all addresses, or ports, that the rules treat alike. A
+ * rule set has a row, a bitmap of the matching rules, for each class. */
 #include <inttypes.h>
 
 #include <dfw/maps.h>
@@ -12,7 +18,7 @@
 #define KI (1ULL << 10)
 #define MI (1ULL << 20)
 
-#define MAX_ROWS    (4 * MI) /* that one tier adds to the rule sets of a host */
+#define MAX_ROWS    (4 * MI) /* the most rows that one tier adds to a host's rule sets */
 #define MIN_CLASSES (4 * KI)
 
 #define MIN_ASSURED_CLASSES 64
@@ -21,8 +27,9 @@
  * more as spare capacity. */
 #define CLASS_BYTES (DFW_DIM_L4 * sizeof(struct dfw_row_ref) * 5 / 4)
 
-/* A platform's object includes the provider's address sets that it uses, and the addresses of all
- * pods that it selects. So it may have more text and members than an editor. */
+/* For each resource: its name, its unit, its limit, and one tenant's share. An object of a platform
+ * may have more text and members than a tier, since it is also charged for the provider's address
+ * sets that it uses, and for the addresses of all pods that it selects. */
 const struct quota_limit quota_limits[QUOTA_RESOURCES] = {
 	[QUOTA_TEXT_BYTES] = {"text-bytes", "bytes of policy text", POLICY_MAX_BYTES, MI,
 			      .platform_share = 4 * MI, .pooled = true},
@@ -31,7 +38,7 @@ const struct quota_limit quota_limits[QUOTA_RESOURCES] = {
 	[QUOTA_MEMBERS] = {"members", "added members of groups", GROUP_MEMBERS_MAX, 32 * KI,
 			   .platform_share = 512 * KI, .pooled = true},
 	[QUOTA_RULES] = {"rules", "rules in one direction", DFW_MAX_RULES, 16 * KI},
-	/* The rule sets of two policies exist during a change. */
+	/* Half of the datapath's capacity, since the old and the new policy coexist in a change. */
 	[QUOTA_RULE_SETS] = {"rule-sets", "different rule sets", DFW_MAX_RULESETS / 2, 2 * KI},
 	[QUOTA_ENTRIES] = {"entries", "entries for addresses and ports", 16 * MI, 512 * KI,
 			   .pooled = true},
@@ -49,10 +56,10 @@ const struct quota_limit quota_limits[QUOTA_RESOURCES] = {
 			      WILDCARD_MAX_STEPS, WILDCARD_MAX_STEPS / 2},
 	/* In a cluster, all tags of a vport must fit into about 750 bytes. */
 	[QUOTA_TAG_BYTES] = {"tag-bytes", "bytes of its tags on one vport", 32 * KI, 384},
-	/* Each may load a time zone, whenever the policy is read and once a minute. */
+	/* Each timed rule may load a time zone, whenever the policy is read and once a minute. */
 	[QUOTA_TIMED_RULES] = {"timed-rules", "rules with for, until or schedule", DFW_MAX_RULES,
 			       256},
-	/* At each of these times, every host compiles the whole policy. */
+	/* Whenever a rule expires, every host compiles the whole policy. */
 	[QUOTA_RULE_ENDS] = {"rule-ends", "different times within a minute at which rules end", 60,
 			     8},
 };
@@ -87,8 +94,9 @@ struct quota_amounts quota_object_share(void)
 	return share;
 }
 
-/* Each rule set of a host has a row for each class of every tenant, and each vport may need two
- * rule sets. So the share is halved whenever the vports double, down to a minimum. */
+/* Returns how many classes one tier may have. Each class adds a row to every rule set of a host,
+ * and each vport may need two rule sets. So the share is halved whenever the number of vports
+ * doubles, down to a minimum. */
 static uint64_t affordable_classes(size_t nr_vports)
 {
 	uint64_t classes = quota_limits[QUOTA_CLASSES].share;
@@ -98,7 +106,8 @@ static uint64_t affordable_classes(size_t nr_vports)
 	return classes;
 }
 
-/* Returns each tenant's tier's equal part of a pooled limit. */
+/* Divides a pooled limit equally among the tenants' tiers, after setting aside the parts of the
+ * operator and of any platform. Returns one tier's part. */
 static uint64_t part_of_pool(const struct policy *policy, uint64_t limit)
 {
 	uint64_t pool = limit / 8 * 7;
@@ -131,8 +140,9 @@ struct quota_amounts quota_tier_share(const struct policy *policy, size_t nr_vpo
 	return share;
 }
 
-/* Tenants decide which vports share a rule set, so this assumes that none do. It goes by halves, so
- * that it seldom changes, and tells a tenant little about the others. */
+/* Returns how many classes each tier is guaranteed. Tenants can influence which vports share a rule
+ * set, so this assumes that none do. The result is a power of two, so that it seldom changes, and
+ * tells a tenant little about the other tenants. */
 uint64_t quota_assured_classes(const struct policy *policy, size_t nr_vports)
 {
 	const uint64_t nr_rulesets = DFW_DIRECTIONS * MAX(nr_vports, (size_t)FEW_VPORTS);

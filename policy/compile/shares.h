@@ -2,7 +2,12 @@
 #ifndef POLICY_SHARES_H
 #define POLICY_SHARES_H
 
-/* Each tenant's share and use of the limits that policy/quota.h lists. */
+/* Each tenant's share and use of the limits that policy/quota.h lists.
+ *
+ * A tenant is either a tier (a section of the policy) that applies only to some vports, or an
+ * object, such as a guest or a namespace, of a platform that dfw-follow generates rules from. A
+ * pooled limit applies to the sum of all tenants' uses. A rule set is a vport's compiled rules for
+ * one direction. A class is a number for all addresses, or ports, that the rules treat alike. */
 
 #include "policy/language/model.h"
 #include "policy/policy.h"
@@ -19,17 +24,18 @@ extern const struct quota_limit quota_limits[QUOTA_RESOURCES];
 
 #define QUOTA_TEXT_LEN 160
 
-/* What the classes of all tenants may take in the rule sets of a host. With the rows themselves and
- * the encoded reply, this fits into a sandbox's default memory. */
+/* The most memory that a host's rule sets may spend on their references from classes to rule
+ * bitmaps. Together with the bitmaps and the encoded result, this fits into the default memory
+ * limit of the compiler's child process. */
 #define MAX_CLASS_BYTES (256ULL << 20)
 
-/* Returns the limits themselves. */
+/* Returns the whole limit of each resource, before it is divided among tenants. */
 struct quota_amounts quota_whole_limits(void);
 /* Returns the share of each tenant's tier in this policy, with so many vports on all hosts. */
 struct quota_amounts quota_tier_share(const struct policy *policy, size_t nr_vports);
-/* Returns each tier's share of MAX_CLASS_BYTES, in classes, on a host with so many vports. A tier
- * within it is neither closed nor refused for that limit. More vports never raise the result, so
- * that for all vports of a cluster holds on each host. */
+/* Returns each tier's share of MAX_CLASS_BYTES, as a number of classes, on a host with so many
+ * vports. That limit never disables or refuses a tier that stays within its share. More vports
+ * never raise the result, so a share computed for a whole cluster is also safe on each host. */
 uint64_t quota_assured_classes(const struct policy *policy, size_t nr_vports);
 /* Returns the share of one object of a followed platform. */
 struct quota_amounts quota_object_share(void);
@@ -43,9 +49,9 @@ enum quota_resource quota_excess(const struct quota_amounts *use,
 const char *quota_excess_text(enum quota_resource resource, uint64_t allowed,
 			      char text[QUOTA_TEXT_LEN]);
 
-/* Whether the tier pays for the group or service of this name, which begins with the tier's name
- * and a dash. The longest such tier pays. A NULL tier stands for the whole policy, and pays for
- * all. */
+/* Whether the group or service of this name counts towards the tier's quota. It does if its name
+ * begins with the tier's name and a dash; of several such tiers, the one with the longest name
+ * pays. A NULL tier stands for the whole policy, and pays for all. */
 bool quota_tier_pays(const struct policy *policy, const struct tier *tier, const char *name);
 /* Returns the range prefixes and table entries of the addresses that the group itself lists. */
 struct quota_amounts quota_group_use(const struct group *group);
@@ -53,8 +59,8 @@ struct quota_amounts quota_group_use(const struct group *group);
 struct quota_request {
 	const struct policy *policy;
 	const struct tier *tier; /* NULL: the whole policy is one tenant's */
-	/* With distinct names: the tier's vports on all hosts, which are marked `here`, and those
-	 * of the operator's groups within the tier's groups. */
+	/* The tier's vports on all hosts, each with `here` set, and the vports of any operator's
+	 * groups that are nested in the tier's groups. No name may occur twice. */
 	const struct policy_vport *vports;
 	size_t nr_vports;
 	const struct policy_member *members;

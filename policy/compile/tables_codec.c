@@ -205,7 +205,8 @@ void codec_vport_fit(struct codec *codec, const struct compiled *tables,
 		codec_reject(codec);
 }
 
-/* The input decides which vports the tables have, so the compiler cannot leave one out. */
+/* Encodes or decodes the result for each vport of this host. The list of vports comes from the
+ * input and not from the message, so a compromised compiler cannot leave one out. */
 static void code_compiled_vports(struct codec *codec, struct compiled *tables,
 				 const struct compile_input *input)
 {
@@ -224,7 +225,8 @@ static void code_compiled_vports(struct codec *codec, struct compiled *tables,
 	}
 }
 
-/* compiled.compiler and compiled_ruleset.rows stay in the sandbox; compiled.remote leads there. */
+/* Encodes or decodes the compiled tables. The state for incremental changes (compiled.compiler and
+ * compiled_ruleset.rows) stays in the compiler's process, which compiled.remote refers to. */
 void codec_tables(struct codec *codec, struct compiled *tables, const struct compile_input *input)
 {
 	if (input->policy->options.measures) {
@@ -255,7 +257,8 @@ void codec_tables(struct codec *codec, struct compiled *tables, const struct com
 
 /* ---- Incremental changes --------------------------------------------------------------------- */
 
-/* The chunks of a new rule bitmap follow those that the rule set has. */
+/* Encodes or decodes a new rule bitmap. Its data (chunks) are always appended to those of the rule
+ * set, so their position is not sent. */
 static void code_row_change(struct codec *codec, struct compiled *tables, struct row_change *change)
 {
 	struct compiled_ruleset *ruleset;

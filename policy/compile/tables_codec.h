@@ -2,7 +2,9 @@
 #ifndef POLICY_TABLES_CODEC_H
 #define POLICY_TABLES_CODEC_H
 
-/* The compiler's input and output in the messages of a sandbox, see lib/codec.h. */
+/* The compiler's input and output in the messages of a sandbox, see lib/codec.h.
+ *
+ * A sandbox is an unprivileged child process that works on untrusted input. */
 
 #include "policy/address_list.h"
 #include "policy/language/model_codec.h"
@@ -20,7 +22,8 @@ struct compile_input {
 void codec_vports(struct codec *codec, const struct policy_vport **vports, size_t *nr);
 /* Encodes or decodes the vports and the members. The decoder must have input->policy already. */
 void codec_vports_and_members(struct codec *codec, struct compile_input *input);
-/* Encodes or decodes all of the input. `with_clock` is that of struct model_form. */
+/* Encodes or decodes all of the input. `with_clock` includes the times that policy_set_time() has
+ * set in the policy. */
 void codec_compile_input(struct codec *codec, struct compile_input *input, bool with_clock);
 void codec_address_list(struct codec *codec, struct address_list *list);
 

@@ -3,7 +3,10 @@
 #define POLICY_V4_TREE_H
 
 /* The tree in which the datapath looks up IPv4 prefixes: addr_prefix4 of <dfw/ruleset.h>. It is
- * built from an address space, and changed entry by entry. */
+ * built from an address space, and changed entry by entry.
+ *
+ * The address space is the compiler's own trie of all prefixes. A lookup gives a class: a number
+ * for all addresses that the rules treat alike. */
 
 #include "address_space.h"
 #include "policy/policy.h"

@@ -1,5 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Evaluates groups, name patterns and tag expressions to sets of vports. */
+/* Evaluates groups, name patterns and tag expressions to sets of vports.
+ *
+ * A delegated tier is a tenant's section of the policy, whose selectors (`vport`, `tag`, `network`)
+ * match only that tenant's vports. The meter counts the resources that a compile uses, and aborts
+ * it at a limit. */
 #include <fnmatch.h>
 #include <string.h>
 
@@ -173,9 +177,9 @@ static bool has_tag(const struct policy_vport *vport, const struct tag_expr *exp
 
 /* ---- Selectors ------------------------------------------------------------------------------- */
 
-/* In the functions below, `own` is NULL, or the vports of the selector's delegated tier. The result
- * is then right only for these: a tenant's patterns are not tried on the vports of others, for
- * which its share does not pay. */
+/* In the functions below, `own` is the bitmap of the vports of the selector's delegated tier, or
+ * NULL outside such a tier. With `own`, the result is valid only for those vports. A tenant's
+ * patterns are not tried on other vports, since its quota does not cover that work. */
 
 /* Returns the meter for a pattern that is tried on all vports. */
 static struct meter *meter_of_open_pattern(const struct vport_bitmaps *vports)

@@ -3,7 +3,11 @@
 #define POLICY_VPORT_BITMAPS_H
 
 /* Which vports a group, a pattern or a tag expression means: bitmaps over the list of vports given
- * to policy_compile. */
+ * to policy_compile.
+ *
+ * An operand is an item of a group, or of a rule's `from`, `to` or `applied-to`. A delegated tier
+ * is a tenant's section of the policy, whose selectors (`vport`, `tag`, `network`) match only that
+ * tenant's vports. */
 
 #include "policy/language/model.h"
 #include "policy/policy.h"
@@ -34,7 +38,8 @@ struct vport_bitmaps {
 	bool meters_all;
 };
 
-/* Returns the first vport that has the name of an earlier one, or NULL. */
+/* Indexes the vports by name, tag and network. Returns NULL, or the first vport whose name is a
+ * duplicate. */
 const struct policy_vport *vport_bitmaps_init(struct vport_bitmaps *vports, struct arena *arena,
 					      const struct policy *policy,
 					      const struct policy_vport *items, size_t nr);

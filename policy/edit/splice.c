@@ -157,7 +157,8 @@ const char *span_line(struct arena *arena, const struct syntax_file *file, struc
 	return line;
 }
 
-/* Returns a node with the comments `above` and at its end. A single line has no indentation. */
+/* Returns a node's text together with the comment lines `above` it and the comment at its end. If
+ * all that is a single line, its indentation is left out. */
 static const char *commented_text(struct arena *arena, const struct syntax_node *node,
 				  struct text_span above)
 {

@@ -5,7 +5,10 @@
  * matched all vports, the verdicts would tell the tenant the name and the tags of any address. So
  * the API marks the tier as `delegated` when a tenant writes a selector. Such a tier reaches other
  * vports only through a group that an operator has defined. Selectors elsewhere match all
- * vports. */
+ * vports.
+ *
+ * A tier is a named section of the policy's rules. A confined tier applies only to some vports, and
+ * a tenant may write it. */
 #include "parser.h"
 #include "policy/followed.h"
 
@@ -40,8 +43,9 @@ static const struct tier *if_delegated(const struct tier *tier)
 	return NULL;
 }
 
-/* Makes the groups in this list the operator's, with those nested in them, unless they belong to
- * the tier `user`, which may be NULL. */
+/* Clears the owner of each group in the list, and of the groups nested in it, so that their
+ * selectors match all vports. Groups owned by `user`, the tier that uses the list, are left alone.
+ * `user` may be NULL. */
 static void disown_groups(const struct operand_list *list, const struct tier *user)
 {
 	list_for_each (operand, list) {
@@ -54,8 +58,9 @@ static void disown_groups(const struct operand_list *list, const struct tier *us
 	}
 }
 
-/* A group that is used outside its tier keeps its full meaning, whatever its name. So marking one
- * tier as delegated never changes another. */
+/* Sets each group's owner: the delegated tier that the group is named after. A group that is also
+ * used outside that tier gets no owner, and so is not restricted. Marking one tier as delegated
+ * therefore never changes the meaning of another. */
 static void find_owners(const struct policy *policy)
 {
 	list_for_each (group, &policy->groups)

@@ -497,7 +497,7 @@ tier_name:
 	}
 | TIER name WORD
 	{
-		/* It is no keyword, so that it remains a valid name. */
+		/* "delegated" is not a keyword, so that it remains a valid name. */
 		if (!streq($3, "delegated"))
 			parser_error(PARSER, &@3, "expected 'delegated', 'applied-to' or '{'");
 		source->tier = build_tier(PARSER, &@2, $2);

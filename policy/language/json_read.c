@@ -385,7 +385,8 @@ static void read_protocol(struct value object, struct service_item *item)
 		build_helper(object.parser, &helper.place, text, item);
 }
 
-/* No key of an item may be ignored: an author that writes ports expects no others to be opened. */
+/* Reads one item of a service. A key that does not apply is an error: ignoring "ports", for
+ * example, would open more ports than the author meant. */
 static void read_policy_item(struct value object, struct service_item *item)
 {
 	static const char *const kinds[] = {"protocol", "service", "any", NULL};

@@ -3,7 +3,10 @@
  *
  * A compromised parser may have written the message. It can describe a wrong policy, but no unsafe
  * one: the decoder makes all pointers and indices itself, and checks each range, each depth, and
- * each name that becomes a path. `make lint` checks that every member of the model occurs here. */
+ * each name that becomes a path. `make lint` checks that every member of the model occurs here.
+ *
+ * Each code_*() function both encodes and decodes. A place is a source location for error messages.
+ * An operand is an item of a group, or of a rule's `from`, `to` or `applied-to`. */
 #include "model_codec.h"
 #include "build.h"
 #include "parser.h"
@@ -16,7 +19,7 @@ struct model_codec {
 	struct codec *codec;
 	struct policy *policy;
 	const struct model_form *form;
-	const char *file; /* that of the previous place */
+	const char *file; /* the file name of the previous place, which is not sent again */
 	struct arena scratch;
 	struct hash_table services; /* by name */
 	/* The nodes of the syntax tree are numbered in the order of the message. */
@@ -64,7 +67,7 @@ static void code_span(struct codec *codec, struct text_span *span, size_t limit)
 	codec_number(codec, span->begin, span->end);
 }
 
-/* Only the parser reads place.span. */
+/* Codes a source location. place.span is left out, since only the parser needs it. */
 static void code_place(struct model_codec *model, struct place *place)
 {
 	struct codec *codec = model->codec;
@@ -81,7 +84,7 @@ static void code_place(struct model_codec *model, struct place *place)
 
 /* ---- The syntax tree ------------------------------------------------------------------------- */
 
-/* A file has statements, and these have rules or members. */
+/* The depth of the syntax tree: a file has statements, and a statement has rules or members. */
 #define SYNTAX_DEPTH 2
 
 static uint32_t number_of_node(struct model_codec *model, const struct syntax_node *node)
@@ -92,7 +95,8 @@ static uint32_t number_of_node(struct model_codec *model, const struct syntax_no
 	return number;
 }
 
-/* A part of a statement. It is all zero if the statement lacks it. */
+/* Codes the byte range of a part of the statement `outer`. It is all zero if there is no such
+ * part. */
 static void code_inner_span(struct codec *codec, struct text_span *span, struct text_span outer)
 {
 	code_span(codec, span, outer.end);
@@ -335,7 +339,8 @@ static void code_traffic(struct codec *codec, struct traffic *traffic)
 	code_ranges(codec, &traffic->sources, DFW_L4_FIELDS - 1);
 }
 
-/* `nesting` is as for code_operands(). */
+/* Codes a list of service items. They may name only services that nest less deeply than `nesting`,
+ * which rules out cycles. */
 static void code_items(struct model_codec *model, struct item_list *list, unsigned int nesting)
 {
 	struct codec *codec = model->codec;
@@ -475,7 +480,8 @@ static void code_rule_services(struct model_codec *model, struct rule *rule)
 	code_traffic(codec, (struct traffic *)rule->traffic);
 }
 
-/* An implied rule shares the operands and the times of the rule that implies it. */
+/* Codes the generated rule that may follow `rule`, such as one that rejects QUIC. It shares the
+ * operands and the times of `rule`. */
 static void code_implied_rule(struct model_codec *model, const struct rule *rule)
 {
 	struct codec *codec = model->codec;
@@ -563,7 +569,8 @@ static void list_decoded_rules(struct codec *codec, struct policy *policy)
 	}
 }
 
-/* Strictly rising ids prove that each rule occurs once. */
+/* Codes the index of the rules by id. The decoder requires strictly rising ids, which proves that
+ * each rule occurs once. */
 static void code_rules_by_id(struct codec *codec, struct policy *policy)
 {
 	uint32_t previous_id = 0;
@@ -632,7 +639,8 @@ void codec_compile_options(struct codec *codec, struct policy *policy)
 	codec_plain(codec, policy->options.stop_at);
 }
 
-/* Encodes or decodes the parts that a fragment lacks. The receiver sets policy.zones for itself. */
+/* Codes the parts that exist only once a policy's names are resolved, such as the built-in rules.
+ * The time zone callbacks, policy.zones, are left for the receiver to set. */
 static void code_resolved_parts(struct model_codec *model)
 {
 	struct codec *codec = model->codec;

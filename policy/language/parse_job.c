@@ -101,7 +101,8 @@ static void code_parse_request(struct codec *codec, void *data)
 	}
 }
 
-/* Whether the syntax tree is about a text of the request. Edits are made from the tree's copy. */
+/* Whether the text in a syntax tree from the sandbox equals the file that was sent there. Edits
+ * start from the tree's copy, so a compromised parser must not be able to alter it. */
 static bool is_requested_text(const struct parse_job *job, const struct syntax_file *parsed)
 {
 	const struct policy_source *file = find_source(job, parsed->name);

@@ -14,7 +14,8 @@ struct policy_source {
 
 struct parse_job {
 	const char *main; /* the name of the main file */
-	/* The first file of a name counts. A fragment has one. */
+	/* The texts. If two have the same name, the first is used. With form.is_fragment there is
+	 * only one. */
 	LIST_OF(struct policy_source) files;
 	struct model_form form;
 	/* The results. */

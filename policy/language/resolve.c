@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Resolves a parsed policy's names, checks it as a whole, and adds the built-in rules. */
+/* Resolves a parsed policy's names, checks it as a whole, and adds the built-in rules.
+ *
+ * A tier is a named section of the policy's rules. An operand is an item of a group, or of a rule's
+ * `from`, `to` or `applied-to`. A definition is a group or a service. */
 #include <errno.h>
 #include <netinet/in.h>
 #include <stdlib.h>
@@ -269,7 +272,7 @@ static void leave_definition(struct resolver *resolver, const char *what, enum w
 	}
 }
 
-/* A shorter prefix is a part of the internet, not a network that somebody runs. */
+/* A prefix shorter than this counts as a part of the internet, not as one specific network. */
 #define SPECIFIC_PREFIX_BITS 8
 
 /* Whether the operand is `any`, `any-vport`, a prefix such as 0.0.0.0/0, or a group with one. */
@@ -613,8 +616,9 @@ static void resolve_rules(struct resolver *resolver)
 			add_quic_rule(resolver, rules.items[i]);
 }
 
-/* On the VM's side `any` means only the VM's own addresses, so the rule takes the list of all
- * addresses from the first built-in rule. */
+/* Makes the rule that drops all traffic in place of a tenant's tier that exceeds a limit. It cannot
+ * use `any`, which on the VM's side means only the VM's own addresses. So it borrows the list of
+ * all addresses from the first built-in rule. */
 static void add_closing_rule(struct resolver *resolver, struct tier *tier)
 {
 	struct policy *policy = resolver->policy;

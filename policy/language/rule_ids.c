@@ -8,7 +8,11 @@
  *   - A follower begins a rule's name with its guest or namespace, and a dot. The hash of that part
  *     selects a block in the lower half. There may be more guests than blocks, so some share one.
  *
- * If an id in a block is taken, the rule tries another, so that no collision refuses a policy. */
+ * If an id in a block is taken, the rule tries another, so that no collision refuses a policy.
+ *
+ * A tier is a named section of the policy's rules. A confined tier applies only to some vports, and
+ * a tenant may write it. A follower is an instance of dfw-follow, which generates rules from a
+ * platform such as Kubernetes. */
 #include <inttypes.h>
 #include <stdlib.h>
 
@@ -75,7 +79,8 @@ struct rule *policy_rule_by_id(const struct policy *policy, uint32_t id)
 	return *found;
 }
 
-/* Each attempt gives an unrelated value, which is the same on hosts of either byte order. */
+/* Derives a new hash for each attempt to find a free id. The result is the same on hosts of either
+ * byte order. */
 static uint32_t hash_of_attempt(uint32_t hash, uint32_t attempt)
 {
 	return (uint32_t)hash_mix((uint64_t)attempt << 32 | hash);
@@ -136,7 +141,8 @@ static bool is_reserved_id(const struct id_registry *registry, uint32_t id)
 	return id == 0 || id == registry->defaults[DFW_IN] || id == registry->defaults[DFW_OUT];
 }
 
-/* Returns the rule that has rule->id from now on: this one, unless another came first. */
+/* Registers the rule under its id. Returns the rule itself, or the earlier rule that already has
+ * that id. */
 static const struct rule *claim_id(struct id_registry *registry, struct rule *rule)
 {
 	return table_add(&registry->parser->policy->arena, &registry->rules, &rule->id,

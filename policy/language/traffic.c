@@ -89,9 +89,10 @@ static bool merge_sources(struct arena *arena, struct port_pairs *pairs,
 	return true;
 }
 
-/* Adds destination and source ports. The union is still a product of two lists only if one of the
- * lists is equal in both. A list that is sorted already is compared first, so that many items cost
- * one sort in all. */
+/* Adds destination and source ports. `pairs` matches every combination of its two lists, so the new
+ * ports can be merged only if their destinations or their sources equal the existing ones;
+ * otherwise the result is -EDOM. A list that is already sorted is compared first, which avoids
+ * sorting again for each item. */
 static int add_ports(struct arena *arena, struct port_pairs *pairs,
 		     const struct range_list *destinations, const struct range_list *sources)
 {

@@ -173,7 +173,8 @@ struct weighed_names {
 	const struct suffix *too_slow, *too_many;
 };
 
-/* Each count stops once it has exceeded its limit. */
+/* Estimates the worst case for one DNS name: the steps to match these patterns and, with
+ * `counts_matches`, how many of them can match. Each estimate stops once it exceeds its limit. */
 static struct weighed_names weigh_names(struct arena *arena, const struct name_patterns *names,
 					bool counts_matches)
 {
@@ -230,7 +231,9 @@ static void collect_rule_names(struct arena *arena, struct name_collector *colle
 	collect_names(arena, collector, &rule->to);
 }
 
-/* The estimate for a mix of patterns can exceed the sum of its parts, which is a bound, too. */
+/* Estimates the cost of the name patterns in these rules. There are two upper bounds: the estimate
+ * for all patterns together, and the sum of the estimates for the operator and for each tenant.
+ * Either may be the lower one, which is returned. */
 static struct weighed_names weigh_rules(struct arena *arena, const struct rule *const *rules,
 					size_t nr)
 {
@@ -269,7 +272,8 @@ struct wildcard_cost wildcards_cost(struct arena *scratch, const struct rule *co
 
 /* ---- The parser's check ---------------------------------------------------------------------- */
 
-/* Returns false after an error, whose text begins with `prefix`. */
+/* Returns whether the patterns are within both limits. If not, reports an error whose text begins
+ * with `prefix`. */
 static bool check_cost(struct parser *parser, const struct weighed_names *names, const char *prefix)
 {
 	if (names->cost.steps > WILDCARD_MAX_STEPS)
@@ -294,7 +298,8 @@ static void release_scratch(void *arena)
 	arena_free(arena);
 }
 
-/* Checks the rules for all vports, and then each tenant's tier together with them. */
+/* Checks the patterns of the tiers that apply to all vports, first alone and then together with
+ * each tenant's tier in turn. */
 static void check_each_tenant(struct parser *parser)
 {
 	const struct policy *policy = parser->policy;

@@ -14,7 +14,8 @@
 #define SECRET_BYTES 4096
 #define PEM_BYTES    (1 << 20)
 #define RESULT_BYTES (1 << 20)
-#define STEP_S	     70 /* a step has up to four requests */
+/* timeout of a login step, which sends up to four requests to the provider */
+#define STEP_S 70
 
 /* ---- The options ----------------------------------------------------------------------------- */
 

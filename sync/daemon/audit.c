@@ -30,7 +30,8 @@ void audit_write(void *daemon, const struct audit_entry *entry)
 	audit_turn(d);
 }
 
-/* If the link broke, the entries are sent again. If dfwd refuses them, they are logged here. */
+/* Handles dfwd's reply to a batch of audit entries. If the connection to dfwd broke, the batch is
+ * kept and sent again. If dfwd has refused it, the entries go to dfwsyncd's own log. */
 static void on_audit_taken(void *data, int status, const struct dfwd_reply *reply)
 {
 	struct audit_queue *queue = &((struct syncd *)data)->audit;
@@ -87,7 +88,8 @@ static size_t encoded_bytes(const struct audit_entry *entry)
 	return json_dumpb(json, NULL, 0, JSON_COMPACT);
 }
 
-/* Moves the entries for one request to `copying`. An oversized one loses its arguments. */
+/* Moves as many entries from `uncopied` to `copying` as fit into one request to the other host. An
+ * entry that is too large by itself is sent without its command's arguments. */
 static void take_uncopied(struct audit_queue *queue)
 {
 	size_t bytes = 0;

@@ -7,7 +7,8 @@
 
 /* dfwsyncd's entries for the audit log. dfwd writes them, so they wait here while it is away. */
 struct audit_queue {
-	/* Failed requests wait apart, so that a flood of them displaces no change. */
+	/* Entries about failed requests have their own queue, so that a flood of them cannot
+	 * displace entries about actual changes. */
 	struct audit_backlog changes, failures;
 	struct audit_backlog sending; /* the next batch for dfwd */
 	bool is_sent;		      /* dfwd has not answered for that batch yet */

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Signs changes of members and tokens into the cluster log, and lets a command wait until this host
- * has applied one. */
+/* Appends changes of address groups' members and of API tokens to the cluster log, and lets a
+ * command wait until this host has applied such a change. The cluster log is the replicated, signed
+ * log of operators' changes. */
 #include <time.h>
 
 #include "api/ops/changes.h"
@@ -87,7 +88,8 @@ static int await_change(struct syncd *d, struct control_call *call, struct arena
 }
 SYNCD_SERVES(change_await, await_change);
 
-/* Returns 0 if this host has applied the change, -EINPROGRESS, or fail(). */
+/* Returns 0 if this host has applied the change, -EINPROGRESS if it has not yet, or another
+ * negative errno from fail(). */
 static int check_progress(struct syncd *d, struct change_waiter *waiter)
 {
 	const struct awaited_change *awaited = &waiter->awaited;

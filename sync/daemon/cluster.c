@@ -2,7 +2,9 @@
 /* Joins and leaves the cluster as the host's certificate and settings come and go.
  *
  * The core is the cluster's state machine (sync/sync.h), which does no I/O itself. A host's
- * incarnation counts the starts of its dfwsyncd. */
+ * incarnation counts the starts of its dfwsyncd.
+ *
+ * The trust bundle is the signed list of the cluster's CA keys and revoked certificates. */
 #include <errno.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -22,7 +24,8 @@
 #define CONNECT_MS	 2000	 /* after a start, connecting to other hosts may take this long */
 #define LEAVE_MS	 1200	 /* how long this host keeps announcing its departure */
 #define REPLICA_CAPACITY 4000000 /* flows kept for other hosts */
-/* Any member can make the core restart. After the first few times, the pauses therefore double. */
+/* Any member can make the core restart, by reporting a higher incarnation of this host. After the
+ * first few restarts there is therefore a pause before the next, which doubles each time. */
 #define OVERTAKES_AT_ONCE 3
 #define OVERTAKE_PAUSE_MS 5000LL
 /* Peers' reports of a higher incarnation than this are ignored, since they could exhaust the
@@ -103,7 +106,8 @@ static void on_trust_bundle(void *data, const struct trust_bundle *trust_bundle)
 	if (r < 0)
 		log_errno(r, "cannot save the cluster's new trust bundle yet");
 	log_notice("trust bundle %llu holds", (unsigned long long)trust_bundle->version);
-	/* The vports of newly revoked hosts must leave their groups. */
+	/* Have dfwd updated, since the vports of newly revoked hosts must leave the policy's
+	 * address groups. */
 	remote_hosts_changed(d);
 }
 
@@ -192,9 +196,9 @@ static int open_xport(struct syncd *d, struct identity *identity)
 
 /* ---- The core -------------------------------------------------------------------------------- */
 
-/* Chooses the version from which this run numbers the entries that it publishes. It decreases with
- * wall-clock time, so a recent run with the same incarnation has higher versions and is
- * detected. */
+/* Chooses the first version number for the state that this run of the daemon publishes to other
+ * hosts. The number decreases with wall-clock time. So if a recent run has used the same
+ * incarnation, other hosts know higher versions than ours, which reveals the reuse. */
 static uint32_t choose_base_version(void)
 {
 	struct timespec now;
@@ -239,8 +243,9 @@ static int start_core(struct syncd *d)
 		vports_start(d);
 	cluster_log_start(d);
 	d->recovery.backup_entries = d->log.set->nr;
-	/* A host that joins has an empty log. While it was on its own, dfwd may have replaced its
-	 * policy without telling dfwsyncd. */
+	/* An empty cluster log means that this host is just joining. Forget which policy dfwd
+	 * enforces: while the host was on its own, dfwd may have replaced it without telling
+	 * dfwsyncd. */
 	if (!d->log.set->nr)
 		d->generations.enforced = (struct generation){};
 	r = election_start(d);
@@ -301,7 +306,8 @@ static void stop(struct syncd *d)
 	syncd_config_free(&cluster->config);
 }
 
-/* Loads two copies, since the transport takes one. */
+/* Loads this host's key, certificate and trust bundle twice, since the transport takes ownership of
+ * one copy. */
 static int load_identity(struct syncd *d, struct identity **one, struct identity **other)
 {
 	int r = identity_load(d->cluster.dir, one);
@@ -397,7 +403,8 @@ static void follow_identity(struct syncd *d)
 		if (r == 0) {
 			const struct trust_bundle *received = &cluster->identity->trust_bundle;
 
-			/* The trust bundle in the file is older if saving has failed. */
+			/* Keep the trust bundle in memory if it is newer than the file's, which
+			 * happens when saving it has failed. */
 			if (trust_bundle_follows(&own->trust_bundle, received) == 0)
 				own->trust_bundle = *received;
 			identity_free(cluster->identity);
@@ -421,7 +428,8 @@ static bool must_overtake(struct cluster *cluster, int64_t now_ms)
 {
 	uint32_t former = sync_previous_incarnation(cluster->sync);
 
-	/* While both machines run, each restart would only make the other one restart. */
+	/* Do not restart while a second machine uses this host's id: each restart would only make
+	 * the other machine restart too. */
 	if (xport_clone(cluster->xport, cluster->host))
 		return false;
 	if (!former && cluster->was_refused)
@@ -468,7 +476,8 @@ void cluster_reload(struct syncd *d)
 
 int cluster_leave(struct syncd *d, struct control_call *call)
 {
-	/* A host that cannot get into its cluster must be able to leave it. */
+	/* Refuse only if no cluster is even configured: a host whose core cannot start must still
+	 * be able to leave. */
 	if (!d->cluster.sync && !d->cluster.config_stamp)
 		return cluster_ready(d);
 	if (d->cluster.leave_call)

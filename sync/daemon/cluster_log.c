@@ -1,6 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Connects the cluster log, the replicated and signed log of operators' changes, to this host's
- * keys, disk and network. The log itself is part of the cluster's state machine (sync/sync.h). */
+ * keys, disk and network. The log itself is part of the cluster's state machine (sync/sync.h).
+ *
+ * The entries are stored in a table of sync.db, and an entry's name is its hash. The trust bundle
+ * is the signed list of the cluster's CA keys and revoked certificates. It names a seal: a log
+ * entry that lists the entries which stay valid although their authors are revoked. The seal is
+ * made first, and the CA then signs a trust bundle with its name. */
 #include <errno.h>
 
 #include <sodium.h>
@@ -12,7 +17,8 @@
 #include "sync/daemon/daemon.h"
 
 #define REWRITE_MS 5000
-#define LISTED_MAX 10 /* members of an entry in cluster-log-list */
+/* the request `cluster-log-list` shows at most this many group members per entry */
+#define LISTED_MAX 10
 #define BASE64	   sodium_base64_VARIANT_ORIGINAL
 
 #define NO_SPACE_TEXT  "the cluster log takes no entry: it is full"
@@ -49,7 +55,8 @@ static void read_log(struct syncd *d)
 		log_error("the cluster log is damaged; lost entries are fetched from other hosts");
 }
 
-/* After a failed write, the whole table is written again from memory. */
+/* Checks and returns `r`, the result of a write to the log's table. After a failure, schedules a
+ * rewrite of the whole table from memory. */
 static int check_written(struct cluster_log *log, int r)
 {
 	char text[sizeof(log->error)];
@@ -81,7 +88,9 @@ static int rewrite_log(struct syncd *d)
 	return disk_log_replace(&d->disk, &lines);
 }
 
-/* The table is rewritten only here, so that a removal stays in it until dfwd has made it. */
+/* Called when dfwd has applied all logged changes of address groups. Only then is the table
+ * rewritten without the entries that were dropped from memory. So the removal of a group's member
+ * stays on disk until dfwd has carried it out. */
 void cluster_log_mark_applied(struct syncd *d)
 {
 	struct cluster_log *log = &d->log;
@@ -205,7 +214,8 @@ bool cluster_log_caught_up(const struct syncd *d)
 
 /* ---- Trust ----------------------------------------------------------------------------------- */
 
-/* The CA may sign a trust bundle with this seal while dfwsyncd does not run. */
+/* Saves the seal that was made for the next trust bundle. It must survive a restart, since the CA
+ * may sign that bundle while dfwsyncd is not running. */
 static void save_next_seal(struct syncd *d)
 {
 	int r = sync_db_set(d->disk.db, DB_URGENT, SYNC_NEXT_SEAL, DB_TEXT(d->log.next_seal->line));
@@ -214,7 +224,8 @@ static void save_next_seal(struct syncd *d)
 		log_errno(r, "cannot save the seal");
 }
 
-/* The entry counts only if the trust bundle has its name, which is its checksum. */
+/* Loads the seal that save_next_seal() has saved. Its signature needs no check, since the seal is
+ * used only if a trust bundle contains its hash. */
 static void read_next_seal(struct syncd *d)
 {
 	_cleanup_query_ struct db_query query = sync_db_get(d->disk.db, SYNC_NEXT_SEAL);
@@ -246,7 +257,8 @@ static int64_t sum_revocations(const struct trust_bundle *bundle)
 	return sum;
 }
 
-/* Has all entries judged by the present trust bundle and certificate. */
+/* Passes the current trust bundle and certificate to the state machine, which then checks again
+ * which entries are valid. */
 static void follow_trust(struct syncd *d)
 {
 	const struct identity *identity = d->cluster.identity;
@@ -267,8 +279,9 @@ static void follow_trust(struct syncd *d)
 	loop_wake(&d->loop, d->loop.now_ms);
 }
 
-/* Answers without a "name" if this host has not caught up, or lacks the last seal. In the second
- * case it may lack entries that only that seal keeps. */
+/* Serves the request `cluster-log-seal`: makes the seal for the next trust bundle, and replies with
+ * its name. The reply has no name if this host may lack valid entries, because it has not caught up
+ * with the other hosts or lacks the current seal. */
 static int make_seal(struct syncd *d, struct control_call *call, struct arena *arena,
 		     const struct log_seal_arguments *arguments)
 {
@@ -339,7 +352,8 @@ static int send_page(struct syncd *d, struct control_call *call, struct arena *a
 
 	if (r < 0)
 		return r;
-	/* Without valid marks, the requester gets all entries. */
+	/* The marks are hashes that tell which entries the requester already has. If they are
+	 * malformed, it gets all entries. */
 	if (sodium_hex2bin(marks, sizeof(marks), arguments->marks, strlen(arguments->marks), NULL,
 			   &nr, NULL) == 0)
 		request.marks.nr = (uint16_t)nr;
@@ -401,7 +415,8 @@ static int append_decision(struct syncd *d, struct control_call *call, struct ar
 }
 SYNCD_SERVES(cluster_log_append, append_decision);
 
-/* Returns a copy of a change of a group that has only the first members, and their count. */
+/* Returns a shortened copy of a change of an address group, for listing. It has only the first
+ * LISTED_MAX members, and the total number in "count". */
 static json_t *shorten_members(const json_t *change)
 {
 	const char *members = json_text(change, "members");

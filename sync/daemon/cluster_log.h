@@ -12,18 +12,22 @@ struct syncd;
  * dfwsyncd's side of the cluster log, the signed log of operators' changes. Any operator's host
  * appends to it. Every host keeps the entries in sync.db, and pulls those that it lacks from any
  * other host. See "Cluster log" in docs/sync-design.md.
+ *
+ * The trust bundle is the signed list of the cluster's CA keys and revoked certificates. It names a
+ * seal: a log entry that lists the entries which stay valid although their authors are revoked.
  */
 
 struct cluster_log {
-	struct entries *set;	     /* NULL while this host is in no cluster */
-	struct log_trust trust;	     /* by which the entries were last judged */
-	struct log_entry *next_seal; /* made for the CA; no trust bundle names it yet */
-	/* The table `log` */
+	struct entries *set;	/* NULL while this host is in no cluster */
+	struct log_trust trust; /* what the entries' validity was last checked against */
+	/* the seal for the next trust bundle, which the CA has yet to sign */
+	struct log_entry *next_seal;
+	/* The state of the table `log` in sync.db, which stores the entries. */
 	bool rewrite;		/* it lacks entries, or has some that were dropped */
 	uint64_t written_drops; /* set->drops when it was last rewritten */
-	bool unmarked;		/* it has entries after its mark, see cluster_log_mark_applied() */
+	bool unmarked;		/* it has entries that are not yet marked as applied by dfwd */
 	int64_t rewrite_ms;
-	char error[160]; /* why entries are not kept; "": they are */
+	char error[160]; /* why entries cannot be stored; "": no error */
 };
 
 /* Reads the table. A damaged line is logged, and its entry comes again from other hosts. */
@@ -39,10 +43,10 @@ int cluster_log_save(void *data, const struct string_list *lines);
 int cluster_log_fetch(void *data, uint32_t host, const struct page_request *request);
 void cluster_log_on_event(void *data, enum log_event event, const struct log_entry *entry);
 
-/* Appends an entry, and takes the reference of `content`. With a `key` it is a record: the newest
- * entry of a kind and key holds, and `content` NULL deletes it. Without one it is a note that stays
- * while it is among the newest. `who` is "USER@HOST" or NULL. Returns 0 or fail(); -EPERM: this
- * host is no operator. */
+/* Appends an entry, and takes the reference of `content`. An entry with a `key` sets a key-value
+ * record: the newest entry of that kind and key wins, and a NULL `content` deletes the record. An
+ * entry without a key is kept only while it is among the newest. `who` is "USER@HOST" or NULL.
+ * Returns 0 or fail(); -EPERM: this host lacks the operator role. */
 int cluster_log_append(struct syncd *d, const char *kind, const char *key, const char *who,
 		       json_t *content);
 /* Describes an error of sync_log_append() for the user. Returns fail(). */
@@ -55,11 +59,11 @@ bool cluster_log_may_record(const struct syncd *d);
 const struct entry_dict *cluster_log_records(const struct syncd *d, const char *kind);
 /* Does this host have all entries of all live hosts? */
 bool cluster_log_caught_up(const struct syncd *d);
-/* Notes that dfwd has the members of all entries so far. The next start repeats only removals that
- * come after this mark. */
+/* Marks all entries so far as applied: dfwd has their changes of address groups. After a restart,
+ * only removals of members from later entries are sent to dfwd again. */
 void cluster_log_mark_applied(struct syncd *d);
 
-/* The operations of these names. */
+/* Handlers of the requests `cluster-log-append`, `cluster-log-seal` and so on. */
 int syncd_cluster_log_append(struct syncd *d, struct control_call *call, const json_t *arguments);
 int syncd_cluster_log_seal(struct syncd *d, struct control_call *call, const json_t *arguments);
 int syncd_cluster_log_list(struct syncd *d, struct control_call *call, const json_t *arguments);

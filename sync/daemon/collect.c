@@ -3,7 +3,10 @@
  *
  * The changes are reported to the core, the cluster's state machine. A move is the migration of a
  * vport. A share group is a set of vports that share their flows, such as a VRRP pair. A flow's
- * incarnation counts the reuses of its key. */
+ * incarnation counts the reuses of its key.
+ *
+ * The ring buffer only names the flows that have changed. To collect a flow is to read its state
+ * from the kernel. A killed flow is one that a command has ended. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -40,8 +43,9 @@ struct queued_key {
 	int64_t at_ms;
 	uint32_t incarnation; /* the incarnation of the flow that was killed, or must end */
 	bool killed;
-	bool known_only; /* a new connection that has the key by now is not collected */
-	bool closed;	 /* in the queue `opened`: the connection need not be collected */
+	/* if a new, never collected connection has reused the key, treat the flow as gone */
+	bool known_only;
+	bool closed; /* in the queue `opened`: the connection need not be collected */
 };
 
 void datapath_wake(struct syncd *d, struct datapath_vport *vport)
@@ -124,8 +128,8 @@ void collect_forget(struct syncd *d, struct datapath_vport *vport)
 
 /* ---- Writes to the kernel -------------------------------------------------------------------- */
 
-/* Queues a share group's flows that could not be ended because other CPUs held them. Otherwise they
- * would be reported as alive. */
+/* In a share group: queues for a retry the flow removals that failed because another CPU had locked
+ * the flow. Otherwise those flows would be reported as alive. */
 static void keep_unended(struct syncd *d, struct datapath_vport *vport)
 {
 	struct flow_exchange *exchange = &d->datapath.exchange;
@@ -191,8 +195,8 @@ void datapath_flush(struct syncd *d)
 
 /* ---- Reporting ------------------------------------------------------------------------------- */
 
-/* Returns a version above all earlier ones, including those of earlier starts and previous
- * owners. */
+/* Returns the version for the next flow change. It is above all earlier versions, including those
+ * from earlier runs of the daemon and from the vport's previous owners. */
 static uint64_t next_version(struct syncd *d, struct datapath_vport *vport)
 {
 	uint64_t version = ((uint64_t)d->cluster.incarnation << VERSION_INCARNATION_BIT) +
@@ -219,8 +223,9 @@ static struct report report_begin(struct syncd *d, struct datapath_vport *vport)
 	return report;
 }
 
-/* May a copy of the flow lag by a little traffic? Not if its payload is inspected, since helpers
- * and the checks of server names and DNS queries depend on its exact position. */
+/* Whether replicas of the flow may miss a little of its latest traffic. They may not if its payload
+ * is inspected: protocol helpers, and the checks of server names and DNS queries, need the exact
+ * position in the byte stream. */
 static bool copy_may_lag(const struct dfw_flow_key *key, const struct dfw_flow *flow)
 {
 	const uint8_t leg_flags = flow->leg_flags[DFW_ORIG] | flow->leg_flags[DFW_REPLY];
@@ -314,7 +319,8 @@ static void note_opened(struct syncd *d, struct datapath_vport *vport,
 		vport->scan_wanted = true;
 }
 
-/* Cancels the collection of a connection that has closed before its minimum age. */
+/* Cancels the collection of a connection that has closed within MIN_AGE_MS, since such short
+ * connections are not replicated. */
 static void note_closed(struct syncd *d, struct datapath_vport *vport,
 			const struct dfw_change *change)
 {
@@ -624,7 +630,8 @@ static int report_part(const struct report *report, struct flow_walk *walk)
 	return r;
 }
 
-/* A move needs all flows, so it does not wait for scan_ms. */
+/* Whether a scan of the vport's flow table is running or due. A requested scan normally waits until
+ * `scan_ms`, but not during a move, which needs all flows. */
 bool collect_scans(const struct syncd *d, const struct datapath_vport *vport)
 {
 	return !is_ending(vport) &&

@@ -20,7 +20,8 @@
 
 /* ---- status ---------------------------------------------------------------------------------- */
 
-/* Returns why this host does not follow the cluster, or NULL. */
+/* Returns why this host cannot apply the cluster's policy, group members or API tokens, or store
+ * their changes. Returns NULL if all is well. */
 static const char *decisions_error(const struct syncd *d)
 {
 	if (d->recovery.step != RECOVERY_NONE)
@@ -95,7 +96,8 @@ static int syncd_leave_now(struct syncd *d, struct control_call *call, const jso
 
 /* ---- registry-list --------------------------------------------------------------------------- */
 
-/* remote_list() has encoded the vports already. */
+/* Serves the request `registry-list`, which lists the vports of the whole cluster. The reply is
+ * built directly as JSON, since remote_list() returns that form. */
 static int list_registry(struct syncd *d, struct control_call *call, struct arena *arena,
 			 const struct registry_query *query)
 {
@@ -223,14 +225,16 @@ static int admit_root(const struct control_call *call)
 	return rpc_not_offered(call);
 }
 
-/* Runs the operation here, or at the vport's owner if it is routed there. */
+/* Runs the operation here. If it is marked ROUTE_OWNER and another host owns its vport, forwards it
+ * to that host instead. */
 static int run_or_forward(struct control_call *call)
 {
 	const char *vport = json_text(call->request->arguments, "vport");
 	struct syncd *d = call->daemon;
 	uint32_t owner = 0;
 
-	/* The destination of a migration has a status of its own. */
+	/* Answer `migrate-status` locally if the vport exists here, so that the destination of a
+	 * migration reports its own progress and not the owner's. */
 	if (call->operation == OPERATION(migrate_status) && vports_find_name(d, vport))
 		return syncd_run_here(call);
 	if (call->operation->route == ROUTE_OWNER)

@@ -5,7 +5,10 @@
  * blocks its VM's traffic, for example during a migration. A move migrates a vport: the source
  * sends PREPARE, copies the flows, and then offers the vport to the destination. The kernel reports
  * flow changes through a ring buffer, and a scan reads a whole flow table. A flow's incarnation
- * counts the reuses of its key. */
+ * counts the reuses of its key.
+ *
+ * A vport's slot is its index in the kernel's maps. A share group is a set of vports that share
+ * their flows, such as a VRRP pair. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -125,7 +128,8 @@ static void take_slot(struct syncd *d, struct datapath_vport *vport, json_int_t 
 {
 	if (slot < 0 || slot >= DFW_MAX_VPORTS || vport->slot == (uint32_t)slot)
 		return;
-	/* The ring may still have changes of the slot's previous vport. */
+	/* Drain the ring first. Its records identify vports by slot, and some may still belong to
+	 * the vport that had this slot before. */
 	collect_ring(d);
 	leave_slot(d, vport);
 	vport->slot = (uint32_t)slot;
@@ -287,8 +291,9 @@ static void on_watched(void *data, int status, const struct dfwd_reply *reply)
 	note_answer(d, vport, RETRY_WATCH, status, reply);
 	vport->watch = status < 0 ? WATCH_OFF : WATCH_ON;
 	vport->scan_wanted = status == 0;
-	/* Flows that were killed before change reporting began are not in the ring, so read their
-	 * tombstones. */
+	/* The other members of a share group must learn of flows that a command has ended here. The
+	 * ring lacks those from before change reporting was switched on, so read them from the map
+	 * `tombstones`, in which the kernel remembers such flows. */
 	if (status == 0 && d->cluster.sync && sync_vport_share(d->cluster.sync, vport->id)[0])
 		d->datapath.tombstones_wanted = true;
 }
@@ -327,8 +332,8 @@ static void follow_watch(struct syncd *d, struct datapath_vport *vport)
 
 static void pause_fails(struct syncd *d, struct datapath_vport *vport, int status)
 {
-	/* A vport whose handover began before the restart stays passive. Retry when dfwd is
-	 * back. */
+	/* If the vport was already offered to another host before this daemon restarted, it must
+	 * not resume here. So retry the pause when dfwd is back, instead of reporting a failure. */
 	bool again = sync_vport_role(d->cluster.sync, vport->id, NULL) == VPORT_HANDOVER;
 
 	vport->pause = again ? PAUSE_WANTED : PAUSE_NONE;
@@ -486,8 +491,8 @@ static void follow_activate(struct syncd *d, struct datapath_vport *vport)
 	if (!vport->epoch || vport->activate_asked || !dfwd_connected(d) || !vport->here ||
 	    !request_is_due(d, vport, RETRY_ACTIVATE))
 		return;
-	/* A replicated vport must report its flow changes before it is activated. A held one
-	 * already does. */
+	/* If the vport's flows are replicated, switch on change reporting before the activation, so
+	 * that no change is missed. For a held vport it is on already. */
 	if (followed && vport->watch == WATCH_OFF)
 		follow_watch(d, vport);
 	vport->activate_asked = ask_about_vport(d, vport, link_vport_activate, on_activated,
@@ -553,8 +558,9 @@ static void on_released(void *data, int status, const struct dfwd_reply *reply)
 		vport->here = false; /* dfwd will report the vport's state after this reply */
 }
 
-/* Returns the other host that owns the vport now, or NULL. dfwd gets that name with the release, so
- * that the vport stays in its groups meanwhile. */
+/* Returns the name of the other host that owns the vport now, or NULL. The request to release the
+ * vport passes this name to dfwd, so that the vport stays in the policy's address groups while it
+ * changes hosts. */
 static const char *new_owner(const struct syncd *d, struct uuid id, char name[WIRE_TEXT_LEN])
 {
 	const struct sync *sync = d->cluster.sync;
@@ -672,7 +678,8 @@ static void follow_prepare(struct syncd *d, struct datapath_vport *vport)
 		vport->prepare = PREPARE_NONE;
 		vport->release_wanted |= made && role != VPORT_ACTIVE && role != VPORT_HANDOVER;
 	}
-	/* A report of dfwd that has crossed the vport's activation may have started the timer. */
+	/* Cancel the timeout once the vport no longer awaits a migration. An outdated report, which
+	 * dfwd sent just before the activation, may have started the timer. */
 	if (!vport->arriving)
 		vport->left_over_ms = 0;
 	if (vport->left_over_ms && now >= vport->left_over_ms) {
@@ -698,8 +705,8 @@ static void follow_copy(struct syncd *d, struct datapath_vport *vport)
 	vport->copied = ask_about_vport(d, vport, link_vport_copied, ignore_answer) == 0;
 }
 
-/* Whether to delay telling the core that the VM is here. If a migration created the vport, only
- * traffic proves that. */
+/* Whether to delay telling the core that the VM runs here. A vport that was created for an incoming
+ * migration exists before its VM arrives, so only packets from the VM prove its presence. */
 static bool keeps_off(struct syncd *d, struct datapath_vport *vport, enum vport_role role)
 {
 	if (!vport->held || vport->seen || vport->asks)
@@ -836,8 +843,9 @@ void datapath_flow_share(void *data, struct uuid id, const struct flow_record *r
 			    how == SHARE_JOIN ? flow_exchange_join : flow_exchange_put);
 }
 
-/* Whether the vport has exactly this address. Shorter prefixes do not count, since an address in a
- * shared prefix belongs to the VM that uses it. */
+/* Whether this exact address is configured on the vport. A prefix that merely contains it does not
+ * count: several vports may have the same prefix, and an address in it belongs to whichever VM uses
+ * it. */
 static bool lists_address(const struct vport_spec *spec, const struct dfw_addr *address)
 {
 	for (size_t i = 0; i < spec->nr_addresses; i++)
@@ -1177,7 +1185,7 @@ static void follow_return(struct syncd *d, struct datapath_vport *vport)
 }
 
 /* If the VM is back on this host but the vport's owner refuses to return it, takes it anyway after
- * a timeout. So no member can keep a VM blocked (O6). */
+ * a timeout. So no member can keep a VM blocked (invariant O6 in docs/sync-design.md). */
 static void follow_refusal(struct syncd *d, struct datapath_vport *vport)
 {
 	if (!vport->returned || !vport->seen || !vport->attached ||

@@ -33,7 +33,8 @@ struct syncd;
 
 #define MIN_AGE_MS 2000 /* replica hosts get only flows of at least this age */
 #define RING_MS	   10	/* changes wait this long to be batched */
-/* The same while new connections are the only news. The ring holds those of 450,000 a second. */
+/* The batching delay while the ring reports only connections that open and close. At this delay it
+ * has room for 450,000 connections a second. */
 #define RING_LAZY_MS 50
 #define OPENED_HINTS (1 << 16)
 
@@ -61,7 +62,8 @@ enum prepare_state {
 struct key_queue {
 	struct queued_key *keys;
 	size_t begin, end, capacity;
-	uint32_t dropped; /* counts the keys that have left, and so numbers the first one */
+	/* keys dequeued so far, which is also the serial number of the first queued key */
+	uint32_t dropped;
 };
 
 /* Requests that are repeated until dfwd grants them. */
@@ -80,7 +82,7 @@ struct datapath_vport {
 	uint32_t maps; /* dfwd changes this number when it replaces the maps */
 	bool here;     /* dfwd has reported that the vport exists on this host */
 	bool attached;
-	bool went; /* handed over, and its device has gone since */
+	bool went; /* offered to another host, and its device has disappeared since */
 	bool held;
 	bool missed_packets; /* its VM sent packets before the filter was attached */
 	bool seen;	     /* the vport is held, but its VM has sent packets, so it runs here */
@@ -125,7 +127,9 @@ struct datapath_vport {
 	struct key_queue touched; /* flows that have only seen traffic */
 	struct key_queue opened;  /* TCP connections that are younger than MIN_AGE_MS */
 	bool eager;		  /* a move or a share group needs all its flows without delay */
-	bool omits_closed; /* since the last scan began, a connection has closed uncollected */
+	/* since the last scan began, a short connection has closed without being reported to the
+	 * core */
+	bool omits_closed;
 	/* Flows that could not be removed because another CPU had locked them. No changes are
 	 * collected until they are gone. */
 	struct key_queue unended;
@@ -154,12 +158,14 @@ struct datapath {
 	struct flow_exchange exchange;
 	struct dfw_exchange collected[DFW_EXCHANGE_MAX];
 	struct change_ring ring;
-	/* By the hash of a connection's key: its number in its vport's queue `opened`. After a
-	 * collision the connection is collected even if it closes. */
+	/* Finds a closing connection in its vport's queue `opened`: maps the hash of the flow key
+	 * to the serial number in that queue. After a hash collision the connection is not found,
+	 * and is merely read from the kernel needlessly. */
 	uint32_t opened_hints[OPENED_HINTS];
-	size_t nr_eager; /* the number of eager vports */
-	int tombstones;	 /* descriptor of the map of killed flows */
-	bool open;	 /* the exchange buffer, ring and tombstone map are open */
+	size_t nr_eager; /* the number of vports with `eager` set */
+	/* descriptor of the map that remembers flows which a command has ended (killed) */
+	int tombstones;
+	bool open; /* the exchange buffer, ring and tombstone map are open */
 	/* `tombstones` must be read, since the ring may have lost a kill */
 	bool tombstones_wanted;
 	bool adding;		  /* the core is adding a vport that dfwd already has */
@@ -211,12 +217,13 @@ void datapath_flush(struct syncd *d);
 /* Reads the ring into the queues. Returns the ms until it should be read again, or 0 if it was
  * empty. */
 int collect_ring(struct syncd *d);
-/* Reports the kernel's tombstones to the core, if `tombstones_wanted` is set. */
+/* If `tombstones_wanted` is set, reads the kernel's map of flows that a command has ended, and
+ * reports them to the core. */
 void collect_tombstones(struct syncd *d);
 /* Queues a flow that must end unless its incarnation is above `incarnation`. */
 int key_queue_end(struct key_queue *queue, const struct dfw_flow_key *key, uint32_t incarnation);
 struct dfw_flow_key key_queue_first(const struct key_queue *queue, uint32_t *incarnation);
-/* Takes the first keys out. */
+/* Removes the first `nr` keys from the queue. */
 void key_queue_drop(struct key_queue *queue, size_t nr);
 /* Collects the changed flows that are due, or with `all` every queued one. */
 void collect_due(struct syncd *d, struct datapath_vport *vport, bool all);

@@ -1,5 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Opens dfwsyncd's database, and stores the cluster log and the policy objects in it. */
+/* Opens dfwsyncd's database, and stores the cluster log and the policy objects in it.
+ *
+ * The cluster log is the replicated, signed log of operators' changes. A policy object is the text
+ * of one policy revision, named by its hash. Some disk space is held in reserve, so that urgent
+ * writes (DB_URGENT) succeed on a full disk. */
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -104,7 +108,8 @@ static int replace_damaged(struct disk *disk, const char *path)
 	int64_t nr_tables = 0;
 	int r;
 
-	/* The snapshot keeps the files open while they are renamed. */
+	/* Begin a read transaction first. It keeps the damaged files open, so they can still be
+	 * read after db_set_aside() has renamed them. */
 	if (db_open_readonly(path, &sync_db_format, &damaged) == 0 &&
 	    db_begin(damaged, DB_READ, &snapshot) == 0)
 		db_get_int(damaged, &nr_tables, "SELECT count(*) FROM sqlite_schema");
@@ -143,7 +148,8 @@ int disk_open(struct syncd *d)
 	return replace_damaged(disk, path);
 }
 
-/* A checkpoint waits for the disk, so it is put off while a migrating VM may be paused. */
+/* Checkpoints SQLite's write-ahead log when that is due. A checkpoint blocks on the disk, so it is
+ * put off during a migration, when a paused VM may be waiting for this daemon. */
 void disk_turn(struct syncd *d)
 {
 	struct disk *disk = &d->disk;
@@ -217,8 +223,9 @@ static void insert_lines(struct disk *disk, const struct string_list *lines)
 		db_run(disk->db, "INSERT INTO log (line) VALUES (?)", DB_TEXT(*line));
 }
 
-/* Blocks may come in floods, which must not take the space that a rollback needs on a full disk.
- * The text of an entry is compact JSON. */
+/* Returns the transaction flags for storing these log entries. All may use the reserved space. But
+ * changes of group members, such as blocked addresses, can come in floods, so they must leave room
+ * for a policy rollback. A substring search identifies them, since entries are compact JSON. */
 static unsigned int mode_of_lines(const struct string_list *lines)
 {
 	list_for_each (line, lines)

@@ -59,7 +59,8 @@ static bool can_write(struct syncd *d, uint32_t host)
 	       signatures_operator(d, host);
 }
 
-/* The present writer campaigns first, so that an outage of etcd does not move the role. */
+/* Tries to get the vacant leader key. The current writer tries at once, and the other hosts give it
+ * a head start, so that an outage of etcd does not move the role to another host. */
 static void campaign(struct syncd *d, uint32_t term, uint32_t writer)
 {
 	struct election *election = &d->election;

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Serves what a follower (dfw-follow) needs of the cluster: the list of vports, live migrations to
- * this host, and the change of its own policy files. */
+/* Serves the requests of followers. A follower (dfw-follow) keeps vports and policy in sync with a
+ * platform such as Kubernetes or Proxmox VE. It may list the cluster's vports, run live migrations
+ * to this host, and change its own policy files. */
 #include "api/ops/policy_follow.h"
 #include "sync/daemon/control.h"
 #include "sync/daemon/daemon.h"
@@ -31,7 +32,8 @@ static void pass_reply_back(const struct control_call *publication, const struct
 	control_reply(publication->sender, reply);
 }
 
-/* Publishes the policy that dfwd has made of the active one and the follower's files. */
+/* Called when dfwd has merged the follower's files into the active policy. Publishes the result to
+ * the cluster. */
 static void on_files_merged(void *data, int status, const struct dfwd_reply *reply)
 {
 	struct control_call *call = data;

@@ -4,7 +4,8 @@
 
 #include "api/ops/server.h"
 
-/* The `admit` of dfwsyncd's socket for followers. */
+/* Checks whether a request is allowed on the socket for dfw-follow, the daemon that keeps dfw in
+ * sync with a platform such as Kubernetes. Returns 0 or -EACCES. */
 int syncd_admit_follower(const struct control_call *call);
 
 #endif

@@ -63,7 +63,9 @@ static int writer_fail(struct syncd *d, uint32_t writer, int r, const char *why)
 		    cluster_host_name(d, writer, name), why);
 }
 
-/* Returns fail(), or else ends the call: after a success, once the generation is active here. */
+/* Handles the reply of the host that writes the cluster's policy. Either returns an error from
+ * fail(), or sees to it that the call is answered. If the policy was accepted, the answer waits up
+ * to REALISE_MS for it to become active on this host. */
 static int take_writer_reply(struct control_call *call, const struct query *query, json_t *result)
 {
 	const struct rpc_reply *reply = query_reply(query);

@@ -7,7 +7,10 @@
  * (compile) it, and then flip to it (activate it). The writer is the one host that enters
  * generations, and each change of writer begins a new term. The manifest names the writer, the
  * active and the prepared generation. The core, the cluster's state machine (sync/sync.h), computes
- * it from the log. */
+ * it from the log.
+ *
+ * A bundle is an object in its parsed form: JSON with the policy's texts and metadata. An apply is
+ * a request to publish a new policy. */
 #include <errno.h>
 #include <string.h>
 #include <time.h>
@@ -151,7 +154,8 @@ int generations_prepare(struct syncd *d, const struct generation *generation)
 	if (r != -EBADR && !prepares_earlier)
 		return r;
 	bundle = stored_bundle(d, generation);
-	/* Only a rollback makes dfwd cancel the earlier request. */
+	/* dfwd is still compiling an earlier generation. Wait for that, unless the new one is a
+	 * rollback, for which dfwd cancels the compilation. */
 	if (prepares_earlier && !bundle_rolled_back_to(bundle))
 		return r;
 	if (!json_is_object(bundle))
@@ -247,8 +251,9 @@ uint32_t generations_behind(const struct syncd *d, const struct host_info *info)
 struct wait {
 	struct control_call *call;
 	uint32_t generation;
-	bool all;      /* wait for all live hosts, instead of only this one */
-	bool takeover; /* it waits for the cluster log instead, and then takes over */
+	bool all; /* wait for all live hosts, instead of only this one */
+	/* a request to become the writer, which waits for other hosts' log entries instead */
+	bool takeover;
 	bool replaced; /* a rollback has overtaken the generation */
 	int64_t deadline_ms;
 	json_t *result; /* the reply so far; for a takeover, its arguments */
@@ -372,7 +377,8 @@ static int become_writer(struct syncd *d, struct control_call *call, bool force)
 	return 0;
 }
 
-/* True when the command was answered. */
+/* Makes this host the writer, once the wait for other hosts' log entries is over. Returns true if
+ * the command has been answered, and false if it must keep waiting. */
 static bool takeover_look(struct syncd *d, struct wait *wait)
 {
 	int r;
@@ -388,7 +394,8 @@ static bool takeover_look(struct syncd *d, struct wait *wait)
 	return true;
 }
 
-/* True when the command was answered. */
+/* Answers a waiting command if its wait has succeeded, failed or timed out. Returns whether it has
+ * done so. */
 static bool wait_look(struct syncd *d, struct wait *wait)
 {
 	_cleanup_arena_ struct arena arena = {};
@@ -541,7 +548,7 @@ static int keep_object(struct syncd *d, const json_t *object, struct digest *nam
 	return disk_object_put(&d->disk, name, (const uint8_t *)text, (uint32_t)nr);
 }
 
-/* Returns what the cluster log says about a bundle. The strings are the bundle's. */
+/* Builds the content of the cluster log entry for a bundle. Its strings point into the bundle. */
 static struct policy_content describe_bundle(const json_t *bundle,
 					     const struct generation *generation)
 {
@@ -604,7 +611,7 @@ static bool is_rollback(const struct apply *apply)
 	return bundle_rolled_back_to(apply->object) != 0;
 }
 
-/* Whether the user made the request from this generation. */
+/* Whether the request names this generation as its base, the policy that the user has changed. */
 static bool is_based_on(const struct apply *apply, const struct generation *generation)
 {
 	const struct digest base = digest_parse(json_text(apply->request, "base_object"));
@@ -612,8 +619,9 @@ static bool is_based_on(const struct apply *apply, const struct generation *gene
 	return digest_equal(&base, &generation->object);
 }
 
-/* Whether this is a rollback from the policy that this host enforces, while dfwd still compiles the
- * next one. It then counts as earlier than the apply of that policy. */
+/* Whether the request rolls back the policy that this host enforces, while dfwd is still busy
+ * activating the next generation. The rollback is then treated as if it had come before that
+ * generation, and is not refused as stale. */
 static bool overtakes_rollout(const struct apply *apply)
 {
 	const struct generations *generations = &apply->d->generations;
@@ -622,7 +630,8 @@ static bool overtakes_rollout(const struct apply *apply)
 	       is_based_on(apply, &generations->enforced);
 }
 
-/* Marks the commands that wait for a generation which this host has not activated yet. */
+/* After a rollback: marks the commands that wait for a generation which this host has not activated
+ * yet, so that they fail. */
 static void mark_waits_replaced(struct generations *generations)
 {
 	for (struct wait *wait = generations->waits; wait; wait = wait->next)
@@ -630,8 +639,9 @@ static void mark_waits_replaced(struct generations *generations)
 			wait->replaced = true;
 }
 
-/* Whether the request was made from another generation than the cluster's active one. Before its
- * first generation a cluster has the writer's own policy. */
+/* Whether the request changes a generation other than the cluster's active one, and so would
+ * overwrite somebody else's change. If the cluster has no generation yet, the writer's local policy
+ * counts as the active one. */
 static bool is_stale(const struct apply *apply, const struct generation *active)
 {
 	if (!json_object_get(apply->request, "base"))
@@ -700,7 +710,9 @@ static int write_generation(struct apply *apply, const struct generation *active
 	return r;
 }
 
-/* Returns the author as write_turns.h wants it. The followers of one platform are one author. */
+/* Returns the name under which the request's author takes turns with competing authors (see
+ * write_turns.h). All instances of dfw-follow that mirror one platform, such as Kubernetes, count
+ * as one author. */
 static const char *author_of_apply(const struct apply *apply)
 {
 	if (json_is_true(json_object_get(apply->request, "by_follower")))
@@ -771,7 +783,8 @@ static void on_policy_checked(void *data, int status, const struct dfwd_reply *r
 
 		json_object_set(apply->object, "started", checked->started);
 		apply->checked = checked->generation;
-		/* Outside a cluster, dfwd may have numbered generations since it connected. */
+		/* Refresh dfwd's highest generation number. While the host was in no cluster, dfwd
+		 * may have created generations without telling dfwsyncd. */
 		generations->dfwd_last = MAX(generations->dfwd_last, checked->generation);
 		apply->state = APPLY_READY;
 		return;

@@ -30,7 +30,8 @@ struct policy_step {
 	struct generation generation;
 	enum step_state state;
 	int result;
-	unsigned int nr_replaced; /* earlier requests, whose replies come first and do not count */
+	/* superseded requests, whose replies are still to come and must be ignored */
+	unsigned int nr_replaced;
 };
 
 struct generations {
@@ -61,7 +62,8 @@ int generations_flip(struct syncd *d, uint32_t number);
 /* Returns by how many generations a host lags: at least 1 if its policy is not the cluster's. */
 uint32_t generations_behind(const struct syncd *d, const struct host_info *info);
 
-/* The operation cluster-takeover. It first waits for the cluster log of all live hosts. */
+/* The operation `cluster-takeover`, which makes this host the writer. It first waits until this
+ * host has the cluster log entries of all live hosts. */
 int syncd_cluster_takeover(struct syncd *d, struct control_call *call, const json_t *arguments);
 /* The operation policy-inherit: adds a generation from before `cluster init` to the cluster log. */
 int syncd_policy_inherit(struct syncd *d, struct control_call *call, const json_t *arguments);

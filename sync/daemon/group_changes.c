@@ -27,8 +27,8 @@ static const struct entry_dict *logged_members(const struct syncd *d, const char
 	return dict_get(&d->log.set->members, group);
 }
 
-/* Fills the empty list with the group's unexpired members. `until` is 0 for a permanent one, else
- * 1. */
+/* Fills the empty list with the group's unexpired members. Each item's `until` is only a flag here:
+ * 0 for a permanent member, and 1 for a member that will expire. */
 static void list_members(const struct syncd *d, const char *group, struct prefix_list *list)
 {
 	const int64_t now = time(NULL);
@@ -48,7 +48,9 @@ static void list_members(const struct syncd *d, const char *group, struct prefix
 
 /* ---- Recording ------------------------------------------------------------------------------- */
 
-/* Appends as many entries as the list needs. A permanent member gets no expiry. */
+/* Appends the change `entry` to the cluster log for all members in `list`, split over as many log
+ * entries as needed. If the change has an expiry, it skips members that are already permanent, so
+ * that they stay permanent. */
 static int append_list(struct syncd *d, struct members_entry entry, const struct prefix_list *list,
 		       const char *who)
 {
@@ -154,8 +156,9 @@ static bool may_remove_groups(struct syncd *d)
 	       generation_equal(&d->generations.flip.generation, &manifest->active);
 }
 
-/* dfwd gets a group's members once its policy has the group. If the cluster's policy has dropped
- * the group, the writer removes them from the log (G3). */
+/* Handles dfwd's answer about one group. If the group has appeared in dfwd's policy, or has lost
+ * its members there, they are sent again. If the cluster's policy no longer has the group, the
+ * writer removes its members from the log (invariant G3 in docs/sync-design.md). */
 static void follow_group(struct syncd *d, const struct group_outcome *outcome)
 {
 	struct group_changes *changes = &d->group_changes;
@@ -348,7 +351,9 @@ static struct group_update make_update(const struct syncd *d, struct arena *aren
 	return update;
 }
 
-/* Moves changes of blocks, or those of other groups, into `sent`, and counts them in *nr. */
+/* Moves pending changes from `changed` to `sent`, until their count *nr reaches ADDED_MEMBERS_MAX.
+ * With `blocks` it takes only blocked addresses, and otherwise only the members of ordinary
+ * groups. */
 static void take_changes(struct changed_groups *changed, bool blocks, struct changed_groups *sent,
 			 size_t *nr)
 {
@@ -369,7 +374,8 @@ static void take_changes(struct changed_groups *changed, bool blocks, struct cha
 	}
 }
 
-/* Blocks go first, so that they do not wait behind a long list. */
+/* Sends the next batch of changes to dfwd. Blocked addresses go first, so that they do not wait
+ * behind a long list of other members. */
 static void send_changes(struct syncd *d)
 {
 	struct group_changes *changes = &d->group_changes;
@@ -395,8 +401,9 @@ static void send_changes(struct syncd *d)
 	dict_clear(sent);
 }
 
-/* While dfwd compiles a policy, it may defer the pending request until a further one arrives. If a
- * block is waiting behind that request, sends an empty one. */
+/* While dfwd compiles a policy, it may defer our pending request until another request arrives. If
+ * a newly blocked address is queued behind the pending request, sends an empty request to end that
+ * delay. */
 static void hurry_for_blocks(struct syncd *d)
 {
 	static const struct state_change nothing;

@@ -100,8 +100,9 @@ static bool is_listening(int fd)
 	return listens;
 }
 
-/* Is it a connection to one of our ports? Any other TCP socket is one that we have dialled, and
- * gets its time limit here. The sockets that listen at the ports are noted. */
+/* Returns whether `fd` is a connection to one of our ports, and if so fills *connection. Along the
+ * way it sets TCP_USER_TIMEOUT on outgoing connections, and remembers the sockets that listen on
+ * our ports. */
 static bool identify(struct limiter *limiter, int fd, struct tcp_connection *connection)
 {
 	struct sockaddr_storage ours, theirs;
@@ -233,7 +234,8 @@ int limiter_listen(struct limiter *limiter, int64_t now)
 
 bool limiter_signalled(struct limiter *limiter)
 {
-	/* shared, since one limiter may consume the signal for another's port */
+	/* Counts the signals for all limiters in the process, since one limiter may consume the
+	 * SIGIO that was meant for another. */
 	static uint64_t signals;
 	const uint64_t seen = limiter->signals_seen;
 	struct signalfd_siginfo info;
@@ -296,8 +298,9 @@ static int by_address(const void *left, const void *right, void *data)
 	return order;
 }
 
-/* Judges the connections from one address to one port, oldest first. Copies the unauthenticated
- * peers that may stay to `unauthenticated`, and returns their number. */
+/* Applies the limits to the connections from one address to one port, which are sorted oldest
+ * first, and shuts down the excess. Copies the descriptors of the remaining unauthenticated
+ * connections to `unauthenticated`, and returns their number. */
 static size_t limit_connections(struct limiter *limiter, const int *accepted, size_t nr,
 				int64_t now, int *unauthenticated)
 {

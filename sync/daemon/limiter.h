@@ -20,11 +20,9 @@
  *
  *   - The address of a known host may have as many connections as a host could need.
  *   - Any other address belongs to an unauthenticated peer or a new host. A new host authenticates
- * within a
- *     fraction of a second. So unauthenticated peers get few connections per address, few in total,
- * and none
- *     for long. Above the total, random ones are closed. A host that keeps trying thus gets in,
- *     however many unauthenticated peers come.
+ *     within a fraction of a second. So unauthenticated peers get few connections per address, few
+ *     in total, and none for long. Above the total, random ones are closed. A host that keeps
+ *     trying thus gets in, however many unauthenticated peers come.
  *
  * The scan also sets the options that nanomsg lacks: keepalives on accepted connections, and a time
  * limit for unacknowledged data on dialled ones.

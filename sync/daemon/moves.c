@@ -18,8 +18,10 @@
 #define WAIT_MS	     10000
 #define WAIT_MAX_MS  20000 /* so that the caller notices a daemon that does not answer */
 #define POLL_MS	     1
-#define LAG_CAPACITY 16	   /* maximum number of peers listed for a vport */
-#define SAFE_BEHIND  10000 /* most flows in a final delta; sending them takes about 10 ms */
+#define LAG_CAPACITY 16 /* maximum number of peers listed for a vport */
+/* The most flow changes that a destination may lack when the VM is paused. Sending them takes about
+ * 10 ms. */
+#define SAFE_BEHIND 10000
 
 static const char *const result_texts[MOVE_RESULTS] = {
 	[MOVE_OK] = "done",

@@ -48,7 +48,8 @@ static int drop_capabilities(void)
 	return 0;
 }
 
-/* Both settings are per thread, and new threads inherit them. */
+/* Empties the capability bounding set, and sets no_new_privs. Both are per thread and are
+ * inherited, so this must run before any other thread is created. */
 int privileges_bound(void)
 {
 	int r = drop_bounding_set();

@@ -23,8 +23,9 @@
 #define ASKED_MAX   4096
 #define SERVED_MAX  256
 #define SERVED_EACH 128 /* per host, so that no host locks out the others */
-/* Bounds the kept answers, since a requester may stop reading. Operator hosts have this much, and
- * so have the others together, of which one host gets half. */
+/* Limits the memory for stored answers, since a requester may stop reading. The limit applies once
+ * to all operator hosts together, and once to all other hosts together. A single non-operator host
+ * may use half of it. */
 #define KEPT_BYTES  (64U << 20)
 #define CHUNK_BYTES QUERY_BYTES
 /* a slow upload extends the timeout up to this; below CLIENT_REPLY_MS */
@@ -104,8 +105,9 @@ static struct incoming loop_back(const struct outgoing *message)
 				 message->total, message->total};
 }
 
-/* Sends the packet with the chunk at `offset`. As a datagram, a short last chunk would overtake the
- * others. Returns as xport_bulk(). */
+/* Sends a packet that carries the chunk at `offset`. Only a short first chunk goes as a datagram; a
+ * short last chunk would overtake the earlier ones on the bulk plane. Returns 0 or an error of
+ * xport_bulk(). */
 static int send_packet(struct syncd *d, uint32_t to, const struct writer *packet, uint32_t offset)
 {
 	size_t nr = writer_used(packet);
@@ -222,7 +224,8 @@ static int send_request_chunk(struct syncd *d, struct query *query, uint32_t off
 	return r;
 }
 
-/* The timeout starts anew whenever a request gets further than before. */
+/* Restarts the timeout whenever more of the request has been sent than ever before, so that a slow
+ * upload does not time out while it makes progress. */
 static void extend_deadline(const struct syncd *d, struct query *query)
 {
 	const int64_t parsed_ms = d->loop.now_ms + query->request.sent / PARSED_BYTES_PER_MS;
@@ -574,7 +577,8 @@ static bool has_space_for(const struct syncd *d, const struct peer_request *requ
 	       ahead_ms * MEMBERS_BYTES_PER_MS <= MEMBERS_BYTES;
 }
 
-/* Returns the host's entry. A host without one replaces the sender that owes the least. */
+/* Returns the host's rate limiter for large requests. If the host has none, reuses the limiter that
+ * is closest to being fully replenished. */
 static struct large_sender *large_sender_of(struct queries *queries, uint32_t host)
 {
 	struct large_sender *least = &queries->large_senders[0];
@@ -591,8 +595,8 @@ static struct large_sender *large_sender_of(struct queries *queries, uint32_t ho
 	return least;
 }
 
-/* Returns whether a large request may arrive. A non-operator host is then charged for it, so that
- * it cannot use up the rate that all such hosts share. */
+/* Returns whether to accept a large request. Its size is charged to a non-operator sender's own
+ * rate limit, so that one host cannot use up the rate that all non-operator hosts share. */
 static bool admit_large_request(struct syncd *d, const struct peer_request *request)
 {
 	const int64_t now_ms = d->loop.now_ms;

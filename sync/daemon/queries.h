@@ -26,7 +26,7 @@ struct peer_request;
 /* A non-operator host that has sent large requests lately. */
 struct large_sender {
 	uint32_t host;
-	int64_t paid_ms; /* when its rate limit will have made up for them */
+	int64_t paid_ms; /* when its rate limiter will be fully replenished */
 };
 
 #define LARGE_SENDERS 32
@@ -75,7 +75,7 @@ typedef void query_gathered(void *data, json_t *answers);
 int query_gather(struct syncd *d, int64_t host, json_t *request, int64_t timeout_ms,
 		 query_gathered *gathered, void *data);
 
-/* This host answers each request once, at any later time. */
+/* Answers another host's request. Call it exactly once per request, at once or later. */
 void peer_request_answer(struct peer_request *request, const struct rpc_reply *reply);
 uint32_t peer_request_sender(const struct peer_request *request); /* proven by its certificate */
 size_t peer_request_bytes(const struct peer_request *request);

@@ -40,8 +40,9 @@ static struct sync_origin own_entries(const struct syncd *d)
 	return sync_origin(d->cluster.sync, d->cluster.host);
 }
 
-/* Saves the last published registry version, without fsync. If the write is lost, a recovery merely
- * prefers the cluster's entries more often. */
+/* Saves the last registry version that this host has published, from which a recovery tells which
+ * entries are newer than the backup. No fsync is needed: if the write is lost, a recovery merely
+ * takes more entries from the cluster. */
 static void write_published(struct syncd *d)
 {
 	const uint64_t version = sync_version(d->cluster.sync, d->cluster.host);
@@ -133,7 +134,8 @@ static void on_own_entry(void *data, const struct sync_vport *entry)
 		merge->error = take_entry(merge, entry);
 }
 
-/* Gives up the vports that other hosts have now. Lists those that no host has. */
+/* Goes through the vports from the backup. Releases those that another host has taken over since,
+ * and adds those that the cluster no longer lists to result.unknown. */
 static void find_lost_vports(struct merge *merge)
 {
 	struct syncd *d = merge->d;
@@ -191,7 +193,8 @@ static void on_merged(void *data, int status, const struct dfwd_reply *reply)
 		recovery->next_ms = d->loop.now_ms + RETRY_MS;
 		return;
 	}
-	/* dfwd reports changed vports after its answer, so one more pass is needed then. */
+	/* If dfwd has yet to report some changed vports, which it does after this reply, repeat the
+	 * merge before publishing anything. */
 	if (!progress.reported)
 		return;
 	record_copy(string_list, &recovery->arena, &recovery->failures, &progress.failures);
@@ -313,7 +316,8 @@ static void count_member(void *count, const struct member_record *member)
 	++*(size_t *)count;
 }
 
-/* A backup from just after the join may have the address of a seed, but no member yet. */
+/* Whether this host knows another member, or has no seed address at which to find one. A backup
+ * from just after the join may have a seed address, but no member yet. */
 static bool knows_members(const struct syncd *d)
 {
 	size_t count = 0;

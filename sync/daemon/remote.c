@@ -80,9 +80,9 @@ static bool vport_is_duplicate_claim(const struct syncd *d, const struct sync_vp
 	return record && (json_number(record, "owner") ?: vport->host) == vport->host;
 }
 
-/* Writes a duplicate that dfwd has reported to the cluster log. If several hosts publish the vport,
- * the entry from `host` may be false, so the record then applies only while that host has the
- * vport. */
+/* Records in the cluster log a duplicate that dfwd has reported. `key` is the vport's uuid, or the
+ * name of a host with too many duplicates. If several hosts publish the vport, the registry entry
+ * from `host` may be forged, so the record is made to apply only while that host owns the vport. */
 static void record_duplicate(struct syncd *d, const char *key, const char *host)
 {
 	struct sync_vport vport = {};
@@ -255,8 +255,10 @@ static int by_vport_id(const void *a, const void *b)
 	return memcmp(a, b, sizeof(struct uuid));
 }
 
-/* Marks the learned addresses of a dead host, which nobody confirms any more (A10). While a daemon
- * restarts that is unknown, and dfwd keeps what it knew. */
+/* Sets "learned_stale" if the vport has addresses that were learned from its traffic. It is true if
+ * the vport's host is dead, so that these addresses lose against a live host's claim (invariant A10
+ * in docs/sync-design.md). It is null just after this daemon or that host's has restarted, and dfwd
+ * then keeps its previous value. */
 static void mark_stale_addresses(json_t *vport, const struct found_vport *found)
 {
 	if (!json_array_size(json_object_get(vport, "learned")))
@@ -318,7 +320,8 @@ static int describe_found(const struct syncd *d, const struct found_vport *found
 	return 0;
 }
 
-/* Adds the vport's bytes to `share`, and returns them, or an error of the two functions above. */
+/* Appends the vport to `list`, and charges its size to its host's quota `share`. Returns the size
+ * in bytes, -ENOSPC if the quota is used up, -EBADMSG for a malformed entry, or -ENOMEM. */
 static int append_found(const struct syncd *d, json_t *list, const struct found_vport *found,
 			struct host_share *share)
 {
@@ -373,7 +376,8 @@ static void mark_operators_decision(const struct syncd *d, const struct found_vp
 	status->conflict_text = text;
 }
 
-/* Adds to a vport of an operator's list what the cluster knows about it. */
+/* Fills `status` with what the cluster knows about the vport, for a listing that a user has
+ * requested. */
 static void add_cluster_status(const struct syncd *d, const struct found_vport *found,
 			       struct arena *arena, struct vport_cluster_status *status)
 {
@@ -507,8 +511,9 @@ bool remote_host_lost(const struct syncd *d, uint32_t host)
 	       knows_liveness(d);
 }
 
-/* Counts this host's vports that another host knows only in part, or not at all. Adds the vports
- * of other hosts that exceed their share. */
+/* Counts the vports that size limits affect: local vports that are too large to be published in
+ * full, and other hosts' vports that were left out of dfwd's list because their host exceeded its
+ * quota. */
 static json_int_t count_oversized(const struct syncd *d)
 {
 	json_int_t nr = 0;
@@ -570,7 +575,9 @@ static uint64_t hash_of_found(const struct found_vport *found)
 	struct host_view host = *found->host;
 	uint64_t hash;
 
-	/* A restart of either host concerns only learned addresses; see mark_stale_addresses(). */
+	/* A restart of this daemon, or of the one on the vport's host, affects only learned
+	 * addresses. If the vport has none, keep the restart out of the hash, so that the vport is
+	 * not sent to dfwd again. */
 	if (!has_learned)
 		host.unheard = false;
 	hash = sync_hash_bytes(
@@ -879,8 +886,9 @@ void remote_left(struct syncd *d)
 	remote_all_changed(d);
 }
 
-/* After a start, each host counts as dead until it is heard of. dfwd keeps its own list for that
- * moment: otherwise it would compile and save all vports as lost, and then again as alive. */
+/* Whether to delay the updates for dfwd, because this daemon has just started and has not heard
+ * from all hosts. Those hosts count as dead for now, so dfwd would compile and save their vports as
+ * lost, and a moment later again as alive. */
 static bool listens_for_hosts(struct syncd *d)
 {
 	bool any_unheard = false;

@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Gives dfwd the earlier revisions of the cluster's policy that it lacks, for `policy history` and
- * for rollbacks, and lists those that have lost after a split brain. */
+ * for rollbacks, and lists those that have lost after a split brain.
+ *
+ * A generation is a numbered revision. Its object is the stored policy text, which hosts fetch from
+ * each other by its hash. */
 #include "api/model/state_file.h"
 #include "json.h"
 #include "log.h"
@@ -86,7 +89,8 @@ static void on_generation_saved(void *data, int status, const struct dfwd_reply 
 			    reply->envelope.error);
 }
 
-/* Asks the policy's author twice, and then other hosts six times, by turns. */
+/* Requests the policy's object from another host. Of every eight tries, the first two go to the
+ * policy's author, and the rest to any host. */
 static void fetch_policy(struct syncd *d, const struct log_entry *entry, unsigned int tries)
 {
 	uint32_t host = 0;
@@ -125,7 +129,8 @@ static bool save_policy(struct syncd *d, const struct logged_policy *policy)
 		return true;
 	}
 	*tries = FETCH_TRIES;
-	/* Only a host that had it knows how a commit-confirm has ended. */
+	/* Skip a policy that was applied with commit-confirm. Only a host that enforced it knows
+	 * whether it was confirmed or reverted. */
 	if (!policy->orphaned && json_object_get(bundle, "confirm"))
 		return false;
 	json_object_del(bundle, "confirm");
@@ -168,7 +173,8 @@ void revisions_turn(struct syncd *d)
 	revisions->policy_changes = d->log.set->policy_changes;
 	if (revisions->saving || d->loop.now_ms < revisions->save_ms || !dfwd_connected(d))
 		return;
-	/* The active policy comes first. */
+	/* Fill in the history only once this host enforces the active policy, which is more
+	 * urgent. */
 	if (generation_equal(&sync_own_info(sync)->active, &sync_manifest(sync)->active))
 		save_next_policy(d);
 }

@@ -15,12 +15,13 @@ struct syncd;
  * revision. See "Policy generations" in docs/sync-design.md. */
 
 struct revisions {
-	/* How often each generation was fetched in vain, by "NUMBER HASH". The highest count also
-	 * stands for one that dfwd has. */
+	/* The number of attempts to fetch each generation, keyed by "NUMBER HASH". At FETCH_TRIES
+	 * no more are made, so a generation that dfwd already has gets that value too. */
 	DICT_OF(unsigned int) tries;
-	uint64_t policy_changes; /* those of the cluster log when save_ms was last reset */
-	int64_t save_ms;	 /* when to look for the next generation that dfwd may lack */
-	bool saving;		 /* dfwd has not answered yet */
+	/* the cluster log's count of policy changes when `save_ms` was last reset */
+	uint64_t policy_changes;
+	int64_t save_ms; /* when to look for the next generation that dfwd may lack */
+	bool saving;	 /* dfwd has not answered yet */
 };
 
 /* Once in each turn of the loop. */
@@ -29,7 +30,7 @@ void revisions_stop(struct syncd *d);
 /* Notes that dfwd has saved this generation. */
 void revisions_saved(struct syncd *d, const struct generation *generation);
 
-/* Returns the generation's bundle, or NULL if it is not on disk. */
+/* Returns the generation's policy texts and metadata as JSON, or NULL if they are not on disk. */
 json_t *stored_bundle(struct syncd *d, const struct generation *generation);
 /* Returns a number above those of all known generations. */
 uint32_t next_generation_number(const struct syncd *d);

@@ -11,6 +11,9 @@ struct syncd;
  * Keeps the other hosts and their registry entries in sync.db, so that they outlive all daemons (R9
  * in docs/sync-design.md). A change appends a frame. The table is compacted at each start, and when
  * it has doubled.
+ *
+ * The registry is the replicated table in which each host publishes its state and its vports. A
+ * frame is a batch of encoded entries.
  */
 struct saved_registry {
 	bool open;

@@ -1,5 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Signs this host's registry entries, and verifies those of other hosts. */
+/* Signs this host's registry entries, and verifies those of other hosts.
+ *
+ * The registry is the replicated table in which each host publishes its state and its vports. An
+ * entry's origin is the host that published it. The trust bundle is the signed list of the
+ * cluster's CA keys and revoked certificates. */
 #include <errno.h>
 #include <stdlib.h>
 
@@ -108,8 +112,9 @@ static int verify_certificate_record(struct syncd *d, uint32_t origin,
 	return remember_certificate(d, &certificate);
 }
 
-/* Uses the certificate from the registry, whose key signed the entries. The session may have a
- * newer key by now. */
+/* Verifies an entry with the certificate that its origin has published in the registry. The
+ * certificate from our encrypted session with that host would not do: it may already have a newer
+ * key than the one that signed the entry. */
 static int verify_entry(const struct syncd *d, uint32_t origin, const struct entry_record *record,
 			const void *bytes, size_t nr)
 {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Serves cluster-status: the members as this host sees them, and each one's report on itself. */
+/* Serves the request `cluster-status`, which lists the cluster's hosts as this host sees them,
+ * together with each host's report on itself. */
 #include <errno.h>
 #include <string.h>
 
@@ -172,8 +173,9 @@ static void add_activation(struct activations *all, int64_t at_us, int64_t error
 	all->nr++;
 }
 
-/* Enters a host's report, which counts as made in the middle of the round trip. The clock's offset
- * is from this host's CLOCK_MONOTONIC, until centre_clocks() runs. */
+/* Adds a host's report to the status. The report is assumed to date from the middle of the round
+ * trip. The host's clock offset is for now relative to our CLOCK_MONOTONIC; centre_clocks() later
+ * makes it relative to the median of all hosts. */
 static void take_report(struct status_call *status, const struct query_outcome *outcome,
 			struct activations *activations)
 {
@@ -264,7 +266,8 @@ static void send_status(struct status_call *status)
 	control_result(cluster_status, status->call, &result);
 }
 
-/* The members and this host's dfwd are asked at once. The later of the two ends the call. */
+/* Called once when the members have answered, and once when this host's dfwd has, since they are
+ * asked in parallel. The second call sends the status. */
 static void count_arrival(struct status_call *status)
 {
 	if (--status->pending)
@@ -307,7 +310,8 @@ static int begin_status(struct syncd *d, struct control_call *call, struct arena
 	status = must_have(malloc(sizeof(*status)));
 	*status = (struct status_call){.d = d, .call = call, .pending = 2};
 	status->manifest = *sync_manifest(d->cluster.sync);
-	/* Until the first policy is written, the log names no writer. */
+	/* Which host writes the policy? The cluster log does not say so before the first policy, so
+	 * use election_writer(), which covers that case. */
 	status->manifest.writer = election_writer(d);
 	add_self(status);
 	sync_each_member(d->cluster.sync, add_member_status, status);

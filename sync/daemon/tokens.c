@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Keeps the API's tokens in the cluster log, passes them to dfwd, and reports which are valid. */
+/* Keeps the API's tokens in the cluster log, passes them to dfwd, and reports which are valid.
+ *
+ * The cluster log is the replicated, signed log of operators' changes. */
 #include <errno.h>
 
 #include "api/ops/link.h"
@@ -11,8 +13,9 @@
 #include "sync/daemon/daemon.h"
 #include "sync/daemon/tokens.h"
 
-/* After its start, a host accepts no login until it has caught up with another host, or for this
- * time (T2). It is longer than other hosts take to find a host that was dead. */
+/* After its start, a host may not know of revoked tokens. So it accepts no login until it has
+ * caught up with another host's log, or this time has passed (invariant T2 in docs/sync-design.md).
+ * The time is longer than other hosts take to rediscover a host that they considered dead. */
 #define INFORMED_MS 20000
 #define RETRY_MS    5000
 

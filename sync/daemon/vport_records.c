@@ -84,7 +84,8 @@ static bool is_vm_stopped(const json_t *vport)
 	return json_is_true(json_object_get(vport, "vm_stopped"));
 }
 
-/* Records the grant of a vport in its JSON form, unless it has that grant. NULL ends the grant. */
+/* Grants the vport the reserved names, tags and addresses in its JSON form `vport`, by an entry in
+ * the cluster log. A NULL `vport` revokes the grant. Writes nothing if the grant is unchanged. */
 static int record_grant(struct syncd *d, struct uuid id, const json_t *vport)
 {
 	_cleanup_json_ json_t *grant = vport ? vport_grant(vport) : NULL;
@@ -122,7 +123,8 @@ static int grant_named_vport(struct syncd *d, struct control_call *call, struct 
 }
 SYNCD_SERVES(vport_grant, grant_named_vport);
 
-/* ---- Stopped VMs (A9) ------------------------------------------------------------------------ */
+/* ---- Stopped VMs (invariant A9 in docs/sync-design.md)
+ * ------------------------------------------------------------------------ */
 
 /* Whether this host records that a granted VM has stopped. The host that issued the grant does so;
  * while it cannot, all operator hosts do. */
@@ -134,8 +136,9 @@ static bool records_stops(struct syncd *d, uint32_t author)
 	       sync_member(d->cluster.sync, author, &member) < 0 || member.state >= MEMBER_DEAD;
 }
 
-/* Binds a stopped VM's grant to its host, or releases it. Only entries of that host and of operator
- * hosts count. A host's death does not, since a partition looks the same. */
+/* Restricts the grant of a stopped VM to the host on which it stopped, and lifts the restriction
+ * when the VM runs again. While it is restricted, only that host and operator hosts are believed
+ * about the VM. A host's death does not count as a stop, since a partition looks the same. */
 static void follow_stop(struct syncd *d, struct uuid id)
 {
 	const uint32_t bound = vport_stopped_on(d, id);

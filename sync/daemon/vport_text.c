@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Converts a vport between dfwd's JSON and the numbered attributes that hosts send each other. */
+/* Converts a vport between dfwd's JSON and the numbered attributes that hosts send each other.
+ *
+ * The encoded form is called a value. Hosts publish it in the registry, the replicated table of
+ * hosts and vports. */
 #include <errno.h>
 #include <string.h>
 #include <sys/param.h>
@@ -24,7 +27,8 @@ _Static_assert(SPEC_TEXT_LEN <= WIRE_TEXT_LEN, "a text field must fit an attribu
 
 #define CASE_OF_FIELD(F, shape, kind, member, role, wire, ...) case wire:
 
-/* Never runs. A row of VPORT_FIELDS whose wire number is taken fails to compile here. */
+/* A compile-time check that is never called. If two attributes have the same number on the wire,
+ * the duplicate case label breaks the build. */
 __attribute__((unused)) static void wire_numbers_must_differ(uint8_t number)
 {
 	switch (number) {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * The network under the channels, by nanomsg 1.1.5.
+ * Carries the encrypted messages between hosts over TCP, using nanomsg 1.1.5.
  *
  * Datagram plane: each host binds a raw SURVEYOR, and has one raw RESPONDENT that dials the
  * SURVEYOR of every other host. A RESPONDENT can address a single connection, by the key in the
@@ -9,6 +9,9 @@
  *
  * Bulk plane: each host binds a PULL and has a PUSH for each host that it sends to. There are at
  * most 128, since a process can have only 512 nanomsg sockets.
+ *
+ * A hello announces its sender's host id, restart count and address. A pusher is a PUSH socket with
+ * its queue of frames.
  */
 #include <arpa/inet.h>
 #include <errno.h>
@@ -351,10 +354,9 @@ static void route_use(struct xport *xport, struct peer_route *route, const struc
 	channels_way_open(xport->channels, route->address, route->host, route->incarnation);
 }
 
-/*
- * Any connected peer can claim this address by replaying a hello. So a new connection replaces only
- * one that brings no answers, or one to a host that has restarted.
- */
+/* Handles a hello that names the route's address, and has arrived on the connection `key`. Any
+ * connected peer could have replayed it. So the route switches to the new connection only if its
+ * current one brings no answers, or if the host has restarted. */
 static void route_learn(struct xport *xport, struct peer_route *route, const struct pipe_key *key,
 			uint32_t host, uint32_t incarnation)
 {

@@ -79,7 +79,7 @@ int xport_bulk(struct xport *xport, uint32_t to, const void *bytes, size_t nr);
 /* Sets a host's address from the membership. The address from the host's own handshake takes
  * precedence until the host falls silent. */
 int xport_peer(struct xport *xport, uint32_t host, const char *address);
-/* The host left or is forgotten: session and connections go. */
+/* Closes the session with a host that has left or is forgotten, and the connections to it. */
 void xport_forget(struct xport *xport, uint32_t host);
 /* Starts telling all peers that this machine is leaving the cluster. */
 void xport_leave(struct xport *xport);

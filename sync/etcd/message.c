@@ -106,7 +106,8 @@ static int get_number(const json_t *object, const char *name, uint64_t *value)
 	return 0;
 }
 
-/* Any client of etcd may have written the value, so a malformed one is no error of the answer. */
+/* Decodes the host and term from the leader key's value. A malformed value does not make the whole
+ * answer invalid, since any client of etcd may have written it. */
 static void get_holder(const char *encoded, struct etcd_key *key)
 {
 	char value[VALUE_LEN] = {}, *end;
@@ -142,7 +143,7 @@ static int get_token(const json_t *root, char token[ETCD_TOKEN_LEN])
 {
 	const char *text = json_text_or(root, "token", "");
 
-	/* The token goes into an HTTP header. */
+	/* Accept only visible characters, since the token will be sent in an HTTP header. */
 	for (const char *at = text; *at; at++)
 		if (!isgraph((unsigned char)*at))
 			return -EBADMSG;

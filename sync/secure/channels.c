@@ -5,7 +5,10 @@
  * stream of large, ordered frames. The trust bundle is the signed list of the cluster's CA keys and
  * revoked certificates. A clone is a second machine that uses a host's id and key. When a second
  * address claims an id, we challenge the known address with a handshake, and refuse the newcomer if
- * that is answered. */
+ * that is answered.
+ *
+ * The channel to such a second address is called a contender, and the established channel is the
+ * incumbent. A seed is an address that this host contacts to join the cluster. */
 #include <errno.h>
 #include <sodium.h>
 #include <stdlib.h>
@@ -972,7 +975,8 @@ static void on_offered_trust_bundle(struct channels *channels, struct reader *pl
 		channels->env.on_trust_bundle(channels->env.data, trust_bundle);
 }
 
-/* ---- Contenders: a second address for one id (I3) -------------------------------------------- */
+/* ---- Contenders: a second address for one id (invariant I3 in docs/sync-design.md)
+ * -------------------------------------------- */
 
 static bool is_elsewhere(const struct channel *channel, const char *address)
 {
@@ -1034,15 +1038,17 @@ static bool incumbent_answered(const struct channel *contender)
 	       session->made_ms >= contender->incumbent->gone_ms;
 }
 
-/* An older certificate never takes the place of a newer one. */
+/* Whether the contender's certificate is missing, no longer valid, or older than the incumbent's.
+ * Such a contender must not take over the host id. */
 static bool is_superseded(const struct channels *channels, const struct channel *contender)
 {
 	return !contender->certificate ||
 	       check_certificate(channels, contender->incumbent, contender->certificate) < 0;
 }
 
-/* Whether other hosts accept this refused machine, while the one that we accept has fallen silent.
- * That one may have left the cluster without our hearing of it. */
+/* Whether a contender that we have refused as a clone gets another chance. It does if gossip gives
+ * its address for the host, and the incumbent has stopped answering: the incumbent may have left
+ * the cluster without our hearing of it. */
 static bool deserves_retrial(const struct channel *contender)
 {
 	const struct channel *incumbent = contender->incumbent;
@@ -1122,8 +1128,9 @@ static void on_leaving(struct channels *channels, struct channel *channel)
 	}
 }
 
-/* Also opens the sessions that are missing, as after a start. A host that misses the notice would
- * go on refusing the other machine with this id. */
+/* Tells all peers that this machine is leaving, and begins a handshake with those that have no
+ * session. If a second machine has our host id, a peer that missed the notice would go on refusing
+ * it as a clone. */
 static void say_farewell(struct channels *channels)
 {
 	channels->farewell_ms = channels->now + FAREWELL_MS;
@@ -1142,7 +1149,7 @@ void channels_leave(struct channels *channels)
 }
 
 /* Whether to believe a peer that calls this host a clone. An ordinary member is believed only while
- * no third host is talking to us (I3). */
+ * no third host is talking to us (invariant I3 in docs/sync-design.md). */
 static bool is_credible(const struct channels *channels, const struct channel *teller)
 {
 	if (teller->certificate && teller->certificate->roles & ROLE_OPERATOR)
@@ -1220,7 +1227,8 @@ static void try_handshake(struct channels *channels, struct channel *channel)
 	uint32_t doubled = channel->attempts > 2 ? channel->attempts - 2 : 0;
 	int64_t pause = RETRY_MS << (doubled < 8 ? doubled : 8);
 
-	/* Another peer may listen at the address by now, or pretend to. */
+	/* After two unanswered attempts, tell the transport that its connection may lead to the
+	 * wrong peer: another one may have the address by now, or pretend to. */
 	if (channel->attempts >= 2)
 		channels->env.silent(channels->env.data, channel->address);
 	channel->attempts++;

@@ -125,7 +125,9 @@ static void session_key_of(const uint8_t root[64], const uint8_t answer[HASH_BYT
 	sodium_memzero(bytes, sizeof(bytes));
 }
 
-/* `answer` is the hash of the whole answer, which binds the keys to these two messages. */
+/* Derives the session's keys, one per direction for datagrams and for bulk frames. `root` depends
+ * on the HANDSHAKE message, and `answer` is the hash of the whole ANSWER, so the keys are bound to
+ * both messages. */
 static void session_keys(struct session *session, const uint8_t root[64],
 			 const uint8_t answer[HASH_BYTES])
 {

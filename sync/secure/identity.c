@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Loads and saves a member's key, certificate and trust bundle. */
+/* Loads and saves a member's key, certificate and trust bundle.
+ *
+ * The trust bundle is the signed list of the cluster's CA keys and revoked certificates. */
 #include <errno.h>
 #include <limits.h>
 #include <sodium.h>

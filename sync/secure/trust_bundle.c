@@ -162,7 +162,7 @@ bool trust_bundle_trusts(const struct trust_bundle *trust_bundle, const struct p
 	return false;
 }
 
-/* Index of the first revocation of a host >= `host`. */
+/* Returns the index of the first revocation whose host id is at least `host`. */
 static size_t revoked_lower(const struct trust_bundle *trust_bundle, uint32_t host)
 {
 	return LOWER_BOUND(i, 0, trust_bundle->nr_revoked, trust_bundle->revoked[i].host < host);
