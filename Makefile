@@ -70,6 +70,8 @@ LDFLAGS ?= -Wl,-z,relro -Wl,-z,now
 # Not for builds with sanitizers, which cannot see through fortified calls.
 FORTIFY := -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2
 CFLAGS += -std=gnu17 -fstack-protector-strong -Wshadow $(WARNINGS) -MMD -MP
+# The tables of fields and operations rely on these errors, which are only warnings before gcc 14.
+CFLAGS += -Werror=implicit-function-declaration -Werror=incompatible-pointer-types
 # The architecture, as libbpf's headers name it.
 MACHINE = $(firstword $(subst -, ,$(shell $(CC) -dumpmachine)))
 BPF_ARCH = $(patsubst aarch64,arm64,$(patsubst x86_64,x86,$(MACHINE)))

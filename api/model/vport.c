@@ -375,6 +375,19 @@ const struct vport_field vport_fields[] = {
 /* clang-format on */
 const size_t nr_vport_fields = ARRAY_SIZE(vport_fields);
 
+/* Compile-time checks of each row. The decoders read a list's elements into union vport_element. */
+#define CHECK_TEXT(member)
+#define CHECK_SET(member)
+#define CHECK_TAGS(member)
+#define CHECK_LIST(member)                                                    \
+	_Static_assert(MEMBER_SIZE(member[0]) <= sizeof(union vport_element), \
+		       "union vport_element lacks the element of " #member);
+#define CHECK_FIELD(F, shape, kind, member, role, wire, ...)          \
+	_Static_assert((wire) > 0 && (wire) <= UINT8_MAX,             \
+		       #member " needs a wire number from 1 to 255"); \
+	CHECK_##shape(member)
+VPORT_FIELDS(CHECK_FIELD, )
+
 /* Whether one of the `nr` addresses is `addr`. */
 static bool list_has(const struct dfw_addr *list, size_t nr, const struct dfw_addr *addr)
 {

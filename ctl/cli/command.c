@@ -41,9 +41,16 @@ const struct command *command_find(const char *name)
 
 const char *command_help(const struct command *command)
 {
+	const struct operation *operation;
+
 	if (command->help)
 		return command->help;
-	return operation_find(command->operation)->help;
+	operation = operation_find(string_or(command->operation, ""));
+	if (!operation) {
+		fprintf(stderr, "bug: the command `%s` names no known operation\n", command->name);
+		abort();
+	}
+	return operation->help;
 }
 
 bool command_in_group(const struct command *command, const char *group)

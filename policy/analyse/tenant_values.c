@@ -125,6 +125,16 @@ static bool is_free_in_proxmox(const struct tenant_values *values, const struct 
 	return true;
 }
 
+/* Whether a pod's owner chooses the value of this tag. That is assumed of every tag that dfw-follow
+ * derives from a pod, unless it is named here. */
+static bool is_chosen_in_kubernetes(const char *key)
+{
+	if (streq(key, "k8s:namespace") || streq(key, "k8s:network") || streq(key, "k8s:class") ||
+	    streq(key, "k8s:node"))
+		return false;
+	return strncmp(key, "pod:", 4) == 0 || strncmp(key, "k8s:", 4) == 0;
+}
+
 static const char *value_in_tags(const struct tenant_values *values, const struct tag_expr *test)
 {
 	list_for_each (child, &test->children) {
@@ -135,8 +145,7 @@ static const char *value_in_tags(const struct tenant_values *values, const struc
 	}
 	if (!test->text)
 		return NULL;
-	if (values->has_kubernetes &&
-	    (strncmp(test->key, "pod:", 4) == 0 || streq(test->key, "k8s:pod")))
+	if (values->has_kubernetes && is_chosen_in_kubernetes(test->key))
 		return arena_printf(values->arena,
 				    "the tag %s, which a pod's owner chooses: select the namespace",
 				    test->text);

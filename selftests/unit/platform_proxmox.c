@@ -515,6 +515,7 @@ static void test_tenant_values(void)
 			 "tier p { r: allow out to fqdn a.example max-flows 1 }",
 			 false},
 			{"kubernetes", "r: drop applied-to tag not \"pod:app\"=web", true},
+			{"kubernetes", "r: drop applied-to tag not \"k8s:account\"=web", true},
 			{"kubernetes", "r: drop to vport \"x:web\"", true},
 			{"kubernetes", "r: drop applied-to tag \"ns:team\"=web", false},
 		};
