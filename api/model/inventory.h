@@ -32,7 +32,7 @@ struct listing {
 	size_t nr;
 };
 
-/* Frees the contents. They may be all zero. */
+/* Frees the contents. This is safe on a zero-initialised struct. */
 void listing_free(struct listing *listing);
 
 /* Lists the vports of a policy: the `nr_specs` of this host, then those of other hosts, and last a
@@ -64,7 +64,7 @@ const char *inventory_pack(struct arena *arena, const struct vport_spec *const *
 /* Reads dfwd's answer to the request "inventory". The caller adds the `members`.
  * Returns 0 or a negative errno. Call inventory_free() in both cases. */
 int inventory_read(struct inventory *inventory, const json_t *answer);
-/* Frees the contents. They may be all zero. */
+/* Frees the contents. This is safe on a zero-initialised struct. */
 void inventory_free(struct inventory *inventory);
 #define _cleanup_inventory_ _cleanup_(inventory_free)
 

@@ -20,7 +20,7 @@ struct subscription {
 
 struct received_events {
 	struct string_list messages; /* each has its topic, and then JSON */
-	uint64_t missed;	     /* events before or among them that dfwd no longer has */
+	uint64_t missed;	     /* number of events lost before or between the messages */
 };
 
 /* Connects to dfwd. The socket reconnects by itself after a restart. Returns 0, or a negative errno

@@ -42,7 +42,7 @@ void watchdog_cancel(const struct instance *instance, uint32_t generation);
 
 struct watchdog {
 	const struct instance *instance;
-	/* this watchdog's id, from WATCHDOG_OPTION: GENERATION:DEADLINE:START */
+	/* this watchdog's id, from WATCHDOG_OPTION: GENERATION:DEADLINE:LAUNCH_TIME */
 	const char *ticket;
 	uint32_t generation;
 	bool was_active; /* the generation has been seen active in the kernel */

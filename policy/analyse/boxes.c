@@ -1,15 +1,15 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Represents rules as boxes in the space of all packets, for diff and lint.
  *
- * A search takes one dimension (level) at a time: service, source port, remote address and so on.
- * Each level is a matrix. A row stands for values that the same rules match, and a rule's column
- * lists the rows that it matches. A part is a group of rows that the rules still under
- * consideration do not tell apart.
+ * Both look for packets that particular rules decide. Their search fixes one packet field (level)
+ * at a time, such as the service or the remote address, and keeps the rules that still match. A
+ * rule's box is the set of values that it matches on each level.
  *
- * A rule set is a vport's compiled rules for one direction. A class is a number for all addresses,
- * or ports, that the rules treat alike. A tier is a section of the policy; the action `pass` skips
- * to the next one. A rule is shadowed, or hidden, if earlier rules decide all of its remaining
- * packets. */
+ * Values are merged in three steps. A class has the addresses or ports that the whole policy treats
+ * alike. A row has the classes that a rule set, one vport's rules for one direction, treats alike.
+ * A part has the rows that the still matching rules treat alike. A rule's column lists its rows.
+ * A rule is shadowed, or hidden, if earlier rules match all that it does on the levels not yet
+ * fixed. A tier is a section of the policy; the action `pass` skips to the next one. */
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>

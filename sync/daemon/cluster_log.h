@@ -33,7 +33,7 @@ struct cluster_log {
 /* Reads the table. A damaged line is logged, and its entry comes again from other hosts. */
 void cluster_log_start(struct syncd *d);
 void cluster_log_stop(struct syncd *d);
-/* Once in each turn of the loop. */
+/* Tells the log if the trusted keys or our certificate changed. Call in each loop iteration. */
 void cluster_log_turn(struct syncd *d);
 
 /* The callbacks log_* of <sync/env.h>. */

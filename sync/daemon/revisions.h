@@ -24,7 +24,7 @@ struct revisions {
 	bool saving;	 /* dfwd has not answered yet */
 };
 
-/* Once in each turn of the loop. */
+/* Gives dfwd the next policy that its history lacks. Call in each event loop iteration. */
 void revisions_turn(struct syncd *d);
 void revisions_stop(struct syncd *d);
 /* Notes that dfwd has saved this generation. */
