@@ -1210,7 +1210,6 @@ static json_int_t epoch_of(int vm, int h)
 	return json_number(vport, "epoch");
 }
 
-/* VM 0 begins and ends each of these stories on h1. */
 /* Whether the last line of this host's log with `first` comes before the last with `second`. */
 static bool has_logged(const char *first, const char *second)
 {
@@ -1221,6 +1220,7 @@ static bool has_logged(const char *first, const char *second)
 	return system(command) == 0;
 }
 
+/* VM 0 begins and ends each of these stories on h1. */
 static void test_ownership(void)
 {
 	STORY("a tag that is set during a migration arrives, and no device is open afterwards")
@@ -1320,6 +1320,46 @@ static void test_ownership(void)
 		tell(stop_vm, 0);
 		settle();
 		tell(migrate, 1);
+	}
+}
+
+/* VM 0 begins and ends each of these stories on h1. */
+static void test_outdated_answers(void)
+{
+	STORY("a vport that was prepared in vain and then deleted is prepared anew")
+	{
+		on(2);
+		kill(host->dfwd, SIGSTOP);
+		on(1);
+		CHECK(!ctl("migrate prepare %s --to h2 --wait 1", name_of(0)));
+		ctl("migrate rollback %s", name_of(0));
+		kill(hosts[2].dfwd, SIGCONT);
+		live(1);
+		on(2);
+		CHECK(say(ctl("vport del --local %s", name_of(0))));
+		tell(migrate, 2);
+		tell(migrate, 1);
+	}
+	STORY("dfwd's last report on a vport that has left does not bring the vport back")
+	{
+		/* One of the three sources becomes the vport's replica host. */
+		for (int i = 0; i < HOSTS && check_state.ok; i++) {
+			const int from = host_of(0);
+			const struct cast next = {(from + 1) % HOSTS, 0};
+			bool web;
+
+			CHECK(hand_over(next, &web));
+			kill(hosts[from].dfwd, SIGSTOP);
+			pull_plug(0, from);
+			resume(next, web);
+			live(1);
+			on(from);
+			dfwd_end(SIGKILL);
+			CHECK(dfwd_start());
+			live(2);
+			CHECK(!has_vport(0, from));
+		}
+		settle();
 	}
 }
 
@@ -1622,8 +1662,9 @@ static void show_status(void)
 /* Lives one year, up to the seed `last`. Year 0 has the written stories. */
 static int live_year(long year, long last, long wanted)
 {
-	static void (*const written[])(void) = {test_ownership, test_restart,	  test_decisions,
-						test_terms,	test_catching_up, test_clone};
+	static void (*const written[])(void) = {
+		test_ownership, test_outdated_answers, test_restart, test_decisions,
+		test_terms,	test_catching_up,      test_clone};
 	/* `make test` leaves out the last two, which let minutes pass. */
 	const size_t nr_written = ARRAY_SIZE(written) - (is_brief() ? 2 : 0);
 

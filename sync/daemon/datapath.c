@@ -711,7 +711,8 @@ static bool keeps_off(struct syncd *d, struct datapath_vport *vport, enum vport_
 {
 	if (!vport->held || vport->seen || vport->asks)
 		return false;
-	if (vport->released)
+	/* dfwd may have sent this report before it got the request to release the vport. */
+	if (vport->released || vport->release_wanted)
 		return true;
 	if (!vport->arriving) {
 		/* The vport was handed to another host while dfwd was down. */
@@ -1073,6 +1074,9 @@ void datapath_on_gone(struct syncd *d, struct uuid id)
 		return;
 	vport->here = false;
 	begin_anew(d, vport);
+	/* The vport that dfwd had prepared for a migration is gone, so the next one needs another. */
+	if (vport->prepare == PREPARE_DONE && vport->prepared == 0)
+		vport->prepare = PREPARE_NONE;
 	if (vport->prepare == PREPARE_NONE && vport->pause == PAUSE_NONE)
 		forget_vport(d, vport);
 }
