@@ -56,11 +56,10 @@ int ask(int fd, const char *request, char **text, size_t *bytes)
 	if (r < 0)
 		return r;
 	r = privsep_receive(fd, ASK_ANSWER_BYTES, &status, &data, bytes);
-	if (r < 0 || status < 0) {
-		if (r < 0)
-			return r;
+	if (r < 0)
+		return r;
+	if (status < 0)
 		return status;
-	}
 	*text = TAKE_PTR(data);
 	return 0;
 }

@@ -260,5 +260,19 @@ int main(void)
 	worker_end(&syslog_worker);
 	worker_end(&journal_worker);
 	worker_end(&ipfix_worker);
+	TEST("a worker can tell a reading that has failed from an empty answer")
+	{
+		_cleanup_free_ char *text = NULL;
+		size_t bytes;
+		int ends[2];
+
+		CHECK(socketpair(AF_UNIX, SOCK_STREAM, 0, ends) == 0);
+		CHECK(privsep_send(ends[1], -EIO, "", 0) == 0);
+		CHECK(ask(ends[0], "metrics", &text, &bytes) == -EIO);
+		CHECK(privsep_send(ends[1], 0, "", 0) == 0);
+		CHECK(ask(ends[0], "metrics", &text, &bytes) == 0 && bytes == 0);
+		close(ends[0]);
+		close(ends[1]);
+	}
 	return check_done();
 }
