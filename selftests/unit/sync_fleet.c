@@ -32,6 +32,7 @@ static struct message *first, **last = &first;
 static struct work work;
 static uint64_t seed;
 static int64_t now;
+static uint32_t unconfirmed; /* a host that gets no comparisons of registries, or 0 */
 
 static uint64_t next_random(void *data)
 {
@@ -54,8 +55,24 @@ static int send_frame(void *data, uint32_t to, const void *bytes, size_t nr)
 	return 0;
 }
 
+/* Whether the datagram has the hash by which two hosts compare their registries. */
+static bool is_comparison(const void *bytes, size_t nr)
+{
+	struct reader packet, body;
+	uint16_t type;
+
+	if (packet_open(&packet, bytes, nr) < 0)
+		return false;
+	while (tlv_next(&packet, &type, &body))
+		if (type == MESSAGE_COMPARE)
+			return true;
+	return false;
+}
+
 static void send_datagram(void *data, uint32_t to, const void *bytes, size_t nr)
 {
+	if (to == unconfirmed && is_comparison(bytes, nr))
+		return;
 	send_frame(data, to, bytes, nr);
 }
 
@@ -390,6 +407,18 @@ int main(void)
 	test_copies();
 	test_reports();
 	test_fetch();
+	TEST("a restarted host trusts its peers' log heads only once their registries match")
+	{
+		stop(HOSTS);
+		unconfirmed = HOSTS;
+		start(HOSTS);
+		run(10000);
+		CHECK(sync_log_status(hosts[HOSTS].sync).caught_up);
+		CHECK(!sync_log_status(hosts[HOSTS].sync).informed);
+		unconfirmed = 0;
+		run(30000);
+		CHECK(sync_log_status(hosts[HOSTS].sync).informed);
+	}
 	for (uint32_t id = 1; id <= HOSTS; id++)
 		stop(id);
 	deliver();

@@ -215,6 +215,9 @@ static void test_changes(void)
 		CHECK(is_called(20, 1, 9002));
 		poll(NULL, 0, 100);
 		CHECK(say(finish_move()) && is_called(20, 1, 9002));
+		/* With many new flows, the count of flows alone cannot tell which have migrated. */
+		for (int i = 0; i < 20; i++)
+			CHECK(is_called(20, 1, 9012));
 		CHECK(has_rows("--port 9002", "{'to':{'name':'vm1'},'flows':4}"));
 		on(2);
 		CHECK(has_rows("--port 9002", "{'flows':4,'reported_by':['h0','h1']}"));

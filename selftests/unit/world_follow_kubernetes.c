@@ -243,7 +243,10 @@ static void test_guard(void)
 	{
 		CHECK(kernel_lets_speak(host->taps[2]));
 		kernel_remove_device(host->taps[2]);
-		CHECK(follows() && !kernel_lets_speak(kernel_add_device("tap2")));
+		CHECK(follows());
+		host->taps[2] = kernel_add_device("tap2");
+		poll(NULL, 0, 2000); /* until dfwd has seen the device */
+		CHECK(!kernel_lets_speak(host->taps[2]));
 	}
 }
 

@@ -272,6 +272,17 @@ static void test_results(void)
 		CHECK(shows_editor(&type_flow_log_gap_list, &list, "[{'reason':'off'}]"));
 		CHECK(list.nr == 1);
 	}
+	TEST("an editor's flow log names its own vports and outside peers, but no other vport")
+	{
+		struct traffic_end own = {.kind = END_KIND_VPORT, .name = "vm1", .inside = true};
+		struct traffic_end other = {
+			.kind = END_KIND_VPORT, .name = "secret", .inside = true};
+		struct traffic_end outside = {.kind = END_KIND_ADDRESS, .name = "192.0.2.1"};
+
+		CHECK(shows_editor(&type_traffic_end, &own, "{'name':'vm1'}"));
+		CHECK(shows_editor(&type_traffic_end, &outside, "{'name':'192.0.2.1'}"));
+		CHECK(shows_editor(&type_traffic_end, &other, "{'name':'other vports'}"));
+	}
 	TEST("an editor's diff is sorted by what it shows, and counts only the own flows")
 	{
 		struct verdict_change changes[] = {change_at("vm1", "tcp 2"),
