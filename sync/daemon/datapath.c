@@ -1074,7 +1074,7 @@ void datapath_on_gone(struct syncd *d, struct uuid id)
 		return;
 	vport->here = false;
 	begin_anew(d, vport);
-	/* The vport that dfwd had prepared for a migration is gone, so the next one needs another. */
+	/* The vport that dfwd had prepared is gone, so the next migration needs a new one. */
 	if (vport->prepare == PREPARE_DONE && vport->prepared == 0)
 		vport->prepare = PREPARE_NONE;
 	if (vport->prepare == PREPARE_NONE && vport->pause == PAUSE_NONE)
