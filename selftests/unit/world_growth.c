@@ -15,6 +15,7 @@
 
 #define CHECKPOINTS	       7
 #define CHECKPOINT_INTERVAL    4096
+#define POLICIES_KEPT	       256 /* LOG_POLICIES of sync/entries.h */
 #define RECORDS_PER_ROUND      125
 #define VPORTS_PER_BATCH       40
 #define RELEASE_MS	       150000	 /* a deleted vport's state is kept for two minutes */
@@ -137,6 +138,9 @@ static void test_checkpoints(void)
 	{
 		struct usage after[CHECKPOINTS] = {}, *last = &after[CHECKPOINTS - 1], steady = {};
 
+		/* Checkpoints keep the newest policies. Fill that history first. */
+		for (int i = 0; i < POLICIES_KEPT; i++)
+			CHECK(applies_new_policy());
 		for (int i = 0; i < CHECKPOINTS; i++)
 			CHECK(passes_checkpoint(&after[i]));
 		/* The sizes rise until the third checkpoint, and then vary by about a megabyte. */

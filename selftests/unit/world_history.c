@@ -512,7 +512,7 @@ static void test_long_absence(void)
 
 		for (int i = 0; i < HOSTS; i++)
 			stop_on(i);
-		for (int i = 0; i < 30; i++)
+		for (int i = 0; i < 60; i++)
 			CHECK(forges(0, 0, json_pack("{s:i, s:s}", "number", i, "text", text)));
 		CHECK(forges(0, 0, block_of(29)));
 		start_on(0);
@@ -524,6 +524,7 @@ static void test_long_absence(void)
 			kill(syncds[0], SIGCONT);
 		}
 		printf("# %d rounds\n", rounds);
+		/* The lower bound shows that the transfer has really taken over a minute. */
 		CHECK(rounds > 25 && rounds < 400);
 		start_on(1);
 		on(0);

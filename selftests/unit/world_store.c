@@ -293,7 +293,7 @@ static void test_flood(void)
 			CHECK(does(block));
 		}
 		CHECK(reaches(20, VM, FORBIDDEN));
-		CHECK(does("policy rollback --wait 30") && !reaches(20, VM, FORBIDDEN));
+		CHECK(does("policy rollback 1 --wait 30") && !reaches(20, VM, FORBIDDEN));
 		world->disk_full = false;
 	}
 }
