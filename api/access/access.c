@@ -339,7 +339,9 @@ static int admit_call(const struct dfw_context *context, struct user_call *call,
 		call->window = take_window(arguments);
 	if (call->row == OPERATION(audit)) {
 		call->window.match = json_text(given, "match");
-		json_object_del(arguments, "match");
+		/* Without a text to search for, each host can stop after the wanted actions. */
+		if (!call->window.match && call->window.at_end)
+			json_object_set(arguments, "last", json_object_get(given, "last"));
 	}
 	return confine_arguments(&call->scope, call->row, arguments);
 }

@@ -21,6 +21,9 @@
 #include "policy/language/model.h"
 #include "rights.h"
 
+/* limit for the entries that an editor reads from one audit log; decoded, they are much larger */
+#define AUDIT_SEARCH_BYTES (1 << 20)
+
 /* limit for a policy revision's comment, which every host stores */
 #define COMMENT_BYTES 1024
 
@@ -244,11 +247,14 @@ static void confine_ends(const struct scope *scope, struct arena *arena,
 	arguments->outside = OUTSIDE_BY_ADDRESS;
 }
 
-/* Asks the audit log for the editor's own entries. */
+/* Asks the audit log for the editor's own entries: their "who" begins with the user's name, and
+ * ends with the token's id. An editor can fill the log, so the size of the result is limited. */
 static void confine_author(const struct scope *scope, struct arena *arena,
 			   struct audit_arguments *arguments)
 {
 	arguments->who = arena_printf(arena, "%s@", scope->user->name);
+	arguments->match = arena_printf(arena, "/%s\"", scope->user->id);
+	arguments->max_bytes = AUDIT_SEARCH_BYTES;
 }
 
 /* Restricts the operation `quota` to the editor's tiers. An empty list would mean all tiers, so it

@@ -41,6 +41,8 @@ static struct audit_search begin_search(struct arena *arena,
 		.arena = arena, .arguments = arguments, .bytes_left = max_bytes};
 	const int64_t now_us = event_time_us(monotonic_ns());
 
+	if (arguments->max_bytes && arguments->max_bytes < max_bytes)
+		search.bytes_left = arguments->max_bytes;
 	if (arguments->ago_ms > 0 && arguments->ago_ms < now_us / 1000)
 		event_time(now_us - arguments->ago_ms * 1000, search.since);
 	return search;

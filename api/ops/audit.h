@@ -9,14 +9,15 @@
 #include "api/store/audit.h"
 #include "operation.h"
 
-#define AUDIT_ARGUMENTS_FIELDS(F)                                              \
-	F(u64, last, TENANT, "only this many of the most recent actions")      \
-	F(i64, ago_ms, TENANT, "only entries that are not older than this")    \
-	F(string, who, TENANT, "only entries whose \"who\" has this prefix")   \
-	F(string, operation, TENANT,                                           \
-	  "only entries whose \"operation\" or \"action\" has this prefix")    \
-	F(string, match, TENANT, "only entries whose JSON contains this text") \
-	F(boolean, failed, TENANT, "only requests that failed or were refused")
+#define AUDIT_ARGUMENTS_FIELDS(F)                                               \
+	F(u64, last, TENANT, "only this many of the most recent actions")       \
+	F(i64, ago_ms, TENANT, "only entries that are not older than this")     \
+	F(string, who, TENANT, "only entries whose \"who\" has this prefix")    \
+	F(string, operation, TENANT,                                            \
+	  "only entries whose \"operation\" or \"action\" has this prefix")     \
+	F(string, match, TENANT, "only entries whose JSON contains this text")  \
+	F(boolean, failed, TENANT, "only requests that failed or were refused") \
+	F(u64, max_bytes, OPERATOR, "of each log, only the newest entries that fit in this size")
 RECORD_DECLARE(audit_arguments, AUDIT_ARGUMENTS_FIELDS);
 
 /* One action of a user: the log entry that describes it, and the other entries that it caused. */

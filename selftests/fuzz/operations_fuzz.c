@@ -13,6 +13,8 @@
 #include "budget.h"
 #include "dfwd_host.h"
 
+#define STATE_DB "/var/lib/dfw/t/state.db"
+
 #define OTHER "zq7x" /* a part of each name of the other tenant */
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -51,6 +53,14 @@ static void reset_site(void)
 				  bundle_of_text("site.dfw", json_string(site_policy))),
 		host->said);
 	add_site_vport("vm1", 1, "a");
+}
+
+/* An operator may read the whole audit log, whose size depends on all earlier inputs. */
+static void shorten_audit_log(void)
+{
+	require(host_sql(STATE_DB,
+			 "DELETE FROM audit WHERE rowid < (SELECT max(rowid) - 200 FROM audit)"),
+		"the audit log is shortened");
 }
 
 static void end_dfwd(void)
@@ -119,6 +129,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		reset_site();
 		add_site_vport(OTHER "-vm", 2, OTHER);
 	}
+	if (streq(row->name, "audit"))
+		shorten_audit_log();
 	if (call_as(USER_EDITOR, row->name, arguments, size) && row->writes)
 		reset_site();
 	require(!call_as(USER_VIEWER, row->name, arguments, size) || !row->writes,

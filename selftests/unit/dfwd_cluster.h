@@ -9,7 +9,8 @@
 #define HOSTS 3
 #include "dfwd_host.h"
 
-#define SYNC_DB "/var/lib/dfw/t/sync/sync.db"
+#define STATE_DB "/var/lib/dfw/t/state.db"
+#define SYNC_DB	 "/var/lib/dfw/t/sync/sync.db"
 
 #define VM	  1
 #define FORBIDDEN 7009

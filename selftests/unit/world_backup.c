@@ -10,7 +10,6 @@
 #include "dfwd_ctl.h"
 
 #define STATE	    "/var/lib/dfw/t"
-#define STATE_DB    STATE "/state.db"
 #define CONFIG	    "/etc/dfw/t.conf"
 #define EARLY	    "/etc/dfw/early.tgz"
 #define BACKUP	    "/etc/dfw/backup.tgz"

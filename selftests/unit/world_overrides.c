@@ -330,8 +330,6 @@ static void test_resources(void)
 	}
 }
 
-#define STATE_DB "/var/lib/dfw/t/state.db"
-
 /* Runs a command, kills dfwd, and cuts what the command has written off the write-ahead log. */
 static bool loses_commits_of(const char *command)
 {

@@ -1022,6 +1022,33 @@ static void test_audit(void)
 		CHECK(editor_gets("audit", "{'match':'p.dfw'}", "\"result\":[]"));
 		CHECK(editor_gets("policy-history", "{}", "ed@") && !strstr(printed, "nina"));
 	}
+	TEST("an editor's search reads a limited part of a log that the editor has filled")
+	{
+		static const char repeat_refusal[] =
+			"WITH RECURSIVE n(i) AS (SELECT 1 UNION SELECT i + 1 FROM n WHERE i < 6000)"
+			" INSERT INTO audit SELECT '', 1, -i, entry FROM n,"
+			" (SELECT entry FROM audit WHERE failures AND entry LIKE '%%flood%%')";
+
+		CHECK(editor_cannot("token-add", "{'name':'flood','role':'viewer'}"));
+		CHECK(soon_shows("audit --failed", "flood"));
+		CHECK(host_sql(STATE_DB, repeat_refusal));
+		CHECK(calls(tokens[EDITOR], "audit", "{'match':'flood'}") == DFW_INCOMPLETE);
+		CHECK(json_array_size(json_object_get(reply, "result")) > 2000);
+		CHECK(json_array_size(json_object_get(reply, "result")) < 6000);
+		CHECK(editor_gets("audit", "{'last':3}", "flood"));
+		CHECK(json_array_size(json_object_get(reply, "result")) == 3);
+		CHECK(host_sql(STATE_DB, "DELETE FROM audit WHERE position < 0"));
+	}
+	TEST("the newer actions of a user with the same name do not displace an editor's")
+	{
+		char namesake[128];
+
+		CHECK(makes_token("ed --role viewer", namesake));
+		for (int i = 0; i < 8; i++)
+			calls(namesake, "token-add", "{'name':'other','role':'viewer'}");
+		CHECK(soon_shows("audit --failed --last 1", "other"));
+		CHECK(editor_gets("audit", "{'last':1}", "flood"));
+	}
 }
 
 /* Lets h2's dfwsyncd and the others run in turns, so that each message takes long. Returns h2's
