@@ -32,7 +32,7 @@ static enum exit_status flush_output(enum exit_status status)
 static void audit_command_line(const struct invocation *call, enum exit_status status)
 {
 	_cleanup_json_ json_t *words = json_object(), *messages = error_output_json(status);
-	const struct rpc_request request = {.arguments = words, .by = audit_user()};
+	const struct rpc_request request = {.arguments = words, .by = audit_user(NULL)};
 	const struct rpc_reply reply = {.status = (enum dfw_status)status,
 					.error = json_text(messages, "error")};
 	_cleanup_audit_ struct audited_request audited = {};

@@ -21,7 +21,7 @@ MAX_FILES = 40
 # Every layer may use these: they know no firewall.
 BASICS = ["include/dfw/types.h"]
 # The interface of the layers above it names their structs, but cannot look into them.
-INTERFACE = "policy/policy.h"
+INTERFACES = ["policy/policy.h", "include/dfw/api.h"]
 
 
 def sources(*folders):
@@ -136,7 +136,7 @@ def main():
     errors += [f"{user} includes {used}" for user, used in includes() if goes_up(user, used)]
     errors += [f"{user} names struct {name} of {homes[0]}"
                for user, homes, name in named_structs()
-               if user != INTERFACE and all(goes_up(user, home) for home in homes)]
+               if user not in INTERFACES and all(goes_up(user, home) for home in homes)]
     if errors:
         errors.append(f"a layer uses only those below it: see the table of folders in {TABLE}")
     errors += [f"{folder}/ has {count} sources, the limit is {MAX_FILES}: give a feature its folder"

@@ -752,7 +752,7 @@ static bool record_host(struct authority *authority, const struct ca_host *host)
 
 	if (old && record_equal(host_decision, &old->decision, &record.decision))
 		return true;
-	arguments.who = audit_user();
+	arguments.who = audit_user(NULL);
 	arguments.content = arena_take_json(arena, record_encode(logged_host, &record));
 	if (!ask_dfwsyncd(authority, cluster_log_append, &arguments, &done))
 		return false;

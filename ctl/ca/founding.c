@@ -95,7 +95,7 @@ enum exit_status founding_read(const struct invocation *call, struct arena *aren
 {
 	int r = 0;
 
-	*records = (struct founding_records){.change.who = audit_user()};
+	*records = (struct founding_records){.change.who = audit_user(NULL)};
 	log_set_level(LOG_CRIT); /* keep fail() from printing the error */
 	if (instance_exists(call->instance))
 		r = read_records(call->instance, arena, records);

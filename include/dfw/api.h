@@ -32,11 +32,11 @@ struct dfw_context {
 	void *data;
 
 	/* The remaining members are internal to libdfw. */
-	bool others;	  /* skip this host when querying all hosts */
-	bool remote;	  /* another host has asked, so the answer must be small */
-	json_t *reply;	  /* the reply so far; copies of the context share it */
-	const char *user; /* the user of the API who calls; NULL: a local program */
-	const void *view; /* for an editor: its policy_view, see libdfw/policy/revisions.h */
+	bool others;			/* skip this host when querying all hosts */
+	bool remote;			/* another host has asked, so the answer must be small */
+	json_t *reply;			/* the reply so far; copies of the context share it */
+	const struct acting_user *user; /* the user of the API who calls; NULL: a local program */
+	const struct policy_view *view; /* what an editor sees of the policy; NULL: all */
 };
 
 /*

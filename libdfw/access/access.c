@@ -355,17 +355,18 @@ static int admit_call(const struct dfw_context *context, struct user_call *call,
 }
 
 /* A write that the role forbids never reaches a daemon, so this process audits it. */
-static void audit_forbidden(const char *instance, const char *name, json_t *arguments,
+static void audit_forbidden(const struct dfw_context *context, const char *name, json_t *arguments,
 			    const json_t *reply)
 {
-	const struct rpc_request request = {.arguments = arguments, .by = audit_user()};
+	const struct rpc_request request = {.arguments = arguments,
+					    .by = audit_user(context->user)};
 	_cleanup_audit_ struct audited_request audited = audit_begin(name, &request);
 	struct rpc_reply refusal;
 
 	if (record_decode(rpc_reply, reply, &audited.arena, &refusal) == 0 &&
 	    audit_end(&audited, &refusal)) {
 		audit_tell(&audited.entry);
-		audit_submit(instance, &audited.entry);
+		audit_submit(context->instance, &audited.entry);
 	}
 }
 
@@ -412,6 +413,7 @@ static enum dfw_status admit_and_run(struct dfw_context *context, struct user_ca
 enum dfw_status access_call(const struct dfw_context *context, const struct api_user *user,
 			    const char *name, json_t *arguments, json_t **reply)
 {
+	const struct acting_user acting = audit_api_user(user->name, user->id);
 	struct dfw_context caller = *context, own;
 	struct user_call call = {.given = &caller,
 				 .row = operation_find(name),
@@ -429,15 +431,14 @@ enum dfw_status access_call(const struct dfw_context *context, const struct api_
 	enum dfw_status status;
 
 	caller.instance = caller.instance ?: DFW_DEFAULT_INSTANCE;
+	caller.user = &acting;
 	own = caller;
 	own.each = caller.each ? pass_element : NULL;
 	/* An editor's part of the audit log is searched and cut as a whole, after its redaction. */
 	if (call.editor && call.row == OPERATION(audit))
 		own.each = NULL;
 	own.data = &call;
-	own.user = user->name;
 	own.view = call.editor ? &view : NULL;
-	audit_act_as(user->name, user->id);
 	sandbox_forget_failure();
 	sandbox_reuse(call.row != OPERATION(watch));
 	status = admit_and_run(&own, &call, name, given, reply);
@@ -452,8 +453,7 @@ enum dfw_status access_call(const struct dfw_context *context, const struct api_
 	if (call.editor)
 		finish_editors_reply(&call, *reply);
 	if (call.row && call.row->writes && reply_code(*reply) == ERROR_FORBIDDEN)
-		audit_forbidden(own.instance, name, given, *reply);
-	audit_act_as(NULL, NULL);
+		audit_forbidden(&own, name, given, *reply);
 	scope_free(&call.scope);
 	return status;
 }

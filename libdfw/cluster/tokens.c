@@ -115,7 +115,7 @@ static struct token_info describe_token(struct arena *arena, const char *id,
 static int publish_tokens(const struct dfw_context *context, struct arena *arena,
 			  struct token_update *update, struct published_change *published)
 {
-	const struct state_change change = {.tokens = update, .who = audit_user()};
+	const struct state_change change = {.tokens = update, .who = audit_user(context->user)};
 
 	return operation_invoke(change_publish, context, arena, &change, published);
 }
@@ -354,7 +354,6 @@ static int make_token(struct arena *arena, const struct token_add_arguments *arg
 		.tiers = arguments->tiers,
 		.networks = arguments->networks,
 		.expires = time(NULL) + seconds,
-		.added_by = audit_user(),
 	};
 	return choose_login(arena, arguments, token, secret);
 }
@@ -370,6 +369,7 @@ static int add_token(const struct dfw_context *context, struct arena *arena,
 	r = make_token(arena, arguments, &store.token, secret);
 	if (r < 0)
 		return r;
+	store.token.added_by = audit_user(context->user);
 	r = token_random(id, TOKEN_ID_LEN);
 	if (r < 0)
 		return r;

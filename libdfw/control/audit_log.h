@@ -7,11 +7,19 @@
 #include "libdfw/store/audit.h"
 #include "envelope.h"
 
-/* Returns the user of this process as "USER@HOST", with the login name even after sudo or su. The
- * text is static. */
-const char *audit_user(void);
-/* Lets audit_user() return "NAME@HOST/TOKEN" for a user of the API, until `name` is NULL. */
-void audit_act_as(const char *name, const char *token_id);
+#define AUDIT_WHO_BYTES 128
+
+/* A user of the API, on whose behalf a call is made. */
+struct acting_user {
+	const char *name;
+	char who[AUDIT_WHO_BYTES]; /* "NAME@HOST/TOKEN" */
+};
+
+/* Describes a user of this host's API. `name` is not copied. */
+struct acting_user audit_api_user(const char *name, const char *token_id);
+/* Returns acting->who. For NULL, returns the user of this process as a static "USER@HOST", with the
+ * login name even after sudo or su. */
+const char *audit_user(const struct acting_user *acting);
 
 /* A request whose entry is being made. */
 struct audited_request {

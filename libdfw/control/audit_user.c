@@ -5,25 +5,21 @@
 #include "audit_log.h"
 #include "file.h"
 
-#define NAME_BYTES 128
-#define LOGIN_UID  "/proc/self/loginuid"
+#define LOGIN_UID "/proc/self/loginuid"
 
-static char acting_user[NAME_BYTES];
-
-void audit_act_as(const char *name, const char *token_id)
+struct acting_user audit_api_user(const char *name, const char *token_id)
 {
+	struct acting_user user = {.name = name};
 	char host[65] = "?";
 
 	gethostname(host, sizeof(host) - 1);
-	acting_user[0] = '\0';
-	if (name)
-		snprintf(acting_user, sizeof(acting_user), "%.64s@%.44s/%.16s", name, host,
-			 token_id);
+	snprintf(user.who, sizeof(user.who), "%.64s@%.44s/%.16s", name, host, token_id);
+	return user;
 }
 
-const char *audit_user(void)
+const char *audit_user(const struct acting_user *acting)
 {
-	static char name[NAME_BYTES];
+	static char name[AUDIT_WHO_BYTES];
 	const char *user = getenv("SUDO_USER");
 	_cleanup_free_ char *text = NULL;
 	const struct passwd *entry;
@@ -31,8 +27,10 @@ const char *audit_user(void)
 	uid_t login = (uid_t)-1; /* also the kernel's loginuid when it is unset */
 	size_t bytes;
 
-	if (acting_user[0] || name[0])
-		return acting_user[0] ? acting_user : name;
+	if (acting)
+		return acting->who;
+	if (name[0])
+		return name;
 	gethostname(host, sizeof(host) - 1);
 	if (file_read(LOGIN_UID, 32, &text, &bytes) == 0 && bytes)
 		login = (uid_t)strtoul(text, NULL, 10);

@@ -378,12 +378,14 @@ static int send_request(const struct connection *to, const json_t *request)
 	return transfer(to, POLLOUT, head, sizeof(*head) + bytes, CLIENT_REPLY_MS);
 }
 
-int daemon_request_as(const char *user, const char *instance, enum daemon_id daemon,
+int daemon_request_as(const struct acting_user *user, const char *instance, enum daemon_id daemon,
 		      const char *command, json_t *arguments, json_t **reply)
 {
 	_cleanup_json_ json_t *owned = arguments ? arguments : json_object();
-	const struct rpc_request envelope = {
-		.command = command, .arguments = owned, .by = audit_user(), .user = user};
+	const struct rpc_request envelope = {.command = command,
+					     .arguments = owned,
+					     .by = audit_user(user),
+					     .user = user ? user->name : NULL};
 	_cleanup_json_ json_t *request = rpc_request_encode(&envelope);
 	_cleanup_close_ int fd = connect_daemon(instance, daemon);
 	const struct connection to = {instance, daemon, fd};

@@ -11,6 +11,8 @@
 #define CLIENT_CONNECT_MS 2000
 #define CLIENT_REPLY_MS	  30000 /* the timeout; time in which dfwd is busy does not count */
 
+struct acting_user;
+
 enum daemon_id {
 	DFWD,
 	DFWSYNCD,
@@ -45,7 +47,7 @@ int64_t process_cpu_us(pid_t pid);
 int daemon_request(const char *instance, enum daemon_id daemon, const char *command,
 		   json_t *arguments, json_t **reply);
 /* Likewise for a user of the API, who gets only a share of dfwd's queues. */
-int daemon_request_as(const char *user, const char *instance, enum daemon_id daemon,
+int daemon_request_as(const struct acting_user *user, const char *instance, enum daemon_id daemon,
 		      const char *command, json_t *arguments, json_t **reply);
 /* If not 0, a shorter timeout for daemon_request(), which also runs while the daemon is busy. */
 extern long daemon_hurry_ms;

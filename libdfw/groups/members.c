@@ -109,7 +109,7 @@ static void publish_update(const struct dfw_context *context, const struct updat
 	struct member_addition addition = {.members = wanted->members, .keeps = KEEP_PERMANENT};
 	struct group_update group = {.group = wanted->name};
 	const struct state_change change = {.groups = {.items = &group, .nr = 1},
-					    .who = audit_user()};
+					    .who = audit_user(context->user)};
 	const uint64_t nr = result->members + (uint64_t)result->removed.value;
 	struct awaited_change awaited = {.group = wanted->name};
 	int r;
@@ -137,8 +137,10 @@ static int check_elsewhere(const struct dfw_context *context, const struct updat
 {
 	const struct saved_failure own = failure_save(update->arena, r);
 	_cleanup_json_ json_t *reply = json_object();
-	const struct dfw_context others = {
-		.instance = context->instance, .others = true, .reply = reply};
+	const struct dfw_context others = {.instance = context->instance,
+					   .user = context->user,
+					   .others = true,
+					   .reply = reply};
 	struct update trial = *update;
 
 	trial.arguments.dry_run = true;

@@ -213,7 +213,7 @@ static void finish_update(const struct dfw_context *context, struct arena *arena
 	if (!generation_in_force(&change->base)->parts.nr)
 		others = change->whole;
 	update->bundle = bundle_take_parts(arena, &others, &change->whole, &update->parts);
-	update->author.who = arena_strdup(arena, audit_user());
+	update->author.who = arena_strdup(arena, audit_user(context->user));
 	update->author.comment = options->comment;
 	update->author.by_editor = context->view != NULL;
 	update->force = SOME_BOOLEAN(!context->view && (!change->has_new_files || options->force));
