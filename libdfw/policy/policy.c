@@ -356,6 +356,8 @@ static int check_followers(const struct dfw_context *context, struct arena *aren
 		r = bundle_parse_texts(&own, &alone, &errors);
 	if (r == -EINVAL && !context->view)
 		return policy_errors_fail(context, r, &errors);
+	if (r == -EINVAL && errors.nr && file_is_followed(errors.list[0].file))
+		return fail_invalid("the change collides with a follower's part: use another name");
 	if (r == 0 && !is_rollback && policy_new_fault(joined, alone))
 		return fail_detail(ERROR_FORBIDDEN,
 				   "a follower's groups and services cannot be used");

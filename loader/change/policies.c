@@ -382,8 +382,14 @@ int policies_apply_followed(struct policies *policies, const char *follower,
 	const uint32_t number = policies->store.active;
 	char cause[64];
 	const struct policy_update update = {.author.cause = cause};
+	const struct tier *broken = NULL;
 	int r;
 
+	if (realised->policy)
+		broken = policy_new_fault(realised->policy, *policy);
+	if (broken)
+		return fail(-EINVAL, "the part of tier %s would not build: %s", broken->name,
+			    broken->fault);
 	snprintf(cause, sizeof(cause), "follow %s", follower);
 	r = admit_timed_rules(realised, *policy, false, &update, errors);
 	durations_select(&policies->durations, policies->instance, *policy);

@@ -87,6 +87,49 @@ static void read_part(struct parser *parser, struct tier *tier, const char *file
 			    &policy->services.items[i]->place);
 }
 
+/* ---- Followers ------------------------------------------------------------------------------- */
+
+/* The tenants' parts must build alike on all hosts. So if a follower, which is local to this one,
+ * takes a name that a tenant uses, the error is the follower's. */
+
+/* Checks a group or a service. `followed` has the places of the followers' earlier ones. */
+static void check_beside_followers(struct parser *parser, struct hash_table *followed,
+				   const char *name, struct place *place)
+{
+	struct policy *policy = parser->policy;
+	const struct place *rival = table_find_name(followed, name);
+	const struct tier *owner;
+
+	if (file_is_followed(place->file))
+		table_add_name(&policy->arena, followed, name, place);
+	if (!tenant_of_file(place->file))
+		return;
+	owner = table_find_name(&policy->tiers_by_name, name) ?: policy_tier_of_name(policy, name);
+	if (!rival && file_is_followed(owner->place.file))
+		rival = &owner->place;
+	if (rival)
+		parser_error(parser, rival, "this collides with '%s' of a tenant's part", name);
+}
+
+/* The tenants' names must have passed check_owner(). */
+static void check_followers_names(struct parser *parser)
+{
+	struct hash_table groups = {}, services = {};
+
+	list_for_each (group, &parser->policy->groups)
+		check_beside_followers(parser, &groups, (*group)->name, &(*group)->place);
+	list_for_each (service, &parser->policy->services)
+		check_beside_followers(parser, &services, (*service)->name, &(*service)->place);
+}
+
+static void index_tiers(struct policy *policy, bool of_followers)
+{
+	list_for_each (tier, &policy->tiers)
+		if (file_is_followed((*tier)->place.file) == of_followers)
+			table_add_name(&policy->arena, &policy->tiers_by_name, (*tier)->name,
+				       *tier);
+}
+
 /* ---- The operator's definitions that stay ---------------------------------------------------- */
 
 static void keep_definition(struct composer *composer, struct definition *definition)
@@ -213,13 +256,12 @@ void compose_tenant_parts(struct parser *parser, __typeof__(parser_file) *read)
 
 	if (!parser->parts.nr || parser->implicit_tier)
 		return;
-	list_for_each (tier, &policy->tiers)
-		table_add_name(&policy->arena, &policy->tiers_by_name, (*tier)->name, *tier);
+	index_tiers(policy, false);
 	list_for_each (part, &parser->parts) {
 		struct tier *tier =
 			table_find_name(&policy->tiers_by_name, tenant_of_file(part->file));
 
-		if (!tier || file_is_followed(tier->place.file))
+		if (!tier)
 			continue;
 		tier->has_part = true;
 		tier->rules.nr = 0;
@@ -229,6 +271,9 @@ void compose_tenant_parts(struct parser *parser, __typeof__(parser_file) *read)
 		else
 			read_part(parser, tier, part->file, read);
 	}
+	index_tiers(policy, true);
+	if (!parser->errors->nr && !parser->errors->nr_unreported)
+		check_followers_names(parser);
 	/* Resolving names now could blame an innocent part for a name that is defined twice. */
 	if (parser->errors->nr)
 		parser->incomplete = true;

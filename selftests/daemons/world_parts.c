@@ -221,6 +221,15 @@ static void test_owners(void)
 		      !strstr(printed, "bolt/"));
 		CHECK(does("stage promote") && all_open(3, 14, 8));
 	}
+	TEST("a tenant's stage and commit-confirm are refused by name")
+	{
+		json_t *trial = texts_of(ACME, 1);
+
+		json_object_set_new(trial, "confirm_s", json_integer(30));
+		CHECK(!calls(ACME, "policy-apply", trial) && strstr(printed, "confirm_s"));
+		CHECK(!calls(ACME, "policy-stage", texts_of(ACME, 1)));
+		CHECK(strstr(printed, "cannot call policy-stage") && all_open(3, 14, 8));
+	}
 	TEST("a part outlasts the removal of its tier, until it is reclaimed")
 	{
 		CHECK(enforces(tier_text(INFRA, 1)) && strstr(printed, "no tier acme") &&
@@ -295,6 +304,12 @@ static void test_initial_content(void)
 	}
 }
 
+static bool other_follower_writes(const char *part)
+{
+	on(1);
+	return host_asks("follower-write", json_pack("{s:s, s:s}", "name", "other", "text", part));
+}
+
 static void test_faults(void)
 {
 	const char *uses_shared = "s: allow in from shared-peers service tcp 8011";
@@ -329,6 +344,21 @@ static void test_faults(void)
 	{
 		CHECK(fails("rule add drop from acme-own", 2, "'acme-own' belongs to a tenant"));
 		CHECK(does("rule add --tier acme drop from acme-own"));
+	}
+	TEST("a follower that takes a tenant's name is refused, and the tier stays open")
+	{
+		CHECK(!other_follower_writes("group acme-own { }") && all_open(2, 4, 2));
+		CHECK(!other_follower_writes("tier acme-own { }") && all_open(2, 4, 2));
+	}
+	TEST("so is a tenant that takes the name of another host's follower")
+	{
+		const char *view = text("group bolt-own { 10.0.0.1 }\n%s", tier_text(BOLT, 2));
+
+		CHECK(other_follower_writes("group bolt-own { }") && all_open(2, 4, 2));
+		CHECK(!calls(BOLT, "policy-apply", json_bundle("p.dfw", json_string(view))));
+		CHECK(all_open(2, 4, 2) && other_follower_writes(""));
+		on(0);
+		CHECK(owner_applies(BOLT, view));
 	}
 	TEST("a denial by name without a resolver is the problem of its author")
 	{
