@@ -53,9 +53,17 @@ static void leave_out_again(struct realised *realised)
 				realised->policy && realised->vports->list[i]->spec->pattern[0];
 }
 
+static void report_parsed(const struct known_files *files)
+{
+	if (files->records.nr)
+		log_info("parsed %zu of the policy's %zu files", files->nr_parsed,
+			 files->records.nr);
+}
+
 static void report_policy(struct policies *policies, const char *cause,
 			  const struct applied *applied)
 {
+	report_parsed(&policies->realised->policy->known);
 	log_notice("policy generation %u is active (%s): %zu rules on %zu vports",
 		   applied->generation, cause, applied->rules, applied->vports);
 	if (policies->store.confirm_ms)
@@ -127,14 +135,16 @@ static void begin_confirm(const struct policies *policies, struct arena *arena,
 static int parse_generation(const struct policies *policies, const struct policy_generation *saved,
 			    bool is_rollback, struct policy **policy, struct policy_errors *errors)
 {
-	int r = store_parse(&policies->store, generation_in_force(saved), policy, errors);
+	/* A rollback relies on nothing that the parser has made of the policy which it replaces. */
+	const struct policy *active = is_rollback ? NULL : policies->realised->policy;
+	int r = store_parse(&policies->store, active, generation_in_force(saved), policy, errors);
 
 	/* If the sandbox process for the parser cannot be started, a rollback must still work.
 	 * Parsing in dfwd itself is safe then, since this policy has been active before. */
 	if (r == -ECHILD && is_rollback && sandbox_last_failure() == SANDBOX_NO_START) {
 		policy_errors_free(errors);
 		sandbox_bypass(true);
-		r = store_parse(&policies->store, generation_in_force(saved), policy, errors);
+		r = store_parse(&policies->store, NULL, generation_in_force(saved), policy, errors);
 		sandbox_bypass(false);
 	}
 	return r;
@@ -369,7 +379,8 @@ int policies_parse_followed(const struct policies *policies, const struct follow
 	if (policies->realised->unreadable || active.policy.generation != policies->store.active)
 		return fail(-EIO, "the saved policy cannot be read");
 	texts.bundle = bundle_with_followed(&arena, &texts.bundle, parts);
-	return dated_policy_parse(&texts, policy, errors);
+	return dated_policy_parse_changed(&texts, policy_known_files(policies->realised->policy),
+					  policy, errors);
 }
 
 int policies_apply_followed(struct policies *policies, const char *follower,
@@ -413,6 +424,7 @@ int policies_apply_followed(struct policies *policies, const char *follower,
 	policy_free(realised->policy);
 	realised->policy = TAKE_PTR(*policy);
 	groups_prune(realised);
+	report_parsed(&realised->policy->known);
 	log_notice("a new part of the policy is active (%s)", cause);
 	events_publish(
 		realised->events, EVENT_KIND_POLICY,
@@ -735,7 +747,7 @@ static void keep_unconfirmed(struct realised *realised, const struct policy_gene
 	_cleanup_(policy_errors_free) struct policy_errors errors = {};
 
 	policy_free(TAKE_PTR(realised->unconfirmed));
-	store_parse(realised->store, &saved->policy, &realised->unconfirmed, &errors);
+	store_parse(realised->store, NULL, &saved->policy, &realised->unconfirmed, &errors);
 }
 
 /* Resumes a commit-confirm after a restart, or ends it as unconfirmed if it has expired. Call it

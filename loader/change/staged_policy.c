@@ -177,7 +177,7 @@ int staged_policy_dry_run(struct realised *realised, struct arena *arena,
 {
 	struct policy *policy = NULL;
 	struct staged_tables tables = {};
-	int r = store_parse(realised->store, texts, &policy, errors);
+	int r = store_parse(realised->store, realised->policy, texts, &policy, errors);
 
 	if (r == 0) {
 		policy_inherit_starts(policy, realised->policy, 0);
@@ -457,8 +457,8 @@ static int load_staged(struct realised *realised, const struct policy_bundle *ow
 	const struct policy_bundle *active = &generation_in_force(&latest)->bundle;
 	const struct policy_bundle bundle = bundle_with_tenants(&arena, own, active);
 	struct policy *policy = NULL;
-	int r = store_parse(realised->store, &(struct dated_policy){.bundle = bundle}, &policy,
-			    errors);
+	int r = store_parse(realised->store, realised->policy,
+			    &(struct dated_policy){.bundle = bundle}, &policy, errors);
 
 	if (r < 0)
 		return r;

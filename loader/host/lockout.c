@@ -611,7 +611,7 @@ int lockout_check_policy(const struct vport_editor *editor, const struct policy_
 
 	if (exempt || !lockout_possible(editor))
 		return 0;
-	r = store_parse(editor->realised->store, next, &policy, &errors);
+	r = store_parse(editor->realised->store, editor->realised->policy, next, &policy, &errors);
 	if (r < 0) {
 		if (r == -ENOMEM)
 			return r;

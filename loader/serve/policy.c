@@ -170,8 +170,8 @@ static int probe_policy(const struct dfwd_request *request, struct arena *arena,
 	_cleanup_policy_ struct policy *policy = NULL;
 	struct string_list lines = {};
 
-	if (store_parse(&request->d->policies.store, &(struct dated_policy){.bundle = *bundle},
-			&policy, &errors) < 0)
+	if (store_parse(&request->d->policies.store, request->d->realised.policy,
+			&(struct dated_policy){.bundle = *bundle}, &policy, &errors) < 0)
 		lines = error_lines(arena, &errors);
 	if (lines.nr)
 		result->error = lines.items[0];

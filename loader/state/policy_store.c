@@ -13,6 +13,7 @@
 #include "libdfw/store/policies.h"
 #include "json.h"
 #include "log.h"
+#include "policy/language/model.h"
 #include "policy_store.h"
 #include "commit_confirm.h"
 
@@ -42,8 +43,9 @@ struct policy_generation store_latest(const struct policy_store *store, struct a
 	return generation_initial(arena);
 }
 
-int store_parse(const struct policy_store *store, const struct dated_policy *texts,
-		struct policy **policy, struct policy_errors *errors)
+int store_parse(const struct policy_store *store, const struct policy *active,
+		const struct dated_policy *texts, struct policy **policy,
+		struct policy_errors *errors)
 {
 	_cleanup_arena_ struct arena arena = {};
 	struct dated_policy whole = *texts;
@@ -51,7 +53,7 @@ int store_parse(const struct policy_store *store, const struct dated_policy *tex
 
 	if (r < 0)
 		return r;
-	return dated_policy_parse(&whole, policy, errors);
+	return dated_policy_parse_changed(&whole, policy_known_files(active), policy, errors);
 }
 
 /* ---- Following the kernel -------------------------------------------------------------------- */
@@ -221,6 +223,6 @@ struct policy *store_fallback_policy(const struct policy_store *store)
 
 	if (store->confirm_ms && store_load(store, store->active, &arena, &saved) == 0 &&
 	    saved.confirm)
-		store_parse(store, &saved.confirm->previous, &policy, &errors);
+		store_parse(store, NULL, &saved.confirm->previous, &policy, &errors);
 	return policy;
 }

@@ -60,9 +60,11 @@ int store_load(const struct policy_store *store, uint32_t generation, struct are
 /* Returns the generation to merge a write into: the active one, or if that is damaged the newest
  * that can be read. */
 struct policy_generation store_latest(const struct policy_store *store, struct arena *arena);
-/* Like dated_policy_parse(), with the parts of this host's followers. */
-int store_parse(const struct policy_store *store, const struct dated_policy *texts,
-		struct policy **policy, struct policy_errors *errors);
+/* Like dated_policy_parse(), with the parts of this host's followers. It parses only the files
+ * that differ from those of `active`, which may be NULL. */
+int store_parse(const struct policy_store *store, const struct policy *active,
+		const struct dated_policy *texts, struct policy **policy,
+		struct policy_errors *errors);
 /* Parses the policy to which a running commit-confirm would return. The caller frees it. Returns
  * NULL if none is running, or if that policy cannot be read. */
 struct policy *store_fallback_policy(const struct policy_store *store);

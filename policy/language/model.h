@@ -425,6 +425,12 @@ struct compile_options {
 	struct quota_amounts stop_at;
 };
 
+/* What the parser has made of each file of a policy, for parsing the next version of it. */
+struct known_files {
+	struct hash_table records; /* struct file_record, by digest */
+	size_t nr_parsed;	   /* the files that this version has had to parse */
+};
+
 struct policy {
 	struct arena arena;
 	LIST_OF(struct group *) groups;
@@ -448,7 +454,11 @@ struct policy {
 	/* the host names of all tiers together exceed a vport's limits, so each vport is checked */
 	bool names_overlap;
 	struct compile_options options;
+	struct known_files known;
 };
+
+/* `policy` may be NULL, which knows no file. */
+const struct known_files *policy_known_files(const struct policy *policy);
 
 #define OWN_PREFIX    "dfw-"	/* begins the names that are reserved for dfw itself */
 #define SHARED_PREFIX "shared-" /* begins the groups and services that all tenants may use */

@@ -9,7 +9,7 @@
  * messages. */
 #include "model_codec.h"
 #include "build.h"
-#include "parser.h"
+#include "parsed_file.h"
 #include "libdfw/system/sandbox.h"
 #include "util.h"
 
@@ -643,7 +643,7 @@ void codec_compile_options(struct codec *codec, struct policy *policy)
 }
 
 /* Codes the parts that exist only once a policy's names are resolved, such as the built-in rules.
- * The time zone callbacks, policy.zones, are left for the receiver to set. */
+ * policy.known and the time zone callbacks, policy.zones, are left for the receiver to set. */
 static void code_resolved_parts(struct model_codec *model)
 {
 	struct codec *codec = model->codec;
@@ -716,6 +716,34 @@ void codec_policy(struct codec *codec, struct policy **policy, const struct mode
 	arena_free(&model.scratch);
 	if (r < 0)
 		out_of_memory();
+}
+
+void codec_file_sections(struct codec *codec, void *data)
+{
+	const struct model_form form = {.is_fragment = true};
+	struct model_codec model = {.codec = codec, .form = &form, .file = ""};
+	struct file_sections *sections = data;
+
+	codec_list(codec, sections);
+	list_for_each (section, sections) {
+		model.policy = &section->model;
+		code_model(&model);
+		codec_list(codec, &section->loose_rules);
+		list_for_each (rule, &section->loose_rules) {
+			codec_new(codec, *rule, 1);
+			code_rule(&model, *rule);
+		}
+		codec_list(codec, &section->names);
+		list_for_each (name, &section->names) {
+			code_text(codec, &name->text);
+			codec_require(codec, fqdn_valid(name->text));
+			codec_bool(codec, name->below);
+			code_place(&model, &name->place);
+		}
+		codec_number(codec, section->range_prefixes, MODEL_MAX_RANGE_PREFIXES);
+		code_optional_text(codec, &section->include);
+		code_place(&model, &section->included);
+	}
 }
 
 /* ---- Errors ---------------------------------------------------------------------------------- */

@@ -19,9 +19,16 @@ struct parse_job {
 	 * only one. */
 	LIST_OF(struct policy_source) files;
 	struct model_form form;
+	/* If set, these files are not parsed again, and the result gets policy->known. It has no
+	 * effect with form.syntax. */
+	const struct known_files *known;
 	/* The results. */
 	struct policy *policy;
 	struct policy_errors *errors;
+	/* Internal. */
+	struct file_record *records; /* one for each file, or NULL */
+	struct parser *parser;
+	size_t decisive_bytes;
 };
 
 /* Returns as policy_parse() or sandbox_run(). With -ECHILD, job->errors has the reason. */

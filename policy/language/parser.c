@@ -6,7 +6,7 @@
 
 #include "build.h"
 #include "hash.h"
-#include "parser.h"
+#include "parsed_file.h"
 #include "policy/followed.h"
 #include "util.h"
 
@@ -92,13 +92,35 @@ struct source_text {
 	char *resolved;
 };
 
+static void parse_text(struct parser *parser, const char *name, const struct source_text *file)
+{
+	struct syntax_file *syntax = begin_syntax(parser, name, file->text, file->bytes);
+	const size_t mark = mark_length(file->text, file->bytes);
+	struct parsed_file parsed = {};
+	struct file_record *record = parser->record;
+
+	if (record) {
+		record->was_parsed = true;
+		parser->recording = &parsed;
+		parsed_file_begin_section(parser, &parsed);
+	}
+	if (is_json(file->text + mark, file->bytes - mark))
+		json_read(parser, name, file->text + mark, file->bytes - mark);
+	else
+		text_read(parser, name, file->text + mark, file->bytes - mark, syntax);
+	parser->recording = NULL;
+	if (!record || parser->errors->nr || parser->errors->nr_unreported)
+		return;
+	parsed_file_end_section(parser, &parsed, NULL, NULL);
+	parsed_file_save(&parsed, record);
+}
+
 static int parse_file(void *data)
 {
 	const struct source_text *file = data;
 	struct parser *parser = file->parser;
 	const char *name = arena_strdup(&parser->policy->arena, file->resolved);
 	const size_t index = parser->files.nr, left = POLICY_MAX_BYTES - parser->bytes;
-	const size_t mark = mark_length(file->text, file->bytes);
 
 	if (!open_file(parser, name, file->place))
 		return 0;
@@ -110,20 +132,16 @@ static int parse_file(void *data)
 			"at most %u",
 			name, file->bytes, file->bytes - left, POLICY_MAX_BYTES);
 	} else if (file->bytes || !index || !file_is_followed(name)) {
-		struct syntax_file *syntax = begin_syntax(parser, name, file->text, file->bytes);
-
 		parser->bytes += file->bytes;
-		if (is_json(file->text + mark, file->bytes - mark))
-			json_read(parser, name, file->text + mark, file->bytes - mark);
-		else
-			text_read(parser, name, file->text + mark, file->bytes - mark, syntax);
+		if (!parser->record || !parsed_file_replay(parser, parser->record, parser_file))
+			parse_text(parser, name, file);
 	}
 	parser->files.items[index].open = false;
 	return 0;
 }
 
-void parser_file(struct parser *parser, const char *from, const char *name,
-		 const struct place *place)
+static void read_and_parse(struct parser *parser, const char *from, const char *name,
+			   const struct place *place)
 {
 	struct source_text file = {.parser = parser, .place = place};
 	size_t depth = 0;
@@ -154,6 +172,19 @@ void parser_file(struct parser *parser, const char *from, const char *name,
 		parser->incomplete = true;
 		parser_error(parser, place, "cannot read '%s': %s", name, strerror(-r));
 	}
+}
+
+void parser_file(struct parser *parser, const char *from, const char *name,
+		 const struct place *place)
+{
+	struct parsed_file *including = TAKE_PTR(parser->recording);
+
+	if (including)
+		parsed_file_end_section(parser, including, name, place);
+	read_and_parse(parser, from, name, place);
+	if (including)
+		parsed_file_begin_section(parser, including);
+	parser->recording = including;
 }
 
 /* Hashes the text of each rule. With `on-change kill`, a new policy ends a flow only if the rules

@@ -55,6 +55,8 @@ struct parser {
 	struct name_patterns names;
 	struct tenant_parts parts;
 	LIST_OF(const char *) followed; /* the followers' files, in their order */
+	struct file_record *record;	/* the reader may set it for the file that it returns */
+	struct parsed_file *recording;	/* the file being parsed, if it gets a record */
 };
 
 /* Parses the main file and its includes. Returns as policy_parse(). */

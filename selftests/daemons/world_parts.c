@@ -221,6 +221,17 @@ static void test_owners(void)
 		      !strstr(printed, "bolt/"));
 		CHECK(does("stage promote") && all_open(3, 14, 8));
 	}
+	TEST("each host parses only the part that has changed")
+	{
+		CHECK(owner_applies(BOLT, tier_text(BOLT, 4)) && all_open(3, 14, 4));
+		for (int i = 0; i < HOSTS; i++)
+			CHECK(truncate(hosts[i].log, 0) == 0);
+		CHECK(owner_applies(BOLT, tier_text(BOLT, 8)) && all_open(3, 14, 8));
+		for (int i = 0; i < HOSTS; i++) {
+			read_printed(hosts[i].log);
+			CHECK(or_show(strstr(printed, "parsed 1 of the policy's 3 files"), "log"));
+		}
+	}
 	TEST("a tenant's stage and commit-confirm are refused by name")
 	{
 		json_t *trial = texts_of(ACME, 1);

@@ -28,10 +28,10 @@ struct policy_bundle bundle_of_text(struct arena *arena, const char *name, const
 	return bundle;
 }
 
-int bundle_parse_texts(const struct policy_bundle *bundle, struct policy **policy,
-		       struct policy_errors *errors)
+static int parse_texts(const struct policy_bundle *bundle, const struct known_files *known,
+		       struct policy **policy, struct policy_errors *errors)
 {
-	struct parse_job job = {.main = bundle->main, .errors = errors};
+	struct parse_job job = {.main = bundle->main, .known = known, .errors = errors};
 	_cleanup_arena_ struct arena arena = {};
 	int r;
 
@@ -43,10 +43,22 @@ int bundle_parse_texts(const struct policy_bundle *bundle, struct policy **polic
 	return r;
 }
 
+int bundle_parse_texts(const struct policy_bundle *bundle, struct policy **policy,
+		       struct policy_errors *errors)
+{
+	return parse_texts(bundle, NULL, policy, errors);
+}
+
 int bundle_parse(const struct policy_bundle *bundle, struct policy **policy,
 		 struct policy_errors *errors)
 {
-	int r = bundle_parse_texts(bundle, policy, errors);
+	return bundle_parse_changed(bundle, NULL, policy, errors);
+}
+
+int bundle_parse_changed(const struct policy_bundle *bundle, const struct known_files *known,
+			 struct policy **policy, struct policy_errors *errors)
+{
+	int r = parse_texts(bundle, known, policy, errors);
 	const time_t now = time(NULL);
 
 	if (r == 0)

@@ -10,6 +10,8 @@
 #include "policy/edit/texts.h"
 #include "policy/policy.h"
 
+struct known_files;
+
 /* Returns a bundle of one file. The strings are not copied. */
 struct policy_bundle bundle_of_text(struct arena *arena, const char *name, const char *text);
 /* Returns the text with this canonical name, or NULL. */
@@ -18,6 +20,9 @@ const char *bundle_text(const struct policy_bundle *bundle, const char *name);
 /* Parses a bundle by parse_job_run(), and evaluates its timed rules as if it were applied now. */
 int bundle_parse(const struct policy_bundle *bundle, struct policy **policy,
 		 struct policy_errors *errors);
+/* Like bundle_parse(), with `known` as in struct parse_job. */
+int bundle_parse_changed(const struct policy_bundle *bundle, const struct known_files *known,
+			 struct policy **policy, struct policy_errors *errors);
 /* Like bundle_parse(), but reads no clock and no time zone. */
 int bundle_parse_texts(const struct policy_bundle *bundle, struct policy **policy,
 		       struct policy_errors *errors);

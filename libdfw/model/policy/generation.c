@@ -85,7 +85,13 @@ void dated_policy_continue(const struct dated_policy *active, struct policy *pol
 int dated_policy_parse(const struct dated_policy *dated, struct policy **policy,
 		       struct policy_errors *errors)
 {
-	const int r = bundle_parse(&dated->bundle, policy, errors);
+	return dated_policy_parse_changed(dated, NULL, policy, errors);
+}
+
+int dated_policy_parse_changed(const struct dated_policy *dated, const struct known_files *known,
+			       struct policy **policy, struct policy_errors *errors)
+{
+	const int r = bundle_parse_changed(&dated->bundle, known, policy, errors);
 
 	if (r == 0 && (dated->applied_at || dated->started.nr))
 		set_starts(*policy, &dated->started, dated_policy_time(dated));

@@ -89,6 +89,9 @@ static inline bool cause_is_rollback(const char *cause)
 /* Like bundle_parse(). A rule with `for` starts at its time in `started`, or at `applied_at`. */
 int dated_policy_parse(const struct dated_policy *dated, struct policy **policy,
 		       struct policy_errors *errors);
+/* Likewise, with `known` as in struct parse_job. */
+int dated_policy_parse_changed(const struct dated_policy *dated, const struct known_files *known,
+			       struct policy **policy, struct policy_errors *errors);
 /* Evaluates the timed rules of a policy as if it replaced `active` now. */
 void dated_policy_continue(const struct dated_policy *active, struct policy *policy);
 /* Returns `applied_at` in seconds since 1970, or the current time if there is none. */

@@ -1,0 +1,124 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Checks that the parser skips the files that it knows. The twin is a parse of all files. */
+#include "check.h"
+#include "libdfw/system/sandbox.h"
+#include "policy/language/parse_job.h"
+#include "util.h"
+
+#define TIERS "tier a applied-to tag a { old: allow }\ntier b applied-to tag b { }\n"
+
+enum { FILES = 5, VERSIONS = 5 };
+
+static const char *const names[FILES] = {"etc/./main", "etc/more", "/dfw-follow/f", "/dfw-tenant/a",
+					 "/dfw-tenant/b"};
+/* The first two versions of all files go together. Others may collide, or have errors. */
+static const char *const versions[FILES][VERSIONS] = {
+	{"group g { 10.0.0.1-10.0.0.9 } # why\ninclude \"more\"\n" TIERS "default in reject log",
+	 "include \"/dfw-follow/f\"\n" TIERS "include \"more\"\ngroup g { tag x, not vport y }",
+	 "first: allow\ninclude \"more\"\nlast: drop for 1h\ngroup g { }",
+	 "include \"more\"; default drop\n" TIERS, "include \"more\"; include \"more\""},
+	{"service s { tcp 1-9, icmp-echo }; profile p { monitor on }",
+	 "service s { udp 53 }; default out allow; tier m { r: allow on-change kill }",
+	 "middle: allow service ssh", "{\"groups\": []}", "tier m { }; loose: drop"},
+	{"tier f { r: allow out to fqdn \"*.example.org\" service https server-name }",
+	 "group f-g { }", "group a-g { }", "", "tier f {"},
+	{"group a-g { tag k=v }; tier a delegated { r: allow from a-g, g service s }",
+	 "tier a { r: drop for 2h }", "tier a {", "tier a { }; default in allow",
+	 "tier a { }; include \"/dfw-follow/f\""},
+	{"tier b { r: allow out to fqdn \"a*.example.org\" }", "tier b { }", "r: allow",
+	 "group a-g { }; tier b { }", "tier a { r: drop for 2h }"},
+};
+
+static struct policy_source files[FILES];
+static struct policy *active;
+
+static void choose(size_t file, size_t version)
+{
+	const char *text = versions[file][version];
+
+	files[file] = (struct policy_source){names[file], text, strlen(text)};
+}
+
+/* Returns the policy or NULL. *reply gets its whole model, or the errors. */
+static struct policy *parse(const struct known_files *known, struct encoded *reply)
+{
+	_cleanup_(policy_errors_free) struct policy_errors errors = {};
+	struct parse_job job = {names[0], {files, FILES, FILES}, .known = known, .errors = &errors};
+
+	parse_job_run(&job);
+	if (reply)
+		CHECK(codec_encode(parse_job_code_reply, &job, reply) == 0);
+	return job.policy;
+}
+
+/* Returns how many files were parsed, or -1 if the policy has errors. */
+static int apply(void)
+{
+	_cleanup_(encoded_free) struct encoded got = {}, wanted = {};
+	struct policy *next = parse(policy_known_files(active), &got);
+
+	policy_free(parse(NULL, &wanted));
+	CHECK(got.bytes == wanted.bytes && memcmp(got.data, wanted.data, got.bytes) == 0);
+	if (!next)
+		return -1;
+	policy_free(active);
+	active = next;
+	return (int)active->known.nr_parsed;
+}
+
+static void count_changes(void)
+{
+	for (size_t i = 0; i < FILES; i++)
+		choose(i, 0);
+	CHECK(apply() == FILES);
+	CHECK(apply() == 0 && active->nr_rules == 3);
+	for (size_t i = 0; i < FILES; i++) {
+		choose(i, 1);
+		CHECK(apply() == 1);
+	}
+}
+
+static void attempt(struct sandbox_task *task, const struct policy *earlier)
+{
+	sandbox_task_enter(task);
+	policy_free(parse(policy_known_files(earlier), NULL));
+	sandbox_task_leave();
+}
+
+int main(int argc, char **argv)
+{
+	(void)argc;
+	sandbox_init(argv);
+	TEST("a new sandbox parses only the file that has changed")
+	{
+		count_changes();
+	}
+	TEST("a task does not start over because other files have become known")
+	{
+		struct sandbox_task task = {.limits = SANDBOX_DEFAULT_LIMITS, .interrupt = -1};
+
+		attempt(&task, NULL);
+		attempt(&task, active);
+		CHECK(task.nr_outdated == 0);
+		choose(0, 0);
+		attempt(&task, active);
+		CHECK(task.nr_outdated == 1);
+		sandbox_task_free(&task);
+	}
+	TEST("random changes give the same model and errors as a parse of all files")
+	{
+		int nr_valid = 0;
+
+		sandbox_bypass(true);
+		for (int i = 0; i < 2000; i++) {
+			const size_t file = (size_t)random() % FILES;
+
+			choose(file, (size_t)random() % VERSIONS);
+			if (apply() >= 0)
+				nr_valid++;
+		}
+		CHECK(nr_valid > 200 && nr_valid < 1800);
+	}
+	policy_free(active);
+	return check_done();
+}
