@@ -252,7 +252,6 @@ static void refute(struct members *members, uint64_t incarnation)
 	members->self.incarnation = incarnation;
 	if (incarnation < LAST_INCARNATION)
 		members->self.incarnation++;
-	members->refutations++;
 	members->cut_off = true;
 	worse_health(members, 1);
 	gossip_tell(members->gossip, &members->self.rumour);
@@ -322,8 +321,6 @@ static int apply_member_record(struct members *members, int64_t now,
 			if (member->nr_accusers != before)
 				gossip_tell(members->gossip, &member->rumour);
 		}
-		if (strcmp(record->address, member->address) != 0)
-			members->address_conflicts++;
 		return 0;
 	}
 

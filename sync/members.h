@@ -107,8 +107,6 @@ struct members {
 
 	size_t nr_unproven; /* members without a known certificate; recounted at `unproven_ms` */
 	int64_t unproven_ms;
-	uint64_t refutations;
-	uint64_t address_conflicts;
 };
 
 /* `seeds` must outlive members. */

@@ -76,99 +76,14 @@ void duration_cell(struct table *table, int64_t ms)
 	text_cell(table, duration_text(ms, text));
 }
 
-void cell_text(struct table *table, const json_t *row, const char *key)
-{
-	text_cell(table, json_text(row, key));
-}
-
-void cell_bold(struct table *table, const json_t *row, const char *key)
-{
-	table_cell(table, COLOR_BOLD, "%s", json_text_or(row, key, "-"));
-}
-
-void cell_number(struct table *table, const json_t *row, const char *key)
-{
-	if (json_is_integer(json_object_get(row, key)))
-		table_cell(table, COLOR_NONE, "%lld", json_number(row, key));
-	else
-		table_cell(table, COLOR_NONE, "-");
-}
-
-void cell_quantity(struct table *table, const json_t *row, const char *key)
-{
-	quantity_cell(table, (uint64_t)json_number(row, key));
-}
-
-void cell_duration(struct table *table, const json_t *row, const char *key)
-{
-	const json_t *ms = json_object_get(row, key);
-
-	duration_cell(table, json_is_integer(ms) ? json_integer_value(ms) : -1);
-}
-
-static bool column_is_shown(const struct json_column *column, const struct rows *rows)
-{
-	return strcmp(column->header, "HOST") != 0 || rows->hosts;
-}
-
-/* Creates the table. The first row, which may be NULL, decides whether it has a HOST column. */
-static void rows_begin(struct rows *rows, const json_t *first)
-{
-	size_t nr = 0;
-
-	rows->hosts = json_text(first, "host");
-	for (const struct json_column *column = rows->columns; column->header; column++)
-		if (column_is_shown(column, rows))
-			rows->heads[nr++] = (struct column){column->header, column->right};
-	rows->table = table_new(rows->heads, nr, rows->call->color);
-}
-
-int print_row_of(json_t *row, void *data)
-{
-	struct rows *rows = data;
-
-	if (rows->call->json) {
-		rows->failed |= !print_json_element(row, rows->nr++);
-		return rows->failed;
-	}
-	if (rows->nr++ == 0)
-		rows_begin(rows, row);
-	for (const struct json_column *column = rows->columns; column->header; column++)
-		if (column_is_shown(column, rows))
-			column->cell(rows->table, row, column->key);
-	return !rows->table || ferror(stdout);
-}
-
-enum exit_status rows_end(struct rows *rows)
-{
-	_cleanup_table_ struct table *table = NULL;
-
-	if (rows->call->json)
-		return end_json_array(rows->nr, rows->failed);
-	if (!rows->nr)
-		rows_begin(rows, NULL);
-	table = rows->table;
-	return finish_table(table);
-}
-
-enum exit_status print_rows_of(const struct invocation *call, const struct json_column *columns,
-			       const json_t *array)
-{
-	struct rows rows = {.call = call, .columns = columns};
-
-	for (size_t i = 0; i < json_array_size(array); i++)
-		print_row_of(json_array_get(array, i), &rows);
-	return rows_end(&rows);
-}
-
 /* Prints a list of names, with commas between them. */
-static void cell_names(struct table *table, const json_t *row, const char *key)
+static void names_cell(struct table *table, const json_t *value)
 {
 	_cleanup_arena_ struct arena arena = {};
 	const char *text = NULL;
 	struct string_list names;
 
-	record_decode(string_list, json_object_get(row, key), &arena, &names);
+	record_decode(string_list, value, &arena, &names);
 	list_for_each (name, &names)
 		text = text ? arena_printf(&arena, "%s,%s", text, *name) : *name;
 	if (text && strlen(text) > NAMES_WIDTH)
@@ -176,40 +91,53 @@ static void cell_names(struct table *table, const json_t *row, const char *key)
 	text_cell(table, text);
 }
 
-static struct json_column column_of(const struct record_field *field)
+static void field_cell(struct table *table, const struct record_field *field, const json_t *row)
 {
-	static cell_printer *const printers[] = {
-		[FORMAT_PLAIN] = cell_text,
-		[FORMAT_BOLD] = cell_bold,
-		[FORMAT_QUANTITY] = cell_quantity,
-		[FORMAT_DURATION] = cell_duration,
-	};
-	const bool is_number = type_json_types(field->type) & IS_INTEGER;
-	struct json_column column = {field->column, field_key(field), printers[field->format],
-				     is_number};
+	const json_t *value = json_object_get(row, field_key(field));
 
-	if (is_number && field->format == FORMAT_PLAIN)
-		column.cell = cell_number;
 	if (field->type == &type_string_list)
-		column.cell = cell_names;
-	return column;
+		names_cell(table, value);
+	else if (json_is_integer(value))
+		table_cell(table, COLOR_NONE, "%lld", json_integer_value(value));
+	else if (field->bold)
+		table_cell(table, COLOR_BOLD, "%s", string_or(json_string_value(value), "-"));
+	else
+		text_cell(table, json_string_value(value));
 }
 
-static void add_columns(const struct value_type *record, struct json_column *columns, size_t *nr)
+struct shown_fields {
+	const struct record_field *fields[MAX_COLUMNS];
+	struct column columns[MAX_COLUMNS];
+	size_t nr;
+};
+
+static void add_columns(const struct value_type *record, bool with_host, struct shown_fields *shown)
 {
-	for_each_field (field, record)
-		if (field->embedded)
-			add_columns(field->type, columns, nr);
-		else if (field->column && *nr < MAX_COLUMNS)
-			columns[(*nr)++] = column_of(field);
+	for_each_field (field, record) {
+		const bool is_shown = field->column && (with_host || !streq(field->column, "HOST"));
+
+		if (field->embedded) {
+			add_columns(field->type, with_host, shown);
+		} else if (is_shown && shown->nr < MAX_COLUMNS) {
+			const bool is_number = type_json_types(field->type) & IS_INTEGER;
+
+			shown->columns[shown->nr] = (struct column){field->column, is_number};
+			shown->fields[shown->nr++] = field;
+		}
+	}
 }
 
 enum exit_status print_columns(const struct invocation *call, const json_t *result)
 {
 	const struct operation *operation = operation_find(call->command->operation);
-	struct json_column columns[MAX_COLUMNS + 1] = {};
-	size_t nr = 0;
+	const bool with_host = json_text(json_array_get(result, 0), "host");
+	struct shown_fields shown = {};
+	_cleanup_table_ struct table *table = NULL;
 
-	add_columns(operation->signature().result->element, columns, &nr);
-	return print_rows_of(call, columns, result);
+	add_columns(operation->signature().result->element, with_host, &shown);
+	table = table_new(shown.columns, shown.nr, call->color);
+	for (size_t row = 0; row < json_array_size(result); row++)
+		for (size_t i = 0; i < shown.nr; i++)
+			field_cell(table, shown.fields[i], json_array_get(result, row));
+	return finish_table(table);
 }

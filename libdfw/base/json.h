@@ -43,11 +43,4 @@ static inline char *json_compact(const json_t *value, size_t *bytes)
 	return text;
 }
 
-/* Adds object[key] to sum[key], which may be missing. */
-static inline void json_add_number(json_t *sum, const json_t *object, const char *key)
-{
-	json_object_set_new(sum, key,
-			    json_integer(json_number(sum, key) + json_number(object, key)));
-}
-
 #endif

@@ -10,7 +10,7 @@
 #include "libdfw/rpc/operation.h"
 
 #define TOKEN_INFO_FIELDS(F)                                                                       \
-	F(string, name, OPERATOR, "the user", .column = "NAME", .format = FORMAT_BOLD)             \
+	F(string, name, OPERATOR, "the user", .column = "NAME", .bold = true)                      \
 	F(string, id, OPERATOR, "names the token, also in the audit log; it is no secret",         \
 	  .column = "ID")                                                                          \
 	F(user_role, role, OPERATOR, "the user's role", .column = "ROLE")                          \

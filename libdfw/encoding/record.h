@@ -86,14 +86,6 @@ struct value_type {
 	size_t value_offset;
 };
 
-/* How dfwctl prints a column. */
-enum column_format {
-	FORMAT_PLAIN,
-	FORMAT_BOLD,
-	FORMAT_QUANTITY, /* an abbreviated number, such as 1.2k */
-	FORMAT_DURATION, /* milliseconds, shown as a duration */
-};
-
 struct record_field {
 	const char *name;
 	const struct value_type *type;
@@ -115,7 +107,7 @@ struct record_field {
 	bool subject;
 
 	const char *column; /* the header of its column in dfwctl; NULL: it has none */
-	enum column_format format;
+	bool bold;	    /* the column is printed in bold */
 };
 
 /* The rights of the client that a value is encoded for, or decoded from. */

@@ -88,37 +88,3 @@ json_t *operation_arguments(const struct operation *operation, const json_t *mem
 			json_object_set(arguments, name, value);
 	return arguments;
 }
-
-struct sorted_element {
-	const char *key;
-	size_t index;
-	json_t *json;
-};
-
-/* Orders by key, then by the previous index. */
-static int compare_sorted(const void *a, const void *b)
-{
-	const struct sorted_element *left = a, *right = b;
-
-	if (!streq(left->key, right->key))
-		return strcmp(left->key, right->key);
-	return COMPARE(left->index, right->index);
-}
-
-int json_sort_by(json_t *array, const char *key)
-{
-	const size_t nr = json_array_size(array);
-	_cleanup_free_ struct sorted_element *list = calloc(nr + 1, sizeof(*list));
-	json_t *json;
-	size_t i;
-
-	if (!list)
-		return -ENOMEM;
-	json_array_foreach (array, i, json)
-		list[i] =
-			(struct sorted_element){json_text_or(json, key, ""), i, json_incref(json)};
-	qsort(list, nr, sizeof(*list), compare_sorted);
-	for (i = 0; i < nr; i++)
-		json_array_set_new(array, i, list[i].json);
-	return 0;
-}

@@ -295,7 +295,4 @@ int operation_check(const struct operation *operation, const json_t *arguments);
 /* Returns a new object with those `members` that are arguments of the operation and not null. */
 json_t *operation_arguments(const struct operation *operation, const json_t *members);
 
-/* Sorts an array of objects by the string `key`; equal ones keep their order. 0 or -ENOMEM. */
-int json_sort_by(json_t *array, const char *key);
-
 #endif

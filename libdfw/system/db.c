@@ -500,24 +500,6 @@ int db_get_record_values(struct db *db, const struct value_type *type, struct ar
 	return query.error;
 }
 
-int db_get_records_values(struct db *db, const struct value_type *type, struct arena *arena,
-			  void *list, const char *sql, const struct db_value *values)
-{
-	_cleanup_query_ struct db_query query = db_query_values(db, sql, values);
-	LIST_OF(void) records = {};
-
-	while (db_next(&query)) {
-		void *record = list_push_bytes(arena, &records.items, &records.nr,
-					       &records.capacity, type->size);
-
-		db_record_value(&query, 0, type, arena, record);
-	}
-	if (query.error < 0)
-		records.nr = 0;
-	memcpy(list, &records, sizeof(records));
-	return query.error;
-}
-
 /* ---- Transactions ---------------------------------------------------------------------------- */
 
 int db_begin(struct db *db, unsigned int mode, struct db_transaction *transaction)
@@ -1070,11 +1052,6 @@ int db_backup(struct db *db, struct db **result)
 	return 0;
 }
 
-static void set_journal_kind(void *image, enum journal_kind kind)
-{
-	memset((char *)image + HEADER_JOURNAL_OFFSET, kind, 2);
-}
-
 int db_to_image(struct db *db, char **image, size_t *bytes)
 {
 	sqlite3_int64 size;
@@ -1085,35 +1062,7 @@ int db_to_image(struct db *db, char **image, size_t *bytes)
 	*bytes = (size_t)size;
 	*image = memcpy(must_have(malloc(*bytes)), pages, *bytes);
 	sqlite3_free(pages);
-	set_journal_kind(*image, db->format->bulk ? JOURNAL_ROLLBACK : JOURNAL_WAL);
-	return 0;
-}
-
-int db_from_image(const char *name, const struct db_format *format, const void *image, size_t bytes,
-		  struct db **opened)
-{
-	const unsigned int flags = SQLITE_DESERIALIZE_FREEONCLOSE | SQLITE_DESERIALIZE_RESIZEABLE;
-	_cleanup_db_ struct db *db = new_handle(name, format);
-	const sqlite3_int64 size = (sqlite3_int64)bytes;
-	unsigned char *pages;
-	int r;
-
-	if (bytes < HEADER_BYTES)
-		return report(db, -EBADMSG, "it is truncated");
-	r = connect_to_memory(db);
-	if (r < 0)
-		return r;
-	pages = memcpy(must_have(sqlite3_malloc64(bytes)), image, bytes);
-	set_journal_kind(pages, JOURNAL_ROLLBACK); /* there is no write-ahead log in memory */
-	r = check(db, sqlite3_deserialize(db->sqlite, "main", pages, size, size, flags));
-	if (r < 0)
-		return r;
-	r = check_format(db);
-	if (r < 0)
-		return r;
-	r = db_check(db, NULL);
-	if (r < 0)
-		return r;
-	*opened = TAKE_PTR(db);
+	memset(*image + HEADER_JOURNAL_OFFSET, db->format->bulk ? JOURNAL_ROLLBACK : JOURNAL_WAL,
+	       2);
 	return 0;
 }

@@ -144,10 +144,6 @@ int db_changes(struct db *db);
 #define db_get_record(db, name, arena, value, sql, ...)                             \
 	db_get_record_values(db, &type_##name, arena, (ctype_##name *){value}, sql, \
 			     DB_VALUES(__VA_ARGS__))
-/* Fills *list with the records in the first column of all rows. */
-#define db_get_records(db, name, arena, list, sql, ...)                                   \
-	db_get_records_values(db, &type_##name, arena, (struct name##_list *){list}, sql, \
-			      DB_VALUES(__VA_ARGS__))
 
 /*
  * A query whose rows are read one by one. The parameters are copied.
@@ -188,10 +184,6 @@ int db_copy_blob(struct db_query *query, int column, void *to, size_t bytes);
 int db_backup(struct db *db, struct db **copy);
 /* Returns the content of a database file for a database in memory. *image is malloc'd. */
 int db_to_image(struct db *db, char **image, size_t *bytes);
-/* Opens an in-memory copy of a database file's content, with the checks of db_open(). `name`
- * replaces the path in error messages. */
-int db_from_image(const char *name, const struct db_format *format, const void *image, size_t bytes,
-		  struct db **db);
 /* Replaces the whole content of `db` by that of `from`, in one transaction. */
 int db_restore(struct db *db, struct db *from);
 /* Replaces the rows of one table by those of `from`, in their order. */
@@ -207,8 +199,6 @@ int db_get_int_values(struct db *db, int64_t *number, const char *sql,
 		      const struct db_value *values);
 int db_get_record_values(struct db *db, const struct value_type *type, struct arena *arena,
 			 void *value, const char *sql, const struct db_value *values);
-int db_get_records_values(struct db *db, const struct value_type *type, struct arena *arena,
-			  void *list, const char *sql, const struct db_value *values);
 int db_record_value(struct db_query *query, int column, const struct value_type *type,
 		    struct arena *arena, void *value);
 

@@ -271,14 +271,14 @@ static void test_files(const struct twin *twin)
 	TEST("records come back as they were stored, and a malformed one is an error")
 	{
 		const char *const word = "one";
-		struct string_list words;
+		const char *stored = NULL;
 
 		CHECK(db_run(db, "REPLACE INTO items VALUES (99, ?)", DB_RECORD(string, &word)) ==
 		      0);
-		CHECK(db_get_records(db, string, &arena, &words,
-				     "SELECT value FROM items WHERE key = 99") == 0);
-		CHECK(words.nr == 1 && streq(words.items[0], word));
-		CHECK(db_get_records(db, string, &arena, &words, "SELECT 7") == -EBADMSG);
+		CHECK(db_get_record(db, string, &arena, &stored,
+				    "SELECT value FROM items WHERE key = 99") == 0);
+		CHECK(streq(stored, word));
+		CHECK(db_get_record(db, string, &arena, &stored, "SELECT 7") == -EBADMSG);
 	}
 	TEST("a backup restores the content")
 	{
@@ -287,8 +287,10 @@ static void test_files(const struct twin *twin)
 		size_t bytes = 0;
 
 		CHECK(db_backup(db, &copy) == 0 && db_to_image(copy, &image, &bytes) == 0);
-		CHECK(db_from_image("backup", &format, image, bytes / 2, &loaded) == -EBADMSG);
-		CHECK(db_from_image("backup", &format, image, bytes, &loaded) == 0);
+		CHECK(file_replace("half.db", image, bytes / 2) == 0);
+		CHECK(db_open("half.db", &format, &loaded) == -EBADMSG);
+		CHECK(file_replace("backup.db", image, bytes) == 0);
+		CHECK(db_open("backup.db", &format, &loaded) == 0);
 		CHECK(put(0, -1) == 0 && db_restore(db, loaded) == 0 && has(PATH, twin));
 		CHECK(put(0, -1) == 0 && db_copy_table(db, loaded, "items") == 0 &&
 		      has(PATH, twin));

@@ -195,10 +195,9 @@ static void test_trust_bundles(void)
 		next = cluster.trust_bundle;
 		next.version += 2;
 		key = secret_key_public(&keys[0]);
+		next.nr_keys = 0;
 		CHECK(trust_bundle_trust(&next, &key) == 0);
 		key = secret_key_public(&keys[1]);
-		CHECK(trust_bundle_distrust(&next, &key) == 0);
-		CHECK(trust_bundle_distrust(&next, &key) == -ENOENT);
 		CHECK(trust_bundle_sign(&next, keys, 1) == 0);
 		CHECK(trust_bundle_follows(&cluster.trust_bundle, &next) == -EKEYREJECTED);
 		CHECK(trust_bundle_sign(&next, keys, 2) == 0);

@@ -603,8 +603,9 @@ static void test_key_changes(void)
 			run_world(10);
 		}
 		CHECK(B->renewed == B->identity->certificate.serial);
-		key = secret_key_public(&old);
-		CHECK(trust_bundle_distrust(&world.cluster.trust_bundle, &key) == 0);
+		key = secret_key_public(&world.cluster.ca);
+		world.cluster.trust_bundle.nr_keys = 0;
+		CHECK(trust_bundle_trust(&world.cluster.trust_bundle, &key) == 0);
 		world.cluster.trust_bundle.version++;
 		CHECK(trust_bundle_sign(&world.cluster.trust_bundle, keys, 2) == 0);
 		CHECK(channels_trust_bundle(A->channels, world.cluster.trust_bundle.bytes,

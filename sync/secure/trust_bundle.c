@@ -221,19 +221,6 @@ int trust_bundle_trust(struct trust_bundle *trust_bundle, const struct public_ke
 	return 0;
 }
 
-int trust_bundle_distrust(struct trust_bundle *trust_bundle, const struct public_key *key)
-{
-	for (size_t i = 0; i < trust_bundle->nr_keys; i++) {
-		if (!public_key_equal(&trust_bundle->keys[i], key))
-			continue;
-		trust_bundle->nr_keys--;
-		memmove(trust_bundle->keys + i, trust_bundle->keys + i + 1,
-			(trust_bundle->nr_keys - i) * sizeof(*trust_bundle->keys));
-		return 0;
-	}
-	return -ENOENT;
-}
-
 int trust_bundle_revoke(struct trust_bundle *trust_bundle, uint32_t host, uint64_t below)
 {
 	size_t at = revoked_lower(trust_bundle, host);

@@ -70,8 +70,6 @@ bool trust_bundle_expires(const struct trust_bundle *trust_bundle,
 
 /* Adds a CA key; sign the trust bundle afterwards. -ENOSPC: too many keys. */
 int trust_bundle_trust(struct trust_bundle *trust_bundle, const struct public_key *key);
-/* Removes a CA key. -ENOENT: it was not trusted. */
-int trust_bundle_distrust(struct trust_bundle *trust_bundle, const struct public_key *key);
 /* Adds a revocation for the host, or raises the serial of its existing one. Returns 0 or
  * -ENOSPC. */
 int trust_bundle_revoke(struct trust_bundle *trust_bundle, uint32_t host, uint64_t below);

@@ -424,7 +424,6 @@ static void check_losses(struct syncd *d)
 	log_notice("%llu changes of flows came faster than they were read: scanning their vports",
 		   (unsigned long long)(losses - datapath->losses));
 	datapath->losses = losses;
-	datapath->losses_reported++;
 	datapath->tombstones_wanted = true;
 	for (size_t i = 0; i < datapath->nr_vports; i++) {
 		struct datapath_vport *vport = datapath->vports[i];

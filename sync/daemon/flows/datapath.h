@@ -165,15 +165,14 @@ struct datapath {
 	bool open; /* the exchange buffer, ring and tombstone map are open */
 	/* `tombstones` must be read, since the ring may have lost a kill */
 	bool tombstones_wanted;
-	bool adding;		  /* the core is adding a vport that dfwd already has */
-	bool endpoints_changed;	  /* dfwd lacks the members' present names and addresses */
-	int64_t endpoints_ms;	  /* earliest time to send them to dfwd */
-	bool member_reported;	  /* dfwd knows that this host is a member */
-	uint64_t losses;	  /* the ring's count of losses, as last read */
-	uint64_t losses_reported; /* number of rescans caused by such losses */
-	int64_t ring_ms;	  /* when to read the ring next; 0: when it is readable */
-	uint64_t reports;	  /* number of flow versions assigned */
-	uint64_t turns;		  /* how often a vport has been processed */
+	bool adding;		/* the core is adding a vport that dfwd already has */
+	bool endpoints_changed; /* dfwd lacks the members' present names and addresses */
+	int64_t endpoints_ms;	/* earliest time to send them to dfwd */
+	bool member_reported;	/* dfwd knows that this host is a member */
+	uint64_t losses;	/* the ring's count of losses, as last read */
+	int64_t ring_ms;	/* when to read the ring next; 0: when it is readable */
+	uint64_t reports;	/* number of flow versions assigned */
+	uint64_t turns;		/* how often a vport has been processed */
 	/* retries to end a flow that another CPU held */
 	uint64_t flow_end_retries;
 	/* flows from other members of share groups that the kernel did not take */
