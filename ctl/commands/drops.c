@@ -24,7 +24,6 @@ static void add_time_cell(struct table *table, const char *timestamp)
 	text_cell(table, text);
 }
 
-/* A host with version 0.4.0 gives "::" for addresses that it has not read. */
 static void add_packet_cells(struct table *table, const struct event_packet *packet)
 {
 	const struct flow_tuple *tuple = &packet->tuple;
@@ -34,8 +33,7 @@ static void add_packet_cells(struct table *table, const struct event_packet *pac
 	if (packet->quoted)
 		detail = arena_printf(&arena, "quotes %s",
 				      packet_quoted_text(&arena, packet->quoted));
-	if (packet_is_known_by_mac(packet) ||
-	    (streq(tuple->src, "::") && streq(tuple->dst, "::"))) {
+	if (packet_is_known_by_mac(packet)) {
 		table_cell(table, COLOR_NONE, "0x%04x", (unsigned int)packet->ethertype.value);
 		text_cell(table, packet->mac);
 		text_cell(table, "-");

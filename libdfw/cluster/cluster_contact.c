@@ -35,8 +35,7 @@ static bool host_echoes(const struct dfw_context *context, struct arena *arena, 
 
 	if (operation_invoke(ask, context, arena, &request, &outcomes) < 0 || !outcomes.nr)
 		return false;
-	/* A host of release 0.4.0 lacks the operation, but its refusal is an answer too. */
-	return outcomes.items[0].answer || outcomes.items[0].status == -ENOSYS;
+	return outcomes.items[0].answer != NULL;
 }
 
 int cluster_contact_check(const char *instance)
