@@ -13,6 +13,7 @@
 #include "json.h"
 #include "ctl/cli/output.h"
 #include "store.h"
+#include "sync/secure/identity.h"
 
 #define FILE_MAX (256 << 10)
 
@@ -79,14 +80,9 @@ bool store_parse(const char *value, struct arena *arena, struct string_list *url
 
 const char *store_text(struct arena *arena, const struct string_list *urls)
 {
-	const char *text;
-
 	if (urls->nr == 0)
 		return "local";
-	text = arena_printf(arena, "etcd=%s", urls->items[0]);
-	for (size_t i = 1; i < urls->nr; i++)
-		text = arena_printf(arena, "%s,%s", text, urls->items[i]);
-	return text;
+	return arena_printf(arena, "etcd=%s", strings_joined(arena, urls, ","));
 }
 
 const char *check_store(const char *value)
@@ -112,24 +108,6 @@ static const struct store_file {
 	{"--etcd-password", "etcd-password"},
 };
 enum { CA, CERTIFICATE, KEY, PASSWORD };
-
-int cluster_file_write(const char *directory, const char *name, const void *bytes, size_t nr)
-{
-	_cleanup_prepared_ struct prepared_file prepared = {};
-	char path[PATH_MAX];
-	struct stat folder;
-	int r;
-
-	snprintf(path, sizeof(path), "%s/%s", directory, name);
-	if (stat(directory, &folder) < 0)
-		return -errno;
-	r = file_prepare(path, bytes, nr, &prepared);
-	if (r < 0)
-		return r;
-	if (lchown(prepared.temporary, folder.st_uid, folder.st_gid) < 0)
-		return -errno;
-	return file_commit(&prepared);
-}
 
 static bool is_here(const char *directory, const struct store_file *file)
 {
@@ -204,7 +182,7 @@ static enum exit_status read_store_file(const char *from, size_t file, struct co
 static enum exit_status write_store_file(const char *directory, size_t file,
 					 const struct content *content)
 {
-	int r = cluster_file_write(directory, store_files[file].name, content->bytes, content->nr);
+	int r = identity_write_file(directory, store_files[file].name, content->bytes, content->nr);
 
 	if (r < 0) {
 		print_error("%s/%s: %s", directory, store_files[file].name, strerror(-r));
@@ -246,7 +224,7 @@ enum exit_status cluster_config_save(const char *directory, const struct cluster
 {
 	_cleanup_json_ json_t *json = record_encode(cluster_settings, settings);
 	_cleanup_free_ char *text = must_have(json_dumps(json, JSON_INDENT(2)));
-	const int r = cluster_file_write(directory, "cluster.json", text, strlen(text));
+	const int r = identity_write_file(directory, "cluster.json", text, strlen(text));
 
 	if (r < 0) {
 		print_error("%s/cluster.json: %s", directory, strerror(-r));

@@ -46,8 +46,6 @@ enum exit_status store_check(const struct invocation *call, const struct string_
 enum exit_status store_files_copy(const struct invocation *call, const struct string_list *urls,
 				  const char *directory);
 
-/* Replaces a file of the cluster folder; it gets the folder's owner. 0 or a negative errno. */
-int cluster_file_write(const char *directory, const char *name, const void *bytes, size_t nr);
 /* Writes cluster.json. Prints any error. */
 enum exit_status cluster_config_save(const char *directory,
 				     const struct cluster_settings *settings);

@@ -80,13 +80,12 @@ void duration_cell(struct table *table, int64_t ms)
 static void names_cell(struct table *table, const json_t *value)
 {
 	_cleanup_arena_ struct arena arena = {};
-	const char *text = NULL;
+	const char *text;
 	struct string_list names;
 
 	record_decode(string_list, value, &arena, &names);
-	list_for_each (name, &names)
-		text = text ? arena_printf(&arena, "%s,%s", text, *name) : *name;
-	if (text && strlen(text) > NAMES_WIDTH)
+	text = strings_joined(&arena, &names, ",");
+	if (strlen(text) > NAMES_WIDTH)
 		text = arena_printf(&arena, "%.*s...", NAMES_WIDTH, text);
 	text_cell(table, text);
 }

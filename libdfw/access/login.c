@@ -158,14 +158,9 @@ static int log_in_by_certificate(struct login *login, const struct credentials *
 
 /* ---- People ---------------------------------------------------------------------------------- */
 
-static bool has_prefix(const char *text, const char *prefix)
-{
-	return text && strncmp(text, prefix, strlen(prefix)) == 0;
-}
-
 bool user_is_person(const struct api_user *user)
 {
-	return has_prefix(user->name, PERSON_NAME_PREFIX);
+	return begins_with(user->name, PERSON_NAME_PREFIX);
 }
 
 static void add_missing(struct arena *arena, struct string_list *list,
@@ -404,7 +399,7 @@ int access_identify(const char *instance, const struct credentials *credentials,
 	*user = (struct api_user){};
 	log_set_level(LOG_CRIT); /* keep fail() from logging */
 	failure_forget();
-	if (has_prefix(credentials->token, PERSON_SESSION_PREFIX))
+	if (begins_with(credentials->token, PERSON_SESSION_PREFIX))
 		r = log_in_by_session(&login, credentials->token);
 	else if (credentials->token)
 		r = log_in_by_token(&login, credentials->token);

@@ -14,12 +14,6 @@
 ENUM_DEFINE(scope_kind, [SCOPE_GROUP] = "group", [SCOPE_SERVICE] = "service", [SCOPE_TIER] = "tier",
 	    [SCOPE_TAG_KEY] = "key");
 
-/* Whether the text begins with the prefix. */
-static bool has_beginning(const char *text, const char *prefix)
-{
-	return strncmp(text, prefix, strlen(prefix)) == 0;
-}
-
 void scope_free(struct scope *scope)
 {
 	draft_free(&scope->draft);
@@ -184,7 +178,7 @@ static void mark_declaration(struct scope *scope, struct scope_object *object)
 		return;
 	}
 	mark_object(scope, MARK_FOREIGN, object);
-	if (!is_tier && has_beginning(object->name, SHARED_PREFIX))
+	if (!is_tier && begins_with(object->name, SHARED_PREFIX))
 		mark_object(scope, MARK_VISIBLE, object);
 }
 

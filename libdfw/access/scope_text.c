@@ -59,7 +59,7 @@ int scope_view_text(const struct scope *scope, struct arena *arena, const char *
 		*list_push(arena, &blocks) = block;
 	}
 	*list_push(arena, &blocks) = model_text(arena, &defaults);
-	*text = join_paragraphs(arena, &blocks);
+	*text = strings_joined(arena, &blocks, "\n\n");
 	return 0;
 }
 
@@ -272,7 +272,7 @@ static const char *part_text(struct arena *arena, const struct scope *scope,
 		tier.delegated = true;
 	*list_push(arena, &blocks) =
 		arena_printf(arena, "%s\n", draft_tier_text(arena, &source->draft, &tier));
-	return join_paragraphs(arena, &blocks);
+	return strings_joined(arena, &blocks, "\n\n");
 }
 
 /* Sets *whole to the policy with the parts of `edited`. The editor's tiers may use each other's

@@ -115,11 +115,6 @@ static struct audit_search begin_search(struct arena *arena,
 	return search;
 }
 
-static bool begins_with(const char *text, const char *prefix)
-{
-	return strncmp(text, prefix, strlen(prefix)) == 0;
-}
-
 /* Whether the search can stop. An action is the set of entries that one user command has left, so
  * the wanted actions are complete once a further one is found. Actions are counted only when the
  * number of entries has doubled, which keeps the search linear. */

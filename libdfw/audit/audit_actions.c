@@ -11,6 +11,7 @@
 #include "json.h"
 #include "util.h"
 #include "word_list.h"
+#include "duration.h"
 
 #define SAME_ACTION_S 10 /* the longest time between two entries of one action */
 
@@ -46,10 +47,7 @@ const char *audit_action_name(const struct audit_entry *entry)
 
 static time_t seconds_of(const struct audit_entry *entry)
 {
-	struct tm parts = {};
-
-	strptime(entry->time, "%Y-%m-%dT%H:%M:%S", &parts);
-	return timegm(&parts);
+	return time_parse_us(entry->time) / 1000000;
 }
 
 bool audit_is_pause(const struct audit_entry *before, const struct audit_entry *after)

@@ -2,13 +2,24 @@
 #ifndef DFW_SORTED_H
 #define DFW_SORTED_H
 
-#include <stddef.h>
-#include <string.h>
+#include "util.h"
 
 /* Compares two pointers to strings, for qsort() and bsearch(). */
 static inline int compare_strings(const void *a, const void *b)
 {
 	return strcmp(*(const char *const *)a, *(const char *const *)b);
+}
+
+/* The same for two int64_t. */
+static inline int compare_i64(const void *a, const void *b)
+{
+	return COMPARE(*(const int64_t *)a, *(const int64_t *)b);
+}
+
+/* The same for two uint32_t. */
+static inline int compare_u32(const void *a, const void *b)
+{
+	return COMPARE(*(const uint32_t *)a, *(const uint32_t *)b);
 }
 
 /*

@@ -61,6 +61,12 @@ static inline bool streq(const char *a, const char *b)
 	return strcmp(a, b) == 0;
 }
 
+/* Whether `text`, which may be NULL, begins with `prefix`. */
+static inline bool begins_with(const char *text, const char *prefix)
+{
+	return text && strncmp(text, prefix, strlen(prefix)) == 0;
+}
+
 static inline void cleanup_free(void *ptr)
 {
 	free(*(void **)ptr);

@@ -261,6 +261,9 @@ RECORD_DECLARE(empty, NO_FIELDS);
 json_t *arena_take_json(struct arena *arena, json_t *json);
 /* Returns the value of `key`, or NULL. */
 const char *string_map_get(const struct string_map *map, const char *key);
+/* Returns the strings as one, with `separator` between them. */
+const char *strings_joined(struct arena *arena, const struct string_list *list,
+			   const char *separator);
 /* Whether the list has this string. */
 bool string_list_has(const struct string_list *list, const char *text);
 

@@ -198,6 +198,23 @@ const char *string_map_get(const struct string_map *map, const char *key)
 	return NULL;
 }
 
+const char *strings_joined(struct arena *arena, const struct string_list *list,
+			   const char *separator)
+{
+	size_t bytes = 1;
+	char *text, *end;
+
+	list_for_each (item, list)
+		bytes += strlen(*item) + strlen(separator);
+	text = end = arena_alloc(arena, bytes);
+	list_for_each (item, list) {
+		if (item != list->items)
+			end = stpcpy(end, separator);
+		end = stpcpy(end, *item);
+	}
+	return text;
+}
+
 bool string_list_has(const struct string_list *list, const char *text)
 {
 	list_for_each (item, list)

@@ -79,6 +79,9 @@ struct view_rule {
 	struct dfw_rule_hits hits; /* including its hits under earlier policies */
 };
 
+/* Adds the counters of `part` to `sum`, which keeps the later of the two last hits. */
+void view_hits_add(struct dfw_rule_hits *sum, const struct dfw_rule_hits *part);
+
 /* Reads the vport's rules for one direction, in order, the default last; *rules is malloc'd. */
 int view_rules(const char *instance, const char *vport, enum dfw_direction direction,
 	       struct view_rule **rules, size_t *nr, struct dfw_ruleset *header);

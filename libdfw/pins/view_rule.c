@@ -8,7 +8,7 @@
 #define TRIES 5 /* a policy may become active while we read */
 
 /* Adds the counters, and keeps the later of the last hits. */
-static void hits_add(struct dfw_rule_hits *sum, const struct dfw_rule_hits *part)
+void view_hits_add(struct dfw_rule_hits *sum, const struct dfw_rule_hits *part)
 {
 	sum->packets += part->packets;
 	sum->bytes += part->bytes;
@@ -43,7 +43,7 @@ static int take_hits(const void *key, const void *value, void *data)
 	const uint32_t index = *(const uint32_t *)key % reader->hits_count;
 
 	if (index >= reader->hits_base && index - reader->hits_base < reader->nr)
-		hits_add(&reader->rules[index - reader->hits_base].hits, value);
+		view_hits_add(&reader->rules[index - reader->hits_base].hits, value);
 	return 0;
 }
 
@@ -75,7 +75,7 @@ static int add_totals(const char *instance, const char *vport, enum dfw_directio
 		int r = bpf_map_lookup_elem(fd, &key, &total);
 
 		if (r == 0)
-			hits_add(&reader->rules[i].hits, &total);
+			view_hits_add(&reader->rules[i].hits, &total);
 		else if (r != -ENOENT)
 			return r;
 	}

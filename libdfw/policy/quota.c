@@ -15,6 +15,7 @@
 #include "policy/compile/shares.h"
 #include "policy/compile/vport_bitmaps.h"
 #include "revisions.h"
+#include "sorted.h"
 
 #define MINUTE_S 60
 
@@ -79,11 +80,6 @@ static size_t count_timed_rules(const struct tier *tier)
 	return nr;
 }
 
-static int earliest_first(const void *a, const void *b)
-{
-	return COMPARE(*(const int64_t *)a, *(const int64_t *)b);
-}
-
 /* Returns at how many different times the tier's rules end within its busiest future minute. */
 static size_t most_ends_in_a_minute(struct arena *arena, const struct policy *policy,
 				    const struct tier *tier)
@@ -97,7 +93,7 @@ static size_t most_ends_in_a_minute(struct arena *arena, const struct policy *po
 		if (!(*rule)->disabled && end > policy->now && end < INT64_MAX)
 			*list_push(arena, &ends) = end;
 	}
-	list_sort(&ends, earliest_first);
+	list_sort(&ends, compare_i64);
 	list_for_each (end, &ends) {
 		if (distinct.nr && distinct.items[distinct.nr - 1] == *end)
 			continue;

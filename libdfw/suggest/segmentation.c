@@ -46,23 +46,6 @@ struct node_group *node_group_new(struct segmentation *graph, struct node_list m
 	return group;
 }
 
-const char *strings_joined(struct arena *arena, const struct string_list *list,
-			   const char *separator)
-{
-	size_t bytes = 1;
-	char *text, *end;
-
-	list_for_each (item, list)
-		bytes += strlen(*item) + strlen(separator);
-	text = end = arena_alloc(arena, bytes);
-	list_for_each (item, list) {
-		if (item != list->items)
-			end = stpcpy(end, separator);
-		end = stpcpy(end, *item);
-	}
-	return text;
-}
-
 const char *subnet_around(struct arena *arena, const char *address, uint32_t v6_bits)
 {
 	char text[PREFIX_TEXT_LEN];

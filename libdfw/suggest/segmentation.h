@@ -142,9 +142,6 @@ bool is_shared_service(const struct segmentation *graph, uint32_t nr_peers);
 struct node_group *node_group_new(struct segmentation *graph, struct node_list members);
 /* Returns the nodes of a source or destination, including the members of its groups. */
 struct node_list rule_side_nodes(struct arena *arena, const struct rule_side *side);
-/* Returns the strings with a separator between them. */
-const char *strings_joined(struct arena *arena, const struct string_list *list,
-			   const char *separator);
 /* Returns the /24, or the IPv6 prefix of `v6_bits`, around an address or prefix; NULL if the text
  * is neither. */
 const char *subnet_around(struct arena *arena, const char *address, uint32_t v6_bits);

@@ -12,6 +12,7 @@
 #include "segmentation_labels.h"
 #include "util.h"
 #include "word_list.h"
+#include "sorted.h"
 
 #define MAX_GROUPING_KEYS 12
 #define GENERIC_STEMS	  "vm ct srv server host node guest instance" /* these imply no role */
@@ -44,11 +45,6 @@ static bool stem_is_telling(const char *stem)
 /* ---- Traffic profiles ------------------------------------------------------------------------ */
 
 enum peer_detail { PEER_NODES, PEER_GROUPS, PEER_TIDY_GROUPS };
-
-static int compare_profile_entries(const void *a, const void *b)
-{
-	return COMPARE(*(const int64_t *)a, *(const int64_t *)b);
-}
 
 static void add_to_profile(const struct grouper *grouper, struct arena *arena,
 			   struct i64_list *profile, const struct traffic_node *node,
@@ -90,7 +86,7 @@ static struct i64_list profile_of(const struct grouper *grouper, struct arena *a
 
 	list_for_each (node, &nodes)
 		add_to_profile(grouper, arena, &profile, *node, detail);
-	list_sort(&profile, compare_profile_entries);
+	list_sort(&profile, compare_i64);
 	list_for_each (entry, &profile)
 		if (!nr || profile.items[nr - 1] != *entry)
 			profile.items[nr++] = *entry;
@@ -396,7 +392,7 @@ static bool fits_group(const struct grouper *grouper, const struct traffic_node 
 	}
 	list_for_each (entry, &profile)
 		if (!bsearch(entry, match->profile.items, match->profile.nr, sizeof(*entry),
-			     compare_profile_entries))
+			     compare_i64))
 			return false;
 	return true;
 }

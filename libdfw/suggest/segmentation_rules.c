@@ -11,6 +11,7 @@
 #include "policy/policy.h"
 #include "segmentation.h"
 #include "util.h"
+#include "sorted.h"
 
 #define FIRST_HIGH_PORT 1024
 /* if two groups use more high ports without a service name, these become one port range */
@@ -216,11 +217,6 @@ static void name_services(struct arena *arena, const struct rule_edges *edges)
 
 /* ---- Merging --------------------------------------------------------------------------------- */
 
-static int compare_ids(const void *a, const void *b)
-{
-	return COMPARE(*(const uint32_t *)a, *(const uint32_t *)b);
-}
-
 /* Appends the rule's sorted set of sources, destinations or services to a key. */
 static void add_to_key(struct arena *arena, struct u32_list *key, const struct rule_edges *rule,
 		       enum dimension dimension)
@@ -229,7 +225,7 @@ static void add_to_key(struct arena *arena, struct u32_list *key, const struct r
 
 	list_for_each (item, rule)
 		*list_push(arena, &ids) = (*item)->at[dimension];
-	list_sort(&ids, compare_ids);
+	list_sort(&ids, compare_u32);
 	*list_push(arena, key) = UINT32_MAX;
 	list_for_each (id, &ids)
 		if (*id != key->items[key->nr - 1])

@@ -16,15 +16,6 @@
 #include "libdfw/pins/view_pins.h"
 #include "libdfw/pins/view.h"
 
-static void add_hits(struct dfw_rule_hits *sum, const struct dfw_rule_hits *part)
-{
-	sum->packets += part->packets;
-	sum->bytes += part->bytes;
-	sum->flows += part->flows;
-	if (part->last_hit_ns > sum->last_hit_ns)
-		sum->last_hit_ns = part->last_hit_ns;
-}
-
 /* A rule_totals map with fewer entries keeps all of them when it grows, even those of removed
  * rules. */
 #define TOTALS_KEPT 1024
@@ -87,7 +78,7 @@ static int fold_rule(int totals, const struct dfw_rule_total_key *rule,
 		memset(&total, 0, sizeof(total));
 	else if (r < 0)
 		return r;
-	add_hits(&total, hits);
+	view_hits_add(&total, hits);
 	return map_put(totals, rule, &total);
 }
 
@@ -139,7 +130,7 @@ static int sum_parts(int hits, uint32_t hits_count, struct dfw_rule_hits **sums)
 	if (r < 0)
 		return r;
 	for (size_t i = hits_count; i < info.max_entries; i++)
-		add_hits(&read[i % hits_count], &read[i]);
+		view_hits_add(&read[i % hits_count], &read[i]);
 	*sums = TAKE_PTR(read);
 	return 0;
 }

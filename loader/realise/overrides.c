@@ -173,11 +173,6 @@ static int follow_quarantine(struct realised *realised, struct vport *vport)
 	return switches_set(realised->object, vport, 0, DFW_VPORT_MONITOR);
 }
 
-static bool rule_denies(const struct rule *rule)
-{
-	return rule->action == DFW_ACTION_DROP || rule->action == DFW_ACTION_REJECT;
-}
-
 static bool scheduled_denial_holds(const struct policy *policy)
 {
 	for (size_t i = 0; i < policy->nr_rules; i++) {

@@ -15,6 +15,7 @@
 
 #include "address_space.h"
 #include "util.h"
+#include "sorted.h"
 
 /* A prefix in host byte order, so that its words compare in the order of addresses. */
 struct prefix {
@@ -521,11 +522,6 @@ static int relist(struct address_space *space, uint64_t layer, struct address_no
 
 /* ---- Copies from DFW_SPACE_ALL --------------------------------------------------------------- */
 
-static int compare_sets(const void *a, const void *b)
-{
-	return COMPARE(*(const uint32_t *)a, *(const uint32_t *)b);
-}
-
 /* Adds to the node, or removes from it, the sets that contain its prefix in all address spaces. */
 static void copy_sets(const struct address_space *space, struct address_node *node, bool more)
 {
@@ -541,7 +537,7 @@ static void copy_sets(const struct address_space *space, struct address_node *no
 	}
 	meter_add(space->meter, QUOTA_ENTRIES, nr);
 	/* Inserting sets into a node is fastest in ascending order. */
-	qsort(sets, nr, sizeof(*sets), compare_sets);
+	qsort(sets, nr, sizeof(*sets), compare_u32);
 	for (size_t i = 0; i < nr; i++)
 		node_count(node, sets[i], more);
 }

@@ -124,14 +124,6 @@ static bool list_matches(const struct subject *subject, const struct operand_lis
 	return included && !is_excluded(subject, list, in_denial);
 }
 
-static bool ranges_have(const struct range_list *ranges, uint32_t value)
-{
-	for (size_t i = 0; i < ranges->nr; i++)
-		if (ranges->items[i].low <= value && value <= ranges->items[i].high)
-			return true;
-	return false;
-}
-
 static bool rule_covers_port(const struct rule *rule, enum dfw_direction direction, uint16_t port)
 {
 	const enum rule_direction opposite = direction == DFW_IN ? RULE_OUT : RULE_IN;
@@ -139,7 +131,7 @@ static bool rule_covers_port(const struct rule *rule, enum dfw_direction directi
 	if (rule->direction == opposite || rule->server_name)
 		return false;
 	for (int i = 0; i < DFW_FIELDS; i++)
-		if (rule->fields[i].nr && !ranges_have(&rule->fields[i], 0))
+		if (rule->fields[i].nr && !range_list_has(&rule->fields[i], 0))
 			return false;
 	return rule->traffic->any || rule_has_tcp_port(rule, port);
 }
@@ -152,12 +144,7 @@ bool rule_covers_incoming_port(const struct rule *rule, uint16_t port)
 static bool rule_covers_source_port(const struct rule *rule, uint16_t port)
 {
 	return rule->traffic->any_source ||
-	       ranges_have(&rule->traffic->sources, DFW_L4_SOURCE_TCP + port);
-}
-
-static bool rule_denies(const struct rule *rule)
-{
-	return rule->action == DFW_ACTION_DROP || rule->action == DFW_ACTION_REJECT;
+	       range_list_has(&rule->traffic->sources, DFW_L4_SOURCE_TCP + port);
 }
 
 static bool rule_is_active(const struct evaluator *evaluator, const struct rule *rule)

@@ -4,22 +4,6 @@
 #include "policy/language/words.h"
 #include "util.h"
 
-const char *join_paragraphs(struct arena *arena, const struct string_list *paragraphs)
-{
-	size_t bytes = 1;
-	char *text, *to;
-
-	list_for_each (paragraph, paragraphs)
-		bytes += strlen(*paragraph) + 2;
-	text = to = arena_alloc(arena, bytes);
-	list_for_each (paragraph, paragraphs) {
-		if (to > text)
-			to = stpcpy(to, "\n\n");
-		to = stpcpy(to, *paragraph);
-	}
-	return text;
-}
-
 /* Returns the text `around` a block, with the head of `tier` in place of the block's own. */
 static const char *with_head_of(struct arena *arena, const struct tier *tier,
 				const struct syntax_node *block, struct text_span around)
@@ -132,7 +116,7 @@ int draft_split_parts(struct arena *arena, const struct policy_draft *draft,
 		add_own_definitions(arena, &draft->entries[SYNTAX_SERVICE], &rest, *name, &blocks);
 		*list_push(arena, &blocks) =
 			arena_printf(arena, "%s\n", draft_tier_text(arena, draft, tier));
-		bundle_set_part(arena, bundle, *name, join_paragraphs(arena, &blocks));
+		bundle_set_part(arena, bundle, *name, strings_joined(arena, &blocks, "\n\n"));
 	}
 	return 0;
 }

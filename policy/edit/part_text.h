@@ -6,8 +6,6 @@
 
 #include "draft.h"
 
-/* Joins texts, with an empty line between two. */
-const char *join_paragraphs(struct arena *arena, const struct string_list *paragraphs);
 /* Returns a tier's block with its comments: the operator's head around the rules in force. If its
  * part has errors, returns all of that part. */
 const char *draft_tier_text(struct arena *arena, const struct policy_draft *draft,

@@ -8,11 +8,7 @@
  * vports. */
 #include "parser.h"
 #include "policy/followed.h"
-
-static bool begins_with(const char *text, const char *prefix)
-{
-	return strncmp(text, prefix, strlen(prefix)) == 0;
-}
+#include "util.h"
 
 const struct tier *policy_tier_of_name(const struct policy *policy, const char *name)
 {

@@ -63,6 +63,14 @@ struct range_list {
 	size_t capacity;
 };
 
+static inline bool range_list_has(const struct range_list *list, uint32_t value)
+{
+	for (size_t i = 0; i < list->nr; i++)
+		if (list->items[i].low <= value && value <= list->items[i].high)
+			return true;
+	return false;
+}
+
 enum tag_operator {
 	TAG_PRESENT,
 	TAG_EQUALS,
@@ -326,6 +334,11 @@ struct rule {
 	bool public_only;
 	bool resolver; /* its destinations are trusted DNS resolvers */
 };
+
+static inline bool rule_denies(const struct rule *rule)
+{
+	return rule->action == DFW_ACTION_DROP || rule->action == DFW_ACTION_REJECT;
+}
 
 #define RESOLVER_ADVICE "write `allow out to ADDRESS service dns` in a tier without applied-to"
 

@@ -533,14 +533,6 @@ static const struct {
 } l4_parts[] = {{DFW_L4_TCP, 6},    {DFW_L4_UDP, 17},  {DFW_L4_SCTP, 132}, {DFW_L4_ICMP, 1},
 		{DFW_L4_ICMP6, 58}, {DFW_L4_OTHER, 0}, {DFW_L4_VALUES, 0}};
 
-static bool ranges_hold(const struct range_list *list, uint32_t value)
-{
-	for (size_t i = 0; i < list->nr; i++)
-		if (list->items[i].low <= value && value <= list->items[i].high)
-			return true;
-	return false;
-}
-
 bool policy_rule_serves(const struct policy *policy, uint32_t rule_id,
 			const struct policy_packet *packet)
 {
@@ -553,12 +545,12 @@ bool policy_rule_serves(const struct policy *policy, uint32_t rule_id,
 	if (traffic->any)
 		return true;
 	if (base == DFW_L4_OTHER)
-		return ranges_hold(&traffic->values, base + packet->protocol);
+		return range_list_has(&traffic->values, base + packet->protocol);
 	if (base >= DFW_L4_ICMP)
-		return ranges_hold(&traffic->values,
-				   base + packet->icmp_type * 256U + packet->icmp_code);
-	return ranges_hold(&traffic->values, base + packet->destination_port) &&
-	       ranges_hold(&traffic->sources, DFW_L4_SOURCE_TCP + base + packet->source_port);
+		return range_list_has(&traffic->values,
+				      base + packet->icmp_type * 256U + packet->icmp_code);
+	return range_list_has(&traffic->values, base + packet->destination_port) &&
+	       range_list_has(&traffic->sources, DFW_L4_SOURCE_TCP + base + packet->source_port);
 }
 
 bool policy_rule_example(const struct policy *policy, uint32_t rule_id,

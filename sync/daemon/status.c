@@ -15,6 +15,7 @@
 #include "daemon.h"
 #include "sync/daemon/log/tokens.h"
 #include "sync/daemon/vports/vport_text.h"
+#include "sorted.h"
 
 #define ASK_MS 1500 /* how long the status waits for a live host's answer */
 
@@ -206,11 +207,6 @@ static void take_report(struct status_call *status, const struct query_outcome *
 		add_activation(activations, made_us - report.flipped_ago_us, outcome->took_us / 2);
 }
 
-static int compare_offsets(const void *a, const void *b)
-{
-	return COMPARE(*(const int64_t *)a, *(const int64_t *)b);
-}
-
 /* Makes the clocks' offsets relative to their median, so that all hosts blame the same clock. */
 static void centre_clocks(struct status_call *status)
 {
@@ -221,7 +217,7 @@ static void centre_clocks(struct status_call *status)
 			*list_push(&status->arena, &offsets) = host->clock_offset_ms.value;
 	if (!offsets.nr)
 		return;
-	list_sort(&offsets, compare_offsets);
+	list_sort(&offsets, compare_i64);
 	list_for_each (host, &status->hosts)
 		if (host->clock_offset_ms.set)
 			host->clock_offset_ms.value -= offsets.items[offsets.nr / 2];

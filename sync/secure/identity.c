@@ -144,7 +144,7 @@ int identity_load(const char *directory, struct identity **identity)
 
 /* Writes a file atomically, and gives it to the folder's owner, since dfwctl writes as root into
  * the daemon's folder. */
-static int keep_identity_file(const char *directory, const char *file, const void *data, size_t nr)
+int identity_write_file(const char *directory, const char *file, const void *data, size_t nr)
 {
 	_cleanup_prepared_ struct prepared_file prepared = {};
 	char path[PATH_MAX];
@@ -165,13 +165,14 @@ static int keep_identity_file(const char *directory, const char *file, const voi
 
 int identity_keep_trust_bundle(const char *directory, const struct trust_bundle *trust_bundle)
 {
-	return keep_identity_file(directory, TRUST_BUNDLE_FILE, trust_bundle->bytes,
-				  trust_bundle->nr);
+	return identity_write_file(directory, TRUST_BUNDLE_FILE, trust_bundle->bytes,
+				   trust_bundle->nr);
 }
 
 int identity_keep_certificate(const char *directory, const struct certificate *certificate)
 {
-	return keep_identity_file(directory, CERTIFICATE_FILE, certificate->bytes, certificate->nr);
+	return identity_write_file(directory, CERTIFICATE_FILE, certificate->bytes,
+				   certificate->nr);
 }
 
 int identity_secret(const char *directory, struct secret_key *secret)
@@ -186,7 +187,7 @@ int identity_next_secret(const char *directory, struct secret_key *secret)
 
 int identity_keep_next_secret(const char *directory, const struct secret_key *secret)
 {
-	return keep_identity_file(directory, NEXT_KEY_FILE, secret->bytes, SECRET_BYTES);
+	return identity_write_file(directory, NEXT_KEY_FILE, secret->bytes, SECRET_BYTES);
 }
 
 int identity_take_next_secret(const char *directory)
@@ -213,7 +214,7 @@ int identity_keep_renewals(const char *directory, const void *certificates, size
 	 * again. */
 	if (r == 0 ? nr == nr_kept && memcmp(kept, certificates, nr) == 0 : r == -ENOENT && !nr)
 		return 0;
-	return keep_identity_file(directory, RENEWALS_FILE, certificates, nr);
+	return identity_write_file(directory, RENEWALS_FILE, certificates, nr);
 }
 
 int identity_each_renewal(const char *directory,

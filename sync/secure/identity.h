@@ -62,4 +62,7 @@ int identity_read_secret(const char *path, struct secret_key *secret);
 /* Returns a number that changes when the files must be loaded again. */
 uint64_t identity_stamp(const char *directory);
 
+/* Atomically replaces a file of the directory. Root gives it to the directory's owner. */
+int identity_write_file(const char *directory, const char *file, const void *data, size_t nr);
+
 #endif
