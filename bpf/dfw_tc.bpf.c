@@ -7,10 +7,10 @@
  * dfw_wire_out decide nothing; they only serve the bridge bypass (path.h). dfw_host_in and
  * dfw_host_out serve the vport that filters the host's own packets on all devices (own_host.h).
  *
- * A vport is the firewall's port of one NIC, and its slot is its index in the maps. Its profile
- * holds its limits and checks. It is held (closed to traffic) while another host may own it, as
- * during a live migration. The fast path handles ordinary packets of established flows. During an
- * upgrade, the programs of the old and the new build are both attached. */
+ * A vport's profile holds its limits and checks. It is held (closed to traffic) while another host
+ * may own it, as during a live migration. The fast path handles ordinary packets of established
+ * flows. During an upgrade, the programs of the old and the new build are both attached.
+ */
 #include "bpf/parse/context.h"
 #include "maps.h"
 

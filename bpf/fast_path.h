@@ -33,8 +33,7 @@
  *
  * `p` comes from packet_enter.
  *
- * The revision is the version of the rules now in force. A challenge is an ACK that makes the
- * sender of a SYN prove its address.
+ * A challenge is an ACK that makes the sender of a SYN prove its address.
  */
 
 /* Pointers and values that the fast path's steps share. */

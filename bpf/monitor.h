@@ -16,8 +16,7 @@
  *     learned from it.
  *   - A vport that is closed for a migration still drops, since its flows are being transferred.
  *
- * A revision is a version of the rules and configuration. A rule's `on-change keep` normally lets
- * its flows survive a new one.
+ * A rule's `on-change keep` normally lets its flows survive a new revision.
  */
 
 /* Is the vport closed for a migration? */

@@ -7,9 +7,8 @@
 
 #include "policy.h"
 
-/* A follower is an instance of dfw-follow(8), which derives vports and rules from a platform such
- * as Proxmox VE or Kubernetes. It keeps its tiers in two virtual files of the policy:
- * FOLLOWED_FOLDER "NAME", and the same name with the suffix FOLLOWED_LAST. */
+/* A follower keeps its tiers in two virtual files of the policy: FOLLOWED_FOLDER "NAME", and the
+ * same name with the suffix FOLLOWED_LAST. */
 #define FOLLOWED_FOLDER "/dfw-follow/"
 #define FOLLOWED_LAST	".last"
 /* With the follower's name, the tier that drops all traffic in place of a part that does not

@@ -7,11 +7,10 @@
  * of vports (struct policy_vport). Privileged programs call the parser and the compiler through
  * language/parse_job.h and compile/compile_job.h, which run them in a sandbox.
  *
- * An address space ("space") is a routing domain, like a VRF. The compiled tables map each address
- * and port to a class: a number for all values that the rules treat alike. A rule set holds a
- * vport's rules of one direction. For each class it has a reference to a row, the bitmap of the
- * matching rules, which is stored in fixed-size chunks. Host names are represented by
- * pseudo-addresses.
+ * The compiled tables map each address and port to a class: a number for all values that the rules
+ * treat alike. A rule set holds a vport's rules of one direction. For each class it has a reference
+ * to a row, the bitmap of the matching rules, which is stored in fixed-size chunks. Host names are
+ * represented by pseudo-addresses.
  *
  * A tenant's tier that exceeds a limit is "closed": its rules are replaced by one that drops all
  * traffic of its vports. It is "crowded out" if it is closed only because all tenants together have

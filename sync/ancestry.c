@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Computes the policy's writer, the active policy and its ancestors from the cluster log.
  *
- * A host becomes the writer by a takeover entry, which begins a new term. An orphan is a policy
- * that was activated on the losing side of a split brain. It stays available under a new revision
- * number. */
+ * A host becomes the writer by a takeover entry, which begins a new term. An orphan stays available
+ * under a new revision number. */
 #include "ancestry.h"
 #include "util.h"
 

@@ -8,12 +8,7 @@
  * migrates a vport: the source sends PREPARE, copies the flows, and offers the vport with FINAL.
  * The destination then claims it, that is, takes ownership.
  *
- * A generation is a numbered revision of the policy, stored as an object that is named by its hash.
- * Hosts first prepare (compile) it, and then flip to it (activate it).
- *
- * A log entry's name is its hash, and a log's head is one hash over all its entries. The trust
- * bundle is the signed list of the cluster's CA keys and revoked certificates. It names a seal: a
- * log entry that lists the entries which stay valid although their authors are revoked. */
+ * A log entry's name is its hash, and a log's head is one hash over all its entries. */
 
 #include "flows.h"
 #include "members.h"

@@ -15,17 +15,13 @@
  *
  * Functions return 0 or a negative errno. Times are milliseconds of any clock of the caller.
  *
- * This state machine is called the core. It acts through the callbacks of struct sync_env. The
- * registry is the replicated table in which each host publishes its state and its vports. Each
+ * This state machine is called the core. It acts through the callbacks of struct sync_env. Each
  * vport has one owner, which replicates its flows to peers. A move migrates a vport: the source
  * offers it, and the destination claims it, that is, takes ownership.
  *
- * A generation is a numbered revision of the policy, stored as an object that is named by its hash.
- * Hosts first prepare (compile) it, and then flip to it (activate it).
+ * Hosts first prepare (compile) a generation, and then flip to it (activate it).
  *
- * A log entry's name is its hash. The trust bundle is the signed list of the cluster's CA keys and
- * revoked certificates. It names a seal: a log entry that lists the entries which stay valid
- * although their authors are revoked.
+ * A log entry's name is its hash.
  */
 
 struct sync;

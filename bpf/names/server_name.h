@@ -17,8 +17,8 @@
  *
  * The hello is the TLS ClientHello or the header of the HTTP request, and its transcript is the
  * relevant bytes read so far. Transcripts and names are saved as notes: flow table entries that
- * hold data. A name's tag is a short hash in its note's key. A leg is one direction of a flow, and
- * a slot is a rule's index. In a share group, several hosts pass the same flows.
+ * hold data. A name's tag is a short hash in its note's key. In a share group, several hosts pass
+ * the same flows.
  *
  * Invariants:
  *   - The initiator's leg has DFW_LEG_LINE until the server has acknowledged the hello, and the

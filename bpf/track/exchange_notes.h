@@ -11,8 +11,6 @@
  * Merges another host's auxiliary entry (a note, such as a DNS name) into a table that packets are
  * using: that of a share group's member, or of a VM that runs here before its move is complete.
  *
- * A move is a live migration.
- *
  * Invariants:
  *   - An address gets the names of both hosts. Each host numbers an address's entries by itself, so
  *     they are compared by name and not by key.

@@ -30,8 +30,7 @@
  *   - A bucket's `strays` is at least the number of its flows outside it. A stray is counted before
  *     its tag is set, and uncounted after the tag is cleared.
  *
- * A flow is half-open until its initiator has shown that it receives the answers, and then
- * confirmed. Each kind has its own table.
+ * Half-open and confirmed flows each have their own table.
  */
 
 /* dfwd sets the instance's secret before it loads the programs, see <dfw/flow_hash.h>. */

@@ -9,12 +9,9 @@
 /* Connection tracking: runs the protocol's tracker under the flow's lock, creates flows, and
  * revalidates them.
  *
- * A flow is half-open until its initiator has shown that it receives the answers, and then
- * confirmed. It has a leg for each direction. Revalidation decides it again after the policy has
- * changed. A rule's slot is its index. A helper parses a protocol that opens related (expected)
- * flows, such as FTP. The hello is the TLS ClientHello or HTTP request from which a flow's server
- * name is read. A vport is the firewall's port of one NIC; those of a share group have common
- * flows.
+ * A flow has a leg for each direction. Revalidation decides it again after the policy has changed.
+ * A rule's slot is its index. A helper parses a protocol that opens related (expected) flows, such
+ * as FTP. The hello is the TLS ClientHello or HTTP request from which a flow's server name is read.
  *
  * A rule's `on-change` says what a new policy does to its existing flows. */
 

@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Finds the devices of a container on the host, and describes their vports and guards.
  *
- * A guard is a rule in nftables that blocks a device until it has a vport. The engine is Incus,
- * Docker or Podman. */
+ * The engine is Incus, Docker or Podman. */
 #include <ctype.h>
 
 #include "containers.h"

@@ -10,8 +10,7 @@
  *
  *	platform -> reader -> follow_put() -> objects.c -> tiers.c, vports.c -> dfwd
  *
- * When no object lists one of its vports, that vport is deleted as soon as it has no device. A
- * guard is a rule in nftables that blocks a guest's device until it has a vport.
+ * When no object lists one of its vports, that vport is deleted as soon as it has no device.
  */
 
 #include "libdfw/model/host_records.h"

@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Keeps the follower's guards in sync with the platform's objects. A guard is a rule in nftables
- * that blocks a guest's device until it has a vport, also while dfwd and dfw-follow are dead.
+/* Keeps the follower's guards in sync with the platform's objects.
  *
- * The follower is this dfw-follow process, and the objects are the guests, namespaces and the like
- * that it reads from the platform. A guard applies to one bridge, or to all bridges ("*"). */
+ * The objects are the guests, namespaces and the like that it reads from the platform. A guard
+ * applies to one bridge, or to all bridges ("*"). */
 #include "libdfw/model/vports/link_table.h"
 #include "libdfw/vports/uplink_records.h"
 #include "loop.h"

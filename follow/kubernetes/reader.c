@@ -2,8 +2,7 @@
 /* Connects dfw-follow to Kubernetes. Pods and policies come from the API server. The CNI plugin
  * dfw-cni reports each new NIC over a Unix socket, and is told whether its vport is filtering.
  *
- * The chain is the list of plugins in the pod network's CNI configuration. A guard is a rule in
- * nftables that blocks a pod's device until it has a vport. */
+ * The chain is the list of plugins in the pod network's CNI configuration. */
 #include <limits.h>
 #include <poll.h>
 #include <sodium.h>

@@ -2,8 +2,7 @@
 /* Reads libvirt's QEMU domains directly from their XML files, since a hook must not call back into
  * libvirtd. libvirt replaces these files atomically.
  *
- * A guard is a rule in nftables that blocks a tap until it has a vport. A domain is exempt from
- * filtering if its metadata has enforce="no". */
+ * A domain is exempt from filtering if its metadata has enforce="no". */
 #include <limits.h>
 #include <sys/inotify.h>
 

@@ -6,8 +6,7 @@
 #include <dfw/types.h>
 
 /* The events that the datapath sends to dfwd through a ring buffer. Each is about one vport, the
- * firewall's port of a VM's NIC. A staged policy is one on trial: it is evaluated beside the active
- * policy, and decides nothing. */
+ * firewall's port of a VM's NIC. */
 
 enum dfw_event_type {
 	DFW_EVENT_NONE = 0,

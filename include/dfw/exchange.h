@@ -28,10 +28,9 @@
  *
  * With DFW_VPORT_JOINING, put works as in a held vport and join as in a share group.
  *
- * A vport is the firewall's port of one NIC. It is held (closed to traffic) while another host may
- * own it, and copied if it also has a recent copy of that host's flows. A flow's incarnation
- * distinguishes it from earlier flows with the same key. A note is a table entry with other data
- * than a flow, such as a resolved DNS name.
+ * A vport is held (closed to traffic) while another host may own it, and copied if it also has a
+ * recent copy of that host's flows. A flow's incarnation distinguishes it from earlier flows with
+ * the same key. A note is a table entry with other data than a flow, such as a resolved DNS name.
  *
  * A tombstone records that, so that replication does not bring the flow back.
  */

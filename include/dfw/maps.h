@@ -59,8 +59,7 @@
  * A revision (rules, groups, profiles, vports' identities) is built in the bank that is not active
  * and becomes active by one store into `active`.
  *
- * A vport is the firewall's port of one NIC, and its slot is its index in these maps. Its
- * configuration is double-buffered; each of the two copies is a bank.
+ * A vport's configuration is double-buffered; each of the two copies is a bank.
  */
 #define DFW_BPFFS	     "/sys/fs/bpf"
 #define DFW_PIN_ROOT	     DFW_BPFFS "/dfw"

@@ -5,9 +5,9 @@
 #include <dfw/flow.h>
 #include <dfw/types.h>
 
-/* A vport is the firewall's port of one NIC. Its profile holds its limits, timeouts and
- * anti-spoofing checks. One host owns the vport at a time. On other hosts, such as the destination
- * of a live migration, it is held: closed to traffic. */
+/* A vport's profile holds its limits, timeouts and anti-spoofing checks. One host owns the vport at
+ * a time. On other hosts, such as the destination of a live migration, it is held: closed to
+ * traffic. */
 
 /* The size of a vport's name, with the NUL. A name has letters, digits, '_', '-' and ':'. */
 #define DFW_VPORT_NAME_LEN  64

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Runs an operation for a user: checks the role and the arguments, and redacts the result. An
- * editor is a tenant, who sees only a scope: some tiers of the policy, and their vports.
+/* Runs an operation for a user: checks the role and the arguments, and redacts the result.
  *
  * An editor's view is the part of the policy that it may read. */
 #include "access.h"

@@ -2,9 +2,7 @@
 /* Enforces the quotas of editors. An editor is a tenant of the API who manages some tiers of the
  * policy, and each tier gets a share of the limits that all tenants have in common. A tier's use
  * depends on its text, the members of its groups, and the tags of its vports. An operator may take
- * a tier beyond its share; the editor then cannot raise that use further.
- *
- * A class is a set of addresses that no rule tells apart; their number is one of the limits. */
+ * a tier beyond its share; the editor then cannot raise that use further. */
 #include "admission.h"
 #include "libdfw/model/policy/bundle.h"
 #include "libdfw/policy/quota.h"

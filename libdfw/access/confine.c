@@ -1,7 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Keeps the arguments of an editor's call within the editor's scope. An editor is a tenant; its
- * scope is the tiers, groups and vports that it manages, and its view is the part of the policy
- * that it may read.
+/* Keeps the arguments of an editor's call within the editor's scope.
  *
  * The field tables declare which arguments a tenant may give, and which of them name objects. This
  * file adds the checks that a table cannot express. */

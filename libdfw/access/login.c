@@ -1,9 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Authenticates the user of an API request, and keeps the login sessions.
  *
- * A token is a stored entry that gives a role to a bearer secret, a client certificate, a user
- * named by a reverse proxy, or an OpenID group. A person is a user who logs in by OpenID
- * Connect. */
+ * A person is a user who logs in by OpenID Connect. */
 #include <ctype.h>
 #include <fcntl.h>
 #include <limits.h>

@@ -2,9 +2,9 @@
 #ifndef DFW_ACCESS_SCOPE_H
 #define DFW_ACCESS_SCOPE_H
 
-/* An editor is a tenant of the API. Its scope is the tiers, groups, services, tags and vports that
- * it sees or may change. Its view is a policy text with only those parts. "Roles of users" in
- * docs/security.md gives the rules. */
+/* An editor's scope is the tiers, groups, services, tags and vports that it sees or may change. Its
+ * view is a policy text with only those parts. "Roles of users" in docs/security.md gives the
+ * rules. */
 
 #include "access.h"
 #include "libdfw/model/errors.h"

@@ -1,7 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Extracts an editor's view of the policy, and makes the editor's parts from an edited view.
- * An editor is a tenant of the API; its scope is the tiers, groups and vports that it manages, and
- * its view is the part of the policy that it may read.
  *
  * A selector matches vports by name, tag or network. In a tier that is marked `delegated`,
  * selectors match only the vports to which the tier applies. */

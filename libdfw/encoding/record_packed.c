@@ -5,8 +5,7 @@
  * field is empty, and an unknown one is skipped. Scalars and enums pass through their JSON
  * decoders, so both forms admit the same values.
  *
- * In memory, a record is a C struct whose fields are described by a table (record.h). The decoder
- * may allocate only a limited amount of memory, its budget. */
+ * The decoder may allocate only a limited amount of memory, its budget. */
 #include <endian.h>
 
 #include "record_packed.h"

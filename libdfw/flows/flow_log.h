@@ -4,8 +4,8 @@
 
 /* Reads the flow logs of all hosts, for `flow history`, a policy's dry run and `policy suggest`.
  *
- * A flow log is a host's database of past connections. A row sums up the flows between two
- * endpoints for one service. A dry run replays the rows against a new policy. */
+ * A row sums up the flows between two endpoints for one service. A dry run replays the rows against
+ * a new policy. */
 
 #include "libdfw/model/policy/inventory.h"
 #include "flow_log_records.h"

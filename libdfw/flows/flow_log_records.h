@@ -2,9 +2,8 @@
 #ifndef DFW_OPS_FLOW_LOG_RECORDS_H
 #define DFW_OPS_FLOW_LOG_RECORDS_H
 
-/* The records of the flow log: a query, each host's report, and the rows that are joined from them.
- *
- * The flow log is a host's database of past connections. */
+/* The records of the flow log: a query, each host's report, and the rows that are joined from
+ * them. */
 
 #include "libdfw/model/field_types.h"
 #include "flow_log_gaps.h"

@@ -2,8 +2,8 @@
 #ifndef DFW_VIEW_PINS_H
 #define DFW_VIEW_PINS_H
 
-/* Opens and reads an instance's pinned BPF maps. A slot is a vport's index in them. Each vport has
- * two copies (banks) of its configuration, and a policy change switches from one to the other. */
+/* Opens and reads an instance's pinned BPF maps. Each vport has two copies (banks) of its
+ * configuration, and a policy change switches from one to the other. */
 
 #include <stddef.h>
 #include <stdint.h>

@@ -7,8 +7,8 @@
  * Routing, the checks of arguments and roles, the daemons' requests, the JSON schema and the fields
  * in dfwctl(8) are derived from the rows.
  *
- * Arguments and results are records: C structs with a field table that converts them to and from
- * JSON. An answer is one host's result, before the hosts' results are merged. */
+ * Arguments and results are records. An answer is one host's result, before the hosts' results are
+ * merged. */
 
 #include <dfw/api.h>
 

@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The operations on uplinks. Their state and counters are read from the pinned maps.
  *
- * An uplink is a bridge port that leads to the physical network. Its frames can bypass the bridge,
- * unless a blocker such as an nftables rule prevents that. Frames are counted by outcome: the path
- * that they took, and why. */
+ * An uplink's frames can bypass the bridge, unless a blocker such as an nftables rule prevents
+ * that. Frames are counted by outcome: the path that they took, and why. */
 #include "libdfw/rpc/cluster_operation.h"
 #include "libdfw/pins/view.h"
 #include "libdfw/pins/view_device.h"

@@ -2,8 +2,7 @@
 /* Writes the nftables tables that block devices which have no vport. Each guard names a bridge, or
  * routed devices, to which that applies. The set `open` lists the devices that may pass traffic.
  *
- * A follower is a dfw-follow process, which creates vports for the guests of a platform such as
- * Kubernetes. Its guards cover only the devices that match a name or a pattern. */
+ * A follower's guards cover only the devices that match a name or a pattern. */
 #include <limits.h>
 #include <linux/netfilter.h>
 

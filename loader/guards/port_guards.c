@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Validates and stores the guards of followers. A follower is a dfw-follow process, which creates
- * vports for the guests of a platform such as Kubernetes. Each of its guards blocks the devices
- * that match a name or a pattern until they have a vport. */
+/* Validates and stores the guards of followers. Each of a follower's guards blocks the devices that
+ * match a name or a pattern until they have a vport. */
 #include <ctype.h>
 
 #include "libdfw/model/valid_names.h"

@@ -12,9 +12,9 @@
 #include "libdfw/system/device_name.h"
 #include "hooks.h"
 
-/* An uplink is the device that connects a bridge to the physical network. It enforces nothing that
- * the vports would not. It applies their decisions as early as possible, in XDP or tc, and can
- * forward frames directly to their devices, bypassing the bridge. */
+/* An uplink enforces nothing that the vports would not. It applies their decisions as early as
+ * possible, in XDP or tc, and can forward frames directly to their devices, bypassing the
+ * bridge. */
 
 /* An uplink's settings, from a command or the configuration. */
 struct uplink_spec {

@@ -36,8 +36,8 @@ struct programs {
 
 void programs_close(struct programs *programs);
 
-/* Chooses which variant of the slow path an opened object loads, by the kernel's preemption model.
- * The slow path is the tail-called part of the datapath, which new flows need. */
+/* Chooses which variant of the slow path an opened object loads, by the kernel's preemption
+ * model. */
 void programs_choose(struct bpf_object *opened, enum dfw_preemption preemption);
 /* Fills a loaded object's tail call map with the programs of the slow path. Returns the map's
  * descriptor, which the object owns. */

@@ -2,8 +2,8 @@
 /* Creates, pins, configures and removes the BPF maps of one vport. The datapath finds them in maps
  * of maps (outer maps), under the vport's index, its slot.
  *
- * A vport's folder is the bpffs directory in which its maps and links are pinned. A profile is a
- * vport's set of limits, timeouts and checks. It determines the sizes of the maps. */
+ * A vport's folder is the bpffs directory in which its maps and links are pinned. The vport's
+ * profile determines the sizes of the maps. */
 #include <dirent.h>
 #include <errno.h>
 #include <limits.h>

@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Learns a vport's IP addresses from its traffic, after probing for other owners.
  *
- * A claim is a VM's use of an address, or its probe for one, that awaits this decision. An address
- * space is a network within which addresses must be unique. A trunk, which is a vport with several
- * VLANs, may be in several address spaces. */
+ * A claim is a VM's use of an address, or its probe for one, that awaits this decision. A trunk,
+ * which is a vport with several VLANs, may be in several address spaces. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>

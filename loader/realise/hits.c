@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Carries the rules' hit counters over from one policy revision to the next.
  *
- * A revision is one version of the compiled policy. The datapath counts in a vport's map `hits`.
- * When the rules change, those counts are added to the vport's map `rule_totals`. */
+ * The datapath counts in a vport's map `hits`. When the rules change, those counts are added to the
+ * vport's map `rule_totals`. */
 #include <errno.h>
 #include <limits.h>
 #include <string.h>

@@ -28,8 +28,6 @@
  *
  * realise_tidy() frees the previous bank's tables soon after the flip. Memory holds two revisions
  * only from the installation until then.
- *
- * A bank is one of the two copies of the vports' double-buffered maps.
  */
 
 struct realised;

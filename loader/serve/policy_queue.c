@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Holds the requests whose policy a sandbox is compiling, and limits how many do so at once.
  *
- * A call is a request that awaits its reply. A generation is a numbered version of the policy. Its
- * rollout in a cluster takes three requests to each host: probe, prepare and activate. */
+ * A call is a request that awaits its reply. A generation's rollout in a cluster takes three
+ * requests to each host: probe, prepare and activate. */
 #include "policy_queue.h"
 #include "libdfw/model/errors.h"
 #include "libdfw/model/policy/policy_members.h"

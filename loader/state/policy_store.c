@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Saves each policy generation before the kernel gets it, and records which one is active.
  *
- * A generation is a numbered version of the policy. It is first saved as prepared, and is marked as
- * active once the kernel has it. */
+ * A generation is first saved as prepared, and is marked as active once the kernel has it. */
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>

@@ -21,8 +21,8 @@
 /* The vports of an instance: the list, and their state in the kernel.
  *
  * A vport's spec is its definition: name, device, MACs, addresses and tags. Its slot is its index
- * in the BPF maps. A revision is one atomic update of the kernel's tables. A held vport passes no
- * traffic, because its VM is migrating or may be running on another host. */
+ * in the BPF maps. A held vport passes no traffic, because its VM is migrating or may be running on
+ * another host. */
 
 struct vports {
 	const struct instance *instance;

@@ -1,9 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Divides the limits of a policy among its tenants, and decides what each one pays for.
  *
- * A tenant is either a tier (a section of the policy) that applies only to some vports, or an
- * object, such as a guest or a namespace, of a platform that dfw-follow generates rules from. A
- * rule set has a row, a bitmap of the matching rules, for each class. */
+ * A rule set has a row, a bitmap of the matching rules, for each class. */
 #include <inttypes.h>
 
 #include <dfw/maps.h>

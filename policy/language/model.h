@@ -6,9 +6,6 @@
  * The model of a policy, the same for the text and the JSON form. The readers (grammar.y,
  * json_read.c) fill it. resolve.c links its names and checks it. The writers and the compiler only
  * read it. The policy's arena holds all of it.
- *
- * A delegated tier is a confined one whose selectors (`vport`, `tag`, `network`) match only its own
- * vports.
  */
 
 #include <stdbool.h>

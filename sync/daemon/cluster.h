@@ -12,9 +12,8 @@
 struct control_call;
 struct syncd;
 
-/* This host's membership of a cluster. The core is the cluster's state machine (sync/sync.h), which
- * does no I/O itself. It is started and stopped as the settings and certificates in the cluster
- * folder change. */
+/* This host's membership of a cluster. The core is started and stopped as the settings and
+ * certificates in the cluster folder change. */
 struct cluster {
 	struct sync *sync;   /* NULL: in no cluster, or not ready yet */
 	struct xport *xport; /* exists while `sync` does */

@@ -25,7 +25,7 @@ struct syncd;
  *     it gets all flows without that wait, and a scan finds those that were left out before.
  *
  * A watched vport reports its flow changes through a ring buffer, and a scan reads its whole flow
- * table. A move is a migration.
+ * table.
  */
 
 #define MIN_AGE_MS 2000 /* replica hosts get only flows of at least this age */

@@ -2,10 +2,8 @@
 /* Connects the cluster log, the replicated and signed log of operators' changes, to this host's
  * keys, disk and network. The log itself is part of the cluster's state machine (sync/sync.h).
  *
- * The entries are stored in a table of sync.db, and an entry's name is its hash. The trust bundle
- * is the signed list of the cluster's CA keys and revoked certificates. It names a seal: a log
- * entry that lists the entries which stay valid although their authors are revoked. The seal is
- * made first, and the CA then signs a trust bundle with its name. */
+ * The entries are stored in a table of sync.db, and an entry's name is its hash. A seal is made
+ * first, and the CA then signs a trust bundle with its name. */
 #include <errno.h>
 
 #include <sodium.h>

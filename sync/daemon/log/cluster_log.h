@@ -12,9 +12,6 @@ struct syncd;
  * dfwsyncd's side of the cluster log, the signed log of operators' changes. Any operator's host
  * appends to it. Every host keeps the entries in sync.db, and pulls those that it lacks from any
  * other host. See "Cluster log" in docs/sync-design.md.
- *
- * The trust bundle is the signed list of the cluster's CA keys and revoked certificates. It names a
- * seal: a log entry that lists the entries which stay valid although their authors are revoked.
  */
 
 struct cluster_log {

@@ -2,11 +2,6 @@
 /* Enters new policy generations into the cluster log, has dfwd prepare and activate them, and waits
  * until the hosts enforce them.
  *
- * A generation is a numbered revision of the policy, stored as an object that is named by its hash.
- * Hosts first prepare (compile) it, and then flip to it (activate it). The manifest names the
- * writer, the active and the prepared generation. The core, the cluster's state machine
- * (sync/sync.h), computes it from the log.
- *
  * An apply is a request to publish an update. The writer merges it into the latest generation. */
 #include <errno.h>
 #include <string.h>

@@ -12,10 +12,7 @@ struct dfwd_hello;
 struct syncd;
 
 /* Prepares and flips the cluster's policy generations in dfwd, as the core asks. Also applies new
- * generations from this host, and waits until other hosts have them.
- *
- * A generation is a numbered revision of the policy. Hosts first prepare (compile) it, and then
- * flip to it (activate it). */
+ * generations from this host, and waits until other hosts have them. */
 
 enum step_state {
 	STEP_NONE,

@@ -2,8 +2,8 @@
 /* Gives dfwd the earlier revisions of the cluster's policy that it lacks, for `policy history` and
  * for rollbacks, and lists those that have lost after a split brain.
  *
- * A generation is a numbered revision. Its object is the stored policy text, which hosts fetch from
- * each other by its hash. */
+ * A generation's object is the stored policy text, which hosts fetch from each other by its
+ * hash. */
 #include "libdfw/model/state_file.h"
 #include "json.h"
 #include "log.h"
