@@ -71,7 +71,7 @@ static enum exit_status run_invocation(const struct invocation *call)
 		if (strcmp(name, "--bash-completion") == 0)
 			return print_bash_completion();
 	}
-	status = remote_begin(call);
+	status = remote_api_begin(call);
 	if (status != EXIT_DONE)
 		return status;
 	/* dfwctl normally parses policies in its own process. `quota` uses a sandboxed child,
@@ -88,7 +88,7 @@ static enum exit_status run_invocation(const struct invocation *call)
 		status = call->command->run(call);
 	else
 		status = run_help(call);
-	if (call->command->audited && !remote_in_use())
+	if (call->command->audited && !remote_api_in_use())
 		audit_command_line(call, status);
 	if (status != EXIT_DONE)
 		return status;
@@ -116,7 +116,7 @@ int main(int argc, char **argv)
 	if (status == EXIT_DONE && answer_was_incomplete())
 		status = EXIT_INCOMPLETE;
 	sandbox_reuse(false);
-	remote_end();
+	remote_api_end();
 	invocation_free(&call);
 	error_output_free();
 	return flush_output(status);

@@ -31,7 +31,7 @@ static int answer_worker(int fd, const char *instance, const struct monitor_requ
 	return privsep_send(fd, status, text, bytes);
 }
 
-int ask_serve(int fd, const char *instance, const struct monitor_request *requests)
+int export_ask_serve(int fd, const char *instance, const struct monitor_request *requests)
 {
 	int r = 0;
 
@@ -45,7 +45,7 @@ int ask_serve(int fd, const char *instance, const struct monitor_request *reques
 	return r;
 }
 
-int ask(int fd, const char *request, char **text, size_t *bytes)
+int export_ask(int fd, const char *request, char **text, size_t *bytes)
 {
 	_cleanup_free_ char *data = NULL;
 	int r, status = 0;

@@ -23,10 +23,10 @@ struct monitor_request {
 
 /* For the monitor: answers until the worker is gone, then returns 0. A request without a name ends
  * the table. */
-int ask_serve(int fd, const char *instance, const struct monitor_request *requests);
+int export_ask_serve(int fd, const char *instance, const struct monitor_request *requests);
 
 /* For the worker: asks one request at a time. *text is malloc'd and NUL-terminated. Returns 0,
  * the answer's negative errno, or -EPIPE if the monitor is gone. */
-int ask(int fd, const char *request, char **text, size_t *bytes);
+int export_ask(int fd, const char *request, char **text, size_t *bytes);
 
 #endif

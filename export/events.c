@@ -66,11 +66,12 @@ static void look_for_gap(const struct event_record *event)
 	last = sequence;
 }
 
-int events_take(int monitor, void (*take)(void *data, const struct event_record *event), void *data)
+int export_events_take(int monitor, void (*take)(void *data, const struct event_record *event),
+		       void *data)
 {
 	_cleanup_free_ char *text = NULL;
 	size_t bytes;
-	int r = ask(monitor, "events", &text, &bytes);
+	int r = export_ask(monitor, "events", &text, &bytes);
 
 	for (char *line = text, *end; r == 0 && (end = strchr(line, '\n')); line = end + 1) {
 		_cleanup_json_ json_t *json = json_loadb(line, (size_t)(end - line), 0, NULL);

@@ -8,13 +8,13 @@
 
 /* The events of exports.sock, see dfwd(8): flows that live on or have ended, verdicts and drops. */
 
-/* The requests that the privileged process must answer if an exporter calls events_take(). */
+/* The requests that the privileged process must answer for export_events_take(). */
 extern const struct monitor_request events_requests[];
 
 /* For the worker: calls `take` for each queued event. Returns after a short wait if there is none.
  * Logs events that were lost because this process was too slow. Returns 0, or a negative errno if
  * the monitor is gone. */
-int events_take(int monitor, void (*take)(void *data, const struct event_record *event),
-		void *data);
+int export_events_take(int monitor, void (*take)(void *data, const struct event_record *event),
+		       void *data);
 
 #endif

@@ -63,7 +63,7 @@ bool exported_flow_read(const struct event_record *event, struct exported_flow *
 		.active = event->head.kind == EVENT_KIND_FLOW_ACTIVE,
 		.denied = !is_flow_event(&event->head),
 		.would_drop = packet->would_drop,
-		.to_vm = packet_goes(packet, DFW_IN),
+		.to_vm = event_packet_goes(packet, DFW_IN),
 		.vlan = packet->vlan,
 		.start_ms = time_ms - event->age_ms.value,
 		.end_ms = time_ms - event->idle_ms.value,

@@ -14,7 +14,7 @@ struct exporter {
 	 * descriptor for speak(), or reports the error by fail() and returns a negative errno. */
 	int (*open)(const char *address);
 	/* The main loop of the unprivileged worker. Returns only on error. `monitor` is the socket
-	 * to the privileged process, see ask(). */
+	 * to the privileged process, see export_ask(). */
 	int (*speak)(const char *address, int fd, int monitor);
 	/* the requests that the privileged process answers for this exporter */
 	const struct monitor_request *requests;

@@ -394,7 +394,7 @@ static int speak_ipfix(const char *address, int fd, int monitor)
 	open_encoder(&ipfix);
 	delivery_connect(&ipfix.delivery);
 	while (r == 0) {
-		r = events_take(monitor, ipfix_take, &ipfix);
+		r = export_events_take(monitor, ipfix_take, &ipfix);
 		send_message(&ipfix);
 		delivery_check(&ipfix.delivery);
 	}

@@ -97,7 +97,7 @@ static void write_line(const struct exported_flow *flow, FILE *out)
 		fprintf(out, "IN= OUT=%s", flow->vport);
 	else
 		fprintf(out, "IN=%s OUT=", flow->vport);
-	if (packet_is_known_by_mac(packet))
+	if (event_packet_is_known_by_mac(packet))
 		fprintf(out, " MACSRC=%s MACDST=%s MACPROTO=%04x", packet->mac, packet->dst_mac,
 			(unsigned int)packet->ethertype.value);
 	if (flow->family)
@@ -105,7 +105,7 @@ static void write_line(const struct exported_flow *flow, FILE *out)
 	fprintf(out, " REASON=%s RULE=\"%s\"", flow->reason, flow->rule);
 	write_details(flow, " ", "", out);
 	if (packet->quoted)
-		fprintf(out, " QUOTED=\"%s\"", packet_quoted_text(&arena, packet->quoted));
+		fprintf(out, " QUOTED=\"%s\"", event_packet_quoted_text(&arena, packet->quoted));
 	if (flow->would_drop)
 		fputs(" WOULD_DROP", out);
 	else if (deserves_ban(flow))
@@ -145,7 +145,7 @@ static void write_journal(const struct target *target, const struct exported_flo
 		fputs("DFW_WOULD_DROP=1\n", out);
 	write_details(flow, "DFW_", "\n", out);
 	if (packet->quoted)
-		fprintf(out, "DFW_QUOTED=%s\n", packet_quoted_text(&arena, packet->quoted));
+		fprintf(out, "DFW_QUOTED=%s\n", event_packet_quoted_text(&arena, packet->quoted));
 	if (packet->ethertype.set)
 		fprintf(out, "DFW_SOURCE_MAC=%s\nDFW_DESTINATION_MAC=%s\nDFW_ETHERTYPE=0x%04x\n",
 			packet->mac, packet->dst_mac, (unsigned int)packet->ethertype.value);
@@ -180,7 +180,7 @@ static int write_lines(struct target *target, int monitor)
 		strcpy(target->host, "-");
 	fcntl(target->delivery.fd, F_SETFL, O_NONBLOCK);
 	while (r == 0) {
-		r = events_take(monitor, log_lines_take, target);
+		r = export_events_take(monitor, log_lines_take, target);
 		delivery_check(&target->delivery);
 	}
 	return fail_errno(r, "cannot read the events of dfwd");

@@ -96,7 +96,7 @@ static int export(const struct exporter *exporter, const char *instance, const c
 	cleanup_close(&fd);
 	notify("READY=1");
 	notify_alive_while_busy();
-	r = ask_serve(monitor, instance, exporter->requests);
+	r = export_ask_serve(monitor, instance, exporter->requests);
 	if (r < 0)
 		return fail_errno(r, "%s", exporter->name);
 	return fail(-EPIPE, "%s: the process that serves the network has ended", exporter->name);

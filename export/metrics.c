@@ -424,7 +424,7 @@ static void handle_metrics(struct http_exchange *http)
 	if (!metrics->text || now - metrics->read_ns >= KEEP_NS) {
 		free(TAKE_PTR(metrics->text));
 		metrics->read_ns = now;
-		if (ask(metrics->monitor, "metrics", &metrics->text, &metrics->bytes) < 0) {
+		if (export_ask(metrics->monitor, "metrics", &metrics->text, &metrics->bytes) < 0) {
 			http_say(http, 503, "the firewall cannot be read now; the log says why\n");
 			return;
 		}

@@ -706,7 +706,7 @@ void daemon_stop(struct dfwd *d)
 	json_decref(d->vports.restored);
 	groups_sync(&d->realised);
 	listed_close(&d->realised.lists);
-	members_close(&d->realised.members);
+	group_members_close(&d->realised.members);
 	live_forget(&d->realised.live);
 	policy_free(d->realised.policy);
 	policy_free(d->realised.unconfirmed);

@@ -117,7 +117,7 @@ static size_t choose_eviction(const struct api_server *server, const struct in6_
 	size_t unauthenticated[MAX_CLIENTS], nr = 0, chosen = MAX_CLIENTS;
 
 	for (size_t i = 0; i < MAX_CLIENTS; i++)
-		if (server->clients[i].monitor && !share_has_login(server->shared, i))
+		if (server->clients[i].monitor && !api_share_has_login(server->shared, i))
 			unauthenticated[nr++] = i;
 	*most = 0;
 	for (size_t i = 0; i < nr; i++) {
@@ -151,8 +151,8 @@ static size_t place_for_client(struct api_server *server, const struct in6_addr 
 		if (evicted == MAX_CLIENTS ||
 		    (free_slot < MAX_CLIENTS && most <= MAX_UNAUTHENTICATED))
 			return free_slot;
-		if (!share_end_unauthenticated(server->shared, evicted,
-					       server->clients[evicted].monitor))
+		if (!api_share_end_unauthenticated(server->shared, evicted,
+						   server->clients[evicted].monitor))
 			continue;
 		log_warning("%s: too many connections: an older one without a login is closed",
 			    name);

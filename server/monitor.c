@@ -226,7 +226,7 @@ static enum turn turn_of(const struct api_user *user, const struct operation *ro
 	return READ_TURN;
 }
 
-/* Runs an operation with the user's rights. The caller must call share_end_call() afterwards. */
+/* Runs an operation with the user's rights. The caller must then call api_share_end_call(). */
 static int call_for_user(const struct api_monitor *monitor, const struct api_user *user,
 			 const json_t *request, json_t **reply, struct list_text *list)
 {
@@ -244,12 +244,12 @@ static int call_for_user(const struct api_monitor *monitor, const struct api_use
 	const bool charged = limited && row->writes;
 	enum dfw_status status = DFW_FAILED;
 	unsigned int seconds;
-	int r = share_begin_call(&monitor->share, turn_of(user, row));
+	int r = api_share_begin_call(&monitor->share, turn_of(user, row));
 
 	if (r < 0)
 		return refuse_request(reply, 429,
 				      "you have too many calls under way: wait for one");
-	if (charged && (seconds = share_write_delay(&monitor->share))) {
+	if (charged && (seconds = api_share_write_delay(&monitor->share))) {
 		log_warning("%s: %s writes too much, and is refused", monitor->peer, user->name);
 		return refuse_write(reply, seconds);
 	}
@@ -269,7 +269,8 @@ static int call_for_user(const struct api_monitor *monitor, const struct api_use
 	if (context.each == collect_element)
 		finish_list(&stream, *reply);
 	if (charged)
-		share_charge_write(&monitor->share, arguments, json_object_get(*reply, "result"));
+		api_share_charge_write(&monitor->share, arguments,
+				       json_object_get(*reply, "result"));
 	if (!stream.ended)
 		return http_status_of(status, *reply);
 	json_decref(*reply);
@@ -329,14 +330,14 @@ static int answer_verb(struct api_monitor *monitor, int verb, const json_t *requ
 	failure_forget();
 	log_set_level(LOG_CRIT); /* keep fail() from printing the error */
 	r = identify_request(monitor, request, &arena, user);
-	if (!share_claim(&monitor->share, account_of(&arena, user)))
+	if (!api_share_claim(&monitor->share, account_of(&arena, user)))
 		r = fail(-EMFILE, "you have too many connections: close one");
 	if (r == 0 && verb == MONITOR_LOGIN)
-		r = session_begin(monitor->instance, user, session);
+		r = login_session_begin(monitor->instance, user, session);
 	if (r == 0 && verb == MONITOR_LOGOUT && json_text(request, "session"))
-		r = session_end(monitor->instance, json_text(request, "session"));
+		r = login_session_end(monitor->instance, json_text(request, "session"));
 	if (r == 0 && verb == MONITOR_LOGOUT && json_text(request, "token"))
-		r = session_end(monitor->instance, json_text(request, "token"));
+		r = login_session_end(monitor->instance, json_text(request, "token"));
 	log_set_level(LOG_INFO);
 	if (r < 0 && json_object_size(request))
 		log_warning("%s: no login: %s", monitor->peer, failure_text(r));
@@ -344,7 +345,7 @@ static int answer_verb(struct api_monitor *monitor, int verb, const json_t *requ
 		return refuse_request(reply, http_status_of_login(r), failure_text(r));
 	if (verb == MONITOR_CALL) {
 		r = call_for_user(monitor, user, request, reply, list);
-		share_end_call(&monitor->share);
+		api_share_end_call(&monitor->share);
 		return r;
 	}
 	profile.operations = access_operations(&arena, user);

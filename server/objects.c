@@ -499,7 +499,7 @@ static bool change_policy(struct api_write *write)
 
 /* ---- The routes ------------------------------------------------------------------------------ */
 
-void objects_list(const struct api_request *request)
+void api_objects_list(const struct api_request *request)
 {
 	_cleanup_draft_ struct policy_draft draft = {};
 	const struct draft_entries *entries;
@@ -547,7 +547,7 @@ static bool find_object(const struct api_request *request, struct arena *arena, 
 	return true;
 }
 
-void objects_get(const struct api_request *request)
+void api_objects_get(const struct api_request *request)
 {
 	_cleanup_arena_ struct arena arena = {};
 	json_t *object = NULL;
@@ -641,7 +641,7 @@ static bool write_object(struct api_write *write)
 	return delete_vport(write, change);
 }
 
-void objects_write(const struct api_request *request)
+void api_objects_write(const struct api_request *request)
 {
 	_cleanup_arena_ struct arena arena = {};
 	struct api_write write = begin_write(request, &arena);
@@ -650,7 +650,7 @@ void objects_write(const struct api_request *request)
 		answer_written(&write);
 }
 
-void objects_change(const struct api_request *request)
+void api_objects_change(const struct api_request *request)
 {
 	_cleanup_arena_ struct arena arena = {};
 	struct api_write write = begin_write(request, &arena);

@@ -9,11 +9,11 @@
 #include "exchange.h"
 #include "shapes.h"
 
-void objects_list(const struct api_request *request);
-void objects_get(const struct api_request *request);
+void api_objects_list(const struct api_request *request);
+void api_objects_get(const struct api_request *request);
 /* Handles POST, PUT and DELETE for one object. */
-void objects_write(const struct api_request *request);
+void api_objects_write(const struct api_request *request);
 /* Handles POST /changes, which changes several policy objects atomically. */
-void objects_change(const struct api_request *request);
+void api_objects_change(const struct api_request *request);
 
 #endif

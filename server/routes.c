@@ -21,17 +21,17 @@
 
 /* clang-format off */
 #define ITEM_ROUTES(path, id, word, title, query, k) \
-	{"GET", path, "get-" id, "read a " #word, objects_get, \
+	{"GET", path, "get-" id, "read a " #word, api_objects_get, \
 	 .answer = {title, &type_api_##word}, .kind = k}, \
-	{"PUT", path, "put-" id, "replace or create a " #word, objects_write, &type_##query, \
+	{"PUT", path, "put-" id, "replace or create a " #word, api_objects_write, &type_##query, \
 	 {title, &type_api_##word}, {title, &type_api_##word}, ROUTE_TAGGED, k}, \
-	{"DELETE", path, "delete-" id, "delete a " #word, objects_write, &type_##query, \
+	{"DELETE", path, "delete-" id, "delete a " #word, api_objects_write, &type_##query, \
 	 .flags = ROUTE_TAGGED, .kind = k}
 #define OBJECT_ROUTES(word, title, query, k) \
-	{"GET", "/" #word "s", "list-" #word "s", "list the " #word "s", objects_list, \
+	{"GET", "/" #word "s", "list-" #word "s", "list the " #word "s", api_objects_list, \
 	 &type_page_query, .answer = {title, &type_api_##word}, .flags = ROUTE_LIST, .kind = k}, \
-	{"POST", "/" #word "s", "create-" #word, "create a " #word, objects_write, &type_##query, \
-	 {title, &type_api_##word}, {title, &type_api_##word}, .kind = k}, \
+	{"POST", "/" #word "s", "create-" #word, "create a " #word, api_objects_write, \
+	 &type_##query, {title, &type_api_##word}, {title, &type_api_##word}, .kind = k}, \
 	ITEM_ROUTES("/" #word "s/{name}", #word, word, title, query, k)
 
 static void api_description(const struct api_request *request);
@@ -56,14 +56,14 @@ static const struct api_route api_routes[] = {
 	{"GET", "/me", "me", "the user that asks", api_me, .answer = {"User", &type_user_profile}},
 	{"GET", "/openapi.json", "openapi", "this description", api_description,
 	 .flags = ROUTE_LINK},
-	{"GET", "/policy", "get-policy", "read the policy's texts", objects_get,
+	{"GET", "/policy", "get-policy", "read the policy's texts", api_objects_get,
 	 .answer = {"Policy", &type_policy_bundle}, .kind = OBJECT_POLICY},
-	{"PUT", "/policy", "put-policy", "replace the policy's texts", objects_write,
+	{"PUT", "/policy", "put-policy", "replace the policy's texts", api_objects_write,
 	 &type_policy_write_query, {"Policy", &type_policy_bundle}, {"Policy", &type_policy_bundle},
 	 ROUTE_TAGGED, OBJECT_POLICY},
-	{"POST", "/changes", "changes", "change several objects in one generation", objects_change,
-	 &type_policy_write_query, {"Changes", &type_api_changes}, {"Changed", &type_api_changed},
-	 .flags = ROUTE_TAGGED},
+	{"POST", "/changes", "changes", "change several objects in one generation",
+	 api_objects_change, &type_policy_write_query, {"Changes", &type_api_changes},
+	 {"Changed", &type_api_changed}, .flags = ROUTE_TAGGED},
 	OBJECT_ROUTES(rule, "Rule", ordered_write_query, OBJECT_RULE),
 	ITEM_ROUTES("/rules/{tier}/{name}", "rule-of-tier", rule, "Rule", ordered_write_query,
 		    OBJECT_RULE),

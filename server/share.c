@@ -52,14 +52,14 @@ static int lock_any_shared(int file, off_t first, int nr)
 	return -EBUSY;
 }
 
-bool share_has_login(int file, size_t place)
+bool api_share_has_login(int file, size_t place)
 {
 	struct flock lock = {.l_type = F_WRLCK, .l_start = (off_t)place, .l_len = 1};
 
 	return fcntl(file, F_GETLK, &lock) < 0 || lock.l_type != F_UNLCK;
 }
 
-bool share_end_unauthenticated(int file, size_t place, pid_t monitor)
+bool api_share_end_unauthenticated(int file, size_t place, pid_t monitor)
 {
 	if (lock_any_shared(file, (off_t)place, 1) < 0)
 		return false;
@@ -69,7 +69,7 @@ bool share_end_unauthenticated(int file, size_t place, pid_t monitor)
 	return true;
 }
 
-bool share_claim(struct share *share, const char *name)
+bool api_share_claim(struct share *share, const char *name)
 {
 	off_t user = 0;
 
@@ -85,7 +85,7 @@ bool share_claim(struct share *share, const char *name)
 	return share->user == user;
 }
 
-int share_begin_call(const struct share *share, enum turn turn)
+int api_share_begin_call(const struct share *share, enum turn turn)
 {
 	const int call = lock_any_shared(share->file, share->user + CALLS_AT, CALLS);
 	const off_t first = share->user + (turn == READ_TURN ? READ_TURNS_AT : WRITE_TURN_AT);
@@ -100,7 +100,7 @@ int share_begin_call(const struct share *share, enum turn turn)
 	return 1;
 }
 
-void share_end_call(const struct share *share)
+void api_share_end_call(const struct share *share)
 {
 	lock_shared(share->file, F_SETLK, F_UNLCK, share->user + CALLS_AT, USER_BYTES - CALLS_AT);
 }
@@ -115,7 +115,7 @@ static uint64_t seconds_owed(const struct share *share, uint64_t now_s)
 	return 0;
 }
 
-unsigned int share_write_delay(const struct share *share)
+unsigned int api_share_write_delay(const struct share *share)
 {
 	const uint64_t owed = seconds_owed(share, monotonic_ns() / SECOND_NS);
 
@@ -124,7 +124,8 @@ unsigned int share_write_delay(const struct share *share)
 	return 0;
 }
 
-void share_charge_write(const struct share *share, const json_t *arguments, const json_t *result)
+void api_share_charge_write(const struct share *share, const json_t *arguments,
+			    const json_t *result)
 {
 	const uint64_t now_s = monotonic_ns() / SECOND_NS;
 	uint64_t cost_s = ENTRY_S + json_dumpb(arguments, NULL, 0, JSON_COMPACT) / BYTES_PER_S;

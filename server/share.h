@@ -28,26 +28,27 @@ enum turn {
 
 /* ---- The first process ----------------------------------------------------------------------- */
 
-bool share_has_login(int file, size_t place);
+bool api_share_has_login(int file, size_t place);
 /* Kills and reaps a connection's privileged process. Returns false instead if it has logged in by
  * now. */
-bool share_end_unauthenticated(int file, size_t place, pid_t monitor);
+bool api_share_end_unauthenticated(int file, size_t place, pid_t monitor);
 
 /* ---- A monitor ------------------------------------------------------------------------------- */
 
 /* Counts the connection against this user's limit, or releases it if `name` is NULL. Returns false
  * if the user has too many connections. */
-bool share_claim(struct share *share, const char *name);
+bool api_share_claim(struct share *share, const char *name);
 /* Waits until the call may run. Returns 0 if there was no wait, 1 if there was, or -EBUSY if the
  * user has too many calls in progress. */
-int share_begin_call(const struct share *share, enum turn turn);
-void share_end_call(const struct share *share);
+int api_share_begin_call(const struct share *share, enum turn turn);
+void api_share_end_call(const struct share *share);
 
 /* Returns the seconds until the user may write again, or 0. This function and the next must be
  * called while holding WRITE_TURN. */
-unsigned int share_write_delay(const struct share *share);
+unsigned int api_share_write_delay(const struct share *share);
 /* Charges a write to the user's rate limit, by what it adds to the policy revisions and the audit
  * log. `result` is NULL if the write failed. */
-void share_charge_write(const struct share *share, const json_t *arguments, const json_t *result);
+void api_share_charge_write(const struct share *share, const json_t *arguments,
+			    const json_t *result);
 
 #endif

@@ -421,45 +421,45 @@ void move_on_abort(struct sync *sync, uint32_t from, const struct move_abort *me
 void move_on_pull(struct sync *sync, uint32_t from, const struct move_pull *message);
 
 /* log.c */
-void log_free(struct sync *sync);
-void log_tick(struct sync *sync);
+void sync_log_free(struct sync *sync);
+void sync_log_tick(struct sync *sync);
 /* Whether an entry is valid. `is_parent`: a valid entry has this one as a parent. */
 bool log_entry_counts(const struct sync *sync, const struct log_entry *entry, bool is_parent);
 /* Adds valid entries, the last one first, and takes ownership. Returns 0, or -E2BIG if one did not
  * fit. */
-int log_add(struct sync *sync, struct log_entry **entries, size_t nr);
+int sync_log_add(struct sync *sync, struct log_entry **entries, size_t nr);
 /* Adds the seal that the trust bundle names, takes ownership, and judges all entries again. */
-void log_add_seal(struct sync *sync, struct log_entry *seal);
+void sync_log_add_seal(struct sync *sync, struct log_entry *seal);
 /* Whether this host lacks an entry that the seal lists, and no later checkpoint has dropped. */
-bool log_lacks_sealed(const struct sync *sync);
+bool sync_log_lacks_sealed(const struct sync *sync);
 /* Appends an entry about the policy. Unlike sync_log_append(), it fails if the disk does. */
-int log_append_policy(struct sync *sync, enum log_type type, const struct policy_content *policy,
-		      const char *who);
+int sync_log_append_policy(struct sync *sync, enum log_type type,
+			   const struct policy_content *policy, const char *who);
 
 /* log_pull.c */
 void log_pull_init(struct sync *sync);
 void log_pull_free(struct sync *sync);
 /* Computes the head, if entries have come or gone. */
-void log_update_head(struct sync *sync);
+void log_pull_update_head(struct sync *sync);
 /* Another host has come or gone, or has published a new head. */
-void log_on_host(struct sync *sync);
+void log_pull_on_host(struct sync *sync);
 void log_pull_tick(struct sync *sync);
-void log_announce(struct sync *sync);
+void log_pull_announce(struct sync *sync);
 
 /* rollout.c */
-void policy_init(struct sync *sync);
-void policy_tick(struct sync *sync);
+void rollout_init(struct sync *sync);
+void rollout_tick(struct sync *sync);
 /* Whether the host reports a policy that the log lacks, or one that is older than both the
  * cluster's and ours. */
-bool policy_lags_on(const struct sync *sync, uint32_t host);
+bool rollout_lags_on(const struct sync *sync, uint32_t host);
 /* Another host has published its generations. */
-void policy_on_host(struct sync *sync);
+void rollout_on_host(struct sync *sync);
 
 /* objects.c */
 /* Fetches the object of the policy that the entry prepares or activates. */
 void objects_fetch(struct sync *sync, const struct log_entry *entry);
 void objects_free(struct sync *sync);
-void policy_on_object_get(struct sync *sync, uint32_t from, const struct object_get *message);
-void policy_on_object(struct sync *sync, uint32_t from, const struct object *message);
+void objects_on_object_get(struct sync *sync, uint32_t from, const struct object_get *message);
+void objects_on_object(struct sync *sync, uint32_t from, const struct object *message);
 
 #endif

@@ -58,7 +58,7 @@ int sync_log_load(struct sync *sync, const char *line)
 	return MIN(r, 0);
 }
 
-void log_free(struct sync *sync)
+void sync_log_free(struct sync *sync)
 {
 	ancestry_free(&sync->log.ancestry);
 	entries_free(&sync->log.set);
@@ -116,7 +116,7 @@ bool log_entry_counts(const struct sync *sync, const struct log_entry *entry, bo
 
 /* ---- Adding entries -------------------------------------------------------------------------- */
 
-int log_add(struct sync *sync, struct log_entry **entries, size_t nr)
+int sync_log_add(struct sync *sync, struct log_entry **entries, size_t nr)
 {
 	const int64_t now = real_time_ms(sync) / 1000;
 	struct entries *set = &sync->log.set;
@@ -200,7 +200,7 @@ static int add_own(struct sync *sync, struct log_entry **entry)
 	}
 	if (is_policy_entry(*entry))
 		return add_durably(sync, entry);
-	return log_add(sync, entry, 1);
+	return sync_log_add(sync, entry, 1);
 }
 
 static int append_entry(struct sync *sync, const struct log_change *change,
@@ -229,11 +229,12 @@ int sync_log_append(struct sync *sync, const struct log_change *change)
 	return append_entry(sync, change, &sync->log.set.heads);
 }
 
-int log_append_policy(struct sync *sync, enum log_type type, const struct policy_content *policy,
-		      const char *who)
+int sync_log_append_policy(struct sync *sync, enum log_type type,
+			   const struct policy_content *policy, const char *who)
 {
 	_cleanup_json_ json_t *content = policy_content_json(policy);
-	struct log_change change = {.kind = log_kind_of(type), .who = who, .content = content};
+	struct log_change change = {
+		.kind = log_entry_kind_of(type), .who = who, .content = content};
 	char writer[16];
 
 	/* Give a takeover the host's id as its key. Checkpoints keep the newest entry for each key,
@@ -291,9 +292,9 @@ static void apply_seal(struct sync *sync)
 		log->pulls[i].is_outdated = true;
 }
 
-void log_add_seal(struct sync *sync, struct log_entry *seal)
+void sync_log_add_seal(struct sync *sync, struct log_entry *seal)
 {
-	log_add(sync, &seal, 1);
+	sync_log_add(sync, &seal, 1);
 	apply_seal(sync);
 }
 
@@ -307,7 +308,7 @@ void sync_log_trust(struct sync *sync, const struct log_trust *trust, struct log
 	log->pause_ms = 0;
 	log->vouch_ms = sync->now + SEAL_MS;
 	if (seal)
-		log_add_seal(sync, seal);
+		sync_log_add_seal(sync, seal);
 	else
 		apply_seal(sync);
 }
@@ -326,7 +327,7 @@ static bool is_missing(const struct log_state *log, const char *name)
 	return true;
 }
 
-bool log_lacks_sealed(const struct sync *sync)
+bool sync_log_lacks_sealed(const struct sync *sync)
 {
 	dict_for_each_key (name, &sync->log.sealed)
 		if (is_missing(&sync->log, name))
@@ -336,7 +337,7 @@ bool log_lacks_sealed(const struct sync *sync)
 
 int sync_log_make_seal(struct sync *sync, uint32_t revoked, struct log_entry **seal)
 {
-	const struct log_change change = {.kind = log_kind_of(LOG_SEAL)};
+	const struct log_change change = {.kind = log_entry_kind_of(LOG_SEAL)};
 	_cleanup_dict_ struct string_set parents = {};
 	const struct log_state *log = &sync->log;
 
@@ -382,7 +383,7 @@ static void make_checkpoint(struct sync *sync)
 	const struct log_state *log = &sync->log;
 	_cleanup_dict_ struct string_set keeps = {};
 	_cleanup_json_ json_t *content = NULL;
-	struct log_change change = {.kind = log_kind_of(LOG_CHECKPOINT)};
+	struct log_change change = {.kind = log_entry_kind_of(LOG_CHECKPOINT)};
 
 	/* Keep the entries that determine the writer and the current policies, however old they
 	 * are. */
@@ -395,7 +396,7 @@ static void make_checkpoint(struct sync *sync)
 	append_entry(sync, &change, &keeps);
 }
 
-void log_tick(struct sync *sync)
+void sync_log_tick(struct sync *sync)
 {
 	const struct entries *set = &sync->log.set;
 

@@ -13,7 +13,7 @@ static const char *const kinds[] = {
 	[LOG_RENUMBER] = "renumber",
 };
 
-enum log_type log_type_of(const char *kind)
+enum log_type log_entry_type_of(const char *kind)
 {
 	for (size_t type = LOG_OTHER + 1; type < ARRAY_SIZE(kinds); type++)
 		if (streq(kind, kinds[type]))
@@ -21,7 +21,7 @@ enum log_type log_type_of(const char *kind)
 	return LOG_OTHER;
 }
 
-const char *log_kind_of(enum log_type type)
+const char *log_entry_kind_of(enum log_type type)
 {
 	return kinds[type];
 }
@@ -136,7 +136,7 @@ static bool decode_text(struct log_entry *entry)
 		return false;
 	if (entry->clock < 1 || entry->clock > CLOCK_MAX)
 		return false;
-	entry->type = log_type_of(entry->kind);
+	entry->type = log_entry_type_of(entry->kind);
 	if (entry->type == LOG_MEMBERS)
 		return decode_members(entry);
 	if (is_policy_entry(entry))

@@ -85,9 +85,9 @@ struct log_entry *log_entry_make(const char *signature, const char *text);
 void log_entry_free(struct log_entry *entry);
 void log_entry_cleanup(struct log_entry **entry);
 
-enum log_type log_type_of(const char *kind);
+enum log_type log_entry_type_of(const char *kind);
 /* Returns the string that stands for `type` in an entry's "kind". LOG_OTHER has none. */
-const char *log_kind_of(enum log_type type);
+const char *log_entry_kind_of(enum log_type type);
 /* Returns the content of an entry about the policy, as a new reference. */
 json_t *policy_content_json(const struct policy_content *policy);
 

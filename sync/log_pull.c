@@ -104,7 +104,7 @@ static void finish_pull(struct sync *sync, struct log_pull *pull)
 	const struct manifest before = log->ancestry.manifest;
 	char key[HOST_KEY_LEN];
 
-	if (log_add(sync, pull->staged.items, pull->staged.nr) < 0)
+	if (sync_log_add(sync, pull->staged.items, pull->staged.nr) < 0)
 		sync->counters.log_refused++;
 	*dict_ensure(&log->pulled, host_key(pull->host, key), free) =
 		(struct pulled){pull->head, sync->now + REPULL_MS};
@@ -147,7 +147,7 @@ static bool stage_line(struct sync *sync, struct log_pull *pull, const char *lin
 	if (!entries_lack(set, entry))
 		return true;
 	if (digest_equal(&entry->name, &set->seal)) {
-		log_add_seal(sync, TAKE_PTR(entry));
+		sync_log_add_seal(sync, TAKE_PTR(entry));
 		return true;
 	}
 	list_for_each (parent, &entry->parents)
@@ -233,7 +233,7 @@ static int64_t stalled_ms(const struct sync *sync)
 
 /* ---- Comparing heads ------------------------------------------------------------------------- */
 
-void log_update_head(struct sync *sync)
+void log_pull_update_head(struct sync *sync)
 {
 	struct log_state *log = &sync->log;
 
@@ -333,7 +333,7 @@ static void compare_heads(struct sync *sync)
 
 /* Schedules a comparison of heads, after another host has changed. A comparison looks at every
  * host, so the larger the cluster, the longer it is delayed to batch such changes. */
-void log_on_host(struct sync *sync)
+void log_pull_on_host(struct sync *sync)
 {
 	const int64_t pause_ms = (int64_t)sync_alive(sync) / 32;
 
@@ -365,17 +365,17 @@ struct sync_log_status sync_log_status(const struct sync *sync)
 
 void log_pull_tick(struct sync *sync)
 {
-	log_update_head(sync);
+	log_pull_update_head(sync);
 	if (sync->now >= sync->log.compare_ms)
 		compare_heads(sync);
 	wake(sync, sync->log.compare_ms);
 }
 
-void log_announce(struct sync *sync)
+void log_pull_announce(struct sync *sync)
 {
 	struct log_state *log = &sync->log;
 
-	log_update_head(sync);
+	log_pull_update_head(sync);
 	if (!sync->started || digest_equal(&sync->info.head, &log->heads[0]))
 		return;
 	if (sync->now < log->announce_ms) {

@@ -342,7 +342,7 @@ static void stop_move(struct sync *sync, struct core_vport *vport, enum move_res
  * docs/sync-design.md). An anti-entropy exchange makes up for any lost gossip about it. */
 static void await_policy(struct sync *sync, struct move *move)
 {
-	if (policy_lags_on(sync, move->peer)) {
+	if (rollout_lags_on(sync, move->peer)) {
 		antientropy_contact(sync, move->peer, NULL);
 		move->send_ms = sync->now + POLICY_ASK_MS;
 		return;

@@ -121,7 +121,7 @@ void sync_policy_fetch(struct sync *sync, int64_t wall, const struct digest *nam
 			     : members_random(&sync->members));
 }
 
-void policy_on_object_get(struct sync *sync, uint32_t from, const struct object_get *message)
+void objects_on_object_get(struct sync *sync, uint32_t from, const struct object_get *message)
 {
 	uint8_t bytes[CHUNK_BYTES + 128];
 	struct writer packet;
@@ -144,7 +144,7 @@ void policy_on_object_get(struct sync *sync, uint32_t from, const struct object_
 		sync->env->bulk(sync->env->data, from, bytes, writer_used(&packet));
 }
 
-void policy_on_object(struct sync *sync, uint32_t from, const struct object *message)
+void objects_on_object(struct sync *sync, uint32_t from, const struct object *message)
 {
 	struct policy_state *policy = &sync->policy;
 

@@ -125,7 +125,7 @@ static bool waits_for_lost_entry(const struct sync *sync)
 	if (!log->voided_ms)
 		return !log->informed;
 	/* Limit the wait, since a compromised host could keep us from ever catching up. */
-	if (sync->now >= log->voided_ms + VOIDED_MS && !log_lacks_sealed(sync))
+	if (sync->now >= log->voided_ms + VOIDED_MS && !sync_log_lacks_sealed(sync))
 		return false;
 	return !log->caught_up;
 }
@@ -181,7 +181,7 @@ void sync_policy_continue(struct sync *sync, int64_t wall)
 	wake(sync, sync->now);
 }
 
-bool policy_lags_on(const struct sync *sync, uint32_t host)
+bool rollout_lags_on(const struct sync *sync, uint32_t host)
 {
 	const struct ancestry *ancestry = &sync->log.ancestry;
 	const uint32_t own = sync->policy.active.number;
@@ -234,7 +234,7 @@ static bool all_reported(const struct sync *sync)
 	return true;
 }
 
-void policy_on_host(struct sync *sync)
+void rollout_on_host(struct sync *sync)
 {
 	if (sync_manifest(sync)->prepared.number && is_writer(sync))
 		wake(sync, sync->now);
@@ -287,7 +287,7 @@ static void activate_tick(struct sync *sync)
 		wake(sync, at);
 		return;
 	}
-	if (log_append_policy(sync, LOG_ACTIVATE, &entry->policy, entry->who) < 0) {
+	if (sync_log_append_policy(sync, LOG_ACTIVATE, &entry->policy, entry->who) < 0) {
 		policy->write_ms = sync->now + RETRY_MS;
 		wake(sync, policy->write_ms);
 	}
@@ -321,8 +321,8 @@ int sync_policy_propose(struct sync *sync, struct policy_content policy, const c
 	 * wait for an unfinished rollout, so in that case it skips the prepare phase and is
 	 * activated at once. */
 	if (is_rollback && (is_preparing || !has_active_policy(sync) || !all_reported(sync)))
-		return log_append_policy(sync, LOG_ACTIVATE, &policy, who);
-	return log_append_policy(sync, LOG_PREPARE, &policy, who);
+		return sync_log_append_policy(sync, LOG_ACTIVATE, &policy, who);
+	return sync_log_append_policy(sync, LOG_PREPARE, &policy, who);
 }
 
 int sync_policy_inherit(struct sync *sync, struct policy_content policy, const char *who)
@@ -335,7 +335,7 @@ int sync_policy_inherit(struct sync *sync, struct policy_content policy, const c
 		if (other->activation->policy.generation.number <= policy.generation.number)
 			return -EINVAL;
 	policy.term = 1;
-	return log_append_policy(sync, LOG_ACTIVATE, &policy, who);
+	return sync_log_append_policy(sync, LOG_ACTIVATE, &policy, who);
 }
 
 /* Makes this host the writer. It adopts any rollout in progress: the previous writer may have
@@ -345,7 +345,7 @@ int sync_policy_take_over(struct sync *sync)
 	const struct policy_content takeover = {.term = sync_manifest(sync)->term + 1,
 						.generation = trusted_preparation(sync)};
 
-	return log_append_policy(sync, LOG_TAKEOVER, &takeover, NULL);
+	return sync_log_append_policy(sync, LOG_TAKEOVER, &takeover, NULL);
 }
 
 /* ---- Orphans --------------------------------------------------------------------------------- */
@@ -386,13 +386,14 @@ static void renumber_tick(struct sync *sync)
 		.term = orphan->policy.term,
 		.generation = {sync->log.ancestry.highest + 1, orphan->policy.generation.object},
 	};
-	if (log_append_policy(sync, LOG_RENUMBER, &renumbered, NULL) == 0 && sync->env->log_event)
+	if (sync_log_append_policy(sync, LOG_RENUMBER, &renumbered, NULL) == 0 &&
+	    sync->env->log_event)
 		sync->env->log_event(sync->env->data, LOG_EVENT_ORPHANED, orphan);
 }
 
 /* ---- Ticks ----------------------------------------------------------------------------------- */
 
-void policy_tick(struct sync *sync)
+void rollout_tick(struct sync *sync)
 {
 	struct policy_state *policy = &sync->policy;
 
@@ -413,7 +414,7 @@ void policy_tick(struct sync *sync)
 	wake(sync, policy->retry_ms);
 }
 
-void policy_init(struct sync *sync)
+void rollout_init(struct sync *sync)
 {
 	sync->policy.flip_ms = sync->policy.retry_ms = sync->policy.remind_ms = INT64_MAX;
 	sync->policy.write_ms = sync->now;

@@ -371,7 +371,7 @@ size_t sync_lag(const struct sync *sync, struct uuid id, struct sync_lag *lag, s
 			.ms = peer_lag_ms(sync, vport, peer),
 			.safe = peer_is_close(sync, vport, peer) &&
 				!(peer->host == vport->move.peer &&
-				  policy_lags_on(sync, peer->host)),
+				  rollout_lags_on(sync, peer->host)),
 			.shares = peer->shares,
 			.status = peer->status,
 		};
@@ -450,7 +450,7 @@ static void member_changed(void *data, const struct member *member)
 	if (member->state >= MEMBER_DEAD)
 		registry_outdate(hostmap_find(&sync->registry.origins, member->host));
 	sync->members_changed = sync->unsaved = true;
-	log_on_host(sync);
+	log_pull_on_host(sync);
 	wake(sync, sync->now);
 	if (sync->env->member_changed) {
 		struct member_record record = member_to_record(member);
@@ -485,8 +485,8 @@ static void entry_changed(void *data, const struct entry *entry)
 		}
 		break;
 	case ENTRY_HOST:
-		log_on_host(sync);
-		policy_on_host(sync);
+		log_pull_on_host(sync);
+		rollout_on_host(sync);
 		if (sync->env->host_changed)
 			sync->env->host_changed(sync->env->data);
 		break;
@@ -512,8 +512,8 @@ static void entry_changed(void *data, const struct entry *entry)
 	H(MOVE_CLAIMED, move_claimed, move_on_claimed(sync, from, &message))                       \
 	H(MOVE_ABORT, move_abort, move_on_abort(sync, from, &message))                             \
 	H(MOVE_PULL, move_pull, move_on_pull(sync, from, &message))                                \
-	H(OBJECT_GET, object_get, policy_on_object_get(sync, from, &message))                      \
-	H(OBJECT, object, policy_on_object(sync, from, &message))
+	H(OBJECT_GET, object_get, objects_on_object_get(sync, from, &message))                     \
+	H(OBJECT, object, objects_on_object(sync, from, &message))
 
 #define HANDLER_FUNCTION(symbol, name, call)                                             \
 	static int handle_##name(struct sync *sync, uint32_t from, struct reader reader) \
@@ -609,9 +609,9 @@ void sync_tick(struct sync *sync, int64_t wall)
 		antientropy_tick(sync);
 	vports_tick(sync);
 	log_pull_tick(sync);
-	log_tick(sync);
-	policy_tick(sync);
-	log_announce(sync);
+	sync_log_tick(sync);
+	rollout_tick(sync);
+	log_pull_announce(sync);
 	if (sync->gossip.nr)
 		wake(sync, members_gossip_ms(&sync->members));
 }
@@ -679,7 +679,7 @@ struct sync *sync_new(const struct sync_config *config, const struct sync_env *e
 	sync->members.data = sync;
 	strncpy(sync->info.name, config->name, sizeof(sync->info.name) - 1);
 	log_pull_init(sync);
-	policy_init(sync);
+	rollout_init(sync);
 	antientropy_init(sync);
 	return sync;
 }
@@ -694,7 +694,7 @@ void sync_free(struct sync *sync)
 	free(sync->timers);
 	objects_free(sync);
 	log_pull_free(sync);
-	log_free(sync);
+	sync_log_free(sync);
 	members_free(&sync->members);
 	registry_free(&sync->registry);
 	free(sync);
@@ -704,7 +704,7 @@ int sync_start(struct sync *sync)
 {
 	int r;
 
-	log_update_head(sync);
+	log_pull_update_head(sync);
 	r = host_info_publish(sync);
 	if (r == 0)
 		r = registry_start(&sync->registry);

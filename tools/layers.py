@@ -2,7 +2,8 @@
 # SPDX-License-Identifier: GPL-2.0
 """Checks the order of the layers: which folder may use which, by the calls that the linker sees, by
 includes, and by the structs that a file names. The table of folders in docs/ARCHITECTURE.md gives
-the order. Also checks that no files call each other in a circle, and that no folder is crowded.
+the order. Also checks that no files call each other in a circle, that no two export the same name,
+and that no folder is crowded.
 
 Needs the objects of `make all`. Prints a line for each use that breaks a rule, and exits with 1 if
 there is any.
@@ -68,12 +69,14 @@ def calls():
         kind, name = rest.split()[-2:]
         if kind == "U":
             wanted.append((objects[path], name))
-        else:
-            defined.setdefault(name, []).append(objects[path])
+        elif name in defined:
+            sys.exit(f"{defined[name]} and {objects[path]} both define {name}: "
+                     "begin each name with its module")
+        elif name != "main":
+            defined[name] = objects[path]
     for source, name in wanted:
         if name in defined:
-            nearest = max(defined[name], key=lambda file: len(os.path.commonprefix([file, source])))
-            yield source, nearest, name
+            yield source, defined[name], name
 
 
 def includes():

@@ -170,7 +170,7 @@ static enum exit_status read_request(const struct invocation *call, const char *
 
 	if (status != EXIT_DONE)
 		return status;
-	r = request_read(&request, text, nr);
+	r = join_request_read(&request, text, nr);
 	if (r < 0) {
 		print_error("%s: is not a request of `cluster request`%s", file,
 			    r == -EKEYREJECTED ? ": its signature is wrong" : "");

@@ -71,8 +71,8 @@ enum exit_status cluster_config_check(const struct invocation *call, const char 
 	_cleanup_arena_ struct arena arena = {};
 	struct string_list urls;
 
-	if (store_parse(own_store(call, invitation), &arena, &urls))
-		return store_check(call, &urls, directory);
+	if (cluster_store_parse(own_store(call, invitation), &arena, &urls))
+		return cluster_store_check(call, &urls, directory);
 	print_error("the store of the invitation %s", check_store(invitation->store));
 	return EXIT_INPUT;
 }
@@ -93,12 +93,12 @@ enum exit_status cluster_config_write(const struct invocation *call, const char 
 	enum exit_status status;
 
 	if (own_address(given_value(call, "--address"), address) < 0 ||
-	    !store_parse(own_store(call, invitation), &arena, &settings.store))
+	    !cluster_store_parse(own_store(call, invitation), &arena, &settings.store))
 		return cluster_folder_failed(directory, -EINVAL);
 	for (size_t i = 0; invitation && i < invitation->nr_seeds; i++)
 		if (!streq(invitation->seeds[i], address))
 			*list_push(&arena, &settings.seeds) = invitation->seeds[i];
-	status = store_files_copy(call, &settings.store, directory);
+	status = cluster_store_files_copy(call, &settings.store, directory);
 	if (status != EXIT_DONE)
 		return status;
 	return cluster_config_save(directory, &settings);
@@ -126,7 +126,7 @@ enum exit_status cluster_config_seeds(const struct invocation *call, struct invi
 
 	if (status != EXIT_DONE)
 		return status;
-	store = store_text(&arena, &settings.store);
+	store = cluster_store_text(&arena, &settings.store);
 	if (settings.store.nr && strlen(store) < sizeof(invitation->store))
 		strcpy(invitation->store, store);
 	cluster_config_add_seed(invitation, settings.address);

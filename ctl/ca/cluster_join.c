@@ -57,7 +57,7 @@ static enum exit_status run_cluster_request(const struct invocation *call)
 		return status;
 	r = next_secret(directory, &secret);
 	if (r == 0)
-		r = request_write(name, &secret, &text);
+		r = join_request_write(name, &secret, &text);
 	secret_key_wipe(&secret);
 	if (r < 0)
 		return cluster_folder_failed(directory, r);

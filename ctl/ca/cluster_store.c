@@ -18,9 +18,9 @@ static enum exit_status change_store(const struct invocation *call, struct arena
 	enum exit_status status;
 
 	/* cannot fail: the command-line parser has validated the value */
-	store_parse(given_argument(call), arena, &settings->store);
-	status =
-		store_files_copy(call, &settings->store, cluster_folder(call->instance, directory));
+	cluster_store_parse(given_argument(call), arena, &settings->store);
+	status = cluster_store_files_copy(call, &settings->store,
+					  cluster_folder(call->instance, directory));
 	if (status != EXIT_DONE)
 		return status;
 	return cluster_config_save(directory, settings);
@@ -40,7 +40,7 @@ static enum exit_status run_cluster_store(const struct invocation *call)
 		cluster_folder_changed(call);
 	if (call->json)
 		return print_record(store_setting, .store = settings.store);
-	puts(store_text(&arena, &settings.store));
+	puts(cluster_store_text(&arena, &settings.store));
 	return EXIT_DONE;
 }
 

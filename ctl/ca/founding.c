@@ -65,7 +65,7 @@ static struct group_update adding_all(struct arena *arena, struct member_group *
 
 static int read_records(const char *instance, struct arena *arena, struct founding_records *records)
 {
-	_cleanup_(members_close) struct group_members members = {};
+	_cleanup_(group_members_close) struct group_members members = {};
 	struct state_change *change = &records->change;
 	_cleanup_policy_ struct policy *enforced = policy_enforced(instance, 0);
 	struct host_tokens known;
@@ -79,7 +79,7 @@ static int read_records(const char *instance, struct arena *arena, struct foundi
 		return r;
 	records->is_enforcing = records->policy || enforced;
 	for (size_t i = 0; i < members.nr_groups; i++)
-		if (!members_are_followed(enforced, members.groups[i].name))
+		if (!policy_members_are_followed(enforced, members.groups[i].name))
 			*list_push(arena, &change->groups) = adding_all(arena, &members.groups[i]);
 	if (known.tokens.nr) {
 		change->tokens = arena_new(arena, struct token_update, 1);

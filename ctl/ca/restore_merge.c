@@ -151,7 +151,7 @@ static bool has_intact_members(const struct host_state *state)
 	struct group_members members = {};
 	const int r = saved_members_read(state->db, &members);
 
-	members_close(&members);
+	group_members_close(&members);
 	return r == 0 && has_intact_table(state, "members");
 }
 

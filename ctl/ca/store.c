@@ -60,7 +60,7 @@ static bool url_valid(char *url)
 	return rest && authority_valid(rest);
 }
 
-bool store_parse(const char *value, struct arena *arena, struct string_list *urls)
+bool cluster_store_parse(const char *value, struct arena *arena, struct string_list *urls)
 {
 	char *rest, *url;
 
@@ -78,7 +78,7 @@ bool store_parse(const char *value, struct arena *arena, struct string_list *url
 	return true;
 }
 
-const char *store_text(struct arena *arena, const struct string_list *urls)
+const char *cluster_store_text(struct arena *arena, const struct string_list *urls)
 {
 	if (urls->nr == 0)
 		return "local";
@@ -90,7 +90,7 @@ const char *check_store(const char *value)
 	_cleanup_arena_ struct arena arena = {};
 	struct string_list urls;
 
-	if (store_parse(value, &arena, &urls))
+	if (cluster_store_parse(value, &arena, &urls))
 		return NULL;
 	return "is neither local nor etcd=URL[,URL].., with 1 to 8 URLs such as "
 	       "http://10.0.0.7:2379";
@@ -130,8 +130,8 @@ static bool wants_tls(const struct string_list *urls)
 	return false;
 }
 
-enum exit_status store_check(const struct invocation *call, const struct string_list *urls,
-			     const char *directory)
+enum exit_status cluster_store_check(const struct invocation *call, const struct string_list *urls,
+				     const char *directory)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(store_files); i++) {
 		if (urls->nr == 0 && given(call, store_files[i].option)) {
@@ -202,11 +202,11 @@ static void remove_files(const char *directory)
 }
 
 /* Reads all files before it writes any, so that an unreadable one changes nothing. */
-enum exit_status store_files_copy(const struct invocation *call, const struct string_list *urls,
-				  const char *directory)
+enum exit_status cluster_store_files_copy(const struct invocation *call,
+					  const struct string_list *urls, const char *directory)
 {
 	_cleanup_(contents_free) struct content contents[ARRAY_SIZE(store_files)] = {};
-	enum exit_status status = store_check(call, urls, directory);
+	enum exit_status status = cluster_store_check(call, urls, directory);
 
 	for (size_t i = 0; status == EXIT_DONE && i < ARRAY_SIZE(store_files); i++)
 		if (given(call, store_files[i].option))

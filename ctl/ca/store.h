@@ -34,17 +34,17 @@
 const char *check_store(const char *value);
 
 /* Sets *urls to etcd's URLs, or to none for "local". Returns whether `value` is valid. */
-bool store_parse(const char *value, struct arena *arena, struct string_list *urls);
-/* The inverse of store_parse(). */
-const char *store_text(struct arena *arena, const struct string_list *urls);
+bool cluster_store_parse(const char *value, struct arena *arena, struct string_list *urls);
+/* The inverse of cluster_store_parse(). */
+const char *cluster_store_text(struct arena *arena, const struct string_list *urls);
 
 /* Prints an error and returns EXIT_INPUT if options are missing or do not fit this store. */
-enum exit_status store_check(const struct invocation *call, const struct string_list *urls,
-			     const char *directory);
-/* Runs store_check(), then copies the files of the options into the cluster folder. For the local
- * store, removes those files. Prints any error. */
-enum exit_status store_files_copy(const struct invocation *call, const struct string_list *urls,
-				  const char *directory);
+enum exit_status cluster_store_check(const struct invocation *call, const struct string_list *urls,
+				     const char *directory);
+/* Runs cluster_store_check(), then copies the files of the options into the cluster folder. For
+ * the local store, removes those files. Prints any error. */
+enum exit_status cluster_store_files_copy(const struct invocation *call,
+					  const struct string_list *urls, const char *directory);
 
 /* Writes cluster.json. Prints any error. */
 enum exit_status cluster_config_save(const char *directory,

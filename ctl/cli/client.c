@@ -225,7 +225,7 @@ enum exit_status call_row(const struct invocation *call, const struct operation 
 	const struct dfw_context context = context_of(call);
 	_cleanup_json_ json_t *reply = NULL, *empty = NULL;
 
-	if (remote_in_use())
+	if (remote_api_in_use())
 		return call_row_at_server(call, row, arena, arguments, result);
 	sandbox_forget_failure();
 	operation_call_typed(&context, row, arena, arguments, result, &reply);

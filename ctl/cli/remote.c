@@ -25,7 +25,7 @@ static struct {
 	int path_length;  /* without a final slash */
 } server;
 
-bool remote_in_use(void)
+bool remote_api_in_use(void)
 {
 	return server.url;
 }
@@ -257,7 +257,7 @@ static enum exit_status set_remote_token(const struct invocation *call)
 	const bool has_credentials = file || is_set("DFW_TOKEN") || is_set("DFW_CERT");
 	char session[PATH_MAX];
 
-	if (!has_credentials && remote_session_file(session) && access(session, F_OK) == 0)
+	if (!has_credentials && remote_api_session_file(session) && access(session, F_OK) == 0)
 		file = session;
 	return use_token(file, getenv("DFW_TOKEN"));
 }
@@ -298,7 +298,7 @@ static enum exit_status open_client(const struct invocation *call, const char *u
 	return EXIT_DONE;
 }
 
-enum exit_status remote_begin(const struct invocation *call)
+enum exit_status remote_api_begin(const struct invocation *call)
 {
 	const char *url = remote_setting(call, "--server", "DFW_SERVER");
 	enum exit_status status;
@@ -319,14 +319,14 @@ enum exit_status remote_begin(const struct invocation *call)
 	return set_remote_token(call);
 }
 
-void remote_end(void)
+void remote_api_end(void)
 {
 	http_close(TAKE_PTR(server.http));
 }
 
 /* ---- Sessions -------------------------------------------------------------------------------- */
 
-bool remote_session_file(char path[PATH_MAX])
+bool remote_api_session_file(char path[PATH_MAX])
 {
 	const size_t url_length = (size_t)(server.path + server.path_length - server.url);
 	char hash[TOKEN_HASH_LEN + 1];
@@ -366,8 +366,8 @@ static enum exit_status print_post_failure(const struct http_result *answer)
 	return EXIT_FAILED;
 }
 
-enum exit_status remote_post(const char *path, const json_t *body, const struct value_type *type,
-			     struct arena *arena, void *result)
+enum exit_status remote_api_post(const char *path, const json_t *body,
+				 const struct value_type *type, struct arena *arena, void *result)
 {
 	const struct http_result answer = post_to_api(path, body, arena);
 	_cleanup_json_ json_t *json = NULL;
@@ -379,7 +379,7 @@ enum exit_status remote_post(const char *path, const json_t *body, const struct 
 	return EXIT_DONE;
 }
 
-enum exit_status remote_end_session(const char *file)
+enum exit_status remote_api_end_session(const char *file)
 {
 	_cleanup_arena_ struct arena arena = {};
 	const enum exit_status status = use_token(file, NULL);

@@ -60,7 +60,7 @@ static void write_packet(FILE *file, const struct logged_drop *drop)
 	uint8_t *at;
 
 	snprintf(comment, sizeof(comment), "vport=%s direction=%s reason=%s rule=\"%s\"",
-		 drop->head.vport, packet_direction_text(&drop->packet), drop->packet.reason,
+		 drop->head.vport, event_packet_direction_text(&drop->packet), drop->packet.reason,
 		 string_or(drop->packet.rule, ""));
 	option[1] = (uint16_t)strlen(comment);
 	body.captured = (uint32_t)hex_parse(drop->frame, body.rest, DFW_EVENT_FRAME_BYTES);

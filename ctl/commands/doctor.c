@@ -80,7 +80,7 @@ static enum exit_status run_doctor(const struct invocation *call)
 
 	if (status != EXIT_DONE)
 		return status;
-	if (!remote_in_use())
+	if (!remote_api_in_use())
 		check_api(call->instance, &arena, &problems);
 	if (call->json)
 		status = print_json(record_encode(found_problem_list, &problems));

@@ -32,8 +32,8 @@ static void add_packet_cells(struct table *table, const struct event_packet *pac
 
 	if (packet->quoted)
 		detail = arena_printf(&arena, "quotes %s",
-				      packet_quoted_text(&arena, packet->quoted));
-	if (packet_is_known_by_mac(packet)) {
+				      event_packet_quoted_text(&arena, packet->quoted));
+	if (event_packet_is_known_by_mac(packet)) {
 		table_cell(table, COLOR_NONE, "0x%04x", (unsigned int)packet->ethertype.value);
 		text_cell(table, packet->mac);
 		text_cell(table, "-");
@@ -61,7 +61,7 @@ static enum exit_status print_drops(const struct invocation *call,
 			text_cell(table, drop->host);
 		add_time_cell(table, drop->head.time);
 		table_cell(table, COLOR_BOLD, "%s", drop->head.vport);
-		text_cell(table, packet_direction_text(&drop->packet));
+		text_cell(table, event_packet_direction_text(&drop->packet));
 		add_packet_cells(table, &drop->packet);
 		if (drop->packet.would_drop)
 			table_cell(table, COLOR_YELLOW, "would drop: %s", drop->packet.reason);

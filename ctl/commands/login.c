@@ -25,9 +25,9 @@ RECORD_DEFINE(ended_session, ENDED_SESSION_FIELDS);
 
 static enum exit_status find_session_file(char path[PATH_MAX])
 {
-	if (!remote_in_use())
+	if (!remote_api_in_use())
 		return input_error("name the server by --server or DFW_SERVER");
-	if (!remote_session_file(path))
+	if (!remote_api_session_file(path))
 		return input_error("the session needs a folder: set HOME or XDG_STATE_HOME");
 	return EXIT_DONE;
 }
@@ -55,7 +55,7 @@ static enum exit_status await_confirmation(const struct oidc_challenge *challeng
 		enum exit_status status;
 
 		sleep_ms(interval_s * 1000);
-		status = remote_post("oidc/finish", body, &type_oidc_login, arena, login);
+		status = remote_api_post("oidc/finish", body, &type_oidc_login, arena, login);
 		if (status != EXIT_DONE || login->user)
 			return status;
 		if (login->slow_down)
@@ -74,7 +74,8 @@ static enum exit_status run_login(const struct invocation *call)
 	int r;
 
 	if (status == EXIT_DONE)
-		status = remote_post("oidc/begin", NULL, &type_oidc_challenge, &arena, &challenge);
+		status = remote_api_post("oidc/begin", NULL, &type_oidc_challenge, &arena,
+					 &challenge);
 	if (status != EXIT_DONE)
 		return status;
 	if (!is_printable(challenge.url) || !is_printable(challenge.user_code))
@@ -106,7 +107,7 @@ static enum exit_status run_logout(const struct invocation *call)
 		return status;
 	if (access(path, F_OK) < 0)
 		return command_error("you have no session at this server");
-	status = remote_end_session(path);
+	status = remote_api_end_session(path);
 	if (status != EXIT_DONE)
 		return status;
 	if (unlink(path) < 0)

@@ -30,7 +30,7 @@ static struct event_record rest_of(const struct event_record *event)
 		.icmp_id = event->packet.tuple.icmp_id,
 	};
 	rest.ifindex = 0;
-	if (!packet_is_known_by_mac(&event->packet)) {
+	if (!event_packet_is_known_by_mac(&event->packet)) {
 		rest.frame_bytes = 0;
 		packet->mac = packet->dst_mac = NULL;
 		packet->ethertype.set = false;
@@ -83,7 +83,7 @@ static void print_event(const struct invocation *call, const struct event_record
 	printf(call->color ? "  \033[1m%-14s\033[0m" : "  %-14s",
 	       string_or(enum_name(&type_event_kind, event->head.kind), "?"));
 	printf("  %-12s  %-3s  %-5s", event->head.vport[0] ? event->head.vport : "-",
-	       packet_direction_text(packet), string_or(packet->tuple.proto, "-"));
+	       event_packet_direction_text(packet), string_or(packet->tuple.proto, "-"));
 	if (packet->tuple.src)
 		printf("  %21s > %-21s", source_text(&packet->tuple, &packet->names, source),
 		       destination_text(&packet->tuple, &packet->names, destination));

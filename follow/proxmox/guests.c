@@ -153,7 +153,7 @@ static struct string_list *guarded_addresses(struct arena *arena, const char *id
 	struct string_list *ips = strings_new(arena);
 	size_t nr_entries = 0;
 
-	group_settle(&firewall->arena, set);
+	firewall_group_settle(&firewall->arena, set);
 	list_for_each (entry, &set->entries) {
 		struct guarded guarded = {arena, ips, entry->family == FAMILY_V6};
 

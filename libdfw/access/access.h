@@ -23,7 +23,7 @@
 /* The credentials of one request. Absent ones are NULL, and the first one present is used. */
 struct credentials {
 	const char *token;	 /* from "Authorization: Bearer" */
-	const char *session;	 /* from session_begin() */
+	const char *session;	 /* from login_session_begin() */
 	const void *certificate; /* DER; the client has proved in TLS that it has the key */
 	size_t certificate_bytes;
 	/* the user that a reverse proxy has authenticated; ignored unless the certificate has the
@@ -70,16 +70,16 @@ enum dfw_status access_call(const struct dfw_context *context, const struct api_
 struct string_list access_operations(struct arena *arena, const struct api_user *user);
 
 /* Begins a browser's session for a user, and writes its secret to `session`. It ends with the
- * user's token, by session_end(), or after SESSION_SECONDS. Returns 0 or fail(). */
-int session_begin(const char *instance, const struct api_user *user,
-		  char session[SESSION_TEXT_LEN]);
+ * user's token, by login_session_end(), or after SESSION_SECONDS. Returns 0 or fail(). */
+int login_session_begin(const char *instance, const struct api_user *user,
+			char session[SESSION_TEXT_LEN]);
 /* Begins a session for a person whom the OpenID provider has authenticated, and fills *user. At
  * each request, the rights are those that the person's groups still have. Returns 0 or fail();
  * -EACCES: none of the groups has a role. */
-int session_begin_for_person(const char *instance, const struct oidc_person *person,
-			     struct arena *arena, struct api_user *user,
-			     char session[SESSION_TEXT_LEN]);
+int login_session_begin_for_person(const char *instance, const struct oidc_person *person,
+				   struct arena *arena, struct api_user *user,
+				   char session[SESSION_TEXT_LEN]);
 /* Ends a session. An unknown one is no error. Returns 0 or fail(). */
-int session_end(const char *instance, const char *session);
+int login_session_end(const char *instance, const char *session);
 
 #endif

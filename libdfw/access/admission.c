@@ -59,7 +59,7 @@ static int read_members(const struct scope *scope, struct group_members *members
 static int admit_change(const struct scope *scope, struct quota_state after,
 			struct edited_tier *largest)
 {
-	_cleanup_(members_close) struct group_members members = {};
+	_cleanup_(group_members_close) struct group_members members = {};
 	const struct quota_state before = {
 		.policy = scope->draft.policy, .db = scope->db, .members = &members};
 	int r = read_members(scope, &members);
@@ -142,7 +142,7 @@ int admit_policy(const struct scope *scope, struct arena *arena, const struct po
 int admit_members(const struct scope *scope, const struct group_add_arguments *arguments)
 {
 	const struct members_change *change = &arguments->common.change;
-	_cleanup_(members_close) struct group_members members = {};
+	_cleanup_(group_members_close) struct group_members members = {};
 	_cleanup_prefixes_ struct prefix_list given = {};
 	int r = as_invalid(prefix_list_read(&given, change->members, GROUP_MEMBERS_MAX));
 
@@ -152,8 +152,8 @@ int admit_members(const struct scope *scope, const struct group_add_arguments *a
 	if (r < 0)
 		return r;
 	if (arguments->replace)
-		members_group(&members, change->name)->list.nr = 0;
-	members_change(&members, change->name, &given, true);
+		group_members_group(&members, change->name)->list.nr = 0;
+	group_members_change(&members, change->name, &given, true);
 	return admit_change(scope, (struct quota_state){.members = &members}, NULL);
 }
 

@@ -326,7 +326,8 @@ static int add_session(const char *instance, const struct login_session *added, 
 	return write_sessions(instance, &sessions);
 }
 
-int session_begin(const char *instance, const struct api_user *user, char session[SESSION_TEXT_LEN])
+int login_session_begin(const char *instance, const struct api_user *user,
+			char session[SESSION_TEXT_LEN])
 {
 	const struct login_session added = {.id = user->id,
 					    .expires = time(NULL) + SESSION_SECONDS};
@@ -337,9 +338,9 @@ int session_begin(const char *instance, const struct api_user *user, char sessio
 	return add_session(instance, &added, "", session);
 }
 
-int session_begin_for_person(const char *instance, const struct oidc_person *person,
-			     struct arena *arena, struct api_user *user,
-			     char session[SESSION_TEXT_LEN])
+int login_session_begin_for_person(const char *instance, const struct oidc_person *person,
+				   struct arena *arena, struct api_user *user,
+				   char session[SESSION_TEXT_LEN])
 {
 	struct login login = {
 		.instance = instance, .issuer = person->issuer, .arena = arena, .user = user};
@@ -367,7 +368,7 @@ int session_begin_for_person(const char *instance, const struct oidc_person *per
 	return add_session(instance, &added, PERSON_SESSION_PREFIX, session);
 }
 
-int session_end(const char *instance, const char *session)
+int login_session_end(const char *instance, const char *session)
 {
 	_cleanup_arena_ struct arena arena = {};
 	struct login_session_map all, kept = {};

@@ -343,7 +343,7 @@ bool filter_has_event(const struct filter *filter, const struct event_record *ev
 				   .protocol = (uint8_t)MAX(protocol, 0)};
 	enum dfw_direction direction = DFW_IN;
 
-	if (packet_goes(&event->packet, DFW_OUT)) {
+	if (event_packet_goes(&event->packet, DFW_OUT)) {
 		direction = DFW_OUT;
 		addr_parse(string_or(tuple->src, "::"), &key.local);
 		addr_parse(string_or(tuple->dst, "::"), &key.remote);

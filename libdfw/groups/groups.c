@@ -56,7 +56,7 @@ static void group_reading_free(struct group_reading *reading)
 {
 	policy_free(reading->policy);
 	db_close(&reading->db);
-	members_close(&reading->added);
+	group_members_close(&reading->added);
 	for (struct learner *one = reading->learners, *next; one; one = next) {
 		next = one->next;
 		free(one->resolved.items);
@@ -105,7 +105,8 @@ static int list_groups(const struct dfw_context *context, struct arena *arena,
 		};
 
 		for (size_t k = 0; k < members->nr_groups; k++)
-			if (members_target(reading.policy, members->groups[k].name, NULL) == group)
+			if (policy_members_target(reading.policy, members->groups[k].name, NULL) ==
+			    group)
 				summary.added += members->groups[k].list.nr;
 		if (summary.added || !group_built_in(group))
 			*list_push(arena, result) = summary;
@@ -307,7 +308,7 @@ static int add_added_rows(struct group_reading *reading, const struct group *gro
 	int r = 0;
 
 	for (size_t i = 0; i < all->nr_groups && r == 0; i++)
-		if (members_target(reading->policy, all->groups[i].name, NULL) == group)
+		if (policy_members_target(reading->policy, all->groups[i].name, NULL) == group)
 			r = add_member_rows(reading, &all->groups[i], members);
 	return r;
 }

@@ -26,19 +26,19 @@ bool is_flow_event(const struct event_head *head)
 	return head->kind >= EVENT_KIND_FLOW_NEW && head->kind <= EVENT_KIND_FLOW_CLOSED;
 }
 
-bool packet_goes(const struct event_packet *packet, enum dfw_direction direction)
+bool event_packet_goes(const struct event_packet *packet, enum dfw_direction direction)
 {
 	return packet->direction && *packet->direction == direction;
 }
 
-const char *packet_direction_text(const struct event_packet *packet)
+const char *event_packet_direction_text(const struct event_packet *packet)
 {
 	if (!packet->direction)
 		return "-";
 	return direction_name(*packet->direction);
 }
 
-bool packet_is_known_by_mac(const struct event_packet *packet)
+bool event_packet_is_known_by_mac(const struct event_packet *packet)
 {
 	return !packet->tuple.src || streq(packet->reason, reason_name(DFW_REASON_SOURCE_MAC)) ||
 	       streq(packet->reason, reason_name(DFW_REASON_OWN_MAC));
@@ -53,7 +53,7 @@ static const char *quoted_end(struct arena *arena, const char *address, int64_t 
 	return arena_printf(arena, "%s:%d", address, (int)port);
 }
 
-const char *packet_quoted_text(struct arena *arena, const struct flow_tuple *quoted)
+const char *event_packet_quoted_text(struct arena *arena, const struct flow_tuple *quoted)
 {
 	return arena_printf(arena, "%s %s > %s", string_or(quoted->proto, "-"),
 			    quoted_end(arena, quoted->src, quoted->sport.value),

@@ -168,13 +168,13 @@ RECORD_DECLARE(event_backlog, EVENT_BACKLOG_FIELDS);
 /* Whether the event is about a whole flow, and not about one packet or about dfwd. */
 bool is_flow_event(const struct event_head *head);
 /* Whether the packet has a direction, and it is this one. */
-bool packet_goes(const struct event_packet *packet, enum dfw_direction direction);
+bool event_packet_goes(const struct event_packet *packet, enum dfw_direction direction);
 /* Returns "in" or "out", or "-" if the packet has no direction. */
-const char *packet_direction_text(const struct event_packet *packet);
+const char *event_packet_direction_text(const struct event_packet *packet);
 /* Whether the packet's source MAC says more about it than an IP address does. */
-bool packet_is_known_by_mac(const struct event_packet *packet);
+bool event_packet_is_known_by_mac(const struct event_packet *packet);
 /* Returns the packet that an ICMP error quotes, as "tcp 10.0.0.1:4000 > 10.0.0.2:80". */
-const char *packet_quoted_text(struct arena *arena, const struct flow_tuple *quoted);
+const char *event_packet_quoted_text(struct arena *arena, const struct flow_tuple *quoted);
 
 /* Orders the events or drops of several hosts by time. Those of one host keep their order, even if
  * its clock has jumped back. Begin with zeros. */

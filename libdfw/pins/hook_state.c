@@ -132,7 +132,7 @@ static int collect_tc_filter(const struct nlmsghdr *message, void *data)
 	return MNL_CB_OK;
 }
 
-int filters_list(uint32_t ifindex, bool egress, struct tc_filters *filters)
+int tc_filters_list(uint32_t ifindex, bool egress, struct tc_filters *filters)
 {
 	const uint32_t side = TC_H_MAKE(TC_H_CLSACT, egress ? TC_H_MIN_EGRESS : TC_H_MIN_INGRESS);
 	struct nlmsghdr *request = NETLINK_REQUEST(RTM_GETTFILTER, struct tcmsg,
@@ -143,7 +143,7 @@ int filters_list(uint32_t ifindex, bool egress, struct tc_filters *filters)
 	return netlink_dump(NETLINK_ROUTE, request, collect_tc_filter, filters);
 }
 
-const struct tc_filter *filters_find(const struct tc_filters *filters, enum filter_role role)
+const struct tc_filter *tc_filters_find(const struct tc_filters *filters, enum filter_role role)
 {
 	for (size_t i = 0; i < filters->nr; i++)
 		if (filters->list[i].role == role)
@@ -423,11 +423,11 @@ static int walk_tcx(struct side_walk *walk, uint32_t ifindex)
  * meet_program(). */
 static int walk_filters(struct side_walk *walk, uint32_t ifindex, struct tc_filters *filters)
 {
-	int r = filters_list(ifindex, walk->egress, filters), fault = HOOK_MISSING;
+	int r = tc_filters_list(ifindex, walk->egress, filters), fault = HOOK_MISSING;
 
 	for (size_t i = 0; i < filters->nr && fault == HOOK_MISSING; i++)
 		fault = meet_program(walk, filters->list[i].program);
-	if (fault == HOOK_MISSING && filters_find(filters, FILTER_MAIN))
+	if (fault == HOOK_MISSING && tc_filters_find(filters, FILTER_MAIN))
 		fault = HOOK_REPLACED;
 	if (r < 0)
 		return r;
@@ -441,15 +441,15 @@ static int check_shortcut(struct side_walk *walk, uint32_t ifindex)
 {
 	const struct tc_filter *leave;
 	struct tc_filters filters;
-	int r = filters_list(ifindex, false, &filters);
+	int r = tc_filters_list(ifindex, false, &filters);
 
 	if (r < 0 || filters.redirects) {
 		if (r < 0)
 			return r;
 		return HOOK_NOT_FIRST;
 	}
-	leave = filters_find(&filters, FILTER_LEAVE);
-	if (!leave || !filters_find(&filters, FILTER_ENTER))
+	leave = tc_filters_find(&filters, FILTER_LEAVE);
+	if (!leave || !tc_filters_find(&filters, FILTER_ENTER))
 		return HOOK_OK;
 	if (leave == filters.list)
 		return HOOK_MISSING;
@@ -464,7 +464,7 @@ static int walk_redirect_veth(struct side_walk *walk, uint32_t ifindex)
 
 	if (r != HOOK_OK)
 		return r;
-	if (!filters_find(&filters, FILTER_RETURN))
+	if (!tc_filters_find(&filters, FILTER_RETURN))
 		return HOOK_NO_FORWARDING;
 	if (!walk->egress)
 		return check_shortcut(walk, ifindex);

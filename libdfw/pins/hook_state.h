@@ -113,9 +113,9 @@ struct tc_filters {
 
 /* Lists the filters of one side of a clsact qdisc in their order. An ingress qdisc gives its only
  * list for both sides. A device that is gone has none. */
-int filters_list(uint32_t ifindex, bool egress, struct tc_filters *filters);
+int tc_filters_list(uint32_t ifindex, bool egress, struct tc_filters *filters);
 /* Returns the first filter of that role, or NULL. */
-const struct tc_filter *filters_find(const struct tc_filters *filters, enum filter_role role);
+const struct tc_filter *tc_filters_find(const struct tc_filters *filters, enum filter_role role);
 
 struct nlmsghdr;
 /* Whether a message RTM_NEWTFILTER describes a foreign filter that may redirect frames. */

@@ -79,7 +79,7 @@ int view_device(const char *instance, uint32_t ifindex, char name[DFW_VPORT_NAME
 	if (r == 0)
 		r = view_active(instance, &layout, &revision);
 	if (r == 0)
-		r = config_active(instance, slot, revision.bank, &config);
+		r = view_config_active(instance, slot, revision.bank, &config);
 	snprintf(name, DFW_VPORT_NAME_LEN, "%.*s", DFW_VPORT_NAME_LEN - 1, config.name);
 	return r;
 }

@@ -123,7 +123,7 @@ int vports_with_flows(const char *instance, struct string_set *names)
 		r = find_flows(sweep, &slot);
 		if (r < 0 || slot == DFW_MAX_VPORTS)
 			return r;
-		r = config_active(instance, slot, revision.bank, &config);
+		r = view_config_active(instance, slot, revision.bank, &config);
 		if (r < 0)
 			return r;
 		config.name[sizeof(config.name) - 1] = '\0';

@@ -150,8 +150,8 @@ static int revision_active(const char *instance, struct dfw_revision *revision)
 	return r;
 }
 
-int config_active(const char *instance, uint32_t slot, uint32_t bank,
-		  struct dfw_vport_config *config)
+int view_config_active(const char *instance, uint32_t slot, uint32_t bank,
+		       struct dfw_vport_config *config)
 {
 	_cleanup_close_ int fd =
 		inner_map_open(instance, "configs", slot * DFW_BANKS + bank, sizeof(*config));
@@ -204,14 +204,14 @@ static int follow_flip(struct config_reader *reader, const char *vport, int pinn
 		return (int)id;
 	if (bpf_obj_get_info_by_fd(pinned, &info, &bytes) == 0 && info.id == id)
 		return 0;
-	r = config_active(reader->instance, config->slot, reader->bank, &active);
+	r = view_config_active(reader->instance, config->slot, reader->bank, &active);
 	if (r == 0 && strncmp(active.name, vport, sizeof(active.name)) == 0)
 		*config = active;
 	return r;
 }
 
-int config_reader_get(struct config_reader *reader, const char *vport,
-		      struct dfw_vport_config *config)
+int view_config_reader_get(struct config_reader *reader, const char *vport,
+			   struct dfw_vport_config *config)
 {
 	_cleanup_close_ int pinned = -ENOENT;
 	int r;
@@ -233,7 +233,7 @@ int config_reader_get(struct config_reader *reader, const char *vport,
 	return r;
 }
 
-void config_reader_close(struct config_reader *reader)
+void view_config_reader_close(struct config_reader *reader)
 {
 	if (!reader->is_open)
 		return;
@@ -245,8 +245,8 @@ void config_reader_close(struct config_reader *reader)
 int vport_read_config(const char *instance, const char *vport, struct dfw_vport_config *config,
 		      uint32_t *bank)
 {
-	_cleanup_(config_reader_close) struct config_reader reader = {.instance = instance};
-	const int r = config_reader_get(&reader, vport, config);
+	_cleanup_(view_config_reader_close) struct config_reader reader = {.instance = instance};
+	const int r = view_config_reader_get(&reader, vport, config);
 
 	*bank = reader.bank;
 	return r;

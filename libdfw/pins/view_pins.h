@@ -47,8 +47,8 @@ int vports_with_flows(const char *instance, struct string_set *names);
 
 /* Reads the configuration that the datapath uses. A vport's own pin may lag behind a policy
  * switch. */
-int config_active(const char *instance, uint32_t slot, uint32_t bank,
-		  struct dfw_vport_config *config);
+int view_config_active(const char *instance, uint32_t slot, uint32_t bank,
+		       struct dfw_vport_config *config);
 
 /* Reads the configurations of many vports. Set `instance`, and zero the rest. */
 struct config_reader {
@@ -64,10 +64,10 @@ struct config_reader {
 };
 
 /* Reads the vport's active configuration. Returns 0, or an error as map_open() does. */
-int config_reader_get(struct config_reader *reader, const char *vport,
-		      struct dfw_vport_config *config);
+int view_config_reader_get(struct config_reader *reader, const char *vport,
+			   struct dfw_vport_config *config);
 /* Closes the maps, if they are open. */
-void config_reader_close(struct config_reader *reader);
+void view_config_reader_close(struct config_reader *reader);
 
 /* Reads the vport's counters of flows. Returns 0, or an error as map_open() does. */
 int vport_read_state(const char *instance, const char *vport, struct dfw_vport_state *state);

@@ -76,15 +76,15 @@ static int select_variant(const struct dfw_context *context, const struct parts_
 		inventory->vports[i].here = variant == (own ? own : variants->list.items[0]);
 	}
 	inventory->as_is = false;
-	members_close(&inventory->members);
+	group_members_close(&inventory->members);
 	r = saved_members_of(context->instance, &inventory->members);
 	for (size_t i = 0; i < variant->members.nr && r == 0; i++) {
 		_cleanup_prefixes_ struct prefix_list list = {};
 
 		r = prefix_list_read(&list, variant->members.items[i].members, GROUP_MEMBERS_MAX);
 		if (r == 0)
-			members_change(&inventory->members, variant->members.items[i].group, &list,
-				       true);
+			group_members_change(&inventory->members, variant->members.items[i].group,
+					     &list, true);
 	}
 	if (r < 0)
 		return fail(-EIO, "cannot read the members of groups: %s", strerror(-r));

@@ -138,7 +138,8 @@ static void list_members(struct arena *arena, const struct group_members *all, c
 
 	for (size_t i = 0; i < all->nr_groups; i++) {
 		uint64_t space = DFW_SPACE_ALL;
-		const struct group *group = members_target(policy, all->groups[i].name, &space);
+		const struct group *group =
+			policy_members_target(policy, all->groups[i].name, &space);
 		struct prefix_list list = all->groups[i].list;
 
 		if (!group || !reached[group->index])
@@ -272,7 +273,7 @@ static bool is_asked_for(const struct quota_arguments *arguments, const char *na
 static int add_tiers(const char *instance, struct arena *arena, const struct policy *policy,
 		     const struct quota_arguments *arguments, struct quota_use_list *result)
 {
-	_cleanup_(members_close) struct group_members members = {};
+	_cleanup_(group_members_close) struct group_members members = {};
 	_cleanup_(db_close) struct db *db = NULL;
 	LIST_OF(const struct tier *) tiers = {};
 	struct quota_amounts share;

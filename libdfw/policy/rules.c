@@ -111,7 +111,7 @@ struct rule_reading {
 static void rule_reading_free(struct rule_reading *reading)
 {
 	db_close(&reading->db);
-	members_close(&reading->added);
+	group_members_close(&reading->added);
 	free(reading->members);
 }
 

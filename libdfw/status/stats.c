@@ -74,7 +74,7 @@ static int read_would_drops(struct config_reader *configs, const char *vport,
 			    struct dfw_direction_counters would_drop[DFW_DIRECTIONS])
 {
 	struct dfw_vport_config config;
-	const int r = config_reader_get(configs, vport, &config);
+	const int r = view_config_reader_get(configs, vport, &config);
 
 	if (r < 0)
 		return r;
@@ -114,7 +114,7 @@ static int read_stats(const struct dfw_context *context, struct arena *arena,
 	const int r =
 		each_pinned_vport(context->instance, arguments->vport, add_vport_stats, &reader);
 
-	config_reader_close(&reader.configs);
+	view_config_reader_close(&reader.configs);
 	return r;
 }
 OPERATION_RUNS(stats, read_stats);

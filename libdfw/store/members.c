@@ -72,13 +72,13 @@ int saved_members_read(struct db *db, struct group_members *members)
 		db_query(db, "SELECT chunk, name FROM members ORDER BY name, last");
 
 	while (db_next(&query)) {
-		struct member_group *group = members_group(members, db_text(&query, 1));
+		struct member_group *group = group_members_group(members, db_text(&query, 1));
 		const int r = unpack_chunk(&query, group->name, &group->list);
 
 		if (r < 0)
 			return r;
 	}
-	members_recount(members);
+	group_members_recount(members);
 	return query.error;
 }
 
@@ -160,7 +160,7 @@ int saved_members_change(struct db *db, unsigned int mode, const char *group,
 		if (r < 0)
 			return r;
 		changes.nr = count_belonging(&chunk, &changes);
-		members_list_change(&chunk, &changes, in);
+		group_members_list_change(&chunk, &changes, in);
 		insert_chunks(db, group, &chunk);
 		at += changes.nr;
 	}

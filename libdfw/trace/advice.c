@@ -61,7 +61,7 @@ static const char *advised_rule(struct arena *arena, const struct event_packet *
 		service = arena_printf(arena, "%s %d", service, (int)packet->tuple.dport.value);
 	else if (isdigit((unsigned char)service[0]))
 		service = arena_printf(arena, "protocol %s", service);
-	if (packet_goes(packet, DFW_IN))
+	if (event_packet_goes(packet, DFW_IN))
 		return arena_printf(arena, "allow in from %s to vport %s service %s", seen->address,
 				    seen->vport, service);
 	return arena_printf(arena, "allow out to %s from vport %s service %s", seen->address,
@@ -83,7 +83,7 @@ static uint32_t examine_drop(struct arena *arena, const struct logged_drop *drop
 		.mac = packet->mac,
 		.address = packet->tuple.src,
 	};
-	if (by_policy && !packet_goes(packet, DFW_IN))
+	if (by_policy && !event_packet_goes(packet, DFW_IN))
 		seen->address = packet->tuple.dst;
 	hex_parse(drop->frame, head, sizeof(head));
 	if (type[0] == 0x81 && type[1] == 0) {

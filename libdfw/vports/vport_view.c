@@ -17,7 +17,7 @@ void vport_reader_open(struct vport_reader *reader, const char *instance, bool r
 
 void vport_reader_close(struct vport_reader *reader)
 {
-	config_reader_close(&reader->configs);
+	view_config_reader_close(&reader->configs);
 	device_probe_close(&reader->probe);
 }
 
@@ -27,7 +27,7 @@ int vport_read(struct vport_reader *reader, const char *name, const struct vport
 	int r;
 
 	*vport = (struct shown_vport){.name = name, .spec = spec};
-	r = config_reader_get(&reader->configs, name, &vport->view.config);
+	r = view_config_reader_get(&reader->configs, name, &vport->view.config);
 	if (r == 0 && reader->reads_state)
 		r = vport_read_state(reader->configs.instance, name, &vport->view.state);
 	vport->realised = r == 0;

@@ -214,7 +214,7 @@ static bool shares_hooks(const struct facts *facts, struct bridged_device *devic
 
 	for (int side = 0; side < 2 && !device->counted; side++) {
 		filters.nr = 0;
-		if (facts->has_filters && filters_list(facts->ifindex, side, &filters) < 0)
+		if (facts->has_filters && tc_filters_list(facts->ifindex, side, &filters) < 0)
 			return true;
 		device->filters[side] = (uint32_t)filters.nr;
 	}

@@ -58,9 +58,10 @@ struct covered_vport_list covered_vports_after(const struct vport_editor *editor
 {
 	const struct remote_vports *remote = &editor->realised->remote;
 	struct block_search search = {.arena = arena,
-				      .space = members_space(group),
+				      .space = policy_members_space(group),
 				      .blocks = blocks,
-				      .ignored = members_of(&editor->realised->members, group)};
+				      .ignored =
+					      group_members_of(&editor->realised->members, group)};
 
 	/* A vport that awaits a migration is among those of the other hosts. */
 	for (size_t i = 0; i < editor->vports->nr; i++)
@@ -78,9 +79,9 @@ struct covered_vport_list covered_vports_now(const struct vport_editor *editor, 
 	struct block_search search = {.arena = arena};
 
 	for (size_t n = 0; n < members->nr_groups; n++) {
-		if (!members_are_blocks(members->groups[n].name))
+		if (!policy_members_are_blocks(members->groups[n].name))
 			continue;
-		search.space = members_space(members->groups[n].name);
+		search.space = policy_members_space(members->groups[n].name);
 		search.blocks = &members->groups[n].list;
 		for (size_t i = 0; i < editor->vports->nr; i++)
 			if (!spec_is_host(editor->vports->list[i]->spec))

@@ -67,7 +67,7 @@ static int enforce_members(struct realised *realised, const char *name,
 			   const struct prefix_list *list, bool in)
 {
 	uint64_t space = DFW_SPACE_ALL;
-	const struct group *group = members_target(realised->policy, name, &space);
+	const struct group *group = policy_members_target(realised->policy, name, &space);
 	struct listed *listed = &realised->lists;
 	bool changed = false;
 	int r = listed_restore(listed, realised->object, &changed), in_place = 0;
@@ -100,7 +100,7 @@ static int defer_members(struct realised *realised, const char *name,
 {
 	struct address_list *addresses = &realised->lists.list;
 
-	if (members_space(name) != DFW_SPACE_ALL)
+	if (policy_members_space(name) != DFW_SPACE_ALL)
 		return 0;
 	if (address_list_plan(addresses, name, list, in) < 0) {
 		address_list_cancel(addresses);
@@ -117,7 +117,7 @@ static bool is_urgent(const char *group, const struct prefix_list *list, bool in
 	const time_t now = time(NULL);
 
 	if (in)
-		return members_are_blocks(group);
+		return policy_members_are_blocks(group);
 	list_for_each (member, list)
 		if (!member->until || member->until > now)
 			return false;
@@ -136,7 +136,7 @@ static int record_members(struct realised *realised, const char *group,
 		return 0;
 	if (!in)
 		mode |= DB_URGENT;
-	else if (members_are_blocks(group))
+	else if (policy_members_are_blocks(group))
 		mode |= DB_URGENT | DB_LEAVES_EIGHTH;
 	r = saved_members_change(realised->instance->db, mode, group, list, in);
 	if (r < 0 && !is_urgent(group, list, in))
@@ -144,7 +144,7 @@ static int record_members(struct realised *realised, const char *group,
 	if (r < 0)
 		realised->members_unsaved = true;
 	realised->members_unsynced = true;
-	members_change(&realised->members, group, list, in);
+	group_members_change(&realised->members, group, list, in);
 	return 0;
 }
 
@@ -174,7 +174,7 @@ static int change_members_now(struct realised *realised, const char *group,
 		return r;
 	realised->trim |= list->nr > PREFIX_LIST_SHORT;
 	/* The address list stores this pointer, so use the group's own copy of the name. */
-	group = members_group(&realised->members, group)->name;
+	group = group_members_group(&realised->members, group)->name;
 	if (!realised_lags(realised)) {
 		r = enforce_members(realised, group, list, in);
 		if (r == 0)
@@ -205,7 +205,8 @@ static void forget_groups(struct realised *realised, bool enforced)
 		_cleanup_prefixes_ struct prefix_list all = {};
 		int r;
 
-		if (group->list.nr == 0 || members_target(realised->policy, group->name, NULL))
+		if (group->list.nr == 0 ||
+		    policy_members_target(realised->policy, group->name, NULL))
 			continue;
 		/* The groups of a part with errors return when it is corrected. */
 		if (tier && tier->fault)
@@ -264,7 +265,7 @@ int64_t groups_time(struct realised *realised)
 	realised->booted = booted;
 	if (jump) {
 		log_warning("the clock has jumped by %+lld s", (long long)jump);
-		members_shift(&realised->members, jump);
+		group_members_shift(&realised->members, jump);
 		if (realised->members.next_end)
 			realised->members_unsaved = true;
 	}
@@ -276,8 +277,8 @@ static void end_members(struct realised *realised)
 {
 	for (;;) {
 		_cleanup_(group_plan_free) struct group_plan plan = {};
-		int r = members_ended(&realised->members, (uint32_t)groups_time(realised),
-				      &plan.group, &plan.removed);
+		int r = group_members_ended(&realised->members, (uint32_t)groups_time(realised),
+					    &plan.group, &plan.removed);
 
 		if (r < 0 || plan.removed.nr == 0)
 			return;
@@ -324,7 +325,7 @@ static int check_not_within(const struct realised *realised, const char *group,
 
 	while (wider.bits > least) {
 		addr_mask(&wider.address, --wider.bits);
-		if (members_lookup(&realised->members, group, &wider))
+		if (group_members_lookup(&realised->members, group, &wider))
 			return fail_invalid(
 				"%s is part of %s, which stays in group %s: remove that",
 				prefix_format(&prefix->address, prefix->bits, text),
@@ -339,9 +340,9 @@ static int check_not_within(const struct realised *realised, const char *group,
 static int select_prefixes(const struct realised *realised, const char *group,
 			   struct prefix_list *list, bool in, struct prefix_list *renewed)
 {
-	const struct group *target = members_target(realised->policy, group, NULL);
-	const bool built_in = target ? group_built_in(target) : members_are_blocks(group);
-	const struct prefix_list *members = members_of(&realised->members, group);
+	const struct group *target = policy_members_target(realised->policy, group, NULL);
+	const bool built_in = target ? group_built_in(target) : policy_members_are_blocks(group);
+	const struct prefix_list *members = group_members_of(&realised->members, group);
 	size_t nr = 0;
 
 	for (size_t i = 0, at = 0; i < list->nr; i++) {
@@ -375,10 +376,11 @@ static void report_group(struct events *events, const char *group, size_t nr, bo
  * kernel tables, or in the policy to which a commit-confirm would revert. */
 static bool group_exists(const struct realised *realised, const char *group)
 {
-	if (members_target(realised->policy, group, NULL))
+	if (policy_members_target(realised->policy, group, NULL))
 		return true;
 	return (realised_lags(realised) || realised->store->confirm_ms) &&
-	       (members_are_blocks(group) || members_of(&realised->members, group)->nr);
+	       (policy_members_are_blocks(group) ||
+		group_members_of(&realised->members, group)->nr);
 }
 
 enum group_presence groups_presence(const struct realised *realised, const char *group)
@@ -394,7 +396,7 @@ enum group_presence groups_presence(const struct realised *realised, const char 
 static int change_members(struct realised *realised, const char *group, struct prefix_list *list,
 			  bool in, enum plan_mode mode)
 {
-	const bool binding = mode == PLAN_DECIDED || !in || members_are_blocks(group);
+	const bool binding = mode == PLAN_DECIDED || !in || policy_members_are_blocks(group);
 	_cleanup_prefixes_ struct prefix_list renewed = {};
 	int r;
 
@@ -495,7 +497,7 @@ static void keep_present(struct prefix_list *list, const struct prefix_list *mem
 int groups_plan(struct realised *realised, const struct group_update *update, bool if_present,
 		struct group_plan *plan)
 {
-	const struct prefix_list *members = members_of(&realised->members, update->group);
+	const struct prefix_list *members = group_members_of(&realised->members, update->group);
 	const int64_t now = groups_time(realised);
 	int r;
 

@@ -420,7 +420,7 @@ static void look_for_redirection(struct repair *repair)
 {
 	repair->filters_gone = false;
 	refuse_redirect_veths(repair,
-			      repair->hooks->hook == HOOK_CLSACT && filters_redirect_anywhere()
+			      repair->hooks->hook == HOOK_CLSACT && tc_filters_redirect_anywhere()
 				      ? hooks_redirected
 				      : NULL);
 }
@@ -490,7 +490,7 @@ void repair_pins(struct repair *repair)
 	}
 	repair->ask_limits = true;
 	if (repair->filters_gone && repair->hooks->no_redirect_veth == hooks_redirected &&
-	    filters_redirect_anywhere() == 0)
+	    tc_filters_redirect_anywhere() == 0)
 		refuse_redirect_veths(repair, NULL);
 	repair->filters_gone = false;
 }

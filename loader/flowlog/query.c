@@ -535,8 +535,8 @@ static void read_policy_of_groups(struct answering *a)
 	for (size_t i = 0; i < cluster->members.nr; i++) {
 		struct policy_member member = cluster->members.items[i].member;
 
-		member.group =
-			members_target(cluster->policy, cluster->members.items[i].group, NULL);
+		member.group = policy_members_target(cluster->policy,
+						     cluster->members.items[i].group, NULL);
 		if (member.group)
 			*list_push(&a->arena, &a->members) = member;
 	}

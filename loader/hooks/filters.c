@@ -108,7 +108,7 @@ static uint32_t usable_priority(const struct tc_filters *filters, uint32_t prior
 
 static uint32_t priority_of_role(const struct tc_filters *filters, enum filter_role role)
 {
-	const struct tc_filter *theirs = filters_find(filters, FILTER_MAIN);
+	const struct tc_filter *theirs = tc_filters_find(filters, FILTER_MAIN);
 
 	switch (role) {
 	case FILTER_FRONT:
@@ -132,7 +132,7 @@ static uint32_t priority_of_role(const struct tc_filters *filters, enum filter_r
 static int set_listed_filter(uint32_t ifindex, bool egress, const struct tc_filters *filters,
 			     enum filter_role role, int program)
 {
-	const struct tc_filter *old = filters_find(filters, role);
+	const struct tc_filter *old = tc_filters_find(filters, role);
 	const struct tc_filter new = {
 		.handle = role,
 		.priority = usable_priority(filters, priority_of_role(filters, role)),
@@ -144,10 +144,10 @@ static int set_listed_filter(uint32_t ifindex, bool egress, const struct tc_filt
 	return detach_tc_filters(ifindex, egress, filters, role, old);
 }
 
-int filter_set(uint32_t ifindex, bool egress, enum filter_role role, int program)
+int tc_filter_set(uint32_t ifindex, bool egress, enum filter_role role, int program)
 {
 	struct tc_filters filters;
-	int r = filters_list(ifindex, egress, &filters);
+	int r = tc_filters_list(ifindex, egress, &filters);
 
 	if (r < 0)
 		return r;
@@ -164,16 +164,16 @@ static bool overtakes(const struct tc_filters *filters, const struct tc_filter *
 	return false;
 }
 
-int filter_set_first(uint32_t ifindex, bool egress, int program)
+int tc_filter_set_first(uint32_t ifindex, bool egress, int program)
 {
 	struct tc_filters filters;
 	const struct tc_filter *old;
 	struct tc_filter new = {};
-	int r = filters_list(ifindex, egress, &filters);
+	int r = tc_filters_list(ifindex, egress, &filters);
 
 	if (r == 0)
 		r = set_listed_filter(ifindex, egress, &filters, FILTER_MAIN, program);
-	old = filters_find(&filters, FILTER_MAIN);
+	old = tc_filters_find(&filters, FILTER_MAIN);
 	if (r < 0 || !old)
 		return r;
 	new.priority = usable_priority(&filters, PRIORITY_FIRST);
@@ -187,24 +187,24 @@ int filter_set_first(uint32_t ifindex, bool egress, int program)
 	/* The new filter is the first of its role now, so this removes the old one. */
 	if (r < 0)
 		return r;
-	return filter_set(ifindex, egress, FILTER_MAIN, program);
+	return tc_filter_set(ifindex, egress, FILTER_MAIN, program);
 }
 
-int filter_remove(uint32_t ifindex, bool egress, enum filter_role role)
+int tc_filter_remove(uint32_t ifindex, bool egress, enum filter_role role)
 {
 	struct tc_filters filters;
-	int r = filters_list(ifindex, egress, &filters);
+	int r = tc_filters_list(ifindex, egress, &filters);
 
 	if (r < 0)
 		return r;
 	return detach_tc_filters(ifindex, egress, &filters, role, NULL);
 }
 
-bool filter_exists(uint32_t ifindex, bool egress, enum filter_role role)
+bool tc_filter_exists(uint32_t ifindex, bool egress, enum filter_role role)
 {
 	struct tc_filters filters;
 
-	return filters_list(ifindex, egress, &filters) == 0 && filters_find(&filters, role);
+	return tc_filters_list(ifindex, egress, &filters) == 0 && tc_filters_find(&filters, role);
 }
 
 static int look_for_redirects(const struct nlmsghdr *message, void *data)
@@ -214,14 +214,14 @@ static int look_for_redirects(const struct nlmsghdr *message, void *data)
 	int *found = data;
 
 	for (int egress = 0; qdisc->tcm_parent == TC_H_INGRESS && egress < 2 && !*found; egress++) {
-		*found = filters_list((uint32_t)qdisc->tcm_ifindex, egress, &filters);
+		*found = tc_filters_list((uint32_t)qdisc->tcm_ifindex, egress, &filters);
 		if (!*found)
 			*found = filters.redirects;
 	}
 	return MNL_CB_OK;
 }
 
-int filters_redirect_anywhere(void)
+int tc_filters_redirect_anywhere(void)
 {
 	struct nlmsghdr *request = NETLINK_REQUEST(RTM_GETQDISC, struct tcmsg);
 	int found = 0;
@@ -303,7 +303,7 @@ static int copy_tc_filter(const struct nlmsghdr *message, void *data)
 	return MNL_CB_OK;
 }
 
-bool filters_copy_shaper(uint32_t ifindex, struct filter_copies *copies)
+bool tc_filters_copy_shaper(uint32_t ifindex, struct filter_copies *copies)
 {
 	struct nlmsghdr *request =
 		NETLINK_REQUEST(RTM_GETTFILTER, struct tcmsg, .tcm_ifindex = (int)ifindex,
@@ -314,7 +314,7 @@ bool filters_copy_shaper(uint32_t ifindex, struct filter_copies *copies)
 	       copies->redirects;
 }
 
-int filters_add_copies(struct filter_copies *copies)
+int tc_filters_add_copies(struct filter_copies *copies)
 {
 	int r = 0;
 

@@ -27,17 +27,17 @@ int ingress_qdisc_delete(uint32_t ifindex);
 
 /* Sets the program of our filter with this role. A missing filter is added at the role's
  * position. */
-int filter_set(uint32_t ifindex, bool egress, enum filter_role role, int program);
-/* Like filter_set() for the datapath's own filter, FILTER_MAIN, but also moves it before foreign
+int tc_filter_set(uint32_t ifindex, bool egress, enum filter_role role, int program);
+/* Like tc_filter_set() for the datapath's own filter, FILTER_MAIN, but also moves it before foreign
  * ones, without leaving a frame unfiltered. It cannot precede a filter of another classifier that
  * has priority 1. */
-int filter_set_first(uint32_t ifindex, bool egress, int program);
+int tc_filter_set_first(uint32_t ifindex, bool egress, int program);
 /* Removes our filter with this role. A missing filter or device is not an error. */
-int filter_remove(uint32_t ifindex, bool egress, enum filter_role role);
-bool filter_exists(uint32_t ifindex, bool egress, enum filter_role role);
+int tc_filter_remove(uint32_t ifindex, bool egress, enum filter_role role);
+bool tc_filter_exists(uint32_t ifindex, bool egress, enum filter_role role);
 
 /* Returns 1 if a foreign filter on any device may redirect frames, or else 0. */
-int filters_redirect_anywhere(void);
+int tc_filters_redirect_anywhere(void);
 
 /* The foreign filters of an ingress qdisc, as requests to rtnetlink. */
 struct filter_copies {
@@ -48,9 +48,9 @@ struct filter_copies {
 
 /* Reads the filters of the device's ingress qdisc. Returns true if one of them redirects or mirrors
  * frames, and all can be copied: they are in chain 0, and are matchall or u32 without links. */
-bool filters_copy_shaper(uint32_t ifindex, struct filter_copies *copies);
+bool tc_filters_copy_shaper(uint32_t ifindex, struct filter_copies *copies);
 /* Adds the copied filters to the device's clsact qdisc, in order and after ours. Stops at the first
  * error. */
-int filters_add_copies(struct filter_copies *copies);
+int tc_filters_add_copies(struct filter_copies *copies);
 
 #endif

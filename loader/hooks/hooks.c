@@ -65,7 +65,7 @@ int hooks_init(struct hooks *hooks, const struct object *object, const char *run
 	}
 	if (r < 0)
 		return fail_errno(r, "cannot ask the kernel for its tcx hooks");
-	if (hooks->hook == HOOK_CLSACT && filters_redirect_anywhere())
+	if (hooks->hook == HOOK_CLSACT && tc_filters_redirect_anywhere())
 		hooks->no_redirect_veth = hooks_redirected;
 	log_debug("hooks are %s", hooks->hook == HOOK_TCX ? "tcx" : "clsact");
 	return 0;
@@ -387,7 +387,7 @@ static int has_other_filter(uint32_t ifindex, int but)
 	struct tc_filters filters;
 
 	for (int egress = 0; egress < HOOK_SIDES; egress++) {
-		int r = filters_list(ifindex, egress, &filters);
+		int r = tc_filters_list(ifindex, egress, &filters);
 
 		if (r < 0 || filters.redirects) {
 			if (r < 0)
@@ -408,8 +408,8 @@ static int clsact_remove(const char *run_dir, uint32_t ifindex)
 	int r;
 
 	if (access(clsact_mark(run_dir, ifindex, path), F_OK) < 0 ||
-	    filter_exists(ifindex, true, FILTER_MAIN) ||
-	    filter_exists(ifindex, true, FILTER_BLOCKER))
+	    tc_filter_exists(ifindex, true, FILTER_MAIN) ||
+	    tc_filter_exists(ifindex, true, FILTER_BLOCKER))
 		return 0;
 	r = has_other_filter(ifindex, -1);
 	if (r == 0 && ingress_qdisc_of(ifindex) == QDISC_CLSACT)
@@ -440,14 +440,14 @@ static uint32_t filtering_device(uint32_t ifindex)
 
 static bool has_filter(uint32_t ifindex, bool egress, enum filter_role role)
 {
-	return filter_exists(ifindex, egress, role) ||
-	       filter_exists(ifindex | DFW_REDIRECT_VETH_INDEX, egress, role);
+	return tc_filter_exists(ifindex, egress, role) ||
+	       tc_filter_exists(ifindex | DFW_REDIRECT_VETH_INDEX, egress, role);
 }
 
 static int remove_filter_pair(uint32_t device, enum filter_role role)
 {
-	int ingress = filter_remove(device, false, role),
-	    egress = filter_remove(device, true, role);
+	int ingress = tc_filter_remove(device, false, role),
+	    egress = tc_filter_remove(device, true, role);
 
 	if (ingress < 0)
 		return ingress;
@@ -478,9 +478,9 @@ static int set_filter_pair(uint32_t device, const struct filter_pair *pair)
 
 	for (int egress = HOOK_SIDES - 1; egress >= 0 && r == 0; egress--) {
 		if (pair->role == FILTER_MAIN)
-			r = filter_set_first(device, egress, pair->programs[egress]);
+			r = tc_filter_set_first(device, egress, pair->programs[egress]);
 		else
-			r = filter_set(device, egress, pair->role, pair->programs[egress]);
+			r = tc_filter_set(device, egress, pair->role, pair->programs[egress]);
 	}
 	return r;
 }
@@ -510,7 +510,7 @@ static int replace_ingress_qdisc(const struct hooks *hooks, uint32_t ifindex,
 				 const struct filter_pair *pair, const char *why)
 {
 	struct filter_copies copies;
-	const bool shaper = filters_copy_shaper(ifindex, &copies);
+	const bool shaper = tc_filters_copy_shaper(ifindex, &copies);
 	char buffer[DEVICE_NAME_LEN];
 	const char *name = links_name(ifindex, buffer) ? buffer : "?";
 	int r = ingress_qdisc_delete(ifindex);
@@ -520,7 +520,7 @@ static int replace_ingress_qdisc(const struct hooks *hooks, uint32_t ifindex,
 	r = clsact_make(hooks, ifindex);
 	if (r == 0)
 		r = set_filter_pair(ifindex, pair);
-	if (r == 0 && shaper && filters_add_copies(&copies) == 0)
+	if (r == 0 && shaper && tc_filters_add_copies(&copies) == 0)
 		log_notice("device %s: dfw replaces its ingress qdisc by clsact, and keeps the "
 			   "filters",
 			   name);
@@ -622,7 +622,7 @@ bool hooks_need_redirect_veth(const struct hooks *hooks, uint32_t ifindex)
 {
 	char path[PATH_MAX];
 
-	if (hooks->no_redirect_veth || !filter_exists(ifindex, true, FILTER_MAIN))
+	if (hooks->no_redirect_veth || !tc_filter_exists(ifindex, true, FILTER_MAIN))
 		return false;
 	return redirect_veth_exists(ifindex) ||
 	       (hooks_expect_rate_limits(hooks) && !has_other_filter(ifindex, FILTER_MAIN) &&
@@ -675,7 +675,7 @@ static bool is_first_taken(uint32_t device)
 	struct tc_filters filters;
 
 	for (int egress = 0; egress < HOOK_SIDES; egress++)
-		if (filters_list(device, egress, &filters) == 0 && filters.nr &&
+		if (tc_filters_list(device, egress, &filters) == 0 && filters.nr &&
 		    !filters.list[0].shares)
 			return true;
 	return false;
@@ -858,11 +858,11 @@ static int update_side(const struct hooks *hooks, const struct hook_owner *owner
 	 * missing ones. Check both the device and its redirect veth, since both have filters while
 	 * the filtering moves to the veth. */
 	r = redirect_veth_shortcut_end(ifindex);
-	if (r == 0 && filter_exists(ifindex, side->egress, role_of_owner(owner)))
-		r = filter_set(ifindex, side->egress, role_of_owner(owner), program);
+	if (r == 0 && tc_filter_exists(ifindex, side->egress, role_of_owner(owner)))
+		r = tc_filter_set(ifindex, side->egress, role_of_owner(owner), program);
 	ifindex |= DFW_REDIRECT_VETH_INDEX;
-	if (r == 0 && filter_exists(ifindex, side->egress, role_of_owner(owner)))
-		r = filter_set(ifindex, side->egress, role_of_owner(owner), program);
+	if (r == 0 && tc_filter_exists(ifindex, side->egress, role_of_owner(owner)))
+		r = tc_filter_set(ifindex, side->egress, role_of_owner(owner), program);
 	return r;
 }
 
@@ -907,8 +907,8 @@ static int unmark_side(const struct hooks *hooks, const struct hook_owner *owner
 	char path[PATH_MAX];
 
 	if (hook_in_use(hooks, owner) == HOOK_CLSACT)
-		return filter_set(filtering_device(ifindex), side->egress, FILTER_BEHIND,
-				  hooks->object->unmark);
+		return tc_filter_set(filtering_device(ifindex), side->egress, FILTER_BEHIND,
+				     hooks->object->unmark);
 	/* During an upgrade, the new datapath marks the frames that the old one must pass. Clear
 	 * the mark directly after the old one, or a foreign program could forward a frame with
 	 * it. */
@@ -936,7 +936,7 @@ void hooks_unmark_end(const struct hooks *hooks, const struct hook_owner *owner,
 
 		tcx_detach(unmark_path(hooks, owner, &owner->sides[i], path));
 		pin_remove(path);
-		filter_remove(filtering_device(ifindex), owner->sides[i].egress, FILTER_BEHIND);
+		tc_filter_remove(filtering_device(ifindex), owner->sides[i].egress, FILTER_BEHIND);
 	}
 }
 
@@ -950,11 +950,11 @@ int hooks_succeed(const struct hooks *hooks, const struct hook_owner *owner,
 	/* With clsact, our program replaces the previous build's in its filter. A tcx link keeps
 	 * its position. */
 	for (size_t i = 0; hook == HOOK_CLSACT && i < HOOK_SIDES && r == 0; i++)
-		r = filter_set(device, owner->sides[i].egress, FILTER_MAIN,
-			       side_program(&hooks->object->programs, &owner->sides[i]));
+		r = tc_filter_set(device, owner->sides[i].egress, FILTER_MAIN,
+				  side_program(&hooks->object->programs, &owner->sides[i]));
 	for (size_t i = 0; i < HOOK_SIDES && r == 0; i++) {
 		if (hook == HOOK_CLSACT)
-			r = filter_remove(device, owner->sides[i].egress, FILTER_FRONT);
+			r = tc_filter_remove(device, owner->sides[i].egress, FILTER_FRONT);
 		else
 			r = tcx_detach_side(theirs, previous, &previous->sides[i]);
 	}
@@ -982,8 +982,8 @@ static bool tcx_has(uint32_t ifindex, bool egress, const char *name, uint32_t *k
 static bool side_enforced(uint32_t ifindex, bool egress, uint32_t *known)
 {
 	return tcx_has(ifindex, egress, egress ? "dfw_in" : "dfw_out", known) ||
-	       filter_exists(ifindex, egress, FILTER_MAIN) ||
-	       (filter_exists(ifindex | DFW_REDIRECT_VETH_INDEX, egress, FILTER_MAIN) &&
+	       tc_filter_exists(ifindex, egress, FILTER_MAIN) ||
+	       (tc_filter_exists(ifindex | DFW_REDIRECT_VETH_INDEX, egress, FILTER_MAIN) &&
 		redirect_veth_forwards(ifindex) > 0);
 }
 

@@ -283,7 +283,7 @@ static int set_small_filter(uint32_t ifindex, bool egress, enum filter_role role
 
 	if (program < 0)
 		return program;
-	return filter_set(ifindex, egress, role, program);
+	return tc_filter_set(ifindex, egress, role, program);
 }
 
 int redirect_veth_connect(uint32_t ifindex)
@@ -353,7 +353,7 @@ static int add_shortcut(uint32_t ifindex, int program)
 	int r = SET_SMALL_FILTER(ifindex, false, FILTER_LEAVE, "dfw_leave", leave);
 
 	if (r == 0)
-		r = filter_set(ifindex, false, FILTER_SHORTCUT, program);
+		r = tc_filter_set(ifindex, false, FILTER_SHORTCUT, program);
 	if (r < 0)
 		return r;
 	return SET_SMALL_FILTER(ifindex, false, FILTER_ENTER, "dfw_enter", enter);
@@ -362,10 +362,10 @@ static int add_shortcut(uint32_t ifindex, int program)
 int redirect_veth_shortcut(uint32_t ifindex, int program)
 {
 	struct tc_filters filters;
-	int r = filters_list(ifindex, false, &filters);
+	int r = tc_filters_list(ifindex, false, &filters);
 
-	if (r < 0 || !filters_find(&filters, FILTER_FOREIGN) ||
-	    (filters_find(&filters, FILTER_ENTER) && filters_find(&filters, FILTER_LEAVE)))
+	if (r < 0 || !tc_filters_find(&filters, FILTER_FOREIGN) ||
+	    (tc_filters_find(&filters, FILTER_ENTER) && tc_filters_find(&filters, FILTER_LEAVE)))
 		return r;
 	r = redirect_veth_shortcut_end(ifindex);
 	if (r < 0)
@@ -375,11 +375,11 @@ int redirect_veth_shortcut(uint32_t ifindex, int program)
 
 int redirect_veth_shortcut_end(uint32_t ifindex)
 {
-	int r = filter_remove(ifindex, false, FILTER_LEAVE);
+	int r = tc_filter_remove(ifindex, false, FILTER_LEAVE);
 
 	if (r == 0)
-		r = filter_remove(ifindex, false, FILTER_ENTER);
+		r = tc_filter_remove(ifindex, false, FILTER_ENTER);
 	if (r < 0)
 		return r;
-	return filter_remove(ifindex, false, FILTER_SHORTCUT);
+	return tc_filter_remove(ifindex, false, FILTER_SHORTCUT);
 }

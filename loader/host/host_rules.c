@@ -103,7 +103,7 @@ static void add_run_time_members(struct translation *t, struct ranges *set,
 		const struct prefix_list *list = &members->groups[i].list;
 		uint64_t space;
 
-		if (members_target(t->policy, members->groups[i].name, &space) != group ||
+		if (policy_members_target(t->policy, members->groups[i].name, &space) != group ||
 		    list->nr > MEMBERS_MAX)
 			continue;
 		if (space != DFW_SPACE_ALL && !vport_in_space(&t->own, space))

@@ -95,12 +95,12 @@ static void add_host(struct check *check, struct peer host)
 	struct policy_vport vport;
 	struct peer updated;
 
-	if (!peer_is_host(&host))
+	if (!proposed_peer_is_host(&host))
 		return;
-	updated = state_update_peer(&check->after, &host);
-	if (!state_enforces(&check->after, &updated))
+	updated = proposed_update_peer(&check->after, &host);
+	if (!proposed_enforces(&check->after, &updated))
 		return;
-	vport = peer_vport(&host);
+	vport = proposed_peer_vport(&host);
 	for (size_t i = 0; i < vport.nr_addresses; i++) {
 		host.address = vport.addresses[i];
 		if (addr_is_link_local6(&host.address))
@@ -177,14 +177,15 @@ static bool nth_vital_address(const struct check *check, size_t n, struct vital_
 	if (n - endpoints->nr >= check->hosts.nr)
 		return false;
 	host = &check->hosts.items[n - endpoints->nr];
-	*vital = (struct vital_address){peer_vport(host).name, &host->address, peer_space(host)};
+	*vital = (struct vital_address){proposed_peer_vport(host).name, &host->address,
+					proposed_peer_space(host)};
 	return true;
 }
 
 static const struct group_prefix *find_block(const struct proposed_state *state,
 					     const struct vital_address *vital)
 {
-	return state_find_member(state, POLICY_BLOCKED, vital->space, vital->address);
+	return proposed_find_member(state, POLICY_BLOCKED, vital->space, vital->address);
 }
 
 static int check_blocks(const struct check *check)
@@ -244,9 +245,9 @@ static struct peer endpoint_peer(const struct check *check, const struct propose
 		const struct peer *host = &check->hosts.items[i];
 
 		if (memcmp(&host->address, &endpoint->address, sizeof(host->address)) == 0)
-			return state_update_peer(state, host);
+			return proposed_update_peer(state, host);
 	}
-	return state_find_peer(state, DFW_SPACE_DEFAULT, &endpoint->address);
+	return proposed_find_peer(state, DFW_SPACE_DEFAULT, &endpoint->address);
 }
 
 static bool endpoints_connect(struct check *check, struct proposed_state *state,
@@ -256,7 +257,7 @@ static bool endpoints_connect(struct check *check, struct proposed_state *state,
 	const struct peer client = endpoint_peer(check, state, from);
 	const struct peer server = endpoint_peer(check, state, to);
 
-	return state_connects(state, &client, &server, port, &check->denial);
+	return proposed_connects(state, &client, &server, port, &check->denial);
 }
 
 /* Returns the endpoint as it is after the change. */
@@ -281,7 +282,8 @@ static int check_endpoints(struct check *check, const struct cluster_endpoint *f
 	if ((from->etcd && !to->etcd) ||
 	    memcmp(&from->address, &to->address, sizeof(to->address)) == 0)
 		return 0;
-	if (state_revokes(&check->after, from->name) || state_revokes(&check->after, to->name))
+	if (proposed_revokes(&check->after, from->name) ||
+	    proposed_revokes(&check->after, to->name))
 		return 0;
 	if (!is_affected(check, &from->address) && !is_affected(check, &to->address))
 		return 0;
@@ -331,7 +333,7 @@ static bool source_is_affected(const struct check *check, const struct ssh_sourc
 static bool source_connects(struct check *check, struct proposed_state *state,
 			    const struct ssh_source *source, const struct peer *host)
 {
-	const struct peer server = state_update_peer(state, host);
+	const struct peer server = proposed_update_peer(state, host);
 
 	for (size_t i = 0; i < source->nr_samples; i++) {
 		const struct dfw_addr *address = &source->samples[i];
@@ -340,10 +342,10 @@ static bool source_connects(struct check *check, struct proposed_state *state,
 
 		if (addr_is_v4(address) != addr_is_v4(&server.address))
 			continue;
-		client = state_find_peer(state, peer_space(&server), address);
+		client = proposed_find_peer(state, proposed_peer_space(&server), address);
 		is_host_itself = client.local == server.local && client.remote == server.remote;
 		if (!is_host_itself &&
-		    state_connects(state, &client, &server, SSH_PORT, &check->denial))
+		    proposed_connects(state, &client, &server, SSH_PORT, &check->denial))
 			return true;
 	}
 	return false;
@@ -353,7 +355,7 @@ static bool source_connects(struct check *check, struct proposed_state *state,
 static bool reaches_vport(struct check *check, const struct ssh_source *source,
 			  const struct peer *host)
 {
-	const struct policy_vport vport = peer_vport(host);
+	const struct policy_vport vport = proposed_peer_vport(host);
 	struct peer other = *host;
 
 	for (size_t i = 0; i < vport.nr_addresses; i++) {
@@ -378,7 +380,7 @@ static bool is_managed(struct check *check, const struct ssh_sources *sources,
 		       const struct peer *host)
 {
 	if (host->remote && json_is_true(json_object_get(host->remote->json, "managed")) &&
-	    peer_space(host) == DFW_SPACE_DEFAULT)
+	    proposed_peer_space(host) == DFW_SPACE_DEFAULT)
 		return true;
 	for (size_t i = 0; i < sources->nr; i++)
 		if (is_management(&sources->items[i], host) &&
@@ -391,7 +393,7 @@ static bool is_managed(struct check *check, const struct ssh_sources *sources,
 static int check_any_source(struct check *check, const struct peer *host)
 {
 	_cleanup_(ssh_sources_free) struct ssh_sources sources = {};
-	const struct peer updated = state_update_peer(&check->after, host);
+	const struct peer updated = proposed_update_peer(&check->after, host);
 	int r = ssh_sources_find(&sources, &check->after, &updated, 1);
 
 	check->denial = NULL;
@@ -402,7 +404,7 @@ static int check_any_source(struct check *check, const struct peer *host)
 		if (r < 0 || reaches_vport(check, &sources.items[i], host))
 			return r;
 	}
-	return refuse(check, "everywhere", peer_vport(host).name, SSH_PORT);
+	return refuse(check, "everywhere", proposed_peer_vport(host).name, SSH_PORT);
 }
 
 /* Checks that no source loses its access to the host. */
@@ -427,7 +429,7 @@ static int check_each_source(struct check *check, const struct ssh_sources *sour
 		/* An automatic change has no --force, so only a complete lockout stops it. */
 		if (check->after.change->unattended)
 			return check_any_source(check, host);
-		return refuse(check, source->name, peer_vport(host).name, SSH_PORT);
+		return refuse(check, source->name, proposed_peer_vport(host).name, SSH_PORT);
 	}
 	return 0;
 }
@@ -437,7 +439,7 @@ static bool begins_to_enforce(const struct check *check, const struct peer *host
 	const bool is_new =
 		host->local && !vports_find(check->before.editor->vports, host->local->name);
 
-	return is_new || !state_enforces(&check->before, host);
+	return is_new || !proposed_enforces(&check->before, host);
 }
 
 static int check_operators(struct check *check)

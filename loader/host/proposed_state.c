@@ -9,21 +9,21 @@
 
 #define CLIENT_PORT 50000 /* an ephemeral port on all common systems */
 
-const struct config *state_config(const struct proposed_state *state)
+const struct config *proposed_config(const struct proposed_state *state)
 {
 	if (state->change->config)
 		return state->change->config;
 	return &state->editor->instance->config;
 }
 
-bool state_revokes(const struct proposed_state *state, const char *host)
+bool proposed_revokes(const struct proposed_state *state, const char *host)
 {
 	return state->change->revoked_host && streq(state->change->revoked_host, host);
 }
 
 /* ---- Vports ---------------------------------------------------------------------------------- */
 
-struct policy_vport peer_vport(const struct peer *peer)
+struct policy_vport proposed_peer_vport(const struct peer *peer)
 {
 	struct policy_vport vport = {};
 
@@ -36,25 +36,25 @@ struct policy_vport peer_vport(const struct peer *peer)
 	return vport;
 }
 
-uint64_t peer_space(const struct peer *peer)
+uint64_t proposed_peer_space(const struct peer *peer)
 {
-	const struct policy_vport vport = peer_vport(peer);
+	const struct policy_vport vport = proposed_peer_vport(peer);
 
 	return vport_space(&vport, 0);
 }
 
-bool peer_is_host(const struct peer *peer)
+bool proposed_peer_is_host(const struct peer *peer)
 {
 	if (peer->local)
 		return spec_is_host(peer->local);
 	return peer->remote && peer->remote->is_host;
 }
 
-struct peer state_update_peer(const struct proposed_state *state, const struct peer *peer)
+struct peer proposed_update_peer(const struct proposed_state *state, const struct peer *peer)
 {
 	struct peer updated = *peer;
 
-	if (peer->remote && state_revokes(state, peer->remote->host))
+	if (peer->remote && proposed_revokes(state, peer->remote->host))
 		updated.remote = NULL;
 	for (size_t i = 0; peer->local && i < state->change->nr_vports; i++)
 		if (state->change->vports[i].old == peer->local)
@@ -95,14 +95,14 @@ static const struct vport_spec *find_local_owner(const struct proposed_state *st
 
 		/* The VM of a vport that awaits a migration still runs on another host. */
 		if (!peer.local->arriving && spec_owns(peer.local, space, address) &&
-		    state_update_peer(state, &peer).local == peer.local)
+		    proposed_update_peer(state, &peer).local == peer.local)
 			return peer.local;
 	}
 	return NULL;
 }
 
-struct peer state_find_peer(const struct proposed_state *state, uint64_t space,
-			    const struct dfw_addr *address)
+struct peer proposed_find_peer(const struct proposed_state *state, uint64_t space,
+			       const struct dfw_addr *address)
 {
 	const struct claim_index *index = &state->editor->realised->remote.index;
 	struct claim_search search = {.key = claim_of_prefix(space, address, DFW_ADDR_BITS)};
@@ -113,7 +113,7 @@ struct peer state_find_peer(const struct proposed_state *state, uint64_t space,
 		return peer;
 	while ((vport = claim_index_next(index, &search))) {
 		if (!prefix_has(&search.found->value, search.found->bits, address) ||
-		    state_revokes(state, vport->host))
+		    proposed_revokes(state, vport->host))
 			continue;
 		if (!peer.remote || vport->liveness >= peer.remote->liveness)
 			peer.remote = vport;
@@ -146,7 +146,7 @@ static bool remote_enforces(const struct proposed_state *state, const struct rem
 	return !expired && settings_enforce(state->evaluator.policy, mode, remote->vport.profile);
 }
 
-bool state_enforces(const struct proposed_state *state, const struct peer *peer)
+bool proposed_enforces(const struct proposed_state *state, const struct peer *peer)
 {
 	const struct policy *policy = state->evaluator.policy;
 	const struct vport_spec *spec = peer->local;
@@ -194,8 +194,9 @@ static const struct group_prefix *find_covering(const struct proposed_state *sta
 	return found;
 }
 
-const struct group_prefix *state_find_member(const struct proposed_state *state, const char *group,
-					     uint64_t space, const struct dfw_addr *address)
+const struct group_prefix *proposed_find_member(const struct proposed_state *state,
+						const char *group, uint64_t space,
+						const struct dfw_addr *address)
 {
 	const struct group_members *members = &state->editor->realised->members;
 	const struct proposed_change *change = state->change;
@@ -244,13 +245,13 @@ struct viewpoint {
 static bool has_member(const void *data, const struct group *group, const struct dfw_addr *address)
 {
 	const struct viewpoint *at = data;
-	const uint64_t space = peer_space(at->peer);
+	const uint64_t space = proposed_peer_space(at->peer);
 	const bool configuration_applies = at->peer->local && space == DFW_SPACE_DEFAULT &&
 					   strcmp(group->name, POLICY_MANAGEMENT) == 0;
 
-	if (configuration_applies && is_configured_management(state_config(at->state), address))
+	if (configuration_applies && is_configured_management(proposed_config(at->state), address))
 		return true;
-	return state_find_member(at->state, group->name, space, address);
+	return proposed_find_member(at->state, group->name, space, address);
 }
 
 /* ---- Connections ----------------------------------------------------------------------------- */
@@ -270,7 +271,8 @@ static bool vport_admits(struct proposed_state *state, enum dfw_direction direct
 			 const struct peer *client, const struct peer *server, uint16_t port,
 			 const struct rule **denial)
 {
-	const struct policy_vport from = peer_vport(client), to = peer_vport(server);
+	const struct policy_vport from = proposed_peer_vport(client),
+				  to = proposed_peer_vport(server);
 	struct connection_end source = {&client->address, &from, CLIENT_PORT};
 	struct connection_end destination = {&server->address, &to, port};
 	struct connection_end *far_end = direction == DFW_IN ? &source : &destination;
@@ -281,7 +283,7 @@ static bool vport_admits(struct proposed_state *state, enum dfw_direction direct
 	struct evaluation result = {};
 	int r;
 
-	if (!state_enforces(state, at.peer))
+	if (!proposed_enforces(state, at.peer))
 		return true;
 	if (!far_end->vport->name || separated || !vports_meet(&from, &to))
 		far_end->vport = NULL;
@@ -296,17 +298,17 @@ static bool vport_admits(struct proposed_state *state, enum dfw_direction direct
 	return result.allowed;
 }
 
-bool state_connects(struct proposed_state *state, const struct peer *client,
-		    const struct peer *server, uint16_t port, const struct rule **denial)
+bool proposed_connects(struct proposed_state *state, const struct peer *client,
+		       const struct peer *server, uint16_t port, const struct rule **denial)
 {
 	return vport_admits(state, DFW_IN, client, server, port, denial) &&
 	       vport_admits(state, DFW_OUT, client, server, port, denial);
 }
 
-bool state_rule_applies(struct proposed_state *state, const struct rule *rule,
-			const struct peer *server, uint16_t port)
+bool proposed_rule_applies(struct proposed_state *state, const struct rule *rule,
+			   const struct peer *server, uint16_t port)
 {
-	const struct policy_vport vport = peer_vport(server);
+	const struct policy_vport vport = proposed_peer_vport(server);
 	const struct connection_end destination = {&server->address, &vport, port};
 	const struct viewpoint at = {state, server};
 	struct evaluator evaluator = evaluator_at(&at);

@@ -56,33 +56,34 @@ struct peer {
 bool spec_covers(const struct vport_spec *spec, const struct dfw_addr *address);
 
 /* Returns the peer's vport. Its name is NULL if there is none. */
-struct policy_vport peer_vport(const struct peer *peer);
+struct policy_vport proposed_peer_vport(const struct peer *peer);
 /* Returns the address space of the peer's untagged packets. */
-uint64_t peer_space(const struct peer *peer);
+uint64_t proposed_peer_space(const struct peer *peer);
 /* Whether the peer's vport filters a host's own traffic rather than a VM's. */
-bool peer_is_host(const struct peer *peer);
+bool proposed_peer_is_host(const struct peer *peer);
 
 /* Returns dfwd's configuration as it is after the change. */
-const struct config *state_config(const struct proposed_state *state);
+const struct config *proposed_config(const struct proposed_state *state);
 /* Whether the change revokes the host of this name. */
-bool state_revokes(const struct proposed_state *state, const char *host);
+bool proposed_revokes(const struct proposed_state *state, const char *host);
 /* Returns a peer of the present state with the vport that it has after the change. */
-struct peer state_update_peer(const struct proposed_state *state, const struct peer *peer);
+struct peer proposed_update_peer(const struct proposed_state *state, const struct peer *peer);
 /* Returns the address with the vport that has it in this address space. */
-struct peer state_find_peer(const struct proposed_state *state, uint64_t space,
-			    const struct dfw_addr *address);
+struct peer proposed_find_peer(const struct proposed_state *state, uint64_t space,
+			       const struct dfw_addr *address);
 /* Whether the peer has a vport that drops denied packets. */
-bool state_enforces(const struct proposed_state *state, const struct peer *peer);
+bool proposed_enforces(const struct proposed_state *state, const struct peer *peer);
 /* Returns the member that was added to the group at run time and covers the address, or NULL. */
-const struct group_prefix *state_find_member(const struct proposed_state *state, const char *group,
-					     uint64_t space, const struct dfw_addr *address);
+const struct group_prefix *proposed_find_member(const struct proposed_state *state,
+						const char *group, uint64_t space,
+						const struct dfw_addr *address);
 
 /* Whether the vports of both peers admit a TCP connection to the server's port. If not, *denial is
  * the rule that denies it, or NULL for a default. */
-bool state_connects(struct proposed_state *state, const struct peer *client,
-		    const struct peer *server, uint16_t port, const struct rule **denial);
+bool proposed_connects(struct proposed_state *state, const struct peer *client,
+		       const struct peer *server, uint16_t port, const struct rule **denial);
 /* Whether the rule matches connections to the server's port from some client. */
-bool state_rule_applies(struct proposed_state *state, const struct rule *rule,
-			const struct peer *server, uint16_t port);
+bool proposed_rule_applies(struct proposed_state *state, const struct rule *rule,
+			   const struct peer *server, uint16_t port);
 
 #endif

@@ -170,7 +170,7 @@ static void add_group(struct source_search *search, const struct group *group)
 	search->visited[group->index] = true;
 	add_operands(search, &group->members, group->name);
 	for (size_t i = 0; i < members->nr_groups; i++)
-		if (members_target(policy, members->groups[i].name, NULL) == group)
+		if (policy_members_target(policy, members->groups[i].name, NULL) == group)
 			add_prefix_list(search, &members->groups[i].list, group->name);
 }
 
@@ -180,7 +180,7 @@ static void add_management(struct source_search *search)
 	size_t i;
 
 	search->origin = SOURCE_OF_CONFIGURATION;
-	json_array_foreach (state_config(search->state)->management, i, entry)
+	json_array_foreach (proposed_config(search->state)->management, i, entry)
 		add_prefix_text(search, json_string_value(entry));
 	search->origin = SOURCE_OF_MANAGEMENT_GROUP;
 	add_group(search, policy_group(search->state->evaluator.policy, POLICY_MANAGEMENT));
@@ -214,7 +214,7 @@ static bool allows_ssh(struct proposed_state *state, const struct rule *rule,
 	if (rule->action != DFW_ACTION_ALLOW || !rule_covers_incoming_port(rule, SSH_PORT))
 		return false;
 	for (size_t i = 0; i < nr; i++)
-		if (state_rule_applies(state, rule, &hosts[i], SSH_PORT))
+		if (proposed_rule_applies(state, rule, &hosts[i], SSH_PORT))
 			return true;
 	return false;
 }

@@ -60,7 +60,7 @@ static int set_prefixes(struct realised *realised, struct dfw_override_key key, 
 {
 	int r = 0;
 
-	key.space = members_space(name);
+	key.space = policy_members_space(name);
 	for (size_t i = 0; i < list->nr && r == 0; i++) {
 		key.prefix_bits = DFW_OVERRIDE_SPACE_BITS + list->items[i].bits;
 		key.address = list->items[i].address;
@@ -209,7 +209,7 @@ static bool blocks_are_few(const struct group_members *members)
 	size_t nr = 0;
 
 	for (size_t i = 0; i < members->nr_groups; i++)
-		if (members_are_blocks(members->groups[i].name))
+		if (policy_members_are_blocks(members->groups[i].name))
 			nr += members->groups[i].list.nr;
 	return nr <= COPIED_BLOCKS_MAX;
 }
@@ -221,7 +221,7 @@ static int copy_blocks(struct realised *realised)
 	for (size_t i = 0; i < realised->members.nr_groups && r == 0; i++) {
 		const struct member_group *group = &realised->members.groups[i];
 
-		if (members_are_blocks(group->name))
+		if (policy_members_are_blocks(group->name))
 			r = set_prefixes(realised, subject_key(DFW_OVERRIDE_BLOCK, 0), group->name,
 					 &group->list, true);
 	}
@@ -282,7 +282,7 @@ static void find_use(const struct operand_list *list, struct group_use *groups,
 static int leave_tier(struct realised *realised, const struct tier *tier, struct group_use *groups,
 		      const char *name, const struct prefix_list *list)
 {
-	const bool unblocks = tier == realised->policy->first && members_are_blocks(name) &&
+	const bool unblocks = tier == realised->policy->first && policy_members_are_blocks(name) &&
 			      blocks_are_few(&realised->members);
 	int r = unblocks ? copy_blocks(realised) : 0;
 
@@ -311,13 +311,13 @@ static int leave_tier(struct realised *realised, const struct tier *tier, struct
 static int leave_group(struct realised *realised, const char *name, const struct prefix_list *list)
 {
 	const struct policy *policy = realised->policy;
-	const struct group *group = members_target(policy, name, NULL);
+	const struct group *group = policy_members_target(policy, name, NULL);
 	_cleanup_free_ struct group_use *groups = NULL;
 	int r;
 
 	if (group)
 		groups = calloc(policy->groups.nr, sizeof(*groups));
-	if (!groups && members_are_blocks(name))
+	if (!groups && policy_members_are_blocks(name))
 		return 0;
 	/* Without the policy or without memory, we cannot tell which rules use the group. To be
 	 * safe, block the former members altogether. */
@@ -336,7 +336,7 @@ int overrides_change_members(struct realised *realised, const char *name,
 {
 	int r = 0;
 
-	if (members_are_blocks(name))
+	if (policy_members_are_blocks(name))
 		r = set_prefixes(realised, subject_key(DFW_OVERRIDE_BLOCK, 0), name, list, in);
 	if (r == 0 && !in)
 		r = leave_group(realised, name, list);

@@ -169,7 +169,7 @@ static int release_vport(const struct dfwd_request *request, struct arena *arena
 	if (!vport)
 		return r;
 	filter.vport = vport->spec->name;
-	return flows_kill_matching(&d->vports, &filter, &killed);
+	return dfwd_kill_flows(&d->vports, &filter, &killed);
 }
 DFWD_SERVES(link_vport_release, release_vport);
 

@@ -78,8 +78,8 @@ static int flows_kill(const struct object *object, const struct vport *vport,
 	return 0;
 }
 
-int flows_kill_matching(const struct vports *vports, const struct filter_arguments *arguments,
-			struct killed_flows *kills)
+int dfwd_kill_flows(const struct vports *vports, const struct filter_arguments *arguments,
+		    struct killed_flows *kills)
 {
 	const char *vport = arguments->vport;
 	_cleanup_filter_ struct filter filter = {};
@@ -97,7 +97,7 @@ static int kill_flows(const struct dfwd_request *request, struct arena *arena,
 		      const struct filter_arguments *filter, struct killed_flows *result)
 {
 	(void)arena;
-	return flows_kill_matching(&request->d->vports, filter, result);
+	return dfwd_kill_flows(&request->d->vports, filter, result);
 }
 DFWD_SERVES(flow_kill, kill_flows);
 

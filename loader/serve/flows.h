@@ -8,7 +8,7 @@ struct vports;
 
 /* Forcibly ends the flows that match the filter in `arguments`. The next packet of such a flow is
  * treated as the first of a new one. Counts the ended flows in *kills. Returns 0 or fail(). */
-int flows_kill_matching(const struct vports *vports, const struct filter_arguments *arguments,
-			struct killed_flows *kills);
+int dfwd_kill_flows(const struct vports *vports, const struct filter_arguments *arguments,
+		    struct killed_flows *kills);
 
 #endif

@@ -49,7 +49,7 @@ static int check_followers_quarantine(const struct dfwd *d, const char *name)
 
 static int check_followed_group(const struct dfwd *d, const char *name)
 {
-	if (members_are_followed(d->realised.policy, name))
+	if (policy_members_are_followed(d->realised.policy, name))
 		return 0;
 	return fail(-EACCES, "no follower has defined the group %.64s", name);
 }
@@ -195,7 +195,7 @@ static int read_followed_parts(const struct dfwd_request *request, struct arena 
 	for (size_t i = 0; known->hash && i < realised->members.nr_groups; i++) {
 		const struct member_group *group = &realised->members.groups[i];
 
-		if (members_are_followed(realised->policy, group->name))
+		if (policy_members_are_followed(realised->policy, group->name))
 			*list_push(arena, &result->members) = (struct followed_members){
 				group->name, encode_prefixes(arena, &group->list)};
 	}
@@ -246,7 +246,7 @@ static int list_followed_groups(const struct dfwd_request *request, struct arena
 			continue;
 		*list_push(arena, result) = (struct group_summary){
 			.name = (*group)->name,
-			.added = members_of(&realised->members, (*group)->name)->nr,
+			.added = group_members_of(&realised->members, (*group)->name)->nr,
 		};
 	}
 	return 0;

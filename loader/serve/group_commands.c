@@ -21,7 +21,7 @@ static int check_lockout(const struct dfwd *d, struct arena *arena,
 		.group = change->name, .members = list, .action = action};
 	int r;
 
-	if (action != MEMBERS_REMOVE && members_are_blocks(change->name))
+	if (action != MEMBERS_REMOVE && policy_members_are_blocks(change->name))
 		*covered = covered_vports_after(&d->editor, arena, change->name, list);
 	if (change->force)
 		return 0;
@@ -58,7 +58,7 @@ static int apply_requested(struct dfwd *d, struct arena *arena,
 	if (!arguments->dry_run)
 		result->unsaved = groups_sync(&d->realised) < 0;
 	result->group = update->group;
-	result->members = members_of(&d->realised.members, update->group)->nr;
+	result->members = group_members_of(&d->realised.members, update->group)->nr;
 	if (arguments->dry_run)
 		result->members += plan.added.nr - plan.removed.nr;
 	result->permanent = plan.permanent;
@@ -113,10 +113,10 @@ static struct group_outcome apply_decided(struct realised *realised, struct aren
 		r = groups_apply(realised, &plan, PLAN_DECIDED);
 	if (r < 0)
 		outcome.error = arena_strdup(arena, failure_text(r));
-	else if (plan.adds && realised_lags(realised) && !members_are_blocks(update->group))
+	else if (plan.adds && realised_lags(realised) && !policy_members_are_blocks(update->group))
 		outcome.deferred =
 			arena_printf(arena, GROUP_LAGS_FORMAT, update->group, realised->failure);
-	outcome.members = members_of(&realised->members, update->group)->nr;
+	outcome.members = group_members_of(&realised->members, update->group)->nr;
 	return outcome;
 }
 
@@ -151,20 +151,20 @@ static int compare_members(const struct dfwd_request *request, struct arena *are
 	struct dfwd *d = request->d;
 	int r = 0;
 
-	if (!members_target(d->realised.policy, change->name, NULL))
+	if (!policy_members_target(d->realised.policy, change->name, NULL))
 		return fail_with(CODED(NO_GROUP, .group = change->name));
 	d->realised.trim = true;
 	if (arguments->replace)
 		action = MEMBERS_REPLACE;
 	else if (arguments->remove)
 		action = MEMBERS_REMOVE;
-	if (lockout_possible(&d->editor) || members_are_blocks(change->name))
+	if (lockout_possible(&d->editor) || policy_members_are_blocks(change->name))
 		r = as_invalid(prefix_list_read(&list, change->members, GROUP_MEMBERS_MAX));
 	if (r == 0)
 		r = check_lockout(d, arena, change, &list, action, &result->covered);
 	if (r < 0)
 		return r;
-	return members_compare(members_of(&d->realised.members, change->name), change, arena,
+	return members_compare(group_members_of(&d->realised.members, change->name), change, arena,
 			       result);
 }
 DFWD_SERVES(members_compare, compare_members);

@@ -167,7 +167,7 @@ static bool changes_only_members(const json_t *change)
 	size_t i;
 
 	json_array_foreach (updates, i, update)
-		if (members_are_blocks(json_text_or(update, "group", "")))
+		if (policy_members_are_blocks(json_text_or(update, "group", "")))
 			return false;
 	return json_array_size(updates) > 0 && !json_is_object(json_object_get(change, "tokens"));
 }
@@ -179,7 +179,7 @@ static bool may_be_deferred(const struct control_call *call)
 	const char *name = call->operation->name;
 
 	if (word_listed("members-add members-del", name))
-		return !members_are_blocks(json_text_or(arguments, "name", ""));
+		return !policy_members_are_blocks(json_text_or(arguments, "name", ""));
 	if (word_listed("vport-add vport-set", name))
 		return !sets_quarantine(arguments);
 	if (call->operation == OPERATION(link_change))

@@ -481,7 +481,7 @@ static void compare_requester(struct differ *differ, const struct requesters *al
 		uint64_t any = 0;
 
 		for (size_t k = 0; k < 2; k++)
-			queries_times(all, requester, k, i, rows[k]);
+			policy_queries_times(all, requester, k, i, rows[k]);
 		for (size_t word = 0; word < words; word++)
 			any |= rows[side][word] &= ~rows[!side][word];
 		if (table_number(&differ->scratch, &known, rows[side], words * sizeof(uint64_t),
@@ -507,7 +507,7 @@ static void compare_queries(struct differ *differ)
 {
 	struct requesters all = {.regions = &differ->regions, .work = &differ->work};
 
-	queries_find_requesters(&all);
+	policy_queries_find_requesters(&all);
 	for (size_t i = 0; i < 2 * all.list.nr && differ->work; i++)
 		compare_requester(differ, &all, &all.list.items[i / 2], i % 2);
 	differ->out->cut |= !differ->work;

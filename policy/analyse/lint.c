@@ -696,7 +696,7 @@ static bool only_names_resolver(const struct linter *linter, const struct rule_r
 
 /* ---- guard-dns ------------------------------------------------------------------------------- */
 
-/* A callback of queries_times(): records that the rule allows a DNS query. */
+/* A callback of policy_queries_times(): records that the rule allows a DNS query. */
 static void note_granted(void *data, uint32_t id)
 {
 	const struct linter *linter = data;
@@ -750,7 +750,7 @@ static void lint_queries(struct linter *linter)
 	const struct region *v4 = regions->addresses.items;
 	uint64_t rows[TIMELINE_MAX_WORDS];
 
-	queries_find_requesters(&all);
+	policy_queries_find_requesters(&all);
 	while (v4->around != REGION_NONE || !v4->bits)
 		v4++;
 	for (size_t i = 0; i < all.list.nr && *work; i++) {
@@ -758,7 +758,7 @@ static void lint_queries(struct linter *linter)
 		bool any = false;
 
 		for (size_t name = 0; name < all.nr_names; name++)
-			any |= queries_times(&all, requester, 0, name, rows);
+			any |= policy_queries_times(&all, requester, 0, name, rows);
 		for (size_t k = 0; k < requester->vports.nr; k++)
 			asks[requester->vports.items[k]] |= any;
 		find_evasions(linter, requester, regions->addresses.items);

@@ -61,7 +61,7 @@ static void add_requesters(struct requesters *all, struct hash_table *known, siz
 	}
 }
 
-void queries_find_requesters(struct requesters *all)
+void policy_queries_find_requesters(struct requesters *all)
 {
 	const struct regions *regions = all->regions;
 	struct hash_table known = {};
@@ -116,8 +116,8 @@ static bool add_ruleset_times(const struct requesters *all, size_t side,
 	return any;
 }
 
-bool queries_times(const struct requesters *all, const struct requester *requester, size_t side,
-		   size_t name, uint64_t *rows)
+bool policy_queries_times(const struct requesters *all, const struct requester *requester,
+			  size_t side, size_t name, uint64_t *rows)
 {
 	const struct regions *regions = all->regions;
 	const struct joint_class *classes = regions->address_classes.items;

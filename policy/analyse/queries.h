@@ -20,13 +20,13 @@ struct requester {
 	LIST_OF(uint32_t) vports; /* index in the list of vports given */
 };
 
-/* The caller sets the members up to `data`. queries_find_requesters() fills in the others, which
- * are valid until regions_next_space(). */
+/* The caller sets the members up to `data`. policy_queries_find_requesters() fills in the
+ * others, which are valid until regions_next_space(). */
 struct requesters {
 	struct regions *regions;
 	size_t *work; /* the steps that are left; at 0 the list may be incomplete */
-	/* Optional. queries_times() calls it for each rule that allows the query at a time when no
-	 * earlier rule does. */
+	/* Optional. policy_queries_times() calls it for each rule that allows the query at a time
+	 * when no earlier rule does. */
 	void (*granted)(void *data, uint32_t rule_id);
 	void *data;
 	LIST_OF(struct requester) list;
@@ -35,13 +35,13 @@ struct requesters {
 };
 
 /* Fills in all->list and all->names for the address space that is being analysed. */
-void queries_find_requesters(struct requesters *all);
+void policy_queries_find_requesters(struct requesters *all);
 
 /* Fills the bitmap `rows` with the periods in which the policy `side` lets the requester query
  * all->names[name]. The index all->nr_names stands for all other names. Returns false if there is
  * no such period. */
-bool queries_times(const struct requesters *all, const struct requester *requester, size_t side,
-		   size_t name, uint64_t *rows);
+bool policy_queries_times(const struct requesters *all, const struct requester *requester,
+			  size_t side, size_t name, uint64_t *rows);
 
 static inline void queries_spend(size_t *work, size_t steps)
 {

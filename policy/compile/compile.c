@@ -1128,14 +1128,14 @@ static int compile_policy(void *data)
 	note_tenant_tiers(compiler);
 	if (compiler->errors->nr || compiler->errors->nr_unreported)
 		return -EINVAL;
-	r = check_vport_limits(compiler);
+	r = compile_check_vport_limits(compiler);
 	if (r < 0)
 		return r;
 	build_sets(compiler);
 	build_classes(compiler);
-	r = check_field_limit(compiler);
+	r = compile_check_field_limit(compiler);
 	if (r == 0)
-		r = check_class_limit(compiler);
+		r = compile_check_class_limit(compiler);
 	if (r < 0)
 		return r;
 	build_rulesets(compiler);

@@ -284,8 +284,8 @@ const char *vport_excess(struct compiler *compiler, const struct compiled_vport 
 			 const struct tier *without, char text[QUOTA_TEXT_LEN]);
 /* These check the limits on each vport's rules, and on the combinations of VLAN and DSCP. They
  * return 0, -EAGAIN after closing a tier, or -EINVAL after adding an error. */
-int check_vport_limits(struct compiler *compiler);
-int check_field_limit(struct compiler *compiler);
+int compile_check_vport_limits(struct compiler *compiler);
+int compile_check_field_limit(struct compiler *compiler);
 
 /* Each rule set has a row for every class on the host, so memory grows with the classes of all
  * tenants times the number of rule sets. This struct tracks the limit on that memory while a
@@ -299,7 +299,7 @@ struct class_limit {
 
 /* Checks the memory that the classes need in all rule sets. Returns 0 if it is within the limit, or
  * if compiler->class_limit is NULL. Otherwise fills in that struct and returns -E2BIG. */
-int check_class_limit(struct compiler *compiler);
+int compile_check_class_limit(struct compiler *compiler);
 /* Closes the tiers with the most classes. Returns false if the tenants are not the cause. */
 bool close_for_classes(const struct compiler *plan);
 

@@ -238,7 +238,7 @@ static const struct tier *choose_tier(struct compiler *compiler, const struct co
 	return largest;
 }
 
-int check_vport_limits(struct compiler *compiler)
+int compile_check_vport_limits(struct compiler *compiler)
 {
 	for (size_t i = 0; i < compiler->out->nr_vports; i++) {
 		const struct compiled_vport *vport = &compiler->out->vports[i];
@@ -292,7 +292,7 @@ static bool has_too_many_fields(struct compiler *compiler, const struct tier *te
 /* Checks the limit on combinations of VLAN and DSCP. One tier's VLANs multiply with another's DSCP
  * values, so the limit applies to each tenant and to the operator separately. The total needs no
  * limit, since the datapath can distinguish all combinations. */
-int check_field_limit(struct compiler *compiler)
+int compile_check_field_limit(struct compiler *compiler)
 {
 	char text[QUOTA_TEXT_LEN];
 	bool fails;
@@ -319,7 +319,7 @@ int check_field_limit(struct compiler *compiler)
 
 /* ---- The classes of all tenants -------------------------------------------------------------- */
 
-int check_class_limit(struct compiler *compiler)
+int compile_check_class_limit(struct compiler *compiler)
 {
 	struct compiled *out = compiler->out;
 	struct class_limit *limit = compiler->class_limit;

@@ -129,7 +129,7 @@ void rule_group(struct firewall *firewall, struct import_rule *rule, bool destin
 {
 	struct import_match by = MATCH_ALL;
 
-	group_settle(&firewall->arena, group);
+	firewall_group_settle(&firewall->arena, group);
 	by.groups[destination].in = group;
 	if (group->unsupported)
 		rule_unsupported(firewall, rule, group->unsupported);

@@ -196,14 +196,15 @@ void subject_add(struct firewall *firewall, const char *key, struct subject subj
 
 /* ---- Groups ---------------------------------------------------------------------------------- */
 
-struct import_group *group_find(const struct firewall *firewall, const char *key)
+struct import_group *firewall_group_find(const struct firewall *firewall, const char *key)
 {
 	return table_find_name(&firewall->groups_by_name, key);
 }
 
-struct import_group *group_add(struct firewall *firewall, const char *key, const char *name)
+struct import_group *firewall_group_add(struct firewall *firewall, const char *key,
+					const char *name)
 {
-	struct import_group *group = group_find(firewall, key);
+	struct import_group *group = firewall_group_find(firewall, key);
 	struct arena *arena = &firewall->arena;
 
 	if (group)
@@ -214,8 +215,8 @@ struct import_group *group_add(struct firewall *firewall, const char *key, const
 	return group;
 }
 
-void group_enter(struct firewall *firewall, struct import_group *group, const char *addresses,
-		 bool excluded)
+void firewall_group_enter(struct firewall *firewall, struct import_group *group,
+			  const char *addresses, bool excluded)
 {
 	struct set_entry entry = {.excluded = excluded};
 
@@ -246,7 +247,7 @@ static void cut_out(struct arena *arena, struct ranges *set, struct ranges *hole
 	holes->nr = 0;
 }
 
-void group_settle(struct arena *arena, struct import_group *group)
+void firewall_group_settle(struct arena *arena, struct import_group *group)
 {
 	struct ranges holes[2] = {};
 
@@ -319,7 +320,8 @@ int interfaces_declare(struct firewall *firewall, const char *const *values, siz
 
 		*interface = (struct import_interface){
 			word, !rest,
-			group_add(firewall, import_text(firewall, "interface %s", word), word)};
+			firewall_group_add(firewall, import_text(firewall, "interface %s", word),
+					   word)};
 		*list_push(&firewall->arena, &firewall->devices) = word;
 		if (interface->addresses->entries.nr)
 			return fail(-EINVAL,
@@ -333,7 +335,7 @@ int interfaces_declare(struct firewall *firewall, const char *const *values, siz
 				"name the VM by --vport, or give %s=PREFIX,..",
 				word, word);
 		while ((word = strsep(&rest, ","))) {
-			group_enter(firewall, interface->addresses, word, false);
+			firewall_group_enter(firewall, interface->addresses, word, false);
 			if (interface->addresses->unsupported)
 				return fail(-EINVAL,
 					    "--interface: '%s' is neither an address nor a prefix",
@@ -346,7 +348,7 @@ int interfaces_declare(struct firewall *firewall, const char *const *values, siz
 				route_around(firewall, &firewall->interfaces.items[i],
 					     &firewall->interfaces.items[j]);
 	for (size_t i = 0; i < nr; i++)
-		group_settle(&firewall->arena, firewall->interfaces.items[i].addresses);
+		firewall_group_settle(&firewall->arena, firewall->interfaces.items[i].addresses);
 	return 0;
 }
 

@@ -152,7 +152,8 @@ struct import_group {
 	const char *written;
 	/* the new flows that `-m recent --set` adds to this set */
 	struct import_matches recorded;
-	LIST_OF(struct set_entry) entries; /* group_settle() moves these into `addresses` */
+	LIST_OF(struct set_entry)
+	entries; /* firewall_group_settle() moves these into `addresses` */
 };
 
 /* A condition of an original rule that a dfw policy cannot express. */
@@ -359,13 +360,14 @@ void subject_add(struct firewall *firewall, const char *key, struct subject subj
 
 /* Returns the group with the unique `key`, and creates it if necessary. Names need not be
  * unique. */
-struct import_group *group_add(struct firewall *firewall, const char *key, const char *name);
-struct import_group *group_find(const struct firewall *firewall, const char *key);
+struct import_group *firewall_group_add(struct firewall *firewall, const char *key,
+					const char *name);
+struct import_group *firewall_group_find(const struct firewall *firewall, const char *key);
 /* Adds an entry of an ipset. The narrowest entry decides whether an address is a member. */
-void group_enter(struct firewall *firewall, struct import_group *group, const char *addresses,
-		 bool excluded);
-/* Computes a group's address ranges from its entries. Call it after the last group_enter(). */
-void group_settle(struct arena *arena, struct import_group *group);
+void firewall_group_enter(struct firewall *firewall, struct import_group *group,
+			  const char *addresses, bool excluded);
+/* Computes a group's address ranges from its entries, after the last firewall_group_enter(). */
+void firewall_group_settle(struct arena *arena, struct import_group *group);
 /* Takes the values of --interface. Returns 0, or -EINVAL by fail(). */
 int interfaces_declare(struct firewall *firewall, const char *const *values, size_t nr);
 

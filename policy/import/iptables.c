@@ -138,10 +138,10 @@ static void read_ipset_line(struct iptables_reader *reader)
 		unknown_line(reader);
 		return;
 	}
-	group = group_add(reader->firewall, key, name);
+	group = firewall_group_add(reader->firewall, key, name);
 	if (*command == 'a') {
-		group_enter(reader->firewall, group, value,
-			    read_ipset_options(reader, group, true));
+		firewall_group_enter(reader->firewall, group, value,
+				     read_ipset_options(reader, group, true));
 	} else if (*command == 'f') {
 		group->entries.nr = 0;
 	} else {
@@ -189,9 +189,9 @@ static void find_changed_sets(struct iptables_reader *reader)
 
 		if (!word_listed("--add-set --del-set", words[i]))
 			continue;
-		group = group_add(reader->firewall,
-				  import_text(reader->firewall, "ipset %s", words[i + 1]),
-				  words[i + 1]);
+		group = firewall_group_add(reader->firewall,
+					   import_text(reader->firewall, "ipset %s", words[i + 1]),
+					   words[i + 1]);
 		/* Treat the set as filled at run time even if rules only delete from it, since the
 		 * files may not list all its members. */
 		group->filled_at = reader_place(reader);

@@ -276,7 +276,7 @@ static void take_syn(struct option_reader *reader)
  * "src,dst". */
 static void take_set(struct option_reader *reader)
 {
-	struct import_group *group = group_find(
+	struct import_group *group = firewall_group_find(
 		reader->firewall, import_text(reader->firewall, "ipset %s", reader->values[0]));
 	const char *sides = reader->values[1];
 
@@ -429,7 +429,7 @@ static void finish_recent(struct option_reader *reader, struct module *module)
 {
 	struct firewall *firewall = reader->firewall;
 	const char *name = import_text(firewall, "recent-%s", string_or(module->list, "DEFAULT"));
-	struct import_group *group = group_add(firewall, name, name);
+	struct import_group *group = firewall_group_add(firewall, name, name);
 	const uint32_t max = MAX(module->hits, 1) - 1;
 
 	group->changes = true;

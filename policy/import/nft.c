@@ -229,8 +229,8 @@ static struct import_group *set_group(struct nft_reader *reader, const json_t *v
 {
 	if (!set_find(reader, value))
 		return NULL;
-	return group_find(reader->firewall,
-			  object_key(reader, "set", json_string_value(value) + 1));
+	return firewall_group_find(reader->firewall,
+				   object_key(reader, "set", json_string_value(value) + 1));
 }
 
 /* Whether the set's elements can change at run time, by rules or by timeouts. */
@@ -1036,7 +1036,7 @@ static void read_nft_set(struct nft_reader *reader, const json_t *object)
 		json_object_set_new((json_t *)object, "flags", json_string("dynamic"));
 	if (json_object_get(object, "map") || !word_listed("ipv4_addr ipv6_addr", type))
 		return;
-	group = group_add(reader->firewall, object_key(reader, "set", name), name);
+	group = firewall_group_add(reader->firewall, object_key(reader, "set", name), name);
 	group->changes = !json_array_size(elements) || set_is_dynamic(object);
 	for (size_t i = 0; i < json_array_size(elements) && !group->expires_at; i++) {
 		const json_t *element = json_object_get(json_array_get(elements, i), "elem");

@@ -71,7 +71,7 @@ static struct import_group *security_group(struct openstack_reader *reader, cons
 	struct firewall *firewall = reader->firewall;
 	const char *key = import_text(firewall, "id %s", id), *tag;
 	const char *name = json_text_or(known_group(reader, id), "name", id);
-	struct import_group *group = group_find(firewall, key);
+	struct import_group *group = firewall_group_find(firewall, key);
 	size_t i, alike = 0;
 	json_t *other;
 
@@ -81,12 +81,12 @@ static struct import_group *security_group(struct openstack_reader *reader, cons
 	json_array_foreach (reader->groups, i, other)
 		if (strcmp(group_tag(firewall, json_text_or(other, "name", "")), tag) == 0)
 			alike++;
-	if (alike > 1 || group_find(firewall, tag))
+	if (alike > 1 || firewall_group_find(firewall, tag))
 		tag = group_tag(firewall, import_text(firewall, "%.30s-%.8s", name, id));
-	for (i = 2, name = tag; group_find(firewall, tag); i++)
+	for (i = 2, name = tag; firewall_group_find(firewall, tag); i++)
 		tag = import_text(firewall, "%s-%zu", name, i);
-	group_add(firewall, tag, tag);
-	group = group_add(firewall, key, tag);
+	firewall_group_add(firewall, tag, tag);
+	group = firewall_group_add(firewall, key, tag);
 	group->tag = tag;
 	diagnose(firewall, RANK_NOTE, id, "its vports need the tag %s=yes", tag);
 	return group;

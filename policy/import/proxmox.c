@@ -341,7 +341,7 @@ static void enter_set_line(struct proxmox_reader *scope, struct line *line,
 		diagnose(scope->firewall, RANK_NOTE, line->place,
 			 "has no effect: Proxmox VE ignores it, since a set cannot have %s", text);
 	else
-		group_enter(scope->firewall, group, text, negated);
+		firewall_group_enter(scope->firewall, group, text, negated);
 }
 
 /* The iptables backend stores section names in lower case, so a reference with capitals finds
@@ -397,13 +397,13 @@ static struct import_group *find_set(struct proxmox_reader *reader, const char *
 			       (manages && strcmp(reader->file->machine, "implied") == 0)))
 			continue;
 		key = import_text(reader->firewall, "%s/%s", file->machine, local_name(name));
-		group = group_find(reader->firewall, key);
+		group = firewall_group_find(reader->firewall, key);
 		if (group)
 			return group;
-		group = group_add(reader->firewall, key, *file->machine ? key : key + 1);
+		group = firewall_group_add(reader->firewall, key, *file->machine ? key : key + 1);
 		enter_set(reader, file, local_name(name), group);
 		if (manages)
-			group_enter(reader->firewall, group, reader->given.network, false);
+			firewall_group_enter(reader->firewall, group, reader->given.network, false);
 		group->changes = !group->entries.nr;
 		return group;
 	}
@@ -863,7 +863,7 @@ static struct import_group *add_ipfilter(struct proxmox_reader *reader, const ch
 	struct firewall *firewall = reader->firewall;
 	const char *name = import_text(firewall, "ipfilter-%s", reader->nic);
 	const char *key = import_text(firewall, "%s-%s", reader->machine->machine, name);
-	struct import_group *set = group_add(firewall, key, key);
+	struct import_group *set = firewall_group_add(firewall, key, key);
 	const bool listed = enter_set(reader, reader->machine, name, set);
 	const bool nftables = reader->given.nftables;
 	char link_local[ADDR_TEXT_LEN] = "fe80::/64";
@@ -872,18 +872,18 @@ static struct import_group *add_ipfilter(struct proxmox_reader *reader, const ch
 	if (!option_is(reader->machine, "ipfilter", "1") && (nftables || !listed))
 		return NULL;
 	if (reader->follows && !nftables)
-		group_enter(firewall, set, "fe80::/10", true);
+		firewall_group_enter(firewall, set, "fe80::/10", true);
 	if (reader->follows && proxmox_nic_mac(net, mac)) {
 		const struct dfw_addr derived = addr_of_mac(mac);
 
 		addr_format(&derived, link_local);
 	}
-	group_enter(firewall, set, link_local, false);
+	firewall_group_enter(firewall, set, link_local, false);
 	for (size_t v6 = 0; v6 < 2 && !(nftables && listed); v6++) {
 		const char *own = nic_setting(firewall, net, v6 ? "ip6" : "ip");
 
 		if (strpbrk(own, ".:"))
-			group_enter(firewall, set, own, false);
+			firewall_group_enter(firewall, set, own, false);
 	}
 	drop_by_set(reader, true, set, "ipfilter");
 	return set;

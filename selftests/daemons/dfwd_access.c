@@ -59,15 +59,16 @@ static void test_sessions(void)
 		_cleanup_close_ int folder =
 			open(run_path(host->instance, "", path), O_RDONLY | O_CLOEXEC);
 
-		CHECK(session_begin(host->instance, &editor, session) == 0);
+		CHECK(login_session_begin(host->instance, &editor, session) == 0);
 		/* Even a shared lock must hold a writer up. The timer's signal ends its wait. */
 		CHECK(flock(folder, LOCK_SH | LOCK_NB) == 0);
 		sigaction(SIGALRM, &(struct sigaction){.sa_handler = interrupt}, NULL);
 		setitimer(ITIMER_REAL, &often, NULL);
-		CHECK(session_begin(host->instance, &editor, other) == -EIO);
-		CHECK(session_end(host->instance, session) == -EIO);
+		CHECK(login_session_begin(host->instance, &editor, other) == -EIO);
+		CHECK(login_session_end(host->instance, session) == -EIO);
 		setitimer(ITIMER_REAL, &(struct itimerval){}, NULL);
-		CHECK(flock(folder, LOCK_UN) == 0 && session_end(host->instance, session) == 0);
+		CHECK(flock(folder, LOCK_UN) == 0 &&
+		      login_session_end(host->instance, session) == 0);
 	}
 }
 

@@ -401,9 +401,9 @@ static void use_up_writes(const char *user)
 		    strstr(target, "memfd:shared"))
 			share.file = open(path, O_RDWR | O_CLOEXEC);
 	}
-	CHECK(share_claim(&share, user));
+	CHECK(api_share_claim(&share, user));
 	for (int i = 0; i < 89; i++)
-		share_charge_write(&share, NULL, result);
+		api_share_charge_write(&share, NULL, result);
 	close(share.file);
 }
 

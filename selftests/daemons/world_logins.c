@@ -48,7 +48,7 @@ static int log_in(unsigned int membership)
 	for (size_t i = 0; i < ARRAY_SIZE(groups); i++)
 		if (membership & 1U << i)
 			*list_push(&arena, &person.groups) = groups[i].name;
-	return session_begin_for_person("t", &person, &arena, &user, session);
+	return login_session_begin_for_person("t", &person, &arena, &user, session);
 }
 
 static int resume(const char *issuer)
@@ -95,7 +95,7 @@ static void test_people(void)
 		char other[SESSION_TEXT_LEN];
 
 		CHECK(resume("https://other.example") == -EACCES && resume(ISSUER) == 0);
-		CHECK(session_begin("t", &user, other) == -EACCES);
+		CHECK(login_session_begin("t", &user, other) == -EACCES);
 	}
 	TEST("a session loses the role of a group whose token is revoked")
 	{
@@ -126,7 +126,8 @@ static void test_people(void)
 		char ended[SESSION_TEXT_LEN];
 
 		memcpy(ended, session, sizeof(ended));
-		CHECK(log_in(A_TEAM) == 0 && session_end("t", ended) == 0 && resume(ISSUER) == 0);
+		CHECK(log_in(A_TEAM) == 0 && login_session_end("t", ended) == 0 &&
+		      resume(ISSUER) == 0);
 		CHECK(user.expires && *user.expires);
 		CHECK(resume("https://other.example") == -EACCES && !user.name && !user.tiers.nr);
 		CHECK(resume(ISSUER) == 0 && log_in(0) == -EACCES && !user.name);
@@ -136,8 +137,9 @@ static void test_people(void)
 	{
 		char other[SESSION_TEXT_LEN];
 
-		CHECK(session_begin("none", &(struct api_user){.name = "x", .id = "0"}, other) < 0);
-		CHECK(session_end("none", session) < 0);
+		CHECK(login_session_begin("none", &(struct api_user){.name = "x", .id = "0"},
+					  other) < 0);
+		CHECK(login_session_end("none", session) < 0);
 	}
 }
 

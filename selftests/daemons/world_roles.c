@@ -222,7 +222,7 @@ static void test_lone_host(void)
 		CHECK(makes_token("tim --role viewer --for 1h", token));
 		CHECK(access_identify("t", &(struct credentials){.token = token}, &arena, &user) ==
 		      0);
-		CHECK(session_begin("t", &user, session) == 0);
+		CHECK(login_session_begin("t", &user, session) == 0);
 		CHECK(identifies((struct credentials){.session = session}, "tim") == 0);
 		world->clock_offset_s = 3600;
 		CHECK(logs_in(token, "tim") == -EACCES && logs_in(tokens[VIEWER], "vera") == 0);
@@ -238,10 +238,10 @@ static void test_lone_host(void)
 
 		CHECK(access_identify("t", &(struct credentials){.token = tokens[VIEWER]}, &arena,
 				      &user) == 0);
-		CHECK(session_begin("t", &user, first) == 0);
+		CHECK(login_session_begin("t", &user, first) == 0);
 		for (int i = 0; i < 32; i++) {
 			CHECK(identifies((struct credentials){.session = first}, "vera") == 0);
-			CHECK(session_begin("t", &user, later) == 0);
+			CHECK(login_session_begin("t", &user, later) == 0);
 		}
 		CHECK(identifies((struct credentials){.session = first}, "vera") == -EACCES);
 		CHECK(identifies((struct credentials){.session = session}, "tim") == 0);
@@ -249,7 +249,7 @@ static void test_lone_host(void)
 		CHECK(identifies((struct credentials){.session = later}, "vera") == -EACCES);
 		world->clock_offset_s = 0;
 		CHECK(identifies((struct credentials){.session = later}, "vera") == 0);
-		CHECK(session_end("t", later) == 0 && session_end("t", "unknown") == 0);
+		CHECK(login_session_end("t", later) == 0 && login_session_end("t", "unknown") == 0);
 		CHECK(identifies((struct credentials){.session = later}, "vera") == -EACCES);
 	}
 	TEST("a revocation ends a token and its session")

@@ -21,7 +21,7 @@ static void check_same(const struct group_members *one, const struct group_membe
 		for (size_t k = 0; k < list->nr; k++, nr++) {
 			const struct group_prefix *item = &list->items[k];
 			const struct group_prefix *twin =
-				members_lookup(other, one->groups[i].name, item);
+				group_members_lookup(other, one->groups[i].name, item);
 
 			if (item->bits > DFW_ADDR_BITS ||
 			    prefix_list_seek(list, &(size_t){0}, item) != item || !twin ||
@@ -52,7 +52,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes);
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes)
 {
 	static struct db *db;
-	_cleanup_(members_close) struct group_members members = {}, again = {};
+	_cleanup_(group_members_close) struct group_members members = {}, again = {};
 	struct group_prefix member = {.until = (uint32_t)bytes / 2 % 3};
 	const struct prefix_list change = {.items = &member, .nr = 1};
 
@@ -65,7 +65,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes)
 		abort();
 	if (saved_members_read(db, &members) < 0)
 		return 0;
-	members_change(&members, "web", &change, bytes % 2);
+	group_members_change(&members, "web", &change, bytes % 2);
 	if (saved_members_change(db, DB_WRITE, "web", &change, bytes % 2) < 0 ||
 	    saved_members_read(db, &again) < 0)
 		abort();

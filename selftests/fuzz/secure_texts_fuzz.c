@@ -59,7 +59,8 @@ static void try_texts(const uint8_t *bytes, size_t nr)
 
 	if (!invitation)
 		abort();
-	if (request_read(&request, (const char *)bytes, nr) == 0 && !host_name_valid(request.name))
+	if (join_request_read(&request, (const char *)bytes, nr) == 0 &&
+	    !host_name_valid(request.name))
 		abort();
 	if (invitation_read(invitation, (const char *)bytes, nr) == 0 &&
 	    trust_bundle_admits(&invitation->trust_bundle, &invitation->certificate) < 0)

@@ -20,7 +20,7 @@ static struct share own = {.place = MAX_CLIENTS - 1};
 
 static struct {
 	pid_t pid;
-	int report; /* gets the result of share_begin_call(), or 0 without a call */
+	int report; /* gets the result of api_share_begin_call(), or 0 without a call */
 } others[64];
 static size_t nr_others;
 
@@ -38,9 +38,9 @@ static size_t connect_as(const char *user, int turn)
 		return nr_others++;
 	}
 	prctl(PR_SET_PDEATHSIG, SIGKILL);
-	r = share_claim(&share, user) ? 0 : -EMFILE;
+	r = api_share_claim(&share, user) ? 0 : -EMFILE;
 	if (r == 0 && turn != NO_CALL)
-		r = share_begin_call(&share, (enum turn)turn);
+		r = api_share_begin_call(&share, (enum turn)turn);
 	if (write(ends[1], &r, sizeof(r)) == sizeof(r))
 		pause();
 	_exit(EXIT_FAILURE);
@@ -94,25 +94,26 @@ static void test_connections(void)
 			CHECK(result_of(connect_as("ann", NO_TURN)) == 0);
 		for (int i = 32; i < 48; i++)
 			CHECK(result_of(connect_as("ann", NO_TURN)) == -EBUSY);
-		CHECK(!share_claim(&own, "ann"));
-		CHECK(share_claim(&own, "bob") && share_begin_call(&own, WRITE_TURN) == 0);
-		share_end_call(&own);
+		CHECK(!api_share_claim(&own, "ann"));
+		CHECK(api_share_claim(&own, "bob") && api_share_begin_call(&own, WRITE_TURN) == 0);
+		api_share_end_call(&own);
 	}
 	TEST("a connection that ends, or changes its user, makes room")
 	{
 		end_other(0);
-		CHECK(share_claim(&own, "ann") && result_of(connect_as("ann", NO_CALL)) == -EMFILE);
-		CHECK(share_claim(&own, NULL) && result_of(connect_as("ann", NO_TURN)) == 0);
+		CHECK(api_share_claim(&own, "ann") &&
+		      result_of(connect_as("ann", NO_CALL)) == -EMFILE);
+		CHECK(api_share_claim(&own, NULL) && result_of(connect_as("ann", NO_TURN)) == 0);
 	}
 	TEST("only a connection without a login is evicted")
 	{
 		const size_t stranger = connect_as(NULL, NO_CALL);
 
-		CHECK(result_of(stranger) == 0 && !share_has_login(shared, stranger));
-		CHECK(share_has_login(shared, 1));
-		CHECK(!share_end_unauthenticated(shared, 1, others[1].pid));
+		CHECK(result_of(stranger) == 0 && !api_share_has_login(shared, stranger));
+		CHECK(api_share_has_login(shared, 1));
+		CHECK(!api_share_end_unauthenticated(shared, 1, others[1].pid));
 		CHECK(waitpid(others[1].pid, NULL, WNOHANG) == 0);
-		CHECK(share_end_unauthenticated(shared, stranger, others[stranger].pid));
+		CHECK(api_share_end_unauthenticated(shared, stranger, others[stranger].pid));
 		CHECK(waitpid(others[stranger].pid, NULL, WNOHANG) < 0);
 		others[stranger].pid = 0;
 	}
@@ -125,14 +126,14 @@ static void test_turns(void)
 	{
 		size_t writer, reader;
 
-		CHECK(share_claim(&own, "ann") && share_begin_call(&own, WRITE_TURN) == 0);
+		CHECK(api_share_claim(&own, "ann") && api_share_begin_call(&own, WRITE_TURN) == 0);
 		writer = connect_as("ann", WRITE_TURN);
 		CHECK(waits(writer));
 		for (int i = 0; i < 4; i++)
 			CHECK(!waits(connect_as("ann", READ_TURN)));
 		reader = connect_as("ann", READ_TURN);
 		CHECK(waits(reader));
-		share_end_call(&own);
+		api_share_end_call(&own);
 		CHECK(result_of(writer) == 1);
 		for (size_t i = writer + 1; i < reader; i++)
 			end_other(i);
@@ -149,10 +150,10 @@ static bool costs(const json_t *arguments, const json_t *result, uint64_t each)
 	uint64_t owed, refilled;
 
 	user[0]++;
-	CHECK(share_claim(&own, user) && share_write_delay(&own) == 0);
+	CHECK(api_share_claim(&own, user) && api_share_write_delay(&own) == 0);
 	for (uint64_t i = 0; i < nr; i++)
-		share_charge_write(&own, arguments, result);
-	owed = share_write_delay(&own);
+		api_share_charge_write(&own, arguments, result);
+	owed = api_share_write_delay(&own);
 	refilled = monotonic_ns() / SECOND_NS - begin_s;
 	if (!each)
 		return owed == 0;

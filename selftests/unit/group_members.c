@@ -66,11 +66,11 @@ static bool same(const struct group_members *members, bool list[GROUPS][MAX_MEMB
 			const struct group_prefix at = nth_prefix(i);
 
 			nr += list[group][i];
-			if (!members_lookup(members, names[group], &at) == list[group][i])
+			if (!group_members_lookup(members, names[group], &at) == list[group][i])
 				return false;
 		}
-		if (members_of(members, names[group])->nr != nr ||
-		    !survives_json(members_of(members, names[group])))
+		if (group_members_of(members, names[group])->nr != nr ||
+		    !survives_json(group_members_of(members, names[group])))
 			return false;
 		total += nr;
 	}
@@ -79,7 +79,7 @@ static bool same(const struct group_members *members, bool list[GROUPS][MAX_MEMB
 
 static bool is_saved(bool list[GROUPS][MAX_MEMBERS])
 {
-	_cleanup_(members_close) struct group_members saved = {};
+	_cleanup_(group_members_close) struct group_members saved = {};
 
 	return saved_members_read(db, &saved) == 0 && same(&saved, list);
 }
@@ -87,7 +87,7 @@ static bool is_saved(bool list[GROUPS][MAX_MEMBERS])
 static void test_random(void)
 {
 	static bool list[GROUPS][MAX_MEMBERS];
-	_cleanup_(members_close) struct group_members members = {};
+	_cleanup_(group_members_close) struct group_members members = {};
 
 	TEST("the members in memory and those in the database agree with a plain list")
 	{
@@ -106,7 +106,7 @@ static void test_random(void)
 				list[group][n] = in;
 			}
 			CHECK(prefix_list_sort(&some) == 0);
-			members_change(&members, names[group], &some, in);
+			group_members_change(&members, names[group], &some, in);
 			CHECK(saved_members_change(db, DB_NO_SYNC, names[group], &some, in) == 0);
 			if (round % 25 == 24)
 				CHECK(same(&members, list) && is_saved(list));
@@ -114,8 +114,8 @@ static void test_random(void)
 		CHECK(change_one("stale", nth_prefix(1), true) == 0 && !is_saved(list));
 		CHECK(saved_members_replace(db, &members) == 0 && is_saved(list));
 		memset(list[1], 0, sizeof(list[1]));
-		CHECK(saved_members_change(db, DB_NO_SYNC, names[1], members_of(&members, names[1]),
-					   false) == 0);
+		CHECK(saved_members_change(db, DB_NO_SYNC, names[1],
+					   group_members_of(&members, names[1]), false) == 0);
 		CHECK(is_saved(list));
 	}
 }
@@ -133,13 +133,13 @@ static void test_database(void)
 	TEST("a member is read back with its time")
 	{
 		const struct group_prefix timed = {.bits = 128, .until = 2000000000};
-		_cleanup_(members_close) struct group_members members = {};
+		_cleanup_(group_members_close) struct group_members members = {};
 		const struct group_prefix *found;
 
 		CHECK(change_one("web", timed, true) == 0 && saved_members_read(db, &members) == 0);
-		found = members_lookup(&members, "web", &(struct group_prefix){.bits = 128});
+		found = group_members_lookup(&members, "web", &(struct group_prefix){.bits = 128});
 		CHECK(found && found->until == timed.until && members.next_end == timed.until);
-		CHECK(!members_lookup(&members, "db", &timed));
+		CHECK(!group_members_lookup(&members, "db", &timed));
 	}
 	TEST("one change to a long list rewrites one page of it")
 	{
@@ -165,7 +165,7 @@ static void test_database(void)
 
 		log_set_level(LOG_CRIT);
 		for (size_t i = 0; i < ARRAY_SIZE(chunks); i++) {
-			_cleanup_(members_close) struct group_members members = {};
+			_cleanup_(group_members_close) struct group_members members = {};
 
 			CHECK(db_run(db, "REPLACE INTO members VALUES ('bad', x'00', ?)",
 				     DB_BLOB(chunks[i], i ? 42 : 41)) == 0);

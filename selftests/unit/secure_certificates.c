@@ -244,14 +244,14 @@ static void test_texts(void)
 
 	TEST("a request names its host and proves that the host has the key")
 	{
-		CHECK(request_write("new", &identity->secret, &text) == 0);
-		CHECK(request_read(&request, text, strlen(text)) == 0);
+		CHECK(join_request_write("new", &identity->secret, &text) == 0);
+		CHECK(join_request_read(&request, text, strlen(text)) == 0);
 		CHECK_TEXT(request.name, "new");
 		CHECK(public_key_equal(&request.key, &identity->certificate.key));
 		strstr(text, "new")[0] = 'm';
-		CHECK(request_read(&request, text, strlen(text)) == -EKEYREJECTED);
-		CHECK(request_read(&request, text, strlen(text) / 2) == -EBADMSG);
-		CHECK(request_read(&request, "{}", 2) == -EBADMSG);
+		CHECK(join_request_read(&request, text, strlen(text)) == -EKEYREJECTED);
+		CHECK(join_request_read(&request, text, strlen(text) / 2) == -EBADMSG);
+		CHECK(join_request_read(&request, "{}", 2) == -EBADMSG);
 	}
 	TEST("an invitation reads back as it was made, without any added secret")
 	{

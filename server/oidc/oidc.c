@@ -172,5 +172,6 @@ int oidc_finish(const struct oidc_config *config, const char *instance, const js
 	if (r < 0 || !verdict.person)
 		return r;
 	login->user = arena_new(arena, struct api_user, 1);
-	return session_begin_for_person(instance, verdict.person, arena, login->user, session);
+	return login_session_begin_for_person(instance, verdict.person, arena, login->user,
+					      session);
 }

@@ -64,7 +64,7 @@ static size_t signed_part(const char *name, const struct public_key *key,
 	return writer_used(&writer);
 }
 
-int request_write(const char *name, const struct secret_key *secret, char **text)
+int join_request_write(const char *name, const struct secret_key *secret, char **text)
 {
 	uint8_t bytes[KEY_BYTES + WIRE_TEXT_LEN], signature[SIGNATURE_BYTES];
 	struct public_key key = secret_key_public(secret);
@@ -76,7 +76,7 @@ int request_write(const char *name, const struct secret_key *secret, char **text
 			  text);
 }
 
-int request_read(struct request *request, const char *text, size_t nr)
+int join_request_read(struct request *request, const char *text, size_t nr)
 {
 	uint8_t bytes[KEY_BYTES + WIRE_TEXT_LEN], signature[SIGNATURE_BYTES];
 	_cleanup_json_ json_t *json = nr <= INVITATION_MAX ? json_loadb(text, nr, 0, NULL) : NULL;

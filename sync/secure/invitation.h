@@ -39,9 +39,9 @@ struct invitation {
 };
 
 /* Writes a signed certificate request into the malloc'd *text. Returns 0 or -ENOMEM. */
-int request_write(const char *name, const struct secret_key *secret, char **text);
+int join_request_write(const char *name, const struct secret_key *secret, char **text);
 /* Parses a certificate request. -EBADMSG: malformed. -EKEYREJECTED: not signed by its key. */
-int request_read(struct request *request, const char *text, size_t nr);
+int join_request_read(struct request *request, const char *text, size_t nr);
 
 int invitation_write(const struct invitation *invitation, char **text);
 /* Parses an invitation. -EBADMSG: malformed. -EKEYREJECTED: its key, certificate and trust bundle

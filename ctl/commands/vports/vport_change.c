@@ -265,7 +265,7 @@ static bool may_cut_off(const struct invocation *call)
 	_cleanup_json_ json_t *reply = NULL;
 
 	if (given(call, "--force") || given(call, "--type") || call->json || !input_person() ||
-	    !device || context.host || remote_in_use() || !is_used(device) ||
+	    !device || context.host || remote_api_in_use() || !is_used(device) ||
 	    ctl_call(&context, "dfwd-status", NULL, &reply) != DFW_DONE ||
 	    json_number(json_object_get(reply, "result"), "generation"))
 		return true;

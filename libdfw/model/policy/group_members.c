@@ -15,7 +15,7 @@ static struct member_group *find_member_group(const struct group_members *member
 	return NULL;
 }
 
-struct member_group *members_group(struct group_members *members, const char *name)
+struct member_group *group_members_group(struct group_members *members, const char *name)
 {
 	struct member_group *group = find_member_group(members, name), *moved;
 
@@ -27,7 +27,7 @@ struct member_group *members_group(struct group_members *members, const char *na
 	return &moved[members->nr_groups++];
 }
 
-const struct prefix_list *members_of(const struct group_members *members, const char *group)
+const struct prefix_list *group_members_of(const struct group_members *members, const char *group)
 {
 	static const struct prefix_list none;
 	const struct member_group *found = find_member_group(members, group);
@@ -35,10 +35,11 @@ const struct prefix_list *members_of(const struct group_members *members, const 
 	return found ? &found->list : &none;
 }
 
-const struct group_prefix *members_lookup(const struct group_members *members, const char *group,
-					  const struct group_prefix *prefix)
+const struct group_prefix *group_members_lookup(const struct group_members *members,
+						const char *group,
+						const struct group_prefix *prefix)
 {
-	return prefix_list_seek(members_of(members, group), &(size_t){0}, prefix);
+	return prefix_list_seek(group_members_of(members, group), &(size_t){0}, prefix);
 }
 
 /* Lowers `next_end` to a member's expiry, if that is earlier. */
@@ -48,8 +49,8 @@ static void note_end(struct group_members *members, uint32_t until)
 		members->next_end = until;
 }
 
-int members_ended(struct group_members *members, uint32_t now, const char **name,
-		  struct prefix_list *ended)
+int group_members_ended(struct group_members *members, uint32_t now, const char **name,
+			struct prefix_list *ended)
 {
 	*name = NULL;
 	if (!members->next_end || now < members->next_end)
@@ -76,7 +77,7 @@ int members_ended(struct group_members *members, uint32_t now, const char **name
 	return 0;
 }
 
-void members_recount(struct group_members *members)
+void group_members_recount(struct group_members *members)
 {
 	members->nr = 0;
 	for (size_t i = 0; i < members->nr_groups; i++) {
@@ -86,7 +87,7 @@ void members_recount(struct group_members *members)
 	}
 }
 
-void members_close(struct group_members *members)
+void group_members_close(struct group_members *members)
 {
 	for (size_t i = 0; i < members->nr_groups; i++) {
 		free(members->groups[i].name);
@@ -96,7 +97,7 @@ void members_close(struct group_members *members)
 	*members = (struct group_members){};
 }
 
-void members_list_change(struct prefix_list *members, const struct prefix_list *list, bool in)
+void group_members_list_change(struct prefix_list *members, const struct prefix_list *list, bool in)
 {
 	if (!in) {
 		prefix_list_remove(members, list);
@@ -107,13 +108,13 @@ void members_list_change(struct prefix_list *members, const struct prefix_list *
 	prefix_list_put(members, list);
 }
 
-void members_change(struct group_members *members, const char *group,
-		    const struct prefix_list *list, bool in)
+void group_members_change(struct group_members *members, const char *group,
+			  const struct prefix_list *list, bool in)
 {
-	struct member_group *found = members_group(members, group);
+	struct member_group *found = group_members_group(members, group);
 
 	members->nr -= found->list.nr;
-	members_list_change(&found->list, list, in);
+	group_members_list_change(&found->list, list, in);
 	members->nr += found->list.nr;
 	for (size_t i = 0; in && i < list->nr; i++)
 		note_end(members, list->items[i].until);
@@ -131,7 +132,7 @@ static uint32_t shifted_time(uint32_t time, int64_t seconds)
 	return (uint32_t)shifted;
 }
 
-void members_shift(struct group_members *members, int64_t seconds)
+void group_members_shift(struct group_members *members, int64_t seconds)
 {
 	for (size_t i = 0; members->next_end && i < members->nr_groups; i++) {
 		const struct prefix_list *list = &members->groups[i].list;

@@ -13,7 +13,7 @@
 
 struct group_members {
 	struct member_group {
-		char *name; /* valid until members_close() */
+		char *name; /* valid until group_members_close() */
 		struct prefix_list list;
 	} *groups;
 	size_t nr_groups;
@@ -22,30 +22,32 @@ struct group_members {
 };
 
 /* Frees the members. They are empty afterwards, like a zeroed struct. */
-void members_close(struct group_members *members);
+void group_members_close(struct group_members *members);
 
 /* Returns the group, which is added if it is missing. Valid until the next call. */
-struct member_group *members_group(struct group_members *members, const char *name);
+struct member_group *group_members_group(struct group_members *members, const char *name);
 /* Returns the group's members, with their expiry times; none for an unknown group. */
-const struct prefix_list *members_of(const struct group_members *members, const char *group);
+const struct prefix_list *group_members_of(const struct group_members *members, const char *group);
 /* The member of that address and length; NULL: there is none. Valid until the next change. */
-const struct group_prefix *members_lookup(const struct group_members *members, const char *group,
-					  const struct group_prefix *prefix);
+const struct group_prefix *group_members_lookup(const struct group_members *members,
+						const char *group,
+						const struct group_prefix *prefix);
 
 /* Fills the empty list `ended` with the members of one group, *name, that have expired by `now`,
  * for the caller to remove. Returns 0 or -ENOMEM. */
-int members_ended(struct group_members *members, uint32_t now, const char **name,
-		  struct prefix_list *ended);
+int group_members_ended(struct group_members *members, uint32_t now, const char **name,
+			struct prefix_list *ended);
 
 /* Adds (`in`) or removes the members of a sorted list. An existing member gets the new `until`. */
-void members_change(struct group_members *members, const char *group,
-		    const struct prefix_list *list, bool in);
+void group_members_change(struct group_members *members, const char *group,
+			  const struct prefix_list *list, bool in);
 /* Likewise, for a bare list of members. */
-void members_list_change(struct prefix_list *members, const struct prefix_list *list, bool in);
+void group_members_list_change(struct prefix_list *members, const struct prefix_list *list,
+			       bool in);
 /* Computes `nr` and `next_end`, after the caller has filled the groups' lists. */
-void members_recount(struct group_members *members);
+void group_members_recount(struct group_members *members);
 
 /* Adds `seconds` to each member's expiry time, after a jump of the clock. */
-void members_shift(struct group_members *members, int64_t seconds);
+void group_members_shift(struct group_members *members, int64_t seconds);
 
 #endif

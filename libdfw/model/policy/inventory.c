@@ -411,7 +411,7 @@ void inventory_free(struct inventory *inventory)
 	free(inventory->vports);
 	arena_free(&inventory->arena);
 	json_decref(inventory->management);
-	members_close(&inventory->members);
+	group_members_close(&inventory->members);
 }
 
 int inventory_for(const struct inventory *inventory, const struct policy *policy,

@@ -8,14 +8,14 @@
 #include "policy/language/model.h"
 #include "policy_members.h"
 
-uint64_t members_space(const char *name)
+uint64_t policy_members_space(const char *name)
 {
 	const char *zone = strchr(name, MEMBERS_ZONE);
 
 	return zone ? network_space(zone + 1, NULL) : DFW_SPACE_ALL;
 }
 
-bool members_are_blocks(const char *name)
+bool policy_members_are_blocks(const char *name)
 {
 	const size_t length = strlen(POLICY_BLOCKED);
 
@@ -25,7 +25,8 @@ bool members_are_blocks(const char *name)
 	       (name[length] == MEMBERS_ZONE && policy_network_valid(name + length + 1));
 }
 
-const struct group *members_target(const struct policy *policy, const char *name, uint64_t *space)
+const struct group *policy_members_target(const struct policy *policy, const char *name,
+					  uint64_t *space)
 {
 	const char *zone = strchrnul(name, MEMBERS_ZONE);
 	char group[DFW_RULE_NAME_LEN];
@@ -34,7 +35,7 @@ const struct group *members_target(const struct policy *policy, const char *name
 	    (*zone && !policy_network_valid(zone + 1)))
 		return NULL;
 	if (space)
-		*space = members_space(name);
+		*space = policy_members_space(name);
 	memcpy(group, name, (size_t)(zone - name));
 	group[zone - name] = '\0';
 	return policy_group(policy, group);
@@ -76,7 +77,8 @@ static struct policy_member *list_members(const struct group_members *members,
 	}
 	for (i = 0; i < members->nr_groups; i++) {
 		uint64_t space = DFW_SPACE_ALL;
-		const struct group *group = members_target(policy, members->groups[i].name, &space);
+		const struct group *group =
+			policy_members_target(policy, members->groups[i].name, &space);
 		const struct prefix_list part = wanted_members(members, i, whole);
 
 		for (size_t k = 0; group && k < part.nr; k++)
@@ -99,9 +101,9 @@ struct policy_member *policy_prefix_members(const struct group_members *members,
 	return list_members(members, management, policy, false, nr);
 }
 
-bool members_are_followed(const struct policy *policy, const char *name)
+bool policy_members_are_followed(const struct policy *policy, const char *name)
 {
-	const struct group *group = members_target(policy, name, NULL);
+	const struct group *group = policy_members_target(policy, name, NULL);
 
 	return group && file_is_followed(group->place.file);
 }

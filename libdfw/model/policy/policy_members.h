@@ -16,12 +16,13 @@
 
 /* Returns the group that "GROUP" or "GROUP%NETWORK" names, or NULL. Sets *space to the network's
  * address space, or to DFW_SPACE_ALL without one. `policy` and `space` may be NULL. */
-const struct group *members_target(const struct policy *policy, const char *name, uint64_t *space);
+const struct group *policy_members_target(const struct policy *policy, const char *name,
+					  uint64_t *space);
 
 /* Returns the address space of a valid "GROUP%NETWORK", or DFW_SPACE_ALL for a bare "GROUP". */
-uint64_t members_space(const char *name);
+uint64_t policy_members_space(const char *name);
 /* Whether the name is valid and means POLICY_BLOCKED, in one address space or in all. */
-bool members_are_blocks(const char *name);
+bool policy_members_are_blocks(const char *name);
 
 /* Lists the group members that the policy's text does not name: those added at run time, and the
  * addresses in `management` (an array of strings) for the built-in group POLICY_MANAGEMENT. The
@@ -36,6 +37,6 @@ struct policy_member *policy_prefix_members(const struct group_members *members,
 					    size_t *nr);
 
 /* Whether a follower has defined the group, so that its members are local to this host. */
-bool members_are_followed(const struct policy *policy, const char *name);
+bool policy_members_are_followed(const struct policy *policy, const char *name);
 
 #endif

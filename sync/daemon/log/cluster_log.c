@@ -412,7 +412,7 @@ static int append_decision(struct syncd *d, struct control_call *call, struct ar
 	int r;
 
 	(void)arena;
-	if (log_type_of(kind) != LOG_OTHER)
+	if (log_entry_type_of(kind) != LOG_OTHER)
 		return fail(-EINVAL, "kind: only dfwsyncd makes \"%s\" entries", kind);
 	if (arguments->content && !json_is_object(arguments->content))
 		return fail(-EINVAL, "content: the value has the wrong type");

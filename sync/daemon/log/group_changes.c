@@ -93,7 +93,7 @@ int group_changes_append(struct syncd *d, const struct group_update *update, con
 {
 	const bool is_api_user = who && strchr(who, '/');
 
-	if (update->added.nr && is_api_user && !members_are_blocks(update->group) &&
+	if (update->added.nr && is_api_user && !policy_members_are_blocks(update->group) &&
 	    !entries_user_has_space(d->log.set, who))
 		return fail_detail(ERROR_LIMIT, "your share of the cluster log is used up: remove "
 						"members, and add them again in one command");
@@ -359,7 +359,7 @@ static void take_changes(struct changed_groups *changed, bool blocks, struct cha
 	dict_for_each (members, changed) {
 		const char *group = dict_key(members);
 
-		if (members_are_blocks(group) != blocks)
+		if (policy_members_are_blocks(group) != blocks)
 			continue;
 		changed_group(sent, group);
 		dict_for_each (until, members) {
@@ -409,7 +409,7 @@ static void hurry_for_blocks(struct syncd *d)
 	struct group_changes *changes = &d->group_changes;
 
 	dict_for_each_key (group, &d->log.set->changed)
-		if (!changes->hurried && members_are_blocks(group))
+		if (!changes->hurried && policy_members_are_blocks(group))
 			changes->hurried = dfwd_call(d, link_change, &nothing, NULL, NULL) == 0;
 }
 
