@@ -52,7 +52,7 @@ static int by_new_number(const void *left, const void *right)
 static struct logged_policy *find_policy(const struct ancestry *ancestry,
 					 const struct digest *object)
 {
-	return table_find(&ancestry->by_object, object, sizeof(*object));
+	return hash_table_find(&ancestry->by_object, object, sizeof(*object));
 }
 
 const struct logged_policy *ancestry_find(const struct ancestry *ancestry,
@@ -82,7 +82,7 @@ static void list_policies(struct ancestry *ancestry, const struct entry_list *ac
 		struct logged_policy *policy = &ancestry->policies.items[ancestry->policies.nr];
 		const struct digest *object = &(*entry)->policy.generation.object;
 
-		if (table_add(arena, &ancestry->by_object, object, sizeof(*object), policy) !=
+		if (hash_table_add(arena, &ancestry->by_object, object, sizeof(*object), policy) !=
 		    policy)
 			continue;
 		*policy = (struct logged_policy){.activation = *entry};
@@ -126,7 +126,8 @@ static void number_orphans(struct ancestry *ancestry, const struct entry_list *r
 
 	list_for_each (policy, &ancestry->policies)
 		if (policy->number)
-			table_add(arena, &taken, &policy->number, sizeof(policy->number), policy);
+			hash_table_add(arena, &taken, &policy->number, sizeof(policy->number),
+				       policy);
 	list_for_each (entry, renumberings) {
 		const struct generation *generation = &(*entry)->policy.generation;
 		struct logged_policy *policy = find_policy(ancestry, &generation->object);
@@ -134,7 +135,7 @@ static void number_orphans(struct ancestry *ancestry, const struct entry_list *r
 
 		if (!policy || policy->number)
 			continue;
-		if (table_add(arena, &taken, number, sizeof(*number), policy) == policy)
+		if (hash_table_add(arena, &taken, number, sizeof(*number), policy) == policy)
 			policy->number = *number;
 	}
 }

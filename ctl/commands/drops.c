@@ -88,9 +88,9 @@ static void explain_reason(const struct logged_drop_list *drops, const struct re
 		if (!explained)
 			printf("\n%s: %s.\n", reason->name, reason->help);
 		explained = true;
-		if (!drop->advice || table_find_name(&said, drop->advice))
+		if (!drop->advice || hash_table_find_name(&said, drop->advice))
 			continue;
-		table_add_name(&arena, &said, drop->advice, drop);
+		hash_table_add_name(&arena, &said, drop->advice, drop);
 		if (said.nr <= MAX_ADVICES)
 			printf("  Advice: %s.\n", drop->advice);
 	}

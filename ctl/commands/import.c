@@ -186,7 +186,7 @@ static void write_diagnostics(struct firewall *firewall, const char *before, siz
 
 		for (size_t i = 0; i < firewall->diagnostics.nr; i++) {
 			const struct diagnostic *one = &firewall->diagnostics.items[i];
-			struct alike *alike = table_find_name(&by_text, one->text);
+			struct alike *alike = hash_table_find_name(&by_text, one->text);
 
 			if (one->rank != rank)
 				continue;
@@ -194,7 +194,7 @@ static void write_diagnostics(struct firewall *firewall, const char *before, siz
 				alike = *list_push(arena, &all) =
 					arena_alloc(arena, sizeof(*alike));
 				alike->text = one->text;
-				table_add_name(arena, &by_text, one->text, alike);
+				hash_table_add_name(arena, &by_text, one->text, alike);
 			}
 			*list_push(arena, &alike->places) = one->place;
 		}

@@ -37,8 +37,8 @@ static void join_fragment(struct joined_policy *joined, const struct policy_frag
 	list_for_each (tier, &fragment->tiers) {
 		uint32_t number;
 
-		if (table_number(arena, &joined->tier_numbers, tier->name, strlen(tier->name),
-				 &number))
+		if (hash_table_number(arena, &joined->tier_numbers, tier->name, strlen(tier->name),
+				      &number))
 			*list_push(arena, &joined->tiers) = (struct fragment_tier){
 				.name = tier->name, .head = tier->head, .order = tier->order};
 		list_for_each (rule, &tier->rules)
@@ -61,7 +61,7 @@ static bool claim_rule_name(struct joined_policy *joined, const char *tier, cons
 	const char *key = arena_printf(&joined->arena, "%s/%s", tier, name);
 	uint32_t number;
 
-	return table_number(&joined->arena, &joined->rule_names, key, strlen(key), &number);
+	return hash_table_number(&joined->arena, &joined->rule_names, key, strlen(key), &number);
 }
 
 /* A rule whose name is taken gets a suffix. */
@@ -201,13 +201,13 @@ static bool define_new_groups(const struct follow *follow, const struct member_l
 	struct hash_table defined = {};
 
 	list_for_each (group, &active->groups)
-		table_add_name(arena, &defined, (*group)->name, *group);
+		hash_table_add_name(arena, &defined, (*group)->name, *group);
 	dict_for_each (list, members) {
 		const struct group empty = {.name = dict_key(list)};
 		const char *key = arena_printf(arena, "group %s", empty.name);
 
 		if (list->nr > 0 && dict_has(&follow->tiers.definitions, key) &&
-		    !table_find_name(&defined, empty.name))
+		    !hash_table_find_name(&defined, empty.name))
 			*list_push(arena, &active->groups) =
 				arena_copy(arena, &empty, sizeof(empty));
 	}

@@ -26,7 +26,7 @@ struct scope_object *scope_find(const struct scope *scope, enum scope_kind kind,
 {
 	if (!name)
 		return NULL;
-	return table_find_name(&scope->objects_by_name[kind], name);
+	return hash_table_find_name(&scope->objects_by_name[kind], name);
 }
 
 /* Returns the object, and adds it if it is new. `name` must last as long as the scope. */
@@ -39,7 +39,7 @@ static struct scope_object *find_or_add(struct scope *scope, enum scope_kind kin
 	object = arena_new(&scope->arena, struct scope_object, 1);
 	*object = (struct scope_object){.kind = kind, .name = name};
 	*list_push(&scope->arena, &scope->objects) = object;
-	return table_add_name(&scope->arena, &scope->objects_by_name[kind], name, object);
+	return hash_table_add_name(&scope->arena, &scope->objects_by_name[kind], name, object);
 }
 
 const struct scope_object *scope_declaration(const struct scope *scope, enum scope_kind kind,
@@ -267,7 +267,7 @@ static void remember_vport(struct scope *scope, const struct vport_spec *spec, b
 	if (!vport) {
 		vport = arena_new(arena, struct scope_vport, 1);
 		*vport = (struct scope_vport){.name = arena_strdup(arena, spec->name), .own = true};
-		table_add_name(arena, &scope->vports_by_name, vport->name, vport);
+		hash_table_add_name(arena, &scope->vports_by_name, vport->name, vport);
 		*list_push(arena, &scope->vports) = vport;
 	}
 	vport->own = vport->own && own;
@@ -395,7 +395,7 @@ struct scope_vport *scope_find_vport(const struct scope *scope, const char *name
 {
 	if (!name)
 		return NULL;
-	return table_find_name(&scope->vports_by_name, name);
+	return hash_table_find_name(&scope->vports_by_name, name);
 }
 
 bool scope_has_vport(const struct scope *scope, const char *name)

@@ -235,9 +235,9 @@ static bool adds_probe(const struct scope *before, const struct scope *after)
 		if ((*object)->is_own_tier && !tier_is_confined((*object)->tier))
 			return false;
 	list_for_each (text, &old)
-		table_add_name(&arena, &known, *text, text);
+		hash_table_add_name(&arena, &known, *text, text);
 	list_for_each (text, &new)
-		if (!table_find_name(&known, *text))
+		if (!hash_table_find_name(&known, *text))
 			return true;
 	return false;
 }

@@ -317,7 +317,7 @@ static bool remember_entry(struct arena *arena, struct hash_table *seen,
 	char *key = arena_printf(arena, "%s %s %s", string_or(entry->host, ""), entry->time,
 				 entry->operation);
 
-	return table_add_name(arena, seen, key, key) == key;
+	return hash_table_add_name(arena, seen, key, key) == key;
 }
 
 /* Adds audit entries that are known only from other hosts' copies. */

@@ -160,7 +160,7 @@ static bool remember_step(struct arena *arena, struct open_action *open,
 				 object_name(entry));
 
 	open->last = seconds_of(entry);
-	return table_add_name(arena, &open->steps, key, key) == key;
+	return hash_table_add_name(arena, &open->steps, key, key) == key;
 }
 
 /* Adds the entry to the action if it belongs there. */
@@ -196,13 +196,13 @@ struct audit_action_list audit_actions_of(struct arena *arena,
 		const char *requester = string_or(entry->from, string_or(entry->host, ""));
 		const char *key = arena_printf(arena, "%d %s %s", entry->outcome, requester,
 					       string_or(entry->who, ""));
-		struct open_action *open = table_find_name(&latest, key);
+		struct open_action *open = hash_table_find_name(&latest, key);
 
 		if (open && join_action(arena, open, &actions.items[open->index], entry))
 			continue;
 		if (!open)
-			open = table_add_name(arena, &latest, key,
-					      arena_new(arena, struct open_action, 1));
+			open = hash_table_add_name(arena, &latest, key,
+						   arena_new(arena, struct open_action, 1));
 		*open = (struct open_action){.index = actions.nr};
 		remember_step(arena, open, entry);
 		list_push(arena, &actions)->entry = *entry;

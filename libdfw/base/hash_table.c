@@ -24,7 +24,7 @@ static struct table_slot *find_table_slot(const struct hash_table *table, const 
 	}
 }
 
-void *table_find(const struct hash_table *table, const void *key, size_t bytes)
+void *hash_table_find(const struct hash_table *table, const void *key, size_t bytes)
 {
 	if (table->capacity == 0)
 		return NULL;
@@ -46,8 +46,8 @@ static void grow_table(struct arena *arena, struct hash_table *table)
 	*table = larger;
 }
 
-void *table_add(struct arena *arena, struct hash_table *table, const void *key, size_t bytes,
-		void *thing)
+void *hash_table_add(struct arena *arena, struct hash_table *table, const void *key, size_t bytes,
+		     void *thing)
 {
 	uint64_t hash = hash_bytes(0, key, bytes);
 	struct table_slot *slot;
@@ -63,15 +63,15 @@ void *table_add(struct arena *arena, struct hash_table *table, const void *key, 
 	return slot->thing;
 }
 
-bool table_number(struct arena *arena, struct hash_table *table, const void *key, size_t bytes,
-		  uint32_t *number)
+bool hash_table_number(struct arena *arena, struct hash_table *table, const void *key, size_t bytes,
+		       uint32_t *number)
 {
 	/* The values are the numbers plus 1, since none may be NULL. */
-	const size_t known = (size_t)table_find(table, key, bytes);
+	const size_t known = (size_t)hash_table_find(table, key, bytes);
 
 	*number = (uint32_t)(known ? known - 1 : table->nr);
 	if (!known)
-		table_add(arena, table, arena_copy(arena, key, bytes), bytes,
-			  (void *)(table->nr + 1));
+		hash_table_add(arena, table, arena_copy(arena, key, bytes), bytes,
+			       (void *)(table->nr + 1));
 	return !known;
 }

@@ -18,24 +18,24 @@ struct hash_table {
 };
 
 /* Returns the key's value, or NULL. */
-void *table_find(const struct hash_table *table, const void *key, size_t bytes);
+void *hash_table_find(const struct hash_table *table, const void *key, size_t bytes);
 /* Adds `thing` unless the key exists. Returns the key's value. */
-void *table_add(struct arena *arena, struct hash_table *table, const void *key, size_t bytes,
-		void *thing);
+void *hash_table_add(struct arena *arena, struct hash_table *table, const void *key, size_t bytes,
+		     void *thing);
 /* Assigns consecutive numbers from 0 to distinct keys, and returns whether this key is new. New
- * keys are copied. Do not mix this with table_add() on one table. */
-bool table_number(struct arena *arena, struct hash_table *table, const void *key, size_t bytes,
-		  uint32_t *number);
+ * keys are copied. Do not mix this with hash_table_add() on one table. */
+bool hash_table_number(struct arena *arena, struct hash_table *table, const void *key, size_t bytes,
+		       uint32_t *number);
 
-static inline void *table_find_name(const struct hash_table *table, const char *name)
+static inline void *hash_table_find_name(const struct hash_table *table, const char *name)
 {
-	return table_find(table, name, strlen(name));
+	return hash_table_find(table, name, strlen(name));
 }
 
-static inline void *table_add_name(struct arena *arena, struct hash_table *table, const char *name,
-				   void *thing)
+static inline void *hash_table_add_name(struct arena *arena, struct hash_table *table,
+					const char *name, void *thing)
 {
-	return table_add(arena, table, name, strlen(name), thing);
+	return hash_table_add(arena, table, name, strlen(name), thing);
 }
 
 #endif

@@ -116,7 +116,8 @@ static int add_meant_vport(const struct vport_spec *spec, void *data)
 	if (search->tags ? !spec_has_tags(spec, search->text)
 			 : strcmp(spec->name, search->text) != 0)
 		return 0;
-	table_add_name(search->arena, &set->vports, arena_strdup(search->arena, spec->name), set);
+	hash_table_add_name(search->arena, &set->vports, arena_strdup(search->arena, spec->name),
+			    set);
 	for (size_t k = 0; k < vport_nr_spaces(&vport); k++) {
 		const uint64_t space = vport_space(&vport, k);
 
@@ -204,7 +205,7 @@ static bool end_set_has(const struct end_set *set, const char *vport, uint64_t s
 	if (!set->given)
 		return true;
 	if (vport && set->vports.nr)
-		return table_find_name(&set->vports, vport);
+		return hash_table_find_name(&set->vports, vport);
 	if (!key->protocol)
 		return false; /* the frame is not IP, and has no addresses */
 	for (size_t i = set->nr_single; i < set->members.nr; i++)
@@ -243,7 +244,7 @@ static bool filter_selects(const struct flow_filter *flow, const char *vport,
 		filter->naming ? naming_network(filter->naming, vport, key->vlan) : NULL;
 	const uint64_t space = filter->naming ? filter->naming->space : DFW_SPACE_ALL;
 
-	if (filter->at.given && !table_find_name(&filter->at.vports, vport))
+	if (filter->at.given && !hash_table_find_name(&filter->at.vports, vport))
 		return false;
 	return (!filter->network ||
 		network_is_in(string_or(network, POLICY_DEFAULT_NETWORK), filter->network)) &&
@@ -294,8 +295,8 @@ int filter_read(const char *instance, const struct filter_arguments *arguments,
 	if (arguments->at) {
 		filter->at.given = true;
 		list_for_each (name, arguments->at)
-			table_add_name(arena, &filter->at.vports, arena_strdup(arena, *name),
-				       filter);
+			hash_table_add_name(arena, &filter->at.vports, arena_strdup(arena, *name),
+					    filter);
 	}
 	if (arguments->proto) {
 		r = protocol_parse(arguments->proto);

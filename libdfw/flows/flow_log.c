@@ -161,16 +161,16 @@ static struct hash_table find_origins(const char *instance, struct arena *arena,
 	list_for_each (row, rows) {
 		const char *vport = vport_to_check(row, own);
 
-		if (!vport || table_find_name(&by_vport, vport))
+		if (!vport || hash_table_find_name(&by_vport, vport))
 			continue;
-		table_add_name(arena, &by_vport, vport,
-			       arena_new(arena, struct vport_origin_list, 1));
+		hash_table_add_name(arena, &by_vport, vport,
+				    arena_new(arena, struct vport_origin_list, 1));
 		*list_push(arena, &asked.vports) = vport;
 	}
 	if (asked.vports.nr && operation_invoke(first_hosts, &context, arena, &asked, &origins) < 0)
 		failure_forget();
 	list_for_each (origin, &origins) {
-		struct vport_origin_list *list = table_find_name(&by_vport, origin->vport);
+		struct vport_origin_list *list = hash_table_find_name(&by_vport, origin->vport);
 
 		if (list)
 			*list_push(arena, list) = *origin;
@@ -198,7 +198,7 @@ static void refuse_foreign_rows(const char *instance, struct gathered_rows *rows
 		const char *vport = vport_to_check(row, own);
 
 		if (!vport ||
-		    may_have_been_on(table_find_name(&origins, vport), row->reporter->host))
+		    may_have_been_on(hash_table_find_name(&origins, vport), row->reporter->host))
 			rows->items[kept++] = *row;
 		else
 			row->reporter->refused++;

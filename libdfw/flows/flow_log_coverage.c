@@ -114,9 +114,9 @@ void describe_removed_hosts(const char *instance, struct arena *arena,
 		const char *id = string_or(entry->key, "");
 
 		if (!host || streq(json_text(host, "state"), "admitted") ||
-		    table_find_name(&seen, id))
+		    hash_table_find_name(&seen, id))
 			continue;
-		table_add_name(arena, &seen, id, entry);
+		hash_table_add_name(arena, &seen, id, entry);
 		gap.until = time_parse_us(entry->at) / 1000000;
 		if (gap.until < gap.since)
 			continue;

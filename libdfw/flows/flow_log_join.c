@@ -53,7 +53,7 @@ static struct joint_row *find_joint_row(struct join *join, const char *path,
 {
 	const struct reported_row *row = &gathered->row;
 	const char *key = arena_printf(join->scratch, "%s%d", path, row->verdict == TRAFFIC_DENIED);
-	struct joint_row *joint = table_find_name(&join->by_key, key);
+	struct joint_row *joint = hash_table_find_name(&join->by_key, key);
 
 	if (joint)
 		return joint;
@@ -66,7 +66,7 @@ static struct joint_row *find_joint_row(struct join *join, const char *path,
 		.after = gathered->after,
 	};
 	*list_push(join->scratch, &join->rows) = joint;
-	return table_add_name(join->scratch, &join->by_key, key, joint);
+	return hash_table_add_name(join->scratch, &join->by_key, key, joint);
 }
 
 static void add_name(struct arena *arena, struct string_list *names, const char *name)
@@ -128,10 +128,10 @@ static void join_side(struct join *join, const struct gathered_rows *rows, enum 
 		path = key_of_path(join->scratch, &row->path);
 		/* An unanswered packet may have been denied at its destination, so use the
 		 * destination's row if there is one. */
-		if (side == DFW_OUT && unanswered && table_find_name(&join->arrived, path))
+		if (side == DFW_OUT && unanswered && hash_table_find_name(&join->arrived, path))
 			continue;
 		if (side == DFW_IN)
-			table_add_name(join->scratch, &join->arrived, path, gathered);
+			hash_table_add_name(join->scratch, &join->arrived, path, gathered);
 		add_to_joint_row(join->arena, find_joint_row(join, path, gathered), gathered);
 	}
 }

@@ -450,7 +450,7 @@ static int pair_flow(struct active_flow *flow, void *data)
 			   string_or(tuple->dst, ""), (int)tuple->dport.value,
 			   (int)tuple->icmp_type.value, (int)tuple->icmp_id.value);
 	record_copy(active_flow, arena, copy, flow);
-	if (table_number(arena, &pairing->index, key, strlen(key), &number))
+	if (hash_table_number(arena, &pairing->index, key, strlen(key), &number))
 		list_push(arena, pairing->pairs)->tuple = copy->tuple;
 	if (flow->initiator == DFW_OUT)
 		pairing->pairs->items[number].source = copy;

@@ -75,15 +75,15 @@ struct address_owner {
 static void *add_entry(struct naming *naming, struct hash_table *table, const char *key,
 		       size_t bytes)
 {
-	return table_add_name(&naming->arena, table, arena_strdup(&naming->arena, key),
-			      arena_alloc(&naming->arena, bytes));
+	return hash_table_add_name(&naming->arena, table, arena_strdup(&naming->arena, key),
+				   arena_alloc(&naming->arena, bytes));
 }
 
 static void add_owner(struct naming *naming, uint64_t space, const struct dfw_addr *address,
 		      const char *vport)
 {
 	char text[ADDR_TEXT_LEN], key[NAMING_KEY_LEN];
-	struct address_owner *owner = table_find_name(
+	struct address_owner *owner = hash_table_find_name(
 		&naming->owners, naming_key(space, addr_format(address, text), key));
 
 	if (!owner) {
@@ -105,7 +105,7 @@ static int name_addresses(const struct vport_spec *spec, void *data)
 		char key[NAMING_KEY_LEN];
 
 		naming_key(spec->networks[i].vlan, spec->name, key);
-		if (table_find_name(&naming->networks, key))
+		if (hash_table_find_name(&naming->networks, key))
 			continue;
 		network = add_entry(naming, &naming->networks, key, sizeof(*network));
 		network->name = arena_strdup(&naming->arena, spec->networks[i].name);
@@ -123,7 +123,7 @@ static void naming_read_vports(struct naming *naming, const char *word)
 	_cleanup_selection_ struct vport_selection selection = {};
 	struct dfw_addr address;
 
-	if (!word || !*word || table_find_name(&naming->searched, word))
+	if (!word || !*word || hash_table_find_name(&naming->searched, word))
 		return;
 	if (!naming->searched.nr)
 		store_open_vports(naming->instance, &naming->db);
@@ -144,9 +144,9 @@ const char *naming_network(struct naming *naming, const char *vport, json_int_t 
 	naming->space = DFW_SPACE_DEFAULT;
 	if (!naming->networks.nr)
 		return NULL;
-	network = table_find_name(&naming->networks, naming_key((uint64_t)vlan, vport, key));
+	network = hash_table_find_name(&naming->networks, naming_key((uint64_t)vlan, vport, key));
 	if (!network)
-		network = table_find_name(&naming->networks, naming_key(0, vport, key));
+		network = hash_table_find_name(&naming->networks, naming_key(0, vport, key));
 	if (!network)
 		return NULL;
 	naming->space = network->space;
@@ -160,7 +160,7 @@ const char *naming_address(struct naming *naming, const char *address)
 
 	naming_read_vports(naming, address);
 	naming_key(naming->space ?: DFW_SPACE_DEFAULT, address, key);
-	owner = table_find_name(&naming->owners, key);
+	owner = hash_table_find_name(&naming->owners, key);
 	if (!owner)
 		return NULL;
 	return owner->vport;
@@ -225,16 +225,16 @@ static void name_ports(struct naming *naming, const struct policy *policy, bool 
 		if (owner && tier_is_tenant(owner))
 			continue;
 		/* A service of the policy hides the built-in one of its name. */
-		if (service->built_in != built_in || table_find_name(defined, service->name))
+		if (service->built_in != built_in || hash_table_find_name(defined, service->name))
 			continue;
 		name = arena_strdup(arena, service->name);
-		table_add_name(arena, defined, name, name);
+		hash_table_add_name(arena, defined, name, name);
 		for (size_t k = 0; k < PORT_PROTOCOLS && service->traffic.any_source; k++) {
 			const struct range_list *ports = &service->traffic.ports[k].destinations;
 
 			if (ports->nr != 1 || ports->items[0].low != ports->items[0].high)
 				continue;
-			table_add_name(
+			hash_table_add_name(
 				arena, &naming->services,
 				arena_printf(arena, "%s %u", protocols[k], ports->items[0].low),
 				name);
@@ -279,7 +279,7 @@ const char *naming_port(struct naming *naming, const char *protocol, json_int_t 
 		name_ports(naming, built_in, true, &defined);
 	}
 	snprintf(key, sizeof(key), "%s %lld", protocol, port);
-	return table_find_name(&naming->services, key);
+	return hash_table_find_name(&naming->services, key);
 }
 
 struct flow_names naming_tuple(struct naming *naming, const char *vport, uint16_t vlan,

@@ -11,11 +11,11 @@
 static void keep_rule_name(struct rule_names *names, uint32_t id, const char *name)
 {
 	struct arena *arena = &names->arena;
-	const char **known = table_find(&names->by_id, &id, sizeof(id));
+	const char **known = hash_table_find(&names->by_id, &id, sizeof(id));
 
 	if (!known)
-		known = table_add(arena, &names->by_id, arena_copy(arena, &id, sizeof(id)),
-				  sizeof(id), arena_new(arena, const char *, 1));
+		known = hash_table_add(arena, &names->by_id, arena_copy(arena, &id, sizeof(id)),
+				       sizeof(id), arena_new(arena, const char *, 1));
 	if (!*known || strlen(name) > strlen(*known))
 		*known = arena_strdup(arena, name);
 }
@@ -26,7 +26,7 @@ static bool read_first(struct rule_names *names, const char *source)
 {
 	uint32_t number;
 
-	return table_number(&names->arena, &names->read, source, strlen(source), &number);
+	return hash_table_number(&names->arena, &names->read, source, strlen(source), &number);
 }
 
 /* Keeps the names of the vport's rules in the kernel. */
@@ -72,11 +72,11 @@ const char *rule_name(struct rule_names *names, const char *vport, uint32_t id, 
 {
 	const char **name;
 
-	if (!table_find(&names->by_id, &id, sizeof(id)) && read_first(names, vport))
+	if (!hash_table_find(&names->by_id, &id, sizeof(id)) && read_first(names, vport))
 		read_kernel_names(names, vport);
-	if (!table_find(&names->by_id, &id, sizeof(id)) && generation)
+	if (!hash_table_find(&names->by_id, &id, sizeof(id)) && generation)
 		read_saved_names(names, generation);
-	name = table_find(&names->by_id, &id, sizeof(id));
+	name = hash_table_find(&names->by_id, &id, sizeof(id));
 	if (name)
 		return *name;
 	snprintf(names->id, sizeof(names->id), "#%08x", id);

@@ -127,7 +127,8 @@ static int merge_groups(const struct dfw_context *context, struct arena *arena,
 		list_for_each (group, answer->result) {
 			uint32_t at;
 
-			if (table_number(arena, &positions, group->name, strlen(group->name), &at))
+			if (hash_table_number(arena, &positions, group->name, strlen(group->name),
+					      &at))
 				*list_push(arena, result) = *group;
 			else
 				result->items[at].added =
@@ -452,7 +453,7 @@ static void unite_member(struct group_union *all, const struct listed_member *me
 				       string_or(member->network, ""), member->member);
 	uint32_t at;
 
-	if (table_number(all->arena, &all->positions, key, strlen(key), &at)) {
+	if (hash_table_number(all->arena, &all->positions, key, strlen(key), &at)) {
 		*list_push(all->arena, &all->members) = *member;
 		all->members.items[at].contents = (struct group_address_list){};
 	}
@@ -464,7 +465,7 @@ static void unite_member(struct group_union *all, const struct listed_member *me
 		key = arena_printf(all->arena, "%u\n%s\n%s\n%s\n%s", at,
 				   string_or(row->address, ""), string_or(row->owner.vport, ""),
 				   string_or(row->name, ""), string_or(row->network, ""));
-		if (table_add_name(all->arena, &all->rows, key, row) == row)
+		if (hash_table_add_name(all->arena, &all->rows, key, row) == row)
 			*list_push(all->arena, &all->members.items[at].contents) = *row;
 	}
 }

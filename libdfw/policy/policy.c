@@ -122,9 +122,9 @@ static struct string_list changed_initial_content(struct arena *arena,
 	earlier = hash_initial_content(arena, before);
 	later = hash_initial_content(arena, after);
 	list_for_each (tier, &earlier)
-		table_add_name(arena, &by_name, tier->key, &tier->value);
+		hash_table_add_name(arena, &by_name, tier->key, &tier->value);
 	list_for_each (tier, &later) {
-		const uint64_t *hash = table_find_name(&by_name, tier->key);
+		const uint64_t *hash = hash_table_find_name(&by_name, tier->key);
 
 		if (tier->value != (hash ? *hash : 0) && !bundle_part_text(before, tier->key))
 			*list_push(arena, &changed) = tier->key;

@@ -183,7 +183,7 @@ static void warn_of_unused_text(struct arena *arena, struct policy_draft *whole,
 	if (draft_open(&own, &texts) < 0)
 		return;
 	list_for_each (name, &tenants) {
-		const struct tier *tier = table_find_name(&own.policy->tiers_by_name, *name);
+		const struct tier *tier = hash_table_find_name(&own.policy->tiers_by_name, *name);
 
 		if (!tier)
 			*list_push(arena, &change->warnings) =

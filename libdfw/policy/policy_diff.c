@@ -71,7 +71,8 @@ static int select_variant(const struct dfw_context *context, const struct parts_
 	int r;
 
 	for (size_t i = 0; i < inventory->nr; i++) {
-		const void *own = table_find_name(&variants->by_vport, inventory->vports[i].name);
+		const void *own =
+			hash_table_find_name(&variants->by_vport, inventory->vports[i].name);
 
 		inventory->vports[i].here = variant == (own ? own : variants->list.items[0]);
 	}
@@ -521,9 +522,9 @@ static void spare_useful_rules(struct policy_finding_list *findings,
 
 	list_for_each (finding, others)
 		if (calls_useless(finding))
-			table_add_name(&arena, &useless, finding->name, finding);
+			hash_table_add_name(&arena, &useless, finding->name, finding);
 	list_for_each (finding, findings)
-		if (!calls_useless(finding) || table_find_name(&useless, finding->name))
+		if (!calls_useless(finding) || hash_table_find_name(&useless, finding->name))
 			findings->items[nr_kept++] = *finding;
 	findings->nr = nr_kept;
 }
@@ -557,9 +558,9 @@ static void join_findings(struct arena *arena, struct policy_lint_result *all,
 
 	spare_useful_rules(&all->findings, &more->findings);
 	list_for_each (finding, &all->findings)
-		table_add_name(arena, &known, finding->text, all);
+		hash_table_add_name(arena, &known, finding->text, all);
 	list_for_each (finding, &more->findings)
-		if (!calls_useless(finding) && !table_find_name(&known, finding->text))
+		if (!calls_useless(finding) && !hash_table_find_name(&known, finding->text))
 			*list_push(arena, &all->findings) = *finding;
 	all->unsure = MAX(all->unsure, more->unsure);
 }

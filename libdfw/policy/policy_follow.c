@@ -98,21 +98,21 @@ static void assign_vports(struct db *db, struct arena *arena,
 	struct string_list silent = {};
 
 	list_for_each (answer, answers)
-		table_add_name(arena, &by_host, answer->origin.host, answer->result);
+		hash_table_add_name(arena, &by_host, answer->origin.host, answer->result);
 	while (vport_cursor_next(&cursor)) {
 		const struct host_parts *of_host =
-			table_find_name(&by_host, string_or(cursor.host, ""));
+			hash_table_find_name(&by_host, string_or(cursor.host, ""));
 		const char *name = arena_strdup(arena, cursor.spec->name);
 
 		if (of_host)
-			table_add_name(arena, &variants->by_vport, name,
-				       (void *)find_variant(arena, variants, of_host));
+			hash_table_add_name(arena, &variants->by_vport, name,
+					    (void *)find_variant(arena, variants, of_host));
 		else if (cursor.host)
 			*list_push(arena, &silent) = name;
 	}
 	variants->incomplete = silent.nr && variants->list.nr > 1;
 	for (size_t i = 0; variants->incomplete && i < silent.nr; i++)
-		table_add_name(arena, &variants->by_vport, silent.items[i], (void *)&unknown);
+		hash_table_add_name(arena, &variants->by_vport, silent.items[i], (void *)&unknown);
 }
 
 int parts_variants_read(const char *instance, struct arena *arena, struct parts_variants *variants)

@@ -119,8 +119,8 @@ static bool read_replayed(const struct inventory *inventory, const struct hash_t
 {
 	const struct traffic_end *own = row->side == DFW_OUT ? &row->path.from : &row->path.to;
 	const struct traffic_end *other = row->side == DFW_OUT ? &row->path.to : &row->path.from;
-	const struct policy_vport *vport = table_find_name(vports, own->name);
-	const struct policy_vport *peer = table_find_name(vports, other->name);
+	const struct policy_vport *vport = hash_table_find_name(vports, own->name);
+	const struct policy_vport *peer = hash_table_find_name(vports, other->name);
 	const struct sample_packet *sample = row->sample;
 	struct policy_packet *packet = &one->packet;
 
@@ -368,8 +368,8 @@ void replay_flow_log(const struct dfw_context *context, struct arena *arena,
 	};
 	/* Of two vports with one name, the later one counts. */
 	for (size_t i = inventory->nr; i > 0; i--)
-		table_add_name(arena, &vports, inventory->vports[i - 1].name,
-			       &inventory->vports[i - 1]);
+		hash_table_add_name(arena, &vports, inventory->vports[i - 1].name,
+				    &inventory->vports[i - 1]);
 	list_for_each (gathered, &log.rows) {
 		struct replayed one;
 

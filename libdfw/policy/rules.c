@@ -73,7 +73,7 @@ static void add_hits(struct active_rule *sum, const struct active_rule *hits)
 static void sum_rule(struct rule_sums *sums, const struct active_rule *rule)
 {
 	struct hash_table *by_id = &sums->by_id[rule->direction];
-	struct active_rule *sum = table_find(by_id, &rule->id, sizeof(rule->id));
+	struct active_rule *sum = hash_table_find(by_id, &rule->id, sizeof(rule->id));
 	const uint32_t vports = rule->vports.set ? (uint32_t)rule->vports.value : 1;
 
 	if (sum) {
@@ -86,7 +86,7 @@ static void sum_rule(struct rule_sums *sums, const struct active_rule *rule)
 	sum->details = (struct vport_rule_details){};
 	sum->vports = SOME_I64(vports);
 	sum->since_ms = 0;
-	table_add(sums->arena, by_id, &sum->id, sizeof(sum->id), sum);
+	hash_table_add(sums->arena, by_id, &sum->id, sizeof(sum->id), sum);
 	*list_push(sums->arena, &sums->list) = sum;
 }
 
@@ -355,7 +355,7 @@ static int64_t ms_since(int64_t then)
 static void sum_stored(struct rule_sums *sums, const struct stored_hits *stored)
 {
 	struct active_rule *sum =
-		table_find(&sums->by_id[stored->direction], &stored->id, sizeof(stored->id));
+		hash_table_find(&sums->by_id[stored->direction], &stored->id, sizeof(stored->id));
 	const int64_t since_ms = ms_since(stored->since);
 	struct active_rule hits = {
 		.packets = stored->gone.packets,

@@ -627,10 +627,10 @@ void judge_drift(struct findings at, const struct vport_drift_list *drifted)
 			problem->name == PROBLEM_VPORT_OPEN || problem->name == PROBLEM_DRIFT;
 
 		if (covers_drift && problem->subject && streq(problem->host, at.host))
-			table_add_name(at.arena, &listed, problem->subject, problem);
+			hash_table_add_name(at.arena, &listed, problem->subject, problem);
 	}
 	list_for_each (drift, drifted)
-		if (!table_find_name(&listed, drift->vport))
+		if (!hash_table_find_name(&listed, drift->vport))
 			add_problem(about(at, drift->vport), PROBLEM_DRIFT, "%s", drift->what);
 }
 

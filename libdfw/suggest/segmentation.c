@@ -21,11 +21,11 @@ uint32_t *counter_of(struct arena *arena, struct hash_table *table, uint32_t a, 
 {
 	struct keyed_counter {
 		uint32_t key[3], count;
-	} wanted = {{a, b, c}, 0}, *found = table_find(table, wanted.key, sizeof(wanted.key));
+	} wanted = {{a, b, c}, 0}, *found = hash_table_find(table, wanted.key, sizeof(wanted.key));
 
 	if (!found) {
 		found = arena_copy(arena, &wanted, sizeof(wanted));
-		table_add(arena, table, found->key, sizeof(found->key), found);
+		hash_table_add(arena, table, found->key, sizeof(found->key), found);
 	}
 	return &found->count;
 }
@@ -178,7 +178,7 @@ static void find_scan(const struct segmentation *graph, struct traffic_node *sou
 static struct traffic_node *node_of_end(struct segmentation *graph, const struct traffic_end *end)
 {
 	const char *key = arena_printf(graph->arena, "%d %d %s", end->kind, end->gone, end->name);
-	struct traffic_node *node = table_find_name(&graph->nodes_by_name, key);
+	struct traffic_node *node = hash_table_find_name(&graph->nodes_by_name, key);
 
 	if (node)
 		return node;
@@ -189,7 +189,7 @@ static struct traffic_node *node_of_end(struct segmentation *graph, const struct
 	node->selected = end->inside;
 	node->id = ++graph->last_id;
 	*list_push(graph->arena, &graph->nodes) = node;
-	return table_add_name(graph->arena, &graph->nodes_by_name, key, node);
+	return hash_table_add_name(graph->arena, &graph->nodes_by_name, key, node);
 }
 
 struct traffic_node *segmentation_add_vport(struct segmentation *graph, const char *name,
@@ -254,7 +254,7 @@ void segmentation_add_traffic(struct segmentation *graph, const struct flow_log_
 		edge->kind = kind_of_row(row);
 		edge->from = node_of_end(graph, &path->from);
 		edge->to = node_of_end(graph, &path->to);
-		table_number(arena, &services, service, strlen(service), &edge->service);
+		hash_table_number(arena, &services, service, strlen(service), &edge->service);
 		*list_push(arena, &graph->edges) = edge;
 		*list_push(arena, &edge->from->edges) = edge;
 		if (edge->to != edge->from)

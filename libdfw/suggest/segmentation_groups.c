@@ -121,7 +121,7 @@ static struct partition split_by_marks(const struct grouper *grouper, struct are
 
 		if (!mark)
 			continue;
-		if (table_number(arena, &numbers, mark, strlen(mark) + 1, &number))
+		if (hash_table_number(arena, &numbers, mark, strlen(mark) + 1, &number))
 			list_push(arena, &parts);
 		*list_push(arena, &parts.items[number]) = *node;
 	}
@@ -150,7 +150,7 @@ static void add_overlap(const struct grouper *grouper, struct node_list nodes,
 		const struct i64_list profile = profile_of(grouper, &scratch, *part, detail);
 
 		list_for_each (entry, &profile)
-			table_add(&scratch, &distinct, entry, sizeof(*entry), entry);
+			hash_table_add(&scratch, &distinct, entry, sizeof(*entry), entry);
 		nr_entries += profile.nr;
 		if (profile.nr)
 			nr_parts++;
@@ -355,7 +355,7 @@ static void add_match(struct arena *arena, struct hash_table *table, const char 
 		      const struct group_match *match)
 {
 	struct group_match *first =
-		table_add_name(arena, table, text, arena_copy(arena, match, sizeof(*match)));
+		hash_table_add_name(arena, table, text, arena_copy(arena, match, sizeof(*match)));
 
 	if (first->group != match->group || !text[0])
 		first->group = NULL;
@@ -403,9 +403,9 @@ static struct node_group *presumed_group(const struct grouper *grouper,
 					 struct i64_list profile)
 {
 	const struct group_match *matches[] = {
-		table_find_name(&index->by_tags, tags_text(grouper, node, true)),
-		table_find_name(&index->by_stem, grouper->stems[node->id]),
-		table_find_name(&index->by_profile, profile_text(grouper->arena, profile)),
+		hash_table_find_name(&index->by_tags, tags_text(grouper, node, true)),
+		hash_table_find_name(&index->by_stem, grouper->stems[node->id]),
+		hash_table_find_name(&index->by_profile, profile_text(grouper->arena, profile)),
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(matches); i++)
@@ -596,7 +596,7 @@ static void describe_groups(struct grouper *grouper, const struct partition *gro
 	list_for_each (members, groups) {
 		const struct traffic_node *first = members->items[0];
 		const struct group_match *match =
-			table_find_name(&by_tags, tags_text(grouper, first, false));
+			hash_table_find_name(&by_tags, tags_text(grouper, first, false));
 
 		describe_group(grouper, first->group, match->group && !grouper->untidy[first->id]);
 		*list_push(arena, &grouper->graph->groups) = first->group;

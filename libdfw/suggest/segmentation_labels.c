@@ -40,11 +40,11 @@ static const char *normal_key(struct arena *arena, const char *text)
 static void *object_named(struct arena *arena, struct hash_table *table, const char *name,
 			  size_t bytes)
 {
-	void *object = table_find_name(table, name);
+	void *object = hash_table_find_name(table, name);
 
 	if (object)
 		return object;
-	return table_add_name(arena, table, name, arena_alloc(arena, bytes));
+	return hash_table_add_name(arena, table, name, arena_alloc(arena, bytes));
 }
 
 static void count_spelling(struct arena *arena, struct hash_table *spellings,
@@ -180,9 +180,9 @@ void find_misspellings(const struct segmentation *graph, const struct tag_key *k
 	list_for_each (vport, &graph->vports) {
 		struct tag_label *value = key->values[(*vport)->id];
 
-		if (value && !table_find_name(&seen, value->text))
+		if (value && !hash_table_find_name(&seen, value->text))
 			*list_push(graph->arena, &values) =
-				table_add_name(graph->arena, &seen, value->text, value);
+				hash_table_add_name(graph->arena, &seen, value->text, value);
 	}
 	list_sort(&values, compare_label_uses);
 	list_for_each (value, &values) {
@@ -301,7 +301,7 @@ const char **find_name_stems(const struct segmentation *graph)
 		char *name = in_lower_case(arena, (*node)->end.name);
 		char *word = last_word(name), *number = last_number(name);
 		const char *rest = number + strspn(number, DIGITS);
-		const size_t *uses = table_find_name(&last_words, word);
+		const size_t *uses = hash_table_find_name(&last_words, word);
 
 		if (is_numbered(word))
 			*number = '\0';

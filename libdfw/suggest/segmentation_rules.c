@@ -150,7 +150,7 @@ static uint32_t number_of_text(struct arena *arena, struct hash_table *numbers, 
 {
 	uint32_t number;
 
-	table_number(arena, numbers, text, strlen(text), &number);
+	hash_table_number(arena, numbers, text, strlen(text), &number);
 	return number;
 }
 
@@ -201,7 +201,7 @@ static void name_services(struct arena *arena, const struct rule_edges *edges)
 		const uint32_t key[] = {item->at[SOURCES], item->at[DESTINATIONS], item->flags,
 					(uint32_t)protocol_parse(item->edge->row->path.proto)};
 
-		table_number(arena, &paths, key, sizeof(key), &item->path);
+		hash_table_number(arena, &paths, key, sizeof(key), &item->path);
 		if (has_unnamed_high_port(item->edge->row) &&
 		    ++*counter_of(arena, &ports, item->path, item->edge->service, 0) == 1)
 			++*counter_of(arena, &high_ports, item->path, 0, 0);
@@ -248,8 +248,8 @@ static struct rule_drafts merge_rules(struct arena *arena, struct rule_drafts ru
 		for (enum dimension dimension = 0; dimension < NR_DIMENSIONS; dimension++)
 			if (dimension != differing)
 				add_to_key(&scratch, &key, rule, dimension);
-		if (table_number(&scratch, &numbers, key.items, key.nr * sizeof(*key.items),
-				 &number))
+		if (hash_table_number(&scratch, &numbers, key.items, key.nr * sizeof(*key.items),
+				      &number))
 			list_push(arena, &merged);
 		list_for_each (item, rule)
 			*list_push(arena, &merged.items[number]) = *item;

@@ -348,7 +348,7 @@ static int select_vports(struct suggest_request *request, struct string_list *se
 		if (!selector)
 			continue;
 		selected_groups[vport->node->group->id] = true;
-		if (table_number(request->arena, &listed, selector, strlen(selector), &number))
+		if (hash_table_number(request->arena, &listed, selector, strlen(selector), &number))
 			*list_push(request->arena, selection) = selector;
 	}
 	list_for_each (node, &request->graph.nodes)

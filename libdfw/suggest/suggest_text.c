@@ -61,14 +61,14 @@ struct draft {
 
 static bool set_has(const struct name_set *set, const char *name)
 {
-	return table_find_name(&set->table, name);
+	return hash_table_find_name(&set->table, name);
 }
 
 static void set_add(struct arena *arena, struct name_set *set, const char *name)
 {
 	if (set_has(set, name))
 		return;
-	table_add_name(arena, &set->table, name, (void *)name);
+	hash_table_add_name(arena, &set->table, name, (void *)name);
 	*list_push(arena, &set->names) = name;
 }
 
@@ -136,9 +136,9 @@ const char *tags_selector(struct arena *arena, const struct string_map *tags)
 /* Keeps new_name() from giving this name. Returns how often it has been asked for. */
 static size_t reserve_name(struct draft *made, const char *kind, const char *name)
 {
-	size_t *uses = table_add_name(made->arena, &made->taken,
-				      arena_printf(made->arena, "%s %s", kind, name),
-				      arena_new(made->arena, size_t, 1));
+	size_t *uses = hash_table_add_name(made->arena, &made->taken,
+					   arena_printf(made->arena, "%s %s", kind, name),
+					   arena_new(made->arena, size_t, 1));
 
 	return ++*uses;
 }
@@ -222,7 +222,7 @@ static const char *outside_of_tiers(const struct draft *made, const char *wanted
 	for (char *dash = name; (dash = strchr(dash, '-')); dash++) {
 		const char *tier = arena_printf(made->arena, "tier %.*s", (int)(dash - name), name);
 
-		if (table_find_name(&made->taken, tier))
+		if (hash_table_find_name(&made->taken, tier))
 			*dash = '_';
 	}
 	return name;
@@ -234,7 +234,7 @@ static const char *define_group(struct draft *made, const char *wanted,
 {
 	struct arena *arena = made->arena;
 	const char *key = members_key(arena, members);
-	const char *name = table_find_name(&made->group_names, key);
+	const char *name = hash_table_find_name(&made->group_names, key);
 
 	if (name)
 		return name;
@@ -250,7 +250,7 @@ static const char *define_group(struct draft *made, const char *wanted,
 				 quoted_if_needed(arena, name),
 				 strings_joined(arena, members, ", "));
 	}
-	return table_add_name(arena, &made->group_names, key, (void *)name);
+	return hash_table_add_name(arena, &made->group_names, key, (void *)name);
 }
 
 /* Vports are listed one by one and never by a pattern, which a new guest's name could match. */
@@ -336,14 +336,14 @@ static struct string_list summarised(struct arena *arena, struct string_list add
 
 	list_for_each (address, &addresses) {
 		size_t *count =
-			table_add_name(arena, &counts, subnet_around(arena, *address, v6_bits),
-				       arena_new(arena, size_t, 1));
+			hash_table_add_name(arena, &counts, subnet_around(arena, *address, v6_bits),
+					    arena_new(arena, size_t, 1));
 
 		++*count;
 	}
 	list_for_each (address, &addresses) {
 		const char *subnet = subnet_around(arena, *address, v6_bits);
-		const size_t *count = table_find_name(&counts, subnet);
+		const size_t *count = hash_table_find_name(&counts, subnet);
 
 		set_add(arena, &result, *count > MAX_ADDRESSES ? subnet : *address);
 	}

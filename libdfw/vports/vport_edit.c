@@ -265,9 +265,9 @@ static void order_as_given(struct arena *arena, struct string_list *names,
 	struct hash_table present = {};
 
 	list_for_each (name, names)
-		table_add_name(arena, &present, *name, name);
+		hash_table_add_name(arena, &present, *name, name);
 	list_for_each (vport, vports)
-		if (vport->name && table_find_name(&present, vport->name))
+		if (vport->name && hash_table_find_name(&present, vport->name))
 			*list_push(arena, &ordered) = vport->name;
 	*names = ordered;
 }

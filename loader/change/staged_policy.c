@@ -252,12 +252,12 @@ static void forget_rows(void)
 static void insert_row(struct row *row)
 {
 	*list_push(NULL, &staged.rows) = row;
-	table_add(&staged.table_arena, &staged.rows_by_key, &row->key, sizeof(row->key), row);
+	hash_table_add(&staged.table_arena, &staged.rows_by_key, &row->key, sizeof(row->key), row);
 }
 
 static struct row *find_row(const struct dfw_difference_key *key)
 {
-	return table_find(&staged.rows_by_key, key, sizeof(*key));
+	return hash_table_find(&staged.rows_by_key, key, sizeof(*key));
 }
 
 /* Finds or adds a row of the report. `after` names what decides in the staged policy, or is NULL
@@ -307,14 +307,15 @@ struct rule_pair {
 static void count_in_row(struct endings *endings, const struct dfw_difference_key *pair_key,
 			 const struct dfw_flow_key *flow, const char *after)
 {
-	struct rule_pair *pair = table_find(&endings->pairs, pair_key, sizeof(*pair_key));
+	struct rule_pair *pair = hash_table_find(&endings->pairs, pair_key, sizeof(*pair_key));
 	struct dfw_difference_key key = *pair_key;
 	struct row *row;
 
 	if (!pair) {
 		pair = arena_new(endings->arena, struct rule_pair, 1);
 		pair->key = *pair_key;
-		table_add(endings->arena, &endings->pairs, &pair->key, sizeof(pair->key), pair);
+		hash_table_add(endings->arena, &endings->pairs, &pair->key, sizeof(pair->key),
+			       pair);
 	}
 	dfw_difference_narrow(&key, flow);
 	row = find_row(&key);

@@ -74,7 +74,7 @@ static struct logged_vport *batch_vport(struct batch *batch, const struct vport_
 					const struct remote_vport *remote)
 {
 	const uint8_t *uuid = spec ? spec->uuid : remote->uuid;
-	struct logged_vport *copy = table_find(&batch->vports, uuid, 16);
+	struct logged_vport *copy = hash_table_find(&batch->vports, uuid, 16);
 
 	if (copy)
 		return copy;
@@ -82,7 +82,7 @@ static struct logged_vport *batch_vport(struct batch *batch, const struct vport_
 		copy = copy_own(&batch->arena, spec);
 	else
 		copy = copy_remote(&batch->arena, remote);
-	return table_add(&batch->arena, &batch->vports, copy->uuid, sizeof(copy->uuid), copy);
+	return hash_table_add(&batch->arena, &batch->vports, copy->uuid, sizeof(copy->uuid), copy);
 }
 
 /* Whether the vport has exactly this address, and not just a wider prefix that contains it. An
@@ -180,7 +180,7 @@ enum aggregate_class aggregate_class_of(const struct aggregate *aggregate)
 
 static struct aggregate *find_aggregate(const struct batch *batch, const struct aggregate_key *key)
 {
-	return table_find(&batch->aggregates, key, sizeof(*key));
+	return hash_table_find(&batch->aggregates, key, sizeof(*key));
 }
 
 static struct aggregate *make_aggregate(struct batch *batch, const struct aggregate_key *key)
@@ -188,7 +188,7 @@ static struct aggregate *make_aggregate(struct batch *batch, const struct aggreg
 	struct aggregate *aggregate = arena_new(&batch->arena, struct aggregate, 1);
 
 	*aggregate = (struct aggregate){.key = *key, .name = "", .next = batch->first};
-	table_add(&batch->arena, &batch->aggregates, &aggregate->key, sizeof(*key), aggregate);
+	hash_table_add(&batch->arena, &batch->aggregates, &aggregate->key, sizeof(*key), aggregate);
 	key->vport->nr_aggregates++;
 	return batch->first = aggregate;
 }

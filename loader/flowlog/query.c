@@ -34,9 +34,9 @@ static void index_copy(struct logged_vport *vport, void *data)
 	const struct copying *to = data;
 	struct logged_vport *first;
 
-	if (table_add_name(to->arena, &to->copy->by_name, vport->vport.name, vport) == vport)
+	if (hash_table_add_name(to->arena, &to->copy->by_name, vport->vport.name, vport) == vport)
 		*list_push(to->arena, &to->copy->vports) = &vport->vport;
-	first = table_add_name(to->arena, &to->copy->by_mac, vport->mac, vport);
+	first = hash_table_add_name(to->arena, &to->copy->by_mac, vport->mac, vport);
 	/* `id` is otherwise unused in these copies of vports. Set it as a flag if the MAC is
 	 * missing or belongs to several vports, and so cannot identify one. */
 	first->id |= !vport->mac[0] || strcmp(first->vport.name, vport->vport.name) != 0;
@@ -123,27 +123,27 @@ struct answering {
 /* Interns a string: equal strings give the same pointer. */
 static const char *one_text(struct answering *a, const char *text)
 {
-	char *copy = table_find_name(&a->texts, text);
+	char *copy = hash_table_find_name(&a->texts, text);
 
 	if (copy)
 		return copy;
 	copy = arena_strdup(&a->arena, text);
-	return table_add_name(&a->arena, &a->texts, copy, copy);
+	return hash_table_add_name(&a->arena, &a->texts, copy, copy);
 }
 
 static struct end_label *label_of(struct answering *a, enum traffic_end_kind kind, const char *name,
 				  bool inside, bool gone)
 {
 	const char *key = arena_printf(&a->arena, "%d %d%d %s", kind, inside, gone, name);
-	struct end_label *label = table_find_name(&a->labels, key);
+	struct end_label *label = hash_table_find_name(&a->labels, key);
 
 	if (label)
 		return label;
 	label = arena_new(&a->arena, struct end_label, 1);
 	label->end = (struct traffic_end){
 		.kind = kind, .name = one_text(a, name), .inside = inside, .gone = gone};
-	label->chosen = table_find_name(&a->chosen, name);
-	return table_add_name(&a->arena, &a->labels, key, label);
+	label->chosen = hash_table_find_name(&a->chosen, name);
+	return hash_table_add_name(&a->arena, &a->labels, key, label);
 }
 
 /* Returns the name of the policy's first group that contains the vport or address in `query`, or
@@ -155,8 +155,8 @@ static const char *first_group(const struct answering *a, const struct group_que
 	_cleanup_free_ bool *holds = policy ? must_have(policy_groups_of(policy, query)) : NULL;
 
 	for (size_t i = 0; holds && policy_nth_group(policy, i); i++)
-		if (holds[i] &&
-		    (!among || table_find_name(among, group_name(policy_nth_group(policy, i)))))
+		if (holds[i] && (!among || hash_table_find_name(
+						   among, group_name(policy_nth_group(policy, i)))))
 			return group_name(policy_nth_group(policy, i));
 	return NULL;
 }
@@ -191,7 +191,7 @@ static void list_tag_keys(struct answering *a)
 	for (size_t i = 0; i < a->cluster->vports.nr; i++)
 		for (size_t k = 0; k < a->cluster->vports.items[i]->nr_tags; k++) {
 			const struct policy_tag *tag = &a->cluster->vports.items[i]->tags[k];
-			struct tag_use *use = table_find_name(&uses, tag->key);
+			struct tag_use *use = hash_table_find_name(&uses, tag->key);
 
 			if (strncmp(tag->key, "dfw-", 4) == 0)
 				continue;
@@ -199,10 +199,10 @@ static void list_tag_keys(struct answering *a)
 				use = *list_push(&a->arena, &a->keys) =
 					arena_new(&a->arena, struct tag_use, 1);
 				use->key = tag->key;
-				table_add_name(&a->arena, &uses, tag->key, use);
+				hash_table_add_name(&a->arena, &uses, tag->key, use);
 			}
 			use->vports++;
-			table_add_name(&a->arena, &use->values, tag->value, use);
+			hash_table_add_name(&a->arena, &use->values, tag->value, use);
 		}
 	list_sort(&a->keys, compare_tag_uses);
 }
@@ -236,10 +236,10 @@ static void count_tagged_vports(struct answering *a, const char *keys)
 
 		if (!value || (a->query->tag && !has_tag(vport, a->query->tag)))
 			continue;
-		label = table_find_name(&labels, value);
+		label = hash_table_find_name(&labels, value);
 		if (!label)
-			label = table_add_name(&a->arena, &labels, value,
-					       label_of(a, END_KIND_TAG, value, true, false));
+			label = hash_table_add_name(&a->arena, &labels, value,
+						    label_of(a, END_KIND_TAG, value, true, false));
 		label->end.vports++;
 	}
 }
@@ -248,11 +248,12 @@ static void count_tagged_vports(struct answering *a, const char *keys)
 static const struct logged_vport *successor_of(const struct answering *a,
 					       const struct logged_vport *stored)
 {
-	const struct logged_vport *now = table_find_name(&a->cluster->by_name, stored->vport.name);
+	const struct logged_vport *now =
+		hash_table_find_name(&a->cluster->by_name, stored->vport.name);
 
 	if (now && strcmp(now->mac, stored->mac) == 0)
 		return now;
-	now = table_find_name(&a->cluster->by_mac, stored->mac);
+	now = hash_table_find_name(&a->cluster->by_mac, stored->mac);
 	if (!now || now->id)
 		return NULL;
 	return now;
@@ -287,7 +288,7 @@ static struct string_map tags_as_map(struct arena *arena, const struct policy_vp
 
 static const struct known_vport *known_vport_of(struct answering *a, int64_t id)
 {
-	struct known_vport *known = table_find(&a->vports, &id, sizeof(id));
+	struct known_vport *known = hash_table_find(&a->vports, &id, sizeof(id));
 	const struct logged_vport *stored, *now;
 	const struct policy_vport *vport;
 
@@ -306,14 +307,14 @@ static const struct known_vport *known_vport_of(struct answering *a, int64_t id)
 			known->label->end.tags = tags_as_map(&a->arena, vport);
 	}
 	known->recreated = now && memcmp(now->uuid, stored->uuid, sizeof(now->uuid)) != 0;
-	known->chosen = known->label->chosen || table_find_name(&a->chosen, vport->name);
+	known->chosen = known->label->chosen || hash_table_find_name(&a->chosen, vport->name);
 	/* A group that the query names selects all its vports, even those that are listed under
 	 * another group. */
 	if (known->label->end.kind == END_KIND_GROUP && a->chosen.nr && !known->chosen)
 		known->chosen = first_group(a, &(struct group_query){.vport = vport}, &a->chosen);
 	known->tagged = a->query->tag && has_tag(vport, a->query->tag);
-	return table_add(&a->arena, &a->vports, arena_copy(&a->arena, &id, sizeof(id)), sizeof(id),
-			 known);
+	return hash_table_add(&a->arena, &a->vports, arena_copy(&a->arena, &id, sizeof(id)),
+			      sizeof(id), known);
 }
 
 /* A peer's address, and the pseudo-addresses of the policy's `fqdn` patterns that cover its host
@@ -361,7 +362,7 @@ static const struct end_label *outsider_of(struct answering *a, const struct sto
 	const char *group = NULL;
 
 	snprintf(key, sizeof(key), "%s %s", sum->address, sum->name);
-	label = table_find_name(&a->outsiders, key);
+	label = hash_table_find_name(&a->outsiders, key);
 	if (label)
 		return label;
 	if (any && a->query->outside != OUTSIDE_BY_ADDRESS)
@@ -376,8 +377,8 @@ static const struct end_label *outsider_of(struct answering *a, const struct sto
 		label = label_of(a, END_KIND_ADDRESS, sum->address, false, false);
 	else
 		label = label_of(a, END_KIND_OUTSIDE, "(many)", false, false);
-	return table_add_name(&a->arena, &a->outsiders, arena_strdup(&a->arena, key),
-			      (void *)label);
+	return hash_table_add_name(&a->arena, &a->outsiders, arena_strdup(&a->arena, key),
+				   (void *)label);
 }
 
 /* ---- Lines ----------------------------------------------------------------------------------- */
@@ -431,7 +432,7 @@ static void take_loss(enum flow_log_loss reason, struct loss loss, void *data)
 static void add_to_line(struct answering *a, const struct line_key *key,
 			const struct stored_aggregate *sum, bool recreated)
 {
-	struct answer_line *line = table_find(&a->lines, key, sizeof(*key));
+	struct answer_line *line = hash_table_find(&a->lines, key, sizeof(*key));
 	const char *rule = one_text(a, sum->rule);
 	size_t n = 0;
 
@@ -443,7 +444,7 @@ static void add_to_line(struct answering *a, const struct line_key *key,
 		line = *list_push(&a->arena, &a->list) =
 			arena_new(&a->arena, struct answer_line, 1);
 		*line = (struct answer_line){.key = *key, .first = sum->first};
-		table_add(&a->arena, &a->lines, &line->key, sizeof(*key), line);
+		hash_table_add(&a->arena, &a->lines, &line->key, sizeof(*key), line);
 	}
 	/* Add the rule to the row's list. If that is full, overwrite its last entry: aggregates
 	 * arrive oldest first, so the most recent rule is always listed. */
@@ -554,7 +555,7 @@ static int find_lines(void *data)
 	if (selection->before_ms)
 		until = a->database->now - (int64_t)(selection->before_ms / 1000);
 	list_for_each (name, &selection->ends)
-		table_add_name(&a->arena, &a->chosen, *name, a);
+		hash_table_add_name(&a->arena, &a->chosen, *name, a);
 	prefix_parse(string_or(a->query->addr, ""), &a->prefix.address, &bits);
 	a->prefix.bits = (uint8_t)bits;
 	if (strncmp(a->by, "tag", 3) == 0)

@@ -222,8 +222,8 @@ struct blocked_host_list lockout_blocked_hosts(const struct vport_editor *editor
 		struct blocked_host *host;
 		uint32_t number;
 
-		if (!block ||
-		    !table_number(arena, &listed, vital.address, sizeof(*vital.address), &number))
+		if (!block || !hash_table_number(arena, &listed, vital.address,
+						 sizeof(*vital.address), &number))
 			continue;
 		host = list_push(arena, &list);
 		host->name = arena_strdup(arena, vital.name);

@@ -75,7 +75,8 @@ static int note_limited_rule(const void *key, const void *value, void *data)
 
 	(void)key;
 	if (rule->max_flows || rule->new_flows)
-		table_number(sweep->arena, &sweep->limited, &rule->id, sizeof(rule->id), &number);
+		hash_table_number(sweep->arena, &sweep->limited, &rule->id, sizeof(rule->id),
+				  &number);
 	return 0;
 }
 
@@ -87,7 +88,7 @@ static int note_unused_limit(const void *key, const void *value, void *data)
 
 	if (!entry->rule && sweep->limited.nr)
 		return 0;
-	if (table_find(&sweep->limited, &entry->rule, sizeof(entry->rule)))
+	if (hash_table_find(&sweep->limited, &entry->rule, sizeof(entry->rule)))
 		return 0;
 	/* Keep the entry of a removed rule while it still counts flows. Each is subtracted when it
 	 * ends, which would corrupt a new entry if the rule had been added again by then. */

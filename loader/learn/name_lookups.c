@@ -75,11 +75,11 @@ static int note_name(const struct member_part *part, void *data)
 {
 	struct rule_peers *peers = data;
 
-	if (!part->fqdn || table_find(&peers->known, part->address, sizeof(*part->address)))
+	if (!part->fqdn || hash_table_find(&peers->known, part->address, sizeof(*part->address)))
 		return 0;
-	table_add(&peers->arena, &peers->known,
-		  arena_copy(&peers->arena, part->address, sizeof(*part->address)),
-		  sizeof(*part->address), peers);
+	hash_table_add(&peers->arena, &peers->known,
+		       arena_copy(&peers->arena, part->address, sizeof(*part->address)),
+		       sizeof(*part->address), peers);
 	if (strchr(part->fqdn, '*'))
 		*list_push(&peers->arena, &peers->patterns) = part->fqdn;
 	else
@@ -310,7 +310,7 @@ static void vm_addresses_free(struct vm_addresses *addresses)
 static bool has_fresh_address(const struct vm_addresses *addresses,
 			      const struct dfw_addr *name_hash)
 {
-	return table_find(&addresses->fresh_names, name_hash, sizeof(*name_hash)) != NULL;
+	return hash_table_find(&addresses->fresh_names, name_hash, sizeof(*name_hash)) != NULL;
 }
 
 /* An error is logged, and leaves `addresses` empty. */
@@ -329,8 +329,8 @@ static void read_addresses(const struct realised *realised, const struct vport *
 		if (entry->left_ms > addresses->timeout_ms / 2) {
 			*list_push(arena, &addresses->fresh) = entry;
 			if (!has_fresh_address(addresses, &entry->known[0]))
-				table_add(arena, &addresses->fresh_names, &entry->known[0],
-					  sizeof(entry->known[0]), entry);
+				hash_table_add(arena, &addresses->fresh_names, &entry->known[0],
+					       sizeof(entry->known[0]), entry);
 		} else if (dfw_address_is_name(&entry->known[1]) &&
 			   policy_name_valid(entry->name)) {
 			*list_push(arena, &addresses->expiring) = entry;
@@ -340,7 +340,7 @@ static void read_addresses(const struct realised *realised, const struct vport *
 
 static bool has_exact_name(const struct rule_peers *peers, const struct resolved *entry)
 {
-	return table_find(&peers->known, &entry->known[0], sizeof(entry->known[0])) != NULL;
+	return hash_table_find(&peers->known, &entry->known[0], sizeof(entry->known[0])) != NULL;
 }
 
 /* Whether two checks have brought no address for the entry's name. Then the resolver is down, the

@@ -34,18 +34,18 @@ static int list_origins(const struct dfwd_request *request, struct arena *arena,
 	struct hash_table asked = {};
 
 	list_for_each (name, &arguments->vports)
-		table_add_name(arena, &asked, *name, name);
+		hash_table_add_name(arena, &asked, *name, name);
 	for (size_t i = 0; i < realised->remote.nr; i++) {
 		const struct remote_vport *remote = realised->remote.list[i];
 
-		if (table_find_name(&asked, remote->vport.name))
+		if (hash_table_find_name(&asked, remote->vport.name))
 			*list_push(arena, result) =
 				origin_of(remote->vport.name, remote->host, remote->epoch);
 	}
 	for (size_t i = 0; i < realised->vports->nr; i++) {
 		const struct vport_spec *spec = realised->vports->list[i]->spec;
 
-		if (table_find_name(&asked, spec->name))
+		if (hash_table_find_name(&asked, spec->name))
 			*list_push(arena, result) = origin_of(spec->name, "", spec->epoch);
 	}
 	return 0;

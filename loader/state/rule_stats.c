@@ -54,9 +54,9 @@ static struct stats_entry *entry_of_rule(const struct dfw_rule_total_key *rule)
 {
 	uint32_t number;
 
-	if (stats.nr == MAX_ENTRIES && !table_find(&stats.index, rule, sizeof(*rule)))
+	if (stats.nr == MAX_ENTRIES && !hash_table_find(&stats.index, rule, sizeof(*rule)))
 		return NULL;
-	if (table_number(&stats.arena, &stats.index, rule, sizeof(*rule), &number))
+	if (hash_table_number(&stats.arena, &stats.index, rule, sizeof(*rule), &number))
 		*list_push(NULL, &stats) = (struct stats_entry){.rule = *rule, .since = now_ms()};
 	return &stats.items[number];
 }
@@ -215,8 +215,8 @@ static void forget_previous(void)
 
 		if (!entry->wanted && !entry->coming.packets)
 			continue;
-		table_number(&stats.arena, &stats.index, &entry->rule, sizeof(entry->rule),
-			     &number);
+		hash_table_number(&stats.arena, &stats.index, &entry->rule, sizeof(entry->rule),
+				  &number);
 		stats.items[number] = *entry;
 	}
 	stats.nr = stats.index.nr;

@@ -123,8 +123,8 @@ static void find_rows(struct boxes *boxes, const struct box_source *source,
 				key.refs[i][1 + k] = row_ref(boxes->rulesets[i], source->dimension,
 							     joint->names[i][k]);
 		}
-		if (table_number(&boxes->scratch, &known, &key, sizeof(key),
-				 &dimension->row_of[class]))
+		if (hash_table_number(&boxes->scratch, &known, &key, sizeof(key),
+				      &dimension->row_of[class]))
 			*list_push(&boxes->scratch, keys) = key;
 	}
 	dimension->nr_rows = (uint32_t)keys->nr;
@@ -232,8 +232,8 @@ static void index_columns(struct boxes *boxes, const uint64_t *columns,
 	for (uint32_t rule = 0; rule < boxes->nr_rules; rule++) {
 		const uint64_t *bits = &columns[rule * words];
 
-		if (table_number(&boxes->scratch, &known, bits, words * sizeof(*bits),
-				 &dimension->column_of[rule]))
+		if (hash_table_number(&boxes->scratch, &known, bits, words * sizeof(*bits),
+				      &dimension->column_of[rule]))
 			list_column(boxes, dimension, bits, words,
 				    &dimension->columns[dimension->nr_columns++]);
 	}
@@ -280,7 +280,8 @@ static void build_rests(struct boxes *boxes, struct box_dimension *dimension,
 
 		if (column->inverted && column->nr == 0 && key[1] == 0)
 			continue;
-		table_number(&boxes->scratch, &known, key, sizeof(key), &dimension->rest[rule]);
+		hash_table_number(&boxes->scratch, &known, key, sizeof(key),
+				  &dimension->rest[rule]);
 		dimension->rest[rule]++;
 	}
 	boxes->max_rests = MAX(boxes->max_rests, (uint32_t)known.nr);

@@ -265,7 +265,7 @@ static void keep_change(struct differ *differ, const struct diff_change *change)
 		fprintf(out, " %u-%u", change->fields.items[i].low, change->fields.items[i].high);
 	if (fclose(out) != 0 || !differ->text)
 		out_of_memory();
-	if (table_number(&differ->arena, &differ->change_by_text, differ->text, bytes, &id)) {
+	if (hash_table_number(&differ->arena, &differ->change_by_text, differ->text, bytes, &id)) {
 		*list_push(&diff->arena, &diff->changes) =
 			arena_copy(&diff->arena, change, sizeof(*change));
 		return;
@@ -401,8 +401,8 @@ static void add_to_pair(struct differ *differ, uint32_t vport, enum dfw_directio
 		pair.key.any_address &=
 			owns_every_address(&differ->vports[of->vport], of, direction);
 	}
-	if (table_number(&differ->regions.arena, &differ->pair_by_rulesets, &pair.key,
-			 sizeof(pair.key), &id))
+	if (hash_table_number(&differ->regions.arena, &differ->pair_by_rulesets, &pair.key,
+			      sizeof(pair.key), &id))
 		*list_push(&differ->regions.arena, &differ->pairs) = pair;
 	*list_push(&differ->regions.arena, &differ->pairs.items[id].vports) = vport;
 }
@@ -428,12 +428,13 @@ static void keep_queries(struct differ *differ, const struct requester *requeste
 		fprintf(out, "!%s", change->except.items[i]);
 	if (fclose(out) != 0 || !differ->text)
 		out_of_memory();
-	if (table_number(&differ->arena, &differ->queries_by_text, differ->text, bytes, &key[0]))
+	if (hash_table_number(&differ->arena, &differ->queries_by_text, differ->text, bytes,
+			      &key[0]))
 		*list_push(&diff->arena, &diff->queries) = *change;
 	for (size_t i = 0; i < requester->vports.nr; i++) {
 		key[1] = requester->vports.items[i];
-		if (table_number(&differ->arena, &differ->vports_of_queries, key, sizeof(key),
-				 &unused))
+		if (hash_table_number(&differ->arena, &differ->vports_of_queries, key, sizeof(key),
+				      &unused))
 			*list_push(&diff->arena, &diff->queries.items[key[0]].vports) = key[1];
 	}
 }
@@ -484,8 +485,8 @@ static void compare_requester(struct differ *differ, const struct requesters *al
 			policy_queries_times(all, requester, k, i, rows[k]);
 		for (size_t word = 0; word < words; word++)
 			any |= rows[side][word] &= ~rows[!side][word];
-		if (table_number(&differ->scratch, &known, rows[side], words * sizeof(uint64_t),
-				 &kinds[i]))
+		if (hash_table_number(&differ->scratch, &known, rows[side],
+				      words * sizeof(uint64_t), &kinds[i]))
 			*list_push(&differ->scratch, &whens) =
 				any ? timeline_text(timeline, rows[side], &differ->work,
 						    &differ->out->arena)
@@ -579,8 +580,8 @@ static void compare_resolvers(struct differ *differ, const struct pair *pair)
 		uint32_t unused;
 
 		if (has_rule_with_names(differ->compiled[1], vport) &&
-		    table_number(&differ->arena, &differ->vports_of_resolvers, &number,
-				 sizeof(number), &unused))
+		    hash_table_number(&differ->arena, &differ->vports_of_resolvers, &number,
+				      sizeof(number), &unused))
 			*list_push(&differ->out->arena, &differ->out->resolvers) = number;
 	}
 }

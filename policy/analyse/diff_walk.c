@@ -110,7 +110,7 @@ static void find_changed(struct diagram *diagram)
 	for (uint32_t rule = boxes->end[1]; rule-- > boxes->first[1];) {
 		const struct likeness like = likeness(boxes, rule, tiers);
 
-		if (table_number(arena, &known, &like, sizeof(like), &id))
+		if (hash_table_number(arena, &known, &like, sizeof(like), &id))
 			unpaired[id] = REGION_NONE;
 		next[rule] = unpaired[id];
 		unpaired[id] = rule;
@@ -121,7 +121,7 @@ static void find_changed(struct diagram *diagram)
 		const struct likeness like = likeness(boxes, rule, tiers);
 		uint32_t low;
 
-		if (table_number(arena, &known, &like, sizeof(like), &id))
+		if (hash_table_number(arena, &known, &like, sizeof(like), &id))
 			unpaired[id] = REGION_NONE;
 		if (unpaired[id] == REGION_NONE)
 			continue;
@@ -146,7 +146,7 @@ static uint32_t intern_set(struct diagram *diagram)
 	const size_t bytes = sizeof(*diagram->set) + diagram->set->nr * sizeof(uint32_t);
 	uint32_t id;
 
-	if (table_number(diagram->arena, &diagram->sets_by_rows, diagram->set, bytes, &id)) {
+	if (hash_table_number(diagram->arena, &diagram->sets_by_rows, diagram->set, bytes, &id)) {
 		*list_push(diagram->arena, &diagram->sets) =
 			arena_copy(&diagram->found->arena, diagram->set, bytes);
 		diagram->bytes += 2 * bytes;
@@ -181,7 +181,8 @@ static uint32_t intern_node(struct diagram *diagram)
 	const size_t bytes = sizeof(*diagram->node) + diagram->node->nr * sizeof(struct edge);
 	uint32_t id;
 
-	if (table_number(diagram->arena, &diagram->nodes_by_edges, diagram->node, bytes, &id)) {
+	if (hash_table_number(diagram->arena, &diagram->nodes_by_edges, diagram->node, bytes,
+			      &id)) {
 		*list_push(diagram->arena, &diagram->nodes) =
 			arena_copy(diagram->arena, diagram->node, bytes);
 		diagram->bytes += 2 * bytes;
@@ -318,12 +319,13 @@ static uint32_t visit_level(struct diagram *diagram, enum box_level level, struc
 		list->level += (uint32_t)diagram->protocol * BOX_LEVELS;
 	box_list_key(list, key);
 	diagram->bytes += 2 * sizeof(key);
-	known = (size_t)table_find(&diagram->nodes_by_list, key, sizeof(key));
+	known = (size_t)hash_table_find(&diagram->nodes_by_list, key, sizeof(key));
 	if (!known) {
 		visit_parts(diagram, level, list);
 		known = (size_t)make_diagram_node(diagram, level) + 1;
-		table_add(diagram->arena, &diagram->nodes_by_list,
-			  arena_copy(diagram->arena, key, sizeof(key)), sizeof(key), (void *)known);
+		hash_table_add(diagram->arena, &diagram->nodes_by_list,
+			       arena_copy(diagram->arena, key, sizeof(key)), sizeof(key),
+			       (void *)known);
 	}
 	return (uint32_t)(known - 1);
 }
@@ -369,8 +371,8 @@ static void add_box(struct diagram *diagram, const struct edge *leaf)
 	};
 	uint32_t id;
 
-	table_number(diagram->arena, &diagram->known_boxes, &box,
-		     offsetof(struct diff_box, protocol) + sizeof(box.protocol), &id);
+	hash_table_number(diagram->arena, &diagram->known_boxes, &box,
+			  offsetof(struct diff_box, protocol) + sizeof(box.protocol), &id);
 	if (id >= DIFF_MAX_BOXES) {
 		found->cut = true;
 		return;

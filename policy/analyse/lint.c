@@ -400,7 +400,8 @@ static bool seek(struct seeker *seeker, enum box_level level, const struct box_l
 	}
 	list->level = level;
 	box_list_key(list, key);
-	return table_number(&seeker->boxes->scratch, &seeker->seen, key, sizeof(key), &number) &&
+	return hash_table_number(&seeker->boxes->scratch, &seeker->seen, key, sizeof(key),
+				 &number) &&
 	       seek_rows(seeker, level, list);
 }
 
@@ -559,8 +560,8 @@ static void init_seeker(struct seeker *seeker)
 
 	seeker->records = arena_new(&boxes->arena, struct rule_record *, nr + 1);
 	for (uint32_t i = 0; i < nr; i++)
-		seeker->records[i] = table_find(&linter->record_by_id, &ruleset->rules[i].id,
-						sizeof(ruleset->rules[i].id));
+		seeker->records[i] = hash_table_find(&linter->record_by_id, &ruleset->rules[i].id,
+						     sizeof(ruleset->rules[i].id));
 	seeker->records[nr] = &linter->records[linter->policy->nr_rules];
 	seeker->on_way = arena_new(&boxes->arena, bool, boxes->nr_rules);
 	/* Size the cache of rule overlaps by the number of rules. There may be hundreds of small
@@ -655,7 +656,7 @@ static void mark_rules_with_names(struct linter *linter, const struct compiled_r
 
 		if (!(info->flags & DFW_RULE_NAMES))
 			continue;
-		record = table_find(&linter->record_by_id, &info->id, sizeof(info->id));
+		record = hash_table_find(&linter->record_by_id, &info->id, sizeof(info->id));
 		record->lacks_resolver = vport;
 	}
 }
@@ -700,7 +701,7 @@ static bool only_names_resolver(const struct linter *linter, const struct rule_r
 static void note_granted(void *data, uint32_t id)
 {
 	const struct linter *linter = data;
-	struct rule_record *record = table_find(&linter->record_by_id, &id, sizeof(id));
+	struct rule_record *record = hash_table_find(&linter->record_by_id, &id, sizeof(id));
 
 	record->asks = true;
 }
@@ -725,7 +726,7 @@ static void find_evasions(struct linter *linter, const struct requester *request
 			linter->compiled, ruleset, &packet, classes[root->class].classes[0],
 			classes[requester->key.local].classes[0])];
 		struct rule_record *record =
-			table_find(&linter->record_by_id, &info->id, sizeof(info->id));
+			hash_table_find(&linter->record_by_id, &info->id, sizeof(info->id));
 
 		if (info->action == DFW_ACTION_ALLOW)
 			(record ?: &linter->records[linter->policy->nr_rules])->evades = port;
@@ -1040,8 +1041,8 @@ static void lint_tenant_values(struct linter *linter)
 static void add_record(struct linter *linter, size_t index, const struct rule *rule)
 {
 	linter->records[index].rule = rule;
-	table_add(&linter->arena, &linter->record_by_id, &rule->id, sizeof(rule->id),
-		  &linter->records[index]);
+	hash_table_add(&linter->arena, &linter->record_by_id, &rule->id, sizeof(rule->id),
+		       &linter->records[index]);
 }
 
 static int lint_policy(void *data)

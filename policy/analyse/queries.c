@@ -18,7 +18,7 @@ static void add_requester(struct requesters *all, struct hash_table *known,
 	struct requester *requester;
 	uint32_t id;
 
-	if (table_number(arena, known, &like->key, sizeof(like->key), &id))
+	if (hash_table_number(arena, known, &like->key, sizeof(like->key), &id))
 		*list_push(arena, &all->list) = *like;
 	requester = &all->list.items[id];
 	if (!requester->vports.nr || requester->vports.items[requester->vports.nr - 1] != vport)

@@ -34,8 +34,8 @@ static uint32_t joint_class(struct arena *arena, struct joint_classes *joint,
 {
 	uint32_t id;
 
-	if (table_number(arena, &joint->by_classes, like,
-			 offsetof(struct joint_class, address_alone), &id))
+	if (hash_table_number(arena, &joint->by_classes, like,
+			      offsetof(struct joint_class, address_alone), &id))
 		*list_push(arena, joint) = *like;
 	return id;
 }
@@ -246,10 +246,10 @@ static bool names_add_one(struct host_names *names, const struct operand *operan
 	char text[DFW_NAME_MAX + 3];
 	const size_t length = fqdn_key(operand->fqdn, text);
 
-	if (table_find(&names->by_text, text, length))
+	if (hash_table_find(&names->by_text, text, length))
 		return false;
-	table_add(names->arena, &names->by_text, arena_copy(names->arena, text, length), length,
-		  (void *)operand);
+	hash_table_add(names->arena, &names->by_text, arena_copy(names->arena, text, length),
+		       length, (void *)operand);
 	*list_push(names->arena, names) = operand;
 	return true;
 }
@@ -380,7 +380,7 @@ static void classes_of_name(const struct host_names *names, const struct operand
 		if (!dot)
 			break;
 		dot[-1] = '*';
-		name = table_find(&names->by_text, dot - 1, strlen(dot) + 1);
+		name = hash_table_find(&names->by_text, dot - 1, strlen(dot) + 1);
 		dot++;
 	}
 }

@@ -64,7 +64,8 @@ struct tenant_values *tenant_values_new(struct arena *arena, const struct policy
 		else if (streq(platform, "incus"))
 			values->has_incus = true;
 		else if (!vports[i].ambiguous)
-			table_add_name(arena, &values->operators_vports, vports[i].name, values);
+			hash_table_add_name(arena, &values->operators_vports, vports[i].name,
+					    values);
 	}
 	list_for_each (tier, &policy->tiers)
 		if (tier_is_tenant(*tier))
@@ -174,7 +175,7 @@ static const char *value_in_name(const struct tenant_values *values, const char 
 	/* A pod's vport is called NAMESPACE:POD. */
 	const bool may_be_pod = values->has_kubernetes && strpbrk(pattern, ":" WILDCARDS);
 
-	if (streq(pattern, "*") || table_find_name(&values->operators_vports, pattern))
+	if (streq(pattern, "*") || hash_table_find_name(&values->operators_vports, pattern))
 		return NULL;
 	if (!values->has_proxmox && !values->has_incus && !may_be_pod)
 		return NULL;

@@ -41,9 +41,9 @@ static struct time_condition *find_condition(const struct timeline *timeline,
 	if (schedule) {
 		if (!times->schedule.nr)
 			return NULL;
-		return table_find_name(&timeline->schedules, times->schedule_text);
+		return hash_table_find_name(&timeline->schedules, times->schedule_text);
 	}
-	return table_find(&timeline->ends, &times->end, sizeof(times->end));
+	return hash_table_find(&timeline->ends, &times->end, sizeof(times->end));
 }
 
 static void add_condition(struct timeline *timeline, const struct rule_times *times, bool schedule)
@@ -62,13 +62,13 @@ static void add_condition(struct timeline *timeline, const struct rule_times *ti
 	new->times = times;
 	*list_push(arena, &timeline->conditions) = new;
 	if (!schedule) {
-		table_add(arena, &timeline->ends, &times->end, sizeof(times->end), new);
+		hash_table_add(arena, &timeline->ends, &times->end, sizeof(times->end), new);
 		return;
 	}
 	zone = arena_alloc(arena, sizeof(*zone));
 	zone->name = times->schedule_zone;
-	new->zone = table_add_name(arena, &timeline->zones, zone->name, zone);
-	table_add_name(arena, &timeline->schedules, times->schedule_text, new);
+	new->zone = hash_table_add_name(arena, &timeline->zones, zone->name, zone);
+	hash_table_add_name(arena, &timeline->schedules, times->schedule_text, new);
 }
 
 static struct time_condition *add_property(struct timeline *timeline)
@@ -172,7 +172,7 @@ static void visit_moment(struct timeline *timeline, const struct policy_zones *z
 		if (timeline->conditions.items[i]->holds)
 			hash = hash_bytes(hash, &i, sizeof(i));
 	}
-	if (!table_number(&timeline->arena, known, &hash, sizeof(hash), &row))
+	if (!hash_table_number(&timeline->arena, known, &hash, sizeof(hash), &row))
 		return;
 	for (size_t i = 0; i < timeline->conditions.nr; i++)
 		if (timeline->conditions.items[i]->holds)

@@ -144,7 +144,7 @@ static const struct address_layer *layer_find(const struct address_space *space,
 
 	if (id == DFW_SPACE_ALL)
 		return space->layers.items[0];
-	layer = table_find(&space->layer_by_id, &id, sizeof(id));
+	layer = hash_table_find(&space->layer_by_id, &id, sizeof(id));
 	if (!layer)
 		return &empty;
 	return layer;
@@ -152,14 +152,14 @@ static const struct address_layer *layer_find(const struct address_space *space,
 
 static struct address_layer *layer_make(struct address_space *space, uint64_t id)
 {
-	struct address_layer *layer = table_find(&space->layer_by_id, &id, sizeof(id));
+	struct address_layer *layer = hash_table_find(&space->layer_by_id, &id, sizeof(id));
 
 	if (layer)
 		return layer;
 	layer = arena_new(&space->arena, struct address_layer, 1);
 	layer->id = id;
 	*list_push(&space->arena, &space->layers) = layer;
-	return table_add(&space->arena, &space->layer_by_id, &layer->id, sizeof(id), layer);
+	return hash_table_add(&space->arena, &space->layer_by_id, &layer->id, sizeof(id), layer);
 }
 
 /* ---- Nodes ----------------------------------------------------------------------------------- */
@@ -398,8 +398,8 @@ static struct address_class *add_class(struct address_space *space,
 	memcpy(class->sets, space->gained, gained_bytes);
 	memcpy(&class->sets[class->nr_gained], space->lost, lost_bytes);
 	*list_push(&space->arena, &space->classes) = class;
-	return table_add(&space->arena, &space->by_combination, &class->combination,
-			 sizeof(class->combination), class);
+	return hash_table_add(&space->arena, &space->by_combination, &class->combination,
+			      sizeof(class->combination), class);
 }
 
 /* Finds or creates the class that has the sets of `outer`, which may be NULL, and these `nr` sets.
@@ -425,7 +425,8 @@ static struct address_class *intern(struct address_space *space, const struct ad
 	}
 	draft.nr_direct = draft.nr_gained;
 
-	class = table_find(&space->by_combination, &draft.combination, sizeof(draft.combination));
+	class = hash_table_find(&space->by_combination, &draft.combination,
+				sizeof(draft.combination));
 	if (!class && space->classes.nr < space->max_classes) {
 		derive_sets(space, &draft);
 		class = add_class(space, &draft);
@@ -451,14 +452,14 @@ static const struct address_class *class_within(struct address_space *space,
 	space->step[0] = outer->id;
 	for (uint32_t i = 0; i < node->nr_own; i++)
 		space->step[i + 1] = own[i].set;
-	class = table_find(&space->by_step, space->step, bytes);
+	class = hash_table_find(&space->by_step, space->step, bytes);
 	if (class)
 		return class;
 	key = arena_copy(&space->arena, space->step, bytes);
 	class = intern(space, outer, &key[1], node->nr_own);
 	if (!class)
 		return NULL;
-	return table_add(&space->arena, &space->by_step, key, bytes, class);
+	return hash_table_add(&space->arena, &space->by_step, key, bytes, class);
 }
 
 static const struct address_class *no_class(const struct address_space *space)

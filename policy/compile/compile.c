@@ -41,9 +41,9 @@ static void check_space_addresses(struct compiler *compiler, struct hash_table *
 
 		if (!vport_keeps(vport, i))
 			continue;
-		first = table_add(&compiler->scratch, by_address,
-				  arena_copy(&compiler->scratch, &key, sizeof(key)), sizeof(key),
-				  (void *)vport);
+		first = hash_table_add(&compiler->scratch, by_address,
+				       arena_copy(&compiler->scratch, &key, sizeof(key)),
+				       sizeof(key), (void *)vport);
 		if (first != vport)
 			vport_error(compiler, vport->name,
 				    "address %s belongs to vport '%s' already",
@@ -241,7 +241,8 @@ struct rule_list *find_list(const struct compiler *compiler, uint32_t *entries, 
 	for (size_t i = 0; i < compiler->telling.nr; i++)
 		entries[nr + 1 + i / 32] |= (uint32_t)vport_meant(query, compiler->telling.items[i])
 					    << i % 32;
-	return table_find(&compiler->list_by_entries, entries, (nr + words) * sizeof(*entries));
+	return hash_table_find(&compiler->list_by_entries, entries,
+			       (nr + words) * sizeof(*entries));
 }
 
 /* Prepares to test operands against one vport. The result is valid until the next call. */
@@ -279,7 +280,8 @@ static void assign_list(struct compiler *compiler, struct compiled_vport *vport,
 			.index = compiler->lists.nr,
 		};
 		*list_push(&compiler->arena, &compiler->lists) = list;
-		table_add(&compiler->arena, &compiler->list_by_entries, list->entries, bytes, list);
+		hash_table_add(&compiler->arena, &compiler->list_by_entries, list->entries, bytes,
+			       list);
 	}
 	vport->ruleset[direction] = list->index;
 }
@@ -435,8 +437,9 @@ static bool address_set(struct compiler *compiler, const struct operand *operand
 	}
 	if (operand->within)
 		text = arena_printf(&compiler->scratch, "@%zu %s", operand->within->index, text);
-	if (table_number(&compiler->scratch, &compiler->address_set_by_key,
-			 text ? (const void *)text : &key, text ? strlen(text) : sizeof(key), id))
+	if (hash_table_number(&compiler->scratch, &compiler->address_set_by_key,
+			      text ? (const void *)text : &key, text ? strlen(text) : sizeof(key),
+			      id))
 		*list_push(&compiler->arena, &compiler->address_sets) =
 			(struct address_set){.operand = operand, .with_vports = key.with_vports};
 	return true;
@@ -459,7 +462,7 @@ static uint32_t keyed_set(struct compiler *compiler, const void *key, size_t byt
 {
 	uint32_t id;
 
-	if (table_number(&compiler->scratch, &compiler->address_set_by_key, key, bytes, &id))
+	if (hash_table_number(&compiler->scratch, &compiler->address_set_by_key, key, bytes, &id))
 		*list_push(&compiler->arena, &compiler->address_sets) = *set;
 	compiler->address_sets.items[id].remote |= set->remote;
 	compiler->address_sets.items[id].local |= set->local;
@@ -552,7 +555,7 @@ static uint32_t excepting_set(struct compiler *compiler, const struct group *gro
 		const struct group *group;
 		struct set_role role;
 	} key = {group, role};
-	uint32_t *known = table_find(&compiler->derived_by_role, &key, sizeof(key));
+	uint32_t *known = hash_table_find(&compiler->derived_by_role, &key, sizeof(key));
 	struct derived_set formula = {};
 
 	if (known)
@@ -562,8 +565,8 @@ static uint32_t excepting_set(struct compiler *compiler, const struct group *gro
 	list_sets(compiler, group, &group->exceptions, true, role, &formula.out);
 	known = arena_new(&compiler->scratch, uint32_t, 1);
 	*known = derived_set(compiler, formula);
-	table_add(&compiler->scratch, &compiler->derived_by_role,
-		  arena_copy(&compiler->scratch, &key, sizeof(key)), sizeof(key), known);
+	hash_table_add(&compiler->scratch, &compiler->derived_by_role,
+		       arena_copy(&compiler->scratch, &key, sizeof(key)), sizeof(key), known);
 	return *known;
 }
 
@@ -623,8 +626,8 @@ static uint32_t value_set(struct compiler *compiler, enum value_dimension dimens
 	uint32_t id;
 
 	meter_add(&compiler->meter, QUOTA_COMPILE_STEPS, ranges->nr);
-	if (table_number(&compiler->scratch, &sets->by_ranges, ranges->items,
-			 ranges->nr * sizeof(*ranges->items), &id)) {
+	if (hash_table_number(&compiler->scratch, &sets->by_ranges, ranges->items,
+			      ranges->nr * sizeof(*ranges->items), &id)) {
 		meter_add(&compiler->meter, QUOTA_ENTRIES, ranges->nr);
 		*list_push(&compiler->scratch, sets) = *ranges;
 	}

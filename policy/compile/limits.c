@@ -123,14 +123,14 @@ static struct wildcard_cost cached_names_cost(struct compiler *compiler, const s
 					      size_t nr)
 {
 	const size_t bytes = nr * sizeof(const struct rule *);
-	struct wildcard_cost *cost = table_find(&compiler->names_costs, rules, bytes);
+	struct wildcard_cost *cost = hash_table_find(&compiler->names_costs, rules, bytes);
 	struct arena *arena = &compiler->arena;
 
 	if (!cost) {
 		cost = arena_new(arena, struct wildcard_cost, 1);
 		*cost = wildcards_cost(&compiler->ruleset_scratch, rules, nr);
-		table_add(arena, &compiler->names_costs, arena_copy(arena, rules, bytes), bytes,
-			  cost);
+		hash_table_add(arena, &compiler->names_costs, arena_copy(arena, rules, bytes),
+			       bytes, cost);
 	}
 	return *cost;
 }

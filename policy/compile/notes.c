@@ -56,7 +56,7 @@ static void list_distinct_tags(struct notes *notes)
 			uint64_t hash = hash_bytes(0, tag->key, strlen(tag->key));
 
 			hash = hash_bytes(hash, value, strlen(value));
-			if (table_number(&notes->arena, &seen, &hash, sizeof(hash), &number))
+			if (hash_table_number(&notes->arena, &seen, &hash, sizeof(hash), &number))
 				*list_push(&notes->arena, &notes->tags) = tag;
 		}
 }

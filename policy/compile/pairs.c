@@ -55,8 +55,8 @@ static int pair_classes(struct pairing *pairing, uint32_t class, uint32_t list_c
 	uint32_t number;
 
 	dfw_pair_address(class, list_class, &address);
-	if (!listed ||
-	    !table_number(&compiler->scratch, &pairing->done, &address, sizeof(address), &number))
+	if (!listed || !hash_table_number(&compiler->scratch, &pairing->done, &address,
+					  sizeof(address), &number))
 		return 0;
 	for (size_t i = 0; i < listed->nr_groups; i++) {
 		const struct group *group = policy_group(compiler->policy, listed->groups[i]);

@@ -75,8 +75,8 @@ void value_classes_build(struct arena *arena, const struct value_sets *sets,
 		/* Class 0 holds the values that are in no set. */
 		if (combination.halves[0] == 0 && combination.halves[1] == 0)
 			continue;
-		step->first = table_number(arena, &table, &combination, sizeof(combination),
-					   &step->class);
+		step->first = hash_table_number(arena, &table, &combination, sizeof(combination),
+						&step->class);
 		step->class ++;
 		classes->nr += step->first;
 	}

@@ -17,11 +17,11 @@ struct vport_indices {
 
 static void index_tag(struct vport_bitmaps *vports, const char *key, size_t vport)
 {
-	struct vport_indices *list = table_find_name(&vports->by_tag, key);
+	struct vport_indices *list = hash_table_find_name(&vports->by_tag, key);
 
 	if (!list)
-		list = table_add_name(vports->arena, &vports->by_tag, key,
-				      arena_new(vports->arena, struct vport_indices, 1));
+		list = hash_table_add_name(vports->arena, &vports->by_tag, key,
+					   arena_new(vports->arena, struct vport_indices, 1));
 	*list_push(vports->arena, list) = (uint32_t)vport;
 }
 
@@ -34,7 +34,7 @@ static void index_tag_value(struct vport_bitmaps *vports, const char *key, const
 
 	if (strlen(key) + strlen("=") + strlen(value) < sizeof(text)) {
 		strcpy(stpcpy(stpcpy(text, key), "="), value);
-		list = table_find_name(&vports->by_tag, text);
+		list = hash_table_find_name(&vports->by_tag, text);
 	}
 	if (list)
 		*list_push(vports->arena, list) = (uint32_t)vport;
@@ -88,7 +88,8 @@ const struct policy_vport *vport_bitmaps_init(struct vport_bitmaps *vports, stru
 	for (size_t i = 0; i < nr; i++) {
 		const struct policy_vport *vport = &items[i];
 
-		if (table_add_name(arena, &vports->by_name, vport->name, (void *)vport) != vport &&
+		if (hash_table_add_name(arena, &vports->by_name, vport->name, (void *)vport) !=
+			    vport &&
 		    strcmp(vport->name, POLICY_AMBIGUOUS_NAME) != 0)
 			return vport;
 		index_networks(vports, i);
@@ -187,7 +188,7 @@ static struct meter *meter_of_open_pattern(const struct vport_bitmaps *vports)
 
 static const uint64_t *vports_of_open_pattern(struct vport_bitmaps *vports, const char *pattern)
 {
-	uint64_t *bits = table_find_name(&vports->name_patterns, pattern);
+	uint64_t *bits = hash_table_find_name(&vports->name_patterns, pattern);
 
 	if (bits)
 		return bits;
@@ -195,7 +196,7 @@ static const uint64_t *vports_of_open_pattern(struct vport_bitmaps *vports, cons
 	for (size_t i = 0; i < vports->nr; i++)
 		if (name_matches(pattern, vports->items[i].name, meter_of_open_pattern(vports)))
 			bitmap_set(bits, i);
-	return table_add_name(vports->arena, &vports->name_patterns, pattern, bits);
+	return hash_table_add_name(vports->arena, &vports->name_patterns, pattern, bits);
 }
 
 static const uint64_t *vports_of_name(struct vport_bitmaps *vports, const char *pattern,
@@ -205,7 +206,7 @@ static const uint64_t *vports_of_name(struct vport_bitmaps *vports, const char *
 	const size_t nr = vports->nr;
 
 	if (!strpbrk(pattern, "*?") && !vports->aliases) {
-		const struct policy_vport *vport = table_find_name(&vports->by_name, pattern);
+		const struct policy_vport *vport = hash_table_find_name(&vports->by_name, pattern);
 
 		if (vport)
 			bitmap_set(bits, (size_t)(vport - vports->items));
@@ -234,20 +235,20 @@ static const uint64_t *vports_of_common_tag(struct vport_bitmaps *vports,
 					    const struct tag_expr *leaf)
 {
 	struct hash_table *cache = leaf->pattern ? &vports->tag_patterns : &vports->common_tags;
-	uint64_t *bits = table_find_name(cache, leaf->text);
+	uint64_t *bits = hash_table_find_name(cache, leaf->text);
 
 	if (bits)
 		return bits;
 	bits = new_bitmap(vports);
 	add_tagged(vports, list, leaf, bits);
-	return table_add_name(vports->arena, cache, leaf->text, bits);
+	return hash_table_add_name(vports->arena, cache, leaf->text, bits);
 }
 
 static const uint64_t *vports_of_leaf(struct vport_bitmaps *vports, const struct tag_expr *leaf,
 				      const uint64_t *own, size_t level)
 {
 	const struct vport_indices *list =
-		table_find_name(&vports->by_tag, leaf->pattern ? leaf->key : leaf->text);
+		hash_table_find_name(&vports->by_tag, leaf->pattern ? leaf->key : leaf->text);
 	uint64_t *bits = scratch_bitmap(vports, level);
 	const size_t nr = vports->nr;
 
@@ -312,7 +313,7 @@ static const uint64_t *vports_of_group(struct vport_bitmaps *vports, const struc
 
 static const uint64_t *vports_of_tier(struct vport_bitmaps *vports, const struct tier *tier)
 {
-	uint64_t *in = table_find_name(&vports->tiers, tier->name), *out;
+	uint64_t *in = hash_table_find_name(&vports->tiers, tier->name), *out;
 	bool only_negated = true;
 
 	if (in)
@@ -327,7 +328,7 @@ static const uint64_t *vports_of_tier(struct vport_bitmaps *vports, const struct
 		memset(in, 0xff, vports->words * sizeof(*in));
 	for (size_t word = 0; word < vports->words; word++)
 		in[word] &= ~out[word];
-	return table_add_name(vports->arena, &vports->tiers, tier->name, in);
+	return hash_table_add_name(vports->arena, &vports->tiers, tier->name, in);
 }
 
 static const uint64_t *vports_of_operand(struct vport_bitmaps *vports,

@@ -111,7 +111,8 @@ struct policy_bundle draft_spliced(const struct policy_draft *draft, struct spli
 	list_for_each (file, files)
 		*list_push(&splices->arena, &bundle.files) = *file;
 	list_for_each (parsed, &draft->syntax) {
-		const struct bundle_file *file = table_find_name(&draft->files, (*parsed)->name);
+		const struct bundle_file *file =
+			hash_table_find_name(&draft->files, (*parsed)->name);
 
 		bundle.files.items[file - files->items].text = splices_apply(splices, *parsed);
 	}

@@ -165,7 +165,7 @@ static void relocate_error(struct policy_error *error, const struct policy_draft
 
 		if (!error->line || !streq((*file)->name, error->file))
 			continue;
-		changed = table_find_name(&failed->files, error->file);
+		changed = hash_table_find_name(&failed->files, error->file);
 		offset = offset_of_error(error, changed->text, (*file)->root.span.begin);
 		old_offset = offset;
 		is_new = splices_trace(splices, *file, &old_offset);
@@ -281,7 +281,7 @@ static const struct draft_entry *find_neighbour(const struct policy_draft *draft
 
 static const struct syntax_node *block_of_rules(const struct policy_draft *draft, const char *tier)
 {
-	return tier_rules_node(table_find_name(&draft->policy->tiers_by_name, tier));
+	return tier_rules_node(hash_table_find_name(&draft->policy->tiers_by_name, tier));
 }
 
 /* Finds where to insert the first object of its kind, or the first rule of a tier. */
@@ -416,10 +416,10 @@ static const struct syntax_node **match_members(struct splices *splices,
 	struct hash_table slots = {};
 
 	for (size_t i = 0; i < members->nr; i++)
-		table_add_name(arena, &slots, members->items[i], &nodes[i]);
+		hash_table_add_name(arena, &slots, members->items[i], &nodes[i]);
 	list_for_each (child, &block->children) {
 		const struct syntax_node **slot =
-			table_find_name(&slots, span_line(arena, block->file, (*child)->span));
+			hash_table_find_name(&slots, span_line(arena, block->file, (*child)->span));
 
 		if (slot && !*slot)
 			*slot = *child;

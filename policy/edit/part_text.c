@@ -54,10 +54,11 @@ static void delete_replaced(struct splices *splices, const struct policy_draft *
 	struct hash_table in_force = {};
 
 	list_for_each (entry, &draft->entries[kind])
-		table_add(&splices->arena, &in_force, &entry->node, sizeof(void *), entry);
+		hash_table_add(&splices->arena, &in_force, &entry->node, sizeof(void *), entry);
 	list_for_each (file, &draft->syntax)
 		list_for_each (node, &(*file)->root.children)
-			if ((*node)->kind == kind && !table_find(&in_force, node, sizeof(void *)))
+			if ((*node)->kind == kind &&
+			    !hash_table_find(&in_force, node, sizeof(void *)))
 				splice_replace(splices, *node, "");
 }
 
@@ -109,7 +110,8 @@ int draft_split_parts(struct arena *arena, const struct policy_draft *draft,
 	if (r < 0)
 		return r;
 	list_for_each (name, tiers) {
-		const struct tier *tier = table_find_name(&draft->policy->tiers_by_name, *name);
+		const struct tier *tier =
+			hash_table_find_name(&draft->policy->tiers_by_name, *name);
 		struct string_list blocks = {};
 
 		add_own_definitions(arena, &draft->entries[SYNTAX_GROUP], &rest, *name, &blocks);

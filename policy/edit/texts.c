@@ -19,7 +19,7 @@ const char *bundle_path(struct arena *arena, const char *from, const char *name)
 void bundle_index(struct arena *arena, const struct policy_bundle *bundle, struct hash_table *index)
 {
 	list_for_each (file, &bundle->files)
-		table_add_name(arena, index, bundle_path(arena, NULL, file->name), file);
+		hash_table_add_name(arena, index, bundle_path(arena, NULL, file->name), file);
 }
 
 /* ---- Parts ----------------------------------------------------------------------------------- */
@@ -128,15 +128,15 @@ struct string_list bundle_changed_parts(struct arena *arena, const struct policy
 	if (bundle_part_version(a, OPERATOR_PART) != bundle_part_version(b, OPERATOR_PART))
 		*list_push(arena, &parts) = OPERATOR_PART;
 	list_for_each (file, &a->files)
-		table_add_name(arena, &in_a, file->name, (void *)file->text);
+		hash_table_add_name(arena, &in_a, file->name, (void *)file->text);
 	list_for_each (file, &b->files) {
-		table_add_name(arena, &in_b, file->name, file);
+		hash_table_add_name(arena, &in_b, file->name, file);
 		if (tenant_of_file(file->name) &&
-		    !streq(table_find_name(&in_a, file->name), file->text))
+		    !streq(hash_table_find_name(&in_a, file->name), file->text))
 			*list_push(arena, &parts) = part_of_file(file);
 	}
 	list_for_each (file, &a->files)
-		if (tenant_of_file(file->name) && !table_find_name(&in_b, file->name))
+		if (tenant_of_file(file->name) && !hash_table_find_name(&in_b, file->name))
 			*list_push(arena, &parts) = part_of_file(file);
 	return parts;
 }

@@ -1207,7 +1207,7 @@ static void account_rule(struct firewall *firewall, const struct import_chain *c
 			 "%zu rules of the policy have this limit, and each counts by itself",
 			 rule->limits_kept);
 	if (!rule->place || rule->counts || rule->limits_kept ||
-	    table_find_name(&firewall->diagnosed_places, rule->place))
+	    hash_table_find_name(&firewall->diagnosed_places, rule->place))
 		return;
 	if (rule->matched && rule->log && rule->verdict == VERDICT_NONE)
 		diagnose(firewall, RANK_APPROXIMATE, rule->place,
@@ -1240,8 +1240,8 @@ void rules_account(struct firewall *firewall)
 	list_for_each (chain, &firewall->chains)
 		list_for_each (rule, &(*chain)->rules)
 			if ((*rule)->counts && (*rule)->place)
-				table_add_name(&firewall->arena, &firewall->diagnosed_places,
-					       (*rule)->place, firewall);
+				hash_table_add_name(&firewall->arena, &firewall->diagnosed_places,
+						    (*rule)->place, firewall);
 	list_for_each (chain, &firewall->chains)
 		list_for_each (rule, &(*chain)->rules)
 			account_rule(firewall, *chain, *rule);

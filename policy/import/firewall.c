@@ -75,10 +75,12 @@ void diagnose(struct firewall *firewall, enum rank rank, const char *place, cons
 	text = arena_vprintf(&scratch, format, values);
 	va_end(values);
 	key = arena_printf(&scratch, "%s\n%s", place, text);
-	if (table_find_name(&firewall->diagnostics_by_text, key))
+	if (hash_table_find_name(&firewall->diagnostics_by_text, key))
 		return;
-	table_add_name(arena, &firewall->diagnostics_by_text, arena_strdup(arena, key), firewall);
-	table_add_name(arena, &firewall->diagnosed_places, arena_strdup(arena, place), firewall);
+	hash_table_add_name(arena, &firewall->diagnostics_by_text, arena_strdup(arena, key),
+			    firewall);
+	hash_table_add_name(arena, &firewall->diagnosed_places, arena_strdup(arena, place),
+			    firewall);
 	*list_push(arena, &firewall->diagnostics) = (struct diagnostic){
 		rank, printable_text(firewall, place), printable_text(firewall, text)};
 }
@@ -134,17 +136,17 @@ struct import_rule *rule_new(struct firewall *firewall, struct import_chain *cha
 struct import_chain *chain_find(const struct firewall *firewall, const char *table,
 				const char *name)
 {
-	const struct hash_table *chains = table_find_name(&firewall->chains_by_name, table);
+	const struct hash_table *chains = hash_table_find_name(&firewall->chains_by_name, table);
 
 	if (!chains)
 		return NULL;
-	return table_find_name(chains, name);
+	return hash_table_find_name(chains, name);
 }
 
 struct import_chain *chain_add(struct firewall *firewall, const char *table, const char *name,
 			       uint8_t families)
 {
-	struct hash_table *chains = table_find_name(&firewall->chains_by_name, table);
+	struct hash_table *chains = hash_table_find_name(&firewall->chains_by_name, table);
 	struct import_chain *chain = chain_find(firewall, table, name);
 	struct arena *arena = &firewall->arena;
 
@@ -160,9 +162,9 @@ struct import_chain *chain_add(struct firewall *firewall, const char *table, con
 	chain->policy->verdict = VERDICT_ACCEPT;
 	if (!chains) {
 		chains = arena_alloc(arena, sizeof(*chains));
-		table_add_name(arena, &firewall->chains_by_name, chain->table, chains);
+		hash_table_add_name(arena, &firewall->chains_by_name, chain->table, chains);
 	}
-	table_add_name(arena, chains, chain->name, chain);
+	hash_table_add_name(arena, chains, chain->name, chain);
 	*list_push(arena, &firewall->chains) = chain;
 	return chain;
 }
@@ -198,7 +200,7 @@ void subject_add(struct firewall *firewall, const char *key, struct subject subj
 
 struct import_group *firewall_group_find(const struct firewall *firewall, const char *key)
 {
-	return table_find_name(&firewall->groups_by_name, key);
+	return hash_table_find_name(&firewall->groups_by_name, key);
 }
 
 struct import_group *firewall_group_add(struct firewall *firewall, const char *key,
@@ -211,7 +213,7 @@ struct import_group *firewall_group_add(struct firewall *firewall, const char *k
 		return group;
 	group = arena_alloc(arena, sizeof(*group));
 	group->name = arena_strdup(arena, name);
-	table_add_name(arena, &firewall->groups_by_name, arena_strdup(arena, key), group);
+	hash_table_add_name(arena, &firewall->groups_by_name, arena_strdup(arena, key), group);
 	return group;
 }
 

@@ -220,7 +220,7 @@ static const json_t *set_find(struct nft_reader *reader, const json_t *value)
 	const char *name = json_string_value(value);
 
 	if (name && *name == '@')
-		return table_find_name(&reader->objects, object_key(reader, "set", name + 1));
+		return hash_table_find_name(&reader->objects, object_key(reader, "set", name + 1));
 	return NULL;
 }
 
@@ -639,8 +639,8 @@ static const json_t *find_limit(struct nft_reader *reader, const json_t *value)
 {
 	if (!json_is_string(value))
 		return value;
-	return table_find_name(&reader->objects,
-			       object_key(reader, "limit", json_string_value(value)));
+	return hash_table_find_name(&reader->objects,
+				    object_key(reader, "limit", json_string_value(value)));
 }
 
 static void take_limit(struct nft_reader *reader, const json_t *value, enum limit_key key)
@@ -764,7 +764,7 @@ static const char *helper_type(struct nft_reader *reader, const json_t *name)
 	const char *key = object_key(reader, "ct helper", short_text(reader, name));
 
 	return import_text(reader->firewall, "%s",
-			   json_text_or(table_find_name(&reader->objects, key), "type",
+			   json_text_or(hash_table_find_name(&reader->objects, key), "type",
 					short_text(reader, name)));
 }
 
@@ -907,7 +907,8 @@ static uint8_t families_of_table(const char *family)
 static struct import_chain *nft_chain(struct nft_reader *reader, const json_t *object,
 				      const char *key)
 {
-	const json_t *table = table_find_name(&reader->objects, object_key(reader, "table", ""));
+	const json_t *table =
+		hash_table_find_name(&reader->objects, object_key(reader, "table", ""));
 	_cleanup_free_ char *flags = json_dumps(json_object_get(table, "flags"), JSON_ENCODE_ANY);
 	const char *family = json_text(object, "family"), *name = json_text_or(object, key, "?");
 	const char *place =
@@ -992,8 +993,8 @@ static void read_nft_chain(struct nft_reader *reader, const json_t *object)
 static void keep_nft_object(struct nft_reader *reader, const char *kind, const char *name,
 			    const json_t *object)
 {
-	table_add_name(&reader->firewall->arena, &reader->objects, object_key(reader, kind, name),
-		       (void *)object);
+	hash_table_add_name(&reader->firewall->arena, &reader->objects,
+			    object_key(reader, kind, name), (void *)object);
 }
 
 static void read_nft_table(struct nft_reader *reader, const json_t *object)
@@ -1001,7 +1002,7 @@ static void read_nft_table(struct nft_reader *reader, const json_t *object)
 	reader->table = import_text(reader->firewall, "%s %s", json_text_or(object, "family", "?"),
 				    json_text_or(object, "name", "?"));
 	keep_nft_object(reader, "table", "", object);
-	if (table_find_name(&reader->firewall->chains_by_name, reader->table))
+	if (hash_table_find_name(&reader->firewall->chains_by_name, reader->table))
 		diagnose(reader->firewall, RANK_WIDER, reader->file,
 			 "an earlier file has the table %s, too: import the ruleset that both make",
 			 reader->table);
@@ -1099,8 +1100,8 @@ static void read_nft_rule(struct nft_reader *reader, const json_t *object)
 
 	if (!chain)
 		return;
-	nr = table_add_name(&firewall->arena, &reader->counts, chain->policy->place,
-			    arena_alloc(&firewall->arena, sizeof(*nr)));
+	nr = hash_table_add_name(&firewall->arena, &reader->counts, chain->policy->place,
+				 arena_alloc(&firewall->arena, sizeof(*nr)));
 	*nr = reader->text ? *nr + 1 : json_number(object, "handle");
 	reader->rule = rule = rule_new(firewall, NULL,
 				       import_text(firewall, "%s, %s %lld", chain->policy->place,

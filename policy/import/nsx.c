@@ -206,7 +206,7 @@ static const char *tag_word(struct nsx_writer *writer, const char *text)
  * in one scope, each tag of that scope gets a key of its own. */
 static json_t *tag_json(struct nsx_writer *writer, const char *scope, const char *tag)
 {
-	if (*scope && table_find_name(&writer->multivalued, scope))
+	if (*scope && hash_table_find_name(&writer->multivalued, scope))
 		return tag_json(writer, "", import_text(writer->firewall, "%s|%s", scope, tag));
 	if (!*scope)
 		return json_pack("{s:s, s:s}", "key", tag_word(writer, tag), "value", "yes");
@@ -230,10 +230,11 @@ static void find_multivalued_scopes(struct nsx_writer *writer)
 		json_array_foreach (json_object_get(machine, "tags"), j, tag) {
 			const char *scope = json_text_or(tag, "scope", "");
 
-			if (!*scope || table_find_name(&own, scope))
-				table_add_name(arena, &writer->multivalued,
-					       *scope ? scope : json_text_or(tag, "tag", ""), tag);
-			table_add_name(arena, &own, scope, tag);
+			if (!*scope || hash_table_find_name(&own, scope))
+				hash_table_add_name(arena, &writer->multivalued,
+						    *scope ? scope : json_text_or(tag, "tag", ""),
+						    tag);
+			hash_table_add_name(arena, &own, scope, tag);
 		}
 	}
 }
@@ -313,7 +314,7 @@ static json_t *tag_condition(struct nsx_writer *writer, const json_t *condition,
 				continue;
 			if (*tag && !nsx_text_fits(comparison, known_tag, tag))
 				continue;
-			if (!*tag && !table_find_name(&writer->multivalued, known_scope))
+			if (!*tag && !hash_table_find_name(&writer->multivalued, known_scope))
 				known_tag = "";
 			add_once(choices, tag_json(writer, known_scope, known_tag));
 		}
@@ -377,7 +378,8 @@ static void diagnose_machines(struct nsx_writer *writer)
 			 "the groups have");
 	json_array_foreach (json_object_get(firewall->nsx, "VirtualMachine"), i, machine) {
 		const char *vport = vport_name_of(firewall, nsx_name(machine)), *tags = "";
-		const json_t *first = table_add_name(&firewall->arena, &vports, vport, machine);
+		const json_t *first =
+			hash_table_add_name(&firewall->arena, &vports, vport, machine);
 
 		if (writer->names && !json_equal(first, machine))
 			diagnose(firewall, RANK_WIDER, nsx_name(machine),
@@ -585,7 +587,7 @@ static const struct nsx_object *nsx_group(struct nsx_writer *writer, const char 
 {
 	struct firewall *firewall = writer->firewall;
 	struct nsx_object *group =
-		table_find_name(&writer->objects, import_text(firewall, "Group %s", path));
+		hash_table_find_name(&writer->objects, import_text(firewall, "Group %s", path));
 	_cleanup_json_ json_t *members = json_array();
 	const uint8_t outer = writer->differs;
 	const json_t *unsupported;
@@ -796,7 +798,7 @@ static void add_nsx_service(struct nsx_writer *writer, const char *path,
 {
 	struct firewall *firewall = writer->firewall;
 	struct nsx_object *service =
-		table_find_name(&writer->objects, import_text(firewall, "Service %s", path));
+		hash_table_find_name(&writer->objects, import_text(firewall, "Service %s", path));
 	struct nsx_traffic own = {.apart = traffic->apart};
 	const size_t apart = json_array_size(traffic->apart);
 
@@ -1214,7 +1216,7 @@ static void diagnose_rest_of_nsx(struct nsx_writer *writer)
 			diagnose(firewall, RANK_NARROWER, "exclude list",
 				 "NSX does not filter these VMs, but the policy does");
 	json_array_foreach (json_object_get(firewall->nsx, "Group"), i, object) {
-		const struct nsx_object *group = table_find_name(
+		const struct nsx_object *group = hash_table_find_name(
 			&writer->objects,
 			import_text(firewall, "Group %s", json_text_or(object, "path", "")));
 
@@ -1262,11 +1264,11 @@ static void index_nsx(struct nsx_writer *writer, const char *kind, const char *c
 
 		if (!path)
 			continue;
-		first = table_add_name(&firewall->arena, &writer->objects,
-				       import_text(firewall, "%s %s", kind, path),
-				       arena_copy(&firewall->arena,
-						  &(struct nsx_object){.json = json},
-						  sizeof(*first)));
+		first = hash_table_add_name(&firewall->arena, &writer->objects,
+					    import_text(firewall, "%s %s", kind, path),
+					    arena_copy(&firewall->arena,
+						       &(struct nsx_object){.json = json},
+						       sizeof(*first)));
 		other = json_object_get(first->json, content);
 		if (own && other && !json_equal(own, other))
 			diagnose(firewall, RANK_WIDER, path,
@@ -1287,7 +1289,7 @@ bool write_nsx(struct firewall *firewall, struct document *document)
 
 	index_nsx(&writer, "Group", "expression");
 	index_nsx(&writer, "Service", "service_entries");
-	table_add_name(&firewall->arena, &writer.multivalued, "segment", firewall);
+	hash_table_add_name(&firewall->arena, &writer.multivalued, "segment", firewall);
 	find_multivalued_scopes(&writer);
 	sort_nsx(policies);
 	for (i = 0; i < ARRAY_SIZE(tiers); i++)

@@ -132,10 +132,10 @@ static void drop_replaced_sections(struct firewall *firewall, struct file *file)
 	for (size_t i = file->lines.nr; i-- > 0;) {
 		struct line *line = &file->lines.items[i];
 
-		if (table_find_name(&later, line->section))
+		if (hash_table_find_name(&later, line->section))
 			line->section = "";
 		else if (!*line->text && strchr(line->section, ' '))
-			table_add_name(&firewall->arena, &later, line->section, line);
+			hash_table_add_name(&firewall->arena, &later, line->section, line);
 	}
 }
 
@@ -336,7 +336,7 @@ static void enter_set_line(struct proxmox_reader *scope, struct line *line,
 		valid = addresses_parse(text, &family, &range) == 0;
 	else
 		valid = is_proxmox_prefix(text) &&
-			table_add_name(&scope->firewall->arena, seen, entry, line) == line;
+			hash_table_add_name(&scope->firewall->arena, seen, entry, line) == line;
 	if (!valid || strcmp(string_or(strchr(line->text, '/'), ""), "/0") == 0)
 		diagnose(scope->firewall, RANK_NOTE, line->place,
 			 "has no effect: Proxmox VE ignores it, since a set cannot have %s", text);
@@ -1346,9 +1346,9 @@ static int read_proxmox_path(struct firewall *firewall, const char *folder, stru
 		account_lines(firewall, read_proxmox_lines(firewall, path, "", text), true);
 		return 0;
 	}
-	if (!*id || !word_listed(".conf .fw", suffix) || table_find_name(seen, id))
+	if (!*id || !word_listed(".conf .fw", suffix) || hash_table_find_name(seen, id))
 		return 0;
-	table_add_name(&firewall->arena, seen, id, firewall);
+	hash_table_add_name(&firewall->arena, seen, id, firewall);
 	if (read_proxmox_text(firewall, import_text(firewall, "%s/%s.fw", folder, id), &rules) <
 		    0 ||
 	    read_proxmox_text(firewall,

@@ -152,7 +152,7 @@ static void add_probe(struct verifier *verifier, struct sample packet, bool out)
 			tuple[0] = ends[out];
 	}
 	if (verifier->probes.nr >= MAX_FLOWS || !begins_flow(&packet) || ends[0] == ends[1] ||
-	    !is_routable(ends[0], v6) || table_find(&verifier->tuples, tuple, sizeof(tuple)))
+	    !is_routable(ends[0], v6) || hash_table_find(&verifier->tuples, tuple, sizeof(tuple)))
 		return;
 	if (verifier->firewall->vport) {
 		if (is_own(verifier, ends[out], v6) || !is_routable(ends[out], v6) ||
@@ -163,8 +163,8 @@ static void add_probe(struct verifier *verifier, struct sample packet, bool out)
 	} else if (!is_routable(ends[1], v6)) {
 		return;
 	}
-	table_add(arena, &verifier->tuples, arena_copy(arena, tuple, sizeof(tuple)), sizeof(tuple),
-		  verifier);
+	hash_table_add(arena, &verifier->tuples, arena_copy(arena, tuple, sizeof(tuple)),
+		       sizeof(tuple), verifier);
 	*list_push(arena, &verifier->probes) = (struct probe){packet, out};
 }
 

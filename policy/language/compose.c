@@ -97,14 +97,15 @@ static void check_beside_followers(struct parser *parser, struct hash_table *fol
 				   const char *name, struct place *place)
 {
 	struct policy *policy = parser->policy;
-	const struct place *rival = table_find_name(followed, name);
+	const struct place *rival = hash_table_find_name(followed, name);
 	const struct tier *owner;
 
 	if (file_is_followed(place->file))
-		table_add_name(&policy->arena, followed, name, place);
+		hash_table_add_name(&policy->arena, followed, name, place);
 	if (!tenant_of_file(place->file))
 		return;
-	owner = table_find_name(&policy->tiers_by_name, name) ?: policy_tier_of_name(policy, name);
+	owner = hash_table_find_name(&policy->tiers_by_name, name)
+			?: policy_tier_of_name(policy, name);
 	if (!rival && file_is_followed(owner->place.file))
 		rival = &owner->place;
 	if (rival)
@@ -126,8 +127,8 @@ static void index_tiers(struct policy *policy, bool of_followers)
 {
 	list_for_each (tier, &policy->tiers)
 		if (file_is_followed((*tier)->place.file) == of_followers)
-			table_add_name(&policy->arena, &policy->tiers_by_name, (*tier)->name,
-				       *tier);
+			hash_table_add_name(&policy->arena, &policy->tiers_by_name, (*tier)->name,
+					    *tier);
 }
 
 /* ---- The operator's definitions that stay ---------------------------------------------------- */
@@ -143,8 +144,8 @@ static void keep_definition(struct composer *composer, struct definition *defini
 static void use_name(struct composer *composer, const struct definitions *all, const char *name,
 		     const struct place *place)
 {
-	struct definition *of_operator = table_find_name(&all->of_operator, name);
-	const bool is_of_tenant = table_find_name(&all->of_tenants, name);
+	struct definition *of_operator = hash_table_find_name(&all->of_operator, name);
+	const bool is_of_tenant = hash_table_find_name(&all->of_tenants, name);
 
 	if (composer->for_operator && is_of_tenant && !of_operator)
 		parser_error(composer->parser, place,
@@ -206,10 +207,10 @@ static void add_definition(struct composer *composer, struct definitions *all, c
 	struct arena *arena = &composer->policy->arena;
 
 	if (tenant_of_file(file)) {
-		table_add_name(arena, &all->of_tenants, name, definition);
+		hash_table_add_name(arena, &all->of_tenants, name, definition);
 		return;
 	}
-	table_add_name(arena, &all->of_operator, name, definition);
+	hash_table_add_name(arena, &all->of_operator, name, definition);
 	if (!tier || !tier->has_part || file_is_followed(file) ||
 	    (definition->service && service_is_built_in(name)))
 		keep_definition(composer, definition);
@@ -259,7 +260,7 @@ void compose_tenant_parts(struct parser *parser, __typeof__(parser_file) *read)
 	index_tiers(policy, false);
 	list_for_each (part, &parser->parts) {
 		struct tier *tier =
-			table_find_name(&policy->tiers_by_name, tenant_of_file(part->file));
+			hash_table_find_name(&policy->tiers_by_name, tenant_of_file(part->file));
 
 		if (!tier)
 			continue;
@@ -301,7 +302,8 @@ bool blame_tenant_parts(const struct tenant_parts *parts, const struct policy_er
 const struct tier *policy_new_fault(const struct policy *before, const struct policy *after)
 {
 	list_for_each (tier, &after->tiers) {
-		const struct tier *old = table_find_name(&before->tiers_by_name, (*tier)->name);
+		const struct tier *old =
+			hash_table_find_name(&before->tiers_by_name, (*tier)->name);
 
 		if ((*tier)->fault && (!old || !old->fault))
 			return *tier;

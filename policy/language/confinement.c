@@ -14,14 +14,14 @@ const struct tier *policy_tier_of_name(const struct policy *policy, const char *
 {
 	if (begins_with(name, OWN_PREFIX) || begins_with(name, SHARED_PREFIX))
 		return NULL;
-	if (table_find_name(&policy->tiers_by_name, name))
+	if (hash_table_find_name(&policy->tiers_by_name, name))
 		return NULL;
 	for (size_t length = strnlen(name, MODEL_MAX_NAME); length > 0; length--) {
 		const struct tier *tier;
 
 		if (name[length] != '-')
 			continue;
-		tier = table_find(&policy->tiers_by_name, name, length);
+		tier = hash_table_find(&policy->tiers_by_name, name, length);
 		if (tier)
 			return tier;
 	}
@@ -84,7 +84,7 @@ void confine_selectors(struct policy *policy)
 {
 	list_for_each (tier, &policy->tiers) {
 		(*tier)->nr_groups = policy->groups.nr;
-		table_add_name(&policy->arena, &policy->tiers_by_name, (*tier)->name, *tier);
+		hash_table_add_name(&policy->arena, &policy->tiers_by_name, (*tier)->name, *tier);
 	}
 	find_owners(policy);
 	list_for_each (group, &policy->groups) {

@@ -91,7 +91,7 @@ static uint32_t number_of_node(struct model_codec *model, const struct syntax_no
 {
 	uint32_t number;
 
-	table_number(&model->scratch, &model->node_numbers, &node, sizeof(node), &number);
+	hash_table_number(&model->scratch, &model->node_numbers, &node, sizeof(node), &number);
 	return number;
 }
 
@@ -252,7 +252,7 @@ static void code_operands(struct model_codec *model, struct operand_list *list,
 		if (operand->kind != OPERAND_GROUP || model->form->is_fragment)
 			continue;
 		codec_set(codec, operand->group,
-			  table_find_name(&model->policy->groups_by_name, operand->name));
+			  hash_table_find_name(&model->policy->groups_by_name, operand->name));
 		codec_require(codec, operand->group && operand->group->nesting < nesting);
 	}
 }
@@ -264,7 +264,7 @@ static void define_name(struct model_codec *model, struct arena *arena, struct h
 			const char *name, void *definition)
 {
 	if (model->codec->decoding && !model->form->is_fragment &&
-	    table_add_name(arena, names, name, definition) != definition)
+	    hash_table_add_name(arena, names, name, definition) != definition)
 		codec_reject(model->codec);
 }
 
@@ -359,7 +359,7 @@ static void code_items(struct model_codec *model, struct item_list *list, unsign
 		code_text(codec, &item->name);
 		if (model->form->is_fragment)
 			continue;
-		codec_set(codec, item->service, table_find_name(&model->services, item->name));
+		codec_set(codec, item->service, hash_table_find_name(&model->services, item->name));
 		codec_require(codec, item->service && item->service->nesting < nesting);
 	}
 }

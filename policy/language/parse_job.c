@@ -153,7 +153,8 @@ static void find_records(struct parse_job *job, struct arena *arena)
 		crypto_generichash_update(&hash, (const void *)file->name, strlen(file->name) + 1);
 		crypto_generichash_update(&hash, (const void *)file->text, file->bytes);
 		crypto_generichash_final(&hash, record->digest, sizeof(record->digest));
-		known = table_find(&job->known->records, record->digest, sizeof(record->digest));
+		known = hash_table_find(&job->known->records, record->digest,
+					sizeof(record->digest));
 		if (known)
 			*record = *known;
 		record->arena = arena;
@@ -172,7 +173,8 @@ static void keep_records(const struct parse_job *job, struct policy *policy)
 			policy->known.nr_parsed++;
 		if (kept->bytes)
 			kept->data = arena_copy(arena, kept->data, kept->bytes);
-		table_add(arena, &policy->known.records, kept->digest, sizeof(kept->digest), kept);
+		hash_table_add(arena, &policy->known.records, kept->digest, sizeof(kept->digest),
+			       kept);
 	}
 }
 

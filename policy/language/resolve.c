@@ -35,15 +35,15 @@ static void twice(struct resolver *resolver, const struct place *place, const ch
 		     parser_place_text(resolver->parser, first));
 }
 
-#define ADD_NAMES(resolver, what, names, definitions)                                          \
-	for (size_t i = 0; i < (definitions)->nr; i++) {                                       \
-		__typeof__(*(definitions)->items) definition = (definitions)->items[i], first; \
-                                                                                               \
-		first = table_add_name(&(resolver)->policy->arena, (names), definition->name,  \
-				       definition);                                            \
-		if (first != definition)                                                       \
-			twice((resolver), &definition->place, (what), definition->name,        \
-			      &first->place);                                                  \
+#define ADD_NAMES(resolver, what, names, definitions)                                              \
+	for (size_t i = 0; i < (definitions)->nr; i++) {                                           \
+		__typeof__(*(definitions)->items) definition = (definitions)->items[i], first;     \
+                                                                                                   \
+		first = hash_table_add_name(&(resolver)->policy->arena, (names), definition->name, \
+					    definition);                                           \
+		if (first != definition)                                                           \
+			twice((resolver), &definition->place, (what), definition->name,            \
+			      &first->place);                                                      \
 	}
 
 static void add_names(struct resolver *resolver)
@@ -81,7 +81,7 @@ static struct service *add_built_in_service(struct resolver *resolver, const cha
 	text_read(resolver->parser, "built-in", text, strlen(text), NULL);
 	service = policy->services.items[nr];
 	service->built_in = true;
-	return table_add_name(&policy->arena, &resolver->services, service->name, service);
+	return hash_table_add_name(&policy->arena, &resolver->services, service->name, service);
 }
 
 #define MEMBERS "tag " POLICY_HOST "=" POLICY_HOST_MEMBER
@@ -128,7 +128,7 @@ static void add_first_tier(struct resolver *resolver)
 
 const struct group *policy_group(const struct policy *policy, const char *name)
 {
-	return table_find_name(&policy->groups_by_name, name);
+	return hash_table_find_name(&policy->groups_by_name, name);
 }
 
 const struct group *policy_nth_group(const struct policy *policy, size_t n)
@@ -176,7 +176,7 @@ static bool find_group(struct resolver *resolver, struct operand *operand)
 	const struct policy *policy = resolver->policy;
 	char mean[SUGGESTION_TEXT_LEN];
 
-	operand->group = table_find_name(&policy->groups_by_name, operand->name);
+	operand->group = hash_table_find_name(&policy->groups_by_name, operand->name);
 	if (operand->group)
 		return true;
 	for (size_t i = 0; i < policy->groups.nr && !parser_errors_full(resolver->parser); i++)
@@ -205,7 +205,7 @@ static bool find_service(struct resolver *resolver, struct service_item *item)
 	const struct policy *policy = resolver->policy;
 	char mean[SUGGESTION_TEXT_LEN];
 
-	item->service = table_find_name(&resolver->services, item->name);
+	item->service = hash_table_find_name(&resolver->services, item->name);
 	if (!item->service)
 		item->service = add_built_in_service(resolver, item->name);
 	if (item->service)

@@ -141,8 +141,8 @@ static bool is_reserved_id(const struct id_registry *registry, uint32_t id)
  * that id. */
 static const struct rule *claim_id(struct id_registry *registry, struct rule *rule)
 {
-	return table_add(&registry->parser->policy->arena, &registry->rules, &rule->id,
-			 sizeof(rule->id), rule);
+	return hash_table_add(&registry->parser->policy->arena, &registry->rules, &rule->id,
+			      sizeof(rule->id), rule);
 }
 
 static bool have_same_name(const struct rule *a, const struct rule *b)

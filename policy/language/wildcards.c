@@ -57,15 +57,15 @@ static bool has_wildcard_part(struct suffix_tree *tree, const struct suffix *suf
 	memcpy(key, &owner, sizeof(owner));
 	memcpy(key + sizeof(owner), text, length);
 	if (adds)
-		table_number(tree->arena, &tree->parts, key, sizeof(owner) + length, &number);
-	return table_find(&tree->parts, key, sizeof(owner) + length);
+		hash_table_number(tree->arena, &tree->parts, key, sizeof(owner) + length, &number);
+	return hash_table_find(&tree->parts, key, sizeof(owner) + length);
 }
 
 /* Finds or adds the node of a suffix. The text is not copied. */
 static struct suffix *suffix_of(struct suffix_tree *tree, const char *text,
 				const struct name_pattern *pattern)
 {
-	struct suffix *suffix = table_find_name(&tree->by_text, text);
+	struct suffix *suffix = hash_table_find_name(&tree->by_text, text);
 	const size_t length = strcspn(text, "."), head = strcspn(text, ".*");
 
 	if (suffix)
@@ -80,7 +80,7 @@ static struct suffix *suffix_of(struct suffix_tree *tree, const char *text,
 				  true);
 	}
 	*list_push(tree->arena, &tree->all) = suffix;
-	return table_add_name(tree->arena, &tree->by_text, text, suffix);
+	return hash_table_add_name(tree->arena, &tree->by_text, text, suffix);
 }
 
 static void raise_to(size_t *most, size_t value)
@@ -217,8 +217,8 @@ static void collect_names(struct arena *arena, struct name_collector *collector,
 			*list_push(arena, &collector->names) = (struct name_pattern){
 				below ? operand->fqdn + 2 : operand->fqdn, below, operand->place};
 		} else if (operand->kind == OPERAND_GROUP && operand->group->has_names &&
-			   table_number(arena, &collector->seen_groups, operand->name,
-					strlen(operand->name), &number)) {
+			   hash_table_number(arena, &collector->seen_groups, operand->name,
+					     strlen(operand->name), &number)) {
 			collect_names(arena, collector, &operand->group->members);
 		}
 	}
@@ -247,7 +247,7 @@ static struct weighed_names weigh_rules(struct arena *arena, const struct rule *
 		const char *author = tier_is_tenant(rules[i]->tier) ? rules[i]->tier->name : "";
 		uint32_t number;
 
-		if (table_number(arena, &author_numbers, author, strlen(author), &number))
+		if (hash_table_number(arena, &author_numbers, author, strlen(author), &number))
 			list_push(arena, &authors);
 		collect_rule_names(arena, &authors.items[number], rules[i]);
 		collect_rule_names(arena, &all, rules[i]);

@@ -168,10 +168,10 @@ static void log_flows(struct fleet *fleet, struct triple triple, bool answered, 
 {
 	uint32_t number;
 
-	if (table_number(fleet->arena, &fleet->port_numbers, &triple.port, sizeof(triple.port),
-			 &number))
+	if (hash_table_number(fleet->arena, &fleet->port_numbers, &triple.port, sizeof(triple.port),
+			      &number))
 		*list_push(fleet->arena, &fleet->ports) = triple.port;
-	if (table_number(fleet->arena, &fleet->logged, &triple, sizeof(triple), &number))
+	if (hash_table_number(fleet->arena, &fleet->logged, &triple, sizeof(triple), &number))
 		*list_push(fleet->arena, &fleet->rows) = (struct flow_log_row){
 			.path.from = fleet->machines.items[triple.from].end,
 			.path.to = fleet->machines.items[triple.to].end,
@@ -216,7 +216,7 @@ static void add_scan(struct fleet *fleet, size_t source)
 			(uint32_t)source,
 			(uint32_t)(fleet->vms.first + (start + n / nr_ports) % fleet->vms.nr),
 			ports[n % nr_ports]};
-		const bool allowed = table_find(&fleet->allowed, &triple, sizeof(triple));
+		const bool allowed = hash_table_find(&fleet->allowed, &triple, sizeof(triple));
 		const bool open = allowed || triple.port == 22 || n % 7 == 0;
 
 		if (triple.from == triple.to)

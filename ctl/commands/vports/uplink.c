@@ -55,9 +55,10 @@ static void print_excluded(const struct uplink_status_list *uplinks,
 
 	list_for_each (uplink, uplinks) {
 		list_for_each (vport, &uplink->excluded) {
-			if (vport->value.blocker != blocker || table_find_name(&seen, vport->key))
+			if (vport->value.blocker != blocker ||
+			    hash_table_find_name(&seen, vport->key))
 				continue;
-			table_add_name(&arena, &seen, vport->key, vport);
+			hash_table_add_name(&arena, &seen, vport->key, vport);
 			if (seen.nr == 1)
 				printf("No bridge bypass for vport %s", vport->key);
 			else if (seen.nr <= VPORTS_NAMED)

@@ -32,7 +32,7 @@ static struct hash_table index_starts(struct arena *arena, const struct u64_map 
 	struct hash_table index = {};
 
 	list_for_each (start, starts)
-		table_add_name(arena, &index, start->key, &start->value);
+		hash_table_add_name(arena, &index, start->key, &start->value);
 	return index;
 }
 
@@ -53,7 +53,7 @@ void policy_starts_add(struct arena *arena, struct u64_map *starts, const struct
 	const struct hash_table known = index_starts(arena, starts);
 
 	list_for_each (start, more)
-		if (!table_find_name(&known, start->key))
+		if (!hash_table_find_name(&known, start->key))
 			*list_push(arena, starts) = *start;
 }
 
@@ -69,7 +69,8 @@ static void set_starts(struct policy *policy, const struct u64_map *starts, int6
 		return;
 	for (size_t i = 0; policy_nth_rule(policy, i, &rule); i++) {
 		const uint64_t *start =
-			rule.duration ? table_find_name(&known, start_key(&arena, &rule)) : NULL;
+			rule.duration ? hash_table_find_name(&known, start_key(&arena, &rule))
+				      : NULL;
 
 		if (start && *start > 0 && *start <= UINT32_MAX)
 			policy_set_start(policy, rule.id, (int64_t)*start);

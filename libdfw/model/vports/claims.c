@@ -106,8 +106,8 @@ json_t *claims_duplicates(struct remote_vports *remote)
 
 		if (!vport->seems_duplicate)
 			continue;
-		nr_of_host =
-			table_add_name(&arena, &counts, vport->host, arena_new(&arena, size_t, 1));
+		nr_of_host = hash_table_add_name(&arena, &counts, vport->host,
+						 arena_new(&arena, size_t, 1));
 		++*nr_of_host;
 		if (*nr_of_host <= DUPLICATES_PER_HOST &&
 		    json_object_size(duplicates) < DUPLICATES_MAX)
