@@ -77,7 +77,7 @@ static void pack_member(struct packer *packer, const struct member *member)
 
 static void pack_entries(struct packer *packer, const struct origin *origin, uint64_t known)
 {
-	while (known < origin->known && packer_open(packer))
+	while (known < registry_relayed(origin) && packer_open(packer))
 		if (!registry_put_delta(origin, &known, &packer->writer)) {
 			/* The entry exceeds an empty packet. No such entry is ever accepted. */
 			if (writer_used(&packer->writer) <= WIRE_HEADER)
@@ -88,7 +88,9 @@ static void pack_entries(struct packer *packer, const struct origin *origin, uin
 	 * One of them may have replaced an entry in the range sent above, and if the origin is
 	 * dead, the gap will never be filled. */
 	for (size_t i = origin->nr;
-	     i > 0 && origin->entries[i - 1]->version > origin->known && packer_open(packer); i--)
+	     i > 0 && origin->entries[i - 1]->version > higher(origin->known, known) &&
+	     packer_open(packer);
+	     i--)
 		if (!registry_put_single(&packer->writer, origin->entries[i - 1], false)) {
 			packer_flush(packer);
 			registry_put_single(&packer->writer, origin->entries[i - 1], false);
@@ -98,7 +100,7 @@ static void pack_entries(struct packer *packer, const struct origin *origin, uin
 static struct digest_line line_of(const struct sync *sync, const struct origin *origin)
 {
 	const struct member *member = members_find(&sync->members, origin->host);
-	struct digest_line line = {.host = origin->host, .known = origin->known};
+	struct digest_line line = {.host = origin->host, .known = registry_relayed(origin)};
 
 	if (member) {
 		line.incarnation = member->incarnation;
@@ -113,12 +115,15 @@ uint64_t sync_hash(const struct sync *sync)
 	uint64_t hash = 0;
 
 	for (size_t i = 0; i < sync->registry.origins.nr; i++) {
-		struct digest_line line = line_of(sync, sync->registry.origins.values[i]);
+		const struct origin *origin = sync->registry.origins.values[i];
+		struct digest_line line = line_of(sync, origin);
 
 		/* Leave out the incarnation. Under packet loss it changes all the time, and rumours
 		 * carry it. */
 		hash = sync_hash_mix(hash ^ line.host ^ (uint64_t)line.state << 62);
 		hash = sync_hash_mix(hash ^ line.known);
+		for (size_t n = origin->nr; n && origin->entries[n - 1]->version > line.known; n--)
+			hash = sync_hash_mix(hash ^ origin->entries[n - 1]->version);
 	}
 	return hash;
 }
@@ -260,7 +265,7 @@ static bool reconcile(struct sync *sync, struct packer *packer, const struct dig
 	*ours = origin ? line_of(sync, origin) : (struct digest_line){.host = theirs->host};
 	if (member && packer_open(packer) && line_is_newer(ours, theirs))
 		pack_member(packer, member);
-	if (origin && origin->known > theirs->known)
+	if (origin)
 		pack_entries(packer, origin, theirs->known);
 	return line_is_newer(theirs, ours) || theirs->known > ours->known;
 }

@@ -215,7 +215,8 @@ static void add_to_checksum(void *data, const struct sync_vport *vport)
 
 struct sync_origin sync_origin(const struct sync *sync, uint32_t host)
 {
-	struct sync_origin origin = {.version = sync_version(sync, host)};
+	struct sync_origin origin = {
+		.version = registry_relayed(registry_origin(&sync->registry, host))};
 
 	sync_each_vport_of(sync, host, add_to_checksum, &origin);
 	return origin;

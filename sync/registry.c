@@ -515,6 +515,13 @@ int registry_on_entries(struct registry *registry, struct reader reader)
 	return 0;
 }
 
+uint64_t registry_relayed(const struct origin *origin)
+{
+	const size_t nr = origin ? upper(origin, origin->known) : 0;
+
+	return nr ? origin->entries[nr - 1]->version : 0;
+}
+
 bool registry_put_delta(const struct origin *origin, uint64_t *known, struct writer *writer)
 {
 	uint8_t *begin = tlv_begin(writer, MESSAGE_ENTRIES);

@@ -120,6 +120,9 @@ int registry_overtake(struct registry *registry, uint64_t version);
  * -ENOSPC, or an error of entry_verify (<sync/env.h>). */
 int registry_on_entries(struct registry *registry, struct reader reader);
 
+/* Returns the `known` that another host reaches by this host's entries. It is below ours if an
+ * entry that came out of order has replaced the one that ours names. `origin` may be NULL. */
+uint64_t registry_relayed(const struct origin *origin);
 /* Writes as many entries of `origin` after version *known as fit into one TLV, and advances *known.
  * Returns false if none fits. */
 bool registry_put_delta(const struct origin *origin, uint64_t *known, struct writer *writer);

@@ -27,6 +27,7 @@ static struct host {
 	struct sync_env env;
 	char address[2];
 	uint32_t starts;
+	bool restored;
 } hosts[HOSTS + 1];
 static struct message *first, **last = &first;
 static struct work work;
@@ -116,6 +117,7 @@ static void start(uint32_t id)
 				      .flows_held = flows_held};
 	host->sync = sync_new(&(struct sync_config){.host = id,
 						    .incarnation = ++host->starts,
+						    .restored = host->restored,
 						    .name = host->address,
 						    .address = host->address,
 						    .seeds = seeds,
@@ -123,7 +125,7 @@ static void start(uint32_t id)
 						    .replicas = 1,
 						    .replica_capacity = 1},
 			      with_idle_callbacks(&host->env), now);
-	CHECK(host->sync && sync_start(host->sync) == 0);
+	CHECK(host->sync && (host->restored || sync_start(host->sync) == 0));
 }
 
 static void stop(uint32_t id)
@@ -394,6 +396,63 @@ static void test_fetch(void)
 	}
 }
 
+static const struct entry *publish(uint32_t id, uint8_t number)
+{
+	struct registry *registry = &hosts[id].sync->registry;
+	const struct uuid vport = {{0xee, (uint8_t)id, number}};
+
+	registry_put(registry, ENTRY_VPORT, vport, epoch_next(0, 0, id), (struct slice){});
+	return registry_get(registry, id, ENTRY_VPORT, vport);
+}
+
+/* A host dies after two writes. The first is lost, and the second, to the vport `number`, reaches
+ * the first `nr_told` hosts. Returns whether the host gets in step with all after its restore. */
+static bool recovers(uint32_t id, uint8_t number, uint32_t nr_told)
+{
+	uint8_t bytes[WIRE_DATAGRAM];
+	struct sync_origin own;
+	struct writer packet;
+
+	publish(id, 1);
+	run(5000);
+	publish(id, 2);
+	packet_begin(&packet, bytes, sizeof(bytes));
+	registry_put_single(&packet, publish(id, number), false);
+	stop(id);
+	for (uint32_t to = 1; to <= nr_told; to++)
+		if (to != id)
+			send_frame(&hosts[id], to, bytes, writer_used(&packet));
+	run(1000);
+	hosts[id].restored = true;
+	start(id);
+	run(60000);
+	own = sync_origin(hosts[id].sync, id);
+	for (uint32_t peer = 1; peer <= HOSTS; peer++) {
+		const struct sync_origin theirs = sync_origin(hosts[peer].sync, id);
+
+		if (theirs.version != own.version || theirs.checksum != own.checksum)
+			return false;
+	}
+	return sync_in_step(hosts[id].sync);
+}
+
+static void test_restores(void)
+{
+	for (uint32_t id = 1; id <= HOSTS; id++)
+		if (!hosts[id].sync)
+			start(id);
+	run(30000);
+	TEST("a restored host gets in step, although only one peer has its last entry")
+	{
+		CHECK(recovers(HOSTS, 3, 1));
+	}
+	TEST("...or although that has replaced the entry which the peers' `known` names")
+	{
+		CHECK(recovers(HOSTS - 1, 1, HOSTS));
+		CHECK(recovers(HOSTS - 2, 1, 2));
+	}
+}
+
 int main(void)
 {
 	TEST("ten hosts make a cluster")
@@ -419,6 +478,7 @@ int main(void)
 		run(30000);
 		CHECK(sync_log_status(hosts[HOSTS].sync).informed);
 	}
+	test_restores();
 	for (uint32_t id = 1; id <= HOSTS; id++)
 		stop(id);
 	deliver();
