@@ -1380,6 +1380,38 @@ static void test_floods(void)
 		identity_free(liar);
 		world_end();
 	}
+	TEST("forged offers in a member's name do not keep it out, even if both hosts restart")
+	{
+		struct test_peer peer;
+		struct identity *liar;
+
+		world_begin(84, 2);
+		meet(1, 2);
+		world.has_registry = true;
+		liar = test_identity_copy(A->identity);
+		secret_key_make(&liar->secret);
+		peer_begin(&peer, TLS_CLIENT, liar, A->address);
+		peer.mac_key =
+			pair_key_update(&(struct pair_key){}, liar, &B->identity->certificate.key);
+		for (uint32_t restarted = 1; restarted <= 2; restarted++) {
+			for (uint32_t id = 1; id <= restarted; id++) {
+				host_stop(id);
+				host_start(id);
+			}
+			channels_peer(A->channels, 2, B->address);
+			channels_peer(B->channels, 1, A->address);
+			for (uint64_t i = 0; i < 50; i++)
+				channels_receive(B->channels, world.now, peer.packet,
+						 peer_offer(&peer, liar, 9ULL << 32 | i));
+			send_number(1, 2, restarted);
+			run_world(5);
+			CHECK(COUNTER(2, flooded) > 0 && B->datagrams == 1 + restarted);
+		}
+		world.has_registry = false;
+		tls_free(peer.tls);
+		identity_free(liar);
+		world_end();
+	}
 	TEST("unknown hosts cost a bounded number of parsed certificates, and keep no member out")
 	{
 		struct identity *liar;

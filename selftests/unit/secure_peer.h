@@ -13,6 +13,7 @@ struct test_peer {
 	struct gate gate;
 	struct tls *tls; /* the test frees it */
 	struct tls_parameters own;
+	const struct pair_key *mac_key;	    /* for its offers */
 	uint8_t flight[CHANNEL_PACKET_MAX]; /* the last output of TLS */
 	uint16_t nr_flight;
 	uint8_t packet[2 * CHANNEL_PACKET_MAX];
@@ -63,6 +64,7 @@ static inline size_t peer_offer(struct test_peer *peer, const struct identity *s
 				uint64_t stamp)
 {
 	struct offer offer = {.stamp = stamp,
+			      .mac_key = peer->mac_key,
 			      .trust_bundle = peer->own.trust_bundle,
 			      .client_hello = {peer->flight, peer->nr_flight}};
 	struct writer writer;

@@ -46,6 +46,7 @@ static struct {
 	bool no_bulk;	      /* no frames are taken */
 	int64_t rekey_ms;
 	uint64_t rekey_messages;
+	bool has_registry; /* hosts know each other's certificates without a handshake */
 } world;
 
 static inline uint64_t world_number(void)
@@ -239,6 +240,12 @@ static inline void world_on_renewed(void *data, const struct certificate *certif
 	host->renewed = certificate->serial;
 }
 
+static inline const struct certificate *world_certificate_of(void *data, uint32_t id)
+{
+	(void)data;
+	return world.has_registry ? &world.hosts[id].identity->certificate : NULL;
+}
+
 /* ---- Hosts ----------------------------------------------------------------------------------- */
 
 static inline void host_start(uint32_t id)
@@ -256,6 +263,7 @@ static inline void host_start(uint32_t id)
 		.on_bulk_ready = world_on_bulk_ready,
 		.on_trust_bundle = world_on_trust_bundle,
 		.on_renewed = world_on_renewed,
+		.certificate_of = world_certificate_of,
 	};
 	const struct channels_config config = {
 		.identity = test_identity_copy(host->identity),

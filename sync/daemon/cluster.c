@@ -113,6 +113,11 @@ static void on_trust_bundle(void *data, const struct trust_bundle *trust_bundle)
 	remote_hosts_changed(d);
 }
 
+static const struct certificate *registered_certificate(void *d, uint32_t host)
+{
+	return signatures_certificate(d, host);
+}
+
 static void on_renewed(void *data, const struct certificate *certificate)
 {
 	struct syncd *d = data;
@@ -184,6 +189,7 @@ static int open_xport(struct syncd *d, struct identity *identity)
 		.on_trust_bundle = on_trust_bundle,
 		.on_renewed = on_renewed,
 		.on_clone = on_clone,
+		.certificate_of = registered_certificate,
 	};
 	int r = xport_open(&config, d->loop.now_ms, &cluster->xport);
 

@@ -50,7 +50,7 @@
 #define LEAVING_MS   3000 /* a machine that has left may still answer this long */
 #define FAREWELL_MS  250  /* a machine that leaves says so this often */
 
-/* Rate limits for handshakes that need signature checks. Each known host has its own bucket; all
+/* Rate limits for handshakes that need signature checks. Each known host has its own buckets; all
  * unauthenticated peers share one. */
 #define UNAUTHENTICATED_RATE  100 /* handshakes per second */
 #define UNAUTHENTICATED_BURST 1000
@@ -132,7 +132,8 @@ struct channel {
 	int64_t trust_bundle_sent_ms;	 /* when we last sent it our trust bundle */
 	struct certificate *certificate; /* NULL before the first handshake */
 	struct certificate *renewed;	 /* a renewed certificate to deliver to the peer */
-	struct token_bucket bucket;
+	struct pair_key pair_key;
+	struct token_bucket proven, claimed; /* for offers with its MAC, and for those without */
 
 	/* `next` is a session whose handshake we began. We use it only once the peer has. */
 	struct session *current, *previous, *next;
@@ -369,8 +370,8 @@ static struct channel *new_channel(struct channels *channels, uint32_t host, con
 		NEVER;
 	channel->poll_ms = channel->challenged_ms = NEVER;
 	channel->wanted_ms = channel->gap_ms = channel->trust_bundle_sent_ms = INT64_MIN / 2;
-	channel->bucket.tokens = HOST_BURST * 1000;
-	channel->bucket.filled_ms = channels->now;
+	channel->proven = channel->claimed =
+		(struct token_bucket){channels->now, HOST_BURST * 1000};
 	channel->next_ms = NEVER;
 	return channel;
 }
@@ -933,13 +934,13 @@ static void offer_trust_bundle(struct channels *channels, const char *address)
 }
 
 /* Anyone who knows the cluster's id gets through the gate, so costly checks are rate limited.
- * `sender` is the host that a message claims to be from, or NULL. */
-static bool within_rate(struct channels *channels, struct channel *sender)
+ * `of_host` is a bucket of the host that a message claims to be from, or NULL. */
+static bool within_rate(struct channels *channels, struct token_bucket *of_host)
 {
 	bool serves;
 
-	if (sender)
-		serves = bucket_take(&sender->bucket, channels->now, HOST_RATE, HOST_BURST);
+	if (of_host)
+		serves = bucket_take(of_host, channels->now, HOST_RATE, HOST_BURST);
 	else
 		serves = bucket_take(&channels->unauthenticated, channels->now,
 				     UNAUTHENTICATED_RATE, UNAUTHENTICATED_BURST);
@@ -1273,11 +1274,24 @@ static int reply_to_flight(struct channels *channels, struct handshake *handshak
 	return 0;
 }
 
+/* Returns the key for the MACs of offers to and from a host, or NULL. */
+static const struct pair_key *pair_key_of(struct channels *channels, struct channel *channel)
+{
+	const struct certificate *certificate = channel->certificate;
+
+	if (!certificate && channel->host && channels->env.certificate_of)
+		certificate = channels->env.certificate_of(channels->env.data, channel->host);
+	if (!certificate)
+		return NULL;
+	return pair_key_update(&channel->pair_key, channels->identity, &certificate->key);
+}
+
 /* Each attempt is a new handshake, so answers to earlier attempts are dropped. */
 static void transmit_handshake(struct channels *channels, struct channel *channel)
 {
 	struct offer offer = {
 		.target = channel->host,
+		.mac_key = pair_key_of(channels, channel),
 		.stamp = (uint64_t)channels->incarnation << 32 | ++channels->stamps,
 		.trust_bundle = channels->identity->trust_bundle.version,
 	};
@@ -1429,11 +1443,14 @@ static bool admits_offer(struct channels *channels, struct channel *host, const 
 		is_elsewhere(host, offer->address) ? find_contender(host, offer->address) : host;
 	const bool known = has_certificate(sender, offer->certificate);
 	const bool stale = sender && offer->stamp <= sender->stamp;
+	struct token_bucket *bucket = sender ? &sender->claimed : NULL;
 	int r;
 
+	if (sender && offer_has_mac(offer, pair_key_of(channels, sender)))
+		bucket = &sender->proven;
 	if (known) {
 		*certificate = *sender->certificate;
-	} else if (!within_rate(channels, stale ? NULL : sender)) {
+	} else if (!within_rate(channels, stale ? NULL : bucket)) {
 		return false;
 	} else if (certificate_read(certificate, offer->certificate.bytes, offer->certificate.nr) <
 			   0 ||
@@ -1453,7 +1470,7 @@ static bool admits_offer(struct channels *channels, struct channel *host, const 
 		channels->counters.stale_handshakes++;
 		return false;
 	}
-	if (known && !within_rate(channels, sender))
+	if (known && !within_rate(channels, bucket))
 		return false;
 	r = offer_verify(offer, certificate);
 	refuse_handshake(channels, r);

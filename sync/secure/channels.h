@@ -91,6 +91,8 @@ struct channels_env {
 	/* A second machine with the id `host` is at `address`. That may be this host's own id. May
 	 * be NULL. */
 	void (*on_clone)(void *data, uint32_t host, const char *address);
+	/* Returns a host's certificate from the registry, or NULL. May itself be NULL. */
+	const struct certificate *(*certificate_of)(void *data, uint32_t host);
 };
 
 struct channels_config {

@@ -62,9 +62,29 @@ int gate_open(const struct gate *gate, uint8_t *packet, size_t nr, struct reader
 	return 0;
 }
 
+const struct pair_key *pair_key_update(struct pair_key *key, const struct identity *own,
+				       const struct public_key *peer)
+{
+	uint8_t ours[crypto_box_SECRETKEYBYTES], theirs[crypto_box_PUBLICKEYBYTES];
+	bool valid;
+
+	if (public_key_equal(&key->own, &own->certificate.key) &&
+	    public_key_equal(&key->peer, peer))
+		return key;
+	valid = crypto_sign_ed25519_sk_to_curve25519(ours, own->secret.bytes) == 0 &&
+		crypto_sign_ed25519_pk_to_curve25519(theirs, peer->bytes) == 0 &&
+		crypto_box_beforenm(key->bytes, theirs, ours) == 0;
+	sodium_memzero(ours, sizeof(ours));
+	if (!valid)
+		return NULL;
+	key->own = own->certificate.key;
+	key->peer = *peer;
+	return key;
+}
+
 void offer_write(const struct offer *offer, const struct identity *sender, struct writer *writer)
 {
-	uint8_t signature[SIGNATURE_BYTES];
+	uint8_t signature[SIGNATURE_BYTES], mac[crypto_auth_BYTES];
 
 	put_u32(writer, sender->certificate.host);
 	put_u32(writer, offer->target);
@@ -73,6 +93,10 @@ void offer_write(const struct offer *offer, const struct identity *sender, struc
 	put_text(writer, offer->address);
 	put_slice(writer, certificate_slice(&sender->certificate));
 	put_slice(writer, offer->client_hello);
+	if (offer->mac_key) {
+		crypto_auth(mac, writer->begin, writer_used(writer), offer->mac_key->bytes);
+		put_bytes(writer, mac, sizeof(mac));
+	}
 	signature_make(SIGNED_OFFER, writer->begin, writer_used(writer), &sender->secret,
 		       signature);
 	put_bytes(writer, signature, sizeof(signature));
@@ -94,6 +118,16 @@ int offer_read(struct offer *offer, struct reader *plain)
 	offer->signed_part =
 		(struct slice){begin, (uint16_t)(plain->end - SIGNATURE_BYTES - begin)};
 	return 0;
+}
+
+bool offer_has_mac(const struct offer *offer, const struct pair_key *key)
+{
+	const struct slice part = offer->signed_part;
+	const size_t covered =
+		(size_t)(offer->client_hello.bytes - part.bytes) + offer->client_hello.nr;
+
+	return key && part.nr >= covered + crypto_auth_BYTES &&
+	       crypto_auth_verify(part.bytes + covered, part.bytes, covered, key->bytes) == 0;
 }
 
 int offer_verify(const struct offer *offer, const struct certificate *certificate)

@@ -788,6 +788,13 @@ static void env_on_renewed(void *data, const struct certificate *certificate)
 		xport->config.on_renewed(xport->config.data, certificate);
 }
 
+static const struct certificate *env_certificate_of(void *data, uint32_t host)
+{
+	const struct xport_config *config = &((struct xport *)data)->config;
+
+	return config->certificate_of ? config->certificate_of(config->data, host) : NULL;
+}
+
 static void env_on_clone(void *data, uint32_t host, const char *address)
 {
 	struct xport *xport = data;
@@ -808,6 +815,7 @@ static const struct channels_env channels_env = {
 	.on_trust_bundle = env_on_trust_bundle,
 	.on_renewed = env_on_renewed,
 	.on_clone = env_on_clone,
+	.certificate_of = env_certificate_of,
 };
 
 /* ---- Serving --------------------------------------------------------------------------------- */

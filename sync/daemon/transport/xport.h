@@ -44,6 +44,8 @@ struct xport_config {
 	void (*on_renewed)(void *data, const struct certificate *certificate);
 	/* A second machine with the id `host` is at `address`; see channels_clone. */
 	void (*on_clone)(void *data, uint32_t host, const char *address);
+	/* Returns a host's certificate from the registry, or NULL. May itself be NULL. */
+	const struct certificate *(*certificate_of)(void *data, uint32_t host);
 };
 
 struct xport_counters {
