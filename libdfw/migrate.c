@@ -6,10 +6,12 @@
 
 #include "libdfw/model/errors.h"
 #include "libdfw/control/request.h"
+#include "clock.h"
 #include "json.h"
 
 /* The longest wait for one answer, so that a hanging dfwsyncd is noticed. */
 #define WAIT_SLICE_MS 10000
+#define RULES_POLL_MS 200
 
 /* Sends a request to dfwsyncd, and takes its reply into *move. Errors: see <dfw/migrate.h>. */
 static int request_move(const char *instance, const char *command, json_t *arguments,
@@ -47,6 +49,47 @@ static int request_move(const char *instance, const char *command, json_t *argum
 	return 0;
 }
 
+/* Returns the result of a request to dfwsyncd, or NULL. */
+static json_t *request_result(const char *instance, const char *command, json_t *arguments)
+{
+	_cleanup_json_ json_t *reply = NULL;
+
+	daemon_request(string_or(instance, DFW_DEFAULT_INSTANCE), DFWSYNCD, command, arguments,
+		       &reply);
+	return json_incref(json_object_get(reply, "result"));
+}
+
+/* Returns a host's answer to the operation follower-rules, or NULL. */
+static json_t *guest_rules_on(const char *instance, const char *host, const char *vport)
+{
+	_cleanup_json_ json_t *outcomes = NULL;
+
+	if (host)
+		outcomes =
+			request_result(instance, "ask",
+				       json_pack("{s:s, s:s, s:{s:s}}", "command", "follower-rules",
+						 "host", host, "arguments", "vport", vport));
+	return json_incref(json_object_get(json_array_get(outcomes, 0), "answer"));
+}
+
+/* Whether the destination lacks the rules that a follower has made for the VM. If a host does not
+ * answer, the migration itself reports that. */
+static bool destination_lags(const char *instance, const char *vport, const char *to)
+{
+	_cleanup_json_ json_t *status =
+		request_result(instance, "migrate-status", json_pack("{s:s}", "vport", vport));
+	_cleanup_json_ json_t *source = guest_rules_on(instance, json_text(status, "host"), vport);
+	_cleanup_json_ json_t *destination = NULL;
+
+	if (json_is_true(json_object_get(source, "followed")))
+		destination = guest_rules_on(instance, to, vport);
+	/* A VM must be able to leave a host whose own part lags. */
+	if (json_is_true(json_object_get(destination, "current")) &&
+	    !json_is_true(json_object_get(source, "current")))
+		return false;
+	return destination && !streq(json_text(source, "hash"), json_text(destination, "hash"));
+}
+
 int dfw_move_prepare(const char *instance, const char *vport, const char *to, unsigned int flags,
 		     unsigned int wait_ms, struct dfw_move *move)
 {
@@ -56,6 +99,18 @@ int dfw_move_prepare(const char *instance, const char *vport, const char *to, un
 	if (!move)
 		move = &unwanted;
 	*move = (struct dfw_move){};
+	/* The destination's follower knows best whether it lags, and may not ask other hosts. */
+	while (!calls_as_follower && destination_lags(instance, vport, to)) {
+		if (wait_ms <= RULES_POLL_MS) {
+			snprintf(move->error, sizeof(move->error),
+				 "vport %s is not ready to migrate: host %s lacks the platform's "
+				 "rules for it; see `dfwctl status`",
+				 vport, to);
+			return -ESTALE;
+		}
+		sleep_ms(RULES_POLL_MS);
+		wait_ms -= RULES_POLL_MS;
+	}
 	r = request_move(instance, "migrate-begin",
 			 json_pack("{s:s, s:s, s:b, s:i}", "vport", vport, "to", to, "strict",
 				   (flags & DFW_MOVE_STRICT) != 0, "wait_ms",

@@ -890,6 +890,21 @@ static __always_inline void revalidate_spare(struct packet *p, const struct dfw_
 	p->on_change = DFW_ON_CHANGE_MONITORED;
 }
 
+/* Does a flow that the rule `info` denies stay, although its packets are dropped? A VM may arrive
+ * before the rules, group members or DNS names that allow its flows. */
+static __always_inline bool flow_awaits_rules(const struct packet *p, const struct dfw_flow *flow,
+					      const struct dfw_vport_config *config,
+					      const struct dfw_rule_info *info)
+{
+	const bool was_decided_here = flow->generation || flow->revision;
+
+	if (info->flags & DFW_RULE_BUILT_IN)
+		return false;
+	if (config->flags & DFW_VPORT_COPIED)
+		return true;
+	return !was_decided_here && p->now_ns < config->rules_due_s * NS_PER_SECOND;
+}
+
 /* Applies the rule at `slot` of the direction p->direction. Returns PASSED if the flow stays;
  * TRACK_RETRY if it is removed but a stateless rule passes its packets; or else the reason why it
  * is removed. */
@@ -937,9 +952,7 @@ DFW_STEP int revalidate_end(struct packet *p, struct dfw_flow_entry *entry, int 
 		return flow_take_rule(p, entry, info,
 				      requester == flow->initiator ? slot : NO_RULE_SLOT, helper,
 				      port);
-	/* During a migration, the DNS name that allows the flow may not have arrived yet. */
-	if (reason > STEP_PASS && config->flags & DFW_VPORT_COPIED &&
-	    config->flags & DFW_VPORT_NAMES)
+	if (reason > STEP_PASS && flow_awaits_rules(p, flow, config, info))
 		return DFW_REASON_MOVING;
 	p->rule_slot = slot;
 	p->rule_direction = requester;

@@ -22,7 +22,7 @@
  *
  * The calls return 0 or a negative errno. -EINVAL: a wrong name, or the move's state forbids the
  * call; -EAGAIN: the wait timed out and the move continues; -EIO: the move failed;
- * -ESTALE: it failed because the destination lacks the cluster's policy; -ECONNREFUSED,
+ * -ESTALE: the destination lacks the cluster's policy or a follower's rules; -ECONNREFUSED,
  * -ENOTCONN, -ECONNRESET, -ETIMEDOUT: dfwsyncd did not answer; -EPERM. `move` (may be NULL) gets
  * all known fields, and its `error` describes the failure.
  *

@@ -161,7 +161,7 @@
 	X(INTERNAL, internal, "internal",                                                          \
 	  "a map of the datapath is missing: a bug, or somebody removed it",                       \
 	  "restart dfwd, and report the fault")                                                    \
-	X(MOVING, moving, "moving", "the vport is migrating and is not active on this host",       \
+	X(MOVING, moving, "moving", "the vport is migrating, or has arrived before its rules",     \
 	  "no action is needed: the vport becomes active when the migration ends; `dfwctl "        \
 	  "status` lists stuck migrations")                                                        \
 	X(NO_SERVER_NAME, no_server_name, "no-server-name",                                        \

@@ -219,7 +219,10 @@ struct dfw_vport_config {
 	 * each by the upper bits of its rule ids (DFW_RULE_BLOCK_SHIFT); 0: unused. A tenant's
 	 * `on-change keep` preserves a flow only while its tier is listed here. */
 	__u16 tier_blocks[DFW_VPORT_TIER_BLOCKS];
-	__u32 reserved[9];
+	/* Until then, the flows that a migration has brought wait for a rule that allows them. In
+	 * seconds of CLOCK_MONOTONIC. */
+	__u32 rules_due_s;
+	__u32 reserved[8];
 	struct dfw_vlans vlans;
 	struct dfw_vport_spaces spaces;
 };

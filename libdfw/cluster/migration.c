@@ -4,12 +4,9 @@
 #include <dfw/migrate.h>
 
 #include "libdfw/control/request.h"
-#include "clock.h"
 #include "migration_records.h"
-#include "libdfw/policy/policy_follow.h"
 
-#define PREPARE_MS    60000
-#define RULES_POLL_MS 200
+#define PREPARE_MS 60000
 
 /* Converts the result of dfw_move_prepare() to the operation's result. */
 static struct migration_step step_of(struct arena *arena, const char *vport,
@@ -26,46 +23,6 @@ static struct migration_step step_of(struct arena *arena, const char *vport,
 	};
 }
 
-/* Whether the destination lacks the rules that a follower has made for the VM. If a host does not
- * answer, the migration itself reports that. */
-static bool destination_lags(const char *instance, const struct migrate_prepare_arguments *move)
-{
-	_cleanup_json_ json_t *reply = json_object();
-	const struct dfw_context owner = {.instance = instance, .reply = reply};
-	const struct dfw_context there = {.instance = instance, .host = move->to, .reply = reply};
-	const struct guest_rules_arguments vport = {move->vport};
-	_cleanup_arena_ struct arena arena = {};
-	struct guest_rules source, destination;
-
-	if (operation_invoke(follower_rules, &owner, &arena, &vport, &source) < 0 ||
-	    !source.followed ||
-	    operation_invoke(follower_rules, &there, &arena, &vport, &destination) < 0)
-		return false;
-	/* A VM must be able to leave a host whose own part lags. */
-	if (destination.current && !source.current)
-		return false;
-	return !streq(source.hash, destination.hash);
-}
-
-/* Waits for the VM's rules on the destination, and subtracts that time from *wait_ms. */
-static int await_rules(const char *instance, const struct migrate_prepare_arguments *move,
-		       unsigned int *wait_ms)
-{
-	/* The destination's follower knows that best, and may not ask other hosts. */
-	while (!calls_as_follower && destination_lags(instance, move)) {
-		if (*wait_ms <= RULES_POLL_MS)
-			return with_code(CODED(POLICY_LAGS, .vport = move->vport),
-					 fail(-ESTALE,
-					      "vport %s is not ready to migrate: host %s lacks the "
-					      "platform's rules for it; see `dfwctl status`",
-					      move->vport, move->to));
-		sleep_ms(RULES_POLL_MS);
-		*wait_ms -= RULES_POLL_MS;
-	}
-	failure_forget();
-	return 0;
-}
-
 /* Begins the migration, and waits until enough flows are copied for the VM to be paused. */
 static int prepare_migration(const struct dfw_context *context, struct arena *arena,
 			     const struct migrate_prepare_arguments *arguments,
@@ -77,9 +34,6 @@ static int prepare_migration(const struct dfw_context *context, struct arena *ar
 
 	if (arguments->wait_ms.set)
 		wait_ms = (unsigned int)arguments->wait_ms.value;
-	r = await_rules(context->instance, arguments, &wait_ms);
-	if (r < 0)
-		return r;
 	r = dfw_move_prepare(context->instance, arguments->vport, arguments->to,
 			     arguments->strict ? DFW_MOVE_STRICT : 0, wait_ms, &move);
 	if (r == -EINVAL || r == -EIO || r == -EAGAIN || r == -ESTALE) {

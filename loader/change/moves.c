@@ -30,6 +30,8 @@
 #include "libdfw/pins/view_pins.h"
 #include "vport_editor.h"
 
+#define RULES_WAIT_S 120 /* see flow_awaits_rules() */
+
 static int find_moving_vport(const struct vports *vports, const char *text, struct vport **vport)
 {
 	uint8_t uuid[16];
@@ -309,6 +311,8 @@ int run_vport_activate(struct vport_editor *editor, const struct vport_activatio
 	held = next.flags & DFW_VPORT_HELD;
 	next.flags &= ~(uint32_t)(DFW_VPORT_HELD | DFW_VPORT_COPIED);
 	next.epoch = epoch;
+	if (vport->spec->arriving || vport->pulled)
+		next.rules_due_s = (uint32_t)(monotonic_ns() / 1000000000) + RULES_WAIT_S;
 	r = switches_write(editor->object, vport, &next);
 	if (r < 0)
 		return r;

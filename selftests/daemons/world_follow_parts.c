@@ -3,6 +3,8 @@
  * A follower's part of the policy is local to its host. In this cluster h0 is the writer, and has
  * no follower. h1 and h2 follow Proxmox VE, and are no operator hosts.
  */
+#include <dfw/migrate.h>
+
 #include "arena.h"
 #include "dfwd_cluster.h"
 #include "dfwd_ctl.h"
@@ -188,6 +190,7 @@ static void test_views(void)
 		on(0);
 		CHECK(fails("migrate prepare g1 --to h2 --wait 2", 1,
 			    "h2 lacks the platform's rules"));
+		CHECK(dfw_move_prepare("t", "g1", "h2", 0, 2000, NULL) == -ESTALE);
 		CHECK(does("migrate prepare g2 --to h1") && does("migrate rollback g2"));
 		start_follower(2);
 		on(0);
@@ -204,6 +207,66 @@ static void test_views(void)
 		kill(followers[2], SIGCONT);
 		poll(NULL, 0, 3000);
 		CHECK(soon_shows("status", ""));
+	}
+}
+
+/* Moves guest 1 as Proxmox VE does, which waits for nobody. */
+static void move_guest(int from, int to)
+{
+	on(to);
+	host->taps[1] = kernel_add_device("tap101i0");
+	poll(NULL, 0, 3000);
+	on(from);
+	unplug();
+	CHECK(rename(text("%s/pve/nodes/h%d/qemu-server/101.conf", hosts[0].folder, from),
+		     text("%s/pve/nodes/h%d/qemu-server/101.conf", hosts[0].folder, to)) == 0);
+	poll(NULL, 0, 3000);
+	on(to);
+}
+
+/* The ends will repeat the dropped segments. */
+static bool connection_stalls(void)
+{
+	const typeof(host_seq) before = host_seq;
+
+	if (connection_goes_on())
+		return false;
+	host_seq = before;
+	return true;
+}
+
+/* Guest 1 gets a connection that the rules of h2 deny, and then moves there. */
+static void outrun_rules(void)
+{
+	CHECK(follows_edit(1, 7002));
+	poll(NULL, 0, 3000);
+	stop_follower(2);
+	CHECK(follows_edit(1, 7000) && does("--local flow kill --port 7000") && connects());
+	move_guest(1, 2);
+	CHECK(does("vport add g1 --moved --dev tap101i0 --mac 02:00:00:00:77:01"));
+	CHECK(soon_reaches(20, 1, 7002, true) && connection_stalls());
+}
+
+static void test_unprepared_moves(void)
+{
+	TEST("a VM that arrives before its rules keeps its connection until they come")
+	{
+		outrun_rules();
+		start_follower(2);
+		CHECK(soon_reaches(20, 1, 7000, true) && connection_goes_on());
+		move_guest(2, 1);
+		CHECK(does("migrate activate g1"));
+		CHECK(until(connection_goes_on));
+	}
+	TEST("if they do not come, the connection ends")
+	{
+		outrun_rules();
+		poll(NULL, 0, 125000);
+		CHECK(connection_stalls());
+		start_follower(2);
+		CHECK(soon_reaches(20, 1, 7000, true) && connection_stalls());
+		move_guest(2, 1);
+		CHECK(does("migrate activate g1"));
 	}
 }
 
@@ -292,6 +355,7 @@ int main(void)
 	world_is_sleepy = true;
 	test_independence();
 	test_views();
+	test_unprepared_moves();
 	test_faults();
 	test_upgrade();
 	return cluster_end();
