@@ -186,9 +186,9 @@ const struct command cluster_status_command = {
 	.details = "STATE is as this host sees it. LAG counts the generations that a host is "
 		   "behind, and is at least 1 if the host has another policy.\n"
 		   "A fork arises if two hosts write the policy during a network partition. The "
-		   "policy of the later takeover then wins on all hosts, or else the one with the "
-		   "higher number. The others stay in `policy history` under new numbers, and are "
-		   "named here until the next policy is applied.",
+		   "sides are merged part by part. If both have written a part, the later takeover "
+		   "wins, or else the higher number. The losers stay in `policy history` under new "
+		   "numbers, and are named here until the next policy is applied.",
 	.operation = "cluster-status",
 	.print = print_cluster_stub,
 };

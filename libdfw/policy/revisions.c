@@ -238,6 +238,12 @@ static const char *differing_part(struct history_walk *walk, const struct policy
 	return NULL;
 }
 
+/* Whether the cluster has made the generation, from the writes of any authors. */
+static bool is_merge(const struct policy_generation *saved)
+{
+	return saved->author.cause && strstr(saved->author.cause, CAUSE_MERGE);
+}
+
 int revisions_last_parts(const char *instance, struct arena *arena,
 			 const struct policy_generation *base, struct string_list *parts)
 {
@@ -245,7 +251,7 @@ int revisions_last_parts(const char *instance, struct arena *arena,
 						   .above = base->policy.generation + 1};
 	const struct policy_generation *saved = &walk.saved;
 
-	while (walk_back(&walk) && saved->policy.parts.nr) {
+	while (walk_back(&walk) && saved->policy.parts.nr && !is_merge(saved)) {
 		const char *changed;
 
 		skip_to(&walk, generation_went_back_to(saved));
@@ -292,7 +298,8 @@ bool revisions_overruled(const char *instance, unsigned int generation,
 	_cleanup_walk_ struct history_walk walk = {.instance = instance, .above = UINT_MAX};
 
 	while (walk_back(&walk) && walk.above > generation)
-		if (!walk.saved.author.by_editor && generation_wrote(&walk.saved, parts))
+		if (!walk.saved.author.by_editor && !is_merge(&walk.saved) &&
+		    generation_wrote(&walk.saved, parts))
 			return true;
 	return false;
 }

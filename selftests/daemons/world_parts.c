@@ -4,8 +4,9 @@
  * later write to the same part.
  *
  * Each part opens some of its own four ports, so a set of bits describes it. After the written
- * cases, two operators, two tenants and a follower write at random while hosts come and go, and the
- * packets must agree with these sets. DFW_SEED draws other steps, and DFW_STEPS sets their number.
+ * cases, two operators, two tenants and a follower write at random while hosts come and go and the
+ * cluster splits, and the packets must agree with these sets. DFW_SEED draws other steps, and
+ * DFW_STEPS sets their number.
  */
 #define PER_PROCESS _Thread_local
 #define SPARES	    1
@@ -15,6 +16,7 @@
 #include "dfwd_cluster.h"
 #include "dfwd_ctl.h"
 #include "random.h"
+#include "selftests/support/world/world.h"
 
 #define text(...) arena_printf(&arena, __VA_ARGS__)
 
@@ -566,12 +568,94 @@ static void come_or_go(unsigned int number)
 	poll(NULL, 0, 2000);
 }
 
+static bool isolates_h0(const char *one, const char *other)
+{
+	return streq(one, hosts[0].folder) != streq(other, hosts[0].folder);
+}
+
+/* Cuts the writer h0 off, and lets h1 take over. */
+static void split(void)
+{
+	on(0);
+	CHECK(does("cluster takeover"));
+	poll(NULL, 0, 2000);
+	world_parts = isolates_h0;
+	CHECK(soon_shows("cluster status", "dead*dead"));
+	on(1);
+	CHECK(soon_shows("cluster status", "dead") && does("cluster takeover"));
+}
+
+static void heal(void)
+{
+	world_parts = NULL;
+	for (int i = 0; i < HOSTS; i++) {
+		on(i);
+		CHECK(until(sees_all));
+	}
+	poll(NULL, 0, 10000);
+	CHECK(revisions_active("t", &generation) == 0);
+}
+
+/* Each part is written on one side of a split brain. */
+static void write_apart(enum part on_h0)
+{
+	if (away >= 0)
+		come_or_go(0);
+	settle();
+	split();
+	for (enum part part = 0; part < PARTS; part++) {
+		on(part == on_h0 || one_in(4) ? 0 : 1);
+		change_part(part);
+		if (one_in(2))
+			change_part(part);
+	}
+	heal();
+}
+
+static void test_split_brain(void)
+{
+	TEST("after a split brain, each side's parts hold, and nothing is left to resolve")
+	{
+		CHECK(resets(site(1)));
+		split();
+		CHECK(owner_applies(BOLT, tier_text(BOLT, 2)));
+		on(0);
+		CHECK(owner_applies(ACME, tier_text(ACME, 2)) && owner_applies(INFRA, site(2)));
+		heal();
+		CHECK(all_open(2, 2, 2) && shows("-j cluster status", "{'forks':[]}"));
+	}
+	TEST("each owner rolls back only its own part of the merge")
+	{
+		CHECK(does("policy rollback") && all_open(1, 2, 2));
+		CHECK(or_show(calls(ACME, "policy-rollback", NULL), "acme") && all_open(1, 1, 2));
+	}
+	TEST("a merge revives neither an unconfirmed policy nor a rule that has ended")
+	{
+		split();
+		CHECK(owner_applies(BOLT, tier_text(BOLT, 4)));
+		on(0);
+		CHECK(owner_applies(BOLT, tier_text(BOLT, 8)));
+		CHECK(owner_applies(ACME, tier_text(ACME, 4)));
+		CHECK(adds(ACME, ACME, text("%s for 60s", rule_text(ACME, 3))));
+		CHECK(does(text("rule add --confirm 1h %s", rule_text(INFRA, 3))));
+		CHECK(part_opens(0, ACME, 12) && part_opens(0, INFRA, 9));
+		poll(NULL, 0, 60000);
+		heal();
+		CHECK(reaches(PEER, 3, port_of(ACME, 2)) && !reaches(PEER, 3, port_of(ACME, 3)));
+	}
+	TEST("a part that both sides have written is the takeover's, and status reports the fork")
+	{
+		CHECK(all_open(1, 4, 4) && fails("status", 1, "fork"));
+		CHECK(enforces(site(1)) && shows("-j cluster status", "{'forks':[]}"));
+	}
+}
+
 static void test_random(void)
 {
 	/* Each takes one of the three parts, hosts or ports. */
-	static void (*const steps[])(unsigned int) = {change_part,  roll_back, edit_late,
-						      promote_late, try_out,   write_at_once,
-						      follow,	    come_or_go};
+	static void (*const steps[])(unsigned int) = {change_part,  roll_back,	edit_late,
+						      promote_late, try_out,	write_at_once,
+						      follow,	    come_or_go, write_apart};
 	const int nr_steps = atoi(string_or(getenv("DFW_STEPS"), check_quickly() ? "20" : "100"));
 
 	TEST("no acknowledged change is lost, except by a later write to the same part")
@@ -608,6 +692,7 @@ int main(void)
 	test_owners();
 	test_initial_content();
 	test_faults();
+	test_split_brain();
 	test_random();
 	arena_free(&arena);
 	return cluster_end();

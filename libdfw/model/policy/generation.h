@@ -57,6 +57,7 @@ RECORD_DECLARE(policy_author, POLICY_AUTHOR_FIELDS);
 	F(optional_string, object, VIEWER, "its hash in a cluster", .omit_empty = true)           \
 	F(optional_string, previous, VIEWER, "the hash of the one before it", .omit_empty = true) \
 	F(u32, term, VIEWER, "the term of its writer", .omit_empty = true)                        \
+	F(u64_map, ranks, VIEWER, "by part: the rank of its last write", .omit_empty = true)      \
 	F(u32, lost, VIEWER, "its number before it lost in a fork", .omit_empty = true)
 RECORD_DECLARE(policy_generation, POLICY_GENERATION_FIELDS);
 
@@ -77,6 +78,10 @@ RECORD_DECLARE(policy_update, POLICY_UPDATE_FIELDS);
  * a brake, which overtakes other changes and need not compile. */
 #define CAUSE_ROLLBACK	      "rollback to "
 #define CAUSE_EDITOR_ROLLBACK "return to "
+
+/* Causes of the generation that takes parts from the losing side of a fork. */
+#define CAUSE_MERGE	    "merge of a fork"
+#define CAUSE_PARTIAL_MERGE "partial merge of a fork"
 
 /* `cause` may be NULL. */
 static inline bool cause_is_rollback(const char *cause)

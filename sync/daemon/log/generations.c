@@ -19,6 +19,7 @@
 #define TIMEOUT_MS 10000      /* an apply waits this long for the previous one, and for dfwd */
 #define AGAIN_MS   50
 #define LEARN_MS   3000	 /* the wait for the cluster log of live hosts */
+#define REMERGE_MS 60000 /* after a merge has failed */
 #define LONGEST_MS 20000 /* the length of one wait; a caller may ask again */
 
 /* ---- Steps of the core ----------------------------------------------------------------------- */
@@ -470,7 +471,9 @@ SYNCD_SERVES(policy_wait, wait_for_all);
 /* A policy on its way into the cluster log. */
 struct apply {
 	struct syncd *d;
-	struct control_call *call;
+	struct control_call *call; /* NULL: it is the merge of a fork, with the next two */
+	struct generation merged_into;
+	struct fork_merge merge;
 	struct arena arena;
 	struct policy_update update;
 	struct checked_policy checked; /* the answer of dfwd */
@@ -489,7 +492,12 @@ struct apply {
 
 static void apply_fail(struct apply *apply, int r)
 {
-	control_failed_errno(apply->call, r);
+	if (apply->call) {
+		control_failed_errno(apply->call, r);
+	} else {
+		log_warning("cannot merge the policies of a fork: %s", failure_text(r));
+		apply->d->revisions.save_ms = apply->d->loop.now_ms + REMERGE_MS;
+	}
 	apply->state = APPLY_ENDED;
 }
 
@@ -503,9 +511,11 @@ static void apply_end(struct apply *apply, uint32_t generation, enum write_outco
 		.written.changed = SOME_BOOLEAN(outcome == WRITE_DONE),
 		.stale = outcome == WRITE_STALE,
 	};
-	json_t *result = record_encode(policy_write_result, &record);
-	int r = generations_await(apply->d, apply->call, TIMEOUT_MS, result);
+	int r = 0;
 
+	if (apply->call)
+		r = generations_await(apply->d, apply->call, TIMEOUT_MS,
+				      record_encode(policy_write_result, &record));
 	apply->state = APPLY_ENDED;
 	if (r < 0)
 		apply_fail(apply, r);
@@ -649,6 +659,20 @@ static void place_in_ancestry(const struct syncd *d, struct arena *arena,
 	next->term = MAX(manifest->term, 1U);
 }
 
+/* Records which write each part comes from. Ranks from an earlier cluster mean nothing. */
+static void rank_parts(const struct apply *apply, struct arena *arena,
+		       const struct policy_generation *latest, struct policy_generation *next)
+{
+	if (!apply->call) {
+		next->ranks = apply->merge.ranks;
+		return;
+	}
+	if (sync_manifest(apply->d->cluster.sync)->active.number)
+		record_copy(u64_map, arena, &next->ranks, &latest->ranks);
+	list_for_each (part, &next->policy.parts)
+		*part_rank(arena, &next->ranks, *part) = write_rank(next->term, apply->next.number);
+}
+
 /* Returns 0, -EAGAIN while the previous generation is being distributed, or fail(). */
 static int write_generation(struct apply *apply, struct arena *arena,
 			    const struct policy_generation *latest, struct policy_generation *next)
@@ -657,6 +681,7 @@ static int write_generation(struct apply *apply, struct arena *arena,
 	struct u64_map starts = {};
 	int r;
 
+	policy_starts_add(arena, &starts, &apply->merge.started);
 	/* If dfwd has checked the update against an older generation, it has missed some starts. */
 	if (latest->policy.generation != apply->checked.generation)
 		policy_starts_add(arena, &starts, &latest->policy.started);
@@ -665,6 +690,7 @@ static int write_generation(struct apply *apply, struct arena *arena,
 	next->policy.applied_at = apply->checked_at;
 	place_in_ancestry(d, arena, next);
 	apply->next = (struct generation){.number = next_generation_number(d)};
+	rank_parts(apply, arena, latest, next);
 	r = keep_object(d, next, &apply->next.object);
 	if (r < 0)
 		return r;
@@ -689,6 +715,7 @@ static int merge_and_write(struct apply *apply)
 {
 	struct syncd *d = apply->d;
 	const struct generation active = sync_manifest(d->cluster.sync)->active;
+	const bool is_late_merge = !apply->call && !generation_equal(&active, &apply->merged_into);
 	_cleanup_arena_ struct arena arena = {};
 	const struct policy_generation *latest;
 	struct policy_generation next;
@@ -697,7 +724,8 @@ static int merge_and_write(struct apply *apply)
 	latest = read_latest(apply, &arena, &active);
 	if (!latest)
 		return -EAGAIN;
-	if (generation_outdates(latest, &apply->update) && !overtakes_rollout(apply, &arena)) {
+	if (is_late_merge ||
+	    (generation_outdates(latest, &apply->update) && !overtakes_rollout(apply, &arena))) {
 		apply_end(apply, active.number, WRITE_STALE);
 		return 0;
 	}
@@ -757,7 +785,10 @@ static void on_policy_checked(void *data, int status, const struct dfwd_reply *r
 		apply->state = APPLY_READY;
 		return;
 	}
-	if (reply)
+	if (!apply->call)
+		apply_fail(apply, fail(status, "%s",
+				       reply ? rpc_reason(&reply->envelope) : "dfwd has gone"));
+	else if (reply)
 		control_reply(apply->call, &reply->envelope);
 	else
 		control_failed(apply->call, "dfwd of this host has gone");
@@ -774,11 +805,12 @@ static int ask_for_check(struct apply *apply)
 {
 	struct syncd *d = apply->d;
 	const struct generation *active = &sync_manifest(d->cluster.sync)->active;
-	struct policy_to_check check = {.update = apply->update,
-					.user = apply->call->request->user};
+	struct policy_to_check check = {.update = apply->update};
 	uint32_t bytes;
 	int r;
 
+	if (apply->call)
+		check.user = apply->call->request->user;
 	check.wants_own = !active->number || !generation_equal(active, &d->generations.enforced) ||
 			  !disk_object_get(&d->disk, &active->object, &bytes);
 	r = dfwd_call(d, link_policy_check, &check, on_policy_checked, apply);
@@ -811,6 +843,26 @@ int generations_apply(struct syncd *d, struct control_call *call, const json_t *
 		last = &(*last)->next_apply;
 	*last = apply;
 	return 0;
+}
+
+/* Publishes what the losing sides of forks add to the active policy. */
+static void merge_forks(struct syncd *d)
+{
+	struct apply *apply = must_have(malloc(sizeof(*apply)));
+	int r = 0;
+
+	*apply = (struct apply){.d = d, .next_apply = d->generations.applies};
+	d->generations.applies = apply;
+	d->revisions.merge_due = false;
+	apply->merged_into = sync_manifest(d->cluster.sync)->active;
+	apply->merge = revisions_merge(d, &apply->arena);
+	apply->update = apply->merge.update;
+	if (!apply->update.parts.nr)
+		apply->state = APPLY_ENDED;
+	else
+		r = ask_for_check(apply);
+	if (r < 0)
+		apply_fail(apply, r);
 }
 
 /* ---- Turns ----------------------------------------------------------------------------------- */
@@ -859,6 +911,8 @@ static void turn_waits(struct syncd *d)
 
 void generations_turn(struct syncd *d)
 {
+	if (d->revisions.merge_due && d->cluster.sync)
+		merge_forks(d);
 	turn_applies(d);
 	turn_waits(d);
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Gives dfwd the earlier revisions of the cluster's policy that it lacks, for `policy history` and
- * for rollbacks, and lists those that have lost after a split brain.
+ * for rollbacks, and lists and merges those that have lost after a split brain.
  *
  * A generation's object is the stored policy text, which hosts fetch from each other by its
  * hash. */
@@ -45,6 +45,18 @@ uint32_t next_generation_number(const struct syncd *d)
 	return highest + 1;
 }
 
+/* ---- Forks ----------------------------------------------------------------------------------- */
+
+/* Whether the policy has lost a fork, and none has been applied since, except partial merges. */
+static bool is_open_fork(const struct ancestry *ancestry, const struct logged_policy *lost)
+{
+	list_for_each (policy, &ancestry->policies)
+		if (!policy->orphaned &&
+		    !streq(policy->activation->policy.cause, CAUSE_PARTIAL_MERGE))
+			return lost->orphaned && (!lost->number || lost->number > policy->number);
+	return false;
+}
+
 struct policy_fork_list revisions_forks(const struct syncd *d, struct arena *arena)
 {
 	const struct ancestry *ancestry = sync_ancestry(d->cluster.sync);
@@ -54,12 +66,11 @@ struct policy_fork_list revisions_forks(const struct syncd *d, struct arena *are
 	list_for_each (policy, &ancestry->policies) {
 		const struct log_entry *entry = policy->activation;
 		const struct generation *was = &entry->policy.generation;
-		const uint32_t number = policy->number;
 
-		if (!policy->orphaned || (number && number < ancestry->manifest.active.number))
+		if (!is_open_fork(ancestry, policy))
 			continue;
 		*list_push(arena, &forks) = (struct policy_fork){
-			.generation = {.set = number != 0, .value = number},
+			.generation = {.set = policy->number != 0, .value = policy->number},
 			.was = was->number,
 			.host = entry->where,
 			.who = entry->who,
@@ -68,6 +79,101 @@ struct policy_fork_list revisions_forks(const struct syncd *d, struct arena *are
 		};
 	}
 	return forks;
+}
+
+uint64_t *part_rank(struct arena *arena, struct u64_map *ranks, const char *part)
+{
+	list_for_each (rank, ranks)
+		if (streq(rank->key, part))
+			return &rank->value;
+	*list_push(arena, ranks) = (struct u64_entry){part, 0};
+	return &ranks->items[ranks->nr - 1].value;
+}
+
+static bool is_rank_of_open_fork(const struct ancestry *ancestry, uint64_t rank)
+{
+	list_for_each (policy, &ancestry->policies) {
+		const struct policy_content *content = &policy->activation->policy;
+
+		if (write_rank(content->term, content->generation.number) == rank &&
+		    is_open_fork(ancestry, policy))
+			return true;
+	}
+	return false;
+}
+
+static const struct dated_policy *confirmed_policy(const struct policy_generation *generation)
+{
+	return generation->confirm ? &generation->confirm->previous : &generation->policy;
+}
+
+/* Takes each part of a lost policy that outranks the merged one (invariant P8 in
+ * docs/sync-design.md). */
+static void take_lost_parts(struct syncd *d, struct arena *arena,
+			    const struct policy_content *entry, struct fork_merge *merge)
+{
+	const struct policy_generation *lost = stored_generation(d, arena, &entry->generation);
+	struct policy_bundle *merged = &merge->update.bundle;
+	struct string_list differing, taken = {};
+
+	if (!lost) {
+		merge->update.author.cause = CAUSE_PARTIAL_MERGE;
+		return;
+	}
+	differing = bundle_changed_parts(arena, merged, &confirmed_policy(lost)->bundle);
+	list_for_each (write, &lost->ranks) {
+		/* A forged rank must not outrank future writes. */
+		const uint64_t rank =
+			MIN(write->value, write_rank(entry->term, entry->generation.number));
+		uint64_t *highest = part_rank(arena, &merge->ranks, write->key);
+
+		if (string_list_has(&differing, write->key) &&
+		    is_rank_of_open_fork(sync_ancestry(d->cluster.sync), MIN(rank, *highest)))
+			merge->update.author.cause = CAUSE_PARTIAL_MERGE;
+		if (rank > *highest)
+			*list_push(arena, &taken) = write->key;
+		*highest = MAX(rank, *highest);
+	}
+	*merged = bundle_take_parts(arena, merged, &confirmed_policy(lost)->bundle, &taken);
+	if (taken.nr)
+		policy_starts_add(arena, &merge->started, &confirmed_policy(lost)->started);
+}
+
+struct fork_merge revisions_merge(struct syncd *d, struct arena *arena)
+{
+	const struct ancestry *ancestry = sync_ancestry(d->cluster.sync);
+	const struct policy_generation *active = NULL;
+	struct fork_merge merge = {.update.author.cause = CAUSE_MERGE};
+	struct digest superseded = {};
+	uint32_t newest = 0;
+
+	list_for_each (policy, &ancestry->policies) {
+		if (!policy->number)
+			return merge;
+		if (policy->orphaned)
+			newest = MAX(newest, policy->number);
+	}
+	if (newest > d->revisions.merged && !ancestry->preparation)
+		active = stored_generation(d, arena, &ancestry->manifest.active);
+	if (!active)
+		return merge;
+	merge.update.bundle = confirmed_policy(active)->bundle;
+	record_copy(u64_map, arena, &merge.ranks, &active->ranks);
+	policy_starts_add(arena, &merge.started, &active->policy.started);
+	list_for_each (policy, &ancestry->policies) {
+		const struct policy_content *entry = &policy->activation->policy;
+
+		if (!policy->orphaned || policy->number <= d->revisions.merged)
+			continue;
+		if (!digest_equal(&entry->generation.object, &superseded))
+			take_lost_parts(d, arena, entry, &merge);
+		superseded = entry->previous;
+	}
+	merge.update.parts = bundle_changed_parts(arena, &confirmed_policy(active)->bundle,
+						  &merge.update.bundle);
+	if (!merge.update.parts.nr && !revisions_forks(d, arena).nr)
+		d->revisions.merged = newest;
+	return merge;
 }
 
 /* ---- dfwd's saved generations ---------------------------------------------------------------- */
@@ -157,6 +263,8 @@ static void save_next_policy(struct syncd *d)
 		}
 	}
 	d->revisions.save_ms = INT64_MAX;
+	d->revisions.merge_due = election_writer(d) == d->cluster.host;
+	loop_wake(&d->loop, d->loop.now_ms);
 }
 
 void revisions_turn(struct syncd *d)

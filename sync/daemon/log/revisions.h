@@ -22,8 +22,27 @@ struct revisions {
 	/* the cluster log's count of policy changes when `save_ms` was last reset */
 	uint64_t policy_changes;
 	int64_t save_ms; /* when to look for the next generation that dfwd may lack */
+	uint32_t merged; /* lost policies up to this number have nothing more to merge */
+	bool merge_due;	 /* this host is the writer, and has fetched what it can of the history */
 	bool saving;	 /* dfwd has not answered yet */
 };
+
+/* The parts that the active policy takes from those that have lost a fork. */
+struct fork_merge {
+	struct policy_update update;
+	struct u64_map ranks, started; /* for the new generation */
+};
+
+/* Orders writes as the cluster log orders policies. */
+static inline uint64_t write_rank(uint32_t term, uint32_t generation)
+{
+	return ((uint64_t)term << 32 | generation) & INT64_MAX; /* JSON's integers are signed */
+}
+
+/* Merges the last policy of each losing side into the active one. The update may have no parts. */
+struct fork_merge revisions_merge(struct syncd *d, struct arena *arena);
+/* Returns the place of a part's rank, which is 0 if it is new. */
+uint64_t *part_rank(struct arena *arena, struct u64_map *ranks, const char *part);
 
 /* Gives dfwd the next policy that its history lacks. Call in each event loop iteration. */
 void revisions_turn(struct syncd *d);
