@@ -72,6 +72,14 @@ static void replace_disk(void)
 	directory_remove(STATE);
 }
 
+/* Gives the host a follower's part that opens this port. */
+static bool follows(int port)
+{
+	return host_asks("follower-write",
+			 json_pack("{s:s, s:o}", "name", "platform", "text",
+				   json_sprintf("tier p { r: allow in service tcp %d }\n", port)));
+}
+
 /* ---- A host outside a cluster ---------------------------------------------------------------- */
 
 static void test_backup(void)
@@ -82,6 +90,7 @@ static void test_backup(void)
 		CHECK(adds_vport(1, "--adopt 0") && does("uplink add saved0"));
 		CHECK(does("token add ann --role viewer") && does("block 10.77.0.30"));
 		CHECK(writes(STATE "/flows.db-journal", "old"));
+		CHECK(follows(90));
 		CHECK(shows("-j backup " EARLY, "{'file':'" EARLY "','ca':false}"));
 		CHECK(mode_of(EARLY) == 0600);
 		CHECK(shell("tar -xmf ." EARLY " -C etc && cd etc && test -f dfwd.conf && "
@@ -105,6 +114,7 @@ static void test_intact_disk(void)
 		CHECK(does("quarantine vm1") && adds_vport(2, "--adopt 0") &&
 		      enforces(ALLOW("81")));
 		CHECK(does("block 10.77.0.31") && does("token revoke ann"));
+		CHECK(follows(91));
 		CHECK(does("bridge guard later0") && does("uplink del saved0"));
 		CHECK(writes(CONFIG, "# changed\n") && writes(STATE "/flows.db-journal", "new"));
 		stop_daemons();
@@ -143,6 +153,10 @@ static void test_intact_disk(void)
 		CHECK(has_text(STATE "/guard.nft", "later0"));
 		CHECK(shows("audit", "quarantine"));
 	}
+	TEST("a follower's part stays the newer one, too")
+	{
+		CHECK(reaches(20, 2, 91) && !reaches(20, 2, 90));
+	}
 }
 
 static void test_lost_disk(void)
@@ -170,6 +184,10 @@ static void test_lost_disk(void)
 		CHECK(shows("-j vport list", "[{'name':'vm1'}]"));
 		CHECK(shows("-j token list", "[{'name':'ann'}]"));
 		CHECK(shows("-j uplink list", "[{'name':'saved0'}]") && does("uplink del saved0"));
+	}
+	TEST("that includes a follower's part")
+	{
+		CHECK(reaches(20, 1, 90) && !reaches(20, 1, 91));
 	}
 }
 
@@ -237,7 +255,7 @@ static void test_member(void)
 		on(1);
 		CHECK(adds_vport(2, "--adopt 0") && adds_vport(3, "--adopt 0"));
 		CHECK(soon_reaches(20, 2, 80, true) && does("token add bob --role viewer"));
-		CHECK(shows("-j backup " BACKUP, "{'ca':false}"));
+		CHECK(follows(92) && shows("-j backup " BACKUP, "{'ca':false}"));
 		CHECK(does("quarantine vm3") && does("token revoke bob") &&
 		      does("block 10.77.0.32"));
 		on(0);
@@ -264,6 +282,11 @@ static void test_member(void)
 			    "vport vm3: tags*quarantine*the restore is complete"));
 		CHECK(soon_reaches(20, 2, 82, true) && !reaches(20, 3, 80) && !reaches(32, 2, 80));
 		CHECK(does("token list") && lacks("bob"));
+	}
+	TEST("it has its own follower's part beside that state, and no other host's")
+	{
+		CHECK(reaches(20, 2, 92) && !reaches(20, 2, 90));
+		CHECK(follows(93) && reaches(20, 2, 93) && !reaches(20, 2, 92));
 	}
 }
 
