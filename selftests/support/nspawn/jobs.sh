@@ -28,17 +28,19 @@ exporter_reports() {
     until_true 60 says '^dfw_.*drop.*vport=.* [1-9][0-9]*$' fetch "$1" http://127.0.0.1:9479/metrics
 }
 
-# app1_conf HOST TAG: the guest app1, as Proxmox VE describes it
+# app1_conf HOST TAG: the guest app1, as Proxmox VE describes it. APP1_NIC has further options.
 app1_conf() {
     write_on "$1" "/etc/pve/nodes/$1/qemu-server/103.conf" <<END
 name: app1
 tags: $2
-net0: virtio=${VM_MAC[3]},bridge=br0
+net0: virtio=${VM_MAC[3]},bridge=br0${APP1_NIC-}
 ipconfig0: ip=${VM_IP[3]}/24,ip6=${VM_IP6[3]}/64
 END
 }
+# follower_starts HOST [RULES]
 follower_starts() {
-    app1_conf "$1" first && write_on "$1" /etc/default/dfw-follow-proxmox <<<SETTINGS=rules=none &&
+    app1_conf "$1" first &&
+        write_on "$1" /etc/default/dfw-follow-proxmox <<<"SETTINGS=rules=${2:-none}" &&
         saying on "$1" dfw-follow proxmox --setup --confirm 0 &&
         saying on "$1" pgrep -xu dfwfollow dfw-follow &&
         guest_new app1 3 tap103i0 && guest_start app1 "$1" &&
