@@ -19,6 +19,8 @@ GUESTS=()
 declare -A GUEST_NUMBER=() GUEST_DEVICE=() GUEST_HOST=()
 DEBS=("${DFW_PACKAGES:-$BUILD/deb}"/dfw{,-sync,-api,-export}_*.deb)
 PATIENCE=30 # seconds after which a silent connection is lost, and a status has to be right
+# The hosts run on this machine's kernel, which may lack an option that Debian's has.
+ALWAYS_DECLARED=('^warning: .*CONFIG_NFT_BRIDGE_META')
 PAGE=tutorial/cluster.md
 # shellcheck source=selftests/support/manual_lib.sh
 . "$HERE/support/manual_lib.sh"
@@ -53,6 +55,9 @@ each_host() {
     for host in "${HOSTS[@]}"; do "$1" "$host" "${@:2}" || return 1; done
 }
 is_up() { [[ -s $BED/$1/first ]]; }
+# A platform's library replaces these two. Each takes the host.
+before_boot() { BOOT_OPTIONS=(); } # further options of systemd-nspawn
+dfw_filters_on() { :; }
 
 # Each boot has a new network namespace, so no filter or table of the last one is left.
 host_boot() {
@@ -70,8 +75,9 @@ address add ${HOST_IP[$1]}/24 dev mgmt
 link add br0 up type bridge mcast_snooping 0
 link set up0 master br0 up
 END
+    before_boot "$1" || return 1
     saying "$MACHINE" boot "$BED/$1" --hostname="$1" \
-        --network-namespace-path="/run/netns/$space" --bind="$SHARED:/shared"
+        --network-namespace-path="/run/netns/$space" --bind="$SHARED:/shared" "${BOOT_OPTIONS[@]}"
 }
 # Shuts the host down, after the guests that still run there.
 host_off() {
@@ -163,8 +169,7 @@ monitored() {
     done
     : >"$TMP/findings"
     : >"$TMP/declared"
-    # The hosts run on this machine's kernel, which may lack an option that Debian's has.
-    declares '^warning: .*CONFIG_NFT_BRIDGE_META'
+    declares "${ALWAYS_DECLARED[@]}"
     background monitor /usr/bin/python3 "$HERE/support/nspawn/monitor.py" "$PATIENCE" "${nodes[@]}"
     monitor=$LAST
     is_ready_or_dead() { grep -qx ready "$TMP/monitor" || ! is_child "$monitor"; }
@@ -212,7 +217,7 @@ disagreements() {
     while read -r _ guest packets; do
         [[ ${GUEST_HOST[$guest]} == "$host" ]] || continue
         if [[ $packets == filtered ]]; then
-            grep -qx "$guest" <<<"$enforcing" ||
+            ! dfw_filters_on "$host" || grep -qx "$guest" <<<"$enforcing" ||
                 echo "status: $host: $guest is filtered, but not listed as enforcing"
         elif ! grep -qw "$guest" <<<"$complaints"; then
             echo "status: $host: does not say that $guest is $packets"
