@@ -433,7 +433,7 @@ static __always_inline struct fast_ruling fast_judge(context_t *ctx, struct pack
 		return ruling;
 	own = local_is_own(p, config);
 	/* The slow path lets dfwd ask the VM whether the address is its own (claim_called). */
-	if (!own && vport_learns(config))
+	if (!own && vport_learns(config) && !vport_only_observes(config))
 		return ruling;
 	packet_read_fields(ctx, p);
 	slot = classify(p, ruleset, own);

@@ -300,6 +300,7 @@ struct policy_vport {
 	size_t nr_prefixes;
 	const char *profile; /* the name of its profile; NULL means "default" */
 	bool here;	     /* the vport is on this host, so rule sets are compiled for it */
+	bool only_learned;   /* it has no configured address or prefix */
 	/* Set if it is uncertain which vport owns these addresses. They are then in no group, match
 	 * every denying rule that names vports, and match no allowing rule that excludes vports.
 	 * Like `lost_addresses`, this affects only how the rules of other vports see the

@@ -16,6 +16,7 @@
  *	claim		the VM uses an address that is not its own yet. It may, if it has asked,
  *			nobody has answered, and dfwd knows no other vport with the address.
  *			Otherwise the packet drops, and dfwd asks on the VM's behalf.
+ *	claim_sample	the VM begins a flow from an unknown address, which no guard forbids
  *	claim_keep	the VM confirms that it still has one of its addresses
  *
  * Probes are stored in the LRU map `probes`. If one is evicted, dfwd asks again.
@@ -25,10 +26,17 @@
 
 #define CLAIMS_PER_SECOND 20
 #define CLAIMS_BURST	  40
+#define CLAIM_SAMPLE_NS	  (NS_PER_SECOND / 2)
 
 static __always_inline bool vport_learns(const struct dfw_vport_config *config)
 {
 	return config->profile.flags & DFW_PROFILE_LEARN;
+}
+
+/* Does the vport learn addresses only for the rules' sake, without restricting its VM to them? */
+static __always_inline bool vport_only_observes(const struct dfw_vport_config *config)
+{
+	return vport_learns(config) && !(config->profile.flags & DFW_PROFILE_GUARD_ADDRESS);
 }
 
 static __always_inline bool vport_may_claim(const struct dfw_vport_config *config,
@@ -132,10 +140,34 @@ DFW_STEP int claim_called(struct packet *p)
 {
 	const struct dfw_vport_config *config = p ? vport_config(p->slot, p->bank) : NULL;
 
-	if (config && vport_learns(config) && p->direction == DFW_IN &&
-	    !(p->flags & PACKET_LINK_CAST) && !vport_owns(config, &p->key.local))
+	if (config && vport_learns(config) && !vport_only_observes(config) &&
+	    p->direction == DFW_IN && !(p->flags & PACKET_LINK_CAST) &&
+	    !vport_owns(config, &p->key.local))
 		claim(p, &p->key.local, DFW_CLAIM_SENT);
 	return 0;
+}
+
+/* Whether to report the source of a new flow from the VM, which may send no ARP for a long time. A
+ * router has countless sources, so these reports are rare, and leave room for the other claims. */
+DFW_STEP bool claim_sample(struct packet *p, const struct dfw_vport_config *config)
+{
+	struct dfw_vport_state *state;
+	struct dfw_probe_key key;
+	const __u64 *probe;
+
+	if (!p || !config || vport_owns(config, &p->key.local))
+		return false;
+	state = vport_state(p->slot);
+	if (!state || state->bucket_claims_ns > p->now_ns + 2 * CLAIM_SAMPLE_NS)
+		return false;
+	key = probe_key(p, &p->key.local, DFW_PROBE_OF_VM);
+	probe = bpf_map_lookup_elem(&probes, &key);
+	if (probe && *probe == DFW_PROBE_TAKEN)
+		return false;
+	if (state->bucket_claims_ns < p->now_ns)
+		state->bucket_claims_ns = p->now_ns;
+	state->bucket_claims_ns += CLAIM_SAMPLE_NS;
+	return true;
 }
 
 DFW_STEP int claim_keep(struct packet *p, const struct dfw_addr *addr)

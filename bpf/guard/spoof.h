@@ -165,6 +165,9 @@ static __always_inline int spoof_new_addresses(struct packet *p,
 {
 	int reason = spoof_addresses(p, config);
 
+	if (reason == STEP_PASS && vport_only_observes(config) && p->direction == DFW_OUT &&
+	    claim_sample(p, config))
+		claim(p, &p->key.local, DFW_CLAIM_SENT);
 	if (reason != DFW_REASON_SOURCE_ADDRESS || !claim(p, &p->key.local, DFW_CLAIM_SENT))
 		return reason;
 	p->flags |= PACKET_CLAIMS;
@@ -190,6 +193,9 @@ static __always_inline bool local_is_own(const struct packet *p,
 {
 	if (config->nr_addresses == 0 && !(config->profile.flags & DFW_PROFILE_LEARN))
 		return true;
+	/* Otherwise the VM would escape its rules at each address that is not learned yet. */
+	if (config->flags & DFW_VPORT_ONLY_LEARNED && vport_only_observes(config))
+		return true;
 	/* A host also takes packets for the addresses of its other devices, in any frame. */
 	if (config->flags & DFW_VPORT_HOST && !addr_multicast(&p->key.local))
 		return true;
@@ -205,7 +211,7 @@ static __always_inline bool spoof_use(struct packet *p, const struct dfw_vport_c
 {
 	int owned;
 
-	if (!checks_addresses(config))
+	if (!checks_addresses(config) && !vport_learns(config))
 		return true;
 	owned = vport_owned(config, addr);
 	if (owned & (OWNED_ALONE | OWNED_TOO))
@@ -213,7 +219,7 @@ static __always_inline bool spoof_use(struct packet *p, const struct dfw_vport_c
 	else if (!claim(p, addr, DFW_CLAIM_USED))
 		/* An address within the vport's prefix is allowed anyway. It was reported to dfwd,
 		 * since other vports may later share the prefix. */
-		return owned & OWNED_WITHIN;
+		return owned & OWNED_WITHIN || vport_only_observes(config);
 	return true;
 }
 
@@ -294,6 +300,8 @@ DFW_STEP int spoof_arp(context_t *ctx, struct packet *p)
 		 * free. It claims nothing: the VM may learn that another host has the address. */
 		if (addr_unspecified(&sender) ||
 		    arp_ip(arp.sender_ip) == bpf_htonl(DFW_NEUTRAL_IP4)) {
+			if (vport_only_observes(config) && !vport_owns(config, &target))
+				probe_ask(p, &target);
 			if (!checks_addresses(config))
 				return STEP_PASS;
 			if (arp.operation != bpf_htons(ARP_REQUEST))
@@ -529,6 +537,9 @@ DFW_STEP int spoof_nd(context_t *ctx, struct packet *p)
 			return DFW_REASON_ND;
 		break;
 	case ICMP6_NEIGHBOUR_SOLICITATION:
+		if (vport_only_observes(config) && p->direction == DFW_OUT && unspecified &&
+		    !vport_owns(config, &target))
+			probe_ask(p, &target);
 		if (!checked)
 			break;
 		/* RFC 4861 7.2.3: discard solicitations for other nodes. But a VM that probes an
@@ -596,7 +607,7 @@ struct bootp {
 #define DHCP_ACK	    5
 
 /* Is this BOOTP reply for the VM's DHCP client? Normally it must name one of the vport's MACs. If
- * the vport has no MACs, or neither checks MACs nor learns addresses, it is enough that the frame
+ * the vport has no MACs, or checks neither MACs nor learned addresses, it is enough that the frame
  * is unicast to the MAC that the reply names. */
 static __always_inline bool dhcp_names_us(context_t *ctx, const struct packet *p,
 					  const struct dfw_vport_config *config,
@@ -608,7 +619,9 @@ static __always_inline bool dhcp_names_us(context_t *ctx, const struct packet *p
 		return false;
 	if (vport_owns_mac(config, bootp->client_mac))
 		return true;
-	if (config->nr_macs && config->profile.flags & (DFW_PROFILE_GUARD_MAC | DFW_PROFILE_LEARN))
+	if (config->nr_macs && config->profile.flags & DFW_PROFILE_GUARD_MAC)
+		return false;
+	if (config->nr_macs && vport_learns(config) && !vport_only_observes(config))
 		return false;
 	return !(p->flags & PACKET_LINK_CAST) &&
 	       context_load(ctx, 0, &ethernet, sizeof(ethernet)) &&

@@ -110,9 +110,10 @@ enum dfw_vport_flag {
 	DFW_VPORT_JOINING = 1 << 8, /* the old programs decide; the new ones only track flows */
 	/* the new programs decide, and mark packets so that the old ones pass them */
 	DFW_VPORT_LEADING = 1 << 9,
-	DFW_VPORT_LINK_LOCAL = 1 << 16, /* IPv6 link-local addresses of the VM are learnt */
-	DFW_VPORT_RESERVED = 1 << 17,	/* 240.0.0.0/4 counts as ordinary addresses */
-	DFW_VPORT_MONITOR = 1 << 18,	/* nothing is dropped, see dfw_vport_monitors */
+	DFW_VPORT_ONLY_LEARNED = 1 << 15, /* it has no configured address or prefix */
+	DFW_VPORT_LINK_LOCAL = 1 << 16,	  /* IPv6 link-local addresses of the VM are learnt */
+	DFW_VPORT_RESERVED = 1 << 17,	  /* 240.0.0.0/4 counts as ordinary addresses */
+	DFW_VPORT_MONITOR = 1 << 18,	  /* nothing is dropped, see dfw_vport_monitors */
 	/* The vport filters the host's own packets, see bpf/own_host.h. macs[0] is its device's
 	 * MAC, although nr_macs is 0. */
 	DFW_VPORT_HOST = 1 << 19,

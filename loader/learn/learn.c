@@ -184,8 +184,10 @@ static bool search_vlans(struct learn *learn, const struct vport *vport, struct 
 		return false;
 	set_probe(learn->object, vport->slot, &kept->address, DFW_PROBE_TO_VM, DFW_PROBE_OPEN);
 	probe.probes = kept->searches > 0;
+	/* Most addresses are untagged, and an answer there ends the search at once. */
+	if (!kept->vlan && ask_vm(&probe) < 0)
+		log_debug("vport %s: cannot ask its VM for an address", vport->spec->name);
 	for (int i = 0; i < SEARCH_VLANS; i++) {
-		/* The untagged VLAN is tried last. */
 		probe.vlan = kept->vlan = vlans_next(&vport->spec->vlans, kept->vlan);
 		if (ask_vm(&probe) < 0)
 			log_debug("vport %s: cannot ask its VM for an address", vport->spec->name);
@@ -548,6 +550,28 @@ static bool is_answered_for(const struct learn *learn, const struct claim *claim
 				: state == DFW_PROBE_TAKEN || state == DFW_PROBE_ANSWERED);
 }
 
+static bool guards_addresses(const struct vport *vport)
+{
+	return vport->config.profile.flags & DFW_PROFILE_GUARD_ADDRESS;
+}
+
+/* Returns another host's vport that has the claimed address while its VM runs, or NULL. */
+static const struct remote_vport *find_running_holder(const struct realised *realised,
+						      const struct vport *vport,
+						      const struct claim *claim)
+{
+	const uint64_t space = dfw_space_of(&vport->config.spaces, claim->vlan);
+	struct claim_search search = {
+		.key = claim_of_prefix(space, &claim->address, DFW_ADDR_BITS)};
+	const struct remote_vport *other;
+
+	while ((other = claim_index_next(&realised->remote.index, &search)))
+		if (search.found->bits == DFW_ADDR_BITS && other->liveness == LIVENESS_DEVICE &&
+		    memcmp(other->uuid, vport->spec->uuid, sizeof(other->uuid)) != 0)
+			return other;
+	return NULL;
+}
+
 static int decide(struct learn *learn, const struct wanted *wanted, const struct claim *claim,
 		  struct claim_decision *decision)
 {
@@ -575,6 +599,10 @@ static int decide(struct learn *learn, const struct wanted *wanted, const struct
 		return 0;
 	}
 	elsewhere = remote_vports_owner(&learn->realised->remote, &claim->address, candidate->spec);
+	/* A VM that works without the address is not worth a conflict, which would last if both
+	 * VMs use it on separate bridges. */
+	if (!elsewhere && !guards_addresses(vport))
+		elsewhere = find_running_holder(learn->realised, vport, claim);
 	if (elsewhere) {
 		strcpy(decision->owner, elsewhere->vport.name);
 		decision->outcome = OUTCOME_TAKEN;
@@ -755,7 +783,8 @@ static void settle_claim(const struct vports *vports, const struct claim *claim,
 		.searches = SEARCHES,
 	};
 	probe = probe_of(vport, &claim->address, claim->vlan, claim->mac);
-	if (claim->what == DFW_CLAIM_USED && ask_announce(&probe) < 0)
+	/* The guard has dropped the VM's own announcement. */
+	if (claim->what == DFW_CLAIM_USED && guards_addresses(vport) && ask_announce(&probe) < 0)
 		log_debug("vport %s: cannot announce an address", vport->spec->name);
 }
 

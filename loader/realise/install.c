@@ -246,6 +246,8 @@ static void fill_identity(struct dfw_vport_config *config, const struct vport_sp
 	memcpy(config->addresses, spec->addresses, spec->nr_addresses * sizeof(spec->addresses[0]));
 	if (spec_takes_link_local(spec))
 		config->flags |= DFW_VPORT_LINK_LOCAL;
+	if (vport_of_spec(spec).only_learned)
+		config->flags |= DFW_VPORT_ONLY_LEARNED;
 	/* `addresses` ends with the learned ones. */
 	for (size_t i = spec->nr_addresses - spec->nr_learned; i < spec->nr_addresses; i++)
 		config->address_flags[i] |= DFW_ADDRESS_LEARNED;

@@ -102,8 +102,13 @@ static inline bool owns_every_address(const struct policy_vport *vport,
 				      const struct compiled_vport *compiled,
 				      enum dfw_direction direction)
 {
-	return !(vport->nr_addresses + vport->nr_prefixes) ||
-	       (direction == DFW_OUT && !(compiled->profile.flags & DFW_PROFILE_GUARD_ADDRESS));
+	const uint32_t flags = compiled->profile.flags;
+
+	if (vport->nr_addresses + vport->nr_prefixes == 0)
+		return true;
+	if (flags & DFW_PROFILE_GUARD_ADDRESS)
+		return false;
+	return direction == DFW_OUT || (vport->only_learned && flags & DFW_PROFILE_LEARN);
 }
 
 /* The range of indices that a protocol's ports or types occupy in the table l4_classes. */

@@ -28,6 +28,7 @@ static void code_vport(struct codec *codec, struct policy_vport *vport)
 	codec_plain_array(codec, vport->prefixes, vport->nr_prefixes);
 	codec_optional_string(codec, &vport->profile);
 	codec_bool(codec, vport->here);
+	codec_bool(codec, vport->only_learned);
 	codec_bool(codec, vport->ambiguous);
 	codec_number(codec, vport->lost_addresses, UINT32_MAX);
 	codec_plain_array(codec, vport->networks, vport->nr_networks);

@@ -288,6 +288,41 @@ static void test_new_addresses(void)
 	}
 }
 
+static void test_without_guard(void)
+{
+	TEST(in_family("without guard-address, addresses are learned while everything passes"))
+	{
+		begin("guard-address off", "");
+		has[1][100] = has[1][101] = true;
+		CHECK(passes(1, false, reply(using(1, 100), everyone)));
+		CHECK(sends(1, 101) && sends(1, 102));
+		live(1000);
+		CHECK(owns(1, 100) && owns(1, 101) && !owns(1, 102) && !announced[100]);
+	}
+	TEST(in_family("such a VM may use another machine's address, but does not get it"))
+	{
+		has[WIRE][105] = true;
+		CHECK(!takes(1, 105) && sends(1, 105) && !takes(2, 100) && owns(1, 100));
+	}
+	TEST(in_family("its rules hold for every address, unless one is configured"))
+	{
+		CHECK(!passes_between(1, 106, true));
+		CHECK(does("vport set vm1 --ip -10.77.0.1 --ip -fd77::1") && owns(1, 100));
+		CHECK(passes_between(1, 106, true));
+	}
+	TEST(in_family("a router is asked for few of its sources"))
+	{
+		int nr_asked = 0;
+
+		for (int address = 130; address < 160; address++)
+			CHECK(sends(1, address));
+		live(500);
+		for (int address = 130; address < 160; address++)
+			nr_asked += asked[address] > 0;
+		CHECK(nr_asked > 0 && nr_asked < 5);
+	}
+}
+
 static void test_limits(void)
 {
 	TEST("an address moves at most five times in three minutes")
@@ -378,8 +413,10 @@ int main(void)
 		host_fail("no dfwd");
 	v6 = true;
 	test_new_addresses();
+	test_without_guard();
 	v6 = false;
 	test_new_addresses();
+	test_without_guard();
 	test_limits();
 	test_sources();
 	return host_end();

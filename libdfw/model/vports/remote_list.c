@@ -98,6 +98,7 @@ static struct remote_vport *remote_vport_new(json_t *json, const struct vport_sp
 		.vport = {.tags = tag,
 			  .addresses = memcpy(addresses, spec->addresses, address_bytes),
 			  .nr_addresses = spec->nr_addresses,
+			  .only_learned = vport_of_spec(spec).only_learned,
 			  .prefixes =
 				  memcpy(addresses + address_bytes, spec->prefixes, prefix_bytes),
 			  .nr_prefixes = spec->nr_prefixes,

@@ -1069,6 +1069,7 @@ struct policy_vport vport_of_spec(const struct vport_spec *spec)
 		.nr_prefixes = spec->nr_prefixes,
 		.profile = spec->profile,
 		.here = true,
+		.only_learned = spec->nr_addresses == spec->nr_learned && spec->nr_prefixes == 0,
 		.ambiguous = spec->vm_stopped,
 		.networks = spec->networks,
 		.nr_networks = spec->nr_networks,
