@@ -69,6 +69,11 @@ static void open_lines(struct table *table, const struct host_status *status)
 		table_line(table, "rule gap", COLOR_YELLOW, "vport %s: %s", vport->vport,
 			   vport->text);
 	}
+	list_for_each (vport, &status->dfwd.without_address) {
+		table_line(table, "warning", COLOR_YELLOW,
+			   "vport %s has no known address, so rule %s does not match it as a peer",
+			   vport->key, vport->value);
+	}
 	list_for_each (vport, &status->quarantined) {
 		table_line(table, "quarantined", COLOR_RED, "vport %s", *vport);
 	}

@@ -46,6 +46,9 @@
 	X(RULE_GAP, "rule-gap", false, \
 	  "name the addresses in the policy, and remove the prefix or the rules with host names " \
 	  "from the vport; see NETWORKS in dfwctl-vport(8)") \
+	X(NO_ADDRESS, "no-address", false, \
+	  "configure its address on its platform or by `dfwctl vport set VPORT --ip ADDRESS`; " \
+	  "with learn-addresses, it is enough that the VM uses it") \
 	X(UNGUARDED, "unguarded", false, \
 	  "add a vport, or block such devices with `dfwctl bridge guard` or `routed guard`") \
 	X(GUARD, "guard", false, \

@@ -202,6 +202,10 @@ void judge_devices(struct findings at, const struct host_status *status)
 			    one->address, one->block);
 	list_for_each (one, &status->rule_gaps)
 		add_problem(about(at, one->vport), PROBLEM_RULE_GAP, "%s", one->text);
+	list_for_each (one, &dfwd->without_address)
+		add_problem(about(at, one->key), PROBLEM_NO_ADDRESS,
+			    "it has no known address, so rule %s does not match it as a peer",
+			    one->value);
 	list_for_each (one, &dfwd->unguarded)
 		if (!one->blocked)
 			add_problem(about(at, one->device), PROBLEM_UNGUARDED,

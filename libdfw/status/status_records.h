@@ -91,6 +91,9 @@ RECORD_DECLARE(dfwd_status_arguments, DFWD_STATUS_ARGUMENTS_FIELDS);
 	  "the members and protected hosts that this host blocks")                               \
 	F(covered_vport_list, covered, VIEWER, "the guests whose own addresses are blocked",     \
 	  .omit_empty = true)                                                                    \
+	F(string_map, without_address, VIEWER,                                                   \
+	  "by running vport without a known address: a denial that selects it as a peer",        \
+	  .omit_empty = true)                                                                    \
 	F(guard_status_list, guards, VIEWER, "the guards, see GUARDS")                           \
 	F(u64_map, guard_drops, VIEWER, "the packets that guards have dropped, by their kind")   \
 	F(optional_string, not_realised, VIEWER,                                                 \

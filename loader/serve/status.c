@@ -11,6 +11,7 @@
 #include "loader/kernel/maps.h"
 #include "loader/realise/save.h"
 #include "loader/state/commit_confirm.h"
+#include "policy/analyse/unaddressed.h"
 #include "policy/language/model.h"
 #include "request.h"
 #include "libdfw/rpc/sandbox_report.h"
@@ -65,6 +66,25 @@ static void add_if_closed(struct arena *arena, const struct compiled *compiled,
 								arena_strdup(arena, reason)};
 }
 
+static struct string_map list_without_address(const struct dfwd *d, struct arena *arena)
+{
+	LIST_OF(struct policy_vport) running = {};
+	struct unaddressed_peers peers;
+	struct string_map rules = {};
+
+	if (!d->realised.policy)
+		return rules;
+	for (size_t i = 0; i < d->vports.nr; i++)
+		if (vport_has_device(d->vports.list[i]) && !spec_is_host(d->vports.list[i]->spec))
+			*list_push(arena, &running) = vport_of_spec(d->vports.list[i]->spec);
+	peers = unaddressed_peers(arena, d->realised.policy, running.items, running.nr);
+	list_for_each (peer, &peers.list)
+		*list_push(arena, &rules) = (struct string_entry){
+			arena_strdup(arena, peer->vport),
+			arena_printf(arena, "%s/%s", peer->rule->tier->name, peer->rule->name)};
+	return rules;
+}
+
 static int read_status(struct dfwd *d, struct arena *arena, struct dfwd_status *status)
 {
 	const struct realised *realised = &d->realised;
@@ -90,6 +110,7 @@ static int read_status(struct dfwd *d, struct arena *arena, struct dfwd_status *
 		.held = moves_held(&d->vports, arena),
 		.covered = covered_vports_now(&d->editor, arena),
 		.blocked_hosts = lockout_blocked_hosts(&d->editor, arena),
+		.without_address = list_without_address(d, arena),
 		.unsaved = list_unsaved(d, arena).nr > 0,
 		.unsaved_parts = list_unsaved(d, arena),
 		.offload_unchecked = d->object.offload_unchecked,

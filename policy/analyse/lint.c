@@ -18,6 +18,7 @@
 #include "queries.h"
 #include "sorted.h"
 #include "tenant_values.h"
+#include "unaddressed.h"
 #include "util.h"
 #include "policy/language/words.h"
 
@@ -27,10 +28,17 @@
 #define RULE_SHARE 64
 
 const char *const lint_kind_names[LINT_KINDS] = {
-	[LINT_NEVER] = "never",	      [LINT_SHADOWED] = "shadowed", [LINT_REDUNDANT] = "redundant",
-	[LINT_CONFLICT] = "conflict", [LINT_WIDE] = "wide",	    [LINT_EMPTY] = "empty",
-	[LINT_NAMELESS] = "nameless", [LINT_DNS] = "dns",	    [LINT_RESOLVER] = "resolver",
+	[LINT_NEVER] = "never",
+	[LINT_SHADOWED] = "shadowed",
+	[LINT_REDUNDANT] = "redundant",
+	[LINT_CONFLICT] = "conflict",
+	[LINT_WIDE] = "wide",
+	[LINT_EMPTY] = "empty",
+	[LINT_NAMELESS] = "nameless",
+	[LINT_DNS] = "dns",
+	[LINT_RESOLVER] = "resolver",
 	[LINT_TENANT] = "tenant",
+	[LINT_NO_ADDRESS] = "no-address",
 };
 
 /* The results for one rule, over all vports. */
@@ -955,6 +963,21 @@ static void lint_groups(struct linter *linter)
 	}
 }
 
+static void lint_unaddressed(struct linter *linter)
+{
+	const struct unaddressed_peers peers = unaddressed_peers(&linter->arena, linter->policy,
+								 linter->vports, linter->nr_vports);
+
+	list_for_each (peer, &peers.list)
+		add_finding(linter, LINT_NO_ADDRESS, &peer->rule->place,
+			    arena_printf(&linter->out->arena, "%s/%s", peer->rule->tier->name,
+					 peer->rule->name),
+			    "%s has no known address, so no denial matches it as a peer",
+			    peer->vport);
+	if (peers.incomplete)
+		linter->out->nr_unsure++;
+}
+
 /* Whether a tier that tenants write, directly or through a platform, comes after this one. */
 static bool precedes_tenant(const struct policy *policy, const struct tier *tier)
 {
@@ -1070,6 +1093,7 @@ static int lint_policy(void *data)
 		lint_queries(linter);
 	}
 	lint_groups(linter);
+	lint_unaddressed(linter);
 	lint_resolvers(linter);
 	lint_tenant_values(linter);
 	for (size_t i = 0; i < policy->profiles.nr; i++)

@@ -22,11 +22,12 @@ enum lint_kind {
 	LINT_CONFLICT,	/* it overlaps a rule of another action; neither contains the other */
 	/* it admits any address to any service, or external addresses through `not` */
 	LINT_WIDE,
-	LINT_EMPTY,    /* a group without members */
-	LINT_NAMELESS, /* the rule has `server-name`, but its protocol sends no name first */
-	LINT_DNS,      /* `guard-dns` refuses every query, or can be evaded */
-	LINT_RESOLVER, /* a rule has host names, but a vport has no trusted resolver */
-	LINT_TENANT,   /* a rule or a tier rests on a value that a tenant controls */
+	LINT_EMPTY,	 /* a group without members */
+	LINT_NAMELESS,	 /* the rule has `server-name`, but its protocol sends no name first */
+	LINT_DNS,	 /* `guard-dns` refuses every query, or can be evaded */
+	LINT_RESOLVER,	 /* a rule has host names, but a vport has no trusted resolver */
+	LINT_TENANT,	 /* a rule or a tier rests on a value that a tenant controls */
+	LINT_NO_ADDRESS, /* a denial selects a peer that has no known address */
 	LINT_KINDS,
 };
 
