@@ -44,10 +44,25 @@ const char *device_name_text(const char *name, char text[DEVICE_NAME_LEN])
 	return text;
 }
 
+static bool matches_template(const char *form, const char *name)
+{
+	while (*form) {
+		if (strncmp(form, "%d", 2) == 0 && isdigit((unsigned char)*name)) {
+			form += 2;
+			name += strspn(name, "0123456789");
+		} else if (*form++ != *name++) {
+			return false;
+		}
+	}
+	return !*name;
+}
+
 bool device_name_matches(const char *pattern, const char *name)
 {
 	char wanted[IF_NAMESIZE], bytes[IF_NAMESIZE];
 
+	if (strstr(pattern, "%d"))
+		return matches_template(pattern, name);
 	return fnmatch(device_name_bytes(pattern, wanted), device_name_bytes(name, bytes), 0) == 0;
 }
 

@@ -16,7 +16,8 @@
 const char *device_name_text(const char *name, char text[DEVICE_NAME_LEN]);
 const char *device_name_bytes(const char *name, char bytes[IF_NAMESIZE]);
 
-/* Whether the shell's pattern matches the name's bytes. */
+/* Whether the shell's pattern matches the name's bytes. If the pattern has "%d", that matches a
+ * number, and all else is literal. */
 bool device_name_matches(const char *pattern, const char *name);
 
 /* Whether this is the escaped form of a name that the kernel accepts. `name` may be NULL. */

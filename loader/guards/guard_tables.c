@@ -3,6 +3,7 @@
  * routed devices, to which that applies. The set `open` lists the devices that may pass traffic.
  *
  * A follower's guards cover only the devices that match a name or a pattern. */
+#include <fnmatch.h>
 #include <limits.h>
 #include <linux/netfilter.h>
 
@@ -206,7 +207,30 @@ static const char *subject_in(const struct table_writer *out, const char *key)
 	return NULL;
 }
 
-/* Writes the rules for the followers' guards. Of a pattern, they match only the literal prefix. */
+/* Ends a rule that has matched the prefix of a guard's pattern. For one such as "veth%di%d", it
+ * also compares the first number and what follows it, so that Docker's "veth1a2b3c4" passes.
+ * nftables has no character classes, but the mask 'p' (0x70) turns each digit into '0'. */
+static void write_port_drop(const struct table_writer *out, const struct end *end,
+			    const struct port_guard *guard)
+{
+	const int prefix = port_guard_prefix(guard);
+	const char *rest = guard->ports + prefix;
+
+	if (fnmatch("%d[a-z]%d", rest, 0) != 0) {
+		fputs(GUARD_DROP, out->file);
+		return;
+	}
+	fputs("jump {\n", out->file);
+	for (int digits = 1; prefix + digits + 2 < IF_NAMESIZE; digits++) {
+		fprintf(out->file, "\t\t\t%s & \"%.*s%.*s%cp\"", end->name, prefix, guard->ports,
+			digits, "ppppppppppppp", rest[2]);
+		fprintf(out->file, " == \"%.*s%0*d%c0\" " GUARD_DROP, prefix, guard->ports, digits,
+			0, rest[2]);
+	}
+	fputs("\t\t}\n", out->file);
+}
+
+/* Writes the rules for the followers' guards. They may match more names than a pattern does. */
 static void write_port_guards(const struct table_writer *out, const struct end *end)
 {
 	_cleanup_arena_ struct arena arena = {};
@@ -233,7 +257,7 @@ static void write_port_guards(const struct table_writer *out, const struct end *
 		}
 		if (!streq(guard->bridge, "*"))
 			write_subject(out, end, guard->bridge);
-		fputs(GUARD_DROP, out->file);
+		write_port_drop(out, end, guard);
 	}
 }
 

@@ -38,7 +38,7 @@ bool port_guard_names_bridge(const char *key, const char *bridge)
 
 bool port_guard_is_exact(const struct port_guard *guard)
 {
-	return nft_can_quote(guard->ports) && !strpbrk(guard->ports, "?[");
+	return nft_can_quote(guard->ports) && !strpbrk(guard->ports, "?[%");
 }
 
 int port_guard_prefix(const struct port_guard *guard)

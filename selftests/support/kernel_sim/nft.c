@@ -96,8 +96,15 @@ int posix_spawnp(pid_t *pid, const char *file, const posix_spawn_file_actions_t 
 static bool name_matches(const char *rule, const char *keyword, const char *name)
 {
 	const char *comparison = strstr(rule, keyword);
-	char pattern[32];
+	char pattern[32], mask[32];
 
+	if (comparison &&
+	    sscanf(comparison, "%*s & \"%31[^\"]\" == \"%31[^\"]", mask, pattern) == 2) {
+		for (size_t i = 0; mask[i]; i++)
+			if ((name[i] & mask[i]) != pattern[i])
+				return false;
+		return true;
+	}
 	if (!comparison || sscanf(comparison, "%*s \"%31[^\"]", pattern) != 1)
 		return true;
 	return fnmatch(pattern, name, 0) == 0;
