@@ -212,6 +212,10 @@ install: all ## install binaries, man pages, completion and units (DESTDIR, PREF
 		sed 's|@SBINDIR@|$(SBINDIR)|g' $$unit \
 			> $(DESTDIR)$(UNITDIR)/$$(basename $$unit .in); \
 	done
+	for unit in export follow; do \
+		install -D -m 0644 export/proxmox-$$unit.conf \
+			$(DESTDIR)$(UNITDIR)/dfw-$$unit@proxmox.service.d/log.conf; \
+	done
 	install -d $(DESTDIR)$(OVS_WANTS)
 	ln -sf ../dfw-guard-ovs.service $(DESTDIR)$(OVS_WANTS)/
 
@@ -224,6 +228,7 @@ uninstall: ## remove the installed files
 	rm -f $(addprefix $(DESTDIR)$(DATADIR)/,api.schema.json dfw.jq)
 	rm -f $(addprefix $(DESTDIR)$(MANDIR)/man8/,$(notdir $(wildcard docs/man/*.8)))
 	rm -f $(addprefix $(DESTDIR)$(UNITDIR)/,$(notdir $(patsubst %.in,%,$(UNITS))))
+	rm -f $(DESTDIR)$(UNITDIR)/dfw-*@proxmox.service.d/log.conf
 	rm -f $(DESTDIR)$(OVS_WANTS)/dfw-guard-ovs.service
 
 # debhelper packages the result of `make install`. -d skips the check of build dependencies:

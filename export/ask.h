@@ -7,7 +7,7 @@
 /*
  * The protocol between the two processes of an exporter. The worker has the network and no
  * privileges; the monitor has privileges and no network. The worker sends a request, a line of
- * text, and gets a text back. The monitor answers only the read-only requests in its table. So a
+ * text, and gets a text back. The monitor answers only the requests in its table. So a
  * compromised worker can read the firewall, but not change it.
  */
 

@@ -31,8 +31,7 @@ static void write_events(FILE *out)
 	}
 }
 
-/* Answers with the queued events, one a line. Waits briefly for the first. */
-static int events_answer(const char *instance, const char *rest, char **text, size_t *bytes)
+int export_events_answer(const char *instance, const char *rest, char **text, size_t *bytes)
 {
 	FILE *out = open_memstream(text, bytes);
 
@@ -49,7 +48,7 @@ static int events_answer(const char *instance, const char *rest, char **text, si
 	return 0;
 }
 
-const struct monitor_request events_requests[] = {{"events", events_answer}, {}};
+const struct monitor_request events_requests[] = {{"events", export_events_answer}, {}};
 
 /* ---- The worker ------------------------------------------------------------------------------ */
 

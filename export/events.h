@@ -17,4 +17,7 @@ extern const struct monitor_request events_requests[];
 int export_events_take(int monitor, void (*take)(void *data, const struct event_record *event),
 		       void *data);
 
+/* For the monitor: answers with the queued events, one a line. Waits briefly for the first. */
+int export_events_answer(const char *instance, const char *rest, char **text, size_t *bytes);
+
 #endif

@@ -24,5 +24,6 @@ extern const struct exporter exporter_metrics;
 extern const struct exporter exporter_ipfix;
 extern const struct exporter exporter_syslog;
 extern const struct exporter exporter_journal;
+extern const struct exporter exporter_proxmox;
 
 #endif

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Logs a line for each denied packet: to a syslog server (RFC 5424 over UDP, RFC 5426), or to
- * systemd's journal, with fields. */
+ * systemd's journal, with fields. Also writes Proxmox VE's firewall log. */
 #include <ctype.h>
 #include <fcntl.h>
 #include <netinet/in.h>
@@ -18,6 +18,10 @@
 #include "libdfw/pins/view.h"
 #include "libdfw/pins/wire.h"
 #include "exported_flow.h"
+#include "libdfw/base/clock.h"
+#include "libdfw/base/dict.h"
+#include "libdfw/base/rate.h"
+#include "libdfw/system/device_name.h"
 
 #define LINE_LEN 2048
 #define PRIORITY 132 /* local0, warning */
@@ -87,8 +91,8 @@ static void write_details(const struct exported_flow *flow, const char *before, 
 }
 
 /* Uses netfilter's log format, which log parsers know. But a quoted packet gets no SRC=, which they
- * might take for the sender. The suffix matches fail2ban's filter `portsentry`. */
-static void write_line(const struct exported_flow *flow, FILE *out)
+ * might take for the sender. */
+static void write_packet_fields(const struct exported_flow *flow, FILE *out)
 {
 	const struct event_packet *packet = flow->packet;
 	_cleanup_arena_ struct arena arena = {};
@@ -108,7 +112,15 @@ static void write_line(const struct exported_flow *flow, FILE *out)
 		fprintf(out, " QUOTED=\"%s\"", event_packet_quoted_text(&arena, packet->quoted));
 	if (flow->would_drop)
 		fputs(" WOULD_DROP", out);
-	else if (deserves_ban(flow))
+}
+
+/* The suffix matches fail2ban's filter `portsentry`. */
+static void write_line(const struct exported_flow *flow, FILE *out)
+{
+	const struct event_packet *packet = flow->packet;
+
+	write_packet_fields(flow, out);
+	if (!flow->would_drop && deserves_ban(flow))
 		fprintf(out, " %s/%s Port: %u %s Blocked", packet->tuple.src, packet->tuple.src,
 			flow->destination_port, flow->protocol == IPPROTO_TCP ? "TCP" : "UDP");
 }
@@ -229,4 +241,151 @@ const struct exporter exporter_journal = {
 	.open = open_journal,
 	.speak = speak_journal,
 	.requests = events_requests,
+};
+
+/* ---- Proxmox VE's log ------------------------------------------------------------------------ */
+
+/* The tab "Firewall, Log" shows a file in which pvefw-logger writes each logged verdict as
+ * "VMID LEVEL CHAIN TIME ZONE MESSAGE". */
+
+#define LINES_PER_SECOND 2 /* for each chain, so that no guest fills the disk or hides another */
+#define LINES_BURST	 25
+#define POLICY_TIER	 "proxmox-policy/"
+
+static const char *log_path;
+
+static int open_log(const char *path)
+{
+	const int fd = open(path, O_WRONLY | O_APPEND | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0640);
+
+	log_path = path;
+	if (fd < 0)
+		return fail_errno(-errno, "cannot open %s", path);
+	return fd;
+}
+
+/* Runs in the monitor. logrotate replaces the file with one that only root can write, so each line opens it anew. */
+static int append_line(const char *instance, const char *line, char **text, size_t *bytes)
+{
+	_cleanup_close_ int fd = open_log(log_path);
+
+	(void)instance;
+	*text = NULL;
+	*bytes = 0;
+	if (fd < 0)
+		return fd;
+	if (dprintf(fd, "%s\n", line) < 0)
+		return fail_errno(-errno, "cannot write to %s", log_path);
+	return 0;
+}
+
+static const struct monitor_request proxmox_requests[] = {
+	{"events", export_events_answer}, {"append", append_line}, {}};
+
+struct chain_limit {
+	struct rate rate;
+	unsigned long left_out; /* lines since the last one that was written */
+};
+
+struct proxmox_log {
+	int monitor;
+	DICT_OF(struct chain_limit) limits; /* by direction and vport */
+};
+
+static bool is_by_policy(const struct exported_flow *flow)
+{
+	return strncmp(flow->rule, POLICY_TIER, strlen(POLICY_TIER)) == 0;
+}
+
+static const char *action_word(const struct exported_flow *flow)
+{
+	if (streq(flow->reason, "passed"))
+		return "ACCEPT";
+	if (flow->packet->action && *flow->packet->action == DFW_ACTION_REJECT)
+		return "REJECT";
+	return "DROP";
+}
+
+/* Proxmox VE shows a line to the users of the guest whose id begins it. The id comes from the
+ * device's name, since a guest's owner chooses that of the vport. */
+static void write_head(const struct exported_flow *flow, FILE *out)
+{
+	const time_t seconds = flow->end_ms / 1000;
+	char device[IF_NAMESIZE], time[32];
+	struct tm local = {};
+
+	if (if_indextoname(flow->ifindex, device) &&
+	    (device_name_matches("tap%di%d", device) || device_name_matches("veth%di%d", device)))
+		fprintf(out, "%lu %d %s", strtoul(strpbrk(device, "0123456789"), NULL, 10),
+			LOG_INFO, device);
+	else
+		fprintf(out, "0 %d PVEFW-HOST", LOG_INFO);
+	localtime_r(&seconds, &local);
+	strftime(time, sizeof(time), "%d/%b/%Y:%H:%M:%S %z", &local);
+	fprintf(out, "-%s %s ", flow->to_vm ? "IN" : "OUT", time);
+	if (is_by_policy(flow))
+		fputs("policy ", out);
+	fprintf(out, "%s: ", action_word(flow));
+}
+
+static int send_line(int monitor, const struct exported_flow *flow, unsigned long left_out)
+{
+	char request[ASK_REQUEST_LEN] = "";
+	FILE *out = must_have(fmemopen(request, sizeof(request) - 1, "w"));
+	_cleanup_free_ char *answer = NULL;
+	size_t bytes;
+
+	fputs("append ", out);
+	write_head(flow, out);
+	write_packet_fields(flow, out);
+	if (left_out)
+		fprintf(out, " SUPPRESSED=%lu", left_out);
+	fclose(out);
+	return export_ask(monitor, request, &answer, &bytes);
+}
+
+static void take_verdict(void *data, const struct event_record *event)
+{
+	struct proxmox_log *log = data;
+	char chain[DFW_VPORT_NAME_LEN + 2];
+	struct exported_flow flow;
+	struct chain_limit *limit;
+
+	if (event->head.kind != EVENT_KIND_VERDICT)
+		return;
+	exported_flow_read(event, &flow);
+	/* Proxmox VE's policies drop broadcasts and multicasts without a line. */
+	if (is_by_policy(&flow) && strtoul(string_or(flow.packet->dst_mac, ""), NULL, 16) & 1)
+		return;
+	if (dict_size(&log->limits) > DFW_DIRECTIONS * (size_t)DFW_MAX_VPORTS)
+		dict_clear(&log->limits);
+	snprintf(chain, sizeof(chain), "%d %s", flow.to_vm, flow.vport);
+	limit = dict_ensure(&log->limits, chain, free);
+	if (rate_take(&limit->rate, monotonic_ns(), LINES_PER_SECOND, LINES_BURST) &&
+	    send_line(log->monitor, &flow, limit->left_out) == 0)
+		limit->left_out = 0;
+	else
+		limit->left_out++;
+}
+
+static int speak_proxmox(const char *address, int fd, int monitor)
+{
+	struct proxmox_log log = {.monitor = monitor};
+	int r = 0;
+
+	(void)address;
+	close(fd);
+	while (r == 0)
+		r = export_events_take(monitor, take_verdict, &log);
+	dict_clear(&log.limits);
+	return fail_errno(r, "cannot read the events of dfwd");
+}
+
+const struct exporter exporter_proxmox = {
+	.name = "proxmox",
+	.help = "write Proxmox VE's firewall log",
+	.address = "/var/log/pve-firewall.log",
+	.open = open_log,
+	.speak = speak_proxmox,
+	.requests = proxmox_requests,
 };

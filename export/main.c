@@ -10,10 +10,7 @@
 #include "libdfw/pins/view.h"
 
 static const struct exporter *const exporters[] = {
-	&exporter_metrics,
-	&exporter_ipfix,
-	&exporter_syslog,
-	&exporter_journal,
+	&exporter_metrics, &exporter_ipfix, &exporter_syslog, &exporter_journal, &exporter_proxmox,
 };
 
 static void print_export_usage(void)
