@@ -264,7 +264,8 @@ static int open_log(const char *path)
 	return fd;
 }
 
-/* Runs in the monitor. logrotate replaces the file with one that only root can write, so each line opens it anew. */
+/* Runs in the monitor. logrotate replaces the file with one that only root can write, so each
+ * line opens it anew. */
 static int append_line(const char *instance, const char *line, char **text, size_t *bytes)
 {
 	_cleanup_close_ int fd = open_log(log_path);

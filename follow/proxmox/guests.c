@@ -78,6 +78,18 @@ static void add_address(struct arena *arena, struct string_list *ips, const char
 		add_once(arena, ips, addr_format(&address, tidy));
 }
 
+/* Returns the value of ipconfigN that a running VM still has after a change, or NULL. */
+static const char *running_ipconfig(const struct guest_reader *reader, unsigned int nic)
+{
+	static const char heading[] = "\n[special:cloudinit]";
+	const char *section = strcasestr(reader->guest->configuration, heading);
+
+	if (!section)
+		return NULL;
+	return proxmox_setting(reader->scratch, section + strlen(heading),
+			       arena_printf(reader->arena, "ipconfig%u", nic));
+}
+
 /* The addresses of a container, of cloud-init, and of SDN's IPAM. */
 static struct string_list *read_addresses(const struct guest_reader *reader, unsigned int nic,
 					  const char *net, const char *mac)
@@ -85,14 +97,13 @@ static struct string_list *read_addresses(const struct guest_reader *reader, uns
 	const char *key =
 		arena_printf(reader->arena, "%s %s", reader->guest->id, string_or(mac, ""));
 	const struct string_list *assigned = dict_get(&reader->cluster->sdn->addresses, key);
-	const char *cloud_init = numbered_setting(reader, "ipconfig", nic);
+	const char *lines[] = {net, running_ipconfig(reader, nic),
+			       numbered_setting(reader, "ipconfig", nic)};
 	struct string_list *ips = strings_new(reader->arena);
 
-	if (!reader->cluster->only_ipam) {
-		add_address(reader->arena, ips, option(reader, net, "ip"));
-		add_address(reader->arena, ips, option(reader, net, "ip6"));
-		add_address(reader->arena, ips, option(reader, cloud_init, "ip"));
-		add_address(reader->arena, ips, option(reader, cloud_init, "ip6"));
+	for (size_t i = 0; i < ARRAY_SIZE(lines) && !reader->cluster->only_ipam; i++) {
+		add_address(reader->arena, ips, option(reader, lines[i], "ip"));
+		add_address(reader->arena, ips, option(reader, lines[i], "ip6"));
 	}
 	for (size_t i = 0; i < strings_size(assigned); i++)
 		add_address(reader->arena, ips, assigned->items[i]);
@@ -217,6 +228,7 @@ static void code_nic_request(struct codec *codec, void *data)
 	codec_string(codec, &job->files.own);
 	codec_string(codec, &job->files.id);
 	codec_optional_string(codec, &job->files.network);
+	codec_optional_string(codec, &job->files.helpers);
 	codec_bool(codec, job->files.nftables);
 	codec_plain(codec, job->files.max_rules);
 	codec_plain(codec, job->nic);
@@ -321,6 +333,7 @@ static bool add_nic_rules(const struct guest_reader *reader, struct wanted_vport
 					    .own = guest->rules,
 					    .id = guest->id,
 					    .network = guest->network,
+					    .helpers = guest->helpers,
 					    .nftables = guest->nftables,
 					    .max_rules = PVE_MAX_RULES / reader->nr_nics};
 	struct nic_job job = {.files = files, .nic = nic, .net = net};
@@ -335,6 +348,9 @@ static bool add_nic_rules(const struct guest_reader *reader, struct wanted_vport
 	set_spoof_guard(reader, &job, settings);
 	if (options.ips && cluster->masked)
 		vport->fault = "`ips: 1` needs pve-firewall, which is masked";
+	else if (options.ips)
+		add_once(reader->arena, &reader->object->warnings,
+			 "with `ips: 1`, it is in quarantine once pve-firewall is masked");
 	if (cluster->nftables && node_routes_for(reader, net))
 		tags_add(reader->arena, settings->tags, PVE_ROUTER_TAG, cluster->node);
 	pve_add_import(reader->arena, reader->object, &job.import,

@@ -3,7 +3,6 @@
  * management and corosync. A vport of type "host" filters the node's own traffic on all devices.
  * Each device that a rule names with "-i" gets another. */
 #include <ctype.h>
-#include <fnmatch.h>
 #include <ifaddrs.h>
 #include <net/if.h>
 #include <netdb.h>
@@ -416,7 +415,8 @@ static void add_vports(const struct node_reader *reader)
 		const char *dev = named;
 		struct link_event link;
 
-		if (fnmatch("tap*i*", named, 0) == 0 || fnmatch("veth*i*", named, 0) == 0)
+		if (device_name_matches(PVE_VM_DEVICES, named) ||
+		    device_name_matches(PVE_CONTAINER_DEVICES, named))
 			continue; /* the guest's vport has the device */
 		if (ifindex && links_get(ifindex, &link) == 0) {
 			if (link.on != LINK_ALONE || ifindex == LOOPBACK_INDEX)
@@ -442,11 +442,14 @@ struct follow_object *pve_node_object(struct arena *arena, const struct pve_clus
 			  .own = rules,
 			  .id = "host",
 			  .network = pve_node_network(scratch, cluster, node),
+			  .helpers = pve_helpers(scratch, rules),
 			  .nftables = proxmox_uses_nftables(scratch, rules),
 			  .max_rules = PVE_MAX_RULES},
 		.implied = implied_by_nftables,
 	};
 
+	if (streq(node, cluster->node))
+		reader.object->warnings = pve_compare_options(scratch, cluster, rules).warnings;
 	if (!reader.files.nftables)
 		reader.implied = implied_by_iptables(arena, cluster, node, reader.files.network);
 	add_named_devices(&reader.devices, rules);

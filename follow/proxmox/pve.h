@@ -18,9 +18,9 @@
 
 #define PVE_HOSTS "/etc/hosts"
 
-/* Shell patterns for the devices of guests, such as tap100i0. */
-#define PVE_VM_DEVICES	      "tap[1-9]*i*"
-#define PVE_CONTAINER_DEVICES "veth[1-9]*i*"
+/* Patterns for the devices of guests, such as tap100i0. */
+#define PVE_VM_DEVICES	      "tap%di%d"
+#define PVE_CONTAINER_DEVICES "veth%di%d"
 
 /* How Proxmox VE treats the packets that a list of rules allows. */
 enum pve_list {
@@ -84,6 +84,7 @@ struct pve_guest {
 	const char *configuration;
 	const char *rules;   /* the text of its VMID.fw; NULL if that file is too long */
 	const char *network; /* the management network of the guest's node */
+	const char *helpers; /* that node's pve_helpers() */
 	const char *owners;  /* its resource pool and those with permissions on it; or NULL */
 	bool nftables;	     /* the guest's node uses the nftables firewall */
 };
@@ -128,6 +129,21 @@ const char *pve_node_network(struct firewall *scratch, const struct pve_cluster 
 /* Returns the object with a node's own firewall. `rules` is the text of its host.fw. */
 struct follow_object *pve_node_object(struct arena *arena, const struct pve_cluster *cluster,
 				      const char *node, const char *rules);
+
+/* ---- options.c ------------------------------------------------------------------------------- */
+
+struct pve_differences {
+	struct string_list warnings; /* for `dfwctl status`, too */
+	struct string_list notes;    /* only for --check */
+};
+
+/* `rules` is the text of a node's host.fw. The results last as long as `scratch`. */
+const char *pve_helpers(struct firewall *scratch, const char *rules);
+struct pve_differences pve_compare_options(struct firewall *scratch,
+					   const struct pve_cluster *cluster, const char *rules);
+/* Prints the differences on this node that cause no warning. */
+void pve_print_differences(struct firewall *scratch, const struct pve_cluster *cluster,
+			   const char *rules);
 
 /* ---- check.c --------------------------------------------------------------------------------- */
 

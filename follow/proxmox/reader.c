@@ -57,6 +57,7 @@ struct pve {
 /* The settings of a node that its guests' rules depend on. */
 struct node_facts {
 	const char *network; /* the node's management network */
+	const char *helpers;
 	bool nftables;
 };
 
@@ -323,9 +324,11 @@ static const struct node_facts *facts_of(struct pass *pass, const char *node)
 	struct node_facts *facts = dict_ensure(&pass->nodes, node, free);
 
 	if (pass->cluster.rules && !facts->network) {
+		const char *rules = text_of(pass, host_rules_file(pass, node));
+
 		facts->network = pve_node_network(&pass->scratch, &pass->cluster, node);
-		facts->nftables = proxmox_uses_nftables(&pass->scratch,
-							text_of(pass, host_rules_file(pass, node)));
+		facts->helpers = pve_helpers(&pass->scratch, rules);
+		facts->nftables = proxmox_uses_nftables(&pass->scratch, rules);
 	}
 	return facts;
 }
@@ -355,9 +358,10 @@ static void put_guest(struct pass *pass, struct pve_guest guest,
 	const struct node_facts *facts = facts_of(pass, guest.node);
 	const char *name = arena_printf(&arena, "guest %s", guest.id);
 	const char *rules_file = arena_printf(&arena, "firewall/%s.fw", guest.id);
-	const char *version = arena_printf(&arena, "%s %lu %lu %s %d", pass->version,
-					   configuration->version, version_of(pass, rules_file),
-					   string_or(facts->network, ""), facts->nftables);
+	const char *version =
+		arena_printf(&arena, "%s %lu %lu %s %s %d", pass->version, configuration->version,
+			     version_of(pass, rules_file), string_or(facts->network, ""),
+			     string_or(facts->helpers, ""), facts->nftables);
 	const struct platform_file *rules = find_file(pass, rules_file);
 	const struct pool_member *member = dict_get(&pass->pool_members, guest.id);
 	const char **owners = dict_get(&pass->owners, guest.id);
@@ -384,6 +388,7 @@ static void put_guest(struct pass *pass, struct pve_guest guest,
 	guest.configuration = configuration->text;
 	guest.rules = whole_text(pass, rules_file);
 	guest.network = facts->network;
+	guest.helpers = facts->helpers;
 	guest.nftables = facts->nftables;
 	if (guest.configuration)
 		object = pve_guest_object(&arena, &pass->cluster, &guest);
@@ -574,10 +579,16 @@ static int pve_one_guest(struct follow *follow, void *state, const char *guest)
 
 static int pve_check(struct follow *follow, void *state, const struct wanted_vport_list *vports)
 {
-	const struct pve *pve = state;
+	_cleanup_(end_pass) struct pass pass = {.pve = state};
+	int r = begin_pass(&pass);
 
 	(void)follow;
-	return pve_print_check(vports, &pve->addresses);
+	if (r == 0)
+		r = pve_print_check(vports, &pass.cluster.addresses);
+	if (r == 0 && pass.cluster.rules)
+		pve_print_differences(&pass.scratch, &pass.cluster,
+				      text_of(&pass, host_rules_file(&pass, pass.cluster.node)));
+	return r;
 }
 
 static int pve_setup(struct follow *follow, void *state)

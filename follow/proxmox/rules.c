@@ -478,6 +478,8 @@ static json_t *pve_profile(struct arena *arena, const struct proxmox_nic *nic,
 				  "guard-ra", !nic->radv, "dhcp", nic->dhcp, "guard-address",
 				  guards_addresses, "guard-dhcp", false);
 
+	/* Rules by tag need the guest's addresses, which its configuration often lacks. */
+	json_object_set_new(flags, "learn-addresses", json_boolean(!guards_addresses));
 	if (!nic->filtered)
 		json_object_update_new(flags, json_pack("{s:b, s:b, s:b, s:b}", "strict", false,
 							"ip-options", true, "syn-challenge", false,

@@ -978,6 +978,8 @@ static void drop_unresolvable(struct proxmox_reader *reader)
 	const char *protocols = option(reader->machine, "layer2_protocols", "arp");
 	uint8_t families = 0;
 
+	if (option_is(reader->cluster, "ebtables", "0"))
+		protocols = "arp";
 	if (!strcasestr(protocols, "arp") && !strstr(protocols, "806"))
 		families |= FAMILY_V4;
 	if (option_is(reader->machine, "ndp", "0") &&
@@ -1027,6 +1029,25 @@ static void drop_blacklisted(struct proxmox_reader *reader)
 		drop_by_set(reader, false, blocked, "blacklist");
 }
 
+/* Assigns those of the node's conntrack helpers that dfw has, too. */
+static void assign_helpers(struct proxmox_reader *reader, bool out)
+{
+	static const struct {
+		const char *name, *protocol, *port;
+	} helpers[] = {{"ftp", "tcp", "21"}, {"tftp", "udp", "69"}};
+	const char *given =
+		import_text(reader->firewall, ",%s,", string_or(reader->given.helpers, ""));
+
+	for (size_t i = 0; i < ARRAY_SIZE(helpers) && !reader->given.nftables; i++) {
+		if (!strstr(given, import_text(reader->firewall, ",%s,", helpers[i].name)))
+			continue;
+		add_implied_rule(reader, out, helpers[i].name, VERDICT_NONE);
+		reader->rule->place = "host.fw";
+		reader->rule->helper = helpers[i].name;
+		take_proxmox_traffic(reader, helpers[i].protocol, helpers[i].port, NULL);
+	}
+}
+
 static bool nic_has_firewall(struct firewall *firewall, const char *net)
 {
 	return strcmp(proxmox_boolean(nic_setting(firewall, net, "firewall")), "1") == 0;
@@ -1061,6 +1082,8 @@ static struct proxmox_nic read_nic_rules(struct proxmox_reader *reader, unsigned
 	if (!options.filtered)
 		return options;
 	options.ipfilter = add_ipfilter(reader, net);
+	assign_helpers(reader, false);
+	assign_helpers(reader, true);
 	if (reader->given.nftables && option_is(reader->machine, "dhcp", "0"))
 		read_implied_rules(reader, "dhcp",
 				   "[RULES]\nIN DROP -p udp -sport 67 -dport 68\n"
@@ -1252,6 +1275,8 @@ bool read_proxmox_node(struct firewall *firewall, const struct proxmox_files *fi
 		return false;
 	reader.nic = device;
 	drop_blacklisted(&reader);
+	/* Proxmox VE assigns helpers in PREROUTING, which the node's own calls do not pass. */
+	assign_helpers(&reader, false);
 	read_implied_rules(&reader, "igmp", "[RULES]\nIN ACCEPT -p 2\nOUT ACCEPT -p 2\n");
 	if (files->nftables)
 		read_implied_rules(&reader, "implied", implied);
@@ -1265,10 +1290,6 @@ bool read_proxmox_node(struct firewall *firewall, const struct proxmox_files *fi
 	for (size_t i = 0; i < reader.machine->lines.nr; i++)
 		if (strncasecmp(reader.machine->lines.items[i].text, "ndp:", 4) == 0)
 			diagnose_guest_option(firewall, &reader.machine->lines.items[i]);
-	if (option_is(reader.machine, "protection_synflood", "1"))
-		diagnose(firewall, RANK_WIDER, "host.fw",
-			 "protection_synflood: dfw challenges a flood of SYNs, but sets no such "
-			 "rate");
 	return true;
 }
 
@@ -1299,6 +1320,30 @@ bool read_proxmox_forward(struct firewall *firewall, const struct proxmox_files 
 bool proxmox_uses_nftables(struct firewall *firewall, const char *text)
 {
 	return option_is(read_proxmox_lines(firewall, "host.fw", "host", text), "nftables", "1");
+}
+
+struct string_map proxmox_options(struct firewall *firewall, const char *text)
+{
+	const struct file *file = read_proxmox_lines(firewall, "", "", text);
+	struct string_map options = {};
+	struct hash_table seen = {};
+
+	for (size_t i = file->lines.nr; i-- > 0;) {
+		struct line *line = &file->lines.items[i];
+		char *value, *name;
+
+		if (!streq(line->section, "options") || line->commented || !strchr(line->text, ':'))
+			continue;
+		value = arena_strdup(&firewall->arena, line->text);
+		for (char *letter = value; *letter; letter++)
+			*letter = (char)tolower((unsigned char)*letter);
+		name = strsep(&value, ":");
+		if (hash_table_add_name(&firewall->arena, &seen, name, line) == line)
+			*list_push(&firewall->arena, &options) = (struct string_entry){
+				printable_text(firewall, name),
+				printable_text(firewall, proxmox_boolean(trimmed(value)))};
+	}
+	return options;
 }
 
 const char *proxmox_alias(struct firewall *firewall, const char *cluster, const char *name)

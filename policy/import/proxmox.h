@@ -17,6 +17,7 @@ struct proxmox_files {
 	const char *own;     /* the .fw file of the guest, node or VNet */
 	const char *id;	     /* "100", "host", or a VNet's name */
 	const char *network; /* the nodes' network, which is in the set "management" */
+	const char *helpers; /* the node's nf_conntrack_helpers, or NULL */
 	bool nftables;	     /* the node uses the nftables backend */
 	size_t max_rules;    /* the import is refused above this number; 0: no limit */
 };
@@ -44,6 +45,8 @@ bool read_proxmox_node(struct firewall *firewall, const struct proxmox_files *fi
 bool read_proxmox_forward(struct firewall *firewall, const struct proxmox_files *files, bool node);
 /* Whether the text of a host.fw selects the nftables backend. */
 bool proxmox_uses_nftables(struct firewall *firewall, const char *text);
+/* Returns the options of cluster.fw or host.fw in lower case, each with its last value. */
+struct string_map proxmox_options(struct firewall *firewall, const char *text);
 /* Returns the address of an alias of cluster.fw, or NULL. */
 const char *proxmox_alias(struct firewall *firewall, const char *cluster, const char *name);
 

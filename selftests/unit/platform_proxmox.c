@@ -11,6 +11,7 @@
 #include "policy/analyse/lint.h"
 #include "policy/analyse/lookup.h"
 #include "policy/analyse/tenant_values.h"
+#include "policy/analyse/unaddressed.h"
 #include "policy/compile/vport_bitmaps.h"
 #include "policy_files.h"
 #include "random.h"
@@ -529,6 +530,77 @@ static void test_tenant_values(void)
 	}
 }
 
+/* ---- Differences ----------------------------------------------------------------------------- */
+
+static void test_differences(void)
+{
+	TEST("each option of a node is followed, noted or warned of")
+	{
+		static const struct {
+			const char *lines;
+			size_t warnings, notes;
+		} cases[] = {
+			{"enable: 1\nnosmurfs: 1\ntcpflags: 1\nlog_level_in: info", 0, 0},
+			{"nf_conntrack_helpers: tftp,FTP", 0, 0},
+			{"nf_conntrack_helpers: ftp,sip", 1, 0},
+			{"nf_conntrack_helpers: ftp\nnftables: 1", 1, 0},
+			{"NF_conntrack_allow_invalid:1 ", 1, 0},
+			{"nf_conntrack_allow_invalid: 1\nnf_conntrack_allow_invalid: 0", 0, 0},
+			{"enable: 0\nprotection_synflood: 1\nprotection_synflood_rate: 9", 1, 1},
+			{"nosmurfs: 0\nnf_conntrack_max: 999999\nof_the_future: 1", 0, 3},
+		};
+		const struct pve_cluster on = {.rules = ENABLED}, off = {.rules = ""};
+		struct firewall *scratch = pve_firewall_new(&arena);
+
+		for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+			const char *file = text("[OPTIONS]\n%s\n", cases[i].lines);
+			const struct pve_differences found =
+				pve_compare_options(scratch, &on, file);
+
+			CHECK(found.warnings.nr == cases[i].warnings &&
+			      found.notes.nr == cases[i].notes);
+			CHECK(pve_compare_options(scratch, &off, file).warnings.nr == 0);
+		}
+	}
+	TEST("layer2_protocols has no effect without ebtables")
+	{
+		struct pve_cluster cluster = random_cluster();
+
+		for (int ebtables = 0; ebtables <= 1; ebtables++) {
+			cluster.rules = text(ENABLED "ebtables: %d\n", ebtables);
+			compile_guest(&cluster, "", ENABLED "layer2_protocols: IPX\n");
+			CHECK(allows(DFW_OUT, GUEST, peers[0], IPPROTO_TCP, 80) == !ebtables);
+		}
+	}
+	TEST("a vport without an address is found if a denial selects it as a peer")
+	{
+		static const struct {
+			const char *policy;
+			size_t found;
+		} cases[] = {
+			{"group g { vport vm }\nr: drop in from g\ns: drop to g", 1},
+			{"r: reject out to vport vm", 1},
+			{"r: drop in from any to vport vm", 0},
+			{"r: drop from any-vport, not vport vm", 0},
+			{"r: allow from vport vm", 0},
+		};
+		struct dfw_addr addresses[2];
+
+		CHECK(addr_parse("fe80::1", &addresses[0]) == 0 &&
+		      addr_parse(GUEST, &addresses[1]) == 0);
+		for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+			set_tags("libvirt", &(struct string_map){});
+			compile(cases[i].policy);
+			vport.addresses = addresses;
+			vport.nr_addresses = 1;
+			CHECK(unaddressed_peers(&arena, policy, &vport, 1).list.nr ==
+			      cases[i].found);
+			vport.nr_addresses = 2;
+			CHECK(unaddressed_peers(&arena, policy, &vport, 1).list.nr == 0);
+		}
+	}
+}
+
 static void repeat(const char *name, int rounds, void (*check)(void))
 {
 	if (!check_quickly())
@@ -555,6 +627,8 @@ int main(int argc, char **argv)
 	repeat("a forwarded packet needs the rules FORWARD and those of its guest", 12,
 	       check_forwarding);
 	repeat("a node admits its managers and its peers, and nobody else", 6, check_node);
+	test_differences();
+	forget_policy();
 	test_tenant_values();
 	repeat("lint warns of a tag if a guest's owner can change whether it matches", 300,
 	       check_tag_access);
