@@ -36,12 +36,24 @@ static int drop_bounding_set(void)
 	return 0;
 }
 
-/* Empties the capability bounding set, and sets no_new_privs. Both are per thread and are
- * inherited, so this must run before any other thread is created. */
+/* A container's manager may fill the inheritable set, and a change of the user keeps it. */
+static int drop_inheritable_set(void)
+{
+	if (capng_get_caps_process() < 0)
+		return -errno;
+	for (unsigned int capability = 0; capability <= CAP_LAST_CAP; capability++)
+		capng_update(CAPNG_DROP, CAPNG_INHERITABLE, capability);
+	return capng_apply(CAPNG_SELECT_CAPS) < 0 ? -errno : 0;
+}
+
+/* Empties the bounding and inheritable capability sets, and sets no_new_privs. All are per thread
+ * and are inherited, so this must run before any other thread is created. */
 int privileges_bound(void)
 {
 	int r = drop_bounding_set();
 
+	if (r == 0)
+		r = drop_inheritable_set();
 	if (r == 0 && prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) < 0)
 		r = -errno;
 	if (r < 0)
