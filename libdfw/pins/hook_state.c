@@ -350,6 +350,25 @@ bool program_is_named(uint32_t id, const char *prefix)
 	return read_program_facts(id, &facts) == 0 && !strncmp(facts.name, prefix, strlen(prefix));
 }
 
+/* Whether the programs that libxdp has pinned for its dispatcher are all foreign. */
+static bool dispatches_only_others(uint32_t ifindex, uint32_t dispatcher)
+{
+	for (unsigned int i = 0;; i++) {
+		struct bpf_prog_info info = {};
+		_cleanup_close_ int fd = -1;
+		char path[PATH_MAX];
+
+		snprintf(path, sizeof(path), DFW_BPFFS "/xdp/dispatch-%u-%u/prog%u-prog", ifindex,
+			 dispatcher, i);
+		fd = bpf_obj_get(path);
+		if (fd < 0)
+			return i > 0 && fd == -ENOENT;
+		if (bpf_obj_get_info_by_fd(fd, &info, &(uint32_t){sizeof(info)}) < 0 ||
+		    streq(info.name, "dfw_xdp"))
+			return false;
+	}
+}
+
 bool xdp_is_lost(uint32_t ifindex, bool shared)
 {
 	LIBBPF_OPTS(bpf_xdp_query_opts, found);
@@ -358,7 +377,10 @@ bool xdp_is_lost(uint32_t ifindex, bool shared)
 	if (bpf_xdp_query((int)ifindex, 0, &found) < 0)
 		return false;
 	id = found.drv_prog_id ? found.drv_prog_id : found.skb_prog_id;
-	return !program_is_named(id, shared ? "xdp_dispatcher" : "dfw_xdp");
+	if (shared)
+		return !program_is_named(id, "xdp_dispatcher") ||
+		       dispatches_only_others(ifindex, id);
+	return !program_is_named(id, "dfw_xdp");
 }
 
 /* Whether the program uses one of the instance's maps. */

@@ -51,7 +51,7 @@ int hook_probe_init(struct hook_probe *probe, const char *instance);
  * directions before other software's programs and filters do. */
 int hook_check(struct hook_probe *probe, uint32_t ifindex, enum hook_layout layout);
 
-/* Whether the device has lost dfw's XDP program, or with `shared` libxdp's dispatcher. */
+/* Whether the device has lost dfw's XDP program. `shared`: that was in libxdp's dispatcher. */
 bool xdp_is_lost(uint32_t ifindex, bool shared);
 
 #define BLOCKER_PROGRAM "dfw_blocker"

@@ -282,6 +282,18 @@ static char *guard_text(const struct bridge_guard *guard, const struct guard_tab
 	return text;
 }
 
+/* Returns a hash of the table's sets in the kernel, or 0 if it has none or they cannot be read. */
+static uint64_t hash_guard_sets(const struct guard_table *table, const char *name)
+{
+	static const char *const sets[] = {"bridges", "inner", "trusted", "guests", "open"};
+	uint64_t hash = 1;
+
+	for (size_t i = 0; i < ARRAY_SIZE(sets); i++)
+		if (nft_hash_set(table->protocol, name, sets[i], &hash) < 0)
+			return 0;
+	return hash;
+}
+
 static int load_guard_table(struct bridge_guard *guard, size_t i, const char *text, bool quiet)
 {
 	const struct guard_table *table = &guard_tables[i];
@@ -289,6 +301,7 @@ static int load_guard_table(struct bridge_guard *guard, size_t i, const char *te
 	char name[NAME_MAX];
 
 	guard_table_name(table, guard->instance->name, name);
+	guard->tables[i].sets = hash_guard_sets(table, name);
 	/* The kernel itself removes a chain of the netdev family, together with its device. */
 	if (table->protocol != NFPROTO_NETDEV)
 		guard->tables[i].nr_rules = nft_count_rules(table->protocol, name);
@@ -362,12 +375,14 @@ static int write_boot_file(struct bridge_guard *guard)
 	return 0;
 }
 
-/* Whether the table has neither lost a rule, nor been replaced by that of the boot script. */
-static bool table_is_intact(const struct guard_table *table, const char *name, int nr_loaded)
+/* Whether the table has its rules and its sets' elements, and is not that of the boot script. */
+static bool table_is_intact(const struct guard_table *table, const char *name, int nr_loaded,
+			    uint64_t loaded_sets)
 {
+	const uint64_t sets = loaded_sets ? hash_guard_sets(table, name) : 0;
 	const int nr_rules = nft_count_rules(table->protocol, name);
 
-	if (nr_rules >= 0 && nr_rules < MAX(nr_loaded, 1))
+	if ((nr_rules >= 0 && nr_rules < MAX(nr_loaded, 1)) || (sets && sets != loaded_sets))
 		return false;
 	return table->kind == GUARD_OF_HOST ||
 	       nft_has_counter(table->protocol, name, GUARD_COMPLETE);
@@ -382,9 +397,10 @@ static bool notice_flush(struct bridge_guard *guard)
 	for (size_t i = 0; i < GUARD_TABLES; i++) {
 		guard_table_name(&guard_tables[i], guard->instance->name, name);
 		if (!guard->tables[i].text ||
-		    table_is_intact(&guard_tables[i], name, guard->tables[i].nr_rules))
+		    table_is_intact(&guard_tables[i], name, guard->tables[i].nr_rules,
+				    guard->tables[i].sets))
 			continue;
-		log_warning("somebody has flushed the guard's table %s %s: dfwd restores it",
+		log_warning("somebody has changed the guard's table %s %s: dfwd restores it",
 			    guard_tables[i].family, name);
 		free(TAKE_PTR(guard->tables[i].text));
 		any = true;

@@ -11,6 +11,7 @@
 #include <linux/netfilter/nfnetlink.h>
 
 #include "file.h"
+#include "hash.h"
 #include "log.h"
 #include "libdfw/system/netlink.h"
 #include "nft.h"
@@ -135,6 +136,32 @@ int nft_count_rules(uint8_t family, const char *table)
 	if (rules.error == -EINTR)
 		return -EINTR;
 	return rules.found;
+}
+
+static int sum_elements(const struct nlmsghdr *header, void *data)
+{
+	const struct attributes all = netlink_attributes(header, sizeof(struct nfgenmsg));
+	const struct nlattr *list = netlink_find(all, NFTA_SET_ELEM_LIST_ELEMENTS), *element;
+	uint64_t *sum = data;
+
+	if (!list)
+		return MNL_CB_OK;
+	mnl_attr_for_each_nested(element, list)
+	{
+		*sum += hash_bytes(0, element, mnl_attr_get_len(element));
+	}
+	return MNL_CB_OK;
+}
+
+int nft_hash_set(uint8_t family, const char *table, const char *set, uint64_t *hash)
+{
+	struct nlmsghdr *request = NETLINK_REQUEST(NFNL_SUBSYS_NFTABLES << 8 | NFT_MSG_GETSETELEM,
+						   struct nfgenmsg, .nfgen_family = family);
+
+	mnl_attr_put_strz(request, NFTA_SET_ELEM_LIST_TABLE, table);
+	mnl_attr_put_strz(request, NFTA_SET_ELEM_LIST_SET, set);
+	*hash = hash_mix(*hash);
+	return netlink_dump(NETLINK_NETFILTER, request, sum_elements, hash);
 }
 
 bool nft_has_counter(uint8_t family, const char *table, const char *counter)

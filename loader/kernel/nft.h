@@ -19,6 +19,8 @@ bool nft_can_match(const char *pattern);
 bool nft_has_table(uint8_t family, const char *table);
 /* Returns the number of rules, 0 for a missing or dormant table, or -EINTR during a change. */
 int nft_count_rules(uint8_t family, const char *table);
+/* Extends *hash by a set's elements, in any order. Returns 0 or a negative errno. */
+int nft_hash_set(uint8_t family, const char *table, const char *set, uint64_t *hash);
 bool nft_has_counter(uint8_t family, const char *table, const char *counter);
 /* The packets of a named counter; 0 if it does not exist. */
 uint64_t nft_packets(uint8_t family, const char *table, const char *counter);

@@ -109,3 +109,5 @@ still_guards() {
 }
 it "a listed guard holds after one chain was flushed" still_guards "flush chain $TABLE forward"
 it "...and after its table was switched off" still_guards "add table $TABLE { flags dormant; }"
+it "...and after the device was added to a set" still_guards "add element $TABLE open { tap2 }"
+it "...or to another" still_guards "add element $TABLE trusted { tap2 }"
