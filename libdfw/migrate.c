@@ -6,6 +6,7 @@
 
 #include "libdfw/model/errors.h"
 #include "libdfw/control/request.h"
+#include "libdfw/migrate.h"
 #include "clock.h"
 #include "json.h"
 
@@ -14,12 +15,12 @@
 #define RULES_POLL_MS 200
 
 /* Sends a request to dfwsyncd, and takes its reply into *move. Errors: see <dfw/migrate.h>. */
-static int request_move(const char *instance, const char *command, json_t *arguments,
-			struct dfw_move *move)
+static int request_move(const struct acting_user *user, const char *instance, const char *command,
+			json_t *arguments, struct dfw_move *move)
 {
 	_cleanup_json_ json_t *reply = NULL;
-	int r = daemon_request(string_or(instance, DFW_DEFAULT_INSTANCE), DFWSYNCD, command,
-			       arguments, &reply);
+	int r = daemon_request_as(user, string_or(instance, DFW_DEFAULT_INSTANCE), DFWSYNCD,
+				  command, arguments, &reply);
 	const json_t *result = json_object_get(reply, "result");
 	const bool wrong = json_number(reply, "status") == DFW_WRONG_INPUT;
 
@@ -90,8 +91,9 @@ static bool destination_lags(const char *instance, const char *vport, const char
 	return destination && !streq(json_text(source, "hash"), json_text(destination, "hash"));
 }
 
-int dfw_move_prepare(const char *instance, const char *vport, const char *to, unsigned int flags,
-		     unsigned int wait_ms, struct dfw_move *move)
+int migrate_prepare_as(const struct acting_user *user, const char *instance, const char *vport,
+		       const char *to, unsigned int flags, unsigned int wait_ms,
+		       struct dfw_move *move)
 {
 	struct dfw_move unwanted;
 	int r;
@@ -111,7 +113,7 @@ int dfw_move_prepare(const char *instance, const char *vport, const char *to, un
 		sleep_ms(RULES_POLL_MS);
 		wait_ms -= RULES_POLL_MS;
 	}
-	r = request_move(instance, "migrate-begin",
+	r = request_move(user, instance, "migrate-begin",
 			 json_pack("{s:s, s:s, s:b, s:i}", "vport", vport, "to", to, "strict",
 				   (flags & DFW_MOVE_STRICT) != 0, "wait_ms",
 				   (int)MIN(wait_ms, WAIT_SLICE_MS)),
@@ -119,7 +121,7 @@ int dfw_move_prepare(const char *instance, const char *vport, const char *to, un
 	while (r == 0 && !move->safe && move->took_us / 1000 < wait_ms) {
 		unsigned int left = wait_ms - (unsigned int)(move->took_us / 1000);
 
-		r = request_move(instance, "migrate-wait",
+		r = request_move(user, instance, "migrate-wait",
 				 json_pack("{s:s, s:i}", "vport", vport, "wait_ms",
 					   (int)MIN(left, WAIT_SLICE_MS)),
 				 move);
@@ -137,6 +139,12 @@ int dfw_move_prepare(const char *instance, const char *vport, const char *to, un
 	return -EAGAIN;
 }
 
+int dfw_move_prepare(const char *instance, const char *vport, const char *to, unsigned int flags,
+		     unsigned int wait_ms, struct dfw_move *move)
+{
+	return migrate_prepare_as(NULL, instance, vport, to, flags, wait_ms, move);
+}
+
 /* Sends a request whose only argument is the vport. `move` may be NULL. */
 static int simple(const char *instance, const char *command, const char *vport,
 		  struct dfw_move *move)
@@ -146,7 +154,7 @@ static int simple(const char *instance, const char *command, const char *vport,
 	if (!move)
 		move = &unwanted;
 	*move = (struct dfw_move){};
-	return request_move(instance, command, json_pack("{s:s}", "vport", vport), move);
+	return request_move(NULL, instance, command, json_pack("{s:s}", "vport", vport), move);
 }
 
 int dfw_move_start(const char *instance, const char *vport, struct dfw_move *move)

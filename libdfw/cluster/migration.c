@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The operations for the live migration of a VM. dfwsyncd forwards each request to the host that
  * has the vport. */
-#include <dfw/migrate.h>
-
+#include "libdfw/migrate.h"
 #include "libdfw/control/request.h"
 #include "migration_records.h"
 
@@ -34,8 +33,8 @@ static int prepare_migration(const struct dfw_context *context, struct arena *ar
 
 	if (arguments->wait_ms.set)
 		wait_ms = (unsigned int)arguments->wait_ms.value;
-	r = dfw_move_prepare(context->instance, arguments->vport, arguments->to,
-			     arguments->strict ? DFW_MOVE_STRICT : 0, wait_ms, &move);
+	r = migrate_prepare_as(context->user, context->instance, arguments->vport, arguments->to,
+			       arguments->strict ? DFW_MOVE_STRICT : 0, wait_ms, &move);
 	if (r == -EINVAL || r == -EIO || r == -EAGAIN || r == -ESTALE) {
 		json_object_set_new(context->reply, "daemon", json_string("dfwsyncd"));
 		fail(r, "%s", move.error);

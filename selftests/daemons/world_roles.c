@@ -1011,6 +1011,9 @@ static void test_audit(void)
 		CHECK(shows("-j policy history", "ed@*/"));
 		CHECK(calls(tokens[OPERATOR], "token-revoke", "{'name':'ian'}") == DFW_DONE);
 		CHECK(soon_shows("audit --user olga@", "token-revoke done*ian"));
+		CHECK(calls(tokens[OPERATOR], "migrate-prepare", "{'vport':'none','to':'h1'}") !=
+		      DFW_DONE);
+		CHECK(soon_shows("audit --user olga@ --failed", "migrate-prepare*none"));
 	}
 	TEST("a table adds the token's ID only if two of its users have the same name")
 	{
