@@ -475,13 +475,41 @@ static void edit_late(enum part part)
 		note_write(part, ports, result);
 }
 
+static void come_or_go(unsigned int number)
+{
+	if (away >= 0) {
+		on(away);
+		CHECK(dfwd_restarts());
+		syncd_start(away);
+		away = -1;
+		for (int i = 0; i < HOSTS; i++) {
+			on(i);
+			CHECK(until(sees_all));
+		}
+		return;
+	}
+	away = (int)number;
+	on(away);
+	syncd_end(away, SIGKILL);
+	on_operator_host();
+	CHECK(soon_shows("-j cluster status", "\"dead\"") && does("cluster takeover"));
+	poll(NULL, 0, 2000);
+}
+
+/* Brings back the host that is away. */
+static void gather(void)
+{
+	if (away >= 0)
+		come_or_go(0);
+	settle();
+}
+
 static void promote_late(enum part other)
 {
 	const unsigned int ports = other_ports(INFRA);
 	const json_t *result;
 
-	if (away >= 0)
-		return;
+	gather();
 	CHECK(or_show(calls(INFRA, "policy-stage", texts_of(INFRA, ports)), "stage"));
 	change_and_settle(other);
 	result = calls(INFRA, "stage-promote", NULL);
@@ -547,27 +575,6 @@ static void follow(unsigned int number)
 						    tier_text(FOLLOWED, followed[number]))));
 }
 
-static void come_or_go(unsigned int number)
-{
-	if (away >= 0) {
-		on(away);
-		CHECK(dfwd_restarts());
-		syncd_start(away);
-		away = -1;
-		for (int i = 0; i < HOSTS; i++) {
-			on(i);
-			CHECK(until(sees_all));
-		}
-		return;
-	}
-	away = (int)number;
-	on(away);
-	syncd_end(away, SIGKILL);
-	on_operator_host();
-	CHECK(soon_shows("-j cluster status", "\"dead\"") && does("cluster takeover"));
-	poll(NULL, 0, 2000);
-}
-
 static bool isolates_h0(const char *one, const char *other)
 {
 	return streq(one, hosts[0].folder) != streq(other, hosts[0].folder);
@@ -599,9 +606,7 @@ static void heal(void)
 /* Each part is written on one side of a split brain. */
 static void write_apart(enum part on_h0)
 {
-	if (away >= 0)
-		come_or_go(0);
-	settle();
+	gather();
 	split();
 	for (enum part part = 0; part < PARTS; part++) {
 		on(part == on_h0 || one_in(4) ? 0 : 1);
@@ -650,6 +655,20 @@ static void test_split_brain(void)
 	}
 }
 
+/* Draws without replacement, so that even a short run has each of the `nr` kinds of step. */
+static unsigned int draw_kind(unsigned int nr)
+{
+	static unsigned int left;
+	unsigned int kind = below(nr);
+
+	if (!left)
+		left = (1U << nr) - 1;
+	while (!(left & 1U << kind))
+		kind = below(nr);
+	left &= ~(1U << kind);
+	return kind;
+}
+
 static void test_random(void)
 {
 	/* Each takes one of the three parts, hosts or ports. */
@@ -668,7 +687,7 @@ static void test_random(void)
 		for (enum part part = 0; part < PARTS; part++)
 			change_and_settle(part);
 		for (int i = 0; i < nr_steps && check_state.ok; i++) {
-			const unsigned int step = below(ARRAY_SIZE(steps));
+			const unsigned int step = draw_kind(ARRAY_SIZE(steps));
 
 			on_operator_host();
 			steps[step](below(PARTS));
