@@ -33,7 +33,7 @@ declare -A PACKAGES=(
     # lxc: netns/lxc.sh.
     # bc to pahole: kernel modules that Debian has dropped, selftests/support/qemu/debian.sh
     [test]="conntrack curl etcd-client etcd-server ethtool gojq iperf3 iproute2 iputils-ping jq kmod
-        lftp libclang-rt-19-dev netcat-openbsd nftables procps python3 python3-pyftpdlib
+        lftp libclang-rt-19-dev netbase netcat-openbsd nftables procps python3 python3-pyftpdlib
         python3-jsonschema python3-scapy sip-tester strace tcpdump tmux util-linux valgrind xz-utils
         bind9-dnsutils dhcpcd-base dnsmasq-base isc-dhcp-client keepalived libusrsctp-dev
         busybox-static cpio debian-archive-keyring qemu-system-x86 xdp-tools

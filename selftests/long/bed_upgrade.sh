@@ -55,7 +55,6 @@ platform_allows() {
         write_on b /etc/pve/firewall/103.fw
 }
 follows_rules() {
-    getent protocols | write_on b /etc/protocols || return 1
     printf '[OPTIONS]\nenable: 1\n[ALIASES]\nlocal_network 10.99.0.0/24\n' |
         write_on b /etc/pve/firewall/cluster.fw && platform_allows 5432 && follower_starts b guests
 }
