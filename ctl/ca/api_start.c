@@ -16,7 +16,7 @@
 #include "ctl/cli/output.h"
 #include "libdfw/system/endpoint.h"
 #include "private_file.h"
-#include "program.h"
+#include "libdfw/system/tool.h"
 #include "x509.h"
 #include "results.h"
 

@@ -23,7 +23,7 @@
 #include "ctl/cli/output.h"
 #include "json.h"
 #include "private_file.h"
-#include "program.h"
+#include "libdfw/system/tool.h"
 #include "restore_merge.h"
 #include "results.h"
 

@@ -6,8 +6,8 @@
 #include <string.h>
 #include <sys/wait.h>
 
-#include "ctl/cli/command.h"
-#include "program.h"
+#include "log.h"
+#include "tool.h"
 #include "util.h"
 
 int tool_run(const char *const *words, int in, int out)
@@ -30,6 +30,6 @@ int tool_run(const char *const *words, int in, int out)
 	if (r == 0 && !WIFEXITED(status))
 		r = EINTR;
 	if (r)
-		print_error("cannot run %s: %s", words[0], strerror(r));
-	return r ? -r : WEXITSTATUS(status);
+		return fail_errno(-r, "cannot run %s", words[0]);
+	return WEXITSTATUS(status);
 }
