@@ -128,6 +128,9 @@ static int check_init(struct check *check, const struct vport_editor *editor,
 	for (size_t i = 0; i < change->nr_vports; i++)
 		if (!change->vports[i].old)
 			add_host(check, (struct peer){.local = change->vports[i].spec});
+	/* A follower's part holds only on this host. */
+	if (change->unattended && change->policy)
+		return check->after.error;
 	for (size_t i = 0; remote->nr_hosts && i < remote->nr; i++)
 		if (remote->list[i]->liveness != LIVENESS_ENDED)
 			add_host(check, (struct peer){.remote = remote->list[i]});
