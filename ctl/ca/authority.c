@@ -548,20 +548,18 @@ const struct certified_host *authority_known(const struct authority *authority,
 	return dict_get(&authority->known, id_text(host->id, id));
 }
 
-/* Adds a host with the next id. Returns NULL if there is no id left. */
-static struct ca_host *add_host(struct authority *authority)
+/* Returns the first of `nr` unused host ids, or prints an error and returns 0. */
+static uint32_t take_ids(struct ca_index *index, uint32_t nr)
 {
-	struct ca_index *index = &authority->index;
-	struct ca_host *host;
-
 	if (index->copied)
 		index->next += SKIP_LEAST + randombytes_uniform(SKIP_RANDOM);
 	index->copied = false;
-	if (index->next > HOST_ID_MAX)
-		return NULL;
-	host = list_push(&authority->arena, &index->hosts);
-	host->id = (uint32_t)index->next++;
-	return host;
+	if (index->next + nr - 1 > HOST_ID_MAX) {
+		print_error("the cluster has used up all of its %u host ids", HOST_ID_MAX);
+		return 0;
+	}
+	index->next += nr;
+	return (uint32_t)index->next - nr;
 }
 
 enum exit_status authority_certify(struct authority *authority, struct ca_host *host,
@@ -570,11 +568,13 @@ enum exit_status authority_certify(struct authority *authority, struct ca_host *
 {
 	const uint64_t now = (uint64_t)time(NULL), bundle_time = authority->trust_bundle.time;
 
-	if (!host)
-		host = add_host(authority);
 	if (!host) {
-		print_error("the cluster has used up all of its %u host ids", HOST_ID_MAX);
-		return EXIT_FAILED;
+		const uint32_t id = take_ids(&authority->index, 1);
+
+		if (!id)
+			return EXIT_FAILED;
+		host = list_push(&authority->arena, &authority->index.hosts);
+		host->id = id;
 	}
 	*certificate = (struct certificate){
 		.cluster = authority->trust_bundle.cluster,
@@ -590,6 +590,19 @@ enum exit_status authority_certify(struct authority *authority, struct ca_host *
 		return EXIT_FAILED;
 	}
 	note_certificate(authority, host, certificate);
+	return keep_hosts(authority);
+}
+
+enum exit_status authority_reserve(struct authority *authority, const char *name, uint32_t nr,
+				   struct certificate *certificate)
+{
+	const struct public_key key = secret_key_public(&authority->keys[0]);
+	struct ca_host unlisted = {.id = take_ids(&authority->index, 1 + nr)};
+
+	if (!unlisted.id || authority_certify(authority, &unlisted, name, &key, ROLE_OPERATOR,
+					      certificate) != EXIT_DONE)
+		return EXIT_FAILED;
+	authority->index.serial += nr;
 	return keep_hosts(authority);
 }
 

@@ -68,6 +68,10 @@ bool authority_revoked(const struct authority *authority, const struct ca_host *
 enum exit_status authority_certify(struct authority *authority, struct ca_host *host,
 				   const char *name, const struct public_key *key, uint32_t roles,
 				   struct certificate *certificate);
+/* Certifies the CA's own key for a reusable invitation, and reserves `nr` further host ids and
+ * serials. */
+enum exit_status authority_reserve(struct authority *authority, const char *name, uint32_t nr,
+				   struct certificate *certificate);
 /* Issues a new certificate with the key and roles of `previous`. authority_publish() sends it. */
 enum exit_status authority_renew(struct authority *authority, struct ca_host *host,
 				 const struct certificate *previous);

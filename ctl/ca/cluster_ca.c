@@ -224,6 +224,14 @@ static enum exit_status certify_by_authority(const struct invocation *call,
 	struct public_key key;
 	bool forgot = false;
 
+	if (given(call, "--reusable")) {
+		if (given(call, "--request") || given(call, "--for"))
+			return input_error("--reusable goes with neither --request nor --for");
+		invitation->secret = authority->keys[0];
+		invitation->has_secret = true;
+		return authority_reserve(authority, name, INVITATION_USES,
+					 &invitation->certificate);
+	}
 	/* An invitation that was never used and has expired leaves its name free. */
 	if (host && host->join_by && host->join_by < time(NULL) && authority->daemon_answers &&
 	    !authority_known(authority, host)) {
@@ -600,6 +608,9 @@ static const struct option_spec cluster_invite_options[] = {
 	 .check = check_file,
 	 .completion = COMPLETE_FILE},
 	{.name = "--operator", .help = "the new host may change the policy and other hosts"},
+	{.name = "--reusable",
+	 .help = "for many operator hosts, as dfw-follow(8) uses it; it holds the CA's key, and "
+		 "does not expire"},
 	{.name = "--for",
 	 .argument = "DURATION",
 	 .help = "how long the invitation can be used (" INVITATION_LIFETIME ")",

@@ -108,7 +108,7 @@ void cluster_config_add_seed(struct invitation *invitation, const char *address)
 {
 	char canonical[WIRE_TEXT_LEN];
 
-	if (address_canonical(address, canonical) < 0)
+	if (own_address(address, canonical) < 0)
 		return;
 	for (size_t i = 0; i < invitation->nr_seeds; i++)
 		if (strcmp(invitation->seeds[i], canonical) == 0)

@@ -13,6 +13,7 @@
 #include "libdfw/rpc/instance.h"
 #include "libdfw/store/tokens.h"
 #include "ctl/cli/client.h"
+#include "authority.h"
 #include "cluster_config.h"
 #include "cluster_folder.h"
 #include "file.h"
@@ -100,6 +101,52 @@ static enum exit_status read_invitation(const char *file, struct invitation *inv
 			"`cluster invite` again",
 			file, time_text(invitation->expires, end), time_text(time(NULL), now));
 		return EXIT_INPUT;
+	}
+	return EXIT_DONE;
+}
+
+/* Turns a reusable invitation into one for this host alone, with a new key. */
+static enum exit_status personalise(const struct invocation *call, struct invitation *invitation)
+{
+	struct certificate *certificate = &invitation->certificate;
+	const char *name = given_value(call, "--name"), *text = given_value(call, "--number");
+	struct secret_key own;
+	const uint64_t number = strtoull(string_or(text, "0"), NULL, 10);
+	int r;
+
+	if (!public_key_equal(&certificate->key, &certificate->issuer)) {
+		if (name || text)
+			return input_error("--name and --number need a reusable invitation");
+		return EXIT_DONE;
+	}
+	if (!invitation->has_secret || !name || !number || number > INVITATION_USES)
+		return input_error(
+			"a reusable invitation needs --name, and a --number from 1 to %d",
+			INVITATION_USES);
+	secret_key_make(&own);
+	certificate->key = secret_key_public(&own);
+	certificate->host += (uint32_t)number;
+	certificate->serial += number;
+	certificate->expires =
+		MAX(certificate->expires, (uint64_t)time(NULL) + CERTIFICATE_LIFETIME);
+	snprintf(certificate->name, sizeof(certificate->name), "%s", name);
+	r = certificate_sign(certificate, &invitation->secret);
+	invitation->secret = own;
+	secret_key_wipe(&own);
+	if (r < 0)
+		return command_error("%s cannot be certified", name);
+	return EXIT_DONE;
+}
+
+static enum exit_status add_seeds(const struct invocation *call, struct invitation *invitation)
+{
+	_cleanup_free_ char *list = must_have(strdup(string_or(given_value(call, "--via"), "")));
+	char *rest = list, *address;
+
+	while ((address = strsep(&rest, ","))) {
+		if (*address && check_cluster_address(address))
+			return input_error("--via: %s %s", address, check_cluster_address(address));
+		cluster_config_add_seed(invitation, address);
 	}
 	return EXIT_DONE;
 }
@@ -259,6 +306,10 @@ static enum exit_status run_cluster_join(const struct invocation *call)
 		return no_memory();
 	certificate = &invitation->certificate;
 	status = read_invitation(given_argument(call), invitation);
+	if (status == EXIT_DONE)
+		status = personalise(call, invitation);
+	if (status == EXIT_DONE)
+		status = add_seeds(call, invitation);
 	if (status != EXIT_DONE)
 		return status;
 	member = cluster_folder_is_member(cluster_folder(call->instance, directory));
@@ -306,6 +357,15 @@ static enum exit_status run_cluster_join(const struct invocation *call)
 static const struct option_spec cluster_join_options[] = {
 	OWN_ADDRESS(false),
 	REPLICAS,
+	{.name = "--via",
+	 .argument = "ADDR,..",
+	 .help = "members to contact besides those in the invitation"},
+	{.name = "--name",
+	 .argument = "NAME",
+	 .help = "with a reusable invitation: name of this host",
+	 .check = check_host_name},
+	COUNT_OPTION("--number",
+		     "with a reusable invitation: a number that no other host has used"),
 	DURATION_OPTION("--confirm", "DURATION",
 			"the time for `vport confirm` of the host's own vports (2m)"),
 	{.name = "--force", .help = "join without that commit-confirm"},

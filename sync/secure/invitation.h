@@ -15,12 +15,14 @@
  *
  * Bytes are in base64. "store" names the policy store as on the command line; the default is
  * "local". "secret" is present only if the key was made for the host. Then the text is a secret
- * too.
+ * too. In a reusable invitation, the secret is the CA's own key, with which each new host signs its
+ * certificate. The host ids and serials after those of "certificate" are reserved for them.
  */
 
 #define INVITATION_MAX	 131072
 #define INVITATION_SEEDS 16
 #define INVITATION_STORE 1024
+#define INVITATION_USES	 4095 /* of a reusable one */
 
 struct request {
 	char name[WIRE_TEXT_LEN];
