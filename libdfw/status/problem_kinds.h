@@ -109,9 +109,11 @@
 	X(ETCD, "etcd-down", true, \
 	  "restore etcd's quorum or connectivity, see dfw-etcd(7); the hosts' firewalls admit " \
 	  "only a host with a vport of its own: `dfwctl vport add NAME --type host`") \
+	X(NODE_OPEN, "node-open", true, \
+	  "run `dfw-follow proxmox --setup`, or unmask and start Proxmox VE's firewall") \
 	X(FOLLOWER_DOWN, "follower-down", true, \
 	  "start it: `systemctl start dfw-follow@PLATFORM`; or end it for good with `dfw-follow " \
-	  "PLATFORM --leave`") \
+	  "PLATFORM --undo`") \
 	X(FOLLOWER_LAG, "follower-lag", true, \
 	  "fix the cause; the follower then catches up") \
 	X(FOLLOWER_WARNING, "follower-warning", false, \

@@ -217,6 +217,8 @@ ENUM_DECLARE(cluster_membership);
 	  "the names of this host's vports that deny by host name, but have no resolver")         \
 	F(rule_gap_list, rule_gaps, VIEWER,                                                       \
 	  "the limits that make rules inexact at this host's vports")                             \
+	F(boolean, node_open, VIEWER, "only on a node of Proxmox VE that no firewall filters",    \
+	  .omit_empty = true)                                                                     \
 	F(followed_platform_list, followers, VIEWER, "the followed platforms, see dfw-follow(8)") \
 	F(i64, api_certificate_expires, VIEWER,                                                   \
 	  "only while dfw-api runs: the end of its certificate, in seconds since 1970",           \
