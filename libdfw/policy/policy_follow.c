@@ -151,6 +151,13 @@ const struct operation operation_follower_write = {
 	.runner = IN_DFWD,
 };
 
+const struct operation operation_follower_forget = {
+	.name = "follower-forget",
+	.signature = signature_of_follower_forget,
+	.writes = true,
+	.runner = IN_DFWD,
+};
+
 const struct operation operation_follower_groups = {
 	.name = "follower-groups",
 	.signature = signature_of_follower_groups,

@@ -17,6 +17,9 @@ OPERATION_DECLARE(follower_changes, empty, change_counters);
 /* Replaces a follower's part on this host. */
 OPERATION_DECLARE(follower_write, followed_part, change_counters);
 
+/* Forgets the vports of the named follower that have migrated away from this host. */
+OPERATION_DECLARE(follower_forget, followed_part, empty);
+
 /* Lists the groups that followers have defined, with their numbers of added members. */
 OPERATION_DECLARE(follower_groups, empty, group_summary_list);
 

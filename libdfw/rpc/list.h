@@ -101,6 +101,7 @@ DFWD(follower_parts)
 DFWD(follower_groups)
 DFWD(follower_write)
 DFWD(follower_rules)
+DFWD(follower_forget)
 
 /* Staged policy */
 CALLER(policy_stage)

@@ -176,6 +176,16 @@ static int write_followed_part(const struct dfwd_request *request, struct arena 
 }
 DFWD_SERVES(follower_write, write_followed_part);
 
+static int forget_followed(const struct dfwd_request *request, struct arena *arena,
+			   const struct followed_part *part, struct empty *result)
+{
+	(void)arena, (void)result;
+	migrated_forget_followed(&request->d->vports.migrated, part->name);
+	request->d->vports.changes++;
+	return 0;
+}
+DFWD_SERVES(follower_forget, forget_followed);
+
 static int read_followed_parts(const struct dfwd_request *request, struct arena *arena,
 			       const struct known_parts *known, struct host_parts *result)
 {

@@ -9,6 +9,7 @@
 #include "guest_devices.h"
 #include "json.h"
 #include "log.h"
+#include "policy/followed.h"
 #include "util.h"
 
 struct migrated_vport {
@@ -130,6 +131,16 @@ bool migrated_forget(struct migrated *migrated, const char *name, const struct v
 		    device_keys_meet(&key, &migrated->list[i]->key))
 			drop_migrated(migrated, i);
 	return migrated->nr < nr;
+}
+
+void migrated_forget_followed(struct migrated *migrated, const char *follower)
+{
+	for (size_t i = migrated->nr; i-- > 0;) {
+		_cleanup_json_ json_t *json = json_loads(migrated->list[i]->text, 0, NULL);
+
+		if (streq(json_text(json_object_get(json, "tags"), FOLLOW_TAG), follower))
+			drop_migrated(migrated, i);
+	}
 }
 
 /* ---- Questions ------------------------------------------------------------------------------- */

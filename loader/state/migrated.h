@@ -37,6 +37,8 @@ void migrated_back(struct migrated *migrated, const struct vport_spec *spec);
 /* For an operator's command: forgets the vports of that name, and those with the device of `spec`.
  * Either may be NULL. Returns whether there were any. */
 bool migrated_forget(struct migrated *migrated, const char *name, const struct vport_spec *spec);
+/* Forgets all vports of a follower. */
+void migrated_forget_followed(struct migrated *migrated, const char *follower);
 
 /* These return the newest matching vport as the JSON text of spec_to_json(), or NULL. */
 const char *migrated_of_device(const struct migrated *migrated, const struct link_event *link);

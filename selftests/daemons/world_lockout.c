@@ -116,6 +116,7 @@ static const char *const without_examples[] = {
 	"cluster-log-append", "host-flow-kill",
 	/* These deny no packet. */
 	"token-add", "token-revoke", "token-store", "token-drop", "shutdown", "dfwd-exit",
+	"follower-forget",
 	/* See test_membership(). */
 	"cluster-leave", "leave-now"};
 
