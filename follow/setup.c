@@ -10,13 +10,16 @@
 #include <inttypes.h>
 #include <spawn.h>
 #include <sys/file.h>
-#include <sys/wait.h>
 
 #include "libdfw/control/request.h"
 #include "libdfw/cluster/cluster_contact.h"
 #include "libdfw/status/followers.h"
 #include "libdfw/rpc/instance.h"
 #include "libdfw/vports/uplink_records.h"
+#include "libdfw/model/vports/links.h"
+#include "libdfw/policy/policy_follow.h"
+#include "libdfw/status/proxmox_node.h"
+#include "libdfw/system/tool.h"
 #include "clock.h"
 #include "file.h"
 #include "follow/core/vports.h"
@@ -24,7 +27,7 @@
 
 #define DEFAULT_CONFIRM_S 600
 #define DAEMON_END_NS	  (60 * SECOND_NS)
-#define FIREWALL_START_MS 10000 /* pve-firewall loads its rules after systemd reports it started */
+#define PROOF_NS	  (25 * SECOND_NS) /* pve-firewall loads its rules every 10 s */
 #define POLL_MS		  500
 #define RETRY_MS	  5000
 
@@ -40,6 +43,7 @@ RECORD_DEFINE(earlier_vport, EARLIER_VPORT_FIELDS);
 	F(boolean, has_service, VIEWER, "systemd runs the follower")                            \
 	F(string_map, settings, VIEWER, "the follower's settings")                              \
 	F(string_list, firewall_units, VIEWER, "the units of the platform's firewall that ran") \
+	F(boolean, firewall_was_idle, VIEWER, "it ran, but had no rules in the kernel")         \
 	F(earlier_vport_list, vports, VIEWER, "the vports that an operator or a hook had made")
 RECORD_DECLARE(saved_setup, SAVED_SETUP_FIELDS);
 RECORD_DEFINE(saved_setup, SAVED_SETUP_FIELDS);
@@ -145,13 +149,7 @@ static bool uses_systemd(const struct follow *follow)
 
 static int systemctl(const char *verb, const char *option, const char *unit)
 {
-	const char *const words[] = {"systemctl", verb, option, unit, NULL};
-	int status = -1;
-	pid_t pid;
-
-	if (posix_spawnp(&pid, words[0], NULL, NULL, (char *const *)words, environ) == 0)
-		waitpid(pid, &status, 0);
-	if (status != 0)
+	if (tool_run(WORDS("systemctl", verb, option, unit), -1, -1) != 0)
 		return fail(-EIO, "`systemctl %s %s %s` has failed", verb, option, unit);
 	return 0;
 }
@@ -192,6 +190,142 @@ static int start_timer(const struct follow *follow)
 	posix_spawn_file_actions_destroy(&actions);
 	if (error)
 		return fail_errno(-error, "cannot start the timer of the commit-confirm");
+	return 0;
+}
+
+/* ---- The platform's own firewall ------------------------------------------------------------- */
+
+/* Repeats a check until it holds or its time is up, and returns its last result. */
+static int await_proof(struct follow *follow, int (*check)(struct follow *follow))
+{
+	const uint64_t end_ns = monotonic_ns() + PROOF_NS;
+	int r;
+
+	while ((r = check(follow)) < 0 && monotonic_ns() < end_ns) {
+		failure_forget();
+		sleep_ms(POLL_MS);
+	}
+	return r;
+}
+
+static int check_platform_filters(struct follow *follow)
+{
+	return follow->reader->firewall->verify(follow);
+}
+
+static int check_vport_filters(const struct follow *follow, const struct wanted_vport *wanted,
+			       const struct vport_info_list *vports)
+{
+	const char *dev = wanted->settings.dev, *why = follow_vport_unready(follow, wanted->id);
+
+	if (streq(wanted->settings.profile, follow->reader->firewall->open_profile) ||
+	    !(streq(dev, ALL_DEVICES) || links_index(dev)))
+		return 0;
+	list_for_each (vport, vports)
+		if (vport->status.monitoring && streq(vport->status.settings.dev, dev))
+			why = "its vport is in monitor mode";
+	if (why)
+		return fail(-EAGAIN, "dfw does not enforce the rules of %s: %s", wanted->id, why);
+	return 0;
+}
+
+static int check_dfw_filters(struct follow *follow)
+{
+	_cleanup_arena_ struct arena arena = {};
+	struct vport_info_list vports;
+	int r;
+
+	follow_forget_vports(follow);
+	r = follow_round(follow);
+	if (r == 0 && follow->guards.refusal[0])
+		r = fail(-EIO, "new guests would not be guarded: %s", follow->guards.refusal);
+	if (r == 0)
+		r = follow_query(follow, vport_list, &arena, NULL, &vports);
+	dict_for_each (object, &follow->objects)
+		list_for_each (wanted, &object->given.vports)
+			if (r == 0)
+				r = check_vport_filters(follow, wanted, &vports);
+	return r;
+}
+
+/* Adds the units that run now to those that --undo starts. */
+static void note_platform_firewall(struct setup *setup)
+{
+	const struct string_list *units =
+		strings_split(&setup->arena, setup->follow->reader->firewall->units);
+	struct saved_setup *saved = &setup->saved;
+
+	list_for_each (unit, units)
+		if (!string_list_has(&saved->firewall_units, *unit) && unit_is_active(*unit))
+			strings_add(&setup->arena, &saved->firewall_units, *unit);
+	if (!setup->exists && saved->firewall_units.nr > 0)
+		saved->firewall_was_idle = check_platform_filters(setup->follow) == -ENODATA;
+	failure_forget();
+}
+
+static int retire_platform_firewall(struct setup *setup)
+{
+	struct follow *follow = setup->follow;
+	int r;
+
+	if (setup->saved.firewall_units.nr == 0)
+		return 0;
+	if (!setup->saved.has_service ||
+	    !follow->reader->firewall->is_replaced(follow, follow->state)) {
+		puts("With these settings, the platform's own firewall stays as it is.");
+		return 0;
+	}
+	r = await_proof(follow, check_dfw_filters);
+	list_for_each (unit, &setup->saved.firewall_units)
+		if (r == 0)
+			r = systemctl("mask", "--now", *unit);
+	if (r == 0)
+		puts("dfw filters, and has masked the platform's own firewall. Leave that enabled "
+		     "in the\nplatform's configuration, which dfw obeys.");
+	return r;
+}
+
+static int start_platform_firewall(const struct setup *setup)
+{
+	int r = 0;
+
+	list_for_each (unit, &setup->saved.firewall_units) {
+		if (r == 0)
+			r = systemctl("unmask", "--quiet", *unit);
+		if (r == 0 && !unit_is_active(*unit))
+			r = systemctl("start", "--quiet", *unit);
+	}
+	return r;
+}
+
+/* Starts the platform's own firewall, and returns 0 once no packet depends on dfw any more. */
+static int restore_platform_firewall(struct setup *setup)
+{
+	struct follow *follow = setup->follow;
+	struct saved_setup *saved = &setup->saved;
+	const char *main_unit =
+		strings_first(strings_split(&setup->arena, follow->reader->firewall->units));
+	int r;
+
+	/* The operator has masked it for a follower that began without a setup. */
+	if (!saved->firewall_units.nr && !saved->confirm_until && service_is_masked(main_unit))
+		strings_add(&setup->arena, &saved->firewall_units, main_unit);
+	if (saved->firewall_units.nr == 0) {
+		puts("The platform's own firewall did not run at the setup, and is left as it is.");
+		return 0;
+	}
+	r = start_platform_firewall(setup);
+	if (r == 0)
+		r = await_proof(follow, check_platform_filters);
+	if (r == -ENODATA && saved->firewall_was_idle) {
+		printf("Warning: as before the setup, %s.\n", failure_text(r));
+		failure_forget();
+	} else if (r < 0) {
+		return fail(r, "dfw stays, since %s", failure_text(r));
+	}
+	list_for_each (unit, &saved->firewall_units)
+		if (!unit_is_active(*unit))
+			return fail(-EIO, "dfw stays, since %s does not keep running", *unit);
 	return 0;
 }
 
@@ -255,10 +389,9 @@ static int note_earlier_state(struct setup *setup, bool *is_followed)
 {
 	struct follow *follow = setup->follow;
 	const struct follower_guards follower = {.name = follow->reader->name};
-	char *units = arena_strdup(&setup->arena, string_or(follow->reader->firewall_units, ""));
 	struct port_guard_list guards;
 	struct vport_info_list vports;
-	char path[PATH_MAX], *unit;
+	char path[PATH_MAX];
 	int r = follow_query(follow, followed_guards, &setup->arena, &follower, &guards);
 
 	if (r == 0)
@@ -272,9 +405,6 @@ static int note_earlier_state(struct setup *setup, bool *is_followed)
 		*list_push(&setup->arena, &setup->saved.vports) =
 			(struct earlier_vport){vport->name, vport->status.settings};
 	}
-	while ((unit = strsep(&units, " ")))
-		if (*unit && host_has_systemd() && unit_is_active(unit))
-			strings_add(&setup->arena, &setup->saved.firewall_units, unit);
 	return 0;
 }
 
@@ -290,9 +420,11 @@ static int prepare_setup(struct setup *setup, struct optional_i64 confirm_s)
 		r = note_earlier_state(setup, &is_followed);
 	if (r < 0)
 		return r;
+	if (follow->reader->firewall && host_has_systemd())
+		note_platform_firewall(setup);
 	/* Only a first setup gets a deadline by default. Otherwise, repeating --setup and
 	 * forgetting to confirm it would remove a firewall that is in use. */
-	if (!confirm_s.set && !is_followed && follow->reader->firewall_units)
+	if (!confirm_s.set && !is_followed && follow->reader->firewall)
 		confirm_s.value = DEFAULT_CONFIRM_S;
 	setup->saved.unfinished = true;
 	setup->saved.has_service = uses_systemd(follow);
@@ -311,12 +443,15 @@ static int prepare_setup(struct setup *setup, struct optional_i64 confirm_s)
 static int start_following(struct setup *setup)
 {
 	struct follow *follow = setup->follow;
-	int r = cluster_contact_check(follow->instance);
+	int r = 0;
 
+	if (follow->reader->join)
+		r = follow->reader->join(follow, follow->state);
 	/* A follower needs no other host, but its guests would lack the cluster's policy. */
-	if (r < 0)
-		return r;
-	r = follow_complete(follow, follow_round);
+	if (r == 0)
+		r = cluster_contact_check(follow->instance);
+	if (r == 0)
+		r = follow_complete(follow, follow_round);
 	if (r < 0)
 		return r;
 	follow_report(follow, NULL, false, true);
@@ -361,6 +496,8 @@ int setup_run(struct follow *follow, struct optional_i64 confirm_s)
 	if (r < 0)
 		return r;
 	r = start_following(&setup);
+	if (r == 0)
+		r = retire_platform_firewall(&setup);
 	if (r == 0) {
 		setup.saved.unfinished = false;
 		r = setup_save(&setup);
@@ -399,6 +536,7 @@ int setup_confirm(struct follow *follow)
 
 static int leave_locked(struct follow *follow)
 {
+	const struct followed_part part = {.name = follow->reader->name};
 	char path[PATH_MAX];
 	int r;
 
@@ -408,6 +546,12 @@ static int leave_locked(struct follow *follow)
 	/* Remove the guards first. They block devices without a vport, and so would cut off each
 	 * guest whose vport is deleted. */
 	r = follow_guards(follow);
+	if (r == 0)
+		r = follow_vports(follow);
+	/* dfwd recreates the vport of a guest that returns, which may just have happened. */
+	if (r == 0)
+		r = follow_command(follow, follower_forget, &part);
+	follow_forget_vports(follow);
 	if (r == 0)
 		r = follow_vports(follow);
 	if (r == 0 && follow->reader->leave)
@@ -423,35 +567,17 @@ static int leave_locked(struct follow *follow)
 
 int setup_leave(struct follow *follow)
 {
-	const int r = follow_lock(follow);
+	_cleanup_setup_ struct setup setup = {.lock = -1};
+	int r = follow_lock(follow);
 
+	if (r == 0)
+		r = setup_open(&setup, follow);
 	if (r < 0)
 		return r;
+	if (start_platform_firewall(&setup) < 0)
+		printf("Warning: %s.\n", failure_text(-EIO));
+	failure_forget();
 	return leave_locked(follow);
-}
-
-/* Starts the platform's own firewall again, so that no packet is unfiltered when dfw leaves. */
-static int restart_platform_firewall(const struct setup *setup)
-{
-	bool has_started = false;
-
-	list_for_each (unit, &setup->saved.firewall_units) {
-		int r;
-
-		r = systemctl("unmask", "--quiet", *unit);
-		if (r == 0 && !unit_is_active(*unit)) {
-			r = systemctl("start", "--quiet", *unit);
-			has_started = true;
-		}
-		if (r < 0)
-			return r;
-	}
-	if (has_started)
-		sleep_ms(FIREWALL_START_MS);
-	list_for_each (unit, &setup->saved.firewall_units)
-		if (!unit_is_active(*unit))
-			return fail(-EIO, "%s does not keep running, so dfw stays", *unit);
-	return 0;
 }
 
 /* Stops the dfw-follow daemon, and takes its lock. A daemon that was started without systemd exits
@@ -539,13 +665,14 @@ static int restore_vports(struct setup *setup)
 static int undo(struct setup *setup)
 {
 	struct follow *follow = setup->follow;
-	int r;
+	int r = 0;
 
 	if (daemon_running(follow->instance, DFWD) <= 0)
 		return fail(-ECONNREFUSED, "dfwd of instance '%s' does not run", follow->instance);
 	if (setup->exists)
 		record_copy(string_map, &follow->arena, &follow->settings, &setup->saved.settings);
-	r = restart_platform_firewall(setup);
+	if (follow->reader->firewall)
+		r = restore_platform_firewall(setup);
 	if (r == 0)
 		r = end_daemon(setup);
 	if (r == 0)
@@ -555,13 +682,6 @@ static int undo(struct setup *setup)
 	if (r < 0)
 		return r;
 	printf("dfw no longer follows %s on this host.\n", follow->reader->name);
-	if (follow->reader->firewall_units && setup->saved.firewall_units.nr == 0)
-		printf("If you have ended the platform's own firewall, unmask and start it: %s\n",
-		       follow->reader->firewall_units);
-	if (follow->reader->firewall_units)
-		puts("dfw has not checked that the platform's own firewall filters the guests. "
-		     "Test "
-		     "each one,\nand restart those that have started while that firewall was off.");
 	return 0;
 }
 

@@ -11,20 +11,20 @@
 
 /* --check: prints what would differ. It needs an open reader, but no dfwd. */
 int setup_check(struct follow *follow);
-/* --setup: syncs dfw with the platform once, and starts the service. The platform's reader must be
- * open. The setup is undone unless it is confirmed within `confirm_s` seconds; 0 means that it
- * needs no confirmation. */
+/* --setup: joins the cluster, syncs dfw with the platform once, starts the service, and retires the
+ * platform's own firewall. The platform's reader must be open. The setup is undone unless it is
+ * confirmed within `confirm_s` seconds; 0 means that it needs no confirmation. */
 int setup_run(struct follow *follow, struct optional_i64 confirm_s);
 /* --confirm: cancels the deadline. */
 int setup_confirm(struct follow *follow);
 /* --await-confirmation: returns when the setup is confirmed, or after undoing it at its
  * deadline. */
 int setup_await_confirmation(struct follow *follow);
-/* --undo: starts the platform's own firewall, stops the dfw-follow daemon, restores the vports that
- * existed before the setup, and then does the same as --leave. */
+/* --undo: once the platform's own firewall filters again, stops the dfw-follow daemon, restores the
+ * vports that existed before the setup, and then does the same as --leave. */
 int setup_undo(struct follow *follow);
-/* --leave: deletes the follower's guards and vports on this host. The last host of a cluster to do
- * so also removes the follower's tiers from the policy. */
+/* --leave: starts the platform's own firewall without waiting for it, and deletes the follower's
+ * guards, vports and tiers on this host. */
 int setup_leave(struct follow *follow);
 
 /* Whether the daemon must end, because the setup has been undone. */

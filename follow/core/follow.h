@@ -107,6 +107,17 @@ bool follow_guard_device(struct arena *arena, struct follow_object *object, cons
 
 struct follow;
 
+/* A platform's own firewall, which --setup retires and --undo brings back. */
+struct platform_firewall {
+	const char *units; /* its systemd services, separated by commas; the main one first */
+	/* Whether dfw does all of its work with these settings. */
+	bool (*is_replaced)(const struct follow *follow, void *state);
+	const char *open_profile; /* that of the NICs which it does not filter */
+	/* Reads back from the kernel that it filters all that it should. The reader need not be
+	 * open. Returns 0, or fail() with what it leaves open; -ENODATA: it has no rules at all. */
+	int (*verify)(const struct follow *follow);
+};
+
 struct follow_reader {
 	const char *name;
 	const char *settings; /* the KEYs that it takes as KEY=VALUE, separated by blanks */
@@ -140,9 +151,10 @@ struct follow_reader {
 	/* Optional, for --leave and --undo: reverts the reader's changes to the platform. The
 	 * reader is not open. Returns 0 or fail(). */
 	int (*leave)(struct follow *follow);
-	/* The systemd units of the platform's own firewall, separated by blanks, or NULL. If there
-	 * is one to return to, --setup has a commit-confirm by default. */
-	const char *firewall_units;
+	/* Optional, for --setup: calls follow_join() if the platform has further nodes. */
+	int (*join)(struct follow *follow, void *state);
+	/* Optional. With a firewall to return to, --setup has a commit-confirm by default. */
+	const struct platform_firewall *firewall;
 };
 
 /* Returns the VALUE of a setting, or `otherwise`. */

@@ -9,6 +9,7 @@
 
 #include "policy/import/proxmox.h"
 #include "follow/core/files.h"
+#include "follow/core/join.h"
 
 #define PVE_MAX_RULES	 (DFW_MAX_RULES / 2) /* limit for one guest or node */
 #define PVE_NODE_TAG	 "dfw-node"
@@ -150,6 +151,16 @@ void pve_print_differences(struct firewall *scratch, const struct pve_cluster *c
 /* Prints how dfw would treat this node's devices and port forwards. Returns 0 or fail(). */
 int pve_print_check(const struct wanted_vport_list *vports,
 		    const struct pve_address_list *addresses);
+
+/* ---- own_firewall.c and store.c -------------------------------------------------------------- */
+
+/* Lets guests get their firewall bridges while pve-firewall is masked. Returns 0 or fail(). */
+int pve_keep_firewall_bridges(const char *folder);
+/* See `verify` of struct platform_firewall. */
+int pve_check_own_firewall(const char *folder);
+/* The result lasts as long as `scratch`. Its address is NULL if pmxcfs knows none for this node. */
+struct join_store pve_join_store(struct firewall *scratch, const struct pve_cluster *cluster,
+				 const char *folder);
 
 /* ---- rules.c --------------------------------------------------------------------------------- */
 

@@ -6,6 +6,7 @@
 
 #include <dfw/maps.h>
 
+#include "libdfw/status/proxmox_node.h"
 #include "clock.h"
 #include "pve.h"
 
@@ -109,6 +110,8 @@ static int pve_open(struct follow *follow, void **state)
 		pve->patterns[i] = arena_printf(&pve->arena, "%s/%s", pve->folder, pve_patterns[i]);
 	pve->patterns[i] = PVE_UNIT;
 	pve->patterns[i + 1] = PVE_HOSTS;
+	if (follow_is_daemon(follow))
+		return pve_keep_firewall_bridges(pve->folder);
 	return 0;
 }
 
@@ -591,17 +594,45 @@ static int pve_check(struct follow *follow, void *state, const struct wanted_vpo
 	return r;
 }
 
-static int pve_setup(struct follow *follow, void *state)
+static int pve_join(struct follow *follow, void *state)
 {
-	(void)state;
-	puts("On each Linux bridge, a guest's new NIC is blocked until it has its vport.");
-	if (streq(follow_setting(follow, "rules", "all"), "all"))
-		puts("If `dfwctl status` has no warning, dfw filters. Then end Proxmox VE's own "
-		     "firewall\non this node. No packet is unfiltered meanwhile:\n"
-		     "  systemctl mask --now pve-firewall proxmox-firewall\n"
-		     "Leave `enable: 1` and `firewall=1` as they are: dfw obeys them.");
-	return 0;
+	_cleanup_(end_pass) struct pass pass = {.pve = state};
+	const int r = begin_pass(&pass);
+	struct join_store store;
+
+	if (r < 0 || pass.cluster.members.addresses.nr < 2)
+		return r;
+	store = pve_join_store(&pass.scratch, &pass.cluster, pass.pve->folder);
+	if (!store.address)
+		return fail(-ENOENT, "%s/.members has no address of this node", pass.pve->folder);
+	return follow_join(follow_instance(follow), &store);
 }
+
+static bool replaces_own_firewall(const struct follow *follow, void *state)
+{
+	const struct pve *pve = state;
+
+	dict_for_each_key (path, &pve->files.by_path) {
+		if (strstr(path, ".fw") &&
+		    proxmox_switch(pve->folder, path + strlen(pve->folder) + 1, "ips", false)) {
+			printf("%s has `ips: 1`, which needs pve-firewall.\n", path);
+			return false;
+		}
+	}
+	return streq(follow_setting(follow, "rules", "all"), "all");
+}
+
+static int verify_own_firewall(const struct follow *follow)
+{
+	return pve_check_own_firewall(follow_setting(follow, "folder", "/etc/pve"));
+}
+
+static const struct platform_firewall own_firewall = {
+	.units = "pve-firewall, proxmox-firewall",
+	.is_replaced = replaces_own_firewall,
+	.open_profile = "pve-open",
+	.verify = verify_own_firewall,
+};
 
 const struct follow_reader proxmox_follower = {
 	.name = "proxmox",
@@ -612,7 +643,7 @@ const struct follow_reader proxmox_follower = {
 	.close = pve_close,
 	.files = pve_files,
 	.guest = pve_one_guest,
-	.setup = pve_setup,
+	.join = pve_join,
 	.check = pve_check,
-	.firewall_units = "pve-firewall proxmox-firewall",
+	.firewall = &own_firewall,
 };

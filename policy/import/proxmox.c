@@ -1048,7 +1048,7 @@ static void assign_helpers(struct proxmox_reader *reader, bool out)
 	}
 }
 
-static bool nic_has_firewall(struct firewall *firewall, const char *net)
+bool proxmox_nic_has_firewall(struct firewall *firewall, const char *net)
 {
 	return strcmp(proxmox_boolean(nic_setting(firewall, net, "firewall")), "1") == 0;
 }
@@ -1075,7 +1075,7 @@ static struct proxmox_nic read_nic_rules(struct proxmox_reader *reader, unsigned
 	struct proxmox_nic options = {};
 
 	reader->nic = import_text(reader->firewall, "net%u", nic);
-	if (!nic_has_firewall(reader->firewall, net))
+	if (!proxmox_nic_has_firewall(reader->firewall, net))
 		return options;
 	drop_blacklisted(reader);
 	options.filtered = option_is(reader->machine, "enable", "1");
@@ -1117,8 +1117,9 @@ static void read_nic(struct proxmox_reader *reader, const char *name, unsigned i
 	begin_proxmox_chains(reader, vport);
 	if (!read_nic_rules(reader, nic, net).filtered)
 		diagnose(firewall, RANK_NOTE, place, "%s is open: %s", vport,
-			 nic_has_firewall(firewall, net) ? "the guest's firewall is not enabled"
-							 : "its NIC lacks firewall=1");
+			 proxmox_nic_has_firewall(firewall, net)
+				 ? "the guest's firewall is not enabled"
+				 : "its NIC lacks firewall=1");
 }
 
 /* Reports a guest's option that needs a setting in the vport's profile. Returns whether the line is

@@ -60,5 +60,7 @@ const char *nic_setting(struct firewall *firewall, const char *net, const char *
 const char *proxmox_icmp_type(struct firewall *firewall, const char *name, bool v6);
 /* Reads the MAC in the line of a NIC. Returns whether there is one. */
 bool proxmox_nic_mac(const char *net, uint8_t mac[6]);
+/* Whether a NIC's line has `firewall=1`. */
+bool proxmox_nic_has_firewall(struct firewall *firewall, const char *net);
 
 #endif

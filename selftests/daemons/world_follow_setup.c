@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* `dfw-follow --check`, --setup, --confirm and --undo on a simulated node of Proxmox VE. The test
- * supplies the node's addresses, and plays systemctl and the tools that list NAT rules. */
+ * supplies the node's addresses, and plays systemctl and the tools that list rules. */
 #define PER_PROCESS _Thread_local
 #include <ifaddrs.h>
 #include <netdb.h>
@@ -17,7 +17,7 @@
 #define text(...) arena_printf(&arena, __VA_ARGS__)
 
 static struct arena arena;
-static const char *nat_rules = "";
+static const char *listed_rules = "";
 
 static struct {
 	bool firewall_runs; /* the unit pve-firewall */
@@ -33,6 +33,8 @@ static bool systemctl(const char *verb, const char *unit)
 		return streq(unit, "pve-firewall") && systemd.firewall_runs;
 	if (streq(verb, "start") && CHECK_TEXT(unit, "pve-firewall"))
 		systemd.firewall_runs = true;
+	if (streq(verb, "mask") && CHECK_TEXT(unit, "pve-firewall"))
+		systemd.firewall_runs = false;
 	if (streq(unit, "dfw-follow@proxmox"))
 		systemd.follower_enabled = streq(verb, "enable");
 	return true;
@@ -48,7 +50,7 @@ REPLACE(posix_spawnp, int, pid_t *pid, const char *file, void *actions, void *op
 
 REPLACE(popen, FILE *, const char *command UNUSED, const char *mode)
 {
-	return REAL(popen)(text("echo '%s'", nat_rules), mode);
+	return REAL(popen)(text("echo '%s'", listed_rules), mode);
 }
 
 static struct sockaddr *socket_address(const char *address)
@@ -199,10 +201,10 @@ static void test_check(void)
 		};
 
 		for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
-			nat_rules = cases[i][0];
+			listed_rules = cases[i][0];
 			CHECK(follow("--check rules=all", 0, cases[i][1]));
 		}
-		nat_rules = cases[0][0];
+		listed_rules = cases[0][0];
 		CHECK(follow("--check", 0, "8006 stays as it is"));
 	}
 }
@@ -265,7 +267,7 @@ static void test_confirmation(void)
 		CHECK(follow("--setup --confirm 5s", 0, "Keep dfw-follow running*is undone in"));
 		CHECK(opens(1, 7000) && !opens(1, 7001));
 		daemon = spawn_words("dfw-follow", "proxmox", "/etc/dfw/daemon.log");
-		CHECK(follow("--await-confirmation", 0, "no longer follows*unmask and start"));
+		CHECK(follow("--await-confirmation", 0, "no longer follows"));
 		CHECK(time(NULL) >= begin + 5 && opens(1, 7001) && shows("-j vport list", "[]"));
 		CHECK(ends(daemon, "/etc/dfw/daemon.log", 0, "has been undone"));
 		CHECK(follow("--confirm", 1, "has been undone"));
@@ -345,6 +347,42 @@ static void test_undo(void)
 		systemd.failing_verb = NULL;
 		CHECK(follow("--undo", 0, "") && opens(1, 7001));
 		CHECK(systemd.firewall_runs && !systemd.follower_enabled);
+	}
+	TEST("the platform's firewall is masked only if dfw does all of its work")
+	{
+		const char *service =
+			text("INSTANCE=t\nSETTINGS=folder=%s" PVE " node=here", host->folder);
+
+		listed_rules = "table inet proxmox-firewall";
+		CHECK(follow("--setup", 0, "stays as it is") && systemd.firewall_runs);
+		CHECK(writes(SERVICE_FILE, service) && does("vport set 101 --mode monitor"));
+		CHECK(follow("--setup", 1, "101.net0*monitor mode") && systemd.firewall_runs);
+		CHECK(follow("--confirm", 1, "has failed") && does("vport set 101 --mode enforce"));
+		CHECK(writes(PVE "/firewall/109.fw", "[OPTIONS]\nips: 1\n"));
+		CHECK(follow("--setup", 0, "109.fw*stays as it is") && systemd.firewall_runs);
+		CHECK(unlink(PVE "/firewall/109.fw") == 0);
+		CHECK(follow("--setup", 0, "has masked") && !systemd.firewall_runs);
+	}
+	TEST("--undo refuses until the kernel shows that the platform's firewall filters each "
+	     "guest")
+	{
+		static const char *const cases[][2] = {
+			{"", "dfw stays*no rules"},
+			{"table inet proxmox-firewall", "dfw stays*these guests: 101"},
+			{"--physdev-in fwln+", "dfw stays*firewall bridge*: 101"},
+		};
+
+		for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+			listed_rules = cases[i][0];
+			CHECK(follow("--undo", 1, cases[i][1]) && !opens(1, 7001));
+		}
+		listed_rules = "table bridge proxmox-firewall-guests { \"tap101i0\" }";
+		CHECK(follow("--undo", 0, "") && opens(1, 7001));
+	}
+	TEST("--leave starts the platform's firewall, too")
+	{
+		CHECK(follow("--setup", 0, "has masked") && follow("--leave", 0, ""));
+		CHECK(systemd.firewall_runs && follow("--undo", 0, ""));
 	}
 	TEST("the service is not enabled for other settings than its own")
 	{

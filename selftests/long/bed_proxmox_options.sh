@@ -9,8 +9,6 @@
 . "$HERE/support/nspawn/proxmox.sh"
 pve_up
 
-# dfwd logs these refusals of dfwsyncd's requests, after a setup and a migration.
-ALWAYS_DECLARED+=('^warning: .: dfwd: .*(it is never held|no vport with the uuid)')
 LOG=/var/log/pve-firewall.log
 # calls SPACE ADDRESS PORT
 calls() { ip netns exec "$1" nc -z -w 2 "$2" "$3"; }
@@ -32,12 +30,11 @@ for port in 21, 80, 40000:
     threading.Thread(target=Server(("::", port), Handler).serve_forever).start()
 ' "${VM_IP[$1]//./,}"
 }
-take_over() { pve_setup "$1" && saying on "$1" systemctl mask --now pve-firewall; }
 set_up() {
     serve 1 && serve 2 && qm_rules db1 "IN ACCEPT -p tcp -dport 80" &&
         qm_rules web1 "IN ACCEPT -p tcp -dport 21" && types "Create the cluster" 1 5 &&
         each_host holds '[.hosts[].state] == ["alive", "alive", "alive"]' cluster status &&
-        types "Create the cluster" 6 && each_host take_over
+        types "Create the cluster" 6 && each_host pve_setup
 }
 must "dfw takes over" set_up
 

@@ -1,7 +1,8 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
 # An operator tries dfw on a node of Proxmox VE: --check, --setup with its commit-confirm, changes
-# of the node's network, and --undo. systemctl is a script that keeps the units' states in files.
+# of the node's network, and --undo. systemctl is a script that keeps the units' states in files,
+# and a map stands for the rules of the nftables firewall.
 # shellcheck source=selftests/support/lib.sh disable=SC2015,SC2016,SC2031,SC2119,SC2317
 . "$(dirname "$0")/../support/lib.sh"
 need_root
@@ -47,6 +48,7 @@ case \$1 in
     is-active) test -e "\$3" ;;
     start | enable) test ! -e "\$3.masked" && touch "\$3" ;;
     disable) rm -f "\$3" ;;
+    mask) rm -f "\$3" && touch "\$3.masked" ;;
     unmask) rm -f "\$3.masked" ;;
 esac
 END
@@ -55,6 +57,8 @@ END
         printf 'INSTANCE=%s\nSETTINGS=folder=%s node=n1\n' "$ID" "$PVE" \
             >"$TMP/default/dfw-follow-proxmox" &&
         printf '[OPTIONS]\nenable: 1\n' >"$PVE/firewall/cluster.fw" &&
+        in_host nft 'table bridge proxmox-firewall-guests {
+            map vm-map-in { type ifname : verdict; elements = { "tap101i0" : accept }; }; }' &&
         printf '[OPTIONS]\nenable: 1\n[RULES]\nIN HTTP(ACCEPT)\nIN ACCEPT -dport 9\n' \
             >"$PVE/firewall/101.fw" &&
         in_host nft "table ip forwards { chain c { type nat hook prerouting priority -100;
@@ -121,7 +125,7 @@ renumbered() {
 }
 it "the node is reached while the cluster still knows an earlier address of it" renumbered
 undone() {
-    mv "$TMP"/units/pve-firewall{,.masked} && talk late "$WIRE" "${VM_IP[1]}" 80 &&
+    [[ -e $TMP/units/pve-firewall.masked ]] && talk late "$WIRE" "${VM_IP[1]}" 80 &&
         does --undo && wait "$FOLLOWER" && as_before && talks guest && talks node && talks late &&
         opens "$WIRE" "${VM_IP[1]}" 82 && opens "$WIRE" $NODE 82 &&
         until_true 30 opens "$WIRE" "${VM_IP[3]}" 82

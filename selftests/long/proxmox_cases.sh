@@ -53,7 +53,7 @@ follow() {
     nsenter --net="/run/netns/$HOST" "$BUILD/dfw-follow" -i "$ID" "$1" proxmox "folder=$PVE" node=n1
 }
 set_up() {
-    follow --setup >"$TMP/out" 2>&1 && grep -q "systemctl mask --now pve-firewall" "$TMP/out" &&
+    follow --setup >"$TMP/out" 2>&1 && grep -q "dfw follows proxmox" "$TMP/out" &&
         { ctl -j status || :; } | jq -e '.attached == 8 and
             (.guards | map(select(.follower and .name == "*" and .fault == null)) | length) == 2 and
             all(.unguarded[]; .blocked | not)' >/dev/null && follow --confirm >/dev/null ||

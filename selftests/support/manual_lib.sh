@@ -18,6 +18,7 @@ types() {
         "systemctl stop dfwsyncd dfwd")
             syncd_end_on "${line:4:1}" TERM && dfwd_end_on "${line:4:1}" TERM ;;
         "systemctl start dfwd dfwsyncd") host_rise "${line:4:1}" ;;
+        dfw-follow*) saying on "${line:4:1}" "${words[@]}" ;;
         *) runs "${line:4:1}" "${words[@]:1}" ;;
         esac || return 1
     done

@@ -10,6 +10,8 @@ PVE_FLAG=/run/proxmox-nftables-firewall-force-disable
 PVE_OPENS_DFW="IN ACCEPT -source 10.99.0.0/24 -p tcp -dport 7472:7473"
 # The uplinks are veths, which status takes for guests; and a node without a setup has no vports.
 ALWAYS_DECLARED+=('^status: .: unguarded: ')
+# dfwd logs its refusals when dfwsyncd asks about a node's own vport, or one that has just left.
+ALWAYS_DECLARED+=('^warning: .: dfwd: .*(it is never held|no vport with the uuid)')
 
 # pve_write FILE LINE..: replaces a file of /etc/pve
 pve_write() { printf '%s\n' "${@:2}" >"$PVE/.new" && mv "$PVE/.new" "$PVE/$1"; }
@@ -31,8 +33,8 @@ pve_members() {
     done
 }
 pve_folder() {
-    mkdir -p "$PVE"/{firewall,nodes/{a,b,c}/{qemu-server,lxc}} && mkdir -m 700 "$PVE"/priv{,/lock} &&
-        pve_rules cluster "$PVE_OPENS_DFW" && pve_members
+    mkdir -p "$PVE"/{firewall,nodes/{a,b,c}/{qemu-server,lxc}} &&
+        mkdir -m 700 "$PVE"/priv{,/lock} && pve_rules cluster "$PVE_OPENS_DFW" && pve_members
 }
 before_boot() {
     [[ -d $PVE ]] || pve_folder || return 1
@@ -54,7 +56,14 @@ pve_firewall_has() {
 # The node's guests stop with it, and `qm_start` starts them again.
 pve_off() { host_off "$1" && pve_members "$1"; }
 pve_boot() { pve_members && host_boot "$1" && pve_firewall_has "$1" PVEFW-FORWARD; }
-pve_setup() { saying on "$1" dfw-follow proxmox --setup --confirm 0; }
+# In a cluster, a new vport drops packets until dfwsyncd has found that no other host has it.
+pve_declares_setup() { declares '^delayed: '; }
+pve_setup() { pve_declares_setup && saying on "$1" dfw-follow proxmox --setup --confirm 0; }
+pve_undo() { saying on "$1" dfw-follow proxmox --undo && pve_firewall_runs "$1"; }
+pve_declares_down() { declares "^status: .: (host-down: $1|lost-vports)"; }
+pve_declares_boot() {
+    declares "^warning: $1: dfw-.* of instance 'default' (does not run|ended before|runs but)"
+}
 
 # ---- guests --------------------------------------------------------------------------------------
 
