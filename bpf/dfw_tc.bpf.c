@@ -297,6 +297,19 @@ DFW_STEP int adopt(struct packet *p, const struct dfw_vport_config *config)
 	return STEP_GO_ON;
 }
 
+/* A VM that returns from a host without dfw finds its flows as it left them. Whether the segment,
+ * which its flow refuses for `reason`, should end that flow and be adopted instead. */
+DFW_STEP bool flow_is_outdated(const struct packet *p, const struct dfw_flow *flow, int reason)
+{
+	const struct dfw_vport_state *state;
+
+	if (!p || !flow || !reason_is_of_tracker(reason) || p->tcp_flags & (TCP_SYN | TCP_RST))
+		return false;
+	state = vport_state(p->slot);
+	return state && state->adopts_since_ns && p->now_ns < state->adopts_until_ns &&
+	       (__s64)(state->adopts_since_ns - flow->last_seen_ns) > 0;
+}
+
 /* Begins the flow if `result`, the answer of the rules, allows it. */
 DFW_STEP int end_new(context_t *ctx, struct packet *p, const struct dfw_vport_config *config,
 		     int result)
@@ -475,6 +488,10 @@ DFW_STEP int decide_by_flow(context_t *ctx, struct packet *p, const struct dfw_v
 	if ((result > STEP_PASS || p->flags & PACKET_QUIET) && packet_answers_syn(p) &&
 	    !(p->flags & PACKET_HALF_OPEN) && !repeats_handshake(p) && flow_give_way(p))
 		return decide_step(DECIDE_AGAIN, result);
+	if (result > STEP_PASS && flow_is_outdated(p, &entry->flow, result)) {
+		flow_remove(p, p->flags & PACKET_HALF_OPEN, DFW_REASON_PASSED);
+		return decide_step(DECIDE_AGAIN, result);
+	}
 	if (unlikely(result == TRACK_FULL))
 		return decide_step(reclaim(p) ? DECIDE_AGAIN : DECIDE_OVER, DFW_REASON_FLOW_LIMIT);
 	if (result == TRACK_RESTART && !(p->flags & PACKET_HALF_OPEN)) {
@@ -1200,6 +1217,18 @@ static __always_inline int find_flows(__u32 slot)
 	return slot + nr_visited - 1;
 }
 
+static __always_inline int begin_adoption(const struct packet *p, __u32 seconds)
+{
+	struct dfw_vport_state *state = vport_state(p->slot);
+
+	if (!state)
+		return ERRNO_BUSY;
+	state->adopts_since_ns = p->now_ns;
+	state->adopts_until_ns = p->now_ns + seconds * NS_PER_SECOND;
+	state->awaits_names_until_ns = p->now_ns + DFW_AWAIT_NAMES_NS;
+	return 0;
+}
+
 /* Run through BPF_PROG_RUN; the packet's bytes are a struct dfw_sweep_request. Returns the number
  * of flows removed, or ERRNO_BUSY if the flow to kill was locked. Only dfwd runs it, except for
  * DFW_SWEEP_FIND, which returns a slot and writes nothing. */
@@ -1218,6 +1247,8 @@ int dfw_sweep(struct __sk_buff *skb)
 	p = packet_enter(PACKET_INDEX_SWEEP, DFW_IN, request.slot);
 	if (!p)
 		return 0;
+	if (request.op == DFW_SWEEP_ADOPT)
+		return begin_adoption(p, request.seconds);
 	packet_clear(p);
 	config = vport_config(p->slot, p->bank);
 	if (config)

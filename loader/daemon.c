@@ -12,6 +12,7 @@
 #include "libdfw/control/request.h"
 #include "daemon.h"
 #include "file.h"
+#include "loader/change/adoption.h"
 #include "loader/guards/bridge_guard.h"
 #include "loader/change/bridges.h"
 #include "loader/change/devices.h"
@@ -565,6 +566,7 @@ static void handle_tick(struct dfwd *d)
 	trace_tick();
 	log_tell_left_out();
 	moves_tick(&d->vports);
+	adoption_tick(&d->vports);
 	recovery_tick(&d->vports);
 	remote_vports_tick(&d->editor);
 	own_host_tick(&d->own_host, &d->editor);

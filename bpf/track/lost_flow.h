@@ -98,6 +98,12 @@ DFW_STEP __u32 count_retransmission(const struct packet *p, const struct dfw_vpo
 	return 0;
 }
 
+static __always_inline bool reason_is_of_tracker(int reason)
+{
+	return reason == DFW_REASON_TCP_WINDOW || reason == DFW_REASON_TCP_ACK ||
+	       reason == DFW_REASON_TCP_STATE;
+}
+
 /* Was the segment dropped (for `reason`) because its connection has lost its flow? This includes a
  * segment that does not fit a half-open or ended flow on the same ports, which then belongs to
  * another connection. */
@@ -107,8 +113,7 @@ DFW_STEP bool flow_is_lost(struct packet *p, int reason)
 
 	if (reason == DFW_REASON_TCP_NO_FLOW)
 		return true;
-	if (!p || (reason != DFW_REASON_TCP_WINDOW && reason != DFW_REASON_TCP_ACK &&
-		   reason != DFW_REASON_TCP_STATE))
+	if (!p || !reason_is_of_tracker(reason))
 		return false;
 	entry = flow_search(p->slot, &p->key, p->hash, p->flags & PACKET_HALF_OPEN);
 	if (!entry)

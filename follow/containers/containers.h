@@ -13,6 +13,7 @@
  * - Guards, which are rules in nftables, block every bridge port with a name of the kind that the
  *   engine generates, until that port has a vport.
  * - A vport is bound to the index of its device, since an engine may reuse the device's name.
+ *   A VM's tap with a random name needs no such bond, and so its vport can migrate.
  * - The device is identified on the host's side. A container can change its own MAC and addresses.
  */
 
@@ -30,12 +31,15 @@ struct container_nic {
 	struct string_list ips;
 	struct string_list vlans;
 	bool learns; /* it may get further addresses by DHCP or SLAAC */
+	/* It can migrate live, and no other device of the cluster has its device's name. */
+	bool migrates;
 };
 
 struct container {
 	const char *id;	  /* outlasts a rename and a restart; has neither '/' nor '.' */
 	const char *name; /* unique on the engine */
 	bool runs;	  /* on this host */
+	bool is_elsewhere; /* another host of the cluster has it */
 	uint32_t pid;	  /* of a process in its network namespace, or 0 */
 	const char *profile;
 	struct string_map tags;

@@ -10,6 +10,7 @@
 
 #define INSTANCES   "/1.0/instances/"
 #define PROJECT_TAG "project:"
+#define TAP_NAMES   "tap????????"
 #define USER_KEY    "user."
 #define DFW_KEY	    "user.dfw."
 #define INSTANCE_ACTIONS \
@@ -246,6 +247,12 @@ static bool decode_container(struct arena *arena, const struct engine_overview *
 	container->runs = is_here && !streq(TEXT_AT(instance, "status"), "Stopped");
 	EACH_MEMBER (device, JSON_AT(instance, "expanded_devices"))
 		decode_device(arena, config, KEY_OF(device), device, container);
+	/* During a live migration, `location` is still the source, while the volatile host_name is
+	 * already that of the target's tap. */
+	container->is_elsewhere = !is_here;
+	if (overview->member && streq(TEXT_AT(instance, "type"), "virtual-machine"))
+		list_for_each (nic, &container->nics)
+			nic->migrates = !nic->chosen_dev && device_name_matches(TAP_NAMES, nic->dev);
 	/* A configured device name gets a guard, which blocks that device until it has a vport.
 	 * Ignore a tenant's names, or the tenant could block the device of another program. */
 	if (project->is_restricted || !is_here)
@@ -271,9 +278,9 @@ const struct engine incus_engine = {
 						{"/1.0/networks?recursion=1", decode_networks},
 						{}},
 	.guards = (const struct port_guard[]){{.bridge = "*", .ports = "veth????????"},
-					      {.bridge = "*", .ports = "tap????????"},
+					      {.bridge = "*", .ports = TAP_NAMES},
 					      {.bridge = "", .ports = "veth????????"},
-					      {.bridge = "", .ports = "tap????????"},
+					      {.bridge = "", .ports = TAP_NAMES},
 					      {}},
 	.allows_device_names = true,
 	.uses_dhcp = true,

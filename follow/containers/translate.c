@@ -114,9 +114,9 @@ static void add_vport(struct container_draft *draft, const struct container_nic 
 	struct wanted_vport vport = {
 		.id = tag_text(arena, "", id, '\0'),
 		.name = name_of_nic(draft, nic),
-		.place = GUEST_RUNS_HERE,
+		.place = draft->container->is_elsewhere ? GUEST_ELSEWHERE : GUEST_RUNS_HERE,
 		.fault = draft->fault,
-		.ifindex = device->ifindex,
+		.ifindex = nic->migrates ? 0 : device->ifindex,
 		.settings.dev = device->name,
 		.settings.macs = strings_of(arena, nic->mac),
 		.settings.ips = strings_new(arena),
@@ -179,6 +179,8 @@ static void add_nic(struct container_draft *draft, const struct container_nic *n
 	device = find_device(draft, nic, network);
 	if (device)
 		add_vport(draft, nic, network, device);
+	else if (nic->migrates)
+		return; /* the tap is on another host */
 
 	if (device && device->reversed)
 		warn_of_nic(draft, nic,
@@ -210,8 +212,11 @@ struct follow_object container_object(struct arena *arena, const struct containe
 		.object.guest = container->id,
 	};
 
-	list_for_each (nic, &container->nics)
+	list_for_each (nic, &container->nics) {
 		guard_nic(&draft, nic);
+		if (container->is_elsewhere && nic->migrates)
+			add_nic(&draft, nic);
+	}
 	if (!container->runs)
 		return draft.object;
 	if (container->pid)

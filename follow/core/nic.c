@@ -11,6 +11,7 @@
 #include "vports.h"
 
 #define PREPARE_MS   2000
+#define RENEW_SECONDS 60
 #define HOST_IS_FULL "this host has %zu NICs with rules, and takes no more"
 
 bool nic_runs_here(const struct nic *nic)
@@ -271,6 +272,11 @@ static int check_and_write(const struct vport_task *task, const struct vport_inf
 
 /* ---- Live migration -------------------------------------------------------------------------- */
 
+static bool nic_arrives(const struct vport_task *task)
+{
+	return task->runs && task->nic->wanted.place == GUEST_ELSEWHERE;
+}
+
 /* Begins the live migration of a vport to this host. Returns 0 if this host has it now, or fail();
  * -ESTALE: the migration waits for the guest's rules. */
 static int prepare_arrival(const struct vport_task *task, const char *name)
@@ -292,6 +298,8 @@ static int prepare_arrival(const struct vport_task *task, const char *name)
 		return r;
 	log_notice("vport %s arrives", name);
 	string_set_add(&follow->vports.with_device, name);
+	if (!follow->one_guest)
+		task->pass->must_repeat = true; /* for rename_device() */
 	return 0;
 }
 
@@ -305,20 +313,68 @@ void note_device_absent(struct follow *follow, const struct vport_info *vport)
 	}
 }
 
-/* Records that the vport's device has appeared. When a guest migrates back to this host, dfwd
- * creates a placeholder ("held") vport by itself but does not fetch its flows, so start that
- * transfer here. */
-static void note_device_present(const struct vport_task *task)
+/* Lets the vport pick up the connections of a guest that brings no flows. */
+static int adopt_connections(const struct vport_task *task)
 {
-	struct follow *follow = task->pass->follow;
-	const struct vport_info *vport = task->vport, *source;
-	const bool is_new = string_set_add(&follow->vports.with_device, vport->name);
+	const struct vport_edit_arguments edit = {.target.name = task->vport->name,
+						  .adopt = SOME_I64(ADOPT_SECONDS)};
 
-	if (!is_new || !vport->status.held || task->nic->wanted.place != GUEST_ELSEWHERE)
-		return;
-	source = same_id_elsewhere(task);
-	if (source && source->status.attached && !existing_is_expected(follow, vport))
+	return follow_command(task->pass->follow, vport_set, &edit);
+}
+
+/* dfwd counts the time from the device's first frame, but that may not be the guest's. */
+static bool adoption_ends_soon(const struct vport_task *task)
+{
+	const struct vport_name_arguments arguments = {task->vport->name};
+	struct vport_reading now;
+
+	return task->vport->status.local.adopts &&
+	       follow_query(task->pass->follow, vport_read_back, task->arena, &arguments, &now) == 0 &&
+	       now.adopts_s.value < ADOPT_SECONDS - RENEW_SECONDS;
+}
+
+/* A migrating vport comes with the name that its device has on the source host. */
+static int rename_device(const struct vport_task *task)
+{
+	const char *dev = task->nic->wanted.settings.dev;
+	const struct vport_edit_arguments edit = {.target.name = task->vport->name,
+						  .update.dev = dev};
+
+	if (device_is_found_by_mac(dev) || streq(dev, task->vport->status.settings.dev))
+		return 0;
+	return follow_command(task->pass->follow, vport_set, &edit);
+}
+
+/* Handles the new device of an arriving NIC whose vport this host has already. When a guest
+ * migrates back, dfwd creates a held vport by itself, but does not fetch its flows. */
+static int begin_arrival(const struct vport_task *task)
+{
+	const struct vport_info *vport = task->vport, *source = same_id_elsewhere(task);
+
+	if (!vport->status.held || !source || !source->status.attached)
+		return adopt_connections(task);
+	if (!existing_is_expected(task->pass->follow, vport))
 		prepare_arrival(task, vport->name);
+	return 0;
+}
+
+static int note_device_present(const struct vport_task *task)
+{
+	struct string_set *with_device = &task->pass->follow->vports.with_device;
+	const bool is_new = string_set_add(with_device, task->vport->name);
+	int r = 0;
+
+	if (task->vport->status.held)
+		r = rename_device(task);
+	if (r == 0 && nic_arrives(task)) {
+		if (is_new)
+			r = begin_arrival(task);
+		else if (adoption_ends_soon(task))
+			r = adopt_connections(task);
+	}
+	if (r < 0 && is_new)
+		dict_remove(with_device, task->vport->name);
+	return r;
 }
 
 /* ---- A vport that this host lacks ------------------------------------------------------------ */
@@ -367,7 +423,7 @@ static int provide_vport(struct vport_task *task)
 
 	/* A host without capacity must not take the vport of a guest that still runs on the source
 	 * host. */
-	migrates_live = remote && remote->status.attached && wanted->place == GUEST_ELSEWHERE;
+	migrates_live = remote && remote->status.attached && nic_arrives(task);
 	if ((!task->runs || migrates_live) && !reserve_rule_sets(task))
 		return fail(-ENOSPC, "it has no vport yet: " HOST_IS_FULL, follow->vports.max_nics);
 	if (migrates_live) {
@@ -383,6 +439,8 @@ static int provide_vport(struct vport_task *task)
 	 * connections to pick up midstream. */
 	if (wanted->ifindex && !follow->guards.stale && !task->is_renamed)
 		task->base.adopt = SOME_I64(0);
+	if (nic_arrives(task))
+		task->base.adopt = SOME_I64(ADOPT_SECONDS);
 	if (is_host)
 		task->base.confirm = SOME_I64(0);
 	if (remote)
@@ -449,6 +507,7 @@ static int update_vport(struct vport_task *task)
 	const struct vport_info *vport = task->vport;
 	struct vport_pass *pass = task->pass;
 	struct follow *follow = pass->follow;
+	int r = 0;
 
 	/* Profile and tags are read from dfwd's database, which may briefly disagree with the
 	 * kernel. */
@@ -461,11 +520,11 @@ static int update_vport(struct vport_task *task)
 			    vport->name);
 	}
 	if (task->runs)
-		note_device_present(task);
+		r = note_device_present(task);
 	else
 		note_device_absent(follow, vport);
-	if (vport->status.held)
-		return 0;
+	if (r < 0 || vport->status.held)
+		return r;
 	task->is_renamed = bound_vport_is_renamed(task);
 	if (task->is_renamed && existing_delete(pass, vport) == 0)
 		return replace_vport(task);

@@ -131,12 +131,18 @@ enum dfw_sweep_op {
 	DFW_SWEEP_CROWDED = 4,
 	DFW_SWEEP_ALL_OVER = 5, /* remove expired flows and all ended connections */
 	DFW_SWEEP_FIND = 6, /* return the first slot from `slot` on with flows, or DFW_MAX_VPORTS */
+	/* Adopt connections for `seconds`. dfwd's own write of the vport's state would lose the
+	 * datapath's concurrent changes. */
+	DFW_SWEEP_ADOPT = 7,
 };
 
 struct dfw_sweep_request {
 	__u32 slot;
 	__u32 op; /* enum dfw_sweep_op */
-	struct dfw_flow_key key;
+	union {
+		struct dfw_flow_key key;
+		__u32 seconds;
+	};
 };
 DFW_ASSERT_SIZE(struct dfw_sweep_request, 48);
 

@@ -255,6 +255,9 @@ struct dfw_lost_segment {
 };
 DFW_ASSERT_SIZE(struct dfw_lost_segment, 12);
 
+/* time for dfwd to resolve the host names in the rules of an already running VM */
+#define DFW_AWAIT_NAMES_NS 2000000000ULL
+
 #define DFW_OWN_PROVEN	      64
 #define DFW_OWN_LOST_SEGMENTS 16
 
@@ -280,7 +283,8 @@ struct dfw_vport_state {
 	__u64 flows_unreported; /* half-open flows that were evicted without a FLOW_CLOSED event */
 	__u64 bucket_lost_ns;	/* token bucket for handling TCP segments whose flow was lost */
 	__u64 bucket_signed_ns; /* token bucket of SYNs with TCP-MD5 or TCP-AO during a flood */
-	__u64 reserved[1];
+	/* during adoption, flows that are idle since before this time may be outdated; 0: none */
+	__u64 adopts_since_ns;
 	__u64 names_evicted; /* entries about resolved names that were lost for lack of space */
 	__u64 dns_unread;    /* DNS messages and segments that passed without being read in full */
 	/* until then, dfwd resolves the DNS names that a running VM may have cached, and TCP

@@ -273,7 +273,7 @@ TYPE_DECLARE(tag_changes, struct string_map);
 	F(boolean, moved, OPERATOR,                                               \
 	  "vport-add: the VM has come from the host that still has the vport")    \
 	F(optional_i64, adopt, OPERATOR,                                          \
-	  "vport-add: seconds for which existing connections are picked up")      \
+	  "seconds for which existing connections are picked up")                 \
 	F(optional_i64, confirm, OPERATOR,                                        \
 	  "for a host's vport: seconds to wait for vport-confirm; 0: none")
 RECORD_DECLARE(vport_edit_arguments, VPORT_EDIT_ARGUMENTS_FIELDS);

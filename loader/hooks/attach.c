@@ -105,12 +105,10 @@ static bool may_have_resolved_names(const char *device)
 	return link.received >= LOOKUP_PACKETS && link.delivered >= LOOKUP_PACKETS;
 }
 
-/* time for dfwd to resolve the host names in the rules of an already running VM */
-#define AWAIT_NAMES_NS (2 * SECOND_NS)
-
 int attach_adopts(struct vport *vport)
 {
 	const struct vport_spec *spec = vport->spec;
+	const uint64_t now = monotonic_ns();
 	uint32_t seconds = spec->adopt_seconds;
 	struct dfw_vport_state state = {};
 
@@ -121,9 +119,11 @@ int attach_adopts(struct vport *vport)
 	log_notice("vport %s: device %s is in use: for %u s the vport adopts existing connections "
 		   "if the policy allows them",
 		   spec->name, spec->dev, seconds);
-	state.adopts_until_ns = monotonic_ns() + seconds * 1000000000ULL;
+	state.adopts_until_ns = now + seconds * SECOND_NS;
+	if (spec->adopt_seconds != ADOPT_IF_BUSY)
+		state.adopts_since_ns = now;
 	if (spec->adopt_seconds != ADOPT_IF_BUSY || may_have_resolved_names(spec->dev))
-		state.awaits_names_until_ns = monotonic_ns() + AWAIT_NAMES_NS;
+		state.awaits_names_until_ns = now + DFW_AWAIT_NAMES_NS;
 	return map_put(vport->state, ONLY_KEY, &state);
 }
 

@@ -757,6 +757,14 @@ int object_kill_flow(const struct object *object, uint32_t slot, const struct df
 	return run_sweep(object, &request);
 }
 
+int object_adopt(const struct object *object, uint32_t slot, uint32_t seconds)
+{
+	struct dfw_sweep_request request = {.slot = slot, .op = DFW_SWEEP_ADOPT};
+
+	request.seconds = seconds;
+	return run_sweep(object, &request);
+}
+
 int object_reclass(const struct object *object, const struct dfw_reclass_request *request)
 {
 	uint32_t changed;

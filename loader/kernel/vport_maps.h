@@ -103,6 +103,8 @@ struct vport {
 	 * and is not repeated. */
 	bool discoveries, discovered;
 	struct vport_lookups lookups;
+	/* ADOPTION_SETTLED: it does not adopt, or its deadline is final. */
+	enum { ADOPTION_UNKNOWN, ADOPTION_AWAITS_VM, ADOPTION_SETTLED } adoption;
 };
 
 /* Whether packets can reach the vport. A host's vport on all devices has no `ifindex`. */

@@ -5,6 +5,7 @@
 #include "libdfw/model/vports/packed_tags.h"
 #include "libdfw/vports/vport_records.h"
 #include "commands.h"
+#include "loader/change/adoption.h"
 #include "loader/guards/bridge_guard.h"
 #include "loader/change/devices.h"
 #include "loader/change/enforce.h"
@@ -285,6 +286,9 @@ static int set_vport(struct edit *edit)
 		arguments->forget || spec->host.asked || !vport_equal(&d->vports, spec);
 	if (edit->answer.changed)
 		r = set_checked_vport(edit, vport, &spec);
+	if (r == 0 && arguments->adopt.set && !arguments->target.dry_run)
+		r = adoption_begin(&d->vports, vport, (uint32_t)arguments->adopt.value);
+	edit->answer.changed |= arguments->adopt.set;
 	if (r < 0)
 		return r;
 	answer_with_vport(edit, vport);
@@ -309,6 +313,8 @@ static int serve_edit(struct dfwd *d, const json_t *json, struct reply *reply,
 			    .errors = &reply->errors};
 	int r = record_decode(vport_edit_arguments, json, &arena, &arguments);
 
+	if (r == 0 && (arguments.adopt.value < 0 || arguments.adopt.value > INT32_MAX))
+		return fail(-EINVAL, "adopt: must be between 0 and %d seconds", INT32_MAX);
 	if (r == 0)
 		r = check_etag(d, &arguments.target);
 	if (r == 0)

@@ -358,6 +358,8 @@ static const struct option_spec vport_set_options[] = {
 		.help = "forget a learned address, or \"all\"; an address in use is learned again",
 		.check = check_forgotten,
 		.repeats = true},
+	SECONDS_OPTION("--adopt", "SECONDS",
+		       "how long to pick up existing connections that the policy allows; 0: stop"),
 	HOST_CONFIRM_OPTION, FORCE_DEVICE};
 
 const struct command vport_add_command = {
@@ -401,6 +403,8 @@ const struct command vport_set_command = {
 		"with a - they remove one: --ip +10.0.0.7, --tag +K=V, --tag -K. The others stay.\n"
 		"In a cluster the command goes to the vport's host, which accepts changes only "
 		"locally and from operator hosts.\n"
+		"--adopt is for a VM that arrives from a host without dfw. As with `vport add`, the "
+		"time does not run while the device exists and the VM has not sent on it yet.\n"
 		"In monitor mode the vport evaluates, counts and records all packets, but drops "
 		"and rejects none, not even forged ones or those of a blocked address. `drops`, "
 		"`stats` and `flow list` say \"would drop\". A denied connection is recorded once, "

@@ -1,0 +1,45 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Keeps the connections of a VM that arrives without its flows. Its device appears before its
+ * memory is copied, which may take hours, so the time for adoption counts from its first frame.
+ * The kernel always has a deadline, so that no vport adopts forever if dfwd dies. */
+#include "adoption.h"
+#include "clock.h"
+#include "loader/hooks/attach.h"
+#include "loader/kernel/maps.h"
+#include "log.h"
+
+int adoption_begin(const struct vports *vports, struct vport *vport, uint32_t seconds)
+{
+	const int r = object_adopt(vports->object, vport->slot, seconds);
+
+	if (r < 0)
+		return fail_errno(r, "vport %s: cannot adopt connections", vport->spec->name);
+	vport->adoption = ADOPTION_AWAITS_VM;
+	return 0;
+}
+
+static void await_vm(const struct vports *vports, struct vport *vport)
+{
+	struct dfw_vport_state state;
+
+	if (map_get(vport->state, ONLY_KEY, &state) < 0)
+		return;
+	if (!state.adopts_since_ns || monotonic_ns() >= state.adopts_until_ns) {
+		vport->adoption = ADOPTION_SETTLED;
+	} else if (vport->ifindex && attach_is_late(vport->ifindex)) {
+		/* Only now can the VM tell how to reach its resolver. */
+		if (vport->adoption == ADOPTION_AWAITS_VM)
+			vport->lookups = (struct vport_lookups){};
+		vport->adoption = ADOPTION_SETTLED;
+	} else if (vport->ifindex) {
+		adoption_begin(vports, vport,
+			       (state.adopts_until_ns - state.adopts_since_ns) / SECOND_NS);
+	}
+}
+
+void adoption_tick(const struct vports *vports)
+{
+	for (size_t i = 0; i < vports->nr; i++)
+		if (vports->list[i]->adoption != ADOPTION_SETTLED)
+			await_vm(vports, vports->list[i]);
+}
