@@ -37,6 +37,7 @@
 #include "reject.h"
 #include "bpf/track/revalidate.h"
 #include "bpf/names/server_name.h"
+#include "bpf/track/siblings.h"
 #include "stateless.h"
 #include "bpf/track/track.h"
 #include "transparent.h"
@@ -733,6 +734,19 @@ static __always_inline bool parse_own(context_t *ctx, struct packet *p,
 	return true;
 }
 
+/* Returns the config of the vport that decides the parsed packet, or NULL. */
+static __always_inline const struct dfw_vport_config *deciding_vport(
+	struct packet *p, const struct dfw_vport_config *config)
+{
+	if (likely(!config || !config->next_sibling) || p->parsed != STEP_GO_ON)
+		return config;
+	p->parsed = enter_sibling(p, config);
+	config = vport_config(p->slot, p->bank);
+	if (config)
+		packet_take_switches(p, config);
+	return config;
+}
+
 /* Decides a parsed packet into p->parsed. Returns true if the server name check (hello_decide) must
  * follow. */
 static __always_inline bool decide_parsed(context_t *ctx, struct packet *p,
@@ -937,6 +951,7 @@ int dfw_decide(struct __sk_buff *skb)
 	struct packet *p = packet_handed_over();
 	const struct dfw_vport_config *config = p ? vport_config(p->slot, p->bank) : NULL;
 
+	config = deciding_vport(p, config);
 	if (!config)
 		return TC_ACT_SHOT;
 	if (decide_parsed(skb, p, config))
@@ -1006,6 +1021,9 @@ int dfw_full(struct __sk_buff *skb)
 		return drop_unready(skb, p);
 	if (!parse_own(skb, p, config))
 		return packet_leave(TC_ACT_UNSPEC);
+	config = deciding_vport(p, config);
+	if (!config)
+		return drop_unready(skb, p);
 	if (decide_parsed(skb, p, config))
 		p->parsed = hello_decide(skb, p, config);
 	if (p->has_dns)

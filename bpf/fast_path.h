@@ -431,6 +431,8 @@ static __always_inline struct fast_ruling fast_judge(context_t *ctx, struct pack
 		return ruling;
 	if (config->flags & (DFW_VPORT_NAMES | DFW_VPORT_STAGED_POLICY | DFW_VPORT_MONITOR))
 		return ruling;
+	if (config->next_sibling && p->key.protocol == PROTOCOL_UDP)
+		return ruling;
 	own = local_is_own(p, config);
 	/* The slow path lets dfwd ask the VM whether the address is its own (claim_called). */
 	if (!own && vport_learns(config) && !vport_only_observes(config))

@@ -13,6 +13,7 @@
 #include "daemon.h"
 #include "file.h"
 #include "loader/change/adoption.h"
+#include "loader/change/siblings.h"
 #include "loader/guards/bridge_guard.h"
 #include "loader/change/bridges.h"
 #include "loader/change/devices.h"
@@ -637,6 +638,7 @@ static void dfwd_turn(void *data)
 			handle_tick(d);
 		policy_queue_turn(&d->policy_queue);
 		early_block_update(&d->early_block);
+		siblings_link(&d->vports);
 		cluster_link_turn(d);
 		if (name_lookups_turn(&d->name_lookups))
 			events_consume(&d->events);

@@ -22,6 +22,8 @@
 /* A vport with this tag is attached to its named device only if the device's ifindex equals the
  * tag's value, and not to a later device that reuses the name. */
 #define FOLLOW_IFINDEX_TAG "dfw-ifindex"
+/* Vports of one host with the same value of this tag are siblings. */
+#define SIBLINGS_TAG "dfw-siblings"
 
 /* The prefixes of a container's tags. The first is for labels, which the container's owner or its
  * image sets. The second is for facts that the container engine reports. */

@@ -143,6 +143,7 @@ struct packet {
 	__u8 deferred;	   /* it is denied, but nftables drops it unless the host forwards it */
 	__u8 has_queries;  /* a TCP segment with DNS queries that the query filter has allowed */
 	__u8 has_dns;	   /* it passes on a DNS flow, and dfw_dns has yet to read it */
+	__u32 own_slot;	   /* if `slot` is that of a sibling: 1 + the slot of the device's vport */
 	/* a counter of the sweep; on the stack, it would make the verifier follow each value */
 	__u32 swept;
 };

@@ -19,6 +19,15 @@
  * header, so the mixture has allowed ports.
  */
 
+/* Later fragments have no ports by which to find a sibling's flow. So the device's own vport
+ * records the datagram, as a stateless one. */
+static __always_inline void *fragments_of(const struct packet *p)
+{
+	__u32 slot = p->own_slot ? p->own_slot - 1 : p->slot;
+
+	return bpf_map_lookup_elem(&fragments, &slot);
+}
+
 static __always_inline void fragment_key(struct packet *p, struct dfw_fragment_key *key)
 {
 	key->source = *packet_source(p);
@@ -91,7 +100,7 @@ DFW_STEP int fragment_first_seen(struct packet *p)
 
 	if (!p)
 		return DFW_REASON_INTERNAL;
-	inner = vport_map(&fragments, p);
+	inner = fragments_of(p);
 	if (!inner)
 		return DFW_REASON_INTERNAL;
 	fragment_key(p, &key);
@@ -126,7 +135,7 @@ static long fragment_forget(void *map, const void *key, void *record, void *befo
 /* Forgets datagrams that began before that time. */
 DFW_STEP int fragments_forget(struct packet *p, __u64 before_ns)
 {
-	void *inner = p ? vport_map(&fragments, p) : NULL;
+	void *inner = p ? fragments_of(p) : NULL;
 	__u64 before = before_ns;
 
 	if (inner)
@@ -144,7 +153,7 @@ DFW_STEP int fragment_begin(struct packet *p)
 
 	if (!p)
 		return DFW_REASON_INTERNAL;
-	inner = vport_map(&fragments, p);
+	inner = fragments_of(p);
 	if (!inner)
 		return DFW_REASON_INTERNAL;
 	fragment_key(p, &key);
@@ -153,8 +162,8 @@ DFW_STEP int fragment_begin(struct packet *p)
 	record.flow = p->key;
 	record.generation = p->generation;
 	record.revision = p->revision;
-	record.stateless = p->stateless;
-	record.rule_slot = p->rule_slot;
+	record.stateless = p->stateless || p->own_slot;
+	record.rule_slot = p->own_slot ? NO_RULE_SLOT : p->rule_slot;
 	record.fin = !!(p->tcp_flags & TCP_FIN);
 	record.tcp_base =
 		p->tcp_seq - p->tcp_header_bytes - p->fragment_offset + !!(p->tcp_flags & TCP_SYN);
@@ -275,7 +284,7 @@ DFW_STEP int fragment_follow(struct packet *p)
 	if (!p)
 		return DFW_REASON_INTERNAL;
 	config = vport_config(p->slot, p->bank);
-	inner = vport_map(&fragments, p);
+	inner = fragments_of(p);
 	if (!config || !inner)
 		return DFW_REASON_INTERNAL;
 	reason = spoof_groups(p, config);

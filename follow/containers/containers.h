@@ -36,11 +36,11 @@ struct container_nic {
 };
 
 struct container {
-	const char *id;	  /* outlasts a rename and a restart; has neither '/' nor '.' */
-	const char *name; /* unique on the engine */
-	bool runs;	  /* on this host */
+	const char *id;	   /* outlasts a rename and a restart; has neither '/' nor '.' */
+	const char *name;  /* unique on the engine */
+	bool runs;	   /* on this host */
 	bool is_elsewhere; /* another host of the cluster has it */
-	uint32_t pid;	  /* of a process in its network namespace, or 0 */
+	uint32_t pid;	   /* of a process in its network namespace, or 0 */
 	const char *profile;
 	struct string_map tags;
 	LIST_OF(struct container_nic) nics;

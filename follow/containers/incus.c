@@ -252,7 +252,8 @@ static bool decode_container(struct arena *arena, const struct engine_overview *
 	container->is_elsewhere = !is_here;
 	if (overview->member && streq(TEXT_AT(instance, "type"), "virtual-machine"))
 		list_for_each (nic, &container->nics)
-			nic->migrates = !nic->chosen_dev && device_name_matches(TAP_NAMES, nic->dev);
+			nic->migrates =
+				!nic->chosen_dev && device_name_matches(TAP_NAMES, nic->dev);
 	/* A configured device name gets a guard, which blocks that device until it has a vport.
 	 * Ignore a tenant's names, or the tenant could block the device of another program. */
 	if (project->is_restricted || !is_here)

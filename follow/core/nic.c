@@ -10,9 +10,9 @@
 #include "libdfw/cluster/migration_records.h"
 #include "vports.h"
 
-#define PREPARE_MS   2000
+#define PREPARE_MS    2000
 #define RENEW_SECONDS 60
-#define HOST_IS_FULL "this host has %zu NICs with rules, and takes no more"
+#define HOST_IS_FULL  "this host has %zu NICs with rules, and takes no more"
 
 bool nic_runs_here(const struct nic *nic)
 {
@@ -329,7 +329,8 @@ static bool adoption_ends_soon(const struct vport_task *task)
 	struct vport_reading now;
 
 	return task->vport->status.local.adopts &&
-	       follow_query(task->pass->follow, vport_read_back, task->arena, &arguments, &now) == 0 &&
+	       follow_query(task->pass->follow, vport_read_back, task->arena, &arguments, &now) ==
+		       0 &&
 	       now.adopts_s.value < ADOPT_SECONDS - RENEW_SECONDS;
 }
 

@@ -397,6 +397,9 @@ static void add_nic(const struct guest_reader *reader, unsigned int nic, const c
 	};
 	if (cluster->only_ipam)
 		tags_add(arena, vport.settings.tags, PVE_IPAM_TAG, "yes");
+	/* Proxmox VE tracks the connections of all NICs in one table. */
+	if (reader->nr_nics > 1)
+		tags_add(arena, vport.settings.tags, SIBLINGS_TAG, guest->id);
 	/* Quarantine a NIC that has no address, since its vport would accept any source address.
 	 * Withhold its MAC too, which the owner may have copied from another guest. */
 	if (cluster->only_ipam && vport.settings.ips->nr == 0) {

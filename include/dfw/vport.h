@@ -178,9 +178,10 @@ struct dfw_vport_spaces {
 DFW_ASSERT_SIZE(struct dfw_vport_spaces, 168);
 
 #define DFW_VPORT_TIER_BLOCKS 4
+#define DFW_MAX_SIBLINGS      32
 
 /* A vport as the datapath sees it: the only value of its `config` map. Only the switches in
- * `flags`, a single word, change in place. Any other change makes a new map and swaps it into the
+ * `flags`, and `next_sibling`, change in place. Any other change makes a new map and swaps it into the
  * outer map, so that no packet sees half of the change. The members that packets of known flows
  * need come first, to fit in few cache lines. */
 struct dfw_vport_config {
@@ -223,7 +224,8 @@ struct dfw_vport_config {
 	/* Until then, the flows that a migration has brought wait for a rule that allows them. In
 	 * seconds of CLOCK_MONOTONIC. */
 	__u32 rules_due_s;
-	__u32 reserved[8];
+	__u32 next_sibling; /* 1 + the next slot in the ring of its siblings; 0: it has none */
+	__u32 reserved[7];
 	struct dfw_vlans vlans;
 	struct dfw_vport_spaces spaces;
 };

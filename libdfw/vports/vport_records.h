@@ -264,17 +264,16 @@ RECORD_DECLARE(vport_target, VPORT_TARGET_FIELDS);
 /* Maps the key of a tag to its new value, or to NULL if it is to be removed. */
 TYPE_DECLARE(tag_changes, struct string_map);
 
-#define VPORT_EDIT_ARGUMENTS_FIELDS(F)                                            \
-	F(vport_target, target, TENANT, "", .embedded = true)                     \
-	F(vport_update, update, TENANT, "", .embedded = true)                     \
-	F(tag_changes, tag_changes, TENANT, "sets single tags; null removes one") \
-	F(optional_string_list, forget, OPERATOR,                                 \
-	  "vport-set: learned addresses to forget, or [\"all\"]")                 \
-	F(boolean, moved, OPERATOR,                                               \
-	  "vport-add: the VM has come from the host that still has the vport")    \
-	F(optional_i64, adopt, OPERATOR,                                          \
-	  "seconds for which existing connections are picked up")                 \
-	F(optional_i64, confirm, OPERATOR,                                        \
+#define VPORT_EDIT_ARGUMENTS_FIELDS(F)                                                           \
+	F(vport_target, target, TENANT, "", .embedded = true)                                    \
+	F(vport_update, update, TENANT, "", .embedded = true)                                    \
+	F(tag_changes, tag_changes, TENANT, "sets single tags; null removes one")                \
+	F(optional_string_list, forget, OPERATOR,                                                \
+	  "vport-set: learned addresses to forget, or [\"all\"]")                                \
+	F(boolean, moved, OPERATOR,                                                              \
+	  "vport-add: the VM has come from the host that still has the vport")                   \
+	F(optional_i64, adopt, OPERATOR, "seconds for which existing connections are picked up") \
+	F(optional_i64, confirm, OPERATOR,                                                       \
 	  "for a host's vport: seconds to wait for vport-confirm; 0: none")
 RECORD_DECLARE(vport_edit_arguments, VPORT_EDIT_ARGUMENTS_FIELDS);
 

@@ -346,6 +346,7 @@ static int fill_config(const struct revision *revision, size_t i,
 
 	config->slot = active->slot;
 	config->flags = active->flags & DFW_VPORT_SWITCHES;
+	config->next_sibling = active->next_sibling;
 	config->led_since_cs = active->led_since_cs;
 	config->rules_due_s = active->rules_due_s;
 	spec_take_profile(spec, revision_profile(revision, i), config);

@@ -36,6 +36,7 @@ struct vports {
 	struct vport *slots[DFW_MAX_VPORTS];
 	struct vport_index index; /* finds a slot by name, uuid, device, MAC or address */
 	uint64_t changes;	  /* counts the changes of `index` */
+	uint64_t linked_changes;  /* `changes` at the last successful siblings_link() */
 	/* The last commit to state.db failed. If only its fsync did, the failed change may reappear
 	 * after a crash, so another commit must follow. */
 	bool commit_failed;

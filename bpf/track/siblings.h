@@ -1,0 +1,101 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_BPF_SIBLINGS_H
+#define DFW_BPF_SIBLINGS_H
+
+#include "bpf/monitor.h"
+#include "track.h"
+
+/*
+ * A guest with several NICs may answer on one what it has received on another. If a packet has no
+ * flow in its own vport but in a sibling, that sibling decides and counts it. So each flow stays in
+ * one table, is tracked in both directions, and migrates with its vport.
+ *
+ * Invariants:
+ *   - A packet that could open a connection is decided by its own vport's rules.
+ *   - A quarantine of either vport stops the packet.
+ *   - Monitor mode opens no other vport.
+ *   - If the packet's own vport checks addresses, one of the two must own the VM's address.
+ */
+
+/* Whether the vport in `slot` has a flow that the packet continues. `own` is the config of the
+ * packet's vport. */
+DFW_STEP bool sibling_has_flow(struct packet *p, const struct dfw_vport_config *own, __u32 slot)
+{
+	const struct dfw_vport_config *config;
+	const struct dfw_flow_entry *entry;
+
+	if (!p || !own)
+		return false;
+	config = vport_config(slot, p->bank);
+	if (!config || (config->flags ^ own->flags) & (DFW_VPORT_READY | DFW_VPORT_UPGRADING))
+		return false;
+	/* Half-open flows come first, or one that is being confirmed could be missed. */
+	entry = flow_search(slot, &p->key, p->hash, true);
+	if (!entry || flow_expired(config, &entry->flow, p->now_ns))
+		entry = flow_search(slot, &p->key, p->hash, false);
+	if (!entry || flow_expired(config, &entry->flow, p->now_ns))
+		return false;
+	if (slot == p->slot)
+		return true;
+	if (entry->flow.on_change == DFW_ON_CHANGE_MONITORED && !dfw_vport_monitors(own, p->now_ns))
+		return false;
+	if (checks_addresses(own) && !vport_owns(own, &p->key.local) &&
+	    !vport_owns(config, &p->key.local))
+		return false;
+	return p->direction != entry->flow.initiator || p->key.protocol == PROTOCOL_TCP ||
+	       p->flags & PACKET_ERROR;
+}
+
+/* Returns the slot of the vport that has the packet's flow, or else the packet's own. */
+DFW_STEP __u32 slot_with_flow(struct packet *p, const struct dfw_vport_config *own)
+{
+	__u32 slot;
+
+	if (!p)
+		return 0;
+	slot = p->slot;
+	p->hash = flow_hash(&p->key);
+	for (int i = 0; i < DFW_MAX_SIBLINGS; i++) {
+		const struct dfw_vport_config *config = vport_config(slot, p->bank);
+
+		if (!config || !config->next_sibling)
+			break;
+		if (sibling_has_flow(p, own, slot))
+			return slot;
+		slot = config->next_sibling - 1;
+		if (slot == p->slot)
+			break;
+	}
+	return p->slot;
+}
+
+/* Hands a parsed packet to the sibling that has its flow, if any, by changing p->slot. Returns
+ * STEP_GO_ON or a reason to drop. */
+DFW_STEP int enter_sibling(struct packet *p, const struct dfw_vport_config *config)
+{
+	const struct dfw_rule_info *info;
+	__u32 slot;
+	int rule;
+
+	if (!p || !config || packet_is_syn(p))
+		return STEP_GO_ON;
+	slot = slot_with_flow(p, config);
+	if (slot == p->slot)
+		return STEP_GO_ON;
+	rule = classify(p, config->ruleset[p->direction & 1], true);
+	info = rule < 0 ? NULL : rule_info(config->ruleset[p->direction & 1], rule);
+	if (!info || (info->flags & DFW_RULE_BUILT_IN && info->action == DFW_ACTION_DROP))
+		return STEP_GO_ON;
+	config = vport_config(slot, p->bank);
+	if (!config)
+		return DFW_REASON_INTERNAL;
+	p->own_slot = p->slot + 1;
+	p->slot = slot;
+	p->flags &= ~(PACKET_WATCHED | PACKET_SHARED | PACKET_BEHIND);
+	/* The VM runs here, although it may never send on the sibling's own device. */
+	if (config->flags & DFW_VPORT_COPIED && p->direction == DFW_OUT)
+		event_seen(p);
+	return vport_is_closed(p, config) ? DFW_REASON_MOVING : STEP_GO_ON;
+}
+
+#endif

@@ -1,0 +1,71 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Links siblings in rings, which bpf/track/siblings.h searches for a packet's flow. */
+#include "arena.h"
+#include "policy/followed.h"
+#include "siblings.h"
+
+struct sibling {
+	const char *guest;
+	struct vport *vport;
+};
+
+/* Returns NULL for a vport without a device, since any host of the cluster can send one here, with
+ * tags and flows of its choice. */
+static const char *guest_of_vport(const struct vport *vport)
+{
+	const struct vport_spec *spec = vport->spec;
+
+	if (!vport->ifindex || spec_is_host(spec))
+		return NULL;
+	for (size_t i = 0; i < spec->nr_tags; i++)
+		if (streq(spec->tags[i].key, SIBLINGS_TAG))
+			return spec->tags[i].value;
+	return NULL;
+}
+
+static int by_guest(const void *left, const void *right)
+{
+	const struct sibling *a = left, *b = right;
+
+	return strcmp(a->guest, b->guest);
+}
+
+static void link_to(struct vports *vports, struct vport *vport, const struct vport *next)
+{
+	const uint32_t link = next == vport ? 0 : next->slot + 1;
+	struct dfw_vport_config config;
+
+	if (vport->config.next_sibling == link)
+		return;
+	config = vport->config;
+	config.next_sibling = link;
+	if (switches_write(vports->object, vport, &config) < 0)
+		vports->linked_changes = 0;
+}
+
+void siblings_link(struct vports *vports)
+{
+	_cleanup_arena_ struct arena arena = {};
+	LIST_OF(struct sibling) all = {};
+
+	if (vports->linked_changes == vports->changes)
+		return;
+	vports->linked_changes = vports->changes;
+	for (size_t i = 0; i < vports->nr; i++) {
+		struct vport *vport = vports->list[i];
+		const char *guest = guest_of_vport(vport);
+
+		if (guest)
+			*list_push(&arena, &all) = (struct sibling){guest, vport};
+		else
+			link_to(vports, vport, vport);
+	}
+	list_sort(&all, by_guest);
+	for (size_t i = 0, first = 0; i < all.nr; i++) {
+		const bool is_last = i + 1 == all.nr || by_guest(&all.items[i], &all.items[i + 1]);
+
+		link_to(vports, all.items[i].vport, all.items[is_last ? first : i + 1].vport);
+		if (is_last)
+			first = i + 1;
+	}
+}

@@ -1,0 +1,11 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_LOADER_SIBLINGS_H
+#define DFW_LOADER_SIBLINGS_H
+
+#include "loader/state/vports.h"
+
+/* Brings `next_sibling` of all vports up to date. A failure is logged, and retried by the next
+ * call. */
+void siblings_link(struct vports *vports);
+
+#endif
