@@ -65,8 +65,7 @@ static const char *describe_device(const struct node_check *check, const struct 
 	if (streq(link->name, "lo") || device_name_matches("fw[blp][rn]*", link->name))
 		return NULL;
 	if (streq(link->kind, "openvswitch"))
-		return "Open vSwitch: its own ports wait for a vport only after `dfwctl bridge "
-		       "guard`";
+		return "Open vSwitch: if guests use it, each new port waits for dfwd";
 	if (link->on != LINK_ALONE)
 		return "a port of a bridge or bond; it stays as it is";
 	if (check->filters_node)

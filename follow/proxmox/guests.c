@@ -6,6 +6,7 @@
 #include "pve.h"
 #include "policy/import/netdb_names.h"
 #include "policy/analyse/tenant_values.h"
+#include "libdfw/system/device_name.h"
 #include "libdfw/system/sandbox.h"
 
 #define GUARDED_ENTRIES 256 /* limit on ipfilter entries, since each costs a pass over the set */
@@ -375,6 +376,8 @@ static void add_nic(const struct guest_reader *reader, unsigned int nic, const c
 	/* A VM's NIC without a bridge has no device on the host. */
 	if (!*bridge && !guest->container)
 		return;
+	if (device_name_valid(bridge))
+		add_once(arena, &reader->object->bridges, bridge);
 	if (!has_text(name))
 		name = guest->id;
 	if (proxmox_nic_mac(net, bytes))

@@ -2,6 +2,7 @@
 # SPDX-License-Identifier: GPL-2.0
 # Tests the host networks of shapes_lib.sh in a guest with Debian's Linux 6.1, which has VLANs,
 # bonds and Open vSwitch. DFW_SHAPES="NAME.." chooses some, DFW_GUEST_KERNEL another kernel.
+# An argument names another script for that guest.
 # shellcheck source=selftests/support/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../support/lib.sh"
 # shellcheck source=selftests/support/shapes_lib.sh
@@ -19,7 +20,7 @@ PROGRAMS=(bash bridge ethtool ip jq mountpoint nft nsenter sysctl tc "$DFWD" "$D
     "$BUILD/dfw-follow" "$OVS"/ovs*)
 MODULES=(8021q act_mirred act_police bonding br_netfilter cls_bpf cls_u32 ifb macvtap nft_chain_nat
     nft_ct nft_fwd_netdev nft_masq nft_meta_bridge nft_nat nft_reject_inet openvswitch sch_htb
-    sch_ingress sch_tbf tun veth vxlan)
+    cls_basic sch_ingress sch_tbf tun veth vxlan)
 # Later kernels have this in nf_tables.
 [[ ${DFW_GUEST_KERNEL:-6.1} != 6.1 ]] || MODULES+=(nft_objref)
 FILES=("$HERE/support/lib.sh:/dfw/selftests/support/lib.sh"
@@ -32,7 +33,7 @@ done
 for library in $(ldd "$OVS"/ovs* | grep -o "$OVS/lib[^ ]*" | sort -u); do
     FILES+=("$library:/lib/x86_64-linux-gnu/${library##*/}")
 done
-"$GUEST" image "$TMP/image" "$HERE/support/qemu/shapes.guest" "${PROGRAMS[@]/#/-p}" \
+"$GUEST" image "$TMP/image" "$HERE/support/qemu/${1:-shapes.guest}" "${PROGRAMS[@]/#/-p}" \
     "${MODULES[@]/#/-m}" "${FILES[@]/#/-f}" || exit 1
 
 GUEST_SECONDS=3000 run_guest "$TMP/image" -m 1024
