@@ -178,8 +178,8 @@ $(call tests,world_setup): private LDLIBS += \
 	-Wl,--wrap=popen,--wrap=posix_spawnp,--wrap=readlink,--wrap=realpath
 $(call tests,world_follow_core): $(call obj,$(call sources,follow/core follow/proxmox)) \
 		$(B)/obj/import.a
-$(call tests,world_follow_containers): $(call obj,$(call sources,follow/core follow/containers)) \
-		$(B)/obj/import.a
+$(call tests,world_arrivals world_follow_containers): $(B)/obj/import.a \
+		$(call obj,$(call sources,follow/core follow/containers))
 $(call tests,world_follow_kubernetes): $(call obj,$(call sources,follow/core follow/kubernetes))
 $(call tests,world_attack): $(call obj,$(call sources,follow/core follow/kubernetes)) \
 		$(call obj,$(call sources,follow/proxmox)) $(B)/obj/import.a

@@ -25,8 +25,8 @@
  * this host, its vport is created here or taken over from another host.
  *
  * A NIC is arriving while its place is GUEST_ELSEWHERE and its device exists here. The core then
- * migrates its vport, or lets it adopt connections if the source has no dfw. So a reader must report
- * another place once the migration has ended, and must give the NIC no `ifindex`. */
+ * migrates its vport, or lets it adopt connections if the source has no dfw. So a reader must
+ * report another place once the migration has ended, and must give the NIC no `ifindex`. */
 enum guest_place {
 	GUEST_ELSEWHERE,    /* a device that appears here means a live migration */
 	GUEST_DEFINED_HERE, /* create the vport in advance, unless another host has it */

@@ -181,8 +181,8 @@ DFW_ASSERT_SIZE(struct dfw_vport_spaces, 168);
 #define DFW_MAX_SIBLINGS      32
 
 /* A vport as the datapath sees it: the only value of its `config` map. Only the switches in
- * `flags`, and `next_sibling`, change in place. Any other change makes a new map and swaps it into the
- * outer map, so that no packet sees half of the change. The members that packets of known flows
+ * `flags`, and `next_sibling`, change in place. Any other change makes a new map and swaps it into
+ * the outer map, so that no packet sees half of the change. The members that packets of known flows
  * need come first, to fit in few cache lines. */
 struct dfw_vport_config {
 	__u32 slot;

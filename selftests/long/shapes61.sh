@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: GPL-2.0
 # Tests the host networks of shapes_lib.sh in a guest with Debian's Linux 6.1, which has VLANs,
 # bonds and Open vSwitch. DFW_SHAPES="NAME.." chooses some, DFW_GUEST_KERNEL another kernel.
-# An argument names another script for that guest.
+# The arguments may name another script for that guest, and options of QEMU.
 # shellcheck source=selftests/support/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../support/lib.sh"
 # shellcheck source=selftests/support/shapes_lib.sh
@@ -36,4 +36,4 @@ done
 "$GUEST" image "$TMP/image" "$HERE/support/qemu/${1:-shapes.guest}" "${PROGRAMS[@]/#/-p}" \
     "${MODULES[@]/#/-m}" "${FILES[@]/#/-f}" || exit 1
 
-GUEST_SECONDS=3000 run_guest "$TMP/image" -m 1024
+GUEST_SECONDS=3000 run_guest "$TMP/image" -m 1024 "${@:2}"

@@ -1,0 +1,203 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Connections that a vport has no flow for: those of an arriving VM, and those of its siblings. The
+ * test plays the API of an Incus cluster, whose member "old" has no dfw. */
+#include "dfwd_cluster.h"
+#include "dfwd_ctl.h"
+#include "follow/core/loop.h"
+#include "simulated_http.h"
+
+#define OPEN_PORT 7000
+#define INCUS_VM  3
+
+/* ---- Adoption -------------------------------------------------------------------------------- */
+
+static bool adopts(int vm, uint16_t port)
+{
+	return goes_on(&(struct conversation){.vm = vm, .vm_port = port});
+}
+
+static void test_adoption(void)
+{
+	TEST("the time for adoption counts from the VM's first frame, also after a restart of dfwd")
+	{
+		CHECK(adds_vport(1, "--adopt 8") && dfwd_restarts());
+		poll(NULL, 0, 20000);
+		CHECK(adopts(1, OPEN_PORT) && !adopts(1, FORBIDDEN));
+		kernel_device("tap1")->received = 1;
+		poll(NULL, 0, 10000);
+		CHECK(!adopts(1, OPEN_PORT));
+	}
+	TEST("adoption replaces a flow that went on elsewhere, but not one that is in use")
+	{
+		struct conversation c = {.vm = 1, .vm_port = OPEN_PORT};
+
+		CHECK(handshake(&c));
+		poll(NULL, 0, 1000);
+		c.sent[0] += 1U << 30;
+		c.sent[1] += 1U << 30;
+		CHECK(!goes_on(&c) && does("vport set vm1 --adopt 600") && goes_on(&c));
+		c.sent[1] += 1U << 31;
+		CHECK(!goes_on(&c));
+		CHECK(does("vport set vm1 --adopt 0") && !adopts(1, OPEN_PORT));
+	}
+}
+
+/* ---- Siblings -------------------------------------------------------------------------------- */
+
+/* Lets the frames of vm1 cross the device of vm2, or its own again. */
+static bool swap_taps(void)
+{
+	const uint32_t first = host->taps[1];
+
+	host->taps[1] = host->taps[2];
+	host->taps[2] = first;
+	return true;
+}
+
+static bool crosses_vm2(struct conversation *c, bool to_vm)
+{
+	const bool passes = swap_taps() && datagram(c, to_vm, 10);
+
+	return swap_taps() && passes;
+}
+
+static void test_siblings(void)
+{
+	struct conversation c = {.vm = 1, .vm_port = OPEN_PORT};
+
+	TEST("only a sibling passes the reply to a flow, and no request")
+	{
+		CHECK(adds_vport(2, "--tag dfw-siblings=b") &&
+		      does("vport set vm1 --tag dfw-siblings=a"));
+		CHECK(datagram(&c, true, 10) && !crosses_vm2(&c, false));
+		CHECK(does("vport set vm2 --tag dfw-siblings=a") && crosses_vm2(&c, false));
+		CHECK(!crosses_vm2(&c, true));
+		CHECK(dfwd_restarts() && crosses_vm2(&c, false));
+	}
+	TEST("a quarantine of either sibling stops the reply")
+	{
+		CHECK(does("quarantine vm2") && !crosses_vm2(&c, false));
+		CHECK(does("unquarantine vm2") && crosses_vm2(&c, false));
+		CHECK(does("quarantine vm1") && !crosses_vm2(&c, false) &&
+		      does("unquarantine vm1"));
+	}
+	TEST("a sibling's monitor mode opens nothing")
+	{
+		c.vm_port = FORBIDDEN;
+		CHECK(does("vport set vm1 --mode monitor"));
+		CHECK(datagram(&c, true, 10) && !crosses_vm2(&c, false));
+	}
+}
+
+/* ---- Incus ----------------------------------------------------------------------------------- */
+
+static struct follow follow = FOLLOW_INIT;
+static const char *location, *tap_name;
+
+static const char *metadata_of(const char *path)
+{
+	if (streq(path, "/1.0"))
+		return text("{'environment': {'server_clustered': true, 'server_name': 'h%d'}}",
+			    (int)(host - hosts));
+	if (strstr(path, "/projects"))
+		return "[{'name': 'default'}]";
+	if (strstr(path, "/networks"))
+		return "[]";
+	if (strstr(path, "/instances?"))
+		return "['/1.0/instances/web']";
+	return text("{'name': 'web', 'type': 'virtual-machine', 'project': 'default', 'status': "
+		    "'Running', 'location': '%s', 'expanded_config': {'volatile.eth0.host_name': "
+		    "'%s'}, 'expanded_devices': {'eth0': {'type': 'nic', 'nictype': 'p2p', "
+		    "'hwaddr': '02:00:00:00:77:03', 'ipv4.address': '10.77.0.3'}}}",
+		    location, tap_name);
+}
+
+static void serve_call(struct http_call *call)
+{
+	if (!call->line)
+		finish(call, 0, 200, text("{'metadata': %s}", metadata_of(call->path)));
+}
+
+long http_status(const struct http_call *call UNUSED)
+{
+	return 200;
+}
+
+static bool follows(int seconds)
+{
+	int r = 0;
+
+	for (int i = 0; i < seconds; i++) {
+		for (int round = 0; round < 4; round++)
+			r = follow_round(&follow);
+		poll(NULL, 0, 1000);
+	}
+	return r == 0 && follow_warnings(&follow, &arena).nr == 0;
+}
+
+static bool follows_on(int number)
+{
+	follow_free(&follow);
+	on(number);
+	follow = (struct follow)FOLLOW_INIT;
+	follow.instance = host->instance;
+	follow.reader = &incus_follower;
+	return follow.reader->open(&follow, &follow.state) == 0 && follows(5);
+}
+
+static void plug(int number)
+{
+	on(number);
+	tap_name = text("tap0000000%d", number);
+	host->taps[INCUS_VM] = kernel_add_device_of(tap_name, "tun", 0);
+}
+
+static void test_incus(void)
+{
+	struct conversation c = {.vm = INCUS_VM, .vm_port = OPEN_PORT};
+
+	TEST("a VM from a member without dfw keeps its connection, after a copy of 11 minutes")
+	{
+		location = "old";
+		plug(0);
+		kernel_device(tap_name)->received = 1;
+		CHECK(follows_on(0));
+		for (int i = 0; i < 2; i++) {
+			poll(NULL, 0, 330000);
+			CHECK(follows(3));
+		}
+		CHECK(goes_on(&c) && !adopts(INCUS_VM, FORBIDDEN));
+		location = "h0";
+		CHECK(follows_on(0) && goes_on(&c));
+	}
+	TEST("its flow migrates to a tap of another name, where nothing is adopted")
+	{
+		plug(1);
+		CHECK(follows_on(1) && shows("-j migrate status web", "{'role': 'prepared'}"));
+		CHECK(follows_on(0) && goes_on(&c));
+		kernel_remove_device(host->taps[INCUS_VM]);
+		location = "h1";
+		CHECK(follows_on(0));
+		on(1);
+		segment(&c, false, TH_ACK, 0);
+		CHECK(follows_on(1) && goes_on(&c) && !adopts(INCUS_VM, OPEN_PORT));
+		CHECK(shows("-j vport show web", "{'host': 'h1', 'state': 'enforcing'}"));
+	}
+}
+
+int main(void)
+{
+	if (!say(make_cluster()) ||
+	    !enforces("profile default { guard-mac off }\ndefault in drop\ndefault out drop\n"
+		      "r: allow in to any-vport service tcp 7000\n"
+		      "u: allow in service udp 7000 applied-to vport vm1\n"))
+		host_fail("no cluster");
+	world_is_sleepy = true;
+	log_set_level(LOG_CRIT);
+	test_adoption();
+	test_siblings();
+	test_incus();
+	follow_free(&follow);
+	arena_free(&arena);
+	return cluster_end();
+}
