@@ -19,15 +19,12 @@
 
 /* Whether the vport in `slot` has a flow that the packet continues. `own` is the config of the
  * packet's vport. */
-DFW_STEP bool sibling_has_flow(struct packet *p, const struct dfw_vport_config *own, __u32 slot)
+static __always_inline bool sibling_has_flow(struct packet *p, const struct dfw_vport_config *own,
+					     const struct dfw_vport_config *config, __u32 slot)
 {
-	const struct dfw_vport_config *config;
 	const struct dfw_flow_entry *entry;
 
-	if (!p || !own)
-		return false;
-	config = vport_config(slot, p->bank);
-	if (!config || (config->flags ^ own->flags) & (DFW_VPORT_READY | DFW_VPORT_UPGRADING))
+	if ((config->flags ^ own->flags) & (DFW_VPORT_READY | DFW_VPORT_UPGRADING))
 		return false;
 	/* Half-open flows come first, or one that is being confirmed could be missed. */
 	entry = flow_search(slot, &p->key, p->hash, true);
@@ -46,6 +43,25 @@ DFW_STEP bool sibling_has_flow(struct packet *p, const struct dfw_vport_config *
 	       p->flags & PACKET_ERROR;
 }
 
+#define SEARCH_OVER 0x80000000U
+
+/* Returns the next slot to search, or the result of slot_with_flow together with SEARCH_OVER. The
+ * verifier walks each turn of a loop, but this function only once. */
+DFW_STEP __u32 search_sibling(struct packet *p, const struct dfw_vport_config *own, __u32 slot)
+{
+	const struct dfw_vport_config *config;
+
+	if (!p || !own)
+		return slot;
+	config = vport_config(slot, p->bank);
+	if (!config || !config->next_sibling)
+		return p->slot | SEARCH_OVER;
+	if (sibling_has_flow(p, own, config, slot))
+		return slot | SEARCH_OVER;
+	slot = config->next_sibling - 1;
+	return slot == p->slot ? slot | SEARCH_OVER : slot;
+}
+
 /* Returns the slot of the vport that has the packet's flow, or else the packet's own. */
 DFW_STEP __u32 slot_with_flow(struct packet *p, const struct dfw_vport_config *own)
 {
@@ -56,15 +72,9 @@ DFW_STEP __u32 slot_with_flow(struct packet *p, const struct dfw_vport_config *o
 	slot = p->slot;
 	p->hash = flow_hash(&p->key);
 	for (int i = 0; i < DFW_MAX_SIBLINGS; i++) {
-		const struct dfw_vport_config *config = vport_config(slot, p->bank);
-
-		if (!config || !config->next_sibling)
-			break;
-		if (sibling_has_flow(p, own, slot))
-			return slot;
-		slot = config->next_sibling - 1;
-		if (slot == p->slot)
-			break;
+		slot = search_sibling(p, own, slot);
+		if (slot & SEARCH_OVER)
+			return slot & ~SEARCH_OVER;
 	}
 	return p->slot;
 }
