@@ -32,11 +32,16 @@
 
 #define RULES_WAIT_S 120 /* see flow_awaits_rules() */
 
-static int find_moving_vport(const struct vports *vports, const char *text, struct vport **vport)
+static struct vport *vport_with_uuid(const struct vports *vports, const char *text)
 {
 	uint8_t uuid[16];
 
-	*vport = uuid_parse(text, uuid) == 0 ? vports_find_uuid(vports, uuid) : NULL;
+	return uuid_parse(text, uuid) == 0 ? vports_find_uuid(vports, uuid) : NULL;
+}
+
+static int find_moving_vport(const struct vports *vports, const char *text, struct vport **vport)
+{
+	*vport = vport_with_uuid(vports, text);
 	if (*vport)
 		return 0;
 	return fail(-ENOENT, "there is no vport with the uuid \"%s\"", text);
@@ -263,6 +268,9 @@ int run_vport_hold(struct vport_editor *editor, const struct vport_hold *request
 
 	if (r < 0)
 		return r;
+	/* dfwsyncd asks the cluster about each new vport, but a host's own has no other owner. */
+	if (request->pull && spec_is_host(vport->spec))
+		return 0;
 	held = vport->config.flags & DFW_VPORT_HELD;
 	vport->answer_ns = 0;
 	vport->seen &= held;
@@ -339,8 +347,12 @@ int run_vport_watch(struct vport_editor *editor, const struct vport_watch *reque
 {
 	bool on = request->on;
 	struct vport *vport;
-	int r = find_moving_vport(editor->vports, request->uuid, &vport);
+	int r;
 
+	/* After a migration, the end of the watch may follow the vport's release. */
+	if (!on && !vport_with_uuid(editor->vports, request->uuid))
+		return 0;
+	r = find_moving_vport(editor->vports, request->uuid, &vport);
 	if (r < 0)
 		return r;
 	return switches_set(editor->object, vport, on ? DFW_VPORT_WATCHED : 0,
@@ -493,11 +505,10 @@ int run_vport_prepare(struct vport_editor *editor, const struct vport_arrival *r
 int run_vport_release(struct vport_editor *editor, const struct vport_release *request,
 		      struct policy_errors *errors)
 {
-	struct vport *vport;
-	int r = find_moving_vport(editor->vports, request->uuid, &vport);
+	struct vport *vport = vport_with_uuid(editor->vports, request->uuid);
 
-	if (r < 0)
-		return r;
+	if (!vport)
+		return 0;
 	return release(editor, vport, request->host, errors);
 }
 
