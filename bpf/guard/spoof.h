@@ -75,12 +75,19 @@ static __always_inline bool checks_addresses(const struct dfw_vport_config *conf
 	       config->profile.flags & DFW_PROFILE_GUARD_ADDRESS;
 }
 
+/* Do the vport's addresses only identify it as a peer, without a say in its own verdicts? */
+static __always_inline bool ignores_own_addresses(const struct dfw_vport_config *config)
+{
+	return config->flags & DFW_VPORT_ONLY_LEARNED && vport_only_observes(config);
+}
+
 /* RFC 1122 3.3.6: a unicast packet must not come in a multicast or broadcast frame. */
 static __always_inline bool cast_to_many(const struct packet *p,
 					 const struct dfw_vport_config *config)
 {
 	return unlikely(p->flags & PACKET_LINK_CAST) && p->direction == DFW_IN &&
-	       !addr_multicast(&p->key.local) && vport_owns(config, &p->key.local);
+	       !addr_multicast(&p->key.local) && !ignores_own_addresses(config) &&
+	       vport_owns(config, &p->key.local);
 }
 
 /* Drops unicast packets in multicast frames, and packets with a multicast or broadcast source (RFC
@@ -194,7 +201,7 @@ static __always_inline bool local_is_own(const struct packet *p,
 	if (config->nr_addresses == 0 && !(config->profile.flags & DFW_PROFILE_LEARN))
 		return true;
 	/* Otherwise the VM would escape its rules at each address that is not learned yet. */
-	if (config->flags & DFW_VPORT_ONLY_LEARNED && vport_only_observes(config))
+	if (ignores_own_addresses(config))
 		return true;
 	/* A host also takes packets for the addresses of its other devices, in any frame. */
 	if (config->flags & DFW_VPORT_HOST && !addr_multicast(&p->key.local))
@@ -654,7 +661,9 @@ static __always_inline bool dhcp_answers_us(context_t *ctx, struct packet *p,
 	    !dhcp_names_us(ctx, p, config, &bootp))
 		return false;
 	addr_from_v4(&yours, arp_ip(bootp.your_ip));
-	if (vport_learns(config) && !vport_owns(config, &yours) && dhcp_acknowledges(ctx, offset)) {
+	/* A neighbour can forge a lease, so it counts only where the VM would wait without it. */
+	if (vport_learns(config) && !vport_only_observes(config) && !vport_owns(config, &yours) &&
+	    dhcp_acknowledges(ctx, offset)) {
 		__builtin_memcpy(p->source_mac, bootp.client_mac, sizeof(p->source_mac));
 		claim(p, &yours, DFW_CLAIM_GIVEN);
 	}

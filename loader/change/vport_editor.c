@@ -325,6 +325,22 @@ static void hand_on_device(struct vport_editor *editor, uint32_t ifindex)
 		owner->attach_failed = device_enforce(editor->enforcer, owner) < 0;
 }
 
+/* A VM without guard-address has chosen its addresses freely. They must not widen the guard of a
+ * new profile that allows only the configured ones. */
+static void forget_unguarded(const struct policy *policy, const struct vport *vport,
+			     struct vport_spec *spec)
+{
+	const uint32_t both = DFW_PROFILE_LEARN | DFW_PROFILE_GUARD_ADDRESS;
+	struct dfw_profile next;
+
+	if ((vport->config.profile.flags & both) != DFW_PROFILE_LEARN || !policy ||
+	    profile_complete(policy, spec->profile, &next) < 0 ||
+	    (next.flags & both) != DFW_PROFILE_GUARD_ADDRESS)
+		return;
+	while (spec->nr_learned > 0)
+		spec_forget(spec, &spec->learned[spec->nr_learned - 1]);
+}
+
 int vport_set(struct vport_editor *editor, struct vport *vport, struct vport_spec **spec,
 	      struct policy_errors *errors)
 {
@@ -335,6 +351,7 @@ int vport_set(struct vport_editor *editor, struct vport *vport, struct vport_spe
 	const uint32_t ifindex = vport->ifindex;
 	int r = host_spec_prepare(editor, vport->spec, *spec);
 
+	forget_unguarded(editor->realised->policy, vport, *spec);
 	if (r == 0)
 		r = vports_conflict(editor->vports, *spec, vport);
 	if (r == 0 && moves)

@@ -46,6 +46,11 @@ static bool same_address(const struct dfw_addr *a, const struct dfw_addr *b)
 	return memcmp(a, b, sizeof(*a)) == 0;
 }
 
+static bool guards_addresses(const struct vport *vport)
+{
+	return vport->config.profile.flags & DFW_PROFILE_GUARD_ADDRESS;
+}
+
 /* Pairs the address with the address space of this VLAN of the vport. */
 static struct space_address address_on(const struct vport *vport, uint16_t vlan,
 				       const struct dfw_addr *address)
@@ -205,6 +210,15 @@ static void unconfirm(struct kept_address *kept)
 		kept->unconfirmed_ns = monotonic_ns();
 }
 
+/* Without guard-address, no other host contests a running VM's address: see decide(). So the
+ * datapath must report when another station announces it, as after a failover of VRRP. */
+static void listen_for_rivals(const struct learn *learn, const struct vport *vport,
+			      const struct dfw_addr *address)
+{
+	if (!guards_addresses(vport))
+		set_probe(learn->object, vport->slot, address, DFW_PROBE_OF_VM, DFW_PROBE_OPEN);
+}
+
 /* Returns whether a vport of another host has the address in this address space. Sets
  * kept->overruled if the address is configured there, and takes precedence over our learned one. A
  * migrating vport is in the remote list too, but does not conflict with itself. */
@@ -278,6 +292,7 @@ static void note_kept(struct learn *learn, struct vport *vport, const struct dfw
 		kept->unconfirmed_ns = kept->given_ns = 0;
 		kept->vlan = vlan;
 		kept->searches = SEARCHES;
+		listen_for_rivals(learn, vport, address);
 	}
 	for (size_t i = 0; i < learn->nr; i++) {
 		const struct vport *other = learn->vports->slots[learn->claims[i].slot];
@@ -365,7 +380,18 @@ static void note_claim(struct learn *learn, const struct vport *vport,
 		ask_others(learn, vport, claim);
 }
 
-static void note_probe_answer(struct learn *learn, const struct vport *vport,
+/* During a migration, the vport also hears its own VM on the other host. */
+static bool is_from_rival(const struct vport *vport, const struct dfw_event *event)
+{
+	if (guards_addresses(vport) || vport->config.flags & DFW_VPORT_HELD)
+		return false;
+	for (uint32_t i = 0; i < vport->config.nr_macs; i++)
+		if (memcmp(vport->config.macs[i].bytes, event->mac, sizeof(event->mac)) == 0)
+			return false;
+	return spec_has_learned(vport->spec, &event->key.local);
+}
+
+static void note_probe_answer(struct learn *learn, struct vport *vport,
 			      const struct dfw_event *event)
 {
 	struct claim *claim = find_claim(learn, event->slot, &event->key.local);
@@ -377,6 +403,9 @@ static void note_probe_answer(struct learn *learn, const struct vport *vport,
 		memcpy(claim->stations[0], event->mac, sizeof(event->mac));
 	} else if (claim) {
 		note_station(claim, event->mac);
+	} else if (is_from_rival(vport, event)) {
+		unconfirm(find_kept_address(vport, &event->key.local));
+		return;
 	}
 	asked->answered_ns = monotonic_ns();
 	memcpy(asked->station, event->mac, sizeof(asked->station));
@@ -548,11 +577,6 @@ static bool is_answered_for(const struct learn *learn, const struct claim *claim
 	return claim->taken ||
 	       (claim->checking ? state != DFW_PROBE_CHECKING
 				: state == DFW_PROBE_TAKEN || state == DFW_PROBE_ANSWERED);
-}
-
-static bool guards_addresses(const struct vport *vport)
-{
-	return vport->config.profile.flags & DFW_PROFILE_GUARD_ADDRESS;
 }
 
 /* Returns another host's vport that has the claimed address while its VM runs, or NULL. */
@@ -876,6 +900,10 @@ static bool has_ended(struct learn *learn, struct vport *vport, const struct dfw
 
 	if (kept->overruled)
 		return true;
+	if (!kept->asked_ns) {
+		kept->asked_ns = now;
+		listen_for_rivals(learn, vport, address);
+	}
 	if (is_probing(kept) || search_vlans(learn, vport, kept)) {
 		kept->kept_ns = now;
 		if (kept->unconfirmed_ns)

@@ -205,7 +205,7 @@ static void begin(const char *settings, const char *options)
 {
 	_cleanup_free_ char *policy =
 		host_text("profile learns { learn-addresses on\n%s }\ndefault in drop\n"
-			  "default out drop\nweb: allow service tcp 80\n",
+			  "default out drop\nweb: allow service tcp 80, udp 80\n",
 			  settings);
 	_cleanup_free_ char *all_options = host_text("--profile learns %s", options);
 
@@ -321,6 +321,30 @@ static void test_without_guard(void)
 			nr_asked += asked[address] > 0;
 		CHECK(nr_asked > 0 && nr_asked < 5);
 	}
+	TEST(in_family("a learned address still gets UDP in multicast frames"))
+	{
+		const struct side from = dual_side(WIRE);
+		struct side to = using(1, 100);
+		struct frame frame;
+
+		to.mac[0] = 3;
+		frame = frame_ip(&from, &to, v6, IPPROTO_UDP);
+		frame_udp(&frame, 40000, 80, 8);
+		CHECK(owns(1, 100) && passes(1, true, frame));
+	}
+	TEST(in_family("an address that fails over to another host ends, unless the VM defends it"))
+	{
+		has[1][101] = false;
+		CHECK(passes(1, true, reply(using(WIRE, 100), everyone)));
+		CHECK(passes(1, true, reply(using(WIRE, 101), everyone)));
+		live(4000);
+		CHECK(owns(1, 100) && !owns(1, 101));
+	}
+	TEST(in_family("addresses that were learned without a guard do not pass a later one"))
+	{
+		CHECK(takes(2, 110) && does("vport set vm2 --tag a=b") && owns(2, 110));
+		CHECK(does("vport set vm2 --profile default") && sends(2, 2) && !sends(2, 110));
+	}
 }
 
 static void test_limits(void)
@@ -392,6 +416,13 @@ static void test_sources(void)
 		CHECK(!owns(1, 116) && owns(1, 117) && !takes(2, 117));
 		live(10000);
 		CHECK(owns(1, 117) && !asked[117] && !announced[117]);
+	}
+	TEST("without guard-address, a forged lease gives a VM no address")
+	{
+		begin("guard-address off", "");
+		CHECK(leases(116, 5));
+		live(1000);
+		CHECK(!owns(1, 116) && takes(1, 116));
 	}
 	TEST("a trunk's address outlasts a restart, after which dfwd searches for its VLAN")
 	{

@@ -71,6 +71,24 @@ pending() {
 }
 scenario "a VM keeps its address while another is pending" pending
 
+VIP=10.77.0.50
+# floats_to NUMBER NAME: that guest takes the address and uses it, until its vport has it
+floats_to() { in_vm "$1" ip address add $VIP/32 dev lo && soon has_announced "$@"; }
+has_announced() {
+    in_vm "$1" ip neigh flush all
+    in_vm "$1" ping -q -c 1 -w 1 -I $VIP "$WIRE_IP" >/dev/null
+    says "$VIP" ctl_on "${GUEST_HOST[$2]}" vport show "$2"
+}
+fails_over() { floats_to 1 web1 && in_vm 1 ip address del $VIP/32 dev lo && floats_to 2 db1; }
+scenario "a floating address follows its guest to another node" fails_over
+filtered() {
+    pve_write firewall/102.fw "$(cat "$PVE/firewall/102.fw")" "[IPSET ipfilter-net0]" \
+        "${VM_IP[2]}" "${VM_IP6[2]}" && soon not has_announced 2 db1 &&
+        not in_vm 2 ping -q -c 1 -w 1 -I $VIP "$WIRE_IP" >/dev/null &&
+        in_vm 2 ip address del $VIP/32 dev lo && qm_answers db1
+}
+scenario "a new ipfilter does not pass the addresses that were learned before" filtered
+
 # ---- options -------------------------------------------------------------------------------------
 
 fetches() {
