@@ -10,8 +10,6 @@ PVE_FLAG=/run/proxmox-nftables-firewall-force-disable
 PVE_OPENS_DFW="IN ACCEPT -source 10.99.0.0/24 -p tcp -dport 7472:7473"
 # The uplinks are veths, which status takes for guests; and a node without a setup has no vports.
 ALWAYS_DECLARED+=('^status: .: unguarded: ')
-# dfwd logs its refusals when dfwsyncd asks about a node's own vport, or one that has just left.
-ALWAYS_DECLARED+=('^warning: .: dfwd: .*(it is never held|no vport with the uuid)')
 
 # pve_write FILE LINE..: replaces a file of /etc/pve
 pve_write() { printf '%s\n' "${@:2}" >"$PVE/.new" && mv "$PVE/.new" "$PVE/$1"; }
