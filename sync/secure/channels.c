@@ -348,6 +348,7 @@ static void drop_channel(struct channels *channels, struct channel **channel)
 	close_channel(channels, *channel);
 	free((*channel)->certificate);
 	free((*channel)->renewed);
+	sodium_memzero(&(*channel)->pair_key, sizeof((*channel)->pair_key));
 	free(TAKE_PTR(*channel));
 }
 
