@@ -79,8 +79,10 @@ static bool destination_lags(const char *instance, const char *vport, const char
 {
 	_cleanup_json_ json_t *status =
 		request_result(instance, "migrate-status", json_pack("{s:s}", "vport", vport));
-	_cleanup_json_ json_t *source = guest_rules_on(instance, json_text(status, "host"), vport);
-	_cleanup_json_ json_t *destination = NULL;
+	_cleanup_json_ json_t *elsewhere =
+		request_result(instance, "locate", json_pack("{s:s}", "vport", vport));
+	const char *owner = json_text(elsewhere, "host") ?: json_text(status, "host");
+	_cleanup_json_ json_t *source = guest_rules_on(instance, owner, vport), *destination = NULL;
 
 	if (json_is_true(json_object_get(source, "followed")))
 		destination = guest_rules_on(instance, to, vport);

@@ -5,6 +5,7 @@
  */
 #include <dfw/migrate.h>
 
+#include "libdfw/access/access.h"
 #include "arena.h"
 #include "dfwd_cluster.h"
 #include "dfwd_ctl.h"
@@ -158,6 +159,17 @@ static void test_independence(void)
 	}
 }
 
+static bool api_says_policy_lags(void)
+{
+	const struct api_user user = {.name = "olga", .role = USER_OPERATOR, .id = "olga"};
+	_cleanup_json_ json_t *reply = NULL;
+
+	access_call(&(struct dfw_context){.instance = "t"}, &user, "migrate-prepare",
+		    json_pack("{s:s, s:s, s:i}", "vport", "g1", "to", "h2", "wait_ms", 500),
+		    &reply);
+	return streq(json_text(reply, "code"), "policy-lags");
+}
+
 static void test_views(void)
 {
 	TEST("a host without a follower shows the part, its rules and its verdicts")
@@ -191,10 +203,24 @@ static void test_views(void)
 		CHECK(fails("migrate prepare g1 --to h2 --wait 2", 1,
 			    "h2 lacks the platform's rules"));
 		CHECK(dfw_move_prepare("t", "g1", "h2", 0, 2000, NULL) == -ESTALE);
+		CHECK(api_says_policy_lags());
 		CHECK(does("migrate prepare g2 --to h1") && does("migrate rollback g2"));
 		start_follower(2);
 		on(0);
 		CHECK(does("migrate prepare g1 --to h2") && does("migrate rollback g1"));
+	}
+	TEST("it also waits if it is run on a destination that has the vport already")
+	{
+		CHECK(does("migrate prepare g1 --to h2"));
+		stop_follower(2);
+		CHECK(follows_edit(1, 7000));
+		on(2);
+		CHECK(shows("-j migrate status g1", "") && has_json(printed, "{'host': 'h2'}"));
+		CHECK(fails("migrate prepare g1 --to h2 --wait 2", 1,
+			    "h2 lacks the platform's rules"));
+		start_follower(2);
+		on(0);
+		CHECK(does("migrate rollback g1"));
 	}
 	TEST("status also names a host whose follower does not know that it lags")
 	{
