@@ -174,6 +174,7 @@ $(call tests,world_certificates world_history world_member world_roles world_the
 $(call tests,world_follow world_follow_parts world_follow_setup): $(S)/world/follow.o
 $(call tests,world_follow_setup): private LDLIBS += \
 	-Wl,--wrap=getifaddrs,--wrap=freeifaddrs,--wrap=popen,--wrap=posix_spawnp
+$(call tests,world_parts): private LDLIBS += -Wl,--wrap=parse_job_run
 $(call tests,world_setup): private LDLIBS += \
 	-Wl,--wrap=popen,--wrap=posix_spawnp,--wrap=readlink,--wrap=realpath
 $(call tests,world_follow_core): $(call obj,$(call sources,follow/core follow/proxmox)) \

@@ -267,7 +267,7 @@ static bool is_editors_view_current(void *data, const struct policy_generation *
 	_cleanup_scope_ struct scope earlier = {.user = call->user};
 	const char *then, *now;
 
-	if (scope_read(&earlier, &generation_in_force(saved)->bundle) < 0 ||
+	if (scope_read_own(&earlier, &generation_in_force(saved)->bundle) < 0 ||
 	    scope_view_text(&earlier, &earlier.arena, &then) < 0 ||
 	    scope_view_text(&call->scope, &earlier.arena, &now) < 0)
 		return false;

@@ -93,9 +93,9 @@ static int admit_beside_fallback(const struct scope *scope, struct arena *arena,
 
 	if (!unconfirmed)
 		return 0;
-	parts = bundle_changed_parts(arena, &scope->draft.bundle, whole);
+	parts = bundle_changed_parts(arena, &scope->whole, whole);
 	fallback = bundle_take_parts(arena, &scope->saved.confirm->previous.bundle, whole, &parts);
-	if (scope_read(&reverted, &fallback) < 0 ||
+	if (scope_read_own(&reverted, &fallback) < 0 ||
 	    policy_new_fault(scope->draft.policy, reverted.draft.policy))
 		return fail_with(CODED(UNCONFIRMED, .generation = unconfirmed));
 	return 0;

@@ -223,6 +223,7 @@ int scope_read(struct scope *scope, const struct policy_bundle *bundle)
 	r = draft_open(&scope->draft, bundle);
 	if (r < 0)
 		return r;
+	scope->whole = scope->draft.bundle;
 	classify_objects(scope);
 	return 0;
 }
@@ -423,7 +424,7 @@ int scope_read_first(struct scope *scope, const char *instance, size_t limit)
 
 	if (r < 0)
 		return r;
-	r = scope_read(scope, &generation_in_force(&saved)->bundle);
+	r = scope_read_own(scope, &generation_in_force(&saved)->bundle);
 	record_copy(policy_generation, &scope->arena, &scope->saved, &saved);
 	if (r == 0)
 		r = sort_vports(scope, instance, limit);
@@ -471,8 +472,11 @@ bool scope_may_see(const void *data, int kind, const char *name)
 	case REF_GROUP:
 		return scope_sees(scope, SCOPE_GROUP, name);
 	case REF_SERVICE:
-		return !scope_declaration(scope, SCOPE_SERVICE, name) ||
-		       scope_sees(scope, SCOPE_SERVICE, name);
+		if (scope_declaration(scope, SCOPE_SERVICE, name))
+			return scope_sees(scope, SCOPE_SERVICE, name);
+		/* A part that was not parsed may declare it. */
+		return !name || service_is_built_in(name) || is_named_for_editor(scope, name) ||
+		       !policy_tier_of_name(scope->draft.policy, name);
 	case REF_RULE:
 		return is_known_rule(scope, name);
 	case REF_TIER:

@@ -51,6 +51,7 @@ struct scope {
 	struct arena arena;
 	struct policy_generation saved; /* set by scope_read_active() */
 	struct policy_draft draft;
+	struct policy_bundle whole; /* the draft's texts, with the parts that it has left empty */
 	LIST_OF(struct scope_object *) objects;
 	struct hash_table objects_by_name[SCOPE_KINDS];
 	LIST_OF(struct scope_object *) borrowed_keys; /* those with `used_within` */
@@ -71,7 +72,7 @@ void scope_free(struct scope *scope);
 /* Computes the scope, without its vports, from the texts of a policy. Replaces the earlier
  * contents. Returns 0, or a negative errno with the parser's errors in scope->draft. */
 int scope_read(struct scope *scope, const struct policy_bundle *bundle);
-/* Like scope_read(), for the active policy and with its vports. Returns 0 or fail(). */
+/* Like scope_read_own(), for the active policy and with its vports. Returns 0 or fail(). */
 int scope_read_active(struct scope *scope, const char *instance);
 /* Like scope_read_active(), but examines only `limit` vports, the first by name; 0 means all. The
  * others count as not the editor's. Such a scope is only for listing vports, since any vport may
@@ -99,6 +100,8 @@ bool scope_may_see(const void *data, int kind, const char *name);
 
 /* ---- scope_text.c ---------------------------------------------------------------------------- */
 
+/* Like scope_read(), but leaves other tenants' parts empty unless the scope depends on one. */
+int scope_read_own(struct scope *scope, const struct policy_bundle *whole);
 /* Sets *text to a policy with all that the editor sees. Returns 0 or fail(). */
 int scope_view_text(const struct scope *scope, struct arena *arena, const char **text);
 /* Sets *whole to the policy's texts with the changes of an edited view. Returns 0, or -EINVAL by

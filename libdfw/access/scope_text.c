@@ -296,7 +296,7 @@ static void write_parts(struct arena *arena, const struct scope *scope, const st
 		*list_push(arena, &tiers) = tier->name;
 		bundle_set_part(arena, &parts, tier->name, text);
 	}
-	*whole = scope->draft.bundle;
+	*whole = scope->whole;
 	if (any_changed)
 		*whole = bundle_take_parts(arena, whole, &parts, &tiers);
 }
@@ -318,8 +318,8 @@ static bool keeps_the_rest(const struct scope *scope, const struct scope *after)
 	return !policy_new_fault(scope->draft.policy, after->draft.policy);
 }
 
-/* Whether the editor's parts share an object with another tenant's, or such a part decides at all
- * vports. */
+/* Whether the editor's parts may share an object with another tenant's, or such a part decides at
+ * all vports. A part that does not build may lack such an object. */
 static bool touches_other_parts(const struct scope *scope)
 {
 	list_for_each (one, &scope->objects) {
@@ -328,7 +328,9 @@ static bool touches_other_parts(const struct scope *scope)
 
 		if (object->tier && object->tier->has_part && !tier_is_confined(object->tier))
 			return true;
-		if (tier && object->node && object->visible &&
+		if (object->used_within.nr || (object->is_own_tier && object->tier->fault))
+			return true;
+		if (tier && (object->visible || scope_owns(scope, SCOPE_TIER, tier->name)) &&
 		    !scope_owns(scope, object->kind, object->name))
 			return true;
 	}
@@ -352,6 +354,40 @@ static struct policy_bundle without_other_parts(struct arena *arena, const struc
 			copy->text = arena_printf(arena, "tier \"%s\" { }", tier);
 	}
 	return needed;
+}
+
+/* Whether another tenant's text may use a name "TIER-..." of the editor, even by an escape. */
+static bool is_mentioned_by_others(struct scope *scope, const struct policy_bundle *whole)
+{
+	list_for_each (object, &scope->objects) {
+		const char *prefix = arena_printf(&scope->arena, "%s-", (*object)->name);
+
+		for (size_t i = 0; (*object)->is_own_tier && i < whole->files.nr; i++) {
+			const struct bundle_file *file = &whole->files.items[i];
+			const char *tier = tenant_of_file(file->name);
+
+			if (tier && !scope_owns(scope, SCOPE_TIER, tier) &&
+			    (strstr(file->text, prefix) || strchr(file->text, '\\')))
+				return true;
+		}
+	}
+	return false;
+}
+
+int scope_read_own(struct scope *scope, const struct policy_bundle *whole)
+{
+	_cleanup_arena_ struct arena arena = {};
+	/* The operator's text tells which tiers are the editor's. */
+	struct policy_bundle needed = bundle_of_operator(&arena, whole);
+
+	if (needed.files.nr == whole->files.nr || scope_read(scope, &needed) < 0 ||
+	    touches_other_parts(scope) || is_mentioned_by_others(scope, whole))
+		return scope_read(scope, whole);
+	needed = without_other_parts(&arena, scope, whole);
+	if (scope_read(scope, &needed) < 0 || touches_other_parts(scope))
+		return scope_read(scope, whole);
+	record_copy(policy_bundle, &scope->arena, &scope->whole, whole);
+	return 0;
 }
 
 int scope_read_changed(const struct scope *scope, const struct policy_bundle *whole,

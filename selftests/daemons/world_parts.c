@@ -12,6 +12,7 @@
 #define SPARES	    1
 #include "libdfw/access/access.h"
 #include "libdfw/policy/revisions.h"
+#include "policy/language/parse_job.h"
 #include "bundles.h"
 #include "dfwd_cluster.h"
 #include "dfwd_ctl.h"
@@ -31,6 +32,20 @@ static struct arena arena;
 static unsigned int wanted[PARTS], followed[HOSTS];
 static unsigned int generation; /* the latest that was acknowledged */
 static int away = -1;		/* the host whose dfwsyncd is stopped */
+
+/* How often this process has parsed the rules of each tenant's part. */
+static PER_PROCESS unsigned int parses[PARTS];
+
+typeof(parse_job_run) __real_parse_job_run, __wrap_parse_job_run;
+int __wrap_parse_job_run(struct parse_job *job)
+{
+	list_for_each (file, &job->files)
+		for (enum part part = ACME; !job->known && part < PARTS; part++)
+			if (streq(tenant_of_file(file->name), tiers[part]) &&
+			    memchr(file->text, ':', file->bytes))
+				parses[part]++;
+	return __real_parse_job_run(job);
+}
 
 /* ---- Writing and probing --------------------------------------------------------------------- */
 
@@ -233,6 +248,30 @@ static void test_owners(void)
 			read_printed(hosts[i].log);
 			CHECK(or_show(strstr(printed, "parsed 1 of the policy's 3 files"), "log"));
 		}
+	}
+	TEST("the API parses no other tenant's part for an editor's write")
+	{
+		memset(parses, 0, sizeof(parses));
+		CHECK(owner_applies(BOLT, tier_text(BOLT, 4)));
+		CHECK(adds(BOLT, BOLT, rule_text(BOLT, 0)));
+		CHECK(calls(BOLT, "rule-del", json_pack("{s:s}", "rule", "r0")));
+		CHECK(calls(BOLT, "policy-rollback", json_object()));
+		CHECK(owner_applies(BOLT,
+				    text("group bolt-web { 10.1.1.1 }\n%s", tier_text(BOLT, 8))));
+		CHECK(parses[BOLT] > 0 && parses[ACME] == 0);
+	}
+	TEST("it does if that part uses the editor's group, which is then read-only")
+	{
+		const char *view = text("group bolt-web { 10.2.2.2 }\n%s", tier_text(BOLT, 8));
+
+		CHECK(adds(INFRA, ACME, "web: allow in from bolt-web"));
+		parses[ACME] = 0;
+		CHECK(!calls(BOLT, "policy-apply", json_bundle("p.dfw", json_string(view))));
+		CHECK(strstr(printed, "is not yours") && parses[ACME] > 0);
+		CHECK(adds(ACME, ACME, "more: allow in from bolt-web"));
+		CHECK(does("rule del acme/web") && does("rule del acme/more"));
+		CHECK(owner_applies(BOLT, view));
+		CHECK(owner_applies(BOLT, tier_text(BOLT, 8)) && all_open(3, 14, 8));
 	}
 	TEST("a tenant's stage and commit-confirm are refused by name")
 	{
