@@ -120,9 +120,8 @@ static const char *network_by_routes(struct firewall *scratch, struct in_addr ad
 }
 
 static void print_local_network(struct firewall *scratch, const struct pve_cluster *cluster,
-				bool nftables)
+				const char *network, bool nftables)
 {
-	const char *network = pve_node_network(scratch, cluster, cluster->node);
 	const char *own = arena_copy(&scratch->arena, network, strcspn(network, "/"));
 	const char *theirs = "a network that may differ";
 	char ours[PREFIX_TEXT_LEN];
@@ -157,7 +156,7 @@ static void print_named_links(struct firewall *scratch, const struct pve_cluster
 }
 
 void pve_print_differences(struct firewall *scratch, const struct pve_cluster *cluster,
-			   const char *rules)
+			   const char *network, const char *rules)
 {
 	const struct pve_differences found = pve_compare_options(scratch, cluster, rules);
 
@@ -165,7 +164,8 @@ void pve_print_differences(struct firewall *scratch, const struct pve_cluster *c
 	list_for_each (note, &found.notes)
 		printf("  %s\n", *note);
 	if (cluster->filters_node) {
-		print_local_network(scratch, cluster, proxmox_uses_nftables(scratch, rules));
+		print_local_network(scratch, cluster, network,
+				    proxmox_uses_nftables(scratch, rules));
 		print_named_links(scratch, cluster);
 	}
 	printf("  Connections are limited for each NIC, by default to %d, and not for the node.\n",

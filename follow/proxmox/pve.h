@@ -142,9 +142,9 @@ struct pve_differences {
 const char *pve_helpers(struct firewall *scratch, const char *rules);
 struct pve_differences pve_compare_options(struct firewall *scratch,
 					   const struct pve_cluster *cluster, const char *rules);
-/* Prints the differences on this node that cause no warning. */
+/* Prints the differences on this node that cause no warning. `network` is the node's own. */
 void pve_print_differences(struct firewall *scratch, const struct pve_cluster *cluster,
-			   const char *rules);
+			   const char *network, const char *rules);
 
 /* ---- check.c --------------------------------------------------------------------------------- */
 

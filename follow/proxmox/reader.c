@@ -589,8 +589,10 @@ static int pve_check(struct follow *follow, void *state, const struct wanted_vpo
 	if (r == 0)
 		r = pve_print_check(vports, &pass.cluster.addresses);
 	if (r == 0 && pass.cluster.rules)
-		pve_print_differences(&pass.scratch, &pass.cluster,
-				      text_of(&pass, host_rules_file(&pass, pass.cluster.node)));
+		pve_print_differences(
+			&pass.scratch, &pass.cluster,
+			pve_node_network(&pass.scratch, &pass.cluster, pass.cluster.node),
+			text_of(&pass, host_rules_file(&pass, pass.cluster.node)));
 	return r;
 }
 
