@@ -74,6 +74,7 @@ unbridged() {
 }
 scenario "a guest starts without a firewall bridge" unbridged
 stays() {
+    pve_declares_undo
     refused "firewall bridge.*: 104$" c dpkg --remove dfw-api dfw-export dfw-sync dfw &&
         is_enforced old1 c && saying on c sh -c 'dpkg -i packages/dfw-sync*.deb'
 }

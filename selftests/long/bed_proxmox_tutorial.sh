@@ -23,5 +23,8 @@ others() {
         types "Look around"
 }
 scenario "the others join by themselves" others
-back() { types "Go back" && each_host pve_firewall_runs && holds a '. == []' vport list; }
+back() {
+    pve_declares_undo
+    types "Go back" && each_host pve_firewall_runs && holds a '. == []' vport list
+}
 scenario "all nodes go back" back

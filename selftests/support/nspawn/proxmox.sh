@@ -57,7 +57,12 @@ pve_boot() { pve_members && host_boot "$1" && pve_firewall_has "$1" PVEFW-FORWAR
 # In a cluster, a new vport drops packets until dfwsyncd has found that no other host has it.
 pve_declares_setup() { declares '^delayed: '; }
 pve_setup() { pve_declares_setup && saying on "$1" dfw-follow proxmox --setup --confirm 0; }
-pve_undo() { saying on "$1" dfw-follow proxmox --undo && pve_firewall_runs "$1"; }
+# pve-firewall drops a handshake that began before its start.
+pve_declares_undo() { declares '^delayed: '; }
+pve_undo() {
+    pve_declares_undo
+    saying on "$1" dfw-follow proxmox --undo && pve_firewall_runs "$1"
+}
 pve_declares_down() { declares "^status: .: (host-down: $1|lost-vports)"; }
 pve_declares_boot() {
     declares "^warning: $1: dfw-.* of instance 'default' (does not run|ended before|runs but)"
@@ -127,6 +132,8 @@ qm_stop() { qm_unplug "$1" "${GUEST_HOST[$1]}" && GUEST_HOST[$1]=; }
 qm_migrate() {
     local from=${GUEST_HOST[$1]}
     declares "^delayed: .*\<$1\>" # a paused guest answers nobody
+    # pve-firewall lacks the conntrack entries, so it drops an answer that the guest is waiting for.
+    dfw_filters_on "$2" || declares "^lost: $1 to .*: (a new|the busy) connection: timed out"
     qm_set "$1" lock migrate && qm_plug "$@" && nap "${QM_COPY_SECONDS:-3}" && guest_pause "$1" &&
         qm_move_file "$@" && guest_resume "$@" && qm_unplug "$1" "$from" && qm_set "$1" lock &&
         qm_answers "$1"
