@@ -329,9 +329,9 @@ int main(void)
 
 		CHECK(socketpair(AF_UNIX, SOCK_STREAM, 0, ends) == 0);
 		CHECK(privsep_send(ends[1], -EIO, "", 0) == 0);
-		CHECK(ask(ends[0], "metrics", &text, &bytes) == -EIO);
+		CHECK(export_ask(ends[0], "metrics", &text, &bytes) == -EIO);
 		CHECK(privsep_send(ends[1], 0, "", 0) == 0);
-		CHECK(ask(ends[0], "metrics", &text, &bytes) == 0 && bytes == 0);
+		CHECK(export_ask(ends[0], "metrics", &text, &bytes) == 0 && bytes == 0);
 		close(ends[0]);
 		close(ends[1]);
 	}
