@@ -50,7 +50,7 @@ proposed() {
         because "$(cat "$TMP/out")"
 }
 it "vports are proposed for the machines that have none, as a file" proposed
-TAGS='{"app": "web", "app-web": "yes", "prod": "yes"}'
+TAGS='{"app": "web", "app-web": "yes", "dfw-siblings": "100", "prod": "yes"}'
 vm() {
     hook 100 pre-start || because "$(cat "$TMP/out")" || return 1
     has web1 '["tap100i0",["bc:24:11:00:77:01"],["10.77.0.1","fd77::1"],'"$TAGS]" &&
