@@ -66,6 +66,8 @@ $(call tests,kubernetes): $(call san,$(KUBERNETES))
 $(call tests,platform_files): $(call san,follow/core/files.c follow/core/values.c)
 $(call tests,platform_proxmox): $(B)/san/ctl.a $(call san,follow/core/files.c follow/core/values.c \
 	follow/core/records.c $(filter-out %/reader.c,$(wildcard follow/proxmox/*.c)))
+$(call tests,follow_sandbox): $(B)/san/ctl.a $(call san,$(call sources,follow/core follow/proxmox))
+$(call unit,follow_sandbox follow_sandbox.fast): private LDLIBS += -Wl,--wrap=send
 $(call tests,host_queries): $(call san,sync/daemon/transport/queries.c) $(B)/san/sync.a
 $(call tests,api_isolation): $(call san,server/isolation.c)
 $(call tests,api_credentials): $(call san,server/exchange.c server/shapes.c)
@@ -105,7 +107,7 @@ HEAVY_TESTS := daemon_link db group_members history_entries import_random kubern
 	policy_times secure_channels suggest_fleets sync_fleet sync_pull sync_registry tcp_twin \
 	vport_changes vport_forms vport_networks
 # Sanitizers also slow down the many forks and requests of these.
-HEAVY_TESTS += api_isolation api_share dfwd_api
+HEAVY_TESTS += api_isolation api_share dfwd_api follow_sandbox
 HEAVY_TESTS += $(addprefix datapath_,allows exchange fast_path fields hello helpers host \
 	own_host protocols)
 FAST_TESTS := $(call unit,$(HEAVY_TESTS:=.fast))

@@ -185,6 +185,11 @@ void follow_remove(struct follow *follow, const char *name);
  * inputs. Returns true, and keeps the object, if it equals the version of the last call. Otherwise
  * the reader must call follow_put(). */
 bool follow_unchanged(struct follow *follow, const char *name, const char *version);
+/* For a reader that makes an object with the help of the sandbox. Returns true if the sandbox has
+ * failed, and the object is to be made again at once. *attempts starts at 0. */
+bool follow_tries_again(unsigned int *attempts);
+/* Whether follow_unchanged() will ask for an object again because its sandbox has failed. */
+bool follow_retry_is_due(const struct follow *follow);
 /* Keeps an object as it is, for a reader that cannot describe it at the moment. */
 void follow_keep(struct follow *follow, const char *name);
 /* Removes the objects that none of the functions above has named since the last sweep. */

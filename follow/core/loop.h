@@ -64,6 +64,8 @@ struct tracked_object {
 	bool kept;
 	bool was_read;	 /* it has been read successfully at least once */
 	bool unreadable; /* the latest read has failed */
+	/* its policy is a denial only because the sandbox has failed */
+	bool needs_retry;
 
 	struct arena policy_arena;
 	/* Its part of the policy, or the fallback if that is invalid. NULL if it has none. */
@@ -149,7 +151,10 @@ struct round_state {
 	int64_t vport_changes; /* the vports' change counter, likewise */
 	uint64_t next_check_ns;
 	uint64_t reported_ns;
-	time_t behind_since;	      /* since when dfw lags behind the platform; 0: in sync */
+	uint64_t retry_ns;   /* when the objects with `needs_retry` are tried again; 0: never */
+	bool retries;	     /* this round does so */
+	bool sandbox_failed; /* this round has given an object `needs_retry` */
+	time_t behind_since; /* since when dfw lags behind the platform; 0: in sync */
 	struct follow_report *report; /* the latest report; reference counted */
 	bool report_is_unsaved;
 	bool is_listing; /* the reader has not got all objects yet, as after each start */
@@ -213,6 +218,10 @@ void follow_free(struct follow *follow);
 /* Returns the vports of all hosts, as far as they are known. */
 struct vport_info_list follow_all_vports(const struct follow *follow, struct arena *arena);
 bool follow_dfwd_runs(const struct follow *follow);
+/* Parses the policies with `needs_retry` again, or has the reader make their objects again. */
+void follow_retry_objects(struct follow *follow);
+/* Returns fail() if a failure of the sandbox would deny the host's own traffic, and otherwise 0. */
+int follow_check_host_rules(const struct follow *follow);
 /* Returns the warnings of all vports and objects. The texts are not copied. */
 struct object_warning_list follow_warnings(const struct follow *follow, struct arena *arena);
 

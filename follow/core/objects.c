@@ -7,6 +7,7 @@
 
 /* per object, so that one object cannot crowd out the others' warnings */
 #define MAX_OBJECT_WARNINGS 10
+#define SANDBOX_ATTEMPTS    3
 
 RECORD_DEFINE(object_warning, OBJECT_WARNING_FIELDS);
 
@@ -52,6 +53,27 @@ static bool same_policy(const json_t *a, const json_t *b)
 	return a == b || json_equal(a, b);
 }
 
+bool follow_tries_again(unsigned int *attempts)
+{
+	if (!sandbox_any_failed() || ++*attempts == SANDBOX_ATTEMPTS)
+		return false;
+	sandbox_forget_failure();
+	failure_forget();
+	return true;
+}
+
+static const struct policy_fragment *fragment_of(struct arena *arena, const json_t *policy)
+{
+	const struct policy_fragment *fragment;
+	unsigned int attempts = 0;
+
+	sandbox_forget_failure();
+	do
+		fragment = follow_make_fragment(arena, policy);
+	while (follow_tries_again(&attempts));
+	return fragment;
+}
+
 /* Parses the object's policy and its fallback, which replaces an invalid policy. The results are
  * cached until they change. */
 static void take_policy(struct tracked_object *object, const struct follow_object *given)
@@ -64,10 +86,10 @@ static void take_policy(struct tracked_object *object, const struct follow_objec
 	object->invalid = NULL;
 	if (!given->policy)
 		return;
-	sandbox_forget_failure();
 	if (given->fallback && !same_policy(given->policy, given->fallback))
-		object->fallback = follow_make_fragment(arena, given->fallback);
-	object->policy = follow_make_fragment(arena, given->policy);
+		object->fallback = fragment_of(arena, given->fallback);
+	if (!sandbox_any_failed())
+		object->policy = fragment_of(arena, given->policy);
 	/* The sandboxed parser process has failed. Going on would leave the object's guests without
 	 * rules, so exit. dfwd keeps enforcing the present rules. */
 	if (sandbox_any_failed() && !object->fallback) {
@@ -79,6 +101,46 @@ static void take_policy(struct tracked_object *object, const struct follow_objec
 			arena_printf(arena, "its rules are not valid: %s", failure_text(-EINVAL));
 		object->policy = TAKE_PTR(object->fallback);
 	}
+}
+
+/* Charges a failure of the sandbox since the last call to this object. */
+static void note_sandbox_failure(struct follow *follow, struct tracked_object *object)
+{
+	if (!sandbox_any_failed())
+		return;
+	object->needs_retry = true;
+	follow->round.sandbox_failed = true;
+	sandbox_forget_failure();
+}
+
+bool follow_retry_is_due(const struct follow *follow)
+{
+	return follow->round.retries;
+}
+
+void follow_retry_objects(struct follow *follow)
+{
+	dict_for_each (object, &follow->objects) {
+		if (!object->needs_retry)
+			continue;
+		free(TAKE_PTR(object->version));
+		if (!object->invalid)
+			continue;
+		object->needs_retry = false;
+		take_policy(object, &object->given);
+		note_sandbox_failure(follow, object);
+		follow->tiers.stale = true;
+	}
+}
+
+int follow_check_host_rules(const struct follow *follow)
+{
+	dict_for_each (object, &follow->objects)
+		list_for_each (vport, &object->given.vports)
+			if (object->needs_retry && streq(vport->settings.type, "host"))
+				return fail(-ECHILD, "cannot read the rules of %s: %s",
+					    dict_key(object), sandbox_failure_text());
+	return 0;
 }
 
 /* ---- Objects --------------------------------------------------------------------------------- */
@@ -163,9 +225,14 @@ void follow_put(struct follow *follow, const char *name, const struct follow_obj
 		follow->members.stale = true;
 	if (!same_policy(before->policy, given->policy) ||
 	    !same_policy(before->fallback, given->fallback)) {
+		object->needs_retry = false;
+		note_sandbox_failure(follow, object); /* the reader's */
 		take_policy(object, given);
 		follow->tiers.stale = true;
+	} else if (!object->invalid) {
+		object->needs_retry = false;
 	}
+	note_sandbox_failure(follow, object);
 	copy_given(object, *given);
 	object->was_read = true;
 }

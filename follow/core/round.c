@@ -26,6 +26,9 @@
 #define MAX_WARNINGS 100
 #define ONCE_NS	     (30 * SECOND_NS)
 #define LOCK_TRIES   10
+/* After a failure of the sandbox, the retry waits so many times as long as the reading took. A
+ * hostile file thus gets only a small part of the follower's time. */
+#define RETRY_FACTOR 10
 
 #define FOLLOW_REPORT_FIELDS(F)                                                             \
 	F(i64, behind_since, VIEWER, "Unix time since which dfw lags; 0: it does not")      \
@@ -253,16 +256,39 @@ static int reconcile(struct follow *follow)
 	return r;
 }
 
+static void schedule_retry(struct round_state *state, uint64_t began_ns)
+{
+	const uint64_t now_ns = monotonic_ns();
+
+	if (state->sandbox_failed && !state->retry_ns)
+		state->retry_ns = now_ns + MAX(CHECK_NS, RETRY_FACTOR * (now_ns - began_ns));
+	state->sandbox_failed = false;
+}
+
 int follow_read(struct follow *follow)
 {
+	struct round_state *state = &follow->round;
+	const uint64_t began_ns = monotonic_ns();
 	int r;
 
 	follow->wake_ms = TICK_MS;
 	if (follow->one_guest)
 		return 0;
+	sandbox_forget_failure();
 	sandbox_reuse(true);
+	state->retries = state->retry_ns && began_ns >= state->retry_ns;
+	if (state->retries) {
+		state->retry_ns = 0;
+		follow_retry_objects(follow);
+	}
 	r = follow->reader->read(follow, follow->state);
 	sandbox_reuse(false);
+	schedule_retry(state, began_ns);
+	if (r < 0 || !state->retry_ns)
+		return r;
+	r = follow_check_host_rules(follow);
+	if (r < 0)
+		state->retry_ns = began_ns; /* all changes wait for these rules */
 	return r;
 }
 

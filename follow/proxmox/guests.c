@@ -274,9 +274,10 @@ static void run_nic_job(struct arena *arena, struct nic_job *job)
 	const struct sandbox_request request = {
 		serve_nic, code_nic_request, code_nic_reply, job, arena, .answer = netdb_answer};
 
+	/* After one failure, the guest's other NICs get no further time. */
 	if (!sandbox_enabled())
 		import_nic(arena, job);
-	else if (sandbox_run(&request, NULL) < 0)
+	else if (sandbox_any_failed() || sandbox_run(&request, NULL) < 0)
 		refuse_nic(arena, job, sandbox_failure_text());
 }
 

@@ -369,6 +369,7 @@ static void put_guest(struct pass *pass, struct pve_guest guest,
 	const struct pool_member *member = dict_get(&pass->pool_members, guest.id);
 	const char **owners = dict_get(&pass->owners, guest.id);
 	const struct follow_object *object = NULL;
+	unsigned int attempts = 0;
 
 	pass->pve->found = true;
 	if (owners) {
@@ -393,8 +394,11 @@ static void put_guest(struct pass *pass, struct pve_guest guest,
 	guest.network = facts->network;
 	guest.helpers = facts->helpers;
 	guest.nftables = facts->nftables;
-	if (guest.configuration)
-		object = pve_guest_object(&arena, &pass->cluster, &guest);
+	if (guest.configuration) {
+		do
+			object = pve_guest_object(&arena, &pass->cluster, &guest);
+		while (follow_tries_again(&attempts));
+	}
 	if (object && member)
 		object = in_pool(&arena, object, member);
 	follow_put(pass->pve->follow, name, object);
@@ -414,13 +418,16 @@ static void put_node(struct pass *pass, const char *node)
 	const bool keeps_own = follow_unchanged(follow, own_name, version);
 	const bool keeps_router = follow_unchanged(follow, router_name, version);
 	const struct follow_object *own = NULL, *router = NULL;
+	unsigned int attempts = 0;
 
 	if (keeps_own && keeps_router)
 		return;
 	if (rules) {
-		own = pve_node_object(&arena, &pass->cluster, node, rules);
-		router = pve_router_object(&arena, &pass->cluster, node, rules,
-					   facts_of(pass, node)->network);
+		do {
+			own = pve_node_object(&arena, &pass->cluster, node, rules);
+			router = pve_router_object(&arena, &pass->cluster, node, rules,
+						   facts_of(pass, node)->network);
+		} while (follow_tries_again(&attempts));
 	}
 	follow_put(follow, own_name, own);
 	follow_put(follow, router_name, router);
@@ -431,10 +438,15 @@ static void put_vnet(struct pass *pass, const char *vnet, const struct platform_
 	_cleanup_arena_ struct arena arena = {};
 	const char *name = arena_printf(&arena, "vnet %s", vnet);
 	const char *version = arena_printf(&arena, "%s %lu", pass->version, rules->version);
+	const struct follow_object *object;
+	unsigned int attempts = 0;
 
-	if (!follow_unchanged(pass->pve->follow, name, version))
-		follow_put(pass->pve->follow, name,
-			   pve_vnet_object(&arena, &pass->cluster, vnet, rules->text));
+	if (follow_unchanged(pass->pve->follow, name, version))
+		return;
+	do
+		object = pve_vnet_object(&arena, &pass->cluster, vnet, rules->text);
+	while (follow_tries_again(&attempts));
+	follow_put(pass->pve->follow, name, object);
 }
 
 /* Updates the object of the guest, node or VNet that this file describes, if any. */
@@ -552,6 +564,8 @@ static int pve_read(struct follow *follow, void *state)
 	struct pve *pve = state;
 	int r = platform_files_scan(&pve->files, pve->patterns);
 
+	if (follow_retry_is_due(follow))
+		pve->files.changed = true;
 	if (pve->files.has_held_files)
 		follow_wake_in(follow, EDITOR_MS);
 	if (r == 0 && monotonic_ns() >= pve->addresses_due_ns)
