@@ -71,10 +71,8 @@ static __always_inline __u32 dns_buffer_size(const struct dns_stream *buffer)
 }
 
 /* Copies buffer->size bytes at `offset` of the frame to the buffer, and pads them with zeros. */
-DFW_STEP bool dns_buffer_load(context_t *ctx, struct dns_stream *buffer, __u32 offset)
+static __always_inline bool dns_buffer_load(context_t *ctx, struct dns_stream *buffer, __u32 offset)
 {
-	if (!buffer)
-		return false;
 	__builtin_memset(buffer->parts, 0, NAME_CAPACITY);
 	return context_load_bytes(ctx, offset, buffer->message, dns_buffer_size(buffer)) == 0;
 }

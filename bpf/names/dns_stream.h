@@ -98,7 +98,7 @@ DFW_STEP bool dns_note_copy(const struct packet *p, struct dfw_flow_entry *copy)
 }
 
 /* Copies a note of the packet's flow to the scratch entry. Returns false if it is lost. */
-DFW_STEP bool dns_note_load(const struct packet *p, __u32 direction, __u32 part)
+static __always_inline bool dns_note_load(const struct packet *p, __u32 direction, __u32 part)
 {
 	struct dfw_flow_entry *copy = scratch_entry();
 

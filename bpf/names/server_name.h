@@ -250,12 +250,12 @@ DFW_STEP __u32 name_last_label(const struct host_name *name)
 }
 
 /* Is the name below `local`, as those of Kubernetes are? */
-DFW_STEP bool name_is_local(const struct host_name *name)
+static __always_inline bool name_is_local(const struct host_name *name)
 {
 	const __u32 bytes = sizeof(".local") - 1;
 	__u64 suffix = 0;
 
-	if (!name || name->bytes < bytes)
+	if (name->bytes < bytes)
 		return false;
 	for (__u32 i = 0; i < bytes; i++)
 		suffix = suffix << 8 | name_byte(name, name->bytes - bytes + i);

@@ -9,6 +9,7 @@
 
 #define LOCK_TRIES	 64
 #define LOCK_TRIES_APART 256
+#define LOCK_BATCH	 16
 
 static __always_inline bool lock_try(__u32 *lock)
 {
@@ -59,17 +60,13 @@ static __always_inline bool lock_wait(__u32 *lock)
 	return !wait.lock;
 }
 
-/* A lock is contended only when two CPUs have packets of one flow, and is then free again in about
- * 50 ns. After that, the tries are spaced out, for about 30 us in all. Reading the clock serves as
- * the delay: it is one instruction for the verifier, which follows each try. */
-DFW_STEP int lock_contended(__u32 *lock)
+/* Makes a batch of tries, so that the verifier follows only these. Reading the clock serves as the
+ * delay between them. */
+DFW_STEP int lock_try_apart(__u32 *lock)
 {
 	if (!lock)
 		return 0;
-	for (int i = 0; i < LOCK_TRIES; i++)
-		if (lock_try_again(lock))
-			return 1;
-	for (int i = 0; i < LOCK_TRIES_APART; i++) {
+	for (int i = 0; i < LOCK_BATCH; i++) {
 		bpf_ktime_get_ns();
 		bpf_ktime_get_ns();
 		bpf_ktime_get_ns();
@@ -77,6 +74,21 @@ DFW_STEP int lock_contended(__u32 *lock)
 		if (lock_try_again(lock))
 			return 1;
 	}
+	return 0;
+}
+
+/* A lock is contended only when two CPUs have packets of one flow, and is then free again in about
+ * 50 ns. After that, the tries are spaced out, for about 30 us in all. */
+DFW_STEP int lock_contended(__u32 *lock)
+{
+	if (!lock)
+		return 0;
+	for (int i = 0; i < LOCK_TRIES; i++)
+		if (lock_try_again(lock))
+			return 1;
+	for (int i = 0; i < LOCK_TRIES_APART / LOCK_BATCH; i++)
+		if (lock_try_apart(lock))
+			return 1;
 	return preemption != DFW_PREEMPTION_NONE && lock_wait(lock);
 }
 
