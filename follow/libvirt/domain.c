@@ -46,7 +46,7 @@ void libvirt_network(struct arena *arena, struct libvirt_host *host, const char 
 
 /* ---- The settings of an interface ------------------------------------------------------------ */
 
-static struct string_map *read_tags(struct arena *arena, const char *text)
+static struct string_map *read_tags(struct arena *arena, const char *text, const char *uuid)
 {
 	struct string_map *tags = arena_new(arena, struct string_map, 1);
 	const struct string_list *words = strings_split(arena, text);
@@ -55,7 +55,11 @@ static struct string_map *read_tags(struct arena *arena, const char *text)
 		char *value = arena_strdup(arena, *word);
 		const char *key = strsep(&value, "=");
 
-		tags_add(arena, tags, key, string_or(value, ""));
+		/* With a value of its choice, a domain could use another guest's flows. */
+		if (streq(key, SIBLINGS_TAG))
+			tags_add(arena, tags, key, uuid);
+		else
+			tags_add(arena, tags, key, string_or(value, ""));
 	}
 	return tags;
 }
@@ -166,7 +170,7 @@ static struct vport_update read_settings(const struct domain_reader *reader,
 				      read_vlans(arena, interface, inherited(reader, own, "vlan"))),
 		.networks = read_networks(arena, reader->host, interface,
 					  inherited(reader, own, "network")),
-		.tags = read_tags(arena, inherited(reader, own, "tag")),
+		.tags = read_tags(arena, inherited(reader, own, "tag"), reader->uuid),
 		.profile = has_text(profile) ? profile : reader->host->profile,
 	};
 }
