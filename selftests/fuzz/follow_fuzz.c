@@ -4,17 +4,21 @@
  * into files. The first letter selects the platform. 'l': a network, and a running and a defined
  * domain. 'p': cluster.fw, the rules of a guest and of its node or VNet, its configuration,
  * corosync.conf, and SDN's two files. 'c': an event, a container, and the answers that give an
- * engine's overview. 'w': the frames of a WebSocket. 'n': a CNI configuration.
+ * engine's overview. 'w': the frames of a WebSocket. 'n': a CNI configuration. 's': a file
+ * with Proxmox VE's options, and the text through which nodes join a cluster.
  * The rules of each object must be valid.
  */
 #include <stdint.h>
+#include <sys/mman.h>
 
 #include "file.h"
 #include "follow/containers/containers.h"
 #include "follow/kubernetes/chain.h"
 #include "follow/libvirt/libvirt.h"
+#include "follow/core/join.h"
 #include "follow/core/loop.h"
 #include "follow/proxmox/pve.h"
+#include "libdfw/status/proxmox_node.h"
 #include "libdfw/system/websocket.h"
 
 #define FILES 7
@@ -144,6 +148,28 @@ static void fuzz_cni_chain(const char *text)
 	directory_remove(folder);
 }
 
+static int read_store(const struct join_store *store, struct arena *arena, const char **text)
+{
+	*text = arena_strdup(arena, store->data);
+	return 0;
+}
+
+static void fuzz_setup(const char *const *files)
+{
+	const struct join_store store = {.place = "store", .data = files[1], .read = read_store};
+	_cleanup_close_ int fd = memfd_create("options", MFD_CLOEXEC);
+	char name[16];
+
+	if (write(fd, files[0], strlen(files[0])) < 0)
+		abort();
+	snprintf(name, sizeof(name), "%d", fd);
+	proxmox_switch("/proc/self/fd", name, "enable", false);
+	/* This instance has no dfwsyncd, so the join ends once the text is decoded. */
+	if (*files[1] && follow_join("fuzz-no-daemon", &store) == 0)
+		abort();
+	failure_forget();
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes);
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes)
@@ -152,7 +178,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes)
 	const char *files[FILES];
 	char *rest;
 
-	if (!bytes || !memchr("lpcwn", data[0], 5))
+	if (!bytes || !memchr("lpcwns", data[0], 6))
 		return -1;
 	log_set_level(LOG_CRIT);
 	rest = text = strndup((const char *)data + 1, bytes - 1);
@@ -170,6 +196,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes)
 		fuzz_proxmox(files);
 	} else if (data[0] == 'n') {
 		fuzz_cni_chain(files[0]);
+	} else if (data[0] == 's') {
+		fuzz_setup(files);
 	} else if (data[0] == 'w') {
 		fuzz_websocket((const char *)data + 1, bytes - 1);
 	} else {
