@@ -817,6 +817,7 @@ static void test_operators_settings(void)
 		settings = "rules=none";
 		put_file(pve_path(1, 0), text("net0: virtio=" MAC ",bridge=br0\n", 1));
 		CHECK(follower_ends(0, "--guest 101", 0, ""));
+		CHECK(soon_shows("--local -j vport show 101", "{'held': false}"));
 		CHECK(does("vport set 101 --ip 10.77.0.1 --network n --tag a=b --share s"));
 		CHECK(follower_ends(0, "--guest 101", 0, ""));
 		CHECK(shows("-j vport show 101", "{'ips': ['10.77.0.1'], 'networks': ['n'], "
