@@ -72,6 +72,11 @@ void scope_free(struct scope *scope);
 /* Computes the scope, without its vports, from the texts of a policy. Replaces the earlier
  * contents. Returns 0, or a negative errno with the parser's errors in scope->draft. */
 int scope_read(struct scope *scope, const struct policy_bundle *bundle);
+/* Empties the parts that need not be parsed to check the editor's. */
+struct policy_bundle scope_needed_parts(struct arena *arena, const struct scope *scope,
+					const struct policy_bundle *whole);
+/* Like scope_read(), but leaves other tenants' parts empty unless the scope depends on one. */
+int scope_read_own(struct scope *scope, const struct policy_bundle *whole);
 /* Like scope_read_own(), for the active policy and with its vports. Returns 0 or fail(). */
 int scope_read_active(struct scope *scope, const char *instance);
 /* Like scope_read_active(), but examines only `limit` vports, the first by name; 0 means all. The
@@ -100,8 +105,6 @@ bool scope_may_see(const void *data, int kind, const char *name);
 
 /* ---- scope_text.c ---------------------------------------------------------------------------- */
 
-/* Like scope_read(), but leaves other tenants' parts empty unless the scope depends on one. */
-int scope_read_own(struct scope *scope, const struct policy_bundle *whole);
 /* Sets *text to a policy with all that the editor sees. Returns 0 or fail(). */
 int scope_view_text(const struct scope *scope, struct arena *arena, const char **text);
 /* Sets *whole to the policy's texts with the changes of an edited view. Returns 0, or -EINVAL by

@@ -318,83 +318,11 @@ static bool keeps_the_rest(const struct scope *scope, const struct scope *after)
 	return !policy_new_fault(scope->draft.policy, after->draft.policy);
 }
 
-/* Whether the editor's parts may share an object with another tenant's, or such a part decides at
- * all vports. A part that does not build may lack such an object. */
-static bool touches_other_parts(const struct scope *scope)
-{
-	list_for_each (one, &scope->objects) {
-		const struct scope_object *object = *one;
-		const struct tier *tier = policy_tier_of_name(scope->draft.policy, object->name);
-
-		if (object->tier && object->tier->has_part && !tier_is_confined(object->tier))
-			return true;
-		if (object->used_within.nr || (object->is_own_tier && object->tier->fault))
-			return true;
-		if (tier && (object->visible || scope_owns(scope, SCOPE_TIER, tier->name)) &&
-		    !scope_owns(scope, object->kind, object->name))
-			return true;
-	}
-	return false;
-}
-
-/* Empties the parts that need not be parsed to check the editor's. */
-static struct policy_bundle without_other_parts(struct arena *arena, const struct scope *scope,
-						const struct policy_bundle *whole)
-{
-	struct policy_bundle needed = {.main = whole->main};
-
-	if (touches_other_parts(scope))
-		return *whole;
-	list_for_each (file, &whole->files) {
-		struct bundle_file *copy = list_push(arena, &needed.files);
-		const char *tier = tenant_of_file(file->name);
-
-		*copy = *file;
-		if (tier && !scope_owns(scope, SCOPE_TIER, tier))
-			copy->text = arena_printf(arena, "tier \"%s\" { }", tier);
-	}
-	return needed;
-}
-
-/* Whether another tenant's text may use a name "TIER-..." of the editor, even by an escape. */
-static bool is_mentioned_by_others(struct scope *scope, const struct policy_bundle *whole)
-{
-	list_for_each (object, &scope->objects) {
-		const char *prefix = arena_printf(&scope->arena, "%s-", (*object)->name);
-
-		for (size_t i = 0; (*object)->is_own_tier && i < whole->files.nr; i++) {
-			const struct bundle_file *file = &whole->files.items[i];
-			const char *tier = tenant_of_file(file->name);
-
-			if (tier && !scope_owns(scope, SCOPE_TIER, tier) &&
-			    (strstr(file->text, prefix) || strchr(file->text, '\\')))
-				return true;
-		}
-	}
-	return false;
-}
-
-int scope_read_own(struct scope *scope, const struct policy_bundle *whole)
-{
-	_cleanup_arena_ struct arena arena = {};
-	/* The operator's text tells which tiers are the editor's. */
-	struct policy_bundle needed = bundle_of_operator(&arena, whole);
-
-	if (needed.files.nr == whole->files.nr || scope_read(scope, &needed) < 0 ||
-	    touches_other_parts(scope) || is_mentioned_by_others(scope, whole))
-		return scope_read(scope, whole);
-	needed = without_other_parts(&arena, scope, whole);
-	if (scope_read(scope, &needed) < 0 || touches_other_parts(scope))
-		return scope_read(scope, whole);
-	record_copy(policy_bundle, &scope->arena, &scope->whole, whole);
-	return 0;
-}
-
 int scope_read_changed(const struct scope *scope, const struct policy_bundle *whole,
 		       struct scope *after)
 {
 	_cleanup_arena_ struct arena arena = {};
-	const struct policy_bundle needed = without_other_parts(&arena, scope, whole);
+	const struct policy_bundle needed = scope_needed_parts(&arena, scope, whole);
 
 	if (scope_read(after, &needed) < 0 || !keeps_the_rest(scope, after))
 		return forbid("the change collides with the rest of the policy; try other "
