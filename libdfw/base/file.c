@@ -236,20 +236,31 @@ int directory_remove(const char *path)
 	return r;
 }
 
+#define FIRST_STREAM_BYTES ((size_t)64 << 10)
+
 int file_read_stream(int fd, size_t longest, char **text, size_t *nr)
 {
-	_cleanup_free_ char *buffer = malloc(longest + 1);
-	size_t used = 0;
+	size_t used = 0, room = MIN(longest + 1, FIRST_STREAM_BYTES);
+	_cleanup_free_ char *buffer = malloc(room);
 	ssize_t got;
 
 	if (!buffer)
 		return -ENOMEM;
-	while ((got = read(fd, buffer + used, longest + 1 - used)) != 0) {
+	while ((got = read(fd, buffer + used, room - used)) != 0) {
 		if (got < 0 && errno != EINTR)
 			return -errno;
 		used += got > 0 ? (size_t)got : 0;
 		if (used > longest)
 			return -EFBIG;
+		if (used == room) {
+			char *larger;
+
+			room = MIN(longest + 1, 2 * room);
+			larger = realloc(buffer, room);
+			if (!larger)
+				return -ENOMEM;
+			buffer = larger;
+		}
 	}
 	buffer[used] = '\0';
 	*text = TAKE_PTR(buffer);
