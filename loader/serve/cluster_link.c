@@ -44,7 +44,9 @@ static void check_sent(struct dfwd *d, int r)
 {
 	if (r == 0 || r == -ENOTCONN)
 		return;
-	log_errno(r, "cannot tell dfwsyncd");
+	/* A dfwsyncd that has just been stopped is no error. */
+	if (r != -ECONNRESET && r != -EPIPE)
+		log_errno(r, "cannot tell dfwsyncd");
 	disconnect_dfwsyncd(d, "the link is closed");
 }
 
