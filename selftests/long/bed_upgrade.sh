@@ -26,8 +26,10 @@ fi
 
 OLD_DEBS=("$OLD"/deb/dfw{,-sync,-api,-export}_*.deb)
 bed_hosts "$(for file in "${OLD_DEBS[@]}"; do dpkg-deb -f "$file" Depends; done)"
+# The packages of 0.4.0 warn of their units.
+dpkg_old() { saying on "$1" sh -c "dpkg -i old/*.deb"; }
 installs_old() {
-    mkdir "$SHARED/old" && cp "${OLD_DEBS[@]}" "$SHARED/old/" && each_host host_install old
+    mkdir "$SHARED/old" && cp "${OLD_DEBS[@]}" "$SHARED/old/" && each_host dpkg_old
 }
 must "the packages of 0.4 install" installs_old
 must "they make a cluster" bed_cluster

@@ -97,11 +97,10 @@ host_new() {
     echo "127.0.0.1 localhost" >"$etc/hosts"
     for host in "${HOSTS[@]}"; do echo "${HOST_IP[$host]} $host"; done >>"$etc/hosts"
 }
-# host_install HOST [FOLDER]: installs the packages of that folder of /shared. Whatever is printed
-# besides dpkg's progress is taken for a warning.
+# host_install HOST: whatever is printed besides dpkg's progress is taken for a warning
 host_install() {
     local progress='^(Selecting|\(Reading|Preparing|Unpacking|Setting up|Processing|Creat(ed|ing)) '
-    saying on "$1" sh -c "dpkg -i ${2:-packages}/*.deb" || return 1
+    saying on "$1" sh -c "dpkg -i packages/*.deb" || return 1
     not grep -Eqv "$progress" "$TMP/out" || because "dpkg: $(grep -Ev "$progress" "$TMP/out")"
 }
 
