@@ -84,3 +84,11 @@ int export_events_take(int monitor, void (*take)(void *data, const struct event_
 	}
 	return r;
 }
+
+int export_events_failed(int r)
+{
+	/* When the service is stopped, the monitor may end first. Otherwise it has said why. */
+	if (r == -EPIPE || r == -ECONNRESET)
+		return r;
+	return fail_errno(r, "cannot read the events of dfwd");
+}

@@ -16,6 +16,8 @@ extern const struct monitor_request events_requests[];
  * the monitor is gone. */
 int export_events_take(int monitor, void (*take)(void *data, const struct event_record *event),
 		       void *data);
+/* Reports the error `r` of export_events_take(), and returns it. */
+int export_events_failed(int r);
 
 /* For the monitor: answers with the queued events, one a line. Waits briefly for the first. */
 int export_events_answer(const char *instance, const char *rest, char **text, size_t *bytes);

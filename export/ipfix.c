@@ -398,7 +398,7 @@ static int speak_ipfix(const char *address, int fd, int monitor)
 		send_message(&ipfix);
 		delivery_check(&ipfix.delivery);
 	}
-	return fail_errno(r, "cannot read the events of dfwd");
+	return export_events_failed(r);
 }
 
 const struct exporter exporter_ipfix = {

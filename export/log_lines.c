@@ -195,7 +195,7 @@ static int write_lines(struct target *target, int monitor)
 		r = export_events_take(monitor, log_lines_take, target);
 		delivery_check(&target->delivery);
 	}
-	return fail_errno(r, "cannot read the events of dfwd");
+	return export_events_failed(r);
 }
 
 static int speak_syslog(const char *address, int fd, int monitor)
@@ -379,7 +379,7 @@ static int speak_proxmox(const char *address, int fd, int monitor)
 	while (r == 0)
 		r = export_events_take(monitor, take_verdict, &log);
 	dict_clear(&log.limits);
-	return fail_errno(r, "cannot read the events of dfwd");
+	return export_events_failed(r);
 }
 
 const struct exporter exporter_proxmox = {
