@@ -79,6 +79,8 @@ upgrades() {
     local host
     declares "^warning: .: dfw-.* of instance 'default' (does not run|ended before|runs but)" \
         '^warning: .: dfwsyncd: a host that speaks protocol . is refused'
+    # The old follower may meet the new dfwd before it is restarted, too.
+    declares '^warning: b: dfw.*: there is no command "follower-'
     for host in b a; do
         host_install $host && holds c "any(.hosts[]; .host == \"$host\" and .state == \"dead\")" \
             cluster status || return 1
