@@ -90,7 +90,7 @@ upgrades() {
 }
 scenario "the follower's host is upgraded, then the writer, then the third" upgrades
 
-has_port() { until_true 60 says "\<$2\>" ctl_on "$1" policy show; }
+has_port() { until_true 60 says "\<$2\>" ctl_on "$1" -j policy show; }
 scenario "the operator's file erases neither the tenant's rule nor the follower's" \
     operator_applies 7001
 all_work() {
