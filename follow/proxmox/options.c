@@ -171,6 +171,7 @@ void pve_print_differences(struct firewall *scratch, const struct pve_cluster *c
 	printf("  Connections are limited for each NIC, by default to %d, and not for the node.\n",
 	       DFW_DEFAULT_MAX_FLOWS);
 	puts("  A filtered NIC does not pick up a TCP connection again after it has expired.\n"
+	     "  A filtered NIC drops TCP in multicast frames, which Windows NLB can use.\n"
 	     "  Nothing sets bridge-nf-call-iptables, which your own rules for bridges may need.\n"
 	     "  The tab \"Firewall, Log\" needs the package dfw-export; all lines have level 6.");
 }
