@@ -278,6 +278,18 @@ static int take_words(struct list_file *file, const char *line)
 	return check_description(file, &word, false);
 }
 
+/* Whether the text after a semicolon may be the prefix length of the line's first address. */
+static bool hides_length(const char *line, const char *semicolon)
+{
+	struct list_word address = {.rest = line}, number = {.rest = semicolon + 1};
+
+	next_list_word(&address);
+	next_list_word(&number);
+	address.text[strcspn(address.text, ";")] = '\0';
+	number.text[strcspn(number.text, "#;")] = '\0';
+	return may_be_length(address.text, number.text + strspn(number.text, "/"));
+}
+
 static size_t mark_bytes(const char *text)
 {
 	if (strncmp(text, BYTE_ORDER_MARK, strlen(BYTE_ORDER_MARK)) == 0)
@@ -306,10 +318,15 @@ int list_file_read_line(struct list_file *file, char *line, size_t bytes)
 		return 0;
 	line += mark_bytes(line);
 	comment = line + strcspn(line, "#;");
-	if (*comment == ';' && comment > line && !isblank((unsigned char)comment[-1]) &&
-	    resembles_address(comment + 1 + strspn(comment + 1, SEPARATORS)))
-		return refuse_text(file, comment,
-				   "would be a comment: put an address on each line");
+	if (*comment == ';' && comment > line && !isblank((unsigned char)comment[-1])) {
+		if (resembles_address(comment + 1 + strspn(comment + 1, SEPARATORS)))
+			return refuse_text(file, comment,
+					   "would be a comment: put an address on each line");
+		if (hides_length(line, comment))
+			return refuse_text(file, comment,
+					   "may be a comment or a prefix length: write "
+					   "ADDRESS/LENGTH, or put # before a comment");
+	}
 	*comment = '\0';
 	r = take_words(file, line);
 	if (r < 0)
@@ -356,7 +373,7 @@ static int refuse_string(struct json_walk *walk, const char *string, const char 
 	return refuse_text(walk->file, string, fault);
 }
 
-/* Whether another member of an object may make a single address the start of a range or network. */
+/* Whether a value beside it may make a single address the start of a range or network. */
 static bool may_extend(const char *address, const json_t *other)
 {
 	const char *text = string_or(json_string_value(other), "");
@@ -374,10 +391,20 @@ static int find_address_field(struct json_walk *walk, const char *field, const j
 	const char *text = string_or(json_string_value(value), ""), *key, *other_key;
 	json_t *member, *other;
 	struct dfw_addr single;
+	size_t i;
 
 	if (resembles_address(text + strspn(text, " ")) &&
 	    json_object_set_new_nocheck(walk->address_fields, field, json_true()) < 0)
 		out_of_memory();
+	json_array_foreach (value, i, member) {
+		const char *first = string_or(json_string_value(json_array_get(member, 0)), "");
+
+		if (json_array_size(member) == 2 && addr_parse(first, &single) == 0 &&
+		    may_extend(first, json_array_get(member, 1)))
+			return refuse_string(walk, first,
+					     "may form a range or a network with the next "
+					     "value: extract the list with jq");
+	}
 	json_object_foreach ((json_t *)value, key, member) {
 		const char *address = string_or(json_string_value(member), "");
 
