@@ -261,8 +261,11 @@ static void test_queries(void)
 	}
 	TEST("IPFIX gets each answered query, also if a newer one evicts it")
 	{
-		for (int i = 0; i < QUERIES; i++)
+		/* A datagram for each query would overflow the socket if nobody read it. */
+		for (int i = 0; i < QUERIES; i++) {
 			is_asked(61, true);
+			nr += queries_exported(fd, 61);
+		}
 		PATIENTLY ()
 			if ((nr += queries_exported(fd, 61)) >= QUERIES)
 				break;
