@@ -261,9 +261,11 @@ static void test_queries(void)
 	}
 	TEST("IPFIX gets each answered query, also if a newer one evicts it")
 	{
-		/* A datagram for each query would overflow the socket if nobody read it. */
+		/* A burst of one datagram for each query overflows a socket's default buffer. */
+		CHECK(setsockopt(fd, SOL_SOCKET, SO_RCVBUF, &(int){1 << 20}, sizeof(int)) == 0);
 		for (int i = 0; i < QUERIES; i++) {
 			is_asked(61, true);
+			poll(&(struct pollfd){.fd = fd, .events = POLLIN}, 1, 2);
 			nr += queries_exported(fd, 61);
 		}
 		PATIENTLY ()
