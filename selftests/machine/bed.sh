@@ -54,8 +54,7 @@ each_host() {
 }
 is_up() { [[ -s $BED/$1/first ]]; }
 
-# Each boot has a new network namespace, so no filter or table of the last one is left. Only the
-# sysctls of that namespace are writable: systemd would set the others for the whole kernel.
+# Each boot has a new network namespace, so no filter or table of the last one is left.
 host_boot() {
     local space=${HOST_SPACE[$1]}
     space_add "$space"
@@ -71,7 +70,7 @@ address add ${HOST_IP[$1]}/24 dev mgmt
 link add br0 up type bridge mcast_snooping 0
 link set up0 master br0 up
 END
-    SYSTEMD_NSPAWN_API_VFS_WRITABLE=network saying "$MACHINE" boot "$BED/$1" --hostname="$1" \
+    saying "$MACHINE" boot "$BED/$1" --hostname="$1" \
         --network-namespace-path="/run/netns/$space" --bind="$SHARED:/shared"
 }
 # Shuts the host down, after the guests that still run there.

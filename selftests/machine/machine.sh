@@ -113,8 +113,8 @@ like() {
         overlay "$dir/root"
 }
 
-# The container gets all capabilities, a writable /sys, and a bpffs. systemd does not mount a bpffs
-# inside a container.
+# The container gets all capabilities and a bpffs, which systemd does not mount inside a container.
+# Only the network's sysctls are writable: systemd would set the others for the whole kernel.
 container() {
     local dir=$1 group
     shift
@@ -123,7 +123,7 @@ container() {
     done
     mountpoint -q "$dir/bpf" || mount -t bpf bpf "$dir/bpf" || return 1
     export SYSTEMD_SECCOMP=0 SYSTEMD_NSPAWN_UNIFIED_HIERARCHY=1
-    export SYSTEMD_NSPAWN_API_VFS_WRITABLE=${SYSTEMD_NSPAWN_API_VFS_WRITABLE:-yes}
+    export SYSTEMD_NSPAWN_API_VFS_WRITABLE=network
     exec systemd-nspawn --quiet --register=no --keep-unit --link-journal=no --capability=all \
         --bind="$dir/bpf:/sys/fs/bpf" --console=pipe \
         -M "$(name "$dir")" -D "$dir/root" "$@"
@@ -141,7 +141,8 @@ groups() {
 run() {
     local dir=$1 status=0
     shift
-    (container "$dir" --as-pid2 --resolv-conf=copy-host "$@" </dev/null) || status=$?
+    (container "$dir" --as-pid2 --resolv-conf=copy-host --bind-ro="$HERE/apt.conf:/run/apt.conf" \
+        --setenv=APT_CONFIG=/run/apt.conf "$@" </dev/null) || status=$?
     off "$dir"
     return "$status"
 }
