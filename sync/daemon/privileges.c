@@ -37,6 +37,19 @@ static int drop_bounding_set(void)
 	return 0;
 }
 
+/* A container's manager may fill the inheritable set, and a change of the user keeps it. */
+static int drop_inheritable_set(void)
+{
+	struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
+	struct __user_cap_data_struct own[2] = {};
+
+	if (syscall(SYS_capget, &header, own) < 0)
+		return -errno;
+	own[0].inheritable = 0;
+	own[1].inheritable = 0;
+	return syscall(SYS_capset, &header, own) < 0 ? -errno : 0;
+}
+
 static int drop_capabilities(void)
 {
 	struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
@@ -48,12 +61,14 @@ static int drop_capabilities(void)
 	return 0;
 }
 
-/* Empties the capability bounding set, and sets no_new_privs. Both are per thread and are
- * inherited, so this must run before any other thread is created. */
+/* Empties the bounding and inheritable capability sets, and sets no_new_privs. All are per thread
+ * and are inherited, so this must run before any other thread is created. */
 int privileges_bound(void)
 {
 	int r = drop_bounding_set();
 
+	if (r == 0)
+		r = drop_inheritable_set();
 	if (r == 0 && prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) < 0)
 		r = -errno;
 	if (r < 0)
