@@ -25,7 +25,7 @@ installed() {
         echo "127.0.0.1 hv1" >>"$M/root/etc/hosts" && touch "$M/root/var/log/auth.log" &&
         saying "$MACHINE" run "$M" sh -c "export DEBIAN_FRONTEND=noninteractive
             apt-get update -qq && apt-get install -y -qq --no-install-recommends /root/*.deb \
-                bpftool curl fail2ban ipset iptables jq nftables python3-systemd \
+                bpftool curl fail2ban ipset iptables jq nfdump nftables python3-systemd \
                 libvirt-clients libvirt-daemon-system qemu-system-x86" && boots
 }
 must "a machine of $SUITE with the packages" installed
