@@ -153,7 +153,7 @@ cleanup() {
     else
         rm -rf "$TMP"
     fi
-    rm -rf "$PINS" "$PINS%"* "$STATE" "/run/dfw/$ID"
+    rm -rf "$PINS" "$PINS%"* "$STATE" "/run/dfw/$ID" "/dev/dfw-$ID-"*
     # Remove further instances. Their names are $ID and a letter.
     rm -rf "/sys/fs/bpf/dfw/$ID"[a-z] "/var/lib/dfw/$ID"[a-z] "/run/dfw/$ID"[a-z]
     ((status)) && exit "$status"
@@ -162,6 +162,14 @@ cleanup() {
 trap cleanup EXIT
 trap 'exit 130' INT
 trap 'exit 143' TERM HUP
+
+# macvtap_node DEVICE: makes the character device of a macvtap of the host, and prints its path. It
+# cannot be in $TMP: Debian 13 mounts /tmp with nodev.
+macvtap_node() {
+    local path=/dev/dfw-$ID-$1 number
+    number=$(in_host sh -c "cat /sys/class/net/$1/macvtap/*/dev") &&
+        mknod -m 600 "$path" c "${number%:*}" "${number#*:}" && echo "$path"
+}
 
 # not command...: the command says no. A command that cannot run or that crashes says nothing, and
 # neither does a grep that cannot read its file.

@@ -137,11 +137,10 @@ relay() {
 }
 cable_tap() { relay "$1" "tap$1" && h link set "tap$1" address "fe${VM_MAC[$1]#??}"; }
 cable_macvtap() {
-    local number
+    local node
     h link add "tap$1" link up0 address "${VM_MAC[$1]}" type macvtap mode bridge &&
         h link set "tap$1" allmulticast on &&
-        number=$(in_host sh -c "cat /sys/class/net/tap$1/macvtap/*/dev") &&
-        mknod "$TMP/tap$1" c "${number%:*}" "${number#*:}" && relay "$1" "$TMP/tap$1"
+        node=$(macvtap_node "tap$1") && relay "$1" "$node"
 }
 
 # The wire's addresses move to another of its devices.

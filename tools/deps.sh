@@ -35,7 +35,7 @@ declare -A PACKAGES=(
         python3-jsonschema python3-scapy sip-tester strace tcpdump tmux util-linux valgrind xz-utils
         bind9-dnsutils dhcpcd-base dnsmasq-base isc-dhcp-client keepalived libusrsctp-dev
         busybox-static cpio debian-archive-keyring qemu-system-x86 xdp-tools
-        bc dpkg-dev pahole sqlite3 mmdebstrap systemd-container
+        bc dpkg-dev pahole e2fsprogs sqlite3 mmdebstrap systemd-container
         ipset iptables openssl ufw libvirt-clients libvirt-daemon libvirt-daemon-driver-qemu lxc
         chromium fail2ban knot-resolver libfixbuf-tools nfdump pmacct prometheus unbound vsftpd"
     [long]="default-jdk-headless git npm

@@ -236,7 +236,9 @@ def certificates():
     ctl("token", "add", "sue", "--role", "viewer", "--sso")
     same(me(bob, 200), "bob")
     me(certified("stranger", None), 401)
-    me(certified("expired", "viewer", -1), 401)
+    expired = certified("expired", "viewer", days=0)
+    time.sleep(1.1)  # it is valid during the second in which it was made
+    me(expired, 401)
     same(me(proxy, 200, sue), "sue")
     me(TLS, 401, sue)
     for kind, status in ("text/plain", 403), ("application/json", 200):

@@ -164,7 +164,7 @@ nobody() {
 it "no privileges: dfwctl says so" nobody
 nobody_daemon() {
     unchanged refuses 1 "(permission|privilege|root|not permitted|CAP_)" nsenter \
-            --net="/run/netns/$HOST" setpriv --reuid 65534 --regid 65534 --clear-groups timeout 60 \
+            --net="/run/netns/$HOST" timeout 60 setpriv --reuid 65534 --regid 65534 --clear-groups \
             "$DFWD" -i "${ID}n" &&
         still
 }

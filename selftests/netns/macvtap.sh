@@ -12,13 +12,12 @@ ip -n "$HOST" link del probe0
 # plug N DEVICE: VM N gets a NIC, and the host a macvtap with the NIC's MAC, as with libvirt
 RELAY=()
 plug() {
-    local n=$1 number
+    local n=$1 node
     [[ -e /run/netns/${VM[n]} ]] || vm_space "$n"
     ip -n "$HOST" link add "$2" link up0 address "${VM_MAC[n]}" type macvtap mode bridge &&
         in_host sysctl -qw "net.ipv6.conf.$2.disable_ipv6=1" && ip -n "$HOST" link set "$2" up &&
-        number=$(in_host sh -c "cat /sys/class/net/$2/macvtap/*/dev") &&
-        mknod "$TMP/$2" c "${number%:*}" "${number#*:}" || return 1
-    background "relay$n" in_vm "$n" /usr/bin/python3 -S "$HERE/netns/macvtap.py" "$TMP/$2"
+        node=$(macvtap_node "$2") || return 1
+    background "relay$n" in_vm "$n" /usr/bin/python3 -S "$HERE/netns/macvtap.py" "$node"
     RELAY[n]=$LAST
     until_true 30 grep -q ready "$TMP/relay$n" || because "$(cat "$TMP/relay$n")" || return 1
     ip -n "${VM[n]}" -batch - <<END

@@ -224,6 +224,8 @@ programs() {
             sort -u)
     ((${#wanted[@]} > ${#packages[@]})) || unavailable "Debian's $suite has none of ${packages[*]}"
     unpack_into "$tree" "${wanted[@]}" || return 1
+    # The packages of Debian 12 still have some libraries in /lib.
+    [[ ! -d $tree/lib || -L $tree/lib ]] || cp -al "$tree/lib" "$tree/usr/" || return 1
     mkdir "$tree/programs"
     cat >"$tree/run" <<'END'
 #!/bin/bash
