@@ -251,15 +251,23 @@ static inline json_t *host_request(const char *command, json_t *arguments)
 	_cleanup_free_ char *text = json_dumps(request, JSON_COMPACT);
 	const struct message_head head = {1, __builtin_bswap64(strlen(text) + 4),
 					  __builtin_bswap32(0x80000001)};
-	int fd = host_connect();
 	json_t *reply = NULL;
+	bool unread = true;
 
-	if (fd < 0)
-		return NULL;
-	if (send(fd, &head, sizeof(head), MSG_NOSIGNAL) == sizeof(head) &&
-	    send(fd, text, strlen(text), MSG_NOSIGNAL) == (ssize_t)strlen(text))
-		reply = host_receive(fd);
-	close(fd);
+	/* nanomsg hangs up if its handshake takes over a second, as it can on a busy machine. Its
+	 * own clients then connect again. A request that dfwd has read is never repeated. */
+	for (int attempt = 0; unread && attempt < 5; attempt++) {
+		int fd;
+
+		errno = 0;
+		fd = host_connect();
+		if (fd >= 0 && send(fd, &head, sizeof(head), MSG_NOSIGNAL) == sizeof(head) &&
+		    send(fd, text, strlen(text), MSG_NOSIGNAL) == (ssize_t)strlen(text))
+			reply = host_receive(fd);
+		unread = !reply && (errno == EPIPE || errno == ECONNRESET);
+		if (fd >= 0)
+			close(fd);
+	}
 	return reply;
 }
 
