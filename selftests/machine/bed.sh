@@ -128,7 +128,8 @@ guest_plug() {
         netns "${HOST_SPACE[$2]}" && beside "$2" ip link set "${GUEST_DEVICE[$1]}" master br0 up
 }
 guest_unplug() { guest_ip "$1" link del "to-$2"; }
-guest_pause() { guest_ip "$1" link set "to-${GUEST_HOST[$1]}" type bridge_slave state 0; }
+# After `ip link set`, the kernel would enable the port again at once.
+guest_pause() { in_vm "${GUEST_NUMBER[$1]}" bridge link set dev "to-${GUEST_HOST[$1]}" state 0; }
 guest_resume() {
     GUEST_HOST[$1]=$2
     guest_ip "$1" link set "to-$2" master eth0 &&
