@@ -296,14 +296,14 @@ static void list_path_ends(struct prover *prover, struct path_ends *ends,
 
 /* ---- Pairs ----------------------------------------------------------------------------------- */
 
-/* Whether the rule allows the peer if DNS gives its address for one of the rule's host names. */
-static bool may_allow_by_name(const struct rule *rule, enum dfw_direction direction,
+/* Whether the rule matches the peer if DNS gives its address for one of the rule's host names. A
+ * denied public name is taken to have public addresses, or it would break every `assert allow`. */
+static bool may_match_by_name(const struct rule *rule, enum dfw_direction direction,
 			      const struct dfw_addr *peer)
 {
-	const bool needs_internal_name = rule->public_only && dfw_address_is_private(peer);
+	const bool needs_internal_name =
+		(rule->public_only || rule_denies(rule)) && dfw_address_is_private(peer);
 
-	if (rule->action != DFW_ACTION_ALLOW)
-		return false;
 	list_for_each (operand, direction == DFW_IN ? &rule->from : &rule->to) {
 		const struct group *group = operand->kind == OPERAND_GROUP ? operand->group : NULL;
 
@@ -345,8 +345,8 @@ static bool add_path_rules(struct prover *prover, enum dfw_direction direction,
 		if (!bitmap_test(of_local, i) || !(by_address || info->flags & DFW_RULE_NAMES))
 			continue;
 		rule = i < nr ? policy_rule_by_id(tables->compiler->policy, info->id) : NULL;
-		if (by_address || (rule_denies(search->assertion) &&
-				   may_allow_by_name(rule, direction, &remote->address)))
+		if (by_address || (rule_denies(rule) != rule_denies(search->assertion) &&
+				   may_match_by_name(rule, direction, &remote->address)))
 			*list_push(&search->arena, &search->rules[0]) =
 				(struct path_rule){info, rule, direction, !by_address};
 	}

@@ -59,6 +59,10 @@ static const struct {
 	 "a: allow out to fqdn a.example.org\nassert drop to 8.8.8.8", 1, "if its host name", ""},
 	{"but a public one not to private addresses",
 	 "a: allow out to fqdn a.example.org\nassert drop to 10.0.0.0/8", 0, "holds", ""},
+	{"a denied host name may lead anywhere, too",
+	 "default allow\na: drop out to fqdn a.example.org\nassert allow to 8.8.8.8", 1,
+	 "dropped at * by default/a, if its host name", ""},
+	{"but is taken for public", "a: drop out to fqdn a.example.org\n" SITE PROMISES, 0, "holds", ""},
 	{"a VM without SpoofGuard forges", SITE PROMISES "profile open { guard-address off }", 1,
 	 "x (10.0.0.1)*x can use any address",
 	 "x --mac 02:00:00:00:00:0e --ip 10.2.0.1 --tag env=test --profile open"},
@@ -309,8 +313,12 @@ static bool agrees_with_packets(void)
 
 int main(int argc, char **argv)
 {
-	const int first = argc > 1 ? atoi(argv[1]) : 1, seeds = argc > 2 ? atoi(argv[2]) : 40;
+	int first = 1, seeds = 40;
 
+	if (argc > 1)
+		first = atoi(argv[1]);
+	if (argc > 2)
+		seeds = atoi(argv[2]);
 	world_is_sleepy = true;
 	host_begin();
 	test_without_daemon();
