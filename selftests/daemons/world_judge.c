@@ -1192,7 +1192,8 @@ int main(int argc, char **argv)
 {
 	/* The seeds 10 to 12 end flows of helpers, and reach limits. */
 	const uint64_t first = argc > 1 ? strtoull(argv[1], NULL, 0) : 10;
-	const uint64_t nr = argc > 2 ? strtoull(argv[2], NULL, 0) : check_quickly() ? 1 : 3;
+	const uint64_t usual = check_quickly() ? 1 : 3;
+	const uint64_t nr = argc > 2 ? strtoull(argv[2], NULL, 0) : usual;
 
 	TEST("three hosts make a cluster")
 	{

@@ -582,8 +582,10 @@ static void test_operators_denials(void)
 
 int main(int argc, char **argv)
 {
-	const long steps = argc > 2 ? strtol(argv[2], NULL, 10) : check_quickly() ? 40 : 200;
+	long steps = check_quickly() ? 40 : 200;
 
+	if (argc > 2)
+		steps = strtol(argv[2], NULL, 10);
 	log_set_level(LOG_CRIT);
 	TEST("two pods start on a node of a cluster")
 	{
