@@ -248,12 +248,11 @@ static enum exit_status learn_trust_bundle(struct authority *authority, struct t
 				public_key_equal(&key, &hosts->signers[j]) &&
 				(trust_bundle_trusts(hosts, &key) || hosts->version < own->version);
 	}
-	if (!trusted) {
-		print_error("the CA in %s is of another cluster, or its key was retired: restore a "
-			    "newer copy",
-			    authority->directory);
-		return EXIT_FAILED;
-	}
+	if (!trusted)
+		return command_error(
+			"the CA in %s is of another cluster, or its key was retired: restore a "
+			"newer copy",
+			authority->directory);
 	*unsent = own->version > hosts->version;
 	*older = *(*unsent ? hosts : own);
 	if (!*unsent)
@@ -428,13 +427,11 @@ enum exit_status authority_open(const struct invocation *call, struct authority 
 		return status;
 	new->lock = open(new->directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	r = new->lock < 0 || flock(new->lock, LOCK_EX) < 0 ? -errno : read_keys(new);
-	if (r == -ENOENT) {
-		print_error(
+	if (r == -ENOENT)
+		return command_error(
 			"the cluster's CA is not on this host: run this on the host where "
 			"`cluster init` was run, or `dfwctl restore --ca` a backup of that host "
 			"here; on Kubernetes, run it in the pod that holds the Lease dfw-cluster");
-		return EXIT_FAILED;
-	}
 	if (r < 0)
 		return ca_file_error(new, KEY_FILE, r);
 	r = read_hosts(new);
@@ -457,10 +454,9 @@ static enum exit_status check_absent(const struct authority *authority)
 
 	if (access(authority_file(authority, KEY_FILE, path), F_OK) < 0 && errno == ENOENT)
 		return EXIT_DONE;
-	print_error(
+	return command_error(
 		"there is a CA in %s already; if its cluster no longer exists, remove that folder",
 		authority->directory);
-	return EXIT_FAILED;
 }
 
 /* Writes the files of a new CA with one key, and signs its trust bundle unless it is signed. */
@@ -607,10 +603,8 @@ enum exit_status authority_certify(struct authority *authority, struct ca_host *
 		.key = *key,
 	};
 	snprintf(certificate->name, sizeof(certificate->name), "%s", name);
-	if (certificate_sign(certificate, &authority->keys[0]) < 0) {
-		print_error("%s cannot be certified", name);
-		return EXIT_FAILED;
-	}
+	if (certificate_sign(certificate, &authority->keys[0]) < 0)
+		return command_error("%s cannot be certified", name);
 	note_certificate(authority, host, certificate);
 	return keep_hosts(authority);
 }
@@ -654,9 +648,9 @@ enum exit_status authority_may_sign(const struct authority *authority)
 {
 	if (!authority->index.restored || given(authority->call, "--force"))
 		return EXIT_DONE;
-	print_error("this host may come from a backup, and has met no other host since: it could "
-		    "undo a later revocation; --force overrides this check");
-	return EXIT_FAILED;
+	return command_error(
+		"this host may come from a backup, and has met no other host since: it could "
+		"undo a later revocation; --force overrides this check");
 }
 
 /* Records the end of the cluster log in the trust bundle (the seal), so that a revoked host cannot
@@ -698,10 +692,8 @@ enum exit_status authority_sign_trust_bundle(struct authority *authority)
 	seal_cluster_log(authority);
 	authority->trust_bundle.version++;
 	r = trust_bundle_sign(&authority->trust_bundle, authority->keys, authority->nr_keys);
-	if (r < 0) {
-		print_error("the trust bundle cannot be signed: %s", strerror(-r));
-		return EXIT_FAILED;
-	}
+	if (r < 0)
+		return command_error("the trust bundle cannot be signed: %s", strerror(-r));
 	r = identity_keep_trust_bundle(authority->directory, &authority->trust_bundle);
 	if (r < 0)
 		return ca_file_error(authority, "trust-bundle", r);
@@ -833,11 +825,9 @@ enum exit_status authority_publish(struct authority *authority)
 
 enum exit_status authority_revocation(int r)
 {
-	if (r < 0) {
-		print_error("the trust bundle is full: it has %d revocations",
-			    TRUST_BUNDLE_REVOKED);
-		return EXIT_FAILED;
-	}
+	if (r < 0)
+		return command_error("the trust bundle is full: it has %d revocations",
+				     TRUST_BUNDLE_REVOKED);
 	return EXIT_DONE;
 }
 

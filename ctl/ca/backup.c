@@ -55,8 +55,8 @@ static const char *config_of(const char *instance, char path[PATH_MAX])
 
 static enum exit_status failed_at(const char *path, int r)
 {
-	print_error("%s: %s%s", path, strerror(-r), r == -EACCES ? ": run this as root" : "");
-	return EXIT_FAILED;
+	return command_error("%s: %s%s", path, strerror(-r),
+			     r == -EACCES ? ": run this as root" : "");
 }
 
 static enum exit_status print_backup(const struct invocation *call, bool ca, const char *text)
@@ -141,10 +141,9 @@ static enum exit_status run_backup(const struct invocation *call)
 
 	if (access(state_path(call->instance, "", state), R_OK) < 0)
 		return failed_at(state, -errno);
-	if (strcmp(name, "-") == 0 || (lstat(name, &old) == 0 && !S_ISREG(old.st_mode))) {
-		print_error("%s: a backup holds secret keys, and goes into a regular file", name);
-		return EXIT_INPUT;
-	}
+	if (strcmp(name, "-") == 0 || (lstat(name, &old) == 0 && !S_ISREG(old.st_mode)))
+		return input_error("%s: a backup holds secret keys, and goes into a regular file",
+				   name);
 	fd = private_file_open(name, &file);
 	if (fd < 0)
 		return failed_at(name, fd);
@@ -159,11 +158,9 @@ static enum exit_status run_backup(const struct invocation *call)
 			break;
 	}
 	directory_remove(scratch);
-	if (r != 0) {
-		print_error("%s: no backup was made%s", name,
-			    r == 1 ? ": the state kept changing; try again" : "");
-		return EXIT_FAILED;
-	}
+	if (r != 0)
+		return command_error("%s: no backup was made%s", name,
+				     r == 1 ? ": the state kept changing; try again" : "");
 	r = fsync(fd) < 0 ? -errno : file_commit(&file);
 	if (r < 0)
 		return failed_at(name, r);
@@ -208,9 +205,8 @@ static const char *state_fault(const char *state, bool ca_only)
 
 static enum exit_status refuse_backup(const struct invocation *call, const char *reason)
 {
-	print_error("%s: is no usable backup: %s; nothing was changed", given_argument(call),
-		    reason);
-	return EXIT_INPUT;
+	return input_error("%s: is no usable backup: %s; nothing was changed", given_argument(call),
+			   reason);
 }
 
 static enum exit_status unpack(const struct invocation *call, const char *folder, const char *state)
@@ -219,10 +215,8 @@ static enum exit_status unpack(const struct invocation *call, const char *folder
 	_cleanup_close_ int fd = open(name, O_RDONLY | O_CLOEXEC);
 	int r;
 
-	if (fd < 0) {
-		print_error("%s: %s", name, strerror(errno));
-		return EXIT_INPUT;
-	}
+	if (fd < 0)
+		return input_error("%s: %s", name, strerror(errno));
 	r = tool_run(WORDS("tar", "--extract", "--gzip", "--file=-", "--no-same-owner",
 			   "--warning=no-timestamp", "--directory", folder),
 		     fd, -1);
@@ -258,10 +252,8 @@ static enum exit_status print_report(const struct invocation *call, const char *
 	struct string_list newer;
 
 	if (state_db_read_at(live, &db) < 0 ||
-	    state_get(db, SETTING_RECOVERY_REPORT, string_list, &arena, &newer) < 0) {
-		print_error("%s has no report: was this host restored?", live);
-		return EXIT_FAILED;
-	}
+	    state_get(db, SETTING_RECOVERY_REPORT, string_list, &arena, &newer) < 0)
+		return command_error("%s has no report: was this host restored?", live);
 	if (call->json)
 		return print_record(restore_result, .backup = {file, has_entry(live, "ca/ca.key")},
 				    .newer = newer, .pending = is_recovering(live));
@@ -289,10 +281,9 @@ static enum exit_status await_recovery(const struct invocation *call)
 			return print_report(call, live, "the restore is complete");
 		poll(NULL, 0, REPORT_POLL_MS);
 	}
-	print_error(
+	return command_error(
 		"this host has not caught up with its cluster, and blocks its VMs; `dfwctl status` "
 		"says why. If the other hosts are lost, run `dfwctl restore --force`");
-	return EXIT_FAILED;
 }
 
 /* ---- Replacing the state --------------------------------------------------------------------- */
@@ -417,14 +408,12 @@ static enum exit_status restore_ca(const struct invocation *call, const char *st
 	if (!saved || status != EXIT_DONE)
 		return status;
 	if (identity_load_trust_bundle(path_in(state, "ca", ca), saved) < 0 ||
-	    trust_bundle_follows(&self->trust_bundle, saved) == -EXDEV) {
-		print_error("%s: its CA is damaged, or of another cluster", given_argument(call));
-		return EXIT_INPUT;
-	}
-	if (has_entry(state_path(call->instance, "ca", live), "ca.key")) {
-		print_error("there is a CA in %s already; to replace it, remove that folder", live);
-		return EXIT_INPUT;
-	}
+	    trust_bundle_follows(&self->trust_bundle, saved) == -EXDEV)
+		return input_error("%s: its CA is damaged, or of another cluster",
+				   given_argument(call));
+	if (has_entry(state_path(call->instance, "ca", live), "ca.key"))
+		return input_error("there is a CA in %s already; to replace it, remove that folder",
+				   live);
 	r = replace_folder(ca, live, path_in(state, PREVIOUS, (char[PATH_MAX]){}));
 	if (r < 0)
 		return failed_at(live, r);
@@ -440,16 +429,13 @@ static enum exit_status run_restore(const struct invocation *call)
 
 	if (afterwards && !given_argument(call) && !given(call, "--ca"))
 		return await_recovery(call);
-	if (given(call, "--report") || !given_argument(call)) {
-		print_error("restore takes either FILE, or later --report or --force");
-		return EXIT_INPUT;
-	}
+	if (given(call, "--report") || !given_argument(call))
+		return input_error("restore takes either FILE, or later --report or --force");
 	if (!given(call, "--ca") && (daemon_running(call->instance, DFWD) > 0 ||
-				     daemon_running(call->instance, DFWSYNCD) > 0)) {
-		print_error("stop the daemons first: `systemctl stop dfwsyncd dfwd`; the kernel "
-			    "keeps enforcing meanwhile");
-		return EXIT_FAILED;
-	}
+				     daemon_running(call->instance, DFWSYNCD) > 0))
+		return command_error(
+			"stop the daemons first: `systemctl stop dfwsyncd dfwd`; the kernel "
+			"keeps enforcing meanwhile");
 	/* A restore keeps parts of the present state, so that must have this release's format. */
 	log_set_level(LOG_CRIT); /* keep fail() from printing the error */
 	r = state_format_check(state_path(call->instance, NULL, state));

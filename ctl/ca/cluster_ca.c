@@ -43,12 +43,11 @@ static enum exit_status own_name(const struct invocation *call, char name[WIRE_T
 		host[strcspn(host, ".")] = '\0';
 		chosen = host;
 	}
-	if (!host_name_valid(chosen)) {
-		print_error("this machine's name, \"%s\", is not a valid host name: give one with "
-			    "--name",
-			    chosen);
-		return EXIT_INPUT;
-	}
+	if (!host_name_valid(chosen))
+		return input_error(
+			"this machine's name, \"%s\", is not a valid host name: give one with "
+			"--name",
+			chosen);
 	strcpy(name, chosen);
 	return EXIT_DONE;
 }
@@ -78,8 +77,7 @@ static enum exit_status refuse_member(const char *directory)
 {
 	if (!cluster_folder_is_member(directory))
 		return EXIT_DONE;
-	print_error("this host is in a cluster already: run `cluster leave` first");
-	return EXIT_FAILED;
+	return command_error("this host is in a cluster already: run `cluster leave` first");
 }
 
 static enum exit_status run_cluster_init(const struct invocation *call)
@@ -171,15 +169,11 @@ static enum exit_status read_request(const struct invocation *call, const char *
 	if (status != EXIT_DONE)
 		return status;
 	r = join_request_read(&request, text, nr);
-	if (r < 0) {
-		print_error("%s: is not a request of `cluster request`%s", file,
-			    r == -EKEYREJECTED ? ": its signature is wrong" : "");
-		return EXIT_INPUT;
-	}
-	if (strcmp(request.name, name) != 0) {
-		print_error("%s: is a request of %s, not of %s", file, request.name, name);
-		return EXIT_INPUT;
-	}
+	if (r < 0)
+		return input_error("%s: is not a request of `cluster request`%s", file,
+				   r == -EKEYREJECTED ? ": its signature is wrong" : "");
+	if (strcmp(request.name, name) != 0)
+		return input_error("%s: is a request of %s, not of %s", file, request.name, name);
 	*key = request.key;
 	return EXIT_DONE;
 }
@@ -200,14 +194,12 @@ static enum exit_status present_key(const struct invocation *call,
 	struct certificate certificate;
 	enum exit_status status;
 
-	if (!given(call, "--operator")) {
-		print_error(
+	if (!given(call, "--operator"))
+		return input_error(
 			"there is a host %s already; to give it a new key, run `cluster request "
 			"%s` there and pass the output with --request; if it was installed again, "
 			"run `cluster forget %s` first",
 			name, name, name);
-		return EXIT_INPUT;
-	}
 	status = authority_certificate(authority, host->certificate, &certificate);
 	*key = certificate.key;
 	return status;
@@ -301,8 +293,7 @@ static enum exit_status write_invitation(const struct invocation *call,
 	free(text);
 	if (r == 0)
 		return EXIT_DONE;
-	print_error("%s: %s", out ? out : "invitation", strerror(-r));
-	return EXIT_FAILED;
+	return command_error("%s: %s", out ? out : "invitation", strerror(-r));
 }
 
 static enum exit_status run_cluster_invite(const struct invocation *call)
@@ -313,12 +304,11 @@ static enum exit_status run_cluster_invite(const struct invocation *call)
 
 	if (!invitation)
 		return no_memory();
-	if (!given(call, "--request") && !given(call, "--out") && isatty(STDOUT_FILENO)) {
-		print_error("cluster invite: the invitation holds the secret key of the new host, "
-			    "which "
-			    "should not stay on a terminal: write it into a file with --out FILE");
-		return EXIT_INPUT;
-	}
+	if (!given(call, "--request") && !given(call, "--out") && isatty(STDOUT_FILENO))
+		return input_error(
+			"cluster invite: the invitation holds the secret key of the new host, "
+			"which should not stay on a terminal: write it into a file with --out "
+			"FILE");
 	status = authority_open(call, &authority);
 	if (status == EXIT_DONE)
 		status = cluster_config_seeds(call, invitation);
@@ -413,20 +403,16 @@ static enum exit_status end_membership(const struct invocation *call, bool forge
 	id = host ? host->id : 0;
 	if (!id && !forgot && forget && given(call, "--force"))
 		id = reserved_id(authority, name);
-	if (!id && !forgot) {
-		print_error("there is no host %s that is not %s%s", name,
-			    forget ? "forgotten" : "revoked",
-			    authority->daemon_answers
-				    ? ""
-				    : "; dfwsyncd may know it, but does not answer");
-		return EXIT_INPUT;
-	}
-	if (!old && id == authority->index.holder) {
-		print_error(
+	if (!id && !forgot)
+		return input_error("there is no host %s that is not %s%s", name,
+				   forget ? "forgotten" : "revoked",
+				   authority->daemon_answers
+					   ? ""
+					   : "; dfwsyncd may know it, but does not answer");
+	if (!old && id == authority->index.holder)
+		return input_error(
 			"%s is this host, with the cluster's CA: use `cluster leave` to remove it",
 			name);
-		return EXIT_INPUT;
-	}
 	if (host && !old) {
 		const struct membership_change change = {.revoked = host->name};
 
@@ -472,15 +458,14 @@ static enum exit_status rotate_host(const struct invocation *call)
 
 	if (status != EXIT_DONE)
 		return status;
-	if (access(state_path(call->instance, "ca/ca.key", path), F_OK) < 0 && errno == ENOENT) {
-		print_error("the CA is not here. Three steps give this host a new key:\n"
-			    "  here:                   dfwctl cluster request %s > request\n"
-			    "  on the CA's host:       dfwctl cluster invite %s --request request "
-			    "--out certificate\n"
-			    "  here:                   dfwctl cluster join certificate",
-			    self->certificate.name, self->certificate.name);
-		return EXIT_FAILED;
-	}
+	if (access(state_path(call->instance, "ca/ca.key", path), F_OK) < 0 && errno == ENOENT)
+		return command_error(
+			"the CA is not here. Three steps give this host a new key:\n"
+			"  here:                   dfwctl cluster request %s > request\n"
+			"  on the CA's host:       dfwctl cluster invite %s --request request "
+			"--out certificate\n"
+			"  here:                   dfwctl cluster join certificate",
+			self->certificate.name, self->certificate.name);
 	status = authority_open(call, &authority);
 	if (status == EXIT_DONE)
 		status = certify_self(authority, authority_find(authority, self->certificate.name),
@@ -518,11 +503,10 @@ static enum exit_status rotate_ca(const struct invocation *call, struct authorit
 
 	if (status != EXIT_DONE)
 		return status;
-	if (authority->trust_bundle.nr_keys == TRUST_BUNDLE_KEYS) {
-		print_error("%d CA keys are trusted: retire the old ones first, with --retire",
-			    TRUST_BUNDLE_KEYS);
-		return EXIT_FAILED;
-	}
+	if (authority->trust_bundle.nr_keys == TRUST_BUNDLE_KEYS)
+		return command_error(
+			"%d CA keys are trusted: retire the old ones first, with --retire",
+			TRUST_BUNDLE_KEYS);
 	status = authority_add_key(authority);
 	if (status != EXIT_DONE)
 		return status;
@@ -586,10 +570,8 @@ static enum exit_status run_cluster_rotate(const struct invocation *call)
 	_cleanup_authority_ struct authority *authority = NULL;
 	enum exit_status status;
 
-	if (!given(call, "--ca") && (given(call, "--retire") || given(call, "--force"))) {
-		print_error("--retire and --force require --ca");
-		return EXIT_INPUT;
-	}
+	if (!given(call, "--ca") && (given(call, "--retire") || given(call, "--force")))
+		return input_error("--retire and --force require --ca");
 	if (!given(call, "--ca"))
 		return rotate_host(call);
 	status = authority_open(call, &authority);

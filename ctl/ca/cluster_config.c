@@ -73,8 +73,7 @@ enum exit_status cluster_config_check(const struct invocation *call, const char 
 
 	if (cluster_store_parse(own_store(call, invitation), &arena, &urls))
 		return cluster_store_check(call, &urls, directory);
-	print_error("the store of the invitation %s", check_store(invitation->store));
-	return EXIT_INPUT;
+	return input_error("the store of the invitation %s", check_store(invitation->store));
 }
 
 enum exit_status cluster_config_write(const struct invocation *call, const char *directory,
@@ -178,18 +177,14 @@ static enum exit_status run_cluster_address(const struct invocation *call)
 
 	if (status != EXIT_DONE)
 		return status;
-	if (r == 0 && (address[0] == '[') != (settings.address[0] == '[')) {
-		print_error("%s: all addresses of a cluster are of one family, IPv4 or IPv6",
-			    address);
-		return EXIT_INPUT;
-	}
+	if (r == 0 && (address[0] == '[') != (settings.address[0] == '['))
+		return input_error("%s: all addresses of a cluster are of one family, IPv4 or IPv6",
+				   address);
 	if (r == 0)
 		r = address_is_here(address);
-	if (r < 0) {
-		print_error("%s: is no address of this machine: %s", given_argument(call),
-			    strerror(-r));
-		return EXIT_INPUT;
-	}
+	if (r < 0)
+		return input_error("%s: is no address of this machine: %s", given_argument(call),
+				   strerror(-r));
 	if (address_risks_lockout(call, settings.name, address))
 		return EXIT_INPUT;
 	settings.address = address;

@@ -69,12 +69,10 @@ enum exit_status cluster_folder_identity(const struct invocation *call, struct i
 	char directory[PATH_MAX];
 	int r = identity_load(cluster_folder(call->instance, directory), identity);
 
-	if (r == -ENOENT) {
-		print_error(
+	if (r == -ENOENT)
+		return command_error(
 			"this host is in no cluster: `cluster init` or `cluster join` makes it a "
 			"member");
-		return EXIT_FAILED;
-	}
 	if (r < 0)
 		return cluster_folder_failed(directory, r);
 	return EXIT_DONE;

@@ -49,10 +49,8 @@ static enum exit_status run_cluster_request(const struct invocation *call)
 	int r;
 
 	cluster_folder(call->instance, directory);
-	if (identity_load(directory, &self) == 0 && strcmp(self->certificate.name, name) != 0) {
-		print_error("this host is %s in its cluster", self->certificate.name);
-		return EXIT_INPUT;
-	}
+	if (identity_load(directory, &self) == 0 && strcmp(self->certificate.name, name) != 0)
+		return input_error("this host is %s in its cluster", self->certificate.name);
 	status = cluster_folder_make(directory);
 	if (status != EXIT_DONE)
 		return status;
@@ -88,19 +86,17 @@ static enum exit_status read_invitation(const char *file, struct invitation *inv
 		return input_error("%s: is the invitation of a release with another protocol "
 				   "version: install the same release on all hosts",
 				   file);
-	if (r < 0) {
-		print_error("%s: is not an invitation of `cluster invite`%s", file,
-			    r == -EKEYREJECTED ? ": it was changed, or is for a revoked host" : "");
-		return EXIT_INPUT;
-	}
+	if (r < 0)
+		return input_error("%s: is not an invitation of `cluster invite`%s", file,
+				   r == -EKEYREJECTED ? ": it was changed, or is for a revoked host"
+						      : "");
 	if (invitation->expires && invitation->expires < time(NULL)) {
 		char end[32], now[32];
 
-		print_error(
+		return input_error(
 			"%s: the invitation has expired at %s, and this host's clock says %s: run "
 			"`cluster invite` again",
 			file, time_text(invitation->expires, end), time_text(time(NULL), now));
-		return EXIT_INPUT;
 	}
 	return EXIT_DONE;
 }
@@ -176,8 +172,8 @@ static enum exit_status take_host_key(const char *directory, const struct invita
 	if (certificate_fits(identity_next_secret(directory, &secret), &secret, certificate) ||
 	    certificate_fits(identity_secret(directory, &secret), &secret, certificate))
 		return EXIT_DONE;
-	print_error("the invitation is not for the key that `cluster request` made on this host");
-	return EXIT_INPUT;
+	return input_error(
+		"the invitation is not for the key that `cluster request` made on this host");
 }
 
 /* Whether the certificate is installed already, as it is after an interrupted join. */
@@ -213,15 +209,12 @@ static enum exit_status check_member(const char *directory, const struct invitat
 	if (r < 0)
 		return cluster_folder_failed(directory, r);
 	if (memcmp(&self->trust_bundle.cluster, &certificate->cluster, sizeof(struct uuid)) != 0 ||
-	    self->certificate.host != certificate->host) {
-		print_error("this host is %s of a cluster already: run `cluster leave` first",
-			    self->certificate.name);
-		return EXIT_FAILED;
-	}
-	if (certificate->serial <= self->certificate.serial) {
-		print_error("this host already has this certificate, or a newer one");
-		return EXIT_INPUT;
-	}
+	    self->certificate.host != certificate->host)
+		return command_error(
+			"this host is %s of a cluster already: run `cluster leave` first",
+			self->certificate.name);
+	if (certificate->serial <= self->certificate.serial)
+		return input_error("this host already has this certificate, or a newer one");
 	return EXIT_DONE;
 }
 
@@ -254,11 +247,9 @@ static enum exit_status begin_commit_confirms(const struct invocation *call)
 	if (!seconds || given(call, "--force"))
 		return EXIT_DONE;
 	r = find_confirmed_vports(call->instance, &confirmed);
-	if (r < 0) {
-		print_error("cannot read this host's vports: %s; --force joins anyway",
-			    strerror(-r));
-		return EXIT_FAILED;
-	}
+	if (r < 0)
+		return command_error("cannot read this host's vports: %s; --force joins anyway",
+				     strerror(-r));
 	dict_for_each_key (name, &confirmed) {
 		_cleanup_json_ json_t *result = NULL;
 		enum exit_status status;
@@ -310,11 +301,9 @@ static enum exit_status run_cluster_join(const struct invocation *call)
 	if (status != EXIT_DONE)
 		return status;
 	member = cluster_folder_is_member(cluster_folder(call->instance, directory));
-	if (!member && !given(call, "--address")) {
-		print_error(
+	if (!member && !given(call, "--address"))
+		return input_error(
 			"--address is needed: the address where this host listens for the others");
-		return EXIT_INPUT;
-	}
 	if (member)
 		status = check_member(directory, invitation);
 	else

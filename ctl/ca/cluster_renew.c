@@ -163,10 +163,8 @@ static enum exit_status renew_named(struct renewal *renewal, const char *name)
 	struct certificate certificate;
 	enum exit_status status;
 
-	if (!host) {
-		print_error("there is no host %s that is not revoked", name);
-		return EXIT_INPUT;
-	}
+	if (!host)
+		return input_error("there is no host %s that is not revoked", name);
 	status = used_certificate(renewal->authority, host, &certificate);
 	if (status != EXIT_DONE)
 		return status;

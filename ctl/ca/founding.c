@@ -194,8 +194,7 @@ static enum exit_status sign_policy(const struct invocation *call,
 	*generation = json_number(result, "generation");
 	if (sign_earlier_generations(call, *generation) == EXIT_DONE)
 		return status;
-	print_error("other hosts may lack this host's earlier generations");
-	return EXIT_FAILED;
+	return command_error("other hosts may lack this host's earlier generations");
 }
 
 enum exit_status founding_sign(const struct invocation *call,

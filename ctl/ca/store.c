@@ -134,19 +134,14 @@ enum exit_status cluster_store_check(const struct invocation *call, const struct
 				     const char *directory)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(store_files); i++) {
-		if (urls->nr == 0 && given(call, store_files[i].option)) {
-			print_error("%s: the local store has no etcd", store_files[i].option);
-			return EXIT_INPUT;
-		}
+		if (urls->nr == 0 && given(call, store_files[i].option))
+			return input_error("%s: the local store has no etcd",
+					   store_files[i].option);
 	}
-	if (wants_tls(urls) && !has_file(call, directory, CA)) {
-		print_error("https needs --etcd-ca: the CA that certifies etcd's endpoints");
-		return EXIT_INPUT;
-	}
-	if (has_file(call, directory, CERTIFICATE) != has_file(call, directory, KEY)) {
-		print_error("--etcd-cert and --etcd-key go together");
-		return EXIT_INPUT;
-	}
+	if (wants_tls(urls) && !has_file(call, directory, CA))
+		return input_error("https needs --etcd-ca: the CA that certifies etcd's endpoints");
+	if (has_file(call, directory, CERTIFICATE) != has_file(call, directory, KEY))
+		return input_error("--etcd-cert and --etcd-key go together");
 	return EXIT_DONE;
 }
 
@@ -168,14 +163,10 @@ static enum exit_status read_store_file(const char *from, size_t file, struct co
 {
 	int r = file_read(from, FILE_MAX, &content->bytes, &content->nr);
 
-	if (r < 0) {
-		print_error("%s: %s", from, strerror(-r));
-		return EXIT_INPUT;
-	}
-	if (file == PASSWORD && (*content->bytes == ':' || !strchr(content->bytes, ':'))) {
-		print_error("%s: its first line is not USER:PASSWORD", from);
-		return EXIT_INPUT;
-	}
+	if (r < 0)
+		return input_error("%s: %s", from, strerror(-r));
+	if (file == PASSWORD && (*content->bytes == ':' || !strchr(content->bytes, ':')))
+		return input_error("%s: its first line is not USER:PASSWORD", from);
 	return EXIT_DONE;
 }
 
@@ -184,10 +175,8 @@ static enum exit_status write_store_file(const char *directory, size_t file,
 {
 	int r = identity_write_file(directory, store_files[file].name, content->bytes, content->nr);
 
-	if (r < 0) {
-		print_error("%s/%s: %s", directory, store_files[file].name, strerror(-r));
-		return EXIT_FAILED;
-	}
+	if (r < 0)
+		return command_error("%s/%s: %s", directory, store_files[file].name, strerror(-r));
 	return EXIT_DONE;
 }
 
@@ -226,9 +215,7 @@ enum exit_status cluster_config_save(const char *directory, const struct cluster
 	_cleanup_free_ char *text = must_have(json_dumps(json, JSON_INDENT(2)));
 	const int r = identity_write_file(directory, "cluster.json", text, strlen(text));
 
-	if (r < 0) {
-		print_error("%s/cluster.json: %s", directory, strerror(-r));
-		return EXIT_FAILED;
-	}
+	if (r < 0)
+		return command_error("%s/cluster.json: %s", directory, strerror(-r));
 	return EXIT_DONE;
 }

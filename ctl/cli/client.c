@@ -118,8 +118,8 @@ enum exit_status decode_result(const struct value_type *type, const json_t *json
 
 	if (r == 0)
 		return EXIT_DONE;
-	print_error("the answer is malformed, perhaps from another version: %s", failure_text(r));
-	return EXIT_FAILED;
+	return command_error("the answer is malformed, perhaps from another version: %s",
+			     failure_text(r));
 }
 
 /* Prints each line of a failure's text. `command` is its prefix, or NULL. */

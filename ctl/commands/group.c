@@ -114,22 +114,16 @@ static enum exit_status add_file(struct prefix_list *list, const char *path, con
 	size_t bytes = 0;
 	int r;
 
-	if (fd < 0) {
-		print_error("%s: %s", file.name, strerror(errno));
-		return EXIT_INPUT;
-	}
+	if (fd < 0)
+		return input_error("%s: %s", file.name, strerror(errno));
 	r = file_read_stream(fd, LIST_FILE_MAX_BYTES, &text, &bytes);
-	if (r < 0) {
-		print_error("%s: %s", file.name, strerror(-r));
-		return EXIT_INPUT;
-	}
+	if (r < 0)
+		return input_error("%s: %s", file.name, strerror(-r));
 	log_set_level(LOG_CRIT); /* keep fail() from printing the error */
 	r = list_file_read(&file, text, bytes);
 	log_set_level(LOG_INFO);
-	if (r < 0) {
-		print_error("%s", failure_text(r));
-		return EXIT_INPUT;
-	}
+	if (r < 0)
+		return input_error("%s", failure_text(r));
 	return EXIT_DONE;
 }
 
@@ -144,10 +138,8 @@ static enum exit_status finish_members(const struct invocation *call, struct pre
 		add_given_member(&holes, text);
 	if (holes.nr)
 		r = prefix_list_subtract(list, &holes, GROUP_MEMBERS_MAX);
-	if (r == -E2BIG) {
-		print_error("%s: --except makes the list too long", call->command->name);
-		return EXIT_INPUT;
-	}
+	if (r == -E2BIG)
+		return input_error("%s: --except makes the list too long", call->command->name);
 	if (r < 0 || prefix_list_sort(list) < 0)
 		return no_memory();
 	return EXIT_DONE;
@@ -162,11 +154,9 @@ static enum exit_status collect_members(const struct invocation *call, size_t n,
 
 	for (size_t i = n; i < call->nr_arguments && status == EXIT_DONE; i++)
 		add_given_member(list, call->arguments[i]);
-	if (status == EXIT_DONE && list->nr == 0) {
-		print_error("%s: no address is given; see `dfwctl %s --help`", call->command->name,
-			    call->command->name);
-		return EXIT_INPUT;
-	}
+	if (status == EXIT_DONE && list->nr == 0)
+		return input_error("%s: no address is given; see `dfwctl %s --help`",
+				   call->command->name, call->command->name);
 	return status;
 }
 
@@ -279,10 +269,8 @@ static enum exit_status send_members(const struct invocation *call, struct prefi
 
 	if (status != EXIT_DONE)
 		return status;
-	if (list->nr == 0) {
-		print_error("%s: --except leaves no address", call->command->name);
-		return EXIT_INPUT;
-	}
+	if (list->nr == 0)
+		return input_error("%s: --except leaves no address", call->command->name);
 	return send_sorted_members(call, list);
 }
 
@@ -349,10 +337,8 @@ static enum exit_status follow_input(const struct invocation *call)
 	while (!ended) {
 		ssize_t got = read(STDIN_FILENO, input, sizeof(input));
 
-		if (got < 0) {
-			print_error("<stdin>: %s", strerror(errno));
-			return EXIT_INPUT;
-		}
+		if (got < 0)
+			return input_error("<stdin>: %s", strerror(errno));
 		ended = got == 0;
 		if (ended)
 			input[got++] = '\n';
@@ -380,16 +366,14 @@ static enum exit_status run_group_change(const struct invocation *call)
 			return status;
 		return send_members(call, &list);
 	}
-	if (given(call, "--replace") || given(call, "--dry-run")) {
-		print_error("%s: --follow and %s are mutually exclusive", call->command->name,
-			    given(call, "--replace") ? "--replace" : "--dry-run");
-		return EXIT_INPUT;
-	}
+	if (given(call, "--replace") || given(call, "--dry-run"))
+		return input_error("%s: --follow and %s are mutually exclusive",
+				   call->command->name,
+				   given(call, "--replace") ? "--replace" : "--dry-run");
 	if (!given(call, "--file") && call->nr_arguments == first)
 		return follow_input(call);
-	print_error("%s: --follow takes addresses only from the standard input",
-		    call->command->name);
-	return EXIT_INPUT;
+	return input_error("%s: --follow takes addresses only from the standard input",
+			   call->command->name);
 }
 
 #define MEMBER_FILE                                                           \

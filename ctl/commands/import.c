@@ -339,8 +339,7 @@ static int import_files(void *data)
 	write_diagnostics(&firewall, "", MAX_PRINTED, stderr);
 	if (!firewall.refusal)
 		firewall.refusal = string_or(error, "nothing in it filters VMs");
-	print_error("%s: %s", call->arguments[1], firewall.refusal);
-	return EXIT_INPUT;
+	return input_error("%s: %s", call->arguments[1], firewall.refusal);
 }
 
 static enum exit_status run_import(const struct invocation *call)

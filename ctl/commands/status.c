@@ -291,8 +291,7 @@ static enum exit_status run_status(const struct invocation *call)
 		return status_by_problems(&result.problems);
 	if (result.dfwd.ready)
 		return EXIT_DONE;
-	print_error("dfwd of instance '%s' is not ready after %s s", call->instance, wait);
-	return EXIT_FAILED;
+	return command_error("dfwd of instance '%s' is not ready after %s s", call->instance, wait);
 }
 
 enum exit_status run_version(const struct invocation *call)

@@ -79,10 +79,10 @@ enum exit_status vport_lines(const struct invocation *call, const char *file, ch
 	for (unsigned int number = 1; (line = strsep(&text, "\n")); number++) {
 		const enum exit_status status = read_vport_line(call, line, vports);
 
-		if (status != EXIT_DONE)
-			print_error("%s:%u: this line is not valid for `vport add`", file, number);
-		if (status != EXIT_DONE)
-			all = status;
+		if (status == EXIT_DONE)
+			continue;
+		print_error("%s:%u: this line is not valid for `vport add`", file, number);
+		all = status;
 	}
 	return all;
 }

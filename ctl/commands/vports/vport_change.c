@@ -242,13 +242,11 @@ static enum exit_status change_vport(const struct invocation *call, const char *
 		warn_of_open_vport(name, NULL, vport->open);
 		return EXIT_FAILED;
 	}
-	if (vport->state == VPORT_STATE_BLOCKED) {
-		print_error(
+	if (vport->state == VPORT_STATE_BLOCKED)
+		return command_error(
 			"vport %s is blocked: dfwd cannot attach to its device, and its log says "
 			"why",
 			name);
-		return EXIT_FAILED;
-	}
 	return status;
 }
 
