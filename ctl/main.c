@@ -53,8 +53,9 @@ static void audit_command_line(const struct invocation *call, enum exit_status s
 		audit_submit(call->instance, &audited.entry);
 }
 
-static enum exit_status run_invocation(const struct invocation *call)
+static int run_invocation(void *data)
 {
+	const struct invocation *call = data;
 	enum exit_status status;
 
 	for (size_t i = 0; i < call->nr_options; i++) {
@@ -99,6 +100,15 @@ static enum exit_status run_invocation(const struct invocation *call)
 	return tell_open_vports(call);
 }
 
+static enum exit_status try_invocation(struct invocation *call)
+{
+	const int r = arena_try(run_invocation, call);
+
+	if (r < 0)
+		return no_memory();
+	return (enum exit_status)r;
+}
+
 int main(int argc, char **argv)
 {
 	struct invocation call;
@@ -114,7 +124,7 @@ int main(int argc, char **argv)
 	if (sodium_init() < 0)
 		status = command_error("libsodium does not work on this machine");
 	if (status == EXIT_DONE)
-		status = run_invocation(&call);
+		status = try_invocation(&call);
 	if (status != EXIT_DONE && call.json)
 		print_failure(status);
 	if (status == EXIT_DONE && answer_was_incomplete())

@@ -235,11 +235,9 @@ static enum exit_status learn_trust_bundle(struct authority *authority, struct t
 					   bool *unsent)
 {
 	struct trust_bundle *own = &authority->trust_bundle;
-	_cleanup_free_ struct trust_bundle *older = malloc(sizeof(*older));
+	_cleanup_free_ struct trust_bundle *older = must_have(malloc(sizeof(*older)));
 	bool trusted = false;
 
-	if (!older)
-		return no_memory();
 	for (size_t i = 0; i < authority->nr_keys; i++) {
 		const struct public_key key = secret_key_public(&authority->keys[i]);
 
@@ -404,27 +402,22 @@ static enum exit_status learn_from_host(struct authority *authority)
 
 /* ---- Creating and opening -------------------------------------------------------------------- */
 
-static enum exit_status new_authority(const struct invocation *call, struct authority **authority)
+static struct authority *new_authority(const struct invocation *call)
 {
-	struct authority *new = calloc(1, sizeof(*new));
+	struct authority *new = must_have(calloc(1, sizeof(*new)));
 
-	if (!new)
-		return no_memory();
 	new->call = call;
 	new->lock = -1;
 	state_path(call->instance, "ca", new->directory);
-	*authority = new;
-	return EXIT_DONE;
+	return new;
 }
 
 enum exit_status authority_open(const struct invocation *call, struct authority **authority)
 {
-	_cleanup_authority_ struct authority *new = NULL;
-	enum exit_status status = new_authority(call, &new);
+	_cleanup_authority_ struct authority *new = new_authority(call);
+	enum exit_status status;
 	int r;
 
-	if (status != EXIT_DONE)
-		return status;
 	new->lock = open(new->directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	r = new->lock < 0 || flock(new->lock, LOCK_EX) < 0 ? -errno : read_keys(new);
 	if (r == -ENOENT)
@@ -488,12 +481,10 @@ static enum exit_status create_files(struct authority *new)
 
 enum exit_status authority_make(const struct invocation *call, struct authority **authority)
 {
-	_cleanup_authority_ struct authority *new = NULL;
-	enum exit_status status = new_authority(call, &new);
+	_cleanup_authority_ struct authority *new = new_authority(call);
+	enum exit_status status;
 	struct public_key key;
 
-	if (status != EXIT_DONE)
-		return status;
 	secret_key_make(&new->keys[0]);
 	key = secret_key_public(&new->keys[0]);
 	randombytes_buf(&new->trust_bundle.cluster, sizeof(new->trust_bundle.cluster));
@@ -508,11 +499,8 @@ enum exit_status authority_make(const struct invocation *call, struct authority 
 /* The list of hosts begins empty. authority_open() fills it, as for any old copy. */
 enum exit_status authority_adopt(const struct invocation *call, const struct invitation *invitation)
 {
-	_cleanup_authority_ struct authority *new = NULL;
-	const enum exit_status status = new_authority(call, &new);
+	_cleanup_authority_ struct authority *new = new_authority(call);
 
-	if (status != EXIT_DONE)
-		return status;
 	new->keys[0] = invitation->secret;
 	new->trust_bundle = invitation->trust_bundle;
 	new->index.next = invitation->certificate.host + INVITATION_USES + 1;
@@ -716,13 +704,11 @@ static int keep_own_renewal(const char *directory, const struct certificate *cer
 static int keep_renewals(const struct authority *authority, const char *directory)
 {
 	const size_t capacity = authority->index.hosts.nr * (CERTIFICATE_MAX + 2);
-	_cleanup_free_ uint8_t *bytes = malloc(capacity + 1);
+	_cleanup_free_ uint8_t *bytes = must_have(malloc(capacity + 1));
 	struct certificate certificate;
 	struct writer writer;
 	int r = 0;
 
-	if (!bytes)
-		return -ENOMEM;
 	writer_init(&writer, bytes, capacity);
 	list_for_each (host, &authority->index.hosts) {
 		if (r < 0 || !host->renewed || authority_revoked(authority, host) ||

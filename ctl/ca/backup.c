@@ -399,13 +399,13 @@ static enum exit_status restore_state(const struct invocation *call, const char 
 
 static enum exit_status restore_ca(const struct invocation *call, const char *state)
 {
-	_cleanup_free_ struct trust_bundle *saved = malloc(sizeof(*saved));
+	_cleanup_free_ struct trust_bundle *saved = must_have(malloc(sizeof(*saved)));
 	_cleanup_identity_ struct identity *self = NULL;
-	enum exit_status status = saved ? cluster_folder_identity(call, &self) : no_memory();
+	enum exit_status status = cluster_folder_identity(call, &self);
 	char ca[PATH_MAX], live[PATH_MAX];
 	int r;
 
-	if (!saved || status != EXIT_DONE)
+	if (status != EXIT_DONE)
 		return status;
 	if (identity_load_trust_bundle(path_in(state, "ca", ca), saved) < 0 ||
 	    trust_bundle_follows(&self->trust_bundle, saved) == -EXDEV)

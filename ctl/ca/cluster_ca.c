@@ -298,12 +298,11 @@ static enum exit_status write_invitation(const struct invocation *call,
 
 static enum exit_status run_cluster_invite(const struct invocation *call)
 {
-	_cleanup_invitation_ struct invitation *invitation = calloc(1, sizeof(*invitation));
+	_cleanup_invitation_ struct invitation *invitation =
+		must_have(calloc(1, sizeof(*invitation)));
 	_cleanup_authority_ struct authority *authority = NULL;
 	enum exit_status status;
 
-	if (!invitation)
-		return no_memory();
 	if (!given(call, "--request") && !given(call, "--out") && isatty(STDOUT_FILENO))
 		return input_error(
 			"cluster invite: the invitation holds the secret key of the new host, "

@@ -80,10 +80,8 @@ enum exit_status cluster_folder_identity(const struct invocation *call, struct i
 
 int cluster_folder_trust(const char *directory, const struct trust_bundle *trust_bundle)
 {
-	_cleanup_free_ struct trust_bundle *here = malloc(sizeof(*here));
+	_cleanup_free_ struct trust_bundle *here = must_have(malloc(sizeof(*here)));
 
-	if (!here)
-		return -ENOMEM;
 	if (identity_load_trust_bundle(directory, here) == 0 &&
 	    here->version >= trust_bundle->version &&
 	    memcmp(&here->cluster, &trust_bundle->cluster, sizeof(here->cluster)) == 0)

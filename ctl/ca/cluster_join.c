@@ -284,15 +284,13 @@ static void note_ended_tokens(const struct invocation *call)
 
 static enum exit_status run_cluster_join(const struct invocation *call)
 {
-	_cleanup_invitation_ struct invitation *invitation = calloc(1, sizeof(*invitation));
-	const struct certificate *certificate;
+	_cleanup_invitation_ struct invitation *invitation =
+		must_have(calloc(1, sizeof(*invitation)));
+	const struct certificate *certificate = &invitation->certificate;
 	char directory[PATH_MAX];
 	enum exit_status status;
 	bool member, pending;
 
-	if (!invitation)
-		return no_memory();
-	certificate = &invitation->certificate;
 	status = read_invitation(given_argument(call), invitation);
 	if (status == EXIT_DONE)
 		status = personalise(call, invitation);

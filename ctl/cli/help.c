@@ -140,12 +140,10 @@ enum exit_status print_usage(const struct invocation *call)
 /* Runs `help`. Its arguments, as in `help vport add`, are parsed as a command line. */
 enum exit_status run_help(const struct invocation *call)
 {
-	_cleanup_free_ char **words = calloc(call->nr_arguments + 3, sizeof(*words));
+	_cleanup_free_ char **words = must_have(calloc(call->nr_arguments + 3, sizeof(*words)));
 	struct invocation about;
 	enum exit_status status;
 
-	if (!words)
-		return no_memory();
 	words[0] = "dfwctl";
 	words[1] = "--help";
 	memcpy(words + 2, call->arguments, call->nr_arguments * sizeof(*words));

@@ -266,7 +266,7 @@ static enum exit_status open_client(const struct invocation *call, const char *u
 {
 	const char *path = strchrnul(url + strlen(SCHEME), '/');
 	const char *certificate = getenv("DFW_CERT");
-	_cleanup_free_ char *origin = strndup(url, (size_t)(path - url));
+	_cleanup_free_ char *origin = must_have(strndup(url, (size_t)(path - url)));
 	const struct http_config config = {
 		.urls = (const char *[]){origin},
 		.nr_urls = 1,
@@ -281,8 +281,6 @@ static enum exit_status open_client(const struct invocation *call, const char *u
 	};
 	int r;
 
-	if (!origin)
-		return no_memory();
 	log_set_level(LOG_CRIT); /* keep fail() from printing the error */
 	r = http_open(&config, &server.http);
 	log_set_level(LOG_INFO);

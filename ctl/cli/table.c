@@ -83,10 +83,9 @@ static size_t screen_width(const char *text)
 
 struct table *table_new(const struct column *columns, size_t nr, bool color)
 {
-	struct table *table = calloc(1, sizeof(*table) + nr * ROWS_AT_ONCE * sizeof(struct cell));
+	struct table *table =
+		must_have(calloc(1, sizeof(*table) + nr * ROWS_AT_ONCE * sizeof(struct cell)));
 
-	if (!table)
-		return NULL;
 	*table = (struct table){
 		.columns = columns,
 		.nr_columns = nr,
@@ -145,8 +144,6 @@ void table_cell(struct table *table, enum color color, const char *format, ...)
 	va_list args;
 	char *text;
 
-	if (!table)
-		return;
 	column = table->nr_cells % table->nr_columns;
 	va_start(args, format);
 	/* Most cells are plain text, and a listing may have 100,000 of them. */
@@ -166,8 +163,6 @@ void table_cell(struct table *table, enum color color, const char *format, ...)
 
 enum exit_status finish_table(struct table *table)
 {
-	if (!table)
-		return no_memory();
 	print_rows(table);
 	if (csv && (fflush(csv) != 0 || ferror(csv)))
 		return command_error("cannot write the output: %s", strerror(errno));

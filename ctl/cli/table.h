@@ -36,8 +36,7 @@ enum exit_status table_begin_csv(void);
 /* Whether tables are CSV, in which numbers and times are written in full. */
 bool table_is_csv(void);
 
-/* Creates a table. `columns` must outlive it. Returns NULL without memory, which the other
- * functions accept. */
+/* Creates a table. `columns` must outlive it. */
 struct table *table_new(const struct column *columns, size_t nr, bool color);
 
 /* Adds the next cell, with its control characters made harmless. A row ends with its last
@@ -49,7 +48,7 @@ void table_cell(struct table *table, enum color color, const char *format, ...)
 #define table_line(table, label, ...) \
 	(table_cell(table, COLOR_NONE, "%s", label), table_cell(table, __VA_ARGS__))
 
-/* Prints the remaining rows. Fails with an error message if `table` is NULL. */
+/* Prints the remaining rows. */
 enum exit_status finish_table(struct table *table);
 
 void table_free(struct table *table);

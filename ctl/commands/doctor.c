@@ -50,8 +50,6 @@ static enum exit_status print_problems(const struct invocation *call,
 	static const struct column columns[] = {{}, {}};
 	_cleanup_table_ struct table *table = table_new(columns, ARRAY_SIZE(columns), call->color);
 
-	if (!table)
-		return no_memory();
 	if (!problems->nr)
 		puts("no problems were found");
 	problem_lines(table, problems, true);

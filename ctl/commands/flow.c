@@ -128,7 +128,7 @@ static int print_flow_row(const void *item, void *data)
 		add_rate_row(printer->table, flow, printer->with_host);
 	else
 		add_usual_row(printer->table, flow);
-	return !printer->table || ferror(stdout);
+	return ferror(stdout);
 }
 
 static bool flow_choice_given(const struct invocation *call)

@@ -317,14 +317,14 @@ static enum exit_status write_result(const struct invocation *call, struct firew
 	return EXIT_DONE;
 }
 
-static int import_files(void *data)
+static enum exit_status run_import(const struct invocation *call)
 {
-	const struct invocation *call = data;
 	_cleanup_(firewall_free) struct firewall firewall = {
 		.vport = given_value(call, "--vport"), .output = given_value(call, "--output")};
 	_cleanup_free_ char *policy = NULL, *error = NULL;
 	struct verification *verified = NULL;
 
+	log_init("dfwctl");
 	if (read_files(&firewall, call) < 0) {
 		remember_error(failure_text(-EINVAL));
 		return EXIT_INPUT;
@@ -340,17 +340,6 @@ static int import_files(void *data)
 	if (!firewall.refusal)
 		firewall.refusal = string_or(error, "nothing in it filters VMs");
 	return input_error("%s: %s", call->arguments[1], firewall.refusal);
-}
-
-static enum exit_status run_import(const struct invocation *call)
-{
-	int status;
-
-	log_init("dfwctl"); /* the readers print their errors by fail() */
-	status = arena_try(import_files, (void *)call);
-	if (status < 0)
-		return no_memory();
-	return (enum exit_status)status;
 }
 
 static const struct option_spec import_options[] = {

@@ -113,10 +113,8 @@ enum exit_status vports_read_file(const struct invocation *call, const char *fil
 				   file_nul_line(text, bytes));
 	if (text[strspn(text, " \t\r\n")] == '[')
 		return read_json(file, text, bytes, vports);
-	*vports = json_array();
-	if (*vports)
-		return vport_lines(call, file, text, *vports);
-	return no_memory();
+	*vports = must_have(json_array());
+	return vport_lines(call, file, text, *vports);
 }
 
 /* ---- Output ---------------------------------------------------------------------------------- */

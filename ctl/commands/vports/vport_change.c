@@ -59,10 +59,9 @@ static enum exit_status take_tag(const char *text, json_t *tags)
 {
 	const char *key = is_change(text) ? text + 1 : text;
 	const char *equals = text[0] == '-' ? NULL : strchr(key, '=');
-	_cleanup_free_ char *name = equals ? strndup(key, (size_t)(equals - key)) : strdup(key);
+	_cleanup_free_ char *name =
+		must_have(equals ? strndup(key, (size_t)(equals - key)) : strdup(key));
 
-	if (!name)
-		return no_memory();
 	if (json_object_get(tags, name))
 		return input_error("--tag: '%s' is given twice", name);
 	if (json_object_set_new(tags, name, equals ? json_string(equals + 1) : json_null()) == 0)
@@ -77,11 +76,9 @@ static enum exit_status take_tags(const struct invocation *call, json_t *argumen
 	const char *value;
 
 	for (size_t n = 0; status == EXIT_DONE && (value = given_nth(call, "--tag", n)); n++) {
-		_cleanup_free_ char *copy = strdup(value);
+		_cleanup_free_ char *copy = must_have(strdup(value));
 		char *rest = copy, *text;
 
-		if (!copy)
-			return no_memory();
 		/* Split "a=b,c=d" into two tags, since that is how listings print them. */
 		while (status == EXIT_DONE && (text = strsep(&rest, ",")))
 			status = take_tag(text, is_change(text) ? changes : plain);
