@@ -89,10 +89,8 @@ static int run_invocation(void *data)
 	if (call->command->print)
 		status = run_operation(call, given_arguments(call, call->command->operation),
 				       call->command->print);
-	else if (call->command->run)
-		status = call->command->run(call);
 	else
-		status = run_help(call);
+		status = call->command->run(call);
 	if (call->command->audited && !remote_api_in_use())
 		audit_command_line(call, status);
 	if (status != EXIT_DONE)
@@ -119,7 +117,6 @@ int main(int argc, char **argv)
 	sandbox_bypass(true);
 	commands_register();
 	status = parse_command_line(argc, argv, &call);
-	call.parse = parse_command_line;
 	libbpf_set_print(NULL); /* dfwctl reports errors of pins and maps itself */
 	if (sodium_init() < 0)
 		status = command_error("libsodium does not work on this machine");

@@ -140,8 +140,6 @@ struct invocation {
 	size_t nr_arguments;
 	/* buffers for device names in escaped form, one for each word */
 	char (*device_names)[DEVICE_NAME_LEN];
-	/* Points to parse_command_line(), for commands that read command lines from a file. */
-	enum exit_status (*parse)(int argc, char **argv, struct invocation *call);
 };
 
 /* Parses and validates argv into *call. Reports errors on stderr. */

@@ -166,7 +166,7 @@ const struct command help_command = {
 		     .repeats = true},
 	.help = "usage of a command",
 	.anywhere = true,
-	.run = NULL, /* main.c calls run_help(), which needs this table */
+	.run = run_help,
 };
 
 #define ADDRESS(name)			 &name##_command,

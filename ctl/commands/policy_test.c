@@ -22,7 +22,7 @@ static enum exit_status test_policy(const struct invocation *call, struct arena 
 	_cleanup_json_ json_t *vports = NULL;
 
 	if (status == EXIT_DONE && given(call, "--vports"))
-		status = vports_read_file(call, given_value(call, "--vports"), &vports);
+		status = vports_read_file(given_value(call, "--vports"), &vports);
 	if (status != EXIT_DONE)
 		return status;
 	if (vports &&

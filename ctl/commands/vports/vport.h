@@ -15,10 +15,9 @@ enum exit_status vport_arguments(const struct invocation *call, json_t *argument
 
 /* Parses each line of `text` like `vport add`, and appends it to `vports` for the request
  * vport-apply. Modifies `text`. Error messages name `file`. */
-enum exit_status vport_lines(const struct invocation *call, const char *file, char *text,
-			     json_t *vports);
+enum exit_status vport_lines(const char *file, char *text, json_t *vports);
 /* Reads a file of such lines, or the output of `vport list -j`. Prints any error. */
-enum exit_status vports_read_file(const struct invocation *call, const char *file, json_t **vports);
+enum exit_status vports_read_file(const char *file, json_t **vports);
 /* Prints the reply to vport-apply as text. */
 enum exit_status vports_tell_applied(const struct invocation *call, const json_t *result);
 

@@ -109,7 +109,7 @@ static enum exit_status ask_managers(const struct invocation *call, json_t *vpor
 			text = with_network(text, given_value(call, "--network"));
 		if (text)
 			fputs(text, copy);
-		if (!text || vport_lines(call, managers[i], text, vports) != EXIT_DONE) {
+		if (!text || vport_lines(managers[i], text, vports) != EXIT_DONE) {
 			print_error("vport adopt: %s cannot list its running machines",
 				    managers[i]);
 			all = EXIT_FAILED;

@@ -42,7 +42,7 @@ static char *cut_word(char **rest, bool *unclosed)
 }
 
 /* Appends the line's vport to `vports`, unless the line has no words. */
-static enum exit_status read_vport_line(const struct invocation *apply, char *line, json_t *vports)
+static enum exit_status read_vport_line(char *line, json_t *vports)
 {
 	char *words[LINE_MAX_WORDS + 1] = {"dfwctl", "vport", "add"};
 	_cleanup_(invocation_free) struct invocation call = {};
@@ -59,7 +59,7 @@ static enum exit_status read_vport_line(const struct invocation *apply, char *li
 		return input_error("the line has too many words");
 	if (nr == 3)
 		return EXIT_DONE;
-	status = apply->parse(nr, words, &call);
+	status = parse_command_line(nr, words, &call);
 	if (status != EXIT_DONE)
 		return status;
 	vport = json_pack("{s:s, s:s*}", "name", given_argument(&call), "host",
@@ -70,14 +70,13 @@ static enum exit_status read_vport_line(const struct invocation *apply, char *li
 	return status;
 }
 
-enum exit_status vport_lines(const struct invocation *call, const char *file, char *text,
-			     json_t *vports)
+enum exit_status vport_lines(const char *file, char *text, json_t *vports)
 {
 	enum exit_status all = EXIT_DONE;
 	char *line;
 
 	for (unsigned int number = 1; (line = strsep(&text, "\n")); number++) {
-		const enum exit_status status = read_vport_line(call, line, vports);
+		const enum exit_status status = read_vport_line(line, vports);
 
 		if (status == EXIT_DONE)
 			continue;
@@ -100,7 +99,7 @@ static enum exit_status read_json(const char *file, const char *text, size_t byt
 	return input_error("%s:%d:%d: %s", file, error.line, error.column, error.text);
 }
 
-enum exit_status vports_read_file(const struct invocation *call, const char *file, json_t **vports)
+enum exit_status vports_read_file(const char *file, json_t **vports)
 {
 	_cleanup_free_ char *text = NULL;
 	size_t bytes;
@@ -114,7 +113,7 @@ enum exit_status vports_read_file(const struct invocation *call, const char *fil
 	if (text[strspn(text, " \t\r\n")] == '[')
 		return read_json(file, text, bytes, vports);
 	*vports = must_have(json_array());
-	return vport_lines(call, file, text, *vports);
+	return vport_lines(file, text, *vports);
 }
 
 /* ---- Output ---------------------------------------------------------------------------------- */
@@ -149,7 +148,7 @@ enum exit_status vports_tell_applied(const struct invocation *call, const json_t
 static enum exit_status run_vport_apply(const struct invocation *call)
 {
 	_cleanup_json_ json_t *vports = NULL;
-	const enum exit_status status = vports_read_file(call, given_argument(call), &vports);
+	const enum exit_status status = vports_read_file(given_argument(call), &vports);
 	json_t *arguments;
 
 	if (status != EXIT_DONE)
