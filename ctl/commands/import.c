@@ -237,13 +237,12 @@ static const struct diagnostic *unaccepted(const struct invocation *call,
 	return NULL;
 }
 
-/* Returns the policy with a header comment, malloc'd. The header of an earlier import is kept. */
+/* Returns the policy with a header comment. The header of an earlier import is kept. */
 static char *with_head(const struct invocation *call, struct firewall *firewall, const char *policy)
 {
 	const char *head = string_or(firewall->earlier, ""), *end = head;
-	char *text = NULL;
-	size_t nr;
-	FILE *out = must_have(open_memstream(&text, &nr));
+	struct memory_stream stream;
+	FILE *out = memory_stream_open(&stream);
 
 	while (*end == '#' && strchr(end, '\n'))
 		end = strchr(end, '\n') + 1;
@@ -257,7 +256,7 @@ static char *with_head(const struct invocation *call, struct firewall *firewall,
 		fputs(FAMILY_HINT, out);
 	write_diagnostics(firewall, "#   ", MAX_IN_HEAD, out);
 	fprintf(out, "\n%s", policy);
-	return must_have(fclose(out) == 0 ? text : NULL);
+	return memory_stream_close(&stream, &firewall->arena);
 }
 
 static void print_verified(const struct verification *verified)
@@ -285,7 +284,7 @@ static enum exit_status write_result(const struct invocation *call, struct firew
 				     const char *policy, struct verification *verified)
 {
 	const struct diagnostic *refused = unaccepted(call, firewall);
-	_cleanup_free_ char *text = refused ? NULL : with_head(call, firewall, policy);
+	const char *text = refused ? NULL : with_head(call, firewall, policy);
 	const char *file = firewall->output;
 
 	for (size_t i = 0; text && i < firewall->lists.nr; i++)

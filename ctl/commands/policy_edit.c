@@ -55,13 +55,12 @@ static void write_quoted(FILE *out, const char *word)
 static const char *given_rule(struct arena *arena, const struct invocation *call)
 {
 	const char *translated = short_rule(arena, call->arguments, call->nr_arguments);
-	_cleanup_free_ char *line = NULL;
-	size_t bytes;
+	struct memory_stream stream;
 	FILE *out;
 
 	if (translated)
 		return translated;
-	out = must_have(open_memstream(&line, &bytes));
+	out = memory_stream_open(&stream);
 	for (size_t i = 0; i < call->nr_arguments; i++) {
 		const char *word = call->arguments[i];
 
@@ -72,9 +71,7 @@ static const char *given_rule(struct arena *arena, const struct invocation *call
 		else
 			fputs(word, out);
 	}
-	if (fclose(out) != 0)
-		out_of_memory();
-	return arena_strdup(arena, line);
+	return memory_stream_close(&stream, arena);
 }
 
 static enum exit_status run_rule_change(const struct invocation *call)

@@ -34,26 +34,22 @@ const char *check_tcp_flags(const char *value)
 		fprintf(out, " " keyword " %s", given_value(call, "--" keyword));
 DFW_MATCH_FIELDS(FIELD_CHECK)
 
-/* Returns the packet's service and header fields from the command line, as a malloc'd text in the
- * policy language. A number alone is a TCP port. */
-static char *service_given(const struct invocation *call)
+/* Returns the packet's service and header fields from the command line, in the policy language.
+ * A number alone is a TCP port. */
+static const char *service_given(const struct invocation *call, struct arena *arena)
 {
 	const char *option = string_or(given_value(call, "--service"), "");
 	const char *first = call->nr_arguments == 1 ? call->arguments[0] : option;
-	char *text = NULL;
-	size_t bytes;
-	FILE *out = open_memstream(&text, &bytes);
+	struct memory_stream stream;
+	FILE *out = memory_stream_open(&stream);
 
-	if (!out)
-		return NULL;
 	if (is_number(first))
 		fputs("tcp ", out);
 	fputs(first, out);
 	for (size_t i = call->nr_arguments == 1; i < call->nr_arguments; i++)
 		fprintf(out, "%s%s", i || first[0] ? " " : "", call->arguments[i]);
 	DFW_MATCH_FIELDS(FIELD_GIVEN)
-	fclose(out);
-	return text;
+	return memory_stream_close(&stream, arena);
 }
 
 struct capture {
@@ -190,19 +186,16 @@ static enum exit_status trace_capture(const struct invocation *call, struct aren
 static enum exit_status run_trace(const struct invocation *call)
 {
 	_cleanup_arena_ struct arena arena = {};
-	_cleanup_free_ char *service = NULL;
 	struct trace_hop_list hops;
 	struct trace_arguments arguments;
 	enum exit_status status = command_arguments(trace_packet, call, &arena, &arguments);
 
 	if (status != EXIT_DONE)
 		return status;
-	if (arguments.service) {
-		service = must_have(service_given(call));
-		arguments.service = service;
-	}
+	if (arguments.service)
+		arguments.service = service_given(call, &arena);
 	if (given(call, "--policy") || given(call, "--vports"))
-		return trace_by_policy(call, service);
+		return trace_by_policy(call, arguments.service);
 	if (given(call, "--pcap"))
 		return trace_capture(call, &arena, arguments);
 	status = command_invoke(trace_packet, call, &arena, &arguments, &hops);

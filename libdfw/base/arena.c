@@ -5,6 +5,7 @@
 #include <stdalign.h>
 #include <stdint.h>
 #include <stdio.h>
+#include <stdio_ext.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -162,6 +163,24 @@ char *arena_printf(struct arena *arena, const char *format, ...)
 	text = arena_vprintf(arena, format, arguments);
 	va_end(arguments);
 	return text;
+}
+
+FILE *memory_stream_open(struct memory_stream *stream)
+{
+	stream->out = must_have(open_memstream(&stream->text, &stream->bytes));
+	__fsetlocking(stream->out, FSETLOCKING_BYCALLER);
+	return stream->out;
+}
+
+char *memory_stream_close(struct memory_stream *stream, struct arena *arena)
+{
+	const bool failed = ferror(stream->out);
+	char *copy = NULL;
+
+	if (fclose(stream->out) == 0 && !failed && stream->text)
+		copy = arena_copy(arena, stream->text, stream->bytes);
+	free(stream->text);
+	return must_have(copy);
 }
 
 void *list_push_bytes(struct arena *arena, void **items, size_t *nr, size_t *capacity, size_t bytes)

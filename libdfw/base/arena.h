@@ -4,6 +4,7 @@
 
 #include <stdarg.h>
 #include <stddef.h>
+#include <stdio.h>
 
 /*
  * An arena is memory that is freed all at once. A policy consists of many small objects with the
@@ -43,6 +44,18 @@ char *arena_printf(struct arena *arena, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));
 char *arena_vprintf(struct arena *arena, const char *format, va_list arguments)
 	__attribute__((format(printf, 2, 0)));
+
+/* A text that is written with the functions of stdio, by one thread. */
+struct memory_stream {
+	FILE *out;
+	char *text;
+	size_t bytes;
+};
+
+/* Begins an empty text, and returns stream->out. */
+FILE *memory_stream_open(struct memory_stream *stream);
+/* Frees the stream, and returns a copy of its text. */
+char *memory_stream_close(struct memory_stream *stream, struct arena *arena);
 
 /* A growable array; a zeroed one is empty. The list_*() macros accept any structure with these
  * three members. */

@@ -249,20 +249,17 @@ static void name_ports(struct naming *naming, const struct policy *policy, bool 
 static struct policy *built_in_policy(void)
 {
 	_cleanup_(policy_errors_free) struct policy_errors errors = {};
-	_cleanup_free_ char *text = NULL;
+	_cleanup_arena_ struct arena arena = {};
 	struct policy *policy = NULL;
-	size_t bytes;
-	FILE *out = open_memstream(&text, &bytes);
+	struct memory_stream stream;
+	FILE *out = memory_stream_open(&stream);
 
-	if (!out)
-		return NULL;
 	fputs("tier all {\n", out);
 	for (size_t i = 0; built_in_services[i].name; i++)
 		if (!service_is_ambiguous(built_in_services[i].name))
 			fprintf(out, "r%zu: allow service %s\n", i, built_in_services[i].name);
 	fputs("}\n", out);
-	if (fclose(out) == 0)
-		parse_one_text(text, &policy, &errors);
+	parse_one_text(memory_stream_close(&stream, &arena), &policy, &errors);
 	return policy;
 }
 

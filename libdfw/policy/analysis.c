@@ -102,15 +102,12 @@ static void ask_local_time(const char *zone, int64_t time, struct tm *local)
 /* ---- Diff and lint --------------------------------------------------------------------------- */
 
 /* Returns the output of one of the writers in policy/analyse/diff.h, as a string in the arena. */
-#define WRITTEN(arena, write, ...)                                       \
-	({                                                               \
-		_cleanup_free_ char *_text = NULL;                       \
-		size_t _bytes;                                           \
-		FILE *_out = must_have(open_memstream(&_text, &_bytes)); \
-                                                                         \
-		write(__VA_ARGS__, _out);                                \
-		fclose(_out);                                            \
-		arena_strdup(arena, must_have(_text));                   \
+#define WRITTEN(arena, write, ...)                                \
+	({                                                        \
+		struct memory_stream _stream;                     \
+                                                                  \
+		write(__VA_ARGS__, memory_stream_open(&_stream)); \
+		memory_stream_close(&_stream, arena);             \
 	})
 
 /* Returns the names of the vports with these indices. */

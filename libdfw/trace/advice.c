@@ -151,9 +151,8 @@ static const char *value_of(const struct placeholders *seen, const char *word, s
 /* Returns the advice with the known placeholders replaced. */
 static const char *fill_in(struct arena *arena, const char *advice, const struct placeholders *seen)
 {
-	_cleanup_free_ char *text = NULL;
-	size_t bytes;
-	FILE *out = must_have(open_memstream(&text, &bytes));
+	struct memory_stream stream;
+	FILE *out = memory_stream_open(&stream);
 	bool quoted = false;
 
 	while (*advice) {
@@ -168,8 +167,7 @@ static const char *fill_in(struct arena *arena, const char *advice, const struct
 			fwrite(advice, 1, length, out);
 		advice += length;
 	}
-	fclose(out);
-	return arena_strdup(arena, must_have(text));
+	return memory_stream_close(&stream, arena);
 }
 
 const char *drop_advice(struct arena *arena, const struct logged_drop *drop)

@@ -435,50 +435,34 @@ const char *model_text(struct arena *arena, const struct policy *model)
 
 const char *model_tier_head_text(struct arena *arena, const struct tier *tier)
 {
-	_cleanup_free_ char *text = NULL;
-	size_t bytes;
-	FILE *out = must_have(open_text(&text, &bytes));
+	struct memory_stream stream;
 
-	write_head(out, "tier", tier->name, tier);
-	if (finish_text(out, &text) < 0)
-		out_of_memory();
-	return arena_strdup(arena, text);
+	write_head(memory_stream_open(&stream), "tier", tier->name, tier);
+	return memory_stream_close(&stream, arena);
 }
 
 const char *model_rule_text(struct arena *arena, const struct rule *rule)
 {
-	_cleanup_free_ char *text = NULL;
-	size_t bytes;
-	FILE *out = must_have(open_text(&text, &bytes));
+	struct memory_stream stream;
 
-	write_rule(out, rule);
-	if (finish_text(out, &text) < 0)
-		out_of_memory();
-	return arena_strdup(arena, text);
+	write_rule(memory_stream_open(&stream), rule);
+	return memory_stream_close(&stream, arena);
 }
 
 const char *model_operand_text(struct arena *arena, const struct operand *operand)
 {
-	_cleanup_free_ char *text = NULL;
-	size_t bytes;
-	FILE *out = must_have(open_text(&text, &bytes));
+	struct memory_stream stream;
 
-	write_operand(out, operand);
-	if (finish_text(out, &text) < 0)
-		out_of_memory();
-	return arena_strdup(arena, text);
+	write_operand(memory_stream_open(&stream), operand);
+	return memory_stream_close(&stream, arena);
 }
 
 const char *model_item_text(struct arena *arena, const struct service_item *item)
 {
-	_cleanup_free_ char *text = NULL;
-	size_t bytes;
-	FILE *out = must_have(open_text(&text, &bytes));
+	struct memory_stream stream;
 
-	write_item(out, item);
-	if (finish_text(out, &text) < 0)
-		out_of_memory();
-	return arena_strdup(arena, text);
+	write_item(memory_stream_open(&stream), item);
+	return memory_stream_close(&stream, arena);
 }
 
 static void tell_rule(const struct rule *rule, struct policy_rule *result)

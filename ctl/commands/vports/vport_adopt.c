@@ -69,32 +69,26 @@ static char *ask_manager(const char *folder, const char *manager)
 	return NULL;
 }
 
-/* Appends --network to each line of `text`, and frees `text`. Returns NULL without memory. */
-static char *with_network(char *text, const char *network)
+/* Returns the lines of `text`, each with --network at its end. Modifies `text`. */
+static char *with_network(struct arena *arena, char *text, const char *network)
 {
-	_cleanup_free_ char *given = text;
-	char *lines = NULL, *line;
-	size_t bytes;
-	FILE *out = open_memstream(&lines, &bytes);
+	struct memory_stream stream;
+	FILE *out = memory_stream_open(&stream);
+	char *line;
 
-	while (out && (line = strsep(&text, "\n")))
+	while ((line = strsep(&text, "\n")))
 		if (line[0])
 			fprintf(out, "%s --network %s\n", line, network);
-	if (out && fclose(out) != 0)
-		free(TAKE_PTR(lines));
-	return lines;
+	return memory_stream_close(&stream, arena);
 }
 
-static enum exit_status ask_managers(const struct invocation *call, json_t *vports, char **lines)
+static enum exit_status ask_managers(const struct invocation *call, struct arena *arena,
+				     json_t *vports, FILE *copy)
 {
 	char folder[PATH_MAX];
 	enum exit_status all = EXIT_DONE;
-	size_t bytes;
-	_cleanup_fclose_ FILE *copy = open_memstream(lines, &bytes);
 	int r = hooks_folder(folder);
 
-	if (!copy)
-		return no_memory();
 	if (r < 0)
 		return command_error(
 			"vport adopt: the hooks, /usr/share/dfw/hooks, are missing: %s",
@@ -103,10 +97,11 @@ static enum exit_status ask_managers(const struct invocation *call, json_t *vpor
 		return command_error(
 			"vport adopt: the hooks are written in Python: install python3");
 	for (size_t i = 0; i < ARRAY_SIZE(managers); i++) {
-		_cleanup_free_ char *text = ask_manager(folder, managers[i]);
+		_cleanup_free_ char *answer = ask_manager(folder, managers[i]);
+		char *text = answer;
 
 		if (text && given(call, "--network"))
-			text = with_network(text, given_value(call, "--network"));
+			text = with_network(arena, text, given_value(call, "--network"));
 		if (text)
 			fputs(text, copy);
 		if (!text || vport_lines(managers[i], text, vports) != EXIT_DONE) {
@@ -168,12 +163,15 @@ static enum exit_status print_adoption(const json_t *vports, const json_t *resul
 static enum exit_status run_vport_adopt(const struct invocation *call)
 {
 	_cleanup_json_ json_t *vports = json_array(), *result = NULL;
-	_cleanup_free_ char *lines = NULL;
+	_cleanup_arena_ struct arena arena = {};
+	struct memory_stream stream;
+	const char *lines;
 	enum exit_status asked, status = EXIT_DONE;
 	size_t nr;
 
 	setenv("DFW_HOOK_INSTANCE", call->instance, 1);
-	asked = ask_managers(call, vports, &lines);
+	asked = ask_managers(call, &arena, vports, memory_stream_open(&stream));
+	lines = memory_stream_close(&stream, &arena);
 	nr = json_array_size(vports);
 	if (!call->json)
 		fputs(nr || asked != EXIT_DONE ? lines : "# each running machine has a vport\n",

@@ -41,10 +41,9 @@ static const char *flatten(struct arena *arena, const struct policy *policy)
 {
 	const struct policy definitions = own_definitions(arena, policy);
 	const char *previous_file = NULL;
-	_cleanup_free_ char *text = NULL;
 	struct policy defaults = {.assertions = policy->assertions};
-	size_t bytes;
-	FILE *out = must_have(open_memstream(&text, &bytes));
+	struct memory_stream stream;
+	FILE *out = memory_stream_open(&stream);
 
 	fputs(model_text(arena, &definitions), out);
 	list_for_each (tier, &policy->tiers) {
@@ -59,9 +58,7 @@ static const char *flatten(struct arena *arena, const struct policy *policy)
 	}
 	memcpy(defaults.defaults, policy->defaults, sizeof(policy->defaults));
 	fputs(model_text(arena, &defaults), out);
-	if (ferror(out) || fclose(out) != 0)
-		out_of_memory();
-	return arena_strdup(arena, text);
+	return memory_stream_close(&stream, arena);
 }
 
 /* ---- The position ---------------------------------------------------------------------------- */
