@@ -24,12 +24,6 @@ static bool are_namesakes(struct identity a, struct identity b)
 	       !streq(a.token, b.token);
 }
 
-void users_add(struct arena *arena, struct string_list *users, const char *who)
-{
-	if (who && !string_list_has(users, who))
-		*list_push(arena, users) = who;
-}
-
 const char *user_name(struct arena *arena, const struct string_list *users, const char *who)
 {
 	const struct identity user = identity_of(string_or(who, "-"));

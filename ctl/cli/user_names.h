@@ -7,8 +7,6 @@
 
 #include "libdfw/encoding/record.h"
 
-/* Adds `who`, which may be NULL, to the users of a table. */
-void users_add(struct arena *arena, struct string_list *users, const char *who);
 /* Returns the name for `who`, or "-" for NULL. If another of the `users` has the same name, the
  * token's ID follows in parentheses. */
 const char *user_name(struct arena *arena, const struct string_list *users, const char *who);

@@ -25,17 +25,13 @@ static const char *appended(struct arena *arena, const char *text, const char *s
 static const char *hosts_text(struct arena *arena, const struct audit_action *action)
 {
 	struct string_list hosts = {};
-	const char *text = action->entry.host;
 
 	*list_push(arena, &hosts) = action->entry.host;
 	list_for_each (step, &action->steps)
-		if (!string_list_has(&hosts, step->host))
-			*list_push(arena, &hosts) = step->host;
+		string_list_add(arena, &hosts, step->host);
 	if (hosts.nr > MAX_HOSTS_NAMED)
 		return arena_printf(arena, "%zu hosts", hosts.nr);
-	for (size_t i = 1; i < hosts.nr; i++)
-		text = appended(arena, text, ",", hosts.items[i]);
-	return text;
+	return strings_joined(arena, &hosts, ",");
 }
 
 /* Returns the vport's name, and the old and the new value of each setting that has changed. */
@@ -110,7 +106,7 @@ static enum exit_status print_audit(const struct invocation *call,
 	struct string_list users = {};
 
 	list_for_each (action, actions)
-		users_add(&users_arena, &users, action->entry.who);
+		string_list_add(&users_arena, &users, action->entry.who);
 	list_for_each (action, actions) {
 		_cleanup_arena_ struct arena arena = {};
 

@@ -446,7 +446,7 @@ static enum exit_status print_revisions(const struct invocation *call,
 	struct string_list users = {};
 
 	list_for_each (revision, revisions) {
-		users_add(&arena, &users, revision->origin.who);
+		string_list_add(&arena, &users, revision->origin.who);
 		if (revision->active && revision->went_back_to.set && !revision->unconfirmed)
 			enforced = revision->went_back_to.value;
 		else if (revision->active)

@@ -307,12 +307,6 @@ static enum exit_status print_applications(const struct invocation *call,
 	_cleanup_arena_ struct arena arena = {};
 
 	list_for_each (one, applications) {
-		const char *reasons = "", *separator = "";
-
-		list_for_each (reason, &one->reasons) {
-			reasons = arena_printf(&arena, "%s%s%s", reasons, separator, *reason);
-			separator = ", ";
-		}
 		table_cell(table, COLOR_BOLD, "%s", one->name);
 		table_cell(table, one->state == READINESS_READY ? COLOR_GREEN : COLOR_YELLOW, "%s",
 			   enum_name(&type_readiness, one->state));
@@ -320,7 +314,7 @@ static enum exit_status print_applications(const struct invocation *call,
 		quantity_cell(table, one->flows);
 		quantity_cell(table, one->past);
 		quantity_cell(table, one->multicast);
-		text_cell(table, reasons);
+		text_cell(table, strings_joined(&arena, &one->reasons, ", "));
 	}
 	return finish_table(table);
 }

@@ -165,8 +165,7 @@ static void add_missing(struct arena *arena, struct string_list *list,
 			const struct string_list *more)
 {
 	list_for_each (name, more)
-		if (!string_list_has(list, *name))
-			*list_push(arena, list) = *name;
+		string_list_add(arena, list, *name);
 }
 
 /* Logs in the person of an OpenID Connect session. The session lists a token for each of the

@@ -266,6 +266,8 @@ const char *strings_joined(struct arena *arena, const struct string_list *list,
 			   const char *separator);
 /* Whether the list has this string. */
 bool string_list_has(const struct string_list *list, const char *text);
+/* Appends the text itself, unless it is NULL or the list has it already. */
+void string_list_add(struct arena *arena, struct string_list *list, const char *text);
 
 /* ---- Converting values ----------------------------------------------------------------------- */
 

@@ -223,6 +223,12 @@ bool string_list_has(const struct string_list *list, const char *text)
 	return false;
 }
 
+void string_list_add(struct arena *arena, struct string_list *list, const char *text)
+{
+	if (text && !string_list_has(list, text))
+		*list_push(arena, list) = text;
+}
+
 /* ---- Addresses and foreign JSON -------------------------------------------------------------- */
 
 static json_t *encode_ip_address(const void *value)

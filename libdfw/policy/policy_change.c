@@ -146,12 +146,6 @@ static bool has_other_rules(const struct tier *written, const struct tier *in_fo
 	return false;
 }
 
-static void add_once(struct arena *arena, struct string_list *list, const char *text)
-{
-	if (!string_list_has(list, text))
-		*list_push(arena, list) = text;
-}
-
 /* Adds the tiers whose parts override a group or a service of the operator's text. */
 static void add_overriding(struct arena *arena, const struct draft_entries *written,
 			   struct policy_draft *whole, struct string_list *tiers)
@@ -168,7 +162,7 @@ static void add_overriding(struct arena *arena, const struct draft_entries *writ
 		if (found)
 			in_force = draft_get(arena, found).members;
 		if (!found || !record_equal(string_list, &members, &in_force))
-			add_once(arena, tiers, tier->name);
+			string_list_add(arena, tiers, tier->name);
 	}
 }
 
@@ -229,7 +223,7 @@ static struct string_list concerned_parts(struct arena *arena, const struct poli
 				*list_push(arena, &tiers) = *tier;
 	list_for_each (tier, &tiers)
 		if (*tier)
-			add_once(arena, &parts, (*tier)->name);
+			string_list_add(arena, &parts, (*tier)->name);
 	return parts;
 }
 

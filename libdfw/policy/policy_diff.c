@@ -416,8 +416,7 @@ static void join_diffs(struct arena *arena, struct policy_diff_result *all,
 		*list_push(arena, &all->past.related) = *row;
 	all->past.more += more->past.more;
 	list_for_each (note, &more->past.notes)
-		if (!string_list_has(&all->past.notes, *note))
-			*list_push(arena, &all->past.notes) = *note;
+		string_list_add(arena, &all->past.notes, *note);
 	if (more->past.hosts.nr) {
 		all->past.hosts = more->past.hosts;
 		all->past.since = more->past.since;

@@ -96,19 +96,10 @@ static const char *describe_flow(struct arena *arena, const struct traced_frame 
 /* Returns an end with its groups: "web1 (web, office)", "10.0.0.1 (in no group)". */
 static const char *describe_end(struct arena *arena, const struct traced_end *end)
 {
-	_cleanup_free_ char *groups = NULL;
-	const char *separator = "";
-	size_t bytes;
-	FILE *out = must_have(open_memstream(&groups, &bytes));
+	const char *groups = "in no group";
 
-	list_for_each (group, &end->groups) {
-		fprintf(out, "%s%s", separator, *group);
-		separator = ", ";
-	}
-	if (!end->groups.nr)
-		fputs("in no group", out);
-	if (fclose(out) != 0)
-		out_of_memory();
+	if (end->groups.nr)
+		groups = strings_joined(arena, &end->groups, ", ");
 	return arena_printf(arena, "%s (%s)", string_or(end->vport, end->address), groups);
 }
 

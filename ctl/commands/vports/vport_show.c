@@ -10,19 +10,9 @@
 /* Adds a cell such as "a, b"; or "-" for an empty list. */
 static void list_cell(struct table *table, const struct string_list *list)
 {
-	_cleanup_free_ char *text = NULL;
-	size_t bytes = 1;
-	char *end;
+	_cleanup_arena_ struct arena arena = {};
 
-	list_for_each (item, list)
-		bytes += strlen(*item) + strlen(", ");
-	end = text = must_have(calloc(1, bytes));
-	list_for_each (item, list) {
-		if (item != list->items)
-			end = stpcpy(end, ", ");
-		end = stpcpy(end, *item);
-	}
-	text_cell(table, text);
+	text_cell(table, strings_joined(&arena, list, ", "));
 }
 
 static void tags_cell(struct table *table, const struct string_map *tags)
