@@ -101,7 +101,8 @@ static enum exit_status print_audit(const struct invocation *call,
 		COLUMN("ACTION"), COLUMN("OUTCOME"), COLUMN("DETAILS"),
 	};
 	const bool in_cluster = actions->nr && actions->items[0].entry.host[0];
-	struct table *table = host_table_new(call, columns, ARRAY_SIZE(columns), in_cluster);
+	_cleanup_table_ struct table *table =
+		host_table_new(call, columns, ARRAY_SIZE(columns), in_cluster);
 	_cleanup_arena_ struct arena users_arena = {};
 	struct string_list users = {};
 

@@ -52,9 +52,8 @@ static enum exit_status print_drops(const struct invocation *call,
 		COLUMN("DESTINATION"), COLUMN("REASON"), COLUMN("RULE"),
 	};
 	const bool with_host = drops->nr && drops->items[0].host;
-	const size_t first = with_host ? 0 : 1;
 	_cleanup_table_ struct table *table =
-		table_new(columns + first, ARRAY_SIZE(columns) - first, call->color);
+		host_table_new(call, columns, ARRAY_SIZE(columns), with_host);
 
 	list_for_each (drop, drops) {
 		if (with_host)

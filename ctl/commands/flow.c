@@ -97,13 +97,10 @@ static void add_rate_row(struct table *table, const struct active_flow *flow, bo
 
 static struct table *new_flow_table(const struct flow_printer *printer)
 {
-	const bool color = printer->call->color;
-
 	if (!printer->with_rates)
-		return table_new(usual_columns, ARRAY_SIZE(usual_columns), color);
-	if (printer->with_host)
-		return table_new(rate_columns, ARRAY_SIZE(rate_columns), color);
-	return table_new(rate_columns + 1, ARRAY_SIZE(rate_columns) - 1, color);
+		return table_new(usual_columns, ARRAY_SIZE(usual_columns), printer->call->color);
+	return host_table_new(printer->call, rate_columns, ARRAY_SIZE(rate_columns),
+			      printer->with_host);
 }
 
 /* These two callbacks print each streamed flow. They return 1 if the output has failed. */
