@@ -41,14 +41,6 @@
  * end it. An operator's `quarantine` replaces it. */
 #define FOLLOW_FAULT "fault"
 
-static inline bool tags_have_fault(const struct policy_tag *tags, size_t nr)
-{
-	for (size_t i = 0; i < nr; i++)
-		if (strcmp(tags[i].key, POLICY_QUARANTINE) == 0)
-			return strcmp(tags[i].value, FOLLOW_FAULT) == 0;
-	return false;
-}
-
 /* Returns the length of the start of a FOLLOW_ID_TAG that identifies the guest. */
 static inline size_t followed_guest_length(const char *id)
 {

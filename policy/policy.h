@@ -249,6 +249,15 @@ struct policy_tag {
 	const char *value;
 };
 
+/* Returns the value of the tag with this key, or NULL. */
+static inline const char *tags_get(const struct policy_tag *tags, size_t nr, const char *key)
+{
+	for (size_t i = 0; i < nr; i++)
+		if (strcmp(tags[i].key, key) == 0)
+			return tags[i].value;
+	return NULL;
+}
+
 /* A prefix of a vport. Other vports may have the same addresses. */
 struct policy_prefix {
 	struct dfw_addr address;

@@ -33,10 +33,7 @@ struct tenant_values {
 
 static const char *tag_of(const struct policy_vport *vport, const char *key)
 {
-	for (size_t i = 0; i < vport->nr_tags; i++)
-		if (streq(vport->tags[i].key, key))
-			return vport->tags[i].value;
-	return NULL;
+	return tags_get(vport->tags, vport->nr_tags, key);
 }
 
 struct tenant_values *tenant_values_new(struct arena *arena, const struct policy *policy,

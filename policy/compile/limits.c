@@ -47,10 +47,7 @@ void close_tier(struct closed_tiers *closed, const struct tier *tier, const char
 
 static bool is_host_vport(const struct policy_vport *vport)
 {
-	for (size_t i = 0; i < vport->nr_tags; i++)
-		if (streq(vport->tags[i].key, POLICY_HOST))
-			return true;
-	return false;
+	return tags_get(vport->tags, vport->nr_tags, POLICY_HOST);
 }
 
 size_t closable_vports(const struct compiler *compiler, const struct tier *tier)

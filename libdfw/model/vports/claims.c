@@ -357,10 +357,7 @@ static const struct dfw_addr *claimed_address(const struct address_claim *claim)
  * conflict, since that would cut the host off from the cluster. */
 static bool is_of_host(const struct policy_vport *vport)
 {
-	for (size_t i = 0; i < vport->nr_tags; i++)
-		if (strcmp(vport->tags[i].key, POLICY_HOST) == 0)
-			return true;
-	return false;
+	return tags_get(vport->tags, vport->nr_tags, POLICY_HOST);
 }
 
 /* Whether the VM that has lost this claim must be blocked, because its packets would have the

@@ -416,10 +416,9 @@ bool spec_takes_mac(const struct vport_spec *spec, const uint8_t mac[6])
  * enough, since a container engine reuses a deleted device's name for the next container. */
 static bool is_bound_to_other_device(const struct vport_spec *spec, const struct link_event *link)
 {
-	for (size_t i = 0; i < spec->nr_tags; i++)
-		if (streq(spec->tags[i].key, FOLLOW_IFINDEX_TAG))
-			return strtoul(spec->tags[i].value, NULL, 10) != link->ifindex;
-	return false;
+	const char *ifindex = tags_get(spec->tags, spec->nr_tags, FOLLOW_IFINDEX_TAG);
+
+	return ifindex && strtoul(ifindex, NULL, 10) != link->ifindex;
 }
 
 bool spec_is_named(const struct vport_spec *spec, const struct link_event *link)
@@ -675,10 +674,7 @@ int spec_add_tag(struct vport_spec *spec, const char *key, const char *value)
 
 const char *spec_quarantine_tag(const struct vport_spec *spec)
 {
-	for (size_t i = 0; i < spec->nr_tags; i++)
-		if (strcmp(spec->tags[i].key, POLICY_QUARANTINE) == 0)
-			return spec->tags[i].value;
-	return NULL;
+	return tags_get(spec->tags, spec->nr_tags, POLICY_QUARANTINE);
 }
 
 bool spec_is_quarantined(const struct vport_spec *spec)
@@ -715,10 +711,7 @@ int spec_quarantine(struct vport_spec *spec, bool on)
 
 const char *spec_follower(const struct vport_spec *spec)
 {
-	for (size_t i = 0; i < spec->nr_tags; i++)
-		if (strcmp(spec->tags[i].key, FOLLOW_TAG) == 0)
-			return spec->tags[i].value;
-	return NULL;
+	return tags_get(spec->tags, spec->nr_tags, FOLLOW_TAG);
 }
 
 bool spec_has_all_devices(const struct vport_spec *spec)
@@ -740,10 +733,7 @@ bool spec_is_host(const struct vport_spec *spec)
 
 const char *spec_host_tag(const struct vport_spec *spec)
 {
-	for (size_t i = 0; i < spec->nr_tags; i++)
-		if (strcmp(spec->tags[i].key, POLICY_HOST) == 0)
-			return spec->tags[i].value;
-	return NULL;
+	return tags_get(spec->tags, spec->nr_tags, POLICY_HOST);
 }
 
 int spec_tag_host(struct vport_spec *spec, const char *value)
@@ -756,7 +746,7 @@ int spec_tag_host(struct vport_spec *spec, const char *value)
  * null removes it, and the others stay. */
 static int read_spec_tags(struct vport_spec *spec, json_t *tags, bool changes)
 {
-	bool followed = false;
+	const bool followed = spec_follower(spec) && !json_object_get(tags, FOLLOW_TAG);
 	const char *key;
 	json_t *value;
 	int r = 0;
@@ -765,11 +755,8 @@ static int read_spec_tags(struct vport_spec *spec, json_t *tags, bool changes)
 		return fail_invalid("%s",
 				    changes ? "tag_changes: must be an object of texts and nulls"
 					    : "tags: must be an object of texts");
-	for (size_t i = 0; i < spec->nr_tags; i++)
-		followed |= strcmp(spec->tags[i].key, FOLLOW_TAG) == 0;
 	/* Replacing the tags must keep those of dfw-follow, or the rules that it generates would no
 	 * longer apply to the vport. */
-	followed &= !json_object_get(tags, FOLLOW_TAG);
 	for (size_t i = spec->nr_tags; !changes && followed && i > 0; i--)
 		if (strncmp(spec->tags[i - 1].key, "dfw-", 4) != 0)
 			remove_tag(spec, spec->tags[i - 1].key);
