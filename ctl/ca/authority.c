@@ -75,17 +75,11 @@ static enum exit_status ca_file_error(const struct authority *authority, const c
 	return EXIT_FAILED;
 }
 
-static const char *authority_file(const struct authority *authority, const char *file, char *path)
-{
-	snprintf(path, PATH_MAX, "%.*s/%s", PATH_MAX - 64, authority->directory, file);
-	return path;
-}
-
 static enum exit_status keep_file(const struct authority *authority, const char *file,
 				  const void *data, size_t nr)
 {
 	char path[PATH_MAX];
-	int r = file_replace(authority_file(authority, file, path), data, nr);
+	int r = file_replace(path_in(authority->directory, file, path), data, nr);
 
 	if (r < 0)
 		return ca_file_error(authority, file, r);
@@ -99,7 +93,7 @@ static int64_t key_ctime_us(const struct authority *authority)
 	char path[PATH_MAX];
 	struct stat key;
 
-	if (stat(authority_file(authority, KEY_FILE, path), &key) < 0)
+	if (stat(path_in(authority->directory, KEY_FILE, path), &key) < 0)
 		return 0;
 	return key.st_ctim.tv_sec * 1000000LL + key.st_ctim.tv_nsec / 1000;
 }
@@ -110,7 +104,8 @@ static enum exit_status keep_hosts(struct authority *authority)
 	int r;
 
 	authority->index.key_ctime_us = key_ctime_us(authority);
-	r = record_save(ca_index, authority_file(authority, HOSTS_FILE, path), &authority->index);
+	r = record_save(ca_index, path_in(authority->directory, HOSTS_FILE, path),
+			&authority->index);
 	if (r < 0)
 		return ca_file_error(authority, HOSTS_FILE, r);
 	return EXIT_DONE;
@@ -127,8 +122,8 @@ static int read_keys(struct authority *authority)
 	_cleanup_free_ char *data = NULL;
 	char path[PATH_MAX];
 	size_t nr;
-	int r = file_read(authority_file(authority, KEY_FILE, path), sizeof(authority->keys), &data,
-			  &nr);
+	int r = file_read(path_in(authority->directory, KEY_FILE, path), sizeof(authority->keys),
+			  &data, &nr);
 
 	if (r < 0) {
 		if (r == -EFBIG)
@@ -149,7 +144,7 @@ static int read_keys(struct authority *authority)
 static int read_hosts(struct authority *authority)
 {
 	char path[PATH_MAX];
-	const int r = record_load(ca_index, authority_file(authority, HOSTS_FILE, path),
+	const int r = record_load(ca_index, path_in(authority->directory, HOSTS_FILE, path),
 				  &authority->arena, &authority->index);
 
 	if (r < 0)
@@ -445,7 +440,7 @@ static enum exit_status check_absent(const struct authority *authority)
 {
 	char path[PATH_MAX];
 
-	if (access(authority_file(authority, KEY_FILE, path), F_OK) < 0 && errno == ENOENT)
+	if (access(path_in(authority->directory, KEY_FILE, path), F_OK) < 0 && errno == ENOENT)
 		return EXIT_DONE;
 	return command_error(
 		"there is a CA in %s already; if its cluster no longer exists, remove that folder",

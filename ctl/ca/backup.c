@@ -34,19 +34,6 @@
 #define CONFIG_BYTES   (1 << 20)
 #define FLOWS	       "flows.db" /* the flow log: large, and always changing */
 
-static const char *path_in(const char *folder, const char *file, char path[PATH_MAX])
-{
-	snprintf(path, PATH_MAX, "%.*s/%s", PATH_MAX - 128, folder, file);
-	return path;
-}
-
-static bool has_entry(const char *folder, const char *file)
-{
-	char path[PATH_MAX];
-
-	return access(path_in(folder, file, path), F_OK) == 0;
-}
-
 static const char *config_of(const char *instance, char path[PATH_MAX])
 {
 	snprintf(path, PATH_MAX, CONTROL_CONFIG_DIR "/%s.conf", instance);
@@ -164,7 +151,7 @@ static enum exit_status run_backup(const struct invocation *call)
 	r = fsync(fd) < 0 ? -errno : file_commit(&file);
 	if (r < 0)
 		return failed_at(name, r);
-	if (has_entry(state, "ca/ca.key"))
+	if (directory_has(state, "ca/ca.key"))
 		return print_backup(call, true,
 				    "this host's state and the cluster's CA; keep it secret");
 	return print_backup(call, false, "this host's state; keep it secret");
@@ -188,16 +175,16 @@ static const char *state_fault(const char *state, bool ca_only)
 	const int format = state_format_of(state);
 	char path[PATH_MAX];
 
-	if (!has_entry(state, STATE_DB_FILE) && !has_entry(state, "policy") &&
-	    !has_entry(state, "cluster"))
+	if (!directory_has(state, STATE_DB_FILE) && !directory_has(state, "policy") &&
+	    !directory_has(state, "cluster"))
 		return "it contains no dfw state";
 	if (format == STATE_FORMAT_UNMARKED)
 		return "it is from a release before 0.4.0, and only that release can restore it";
 	if (format != STATE_FORMAT && format != STATE_FORMAT_PREVIOUS)
 		return "it has another state format, and needs the release that made it";
-	if (ca_only && !has_entry(state, "ca/ca.key"))
+	if (ca_only && !directory_has(state, "ca/ca.key"))
 		return "it has no CA";
-	if (has_entry(state, CONTROL_CLUSTER_FILE) &&
+	if (directory_has(state, CONTROL_CLUSTER_FILE) &&
 	    identity_load(path_in(state, "cluster", path), &identity) < 0)
 		return "the host's key or certificate in it is damaged";
 	return NULL;
@@ -255,7 +242,8 @@ static enum exit_status print_report(const struct invocation *call, const char *
 	    state_get(db, SETTING_RECOVERY_REPORT, string_list, &arena, &newer) < 0)
 		return command_error("%s has no report: was this host restored?", live);
 	if (call->json)
-		return print_record(restore_result, .backup = {file, has_entry(live, "ca/ca.key")},
+		return print_record(restore_result,
+				    .backup = {file, directory_has(live, "ca/ca.key")},
 				    .newer = newer, .pending = is_recovering(live));
 	list_for_each (sentence, &newer)
 		puts(*sentence);
@@ -411,7 +399,7 @@ static enum exit_status restore_ca(const struct invocation *call, const char *st
 	    trust_bundle_follows(&self->trust_bundle, saved) == -EXDEV)
 		return input_error("%s: its CA is damaged, or of another cluster",
 				   given_argument(call));
-	if (has_entry(state_path(call->instance, "ca", live), "ca.key"))
+	if (directory_has(state_path(call->instance, "ca", live), "ca.key"))
 		return input_error("there is a CA in %s already; to replace it, remove that folder",
 				   live);
 	r = replace_folder(ca, live, path_in(state, PREVIOUS, (char[PATH_MAX]){}));

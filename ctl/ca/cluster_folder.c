@@ -58,10 +58,7 @@ enum exit_status cluster_folder_make(const char *directory)
 
 bool cluster_folder_is_member(const char *directory)
 {
-	char path[PATH_MAX];
-
-	snprintf(path, sizeof(path), "%.*s/cluster.json", PATH_MAX - 64, directory);
-	return access(path, F_OK) == 0;
+	return directory_has(directory, "cluster.json");
 }
 
 enum exit_status cluster_folder_identity(const struct invocation *call, struct identity **identity)

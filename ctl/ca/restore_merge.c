@@ -56,17 +56,9 @@ static void merge_free(struct merge *merge)
 
 /* ---- Reading both states --------------------------------------------------------------------- */
 
-static const char *path_in(const struct host_state *state, const char *file, char path[PATH_MAX])
-{
-	snprintf(path, PATH_MAX, "%s/%s", state->folder, file);
-	return path;
-}
-
 static bool is_in_cluster(const struct host_state *state)
 {
-	char path[PATH_MAX];
-
-	return access(path_in(state, CONTROL_CLUSTER_FILE, path), F_OK) == 0;
+	return directory_has(state->folder, CONTROL_CLUSTER_FILE);
 }
 
 static bool has_intact_table(const struct host_state *state, const char *table)
@@ -91,7 +83,7 @@ static void open_present(struct arena *arena, struct host_state *state)
 {
 	char path[PATH_MAX];
 
-	db_open_readonly(path_in(state, SYNC_DB_FILE, path), &sync_db_format, &state->sync);
+	db_open_readonly(path_in(state->folder, SYNC_DB_FILE, path), &sync_db_format, &state->sync);
 	if (state->sync && db_check(state->sync, NULL) < 0)
 		db_close(&state->sync);
 	if (state_db_read_at(state->folder, &state->db) < 0)
@@ -113,10 +105,10 @@ static int open_restored(struct arena *arena, struct host_state *state)
 	state->vports = read_vports(arena, state->db);
 	if (!state->vports)
 		return fail(-EBADMSG, "its vports are damaged");
-	r = directory_make(path_in(state, "sync", path), 0700);
+	r = directory_make(path_in(state->folder, "sync", path), 0700);
 	if (r < 0)
 		return fail_errno(r, "%s", path);
-	return db_open(path_in(state, SYNC_DB_FILE, path), &sync_db_format, &state->sync);
+	return db_open(path_in(state->folder, SYNC_DB_FILE, path), &sync_db_format, &state->sync);
 }
 
 static uint32_t active_generation(const struct host_state *state)
@@ -177,8 +169,8 @@ static bool is_same_member(const struct merge *merge)
 	_cleanup_identity_ struct identity *present = NULL, *saved = NULL;
 	char path[PATH_MAX];
 
-	return identity_load(path_in(&merge->present, "cluster", path), &present) == 0 &&
-	       identity_load(path_in(&merge->restored, "cluster", path), &saved) == 0 &&
+	return identity_load(path_in(merge->present.folder, "cluster", path), &present) == 0 &&
+	       identity_load(path_in(merge->restored.folder, "cluster", path), &saved) == 0 &&
 	       present->certificate.host == saved->certificate.host &&
 	       trust_bundle_follows(&saved->trust_bundle, &present->trust_bundle) != -EXDEV;
 }
@@ -322,15 +314,13 @@ static void merge_policies(struct merge *merge)
 static void merge_tokens(struct merge *merge)
 {
 	const struct host_state *present = &merge->present;
-	char path[PATH_MAX];
 
 	if (!present->is_stale && has_intact_table(present, "tokens")) {
 		if (saved_tokens_ever(present->db) || is_in_cluster(present))
 			saved_tokens_copy(merge->restored.db, present->db);
 		return;
 	}
-	if (is_in_cluster(&merge->restored) ||
-	    access(path_in(present, STATE_DB_MARK, path), F_OK) < 0)
+	if (is_in_cluster(&merge->restored) || !directory_has(present->folder, STATE_DB_MARK))
 		return;
 	db_run(merge->restored.db, "DELETE FROM tokens");
 	if (db_changes(merge->restored.db) > 0)

@@ -109,17 +109,10 @@ static const struct store_file {
 };
 enum { CA, CERTIFICATE, KEY, PASSWORD };
 
-static bool is_here(const char *directory, const struct store_file *file)
-{
-	char path[PATH_MAX];
-
-	snprintf(path, sizeof(path), "%s/%s", directory, file->name);
-	return access(path, F_OK) == 0;
-}
-
 static bool has_file(const struct invocation *call, const char *directory, size_t file)
 {
-	return given(call, store_files[file].option) || is_here(directory, &store_files[file]);
+	return given(call, store_files[file].option) ||
+	       directory_has(directory, store_files[file].name);
 }
 
 static bool wants_tls(const struct string_list *urls)
@@ -184,10 +177,8 @@ static void remove_files(const char *directory)
 {
 	char path[PATH_MAX];
 
-	for (size_t i = 0; i < ARRAY_SIZE(store_files); i++) {
-		snprintf(path, sizeof(path), "%s/%s", directory, store_files[i].name);
-		unlink(path);
-	}
+	for (size_t i = 0; i < ARRAY_SIZE(store_files); i++)
+		unlink(path_in(directory, store_files[i].name, path));
 }
 
 /* Reads all files before it writes any, so that an unreadable one changes nothing. */

@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <ftw.h>
+#include <libgen.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -59,18 +60,9 @@ static int sync_directory_of(const char *path)
 {
 	_cleanup_close_ int fd = -1;
 	char directory[PATH_MAX];
-	char *slash;
 
 	snprintf(directory, sizeof(directory), "%s", path);
-	slash = strrchr(directory, '/');
-	if (!slash)
-		strcpy(directory, ".");
-	else if (slash == directory)
-		slash[1] = '\0';
-	else
-		*slash = '\0';
-
-	fd = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	fd = open(dirname(directory), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	if (fd < 0 || fsync(fd) < 0)
 		return -errno;
 	return 0;
@@ -286,4 +278,17 @@ int file_read_input(const char *path, size_t longest, char **text, size_t *nr)
 	if (strcmp(path, "-") == 0)
 		return file_read_stream(STDIN_FILENO, longest, text, nr);
 	return file_read(path, longest, text, nr);
+}
+
+const char *path_in(const char *folder, const char *name, char path[PATH_MAX])
+{
+	snprintf(path, PATH_MAX, "%s/%s", folder, name);
+	return path;
+}
+
+bool directory_has(const char *folder, const char *name)
+{
+	char path[PATH_MAX];
+
+	return access(path_in(folder, name, path), F_OK) == 0;
 }

@@ -3,6 +3,7 @@
 #define DFW_FILE_H
 
 #include <limits.h>
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/types.h>
@@ -56,5 +57,10 @@ int directory_make(const char *path, mode_t mode);
 int directory_clear(const char *path, const char *but);
 /* Removes a directory tree without following symbolic links. The directory may be missing. */
 int directory_remove(const char *path);
+
+/* Returns "FOLDER/NAME" in `path`. */
+const char *path_in(const char *folder, const char *name, char path[PATH_MAX]);
+/* Whether the folder has an entry of this name. */
+bool directory_has(const char *folder, const char *name);
 
 #endif

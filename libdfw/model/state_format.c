@@ -19,15 +19,6 @@
  * directory with both counts as having the old format. */
 #define UNMARKED_FILE "vports.json"
 
-/* Whether the directory has a file or a subdirectory of this name. */
-static bool has_entry(const char *directory, const char *name)
-{
-	char path[PATH_MAX];
-
-	snprintf(path, sizeof(path), "%s/%s", directory, name);
-	return access(path, F_OK) == 0;
-}
-
 /* Returns the format that a file's name stands for, or 0. */
 static int format_of_name(const char *name)
 {
@@ -46,8 +37,8 @@ int state_format_of(const char *directory)
 {
 	/* Every release creates one of these entries. Check them before the format file, because
 	 * the other daemon may be creating both right now. */
-	const bool used = has_entry(directory, "policy") || has_entry(directory, "state.db") ||
-			  has_entry(directory, "sync");
+	const bool used = directory_has(directory, "policy") ||
+			  directory_has(directory, "state.db") || directory_has(directory, "sync");
 	DIR *entries = opendir(directory);
 	int highest = 0;
 
@@ -63,7 +54,7 @@ int state_format_of(const char *directory)
 			highest = format;
 	}
 	closedir(entries);
-	if (has_entry(directory, UNMARKED_FILE))
+	if (directory_has(directory, UNMARKED_FILE))
 		return STATE_FORMAT_UNMARKED;
 	if (highest)
 		return highest;
@@ -77,7 +68,7 @@ static int refuse_unmarked(const char *directory)
 		"stop the VMs, run `dfwd --detach`, move the directory aside, and apply the policy "
 		"and the vports again";
 
-	if (has_entry(directory, UNMARKED_FILE))
+	if (directory_has(directory, UNMARKED_FILE))
 		return fail(-EPROTO, "%s/" UNMARKED_FILE " is a state file of %s", directory,
 			    advice);
 	return fail(-EPROTO, "%s lacks the file " MARK_PREFIX "%d, so it is the state of %s",

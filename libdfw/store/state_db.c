@@ -17,12 +17,6 @@
 #define LOCK_WAIT_MS	30000
 #define SETTING_CHANGES "changes"
 
-static const char *path_in(const char *directory, const char *file, char path[PATH_MAX])
-{
-	snprintf(path, PATH_MAX, "%s/%s", directory, file);
-	return path;
-}
-
 static bool is_missing(const char *directory, const char *file)
 {
 	char path[PATH_MAX];

@@ -7,6 +7,7 @@
 #include "ctl/cli/client.h"
 #include "ctl/cli/error_output.h"
 #include "ctl/cli/input.h"
+#include "file.h"
 #include "json.h"
 #include "ctl/cli/output.h"
 #include "ctl/cli/value.h"
@@ -29,7 +30,7 @@ static const char *const places[] = {"../share/dfw/hooks", "../contrib/hooks"};
  * are not installed. */
 static int hooks_folder(char path[PATH_MAX])
 {
-	char self[PATH_MAX], place[PATH_MAX + 32];
+	char self[PATH_MAX], place[PATH_MAX];
 	ssize_t bytes = readlink("/proc/self/exe", self, sizeof(self) - 1);
 
 	if (bytes < 0)
@@ -37,11 +38,9 @@ static int hooks_folder(char path[PATH_MAX])
 	self[bytes] = '\0';
 	setenv("DFW_HOOK_DFWCTL", self, 1);
 	*strrchr(self, '/') = '\0';
-	for (size_t i = 0; i < ARRAY_SIZE(places); i++) {
-		snprintf(place, sizeof(place), "%s/%s", self, places[i]);
-		if (realpath(place, path))
+	for (size_t i = 0; i < ARRAY_SIZE(places); i++)
+		if (realpath(path_in(self, places[i], place), path))
 			return 0;
-	}
 	return -ENOENT;
 }
 
