@@ -148,16 +148,16 @@ static bool has_intact_members(const struct host_state *state)
 }
 
 /* Returns the first of `names` that is no vport of the state, or NULL. */
-static const char *first_missing_vport(const struct host_state *state, char *const *names,
-				       size_t nr)
+static const char *first_missing_vport(const struct host_state *state,
+				       const struct string_list *names)
 {
-	for (size_t i = 0; i < nr; i++) {
+	list_for_each (name, names) {
 		_cleanup_spec_ struct vport_spec *spec = NULL;
 
 		if (state->vports)
-			store_get_vport(state->db, names[i], &spec);
+			store_get_vport(state->db, *name, &spec);
 		if (!spec)
-			return names[i];
+			return *name;
 	}
 	return NULL;
 }
@@ -206,20 +206,17 @@ static int refuse_lost_state(void)
 static int choose_vports(struct merge *merge, const char *instance)
 {
 	const char *newer = NULL;
-	char **names = NULL;
-	size_t nr = 0;
-	int r = 0;
+	struct string_list names;
 
-	if (view_vports(instance, &names, &nr) >= 0)
-		newer = first_missing_vport(&merge->restored, names, nr);
+	if (view_vports(instance, &merge->arena, &names) >= 0)
+		newer = first_missing_vport(&merge->restored, &names);
 	merge->keeps_vports = merge->continues || newer;
-	if (newer && first_missing_vport(&merge->present, names, nr))
-		r = refuse_lost_state();
-	else if (newer)
+	if (newer && first_missing_vport(&merge->present, &names))
+		return refuse_lost_state();
+	if (newer)
 		print_error("note: vport %s is newer than the backup, so the present vports stay",
 			    newer);
-	names_free(names, nr);
-	return r;
+	return 0;
 }
 
 /* Chooses between the present policies and the backup's. The choice must include the policy in the

@@ -15,9 +15,7 @@
 
 void top_sample_free(struct top_sample *sample)
 {
-	for (size_t i = 0; i < sample->nr; i++)
-		for (size_t k = 0; k < TOP_TEXTS; k++)
-			free(sample->rows[i].texts[k]);
+	arena_free(&sample->texts);
 	free(sample->rows);
 	*sample = (struct top_sample){};
 }
@@ -40,7 +38,7 @@ static void add_top_row(struct top_sample *sample, const char *const *texts,
 
 		if (!streq(sample->view->texts[i].title, "HOST"))
 			text = *texts++;
-		row.texts[i] = must_have(strdup(string_or(text, "-")));
+		row.texts[i] = arena_strdup(&sample->texts, string_or(text, "-"));
 		hide_controls(row.texts[i]);
 	}
 	sample->rows[sample->nr++] = row;

@@ -61,6 +61,7 @@ struct top_sample {
 	enum exit_status status; /* while reading: whether all items could be decoded */
 	bool clustered;		 /* this host is in a cluster */
 	uint64_t time_ns;	 /* when the sample was taken, by CLOCK_MONOTONIC */
+	struct arena texts;	 /* those of the rows */
 	struct top_row *rows;
 	size_t nr;
 	size_t capacity;

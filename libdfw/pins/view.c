@@ -9,25 +9,16 @@
 #include "util.h"
 #include "view_pins.h"
 
-void names_free(char **names, size_t nr)
-{
-	for (size_t i = 0; i < nr; i++)
-		free(names[i]);
-	free(names);
-}
-
-int view_vports(const char *instance, char ***names, size_t *nr)
+int view_vports(const char *instance, struct arena *arena, struct string_list *names)
 {
 	const struct dirent *entry;
 	struct dfw_revision revision;
 	struct dfw_layout layout;
 	char path[PATH_MAX];
-	size_t capacity = 0;
 	int r = view_active(instance, &layout, &revision);
 	DIR *dir = r == 0 ? opendir(pin_path(instance, "vports", path)) : NULL;
 
-	*names = NULL;
-	*nr = 0;
+	*names = (struct string_list){};
 	/* Each vport has a directory of pinned maps in bpffs. If their parent directory is missing,
 	 * the instance has no vports. */
 	if (!dir && (r < 0 || errno == ENOENT))
@@ -39,23 +30,12 @@ int view_vports(const char *instance, char ***names, size_t *nr)
 	}
 	/* Skip the bpffs directories of vports that dfwd is still creating, which are named
 	 * NAME%new. */
-	while (r == 0 && (entry = readdir(dir))) {
-		if (!vport_name_valid(entry->d_name))
-			continue;
-		if (ARRAY_GROW(names, *nr, &capacity, 64) < 0 ||
-		    !((*names)[*nr] = strdup(entry->d_name)))
-			r = -ENOMEM;
-		else
-			++*nr;
-	}
+	while ((entry = readdir(dir)))
+		if (vport_name_valid(entry->d_name))
+			*list_push(arena, names) = arena_strdup(arena, entry->d_name);
 	closedir(dir);
-	if (r < 0) {
-		names_free(TAKE_PTR(*names), *nr);
-		*nr = 0;
-	}
-	if (*nr)
-		qsort(*names, *nr, sizeof(**names), compare_strings);
-	return r;
+	list_sort(names, compare_strings);
+	return 0;
 }
 
 int view_vport(const char *instance, const char *name, struct view_vport *vport)

@@ -19,6 +19,7 @@
 #include <dfw/reason.h>
 #include <dfw/ruleset.h>
 
+#include "libdfw/encoding/record.h"
 #include "libdfw/model/valid_names.h"
 
 /* "/sys/fs/bpf/dfw/INSTANCE/PART" (PART may be NULL). Returns `path`, which has space for
@@ -35,10 +36,8 @@ struct view_vport {
 /* Checks that the maps have this build's layout, and reads which policy revision is active. */
 int view_active(const char *instance, struct dfw_layout *layout, struct dfw_revision *revision);
 
-/* Names of the vports, sorted; *names is malloc'd, free with names_free. */
-int view_vports(const char *instance, char ***names, size_t *nr);
-/* Frees the names, and their array. */
-void names_free(char **names, size_t nr);
+/* Lists the names of the vports, sorted. The list is empty after an error. */
+int view_vports(const char *instance, struct arena *arena, struct string_list *names);
 /* Reads a vport's active config and its state. 0 or a negative errno; -ENOENT: no such pins. */
 int view_vport(const char *instance, const char *name, struct view_vport *vport);
 /* Writes the name of the vport that the datapath has for this device. That does not prove that the

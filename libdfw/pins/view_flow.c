@@ -162,6 +162,7 @@ int view_flows(const char *instance, const char *vport, const struct flow_filter
 struct name_entries {
 	struct dfw_flow_entry *items;
 	size_t nr;
+	size_t capacity;
 };
 
 /* Appends the entry, if it is about a host name. The capacity is the next power of two. */
@@ -171,13 +172,8 @@ static int keep_name_entry(const struct dfw_flow_entry *entry, void *data)
 
 	if (entry->key.protocol != DFW_NAME_PROTOCOL)
 		return 0;
-	if (!(entries->nr & (entries->nr - 1))) {
-		void *items = reallocarray(entries->items, 2 * entries->nr + 1, sizeof(*entry));
-
-		if (!items)
-			return -ENOMEM;
-		entries->items = items;
-	}
+	if (ARRAY_GROW(&entries->items, entries->nr, &entries->capacity, 64) < 0)
+		return -ENOMEM;
 	entries->items[entries->nr++] = *entry;
 	return 0;
 }

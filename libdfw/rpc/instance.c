@@ -179,20 +179,19 @@ bool refusal_fail(const char *instance, int r)
 int each_pinned_vport(const char *instance, const char *only,
 		      int (*each)(const char *instance, const char *vport, void *data), void *data)
 {
-	char **names = NULL;
-	size_t nr = 0;
+	_cleanup_arena_ struct arena arena = {};
+	struct string_list names = {};
 	int r;
 
 	if (only && !vport_name_valid(only))
 		return fail_invalid("\"%s\" is not the name of a vport", only);
-	r = only ? each(instance, only, data) : view_vports(instance, &names, &nr);
+	r = only ? each(instance, only, data) : view_vports(instance, &arena, &names);
 	if (r < 0)
 		return pins_fail(instance, only, r);
-	for (size_t i = 0; i < nr && r == 0; i++) {
-		r = each(instance, names[i], data);
-		r = r < 0 && r != -ENOENT ? pins_fail(instance, names[i], r) : 0;
+	for (size_t i = 0; i < names.nr && r == 0; i++) {
+		r = each(instance, names.items[i], data);
+		r = r < 0 && r != -ENOENT ? pins_fail(instance, names.items[i], r) : 0;
 	}
-	names_free(names, nr);
 	return r;
 }
 

@@ -42,23 +42,22 @@ int vport_read(struct vport_reader *reader, const char *name, const struct vport
 static int add_kernel_names(const char *instance, struct arena *arena, struct string_list *names)
 {
 	const struct string_list stored = *names;
-	size_t nr = 0, next = 0;
-	char **kernel = NULL;
-	const int r = view_vports(instance, &kernel, &nr);
+	struct string_list kernel;
+	size_t next = 0;
+	const int r = view_vports(instance, arena, &kernel);
 
 	/* Missing maps are no error: between boot and dfwd's start, vports exist only on disk. */
 	if (r < 0 && (r != -ENOENT || !bpffs_mounted() || !instance_exists(instance)))
 		return r;
 	*names = (struct string_list){};
 	list_for_each (name, &stored) {
-		for (; next < nr && strcmp(kernel[next], *name) <= 0; next++)
-			if (!streq(kernel[next], *name))
-				*list_push(arena, names) = arena_strdup(arena, kernel[next]);
+		for (; next < kernel.nr && strcmp(kernel.items[next], *name) <= 0; next++)
+			if (!streq(kernel.items[next], *name))
+				*list_push(arena, names) = kernel.items[next];
 		*list_push(arena, names) = *name;
 	}
-	for (; next < nr; next++)
-		*list_push(arena, names) = arena_strdup(arena, kernel[next]);
-	names_free(kernel, nr);
+	for (; next < kernel.nr; next++)
+		*list_push(arena, names) = kernel.items[next];
 	return 0;
 }
 

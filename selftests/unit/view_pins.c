@@ -335,15 +335,13 @@ static void remove_instance(void)
 
 static void test_names(void)
 {
-	char **names = NULL;
-	size_t nr = 0;
+	_cleanup_arena_ struct arena arena = {};
+	struct string_list names;
 
-	check(view_vports(instance, &names, &nr) == 0 && nr == 1 && strcmp(names[0], VPORT) == 0,
+	check(view_vports(instance, &arena, &names) == 0 && names.nr == 1 &&
+		      strcmp(names.items[0], VPORT) == 0,
 	      "the vports are the folders under vports/");
-	names_free(names, nr);
-	names = NULL;
-	nr = 0;
-	check(view_vports("unit-none", &names, &nr) == -ENOENT, "no such instance is -ENOENT");
+	check(view_vports("unit-none", &arena, &names) == -ENOENT, "no such instance is -ENOENT");
 	check(!instance_name_valid("../x") && !instance_name_valid("") &&
 		      instance_name_valid("a_B-9"),
 	      "an instance's name cannot be a path");
@@ -494,14 +492,15 @@ static void test_layout(void)
 	_cleanup_close_ int fd = instance_map_open(instance, "layout", sizeof(struct dfw_layout));
 	struct dfw_layout layout = {.version = DFW_LAYOUT_VERSION + 1}, read;
 	struct dfw_revision revision;
-	char **names = NULL, path[PATH_MAX];
-	size_t nr = 0;
+	_cleanup_arena_ struct arena arena = {};
+	struct string_list names;
+	char path[PATH_MAX];
 
 	check(view_active(instance, &read, &revision) == 0 && revision.generation == GENERATION,
 	      "the revision is that of the active bank");
 	put(fd, 0, &layout);
 	check(view_active(instance, &read, &revision) == -ESTALE &&
-		      view_vports(instance, &names, &nr) == -ESTALE,
+		      view_vports(instance, &arena, &names) == -ESTALE,
 	      "another layout is refused, not guessed at");
 	layout.version = DFW_LAYOUT_VERSION;
 	put(fd, 0, &layout);
