@@ -382,8 +382,7 @@ static int answer_metrics(const char *instance, const char *rest, char **text, s
 {
 	_cleanup_fclose_ FILE *out = open_memstream(text, bytes);
 	struct dfw_revision revision;
-	struct dfw_layout layout;
-	int r = out ? view_active(instance, &layout, &revision) : -ENOMEM;
+	int r = out ? view_active(instance, &revision) : -ENOMEM;
 
 	(void)rest;
 	if (r == 0) {

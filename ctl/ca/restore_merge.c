@@ -460,7 +460,6 @@ int restore_merge(const char *instance, const char *present, const char *restore
 	_cleanup_(merge_free) struct merge merge = {.present.folder = present,
 						    .restored.folder = restored};
 	struct dfw_revision revision;
-	struct dfw_layout layout;
 	int r = open_restored(&merge.arena, &merge.restored);
 
 	if (r < 0)
@@ -468,7 +467,7 @@ int restore_merge(const char *instance, const char *present, const char *restore
 	open_present(&merge.arena, &merge.present);
 	merge.same_member = is_same_member(&merge);
 	merge.continues = continues_backup(&merge);
-	merge.kernel_enforces = view_active(instance, &layout, &revision) == 0;
+	merge.kernel_enforces = view_active(instance, &revision) == 0;
 	if (merge.kernel_enforces)
 		merge.kernel_generation = revision.generation;
 

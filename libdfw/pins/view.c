@@ -13,9 +13,8 @@ int view_vports(const char *instance, struct arena *arena, struct string_list *n
 {
 	const struct dirent *entry;
 	struct dfw_revision revision;
-	struct dfw_layout layout;
 	char path[PATH_MAX];
-	int r = view_active(instance, &layout, &revision);
+	int r = view_active(instance, &revision);
 	DIR *dir = r == 0 ? opendir(pin_path(instance, "vports", path)) : NULL;
 
 	*names = (struct string_list){};
@@ -52,12 +51,11 @@ int view_device(const char *instance, uint32_t ifindex, char name[DFW_VPORT_NAME
 {
 	struct dfw_vport_config config = {};
 	struct dfw_revision revision;
-	struct dfw_layout layout;
 	uint32_t slot;
 	int r = instance_map_read(instance, "port_slots", ifindex, &slot, sizeof(slot));
 
 	if (r == 0)
-		r = view_active(instance, &layout, &revision);
+		r = view_active(instance, &revision);
 	if (r == 0)
 		r = view_config_active(instance, slot, revision.bank, &config);
 	snprintf(name, DFW_VPORT_NAME_LEN, "%.*s", DFW_VPORT_NAME_LEN - 1, config.name);

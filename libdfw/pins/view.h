@@ -34,7 +34,7 @@ struct view_vport {
 };
 
 /* Checks that the maps have this build's layout, and reads which policy revision is active. */
-int view_active(const char *instance, struct dfw_layout *layout, struct dfw_revision *revision);
+int view_active(const char *instance, struct dfw_revision *revision);
 
 /* Lists the names of the vports, sorted. The list is empty after an error. */
 int view_vports(const char *instance, struct arena *arena, struct string_list *names);

@@ -110,8 +110,7 @@ int vports_with_flows(const char *instance, struct string_set *names)
 	char path[PATH_MAX];
 	_cleanup_close_ int sweep = bpf_obj_get(pin_path(instance, "programs/sweep", path));
 	struct dfw_revision revision;
-	struct dfw_layout layout;
-	int r = view_active(instance, &layout, &revision);
+	int r = view_active(instance, &revision);
 
 	if (r < 0)
 		return r;

@@ -140,16 +140,6 @@ int map_each(int fd, int (*each)(const void *key, const void *value, void *data)
 	return r;
 }
 
-/* Reads the revision that the datapath uses. */
-static int revision_active(const char *instance, struct dfw_revision *revision)
-{
-	int r = instance_map_read(instance, "active", 0, revision, sizeof(*revision));
-
-	if (r == 0 && revision->bank >= DFW_BANKS)
-		return -ESTALE;
-	return r;
-}
-
 int view_config_active(const char *instance, uint32_t slot, uint32_t bank,
 		       struct dfw_vport_config *config)
 {
@@ -261,15 +251,19 @@ int vport_read_state(const char *instance, const char *vport, struct dfw_vport_s
 	return array_read(fd, 0, state);
 }
 
-int view_active(const char *instance, struct dfw_layout *layout, struct dfw_revision *revision)
+int view_active(const char *instance, struct dfw_revision *revision)
 {
+	struct dfw_layout layout;
 	int r = -ENOENT;
 
 	if (instance_name_valid(instance))
-		r = instance_map_read(instance, "layout", 0, layout, sizeof(*layout));
+		r = instance_map_read(instance, "layout", 0, &layout, sizeof(layout));
 	if (r < 0)
 		return r;
-	if (layout->version != DFW_LAYOUT_VERSION)
+	if (layout.version != DFW_LAYOUT_VERSION)
 		return -ESTALE;
-	return revision_active(instance, revision);
+	r = instance_map_read(instance, "active", 0, revision, sizeof(*revision));
+	if (r == 0 && revision->bank >= DFW_BANKS)
+		return -ESTALE;
+	return r;
 }

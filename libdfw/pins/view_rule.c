@@ -149,13 +149,12 @@ int view_rules(const char *instance, const char *vport, enum dfw_direction direc
 	       struct view_rule **rules, size_t *nr, struct dfw_ruleset *header)
 {
 	struct dfw_revision before, after;
-	struct dfw_layout layout;
-	int r = view_active(instance, &layout, &before);
+	int r = view_active(instance, &before);
 
 	for (int tries = 0; r == 0 && tries < TRIES; tries++) {
 		int read = read_vport_rules(instance, vport, direction, rules, nr, header);
 
-		r = view_active(instance, &layout, &after);
+		r = view_active(instance, &after);
 		if (r == 0 && memcmp(&before, &after, sizeof(before)) == 0)
 			return read;
 		if (read == 0)

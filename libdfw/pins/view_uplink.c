@@ -6,8 +6,7 @@
 int view_uplinks(const char *instance, struct dfw_uplink uplinks[DFW_MAX_UPLINKS])
 {
 	struct dfw_revision revision;
-	struct dfw_layout layout;
-	int r = view_active(instance, &layout, &revision);
+	int r = view_active(instance, &revision);
 
 	for (uint32_t i = 0; i < DFW_MAX_UPLINKS && r == 0; i++) {
 		r = instance_map_read(instance, "uplink_list", i, &uplinks[i], sizeof(*uplinks));

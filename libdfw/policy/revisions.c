@@ -24,10 +24,9 @@ int revisions_active(const char *instance, unsigned int *generation)
 	_cleanup_db_ struct db *db = NULL;
 	struct saved_generations saved = {};
 	struct dfw_revision revision;
-	struct dfw_layout layout;
 	int r;
 
-	if (view_active(instance, &layout, &revision) == 0 && revision.generation) {
+	if (view_active(instance, &revision) == 0 && revision.generation) {
 		*generation = revision.generation;
 		return 0;
 	}

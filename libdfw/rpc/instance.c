@@ -210,10 +210,9 @@ struct policy *policy_enforced(const char *instance, unsigned int generation)
 	struct dated_policy saved;
 	struct dfw_revision revision = {.generation = generation};
 	struct policy *policy = NULL;
-	struct dfw_layout layout;
 	_cleanup_db_ struct db *db = NULL;
 
-	if (!generation && view_active(instance, &layout, &revision) < 0)
+	if (!generation && view_active(instance, &revision) < 0)
 		return NULL;
 	if (state_db_read(instance, &db) == 0 &&
 	    saved_policy_in_force(db, revision.generation, &arena, &saved) == 0)

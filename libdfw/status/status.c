@@ -154,11 +154,10 @@ static int dfwd_dead_fail(const char *instance, struct arena *arena)
 	struct host_status status = {};
 	_cleanup_free_ char *refusal = refusal_fail(instance, r) ? strdup(failure_text(r)) : NULL;
 	struct dfw_revision revision;
-	struct dfw_layout layout;
 
 	status_read_back(instance, NULL, arena, &status);
 	fail(r, "dfwd of instance '%s' does not run", instance);
-	if (view_active(instance, &layout, &revision) == 0)
+	if (view_active(instance, &revision) == 0)
 		fail(r, "%s; the kernel keeps enforcing policy generation %u", failure_text(r),
 		     revision.generation);
 	if (status.monitoring.nr)

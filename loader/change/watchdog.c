@@ -143,7 +143,6 @@ static bool is_needed(struct watchdog *watchdog)
 	const struct instance *instance = watchdog->instance;
 	_cleanup_free_ char *ticket = NULL;
 	struct dfw_revision active;
-	struct dfw_layout layout;
 	char path[PATH_MAX];
 	size_t bytes;
 
@@ -151,7 +150,7 @@ static bool is_needed(struct watchdog *watchdog)
 	if (file_read(path, TICKET_LEN, &ticket, &bytes) < 0 ||
 	    strcmp(ticket, watchdog->ticket) != 0)
 		return false;
-	if (view_active(instance->name, &layout, &active) < 0)
+	if (view_active(instance->name, &active) < 0)
 		return false;
 	if (active.generation == watchdog->generation) {
 		watchdog->was_active = true;

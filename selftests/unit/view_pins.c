@@ -490,16 +490,16 @@ static void test_not_ready(void)
 static void test_layout(void)
 {
 	_cleanup_close_ int fd = instance_map_open(instance, "layout", sizeof(struct dfw_layout));
-	struct dfw_layout layout = {.version = DFW_LAYOUT_VERSION + 1}, read;
+	struct dfw_layout layout = {.version = DFW_LAYOUT_VERSION + 1};
 	struct dfw_revision revision;
 	_cleanup_arena_ struct arena arena = {};
 	struct string_list names;
 	char path[PATH_MAX];
 
-	check(view_active(instance, &read, &revision) == 0 && revision.generation == GENERATION,
+	check(view_active(instance, &revision) == 0 && revision.generation == GENERATION,
 	      "the revision is that of the active bank");
 	put(fd, 0, &layout);
-	check(view_active(instance, &read, &revision) == -ESTALE &&
+	check(view_active(instance, &revision) == -ESTALE &&
 		      view_vports(instance, &arena, &names) == -ESTALE,
 	      "another layout is refused, not guessed at");
 	layout.version = DFW_LAYOUT_VERSION;
