@@ -2,55 +2,28 @@
 /* Gets the tenants' quota usage for the metrics. Measuring it means compiling their rules, which
  * this program never does. So it runs the dfwctl that is installed beside its own executable. */
 #include <libgen.h>
-#include <spawn.h>
 #include <sys/mman.h>
-#include <sys/wait.h>
 
 #include "clock.h"
+#include "libdfw/system/tool.h"
 #include "quotas.h"
 
 /* a result is cached for this multiple of the time that it took to measure */
 #define KEEP_FACTOR 20
 
-/* Runs `dfwctl quota` with its output in a file. Returns 0 or a negative errno. */
-static int run_dfwctl(struct arena *arena, const char *instance, int output)
-{
-	_cleanup_free_ char *self = realpath("/proc/self/exe", NULL);
-	const char *words[] = {NULL, "-i", instance, "-j", "quota", NULL};
-	posix_spawn_file_actions_t actions;
-	int error, status;
-	pid_t child;
-
-	if (!self)
-		return -errno;
-	words[0] = arena_printf(arena, "%s/dfwctl", dirname(self));
-	posix_spawn_file_actions_init(&actions);
-	error = posix_spawn_file_actions_adddup2(&actions, output, STDOUT_FILENO);
-	if (error == 0)
-		error = posix_spawn(&child, words[0], &actions, NULL, (char *const *)words,
-				    environ);
-	posix_spawn_file_actions_destroy(&actions);
-	if (error != 0)
-		return -error;
-	if (TEMP_FAILURE_RETRY(waitpid(child, &status, 0)) < 0)
-		return -errno;
-	if (status != 0)
-		return -EIO;
-	return 0;
-}
-
 static int measure_quotas(struct arena *arena, const char *instance, struct quota_use_list *uses)
 {
+	_cleanup_free_ char *self = realpath("/proc/self/exe", NULL);
 	_cleanup_close_ int fd = memfd_create("quota", MFD_CLOEXEC);
 	_cleanup_fclose_ FILE *output = NULL;
 	_cleanup_json_ json_t *rows = NULL;
-	int r;
+	const char *dfwctl;
 
-	if (fd < 0)
+	if (!self || fd < 0)
 		return -errno;
-	r = run_dfwctl(arena, instance, fd);
-	if (r < 0)
-		return r;
+	dfwctl = arena_printf(arena, "%s/dfwctl", dirname(self));
+	if (tool_run(WORDS(dfwctl, "-i", instance, "-j", "quota"), -1, fd) != 0)
+		return -EIO;
 	output = must_have(fdopen(TAKE_FD(fd), "r"));
 	if (fseek(output, 0, SEEK_SET) < 0)
 		return -errno;

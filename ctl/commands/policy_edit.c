@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* rule add, rule del and policy edit: changes to the texts of the active policy. */
-#include <sys/wait.h>
 
+#include "libdfw/system/tool.h"
 #include "policy/followed.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/output.h"
@@ -103,16 +103,12 @@ static enum exit_status run_editor(struct arena *arena, const char *path, struct
 {
 	_cleanup_json_ json_t *as_utf8 = NULL;
 	_cleanup_free_ char *text = NULL;
-	int status = -1, r;
+	const char *script = "eval \"exec ${VISUAL:-${EDITOR:-vi}}\" '\"$0\"'";
 	size_t bytes;
-	pid_t child = fflush(NULL) == 0 ? fork() : -1;
+	int r;
 
-	if (child == 0) {
-		execl("/bin/sh", "sh", "-c", "eval \"exec ${VISUAL:-${EDITOR:-vi}}\" '\"$0\"'",
-		      path, NULL);
-		_exit(127);
-	}
-	if (child < 0 || waitpid(child, &status, 0) < 0 || status != 0)
+	fflush(NULL);
+	if (tool_run(WORDS("/bin/sh", "-c", script, path), STDIN_FILENO, STDOUT_FILENO) != 0)
 		return command_error("policy edit: the editor has failed; nothing was changed");
 	r = file_read(path, POLICY_MAX_BYTES, &text, &bytes);
 	if (r < 0)

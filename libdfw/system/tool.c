@@ -25,7 +25,7 @@ int tool_run(const char *const *words, int in, int out)
 	if (r == 0)
 		r = posix_spawnp(&child, words[0], &actions, NULL, (char *const *)words, environ);
 	posix_spawn_file_actions_destroy(&actions);
-	if (r == 0 && waitpid(child, &status, 0) < 0)
+	if (r == 0 && TEMP_FAILURE_RETRY(waitpid(child, &status, 0)) < 0)
 		r = errno;
 	if (r == 0 && !WIFEXITED(status))
 		r = EINTR;

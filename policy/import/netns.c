@@ -15,6 +15,7 @@
 #include <sys/wait.h>
 
 #include "file.h"
+#include "libdfw/system/tool.h"
 #include "log.h"
 #include "util.h"
 
@@ -133,18 +134,11 @@ int import_netns_run_step(const struct load_step *step, int out)
 {
 	_cleanup_close_ int in = memfd_create("input", MFD_CLOEXEC);
 	const char *input = string_or(step->input, "");
-	pid_t pid;
+	const char *script = "PATH=$PATH:/usr/sbin:/sbin; eval \"$0\"";
 
 	if (in < 0 || write_all(in, input, strlen(input)) < 0 || lseek(in, 0, SEEK_SET) < 0)
 		return -EIO;
-	pid = fork();
-	if (pid == 0) {
-		if (dup2(in, STDIN_FILENO) >= 0 && dup2(out, STDOUT_FILENO) >= 0)
-			execl("/bin/sh", "sh", "-c", "PATH=$PATH:/usr/sbin:/sbin; eval \"$0\"",
-			      step->command, step->file, NULL);
-		_exit(127);
-	}
-	if (!child_succeeds(pid))
+	if (tool_run(WORDS("/bin/sh", "-c", script, step->command, step->file), in, out) != 0)
 		return -EIO;
 	return 0;
 }
