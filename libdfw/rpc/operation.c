@@ -47,19 +47,6 @@ static int check_record(const struct operation *operation, const json_t *argumen
 	return value_decode(type, arguments, &author, &arena, arena_alloc(&arena, type->size));
 }
 
-/* Returns the bits of enum json_types that admit the value. */
-static unsigned int types_of(const json_t *value)
-{
-	static const unsigned int types[] = {
-		[JSON_OBJECT] = IS_OBJECT, [JSON_ARRAY] = IS_ARRAY,
-		[JSON_STRING] = IS_STRING, [JSON_INTEGER] = IS_INTEGER | IS_NUMBER,
-		[JSON_REAL] = IS_NUMBER,   [JSON_TRUE] = IS_BOOLEAN,
-		[JSON_FALSE] = IS_BOOLEAN, [JSON_NULL] = ~0U,
-	};
-
-	return types[json_typeof(value)];
-}
-
 int operation_check(const struct operation *operation, const json_t *arguments)
 {
 	const char *name;
@@ -67,14 +54,9 @@ int operation_check(const struct operation *operation, const json_t *arguments)
 
 	if (arguments && !json_is_object(arguments))
 		return fail_invalid("the arguments must be an object");
-	json_object_foreach ((json_t *)arguments, name, value) {
-		const unsigned int types = operation_argument(operation, name);
-
-		if (!types)
+	json_object_foreach ((json_t *)arguments, name, value)
+		if (!operation_argument(operation, name))
 			return fail_invalid("%s has no argument \"%s\"", operation->name, name);
-		if (!(types & types_of(value)))
-			return fail_invalid("%s: the value has the wrong type", name);
-	}
 	return as_invalid(check_record(operation, arguments));
 }
 
