@@ -10,14 +10,6 @@
 
 #define PROTOCOL_TEXT_LEN 16
 
-/* Returns "unknown" for a value outside the table, such as one from a newer datapath. */
-static const char *name_at(const char *const *names, size_t nr, uint8_t value)
-{
-	if (value < nr && names[value])
-		return names[value];
-	return "unknown";
-}
-
 const char *direction_name(unsigned int direction)
 {
 	return direction == DFW_IN ? "in" : "out";
@@ -25,13 +17,7 @@ const char *direction_name(unsigned int direction)
 
 const char *flow_state_name(uint8_t state)
 {
-	static const char *const names[] = {
-#define STATE_NAME(symbol, name, seconds) [DFW_FLOW_##symbol] = name,
-		DFW_FLOW_STATES_LIST(STATE_NAME)
-#undef STATE_NAME
-	};
-
-	return name_at(names, ARRAY_SIZE(names), state);
+	return string_or(word_name(state_words, state), "unknown");
 }
 
 const char *reason_name(uint8_t reason)
@@ -41,13 +27,9 @@ const char *reason_name(uint8_t reason)
 
 const char *action_name(uint8_t action)
 {
-	static const char *const names[] = {
-		[DFW_ACTION_NONE] = "none", [DFW_ACTION_ALLOW] = "allow",
-		[DFW_ACTION_DROP] = "drop", [DFW_ACTION_REJECT] = "reject",
-		[DFW_ACTION_PASS] = "pass",
-	};
-
-	return name_at(names, ARRAY_SIZE(names), action);
+	if (action == DFW_ACTION_NONE)
+		return "none";
+	return string_or(word_name(action_words, action), "unknown");
 }
 
 const char *protocol_name(uint8_t protocol, char *text)
