@@ -257,12 +257,11 @@ static enum exit_status print_report(const struct invocation *call, const char *
  * cluster, and prints the recovery report. */
 static enum exit_status await_recovery(const struct invocation *call)
 {
-	_cleanup_json_ json_t *result = NULL;
 	char live[PATH_MAX];
 
 	path_in(CONTROL_STATE_DIR, call->instance, live);
 	if (given(call, "--force") &&
-	    call_operation(call, "recovery-force", NULL, &result) != EXIT_DONE)
+	    call_operation(call, "recovery-force", NULL, NULL) != EXIT_DONE)
 		return EXIT_FAILED;
 	for (int ms = 0; ms < REPORT_WAIT_MS; ms += REPORT_POLL_MS) {
 		if (!is_recovering(live))

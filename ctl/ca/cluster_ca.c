@@ -326,9 +326,8 @@ static enum exit_status run_cluster_invite(const struct invocation *call)
  * writer was revoked. The revocation holds even if this fails. */
 static void succeed_writer(const struct invocation *call)
 {
-	_cleanup_json_ json_t *result = NULL;
 
-	if (call_operation(call, "cluster-takeover", NULL, &result) == EXIT_DONE)
+	if (call_operation(call, "cluster-takeover", NULL, NULL) == EXIT_DONE)
 		print_error("note: that host was the policy writer; this host has taken over");
 	else
 		print_error(

@@ -159,8 +159,8 @@ bool cluster_daemons_run(const struct invocation *call)
 
 static int check_listening(const char *instance)
 {
-	_cleanup_json_ json_t *reply = json_object(), *result = NULL;
-	const struct dfw_context context = {.instance = instance, .reply = reply};
+	_cleanup_json_ json_t *result = NULL;
+	const struct dfw_context context = {.instance = instance};
 
 	return dfw_run(&context, OPERATION(cluster_certificates), NULL, &result);
 }

@@ -251,12 +251,11 @@ static enum exit_status begin_commit_confirms(const struct invocation *call)
 		return command_error("cannot read this host's vports: %s; --force joins anyway",
 				     strerror(-r));
 	dict_for_each_key (name, &confirmed) {
-		_cleanup_json_ json_t *result = NULL;
 		enum exit_status status;
 
 		status = call_operation(call, "vport-set",
 					json_pack("{s:s, s:I}", "name", name, "confirm", seconds),
-					&result);
+					NULL);
 		if (status != EXIT_DONE) {
 			print_error(
 				"the cluster's policy may lock this host out, and vport %s cannot "

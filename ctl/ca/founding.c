@@ -146,15 +146,6 @@ static void await_cluster(const struct invocation *call)
 	}
 }
 
-/* Runs an operation, and discards its result. */
-static enum exit_status call_for_effect(const struct invocation *call, const char *name,
-					json_t *arguments)
-{
-	_cleanup_json_ json_t *result = NULL;
-
-	return call_operation(call, name, arguments, &result);
-}
-
 static enum exit_status sign_earlier_generations(const struct invocation *call, json_int_t first)
 {
 	enum exit_status status = EXIT_DONE;
@@ -168,10 +159,10 @@ static enum exit_status sign_earlier_generations(const struct invocation *call, 
 		struct policy_generation saved;
 
 		if (saved_policy_read(db, (uint32_t)at, &arena, &saved) == 0)
-			status = call_for_effect(
-				call, "policy-inherit",
-				json_pack("{s:I, s:o}", "generation", at, "bundle",
-					  record_encode(policy_generation, &saved)));
+			status = call_operation(call, "policy-inherit",
+						json_pack("{s:I, s:o}", "generation", at, "bundle",
+							  record_encode(policy_generation, &saved)),
+						NULL);
 	}
 	return status;
 }
@@ -208,15 +199,16 @@ enum exit_status founding_sign(const struct invocation *call,
 		return EXIT_DONE;
 	await_cluster(call);
 	if (has_change)
-		status = call_for_effect(call, "change-publish",
-					 record_encode(state_change, change));
+		status = call_operation(call, "change-publish", record_encode(state_change, change),
+					NULL);
 	if (status != EXIT_DONE)
 		print_error(
 			"the cluster lacks this host's blocks, members and tokens: add them again");
 	if (change->tokens)
-		call_for_effect(
+		call_operation(
 			call, "change-await",
-			record_encode(awaited_change, &(struct awaited_change){.tokens = true}));
+			record_encode(awaited_change, &(struct awaited_change){.tokens = true}),
+			NULL);
 	if (records->policy && sign_policy(call, records->policy, generation) != EXIT_DONE)
 		return EXIT_FAILED;
 	return status;

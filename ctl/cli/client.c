@@ -184,8 +184,9 @@ enum exit_status take_call_reply(const struct invocation *call, const json_t *re
 	if (!reply)
 		return no_memory();
 	report_missing_hosts(call, json_object_get(reply, "missing"));
-	*result = json_incref(json_object_get(reply, "result"));
-	if (*result)
+	if (result)
+		*result = json_incref(json_object_get(reply, "result"));
+	if (json_object_get(reply, "result"))
 		return EXIT_DONE;
 	remember_code(reply);
 	json_array_foreach (json_object_get(reply, "errors"), i, line)
@@ -223,13 +224,13 @@ enum exit_status call_row(const struct invocation *call, const struct operation 
 			  struct arena *arena, const void *arguments, void *result)
 {
 	const struct dfw_context context = context_of(call);
-	_cleanup_json_ json_t *reply = NULL, *empty = NULL;
+	_cleanup_json_ json_t *reply = NULL;
 
 	if (remote_api_in_use())
 		return call_row_at_server(call, row, arena, arguments, result);
 	sandbox_forget_failure();
 	operation_call_typed(&context, row, arena, arguments, result, &reply);
-	return take_call_reply(call, reply, &empty);
+	return take_call_reply(call, reply, NULL);
 }
 
 enum exit_status call_command(const struct invocation *call, json_t **result)

@@ -18,7 +18,7 @@ json_t *given_arguments(const struct invocation *call, const char *operation);
 
 /* Runs an operation, honouring --local and --host. Takes the reference of `arguments`. Prints
  * errors, and the hosts that did not answer. Returns EXIT_DONE if there is a *result, even a
- * partial one: main() then exits with EXIT_INCOMPLETE. */
+ * partial one: main() then exits with EXIT_INCOMPLETE. `result` may be NULL. */
 enum exit_status call_operation(const struct invocation *call, const char *name, json_t *arguments,
 				json_t **result);
 /* Like call_operation(), for the command's operation and given_arguments(). */

@@ -112,7 +112,7 @@ static int show_event(json_t *json, void *data)
 static enum exit_status run_watch(const struct invocation *call)
 {
 	const struct sigaction action = {.sa_handler = interrupt};
-	_cleanup_json_ json_t *reply = NULL, *none = NULL;
+	_cleanup_json_ json_t *reply = NULL;
 	struct dfw_context context = context_of(call);
 
 	sigaction(SIGINT, &action, NULL);
@@ -120,7 +120,7 @@ static enum exit_status run_watch(const struct invocation *call)
 	context.each = show_event;
 	context.data = (void *)call;
 	ctl_call(&context, "watch", given_arguments(call, "watch"), &reply);
-	return take_call_reply(call, reply, &none);
+	return take_call_reply(call, reply, NULL);
 }
 
 static const struct option_spec watch_options[] = {

@@ -34,7 +34,7 @@ struct dfw_context {
 	/* The remaining members are internal to libdfw. */
 	bool others;			/* skip this host when querying all hosts */
 	bool remote;			/* another host has asked, so the answer must be small */
-	json_t *reply;			/* the reply so far; copies of the context share it */
+	json_t *reply;			/* the reply so far, or NULL; copies share it */
 	const struct acting_user *user; /* the user of the API who calls; NULL: a local program */
 	const struct policy_view *view; /* what an editor sees of the policy; NULL: all */
 };

@@ -40,8 +40,7 @@ static bool host_echoes(const struct dfw_context *context, struct arena *arena, 
 
 int cluster_contact_check(const char *instance)
 {
-	_cleanup_json_ json_t *reply = json_object();
-	const struct dfw_context context = {.instance = instance, .reply = reply};
+	const struct dfw_context context = {.instance = instance};
 	_cleanup_arena_ struct arena arena = {};
 	struct cluster_status cluster;
 	const char *silent;

@@ -26,8 +26,7 @@ static struct vport_cursor followed_vports(struct db *db)
 static bool borrow_part(const char *instance, struct arena *arena, const char *name,
 			const char *host, struct policy_bundle *bundle)
 {
-	_cleanup_json_ json_t *reply = json_object();
-	const struct dfw_context there = {.instance = instance, .host = host, .reply = reply};
+	const struct dfw_context there = {.instance = instance, .host = host};
 	_cleanup_(policy_errors_free) struct policy_errors errors = {};
 	_cleanup_policy_ struct policy *policy = NULL;
 	struct followed_part_list one = {.nr = 1};
@@ -117,9 +116,8 @@ static void assign_vports(struct db *db, struct arena *arena,
 
 int parts_variants_read(const char *instance, struct arena *arena, struct parts_variants *variants)
 {
-	_cleanup_json_ json_t *reply = json_object();
-	const struct dfw_context here = {.instance = instance, .local = true, .reply = reply};
-	const struct dfw_context others = {.instance = instance, .others = true, .reply = reply};
+	const struct dfw_context here = {.instance = instance, .local = true};
+	const struct dfw_context others = {.instance = instance, .others = true};
 	struct host_parts *own = arena_new(arena, struct host_parts, 1);
 	struct follower_parts_answers answers;
 	_cleanup_db_ struct db *db = NULL;

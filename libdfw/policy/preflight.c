@@ -67,11 +67,8 @@ static struct policy_probe_answers probe_hosts(const struct dfw_context *context
 					       struct arena *arena,
 					       const struct policy_bundle *bundle)
 {
-	_cleanup_json_ json_t *reply = json_object();
-	const struct dfw_context others = {.instance = context->instance,
-					   .user = context->user,
-					   .others = true,
-					   .reply = reply};
+	const struct dfw_context others = {
+		.instance = context->instance, .user = context->user, .others = true};
 	struct policy_probe_answers answers = {};
 	int r = operation_gather(policy_probe, &others, arena, bundle, &answers);
 
@@ -147,8 +144,7 @@ static void mark_as_skipped(struct policy_rollout *rollout, const char *name)
 void preflight_confirm(const struct dfw_context *context, uint64_t end_ns,
 		       struct written_policy *written)
 {
-	_cleanup_json_ json_t *reply = json_object();
-	const struct dfw_context all = {.instance = context->instance, .reply = reply};
+	const struct dfw_context all = {.instance = context->instance};
 	_cleanup_arena_ struct arena arena = {};
 	struct host_health_answers answers;
 

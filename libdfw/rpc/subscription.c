@@ -42,9 +42,7 @@ void subscription_close(struct subscription *subscription)
 static bool fetch_backlog(struct subscription *subscription, struct arena *arena,
 			  struct received_events *events)
 {
-	_cleanup_json_ json_t *reply = json_object();
-	const struct dfw_context context = {
-		.instance = subscription->instance, .local = true, .reply = reply};
+	const struct dfw_context context = {.instance = subscription->instance, .local = true};
 	const struct event_poll poll = {
 		.topics = "", .since = subscription->delivered, .exports = subscription->exports};
 	struct event_backlog backlog;

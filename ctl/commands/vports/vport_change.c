@@ -358,14 +358,13 @@ static enum exit_status for_each_vport(const struct invocation *call,
 
 static enum exit_status check_one(const struct invocation *call, json_t *results)
 {
-	_cleanup_json_ json_t *arguments = must_have(json_pack("{s:b}", "dry_run", true)),
-			      *result = NULL;
+	_cleanup_json_ json_t *arguments = must_have(json_pack("{s:b}", "dry_run", true));
 	const enum exit_status status = vport_arguments(call, arguments);
 
 	(void)results;
 	if (status != EXIT_DONE)
 		return status;
-	return call_operation(call, "vport-set", TAKE_PTR(arguments), &result);
+	return call_operation(call, "vport-set", TAKE_PTR(arguments), NULL);
 }
 
 static enum exit_status set_one(const struct invocation *call, json_t *results)
