@@ -207,14 +207,12 @@ static void print_man_problems(void)
 
 static void print_open_vports(void)
 {
-	fputs(man_open_vports, stdout);
 #define OPEN_ENTRY(symbol, name, text) print_tagged(".B", name, text);
 	OPEN_REASONS(OPEN_ENTRY)
 }
 
 static void print_man_uplinks(void)
 {
-	fputs(man_uplinks, stdout);
 	puts(".SS Outcomes");
 #define OUTCOME_ENTRY(symbol, field, name, help) print_tagged(".B", name, help);
 	DFW_OUTCOMES(OUTCOME_ENTRY)
@@ -230,31 +228,20 @@ static void print_man_uplinks(void)
 	DFW_UPLINK_CAUSES(CAUSE_ENTRY)
 }
 
-static void print_man_networks(void)
-{
-	fputs(man_networks, stdout);
-}
-
-static void print_man_guards(void)
-{
-	fputs(man_guards, stdout);
-}
-
-static void print_man_events(void)
-{
-	fputs(man_events, stdout);
-}
-
 /* The sections that follow the commands in a topic's page. */
 static const struct {
 	const char *topic;
 	const char *heading;
-	void (*print)(void);
+	const char *text;
+	void (*print_list)(void); /* prints the generated rest, if there is any */
 } sections[] = {
-	{"status", "PROBLEMS", print_man_problems}, {"vport", "OPEN VPORTS", print_open_vports},
-	{"vport", "NETWORKS", print_man_networks},  {"uplink", "UPLINKS", print_man_uplinks},
-	{"guard", "GUARDS", print_man_guards},	    {"traffic", "EVENTS", print_man_events},
-	{"traffic", "REASONS", print_reasons},
+	{"status", "PROBLEMS", "", print_man_problems},
+	{"vport", "OPEN VPORTS", man_open_vports, print_open_vports},
+	{"vport", "NETWORKS", man_networks, NULL},
+	{"uplink", "UPLINKS", man_uplinks, print_man_uplinks},
+	{"guard", "GUARDS", man_guards, NULL},
+	{"traffic", "EVENTS", man_events, NULL},
+	{"traffic", "REASONS", "", print_reasons},
 };
 
 /* tools/man.sh splits the output at each page's first line, .TH. */
@@ -279,9 +266,13 @@ static void print_topic_page(const struct help_topic *topic)
 	puts(".fi\n.SH COMMANDS");
 	for (size_t i = 0; topic->commands[i]; i++)
 		print_command(topic->commands[i]);
-	for (size_t i = 0; i < ARRAY_SIZE(sections); i++)
-		if (streq(sections[i].topic, topic->name))
-			sections[i].print();
+	for (size_t i = 0; i < ARRAY_SIZE(sections); i++) {
+		if (!streq(sections[i].topic, topic->name))
+			continue;
+		fputs(sections[i].text, stdout);
+		if (sections[i].print_list)
+			sections[i].print_list();
+	}
 	puts(".SH SEE ALSO\n"
 	     ".BR dfwctl (8)\n"
 	     "has the options of all commands, the exit status, and a list of the other pages.\n"
