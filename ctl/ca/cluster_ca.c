@@ -595,25 +595,17 @@ static const struct option_spec cluster_init_options[] = {
 	 .help = "proceed even if this host has not contacted another host since its restore"}
 
 static const struct option_spec cluster_invite_options[] = {
-	{.name = "--request",
-	 .argument = "FILE",
-	 .help = "the output of `cluster request` on the new host; - is the standard input",
-	 .check = check_file,
-	 .completion = COMPLETE_FILE},
+	FILE_OPTION("--request",
+		    "the output of `cluster request` on the new host; - is the standard input"),
 	{.name = "--operator", .help = "the new host may change the policy and other hosts"},
 	{.name = "--reusable",
 	 .help = "for many operator hosts, as dfw-follow(8) uses it; it holds the CA's key, and "
 		 "does not expire"},
-	{.name = "--for",
-	 .argument = "DURATION",
-	 .help = "how long the invitation can be used (" INVITATION_LIFETIME ")",
-	 .check = check_duration},
+	DURATION_OPTION("--for", "DURATION",
+			"how long the invitation can be used (" INVITATION_LIFETIME ")"),
 	FORCE_RESTORED,
-	{.name = "--out",
-	 .argument = "FILE",
-	 .help = "write the invitation to this file, mode 0600, instead of the standard output",
-	 .check = check_file,
-	 .completion = COMPLETE_FILE},
+	FILE_OPTION("--out",
+		    "write the invitation to this file, mode 0600, instead of the standard output"),
 };
 
 #define FORCE_REVOCATION                                                                          \

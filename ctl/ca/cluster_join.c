@@ -391,10 +391,7 @@ const struct command cluster_request_command = {
 const struct command cluster_join_command = {
 	.name = "cluster join",
 	.audited = true,
-	.argument = {.name = "FILE",
-		     .help = "the invitation; - is the standard input",
-		     .check = check_file,
-		     .completion = COMPLETE_FILE},
+	.argument = FILE_ARGUMENT("the invitation; - is the standard input"),
 	OPTIONS(cluster_join_options),
 	.help = "join a cluster with an invitation",
 	.details = "If the daemons run, the command fails unless another host answers on both TCP "

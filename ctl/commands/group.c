@@ -376,13 +376,10 @@ static enum exit_status run_group_change(const struct invocation *call)
 			   call->command->name);
 }
 
-#define MEMBER_FILE                                                           \
-	{.name = "--file",                                                    \
-	 .argument = "FILE",                                                  \
-	 .help = "read the addresses from a file of text, CSV or JSON; - is " \
-		 "the standard input",                                        \
-	 .check = check_file,                                                 \
-	 .completion = COMPLETE_FILE}
+#define MEMBER_FILE       \
+	FILE_OPTION(      \
+		"--file", \
+		"read the addresses from a file of text, CSV or JSON; - is the standard input")
 
 #define MEMBER_OPTIONS                                                                            \
 	MEMBER_FILE, WHERE_OPTION,                                                                \
@@ -401,10 +398,7 @@ static enum exit_status run_group_change(const struct invocation *call)
 		 .argument = "NAME",                                                              \
 		 .help = "only in the address space of this network; otherwise in all",           \
 		 .check = check_network_name},                                                    \
-		{.name = "--host",                                                                \
-		 .argument = "HOST",                                                              \
-		 .help = "only on that host of the cluster",                                      \
-		 .check = check_vport},                                                           \
+		HOST_OPTION,                                                                      \
 	{                                                                                         \
 		.name = "--everywhere", .help = "on all hosts (the default on an operator host)", \
 		.rare = true                                                                      \
@@ -415,11 +409,10 @@ static const struct option_spec group_options[] = {MEMBER_OPTIONS};
 static const struct option_spec group_add_options[] = {
 	MEMBER_OPTIONS,
 	REASON_OPTION,
-	{.name = "--for",
-	 .argument = "DURATION",
-	 .help = "remove the addresses after this time (10m, 2h); adding them again restarts the "
-		 "time, but a permanent member stays permanent",
-	 .check = check_duration},
+	DURATION_OPTION(
+		"--for", "DURATION",
+		"remove the addresses after this time (10m, 2h); adding them again restarts the "
+		"time, but a permanent member stays permanent"),
 	{.name = "--replace",
 	 .help = "then remove all other addresses that were added; only the differences are "
 		 "applied"},

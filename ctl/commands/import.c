@@ -369,11 +369,7 @@ static const struct option_spec import_options[] = {
 	{.name = "--lenient",
 	 .help = "leave out the drops and limits that cannot be expressed, instead of widening "
 		 "them"},
-	{.name = "--add-to",
-	 .argument = "FILE",
-	 .help = "begin with this policy, which imports for other vports have made",
-	 .check = check_file,
-	 .completion = COMPLETE_FILE},
+	FILE_OPTION("--add-to", "begin with this policy, which imports for other vports have made"),
 	{.name = "--output",
 	 .argument = "FILE",
 	 .letter = 'o',

@@ -303,10 +303,7 @@ enum exit_status run_version(const struct invocation *call)
 }
 
 static const struct option_spec status_options[] = {
-	{.name = "--wait",
-	 .argument = "SECONDS",
-	 .help = "wait up to this long until dfwd is ready",
-	 .check = check_seconds},
+	SECONDS_OPTION("--wait", "SECONDS", "wait up to this long until dfwd is ready"),
 	{.name = "--drift", .help = "compare the kernel of each host with the policy"},
 };
 
