@@ -65,14 +65,9 @@ const char *check_mac(const char *value)
 /* Unspecified, "this network", loopback, multicast or broadcast: no machine may own these. */
 static bool is_nobodys(const struct dfw_addr *addr)
 {
-	static const struct dfw_addr unspecified, loopback = {.bytes = {[15] = 1}};
-	const uint8_t *v4 = addr->bytes + 12;
+	static const struct dfw_addr loopback = {.bytes = {[15] = 1}};
 
-	if (addr_is_v4(addr))
-		return v4[0] == 0 || v4[0] == 127 || (v4[0] & 0xf0) == 224 ||
-		       memcmp(v4, "\xff\xff\xff\xff", 4) == 0;
-	return addr->bytes[0] == 0xff || memcmp(addr, &unspecified, sizeof(*addr)) == 0 ||
-	       memcmp(addr, &loopback, sizeof(*addr)) == 0;
+	return !addr_is_unicast(addr) || memcmp(addr, &loopback, sizeof(*addr)) == 0;
 }
 
 const char *check_prefix(const char *value)

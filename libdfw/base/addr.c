@@ -17,6 +17,18 @@ bool addr_is_v4(const struct dfw_addr *addr)
 	return memcmp(addr->bytes, v4_mapped, sizeof(v4_mapped)) == 0;
 }
 
+bool addr_is_unicast(const struct dfw_addr *addr)
+{
+	static const uint8_t all[4] = {0xff, 0xff, 0xff, 0xff};
+	static const struct dfw_addr none;
+
+	/* Accept 240.0.0.0/4: it is reserved, but some networks use it all the same. */
+	if (addr_is_v4(addr))
+		return addr->bytes[12] != 0 && addr->bytes[12] != 127 &&
+		       (addr->bytes[12] & 0xf0) != 224 && memcmp(addr->bytes + 12, all, 4) != 0;
+	return memcmp(addr, &none, sizeof(none)) != 0 && addr->bytes[0] != 0xff;
+}
+
 bool addr_is_link_local6(const struct dfw_addr *addr)
 {
 	return addr->bytes[0] == 0xfe && (addr->bytes[1] & 0xc0) == 0x80;
@@ -125,7 +137,7 @@ const char *addr_range_parse(const char *text, struct addr_range *range)
 	return NULL;
 }
 
-static unsigned __int128 addr_number(const struct dfw_addr *addr)
+unsigned __int128 addr_number(const struct dfw_addr *addr)
 {
 	unsigned __int128 number = 0;
 

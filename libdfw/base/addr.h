@@ -38,6 +38,10 @@ const char *addr_range_parse(const char *text, struct addr_range *range);
 bool addr_range_next(struct addr_range *range, struct dfw_addr *addr, uint32_t *bits);
 
 bool addr_is_v4(const struct dfw_addr *addr);
+/* False for unspecified, multicast and broadcast addresses, and for 127.0.0.0/8. */
+bool addr_is_unicast(const struct dfw_addr *addr);
+/* Returns the 16 bytes of an address as one number. */
+unsigned __int128 addr_number(const struct dfw_addr *addr);
 bool addr_is_link_local6(const struct dfw_addr *addr);
 /* Returns the link-local address that a NIC derives from its MAC: fe80::/64 and the modified EUI-64
  * (RFC 4291, appendix A). */

@@ -11,15 +11,6 @@
 #include "util.h"
 #include "netdb_names.h"
 
-static number address_number(const struct dfw_addr *address, bool v4)
-{
-	number value = 0;
-
-	for (size_t i = v4 ? 12 : 0; i < sizeof(address->bytes); i++)
-		value = value << 8 | address->bytes[i];
-	return value;
-}
-
 struct dfw_addr address_of_number(number value, bool v6)
 {
 	struct dfw_addr address = {};
@@ -60,7 +51,9 @@ static int prefix_range(const char *text, uint8_t *family, struct number_range *
 	*family = family_bit(strchr(text, ':'));
 	/* A single shift by 128 bits would be undefined. */
 	free = bits == DFW_ADDR_BITS ? 0 : (((number)1 << (DFW_ADDR_BITS - 1 - bits)) - 1) << 1 | 1;
-	range->low = address_number(&address, *family == FAMILY_V4);
+	range->low = addr_number(&address);
+	if (*family == FAMILY_V4)
+		range->low &= UINT32_MAX;
 	range->high = range->low | free;
 	return 0;
 }
@@ -77,7 +70,7 @@ static const char *without_netmask(const char *text, char *plain, size_t capacit
 	    addr_is_v4(&mask) != (strchr(text, ':') == NULL))
 		return text;
 	bits = addr_is_v4(&mask) ? 32 : 128;
-	hosts = ~address_number(&mask, bits == 32);
+	hosts = ~addr_number(&mask);
 	if (bits == 32)
 		hosts &= UINT32_MAX;
 	if (hosts & (hosts + 1))

@@ -215,19 +215,6 @@ static json_t *mac_json(const void *mac)
 	return json_string(mac_format(((const struct dfw_vport_mac *)mac)->bytes, text));
 }
 
-/* Whether one machine can have the address. */
-static bool addr_is_unicast(const struct dfw_addr *addr)
-{
-	static const uint8_t all[4] = {0xff, 0xff, 0xff, 0xff};
-	static const struct dfw_addr none;
-
-	/* Accept 240.0.0.0/4: it is reserved, but some networks use it all the same. */
-	if (addr_is_v4(addr))
-		return addr->bytes[12] != 0 && addr->bytes[12] != 127 &&
-		       (addr->bytes[12] & 0xf0) != 224 && memcmp(addr->bytes + 12, all, 4) != 0;
-	return memcmp(addr, &none, sizeof(none)) != 0 && addr->bytes[0] != 0xff;
-}
-
 /* Reads a unicast address or prefix into a struct vport_address. */
 static int read_spec_address(const json_t *json, void *cell)
 {
