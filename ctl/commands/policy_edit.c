@@ -101,7 +101,6 @@ static enum exit_status run_rule_change(const struct invocation *call)
  * $EDITOR into words, as it does for git and visudo. Prints any error. */
 static enum exit_status run_editor(struct arena *arena, const char *path, struct bundle_file *file)
 {
-	_cleanup_json_ json_t *as_utf8 = NULL;
 	_cleanup_free_ char *text = NULL;
 	const char *script = "eval \"exec ${VISUAL:-${EDITOR:-vi}}\" '\"$0\"'";
 	size_t bytes;
@@ -113,8 +112,7 @@ static enum exit_status run_editor(struct arena *arena, const char *path, struct
 	r = file_read(path, POLICY_MAX_BYTES, &text, &bytes);
 	if (r < 0)
 		return input_error("%s: %s", path, strerror(-r));
-	as_utf8 = json_stringn(text, bytes);
-	if (!as_utf8 || memchr(text, '\0', bytes))
+	if (check_utf8(text) || memchr(text, '\0', bytes))
 		return input_error("%s: this is not UTF-8 text", path);
 	file->text = arena_copy(arena, text, bytes);
 	return EXIT_DONE;

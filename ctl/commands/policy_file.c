@@ -2,6 +2,7 @@
 /* Reads a policy file and its includes from the disk into a bundle. */
 #include <fcntl.h>
 
+#include "ctl/cli/value.h"
 #include "libdfw/model/policy/zones.h"
 #include "libdfw/policy/policy.h"
 #include "ctl/cli/error_output.h"
@@ -12,14 +13,6 @@
 #include "policy/followed.h"
 
 #define STDIN_NAME "<stdin>"
-
-/* Whether a request can carry the text. */
-static bool is_utf8(const char *text, size_t bytes)
-{
-	_cleanup_json_ json_t *string = json_stringn(text, bytes);
-
-	return string && !memchr(text, '\0', bytes);
-}
 
 struct file_reading {
 	struct arena *arena;
@@ -91,7 +84,7 @@ enum exit_status bundle_read(struct arena *arena, const char *file,
 	int r;
 
 	*bundle = (struct policy_bundle){.main = streq(file, "-") ? STDIN_NAME : file};
-	if (!is_utf8(file, strlen(file)))
+	if (check_utf8(file))
 		return input_error("FILE: '%s' is not UTF-8 text", file);
 	r = policy_parse(&reader, file, &policy, &errors);
 	if (r == 0)
@@ -115,7 +108,7 @@ bool bundle_read_alone(struct arena *arena, const char *file, struct policy_bund
 	    memmem(text, bytes, "include", strlen("include")))
 		return false;
 	*bundle = bundle_of_text(arena, file, arena_copy(arena, text, bytes));
-	return is_utf8(file, strlen(file)) && is_utf8(text, bytes);
+	return !check_utf8(file) && !check_utf8(text) && strlen(text) == bytes;
 }
 
 struct bundle_file *bundle_file_named(const struct policy_bundle *bundle, const char *name)

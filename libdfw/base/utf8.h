@@ -5,6 +5,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <string.h>
 
 /* Returns the length of the UTF-8 character at `text`, or 0 if it is invalid (RFC 3629). */
 static inline size_t character_length(const unsigned char *text, size_t bytes)
@@ -59,6 +60,19 @@ static inline void hide_controls(char *text)
 	for (; text && *text; text++)
 		for (size_t i = control_length(text); i--;)
 			text[i] = '?';
+}
+
+/* Replaces each byte that is not part of a UTF-8 character by '?'. */
+static inline void utf8_repair(char *text)
+{
+	for (size_t at = 0, bytes = strlen(text); at < bytes;) {
+		const size_t length = character_length((unsigned char *)text + at, bytes - at);
+
+		if (length)
+			at += length;
+		else
+			text[at++] = '?';
+	}
 }
 
 #endif

@@ -133,19 +133,11 @@ SCALAR_DEFINE(optional_boolean, optional_boolean, IS_BOOLEAN | OR_NULL, .is_empt
 
 /* ---- Strings --------------------------------------------------------------------------------- */
 
-static json_t *repair_utf8(const char *text)
+static json_t *encode_repaired(const char *text)
 {
 	_cleanup_free_ char *copy = must_have(strdup(text));
-	const size_t bytes = strlen(copy);
 
-	for (size_t at = 0; at < bytes;) {
-		const size_t length = character_length((unsigned char *)copy + at, bytes - at);
-
-		if (length)
-			at += length;
-		else
-			copy[at++] = '?';
-	}
+	utf8_repair(copy);
 	return json_string(copy);
 }
 
@@ -158,7 +150,7 @@ static json_t *encode_string(const void *value)
 		return json_string("");
 	json = json_string(text);
 	if (!json)
-		return repair_utf8(text);
+		return encode_repaired(text);
 	return json;
 }
 

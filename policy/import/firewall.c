@@ -30,25 +30,15 @@ const char *import_text(struct firewall *firewall, const char *format, ...)
 	return text;
 }
 
-static char *make_one_line(char *text)
-{
-	for (size_t at = 0, nr = strlen(text); at < nr;) {
-		size_t length = character_length((unsigned char *)text + at, nr - at);
-
-		if (!length) {
-			text[at++] = '?';
-			continue;
-		}
-		if ((unsigned char)text[at] < ' ' || text[at] == 0x7f)
-			text[at] = ' ';
-		at += length;
-	}
-	return text;
-}
-
 const char *printable_text(struct firewall *firewall, const char *text)
 {
-	return make_one_line(arena_strdup(&firewall->arena, text));
+	char *line = arena_strdup(&firewall->arena, text);
+
+	utf8_repair(line);
+	for (char *at = line; *at; at++)
+		if (control_length(at) == 1)
+			*at = ' ';
+	return line;
 }
 
 const char *vport_name_of(struct firewall *firewall, const char *machine)
