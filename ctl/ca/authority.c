@@ -517,15 +517,14 @@ static struct ca_host *find_certified(const struct authority *authority, const c
 
 	list_for_each (host, &authority->index.hosts) {
 		const uint32_t id = host->id;
-		char number[16];
+		char number[ID_TEXT_LEN];
 
 		if (authority_revoked(authority, host) != revoked ||
 		    trust_bundle_forgets(&authority->trust_bundle, id))
 			continue;
 		if (streq(host->name, name))
 			return host;
-		snprintf(number, sizeof(number), "%u", id);
-		if (strcmp(number, name) == 0)
+		if (streq(id_text(id, number), name))
 			by_id = host;
 	}
 	return by_id;

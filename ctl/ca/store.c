@@ -163,13 +163,13 @@ static enum exit_status read_store_file(const char *from, size_t file, struct co
 	return EXIT_DONE;
 }
 
-static enum exit_status write_store_file(const char *directory, size_t file,
-					 const struct content *content)
+static enum exit_status write_cluster_file(const char *directory, const char *name,
+					   const char *bytes, size_t nr)
 {
-	int r = identity_write_file(directory, store_files[file].name, content->bytes, content->nr);
+	const int r = identity_write_file(directory, name, bytes, nr);
 
 	if (r < 0)
-		return command_error("%s/%s: %s", directory, store_files[file].name, strerror(-r));
+		return command_error("%s/%s: %s", directory, name, strerror(-r));
 	return EXIT_DONE;
 }
 
@@ -194,7 +194,8 @@ enum exit_status cluster_store_files_copy(const struct invocation *call,
 						 &contents[i]);
 	for (size_t i = 0; status == EXIT_DONE && i < ARRAY_SIZE(store_files); i++)
 		if (contents[i].bytes)
-			status = write_store_file(directory, i, &contents[i]);
+			status = write_cluster_file(directory, store_files[i].name,
+						    contents[i].bytes, contents[i].nr);
 	if (status == EXIT_DONE && urls->nr == 0)
 		remove_files(directory);
 	return status;
@@ -204,9 +205,6 @@ enum exit_status cluster_config_save(const char *directory, const struct cluster
 {
 	_cleanup_json_ json_t *json = record_encode(cluster_settings, settings);
 	_cleanup_free_ char *text = must_have(json_dumps(json, JSON_INDENT(2)));
-	const int r = identity_write_file(directory, "cluster.json", text, strlen(text));
 
-	if (r < 0)
-		return command_error("%s/cluster.json: %s", directory, strerror(-r));
-	return EXIT_DONE;
+	return write_cluster_file(directory, "cluster.json", text, strlen(text));
 }

@@ -278,11 +278,8 @@ static int compare_top_rows(const void *a, const void *b)
 	bool left_holds = row_holds(left), right_holds = row_holds(right);
 	double difference;
 
-	if (left_holds != right_holds) {
-		if (left_holds)
-			return -1;
-		return 1;
-	}
+	if (left_holds != right_holds)
+		return COMPARE(right_holds, left_holds);
 	if (order.column < order.view->nr_texts) {
 		int by_text = strcmp(left->texts[order.column], right->texts[order.column]);
 

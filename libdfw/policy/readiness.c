@@ -121,8 +121,8 @@ static void add_reasons(struct arena *arena, struct application *application,
 		    count->reason == DFW_REASON_DESTINATION_MAC ||
 		    count->reason == DFW_REASON_TCP_NO_FLOW)
 			continue;
-		if (application && !string_list_has(&application->reasons, name))
-			*list_push(arena, &application->reasons) = name;
+		if (application)
+			string_list_add(arena, &application->reasons, name);
 	}
 }
 

@@ -11,6 +11,7 @@
 #include <sys/resource.h>
 
 #include "capabilities.h"
+#include "file.h"
 #include "heap_limit.h"
 #include "sandbox_child.h"
 #include "syscall_rules.h"
@@ -97,17 +98,6 @@ static void read_from_parent(void *data, size_t bytes)
 	}
 }
 
-static void write_to_parent(const void *data, size_t bytes)
-{
-	for (size_t done = 0; done < bytes;) {
-		const ssize_t sent = write(PARENT, (const char *)data + done, bytes - done);
-
-		if (sent <= 0)
-			_exit(EXIT_SUCCESS);
-		done += (size_t)sent;
-	}
-}
-
 /* Reads the parent's next message, and sets up a decoder for it. Returns the header's `subject`,
  * which in a request identifies the job to run. */
 static uint64_t receive_from_parent(struct codec *decoder, struct arena *arena)
@@ -127,8 +117,9 @@ static void send_to_parent(enum sandbox_message subject, struct encoded *message
 {
 	const struct sandbox_header header = {subject, message->bytes};
 
-	write_to_parent(&header, sizeof(header));
-	write_to_parent(message->data, message->bytes);
+	if (write_all(PARENT, (const char *)&header, sizeof(header)) < 0 ||
+	    write_all(PARENT, (const char *)message->data, message->bytes) < 0)
+		_exit(EXIT_SUCCESS);
 	encoded_free(message);
 }
 

@@ -1080,7 +1080,6 @@ int spec_from_json(const json_t *json, struct vport_spec **spec)
 {
 	_cleanup_spec_ struct vport_spec *read = spec_alloc();
 	const char *pattern = json_text(json, "pattern");
-	const json_t *learned = json_object_get(json, "learned");
 	int r;
 
 	if (!read)
@@ -1088,11 +1087,10 @@ int spec_from_json(const json_t *json, struct vport_spec **spec)
 	r = spec_set_name(read, json_text(json, "name"));
 	if (r == 0)
 		r = spec_read(read, json);
-	if (r == 0 && learned)
-		r = read_spec_list(read, &vport_fields[nr_vport_fields - 1], learned);
+	if (r == 0)
+		r = read_learned(read, json_object_get(json, "learned"));
 	if (r < 0)
 		return r;
-	spec_derive_addresses(read);
 	if (!read->dev[0] && !read->nr_macs)
 		return fail_invalid("vport %s: has neither \"dev\" nor \"macs\"", read->name);
 	if (uuid_parse(json_text(json, "uuid"), read->uuid) < 0)
