@@ -62,23 +62,6 @@ bool bpffs_mounted(void)
 	return (unsigned long)fs.f_type == BPF_FS_MAGIC;
 }
 
-int state_json(const char *instance, const char *file, json_t **json)
-{
-	char path[PATH_MAX];
-	const int fd = broker_open(state_path(instance, file, path), 0);
-	_cleanup_fclose_ FILE *in = NULL;
-
-	if (fd == -EACCES)
-		return -EPERM;
-	if (fd < 0)
-		return fd;
-	in = must_have(fdopen(fd, "r"));
-	*json = json_loadf(in, JSON_ALLOW_NUL | JSON_DECODE_ANY, NULL);
-	if (*json)
-		return 0;
-	return -EBADMSG;
-}
-
 bool in_cluster(const char *instance)
 {
 	char path[PATH_MAX];
@@ -90,10 +73,17 @@ bool in_cluster(const char *instance)
 
 char *own_host_name(const char *instance)
 {
+	char path[PATH_MAX];
+	const int fd = broker_open(state_path(instance, CONTROL_CLUSTER_FILE, path), 0);
 	_cleanup_json_ json_t *config = NULL;
 
-	if (state_json(instance, CONTROL_CLUSTER_FILE, &config) == -ENOENT)
+	if (fd == -ENOENT)
 		return NULL;
+	if (fd >= 0) {
+		_cleanup_fclose_ FILE *in = must_have(fdopen(fd, "r"));
+
+		config = json_loadf(in, JSON_ALLOW_NUL, NULL);
+	}
 	return strdup(json_text_or(config, "name", "this host"));
 }
 

@@ -30,10 +30,6 @@ char *own_host_name(const char *instance);
 /* Whether this host has the vport, in the kernel or on disk. */
 bool vport_is_here(const char *instance, const char *vport);
 
-/* Reads a JSON file of the state folder. Returns 0; -ENOENT; -EPERM; -EBADMSG: it is damaged; or
- * another negative errno. */
-int state_json(const char *instance, const char *file, json_t **json);
-
 /* Records an error message for `r`, a negative errno from reading the pinned maps. `vport` may be
  * NULL. Returns -EINVAL if there is no such vport, -EPERM, or -EIO. */
 int pins_fail(const char *instance, const char *vport, int r);
