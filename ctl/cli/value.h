@@ -43,14 +43,9 @@ const char *check_seconds(const char *value);
 const char *check_count(const char *value);
 const char *check_duration(const char *value);
 const char *check_reason(const char *value);
-const char *check_view(const char *value); /* a view of `top` */
-const char *check_flow_state(const char *value);
-const char *check_flow_order(const char *value);
-const char *check_tcp_flags(const char *value); /* letters, such as "SA" for SYN and ACK */
 const char *check_generation(const char *value);
 const char *check_file(const char *value);
 const char *check_policy(const char *value);
-const char *check_format(const char *value); /* the format of another firewall's files */
 
 /* These convert a value that has passed its check. */
 double seconds_value(const char *value);

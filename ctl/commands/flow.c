@@ -172,7 +172,7 @@ static enum exit_status run_flow_list(const struct invocation *call)
 	return finish_table(table);
 }
 
-const char *check_flow_order(const char *value)
+static const char *check_flow_order(const char *value)
 {
 	if (enum_parse(&type_flow_order, value) >= 0)
 		return NULL;
@@ -180,7 +180,7 @@ const char *check_flow_order(const char *value)
 }
 
 /* Accepts any prefix of a state: "tcp", "tcp-established". */
-const char *check_flow_state(const char *value)
+static const char *check_flow_state(const char *value)
 {
 	for (unsigned int state = 0; state < DFW_FLOW_STATES; state++)
 		if (strncmp(flow_state_name((uint8_t)state), value, strlen(value)) == 0)

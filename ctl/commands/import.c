@@ -57,7 +57,7 @@ static const struct import_format *find_format(const char *name)
 	return NULL;
 }
 
-const char *check_format(const char *value)
+static const char *check_format(const char *value)
 {
 	if (find_format(value))
 		return NULL;

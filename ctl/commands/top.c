@@ -323,7 +323,7 @@ static size_t find_view(const char *name)
 	return i;
 }
 
-const char *check_view(const char *value)
+static const char *check_view(const char *value)
 {
 	if (find_view(value) < TOP_VIEWS)
 		return NULL;

@@ -12,7 +12,7 @@
 
 #define MAX_PACKETS 10000
 
-const char *check_tcp_flags(const char *value)
+static const char *check_tcp_flags(const char *value)
 {
 	if (value[0] && value[strspn(value, TCP_FLAG_LETTERS)] == '\0')
 		return NULL;

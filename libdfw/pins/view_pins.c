@@ -68,7 +68,8 @@ int vport_map_open(const char *instance, const char *vport, const char *part, si
 	return map_open(pin_vport_path(instance, vport, part, path), value_size);
 }
 
-int array_read(int fd, uint32_t index, void *value)
+/* Element `index` of an ARRAY. 0 or a negative errno. */
+static int array_read(int fd, uint32_t index, void *value)
 {
 	return bpf_map_lookup_elem(fd, &index, value);
 }

@@ -26,9 +26,6 @@ int inner_map_open(const char *instance, const char *part, uint32_t index, size_
 int instance_map_read(const char *instance, const char *part, uint32_t key, void *value,
 		      size_t value_size);
 
-/* Element `index` of an ARRAY. 0 or a negative errno. */
-int array_read(int fd, uint32_t index, void *value);
-
 /* Sums element `index` of a PERCPU_ARRAY, whose `bytes` are all u64, over the CPUs. */
 int percpu_sum(int fd, uint32_t index, void *sum, size_t bytes);
 

@@ -58,9 +58,10 @@ void state_db_count_change(struct db *db)
 	state_set(db, SETTING_CHANGES, i64, &changes);
 }
 
-/* The marker file needs no fsync: it is written after the commit is durable, so a power failure
+/* Writes the number of changes to STATE_DB_MARK beside the database at `path`.
+ * The marker file needs no fsync: it is written after the commit is durable, so a power failure
  * leaves at most an older number. It is overwritten in place, which works on a full disk. */
-void state_db_mark(struct db *db, const char *path)
+static void state_db_mark(struct db *db, const char *path)
 {
 	_cleanup_free_ char *copy = must_have(strdup(path));
 	char mark[PATH_MAX];

@@ -40,8 +40,6 @@ int state_db_read(const char *instance, struct db **db);
 /* Counts the current transaction as a change whose loss must not go unnoticed: one of this host's
  * vports, uplinks, guards, active policy, members of groups or tokens. */
 void state_db_count_change(struct db *db);
-/* Writes the number of changes to STATE_DB_MARK beside the database at `path`. */
-void state_db_mark(struct db *db, const char *path);
 /* Returns -ESTALE by fail() if the database lacks changes that STATE_DB_MARK has counted. */
 int state_db_check_mark(const char *directory, struct db *db);
 

@@ -109,7 +109,8 @@ void http_say(struct http_exchange *http, unsigned int status, const char *text)
 	http_answer(http, status, "text/plain; charset=utf-8", strdup(text), strlen(text));
 }
 
-const char *http_tag(const char *text, size_t bytes, char tag[HTTP_TAG_LEN])
+/* Writes the ETag of a text, with its quotes, and returns it. */
+static const char *http_tag(const char *text, size_t bytes, char tag[HTTP_TAG_LEN])
 {
 	snprintf(tag, HTTP_TAG_LEN, "\"%016" PRIx64 "\"", hash_bytes(0, text, bytes));
 	return tag;

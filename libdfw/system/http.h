@@ -65,8 +65,6 @@ void http_answer(struct http_exchange *http, unsigned int status, const char *ty
 		 size_t bytes);
 /* Answers with a copy of a plain text. */
 void http_say(struct http_exchange *http, unsigned int status, const char *text);
-/* Writes the ETag of a text, with its quotes, and returns it. */
-const char *http_tag(const char *text, size_t bytes, char tag[HTTP_TAG_LEN]);
 /* Returns the standard phrase of a status. */
 const char *http_phrase(unsigned int status);
 

@@ -223,7 +223,9 @@ static const struct link_event *veth_peer(const struct link_table *table,
 	return link_table_find(table, link->lower);
 }
 
-bool link_joins_switches(struct link_table *table, const struct link_event *link)
+/* Whether the device is one end of a veth pair between two switches of this host, such as fwpr and
+ * fwln of Proxmox VE. */
+static bool link_joins_switches(struct link_table *table, const struct link_event *link)
 {
 	const struct link_event *peer = veth_peer(table, link);
 

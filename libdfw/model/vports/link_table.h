@@ -45,10 +45,6 @@ const struct ifindex_set *devices_with_sockets(struct link_table *table);
  * route. Needs no link_table_read(). */
 bool link_on_socket(struct link_table *table, const struct link_event *link);
 
-/* Whether the device is one end of a veth pair between two switches of this host, such as fwpr and
- * fwln of Proxmox VE. */
-bool link_joins_switches(struct link_table *table, const struct link_event *link);
-
 /* Whether a VM or a container is behind the device, as far as the kernel shows that. */
 bool link_is_guest(struct link_table *table, const struct link_event *link);
 

@@ -601,7 +601,9 @@ static bool is_built_in_tag(const char *key)
 	return strcmp(key, POLICY_QUARANTINE) == 0 || strcmp(key, POLICY_HOST) == 0;
 }
 
-size_t spec_tag_bytes(const struct vport_spec *spec)
+/* Returns the size of all keys and values with their NULs, except the tags that dfwd itself
+ * sets. */
+static size_t spec_tag_bytes(const struct vport_spec *spec)
 {
 	size_t bytes = 0;
 

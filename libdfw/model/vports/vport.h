@@ -187,9 +187,6 @@ int spec_read(struct vport_spec *spec, const json_t *json);
 int spec_set_name(struct vport_spec *spec, const char *name);
 /* Adds a copy of the tag. -EINVAL, by fail(): it is invalid, or the list is full; -ENOMEM. */
 int spec_add_tag(struct vport_spec *spec, const char *key, const char *value);
-/* Returns the size of all keys and values with their NULs, except the tags that dfwd itself
- * sets. */
-size_t spec_tag_bytes(const struct vport_spec *spec);
 /* Whether the vport has the tag POLICY_QUARANTINE. */
 bool spec_is_quarantined(const struct vport_spec *spec);
 /* Adds or removes the quarantine tag, which spec_read() never removes. Returns as
