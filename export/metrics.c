@@ -7,7 +7,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "libdfw/model/vports/networks.h"
 #include "libdfw/rpc/operation.h"
 #include "libdfw/control/request.h"
 #include "libdfw/system/endpoint.h"

@@ -18,11 +18,9 @@
 #include "authority.h"
 #include "cluster_folder.h"
 #include "libdfw/control/audit_log.h"
-#include "ctl/cli/client.h"
 #include "file.h"
 #include "libdfw/rpc/instance.h"
 #include "libdfw/encoding/record_file.h"
-#include "ctl/cli/output.h"
 
 #define KEY_FILE   "ca.key"
 #define HOSTS_FILE "hosts.json"

@@ -21,7 +21,6 @@
 #include "ctl/cli/client.h"
 #include "ctl/cli/options.h"
 #include "ctl/cli/output.h"
-#include "json.h"
 #include "private_file.h"
 #include "libdfw/system/tool.h"
 #include "restore_merge.h"

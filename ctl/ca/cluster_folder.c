@@ -4,7 +4,6 @@
 #include <limits.h>
 #include <string.h>
 
-#include "ctl/cli/client.h"
 #include "cluster_folder.h"
 #include "file.h"
 #include "libdfw/control/control.h"
@@ -15,7 +14,6 @@
 #include "json.h"
 #include "libdfw/encoding/record_file.h"
 #include "log.h"
-#include "ctl/cli/output.h"
 
 #define PROOF_NS      (15 * SECOND_NS)
 #define PROOF_POLL_MS 50

@@ -6,7 +6,6 @@
 
 #include "authority.h"
 #include "cluster_config.h"
-#include "ctl/cli/options.h"
 #include "ctl/cli/output.h"
 #include "results.h"
 

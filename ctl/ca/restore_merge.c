@@ -9,8 +9,6 @@
 #include <sodium.h>
 
 #include "libdfw/store/followed.h"
-#include "libdfw/control/control.h"
-#include "libdfw/rpc/instance.h"
 #include "libdfw/store/devices.h"
 #include "libdfw/store/members.h"
 #include "libdfw/store/policies.h"

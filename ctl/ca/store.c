@@ -2,16 +2,13 @@
 /* Parses and checks a cluster's store setting, which says whether etcd elects the host that writes
  * the policy. Also copies the credentials for etcd. */
 #include <ctype.h>
-#include <errno.h>
 #include <limits.h>
-#include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "file.h"
 #include "json.h"
-#include "ctl/cli/output.h"
 #include "store.h"
 #include "sync/secure/identity.h"
 

@@ -2,7 +2,6 @@
 /* Reads input files, and asks the user for confirmation. */
 #include "file.h"
 #include "input.h"
-#include "util.h"
 
 enum exit_status input_read(const char *file, size_t longest, char **text, size_t *nr)
 {

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The man pages and the JSON schema, from the command table and the sections in man_text.c. */
-
 #include "libdfw/status/problems.h"
 #include "command.h"
 #include "man_text.h"
@@ -9,7 +8,6 @@
 #include "libdfw/model/reasons.h"
 #include "topic.h"
 #include "util.h"
-#include "libdfw/pins/view.h"
 
 #include <ctype.h>
 

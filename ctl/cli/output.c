@@ -1,7 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Formats quantities, and prints results as JSON. */
-#include <inttypes.h>
-
 #include "error_output.h"
 #include "decimal.h"
 #include "json.h"

@@ -2,7 +2,6 @@
 /* cluster status, takeover, leave: requests to dfwsyncd. */
 #include <inttypes.h>
 #include <stdio.h>
-#include <string.h>
 
 #include "libdfw/cluster/cluster_contact.h"
 #include "libdfw/policy/preflight.h"

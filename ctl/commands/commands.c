@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Lists all of dfwctl's commands, for the parser, the help, the completion and the man page. */
-#include "ctl/cli/options.h"
 #include "ctl/cli/topic.h"
 
 /* The commands of each topic, in the order of the help. Each NAME_command is defined in the file

@@ -7,14 +7,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "addr.h"
 #include "libdfw/model/vports/networks.h"
 #include "libdfw/model/policy/policy_members.h"
 #include "libdfw/groups/group_records.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/columns.h"
 #include "file.h"
-#include "json.h"
 #include "libdfw/encoding/list_file.h"
 #include "log.h"
 #include "ctl/cli/output.h"

@@ -6,7 +6,6 @@
 #include "libdfw/model/policy/zones.h"
 #include "libdfw/policy/policy.h"
 #include "ctl/cli/error_output.h"
-#include "ctl/cli/input.h"
 #include "ctl/cli/output.h"
 #include "file.h"
 #include "policy.h"

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The command `service list`, which prints the named services. */
 #include "ctl/cli/columns.h"
-#include "ctl/cli/options.h"
 
 const struct command service_list_command = {
 	.name = "service list",

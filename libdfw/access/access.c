@@ -9,7 +9,6 @@
 #include "libdfw/policy/policy_records.h"
 #include "libdfw/policy/revisions.h"
 #include "libdfw/vports/vport_records.h"
-#include "libdfw/pins/view.h"
 #include "clock.h"
 #include "confine.h"
 #include "redact.h"

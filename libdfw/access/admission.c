@@ -4,7 +4,6 @@
  * depends on its text, the members of its groups, and the tags of its vports. An operator may take
  * a tier beyond its share; the editor then cannot raise that use further. */
 #include "admission.h"
-#include "libdfw/model/policy/bundle.h"
 #include "libdfw/policy/quota.h"
 #include "libdfw/store/members.h"
 #include "policy/compile/shares.h"

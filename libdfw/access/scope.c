@@ -9,7 +9,6 @@
 #include "policy/address_list.h"
 #include "scope.h"
 #include "policy/compile/vport_bitmaps.h"
-#include "policy/followed.h"
 #include "policy/language/words.h"
 
 ENUM_DEFINE(scope_kind, [SCOPE_GROUP] = "group", [SCOPE_SERVICE] = "service", [SCOPE_TIER] = "tier",

@@ -5,7 +5,6 @@
 #include <netinet/in.h>
 
 #include "addr.h"
-#include "json.h"
 #include "log.h"
 #include "naming.h"
 #include "policy/compile/vport_bitmaps.h"

@@ -3,13 +3,10 @@
 #include "libdfw/model/valid_names.h"
 #include "naming.h"
 
-#include <limits.h>
-
 #include "addr.h"
 #include "decimal.h"
 #include "libdfw/model/policy/bundle.h"
 #include "libdfw/rpc/instance.h"
-#include "json.h"
 #include "log.h"
 #include "policy/language/model.h"
 #include "policy/language/services.h"

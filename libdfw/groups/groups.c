@@ -5,7 +5,6 @@
  * A group's members are either written in the policy or added at run time. A member such as a tag,
  * a vport, a host name or another group expands to addresses: its contents, one row each. VMs learn
  * the addresses of host names from DNS. */
-#include <limits.h>
 #include <time.h>
 
 #include "libdfw/model/policy/followed_files.h"
@@ -13,10 +12,8 @@
 #include "libdfw/pins/resolved.h"
 #include "addr.h"
 #include "libdfw/model/policy/policy_members.h"
-#include "libdfw/model/policy/bundle.h"
 #include "libdfw/model/vports/claims.h"
 #include "libdfw/store/vports.h"
-#include "libdfw/pins/view.h"
 #include "libdfw/store/members.h"
 #include "group_records.h"
 #include "hash_table.h"

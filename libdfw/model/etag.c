@@ -1,13 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Computes and checks the ETags of conditional writes (RFC 9110 13.1.1). */
-#include <errno.h>
 #include <inttypes.h>
 #include <string.h>
 
 #include "errors.h"
 #include "etag.h"
 #include "hash.h"
-#include "log.h"
 #include "libdfw/model/vports/vport.h"
 
 const char *etag_of(const json_t *object, char tag[ETAG_LEN])

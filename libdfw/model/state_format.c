@@ -12,7 +12,6 @@
 #include "file.h"
 #include "log.h"
 #include "state_format.h"
-#include "util.h"
 
 #define MARK_PREFIX "format-"
 /* Only releases before 0.4.0 write this file. They ignore a later release's "format-N" file, so a

@@ -11,7 +11,6 @@
 #include <dfw/own_host.h>
 
 #include "arena.h"
-#include "json.h"
 #include "view_device.h"
 #include "view_pins.h"
 #include "libdfw/model/vports/vport.h"

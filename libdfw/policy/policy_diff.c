@@ -9,7 +9,6 @@
 #include "libdfw/model/policy/inventory.h"
 #include "libdfw/model/policy/policy_members.h"
 #include "libdfw/model/policy/zones.h"
-#include "libdfw/pins/view.h"
 #include "libdfw/store/members.h"
 #include "dict.h"
 #include "libdfw/flows/flow_log.h"

@@ -3,8 +3,6 @@
  * disk space for it, and have the right time. */
 #include "libdfw/model/policy/bundle.h"
 #include "libdfw/pins/event_text.h"
-#include "libdfw/pins/view_pins.h"
-#include "libdfw/rpc/instance.h"
 #include "preflight.h"
 
 #define TIMEOUT_MS 1500

@@ -7,7 +7,6 @@
 #include "quota.h"
 #include "libdfw/status/followers.h"
 #include "libdfw/rpc/instance.h"
-#include "libdfw/model/policy/bundle.h"
 #include "libdfw/model/policy/inventory.h"
 #include "libdfw/model/policy/policy_members.h"
 #include "libdfw/store/members.h"

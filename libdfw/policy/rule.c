@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The operations rule-add and rule-del, which edit one rule in the text of the active policy. */
-#include "libdfw/model/policy/followed_files.h"
 #include "libdfw/model/policy/rule_edit.h"
 #include "revisions.h"
 #include "policy.h"

@@ -5,7 +5,6 @@
 
 #include "libdfw/store/members.h"
 #include "addr.h"
-#include "libdfw/control/control.h"
 #include "libdfw/model/policy/policy_members.h"
 #include "libdfw/pins/event_text.h"
 #include "libdfw/pins/flow_records.h"

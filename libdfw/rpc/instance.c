@@ -7,7 +7,6 @@
 
 #include "libdfw/store/vports.h"
 #include "libdfw/control/request.h"
-#include "libdfw/model/policy/bundle.h"
 #include "libdfw/model/state_file.h"
 #include "libdfw/pins/view_pins.h"
 #include "libdfw/store/followed.h"

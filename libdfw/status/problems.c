@@ -11,7 +11,6 @@
 #include "hash_table.h"
 #include "libdfw/control/request.h"
 #include "libdfw/model/policy/bundle.h"
-#include "libdfw/pins/view.h"
 #include "libdfw/cluster/cluster_contact.h"
 #include "libdfw/rpc/instance.h"
 #include "libdfw/policy/preflight.h"

@@ -6,7 +6,6 @@
 
 #include "addr.h"
 #include "libdfw/control/request.h"
-#include "libdfw/pins/view_pins.h"
 #include "libdfw/rpc/instance.h"
 #include "problems.h"
 #include "proxmox_node.h"

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Reads and writes the policy generations and the staged policy in state.db. */
 #include "policies.h"
-#include "libdfw/model/policy/bundle.h"
 #include "hash.h"
 
 #define REVISIONS_PER_PART 10

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Writes the report of a restore: how the host's vports differ from those in the backup. */
 #include <errno.h>
-#include <string.h>
 
 #include "recovery.h"
 #include "vports.h"

@@ -2,7 +2,6 @@
 /* Operations that change vports. */
 #include "libdfw/control/request.h"
 #include "libdfw/store/vports.h"
-#include "libdfw/pins/view_pins.h"
 #include "hash_table.h"
 #include "libdfw/rpc/instance.h"
 #include "vport_view.h"

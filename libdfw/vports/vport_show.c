@@ -1,12 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The operations that read vports: vport-list, open-vports, vport-show and vport-on. */
-#include <limits.h>
 #include <net/if.h>
 
 #include "libdfw/model/policy/inventory.h"
 #include "libdfw/store/vports.h"
 #include "libdfw/control/request.h"
-#include "libdfw/pins/view_pins.h"
 #include "libdfw/cluster/cluster_records.h"
 #include "libdfw/rpc/instance.h"
 #include "libdfw/status/status_records.h"

@@ -4,9 +4,7 @@
 #include "libdfw/store/vports.h"
 #include "libdfw/pins/view_pins.h"
 #include "libdfw/rpc/instance.h"
-#include "libdfw/rpc/operation.h"
 #include "uuid.h"
-#include "policy/policy.h"
 #include "vport_view.h"
 
 void vport_reader_open(struct vport_reader *reader, const char *instance, bool reads_state)

@@ -6,7 +6,6 @@
 #include "counterexample.h"
 #include "hash.h"
 #include "policy/language/build.h"
-#include "util.h"
 
 #define USUAL_SOURCE_PORT 50000
 #define STEPS_PER_ENTRY	  64 /* charged for the memory of `searched` */

@@ -15,7 +15,6 @@
 #include "policy/compile/compile.h"
 #include "regions.h"
 #include "sorted.h"
-#include "util.h"
 
 const struct value_protocol value_protocols[VALUE_PROTOCOLS] = {
 	{"tcp", DFW_L4_TCP, DFW_L4_UDP - 1, DFW_L4_SOURCE_TCP},

@@ -14,7 +14,6 @@
 #include <dfw/name.h>
 
 #include "address_space.h"
-#include "util.h"
 #include "sorted.h"
 
 /* A prefix in host byte order, so that its words compare in the order of addresses. */

@@ -5,8 +5,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include <dfw/name.h>
-
 #include "addr.h"
 #include "address_space.h"
 #include "membership.h"

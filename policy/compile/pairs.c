@@ -8,7 +8,6 @@
  * "Planned" addresses are those of a change to the list that is not yet committed. */
 #include <errno.h>
 #include <stdio.h>
-#include <stdlib.h>
 
 #include <dfw/name.h>
 

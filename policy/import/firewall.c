@@ -8,7 +8,6 @@
 #include <string.h>
 
 #include "file.h"
-#include "json.h"
 #include "log.h"
 #include "utf8.h"
 #include "util.h"

@@ -2,7 +2,6 @@
 /* Intersection and difference of matches, the sets of packets that imported rules apply to. In a
  * difference, the match that is subtracted is called the hole. */
 #include <netinet/in.h>
-#include <string.h>
 
 #include "firewall.h"
 #include "util.h"

@@ -12,7 +12,6 @@
 #include "document.h"
 #include "json.h"
 #include "policy/language/build.h"
-#include "policy/policy.h"
 #include "util.h"
 
 struct import_writer {

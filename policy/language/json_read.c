@@ -1,11 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Reads a policy in its JSON form. */
-#include <inttypes.h>
 #include <jansson.h>
 #include <string.h>
 
 #include "build.h"
-#include "json.h"
 #include "parser.h"
 #include "util.h"
 

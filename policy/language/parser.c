@@ -4,7 +4,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "build.h"
 #include "hash.h"
 #include "parsed_file.h"
 #include "policy/followed.h"

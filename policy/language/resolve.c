@@ -10,7 +10,6 @@
 #include "addr.h"
 #include "policy/followed.h"
 #include "build.h"
-#include "hash.h"
 #include "hash_table.h"
 #include "parser.h"
 #include "traffic.h"

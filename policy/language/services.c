@@ -8,7 +8,6 @@
  */
 #include <netinet/in.h>
 #include <stddef.h>
-#include <string.h>
 
 #include <dfw/ruleset.h>
 

@@ -2,7 +2,6 @@
 /* Parses and evaluates the time conditions of rules: `until`, `for` and `schedule`. */
 #include <errno.h>
 #include <limits.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "build.h"

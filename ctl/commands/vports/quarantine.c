@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The commands quarantine and unquarantine, which isolate a VM and end its isolation. */
 #include "ctl/cli/client.h"
-#include "ctl/cli/value.h"
 #include "libdfw/vports/vport_records.h"
 #include "ctl/cli/options.h"
 

@@ -5,7 +5,6 @@
 #include <sys/wait.h>
 
 #include "ctl/cli/client.h"
-#include "ctl/cli/error_output.h"
 #include "ctl/cli/input.h"
 #include "file.h"
 #include "json.h"

@@ -1,11 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
 /* vport apply: makes the vports match a file. */
 #include "ctl/cli/client.h"
-#include "ctl/cli/error_output.h"
 #include "ctl/cli/input.h"
 #include "file.h"
 #include "json.h"
-#include "ctl/cli/output.h"
 #include "vport.h"
 #include "ctl/cli/options.h"
 

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Warns after a change that it has no effect on open vports, whose traffic passes unfiltered. */
 #include "ctl/cli/client.h"
-#include "json.h"
 #include "ctl/cli/output.h"
 #include "vport.h"
 

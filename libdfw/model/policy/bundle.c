@@ -3,8 +3,6 @@
 #include <time.h>
 
 #include "bundle.h"
-#include "json.h"
-#include "log.h"
 #include "policy/language/parse_job.h"
 #include "util.h"
 #include "zones.h"

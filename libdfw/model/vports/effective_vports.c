@@ -8,7 +8,6 @@
 #include "addr.h"
 #include "claims.h"
 #include "effective_vports.h"
-#include "json.h"
 
 enum holder { HOLDER_HERE, HOLDER_REMOTE, HOLDER_NONE /* an ambiguous address or prefix */ };
 
