@@ -228,10 +228,8 @@ static void step(uint8_t what, const uint8_t *bytes, size_t nr)
  * bundle or that host's certificate, which the fake signatures allow. */
 static void still_works(void)
 {
-	struct channel_info info;
-
 	if (channels_counters(world.hosts[2].channels)->trust_bundles_followed ||
-	    channels_info(world.hosts[2].channels, NEWCOMER, &info))
+	    channels_certificate(world.hosts[2].channels, NEWCOMER))
 		return;
 	host_add(NEWCOMER, &world.cluster);
 	channels_peer(world.hosts[NEWCOMER].channels, 2, world.hosts[2].address);

@@ -597,7 +597,7 @@ static void test_key_changes(void)
 			      0);
 		}
 		test_certify(&world.cluster, A->identity, 1);
-		CHECK(channels_identity(A->channels, test_identity_copy(A->identity)) == 0);
+		CHECK(channels_identity(A->channels, A->identity) == 0);
 		for (; sent < 200; sent++) {
 			send_number(3, 2, sent);
 			run_world(10);
@@ -629,8 +629,7 @@ static void test_key_changes(void)
 		test_certify(&world.cluster, A->identity, 1);
 		for (; sent < 100; sent++) {
 			if (sent == 50)
-				CHECK(channels_identity(A->channels,
-							test_identity_copy(A->identity)) == 0);
+				CHECK(channels_identity(A->channels, A->identity) == 0);
 			send_number(1, 2, sent);
 			run_world(1);
 		}
@@ -640,12 +639,17 @@ static void test_key_changes(void)
 	}
 	TEST("another host's or another cluster's identity is refused")
 	{
+		struct identity *wrong;
 		struct test_cluster other;
 
 		world_begin(46, 1);
 		test_cluster_make(&other, 2);
-		CHECK(channels_identity(A->channels, test_identity(&world.cluster, 7)) == -EINVAL);
-		CHECK(channels_identity(A->channels, test_identity(&other, 1)) == -EXDEV);
+		wrong = test_identity(&world.cluster, 7);
+		CHECK(channels_identity(A->channels, wrong) == -EINVAL);
+		identity_free(wrong);
+		wrong = test_identity(&other, 1);
+		CHECK(channels_identity(A->channels, wrong) == -EXDEV);
+		identity_free(wrong);
 		world_end();
 	}
 }
@@ -804,15 +808,14 @@ static void test_tls(void)
 		for (int steps = 0; steps < 4; steps++) {
 			for (uint32_t id = 1; id <= 2; id++) {
 				struct world_host *host = &world.hosts[id];
-				struct channel_info info;
+				const struct certificate *seen;
 
 				begin_and_deliver(steps);
 				test_certify(&world.cluster, host->identity, id);
-				channels_identity(host->channels,
-						  test_identity_copy(host->identity));
+				channels_identity(host->channels, host->identity);
 				run_world(1000);
-				CHECK(channels_info(world.hosts[3 - id].channels, id, &info) &&
-				      info.certificate->serial == world.cluster.serials);
+				seen = channels_certificate(world.hosts[3 - id].channels, id);
+				CHECK(seen && seen->serial == world.cluster.serials);
 				CHECK(B->datagrams == 1);
 				world_end();
 			}

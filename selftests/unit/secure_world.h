@@ -259,19 +259,20 @@ static inline void host_start(uint32_t id)
 		.push = world_push,
 		.silent = world_silent,
 		.wanted = world_wanted,
-		.on_datagram = world_on_datagram,
-		.on_frame = world_on_frame,
-		.on_bulk_ready = world_on_bulk_ready,
-		.on_trust_bundle = world_on_trust_bundle,
-		.on_renewed = world_on_renewed,
-		.certificate_of = world_certificate_of,
 	};
 	const struct channels_config config = {
-		.identity = test_identity_copy(host->identity),
+		.identity = host->identity,
 		.incarnation = ++host->incarnation,
 		.address = host->address,
 		.rekey_ms = world.rekey_ms,
 		.rekey_messages = world.rekey_messages,
+		.user.data = host,
+		.user.on_datagram = world_on_datagram,
+		.user.on_frame = world_on_frame,
+		.user.on_bulk_ready = world_on_bulk_ready,
+		.user.on_trust_bundle = world_on_trust_bundle,
+		.user.on_renewed = world_on_renewed,
+		.user.certificate_of = world_certificate_of,
 	};
 
 	host->channels = channels_new(&config, &env, world.now);

@@ -94,19 +94,19 @@ static void on_renewed(void *data, const struct certificate *certificate)
 
 static int host_open(struct host *host)
 {
-	const struct xport_config config = {
-		.identity = test_identity_copy(host->identity),
+	const struct channels_config config = {
+		.identity = host->identity,
 		.incarnation = ++host->incarnation,
 		.address = host->address,
-		.data = host,
-		.on_datagram = on_datagram,
-		.on_frame = on_frame,
-		.on_bulk_ready = on_bulk_ready,
-		.on_trust_bundle = on_trust_bundle,
-		.on_renewed = on_renewed,
+		.user.data = host,
+		.user.on_datagram = on_datagram,
+		.user.on_frame = on_frame,
+		.user.on_bulk_ready = on_bulk_ready,
+		.user.on_trust_bundle = on_trust_bundle,
+		.user.on_renewed = on_renewed,
 	};
 
-	return xport_open(&config, now_ms(), &host->xport);
+	return xport_open(&config, 0, now_ms(), &host->xport);
 }
 
 static void host_make(struct host *host, struct test_cluster *of, uint32_t id)
@@ -238,7 +238,7 @@ static void answer_comes_back(void)
 		say(b, a, "answer");
 		CHECK(SERVE_UNTIL(a->datagrams, 30000));
 		CHECK_TEXT(a->last, "answer");
-		CHECK(xport_certificate(a->xport, b->id) != NULL);
+		CHECK(channels_certificate(xport_channels(a->xport), b->id) != NULL);
 	}
 }
 
@@ -346,7 +346,7 @@ static void another_cluster(void)
 		SERVE_UNTIL(COUNTER(stranger, wrong_cluster), 30000);
 		CHECK(COUNTER(stranger, wrong_cluster) > 0);
 		CHECK(COUNTER(stranger, sessions) == 0);
-		CHECK(!xport_certificate(a->xport, 9));
+		CHECK(!channels_certificate(xport_channels(a->xport), 9));
 		host_close(stranger);
 		identity_free(stranger->identity);
 	}
@@ -358,11 +358,11 @@ static void trust_bundle_reaches_all(void)
 	{
 		trust_bundle_revoke(&cluster.trust_bundle, c->id, REVOKED_FOR_GOOD);
 		test_cluster_sign(&cluster);
-		CHECK(xport_trust_bundle(a->xport, cluster.trust_bundle.bytes,
-					 cluster.trust_bundle.nr) == 0);
+		CHECK(channels_trust_bundle(xport_channels(a->xport), cluster.trust_bundle.bytes,
+					    cluster.trust_bundle.nr) == 0);
 		CHECK(SERVE_UNTIL(b->trust_bundle == cluster.trust_bundle.version, 30000));
-		CHECK(xport_trust_bundle(a->xport, cluster.trust_bundle.bytes,
-					 cluster.trust_bundle.nr) == -ESTALE);
+		CHECK(channels_trust_bundle(xport_channels(a->xport), cluster.trust_bundle.bytes,
+					    cluster.trust_bundle.nr) == -ESTALE);
 		a->datagrams = b->datagrams = 0;
 		xport_peer(c->xport, b->id, b->address);
 		for (int i = 0; i < 10; i++) {
@@ -382,10 +382,10 @@ static void renewed_certificate(void)
 		struct identity *renewed = test_identity_copy(b->identity);
 
 		test_certify(&cluster, renewed, b->id);
-		CHECK(xport_renew(a->xport, &renewed->certificate) == 0);
+		CHECK(channels_renew(xport_channels(a->xport), &renewed->certificate) == 0);
 		CHECK(reaches(a, b, "renewal", 30000));
 		CHECK(SERVE_UNTIL(b->renewed == renewed->certificate.serial, 30000));
-		CHECK(SERVE_UNTIL(xport_certificate(a->xport, b->id)->serial ==
+		CHECK(SERVE_UNTIL(channels_certificate(xport_channels(a->xport), b->id)->serial ==
 					  renewed->certificate.serial,
 				  30000));
 		identity_free(renewed);

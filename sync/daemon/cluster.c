@@ -150,7 +150,7 @@ static void on_clone(void *data, uint32_t host, const char *address)
 static void on_renewal(void *data, const struct certificate *certificate)
 {
 	struct syncd *d = data;
-	int r = xport_renew(d->cluster.xport, certificate);
+	int r = channels_renew(d->cluster.channels, certificate);
 
 	if (r < 0)
 		log_errno(r, "the new certificate of host %s is not handed out", certificate->name);
@@ -174,27 +174,27 @@ static void on_xport(void *data, uint32_t events)
 		xport_serve(d->cluster.xport, d->loop.now_ms);
 }
 
-static int open_xport(struct syncd *d, struct identity *identity)
+static int open_xport(struct syncd *d)
 {
 	struct cluster *cluster = &d->cluster;
-	const struct xport_config config = {
-		.identity = identity,
+	const struct channels_config config = {
+		.identity = cluster->identity,
 		.incarnation = cluster->incarnation,
 		.address = cluster->config.address,
-		.files = d->files,
-		.data = d,
-		.on_datagram = on_message,
-		.on_frame = on_message,
-		.on_bulk_ready = on_bulk_ready,
-		.on_trust_bundle = on_trust_bundle,
-		.on_renewed = on_renewed,
-		.on_clone = on_clone,
-		.certificate_of = registered_certificate,
+		.user.data = d,
+		.user.on_datagram = on_message,
+		.user.on_frame = on_message,
+		.user.on_bulk_ready = on_bulk_ready,
+		.user.on_trust_bundle = on_trust_bundle,
+		.user.on_renewed = on_renewed,
+		.user.on_clone = on_clone,
+		.user.certificate_of = registered_certificate,
 	};
-	int r = xport_open(&config, d->loop.now_ms, &cluster->xport);
+	int r = xport_open(&config, d->files, d->loop.now_ms, &cluster->xport);
 
 	if (r < 0)
 		return fail_errno(r, "cannot listen on %s and the next port", config.address);
+	cluster->channels = xport_channels(cluster->xport);
 	cluster->address_ms = address_is_here(config.address) == 0 ? d->loop.now_ms : 0;
 	r = loop_add(&d->loop, xport_fd(cluster->xport), EPOLLIN, on_xport, d);
 	if (r < 0)
@@ -307,6 +307,7 @@ static void stop(struct syncd *d)
 		loop_remove(&d->loop, xport_fd(cluster->xport));
 		xport_close(cluster->xport);
 		cluster->xport = NULL;
+		cluster->channels = NULL;
 	}
 	identity_free(cluster->identity);
 	cluster->identity = NULL;
@@ -334,25 +335,19 @@ static int load_newer_trust_bundle(struct syncd *d, struct identity *identity)
 	return trust_bundle_admits(saved, &identity->certificate);
 }
 
-/* Loads this host's key, certificate and trust bundle twice, since the transport takes ownership of
- * one copy. */
-static int load_identity(struct syncd *d, struct identity **one, struct identity **other)
+/* Loads this host's key, certificate and trust bundle. The caller frees *identity in any case. */
+static int load_identity(struct syncd *d, struct identity **identity)
 {
-	int r = identity_load(d->cluster.dir, one);
+	const int r = identity_load(d->cluster.dir, identity);
 
-	if (r == 0)
-		r = load_newer_trust_bundle(d, *one);
-	if (r == 0)
-		r = identity_load(d->cluster.dir, other);
-	if (r == 0)
-		(*other)->trust_bundle = (*one)->trust_bundle;
-	return r;
+	if (r < 0)
+		return r;
+	return load_newer_trust_bundle(d, *identity);
 }
 
 static int start(struct syncd *d)
 {
 	struct cluster *cluster = &d->cluster;
-	struct identity *identity = NULL;
 	char path[PATH_MAX];
 	int r = syncd_config_read(folder_file(cluster, "cluster.json", path), &cluster->config);
 
@@ -361,20 +356,15 @@ static int start(struct syncd *d)
 	peers_read(d, cluster->config.seeds, &cluster->config.nr_seeds,
 		   ARRAY_SIZE(cluster->config.seeds));
 	cluster->identity_stamp = identity_stamp(cluster->dir);
-	r = load_identity(d, &cluster->identity, &identity);
-	if (r < 0) {
-		fail_errno(r, "cannot read key, certificate and trust bundle of this host in %s",
-			   cluster->dir);
-		identity_free(identity);
-		return r;
-	}
-	cluster->host = identity->certificate.host;
+	r = load_identity(d, &cluster->identity);
+	if (r < 0)
+		return fail_errno(
+			r, "cannot read key, certificate and trust bundle of this host in %s",
+			cluster->dir);
+	cluster->host = cluster->identity->certificate.host;
 	r = disk_next_incarnation(&d->disk, &cluster->incarnation);
-	if (r < 0) {
-		identity_free(identity);
-		return r;
-	}
-	r = open_xport(d, identity);
+	if (r == 0)
+		r = open_xport(d);
 	if (r < 0)
 		return r;
 	hand_out_renewals(d);
@@ -420,7 +410,7 @@ static void follow_identity(struct syncd *d)
 {
 	struct cluster *cluster = &d->cluster;
 	uint64_t stamp = identity_stamp(cluster->dir);
-	struct identity *own = NULL, *identity = NULL;
+	_cleanup_identity_ struct identity *identity = NULL;
 	int r;
 
 	if (stamp == cluster->identity_stamp) {
@@ -429,28 +419,22 @@ static void follow_identity(struct syncd *d)
 		return;
 	}
 	cluster->identity_stamp = stamp;
-	r = load_identity(d, &own, &identity);
-	if (r == 0) {
-		r = xport_identity(cluster->xport, TAKE_PTR(identity));
-		if (r == 0) {
-			const struct trust_bundle *received = &cluster->identity->trust_bundle;
-
-			/* Keep the trust bundle in memory if it is newer than the file's, which
-			 * happens when saving it has failed. */
-			if (trust_bundle_follows(&own->trust_bundle, received) == 0)
-				own->trust_bundle = *received;
-			identity_free(cluster->identity);
-			cluster->identity = TAKE_PTR(own);
-			hand_out_renewals(d);
-			sign_anew(d);
-			remote_hosts_changed(d);
-			log_notice("key, certificate and trust bundle of this host are read again");
-		}
-	}
-	if (r < 0)
+	r = load_identity(d, &identity);
+	if (r == 0)
+		r = channels_identity(cluster->channels, identity);
+	if (r < 0) {
 		log_errno(r, "the new key or certificate in %s is not used", cluster->dir);
-	identity_free(own);
-	identity_free(identity);
+		return;
+	}
+	/* Keep the trust bundle in memory if it is newer than the file's, which happens when saving
+	 * it has failed. */
+	if (trust_bundle_follows(&identity->trust_bundle, &cluster->identity->trust_bundle) == 0)
+		identity->trust_bundle = cluster->identity->trust_bundle;
+	*cluster->identity = *identity;
+	hand_out_renewals(d);
+	sign_anew(d);
+	remote_hosts_changed(d);
+	log_notice("key, certificate and trust bundle of this host are read again");
 }
 
 /* Whether the core must restart with a higher incarnation. That happens after a restore from a
@@ -462,7 +446,7 @@ static bool must_overtake(struct cluster *cluster, int64_t now_ms)
 
 	/* Do not restart while a second machine uses this host's id: each restart would only make
 	 * the other machine restart too. */
-	if (xport_clone(cluster->xport, cluster->host))
+	if (channels_clone(cluster->channels, cluster->host))
 		return false;
 	if (!former && cluster->was_refused)
 		former = cluster->incarnation;
@@ -516,7 +500,7 @@ int cluster_leave(struct syncd *d, struct control_call *call)
 		return fail(-EALREADY, "this host is leaving already");
 	if (d->cluster.sync) {
 		sync_leave(d->cluster.sync);
-		xport_leave(d->cluster.xport);
+		channels_leave(d->cluster.channels);
 	}
 	d->cluster.leave_ms = MAX(d->loop.now_ms, d->cluster.connected_ms) + LEAVE_MS;
 	d->cluster.leave_call = call;

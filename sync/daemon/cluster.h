@@ -15,8 +15,9 @@ struct syncd;
 /* This host's membership of a cluster. The core is started and stopped as the settings and
  * certificates in the cluster folder change. */
 struct cluster {
-	struct sync *sync;   /* NULL: in no cluster, or not ready yet */
-	struct xport *xport; /* exists while `sync` does */
+	struct sync *sync;	   /* NULL: in no cluster, or not ready yet */
+	struct xport *xport;	   /* exists while `sync` does */
+	struct channels *channels; /* those of `xport` */
 	struct cluster_config config;
 	struct sync_env env;
 	/* this host's key and certificate; the transport has its own copy */

@@ -53,7 +53,7 @@ static void env_member_changed(void *data, const struct member_record *member)
 	struct syncd *d = data;
 
 	if (member->state == MEMBER_LEFT)
-		xport_forget(d->cluster.xport, member->host);
+		channels_forget(d->cluster.channels, member->host);
 	else if (member->address[0])
 		xport_peer(d->cluster.xport, member->host, member->address);
 	d->datapath.endpoints_changed = true;

@@ -126,9 +126,9 @@ static void add_member_status(void *data, const struct member_record *member)
 {
 	struct status_call *status = data;
 	struct syncd *d = status->d;
-	const char *clone = xport_clone(d->cluster.xport, member->host);
+	const char *clone = channels_clone(d->cluster.channels, member->host);
 	struct host_info info = {};
-	struct xport_session session;
+	const int64_t heard_ms = channels_heard_ms(d->cluster.channels, member->host);
 	struct member_status *host;
 
 	if (trust_bundle_forgets(&d->cluster.identity->trust_bundle, member->host))
@@ -140,8 +140,8 @@ static void add_member_status(void *data, const struct member_record *member)
 	host->revoked = cluster_bans(d, member->host);
 	if (clone)
 		host->clone = arena_strdup(&status->arena, clone);
-	if (xport_session(d->cluster.xport, member->host, &session))
-		host->heard_ms = SOME_I64(session.heard_ms);
+	if (heard_ms >= 0)
+		host->heard_ms = SOME_I64(heard_ms);
 	else
 		host->other_protocol = xport_other_protocol(d->cluster.xport, member->address);
 }
@@ -253,7 +253,7 @@ static void send_status(struct status_call *status)
 		.entries = d->log.set->nr,
 		.entries_refused = sync_counters(d->cluster.sync)->log_refused,
 		.forks = revisions_forks(d, arena),
-		.clone_of = xport_clone(d->cluster.xport, d->cluster.host),
+		.clone_of = channels_clone(d->cluster.channels, d->cluster.host),
 		.void_tokens = tokens_count_void(d),
 	};
 	struct activations activations = {};

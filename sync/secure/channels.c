@@ -197,7 +197,7 @@ struct slot {
 };
 
 struct channels {
-	struct identity *identity;
+	struct identity identity;
 	uint32_t incarnation;
 	uint32_t stamps;
 	uint32_t streams;
@@ -205,6 +205,7 @@ struct channels {
 	int64_t rekey_ms;
 	uint64_t rekey_messages;
 	struct channels_env env;
+	struct channels_user user;
 	struct gate gate;
 	struct channel_counters counters;
 	struct hostmap map;
@@ -213,7 +214,7 @@ struct channels {
 	size_t nr_seeds;
 	int64_t started_ms;
 	int64_t congested_until_ms; /* WANTED_MS after the last answer that came too late */
-	struct slot *slots;
+	struct slot slots[SLOTS];
 	struct token_bucket unauthenticated;
 	size_t spread; /* index of the next host to get the trust bundle */
 	int64_t spread_ms;
@@ -275,7 +276,7 @@ static uint32_t slot_take(struct channels *channels, struct channel *channel)
 	return 0;
 }
 
-static struct slot *slot_find(const struct channels *channels, uint32_t index)
+static struct slot *slot_find(struct channels *channels, uint32_t index)
 {
 	struct slot *slot = &channels->slots[index & (SLOTS - 1)];
 
@@ -619,7 +620,7 @@ static void bulk_ready(struct channels *channels, struct channel *channel)
 	if (!channel->bulk_wanted || under_way(channel) >= CHANNEL_WINDOW || !channel->current)
 		return;
 	channel->bulk_wanted = false;
-	channels->env.on_bulk_ready(channels->env.data, channel->host);
+	channels->user.on_bulk_ready(channels->user.data, channel->host);
 }
 
 static void send_frames_ack(struct channels *channels, struct channel *channel, bool gap)
@@ -723,7 +724,7 @@ static void poll_frames(struct channels *channels, struct channel *channel)
 
 static void send_trust_bundle(struct channels *channels, struct channel *channel)
 {
-	const struct trust_bundle *trust_bundle = &channels->identity->trust_bundle;
+	const struct trust_bundle *trust_bundle = &channels->identity.trust_bundle;
 	int r = 0;
 
 	channel->trust_bundle_due = false;
@@ -746,7 +747,7 @@ static void send_trust_bundle(struct channels *channels, struct channel *channel
 
 static void send_version(struct channels *channels, struct channel *channel)
 {
-	uint64_t version = channels->identity->trust_bundle.version;
+	uint64_t version = channels->identity.trust_bundle.version;
 
 	send_in(channels, channel, channel->current, KIND_VERSION, &version, sizeof(version));
 }
@@ -770,12 +771,12 @@ static void catch_up(struct channels *channels, struct channel *channel)
 static int check_certificate(const struct channels *channels, const struct channel *channel,
 			     const struct certificate *certificate)
 {
-	int r = trust_bundle_admits(&channels->identity->trust_bundle, certificate);
+	int r = trust_bundle_admits(&channels->identity.trust_bundle, certificate);
 
 	if (r == 0 && channel && channel->certificate &&
 	    certificate->serial < channel->certificate->serial)
 		r = -EKEYREVOKED;
-	if (r == 0 && trust_bundle_expires(&channels->identity->trust_bundle, certificate))
+	if (r == 0 && trust_bundle_expires(&channels->identity.trust_bundle, certificate))
 		r = -EKEYEXPIRED;
 	return r;
 }
@@ -801,10 +802,10 @@ static void follow_trust_bundle(struct channels *channels)
 /* Adopts a verified trust bundle, if it is newer than ours and signed by a key that we trust. */
 static int take_trust_bundle(struct channels *channels, const struct trust_bundle *trust_bundle)
 {
-	int r = trust_bundle_follows(&channels->identity->trust_bundle, trust_bundle);
+	int r = trust_bundle_follows(&channels->identity.trust_bundle, trust_bundle);
 
 	if (r == 0) {
-		channels->identity->trust_bundle = *trust_bundle;
+		channels->identity.trust_bundle = *trust_bundle;
 		channels->counters.trust_bundles_followed++;
 		follow_trust_bundle(channels);
 	} else if (r != -ESTALE) {
@@ -832,7 +833,7 @@ static void on_trust_bundle_frame(struct channels *channels, struct channel *cha
 	if ((r == 0 || r == -ESTALE) && trust_bundle->version > channel->trust_bundle)
 		channel->trust_bundle = trust_bundle->version;
 	if (r == 0)
-		channels->env.on_trust_bundle(channels->env.data, trust_bundle);
+		channels->user.on_trust_bundle(channels->user.data, trust_bundle);
 	/* Acknowledge the trust bundle, unless it has just cut off its sender. */
 	if (channel->current)
 		send_version(channels, channel);
@@ -848,16 +849,16 @@ static void on_version(struct channels *channels, struct channel *channel, struc
 		return;
 	}
 	channel->trust_bundle = version;
-	if (version < channels->identity->trust_bundle.version)
+	if (version < channels->identity.trust_bundle.version)
 		send_trust_bundle(channels, channel);
-	else if (version > channels->identity->trust_bundle.version && channel->current)
+	else if (version > channels->identity.trust_bundle.version && channel->current)
 		send_version(channels, channel);
 }
 
 /* Sends the trust bundle to a few hosts at a time, until all have confirmed it. */
 static void spread_trust_bundle(struct channels *channels)
 {
-	uint64_t version = channels->identity->trust_bundle.version;
+	uint64_t version = channels->identity.trust_bundle.version;
 	size_t reported = 0, left = 0, last = 0;
 
 	for (size_t i = 0; i < channels->map.nr; i++) {
@@ -897,18 +898,18 @@ static void renew_sessions(struct channels *channels)
 /* Accepts a renewed certificate if a trusted CA key issued it for our host id and key. */
 static void on_certificate(struct channels *channels, struct reader *reader)
 {
-	struct certificate *own = &channels->identity->certificate, renewed;
+	struct certificate *own = &channels->identity.certificate, renewed;
 
 	if (certificate_open(&renewed, reader->at, reader_left(reader)) < 0 ||
 	    renewed.host != own->host || !public_key_equal(&renewed.key, &own->key) ||
-	    trust_bundle_admits(&channels->identity->trust_bundle, &renewed) < 0) {
+	    trust_bundle_admits(&channels->identity.trust_bundle, &renewed) < 0) {
 		channels->counters.renewals_refused++;
 		return;
 	}
 	if (renewed.serial <= own->serial)
 		return;
 	*own = renewed;
-	channels->env.on_renewed(channels->env.data, own);
+	channels->user.on_renewed(channels->user.data, own);
 	renew_sessions(channels);
 }
 
@@ -916,7 +917,7 @@ static void on_certificate(struct channels *channels, struct reader *reader)
  * needs no session, since it is signed. */
 static void offer_trust_bundle(struct channels *channels, const char *address)
 {
-	const struct trust_bundle *trust_bundle = &channels->identity->trust_bundle;
+	const struct trust_bundle *trust_bundle = &channels->identity.trust_bundle;
 	uint8_t *packet = channels->packet;
 	size_t nr;
 
@@ -964,7 +965,7 @@ static void offer_renewal(struct channels *channels, const struct channel *chann
 	    check_certificate(channels, channel, newest) < 0 || !within_rate(channels, NULL) ||
 	    offer_verify(offer, offered) < 0)
 		return;
-	if (offer->trust_bundle < channels->identity->trust_bundle.version)
+	if (offer->trust_bundle < channels->identity.trust_bundle.version)
 		offer_trust_bundle(channels, offer->address);
 	memcpy(channels->packet + GATE_HEADROOM, newest->bytes, newest->nr);
 	channels->env.transmit(
@@ -981,7 +982,7 @@ static void on_offered_trust_bundle(struct channels *channels, struct reader *pl
 	else if (trust_bundle_open(trust_bundle, plain->at, reader_left(plain)) < 0)
 		channels->counters.trust_bundles_refused++;
 	else if (take_trust_bundle(channels, trust_bundle) == 0)
-		channels->env.on_trust_bundle(channels->env.data, trust_bundle);
+		channels->user.on_trust_bundle(channels->user.data, trust_bundle);
 }
 
 /* ---- Contenders: a second address for one id (invariant I3 in docs/sync-design.md)
@@ -1083,9 +1084,9 @@ static void on_contender_message(struct channels *channels, struct channel *cont
 		wake_channel(channels, incumbent, channels->now + CHALLENGE_MS);
 	} else if (!contender->clone && incumbent_answered(contender)) {
 		contender->clone = true;
-		if (channels->env.on_clone)
-			channels->env.on_clone(channels->env.data, contender->host,
-					       contender->address);
+		if (channels->user.on_clone)
+			channels->user.on_clone(channels->user.data, contender->host,
+						contender->address);
 	}
 	channels->counters.clones += contender->clone;
 	if (contender->current)
@@ -1189,8 +1190,8 @@ static void on_clone_notice(struct channels *channels, const struct channel *tel
 		return;
 	strcpy(channels->original, canonical);
 	channels->original_ms = channels->now;
-	if (!known && channels->env.on_clone)
-		channels->env.on_clone(channels->env.data, self, canonical);
+	if (!known && channels->user.on_clone)
+		channels->user.on_clone(channels->user.data, self, canonical);
 }
 
 const char *channels_clone(const struct channels *channels, uint32_t host)
@@ -1246,14 +1247,14 @@ static int start_tls(struct channels *channels, struct channel *channel,
 		     struct handshake *handshake, enum tls_role role)
 {
 	struct tls_parameters own = {.incarnation = channels->incarnation,
-				     .trust_bundle = channels->identity->trust_bundle.version};
+				     .trust_bundle = channels->identity.trust_bundle.version};
 
 	reset_handshake(channels, handshake);
 	own.index = handshake->index = slot_take(channels, channel);
 	if (!own.index)
 		return -ENOSPC;
 	strcpy(own.address, channels->address);
-	handshake->tls = tls_new(role, channels->identity, &own);
+	handshake->tls = tls_new(role, &channels->identity, &own);
 	if (!handshake->tls)
 		return -EPROTO;
 	return 0;
@@ -1281,11 +1282,11 @@ static const struct pair_key *pair_key_of(struct channels *channels, struct chan
 {
 	const struct certificate *certificate = channel->certificate;
 
-	if (!certificate && channel->host && channels->env.certificate_of)
-		certificate = channels->env.certificate_of(channels->env.data, channel->host);
+	if (!certificate && channel->host && channels->user.certificate_of)
+		certificate = channels->user.certificate_of(channels->user.data, channel->host);
 	if (!certificate)
 		return NULL;
-	return pair_key_update(&channel->pair_key, channels->identity, &certificate->key);
+	return pair_key_update(&channel->pair_key, &channels->identity, &certificate->key);
 }
 
 /* Each attempt is a new handshake, so answers to earlier attempts are dropped. */
@@ -1295,7 +1296,7 @@ static void transmit_handshake(struct channels *channels, struct channel *channe
 		.target = channel->host,
 		.mac_key = pair_key_of(channels, channel),
 		.stamp = (uint64_t)channels->incarnation << 32 | ++channels->stamps,
-		.trust_bundle = channels->identity->trust_bundle.version,
+		.trust_bundle = channels->identity.trust_bundle.version,
 	};
 	uint8_t hello[CHANNEL_PACKET_MAX], *packet = channels->packet;
 	struct writer writer;
@@ -1312,7 +1313,7 @@ static void transmit_handshake(struct channels *channels, struct channel *channe
 	strcpy(offer.address, channels->address);
 	offer.client_hello = (struct slice){hello, (uint16_t)writer_used(&writer)};
 	writer_init(&writer, packet + GATE_HEADROOM, CHANNEL_PACKET_MAX - GATE_BYTES);
-	offer_write(&offer, channels->identity, &writer);
+	offer_write(&offer, &channels->identity, &writer);
 	channels->counters.handshakes_begun++;
 	channels->env.transmit(
 		channels->env.data, channel->address, packet,
@@ -1355,7 +1356,7 @@ static void begin_handshake(struct channels *channels, struct channel *channel)
 	if (channel->handshake || !channel->address[0] ||
 	    strcmp(channel->address, channels->address) == 0)
 		return;
-	if (channel->host && trust_bundle_bans(&channels->identity->trust_bundle, channel->host))
+	if (channel->host && trust_bundle_bans(&channels->identity.trust_bundle, channel->host))
 		return;
 	channel->handshake = calloc(1, sizeof(*channel->handshake));
 	if (!channel->handshake) {
@@ -1519,7 +1520,7 @@ static void answer_offer(struct channels *channels, struct channel *channel,
 		return;
 	}
 	channels->env.wanted(channels->env.data, offer->address, (uint32_t)(offer->stamp >> 32));
-	if (offer->trust_bundle < channels->identity->trust_bundle.version)
+	if (offer->trust_bundle < channels->identity.trust_bundle.version)
 		offer_trust_bundle(channels, offer->address);
 	transmit_answer(channels, channel->accepted);
 }
@@ -1576,7 +1577,7 @@ static void on_offer(struct channels *channels, struct reader *plain)
 static struct channel *who_answered(struct channels *channels, struct channel *asked,
 				    const struct certificate *certificate, const char *address)
 {
-	if (certificate->host == channels->identity->certificate.host ||
+	if (certificate->host == channels->identity.certificate.host ||
 	    (asked->host && asked->host != certificate->host)) {
 		channels->counters.misdirected++;
 		return NULL;
@@ -1741,8 +1742,8 @@ static void receive_in(struct channels *channels, struct channel *channel, struc
 		break;
 	case KIND_DATA:
 		channel->talks_until_ms = channels->now + CONTENDER_MS;
-		channels->env.on_datagram(channels->env.data, channel->host, reader->at,
-					  reader_left(reader));
+		channels->user.on_datagram(channels->user.data, channel->host, reader->at,
+					   reader_left(reader));
 		break;
 	case KIND_ASK:
 		if (channel->current)
@@ -1934,8 +1935,8 @@ static void receive_frame(struct channels *channels, uint8_t *frame, size_t nr)
 		return;
 	channels->counters.frames_received++;
 	if (kind == KIND_DATA)
-		channels->env.on_frame(channels->env.data, channel->host, reader.at,
-				       reader_left(&reader));
+		channels->user.on_frame(channels->user.data, channel->host, reader.at,
+					reader_left(&reader));
 	else if (kind == KIND_TRUST_BUNDLE)
 		on_trust_bundle_frame(channels, channel, &reader);
 	else
@@ -2034,7 +2035,7 @@ int channels_peer(struct channels *channels, uint32_t host, const char *address)
 {
 	struct channel *channel, *contender;
 
-	if (host == channels->identity->certificate.host)
+	if (host == channels->identity.certificate.host)
 		return 0;
 	if (!host || host > HOST_ID_MAX || strlen(address) >= WIRE_TEXT_LEN)
 		return -EINVAL;
@@ -2073,26 +2074,24 @@ void channels_forget(struct channels *channels, uint32_t host)
 
 /* ---- Identity -------------------------------------------------------------------------------- */
 
-int channels_identity(struct channels *channels, struct identity *identity)
+int channels_identity(struct channels *channels, const struct identity *identity)
 {
-	struct identity *old = channels->identity;
-	bool renewed = identity->certificate.serial != old->certificate.serial;
+	struct identity *own = &channels->identity;
+	const bool renewed = identity->certificate.serial != own->certificate.serial;
+	const uint64_t version = own->trust_bundle.version;
+	const int follows = trust_bundle_follows(&identity->trust_bundle, &own->trust_bundle);
 
-	if (memcmp(&identity->trust_bundle.cluster, &old->trust_bundle.cluster,
-		   sizeof(struct uuid)) != 0 ||
-	    identity->certificate.host != old->certificate.host) {
-		int r = identity->certificate.host != old->certificate.host ? -EINVAL : -EXDEV;
-
-		identity_free(identity);
-		return r;
-	}
+	if (identity->certificate.host != own->certificate.host)
+		return -EINVAL;
+	if (follows == -EXDEV)
+		return -EXDEV;
+	own->secret = identity->secret;
+	own->certificate = identity->certificate;
 	/* The trust bundle on disk may be older than one that has arrived since. */
-	if (trust_bundle_follows(&identity->trust_bundle, &old->trust_bundle) == 0)
-		identity->trust_bundle = old->trust_bundle;
-	channels->identity = identity;
-	if (identity->trust_bundle.version != old->trust_bundle.version)
+	if (follows < 0)
+		own->trust_bundle = identity->trust_bundle;
+	if (own->trust_bundle.version != version)
 		follow_trust_bundle(channels);
-	identity_free(old);
 	if (renewed)
 		renew_sessions(channels);
 	return 0;
@@ -2115,7 +2114,7 @@ int channels_renew(struct channels *channels, const struct certificate *certific
 {
 	struct channel *channel;
 
-	if (certificate->host == channels->identity->certificate.host)
+	if (certificate->host == channels->identity.certificate.host)
 		return 0;
 	channel = get_channel(channels, certificate->host);
 	if (!channel)
@@ -2236,26 +2235,22 @@ struct channels *channels_new(const struct channels_config *config, const struct
 {
 	struct channels *channels = calloc(1, sizeof(*channels));
 
-	if (channels)
-		channels->slots = calloc(SLOTS, sizeof(*channels->slots));
-	if (!channels || !channels->slots || strlen(config->address) >= WIRE_TEXT_LEN) {
-		identity_free(config->identity);
-		if (channels)
-			free(channels->slots);
+	if (!channels || strlen(config->address) >= WIRE_TEXT_LEN) {
 		free(channels);
 		return NULL;
 	}
-	channels->identity = config->identity;
+	channels->identity = *config->identity;
 	channels->incarnation = config->incarnation;
 	strcpy(channels->address, config->address);
 	channels->rekey_ms = config->rekey_ms ? config->rekey_ms : CHANNEL_REKEY_MS;
 	channels->rekey_messages = config->rekey_messages ? config->rekey_messages : REKEY_MESSAGES;
 	channels->env = *env;
+	channels->user = config->user;
 	channels->now = channels->started_ms = now;
 	channels->unauthenticated = (struct token_bucket){now, UNAUTHENTICATED_BURST * 1000};
 	channels->spread_ms = channels->farewell_ms = NEVER;
 	channels->sweep_ms = channels->next_ms = now + SWEEP_MS;
-	gate_init(&channels->gate, &channels->identity->trust_bundle.cluster);
+	gate_init(&channels->gate, &channels->identity.trust_bundle.cluster);
 	return channels;
 }
 
@@ -2268,8 +2263,7 @@ void channels_free(struct channels *channels)
 	for (size_t i = 0; i < channels->nr_seeds; i++)
 		free_channel(channels, channels->seeds[i]);
 	hostmap_free(&channels->map);
-	identity_free(channels->identity);
-	free(channels->slots);
+	secret_key_wipe(&channels->identity.secret);
 	free(channels);
 }
 
@@ -2285,24 +2279,25 @@ const struct gate *channels_gate(const struct channels *channels)
 
 uint32_t channels_host(const struct channels *channels)
 {
-	return channels->identity->certificate.host;
+	return channels->identity.certificate.host;
 }
 
-bool channels_info(const struct channels *channels, uint32_t host, struct channel_info *info)
+const struct certificate *channels_certificate(const struct channels *channels, uint32_t host)
 {
 	const struct channel *channel = hostmap_find(&channels->map, host);
 
 	if (!channel)
-		return false;
-	*info = (struct channel_info){
-		.certificate = channel->certificate,
-		.address = channel->address,
-		.open = channel->current != NULL,
-		.age_ms = channel->current ? channels->now - channel->current->made_ms : 0,
-		.heard_ms = channels->now - channel->heard_ms,
-		.window = under_way(channel),
-	};
-	return true;
+		return NULL;
+	return channel->certificate;
+}
+
+int64_t channels_heard_ms(const struct channels *channels, uint32_t host)
+{
+	const struct channel *channel = hostmap_find(&channels->map, host);
+
+	if (!channel || !channel->current)
+		return -1;
+	return channels->now - channel->heard_ms;
 }
 
 static void tell_addresses(const struct channels *channels, const struct channel *channel,

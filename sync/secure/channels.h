@@ -67,8 +67,7 @@ struct channel_counters {
 #undef CHANNEL_COUNTER
 };
 
-/* No callback may call back into the channels, with two exceptions. The `on_` callbacks may send.
- * on_datagram and on_frame may also forget a host. */
+/* The network. None of these may call back into the channels. */
 struct channels_env {
 	void *data;
 
@@ -83,11 +82,24 @@ struct channels_env {
 	/* The channels will send to the address soon: connect to it. `incarnation` is from the
 	 * verified offer of the host there, or 0. */
 	void (*wanted)(void *data, const char *address, uint32_t incarnation);
+};
 
+/* The layer above. Its `on_` callbacks may send, and the first two may also forget a host. Nothing
+ * else may call back into the channels. */
+struct channels_user {
+	void *data;
+
+	/* At most WIRE_DATAGRAM bytes; may be lost, doubled or out of order (never replayed by an
+	 * unauthenticated peer). */
 	void (*on_datagram)(void *data, uint32_t from, const void *bytes, size_t nr);
+	/* At most WIRE_FRAME bytes; in order; those of a peer that restarts or cannot be reached
+	 * may be lost. */
 	void (*on_frame)(void *data, uint32_t from, const void *bytes, size_t nr);
+	/* channels_bulk() said -EAGAIN for `to`, and there is space again. */
 	void (*on_bulk_ready)(void *data, uint32_t to);
+	/* A newer trust bundle has been taken. Save it. */
 	void (*on_trust_bundle)(void *data, const struct trust_bundle *trust_bundle);
+	/* A newer certificate for this host's key has been taken. Save it. */
 	void (*on_renewed)(void *data, const struct certificate *certificate);
 	/* A second machine with the id `host` is at `address`. That may be this host's own id. May
 	 * be NULL. */
@@ -97,9 +109,10 @@ struct channels_env {
 };
 
 struct channels_config {
-	struct identity *identity; /* channels_new takes ownership, even if it fails */
-	uint32_t incarnation;
-	const char *address;
+	const struct identity *identity; /* is copied */
+	uint32_t incarnation;		 /* counts the starts of this host's dfwsyncd */
+	const char *address;		 /* announced to other hosts, as "10.0.0.1:7472" */
+	struct channels_user user;
 	int64_t rekey_ms;	 /* rekey after this time; 0: CHANNEL_REKEY_MS */
 	uint64_t rekey_messages; /* rekey after this many messages on one plane; 0: 2^30 */
 };
@@ -130,30 +143,29 @@ void channels_send_seed(struct channels *channels, const char *address, const vo
 int channels_bulk(struct channels *channels, uint32_t to, const void *bytes, size_t nr);
 
 int channels_peer(struct channels *channels, uint32_t host, const char *address);
+/* Closes the session with a host that has left or is forgotten. */
 void channels_forget(struct channels *channels, uint32_t host);
 /* Tells each peer from now on that this machine leaves, so that a machine which the peer refuses as
  * its clone can take its place. */
 void channels_leave(struct channels *channels);
-int channels_identity(struct channels *channels, struct identity *identity);
+/* Copies this host's new key, certificate or trust bundle. Sessions continue and are renewed one by
+ * one. -EXDEV: another cluster's identity. -EINVAL: another host's. */
+int channels_identity(struct channels *channels, const struct identity *identity);
 int channels_trust_bundle(struct channels *channels, const void *bytes, size_t nr);
+/* Hands a certificate that the CA has renewed to its host. */
 int channels_renew(struct channels *channels, const struct certificate *certificate);
 
 struct channel_counters *channels_counters(struct channels *channels);
 const struct gate *channels_gate(const struct channels *channels);
 uint32_t channels_host(const struct channels *channels);
 
-struct channel_info {
-	const struct certificate *certificate; /* NULL before the first handshake */
-	const char *address;		       /* "": unknown */
-	bool open;			       /* there is a session */
-	int64_t age_ms;
-	int64_t heard_ms;
-	uint32_t window;
-};
 /* Returns the address of a clone of `host`, or NULL. For this host's own id: the address of the
  * machine that other hosts take for the original. */
 const char *channels_clone(const struct channels *channels, uint32_t host);
-bool channels_info(const struct channels *channels, uint32_t host, struct channel_info *info);
+/* Returns the certificate from a host's last handshake, or NULL. */
+const struct certificate *channels_certificate(const struct channels *channels, uint32_t host);
+/* Returns the time since the last message from a host, or -1 if there is no session with it. */
+int64_t channels_heard_ms(const struct channels *channels, uint32_t host);
 
 /* Calls `each` with every known address of a host that is not revoked. An address of two hosts
  * comes twice. */

@@ -112,6 +112,21 @@ static void on_message(void *data, uint32_t from, const void *bytes, size_t nr)
 	sync_on_message(liar.sync, now_ms(), from, bytes, nr);
 }
 
+static void ignore_host(void *data, uint32_t host)
+{
+	(void)data, (void)host;
+}
+
+static void ignore_bundle(void *data, const struct trust_bundle *bundle)
+{
+	(void)data, (void)bundle;
+}
+
+static void ignore_renewal(void *data, const struct certificate *certificate)
+{
+	(void)data, (void)certificate;
+}
+
 /* ---- Lies ------------------------------------------------------------------------------------ */
 
 /* Announces a vport as if this host had owned it before a restart, so no other host is asked. */
@@ -180,24 +195,29 @@ static void start(const char *folder, const char *address, const char *const *se
 		.entry_verify = env_entry_verify,
 		.member_changed = env_member_changed,
 	};
-	struct xport_config network = {.incarnation = STARTS,
-				       .address = address,
-				       .on_datagram = on_message,
-				       .on_frame = on_message};
+	_cleanup_identity_ struct identity *identity = NULL;
+	struct channels_config network = {.incarnation = STARTS,
+					  .address = address,
+					  .user = {.on_datagram = on_message,
+						   .on_frame = on_message,
+						   .on_bulk_ready = ignore_host,
+						   .on_trust_bundle = ignore_bundle,
+						   .on_renewed = ignore_renewal}};
 	struct sync_config config = {
 		.incarnation = STARTS, .address = address, .seeds = seeds, .nr_seeds = 1};
 	static struct certificate certificate; /* the core keeps its name */
 
-	if (sodium_init() < 0 || identity_load(folder, &network.identity) < 0) {
+	if (sodium_init() < 0 || identity_load(folder, &identity) < 0) {
 		fprintf(stderr, "liar: %s is not a member's folder\n", folder);
 		exit(EXIT_FAILURE);
 	}
-	certificate = network.identity->certificate;
-	liar.secret = network.identity->secret;
+	network.identity = identity;
+	certificate = identity->certificate;
+	liar.secret = identity->secret;
 	config.host = liar.host = certificate.host;
 	config.name = certificate.name;
 	liar.sync = sync_new(&config, with_idle_callbacks(&env), now_ms());
-	if (!liar.sync || xport_open(&network, now_ms(), &liar.xport) < 0 ||
+	if (!liar.sync || xport_open(&network, 0, now_ms(), &liar.xport) < 0 ||
 	    sync_certificate(liar.sync, (struct slice){certificate.bytes, certificate.nr}) < 0) {
 		fprintf(stderr, "liar: cannot listen at %s\n", address);
 		exit(EXIT_FAILURE);

@@ -97,13 +97,15 @@ struct pusher {
 };
 
 struct xport {
-	struct xport_config config;
+	uint32_t incarnation;
 	char address[ADDRESS_LEN];
+	char host[ADDRESS_LEN]; /* the two parts of `address` */
+	unsigned int port;
 	struct channels *channels;
 	struct xport_counters counters;
 	int epoll;
 	int surveyor, respondent, pull;
-	struct peer_route **routes; /* sorted by address */
+	struct peer_route *routes[ROUTES_MAX]; /* sorted by address */
 	size_t nr_routes;
 	struct pusher pushers[PUSHERS_MAX];
 	size_t nr_pushers;
@@ -124,34 +126,18 @@ struct xport {
 
 /* ---- Addresses ------------------------------------------------------------------------------- */
 
-/* Builds the nanomsg URL on which to listen. */
-static int own_url(const struct xport *xport, unsigned int plane, char url[URL_LEN])
-{
-	char host[ADDRESS_LEN];
-	unsigned int port;
-	int r = address_split(xport->address, host, &port);
-
-	if (r < 0)
-		return r;
-	if (snprintf(url, URL_LEN, "tcp://%s:%u", host, port + plane) < URL_LEN)
-		return 0;
-	return -EINVAL;
-}
-
 /* Builds the URL to dial. Its source is our listening address, which the peer's connection limiter
  * knows. */
 static int make_url(const struct xport *xport, const char *address, unsigned int plane,
 		    char url[URL_LEN])
 {
-	char host[ADDRESS_LEN], own[ADDRESS_LEN];
-	unsigned int port, own_port;
+	char host[ADDRESS_LEN];
+	unsigned int port;
 	int r = address_split(address, host, &port);
 
-	if (r == 0)
-		r = address_split(xport->address, own, &own_port);
 	if (r < 0)
 		return r;
-	if (snprintf(url, URL_LEN, "tcp://%s;%s:%u", own, host, port + plane) < URL_LEN)
+	if (snprintf(url, URL_LEN, "tcp://%s;%s:%u", xport->host, host, port + plane) < URL_LEN)
 		return 0;
 	return -EINVAL;
 }
@@ -470,7 +456,7 @@ static void send_hello(struct xport *xport)
 
 	packet_begin(&writer, packet + GATE_HEADROOM, sizeof(packet) - GATE_BYTES);
 	put_u32(&writer, channels_host(xport->channels));
-	put_u32(&writer, xport->config.incarnation);
+	put_u32(&writer, xport->incarnation);
 	put_text(&writer, xport->address);
 	nr = gate_seal(channels_gate(xport->channels), SECURE_HELLO, packet, writer_used(&writer));
 	if (send_raw(xport->surveyor, survey, sizeof(survey), packet, nr) < 0)
@@ -791,72 +777,12 @@ static bool env_push(void *data, const char *address, void *message, size_t nr)
 	return true;
 }
 
-static void env_on_datagram(void *data, uint32_t from, const void *bytes, size_t nr)
-{
-	struct xport *xport = data;
-
-	xport->config.on_datagram(xport->config.data, from, bytes, nr);
-}
-
-static void env_on_frame(void *data, uint32_t from, const void *bytes, size_t nr)
-{
-	struct xport *xport = data;
-
-	xport->config.on_frame(xport->config.data, from, bytes, nr);
-}
-
-static void env_on_bulk_ready(void *data, uint32_t to)
-{
-	struct xport *xport = data;
-
-	if (xport->config.on_bulk_ready)
-		xport->config.on_bulk_ready(xport->config.data, to);
-}
-
-static void env_on_trust_bundle(void *data, const struct trust_bundle *trust_bundle)
-{
-	struct xport *xport = data;
-
-	if (xport->config.on_trust_bundle)
-		xport->config.on_trust_bundle(xport->config.data, trust_bundle);
-}
-
-static void env_on_renewed(void *data, const struct certificate *certificate)
-{
-	struct xport *xport = data;
-
-	if (xport->config.on_renewed)
-		xport->config.on_renewed(xport->config.data, certificate);
-}
-
-static const struct certificate *env_certificate_of(void *data, uint32_t host)
-{
-	const struct xport_config *config = &((struct xport *)data)->config;
-
-	return config->certificate_of ? config->certificate_of(config->data, host) : NULL;
-}
-
-static void env_on_clone(void *data, uint32_t host, const char *address)
-{
-	struct xport *xport = data;
-
-	if (xport->config.on_clone)
-		xport->config.on_clone(xport->config.data, host, address);
-}
-
 static const struct channels_env channels_env = {
 	.transmit = env_transmit,
 	.wanted = env_wanted,
 	.silent = env_silent,
 	.frame_new = env_frame_new,
 	.push = env_push,
-	.on_datagram = env_on_datagram,
-	.on_frame = env_on_frame,
-	.on_bulk_ready = env_on_bulk_ready,
-	.on_trust_bundle = env_on_trust_bundle,
-	.on_renewed = env_on_renewed,
-	.on_clone = env_on_clone,
-	.certificate_of = env_certificate_of,
 };
 
 /* ---- Serving --------------------------------------------------------------------------------- */
@@ -939,6 +865,11 @@ int64_t xport_next(const struct xport *xport)
 	return next < xport->look_ms ? next : xport->look_ms;
 }
 
+struct channels *xport_channels(const struct xport *xport)
+{
+	return xport->channels;
+}
+
 int xport_fd(const struct xport *xport)
 {
 	return xport->epoll;
@@ -976,31 +907,6 @@ int xport_peer(struct xport *xport, uint32_t host, const char *address)
 	return channels_peer(xport->channels, host, canonical);
 }
 
-void xport_forget(struct xport *xport, uint32_t host)
-{
-	channels_forget(xport->channels, host);
-}
-
-void xport_leave(struct xport *xport)
-{
-	channels_leave(xport->channels);
-}
-
-int xport_identity(struct xport *xport, struct identity *identity)
-{
-	return channels_identity(xport->channels, identity);
-}
-
-int xport_trust_bundle(struct xport *xport, const void *bytes, size_t nr)
-{
-	return channels_trust_bundle(xport->channels, bytes, nr);
-}
-
-int xport_renew(struct xport *xport, const struct certificate *certificate)
-{
-	return channels_renew(xport->channels, certificate);
-}
-
 /* ---- For status ------------------------------------------------------------------------------ */
 
 const struct xport_counters *xport_counters(struct xport *xport)
@@ -1017,36 +923,11 @@ const struct xport_counters *xport_counters(struct xport *xport)
 	return &xport->counters;
 }
 
-bool xport_session(const struct xport *xport, uint32_t host, struct xport_session *session)
-{
-	struct channel_info info;
-
-	if (!channels_info(xport->channels, host, &info) || !info.open)
-		return false;
-	*session = (struct xport_session){
-		.age_ms = info.age_ms, .heard_ms = info.heard_ms, .window = info.window};
-	return true;
-}
-
-const struct certificate *xport_certificate(const struct xport *xport, uint32_t host)
-{
-	struct channel_info info;
-
-	if (!channels_info(xport->channels, host, &info))
-		return NULL;
-	return info.certificate;
-}
-
 bool xport_other_protocol(const struct xport *xport, const char *address)
 {
 	const struct peer_route *route = route_find(xport, address);
 
 	return route && xport->now < route->other_protocol_ms;
-}
-
-const char *xport_clone(const struct xport *xport, uint32_t host)
-{
-	return channels_clone(xport->channels, host);
 }
 
 /* ---- Setup and teardown ---------------------------------------------------------------------- */
@@ -1055,30 +936,14 @@ static int bind_plane(struct xport *xport, int *nn, int domain, int protocol, in
 		      unsigned int plane)
 {
 	char url[URL_LEN];
-	int r = own_url(xport, plane, url);
 
-	if (r < 0)
-		return r;
+	snprintf(url, sizeof(url), "tcp://%s:%u", xport->host, xport->port + plane);
 	*nn = open_xport_socket(xport, domain, protocol, longest);
 	if (*nn < 0)
 		return *nn;
 	if (nn_bind(*nn, url) < 0)
 		return -nn_errno();
 	return watch_fd(xport, get_option(*nn, NN_RCVFD));
-}
-
-static int open_limiter(struct xport *xport)
-{
-	char host[ADDRESS_LEN];
-	unsigned int port;
-	int r = address_split(xport->address, host, &port);
-
-	if (r < 0)
-		return r;
-	xport->limiter = limiter_new(port, xport->config.files ? xport->config.files : FILES_USUAL);
-	if (!xport->limiter)
-		return -ENOMEM;
-	return 0;
 }
 
 static int open_planes(struct xport *xport)
@@ -1099,42 +964,38 @@ static int open_planes(struct xport *xport)
 	return watch_fd(xport, get_option(xport->respondent, NN_RCVFD));
 }
 
-int xport_open(const struct xport_config *config, int64_t now, struct xport **opened)
+static int start_xport(struct xport *xport, struct channels_config config, unsigned int files)
+{
+	struct channels_env env = channels_env;
+
+	if (address_canonical(config.address, xport->address) < 0 ||
+	    address_split(config.address, xport->host, &xport->port) < 0)
+		return -EINVAL;
+	config.address = xport->address;
+	env.data = xport;
+	xport->channels = channels_new(&config, &env, xport->now);
+	xport->limiter = limiter_new(xport->port, files ? files : FILES_USUAL);
+	if (!xport->channels || !xport->limiter)
+		return -ENOMEM;
+	xport->epoll = epoll_create1(EPOLL_CLOEXEC);
+	if (xport->epoll < 0)
+		return -errno;
+	return open_planes(xport);
+}
+
+int xport_open(const struct channels_config *config, unsigned int files, int64_t now,
+	       struct xport **opened)
 {
 	struct xport *xport = calloc(1, sizeof(*xport));
-	struct channels_config channels_config = {.identity = config->identity,
-						  .incarnation = config->incarnation,
-						  .rekey_ms = config->rekey_ms,
-						  .rekey_messages = config->rekey_messages};
-	struct channels_env env = channels_env;
-	int r = -ENOMEM;
+	int r;
 
-	if (xport)
-		xport->routes = calloc(ROUTES_MAX, sizeof(*xport->routes));
-	if (!xport || !xport->routes) {
-		identity_free(config->identity);
-		free(xport);
+	if (!xport)
 		return -ENOMEM;
-	}
-	xport->config = *config;
+	xport->incarnation = config->incarnation;
 	xport->epoll = xport->surveyor = xport->respondent = xport->pull = -1;
 	xport->now = xport->look_ms = xport->limiter_ms = now;
 	xport->sweep_ms = now + SWEEP_MS;
-	env.data = xport;
-	r = address_canonical(config->address, xport->address);
-	if (r < 0) {
-		identity_free(config->identity);
-	} else {
-		channels_config.address = xport->address;
-		xport->channels = channels_new(&channels_config, &env, now);
-		r = xport->channels ? 0 : -ENOMEM;
-	}
-	if (r == 0) {
-		xport->epoll = epoll_create1(EPOLL_CLOEXEC);
-		r = xport->epoll < 0 ? -errno : open_limiter(xport);
-	}
-	if (r == 0)
-		r = open_planes(xport);
+	r = start_xport(xport, *config, files);
 	if (r < 0) {
 		xport_close(xport);
 		return r;
@@ -1152,11 +1013,9 @@ void xport_close(struct xport *xport)
 	close_xport_socket(&xport->surveyor);
 	close_xport_socket(&xport->respondent);
 	close_xport_socket(&xport->pull);
-	if (xport->epoll >= 0)
-		close(xport->epoll);
+	cleanup_close(&xport->epoll);
 	for (size_t i = 0; i < xport->nr_routes; i++)
 		free(xport->routes[i]);
-	free(xport->routes);
 	limiter_free(xport->limiter);
 	channels_free(xport->channels);
 	free(xport);

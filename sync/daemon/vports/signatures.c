@@ -43,7 +43,7 @@ const struct certificate *signatures_certificate(const struct syncd *d, uint32_t
 
 	if (host == d->cluster.host)
 		return &identity_of(d)->certificate;
-	certificate = xport_certificate(d->cluster.xport, host);
+	certificate = channels_certificate(d->cluster.channels, host);
 	return certificate ? certificate : hostmap_find(&d->signatures.certificates, host);
 }
 
