@@ -3,62 +3,18 @@
 #include <errno.h>
 
 #include "wire.h"
+#include "utf8.h"
 
 /* ---- Texts ----------------------------------------------------------------------------------- */
-
-/* Returns the length of the UTF-8 character that begins with `byte`, or 0. *least is the lowest
- * code point allowed at that length, which rules out overlong forms. */
-static size_t utf8_length(uint8_t byte, uint32_t *least)
-{
-	if (byte < 0x80) {
-		*least = 0x20;
-		return 1;
-	}
-	if (byte < 0xe0)
-		*least = 0x80;
-	else if (byte < 0xf0)
-		*least = 0x800;
-	else
-		*least = 0x10000;
-	if (byte < 0xc2)
-		return 0;
-	if (byte < 0xe0)
-		return 2;
-	if (byte < 0xf0)
-		return 3;
-	if (byte < 0xf5)
-		return 4;
-	return 0;
-}
-
-/* RFC 3629, section 4. Returns the character's length; 0 if it is invalid or a control. */
-static size_t valid_character(const uint8_t *text, size_t nr)
-{
-	uint32_t least, meaning = text[0];
-	size_t length = utf8_length(text[0], &least);
-
-	if (!length || length > nr)
-		return 0;
-	if (length > 1)
-		meaning &= 0x7fU >> length;
-	for (size_t i = 1; i < length; i++) {
-		if ((text[i] & 0xc0) != 0x80)
-			return 0;
-		meaning = meaning << 6 | (text[i] & 0x3f);
-	}
-	if (meaning < least || meaning > 0x10ffff || (meaning >= 0xd800 && meaning <= 0xdfff))
-		return 0;
-	return meaning >= 0x7f && meaning < 0xa0 ? 0 : length;
-}
 
 bool text_valid(const void *text, size_t nr)
 {
 	const uint8_t *at = text;
 
 	while (nr) {
-		size_t length = valid_character(at, nr);
+		size_t length = character_length(at, nr);
 
-		if (!length)
+		if (!length || control_length(at))
 			return false;
 		at += length;
 		nr -= length;

@@ -17,6 +17,7 @@
 #include "address.h"
 #include "channels.h"
 #include "tls.h"
+#include "rate.h"
 
 #define SLOT_BITS 14 /* sizes the table of sessions and handshakes: three per host, and spares */
 #define SLOTS	  (1U << SLOT_BITS)
@@ -89,11 +90,6 @@ _Static_assert(TRUST_BUNDLE_MAX <= WIRE_FRAME, "a trust bundle fits a frame");
 
 /* ---- State ----------------------------------------------------------------------------------- */
 
-struct token_bucket {
-	int64_t filled_ms;
-	uint32_t tokens; /* in thousandths of a token */
-};
-
 struct waiting {
 	struct waiting *next;
 	int64_t since_ms;
@@ -133,7 +129,7 @@ struct channel {
 	struct certificate *certificate; /* NULL before the first handshake */
 	struct certificate *renewed;	 /* a renewed certificate to deliver to the peer */
 	struct pair_key pair_key;
-	struct token_bucket proven, claimed; /* for offers with its MAC, and for those without */
+	struct rate proven, claimed; /* for offers with its MAC, and for those without */
 
 	/* `next` is a session whose handshake we began. We use it only once the peer has. */
 	struct session *current, *previous, *next;
@@ -215,7 +211,7 @@ struct channels {
 	int64_t started_ms;
 	int64_t congested_until_ms; /* WANTED_MS after the last answer that came too late */
 	struct slot slots[SLOTS];
-	struct token_bucket unauthenticated;
+	struct rate unauthenticated;
 	size_t spread; /* index of the next host to get the trust bundle */
 	int64_t spread_ms;
 	int64_t sweep_ms;
@@ -236,24 +232,6 @@ static void wake_channel(struct channels *channels, struct channel *channel, int
 		channel->next_ms = at;
 	if (at < channels->next_ms)
 		channels->next_ms = at;
-}
-
-/* Takes a token from a bucket that fills with `rate` a second up to `burst`. */
-static bool bucket_take(struct token_bucket *bucket, int64_t now, uint32_t rate, uint32_t burst)
-{
-	int64_t more = (now - bucket->filled_ms) * rate;
-
-	if (more > 0) {
-		if (more + bucket->tokens < burst * 1000LL)
-			bucket->tokens = bucket->tokens + (uint32_t)more;
-		else
-			bucket->tokens = burst * 1000;
-		bucket->filled_ms = now;
-	}
-	if (bucket->tokens < 1000)
-		return false;
-	bucket->tokens -= 1000;
-	return true;
 }
 
 /* ---- Slots: from an index to its session ----------------------------------------------------- */
@@ -361,7 +339,7 @@ static void free_channel(struct channels *channels, struct channel *channel)
 	drop_channel(channels, &channel);
 }
 
-static struct channel *new_channel(struct channels *channels, uint32_t host, const char *address)
+static struct channel *new_channel(uint32_t host, const char *address)
 {
 	struct channel *channel = calloc(1, sizeof(*channel));
 
@@ -373,8 +351,7 @@ static struct channel *new_channel(struct channels *channels, uint32_t host, con
 		NEVER;
 	channel->poll_ms = channel->challenged_ms = NEVER;
 	channel->wanted_ms = channel->gap_ms = channel->trust_bundle_sent_ms = INT64_MIN / 2;
-	channel->proven = channel->claimed =
-		(struct token_bucket){channels->now, HOST_BURST * 1000};
+	channel->proven = channel->claimed = (struct rate){.tokens = HOST_BURST};
 	channel->next_ms = NEVER;
 	return channel;
 }
@@ -390,7 +367,7 @@ static struct channel *get_channel(struct channels *channels, uint32_t host)
 		channels->counters.no_space++;
 		return NULL;
 	}
-	channel = new_channel(channels, host, "");
+	channel = new_channel(host, "");
 	if (channel && hostmap_insert(&channels->map, host, channel) < 0) {
 		free(channel);
 		channel = NULL;
@@ -938,15 +915,16 @@ static void offer_trust_bundle(struct channels *channels, const char *address)
 
 /* Anyone who knows the cluster's id gets through the gate, so costly checks are rate limited.
  * `of_host` is a bucket of the host that a message claims to be from, or NULL. */
-static bool within_rate(struct channels *channels, struct token_bucket *of_host)
+static bool within_rate(struct channels *channels, struct rate *of_host)
 {
+	const uint64_t now_ns = (uint64_t)channels->now * 1000000;
 	bool serves;
 
 	if (of_host)
-		serves = bucket_take(of_host, channels->now, HOST_RATE, HOST_BURST);
+		serves = rate_take(of_host, now_ns, HOST_RATE, HOST_BURST);
 	else
-		serves = bucket_take(&channels->unauthenticated, channels->now,
-				     UNAUTHENTICATED_RATE, UNAUTHENTICATED_BURST);
+		serves = rate_take(&channels->unauthenticated, now_ns, UNAUTHENTICATED_RATE,
+				   UNAUTHENTICATED_BURST);
 	if (!serves)
 		channels->counters.flooded++;
 	return serves;
@@ -1029,7 +1007,7 @@ static struct channel *get_channel_at(struct channels *channels, uint32_t host, 
 	for (size_t i = 0; !contender && i < CONTENDERS_MAX; i++) {
 		if (channel->contenders[i])
 			continue;
-		contender = channel->contenders[i] = new_channel(channels, host, address);
+		contender = channel->contenders[i] = new_channel(host, address);
 		if (contender) {
 			contender->incumbent = channel;
 			contender->heard_ms = channels->now;
@@ -1453,7 +1431,7 @@ static bool admits_offer(struct channels *channels, struct channel *host, const 
 		is_elsewhere(host, offer->address) ? find_contender(host, offer->address) : host;
 	const bool known = has_certificate(sender, offer->certificate);
 	const bool stale = sender && offer->stamp <= sender->stamp;
-	struct token_bucket *bucket = sender ? &sender->claimed : NULL;
+	struct rate *bucket = sender ? &sender->claimed : NULL;
 	int r;
 
 	if (sender && offer_has_mac(offer, pair_key_of(channels, sender)))
@@ -2015,7 +1993,7 @@ void channels_send_seed(struct channels *channels, const char *address, const vo
 			channels->counters.no_space++;
 			return;
 		}
-		channels->seeds[i] = new_channel(channels, 0, address);
+		channels->seeds[i] = new_channel(0, address);
 		if (!channels->seeds[i]) {
 			channels->counters.no_memory++;
 			return;
@@ -2247,7 +2225,7 @@ struct channels *channels_new(const struct channels_config *config, const struct
 	channels->env = *env;
 	channels->user = config->user;
 	channels->now = channels->started_ms = now;
-	channels->unauthenticated = (struct token_bucket){now, UNAUTHENTICATED_BURST * 1000};
+	channels->unauthenticated.tokens = UNAUTHENTICATED_BURST;
 	channels->spread_ms = channels->farewell_ms = NEVER;
 	channels->sweep_ms = channels->next_ms = now + SWEEP_MS;
 	gate_init(&channels->gate, &channels->identity.trust_bundle.cluster);
