@@ -222,6 +222,7 @@ struct channels {
 	int64_t now;
 	int64_t next_ms;
 	uint8_t packet[CHANNEL_PACKET_MAX];
+	struct trust_bundle received; /* space for one that is being checked */
 };
 
 #define NEVER INT64_MAX
@@ -794,14 +795,9 @@ static int take_trust_bundle(struct channels *channels, const struct trust_bundl
 static void on_trust_bundle_frame(struct channels *channels, struct channel *channel,
 				  struct reader *reader)
 {
-	_cleanup_free_ struct trust_bundle *trust_bundle = malloc(sizeof(*trust_bundle));
-	int r;
+	struct trust_bundle *trust_bundle = &channels->received;
+	int r = trust_bundle_open(trust_bundle, reader->at, reader_left(reader));
 
-	if (!trust_bundle) {
-		channels->counters.no_memory++;
-		return;
-	}
-	r = trust_bundle_open(trust_bundle, reader->at, reader_left(reader));
 	if (r < 0) {
 		channels->counters.trust_bundles_refused++;
 		return;
@@ -949,18 +945,6 @@ static void offer_renewal(struct channels *channels, const struct channel *chann
 	channels->env.transmit(
 		channels->env.data, offer->address, channels->packet,
 		gate_seal(&channels->gate, SECURE_CERTIFICATE, channels->packet, newest->nr));
-}
-
-static void on_offered_trust_bundle(struct channels *channels, struct reader *plain)
-{
-	_cleanup_free_ struct trust_bundle *trust_bundle = malloc(sizeof(*trust_bundle));
-
-	if (!trust_bundle)
-		channels->counters.no_memory++;
-	else if (trust_bundle_open(trust_bundle, plain->at, reader_left(plain)) < 0)
-		channels->counters.trust_bundles_refused++;
-	else if (take_trust_bundle(channels, trust_bundle) == 0)
-		channels->user.on_trust_bundle(channels->user.data, trust_bundle);
 }
 
 /* ---- Contenders: a second address for one id (invariant I3 in docs/sync-design.md)
@@ -1815,33 +1799,37 @@ static void receive_datagram(struct channels *channels, uint8_t *packet, size_t 
 		receive_in(channels, channel, session, &reader);
 }
 
+bool channels_open_gate(struct channels *channels, uint8_t *packet, size_t nr, struct reader *plain)
+{
+	const int r = gate_open(&channels->gate, packet, nr, plain);
+
+	if (r == -EMSGSIZE)
+		channels->counters.truncated++;
+	else if (r == -EXDEV)
+		channels->counters.wrong_cluster++;
+	else if (r < 0)
+		channels->counters.forged++;
+	return r == 0;
+}
+
 static void receive_gated(struct channels *channels, uint8_t *packet, size_t nr)
 {
 	uint8_t type = packet[0];
 	struct reader plain;
 
-	switch (-gate_open(&channels->gate, packet, nr, &plain)) {
-	case 0:
-		if (type == SECURE_HANDSHAKE)
-			on_offer(channels, &plain);
-		else if (type == SECURE_ANSWER || type == SECURE_FINISHED)
-			on_flight(channels, type, &plain);
-		else if (!within_rate(channels, NULL))
-			break;
-		else if (type == SECURE_CERTIFICATE)
-			on_certificate(channels, &plain);
-		else
-			on_offered_trust_bundle(channels, &plain);
-		break;
-	case EMSGSIZE:
-		channels->counters.truncated++;
-		break;
-	case EXDEV:
-		channels->counters.wrong_cluster++;
-		break;
-	default:
-		channels->counters.forged++;
-	}
+	if (!channels_open_gate(channels, packet, nr, &plain))
+		return;
+	if (type == SECURE_HANDSHAKE)
+		on_offer(channels, &plain);
+	else if (type == SECURE_ANSWER || type == SECURE_FINISHED)
+		on_flight(channels, type, &plain);
+	else if (!within_rate(channels, NULL))
+		return;
+	else if (type == SECURE_CERTIFICATE)
+		on_certificate(channels, &plain);
+	else if (channels_trust_bundle(channels, plain.at, reader_left(&plain)) == 0)
+		channels->user.on_trust_bundle(channels->user.data,
+					       &channels->identity.trust_bundle);
 }
 
 /* Returns the packet's type, or 0 if its length or version is wrong. */
@@ -2077,15 +2065,12 @@ int channels_identity(struct channels *channels, const struct identity *identity
 
 int channels_trust_bundle(struct channels *channels, const void *bytes, size_t nr)
 {
-	_cleanup_free_ struct trust_bundle *trust_bundle = malloc(sizeof(*trust_bundle));
-	int r;
+	const int r = trust_bundle_open(&channels->received, bytes, nr);
 
-	if (!trust_bundle)
-		return -ENOMEM;
-	r = trust_bundle_open(trust_bundle, bytes, nr);
-	if (r < 0)
-		return r;
-	return take_trust_bundle(channels, trust_bundle);
+	if (r == 0)
+		return take_trust_bundle(channels, &channels->received);
+	channels->counters.trust_bundles_refused++;
+	return r;
 }
 
 int channels_renew(struct channels *channels, const struct certificate *certificate)

@@ -151,12 +151,16 @@ void channels_leave(struct channels *channels);
 /* Copies this host's new key, certificate or trust bundle. Sessions continue and are renewed one by
  * one. -EXDEV: another cluster's identity. -EINVAL: another host's. */
 int channels_identity(struct channels *channels, const struct identity *identity);
+/* Takes a signed trust bundle, and spreads it. Errors as trust_bundle_follows(). */
 int channels_trust_bundle(struct channels *channels, const void *bytes, size_t nr);
 /* Hands a certificate that the CA has renewed to its host. */
 int channels_renew(struct channels *channels, const struct certificate *certificate);
 
 struct channel_counters *channels_counters(struct channels *channels);
 const struct gate *channels_gate(const struct channels *channels);
+/* Decrypts a message outside a session. Counts it and returns false if it is refused. */
+bool channels_open_gate(struct channels *channels, uint8_t *packet, size_t nr,
+			struct reader *plain);
 uint32_t channels_host(const struct channels *channels);
 
 /* Returns the address of a clone of `host`, or NULL. For this host's own id: the address of the

@@ -408,19 +408,8 @@ static void on_peer_hello(struct xport *xport, const struct pipe_key *key, uint8
 		counters->unknown_type++;
 		return;
 	}
-	switch (-gate_open(channels_gate(xport->channels), packet, nr, &plain)) {
-	case 0:
-		break;
-	case EMSGSIZE:
-		counters->truncated++;
+	if (!channels_open_gate(xport->channels, packet, nr, &plain))
 		return;
-	case EXDEV:
-		counters->wrong_cluster++;
-		return;
-	default:
-		counters->forged++;
-		return;
-	}
 	if (packet[1] != TRANSPORT_VERSION) {
 		counters->other_protocol++;
 		warn_of_protocol(xport, packet[1]);
