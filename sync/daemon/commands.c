@@ -135,11 +135,8 @@ static int list_registry(struct syncd *d, struct control_call *call, struct aren
 			 const struct registry_query *query)
 {
 	json_t *vports;
-	int r = cluster_ready(d);
 
 	(void)arena;
-	if (r < 0)
-		return r;
 	if (query->host && !cluster_host_find(d, query->host))
 		return fail_invalid("there is no host \"%s\" in the cluster", query->host);
 	vports = remote_list(d, query);
@@ -181,11 +178,9 @@ static int ask_hosts(struct syncd *d, struct control_call *call, struct arena *a
 	const struct operation *operation = operation_find(asked->command);
 	const char *host = asked->host;
 	int64_t id = QUERY_OTHERS;
-	int r = cluster_ready(d);
+	int r;
 
 	(void)arena;
-	if (r < 0)
-		return r;
 	if (host)
 		id = cluster_host_find(d, host);
 	if (host && !id)
@@ -204,11 +199,8 @@ static int locate_vport(struct syncd *d, struct control_call *call, struct arena
 	const uint32_t host = forward_owner(d, arguments->vport);
 	struct vport_location location = {};
 	char name[WIRE_TEXT_LEN];
-	int r = cluster_ready(d);
 
 	(void)arena;
-	if (r < 0)
-		return r;
 	if (host) {
 		location.host = cluster_host_name(d, host, name);
 		location.lost = remote_host_lost(d, host);
@@ -235,8 +227,18 @@ static syncd_function *const functions[] = {
 #include "libdfw/rpc/list.h"
 };
 
+/* Whether the operation also works while this host is in no cluster. */
+static bool works_alone(const struct operation *operation)
+{
+	return operation->link_only || operation == OPERATION(host) ||
+	       operation == OPERATION(echo) || operation == OPERATION(cluster_reload) ||
+	       operation == OPERATION(leave_now);
+}
+
 int syncd_run_here(struct control_call *call)
 {
+	if (!works_alone(call->operation) && cluster_ready(call->daemon) < 0)
+		return -ENOTCONN;
 	return functions[call->row](call->daemon, call, call->request->arguments);
 }
 

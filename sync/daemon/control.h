@@ -14,7 +14,8 @@ struct syncd;
  *	int handler(struct syncd *, struct control_call *, struct arena *, const ARGUMENTS *)
  *
  * The handler returns fail(), or else ends the call, now or later. The arena, and with it the
- * arguments, are freed when the handler returns.
+ * arguments, are freed when the handler returns. It is called only while this host is in its
+ * cluster, unless works_alone() in commands.c names the operation.
  */
 #define SYNCD_SERVES(name, handler)                                                          \
 	int syncd_##name(struct syncd *d, struct control_call *call, const json_t *request)  \

@@ -38,14 +38,10 @@ struct u64_map counters_core(const struct syncd *d, struct arena *arena)
 static int report_counters(struct syncd *d, struct control_call *call, struct arena *arena,
 			   const struct empty *arguments)
 {
-	struct dfwsyncd_counters counters;
-	int r = cluster_ready(d);
+	const struct dfwsyncd_counters counters = {.network = counters_network(d, arena),
+						   .core = counters_core(d, arena)};
 
 	(void)arguments;
-	if (r < 0)
-		return r;
-	counters.network = counters_network(d, arena);
-	counters.core = counters_core(d, arena);
 	control_result(sync_counters, call, &counters);
 	return 0;
 }

@@ -271,21 +271,16 @@ static int ask_dfwd_to_end(struct syncd *d)
 static int compare_registries(struct syncd *d, struct control_call *call, struct arena *arena,
 			      const struct recovery_compare_arguments *arguments)
 {
-	struct registry_comparison result;
-	struct sync_origin known;
-	const int r = cluster_ready(d);
-
-	(void)arena;
-	if (r < 0)
-		return r;
-	known = sync_origin(d->cluster.sync, arguments->origin);
-	result = (struct registry_comparison){
+	const struct sync_origin known = sync_origin(d->cluster.sync, arguments->origin);
+	const struct registry_comparison result = {
 		.version = (int64_t)known.version,
 		.checksum = (int64_t)known.checksum,
 		.own_version = (int64_t)sync_version(d->cluster.sync, d->cluster.host),
 		.restored = d->recovery.pending,
 		.withholds = recovery_withholds(&d->recovery),
 	};
+
+	(void)arena;
 	control_result(recovery_compare, call, &result);
 	return 0;
 }
@@ -377,11 +372,7 @@ static void on_compared(void *data, json_t *answers)
 
 int syncd_recovery_force(struct syncd *d, struct control_call *call, const json_t *arguments)
 {
-	const int r = cluster_ready(d);
-
 	(void)arguments;
-	if (r < 0)
-		return r;
 	d->recovery.forced = d->recovery.pending;
 	control_done(call, NULL);
 	return 0;

@@ -315,11 +315,9 @@ static int begin_status(struct syncd *d, struct control_call *call, struct arena
 			const struct empty *arguments)
 {
 	struct status_call *status;
-	int r = cluster_ready(d);
+	int r;
 
 	(void)arena, (void)arguments;
-	if (r < 0)
-		return r;
 	status = must_have(malloc(sizeof(*status)));
 	*status = (struct status_call){.d = d, .call = call, .pending = 2};
 	status->manifest = *sync_manifest(d->cluster.sync);
@@ -372,11 +370,8 @@ static int report_certificates(struct syncd *d, struct control_call *call, struc
 	struct cluster_certificates result = {};
 	struct certificate_list list = {d, arena, &result.hosts};
 	struct member_record self;
-	int r = cluster_ready(d);
 
 	(void)arguments;
-	if (r < 0)
-		return r;
 	if (sync_member(d->cluster.sync, d->cluster.host, &self) == 0)
 		add_member_certificate(&list, &self);
 	sync_each_member(d->cluster.sync, add_member_certificate, &list);

@@ -314,10 +314,6 @@ void moves_stop(struct syncd *d)
 /* Finds a local vport. Commands for other hosts' vports were forwarded before. */
 static int find_moved_vport(struct syncd *d, const char *name, const struct local_vport **vport)
 {
-	int r = cluster_ready(d);
-
-	if (r < 0)
-		return r;
 	*vport = vports_find_name(d, name);
 	if (!*vport)
 		return fail(-EINVAL, "there is no vport \"%s\" on this host", name);
@@ -541,11 +537,8 @@ static int report_replication(struct syncd *d, struct control_call *call, struct
 			      const struct empty *arguments)
 {
 	struct host_replication status = {};
-	int r = cluster_ready(d);
 
 	(void)arguments;
-	if (r < 0)
-		return r;
 	for (size_t i = 0; i < d->vports.nr; i++) {
 		const struct local_vport *vport = d->vports.list[i];
 

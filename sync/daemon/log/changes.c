@@ -28,13 +28,10 @@ static int publish_change(struct syncd *d, struct control_call *call, struct are
 			  const struct state_change *change)
 {
 	struct published_change published = {.author = d->cluster.host, .signed_at = time(NULL)};
-	const struct entries *set;
-	int r = cluster_ready(d);
+	const struct entries *set = d->log.set;
+	int r;
 
 	(void)arena;
-	if (r < 0)
-		return r;
-	set = d->log.set;
 	published.local = !change->tokens && !signatures_operator(d, d->cluster.host);
 	if (!published.local) {
 		r = append_entries(d, change);
@@ -68,11 +65,8 @@ static int await_change(struct syncd *d, struct control_call *call, struct arena
 			const struct awaited_change *awaited)
 {
 	struct change_waiter *waiter;
-	int r = cluster_ready(d);
 
 	(void)arena;
-	if (r < 0)
-		return r;
 	waiter = must_have(malloc(sizeof(*waiter)));
 	*waiter = (struct change_waiter){
 		.call = call, .deadline_ms = d->loop.now_ms + WAIT_MS, .next = d->change_waiters};

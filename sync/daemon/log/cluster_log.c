@@ -194,11 +194,8 @@ int cluster_log_append(struct syncd *d, const char *kind, const char *key, const
 		       json_t *content)
 {
 	_cleanup_json_ json_t *owned = content;
-	int r = cluster_ready(d);
+	const int r = sync_log_append(d->cluster.sync, &(struct log_change){kind, key, who, owned});
 
-	if (r < 0)
-		return r;
-	r = sync_log_append(d->cluster.sync, &(struct log_change){kind, key, who, owned});
 	if (r < 0)
 		return cluster_log_fail(r);
 	return 0;
@@ -297,11 +294,9 @@ static int make_seal(struct syncd *d, struct control_call *call, struct arena *a
 	struct cluster_log *log = &d->log;
 	struct sync_log_status status;
 	struct log_seal seal = {};
-	int r = cluster_ready(d);
+	int r = 0;
 
 	(void)arena;
-	if (r < 0)
-		return r;
 	status = sync_log_status(d->cluster.sync);
 	seal.learns = !status.caught_up && (!arguments->force || status.is_starting);
 	log_entry_free(TAKE_PTR(log->next_seal));
@@ -357,10 +352,8 @@ static int send_page(struct syncd *d, struct control_call *call, struct arena *a
 	struct page_request request = {.marks.bytes = marks, .after = arguments->after};
 	struct entries_page page;
 	size_t nr;
-	int r = cluster_ready(d);
+	int r;
 
-	if (r < 0)
-		return r;
 	/* The marks are hashes that tell which entries the requester already has. If they are
 	 * malformed, it gets all entries. */
 	if (sodium_hex2bin(marks, sizeof(marks), arguments->marks, strlen(arguments->marks), NULL,
@@ -470,10 +463,7 @@ static int list_decisions(struct syncd *d, struct control_call *call, struct are
 	const struct entries *set = d->log.set;
 	const char *kind = arguments->kind;
 	struct listed_decision_list list = {};
-	int r = cluster_ready(d);
 
-	if (r < 0)
-		return r;
 	for (size_t i = 0; i < set->nr; i++)
 		if (!kind || strcmp(set->items[i]->kind, kind) == 0)
 			*list_push(arena, &list) = describe_entry(arena, set->items[i]);

@@ -450,10 +450,8 @@ int generations_await(struct syncd *d, struct control_call *call, int64_t ms, js
 
 int syncd_cluster_takeover(struct syncd *d, struct control_call *call, const json_t *arguments)
 {
-	int r = cluster_ready(d);
+	int r;
 
-	if (r < 0)
-		return r;
 	if (!signatures_operator(d, d->cluster.host))
 		return fail(-EPERM, "only an operator host may write the policy: others would not "
 				    "follow this one");
@@ -467,11 +465,8 @@ static int wait_for_all(struct syncd *d, struct control_call *call, struct arena
 			const struct policy_wait_arguments *arguments)
 {
 	const int64_t ms = (int64_t)MIN(arguments->ms, LONGEST_MS);
-	int r = cluster_ready(d);
 
 	(void)arena;
-	if (r < 0)
-		return r;
 	if (!arguments->generation)
 		return fail(-EINVAL, "generation: must be a number from 1");
 	return wait_begin(d, call, arguments->generation, true, ms, json_object());
@@ -578,11 +573,9 @@ static int inherit_policy(struct syncd *d, struct control_call *call, struct are
 {
 	const struct policy_generation *saved = &arguments->bundle;
 	struct generation generation = {};
-	int r = cluster_ready(d);
+	int r;
 
 	(void)arena;
-	if (r < 0)
-		return r;
 	if (arguments->generation > 0 && arguments->generation <= UINT32_MAX)
 		generation.number = (uint32_t)arguments->generation;
 	r = keep_object(d, saved, &generation.object);
@@ -835,13 +828,11 @@ static int ask_for_check(struct apply *apply)
 int generations_apply(struct syncd *d, struct control_call *call, const json_t *arguments)
 {
 	struct apply *apply, **last = &d->generations.applies;
-	int r = cluster_ready(d);
+	int r;
 
 	/* Refuse early, before dfwd compiles the policy. */
-	if (r == 0 && election_writer(d) != d->cluster.host)
-		r = refuse_writing(d);
-	if (r < 0)
-		return r;
+	if (election_writer(d) != d->cluster.host)
+		return refuse_writing(d);
 	apply = must_have(malloc(sizeof(*apply)));
 	*apply = (struct apply){.d = d, .call = call, .learn_ms = d->loop.now_ms + LEARN_MS};
 	r = record_decode(policy_update, arguments, &apply->arena, &apply->update);

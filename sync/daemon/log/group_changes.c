@@ -119,10 +119,8 @@ static int compare_with_log(struct syncd *d, struct control_call *call, struct a
 {
 	_cleanup_prefixes_ struct prefix_list members = {};
 	struct members_difference result = {};
-	int r = cluster_ready(d);
+	int r;
 
-	if (r < 0)
-		return r;
 	list_members(d, arguments->change.name, &members);
 	r = members_compare(&members, &arguments->change, arena, &result);
 	if (r == 0)

@@ -172,10 +172,7 @@ static int report_tokens(struct syncd *d, struct control_call *call, struct aren
 	struct string_list ids = {};
 	struct logged_tokens logged = {.ids = &ids};
 	struct stored_token_map tokens;
-	int r = cluster_ready(d);
 
-	if (r < 0)
-		return r;
 	tokens = recorded_tokens(d, arena, query->id);
 	list_for_each (entry, &tokens) {
 		*list_push(arena, &ids) = entry->key;

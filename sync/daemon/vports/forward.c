@@ -116,10 +116,6 @@ static int forward_to_writer(struct syncd *d, struct control_call *call)
  * writer. */
 int syncd_policy_publish(struct syncd *d, struct control_call *call, const json_t *arguments)
 {
-	int r = cluster_ready(d);
-
-	if (r < 0)
-		return r;
 	if (call->request->from || election_writer(d) == d->cluster.host)
 		return generations_apply(d, call, arguments);
 	return forward_to_writer(d, call);

@@ -18,10 +18,6 @@
 /* Finds the named vport, and checks that this is an operator host. Returns 0 or fail(). */
 static int find_decided(struct syncd *d, const char *name, struct sync_vport *vport)
 {
-	int r = cluster_ready(d);
-
-	if (r < 0)
-		return r;
 	if (!remote_find(d, name, vport))
 		return fail(-EINVAL, "there is no vport \"%s\" in the cluster", name);
 	if (!signatures_operator(d, d->cluster.host))
