@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "arena.h"
 #include "sorted.h"
 
 /* A sorted array that maps host ids to pointers. The ids are stored together, so a binary search
@@ -63,6 +64,21 @@ static inline void hostmap_free(struct hostmap *map)
 	free(map->hosts);
 	free(map->values);
 	*map = (struct hostmap){0};
+}
+
+/* Returns the host's value. If there is none, adds a zeroed, malloc'd one of `bytes`. */
+static inline void *hostmap_ensure(struct hostmap *map, uint32_t host, size_t bytes)
+{
+	if (!hostmap_find(map, host) && hostmap_insert(map, host, must_have(calloc(1, bytes))) < 0)
+		out_of_memory();
+	return hostmap_find(map, host);
+}
+
+static inline void hostmap_free_with_values(struct hostmap *map)
+{
+	for (size_t i = 0; i < map->nr; i++)
+		free(map->values[i]);
+	hostmap_free(map);
 }
 
 #endif

@@ -311,7 +311,7 @@ static void stop(struct syncd *d)
 	}
 	identity_free(cluster->identity);
 	cluster->identity = NULL;
-	signatures_free(&d->signatures);
+	hostmap_free_with_values(&d->signatures.certificates);
 	syncd_config_free(&cluster->config);
 }
 

@@ -140,8 +140,6 @@ static int list_registry(struct syncd *d, struct control_call *call, struct aren
 	if (query->host && !cluster_host_find(d, query->host))
 		return fail_invalid("there is no host \"%s\" in the cluster", query->host);
 	vports = remote_list(d, query);
-	if (!vports)
-		return fail_errno(-ENOMEM, "vport-list");
 	control_done(call,
 		     json_pack("{s:s, s:o}", "host", d->cluster.config.name, "vports", vports));
 	return 0;
@@ -178,17 +176,14 @@ static int ask_hosts(struct syncd *d, struct control_call *call, struct arena *a
 	const struct operation *operation = operation_find(asked->command);
 	const char *host = asked->host;
 	int64_t id = QUERY_OTHERS;
-	int r;
 
 	(void)arena;
 	if (host)
 		id = cluster_host_find(d, host);
 	if (host && !id)
 		return fail_invalid("there is no host \"%s\" in the cluster", host);
-	r = query_gather(d, id, rpc_request_encode(&request), ask_timeout_ms(operation), on_answers,
-			 call);
-	if (r < 0)
-		return fail_errno(r, "cannot ask the hosts");
+	query_gather(d, id, rpc_request_encode(&request), ask_timeout_ms(operation), on_answers,
+		     call);
 	return 0;
 }
 SYNCD_SERVES(ask, ask_hosts);

@@ -394,12 +394,14 @@ static int ask_next(struct syncd *d)
 	}
 	if (recovery->step == RECOVERY_MERGE)
 		return ask_dfwd_to_merge(d);
-	if (!agreed)
-		return query_gather(
+	if (!agreed) {
+		query_gather(
 			d, QUERY_OTHERS,
 			query_request("recovery-compare",
 				      json_pack("{s:I}", "origin", (json_int_t)d->cluster.host)),
 			ANSWER_MS, on_compared, d);
+		return 0;
+	}
 	missing = missing_in_dfwd(d);
 	if (!missing || recovery->forced)
 		return ask_dfwd_to_end(d);

@@ -34,12 +34,6 @@ struct status_call {
 	struct host_health dfwd;
 };
 
-static void status_call_free(struct status_call *status)
-{
-	arena_free(&status->arena);
-	free(status);
-}
-
 static enum member_liveness liveness_of(uint8_t state)
 {
 	static const enum member_liveness by_state[] = {
@@ -289,7 +283,8 @@ static void count_arrival(struct status_call *status)
 		send_status(status);
 	else
 		control_failed(status->call, "this host has left the cluster");
-	status_call_free(status);
+	arena_free(&status->arena);
+	free(status);
 }
 
 static void on_dfwsyncds(void *data, json_t *answers)
@@ -314,11 +309,9 @@ static void on_own_dfwd(void *data, json_t *answers)
 static int begin_status(struct syncd *d, struct control_call *call, struct arena *arena,
 			const struct empty *arguments)
 {
-	struct status_call *status;
-	int r;
+	struct status_call *status = must_have(malloc(sizeof(*status)));
 
 	(void)arena, (void)arguments;
-	status = must_have(malloc(sizeof(*status)));
 	*status = (struct status_call){.d = d, .call = call, .pending = 2};
 	status->manifest = *sync_manifest(d->cluster.sync);
 	/* Which host writes the policy? The cluster log does not say so before the first policy, so
@@ -326,15 +319,9 @@ static int begin_status(struct syncd *d, struct control_call *call, struct arena
 	status->manifest.writer = election_writer(d);
 	add_self(status);
 	sync_each_member(d->cluster.sync, add_member_status, status);
-	r = query_gather(d, 0, query_request("host", json_object()), ASK_MS, on_dfwsyncds, status);
-	if (r < 0) {
-		status_call_free(status);
-		return r;
-	}
-	r = query_gather(d, d->cluster.host, query_request("host-health", json_object()), ASK_MS,
-			 on_own_dfwd, status);
-	if (r < 0)
-		count_arrival(status);
+	query_gather(d, 0, query_request("host", json_object()), ASK_MS, on_dfwsyncds, status);
+	query_gather(d, d->cluster.host, query_request("host-health", json_object()), ASK_MS,
+		     on_own_dfwd, status);
 	return 0;
 }
 SYNCD_SERVES(cluster_status, begin_status);

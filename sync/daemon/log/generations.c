@@ -387,7 +387,6 @@ static bool takeover_look(struct syncd *d, struct wait *wait)
 	r = become_writer(d, wait->call, json_is_true(json_object_get(wait->result, "force")));
 	if (r < 0)
 		control_failed_errno(wait->call, r);
-	json_decref(wait->result);
 	return true;
 }
 
@@ -400,12 +399,10 @@ static bool wait_look(struct syncd *d, struct wait *wait)
 
 	if (!d->cluster.sync) {
 		control_failed(wait->call, "this host has left the cluster");
-		json_decref(wait->result);
 		return true;
 	}
 	if (wait->replaced) {
 		control_failed(wait->call, "a rollback has replaced the policy during its rollout");
-		json_decref(wait->result);
 		return true;
 	}
 	if (wait->takeover)
@@ -424,15 +421,11 @@ static bool wait_look(struct syncd *d, struct wait *wait)
 	return true;
 }
 
-static int wait_begin(struct syncd *d, struct control_call *call, uint32_t generation, bool all,
-		      int64_t ms, json_t *result)
+static void wait_begin(struct syncd *d, struct control_call *call, uint32_t generation, bool all,
+		       int64_t ms, json_t *result)
 {
-	struct wait *wait = malloc(sizeof(*wait));
+	struct wait *wait = must_have(malloc(sizeof(*wait)));
 
-	if (!wait) {
-		json_decref(result);
-		return fail_errno(-ENOMEM, "cannot wait");
-	}
 	*wait = (struct wait){.call = call,
 			      .generation = generation,
 			      .all = all,
@@ -440,25 +433,21 @@ static int wait_begin(struct syncd *d, struct control_call *call, uint32_t gener
 			      .result = result,
 			      .next = d->generations.waits};
 	d->generations.waits = wait;
-	return 0;
 }
 
-int generations_await(struct syncd *d, struct control_call *call, int64_t ms, json_t *result)
+void generations_await(struct syncd *d, struct control_call *call, int64_t ms, json_t *result)
 {
-	return wait_begin(d, call, (uint32_t)json_number(result, "generation"), false, ms, result);
+	wait_begin(d, call, (uint32_t)json_number(result, "generation"), false, ms, result);
 }
 
 int syncd_cluster_takeover(struct syncd *d, struct control_call *call, const json_t *arguments)
 {
-	int r;
-
 	if (!signatures_operator(d, d->cluster.host))
 		return fail(-EPERM, "only an operator host may write the policy: others would not "
 				    "follow this one");
-	r = wait_begin(d, call, 0, false, LEARN_MS, json_deep_copy(arguments));
-	if (r == 0)
-		d->generations.waits->takeover = true;
-	return r;
+	wait_begin(d, call, 0, false, LEARN_MS, json_deep_copy(arguments));
+	d->generations.waits->takeover = true;
+	return 0;
 }
 
 static int wait_for_all(struct syncd *d, struct control_call *call, struct arena *arena,
@@ -469,7 +458,8 @@ static int wait_for_all(struct syncd *d, struct control_call *call, struct arena
 	(void)arena;
 	if (!arguments->generation)
 		return fail(-EINVAL, "generation: must be a number from 1");
-	return wait_begin(d, call, arguments->generation, true, ms, json_object());
+	wait_begin(d, call, arguments->generation, true, ms, json_object());
+	return 0;
 }
 SYNCD_SERVES(policy_wait, wait_for_all);
 
@@ -518,14 +508,11 @@ static void apply_end(struct apply *apply, uint32_t generation, enum write_outco
 		.written.changed = SOME_BOOLEAN(outcome == WRITE_DONE),
 		.stale = outcome == WRITE_STALE,
 	};
-	int r = 0;
 
 	if (apply->call)
-		r = generations_await(apply->d, apply->call, TIMEOUT_MS,
-				      record_encode(policy_write_result, &record));
+		generations_await(apply->d, apply->call, TIMEOUT_MS,
+				  record_encode(policy_write_result, &record));
 	apply->state = APPLY_ENDED;
-	if (r < 0)
-		apply_fail(apply, r);
 }
 
 static int refuse_writing(const struct syncd *d)
@@ -908,6 +895,7 @@ static void turn_waits(struct syncd *d)
 			continue;
 		}
 		*at = wait->next;
+		json_decref(wait->result);
 		free(wait);
 	}
 }

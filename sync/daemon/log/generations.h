@@ -69,8 +69,8 @@ int generations_apply(struct syncd *d, struct control_call *call, const json_t *
  * hosts enforce the generation, or at the timeout. */
 int syncd_policy_wait(struct syncd *d, struct control_call *call, const json_t *arguments);
 /* Answers the call with `result` once this host enforces the generation named in it, or after `ms`.
- * Takes ownership of `result`. Returns 0 or fail(). */
-int generations_await(struct syncd *d, struct control_call *call, int64_t ms, json_t *result);
+ * Takes ownership of `result`. */
+void generations_await(struct syncd *d, struct control_call *call, int64_t ms, json_t *result);
 
 /* Returns why this host cannot enforce the cluster's generation, or NULL. */
 const char *generations_error(const struct syncd *d);

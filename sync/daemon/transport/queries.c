@@ -552,9 +552,7 @@ static struct peer_request *serve_peer_request(struct syncd *d, uint32_t request
 		d->queries.refused++;
 		return NULL;
 	}
-	request = calloc(1, sizeof(*request));
-	if (!request)
-		return NULL;
+	request = must_have(malloc(sizeof(*request)));
 	*request = (struct peer_request){.d = d,
 					 .id = id,
 					 .requester = requester,
@@ -805,20 +803,13 @@ static void gather_member(void *data, const struct member_record *member)
 		gather_from(gathering, member->host);
 }
 
-int query_gather(struct syncd *d, int64_t host, json_t *request, int64_t timeout_ms,
-		 query_gathered *gathered, void *data)
+void query_gather(struct syncd *d, int64_t host, json_t *request, int64_t timeout_ms,
+		  query_gathered *gathered, void *data)
 {
-	_cleanup_json_ json_t *owned = request;
-	struct gathering *gathering = calloc(1, sizeof(*gathering));
+	struct gathering *gathering = must_have(malloc(sizeof(*gathering)));
 
-	if (!gathering || !owned || !d->cluster.sync) {
-		free(gathering);
-		if (d->cluster.sync)
-			return -ENOMEM;
-		return -ENOTCONN;
-	}
 	*gathering = (struct gathering){.d = d,
-					.request = serialise(TAKE_PTR(owned)),
+					.request = serialise(request),
 					.answers = json_array(),
 					.timeout_ms = timeout_ms,
 					.host = host,
@@ -830,7 +821,6 @@ int query_gather(struct syncd *d, int64_t host, json_t *request, int64_t timeout
 	sync_each_member(d->cluster.sync, gather_member, gathering);
 	if (!gathering->waiting)
 		gathering_end(gathering);
-	return 0;
 }
 
 /* ---- Messages and turns ---------------------------------------------------------------------- */

@@ -66,11 +66,11 @@ int query_ask(struct syncd *d, uint32_t host, json_t *request, int64_t timeout_m
 
 /* Sends a request to `host`, to all hosts if it is 0, or to all but this one if it is QUERY_OTHERS.
  * The callback, which may be called at once, owns the result: a query_outcome_list as JSON. A dead
- * host has -EHOSTDOWN. */
+ * host has -EHOSTDOWN. This host must be in its cluster. */
 #define QUERY_OTHERS (-1)
 typedef void query_gathered(void *data, json_t *answers);
-int query_gather(struct syncd *d, int64_t host, json_t *request, int64_t timeout_ms,
-		 query_gathered *gathered, void *data);
+void query_gather(struct syncd *d, int64_t host, json_t *request, int64_t timeout_ms,
+		  query_gathered *gathered, void *data);
 
 /* Answers another host's request. Call it exactly once per request, at once or later. */
 void peer_request_answer(struct peer_request *request, const struct rpc_reply *reply);

@@ -81,8 +81,9 @@ static int take_writer_reply(struct control_call *call, const struct query *quer
 				   "does not answer; the policy may or may not become active");
 	control_passed_on(call);
 	if (json_is_object(result))
-		return generations_await(d, call, REALISE_MS, json_incref(result));
-	control_reply(call, reply);
+		generations_await(d, call, REALISE_MS, json_incref(result));
+	else
+		control_reply(call, reply);
 	return 0;
 }
 

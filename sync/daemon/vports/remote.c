@@ -141,23 +141,15 @@ struct found_vport {
 struct collection {
 	const struct syncd *d;
 	struct hostmap hosts; /* holds struct host_view */
-	struct found_vport *list;
+	struct found_vport *items;
 	size_t nr;
 	size_t capacity;
-	bool failed;
 };
-
-static void free_with_values(struct hostmap *map)
-{
-	for (size_t i = 0; i < map->nr; i++)
-		free(map->values[i]);
-	hostmap_free(map);
-}
 
 static void collection_free(struct collection *collection)
 {
-	free_with_values(&collection->hosts);
-	free(collection->list);
+	hostmap_free_with_values(&collection->hosts);
+	free(collection->items);
 }
 
 /* How much of its size quota a host has used in a list of vports. */
@@ -166,19 +158,6 @@ struct host_share {
 	size_t left_out; /* vports that exceeded the quota */
 	bool logged;
 };
-
-/* Finds or adds the host's quota record. Returns NULL if out of memory. */
-static struct host_share *share_of_host(struct hostmap *shares, uint32_t host)
-{
-	struct host_share *share = hostmap_find(shares, host);
-
-	if (share)
-		return share;
-	share = calloc(1, sizeof(*share));
-	if (share && hostmap_insert(shares, host, share) < 0)
-		free(TAKE_PTR(share));
-	return share;
-}
 
 /* Fills `view`, which must be zeroed, with the host's current state. */
 static void look_at_host(const struct syncd *d, uint32_t host, struct host_view *view)
@@ -195,19 +174,13 @@ static void look_at_host(const struct syncd *d, uint32_t host, struct host_view 
 	view->left = member.state == MEMBER_LEFT;
 }
 
-/* Returns the cached state of a host, or NULL if out of memory. */
+/* Returns the cached state of a host. */
 static const struct host_view *view_of_host(struct collection *collection, uint32_t host)
 {
-	struct host_view *view = hostmap_find(&collection->hosts, host);
+	struct host_view *view = hostmap_ensure(&collection->hosts, host, sizeof(*view));
 
-	if (view)
-		return view;
-	view = calloc(1, sizeof(*view));
-	if (!view || hostmap_insert(&collection->hosts, host, view)) {
-		free(view);
-		return NULL;
-	}
-	look_at_host(collection->d, host, view);
+	if (!view->name[0])
+		look_at_host(collection->d, host, view);
 	return view;
 }
 
@@ -226,16 +199,12 @@ static void collect_remote(void *data, const struct sync_vport *entry)
 	const bool removed = vport_is_removed(collection->d, entry);
 	struct found_vport *found;
 
-	if (!host || ARRAY_GROW(&collection->list, collection->nr, &collection->capacity, 64) < 0) {
-		collection->failed = true;
-		return;
-	}
 	if (host->revoked || (removed && (host->dead || vport_device_of(entry->description) !=
 								VPORT_DEVICE_PRESENT)))
 		return;
 	if (entry->ended && host->dead)
 		return;
-	found = &collection->list[collection->nr++];
+	found = list_push(NULL, collection);
 	*found = (struct found_vport){*entry,
 				      host,
 				      NULL,
@@ -274,18 +243,8 @@ static void set_vport_member(json_t *vport, const char *key, json_t *value)
 		out_of_memory();
 }
 
-/* Returns 0 if a host's share of a message has room, -ENOSPC if not, or -ENOMEM. */
-static int check_share(const struct host_share *share)
-{
-	if (!share)
-		return -ENOMEM;
-	if (share->bytes >= SHARE_BYTES)
-		return -ENOSPC;
-	return 0;
-}
-
 /* Sets *vport to the entry as dfwd gets it, with all that the cluster knows about it. Errors:
- * -EBADMSG for the entry of a faulty host, -ENOMEM. */
+ * -EBADMSG for the entry of a faulty host. */
 static int describe_found(const struct syncd *d, const struct found_vport *found, json_t **vport)
 {
 	const struct sync_vport *entry = &found->entry;
@@ -320,21 +279,22 @@ static int describe_found(const struct syncd *d, const struct found_vport *found
 }
 
 /* Appends the vport to `list`, and charges its size to its host's quota `share`. Returns the size
- * in bytes, -ENOSPC if the quota is used up, -EBADMSG for a malformed entry, or -ENOMEM. */
+ * in bytes, -ENOSPC if the quota is used up, or -EBADMSG for a malformed entry. */
 static int append_found(const struct syncd *d, json_t *list, const struct found_vport *found,
 			struct host_share *share)
 {
 	json_t *json;
 	size_t bytes;
-	int r = check_share(share);
+	int r;
 
-	if (r == 0)
-		r = describe_found(d, found, &json);
+	if (share->bytes >= SHARE_BYTES)
+		return -ENOSPC;
+	r = describe_found(d, found, &json);
 	if (r < 0)
 		return r;
 	bytes = json_dumpb(json, NULL, 0, JSON_COMPACT);
 	if (json_array_append_new(list, json) < 0)
-		return -ENOMEM;
+		out_of_memory();
 	share->bytes += bytes;
 	return (int)bytes;
 }
@@ -397,28 +357,24 @@ static void add_cluster_status(const struct syncd *d, const struct found_vport *
 }
 
 /* Appends a vport to `list` in its packed form, if it matches the query's filter and falls on the
- * requested page. It is charged to `share` in any case, which also bounds the work. Errors: as
- * append_found(). */
-static int offer_vport(const struct syncd *d, const struct found_vport *found,
-		       struct vport_page *page, struct host_share *share, json_t *list)
+ * requested page. It is charged to `share` in any case, which also bounds the work. */
+static void offer_vport(const struct syncd *d, const struct found_vport *found,
+			struct vport_page *page, struct host_share *share, json_t *list)
 {
 	const struct sync_vport *entry = &found->entry;
 	_cleanup_arena_ struct arena arena = {};
 	_cleanup_json_ json_t *packed = NULL;
 	struct vport_info info;
-	int r = check_share(share);
 
-	if (r == 0)
-		r = vport_to_info(entry->vport, entry->epoch, entry->description, &arena, &info);
-	if (r < 0)
-		return r;
+	if (share->bytes >= SHARE_BYTES ||
+	    vport_to_info(entry->vport, entry->epoch, entry->description, &arena, &info) < 0)
+		return;
 	info.status.host = found->host->name;
 	add_cluster_status(d, found, &arena, &info.status.cluster);
 	packed = record_encode(packed_vport_info, &info);
 	share->bytes += json_string_length(packed);
 	if (vport_page_takes(page, &info) && json_array_append(list, packed) < 0)
-		return -ENOMEM;
-	return 0;
+		out_of_memory();
 }
 
 static int by_name_and_host(const void *a, const void *b)
@@ -444,8 +400,8 @@ json_t *remote_list(const struct syncd *d, const struct registry_query *query)
 {
 	_cleanup_(vport_page_end) struct vport_page page = vport_page_begin(&query->selection);
 	_cleanup_(collection_free) struct collection all = {.d = d};
-	_cleanup_(free_with_values) struct hostmap shares = {};
-	_cleanup_json_ json_t *list = json_array();
+	_cleanup_(hostmap_free_with_values) struct hostmap shares = {};
+	json_t *list = must_have(json_array());
 	_cleanup_arena_ struct arena arena = {};
 
 	if (query->open)
@@ -455,27 +411,24 @@ json_t *remote_list(const struct syncd *d, const struct registry_query *query)
 	else
 		dict_for_each_key (name, &page.names)
 			sync_each_vport_named(d->cluster.sync, name, collect_remote, &all);
-	if (all.failed)
-		return NULL;
 	for (size_t i = 0; i < all.nr; i++) {
 		char name[WIRE_TEXT_LEN] = "";
 
-		vport_text(all.list[i].entry.description, VPORT_NAME, name);
-		all.list[i].name = arena_strdup(&arena, name);
+		vport_text(all.items[i].entry.description, VPORT_NAME, name);
+		all.items[i].name = arena_strdup(&arena, name);
 	}
 	if (all.nr)
-		qsort(all.list, all.nr, sizeof(*all.list), by_name_and_host);
+		qsort(all.items, all.nr, sizeof(*all.items), by_name_and_host);
 	for (size_t i = 0; i < all.nr && page.left; i++) {
-		const struct found_vport *found = &all.list[i];
+		const struct found_vport *found = &all.items[i];
 		struct host_share *share;
 
 		if (!vport_page_wants(&page, found->name, found->host->name))
 			continue;
-		share = share_of_host(&shares, found->entry.host);
-		if (offer_vport(d, found, &page, share, list) == -ENOMEM)
-			return NULL;
+		share = hostmap_ensure(&shares, found->entry.host, sizeof(*share));
+		offer_vport(d, found, &page, share, list);
 	}
-	return json_incref(list);
+	return list;
 }
 
 bool remote_find(const struct syncd *d, const char *name, struct sync_vport *vport)
@@ -485,7 +438,7 @@ bool remote_find(const struct syncd *d, const char *name, struct sync_vport *vpo
 
 	sync_each_vport_named(d->cluster.sync, name, collect_remote, &named);
 	for (size_t i = 0; i < named.nr; i++) {
-		const struct sync_vport *entry = &named.list[i].entry;
+		const struct sync_vport *entry = &named.items[i].entry;
 
 		if (!best ||
 		    (best->ended == entry->ended ? entry->epoch >= best->epoch : best->ended))
@@ -542,8 +495,8 @@ void remote_count(const struct syncd *d, struct optional_i64 resolved,
 	if (any_dead || cluster_log_records(d, RECORD_REMOVAL))
 		sync_each_vport(d->cluster.sync, collect_remote, &all);
 	for (size_t i = 0; i < all.nr; i++) {
-		conflicts += all.list[i].removed;
-		lost += all.list[i].host->dead;
+		conflicts += all.items[i].removed;
+		lost += all.items[i].host->dead;
 	}
 	status->conflicts = conflicts;
 	status->lost_vports = lost;
@@ -607,9 +560,9 @@ static void append_gone(struct message *message, struct uuid id)
 static size_t index_of_sent(const struct remote *remote, struct uuid id, bool *found)
 {
 	const size_t at =
-		LOWER_BOUND(i, 0, remote->nr_sent, by_vport_id(&remote->sent[i].id, &id) < 0);
+		LOWER_BOUND(i, 0, remote->sent.nr, by_vport_id(&remote->sent.items[i].id, &id) < 0);
 
-	*found = at < remote->nr_sent && by_vport_id(&remote->sent[at].id, &id) == 0;
+	*found = at < remote->sent.nr && by_vport_id(&remote->sent.items[at].id, &id) == 0;
 	return at;
 }
 
@@ -623,21 +576,18 @@ static void leave_share(struct sent_vport *sent)
 	sent->bytes = 0;
 }
 
-/* Lists the vport, or names it as gone if dfwd must not know it. Returns 0 or -ENOMEM. */
-static int tell_found(struct syncd *d, const struct found_vport *found, struct sent_vport *sent,
-		      struct message *message)
+/* Lists the vport, or names it as gone if dfwd must not know it. */
+static void tell_found(struct syncd *d, const struct found_vport *found, struct sent_vport *sent,
+		       struct message *message)
 {
 	leave_share(sent);
 	sent->hash = hash_of_found(found);
-	sent->share = share_of_host(&d->remote.shares, found->entry.host);
+	sent->share = hostmap_ensure(&d->remote.shares, found->entry.host, sizeof(*sent->share));
 	if (found->entry.host != d->cluster.host || found->duplicate_claim ||
 	    found->host->over_quota)
 		sent->bytes = append_found(d, message->news.changes.vports, found, sent->share);
-	if (sent->bytes > 0 || sent->bytes == -ENOMEM) {
-		if (sent->bytes > 0)
-			return 0;
-		return -ENOMEM;
-	}
+	if (sent->bytes > 0)
+		return;
 	if (sent->bytes == -ENOSPC) {
 		if (!sent->share->logged)
 			log_error("the vports of host %s take more than %d MiB: further ones are "
@@ -647,7 +597,6 @@ static int tell_found(struct syncd *d, const struct found_vport *found, struct s
 		sent->share->left_out++;
 	}
 	append_gone(message, sent->id);
-	return 0;
 }
 
 static bool share_has_space(const struct host_share *share)
@@ -655,10 +604,9 @@ static bool share_has_space(const struct host_share *share)
 	return share && share->left_out && share->bytes < SHARE_BYTES;
 }
 
-/* Adds the vport to the message if it differs from what dfwd was last told, or if `always` is set.
- * Returns 0 or -ENOMEM. */
-static int list_change(struct syncd *d, struct collection *one, struct uuid id, bool always,
-		       struct message *message)
+/* Adds the vport to the message if it differs from what dfwd was last told, or `always`. */
+static void list_change(struct syncd *d, struct collection *one, struct uuid id, bool always,
+			struct message *message)
 {
 	struct remote *remote = &d->remote;
 	struct sent_vport *sent;
@@ -670,80 +618,65 @@ static int list_change(struct syncd *d, struct collection *one, struct uuid id, 
 	one->nr = 0;
 	if (!remote->left && sync_vport_find(d->cluster.sync, id, &entry) == 0)
 		collect_remote(one, &entry);
-	if (one->failed)
-		return -ENOMEM;
 	if (!one->nr && !known)
-		return 0;
-	if (!known && ARRAY_GROW(&remote->sent, remote->nr_sent, &remote->sent_capacity, 64) < 0)
-		return -ENOMEM;
-	sent = &remote->sent[at];
+		return;
+	if (!known)
+		list_push(NULL, &remote->sent);
+	sent = &remote->sent.items[at];
 	if (!one->nr) {
 		leave_share(sent);
-		memmove(sent, sent + 1, (--remote->nr_sent - at) * sizeof(*sent));
+		memmove(sent, sent + 1, (--remote->sent.nr - at) * sizeof(*sent));
 		append_gone(message, id);
-		return 0;
+		return;
 	}
 	if (!known) {
-		memmove(sent + 1, sent, (remote->nr_sent++ - at) * sizeof(*sent));
+		memmove(sent + 1, sent, (remote->sent.nr - 1 - at) * sizeof(*sent));
 		*sent = (struct sent_vport){.id = id};
-	} else if (!always && sent->hash == hash_of_found(one->list) &&
+	} else if (!always && sent->hash == hash_of_found(one->items) &&
 		   !(sent->bytes == -ENOSPC && share_has_space(sent->share))) {
-		return 0;
+		return;
 	}
-	return tell_found(d, one->list, sent, message);
+	tell_found(d, one->items, sent, message);
 }
 
-/* Queues the vport for comparison with what dfwd has. Returns 0 or -ENOMEM. */
-static int make_due(struct remote *remote, struct uuid id)
-{
-	if (ARRAY_GROW(&remote->due, remote->nr_due, &remote->due_capacity, 64) < 0)
-		return -ENOMEM;
-	remote->due[remote->nr_due++] = id;
-	return 0;
-}
-
+/* Queues the vport for comparison with what dfwd has. */
 static void make_entry_due(void *data, const struct sync_vport *entry)
 {
 	struct remote *remote = data;
 
-	remote->all_changed |= make_due(remote, entry->vport) < 0;
+	*list_push(NULL, &remote->due) = entry->vport;
 }
 
-/* Queues all vports for comparison with what dfwd has. Returns 0 or -ENOMEM. */
-static int make_all_due(struct syncd *d)
+static void make_all_due(struct syncd *d)
 {
 	struct remote *remote = &d->remote;
 
 	d->vport_records.due = true;
 	remote->all_changed = false;
-	remote->nr_due = 0;
-	for (size_t i = 0; i < remote->nr_sent; i++)
-		remote->all_changed |= make_due(remote, remote->sent[i].id) < 0;
+	remote->due.nr = 0;
+	list_for_each (sent, &remote->sent)
+		*list_push(NULL, &remote->due) = sent->id;
 	if (!remote->left)
 		sync_each_vport(d->cluster.sync, make_entry_due, remote);
-	if (remote->all_changed)
-		return -ENOMEM;
-	return 0;
 }
 
 /* Lists the differences between the registry and dfwd's list, and notes them as sent.
- * With `all` every vport counts as changed. Returns 0 or -ENOMEM. */
-static int list_changes(struct syncd *d, bool all, struct message *message)
+ * With `all` every vport counts as changed. */
+static void list_changes(struct syncd *d, bool all, struct message *message)
 {
 	_cleanup_(collection_free) struct collection one = {.d = d};
 	struct remote *remote = &d->remote;
-	int r = remote->all_changed ? make_all_due(d) : 0;
 
-	if (remote->nr_due)
-		qsort(remote->due, remote->nr_due, sizeof(*remote->due), by_vport_id);
-	for (size_t i = 0; r == 0 && i < remote->nr_due; i++)
-		if (i == 0 || by_vport_id(&remote->due[i - 1], &remote->due[i]) != 0)
-			r = list_change(d, &one, remote->due[i], all, message);
-	remote->nr_due = 0;
+	if (remote->all_changed)
+		make_all_due(d);
+	list_sort(&remote->due, by_vport_id);
+	list_for_each (id, &remote->due)
+		if (id == remote->due.items || by_vport_id(id - 1, id) != 0)
+			list_change(d, &one, *id, all, message);
+	remote->due.nr = 0;
 	/* Vports that were left out get the room that others have freed. */
 	for (size_t i = 0; i < remote->shares.nr; i++)
 		remote->all_changed |= share_has_space(remote->shares.values[i]);
-	return r;
 }
 
 struct hosts_hash {
@@ -811,7 +744,7 @@ static void send_remote_vports(struct syncd *d)
 
 	if (remote->hosts_changed && !remote->left)
 		compare_hosts(d);
-	r = list_changes(d, all, &message);
+	list_changes(d, all, &message);
 	if (d->loop.now_ms >= remote->vm_stopped_ms) {
 		if (remote->left)
 			remote->vm_stopped_ms = INT64_MAX;
@@ -821,10 +754,9 @@ static void send_remote_vports(struct syncd *d)
 	}
 	remote->changed = remote->all_changed;
 	remote->resend = false;
-	if (r == 0 && is_empty(&message.news))
+	if (is_empty(&message.news))
 		return;
-	if (r == 0)
-		r = dfwd_call(d, link_remote_vports, &message.news, on_remote_answer, d);
+	r = dfwd_call(d, link_remote_vports, &message.news, on_remote_answer, d);
 	remote->under_way = r == 0;
 	if (r == 0)
 		return;
@@ -841,8 +773,10 @@ void remote_vport_changed(struct syncd *d, struct uuid id)
 	remote->changed = true;
 	/* Fall back to comparing all vports if the queue grows too long, as it would while dfwd is
 	 * down. */
-	remote->all_changed = remote->all_changed || remote->nr_due > remote->nr_sent + DUE_SLACK ||
-			      make_due(remote, id) < 0;
+	if (remote->due.nr > remote->sent.nr + DUE_SLACK)
+		remote->all_changed = true;
+	if (!remote->all_changed)
+		*list_push(NULL, &remote->due) = id;
 }
 
 void remote_hosts_changed(struct syncd *d)
@@ -927,8 +861,8 @@ void remote_turn(struct syncd *d)
 
 void remote_free(struct remote *remote)
 {
-	free_with_values(&remote->shares);
-	free(remote->sent);
-	free(remote->due);
+	hostmap_free_with_values(&remote->shares);
+	free(remote->sent.items);
+	free(remote->due.items);
 	*remote = (struct remote){};
 }

@@ -25,11 +25,9 @@ struct remote {
 	int64_t listens_until_ms; /* the end of a start's wait to hear which hosts are alive */
 	/* when a local vport without a device next counts as stopped, or INT64_MAX */
 	int64_t vm_stopped_ms;
-	uint64_t hosts;	  /* hash of the host states that affect their vports */
-	struct uuid *due; /* the vports that must be compared with `sent` */
-	size_t nr_due, due_capacity;
-	struct sent_vport *sent; /* the registry as dfwd was told, sorted by id */
-	size_t nr_sent, sent_capacity;
+	uint64_t hosts;			 /* hash of the host states that affect their vports */
+	LIST_OF(struct uuid) due;	 /* the vports that must be compared with `sent` */
+	LIST_OF(struct sent_vport) sent; /* the registry as dfwd was told, sorted by id */
 	struct hostmap shares; /* by host: how much of its size quota in dfwd's list it has used */
 	uint64_t compared;     /* counts the comparisons of a vport with `sent` */
 };
@@ -51,7 +49,7 @@ void remote_free(struct remote *remote);
 
 struct registry_query;
 /* Returns the cluster's vports that the query selects, local ones too, as the JSON of a struct
- * packed_vport_info_list. NULL: no memory. */
+ * packed_vport_info_list. */
 json_t *remote_list(const struct syncd *d, const struct registry_query *query);
 /* Whether an operator has removed the vport, and it has not changed owner since. */
 bool vport_is_removed(const struct syncd *d, const struct sync_vport *vport);

@@ -20,23 +20,6 @@ int signatures_sign(void *data, const void *bytes, size_t nr, uint8_t signature[
 
 /* ---- Certificates ---------------------------------------------------------------------------- */
 
-static int remember_certificate(struct syncd *d, const struct certificate *certificate)
-{
-	struct hostmap *map = &d->signatures.certificates;
-	struct certificate *known = hostmap_find(map, certificate->host);
-
-	if (!known) {
-		known = calloc(1, sizeof(*known));
-		if (!known || hostmap_insert(map, certificate->host, known)) {
-			free(known);
-			return -ENOMEM;
-		}
-	}
-	if (certificate->serial >= known->serial)
-		*known = *certificate;
-	return 0;
-}
-
 const struct certificate *signatures_certificate(const struct syncd *d, uint32_t host)
 {
 	const struct certificate *certificate;
@@ -100,12 +83,15 @@ static int verify_certificate_record(struct syncd *d, uint32_t origin,
 				     const struct entry_record *record, const void *bytes,
 				     size_t nr)
 {
-	struct certificate certificate;
+	struct certificate certificate, *known;
 
 	if (open_certificate(d, origin, record->value, &certificate) < 0 ||
 	    !is_signed(record, bytes, nr, &certificate))
 		return -EKEYREJECTED;
-	return remember_certificate(d, &certificate);
+	known = hostmap_ensure(&d->signatures.certificates, origin, sizeof(*known));
+	if (certificate.serial >= known->serial)
+		*known = certificate;
+	return 0;
 }
 
 /* Verifies an entry with the certificate that its origin has published in the registry. The
@@ -182,11 +168,4 @@ int operator_verify(const struct syncd *d, enum signature_purpose purpose, uint3
 int signatures_publish(struct syncd *d)
 {
 	return sync_certificate(d->cluster.sync, certificate_slice(&identity_of(d)->certificate));
-}
-
-void signatures_free(struct signatures *signatures)
-{
-	for (size_t i = 0; i < signatures->certificates.nr; i++)
-		free(signatures->certificates.values[i]);
-	hostmap_free(&signatures->certificates);
 }

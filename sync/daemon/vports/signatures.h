@@ -46,6 +46,4 @@ const struct certificate *signatures_certificate(const struct syncd *d, uint32_t
 bool signatures_proven(void *data, uint32_t host);
 bool signatures_revoked(const struct syncd *d, uint32_t host);
 
-void signatures_free(struct signatures *signatures);
-
 #endif

@@ -41,10 +41,8 @@ struct local_vport *vports_get(struct local_vports *vports, struct uuid id)
 	if (found)
 		return vports->list[at];
 	if (ARRAY_GROW(&vports->list, vports->nr, &vports->capacity, 16) < 0)
-		return NULL;
-	vport = calloc(1, sizeof(*vport));
-	if (!vport)
-		return NULL;
+		out_of_memory();
+	vport = must_have(calloc(1, sizeof(*vport)));
 	vport->id = id;
 	memmove(vports->list + at + 1, vports->list + at,
 		(vports->nr++ - at) * sizeof(*vports->list));

@@ -49,10 +49,6 @@ static int put_vport(struct syncd *d, json_t *json)
 	if (r < 0)
 		return r;
 	vport = vports_get(&d->vports, next.id);
-	if (!vport) {
-		json_decref(next.json);
-		return -ENOMEM;
-	}
 	differs = !vport->json || !same(vport, &next);
 	vport_await_device(d, &next, vport->json ? vport : NULL);
 	json_decref(vport->json);

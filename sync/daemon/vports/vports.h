@@ -46,8 +46,7 @@ bool vports_known(const struct syncd *d);
 /* Parses a vport as dfwd reports it. On success *vport has a reference to `json`. Returns 0, or a
  * negative errno such as -EBADMSG. */
 int local_vport_read(json_t *json, struct local_vport *vport);
-/* Finds or adds the vport with this id. A new one has a NULL `json`. Returns NULL if out of
- * memory. */
+/* Finds or adds the vport with this id. A new one has a NULL `json`. */
 struct local_vport *vports_get(struct local_vports *vports, struct uuid id);
 void vports_remove(struct local_vports *vports, struct uuid id);
 void vports_free(struct local_vports *vports);
