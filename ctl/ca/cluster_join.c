@@ -58,7 +58,7 @@ static enum exit_status run_cluster_request(const struct invocation *call)
 	secret_key_wipe(&secret);
 	if (r < 0)
 		return cluster_folder_failed(directory, r);
-	puts(text);
+	fputs(text, stdout);
 	return EXIT_DONE;
 }
 

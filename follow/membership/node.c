@@ -79,19 +79,15 @@ int membership_reset(struct membership *m, bool founds)
 static int send_request(struct membership *m, char path[PATH_MAX])
 {
 	const char *name = membership_host_name(m, m->node);
-	_cleanup_(secret_key_wipe) struct secret_key secret = {};
-	_cleanup_free_ char *pem = NULL;
+	const char *pem;
 	json_t *csr;
 	int r = membership_reset(m, false);
 
-	if (r == 0)
-		r = membership_command(m, "", WORDS("request", name));
-	if (r == 0)
-		r = identity_next_secret(m->cluster_folder, &secret);
-	if (r == 0)
-		r = join_request_write_pem(name, &secret, &pem);
-	if (r != 0)
-		return fail_errno(r, "cannot make a certificate request");
+	if (r < 0)
+		return r;
+	pem = join_command(&m->arena, m->follow->instance, "", WORDS("request", name));
+	if (!pem)
+		return -EIO;
 	csr = json_pack("{s:{s:s++}, s:{s:s, s:s, s:[s]}}", "metadata", "generateName", "dfw-",
 			name, "-", "spec", "signerName", SIGNER_NAME, "request",
 			kube_encode(m, pem, strlen(pem)), "usages", "digital signature");

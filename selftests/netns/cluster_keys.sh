@@ -60,7 +60,11 @@ asks() {
         because "a second request asks for another key" || return 1
     refuses 2 "is a request of c, not of x" ctl_on a cluster invite x --request "$TMP/request" ||
         return 1
-    sed 's/"name": "c"/"name": "x"/' "$TMP/request" >"$TMP/forged"
+    {
+        head -1 "$TMP/request"
+        sed '/^-/d' "$TMP/request" | base64 -d | LC_ALL=C sed 's/\(\x04\x03.\x01\)c/\1x/' | base64
+        tail -1 "$TMP/request"
+    } >"$TMP/forged"
     refuses 2 "signature is wrong" ctl_on a cluster invite x --request "$TMP/forged" || return 1
     ctl_on a cluster invite c --request - --out "$TMP/for-c" <"$TMP/request" || return 1
     [[ $(stat -c %a "$TMP/for-c") == 600 ]] || because "the invitation can be read by others" ||

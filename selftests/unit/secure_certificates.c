@@ -244,21 +244,10 @@ static void test_texts(void)
 
 	TEST("a request names its host and proves that the host has the key")
 	{
-		CHECK(join_request_write("new", &identity->secret, &text) == 0);
-		CHECK(join_request_read(&request, text, strlen(text)) == 0);
-		CHECK_TEXT(request.name, "new");
-		CHECK(public_key_equal(&request.key, &identity->certificate.key));
-		strstr(text, "new")[0] = 'm';
-		CHECK(join_request_read(&request, text, strlen(text)) == -EKEYREJECTED);
-		CHECK(join_request_read(&request, text, strlen(text) / 2) == -EBADMSG);
-		CHECK(join_request_read(&request, "{}", 2) == -EBADMSG);
-	}
-	TEST("so does a request in PKCS #10")
-	{
 		_cleanup_free_ char *pem = NULL;
 		char *in_signature;
 
-		if (!CHECK(join_request_write_pem("node", &identity->secret, &pem) == 0))
+		if (!CHECK(join_request_write("node", &identity->secret, &pem) == 0))
 			continue;
 		request = (struct request){};
 		CHECK(join_request_read(&request, pem, strlen(pem)) == 0);
@@ -268,6 +257,7 @@ static void test_texts(void)
 		*in_signature = *in_signature == 'A' ? 'B' : 'A';
 		CHECK(join_request_read(&request, pem, strlen(pem)) == -EKEYREJECTED);
 		CHECK(join_request_read(&request, pem, strlen(pem) / 2) == -EBADMSG);
+		CHECK(join_request_read(&request, "{}", 2) == -EBADMSG);
 	}
 	TEST("an invitation reads back as it was made, without any added secret")
 	{

@@ -43,48 +43,14 @@ static ssize_t json_bytes(const json_t *object, const char *key, void *bytes, si
 	return (ssize_t)nr;
 }
 
-/* Serialises `json` into the malloc'd *text, and releases `json`. */
-static int write_text(json_t *json, char **text)
-{
-	*text = json ? json_dumps(json, JSON_INDENT(2) | JSON_PRESERVE_ORDER) : NULL;
-	json_decref(json);
-	if (*text)
-		return 0;
-	return -ENOMEM;
-}
-
 /* ---- Requests -------------------------------------------------------------------------------- */
-
-/* A request is signed, so that nobody can have another host's key certified under a new name. */
-static size_t signed_part(const char *name, const struct public_key *key,
-			  uint8_t bytes[KEY_BYTES + WIRE_TEXT_LEN])
-{
-	struct writer writer;
-
-	writer_init(&writer, bytes, KEY_BYTES + WIRE_TEXT_LEN);
-	put_bytes(&writer, key, KEY_BYTES);
-	put_text(&writer, name);
-	return writer_used(&writer);
-}
-
-int join_request_write(const char *name, const struct secret_key *secret, char **text)
-{
-	uint8_t bytes[KEY_BYTES + WIRE_TEXT_LEN], signature[SIGNATURE_BYTES];
-	struct public_key key = secret_key_public(secret);
-
-	signature_make(SIGNED_REQUEST, bytes, signed_part(name, &key, bytes), secret, signature);
-	return write_text(json_pack("{s:{s:s, s:o, s:o}}", "request", "name", name, "key",
-				    bytes_json(&key, sizeof(key)), "signature",
-				    bytes_json(signature, sizeof(signature))),
-			  text);
-}
 
 static void cleanup_pkcs10(gnutls_x509_crq_t *request)
 {
 	gnutls_x509_crq_deinit(*request);
 }
 
-int join_request_write_pem(const char *name, const struct secret_key *secret, char **text)
+int join_request_write(const char *name, const struct secret_key *secret, char **text)
 {
 	_cleanup_x509_key_ gnutls_x509_privkey_t key = secret_key_for_x509(secret);
 	_cleanup_(cleanup_pkcs10) gnutls_x509_crq_t pkcs10 = NULL;
@@ -122,7 +88,7 @@ static bool get_requested_key(gnutls_x509_crq_t pkcs10, struct public_key *key)
 	return valid;
 }
 
-static int read_pkcs10(struct request *request, const char *text, size_t nr)
+int join_request_read(struct request *request, const char *text, size_t nr)
 {
 	const gnutls_datum_t pem = {(uint8_t *)text, (unsigned int)nr};
 	_cleanup_(cleanup_pkcs10) gnutls_x509_crq_t pkcs10 = NULL;
@@ -134,26 +100,6 @@ static int read_pkcs10(struct request *request, const char *text, size_t nr)
 	    !host_name_valid(request->name) || !get_requested_key(pkcs10, &request->key))
 		return -EBADMSG;
 	if (gnutls_x509_crq_verify(pkcs10, 0) < 0)
-		return -EKEYREJECTED;
-	return 0;
-}
-
-int join_request_read(struct request *request, const char *text, size_t nr)
-{
-	uint8_t bytes[KEY_BYTES + WIRE_TEXT_LEN], signature[SIGNATURE_BYTES];
-	_cleanup_json_ json_t *json = nr <= INVITATION_MAX ? json_loadb(text, nr, 0, NULL) : NULL;
-	const json_t *body = json_object_get(json, "request");
-	const char *name = json_text(body, "name");
-
-	if (!json)
-		return read_pkcs10(request, text, nr);
-	if (!name || !host_name_valid(name) ||
-	    json_bytes(body, "key", &request->key, KEY_BYTES) != KEY_BYTES ||
-	    json_bytes(body, "signature", signature, sizeof(signature)) != sizeof(signature))
-		return -EBADMSG;
-	strcpy(request->name, name);
-	if (!signature_right(SIGNED_REQUEST, bytes, signed_part(name, &request->key, bytes),
-			     &request->key, signature))
 		return -EKEYREJECTED;
 	return 0;
 }
@@ -173,25 +119,26 @@ int invitation_write(const struct invitation *invitation, char **text)
 {
 	const struct certificate *certificate = &invitation->certificate;
 	const struct trust_bundle *trust_bundle = &invitation->trust_bundle;
-	json_t *json = json_pack(
+	_cleanup_json_ json_t *json = json_pack(
 		"{s:{s:s, s:o, s:o, s:o, s:I}}", "invitation", "name", certificate->name,
 		"certificate", bytes_json(certificate->bytes, certificate->nr), "trust_bundle",
 		bytes_json(trust_bundle->bytes, trust_bundle->nr), "seeds", seeds_json(invitation),
 		"expires", (json_int_t)invitation->expires);
+	json_t *body = json_object_get(json, "invitation");
 
-	if (json && invitation->store[0] &&
-	    json_object_set_new(json_object_get(json, "invitation"), "store",
-				json_string(invitation->store)) < 0) {
-		json_decref(json);
+	if (!json)
 		return -ENOMEM;
-	}
-	if (json && invitation->has_secret &&
-	    json_object_set_new(json_object_get(json, "invitation"), "secret",
-				bytes_json(invitation->secret.bytes, SECRET_BYTES)) < 0) {
-		json_decref(json);
+	if (invitation->store[0] &&
+	    json_object_set_new(body, "store", json_string(invitation->store)) < 0)
 		return -ENOMEM;
-	}
-	return write_text(json, text);
+	if (invitation->has_secret &&
+	    json_object_set_new(body, "secret",
+				bytes_json(invitation->secret.bytes, SECRET_BYTES)) < 0)
+		return -ENOMEM;
+	*text = json_dumps(json, JSON_INDENT(2) | JSON_PRESERVE_ORDER);
+	if (!*text)
+		return -ENOMEM;
+	return 0;
 }
 
 static int read_seeds(struct invitation *invitation, const json_t *seeds)

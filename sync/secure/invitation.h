@@ -5,11 +5,10 @@
 #include "identity.h"
 
 /*
- * The JSON texts that a person carries between an operator's host and a host that joins or changes
+ * The texts that a person carries between an operator's host and a host that joins or changes
  * its key:
  *
- *	request		{"request": {"name", "key", "signature"}}: this key asks for a certificate
- *			of that name
+ *	request		PKCS #10 in PEM, with the host's name as the subject's CN
  *	invitation	{"invitation": {"certificate", "trust_bundle", "seeds": ["10.0.0.1:7472"],
  *			"expires", "store", "secret"}}
  *
@@ -45,9 +44,7 @@ struct invitation {
 
 /* Writes a signed certificate request into the malloc'd *text. Returns 0 or -ENOMEM. */
 int join_request_write(const char *name, const struct secret_key *secret, char **text);
-/* Likewise, as PKCS #10 in PEM, with the name as the subject's CN. */
-int join_request_write_pem(const char *name, const struct secret_key *secret, char **text);
-/* Parses a request of either form. -EBADMSG: malformed. -EKEYREJECTED: not signed by its key. */
+/* Parses a request. -EBADMSG: malformed. -EKEYREJECTED: not signed by its key. */
 int join_request_read(struct request *request, const char *text, size_t nr);
 
 int invitation_write(const struct invitation *invitation, char **text);
