@@ -395,50 +395,45 @@ int vport_text(struct slice slice, uint8_t number, char text[WIRE_TEXT_LEN])
 	return -EBADMSG;
 }
 
-enum vport_device vport_device_of(struct slice slice)
+struct reader vport_attribute(struct slice slice, uint8_t number)
 {
-	enum vport_device device = VPORT_DEVICE_UNKNOWN;
-	struct reader reader, value;
-	uint8_t number, state;
+	struct reader reader, value, last = {.bad = true};
+	uint8_t type;
 
 	reader_init(&reader, slice.bytes, slice.nr);
-	while (next_value(&reader, &number, &value)) {
-		if (number != VPORT_STATE)
-			continue;
-		get_u8(&value, &state);
-		if (!value.bad) {
-			if (state & VPORT_ATTACHED || state >> VPORT_OPEN_SHIFT)
-				device = VPORT_DEVICE_PRESENT;
-			else
-				device = VPORT_DEVICE_ABSENT;
-		}
-	}
-	return device;
+	while (next_value(&reader, &type, &value))
+		if (type == number)
+			last = value;
+	return last;
+}
+
+uint8_t vport_state_bits(struct slice slice)
+{
+	struct reader value = vport_attribute(slice, VPORT_STATE);
+	uint8_t state = 0;
+
+	get_u8(&value, &state);
+	return state;
+}
+
+enum vport_device vport_device_of(struct slice slice)
+{
+	const struct reader value = vport_attribute(slice, VPORT_STATE);
+
+	if (!reader_left(&value))
+		return VPORT_DEVICE_UNKNOWN;
+	if (*value.at & VPORT_ATTACHED || *value.at >> VPORT_OPEN_SHIFT)
+		return VPORT_DEVICE_PRESENT;
+	return VPORT_DEVICE_ABSENT;
 }
 
 uint32_t vport_successor(struct slice slice)
 {
-	struct reader reader, value;
+	struct reader value = vport_attribute(slice, VPORT_SUCCESSOR);
 	uint32_t host = 0;
-	uint8_t number;
 
-	reader_init(&reader, slice.bytes, slice.nr);
-	while (next_value(&reader, &number, &value))
-		if (number == VPORT_SUCCESSOR)
-			get_u32(&value, &host);
+	get_u32(&value, &host);
 	return host;
-}
-
-bool vport_is_held(struct slice slice)
-{
-	struct reader reader, value;
-	uint8_t number, state = 0;
-
-	reader_init(&reader, slice.bytes, slice.nr);
-	while (next_value(&reader, &number, &value))
-		if (number == VPORT_STATE)
-			get_u8(&value, &state);
-	return state & VPORT_HELD;
 }
 
 void vport_mark_held(uint8_t *bytes, uint16_t nr)

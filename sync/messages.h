@@ -371,8 +371,10 @@ enum vport_device vport_device_of(struct slice value);
 /* Returns the value's VPORT_SUCCESSOR, or 0. */
 uint32_t vport_successor(struct slice value);
 
-/* Does the value have VPORT_HELD? */
-bool vport_is_held(struct slice value);
+/* Returns a reader of the last attribute with this number, which is `bad` if there is none. */
+struct reader vport_attribute(struct slice value, uint8_t number);
+/* Returns the attribute VPORT_STATE, or 0. */
+uint8_t vport_state_bits(struct slice value);
 /* Sets VPORT_HELD in the `nr` bytes of a value. */
 void vport_mark_held(uint8_t *bytes, uint16_t nr);
 

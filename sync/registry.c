@@ -312,7 +312,8 @@ static void note_running(const struct registry *registry, struct entry *entry,
 		return;
 	/* A held vport, which blocks traffic, does not count as running: the source of a migration
 	 * keeps such an entry for a while. */
-	if (vport_device_of(value) == VPORT_DEVICE_PRESENT && !vport_is_held(value))
+	if (vport_device_of(value) == VPORT_DEVICE_PRESENT &&
+	    !(vport_state_bits(value) & VPORT_HELD))
 		entry->runs_ms = old && old->runs_ms ? old->runs_ms : MAX(registry->now_ms, 1);
 	else if (old)
 		entry->ran_ms = old->runs_ms ?: old->ran_ms;

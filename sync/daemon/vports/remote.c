@@ -391,7 +391,7 @@ static int by_name_and_host(const void *a, const void *b)
 
 static void collect_if_open(void *collection, const struct sync_vport *entry)
 {
-	if (vport_value_is_open(entry->description))
+	if (vport_state_bits(entry->description) >> VPORT_OPEN_SHIFT)
 		collect_remote(collection, entry);
 }
 
@@ -523,7 +523,7 @@ static int hash_text(const char *text, size_t nr, void *hash)
 static uint64_t hash_of_found(const struct found_vport *found)
 {
 	const struct sync_vport *entry = &found->entry;
-	const bool has_learned = vport_has_learned_addresses(entry->description);
+	const bool has_learned = !vport_attribute(entry->description, VPORT_WIRE_LEARNED).bad;
 	struct host_view host = *found->host;
 	uint64_t hash;
 

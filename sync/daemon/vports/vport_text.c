@@ -282,30 +282,6 @@ static void get_state(struct reader *value, struct vport_status *status)
 	status->cluster.by_pattern = SOME_BOOLEAN(state & VPORT_BY_PATTERN);
 }
 
-bool vport_value_is_open(struct slice slice)
-{
-	struct reader reader, value;
-	uint8_t number, state = 0;
-
-	reader_init(&reader, slice.bytes, slice.nr);
-	while (next_value(&reader, &number, &value))
-		if (number == VPORT_STATE)
-			get_u8(&value, &state);
-	return state >> VPORT_OPEN_SHIFT;
-}
-
-bool vport_has_learned_addresses(struct slice slice)
-{
-	struct reader reader, value;
-	uint8_t number;
-
-	reader_init(&reader, slice.bytes, slice.nr);
-	while (next_value(&reader, &number, &value))
-		if (number == VPORT_WIRE_LEARNED)
-			return true;
-	return false;
-}
-
 /* Sets the defaults for the fields that a value leaves out. */
 static void init_info(struct uuid vport, uint64_t epoch, struct arena *arena,
 		      struct vport_info *info)

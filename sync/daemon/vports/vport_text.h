@@ -20,8 +20,4 @@ int vport_to_info(struct uuid vport, uint64_t epoch, struct slice value, struct 
 /* The same into JSON, from which dfwd can create the vport. It also has "uuid" and "epoch". */
 int vport_to_json(struct uuid vport, uint64_t epoch, struct slice value, json_t **json);
 
-/* Whether the encoded vport is open, that is, passes traffic unfiltered. */
-bool vport_value_is_open(struct slice slice);
-bool vport_has_learned_addresses(struct slice slice);
-
 #endif
