@@ -285,7 +285,7 @@ static void say_waiting_for(struct syncd *d, const char *format, ...)
 		log_notice("not in the cluster yet: %s", text);
 }
 
-static void stop(struct syncd *d)
+void cluster_close(struct syncd *d)
 {
 	struct cluster *cluster = &d->cluster;
 
@@ -391,7 +391,7 @@ static void try_start(struct syncd *d)
 	r = start(d);
 	if (r < 0) {
 		say_waiting_for(d, "%s", failure_text(r));
-		stop(d);
+		cluster_close(d);
 		return;
 	}
 	say_waiting_for(d, "%s", "");
@@ -463,7 +463,7 @@ static bool must_overtake(struct cluster *cluster, int64_t now_ms)
 	return true;
 }
 
-static void check_cluster_files(struct syncd *d)
+void cluster_reload(struct syncd *d)
 {
 	struct cluster *cluster = &d->cluster;
 	char path[PATH_MAX];
@@ -479,13 +479,8 @@ static void check_cluster_files(struct syncd *d)
 		follow_identity(d);
 		return;
 	}
-	stop(d);
+	cluster_close(d);
 	try_start(d);
-}
-
-void cluster_reload(struct syncd *d)
-{
-	check_cluster_files(d);
 }
 
 /* ---- Leaving --------------------------------------------------------------------------------- */
@@ -519,7 +514,7 @@ static void finish_leaving(struct syncd *d)
 	log_notice("this host has left the cluster");
 	d->cluster.leave_ms = 0;
 	d->cluster.config_stamp = 0;
-	stop(d);
+	cluster_close(d);
 	for (size_t i = 0; i < ARRAY_SIZE(files); i++)
 		if (unlink(folder_file(&d->cluster, files[i], path)) < 0 && errno != ENOENT)
 			log_errno(-errno, "%s", path);
@@ -535,11 +530,6 @@ void cluster_init(struct syncd *d)
 	snprintf(d->cluster.dir, sizeof(d->cluster.dir), "%s/cluster", d->state_dir);
 }
 
-void cluster_close(struct syncd *d)
-{
-	stop(d);
-}
-
 /* Stops the transport if this machine loses its cluster address. nanomsg would abort the process
  * after two attempts, a second apart, to connect from that address. */
 static void watch_own_address(struct syncd *d)
@@ -553,7 +543,7 @@ static void watch_own_address(struct syncd *d)
 		return;
 	say_waiting_for(d, "this machine has lost its address %s: see `dfwctl cluster address`",
 			cluster->config.address);
-	stop(d);
+	cluster_close(d);
 }
 
 void cluster_turn(struct syncd *d)
@@ -564,7 +554,7 @@ void cluster_turn(struct syncd *d)
 		finish_leaving(d);
 	watch_own_address(d);
 	if (d->loop.now_ms >= cluster->look_ms)
-		check_cluster_files(d);
+		cluster_reload(d);
 	loop_wake(&d->loop, cluster->look_ms);
 	if (cluster->leave_ms)
 		loop_wake(&d->loop, cluster->leave_ms);

@@ -107,11 +107,6 @@ void dfwd_link_close(struct syncd *d)
 	cleanup_close(&d->dfwd.listener);
 }
 
-void dfwd_link_break(struct syncd *d)
-{
-	disconnect_dfwd(d, "the link is closed");
-}
-
 void dfwd_link_turn(struct syncd *d)
 {
 	struct dfwd_link *dfwd = &d->dfwd;
@@ -210,7 +205,7 @@ static int on_reply(struct syncd *d, const struct link_packet *packet)
 static void after_notice(const struct control_call *call, const struct rpc_reply *reply)
 {
 	if (reply->status != DFW_DONE && !reply->rejected)
-		dfwd_link_break(call->daemon);
+		disconnect_dfwd(call->daemon, "the link is closed");
 }
 
 static int on_notice(struct syncd *d, struct link_packet *packet)

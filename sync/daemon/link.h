@@ -42,8 +42,6 @@ struct dfwd_link {
 int dfwd_link_open(struct syncd *d, const struct rpc_service *notices,
 		   void (*lost)(struct syncd *d));
 void dfwd_link_close(struct syncd *d);
-/* Ends the connection. dfwd makes a new one. */
-void dfwd_link_break(struct syncd *d);
 /* Called once per event loop iteration. */
 void dfwd_link_turn(struct syncd *d);
 

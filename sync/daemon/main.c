@@ -78,16 +78,6 @@ static int parse_syncd_arguments(int argc, char **argv, struct syncd_arguments *
 	return instance_name_check(arguments->instance);
 }
 
-static int serve_cluster(struct syncd *d)
-{
-	int r = syncd_start(d);
-
-	if (r == 0)
-		r = syncd_run(d);
-	syncd_stop(d);
-	return r;
-}
-
 /* Raises the priority, since a paused VM waits for this daemon during a move. It stays below the
  * highest, since the daemon faces the network. */
 static void come_early(void)
@@ -138,7 +128,11 @@ int main(int argc, char **argv)
 		return EXIT_FAILURE;
 	come_early();
 	d.files = set_files();
-	if (serve_cluster(&d) < 0)
+	r = syncd_start(&d);
+	if (r == 0)
+		r = syncd_run(&d);
+	syncd_stop(&d);
+	if (r < 0)
 		return EXIT_FAILURE;
 	return EXIT_SUCCESS;
 }

@@ -73,7 +73,7 @@ static const char *hash_text(struct arena *arena, const struct digest *digest)
 {
 	char text[DIGEST_TEXT_LEN];
 
-	if (digest_equal(digest, &(struct digest){}))
+	if (digest_is_zero(digest))
 		return NULL;
 	return arena_strdup(arena, digest_format(digest, text));
 }

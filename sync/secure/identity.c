@@ -48,17 +48,14 @@ static int read_identity_file(const char *directory, const char *file, size_t lo
 	return r;
 }
 
-int identity_read_secret(const char *path, struct secret_key *secret)
+static int load_secret(const char *directory, const char *file, struct secret_key *secret)
 {
 	char *data = NULL;
 	size_t nr;
-	int r = file_read(path, SECRET_BYTES, &data, &nr);
+	int r = read_identity_file(directory, file, SECRET_BYTES, &data, &nr);
 
-	if (r < 0) {
-		if (r == -EFBIG)
-			return -EBADMSG;
+	if (r < 0)
 		return r;
-	}
 	if (nr == SECRET_BYTES)
 		memcpy(secret->bytes, data, SECRET_BYTES);
 	sodium_memzero(data, nr);
@@ -73,16 +70,6 @@ static bool secret_belongs(const struct secret_key *secret, const struct certifi
 	struct public_key key = secret_key_public(secret);
 
 	return public_key_equal(&key, &certificate->key);
-}
-
-static int load_secret(const char *directory, const char *file, struct secret_key *secret)
-{
-	char path[PATH_MAX];
-	int r = identity_path(directory, file, path);
-
-	if (r < 0)
-		return r;
-	return identity_read_secret(path, secret);
 }
 
 /* Loads the secret key that matches the certificate. During a key change, that may still be in
@@ -133,11 +120,10 @@ int identity_load(const char *directory, struct identity **identity)
 		r = identity_load_trust_bundle(directory, &new->trust_bundle);
 	if (r == 0)
 		r = trust_bundle_admits(&new->trust_bundle, &new->certificate);
-	if (r < 0) {
-		if (r == -EXDEV)
-			return -EKEYREJECTED;
+	if (r == -EXDEV)
+		return -EKEYREJECTED;
+	if (r < 0)
 		return r;
-	}
 	*identity = TAKE_PTR(new);
 	return 0;
 }
@@ -228,11 +214,10 @@ int identity_each_renewal(const char *directory,
 	size_t nr;
 	int r = read_identity_file(directory, RENEWALS_FILE, RENEWALS_MAX, &data, &nr);
 
-	if (r < 0) {
-		if (r == -ENOENT)
-			return 0;
+	if (r == -ENOENT)
+		return 0;
+	if (r < 0)
 		return r;
-	}
 	reader_init(&reader, data, nr);
 	while (reader_left(&reader)) {
 		get_slice(&reader, &bytes);

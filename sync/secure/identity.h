@@ -55,10 +55,6 @@ int identity_each_renewal(const char *directory,
 			  void (*each)(void *data, const struct certificate *certificate),
 			  void *each_data);
 
-/* Reads a secret key from a file. Returns -ENOENT if it is missing, or -EBADMSG if it is
- * damaged. */
-int identity_read_secret(const char *path, struct secret_key *secret);
-
 /* Returns a number that changes when the files must be loaded again. */
 uint64_t identity_stamp(const char *directory);
 

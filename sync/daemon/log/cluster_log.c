@@ -124,7 +124,7 @@ char *cluster_log_sign(void *data, const char *text)
 {
 	char signature[sodium_base64_ENCODED_LEN(OPERATOR_SIGNATURE_MAX, BASE64)];
 	uint8_t bytes[OPERATOR_SIGNATURE_MAX];
-	const size_t nr = operator_sign(data, SIGNED_HISTORY, text, strlen(text), bytes);
+	const size_t nr = operator_sign(data, text, strlen(text), bytes);
 
 	return must_have(
 		strdup(sodium_bin2base64(signature, sizeof(signature), bytes, nr, BASE64)));
@@ -141,9 +141,8 @@ bool cluster_log_verify(void *data, const struct log_entry *entry)
 	if (sodium_base642bin(bytes, sizeof(bytes), entry->signature, length, NULL, &nr, NULL,
 			      BASE64) != 0)
 		return false;
-	return operator_verify(data, SIGNED_HISTORY, entry->host, (uint64_t)entry->serial,
-			       entry->text, strlen(entry->text),
-			       (struct slice){bytes, (uint16_t)nr}) == 0;
+	return operator_verify(data, entry->host, (uint64_t)entry->serial, entry->text,
+			       strlen(entry->text), (struct slice){bytes, (uint16_t)nr}) == 0;
 }
 
 /* ---- Entries --------------------------------------------------------------------------------- */

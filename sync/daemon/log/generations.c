@@ -26,27 +26,21 @@
 
 /* ---- Steps of the core ----------------------------------------------------------------------- */
 
-static void forget_error(struct generations *generations)
-{
-	json_decref(generations->error);
-	generations->error = NULL;
-	generations->failed = (struct generation){};
-}
-
 static void remember_error(struct syncd *d, const struct generation *generation,
 			   const struct dfwd_reply *reply)
 {
 	struct generations *generations = &d->generations;
-	json_t *error = json_string(reply ? rpc_reason(&reply->envelope) : "dfwd has gone");
+	const char *error = "dfwd has gone";
 
+	if (reply)
+		error = string_or(rpc_reason(&reply->envelope), "dfwd gave no reason");
 	/* The step is retried each second, so log only a new error. */
 	if (!generation_equal(&generations->failed, generation) ||
-	    !json_equal(generations->error, error))
-		log_error("policy generation %u: %s", generation->number,
-			  json_is_string(error) ? json_string_value(error) : "dfwd gave no reason");
-	forget_error(generations);
+	    !streq(generations->error, error))
+		log_error("policy generation %u: %s", generation->number, error);
 	generations->failed = *generation;
-	generations->error = error;
+	free(generations->error);
+	generations->error = must_have(strdup(error));
 }
 
 static int64_t now_us(void)
@@ -74,7 +68,7 @@ static void on_generation_prepared(void *data, int status, const struct dfwd_rep
 	if (status < 0)
 		remember_error(d, &step->generation, reply);
 	else
-		forget_error(&d->generations);
+		d->generations.failed = (struct generation){};
 	/* Forget the last flip's result: it may have been for another policy with the same
 	 * number. */
 	if (d->generations.flip.state == STEP_DONE)
@@ -211,13 +205,9 @@ static bool is_wanted(const struct syncd *d, const struct generation *generation
 
 const char *generations_error(const struct syncd *d)
 {
-	const struct generations *generations = &d->generations;
-
-	if (!is_wanted(d, &generations->failed))
+	if (!is_wanted(d, &d->generations.failed))
 		return NULL;
-	if (json_is_string(generations->error))
-		return json_string_value(generations->error);
-	return "dfwd gave no reason";
+	return d->generations.error;
 }
 
 int64_t generations_flipped_ago_us(const struct syncd *d)
@@ -923,5 +913,5 @@ void generations_free(struct syncd *d)
 		json_decref(wait->result);
 		free(wait);
 	}
-	forget_error(&d->generations);
+	free(TAKE_PTR(d->generations.error));
 }

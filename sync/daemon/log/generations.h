@@ -31,7 +31,7 @@ struct policy_step {
 struct generations {
 	struct policy_step prepare, flip;
 	struct generation failed; /* the last generation that dfwd refused, and why */
-	json_t *error;
+	char *error;
 	uint32_t flipped; /* the last generation flipped since this start, and when */
 	int64_t flipped_us;
 	struct generation enforced; /* by dfwd; number 0: its policy is not from a cluster */

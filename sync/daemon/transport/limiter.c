@@ -65,7 +65,6 @@ struct limiter {
 	size_t nr_accepted;
 	struct in6_addr *hosts;
 	size_t nr_hosts;
-	bool sorted;
 };
 
 /* ---- Connections ----------------------------------------------------------------------------- */
@@ -258,7 +257,6 @@ static int by_bytes(const void *a, const void *b)
 void limiter_forget_hosts(struct limiter *limiter)
 {
 	limiter->nr_hosts = 0;
-	limiter->sorted = true;
 }
 
 void limiter_host(struct limiter *limiter, const struct in6_addr *address)
@@ -266,7 +264,6 @@ void limiter_host(struct limiter *limiter, const struct in6_addr *address)
 	if (limiter->nr_hosts == HOSTS_MAX)
 		return;
 	limiter->hosts[limiter->nr_hosts++] = *address;
-	limiter->sorted = false;
 }
 
 /* Returns the number of hosts at the address. */
@@ -345,13 +342,10 @@ int64_t limiter_run(struct limiter *limiter, int64_t now)
 	int64_t next = INT64_MAX;
 	size_t at = 0, nr;
 
-	if (!limiter->sorted && limiter->nr_hosts)
-		qsort(limiter->hosts, limiter->nr_hosts, sizeof(*limiter->hosts), by_bytes);
-	limiter->sorted = true;
+	qsort(limiter->hosts, limiter->nr_hosts, sizeof(*limiter->hosts), by_bytes);
 	look_at_all(limiter, now);
-	if (limiter->nr_accepted)
-		qsort_r(limiter->accepted, limiter->nr_accepted, sizeof(*limiter->accepted),
-			by_address, limiter);
+	qsort_r(limiter->accepted, limiter->nr_accepted, sizeof(*limiter->accepted), by_address,
+		limiter);
 	for (unsigned int plane = 0; plane < LIMITER_PLANES; plane++) {
 		int *unauthenticated =
 			limiter->accepted + at; /* in place: writes never overtake reads */
@@ -404,12 +398,9 @@ struct limiter *limiter_new(unsigned int port, unsigned int files)
 	limiter->port = port;
 	limiter->files = files;
 	limiter->listeners[0] = limiter->listeners[1] = limiter->signals = -1;
-	for (unsigned int plane = 0; plane < LIMITER_PLANES; plane++) {
-		if (files / unauthenticated_share[plane] < unauthenticated_max[plane])
-			limiter->max[plane] = files / unauthenticated_share[plane];
-		else
-			limiter->max[plane] = unauthenticated_max[plane];
-	}
+	for (unsigned int plane = 0; plane < LIMITER_PLANES; plane++)
+		limiter->max[plane] =
+			MIN(files / unauthenticated_share[plane], unauthenticated_max[plane]);
 	limiter->nothing = eventfd(0, EFD_CLOEXEC);
 	limiter->hand = eventfd(0, EFD_CLOEXEC);
 	limiter->connections = calloc(files, sizeof(*limiter->connections));

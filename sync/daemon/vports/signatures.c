@@ -119,22 +119,22 @@ int signatures_verify(void *data, uint32_t origin, const struct entry_record *re
 
 /* ---- Decisions ------------------------------------------------------------------------------- */
 
-uint16_t operator_sign(const struct syncd *d, enum signature_purpose purpose, const void *bytes,
-		       size_t nr, uint8_t signature[OPERATOR_SIGNATURE_MAX])
+uint16_t operator_sign(const struct syncd *d, const void *bytes, size_t nr,
+		       uint8_t signature[OPERATOR_SIGNATURE_MAX])
 {
 	const struct identity *identity = identity_of(d);
 	uint8_t made[SIGNATURE_BYTES];
 	struct writer writer;
 
-	signature_make(purpose, bytes, nr, &identity->secret, made);
+	signature_make(SIGNED_HISTORY, bytes, nr, &identity->secret, made);
 	writer_init(&writer, signature, OPERATOR_SIGNATURE_MAX);
 	put_slice(&writer, certificate_slice(&identity->certificate));
 	put_bytes(&writer, made, sizeof(made));
 	return (uint16_t)writer_used(&writer);
 }
 
-int operator_verify(const struct syncd *d, enum signature_purpose purpose, uint32_t author,
-		    uint64_t serial, const void *bytes, size_t nr, struct slice signature)
+int operator_verify(const struct syncd *d, uint32_t author, uint64_t serial, const void *bytes,
+		    size_t nr, struct slice signature)
 {
 	uint8_t made[SIGNATURE_BYTES];
 	struct certificate certificate;
@@ -151,14 +151,10 @@ int operator_verify(const struct syncd *d, enum signature_purpose purpose, uint3
 	    certificate_open(&certificate, text.bytes, text.nr) < 0 || certificate.host != author)
 		return -EKEYREJECTED;
 	r = trust_bundle_admits(&identity_of(d)->trust_bundle, &certificate);
-	/* A CA key that is not trusted may be one that the next trust bundle brings. */
-	if (r == -EKEYREJECTED)
-		return -ENOKEY;
-	if (r < 0 || !(certificate.roles & ROLE_OPERATOR) ||
-	    (serial && serial != certificate.serial) ||
+	if (r < 0 || !(certificate.roles & ROLE_OPERATOR) || serial != certificate.serial ||
 	    trust_bundle_expires(&identity_of(d)->trust_bundle, &certificate))
 		return -EKEYREJECTED;
-	if (!signature_right(purpose, bytes, nr, &certificate.key, made))
+	if (!signature_right(SIGNED_HISTORY, bytes, nr, &certificate.key, made))
 		return -EKEYREJECTED;
 	return 0;
 }

@@ -30,12 +30,12 @@ bool signatures_operator(void *data, uint32_t host);
 /* Signs an operator's change, and returns the signature's length. The signature includes this
  * host's certificate, since a reader may never have met this host. */
 #define OPERATOR_SIGNATURE_MAX (2 + CERTIFICATE_MAX + SIGNATURE_BYTES)
-uint16_t operator_sign(const struct syncd *d, enum signature_purpose purpose, const void *bytes,
-		       size_t nr, uint8_t signature[OPERATOR_SIGNATURE_MAX]);
-/* Returns 0 if `author` has signed the bytes and is an operator; -ENOKEY if its CA's key is not
- * known yet; else -EKEYREJECTED. Unless `serial` is 0, the certificate must have that one. */
-int operator_verify(const struct syncd *d, enum signature_purpose purpose, uint32_t author,
-		    uint64_t serial, const void *bytes, size_t nr, struct slice signature);
+uint16_t operator_sign(const struct syncd *d, const void *bytes, size_t nr,
+		       uint8_t signature[OPERATOR_SIGNATURE_MAX]);
+/* Returns 0 if `author` has signed the bytes and is an operator, with the certificate `serial`;
+ * else -EKEYREJECTED. */
+int operator_verify(const struct syncd *d, uint32_t author, uint64_t serial, const void *bytes,
+		    size_t nr, struct slice signature);
 
 /* Publishes this host's new certificate, and signs all its entries again. */
 int signatures_publish(struct syncd *d);
