@@ -27,21 +27,6 @@ static const struct hook_side sides[HOOK_SIDES] = {
 	{"link_out", offsetof(struct programs, wire_out), .egress = true},
 };
 
-const char *uplink_mode_name(enum uplink_mode mode)
-{
-	return enum_name(&type_uplink_mode, mode);
-}
-
-int uplink_mode_parse(const char *text, enum uplink_mode *mode)
-{
-	const int value = enum_parse(&type_uplink_mode, text);
-
-	if (value < 0)
-		return -EINVAL;
-	*mode = (enum uplink_mode)value;
-	return 0;
-}
-
 struct uplink *uplinks_find(struct uplink *const *uplinks, const char *name)
 {
 	for (size_t i = 0; i < DFW_MAX_UPLINKS; i++)
@@ -211,7 +196,7 @@ static int fail_xdp(const struct uplink *uplink, int r)
 	if (!uplink->cause)
 		return fail_errno(r, "uplink %s: cannot attach the XDP program", uplink->name);
 	return fail(r, "uplink %s: no XDP in mode %s: %s", uplink->name,
-		    uplink_mode_name(uplink->mode), cause_text(uplink->cause));
+		    enum_name(&type_uplink_mode, uplink->mode), cause_text(uplink->cause));
 }
 
 static void warn_of_hidden_tags(const struct uplink *uplink)

@@ -36,11 +36,6 @@ struct uplink {
 	enum dfw_xdp_blocker blocker;
 };
 
-/* The name of a mode; NULL: there is none of this number. */
-const char *uplink_mode_name(enum uplink_mode mode);
-/* -EINVAL: no such mode. */
-int uplink_mode_parse(const char *text, enum uplink_mode *mode);
-
 /* `uplinks` has DFW_MAX_UPLINKS elements. Unused ones are NULL. */
 struct uplink *uplinks_find(struct uplink *const *uplinks, const char *name);
 struct uplink *uplinks_find_ifindex(struct uplink *const *uplinks, uint32_t ifindex);

@@ -70,52 +70,23 @@ static void cut_blanks(char *text)
 
 /* ---- Values ---------------------------------------------------------------------------------- */
 
-static int read_config_number(struct config_reader *reader, const char *value, unsigned int lowest,
-			      unsigned int highest, unsigned int *number)
+struct number_setting {
+	size_t offset; /* of its unsigned int in struct config */
+	unsigned int lowest, highest;
+};
+
+static int read_config_number(struct config_reader *reader, const char *value,
+			      struct number_setting number)
 {
 	char *end;
 	unsigned long read = isdigit((unsigned char)value[0]) ? strtoul(value, &end, 10) : 0;
 
-	if (!isdigit((unsigned char)value[0]) || *end || read < lowest || read > highest)
+	if (!isdigit((unsigned char)value[0]) || *end || read < number.lowest ||
+	    read > number.highest)
 		return config_error(reader, value, "\"%s\": must be a number from %u to %u", value,
-				    lowest, highest);
-	*number = (unsigned int)read;
+				    number.lowest, number.highest);
+	*(unsigned int *)((char *)reader->config + number.offset) = (unsigned int)read;
 	return 0;
-}
-
-static int set_sweep_interval(struct config_reader *reader, char *value)
-{
-	return read_config_number(reader, value, 1, 3600, &reader->config->sweep_interval);
-}
-
-static int set_log_limit(struct config_reader *reader, char *value)
-{
-	return read_config_number(reader, value, 0, 1000000, &reader->config->log_limit);
-}
-
-static int set_flow_interval(struct config_reader *reader, char *value)
-{
-	return read_config_number(reader, value, 0, 86400, &reader->config->flow_interval);
-}
-
-static int set_history_days(struct config_reader *reader, char *value)
-{
-	return read_config_number(reader, value, 0, 3650, &reader->config->history_days);
-}
-
-static int set_history_size(struct config_reader *reader, char *value)
-{
-	return read_config_number(reader, value, 4, 1 << 20, &reader->config->history_size);
-}
-
-static int set_compile_memory(struct config_reader *reader, char *value)
-{
-	return read_config_number(reader, value, 16, 1 << 20, &reader->config->compiler.mib);
-}
-
-static int set_compile_timeout(struct config_reader *reader, char *value)
-{
-	return read_config_number(reader, value, 1, 3600, &reader->config->compiler.seconds);
 }
 
 static int set_hook(struct config_reader *reader, char *value)
@@ -148,9 +119,12 @@ static int ignore_fast_path(struct config_reader *reader, char *value)
 
 static int set_mode(struct config_reader *reader, char *value)
 {
-	if (uplink_mode_parse(value, &reader->uplink->mode) < 0)
+	const int mode = enum_parse(&type_uplink_mode, value);
+
+	if (mode < 0)
 		return config_error(reader, value, "\"%s\": must be `auto`, `native` or `generic`",
 				    value);
+	reader->uplink->mode = (enum uplink_mode)mode;
 	return 0;
 }
 
@@ -227,27 +201,34 @@ static int add_management(struct config_reader *reader, char *value)
 static const struct setting {
 	const char *key;
 	enum section section;
-	int (*set)(struct config_reader *reader, char *value);
+	int (*set)(struct config_reader *reader, char *value); /* NULL: it is a `number` */
 	bool repeats;
+	struct number_setting number;
 } settings[] = {
-	{"sweep-interval", SECTION_DAEMON, set_sweep_interval, false},
-	{"log-limit", SECTION_DAEMON, set_log_limit, false},
-	{"flow-interval", SECTION_DAEMON, set_flow_interval, false},
-	{"history-days", SECTION_DAEMON, set_history_days, false},
-	{"history-size", SECTION_DAEMON, set_history_size, false},
-	{"compile-memory", SECTION_DAEMON, set_compile_memory, false},
-	{"compile-timeout", SECTION_DAEMON, set_compile_timeout, false},
-	{"hook", SECTION_DAEMON, set_hook, false},
-	{"rate-limits", SECTION_DAEMON, set_rate_limits, false},
-	{"fast-path", SECTION_DAEMON, ignore_fast_path, false},
-	{"management", SECTION_DAEMON, add_management, true},
-	{"profile", SECTION_VPORTS, set_profile, false},
-	{"tag", SECTION_VPORTS, add_tag, true},
-	{"vlan", SECTION_VPORTS, add_vlans, true},
-	{"network", SECTION_VPORTS, add_network, true},
-	{"mode", SECTION_UPLINKS, set_mode, false},
-	{"fast-path", SECTION_UPLINKS, ignore_fast_path, false},
-	{"trust", SECTION_BRIDGES, add_trusted, true},
+	{"sweep-interval", SECTION_DAEMON,
+	 .number = {offsetof(struct config, sweep_interval), 1, 3600}},
+	{"log-limit", SECTION_DAEMON, .number = {offsetof(struct config, log_limit), 0, 1000000}},
+	{"flow-interval", SECTION_DAEMON,
+	 .number = {offsetof(struct config, flow_interval), 0, 86400}},
+	{"history-days", SECTION_DAEMON,
+	 .number = {offsetof(struct config, history_days), 0, 3650}},
+	{"history-size", SECTION_DAEMON,
+	 .number = {offsetof(struct config, history_size), 4, 1 << 20}},
+	{"compile-memory", SECTION_DAEMON,
+	 .number = {offsetof(struct config, compiler.mib), 16, 1 << 20}},
+	{"compile-timeout", SECTION_DAEMON,
+	 .number = {offsetof(struct config, compiler.seconds), 1, 3600}},
+	{"hook", SECTION_DAEMON, .set = set_hook},
+	{"rate-limits", SECTION_DAEMON, .set = set_rate_limits},
+	{"fast-path", SECTION_DAEMON, .set = ignore_fast_path},
+	{"management", SECTION_DAEMON, .set = add_management, .repeats = true},
+	{"profile", SECTION_VPORTS, .set = set_profile},
+	{"tag", SECTION_VPORTS, .set = add_tag, .repeats = true},
+	{"vlan", SECTION_VPORTS, .set = add_vlans, .repeats = true},
+	{"network", SECTION_VPORTS, .set = add_network, .repeats = true},
+	{"mode", SECTION_UPLINKS, .set = set_mode},
+	{"fast-path", SECTION_UPLINKS, .set = ignore_fast_path},
+	{"trust", SECTION_BRIDGES, .set = add_trusted, .repeats = true},
 };
 
 static const char *const section_settings[] = {
@@ -298,6 +279,8 @@ static int read_setting(struct config_reader *reader, char *line)
 	if (!setting->repeats && (reader->given & bit))
 		return config_error(reader, line, "%s is given already", line);
 	reader->given |= bit;
+	if (!setting->set)
+		return read_config_number(reader, value, setting->number);
 	return setting->set(reader, value);
 }
 
