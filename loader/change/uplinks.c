@@ -313,22 +313,7 @@ static int change_mode(struct uplinks *uplinks, struct uplink *uplink, enum upli
 	return r;
 }
 
-/* Applies the change and commits the transaction, which only a broken disk prevents. */
-static int enforce_uplink(struct uplinks *uplinks, struct uplink *uplink,
-			  const struct uplink_spec *requested, struct db_transaction *transaction)
-{
-	int r = change_mode(uplinks, uplink, requested->mode);
-
-	if (r < 0)
-		return r;
-	r = uplink_publish(uplinks->object, uplink);
-	if (r < 0)
-		return r;
-	save_uplinks(uplinks);
-	return db_commit(transaction);
-}
-
-int uplink_set(struct uplinks *uplinks, struct uplink *uplink, const struct uplink_spec *requested)
+int uplink_set(struct uplinks *uplinks, struct uplink *uplink, enum uplink_mode mode)
 {
 	_cleanup_transaction_ struct db_transaction transaction = {};
 	const enum uplink_mode previous = uplink->mode;
@@ -336,7 +321,13 @@ int uplink_set(struct uplinks *uplinks, struct uplink *uplink, const struct upli
 
 	if (r < 0)
 		return r;
-	r = enforce_uplink(uplinks, uplink, requested, &transaction);
+	r = change_mode(uplinks, uplink, mode);
+	if (r == 0)
+		r = uplink_publish(uplinks->object, uplink);
+	if (r == 0)
+		r = save_uplinks(uplinks);
+	if (r == 0)
+		r = db_commit(&transaction);
 	if (r < 0) {
 		change_mode(uplinks, uplink, previous);
 		uplink_publish(uplinks->object, uplink);
@@ -383,6 +374,6 @@ void uplinks_configure(struct uplinks *uplinks)
 			continue;
 		}
 		uplink->configured = true;
-		uplink_set(uplinks, uplink, requested);
+		uplink_set(uplinks, uplink, requested->mode);
 	}
 }

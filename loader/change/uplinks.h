@@ -20,7 +20,7 @@ struct uplinks {
 /* Each change is all or nothing in the kernel, in the list and on disk. -EINVAL and -EEXIST mean
  * wrong input. Errors are logged. */
 int uplink_add(struct uplinks *uplinks, const struct uplink_spec *requested, bool configured);
-int uplink_set(struct uplinks *uplinks, struct uplink *uplink, const struct uplink_spec *requested);
+int uplink_set(struct uplinks *uplinks, struct uplink *uplink, enum uplink_mode mode);
 int uplink_del(struct uplinks *uplinks, struct uplink *uplink);
 
 /* Returns -EINVAL (logged) if the uplink comes from the configuration and must be changed there. */

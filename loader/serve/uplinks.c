@@ -27,13 +27,6 @@ static int find_uplink(struct dfwd *d, const char *name, struct uplink **uplink)
 	return uplink_must_be_ours(&d->uplinks, *uplink);
 }
 
-/* Changes only the settings that the arguments give. */
-static void read_settings(const struct uplink_arguments *arguments, struct uplink_spec *settings)
-{
-	if (arguments->mode)
-		settings->mode = *arguments->mode;
-}
-
 static int add_uplink(const struct dfwd_request *request, struct arena *arena,
 		      const struct uplink_arguments *arguments, struct uplink_change *result)
 {
@@ -46,7 +39,8 @@ static int add_uplink(const struct dfwd_request *request, struct arena *arena,
 		return fail(-EINVAL, "name: \"%s\" is not the name of a network device",
 			    arguments->name);
 	strcpy(settings.name, arguments->name);
-	read_settings(arguments, &settings);
+	if (arguments->mode)
+		settings.mode = *arguments->mode;
 	r = uplink_add(&d->uplinks, &settings, false);
 	if (r < 0)
 		return r;
@@ -59,17 +53,12 @@ DFWD_SERVES(uplink_add, add_uplink);
 static int change_uplink(const struct dfwd_request *request, struct arena *arena,
 			 const struct uplink_arguments *arguments, struct uplink_change *result)
 {
-	struct uplink_spec settings = {};
 	struct uplink *uplink;
 	int r = find_uplink(request->d, arguments->name, &uplink);
 
 	(void)arena;
-	if (r < 0)
-		return r;
-	strcpy(settings.name, uplink->name);
-	settings.mode = uplink->mode;
-	read_settings(arguments, &settings);
-	r = uplink_set(&request->d->uplinks, uplink, &settings);
+	if (r == 0 && arguments->mode)
+		r = uplink_set(&request->d->uplinks, uplink, *arguments->mode);
 	if (r < 0)
 		return r;
 	*result = describe_uplink(uplink);
