@@ -32,16 +32,9 @@
 
 #define RULES_WAIT_S 120 /* see flow_awaits_rules() */
 
-static struct vport *vport_with_uuid(const struct vports *vports, const char *text)
-{
-	uint8_t uuid[16];
-
-	return uuid_parse(text, uuid) == 0 ? vports_find_uuid(vports, uuid) : NULL;
-}
-
 static int find_moving_vport(const struct vports *vports, const char *text, struct vport **vport)
 {
-	*vport = vport_with_uuid(vports, text);
+	*vport = vports_find_uuid_text(vports, text);
 	if (*vport)
 		return 0;
 	return fail(-ENOENT, "there is no vport with the uuid \"%s\"", text);
@@ -201,19 +194,18 @@ static int follow(struct vport_editor *editor, struct vport *vport, json_t *desc
 void moves_follow_owners(struct vport_editor *editor, const json_t *changed)
 {
 	const json_t *entry;
-	uint8_t uuid[16];
 	size_t i;
 
 	json_array_foreach (changed, i, entry) {
+		struct vport *vport =
+			vports_find_uuid_text(editor->vports, json_text(entry, "uuid"));
 		const struct remote_vport *owners =
-			uuid_parse(json_text(entry, "uuid"), uuid) == 0
-				? remote_vports_find(&editor->realised->remote, uuid)
-				: NULL;
-		struct vport *vport = owners ? vports_find_uuid(editor->vports, uuid) : NULL;
+			vport ? remote_vports_find(&editor->realised->remote, vport->spec->uuid)
+			      : NULL;
 
 		/* Until a host restored from a backup has published its vports, the entry may be
 		 * from an earlier owner. */
-		if (vport &&
+		if (owners &&
 		    (vport->spec->arriving || (vport->pulled && !editor->vports->restored)))
 			follow(editor, vport, owners->json, false);
 	}
@@ -350,7 +342,7 @@ int run_vport_watch(struct vport_editor *editor, const struct vport_watch *reque
 	int r;
 
 	/* After a migration, the end of the watch may follow the vport's release. */
-	if (!on && !vport_with_uuid(editor->vports, request->uuid))
+	if (!on && !vports_find_uuid_text(editor->vports, request->uuid))
 		return 0;
 	r = find_moving_vport(editor->vports, request->uuid, &vport);
 	if (r < 0)
@@ -360,14 +352,6 @@ int run_vport_watch(struct vport_editor *editor, const struct vport_watch *reque
 }
 
 /* ---- Arriving and leaving -------------------------------------------------------------------- */
-
-static int refuse_errors(const struct policy_errors *errors, const char *name)
-{
-	if (errors->nr)
-		fail(-EINVAL, "vport %s: the policy here does not accept it: %s", name,
-		     errors->list[0].text);
-	return -EINVAL;
-}
 
 static int check_capacity(const struct vport *vport, uint64_t flows)
 {
@@ -415,7 +399,8 @@ static int make_held(struct vport_editor *editor, struct vport_spec **spec, bool
 	if (r == 0)
 		*vport = vports_find(editor->vports, name);
 	else if (errors.nr)
-		refuse_errors(&errors, name);
+		fail(-EINVAL, "vport %s: the policy here does not accept it: %s", name,
+		     errors.list[0].text);
 	return r;
 }
 
@@ -434,9 +419,8 @@ static void keep_held(struct vport_editor *editor, struct vport *vport)
 	vports_touch(editor->vports, vport, true);
 }
 
-/* Gives the vport up. `host` is its new owner, or NULL. */
-static int release(struct vport_editor *editor, struct vport *vport, const char *host,
-		   struct policy_errors *errors)
+int moves_release(struct vport_editor *editor, struct vport *vport, const char *host,
+		  struct policy_errors *errors)
 {
 	/* Hold the vport first, so that it denies even if its removal fails. */
 	int r = switches_set(editor->object, vport, DFW_VPORT_HELD, DFW_VPORT_COPIED);
@@ -489,7 +473,7 @@ int run_vport_prepare(struct vport_editor *editor, const struct vport_arrival *r
 	if (r < 0 && made) {
 		struct policy_errors errors = {};
 
-		release(editor, vport, NULL, &errors);
+		moves_release(editor, vport, NULL, &errors);
 		policy_errors_free(&errors);
 	}
 	if (r < 0)
@@ -500,16 +484,6 @@ int run_vport_prepare(struct vport_editor *editor, const struct vport_arrival *r
 	note_followed(vport, description);
 	result->slot = vport->slot;
 	return 0;
-}
-
-int run_vport_release(struct vport_editor *editor, const struct vport_release *request,
-		      struct policy_errors *errors)
-{
-	struct vport *vport = vport_with_uuid(editor->vports, request->uuid);
-
-	if (!vport)
-		return 0;
-	return release(editor, vport, request->host, errors);
 }
 
 /* ---- Returning ------------------------------------------------------------------------------- */
@@ -669,16 +643,6 @@ int run_vport_maps(struct vport_editor *editor, const struct vport_layout *reque
 	if (r == 0)
 		result->slot = vport->slot;
 	return r;
-}
-
-int moves_hello_fds(const struct object *object, int fds[HELLO_FDS])
-{
-	fds[0] = object->changes;
-	fds[1] = object->change_losses;
-	fds[2] = object->programs.exchange;
-	fds[3] = object->exchange;
-	fds[4] = object->tombstones;
-	return HELLO_FDS;
 }
 
 /* ---- New vports in a cluster ----------------------------------------------------------------- */

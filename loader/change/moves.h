@@ -17,19 +17,12 @@ int run_vport_prepare(struct vport_editor *editor, const struct vport_arrival *r
 int run_vport_hold(struct vport_editor *editor, const struct vport_hold *request);
 int run_vport_copied(struct vport_editor *editor, const struct vport_uuid *request);
 int run_vport_activate(struct vport_editor *editor, const struct vport_activation *request);
-int run_vport_release(struct vport_editor *editor, const struct vport_release *request,
-		      struct policy_errors *errors);
+/* Gives the vport up. `host` is its new owner, or NULL. */
+int moves_release(struct vport_editor *editor, struct vport *vport, const char *host,
+		  struct policy_errors *errors);
 int run_vport_watch(struct vport_editor *editor, const struct vport_watch *request);
 int run_vport_maps(struct vport_editor *editor, const struct vport_layout *request,
 		   struct control_call *call, struct vport_slot *result);
-
-/* When dfwsyncd connects, dfwd passes it the descriptors of the BPF objects that replication needs:
- * the ring buffer of flow changes, the counters of that ring's losses, the program that reads and
- * writes flows, that program's buffer, and the map that remembers forcibly ended flows.
- * moves_hello_fds() stores them in this order, and returns their number. `object` still owns
- * them. */
-#define HELLO_FDS 5
-int moves_hello_fds(const struct object *object, int fds[HELLO_FDS]);
 
 /* Updates the vports that await a migration with the changes from the hosts that own them.
  * `changed` is an array of remote vports. Errors are logged. */

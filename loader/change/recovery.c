@@ -74,15 +74,6 @@ static void note_result(struct merge *merge, const json_t *vport, int r)
 	failure_forget();
 }
 
-static struct vport *find_by_uuid(const struct vports *vports, const json_t *description)
-{
-	uint8_t uuid[16];
-
-	if (uuid_parse(json_text(description, "uuid"), uuid) < 0)
-		return NULL;
-	return vports_find_uuid(vports, uuid);
-}
-
 /* Removes a vport. Its device is blocked first, since another vport may be about to get it. */
 static int remove_vport(struct merge *merge, struct vport *vport)
 {
@@ -149,7 +140,7 @@ static int update_vport(struct merge *merge, json_t *description)
 {
 	struct vports *vports = merge->editor->vports;
 	const json_t *backup = json_object_get(vports->restored, json_text(description, "uuid"));
-	struct vport *vport = find_by_uuid(vports, description);
+	struct vport *vport = vports_find_uuid_text(vports, json_text(description, "uuid"));
 	_cleanup_spec_ struct vport_spec *spec = NULL;
 	int r;
 
@@ -231,7 +222,7 @@ int run_recovery_vports(struct vport_editor *editor, struct arena *arena,
 		return fail(-EINVAL, "this host was not restored");
 	list_for_each (uuid, &request->unknown) {
 		const json_t *backup = json_object_get(vports->restored, *uuid);
-		struct vport *vport = find_by_uuid(vports, backup);
+		struct vport *vport = vports_find_uuid_text(vports, json_text(backup, "uuid"));
 
 		if (vport && !vport->spec->pattern[0])
 			note_result(&merge, backup, remove_vport(&merge, vport));
@@ -247,8 +238,7 @@ int run_recovery_vports(struct vport_editor *editor, struct arena *arena,
 
 /* ---- The end --------------------------------------------------------------------------------- */
 
-/* Ends the recovery, and saves its report with `sentences` appended. Returns 0 or fail(). */
-static int end_recovery(struct vports *vports, const struct string_list *sentences)
+int recovery_end(struct vports *vports, const struct string_list *sentences)
 {
 	_cleanup_json_ json_t *now = present_vports(vports);
 	_cleanup_transaction_ struct db_transaction transaction = {};
@@ -273,13 +263,6 @@ static int end_recovery(struct vports *vports, const struct string_list *sentenc
 	return 0;
 }
 
-int run_recovery_end(struct vport_editor *editor, const struct recovery_summary *request)
-{
-	if (!editor->vports->restored)
-		return 0;
-	return end_recovery(editor->vports, &request->sentences);
-}
-
 void recovery_tick(struct vports *vports)
 {
 	char path[PATH_MAX];
@@ -299,5 +282,5 @@ void recovery_tick(struct vports *vports)
 			return;
 		vports_touch(vports, vport, false);
 	}
-	end_recovery(vports, &(struct string_list){});
+	recovery_end(vports, &(struct string_list){});
 }

@@ -87,16 +87,6 @@ static void mark_vm_stopped(struct vports *vports, struct vport *vport)
 	vports_touch(vports, vport, true);
 }
 
-/* Marks the listed vports of this host as stopped. */
-static void take_vm_stopped(struct vports *vports, const struct string_list *uuids)
-{
-	uint8_t uuid[16];
-
-	list_for_each (text, uuids)
-		if (uuid_parse(*text, uuid) == 0)
-			mark_vm_stopped(vports, vports_find_uuid(vports, uuid));
-}
-
 int remote_vports_set(struct vport_editor *editor, const struct remote_news *news,
 		      json_t **duplicates)
 {
@@ -107,7 +97,8 @@ int remote_vports_set(struct vport_editor *editor, const struct remote_news *new
 	r = take_remote_changes(&realised->remote, &news->changes);
 	if (r < 0)
 		return fail_errno(r, "cannot keep the vports of other hosts");
-	take_vm_stopped(editor->vports, &news->vm_stopped);
+	list_for_each (uuid, &news->vm_stopped)
+		mark_vm_stopped(editor->vports, vports_find_uuid_text(editor->vports, *uuid));
 	vports_realise_pending(realised);
 	*duplicates = claims_duplicates(&realised->remote);
 	return 0;

@@ -117,9 +117,12 @@ static void tell_hello(struct dfwd *d)
 		.object = d->realised.policy_object,
 		.restored = d->vports.restored != NULL,
 	};
-	int fds[HELLO_FDS], nr = moves_hello_fds(&d->object, fds);
+	/* Replication needs the ring of flow changes with its counters of losses, the program that
+	 * reads and writes flows with its buffer, and the forcibly ended flows, in this order. */
+	const int fds[] = {d->object.changes, d->object.change_losses, d->object.programs.exchange,
+			   d->object.exchange, d->object.tombstones};
 
-	send_notice(d, &operation_link_hello, &hello, fds, (size_t)nr);
+	send_notice(d, &operation_link_hello, &hello, fds, ARRAY_SIZE(fds));
 }
 
 /* ---- Connecting ------------------------------------------------------------------------------ */

@@ -159,14 +159,14 @@ static int release_vport(const struct dfwd_request *request, struct arena *arena
 	struct dfwd *d = request->d;
 	struct filter_arguments filter = {};
 	struct killed_flows killed = {};
-	const struct vport *vport = NULL;
-	uint8_t uuid[16];
-	int r = run_vport_release(&d->editor, arguments, &request->reply->errors);
+	struct vport *vport = vports_find_uuid_text(&d->vports, arguments->uuid);
+	int r;
 
 	(void)arena, (void)result;
-	if (r == 0 && uuid_parse(arguments->uuid, uuid) == 0)
-		vport = vports_find_uuid(&d->vports, uuid);
 	if (!vport)
+		return 0;
+	r = moves_release(&d->editor, vport, arguments->host, &request->reply->errors);
+	if (r < 0 || !vports_find_uuid_text(&d->vports, arguments->uuid))
 		return r;
 	filter.vport = vport->spec->name;
 	return dfwd_kill_flows(&d->vports, &filter, &killed);
@@ -204,7 +204,9 @@ static int end_recovery(const struct dfwd_request *request, struct arena *arena,
 			const struct recovery_summary *arguments, struct empty *result)
 {
 	(void)arena, (void)result;
-	return run_recovery_end(&request->d->editor, arguments);
+	if (!request->d->vports.restored)
+		return 0;
+	return recovery_end(&request->d->vports, &arguments->sentences);
 }
 DFWD_SERVES(link_recovery_end, end_recovery);
 

@@ -50,6 +50,15 @@ struct vport *vports_find_uuid(const struct vports *vports, const uint8_t uuid[1
 	return NULL;
 }
 
+struct vport *vports_find_uuid_text(const struct vports *vports, const char *text)
+{
+	uint8_t uuid[16];
+
+	if (uuid_parse(text, uuid) < 0)
+		return NULL;
+	return vports_find_uuid(vports, uuid);
+}
+
 struct vport *vports_find_device(const struct vports *vports, const char *device)
 {
 	struct vport_search search = {.key = key_of_name(device)};

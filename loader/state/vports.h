@@ -65,6 +65,8 @@ void vports_touch(struct vports *vports, const struct vport *vport, bool save);
 
 struct vport *vports_find(const struct vports *vports, const char *name);
 struct vport *vports_find_uuid(const struct vports *vports, const uint8_t uuid[16]);
+/* Likewise, by the text of a uuid, which may be malformed or NULL. */
+struct vport *vports_find_uuid_text(const struct vports *vports, const char *text);
 struct vport *vports_find_device(const struct vports *vports, const char *device);
 /* Finds the vport of a device. A tap with a guest's MAC belongs to that guest, regardless of its
  * name. Other devices are matched by name. */
