@@ -26,11 +26,10 @@ static bool ends_with_device(const struct vport_spec *spec)
 
 static void end_with_device(struct vport_editor *editor, struct vport *vport)
 {
-	struct policy_errors errors = {};
+	_cleanup_(policy_errors_free) struct policy_errors errors = {};
 
 	if (ends_with_device(vport->spec) && remote_vports_end(editor, vport, &errors) < 0)
 		log_warning("vport %s: cannot be removed now", vport->spec->name);
-	policy_errors_free(&errors);
 }
 
 static void let_go(struct vport_editor *editor, struct vport *vport, const char *why)

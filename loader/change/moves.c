@@ -164,7 +164,7 @@ static void vet_move_back(const struct vport_editor *editor, struct vport_spec *
 static int follow(struct vport_editor *editor, struct vport *vport, json_t *description, bool runs)
 {
 	_cleanup_spec_ struct vport_spec *spec = NULL;
-	struct policy_errors errors = {};
+	_cleanup_(policy_errors_free) struct policy_errors errors = {};
 	int r;
 
 	if (!description)
@@ -187,7 +187,6 @@ static int follow(struct vport_editor *editor, struct vport *vport, json_t *desc
 		     errors.nr ? errors.list[0].text : strerror(-r));
 	else
 		note_followed(vport, description);
-	policy_errors_free(&errors);
 	return r;
 }
 

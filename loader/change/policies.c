@@ -598,7 +598,7 @@ static int go_back(struct policies *policies)
 	_cleanup_arena_ struct arena arena = {};
 	struct policy_generation saved;
 	struct policy_errors errors = {};
-	struct policy *policy = NULL;
+	_cleanup_policy_ struct policy *policy = NULL;
 	int r = store_load(&policies->store, policies->store.active, &arena, &saved);
 
 	if (r == 0) {
@@ -615,14 +615,11 @@ static int go_back(struct policies *policies)
 		r = revision_commit(revision);
 	log_policy_errors(&errors);
 	if (r == 0) {
-		struct policy *previous = policies->realised->policy;
-
+		policy_free(policies->realised->policy);
 		policies->realised->policy = TAKE_PTR(policy);
-		policy_free(previous);
 	} else {
 		leave_out_again(policies->realised);
 	}
-	policy_free(policy);
 	return r;
 }
 

@@ -154,11 +154,8 @@ static int add_endings(const struct realised *realised, const struct staged_tabl
 		.found = found,
 		.counts_in_rows = tables == &staged.tables,
 	};
-	int r = staged_tables_judge(realised, tables, take_ending, &endings);
 
-	if (r < 0)
-		return r;
-	return 0;
+	return staged_tables_judge(realised, tables, take_ending, &endings);
 }
 
 /* Compiles the policy for the current vports and members, and loads it. */
@@ -460,7 +457,7 @@ static int load_staged(struct realised *realised, const struct policy_bundle *ow
 	const struct policy_generation latest = store_latest(realised->store, &arena);
 	const struct policy_bundle *active = &generation_in_force(&latest)->bundle;
 	const struct policy_bundle bundle = bundle_with_tenants(&arena, own, active);
-	struct policy *policy = NULL;
+	_cleanup_policy_ struct policy *policy = NULL;
 	int r = store_parse(realised->store, realised->policy,
 			    &(struct dated_policy){.bundle = bundle}, &policy, errors);
 
@@ -470,12 +467,10 @@ static int load_staged(struct realised *realised, const struct policy_bundle *ow
 	r = policies_admit(realised, policy, errors);
 	if (r == 0)
 		r = realise_staged_policy(realised, policy, errors);
-	if (r < 0) {
-		policy_free(policy);
+	if (r < 0)
 		return r;
-	}
 	policy_free(staged.policy);
-	staged.policy = policy;
+	staged.policy = TAKE_PTR(policy);
 	staged.followed_changes = realised->followed_changes;
 	time_text(staged_at, staged.staged_at);
 	return 0;
@@ -595,7 +590,7 @@ static void staged_policy_tick(void *part)
 {
 	struct realised *realised = part;
 	static bool begun;
-	struct policy_errors errors = {};
+	_cleanup_(policy_errors_free) struct policy_errors errors = {};
 	int64_t now = time(NULL);
 	int r = 0;
 
@@ -609,7 +604,6 @@ static void staged_policy_tick(void *part)
 	}
 	if (r < 0)
 		log_error("the staged policy cannot be compiled for the present vports");
-	policy_errors_free(&errors);
 }
 
 /* ---- Reporting ------------------------------------------------------------------------------- */

@@ -513,7 +513,7 @@ static int spec_by_pattern(const struct vports *vports, const char *device,
 int vport_add_by_pattern(struct vport_editor *editor, const char *device)
 {
 	_cleanup_spec_ struct vport_spec *spec = NULL;
-	struct policy_errors errors = {};
+	_cleanup_(policy_errors_free) struct policy_errors errors = {};
 	int r = spec_by_pattern(editor->vports, device, &spec);
 
 	if (r < 0 || !spec)
@@ -521,7 +521,6 @@ int vport_add_by_pattern(struct vport_editor *editor, const char *device)
 	r = editor->realised->policy ? vport_add(editor, &spec, &errors) : 0;
 	for (size_t i = 0; i < errors.nr; i++)
 		log_error("vport %s: %s", device, errors.list[i].text);
-	policy_errors_free(&errors);
 	if (!editor->realised->policy || (r < 0 && spec))
 		r = add_left_out(editor, &spec);
 	return r;
@@ -642,11 +641,9 @@ int vport_must_be_ours(const struct instance *instance, const struct vport *vpor
 static bool prepares(struct realised *realised)
 {
 	_cleanup_revision_ struct revision *revision = NULL;
-	struct policy_errors errors = {};
-	int r = prepare_all(realised, &revision, &errors);
+	_cleanup_(policy_errors_free) struct policy_errors errors = {};
 
-	policy_errors_free(&errors);
-	return r == 0;
+	return prepare_all(realised, &revision, &errors) == 0;
 }
 
 /* Whether the vport may be excluded from compiling, so that it drops everything. That is allowed

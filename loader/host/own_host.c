@@ -80,7 +80,7 @@ static bool host_has_changed(const struct vport_editor *editor, const struct vpo
 static int update_host(struct vport_editor *editor, struct vport *vport, bool confirm_expired)
 {
 	_cleanup_spec_ struct vport_spec *spec = must_have(spec_copy(vport->spec));
-	struct policy_errors errors = {};
+	_cleanup_(policy_errors_free) struct policy_errors errors = {};
 	int r = spec_is_host(spec) ? follow_host(editor, spec) : 0;
 
 	if (r < 0)
@@ -95,7 +95,6 @@ static int update_host(struct vport_editor *editor, struct vport *vport, bool co
 		spec->host.confirm_until_s = 0;
 	spec->host.asked = !spec_is_host(spec); /* or a VM's vport would keep its deadline */
 	r = vport_set(editor, vport, &spec, &errors);
-	policy_errors_free(&errors);
 	if (r == 0 && confirm_expired && vport->config.flags & DFW_VPORT_MONITOR)
 		log_warning("vport %s was not confirmed in time: it is in monitor mode, and drops "
 			    "nothing",
