@@ -75,11 +75,10 @@ int device_enforce(struct enforcer *enforcer, struct vport *vport)
 	struct link_event link;
 	int r = links_find(vport->spec->dev, &link);
 
-	if (r < 0) {
-		if (r == -ENODEV)
-			return 0;
+	if (r == -ENODEV)
+		return 0;
+	if (r < 0)
 		return fail_errno(r, "cannot ask for device %s", vport->spec->dev);
-	}
 	if (vports_find_owner(enforcer->vports, &link) != vport)
 		return 0;
 	if (spec_unfit_device(vport->spec, &link))

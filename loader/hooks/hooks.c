@@ -389,11 +389,10 @@ static int has_other_filter(uint32_t ifindex, int but)
 	for (int egress = 0; egress < HOOK_SIDES; egress++) {
 		int r = tc_filters_list(ifindex, egress, &filters);
 
-		if (r < 0 || filters.redirects) {
-			if (r < 0)
-				return r;
+		if (r < 0)
+			return r;
+		if (filters.redirects)
 			return 1;
-		}
 		for (size_t i = 0; i < filters.nr; i++)
 			if ((int)filters.list[i].role != but)
 				return 1;
@@ -535,12 +534,10 @@ static int attach_by_qdisc(const struct hooks *hooks, uint32_t ifindex,
 {
 	int r = qdisc == QDISC_NONE ? clsact_make(hooks, ifindex) : 0;
 
-	if (r == 0) {
-		if (qdisc == QDISC_INGRESS)
-			r = replace_ingress_qdisc(hooks, ifindex, pair, why);
-		else
-			r = set_filter_pair(ifindex, pair);
-	}
+	if (qdisc == QDISC_INGRESS)
+		r = replace_ingress_qdisc(hooks, ifindex, pair, why);
+	else if (r == 0)
+		r = set_filter_pair(ifindex, pair);
 	if (r < 0 || pair->role != FILTER_MAIN || !redirect_veth_exists(ifindex))
 		return r;
 	r = object_packets_end(hooks->object);

@@ -515,11 +515,10 @@ static int read_would_drop(const struct dry_run *dry, uint32_t direction, struct
 	struct dfw_reason_counter each[DFW_REASON_CAPACITY];
 	int r = map_get(map, &key, each);
 
-	if (r < 0) {
-		if (r == -ENOENT)
-			return 0;
+	if (r == -ENOENT)
+		return 0;
+	if (r < 0)
 		return r;
-	}
 	for (uint32_t i = 0; i < DFW_REASON_COUNT; i++)
 		if (each[i].packets)
 			result->reason = i;
@@ -644,11 +643,10 @@ int dry_run_frame(struct dry_run *dry, enum dfw_direction direction, const uint8
 		r = program_run(bpf_program__fd(dry->shaper->progs.dfw_dry), "", 0, &verdict);
 	if (r == 0 && verdict == DFW_DRY_FAILED)
 		r = -EINVAL;
-	if (r == 0) {
+	if (r == 0)
 		r = read_reason(dry, direction, &result->reason);
-		if (r == 0)
-			r = read_would_drop(dry, direction, result);
-	}
+	if (r == 0)
+		r = read_would_drop(dry, direction, result);
 	if (r == 0)
 		r = read_matched_rule(dry, result);
 	if (r == 0)

@@ -549,11 +549,10 @@ int object_open(struct object *object, const char *instance, enum pins_access ac
 		r = namespace_check(instance);
 	if (r == 0)
 		r = open_skeleton(object);
-	if (r == 0) {
+	if (r == 0)
 		r = object_read_shapes(object, object->skeleton->obj);
-		if (r == 0)
-			r = shape_own_maps(object);
-	}
+	if (r == 0)
+		r = shape_own_maps(object);
 	if (r == 0 && object->reopened)
 		r = choose_maps(object, maps_fit);
 	if (r == 0 && object->reopened)

@@ -374,11 +374,10 @@ static int receive_openflow(struct ovs *ovs)
 		return read_openflow(ovs, ovs->input, length);
 	}
 	bytes = recv(ovs->fd, ovs->input + ovs->nr_input, length - ovs->nr_input, 0);
-	if (bytes <= 0) {
-		if (bytes < 0)
-			return -errno;
+	if (bytes < 0)
+		return -errno;
+	if (bytes == 0)
 		return -ECONNRESET;
-	}
 	ovs->nr_input += (size_t)bytes;
 	return 0;
 }

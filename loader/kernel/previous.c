@@ -406,11 +406,10 @@ static int switch_vport(struct previous *led, struct vport *vport, bool lead)
 	char *flags = r < 0 ? NULL : TAKE(0, is, flags);
 	char *since = r < 0 ? NULL : TAKE(0, is, led_since_cs);
 
-	if (!flags || !since) {
-		if (r < 0)
-			return r;
+	if (r < 0)
+		return r;
+	if (!flags || !since)
 		return -ESTALE;
-	}
 	vport->config.flags |= DFW_VPORT_LEADING;
 	if (lead && !(is.flags & DFW_VPORT_JOINING))
 		return 0;

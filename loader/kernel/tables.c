@@ -550,11 +550,10 @@ int ruleset_equal(const struct object *object, uint32_t index,
 	if (r == 0 && (header.overridden ||
 		       memcmp(header.hash, ruleset->header.hash, sizeof(header.hash)) != 0))
 		return 0;
-	if (r == 0) {
+	if (r == 0)
 		r = ruleset_hash(object, index, &rules);
-		if (r == 0)
-			r = rows_hash(object, index, ruleset, &rows);
-	}
+	if (r == 0)
+		r = rows_hash(object, index, ruleset, &rows);
 	if (r < 0 && r != -ENOENT)
 		return fail_errno(r, "cannot read the rule sets");
 	return r == 0 && rules == compiled_ruleset_hash(ruleset) &&

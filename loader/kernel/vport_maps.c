@@ -449,11 +449,10 @@ int vport_open_pins(const struct object *object, struct vport_spec **spec,
 	new->installed = config->flags & DFW_VPORT_READY;
 	if (r == 0)
 		r = check_part(object, new, &object->rule_totals, "rule_totals");
-	if (r == 0) {
+	if (r == 0)
 		r = install_next_tables(object, new);
-		if (r == 0)
-			r = open_state(object, new);
-	}
+	if (r == 0)
+		r = open_state(object, new);
 	if (r == 0)
 		*vport = TAKE_PTR(new);
 	return r;
