@@ -5,14 +5,12 @@
 #include <ctype.h>
 #include <getopt.h>
 #include <limits.h>
-#include <poll.h>
 #include <signal.h>
 #include <sys/signalfd.h>
 
 #include "libdfw/control/request.h"
 #include "libdfw/model/vports/links.h"
 #include "libdfw/model/valid_names.h"
-#include "libdfw/status/followers.h"
 #include "libdfw/rpc/instance.h"
 #include "clock.h"
 #include "policy/import/firewall.h"

@@ -8,7 +8,6 @@
 
 #include "libdfw/store/state_db.h"
 #include "libdfw/model/state_format.h"
-#include "libdfw/control/control.h"
 #include "libdfw/control/request.h"
 #include "daemon.h"
 #include "file.h"

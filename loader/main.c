@@ -24,7 +24,6 @@
 #include "libdfw/system/lock.h"
 #include "log.h"
 #include "libdfw/system/notify.h"
-#include "libdfw/pins/view.h"
 #include "libdfw/system/sandbox.h"
 
 struct arguments {

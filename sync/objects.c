@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Fetches policy objects from other hosts, one at a time. An object holds the text of a policy
  * revision (a generation), and is accepted only if its hash matches its name. */
-#include <errno.h>
-
 #include "core.h"
 
 #define RETRY_MS       1000

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Runs dfw's operations for the follower, and turns their refusals into error numbers. */
-#include <fcntl.h>
 #include <sys/stat.h>
 
 #include <dfw/api.h>

@@ -4,7 +4,6 @@
  * report. */
 #include <fcntl.h>
 #include <inttypes.h>
-#include <poll.h>
 #include <sys/file.h>
 #include <sys/stat.h>
 

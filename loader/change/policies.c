@@ -14,7 +14,6 @@
 #include "libdfw/store/followed.h"
 #include "followed_parts.h"
 #include "groups.h"
-#include "json.h"
 #include "loader/state/vports.h"
 #include "watchdog.h"
 #include "loader/realise/live.h"

@@ -16,7 +16,6 @@
 #include "log.h"
 #include "policy/language/model.h"
 #include "recovery.h"
-#include "uuid.h"
 
 /* Returns {uuid: vport} for this host's vports. */
 static json_t *present_vports(const struct vports *vports)

@@ -5,11 +5,9 @@
  * changes. */
 #include <errno.h>
 #include <stdlib.h>
-#include <string.h>
 #include <unistd.h>
 
 #include "libdfw/rpc/link.h"
-#include "libdfw/control/control.h"
 #include "libdfw/model/vports/claims.h"
 #include "libdfw/store/vports.h"
 #include "libdfw/model/state_file.h"

@@ -17,7 +17,6 @@
 #include "loader/realise/staged_tables.h"
 #include "loader/realise/realise.h"
 #include "loader/realise/realised.h"
-#include "libdfw/model/state_file.h"
 #include "log.h"
 #include "loader/state/vports.h"
 #include "policies.h"

@@ -8,7 +8,6 @@
 #include "loader/guards/bridge_guard.h"
 #include "devices.h"
 #include "enforce.h"
-#include "json.h"
 #include "loader/state/vports.h"
 #include "loader/host/lockout.h"
 #include "log.h"

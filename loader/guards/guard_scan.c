@@ -7,7 +7,6 @@
 #include <stdarg.h>
 
 #include "guard_scan.h"
-#include "json.h"
 #include "loader/kernel/nft.h"
 
 /* ---- Names ----------------------------------------------------------------------------------- */

@@ -6,9 +6,7 @@
 
 #include "hash_table.h"
 #include "addr.h"
-#include "libdfw/model/policy/bundle.h"
 #include "host_spec.h"
-#include "json.h"
 #include "lockout.h"
 #include "log.h"
 #include "ssh_sources.h"

@@ -1,7 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Answers questions about the cluster with a proposed change laid over dfwd's present state. */
-#include <errno.h>
-
 #include "addr.h"
 #include "libdfw/model/policy/policy_members.h"
 #include "json.h"

@@ -11,8 +11,6 @@
 #include "loader/realise/save.h"
 #include "addr.h"
 #include "libdfw/model/vports/claims.h"
-#include "file.h"
-#include "json.h"
 #include "libdfw/pins/view_pins.h"
 #include "learn.h"
 #include "loader/kernel/ask.h"

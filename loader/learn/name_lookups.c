@@ -17,7 +17,6 @@
 #include <dfw/reason.h>
 
 #include "addr.h"
-#include "libdfw/model/policy/inventory.h"
 #include "libdfw/trace/frame.h"
 #include "libdfw/pins/resolved.h"
 #include "libdfw/pins/view.h"

@@ -10,7 +10,6 @@
 #include "restore.h"
 #include "file.h"
 #include "hits.h"
-#include "json.h"
 #include "loader/hooks/attach.h"
 #include "loader/kernel/maps.h"
 #include "loader/kernel/tables.h"

@@ -10,7 +10,6 @@
 #include "loader/change/recovery.h"
 #include "loader/change/remote_vports.h"
 #include "request.h"
-#include "uuid.h"
 
 /* ---- Policy ---------------------------------------------------------------------------------- */
 

@@ -2,8 +2,6 @@
 /* Dispatches operations to their handlers in dfwd, and audits those that write. */
 #include <errno.h>
 #include <stdio.h>
-#include <string.h>
-#include <time.h>
 
 #include "libdfw/rpc/link.h"
 #include "libdfw/cluster/membership_check.h"
@@ -12,32 +10,23 @@
 #include "libdfw/status/status_records.h"
 #include "libdfw/rpc/operation.h"
 #include "libdfw/store/tokens.h"
-#include "cluster_link.h"
 #include "commands.h"
 #include "libdfw/control/audit_log.h"
-#include "libdfw/control/control.h"
 #include "libdfw/model/policy/bundle.h"
 #include "libdfw/pins/drop_log.h"
-#include "libdfw/pins/event_text.h"
 #include "file.h"
 #include "follower_socket.h"
 #include "json.h"
 #include "loader/guards/bridge_guard.h"
 #include "loader/change/staged_policy.h"
-#include "loader/change/devices.h"
-#include "loader/change/enforce.h"
 #include "loader/change/groups.h"
 #include "loader/host/lockout.h"
 #include "loader/change/moves.h"
 #include "loader/change/policies.h"
 #include "loader/change/remote_vports.h"
 #include "loader/change/uplinks.h"
-#include "loader/change/vport_editor.h"
 #include "loader/hooks/attach.h"
 #include "loader/hooks/blocker.h"
-#include "loader/kernel/maps.h"
-#include "loader/realise/drift.h"
-#include "loader/state/listener.h"
 #include "loader/state/rule_stats.h"
 #include "loader/state/vports.h"
 #include "loader/state/commit_confirm.h"

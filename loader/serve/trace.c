@@ -1,9 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Serves `trace`: runs frames through a copy of the datapath's programs that changes no state, and
  * names the rule, the flow and the groups that decided. */
-#include <errno.h>
 #include <netinet/in.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -12,7 +10,6 @@
 #include "libdfw/trace/trace.h"
 #include "loader/change/policies.h"
 #include "loader/kernel/dry_run.h"
-#include "loader/kernel/maps.h"
 #include "loader/realise/realised.h"
 #include "loader/state/vports.h"
 #include "dfwd.h"

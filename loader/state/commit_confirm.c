@@ -1,11 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Keeps the deadline of an unconfirmed policy, also across a restart or a reboot. */
-#include <stdlib.h>
 #include <string.h>
 
 #include "libdfw/model/policy/bundle.h"
 #include "file.h"
-#include "json.h"
 #include "commit_confirm.h"
 
 #define BOOT_ID "/proc/sys/kernel/random/boot_id"

@@ -3,7 +3,6 @@
  * back. */
 #include <limits.h>
 
-#include "libdfw/model/state_file.h"
 #include "libdfw/model/policy/zones.h"
 #include "commit_confirm.h"
 #include "durations.h"

@@ -3,14 +3,9 @@
  *
  * A generation is first saved as prepared, and is marked as active once the kernel has it. */
 #include <errno.h>
-#include <stdio.h>
-#include <string.h>
-#include <time.h>
 
 #include "libdfw/store/followed.h"
-#include "libdfw/model/policy/bundle.h"
 #include "libdfw/store/policies.h"
-#include "json.h"
 #include "log.h"
 #include "policy/language/model.h"
 #include "policy_store.h"

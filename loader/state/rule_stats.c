@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Keeps the hits of rules beyond the removal of a vport, and beyond a reboot. */
-#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>

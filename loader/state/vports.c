@@ -5,9 +5,7 @@
 #include <string.h>
 
 #include "libdfw/pins/view_pins.h"
-#include "file.h"
 #include "guest_devices.h"
-#include "json.h"
 #include "loader/hooks/attach.h"
 #include "loader/kernel/maps.h"
 #include "loader/kernel/vport_maps.h"

@@ -1,7 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Hands dfwsyncd's audit entries to dfwd, and copies this host's changes to another host. */
-#include <errno.h>
-
 #include "libdfw/control/audit_log.h"
 #include "json.h"
 #include "log.h"

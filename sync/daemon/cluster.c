@@ -9,7 +9,6 @@
 #include <unistd.h>
 
 #include "log.h"
-#include "control.h"
 #include "daemon.h"
 #include "sync/secure/address.h"
 #include "util.h"

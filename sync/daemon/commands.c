@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Dispatches operations to their handlers in dfwsyncd, and serves its control socket. */
 #include <errno.h>
-#include <string.h>
 
 #include "libdfw/control/follower_socket.h"
 #include "libdfw/cluster/cluster_contact.h"
@@ -13,11 +12,9 @@
 #include "json.h"
 #include "log.h"
 #include "commands.h"
-#include "counters.h"
 #include "daemon.h"
 #include "sync/daemon/log/followers.h"
 #include "sync/daemon/vports/forward.h"
-#include "sync/daemon/log/tokens.h"
 
 /* ---- status ---------------------------------------------------------------------------------- */
 

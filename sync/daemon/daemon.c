@@ -5,7 +5,6 @@
 #include <sys/signalfd.h>
 #include <unistd.h>
 
-#include "json.h"
 #include "log.h"
 #include "libdfw/system/notify.h"
 #include "commands.h"

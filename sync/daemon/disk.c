@@ -11,7 +11,6 @@
 #include <unistd.h>
 
 #include "libdfw/model/state_format.h"
-#include "libdfw/control/control.h"
 #include <sodium.h>
 
 #include "libdfw/model/state_file.h"

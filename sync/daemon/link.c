@@ -2,7 +2,6 @@
 /* dfwsyncd's end of the socket to dfwd: sends requests, and matches the replies. */
 #include <errno.h>
 #include <stdlib.h>
-#include <string.h>
 #include <sys/socket.h>
 
 #include "clock.h"

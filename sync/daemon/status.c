@@ -2,15 +2,12 @@
 /* Serves the request `cluster-status`, which lists the cluster's hosts as this host sees them,
  * together with each host's report on itself. */
 #include <errno.h>
-#include <string.h>
 
 #include <sodium.h>
 
 #include "libdfw/cluster/cluster_log_records.h"
 #include "libdfw/cluster/cluster_records.h"
 #include "libdfw/policy/preflight.h"
-#include "json.h"
-#include "log.h"
 #include "control.h"
 #include "daemon.h"
 #include "sync/daemon/log/tokens.h"

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The signed list of the cluster's CA keys and revoked certificates. */
 #include <errno.h>
-#include <stdlib.h>
 
 #include "trust_bundle.h"
 #include "sorted.h"

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Admits the requests of followers, which may list the cluster's vports and run live migrations to
  * this host. An operator's vport migrates with its guest, too, but only that guest activates it. */
-#include "sync/daemon/control.h"
 #include "sync/daemon/daemon.h"
 #include "sync/daemon/vports/vport_text.h"
 #include "followers.h"

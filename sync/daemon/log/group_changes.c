@@ -9,7 +9,6 @@
 #include "libdfw/model/policy/group_members.h"
 #include "libdfw/model/policy/policy_members.h"
 #include "libdfw/rpc/link.h"
-#include "duration.h"
 #include "log.h"
 #include "sync/daemon/control.h"
 #include "sync/daemon/daemon.h"

@@ -5,7 +5,6 @@
 #include "libdfw/rpc/link.h"
 #include "libdfw/cluster/tokens.h"
 #include "hash.h"
-#include "json.h"
 #include "log.h"
 #include "sync/daemon/control.h"
 #include "sync/daemon/daemon.h"

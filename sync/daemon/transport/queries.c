@@ -10,7 +10,6 @@
 
 #include "libdfw/cluster/cluster_records.h"
 #include "json.h"
-#include "log.h"
 #include "sync/daemon/daemon.h"
 #include "libdfw/pins/view_pins.h"
 

@@ -2,9 +2,7 @@
 /* Forwards a command about a vport to the host that owns the vport, and a new policy to the host
  * that writes the cluster's policy. */
 #include <errno.h>
-#include <string.h>
 
-#include "json.h"
 #include "log.h"
 #include "sync/daemon/daemon.h"
 #include "forward.h"

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Signs this host's registry entries, and verifies those of other hosts. */
 #include <errno.h>
-#include <stdlib.h>
 
 #include "sync/daemon/daemon.h"
 

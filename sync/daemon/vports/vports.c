@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Publishes the changes of this host's vports, as dfwd reports them. */
-#include <errno.h>
 #include <string.h>
 
 #include "json.h"
