@@ -19,7 +19,7 @@ struct dfwd_request {
 	const struct value_type *result;
 	dfwd_answer *answer;
 	void *data;
-	struct dfwd_request *next;
+	STAILQ_ENTRY(dfwd_request) next;
 };
 
 static void on_link_ready(void *data, uint32_t events);
@@ -47,22 +47,19 @@ static void ping_dfwd(struct syncd *d)
 
 static void disconnect_dfwd(struct syncd *d, const char *why)
 {
-	struct dfwd_request *request = d->dfwd.first;
+	struct dfwd_request *request;
 
 	if (d->dfwd.link.fd < 0)
 		return;
 	log_notice("dfwd: %s", why);
 	loop_remove(&d->loop, d->dfwd.link.fd);
 	sync_link_close(&d->dfwd.link);
-	d->dfwd.first = d->dfwd.last = NULL;
 	d->dfwd.lost(d);
-	while (request) {
-		struct dfwd_request *next = request->next;
-
+	while ((request = STAILQ_FIRST(&d->dfwd.requests))) {
+		STAILQ_REMOVE_HEAD(&d->dfwd.requests, next);
 		if (request->answer)
 			request->answer(request->data, -ECONNRESET, NULL);
 		free(request);
-		request = next;
 	}
 }
 
@@ -92,6 +89,7 @@ int dfwd_link_open(struct syncd *d, const struct rpc_service *notices,
 
 	d->dfwd =
 		(struct dfwd_link){.listener = -1, .link.fd = -1, .notices = notices, .lost = lost};
+	STAILQ_INIT(&d->dfwd.requests);
 	r = sync_link_listen(d->run_dir, &d->dfwd.listener);
 	if (r == 0)
 		r = loop_add(&d->loop, d->dfwd.listener, EPOLLIN, on_connection, d);
@@ -131,11 +129,7 @@ static int send_request(struct syncd *d, struct rpc_request request, struct dfwd
 		return r;
 	kept = must_have(malloc(sizeof(*kept)));
 	*kept = pending;
-	if (d->dfwd.last)
-		d->dfwd.last->next = kept;
-	else
-		d->dfwd.first = kept;
-	d->dfwd.last = kept;
+	STAILQ_INSERT_TAIL(&d->dfwd.requests, kept, next);
 	return 0;
 }
 
@@ -159,18 +153,12 @@ int dfwd_forward(struct syncd *d, const struct rpc_request *request, dfwd_answer
 /* Takes the request with this id out of the list, or returns NULL. It is mostly the first. */
 static struct dfwd_request *take_request(struct dfwd_link *dfwd, uint64_t id)
 {
-	struct dfwd_request *request = dfwd->first, *before = NULL;
+	struct dfwd_request *request = STAILQ_FIRST(&dfwd->requests);
 
-	for (; request && request->id != id; request = request->next)
-		before = request;
-	if (!request)
-		return NULL;
-	if (before)
-		before->next = request->next;
-	else
-		dfwd->first = request->next;
-	if (!request->next)
-		dfwd->last = before;
+	while (request && request->id != id)
+		request = STAILQ_NEXT(request, next);
+	if (request)
+		STAILQ_REMOVE(&dfwd->requests, request, dfwd_request, next);
 	return request;
 }
 

@@ -2,6 +2,8 @@
 #ifndef SYNC_DAEMON_LINK_H
 #define SYNC_DAEMON_LINK_H
 
+#include <sys/queue.h>
+
 #include "libdfw/control/sync_link.h"
 #include "libdfw/rpc/link.h"
 #include "libdfw/rpc/server.h"
@@ -31,9 +33,9 @@ struct dfwd_link {
 	struct sync_link link;
 	bool watches_capacity;
 	uint64_t last_id;
-	int64_t heard_ms;		   /* when dfwd's last packet came */
-	int64_t pinged_ms;		   /* when a ping was sent after that; 0: none was */
-	struct dfwd_request *first, *last; /* unanswered, in order */
+	int64_t heard_ms;		      /* when dfwd's last packet came */
+	int64_t pinged_ms;		      /* when a ping was sent after that; 0: none was */
+	STAILQ_HEAD(, dfwd_request) requests; /* unanswered, in order */
 };
 
 /* Listens for dfwd's connection; call it before privileges are dropped. `notices` handles dfwd's

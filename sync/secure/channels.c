@@ -10,6 +10,7 @@
 #include <errno.h>
 #include <sodium.h>
 #include <stdlib.h>
+#include <sys/queue.h>
 
 #include <util.h>
 
@@ -91,7 +92,7 @@ _Static_assert(TRUST_BUNDLE_MAX <= WIRE_FRAME, "a trust bundle fits a frame");
 /* ---- State ----------------------------------------------------------------------------------- */
 
 struct waiting {
-	struct waiting *next;
+	STAILQ_ENTRY(waiting) next;
 	int64_t since_ms;
 	size_t nr;
 	uint8_t bytes[];
@@ -143,7 +144,7 @@ struct channel {
 	int64_t retry_ms;
 	int64_t wanted_ms;	    /* last attempt to send */
 	struct handshake *accepted; /* the handshake that the peer began */
-	struct waiting *queue;
+	STAILQ_HEAD(, waiting) queue;
 	size_t nr_queue;
 
 	uint32_t to_answer;    /* low bits of our last message counter that awaits an ACK */
@@ -298,15 +299,13 @@ static void drop_handshake(struct channels *channels, struct handshake **handsha
 	free(TAKE_PTR(*handshake));
 }
 
-static void drop_queue(struct channel *channel)
+static void drop_oldest_waiting(struct channel *channel)
 {
-	while (channel->queue) {
-		struct waiting *first = channel->queue;
+	struct waiting *oldest = STAILQ_FIRST(&channel->queue);
 
-		channel->queue = first->next;
-		free(first);
-	}
-	channel->nr_queue = 0;
+	STAILQ_REMOVE_HEAD(&channel->queue, next);
+	channel->nr_queue--;
+	free(oldest);
 }
 
 /* Drops all keys and queues. The peer's handshake counter and certificate stay, to detect
@@ -318,7 +317,8 @@ static void close_channel(struct channels *channels, struct channel *channel)
 	drop_session(channels, &channel->next);
 	drop_handshake(channels, &channel->handshake);
 	drop_handshake(channels, &channel->accepted);
-	drop_queue(channel);
+	while (channel->nr_queue)
+		drop_oldest_waiting(channel);
 	channel->unanswered_ms = channel->ack_ms = channel->frames_ack_ms = NEVER;
 }
 
@@ -347,6 +347,7 @@ static struct channel *new_channel(uint32_t host, const char *address)
 	if (!channel)
 		return NULL;
 	channel->host = host;
+	STAILQ_INIT(&channel->queue);
 	strncpy(channel->address, address, sizeof(channel->address) - 1);
 	channel->retry_ms = channel->unanswered_ms = channel->ack_ms = channel->frames_ack_ms =
 		NEVER;
@@ -447,14 +448,10 @@ static void send_in(struct channels *channels, struct channel *channel, struct s
 static void queue_bytes(struct channels *channels, struct channel *channel, const void *bytes,
 			size_t nr)
 {
-	struct waiting **at = &channel->queue, *waiting;
+	struct waiting *waiting;
 
 	if (channel->nr_queue >= QUEUE_MAX) {
-		/* Drop the oldest datagram, which is the most outdated. */
-		waiting = channel->queue;
-		channel->queue = waiting->next;
-		channel->nr_queue--;
-		free(waiting);
+		drop_oldest_waiting(channel);
 		channels->counters.no_space++;
 	}
 	waiting = malloc(sizeof(*waiting) + nr);
@@ -462,30 +459,22 @@ static void queue_bytes(struct channels *channels, struct channel *channel, cons
 		channels->counters.no_memory++;
 		return;
 	}
-	waiting->next = NULL;
 	waiting->since_ms = channels->now;
 	waiting->nr = nr;
 	memcpy(waiting->bytes, bytes, nr);
-	while (*at)
-		at = &(*at)->next;
-	*at = waiting;
+	STAILQ_INSERT_TAIL(&channel->queue, waiting, next);
 	channel->nr_queue++;
 }
 
 static void flush_queue(struct channels *channels, struct channel *channel)
 {
-	struct waiting *first = channel->queue;
-
-	channel->queue = NULL;
-	channel->nr_queue = 0;
-	while (first) {
-		struct waiting *next = first->next;
+	while (channel->nr_queue) {
+		const struct waiting *first = STAILQ_FIRST(&channel->queue);
 
 		if (channels->now - first->since_ms <= QUEUE_MS)
 			send_in(channels, channel, channel->current, KIND_DATA, first->bytes,
 				first->nr);
-		free(first);
-		first = next;
+		drop_oldest_waiting(channel);
 	}
 }
 
@@ -1554,13 +1543,9 @@ static struct channel *who_answered(struct channels *channels, struct channel *a
 
 static void hand_over_queue(struct channel *from, struct channel *to)
 {
-	struct waiting **at = &to->queue;
-
 	if (from == to)
 		return;
-	while (*at)
-		at = &(*at)->next;
-	*at = TAKE_PTR(from->queue);
+	STAILQ_CONCAT(&to->queue, &from->queue);
 	to->nr_queue += from->nr_queue;
 	from->nr_queue = 0;
 }
