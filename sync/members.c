@@ -612,7 +612,6 @@ static void probe_begin(struct members *members, int64_t now)
 		.target = target->host,
 		.sequence = ++members->sequence,
 		.indirect_ms = now + PROBE_TIMEOUT_MS * stretch,
-		.end_ms = members->probe_ms,
 	};
 	send_ping(members, target->host, members->probe.sequence);
 }

@@ -72,7 +72,6 @@ struct probe {
 	uint8_t helpers;
 	uint8_t nacks;
 	int64_t indirect_ms;
-	int64_t end_ms;
 };
 
 struct members {

@@ -15,7 +15,6 @@ struct realised;
 struct remote_news;
 struct vport;
 struct vport_editor;
-struct vport_spec;
 struct vports;
 
 /* Reads the saved list of other hosts' vports. If an entry is damaged, the deny rules of every

@@ -63,10 +63,4 @@ bool cluster_log_caught_up(const struct syncd *d);
  * only removals of members from later entries are sent to dfwd again. */
 void cluster_log_mark_applied(struct syncd *d);
 
-/* Handlers of the requests `cluster-log-append`, `cluster-log-seal` and so on. */
-int syncd_cluster_log_append(struct syncd *d, struct control_call *call, const json_t *arguments);
-int syncd_cluster_log_seal(struct syncd *d, struct control_call *call, const json_t *arguments);
-int syncd_cluster_log_list(struct syncd *d, struct control_call *call, const json_t *arguments);
-int syncd_cluster_log_fetch(struct syncd *d, struct control_call *call, const json_t *arguments);
-
 #endif
