@@ -63,6 +63,9 @@ $(call tests,sync_%): $(call san,$(wildcard sync/*.c)) $(B)/san/libdfw.a
 $(call tests,etcd_% history_% secure_% syncd_seccomp xport_% vport_forms): $(B)/san/sync.a
 $(call tests,ctl_% import_%): $(B)/san/ctl.a
 $(call tests,kubernetes): $(call san,$(KUBERNETES))
+$(call tests,kubernetes_ca): $(B)/san/fuzzed.a
+$(call unit,kubernetes_ca kubernetes_ca.fast) $(B)/fuzz/membership $(S)/fuzz/membership: \
+	private LDLIBS += -Wl,--wrap=http_fetch,--wrap=http_put
 $(call tests,platform_files): $(call san,follow/core/files.c follow/core/values.c)
 $(call tests,platform_proxmox): $(B)/san/ctl.a $(call san,follow/core/files.c follow/core/values.c \
 	follow/core/records.c $(filter-out %/reader.c,$(wildcard follow/proxmox/*.c)))
@@ -107,7 +110,7 @@ HEAVY_TESTS := daemon_link db group_members history_entries import_random kubern
 	policy_times secure_channels suggest_fleets sync_fleet sync_pull sync_registry tcp_twin \
 	suggest_next_day vport_changes vport_forms vport_networks
 # Sanitizers also slow down the many forks and requests of these.
-HEAVY_TESTS += api_isolation api_share dfwd_api follow_sandbox
+HEAVY_TESTS += api_isolation api_share dfwd_api follow_sandbox kubernetes_ca
 HEAVY_TESTS += $(addprefix datapath_,allows exchange fast_path fields hello helpers host \
 	own_host protocols)
 FAST_TESTS := $(call unit,$(HEAVY_TESTS:=.fast))
