@@ -5,8 +5,8 @@
 # KubeVirt 1.9 and Multus: it writes their objects and makes their devices, in their order.
 # The guest has a bridged NIC. A server in the pod stands for its NIC in the pod network.
 #
-# DFW_KUBEVIRT_CRD  a file with KubeVirt's CustomResourceDefinition of VirtualMachineInstance. The
-#                   API server then checks every field. Without it, the resource has no schema.
+# DFW_KUBEVIRT_CRD  a file with KubeVirt's CustomResourceDefinition of VirtualMachineInstance. By
+#                   default support/kubernetes/kubevirt_crd.py fetches it.
 # DFW_COPY_SECONDS  how long the slow migration lasts; by default 130
 
 # shellcheck source=selftests/support/lib.sh
@@ -179,7 +179,8 @@ boots() {
         "$GUEST" image "$TMP/image" "$HERE/support/qemu/kubevirt.guest" -m virtio_pci \
             -m virtio_net -p "$netcat" -f "$netcat:/bin/nc.openbsd" &&
         vm_create && launcher node1 && SOURCE=$TARGET &&
-        vm_status 'phase: Scheduled, nodeName: node1' && qemu_start "$SOURCE" &&
+        vm_status "activePods: {$(kube get pod "$SOURCE" -o 'jsonpath={.metadata.uid}'): node1},
+            phase: Scheduled, nodeName: node1" && qemu_start "$SOURCE" &&
         vm_status "phase: Running, interfaces: [{name: default, podInterfaceName: eth0},
             {name: lan, podInterfaceName: $NIC, mac: '$MAC'}]" &&
         until_true 600 opens "$LAN" $IP 7002
@@ -197,11 +198,26 @@ opens_flows() {
 }
 
 nodes_up
-if [[ ${DFW_KUBEVIRT_CRD-} ]]; then
-    must "the API server has KubeVirt's schema" \
-        saying nodes kubectl replace -f - <"$DFW_KUBEVIRT_CRD"
+fetch_crd() { /usr/bin/python3 "$HERE/support/kubernetes/kubevirt_crd.py" "$1" 2>&1 >"$TMP/crd"; }
+refuses_unknown_field() {
+    [[ $(kube create --dry-run=server --validate=strict -f - 2>&1 <<<'apiVersion: kubevirt.io/v1
+kind: VirtualMachineInstance
+metadata: {name: odd}
+status: {migrationState: {odd: true}}') == *'unknown field "status.migrationState.odd"'* ]]
+}
+has_schema() {
+    saying nodes kubectl replace -f - <"${DFW_KUBEVIRT_CRD:-$TMP/crd}" &&
+        until_true 30 refuses_unknown_field
+}
+if [[ ${DFW_KUBEVIRT_CRD-} ]] || reason=$(fetch_crd release); then
+    must "the API server checks each field against KubeVirt's CRD" has_schema
 else
-    skip "the API server has KubeVirt's schema" "DFW_KUBEVIRT_CRD is not set"
+    skip "the API server checks each field against KubeVirt's CRD" "$reason"
+    if reason=$(fetch_crd types); then
+        must "it checks them against KubeVirt's published types" has_schema
+    else
+        skip "it checks them against KubeVirt's published types" "$reason"
+    fi
 fi
 # Otherwise kube-proxy drops the connections of a VM that returns to a node, with or without dfw.
 for node in node1 node2; do
