@@ -9,7 +9,6 @@
  *
  * This file exchanges the two, so that nic.c and dfwsyncd see a device that comes or goes. */
 #include "libdfw/cluster/migration_records.h"
-#include "libdfw/model/vports/links.h"
 #include "clock.h"
 #include "vports.h"
 
@@ -66,29 +65,7 @@ static int detach_vm(const struct vport_task *task, const struct vport_info *vpo
 	return VPORT_NOT_NEEDED;
 }
 
-/* The guard does not reach Open vSwitch. There the standby vport blocks the device until this host
- * has the VM's. Returns as launcher_free_device(). */
-static int prepare_on_ovs(const struct vport_task *task, struct vport_info *standby)
-{
-	const struct vport_info *source = find_anywhere(task->pass, task->nic->wanted.id);
-	const char *dev = standby->status.settings.dev;
-	const struct nic nic = {
-		.wanted = {.id = existing_id(task->pass->here, standby), .settings.dev = dev}};
-	const struct vport_task closing = {
-		.pass = task->pass, .arena = task->arena, .nic = &nic, .vport = standby};
-	struct link_event link;
-	int r;
-
-	if (!source || !source->status.attached || links_find(dev, &link) < 0 ||
-	    link.on != LINK_ON_OVS)
-		return 0;
-	r = vport_task_close(&closing);
-	if (r == 0)
-		r = vport_task_prepare(task, source->name);
-	return r < 0 ? r : VPORT_NOT_NEEDED;
-}
-
-static int free_device_for_vm(const struct vport_task *task, struct vport_info *standby)
+static int free_device_for_vm(const struct vport_task *task, const struct vport_info *standby)
 {
 	const struct wanted_vport *wanted = &task->nic->wanted;
 	const bool arrives = wanted->place == GUEST_ELSEWHERE;
@@ -105,8 +82,6 @@ static int free_device_for_vm(const struct vport_task *task, struct vport_info *
 		return 0;
 	if (task->vport && task->vport->status.attached)
 		r = detach_vm(task, task->vport);
-	else if (!task->vport && arrives)
-		r = prepare_on_ovs(task, standby);
 	if (r != 0)
 		return r;
 	return remove_standby(task, standby);

@@ -359,6 +359,8 @@ int vport_set(struct vport_editor *editor, struct vport *vport, struct vport_spe
 		r = check_spec_profile(editor->realised, *spec);
 	if (r == 0)
 		r = prepare_change(editor->realised, vport, *spec, &revision, &transaction, errors);
+	if (r == 0 && moves && bridge_guard_needs_blocker(editor->bridge_guard, ifindex))
+		r = editor->block(editor->early_block, ifindex);
 	/* Until the new rules are active, both the old and the new device drop or use the old
 	 * rules. */
 	if (r == 0 && moves)
@@ -424,6 +426,8 @@ int vport_del(struct vport_editor *editor, struct vport *vport, struct policy_er
 	const uint32_t ifindex = vport->ifindex, slot = vport->slot;
 	int r = prepare_change(editor->realised, vport, NULL, &revision, &transaction, errors);
 
+	if (r == 0 && bridge_guard_needs_blocker(editor->bridge_guard, ifindex))
+		r = editor->block(editor->early_block, ifindex);
 	if (r == 0)
 		r = vport_set_listed(editor->object, vport, false);
 	if (r < 0)

@@ -21,6 +21,7 @@
 #include "libdfw/model/state_file.h"
 #include "libdfw/system/lock.h"
 #include "log.h"
+#include "policy/followed.h"
 #include "clock.h"
 
 #define LOOK_NS	  1000000000ULL	 /* interval for checking the rules, which other tools may flush */
@@ -619,6 +620,21 @@ void bridge_guard_blocked(struct bridge_guard *guard, uint32_t ifindex)
 	bridge_guard_refresh(guard);
 	guard->leaving = 0;
 	guard->dirty = true;
+}
+
+bool bridge_guard_needs_blocker(const struct bridge_guard *guard, uint32_t ifindex)
+{
+	_cleanup_arena_ struct arena arena = {};
+	const struct port_guard_list guards = port_guards_of(&arena, guard->guarded, KUBE_FOLLOWER);
+	struct link_event link;
+
+	if (!ifindex || (guard->guarded && guards.nr == 0) || links_get(ifindex, &link) < 0 ||
+	    link.on != LINK_ON_OVS)
+		return false;
+	list_for_each (one, &guards)
+		if (streq(one->ports, link.name))
+			return true;
+	return !guard->guarded;
 }
 
 /* Tracks all Open vSwitch bridges, since a crashed dfwd may have left rules in an unguarded one. */

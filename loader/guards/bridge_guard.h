@@ -64,6 +64,10 @@ void bridge_guard_update_host(struct bridge_guard *guard);
  * has kept the device. */
 void bridge_guard_blocked(struct bridge_guard *guard, uint32_t ifindex);
 
+/* Whether a pod's device is between two vports on Open vSwitch, where its follower's guard has no
+ * effect. Before bridge_guard_open(), that may be true of any port there. */
+bool bridge_guard_needs_blocker(const struct bridge_guard *guard, uint32_t ifindex);
+
 /* The lockout check of the guards, for a new configuration or the deletion of an uplink, which may
  * be NULL. Returns -ENOLINK by fail() if they would begin to block an uplink or another device that
  * carries the host's own frames. */

@@ -16,6 +16,7 @@
 #include "libdfw/store/state_db.h"
 #include "loader/realise/save.h"
 #include "loader/change/enforce.h"
+#include "bridge_guard.h"
 #include "early_block.h"
 #include "libdfw/model/vports/links.h"
 #include "loader/hooks/filters.h"
@@ -256,6 +257,7 @@ static bool waits(uint32_t ifindex, void *data)
 		return r != -ENODEV;
 	return vports_find_owner(early_block->vports, &link) ||
 	       vports_await(early_block->vports, &link) ||
+	       bridge_guard_needs_blocker(early_block->editor->bridge_guard, ifindex) ||
 	       (config_match(config, link.name) && !link.host &&
 		!is_uplink(early_block->vports, link.name));
 }
