@@ -1186,6 +1186,28 @@ static __always_inline int sweep_kill(struct packet *p)
 	return ended;
 }
 
+/* Suspends or resumes the flow of p->key. Returns as sweep_kill(). */
+DFW_STEP int sweep_suspend(struct packet *p, bool suspends)
+{
+	struct dfw_flow_entry *entry;
+	int r;
+
+	if (!p)
+		return 0;
+	entry = flow_search(p->slot, &p->key, flow_hash(&p->key), false);
+	if (!entry)
+		return 0;
+	preemption_disable();
+	r = flow_hold(entry, &p->key);
+	if (r == STEP_PASS) {
+		entry->flow.generation = entry->flow.revision = 0;
+		entry->flow.rule_slot = suspends ? DFW_SUSPENDED_SLOT : NO_RULE_SLOT;
+		flow_unlock(entry);
+	}
+	preemption_enable();
+	return r == STEP_PASS ? 1 : ERRNO_BUSY;
+}
+
 static long stop_at_used_page(void *map __attribute__((unused)),
 			      const void *key __attribute__((unused)), void *page, void *is_used)
 {
@@ -1269,7 +1291,10 @@ int dfw_sweep(struct __sk_buff *skb)
 		names_sweep(p, config);
 		flow_shrink(p);
 	}
-	ended = request.op == DFW_SWEEP_KILL ? sweep_kill(p) : flow_sweep(p, request.op);
+	if (request.op == DFW_SWEEP_SUSPEND || request.op == DFW_SWEEP_RESUME)
+		ended = sweep_suspend(p, request.op == DFW_SWEEP_SUSPEND);
+	else
+		ended = request.op == DFW_SWEEP_KILL ? sweep_kill(p) : flow_sweep(p, request.op);
 	p->process_runs = false;
 	return ended;
 }

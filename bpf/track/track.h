@@ -789,7 +789,7 @@ static __always_inline int revalidate_verdict(const struct packet *p,
 }
 
 /* Returns STEP_GO_ON if the rules must be asked; the packet then looks like the flow's first one.
- * Otherwise returns the reason why the flow is gone. */
+ * Otherwise returns the reason to drop it. */
 DFW_STEP int revalidate_begin(struct packet *p, struct dfw_flow_entry *entry)
 {
 	struct dfw_flow *flow;
@@ -802,9 +802,11 @@ DFW_STEP int revalidate_begin(struct packet *p, struct dfw_flow_entry *entry)
 	config = vport_config(p->slot, p->bank);
 	if (!config)
 		return DFW_REASON_INTERNAL;
-	if (flow_is_killed(flow, config)) {
+	if (flow_is_killed(flow, config) || dfw_flow_is_suspended(flow)) {
 		p->rule = flow->rule;
-		flow_remove(p, p->flags & PACKET_HALF_OPEN, DFW_REASON_FLOW_KILLED);
+		/* A suspended flow must not keep its ports from a new connection. */
+		if (flow_is_killed(flow, config) || packet_is_syn(p))
+			flow_remove(p, p->flags & PACKET_HALF_OPEN, DFW_REASON_FLOW_KILLED);
 		return DFW_REASON_FLOW_KILLED;
 	}
 
@@ -906,8 +908,8 @@ static __always_inline bool flow_awaits_rules(const struct packet *p, const stru
 }
 
 /* Applies the rule at `slot` of the direction p->direction. Returns PASSED if the flow stays;
- * TRACK_RETRY if it is removed but a stateless rule passes its packets; or else the reason why it
- * is removed. */
+ * TRACK_RETRY if it is removed but a stateless rule passes its packets; or else the reason to
+ * drop the packet. */
 DFW_STEP int revalidate_end(struct packet *p, struct dfw_flow_entry *entry, int slot)
 {
 	struct dfw_flow *flow;
@@ -956,6 +958,8 @@ DFW_STEP int revalidate_end(struct packet *p, struct dfw_flow_entry *entry, int 
 		return DFW_REASON_MOVING;
 	p->rule_slot = slot;
 	p->rule_direction = requester;
+	if (info->on_change == DFW_ON_CHANGE_SUSPEND)
+		return reason;
 	flow_remove(p, p->flags & PACKET_HALF_OPEN, reason == TRACK_RETRY ? STEP_PASS : reason);
 	return reason;
 }

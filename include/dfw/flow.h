@@ -218,6 +218,14 @@ struct dfw_flow {
 };
 DFW_ASSERT_SIZE(struct dfw_flow, 104);
 
+#define DFW_SUSPENDED_SLOT 0xfffe
+
+/* Has dfwd stopped the flow's packets, by DFW_SWEEP_SUSPEND? */
+DFW_INLINE int dfw_flow_is_suspended(const struct dfw_flow *flow)
+{
+	return flow->rule_slot == DFW_SUSPENDED_SLOT && !flow->generation && !flow->revision;
+}
+
 /* Returns the service port of the flow's helper. For an expected flow this is the port of its
  * control flow. */
 static inline __attribute__((always_inline)) __u16 dfw_asked_port(const struct dfw_flow *flow)

@@ -132,6 +132,8 @@ enum dfw_sweep_op {
 	/* Adopt connections for `seconds`. dfwd's own write of the vport's state would lose the
 	 * datapath's concurrent changes. */
 	DFW_SWEEP_ADOPT = 7,
+	DFW_SWEEP_SUSPEND = 8, /* drop the packets of the confirmed flow `key`, but keep it */
+	DFW_SWEEP_RESUME = 9,
 };
 
 struct dfw_sweep_request {

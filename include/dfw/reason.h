@@ -134,7 +134,7 @@
 	  "an ICMP error that quotes no live flow, or quotes it wrongly",                          \
 	  "no action is needed if this is rare: the flow had ended")                               \
 	X(FLOW_KILLED, flow_killed, "flow-killed",                                                 \
-	  "the flow was ended by a policy change or by the operator",                              \
+	  "the flow was stopped by a policy change or by the operator",                            \
 	  "no action is needed: the two ends begin a new flow if the policy allows one")           \
 	X(FLOW_LIMIT, flow_limit, "flow-limit", "the vport's quota of flows is full",              \
 	  "look at the vport's flows for a scan; raise `max-flows` in its profile if the load is " \

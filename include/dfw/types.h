@@ -63,6 +63,8 @@ enum DFW_BYTE dfw_on_change {
 	 * other rules: the flow lives on while no rule matches it and the tier still applies to its
 	 * vport. */
 	DFW_ON_CHANGE_KEEP_UNMATCHED = 4,
+	/* Only for a rule that denies: it drops a flow's packets, but does not end the flow. */
+	DFW_ON_CHANGE_SUSPEND = 5,
 };
 
 #endif

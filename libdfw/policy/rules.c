@@ -114,15 +114,21 @@ static void rule_reading_free(struct rule_reading *reading)
 	free(reading->members);
 }
 
+static enum dfw_on_change written_on_change(const struct dfw_rule_info *info)
+{
+	if (info->on_change == DFW_ON_CHANGE_KEEP_UNMATCHED)
+		return DFW_ON_CHANGE_KEEP;
+	return info->on_change == DFW_ON_CHANGE_SUSPEND ? DFW_ON_CHANGE_REVALIDATE
+							: info->on_change;
+}
+
 /* Describes a rule in the kernel, without its text. */
 static struct active_rule describe_rule(struct arena *arena, enum dfw_direction direction,
 					size_t slot, const struct view_rule *pinned)
 {
 	const struct dfw_rule_info *info = &pinned->info;
 	const double rate = (double)info->new_flows / MAX(info->limit_seconds, 1);
-	const enum dfw_on_change on_change = info->on_change == DFW_ON_CHANGE_KEEP_UNMATCHED
-						     ? DFW_ON_CHANGE_KEEP
-						     : info->on_change;
+	const enum dfw_on_change on_change = written_on_change(info);
 	const uint64_t now_ns = monotonic_ns();
 	struct active_rule rule = {
 		.direction = direction,

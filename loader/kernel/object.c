@@ -749,9 +749,10 @@ int object_sweep(const struct object *object, uint32_t slot, enum dfw_sweep_op o
 	return run_sweep(object, &request);
 }
 
-int object_kill_flow(const struct object *object, uint32_t slot, const struct dfw_flow_key *key)
+int object_change_flow(const struct object *object, uint32_t slot, enum dfw_sweep_op op,
+		       const struct dfw_flow_key *key)
 {
-	const struct dfw_sweep_request request = {.slot = slot, .op = DFW_SWEEP_KILL, .key = *key};
+	const struct dfw_sweep_request request = {.slot = slot, .op = op, .key = *key};
 
 	return run_sweep(object, &request);
 }

@@ -192,9 +192,10 @@ int object_packets_end(const struct object *object);
 int object_sweep(const struct object *object, uint32_t slot, enum dfw_sweep_op op);
 /* Lets a vport adopt connections from now on. Returns 0 or a negative errno. */
 int object_adopt(const struct object *object, uint32_t slot, uint32_t seconds);
-/* Forcibly ends one flow of a vport. Returns 1, or 0 if no flow has that key. -EBUSY: another CPU
+/* Kills, suspends or resumes one flow. Returns 1, or 0 if no flow has that key. -EBUSY: another CPU
  * holds the flow's lock; retry. */
-int object_kill_flow(const struct object *object, uint32_t slot, const struct dfw_flow_key *key);
+int object_change_flow(const struct object *object, uint32_t slot, enum dfw_sweep_op op,
+		       const struct dfw_flow_key *key);
 
 /* Moves addresses to other classes, in place. -ENOENT: an address is not in the table; those before
  * it have been changed. */

@@ -42,7 +42,7 @@ static int kill_listed(const struct object *object, const struct vport *vport,
 	for (size_t i = 0; i < list->nr; i++) {
 		/* The datapath removes the flow, since it counts its flows and reports their
 		 * end. */
-		int r = object_kill_flow(object, vport->slot, &list->keys[i]);
+		int r = object_change_flow(object, vport->slot, DFW_SWEEP_KILL, &list->keys[i]);
 
 		if (r < 0 && r != -EBUSY)
 			return r;

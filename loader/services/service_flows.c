@@ -1,7 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Revalidates the flows from pods to Kubernetes Services. The datapath cannot do that: it sees only
  * the Service's address, whose verdict is that of the endpoints which a new connection may get. So
- * the follower's rules keep these flows, and a scan judges each by its own endpoint. */
+ * the follower's rules keep these flows, and a scan judges each by its own endpoint. Like the
+ * follower's rules, it only suspends a flow that they deny. */
+#include <netinet/in.h>
+
 #include "clock.h"
 #include "libdfw/pins/view.h"
 #include "loader/host/proposed_state.h"
@@ -21,6 +24,7 @@ static struct {
 	uint64_t resume_ns, due_ns, thorough_due_ns;
 	struct dfw_revision revision;
 	struct conntrack conntrack;
+	bool has_suspended[DFW_MAX_VPORTS];
 } scan = {.slot = DFW_MAX_VPORTS};
 
 struct vport_scan {
@@ -29,7 +33,7 @@ struct vport_scan {
 	struct arena arena;
 	struct hash_table verdicts; /* by the flow's key */
 	bool tests_source_ports;    /* otherwise these keys omit the source port */
-	size_t nr_ended;
+	size_t nr_stopped;
 };
 
 struct remote_verdict {
@@ -65,39 +69,59 @@ static const struct remote_verdict *judge_remote(struct vport_scan *at, struct d
 	return hash_table_add(&at->arena, &at->verdicts, &verdict->key, sizeof(key), verdict);
 }
 
-static bool may_last(struct vport_scan *at, const struct view_flow *flow)
+/* Returns the verdict that counts for the flow: its Service's, or its endpoint's. */
+static const struct remote_verdict *judge_service_flow(struct vport_scan *at,
+						       const struct view_flow *flow, bool is_due)
 {
 	const struct remote_verdict *service = judge_remote(at, flow->key), *endpoint;
-	const bool is_due = scan.is_thorough && flow->age_ms >= 1000L * THOROUGH_S;
+	const bool is_trusted = service->allowed && !dfw_flow_is_suspended(&flow->flow);
 	const struct dfw_flow_key *key;
 
-	if (!service->by_follower || (service->allowed && !is_due))
-		return service->allowed;
+	if (!service->by_follower || (is_trusted && !is_due))
+		return service;
 	key = conntrack_translate(&scan.conntrack, &flow->key);
 	/* Only the Service's verdict covers the ingress rules for a pod's call to itself. */
 	if (!key || spec_covers(at->vport->spec, &key->remote))
-		return service->allowed;
+		return service;
 	endpoint = judge_remote(at, *key);
 	/* An address without a vport may be a new pod's, of which kube-proxy has heard first. */
-	if (service->allowed && endpoint->by_follower && !endpoint->has_vport)
+	if (is_trusted && endpoint->by_follower && !endpoint->has_vport)
+		return service;
+	return endpoint;
+}
+
+static bool is_service_flow(const struct vport_scan *at, const struct view_flow *flow, bool is_due)
+{
+	const struct rule *rule = policy_rule_by_id(at->state.evaluator.policy, flow->flow.rule);
+
+	if (flow->flow.initiator != DFW_OUT || (rule && !file_is_followed(rule->tier->place.file)))
+		return false;
+	if (flow->flow.on_change == DFW_ON_CHANGE_KEEP)
 		return true;
-	return endpoint->allowed;
+	return is_due && flow->key.protocol != IPPROTO_UDP &&
+	       conntrack_translate(&scan.conntrack, &flow->key);
 }
 
 static int revalidate_service_flow(const struct view_flow *flow, void *data)
 {
+	const bool is_due = scan.is_thorough && flow->age_ms >= 1000L * THOROUGH_S;
+	const bool is_suspended = dfw_flow_is_suspended(&flow->flow);
+	enum dfw_sweep_op op = DFW_SWEEP_RESUME;
+	const struct remote_verdict *verdict;
 	struct vport_scan *at = data;
-	const struct rule *rule;
 
-	if (flow->flow.on_change != DFW_ON_CHANGE_KEEP || flow->flow.initiator != DFW_OUT)
+	if (!is_suspended && !is_service_flow(at, flow, is_due))
 		return 0;
-	rule = policy_rule_by_id(at->state.evaluator.policy, flow->flow.rule);
-	if ((rule && !file_is_followed(rule->tier->place.file)) || may_last(at, flow))
+	verdict = judge_service_flow(at, flow, is_due);
+	if (!verdict->allowed)
+		op = verdict->by_follower && !flow->half_open ? DFW_SWEEP_SUSPEND : DFW_SWEEP_KILL;
+	scan.has_suspended[at->vport->slot] |= is_suspended || op == DFW_SWEEP_SUSPEND;
+	if (op == (is_suspended ? DFW_SWEEP_SUSPEND : DFW_SWEEP_RESUME))
 		return 0;
-	if (object_kill_flow(at->state.editor->object, at->vport->slot, &flow->key) < 0)
-		scan.due_ns = 0;
-	else
-		at->nr_ended++;
+	/* The next scan checks the result: a packet that is being revalidated may overwrite it. */
+	scan.due_ns = 0;
+	if (object_change_flow(at->state.editor->object, at->vport->slot, op, &flow->key) > 0)
+		at->nr_stopped += !verdict->allowed;
 	return 0;
 }
 
@@ -134,14 +158,17 @@ static void scan_pod(const struct vport_editor *editor, const struct vport *vpor
 	const char *name = vport->spec->name;
 	int r;
 
-	if (!has_egress_rule(policy, vport, denies_or_keeps))
+	if (!scan.is_thorough && !scan.has_suspended[vport->slot] &&
+	    !has_egress_rule(policy, vport, denies_or_keeps))
 		return;
+	scan.has_suspended[vport->slot] = false;
 	at.tests_source_ports = has_egress_rule(policy, vport, tests_source_port);
 	r = view_flows(editor->object->instance, name, NULL, revalidate_service_flow, &at);
 	if (r < 0)
 		log_errno(r, "vport %s: cannot revalidate its flows to Services", name);
-	if (at.nr_ended)
-		log_info("vport %s: ended %zu flows to Services, which are %s", name, at.nr_ended,
+	if (at.nr_stopped)
+		log_info("vport %s: stopped %zu flows to Services, which are %s", name,
+			 at.nr_stopped,
 			 at.state.evaluator.steps > VPORT_STEPS ? "too many to check" : "denied");
 	arena_free(&at.arena);
 }

@@ -4,7 +4,7 @@
 
 #include "loader/change/vport_editor.h"
 
-/* Ends the flows to Kubernetes Services that the policy no longer allows. Call it at each tick. */
+/* Stops the flows to Kubernetes Services that the policy denies. Call it at each tick. */
 void service_flows_tick(const struct vport_editor *editor);
 void service_flows_close(void);
 

@@ -545,6 +545,9 @@ static void build_infos(struct builder *builder, const struct policy *policy)
 		if (info->confined && rule->on_change == DFW_ON_CHANGE_KEEP &&
 		    !is_of_kubernetes(rule->tier))
 			info->on_change = DFW_ON_CHANGE_KEEP_UNMATCHED;
+		/* A label may arrive before the policy that allows it. */
+		if (rule->action == DFW_ACTION_DROP && is_of_kubernetes(rule->tier))
+			info->on_change = DFW_ON_CHANGE_SUSPEND;
 		info->text_hash = rule->text_hash;
 		info->flags = rule_flags(policy, rule);
 		memcpy(info->helpers, rule->traffic->helpers, sizeof(info->helpers));

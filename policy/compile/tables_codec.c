@@ -169,10 +169,9 @@ static bool is_printable(const char *text, size_t bytes)
 static bool rule_info_valid(const struct dfw_rule_info *rule, uint32_t nr_rules)
 {
 	return is_printable(rule->name, sizeof(rule->name)) &&
-	       word_name(action_words, rule->action) &&
-	       (word_name(on_change_words, rule->on_change) ||
-		rule->on_change == DFW_ON_CHANGE_KEEP_UNMATCHED) &&
-	       rule->next_tier <= nr_rules && rule->allows_queries <= 1 &&
+	       word_name(action_words, rule->action) && rule->on_change <= DFW_ON_CHANGE_SUSPEND &&
+	       rule->on_change != DFW_ON_CHANGE_MONITORED && rule->next_tier <= nr_rules &&
+	       rule->allows_queries <= 1 &&
 	       (rule->next_resolver < nr_rules || rule->next_resolver == DFW_NO_RESOLVER);
 }
 
