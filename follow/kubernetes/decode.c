@@ -339,6 +339,16 @@ static struct kube_vm_nic_list vm_nics(struct arena *arena, const json_t *object
 	return nics;
 }
 
+static struct string_list vm_pods(struct arena *arena, const json_t *object)
+{
+	struct string_list uids = {};
+
+	EACH_MEMBER (node, JSON_AT(object, "status", "activePods"))
+		strings_add(arena, &uids, KEY_OF(node));
+	keyed_sort(&uids);
+	return uids;
+}
+
 bool kube_decode_vm(struct arena *arena, const json_t *object, void *record)
 {
 	struct kube_vm *out = record;

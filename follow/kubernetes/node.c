@@ -123,8 +123,10 @@ void kube_write_local_pod(struct translation *t, const char *key)
 	kube_classify(t, key, pod);
 	list_for_each (id, &ids)
 		add_vport(t, *id, dict_get(nics, *id));
-	if (pod && !pod->terminating)
+	if (pod && !pod->terminating) {
 		warn_of_unfiltered_nics(t, pod);
+		kube_warn_of_rivals(t, pod);
+	}
 	kube_put_draft(t, "pod", key);
 }
 

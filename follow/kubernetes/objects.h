@@ -102,6 +102,7 @@ RECORD_DECLARE(kube_vm_nic, KUBE_VM_NIC_FIELDS);
 	F(kube_vm_nic_list, nics, VIEWER, "its NICs", READ_BY(vm_nics))                        \
 	F(string, uid, VIEWER, "its UID", FROM("/metadata/uid"))                               \
 	F(string, created, VIEWER, "when it was created", FROM("/metadata/creationTimestamp")) \
+	F(string_list, pods, VIEWER, "the UIDs of its pods; sorted", READ_BY(vm_pods))         \
 	F(string, node, VIEWER, "where it runs", FROM("/status/nodeName"))                     \
 	F(string, source_node, VIEWER, "of its latest migration",                              \
 	  FROM("/status/migrationState/sourceNode"))                                           \

@@ -139,6 +139,7 @@ struct translation {
 
 	/* Services and the egress rules for them, maintained by services.c and egress.c. */
 	DICT_OF(const struct frontends) frontends; /* each namespace's Services and host ports */
+	struct string_set blocked;		   /* see kube_block_endpoints() */
 	/* pods with egress rules, by class owner and pod */
 	DICT_OF(struct sender_dict) senders;
 	/* by namespace and pod: tags of egress classes that the pod has left */
@@ -210,6 +211,7 @@ const struct kube_vm *kube_vm_of(const struct translation *t, const struct kube_
 /* Adapts the vport of a pod's NIC if that NIC is meant for a VM. */
 void kube_describe_vm(struct translation *t, const struct kube_nic *nic,
 		      struct wanted_vport *vport);
+void kube_warn_of_rivals(struct translation *t, const struct kube_pod *pod);
 /* Tells the core whether a changed VM leaves this node. */
 void kube_write_vm(struct translation *t, const char *namespace, const char *name);
 

@@ -2,6 +2,7 @@
 /* Decides which pod gets the vports of a KubeVirt VM. Any pod can copy a launcher's labels and
  * owner, but only KubeVirt can change the status of the VirtualMachineInstance. It sets:
  *
+ *   - activePods, with all pods that name the instance as their controller;
  *   - nodeName, once the first pod is ready;
  *   - migrationState with both pods' names, once the target pod is ready;
  *   - nodeName again, once the guest runs on the target; or else migrationState.failed. */
@@ -16,13 +17,6 @@ const struct kube_vm *kube_vm_of(const struct translation *t, const struct kube_
 	return vm;
 }
 
-static bool is_older_pod(const struct kube_pod *one, const struct kube_pod *other)
-{
-	if (streq(one->created, other->created))
-		return strcmp(one->key, other->key) < 0;
-	return strcmp(one->created, other->created) < 0;
-}
-
 /* Returns the latest pod of this node that has got the VM and still has a device, or NULL. */
 static const struct kube_pod *find_incumbent(const struct translation *t, const struct kube_vm *vm)
 {
@@ -35,9 +29,24 @@ static const struct kube_pod *find_incumbent(const struct translation *t, const 
 	return latest ? kube_pod_of(t->store, latest) : NULL;
 }
 
-static bool predates_vm(const struct kube_pod *pod, const struct kube_vm *vm)
+static bool may_be_launcher(const struct kube_pod *pod, const struct kube_vm *vm)
 {
-	return strcmp(pod->created, vm->created) < 0;
+	return strcmp(pod->created, vm->created) >= 0 &&
+	       (vm->pods.nr == 0 || keyed_find(&vm->pods, pod->uid));
+}
+
+/* If several pods may be the first launcher, nothing tells which of them runs the guest. */
+static bool has_rival(struct translation *t, const struct kube_pod *pod, const struct kube_vm *vm)
+{
+	dict_for_each (other, kube_pods(t->store, pod->namespace)) {
+		const bool is_former_source = other->finished && *vm->target_pod;
+		const bool claims = vm->pods.nr > 0 || kube_vm_of(t, other) == vm;
+
+		if (other != pod && claims && !is_former_source && streq(other->node, pod->node) &&
+		    may_be_launcher(other, vm))
+			return true;
+	}
+	return false;
 }
 
 static bool is_first_launcher(struct translation *t, const struct kube_pod *pod,
@@ -47,14 +56,7 @@ static bool is_first_launcher(struct translation *t, const struct kube_pod *pod,
 
 	if (incumbent)
 		return incumbent == pod;
-	dict_for_each (other, kube_pods(t->store, pod->namespace)) {
-		const bool is_former_source = other->finished && *vm->target_pod;
-
-		if (kube_vm_of(t, other) == vm && !predates_vm(other, vm) &&
-		    streq(other->node, pod->node) && !is_former_source && is_older_pod(other, pod))
-			return false;
-	}
-	return !predates_vm(pod, vm);
+	return may_be_launcher(pod, vm) && !has_rival(t, pod, vm);
 }
 
 /* Whether the VM runs in the pod, or migrates into it. */
@@ -168,6 +170,18 @@ void kube_describe_vm(struct translation *t, const struct kube_nic *nic, struct 
 	if (guest->bridged && guest->macs.nr > 0)
 		vport->settings.macs = strings_new(&t->scratch);
 	add_guests_macs(&t->scratch, vport->settings.macs, guest);
+}
+
+void kube_warn_of_rivals(struct translation *t, const struct kube_pod *pod)
+{
+	const struct kube_vm *vm = kube_vm_of(t, pod);
+
+	if (vm && streq(vm->node, pod->node) && !find_incumbent(t, vm) &&
+	    may_be_launcher(pod, vm) && has_rival(t, pod, vm))
+		kube_warn(t,
+			  "several pods claim the VM %s, so none has its vports: delete the false "
+			  "ones",
+			  pod->vm);
 }
 
 const char *kube_vport_id(struct translation *t, const char *nic_id)

@@ -123,10 +123,12 @@ static struct pod {
 } source, target;
 
 static uint32_t bridges[NODES];
+static bool has_ovs[NODES]; /* nftables does not see its frames */
 
 static struct vm {
 	const char *name, *vport, *migration;
 	bool masquerades;
+	const char *active_pod;
 } vm;
 
 static void put_vm(const char *node, const char *outcome)
@@ -136,9 +138,10 @@ static void put_vm(const char *node, const char *outcome)
 	    text("'spec': {'networks': [{'name': 'a', %s}], 'domain': {'devices': {'interfaces': "
 		 "[{'name': 'a', '%s': {}}]}}}, 'status': {'nodeName': '%s', 'interfaces': "
 		 "[{'name': 'a', 'podInterfaceName': 'n', 'mac': '02:00:00:00:77:01'}], "
-		 "'migrationState': {%s %s}}",
+		 "'migrationState': {%s %s}, 'activePods': {%s}}",
 		 vm.masquerades ? "'pod': {}" : "'multus': {'networkName': 'lan'}",
-		 vm.masquerades ? "masquerade" : "bridge", node, vm.migration, outcome));
+		 vm.masquerades ? "masquerade" : "bridge", node, vm.migration, outcome,
+		 vm.active_pod ? text("'%s': 'h0'", vm.active_pod) : ""));
 	settle();
 }
 
@@ -147,9 +150,9 @@ static void put_pod_as(const struct pod *pod, const char *phase, const char *cre
 		       const char *owner)
 {
 	put("pods", pod->name,
-	    text("'creationTimestamp': '%s', 'ownerReferences': [{'kind': "
+	    text("'uid': '%s', 'creationTimestamp': '%s', 'ownerReferences': [{'kind': "
 		 "'VirtualMachineInstance', 'name': '%s', 'uid': 'u-%s'}],",
-		 created, owner, owner),
+		 pod->name, created, owner, owner),
 	    text("'spec': {'nodeName': 'h%d'}, 'status': {'phase': '%s'}", pod->node, phase));
 }
 
@@ -231,7 +234,8 @@ static void check_not_open(const struct pod *pod)
 
 	if (pod->ifindex && host == &hosts[pod->node])
 		CHECK(device_programs(pod->ifindex, false, programs, ARRAY_SIZE(programs)) > 0 ||
-		      (kernel_has_table() && !kernel_lets_speak(pod->ifindex)));
+		      (!has_ovs[pod->node] && kernel_has_table() &&
+		       !kernel_lets_speak(pod->ifindex)));
 }
 
 __typeof__(follow_call) __real_follow_call, __wrap_follow_call;
@@ -464,6 +468,17 @@ static void test_addresses(void)
 		CHECK(shows(text("-j vport show %s", vm.vport),
 			    "{'ips':['10.77.0.1','10.77.0.3']}"));
 	}
+	TEST("a copy of three hours loses nothing")
+	{
+		begin_migration(2, 3);
+		for (int i = 0; i < 108 && check_state.ok; i++) {
+			check_flows(&source);
+			/* The daemons' idle turns would take minutes. */
+			world_ns += 99 * SECOND;
+			idle(1, 1000);
+		}
+		switch_over();
+	}
 	TEST("a silent VM behind its pod's NAT gets the new address, and keeps its names and mode")
 	{
 		start_vm("nat", true, GUEST);
@@ -505,7 +520,7 @@ static void test_addresses(void)
 	{
 		for (int masquerades = 0; masquerades < 2; masquerades++) {
 			end_pod(&source);
-			vm = (struct vm){text("far%d", masquerades), NULL, "", masquerades};
+			vm = (struct vm){text("far%d", masquerades), NULL, "", masquerades, NULL};
 			source = (struct pod){"far", 9, 0};
 			put_vm("h9", "");
 			begin_migration(GUEST, GUEST);
@@ -559,6 +574,38 @@ static void test_claims(void)
 		start_vm("young", false, 0);
 		CHECK(does(text("-j vport show %s", vm.vport)) && strstr(printed, "u-young"));
 	}
+	TEST("a pod that starts just before or after the first launcher does not get the VM")
+	{
+		for (int i = 0; i < 4; i++) {
+			const bool is_first = i % 2, fools_kubevirt = i / 2;
+			struct pod thief = {};
+
+			end_pod(&source);
+			vm = (struct vm){.name = text("raced%d", i), .migration = ""};
+			put_vm("", "");
+			if (is_first)
+				thief = start_pod(0, 3, 3);
+			source = start_pod(0, GUEST, 0);
+			if (!is_first)
+				thief = start_pod(0, 3, 3);
+			vm.vport = text("x:%s:n", source.name);
+			vm.active_pod = fools_kubevirt ? NULL : source.name;
+			put_vm("h0", "");
+			CHECK(!strstr(warning_of(0), "several pods") == !fools_kubevirt);
+			enter(&thief);
+			CHECK(!guest_announces() && reaches(WIRE, 3, PORT));
+			CHECK(does(text("-j vport show x:%s:n", thief.name)) &&
+			      !strstr(printed, "u-raced"));
+			open_flows();
+			end_pod(&thief);
+			vm.active_pod = source.name;
+			put_vm("h0", "");
+			check_owner(&source);
+			CHECK(strstr(printed, "u-raced"));
+			check_flows(&source);
+		}
+		vm.active_pod = NULL;
+	}
 	TEST("a follower activates neither a running VM's vport nor an operator's")
 	{
 		const struct follow *follow = &nodes[!source.node].follow;
@@ -577,29 +624,32 @@ static void test_claims(void)
 
 static void test_open_vswitch(void)
 {
-	TEST("on Open vSwitch the target keeps a vport while the migration cannot begin")
+	TEST("on Open vSwitch no device is ever open, also while the migration cannot begin")
 	{
 		uint32_t programs[16];
-		struct pod pod;
 
 		on(1);
 		bridges[1] = kernel_add_device_of("ovs-system", "openvswitch", 0);
+		has_ovs[1] = true;
 		start_vm("ovs", false, 0);
-		pod = target = start_pod(1, 2, 2);
-		target.ifindex = 0; /* check_not_open() knows only the guard of nftables */
+		target = start_pod(1, 2, 0);
 		on(0);
 		syncd_end(0, SIGTERM);
 		announce_migration();
 		CHECK(strstr(warning_of(1), "cannot migrate yet"));
-		enter(&pod);
-		CHECK(device_programs(pod.ifindex, false, programs, ARRAY_SIZE(programs)) > 0);
+		on(1);
+		dfwd_end(SIGKILL);
+		CHECK(dfwd_start());
+		enter(&target);
+		CHECK(device_programs(target.ifindex, false, programs, ARRAY_SIZE(programs)) > 0);
 		CHECK(!reaches(WIRE, 2, PORT));
 		on(0);
 		syncd_start(0);
 		idle(6, 4000);
-		target = pod;
-		report_arrival();
-		check_owner(&target);
+		complete_migration();
+		open_flows();
+		begin_migration(2, 0);
+		switch_over();
 	}
 }
 
