@@ -4,7 +4,7 @@
  *
  * This concerns hairpin connections through a Service, and connections to a node port, external IP
  * or host port that masquerades. Those from outside the cluster look like the node's own, and cause
- * a warning. */
+ * a warning. The sender's vport also stands in for a blocked endpoint outside the cluster. */
 #include "services.h"
 
 #define CALLERS_WORK  (1L << 22)
@@ -31,6 +31,7 @@ struct port_check {
 	struct endpoint last;		  /* the last endpoint for which all senders were checked */
 	struct string_set denied_to_self; /* local pods whose hairpin connections are denied */
 	struct string_set denied;	  /* local pods that some endpoint denies */
+	bool is_blocked;		  /* all pods are denied */
 	const char *exposed; /* a pod that external clients can reach despite its policy, or NULL */
 };
 
@@ -128,6 +129,7 @@ static void check_endpoint(struct port_check *check, const char *address, uint16
 	struct translation *t = check->t;
 
 	t->work_left--;
+	check->is_blocked |= dict_has(&t->blocked, address);
 	if (!pod || t->work_left < 0)
 		return;
 	endpoint.is_local = kube_is_local(t, pod);
@@ -180,9 +182,10 @@ static void write_denial(const struct port_check *check, enum frontend_address a
 	const char *group;
 	char label[32];
 
-	if (dict_size(keys) == 0)
+	if (dict_size(keys) == 0 && !check->is_blocked)
 		return;
-	members = vports_of_local_pods(t, keys);
+	members = check->is_blocked ? kube_selected_vports(NULL, POD_NETWORK)
+				    : vports_of_local_pods(t, keys);
 	group = kube_name_of(t, json, &members);
 	kube_define_group(t, group, members);
 	rule = kube_frontend_rule(at, address, KUBE_DROP, strings_of(&t->scratch, group));
@@ -190,8 +193,8 @@ static void write_denial(const struct port_check *check, enum frontend_address a
 		return;
 	if (at->frontend->is_host_port)
 		origin.kind = "Pod";
-	snprintf(label, sizeof(label), "%s%u", kube_protocol_name(at->port->protocol),
-		 at->port->port);
+	snprintf(label, sizeof(label), "%s%s%u", check->is_blocked ? "blocked-" : "",
+		 kube_protocol_name(at->port->protocol), at->port->port);
 	kube_add_rule(t, origin, label, salts[address], rule);
 }
 
@@ -233,7 +236,8 @@ static void write_frontends(struct translation *t, const struct frontends *all)
 	t->work_left = CALLERS_WORK;
 	kube_depend(t, TOPIC_CLUSTER_POLICIES, "");
 	list_for_each (frontend, &all->list) {
-		if (!frontend->service.masquerades && dict_size(&t->cluster_policies) == 0)
+		if (!frontend->service.masquerades && dict_size(&t->cluster_policies) == 0 &&
+		    dict_size(&t->blocked) == 0)
 			continue;
 		list_for_each (port, &frontend->service.ports)
 			if (t->bytes_left >= 0 && t->work_left >= 0)

@@ -27,11 +27,12 @@
 #include "translate.h"
 #include "watch.h"
 
-#define NICS_FILE  FOLLOWER_RUN_FOLDER "/cni-nics.json"
-#define CACHE_NS   (5 * SECOND_NS) /* between two readings of the runtime's cache */
-#define NIC_ID_LEN 128
-#define CALLERS	   64
-#define REQUEST_MS 100 /* timeout for reading a request; dfw-cni retries if it expires */
+#define NICS_FILE    FOLLOWER_RUN_FOLDER "/cni-nics.json"
+#define CACHE_NS     (5 * SECOND_NS) /* between two readings of the runtime's cache */
+#define NIC_ID_LEN   128
+#define BLOCKS_ASKED 4096 /* addresses in one request */
+#define CALLERS	     64
+#define REQUEST_MS   100 /* timeout for reading a request; dfw-cni retries if it expires */
 
 #define CNI_ANSWER_FIELDS(F) \
 	F(optional_string, error, VIEWER, "why the vport does not enforce", .omit_empty = true)
@@ -62,6 +63,7 @@ struct kubernetes {
 	int chain_events;	/* inotify */
 	uint64_t chain_due_ns;
 	uint64_t cache_due_ns;
+	uint64_t blocks_due_ns;
 	bool has_guards; /* the core has the guards for the present NICs */
 };
 
@@ -450,6 +452,29 @@ static void keep_operators_tags(struct follow *follow, struct kubernetes *kube)
 		kube_translate(kube->translation, hand_over, follow);
 }
 
+/* Pauses between its runs, so that many endpoints do not slow each round down. */
+static void close_blocked_services(struct follow *follow, struct kubernetes *kube)
+{
+	const uint64_t began_ns = monotonic_ns();
+	_cleanup_arena_ struct arena arena = {};
+	struct string_list all, found, blocked = {};
+
+	if (began_ns < kube->blocks_due_ns)
+		return;
+	all = kube_outside_endpoints(kube->translation, &arena);
+	for (size_t i = 0; i < all.nr; i += BLOCKS_ASKED) {
+		const struct block_query query = {
+			{.items = all.items + i, .nr = MIN(all.nr - i, BLOCKS_ASKED)}};
+
+		if (follow_query(follow, follower_blocks, &arena, &query, &found) < 0)
+			return failure_forget();
+		strings_extend(&arena, &blocked, &found);
+	}
+	kube->blocks_due_ns = began_ns + MIN(20 * (monotonic_ns() - began_ns), 5 * SECOND_NS);
+	kube_block_endpoints(kube->translation, &blocked);
+	kube_translate(kube->translation, hand_over, follow);
+}
+
 static int read_kubernetes(struct follow *follow, void *state)
 {
 	struct kubernetes *kube = state;
@@ -480,6 +505,7 @@ static int read_kubernetes(struct follow *follow, void *state)
 		return r;
 	kube_translate(kube->translation, hand_over, follow);
 	keep_operators_tags(follow, kube);
+	close_blocked_services(follow, kube);
 	for (size_t i = 0; i < kube->watch.nr_streams; i++)
 		warn_of_unknown_version(follow, &kube->watch.streams[i]);
 	warn_unless_joined(follow);

@@ -279,6 +279,30 @@ void kube_find_frontends(struct translation *t, const char *namespace)
 		kube_schedule_pair(t, owner, namespace);
 }
 
+struct string_list kube_outside_endpoints(const struct translation *t, struct arena *arena)
+{
+	struct string_list list = {};
+
+	dict_for_each (all, &t->frontends)
+		dict_for_each (slice, kube_slices(t->store, dict_key(all)))
+			list_for_each (address, &slice->addresses)
+				if (!dict_has(&all->pods, *address))
+					strings_add(arena, &list, *address);
+	return list;
+}
+
+void kube_block_endpoints(struct translation *t, const struct string_list *addresses)
+{
+	_cleanup_dict_ struct string_set before = t->blocked;
+
+	t->blocked = (struct string_set){};
+	list_for_each (address, addresses)
+		string_set_add(&t->blocked, *address);
+	if (!dict_same_keys(&before, &t->blocked))
+		dict_for_each_key (namespace, &t->frontends)
+			kube_schedule(t, STAGE_CALLERS, namespace);
+}
+
 /* ---- Rules for frontends --------------------------------------------------------------------- */
 
 json_t *kube_frontend_rule(const struct frontend_port *at, enum frontend_address address,

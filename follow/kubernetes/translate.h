@@ -30,6 +30,11 @@ bool kube_note_launchers(struct translation *t);
 /* Names the tags that the operator's policy tests. Returns whether they have changed. */
 bool kube_keep_tags(struct translation *t, const struct string_list *keys);
 
+/* Returns the addresses of the serving endpoints that are not pods. */
+struct string_list kube_outside_endpoints(const struct translation *t, struct arena *arena);
+/* Names those that the operator has blocked. They have no vport, so their Services are closed. */
+void kube_block_endpoints(struct translation *t, const struct string_list *addresses);
+
 /* Returns the id of the vport for a NIC in the store. It is valid until the store changes. */
 const char *kube_vport_id(struct translation *t, const char *nic_id);
 

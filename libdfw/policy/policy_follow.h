@@ -17,6 +17,11 @@
 RECORD_DECLARE(change_counters, CHANGE_COUNTERS_FIELDS);
 OPERATION_DECLARE(follower_changes, empty, change_counters);
 
+/* Returns those of the addresses that are blocked in the default address space. */
+#define BLOCK_QUERY_FIELDS(F) F(string_list, addresses, VIEWER, "IP addresses")
+RECORD_DECLARE(block_query, BLOCK_QUERY_FIELDS);
+OPERATION_DECLARE(follower_blocks, block_query, string_list);
+
 /* Replaces a follower's part on this host. */
 OPERATION_DECLARE(follower_write, followed_part, change_counters);
 

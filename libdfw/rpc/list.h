@@ -96,6 +96,7 @@ DFWD(policy_probe)
 DFWD(sandbox_failed)
 
 /* Followers */
+DFWD(follower_blocks)
 DFWD(follower_changes)
 DFWD(follower_parts)
 DFWD(follower_groups)

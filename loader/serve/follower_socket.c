@@ -14,6 +14,7 @@
 #include "libdfw/store/followed.h"
 #include "libdfw/store/policies.h"
 #include "libdfw/store/vports.h"
+#include "addr.h"
 #include "dfwd.h"
 #include "dict.h"
 #include "file.h"
@@ -62,6 +63,7 @@ static const struct {
 	int (*check)(const struct dfwd *d, const char *name);
 } follower_operations[] = {
 	{"followed-guards", NULL},
+	{"follower-blocks", NULL},
 	{"follower-changes", NULL},
 	{"follower-groups", NULL},
 	{"follower-parts", NULL},
@@ -191,6 +193,21 @@ static int count_changes(const struct dfwd_request *request, struct arena *arena
 	return 0;
 }
 DFWD_SERVES(follower_changes, count_changes);
+
+static int find_blocked(const struct dfwd_request *request, struct arena *arena,
+			const struct block_query *query, struct string_list *result)
+{
+	const struct proposed_state now = {.editor = &request->d->editor,
+					   .change = &(struct proposed_change){}};
+	struct dfw_addr address;
+
+	list_for_each (text, &query->addresses)
+		if (addr_parse(*text, &address) == 0 &&
+		    proposed_find_member(&now, POLICY_BLOCKED, DFW_SPACE_DEFAULT, &address))
+			*list_push(arena, result) = *text;
+	return 0;
+}
+DFWD_SERVES(follower_blocks, find_blocked);
 
 static int write_followed_part(const struct dfwd_request *request, struct arena *arena,
 			       const struct followed_part *part, struct change_counters *result)
