@@ -164,6 +164,7 @@ static void put_policies(const char *friend, const char *denied)
 static struct conversation held[CLIENTS + 1]; /* the first goes to the anchor's own address */
 static struct conversation other[CLIENTS];
 static bool is_monitoring;
+static bool may_stall; /* a label and its policy may be out of step */
 
 static bool dials(struct conversation *c, int client, int peer)
 {
@@ -180,7 +181,7 @@ static bool translates(const struct conversation *c, uint8_t protocol, int endpo
 	world->dnat[world->nr_dnat++] = (struct dnat_entry){
 		.protocol = protocol,
 		.client = {{10, 77, 0, (uint8_t)c->vm}, c->vm_port},
-		.service = {{10, 77, 0, SERVICE}, PORT},
+		.service = {{10, 77, 0, (uint8_t)c->peer}, c->peer_port},
 		.endpoint = {{10, 77, 0, (uint8_t)endpoint}, PORT},
 	};
 	return true;
@@ -193,7 +194,10 @@ static bool dials_service(struct conversation *c, int client, int endpoint)
 
 static void check_held(void)
 {
-	if (is_monitoring)
+	/* Keepalives, whose loss leaves no gap in the sequence numbers. */
+	for (size_t i = 0; may_stall && i < ARRAY_SIZE(held); i++)
+		segment(&held[i], world_below(2), TH_ACK, 0);
+	if (is_monitoring && !may_stall)
 		is_monitoring = CHECK(goes_on(&held[0])) && CHECK(goes_on(&held[1])) &&
 				CHECK(goes_on(&held[2]));
 }
@@ -353,6 +357,16 @@ static void change_other_object(enum resource resource)
 	}
 }
 
+static void deliver_some(void)
+{
+	for (struct history *watch = histories; watch < histories + RESOURCES; watch++)
+		if (world_below(3) == 0)
+			watch->visible +=
+				world_below((uint32_t)(watch->changes.nr - watch->visible + 1));
+	CHECK(follow_round(&follow) == 0);
+	let_pass(100);
+}
+
 static void play_step(void)
 {
 	struct conversation denied[LAST + 1];
@@ -365,12 +379,7 @@ static void play_step(void)
 		put_pod(ANCHOR, (struct pod){1, "blue", false, true});
 		put_pod(ANCHOR, (struct pod){1, "blue", true, true});
 	}
-	for (struct history *watch = histories; watch < histories + RESOURCES; watch++)
-		if (world_below(3) == 0)
-			watch->visible +=
-				world_below((uint32_t)(watch->changes.nr - watch->visible + 1));
-	CHECK(follow_round(&follow) == 0);
-	let_pass(100);
+	deliver_some();
 	if (world_below(8) > 0 || !has_service)
 		return;
 	/* kube-proxy is up to date, so it may give a connection to a denied pod. */
@@ -477,6 +486,80 @@ static void test_stories(void)
 	}
 }
 
+/* The policies end up denying the anchor's old label, but allow the anchor in each state. */
+static void relabel_anchor(const char *from, const char *to)
+{
+	put_pod(ANCHOR, (struct pod){1, "green", true, true});
+	put_policies(to, from);
+	put_pod(ANCHOR, (struct pod){1, to, world_below(4), true});
+}
+
+static void put_public_service(void)
+{
+	put(NODES, "far", "",
+	    "'status': {'addresses': [{'type': 'InternalIP', 'address': '10.77.0.98'}]}");
+	put(SERVICES, "db", "",
+	    "'spec': {'type': 'NodePort', 'clusterIPs': ['10.77.0.96'], 'externalIPs': "
+	    "['10.77.0.97'], 'ports': [{'port': 7000, 'nodePort': 7000}]}");
+	catch_up();
+}
+
+static void test_reordering(long steps)
+{
+	TEST("labels and the policies that need them arrive in any order, and end no connection")
+	{
+		begin_story();
+		for (long step = 0; step < steps && check_state.ok; step++) {
+			may_stall = true;
+			relabel_anchor(step % 2 ? "red" : "blue", step % 2 ? "blue" : "red");
+			for (int i = 0; i < 5; i++)
+				deliver_some();
+			catch_up();
+			may_stall = false;
+			check_held();
+		}
+	}
+	TEST("a denied connection stays stopped when its pod leaves the Service, until it is "
+	     "allowed")
+	{
+		begin_story();
+		put_pod(LAST, (struct pod){3, "green", true, true});
+		deny_anchor(true);
+		put_pod(ANCHOR, (struct pod){1, "stranger", false, true});
+		catch_up();
+		check_new_connections(true);
+		for (int i = 0; i <= CLIENTS; i++)
+			CHECK(!segment(&held[i], false, TH_ACK, 0) &&
+			      !segment(&held[i], true, TH_ACK, 0));
+		put(CLUSTER_POLICIES, "wide", "", NULL);
+		catch_up();
+		CHECK(goes_on(&held[2]) && !goes_on(&held[1]));
+	}
+	TEST("a new connection may take the ports of a suspended one")
+	{
+		segment(&held[1], false, TH_SYN, 0);
+		CHECK(segment(&held[1], false, TH_SYN, 0));
+	}
+	TEST("connections to an external IP or a node port outlast any change of the endpoints")
+	{
+		for (int address = 97; address <= 98; address++) {
+			begin_story();
+			put_public_service();
+			CHECK(dials(other, 2, address) && translates(other, IPPROTO_TCP, ANCHOR));
+			put_pod(LAST, (struct pod){2, "stranger", true, false});
+			put_pod(ANCHOR, (struct pod){1, "blue", false, true});
+			catch_up();
+			CHECK(goes_on(other));
+			put_pod(LAST, (struct pod){2, "stranger", true, true});
+			catch_up();
+			segment(other, false, TH_ACK, 0);
+			CHECK(!dials(&other[1], 2, address));
+			leave_only_anchor();
+			CHECK(goes_on(other));
+		}
+	}
+}
+
 static void test_starting_pod(void)
 {
 	TEST("other nodes allow and deny a pod by its labels before the API has its address")
@@ -570,6 +653,31 @@ static void test_operators_denials(void)
 		CHECK(!goes_on(&other[0]));
 		CHECK(!goes_on(&other[1]));
 	}
+	TEST("a block of an outside endpoint closes its Service, also to a pod without a policy")
+	{
+		start_pod(3, 3, "'role': 'free'");
+		put(SLICES, "db-2", "'labels': {'kubernetes.io/service-name': 'db'},",
+		    "'ports': [{'port': 7000}], 'endpoints': [{'addresses': ['10.77.0.32']}]");
+		put_public_service();
+		CHECK(dials_service(&other[1], 3, 32));
+		for (int i = 1; i <= 3; i++) {
+			const bool is_blocked = i % 2;
+
+			CHECK(does(is_blocked ? "block 10.77.0.32/31" : "unblock 10.77.0.32/31"));
+			let_pass(2000);
+			if (i == 3)
+				start_follower(0);
+			catch_up();
+			for (int address = SERVICE; address <= 98; address++)
+				CHECK(dials(other, 2, address) == !is_blocked &&
+				      dials(other, 3, address) == !is_blocked);
+			CHECK(dials(other, 3, ANCHOR));
+		}
+		put(SLICES, "db-2", "", NULL);
+		catch_up();
+		let_pass(61000);
+		CHECK(dials(other, 3, SERVICE) && !goes_on(&other[1]));
+	}
 	TEST("an operator's rule ends a connection to a Service by its source port")
 	{
 		CHECK(dials_service(other, 1, ANCHOR));
@@ -596,6 +704,7 @@ int main(int argc, char **argv)
 		start_pod(2, 2, "'role': 'wide'");
 	}
 	test_stories();
+	test_reordering(steps / 4);
 	TEST("in any order of the watches, allowed connections last, and denied ones do not")
 	{
 		begin_story();

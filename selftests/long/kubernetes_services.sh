@@ -90,6 +90,38 @@ denied_endpoint() {
 }
 scenario "when one of two endpoints is denied, only its connections end" denied_endpoint
 
+# To a node, this is a label that overtakes its policy.
+late_policy() {
+    declares '^delayed: client to first' '^lost: client to first, .*a new connection'
+    network_policy db "podSelector: {matchLabels: {app: db}},
+        ingress: [$FROM_CONTROL, {from: [{$(role client)}], ports: [{port: 5432}]}]" &&
+        has_caught_up && saying kube label --overwrite pod first role=renamed &&
+        until_true 20 not connects client "$(addresses pod/first | cut -d ' ' -f 1)" &&
+        network_policy renamed "$(role client), egress: [{to: [{$(role renamed)}]}]" &&
+        reaches client service/db && saying kube label --overwrite pod first role=server
+}
+scenario "connections last when a label comes before the policy that allows it" late_policy
+
+blocked_endpoint() {
+    local address
+    nodes on control ip address replace 192.0.2.77/32 dev lo &&
+        object v1 Service outside 'ports: [{port: 5432}]' &&
+        saying kube apply -f - <<END || return 1
+apiVersion: discovery.k8s.io/v1
+kind: EndpointSlice
+metadata: {name: outside, labels: {kubernetes.io/service-name: outside}}
+addressType: IPv4
+ports: [{name: "", port: 7777}]
+endpoints: [{addresses: [192.0.2.77]}]
+END
+    background outside exec nsenter --net="$(netns_of control)" nc -lk 192.0.2.77 7777
+    address=$(addresses service/outside)
+    until_true 20 connects mark "$address" && saying nodes dfwctl node2 block 192.0.2.77 &&
+        until_true 20 not connects mark "$address" &&
+        saying nodes dfwctl node2 unblock 192.0.2.77 && until_true 20 connects mark "$address"
+}
+it "a block of an outside endpoint stops new connections through its Service" blocked_endpoint
+
 deletion() {
     local both
     declares '^delayed: client to first' '^lost: client to first, .*a new connection'
