@@ -120,8 +120,9 @@ static int revalidate_service_flow(const struct view_flow *flow, void *data)
 		return 0;
 	/* The next scan checks the result: a packet that is being revalidated may overwrite it. */
 	scan.due_ns = 0;
-	if (object_change_flow(at->state.editor->object, at->vport->slot, op, &flow->key) > 0)
-		at->nr_stopped += !verdict->allowed;
+	if (object_change_flow(at->state.editor->object, at->vport->slot, op, &flow->key) > 0 &&
+	    !verdict->allowed)
+		at->nr_stopped++;
 	return 0;
 }
 

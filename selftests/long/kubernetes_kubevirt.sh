@@ -198,7 +198,7 @@ opens_flows() {
 }
 
 nodes_up
-fetch_crd() { /usr/bin/python3 "$HERE/support/kubernetes/kubevirt_crd.py" "$1" 2>&1 >"$TMP/crd"; }
+fetch_crd() { /usr/bin/python3 "$HERE/support/kubernetes/kubevirt_crd.py" "$1" >"$TMP/crd"; } 2>&1
 refuses_unknown_field() {
     [[ $(kube create --dry-run=server --validate=strict -f - 2>&1 <<<'apiVersion: kubevirt.io/v1
 kind: VirtualMachineInstance
