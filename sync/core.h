@@ -446,7 +446,7 @@ void log_pull_free(struct sync *sync);
 /* Computes the head, if entries have come or gone. */
 void log_pull_update_head(struct sync *sync);
 /* Another host has come or gone, or has a new head. */
-void log_pull_on_host(struct sync *sync);
+void log_pull_on_host(struct sync *sync, uint32_t host);
 void log_pull_tick(struct sync *sync);
 void log_pull_announce(struct sync *sync);
 

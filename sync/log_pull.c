@@ -283,6 +283,8 @@ static void scan_head(struct sync *sync, struct member *member, struct head_scan
 	char key[HOST_KEY_LEN];
 	struct host_info info;
 
+	if (member->state >= MEMBER_DEAD)
+		return;
 	if (env->host_admitted && !env->host_admitted(env->data, host))
 		return;
 	scan->living++;
@@ -373,8 +375,7 @@ static void compare_heads(struct sync *sync)
 	log->compared_ms = sync->now;
 	log->compare_ms = sync->now + COMPARE_MS;
 	for (size_t i = 0; i < members->nr; i++)
-		if (members_alive(&sync->members, members->hosts[i]))
-			scan_head(sync, members->values[i], &scan);
+		scan_head(sync, members->values[i], &scan);
 	judge_progress(sync, &scan);
 	if (sync->started && !log->has_appended)
 		keep_head_advertised(sync, scan.is_covered);
@@ -387,12 +388,27 @@ static void compare_heads(struct sync *sync)
 	compare_at(sync, higher_ms(stalled_ms(sync), sync->now + RETRY_MS));
 }
 
+/* Whether the host has entries to pull, or can no longer advertise a head. */
+static bool needs_prompt_comparison(const struct sync *sync, uint32_t host)
+{
+	const struct member *member = members_find(&sync->members, host);
+	struct host_info info;
+
+	if (!member || sync_host_info(sync, host, &info) < 0)
+		return false;
+	if (member->state != MEMBER_ALIVE)
+		return true;
+	return !info.head_is_covered && !is_known_head(&sync->log, &info.head);
+}
+
 /* Schedules a comparison of heads, after another host has changed. A comparison looks at every
  * host, so the larger the cluster, the longer it is delayed to batch such changes. */
-void log_pull_on_host(struct sync *sync)
+void log_pull_on_host(struct sync *sync, uint32_t host)
 {
-	const int64_t pause_ms = (int64_t)sync_alive(sync) / 32;
+	int64_t pause_ms = (int64_t)sync_alive(sync) / 32;
 
+	if (!needs_prompt_comparison(sync, host))
+		pause_ms *= 32;
 	compare_at(sync, higher_ms(sync->now, sync->log.compared_ms + pause_ms));
 }
 

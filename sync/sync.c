@@ -453,7 +453,7 @@ static void member_changed(void *data, const struct member *member)
 	if (member->state >= MEMBER_DEAD)
 		registry_outdate(hostmap_find(&sync->registry.origins, member->host));
 	sync->members_changed = sync->unsaved = true;
-	log_pull_on_host(sync);
+	log_pull_on_host(sync, member->host);
 	wake(sync, sync->now);
 	if (sync->env->member_changed) {
 		struct member_record record = member_to_record(member);
@@ -488,7 +488,7 @@ static void entry_changed(void *data, const struct entry *entry)
 		}
 		break;
 	case ENTRY_HOST:
-		log_pull_on_host(sync);
+		log_pull_on_host(sync, entry->origin->host);
 		rollout_on_host(sync);
 		if (sync->env->host_changed)
 			sync->env->host_changed(sync->env->data);
@@ -509,7 +509,7 @@ static int on_progress_report(struct sync *sync, uint32_t from,
 	r = host_report_take(sync, report);
 	if (r <= 0)
 		return r;
-	log_pull_on_host(sync);
+	log_pull_on_host(sync, from);
 	rollout_on_host(sync);
 	return 0;
 }
