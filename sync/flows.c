@@ -95,6 +95,14 @@ static void account(struct flow_table *table, const struct flow_entry *entry, in
 	}
 }
 
+static void xor_with_base(struct flow_record *record, const struct flow_base *base)
+{
+	record->epoch ^= base->epoch;
+	record->version ^= base->version;
+	record->rule ^= base->rule;
+	record->generation ^= base->generation;
+}
+
 static struct flow_entry *read_item(const struct flow_block *block, uint32_t index,
 				    struct flow_entry *entry)
 {
@@ -103,6 +111,7 @@ static struct flow_entry *read_item(const struct flow_block *block, uint32_t ind
 
 	reader_init(&reader, block->bytes + item->offset, item->size);
 	get_flow(&reader, &entry->record);
+	xor_with_base(&entry->record, &block->base);
 	entry->sequence = item->kind == ITEM_YOUNG ? 0 : item->sequence;
 	entry->changed_ms = entry->logged_ms = item->changed_ms;
 	entry->deferred_bytes = 0;
@@ -130,11 +139,16 @@ static enum item_kind item_kind_of(const struct flow_entry *entry)
 static void write_item(struct flow_block *block, struct flow_item *item,
 		       const struct flow_entry *entry)
 {
+	struct flow_record record = entry->record;
 	uint8_t bytes[ITEM_BYTES], size;
 	struct writer writer;
 
+	if (!block->bytes_used)
+		block->base = (struct flow_base){record.epoch, record.version, record.rule,
+						 record.generation};
+	xor_with_base(&record, &block->base);
 	writer_init(&writer, bytes, sizeof(bytes));
-	put_flow(&writer, &entry->record);
+	put_flow(&writer, &record);
 	item->kind = item_kind_of(entry);
 	if (item->kind == ITEM_DEFERRED) {
 		put_varint(&writer, entry->deferred_bytes);
@@ -266,6 +280,7 @@ static int replace_block(struct flow_table *table, uint64_t percent)
 	block.items = malloc(block_size(items, bytes));
 	if (!block.items)
 		return -ENOMEM;
+	block.base = old->base;
 	block.buckets = (uint32_t *)(block.items + items);
 	block.bytes = (uint8_t *)(block.buckets + items);
 	for (uint32_t i = 0; i < block.capacity; i++)

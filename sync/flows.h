@@ -32,6 +32,13 @@ struct flow_entry {
 	uint32_t index;		 /* where flows_next() looks first */
 };
 
+/* The long numbers that a vport's flows mostly have in common, or nearly so. They are those of the
+ * table's first flow. Records are stored XORed with them, and a 0 takes no space. */
+struct flow_base {
+	uint64_t epoch, version;
+	uint32_t rule, generation;
+};
+
 /* One allocation with three arrays. New items and records are appended. When either array is full,
  * the flows are copied to a new block, without the gaps. */
 struct flow_block {
@@ -41,6 +48,7 @@ struct flow_block {
 	uint32_t begin, end, capacity; /* of `items`; there are `capacity` buckets, too */
 	uint32_t bytes_end, bytes_capacity;
 	uint32_t bytes_used; /* without the gaps */
+	struct flow_base base;
 };
 
 struct flow_table {

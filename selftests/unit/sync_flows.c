@@ -259,8 +259,29 @@ static void blocks_are_replaced(void)
 	flows_free(&table);
 }
 
+static void common_numbers(void)
+{
+	struct flow_record record = {.epoch = 1 << 24, .version = 1ULL << 33, .rule = UINT32_MAX};
+	struct flow_table table = {0};
+	struct flow_entry entry;
+
+	TEST("the numbers that flows have in common take no space, and others are kept")
+	{
+		for (; record.key.local_port < 100; record.key.local_port++, record.version++)
+			CHECK(flows_put(&table, 0, &record, false) == 0);
+		CHECK(table.block.bytes_used <= 100 * (FLOW_KEY_BYTES + 2));
+		record = (struct flow_record){.epoch = UINT64_MAX, .generation = 7};
+		CHECK(flows_put(&table, 0, &record, false) == 0);
+		CHECK(flows_find(&table, &record.key, &entry));
+		CHECK(flow_record_same(&entry.record, &record, true));
+		CHECK(flows_after(&table, 0, &entry) && entry.record.rule == UINT32_MAX);
+	}
+	flows_free(&table);
+}
+
 int main(void)
 {
+	common_numbers();
 	blocks_are_replaced();
 	readers_follow();
 	young_flows_wait();
