@@ -28,6 +28,7 @@ RULES = 200
 PACE = 0.5     # seconds from one change to the next
 QUIET = 4000   # bytes a second: a host that sends less has no rumours left
 PATIENCE = 120
+UNPACED = 10   # so many hosts are set up without pauses
 AT_REST = 12   # seconds until dfwd has read its new vports back
 LIMIT = 1.5    # against the release; a fleet's figures vary by a third from run to run
 # The UDP port that an address reaches, by the role of its vport. None: it has no vport.
@@ -54,6 +55,11 @@ def until(what, holds):
         if time.monotonic() > end:
             raise RuntimeError(f"after {PATIENCE} s it is not true that {what}")
         time.sleep(0.3)
+
+
+def idle_seconds():
+    with open("/proc/uptime", encoding="ascii") as file:
+        return float(file.read().split()[1])
 
 
 def finish(child):
@@ -198,7 +204,10 @@ def work_ms(pid):
         processes = [pid, *map(int, file.read().split())]
     with open(f"/proc/{pid}/stat", encoding="ascii") as file:
         ended = sum(map(int, file.read().split()[15:17])) / os.sysconf("SC_CLK_TCK")
-    return 1000 * (ended + sum(time.clock_gettime(~one << 3 | 2) for one in processes))
+    try:
+        return 1000 * (ended + sum(time.clock_gettime(~one << 3 | 2) for one in processes))
+    except OSError:  # a sandbox has just ended
+        return work_ms(pid)
 
 
 def enforced(wanted):
@@ -236,12 +245,25 @@ class Fleet:
         for host in self.hosts:
             place.sh(f"ip -n {host.space} -batch {host.file('neighbours', lines)}")
 
+    def pace(self, host, news):
+        """Waits until the processors have time left. Every host works for each newcomer, and hosts
+        that are too busy to answer probes suspect each other, which makes more work."""
+        if len(self.hosts) <= UNPACED:
+            return
+        for _ in range(40):
+            before = idle_seconds()
+            time.sleep(0.25)
+            if idle_seconds() - before > 0.1:
+                break
+        progress(f"host {host.name} {news}")
+
     def join(self):
         first = self.hosts[0]
         first.ctl("cluster", "init", "--name", first.name, "--address", first.address)
         for host in self.hosts[1:]:
             invitation = host.file("invitation", first.ctl("cluster", "invite", host.name))
             host.ctl("cluster", "join", invitation, "--address", host.address)
+            self.pace(host, "has joined")
         until("all hosts are alive", lambda: first.ctl("-j", "cluster", "status").count('"alive"')
               >= len(self.hosts))
         first.ctl("policy", "apply", first.file("policy.dfw", policy_text()), "--wait", "60")
@@ -254,6 +276,7 @@ class Fleet:
         for host in self.hosts:
             lines = "".join(" ".join(vport.words()) + "\n" for vport in host.vports)
             host.ctl("vport", "apply", host.file("vports", lines))
+            self.pace(host, "has its vports")
         enforced([(host, vport) for host in self.hosts for vport in running])
         until("the vports without a device have left their groups", lambda: not any(
             host.passes(vport, vport.role) for host in self.hosts for vport in self.stopped))
@@ -317,15 +340,19 @@ class Fleet:
         return 1000 * ((enforced(late) if late else end) - last), last - begin
 
     def restart(self):
-        """Restarts the last host's daemons, and waits until it enforces a change that it missed."""
+        """Restarts the last host's daemons, and waits until it enforces a change that it missed.
+        Returns the ms from their start."""
         host, vport = self.hosts[-1], self.hosts[0].vports[LIVE - 1]
         host.stop()
         vport.role = "blue" if vport.role == "red" else "red"
         vport.host.ctl("vport", "set", vport.name, *vport.tags())
+        begin = time.monotonic()
         host.start()
-        return enforced([(host, vport)])
+        return 1000 * (enforced([(host, vport)]) - begin)
 
     def end(self):
+        for host in self.hosts:  # all first, or the others would be busy with each death
+            host.stop()
         for host in self.hosts:
             host.end()
             host.wire.close()

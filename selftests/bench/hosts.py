@@ -58,7 +58,8 @@ def growth_rows(options):
     sizes = (max(MANY // options.shrink, 3), max(FEW // options.shrink, 2))
     fleets = [Fleet(name, place.BUILD, size, size * LIVE) for name, size in zip("mf", sizes)]
     fleets[0].settle()
-    time.sleep(AT_REST)
+    progress("each host probes all others, which opens the last connections")
+    time.sleep(max(AT_REST, sizes[0]))
     progress("the hosts are at rest")
     seconds, used = work_during(fleets, lambda: time.sleep(5 * options.rounds))
     idle = [statistics.mean(hosts) / seconds for hosts in used]
@@ -81,14 +82,15 @@ def growth_rows(options):
 
 def restart_rows(options):
     builds = (place.BUILD, options.against or release_build(version="0.4.0"))
-    times = {Fleet(name, build, 5, 5 * LIVE): [] for name, build in zip("no", builds)}
+    times = {Fleet(name, build, 3, 3 * LIVE): [] for name, build in zip("no", builds)}
     time.sleep(AT_REST)
     for _ in range(options.rounds):
         for fleet, took in times.items():
             time.sleep(AFTERMATH / 2)
-            begin = time.monotonic()
-            took.append(1000 * (fleet.restart() - begin))
+            took.append(fleet.restart())
+            progress(f"a restart of {fleet.build} took {took[-1]:.0f} ms, "
+                     f"{fleet.hosts[-1].start_ms:.0f} of them until the daemons were ready")
     for fleet in times:
         fleet.end()
     now, then = map(statistics.median, times.values())
-    return [row("a restart, until in step, to 0.4.0", now, "ms", RESTART_LIMIT, then)]
+    return [row("a restart, until in step", now, "ms", RESTART_LIMIT, then) | {"version": "0.4.0"}]

@@ -47,8 +47,8 @@ def enter(path):
 
 
 def space_make(name):
-    sh(f"ip netns add {name}")
     SPACES.append(name)
+    sh(f"ip netns add {name}")
     sh(
         f"ip netns exec {name} sysctl -qw "
         "net.ipv6.conf.default.disable_ipv6=1 net.ipv6.conf.all.disable_ipv6=1"
