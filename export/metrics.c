@@ -18,7 +18,7 @@
 #include "libdfw/base/util.h"
 #include "libdfw/pins/view_pins.h"
 #include "libdfw/status/problems.h"
-#include "quotas.h"
+#include "dfwctl.h"
 #include "libdfw/vports/vport_view.h"
 
 #define KEEP_NS 1000000000ULL /* the text is cached this long */
@@ -273,18 +273,17 @@ static void print_problem_counts(FILE *out, const char *instance)
 	daemon_hurry_ms = DFWD_TIMEOUT_MS;
 	r = doctor_check(&(struct dfw_context){.instance = instance, .reply = reply}, &arena,
 			 &(struct doctor_arguments){.quick = true}, &problems);
-	failure_forget();
 	counts[PROBLEM_DFWD_DOWN] = r < 0;
 	list_for_each (problem, &problems)
 		counts[problem->name]++;
+	dfwctl_count_assertions(&arena, instance, counts);
+	failure_forget();
 	print_head(out, "dfw_problems", "gauge",
 		   "Problems of this host and its cluster, as `dfwctl status` lists them.");
-	/* A scrape does not test the assertions, so it must not claim that they hold. */
 	for (size_t k = 0; k < NR_PROBLEMS; k++)
-		if (k != PROBLEM_ASSERTION_BROKEN && k != PROBLEM_ASSERTION_UNPROVEN)
-			fprintf(out, "dfw_problems{problem=\"%s\",severity=\"%s\"} %zu\n",
-				problem_kinds[k].name,
-				problem_kinds[k].is_error ? "error" : "warning", counts[k]);
+		fprintf(out, "dfw_problems{problem=\"%s\",severity=\"%s\"} %zu\n",
+			problem_kinds[k].name, problem_kinds[k].is_error ? "error" : "warning",
+			counts[k]);
 	if (daemon_running(instance, DFWD) > 0 && r >= 0) {
 		print_gauge(out, "dfw_unguarded_devices",
 			    "Devices of guests that have no vport, and that no guard blocks.",
@@ -329,13 +328,14 @@ static void print_quota(FILE *out, const char *metric, const struct quota_use *u
 
 static void print_quotas(FILE *out, const char *instance)
 {
-	const struct quota_use_list *uses = read_quotas(instance);
+	_cleanup_arena_ struct arena arena = {};
+	const struct quota_use_list uses = dfwctl_quotas(&arena, instance);
 
 	print_head(out, "dfw_quota_used", "gauge", "How much of a shared limit the tenant uses.");
-	list_for_each (use, uses)
+	list_for_each (use, &uses)
 		print_quota(out, "dfw_quota_used", use, use->used);
 	print_head(out, "dfw_quota_share", "gauge", "How much of that limit the tenant may use.");
-	list_for_each (use, uses)
+	list_for_each (use, &uses)
 		print_quota(out, "dfw_quota_share", use, use->share);
 }
 

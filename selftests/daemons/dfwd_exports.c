@@ -365,6 +365,24 @@ static void test_vlan(void)
 	}
 }
 
+static void test_assertions(void)
+{
+	TEST("the metrics tell that a tag has broken an assertion")
+	{
+		CHECK(enforces("a: allow in to tag open\nprofile small { }\n"
+			       "assert drop in to vport vm2\nassert drop to tag none\n"));
+		close(bind_place(SOCK_STREAM));
+		export_start("metrics");
+		CHECK(soon_serves("GET /metrics", "assertion-broken\",severity=\"error\"} 0 "));
+		CHECK(value_after("dfw_problems{problem=\"assertion-unproven\"") == 1);
+		CHECK(does("vport set vm2 --tag open=yes"));
+		export_end();
+		export_start("metrics");
+		CHECK(soon_serves("GET /metrics", "assertion-broken\",severity=\"error\"} 1 "));
+		export_end();
+	}
+}
+
 static void test_without_dfwd(void)
 {
 	TEST("the metrics tell that dfwd has ended, and that the kernel still enforces")
@@ -407,6 +425,7 @@ int main(void)
 	test_queries();
 	test_marks();
 	test_vlan();
+	test_assertions();
 	test_without_dfwd();
 	return host_end();
 }
