@@ -137,11 +137,9 @@ static const struct vport_spec *find_own_peer(const struct vports *vports, uint6
 
 /* Finds the vport at the flow's other end. A running VM comes before a stopped one. */
 static struct logged_vport *find_aggregate_peer(struct batch *batch,
-						const struct realised *realised,
-						const struct sighting *seen)
+						const struct realised *realised, uint64_t space,
+						const struct dfw_addr *address)
 {
-	const struct dfw_addr *address = &seen->flow->remote;
-	const uint64_t space = dfw_space_of(&seen->vport->spec->by_vlan, seen->flow->vlan);
 	struct claim_search claims = {.key = claim_of_prefix(space, address, DFW_ADDR_BITS)};
 	const struct remote_vport *remote, *best = NULL;
 	const struct vport_spec *running, *stopped = NULL;
@@ -160,6 +158,14 @@ static struct logged_vport *find_aggregate_peer(struct batch *batch,
 	if (stopped)
 		return batch_vport(batch, stopped, NULL);
 	return NULL;
+}
+
+void batch_find_late_peers(struct batch *batch, const struct realised *realised)
+{
+	for (struct aggregate *one = batch->first; one; one = one->next)
+		if (!one->peer && !one->key.any_peer)
+			one->peer =
+				find_aggregate_peer(batch, realised, one->space, &one->key.remote);
 }
 
 /* ---- Aggregates ------------------------------------------------------------------------------ */
@@ -210,7 +216,8 @@ static struct aggregate *place_aggregate(struct batch *batch, const struct reali
 					 const struct sighting *seen,
 					 const struct aggregate_key *key)
 {
-	struct logged_vport *peer = find_aggregate_peer(batch, realised, seen);
+	const uint64_t space = dfw_space_of(&seen->vport->spec->by_vlan, key->vlan);
+	struct logged_vport *peer = find_aggregate_peer(batch, realised, space, &key->remote);
 	const bool crowded =
 		(int64_t)batch->aggregates.nr + key->vport->nr_aggregates >= MAX_AGGREGATES / 4;
 	struct aggregate_key wider = *key, widest;
@@ -236,6 +243,7 @@ static struct aggregate *place_aggregate(struct batch *batch, const struct reali
 		return service;
 	aggregate = make_aggregate(batch, key);
 	aggregate->peer = peer;
+	aggregate->space = space;
 	return aggregate;
 }
 

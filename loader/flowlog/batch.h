@@ -75,6 +75,7 @@ struct aggregate {
 		uint64_t any_peer; /* 1: it sums many peers, and `remote` is zero */
 	} key;
 	struct logged_vport *peer; /* NULL: the peer is not a vport */
+	uint64_t space;		   /* the address space of the peer's address */
 	const char *rule;
 	const char *network; /* the name of the VLAN's network, or empty */
 	const char *name;    /* outbound: the peer's host name; inbound: key.local; "": none */
@@ -125,6 +126,9 @@ struct sighting {
 };
 
 void batch_add(struct batch *batch, const struct realised *realised, const struct sighting *seen);
+/* Looks the outside peers up again. A guest's first flows may be scanned before its address has
+ * been learned, or before that news has come from its host. */
+void batch_find_late_peers(struct batch *batch, const struct realised *realised);
 /* Adds the count of `more`, and extends the time range to include it. */
 void loss_add(struct loss *sum, struct loss more);
 /* Whether a host name that a guest has supplied may label a peer. It must not look like an IP

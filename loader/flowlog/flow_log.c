@@ -180,11 +180,13 @@ static void *run_job(void *data)
 
 /* ---- Jobs ------------------------------------------------------------------------------------ */
 
-static int copy_cluster_for_job(void *data)
+static int copy_vports_for_job(void *data)
 {
 	struct flow_log *log = data;
 
-	cluster_copy_take(&log->job->cluster, &log->job->batch->arena, log->scan.realised);
+	batch_find_late_peers(log->job->batch, log->scan.realised);
+	if (log->job->nr_queries)
+		cluster_copy_take(&log->job->cluster, &log->job->batch->arena, log->scan.realised);
 	return 0;
 }
 
@@ -269,7 +271,7 @@ static void begin_job(struct flow_log *log)
 			log->queries[i]->in_job = true;
 			job->queries[job->nr_queries++] = log->queries[i];
 		}
-	if ((!job->nr_queries || arena_try(copy_cluster_for_job, log) == 0) &&
+	if (arena_try(copy_vports_for_job, log) == 0 &&
 	    pthread_create(&job->thread, NULL, run_job, job) == 0)
 		return;
 	strcpy(job->trouble, "no memory for a thread");

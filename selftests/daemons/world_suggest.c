@@ -505,6 +505,7 @@ int main(int argc, char **argv)
 	TEST("the traffic of a deleted vport counts for the others with its tags")
 	{
 		CHECK(does("vport del vm1") && applies_suggestion("") && !reaches(3, 2, 5432));
+		CHECK(shows("flow history --from vm1", "5432"));
 		CHECK(does("vport set vm3 --tag app=web,env=prod"));
 		CHECK(applies_suggestion("") && reaches(3, 2, 5432));
 	}
@@ -529,6 +530,14 @@ int main(int argc, char **argv)
 			      segment(&c, false, TH_ACK, 0));
 		}
 		CHECK(shows(suggest, warning));
+	}
+	TEST("a flow is a vport's even if its address becomes known only after the scan")
+	{
+		CHECK(does("vport del vm3") && does("flow history"));
+		CHECK(handshake(&(struct conversation){.vm = 2, .peer = 3, .vm_port = 701}));
+		poll(NULL, 0, 5000);
+		CHECK(adds_vport(3, ""));
+		CHECK(shows("-j flow history --port 701", "{'rows':[{'from':{'name':'vm3'}}]}"));
 	}
 	host_remove();
 	return check_done();
