@@ -133,7 +133,7 @@ static void offer_completions(enum completion completion)
 	puts(fixed[completion] ? " ;;" : "' ;;");
 }
 
-/* Whether an earlier command has this option. A name means the same in all commands. */
+/* Whether an earlier command has this option. */
 static bool listed_before(const struct command *until, const struct option_spec *spec)
 {
 	for (size_t n = 0; commands[n] != until; n++)
@@ -169,17 +169,15 @@ static void print_letter_case(const struct option_spec *spec)
 		       spec->name);
 }
 
-static void print_value_case(const struct option_spec *spec)
+/* An option's name may have another meaning in another command. */
+static void print_value_cases(const char *command, const struct option_spec *options, size_t nr)
 {
-	enum completion completion = spec->completion;
-
-	printf("\t\t%s) ", spec->name);
-	/* This one name has two meanings: a drop's reason, and elsewhere a free text. */
-	if (strcmp(spec->name, "--reason") == 0) {
-		printf("[[ $command != drops ]] || ");
-		completion = COMPLETE_REASON;
+	for (size_t i = 0; i < nr; i++) {
+		if (options[i].completion == COMPLETE_NOTHING)
+			continue;
+		printf("\t\t'%s'*' %s') ", command, options[i].name);
+		offer_completions(options[i].completion);
 	}
-	offer_completions(completion);
 }
 
 /* Prints the shell function that recognises options. It accepts the same forms as dfwctl: "--name
@@ -232,8 +230,10 @@ static void print_open_function(void)
 static void print_values(void)
 {
 	printf("\tif [[ -n $option ]] && { [[ -n $equals ]] || ! _dfwctl_open; }; then\n"
-	       "\t\tcase $option in\n");
-	each_option_with_value(print_value_case);
+	       "\t\tcase \"$command $option\" in\n");
+	print_value_cases("", global_options, nr_global_options);
+	for (size_t i = 0; i < nr_commands; i++)
+		print_value_cases(commands[i]->name, commands[i]->options, commands[i]->nr_options);
 	printf("\t\tesac\n"
 	       "\t\treturn\n"
 	       "\tfi\n"

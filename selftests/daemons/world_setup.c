@@ -103,14 +103,15 @@ static void test_help(void)
 			"--n' "
 			"'uplink set x --mode g' 'vport set x --mode m' 'flow list --proto ud' "
 			"'drops --reason defa' 'import n' 'policy apply --wait 5 etc/dfw/compl' "
-			"'status --wait 1' '-i t uplink add x --mode = n'; do\n"
+			"'status --wait 1' '-i t uplink add x --mode = n' 'block --reason defa'; "
+			"do\n"
 			"  COMP_WORDS=(dfwctl $line) COMPREPLY=()\n"
 			"  COMP_CWORD=$((${#COMP_WORDS[@]} - 1))\n"
 			"  _dfwctl 2>/dev/null\n"
 			"  echo \"<${COMPREPLY[*]}>\"\n"
 			"done\n",
 			"<vport> <set show> <--dev> <--no-color> <generic> <monitor> <udp udplite> "
-			"<default> <nft nsx> <etc/dfw/completion> <> <native>"));
+			"<default> <nft nsx> <etc/dfw/completion> <> <native> <>"));
 	}
 }
 
