@@ -76,6 +76,10 @@ static void keep_highest(struct members_result *result, const struct members_res
 	result->permanent = MAX(result->permanent, other->permanent);
 	if (other->covered.nr > result->covered.nr)
 		result->covered = other->covered;
+	if (other->still_covered) {
+		result->still_covered = other->still_covered;
+		result->feed = other->feed;
+	}
 	result->unsaved |= other->unsaved;
 	result->reason_lost |= other->reason_lost;
 }

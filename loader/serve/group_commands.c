@@ -8,6 +8,7 @@
 #include "commands.h"
 #include "loader/change/covered_vports.h"
 #include "loader/change/groups.h"
+#include "addr.h"
 #include "loader/host/lockout.h"
 #include "request.h"
 
@@ -35,6 +36,44 @@ static int check_lockout(const struct dfwd *d, struct arena *arena,
 	if (r == 0 && covered->nr)
 		return covered_vports_refuse(arena, change->name, covered);
 	return r;
+}
+
+/* Returns a sentence about the first removed address that the list covers, or NULL. */
+static const char *describe_cover(struct arena *arena, const struct prefix_list *list,
+				  const struct prefix_list *removed)
+{
+	char address[ADDR_TEXT_LEN], prefix[PREFIX_TEXT_LEN];
+
+	list_for_each (one, removed) {
+		const struct group_prefix *cover = prefix_list_covering(list, &one->address, NULL);
+
+		if (cover)
+			return arena_printf(arena, "%s is still covered by %s",
+					    addr_format(&one->address, address),
+					    prefix_format(&cover->address, cover->bits, prefix));
+	}
+	return NULL;
+}
+
+/* Looks for a removed address in the group's feeds, and then among its remaining members. */
+static void find_still_covered(const struct group_members *members, struct arena *arena,
+			       const struct prefix_list *removed, struct members_result *result)
+{
+	const size_t length = (size_t)(strchrnul(result->group, MEMBERS_ZONE) - result->group);
+
+	for (size_t i = 0; i < members->nr_groups; i++) {
+		const char *name = members->groups[i].name;
+
+		if (strncmp(name, result->group, length) == 0 && name[length] == MEMBERS_FEED)
+			result->still_covered =
+				describe_cover(arena, &members->groups[i].list, removed);
+		if (result->still_covered) {
+			result->feed = arena_strdup(arena, name + length + 1);
+			return;
+		}
+	}
+	result->still_covered =
+		describe_cover(arena, group_members_of(members, result->group), removed);
 }
 
 /* Applies the update of a command, which either adds or removes. */
@@ -69,6 +108,8 @@ static int apply_requested(struct dfwd *d, struct arena *arena,
 	result->members = group_members_of(&d->realised.members, update->group)->nr;
 	if (arguments->dry_run)
 		result->members += plan.added.nr - plan.removed.nr;
+	if (!arguments->dry_run && !arguments->if_present)
+		find_still_covered(&d->realised.members, arena, &plan.removed, result);
 	result->permanent = plan.permanent;
 	if (plan.adds)
 		result->added = SOME_I64(plan.added.nr);

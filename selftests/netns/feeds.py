@@ -1,8 +1,12 @@
 # SPDX-License-Identifier: GPL-2.0
-"""Serves a folder on port 8000. A file that holds only a keyword makes the server misbehave."""
+"""Serves a folder on port 8000, or with a certificate on port 8443.
+
+A file that holds only a keyword makes the server misbehave.
+"""
 import http.server
 import os
 import pathlib
+import ssl
 import sys
 
 
@@ -26,4 +30,9 @@ class Handler(http.server.SimpleHTTPRequestHandler):
 
 
 os.chdir(sys.argv[1])
-http.server.HTTPServer(("127.0.0.1", 8000), Handler).serve_forever()
+server = http.server.HTTPServer(("127.0.0.1", 8443 if sys.argv[2:] else 8000), Handler)
+if sys.argv[2:]:
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(*sys.argv[2:])
+    server.socket = context.wrap_socket(server.socket, server_side=True)
+server.serve_forever()

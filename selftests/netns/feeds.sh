@@ -6,7 +6,7 @@
 need_root
 mkdir "$TMP/www" && cd "$TMP/www" || exit 1
 URL=http://127.0.0.1:8000
-export no_proxy=127.0.0.1
+export no_proxy=127.0.0.1,localhost
 
 does() { ctl_on a "$@" >"$TMP/out" 2>&1 || because "$*: $(cat "$TMP/out")"; }
 shows() { [[ $(ctl_on "$1" "${@:3}" 2>&1) =~ $2 ]] || because "$(ctl_on "$1" "${@:3}" 2>&1)"; }
@@ -69,6 +69,34 @@ apart() {
 }
 it "feeds and manual blocks of one address do not erase each other" apart "$WIRE_IP"
 it "nor do those of one prefix" apart "${WIRE_IP%.*}.128/25"
+still_blocked() {
+    does block "$WIRE_IP" && does feed add one "$URL/same" --block &&
+        refuses 1 "still covered by .*/25 of feed one" ctl_on a unblock "$WIRE_IP" && stopped &&
+        does feed del one && passes
+}
+it "unblock fails while a feed has the address" still_blocked
+
+# Runs dfwctl in a mount namespace in which the test's certificate is the system's only CA.
+trusting() {
+    # shellcheck disable=SC2016
+    on a unshare -m sh -c 'mount --bind "$0" /etc/ssl/certs && exec "$@"' "$TMP/cas" \
+        "$BUILD/dfwctl" -i "${HOST_INSTANCE[a]}" "$@"
+}
+over_tls() {
+    local url=https://localhost:8443 certificate=$TMP/cas/ca-certificates.crt
+    mkdir "$TMP/cas" && openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes \
+        -subj /CN=localhost -addext subjectAltName=DNS:localhost -keyout "$TMP/key" \
+        -out "$certificate" 2>/dev/null && chmod -R a+rX "$TMP/cas" || return 1
+    background tls on a /usr/bin/python3 "$HERE/netns/feeds.py" "$PWD" "$certificate" "$TMP/key"
+    until_true 30 on a nc -z 127.0.0.1 8443 && echo "redirect $url/good" >moved &&
+        refuses 1 certificate ctl_on a feed add tls "$url/moved" --block && passes &&
+        trusting feed add tls "$url/moved" --block >/dev/null && stopped &&
+        echo "redirect https://127.0.0.1:8443/good" >moved &&
+        refuses 1 "subject name" trusting feed update tls &&
+        echo "redirect $URL/good" >moved && refuses 1 '"http"' trusting feed update tls &&
+        stopped && does feed del tls
+}
+it "https needs a trusted certificate of that name, also after a redirect" over_tls
 
 of_group() {
     echo '[{"net":"10.0.0.0/8","region":"eu"}, {"net":"192.0.2.0/24","region":"us"}]' >cloud
