@@ -56,6 +56,8 @@ static const struct option_spec host_options[] = {HOST_OPTION};
 	NETWORK_OPTION,                                                                            \
 	VALUE_OPTION("--port", "PORT", check_named_port,                                           \
 		     "only with this port at either end: a number, or a service such as https"),   \
+	TEXT_OPTION("--rule", "RULE",                                                              \
+		    "only what this rule has decided: \"tier/name\", or its name"),                \
 	TEXT_OPTION("--service", "SERVICE",                                                        \
 		    "only to this service, as in a rule: https, \"tcp 5432\", ping")
 /* clang-format on */

@@ -165,7 +165,6 @@ static const struct option_spec drops_options[] = {
 	BEFORE_OPTION,
 	FILTER_OPTIONS,
 	HOST_OPTION,
-	TEXT_OPTION("--rule", "RULE", "only drops by this rule: \"tier/name\", or its name"),
 	{.name = "--reason",
 	 .argument = "REASON",
 	 .help = "only for this reason",

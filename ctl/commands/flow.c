@@ -272,8 +272,6 @@ static const struct option_spec flow_options[] = {
 	 .argument = "STATE",
 	 .help = "only in this state: tcp-established, or tcp for all TCP states",
 	 .check = check_flow_state},
-	TEXT_OPTION("--rule", "RULE",
-		    "only flows allowed by this rule: \"tier/name\", or its name"),
 	DURATION_OPTION("--older", "TIME", "only flows older than this: 90s, 10m, 2h, 3d"),
 	DURATION_OPTION("--younger", "TIME", "only flows younger than this"),
 	{.name = "--min-rate",
@@ -293,6 +291,7 @@ static const struct option_spec flow_options[] = {
 static const struct option_spec flow_find_options[] = {
 	NUMERIC_OPTION,
 	FILTER_OPTIONS,
+	HOST_OPTION,
 	COUNT_OPTION("--most", "at most N flows of each host (5000)"),
 };
 

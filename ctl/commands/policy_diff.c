@@ -346,8 +346,7 @@ static const struct option_spec readiness_options[] = {
 	TEXT_OPTION("--by", "HOW",
 		    "what an application is: tag (the most useful key), tag:KEY, vport",
 		    .key = "sum_by"),
-	DURATION_OPTION("--since", "TIME", "only traffic not older than this: 10m, 2h, 7d",
-			.key = "ago_ms"),
+	SINCE_OPTION,
 };
 
 const struct command vport_readiness_command = {

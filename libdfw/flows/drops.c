@@ -101,7 +101,7 @@ static int read_host_drops(const struct dfw_context *context, struct arena *aren
 	_cleanup_filter_ struct filter packets = {};
 	struct drop_filter filter = {
 		.vport = arguments->filter.vport,
-		.rule = arguments->rule,
+		.rule = arguments->filter.rule,
 		.reason = arguments->reason,
 		.flow = &packets.flow,
 		.last = limited ? MAX_DROPS : arguments->last,
@@ -180,6 +180,9 @@ static int list_drops(const struct dfw_context *context, struct arena *arena,
 	if (r < 0)
 		return r;
 	merge = merge_drops(context, arena, &answers);
+	/* A deleted vport may still have drops. */
+	if (!merge.list.nr && arguments->filter.vport)
+		return filter_check_names(context->instance, &arguments->filter);
 	list_for_each (event, &merge.list)
 		*list_push(arena, result) = *(struct logged_drop *)event->record;
 	if (!arguments->copies)

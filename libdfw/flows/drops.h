@@ -6,19 +6,18 @@
 
 #include "filter.h"
 
-#define DROPS_ARGUMENTS_FIELDS(F)                                                               \
-	F(filter_arguments, filter, TENANT, "", .embedded = true)                               \
-	F(boolean, numeric, TENANT, "leave out the names of vports and services")               \
-	F(optional_string, rule, TENANT, "only drops by this rule: \"tier/name\", or its name") \
-	F(optional_string, reason, TENANT, "only for this reason")                              \
-	F(u64, ago_ms, TENANT, "only drops that are not older than this")                       \
-	F(u64, before_ms, TENANT, "only drops that are older than this")                        \
-	F(u64, last, TENANT, "only the newest so many")                                         \
-	F(boolean, hides, TENANT,                                                               \
-	  "leave out harmless drops. The reply counts them in \"hidden\", and the drops that "  \
-	  "came too fast to be recorded in \"left_out\"")                                       \
-	F(boolean, copies, TENANT,                                                              \
-	  "list a multicast packet once for each vport that has dropped it")                    \
+#define DROPS_ARGUMENTS_FIELDS(F)                                                              \
+	F(filter_arguments, filter, TENANT, "", .embedded = true)                              \
+	F(boolean, numeric, TENANT, "leave out the names of vports and services")              \
+	F(optional_string, reason, TENANT, "only for this reason")                             \
+	F(u64, ago_ms, TENANT, "only drops that are not older than this")                      \
+	F(u64, before_ms, TENANT, "only drops that are older than this")                       \
+	F(u64, last, TENANT, "only the newest so many")                                        \
+	F(boolean, hides, TENANT,                                                              \
+	  "leave out harmless drops. The reply counts them in \"hidden\", and the drops that " \
+	  "came too fast to be recorded in \"left_out\"")                                      \
+	F(boolean, copies, TENANT,                                                             \
+	  "list a multicast packet once for each vport that has dropped it")                   \
 	F(boolean, advice, TENANT, "add advice to each drop")
 RECORD_DECLARE(drops_arguments, DROPS_ARGUMENTS_FIELDS);
 

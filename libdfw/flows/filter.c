@@ -5,6 +5,7 @@
 #include <netinet/in.h>
 
 #include "addr.h"
+#include "libdfw/pins/drop_log.h"
 #include "log.h"
 #include "naming.h"
 #include "policy/compile/vport_bitmaps.h"
@@ -34,30 +35,20 @@ static int compare_end_members(const void *a, const void *b)
 	return memcmp(&left->in, &right->in, sizeof(left->in));
 }
 
-/* Returns whether the vport has the tag "K=V", possibly as one of several values. */
-static bool spec_has_tag(const struct vport_spec *spec, const char *text, size_t length)
+bool filter_has_tags(const struct policy_vport *vport, const char *tags)
 {
-	const struct policy_vport vport = vport_of_spec(spec);
-	_cleanup_free_ char *key = must_have(strndup(text, length));
-	struct tag_expr test = {.kind = TAG_EQUALS, .key = key};
-	char *equals = strchr(key, '=');
+	_cleanup_free_ char *copy = must_have(strdup(tags));
 
-	if (!equals)
-		return false;
-	*equals = '\0';
-	test.value = equals + 1;
-	return vport_meant(&(struct vport_query){.vport = &vport},
-			   &(struct operand){.kind = OPERAND_TAG, .tag = &test});
-}
+	for (char *rest = copy, *value; (value = strsep(&rest, ","));) {
+		struct tag_expr test = {.key = strsep(&value, "=")};
 
-/* Returns whether the vport has all tags of "K=V,K=V". */
-static bool spec_has_tags(const struct vport_spec *spec, const char *tags)
-{
-	const size_t length = strcspn(tags, ",");
-
-	if (!spec_has_tag(spec, tags, length))
-		return false;
-	return !tags[length] || spec_has_tags(spec, tags + length + 1);
+		test.kind = value ? TAG_EQUALS : TAG_PRESENT;
+		test.value = value;
+		if (!vport_meant(&(struct vport_query){.vport = vport},
+				 &(struct operand){.kind = OPERAND_TAG, .tag = &test}))
+			return false;
+	}
+	return true;
 }
 
 struct end_search {
@@ -74,7 +65,7 @@ static int add_meant_vport(const struct vport_spec *spec, void *data)
 	const struct policy_vport vport = vport_of_spec(spec);
 	struct end_set *set = search->set;
 
-	if (search->tags ? !spec_has_tags(spec, search->text)
+	if (search->tags ? !filter_has_tags(&vport, search->text)
 			 : strcmp(spec->name, search->text) != 0)
 		return 0;
 	hash_table_add_name(search->arena, &set->vports, arena_strdup(search->arena, spec->name),
@@ -259,6 +250,8 @@ int filter_read(const char *instance, const struct filter_arguments *arguments,
 			hash_table_add_name(arena, &filter->at.vports, arena_strdup(arena, *name),
 					    filter);
 	}
+	if (arguments->rule)
+		filter->rule = arena_strdup(arena, arguments->rule);
 	if (arguments->proto) {
 		r = protocol_parse(arguments->proto);
 		if (r < 0)
@@ -288,6 +281,15 @@ int filter_check(const char *instance, const struct filter_arguments *arguments)
 	return filter_read(instance, arguments, &filter);
 }
 
+int filter_check_names(const char *instance, const struct filter_arguments *arguments)
+{
+	const int r = filter_check(instance, &(struct filter_arguments){.addr = arguments->vport});
+
+	if (r == -EINVAL)
+		return fail_with(CODED(NO_VPORT, .vport = arguments->vport));
+	return filter_check(instance, arguments);
+}
+
 void filter_close(struct filter *filter)
 {
 	if (filter->naming)
@@ -295,6 +297,11 @@ void filter_close(struct filter *filter)
 	policy_free(filter->port);
 	policy_free(filter->service);
 	arena_free(&filter->arena);
+}
+
+bool filter_has_rule(const struct filter *filter, const char *rule)
+{
+	return !filter->rule || rule_name_matches(rule, filter->rule);
 }
 
 bool filter_has_event(const struct filter *filter, const struct event_record *event)
@@ -319,7 +326,8 @@ bool filter_has_event(const struct filter *filter, const struct event_record *ev
 	}
 	if (tuple->icmp_type.set)
 		key.remote_port = (uint16_t)tuple->icmp_type.value;
-	return view_flow_matches(event->head.vport, &key, direction, &filter->flow);
+	return filter_has_rule(filter, string_or(event->packet.rule, "")) &&
+	       view_flow_matches(event->head.vport, &key, direction, &filter->flow);
 }
 
 bool filter_names_fit(const struct string_list *names)

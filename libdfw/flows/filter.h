@@ -24,6 +24,8 @@
 	F(optional_string, network, TENANT,                                                       \
 	  "only in this network, or in the networks of this space")                               \
 	F(port_or_service, port, TENANT, "only with this port, or a service's, at either end")    \
+	F(optional_string, rule, TENANT,                                                          \
+	  "only what this rule has decided: \"tier/name\", or its name", .omit_empty = true)      \
 	F(optional_string, service, TENANT, "only to this service, written as in a rule")
 RECORD_DECLARE(filter_arguments, FILTER_ARGUMENTS_FIELDS);
 
@@ -51,6 +53,7 @@ struct filter {
 	struct end_set at, addr, tag, from, to;
 	struct arena arena;
 	const char *network; /* match only this network; NULL: any */
+	const char *rule;    /* NULL: any. `flow` does not check it: see filter_has_rule() */
 	/* looks up a packet's network and address space; NULL if no argument depends on them */
 	struct naming *naming;
 	/* the arguments `port` and `service`, each parsed into a policy rule; NULL if no service
@@ -67,11 +70,20 @@ int filter_read(const char *instance, const struct filter_arguments *arguments,
 void filter_close(struct filter *filter);
 #define _cleanup_filter_ _cleanup_(filter_close)
 
+/* Returns whether the filter selects what the rule "tier/name" has decided. */
+bool filter_has_rule(const struct filter *filter, const char *rule);
+
+/* Returns whether the vport has all tags of a list such as "KEY=VALUE,KEY". */
+bool filter_has_tags(const struct policy_vport *vport, const char *tags);
+
 /* Returns whether the filter selects an event of dfwd(8), EVENTS. */
 bool filter_has_event(const struct filter *filter, const struct event_record *event);
 
 /* Checks the arguments before they go to other hosts. Returns as filter_read(). */
 int filter_check(const char *instance, const struct filter_arguments *arguments);
+
+/* Likewise, and checks that `vport` exists on some host. */
+int filter_check_names(const char *instance, const struct filter_arguments *arguments);
 
 /* Whether a list of vport names is short enough to be sent to other hosts as a filter. A longer one
  * must be left out, and applied to the answers instead. */

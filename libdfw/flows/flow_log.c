@@ -373,7 +373,16 @@ static int list_flow_history(const struct dfw_context *context, struct arena *ar
 			     const struct flow_log_arguments *arguments,
 			     struct flow_log_result *result)
 {
-	return read_flow_log(context, arena, arguments, 0, result);
+	const struct filter_arguments ends = {.vport = arguments->vport,
+					      .addr = arguments->addr,
+					      .from = arguments->from,
+					      .to = arguments->to};
+	const int r = read_flow_log(context, arena, arguments, 0, result);
+
+	/* A deleted vport has a history, so a name is wrong only if nothing was found. */
+	if (r < 0 || result->rows.nr || result->periods.nr)
+		return r;
+	return filter_check_names(context->instance, &ends);
 }
 OPERATION_RUNS(flow_history, list_flow_history);
 

@@ -53,6 +53,8 @@ RECORD_DECLARE(flow_log_selection, FLOW_LOG_SELECTION_FIELDS);
 	F(optional_string, proto, TENANT, "only this IP protocol: a name or a number")            \
 	F(port_or_service, port, TENANT, "only to this port, or a service's")                     \
 	F(optional_string, service, TENANT, "only to this service, written as in a rule")         \
+	F(optional_string, rule, TENANT,                                                          \
+	  "only what this rule has decided: \"tier/name\", or its name", .omit_empty = true)      \
 	F(optional_traffic_verdict, verdict, TENANT, "only with this verdict")                    \
 	F(u32, step_s, TENANT, "in place of rows, count the flows in periods of so many seconds", \
 	  .omit_empty = true)                                                                     \

@@ -5,7 +5,6 @@
  */
 #include "flows.h"
 #include "libdfw/control/request.h"
-#include "libdfw/pins/drop_log.h"
 #include "libdfw/pins/view_pins.h"
 #include "dict.h"
 #include "libdfw/rpc/instance.h"
@@ -150,13 +149,15 @@ static int take_pinned_flow(const struct view_flow *entry, void *data)
 	const char *rule;
 	int r;
 
+	if (search->ranking && average_rate(bytes, entry->age_ms) < search->ranking->least_rate)
+		return 0;
+	rule = rule_name(&search->names, search->vport, entry->flow.rule, entry->flow.generation);
+	if (!filter_has_rule(&search->filter, rule))
+		return 0;
 	if (!search->left) {
 		search->more = true;
 		return 1;
 	}
-	if (search->ranking && average_rate(bytes, entry->age_ms) < search->ranking->least_rate)
-		return 0;
-	rule = rule_name(&search->names, search->vport, entry->flow.rule, entry->flow.generation);
 	flow = active_flow_of(&scratch, entry, search->vport, rule);
 	search->left--;
 	r = search->take(&flow, search->data);
@@ -351,8 +352,8 @@ static int add_listed_flow(struct flow_listing *listing, struct active_flow *flo
 /* Whether there are conditions that only the asking host checks, in meets_conditions(). */
 static bool has_conditions(const struct flow_list_arguments *arguments)
 {
-	return arguments->state || arguments->rule || arguments->older_ms ||
-	       arguments->younger_ms.set || arguments->min_rate;
+	return arguments->state || arguments->older_ms || arguments->younger_ms.set ||
+	       arguments->min_rate;
 }
 
 static bool meets_conditions(const struct flow_list_arguments *arguments,
@@ -361,8 +362,6 @@ static bool meets_conditions(const struct flow_list_arguments *arguments,
 	const char *state = string_or(arguments->state, "");
 
 	if (strncmp(flow_state_name(flow->state), state, strlen(state)) != 0)
-		return false;
-	if (arguments->rule && !rule_name_matches(flow->rule, arguments->rule))
 		return false;
 	if (arguments->younger_ms.set && flow->age_ms > arguments->younger_ms.value)
 		return false;

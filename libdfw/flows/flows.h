@@ -26,8 +26,6 @@ ENUM_DECLARE(flow_order);
 	F(filter_arguments, filter, TENANT, "", .embedded = true)                             \
 	F(boolean, numeric, TENANT, "leave out the names of vports and services")             \
 	F(optional_string, state, TENANT, "only in a state that begins with this text")       \
-	F(optional_string, rule, TENANT,                                                      \
-	  "only flows allowed by this rule: \"tier/name\", or its name")                      \
 	F(i64, older_ms, TENANT, "only flows that are at least this old")                     \
 	F(optional_i64, younger_ms, TENANT, "only flows that are at most this old")           \
 	F(i64, min_rate, TENANT, "only flows with at least this rate_bps")                    \

@@ -6,10 +6,12 @@
  * sample is the first packet of one of them, which a dry run replays to test a new policy. */
 #include <netinet/in.h>
 
+#include "libdfw/flows/filter.h"
 #include "libdfw/model/policy/bundle.h"
 #include "libdfw/model/policy/policy_members.h"
 #include "libdfw/model/vports/tag_label.h"
 #include "libdfw/rpc/instance.h"
+#include "libdfw/pins/drop_log.h"
 #include "libdfw/pins/view.h"
 #include "libdfw/store/followed.h"
 #include "json.h"
@@ -229,21 +231,6 @@ static void choose_tag_key(struct answering *a)
 		a->by = "vport";
 }
 
-/* Whether the vport has all tags of a list such as "KEY=VALUE,KEY". */
-static bool has_tags(const struct policy_vport *vport, const char *tags)
-{
-	_cleanup_free_ char *copy = must_have(strdup(tags));
-
-	for (char *rest = copy, *tag; (tag = strsep(&rest, ","));) {
-		const size_t key_length = strcspn(tag, "=");
-		const char *value = tag_value(vport, tag, key_length);
-
-		if (!value || (tag[key_length] && !streq(value, tag + key_length + 1)))
-			return false;
-	}
-	return true;
-}
-
 /* Counts the vports of each label. With a filter by tag, only those that pass it count. */
 static void count_tagged_vports(struct answering *a, const char *keys)
 {
@@ -254,7 +241,7 @@ static void count_tagged_vports(struct answering *a, const char *keys)
 		const char *value = tag_label(&a->arena, vport, keys);
 		struct end_label *label;
 
-		if (!value || (a->query->tag && !has_tags(vport, a->query->tag)))
+		if (!value || (a->query->tag && !filter_has_tags(vport, a->query->tag)))
 			continue;
 		label = hash_table_find_name(&labels, value);
 		if (!label)
@@ -334,7 +321,7 @@ static const struct known_vport *known_vport_of(struct answering *a, int64_t id)
 	 * another group. */
 	if (known->label->end.kind == END_KIND_GROUP && a->chosen.nr && !known->chosen)
 		known->chosen = first_group(a, &(struct group_query){.vport = vport}, &a->chosen);
-	known->tagged = a->query->tag && has_tags(vport, a->query->tag);
+	known->tagged = a->query->tag && filter_has_tags(vport, a->query->tag);
 	return hash_table_add(&a->arena, &a->vports, arena_copy(&a->arena, &id, sizeof(id)),
 			      sizeof(id), known);
 }
@@ -451,6 +438,8 @@ static bool is_asked_traffic(const struct answering *a, const struct stored_aggr
 	if (a->protocol >= 0 && sum->protocol != a->protocol)
 		return false;
 	if (query->port.number && sum->port != query->port.number)
+		return false;
+	if (query->rule && !rule_name_matches(sum->rule, query->rule))
 		return false;
 	return !query->selection.network || network_is_in(network, query->selection.network);
 }

@@ -5,6 +5,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "libdfw/flows/rule_names.h"
 #include "libdfw/flows/watch.h"
 #include "dfwd.h"
 #include "request.h"
@@ -14,6 +15,9 @@
 #include "util.h"
 
 struct kill_list {
+	const struct filter *filter;
+	struct rule_names *names;
+	const char *vport;
 	struct dfw_flow_key *keys;
 	size_t nr;
 	size_t capacity;
@@ -23,6 +27,10 @@ static int list_one(const struct view_flow *flow, void *data)
 {
 	struct kill_list *list = data;
 
+	if (list->filter->rule &&
+	    !filter_has_rule(list->filter, rule_name(list->names, list->vport, flow->flow.rule,
+						     flow->flow.generation)))
+		return 0;
 	if (ARRAY_GROW(&list->keys, list->nr, &list->capacity, 64) < 0)
 		return -ENOMEM;
 	list->keys[list->nr++] = flow->key;
@@ -56,11 +64,12 @@ static int kill_listed(const struct object *object, const struct vport *vport,
 }
 
 static int flows_kill(const struct object *object, const struct vport *vport,
-		      const struct flow_filter *filter, struct killed_flows *kills)
+		      const struct filter *filter, struct rule_names *names,
+		      struct killed_flows *kills)
 {
 	const char *name = vport->spec->name;
-	struct kill_list list = {};
-	int r = view_flows(object->instance, name, filter, list_one, &list);
+	struct kill_list list = {.filter = filter, .names = names, .vport = name};
+	int r = view_flows(object->instance, name, &filter->flow, list_one, &list);
 
 	for (int try = 0; r >= 0 && list.nr && try < KILL_TRIES; try++) {
 		if (try)
@@ -82,6 +91,8 @@ int dfwd_kill_flows(const struct vports *vports, const struct filter_arguments *
 		    struct killed_flows *kills)
 {
 	const char *vport = arguments->vport;
+	_cleanup_(rule_names_close) struct rule_names names = {.instance =
+								       vports->object->instance};
 	_cleanup_filter_ struct filter filter = {};
 	int r = filter_read(vports->object->instance, arguments, &filter);
 
@@ -89,7 +100,7 @@ int dfwd_kill_flows(const struct vports *vports, const struct filter_arguments *
 		r = fail_with(CODED(NO_VPORT, .vport = vport));
 	for (size_t i = 0; i < vports->nr && r == 0; i++)
 		if (!vport || strcmp(vports->list[i]->spec->name, vport) == 0)
-			r = flows_kill(vports->object, vports->list[i], &filter.flow, kills);
+			r = flows_kill(vports->object, vports->list[i], &filter, &names, kills);
 	return r;
 }
 

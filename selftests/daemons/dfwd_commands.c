@@ -147,6 +147,8 @@ static void test_flows(void)
 		CHECK(selects("--proto tcp --port 53", "[]"));
 		CHECK(selects("--state udp", "[{'dport':53}]"));
 		CHECK(selects("--rule ssh", "[{'dport':22}]"));
+		CHECK(fails("drops --vport nosuch", 2, "no vport"));
+		CHECK(shows("-j flow find --rule ssh", "[{'dport':22}]"));
 		CHECK(selects("--older 1h", "[]"));
 		CHECK(selects("--younger 1h --sort bytes --most 2", "[{'dport':80},{'dport':53}]"));
 		CHECK(selects("--sort bytes --most 1", "[{'dport':80,'dst_name':'vm1'}]"));
@@ -306,8 +308,15 @@ static void test_policies(void)
 	TEST("`flow kill` ends the chosen flows only")
 	{
 		CHECK(shows("-j flow kill --port 80 --vport vm2", "{'killed':0}") && goes_on(&www));
-		CHECK(shows("-j flow kill --port 80", "{'killed':1}"));
+		CHECK(shows("-j flow kill --port 80 --rule ssh", "{'killed':0}"));
+		CHECK(shows("-j flow kill --port 80 --rule t/www", "{'killed':1}"));
 		CHECK(!goes_on(&www) && goes_on(&ssh));
+	}
+	TEST("`unblock` names a wider block that stays")
+	{
+		CHECK(does("block 192.0.2.0/24 192.0.2.7"));
+		CHECK(shows("unblock 192.0.2.7", "192.0.2.7 is still covered by 192.0.2.0/24"));
+		CHECK(does("unblock 192.0.2.0/24") && !strstr(printed, "still"));
 	}
 	TEST("`policy suggest` allows the active flows")
 	{

@@ -57,6 +57,7 @@ static void test_previews(void)
 	}
 	TEST("the overview tells which application is ready")
 	{
+		CHECK(shows("vport readiness --since 2001-01-01", "not ready"));
 		CHECK(shows("-j vport readiness --by tag:app",
 			    "{'applications':[{'name':'db','state':'not ready','flows':1,'past':1},"
 			    "{'name':'web','state':'ready','vports':['vm3']}]}"));

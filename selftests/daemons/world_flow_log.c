@@ -186,6 +186,9 @@ static void test_counts(void)
 		CHECK(has_rows("--vport vm1 --port https", ""));
 		CHECK(has_rows("--service https --tag app=web,app=web", "{'dport':443}"));
 		CHECK(has_rows("--service https --tag app=web,env=test", ""));
+		CHECK(has_rows("--rule telnet", "{'dport':23}") && has_rows("--rule t/telnet", ""));
+		CHECK(fails("flow history --vport nosuch", 2, "no vport") &&
+		      fails("flow history --from nosuch", 2, "no vport"));
 		CHECK(fails("flow history --port nosuch", 2, "not a service"));
 		CHECK(has_rows("--port 443 --since 2001-01-01 --before 2099-01-01", "{'flows':1}"));
 		CHECK(has_rows("--port 443 --before 2001-01-01T12:00", ""));

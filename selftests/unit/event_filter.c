@@ -36,6 +36,7 @@ static const struct {
 	{{.addr = "10.0.0.1"}, ALL},
 	{{.addr = "10.0.0.2"}, ALL},
 	{{.addr = "10.0.0.3"}, 0},
+	{{.rule = "www"}, 1 << WEB},
 };
 
 /* Returns a bit for each packet whose event is selected. */
@@ -53,6 +54,7 @@ static unsigned int selection(const struct filter_arguments *arguments,
 
 		event.packet.tuple.src = "10.0.0.1";
 		event.packet.tuple.dst = "10.0.0.2";
+		event.packet.rule = i == WEB ? "t/www" : NULL;
 		if (filter_has_event(&filter, &event))
 			selected |= 1U << i;
 	}
