@@ -99,6 +99,14 @@ whole() {
         picture clinic-focus
 }
 it "the map has all 23 groups within their applications, and no line crosses a label" whole
+unlabelled() {
+    view map && holds "window.bare = all('.edge').find(edge => !edge.querySelector('text'))" &&
+        holds "isEasyToPointAt(bare)" &&
+        holds "window.words = bare.firstChild.textContent.match(/(.*) → (.*):.*\\s.*: ([^,]*)/)" &&
+        click "card(words[1])" && holds "all('.panel tr').some(({textContent}) =>
+            textContent.includes(words[2]) && textContent.includes(words[3]))"
+}
+it "the services of a line without a label are in its tooltip, and in its card's details" unlabelled
 grows() {
     view map && holds "window.before = places()" && calls spare:sql:7009 && shows 7009 .edge &&
         holds "before.join() == places().join()" && legible
@@ -153,6 +161,7 @@ it "and only the source that it loses" removing devices "devices → tag app=ad"
 charts() {
     view "flows?tab=history&last=7d" && shows "$(grep -cv ' 23$' "$TMP/calls") allowed" .chart &&
         picture chart && view "flows?tab=history&port=1433" &&
+        holds "the('.chart span').textContent == '4 allowed'" && view "flows?tab=history&rule=sql" &&
         holds "the('.chart span').textContent == '4 allowed'" && view "drops?from=billing-1" &&
         holds "the('.chart span').textContent == '1 dropped'" && picture chart-drops
 }
@@ -174,9 +183,9 @@ reasons() {
         fill reason '=1+1;@A1 "x"' && shows "=1+1" tbody && picture blocks
 }
 it "a quarantine and a block keep their reasons" reasons
-# downloads PATTERN
+# downloads PATTERN [BUTTON]
 downloads() {
-    holds "catchDownload()" && press "Download CSV" && holds "window.downloaded" || return 1
+    holds "catchDownload()" && press "${2:-Download CSV}" && holds "window.downloaded" || return 1
     jq -r . <<<"$SAID" >"$TMP/csv"
     grep -q "$1" "$TMP/csv" || because "$(head -n 3 "$TMP/csv")"
 }
@@ -186,6 +195,19 @@ tables() {
         view "policy?tab=blocks" && downloads ",\"'=1+1;'@A1 \"\"x\"\"\","
 }
 it "tables download as CSV, with exact values and without formulas" tables
+all_rows() {
+    calls all:all:7777 && view "flows?tab=history&port=7777" && downloads 7777 &&
+        (($(grep -c 7777 "$TMP/csv") == 39 * 38)) && view "flows?service=tcp+7777" &&
+        downloads 7777 && (($(grep -c 7777 "$TMP/csv") == 39 * 38)) &&
+        view policy && downloads '^"seen","true","domain",' "Download all"
+}
+it "a download has the rows beyond the page" all_rows
+asserts() {
+    drafts "} assert drop from wards; tier more {" &&
+        press "Review the change" button:enabled && shows "is broken" ".review .note.bad" &&
+        picture review-assertion && press "Discard the draft"
+}
+it "the review names an assertion that the draft breaks" asserts
 audit_column() {
     view audit && press "Apply policy" "td b" && holds "the('.panel .diff')" &&
         holds "the('[data-label=Change]').offsetWidth >= 200 && fitsWidth()" && picture audit-open

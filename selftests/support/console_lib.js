@@ -88,6 +88,16 @@ function piercings() {
   }).length;
 }
 
+// Whether the pointer finds a line from three pixels away, anywhere along it.
+function isEasyToPointAt(edge) {
+  const path = edge.querySelector('.line');
+  return [0.25, 0.5, 0.75].every(part => {
+    const {x, y} = path.getPointAtLength(part * path.getTotalLength())
+      .matrixTransform(path.getScreenCTM());
+    return document.elementsFromPoint(x + 2, y + 2).some(shape => edge.contains(shape));
+  });
+}
+
 // The names on the cards within a frame.
 const framed = title => all('.node .name').filter(name =>
   the('.frame', title).firstChild.isPointInFill(name.getStartPositionOfChar(0)))

@@ -14,6 +14,7 @@ import {
   more,
   most,
   panel,
+  restOf,
   table,
   toggle,
 } from './parts.js';
@@ -123,7 +124,7 @@ function changeOf(action, withDiff) {
   if (changesPolicy(action))
     return [
       values.comment && h('div', values.comment),
-      withDiff ? policyDiff(generation) : h('span.dim', 'Open the row for the diff.'),
+      withDiff ? policyDiff(generation) : !full && h('span.dim', 'Open the row for the diff.'),
     ];
   if (/^(policy|stage)-/.test(operation)) return values.comment;
   if (values.token?.role) return `role ${values.token.role}, id ${values.id}`;
@@ -164,7 +165,8 @@ export function auditView(values) {
     operation: values.operation,
     failed: values.failed && true,
   });
-  const actions = (log.result ?? []).map(entriesOf).reverse();
+  const actionsOf = rows => rows.map(entriesOf).reverse();
+  const actions = actionsOf(log.result ?? []);
   const withDiff = actions.filter(changesPolicy).slice(0, INLINE_DIFFS);
   const chosen = actions.find(([entry]) => idOf(entry) === values.entry);
   return [
@@ -192,6 +194,7 @@ export function auditView(values) {
           },
           {
             empty: 'No matching entries.',
+            rest: restOf(log, 'last', actionsOf),
             open: ([entry]) => change({entry: idOf(entry)}),
             chosen: action => action === chosen,
           },

@@ -42,8 +42,8 @@ function bars(periods, verdicts, since, until, step) {
   return h('div.bars', h('span', number(peak)), starts.map(bar));
 }
 
-// `filter` has arguments of flow-history. `ignored` names the view's filters that it lacks.
-export function chart(title, filter, {verdicts = Object.keys(VERDICTS), ignored = []} = {}) {
+// `filter` has arguments of flow-history. `ignored` names a filter of the view that it lacks.
+export function chart(title, filter, {verdicts = Object.keys(VERDICTS), ignored} = {}) {
   const range = timeRange(address());
   const now = Date.now();
   const since = range.ago_ms instanceof Date ? +range.ago_ms : now - range.ago_ms;
@@ -69,7 +69,7 @@ export function chart(title, filter, {verdicts = Object.keys(VERDICTS), ignored 
           `${number(total(verdict))} ${VERDICTS[verdict]}`,
         ),
       ),
-      ignored.length > 0 && h('span', `Not filtered by ${ignored.join(' or ')}.`),
+      ignored && h('span', `Not filtered by ${ignored}.`),
       (more > 0 || hosts.some(({gaps}) => gaps.some(gap => gap.reason !== 'young'))) &&
         h('span', 'The counts may be incomplete.'),
     ),

@@ -3,11 +3,27 @@
 import {query} from './api.js';
 import {outcomeOf} from './audit.js';
 import {h} from './page.js';
-import {answer, badge, facts, heading, may, more, most, note, prose, table, to} from './parts.js';
+import {
+  answer,
+  badge,
+  facts,
+  heading,
+  may,
+  more,
+  most,
+  note,
+  prose,
+  restOf,
+  table,
+  to,
+} from './parts.js';
 import {duration, number, time} from './words.js';
 
 // The problems of all hosts and their kernels. A status lacks the warnings of other hosts.
 export const checkUp = () => query('doctor', {no_drift: true}, {late: true, pause: 10000});
+
+// The check-up tests the assertions, which is too costly for each refresh.
+export const hostStatus = options => query('status', {skip_assertions: true}, options);
 
 const problem = ({severity, host, subject, text, advice}) =>
   note(
@@ -61,7 +77,7 @@ const STEPS = {
   'migrate-rollback': 'rolled back',
 };
 
-const moveTable = entries =>
+const moveTable = (entries, asked) =>
   table(
     entries.toReversed(),
     {
@@ -71,7 +87,10 @@ const moveTable = entries =>
       Host: entry => [entry.host, entry.arguments?.to && ` → ${entry.arguments.to}`],
       Outcome: outcomeOf,
     },
-    {empty: 'No live migrations in the audit log.'},
+    {
+      empty: 'No live migrations in the audit log.',
+      rest: restOf(asked, 'last', rows => rows.toReversed()),
+    },
   );
 
 // Both questions go out at once. Outside a cluster the second one fails, and is not asked again.
@@ -80,7 +99,7 @@ export function hostsView(_values, known) {
   return h(
     'div.content',
     heading('Hosts'),
-    answer(query('status'), status => [
+    answer(hostStatus(), status => [
       status.cluster
         ? answer(cluster, hostTable)
         : facts({

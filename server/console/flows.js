@@ -11,7 +11,6 @@ import {
   facts,
   field,
   heading,
-  isEditor,
   may,
   more,
   most,
@@ -19,40 +18,15 @@ import {
   panel,
   prose,
   range,
+  restOf,
   ruleLink,
   table,
   tabs,
   toggle,
 } from './parts.js';
 import {openDraft} from './review.js';
-import {connections, historyTab} from './traffic.js';
+import {connections, filterBar, filters, historyTab} from './traffic.js';
 import {bytes, count, duration, port, quoted, time, timeRange} from './words.js';
-
-const FILTERS = {
-  from: 'From',
-  to: 'To',
-  addr: 'Either end',
-  tag: 'Tag',
-  service: 'Service',
-  rule: 'Rule',
-};
-
-const filters = () => Object.fromEntries(Object.keys(FILTERS).map(name => [name, address()[name]]));
-const filterBar = (...controls) =>
-  h(
-    'div.toolbar',
-    {role: 'search'},
-    Object.entries(FILTERS).map(
-      ([name, label]) => !(name === 'tag' && isEditor()) && field(name, label),
-    ),
-    controls,
-  );
-
-// The flow log cannot be searched by rule or reason.
-function filteredChart(title, verdicts) {
-  const ignored = ['rule', 'reason'].filter(name => address()[name]);
-  return chart(title, {...filters(), rule: null}, {verdicts, ignored});
-}
 
 const byRule = ({reason}) => /^(rule$|default$|reject)/.test(reason);
 
@@ -159,7 +133,7 @@ const traceButton = () => h('button', {onClick: () => trace({})}, 'Trace a packe
 
 // ---- The tables ---------------------------------------------------------------------------------
 
-export const activeFlows = flows => [
+export const activeFlows = (flows, asked) => [
   table(
     connections(flows),
     {
@@ -170,7 +144,7 @@ export const activeFlows = flows => [
       '#Bytes': flow => bytes(flow.bytes.orig + flow.bytes.reply),
       '#Age': flow => duration(flow.age_ms),
     },
-    {empty: 'No matching flows.', open: trace},
+    {empty: 'No matching flows.', open: trace, rest: restOf(asked, 'most', connections)},
   ),
   more(flows.length, 'busiest'),
 ];
@@ -180,16 +154,12 @@ export function flowsView(values) {
   return [
     h(
       'div.content',
-      heading(
-        'Flows',
-        tabs({'': 'Active', history: 'History'}, {addr: values.addr, tag: values.tag}),
-        traceButton(),
-      ),
+      heading('Flows', tabs({'': 'Active', history: 'History'}, filters()), traceButton()),
       past
         ? historyTab(values)
         : [
             filterBar(toggle('paused', 'Pause')),
-            filteredChart('New flows'),
+            chart('New flows', filters()),
             answer(
               query(
                 'flow-list',
@@ -230,7 +200,7 @@ function repeats(drops) {
 
 const chosen = drop => dropId(drop) === address().drop;
 
-export const dropTable = all => [
+export const dropTable = (all, asked) => [
   table(
     repeats(all),
     {
@@ -243,7 +213,7 @@ export const dropTable = all => [
       Cause: drop => (byRule(drop) ? ruleLink(drop.rule) : drop.reason),
       '#Packets': drop => drop.packets,
     },
-    {empty: 'No matching drops.', open: trace, chosen},
+    {empty: 'No matching drops.', open: trace, chosen, rest: restOf(asked, 'last', repeats)},
   ),
   more(all.length, 'newest'),
 ];
@@ -267,9 +237,12 @@ export function dropsView(values) {
       'div.content',
       heading('Drops', traceButton()),
       filterBar(field('reason', 'Reason'), range(), toggle('paused', 'Pause')),
-      filteredChart('Drops by the policy', ['denied', 'monitored']),
+      chart('Drops by the policy', filters(), {
+        verdicts: ['denied', 'monitored'],
+        ignored: values.reason && 'reason',
+      }),
       answer(drops, all => [
-        dropTable(all),
+        dropTable(all, drops),
         drops.left_out > 0 &&
           h('p.dim', `${count(drops.left_out, 'more drop')} exceeded the logging rate limit.`),
       ]),

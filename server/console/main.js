@@ -5,10 +5,10 @@
  * (c) Kevin Decker, under the 3-clause BSD licence. The copyright file of dfw's packages has the
  * licences' texts. */
 import {tokensView} from './access.js';
-import {awaited, call, query, request, session, settleQueries} from './api.js';
+import {awaited, call, request, session, settleQueries} from './api.js';
 import {auditView} from './audit.js';
 import {enforcementCountdown, unconfirmedVms} from './enforce.js';
-import {checkUp, hostsView} from './fleet.js';
+import {checkUp, hostStatus, hostsView} from './fleet.js';
 import {dropsView, flowsView} from './flows.js';
 import {mapView} from './map.js';
 import {address, h, link, mount, redraw} from './page.js';
@@ -142,7 +142,7 @@ function outcome() {
 function page() {
   const values = address();
   const [title, view] = VIEWS.get(values.view) ?? VIEWS.get('map');
-  const status = may('status') ? query('status', {}, {late: true}) : {};
+  const status = may('status') ? hostStatus({late: true}) : {};
   const problems = may('doctor') ? checkUp() : {};
   const unconfirmed = unconfirmedVms();
   let content;

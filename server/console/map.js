@@ -12,6 +12,8 @@ import {
   field,
   isEditor,
   may,
+  more,
+  most,
   note,
   panel,
   range,
@@ -188,6 +190,7 @@ function line(place, edge, state) {
       'g',
       {transform: phone.matches && place.stops ? 'matrix(0 1 1 0 0 0)' : null},
       h('path.line', {d: place.path, 'stroke-width': 1 + Math.log10(edge.flows + 1) / 4}),
+      h('path.target', {d: place.path}),
       h('path.head', {d: place.head}),
     ),
     !place.bare && [
@@ -368,9 +371,9 @@ function selection(chosen, question, allVms) {
             ],
             '#Flows': row => number(row.flows),
           },
-          {limit: 30},
+          {limit: most()},
         ),
-        own.length > 30 && h('p.dim', `and ${own.length - 30} more`),
+        more(own.length - 1, 'first'),
       ]
     );
   };

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
 // The pieces that the views share.
-import {act, session} from './api.js';
+import {act, call, session} from './api.js';
 import {saveCsv} from './csv.js';
 import {address, change, h, link, redraw} from './page.js';
-import {RANGES, count, port} from './words.js';
+import {RANGES, count, number, port} from './words.js';
 
 const TONES = {
   good: ['allow', 'allowed', 'pass', 'enforcing', 'alive', 'done', 'active'],
@@ -47,12 +47,13 @@ export const action = (kind, text, run, disabled) =>
     text,
   );
 
-// Shows show(result) of a query, or that it has none yet.
-export function answer({loading, result, error}, show) {
+// Shows show(result, asked) of a query, or that it has none yet.
+export function answer(asked, show) {
+  const {loading, result, error} = asked;
   if (loading) return h('p.empty.loading', 'Loading…');
   return result === undefined
     ? note('bad', error?.message ?? 'No host has answered.')
-    : show(result);
+    : show(result, asked);
 }
 
 let tick;
@@ -79,6 +80,40 @@ export const more = (shown, kind) =>
     most() < MOST_ROWS && h('button', {onClick: () => change({rows: most() + PAGE})}, 'Show more'),
   );
 
+const MOST_CSV_ROWS = 100000;
+
+// Returns the `rest` of table() for a query whose argument `key` has cut its rows off.
+// arrange() turns the rows of the answer into those of the table.
+export function restOf({name, values, result}, key, arrange = rows => rows) {
+  if ((result.rows ?? result).length < values[key]) return null;
+  return async () => {
+    const reply = await call(name, {...values, [key]: MOST_CSV_ROWS});
+    const rows = reply.result.rows ?? reply.result;
+    const gaps = (reply.missing ?? []).map(
+      ({host, error}) => `${host ?? 'Other hosts'}: ${error}.`,
+    );
+    if (rows.length >= MOST_CSV_ROWS || reply.result.more > 0)
+      gaps.push(`It ends after ${number(rows.length)} entries: use a filter.`);
+    return {rows: arrange(rows), gaps};
+  };
+}
+
+const cellsOf = columns =>
+  Object.entries(columns).map(([name, cell]) => ({
+    name: name.replace('#', ''),
+    kind: name[0] === '#' && 'number',
+    cell,
+  }));
+
+export const csvButton = (text, rows, columns) =>
+  h('button.quiet.csv', {type: 'button', onClick: () => saveCsv(rows, cellsOf(columns))}, text);
+
+async function saveRest(rest, cells) {
+  const {rows, gaps} = await rest();
+  saveCsv(rows, cells);
+  if (gaps.length) throw new Error(`The file is incomplete. ${gaps.join(' ')}`);
+}
+
 // The keyboard goes from a row to its panel, and back.
 let opener;
 
@@ -89,17 +124,13 @@ function enterPanel(row) {
 
 // columns: {Heading: row => cell}. A heading that begins with # is a column of numbers.
 // `open` is called for a click on a row, or for Enter. attributes(row) returns further attributes.
-// Only `limit` rows are shown, but the CSV has all.
+// Only `limit` rows are shown, but the CSV has all. It gets them from `rest`, if that is set.
 export function table(
   rows,
   columns,
-  {empty = 'Nothing to show.', open, chosen, attributes, limit} = {},
+  {empty = 'Nothing to show.', open, chosen, attributes, limit, rest} = {},
 ) {
-  const cells = Object.entries(columns).map(([name, cell]) => ({
-    name: name.replace('#', ''),
-    kind: name[0] === '#' && 'number',
-    cell,
-  }));
+  const cells = cellsOf(columns);
   const opens = row =>
     open && {
       tabIndex: 0,
@@ -138,11 +169,9 @@ export function table(
         ),
       ),
     ),
-    h(
-      'button.quiet.csv',
-      {type: 'button', onClick: () => saveCsv(rows, cells)},
-      `Download CSV (${count(rows.length, 'row')})`,
-    ),
+    rest
+      ? action('quiet csv', 'Download CSV (all rows)', () => saveRest(rest, cells))
+      : csvButton(`Download CSV (${count(rows.length, 'row')})`, rows, columns),
   ];
 }
 

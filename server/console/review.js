@@ -147,7 +147,7 @@ const shortened = rows =>
 function lossTable(rows, columns) {
   const services = [...Map.groupBy(rows, service).values()];
   const ordered = [...services.map(own => own[0]), ...services.flatMap(own => own.slice(1))];
-  return [table(shown(ordered), columns), shortened(rows)];
+  return [table(ordered, columns, {limit: shown(rows).length}), shortened(rows)];
 }
 
 // Green only if all hosts have answered in full.
@@ -208,6 +208,24 @@ export function pastLosses({
   ];
 }
 
+const OUTCOMES = {broken: 'is broken', unknown: 'cannot be checked', empty: 'describes no packet'};
+
+function failedAssertions(policy, options) {
+  if (!may('policy-test') || !policy.files.some(({text}) => text.includes('assert'))) return null;
+  return answer(query('policy-test', {policy: texts(policy)}, options), results =>
+    results
+      .filter(result => result.outcome !== 'holds')
+      .map(result =>
+        note(
+          result.outcome === 'empty' ? 'warn' : 'bad',
+          h('code', `assert ${result.assertion}`),
+          ` ${OUTCOMES[result.outcome]}`,
+          result.text && `: ${result.text}`,
+        ),
+      ),
+  );
+}
+
 // Compares a policy with the active one, and then shows next(), the controls that activate it.
 // A policy from the history also has the arguments of its `rollback`.
 export function review(policy, next, rollback) {
@@ -226,6 +244,7 @@ export function review(policy, next, rollback) {
         h(
           'div',
           h('h2', 'Effect on traffic'),
+          !rollback && failedAssertions(policy, options),
           effects(result, before.result, after.result),
           activeLosses(result),
           pastLosses(result),

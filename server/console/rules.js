@@ -4,7 +4,19 @@ import {act, query} from './api.js';
 import {addButton, close, isOpen, openObject} from './objects.js';
 import {chips, outlineOf, ruleText, rulesByName} from './outline.js';
 import {h, redraw} from './page.js';
-import {badge, choice, field, isEditor, may, more, most, note, table, to} from './parts.js';
+import {
+  badge,
+  choice,
+  csvButton,
+  field,
+  isEditor,
+  may,
+  more,
+  most,
+  note,
+  table,
+  to,
+} from './parts.js';
 import {changeDraft, hasDraft} from './review.js';
 import {searchRules} from './search.js';
 import {count, duration, full, number, some} from './words.js';
@@ -313,5 +325,11 @@ export function rulesTab({find = '', unused}, {policy, outline}) {
     !rows.length && h('p.empty', 'No matching rules.'),
     more(rows.length - 1, `first of ${number(rows.length)} rules`),
     !isEditor() && defaultsSection(outline, hits),
+    rows.length > 0 &&
+      csvButton('Download all tiers as CSV', rows, {
+        Tier: row => row.tier,
+        On: row => String(!row.disabled),
+        ...COLUMNS,
+      }),
   ];
 }

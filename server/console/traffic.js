@@ -2,7 +2,7 @@
 // Active flows and rows of the flow log, for the tables of several views.
 import {query} from './api.js';
 import {chart} from './chart.js';
-import {change, h} from './page.js';
+import {address, change, h} from './page.js';
 import {
   answer,
   badge,
@@ -14,10 +14,32 @@ import {
   named,
   note,
   range,
+  restOf,
   ruleLink,
   table,
 } from './parts.js';
 import {VERDICTS, bytes, number, port, some, time, timeRange} from './words.js';
+
+const FILTERS = {
+  from: 'From',
+  to: 'To',
+  addr: 'Either end',
+  tag: 'Tag',
+  service: 'Service',
+  rule: 'Rule',
+};
+
+export const filters = () =>
+  Object.fromEntries(Object.keys(FILTERS).map(name => [name, address()[name]]));
+export const filterBar = (...controls) =>
+  h(
+    'div.toolbar',
+    {role: 'search'},
+    Object.entries(FILTERS).map(
+      ([name, label]) => !(name === 'tag' && isEditor()) && field(name, label),
+    ),
+    controls,
+  );
 
 // A host name is only a resolver's claim, so its address is shown beside it.
 const end = ({kind, name}, {address}) =>
@@ -95,7 +117,7 @@ export const historyStart = ({since, hosts = []}) =>
   `The flow log begins at ${time(since)}.`;
 
 const historyTable = question =>
-  answer(query('flow-history', {...question, limit: most()}), history => [
+  answer(query('flow-history', {...question, limit: most()}), (history, asked) => [
     historyGaps(history),
     table(
       history.rows,
@@ -108,6 +130,7 @@ const historyTable = question =>
       },
       {
         empty: 'No matching traffic in this time range.',
+        rest: restOf(asked, 'limit'),
         open: row =>
           change({
             trace: 1,
@@ -129,18 +152,16 @@ export const verdictChoice = () =>
     ['denied', 'Dropped'],
   ]);
 
-export function historyTab({addr, tag, port: number, verdict, ...values}) {
-  const filter = {tag, ...endFilter(addr), port: number && (Number(number) || number), verdict};
+export function historyTab({addr, port: number, verdict, ...values}) {
+  const filter = {
+    ...filters(),
+    addr: null,
+    ...endFilter(addr),
+    port: number && (Number(number) || number),
+    verdict,
+  };
   return [
-    h(
-      'div.toolbar',
-      {role: 'search'},
-      field('addr', 'Either end'),
-      !isEditor() && field('tag', 'Tag'),
-      field('port', 'Port'),
-      verdictChoice(),
-      range(),
-    ),
+    filterBar(field('port', 'Port'), verdictChoice(), range()),
     chart('New flows', filter),
     historyTable({...filter, ...timeRange(values)}),
   ];

@@ -20,6 +20,7 @@ import {
   most,
   note,
   panel,
+  restOf,
   ruleLink,
   table,
   tabs,
@@ -284,7 +285,7 @@ export function vmsView(values) {
   };
   const list = vports => [
     table(
-      shown,
+      vports,
       {
         VM: vport => [
           may('vport-set') &&
@@ -301,7 +302,13 @@ export function vmsView(values) {
         Addresses: vport => some(addresses(vport), 2),
         Tags: vport => tagsOf(vport).map(([key, value]) => h('span.tag', `${key}=${value}`)),
       },
-      {empty: 'No matching VMs.', open, chosen: vport => selected.has(vport.name)},
+      {
+        empty: 'No matching VMs.',
+        open,
+        chosen: vport => selected.has(vport.name),
+        limit: most(),
+        rest: first && restOf(listing, 'most'),
+      },
     ),
     more(vports.length, 'first by name'),
   ];
