@@ -76,6 +76,8 @@ static const char *operand_of_end(struct arena *arena, const char *end)
 {
 	struct dfw_addr address;
 
+	if (strncmp(end, "group ", strlen("group ")) == 0)
+		return end + strlen("group ");
 	if (strpbrk(end, " /") || streq(end, "any") || addr_parse(end, &address) == 0)
 		return end;
 	return arena_printf(arena, "vport %s", end);

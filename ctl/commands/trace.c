@@ -194,7 +194,9 @@ static enum exit_status run_trace(const struct invocation *call)
 		return status;
 	if (arguments.service)
 		arguments.service = service_given(call, &arena);
-	if (given(call, "--policy") || given(call, "--vports"))
+	if (given(call, "--policy") || given(call, "--vports") ||
+	    strpbrk(string_or(arguments.from, ""), " /") ||
+	    strpbrk(string_or(arguments.to, ""), " /"))
 		return trace_by_policy(call, arguments.service);
 	if (given(call, "--pcap"))
 		return trace_capture(call, &arena, arguments);
@@ -206,7 +208,8 @@ static enum exit_status run_trace(const struct invocation *call)
 
 static const struct option_spec trace_options[] = {
 	NUMERIC_OPTION,
-	END_OPTION("--from", check_utf8, "the sender"),
+	END_OPTION("--from", check_utf8,
+		   "the sender; a prefix, \"group G\" or \"tag K=V\" implies --policy"),
 	END_OPTION("--to", check_utf8, "the receiver; either end may be a host name"),
 	VALUE_OPTION("--network", "NAME", check_network_name,
 		     "the packet's network, unless a vport's name implies it"),

@@ -62,7 +62,8 @@ static const struct {
 	{"a denied host name may lead anywhere, too",
 	 "default allow\na: drop out to fqdn a.example.org\nassert allow to 8.8.8.8", 1,
 	 "dropped at * by default/a, if its host name", ""},
-	{"but is taken for public", "a: drop out to fqdn a.example.org\n" SITE PROMISES, 0, "holds", ""},
+	{"but is taken for public", "a: drop out to fqdn a.example.org\n" SITE PROMISES, 0, "holds",
+	 ""},
 	{"a VM without SpoofGuard forges", SITE PROMISES "profile open { guard-address off }", 1,
 	 "x (10.0.0.1)*x can use any address",
 	 "x --mac 02:00:00:00:00:0e --ip 10.2.0.1 --tag env=test --profile open"},
@@ -164,6 +165,11 @@ static void test_changes(void)
 		CHECK(does("status") && does("vport set vm1 --tag app=web,env=test"));
 		CHECK(fails("status", 1, "is broken: from vm1*by default/pg"));
 		CHECK(shows("rule add drop service telnet", "is broken"));
+	}
+	TEST("trace asks the active policy about a prefix")
+	{
+		CHECK(shows("trace --from 10.77.0.0/24 --to vm2 5432",
+			    "by default/pg*by default in"));
 	}
 	TEST("lint and trace exit with 1 on request")
 	{
