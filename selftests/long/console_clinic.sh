@@ -213,4 +213,9 @@ audit_column() {
         holds "the('[data-label=Change]').offsetWidth >= 200 && fitsWidth()" && picture audit-open
 }
 it "the audit log stays readable beside its details" audit_column
+one_warning() {
+    ctl_on a vport set app=vdi --mode monitor >/dev/null 2>&1 && view hosts &&
+        shows vdi-1 .note && holds "the('.note', 'vdi-1') == the('.note', 'vdi-5')"
+}
+it "a host's VMs in monitor mode are one warning" one_warning
 it "no script has failed" no_errors

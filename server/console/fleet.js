@@ -25,8 +25,14 @@ export const checkUp = () => query('doctor', {no_drift: true}, {late: true, paus
 // The check-up tests the assertions, which is too costly for each refresh.
 export const hostStatus = options => query('status', {skip_assertions: true}, options);
 
-const problem = ({severity, host, subject, text, advice}) =>
-  note(
+// Shows the same problem of several vports or devices of a host.
+function problem(alike) {
+  const [{severity, host, text, advice}] = alike;
+  const subject = alike
+    .map(one => one.subject)
+    .filter(Boolean)
+    .join(', ');
+  return note(
     severity === 'error' ? 'bad' : 'warn',
     h('b', subject && `${subject} on `, host ? `host ${host}` : 'dfw'),
     ': ',
@@ -34,9 +40,11 @@ const problem = ({severity, host, subject, text, advice}) =>
     h('br'),
     h('span.dim', prose(advice)),
   );
+}
 
 function healthList({loading, error, missing, result}, status) {
-  const problems = result ?? status.problems;
+  const kindOf = ({host, name, text}) => `${host} ${name} ${text}`;
+  const problems = [...Map.groupBy(result ?? status.problems, kindOf).values()];
   return [
     problems.slice(0, most()).map(problem),
     more(problems.length, 'first problems'),
