@@ -161,7 +161,8 @@ it "and only the source that it loses" removing devices "devices → tag app=ad"
 charts() {
     view "flows?tab=history&last=7d" && shows "$(grep -cv ' 23$' "$TMP/calls") allowed" .chart &&
         picture chart && view "flows?tab=history&port=1433" &&
-        holds "the('.chart span').textContent == '4 allowed'" && view "flows?tab=history&rule=sql" &&
+        holds "the('.chart span').textContent == '4 allowed'" &&
+        view "flows?tab=history&rule=sql" &&
         holds "the('.chart span').textContent == '4 allowed'" && view "drops?from=billing-1" &&
         holds "the('.chart span').textContent == '1 dropped'" && picture chart-drops
 }
@@ -203,7 +204,7 @@ all_rows() {
 }
 it "a download has the rows beyond the page" all_rows
 asserts() {
-    drafts "} assert drop from wards; tier more {" &&
+    drafts "}; assert drop from wards; tier more {" &&
         press "Review the change" button:enabled && shows "is broken" ".review .note.bad" &&
         picture review-assertion && press "Discard the draft"
 }
