@@ -22,6 +22,7 @@
 
 struct address_use {
 	struct node_list sharers;
+	const struct traffic_node *owner; /* a vport that has it alone */
 	uint64_t space;
 	bool has_other_use; /* a vport has it alone, or in another address space */
 };
@@ -234,13 +235,12 @@ static struct address_use *use_of_address(struct segmentation *graph,
 			      arena_new(graph->arena, struct address_use, 1));
 }
 
-/* Returns the vports' use of the path's `dst`, or NULL. */
-static const struct address_use *use_of_destination(const struct segmentation *graph,
-						    const struct traffic_path *path)
+/* Returns the vports' use of the address, or NULL. `text` may be NULL. */
+static const struct address_use *find_use(const struct segmentation *graph, const char *text)
 {
 	struct dfw_addr address;
 
-	if (!path->dst || addr_parse(path->dst, &address) < 0)
+	if (!text || addr_parse(text, &address) < 0)
 		return NULL;
 	return hash_table_find(&graph->addresses, &address, sizeof(address));
 }
@@ -256,8 +256,12 @@ static bool has_node(const struct node_list *nodes, const struct traffic_node *n
 void segmentation_add_addresses(struct segmentation *graph, struct traffic_node *node,
 				const struct policy_vport *vport)
 {
-	for (size_t i = 0; i < vport->nr_addresses; i++)
-		use_of_address(graph, &vport->addresses[i])->has_other_use = true;
+	for (size_t i = 0; i < vport->nr_addresses; i++) {
+		struct address_use *use = use_of_address(graph, &vport->addresses[i]);
+
+		use->has_other_use = true;
+		use->owner = node;
+	}
 	for (size_t i = 0; i < vport->nr_prefixes; i++) {
 		struct address_use *use;
 
@@ -324,7 +328,7 @@ static void add_edge(struct segmentation *graph, const struct traffic_edge *made
 static void add_row(struct segmentation *graph, const struct flow_log_row *row)
 {
 	const struct traffic_path *path = &row->path;
-	const struct address_use *use = use_of_destination(graph, path);
+	const struct address_use *use = find_use(graph, path->dst);
 	const char *service = arena_printf(graph->arena, "%s %u %lld", path->proto, path->dport,
 					   (long long)path->icmp_type.value);
 	struct traffic_edge edge = {.row = row, .kind = kind_of_row(row)};
@@ -345,6 +349,47 @@ static void add_row(struct segmentation *graph, const struct flow_log_row *row)
 		edge.address = NULL;
 	}
 	add_edge(graph, &edge);
+}
+
+/* For an address that a vport has now, returns the id of that vport. */
+static uint32_t id_of_owner(const struct segmentation *graph, const struct traffic_node *node)
+{
+	const struct address_use *use = find_use(graph, node->end.name);
+
+	if (node->end.kind == END_KIND_ADDRESS && use && use->owner)
+		return use->owner->id;
+	return node->id;
+}
+
+static uint32_t *count_between_owners(const struct segmentation *graph, struct hash_table *counts,
+				      const struct traffic_edge *edge)
+{
+	const struct traffic_node *to = edge->to;
+
+	if (edge->address)
+		to = find_use(graph, edge->address)->sharers.items[0];
+	return counter_of(graph->arena, counts, id_of_owner(graph, edge->from),
+			  id_of_owner(graph, to), edge->service);
+}
+
+static bool is_unicast_use(const struct traffic_edge *edge)
+{
+	return edge->kind == EDGE_ANSWERED || edge->kind == EDGE_ONE_WAY;
+}
+
+/* A vport's flows may have been logged under its address before that was known. They need no rule
+ * if the vport has the same traffic. Other traffic may be that of an earlier holder. */
+static void find_early_edges(const struct segmentation *graph)
+{
+	struct hash_table counts = {};
+
+	list_for_each (edge, &graph->edges)
+		if (is_unicast_use(*edge) && (*edge)->from->end.inside && (*edge)->to->end.inside)
+			++*count_between_owners(graph, &counts, *edge);
+	list_for_each (edge, &graph->edges)
+		if (is_unicast_use(*edge) && (*edge)->from->end.inside != (*edge)->to->end.inside &&
+		    *count_between_owners(graph, &counts, *edge))
+			(*edge)->kind = EDGE_IMPLIED;
 }
 
 /* After a failover, a partner sends what the vport has sent, and serves the shared address. */
@@ -401,6 +446,7 @@ void segmentation_add_traffic(struct segmentation *graph, const struct flow_log_
 	list_for_each (row, rows)
 		add_row(graph, row);
 	find_related_edges(graph);
+	find_early_edges(graph);
 	count_fans(graph);
 	list_for_each (node, &graph->nodes)
 		find_scan(graph, *node);

@@ -72,7 +72,7 @@ enum edge_kind {
 	EDGE_ONE_WAY,	/* datagrams that got no reply, as is normal for syslog */
 	EDGE_MULTICAST, /* or broadcast */
 	EDGE_DHCP,	/* both ends are a vport that has acted as a DHCP server or relay */
-	EDGE_IMPLIED,	/* a helper, the profile or the rules of a DHCP server take care of it */
+	EDGE_IMPLIED,	/* a helper, the profile or the rules of other edges take care of it */
 	EDGE_UNANSWERED,
 	EDGE_DENIED,
 	EDGE_SCAN_HIT, /* a scanner has found an open port */

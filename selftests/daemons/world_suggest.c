@@ -539,6 +539,15 @@ int main(int argc, char **argv)
 		CHECK(adds_vport(3, ""));
 		CHECK(shows("-j flow history --port 701", "{'rows':[{'from':{'name':'vm3'}}]}"));
 	}
+	TEST("an address that was written to the log gets no rule beside that of its vport")
+	{
+		CHECK(does("vport del vm3"));
+		CHECK(handshake(&(struct conversation){.vm = 2, .peer = 3, .vm_port = 702}));
+		CHECK(does("flow history") && adds_vport(3, ""));
+		CHECK(shows("policy suggest", "host-10.77.0.3-"));
+		CHECK(records(&(struct connection){3, 2, 702}) && shows("policy suggest", "702"));
+		CHECK(or_show(!strstr(printed, "host-10.77.0.3-"), "the suggestion"));
+	}
 	host_remove();
 	return check_done();
 }
