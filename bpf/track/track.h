@@ -958,7 +958,7 @@ DFW_STEP int revalidate_end(struct packet *p, struct dfw_flow_entry *entry, int 
 		return DFW_REASON_MOVING;
 	p->rule_slot = slot;
 	p->rule_direction = requester;
-	if (info->on_change == DFW_ON_CHANGE_SUSPEND)
+	if (info->on_change == DFW_ON_CHANGE_SUSPEND && !packet_is_syn(p))
 		return reason;
 	flow_remove(p, p->flags & PACKET_HALF_OPEN, reason == TRACK_RETRY ? STEP_PASS : reason);
 	return reason;

@@ -150,7 +150,8 @@ static int list_previous_flow(const struct dfw_flow_entry *entry, void *data)
 	struct flow_list *list = data;
 	struct dfw_flow flow = entry->flow;
 
-	if (flow.state == DFW_FLOW_DEAD)
+	/* A suspended flow would lose its mark, and pass again. */
+	if (flow.state == DFW_FLOW_DEAD || dfw_flow_is_suspended(&flow))
 		return 0;
 	if (ARRAY_GROW(&list->flows, list->nr, &list->capacity, 1024) < 0)
 		return -ENOMEM;

@@ -64,6 +64,7 @@ const struct dfw_flow_key *conntrack_translate(struct conntrack *table,
 		if (r < 0)
 			log_errno(r, "cannot read the endpoints of connections from conntrack");
 		table->is_read = true;
+		table->is_incomplete = r < 0;
 	}
 	return hash_table_find(&table->by_key, key, sizeof(*key));
 }

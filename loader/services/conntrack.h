@@ -11,6 +11,7 @@ struct conntrack {
 	struct arena arena;
 	struct hash_table by_key;
 	bool is_read;
+	bool is_incomplete; /* reading has failed */
 };
 
 /* Takes the key of an outgoing flow, and returns it with the remote end after DNAT, or NULL. The

@@ -118,8 +118,12 @@ static int revalidate_service_flow(const struct view_flow *flow, void *data)
 	scan.has_suspended[at->vport->slot] |= is_suspended || op == DFW_SWEEP_SUSPEND;
 	if (op == (is_suspended ? DFW_SWEEP_SUSPEND : DFW_SWEEP_RESUME))
 		return 0;
+	if (op == DFW_SWEEP_RESUME && scan.conntrack.is_incomplete)
+		return 0;
 	/* The next scan checks the result: a packet that is being revalidated may overwrite it. */
 	scan.due_ns = 0;
+	if (is_due)
+		scan.thorough_due_ns = 0;
 	if (object_change_flow(at->state.editor->object, at->vport->slot, op, &flow->key) > 0 &&
 	    !verdict->allowed)
 		at->nr_stopped++;

@@ -540,6 +540,14 @@ static void test_reordering(long steps)
 		segment(&held[1], false, TH_SYN, 0);
 		CHECK(segment(&held[1], false, TH_SYN, 0));
 	}
+	TEST("so may an allowed connection in the other direction")
+	{
+		put(POLICIES, "in", "", "'spec': {'podSelector': {}, 'ingress': [{}]}");
+		catch_up();
+		segment(&held[0], true, TH_SYN, 0);
+		CHECK(segment(&held[0], true, TH_SYN, 0));
+		put(POLICIES, "in", "", NULL);
+	}
 	TEST("connections to an external IP or a node port outlast any change of the endpoints")
 	{
 		for (int address = 97; address <= 98; address++) {
