@@ -27,7 +27,7 @@ int tool_run(const char *const *words, int in, int out)
 	if (r == 0 && TEMP_FAILURE_RETRY(waitpid(child, &status, 0)) < 0)
 		r = errno;
 	if (r == 0 && !WIFEXITED(status))
-		r = EINTR;
+		return fail(-EINTR, "%s was killed by signal %d", words[0], WTERMSIG(status));
 	if (r)
 		return fail_errno(-r, "cannot run %s", words[0]);
 	return WEXITSTATUS(status);
