@@ -79,9 +79,11 @@ static int run_invocation(void *data)
 		status = table_begin_csv();
 	if (status != EXIT_DONE)
 		return status;
-	/* dfwctl normally parses policies in its own process. `quota` uses a sandboxed child,
-	 * because dfw-export runs it unattended, and it parses the untrusted policies of all
-	 * tenants. */
+	/* dfwctl normally parses policies in its own process. `status` and `quota` use a sandboxed
+	 * child, because dfw-export runs them unattended, and they parse the untrusted policies of
+	 * all tenants. */
+	if (streq(call->command->operation, "status"))
+		sandbox_bypass(false);
 	if (streq(call->command->operation, "quota")) {
 		sandbox_bypass(false);
 		sandbox_reuse(true);
@@ -102,9 +104,11 @@ static enum exit_status try_invocation(struct invocation *call)
 {
 	const int r = arena_try(run_invocation, call);
 
-	if (r < 0)
-		return no_memory();
-	return (enum exit_status)r;
+	if (r >= 0)
+		return (enum exit_status)r;
+	if (call->command && call->command->audited && !remote_api_in_use())
+		audit_command_line(call, EXIT_FAILED);
+	return no_memory();
 }
 
 int main(int argc, char **argv)
