@@ -276,16 +276,6 @@ static void confine_quota(const struct scope *scope, struct arena *arena,
 			*list_push(arena, &arguments->tiers) = (*object)->name;
 }
 
-/* The present quarantine and its reason may be an operator's. */
-static int confine_reason(const struct scope *scope, const struct quarantine_arguments *arguments)
-{
-	const struct scope_vport *vport = scope_find_vport(scope, arguments->target.name);
-
-	if (arguments->reason && string_map_get(&vport->tags, POLICY_QUARANTINE))
-		return forbid("an editor cannot change the reason of an existing quarantine");
-	return 0;
-}
-
 /* Applies the restrictions that are specific to this operation, and rewrites the request. */
 static int narrow_arguments(const struct scope *scope, const struct operation *row, json_t *request)
 {
@@ -299,8 +289,8 @@ static int narrow_arguments(const struct scope *scope, const struct operation *r
 	if (type == &type_group_add_arguments)
 		return admit_members(scope, arguments);
 	if (type == &type_quarantine_arguments)
-		return confine_reason(scope, arguments);
-	if (type == &type_audit_arguments)
+		((struct quarantine_arguments *)arguments)->keeps_reason = true;
+	else if (type == &type_audit_arguments)
 		confine_author(scope, &arena, arguments);
 	else if (type == &type_quota_arguments)
 		confine_quota(scope, &arena, arguments);

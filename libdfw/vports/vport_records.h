@@ -325,8 +325,10 @@ RECORD_DECLARE(vport_deletion, VPORT_DELETION_FIELDS);
 OPERATION_DECLARE(vport_del, vport_target, vport_deletion);
 OPERATION_DECLARE(vport_remove, vport_target, vport_deletion);
 
-#define QUARANTINE_ARGUMENTS_FIELDS(F)                        \
-	F(vport_target, target, TENANT, "", .embedded = true) \
+#define QUARANTINE_ARGUMENTS_FIELDS(F)                                         \
+	F(vport_target, target, TENANT, "", .embedded = true)                  \
+	F(boolean, keeps_reason, TENANT,                                       \
+	  "refuse a reason if it is in quarantine; always true for an editor") \
 	F(optional_string, reason, TENANT, "why; the tag dfw-quarantine becomes \"yes: REASON\"")
 RECORD_DECLARE(quarantine_arguments, QUARANTINE_ARGUMENTS_FIELDS);
 

@@ -423,8 +423,15 @@ static int begin_quarantine(const struct dfwd_request *request, struct arena *ar
 			    const struct quarantine_arguments *arguments,
 			    struct quarantine_result *result)
 {
+	const struct vport *vport = vports_find(&request->d->vports, arguments->target.name);
+
 	if (given_reason_check(arguments->reason) < 0)
 		return -EINVAL;
+	/* The present quarantine may be an operator's, of which other hosts have not heard yet. */
+	if (arguments->keeps_reason && arguments->reason && vport &&
+	    spec_quarantine_tag(vport->spec))
+		return fail_detail(ERROR_FORBIDDEN,
+				   "an editor cannot change the reason of an existing quarantine");
 	return set_quarantine(request, arena, &arguments->target, true, arguments->reason, result);
 }
 DFWD_SERVES(quarantine, begin_quarantine);
