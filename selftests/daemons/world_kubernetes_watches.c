@@ -511,7 +511,10 @@ static void test_reordering(long steps)
 		begin_story();
 		for (long step = 0; step < steps && check_state.ok; step++) {
 			may_stall = true;
-			relabel_anchor(step % 2 ? "red" : "blue", step % 2 ? "blue" : "red");
+			if (step % 2)
+				relabel_anchor("red", "blue");
+			else
+				relabel_anchor("blue", "red");
 			for (int i = 0; i < 5; i++)
 				deliver_some();
 			catch_up();
