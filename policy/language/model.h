@@ -314,6 +314,10 @@ struct rule {
 	uint32_t limit_seconds;
 	uint32_t burst; /* the burst size of the rate limit; 0 means the same as `limit` */
 	uint32_t max_flows;
+	const char *mirror;	  /* the device that gets a copy of the rule's flows, or NULL */
+	const char *inspector;	  /* the inline inspector that must pass them, or NULL */
+	uint64_t first_bytes;	  /* how much of each flow it must pass; 0 means all */
+	bool fail_open;		  /* the flows pass uninspected while it does not answer */
 	struct operand_list from; /* empty: any */
 	struct operand_list to;
 	struct operand_list applied_to;
