@@ -16,6 +16,7 @@
 #define FOLLOWED_CLOSED "dfw-closed-"
 
 #define KUBE_FOLLOWER "kubernetes"
+#define PVE_FOLLOWER  "proxmox"
 
 #define FOLLOWED_NO_EDIT "dfw-follow writes %s: change it on its platform"
 

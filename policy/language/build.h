@@ -77,6 +77,22 @@ void build_for(struct parser *parser, const struct place *place, const char *tex
 void build_schedule(struct parser *parser, const struct place *place, const char *text,
 		    struct rule *rule);
 
+/* These set a rule's `mirror NAME`, `inspect NAME` and `first SIZE`. */
+void build_mirror(struct parser *parser, const struct place *place, const char *name,
+		  struct rule *rule);
+void build_inspector(struct parser *parser, const struct place *place, const char *name,
+		     struct rule *rule);
+void build_first(struct parser *parser, const struct place *place, const char *text,
+		 struct rule *rule);
+
+/* The distinct mirror devices and inspectors of a policy. */
+struct steering_names {
+	struct hash_table mirrors;
+	struct hash_table inspectors;
+};
+/* Adds those of a rule. Returns false if there are then more than MODEL_MAX_STEERING. */
+bool steering_names_add(struct arena *arena, struct steering_names *names, struct rule *rule);
+
 /* Adds a finished rule to `tier`, or to the implicit tier if `tier` is NULL. */
 void build_rule(struct parser *parser, struct tier *tier, struct rule *rule);
 /* Adds a finished rule as an assertion. */
@@ -102,6 +118,8 @@ void build_setting(struct parser *parser, const struct place *place, struct prof
 
 /* Whether the text is a host name or a pattern, as after `fqdn`. */
 bool fqdn_valid(const char *name);
+/* Whether a mirror device or an inspector may have this name, of at most `longest` bytes. */
+bool steering_name_valid(const char *name, size_t longest);
 /* Whether the name of a time zone is safe to use as a file name. */
 bool zone_valid(const char *zone);
 

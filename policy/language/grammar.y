@@ -101,6 +101,7 @@ static void read_unit(struct source *source, const struct place *place, const ch
 %token TCP "tcp" UDP "udp" SCTP "sctp" ICMP "icmp" ICMP6 "icmp6" PROTOCOL "protocol"
 %token FROM_PORT "from-port" HELPER "helper" SERVER_NAME "server-name"
 %token PRIVATE_ADDRESSES "private-addresses" DISABLED "disabled"
+%token MIRROR "mirror" INSPECT "inspect" FIRST "first" FAIL "fail"
 %token TIMEOUT "timeout" UNTIL "until" FOR "for" SCHEDULE "schedule" COMMENT "comment"
 
 %type <text> name reference value value_or_range setting_value helper
@@ -657,6 +658,30 @@ clause:
 		build_number(PARSER, &@2, "max-flows", $2, 1, RULE_MAX_LIMIT,
 			     &source->rule->max_flows);
 	}
+| MIRROR reference
+	{
+		once(source, &@1, CLAUSE_MIRROR, "'mirror'");
+		build_mirror(PARSER, &@2, $2, source->rule);
+	}
+| INSPECT reference inspect_options
+	{
+		once(source, &@1, CLAUSE_INSPECT, "'inspect'");
+		build_inspector(PARSER, &@2, $2, source->rule);
+	}
+;
+
+inspect_options:
+  %empty
+| inspect_options FIRST setting_value
+	{
+		once(source, &@2, CLAUSE_FIRST, "'first'");
+		build_first(PARSER, &@3, $3, source->rule);
+	}
+| inspect_options FAIL WORD
+	{
+		once(source, &@2, CLAUSE_FAIL, "'fail'");
+		source->rule->fail_open = build_word(PARSER, &@3, "fail", fail_words, $3) == true;
+	}
 ;
 
 field:
@@ -889,10 +914,10 @@ static void describe(yysymbol_kind_t kind, char *text, size_t capacity)
 	}
 }
 
-#define MAX_EXPECTED 25
+#define MAX_EXPECTED 27
 
-/* Advice for ports that are written in another firewall's syntax. `found` and `expected` are token
- * names of the grammar. */
+/* Advice for misplaced words, and for ports in another firewall's syntax. `found` and `expected`
+ * are token names of the grammar. */
 static const struct habit {
 	const char *found;
 	const char *expected;
@@ -910,6 +935,8 @@ static const struct habit {
 	{"a name", "a port range", "numbers of ports follow a protocol, as in 'tcp 80'"},
 	{"tcp", "service", "a protocol comes after 'service', as in 'service tcp 80'"},
 	{"udp", "service", "a protocol comes after 'service', as in 'service udp 53'"},
+	{"first", "inspect", "it follows 'inspect NAME', as in 'inspect ips first 1M'"},
+	{"fail", "inspect", "it follows 'inspect NAME', as in 'inspect ips fail open'"},
 };
 
 static const char *habit_advice(yysymbol_kind_t found, const yysymbol_kind_t *expected, int nr)

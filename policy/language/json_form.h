@@ -63,36 +63,46 @@ RECORD_DECLARE(form_item, FORM_ITEM_FIELDS);
 	F(boolean, per_source, TENANT, "each source address has its own limit", .omit_empty = true)
 RECORD_DECLARE(form_limit, FORM_LIMIT_FIELDS);
 
+#define FORM_INSPECT_FIELDS(F)                                                                     \
+	F(string, name, TENANT, "the inspector")                                                   \
+	F(form_value, first, TENANT,                                                               \
+	  "the bytes of each flow that it gets, such as \"1M\"; missing: all", .omit_empty = true) \
+	F(string, fail, TENANT, "\"open\" or \"closed\"; missing: closed", .omit_empty = true)
+RECORD_DECLARE(form_inspect, FORM_INSPECT_FIELDS);
+
 /* The values that a rule accepts in each header field, such as DSCP and VLAN. */
 struct form_matches {
 	struct form_value_list values[DFW_FIELDS];
 };
 TYPE_DECLARE(form_matches, struct form_matches);
 
-#define FORM_RULE_FIELDS(F)                                                                    \
-	F(string, name, TENANT, "its name")                                                    \
-	F(form_action, action, TENANT, "what it does with a packet")                           \
-	F(form_direction, direction, TENANT, "missing: both", .omit_empty = true)              \
-	F(form_operand_list, from, TENANT, "the sources; missing: any", .omit_empty = true)    \
-	F(form_operand_list, to, TENANT, "the destinations; missing: any", .omit_empty = true) \
-	F(form_item_list, service, TENANT, "the services; missing: any", .omit_empty = true)   \
-	F(form_matches, matches, TENANT, "", .embedded = true)                                 \
-	F(form_operand_list, applied_to, TENANT, "the vports that it applies to",              \
-	  .omit_empty = true)                                                                  \
-	F(boolean, server_name, TENANT, "it checks the TLS or HTTP server name",               \
-	  .omit_empty = true)                                                                  \
-	F(boolean, private_addresses, TENANT, "its public names may have private addresses",   \
-	  .omit_empty = true)                                                                  \
-	F(boolean, log, TENANT, "it logs its verdicts", .omit_empty = true)                    \
-	F(boolean, stateless, TENANT, "it tracks no flows", .omit_empty = true)                \
-	F(boolean, disabled, TENANT, "it never matches", .omit_empty = true)                   \
-	F(form_on_change, on_change, TENANT, "what a new policy does to its flows",            \
-	  .omit_empty = true)                                                                  \
-	F(form_limit, limit, TENANT, "its rate limit", .omit_empty = true)                     \
-	F(u32, max_flows, TENANT, "the limit of its concurrent flows", .omit_empty = true)     \
-	F(string, until, TENANT, "when it ends", .omit_empty = true)                           \
-	F(string, duration, TENANT, "how long it lasts", .key = "for", .omit_empty = true)     \
-	F(string, schedule, TENANT, "the hours in which it holds", .omit_empty = true)         \
+#define FORM_RULE_FIELDS(F)                                                                       \
+	F(string, name, TENANT, "its name")                                                       \
+	F(form_action, action, TENANT, "what it does with a packet")                              \
+	F(form_direction, direction, TENANT, "missing: both", .omit_empty = true)                 \
+	F(form_operand_list, from, TENANT, "the sources; missing: any", .omit_empty = true)       \
+	F(form_operand_list, to, TENANT, "the destinations; missing: any", .omit_empty = true)    \
+	F(form_item_list, service, TENANT, "the services; missing: any", .omit_empty = true)      \
+	F(form_matches, matches, TENANT, "", .embedded = true)                                    \
+	F(form_operand_list, applied_to, TENANT, "the vports that it applies to",                 \
+	  .omit_empty = true)                                                                     \
+	F(boolean, server_name, TENANT, "it checks the TLS or HTTP server name",                  \
+	  .omit_empty = true)                                                                     \
+	F(boolean, private_addresses, TENANT, "its public names may have private addresses",      \
+	  .omit_empty = true)                                                                     \
+	F(boolean, log, TENANT, "it logs its verdicts", .omit_empty = true)                       \
+	F(boolean, stateless, TENANT, "it tracks no flows", .omit_empty = true)                   \
+	F(boolean, disabled, TENANT, "it never matches", .omit_empty = true)                      \
+	F(form_on_change, on_change, TENANT, "what a new policy does to its flows",               \
+	  .omit_empty = true)                                                                     \
+	F(form_limit, limit, TENANT, "its rate limit", .omit_empty = true)                        \
+	F(u32, max_flows, TENANT, "the limit of its concurrent flows", .omit_empty = true)        \
+	F(string, mirror, TENANT, "the device that gets a copy of its flows", .omit_empty = true) \
+	F(form_inspect, inspect, TENANT, "the inspector that must pass its flows",                \
+	  .omit_empty = true)                                                                     \
+	F(string, until, TENANT, "when it ends", .omit_empty = true)                              \
+	F(string, duration, TENANT, "how long it lasts", .key = "for", .omit_empty = true)        \
+	F(string, schedule, TENANT, "the hours in which it holds", .omit_empty = true)            \
 	F(optional_string, comment, TENANT, "its comment", .omit_empty = true)
 RECORD_DECLARE(form_rule, FORM_RULE_FIELDS);
 

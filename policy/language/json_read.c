@@ -451,12 +451,27 @@ static void read_limit(struct value limit, struct rule *rule)
 		value_error(limit, "'per_second', 'per_minute' or 'per_hour' is missing");
 }
 
-static void read_rule_time(struct value value, __typeof__(build_until) *build, struct rule *rule)
+static void read_rule_text(struct value value, __typeof__(build_until) *build, struct rule *rule)
 {
 	const char *text = string_of(value);
 
 	if (text)
 		build(value.parser, &value.place, text, rule);
+}
+
+static void read_inspect(struct value inspect, struct rule *rule)
+{
+	const struct value first = member(inspect, "first");
+	const char *size = string_or_number(first);
+
+	if (!is_a(inspect, JSON_OBJECT))
+		return;
+	CHECK_KEYS(inspect, "name", "first", "fail");
+	if (required_string(inspect, "name"))
+		read_rule_text(member(inspect, "name"), build_inspector, rule);
+	if (size)
+		build_first(first.parser, &first.place, size, rule);
+	rule->fail_open = word_at(inspect, "fail", fail_words, false);
 }
 
 #define FIELD_KEY(key, ...) #key,
@@ -484,10 +499,12 @@ static void read_clauses(struct value object, struct rule *rule)
 	rule->private_addresses = true_at(object, "private_addresses");
 	number_at(object, "max_flows", &rule->max_flows);
 	read_limit(member(object, "limit"), rule);
+	read_rule_text(member(object, "mirror"), build_mirror, rule);
+	read_inspect(member(object, "inspect"), rule);
 	rule->comment = string_of(member(object, "comment"));
-	read_rule_time(member(object, "until"), build_until, rule);
-	read_rule_time(member(object, "for"), build_for, rule);
-	read_rule_time(member(object, "schedule"), build_schedule, rule);
+	read_rule_text(member(object, "until"), build_until, rule);
+	read_rule_text(member(object, "for"), build_for, rule);
+	read_rule_text(member(object, "schedule"), build_schedule, rule);
 }
 
 static void read_assertion(struct value object)
@@ -510,7 +527,7 @@ static void read_rule(struct value object, struct tier *tier)
 		return;
 	CHECK_KEYS(object, "name", "action", "direction", "from", "to", "service", "applied_to",
 		   "log", "stateless", "disabled", "server_name", "private_addresses", "on_change",
-		   "limit", "max_flows", "until", "for", "schedule",
+		   "limit", "max_flows", "mirror", "inspect", "until", "for", "schedule",
 		   DFW_MATCH_FIELDS(FIELD_KEY) "comment");
 	rule->name = required_string(object, "name");
 	read_clauses(object, rule);

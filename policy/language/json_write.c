@@ -130,6 +130,17 @@ static struct form_limit limit_form(const struct rule *rule)
 	return limit;
 }
 
+static struct form_inspect inspect_form(struct arena *arena, const struct rule *rule)
+{
+	struct form_inspect inspect = {.name = rule->inspector};
+
+	if (rule->first_bytes)
+		inspect.first = size_format(rule->first_bytes, arena_alloc(arena, SIZE_TEXT_LEN));
+	if (rule->fail_open)
+		inspect.fail = "open";
+	return inspect;
+}
+
 static struct form_rule rule_form(struct arena *arena, const struct rule *rule)
 {
 	struct form_rule form = {
@@ -145,6 +156,8 @@ static struct form_rule rule_form(struct arena *arena, const struct rule *rule)
 		.on_change = rule->on_change,
 		.limit = limit_form(rule),
 		.max_flows = rule->max_flows,
+		.mirror = rule->mirror,
+		.inspect = inspect_form(arena, rule),
 		.comment = rule->comment,
 	};
 

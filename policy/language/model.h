@@ -342,6 +342,17 @@ static inline bool rule_denies(const struct rule *rule)
 	return rule->action == DFW_ACTION_DROP || rule->action == DFW_ACTION_REJECT;
 }
 
+/* Whether the rule has `mirror` or `inspect`. */
+static inline bool rule_steers(const struct rule *rule)
+{
+	return rule->mirror || rule->inspector;
+}
+
+#define MODEL_MAX_MIRROR    15 /* the longest name of a network device, in bytes */
+#define MODEL_MAX_INSPECTOR 11 /* leaves room for "-out" */
+#define MODEL_MAX_STEERING  64 /* the distinct mirror devices and inspectors of a policy */
+#define RULE_MAX_FIRST	    (1ULL << 40)
+
 #define RESOLVER_ADVICE "write `allow out to ADDRESS service dns` in a tier without applied-to"
 
 #define RULE_MAX_LIMIT 1000000000 /* the maximum of limit, burst and max-flows */

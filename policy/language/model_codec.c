@@ -22,6 +22,7 @@ struct model_codec {
 	const char *file; /* the file name of the previous place, which is not sent again */
 	struct arena scratch;
 	struct hash_table services; /* by name */
+	struct steering_names steering;
 	/* The nodes of the syntax tree are numbered in the order of the message. */
 	struct syntax_nodes nodes;
 	struct hash_table node_numbers;
@@ -440,6 +441,20 @@ static void code_times(struct model_codec *model, struct rule_times *times)
 	}
 }
 
+static void code_steering_name(struct codec *codec, const char **name, size_t longest)
+{
+	code_optional_text(codec, name);
+	codec_require(codec, !*name || steering_name_valid(*name, longest));
+}
+
+static void code_steering(struct codec *codec, struct rule *rule)
+{
+	code_steering_name(codec, &rule->mirror, MODEL_MAX_MIRROR);
+	code_steering_name(codec, &rule->inspector, MODEL_MAX_INSPECTOR);
+	codec_number(codec, rule->first_bytes, RULE_MAX_FIRST);
+	codec_bool(codec, rule->fail_open);
+}
+
 static void code_rule_options(struct codec *codec, struct rule *rule)
 {
 	codec_number(codec, rule->action, UINT8_MAX);
@@ -491,6 +506,9 @@ static void code_implied_rule(struct model_codec *model, const struct rule *rule
 	if (codec->decoding) {
 		*implied = *rule;
 		implied->implies = NULL;
+		implied->mirror = implied->inspector = NULL;
+		implied->first_bytes = 0;
+		implied->fail_open = false;
 		*list_push(codec->arena, &model->policy->implied) = implied;
 	}
 	code_text(codec, &implied->name);
@@ -511,6 +529,9 @@ static void code_rule(struct model_codec *model, struct rule *rule)
 	code_place(model, &rule->place);
 	code_statement(model, &rule->node, SYNTAX_RULE);
 	code_rule_options(codec, rule);
+	code_steering(codec, rule);
+	if (!model->form->is_fragment)
+		codec_require(codec, steering_names_add(&model->scratch, &model->steering, rule));
 	code_operands(model, &rule->from, ANY_NESTING);
 	code_operands(model, &rule->to, ANY_NESTING);
 	code_operands(model, &rule->applied_to, ANY_NESTING);

@@ -100,6 +100,8 @@ void assign_rule_ids(struct parser *parser);
 /* Checks the host name patterns in parser->names. Records an error if the datapath might need too
  * many steps to match a name, or if a tenant's patterns might hide the operator's. */
 void check_wildcards(struct parser *parser);
+/* Checks the clauses `mirror` and `inspect` of all rules, and who has written them. */
+void check_steering(struct parser *parser);
 
 /* As parser_error, without a parser; `place->file` may be NULL. */
 void errors_add(struct policy_errors *errors, const struct place *place, const char *format, ...)

@@ -535,6 +535,9 @@ static void add_quic_rule(struct resolver *resolver, struct rule *rule)
 	quic->server_name = quic->limit_per_source = false;
 	quic->private_addresses = false;
 	quic->limit = quic->limit_seconds = quic->burst = quic->max_flows = 0;
+	quic->mirror = quic->inspector = NULL;
+	quic->first_bytes = 0;
+	quic->fail_open = false;
 	quic->services = (struct item_list){};
 	item = list_push(arena, &quic->services);
 	*item = (struct service_item){.kind = ITEM_PROTOCOL, .protocol = IPPROTO_UDP};
@@ -704,6 +707,7 @@ void policy_resolve(struct parser *parser)
 			add_closing_rule(&resolver, *tier);
 	assign_rule_ids(parser);
 	check_wildcards(parser);
+	check_steering(parser);
 	if (parser->errors->nr > 0 || parser->errors->nr_unreported > 0)
 		return;
 	confine_selectors(policy);

@@ -62,6 +62,15 @@ static const struct word clause_words[] = {
 	{"until", T_UNTIL},	  {NULL, 0},
 };
 
+/* Like clause_words, but these are also names after `network`. */
+static const struct word steering_words[] = {
+	{"mirror", T_MIRROR},
+	{"inspect", T_INSPECT},
+	{"first", T_FIRST},
+	{"fail", T_FAIL},
+	{NULL, 0},
+};
+
 static int compare_keyword(const void *word, const void *keyword)
 {
 	return strcmp(word, ((const struct word *)keyword)->name);
@@ -74,7 +83,9 @@ const struct word *source_keyword(const char *word)
 
 bool name_plain(const char *name)
 {
-	return name_valid(name) && !(*name >= '0' && *name <= '9') && !source_keyword(name);
+	const bool is_keyword = source_keyword(name) || streq(name, "network");
+
+	return name_valid(name) && !(*name >= '0' && *name <= '9') && !is_keyword;
 }
 
 static void scan(struct source *source, struct token *token)
@@ -157,9 +168,9 @@ static bool line_ends_something(struct source *source)
 static int clause_or_name(const struct source *source, const struct token *token)
 {
 	static const int before_names[] = {
-		',',	    T_PORT_COMMA, T_FROM,    T_TO,  T_APPLIED_TO, T_SERVICE,   T_NOT,
-		T_GROUP,    T_VPORT,	  T_TAG,     T_AND, T_OR,	  T_ON_CHANGE, T_PER,
-		T_PROTOCOL, T_FQDN,	  T_TAG_KEY, '/',   '(',	  '=',
+		',',	   T_PORT_COMMA, T_FROM, T_TO, T_APPLIED_TO, T_SERVICE, T_NOT,	    T_GROUP,
+		T_VPORT,   T_TAG,	 T_AND,	 T_OR, T_ON_CHANGE,  T_PER,	T_PROTOCOL, T_FQDN,
+		T_TAG_KEY, '/',		 '(',	 '=',  T_MIRROR,     T_INSPECT, T_NETWORK,
 	};
 	int kind;
 
@@ -175,6 +186,8 @@ static int clause_or_name(const struct source *source, const struct token *token
 			return token->kind;
 	kind = match_field_named(token->text) ? T_FIELD : word_value(clause_words, token->text);
 	if (kind < 0)
+		kind = word_value(steering_words, token->text);
+	if (kind < 0)
 		return token->kind;
 	return kind;
 }
@@ -189,6 +202,8 @@ static bool begins_network(struct source *source, const struct token *token)
 	if (strcmp(token->text, "network") != 0)
 		return false;
 	next = peek_source(source);
+	if (next->kind == T_WORD && word_value(steering_words, next->text) >= 0)
+		return true;
 	after.given = T_WORD;
 	return next->kind == T_STRING || next->kind == T_DEFAULT ||
 	       (next->kind == T_WORD && clause_or_name(&after, next) == T_WORD);

@@ -219,6 +219,25 @@ static void write_item(FILE *out, const struct service_item *item)
 	}
 }
 
+/* Writes `mirror` and `inspect`, each after a space. */
+static void write_steering(FILE *out, const struct rule *rule)
+{
+	char size[SIZE_TEXT_LEN];
+
+	if (rule->mirror) {
+		fputs(" mirror ", out);
+		write_name(out, rule->mirror);
+	}
+	if (!rule->inspector)
+		return;
+	fputs(" inspect ", out);
+	write_name(out, rule->inspector);
+	if (rule->first_bytes)
+		fprintf(out, " first %s", size_format(rule->first_bytes, size));
+	if (rule->fail_open)
+		fputs(" fail open", out);
+}
+
 static void write_rule(FILE *out, const struct rule *rule)
 {
 	fputs(word_name(action_words, rule->action), out);
@@ -255,6 +274,7 @@ static void write_rule(FILE *out, const struct rule *rule)
 		fputs(" per source", out);
 	if (rule->max_flows)
 		fprintf(out, " max-flows %" PRIu32, rule->max_flows);
+	write_steering(out, rule);
 	if (rule->times && rule->times->until_text) {
 		fputs(" until ", out);
 		write_quoted(out, rule->times->until_text);

@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <netinet/in.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 
@@ -123,6 +124,8 @@ const struct word helper_words[] = {
 	{"tftp", DFW_HELPER_TFTP}, {"ftp", DFW_HELPER_FTP}, {"sip", DFW_HELPER_SIP}, {NULL, 0}};
 
 const struct word switch_words[] = {{"on", 1}, {"off", 0}, {NULL, 0}};
+
+const struct word fail_words[] = {{"open", true}, {"closed", false}, {NULL, 0}};
 
 #define MATCH_FIELD(key, keyword, bits, ip4_bit, ip6_bit, usual, help, ...) \
 	{#key, keyword, bits, {ip4_bit, ip6_bit}, usual, (const struct word[]){__VA_ARGS__{}}},
@@ -295,6 +298,34 @@ const char *duration_format(uint64_t ns, char *text)
 	while (ms % units[i].ms)
 		i++;
 	snprintf(text, DURATION_TEXT_LEN, "%" PRIu64 "%s", ms / units[i].ms, units[i].name);
+	return text;
+}
+
+static const struct word size_units[] = {
+	{"G", 1 << 30}, {"M", 1 << 20}, {"K", 1 << 10}, {"", 1}, {NULL, 0}};
+
+int size_parse(const char *text, uint64_t highest, uint64_t *bytes)
+{
+	const size_t digits = strspn(text, "0123456789");
+	const int unit = word_value(size_units, text + digits);
+	uint64_t number;
+
+	if (digits == 0 || unit < 0)
+		return -EINVAL;
+	number = strtoull(text, NULL, 10);
+	if (number > highest / (uint64_t)unit)
+		return -ERANGE;
+	*bytes = number * (uint64_t)unit;
+	return 0;
+}
+
+const char *size_format(uint64_t bytes, char *text)
+{
+	const struct word *unit = size_units;
+
+	while (bytes % (uint64_t)unit->value)
+		unit++;
+	snprintf(text, SIZE_TEXT_LEN, "%" PRIu64 "%s", bytes / (uint64_t)unit->value, unit->name);
 	return text;
 }
 

@@ -28,6 +28,7 @@ extern const struct word state_words[];
 extern const struct word profile_flag_words[]; /* value: the flag's bit number */
 extern const struct word profile_limit_words[];
 extern const struct word switch_words[];
+extern const struct word fail_words[];	     /* value: whether it fails open */
 extern const struct word limit_unit_words[]; /* value: seconds */
 extern const struct word helper_words[];     /* value: enum dfw_helper */
 
@@ -87,6 +88,13 @@ int duration_parse(const char *text, uint64_t *ns);
 #define DURATION_TEXT_LEN 24
 /* Formats a duration, cut to milliseconds, in the largest unit that divides it. Returns `text`. */
 const char *duration_format(uint64_t ns, char *text);
+
+/* Parses a number of bytes with an optional K, M or G, which are powers of 1,024. Returns 0,
+ * -EINVAL, or -ERANGE if it is above `highest`. */
+int size_parse(const char *text, uint64_t highest, uint64_t *bytes);
+#define SIZE_TEXT_LEN 24
+/* Formats a number of bytes in the largest unit that divides it. Returns `text`. */
+const char *size_format(uint64_t bytes, char *text);
 
 /* Parses a string of decimal digits. Returns 0, -EINVAL, or -ERANGE if it is above `highest`. */
 int number_parse(const char *text, uint64_t highest, uint64_t *number);
