@@ -6,6 +6,7 @@
  * A few go on to dfw_hello (server_name.h) or dfw_dns (dns.h). At an uplink, dfw_wire_in and
  * dfw_wire_out decide nothing; they help XDP to find vports (path.h). dfw_host_in and
  * dfw_host_out serve the vport that filters the host's own packets on all devices (own_host.h).
+ * dfw_ips_in and dfw_ips_out run at the devices of an inline inspector (steering.h).
  *
  * A vport's profile holds its limits and checks. It is held (closed to traffic) while another host
  * may own it, as during a live migration. The fast path handles ordinary packets of established
@@ -39,6 +40,7 @@
 #include "bpf/names/server_name.h"
 #include "bpf/track/siblings.h"
 #include "stateless.h"
+#include "steering.h"
 #include "bpf/track/track.h"
 #include "transparent.h"
 #include "verdict.h"
@@ -790,6 +792,8 @@ static __always_inline int handle_fully(context_t *ctx, struct packet *p,
 	if (unlikely(config->profile.flags & DFW_PROFILE_TRANSPARENT) &&
 	    transparent_passes(p, config, p->parsed))
 		p->parsed = STEP_PASS;
+	if (unlikely(config->flags & DFW_VPORT_STEERED))
+		p->parsed = steering_plan(ctx, p, config);
 	reason = p->parsed < 0 ? DFW_REASON_INTERNAL : p->parsed;
 	if (unlikely(config->flags & (DFW_VPORT_JOINING | DFW_VPORT_MONITOR | DFW_VPORT_HOST))) {
 		if (config->flags & DFW_VPORT_JOINING)
@@ -840,6 +844,8 @@ static __always_inline int handle_upgrading(context_t *ctx, struct packet *p,
 {
 	int action = handle_fully(ctx, p, config);
 
+	if (unlikely(config->flags & DFW_VPORT_STEERED))
+		action = steering_send(ctx, p, action);
 	if (config->flags & DFW_VPORT_LEADING && action == TC_ACT_UNSPEC)
 		ctx->mark = REJECT_MARK;
 	return packet_leave(action);
@@ -1169,6 +1175,18 @@ int dfw_wire_out(struct __sk_buff *skb)
 	if (path_marked(skb))
 		skb->tc_index = 0;
 	return TC_ACT_UNSPEC;
+}
+
+SEC("tc")
+int dfw_ips_in(struct __sk_buff *skb)
+{
+	return inspector_receive(skb);
+}
+
+SEC("tc")
+int dfw_ips_out(struct __sk_buff *skb)
+{
+	return inspector_transmit(skb);
 }
 
 /* Ends the flow of p->key. Returns 1, 0 if there is none, or ERRNO_BUSY. */

@@ -308,10 +308,11 @@ static __always_inline bool fast_track(const struct packet *p, struct dfw_flow *
 
 	if (unlikely(!flow_stamped(p, flow) || flow_expired(config, flow, p->now_ns)))
 		return false;
-	/* Only the slow path can report the first change of a replicated flow, or filter a DNS
-	 * query. The outer test lets vports with neither feature skip both checks at once. */
-	if (unlikely(config->flags & (DFW_VPORT_WATCHED | DNS_GUARD_FLAGS)) &&
-	    ((watched && !(flow->flags & DFW_FLOW_TOUCHED)) || dns_guarded(p, config)))
+	/* Only the slow path can report the first change of a replicated flow, filter a DNS query,
+	 * or steer a packet. The outer test lets vports without these features skip all checks. */
+	if (unlikely(config->flags & (DFW_VPORT_WATCHED | DNS_GUARD_FLAGS | DFW_VPORT_STEERED)) &&
+	    ((watched && !(flow->flags & DFW_FLOW_TOUCHED)) || dns_guarded(p, config) ||
+	     (config->flags & DFW_VPORT_STEERED && steering_of_rule(flow->rule))))
 		return false;
 	if (p->key.protocol == PROTOCOL_TCP) {
 		struct tcp_segment segment;

@@ -17,6 +17,7 @@
 #include <dfw/ruleset.h>
 #include <dfw/server_name.h>
 #include <dfw/space.h>
+#include <dfw/steering.h>
 
 /* The maps of an instance; <dfw/maps.h> says where they are pinned. The inner maps declared here
  * are templates: dfwd makes one for each vport, rule set or set of tables, with the same type, key,
@@ -327,6 +328,36 @@ struct {
 	__type(key, __u32);
 	__type(value, struct dfw_uplink);
 } uplink_list SEC(".maps");
+
+struct {
+	__uint(type, BPF_MAP_TYPE_HASH);
+	__uint(max_entries, DFW_MAX_STEERED_RULES);
+	__uint(map_flags, BPF_F_NO_PREALLOC);
+	__type(key, __u32);
+	__type(value, struct dfw_steering);
+} steered_rules SEC(".maps");
+
+struct {
+	__uint(type, BPF_MAP_TYPE_HASH);
+	__uint(max_entries, DFW_MAX_STEERED_DEVICES);
+	__uint(map_flags, BPF_F_NO_PREALLOC);
+	__type(key, __u32);
+	__type(value, struct dfw_steered_device);
+} steered_devices SEC(".maps");
+
+struct {
+	__uint(type, BPF_MAP_TYPE_LRU_HASH);
+	__uint(max_entries, DFW_MAX_WINDOWS);
+	__type(key, struct dfw_window_key);
+	__type(value, struct dfw_window);
+} inspection_windows SEC(".maps");
+
+struct {
+	__uint(type, BPF_MAP_TYPE_LRU_HASH);
+	__uint(max_entries, DFW_MAX_INSPECTED_FLOWS);
+	__type(key, struct dfw_inspected_key);
+	__type(value, struct dfw_inspected_flow);
+} inspected_flows SEC(".maps");
 
 /* A per-CPU buffer for data too large for the stack of 512 bytes. One is enough, since no packet
  * interrupts another while it is in use, see preemption.h. */

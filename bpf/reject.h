@@ -311,14 +311,18 @@ static __always_inline bool reject_answer(context_t *ctx, struct packet *p)
 								 : reject_write(ctx, p)) == 0;
 }
 
+/* Do the vport's packets of this direction pass the egress of its device? */
+static __always_inline bool is_at_egress(const struct dfw_vport_config *config, __u8 direction)
+{
+	return direction == (config->flags & DFW_VPORT_REVERSED ? DFW_OUT : DFW_IN);
+}
+
 /* Sends the frame, which is its answer now, back where it came from. Returns the tc action. */
 static __always_inline int send_back(context_t *ctx, const struct dfw_vport_config *config,
 				     __u8 direction)
 {
-	const __u8 at_egress = config->flags & DFW_VPORT_REVERSED ? DFW_OUT : DFW_IN;
-
 	ctx->mark = REJECT_MARK;
-	return bpf_redirect(ctx->ifindex, direction == at_egress ? BPF_F_INGRESS : 0);
+	return bpf_redirect(ctx->ifindex, is_at_egress(config, direction) ? BPF_F_INGRESS : 0);
 }
 
 /* Swaps two adjacent fields of the frame, each of at most 16 bytes. No checksum changes. */

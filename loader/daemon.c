@@ -135,6 +135,7 @@ static void connect_parts(struct dfwd *d)
 	d->realised.vports = &d->vports;
 	d->realised.events = &d->events;
 	d->realised.store = &d->policies.store;
+	d->realised.steering.vports = &d->vports;
 	d->flow_log.scan.realised = &d->realised;
 	d->self_check.realised = &d->realised;
 	d->sweep.instance = &d->instance;
@@ -545,6 +546,7 @@ static void handle_tick(struct dfwd *d)
 	flow_log_send_replies(&d->flow_log);
 	sweep_some(&d->sweep);
 	service_flows_tick(&d->editor);
+	steering_tick(&d->realised.steering, d->realised.policy);
 	realise_tidy(&d->realised);
 	live_tidy(&d->realised.live, &d->object);
 	policies_tick(&d->policies);
@@ -696,6 +698,7 @@ void daemon_stop(struct dfwd *d)
 	listed_close(&d->realised.lists);
 	group_members_close(&d->realised.members);
 	live_forget(&d->realised.live);
+	steering_close(&d->realised.steering);
 	policy_free(d->realised.policy);
 	policy_free(d->realised.unconfirmed);
 	policies_unstage(&d->policies);

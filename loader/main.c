@@ -19,6 +19,7 @@
 #include "loader/kernel/namespace.h"
 #include "loader/kernel/pins_lock.h"
 #include "loader/hooks/blocker.h"
+#include "loader/hooks/inspector.h"
 #include "loader/state/refusal.h"
 #include "loader/serve/follower_socket.h"
 #include "libdfw/system/lock.h"
@@ -274,6 +275,8 @@ static int detach_instance(const struct instance *instance)
 		r = attach_end_all(instance->name, instance->run_dir, false);
 	if (r == 0)
 		r = uplinks_end_all(instance->name, instance->run_dir);
+	if (r == 0)
+		r = inspectors_end_all(instance->name, instance->run_dir);
 	if (r == 0)
 		r = object_unpin(instance->name);
 	if (r == 0)

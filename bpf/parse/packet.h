@@ -43,6 +43,19 @@ struct sctp_packet {
 	__u8 aborts; /* one of the chunks is an ABORT */
 };
 
+/* What happens to a packet after its verdict, see bpf/steering.h. */
+struct steering_plan {
+	__u32 mirror;	 /* the ifindex of the mirror's device; 0: it is missing */
+	__u32 inspector; /* the ifindex of the inspector's device */
+	__u32 segments;
+	__u16 mirror_tag;
+	__u16 tag; /* the outer tag for the inspector */
+	__u16 flow_tag;
+	__u8 mirrors;
+	__u8 probes;
+	__u8 inspects;
+} __attribute__((aligned(8)));
+
 /* The datapath's state for the current packet: scalars only, in host byte order. It is stored in a
  * per-CPU map, because a whole call chain shares 512 bytes of stack. */
 struct packet {
@@ -55,8 +68,12 @@ struct packet {
 	__u8 direction; /* enum dfw_direction */
 	/* a program run from user space is active on this CPU, see process_mark */
 	__u8 process_runs;
-	struct dfw_addr reporter;	 /* PACKET_ERROR: the error's sender */
-	struct dfw_flow_key association; /* multihomed SCTP: the key of the association's flow */
+	struct dfw_addr reporter; /* PACKET_ERROR: the error's sender */
+	union {
+		/* multihomed SCTP: the key of the association's flow */
+		struct dfw_flow_key association;
+		struct steering_plan steering; /* set once the packet is decided */
+	};
 	union {
 		/* the remote address, while a DNS name's hash replaces it in `key` */
 		struct dfw_addr named;
@@ -262,6 +279,12 @@ static __always_inline struct dfw_vport_state *vport_state(__u32 slot)
 	void *inner = bpf_map_lookup_elem(&states, &slot);
 
 	return likely(inner) ? bpf_map_lookup_elem(inner, &zero) : NULL;
+}
+
+/* Returns the clauses `mirror` and `inspect` of the rule with this id, or NULL. */
+static __always_inline const struct dfw_steering *steering_of_rule(__u32 rule)
+{
+	return bpf_map_lookup_elem(&steered_rules, &rule);
 }
 
 /* Has the VM sent a packet on this host while its vport was still closed for a live migration? */

@@ -163,6 +163,7 @@ DFW_STEP int fragment_begin(struct packet *p)
 	record.generation = p->generation;
 	record.revision = p->revision;
 	record.stateless = p->stateless || p->own_slot;
+	record.rule = p->rule;
 	record.rule_slot = p->own_slot ? NO_RULE_SLOT : p->rule_slot;
 	record.fin = !!(p->tcp_flags & TCP_FIN);
 	record.tcp_base =
@@ -299,6 +300,8 @@ DFW_STEP int fragment_follow(struct packet *p)
 	reason = fragment_take(record, p);
 	p->key = record->flow;
 	p->rule_slot = record->rule_slot;
+	if (!reason && record->stateless)
+		p->rule = record->rule;
 	fragment_segment(p, record, &segment);
 	lock_free(&record->lock);
 	if (reason || record->stateless)

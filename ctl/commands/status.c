@@ -129,6 +129,26 @@ static void unguarded_lines(struct table *table, const struct dfwd_status *dfwd)
 	}
 }
 
+static void steering_lines(struct table *table, const struct dfwd_status *dfwd)
+{
+	list_for_each (one, &dfwd->steering) {
+		const char *state = string_or(one->fault, "ready");
+
+		if (one->inspects)
+			table_line(table, "inspector", one->fault ? COLOR_RED : COLOR_NONE,
+				   "%s: %s; sent %" PRIu64 ", returned %" PRIu64 ", lost %" PRIu64,
+				   one->name, state, one->sent, one->returned, one->lost);
+		else
+			table_line(table, "mirror", one->fault ? COLOR_YELLOW : COLOR_NONE,
+				   "%s: %s; sent %" PRIu64 ", lost %" PRIu64, one->name, state,
+				   one->sent, one->lost);
+	}
+	list_for_each (vport, &dfwd->not_steered)
+		table_line(table, "warning", COLOR_YELLOW,
+			   "vport %s is neither mirrored nor inspected: %s", vport->key,
+			   vport->value);
+}
+
 static void follower_lines(struct table *table, const struct followed_platform *platform)
 {
 	const struct platform_report *report = &platform->report;
@@ -191,6 +211,7 @@ static enum exit_status print_status(const struct invocation *call,
 	held_lines(table, dfwd);
 	guard_lines(table, dfwd);
 	unguarded_lines(table, dfwd);
+	steering_lines(table, dfwd);
 	list_for_each (platform, &status->followers)
 		follower_lines(table, platform);
 	list_for_each (feed, &dfwd->feeds) {

@@ -46,10 +46,18 @@
  *   path_state        ARRAY struct dfw_xdp_lease
  *   uplink_list       ARRAY struct dfw_uplink
  *   path_outcomes     PERCPU_ARRAY struct dfw_outcome_counters
- *   programs/         out, in, sweep, exchange, wire_in, wire_out, host_in, host_out, reclass
+ *   steered_rules     HASH rule id -> struct dfw_steering
+ *   steered_devices   HASH ifindex -> struct dfw_steered_device
+ *   inspection_windows
+ *                     LRU_HASH struct dfw_window_key -> struct dfw_window
+ *   inspected_flows   LRU_HASH struct dfw_inspected_key -> struct dfw_inspected_flow
+ *   programs/         out, in, sweep, exchange, wire_in, wire_out, host_in, host_out, reclass,
+ *                     ips_in, ips_out
  *   builds/HASH/      the same programs, and their PROG_ARRAY slow_path
  *   uplinks/NAME/     xdp (the program), link_in, link_out
  *   host/IFINDEX/     link_in, link_out of the vport that protects the host on all devices
+ *   inspectors/IFINDEX/
+ *                     link_in, link_out of an inspector's device
  *   vports/NAME/      config, flows, more_flows, half_open, fragments, counters, state, hits,
  *                     limits, rule_totals, link_in, link_out; while it is not in the list on disk,
  *                     a folder `unlisted`
@@ -69,7 +77,7 @@
 /* Raise this when a map changes its shape or meaning. A new member in `reserved` (see
  * <dfw/types.h>) needs no new version. */
 #ifndef DFW_LAYOUT_VERSION /* the upgrade test builds a later version */
-#define DFW_LAYOUT_VERSION 23
+#define DFW_LAYOUT_VERSION 24
 #endif
 /* The oldest layout version with the present format of flows. An upgrade can keep the flows only if
  * both builds have the same number here; dfwd refuses other pins. */
@@ -242,11 +250,13 @@ struct dfw_fragment {
 	__u8 fin;	/* its segment has FIN, which takes effect with the last fragment */
 	__u32 tcp_base; /* sequence number that the datagram's byte 0 would have */
 	__u32 rule_slot;
+	__u32 rule; /* the id of the rule that has allowed the first fragment */
+	__u32 zero;
 	struct {
 		__u16 begin; /* a range that has passed, in units of 8 bytes */
 		__u16 end;
 	} ranges[DFW_FRAGMENT_RANGES];
 };
-DFW_ASSERT_SIZE(struct dfw_fragment, 136);
+DFW_ASSERT_SIZE(struct dfw_fragment, 144);
 
 #endif

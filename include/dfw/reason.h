@@ -190,7 +190,14 @@
 	X(DNS_SEGMENT, dns_segment, "dns-segment",                                                 \
 	  "a segment of DNS over TCP that cannot be read: it is out of order, or dfw has missed "  \
 	  "a part of its connection",                                                              \
-	  "no action is needed if this is rare: the sender repeats it, or connects again")
+	  "no action is needed if this is rare: the sender repeats it, or connects again")         \
+	X(INSPECTOR_DOWN, inspector_down, "inspector-down",                                        \
+	  "the rule's inspector is missing or does not answer, and the rule fails closed",         \
+	  "start the inspector; `dfwctl status` on the vport's host shows its state")              \
+	X(INSPECTOR_BUSY, inspector_busy, "inspector-busy",                                        \
+	  "too many of the vport's packets are waiting for the inspector",                         \
+	  "no action is needed if this is rare: the sender slows down; `first` in the rule "       \
+	  "relieves the inspector")
 
 enum dfw_reason {
 #define DFW_REASON_ENUM(symbol, field, name, help, advice) DFW_REASON_##symbol,

@@ -123,6 +123,7 @@ enum dfw_vport_flag {
 	DFW_VPORT_HAS_RESOLVER = 1 << 23, /* a rule names a trusted DNS resolver */
 	/* On a macvtap or for the host: dfw_out runs at the egress, and dfw_in at the ingress. */
 	DFW_VPORT_REVERSED = 1 << 24,
+	DFW_VPORT_STEERED = 1 << 26, /* a rule has `mirror` or `inspect` */
 };
 #define DFW_VPORT_UPGRADING (DFW_VPORT_JOINING | DFW_VPORT_LEADING)
 
@@ -225,7 +226,9 @@ struct dfw_vport_config {
 	 * seconds of CLOCK_MONOTONIC. */
 	__u32 rules_due_s;
 	__u32 next_sibling; /* 1 + the next slot in the ring of its siblings; 0: it has none */
-	__u32 reserved[7];
+	/* With DFW_VPORT_STEERED: the VLAN that names it in steered packets; 0: none was free. */
+	__u32 steering_tag;
+	__u32 reserved[6];
 	struct dfw_vlans vlans;
 	struct dfw_vport_spaces spaces;
 };

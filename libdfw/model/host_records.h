@@ -94,6 +94,18 @@ RECORD_DECLARE(covered_vport, COVERED_VPORT_FIELDS);
 
 /* ---- Drift: differences between the kernel and the policy ------------------------------------ */
 
+#define STEERING_STATUS_FIELDS(F)                                                  \
+	F(string, name, VIEWER, "its name in the policy")                          \
+	F(boolean, inspects, VIEWER, "true: an inline inspector; false: a mirror") \
+	F(optional_string, fault, VIEWER, "why it does not work; null: it does")   \
+	F(boolean, drops_midstream, VIEWER,                                        \
+	  "true: the inspector drops connections whose handshake it has not seen") \
+	F(u64, sent, VIEWER, "number of packets sent to it")                       \
+	F(u64, returned, VIEWER, "number of those that the inspector has passed")  \
+	F(u64, lost, VIEWER,                                                       \
+	  "number of copies that no device took, or of returned packets that no vport took")
+RECORD_DECLARE(steering_status, STEERING_STATUS_FIELDS);
+
 #define VPORT_DRIFT_FIELDS(F)                                                         \
 	F(string, vport, VIEWER,                                                      \
 	  "a vport that differs from the policy; \"*\": the host has another policy") \

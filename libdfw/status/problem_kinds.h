@@ -53,6 +53,15 @@
 	X(NO_ADDRESS, "no-address", false, \
 	  "configure its address on its platform or by `dfwctl vport set VPORT --ip ADDRESS`; " \
 	  "with learn-addresses, it is enough that the VM uses it") \
+	X(INSPECTOR_DOWN, "inspector-down", true, \
+	  "start dfw-inspector@NAME and the IPS; until then its flows are dropped, or with `fail " \
+	  "open` pass uninspected") \
+	X(INSPECTOR_MIDSTREAM, "inspector-midstream", true, \
+	  "set `stream.midstream: true` in Suricata's configuration, and restart it") \
+	X(MIRROR_DOWN, "mirror-down", false, \
+	  "start dfw-mirror@NAME, or make the device; no guest is affected") \
+	X(NOT_STEERED, "not-steered", false, \
+	  "let the rules with `mirror` or `inspect` apply to fewer vports; see dfw-policy(5)") \
 	X(UNGUARDED, "unguarded", false, \
 	  "add a vport, or block such devices with `dfwctl bridge guard` or `routed guard`") \
 	X(GUARD, "guard", false, \

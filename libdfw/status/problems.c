@@ -146,6 +146,18 @@ static void judge_unsaved(struct findings at, const struct string_list *unsaved)
 			    *what);
 }
 
+static void judge_steering(struct findings at, const struct steering_status *one)
+{
+	if (one->fault && !one->inspects)
+		add_problem(at, PROBLEM_MIRROR_DOWN, "the mirror gets no copies: %s", one->fault);
+	else if (one->fault)
+		add_problem(at, PROBLEM_INSPECTOR_DOWN, "the inspector is down: %s", one->fault);
+	else if (one->drops_midstream)
+		add_problem(at, PROBLEM_INSPECTOR_MIDSTREAM,
+			    "the inspector drops connections whose start it has not seen, so a "
+			    "migration or its restart would cut them");
+}
+
 void judge_devices(struct findings at, const struct host_status *status)
 {
 	const struct dfwd_status *dfwd = &status->dfwd;
@@ -205,6 +217,11 @@ void judge_devices(struct findings at, const struct host_status *status)
 		add_problem(about(at, one->key), PROBLEM_NO_ADDRESS,
 			    "it has no known address, so rule %s does not match it as a peer",
 			    one->value);
+	list_for_each (one, &dfwd->steering)
+		judge_steering(about(at, one->name), one);
+	list_for_each (one, &dfwd->not_steered)
+		add_problem(about(at, one->key), PROBLEM_NOT_STEERED,
+			    "its packets are neither mirrored nor inspected: %s", one->value);
 	list_for_each (one, &dfwd->unguarded)
 		if (!one->blocked)
 			add_problem(about(at, one->device), PROBLEM_UNGUARDED,

@@ -108,6 +108,10 @@ RECORD_DECLARE(dfwd_status_arguments, DFWD_STATUS_ARGUMENTS_FIELDS);
 	  "by name: why a tenant's tier drops everything at its vports", .omit_empty = true)     \
 	F(boolean, offload_unchecked, VIEWER,                                                    \
 	  "true: the kernel hides the offload metadata of frames")                               \
+	F(steering_status_list, steering, VIEWER, "the policy's mirrors and inspectors",         \
+	  .omit_empty = true)                                                                    \
+	F(string_map, not_steered, VIEWER, "by vport: why `mirror` and `inspect` fail there",    \
+	  .omit_empty = true)                                                                    \
 	F(feed_status_list, feeds, VIEWER, "the address feeds", .omit_empty = true)              \
 	F(flow_log_status, flow_log, VIEWER, "the state of the flow log")                        \
 	F(optional_i64, free_bytes, VIEWER, "the space on the disk of the state directory")

@@ -51,6 +51,8 @@ static enum datapath_step step_of_reason(uint32_t reason)
 	case DFW_REASON_REJECT_SILENT:
 	case DFW_REASON_NO_SERVER_NAME:
 	case DFW_REASON_OTHER_SERVER_NAME:
+	case DFW_REASON_INSPECTOR_DOWN:
+	case DFW_REASON_INSPECTOR_BUSY:
 		return TRACE_RULE;
 	case DFW_REASON_TCP_NO_FLOW:
 	case DFW_REASON_TCP_WINDOW:

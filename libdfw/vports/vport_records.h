@@ -159,6 +159,9 @@ RECORD_DECLARE(vport_cluster_status, VPORT_CLUSTER_STATUS_FIELDS);
 	  .omit_empty = true)                                                                      \
 	F(boolean, vm_stopped, TENANT,                                                             \
 	  "only if its VM has ended, and so have the rights of its addresses", .omit_empty = true) \
+	F(u32, steering_tag, VIEWER,                                                               \
+	  "the outer VLAN tag of its mirrored and inspected packets on its host",                  \
+	  .omit_empty = true)                                                                      \
 	F(vport_local_status, local, TENANT, "", .embedded = true, .omit_empty = true)             \
 	F(vport_cluster_status, cluster, TENANT, "", .embedded = true, .omit_empty = true)
 RECORD_DECLARE(vport_status, VPORT_STATUS_FIELDS);

@@ -204,6 +204,7 @@ static void describe_kernel(const struct view_vport *view, struct arena *arena,
 	status->epoch = (int64_t)config->epoch;
 	status->ready = config->flags & DFW_VPORT_READY;
 	status->held = config->flags & DFW_VPORT_HELD;
+	status->steering_tag = config->steering_tag;
 
 	status->local.slot = SOME_I64(config->slot);
 	status->local.flows = SOME_I64(view->state.flows);

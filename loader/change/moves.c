@@ -403,10 +403,25 @@ static int make_held(struct vport_editor *editor, struct vport_spec **spec, bool
 	return r;
 }
 
+/* Gives a vport that stays behind its VM a new tag. If the VM returns, an inspector must not
+ * continue its connections from what it has seen before. */
+static void renew_tag(struct vport_editor *editor, struct vport *vport)
+{
+	struct dfw_vport_config next = vport->config;
+	struct slot_set used = {};
+
+	if (!next.steering_tag)
+		return;
+	next.steering_tag =
+		steering_take_tag(&editor->realised->steering, &used, vport->spec->name);
+	switches_write(editor->object, vport, &next);
+}
+
 /* Keeps a released vport dropping everything until its device disappears, since a vport may be
  * active on only one host (O1). */
 static void keep_held(struct vport_editor *editor, struct vport *vport)
 {
+	renew_tag(editor, vport);
 	if (!vport->spec->released)
 		log_notice("vport %s: is not this host's, but denies everything on device %s until "
 			   "the device goes",
@@ -469,6 +484,9 @@ int run_vport_prepare(struct vport_editor *editor, const struct vport_arrival *r
 	}
 	if (r == 0)
 		r = check_capacity(vport, request->flows);
+	if (r == 0)
+		r = steering_check_arrival(&editor->realised->steering, editor->realised->policy,
+					   vport);
 	if (r < 0 && made) {
 		struct policy_errors errors = {};
 

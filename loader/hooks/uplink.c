@@ -63,8 +63,7 @@ static const char *pin_of(const struct hooks *hooks, const struct uplink *uplink
 
 /* ---- Native, or not -------------------------------------------------------------------------- */
 
-/* -EOPNOTSUPP: the driver lacks the command. */
-static int ethtool_ioctl(const char *device, void *command)
+int uplink_ethtool(const char *device, void *command)
 {
 	/* The ioctl works on any socket, and dfwd's systemd unit allows AF_UNIX. */
 	_cleanup_close_ int fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
@@ -93,7 +92,7 @@ static enum dfw_uplink_cause driver_cause(const char *device)
 {
 	struct ethtool_drvinfo info = {.cmd = ETHTOOL_GDRVINFO};
 
-	if (ethtool_ioctl(device, &info) == 0)
+	if (uplink_ethtool(device, &info) == 0)
 		for (size_t i = 0; i < ARRAY_SIZE(costly); i++)
 			if (strcmp(info.driver, costly[i].driver) == 0)
 				return costly[i].cause;
@@ -127,16 +126,16 @@ static enum dfw_uplink_cause error_cause(int r)
 static int show_tags(struct uplink *uplink)
 {
 	struct ethtool_value flags = {.cmd = ETHTOOL_GFLAGS};
-	int r = ethtool_ioctl(uplink->name, &flags);
+	int r = uplink_ethtool(uplink->name, &flags);
 
 	if (r == -EOPNOTSUPP || (r == 0 && !(flags.data & ETH_FLAG_RXVLAN)))
 		return 0;
 	if (r == 0)
-		r = ethtool_ioctl(
+		r = uplink_ethtool(
 			uplink->name,
 			&(struct ethtool_value){ETHTOOL_SFLAGS, flags.data & ~ETH_FLAG_RXVLAN});
 	if (r == 0)
-		r = ethtool_ioctl(uplink->name, &flags);
+		r = uplink_ethtool(uplink->name, &flags);
 	if (r == 0 && flags.data & ETH_FLAG_RXVLAN)
 		return -EOPNOTSUPP;
 	uplink->strips = r == 0;
@@ -147,10 +146,10 @@ static void hide_tags(struct uplink *uplink)
 {
 	struct ethtool_value flags = {.cmd = ETHTOOL_GFLAGS};
 
-	if (!uplink->strips || ethtool_ioctl(uplink->name, &flags) < 0)
+	if (!uplink->strips || uplink_ethtool(uplink->name, &flags) < 0)
 		return;
 	flags = (struct ethtool_value){ETHTOOL_SFLAGS, flags.data | ETH_FLAG_RXVLAN};
-	uplink->strips = ethtool_ioctl(uplink->name, &flags) < 0;
+	uplink->strips = uplink_ethtool(uplink->name, &flags) < 0;
 }
 
 static int attach_xdp(const struct hooks *hooks, struct uplink *uplink, uint32_t ifindex,

@@ -40,6 +40,9 @@ struct uplink {
 struct uplink *uplinks_find(struct uplink *const *uplinks, const char *name);
 struct uplink *uplinks_find_ifindex(struct uplink *const *uplinks, uint32_t ifindex);
 
+/* Runs an ethtool command on any device. -EOPNOTSUPP: the driver lacks the command. */
+int uplink_ethtool(const char *device, void *command);
+
 struct hook_owner uplink_owner(const struct uplink *uplink);
 
 /* Attaches to the device. After an error nothing is attached. Errors are logged, unless the

@@ -6,6 +6,7 @@
 #include <string.h>
 #include <sys/socket.h>
 
+#include <dfw/steering.h>
 #include <dfw/vport.h>
 
 #include "addr.h"
@@ -24,8 +25,11 @@
 #define OPTION_SOURCE_LINK 1
 #define OPTION_TARGET_LINK 2
 
+/* the longest frame: an Ethernet header, two VLAN tags and a packet of the usual MTU */
+#define INSPECTOR_PROBE_BYTES (14 + 8 + 1500)
+
 struct probe_frame {
-	uint8_t bytes[384]; /* the longest is a DNS query */
+	uint8_t bytes[INSPECTOR_PROBE_BYTES];
 	size_t nr;
 };
 
@@ -279,4 +283,42 @@ int ask_send_to_vm(const struct address_probe *probe, const uint8_t *packet, siz
 	if (r < 0)
 		return r;
 	return send_packet(probe, probe->mac, mac, packet, bytes, mark_to_vm(probe));
+}
+
+/* ---- Inspectors ------------------------------------------------------------------------------ */
+
+static void put_inspector_header(struct probe_frame *frame, uint16_t ethertype)
+{
+	const struct dfw_inspector_probe header = {
+		.destination_prefix = htons(DFW_PROBE_PREFIX),
+		.source_prefix = htons(DFW_PROBE_PREFIX),
+		.ethertype = htons(ethertype),
+	};
+
+	frame_append(frame, &header, sizeof(header));
+}
+
+int ask_inspector(uint32_t ifindex)
+{
+	struct probe_frame frame = {};
+
+	put_inspector_header(&frame, DFW_PROBE_ETHERTYPE);
+	frame.nr = INSPECTOR_PROBE_BYTES;
+	return send_marked(&(struct address_probe){.ifindex = ifindex}, &frame, 0);
+}
+
+int ask_inspector_midstream(uint32_t ifindex)
+{
+	/* An ACK from 192.0.2.1:49152 to 192.0.2.2:9 (RFC 5737), with both checksums. */
+	static const uint16_t ip[] = {0x4500, 40,     0,      0x4000, 0x4006,
+				      0xb6cc, 0xc000, 0x0201, 0xc000, 0x0202};
+	static const uint16_t tcp[] = {49152, 9, 0, 1, 0, 1, 0x5010, 0xffff, 0x6bc5, 0};
+	struct probe_frame frame = {};
+
+	put_inspector_header(&frame, ETHERTYPE_IP4);
+	for (size_t i = 0; i < ARRAY_SIZE(ip); i++)
+		append16(&frame, ip[i]);
+	for (size_t i = 0; i < ARRAY_SIZE(tcp); i++)
+		append16(&frame, tcp[i]);
+	return send_marked(&(struct address_probe){.ifindex = ifindex}, &frame, 0);
 }

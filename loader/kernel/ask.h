@@ -43,4 +43,10 @@ int ask_send_from_vm(const struct address_probe *probe, const uint8_t next_hop[6
 /* Sends an IP packet to the VM, regardless of the rules. */
 int ask_send_to_vm(const struct address_probe *probe, const uint8_t *packet, size_t bytes);
 
+/* Sends a probe through an inline inspector, by its device `ifindex`; see <dfw/steering.h>.
+ * -EMSGSIZE: the device's MTU has no room for a guest's packet with two VLAN tags. */
+int ask_inspector(uint32_t ifindex);
+/* Likewise, a segment of a TCP connection whose handshake the inspector has not seen. */
+int ask_inspector_midstream(uint32_t ifindex);
+
 #endif

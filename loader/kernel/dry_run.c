@@ -109,8 +109,14 @@ static int shrink_maps(const struct dry_run *dry)
 		uint32_t entries;
 
 	} small[] = {
-		{"events", 4096}, {"changes", 4096},  {"exchange", 1},
-		{"paths", 128},	  {"uplink_list", 1},
+		{"events", 4096},
+		{"changes", 4096},
+		{"exchange", 1},
+		{"paths", 128},
+		{"uplink_list", 1},
+		{"steered_rules", 1},
+		{"inspection_windows", 128},
+		{"inspected_flows", 128},
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(small); i++) {

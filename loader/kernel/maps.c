@@ -60,6 +60,16 @@ int map_remove(int map, const void *key)
 	return r;
 }
 
+struct map_keys map_list_keys(int map, struct arena *arena)
+{
+	struct map_keys keys = {};
+	uint32_t key;
+
+	while (bpf_map_get_next_key(map, keys.nr ? &keys.items[keys.nr - 1] : NULL, &key) == 0)
+		*list_push(arena, &keys) = key;
+	return keys;
+}
+
 int map_clear_percpu(int map, const void *key, size_t value_bytes)
 {
 	int cpus = libbpf_num_possible_cpus();

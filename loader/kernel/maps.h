@@ -9,6 +9,8 @@
 #include <bpf/btf.h>
 #include <linux/bpf.h>
 
+#include "arena.h"
+
 /* Wrappers for the map calls of bpf(2). They return 0, an fd or a negative errno. They retry for a
  * while after -EBUSY, -EAGAIN and -EINTR. */
 
@@ -19,6 +21,12 @@ int map_get(int map, const void *key, void *value);
 int map_put(int map, const void *key, const void *value);
 /* A missing key is not an error. */
 int map_remove(int map, const void *key);
+
+struct map_keys {
+	LIST_OF(uint32_t);
+};
+/* Lists the keys of a hash map whose keys have 32 bits. */
+struct map_keys map_list_keys(int map, struct arena *arena);
 
 /* Sets the value of a per-CPU map to zero, on each CPU. */
 int map_clear_percpu(int map, const void *key, size_t value_bytes);

@@ -39,7 +39,9 @@
 	X(paths)           \
 	X(path_state)      \
 	X(uplink_list)     \
-	X(path_outcomes)
+	X(path_outcomes)   \
+	X(steered_rules)   \
+	X(steered_devices)
 
 /* Maps of maps. */
 #define OBJECT_OUTER_MAPS(X) \

@@ -25,8 +25,9 @@ static const struct {
 	const char *pin;
 	size_t offset;
 } program_table[] = {
-	PROGRAM(in),	   PROGRAM(out),     PROGRAM(sweep),	PROGRAM(exchange), PROGRAM(wire_in),
-	PROGRAM(wire_out), PROGRAM(host_in), PROGRAM(host_out), PROGRAM(reclass),
+	PROGRAM(in),	  PROGRAM(out),	     PROGRAM(sweep),   PROGRAM(exchange),
+	PROGRAM(wire_in), PROGRAM(wire_out), PROGRAM(host_in), PROGRAM(host_out),
+	PROGRAM(reclass), PROGRAM(ips_in),   PROGRAM(ips_out),
 };
 
 static int *program_fd(const struct programs *programs, size_t index)

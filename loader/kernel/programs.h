@@ -29,10 +29,12 @@ struct programs {
 	int host_in; /* the ingress of any device of the host */
 	int host_out;
 	int reclass;
+	int ips_in; /* the ingress of an inspector's device */
+	int ips_out;
 	/* the tail call map, held open in case its pin is deleted; -1 if opened from `programs/` */
 	int slow_path;
 };
-#define NO_PROGRAMS {-1, -1, -1, -1, -1, -1, -1, -1, -1, -1}
+#define NO_PROGRAMS {-1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1}
 
 void programs_close(struct programs *programs);
 

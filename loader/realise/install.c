@@ -335,9 +335,26 @@ int stage_fill_rules(const struct compiled *tables, const uint32_t *rulesets,
 	return 0;
 }
 
+/* A vport keeps its tag as long as any of its rules has `mirror` or `inspect`. The host's own is
+ * never steered: its devices carry the copies, and may lack Ethernet. */
+static void fill_steering(struct revision *revision, const struct vport_spec *spec,
+			  const struct dfw_vport_config *active, struct installed_vport *installed)
+{
+	struct steering *steering = &revision->realised->steering;
+	struct dfw_vport_config *config = &installed->config;
+
+	if (spec_is_host(spec) ||
+	    !steering_applies(steering, revision->policy, installed->rules, config->hits_count))
+		return;
+	config->flags |= DFW_VPORT_STEERED;
+	config->steering_tag = active->steering_tag;
+	if (!config->steering_tag)
+		config->steering_tag = steering_take_tag(steering, &revision->tags, spec->name);
+}
+
 /* Computes the config of wanted.list[i]. It keeps the slot and the run-time flags of `active`. */
-static int fill_config(const struct revision *revision, size_t i,
-		       const struct dfw_vport_config *active, struct installed_vport *installed)
+static int fill_config(struct revision *revision, size_t i, const struct dfw_vport_config *active,
+		       struct installed_vport *installed)
 {
 	const struct vport_spec *spec = revision->wanted.list[i].spec;
 	const bool is_new_policy = revision->generation != revision->realised->revision.generation;
@@ -361,6 +378,7 @@ static int fill_config(const struct revision *revision, size_t i,
 		return fail_errno(r, "vport %s", spec->name);
 	if (denies_by_name(revision->policy, installed))
 		config->flags |= DFW_VPORT_DENIES_NAMES;
+	fill_steering(revision, spec, active, installed);
 	/* Record the version (generation) of the policy that last changed the vport's rules, for
 	 * the setting `on-change kill`, which ends older flows. Changes that come from a schedule
 	 * or from the vport's tags do not count. */

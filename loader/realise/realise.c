@@ -585,6 +585,8 @@ static void undo(struct revision *revision)
 	outer_batch_clear(&revision->batch);
 	if (install_find_use(revision->realised, &revision->use) == 0)
 		tables_collect(revision->realised->object, &revision->use);
+	if (revision->realised->policy)
+		steering_follow(&revision->realised->steering, revision->realised->policy);
 }
 
 static int install_in_kernel(struct revision *revision)
@@ -653,6 +655,8 @@ static int commit_rebuilt(struct revision *revision)
 	if (r == 0)
 		r = install_compiled(revision);
 	if (r == 0)
+		r = steering_add(&realised->steering, revision->policy);
+	if (r == 0)
 		r = install_fill(revision);
 	took(&revision->took.make_us, &since);
 	if (r == 0)
@@ -671,6 +675,7 @@ static int commit_rebuilt(struct revision *revision)
 	if (revision->policy != realised->policy || !realised->listed)
 		realised->listed =
 			rule_texts_pin(realised->object, revision->policy, revision->generation);
+	steering_follow(&realised->steering, revision->policy);
 	live_take(&realised->live, revision);
 	take_specs(revision);
 	end_lag(revision);
@@ -762,6 +767,7 @@ static int commit_rollback(struct revision *revision)
 	r = overrides_roll_back(realised, realised->policy, revision->policy);
 	if (r < 0)
 		return r;
+	steering_follow(&realised->steering, revision->policy);
 	/* Store the new generation in the kernel anyway, since a restarted dfwd resumes from it. */
 	realised->listed = false;
 	return revision_activate(realised, revision->generation, realised->revision.bank);

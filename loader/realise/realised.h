@@ -10,6 +10,7 @@
 #include "loader/state/policy_store.h"
 #include "loader/state/vports.h"
 #include "libdfw/model/policy/inventory.h"
+#include "steering.h"
 
 /* What the kernel enforces now: the active revision (the policy, compiled for the present vports),
  * and the inputs from which it was built. */
@@ -56,6 +57,7 @@ struct realised {
 	char policy_object[POLICY_OBJECT_LEN]; /* the policy's hash in a cluster, or "" */
 	struct remote_vports remote;
 	struct conflicts conflicts;
+	struct steering steering;
 };
 
 /* Whether the kernel's tables are out of date, because an update has failed. */

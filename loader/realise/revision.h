@@ -46,7 +46,8 @@ struct revision {
 	uint32_t *rulesets;    /* the kernel's index of each compiled rule set */
 	struct row_maps *maps; /* the maps of each compiled rule set */
 	struct outer_batch batch;
-	bool renewed; /* the cached verdicts of some reused rule sets were invalidated */
+	struct slot_set tags; /* for steering_take_tag() */
+	bool renewed;	      /* the cached verdicts of some reused rule sets were invalidated */
 	bool changed;
 	struct took took;
 };

@@ -80,6 +80,9 @@ static json_t *vport_notice_json(const struct dfwd *d, const struct vport *vport
 		json_object_set_new(state, "monitoring", json_true());
 	if (spec_is_host(vport->spec) && d->instance.config.management)
 		json_object_set_new(state, "managed", json_true());
+	if (vport->config.steering_tag)
+		json_object_set_new(state, "steering_tag",
+				    json_integer(vport->config.steering_tag));
 	if (vport->returned)
 		json_object_set_new(state, "returned", json_true());
 	if (json_object_update_new(json, state) < 0)

@@ -131,6 +131,8 @@ static int instance_detach(struct dfwd *d)
 	if (r == 0)
 		r = detach_host_devices(instance->name, instance->run_dir);
 	if (r == 0)
+		r = inspectors_end_all(instance->name, instance->run_dir);
+	if (r == 0)
 		r = bridge_guard_end(instance->name, instance->run_dir);
 	if (r == 0)
 		r = blocker_end(instance->name, instance->run_dir, NULL, NULL);

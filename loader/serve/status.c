@@ -108,6 +108,8 @@ static int read_status(struct dfwd *d, struct arena *arena, struct dfwd_status *
 		.policies_queued = d->policy_queue.nr,
 		.dfwsyncd = d->cluster.link.fd >= 0,
 		.feeds = feeds_status(d->instance.name, arena),
+		.steering = steering_status(&realised->steering, arena),
+		.not_steered = steering_exceptions(&realised->steering, realised->policy, arena),
 		.held = moves_held(&d->vports, arena),
 		.covered = covered_vports_now(&d->editor, arena),
 		.blocked_hosts = lockout_blocked_hosts(&d->editor, arena),

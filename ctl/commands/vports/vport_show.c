@@ -76,6 +76,7 @@ static enum color state_color(enum vport_state state)
 struct optional_columns {
 	bool host;
 	bool network;
+	bool steering_tag;
 	bool flows;
 };
 
@@ -92,6 +93,8 @@ static size_t list_headers(const struct optional_columns *with, struct column co
 		columns[nr++] = (struct column)COLUMN(always[i]);
 	if (with->network)
 		columns[nr++] = (struct column)COLUMN("NETWORK");
+	if (with->steering_tag)
+		columns[nr++] = (struct column)NUMBERS("VLAN-TAG");
 	if (with->flows)
 		columns[nr++] = (struct column)NUMBERS("FLOWS");
 	return nr;
@@ -121,6 +124,9 @@ static void list_row(struct table *table, const struct optional_columns *with,
 	text_cell(table, status->settings.share);
 	if (with->network)
 		list_cell(table, &status->settings.networks);
+	if (with->steering_tag)
+		count_cell(table, (struct optional_i64){.set = status->steering_tag,
+							.value = status->steering_tag});
 	if (with->flows)
 		count_cell(table, status->local.flows);
 }
@@ -141,6 +147,8 @@ static enum exit_status print_vports(const struct invocation *call,
 			with.host = true;
 		if (status->settings.networks.nr)
 			with.network = true;
+		if (status->steering_tag)
+			with.steering_tag = true;
 		if (status->open != OPEN_NOT)
 			warn_of_open_vport(vport->name, status->host, status->open);
 		if (status->cluster.conflict_text)
@@ -228,6 +236,8 @@ static enum exit_status print_details(const struct invocation *call,
 	setting_lines(table, status);
 	table_line(table, "uuid", COLOR_NONE, "%s", string_or(status->uuid, "-"));
 	table_line(table, "epoch", COLOR_NONE, "%lld", (long long)status->epoch);
+	if (status->steering_tag)
+		table_line(table, "VLAN tag", COLOR_NONE, "%u", status->steering_tag);
 	if (local->slot.set) {
 		table_line(table, "slot", COLOR_NONE, "%lld", (long long)local->slot.value);
 		table_line(table, "flows", COLOR_NONE, "%lld of at most %lld",
@@ -257,7 +267,10 @@ const struct command vport_list_command = {
 		"\"unknown\" (it was filtered, but its host or the dfwd there does not answer).\n"
 		"In a cluster an address counts for the vport that has a device. If it has none "
 		"for 4 s, or two running VMs have it, the address gets no group's allowance and "
-		"every group's denial.",
+		"every group's denial.\n"
+		"VLAN-TAG is the outer tag of the vport's mirrored and inspected packets. Each "
+		"host "
+		"gives its own tags, and logs them.",
 	.operation = "vport-list",
 	.run = run_print_vports,
 };

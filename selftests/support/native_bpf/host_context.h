@@ -226,7 +226,12 @@ static inline long bpf_skb_change_tail(context_t *ctx, __u32 bytes, __u64 flags)
 	return 0;
 }
 
-#define bpf_skb_pull_data(ctx, bytes) 0 /* these frames are always writable */
+/* These frames are always writable. */
+static inline long bpf_skb_pull_data(context_t *ctx, __u32 bytes)
+{
+	(void)ctx, (void)bytes;
+	return 0;
+}
 
 /* As on a kernel that cannot cancel the segmentation of a tunnel. */
 #define bpf_skb_adjust_room(ctx, bytes, mode, flags) ((void)(bytes), (void)(flags), -22)
@@ -244,6 +249,46 @@ static inline long bpf_redirect(__u32 ifindex, __u64 flags)
 	host_current->redirect_ifindex = ifindex;
 	host_current->redirect_flags = flags;
 	return TC_ACT_REDIRECT;
+}
+
+/* Moves a stripped tag into the frame, and sets the new one in its place. */
+static inline long bpf_skb_vlan_push(context_t *ctx, __be16 protocol, __u16 tci)
+{
+	if (ctx->vlan_present) {
+		const __be16 tag[] = {(__be16)ctx->vlan_proto, bpf_htons((__u16)ctx->vlan_tci)};
+
+		host_skb_put(ctx, ctx->bytes, ctx->len, ctx->len + VLAN_BYTES);
+		memmove(ctx->bytes + 16, ctx->bytes + 12, ctx->len - 16);
+		memcpy(ctx->bytes + 12, tag, sizeof(tag));
+	}
+	ctx->vlan_present = true;
+	ctx->vlan_proto = protocol;
+	ctx->vlan_tci = tci;
+	return 0;
+}
+
+/* Removes the stripped tag, and strips the frame's next one. */
+static inline long bpf_skb_vlan_pop(context_t *ctx)
+{
+	__be16 tag[2];
+
+	memcpy(tag, ctx->bytes + 12, sizeof(tag));
+	ctx->vlan_present = tag[0] == bpf_htons(ETH_P_8021Q);
+	if (!ctx->vlan_present)
+		return 0;
+	ctx->vlan_proto = tag[0];
+	ctx->vlan_tci = bpf_ntohs(tag[1]);
+	memmove(ctx->bytes + 12, ctx->bytes + 16, ctx->len - 16);
+	host_skb_put(ctx, ctx->bytes, ctx->len - VLAN_BYTES, ctx->len - VLAN_BYTES);
+	return 0;
+}
+
+/* A test that has devices for copies sets this. */
+extern long (*host_clone_redirect)(const context_t *ctx, __u32 ifindex, __u64 flags);
+
+static inline long bpf_clone_redirect(context_t *ctx, __u32 ifindex, __u64 flags)
+{
+	return host_clone_redirect ? host_clone_redirect(ctx, ifindex, flags) : -22;
 }
 
 /* As in the kernel: multiples of 4 bytes, a seed of 32 bits, the sum of 32 bits comes back. */

@@ -48,6 +48,10 @@ void host_begin(void)
 	HOST_MAP(path_state);
 	HOST_MAP(paths);
 	HOST_MAP(path_outcomes);
+	HOST_MAP(steered_rules);
+	HOST_MAP(steered_devices);
+	HOST_MAP(inspection_windows);
+	HOST_MAP(inspected_flows);
 	HOST_MAP(scratches);
 	HOST_MAP(packets);
 	HOST_MAP(queries);

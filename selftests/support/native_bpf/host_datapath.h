@@ -235,6 +235,10 @@ static inline const char *host_difference(uint32_t one, uint32_t other)
 	return NULL;
 }
 
+/* The programs at the ingress and the egress of an inspector's device. */
+int dfw_ips_in(context_t *skb);
+int dfw_ips_out(context_t *skb);
+
 int host_sweep(uint32_t slot, enum dfw_sweep_op op, const struct dfw_flow_key *key);
 
 /* Executes the first requests of the map `exchange`, and returns how many have succeeded. */

@@ -9,6 +9,7 @@
 
 __u64 host_now_ns;
 context_t *host_current;
+long (*host_clone_redirect)(const context_t *ctx, __u32 ifindex, __u64 flags);
 bool host_ring_full;
 uint64_t host_ring_used;
 unsigned int host_ring_held;

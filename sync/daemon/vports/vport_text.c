@@ -3,6 +3,7 @@
  *
  * The encoded form is called a value. Hosts publish it in the registry, the replicated table of
  * hosts and vports. */
+#include <arpa/inet.h>
 #include <errno.h>
 #include <string.h>
 #include <sys/param.h>
@@ -38,6 +39,7 @@ __attribute__((unused)) static void wire_numbers_must_differ(uint8_t number)
 	case VPORT_VM_STOPPED:
 	case VPORT_MANAGED:
 	case VPORT_SUCCESSOR:
+	case VPORT_STEERING_TAG:
 	case VPORT_WIRE_LEARNED:
 		VPORT_FIELDS(CASE_OF_FIELD, )
 		break;
@@ -144,6 +146,7 @@ int vport_from_json(const json_t *json, uint8_t value[ENTRY_VALUE_MAX], uint16_t
 {
 	const char *name = json_text(json, "name");
 	const enum open_reason open = open_reason_parse(json_text(json, "open"));
+	const uint16_t tag = htons((uint16_t)json_number(json, "steering_tag"));
 	struct writer writer;
 	uint8_t state = 0;
 	int r;
@@ -162,6 +165,8 @@ int vport_from_json(const json_t *json, uint8_t value[ENTRY_VALUE_MAX], uint16_t
 		put_value(&writer, VPORT_MANAGED, NULL, 0);
 	if (json_is_true(json_object_get(json, "vm_stopped")))
 		put_value(&writer, VPORT_VM_STOPPED, NULL, 0);
+	if (tag)
+		put_value(&writer, VPORT_STEERING_TAG, &tag, sizeof(tag));
 	for (size_t i = 0; i < nr_vport_fields && r == 0; i++) {
 		const struct vport_field *field = &vport_fields[i];
 
@@ -282,6 +287,14 @@ static void get_state(struct reader *value, struct vport_status *status)
 	status->cluster.by_pattern = SOME_BOOLEAN(state & VPORT_BY_PATTERN);
 }
 
+static uint32_t get_steering_tag(struct reader *value)
+{
+	uint16_t tag = 0;
+
+	get_bytes(value, &tag, sizeof(tag));
+	return ntohs(tag);
+}
+
 /* Sets the defaults for the fields that a value leaves out. */
 static void init_info(struct uuid vport, uint64_t epoch, struct arena *arena,
 		      struct vport_info *info)
@@ -349,6 +362,8 @@ int vport_to_info(struct uuid vport, uint64_t epoch, struct slice slice, struct 
 			status->vm_stopped = true;
 		else if (number == VPORT_MONITORING)
 			status->monitoring = true;
+		else if (number == VPORT_STEERING_TAG)
+			status->steering_tag = get_steering_tag(&value);
 		if (r < 0 || value.bad)
 			return -EBADMSG;
 	}

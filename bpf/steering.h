@@ -1,0 +1,355 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_BPF_STEERING_H
+#define DFW_BPF_STEERING_H
+
+#include "fast_path.h"
+#include "reject.h"
+
+/*
+ * Mirrors and inspects the packets that have passed, see <dfw/steering.h>.
+ *
+ *	steering_plan		chooses what happens to a packet, and may still drop it
+ *	steering_send		tags the packet, and copies or redirects it
+ *	inspector_transmit	runs at the egress of an inspector's devices
+ *	inspector_receive	runs at their ingress, and returns packets to their vports
+ *
+ * Invariants:
+ *   - A packet is tracked and counted once, before it is steered. It comes back with DFW_MARK_PASS.
+ *   - A frame finds its way back only from the inspector to which its vport has just sent packets.
+ *   - Only `fail open` lets a packet skip its inspector, and only while no probe comes back. A
+ *     vport that fills its window loses packets instead.
+ *   - Only bytes that have come back count towards `first`, so a blocked flow stays inspected.
+ *   - Sending a copy can run these programs again, so no per-CPU data is used after it.
+ */
+
+#define PROBE_BYTES	  256 /* a packet cannot be cut before its offloaded checksum */
+#define PROBE_AFTER	  (DFW_INSPECTION_WINDOW / 4)
+#define RETURN_TIMEOUT_NS (2 * DFW_PROBE_TIMEOUT_NS)
+
+static __always_inline struct dfw_steered_device *steered_device(__u32 ifindex)
+{
+	return bpf_map_lookup_elem(&steered_devices, &ifindex);
+}
+
+/* ---- The plan -------------------------------------------------------------------------------- */
+
+/* Returns the entry of a flow under `first`, which is made if necessary. */
+static __always_inline struct dfw_inspected_flow *inspected_flow(const struct packet *p,
+								 __u64 first_bytes)
+{
+	const struct dfw_inspected_key key = {flow_hash(&p->key), p->steering.tag};
+	struct dfw_inspected_flow *flow = bpf_map_lookup_elem(&inspected_flows, &key);
+	/* A flow that a helper has expected exists before its SYN. */
+	const bool begins = p->new_flows || (packet_is_syn(p) && p->flags & PACKET_HALF_OPEN);
+
+	if (!flow) {
+		const struct dfw_inspected_flow new = {.life = p->now_ns >> 20};
+
+		bpf_map_update_elem(&inspected_flows, &key, &new, BPF_NOEXIST);
+		return bpf_map_lookup_elem(&inspected_flows, &key);
+	}
+	if (!begins)
+		return flow;
+	/* The inspector has missed the end of the last connection on these ports, and would drop
+	 * the new SYN. Otherwise the tag stays, or a SYN would make it forget a live connection. */
+	if (flow->bytes >= first_bytes)
+		flow->life++;
+	flow->bytes = 0;
+	return flow;
+}
+
+/* Returns the vport's window at the planned device, which is made if necessary. */
+static __always_inline struct dfw_window *planned_window(const struct packet *p)
+{
+	static const struct dfw_window empty;
+	const struct dfw_window_key key = {p->steering.inspector, p->steering.tag};
+	struct dfw_window *window = bpf_map_lookup_elem(&inspection_windows, &key);
+
+	if (window)
+		return window;
+	bpf_map_update_elem(&inspection_windows, &key, &empty, BPF_NOEXIST);
+	return bpf_map_lookup_elem(&inspection_windows, &key);
+}
+
+/* Plans the packet's way through the inspector. Returns PASSED or a reason to drop. */
+static __always_inline int plan_inspection(context_t *ctx, struct packet *p,
+					   const struct dfw_steering *rule)
+{
+	const bool fails_open = rule->flags & DFW_STEERING_FAILS_OPEN;
+	const int without_inspector = fails_open ? STEP_PASS : DFW_REASON_INSPECTOR_DOWN;
+	struct steering_plan *plan = &p->steering;
+	struct dfw_steered_device *device;
+	struct dfw_window *window;
+	__u32 life = 0;
+
+	if (rule->first_bytes) {
+		const struct dfw_inspected_flow *flow = inspected_flow(p, rule->first_bytes);
+
+		if (!flow)
+			return DFW_REASON_INSPECTOR_BUSY;
+		if (flow->bytes >= rule->first_bytes)
+			return STEP_PASS;
+		life = flow->life;
+	}
+	/* After it has failed open, the inspector has missed packets of each flow. Both directions
+	 * need the same tag, so they count the outages of the same device. */
+	device = steered_device(rule->inspector[DFW_IN]);
+	if (device && fails_open)
+		life += device->outages;
+	plan->flow_tag = 1 + life % DFW_VLAN_LAST;
+	plan->inspector =
+		p->direction == DFW_IN ? rule->inspector[DFW_IN] : rule->inspector[DFW_OUT];
+	device = steered_device(plan->inspector);
+	if (!device || !device->other || !plan->tag)
+		return without_inspector;
+	window = planned_window(p);
+	if (!window)
+		return DFW_REASON_INSPECTOR_BUSY;
+	if (window->sent - window->probed >= PROBE_AFTER ||
+	    (__s64)(p->now_ns - window->probed_ns) >= (__s64)DFW_PROBE_INTERVAL_NS) {
+		window->probed = window->sent;
+		window->probed_ns = p->now_ns;
+		plan->probes = true;
+	}
+	if (dfw_inspector_is_down(device, p->now_ns))
+		return without_inspector;
+	if (window->sent - window->answered + p->segments > DFW_INSPECTION_WINDOW)
+		return DFW_REASON_INSPECTOR_BUSY;
+	__sync_fetch_and_add(&window->sent, p->segments);
+	__sync_fetch_and_add(&device->sent, p->segments);
+	window->sent_ns = p->now_ns;
+	window->slot = p->own_slot ? p->own_slot - 1 : p->slot;
+	window->ifindex = ctx->ifindex;
+	window->direction = p->direction;
+	plan->inspects = true;
+	return STEP_PASS;
+}
+
+/* Fills in p->steering for a decided packet. Returns its final result. */
+DFW_STEP int steering_plan(context_t *ctx, struct packet *p, const struct dfw_vport_config *config)
+{
+	const struct dfw_steering *rule;
+
+	if (!p || !config)
+		return DFW_REASON_INTERNAL;
+	p->steering = (struct steering_plan){};
+	rule = steering_of_rule(p->rule);
+	if (!rule || p->parsed != STEP_PASS || config->flags & DFW_VPORT_JOINING)
+		return p->parsed;
+	if (rule->flags & DFW_STEERING_MIRRORS) {
+		p->steering.mirrors = true;
+		p->steering.mirror = config->steering_tag ? rule->mirror : 0;
+		p->steering.mirror_tag = config->steering_tag;
+		p->steering.segments = p->segments;
+	}
+	if (!(rule->flags & DFW_STEERING_INSPECTS) || dfw_vport_monitors(config, p->now_ns))
+		return STEP_PASS;
+	/* A packet that a sibling has decided must come back to its own device. */
+	if (p->own_slot)
+		config = vport_config(p->own_slot - 1, p->bank);
+	p->steering.tag = config ? config->steering_tag : 0;
+	return plan_inspection(ctx, p, rule);
+}
+
+/* ---- To the devices -------------------------------------------------------------------------- */
+
+static __always_inline bool tag_push(context_t *ctx, __u16 tag)
+{
+	return bpf_skb_vlan_push(ctx, bpf_htons(ETH_P_8021Q), tag) == 0;
+}
+
+/* Removes the frame's outer tag, and returns its VLAN; 0 if there is none, or on an error. */
+static __always_inline __u32 tag_pop(context_t *ctx)
+{
+	__u16 vlan;
+
+	if (!context_tag(ctx, &vlan) || bpf_skb_vlan_pop(ctx) != 0)
+		return 0;
+	return vlan;
+}
+
+/* These two return false if the frame is no longer as it was, for lack of memory. */
+
+static __always_inline bool send_copy(context_t *ctx, const struct steering_plan *plan)
+{
+	struct dfw_steered_device *device = steered_device(plan->mirror);
+	const bool tagged = plan->mirror && tag_push(ctx, plan->mirror_tag);
+	const bool sent = tagged && bpf_clone_redirect(ctx, plan->mirror, 0) == 0;
+
+	if (device)
+		__sync_fetch_and_add(sent ? &device->sent : &device->lost, plan->segments);
+	return !tagged || tag_pop(ctx);
+}
+
+/* A program cannot make a frame, so a probe begins as a copy of the packet. */
+static __always_inline bool send_probe(context_t *ctx, const struct steering_plan *plan)
+{
+	const __u32 mark = ctx->mark;
+
+	if (!tag_push(ctx, plan->tag))
+		return true;
+	ctx->mark = DFW_MARK_PROBE;
+	bpf_clone_redirect(ctx, plan->inspector, 0);
+	ctx->mark = mark;
+	return tag_pop(ctx);
+}
+
+/* Carries out p->steering, after which `p` is undefined. `action` is the tc action of the verdict.
+ * Returns the final one. It is static, because a global function cannot enable preemption. */
+static __noinline int steering_send(context_t *ctx, const struct packet *p, int action)
+{
+	const struct steering_plan plan = p->steering;
+	const __u32 slot = p->slot, direction = p->direction;
+	bool intact = true;
+
+	preemption_enable();
+	if (plan.mirrors && action == TC_ACT_UNSPEC)
+		intact = send_copy(ctx, &plan);
+	if (intact && plan.probes)
+		intact = send_probe(ctx, &plan);
+	if (intact && plan.inspects)
+		intact = tag_push(ctx, plan.flow_tag) && tag_push(ctx, plan.tag);
+	preemption_disable();
+	if (!intact) {
+		count_packets(vport_counters(slot, direction), DFW_REASON_INTERNAL, 1, 0);
+		return TC_ACT_SHOT;
+	}
+	return plan.inspects ? bpf_redirect(plan.inspector, 0) : action;
+}
+
+/* Turns the copy that send_probe() has made into a probe. */
+static __always_inline bool probe_write(context_t *ctx)
+{
+	const struct dfw_window_key key = {ctx->ifindex, tag_pop(ctx)};
+	const struct dfw_window *window = bpf_map_lookup_elem(&inspection_windows, &key);
+	struct dfw_inspector_probe probe = {
+		.destination_prefix = bpf_htons(DFW_PROBE_PREFIX),
+		.source_prefix = bpf_htons(DFW_PROBE_PREFIX),
+		.tag = key.tag,
+		.ethertype = bpf_htons(DFW_PROBE_ETHERTYPE),
+	};
+
+	if (!window)
+		return false;
+	probe.sent = window->probed;
+	tag_pop(ctx); /* the guest's own, on a trunk */
+	/* This fails for a tunnel's GSO frame, whose segments then are a probe each. */
+	bpf_skb_change_tail(ctx, PROBE_BYTES, 0);
+	return bpf_skb_store_bytes(ctx, 0, &probe, sizeof(probe), 0) == 0;
+}
+
+/* Reads the header of a probe, or of dfwd's TCP segment. Returns false for any other frame. */
+static __always_inline bool probe_read(context_t *ctx, struct dfw_inspector_probe *probe)
+{
+	return !ctx->vlan_present && context_load_bytes(ctx, 0, probe, sizeof(*probe)) == 0 &&
+	       probe->source_prefix == bpf_htons(DFW_PROBE_PREFIX);
+}
+
+static __always_inline int inspector_transmit(context_t *ctx)
+{
+	struct dfw_steered_device *device = steered_device(ctx->ifindex);
+	struct dfw_inspector_probe probe;
+
+	if (ctx->mark == DFW_MARK_PROBE && !probe_write(ctx))
+		return TC_ACT_SHOT;
+	if (device && !device->unanswered_since_ns && probe_read(ctx, &probe))
+		device->unanswered_since_ns = context_now_ns();
+	return TC_ACT_UNSPEC;
+}
+
+/* ---- The way back ---------------------------------------------------------------------------- */
+
+/* Takes note of a probe that has left by the device `from`, and come back on `to`. */
+static __always_inline void probe_answered(const struct dfw_inspector_probe *probe,
+					   struct dfw_steered_device *from,
+					   struct dfw_steered_device *to)
+{
+	const struct dfw_window_key key = {to->other, probe->tag};
+	struct dfw_window *window = bpf_map_lookup_elem(&inspection_windows, &key);
+	const __u64 now_ns = context_now_ns();
+
+	if (probe->ethertype != bpf_htons(DFW_PROBE_ETHERTYPE)) {
+		from->midstream_ns = now_ns;
+		return;
+	}
+	if (dfw_inspector_is_down(from, now_ns)) {
+		from->outages++;
+		to->outages++;
+	}
+	from->unanswered_since_ns = 0;
+	if (!probe->tag)
+		from->answered_ns = now_ns;
+	/* A late probe, or one of an evicted window, names none of the waiting packets. */
+	if (window && probe->sent - window->answered <= window->sent - window->answered)
+		window->answered = probe->sent;
+}
+
+/* Adds the payload of a plain TCP or UDP packet to its flow under `first`, if it has one. */
+static __always_inline void count_inspected(context_t *ctx, struct packet *p,
+					    const struct dfw_vport_config *config)
+{
+	struct dfw_inspected_key key = {.tag = config->steering_tag};
+	struct dfw_inspected_flow *flow;
+	struct fast_path fast;
+
+	if (!fast_parse(ctx, &fast, p, config, p->direction))
+		return;
+	key.hash = p->hash;
+	flow = bpf_map_lookup_elem(&inspected_flows, &key);
+	if (!flow)
+		return;
+	if (fast.protocol == PROTOCOL_TCP)
+		__sync_fetch_and_add(&flow->bytes, p->l4_bytes - p->tcp_header_bytes);
+	else
+		__sync_fetch_and_add(&flow->bytes, p->l4_bytes - sizeof(struct udp));
+}
+
+/* Returns a tagged frame to its vport. It has left by the device `ifindex`. */
+static __always_inline bool return_to_vport(context_t *ctx, __u32 ifindex)
+{
+	const struct dfw_window_key key = {ifindex, tag_pop(ctx)};
+	const struct dfw_window *window = bpf_map_lookup_elem(&inspection_windows, &key);
+	const struct dfw_vport_config *config = NULL;
+	struct packet *p;
+
+	/* An inspector that has hung must not deliver packets of an earlier policy. */
+	if (!window || !tag_pop(ctx) ||
+	    (__s64)(context_now_ns() - window->sent_ns) > (__s64)RETURN_TIMEOUT_NS)
+		return false;
+	/* A packet socket leaves the headers of a jumbo frame outside the linear part. */
+	if (context_bytes(ctx) > PROBE_BYTES)
+		bpf_skb_pull_data(ctx, PROBE_BYTES);
+	preemption_disable();
+	p = packet_enter(PACKET_INDEX_TRAFFIC, window->direction & 1, window->slot);
+	if (p)
+		config = vport_config(p->slot, p->bank);
+	if (config && config->steering_tag == key.tag)
+		count_inspected(ctx, p, config);
+	preemption_enable();
+	if (!config || config->steering_tag != key.tag)
+		return false;
+	/* A copy does not belong to the inspector's socket. The frame itself would fill that
+	 * socket's buffer while it waits behind one vport's rate limit, and so stop all others. */
+	ctx->mark = DFW_MARK_PASS;
+	return bpf_clone_redirect(ctx, window->ifindex,
+				  is_at_egress(config, window->direction) ? 0 : BPF_F_INGRESS) == 0;
+}
+
+static __always_inline int inspector_receive(context_t *ctx)
+{
+	struct dfw_steered_device *to = steered_device(ctx->ifindex);
+	struct dfw_steered_device *from = to ? steered_device(to->other) : NULL;
+	struct dfw_inspector_probe probe;
+
+	if (!to || !from)
+		return TC_ACT_SHOT;
+	if (probe_read(ctx, &probe))
+		probe_answered(&probe, from, to);
+	else if (return_to_vport(ctx, to->other))
+		__sync_fetch_and_add(&from->returned, 1);
+	else
+		__sync_fetch_and_add(&from->lost, 1);
+	return TC_ACT_SHOT;
+}
+
+#endif

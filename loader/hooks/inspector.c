@@ -1,0 +1,80 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Attaches to the devices of an inline inspector. */
+#include <errno.h>
+#include <limits.h>
+#include <stdio.h>
+
+#include <linux/ethtool.h>
+
+#include "file.h"
+#include "inspector.h"
+#include "libdfw/pins/view.h"
+#include "loader/kernel/maps.h"
+#include "log.h"
+#include "uplink.h"
+#include "util.h"
+
+static const struct hook_side sides[HOOK_SIDES] = {
+	{"link_in", offsetof(struct programs, ips_in), .egress = false},
+	{"link_out", offsetof(struct programs, ips_out), .egress = true},
+};
+
+static struct hook_owner inspector_owner(uint32_t ifindex)
+{
+	struct hook_owner owner = {.sides = sides};
+
+	snprintf(owner.folder, sizeof(owner.folder), "inspectors/%u", ifindex);
+	return owner;
+}
+
+int inspector_attach(const struct hooks *hooks, uint32_t ifindex)
+{
+	const struct hook_owner owner = inspector_owner(ifindex);
+
+	return hooks_repair(hooks, &owner, ifindex);
+}
+
+int inspector_end_offloads(const char *device)
+{
+	struct ethtool_value checksums = {.cmd = ETHTOOL_GTXCSUM};
+	const int r = uplink_ethtool(device, &checksums);
+
+	if (r < 0 || !checksums.data)
+		return r;
+	/* Segmentation offload depends on this one. */
+	return uplink_ethtool(device, &(struct ethtool_value){.cmd = ETHTOOL_STXCSUM});
+}
+
+int inspector_detach(const char *instance, const char *run_dir, uint32_t ifindex)
+{
+	const struct hook_owner owner = inspector_owner(ifindex);
+	char path[PATH_MAX];
+	int r = hooks_end_links(pin_path(instance, owner.folder, path), sides);
+
+	if (r == 0)
+		r = hooks_end_filters(run_dir, ifindex);
+	if (r < 0)
+		return r;
+	r = directory_remove(path);
+	if (r < 0)
+		return fail_errno(r, "cannot remove %s", path);
+	return 0;
+}
+
+int inspectors_end_all(const char *instance, const char *run_dir)
+{
+	_cleanup_arena_ struct arena arena = {};
+	_cleanup_close_ int map = -1;
+	struct dfw_steered_device device;
+	struct map_keys devices;
+	char path[PATH_MAX];
+	int r = pin_open_optional(pin_path(instance, "steered_devices", path), &map);
+
+	if (r < 0 || map < 0)
+		return r;
+	devices = map_list_keys(map, &arena);
+	for (size_t i = 0; i < devices.nr && r == 0; i++)
+		if (map_get(map, &devices.items[i], &device) == 0 && device.other)
+			r = inspector_detach(instance, run_dir, devices.items[i]);
+	return r;
+}

@@ -1,0 +1,457 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Keeps the kernel's maps of mirrors and inspectors equal to the policy and to the host's devices,
+ * and gives vports their VLAN tags. */
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "clock.h"
+#include "libdfw/pins/view_pins.h"
+#include "loader/hooks/filters.h"
+#include "loader/hooks/uplink.h"
+#include "loader/kernel/ask.h"
+#include "loader/kernel/maps.h"
+#include "log.h"
+#include "policy/language/model.h"
+#include "steering.h"
+
+#define ROUNDS_PER_REPAIR 4
+
+static bool is_steered(const struct rule *rule)
+{
+	return rule && !rule->disabled && rule_steers(rule);
+}
+
+/* ---- Devices --------------------------------------------------------------------------------- */
+
+static struct dfw_steered_device read_device(const struct steering *steering, uint32_t ifindex)
+{
+	struct dfw_steered_device device = {};
+
+	map_get(steering->vports->object->steered_devices, &ifindex, &device);
+	return device;
+}
+
+static bool is_silent(const struct dfw_steered_device *device)
+{
+	return !device->answered_ns || dfw_inspector_is_down(device, monotonic_ns());
+}
+
+/* Adds a device to the kernel's map. One that is there already keeps its counters. */
+static int enter_device(const struct steering *steering, uint32_t ifindex, uint32_t other)
+{
+	const int map = steering->vports->object->steered_devices;
+	struct dfw_steered_device device;
+
+	if (map_get(map, &ifindex, &device) == 0 && device.other == other)
+		return 0;
+	return map_put(map, &ifindex, &(struct dfw_steered_device){.other = other});
+}
+
+static void set_fault(struct steering_target *target, const char *device, const char *fault)
+{
+	snprintf(target->fault, sizeof(target->fault), "device %s: %s", device, fault);
+	memset(target->ifindex, 0, sizeof(target->ifindex));
+}
+
+/* Returns why a device cannot be used, or NULL. */
+static const char *find_device(const char *name, struct link_event *link)
+{
+	if (links_find(name, link) < 0)
+		return "it does not exist";
+	if (!link->ethernet)
+		return "it is not an Ethernet device";
+	if (!link->up)
+		return "it is down";
+	return NULL;
+}
+
+static void update_mirror(const struct steering *steering, const char *name,
+			  struct steering_target *target)
+{
+	struct link_event link;
+	const char *fault = find_device(name, &link);
+	const uint32_t ifindex = fault ? 0 : link.ifindex;
+	const int r = enter_device(steering, ifindex, 0);
+
+	*target = (struct steering_target){.ifindex = {ifindex}, .wanted = target->wanted};
+	if (fault || r < 0)
+		set_fault(target, name, string_or(fault, strerror(-r)));
+}
+
+/* Like find_device(). An inspector's device loses all frames that it receives. */
+static const char *find_inspector_device(const struct vports *vports, const char *name,
+					 struct link_event *link)
+{
+	const char *fault = find_device(name, link);
+
+	if (fault)
+		return fault;
+	if (link->master || vports_find_ifindex(vports, link->ifindex) ||
+	    uplinks_find_ifindex(vports->uplinks, link->ifindex))
+		return "it belongs to a bridge, a vport or an uplink";
+	/* The previous build's programs must keep the device while they decide. */
+	if (vports->object->joins)
+		return "the datapath is being upgraded";
+	return NULL;
+}
+
+/* Sets up one device of an inspector. `known`: that was done before, and may only need a repair. */
+static int set_up_device(const struct steering *steering, const struct link_event *link,
+			 uint32_t other, bool known)
+{
+	const struct dfw_steered_device device = read_device(steering, link->ifindex);
+	int r;
+
+	if (known && device.other == other && steering->rounds % ROUNDS_PER_REPAIR != 0)
+		return 0;
+	r = enter_device(steering, link->ifindex, other);
+	if (r == 0)
+		r = inspector_end_offloads(link->name);
+	/* Other software may have removed the programs. */
+	if (r == 0 && (!known || is_silent(&device)))
+		r = inspector_attach(steering->vports->hooks, link->ifindex);
+	return r;
+}
+
+/* A probe that a device drops is one that gets no answer, so only its size can be a fault. */
+static void probe_inspector(struct steering_target *target, const struct link_event *links)
+{
+	/* This precedes the probes, so that it is back when they are. */
+	ask_inspector_midstream(links[DFW_IN].ifindex);
+	for (int direction = 0; direction < DFW_DIRECTIONS; direction++)
+		if (ask_inspector(links[direction].ifindex) == -EMSGSIZE)
+			set_fault(target, links[direction].name, "its MTU is below 1508");
+}
+
+static void update_inspector(const struct steering *steering, const char *name,
+			     struct steering_target *target)
+{
+	static const char *const suffixes[] = {[DFW_IN] = "-in", [DFW_OUT] = "-out"};
+	struct link_event links[DFW_DIRECTIONS];
+	char device[DEVICE_NAME_LEN];
+
+	for (int direction = 0; direction < DFW_DIRECTIONS; direction++) {
+		const char *fault;
+
+		snprintf(device, sizeof(device), "%s%s", name, suffixes[direction]);
+		fault = find_inspector_device(steering->vports, device, &links[direction]);
+		if (fault) {
+			set_fault(target, device, fault);
+			return;
+		}
+	}
+	for (int direction = 0; direction < DFW_DIRECTIONS; direction++) {
+		const struct link_event *link = &links[direction];
+		const int r = set_up_device(steering, link, links[!direction].ifindex,
+					    target->ifindex[direction] == link->ifindex);
+
+		if (r < 0) {
+			set_fault(target, link->name, hooks_strerror(r));
+			return;
+		}
+		target->ifindex[direction] = link->ifindex;
+	}
+	target->fault[0] = '\0';
+	probe_inspector(target, links);
+}
+
+typedef void (*target_updater)(const struct steering *steering, const char *name,
+			       struct steering_target *target);
+
+/* Returns the target of this name, which is added if it is new. */
+static const struct steering_target *want_target(struct steering *steering,
+						 struct steering_targets *targets, const char *name,
+						 target_updater update)
+{
+	const bool is_new = !dict_has(targets, name);
+	struct steering_target *target = dict_ensure(targets, name, free);
+
+	target->wanted = true;
+	if (is_new)
+		update(steering, name, target);
+	return target;
+}
+
+static void update_targets(struct steering *steering, struct steering_targets *targets,
+			   target_updater update)
+{
+	dict_for_each (target, targets) {
+		const struct steering_target before = *target;
+
+		update(steering, dict_key(target), target);
+		if (memcmp(before.ifindex, target->ifindex, sizeof(before.ifindex)) != 0)
+			steering->outdated = true;
+	}
+}
+
+/* ---- Rules ----------------------------------------------------------------------------------- */
+
+static int add_rule(struct steering *steering, const struct rule *rule)
+{
+	const int map = steering->vports->object->steered_rules;
+	struct dfw_steering entry = {.first_bytes = rule->first_bytes}, present;
+	const struct steering_target *target;
+
+	if (rule->mirror) {
+		target = want_target(steering, &steering->mirrors, rule->mirror, update_mirror);
+		entry.flags |= DFW_STEERING_MIRRORS;
+		entry.mirror = target->ifindex[0];
+	}
+	if (rule->inspector) {
+		target = want_target(steering, &steering->inspectors, rule->inspector,
+				     update_inspector);
+		entry.flags |= DFW_STEERING_INSPECTS;
+		memcpy(entry.inspector, target->ifindex, sizeof(entry.inspector));
+	}
+	if (rule->fail_open)
+		entry.flags |= DFW_STEERING_FAILS_OPEN;
+	if (map_get(map, &rule->id, &present) == 0 && memcmp(&present, &entry, sizeof(entry)) == 0)
+		return 0;
+	return map_put(map, &rule->id, &entry);
+}
+
+int steering_add(struct steering *steering, const struct policy *policy)
+{
+	for (size_t i = 0; policy && i < policy->nr_rules; i++) {
+		const struct rule *rule = policy->rules[i];
+		const int r = is_steered(rule) ? add_rule(steering, rule) : 0;
+
+		if (r == -E2BIG)
+			return fail(r, "more than %d rules have `mirror` or `inspect`",
+				    DFW_MAX_STEERED_RULES);
+		if (r < 0)
+			return fail_errno(r, "rule %s: cannot set its devices", rule->name);
+	}
+	return 0;
+}
+
+static void remove_unwanted(struct steering_targets *targets)
+{
+	dict_for_each (target, targets)
+		if (!target->wanted)
+			dict_remove(targets, dict_key(target));
+}
+
+static bool has_device(const struct steering_targets *targets, uint32_t ifindex)
+{
+	dict_for_each (target, targets)
+		if (target->ifindex[DFW_IN] == ifindex || target->ifindex[DFW_OUT] == ifindex)
+			return true;
+	return false;
+}
+
+static int remove_stale_rules(const struct steering *steering, const struct policy *policy)
+{
+	_cleanup_arena_ struct arena arena = {};
+	const int map = steering->vports->object->steered_rules;
+	const struct map_keys ids = map_list_keys(map, &arena);
+	int r = 0;
+
+	for (size_t i = 0; i < ids.nr && r == 0; i++)
+		if (!policy || !is_steered(policy_rule_by_id(policy, ids.items[i])))
+			r = map_remove(map, &ids.items[i]);
+	return r;
+}
+
+static int remove_stale_devices(const struct steering *steering)
+{
+	_cleanup_arena_ struct arena arena = {};
+	const struct hooks *hooks = steering->vports->hooks;
+	const struct map_keys devices = map_list_keys(hooks->object->steered_devices, &arena);
+	int r = 0;
+
+	for (size_t i = 0; i < devices.nr && r == 0; i++) {
+		const uint32_t ifindex = devices.items[i];
+
+		if (has_device(&steering->mirrors, ifindex) ||
+		    has_device(&steering->inspectors, ifindex))
+			continue;
+		if (read_device(steering, ifindex).other)
+			r = inspector_detach(hooks->object->instance, hooks->run_dir, ifindex);
+		if (r == 0)
+			r = map_remove(hooks->object->steered_devices, &ifindex);
+	}
+	return r;
+}
+
+void steering_follow(struct steering *steering, const struct policy *policy)
+{
+	int r;
+
+	dict_for_each (target, &steering->mirrors)
+		target->wanted = false;
+	dict_for_each (target, &steering->inspectors)
+		target->wanted = false;
+	r = steering_add(steering, policy);
+	if (r == 0)
+		r = remove_stale_rules(steering, policy);
+	if (r == 0) {
+		remove_unwanted(&steering->mirrors);
+		remove_unwanted(&steering->inspectors);
+		r = remove_stale_devices(steering);
+	}
+	if (r < 0 && !steering->outdated)
+		log_errno(r, "cannot update the mirrors and inspectors");
+	steering->outdated = r < 0;
+}
+
+void steering_tick(struct steering *steering, const struct policy *policy)
+{
+	const uint64_t now_ns = monotonic_ns();
+
+	if (!policy || now_ns < steering->due_ns)
+		return;
+	steering->due_ns = now_ns + DFW_PROBE_INTERVAL_NS;
+	steering->rounds++;
+	update_targets(steering, &steering->mirrors, update_mirror);
+	update_targets(steering, &steering->inspectors, update_inspector);
+	if (steering->outdated)
+		steering_follow(steering, policy);
+}
+
+void steering_close(struct steering *steering)
+{
+	dict_clear(&steering->mirrors);
+	dict_clear(&steering->inspectors);
+}
+
+/* ---- Vports ---------------------------------------------------------------------------------- */
+
+bool steering_applies(const struct steering *steering, const struct policy *policy,
+		      const struct dfw_rule_total_key *rules, size_t nr)
+{
+	if (!policy || !rules ||
+	    !(dict_size(&steering->mirrors) || dict_size(&steering->inspectors)))
+		return false;
+	for (size_t i = 0; i < nr; i++)
+		if (is_steered(policy_rule_by_id(policy, rules[i].rule)))
+			return true;
+	return false;
+}
+
+uint32_t steering_take_tag(struct steering *steering, struct slot_set *used, const char *name)
+{
+	const struct vports *vports = steering->vports;
+
+	if (!used->nr) {
+		slot_set_put(used, 0, true);
+		for (size_t i = 0; i < vports->nr; i++)
+			slot_set_put(used, vports->list[i]->config.steering_tag, true);
+	}
+	/* An inspector may remember the tags that the previous dfwd has given last. */
+	if (!steering->last_tag)
+		steering->last_tag = (uint32_t)time(NULL) % DFW_VLAN_LAST;
+	if (used->nr > DFW_VLAN_LAST)
+		return 0;
+	do
+		steering->last_tag = steering->last_tag % DFW_VLAN_LAST + 1;
+	while (slot_set_has(used, steering->last_tag));
+	slot_set_put(used, steering->last_tag, true);
+	log_notice("vport %s: has the VLAN tag %u in mirrored and inspected packets", name,
+		   steering->last_tag);
+	return steering->last_tag;
+}
+
+/* ---- State ----------------------------------------------------------------------------------- */
+
+static struct steering_status inspector_status(const struct steering *steering, const char *name,
+					       const struct steering_target *target)
+{
+	struct steering_status status = {.name = name, .inspects = true};
+
+	if (target->fault[0]) {
+		status.fault = target->fault;
+		return status;
+	}
+	for (int direction = 0; direction < DFW_DIRECTIONS; direction++) {
+		const struct dfw_steered_device device =
+			read_device(steering, target->ifindex[direction]);
+
+		if (is_silent(&device))
+			status.fault = "it does not answer probes";
+		else if (direction == DFW_IN)
+			status.drops_midstream =
+				device.answered_ns > device.midstream_ns + DFW_PROBE_TIMEOUT_NS;
+		status.sent += device.sent;
+		status.returned += device.returned;
+		status.lost += device.lost;
+	}
+	return status;
+}
+
+struct steering_status_list steering_status(const struct steering *steering, struct arena *arena)
+{
+	struct steering_status_list list = {};
+
+	dict_for_each (target, &steering->mirrors) {
+		const struct dfw_steered_device device = read_device(steering, target->ifindex[0]);
+
+		*list_push(arena, &list) = (struct steering_status){
+			.name = dict_key(target),
+			.fault = target->fault[0] ? target->fault : NULL,
+			.sent = device.sent,
+			.lost = device.lost,
+		};
+	}
+	dict_for_each (target, &steering->inspectors)
+		*list_push(arena, &list) = inspector_status(steering, dict_key(target), target);
+	return list;
+}
+
+struct string_map steering_exceptions(const struct steering *steering, const struct policy *policy,
+				      struct arena *arena)
+{
+	struct string_map reasons = {};
+
+	for (size_t i = 0; i < steering->vports->nr; i++) {
+		const struct vport *vport = steering->vports->list[i];
+		const char *name = vport->spec->name;
+
+		if (vport->config.flags & DFW_VPORT_STEERED && !vport->config.steering_tag)
+			*list_push(arena, &reasons) =
+				(struct string_entry){name, "other vports have all VLAN tags"};
+		if (spec_is_host(vport->spec) &&
+		    steering_applies(steering, policy, vport->rules, vport->config.hits_count))
+			*list_push(arena, &reasons) =
+				(struct string_entry){name, "it is the host's own vport"};
+	}
+	return reasons;
+}
+
+static int check_inspector(const struct steering *steering, const struct rule *rule,
+			   const char *vport)
+{
+	const struct steering_target *target = dict_get(&steering->inspectors, rule->inspector);
+	struct steering_status status = {.fault = "it is not set up"};
+
+	if (target)
+		status = inspector_status(steering, rule->inspector, target);
+	if (status.fault && !rule->fail_open)
+		return fail(-EHOSTUNREACH, "vport %s: rule %s/%s needs the inspector %s here: %s",
+			    vport, rule->tier->name, rule->name, rule->inspector, status.fault);
+	if (!status.fault && status.drops_midstream)
+		return fail(-EHOSTUNREACH,
+			    "vport %s: the inspector %s here would drop its open connections: set "
+			    "`stream.midstream: true` in Suricata",
+			    vport, rule->inspector);
+	return 0;
+}
+
+int steering_check_arrival(const struct steering *steering, const struct policy *policy,
+			   const struct vport *vport)
+{
+	int r = 0;
+
+	if (!policy || !vport->rules || !(vport->config.flags & DFW_VPORT_STEERED))
+		return 0;
+	if (dfw_vport_monitors(&vport->config, monotonic_ns()))
+		return 0;
+	for (uint32_t i = 0; i < vport->config.hits_count && r == 0; i++) {
+		const struct rule *rule = policy_rule_by_id(policy, vport->rules[i].rule);
+
+		if (is_steered(rule) && rule->inspector)
+			r = check_inspector(steering, rule, vport->spec->name);
+	}
+	return r;
+}

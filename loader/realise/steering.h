@@ -1,0 +1,70 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_LOADER_STEERING_H
+#define DFW_LOADER_STEERING_H
+
+#include "dict.h"
+#include "libdfw/model/host_records.h"
+#include "loader/hooks/inspector.h"
+#include "loader/state/vports.h"
+#include "policy/policy.h"
+
+/*
+ * The kernel's side of the clauses `mirror` and `inspect`, see <dfw/steering.h>. They are not part
+ * of the compiled tables. A map has them by rule id, so a changed clause reaches open flows.
+ *
+ * Invariants:
+ *   - A rule's clauses are in the map before the rule decides a packet, and until it decides none.
+ *   - Each inspector of the policy is probed, even if no vport here uses it, so that its state is
+ *     known before a VM arrives.
+ *   - No two vports have the same tag, and a tag is not used again before all other free ones.
+ */
+
+/* A mirror or an inspector. */
+struct steering_target {
+	/* The devices by direction, or 0 if they cannot be used. A mirror has only the first. */
+	uint32_t ifindex[DFW_DIRECTIONS];
+	char fault[128]; /* why they cannot be used; empty if they can */
+	bool wanted;
+};
+
+struct steering_targets {
+	DICT_OF(struct steering_target);
+};
+
+struct steering {
+	const struct vports *vports;
+	struct steering_targets mirrors; /* by name */
+	struct steering_targets inspectors;
+	uint64_t due_ns; /* when to look at the devices, and send the next probes */
+	uint64_t rounds; /* how often that was done */
+	bool outdated;	 /* the map of rules names a device that has changed */
+	uint32_t last_tag;
+};
+
+/* Adds the clauses of `policy`, which may be NULL, beside those of the active one. Returns 0 or
+ * fail(). */
+int steering_add(struct steering *steering, const struct policy *policy);
+/* Like steering_add(), and removes all others. After an error, steering_tick() tries again. */
+void steering_follow(struct steering *steering, const struct policy *policy);
+/* Follows the devices of the active policy, and probes its inspectors. */
+void steering_tick(struct steering *steering, const struct policy *policy);
+void steering_close(struct steering *steering);
+
+/* Whether one of these `nr` rules of the policy has a clause. */
+bool steering_applies(const struct steering *steering, const struct policy *policy,
+		      const struct dfw_rule_total_key *rules, size_t nr);
+/* Returns a new tag for the vport of this name, and logs it; or 0 if none is free. `used` has the
+ * tags that are taken. It starts empty, and serves for all vports of one change. */
+uint32_t steering_take_tag(struct steering *steering, struct slot_set *used, const char *name);
+
+/* Returns fail() if an inspector of this host would stop the connections of an arriving VM. */
+int steering_check_arrival(const struct steering *steering, const struct policy *policy,
+			   const struct vport *vport);
+
+/* Reads the state of the mirrors and the inspectors from the kernel. */
+struct steering_status_list steering_status(const struct steering *steering, struct arena *arena);
+/* Returns, by vport, why the clauses of its rules have no effect. */
+struct string_map steering_exceptions(const struct steering *steering, const struct policy *policy,
+				      struct arena *arena);
+
+#endif

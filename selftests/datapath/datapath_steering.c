@@ -1,0 +1,515 @@
+// SPDX-License-Identifier: GPL-2.0
+/*
+ * Tests `mirror` and `inspect` in user space, with a clock that the test moves. The test plays the
+ * devices: it keeps the frames that are sent to them, and decides which ones come back, and when.
+ * netns/steering.sh has the same on real devices.
+ */
+#include "check.h"
+#include "util.h"
+#include "selftests/support/native_bpf/host_datapath.h"
+#include "selftests/support/native_bpf/frames.h"
+#include "policy_active.h"
+
+#define VM_MAC {2, 0, 0, 0, 0, 2}
+#define TAG    77
+
+enum { MIRROR = 1, TO_VM, FROM_VM, VPORT = HOST_IFINDEX };
+
+static const struct side vm = {VM_MAC, {10, 0, 0, 2}, {0xfd, 0, [15] = 2}};
+static const struct side peer = {{2, 0, 0, 0, 0, 1}, {10, 0, 0, 1}, {0xfd, 0, [15] = 1}};
+static const struct hosted_vport vport = {
+	.name = "vm",
+	.macs = {{VM_MAC, {0}}},
+	.nr_macs = 1,
+	.addresses = {{{[10] = 0xff, 0xff, 10, 0, 0, 2}}, {{0xfd, 0, [15] = 2}}},
+	.nr_addresses = 2,
+	.vlans = {7},
+	.nr_vlans = 1,
+};
+
+/* ---- Devices --------------------------------------------------------------------------------- */
+
+/* A frame that a device has got, with all tags in its bytes. */
+struct sent {
+	struct frame frame;
+	uint32_t ifindex;
+	uint32_t mark;
+	uint64_t flags;
+};
+
+static struct {
+	struct sent list[2 * DFW_INSPECTION_WINDOW];
+	size_t nr;
+} queue;
+static struct sent copy, delivery; /* the last frames for the mirror and for the vport */
+static size_t nr_copies, nr_deliveries;
+
+static struct sent sent_of(const context_t *skb, uint32_t ifindex, uint64_t flags)
+{
+	struct sent sent = {.ifindex = ifindex, .mark = skb->mark, .flags = flags};
+
+	frame_add(&sent.frame, skb->bytes, skb->len);
+	if (skb->vlan_present)
+		frame_tag(&sent.frame, ETH_P_8021Q, (uint16_t)skb->vlan_tci);
+	return sent;
+}
+
+static long transmit(const context_t *original, uint32_t ifindex, __u64 flags)
+{
+	context_t skb = *original;
+
+	if (ifindex == MIRROR) {
+		copy = sent_of(original, ifindex, flags);
+		nr_copies++;
+		return 0;
+	}
+	if (ifindex == VPORT) {
+		delivery = sent_of(original, ifindex, flags);
+		nr_deliveries++;
+		return 0;
+	}
+	skb.bytes = NULL;
+	skb.ifindex = ifindex;
+	host_skb_put(&skb, original->bytes, original->len, original->len);
+	if (dfw_ips_out(&skb) == TC_ACT_UNSPEC && queue.nr < ARRAY_SIZE(queue.list))
+		queue.list[queue.nr++] = sent_of(&skb, ifindex, flags);
+	host_skb_drop(&skb);
+	return 0;
+}
+
+/* Makes an skb of a received frame. The kernel strips the outer tag. */
+static context_t skb_of(const struct frame *f, uint32_t ifindex)
+{
+	context_t skb = {.ifindex = ifindex};
+
+	host_skb_put(&skb, f->bytes, (uint32_t)f->len, (uint32_t)f->len);
+	bpf_skb_vlan_pop(&skb);
+	return skb;
+}
+
+static void comes_back(const struct sent *sent)
+{
+	context_t skb = skb_of(&sent->frame, sent->ifindex == TO_VM ? FROM_VM : TO_VM);
+
+	CHECK(dfw_ips_in(&skb) == TC_ACT_SHOT);
+	host_skb_drop(&skb);
+}
+
+static bool is_probe(const struct sent *sent)
+{
+	return get16(sent->frame.bytes + 12) == DFW_PROBE_ETHERTYPE;
+}
+
+enum inspector { PASSES, BLOCKS, LOSES_ALL };
+
+/* Lets the inspector work off its queue. Returns the number of packets that reach the vport. */
+static size_t inspect(enum inspector inspector)
+{
+	const size_t before = nr_deliveries;
+
+	for (size_t i = 0; i < queue.nr; i++)
+		if (inspector == PASSES || (inspector == BLOCKS && is_probe(&queue.list[i])))
+			comes_back(&queue.list[i]);
+	queue.nr = 0;
+	return nr_deliveries - before;
+}
+
+static const struct sent *last_sent(void)
+{
+	return &queue.list[queue.nr ? queue.nr - 1 : 0];
+}
+
+static uint32_t inner_tag(void)
+{
+	return get16(last_sent()->frame.bytes + 18);
+}
+
+static struct dfw_steered_device *device(uint32_t ifindex)
+{
+	return host_map_lookup(&steered_devices, &ifindex);
+}
+
+/* ---- Packets --------------------------------------------------------------------------------- */
+
+static struct dfw_vport_config *config(void)
+{
+	return vport_config(0, current.generation & 1);
+}
+
+static void steer(const char *rule, struct dfw_steering steering)
+{
+	const uint32_t id = policy_rule_id("t", rule);
+
+	steering.mirror = MIRROR;
+	steering.inspector[DFW_IN] = TO_VM;
+	steering.inspector[DFW_OUT] = FROM_VM;
+	host_map_update(&steered_rules, &id, &steering, BPF_ANY);
+}
+
+/* Starts with new flows and an inspector that has seen nothing. */
+static void begin(struct dfw_steering steering)
+{
+	host_put_vport(0, 0, 0, 0);
+	enforce_for(&vport, "default in drop\ndefault out drop\ntier t {\n"
+			    "  web: allow in service tcp 80, udp 80\n"
+			    "  other: allow in service udp 81\n"
+			    "  bare: allow in service udp 82 stateless\n}\n");
+	config()->flags |= DFW_VPORT_STEERED;
+	config()->steering_tag = TAG;
+	host_map_clear(*(struct host_map **)&inspection_windows);
+	host_map_clear(*(struct host_map **)&inspected_flows);
+	for (uint32_t ifindex = MIRROR; ifindex <= FROM_VM; ifindex++) {
+		const uint32_t others[] = {[TO_VM] = FROM_VM, [FROM_VM] = TO_VM};
+
+		host_map_update(&steered_devices, &ifindex,
+				&(struct dfw_steered_device){.other = others[ifindex]}, BPF_ANY);
+	}
+	steer("web", steering);
+	queue.nr = nr_copies = nr_deliveries = 0;
+}
+
+/* Sends a frame. Returns "inspected", or the reason that is counted for it. */
+static const char *send_frame(enum dfw_direction direction, struct frame f)
+{
+	const struct dfw_direction_counters before = *host_counters(0, direction);
+	const struct dfw_reason_counter *then = (const void *)&before;
+	const struct dfw_reason_counter *now = (void *)host_counters(0, direction);
+	context_t skb = skb_of(&f, VPORT);
+	const int action = host_run(0, direction, &skb);
+	const struct sent after = sent_of(&skb, VPORT, 0);
+
+	if (action == TC_ACT_REDIRECT)
+		transmit(&skb, skb.redirect_ifindex, skb.redirect_flags);
+	host_skb_drop(&skb);
+	if (action == TC_ACT_REDIRECT)
+		return "inspected";
+	if (after.mark || after.frame.len != f.len ||
+	    memcmp(after.frame.bytes, f.bytes, f.len) != 0)
+		return "changed";
+	for (uint32_t i = 0; i < DFW_REASON_COUNT; i++)
+		if (now[i].packets != then[i].packets &&
+		    (i == DFW_REASON_PASSED) == (action == TC_ACT_UNSPEC))
+			return host_reason_names[i];
+	return "not counted";
+}
+
+static struct frame udp(enum dfw_direction direction, uint16_t port, size_t bytes)
+{
+	const bool in = direction == DFW_IN;
+	struct frame f = frame_ip(in ? &peer : &vm, in ? &vm : &peer, false, 17);
+
+	frame_udp(&f, in ? 40000 : port, in ? port : 40000, bytes);
+	frame_done(&f);
+	return f;
+}
+
+static const char *ask(uint16_t port, size_t bytes)
+{
+	return send_frame(DFW_IN, udp(DFW_IN, port, bytes));
+}
+
+static const char *answer(uint16_t port, size_t bytes)
+{
+	return send_frame(DFW_OUT, udp(DFW_OUT, port, bytes));
+}
+
+static const char *segment(enum dfw_direction direction, uint8_t flags, uint32_t seq, uint32_t ack,
+			   size_t bytes)
+{
+	const bool in = direction == DFW_IN;
+	struct frame f = frame_ip(in ? &peer : &vm, in ? &vm : &peer, true, 6);
+
+	frame_tcp(&f, &(struct tcp_fields){in ? 40000 : 80, in ? 80 : 40000, seq, ack, flags, 60000,
+					   .bytes = bytes});
+	frame_done(&f);
+	return send_frame(direction, f);
+}
+
+/* Whether the frame is `f` behind these many tags, of which the outer one is the vport's. */
+static bool is_tagged(const struct sent *sent, const struct frame *f, size_t nr_tags)
+{
+	const size_t tag_bytes = nr_tags * VLAN_BYTES;
+
+	if (nr_tags && get32(sent->frame.bytes + 12) != (0x81000000 | TAG))
+		return false;
+	return sent->frame.len == f->len + tag_bytes &&
+	       memcmp(sent->frame.bytes, f->bytes, 12) == 0 &&
+	       memcmp(sent->frame.bytes + 12 + tag_bytes, f->bytes + 12, f->len - 12) == 0;
+}
+
+/* ---- Tests ----------------------------------------------------------------------------------- */
+
+#define MIRRORS	   DFW_STEERING_MIRRORS
+#define INSPECTS   DFW_STEERING_INSPECTS
+#define FAILS_OPEN (DFW_STEERING_INSPECTS | DFW_STEERING_FAILS_OPEN)
+
+static void test_mirror(void)
+{
+	TEST("a mirror gets both directions of its rule's flows with one tag, and no other flow")
+	{
+		const struct frame reply = udp(DFW_OUT, 80, 20);
+
+		begin((struct dfw_steering){.flags = MIRRORS});
+		for (int i = 0; i < 3; i++) {
+			CHECK_TEXT(ask(80, 10), "passed");
+			CHECK_TEXT(answer(80, 20), "passed");
+			CHECK_TEXT(ask(81, 10), "passed");
+			CHECK_TEXT(answer(81, 10), "passed");
+		}
+		CHECK_TEXT(ask(83, 10), "default");
+		CHECK(nr_copies == 6 && device(MIRROR)->sent == 6 && is_tagged(&copy, &reply, 1));
+	}
+	TEST("a new clause reaches an open flow")
+	{
+		steer("other", (struct dfw_steering){.flags = MIRRORS});
+		CHECK_TEXT(ask(81, 10), "passed");
+		CHECK(nr_copies == 7);
+		host_map_clear(*(struct host_map **)&steered_rules);
+		CHECK_TEXT(ask(81, 10), "passed");
+		CHECK(nr_copies == 7);
+	}
+	TEST("a stateless rule's later fragments are mirrored, too")
+	{
+		const struct frame whole = udp(DFW_IN, 82, 200);
+
+		begin((struct dfw_steering){});
+		steer("bare", (struct dfw_steering){.flags = MIRRORS});
+		CHECK_TEXT(send_frame(DFW_IN, frame_fragment(&whole, 0, 104, true, 5)), "passed");
+		CHECK_TEXT(send_frame(DFW_IN, frame_fragment(&whole, 104, 104, false, 5)),
+			   "passed");
+		CHECK(nr_copies == 2);
+	}
+}
+
+static void test_way_back(void)
+{
+	TEST("a packet leaves with two tags, and comes back to its side of the vport without them")
+	{
+		for (int trunk = 0; trunk < 2; trunk++) {
+			begin((struct dfw_steering){.flags = INSPECTS});
+			for (enum dfw_direction way = 0; way < DFW_DIRECTIONS; way++) {
+				struct frame f = udp(way, 80, 30);
+
+				if (trunk)
+					frame_tag(&f, ETH_P_8021Q, 0xa007);
+				CHECK_TEXT(send_frame(way, f), "inspected");
+				CHECK(last_sent()->ifindex == (way == DFW_IN ? TO_VM : FROM_VM));
+				CHECK(is_tagged(last_sent(), &f, 2));
+				CHECK(inspect(PASSES) == 1 && is_tagged(&delivery, &f, 0));
+				CHECK(delivery.mark == DFW_MARK_PASS);
+				CHECK(delivery.flags == (way == DFW_IN ? 0 : BPF_F_INGRESS));
+			}
+			CHECK(device(TO_VM)->sent == 1 && device(TO_VM)->returned == 1);
+		}
+	}
+	TEST("a frame comes back only soon, with two tags, and to the vport that still has the tag")
+	{
+		struct sent sent, other;
+
+		begin((struct dfw_steering){.flags = INSPECTS});
+		CHECK_TEXT(ask(80, 10), "inspected");
+		other = sent = *last_sent();
+		other.frame.bytes[15]++;
+		comes_back(&other);
+		other = sent;
+		other.ifindex = FROM_VM;
+		comes_back(&other);
+		other = (struct sent){udp(DFW_IN, 80, 10), .ifindex = TO_VM};
+		comes_back(&other);
+		frame_tag(&other.frame, ETH_P_8021Q, TAG);
+		comes_back(&other);
+		config()->steering_tag++;
+		comes_back(&sent);
+		config()->steering_tag--;
+		host_now_ns += 3 * NS_PER_SECOND;
+		comes_back(&sent);
+		CHECK(nr_deliveries == 0 && device(TO_VM)->lost + device(FROM_VM)->lost == 6);
+		host_now_ns -= 3 * NS_PER_SECOND;
+		comes_back(&sent);
+		CHECK(nr_deliveries == 1);
+	}
+	TEST("a vport in monitor mode is mirrored, but not inspected")
+	{
+		begin((struct dfw_steering){.flags = INSPECTS | MIRRORS});
+		config()->flags |= DFW_VPORT_MONITOR;
+		CHECK_TEXT(ask(80, 10), "passed");
+		CHECK(nr_copies == 1 && queue.nr == 0);
+	}
+	TEST("a transparent vport's packet that fails a check is still inspected")
+	{
+		begin((struct dfw_steering){.flags = INSPECTS});
+		CHECK_TEXT(segment(DFW_IN, TH_ACK, 1, 1, 10), "tcp-no-flow");
+		config()->profile.flags |= DFW_PROFILE_TRANSPARENT;
+		CHECK_TEXT(segment(DFW_IN, TH_ACK, 1, 1, 10), "inspected");
+	}
+}
+
+/* Sends a packet every tenth of a second, and returns the verdict of the last. */
+static const char *ask_for(uint64_t seconds, enum inspector inspector)
+{
+	const char *verdict = NULL;
+
+	for (uint64_t i = 0; i < 10 * seconds; i++) {
+		inspect(inspector);
+		host_now_ns += NS_PER_SECOND / 10;
+		verdict = ask(80, 10);
+	}
+	return verdict;
+}
+
+static void test_outages(void)
+{
+	TEST("without dfwd, fail closed notices an outage and its end, and keeps the inner tag")
+	{
+		uint32_t tag;
+
+		begin((struct dfw_steering){.flags = INSPECTS});
+		CHECK_TEXT(ask_for(2, PASSES), "inspected");
+		tag = inner_tag();
+		CHECK_TEXT(ask_for(2, LOSES_ALL), "inspector-down");
+		CHECK_TEXT(ask_for(1, PASSES), "inspected");
+		CHECK(inner_tag() == tag);
+	}
+	TEST("fail open passes meanwhile, and then gives both directions one new inner tag")
+	{
+		uint32_t tag;
+
+		begin((struct dfw_steering){.flags = FAILS_OPEN});
+		CHECK_TEXT(ask_for(2, PASSES), "inspected");
+		tag = inner_tag();
+		CHECK_TEXT(ask_for(2, LOSES_ALL), "passed");
+		CHECK_TEXT(ask_for(1, PASSES), "inspected");
+		CHECK(inner_tag() != tag);
+		tag = inner_tag();
+		CHECK_TEXT(answer(80, 10), "inspected");
+		CHECK(inner_tag() == tag);
+	}
+	TEST("an inspector that blocks every packet does not count as down")
+	{
+		begin((struct dfw_steering){.flags = FAILS_OPEN});
+		CHECK_TEXT(ask_for(5, BLOCKS), "inspected");
+		CHECK(nr_deliveries == 0);
+	}
+	TEST("a guest's frame that looks like a probe ends no outage")
+	{
+		struct sent forged;
+
+		begin((struct dfw_steering){.flags = INSPECTS});
+		CHECK_TEXT(ask(80, 10), "inspected");
+		forged = queue.list[0];
+		CHECK(is_probe(&forged));
+		CHECK_TEXT(ask_for(2, LOSES_ALL), "inspector-down");
+		frame_tag(&forged.frame, ETH_P_8021Q, 1);
+		frame_tag(&forged.frame, ETH_P_8021Q, TAG);
+		comes_back(&forged);
+		CHECK_TEXT(ask(80, 10), "inspector-down");
+	}
+	TEST("a missing inspector, or a vport without a tag, fails as the rule says")
+	{
+		const uint32_t ifindex = TO_VM;
+
+		begin((struct dfw_steering){.flags = INSPECTS});
+		config()->steering_tag = 0;
+		CHECK_TEXT(ask(80, 10), "inspector-down");
+		config()->steering_tag = TAG;
+		bpf_map_delete_elem(&steered_devices, &ifindex);
+		CHECK_TEXT(ask(80, 10), "inspector-down");
+		steer("web", (struct dfw_steering){.flags = FAILS_OPEN});
+		CHECK_TEXT(ask(80, 10), "passed");
+	}
+}
+
+static void test_window(void)
+{
+	TEST("a vport has at most a window of packets at a slow inspector, even with fail open")
+	{
+		begin((struct dfw_steering){.flags = FAILS_OPEN});
+		for (int i = 0; i < DFW_INSPECTION_WINDOW; i++)
+			CHECK_TEXT(ask(80, 10), "inspected");
+		CHECK_TEXT(ask(80, 10), "inspector-busy");
+		CHECK_TEXT(answer(80, 10), "inspected");
+		CHECK(inspect(PASSES) == DFW_INSPECTION_WINDOW + 1);
+		CHECK_TEXT(ask(80, 10), "inspected");
+	}
+	TEST("packets that the inspector blocks do not use the window up")
+	{
+		begin((struct dfw_steering){.flags = INSPECTS});
+		for (int i = 0; i < 10 * DFW_INSPECTION_WINDOW; i++) {
+			CHECK_TEXT(ask(80, 10), "inspected");
+			inspect(BLOCKS);
+		}
+	}
+	TEST("a full window opens again after its probes were lost")
+	{
+		begin((struct dfw_steering){.flags = INSPECTS});
+		for (int i = 0; i <= DFW_INSPECTION_WINDOW; i++)
+			ask(80, 10);
+		inspect(LOSES_ALL);
+		CHECK_TEXT(ask(80, 10), "inspector-busy");
+		CHECK_TEXT(ask_for(1, PASSES), "inspected");
+	}
+}
+
+/* Opens a connection with this sequence number, and returns its inner tag. */
+static uint32_t connects(uint32_t seq)
+{
+	uint32_t tag;
+
+	CHECK_TEXT(segment(DFW_IN, TH_SYN, seq, 0, 0), "inspected");
+	tag = inner_tag();
+	CHECK_TEXT(segment(DFW_OUT, TH_SYN | TH_ACK, 0, seq + 1, 0), "inspected");
+	CHECK(inner_tag() == tag);
+	CHECK_TEXT(segment(DFW_IN, TH_ACK, seq + 1, 1, 0), "inspected");
+	CHECK(inspect(PASSES) == 3);
+	return tag;
+}
+
+static void test_first(void)
+{
+	uint32_t tag = 0;
+
+	TEST("only payload that has come back counts towards `first`")
+	{
+		begin((struct dfw_steering){.flags = INSPECTS, .first_bytes = 1000});
+		tag = connects(100);
+		for (int i = 0; i < 10; i++) {
+			CHECK_TEXT(segment(DFW_IN, TH_ACK, 101, 1, 999), "inspected");
+			inspect(BLOCKS);
+		}
+		CHECK_TEXT(segment(DFW_IN, TH_ACK, 101, 1, 999), "inspected");
+		inspect(PASSES);
+		CHECK_TEXT(segment(DFW_OUT, TH_ACK, 1, 1100, 1), "inspected");
+		inspect(PASSES);
+		CHECK_TEXT(segment(DFW_IN, TH_ACK, 1100, 2, 10), "passed");
+		CHECK_TEXT(ask(80, 10), "inspected");
+	}
+	TEST("the next connection on those ports is inspected again, with another inner tag")
+	{
+		CHECK_TEXT(segment(DFW_IN, TH_RST, 1110, 0, 0), "passed");
+		inspect(PASSES);
+		CHECK(connects(500000) != tag);
+		CHECK_TEXT(segment(DFW_IN, TH_ACK, 500001, 1, 10), "inspected");
+	}
+	TEST("a SYN in the middle of a connection does not change its inner tag")
+	{
+		tag = inner_tag();
+		CHECK_TEXT(segment(DFW_IN, TH_SYN, 900000, 0, 0), "inspected");
+		CHECK_TEXT(segment(DFW_IN, TH_ACK, 500011, 1, 10), "inspected");
+		CHECK(inner_tag() == tag);
+	}
+}
+
+int main(void)
+{
+	host_begin();
+	host_now_ns = 1000 * NS_PER_SECOND;
+	host_clone_redirect = transmit;
+	test_mirror();
+	test_way_back();
+	test_outages();
+	test_window();
+	test_first();
+	compiled_free(current.compiled);
+	policy_free(current.policy);
+	return check_done();
+}

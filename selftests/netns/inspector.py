@@ -1,0 +1,96 @@
+#!/usr/bin/python3
+# SPDX-License-Identifier: GPL-2.0
+"""The far ends of mirrors and inspectors. long/bed_suricata.sh has the real Suricata.
+
+inspector.py listen DEVICE        a line "TAGS SOURCE_PORT DESTINATION_PORT BYTES" for each frame
+inspector.py pass A B [HABIT]     passes frames between two devices, unless they contain "banana".
+                                  "strict" drops TCP whose SYN it has not seen under the same tags,
+                                  as Suricata does by default; "slow" takes 1 ms for each frame
+inspector.py says ADDRESS PORT T  sends the text by UDP, and prints the answer or "silence"
+"""
+import select
+import socket
+import struct
+import sys
+import time
+
+SOL_PACKET, PACKET_AUXDATA, PACKET_IGNORE_OUTGOING, SO_RCVBUFFORCE = 263, 8, 23, 33
+TP_STATUS_VLAN_VALID = 0x10
+
+
+def open_device(name):
+    device = socket.socket(socket.AF_PACKET, socket.SOCK_RAW)
+    device.setsockopt(SOL_PACKET, PACKET_AUXDATA, 1)
+    device.setsockopt(SOL_PACKET, PACKET_IGNORE_OUTGOING, 1)
+    device.setsockopt(socket.SOL_SOCKET, SO_RCVBUFFORCE, 4 << 20)
+    device.bind((name, 3))
+    return device
+
+
+def receive(device):
+    """Returns a frame with the tag that the kernel has stripped."""
+    frame, extra, _, _ = device.recvmsg(70000, 64)
+    status, tci = struct.unpack("I12xH2x", extra[0][2])
+    if status & TP_STATUS_VLAN_VALID:
+        return frame[:12] + struct.pack("!HH", 0x8100, tci) + frame[12:]
+    return frame
+
+
+def parse(frame):
+    """Returns the tags, the IP protocol, and the rest from the transport header on."""
+    tags, offset = [], 12
+    while frame[offset:offset + 2] == b"\x81\x00":
+        tags.append(struct.unpack_from("!H", frame, offset + 2)[0] & 0xfff)
+        offset += 4
+    ethertype, packet = frame[offset:offset + 2], frame[offset + 2:]
+    if ethertype == b"\x08\x00":
+        return tags, packet[9], packet[20:]
+    if ethertype == b"\x86\xdd":
+        return tags, packet[6], packet[40:]
+    return tags, None, b""
+
+
+def listen(name):
+    device = open_device(name)
+    print("ready", flush=True)
+    while True:
+        frame = receive(device)
+        tags, protocol, rest = parse(frame)
+        if protocol in (socket.IPPROTO_TCP, socket.IPPROTO_UDP):
+            print(",".join(map(str, tags)), *struct.unpack_from("!HH", rest), len(frame),
+                  flush=True)
+
+
+def is_known(frame, connections):
+    tags, protocol, rest = parse(frame)
+    if protocol != socket.IPPROTO_TCP:
+        return True
+    key = (*tags, *sorted(struct.unpack_from("!HH", rest)))
+    if rest[13] & 0x02:
+        connections.add(key)
+    return key in connections
+
+
+def pass_frames(first, second, habit=""):
+    devices, connections = [open_device(first), open_device(second)], set()
+    print("ready", flush=True)
+    while True:
+        for device in select.select(devices, [], [])[0]:
+            frame = receive(device)
+            if habit == "slow":
+                time.sleep(0.001)
+            if b"banana" not in frame and (habit != "strict" or is_known(frame, connections)):
+                devices[device is devices[0]].send(frame)
+
+
+def says(address, port, text):
+    client = socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET, socket.SOCK_DGRAM)
+    client.settimeout(1 if "banana" in text else 10)
+    client.sendto(text.encode(), (address, int(port)))
+    try:
+        print(client.recv(65536).decode())
+    except TimeoutError:
+        print("silence")
+
+
+{"listen": listen, "pass": pass_frames, "says": says}[sys.argv[1]](*sys.argv[2:])
