@@ -16,7 +16,7 @@
  * Invariants:
  *   - A packet is tracked and counted once, before it is steered. It comes back with DFW_MARK_PASS.
  *   - A frame finds its way back only from the inspector to which its vport has just sent packets.
- *   - Only `fail open` lets a packet skip its inspector, and only while no probe comes back. A
+ *   - Only `fail open` lets a packet skip its inspector, and only while nothing comes back. A
  *     vport that fills its window loses packets instead.
  *   - Only bytes that have come back count towards `first`, so a blocked flow stays inspected.
  *   - Sending a copy can run these programs again, so no per-CPU data is used after it.
@@ -259,12 +259,23 @@ static __always_inline int inspector_transmit(context_t *ctx)
 
 /* ---- The way back ---------------------------------------------------------------------------- */
 
-/* Takes note of a probe that has left by the device `from`, and come back on `to`. */
-static __always_inline void probe_answered(const struct dfw_inspector_probe *probe,
-					   struct dfw_steered_device *from,
-					   struct dfw_steered_device *to)
+/* Ends the wait for a frame that has left by the device `from`, and come back on `to`. Any frame
+ * counts: behind a long queue, a probe may take longer than its timeout. */
+static __always_inline void inspector_heard(struct dfw_steered_device *from,
+					    struct dfw_steered_device *to)
 {
-	const struct dfw_window_key key = {to->other, probe->tag};
+	if (dfw_inspector_is_down(from, context_now_ns())) {
+		from->outages++;
+		to->outages++;
+	}
+	from->unanswered_since_ns = 0;
+}
+
+/* Takes note of a probe that has left by `from`, whose index is `ifindex`, and has come back. */
+static __always_inline void probe_answered(const struct dfw_inspector_probe *probe,
+					   struct dfw_steered_device *from, __u32 ifindex)
+{
+	const struct dfw_window_key key = {ifindex, probe->tag};
 	struct dfw_window *window = bpf_map_lookup_elem(&inspection_windows, &key);
 	const __u64 now_ns = context_now_ns();
 
@@ -272,11 +283,6 @@ static __always_inline void probe_answered(const struct dfw_inspector_probe *pro
 		from->midstream_ns = now_ns;
 		return;
 	}
-	if (dfw_inspector_is_down(from, now_ns)) {
-		from->outages++;
-		to->outages++;
-	}
-	from->unanswered_since_ns = 0;
 	if (!probe->tag)
 		from->answered_ns = now_ns;
 	/* A late probe, or one of an evicted window, names none of the waiting packets. */
@@ -343,12 +349,15 @@ static __always_inline int inspector_receive(context_t *ctx)
 
 	if (!to || !from)
 		return TC_ACT_SHOT;
-	if (probe_read(ctx, &probe))
-		probe_answered(&probe, from, to);
-	else if (return_to_vport(ctx, to->other))
+	if (probe_read(ctx, &probe)) {
+		probe_answered(&probe, from, to->other);
+	} else if (return_to_vport(ctx, to->other)) {
 		__sync_fetch_and_add(&from->returned, 1);
-	else
+	} else {
 		__sync_fetch_and_add(&from->lost, 1);
+		return TC_ACT_SHOT;
+	}
+	inspector_heard(from, to);
 	return TC_ACT_SHOT;
 }
 

@@ -86,6 +86,7 @@ enum move_result {
 	MOVE_ABORTED = 12,  /* by command */
 	/* The destination lacks the policy. The source detects this itself, so it is never sent. */
 	MOVE_NO_POLICY = 13,
+	MOVE_NO_INSPECTOR = 14, /* the vport's rules need an inspector that does not work */
 	MOVE_RESULTS
 };
 
@@ -145,7 +146,8 @@ struct sync_env {
 
 	/* The datapath of a vport. */
 	/* Destination: checks for space and a policy, then attaches the vport and holds it. Returns
-	 * 0 or a negative errno. -ENOSPC: no space. -EINPROGRESS: the core must ask again. */
+	 * 0 or a negative errno. -ENOSPC: no space. -EHOSTUNREACH: an inspector does not work.
+	 * -EINPROGRESS: the core must ask again. */
 	int (*vport_prepare)(void *data, struct uuid vport, struct slice description,
 			     uint64_t flows);
 	/* Destination, optional: passes the vport's configuration as of the handover, which

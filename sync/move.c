@@ -938,6 +938,16 @@ static int arrive(struct sync *sync, struct core_vport *vport, const struct move
 	return 0;
 }
 
+/* Translates an error of the datapath for the other host. */
+static enum move_result result_of_error(int r)
+{
+	if (r == -ENOSPC)
+		return MOVE_NO_SPACE;
+	if (r == -EHOSTUNREACH)
+		return MOVE_NO_INSPECTOR;
+	return MOVE_REFUSED;
+}
+
 void move_on_prepare(struct sync *sync, uint32_t from, const struct move_prepare *message)
 {
 	struct core_vport *vport = vport_get(sync, message->vport);
@@ -980,7 +990,7 @@ void move_on_prepare(struct sync *sync, uint32_t from, const struct move_prepare
 		return;
 	if (r < 0) {
 		send_move_answer(sync, from, vport->id, message->move, STEP_PREPARE,
-				 r == -ENOSPC ? MOVE_NO_SPACE : MOVE_REFUSED, NULL);
+				 result_of_error(r), NULL);
 		return;
 	}
 	fresh = vport->move.id != message->move;
@@ -1029,7 +1039,7 @@ static enum move_result check_final(const struct core_vport *vport)
 static enum move_result check_datapath(struct sync *sync, struct core_vport *vport)
 {
 	int r = env_of(sync)->flows_held(env_of(sync)->data, vport->id);
-	enum move_result result = r == -ENOSPC ? MOVE_NO_SPACE : MOVE_REFUSED;
+	enum move_result result = result_of_error(r);
 
 	if (r == 0)
 		return MOVE_OK;

@@ -43,7 +43,7 @@ struct dfw_steered_device {
 	__u64 returned; /* those that the inspector has passed */
 	/* copies that the device did not take, or frames from the inspector without a way back */
 	__u64 lost;
-	__u64 unanswered_since_ns; /* when the oldest unanswered probe left; 0: there is none */
+	__u64 unanswered_since_ns; /* the first probe since anything came back; or 0 */
 	__u64 answered_ns;	   /* when a probe of dfwd last came back */
 	__u64 midstream_ns;	   /* when dfwd's TCP segment without a handshake last came back */
 	__u32 outages;

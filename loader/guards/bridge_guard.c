@@ -10,6 +10,8 @@
 
 #include <linux/netfilter.h>
 
+#include <dfw/steering.h>
+
 #include "loader/state/guest_devices.h"
 #include "libdfw/store/devices.h"
 #include "libdfw/pins/hook_state.h"
@@ -20,6 +22,7 @@
 #include "loader/hooks/uplink.h"
 #include "libdfw/model/state_file.h"
 #include "libdfw/system/lock.h"
+#include "loader/kernel/maps.h"
 #include "log.h"
 #include "policy/followed.h"
 #include "clock.h"
@@ -899,6 +902,16 @@ static enum device_wiring wiring_of(struct link_table *table, const struct link_
 	return WIRING_ROUTED;
 }
 
+/* Whether an IDS or IPS reads the device, which makes it look like a port of a switch in user
+ * space. */
+static bool is_peer_of_steering(const struct bridge_guard *guard, const struct link_event *link)
+{
+	struct dfw_steered_device device;
+
+	return link->lower && streq(link->kind, "veth") &&
+	       map_get(guard->vports->object->steered_devices, &link->lower, &device) == 0;
+}
+
 int unguarded_devices(struct bridge_guard *guard, struct arena *arena,
 		      struct unguarded_device_list *list)
 {
@@ -914,7 +927,7 @@ int unguarded_devices(struct bridge_guard *guard, struct arena *arena,
 		if (vports_find_ifindex(guard->vports, link->ifindex) ||
 		    vports_find_owner(guard->vports, link) ||
 		    uplinks_find(guard->vports->uplinks, link->name) ||
-		    !link_is_guest(&table, link))
+		    !link_is_guest(&table, link) || is_peer_of_steering(guard, link))
 			continue;
 		verdict = bridge_guard_verdict(guard, link->ifindex);
 		if (verdict == GUARD_TRUSTS)

@@ -390,19 +390,14 @@ static void test_outages(void)
 		CHECK_TEXT(ask_for(5, BLOCKS), "inspected");
 		CHECK(nr_deliveries == 0);
 	}
-	TEST("a guest's frame that looks like a probe ends no outage")
+	TEST("...nor does one that is so slow that its probes are late")
 	{
-		struct sent forged;
-
-		begin((struct dfw_steering){.flags = INSPECTS});
-		CHECK_TEXT(ask(80, 10), "inspected");
-		forged = queue.list[0];
-		CHECK(is_probe(&forged));
-		CHECK_TEXT(ask_for(2, LOSES_ALL), "inspector-down");
-		frame_tag(&forged.frame, ETH_P_8021Q, 1);
-		frame_tag(&forged.frame, ETH_P_8021Q, TAG);
-		comes_back(&forged);
-		CHECK_TEXT(ask(80, 10), "inspector-down");
+		begin((struct dfw_steering){.flags = FAILS_OPEN});
+		for (size_t i = 0; i < 50; i++) {
+			host_now_ns += NS_PER_SECOND / 10;
+			CHECK_TEXT(ask(80, 10), "inspected");
+			comes_back(last_sent());
+		}
 	}
 	TEST("a missing inspector, or a vport without a tag, fails as the rule says")
 	{
@@ -429,6 +424,21 @@ static void test_window(void)
 		CHECK_TEXT(ask(80, 10), "inspector-busy");
 		CHECK_TEXT(answer(80, 10), "inspected");
 		CHECK(inspect(PASSES) == DFW_INSPECTION_WINDOW + 1);
+		CHECK_TEXT(ask(80, 10), "inspected");
+	}
+	TEST("a guest's frame that looks like a probe acknowledges nothing")
+	{
+		struct sent probe, forged;
+
+		begin((struct dfw_steering){.flags = INSPECTS});
+		for (int i = 0; i <= DFW_INSPECTION_WINDOW; i++)
+			ask(80, 10);
+		probe = forged = *last_sent();
+		frame_tag(&forged.frame, ETH_P_8021Q, 1);
+		frame_tag(&forged.frame, ETH_P_8021Q, TAG);
+		comes_back(&forged);
+		CHECK_TEXT(ask(80, 10), "inspector-busy");
+		comes_back(&probe);
 		CHECK_TEXT(ask(80, 10), "inspected");
 	}
 	TEST("packets that the inspector blocks do not use the window up")

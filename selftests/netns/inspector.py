@@ -5,7 +5,7 @@
 inspector.py listen DEVICE        a line "TAGS SOURCE_PORT DESTINATION_PORT BYTES" for each frame
 inspector.py pass A B [HABIT]     passes frames between two devices, unless they contain "banana".
                                   "strict" drops TCP whose SYN it has not seen under the same tags,
-                                  as Suricata does by default; "slow" takes 1 ms for each frame
+                                  as Suricata does by default; "slow" pauses after each frame
 inspector.py says ADDRESS PORT T  sends the text by UDP, and prints the answer or "silence"
 """
 import select
@@ -78,7 +78,7 @@ def pass_frames(first, second, habit=""):
         for device in select.select(devices, [], [])[0]:
             frame = receive(device)
             if habit == "slow":
-                time.sleep(0.001)
+                time.sleep(0.0001)
             if b"banana" not in frame and (habit != "strict" or is_known(frame, connections)):
                 devices[device is devices[0]].send(frame)
 

@@ -96,7 +96,7 @@ it "another vport has another tag, and its GSO frames are copied whole" apart
 listed() {
     ctl_on b vport list >"$TMP/out" && grep -q VLAN-TAG "$TMP/out" &&
         grep -Eq "^vm1 .* $TAG\$" "$TMP/out" || because "$(cat "$TMP/out")" || return 1
-    grep -qr "vport vm1: has the VLAN tag $TAG " "$TMP" --include='*.log' || because "not logged"
+    grep -q "vport vm1: has the VLAN tag $TAG " "${HOST_LOG[a]}" || because "not logged"
 }
 it "any host lists the tag, and the vport's host has logged it" listed
 stalled() { kill -STOP "$READER" && pours 32 && talks old && pid_end "$READER" KILL; }
@@ -163,14 +163,19 @@ anew() {
 it "dfwd follows devices that are made anew" anew
 upgrades() {
     local later
-    later=$(later_build) && dfwd_end_on a TERM && DFWD=$later/dfwd dfwd_on a && talks old &&
-        inspected && dfwd_end_on a TERM && dfwd_on a && is_green a && talks old && inspected
+    later=$(later_build) && dfwd_end_on a TERM &&
+        DFWD=$later/dfwd DFWCTL=$later/dfwctl dfwd_on a && talks old && inspected &&
+        dfwd_end_on a TERM && dfwd_on a && is_green a && talks old && inspected
 }
 it "inspection and connections outlast an upgrade to other maps" upgrades
 
 # ---- migration -----------------------------------------------------------------------------------
 
-refuses_to_move() { refuses 1,2 "$1" ctl migrate prepare vm1 --to b && talks old; }
+# refuses_to_move CAUSE: as the target logs it
+refuses_to_move() {
+    refuses 1,2 "an inspector of its rules" ctl migrate prepare vm1 --to b &&
+        grep -q "$1" "${HOST_LOG[b]}" && talks old
+}
 it "a host without the inspector is refused as a target" refuses_to_move "needs the inspector ips"
 strict() {
     inspector_devices b && inspector_on b strict && has_problem b inspector-midstream &&
@@ -195,16 +200,20 @@ it "an inspected connection survives a migration there and back, with a new tag"
 
 # ---- the end -------------------------------------------------------------------------------------
 
-nothing_returns() { on a bpftool net show | not grep -q dfw_ips; }
+# Debian 12's bpftool lists no tcx link, so their pins stand for them.
+has_programs() {
+    on a tc filter show dev ips-in ingress | grep -q dfw_ips_in ||
+        compgen -G "/sys/fs/bpf/dfw/${HOST_INSTANCE[a]}/inspectors/*/link_in" >/dev/null
+}
 ends() {
-    not nothing_returns && steers && nothing_returns && hears banana banana && talks old &&
+    has_programs && steers && not has_programs && hears banana banana && talks old &&
         [[ $(tag_of vm1) == null ]] && holds a '.steering == null'
 }
 it "a policy without the clauses leaves no tag and no program behind" ends
 with_clsact() {
     printf '[daemon]\nhook = clsact\n' >"$TMP/clsact.conf"
     dfwd_end_on a TERM && dfwd_on a -c "$TMP/clsact.conf" && steers inspect ips && is_green a &&
-        not nothing_returns && inspected && on a tc qdisc del dev ips-out clsact &&
-        until_true 30 inspected && runs a shutdown --detach && nothing_returns
+        has_programs && inspected && on a tc qdisc del dev ips-out clsact &&
+        until_true 30 inspected && runs a shutdown --detach && not has_programs
 }
 it "with clsact, removed filters are repaired, and a shutdown takes them away" with_clsact
