@@ -13,6 +13,7 @@ import fleet
 import place
 from changes import release_build
 from frames import progress
+from report import given_up
 
 RELEASE = "0.4.0"
 VMS = 100
@@ -20,6 +21,7 @@ FLOWS_OF_VM = 2000
 STREAM_SECONDS = 10  # between two uses of a stream
 STREAM_ROUNDS = 6    # as long as dfwsyncd takes to refresh all copies
 QUERY_SECONDS = 40
+IDLE_SECONDS = 20
 PEER_MAC, PEER_IP = b"\2\0\0\0\0\1", bytes((192, 0, 2, 53))
 
 
@@ -57,6 +59,10 @@ def spent(clusters, work):
             for cluster, then in zip(clusters, before)]
 
 
+def rates(costs, name):
+    return [cost[name] / cost["seconds"] for cost in costs]
+
+
 def resident(cluster):
     pages = 0
     for host in cluster.hosts:
@@ -65,9 +71,9 @@ def resident(cluster):
     return pages * resource.getpagesize()
 
 
-def listing_ms(cluster, flows):
+def listing_ms(cluster, flows, *options):
     before = sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2])
-    if cluster.hosts[0].ctl("flow", "list").count("udp-stream") != flows:
+    if cluster.hosts[0].ctl("flow", "list", *options).count("udp-stream") != flows:
         raise RuntimeError("flow list: streams are missing")
     return 1000 * (sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2]) - before)
 
@@ -84,7 +90,23 @@ def row(name, figures, unit, limit=None):
             "ratio": new / old, "version": RELEASE}
 
 
+def floored_row(name, figures, unit, aim, floor, bound):
+    """A row whose aim is out of reach. `floor` is in the row's unit."""
+    result = row(name, figures, unit)
+    return result | given_up(aim, round(floor / result["release"], 3), bound)
+
+
+def listing_row(clusters, flows):
+    """The floor is a listing that matches no flow: it reads the tables, and prints nothing."""
+    turns = [[*(listing_ms(cluster, flows) for cluster in clusters),
+              listing_ms(clusters[-1], 0, "--port", "1")] for _ in range(3)]
+    *figures, floor = map(statistics.median, zip(*turns))
+    return floored_row("flow list, processor", figures, "ms", 0.1, floor, bound=0.35)
+
+
 def stream_rows(clusters, flows):
+    """The floor of dfwsyncd's time is its idle work."""
+    idle = spent(clusters, lambda: time.sleep(IDLE_SECONDS / 2))
     empty = [resident(cluster) for cluster in clusters]
 
     def memory():
@@ -100,11 +122,12 @@ def stream_rows(clusters, flows):
 
     progress(f"{flows:,} UDP streams")
     costs = [cost(cluster) for cluster in clusters]
-    rows = [row(f"{flows:,} streams: {name}", [one[name] / one["seconds"] for one in costs], *aim)
-            for name, *aim in (("dfwsyncd", "ms/s", 0.05), ("bytes", "B/s", 0.1))]
-    rows.append(row("dfwsyncd's memory for a stream", memory(), "B", 0.25))
-    turns = [[listing_ms(cluster, flows) for cluster in clusters] for _ in range(3)]
-    rows.append(row("flow list, processor", map(statistics.median, zip(*turns)), "ms", 0.1))
+    rows = [row("a stream is used every", [one["seconds"] / STREAM_ROUNDS for one in costs], "s"),
+            floored_row(f"{flows:,} streams: dfwsyncd", rates(costs, "dfwsyncd"), "ms/s", 0.05,
+                        rates(idle, "dfwsyncd")[-1], bound=0.09),
+            row(f"{flows:,} streams: bytes", rates(costs, "bytes"), "B/s", 0.1),
+            row("dfwsyncd's memory for a stream", memory(), "B", 0.25),
+            listing_row(clusters, flows)]
     set_profile(clusters, "timeout udp-stream 1s")
     time.sleep(20)
     rows.append(row("memory for a stream that has expired", memory(), "B", 0.025))
@@ -113,16 +136,18 @@ def stream_rows(clusters, flows):
 
 
 def query_rows(clusters, flows):
+    """The floor of the daemons' time is dfwd's share: what remains if replication costs nothing."""
     progress(f"{flows // QUERY_SECONDS:,} UDP queries a second")
     time.sleep(fleet.AT_REST)
-    idle = spent(clusters, lambda: time.sleep(20))
+    idle = spent(clusters, lambda: time.sleep(IDLE_SECONDS))
     busy = spent(clusters, lambda: use_flows(clusters, 53, QUERY_SECONDS))
 
     def each(factor, *names):
         return [sum(work[name] - rest[name] * work["seconds"] / rest["seconds"] for name in names)
                 * factor / flows for rest, work in zip(idle, busy)]
 
-    return [row("a query: both daemons", each(1000, "dfwd", "dfwsyncd"), "us", 0.02),
+    return [floored_row("a query: both daemons", each(1000, "dfwd", "dfwsyncd"), "us", 0.02,
+                        each(1000, "dfwd")[-1], bound=0.06),
             row("a query: dfwsyncd", each(1000, "dfwsyncd"), "us", 0.02),
             row("a query: bytes", each(1, "bytes"), "B", 0.02)]
 

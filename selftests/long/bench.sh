@@ -38,6 +38,8 @@ it "the bench measures a member of a cluster" has_rows "deployed --shrink 20" \
     "deployed, sent for 500 long connections"
 it "the bench measures traffic from VM to VM" has_rows vm-to-vm \
     "VM to VM, "{connection,request,stream}", dfw / nftables"
+it "the bench measures UDP queries in a cluster" has_rows "udp --shrink 10 --only queries" \
+    "UDP, a query: both daemons" "UDP, a query: bytes"
 it "the bench measures networks" has_rows networks "1,000 networks / none, new flows"
 it "the bench measures a large table of flows" has_rows "flows --only 100k" \
     "above the bridge, 100k flows" "memory of a flow, of 100k, at rest"
