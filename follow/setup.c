@@ -270,8 +270,7 @@ static int retire_platform_firewall(struct setup *setup)
 
 	if (setup->saved.firewall_units.nr == 0)
 		return 0;
-	if (!setup->saved.has_service ||
-	    !follow->reader->firewall->is_replaced(follow, follow->state)) {
+	if (!setup->saved.has_service || !follow->reader->firewall->is_replaced(follow)) {
 		puts("With these settings, the platform's own firewall stays as it is.");
 		return 0;
 	}
@@ -347,6 +346,20 @@ static void print_once(struct string_set *printed, const char *object, const cha
 		printf("  %s\n", line);
 }
 
+/* Tells the operator if the platform's rules need an inspector. All objects have the same one. */
+static void print_needed_inspector(const struct follow *follow)
+{
+	dict_for_each (object, &follow->objects) {
+		if (!object->given.inspector)
+			continue;
+		printf("Some guests have an IPS, such as %s. Start the inspector %s on each\n"
+		       "host, as docs/how-to/ids.md describes. Until then dfw passes their\n"
+		       "traffic uninspected, and `dfwctl status` reports an error.\n",
+		       dict_key(object), object->given.inspector);
+		return;
+	}
+}
+
 int setup_check(struct follow *follow)
 {
 	_cleanup_dict_ struct string_set printed = {};
@@ -374,6 +387,7 @@ int setup_check(struct follow *follow)
 	}
 	if (dict_size(&printed) == 0)
 		puts("  none");
+	print_needed_inspector(follow);
 	r = cluster_contact_check(follow->instance);
 	if (r < 0)
 		printf("Problem: this host does not reach its cluster:\n  %s\n", failure_text(r));
@@ -504,6 +518,7 @@ int setup_run(struct follow *follow, struct optional_i64 confirm_s)
 	}
 	if (r < 0)
 		return setup_failed(&setup, r);
+	print_needed_inspector(follow);
 	if (setup.saved.confirm_until)
 		printf("\nThis setup is undone in %" PRId64
 		       " s. Check the host and its guests from a new connection, and keep it:\n"

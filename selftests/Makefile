@@ -194,7 +194,7 @@ $(call tests,world_attack): $(call obj,$(call sources,follow/core follow/kuberne
 $(call tests,world_followers world_platforms): $(B)/obj/import.a \
 		$(call obj,$(filter-out %/main.c follow/membership/%,$(SOURCES_dfw-follow)))
 $(call tests,world_platforms): private LDLIBS += \
-	-Wl,--wrap=getifaddrs,--wrap=freeifaddrs,--wrap=file_read,--wrap=broker_list
+	-Wl,--wrap=getifaddrs,--wrap=freeifaddrs,--wrap=file_read
 $(call tests,world_kubevirt): $(call obj,$(call sources,follow/core follow/kubernetes))
 $(call tests,world_kubevirt): private LDLIBS += -Wl,--wrap=follow_call
 $(call tests,world_member): $(call obj,sync/daemon/vports/ledger.c sync/daemon/vports/vport_text.c)

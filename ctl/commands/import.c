@@ -13,6 +13,7 @@
 #include "policy/import/netns.h"
 #include "json.h"
 #include "log.h"
+#include "policy/language/build.h"
 #include "policy/policy.h"
 #include "util.h"
 
@@ -54,6 +55,13 @@ static const struct import_format *find_format(const char *name)
 	for (size_t i = 0; i < ARRAY_SIZE(formats); i++)
 		if (strcmp(formats[i].name, name) == 0)
 			return &formats[i];
+	return NULL;
+}
+
+static const char *check_inspector(const char *value)
+{
+	if (!steering_name_valid(value, MODEL_MAX_INSPECTOR))
+		return "is not a name of at most 11 letters, digits, '_', '.' and '-'";
 	return NULL;
 }
 
@@ -123,6 +131,7 @@ static int read_files(struct firewall *firewall, const struct invocation *call)
 	if (family)
 		firewall->family = streq(family, "ipv6") ? FAMILY_V6 : FAMILY_V4;
 	firewall->lenient = given(call, "--lenient");
+	firewall->inspector = given_value(call, "--inspector");
 	while ((interfaces[nr] = given_nth(call, "--interface", nr)))
 		nr++;
 	if (interfaces_declare(firewall, interfaces, nr) < 0 ||
@@ -359,6 +368,10 @@ static const struct option_spec import_options[] = {
 	 .help = "ipv4 or ipv6, for a file of iptables whose content is ambiguous (default: by its "
 		 "name)",
 	 .check = check_import_family},
+	{.name = "--inspector",
+	 .argument = "NAME",
+	 .help = "the inspector for guests of Proxmox VE with `ips: 1` (default: ips)",
+	 .check = check_inspector},
 	{.name = "--verify",
 	 .help = "send packets through the original and the policy, and print the differences"},
 	{.name = "--accept",

@@ -91,6 +91,7 @@ MAP_DECLARE(followed_addresses);
  *           objects may list the same guard.
  * bridges   Those that the guests' devices join. The guards for all bridges ("*") cover a bridge
  *           of Open vSwitch only if it is listed here.
+ * inspector The inspector that `policy` names. --check and --setup tell the operator to start it.
  */
 #define FOLLOW_OBJECT_FIELDS(F)                                                                   \
 	F(optional_string, guest, VIEWER, "the start of its vports' ids", .omit_empty = true)     \
@@ -103,6 +104,7 @@ MAP_DECLARE(followed_addresses);
 	  .omit_empty = true)                                                                     \
 	F(port_guard_list, guards, VIEWER, "devices that wait for a vport", .omit_empty = true)   \
 	F(string_list, bridges, VIEWER, "bridges for guests", .omit_empty = true)                 \
+	F(optional_string, inspector, VIEWER, "the inspector that it needs", .omit_empty = true)  \
 	F(string_list, warnings, VIEWER, "texts for `dfwctl status`")
 RECORD_DECLARE(follow_object, FOLLOW_OBJECT_FIELDS);
 
@@ -122,7 +124,7 @@ struct follow;
 struct platform_firewall {
 	const char *units; /* its systemd services, separated by commas; the main one first */
 	/* Whether dfw does all of its work with these settings. */
-	bool (*is_replaced)(const struct follow *follow, void *state);
+	bool (*is_replaced)(const struct follow *follow);
 	const char *open_profile; /* that of the NICs which it does not filter */
 	/* Reads back from the kernel that it filters all that it should. The reader need not be
 	 * open. Returns 0, or fail() with what it leaves open; -ENODATA: it has no rules at all. */

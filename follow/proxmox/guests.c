@@ -348,16 +348,14 @@ static bool add_nic_rules(const struct guest_reader *reader, struct wanted_vport
 		refuse_nic(reader->arena, &job, "the file is too long");
 	options = job.options;
 	set_spoof_guard(reader, &job, settings);
-	if (options.ips && cluster->masked)
-		vport->fault = "`ips: 1` needs pve-firewall, which is masked";
-	else if (options.ips)
-		add_once(reader->arena, &reader->object->warnings,
-			 "with `ips: 1`, it is in quarantine once pve-firewall is masked");
+	if (options.ips)
+		reader->object->inspector = cluster->inspector;
 	if (cluster->nftables && node_routes_for(reader, net))
 		tags_add(reader->arena, settings->tags, PVE_ROUTER_TAG, cluster->node);
 	pve_add_import(reader->arena, reader->object, &job.import,
 		       json_pack("{s:o}", "tag", pve_tag_is(FOLLOW_ID_TAG, vport->id)), vport->id,
-		       options.filtered ? PVE_TRACKED : PVE_OPEN);
+		       options.filtered ? PVE_TRACKED : PVE_OPEN,
+		       options.ips ? cluster->inspector : NULL);
 	return !options.filtered;
 }
 

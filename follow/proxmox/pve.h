@@ -75,7 +75,7 @@ struct pve_cluster {
 	struct pve_address_list addresses; /* the addresses of this host */
 	/* at least one node uses Proxmox VE's nftables firewall */
 	bool nftables;
-	bool masked; /* pve-firewall.service is masked on this node */
+	const char *inspector; /* for the guests with `ips: 1` */
 };
 
 struct pve_guest {
@@ -196,11 +196,11 @@ void pve_add_rules(struct arena *arena, struct follow_object *object, struct fir
 	F(string_list, warnings, VIEWER, "what an operator must know")
 RECORD_DECLARE(pve_import, PVE_IMPORT_FIELDS);
 
-/* These are the two steps of pve_add_rules(). */
+/* These are the two steps of pve_add_rules(). The allow rules get `inspector`, if any. */
 struct pve_import pve_import_of(struct arena *arena, struct firewall *firewall);
 void pve_add_import(struct arena *arena, struct follow_object *object,
 		    const struct pve_import *import, json_t *vports, const char *prefix,
-		    enum pve_list list);
+		    enum pve_list list, const char *inspector);
 
 /* Returns the name of the profile for these options. */
 const char *pve_profile_name(struct arena *arena, const struct proxmox_nic *nic,

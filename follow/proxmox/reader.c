@@ -8,13 +8,12 @@
 
 #include "libdfw/status/proxmox_node.h"
 #include "clock.h"
+#include "policy/language/build.h"
 #include "pve.h"
 
 #define ADDRESSES_NS (2 * SECOND_NS)
 #define RELOAD_NS    (10 * SECOND_NS) /* how long a reload of the network may take */
 #define EDITOR_MS    200	      /* debounce time for files that an editor is rewriting */
-/* A masked unit is an empty file, or a link to /dev/null. */
-#define PVE_UNIT "/etc/systemd/system/pve-firewall.service"
 /* Each NIC takes two of the datapath's rule sets, one per direction, and two more during a policy
  * update. An eighth of the capacity is left for the operator. */
 #define PVE_MAX_NICS (DFW_MAX_RULESETS / 4 * 7 / 8)
@@ -41,7 +40,7 @@ struct pve {
 	struct arena arena;
 	const char *folder;
 	uint64_t max_guests; /* of one resource pool */
-	const char *patterns[ARRAY_SIZE(pve_patterns) + 3];
+	const char *patterns[ARRAY_SIZE(pve_patterns) + 2];
 	struct platform_files files;
 	struct arena addresses_arena;
 	struct pve_address_list addresses;
@@ -98,6 +97,12 @@ static int pve_open(struct follow *follow, void **state)
 		return fail(-EINVAL, "rules: give all, guests or none");
 	if (!word_listed("all ipam", follow_setting(follow, "addresses", "all")))
 		return fail(-EINVAL, "addresses: give all or ipam");
+	if (!steering_name_valid(follow_setting(follow, "inspector", PROXMOX_INSPECTOR),
+				 MODEL_MAX_INSPECTOR))
+		return fail(
+			-EINVAL,
+			"inspector: give a name of at most %d letters, digits, '_', '.' and '-'",
+			MODEL_MAX_INSPECTOR);
 	if (nics && (plain_number(nics, PVE_MAX_NICS, &max) < 0 || !max))
 		return fail(-EINVAL, "max-nics: give a number from 1 to %d", PVE_MAX_NICS);
 	pve->max_guests = POOL_GUESTS;
@@ -108,8 +113,7 @@ static int pve_open(struct follow *follow, void **state)
 	pve->files.debounce_ns = EDITOR_MS * (SECOND_NS / 1000);
 	for (i = 0; i < ARRAY_SIZE(pve_patterns); i++)
 		pve->patterns[i] = arena_printf(&pve->arena, "%s/%s", pve->folder, pve_patterns[i]);
-	pve->patterns[i] = PVE_UNIT;
-	pve->patterns[i + 1] = PVE_HOSTS;
+	pve->patterns[i] = PVE_HOSTS;
 	if (follow_is_daemon(follow))
 		return pve_keep_firewall_bridges(pve->folder);
 	return 0;
@@ -270,7 +274,6 @@ static void read_owners(struct pass *pass)
 static int begin_pass(struct pass *pass)
 {
 	const struct pve *pve = pass->pve;
-	const struct platform_file *unit = dict_get(&pve->files.by_path, PVE_UNIT);
 	const char *rules = follow_setting(pve->follow, "rules", "all");
 	struct pve_cluster *cluster = &pass->cluster;
 
@@ -290,10 +293,10 @@ static int begin_pass(struct pass *pass)
 	cluster->corosync = text_of(pass, "corosync.conf");
 	cluster->addresses = pve->addresses;
 	cluster->nftables = some_node_has_nftables(pass);
-	cluster->masked = unit && streq(unit->text, "");
-	pass->version = import_text(&pass->scratch, "%s %lu %lu %d %d", cluster->node,
+	cluster->inspector = follow_setting(pve->follow, "inspector", PROXMOX_INSPECTOR);
+	pass->version = import_text(&pass->scratch, "%s %lu %lu %d", cluster->node,
 				    platform_file_version(dict_get(&pve->files.by_path, PVE_HOSTS)),
-				    pve->addresses_version, cluster->nftables, cluster->masked);
+				    pve->addresses_version, cluster->nftables);
 	cluster->sdn = read_sdn(pass);
 	cluster->tag_access =
 		pve_read_tag_access(&pass->scratch, shared_text(pass, "datacenter.cfg"));
@@ -517,7 +520,7 @@ static int put_objects(struct pve *pve)
 	if (r < 0)
 		return r;
 	dict_for_each (file, &pve->files.by_path)
-		if (!streq(dict_key(file), PVE_UNIT) && !streq(dict_key(file), PVE_HOSTS))
+		if (!streq(dict_key(file), PVE_HOSTS))
 			put_file(&pass, dict_key(file) + strlen(pve->folder) + 1, file);
 	if (pass.cluster.rules) {
 		follow_put(pve->follow, "cluster", pve_common_object(&pass.scratch.arena));
@@ -624,17 +627,8 @@ static int pve_join(struct follow *follow, void *state)
 	return follow_join(follow_instance(follow), &store);
 }
 
-static bool replaces_own_firewall(const struct follow *follow, void *state)
+static bool replaces_own_firewall(const struct follow *follow)
 {
-	const struct pve *pve = state;
-
-	dict_for_each_key (path, &pve->files.by_path) {
-		if (strstr(path, ".fw") &&
-		    proxmox_switch(pve->folder, path + strlen(pve->folder) + 1, "ips", false)) {
-			printf("%s has `ips: 1`, which needs pve-firewall.\n", path);
-			return false;
-		}
-	}
 	return streq(follow_setting(follow, "rules", "all"), "all");
 }
 
@@ -652,7 +646,7 @@ static const struct platform_firewall own_firewall = {
 
 const struct follow_reader proxmox_follower = {
 	.name = "proxmox",
-	.settings = "folder node rules profile max-nics max-pool-guests addresses",
+	.settings = "folder node rules profile max-nics max-pool-guests addresses inspector",
 	.same_on_all_hosts = true,
 	.open = pve_open,
 	.read = pve_read,

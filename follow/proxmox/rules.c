@@ -245,7 +245,7 @@ static void rename_references(const json_t *list, const char *key, const struct 
 }
 
 static void adopt_imported(json_t *policy, const json_t *imported, json_t *vports,
-			   const char *prefix, enum pve_list list)
+			   const char *prefix, enum pve_list list, const char *inspector)
 {
 	_cleanup_dict_ struct new_names groups = {}, services = {};
 	json_t *tier, *rule, *before;
@@ -267,6 +267,9 @@ static void adopt_imported(json_t *policy, const json_t *imported, json_t *vport
 			rename_references(json_object_get(rule, "to"), "group", &groups);
 			rename_references(json_object_get(rule, "service"), "service", &services);
 			json_object_del(rule, "comment");
+			/* Only a setting names a device, never the sandbox that reads the files. */
+			json_object_del(rule, "mirror");
+			json_object_del(rule, "inspect");
 			if (policy_rule)
 				name += strlen("_");
 			json_object_update_new(
@@ -281,6 +284,9 @@ static void adopt_imported(json_t *policy, const json_t *imported, json_t *vport
 			before = icmp_rule_before(rule, list == PVE_OPEN);
 			if (before)
 				append_pve_rule(policy, last, before);
+			if (inspector && streq(json_text(rule, "action"), "allow"))
+				json_object_set_new(rule, "inspect",
+						    import_inspect_json(inspector));
 			append_pve_rule(policy, last, json_incref(rule));
 		}
 }
@@ -318,7 +324,7 @@ struct pve_import pve_import_of(struct arena *arena, struct firewall *firewall)
 
 void pve_add_import(struct arena *arena, struct follow_object *object,
 		    const struct pve_import *import, json_t *vports, const char *prefix,
-		    enum pve_list list)
+		    enum pve_list list, const char *inspector)
 {
 	_cleanup_json_ json_t *applied_to = must_have(json_pack("[o]", vports)), *imported = NULL;
 	const char *denial_prefix = arena_printf(arena, "%s-deny-", prefix);
@@ -328,7 +334,7 @@ void pve_add_import(struct arena *arena, struct follow_object *object,
 		imported = imported_json(arena, import->text, &why);
 	append_denials(object->fallback, applied_to, denial_prefix);
 	if (imported) {
-		adopt_imported(object->policy, imported, applied_to, prefix, list);
+		adopt_imported(object->policy, imported, applied_to, prefix, list, inspector);
 	} else {
 		append_denials(object->policy, applied_to, denial_prefix);
 		strings_add(arena, &object->warnings,
@@ -344,7 +350,7 @@ void pve_add_rules(struct arena *arena, struct follow_object *object, struct fir
 {
 	const struct pve_import import = pve_import_of(arena, firewall);
 
-	pve_add_import(arena, object, &import, vports, prefix, list);
+	pve_add_import(arena, object, &import, vports, prefix, list, NULL);
 }
 
 /* ---- Forwarded packets ----------------------------------------------------------------------- */

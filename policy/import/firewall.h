@@ -264,7 +264,8 @@ struct import_chain {
 	uint8_t families;
 	uint16_t hook; /* the HOOK_* of a base chain; 0 for a chain that is only jumped to */
 	int priority;
-	bool translates; /* a chain for NAT, which sees only first packets */
+	const char *inspector; /* the inspector of the flows that its subject allows, or NULL */
+	bool translates;       /* a chain for NAT, which sees only first packets */
 	LIST_OF(struct import_rule *) rules;
 	struct import_rule *policy; /* the default verdict, with the chain's source location */
 };
@@ -297,9 +298,10 @@ struct firewall {
 	/* The VM whose internal firewall is imported (--vport). NULL if the firewall is that of a
 	 * router or bridge between VMs. */
 	const char *vport;
-	uint8_t family;	  /* from --family, for files that do not state theirs; 0: not given */
-	bool lenient;	  /* drops and limits that cannot be expressed are left out */
-	uint8_t families; /* the address families that the files cover */
+	const char *inspector; /* from --inspector; NULL: not given */
+	uint8_t family;	       /* from --family, for files that do not state theirs; 0: not given */
+	bool lenient;	       /* drops and limits that cannot be expressed are left out */
+	uint8_t families;      /* the address families that the files cover */
 	bool names_bridge_ports; /* some rule has -m physdev */
 	uint8_t unplaced;	 /* address families in which some --interface has no prefix */
 	LIST_OF(struct import_chain *) chains;
@@ -554,6 +556,9 @@ int paths_collect(struct firewall *firewall, const struct subject *subject,
 		  struct chain_path paths[2]);
 /* Reports each rule that has no effect on the policy, and each limit that was not kept. */
 void rules_account(struct firewall *firewall);
+
+/* Returns a rule's `inspect` in the JSON form. It fails open, as Proxmox VE's `ips` does. */
+json_t *import_inspect_json(const char *inspector);
 
 /* Returns the policy as malloc'd text, or NULL if it is empty or firewall->refusal is set. If the
  * policy is invalid, *error holds a malloc'd reason. */

@@ -1081,6 +1081,7 @@ static struct proxmox_nic read_nic_rules(struct proxmox_reader *reader, unsigned
 	options.filtered = option_is(reader->machine, "enable", "1");
 	if (!options.filtered)
 		return options;
+	options.ips = !reader->given.nftables && option_is(reader->machine, "ips", "1");
 	options.ipfilter = add_ipfilter(reader, net);
 	assign_helpers(reader, false);
 	assign_helpers(reader, true);
@@ -1108,6 +1109,7 @@ static void read_nic(struct proxmox_reader *reader, const char *name, unsigned i
 	struct firewall *firewall = reader->firewall;
 	const char *vport = nic ? import_text(firewall, "%.59s:%u", name, nic) : name;
 	const char *place = import_text(firewall, "%s.conf", reader->machine->machine);
+	struct proxmox_nic options;
 
 	if (chain_find(firewall, vport, "in")) {
 		diagnose(firewall, RANK_WIDER, place,
@@ -1115,7 +1117,14 @@ static void read_nic(struct proxmox_reader *reader, const char *name, unsigned i
 		return;
 	}
 	begin_proxmox_chains(reader, vport);
-	if (!read_nic_rules(reader, nic, net).filtered)
+	options = read_nic_rules(reader, nic, net);
+	if (options.ips) {
+		reader->chains[0]->inspector = string_or(firewall->inspector, PROXMOX_INSPECTOR);
+		diagnose(firewall, RANK_NOTE, place,
+			 "`ips: 1` needs the inspector %s on each host, see docs/how-to/ids.md",
+			 reader->chains[0]->inspector);
+	}
+	if (!options.filtered)
 		diagnose(firewall, RANK_NOTE, place, "%s is open: %s", vport,
 			 proxmox_nic_has_firewall(firewall, net)
 				 ? "the guest's firewall is not enabled"
@@ -1135,11 +1144,11 @@ static bool diagnose_guest_option(struct firewall *firewall, const struct line *
 		{"ndp:", "1", RANK_WIDER, "ND passes unless the vport's profile has `arp-nd off`"},
 		{"layer2_protocols:", "", RANK_NARROWER,
 		 "ARP passes, and other frames need the profile's `ethertype`"},
-		{"ips_queues:", "", RANK_UNUSED, "only ips uses it"},
+		{"ips_queues:", "", RANK_UNUSED, "an inspector needs no queues"},
 		{"macfilter:", "1", RANK_NARROWER,
 		 "the vport needs a profile with `guard-mac off`"},
 		{"radv:", "0", RANK_NARROWER, "the vport needs a profile with `guard-ra off`"},
-		{"ips:", "0", RANK_WIDER, "no packets go to an intrusion prevention system"},
+		{"ips:", "0", RANK_UNUSED, "Proxmox VE hands no packet of this guest to an IPS"},
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(options); i++)
@@ -1263,7 +1272,6 @@ struct proxmox_nic read_proxmox_nic(struct firewall *firewall, const struct prox
 	options.radv = option_is(reader.machine, "radv", "1");
 	options.dhcp = !option_is(reader.machine, "dhcp", "0");
 	account_lines(firewall, reader.machine, options.filtered);
-	options.ips = options.filtered && !files->nftables && option_is(reader.machine, "ips", "1");
 	return options;
 }
 

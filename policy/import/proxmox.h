@@ -7,8 +7,9 @@
 
 #include "firewall.h"
 
-#define PROXMOX_NICS   32
-#define PROXMOX_POLICY "_policy" /* prefix of the rule names for policy_in and policy_out */
+#define PROXMOX_NICS	  32
+#define PROXMOX_INSPECTOR "ips"	    /* the default inspector for `ips: 1` */
+#define PROXMOX_POLICY	  "_policy" /* prefix of the rule names for policy_in and policy_out */
 
 /* The texts of the files. */
 struct proxmox_files {

@@ -19,7 +19,8 @@ struct import_writer {
 	struct document document;
 	const struct subject *subject; /* the vport or group that the rules apply to; NULL: all */
 	const struct chain_path *path;
-	bool datagrams;	     /* the current rule covers protocols other than TCP and SCTP */
+	const char *inspector; /* that of the subject, or NULL */
+	bool datagrams;	       /* the current rule covers protocols other than TCP and SCTP */
 	bool others_allowed; /* some rule allows packets for addresses that are not the VM's own */
 };
 
@@ -515,6 +516,11 @@ static void set_limits(struct import_writer *writer, const struct decision *deci
 	json_object_set_new(json, "limit", said);
 }
 
+json_t *import_inspect_json(const char *inspector)
+{
+	return must_have(json_pack("{s:s, s:s}", "name", inspector, "fail", "open"));
+}
+
 static const char *action(const struct decision *decision, bool last)
 {
 	switch (decision->verdict) {
@@ -590,6 +596,8 @@ static json_t *imported_rule(struct import_writer *writer, const struct decision
 		json_object_set_new(json, "stateless", json_true());
 	else if (allows)
 		set_limits(writer, decision, json);
+	if (allows && writer->inspector)
+		json_object_set_new(json, "inspect", import_inspect_json(writer->inspector));
 	if (rule->comment && !name_valid(rule->comment))
 		json_object_set_new(
 			json, "comment",
@@ -862,6 +870,7 @@ static bool write_imported_tiers(struct import_writer *writer)
 
 	for (size_t i = 0; i < firewall->chains.nr; i++) {
 		writer->subject = firewall->chains.items[i]->subject;
+		writer->inspector = firewall->chains.items[i]->inspector;
 		if (writer->subject && firewall->chains.items[i]->hook == HOOK_INPUT)
 			some |= write_paths(writer, writer->subject);
 	}

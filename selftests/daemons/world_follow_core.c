@@ -417,7 +417,7 @@ static void check_random_node(void)
 		.corosync = "",
 		.addresses = {.items = addresses, .nr = ARRAY_SIZE(addresses)},
 		.nftables = world_below(2),
-		.masked = world_below(2),
+		.inspector = "snort",
 	};
 	const struct pve_guest guest = {
 		.id = "100",
@@ -449,7 +449,8 @@ static void check_random_node(void)
 		return;
 	CHECK(streq(string_map_get(object->vports.items->settings.tags, PVE_ROUTER_TAG), "a") ==
 	      (cluster.nftables && routes && tagged));
-	CHECK(!object->vports.items->fault == !(enabled && cluster.masked));
+	CHECK(!object->vports.items->fault && streq(object->inspector, "snort") == enabled);
+	CHECK(policy_has(object, "\"inspect\":{\"name\":\"snort\",\"fail\":\"open\"}") == enabled);
 	CHECK(policy_has(object, "-icmp\",\"action\":\"drop") == enabled &&
 	      policy_has(object, "stateless"));
 }

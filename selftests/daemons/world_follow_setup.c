@@ -358,10 +358,22 @@ static void test_undo(void)
 		CHECK(writes(SERVICE_FILE, service) && does("vport set 101 --mode monitor"));
 		CHECK(follow("--setup", 1, "101.net0*monitor mode") && systemd.firewall_runs);
 		CHECK(follow("--confirm", 1, "has failed") && does("vport set 101 --mode enforce"));
-		CHECK(writes(PVE "/firewall/109.fw", "[OPTIONS]\nips: 1\n"));
-		CHECK(follow("--setup", 0, "109.fw*stays as it is") && systemd.firewall_runs);
-		CHECK(unlink(PVE "/firewall/109.fw") == 0);
 		CHECK(follow("--setup", 0, "has masked") && !systemd.firewall_runs);
+	}
+	TEST("--check and --setup ask for the inspector if a guest has an IPS")
+	{
+		put_guest("other", 109, NIC("9") ",firewall=1");
+		CHECK(follow("--check", 0, "") && !strstr(printed, "inspector"));
+		CHECK(writes(PVE "/firewall/109.fw", "[OPTIONS]\nenable: 1\nips: 1\n"));
+		CHECK(follow("--check inspector=snort", 0, "guest 109*the inspector snort*ids.md"));
+		CHECK(follow("--check inspector=a/b", 1, "inspector: give a name"));
+		CHECK(follow("--setup", 0, "has masked*guest 109*the inspector ips"));
+		CHECK(follow("--print", 0, "109.net0.out*inspect*ips*open"));
+		CHECK(shows(text("import proxmox --inspector snort %s" PVE, host->folder),
+			    "vport 109 {*allow out inspect snort fail open"));
+		put_guest("other", 109, NIC("9"));
+		CHECK(unlink(PVE "/firewall/109.fw") == 0);
+		CHECK(follow("--setup", 0, "has masked") && !strstr(printed, "inspector"));
 	}
 	TEST("--undo refuses until the kernel shows that the platform's firewall filters each "
 	     "guest")

@@ -17,7 +17,6 @@
  *	api/RESOURCE.json	   the items of a list of Kubernetes
  *	addresses		   a line "DEVICE ADDRESS NETMASK" for each address of the host
  *	host/			   the host's /etc/hosts and /proc
- *	masked			   exists if pve-firewall.service is masked
  *
  * $ID stands for a container's id. A leading "|" keeps a line of XML from counting as a result.
  */
@@ -75,16 +74,6 @@ REPLACE(file_read, int, const char *path, size_t limit, char **data, size_t *byt
 	    streq(path, "/proc/net/route"))
 		path = in_story(TEXT("host%s", path));
 	return REAL(file_read)(path, limit, data, bytes);
-}
-
-/* A masked unit of systemd is a link to /dev/null. */
-REPLACE(broker_list, int, const char *pattern, broker_visitor each, void *data)
-{
-	if (strncmp(pattern, "/etc/systemd/", 13) != 0)
-		return REAL(broker_list)(pattern, each, data);
-	if (access(in_story("masked"), F_OK) < 0)
-		return 0;
-	return each(pattern, &(struct stat){.st_mode = S_IFCHR}, data);
 }
 
 static struct sockaddr *socket_address(const char *address)

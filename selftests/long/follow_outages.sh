@@ -110,22 +110,15 @@ operators_vport() {
 }
 it "an operator's vport with a guest's MAC is named, and followed on request" operators_vport
 
-# once_masked: one round on a node whose pve-firewall is masked
-once_masked() {
-    mkdir -p "$TMP/units/system" && ln -sf /dev/null "$TMP/units/system/pve-firewall.service" &&
-        EXEC=masked follow --once 2>/dev/null
-}
-# shellcheck disable=SC2016
-masked() { unshare -m sh -c 'mount --bind "$0" /etc/systemd && exec "$@"' "$TMP/units" "$@"; }
 inspected() {
-    printf '[OPTIONS]\nips: 1\n' | rules 2 && denied intrusion '["guest 102"]' &&
-        opens "$WIRE" "${VM_IP[2]}" 80 && follower_end && once_masked &&
-        closed "$WIRE" "${VM_IP[2]}" 80 && opens "$WIRE" "${VM_IP[1]}" 80
+    printf '[OPTIONS]\nips: 1\n' | rules 2 &&
+        becomes 'any(.[]; .text | test("inspect ips fail open"))' rules g2 &&
+        opens "$WIRE" "${VM_IP[2]}" 80 && closed "$WIRE" "${VM_IP[2]}" 81
     local status=$?
     rules 2 </dev/null && follower_end
     return $status
 }
-it "a guest with ips is denied once Proxmox VE's firewall is off" inspected
+it "a guest with ips gets an inspector, and fails open without it" inspected
 # dfwd changes the kernel and its database one after the other. The first round makes all changes,
 # so dfwd does not write meanwhile.
 half_made() {
