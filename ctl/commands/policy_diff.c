@@ -125,13 +125,22 @@ static const char *past_tense(enum dfw_action action)
 	return "rejected";
 }
 
+static void print_deciding_rule(const struct deciding_rule *rule)
+{
+	printf("%s by %s", past_tense(rule->action), rule->rule);
+	if (rule->steering)
+		printf(" (%s)", rule->steering);
+}
+
 static void print_change(const struct invocation *call, const struct verdict_change *change)
 {
-	printf("    %s\n        %s by %s; ", change->text, past_tense(change->before.action),
-	       change->before.rule);
+	printf("    %s\n        ", change->text);
+	print_deciding_rule(&change->before);
+	fputs("; ", stdout);
 	if (call->color)
 		fputs(change->after.action == DFW_ACTION_ALLOW ? "\033[32m" : "\033[31m", stdout);
-	printf("then %s by %s", past_tense(change->after.action), change->after.rule);
+	fputs("then ", stdout);
+	print_deciding_rule(&change->after);
 	if (call->color)
 		fputs("\033[0m", stdout);
 	putchar('\n');
@@ -286,6 +295,7 @@ const struct command policy_diff_command = {
 		"A vport in monitor mode is judged as if it enforced B, so traffic that both "
 		"policies deny is listed too. Rows that look like the data connections of a helper "
 		"in B are counted separately.\n"
+		"Packets that stay allowed are listed if their `mirror` or `inspect` changes. "
 		"Logging and limits are not compared. Packets that SpoofGuard drops are left out. "
 		"Vports whose profile changes are named. So are the names that guard-dns lets a "
 		"vport ask for in only one of the policies.",
@@ -418,7 +428,8 @@ const struct command policy_lint_command = {
 		"earlier rules match all of its packets. redundant: later rules or the default "
 		"give the same verdict; each rule is checked separately, so run the command again "
 		"after you remove one. conflict: it is partly shadowed by a rule with a different "
-		"action, and neither is a subset of the other. wide: it allows inbound traffic "
+		"action or without its `mirror` or `inspect`, and neither is a subset of the "
+		"other. wide: it allows inbound traffic "
 		"from any address to any service, or it allows all but some vports, which includes "
 		"the whole internet. empty: a group without address or vport. nameless: it has "
 		"server-name for a protocol that begins with no hello, such as SMTP. dns: "

@@ -87,6 +87,12 @@ static bool is_own_revision(const struct scope *scope, const struct policy_revis
 	return is_own_change(scope, revision->origin.who);
 }
 
+/* A tenant does not learn which of its flows an operator mirrors or inspects. */
+static bool changes_action(const struct verdict_change *change)
+{
+	return change->before.action != change->after.action;
+}
+
 static bool is_for_tenant(const struct scope *scope, const struct value_type *type,
 			  const void *value)
 {
@@ -100,6 +106,8 @@ static bool is_for_tenant(const struct scope *scope, const struct value_type *ty
 		return is_own_change(scope, ((const struct audit_entry *)value)->who);
 	if (type == &type_policy_revision)
 		return is_own_revision(scope, value);
+	if (type == &type_verdict_change)
+		return changes_action(value);
 	return true;
 }
 

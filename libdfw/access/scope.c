@@ -175,6 +175,9 @@ static void mark_declaration(struct scope *scope, struct scope_object *object)
 		 * the tier to other vports. */
 		if (is_tier)
 			mark_operands(scope, MARK_FOREIGN, &object->tier->applied_to);
+		/* Nor may it take traffic out of an operator's `mirror` or `inspect`. */
+		if (is_tier && tier_steers(object->tier))
+			mark_object(scope, MARK_FOREIGN, object);
 		return;
 	}
 	mark_object(scope, MARK_FOREIGN, object);

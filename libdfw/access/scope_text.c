@@ -112,6 +112,10 @@ static int check_edited_object(const struct scope *scope, const struct scope_obj
 			      kind, edited->name);
 	if (edited->tier && !is_unchanged)
 		return forbid("%s %s: only an operator changes its applied-to", kind, edited->name);
+	if (edited->tier && tier_steers(edited->tier) && !tier_steers(old->tier))
+		return forbid("%s %s: only an operator uses `mirror` and `inspect`, which name "
+			      "devices of the hosts",
+			      kind, edited->name);
 	/* Built-in groups need no declaration, and nesting one in the editor's own group would
 	 * reveal its members. */
 	if (is_reserved_group && edited->visible && !was_visible)
@@ -320,12 +324,28 @@ static bool keeps_the_rest(const struct scope *scope, const struct scope *after)
 	return !policy_new_fault(scope->draft.policy, after->draft.policy);
 }
 
+/* Refuses a part for a tier in which the operator's text mirrors or inspects, since the part would
+ * replace these rules. */
+static int check_steering_stays(const struct scope *scope, const struct policy_bundle *whole)
+{
+	list_for_each (object, &scope->objects)
+		if ((*object)->is_own_tier && tier_steers((*object)->tier) &&
+		    bundle_part_text(whole, (*object)->name))
+			return forbid("tier %s has an operator's `mirror` or `inspect`, so only an "
+				      "operator changes your rules",
+				      (*object)->name);
+	return 0;
+}
+
 int scope_read_changed(const struct scope *scope, const struct policy_bundle *whole,
 		       struct scope *after)
 {
 	_cleanup_arena_ struct arena arena = {};
 	const struct policy_bundle needed = scope_needed_parts(&arena, scope, whole);
+	const int r = check_steering_stays(scope, whole);
 
+	if (r < 0)
+		return r;
 	if (scope_read(after, &needed) < 0 || !keeps_the_rest(scope, after))
 		return forbid("the change collides with the rest of the policy; try other "
 			      "names, or ask an operator");

@@ -5,6 +5,7 @@
 #include "libdfw/model/policy/zones.h"
 #include "policy/analyse/diff.h"
 #include "policy/language/build.h"
+#include "policy/language/text_write.h"
 
 #define MAX_ITEMS	  12 /* maximum number of addresses or ports in the text of one change */
 #define MAX_QUESTION_TEXT 255
@@ -151,6 +152,17 @@ static struct dns_guard_change describe_queries(struct arena *arena,
 	};
 }
 
+static struct deciding_rule describe_deciding(struct arena *arena,
+					      const struct compile_input *input,
+					      const struct dfw_rule_info *info)
+{
+	return (struct deciding_rule){
+		.rule = arena_strdup(arena, info->name),
+		.action = info->action,
+		.steering = model_steering_text(arena, policy_rule_by_id(input->policy, info->id)),
+	};
+}
+
 static struct verdict_change describe_change(struct arena *arena, const struct analysis *analysis,
 					     const struct diff_change *change,
 					     const struct diff_words *words)
@@ -165,8 +177,8 @@ static struct verdict_change describe_change(struct arena *arena, const struct a
 		.service = WRITTEN(arena, diff_ranges_write, &change->services, NULL),
 		.source_ports = WRITTEN(arena, diff_ranges_write, &change->sources, NULL),
 		.fields = WRITTEN(arena, diff_fields_write, &change->fields),
-		.before = {arena_strdup(arena, change->before->name), change->before->action},
-		.after = {arena_strdup(arena, change->after->name), change->after->action},
+		.before = describe_deciding(arena, &analysis->inputs[SIDE_BEFORE], change->before),
+		.after = describe_deciding(arena, &analysis->inputs[SIDE_AFTER], change->after),
 		.text = WRITTEN(arena, diff_change_write, change, words),
 	};
 }

@@ -364,7 +364,8 @@ static void add_past_traffic(const struct dfw_context *context, struct arena *ar
 	struct past_traffic past;
 
 	list_for_each (change, &diff->changes)
-		if (change->before.action == DFW_ACTION_ALLOW)
+		if (change->before.action == DFW_ACTION_ALLOW &&
+		    change->after.action != DFW_ACTION_ALLOW)
 			*list_push(&scratch, &denied.names) = change->before.rule;
 	replay_flow_log(context, &scratch, inventory, &pair->analysis, &denied, &past);
 	record_copy(past_traffic, arena, &diff->past, &past);

@@ -74,7 +74,8 @@ RECORD_DECLARE(policy_diff_arguments, POLICY_DIFF_ARGUMENTS_FIELDS);
 
 #define DECIDING_RULE_FIELDS(F)                     \
 	F(string, rule, TENANT, "name of the rule") \
-	F(dfw_action, action, TENANT, "its action")
+	F(dfw_action, action, TENANT, "its action") \
+	F(optional_string, steering, VIEWER, "its `mirror` and `inspect`", .omit_empty = true)
 RECORD_DECLARE(deciding_rule, DECIDING_RULE_FIELDS);
 
 /* A set of packets whose verdict changes. `remote` and `local` are hidden from tenants, since they
@@ -107,7 +108,7 @@ RECORD_DECLARE(dns_guard_change, DNS_GUARD_CHANGE_FIELDS);
 
 #define POLICY_DIFF_RESULT_FIELDS(F)                                                            \
 	F(verdict_change_list, changes, TENANT,                                                 \
-	  "the sets of packets whose verdict changes; they do not overlap")                     \
+	  "the sets of packets whose verdict or steering changes; they do not overlap")         \
 	F(string_list, resolvers, TENANT,                                                       \
 	  "names of the vports with rules by name and other resolvers in B",                    \
 	  .refers_to = REF_VPORT)                                                               \

@@ -106,7 +106,7 @@ void revisions_split(const char *instance, struct arena *arena, struct policy_ge
 	if (!tokens.nr || draft_open(&draft, &policy->bundle) < 0)
 		return;
 	list_for_each (tier, &draft.policy->tiers)
-		if ((*tier)->node && has_editor(&tokens, *tier))
+		if ((*tier)->node && has_editor(&tokens, *tier) && !tier_steers(*tier))
 			*list_push(arena, &tiers) = (*tier)->name;
 	if (tiers.nr && draft_split_parts(arena, &draft, &tiers, &split) == 0)
 		policy->bundle = bundle_take_parts(arena, &policy->bundle, &split, &tiers);

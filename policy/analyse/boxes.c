@@ -17,6 +17,7 @@
 #include "boxes.h"
 #include "hash.h"
 #include "hash_table.h"
+#include "policy/language/text_write.h"
 #include "util.h"
 
 /* ---- Rows ------------------------------------------------------------------------------------ */
@@ -576,6 +577,28 @@ size_t boxes_part(const struct box_dimension *dimension, const struct box_list *
 
 /* ---- All ------------------------------------------------------------------------------------- */
 
+#define FIRST_STEERED_OUTCOME 256 /* above every action */
+
+static void build_outcomes(struct boxes *boxes, size_t set, struct hash_table *clauses)
+{
+	const struct policy *policy = boxes->regions->timeline.policies[set];
+
+	for (uint32_t rule = boxes->first[set]; rule < boxes->end[set]; rule++) {
+		const struct dfw_rule_info *info = boxes_rule(boxes, rule);
+		const char *text;
+		uint32_t number;
+
+		boxes->outcomes[rule] = info->action;
+		if (info->action != DFW_ACTION_ALLOW)
+			continue;
+		text = model_steering_text(&boxes->arena, policy_rule_by_id(policy, info->id));
+		if (!text)
+			continue;
+		hash_table_number(&boxes->arena, clauses, text, strlen(text), &number);
+		boxes->outcomes[rule] = FIRST_STEERED_OUTCOME + number;
+	}
+}
+
 void boxes_init(struct boxes *boxes, const struct regions *regions,
 		const struct compiled_ruleset *first, const struct compiled_ruleset *second,
 		const struct box_locals *locals)
@@ -585,6 +608,7 @@ void boxes_init(struct boxes *boxes, const struct regions *regions,
 		.wanted = locals->classes,
 		.dimension = locals->own ? DFW_DIM_LOCAL_OWN : DFW_DIM_LOCAL_FOREIGN,
 	};
+	struct hash_table clauses = {};
 
 	*boxes = (struct boxes){.regions = regions, .rulesets = {first, second}};
 	for (size_t i = 0; i < 2 && boxes->rulesets[i]; i++) {
@@ -592,6 +616,9 @@ void boxes_init(struct boxes *boxes, const struct regions *regions,
 		boxes->end[i] = boxes->nr_rules + boxes->rulesets[i]->header.nr_rules + 1;
 		boxes->nr_rules = (boxes->end[i] + 63) / 64 * 64;
 	}
+	boxes->outcomes = arena_new(&boxes->arena, uint32_t, boxes->nr_rules);
+	for (size_t i = 0; i < 2 && boxes->rulesets[i]; i++)
+		build_outcomes(boxes, i, &clauses);
 	build_box_values(boxes, DFW_DIM_FIELDS, DFW_L4_FIELDS, DFW_L4_VALUES - 1, &boxes->fields);
 	if (regions->timeline.conditions.nr)
 		boxes->last = BOX_LEVELS;

@@ -73,6 +73,9 @@ struct boxes {
 	uint32_t first[2];
 	uint32_t end[2];
 	uint32_t nr_rules; /* of both rule sets, each padded to a multiple of 64 */
+	/* For each rule, a number that is equal for the same action with the same `mirror` and
+	 * `inspect`. Without these clauses it is the enum dfw_action. */
+	uint32_t *outcomes;
 	struct box_dimension services[BOX_PROTOCOLS];
 	struct box_dimension sources[BOX_PROTOCOLS];
 	struct box_dimension remote;

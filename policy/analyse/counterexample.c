@@ -6,6 +6,7 @@
 #include "counterexample.h"
 #include "hash.h"
 #include "policy/language/build.h"
+#include "policy/language/text_write.h"
 
 #define USUAL_SOURCE_PORT 50000
 #define STEPS_PER_ENTRY	  64 /* charged for the memory of `searched` */
@@ -244,6 +245,9 @@ static const char *with_verdict(struct arena *arena, const char *text,
 	end->rule = arena_strdup(arena, deciding->info->name);
 	text = arena_printf(arena, "%s; %s at %s by %s", text, verbs[deciding->info->action],
 			    end->vport, end->rule);
+	end->steering = model_steering_text(arena, deciding->rule);
+	if (end->steering)
+		text = arena_printf(arena, "%s (%s)", text, end->steering);
 	if (deciding->by_name)
 		return arena_printf(arena, "%s, if its host name has that address", text);
 	return text;

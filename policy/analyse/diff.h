@@ -3,10 +3,10 @@
 #define POLICY_DIFF_H
 
 /* Finds the packets that two policies decide differently. The result is exact: a packet is in one
- * of the changes if and only if its verdict (allow, drop, reject) changes. Logging, limits and
- * counters are not part of the verdict. A listed address is assumed not to have been resolved from
- * a host name; if it was, an `fqdn` rule may decide instead. The diff covers all times from now on,
- * see policy_select_all(). */
+ * of the changes if and only if its verdict (allow, drop, reject) changes, or its `mirror` or
+ * `inspect`. Logging, limits and counters are not compared. A listed address is assumed not to have
+ * been resolved from a host name; if it was, an `fqdn` rule may decide instead. The diff covers all
+ * times from now on, see policy_select_all(). */
 
 #include "arena.h"
 #include "policy/policy.h"

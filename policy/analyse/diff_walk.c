@@ -55,10 +55,10 @@ struct diagram {
 /* ---- Which rules are new --------------------------------------------------------------------- */
 
 /* The key by which rules of the two sets are compared. Two rules are equal if they match the same
- * packets and have the same action. Where `pass` is used, their tier must be the same, too. */
+ * packets and have the same outcome. Where `pass` is used, their tier must be the same, too. */
 struct likeness {
 	uint32_t rests[BOX_PROTOCOLS];
-	uint32_t action;
+	uint32_t outcome;
 	uint32_t tier;
 };
 
@@ -82,7 +82,8 @@ static uint32_t tier_of(const struct dfw_rule_info *info)
 static struct likeness likeness(const struct boxes *boxes, uint32_t rule, bool tiers)
 {
 	const struct dfw_rule_info *info = boxes_rule(boxes, rule);
-	struct likeness like = {.action = info->action, .tier = tiers ? tier_of(info) : 0};
+	struct likeness like = {.outcome = boxes->outcomes[rule],
+				.tier = tiers ? tier_of(info) : 0};
 
 	for (int i = 0; i < BOX_PROTOCOLS; i++)
 		like.rests[i] = boxes->services[i].rest[rule];
@@ -233,29 +234,28 @@ static uint32_t make_diagram_node(struct diagram *diagram, enum box_level level)
 /* Whether it is already certain that both sets decide every packet alike. */
 static bool no_difference(const struct diagram *diagram, const struct box_list *list)
 {
-	enum dfw_action only = DFW_ACTION_PASS;
+	uint32_t only = DFW_ACTION_PASS;
 	bool changed = false, several = false;
 
 	for (uint32_t i = 0; i < list->nr; i++) {
-		enum dfw_action action = boxes_rule(diagram->boxes, list->rules[i])->action;
+		const uint32_t outcome = diagram->boxes->outcomes[list->rules[i]];
 
 		changed |= diagram->changed[list->rules[i]];
-		if (action == DFW_ACTION_PASS)
+		if (outcome == DFW_ACTION_PASS)
 			continue;
-		several |= only != DFW_ACTION_PASS && only != action;
-		only = action;
+		several |= only != DFW_ACTION_PASS && only != outcome;
+		only = outcome;
 	}
 	return !changed || !several;
 }
 
-/* Returns the leaf with the two deciding rules, or 0 if their actions are equal. By now the list
+/* Returns the leaf with the two deciding rules, or 0 if their outcomes are equal. By now the list
  * has, for each rule set, only `pass` rules followed by the deciding rule. */
 static uint32_t make_leaf(struct diagram *diagram, const struct box_list *list)
 {
 	uint32_t rules[2] = {list->rules[list->nr_first - 1], list->rules[list->nr - 1]};
 
-	if (boxes_rule(diagram->boxes, rules[0])->action ==
-	    boxes_rule(diagram->boxes, rules[1])->action)
+	if (diagram->boxes->outcomes[rules[0]] == diagram->boxes->outcomes[rules[1]])
 		return 0;
 	diagram->node->nr = 1;
 	diagram->node->edges[0] = (struct edge){rules[0], rules[1]};

@@ -176,13 +176,14 @@ static uint32_t seeker_follow(const struct seeker *seeker, const struct box_list
 }
 
 /* Whether two rules treat a packet and its flow alike. */
-static bool same_effect(const struct dfw_rule_info *a, const struct dfw_rule_info *b)
+static bool same_effect(const struct boxes *boxes, uint32_t first, uint32_t second)
 {
+	const struct dfw_rule_info *a = boxes_rule(boxes, first), *b = boxes_rule(boxes, second);
 	const uint8_t felt =
 		DFW_RULE_LOG | DFW_RULE_STATELESS | DFW_RULE_LIMIT_SOURCE | DFW_RULE_HELPERS;
 
 	/* Rules with limits always differ: each has its own counter. */
-	return a->action == b->action && a->on_change == b->on_change &&
+	return boxes->outcomes[first] == boxes->outcomes[second] && a->on_change == b->on_change &&
 	       !((a->flags ^ b->flags) & felt) &&
 	       !memcmp(a->helpers, b->helpers, sizeof(a->helpers)) && !a->max_flows &&
 	       !b->max_flows && !a->new_flows && !b->new_flows;
@@ -310,8 +311,7 @@ static bool shown_by_packet(struct seeker *seeker, const struct box_list *list, 
 	if (!on_way)
 		return false;
 	instead = seeker_follow(seeker, list, seeker->rule, NULL);
-	return instead != decides &&
-	       !same_effect(boxes_rule(seeker->boxes, decides), boxes_rule(seeker->boxes, instead));
+	return instead != decides && !same_effect(seeker->boxes, decides, instead);
 }
 
 /* Returns the rule's index in the list, or list->nr if it is absent. */
@@ -334,7 +334,8 @@ static bool all_alike(const struct seeker *seeker, const struct box_list *list, 
 	for (uint32_t i = place + 1; i < list->nr; i++) {
 		const struct dfw_rule_info *other = boxes_rule(seeker->boxes, list->rules[i]);
 
-		if (other->action != DFW_ACTION_PASS && !same_effect(info, other))
+		if (other->action != DFW_ACTION_PASS &&
+		    !same_effect(seeker->boxes, seeker->rule, list->rules[i]))
 			return false;
 	}
 	return true;
@@ -474,6 +475,14 @@ static struct meeting meet_everywhere(struct seeker *seeker, uint32_t first, uin
 	return all;
 }
 
+/* Whether the earlier rule has the action of the later one, and its `mirror` and `inspect` if it
+ * has any. */
+static bool does_as_much(const struct boxes *boxes, uint32_t earlier, uint32_t later)
+{
+	return boxes->outcomes[later] == boxes->outcomes[earlier] ||
+	       boxes->outcomes[later] == boxes_rule(boxes, earlier)->action;
+}
+
 /* Looks for an earlier rule that hides this rule completely or conflicts with it. */
 static void look_back(struct seeker *seeker, uint32_t rule)
 {
@@ -486,7 +495,7 @@ static void look_back(struct seeker *seeker, uint32_t rule)
 
 		if (other->action == DFW_ACTION_PASS || info->action == DFW_ACTION_PASS ||
 		    !seeker->records[before]->used ||
-		    (record->used && other->action == info->action))
+		    (record->used && does_as_much(seeker->boxes, before, rule)))
 			continue;
 		/* A host name could resolve to any address; that alone is not reported as a
 		 * conflict. */
@@ -1007,6 +1016,9 @@ static const char *tenant_value_of_rule(const struct policy *policy, struct tena
 	    precedes_tenant(policy, rule->tier))
 		return "DNS answers, which a guest need not ask for: a later tier can then allow "
 		       "the flow without this rule's limits or server-name";
+	if (rule->names && rule_steers(rule))
+		return "DNS answers, which a guest need not ask for: a later rule can then allow "
+		       "the flow without this rule's mirror or inspect";
 	return NULL;
 }
 

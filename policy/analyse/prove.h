@@ -10,10 +10,11 @@
 enum assertion_outcome { ASSERTION_EMPTY, ASSERTION_HOLDS, ASSERTION_UNKNOWN, ASSERTION_BROKEN };
 ENUM_DECLARE(assertion_outcome);
 
-#define EXAMPLE_END_FIELDS(F)                                      \
-	F(optional_string, vport, VIEWER, "its vport; null: none") \
-	F(string, address, VIEWER, "its IP address")               \
-	F(optional_string, rule, VIEWER, "the rule that decides at this end; null: none is asked")
+#define EXAMPLE_END_FIELDS(F)                                                                      \
+	F(optional_string, vport, VIEWER, "its vport; null: none")                                 \
+	F(string, address, VIEWER, "its IP address")                                               \
+	F(optional_string, rule, VIEWER, "the rule that decides at this end; null: none is asked") \
+	F(optional_string, steering, VIEWER, "its `mirror` and `inspect`", .omit_empty = true)
 RECORD_DECLARE(example_end, EXAMPLE_END_FIELDS);
 
 #define EXAMPLE_PACKET_FIELDS(F)                                                         \

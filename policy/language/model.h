@@ -382,6 +382,9 @@ static inline bool tier_is_confined(const struct tier *tier)
 	return tier->applied_to.nr > 0;
 }
 
+/* Whether one of the tier's rules has `mirror` or `inspect`. */
+bool tier_steers(const struct tier *tier);
+
 /* Returns the block that has the tier's rules. */
 static inline const struct syntax_node *tier_rules_node(const struct tier *tier)
 {

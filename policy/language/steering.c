@@ -6,6 +6,14 @@
 #include "policy/followed.h"
 #include "util.h"
 
+bool tier_steers(const struct tier *tier)
+{
+	list_for_each (rule, &tier->rules)
+		if (rule_steers(*rule))
+			return true;
+	return false;
+}
+
 bool steering_name_valid(const char *name, size_t longest)
 {
 	return name_valid(name) && strlen(name) <= longest;

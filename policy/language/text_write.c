@@ -469,6 +469,16 @@ const char *model_rule_text(struct arena *arena, const struct rule *rule)
 	return memory_stream_close(&stream, arena);
 }
 
+const char *model_steering_text(struct arena *arena, const struct rule *rule)
+{
+	struct memory_stream stream;
+
+	if (!rule || !rule_steers(rule))
+		return NULL;
+	write_steering(memory_stream_open(&stream), rule);
+	return memory_stream_close(&stream, arena) + strlen(" ");
+}
+
 const char *model_operand_text(struct arena *arena, const struct operand *operand)
 {
 	struct memory_stream stream;

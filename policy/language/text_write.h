@@ -13,6 +13,8 @@ const char *model_text(struct arena *arena, const struct policy *model);
 const char *model_tier_head_text(struct arena *arena, const struct tier *tier);
 /* Returns a rule without its name. */
 const char *model_rule_text(struct arena *arena, const struct rule *rule);
+/* Returns a rule's `mirror` and `inspect`, or NULL if it has neither. `rule` may be NULL. */
+const char *model_steering_text(struct arena *arena, const struct rule *rule);
 /* Returns one source or destination, such as "not tag env=prod". */
 const char *model_operand_text(struct arena *arena, const struct operand *operand);
 /* Returns one service, such as "tcp 80, 443". */

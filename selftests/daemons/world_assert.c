@@ -20,6 +20,8 @@
 	GROUPS "default in drop\ndefault out allow\npg: allow from web to db service postgres\n"
 #define PROMISES \
 	"assert allow from web to db service postgres\nassert drop from tag env=test to db\n"
+#define STEERS(options) "s: allow in service tcp 80 mirror ids0 inspect ips " options "\n"
+#define PLAIN		"p: allow in service tcp\n"
 #define FLEET                                                                                     \
 	"web1 --mac 02:00:00:00:00:0a --ip 10.0.0.1 --tag app=web\nweb2 --mac 02:00:00:00:00:0b " \
 	"--ip 10.0.0.2 --tag app=web\n"                                                           \
@@ -110,6 +112,16 @@ static void test_without_daemon(void)
 			    1, "by default/pg*dropped at db1 by default in"));
 		CHECK(fails("trace --from nobody --to db1 5432 --policy " OFFLINE, 2, "no vport"));
 	}
+	TEST("trace with a policy file shows the steering, and fmt keeps it")
+	{
+		CHECK(writes(
+			POLICY_FILE,
+			"a: allow in   mirror ids0  inspect ips first 1024K\ndefault out allow"));
+		CHECK(writes(VPORTS, FLEET) && does("policy fmt " POLICY_FILE));
+		CHECK(shows("trace --from web1 --to db1 5432 --policy " OFFLINE,
+			    "by default out; allowed at db1 by default/a (mirror ids0 inspect ips "
+			    "first 1M)"));
+	}
 	TEST("fmt keeps comments and strings, and has nothing to do the second time")
 	{
 		CHECK(writes(
@@ -170,6 +182,33 @@ static void test_changes(void)
 	{
 		CHECK(shows("trace --from 10.77.0.0/24 --to vm2 5432",
 			    "by default/pg*by default in"));
+	}
+	TEST("rules and trace show the steering, and the diff a change of it alone")
+	{
+		CHECK(enforces(STEERS("first 1M") PLAIN) &&
+		      shows("rules", "mirror ids0 inspect ips first 1M"));
+		CHECK(shows("trace --from 10.77.0.20 --to vm2 80",
+			    "mirror ids0 inspect ips first 1M"));
+		CHECK(writes(POLICY_FILE, STEERS("first 1024K") PLAIN));
+		CHECK(shows("policy diff active " POLICY_FILE, "no effect on traffic"));
+		CHECK(writes(POLICY_FILE, STEERS("fail open") PLAIN));
+		CHECK(shows("policy apply --dry-run " POLICY_FILE,
+			    "tcp 80*allowed by default/s (mirror ids0 inspect ips first 1M); then "
+			    "allowed by "
+			    "default/s (mirror ids0 inspect ips fail open)"));
+	}
+	TEST("a plain rule that takes a steering rule's flows is found, and one after it is no "
+	     "fault")
+	{
+		CHECK(does("policy lint") && !strstr(printed, "default/s"));
+		CHECK(writes(POLICY_FILE, PLAIN STEERS("first 1M")));
+		CHECK(shows("policy diff active " POLICY_FILE,
+			    "first 1M); then allowed by default/p"));
+		CHECK(shows("policy lint " POLICY_FILE, "default/s*fully shadowed by default/p"));
+		CHECK(writes(POLICY_FILE, "p: allow in from 10.0.0.0/8 service tcp\n" STEERS("")));
+		CHECK(shows("policy lint " POLICY_FILE, "default/s*partly shadowed by default/p"));
+		CHECK(shows("rule add --first allow in service ssh inspect ips first 2048",
+			    "first 2K"));
 	}
 	TEST("lint and trace exit with 1 on request")
 	{

@@ -188,7 +188,7 @@ static const char *const grammar[][2] = {
 		      "until \"2099-01-01 00:00\"|schedule \"mon-sun\"|disabled"},
 	{"state", "tcp|udp"},
 	{"option", "|stateless|on-change keep|on-change kill|limit 1/hour per source|max-flows 1|"
-		   "limit 1/hour burst 3"},
+		   "limit 1/hour burst 3|!mirror ids0|!inspect ips first 1K"},
 	{"denial", "drop|reject|pass"},
 	{"body", "allow <way> from <peer> to <peer> service <items> <option> <condition>|"
 		 "allow in from <peer> <option>|<denial> out to <peer>|"
@@ -241,9 +241,10 @@ static const char *const grammar[][2] = {
 	{"pve-mac", "02|06|08|55"},
 	{"taken", "<ip>|!10.77.0.2|!10.77.0.4|!10.77.0.6|!10.77.0.6|!10.77.0.8"},
 	{"pve-firewall",
-	 "[OPTIONS]\nenable: <pve-on>\nmacfilter: <pve-on>\npolicy_in: <pve-action>\n"
+	 "[OPTIONS]\nenable: <pve-on>\nmacfilter: <pve-on>\npolicy_in: <pve-action>\n<pve-ips>"
 	 "[IPSET <pve-set>]\n<ip>\n<claim>\n<claim>\n[IPSET peers]\n<address>\n"
 	 "[RULES]\nIN ACCEPT -p tcp -dport 7001:7007\n<pve-rule>\n<pve-rule>\n"},
+	{"pve-ips", "|!ips: 1\n|!ips: 1\nips_queues: ids0\n"},
 	{"pve-set", "ipfilter-net0|ipfilter-net0|unused"},
 	{"pve-action", "ACCEPT|DROP|REJECT"},
 	{"pve-rule",

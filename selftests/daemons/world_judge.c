@@ -269,8 +269,8 @@ static void make_rule(struct plan *plan, size_t index)
 	static const char *const ways[] = {"", "in", "out"};
 	static const char *const clauses[] = {"",
 					      "",
-					      "",
-					      "",
+					      "mirror ids0",
+					      "inspect ips first 1K fail open",
 					      "stateless",
 					      "on-change keep",
 					      "on-change kill",

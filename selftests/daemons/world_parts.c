@@ -142,6 +142,75 @@ static bool resets(const char *policy)
 
 /* ---- Written cases --------------------------------------------------------------------------- */
 
+#define ACME_WITH(rules) "tier acme applied-to tag site { " rules " }\n"
+#define STEERED		 "s: allow in service tcp 9000 mirror ids0"
+
+static bool is_refused(const char *operation, json_t *arguments, const char *why)
+{
+	return or_show(!calls(ACME, operation, arguments) && has_words(printed, why), operation);
+}
+
+static json_t *view_of(const char *view)
+{
+	return json_bundle("p.dfw", json_string(view));
+}
+
+static void test_steering(void)
+{
+	const char *names_device = "only an operator uses `mirror` and `inspect`";
+	const char *is_frozen = "tier acme has an operator's `mirror`";
+
+	TEST("a tenant names no device, in text or in JSON")
+	{
+		CHECK(resets(site(1)) && adds(ACME, ACME, rule_text(ACME, 1)));
+		CHECK(!adds(ACME, ACME, STEERED) && has_words(printed, names_device));
+		CHECK(is_refused("policy-apply", view_of(ACME_WITH("r: allow inspect i")),
+				 names_device));
+		CHECK(is_refused("policy-diff",
+				 json_pack("{s:o}", "after", view_of(ACME_WITH(STEERED))),
+				 names_device));
+		CHECK(is_refused("policy-apply",
+				 view_of("{\"tiers\": [{\"name\": \"acme\", \"applied_to\": "
+					 "[{\"tag\": {\"key\": \"site\"}}], "
+					 "\"rules\": [{\"name\": \"r\", \"action\": \"allow\", "
+					 "\"mirror\": \"m\"}]}]}"),
+				 names_device));
+		CHECK(fails("rule add --tier acme " STEERED, 2, "belongs in an operator's tier"));
+	}
+	TEST("a tenant neither removes nor shadows an operator's steering in its tier")
+	{
+		const json_int_t earlier = json_integer_value(
+			json_object_get(adds(ACME, ACME, rule_text(ACME, 2)), "generation"));
+
+		CHECK(resets(ACME_WITH(STEERED)) && owner_applies(ACME, ACME_WITH(STEERED)));
+		CHECK(is_refused("policy-apply", view_of(ACME_WITH("")), is_frozen));
+		CHECK(is_refused("policy-apply", view_of(ACME_WITH("r: allow; " STEERED)),
+				 is_frozen));
+		CHECK(is_refused("rule-del", json_pack("{s:s}", "rule", "acme/s"), is_frozen));
+		CHECK(earlier && is_refused("policy-rollback",
+					    json_pack("{s:I}", "generation", earlier), "operator"));
+		CHECK(shows("policy show", "mirror ids0"));
+	}
+	TEST("a tenant does not see the steering of a later tier")
+	{
+		const char *rule = "r: allow in service tcp 9000";
+		json_t *after = view_of(text(ACME_WITH("%s; d: drop in service tcp 9001"), rule));
+		json_t *trace = json_pack("{s:s, s:s, s:s}", "from", "10.77.0.20", "to", "vm1",
+					  "service", "tcp 9000");
+
+		CHECK(resets(ACME_WITH(
+			"") "tier late { s: allow in service tcp 9000-9001 mirror ids0 }"));
+		CHECK(calls(INFRA, "trace", json_deep_copy(trace)) && strstr(printed, "ids0"));
+		CHECK(calls(ACME, "trace", trace) && strstr(printed, "late/s") &&
+		      !strstr(printed, "ids0"));
+		CHECK(calls(ACME, "policy-diff", json_pack("{s:o}", "after", after)));
+		CHECK(or_show(strstr(printed, "tcp 9001") && !strstr(printed, "tcp 9000") &&
+				      !strstr(printed, "ids0"),
+			      "diff"));
+		CHECK(calls(ACME, "rules", NULL) && !strstr(printed, "ids0"));
+	}
+}
+
 static void test_upgrade(void)
 {
 	TEST("the tiers that had editors under dfw 0.4 outlast the operator's next apply")
@@ -797,6 +866,7 @@ int main(void)
 	test_owners();
 	test_initial_content();
 	test_faults();
+	test_steering();
 	test_split_brain();
 	test_random();
 	test_assertions();

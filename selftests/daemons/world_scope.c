@@ -100,6 +100,15 @@ static void test_objects(void)
 		CHECK(!scope_owns(&scope, SCOPE_TAG_KEY, "a-off"));
 		CHECK(scope_owns(&scope, SCOPE_TAG_KEY, "a-on"));
 	}
+	TEST("nor what the own tier uses while an operator steers traffic in it")
+	{
+		CHECK(reads("group a-g { tag a-k }\n" OWN "{ r: allow from a-g }"));
+		CHECK(scope_owns(&scope, SCOPE_GROUP, "a-g") &&
+		      scope_owns(&scope, SCOPE_TAG_KEY, "a-k"));
+		CHECK(reads("group a-g { tag a-k }\n" OWN "{ r: allow from a-g inspect i }"));
+		CHECK(!scope_owns(&scope, SCOPE_GROUP, "a-g") &&
+		      !scope_owns(&scope, SCOPE_TAG_KEY, "a-k"));
+	}
 	TEST("no name makes another tenant's tier visible")
 	{
 		CHECK(reads(OWN "{ }\ntier a-b applied-to tag t=b { }\n"
@@ -263,7 +272,8 @@ static struct verdict_change change_at(const char *vport, const char *service)
 {
 	struct verdict_change change = {.service = service, .source_ports = "", .fields = ""};
 
-	change.before.rule = change.after.rule = "a/r";
+	change.before = (struct deciding_rule){.rule = "a/r", .action = DFW_ACTION_DROP};
+	change.after = (struct deciding_rule){.rule = "a/r", .action = DFW_ACTION_ALLOW};
 	*list_push(&arena, &change.vports) = vport;
 	return change;
 }

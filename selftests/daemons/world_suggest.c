@@ -458,6 +458,15 @@ int main(int argc, char **argv)
 		CHECK(enforces(kept) && does("policy suggest") &&
 		      or_show(strstr(printed, kept), "policy suggest"));
 	}
+	TEST("a rule that mirrors or inspects stays, and no suggested rule shadows it")
+	{
+		CHECK(enforces("tier t { a: allow in service tcp 1; ids: allow in service tcp "
+			       "mirror ids0; "
+			       "old: allow }\n"));
+		CHECK(shows("policy suggest --by tag:app",
+			    "ids: allow in service tcp mirror ids0*tier seen"));
+		CHECK(!strstr(printed, "old:"));
+	}
 	TEST("the trusted resolver stays, and a server that a VM has asked does not become one")
 	{
 		CHECK(enforces("no: drop service tcp 6379\ndns: allow out to 10.77.0.53 service "

@@ -21,7 +21,7 @@
 #include "util.h"
 #include "policy/analyse/lookup.h"
 
-static struct rulegen generator;
+static struct rulegen generator, steering_generator;
 
 static uint32_t below(uint32_t limit)
 {
@@ -61,12 +61,14 @@ static const char *const services[] = {
 	"tcp 1 from-port 2, icmp 8",
 };
 static const char *const actions[] = {"allow", "drop", "reject", "pass"};
+static const char *const steerings[] = {" mirror m", " inspect m", " inspect m first 1K",
+					" inspect m fail open"};
 
 #define MAX_LINES 24
 
 struct text {
 	char groups[2][160];
-	char rules[MAX_LINES][200];
+	char rules[MAX_LINES][240];
 	int nr_rules;
 	int second_tier;      /* the rule that begins it */
 	const char *confined; /* the first tier's applied-to, or "" */
@@ -104,6 +106,22 @@ static void make_fields(char *text)
 				 field->keyword, (1U << field->bits) - 1);
 }
 
+/* Returns the end of a rule's line from its `mirror` or `inspect` on, which may be empty. */
+static char *steering_in(const char *line)
+{
+	return strstr(line, " mirror") ?: strstr(line, " inspect") ?: strchr(line, '\0');
+}
+
+/* Gives half of the allow rules a new steering clause, and the others none. */
+static void set_steering(char *line)
+{
+	const uint32_t choice = rulegen_below(&steering_generator, 2 * ARRAY_SIZE(steerings));
+
+	*steering_in(line) = '\0';
+	if (begins_with(line, "allow") && choice < ARRAY_SIZE(steerings))
+		strcat(line, steerings[choice]);
+}
+
 static void make_rule(char *text)
 {
 	static const char *const directions[] = {" in", " out", ""};
@@ -117,6 +135,7 @@ static void make_rule(char *text)
 		strcat(text, services[below(ARRAY_SIZE(services))]);
 	}
 	make_fields(text);
+	set_steering(text);
 }
 
 static void make_group(char *text)
@@ -153,7 +172,7 @@ static void make_text(struct text *text)
 /* Changes a line or two, as an operator would. */
 static void edit_text(struct text *text)
 {
-	char saved[200];
+	char saved[240];
 	int one, other;
 
 	for (uint32_t changes = below(3) + 1; changes && text->nr_rules; changes--) {
@@ -393,7 +412,16 @@ static void show_changes(const struct policy_diff *diff)
 	}
 }
 
-/* The packet is in one change when its verdict changes, and in none when it does not. */
+static const char *steering_of(const struct text *text, const struct dfw_rule_info *rule)
+{
+	if (rule->flags & DFW_RULE_DEFAULT || begins_with(rule->name, POLICY_FIRST_TIER))
+		return "";
+	return steering_in(text->rules[atoi(strchr(rule->name, '/') + 2)]);
+}
+
+static struct text pair_texts[2];
+
+/* The packet is in one change when its verdict or steering changes, and otherwise in none. */
 static bool right(const struct compiled *const *compiled, const struct policy_vport *vports,
 		  const struct policy_diff *diff, uint32_t vport, enum dfw_direction direction,
 		  const struct policy_packet *packet, size_t *changed)
@@ -408,7 +436,9 @@ static bool right(const struct compiled *const *compiled, const struct policy_vp
 
 		rules[i] = &ruleset->rules[compiled_lookup(compiled[i], ruleset, packet)];
 	}
-	wanted = rules[0]->action != rules[1]->action;
+	wanted = rules[0]->action != rules[1]->action ||
+		 !streq(steering_of(&pair_texts[0], rules[0]),
+			steering_of(&pair_texts[1], rules[1]));
 	*changed += wanted;
 	for (size_t i = 0; i < diff->changes.nr; i++) {
 		const struct diff_change *change = diff->changes.items[i];
@@ -513,7 +543,7 @@ static const struct policy_vport *make_vports(void)
 static bool test_pair(size_t *changed)
 {
 	const struct policy_vport *vports = make_vports();
-	struct text texts[2];
+	struct text *texts = pair_texts;
 	struct policy *policies[2];
 	struct compiled *compiled[2];
 	struct policy_diff *diff = NULL;
@@ -525,6 +555,8 @@ static bool test_pair(size_t *changed)
 		edit_text(&texts[1]);
 	else
 		make_text(&texts[1]);
+	for (int i = 0; i < texts[1].nr_rules; i += 2)
+		set_steering(texts[1].rules[i]);
 	for (size_t i = 0; i < 2; i++) {
 		policies[i] = parse(&texts[i]);
 		compiled[i] = compile(policies[i], vports, NR_VPORTS);
@@ -668,6 +700,7 @@ static void test_random(uint64_t seed, size_t pairs)
 	{
 		for (size_t i = 0; i < pairs; i++) {
 			rulegen_seed(&generator, seed + i);
+			rulegen_seed(&steering_generator, ~(seed + i));
 			with_fields = (seed + i) & 1;
 			if (CHECK(test_pair(&changed)))
 				continue;
@@ -713,6 +746,7 @@ static void test_random(uint64_t seed, size_t pairs)
 	{
 		for (size_t i = 0; i < pairs; i++) {
 			rulegen_seed(&generator, seed + i);
+			rulegen_seed(&steering_generator, ~(seed + i));
 			with_fields = (seed + i) & 1;
 			if (CHECK(test_lint()))
 				continue;

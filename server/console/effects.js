@@ -11,6 +11,8 @@ const PAST = {allow: 'allowed', drop: 'dropped', reject: 'rejected'};
 
 const overflow = rows => rows.length > MAX_ROWS && h('p.dim', `and ${rows.length - MAX_ROWS} more`);
 const opens = change => change.after.action === 'allow';
+const staysAllowed = change => opens(change) && change.before.action === 'allow';
+const steeringOf = ({rule, steering = 'no mirror or inspect'}) => `${steering} (${rule})`;
 
 // Of the old and the new deciding rule, returns the side of the one that explains the change best:
 // a rule that was edited, or else the more specific one.
@@ -23,15 +25,15 @@ function causeOf(change, rules) {
     return [rule.from, rule.to, rule.service].filter(items => items.length).length;
   };
   const side = weight('before', 'after') > weight('after', 'before') ? 'before' : 'after';
-  const {rule: name, action} = change[side];
+  const {rule: name, action, steering} = change[side];
   const rule = rules[side].get(name);
+  if (staysAllowed(change)) {
+    const text = `From ${steeringOf(change.before)} to ${steeringOf(change.after)}`;
+    return {rule, name, side, text};
+  }
+  const by = rule ? name : name.replace(/^default \w+$/, 'the default');
   const verb = `${side === 'after' ? 'Now' : 'No longer'} ${PAST[action]}`;
-  return {
-    rule,
-    name,
-    side,
-    text: `${verb} by ${rule ? name : name.replace(/^default \w+$/, 'the default')}`,
-  };
+  return {rule, name, side, text: `${verb} by ${by}${steering ? ` (${steering})` : ''}`};
 }
 
 // Returns the source and destination of the cause's rule. If only one of them differs in the other
@@ -118,11 +120,13 @@ export function effects(diff, before, after) {
       )
     );
   };
-  const blocked = changes.filter(change => change.before.action === 'allow');
+  const opened = changes.filter(change => opens(change) && !staysAllowed(change));
+  const blocked = changes.filter(change => !opens(change) && change.before.action === 'allow');
   const neither = changes.filter(change => !opens(change) && change.before.action !== 'allow');
   return [
-    section(changes.filter(opens), 'bad', 'newly allowed (increases exposure)'),
+    section(opened, 'bad', 'newly allowed (increases exposure)'),
     section(blocked, '', 'newly blocked'),
+    section(changes.filter(staysAllowed), '', 'still allowed, with a different mirror or inspect'),
     section(neither, '', 'still blocked, with a different action'),
     !complete && note('warn', 'There are too many differences to list them all.'),
     profiles.length > 0 && note('warn', `The profile settings of ${vmNames(profiles)} change.`),

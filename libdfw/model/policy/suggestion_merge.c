@@ -64,11 +64,12 @@ static const char *flatten(struct arena *arena, const struct policy *policy)
 /* ---- The position ---------------------------------------------------------------------------- */
 
 /* Whether the rule can deny a packet. Even an allow rule can: with a limit it drops the flows
- * beyond the limit, and with `server-name` it rejects QUIC. */
+ * beyond the limit, and with `server-name` it rejects QUIC. A rule with `mirror` or `inspect`
+ * counts too, since it must be neither replaced nor shadowed. */
 static bool rule_can_deny(const struct rule *rule)
 {
 	return rule->action == DFW_ACTION_DROP || rule->action == DFW_ACTION_REJECT ||
-	       rule->limit || rule->max_flows || rule->server_name;
+	       rule->limit || rule->max_flows || rule->server_name || rule_steers(rule);
 }
 
 /* Whether this is the tier of the rules outside any tier. */
