@@ -8,7 +8,7 @@ static const char everything[] =
 	"group web { tag app=web and not tag env=test }\n"
 	"group \"in\" { vport \"db-*\", vport a.b, 10.0.0.0/8, 10.0.0.1, 2001:db8::/32, web }\n"
 	"group odd { tag \"a b\"=\"c \\\"d\\\\\" or (x and not (y or z=\"\")\n)\n, tag not in=1 }\n"
-	"group empty { }\n"
+	"group empty { }\ngroup network { }\ngroup first { }\n"
 	"group wild { tag app=d* or app=\"d*\" or \"a b\"=*, tag k8s.io/tier }\n"
 	"group tame { tag v=~1.* or u=a?b&c or w=? }\n"
 	"group but { not web, ranges, not tag a or b\n not 10.0.0.6-10.0.0.7, not vport x }\n"
@@ -34,6 +34,11 @@ static const char everything[] =
 	"  b: allow from tag (a=1 or b) and c applied-to tag x, vport y, not vport z on-change "
 	"kill max-flows 7\n"
 	"  c: reject log\n"
+	"  s1: allow from \"network\" mirror eth0.7 inspect ips first 1536K fail open\n"
+	"  s2: allow to network first service icmp mirror \"in\" inspect \"0\" first 1025\n"
+	"  s3: allow from first service tcp 80 inspect inspect first 1024G fail closed\n"
+	"  s4: allow stateless applied-to tag mirror mirror mirror\n"
+	"  s5: allow out to fqdn a.test service https server-name mirror vx-ids inspect ips\n"
 	"  v: drop vlan 0, 20-29 applied-to tag vlan dscp 1\n"
 	"  d: allow from dscp, not dscp service icmp dscp ef, 0-7, af41, 63 applied-to tag dscp\n"
 	"  e: allow to fqdn dscp service icmp6 comment \"a clause may follow\"\n"
@@ -236,6 +241,18 @@ static const struct {
 	 "a.dfw: groups[0].members[0].tag.and: this must join two expressions or more\n"
 	 "a.dfw: groups[0].members[1].tag: 'key' is missing\n"
 	 "a.dfw: groups[0].members[2].tag.not.key: this has a control character in it\n"},
+	{"an inspector is an object with a name",
+	 "{\"tiers\": [{\"name\": \"t\", \"rules\": [{\"name\": \"a\", \"action\": \"allow\", "
+	 "\"mirror\": \"a/b\", \"inspect\": {\"first\": 0, \"fail\": \"opne\"}}, "
+	 "{\"name\": \"b\", \"action\": \"allow\", \"inspect\": \"ips\"}]}]}",
+	 "a.dfw: tiers[0].rules[0].mirror: 'a/b' is not a name for a device, it must be 1 to 15 "
+	 "letters, digits, '_', '.' and '-', the last two not first\n"
+	 "a.dfw: tiers[0].rules[0].inspect: 'name' is missing\n"
+	 "a.dfw: tiers[0].rules[0].inspect.first: '0' is not a size from 1 to 1024G: write a "
+	 "number "
+	 "of bytes with an optional K, M or G, as in 'first 1M'\n"
+	 "a.dfw: tiers[0].rules[0].inspect.fail: unknown fail 'opne', did you mean 'open'?\n"
+	 "a.dfw: tiers[0].rules[1].inspect: this is an object, not a string\n"},
 	{"profiles have flags, limits, timeouts",
 	 "{\"profiles\": [{\"name\": \"p\", \"flags\": {\"strickt\": true, \"dhcp\": 1}, "
 	 "\"limits\": "
