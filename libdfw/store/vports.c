@@ -477,7 +477,6 @@ int store_get_remote_vports(struct db *db, struct remote_vports *remote)
 	_cleanup_json_ json_t *entries = must_have(json_array());
 	_cleanup_query_ struct db_query query = {};
 	size_t nr_rows = 0;
-	int r;
 
 	if (db)
 		query = db_query(db, SELECT_VPORTS "WHERE remote = 1 ORDER BY handle");
@@ -485,9 +484,7 @@ int store_get_remote_vports(struct db *db, struct remote_vports *remote)
 		json_array_append_new(entries, json_loads(db_text(&query, COLUMN_ENTRY), 0, NULL));
 	if (query.error < 0)
 		return query.error;
-	r = remote_vports_put(remote, entries);
-	if (r < 0)
-		return r;
+	remote_vports_put(remote, entries);
 	remote->unknown = remote->nr != nr_rows;
 	dict_clear(&remote->unsaved);
 	return 0;

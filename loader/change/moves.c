@@ -84,7 +84,7 @@ static int follow_granted(const struct realised *realised, struct vport_spec *sp
 	const bool plain = !entry || json_is_true(json_object_get(entry, "plain"));
 	const bool monitored = would_monitor(realised->policy, spec);
 	_cleanup_spec_ struct vport_spec *next = spec_copy(spec);
-	int r = next ? spec_follow(next, before, now) : -ENOMEM;
+	int r = spec_follow(next, before, now);
 
 	if (r == 0 && plain)
 		r = lacks_grant(realised->policy, next, json_object_get(entry, "grant"));
@@ -170,9 +170,7 @@ static int follow(struct vport_editor *editor, struct vport *vport, json_t *desc
 	if (!description)
 		return 0;
 	spec = spec_copy(vport->spec);
-	if (!spec)
-		r = -ENOMEM;
-	else if (vport->returned)
+	if (vport->returned)
 		r = follow_granted(editor->realised, spec, vport->followed, description);
 	else
 		r = spec_follow(spec, vport->followed, description);
@@ -426,7 +424,7 @@ int moves_release(struct vport_editor *editor, struct vport *vport, const char *
 
 	/* A vport from a device pattern needs no record, since the pattern creates it again. */
 	if (r == 0 && !vport->spec->arriving && !vport->spec->pattern[0]) {
-		r = migrated_add(&editor->vports->migrated, vport->spec);
+		migrated_add(&editor->vports->migrated, vport->spec);
 		editor->vports->changes++;
 	}
 	if (r < 0)

@@ -151,12 +151,10 @@ static int update_vport(struct merge *merge, json_t *description)
 		return 0;
 	if (!vport) {
 		if (json_array_append(merge->missing, description) < 0)
-			return -ENOMEM;
+			out_of_memory();
 		return 0;
 	}
 	spec = spec_copy(vport->spec);
-	if (!spec)
-		return -ENOMEM;
 	r = merge_fields(spec, backup, description);
 	if (r < 0)
 		return r;
@@ -177,7 +175,7 @@ static int update_vport(struct merge *merge, json_t *description)
 	 * that neither can change first. Remove this one, and add it again at the end of the
 	 * pass. */
 	if (json_array_append_new(merge->missing, spec_to_json(spec)) < 0)
-		return -ENOMEM;
+		out_of_memory();
 	return remove_vport(merge, vport);
 }
 

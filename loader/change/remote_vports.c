@@ -24,50 +24,40 @@
 
 /* ---- From dfwsyncd --------------------------------------------------------------------------- */
 
-/* Drops the vports that a complete list lacks. Returns whether any was dropped, or -ENOMEM. */
-static int drop_unlisted(struct remote_vports *remote, const struct vport_news *message)
+/* Drops the vports that a complete list lacks. */
+static void drop_unlisted(struct remote_vports *remote, const json_t *vports)
 {
-	_cleanup_json_ json_t *listed = json_object();
-	const size_t nr = remote->nr;
+	_cleanup_dict_ struct string_set listed = {};
 	json_t *entry;
 	size_t i;
-	int r = 0;
 
-	if (!message->whole)
-		return false;
-	json_array_foreach (message->vports, i, entry)
-		r |= json_object_set(listed, json_text_or(entry, "uuid", ""), entry);
-	for (i = nr; i > 0 && r == 0; i--) {
+	json_array_foreach (vports, i, entry)
+		string_set_add(&listed, json_text_or(entry, "uuid", ""));
+	for (i = remote->nr; i > 0; i--) {
 		const struct remote_vport *vport = remote->list[i - 1];
 
-		if (!json_object_get(listed, json_text(vport->json, "uuid")))
+		if (!dict_has(&listed, json_text(vport->json, "uuid")))
 			remote_vports_drop(remote, vport->uuid);
 	}
-	if (r < 0)
-		return -ENOMEM;
-	return remote->nr != nr;
 }
 
-/* Applies a message of dfwsyncd to the list. Returns whether that has changed, or -ENOMEM. */
-static int take_remote_changes(struct remote_vports *remote, const struct vport_news *message)
+/* Applies a message of dfwsyncd to the list. */
+static void take_remote_changes(struct remote_vports *remote, const struct vport_news *message)
 {
-	int changes = remote_vports_put(remote, message->vports);
-	const int dropped = changes < 0 ? changes : drop_unlisted(remote, message);
 	uint8_t uuid[16];
 
-	if (dropped < 0)
-		return dropped;
+	remote_vports_put(remote, message->vports);
+	if (message->whole)
+		drop_unlisted(remote, message->vports);
 	list_for_each (text, &message->gone)
 		if (uuid_parse(*text, uuid) == 0)
-			changes += remote_vports_drop(remote, uuid);
+			remote_vports_drop(remote, uuid);
 	if (remote->unknown && message->whole) {
 		log_notice("the vports of other hosts are known again");
 		remote->unknown = false;
 		remote_vports_track(remote, false);
 		remote->all_unsaved = true;
-		changes++;
 	}
-	return changes || dropped;
 }
 
 /* Records that the vport's VM has stopped, unless the vport has got a device meanwhile, or is
@@ -85,21 +75,17 @@ static void mark_vm_stopped(struct vports *vports, struct vport *vport)
 	vports_touch(vports, vport, true);
 }
 
-int remote_vports_set(struct vport_editor *editor, const struct remote_news *news,
-		      json_t **duplicates)
+void remote_vports_set(struct vport_editor *editor, const struct remote_news *news,
+		       json_t **duplicates)
 {
 	struct realised *realised = editor->realised;
-	int r;
 
 	realised->remote.fresh_ns = monotonic_ns() + FRESH_NS;
-	r = take_remote_changes(&realised->remote, &news->changes);
-	if (r < 0)
-		return fail_errno(r, "cannot keep the vports of other hosts");
+	take_remote_changes(&realised->remote, &news->changes);
 	list_for_each (uuid, &news->vm_stopped)
 		mark_vm_stopped(editor->vports, vports_find_uuid_text(editor->vports, *uuid));
 	vports_realise_pending(realised);
 	*duplicates = claims_duplicates(&realised->remote);
-	return 0;
 }
 
 /* ---- This host's own claims ------------------------------------------------------------------ */
@@ -196,10 +182,9 @@ int remote_vports_give(struct vport_editor *editor, struct vport *vport, const c
 	if (!remote_vports_find(remote, vport->spec->uuid)) {
 		_cleanup_json_ json_t *list = json_pack("[o]", spec_to_json(vport->spec));
 
-		if (json_object_set_new(json_array_get(list, 0), "host", json_string(host)) < 0 ||
-		    remote_vports_put(remote, list) < 0)
-			return fail_errno(-ENOMEM,
-					  "cannot save a vport that is migrating to another host");
+		if (json_object_set_new(json_array_get(list, 0), "host", json_string(host)) < 0)
+			out_of_memory();
+		remote_vports_put(remote, list);
 	}
 	return vport_del(editor, vport, errors);
 }

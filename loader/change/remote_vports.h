@@ -31,8 +31,8 @@ void remote_vports_tick(struct vport_editor *editor);
 /* Serves dfwsyncd's request `link-remote-vports`: updates the list of other hosts' vports, and the
  * kernel's tables. After a failure the next request tries again. *duplicates gets the vports that
  * duplicate another's name or address, from claims_duplicates(). */
-int remote_vports_set(struct vport_editor *editor, const struct remote_news *news,
-		      json_t **duplicates);
+void remote_vports_set(struct vport_editor *editor, const struct remote_news *news,
+		       json_t **duplicates);
 
 /* Hands a local vport over to `host`. A single update of the kernel's tables removes it here and
  * adds it as a remote vport, so it stays in its groups without waiting for dfwsyncd. Returns as

@@ -504,9 +504,8 @@ int repair_open(struct repair *repair)
 	const unsigned int links = repair->hooks->hook == HOOK_CLSACT ? RTMGRP_LINK : 0;
 	int r;
 
-	repair->health = calloc(DFW_MAX_VPORTS + DFW_MAX_UPLINKS, sizeof(*repair->health));
-	if (!repair->health)
-		return -ENOMEM;
+	repair->health =
+		must_have(calloc(DFW_MAX_VPORTS + DFW_MAX_UPLINKS, sizeof(*repair->health)));
 	r = hook_probe_init(&repair->probe, repair->instance->name);
 	if (r == 0)
 		r = netlink_watch(NETLINK_ROUTE, RTMGRP_TC | links, &repair->tc);

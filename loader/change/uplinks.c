@@ -276,9 +276,7 @@ int uplink_add(struct uplinks *uplinks, const struct uplink_spec *requested, boo
 		r = clear_counters(uplinks->object, number);
 	if (r < 0)
 		return r;
-	uplink = calloc(1, sizeof(*uplink));
-	if (!uplink)
-		return fail_errno(-ENOMEM, "uplink %s", requested->name);
+	uplink = must_have(calloc(1, sizeof(*uplink)));
 	*uplink = (struct uplink){
 		.mode = requested->mode, .configured = configured, .number = number};
 	strcpy(uplink->name, requested->name);

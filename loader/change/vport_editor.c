@@ -34,17 +34,13 @@ static int unlearn(const struct vports *vports, struct wanted *wanted,
 	if (r < 0)
 		return r;
 	for (struct wanted_vport *one = wanted->list; one < wanted->list + wanted->nr; one++) {
-		struct vport_spec *next;
 
 		if (one->spec == claims || !spec_must_unlearn(one->spec, claims))
 			continue;
 		log_notice("vport %s claims an address that vport %s has learned; the latter "
 			   "forgets it",
 			   claims->name, one->spec->name);
-		next = wanted_change(one);
-		if (!next)
-			return fail_errno(-ENOMEM, "vport %s", claims->name);
-		spec_unlearn(next, claims);
+		spec_unlearn(wanted_change(one), claims);
 	}
 	return 0;
 }
@@ -55,11 +51,11 @@ static int prepare_change(struct realised *realised, struct vport *changed,
 			  const struct vport_spec *spec, struct revision **revision,
 			  struct db_transaction *transaction, struct policy_errors *errors)
 {
-	_cleanup_wanted_ struct wanted wanted = {calloc(1, sizeof(*wanted.list)),
+	_cleanup_wanted_ struct wanted wanted = {must_have(calloc(1, sizeof(*wanted.list))),
 						 .gone = spec ? NULL : changed};
-	int r = wanted.list ? 0 : fail_errno(-ENOMEM, "vport %s", changed->spec->name);
+	int r = 0;
 
-	if (r == 0 && spec) {
+	if (spec) {
 		wanted.list[wanted.nr++] = (struct wanted_vport){.vport = changed, .spec = spec};
 		r = unlearn(realised->vports, &wanted, spec);
 	}
@@ -146,11 +142,10 @@ static int prepare_new(struct realised *realised, struct new_vport *new, size_t 
 		       struct revision **revision, struct db_transaction *transaction,
 		       struct policy_errors *errors)
 {
-	_cleanup_wanted_ struct wanted wanted = {.list = calloc(nr, sizeof(*wanted.list))};
+	_cleanup_wanted_ struct wanted wanted = {
+		.list = must_have(calloc(nr, sizeof(*wanted.list)))};
 	int r = 0;
 
-	if (!wanted.list)
-		return fail_errno(-ENOMEM, "cannot add %zu vports", nr);
 	for (size_t i = 0; i < nr; i++)
 		wanted.list[wanted.nr++].spec = *new[i].spec;
 	wanted_sort(&wanted);
@@ -188,8 +183,8 @@ static void unmake_vports(struct vports *vports, struct new_vport *new, size_t n
 static int make_vports(struct vport_editor *editor, struct new_vport *new, size_t nr,
 		       struct revision *revision)
 {
-	_cleanup_free_ struct vport **vports = calloc(nr, sizeof(struct vport *));
-	int r = vports ? 0 : fail_errno(-ENOMEM, "cannot make %zu vports", nr);
+	_cleanup_free_ struct vport **vports = must_have(calloc(nr, sizeof(struct vport *)));
+	int r = 0;
 
 	for (size_t i = 0; i < nr && r == 0; i++) {
 		r = create_vport(editor->realised, &new[i], revision);
@@ -270,7 +265,7 @@ static int displace_returned(struct vport_editor *editor, const struct vport_spe
 	while (r == 0 && (vport = vports_find_replaced(editor->vports, spec))) {
 		r = vport->ifindex ? editor->block(editor->early_block, vport->ifindex) : 0;
 		if (r == 0 && !vport->spec->arriving)
-			r = migrated_add(&editor->vports->migrated, vport->spec);
+			migrated_add(&editor->vports->migrated, vport->spec);
 		if (r == 0)
 			r = vport_del(editor, vport, errors);
 	}
@@ -280,9 +275,8 @@ static int displace_returned(struct vport_editor *editor, const struct vport_spe
 int vports_add(struct vport_editor *editor, struct vport_spec **specs, size_t nr,
 	       struct policy_errors *errors)
 {
-	_cleanup_free_ struct new_vport *new = calloc(nr + 1, sizeof(*new));
-	int r = new ? vports_check_capacity(editor->vports, nr)
-		    : fail_errno(-ENOMEM, "cannot add %zu vports", nr);
+	_cleanup_free_ struct new_vport *new = must_have(calloc(nr + 1, sizeof(*new)));
+	int r = vports_check_capacity(editor->vports, nr);
 
 	for (size_t i = 0; i < nr && r == 0; i++) {
 		new[i].spec = &specs[i];
@@ -501,8 +495,8 @@ static int spec_by_pattern(const struct vports *vports, const char *device,
 	/* No pattern, not even "*", applies to a device that carries the host's own traffic. */
 	if (!pattern || device_of_host(vports, device))
 		return 0;
-	if (!made || getrandom(made->uuid, sizeof(made->uuid), 0) < 0)
-		return fail_errno(-ENOMEM, "device %s", device);
+	if (getrandom(made->uuid, sizeof(made->uuid), 0) < 0)
+		return fail_errno(-errno, "device %s", device);
 	strcpy(made->pattern, pattern->pattern);
 	snprintf(made->dev, sizeof(made->dev), "%s", device);
 	r = name_after_device(vports, device, made);
@@ -579,8 +573,6 @@ int vport_quarantine(struct vport_editor *editor, struct vport *vport, const cha
 	if (spec_is_quarantined(vport->spec) == on &&
 	    (!on || streq(tag, spec_quarantine_tag(vport->spec))))
 		return lags ? overrides_update(editor->realised) : 0;
-	if (!spec)
-		return fail_errno(-ENOMEM, "vport %s", vport->spec->name);
 	r = spec_tag_quarantine(spec, tag);
 	if (r < 0)
 		return r;
@@ -610,8 +602,6 @@ int vport_may_change(const struct vport *vport, const struct vport_spec *spec)
 	if (!(vport->config.flags & DFW_VPORT_HELD) || comes)
 		return 0;
 	rest = spec_copy(spec);
-	if (!rest)
-		return fail_errno(-ENOMEM, "vport %s", spec->name);
 	strcpy(rest->dev, vport->spec->dev);
 	rest->found = vport->spec->found;
 	if (spec_equal(rest, vport->spec))

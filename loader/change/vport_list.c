@@ -95,12 +95,9 @@ static int copy_follower_tags(struct vport_spec *spec, const struct vport *old)
 static int read_vport_entry(const struct vports *vports, const struct vport_document *entry,
 			    struct vport_spec **spec)
 {
-	_cleanup_spec_ struct vport_spec *read = spec_new();
-	int r;
+	_cleanup_spec_ struct vport_spec *read = must_have(spec_new());
+	int r = spec_set_name(read, entry->name);
 
-	if (!read)
-		return fail_errno(-ENOMEM, "vport-apply");
-	r = spec_set_name(read, entry->name);
 	if (r == 0)
 		r = copy_follower_tags(read, vports_find(vports, read->name));
 	if (r == 0)
@@ -233,10 +230,8 @@ static int make_plans(struct vport_editor *editor, const struct vport_list *list
 	if (entries->nr > DFW_MAX_VPORTS)
 		return fail(-ENOSPC, "a host can have at most %d vports: the list has %zu",
 			    DFW_MAX_VPORTS, entries->nr);
-	plans->index = calloc(1, sizeof(*plans->index));
-	plans->list = calloc(entries->nr + editor->vports->nr + 1, sizeof(*plans->list));
-	if (!plans->list || !plans->index)
-		return fail_errno(-ENOMEM, "vport-apply");
+	plans->index = must_have(calloc(1, sizeof(*plans->index)));
+	plans->list = must_have(calloc(entries->nr + editor->vports->nr + 1, sizeof(*plans->list)));
 	for (size_t i = 0; i < entries->nr; i++) {
 		const struct vport_document *entry = &entries->items[i];
 		int r = plan_entry(editor, list, entry, plans);
@@ -252,11 +247,10 @@ static int make_plans(struct vport_editor *editor, const struct vport_list *list
 
 static int check_lockout(const struct vport_editor *editor, const struct plans *plans)
 {
-	_cleanup_free_ struct proposed_vport *vports = calloc(plans->nr + 1, sizeof(*vports));
+	_cleanup_free_ struct proposed_vport *vports =
+		must_have(calloc(plans->nr + 1, sizeof(*vports)));
 	const struct proposed_change change = {.vports = vports, .nr_vports = plans->nr};
 
-	if (!vports)
-		return fail_errno(-ENOMEM, "vport-apply");
 	for (size_t i = 0; i < plans->nr; i++) {
 		vports[i].spec = plans->list[i].spec;
 		if (plans->list[i].vport)
@@ -288,12 +282,10 @@ static void report_plans(const struct plans *plans, struct arena *arena,
 static int add_new(struct vport_editor *editor, struct plans *plans, struct policy_errors *errors)
 {
 	_cleanup_free_ struct vport_spec **specs =
-		calloc(plans->nr + 1, sizeof(struct vport_spec *));
+		must_have(calloc(plans->nr + 1, sizeof(struct vport_spec *)));
 	size_t nr = 0;
 	int r;
 
-	if (!specs)
-		return fail_errno(-ENOMEM, "vport-apply");
 	for (size_t i = 0; i < plans->nr; i++)
 		if (!plans->list[i].vport)
 			specs[nr++] = TAKE_PTR(plans->list[i].spec);

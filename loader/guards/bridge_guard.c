@@ -36,7 +36,7 @@
 /* Merges the guards from commands and from the configuration. */
 static json_t *wanted_guards(const struct config *config, const json_t *guarded)
 {
-	json_t *all = json_deep_copy(guarded), *known, *trusted;
+	json_t *all = must_have(json_deep_copy(guarded)), *known, *trusted;
 	const char *key;
 
 	json_object_foreach (config->bridges, key, trusted) {
@@ -69,8 +69,8 @@ static struct ovs *find_switch(const struct bridge_guard *guard, const char *nam
 }
 
 /* Starts tracking the guarded Open vSwitch bridges, or all of them if `guards` is NULL. */
-static int add_switches(struct bridge_guard *guard, const char *instance,
-			const struct link_table *table, const json_t *guards)
+static void add_switches(struct bridge_guard *guard, const char *instance,
+			 const struct link_table *table, const json_t *guards)
 {
 	for (size_t i = 0; i < table->nr; i++) {
 		const struct link_event *link = &table->links[i];
@@ -81,14 +81,11 @@ static int add_switches(struct bridge_guard *guard, const char *instance,
 			continue;
 		if (ARRAY_GROW(&guard->switches, guard->nr_switches, &guard->capacity_switches, 4) <
 		    0)
-			return -ENOMEM;
+			out_of_memory();
 		ovs = ovs_new(instance, link->name);
-		if (!ovs)
-			return -ENOMEM;
 		guard->switches[guard->nr_switches++] = ovs;
 		ovs_ask(ovs);
 	}
-	return 0;
 }
 
 static int scan_guards(struct bridge_guard *guard, const json_t *guarded, struct guard_scan *scan)
@@ -100,16 +97,12 @@ static int scan_guards(struct bridge_guard *guard, const json_t *guarded, struct
 	scan->guards = wanted_guards(&guard->instance->config, guarded);
 	scan->all_bridges = guard->no_bridge_names || !names_all_bridges(scan->guards);
 	scan->leaving = guard->leaving;
-	if (!scan->guards)
-		r = -ENOMEM;
-	else if (json_object_size(scan->guards))
+	if (json_object_size(scan->guards))
 		r = link_table_read(&scan->table);
-	if (r == 0)
-		r = add_switches(guard, guard->instance->name, &scan->table, scan->guards);
-	if (r == 0)
-		r = guard_scan_run(scan, guard->switches, guard->nr_switches);
 	if (r < 0)
 		return fail_errno(r, "cannot list the devices for the guard");
+	add_switches(guard, guard->instance->name, &scan->table, scan->guards);
+	guard_scan_run(scan, guard->switches, guard->nr_switches);
 	return 0;
 }
 
@@ -260,16 +253,13 @@ static void write_boot_script(FILE *file, const struct bridge_guard *guard)
 		host_table_write(file, &guard_tables[HOST_BOOT_TABLE], &guard->host);
 }
 
-/* Returns the nft script for one table, or for NULL the boot script with all tables. Returns NULL
- * without memory. */
+/* Returns the nft script for one table, or for NULL the boot script with all tables. */
 static char *guard_text(const struct bridge_guard *guard, const struct guard_table *only)
 {
 	char *text = NULL;
 	size_t bytes;
-	FILE *file = open_memstream(&text, &bytes);
+	FILE *file = must_have(open_memstream(&text, &bytes));
 
-	if (!file)
-		return NULL;
 	fputs("# dfwd writes this: dfwctl(8), GUARDS.\n", file);
 	if (!only)
 		write_boot_script(file, guard);
@@ -278,7 +268,7 @@ static char *guard_text(const struct bridge_guard *guard, const struct guard_tab
 	else
 		guard_table_write(file, only, guard->instance->name, &guard->scan, false);
 	if (fclose(file) != 0)
-		return NULL;
+		out_of_memory();
 	return text;
 }
 
@@ -319,9 +309,7 @@ static int update_guard_table(struct bridge_guard *guard, size_t i, bool quiet)
 		return 0;
 	if (!needed && !guard->tables[i].absent)
 		r = delete_guard_table(table, guard->instance->name, guard->instance->run_dir);
-	else if (needed && !text)
-		r = -ENOMEM;
-	else if (needed && (!guard->tables[i].text || strcmp(text, guard->tables[i].text) != 0))
+	else if (needed && !streq(text, guard->tables[i].text))
 		r = load_guard_table(guard, i, text, quiet);
 	guard->tables[i].failed = r < 0;
 	guard->tables[i].absent = r == 0 && !needed;
@@ -339,9 +327,8 @@ static int update_bridge_table(struct bridge_guard *guard)
 	if (r != -EIO || guard->scan.all_bridges)
 		return r;
 	guard->scan.all_bridges = true;
-	r = guard_scan_run(&guard->scan, guard->switches, guard->nr_switches);
-	if (r == 0)
-		r = update_guard_table(guard, 0, false);
+	guard_scan_run(&guard->scan, guard->switches, guard->nr_switches);
+	r = update_guard_table(guard, 0, false);
 	guard->no_bridge_names = r == 0;
 	if (r == 0)
 		log_warning("this kernel's nftables does not know bridges by name "
@@ -360,7 +347,7 @@ static int write_boot_file(struct bridge_guard *guard)
 	if (!guard->host.realised || host_lacks_policy(&guard->host))
 		return 0;
 	host_tables_refresh(&guard->host);
-	text = must_have(guard_text(guard, NULL));
+	text = guard_text(guard, NULL);
 	if (guard->boot_text && strcmp(text, guard->boot_text) == 0)
 		return 0;
 	state_dir_path(guard->instance, "guard.nft", path);
@@ -643,9 +630,9 @@ static int add_all_switches(struct bridge_guard *guard, const char *instance)
 	_cleanup_link_table_ struct link_table table = {};
 	int r = link_table_read(&table);
 
-	if (r < 0)
-		return r;
-	return add_switches(guard, instance, &table, NULL);
+	if (r == 0)
+		add_switches(guard, instance, &table, NULL);
+	return r;
 }
 
 /* Returns 1 if a guarded bridge of Open vSwitch has no rules, else 0, or a negative errno. */
@@ -949,7 +936,7 @@ static int check_lockout(struct bridge_guard *guard, const struct config *config
 {
 	_cleanup_guard_scan_ struct guard_scan after = {
 		.vports = guard->vports,
-		.guards = must_have(wanted_guards(config, guarded)),
+		.guards = wanted_guards(config, guarded),
 		.all_bridges = guard->scan.all_bridges,
 		.uplinks = uplinks,
 	};
@@ -958,10 +945,9 @@ static int check_lockout(struct bridge_guard *guard, const struct config *config
 	if (!json_object_size(after.guards))
 		return 0;
 	r = link_table_read(&after.table);
-	if (r == 0)
-		r = guard_scan_run(&after, guard->switches, guard->nr_switches);
 	if (r < 0)
 		return fail_errno(r, "cannot list the devices for the guard");
+	guard_scan_run(&after, guard->switches, guard->nr_switches);
 	for (size_t i = 0; i < after.table.nr; i++) {
 		const struct link_event *link = &after.table.links[i];
 		const bool is_hosts =

@@ -296,10 +296,12 @@ void early_block_update(struct early_block *early_block)
 
 	guest_devices_names(&names, &early_block->instance->config, vports->uplinks);
 	has_other_names = memcmp(&names, &early_block->devices.names, sizeof(names)) != 0;
-	if ((early_block->vports_seen != vports->changes + 1 || has_other_names) &&
-	    guest_devices_collect(&next, vports) == 0) {
-		const bool changed = !early_block->vports_seen ||
-				     !guest_devices_equal(&next, &early_block->devices);
+	if (early_block->vports_seen != vports->changes + 1 || has_other_names) {
+		bool changed;
+
+		guest_devices_collect(&next, vports);
+		changed = !early_block->vports_seen ||
+			  !guest_devices_equal(&next, &early_block->devices);
 
 		if (!early_block->vports_seen || has_other_names)
 			guest_devices_save_trusted(early_block->instance);

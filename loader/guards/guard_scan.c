@@ -347,7 +347,7 @@ static void note_filtered(const struct guard_scan *scan)
 	}
 }
 
-int guard_scan_run(struct guard_scan *scan, struct ovs *const *switches, size_t nr)
+void guard_scan_run(struct guard_scan *scan, struct ovs *const *switches, size_t nr)
 {
 	_cleanup_arena_ struct arena arena = {};
 	const struct port_guard_list port_guards = port_guards_of(&arena, scan->guards, NULL);
@@ -355,10 +355,8 @@ int guard_scan_run(struct guard_scan *scan, struct ovs *const *switches, size_t 
 
 	free(scan->devices);
 	json_decref(scan->faults);
-	scan->devices = calloc(scan->table.nr + 1, sizeof(*scan->devices));
-	scan->faults = json_object();
-	if (!scan->devices || !scan->faults)
-		return -ENOMEM;
+	scan->devices = must_have(calloc(scan->table.nr + 1, sizeof(*scan->devices)));
+	scan->faults = must_have(json_object());
 	note_filtered(scan);
 	for (size_t i = 0; i < scan->table.nr; i++) {
 		check_subject(scan, &links[i]);
@@ -375,7 +373,6 @@ int guard_scan_run(struct guard_scan *scan, struct ovs *const *switches, size_t 
 		judge_device(scan, &links[i]);
 	for (size_t i = 0; i < scan->table.nr; i++)
 		judge_by_port_guards(scan, &port_guards, &links[i]);
-	return 0;
 }
 
 void guard_scan_free(struct guard_scan *scan)

@@ -42,8 +42,8 @@ struct guard_scan {
 #define _cleanup_guard_scan_ _cleanup_(guard_scan_free)
 void guard_scan_free(struct guard_scan *scan);
 
-/* Fills `devices` and `faults`. `switches` names the ports of Open vSwitch. 0 or -ENOMEM. */
-int guard_scan_run(struct guard_scan *scan, struct ovs *const *switches, size_t nr);
+/* Fills `devices` and `faults`. `switches` names the ports of Open vSwitch. */
+void guard_scan_run(struct guard_scan *scan, struct ovs *const *switches, size_t nr);
 
 /* The result for a device; NULL: the scan has not seen it. */
 const struct scanned_device *guard_scan_find(const struct guard_scan *scan, uint32_t ifindex);

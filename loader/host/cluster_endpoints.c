@@ -25,21 +25,15 @@ static void add_endpoint(struct cluster_endpoints *endpoints, const char *name, 
 		return;
 	snprintf(endpoint.name, sizeof(endpoint.name), "%s", name);
 	if (addr_parse(address, &endpoint.address) == 0)
-		endpoints->items[endpoints->nr++] = endpoint;
+		*list_push(NULL, endpoints) = endpoint;
 }
 
-int cluster_endpoints_read(struct cluster_endpoints *endpoints, const struct peer_addresses *report)
+void cluster_endpoints_read(struct cluster_endpoints *endpoints,
+			    const struct peer_addresses *report)
 {
-	struct cluster_endpoint *items =
-		calloc(report->members.nr + report->etcd.nr + 1, sizeof(*items));
-
-	if (!items)
-		return -ENOMEM;
-	free(endpoints->items);
-	*endpoints = (struct cluster_endpoints){.items = items};
+	endpoints->nr = 0;
 	list_for_each (member, &report->members)
 		add_endpoint(endpoints, member->key, member->value, false);
 	list_for_each (url, &report->etcd)
 		add_endpoint(endpoints, "etcd", *url, true);
-	return 0;
 }

@@ -19,11 +19,11 @@ struct cluster_endpoint {
 struct cluster_endpoints {
 	struct cluster_endpoint *items; /* malloc'd */
 	size_t nr;
+	size_t capacity;
 };
 
-/* Replaces the list by dfwsyncd's report. URLs with a host name are left out.
- * Returns 0 or -ENOMEM. */
-int cluster_endpoints_read(struct cluster_endpoints *endpoints,
-			   const struct peer_addresses *report);
+/* Replaces the list by dfwsyncd's report. URLs with a host name are left out. */
+void cluster_endpoints_read(struct cluster_endpoints *endpoints,
+			    const struct peer_addresses *report);
 
 #endif

@@ -53,10 +53,10 @@ static struct host_device *find_host_device(const struct host_devices *devices, 
 
 static struct host_device *add_host_device(struct host_devices *devices, uint32_t ifindex)
 {
-	if (ARRAY_GROW(&devices->list.items, devices->list.nr, &devices->list.capacity, 16) < 0)
-		out_of_memory();
-	devices->list.items[devices->list.nr] = (struct host_device){.ifindex = ifindex};
-	return &devices->list.items[devices->list.nr++];
+	struct host_device *device = list_push(NULL, &devices->list);
+
+	device->ifindex = ifindex;
+	return device;
 }
 
 static int write_host_entry(const struct host_devices *devices, struct host_device *device,
@@ -254,13 +254,6 @@ static void follow_host_device(struct host_scan *scan, const struct link_event *
 		hook_host_device(devices, device, &scan->probe);
 }
 
-static void add_vrf(struct host_devices *devices, uint32_t ifindex)
-{
-	if (ARRAY_GROW(&devices->vrfs.items, devices->vrfs.nr, &devices->vrfs.capacity, 4) < 0)
-		out_of_memory();
-	devices->vrfs.items[devices->vrfs.nr++] = ifindex;
-}
-
 void host_devices_update(struct host_devices *devices)
 {
 	const struct vports *vports = devices->vports;
@@ -292,7 +285,7 @@ void host_devices_update(struct host_devices *devices)
 		if (vport != scan.of_all && may_have_leftovers)
 			hooks_end_host(vports->instance->run_dir, link->ifindex);
 		if (streq(link->kind, "vrf"))
-			add_vrf(devices, link->ifindex);
+			*list_push(NULL, &devices->vrfs) = link->ifindex;
 	}
 	devices->covers_all = scan.of_all != NULL;
 }

@@ -101,19 +101,14 @@ static void add_host(struct check *check, struct peer host)
 	vport = proposed_peer_vport(&host);
 	for (size_t i = 0; i < vport.nr_addresses; i++) {
 		host.address = vport.addresses[i];
-		if (addr_is_link_local6(&host.address))
-			continue;
-		if (ARRAY_GROW(&check->hosts.items, check->hosts.nr, &check->hosts.capacity, 16) <
-		    0)
-			check->after.error = -ENOMEM;
-		else
-			check->hosts.items[check->hosts.nr++] = host;
+		if (!addr_is_link_local6(&host.address))
+			*list_push(NULL, &check->hosts) = host;
 	}
 }
 
-/* `policy` is the one before the change, or NULL. Returns 0 or -ENOMEM. */
-static int check_init(struct check *check, const struct vport_editor *editor,
-		      const struct proposed_change *change, const struct policy *policy)
+/* `policy` is the one before the change, or NULL. */
+static void check_init(struct check *check, const struct vport_editor *editor,
+		       const struct proposed_change *change, const struct policy *policy)
 {
 	const struct remote_vports *remote = &editor->realised->remote;
 
@@ -128,11 +123,10 @@ static int check_init(struct check *check, const struct vport_editor *editor,
 			add_host(check, (struct peer){.local = change->vports[i].spec});
 	/* A follower's part holds only on this host. */
 	if (change->unattended && change->policy)
-		return check->after.error;
+		return;
 	for (size_t i = 0; remote->nr_hosts && i < remote->nr; i++)
 		if (remote->list[i]->liveness != LIVENESS_ENDED)
 			add_host(check, (struct peer){.remote = remote->list[i]});
-	return check->after.error;
 }
 
 /* Whether the change can alter the verdict on a connection from or to the address. Most changes
@@ -216,8 +210,7 @@ struct blocked_host_list lockout_blocked_hosts(const struct vport_editor *editor
 	char prefix[PREFIX_TEXT_LEN], address[ADDR_TEXT_LEN];
 	struct vital_address vital;
 
-	if (check_init(&check, editor, &no_change, editor->realised->policy) < 0)
-		return list;
+	check_init(&check, editor, &no_change, editor->realised->policy);
 	for (size_t n = 0; nth_vital_address(&check, n, &vital); n++) {
 		const struct group_prefix *block = find_block(&check.before, &vital);
 		struct blocked_host *host;
@@ -479,10 +472,11 @@ static int check_under(const struct vport_editor *editor, const struct proposed_
 		       const struct policy *policy)
 {
 	_cleanup_(check_free) struct check check = {};
-	int r = check_init(&check, editor, change, policy);
+	int r;
 
-	if (r < 0 || !check.hosts.nr)
-		return r;
+	check_init(&check, editor, change, policy);
+	if (!check.hosts.nr)
+		return 0;
 	r = check_blocks(&check);
 	if (r == 0)
 		r = check_connections(&check);
@@ -511,35 +505,33 @@ static int check_change(const struct vport_editor *editor, const struct proposed
 
 /* The changed vports, with the specs of the host's own as dfwd would complete them. */
 struct completed_vports {
-	struct proposed_vport *items;
-	struct vport_spec **copies; /* parallel to `items`; NULL for a VM's vport */
-	size_t nr;
+	LIST_OF(struct proposed_vport) list;
+	LIST_OF(struct vport_spec *) copies; /* the completed specs */
 };
 
 static void completed_vports_free(struct completed_vports *vports)
 {
-	for (size_t i = 0; i < vports->nr; i++)
-		spec_free(vports->copies[i]);
-	free(vports->copies);
-	free(vports->items);
+	list_for_each (copy, &vports->copies)
+		spec_free(*copy);
+	free(vports->copies.items);
+	free(vports->list.items);
 }
 
 /* Appends a change of a vport. Returns 0 or fail(). */
 static int complete_vport(const struct vport_editor *editor, struct proposed_vport change,
 			  struct completed_vports *vports)
 {
-	const size_t n = vports->nr++;
+	struct proposed_vport *added = list_push(NULL, &vports->list);
 	struct vport_spec *spec;
 	bool waived;
 	int r;
 
-	vports->items[n] = change;
+	*added = change;
 	if (!change.spec || !spec_is_host(change.spec))
 		return 0;
 	spec = spec_copy(change.spec);
-	if (!spec)
-		return -ENOMEM;
-	vports->items[n].spec = vports->copies[n] = spec;
+	*list_push(NULL, &vports->copies) = spec;
+	added->spec = spec;
 	r = host_spec_prepare(editor, change.old, spec);
 	/* A vport that awaits confirmation counts as being in monitor mode, since it falls back to
 	 * that. An operator who turns a vport on with `--confirm 0` has declined the lockout
@@ -564,7 +556,7 @@ static int complete_membership(const struct vport_editor *editor, const char *ta
 			continue;
 		r = complete_vport(editor, (struct proposed_vport){spec, spec}, vports);
 		if (r == 0)
-			r = spec_tag_host(vports->copies[vports->nr - 1], tag_value);
+			r = spec_tag_host(vports->copies.items[vports->copies.nr - 1], tag_value);
 	}
 	return r;
 }
@@ -572,16 +564,11 @@ static int complete_membership(const struct vport_editor *editor, const char *ta
 int lockout_check(const struct vport_editor *editor, const struct proposed_change *change)
 {
 	_cleanup_(completed_vports_free) struct completed_vports vports = {};
-	const size_t capacity = change->nr_vports + editor->vports->nr + 1;
 	struct proposed_change completed = *change;
 	int r = 0;
 
 	if (!lockout_possible(editor) && !changes_host_vport(change))
 		return 0;
-	vports.items = calloc(capacity, sizeof(*vports.items));
-	vports.copies = calloc(capacity, sizeof(struct vport_spec *));
-	if (!vports.items || !vports.copies)
-		return -ENOMEM;
 	for (size_t i = 0; i < change->nr_vports && r == 0; i++)
 		r = complete_vport(editor, change->vports[i], &vports);
 	if (r == 0 && change->leaves_cluster)
@@ -590,8 +577,8 @@ int lockout_check(const struct vport_editor *editor, const struct proposed_chang
 		r = complete_membership(editor, POLICY_HOST_MEMBER, &vports);
 	if (r < 0)
 		return r;
-	completed.vports = vports.items;
-	completed.nr_vports = vports.nr;
+	completed.vports = vports.list.items;
+	completed.nr_vports = vports.list.nr;
 	return check_change(editor, &completed);
 }
 

@@ -17,7 +17,7 @@
 static int confirm_guest(struct vport_editor *editor, struct vport *vport,
 			 struct policy_errors *errors)
 {
-	_cleanup_spec_ struct vport_spec *spec = must_have(spec_copy(vport->spec));
+	_cleanup_spec_ struct vport_spec *spec = spec_copy(vport->spec);
 	int r;
 
 	if (spec_monitors(spec, &vport->config.profile) &&
@@ -51,8 +51,6 @@ int own_host_confirm(struct vport_editor *editor, struct vport *vport, struct po
 			"and its device, `vport set %s --mode enforce` begins a commit-confirm",
 			name, name);
 	spec = spec_copy(vport->spec);
-	if (!spec)
-		return fail_errno(-ENOMEM, "vport %s", name);
 	spec->host.confirmed = true;
 	spec->host.confirm_until_s = 0;
 	return vport_set(editor, vport, &spec, errors);
@@ -79,7 +77,7 @@ static bool host_has_changed(const struct vport_editor *editor, const struct vpo
 
 static int update_host(struct vport_editor *editor, struct vport *vport, bool confirm_expired)
 {
-	_cleanup_spec_ struct vport_spec *spec = must_have(spec_copy(vport->spec));
+	_cleanup_spec_ struct vport_spec *spec = spec_copy(vport->spec);
 	_cleanup_(policy_errors_free) struct policy_errors errors = {};
 	int r = spec_is_host(spec) ? follow_host(editor, spec) : 0;
 

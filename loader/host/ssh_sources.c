@@ -27,15 +27,11 @@ void ssh_sources_free(struct ssh_sources *sources)
 
 static void add_source(struct source_search *search, struct ssh_source *source)
 {
-	struct ssh_sources *sources = search->sources;
 
 	if (!source->nr_samples)
 		return;
 	source->origin = search->origin;
-	if (ARRAY_GROW(&sources->items, sources->nr, &sources->capacity, 16) < 0)
-		search->state->error = -ENOMEM;
-	else
-		sources->items[sources->nr++] = *source;
+	*list_push(NULL, search->sources) = *source;
 }
 
 static void add_sample(struct ssh_source *source, struct dfw_addr address)
@@ -231,11 +227,9 @@ int ssh_sources_find(struct ssh_sources *sources, struct proposed_state *state,
 		     const struct peer *hosts, size_t nr)
 {
 	const struct policy *policy = state->evaluator.policy;
-	_cleanup_free_ bool *visited = calloc(policy->groups.nr, sizeof(*visited));
+	_cleanup_free_ bool *visited = must_have(calloc(policy->groups.nr, sizeof(*visited)));
 	struct source_search search = {.state = state, .sources = sources, .visited = visited};
 
-	if (!visited)
-		return -ENOMEM;
 	add_management(&search);
 	for (size_t i = 0; i < policy->nr_rules; i++) {
 		const struct rule *rule = policy->rules[i];

@@ -16,13 +16,10 @@ struct link_mac {
 static void append_link(const struct link_event *link, void *data)
 {
 	struct link_macs *macs = data;
+	struct link_mac *entry = list_push(NULL, &macs->list);
 
-	if (ARRAY_GROW(&macs->list, macs->nr, &macs->capacity, 64) < 0) {
-		macs->incomplete = true;
-		return;
-	}
-	macs->list[macs->nr].ifindex = link->ifindex;
-	memcpy(macs->list[macs->nr++].mac, link->mac, sizeof(link->mac));
+	entry->ifindex = link->ifindex;
+	memcpy(entry->mac, link->mac, sizeof(link->mac));
 }
 
 static void follow_link(const struct link_event *link, void *data)
@@ -30,12 +27,13 @@ static void follow_link(const struct link_event *link, void *data)
 	struct link_macs *macs = data;
 	size_t i = 0;
 
-	while (i < macs->nr && macs->list[i].ifindex != link->ifindex)
+	while (i < macs->list.nr && macs->list.items[i].ifindex != link->ifindex)
 		i++;
-	if (i < macs->nr && link->gone)
-		memmove(&macs->list[i], &macs->list[i + 1], (--macs->nr - i) * sizeof(*macs->list));
-	else if (i < macs->nr)
-		memcpy(macs->list[i].mac, link->mac, sizeof(link->mac));
+	if (i < macs->list.nr && link->gone)
+		memmove(&macs->list.items[i], &macs->list.items[i + 1],
+			(--macs->list.nr - i) * sizeof(struct link_mac));
+	else if (i < macs->list.nr)
+		memcpy(macs->list.items[i].mac, link->mac, sizeof(link->mac));
 	else if (!link->gone)
 		append_link(link, macs);
 }
@@ -43,7 +41,7 @@ static void follow_link(const struct link_event *link, void *data)
 void link_macs_close(struct link_macs *macs)
 {
 	links_close(&macs->links);
-	free(macs->list);
+	free(macs->list.items);
 	*macs = (struct link_macs){};
 }
 
@@ -51,8 +49,7 @@ int link_macs_update(struct link_macs *macs)
 {
 	int r;
 
-	if (macs->links.socket && links_read(&macs->links, follow_link, macs) == 0 &&
-	    !macs->incomplete)
+	if (macs->links.socket && links_read(&macs->links, follow_link, macs) == 0)
 		return 0;
 	/* Rebuild the index with a new socket, since the old one may still hold outdated
 	 * messages. */
@@ -60,8 +57,6 @@ int link_macs_update(struct link_macs *macs)
 	r = links_open(&macs->links);
 	if (r == 0)
 		r = links_list(append_link, macs);
-	if (r == 0 && macs->incomplete)
-		r = -ENOMEM;
 	if (r < 0)
 		link_macs_close(macs);
 	return r;
@@ -71,12 +66,12 @@ int link_macs_find(struct link_macs *macs, const uint8_t mac[6], link_handler ha
 {
 	int r = link_macs_update(macs);
 
-	for (size_t i = 0; i < macs->nr && r == 0; i++) {
+	for (size_t i = 0; i < macs->list.nr && r == 0; i++) {
 		struct link_event link;
 
-		if (memcmp(macs->list[i].mac + 1, mac + 1, 5) != 0)
+		if (memcmp(macs->list.items[i].mac + 1, mac + 1, 5) != 0)
 			continue;
-		r = links_get(macs->list[i].ifindex, &link);
+		r = links_get(macs->list.items[i].ifindex, &link);
 		if (r == 0)
 			handler(&link, data);
 		else if (r == -ENODEV)

@@ -4,6 +4,7 @@
 
 #include <stddef.h>
 
+#include "libdfw/base/arena.h"
 #include "libdfw/model/vports/links.h"
 
 /*
@@ -15,10 +16,7 @@
  */
 struct link_macs {
 	struct links links; /* the rtnetlink subscription; without its socket, there is no copy */
-	struct link_mac *list;
-	size_t nr;
-	size_t capacity;
-	bool incomplete; /* memory has run out */
+	LIST_OF(struct link_mac) list; /* malloc'd */
 };
 
 /* Brings the copy up to date. Regular calls keep that work away from searches. */

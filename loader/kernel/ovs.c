@@ -7,6 +7,7 @@
 #include <sys/socket.h>
 #include <sys/un.h>
 
+#include "libdfw/base/arena.h"
 #include "ovs.h"
 #include "util.h"
 
@@ -164,10 +165,8 @@ static void put_requests(struct requests *out, uint64_t cookie)
 
 struct ovs *ovs_new(const char *instance, const char *bridge)
 {
-	struct ovs *ovs = calloc(1, sizeof(*ovs));
+	struct ovs *ovs = must_have(calloc(1, sizeof(*ovs)));
 
-	if (!ovs)
-		return NULL;
 	snprintf(ovs->name, sizeof(ovs->name), "%s", bridge);
 	ovs->fd = -1;
 	for (; *instance; instance++)

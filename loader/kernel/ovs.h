@@ -47,7 +47,6 @@ struct ovs {
 	size_t nr_input;
 };
 
-/* Returns NULL without memory. */
 struct ovs *ovs_new(const char *instance, const char *bridge);
 void ovs_free(struct ovs *ovs);
 

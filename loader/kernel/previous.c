@@ -238,18 +238,14 @@ int previous_rules(const struct previous *previous, const struct vport *vport,
 static int list_previous_vport(struct previous *previous, const struct slot_devices *devices,
 			       const char *name)
 {
-	struct vport **vports =
-		realloc(previous->vports, (previous->nr_vports + 1) * sizeof(struct vport *));
-	_cleanup_vport_ struct vport *vport = calloc(1, sizeof(*vport));
+	_cleanup_vport_ struct vport *vport = must_have(calloc(1, sizeof(*vport)));
 	int r;
 
-	if (vports)
-		previous->vports = vports;
-	if (!vports || !vport)
-		return -ENOMEM;
+	previous->vports = must_have(
+		reallocarray(previous->vports, previous->nr_vports + 1, sizeof(struct vport *)));
 	vport->state = -1;
-	vport->spec = spec_new();
-	r = vport->spec ? spec_set_name(vport->spec, name) : -ENOMEM;
+	vport->spec = must_have(spec_new());
+	r = spec_set_name(vport->spec, name);
 	if (r == 0)
 		r = read_previous_config(previous, name, &vport->config);
 	if (r < 0)
@@ -258,7 +254,7 @@ static int list_previous_vport(struct previous *previous, const struct slot_devi
 	vport->listed = vport_is_listed(previous->instance, name);
 	r = attach_find(&previous->hooks, devices, vport);
 	if (r == 0)
-		vports[previous->nr_vports++] = TAKE_PTR(vport);
+		previous->vports[previous->nr_vports++] = TAKE_PTR(vport);
 	return r;
 }
 

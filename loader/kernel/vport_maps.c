@@ -238,19 +238,16 @@ struct dfw_vport_config vport_deny_config(const struct vport_spec *spec, uint32_
 	return config;
 }
 
-/* Allocates a vport, which takes ownership of the spec. Without memory, logs and returns NULL. */
+/* Allocates a vport, which takes ownership of the spec. */
 static struct vport *vport_new(struct vport_spec **spec, const struct dfw_vport_config *config)
 {
-	struct vport *new = malloc(sizeof(*new));
+	struct vport *new = must_have(malloc(sizeof(*new)));
 
-	if (new)
-		*new = (struct vport){.spec = TAKE_PTR(*spec),
-				      .slot = config->slot,
-				      .maps = ++last_maps,
-				      .config = *config,
-				      .state = -1};
-	else
-		fail_errno(-ENOMEM, "vport %s", (*spec)->name);
+	*new = (struct vport){.spec = TAKE_PTR(*spec),
+			      .slot = config->slot,
+			      .maps = ++last_maps,
+			      .config = *config,
+			      .state = -1};
 	return new;
 }
 
@@ -293,8 +290,6 @@ int vport_create_with(const struct object *object, struct vport_spec **spec,
 	_cleanup_vport_ struct vport *new = vport_new(spec, config);
 	int r = 0;
 
-	if (!new)
-		return -ENOMEM;
 	new->made_ns = monotonic_ns();
 	r = make_vport_folder(object, new);
 	if (r == 0)
@@ -440,8 +435,6 @@ int vport_open_pins(const struct object *object, struct vport_spec **spec,
 	_cleanup_vport_ struct vport *new = vport_new(spec, config);
 	int r = 0;
 
-	if (!new)
-		return -ENOMEM;
 	for (size_t i = 0; i < ARRAY_SIZE(parts) && r == 0; i++)
 		r = check_part(object, new, &part_outer(object, &parts[i])->inner, parts[i].pin);
 	/* If the vport is not marked ready, dfwd may have crashed before it had installed all

@@ -532,31 +532,25 @@ static bool may_learn(const struct vport *vport, const struct dfw_addr *address)
 
 /* Decides whether the claiming vport takes the address from `owner`, and from vports that have
  * learned it in a trunk's other address spaces. `taken`: some machine has answered for it. */
-static int take_over(struct learn *learn, const struct wanted *wanted, const struct claim *claim,
-		     bool taken, const struct wanted_vport *owner, struct claim_decision *decision)
+static void take_over(struct learn *learn, const struct wanted *wanted, const struct claim *claim,
+		      bool taken, const struct wanted_vport *owner, struct claim_decision *decision)
 {
 	const struct vport *candidate = learn->vports->slots[claim->slot];
 
 	strcpy(decision->owner, owner->spec->name);
 	decision->outcome = OUTCOME_TAKEN;
 	if (taken || claim->kept || !spec_has_learned(owner->spec, &claim->address))
-		return 0;
+		return;
 	decision->outcome = OUTCOME_UNSTEADY;
 	if (moves_too_often(learn, address_on(candidate, claim->vlan, &claim->address)))
-		return 0;
+		return;
 	for (struct wanted_vport *one = wanted->list; one < wanted->list + wanted->nr; one++) {
-		struct vport_spec *next;
-
 		if (spec_is_host(one->spec) || !spec_has_learned(one->spec, &claim->address) ||
 		    !specs_meet(one->spec, candidate->spec))
 			continue;
-		next = wanted_change(one);
-		if (!next)
-			return -ENOMEM;
-		spec_forget(next, &claim->address);
+		spec_forget(wanted_change(one), &claim->address);
 	}
 	decision->outcome = OUTCOME_MOVED;
-	return 0;
 }
 
 /* Makes the VM confirm all its learned addresses, so that those that it no longer uses are
@@ -594,31 +588,29 @@ static const struct remote_vport *find_running_holder(const struct realised *rea
 	return NULL;
 }
 
-static int decide(struct learn *learn, const struct wanted *wanted, const struct claim *claim,
-		  struct claim_decision *decision)
+static void decide(struct learn *learn, const struct wanted *wanted, const struct claim *claim,
+		   struct claim_decision *decision)
 {
 	struct vport *vport = learn->vports->slots[claim->slot];
 	struct wanted_vport *candidate = vport ? wanted_find(wanted, vport->spec->name) : NULL,
 			    *owner;
 	const struct remote_vport *elsewhere;
-	struct vport_spec *next;
 	bool taken;
-	int r;
 
 	*decision = (struct claim_decision){};
 	if (!candidate || spec_has(candidate->spec, &claim->address) ||
 	    !may_learn(vport, &claim->address))
-		return 0;
+		return;
 	taken = is_answered_for(learn, claim);
 	owner = find_address_owner(wanted, candidate, &claim->address);
 	if (owner && spec_is_host(owner->spec)) {
 		strcpy(decision->owner, owner->spec->name);
 		decision->outcome = OUTCOME_TAKEN;
-		return 0;
+		return;
 	}
 	if (taken && !owner) {
 		decision->outcome = OUTCOME_IN_USE;
-		return 0;
+		return;
 	}
 	elsewhere = remote_vports_owner(&learn->realised->remote, &claim->address, candidate->spec);
 	/* A VM that works without the address is not worth a conflict, which would last if both
@@ -628,28 +620,26 @@ static int decide(struct learn *learn, const struct wanted *wanted, const struct
 	if (elsewhere) {
 		strcpy(decision->owner, elsewhere->vport.name);
 		decision->outcome = OUTCOME_TAKEN;
-		return 0;
+		return;
 	}
 	if (candidate->spec->nr_learned >= vport->config.profile.max_learned) {
 		decision->outcome = OUTCOME_LIMIT;
 		unconfirm_all(vport);
-		return 0;
+		return;
 	}
 	/* Check for space before taking the address from its present owner, which would otherwise
 	 * lose it for nothing. */
 	if (candidate->spec->nr_addresses + candidate->spec->nr_prefixes >= DFW_VPORT_ADDRESSES) {
 		decision->outcome = OUTCOME_LIMIT;
-		return 0;
+		return;
 	}
 	if (owner) {
-		r = take_over(learn, wanted, claim, taken, owner, decision);
-		if (r < 0 || decision->outcome != OUTCOME_MOVED)
-			return r;
+		take_over(learn, wanted, claim, taken, owner, decision);
+		if (decision->outcome != OUTCOME_MOVED)
+			return;
 	}
-	next = must_have(wanted_change(candidate));
-	if (spec_learn(next, &claim->address) == 0 && !owner)
+	if (spec_learn(wanted_change(candidate), &claim->address) == 0 && !owner)
 		decision->outcome = OUTCOME_LEARNED;
-	return 0;
 }
 
 /* ---- Reporting ------------------------------------------------------------------------------- */
@@ -818,7 +808,7 @@ static int decide_all(struct learn *learn, const struct claim *claims, size_t nr
 	int r = wanted_extend(&wanted, learn->vports, NULL);
 
 	for (size_t i = 0; i < nr_claims && r == 0; i++) {
-		r = decide(learn, &wanted, &claims[i], &decisions[i]);
+		decide(learn, &wanted, &claims[i], &decisions[i]);
 		learned |= decisions[i].outcome == OUTCOME_LEARNED ||
 			   decisions[i].outcome == OUTCOME_MOVED;
 	}
@@ -953,25 +943,20 @@ static bool any_ended(struct learn *learn, struct vport *vport)
 	return any;
 }
 
-static int forget_ended(struct events *events, struct wanted_vport *wanted)
+static void forget_ended(struct events *events, struct wanted_vport *wanted)
 {
 	struct vport *vport = wanted->vport;
-	struct vport_spec *next = NULL;
 
 	if (spec_is_host(vport->spec))
-		return 0;
+		return;
 	for (size_t i = 0; i < vport->spec->nr_learned; i++) {
 		const struct dfw_addr *address = &vport->spec->learned[i];
 
 		if (!find_kept_address(vport, address)->ended)
 			continue;
-		next = wanted_change(wanted);
-		if (!next)
-			return -ENOMEM;
-		spec_forget(next, address);
+		spec_forget(wanted_change(wanted), address);
 		tell_end(events, vport, address);
 	}
-	return 0;
 }
 
 static void end_silent(struct learn *learn)
@@ -987,7 +972,7 @@ static void end_silent(struct learn *learn)
 		return;
 	r = wanted_extend(&wanted, learn->vports, NULL);
 	for (size_t i = 0; i < wanted.nr && r == 0; i++)
-		r = forget_ended(learn->realised->events, &wanted.list[i]);
+		forget_ended(learn->realised->events, &wanted.list[i]);
 	if (r == 0)
 		r = realise_learned(learn->realised, &wanted);
 	wait_after(learn, r);

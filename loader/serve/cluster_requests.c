@@ -82,10 +82,8 @@ static int set_remote_vports(const struct dfwd_request *request, struct arena *a
 			     const struct remote_news *arguments, struct duplicate_claims *result)
 {
 	struct dfwd *d = request->d;
-	int r = remote_vports_set(&d->editor, arguments, &result->hosts);
 
-	if (r < 0)
-		return r;
+	remote_vports_set(&d->editor, arguments, &result->hosts);
 	arena_take_json(arena, result->hosts);
 	moves_follow_owners(&d->editor, arguments->changes.vports);
 	return 0;
@@ -187,7 +185,8 @@ static int set_endpoints(const struct dfwd_request *request, struct arena *arena
 			 const struct peer_addresses *arguments, struct empty *result)
 {
 	(void)arena, (void)result;
-	return cluster_endpoints_read(&request->d->editor.endpoints, arguments);
+	cluster_endpoints_read(&request->d->editor.endpoints, arguments);
+	return 0;
 }
 DFWD_SERVES(link_endpoints, set_endpoints);
 

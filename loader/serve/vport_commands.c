@@ -128,7 +128,7 @@ static int read_request(const struct edit *edit, struct vport_spec *spec,
  * back to this host. The VM's flows may still be on their way, so the vport is changed in place. */
 static int confirm_return(struct edit *edit, struct vport *vport)
 {
-	_cleanup_spec_ struct vport_spec *spec = must_have(spec_copy(vport->spec));
+	_cleanup_spec_ struct vport_spec *spec = spec_copy(vport->spec);
 	struct dfwd *d = edit->d;
 	int r = spec_read(spec, edit->json);
 
@@ -183,14 +183,12 @@ static bool is_added_already(const struct dfwd *d, const struct vport_spec *spec
 static int add_vport(struct edit *edit)
 {
 	const struct vport_edit_arguments *arguments = edit->arguments;
-	_cleanup_spec_ struct vport_spec *spec = spec_new();
+	_cleanup_spec_ struct vport_spec *spec = must_have(spec_new());
 	struct dfwd *d = edit->d;
 	struct vport *vport;
 	bool was_here_before;
 	int r;
 
-	if (!spec)
-		return fail_errno(-ENOMEM, "vport-add");
 	if (arguments->moved && arguments->target.dry_run)
 		return fail(-EINVAL, "moved: the arrival of a VM has no dry run");
 	r = spec_set_name(spec, arguments->target.name);
@@ -284,8 +282,6 @@ static int set_vport(struct edit *edit)
 		return no_such_vport(arguments->target.name);
 	previous_device = arena_strdup(edit->arena, vport->spec->dev);
 	spec = spec_copy(vport->spec);
-	if (!spec)
-		return fail_errno(-ENOMEM, "vport-set");
 	r = read_request(edit, spec, vport->spec);
 	if (r == 0 && (arguments->update.dev || arguments->update.macs))
 		r = device_find(&d->enforcer, spec);
@@ -352,11 +348,8 @@ int serve_vport_set(struct dfwd *d, const json_t *arguments, struct reply *reply
 static int check_quarantine(const struct dfwd *d, const struct vport *vport, bool on)
 {
 	_cleanup_spec_ struct vport_spec *spec = spec_copy(vport->spec);
-	int r;
+	int r = spec_quarantine(spec, on);
 
-	if (!spec)
-		return -ENOMEM;
-	r = spec_quarantine(spec, on);
 	if (r < 0)
 		return r;
 	return lockout_check_vport(&d->editor, vport->spec, spec);
@@ -373,8 +366,7 @@ static const char *quarantine_tag(struct arena *arena, const struct vport_spec *
 		_cleanup_spec_ struct vport_spec *next = spec_copy(spec);
 		const char *tag = arena_printf(arena, "yes: %s", reason);
 
-		if (next && spec_tag_quarantine(next, tag) == 0 &&
-		    spec_check_entry(next, spec) == 0) {
+		if (spec_tag_quarantine(next, tag) == 0 && spec_check_entry(next, spec) == 0) {
 			result->changed |= !streq(tag, present);
 			return tag;
 		}

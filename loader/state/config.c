@@ -369,9 +369,7 @@ static int add_pattern(struct config_reader *reader, const char *pattern, const 
 					    "there is a section [vports \"%s\"] already", pattern);
 	if (config->nr_patterns == CONFIG_PATTERNS)
 		return config_error(reader, at, "more than %d [vports] sections", CONFIG_PATTERNS);
-	new->template = spec_new();
-	if (!new->template)
-		return config_error(reader, at, "out of memory");
+	new->template = must_have(spec_new());
 	strcpy(new->pattern, pattern);
 	config->nr_patterns++;
 	reader->pattern = new;

@@ -34,38 +34,25 @@ void guest_devices_names(struct device_names *names, const struct config *config
 			add_uplink_name(names, uplinks[i]->name);
 }
 
-/* Returns 0 or -ENOMEM. */
-static int add_migrated_keys(struct guest_devices *list, const struct migrated *migrated)
+static void add_migrated_keys(struct guest_devices *list, const struct migrated *migrated)
 {
-	struct device_key *keys =
-		reallocarray(list->keys, list->nr_keys + migrated->nr + 1, sizeof(*keys));
-
-	if (!keys)
-		return -ENOMEM;
-	list->keys = keys;
 	for (size_t i = 0; i < migrated->nr; i++)
-		keys[list->nr_keys++] = *migrated_key(migrated, i);
-	return 0;
+		*list_push(NULL, &list->keys) = *migrated_key(migrated, i);
 }
 
-int guest_devices_collect(struct guest_devices *list, const struct vports *vports)
+void guest_devices_collect(struct guest_devices *list, const struct vports *vports)
 {
-	*list = (struct guest_devices){.keys = calloc(vports->nr + 1, sizeof(*list->keys))};
-	if (!list->keys)
-		return -ENOMEM;
+	*list = (struct guest_devices){};
 	guest_devices_names(&list->names, &vports->instance->config, vports->uplinks);
 	for (size_t i = 0; i < vports->nr; i++)
 		if (!spec_is_host(vports->list[i]->spec))
-			device_key_set(&list->keys[list->nr_keys++], vports->list[i]->spec);
-	if (add_migrated_keys(list, &vports->migrated) == 0)
-		return 0;
-	guest_devices_free(list);
-	return -ENOMEM;
+			device_key_set(list_push(NULL, &list->keys), vports->list[i]->spec);
+	add_migrated_keys(list, &vports->migrated);
 }
 
 void guest_devices_free(struct guest_devices *list)
 {
-	free(list->keys);
+	free(list->keys.items);
 	json_decref(list->trusted);
 	*list = (struct guest_devices){};
 }
@@ -83,16 +70,15 @@ static const char *copy_path(const struct instance *instance, char *path)
 
 void guest_devices_save(const struct guest_devices *list, const struct instance *instance)
 {
-	const size_t bytes = list->nr_keys * sizeof(*list->keys);
-	_cleanup_free_ char *data = malloc(sizeof(list->names) + bytes);
+	const size_t bytes = list->keys.nr * sizeof(struct device_key);
+	_cleanup_free_ char *data = must_have(malloc(sizeof(list->names) + bytes));
 	char path[PATH_MAX];
-	int r = -ENOMEM;
+	int r;
 
-	copy_path(instance, path);
-	if (data) {
-		memcpy(mempcpy(data, &list->names, sizeof(list->names)), list->keys, bytes);
-		r = file_replace(path, data, sizeof(list->names) + bytes);
-	}
+	memcpy(data, &list->names, sizeof(list->names));
+	if (bytes)
+		memcpy(data + sizeof(list->names), list->keys.items, bytes);
+	r = file_replace(copy_path(instance, path), data, sizeof(list->names) + bytes);
 	if (r == 0)
 		return;
 	log_errno(r, "cannot write %s", path);
@@ -106,12 +92,13 @@ static bool read_copy(struct guest_devices *list, const struct instance *instanc
 	size_t bytes;
 
 	if (file_read(copy_path(instance, path), CONTROL_MAX_BYTES, &data, &bytes) < 0 ||
-	    bytes < sizeof(list->names) || (bytes - sizeof(list->names)) % sizeof(*list->keys))
+	    bytes < sizeof(list->names) ||
+	    (bytes - sizeof(list->names)) % sizeof(struct device_key))
 		return false;
 	memcpy(&list->names, data, sizeof(list->names));
 	bytes -= sizeof(list->names);
-	list->keys = memmove(data, data + sizeof(list->names), bytes);
-	list->nr_keys = bytes / sizeof(*list->keys);
+	list->keys.items = memmove(data, data + sizeof(list->names), bytes);
+	list->keys.nr = list->keys.capacity = bytes / sizeof(struct device_key);
 	TAKE_PTR(data);
 	return true;
 }
@@ -123,21 +110,17 @@ static int read_device_keys(struct guest_devices *list, struct db *db)
 {
 	_cleanup_cursor_ struct vport_cursor cursor = store_own_vports(db);
 	_cleanup_(migrated_free) struct migrated migrated = {};
-	size_t capacity = list->nr_keys;
 	int r;
 
-	while (vport_cursor_next(&cursor)) {
-		if (ARRAY_GROW(&list->keys, list->nr_keys, &capacity, 64) < 0)
-			return -ENOMEM;
+	while (vport_cursor_next(&cursor))
 		if (!spec_is_host(cursor.spec))
-			device_key_set(&list->keys[list->nr_keys++], cursor.spec);
-	}
+			device_key_set(list_push(NULL, &list->keys), cursor.spec);
 	if (cursor.query.error < 0)
 		return cursor.query.error;
 	r = migrated_read(&migrated, db);
-	if (r < 0)
-		return r;
-	return add_migrated_keys(list, &migrated);
+	if (r == 0)
+		add_migrated_keys(list, &migrated);
+	return r;
 }
 
 /* Checks that the database's list of vports is complete. A damaged database may answer a query with
@@ -232,14 +215,15 @@ void guest_devices_read(struct guest_devices *list, const struct instance *insta
 
 bool guest_devices_equal(const struct guest_devices *a, const struct guest_devices *b)
 {
-	return a->unknown == b->unknown && a->nr_keys == b->nr_keys &&
+	return a->unknown == b->unknown && a->keys.nr == b->keys.nr &&
 	       memcmp(&a->names, &b->names, sizeof(a->names)) == 0 &&
-	       (!a->nr_keys || memcmp(a->keys, b->keys, a->nr_keys * sizeof(*a->keys)) == 0);
+	       (!a->keys.nr ||
+		memcmp(a->keys.items, b->keys.items, a->keys.nr * sizeof(struct device_key)) == 0);
 }
 
 bool guest_devices_any(const struct guest_devices *list)
 {
-	return list->unknown || list->nr_keys || list->names.patterns[0][0];
+	return list->unknown || list->keys.nr || list->names.patterns[0][0];
 }
 
 static bool is_trusted_name(const json_t *trusted, const char *name)
@@ -258,8 +242,8 @@ bool guest_devices_have(const struct guest_devices *list, const struct link_even
 	for (size_t i = 0; i < ARRAY_SIZE(list->names.uplinks); i++)
 		if (strncmp(list->names.uplinks[i], link->name, DEVICE_NAME_LEN) == 0)
 			return false;
-	for (size_t i = 0; i < list->nr_keys; i++)
-		if (device_key_matches(&list->keys[i], link))
+	list_for_each (key, &list->keys)
+		if (device_key_matches(key, link))
 			return true;
 	/* A device of a kind that a vport cannot filter is blocked only if a vport names it. */
 	if (link->unfit)

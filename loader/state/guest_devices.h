@@ -2,6 +2,7 @@
 #ifndef DFW_LOADER_GUEST_DEVICES_H
 #define DFW_LOADER_GUEST_DEVICES_H
 
+#include "libdfw/base/arena.h"
 #include "vports.h"
 
 /* Lists the devices that must never pass traffic unfiltered: those of vports, including vports that
@@ -35,8 +36,7 @@ struct device_names {
 
 struct guest_devices {
 	struct device_names names;
-	struct device_key *keys;
-	size_t nr_keys;
+	LIST_OF(struct device_key) keys; /* malloc'd */
 	/* Set if the saved state does not tell which devices had a vport. Every guest's device is
 	 * then blocked, except uplinks and the names and patterns in `trusted`. */
 	bool unknown;
@@ -47,8 +47,8 @@ struct guest_devices {
  * `unknown`. `configured` is false if the configuration could not be read. */
 void guest_devices_read(struct guest_devices *list, const struct instance *instance,
 			bool configured);
-/* Fills the list from dfwd's vports, uplinks and configuration. Returns 0 or -ENOMEM. */
-int guest_devices_collect(struct guest_devices *list, const struct vports *vports);
+/* Fills the list from dfwd's vports, uplinks and configuration. */
+void guest_devices_collect(struct guest_devices *list, const struct vports *vports);
 void guest_devices_names(struct device_names *names, const struct config *config,
 			 struct uplink *const *uplinks);
 /* Writes the copy for the next start. Errors are logged. */

@@ -21,19 +21,16 @@ struct migrated_vport {
 	char text[];
 };
 
-/* Appends a record for the vport, and returns it, or NULL without memory. */
+/* Appends a record for the vport, and returns it. */
 static struct migrated_vport *append_migrated(struct migrated *migrated,
 					      const struct vport_spec *spec, int64_t number)
 {
 	_cleanup_json_ json_t *json = spec_to_json(spec);
-	_cleanup_free_ char *text = json_dumps(json, JSON_COMPACT);
-	struct migrated_vport *new;
+	_cleanup_free_ char *text = must_have(json_dumps(json, JSON_COMPACT));
+	struct migrated_vport *new = must_have(calloc(1, sizeof(*new) + strlen(text) + 1));
 
-	if (!text || ARRAY_GROW(&migrated->list, migrated->nr, &migrated->capacity, 16) < 0)
-		return NULL;
-	new = calloc(1, sizeof(*new) + strlen(text) + 1);
-	if (!new)
-		return NULL;
+	if (ARRAY_GROW(&migrated->list, migrated->nr, &migrated->capacity, 16) < 0)
+		out_of_memory();
 	new->number = number;
 	strcpy(new->name, spec->name);
 	memcpy(new->uuid, spec->uuid, sizeof(new->uuid));
@@ -59,7 +56,7 @@ int migrated_read(struct migrated *migrated, struct db *db)
 
 	*migrated = (struct migrated){};
 	while (vport_cursor_next(&cursor))
-		must_have(append_migrated(migrated, cursor.spec, vport_cursor_number(&cursor)));
+		append_migrated(migrated, cursor.spec, vport_cursor_number(&cursor));
 	return cursor.query.error;
 }
 
@@ -101,22 +98,19 @@ void migrated_back(struct migrated *migrated, const struct vport_spec *spec)
 			drop_migrated(migrated, i);
 }
 
-int migrated_add(struct migrated *migrated, const struct vport_spec *spec)
+void migrated_add(struct migrated *migrated, const struct vport_spec *spec)
 {
 	const int64_t last = migrated->nr ? migrated->list[migrated->nr - 1]->number : 0;
 	struct migrated_vport *new;
 
 	migrated_back(migrated, spec);
 	new = append_migrated(migrated, spec, last + 1);
-	if (!new)
-		return fail_errno(-ENOMEM, "vport %s", spec->name);
 	new->unsaved = migrated->unsaved = true;
 	if (migrated->nr > DFW_MAX_VPORTS) {
 		log_notice("vport %s: has left this host long ago, and is forgotten",
 			   migrated->list[0]->name);
 		drop_migrated(migrated, 0);
 	}
-	return 0;
 }
 
 bool migrated_forget(struct migrated *migrated, const char *name, const struct vport_spec *spec)

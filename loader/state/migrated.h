@@ -26,8 +26,8 @@ struct migrated {
 int migrated_read(struct migrated *migrated, struct db *db);
 void migrated_free(struct migrated *migrated);
 
-/* Remembers the vport. Beyond DFW_MAX_VPORTS the oldest is forgotten. Returns 0 or -ENOMEM. */
-int migrated_add(struct migrated *migrated, const struct vport_spec *spec);
+/* Remembers the vport. Beyond DFW_MAX_VPORTS the oldest is forgotten. */
+void migrated_add(struct migrated *migrated, const struct vport_spec *spec);
 /* Writes the changes within a transaction. Call migrated_saved() after its commit. */
 void migrated_write(const struct migrated *migrated, struct db *db);
 void migrated_saved(struct migrated *migrated);

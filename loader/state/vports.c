@@ -393,8 +393,7 @@ struct vport_spec *wanted_change(struct wanted_vport *wanted)
 {
 	if (!wanted->next)
 		wanted->next = spec_copy(wanted->spec);
-	if (wanted->next)
-		wanted->spec = wanted->next;
+	wanted->spec = wanted->next;
 	return wanted->next;
 }
 

@@ -138,7 +138,7 @@ void wanted_reduce(struct wanted *wanted);
 void wanted_sort(struct wanted *wanted);
 /* Finds the entry of this name, or returns NULL. */
 struct wanted_vport *wanted_find(const struct wanted *wanted, const char *name);
-/* Returns a private copy of the entry's spec, for the caller to change. NULL: no memory. */
+/* Returns a private copy of the entry's spec, for the caller to change. */
 struct vport_spec *wanted_change(struct wanted_vport *wanted);
 
 /* The profile of a vport without a policy. */

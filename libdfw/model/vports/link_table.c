@@ -6,6 +6,7 @@
 #include <linux/rtnetlink.h>
 
 #include "link_table.h"
+#include "libdfw/base/arena.h"
 #include "libdfw/system/netlink.h"
 #include "sorted.h"
 #include "util.h"
@@ -14,14 +15,6 @@
 
 /* The user-space datapath of Open vSwitch has this device. */
 #define OVS_USER_TAP "ovs-netdev"
-
-/* Compares two ifindexes, or two structs that begin with one. */
-static int compare_first_index(const void *a, const void *b)
-{
-	const uint32_t x = *(const uint32_t *)a, y = *(const uint32_t *)b;
-
-	return COMPARE(x, y);
-}
 
 /* Keeps `r` if it is the first error. */
 static void note_table_error(struct link_table *table, int r)
@@ -45,16 +38,14 @@ static bool ifindex_in(const struct ifindex_set *set, uint32_t ifindex)
 }
 
 /* Adds the index to one of the table's sets. */
-static void ifindex_add(struct link_table *table, struct ifindex_set *set, uint32_t ifindex)
+static void ifindex_add(struct ifindex_set *set, uint32_t ifindex)
 {
 	const size_t index = ifindex_index(set, ifindex);
 
 	if (ifindex_in(set, ifindex))
 		return;
-	if (ARRAY_GROW(&set->list, set->nr, &set->capacity, 16) < 0) {
-		note_table_error(table, -ENOMEM);
-		return;
-	}
+	if (ARRAY_GROW(&set->list, set->nr, &set->capacity, 16) < 0)
+		out_of_memory();
 	memmove(&set->list[index + 1], &set->list[index], (set->nr++ - index) * sizeof(ifindex));
 	set->list[index] = ifindex;
 }
@@ -67,9 +58,8 @@ static void add_to_link_table(const struct link_event *link, void *data)
 	struct link_table *table = data;
 
 	if (ARRAY_GROW(&table->links, table->nr, &table->capacity, 64) < 0)
-		note_table_error(table, -ENOMEM);
-	else
-		table->links[table->nr++] = *link;
+		out_of_memory();
+	table->links[table->nr++] = *link;
 	table->ovs_in_user_space |= link->tap && strcmp(link->name, OVS_USER_TAP) == 0;
 }
 
@@ -83,7 +73,7 @@ int link_table_read(struct link_table *table)
 	}
 	note_table_error(table, r);
 	if (table->nr)
-		qsort(table->links, table->nr, sizeof(*table->links), compare_first_index);
+		qsort(table->links, table->nr, sizeof(*table->links), compare_u32);
 	return table->error;
 }
 
@@ -96,12 +86,13 @@ void link_table_free(struct link_table *table)
 	*table = (struct link_table){};
 }
 
+_Static_assert(offsetof(struct link_event, ifindex) == 0, "compare_u32() orders the devices");
+
 const struct link_event *link_table_find(const struct link_table *table, uint32_t ifindex)
 {
 	if (!table->nr)
 		return NULL;
-	return bsearch(&ifindex, table->links, table->nr, sizeof(*table->links),
-		       compare_first_index);
+	return bsearch(&ifindex, table->links, table->nr, sizeof(*table->links), compare_u32);
 }
 
 /* ---- Sockets and routes ---------------------------------------------------------------------- */
@@ -122,17 +113,17 @@ const struct ifindex_set *devices_with_sockets(struct link_table *table)
 	while (file && fgets(line, sizeof(line), file))
 		if (sscanf(line, "%*x %*u %u %x %u", &type, &protocol, &ifindex) == 3 &&
 		    type == SOCK_RAW && protocol == ETH_P_ALL && ifindex)
-			ifindex_add(table, &table->sockets, ifindex);
+			ifindex_add(&table->sockets, ifindex);
 	return &table->sockets;
 }
 
 /* Notes that a route leads through the device. */
 static void note_next_hop(struct link_table *table, const struct rtmsg *route, uint32_t ifindex)
 {
-	ifindex_add(table, &table->routed, ifindex);
+	ifindex_add(&table->routed, ifindex);
 	/* Ignore default routes from router advertisements, which any unfiltered guest can send. */
 	if (route->rtm_dst_len == 0 && route->rtm_protocol != RTPROT_RA)
-		ifindex_add(table, &table->gateways, ifindex);
+		ifindex_add(&table->gateways, ifindex);
 }
 
 /* Notes each device of a multipath route. */

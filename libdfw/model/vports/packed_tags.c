@@ -6,6 +6,7 @@
 #include <zlib.h>
 
 #include "json.h"
+#include "libdfw/base/arena.h"
 #include "log.h"
 #include "packed_tags.h"
 #include "utf8.h"
@@ -136,18 +137,17 @@ static size_t untagged_entry_bytes(const struct vport_spec *spec)
 	return bytes;
 }
 
-/* Returns the vport's tags with the built-in ones that it may get. NULL: no memory. */
+/* Returns the vport's tags with the built-in ones that it may get. */
 static json_t *tags_with_built_in(const struct vport_spec *spec)
 {
-	_cleanup_json_ json_t *tags =
-		json_pack("{s:s, s:s*}", POLICY_QUARANTINE, "yes", POLICY_HOST,
-			  spec_is_host(spec) ? POLICY_HOST_MEMBER : NULL);
+	json_t *tags = must_have(json_pack("{s:s, s:s*}", POLICY_QUARANTINE, "yes", POLICY_HOST,
+					   spec_is_host(spec) ? POLICY_HOST_MEMBER : NULL));
 
 	for (size_t i = 0; i < spec->nr_tags; i++)
 		if (json_object_set_new(tags, spec->tags[i].key,
 					json_string_nocheck(spec->tags[i].value)) < 0)
-			return NULL;
-	return json_incref(tags);
+			out_of_memory();
+	return tags;
 }
 
 /* Whether a text of the vport has a control character. Other hosts would refuse its entry, and so
@@ -169,8 +169,6 @@ int spec_check_entry(const struct vport_spec *spec, const struct vport_spec *bef
 	uint8_t packed[TAGS_PACKED_MAX];
 	int r;
 
-	if (!tags)
-		return fail_errno(-ENOMEM, "vport %s", spec->name);
 	if (spec_has_control(spec))
 		return fail(-EINVAL,
 			    "vport %s: a tag, its device or its profile has a control character",

@@ -57,7 +57,7 @@ static const char *append_vport_text(char **end, const char *text)
 }
 
 /* Makes the vport, its arrays and its texts in one block, since each compile reads those of all
- * vports. `spec` was read from `json`. NULL: no memory. */
+ * vports. `spec` was read from `json`. */
 static struct remote_vport *remote_vport_new(json_t *json, const struct vport_spec *spec)
 {
 	json_t *tags = json_object_get(json, "tags"), *value;
@@ -69,16 +69,14 @@ static struct remote_vport *remote_vport_new(json_t *json, const struct vport_sp
 	const size_t nr_keys = nr_claims(&(struct policy_vport){.nr_addresses = spec->nr_addresses,
 								.nr_prefixes = spec->nr_prefixes,
 								.nr_spaces = spec->nr_spaces});
-	struct remote_vport *new = malloc(
+	struct remote_vport *new = must_have(malloc(
 		sizeof(*new) + nr_keys * sizeof(*new->keys) + address_bytes + prefix_bytes +
 		space_bytes + network_bytes + json_object_size(tags) * sizeof(struct policy_tag) +
-		vport_text_bytes(tags, spec, profile));
+		vport_text_bytes(tags, spec, profile)));
 	struct policy_tag *tag;
 	const char *key;
 	char *addresses, *rest, *texts;
 
-	if (!new)
-		return NULL;
 	tag = (struct policy_tag *)(new->keys + nr_keys);
 	addresses = (char *)(tag + json_object_size(tags));
 	rest = addresses + address_bytes + prefix_bytes;
@@ -226,16 +224,14 @@ bool remote_vports_drop(struct remote_vports *remote, const uint8_t uuid[16])
 	return true;
 }
 
-/* Returns whether the list has changed, or -ENOMEM. An invalid entry comes from a faulty host. Only
- * that entry is left out: otherwise one such host would keep all others from learning each other's
- * vports. */
-static int put_remote_vport(struct remote_vports *remote, json_t *json, size_t *left_out)
+/* Returns whether the list has changed. An invalid entry comes from a faulty host. Only that entry
+ * is left out: otherwise one such host would keep all others from learning each other's vports. */
+static bool put_remote_vport(struct remote_vports *remote, json_t *json, size_t *left_out)
 {
 	_cleanup_spec_ struct vport_spec *spec = NULL;
 	uint8_t uuid[16] = {};
 	struct remote_vport *vport = NULL;
 	size_t at;
-	int r;
 
 	if (uuid_parse(json_text(json, "uuid"), uuid) == 0)
 		vport = remote_vports_find(remote, uuid);
@@ -248,26 +244,18 @@ static int put_remote_vport(struct remote_vports *remote, json_t *json, size_t *
 			json_object_del(json, "learned_stale");
 	}
 	if (vport && json_equal(vport->json, json))
-		return 0;
-	r = spec_from_json(json, &spec);
-	if (r == -ENOMEM)
-		return r;
-	if (r < 0 || !json_text_or(json, "host", "")[0]) {
+		return false;
+	if (spec_from_json(json, &spec) < 0 || !json_text_or(json, "host", "")[0]) {
 		++*left_out;
 		return vport && remote_vports_drop(remote, uuid);
 	}
 	if (ARRAY_GROW(&remote->list, remote->nr, &remote->capacity, 64) < 0)
-		return -ENOMEM;
+		out_of_memory();
 	spec_derive_spaces(spec, json_text(json, "host"));
 	vport = remote_vport_new(json, spec);
-	if (!vport)
-		return -ENOMEM;
 	note_fresh(vport, remote_vports_find(remote, uuid), remote->fresh_ns);
-	if (claim_index_add(&remote->index, vport->keys, nr_claims(&vport->vport)) < 0) {
-		json_decref(vport->json);
-		free(vport);
-		return -ENOMEM;
-	}
+	if (claim_index_add(&remote->index, vport->keys, nr_claims(&vport->vport)) < 0)
+		out_of_memory();
 	note_change(remote, vport);
 	at = remote_vports_lower_bound(remote, uuid);
 	if (remote_vports_find(remote, uuid))
@@ -278,7 +266,7 @@ static int put_remote_vport(struct remote_vports *remote, json_t *json, size_t *
 	remote->list[at] = vport;
 	if (vport->is_host)
 		remote->nr_hosts++;
-	return 1;
+	return true;
 }
 
 int remote_vports_put(struct remote_vports *remote, const json_t *vports)
@@ -287,13 +275,9 @@ int remote_vports_put(struct remote_vports *remote, const json_t *vports)
 	int changes = 0;
 	json_t *entry;
 
-	json_array_foreach (vports, i, entry) {
-		int r = put_remote_vport(remote, entry, &left_out);
-
-		if (r < 0)
-			return fail_errno(r, "cannot keep the vports of other hosts");
-		changes += r;
-	}
+	json_array_foreach (vports, i, entry)
+		if (put_remote_vport(remote, entry, &left_out))
+			changes++;
 	if (left_out)
 		log_notice("vports of other hosts: %zu of %zu are invalid and left out", left_out,
 			   json_array_size(vports));

@@ -88,7 +88,7 @@ struct remote_vports {
 void remote_vports_free(struct remote_vports *remote);
 
 /* Adds or replaces the vports of an array in dfwsyncd's form, and keeps references to them. An
- * invalid one is logged and left out. Returns the number of changes, or -ENOMEM. */
+ * invalid one is logged and left out. Returns the number of changes. */
 int remote_vports_put(struct remote_vports *remote, const json_t *vports);
 /* Removes the vport. Returns whether it was there. */
 bool remote_vports_drop(struct remote_vports *remote, const uint8_t uuid[16]);

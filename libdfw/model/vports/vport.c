@@ -32,13 +32,11 @@ void spec_free(struct vport_spec *spec)
 	free(spec);
 }
 
-/* Returns a spec with the defaults, but without a uuid. NULL: no memory. */
+/* Returns a spec with the defaults, but without a uuid. */
 static struct vport_spec *spec_alloc(void)
 {
-	struct vport_spec *spec = calloc(1, sizeof(*spec));
+	struct vport_spec *spec = must_have(calloc(1, sizeof(*spec)));
 
-	if (!spec)
-		return NULL;
 	strcpy(spec->profile, DEFAULT_PROFILE);
 	spec->epoch = 1;
 	spec->adopt_seconds = ADOPT_IF_BUSY;
@@ -49,8 +47,6 @@ struct vport_spec *spec_new(void)
 {
 	struct vport_spec *spec = spec_alloc();
 
-	if (!spec)
-		return NULL;
 	/* A random UUID (RFC 9562 5.4). getrandom() never returns a short read for so few bytes. */
 	if (getrandom(spec->uuid, sizeof(spec->uuid), 0) != sizeof(spec->uuid)) {
 		free(spec);
@@ -61,19 +57,24 @@ struct vport_spec *spec_new(void)
 	return spec;
 }
 
+/* Appends a copy of a tag that is known to be valid. */
+static void append_tag(struct vport_spec *spec, const char *key, const char *value)
+{
+	spec->tags = must_have(reallocarray(spec->tags, spec->nr_tags + 1, sizeof(*spec->tags)));
+	spec->tags[spec->nr_tags++] = (struct policy_tag){.key = must_have(strdup(key)),
+							  .value = must_have(strdup(value))};
+}
+
 struct vport_spec *spec_copy(const struct vport_spec *spec)
 {
-	_cleanup_spec_ struct vport_spec *copy = malloc(sizeof(*copy));
+	struct vport_spec *copy = must_have(malloc(sizeof(*copy)));
 
-	if (!copy)
-		return NULL;
 	*copy = *spec;
 	copy->tags = NULL;
 	copy->nr_tags = 0;
 	for (size_t i = 0; i < spec->nr_tags; i++)
-		if (spec_add_tag(copy, spec->tags[i].key, spec->tags[i].value) < 0)
-			return NULL;
-	return TAKE_PTR(copy);
+		append_tag(copy, spec->tags[i].key, spec->tags[i].value);
+	return copy;
 }
 
 int spec_set_name(struct vport_spec *spec, const char *name)
@@ -631,8 +632,6 @@ static bool has_space_for_tag(const struct vport_spec *spec, const char *key, co
 
 int spec_add_tag(struct vport_spec *spec, const char *key, const char *value)
 {
-	_cleanup_free_ char *own_key = NULL, *own_value = NULL;
-	struct policy_tag *tags;
 
 	/* Written as KEY=VALUE, the tag would be read back with a shorter key. */
 	if (key && strchr(key, '='))
@@ -648,16 +647,7 @@ int spec_add_tag(struct vport_spec *spec, const char *key, const char *value)
 			"tag \"%.80s\": a vport has at most %d tags beside " POLICY_QUARANTINE
 			" and " POLICY_HOST ", of %d bytes together",
 			key, SPEC_TAGS - 2, SPEC_TAGS_BYTES);
-	tags = reallocarray(spec->tags, spec->nr_tags + 1, sizeof(*tags));
-	if (!tags)
-		return -ENOMEM;
-	spec->tags = tags;
-	own_key = strdup(key);
-	own_value = strdup(value);
-	if (!own_key || !own_value)
-		return -ENOMEM;
-	spec->tags[spec->nr_tags++] =
-		(struct policy_tag){.key = TAKE_PTR(own_key), .value = TAKE_PTR(own_value)};
+	append_tag(spec, key, value);
 	return 0;
 }
 
@@ -1029,19 +1019,19 @@ static int read_learned(struct vport_spec *spec, json_t *list)
 
 int spec_follow(struct vport_spec *spec, const json_t *before, const json_t *now)
 {
-	_cleanup_json_ json_t *changes = json_object();
-	int r = changes ? 0 : -ENOMEM;
+	_cleanup_json_ json_t *changes = must_have(json_object());
+	int r = 0;
 
-	for (size_t i = 0; i < nr_vport_fields && r == 0; i++) {
+	for (size_t i = 0; i < nr_vport_fields; i++) {
 		const char *key = vport_fields[i].key;
 		json_t *value = json_object_get(now, key);
 
 		if (value && strcmp(key, "dev") != 0 &&
 		    !json_equal(value, json_object_get(before, key)) &&
 		    json_object_set(changes, key, value) < 0)
-			r = -ENOMEM;
+			out_of_memory();
 	}
-	if (r == 0 && json_object_get(changes, "tags"))
+	if (json_object_get(changes, "tags"))
 		r = spec_quarantine(spec, false);
 	if (r == 0)
 		r = spec_read(spec, changes);
@@ -1082,11 +1072,8 @@ int spec_from_json(const json_t *json, struct vport_spec **spec)
 {
 	_cleanup_spec_ struct vport_spec *read = spec_alloc();
 	const char *pattern = json_text(json, "pattern");
-	int r;
+	int r = spec_set_name(read, json_text(json, "name"));
 
-	if (!read)
-		return -ENOMEM;
-	r = spec_set_name(read, json_text(json, "name"));
 	if (r == 0)
 		r = spec_read(read, json);
 	if (r == 0)

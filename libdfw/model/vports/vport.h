@@ -173,9 +173,9 @@ static inline void spec_cleanup(struct vport_spec **spec)
 	spec_free(*spec);
 }
 
-/* Returns a spec with a new uuid, the default profile and epoch 1. NULL: no memory. */
+/* Returns a spec with a new uuid, the default profile and epoch 1. NULL: no random bytes. */
 struct vport_spec *spec_new(void);
-/* Returns a deep copy. NULL: no memory. */
+/* Returns a deep copy. */
 struct vport_spec *spec_copy(const struct vport_spec *spec);
 
 /* Copies the VPORT_FIELDS present in `json`: the arguments of vport-add or vport-set, or a stored
@@ -185,7 +185,7 @@ struct vport_spec *spec_copy(const struct vport_spec *spec);
 int spec_read(struct vport_spec *spec, const json_t *json);
 /* Sets the name. Returns -EINVAL by fail() if it is invalid. */
 int spec_set_name(struct vport_spec *spec, const char *name);
-/* Adds a copy of the tag. -EINVAL, by fail(): it is invalid, or the list is full; -ENOMEM. */
+/* Adds a copy of the tag. -EINVAL, by fail(): it is invalid, or the list is full. */
 int spec_add_tag(struct vport_spec *spec, const char *key, const char *value);
 /* Whether the vport has the tag POLICY_QUARANTINE. */
 bool spec_is_quarantined(const struct vport_spec *spec);
@@ -304,7 +304,7 @@ int spec_follow(struct vport_spec *spec, const json_t *before, const json_t *now
 struct policy_vport vport_of_spec(const struct vport_spec *spec);
 /* Whether spec_to_json() gives the same for both. */
 bool spec_equal(const struct vport_spec *a, const struct vport_spec *b);
-/* Reads the form of spec_to_json(). The caller frees *spec. -EINVAL, by fail(); -ENOMEM. */
+/* Reads the form of spec_to_json(). The caller frees *spec. -EINVAL, by fail(). */
 int spec_from_json(const json_t *json, struct vport_spec **spec);
 
 /* Logs and returns -EEXIST if both have the same name, device, MAC or address. Learned addresses do
