@@ -23,6 +23,7 @@
 #include "clock.h"
 #include "file.h"
 #include "follow/core/vports.h"
+#include "libdfw/encoding/record_file.h"
 #include "setup.h"
 
 #define DEFAULT_CONFIRM_S 600
@@ -102,7 +103,6 @@ static int remove_if_present(const char *path)
  * deadline. */
 static int setup_open(struct setup *setup, struct follow *follow)
 {
-	_cleanup_json_ json_t *json = NULL;
 	char folder[PATH_MAX];
 	int r = directory_make(state_path(follow->instance, FOLLOWERS_FOLDER, folder),
 			       FOLLOWERS_FOLDER_MODE);
@@ -116,8 +116,7 @@ static int setup_open(struct setup *setup, struct follow *follow)
 	setup->exists = access(setup_path(follow, setup->path), F_OK) == 0;
 	if (!setup->exists)
 		return 0;
-	json = json_load_file(setup->path, 0, NULL);
-	if (!json || record_decode(saved_setup, json, &setup->arena, &setup->saved) < 0)
+	if (record_load(saved_setup, setup->path, &setup->arena, &setup->saved) < 0)
 		return fail(-EBADMSG, "%s is damaged: remove it", setup->path);
 	return 0;
 }
@@ -125,9 +124,7 @@ static int setup_open(struct setup *setup, struct follow *follow)
 static int setup_save(const struct setup *setup)
 {
 	_cleanup_json_ json_t *json = record_encode(saved_setup, &setup->saved);
-	size_t bytes;
-	_cleanup_free_ char *text = must_have(json_compact(json, &bytes));
-	const int r = file_replace(setup->path, text, bytes);
+	const int r = json_save(setup->path, json, JSON_COMPACT);
 
 	if (r < 0)
 		return fail_errno(r, "%s", setup->path);

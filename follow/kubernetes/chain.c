@@ -9,6 +9,7 @@
 #include "chain.h"
 #include "decode.h"
 #include "file.h"
+#include "libdfw/encoding/record_file.h"
 
 #define PLUGIN		    "dfw-cni"
 #define LIST_SUFFIX	    ".conflist"
@@ -125,15 +126,13 @@ static int replace_configuration(struct arena *arena, const struct cni_file *fil
 
 static int remember_entry(struct arena *arena, const struct cni_chain *chain, const json_t *entry)
 {
-	_cleanup_free_ char *text = NULL;
 	int r;
 
 	if (json_equal(read_json(arena, chain->entry_path), entry))
 		return 0;
-	text = must_have(json_dumps(entry, JSON_COMPACT));
 	r = directory_make(dirname(arena_strdup(arena, chain->entry_path)), 0700);
 	if (r == 0)
-		r = file_replace(chain->entry_path, text, strlen(text));
+		r = json_save(chain->entry_path, entry, JSON_COMPACT);
 	if (r < 0)
 		return fail_errno(r, "%s", chain->entry_path);
 	return 0;
@@ -163,15 +162,13 @@ static void remove_copies(struct arena *arena, const struct cni_chain *chain, co
 
 static int write_copy(struct arena *arena, const char *path, const json_t *list)
 {
-	_cleanup_free_ char *text = NULL;
 	struct stat status;
 	int r;
 
 	if (lstat(path, &status) == 0 && S_ISREG(status.st_mode) &&
 	    json_equal(read_json(arena, path), list))
 		return 0;
-	text = must_have(json_dumps(list, JSON_INDENT(2)));
-	r = file_replace(path, text, strlen(text));
+	r = json_save(path, list, JSON_INDENT(2));
 	if (r < 0)
 		return fail_errno(r, "%s", path);
 	return 0;

@@ -23,6 +23,7 @@
 #include "cni_cache.h"
 #include "file.h"
 #include "follow/core/follow.h"
+#include "libdfw/encoding/record_file.h"
 #include "log.h"
 #include "translate.h"
 #include "watch.h"
@@ -222,8 +223,6 @@ static void forget_unplugged_nics(struct kubernetes *kube)
 static int save_nics(struct kubernetes *kube)
 {
 	_cleanup_json_ json_t *json = NULL;
-	_cleanup_free_ char *text = NULL;
-	size_t bytes;
 	int r;
 
 	if (!kube->unsaved || kube->listener < 0)
@@ -231,8 +230,7 @@ static int save_nics(struct kubernetes *kube)
 	json = json_object();
 	dict_for_each (nic, &kube->watch.store.nics)
 		json_object_set_new(json, dict_key(nic), record_encode(kube_nic, nic));
-	text = must_have(json_compact(json, &bytes));
-	r = file_replace(kube->nics_path, text, bytes);
+	r = json_save(kube->nics_path, json, JSON_COMPACT);
 	if (r < 0)
 		return fail_errno(r, "%s", kube->nics_path);
 	kube->unsaved = false;

@@ -26,10 +26,16 @@ int value_load(const struct value_type *type, const char *path, struct arena *ar
 	return 0;
 }
 
+int json_save(const char *path, const json_t *json, size_t flags)
+{
+	_cleanup_free_ char *text = must_have(json_dumps(json, flags));
+
+	return file_replace(path, text, strlen(text));
+}
+
 int value_save(const struct value_type *type, const char *path, const void *value)
 {
 	_cleanup_json_ json_t *json = value_encode(type, value, NULL);
-	_cleanup_free_ char *text = must_have(json_dumps(json, JSON_INDENT(2)));
 
-	return file_replace(path, text, strlen(text));
+	return json_save(path, json, JSON_INDENT(2));
 }

@@ -17,4 +17,7 @@
 int value_load(const struct value_type *type, const char *path, struct arena *arena, void *value);
 int value_save(const struct value_type *type, const char *path, const void *value);
 
+/* Like record_save(), for any JSON, with these flags of json_dumps(). */
+int json_save(const char *path, const json_t *json, size_t flags);
+
 #endif

@@ -18,6 +18,7 @@
 #include "json.h"
 #include "loader/kernel/nft.h"
 #include "loader/hooks/uplink.h"
+#include "libdfw/encoding/record_file.h"
 #include "libdfw/model/state_file.h"
 #include "libdfw/system/lock.h"
 #include "log.h"
@@ -424,7 +425,6 @@ static void publish_drops(struct bridge_guard *guard)
 	_cleanup_arena_ struct arena arena = {};
 	_cleanup_json_ json_t *drops = NULL;
 	struct u64_map packets = {};
-	_cleanup_free_ char *text = NULL;
 	char path[PATH_MAX];
 
 	if (any)
@@ -433,10 +433,9 @@ static void publish_drops(struct bridge_guard *guard)
 	if (json_equal(drops, guard->published_drops))
 		return;
 	run_dir_path(guard->instance, CONTROL_GUARD_DROPS_FILE, path);
-	text = any ? json_dumps(drops, 0) : NULL;
-	if (!text)
+	if (!any)
 		unlink(path);
-	else if (file_replace(path, text, strlen(text)) < 0)
+	else if (json_save(path, drops, 0) < 0)
 		return;
 	json_decref(guard->published_drops);
 	guard->published_drops = TAKE_PTR(drops);

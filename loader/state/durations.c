@@ -3,6 +3,7 @@
  * back. */
 #include <limits.h>
 
+#include "libdfw/encoding/record_file.h"
 #include "libdfw/model/policy/zones.h"
 #include "commit_confirm.h"
 #include "durations.h"
@@ -10,22 +11,18 @@
 #include "json.h"
 #include "log.h"
 
-#define KEY_LEN 64
+#define KEY_LEN	       64
+#define DURATIONS_FILE "durations.json"
 /* How many deadlines of removed rules are kept, since a rollback may bring those rules back. */
 #define SPARE_DEADLINES 1024
-
-static const char *durations_path(const struct instance *instance, char *path)
-{
-	snprintf(path, PATH_MAX, "%s/durations.json", instance->run_dir);
-	return path;
-}
 
 static json_t *deadlines_of(struct durations *durations, const struct instance *instance)
 {
 	char path[PATH_MAX];
 
 	if (!durations->deadlines)
-		durations->deadlines = json_load_file(durations_path(instance, path), 0, NULL);
+		durations->deadlines =
+			json_load_file(run_dir_path(instance, DURATIONS_FILE, path), 0, NULL);
 	if (!json_is_object(durations->deadlines)) {
 		json_decref(durations->deadlines);
 		durations->deadlines = json_object();
@@ -36,15 +33,12 @@ static json_t *deadlines_of(struct durations *durations, const struct instance *
 /* Forgets the oldest deadlines beyond `most`, and writes the others. */
 static void save_deadlines(json_t *deadlines, const struct instance *instance, size_t most)
 {
-	_cleanup_free_ char *text = NULL;
 	char path[PATH_MAX];
-	size_t bytes;
 	int r;
 
 	while (json_object_size(deadlines) > most)
 		json_object_del(deadlines, json_object_iter_key(json_object_iter(deadlines)));
-	text = json_compact(deadlines, &bytes);
-	r = text ? file_replace(durations_path(instance, path), text, bytes) : -ENOMEM;
+	r = json_save(run_dir_path(instance, DURATIONS_FILE, path), deadlines, JSON_COMPACT);
 	if (r < 0)
 		log_errno(r, "cannot save the deadlines of rules with `for`");
 }

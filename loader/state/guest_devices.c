@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "libdfw/encoding/record_file.h"
 #include "libdfw/store/devices.h"
 #include "libdfw/store/vports.h"
 #include "guest_devices.h"
@@ -164,7 +165,6 @@ void guest_devices_save_trusted(const struct instance *instance)
 	_cleanup_json_ json_t *saved = read_trusted(instance), *trusted = json_object();
 	_cleanup_arena_ struct arena arena = {};
 	_cleanup_json_ json_t *guards = NULL;
-	_cleanup_free_ char *text = NULL;
 	struct stored_uplink_list uplinks;
 	char path[PATH_MAX];
 	int r;
@@ -177,8 +177,7 @@ void guest_devices_save_trusted(const struct instance *instance)
 	gather_trusted(trusted, guards);
 	if (json_equal(trusted, saved))
 		return;
-	text = must_have(json_dumps(trusted, 0));
-	r = file_replace(state_dir_path(instance, TRUSTED_FILE, path), text, strlen(text));
+	r = json_save(state_dir_path(instance, TRUSTED_FILE, path), trusted, 0);
 	if (r == 0)
 		return;
 	log_errno(r, "cannot write %s", path);

@@ -12,6 +12,7 @@
 #include <bpf/libbpf.h>
 
 #include "libdfw/control/control.h"
+#include "libdfw/encoding/record_file.h"
 #include "file.h"
 #include "json.h"
 #include "loader/kernel/object.h"
@@ -81,12 +82,11 @@ static void write_log(const struct instance *instance, const char *text, char *p
 static void write_refusal(const struct instance *instance, const char *sentence, bool blocked)
 {
 	_cleanup_json_ json_t *json = json_pack("{s:s, s:b}", "why", sentence, "blocked", blocked);
-	_cleanup_free_ char *text = json ? json_dumps(json, JSON_INDENT(1)) : NULL;
 	char path[PATH_MAX];
 
 	log_error("%s", sentence);
 	run_dir_path(instance, CONTROL_REFUSAL_FILE, path);
-	if (!text || file_replace(path, text, strlen(text)) < 0)
+	if (!json || json_save(path, json, JSON_INDENT(1)) < 0)
 		log_error("cannot write %s", path);
 }
 
