@@ -4,9 +4,9 @@
 #include <net/ethernet.h>
 #include <time.h>
 
-#include <glib.h>
-
 #include "libdfw/base/addr.h"
+#include "libdfw/base/arena.h"
+#include "libdfw/base/dict.h"
 #include "libdfw/base/duration.h"
 #include "libdfw/pins/view.h"
 #include "exported_flow.h"
@@ -95,49 +95,35 @@ bool exported_flow_read(const struct event_record *event, struct exported_flow *
 #define FORGET_MS    (2 * 86400 * 1000LL)
 #define SWEEP_MS     60000
 
-struct vport_use {
-	size_t nr_flows;
-	char name[];
-};
-
 struct reported {
-	struct vport_use *vport;
+	size_t *nr_of_vport; /* in `nr_flows` */
 	int64_t at_ms;
 	uint64_t packets[DFW_LEGS];
 	uint64_t bytes[DFW_LEGS];
 };
 
-static GHashTable *exported_flows;
-static GHashTable *vport_uses; /* by name; only vports with remembered flows */
+static DICT_OF(struct reported) exported_flows;
+static DICT_OF(size_t) nr_flows; /* the remembered flows of each vport, by its name */
 static int64_t swept_ms;
 static int64_t begin_ms; /* when this process handled its first event */
 
-static gboolean is_old(gpointer key, gpointer value, gpointer now_ms)
-{
-	const struct reported *reported = value;
-
-	(void)key;
-	return *(const int64_t *)now_ms - reported->at_ms > FORGET_MS;
-}
-
 /* Returns a flow's key. It is made from the endpoints, which are the same in each report. */
-static char *key_of_flow(const struct exported_flow *flow)
+static char *key_of_flow(struct arena *arena, const struct exported_flow *flow)
 {
 	char source[ADDR_TEXT_LEN], destination[ADDR_TEXT_LEN];
 
-	return g_strdup_printf("%s %u %u %s %u %s %u", flow->vport, flow->protocol, flow->vlan,
-			       addr_format(&flow->source, source), flow->source_port,
-			       addr_format(&flow->destination, destination),
-			       flow->icmp_type + flow->destination_port);
+	return arena_printf(arena, "%s %u %u %s %u %s %u", flow->vport, flow->protocol, flow->vlan,
+			    addr_format(&flow->source, source), flow->source_port,
+			    addr_format(&flow->destination, destination),
+			    flow->icmp_type + flow->destination_port);
 }
 
-static void forget_flow(gpointer value)
+static void forget_flow(void *value)
 {
 	struct reported *reported = value;
 
-	if (--reported->vport->nr_flows == 0)
-		g_hash_table_remove(vport_uses, reported->vport->name);
-	g_free(reported);
+	--*reported->nr_of_vport;
+	free(reported);
 }
 
 /* Forgets the flows whose end was missed. */
@@ -146,33 +132,33 @@ static void sweep_reported(int64_t now_ms)
 	if (llabs(now_ms - swept_ms) < SWEEP_MS)
 		return;
 	swept_ms = now_ms;
-	g_hash_table_foreach_remove(exported_flows, is_old, &now_ms);
+	dict_for_each (reported, &exported_flows)
+		if (now_ms - reported->at_ms > FORGET_MS)
+			dict_remove(&exported_flows, dict_key(reported));
+	dict_for_each (nr, &nr_flows)
+		if (*nr == 0)
+			dict_remove(&nr_flows, dict_key(nr));
 }
 
 static bool may_remember(const char *vport)
 {
-	const struct vport_use *use = g_hash_table_lookup(vport_uses, vport);
-	const bool has_few = !use || use->nr_flows < OWN_FLOWS;
+	const size_t *nr = dict_get(&nr_flows, vport);
+	const bool has_few = !nr || *nr < OWN_FLOWS;
 
-	return g_hash_table_size(exported_flows) < (has_few ? MAX_FLOWS : COMMON_FLOWS);
+	return dict_size(&exported_flows) < (has_few ? MAX_FLOWS : COMMON_FLOWS);
 }
 
-static void remember_flow(char *key, const struct exported_flow *flow)
+static void remember_flow(const char *key, const struct exported_flow *flow)
 {
-	struct vport_use *use = g_hash_table_lookup(vport_uses, flow->vport);
-	struct reported *reported = g_new(struct reported, 1);
+	struct reported *reported = dict_ensure(&exported_flows, key, forget_flow);
 
-	if (!use) {
-		use = g_malloc0(sizeof(*use) + strlen(flow->vport) + 1);
-		strcpy(use->name, flow->vport);
-		g_hash_table_insert(vport_uses, use->name, use);
+	if (!reported->nr_of_vport) {
+		reported->nr_of_vport = dict_ensure(&nr_flows, flow->vport, free);
+		++*reported->nr_of_vport;
 	}
-	use->nr_flows++;
-	reported->vport = use;
 	reported->at_ms = (int64_t)time(NULL) * 1000;
 	memcpy(reported->packets, flow->packets, sizeof(reported->packets));
 	memcpy(reported->bytes, flow->bytes, sizeof(reported->bytes));
-	g_hash_table_replace(exported_flows, key, reported);
 }
 
 static void take_off(struct exported_flow *flow, const struct reported *before)
@@ -192,28 +178,25 @@ bool exported_flow_since(struct exported_flow *flow)
 {
 	const struct exported_flow whole = *flow;
 	const struct reported *before;
-	g_autofree char *key = NULL;
+	_cleanup_arena_ struct arena arena = {};
+	const char *key;
 
-	if (!exported_flows) {
+	if (!begin_ms)
 		begin_ms = (int64_t)time(NULL) * 1000;
-		exported_flows =
-			g_hash_table_new_full(g_str_hash, g_str_equal, g_free, forget_flow);
-		vport_uses = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, g_free);
-	}
 	if (flow->denied)
 		return true;
 	sweep_reported((int64_t)time(NULL) * 1000);
-	key = key_of_flow(flow);
-	before = g_hash_table_lookup(exported_flows, key);
+	key = key_of_flow(&arena, flow);
+	before = dict_get(&exported_flows, key);
 	if (before)
 		take_off(flow, before);
 	if (flow->active && !before && !may_remember(flow->vport))
 		return false;
 	if (flow->active) {
-		remember_flow(TAKE_PTR(key), &whole);
+		remember_flow(key, &whole);
 		return flow->packets[DFW_ORIG] + flow->packets[DFW_REPLY] &&
 		       (before || flow->start_ms >= begin_ms);
 	}
-	g_hash_table_remove(exported_flows, key);
+	dict_remove(&exported_flows, key);
 	return !before || flow->packets[DFW_ORIG] + flow->packets[DFW_REPLY];
 }

@@ -80,7 +80,6 @@ $(call tests,commit_confirm): $(call san,loader/state/commit_confirm.c)
 $(call tests,config_file): $(call san,loader/state/config.c) $(B)/obj/loader.a
 $(call tests,policy_queue): $(call san,loader/serve/policy_queue.c)
 $(call tests,shared_queues): $(call san,loader/state/kept_events.c export/exported_flow.c)
-$(call san,export/exported_flow.c): private CPPFLAGS += $(GLIB)
 $(call tests,id_token): $(call san,server/oidc/id_token.c)
 $(call tests,flow_io): $(call san,sync/daemon/flows/flow_io.c)
 $(call tests,syncd_datapath): $(call obj,$(filter-out %/main.c,$(SOURCES_dfwsyncd))) $(B)/obj/sync.a
