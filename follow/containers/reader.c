@@ -134,7 +134,7 @@ static int check_devices(struct follow *follow, struct container_reader *reader)
 	const int r = put_objects(follow, reader);
 
 	if (dict_size(&reader->unexplained) > 0)
-		engine_watch_refresh(&reader->watch, 0);
+		engine_watch_refresh(&reader->watch);
 	dict_clear(&reader->unexplained);
 	reader->deadline_ns = 0;
 	return r;
@@ -148,7 +148,7 @@ static int read_engine(struct follow *follow, void *state)
 
 	follow_wake_in(follow, wait_ms);
 	if (links_read(&reader->links, note_device, reader) < 0)
-		engine_watch_refresh(&reader->watch, 0);
+		engine_watch_refresh(&reader->watch);
 	if (r == -EINPROGRESS)
 		return r;
 	if (r < 0)

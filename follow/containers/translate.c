@@ -229,11 +229,6 @@ struct follow_object container_object(struct arena *arena, const struct containe
 
 /* ---- The engine ------------------------------------------------------------------------------ */
 
-static void release_policy(void *policy)
-{
-	json_decref(policy);
-}
-
 struct follow_object engine_object(struct arena *arena, const struct container_host *host)
 {
 	struct follow_object object = {};
@@ -250,7 +245,7 @@ struct follow_object engine_object(struct arena *arena, const struct container_h
 	if (host->engine->uses_dhcp && !host->profile) {
 		object.policy = json_pack("{s:[{s:s, s:{s:b}}]}", "profiles", "name",
 					  LEARNING_PROFILE, "flags", "learn-addresses", true);
-		arena_on_free(arena, release_policy, object.policy);
+		arena_take_json(arena, object.policy);
 	}
 	return object;
 }

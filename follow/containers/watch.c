@@ -21,19 +21,13 @@ static int64_t now_ms(void)
 	return (int64_t)(monotonic_ns() / 1000000);
 }
 
-static void release_json(void *json)
-{
-	json_decref(json);
-}
-
 /* Returns a value that lives as long as the arena, or NULL. */
 static json_t *parse_into(struct arena *arena, const char *bytes, size_t nr)
 {
 	_cleanup_arena_ struct arena scratch = {};
 	json_t *json = platform_json_parse(arena_copy(&scratch, string_or(bytes, ""), nr), nr);
 
-	arena_on_free(arena, release_json, json);
-	return json;
+	return arena_take_json(arena, json);
 }
 
 static void describe_failure(const struct http_result *result, char *text, size_t bytes)
@@ -52,9 +46,9 @@ static void break_watch(struct engine_watch *watch, const char *why)
 	snprintf(watch->why, sizeof(watch->why), "%s", why);
 }
 
-void engine_watch_refresh(struct engine_watch *watch, long ms)
+void engine_watch_refresh(struct engine_watch *watch)
 {
-	watch->overview_due_ms = MIN(watch->overview_due_ms, now_ms() + ms);
+	watch->overview_due_ms = 0;
 }
 
 /* ---- Containers ------------------------------------------------------------------------------ */
@@ -203,7 +197,7 @@ static void on_event(void *data, const char *line, size_t nr)
 	const struct engine_change change = watch->engine->decode_event(&arena, event);
 
 	if (!event || change.everything)
-		engine_watch_refresh(watch, 0);
+		engine_watch_refresh(watch);
 	if (change.container)
 		schedule_container(watch, change.container);
 }

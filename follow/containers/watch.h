@@ -50,7 +50,7 @@ void engine_watch_close(struct engine_watch *watch);
 /* Processes answers and starts requests. Call it when http_fd() is readable, and after *wait_ms.
  * Returns 0, -EINPROGRESS until everything has been read once, or fail() if the engine is away. */
 int engine_watch_serve(struct engine_watch *watch, long *wait_ms);
-/* Asks for everything to be read again within so many milliseconds. */
-void engine_watch_refresh(struct engine_watch *watch, long ms);
+/* Asks for everything to be read again. */
+void engine_watch_refresh(struct engine_watch *watch);
 
 #endif

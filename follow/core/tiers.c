@@ -86,10 +86,9 @@ static void print_tier(struct joined_policy *joined, const struct fragment_tier 
 static void print_files(struct joined_policy *joined, struct arena *arena,
 			struct followed_part *part)
 {
-	_cleanup_free_ char *first_text = NULL, *last_text = NULL;
-	size_t first_bytes, last_bytes;
-	FILE *first = must_have(open_memstream(&first_text, &first_bytes));
-	FILE *last = must_have(open_memstream(&last_text, &last_bytes));
+	struct memory_stream first_stream, last_stream;
+	FILE *first = memory_stream_open(&first_stream);
+	FILE *last = memory_stream_open(&last_stream);
 
 	for (size_t kind = 0; kind < ARRAY_SIZE(joined->definitions); kind++)
 		list_for_each (text, &joined->definitions[kind])
@@ -97,10 +96,8 @@ static void print_files(struct joined_policy *joined, struct arena *arena,
 	list_sort(&joined->tiers, by_order_and_name);
 	list_for_each (tier, &joined->tiers)
 		print_tier(joined, tier, tier->order < FOLLOW_LAST ? first : last);
-	if (ferror(first) || ferror(last) || fclose(first) != 0 || fclose(last) != 0)
-		out_of_memory();
-	part->text = arena_strdup(arena, must_have(first_text));
-	part->last_text = arena_strdup(arena, must_have(last_text));
+	part->text = memory_stream_close(&first_stream, arena);
+	part->last_text = memory_stream_close(&last_stream, arena);
 }
 
 static void make_wanted_part(struct follow *follow)

@@ -161,7 +161,8 @@ static void on_watch_end(void *data, const struct http_result *result)
 
 int kube_watch_authorize(const struct kube_watch *watch)
 {
-	_cleanup_free_ char *token = NULL, *header = NULL;
+	_cleanup_arena_ struct arena arena = {};
+	_cleanup_free_ char *token = NULL;
 	size_t bytes;
 	int r;
 
@@ -170,11 +171,8 @@ int kube_watch_authorize(const struct kube_watch *watch)
 	r = file_read(watch->token_file, 64 << 10, &token, &bytes);
 	if (r < 0)
 		return fail_errno(r, "%s", watch->token_file);
-	if (asprintf(&header, "Bearer %.*s", (int)strcspn(token, " \r\n"), token) < 0) {
-		header = NULL;
-		return -ENOMEM;
-	}
-	return http_authorize(watch->http, header);
+	token[strcspn(token, " \r\n")] = '\0';
+	return http_authorize(watch->http, arena_printf(&arena, "Bearer %s", token));
 }
 
 static const char *request_path(struct arena *arena, const struct kube_stream *stream)

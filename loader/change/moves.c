@@ -485,27 +485,19 @@ int run_vport_prepare(struct vport_editor *editor, const struct vport_arrival *r
 
 /* ---- Returning ------------------------------------------------------------------------------- */
 
-static const char *followed_id(const struct policy_vport *vport)
-{
-	for (size_t i = 0; i < vport->nr_tags; i++)
-		if (streq(vport->tags[i].key, FOLLOW_ID_TAG))
-			return vport->tags[i].value;
-	return NULL;
-}
-
 /* dfw-follow renames a vport by replacing it. Returns the vport of another host that stands for the
  * same NIC of the platform, or NULL. */
 static const struct remote_vport *find_renamed(const struct vport_editor *editor,
 					       const struct vport_spec *spec)
 {
 	const struct remote_vports *remote = &editor->realised->remote;
-	const struct policy_vport own = vport_of_spec(spec);
-	const char *id = followed_id(&own);
+	const char *id = tags_get(spec->tags, spec->nr_tags, FOLLOW_ID_TAG);
 
 	for (size_t i = 0; id && i < remote->nr; i++) {
 		const struct remote_vport *other = remote->list[i];
 
-		if (other->is_host || !streq(followed_id(&other->vport), id))
+		if (other->is_host ||
+		    !streq(tags_get(other->vport.tags, other->vport.nr_tags, FOLLOW_ID_TAG), id))
 			continue;
 		/* This host must not publish a reserved name that a host without the operator role
 		 * has taken without a grant. */

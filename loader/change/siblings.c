@@ -17,10 +17,7 @@ static const char *guest_of_vport(const struct vport *vport)
 
 	if (!vport->ifindex || spec_is_host(spec))
 		return NULL;
-	for (size_t i = 0; i < spec->nr_tags; i++)
-		if (streq(spec->tags[i].key, SIBLINGS_TAG))
-			return spec->tags[i].value;
-	return NULL;
+	return tags_get(spec->tags, spec->nr_tags, SIBLINGS_TAG);
 }
 
 static int by_guest(const void *left, const void *right)

@@ -4,6 +4,7 @@
 
 #include "libdfw/model/policy/policy_members.h"
 #include "loader/guards/guard_tables.h"
+#include "addr.h"
 #include "host_rules.h"
 #include "policy/compile/evaluate.h"
 #include "policy/compile/vport_bitmaps.h"
@@ -48,10 +49,8 @@ static void add_address_prefix(struct translation *t, struct ranges *set,
 			       const struct dfw_addr *address, uint32_t bits)
 {
 	const number host_bits = bits < DFW_ADDR_BITS ? LAST_ADDRESS >> bits : 0;
-	number low = 0;
+	const number low = addr_number(address);
 
-	for (size_t i = 0; i < sizeof(address->bytes); i++)
-		low = low << 8 | address->bytes[i];
 	/* An IPv6 prefix such as ::/0 contains no IPv4 address. */
 	if (bits < DFW_V4_PREFIX_BITS)
 		add_set(t, set,

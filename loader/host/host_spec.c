@@ -55,28 +55,21 @@ static int take_host_address(const struct nlmsghdr *header, void *data)
 	const struct ifaddrmsg *message = mnl_nlmsg_get_payload(header);
 	const bool v4 = message->ifa_family == AF_INET;
 	const size_t bytes = v4 ? 4 : 16;
+	const struct attributes all = netlink_attributes(header, sizeof(*message));
+	const void *given = netlink_value(all, IFA_LOCAL, bytes);
 	struct dfw_addr address = {.bytes = {[10] = 0xff, 0xff}};
 	struct address_dump *dump = data;
-	const struct nlattr *attribute;
-	bool found = false;
 
 	if (!is_vport_address(dump, message) || (!v4 && message->ifa_family != AF_INET6))
 		return MNL_CB_OK;
 	/* If there is an IFA_LOCAL, IFA_ADDRESS is the peer's. */
-	mnl_attr_for_each(attribute, header, sizeof(*message))
-	{
-		const uint16_t type = mnl_attr_get_type(attribute);
-
-		if (mnl_attr_get_payload_len(attribute) != bytes ||
-		    (type != IFA_LOCAL && (type != IFA_ADDRESS || found)))
-			continue;
-		memcpy(address.bytes + 16 - bytes, mnl_attr_get_payload(attribute), bytes);
-		found = true;
-	}
-	if (found && !spec_has(dump->spec, &address)) {
-		if (spec_learn(dump->spec, &address) == -ENOSPC)
-			dump->left_out++;
-	}
+	if (!given)
+		given = netlink_value(all, IFA_ADDRESS, bytes);
+	if (!given)
+		return MNL_CB_OK;
+	memcpy(address.bytes + 16 - bytes, given, bytes);
+	if (!spec_has(dump->spec, &address) && spec_learn(dump->spec, &address) == -ENOSPC)
+		dump->left_out++;
 	return MNL_CB_OK;
 }
 
