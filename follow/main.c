@@ -8,10 +8,8 @@
 #include <signal.h>
 #include <sys/signalfd.h>
 
-#include "libdfw/control/request.h"
 #include "libdfw/model/vports/links.h"
 #include "libdfw/model/valid_names.h"
-#include "libdfw/rpc/instance.h"
 #include "clock.h"
 #include "policy/import/firewall.h"
 #include "file.h"

@@ -7,7 +7,6 @@
 #include "libdfw/model/errors.h"
 #include "libdfw/control/request.h"
 #include "libdfw/migrate.h"
-#include "clock.h"
 #include "json.h"
 
 /* The longest wait for one answer, so that a hanging dfwsyncd is noticed. */

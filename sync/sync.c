@@ -8,7 +8,6 @@
 #include <util.h>
 
 #include "core.h"
-#include "hash.h"
 
 #define CHOOSE_MS 1000 /* least interval between two choices of replica hosts */
 

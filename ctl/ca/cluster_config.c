@@ -9,7 +9,6 @@
 #include "libdfw/model/errors.h"
 #include "cluster_config.h"
 #include "cluster_folder.h"
-#include "libdfw/rpc/instance.h"
 #include "json.h"
 #include "ctl/cli/output.h"
 #include "ctl/cli/options.h"

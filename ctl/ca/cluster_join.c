@@ -15,7 +15,6 @@
 #include "authority.h"
 #include "cluster_config.h"
 #include "cluster_folder.h"
-#include "file.h"
 #include "ctl/cli/input.h"
 #include "ctl/cli/output.h"
 #include "ctl/cli/options.h"

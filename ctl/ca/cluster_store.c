@@ -4,7 +4,6 @@
 #include <limits.h>
 #include <stdio.h>
 
-#include "libdfw/rpc/instance.h"
 #include "cluster_folder.h"
 #include "ctl/cli/options.h"
 #include "ctl/cli/output.h"

@@ -4,7 +4,6 @@
  * hosts change the same vport. */
 #include <fcntl.h>
 
-#include "libdfw/control/request.h"
 #include "libdfw/status/followers.h"
 #include "libdfw/rpc/instance.h"
 #include "vports.h"

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The operations that show and manage the cluster. Most of them run in dfwsyncd. */
 #include "membership_check.h"
-#include "libdfw/control/request.h"
 #include "cluster_log_records.h"
 #include "cluster_records.h"
 

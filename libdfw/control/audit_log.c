@@ -6,7 +6,6 @@
 #include "libdfw/pins/view_pins.h"
 #include "audit_log.h"
 #include "dict.h"
-#include "file.h"
 #include "json.h"
 #include "prefix_list.h"
 #include "log.h"

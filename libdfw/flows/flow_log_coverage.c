@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Finds the periods and hosts that are missing from the result of a flow log query, and writes a
  * message for each. */
-#include "libdfw/control/request.h"
 #include "libdfw/model/policy/bundle.h"
 #include "libdfw/cluster/cluster_log_records.h"
 #include "duration.h"

@@ -3,7 +3,6 @@
 #include <strings.h>
 
 #include "libdfw/model/reasons.h"
-#include "log.h"
 #include "policy/language/words.h"
 #include "util.h"
 #include "view.h"

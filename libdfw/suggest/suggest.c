@@ -6,7 +6,6 @@
 #include "addr.h"
 #include "libdfw/model/vports/claims.h"
 #include "libdfw/model/vports/tag_label.h"
-#include "libdfw/pins/view.h"
 #include "libdfw/flows/flow_log.h"
 #include "libdfw/rpc/instance.h"
 #include "policy/language/model.h"

@@ -4,8 +4,6 @@
 #include <ctype.h>
 
 #include "addr.h"
-#include "libdfw/pins/view.h"
-#include "libdfw/rpc/instance.h"
 #include "policy/followed.h"
 #include "policy/language/model.h"
 #include "policy/language/words.h"

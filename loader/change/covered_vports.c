@@ -7,7 +7,6 @@
 #include "libdfw/model/policy/policy_members.h"
 #include "covered_vports.h"
 #include "log.h"
-#include "loader/host/proposed_state.h"
 
 #define NAMED_VPORTS_MAX 8 /* in one message */
 

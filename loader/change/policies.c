@@ -23,7 +23,6 @@
 #include "loader/state/commit_confirm.h"
 #include "loader/state/rule_stats.h"
 #include "log.h"
-#include "hash.h"
 #include "policies.h"
 #include "policy/compile/shares.h"
 #include "policy/language/model.h"

@@ -19,7 +19,6 @@
 #include "loader/state/vports.h"
 #include "log.h"
 #include "policy/language/model.h"
-#include "policy/followed.h"
 #include "vport_editor.h"
 
 /* An address that the operator assigns overrides one learned from a VM. */

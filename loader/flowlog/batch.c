@@ -6,7 +6,6 @@
 #include <netinet/in.h>
 
 #include "batch.h"
-#include "json.h"
 
 /* Peers that are listed separately per vport and service, once the batch is crowded. Answered flows
  * with other vports do not count. */

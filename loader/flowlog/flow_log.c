@@ -8,13 +8,10 @@
 #include <pthread.h>
 #include <sys/resource.h>
 
-#include <dfw/api.h>
-
 #include "libdfw/flows/flow_log.h"
 #include "libdfw/rpc/server.h"
 #include "clock.h"
 #include "hash.h"
-#include "json.h"
 #include "log.h"
 #include "flow_log.h"
 #include "query.h"

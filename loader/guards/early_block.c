@@ -13,7 +13,6 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "libdfw/store/state_db.h"
 #include "loader/realise/save.h"
 #include "loader/change/enforce.h"
 #include "bridge_guard.h"

@@ -8,7 +8,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "addr.h"
 #include "libdfw/model/vports/links.h"
 #include "libdfw/model/state_file.h"
 #include "clock.h"

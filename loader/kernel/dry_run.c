@@ -17,7 +17,6 @@
 #include <dfw/tombstone.h>
 #include <dfw/reason.h>
 
-#include "addr.h"
 #include "dfw_dry.skel.h"
 #include "dry_run.h"
 #include "libdfw/pins/flow_table.h"

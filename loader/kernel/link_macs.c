@@ -5,7 +5,6 @@
 #include <string.h>
 
 #include "link_macs.h"
-#include "util.h"
 
 /* Entries are so small that a walk over 10,000 takes a few microseconds. */
 struct link_mac {

@@ -5,7 +5,6 @@
 #include "libdfw/control/control.h"
 #include "libdfw/model/policy/bundle.h"
 #include "libdfw/policy/preflight.h"
-#include "libdfw/policy/revisions.h"
 #include "libdfw/pins/event_text.h"
 #include "libdfw/pins/view_pins.h"
 #include "file.h"
@@ -15,7 +14,6 @@
 #include "dfwd.h"
 #include "policy/language/model.h"
 #include "request.h"
-#include "libdfw/rpc/sandbox_report.h"
 
 /* ---- Applying -------------------------------------------------------------------------------- */
 

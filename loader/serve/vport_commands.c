@@ -16,7 +16,6 @@
 #include "loader/host/lockout.h"
 #include "loader/change/moves.h"
 #include "loader/change/remote_vports.h"
-#include "loader/change/staged_policy.h"
 #include "loader/change/vport_editor.h"
 #include "loader/change/vport_list.h"
 #include "loader/state/vports.h"

@@ -7,7 +7,6 @@
 #include "libdfw/model/policy/zones.h"
 #include "commit_confirm.h"
 #include "durations.h"
-#include "file.h"
 #include "json.h"
 #include "log.h"
 

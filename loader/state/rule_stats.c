@@ -10,7 +10,6 @@
 #include "log.h"
 #include "vports.h"
 #include "rule_stats.h"
-#include "libdfw/pins/view.h"
 #include "libdfw/pins/view_pins.h"
 
 #define ROUND_SECONDS 300 /* the period in which the counters of all vports are read once */

@@ -6,7 +6,6 @@
  * whose lookups the kernel's verifier has proved to stay within their maps. */
 #include "tables_codec.h"
 #include "policy/language/words.h"
-#include "util.h"
 
 #define BLOCK_BYTES 64
 /* The most spare entries that a map may have, beyond one for each entry in use. */

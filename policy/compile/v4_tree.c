@@ -8,7 +8,6 @@
 #include <string.h>
 
 #include "arena.h"
-#include "util.h"
 #include "v4_tree.h"
 
 #define V4_BITS	    32

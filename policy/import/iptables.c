@@ -9,7 +9,6 @@
 #include <sys/param.h>
 
 #include "addr.h"
-#include "log.h"
 #include "policy/language/words.h"
 #include "util.h"
 

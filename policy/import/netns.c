@@ -16,7 +16,6 @@
 
 #include "file.h"
 #include "libdfw/system/tool.h"
-#include "log.h"
 #include "util.h"
 
 #define MAX_ERROR_BYTES 600

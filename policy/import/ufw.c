@@ -6,7 +6,6 @@
 
 #include "file.h"
 #include "firewall.h"
-#include "log.h"
 #include "util.h"
 
 /* The chains that ufw-init makes before it reads the files. %1$s is "" or "6". %2$s is a hook's

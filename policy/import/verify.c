@@ -28,7 +28,6 @@
 #include "addr.h"
 #include "libdfw/trace/frame.h"
 #include "document.h"
-#include "file.h"
 #include "json.h"
 #include "log.h"
 #include "policy/analyse/lookup.h"

@@ -11,7 +11,6 @@
 #include "control.h"
 #include "daemon.h"
 #include "sync/daemon/log/tokens.h"
-#include "sync/daemon/vports/vport_text.h"
 #include "sorted.h"
 
 #define ASK_MS 1500 /* how long the status waits for a live host's answer */

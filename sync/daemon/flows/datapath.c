@@ -19,7 +19,6 @@
 #include "sorted.h"
 #include "sync/daemon/daemon.h"
 #include "sync/daemon/vports/vport_text.h"
-#include "libdfw/pins/view_pins.h"
 #include "uuid.h"
 
 #define PREPARED_MS 10000 /* timeout for a prepared vport whose migration never began */

@@ -11,7 +11,6 @@
 #include <dfw/merge.h>
 
 #include "flow_io.h"
-#include "libdfw/pins/flow_table.h"
 #include "util.h"
 
 #define NS_PER_MS 1000000ULL

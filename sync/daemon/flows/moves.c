@@ -7,13 +7,10 @@
 #include "libdfw/cluster/migration_records.h"
 #include "json.h"
 #include "log.h"
-#include "policy/policy.h"
 #include "sync/daemon/counters.h"
 #include "sync/daemon/daemon.h"
-#include "sync/daemon/vports/vport_text.h"
 #include "moves.h"
 #include "libdfw/pins/view_pins.h"
-#include "libdfw/model/vports/vlans.h"
 
 #define WAIT_MS	     10000
 #define WAIT_MAX_MS  20000 /* so that the caller notices a daemon that does not answer */

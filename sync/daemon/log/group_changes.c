@@ -6,7 +6,6 @@
 
 #include "addr.h"
 #include "libdfw/groups/group_records.h"
-#include "libdfw/model/policy/group_members.h"
 #include "libdfw/model/policy/policy_members.h"
 #include "libdfw/rpc/link.h"
 #include "log.h"

@@ -9,7 +9,6 @@
 
 #include "libdfw/model/vports/claims.h"
 #include "libdfw/model/state_file.h"
-#include "libdfw/rpc/operation.h"
 #include "libdfw/vports/vport_view.h"
 #include "json.h"
 #include "log.h"

@@ -6,7 +6,6 @@
 #include "libdfw/vports/vport_records.h"
 #include "libdfw/model/policy/bundle.h"
 #include "libdfw/model/vports/claims.h"
-#include "libdfw/model/policy/inventory.h"
 #include "json.h"
 #include "log.h"
 #include "sync/daemon/control.h"

@@ -5,7 +5,6 @@
 #include "json.h"
 #include "log.h"
 #include "sync/daemon/daemon.h"
-#include "vport_text.h"
 #include "uuid.h"
 
 #define SWEEP_MS 60000
