@@ -315,7 +315,7 @@ static inline void wake(struct sync *sync, int64_t at)
 /* vport_roles.c */
 void advance(struct sync *sync, int64_t wall);
 struct core_vport *vport_find(const struct sync *sync, struct uuid id);
-/* creates it if missing; NULL: no memory */
+/* creates it if missing */
 struct core_vport *vport_get(struct sync *sync, struct uuid id);
 void vport_forget(struct sync *sync, struct core_vport *vport); /* frees it */
 /* Schedules the vport's next tick for `at`, unless an earlier one is scheduled. */
@@ -323,7 +323,7 @@ void vport_wake(struct sync *sync, struct core_vport *vport, int64_t at);
 /* Returns a vport whose timer has expired and that was not yet processed in this tick, or NULL. Its
  * timer stays off until vport_wake(). */
 struct core_vport *vport_take_due(struct sync *sync);
-int core_vport_describe(struct core_vport *vport, struct slice description);
+void core_vport_describe(struct core_vport *vport, struct slice description);
 void vport_clear_flows(struct sync *sync, struct core_vport *vport);
 /* Ends the vport's move, successful or not. */
 void vport_move_end(struct core_vport *vport);
@@ -350,7 +350,6 @@ void antientropy_on_compare(struct sync *sync, uint32_t from, const struct compa
 int antientropy_on_digest(struct sync *sync, uint32_t from, struct reader reader);
 
 /* replication.c */
-void replica_drop(struct sync *sync, struct core_vport *vport);
 struct peer *peer_find(struct core_vport *vport, uint32_t host);
 struct peer *peer_add(struct sync *sync, struct core_vport *vport, uint32_t host, bool pinned);
 void peer_drop(struct sync *sync, struct core_vport *vport, struct peer *peer);
@@ -381,13 +380,14 @@ struct share_member {
 	uint64_t group; /* hash of the share group's name */
 	uint32_t host;
 };
-/* The share-group members on all other live hosts: *nr of them, malloc'd. Without memory some are
- * missing, which is counted. */
-struct share_member *share_members(struct sync *sync, size_t *nr);
+struct share_member_list {
+	LIST_OF(struct share_member);
+};
+/* Returns the share-group members on all other live hosts. The caller frees the items. */
+struct share_member_list share_members(const struct sync *sync);
 /* Fills `hosts` with the other hosts of the vport's share group. Returns their number. */
 uint32_t share_hosts(struct sync *sync, const struct core_vport *vport,
-		     const struct share_member *members, size_t nr,
-		     uint32_t hosts[SHARE_MEMBERS - 1]);
+		     const struct share_member_list *members, uint32_t hosts[SHARE_MEMBERS - 1]);
 /* Looks up the share group of another host's vport in the registry. */
 void share_learn(struct sync *sync, struct core_vport *vport);
 /* Returns the local vport in the same share group as the remote `vport`, or NULL. */

@@ -197,26 +197,16 @@ static void set_state(struct members *members, int64_t now, struct member *membe
 
 static struct member *add_new_member(struct members *members, int64_t now, uint32_t host)
 {
-	struct member *member = calloc(1, sizeof(*member));
-	struct member **order;
-	size_t nr = members->map.nr, at;
+	const size_t nr = members->map.nr;
+	struct member *member = hostmap_ensure(&members->map, host, sizeof(*member));
+	struct member **order = must_have(realloc(members->order, (nr + 1) * sizeof(*order)));
+	size_t at;
 
-	if (!member)
-		return NULL;
-	order = realloc(members->order, (nr + 1) * sizeof(*order));
-	if (!order) {
-		free(member);
-		return NULL;
-	}
 	members->order = order;
 	member->host = host;
 	member->state = MEMBER_LEFT; /* a placeholder, so that set_state() counts the new member */
 	member->since_ms = now;
 	member->rumour.kind = RUMOUR_MEMBER;
-	if (hostmap_insert(&members->map, host, member)) {
-		free(member);
-		return NULL;
-	}
 
 	/* Insert at a random position, so that hosts do not all probe a new member at the same
 	 * time. */
@@ -308,8 +298,6 @@ static int apply_member_record(struct members *members, int64_t now,
 		if (!space_for(members, now, record->host))
 			return -ENOSPC;
 		member = add_new_member(members, now, record->host);
-		if (!member)
-			return -ENOMEM;
 		member->incarnation = record->incarnation;
 	} else if (!supersedes(record, member)) {
 		if (record->incarnation != member->incarnation)
@@ -374,9 +362,8 @@ int members_restore(struct members *members, int64_t now, const struct member_re
 		return 0;
 	if (!member && members->map.nr >= MEMBERS_MAX)
 		return -ENOSPC;
-	member = member ?: add_new_member(members, now, record->host);
 	if (!member)
-		return -ENOMEM;
+		member = add_new_member(members, now, record->host);
 	member->incarnation = 1;
 	memcpy(member->address, record->address, sizeof(member->address));
 	set_state(members, now, member, record->state == MEMBER_LEFT ? MEMBER_LEFT : MEMBER_DEAD);

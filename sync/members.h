@@ -131,14 +131,14 @@ void members_on_ack(struct members *members, int64_t now, uint32_t from, const s
 void members_on_nack(struct members *members, uint32_t from, const struct nack *nack);
 void members_on_ping_request(struct members *members, int64_t now, uint32_t from,
 			     const struct ping_request *request);
-/* Returns 0, or -ENOMEM or -ENOSPC if a new member could not be stored. */
+/* Returns 0, or -ENOSPC if a new member could not be stored. */
 int members_learn(struct members *members, int64_t now, const struct member_record *record);
 /* Like members_learn(), for a record that host `from` has sent. */
 int members_on_record(struct members *members, int64_t now, uint32_t from,
 		      const struct member_record *record);
 
 /* Adds a host that was saved before a restart, as dead or as left, without gossiping that. Any
- * record from the host itself supersedes this one. Returns 0, -ENOMEM or -ENOSPC. */
+ * record from the host itself supersedes this one. Returns 0 or -ENOSPC. */
 int members_restore(struct members *members, int64_t now, const struct member_record *record);
 
 /* NULL when unknown. This host is a member too. */

@@ -921,11 +921,11 @@ static void begin_with_copy(struct sync *sync, struct core_vport *vport)
 /* Attaches the vport and holds it. An error leaves the role unchanged; -EINPROGRESS: call again. */
 static int arrive(struct sync *sync, struct core_vport *vport, const struct move_prepare *message)
 {
-	int r = core_vport_describe(vport, message->description);
+	int r;
 
-	if (r == 0)
-		r = env_of(sync)->vport_prepare(env_of(sync)->data, vport->id, message->description,
-						message->flows);
+	core_vport_describe(vport, message->description);
+	r = env_of(sync)->vport_prepare(env_of(sync)->data, vport->id, message->description,
+					message->flows);
 	if (r < 0)
 		return r;
 	if (vport->role == VPORT_REPLICA)
@@ -942,15 +942,10 @@ void move_on_prepare(struct sync *sync, uint32_t from, const struct move_prepare
 {
 	struct core_vport *vport = vport_get(sync, message->vport);
 	enum move_result result = MOVE_OK;
-	const struct entry *owner;
+	const struct entry *owner = registry_owner(&sync->registry, vport->id);
 	bool fresh;
 	int r;
 
-	if (!vport) {
-		sync->counters.no_memory++;
-		return;
-	}
-	owner = registry_owner(&sync->registry, vport->id);
 	if (owner)
 		vport->fence = higher(vport->fence, owner->epoch);
 	if (epoch_host(message->epoch) != from || vport->role == VPORT_ACTIVE ||
@@ -1071,9 +1066,8 @@ static void tell_final(struct sync *sync, const struct core_vport *vport, struct
  * the vport. In a pull, the vport was added locally, and keeps publishing that description. */
 static void take_description(struct sync *sync, struct core_vport *vport, struct slice description)
 {
-	if (vport->role != VPORT_PULLING && description.nr &&
-	    core_vport_describe(vport, description) < 0)
-		sync->counters.no_memory++;
+	if (vport->role != VPORT_PULLING && description.nr)
+		core_vport_describe(vport, description);
 	tell_final(sync, vport, description);
 }
 

@@ -90,21 +90,18 @@ static void unindex_name(struct entry *entry)
 		entry->next_by_name->link_by_name = entry->link_by_name;
 }
 
-/* Returns both tables with `nr` empty buckets each, or NULL. */
+/* Returns both tables with `nr` empty buckets each. */
 static struct entry **new_buckets(size_t nr)
 {
-	return calloc(2 * nr, sizeof(struct entry *));
+	return must_have(calloc(2 * nr, sizeof(struct entry *)));
 }
 
 static void grow_buckets(struct registry *registry)
 {
 	struct entry **old = registry->buckets;
 	size_t nr_old = registry->nr_buckets;
-	struct entry **buckets = new_buckets(2 * nr_old);
 
-	if (!buckets)
-		return; /* a failed resize only makes the hash chains longer */
-	registry->buckets = buckets;
+	registry->buckets = new_buckets(2 * nr_old);
 	registry->nr_buckets = 2 * nr_old;
 	for (size_t i = 0; i < nr_old; i++) {
 		for (struct entry *entry = old[i], *next; entry; entry = next) {
@@ -201,28 +198,12 @@ bool registry_has_older(const struct registry *registry, struct uuid vport, uint
 
 /* ---- One origin ------------------------------------------------------------------------------ */
 
-static struct origin *origin_get(struct registry *registry, uint32_t host)
+struct origin *registry_know(struct registry *registry, uint32_t host)
 {
-	struct origin *origin = hostmap_find(&registry->origins, host);
+	struct origin *origin = hostmap_ensure(&registry->origins, host, sizeof(*origin));
 
-	if (origin)
-		return origin;
-	origin = calloc(1, sizeof(*origin));
-	if (!origin)
-		return NULL;
 	origin->host = host;
-	if (hostmap_insert(&registry->origins, host, origin)) {
-		free(origin);
-		return NULL;
-	}
 	return origin;
-}
-
-int registry_know(struct registry *registry, uint32_t host)
-{
-	if (!origin_get(registry, host))
-		return -ENOMEM;
-	return 0;
 }
 
 const struct origin *registry_origin(const struct registry *registry, uint32_t host)
@@ -262,10 +243,8 @@ static struct entry *entry_insert(struct registry *registry, struct origin *orig
 	size_t at;
 
 	if (ARRAY_GROW(&origin->entries, origin->nr, &origin->capacity, 4) < 0)
-		return NULL;
-	entry = calloc(1, sizeof(*entry) + record->value.nr + record->signature.nr);
-	if (!entry)
-		return NULL;
+		out_of_memory();
+	entry = must_have(calloc(1, sizeof(*entry) + record->value.nr + record->signature.nr));
 	entry->rumour.kind = RUMOUR_ENTRY;
 	entry->origin = origin;
 	entry->version = record->version;
@@ -392,7 +371,7 @@ static bool has_version(const struct origin *origin, uint64_t version)
 	return at && origin->entries[at - 1]->version == version;
 }
 
-/* Verifies and stores a received entry, unless it is outdated. Returns 0, -ENOMEM, -ENOSPC, or the
+/* Verifies and stores a received entry, unless it is outdated. Returns 0, -ENOSPC, or the
  * error of verify_record(). */
 static int apply_entry(struct registry *registry, struct origin *origin,
 		       const struct entry_record *record, uint64_t previous, bool rumour)
@@ -424,8 +403,6 @@ static int apply_entry(struct registry *registry, struct origin *origin,
 	if (r < 0)
 		return r;
 	entry = entry_insert(registry, origin, record, previous);
-	if (!entry)
-		return -ENOMEM;
 	note_running(registry, entry, old);
 	if (old)
 		entry_remove(registry, old);
@@ -486,9 +463,7 @@ int registry_on_entries(struct registry *registry, struct reader reader)
 		return 0;
 	if (registry->origins.nr >= ORIGINS_MAX && !registry_origin(registry, head.origin))
 		return -ENOSPC;
-	origin = origin_get(registry, head.origin);
-	if (!origin)
-		return -ENOMEM;
+	origin = registry_know(registry, head.origin);
 
 	previous = head.from;
 	while (!r && get_entry_record(&reader, &record)) {
@@ -632,8 +607,6 @@ static int write_own(struct registry *registry, struct entry_record *record)
 	if (r < 0)
 		return r;
 	entry = entry_insert(registry, own, record, previous);
-	if (!entry)
-		return -ENOMEM;
 	note_running(registry, entry, old);
 	if (old)
 		entry_remove(registry, old);
@@ -660,11 +633,9 @@ static int rebase(struct registry *registry, bool keeps_all)
 	uint64_t floor = registry->last_version;
 	const struct entry *host = NULL;
 	size_t nr = own->nr;
-	_cleanup_free_ struct entry **before = calloc(nr + 1, sizeof(struct entry *));
+	_cleanup_free_ struct entry **before = must_have(calloc(nr + 1, sizeof(struct entry *)));
 	int r = 0;
 
-	if (!before)
-		return -ENOMEM;
 	memcpy(before, own->entries, nr * sizeof(*before));
 	/* The certificate goes first, so that the rest can be verified. The host entry goes last: a
 	 * host that has applied it has applied all. Rewriting frees the old entry. */
@@ -758,8 +729,8 @@ int registry_retire(struct registry *registry)
 	return registry_rebase(registry);
 }
 
-int registry_init(struct registry *registry, struct gossip *gossip, uint32_t host,
-		  uint64_t base_version)
+void registry_init(struct registry *registry, struct gossip *gossip, uint32_t host,
+		   uint64_t base_version)
 {
 	memset(registry, 0, sizeof(*registry));
 	registry->gossip = gossip;
@@ -767,12 +738,7 @@ int registry_init(struct registry *registry, struct gossip *gossip, uint32_t hos
 	registry->last_version = registry->base_version = base_version;
 	registry->nr_buckets = 16;
 	registry->buckets = new_buckets(registry->nr_buckets);
-	if (!registry->buckets)
-		return -ENOMEM;
-	registry->own = origin_get(registry, host);
-	if (!registry->own)
-		return -ENOMEM;
-	return 0;
+	registry->own = registry_know(registry, host);
 }
 
 static void origin_free(struct origin *origin)
@@ -783,16 +749,13 @@ static void origin_free(struct origin *origin)
 	free(origin);
 }
 
-int registry_withhold(struct registry *registry)
+void registry_withhold(struct registry *registry)
 {
-	struct origin *own = calloc(1, sizeof(*own));
+	struct origin *own = must_have(calloc(1, sizeof(*own)));
 
-	if (!own)
-		return -ENOMEM;
 	own->host = registry->own->host;
 	registry->own = own;
 	registry->withheld = true;
-	return 0;
 }
 
 void registry_reclaim(struct registry *registry)

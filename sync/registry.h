@@ -82,17 +82,17 @@ struct registry {
 	void *data;
 };
 
-/* This host's entries get the versions after `base_version`. Returns 0 or -ENOMEM. */
-int registry_init(struct registry *registry, struct gossip *gossip, uint32_t host,
-		  uint64_t base_version);
+/* This host's entries get the versions after `base_version`. */
+void registry_init(struct registry *registry, struct gossip *gossip, uint32_t host,
+		   uint64_t base_version);
 void registry_free(struct registry *registry);
 
-/* Sets `withheld`, before any entry is written. Returns 0 or -ENOMEM. */
-int registry_withhold(struct registry *registry);
+/* Sets `withheld`, before any entry is written. */
+void registry_withhold(struct registry *registry);
 /* Replaces this host's relayed earlier entries by `own`. registry_rebase() must follow. */
 void registry_reclaim(struct registry *registry);
 
-/* Write or delete an entry of this host. They return 0, -EMSGSIZE or -ENOMEM. Deleting a missing
+/* Write or delete an entry of this host. They return 0 or -EMSGSIZE. Deleting a missing
  * entry is not an error. */
 int registry_put(struct registry *registry, enum entry_kind kind, struct uuid id, uint64_t epoch,
 		 struct slice value);
@@ -116,7 +116,7 @@ int registry_retire(struct registry *registry);
  * -EKEYREJECTED if peers have claimed that too often; then only a signed entry has that effect. */
 int registry_overtake(struct registry *registry, uint64_t version);
 
-/* Applies a TLV of entries, up to the first one that is refused. Returns 0, -EBADMSG, -ENOMEM,
+/* Applies a TLV of entries, up to the first one that is refused. Returns 0, -EBADMSG,
  * -ENOSPC, or an error of entry_verify (<sync/env.h>). */
 int registry_on_entries(struct registry *registry, struct reader reader);
 
@@ -136,8 +136,8 @@ bool registry_put_unsaved(struct registry *registry, bool anew, struct writer *p
 
 /* Notes that the host's entries so far may be out of date. */
 void registry_outdate(struct origin *origin);
-/* Creates the origin of a host that has sent no entry yet. Returns 0 or -ENOMEM. */
-int registry_know(struct registry *registry, uint32_t host);
+/* Returns a host's origin, which it creates if the host has sent no entry yet. */
+struct origin *registry_know(struct registry *registry, uint32_t host);
 const struct origin *registry_origin(const struct registry *registry, uint32_t host);
 /* The live entry of one host, NULL when there is none. */
 const struct entry *registry_get(const struct registry *registry, uint32_t host,

@@ -372,12 +372,12 @@ uint32_t rendezvous(const struct sync *sync, struct uuid vport, uint32_t without
 }
 
 static void choose_peers(struct sync *sync, struct core_vport *vport,
-			 const struct share_member *members, size_t nr_members)
+			 const struct share_member_list *members)
 {
 	uint32_t replica_hosts[PULL_CANDIDATES], sharers[SHARE_MEMBERS - 1];
 	uint32_t nr_replica_hosts = rendezvous(sync, vport->id, sync->config.host, replica_hosts,
 					       sync->config.replicas);
-	uint32_t nr_sharers = share_hosts(sync, vport, members, nr_members, sharers);
+	uint32_t nr_sharers = share_hosts(sync, vport, members, sharers);
 
 	for (size_t i = vport->nr_peers; i-- > 0;) {
 		struct peer *peer = &vport->peers[i];
@@ -409,13 +409,12 @@ static bool has_replicas(const struct core_vport *vport)
 
 void replication_choose(struct sync *sync)
 {
-	size_t nr_members;
-	struct share_member *members = share_members(sync, &nr_members);
+	const struct share_member_list members = share_members(sync);
 
 	for (size_t i = 0; i < sync->nr_vports; i++)
 		if (has_replicas(sync->vports[i]))
-			choose_peers(sync, sync->vports[i], members, nr_members);
-	free(members);
+			choose_peers(sync, sync->vports[i], &members);
+	free(members.items);
 	share_feed(sync);
 }
 
@@ -702,8 +701,6 @@ int replication_on_flows(struct sync *sync, uint32_t from, struct reader reader,
 	if (reader.bad)
 		return -EBADMSG;
 	vport = vport_get(sync, head.vport);
-	if (!vport)
-		return -ENOMEM;
 	if (!may_write_flows(sync, vport, from, &head))
 		return 0;
 	if (vport->role == VPORT_NONE || vport->role == VPORT_RELEASED) {
@@ -739,7 +736,7 @@ int replication_on_flows(struct sync *sync, uint32_t from, struct reader reader,
 	return 0;
 }
 
-void replica_drop(struct sync *sync, struct core_vport *vport)
+static void replica_drop(struct sync *sync, struct core_vport *vport)
 {
 	vport->nr_peers = 0;
 	vport->move = (struct move){.state = MOVE_IDLE};
@@ -815,7 +812,7 @@ void replication_tick(struct sync *sync, struct core_vport *vport)
 	/* Choose the vport's peers. On a host with share groups, replication_choose() does that
 	 * instead. */
 	if (vport->chooses && !sync->shares && has_replicas(vport))
-		choose_peers(sync, vport, NULL, 0);
+		choose_peers(sync, vport, &(struct share_member_list){});
 	vport->chooses = false;
 	if (vport->role == VPORT_ACTIVE) {
 		bool waits = replicates_lazily(vport);

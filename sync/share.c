@@ -33,9 +33,8 @@ static uint64_t group_hash(const char *share)
 }
 
 struct member_list {
-	struct sync *sync;
-	struct share_member *list;
-	size_t nr, capacity;
+	const struct sync *sync;
+	struct share_member_list list;
 };
 
 static void add_share_member(void *data, const struct sync_vport *vport)
@@ -47,35 +46,29 @@ static void add_share_member(void *data, const struct sync_vport *vport)
 	    !members_alive(&members->sync->members, vport->host) ||
 	    vport_text(vport->description, VPORT_SHARE, share) < 0 || !share[0])
 		return;
-	if (ARRAY_GROW(&members->list, members->nr, &members->capacity, 16) < 0) {
-		members->sync->counters.no_memory++;
-		return;
-	}
-	members->list[members->nr++] = (struct share_member){group_hash(share), vport->host};
+	*list_push(NULL, &members->list) = (struct share_member){group_hash(share), vport->host};
 }
 
-struct share_member *share_members(struct sync *sync, size_t *nr)
+struct share_member_list share_members(const struct sync *sync)
 {
 	struct member_list members = {.sync = sync};
 
 	if (sync->shares)
 		sync_each_vport(sync, add_share_member, &members);
-	*nr = members.nr;
 	return members.list;
 }
 
 uint32_t share_hosts(struct sync *sync, const struct core_vport *vport,
-		     const struct share_member *members, size_t nr_members,
-		     uint32_t hosts[SHARE_MEMBERS - 1])
+		     const struct share_member_list *members, uint32_t hosts[SHARE_MEMBERS - 1])
 {
 	uint64_t group = group_hash(vport->share);
 	uint32_t nr = 0;
 
-	for (size_t i = 0; vport->share[0] && i < nr_members; i++) {
-		if (members[i].group != group || has_host(hosts, nr, members[i].host))
+	for (size_t i = 0; vport->share[0] && i < members->nr; i++) {
+		if (members->items[i].group != group || has_host(hosts, nr, members->items[i].host))
 			continue;
 		if (nr < SHARE_MEMBERS - 1)
-			hosts[nr++] = members[i].host;
+			hosts[nr++] = members->items[i].host;
 		else
 			sync->counters.share_full++;
 	}

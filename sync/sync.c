@@ -22,8 +22,6 @@ int sync_restore(struct sync *sync, const struct ledger *ledger)
 	if (sync->started || !known)
 		return -EINVAL;
 	vport = vport_get(sync, ledger->vport);
-	if (!vport)
-		return -ENOMEM;
 	/* A host that was restored from a backup reads its ledger late, and may hold a replica of
 	 * the vport by then. Keep that newer role. */
 	if (vport->role != VPORT_NONE)
@@ -54,11 +52,7 @@ int sync_vport_add(struct sync *sync, struct uuid id, struct slice description, 
 	if (description.nr > ENTRY_VALUE_MAX)
 		return -EMSGSIZE;
 	vport = vport_get(sync, id);
-	if (!vport)
-		return -ENOMEM;
-	r = core_vport_describe(vport, description);
-	if (r < 0)
-		return r;
+	core_vport_describe(vport, description);
 	sync->shares |= vport->share[0] != '\0';
 	if (owner)
 		vport->fence = higher(vport->fence, owner->epoch);
@@ -447,8 +441,7 @@ static void member_changed(void *data, const struct member *member)
 {
 	struct sync *sync = data;
 
-	if (registry_know(&sync->registry, member->host))
-		sync->counters.no_memory++;
+	registry_know(&sync->registry, member->host);
 	if (member->state >= MEMBER_DEAD)
 		registry_outdate(hostmap_find(&sync->registry.origins, member->host));
 	sync->members_changed = sync->unsaved = true;
@@ -664,8 +657,7 @@ static bool env_is_complete(const struct sync_env *env)
 	return env->random && network && ledger && moves && vport_state && flows && policy && log;
 }
 
-/* Returns NULL for an invalid configuration, if a required callback is missing, or without
- * memory. */
+/* Returns NULL for an invalid configuration, or if a required callback is missing. */
 struct sync *sync_new(const struct sync_config *config, const struct sync_env *env, int64_t now)
 {
 	struct sync *sync;
@@ -675,20 +667,15 @@ struct sync *sync_new(const struct sync_config *config, const struct sync_env *e
 		return NULL;
 	if (!env_is_complete(env))
 		return NULL;
-	sync = calloc(1, sizeof(*sync));
-	if (!sync)
-		return NULL;
+	sync = must_have(calloc(1, sizeof(*sync)));
 	sync->config = *config;
 	sync->env = env;
 	sync->now = sync->wall = sync->ticked = now;
 	gossip_init(&sync->gossip, env);
-	if (registry_init(&sync->registry, &sync->gossip, config->host,
-			  (uint64_t)config->incarnation << 32 | config->base_version) ||
-	    (config->restored && registry_withhold(&sync->registry))) {
-		registry_free(&sync->registry);
-		free(sync);
-		return NULL;
-	}
+	registry_init(&sync->registry, &sync->gossip, config->host,
+		      (uint64_t)config->incarnation << 32 | config->base_version);
+	if (config->restored)
+		registry_withhold(&sync->registry);
 	members_init(&sync->members, &sync->gossip, config->host, config->incarnation,
 		     config->address, config->seeds, config->nr_seeds, now);
 	sync->registry.changed = entry_changed;

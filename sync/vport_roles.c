@@ -98,16 +98,14 @@ struct core_vport *vport_find(const struct sync *sync, struct uuid id)
 struct core_vport *vport_get(struct sync *sync, struct uuid id)
 {
 	size_t at = vport_lower(sync, &id);
-	struct core_vport *vport;
+	struct core_vport *vport = vport_find(sync, id);
 
-	if (at < sync->nr_vports && !memcmp(&sync->vports[at]->id, &id, sizeof(id)))
-		return sync->vports[at];
+	if (vport)
+		return vport;
 	if (ARRAY_GROW(&sync->vports, sync->nr_vports, &sync->vports_capacity, 8) < 0 ||
 	    ARRAY_GROW(&sync->timers, sync->nr_vports, &sync->timers_capacity, 8) < 0)
-		return NULL;
-	vport = calloc(1, sizeof(*vport));
-	if (!vport)
-		return NULL;
+		out_of_memory();
+	vport = must_have(calloc(1, sizeof(*vport)));
 	vport->id = id;
 	vport->expires_ms = sync->now + RELEASED_MS;
 	vport->next_ms = sync->now;
@@ -146,12 +144,10 @@ void vport_forget(struct sync *sync, struct core_vport *vport)
 	free(vport);
 }
 
-int core_vport_describe(struct core_vport *vport, struct slice description)
+void core_vport_describe(struct core_vport *vport, struct slice description)
 {
-	uint8_t *copy = malloc(description.nr + 1U);
+	uint8_t *copy = must_have(malloc(description.nr + 1U));
 
-	if (!copy)
-		return -ENOMEM;
 	if (description.nr)
 		memcpy(copy, description.bytes, description.nr);
 	free(vport->description);
@@ -160,7 +156,6 @@ int core_vport_describe(struct core_vport *vport, struct slice description)
 	/* Extract the name of the group with which the vport shares flows; "" if the description is
 	 * malformed. */
 	vport_text(description, VPORT_SHARE, vport->share);
-	return 0;
 }
 
 void vport_move_end(struct core_vport *vport)

@@ -76,7 +76,9 @@ static int queue_changed(struct key_queue *queue, const struct dfw_flow_key *key
 	return queue_put(queue, (struct queued_key){.key = *key, .at_ms = at_ms});
 }
 
-int key_queue_end(struct key_queue *queue, const struct dfw_flow_key *key, uint32_t incarnation)
+/* Queues a flow that must end unless its incarnation is above `incarnation`. */
+static int key_queue_end(struct key_queue *queue, const struct dfw_flow_key *key,
+			 uint32_t incarnation)
 {
 	return queue_put(queue, (struct queued_key){.key = *key, .incarnation = incarnation});
 }

@@ -86,13 +86,9 @@ static struct datapath_vport *get(struct syncd *d, struct uuid id)
 
 	if (vport)
 		return vport;
-	vports = realloc(datapath->vports, (datapath->nr_vports + 1) * sizeof(*vports));
-	if (!vports)
-		return NULL;
+	vports = must_have(realloc(datapath->vports, (datapath->nr_vports + 1) * sizeof(*vports)));
 	datapath->vports = vports;
-	vport = calloc(1, sizeof(*vport));
-	if (!vport)
-		return NULL;
+	vport = must_have(calloc(1, sizeof(*vport)));
 	vport->id = id;
 	vport->slot = DFW_MAX_VPORTS;
 	vport->result = -1;
@@ -442,8 +438,6 @@ int datapath_pause(void *data, struct uuid id)
 	struct syncd *d = data;
 	struct datapath_vport *vport = get(d, id);
 
-	if (!vport)
-		return -ENOMEM;
 	if (sync_vport_role(d->cluster.sync, id, NULL) == VPORT_ACTIVE &&
 	    (!dfwd_connected(d) || !vport->here))
 		return -ENOTCONN;
@@ -500,8 +494,6 @@ void datapath_final(void *data, struct uuid id, struct slice description)
 {
 	struct datapath_vport *vport = get(data, id);
 
-	if (!vport)
-		return;
 	json_decref(TAKE_PTR(vport->final));
 	if (description.nr && vport_to_json(id, 1, description, &vport->final) < 0)
 		log_error("vport %s: its owner's description cannot be read",
@@ -513,9 +505,6 @@ int datapath_activate(void *data, struct uuid id, uint64_t epoch, bool resync)
 	struct syncd *d = data;
 	struct datapath_vport *vport = get(d, id);
 
-	if (!vport) {
-		return fail(-ENOMEM, "no memory to activate a vport: it denies everything");
-	}
 	vport->pause = PAUSE_NONE;
 	vport->release_wanted = false;
 	vport->prepare = PREPARE_NONE;
@@ -582,8 +571,6 @@ void datapath_release(void *data, struct uuid id)
 	struct syncd *d = data;
 	struct datapath_vport *vport = get(d, id);
 
-	if (!vport)
-		return;
 	/* dfwd works in order, so it finishes a pending prepare before it removes the vport. */
 	vport->release_wanted = vport->here || vport->prepare != PREPARE_NONE;
 	vport->pause = PAUSE_NONE;
@@ -636,8 +623,6 @@ int datapath_prepare(void *data, struct uuid id, struct slice description, uint6
 	struct syncd *d = data;
 	struct datapath_vport *vport = get(d, id);
 
-	if (!vport)
-		return -ENOMEM;
 	/* The vport is new to the cluster, but dfwd already has it, and blocks its traffic if it
 	 * was just added. */
 	if (vport->here && !vport->release_wanted && vport->prepare == PREPARE_NONE &&
@@ -1057,8 +1042,6 @@ void datapath_on_vport(struct syncd *d, const struct local_vport *local)
 	struct datapath_vport *vport = get(d, local->id);
 	uint32_t maps = (uint32_t)json_number(local->json, "maps");
 
-	if (!vport)
-		return;
 	vport->here = true;
 	vport->attached = json_is_true(json_object_get(local->json, "attached"));
 	vport->held = json_is_true(json_object_get(local->json, "held"));

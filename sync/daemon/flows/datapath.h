@@ -221,8 +221,6 @@ int collect_ring(struct syncd *d);
 /* If `tombstones_wanted` is set, reads the kernel's map of flows that a command has ended, and
  * reports them to the core. */
 void collect_tombstones(struct syncd *d);
-/* Queues a flow that must end unless its incarnation is above `incarnation`. */
-int key_queue_end(struct key_queue *queue, const struct dfw_flow_key *key, uint32_t incarnation);
 struct dfw_flow_key key_queue_first(const struct key_queue *queue, uint32_t *incarnation);
 /* Removes the first `nr` keys from the queue. */
 void key_queue_drop(struct key_queue *queue, size_t nr);

@@ -10,6 +10,7 @@
 
 #include <dfw/merge.h>
 
+#include "arena.h"
 #include "flow_io.h"
 #include "util.h"
 
@@ -340,12 +341,10 @@ int tombstones_read(int map, uint64_t now_ns,
 				 uint32_t incarnation),
 		    void *data)
 {
-	struct tombstone_part *part = malloc(sizeof(*part));
+	_cleanup_free_ struct tombstone_part *part = must_have(malloc(sizeof(*part)));
 	bool begun = false;
 	int r = 0;
 
-	if (!part)
-		return -ENOMEM;
 	while (r == 0 || r == -EINTR) {
 		uint32_t nr = TOMBSTONES_PART;
 
@@ -359,7 +358,6 @@ int tombstones_read(int map, uint64_t now_ns,
 			    part->tombstones[i].set_ns + DFW_TOMBSTONE_SECONDS * 1000000000ULL)
 				each(data, &part->keys[i], part->tombstones[i].incarnation);
 	}
-	free(part);
 	if (r == -ENOENT)
 		return 0;
 	return r;

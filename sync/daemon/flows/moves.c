@@ -161,10 +161,8 @@ struct move_call {
 static int wait_for_move(struct syncd *d, struct control_call *call,
 			 const struct local_vport *vport, enum wait_for wait, int64_t ms)
 {
-	struct move_call *waiting = malloc(sizeof(*waiting));
+	struct move_call *waiting = must_have(malloc(sizeof(*waiting)));
 
-	if (!waiting)
-		return fail_errno(-ENOMEM, "cannot wait");
 	*waiting = (struct move_call){
 		.next = d->moves.waiting,
 		.call = call,
