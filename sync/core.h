@@ -336,7 +336,7 @@ void host_report_update(struct sync *sync);
 /* Keeps the report of another member. Returns 1 if it is news, 0, or -EBADMSG. */
 int host_report_take(struct sync *sync, const struct progress_report *report);
 /* Writes this host's report into the registry, which costs every host some work. */
-int host_info_publish(struct sync *sync, bool head_is_covered);
+void host_info_publish(struct sync *sync, bool head_is_covered);
 /* Reads a host's registry entry. Returns 0, -ENOENT or -EBADMSG. */
 int host_info_published(const struct sync *sync, uint32_t host, struct host_info *info);
 /* Is the entry's host alive, and does it have the vport's device? */

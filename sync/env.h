@@ -217,8 +217,8 @@ struct sync_env {
 	/* Sign and verify the `bytes` of a registry entry. If both are NULL, entries are unsigned.
 	 * entry_verify returns 0, -ENOKEY if the origin's certificate is not known yet, or
 	 * -EKEYREJECTED if the entry is forged or not allowed. */
-	int (*entry_sign)(void *data, const void *bytes, size_t nr,
-			  uint8_t signature[ENTRY_SIGNATURE]);
+	void (*entry_sign)(void *data, const void *bytes, size_t nr,
+			   uint8_t signature[ENTRY_SIGNATURE]);
 	int (*entry_verify)(void *data, uint32_t origin, const struct entry_record *record,
 			    const void *bytes, size_t nr);
 	/* Has a certificate proven that the host exists? NULL: all hosts count as proven. */

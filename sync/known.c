@@ -39,20 +39,17 @@ int host_report_take(struct sync *sync, const struct progress_report *report)
 	return behind != 0;
 }
 
-int host_info_publish(struct sync *sync, bool head_is_covered)
+void host_info_publish(struct sync *sync, bool head_is_covered)
 {
 	uint8_t value[ENTRY_VALUE_MAX];
-	uint16_t nr;
-	int r;
+	uint16_t nr = 0;
 
 	host_report_update(sync);
 	sync->info = sync->members.self.report;
 	sync->info.head_is_covered = head_is_covered;
-	r = host_info_encode(&sync->info, value, &nr);
-	if (r < 0)
-		return r;
-	return registry_put(&sync->registry, ENTRY_HOST, (struct uuid){0}, 0,
-			    (struct slice){value, nr});
+	/* A name and a few hashes always fit into an entry. */
+	host_info_encode(&sync->info, value, &nr);
+	registry_put(&sync->registry, ENTRY_HOST, (struct uuid){0}, 0, (struct slice){value, nr});
 }
 
 const struct host_info *sync_own_info(const struct sync *sync)

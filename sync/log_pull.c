@@ -331,12 +331,6 @@ static void judge_progress(struct sync *sync, const struct head_scan *scan)
 		log->informed |= dict_size(dict_get(&log->set.records, "host")) <= 1;
 }
 
-static void publish_head(struct sync *sync, bool is_covered)
-{
-	if (host_info_publish(sync, is_covered))
-		sync->counters.no_memory++;
-}
-
 /* Sees to it that some host advertises our head, and that this one advertises no outdated head. */
 static void keep_head_advertised(struct sync *sync, bool is_covered)
 {
@@ -351,7 +345,7 @@ static void keep_head_advertised(struct sync *sync, bool is_covered)
 	if (is_covered) {
 		log->uncovered_ms = 0;
 		if (advertises)
-			publish_head(sync, true);
+			host_info_publish(sync, true);
 		return;
 	}
 	if (!log->uncovered_ms)
@@ -363,7 +357,7 @@ static void keep_head_advertised(struct sync *sync, bool is_covered)
 	if (sync->now < at)
 		compare_at(sync, at);
 	else
-		publish_head(sync, false);
+		host_info_publish(sync, false);
 }
 
 static void compare_heads(struct sync *sync)
@@ -458,7 +452,7 @@ void log_pull_announce(struct sync *sync)
 	 * cluster. */
 	log->announce_ms = sync->now + earlier(10 * (int64_t)sync_alive(sync), ANNOUNCE_MS);
 	log->has_appended = false;
-	publish_head(sync, false);
+	host_info_publish(sync, false);
 }
 
 void log_pull_init(struct sync *sync)

@@ -420,7 +420,8 @@ static int republish_above(struct registry *registry, uint64_t version)
 	/* Other hosts may have still higher versions of ours, so leave a margin. */
 	registry->last_version = version + OVERTAKE_BY;
 	registry->overtaken = true;
-	return registry_rebase(registry);
+	registry_rebase(registry);
+	return 0;
 }
 
 int registry_overtake(struct registry *registry, uint64_t version)
@@ -573,39 +574,33 @@ const struct entry *registry_get(const struct registry *registry, uint32_t host,
 
 /* ---- This host's own entries ----------------------------------------------------------------- */
 
-static int sign_record(const struct registry *registry, struct entry_record *record,
-		       uint8_t signature[ENTRY_SIGNATURE])
+static void sign_record(const struct registry *registry, struct entry_record *record,
+			uint8_t signature[ENTRY_SIGNATURE])
 {
 	const struct sync_env *env = registry->gossip->env;
 	uint8_t bytes[ENTRY_SIGNED_MAX];
-	int r;
 
 	record->signature = (struct slice){0};
 	if (!env->entry_sign)
-		return 0;
-	r = env->entry_sign(env->data, bytes, entry_signed(registry->own->host, record, bytes),
-			    signature);
-	if (r == 0)
-		record->signature = (struct slice){.bytes = signature, .nr = ENTRY_SIGNATURE};
-	return r;
+		return;
+	env->entry_sign(env->data, bytes, entry_signed(registry->own->host, record, bytes),
+			signature);
+	record->signature = (struct slice){.bytes = signature, .nr = ENTRY_SIGNATURE};
 }
 
-static int write_own(struct registry *registry, struct entry_record *record)
+static void write_own(struct registry *registry, struct entry_record *record)
 {
 	struct origin *own = registry->own;
 	struct entry *old = find_entry(registry, own, record->kind, record->id), *entry;
 	uint8_t signature[ENTRY_SIGNATURE];
 	uint64_t previous = own->known;
-	int r;
 
 	/* If the new entry replaces our latest one, let it cover that version too. A host that has
 	 * missed the replaced entry then sees no gap in the versions. */
 	if (old && old->version == previous)
 		previous = old->previous;
 	record->version = registry->last_version + 1;
-	r = sign_record(registry, record, signature);
-	if (r < 0)
-		return r;
+	sign_record(registry, record, signature);
 	entry = entry_insert(registry, own, record, previous);
 	note_running(registry, entry, old);
 	if (old)
@@ -615,37 +610,35 @@ static int write_own(struct registry *registry, struct entry_record *record)
 	if (!registry->withheld)
 		gossip_tell(registry->gossip, &entry->rumour);
 	registry->changed(registry->data, entry);
-	return 0;
 }
 
-static int write_entry_anew(struct registry *registry, const struct entry *entry, uint64_t epoch)
+static void write_entry_anew(struct registry *registry, const struct entry *entry, uint64_t epoch)
 {
-	return write_own(registry, &(struct entry_record){.kind = entry->kind,
-							  .deleted = entry->deleted,
-							  .id = entry->id,
-							  .epoch = epoch,
-							  .value = entry_value(entry)});
+	write_own(registry, &(struct entry_record){.kind = entry->kind,
+						   .deleted = entry->deleted,
+						   .id = entry->id,
+						   .epoch = epoch,
+						   .value = entry_value(entry)});
 }
 
-static int rebase(struct registry *registry, bool keeps_all)
+static void rebase(struct registry *registry, bool keeps_all)
 {
 	struct origin *own = registry->own;
 	uint64_t floor = registry->last_version;
 	const struct entry *host = NULL;
 	size_t nr = own->nr;
 	_cleanup_free_ struct entry **before = must_have(calloc(nr + 1, sizeof(struct entry *)));
-	int r = 0;
 
 	memcpy(before, own->entries, nr * sizeof(*before));
 	/* The certificate goes first, so that the rest can be verified. The host entry goes last: a
 	 * host that has applied it has applied all. Rewriting frees the old entry. */
-	for (size_t i = 0; i < nr && !r; i++) {
+	for (size_t i = 0; i < nr; i++) {
 		if (before[i]->kind != ENTRY_CERTIFICATE)
 			continue;
-		r = write_entry_anew(registry, before[i], 0);
+		write_entry_anew(registry, before[i], 0);
 		before[i] = NULL;
 	}
-	for (size_t i = 0; i < nr && !r; i++) {
+	for (size_t i = 0; i < nr; i++) {
 		const struct entry *entry = before[i];
 
 		if (!entry)
@@ -654,24 +647,23 @@ static int rebase(struct registry *registry, bool keeps_all)
 			host = entry;
 		else if (!entry->deleted || keeps_all ||
 			 registry_has_older(registry, entry->id, entry->epoch))
-			r = write_entry_anew(registry, entry, entry->epoch);
+			write_entry_anew(registry, entry, entry->epoch);
 	}
-	if (!r && host)
-		r = write_entry_anew(registry, host, floor);
-	if (!r && host)
+	if (host) {
+		write_entry_anew(registry, host, floor);
 		drop_below(registry, own, floor);
+	}
 	registry->kept_tombstones = own->nr_deleted;
-	return r;
 }
 
-int registry_rebase(struct registry *registry)
+void registry_rebase(struct registry *registry)
 {
-	return rebase(registry, false);
+	rebase(registry, false);
 }
 
-int registry_start(struct registry *registry)
+void registry_start(struct registry *registry)
 {
-	return rebase(registry, true);
+	rebase(registry, true);
 }
 
 int registry_put(struct registry *registry, enum entry_kind kind, struct uuid id, uint64_t epoch,
@@ -684,36 +676,35 @@ int registry_put(struct registry *registry, enum entry_kind kind, struct uuid id
 	/* Keep the version floor of the last full republication, which the host entry carries. */
 	if (kind == ENTRY_HOST && old)
 		epoch = old->epoch;
-	return write_own(registry,
-			 &(struct entry_record){
-				 .kind = (uint8_t)kind, .id = id, .epoch = epoch, .value = value});
+	write_own(registry,
+		  &(struct entry_record){
+			  .kind = (uint8_t)kind, .id = id, .epoch = epoch, .value = value});
+	return 0;
 }
 
-int registry_delete(struct registry *registry, enum entry_kind kind, struct uuid id)
+void registry_delete(struct registry *registry, enum entry_kind kind, struct uuid id)
 {
 	const struct entry *old = find_entry(registry, registry->own, (uint8_t)kind, id);
-	int r;
+	const struct origin *own = registry->own;
 
 	if (!old || old->deleted)
-		return 0;
-	r = write_own(registry,
-		      &(struct entry_record){
-			      .kind = (uint8_t)kind, .deleted = 1, .id = id, .epoch = old->epoch});
-	if (!r && registry->own->nr_deleted >
-			  (registry->own->nr + registry->kept_tombstones) / 2 + REBASE_SLACK)
-		r = registry_rebase(registry);
-	return r;
+		return;
+	write_own(registry,
+		  &(struct entry_record){
+			  .kind = (uint8_t)kind, .deleted = 1, .id = id, .epoch = old->epoch});
+	if (own->nr_deleted > (own->nr + registry->kept_tombstones) / 2 + REBASE_SLACK)
+		registry_rebase(registry);
 }
 
-int registry_put_tombstone(struct registry *registry, struct uuid vport, uint64_t epoch)
+void registry_put_tombstone(struct registry *registry, struct uuid vport, uint64_t epoch)
 {
 	struct entry_record record = {
 		.kind = ENTRY_VPORT, .deleted = 1, .id = vport, .epoch = epoch};
 
-	return write_own(registry, &record);
+	write_own(registry, &record);
 }
 
-int registry_retire(struct registry *registry)
+void registry_retire(struct registry *registry)
 {
 	struct origin *own = registry->own;
 
@@ -722,11 +713,12 @@ int registry_retire(struct registry *registry)
 
 		if (entry->kind != ENTRY_VPORT)
 			continue;
-		if (!registry_has_older(registry, entry->id, entry->epoch) ||
-		    registry_put_tombstone(registry, entry->id, entry->epoch) < 0)
+		if (registry_has_older(registry, entry->id, entry->epoch))
+			registry_put_tombstone(registry, entry->id, entry->epoch);
+		else
 			entry_remove(registry, entry);
 	}
-	return registry_rebase(registry);
+	registry_rebase(registry);
 }
 
 void registry_init(struct registry *registry, struct gossip *gossip, uint32_t host,

@@ -92,24 +92,24 @@ void registry_withhold(struct registry *registry);
 /* Replaces this host's relayed earlier entries by `own`. registry_rebase() must follow. */
 void registry_reclaim(struct registry *registry);
 
-/* Write or delete an entry of this host. They return 0 or -EMSGSIZE. Deleting a missing
- * entry is not an error. */
+/* Writes an entry of this host. Returns 0 or -EMSGSIZE. */
 int registry_put(struct registry *registry, enum entry_kind kind, struct uuid id, uint64_t epoch,
 		 struct slice value);
-int registry_delete(struct registry *registry, enum entry_kind kind, struct uuid id);
+/* Deletes an entry of this host, if there is one. */
+void registry_delete(struct registry *registry, enum entry_kind kind, struct uuid id);
 /* Writes the tombstone of a vport that an earlier run of the daemon has owned in this epoch. */
-int registry_put_tombstone(struct registry *registry, struct uuid vport, uint64_t epoch);
+void registry_put_tombstone(struct registry *registry, struct uuid vport, uint64_t epoch);
 
 /* Republishes all entries of this host with new versions, so that all hosts drop the older entries
  * and tombstones. A tombstone stays as long as it supersedes another host's entry. Needs a host
  * entry. Runs automatically when tombstones outnumber the rest. */
-int registry_rebase(struct registry *registry);
+void registry_rebase(struct registry *registry);
 /* The rebase of a start, after all vports are put. It keeps all tombstones, since the entries of
  * other hosts are not loaded yet. */
-int registry_start(struct registry *registry);
+void registry_start(struct registry *registry);
 
 /* Removes all vports of this host from the registry in one step. */
-int registry_retire(struct registry *registry);
+void registry_retire(struct registry *registry);
 
 /* Reports that a peer has entries of ours up to `version`. If this run never wrote them, for
  * example after a restore from a backup, republishes our entries above that version. Returns

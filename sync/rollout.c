@@ -146,12 +146,10 @@ static void report_generations(struct sync *sync)
 	if (!has_flipped && generation_equal(&report->prepared, &policy->prepared))
 		return;
 	/* Other hosts rely on this one having at least the generation that they know of. */
-	if (has_flipped && policy->active.number <= report->active.number) {
-		if (host_info_publish(sync, false))
-			sync->counters.no_memory++;
-	} else {
+	if (has_flipped && policy->active.number <= report->active.number)
+		host_info_publish(sync, false);
+	else
 		host_report_update(sync);
-	}
 	/* The writer is waiting for this report. */
 	members_report_to(&sync->members, sync_manifest(sync)->writer);
 }

@@ -92,13 +92,13 @@ int sync_vport_add(struct sync *sync, struct uuid id, struct slice description, 
 	}
 }
 
-int sync_vport_remove(struct sync *sync, struct uuid id)
+void sync_vport_remove(struct sync *sync, struct uuid id)
 {
 	struct core_vport *vport = vport_find(sync, id);
 	uint64_t owned_epoch = 0;
 
 	if (!vport)
-		return -ENOENT;
+		return;
 	if (vport->role == VPORT_ACTIVE)
 		owned_epoch = vport->epoch;
 	while (vport->nr_peers)
@@ -106,10 +106,12 @@ int sync_vport_remove(struct sync *sync, struct uuid id)
 	if (vport->attached)
 		sync->env->vport_release(sync->env->data, id);
 	vport_forget(sync, vport);
-	if (owned_epoch && !sync->started)
-		return registry_put_tombstone(&sync->registry, id, owned_epoch);
+	if (owned_epoch && !sync->started) {
+		registry_put_tombstone(&sync->registry, id, owned_epoch);
+		return;
+	}
 	sync_forget_removal(sync, id, owned_epoch);
-	return registry_delete(&sync->registry, ENTRY_VPORT, id);
+	registry_delete(&sync->registry, ENTRY_VPORT, id);
 }
 
 void sync_forget_removal(struct sync *sync, struct uuid id, uint64_t epoch)
@@ -398,8 +400,7 @@ static bool vport_expired(struct sync *sync, struct core_vport *vport)
 static void withdraw(struct sync *sync, struct core_vport *vport)
 {
 	vport->withdraw_ms = 0;
-	if (registry_delete(&sync->registry, ENTRY_VPORT, vport->id))
-		sync->counters.no_memory++;
+	registry_delete(&sync->registry, ENTRY_VPORT, vport->id);
 }
 
 static void vport_tick(struct sync *sync, struct core_vport *vport)
@@ -707,22 +708,16 @@ void sync_free(struct sync *sync)
 	free(sync);
 }
 
-int sync_start(struct sync *sync)
+void sync_start(struct sync *sync)
 {
-	int r;
-
 	log_pull_update_head(sync);
-	r = host_info_publish(sync, false);
-	if (r == 0)
-		r = registry_start(&sync->registry);
-	if (r < 0)
-		return r;
+	host_info_publish(sync, false);
+	registry_start(&sync->registry);
 	sync->started = true;
 	for (size_t i = 0; i < sync->nr_vports; i++)
 		if (sync->vports[i]->role == VPORT_HANDOVER)
 			move_resume(sync, sync->vports[i]);
 	wake(sync, sync->now);
-	return 0;
 }
 
 void sync_reclaim_entries(struct sync *sync)
@@ -737,7 +732,7 @@ int sync_certificate(struct sync *sync, struct slice certificate)
 
 	/* Sign all entries again with the new key. */
 	if (r == 0 && sync->started)
-		return registry_rebase(&sync->registry);
+		registry_rebase(&sync->registry);
 	return r;
 }
 
@@ -745,8 +740,7 @@ void sync_leave(struct sync *sync)
 {
 	if (sync->registry.withheld)
 		registry_reclaim(&sync->registry);
-	if (registry_retire(&sync->registry))
-		sync->counters.no_memory++;
+	registry_retire(&sync->registry);
 	members_leave(&sync->members);
 	wake(sync, sync->now);
 }

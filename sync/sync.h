@@ -89,7 +89,7 @@ int sync_restore(struct sync *sync, const struct ledger *ledger);
  * each new key. */
 int sync_certificate(struct sync *sync, struct slice certificate);
 /* Call it after all vports are added. Publishes them, and voids the entries of earlier starts. */
-int sync_start(struct sync *sync);
+void sync_start(struct sync *sync);
 /* For a core that was made with `restored`: forgets the entries that other hosts have kept of this
  * one. Go on as with a new core: sync_restore, sync_vport_add, sync_start. */
 void sync_reclaim_entries(struct sync *sync);
@@ -181,7 +181,7 @@ int sync_load(struct sync *sync, const void *bytes, size_t nr);
 int sync_vport_add(struct sync *sync, struct uuid vport, struct slice description, bool strict);
 /* Removes a local vport whose VM is gone for good. While a former owner still lists it, its record
  * stays in the ledger, and the caller removes it again before each sync_start() (R14). */
-int sync_vport_remove(struct sync *sync, struct uuid vport);
+void sync_vport_remove(struct sync *sync, struct uuid vport);
 /* Drops that record, unless it is still needed. */
 void sync_forget_removal(struct sync *sync, struct uuid vport, uint64_t epoch);
 

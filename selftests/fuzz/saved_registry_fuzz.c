@@ -20,8 +20,9 @@ static struct sync *start_core(const struct sync_env *env)
 		.host = 1, .incarnation = 1, .name = "a", .address = "a"};
 	struct sync *sync = sync_new(&config, env, 0);
 
-	if (!sync || sync_start(sync))
+	if (!sync)
 		abort();
+	sync_start(sync);
 	return sync;
 }
 

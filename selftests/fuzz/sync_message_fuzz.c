@@ -158,9 +158,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t nr)
 	struct sync *sync = sync_new(&config, with_idle_callbacks(&env), 0);
 	int64_t now = 0;
 
-	if (!sync || sync_vport_add(sync, (struct uuid){{1}}, (struct slice){0}, false) ||
-	    sync_start(sync))
+	if (!sync || sync_vport_add(sync, (struct uuid){{1}}, (struct slice){0}, false))
 		abort();
+	sync_start(sync);
 	while (nr > 3) {
 		uint32_t from = bytes[0];
 		size_t length = bytes[1] | (size_t)bytes[2] << 8;

@@ -125,7 +125,8 @@ static void start(uint32_t id)
 						    .replicas = 1,
 						    .replica_capacity = 1},
 			      with_idle_callbacks(&host->env), now);
-	CHECK(host->sync && (host->restored || sync_start(host->sync) == 0));
+	if (CHECK(host->sync) && !host->restored)
+		sync_start(host->sync);
 }
 
 static void stop(uint32_t id)

@@ -82,7 +82,7 @@ static void start_with(const char *const *lines)
 	for (; *lines; lines++)
 		CHECK(sync_log_load(host.sync, *lines) == 0);
 	sync_log_trust(host.sync, &(struct log_trust){.version = 1, .is_operator = true}, NULL);
-	CHECK(sync_start(host.sync) == 0);
+	sync_start(host.sync);
 }
 
 #define START(...) start_with((const char *[]){__VA_ARGS__, NULL})

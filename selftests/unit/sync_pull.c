@@ -214,7 +214,8 @@ static void begin(const struct ledger *ledger)
 	uint16_t nr = 0;
 
 	core = sync_new(&config, with_idle_callbacks(&env), now);
-	CHECK(core && sync_restore(core, ledger) == 0 && sync_start(core) == 0);
+	CHECK(core && sync_restore(core, ledger) == 0);
+	sync_start(core);
 	meet(OWNER);
 	meet(REPLICA_HOST);
 	writer_init(&writer, value, sizeof(value));

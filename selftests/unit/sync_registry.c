@@ -140,7 +140,7 @@ static void rebase_forgets(void)
 		for (uint8_t i = 2; i <= 4; i++)
 			registry_delete(&a.registry, ENTRY_VPORT, vport(i));
 		put(&a, 9, 1, 1);
-		CHECK(registry_rebase(&a.registry) == 0);
+		registry_rebase(&a.registry);
 		CHECK(registry_origin(&a.registry, 1)->nr == 2);
 		/* b hears nothing of the deletes: their tombstones are gone. */
 		CHECK(pass(&a, &b, 1, known(&b, 1)));
@@ -304,7 +304,7 @@ static void rebase_order(void)
 			     (struct slice){0});
 		for (uint8_t i = 1; i <= 3; i++)
 			put(&certified, i, 1, 5);
-		CHECK(registry_rebase(&certified.registry) == 0);
+		registry_rebase(&certified.registry);
 		own = registry_origin(&certified.registry, 5);
 		CHECK(own->nr == 5 && own->entries[0]->kind == ENTRY_CERTIFICATE &&
 		      own->entries[4]->kind == ENTRY_HOST);

@@ -160,9 +160,9 @@ static void start(struct host *host, uint32_t incarnation)
 					   .replica_capacity = 1000};
 
 	host->sync = sync_new(&config, with_idle_callbacks(&envs[host->id - 1]), now);
-	if (!host->sync || (host->ledger.role && sync_restore(host->sync, &host->ledger)) ||
-	    sync_start(host->sync))
+	if (!host->sync || (host->ledger.role && sync_restore(host->sync, &host->ledger)))
 		abort();
+	sync_start(host->sync);
 }
 
 static void begin(void)

@@ -256,10 +256,9 @@ static int start_core(struct syncd *d)
 	if (!d->log.set->nr)
 		d->generations.enforced = (struct generation){};
 	r = election_start(d);
-	if (r == 0)
-		r = sync_start(cluster->sync);
 	if (r < 0)
 		return r;
+	sync_start(cluster->sync);
 	generations_start(d);
 	saved_registry_open(d);
 	remote_start(d);

@@ -155,17 +155,11 @@ static void find_lost_vports(struct merge *merge)
 
 static void begin_publishing(struct syncd *d)
 {
-	int r;
-
 	d->recovery.step = RECOVERY_PUBLISH;
 	sync_reclaim_entries(d->cluster.sync);
 	vports_start(d);
 	remote_resend(d);
-	r = sync_start(d->cluster.sync);
-	if (r < 0) {
-		log_errno(r, "cannot publish the recovered vports");
-		d->loop.stop = true;
-	}
+	sync_start(d->cluster.sync);
 	d->recovery.merged_version = own_entries(d).version;
 }
 

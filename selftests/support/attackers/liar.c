@@ -69,12 +69,11 @@ static int env_bulk(void *data, uint32_t to, const void *bytes, size_t nr)
 	return xport_bulk(liar.xport, to, bytes, nr);
 }
 
-static int env_entry_sign(void *data, const void *bytes, size_t nr,
-			  uint8_t signature[ENTRY_SIGNATURE])
+static void env_entry_sign(void *data, const void *bytes, size_t nr,
+			   uint8_t signature[ENTRY_SIGNATURE])
 {
 	(void)data;
 	signature_make(SIGNED_ENTRY, bytes, nr, &liar.secret, signature);
-	return 0;
 }
 
 static int env_entry_verify(void *data, uint32_t origin, const struct entry_record *record,
@@ -223,8 +222,7 @@ static void start(const char *folder, const char *address, const char *const *se
 		exit(EXIT_FAILURE);
 	}
 	tell_vports();
-	if (sync_start(liar.sync) < 0)
-		abort();
+	sync_start(liar.sync);
 }
 
 int main(int argc, char **argv)

@@ -338,11 +338,10 @@ static void make_signature(uint32_t host, const void *bytes, size_t nr,
 	memcpy(signature, &hash, sizeof(hash));
 }
 
-static int env_entry_sign(void *data, const void *bytes, size_t nr,
-			  uint8_t signature[ENTRY_SIGNATURE])
+static void env_entry_sign(void *data, const void *bytes, size_t nr,
+			   uint8_t signature[ENTRY_SIGNATURE])
 {
 	make_signature(((struct sim_host *)data)->id, bytes, nr, signature);
-	return 0;
 }
 
 static int env_entry_verify(void *data, uint32_t origin, const struct entry_record *record,
@@ -1055,8 +1054,7 @@ void host_start(struct world *world, struct sim_host *host)
 		if (host->ledgers[i].role || host->twins[i])
 			restore_vport(world, host, i);
 	policy_restore(host);
-	if (sync_start(host->sync))
-		abort();
+	sync_start(host->sync);
 	host->paused_until = 0;
 	host->tick_at = 0;
 	host_schedule(world, host);

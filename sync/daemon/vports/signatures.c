@@ -9,12 +9,11 @@ static const struct identity *identity_of(const struct syncd *d)
 	return d->cluster.identity;
 }
 
-int signatures_sign(void *data, const void *bytes, size_t nr, uint8_t signature[ENTRY_SIGNATURE])
+void signatures_sign(void *data, const void *bytes, size_t nr, uint8_t signature[ENTRY_SIGNATURE])
 {
 	const struct syncd *d = data;
 
 	signature_make(SIGNED_ENTRY, bytes, nr, &identity_of(d)->secret, signature);
-	return 0;
 }
 
 /* ---- Certificates ---------------------------------------------------------------------------- */

@@ -19,7 +19,7 @@ struct signatures {
 	bool reloading;
 };
 
-int signatures_sign(void *data, const void *bytes, size_t nr, uint8_t signature[ENTRY_SIGNATURE]);
+void signatures_sign(void *data, const void *bytes, size_t nr, uint8_t signature[ENTRY_SIGNATURE]);
 int signatures_verify(void *data, uint32_t origin, const struct entry_record *record,
 		      const void *bytes, size_t nr);
 
