@@ -160,9 +160,8 @@ void antientropy_contact(void *data, uint32_t host, const char *address)
 {
 	struct sync *sync = data;
 	uint8_t bytes[WIRE_DATAGRAM];
-	struct writer packet;
+	struct writer packet = datagram_begin(bytes);
 
-	packet_begin(&packet, bytes, sizeof(bytes));
 	if (host) {
 		put_compare_packet(sync, &packet, members_find(&sync->members, host), false);
 		gossip_send(&sync->gossip, host, &packet);
@@ -192,7 +191,7 @@ void antientropy_tick(struct sync *sync)
 {
 	/* After an update or lost messages, gossip may have missed a host, so compare sooner. */
 	if (sync->registry.news || sync->members.cut_off) {
-		sync->compare_ms = earlier(sync->compare_ms, again_ms(sync));
+		sync->compare_ms = sooner_of(sync->compare_ms, again_ms(sync));
 		sync->agree = AGREE_NEWS;
 	}
 	sync->registry.news = sync->members.cut_off = false;
@@ -227,20 +226,19 @@ static void send_digest(struct sync *sync, uint32_t to)
 void antientropy_on_compare(struct sync *sync, uint32_t from, const struct compare *compare)
 {
 	uint8_t bytes[WIRE_DATAGRAM];
-	struct writer packet;
+	struct writer packet = datagram_begin(bytes);
 
 	if (!compare->answer) {
-		packet_begin(&packet, bytes, sizeof(bytes));
 		put_compare_packet(sync, &packet, members_find(&sync->members, from), true);
 		gossip_send(&sync->gossip, from, &packet);
 	}
 	if (compare->hash != sync_hash(sync)) {
-		sync->compare_ms = earlier(sync->compare_ms, again_ms(sync));
+		sync->compare_ms = sooner_of(sync->compare_ms, again_ms(sync));
 		if (!compare->answer)
 			send_digest(sync, from);
 		return;
 	}
-	sync->ready_ms = earlier(sync->ready_ms, sync->now);
+	sync->ready_ms = sooner_of(sync->ready_ms, sync->now);
 	sync->in_step = true;
 	if (compare->answer) {
 		if (sync->agree > 0)
@@ -290,7 +288,7 @@ int antientropy_on_digest(struct sync *sync, uint32_t from, struct reader reader
 	if (r < 0)
 		return r;
 
-	sync->ready_ms = earlier(sync->ready_ms, sync->now + LEARN_MS);
+	sync->ready_ms = sooner_of(sync->ready_ms, sync->now + LEARN_MS);
 	packer_begin(&packer, sync, from);
 	at = hostmap_lower(origins, theirs.first);
 	while (i < theirs.nr ||

@@ -309,7 +309,7 @@ struct sync {
 
 static inline void wake(struct sync *sync, int64_t at)
 {
-	sync->next = earlier(sync->next, at);
+	sync->next = sooner_of(sync->next, at);
 }
 
 /* vport_roles.c */

@@ -5,6 +5,7 @@
 #include <stdbool.h>
 
 #include "env.h"
+#include "util.h"
 
 /*
  * The queue of rumours. Each is sent a bounded number of times, the least often sent first. A
@@ -47,14 +48,18 @@ static inline bool gossip_has_unsent(const struct gossip *gossip)
 	return gossip->heads[0].next != &gossip->heads[0];
 }
 
+/* Begins a packet that is small enough to be sent as a datagram. */
+static inline struct writer datagram_begin(uint8_t bytes[WIRE_DATAGRAM])
+{
+	struct writer packet;
+
+	packet_begin(&packet, bytes, WIRE_DATAGRAM);
+	return packet;
+}
+
 /* Fills the rest of the packet with rumours and sends it. */
 void gossip_send(struct gossip *gossip, uint32_t to, struct writer *packet);
 void gossip_send_seed(struct gossip *gossip, const char *address, struct writer *packet);
-
-static inline int64_t earlier(int64_t a, int64_t b)
-{
-	return a < b ? a : b;
-}
 
 static inline uint64_t random_below(const struct sync_env *env, uint64_t below)
 {

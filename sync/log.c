@@ -217,7 +217,7 @@ static int append_entry(struct sync *sync, const struct log_change *change,
 		return r;
 	r = add_own(sync, &entry);
 	if (r < 0)
-		log->pause_ms = earlier(2 * log->pause_ms + PAUSE_FIRST_MS, PAUSE_MAX_MS);
+		log->pause_ms = sooner_of(2 * log->pause_ms + PAUSE_FIRST_MS, PAUSE_MAX_MS);
 	else
 		log->pause_ms = 0;
 	log->record_ms = sync->now + log->pause_ms;

@@ -39,7 +39,7 @@ static const char *host_key(uint32_t host, char key[HOST_KEY_LEN])
 
 static void compare_at(struct sync *sync, int64_t at)
 {
-	sync->log.compare_ms = earlier(sync->log.compare_ms, at);
+	sync->log.compare_ms = sooner_of(sync->log.compare_ms, at);
 	wake(sync, at);
 }
 
@@ -317,7 +317,7 @@ static void judge_progress(struct sync *sync, const struct head_scan *scan)
 	struct log_state *log = &sync->log;
 
 	if (scan->living)
-		log->alone_ms = earlier(log->alone_ms, sync->now + MEET_MS);
+		log->alone_ms = sooner_of(log->alone_ms, sync->now + MEET_MS);
 	if (sync->now < log->alone_ms)
 		compare_at(sync, log->alone_ms);
 	log->caught_up = !scan->unheard && sync->now >= log->alone_ms;
@@ -450,7 +450,7 @@ void log_pull_announce(struct sync *sync)
 	}
 	/* Each announcement costs all hosts a signature to check, so they are rarer in a large
 	 * cluster. */
-	log->announce_ms = sync->now + earlier(10 * (int64_t)sync_alive(sync), ANNOUNCE_MS);
+	log->announce_ms = sync->now + sooner_of(10 * (int64_t)sync_alive(sync), ANNOUNCE_MS);
 	log->has_appended = false;
 	host_info_publish(sync, false);
 }

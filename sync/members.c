@@ -413,9 +413,8 @@ static void send_with_report(struct members *members, uint32_t to, struct writer
 static void send_ping(struct members *members, uint32_t target, uint32_t sequence)
 {
 	uint8_t bytes[WIRE_DATAGRAM];
-	struct writer packet;
+	struct writer packet = datagram_begin(bytes);
 
-	packet_begin(&packet, bytes, sizeof(bytes));
 	put_ping(&packet, &(struct ping){.sequence = sequence, .target = target});
 	put_news_of(members, &packet, target);
 	send_with_report(members, target, &packet);
@@ -424,9 +423,8 @@ static void send_ping(struct members *members, uint32_t target, uint32_t sequenc
 static void send_ping_ack(struct members *members, uint32_t to, uint32_t sequence)
 {
 	uint8_t bytes[WIRE_DATAGRAM];
-	struct writer packet;
+	struct writer packet = datagram_begin(bytes);
 
-	packet_begin(&packet, bytes, sizeof(bytes));
 	put_ack(&packet, &(struct ack){.sequence = sequence});
 	put_news_of(members, &packet, to);
 	send_with_report(members, to, &packet);
@@ -499,15 +497,14 @@ static int64_t tick_relays(struct members *members, int64_t now)
 	for (size_t i = 0; i < RELAYS; i++) {
 		struct relay *relay = &members->relays[i];
 		uint8_t bytes[WIRE_DATAGRAM];
-		struct writer packet;
+		struct writer packet = datagram_begin(bytes);
 
 		if (!relay->nack_ms)
 			continue;
 		if (relay->nack_ms > now) {
-			next = earlier(next, relay->nack_ms);
+			next = sooner_of(next, relay->nack_ms);
 			continue;
 		}
-		packet_begin(&packet, bytes, sizeof(bytes));
 		put_nack(&packet, &(struct nack){.sequence = relay->requester_sequence});
 		gossip_send(members->gossip, relay->requester, &packet);
 		relay->nack_ms = 0;
@@ -524,7 +521,7 @@ static void ask_helpers(struct members *members, int64_t now)
 	for (size_t i = 0; i < PROBE_INDIRECT; i++) {
 		const struct member *helper = pick(members, now, is_living);
 		uint8_t bytes[WIRE_DATAGRAM];
-		struct writer packet;
+		struct writer packet = datagram_begin(bytes);
 		bool again = false;
 
 		if (!helper || helper->host == probe->target)
@@ -535,7 +532,6 @@ static void ask_helpers(struct members *members, int64_t now)
 			continue;
 		asked[i] = helper->host;
 		probe->helpers++;
-		packet_begin(&packet, bytes, sizeof(bytes));
 		put_ping_request(&packet, &(struct ping_request){.sequence = probe->sequence,
 								 .target = probe->target});
 		gossip_send(members->gossip, helper->host, &packet);
@@ -615,7 +611,7 @@ static int64_t tick_probe(struct members *members, int64_t now)
 		probe_begin(members, now);
 	}
 	if (probe->target && !probe->acked && !probe->indirect)
-		return earlier(probe->indirect_ms, members->probe_ms);
+		return sooner_of(probe->indirect_ms, members->probe_ms);
 	return members->probe_ms;
 }
 
@@ -651,7 +647,7 @@ static int64_t tick_suspects(struct members *members, int64_t now)
 
 		if (member->state == MEMBER_SUSPECT)
 			members->suspects_ms =
-				earlier(members->suspects_ms, tick_suspect(members, now, member));
+				sooner_of(members->suspects_ms, tick_suspect(members, now, member));
 	}
 	return members->suspects_ms;
 }
@@ -661,7 +657,7 @@ int64_t members_gossip_ms(const struct members *members)
 	if (!members->gossip->nr)
 		return INT64_MAX;
 	if (members->gossip->fresh)
-		return earlier(members->gossip_ms, members->last_gossip_ms + GOSSIP_EARLY_MS);
+		return sooner_of(members->gossip_ms, members->last_gossip_ms + GOSSIP_EARLY_MS);
 	return members->gossip_ms;
 }
 
@@ -684,9 +680,8 @@ static const struct member *successor(const struct members *members)
 static void send_gossip(struct gossip *gossip, const struct member *member)
 {
 	uint8_t bytes[WIRE_DATAGRAM];
-	struct writer packet;
+	struct writer packet = datagram_begin(bytes);
 
-	packet_begin(&packet, bytes, sizeof(bytes));
 	gossip_send(gossip, member->host, &packet);
 }
 
@@ -694,9 +689,8 @@ void members_report_to(struct members *members, uint32_t host)
 {
 	const struct member *member = hostmap_find(&members->map, host);
 	uint8_t bytes[WIRE_DATAGRAM];
-	struct writer packet;
+	struct writer packet = datagram_begin(bytes);
 
-	packet_begin(&packet, bytes, sizeof(bytes));
 	if (member && living(member))
 		send_with_report(members, host, &packet);
 }
@@ -764,10 +758,10 @@ int64_t members_tick(struct members *members, int64_t now)
 
 	next = tick_heal(members, now);
 	if (!members->leaving) {
-		next = earlier(next, tick_probe(members, now));
-		next = earlier(next, tick_relays(members, now));
-		next = earlier(next, tick_suspects(members, now));
+		next = sooner_of(next, tick_probe(members, now));
+		next = sooner_of(next, tick_relays(members, now));
+		next = sooner_of(next, tick_suspects(members, now));
 	}
 	tick_gossip(members, now);
-	return earlier(next, members_gossip_ms(members));
+	return sooner_of(next, members_gossip_ms(members));
 }

@@ -196,9 +196,8 @@ static void send_move_answer(struct sync *sync, uint32_t to, struct uuid id, uin
 			     const struct core_vport *vport)
 {
 	uint8_t bytes[WIRE_DATAGRAM];
-	struct writer packet;
+	struct writer packet = datagram_begin(bytes);
 
-	packet_begin(&packet, bytes, sizeof(bytes));
 	put_move_answer(&packet,
 			&(struct move_answer){.vport = id,
 					      .move = move,
@@ -271,9 +270,8 @@ static void send_prepare(struct sync *sync, struct core_vport *vport)
 {
 	uint64_t flows = env_of(sync)->vport_flows(env_of(sync)->data, vport->id);
 	uint8_t bytes[WIRE_DATAGRAM];
-	struct writer packet;
+	struct writer packet = datagram_begin(bytes);
 
-	packet_begin(&packet, bytes, sizeof(bytes));
 	put_move_prepare(&packet, &(struct move_prepare){
 					  .vport = vport->id,
 					  .move = vport->move.id,
@@ -289,12 +287,11 @@ static void send_final(struct sync *sync, struct core_vport *vport)
 {
 	const struct peer *peer = peer_find(vport, vport->move.peer);
 	uint8_t bytes[WIRE_DATAGRAM];
-	struct writer packet;
+	struct writer packet = datagram_begin(bytes);
 
 	vport->move.send_ms = sync->now + (vport->move.ready ? SEND_SLOW_MS : SEND_MS);
 	if (!peer)
 		return;
-	packet_begin(&packet, bytes, sizeof(bytes));
 	put_move_final(&packet, &(struct move_final){.vport = vport->id,
 						     .move = vport->move.id,
 						     .epoch = vport->epoch,
@@ -310,9 +307,8 @@ static void send_final(struct sync *sync, struct core_vport *vport)
 static void send_abort(struct sync *sync, struct core_vport *vport)
 {
 	uint8_t bytes[WIRE_DATAGRAM];
-	struct writer packet;
+	struct writer packet = datagram_begin(bytes);
 
-	packet_begin(&packet, bytes, sizeof(bytes));
 	put_move_abort(&packet, &(struct move_abort){.vport = vport->id,
 						     .move = vport->move.id,
 						     .epoch = vport->epoch});
@@ -808,9 +804,8 @@ static void tick_source(struct sync *sync, struct core_vport *vport)
 static void send_claimed(struct sync *sync, struct core_vport *vport)
 {
 	uint8_t bytes[WIRE_DATAGRAM];
-	struct writer packet;
+	struct writer packet = datagram_begin(bytes);
 
-	packet_begin(&packet, bytes, sizeof(bytes));
 	put_move_claimed(&packet, &(struct move_claimed){.vport = vport->id,
 							 .move = vport->move.id,
 							 .epoch = vport->move.claimed});
@@ -1147,9 +1142,8 @@ void move_progress(struct sync *sync, struct core_vport *vport)
 static void send_pull(struct sync *sync, struct core_vport *vport)
 {
 	uint8_t bytes[WIRE_DATAGRAM];
-	struct writer packet;
+	struct writer packet = datagram_begin(bytes);
 
-	packet_begin(&packet, bytes, sizeof(bytes));
 	put_move_pull(&packet, &(struct move_pull){.vport = vport->id,
 						   .move = vport->move.id,
 						   .flags = vport->move.strict});
@@ -1336,9 +1330,9 @@ static void tick_destination(struct sync *sync, struct core_vport *vport)
 			send_pull(sync, vport);
 		if (vport->role == VPORT_PULLING)
 			vport_wake(sync, vport,
-				   earlier(move->deadline_ms, move->peer && !move->have_final
-								      ? move->send_ms
-								      : INT64_MAX));
+				   sooner_of(move->deadline_ms, move->peer && !move->have_final
+									? move->send_ms
+									: INT64_MAX));
 		return;
 	}
 }

@@ -37,9 +37,8 @@ static void send_object_get(struct sync *sync)
 {
 	struct policy_state *policy = &sync->policy;
 	uint8_t bytes[WIRE_DATAGRAM];
-	struct writer packet;
+	struct writer packet = datagram_begin(bytes);
 
-	packet_begin(&packet, bytes, sizeof(bytes));
 	put_object_get(&packet,
 		       &(struct object_get){.name = policy->fetching, .offset = policy->nr});
 	sync->env->send(sync->env->data, policy->fetch_from, bytes, writer_used(&packet));

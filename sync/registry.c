@@ -275,7 +275,7 @@ static void pass_on_running(struct entry *source, struct entry *successor)
 {
 	if (source->ran_ms && successor->runs_ms &&
 	    vport_successor(entry_value(source)) == successor->origin->host) {
-		successor->runs_ms = earlier(successor->runs_ms, source->ran_ms);
+		successor->runs_ms = sooner_of(successor->runs_ms, source->ran_ms);
 		source->ran_ms = 0;
 	}
 }

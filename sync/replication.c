@@ -80,9 +80,8 @@ struct peer *peer_add(struct sync *sync, struct core_vport *vport, uint32_t host
 void peer_drop(struct sync *sync, struct core_vport *vport, struct peer *peer)
 {
 	uint8_t bytes[WIRE_DATAGRAM];
-	struct writer packet;
+	struct writer packet = datagram_begin(bytes);
 
-	packet_begin(&packet, bytes, sizeof(bytes));
 	put_flows_drop(&packet, &(struct flows_drop){.vport = vport->id, .epoch = vport->epoch});
 	sync->env->send(sync->env->data, peer->host, bytes, writer_used(&packet));
 	*peer = vport->peers[--vport->nr_peers];
@@ -185,7 +184,7 @@ static void peer_tick(struct sync *sync, struct core_vport *vport, struct peer *
 	if (peer->nr_in_way && sync->now >= peer->progress_ms + peer->timeout_ms) {
 		peer->sent = peer->acked;
 		peer->nr_in_way = 0;
-		peer->timeout_ms = earlier(2 * peer->timeout_ms, TIMEOUT_MAX_MS);
+		peer->timeout_ms = sooner_of(2 * peer->timeout_ms, TIMEOUT_MAX_MS);
 		peer->idle_ms = sync->now;
 	}
 	/* The peer has missed tombstones that are gone: send the whole set again (invariant F4 in
@@ -539,12 +538,11 @@ static void send_flow_ack(struct sync *sync, const struct core_vport *vport, uin
 			  const struct flows_head *head, enum flows_status status)
 {
 	uint8_t bytes[WIRE_DATAGRAM];
-	struct writer packet;
+	struct writer packet = datagram_begin(bytes);
 	bool same = vport->reading.source == to &&
 		    vport->reading.incarnation == head->incarnation &&
 		    vport->reading.stream == head->stream;
 
-	packet_begin(&packet, bytes, sizeof(bytes));
 	put_flows_ack(&packet, &(struct flows_ack){.vport = head->vport,
 						   .epoch = head->epoch,
 						   .incarnation = head->incarnation,
@@ -558,11 +556,10 @@ static void send_flow_ack(struct sync *sync, const struct core_vport *vport, uin
 static void ask_anew(struct sync *sync, const struct core_vport *vport)
 {
 	uint8_t bytes[WIRE_DATAGRAM];
-	struct writer packet;
+	struct writer packet = datagram_begin(bytes);
 
 	if (!vport->reading.source)
 		return;
-	packet_begin(&packet, bytes, sizeof(bytes));
 	put_flows_ack(&packet, &(struct flows_ack){.vport = vport->id,
 						   .epoch = vport->epoch,
 						   .incarnation = vport->reading.incarnation,

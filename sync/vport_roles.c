@@ -18,7 +18,7 @@ void advance(struct sync *sync, int64_t wall)
 
 	sync->wall = wall;
 	if (step < 0)
-		sync->ticked = earlier(sync->ticked, wall); /* the clock was set back */
+		sync->ticked = sooner_of(sync->ticked, wall); /* the clock was set back */
 	if (step > 0)
 		sync->now += step < STEP_MAX_MS ? step : STEP_MAX_MS;
 	sync->registry.now_ms = sync->in_step ? sync->now : 0;

@@ -144,7 +144,7 @@ void vport_await_device(struct syncd *d, struct local_vport *vport, const struct
 		vport->vm_stopped_ms = old->vm_stopped_ms;
 	else
 		vport->vm_stopped_ms = d->loop.now_ms + (ran ? VPORT_LINGER_MS : VPORT_AWAIT_MS);
-	d->remote.vm_stopped_ms = earlier(d->remote.vm_stopped_ms, vport->vm_stopped_ms);
+	d->remote.vm_stopped_ms = sooner_of(d->remote.vm_stopped_ms, vport->vm_stopped_ms);
 }
 
 int64_t vports_vm_stopped(struct syncd *d, struct arena *arena, struct string_list *uuids)
@@ -166,7 +166,7 @@ int64_t vports_vm_stopped(struct syncd *d, struct arena *arena, struct string_li
 			*list_push(arena, uuids) = json_text(vport->json, "uuid");
 			vport->vm_stopped_ms = d->loop.now_ms + VPORT_LINGER_MS;
 		}
-		next = earlier(next, vport->vm_stopped_ms);
+		next = sooner_of(next, vport->vm_stopped_ms);
 	}
 	return next;
 }
