@@ -35,10 +35,8 @@ static void lose_records(struct delivery *delivery, uint64_t nr, int error)
 	delivery->lost += nr;
 	note_outage(delivery, strerror(error),
 		    error == EHOSTUNREACH ? QUIET_UNREACHABLE_NS : QUIET_NS);
-	if (delivery->is_stream) {
+	if (delivery->is_stream)
 		cleanup_close(&delivery->fd);
-		delivery->fd = -1;
-	}
 }
 
 void delivery_check(struct delivery *delivery)

@@ -357,12 +357,10 @@ enum exit_status parse_command_line(int argc, char **argv, struct invocation *ca
 	for (int i = 1; i < argc; i++)
 		max_options += strlen(argv[i]);
 	*call = (struct invocation){
-		.options = calloc(max_options + 1, sizeof(*call->options)),
-		.arguments = calloc((size_t)argc + 1, sizeof(*call->arguments)),
-		.device_names = calloc((size_t)argc, sizeof(*call->device_names)),
+		.options = must_have(calloc(max_options + 1, sizeof(*call->options))),
+		.arguments = must_have(calloc((size_t)argc + 1, sizeof(*call->arguments))),
+		.device_names = must_have(calloc((size_t)argc, sizeof(*call->device_names))),
 	};
-	if (!call->options || !call->arguments || !call->device_names)
-		return no_memory();
 	status = parse_words(&parser);
 	call->instance = string_or(given_value(call, "--instance"), DFW_DEFAULT_INSTANCE);
 	call->json = given(call, "--json") || (status != EXIT_DONE && json_follows(&parser));

@@ -238,8 +238,7 @@ static enum exit_status use_token(const char *file, const char *given_token)
 		return EXIT_DONE;
 	token[strcspn(token, " \r\n")] = '\0';
 	snprintf(header, sizeof(header), "Bearer %s", token);
-	if (http_authorize(server.http, header) < 0)
-		return no_memory();
+	http_authorize(server.http, header);
 	return EXIT_DONE;
 }
 

@@ -172,7 +172,8 @@ int kube_watch_authorize(const struct kube_watch *watch)
 	if (r < 0)
 		return fail_errno(r, "%s", watch->token_file);
 	token[strcspn(token, " \r\n")] = '\0';
-	return http_authorize(watch->http, arena_printf(&arena, "Bearer %s", token));
+	http_authorize(watch->http, arena_printf(&arena, "Bearer %s", token));
+	return 0;
 }
 
 static const char *request_path(struct arena *arena, const struct kube_stream *stream)

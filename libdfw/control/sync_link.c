@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 #include <sys/un.h>
 
+#include "arena.h"
 #include "file.h"
 #include "json.h"
 #include "sync_link.h"
@@ -126,9 +127,7 @@ static int queue_packet(struct sync_link *link, const char *text, const int *fds
 	if (link->nr_waiting == SYNC_LINK_WAITING ||
 	    (nr_fds && link->nr_waiting_fds == SYNC_LINK_WAITING_FDS))
 		return -ENOBUFS;
-	packet = calloc(1, sizeof(*packet) + strlen(text) + 1);
-	if (!packet)
-		return -ENOMEM;
+	packet = must_have(calloc(1, sizeof(*packet) + strlen(text) + 1));
 	for (; packet->nr_fds < nr_fds; packet->nr_fds++) {
 		packet->fds[packet->nr_fds] = fcntl(fds[packet->nr_fds], F_DUPFD_CLOEXEC, 3);
 		if (packet->fds[packet->nr_fds] < 0) {
@@ -260,7 +259,7 @@ static json_t *read_message(struct link_packet *packet, const char *bytes, size_
 int sync_link_receive(const struct sync_link *link, struct link_packet *packet)
 {
 	union fds_message control;
-	_cleanup_free_ char *bytes = malloc(SYNC_LINK_BYTES);
+	_cleanup_free_ char *bytes = must_have(malloc(SYNC_LINK_BYTES));
 	struct iovec iov = {.iov_base = bytes, .iov_len = SYNC_LINK_BYTES};
 	struct msghdr message = {.msg_iov = &iov,
 				 .msg_iovlen = 1,
@@ -271,8 +270,6 @@ int sync_link_receive(const struct sync_link *link, struct link_packet *packet)
 	*packet = (struct link_packet){};
 	if (link->fd < 0)
 		return -ENOTCONN;
-	if (!bytes)
-		return -ENOMEM;
 	nr = recvmsg(link->fd, &message, MSG_DONTWAIT | MSG_CMSG_CLOEXEC);
 	if (nr < 0) {
 		if (errno == EINTR)

@@ -27,7 +27,6 @@
 
 /* A vport of this host, with the addresses that its VM has resolved. */
 struct learner {
-	struct learner *next;
 	char vport[DFW_VPORT_NAME_LEN];
 	struct resolved_list resolved;
 };
@@ -40,7 +39,7 @@ struct group_reading {
 	struct group_members added;
 	LIST_OF(struct policy_vport) vports;  /* the vports that may be in the group */
 	struct vport_conflict_list conflicts; /* the address conflicts of each item of `vports` */
-	struct learner *learners;
+	LIST_OF(struct learner) learners;
 	bool learners_read;
 	struct group_address_list *contents; /* the rows of the current member */
 	/* the addresses being listed are excluded from a nested group */
@@ -54,11 +53,8 @@ static void group_reading_free(struct group_reading *reading)
 	policy_free(reading->policy);
 	db_close(&reading->db);
 	group_members_close(&reading->added);
-	for (struct learner *one = reading->learners, *next; one; one = next) {
-		next = one->next;
-		free(one->resolved.items);
-		free(one);
-	}
+	list_for_each (learner, &reading->learners)
+		free(learner->resolved.items);
 }
 
 /* Reads the active policy and the added members. Returns 0 or fail(). */
@@ -172,15 +168,11 @@ static struct group_address row_of_prefix(struct arena *arena, const struct dfw_
 /* Reads the addresses that one vport has learned. */
 static int read_learned_names(const char *instance, const char *vport, void *data)
 {
-	struct learner **last = &((struct group_reading *)data)->learners;
+	struct group_reading *reading = data;
+	struct learner *learner = list_push(reading->arena, &reading->learners);
 
-	while (*last)
-		last = &(*last)->next;
-	*last = calloc(1, sizeof(**last));
-	if (!*last)
-		return -ENOMEM;
-	snprintf((*last)->vport, sizeof((*last)->vport), "%s", vport);
-	return view_resolved(instance, vport, &(*last)->resolved);
+	snprintf(learner->vport, sizeof(learner->vport), "%s", vport);
+	return view_resolved(instance, vport, &learner->resolved);
 }
 
 /* Adds the addresses that this host's VMs have learned for a host name. */
@@ -193,7 +185,7 @@ static int add_learned_rows(struct group_reading *reading, const struct member_p
 		r = each_pinned_vport(reading->context->instance, NULL, read_learned_names,
 				      reading);
 	reading->learners_read = true;
-	for (const struct learner *learner = reading->learners; learner; learner = learner->next) {
+	list_for_each (learner, &reading->learners) {
 		for (size_t i = 0; r == 0 && i < learner->resolved.nr; i++) {
 			const struct resolved *one = &learner->resolved.items[i];
 			struct group_address row;

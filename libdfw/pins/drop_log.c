@@ -132,11 +132,7 @@ int drop_log_create(const char *path, struct drop_log **log)
 	if (!file)
 		return r;
 	positions = sorted_positions(file);
-	*log = calloc(1, sizeof(**log));
-	if (!*log) {
-		munmap(file, sizeof(*file));
-		return -ENOMEM;
-	}
+	*log = must_have(calloc(1, sizeof(**log)));
 	(*log)->file = file;
 	(*log)->positions = fair_ring_new(DROP_LOG_RECORDS, DFW_MAX_VPORTS);
 	for (size_t i = 0; i < DROP_LOG_RECORDS; i++) {

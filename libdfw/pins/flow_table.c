@@ -9,6 +9,7 @@
 
 #include <dfw/flow_hash.h>
 
+#include "arena.h"
 #include "flow_table.h"
 #include "util.h"
 
@@ -210,12 +211,9 @@ int flow_walk_begin(struct flow_walk *walk, int table, int more)
 	*walk = (struct flow_walk){.maps = {table, more}, .overflow = size.overflow};
 	if (r < 0)
 		return r;
-	walk->pages = malloc(WALK_PAGES * sizeof(*walk->pages));
-	walk->entries = malloc(FLOW_WALK_PART * sizeof(*walk->entries));
-	if (walk->pages && walk->entries)
-		return 0;
-	flow_walk_end(walk);
-	return -ENOMEM;
+	walk->pages = must_have(malloc(WALK_PAGES * sizeof(*walk->pages)));
+	walk->entries = must_have(malloc(FLOW_WALK_PART * sizeof(*walk->entries)));
+	return 0;
 }
 
 void flow_walk_end(struct flow_walk *walk)

@@ -159,9 +159,7 @@ int view_flows(const char *instance, const char *vport, const struct flow_filter
 }
 
 struct name_entries {
-	struct dfw_flow_entry *items;
-	size_t nr;
-	size_t capacity;
+	LIST_OF(struct dfw_flow_entry);
 };
 
 /* Appends the entry, if it is about a host name. The capacity is the next power of two. */
@@ -169,11 +167,8 @@ static int keep_name_entry(const struct dfw_flow_entry *entry, void *data)
 {
 	struct name_entries *entries = data;
 
-	if (entry->key.protocol != DFW_NAME_PROTOCOL)
-		return 0;
-	if (ARRAY_GROW(&entries->items, entries->nr, &entries->capacity, 64) < 0)
-		return -ENOMEM;
-	entries->items[entries->nr++] = *entry;
+	if (entry->key.protocol == DFW_NAME_PROTOCOL)
+		*list_push(NULL, entries) = *entry;
 	return 0;
 }
 

@@ -83,9 +83,7 @@ int percpu_sum(int fd, uint32_t index, void *sum, size_t bytes)
 	memset(sum, 0, bytes);
 	if (cpus < 0)
 		return cpus;
-	parts = calloc((size_t)cpus, bytes);
-	if (!parts)
-		return -ENOMEM;
+	parts = must_have(calloc((size_t)cpus, bytes));
 	r = array_read(fd, index, parts);
 	for (size_t cpu = 0; r == 0 && cpu < (size_t)cpus; cpu++)
 		for (size_t i = 0; i < words; i++)
@@ -122,12 +120,10 @@ int map_each(int fd, int (*each)(const void *key, const void *value, void *data)
 
 	if (r < 0)
 		return r;
-	keys = reallocarray(NULL, BATCH_ELEMENTS, info.key_size);
-	values = reallocarray(NULL, BATCH_ELEMENTS, info.value_size);
+	keys = must_have(reallocarray(NULL, BATCH_ELEMENTS, info.key_size));
+	values = must_have(reallocarray(NULL, BATCH_ELEMENTS, info.value_size));
 	/* The batch cursor is a key or, for a hash map, a bucket number. Make space for either. */
-	cursor = calloc(1, info.key_size + sizeof(uint32_t));
-	if (!keys || !values || !cursor)
-		return -ENOMEM;
+	cursor = must_have(calloc(1, info.key_size + sizeof(uint32_t)));
 	for (void *from = NULL; r == 0 && last != -ENOENT; from = cursor) {
 		uint32_t nr = BATCH_ELEMENTS;
 

@@ -122,9 +122,7 @@ static int read_vport_rules(const char *instance, const char *vport, enum dfw_di
 		return r;
 	if (header->nr_rules > DFW_MAX_RULES)
 		return -ESTALE;
-	read = calloc(header->nr_rules + 1, sizeof(*read));
-	if (!read)
-		return -ENOMEM;
+	read = must_have(calloc(header->nr_rules + 1, sizeof(*read)));
 	reader = (struct rules_reader){
 		.rules = read,
 		.nr = header->nr_rules + 1,

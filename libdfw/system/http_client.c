@@ -405,13 +405,9 @@ static CURLcode set_options(struct http_call *call, long timeout_ms)
 	return code;
 }
 
-static bool add_header(struct http_call *call, const char *line)
+static void add_header(struct http_call *call, const char *line)
 {
-	struct curl_slist *longer = curl.slist_append(call->headers, line);
-
-	if (longer)
-		call->headers = longer;
-	return longer;
+	call->headers = must_have(curl.slist_append(call->headers, line));
 }
 
 static int note_connection(void *call, curl_socket_t fd, curlsocktype purpose)
@@ -437,18 +433,19 @@ static bool request_websocket(struct http_call *call)
 			  sodium_base64_VARIANT_ORIGINAL);
 	call->websocket =
 		(struct websocket){.receive = append_lines, .send = send_frame, .data = call};
+	add_header(call, "Connection: Upgrade");
+	add_header(call, "Upgrade: websocket");
+	add_header(call, "Sec-WebSocket-Version: 13");
+	add_header(call, key);
 	return curl.easy_setopt(call->easy, CURLOPT_FRESH_CONNECT, 1L) == CURLE_OK &&
 	       curl.easy_setopt(call->easy, CURLOPT_SOCKOPTFUNCTION, note_connection) == CURLE_OK &&
-	       curl.easy_setopt(call->easy, CURLOPT_SOCKOPTDATA, call) == CURLE_OK &&
-	       add_header(call, "Connection: Upgrade") && add_header(call, "Upgrade: websocket") &&
-	       add_header(call, "Sec-WebSocket-Version: 13") && add_header(call, key);
+	       curl.easy_setopt(call->easy, CURLOPT_SOCKOPTDATA, call) == CURLE_OK;
 }
 
 static int prepare_call(struct http_call *call, size_t endpoint, const char *path, long timeout_ms)
 {
 	const struct http *http = call->http;
 	char *line = NULL;
-	bool ok;
 
 	call->easy = curl.easy_init();
 	if (!call->request || !call->easy ||
@@ -457,14 +454,14 @@ static int prepare_call(struct http_call *call, size_t endpoint, const char *pat
 	if (http->token && asprintf(&line, "Authorization: %s", http->token) < 0)
 		return -ENOMEM;
 	/* The empty Expect stops libcurl from asking before it sends a large body. */
-	ok = add_header(call, http->content_type) && add_header(call, "Expect:") &&
-	     (!line || add_header(call, line));
+	add_header(call, http->content_type);
+	add_header(call, "Expect:");
+	if (line)
+		add_header(call, line);
 	wipe(line);
-	if (ok && call->line && http->stream_accept)
-		ok = add_header(call, http->stream_accept);
-	if (ok && call->line && http->websocket)
-		ok = request_websocket(call);
-	if (!ok)
+	if (call->line && http->stream_accept)
+		add_header(call, http->stream_accept);
+	if (call->line && http->websocket && !request_websocket(call))
 		return -ENOMEM;
 	if (set_options(call, timeout_ms) != CURLE_OK ||
 	    curl.multi_add_handle(http->multi, call->easy) != CURLM_OK)
@@ -475,13 +472,9 @@ static int prepare_call(struct http_call *call, size_t endpoint, const char *pat
 static int begin_call(struct http *http, size_t endpoint, const char *path, long timeout_ms,
 		      struct http_call call, struct http_call **out)
 {
-	struct http_call *begun = malloc(sizeof(*begun));
+	struct http_call *begun = must_have(malloc(sizeof(*begun)));
 	int r;
 
-	if (!begun) {
-		wipe(call.request);
-		return -ENOMEM;
-	}
 	*begun = call;
 	begun->http = http;
 	begun->next = http->calls;
@@ -600,15 +593,10 @@ const char *http_url(const struct http *http, size_t endpoint)
 	return http->urls[endpoint];
 }
 
-int http_authorize(struct http *http, const char *token)
+void http_authorize(struct http *http, const char *token)
 {
-	char *copy = token ? strdup(token) : NULL;
-
-	if (token && !copy)
-		return -ENOMEM;
 	wipe(http->token);
-	http->token = copy;
-	return 0;
+	http->token = token ? must_have(strdup(token)) : NULL;
 }
 
 static bool url_part(CURLU *url, CURLUPart part, char **text)
@@ -675,10 +663,7 @@ static int add_url(struct http *http, const char *url, bool have_ca)
 	if (!strncasecmp(url, "https:", 6) && !have_ca) {
 		return fail(-EINVAL, "endpoint \"%s\": https needs the file of a CA", url);
 	}
-	http->urls[http->nr_urls] = strndup(url, url[nr - 1] == '/' ? nr - 1 : nr);
-	if (!http->urls[http->nr_urls])
-		return -ENOMEM;
-	http->nr_urls++;
+	http->urls[http->nr_urls++] = must_have(strndup(url, url[nr - 1] == '/' ? nr - 1 : nr));
 	return 0;
 }
 
@@ -716,9 +701,7 @@ int http_open(const struct http_config *config, struct http **out)
 
 	if (r < 0)
 		return r;
-	http = calloc(1, sizeof(*http));
-	if (!http)
-		return -ENOMEM;
+	http = must_have(calloc(1, sizeof(*http)));
 	http->epoll = -1;
 	http->timer_ms = INT64_MAX;
 	http->connect_ms = config->connect_ms ?: CONNECT_MS;

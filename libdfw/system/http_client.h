@@ -75,8 +75,8 @@ int64_t http_next(const struct http *http);
 
 size_t http_endpoints(const struct http *http);
 const char *http_url(const struct http *http, size_t endpoint);
-/* Sets the Authorization header of all later calls; NULL: none. Returns 0 or -ENOMEM. */
-int http_authorize(struct http *http, const char *token);
+/* Sets the Authorization header of all later calls; NULL: none. */
+void http_authorize(struct http *http, const char *token);
 
 /* Posts `body` (JSON, malloc'd) to an endpoint, and always takes ownership of it. After a negative
  * errno nothing has begun. */

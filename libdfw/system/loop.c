@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "arena.h"
 #include "clock.h"
 #include "log.h"
 #include "loop.h"
@@ -34,32 +35,25 @@ void loop_close(struct loop *loop)
 	*loop = (struct loop){.epoll = -1};
 }
 
-static int make_space_for_fd(struct loop *loop, int fd)
+static void make_space_for_fd(struct loop *loop, int fd)
 {
 	int nr = loop->nr_sources ? loop->nr_sources : 32;
-	struct loop_source *sources;
 
 	if (fd < loop->nr_sources)
-		return 0;
+		return;
 	while (nr <= fd)
 		nr *= 2;
-	sources = realloc(loop->sources, (size_t)nr * sizeof(*sources));
-	if (!sources)
-		return -ENOMEM;
+	loop->sources = must_have(reallocarray(loop->sources, (size_t)nr, sizeof(*loop->sources)));
 	for (int i = loop->nr_sources; i < nr; i++)
-		sources[i] = (struct loop_source){};
-	loop->sources = sources;
+		loop->sources[i] = (struct loop_source){};
 	loop->nr_sources = nr;
-	return 0;
 }
 
 int loop_add(struct loop *loop, int fd, uint32_t events, loop_ready *ready, void *data)
 {
 	struct epoll_event event = {.events = events, .data.fd = fd};
-	int r = make_space_for_fd(loop, fd);
 
-	if (r < 0)
-		return r;
+	make_space_for_fd(loop, fd);
 	if (epoll_ctl(loop->epoll, EPOLL_CTL_ADD, fd, &event) < 0)
 		return -errno;
 	loop->sources[fd] = (struct loop_source){ready, data};

@@ -130,7 +130,7 @@ static bool port_is_open(const struct bridge_guard *guard, const struct ovs_port
 static void write_switch(const struct bridge_guard *guard, struct ovs *ovs)
 {
 	for (size_t i = 0; i < ovs->ports.nr; i++)
-		ovs->ports.list[i].open = port_is_open(guard, &ovs->ports.list[i]);
+		ovs->ports.items[i].open = port_is_open(guard, &ovs->ports.items[i]);
 	ovs_write(ovs, switch_is_guarded(guard, ovs));
 }
 

@@ -130,7 +130,7 @@ static const char *ovs_of_port(const struct guard_scan *scan, struct ovs *const 
 		return NULL;
 	for (size_t i = 0; i < nr; i++)
 		for (size_t k = 0; k < switches[i]->ports.nr; k++)
-			if (strcmp(switches[i]->ports.list[k].name, link->name) == 0 &&
+			if (strcmp(switches[i]->ports.items[k].name, link->name) == 0 &&
 			    guard_of_ovs(scan->guards, switches[i]->name))
 				return switches[i]->name;
 	return NULL;

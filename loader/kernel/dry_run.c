@@ -418,10 +418,8 @@ static void *load_dry_run(void *data)
 /* Loads in a thread, since the verifier is slow and dfwd must stay responsive. */
 static int begin_loading(const struct object *object, struct dry_run **dry)
 {
-	struct dry_run *new = calloc(1, sizeof(*new));
+	struct dry_run *new = must_have(calloc(1, sizeof(*new)));
 
-	if (!new)
-		return fail_errno(-ENOMEM, "trace");
 	new->object = object;
 	new->slot = DFW_MAX_VPORTS;
 	for (size_t i = 0; i < PARTS; i++)

@@ -178,8 +178,8 @@ struct ovs *ovs_new(const char *instance, const char *bridge)
 void ovs_free(struct ovs *ovs)
 {
 	cleanup_close(&ovs->fd);
-	free(ovs->ports.list);
-	free(ovs->coming.list);
+	free(ovs->ports.items);
+	free(ovs->coming.items);
 	free(ovs);
 }
 
@@ -218,14 +218,6 @@ static void ovs_send(struct ovs *ovs, const struct requests *out)
 		ovs_hang_up(ovs, sent < 0 ? -errno : -ENOBUFS);
 }
 
-static int add_ovs_port(struct ovs_ports *ports, const struct ovs_port *port)
-{
-	if (ARRAY_GROW(&ports->list, ports->nr, &ports->capacity, 16) < 0)
-		return -ENOMEM;
-	ports->list[ports->nr++] = *port;
-	return 0;
-}
-
 void ovs_ask(struct ovs *ovs)
 {
 	struct requests out = {};
@@ -240,12 +232,11 @@ void ovs_ask(struct ovs *ovs)
 		put_big(&out, 1 << OPENFLOW_13, 4);
 	}
 	ovs->coming =
-		(struct ovs_ports){.list = ovs->coming.list, .capacity = ovs->coming.capacity};
+		(struct ovs_ports){.items = ovs->coming.items, .capacity = ovs->coming.capacity};
 	/* Add the pseudo-port on which packets from an OpenFlow controller arrive. It needs a rule
 	 * like any other port, but the switch does not list it. */
-	if (r == 0)
-		r = add_ovs_port(&ovs->coming, &(struct ovs_port){.number = OFPP_CONTROLLER,
-								  .name = ":controller"});
+	*list_push(NULL, &ovs->coming) =
+		(struct ovs_port){.number = OFPP_CONTROLLER, .name = ":controller"};
 	if (r < 0) {
 		ovs_hang_up(ovs, r);
 		return;
@@ -264,7 +255,7 @@ void ovs_write(struct ovs *ovs, bool guarded)
 	bool any = ovs->ports.drops;
 
 	for (size_t i = 0; i < ovs->ports.nr && changes < CHANGES_AT_ONCE; i++) {
-		const struct ovs_port *port = &ovs->ports.list[i];
+		const struct ovs_port *port = &ovs->ports.items[i];
 
 		any |= port->has_rule;
 		if (!guarded || port->open == port->has_rule)
@@ -300,53 +291,48 @@ static uint64_t field_at(const uint8_t *at, size_t bytes)
 	return value;
 }
 
-static int read_ovs_ports(struct ovs_ports *ports, const uint8_t *at, size_t bytes)
+static void read_ovs_ports(struct ovs_ports *ports, const uint8_t *at, size_t bytes)
 {
-	int r = 0;
-
-	for (; bytes >= PORT_BYTES && r == 0; at += PORT_BYTES, bytes -= PORT_BYTES) {
-		struct ovs_port port = {.number = (uint32_t)field_at(at, 4)};
+	for (; bytes >= PORT_BYTES; at += PORT_BYTES, bytes -= PORT_BYTES) {
+		struct ovs_port *port = list_push(NULL, ports);
 		char name[IF_NAMESIZE] = "";
 
+		port->number = (uint32_t)field_at(at, 4);
 		memcpy(name, at + 16, sizeof(name) - 1);
-		device_name_text(name, port.name);
-		r = add_ovs_port(ports, &port);
+		device_name_text(name, port->name);
 	}
-	return r;
 }
 
-static int note_ovs_rule(struct ovs_ports *ports, uint32_t number, uint64_t packets)
+static void note_ovs_rule(struct ovs_ports *ports, uint32_t number, uint64_t packets)
 {
 	if (!number) {
 		ports->drops = true;
 		ports->dropped = packets;
-		return 0;
+		return;
 	}
-	for (size_t i = 0; i < ports->nr; i++) {
-		if (ports->list[i].number != number)
+	list_for_each (port, ports) {
+		if (port->number != number)
 			continue;
-		ports->list[i].has_rule = true;
-		return 0;
+		port->has_rule = true;
+		return;
 	}
-	return add_ovs_port(ports, &(struct ovs_port){.number = number, .has_rule = true});
+	*list_push(NULL, ports) = (struct ovs_port){.number = number, .has_rule = true};
 }
 
 static int read_ovs_rules(struct ovs_ports *ports, const uint8_t *at, size_t bytes)
 {
-	int r = 0;
-
-	while (bytes && r == 0) {
+	while (bytes) {
 		const size_t length = bytes < RULE_BYTES ? 0 : field_at(at, 2);
 
 		if (length < RULE_BYTES || length > bytes)
 			return -EPROTO;
 		/* Read the lower half of the cookie, which is the rule's port, and the packet
 		 * count. */
-		r = note_ovs_rule(ports, (uint32_t)field_at(at + 28, 4), field_at(at + 32, 8));
+		note_ovs_rule(ports, (uint32_t)field_at(at + 28, 4), field_at(at + 32, 8));
 		at += length;
 		bytes -= length;
 	}
-	return r;
+	return 0;
 }
 
 /* Handles one message from the switch. Returns 1 if it is the last reply to our requests, 0 for any
@@ -357,8 +343,10 @@ static int read_openflow(struct ovs *ovs, const uint8_t *at, size_t bytes)
 		return -EPROTO;
 	if (at[1] != OFPT_MULTIPART_REPLY || bytes < MULTIPART_BYTES)
 		return at[1] == OFPT_BARRIER_REPLY;
-	return (field_at(at + HEADER_BYTES, 2) == OFPMP_FLOW ? read_ovs_rules : read_ovs_ports)(
-		&ovs->coming, at + MULTIPART_BYTES, bytes - MULTIPART_BYTES);
+	if (field_at(at + HEADER_BYTES, 2) == OFPMP_FLOW)
+		return read_ovs_rules(&ovs->coming, at + MULTIPART_BYTES, bytes - MULTIPART_BYTES);
+	read_ovs_ports(&ovs->coming, at + MULTIPART_BYTES, bytes - MULTIPART_BYTES);
+	return 0;
 }
 
 /* Reads a header, or the rest of its message. Returns as read_openflow() does, or -EAGAIN. */

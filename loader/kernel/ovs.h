@@ -6,6 +6,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "arena.h"
 #include "libdfw/system/device_name.h"
 
 /*
@@ -27,8 +28,7 @@ struct ovs_port {
 };
 
 struct ovs_ports {
-	struct ovs_port *list;
-	size_t nr, capacity;
+	LIST_OF(struct ovs_port);
 	bool drops;	  /* the rule that drops exists */
 	uint64_t dropped; /* the packets that this rule has dropped */
 };

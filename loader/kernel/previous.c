@@ -225,9 +225,7 @@ int previous_rules(const struct previous *previous, const struct vport *vport,
 	_cleanup_close_ int rule_infos = pin_open(pin_path(previous->instance, "rule_infos", path));
 	int r = MIN(rule_infos, 0);
 
-	*rules = calloc((size_t)vport->config.hits_count + 1, sizeof(**rules));
-	if (!*rules)
-		return -ENOMEM;
+	*rules = must_have(calloc((size_t)vport->config.hits_count + 1, sizeof(**rules)));
 	for (uint32_t i = 0; vport->config.hits_count && i < DFW_DIRECTIONS && r == 0; i++)
 		r = read_previous_ids(rule_infos, &vport->config, i, *rules);
 	return r;

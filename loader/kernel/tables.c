@@ -62,11 +62,9 @@ static int fill_array(int map, const struct map_shape *shape, const void *values
 		munmap(memory, bytes);
 		return 0;
 	}
-	keys = calloc(nr + 1, sizeof(*keys));
-	for (uint32_t i = 0; keys && i < nr; i++)
+	keys = must_have(calloc(nr + 1, sizeof(*keys)));
+	for (uint32_t i = 0; i < nr; i++)
 		keys[i] = i;
-	if (!keys)
-		return -ENOMEM;
 	return map_put_batch(map, keys, values, shape->value_bytes, nr);
 }
 
@@ -305,9 +303,7 @@ int ruleset_rule_ids(const struct object *object, uint32_t index, uint32_t **ids
 
 	if (r < 0)
 		return r;
-	*ids = calloc(*nr, sizeof(**ids));
-	if (!*ids)
-		return -ENOMEM;
+	*ids = must_have(calloc(*nr, sizeof(**ids)));
 	for (uint32_t i = 0; i < *nr; i++)
 		(*ids)[i] = infos[i].id;
 	*actions = ruleset_actions(infos, *nr);
@@ -682,14 +678,12 @@ int tables_collect(const struct object *object, const struct index_use *use)
 int decisions_last_serial(const struct object *object, uint32_t *serial)
 {
 	const size_t cpus = (size_t)libbpf_num_possible_cpus();
-	_cleanup_free_ struct dfw_decision_index *of_cpu = calloc(cpus, sizeof(*of_cpu));
+	_cleanup_free_ struct dfw_decision_index *of_cpu = must_have(calloc(cpus, sizeof(*of_cpu)));
 	_cleanup_headers_ struct dfw_ruleset *headers = map_mmap(object->rulesets, HEADERS_BYTES);
 	int r = 0;
 
 	if (!headers)
 		r = -errno;
-	else if (!of_cpu)
-		r = -ENOMEM;
 
 	*serial = 0;
 	for (uint32_t i = 0; headers && i < DFW_MAX_RULESETS; i++)

@@ -75,10 +75,9 @@ void http_cancel(struct http_call *call)
 		call->path = NULL;
 }
 
-int http_authorize(struct http *http UNUSED, const char *token)
+void http_authorize(struct http *http UNUSED, const char *token)
 {
 	authorization = text("%s", token);
-	return 0;
 }
 
 int http_open(const struct http_config *config UNUSED, struct http **http UNUSED)

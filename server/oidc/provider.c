@@ -104,8 +104,7 @@ static int fetch(struct provider *provider, const char *url, const char *authori
 	origin = arena_copy(provider->arena, url, (size_t)(path - url));
 	if (http_open(&config, &http) < 0)
 		return -EIO;
-	if (http_authorize(http, authorization) < 0)
-		out_of_memory();
+	http_authorize(http, authorization);
 	result = http_fetch(http, path, form, TIMEOUT_MS, provider->arena);
 	http_close(http);
 	provider->status = result.status;

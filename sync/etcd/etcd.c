@@ -223,10 +223,11 @@ static void renew_and_read(struct etcd *etcd)
 
 static void on_login(struct etcd *etcd, const struct etcd_answer *answer)
 {
-	if (!answer->token[0] || http_authorize(etcd->http, answer->token) < 0) {
+	if (!answer->token[0]) {
 		refuse_answer(etcd, "the answer has no token");
 		return;
 	}
+	http_authorize(etcd->http, answer->token);
 	etcd->logged_in = true;
 	etcd->token_worked = false;
 	renew_and_read(etcd);

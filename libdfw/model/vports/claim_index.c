@@ -3,6 +3,7 @@
 #include <search.h>
 
 #include "addr.h"
+#include "arena.h"
 #include "claim_index.h"
 #include "hash.h"
 #include "util.h"
@@ -85,16 +86,12 @@ static int by_claim(const void *a, const void *b)
 	return COMPARE((uintptr_t)a, (uintptr_t)b);
 }
 
-int claim_index_add(struct claim_index *index, const struct claim_key *keys, size_t nr)
+void claim_index_add(struct claim_index *index, const struct claim_key *keys, size_t nr)
 {
 	for (size_t i = 0; i < nr; i++) {
-		if (!tsearch(&keys[i], &index->root, by_claim)) {
-			claim_index_remove(index, keys, i);
-			return -ENOMEM;
-		}
+		must_have(tsearch(&keys[i], &index->root, by_claim));
 		index->nr_of_length[keys[i].bits]++;
 	}
-	return 0;
 }
 
 void claim_index_remove(struct claim_index *index, const struct claim_key *keys, size_t nr)

@@ -46,9 +46,8 @@ static inline size_t nr_claims(const struct policy_vport *vport)
 size_t claims_of_vport(const struct policy_vport *vport, const uint8_t uuid[16], void *owner,
 		       struct claim_key *keys);
 
-/* Adds all keys or none. They must not move in memory until they are removed. Returns 0 or
- * -ENOMEM. */
-int claim_index_add(struct claim_index *index, const struct claim_key *keys, size_t nr);
+/* Adds keys. They must not move in memory until they are removed. */
+void claim_index_add(struct claim_index *index, const struct claim_key *keys, size_t nr);
 /* Removes keys that were added. */
 void claim_index_remove(struct claim_index *index, const struct claim_key *keys, size_t nr);
 /* Returns any key of the index, or NULL if it is empty. */

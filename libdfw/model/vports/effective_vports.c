@@ -189,10 +189,9 @@ int effective_vports_take(struct effective_vports *installed, struct resolution 
 	for (size_t i = 0; i < nr_effective_vports(&resolution->now); i++) {
 		struct effective_vport *new = make_effective_vport(resolution, i);
 
-		if (!new || claim_index_add(&installed->index, new->keys, new->nr_keys) < 0) {
-			free(new);
+		if (!new)
 			return -ENOMEM;
-		}
+		claim_index_add(&installed->index, new->keys, new->nr_keys);
 		installed->nr++;
 	}
 	installed->nr_reserved = resolution->nr_reserved;

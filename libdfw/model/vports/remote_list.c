@@ -254,8 +254,7 @@ static bool put_remote_vport(struct remote_vports *remote, json_t *json, size_t 
 	spec_derive_spaces(spec, json_text(json, "host"));
 	vport = remote_vport_new(json, spec);
 	note_fresh(vport, remote_vports_find(remote, uuid), remote->fresh_ns);
-	if (claim_index_add(&remote->index, vport->keys, nr_claims(&vport->vport)) < 0)
-		out_of_memory();
+	claim_index_add(&remote->index, vport->keys, nr_claims(&vport->vport));
 	note_change(remote, vport);
 	at = remote_vports_lower_bound(remote, uuid);
 	if (remote_vports_find(remote, uuid))

@@ -106,7 +106,6 @@ static void close_maps(struct datapath_vport *vport)
 	cleanup_close(&vport->more_flows_map);
 	cleanup_close(&vport->half_open_map);
 	cleanup_close(&vport->state_map);
-	vport->flows_map = vport->more_flows_map = vport->half_open_map = vport->state_map = -1;
 }
 
 static void leave_slot(struct syncd *d, struct datapath_vport *vport)
