@@ -48,8 +48,7 @@ struct checkpoint {
 
 /* A zeroed set is empty. */
 struct entries {
-	struct log_entry **items; /* sorted by clock, then by name */
-	size_t nr, capacity;
+	LIST_OF(struct log_entry *); /* sorted by clock, then by name */
 	size_t bytes;
 	size_t kept, kept_bytes; /* the set's size just after the last checkpoint */
 	uint64_t changes;	 /* grows whenever entries come or go */

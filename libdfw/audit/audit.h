@@ -65,8 +65,7 @@ struct audit_line {
 	const char *copy_on;
 };
 struct audit_lines {
-	struct audit_line *items;
-	size_t nr, capacity;
+	LIST_OF(struct audit_line);
 };
 
 /* Copies the hosts' answers into `all`, and sorts it. The context's reply names each host whose

@@ -36,9 +36,7 @@ struct gathered_row {
 };
 
 struct gathered_rows {
-	struct gathered_row *items;
-	size_t nr;
-	size_t capacity;
+	LIST_OF(struct gathered_row);
 };
 
 /* The hosts' reports, before the two ends of each connection are joined. */

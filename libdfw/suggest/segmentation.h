@@ -29,13 +29,11 @@
 enum { DHCP_SERVER = 67, DHCP_CLIENT = 68, DHCP6_CLIENT = 546, DHCP6_SERVER = 547 };
 
 struct node_list {
-	struct traffic_node **items;
-	size_t nr, capacity;
+	LIST_OF(struct traffic_node *);
 };
 
 struct edge_list {
-	struct traffic_edge **items;
-	size_t nr, capacity;
+	LIST_OF(struct traffic_edge *);
 };
 
 struct traffic_node {

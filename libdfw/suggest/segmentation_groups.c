@@ -26,8 +26,7 @@
 #define OVERLAP_OF_MEMBERS 0.2
 
 struct partition {
-	struct node_list *items;
-	size_t nr, capacity;
+	LIST_OF(struct node_list);
 };
 
 struct grouper {

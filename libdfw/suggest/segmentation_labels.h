@@ -24,8 +24,7 @@ struct tag_key {
 };
 
 struct tag_keys {
-	struct tag_key **items;
-	size_t nr, capacity;
+	LIST_OF(struct tag_key *);
 };
 
 /* Returns the keys of graph->keys and the most common other ones, ordered by their use. */

@@ -41,13 +41,11 @@ struct rule_edge {
 };
 
 struct rule_edges {
-	struct rule_edge **items;
-	size_t nr, capacity;
+	LIST_OF(struct rule_edge *);
 };
 
 struct rule_drafts {
-	struct rule_edges *items;
-	size_t nr, capacity;
+	LIST_OF(struct rule_edges);
 };
 
 /* ---- Edges ----------------------------------------------------------------------------------- */

@@ -44,9 +44,7 @@ struct row {
 };
 
 struct row_list {
-	struct row **items;
-	size_t nr;
-	size_t capacity;
+	LIST_OF(struct row *);
 };
 
 static struct staged {

@@ -6,6 +6,8 @@
 
 #include <dfw/types.h>
 
+#include "arena.h"
+
 struct peer_addresses;
 
 /* An address at which a member's dfwsyncd or an etcd server listens. */
@@ -17,9 +19,7 @@ struct cluster_endpoint {
 };
 
 struct cluster_endpoints {
-	struct cluster_endpoint *items; /* malloc'd */
-	size_t nr;
-	size_t capacity;
+	LIST_OF(struct cluster_endpoint); /* malloc'd */
 };
 
 /* Replaces the list by dfwsyncd's report. URLs with a host name are left out. */

@@ -28,9 +28,7 @@ struct ssh_source {
 };
 
 struct ssh_sources {
-	struct ssh_source *items; /* malloc'd */
-	size_t nr;
-	size_t capacity;
+	LIST_OF(struct ssh_source); /* malloc'd */
 };
 
 void ssh_sources_free(struct ssh_sources *sources);

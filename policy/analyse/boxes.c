@@ -96,9 +96,7 @@ static void read_rows(const struct boxes *boxes, size_t which, const struct dfw_
 }
 
 struct row_keys {
-	struct row_key *items;
-	size_t nr;
-	size_t capacity;
+	LIST_OF(struct row_key);
 };
 
 /* Merges the classes that have equal rule bitmaps into one row of the dimension. */

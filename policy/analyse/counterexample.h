@@ -17,8 +17,7 @@ struct path_rule {
 
 /* The sender's rules and then the receiver's, each in their order and ending with the default. */
 struct path_rules {
-	struct path_rule *items;
-	size_t nr, capacity;
+	LIST_OF(struct path_rule);
 };
 
 /* The fields in the order in which the search fixes them. Each end may see another VLAN. */

@@ -36,8 +36,7 @@ RECORD_DECLARE(assertion_result, ASSERTION_RESULT_FIELDS);
 /* The variants of one policy, with different followers' parts. All have the same vports, and a
  * vport is `here` in at most one of them. */
 struct compile_inputs {
-	struct compile_input *items;
-	size_t nr, capacity;
+	LIST_OF(struct compile_input);
 };
 
 /* Gives each assertion a result in the arena. Returns as policy_compile_beside(). */

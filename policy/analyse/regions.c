@@ -42,9 +42,7 @@ static uint32_t joint_class(struct arena *arena, struct joint_classes *joint,
 /* ---- Addresses ------------------------------------------------------------------------------- */
 
 struct region_elements {
-	struct compiled_address *items;
-	size_t nr;
-	size_t capacity;
+	LIST_OF(struct compiled_address);
 	struct arena *arena;
 };
 
@@ -220,9 +218,7 @@ static void build_region_addresses(struct regions *regions)
 struct host_names {
 	struct arena *arena;
 	struct hash_table by_text; /* finds an operand by its name in lower case */
-	const struct operand **items;
-	size_t nr;
-	size_t capacity;
+	LIST_OF(const struct operand *);
 	LIST_OF(const struct operand *) wild; /* those with any wildcard */
 	/* those with a wildcard other than a leading "*." */
 	LIST_OF(const struct operand *) wildcarded;

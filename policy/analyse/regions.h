@@ -34,9 +34,7 @@ struct joint_class {
 };
 
 struct joint_classes {
-	struct joint_class *items;
-	size_t nr;
-	size_t capacity;
+	LIST_OF(struct joint_class);
 	struct hash_table by_classes; /* maps the classes in both policies to an index of `items` */
 };
 
@@ -89,9 +87,7 @@ uint64_t regions_space_after(const struct compiled *compiled, const struct polic
 void regions_free(struct regions *regions);
 
 struct own_regions {
-	struct region *items; /* outer ones first; `around` is an index in this list */
-	size_t nr;
-	size_t capacity;
+	LIST_OF(struct region); /* outer ones first; `around` is an index in this list */
 };
 
 /* Lists the vport's own addresses and prefixes, with the regions inside these prefixes. The list

@@ -46,9 +46,7 @@ struct address_class {
 };
 
 struct set_list {
-	uint32_t *items;
-	size_t nr;
-	size_t capacity;
+	LIST_OF(uint32_t);
 };
 
 /* A derived set is a formula over other sets, as for a group with exceptions. It holds the
@@ -62,9 +60,7 @@ struct derived_set {
 };
 
 struct derived_sets {
-	struct derived_set *items; /* sorted by set number */
-	size_t nr;
-	size_t capacity;
+	LIST_OF(struct derived_set); /* sorted by set number */
 };
 
 struct address_node;

@@ -300,9 +300,7 @@ struct membership {
 };
 
 struct memberships {
-	struct membership *items;
-	size_t nr;
-	size_t capacity;
+	LIST_OF(struct membership);
 };
 
 /* Lists the set memberships of one vport's addresses in one address space; compare add_vports() in

@@ -369,9 +369,7 @@ struct address_set_key {
 };
 
 struct characters {
-	char *items;
-	size_t nr;
-	size_t capacity;
+	LIST_OF(char);
 };
 
 static void append_text(struct arena *arena, struct characters *out, const char *text)

@@ -84,9 +84,7 @@ struct set_use {
 };
 
 struct set_uses {
-	struct set_use *items;
-	size_t nr;
-	size_t capacity;
+	LIST_OF(struct set_use);
 	uint32_t *begin; /* the index of each set's first use, and an end marker; NULL: not built */
 };
 

@@ -259,9 +259,7 @@ static int remote_fit_vports(const struct compiled *compiled, const struct polic
 }
 
 struct table_entries {
-	struct compiled_address *items; /* malloc'd */
-	size_t nr;
-	size_t capacity;
+	LIST_OF(struct compiled_address); /* malloc'd */
 };
 
 static void code_nothing(struct codec *codec, void *data)

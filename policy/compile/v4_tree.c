@@ -21,9 +21,7 @@ struct item {
 };
 
 struct items {
-	struct item *items; /* sorted, outer ones before those in them */
-	size_t nr;
-	size_t capacity;
+	LIST_OF(struct item); /* sorted, outer ones before those in them */
 	struct arena *arena;
 };
 

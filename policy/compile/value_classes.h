@@ -15,9 +15,7 @@
 
 struct value_sets {
 	/* the ranges of each set: sorted, neither overlapping nor adjacent */
-	struct range_list *items;
-	size_t nr;
-	size_t capacity;
+	LIST_OF(struct range_list);
 	struct hash_table by_ranges; /* maps a list of ranges to its set's number */
 };
 

@@ -10,9 +10,7 @@
 #define MATCH_STEPS 32 /* the fixed cost of matching a pattern, in steps of the compiler */
 
 struct vport_indices {
-	uint32_t *items;
-	size_t nr;
-	size_t capacity;
+	LIST_OF(uint32_t);
 };
 
 static void index_tag(struct vport_bitmaps *vports, const char *key, size_t vport)

@@ -29,8 +29,7 @@ struct draft_entry {
 };
 
 struct draft_entries {
-	struct draft_entry *items;
-	size_t nr, capacity;
+	LIST_OF(struct draft_entry);
 };
 
 struct policy_draft {

@@ -131,9 +131,7 @@ struct set_entry {
 };
 
 struct import_matches {
-	struct import_match *items;
-	size_t nr;
-	size_t capacity;
+	LIST_OF(struct import_match);
 };
 
 /* A named set of addresses. Its members are listed, chosen by a tag, or added at run time. */
@@ -285,9 +283,7 @@ struct load_step {
 
 /* A flattened chain: a list without jumps, in which the first match decides. */
 struct decisions {
-	struct decision *items;
-	size_t nr;
-	size_t capacity;
+	LIST_OF(struct decision);
 };
 
 struct document;
@@ -523,9 +519,7 @@ struct decision decisions_join(struct firewall *firewall, const struct decisions
 bool decision_for_all(const struct decision *decision);
 
 struct lists {
-	struct decisions *items;
-	size_t nr;
-	size_t capacity;
+	LIST_OF(struct decisions);
 };
 
 enum direction {

@@ -6,9 +6,7 @@
 
 /* The words of a line, without their quotes. */
 struct line_words {
-	char **items;
-	size_t nr;
-	size_t capacity;
+	LIST_OF(char *);
 	size_t next;
 };
 

@@ -140,9 +140,7 @@ struct found_vport {
 struct collection {
 	const struct syncd *d;
 	struct hostmap hosts; /* holds struct host_view */
-	struct found_vport *items;
-	size_t nr;
-	size_t capacity;
+	LIST_OF(struct found_vport);
 };
 
 static void collection_free(struct collection *collection)
