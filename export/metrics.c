@@ -172,11 +172,10 @@ static int sample_vport(const struct shown_vport *vport, void *data)
 
 	if (r == 0)
 		r = view_would_drops(samples->instance, vport->view.config.slot, spared);
-	if (r < 0) {
-		if (r == -ENOENT)
-			return 0;
+	if (r == -ENOENT)
+		return 0;
+	if (r < 0)
 		return r;
-	}
 	samples->vport = vport->name;
 	add_sample(samples, ATTACHED, NULL, NULL,
 		   filtered || vport->device.state == DEVICE_BLOCKED);

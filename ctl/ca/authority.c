@@ -123,11 +123,10 @@ static int read_keys(struct authority *authority)
 	int r = file_read(path_in(authority->directory, KEY_FILE, path), sizeof(authority->keys),
 			  &data, &nr);
 
-	if (r < 0) {
-		if (r == -EFBIG)
-			return -EBADMSG;
+	if (r == -EFBIG)
+		return -EBADMSG;
+	if (r < 0)
 		return r;
-	}
 	memcpy(authority->keys, data, nr);
 	sodium_memzero(data, nr);
 	authority->nr_keys = nr / sizeof(*authority->keys);

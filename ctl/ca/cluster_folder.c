@@ -92,11 +92,10 @@ static int name_folder_key(const char *directory, const struct certificate *cert
 	struct public_key key;
 	int r = identity_next_secret(directory, &secret);
 
-	if (r < 0) {
-		if (r == -ENOENT)
-			return 0;
+	if (r == -ENOENT)
+		return 0;
+	if (r < 0)
 		return r;
-	}
 	key = secret_key_public(&secret);
 	secret_key_wipe(&secret);
 	return public_key_equal(&key, &certificate->key) ? identity_take_next_secret(directory) : 0;

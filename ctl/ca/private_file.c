@@ -14,11 +14,10 @@ int private_file_open(const char *path, struct prepared_file *file)
 	snprintf(file->path, sizeof(file->path), "%s", path);
 	snprintf(file->temporary, sizeof(file->temporary), "%s.XXXXXX", path);
 	fd = mkostemp(file->temporary, O_CLOEXEC);
-	if (fd < 0)
-		file->temporary[0] = '\0';
-	if (fd < 0)
-		return -errno;
-	return fd;
+	if (fd >= 0)
+		return fd;
+	file->temporary[0] = '\0';
+	return -errno;
 }
 
 int private_file_write(const char *path, const char *text)

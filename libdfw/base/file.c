@@ -108,11 +108,10 @@ int file_read_flags(const char *path, int flags, size_t longest, char **data, si
 	fd = open(path, O_RDONLY | O_CLOEXEC | flags);
 	if (fd < 0 || fstat(fd, &stat) < 0)
 		return -errno;
-	if (!S_ISREG(stat.st_mode)) {
-		if (S_ISDIR(stat.st_mode))
-			return -EISDIR;
+	if (S_ISDIR(stat.st_mode))
+		return -EISDIR;
+	if (!S_ISREG(stat.st_mode))
 		return -EINVAL;
-	}
 	if ((unsigned long long)stat.st_size > longest)
 		return -EFBIG;
 	if (stat.st_size)

@@ -180,11 +180,10 @@ int daemon_socket(const char *instance, enum daemon_id daemon, int protocol, con
 	char path[PATH_MAX], url[PATH_MAX + 8];
 	int nn, r = daemon_running(instance, daemon);
 
-	if (r <= 0) {
-		if (r < 0)
-			return r;
+	if (r < 0)
+		return r;
+	if (r == 0)
 		return -ECONNREFUSED;
-	}
 	r = nn = nn_socket(AF_SP, protocol);
 	for (size_t i = 0; i < ARRAY_SIZE(options) && r >= 0; i++)
 		r = nn_setsockopt(nn, NN_SOL_SOCKET, options[i].name, &options[i].value,
@@ -316,20 +315,18 @@ static int connect_daemon(const char *instance, enum daemon_id daemon)
 	for (long waited = 0; waited < CLIENT_CONNECT_MS; waited += POLL_MS) {
 		int r = daemon_running(instance, daemon);
 
-		if (r <= 0) {
-			if (r < 0)
-				return r;
+		if (r < 0)
+			return r;
+		if (r == 0)
 			return -ECONNREFUSED;
-		}
 		r = connect_once(instance, daemon);
 		/* A starting daemon binds the followers' socket before it can set its mode. */
 		if (r == -EACCES && calls_as_follower)
 			r = -EAGAIN;
-		if (r != -ENOENT && r != -ECONNREFUSED && r != -ECONNRESET && r != -EAGAIN) {
-			if (r == -ETIMEDOUT)
-				return -ENOTCONN;
+		if (r == -ETIMEDOUT)
+			return -ENOTCONN;
+		if (r != -ENOENT && r != -ECONNREFUSED && r != -ECONNRESET && r != -EAGAIN)
 			return r;
-		}
 		sleep_ms(POLL_MS);
 	}
 	return -ENOTCONN;

@@ -201,11 +201,10 @@ int sync_link_flush(struct sync_link *link)
 	while (link->first) {
 		int r = send_now(link, link->first->text, link->first->fds, link->first->nr_fds);
 
-		if (r < 0) {
-			if (r == -EAGAIN)
-				return 0;
+		if (r == -EAGAIN)
+			return 0;
+		if (r < 0)
 			return r;
-		}
 		dequeue_packet(link);
 	}
 	return 0;

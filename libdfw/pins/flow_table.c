@@ -230,11 +230,10 @@ int flow_walk_next(struct flow_walk *walk)
 				     &walk->cursor, numbers, walk->pages, &nr, NULL);
 
 	walk->nr = 0;
-	if (r < 0 && r != -ENOENT) {
-		if (r == -EINTR)
-			return 1;
+	if (r == -EINTR)
+		return 1;
+	if (r < 0 && r != -ENOENT)
 		return r;
-	}
 	for (uint32_t i = 0; i < nr; i++) {
 		walk->overflows |= walk->pages[i].elsewhere != 0;
 		if (walk->at == 0 || dfw_overflow_has(&walk->overflow, numbers[i]))

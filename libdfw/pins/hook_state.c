@@ -285,11 +285,10 @@ int redirect_veth_forwards(uint32_t ifindex)
 		r = count_table_parts(ifindex, NFT_MSG_GETCHAIN, redirect_veth_chains[i], &parts);
 	if (r == 0)
 		r = count_table_parts(ifindex, NFT_MSG_GETRULE, NULL, &rules);
-	if (r < 0) {
-		if (r == -ENOENT)
-			return 0;
+	if (r == -ENOENT)
+		return 0;
+	if (r < 0)
 		return r;
-	}
 	return parts.nr == 1 + ARRAY_SIZE(redirect_veth_chains) && rules.nr == REDIRECT_VETH_RULES;
 }
 
@@ -465,11 +464,10 @@ static int check_shortcut(struct side_walk *walk, uint32_t ifindex)
 	struct tc_filters filters;
 	int r = tc_filters_list(ifindex, false, &filters);
 
-	if (r < 0 || filters.redirects) {
-		if (r < 0)
-			return r;
+	if (r < 0)
+		return r;
+	if (filters.redirects)
 		return HOOK_NOT_FIRST;
-	}
 	leave = tc_filters_find(&filters, FILTER_LEAVE);
 	if (!leave || !tc_filters_find(&filters, FILTER_ENTER))
 		return HOOK_OK;

@@ -602,11 +602,10 @@ int lockout_check_policy(const struct vport_editor *editor, const struct policy_
 	if (exempt || !lockout_possible(editor))
 		return 0;
 	r = store_parse(editor->realised->store, editor->realised->policy, next, &policy, &errors);
-	if (r < 0) {
-		if (r == -ENOMEM)
-			return r;
+	if (r == -ENOMEM)
+		return r;
+	if (r < 0)
 		return 0;
-	}
 	policy_inherit_starts(policy, editor->realised->policy, 0);
 	change.policy = policy;
 	return lockout_check(editor, &change);
