@@ -184,8 +184,7 @@ static void write_diagnostics(struct firewall *firewall, const char *before, siz
 		struct hash_table by_text = {};
 		size_t left = 0;
 
-		for (size_t i = 0; i < firewall->diagnostics.nr; i++) {
-			const struct diagnostic *one = &firewall->diagnostics.items[i];
+		list_for_each (one, &firewall->diagnostics) {
 			struct alike *alike = hash_table_find_name(&by_text, one->text);
 
 			if (one->rank != rank)

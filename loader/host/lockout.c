@@ -235,12 +235,9 @@ struct blocked_host_list lockout_blocked_hosts(const struct vport_editor *editor
 static struct peer endpoint_peer(const struct check *check, const struct proposed_state *state,
 				 const struct cluster_endpoint *endpoint)
 {
-	for (size_t i = 0; i < check->hosts.nr; i++) {
-		const struct peer *host = &check->hosts.items[i];
-
+	list_for_each (host, &check->hosts)
 		if (memcmp(&host->address, &endpoint->address, sizeof(host->address)) == 0)
 			return proposed_update_peer(state, host);
-	}
 	return proposed_find_peer(state, DFW_SPACE_DEFAULT, &endpoint->address);
 }
 
@@ -407,8 +404,7 @@ static int check_each_source(struct check *check, const struct ssh_sources *sour
 {
 	const bool host_affected = is_affected(check, &host->address);
 
-	for (size_t i = 0; i < sources->nr; i++) {
-		const struct ssh_source *source = &sources->items[i];
+	list_for_each (source, sources) {
 		const int r = check_progress(check);
 
 		if (r < 0)

@@ -133,8 +133,7 @@ static void add_operands(struct source_search *search, const struct operand_list
 {
 	_cleanup_prefixes_ struct prefix_list prefixes = {};
 
-	for (size_t i = 0; i < operands->nr; i++) {
-		const struct operand *operand = &operands->items[i];
+	list_for_each (operand, operands) {
 		struct model_prefix prefix;
 
 		if (operand->negated || operand->fqdn)

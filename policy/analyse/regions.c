@@ -201,8 +201,7 @@ static void build_region_addresses(struct regions *regions)
 		add_region(regions, first, said);
 	}
 	leave_out_v4(regions);
-	for (size_t i = 0; i < regions->addresses.nr; i++) {
-		const struct region *region = &regions->addresses.items[i];
+	list_for_each (region, &regions->addresses) {
 		unsigned __int128 *size = &regions->address_classes.items[region->class].size;
 
 		if (__builtin_add_overflow(*size, region->size, size))

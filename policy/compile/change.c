@@ -169,9 +169,7 @@ static struct vport_match match_vport(const struct compiler *compiler,
 	struct vport_match match = {};
 	bool all = true;
 
-	for (size_t i = 0; i < list->nr; i++) {
-		const struct operand *operand = &list->items[i];
-
+	list_for_each (operand, list) {
 		all &= operand->negated;
 		if (operand->negated)
 			match.out |= vport_meant(query, operand);

@@ -117,9 +117,7 @@ bool end_is_mixed(const struct compiler *compiler, const struct operand_list *li
  * which of a vport's own addresses the group matches. */
 static void note_telling(struct compiler *compiler, const struct operand_list *list, bool *seen)
 {
-	for (size_t i = 0; i < list->nr; i++) {
-		const struct operand *operand = &list->items[i];
-
+	list_for_each (operand, list) {
 		if (operand->kind == OPERAND_GROUP) {
 			if (seen[operand->group->index])
 				continue;
@@ -150,8 +148,7 @@ static void match_vports(struct compiler *compiler, const struct operand_list *l
 	memset(match->in, 0, words * sizeof(uint64_t));
 	memset(match->out, 0, words * sizeof(uint64_t));
 	match->has_addresses = false;
-	for (size_t i = 0; i < list->nr; i++) {
-		const struct operand *operand = &list->items[i];
+	list_for_each (operand, list) {
 		uint64_t *bits = operand->negated ? match->out : match->in;
 
 		all &= operand->negated;
@@ -522,9 +519,7 @@ static void list_sets(struct compiler *compiler, const struct group *group,
 		*list_push(&compiler->scratch, sets) =
 			keyed_set(compiler, &key, sizeof(key), &direct);
 	}
-	for (size_t i = 0; i < list->nr; i++) {
-		const struct operand *operand = &list->items[i];
-
+	list_for_each (operand, list) {
 		if (operand->negated != negated || operand->kind == OPERAND_ANY ||
 		    (group && operand->kind == OPERAND_PREFIX))
 			continue;

@@ -96,8 +96,7 @@ static void look_at_tag(struct notes *notes, const struct place *place, const st
 
 static void look_at_members(struct notes *notes, const struct operand_list *list)
 {
-	for (size_t i = 0; i < list->nr; i++) {
-		const struct operand *operand = &list->items[i];
+	list_for_each (operand, list) {
 		struct operand everywhere = *operand;
 
 		everywhere.within = NULL;

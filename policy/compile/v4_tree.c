@@ -176,8 +176,7 @@ static int paint_roots(struct painter *painter, uint32_t address, uint32_t bits,
 
 	for (uint32_t i = 0; i < nr; i++)
 		classes[i] = class;
-	for (size_t i = 0; i < items->nr; i++) {
-		const struct item *item = &items->items[i];
+	list_for_each (item, items) {
 		uint32_t root = item->address >> (V4_BITS - DFW_V4_ROOT_BITS);
 
 		for (uint32_t n = 0;

@@ -182,8 +182,7 @@ static int flatten_redirected(struct collector *collector, const struct import_c
 	struct firewall *firewall = collector->firewall;
 
 	now ^= NATS;
-	for (size_t i = 0; i < collector->redirects.nr; i++) {
-		const struct decision *redirect = &collector->redirects.items[i];
+	list_for_each (redirect, &collector->redirects) {
 		struct import_rule *rule = redirect->rule;
 		const struct import_match to = rule->behind ? *rule->behind : match_own(firewall);
 		const bool passes_by = rule->behind && (chain->hook & (HOOK_INPUT | HOOK_OUTPUT));
@@ -328,13 +327,10 @@ static int flatten_base(struct collector *collector, const struct import_chain *
 
 static bool list_matters(const struct decisions *list, bool first)
 {
-	for (size_t i = 0; i < list->nr; i++) {
-		const struct decision *decision = &list->items[i];
-
+	list_for_each (decision, list)
 		if (decision->verdict != VERDICT_ACCEPT ||
 		    (first && (decision->log || decision->rate || decision->flows)))
 			return true;
-	}
 	return false;
 }
 
@@ -440,8 +436,7 @@ static bool may_pass(const struct decisions *list, const struct import_match *pa
 {
 	const struct decision *lost = NULL;
 
-	for (size_t i = 0; i < list->nr; i++) {
-		const struct decision *decision = &list->items[i];
+	list_for_each (decision, list) {
 		const bool accepts = decision->verdict == VERDICT_ACCEPT;
 
 		if (!match_within(packet, &decision->match))
@@ -516,15 +511,12 @@ static void judge_losses(struct firewall *firewall, const struct chain_path *pat
 	const struct import_match all = MATCH_ALL;
 	struct loss loss = {};
 
-	for (size_t i = 0; i < path->first.nr; i++) {
-		const struct decisions *list = &path->first.items[i];
-
+	list_for_each (list, &path->first)
 		for (size_t j = 0; j < list->nr; j += 1 + list->nr / MAX_SAMPLES)
 			if (list->items[j].verdict == VERDICT_ACCEPT &&
 			    (list->items[j].match.families & family_bit(v6)) &&
 			    !match_is_neighbour(&list->items[j].match))
 				try_packet(firewall, path, &list->items[j].match, v6, &loss);
-	}
 	if (!path->first.nr && (firewall->families & family_bit(v6)))
 		try_packet(firewall, path, &all, v6, &loss);
 	/* Ignore small losses, and those in an address family for which a declared interface has no

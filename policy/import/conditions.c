@@ -309,9 +309,7 @@ void rule_interface(struct firewall *firewall, struct import_rule *rule, bool ou
 		rule_one_of(firewall, rule, &MATCH_ALL, 1, negated);
 		return;
 	}
-	for (size_t i = 0; i < firewall->interfaces.nr; i++) {
-		const struct import_interface *interface = &firewall->interfaces.items[i];
-
+	list_for_each (interface, &firewall->interfaces) {
 		if (!name_fits(name, interface->name))
 			continue;
 		own_fit += interface->own;

@@ -451,8 +451,7 @@ static void write_long_groups(struct document *document, size_t room, FILE *out)
 {
 	struct firewall *firewall = document->firewall;
 
-	for (size_t i = 0; i < document->long_groups.nr; i++) {
-		const struct long_group *group = &document->long_groups.items[i];
+	list_for_each (group, &document->long_groups) {
 		const char *file = import_text(firewall, "%s.%s", string_or(firewall->output, ""),
 					       group->name);
 		_cleanup_free_ char *text = NULL;

@@ -247,8 +247,7 @@ void firewall_group_settle(struct arena *arena, struct import_group *group)
 	if (group->entries.nr)
 		qsort(group->entries.items, group->entries.nr, sizeof(struct set_entry),
 		      widest_first);
-	for (size_t i = 0; i < group->entries.nr; i++) {
-		const struct set_entry *entry = &group->entries.items[i];
+	list_for_each (entry, &group->entries) {
 		bool v6 = entry->family == FAMILY_V6;
 
 		if (!entry->excluded && holes[v6].nr)

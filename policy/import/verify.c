@@ -678,8 +678,7 @@ static int try_datapath(struct firewall *firewall, FILE *out, void *data)
 	if (taps[0] < 0 || taps[1] < 0 || start_datapath(verifier) < 0)
 		return import_netns_fail(
 			"(dfwd, from the folder of dfwctl, cannot enforce the policy)");
-	for (size_t i = 0; i < verifier->probes.nr; i++) {
-		const struct probe *probe = &verifier->probes.items[i];
+	list_for_each (probe, &verifier->probes) {
 		const bool first = firewall->vport && !probe->out;
 		struct frame_spec spec = first_packet(&probe->packet);
 		int step = 0;

@@ -59,9 +59,7 @@ int group_members_ended(struct group_members *members, uint32_t now, const char 
 	for (size_t i = 0; i < members->nr_groups; i++) {
 		const struct member_group *group = &members->groups[i];
 
-		for (size_t k = 0; k < group->list.nr; k++) {
-			const struct group_prefix *member = &group->list.items[k];
-
+		list_for_each (member, &group->list) {
 			if (!member->until || member->until > now ||
 			    (*name && *name != group->name)) {
 				note_end(members, member->until);
