@@ -180,7 +180,7 @@ static const char *request_path(struct arena *arena, const struct kube_stream *s
 {
 	const struct kube_resource *resource = stream->resource;
 	const char *version = resource->versions[stream->version];
-	_cleanup_free_ char *cursor = must_have(http_escape(string_or(stream->cursor, "")));
+	const char *cursor = http_escape(arena, string_or(stream->cursor, ""));
 
 	if (!*version)
 		return arena_printf(arena, "/%s", resource->group);

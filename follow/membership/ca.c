@@ -296,7 +296,7 @@ static int answer_request(struct ca *ca, json_t *csr)
 /* Kubernetes deletes requests an hour after their answer. Each turn reads one page of them. */
 static int answer_requests(struct ca *ca)
 {
-	_cleanup_free_ char *cursor = must_have(http_escape(ca->next_page));
+	const char *cursor = http_escape(&ca->m->arena, ca->next_page);
 	const char *path = arena_printf(&ca->m->arena,
 					"%s?fieldSelector=spec.signerName=%s&limit=%d&continue=%s",
 					REQUESTS_PATH, SIGNER_NAME, REQUESTS_PER_TURN, cursor);

@@ -89,7 +89,7 @@ int kube_request_verify(struct membership *m, const json_t *csr, struct applican
 
 static int update_request(struct membership *m, json_t **csr, const char *subresource)
 {
-	_cleanup_free_ char *name = must_have(http_escape(TEXT_AT(*csr, "metadata", "name")));
+	const char *name = http_escape(&m->arena, TEXT_AT(*csr, "metadata", "name"));
 
 	return kube_update(m, arena_printf(&m->arena, REQUESTS_PATH "/%s/%s", name, subresource),
 			   csr);

@@ -36,13 +36,8 @@ struct http {
 	char *urls[HTTP_URLS_MAX];
 	size_t nr_urls;
 	struct pem ca, certificate, key;
-	char *token; /* the value of the Authorization header, or NULL */
-	long connect_ms;
-	size_t longest;
-	bool unverified, use_proxy, no_reuse, websocket, redirects;
-	const char *content_type; /* the whole header */
-	const char *stream_accept;
-	const char *unix_socket;
+	char *token;		   /* the value of the Authorization header, or NULL */
+	struct http_config config; /* only its options stay valid, not its URLs and files */
 	struct http_call *calls;
 };
 
@@ -148,7 +143,7 @@ static int on_timer(CURLM *multi, long timeout_ms, void *data)
 static bool append_to_call(struct http_call *call, const char *bytes, size_t nr)
 {
 	const size_t default_max = call->line ? HTTP_LINE_MAX : HTTP_ANSWER_MAX;
-	const size_t max = call->http->longest ? call->http->longest : default_max;
+	const size_t max = call->http->config.longest ? call->http->config.longest : default_max;
 
 	if (nr > max - call->nr) {
 		call->too_long = true;
@@ -337,7 +332,7 @@ static CURLcode set_tls(const struct http *http, CURL *easy)
 	struct curl_blob key = {http->key.bytes, http->key.nr, CURL_BLOB_NOCOPY};
 	CURLcode code = CURLE_OK;
 
-	if (http->unverified) {
+	if (http->config.unverified) {
 		curl.easy_setopt(easy, CURLOPT_SSL_VERIFYPEER, 0L);
 		curl.easy_setopt(easy, CURLOPT_SSL_VERIFYHOST, 0L);
 	}
@@ -361,14 +356,14 @@ static CURLcode set_options(struct http_call *call, long timeout_ms)
 		long value;
 	} numbers[] = {
 		{CURLOPT_NOSIGNAL, 1},
-		{CURLOPT_CONNECTTIMEOUT_MS, call->http->connect_ms},
+		{CURLOPT_CONNECTTIMEOUT_MS, call->http->config.connect_ms ?: CONNECT_MS},
 		{CURLOPT_TIMEOUT_MS, timeout_ms},
 		{CURLOPT_TCP_KEEPALIVE, 1},
 		{CURLOPT_TCP_KEEPIDLE, KEEPALIVE_S},
 		{CURLOPT_TCP_KEEPINTVL, KEEPALIVE_S / 2},
 		{CURLOPT_HTTP_VERSION, CURL_HTTP_VERSION_1_1},
-		{CURLOPT_FORBID_REUSE, call->http->no_reuse},
-		{CURLOPT_FOLLOWLOCATION, call->http->redirects},
+		{CURLOPT_FORBID_REUSE, call->http->config.no_reuse},
+		{CURLOPT_FOLLOWLOCATION, call->http->config.redirects},
 		{CURLOPT_MAXREDIRS, 5},
 		{CURLOPT_HTTP09_ALLOWED, 0},
 		{CURLOPT_SSLVERSION, CURL_SSLVERSION_TLSv1_2},
@@ -379,11 +374,11 @@ static CURLcode set_options(struct http_call *call, long timeout_ms)
 		const void *value;
 	} pointers[] = {
 		{CURLOPT_URL, call->url},
-		{CURLOPT_UNIX_SOCKET_PATH, call->http->unix_socket},
+		{CURLOPT_UNIX_SOCKET_PATH, call->http->config.unix_socket},
 		{CURLOPT_PROTOCOLS_STR, "http,https"},
 		{CURLOPT_REDIR_PROTOCOLS_STR, secure ? "https" : "http,https"},
 		{CURLOPT_USERAGENT, "dfw"},
-		{CURLOPT_PROXY, call->http->use_proxy ? NULL : ""},
+		{CURLOPT_PROXY, call->http->config.use_proxy ? NULL : ""},
 		{CURLOPT_HTTPHEADER, call->headers},
 		{CURLOPT_POSTFIELDS, call->request},
 		{CURLOPT_ERRORBUFFER, call->error},
@@ -454,14 +449,17 @@ static int prepare_call(struct http_call *call, size_t endpoint, const char *pat
 	if (http->token && asprintf(&line, "Authorization: %s", http->token) < 0)
 		return -ENOMEM;
 	/* The empty Expect stops libcurl from asking before it sends a large body. */
-	add_header(call, http->content_type);
+	if (http->config.posts_forms)
+		add_header(call, "Content-Type: application/x-www-form-urlencoded");
+	else
+		add_header(call, "Content-Type: application/json");
 	add_header(call, "Expect:");
 	if (line)
 		add_header(call, line);
 	wipe(line);
-	if (call->line && http->stream_accept)
-		add_header(call, http->stream_accept);
-	if (call->line && http->websocket && !request_websocket(call))
+	if (call->line && http->config.stream_accept)
+		add_header(call, http->config.stream_accept);
+	if (call->line && http->config.websocket && !request_websocket(call))
 		return -ENOMEM;
 	if (set_options(call, timeout_ms) != CURLE_OK ||
 	    curl.multi_add_handle(http->multi, call->easy) != CURLM_OK)
@@ -638,16 +636,14 @@ const char *http_url_error(const char *url)
 	return error;
 }
 
-char *http_escape(const char *text)
+const char *http_escape(struct arena *arena, const char *text)
 {
-	char *escaped, *copy;
+	char *escaped = NULL;
+	const char *copy;
 
-	if (load_libcurl() < 0)
-		return NULL;
-	escaped = curl.easy_escape(NULL, text, 0);
-	if (!escaped)
-		return NULL;
-	copy = strdup(escaped);
+	if (load_libcurl() == 0)
+		escaped = curl.easy_escape(NULL, text, 0);
+	copy = arena_strdup(arena, must_have(escaped));
 	curl.free(escaped);
 	return copy;
 }
@@ -657,12 +653,10 @@ static int add_url(struct http *http, const char *url, bool have_ca)
 	const char *error = http_url_error(url);
 	size_t nr = strlen(url);
 
-	if (error) {
+	if (error)
 		return fail(-EINVAL, "endpoint \"%s\": %s", url, error);
-	}
-	if (!strncasecmp(url, "https:", 6) && !have_ca) {
+	if (!strncasecmp(url, "https:", 6) && !have_ca)
 		return fail(-EINVAL, "endpoint \"%s\": https needs the file of a CA", url);
-	}
 	http->urls[http->nr_urls++] = must_have(strndup(url, url[nr - 1] == '/' ? nr - 1 : nr));
 	return 0;
 }
@@ -704,18 +698,7 @@ int http_open(const struct http_config *config, struct http **out)
 	http = must_have(calloc(1, sizeof(*http)));
 	http->epoll = -1;
 	http->timer_ms = INT64_MAX;
-	http->connect_ms = config->connect_ms ?: CONNECT_MS;
-	http->longest = config->longest;
-	http->unverified = config->unverified;
-	http->use_proxy = config->use_proxy;
-	http->redirects = config->redirects;
-	http->no_reuse = config->no_reuse;
-	http->websocket = config->websocket;
-	http->unix_socket = config->unix_socket;
-	http->stream_accept = config->stream_accept;
-	http->content_type = "Content-Type: application/json";
-	if (config->posts_forms)
-		http->content_type = "Content-Type: application/x-www-form-urlencoded";
+	http->config = *config;
 	if (config->ca_pem)
 		http->ca = (struct pem){must_have(strdup(config->ca_pem)), strlen(config->ca_pem)};
 	r = open_multi(http);

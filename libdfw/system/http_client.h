@@ -62,8 +62,8 @@ typedef void http_line(void *data, const char *line, size_t nr);
 
 /* Returns why an endpoint's URL is invalid, or NULL. */
 const char *http_url_error(const char *url);
-/* Returns the malloc'd percent-encoding of a text (RFC 3986, 2.1). NULL: no memory or libcurl. */
-char *http_escape(const char *text);
+/* Returns the percent-encoding of a text (RFC 3986, 2.1). It needs libcurl. */
+const char *http_escape(struct arena *arena, const char *text);
 
 /* Returns 0, or fail() if libcurl or a file is missing, or an endpoint is invalid. */
 int http_open(const struct http_config *config, struct http **http);

@@ -104,9 +104,9 @@ int64_t http_next(const struct http *http UNUSED)
 	return INT64_MAX;
 }
 
-char *http_escape(const char *plain)
+const char *http_escape(struct arena *memory UNUSED, const char *plain)
 {
-	return strdup(plain);
+	return plain;
 }
 
 const char *http_url_error(const char *url UNUSED)

@@ -39,13 +39,6 @@ struct provider {
 
 /* ---- Requests -------------------------------------------------------------------------------- */
 
-static const char *escaped(struct arena *arena, const char *text)
-{
-	_cleanup_free_ char *copy = must_have(http_escape(text));
-
-	return arena_strdup(arena, copy);
-}
-
 static const char *base64(struct arena *arena, const void *data, size_t bytes, int variant)
 {
 	const size_t size = sodium_base64_encoded_len(bytes, variant);
@@ -68,7 +61,7 @@ static void add_parameter(struct provider *provider, const char *name, const cha
 	const char *form = string_or(provider->form, "");
 
 	provider->form = arena_printf(provider->arena, "%s%s%s=%s", form, form[0] ? "&" : "", name,
-				      escaped(provider->arena, value));
+				      http_escape(provider->arena, value));
 }
 
 static int check_https(const char *url)
@@ -136,8 +129,8 @@ static int post_with_header(struct provider *provider, const char *url, json_t *
 {
 	const struct oidc_config *config = provider->config;
 	struct arena *arena = provider->arena;
-	const char *pair = arena_printf(arena, "%s:%s", escaped(arena, config->client_id),
-					escaped(arena, config->secret));
+	const char *pair = arena_printf(arena, "%s:%s", http_escape(arena, config->client_id),
+					http_escape(arena, config->secret));
 	const char *header =
 		arena_printf(arena, "Basic %s",
 			     base64(arena, pair, strlen(pair), sodium_base64_VARIANT_ORIGINAL));
@@ -220,9 +213,9 @@ static int begin_in_browser(struct provider *provider, const char *redirect_uri,
 	add_parameter(provider, "redirect_uri", redirect_uri);
 	add_parameter(provider, "state", challenge->state);
 	add_parameter(provider, "nonce", digest(provider->arena, "nonce", challenge->verifier));
-	challenge->url =
-		arena_printf(provider->arena, "%s%cclient_id=%s&%s", endpoint, separator,
-			     escaped(provider->arena, provider->config->client_id), provider->form);
+	challenge->url = arena_printf(provider->arena, "%s%cclient_id=%s&%s", endpoint, separator,
+				      http_escape(provider->arena, provider->config->client_id),
+				      provider->form);
 	return check_https(endpoint);
 }
 
