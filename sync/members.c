@@ -463,9 +463,8 @@ void members_on_ack(struct members *members, int64_t now, uint32_t from, const s
 	}
 }
 
-void members_on_nack(struct members *members, uint32_t from, const struct nack *nack)
+void members_on_nack(struct members *members, const struct nack *nack)
 {
-	(void)from;
 	if (members->probe.target && nack->sequence == members->probe.sequence)
 		members->probe.nacks++;
 }

@@ -128,7 +128,7 @@ void members_leave(struct members *members);
 
 void members_on_ping(struct members *members, uint32_t from, const struct ping *ping);
 void members_on_ack(struct members *members, int64_t now, uint32_t from, const struct ack *ack);
-void members_on_nack(struct members *members, uint32_t from, const struct nack *nack);
+void members_on_nack(struct members *members, const struct nack *nack);
 void members_on_ping_request(struct members *members, int64_t now, uint32_t from,
 			     const struct ping_request *request);
 /* Returns 0, or -ENOSPC if a new member could not be stored. */

@@ -511,7 +511,7 @@ static int on_progress_report(struct sync *sync, uint32_t from,
 #define HANDLERS(H)                                                                                \
 	H(PING, ping, members_on_ping(&sync->members, from, &message))                             \
 	H(ACK, ack, members_on_ack(&sync->members, sync->now, from, &message))                     \
-	H(NACK, nack, members_on_nack(&sync->members, from, &message))                             \
+	H(NACK, nack, members_on_nack(&sync->members, &message))                                   \
 	H(PING_REQUEST, ping_request,                                                              \
 	  members_on_ping_request(&sync->members, sync->now, from, &message))                      \
 	H(MEMBER, member_record, r = members_on_record(&sync->members, sync->now, from, &message)) \

@@ -69,6 +69,13 @@ void text_cell(struct table *table, const char *text)
 	table_cell(table, COLOR_NONE, "%s", text);
 }
 
+void list_cell(struct table *table, const struct string_list *list)
+{
+	_cleanup_arena_ struct arena arena = {};
+
+	text_cell(table, strings_joined(&arena, list, ", "));
+}
+
 void quantity_cell(struct table *table, uint64_t number)
 {
 	char text[QUANTITY_TEXT_LEN];

@@ -19,6 +19,7 @@ struct table *host_table_new(const struct invocation *call, const struct column 
 
 /* These add a cell without colour. It is "-" for NULL, an empty text or a negative time. */
 void text_cell(struct table *table, const char *text);
+void list_cell(struct table *table, const struct string_list *list); /* "a, b" */
 void quantity_cell(struct table *table, uint64_t number);
 void duration_cell(struct table *table, int64_t ms);
 

@@ -67,13 +67,6 @@ static void add_time_cell(struct table *table, time_t then)
 	text_cell(table, text);
 }
 
-static void add_rules_cell(struct table *table, const struct string_list *rules)
-{
-	_cleanup_arena_ struct arena arena = {};
-
-	text_cell(table, strings_joined(&arena, rules, ", "));
-}
-
 /* Reports gaps in the flow log. A user with the role editor learns of gaps, but not their
  * causes. */
 static void print_coverage(int64_t since, const struct string_list *notes, bool has_gaps)
@@ -161,7 +154,7 @@ static enum exit_status print_flow_history(const struct invocation *call,
 		quantity_cell(table, row->bytes);
 		add_time_cell(table, row->first);
 		add_time_cell(table, row->last);
-		add_rules_cell(table, &row->rules);
+		list_cell(table, &row->rules);
 		if (has_networks)
 			text_cell(table, row->path.network);
 	}

@@ -372,11 +372,6 @@ static uint32_t *count_between_owners(const struct segmentation *graph, struct h
 			  id_of_owner(graph, to), edge->service);
 }
 
-static bool is_unicast_use(const struct traffic_edge *edge)
-{
-	return edge->kind == EDGE_ANSWERED || edge->kind == EDGE_ONE_WAY;
-}
-
 /* A vport's flows may have been logged under its address before that was known. They need no rule
  * if the vport has the same traffic. Other traffic may be that of an earlier holder. */
 static void find_early_edges(const struct segmentation *graph)

@@ -170,8 +170,6 @@ uint32_t *counter_of(struct arena *arena, struct hash_table *table, uint32_t a, 
 bool is_shared_service(const struct segmentation *graph, uint32_t nr_peers);
 /* Returns a new group with these members, and makes it theirs. */
 struct node_group *node_group_new(struct segmentation *graph, struct node_list members);
-/* Returns the nodes of a source or destination, including the members of its groups. */
-struct node_list rule_side_nodes(struct arena *arena, const struct rule_side *side);
 /* Returns the /24, or the IPv6 prefix of `v6_bits`, around an address or prefix; NULL if the text
  * is neither. */
 const char *subnet_around(struct arena *arena, const char *address, uint32_t v6_bits);
@@ -189,6 +187,8 @@ struct port_span {
 	uint32_t nr; /* the ports that were seen */
 };
 
+/* Whether the edge is unicast traffic that has passed. */
+bool is_unicast_use(const struct traffic_edge *edge);
 /* Finds the data connections of the services that have a helper. */
 void find_related_edges(struct segmentation *graph);
 /* Gives the edges whose ports belong to one range the same `service`. */

@@ -32,7 +32,7 @@ static struct port_span band_around(uint32_t port)
 				  port / 1000 * 1000 + 999, 0};
 }
 
-static bool has_passed(const struct traffic_edge *edge)
+bool is_unicast_use(const struct traffic_edge *edge)
 {
 	return edge->kind == EDGE_ANSWERED || edge->kind == EDGE_ONE_WAY;
 }
@@ -70,7 +70,7 @@ static void index_ports(struct port_index *index, const struct segmentation *gra
 		const bool is_request =
 			edge->kind == EDGE_UNANSWERED && streq(edge->row->service, "tftp");
 
-		if (!has_passed(edge) && !is_request)
+		if (!is_unicast_use(edge) && !is_request)
 			continue;
 		index_edge(index, edge->from->id, edge->to->id, edge);
 		index_edge(index, edge->from->id, ANY_NODE, edge);
@@ -149,7 +149,7 @@ void find_related_edges(struct segmentation *graph)
 
 	index_ports(&index, graph);
 	list_for_each (edge, &graph->edges)
-		if (has_passed(*edge) && resembles_data(&index, *edge))
+		if (is_unicast_use(*edge) && resembles_data(&index, *edge))
 			relate_edge(graph, &index, *edge);
 	arena_free(&index.arena);
 }
@@ -181,7 +181,7 @@ void find_port_ranges(struct segmentation *graph)
 		struct traffic_edge *edge = *item;
 		const struct traffic_path *path = &edge->row->path;
 
-		if (!has_passed(edge) || edge->dynamic)
+		if (!is_unicast_use(edge) || edge->dynamic)
 			continue;
 		edge->dynamic = service_with_range(&index, edge);
 		edge->in_range =

@@ -705,7 +705,8 @@ static struct rule_side side_of_rule(const struct segmentation *graph,
 	return side;
 }
 
-struct node_list rule_side_nodes(struct arena *arena, const struct rule_side *side)
+/* Returns the nodes of a source or destination, including the members of its groups. */
+static struct node_list rule_side_nodes(struct arena *arena, const struct rule_side *side)
 {
 	struct node_list nodes = {};
 

@@ -59,6 +59,13 @@ int netlink_read(struct mnl_socket *socket, mnl_cb_t callback, void *data)
 	}
 }
 
+int netlink_mark_stale(const struct nlmsghdr *header, void *stale)
+{
+	(void)header;
+	*(bool *)stale = true;
+	return MNL_CB_OK;
+}
+
 /* A cached socket for rtnetlink requests. A request removes it from the cache while it runs,
  * because its callback may send a request, too. After an error the socket is closed, since it may
  * hold unread replies. */

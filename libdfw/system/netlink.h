@@ -15,6 +15,8 @@ void netlink_close(struct mnl_socket **socket);
 
 /* Passes the pending messages to the callback. -ENOBUFS: the kernel dropped some. */
 int netlink_read(struct mnl_socket *socket, mnl_cb_t callback, void *data);
+/* A callback that sets the bool at `stale`, whatever the notification says. */
+int netlink_mark_stale(const struct nlmsghdr *header, void *stale);
 
 /* Begins a request of 512 bytes at most, which lives until the end of the caller's block. It has a
  * struct `header` with the given members. */

@@ -34,7 +34,8 @@ bool guard_covers(const char *key, bool routed, const char *name)
 						     : strcmp(subject, name)) == 0;
 }
 
-const char *guard_covering(const json_t *guards, bool routed, const char *name)
+/* The key of the first guard that covers a switch, or a routed device; NULL: none does. */
+static const char *guard_covering(const json_t *guards, bool routed, const char *name)
 {
 	const char *key;
 	json_t *trusted;

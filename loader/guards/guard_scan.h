@@ -50,8 +50,6 @@ const struct scanned_device *guard_scan_find(const struct guard_scan *scan, uint
 /* Whether the guard `key` covers the switch or routed device `name`. The only wildcard is a
  * trailing asterisk, as in nftables. */
 bool guard_covers(const char *key, bool routed, const char *name);
-/* The key of the first guard that covers a switch, or a routed device; NULL: none does. */
-const char *guard_covering(const json_t *guards, bool routed, const char *name);
 /* Like guard_covering() for a bridge of Open vSwitch, but followers' guards count, too. */
 const char *guard_of_ovs(const json_t *guards, const char *name);
 /* Returns the name or pattern in a key of `guards`, or NULL if its kind does not match `routed`. */

@@ -307,17 +307,10 @@ static bool any_lacks_hooks(const struct host_devices *devices)
 	return false;
 }
 
-static int note_device_change(const struct nlmsghdr *header, void *stale)
-{
-	(void)header;
-	*(bool *)stale = true;
-	return MNL_CB_OK;
-}
-
 bool host_devices_tick(struct host_devices *devices, bool vports_changed)
 {
 	if (devices->socket &&
-	    (netlink_read(devices->socket, note_device_change, &devices->stale) < 0 ||
+	    (netlink_read(devices->socket, netlink_mark_stale, &devices->stale) < 0 ||
 	     vports_changed))
 		devices->stale = true;
 	if (devices->covers_all && !devices->stale && monotonic_ns() >= devices->check_ns) {

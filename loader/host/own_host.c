@@ -58,13 +58,6 @@ int own_host_confirm(struct vport_editor *editor, struct vport *vport, struct po
 
 /* ---- Each second ----------------------------------------------------------------------------- */
 
-static int note_address_change(const struct nlmsghdr *header, void *stale)
-{
-	(void)header;
-	*(bool *)stale = true;
-	return MNL_CB_OK;
-}
-
 /* Whether the host's vport needs an update for another reason than changed IP addresses. */
 static bool host_has_changed(const struct vport_editor *editor, const struct vport_spec *spec)
 {
@@ -120,7 +113,7 @@ void own_host_tick(struct own_host *host, struct vport_editor *editor)
 	if (devices != host->devices)
 		host->stale = true;
 	host->devices = devices;
-	if (host->addresses && netlink_read(host->addresses, note_address_change, &host->stale) < 0)
+	if (host->addresses && netlink_read(host->addresses, netlink_mark_stale, &host->stale) < 0)
 		host->stale = true;
 	for (size_t i = 0; i < editor->vports->nr; i++) {
 		struct vport *vport = editor->vports->list[i];

@@ -171,7 +171,7 @@ static void add_sample(struct prover *prover, struct dfw_addr address, uint32_t 
 		if (address.bytes[bits / 8] & 0x80 >> bits % 8)
 			break;
 	}
-	if (!stands_for_name(&address) && !kind_of_address(prover, &address).is_outside)
+	if (!dfw_address_is_name(&address) && !kind_of_address(prover, &address).is_outside)
 		*list_push(&prover->space.arena, &prover->space.inside) = address;
 }
 

@@ -160,12 +160,4 @@ int address_space_within(const struct address_space *space, uint64_t layer,
 			 const struct dfw_addr *address, uint32_t bits, address_space_visit *each,
 			 void *data, uint32_t *class);
 
-/* Returns whether the address lies in 1::/16, which the tables use for internal keys such as host
- * names. A vport's address in that range is put in no group, or such a key would get the vport's
- * rights. */
-static inline bool stands_for_name(const struct dfw_addr *address)
-{
-	return (address->bytes[0] << 8 | address->bytes[1]) == DFW_NAME_FIRST;
-}
-
 #endif

@@ -105,7 +105,7 @@ static int change_member(struct compiled *compiled, const struct policy_member *
 
 	if (!group_is_tracked(compiled->compiler, member->group))
 		return -ENOTSUP;
-	if (!sets->nr || stands_for_name(&member->address) ||
+	if (!sets->nr || dfw_address_is_name(&member->address) ||
 	    !layer_of_space(compiled, member->space, &layer))
 		return 0;
 	return change_address_sets(compiled, layer, &member->address, member->prefix_bits, &change,
@@ -406,7 +406,7 @@ static int change_vports(struct compiled *compiled, const struct vports_change *
 		const struct policy_prefix *prefix = &first->prefix;
 		const struct set_changes sets = sum_up_prefix(&compiler->scratch, &list, &next);
 
-		if (sets.nr_join + sets.nr_leave == 0 || stands_for_name(&prefix->address))
+		if (sets.nr_join + sets.nr_leave == 0 || dfw_address_is_name(&prefix->address))
 			continue;
 		if (last && last->layer == first->layer &&
 		    prefix_has(&last->prefix.address, last->prefix.bits, &prefix->address))

@@ -736,7 +736,7 @@ static void add_group(struct compiler *compiler, const struct group *group)
 				&compiler->members[compiled->present.items[i]];
 			uint64_t layer;
 
-			if (!stands_for_name(&member->address) &&
+			if (!dfw_address_is_name(&member->address) &&
 			    layer_of_space(compiler->out, member->space, &layer))
 				address_space_add(&compiler->addresses, layer, &member->address,
 						  member->prefix_bits, compiled->sets.items[set]);
@@ -744,15 +744,17 @@ static void add_group(struct compiler *compiler, const struct group *group)
 	}
 }
 
+/* The tables use 1::/16 for internal keys such as host names. A vport's address in that range is
+ * put in no group, or such a key would get the vport's rights. */
 static void add_vport_addresses(struct compiler *compiler, const struct policy_vport *vport,
 				uint64_t layer, uint32_t set)
 {
 	for (size_t i = 0; i < vport->nr_addresses; i++)
-		if (vport_keeps(vport, i) && !stands_for_name(&vport->addresses[i]))
+		if (vport_keeps(vport, i) && !dfw_address_is_name(&vport->addresses[i]))
 			address_space_add(&compiler->addresses, layer, &vport->addresses[i],
 					  DFW_ADDR_BITS, set);
 	for (size_t i = 0; i < vport->nr_prefixes; i++)
-		if (!stands_for_name(&vport->prefixes[i].address))
+		if (!dfw_address_is_name(&vport->prefixes[i].address))
 			address_space_add(&compiler->addresses, layer, &vport->prefixes[i].address,
 					  vport->prefixes[i].bits, set);
 }

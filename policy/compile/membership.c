@@ -30,7 +30,7 @@ struct prefix_query {
 static bool prefix_holds(const struct dfw_addr *address, uint32_t bits,
 			 const struct policy_prefix *prefix, bool whole)
 {
-	if (!prefix || stands_for_name(address) != stands_for_name(&prefix->address))
+	if (!prefix || dfw_address_is_name(address) != dfw_address_is_name(&prefix->address))
 		return false;
 	if (bits <= prefix->bits)
 		return prefix_has(address, bits, &prefix->address);
@@ -42,7 +42,7 @@ static bool group_holds(const struct prefix_query *one, const struct group *grou
 static bool operand_holds(const struct prefix_query *one, const struct operand *operand, bool whole)
 {
 	const struct group_query *query = one->query;
-	const bool name = one->prefix && stands_for_name(&one->prefix->address);
+	const bool name = one->prefix && dfw_address_is_name(&one->prefix->address);
 	struct model_prefix prefix;
 
 	if (operand->kind == OPERAND_GROUP)
@@ -85,7 +85,7 @@ static int ask_groups(const struct policy *policy, const struct group_query *que
 		for (size_t i = 0; i < query->nr_members; i++) {
 			const struct policy_member *member = &query->members[i];
 
-			if (stands_for_name(&member->address))
+			if (dfw_address_is_name(&member->address))
 				continue;
 			if ((query->space && member->space && member->space != query->space) ||
 			    !prefix_holds(&member->address, member->prefix_bits, one.prefix, false))

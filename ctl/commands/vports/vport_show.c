@@ -7,14 +7,6 @@
 
 /* ---- Cells ----------------------------------------------------------------------------------- */
 
-/* Adds a cell such as "a, b"; or "-" for an empty list. */
-static void list_cell(struct table *table, const struct string_list *list)
-{
-	_cleanup_arena_ struct arena arena = {};
-
-	text_cell(table, strings_joined(&arena, list, ", "));
-}
-
 static void tags_cell(struct table *table, const struct string_map *tags)
 {
 	_cleanup_arena_ struct arena arena = {};
