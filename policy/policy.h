@@ -397,12 +397,11 @@ struct group_query {
 	uint64_t space; /* the prefixes' address space; DFW_SPACE_ALL: any */
 };
 
-/* Returns the answer for each group, in the order of policy_nth_group(). It is malloc'd; NULL: no
- * memory. */
+/* Returns the answer for each group, in the order of policy_nth_group(). It is malloc'd. */
 bool *policy_groups_of(const struct policy *policy, const struct group_query *query);
-/* Like policy_groups_of(), for one group and without the members at run time: 0, 1 or -ENOMEM. */
-int policy_group_holds(const struct policy *policy, const struct group *group,
-		       const struct group_query *query);
+/* Like policy_groups_of(), for one group and without the members at run time. */
+bool policy_group_holds(const struct policy *policy, const struct group *group,
+			const struct group_query *query);
 /* Whether the rule's local end (`to` inbound, `from` outbound) includes the query's vport or
  * overlaps its prefixes. `groups` is from policy_groups_of(). True for a default rule. */
 bool policy_rule_concerns(const struct policy *policy, uint32_t id, enum dfw_direction direction,

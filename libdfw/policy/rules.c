@@ -215,7 +215,7 @@ static void clear_foreign_rules(const struct rule_reading *reading, const struct
 		return;
 	query.nr_prefixes = list_local_prefixes(&view.config, direction, prefixes);
 	groups = policy_groups_of(reading->policy, &query);
-	for (size_t i = 0; groups && i < nr; i++)
+	for (size_t i = 0; i < nr; i++)
 		if (!rules[i].hits.packets && rules[i].info.id != management &&
 		    rules[i].info.id != of_host &&
 		    !policy_rule_concerns(reading->policy, rules[i].info.id, direction, &query,

@@ -109,7 +109,7 @@ static void examine_vport(struct suggest_request *request, const struct policy_v
 	for (size_t i = 0; i < model->nr_addresses; i++)
 		if (prefix_has(&request->prefix, request->prefix_bits, &model->addresses[i]))
 			vport->has_address = true;
-	for (size_t i = 0; holds && policy_nth_group(active, i); i++)
+	for (size_t i = 0; policy_nth_group(active, i); i++)
 		if (holds[i])
 			*list_push(request->arena, &vport->groups) =
 				group_name(policy_nth_group(active, i));

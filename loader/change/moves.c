@@ -50,15 +50,15 @@ static void note_followed(struct vport *vport, json_t *description)
 }
 
 /* Returns whether the spec claims something that the policy reserves and that the operator's grant
- * (NULL: none) does not cover; or -ENOMEM. */
-static int lacks_grant(const struct policy *policy, const struct vport_spec *spec, json_t *grant)
+ * (NULL: none) does not cover. */
+static bool lacks_grant(const struct policy *policy, const struct vport_spec *spec, json_t *grant)
 {
 	_cleanup_json_ json_t *json = spec_to_json(spec);
 	const struct remote_vport changed = {
 		.json = json, .plain = true, .vport = vport_of_spec(spec)};
 
 	if (json_object_update_new(json, json_pack("{s:O*}", "grant", grant)))
-		return -ENOMEM;
+		out_of_memory();
 	return remote_lacks_grant(&changed, policy);
 }
 
@@ -502,7 +502,7 @@ static const struct remote_vport *find_renamed(const struct vport_editor *editor
 		/* This host must not publish a reserved name that a host without the operator role
 		 * has taken without a grant. */
 		if (!vports_find(editor->vports, other->vport.name) &&
-		    remote_lacks_grant(other, editor->realised->policy) == 0)
+		    !remote_lacks_grant(other, editor->realised->policy))
 			return other;
 	}
 	return NULL;

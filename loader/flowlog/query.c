@@ -168,7 +168,7 @@ static const char *first_group(const struct answering *a, const struct group_que
 			       const struct hash_table *among)
 {
 	const struct policy *policy = a->cluster->policy;
-	_cleanup_free_ bool *holds = policy ? must_have(policy_groups_of(policy, query)) : NULL;
+	_cleanup_free_ bool *holds = policy ? policy_groups_of(policy, query) : NULL;
 
 	for (size_t i = 0; holds && policy_nth_group(policy, i); i++)
 		if (holds[i] && (!among || hash_table_find_name(

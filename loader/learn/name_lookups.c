@@ -107,7 +107,7 @@ static void find_rule_peers(const struct policy *policy, const struct vport *vpo
 		if (!addresses[i].bits)
 			addresses[i].bits = DFW_ADDR_BITS;
 	}
-	groups = must_have(policy_groups_of(policy, &query));
+	groups = policy_groups_of(policy, &query);
 	for (uint32_t i = 0; vport->rules && i < vport->config.hits_count; i++) {
 		const enum dfw_direction direction = vport->rules[i].direction;
 		const struct rule *rule = policy_rule_by_id(policy, vport->rules[i].rule);

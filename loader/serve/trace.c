@@ -237,7 +237,7 @@ static struct string_list find_groups(struct arena *arena, const struct world *w
 		query.nr_sharers = owners.nr - 1;
 	}
 	holds = policy_groups_of(world->policy, &query);
-	for (size_t i = 0; holds && (group = policy_nth_group(world->policy, i)); i++)
+	for (size_t i = 0; (group = policy_nth_group(world->policy, i)); i++)
 		if (holds[i])
 			*list_push(arena, &groups) = group_name(group);
 	return groups;

@@ -72,12 +72,13 @@ static bool group_holds(const struct prefix_query *one, const struct group *grou
 }
 
 /* Sets holds[i] if groups[i] has the vport or a part of a prefix. Returns 0 or -ENOMEM. */
-static int ask_groups(const struct policy *policy, const struct group_query *query,
-		      const struct group *const *groups, size_t nr, bool *holds)
+static void ask_groups(const struct policy *policy, const struct group_query *query,
+		       const struct group *const *groups, size_t nr, bool *holds)
 {
-	_cleanup_free_ struct group_answers *answers = calloc(policy->groups.nr, sizeof(*answers));
+	_cleanup_free_ struct group_answers *answers =
+		must_have(calloc(policy->groups.nr, sizeof(*answers)));
 
-	for (size_t n = 0; answers && (n == 0 || n < query->nr_prefixes); n++) {
+	for (size_t n = 0; n == 0 || n < query->nr_prefixes; n++) {
 		const struct prefix_query one = {
 			query, query->nr_prefixes ? &query->prefixes[n] : NULL, answers};
 
@@ -97,29 +98,23 @@ static int ask_groups(const struct policy *policy, const struct group_query *que
 		for (size_t i = 0; i < nr; i++)
 			holds[i] = holds[i] || group_holds(&one, groups[i], false);
 	}
-	if (!answers)
-		return -ENOMEM;
-	return 0;
 }
 
 bool *policy_groups_of(const struct policy *policy, const struct group_query *query)
 {
-	_cleanup_free_ bool *holds = calloc(policy->groups.nr, sizeof(*holds));
+	bool *holds = must_have(calloc(policy->groups.nr, sizeof(*holds)));
 
-	if (holds && ask_groups(policy, query, (const struct group *const *)policy->groups.items,
-				policy->groups.nr, holds) == 0)
-		return TAKE_PTR(holds);
-	return NULL;
+	ask_groups(policy, query, (const struct group *const *)policy->groups.items,
+		   policy->groups.nr, holds);
+	return holds;
 }
 
-int policy_group_holds(const struct policy *policy, const struct group *group,
-		       const struct group_query *query)
+bool policy_group_holds(const struct policy *policy, const struct group *group,
+			const struct group_query *query)
 {
 	bool holds = false;
-	int r = ask_groups(policy, query, &group, 1, &holds);
 
-	if (r != 0)
-		return r;
+	ask_groups(policy, query, &group, 1, &holds);
 	return holds;
 }
 

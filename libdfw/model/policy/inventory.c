@@ -246,8 +246,7 @@ static int resolve_listing(struct listing *listing, const struct policy *policy,
 	ambiguous = (struct space_address *)(prefixes + nr_prefixes);
 	for (size_t i = 0; i < listing->nr; i++) {
 		listing->candidates[i].vport = &listing->vports[i];
-		if (candidate_check_grant(&listing->candidates[i], policy) < 0)
-			return -ENOMEM;
+		candidate_check_grant(&listing->candidates[i], policy);
 		listing->vports[i].ambiguous = listing->candidates[i].liveness < least;
 	}
 	r = claims_resolve(listing->candidates, listing->nr, ambiguous, &nr_ambiguous);

@@ -124,7 +124,7 @@ bool remote_overrules(const struct remote_vport *remote, const struct policy *po
 		return true;
 	return remote->liveness == LIVENESS_DEVICE && !remote->fresh_ns &&
 	       !remote->duplicate_claim && !remote->over_quota &&
-	       remote_lacks_grant(remote, policy) == 0;
+	       !remote_lacks_grant(remote, policy);
 }
 
 /* ---- Reserved tags and addresses ------------------------------------------------------------- */
@@ -132,14 +132,14 @@ bool remote_overrules(const struct remote_vport *remote, const struct policy *po
 /* The members of a vport's JSON that its addresses come from. */
 static const char *const address_keys[] = {"macs", "ips", "shared_ips", "learned"};
 
-int vport_is_reserved(const struct policy *policy, const struct policy_vport *vport)
+bool vport_is_reserved(const struct policy *policy, const struct policy_vport *vport)
 {
 	const struct group *group = policy ? policy_group(policy, POLICY_RESERVED) : NULL;
 	struct policy_prefix prefixes[2 * DFW_VPORT_ADDRESSES];
 	struct group_query query = {.vport = vport, .prefixes = prefixes};
 
 	if (!group)
-		return 0;
+		return false;
 	for (size_t i = 0; i < vport->nr_addresses; i++)
 		prefixes[query.nr_prefixes++] =
 			(struct policy_prefix){vport->addresses[i], DFW_ADDR_BITS, {}};
@@ -179,9 +179,9 @@ static bool is_subset(const json_t *part, const json_t *whole)
 	return found == json_array_size(part);
 }
 
-/* Returns whether the vport has more than its grant approves, or -ENOMEM. Without a new grant, its
+/* Returns whether the vport has more than its grant approves. Without a new grant, its
  * host may remove addresses, and add tags that would not make a vport reserved on their own. */
-static int exceeds_grant(const struct remote_vport *remote, const struct policy *policy)
+static bool exceeds_grant(const struct remote_vport *remote, const struct policy *policy)
 {
 	const json_t *grant = json_object_get(remote->json, "grant");
 	const json_t *tags = json_object_get(grant, "tags");
@@ -212,31 +212,19 @@ static int exceeds_grant(const struct remote_vport *remote, const struct policy 
 	return vport_is_reserved(policy, &rest);
 }
 
-int remote_lacks_grant(const struct remote_vport *remote, const struct policy *policy)
+bool remote_lacks_grant(const struct remote_vport *remote, const struct policy *policy)
 {
-	int r;
-
-	if (!remote->plain)
-		return false;
-	r = vport_is_reserved(policy, &remote->vport);
-	if (r <= 0)
-		return r;
-	return exceeds_grant(remote, policy);
+	return remote->plain && vport_is_reserved(policy, &remote->vport) &&
+	       exceeds_grant(remote, policy);
 }
 
-int candidate_check_grant(struct candidate *candidate, const struct policy *policy)
+void candidate_check_grant(struct candidate *candidate, const struct policy *policy)
 {
-	int r;
-
-	if (!candidate->remote)
-		return 0;
-	r = remote_lacks_grant(candidate->remote, policy);
-	if (r <= 0)
-		return r;
+	if (!candidate->remote || !remote_lacks_grant(candidate->remote, policy))
+		return;
 	candidate->liveness = LIVENESS_ENDED;
 	candidate->loss = LOSS_RESERVED;
 	candidate->conflicting = candidate;
-	return 0;
 }
 
 /* ---- Names ----------------------------------------------------------------------------------- */

@@ -67,20 +67,20 @@ struct candidate {
 	const struct dfw_addr *address;
 };
 
-/* Returns whether the vport has a name, a tag or an address of the group POLICY_RESERVED, or
- * -ENOMEM. The policy may be NULL. */
-int vport_is_reserved(const struct policy *policy, const struct policy_vport *vport);
+/* Returns whether the vport has a name, a tag or an address of the group POLICY_RESERVED. The
+ * policy may be NULL. */
+bool vport_is_reserved(const struct policy *policy, const struct policy_vport *vport);
 
 /* Returns a grant for the name, tags, addresses and networks in a vport's JSON. NULL: no memory. */
 json_t *vport_grant(const json_t *vport);
 
 /* Returns whether the vport's host is no operator, and the vport has a reserved name, tag or
- * address without a grant, or -ENOMEM. */
-int remote_lacks_grant(const struct remote_vport *remote, const struct policy *policy);
+ * address without a grant. */
+bool remote_lacks_grant(const struct remote_vport *remote, const struct policy *policy);
 
 /* Lets a vport of another host lose all its claims if it has anything reserved without a grant.
- * Call it before claims_resolve(). Returns 0 or -ENOMEM. */
-int candidate_check_grant(struct candidate *candidate, const struct policy *policy);
+ * Call it before claims_resolve(). */
+void candidate_check_grant(struct candidate *candidate, const struct policy *policy);
 
 /* Decides all conflicts between the candidates. Addresses that count for none are appended to
  * `ambiguous`. That array needs one element for each address claim of a vport with several address

@@ -307,7 +307,7 @@ static bool lacks_grant(const struct syncd *d, const struct found_vport *found)
 	    describe_found(d, found, &vport) < 0)
 		return false;
 	list = json_pack("[O]", vport);
-	return remote_vports_put(&one, list) > 0 && remote_lacks_grant(one.list[0], policy) > 0;
+	return remote_vports_put(&one, list) > 0 && remote_lacks_grant(one.list[0], policy);
 }
 
 /* dfwd resolves conflicts between vports, but does not know all decisions of operators. Marks a

@@ -62,13 +62,12 @@ SYNCD_SERVES(vport_remove, remove_lost_vport);
 static int record_stop(struct syncd *d, struct uuid id, uint32_t host)
 {
 	char uuid[UUID_TEXT_LEN];
-	json_t *stop;
+	json_t *stop = NULL;
 
 	if (vport_stopped_on(d, id) == host)
 		return 0;
-	stop = host ? json_pack("{s:I}", "owner", (json_int_t)host) : NULL;
-	if (host && !stop)
-		return fail_errno(-ENOMEM, "cannot record a stop");
+	if (host)
+		stop = must_have(json_pack("{s:I}", "owner", (json_int_t)host));
 	return cluster_log_append(d, RECORD_STOP, uuid_format(id.bytes, uuid), NULL, stop);
 }
 
@@ -170,9 +169,8 @@ static void grant_own(struct syncd *d, const struct local_vport *local)
 	if (r < 0)
 		return;
 	vport = vport_of_spec(spec);
-	r = vport_is_reserved(d->vport_records.policy, &vport);
-	if (r >= 0)
-		record_grant(d, local->id, r ? local->json : NULL);
+	record_grant(d, local->id,
+		     vport_is_reserved(d->vport_records.policy, &vport) ? local->json : NULL);
 }
 
 /* Revokes this host's grants for deleted vports, so that no host can reuse one. Restricts the grant
