@@ -140,7 +140,7 @@ static void await_answer(struct remote_answer *answer, bool watches)
 	struct pollfd ready = {.fd = http_fd(server.http), .events = POLLIN};
 
 	for (;;) {
-		const int64_t now_ms = (int64_t)(monotonic_ns() / 1000000);
+		const int64_t now_ms = monotonic_ms();
 		int64_t wait_ms;
 
 		http_serve(server.http, now_ms);

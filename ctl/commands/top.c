@@ -85,7 +85,7 @@ static void choose_widths(struct top *top, size_t first, size_t nr)
 		size_t width = strlen(view->texts[i].title);
 
 		for (size_t k = first; k < first + nr; k++)
-			width = MAX(width, strlen(top->sample.rows[k].texts[i]));
+			width = MAX(width, strlen(top->sample.items[k].texts[i]));
 		top->widths[i] = (int)width;
 		capacity -= (int)width;
 	}
@@ -169,7 +169,7 @@ static void draw(struct top *top)
 	werase(top->window);
 	draw_head(top, nr);
 	for (size_t i = 0; i < lines && top->first + i < nr; i++)
-		draw_row(top, HEAD_LINES + (int)i, &top->sample.rows[top->first + i]);
+		draw_row(top, HEAD_LINES + (int)i, &top->sample.items[top->first + i]);
 	wattron(top->window, A_REVERSE);
 	print_at(top, height - 1, 0, "%-*.*s", width, width,
 		 top->missing

@@ -16,7 +16,7 @@
 void top_sample_free(struct top_sample *sample)
 {
 	arena_free(&sample->texts);
-	free(sample->rows);
+	free(sample->items);
 	*sample = (struct top_sample){};
 }
 
@@ -30,8 +30,6 @@ static void add_top_row(struct top_sample *sample, const char *const *texts,
 	sample->more = sample->nr == TOP_MAX_ROWS;
 	if (sample->more)
 		return;
-	if (ARRAY_GROW(&sample->rows, sample->nr, &sample->capacity, 64) < 0)
-		out_of_memory();
 	memcpy(row.numbers, numbers, sizeof(row.numbers));
 	for (size_t i = 0; i < TOP_TEXTS && sample->view->texts[i].title; i++) {
 		const char *text = sample->host;
@@ -41,7 +39,7 @@ static void add_top_row(struct top_sample *sample, const char *const *texts,
 		row.texts[i] = arena_strdup(&sample->texts, string_or(text, "-"));
 		hide_controls(row.texts[i]);
 	}
-	sample->rows[sample->nr++] = row;
+	*list_push(NULL, sample) = row;
 }
 
 /* ---- Views ----------------------------------------------------------------------------------- */
@@ -253,11 +251,11 @@ enum exit_status top_read(const struct top_view *view, const struct invocation *
 	sample->time_ns = monotonic_ns();
 	order.view = view;
 	if (previous.nr)
-		qsort(previous.rows, previous.nr, sizeof(*previous.rows), compare_row_names);
+		qsort(previous.items, previous.nr, sizeof(*previous.items), compare_row_names);
 	for (size_t i = 0; i < sample->nr; i++)
-		rate_row(view, &sample->rows[i],
-			 previous.nr ? bsearch(&sample->rows[i], previous.rows, previous.nr,
-					       sizeof(*previous.rows), compare_row_names)
+		rate_row(view, &sample->items[i],
+			 previous.nr ? bsearch(&sample->items[i], previous.items, previous.nr,
+					       sizeof(*previous.items), compare_row_names)
 				     : NULL);
 	return status;
 }
@@ -306,8 +304,8 @@ size_t top_arrange(const struct top_view *view, struct top_sample *sample, const
 	    view->numbers[column - order.view->nr_texts].unit == TOP_AGO_MS)
 		order.sign = -order.sign;
 	if (sample->nr)
-		qsort(sample->rows, sample->nr, sizeof(*sample->rows), compare_top_rows);
-	while (nr < sample->nr && row_holds(&sample->rows[nr]))
+		qsort(sample->items, sample->nr, sizeof(*sample->items), compare_top_rows);
+	while (nr < sample->nr && row_holds(&sample->items[nr]))
 		nr++;
 	return nr;
 }

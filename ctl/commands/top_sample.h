@@ -62,9 +62,7 @@ struct top_sample {
 	bool clustered;		 /* this host is in a cluster */
 	uint64_t time_ns;	 /* when the sample was taken, by CLOCK_MONOTONIC */
 	struct arena texts;	 /* those of the rows */
-	struct top_row *rows;
-	size_t nr;
-	size_t capacity;
+	LIST_OF(struct top_row);
 	bool more; /* rows beyond TOP_MAX_ROWS were left out */
 };
 #define TOP_MAX_ROWS 100000

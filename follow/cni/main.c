@@ -181,12 +181,12 @@ static int ask_follower(const char *instance, const char *text, int wait_ms)
 
 static int await_vport(const char *instance, const json_t *nic, json_int_t wait_s)
 {
-	const int64_t end_ms = (int64_t)(monotonic_ns() / 1000000) + 1000 * sooner_of(wait_s, 3600);
+	const int64_t end_ms = monotonic_ms() + 1000 * sooner_of(wait_s, 3600);
 	_cleanup_free_ char *text = json_dumps(nic, JSON_COMPACT);
 	int r = -ENOMEM;
 
 	for (int64_t pause_ms = 5; text; pause_ms = sooner_of(2 * pause_ms, LONGEST_PAUSE_MS)) {
-		const int64_t left_ms = end_ms - (int64_t)(monotonic_ns() / 1000000);
+		const int64_t left_ms = end_ms - monotonic_ms();
 
 		r = ask_follower(instance, text, (int)MAX(left_ms, 1000));
 		if (r == 0 || left_ms < pause_ms)

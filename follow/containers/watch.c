@@ -16,11 +16,6 @@
 #define REFRESH_MS   60000
 #define MAX_REQUESTS 8
 
-static int64_t now_ms(void)
-{
-	return (int64_t)(monotonic_ns() / 1000000);
-}
-
 /* Returns a value that lives as long as the arena, or NULL. */
 static json_t *parse_into(struct arena *arena, const char *bytes, size_t nr)
 {
@@ -108,7 +103,7 @@ static void on_container(void *data, const struct http_result *result)
 		return;
 	}
 	watched->failures++;
-	watched->due_ms = MIN(watched->due_ms, now_ms() + RETRY_MS);
+	watched->due_ms = MIN(watched->due_ms, monotonic_ms() + RETRY_MS);
 	describe_failure(result, watched->why, sizeof(watched->why));
 }
 
@@ -127,7 +122,7 @@ static size_t count_requests(const struct engine_watch *watch)
 static int request_containers(struct engine_watch *watch)
 {
 	size_t nr = count_requests(watch);
-	const int64_t now = now_ms();
+	const int64_t now = monotonic_ms();
 
 	dict_for_each (watched, &watch->containers) {
 		const size_t limit = watched->failures ? MAX_REQUESTS / 2 : MAX_REQUESTS;
@@ -179,7 +174,7 @@ static int request_overview(struct engine_watch *watch)
 	if (!watch->next_overview) {
 		watch->next_overview = counted_new(struct engine_overview);
 		watch->request = watch->engine->requests;
-		watch->overview_due_ms = now_ms() + REFRESH_MS;
+		watch->overview_due_ms = monotonic_ms() + REFRESH_MS;
 	}
 	if (watch->overview_call)
 		return 0;
@@ -224,11 +219,11 @@ static bool is_subscribed(const struct engine_watch *watch)
 
 static int subscribe(struct engine_watch *watch)
 {
-	if (watch->events && now_ms() > watch->connect_ms + REQUEST_MS)
+	if (watch->events && monotonic_ms() > watch->connect_ms + REQUEST_MS)
 		return fail(-ETIMEDOUT, "it does not answer");
-	if (watch->events || now_ms() < watch->connect_ms)
+	if (watch->events || monotonic_ms() < watch->connect_ms)
 		return 0;
-	watch->connect_ms = now_ms();
+	watch->connect_ms = monotonic_ms();
 	return http_get(watch->http, 0, watch->engine->events_path, 0, on_event, on_events_end,
 			watch, &watch->events);
 }
@@ -249,7 +244,7 @@ static void cancel_all(struct engine_watch *watch)
 	watch->is_broken = false;
 	watch->is_whole = false;
 	watch->overview_due_ms = 0;
-	watch->connect_ms = now_ms() + RETRY_MS;
+	watch->connect_ms = monotonic_ms() + RETRY_MS;
 }
 
 static int start_requests(struct engine_watch *watch)
@@ -266,7 +261,7 @@ static int start_requests(struct engine_watch *watch)
 	 * connection is free, so that the containers still waiting from the last overview are read
 	 * first. */
 	if (watch->next_overview ||
-	    (watch->overview_due_ms <= now_ms() && count_requests(watch) < MAX_REQUESTS))
+	    (watch->overview_due_ms <= monotonic_ms() && count_requests(watch) < MAX_REQUESTS))
 		return request_overview(watch);
 	return 0;
 }
@@ -301,14 +296,14 @@ int engine_watch_serve(struct engine_watch *watch, long *wait_ms)
 {
 	int r = 0;
 
-	http_serve(watch->http, now_ms());
+	http_serve(watch->http, monotonic_ms());
 	if (!watch->is_broken)
 		r = start_requests(watch);
 	if (r < 0)
 		break_watch(watch, failure_text(r));
 	if (watch->is_broken)
 		cancel_all(watch);
-	*wait_ms = (long)MAX(MIN(http_next(watch->http) - now_ms(), RETRY_MS), 0);
+	*wait_ms = (long)MAX(MIN(http_next(watch->http) - monotonic_ms(), RETRY_MS), 0);
 
 	if (has_read_everything(watch)) {
 		watch->is_whole = true;

@@ -19,11 +19,6 @@
 #define ABSENT_MS    3000 /* polling interval for a custom resource that is not installed */
 #define SERVE_MS     20	  /* maximum time spent on one burst of events */
 
-static int64_t watch_now_ms(void)
-{
-	return (int64_t)(monotonic_ns() / 1000000);
-}
-
 static json_t *parse_answer(const char *bytes, size_t nr)
 {
 	_cleanup_arena_ struct arena arena = {};
@@ -48,7 +43,7 @@ static void stream_failed(struct kube_stream *stream, const char *why)
 		if (*at < ' ' || *at > '~')
 			*at = '?';
 	stream->whole = stream->watches = false;
-	stream->due_ms = watch_now_ms() + pause_ms + randombytes_uniform(pause_ms);
+	stream->due_ms = monotonic_ms() + pause_ms + randombytes_uniform(pause_ms);
 	kube_table_clear(&stream->listed);
 	set_cursor(stream, NULL);
 }
@@ -79,7 +74,7 @@ static void miss_version(struct kube_stream *stream, bool exists)
 		kube_table_replace(stream->table, stream->resource, &(struct kube_table){});
 	end_list(stream);
 	stream->version = 0;
-	stream->due_ms = watch_now_ms() + ABSENT_MS;
+	stream->due_ms = monotonic_ms() + ABSENT_MS;
 }
 
 static void take_page(struct kube_stream *stream, const json_t *page)
@@ -211,21 +206,21 @@ static int begin_stream(struct kube_stream *stream)
 				stream, &stream->call);
 	}
 	/* A server that ends each watch at once must not be asked without a pause. */
-	stream->due_ms = watch_now_ms() + 1000;
+	stream->due_ms = monotonic_ms() + 1000;
 	return http_get(http, 0, request_path(&arena, stream), 1000L * WATCH_S + 30000,
 			on_watch_line, on_watch_end, stream, &stream->call);
 }
 
 int kube_watch_serve(struct kube_watch *watch, long *wait_ms)
 {
-	const int64_t now_ms = watch_now_ms();
+	const int64_t now_ms = monotonic_ms();
 	int64_t next_ms = now_ms + 1000;
 	int r = 0;
 
 	do
-		http_serve(watch->http, watch_now_ms());
+		http_serve(watch->http, monotonic_ms());
 	while (poll(&(struct pollfd){http_fd(watch->http), POLLIN, 0}, 1, 0) > 0 &&
-	       watch_now_ms() - now_ms < SERVE_MS);
+	       monotonic_ms() - now_ms < SERVE_MS);
 	for (size_t i = 0; i < watch->nr_streams; i++) {
 		struct kube_stream *stream = &watch->streams[i];
 		int begun;

@@ -34,6 +34,14 @@ bool addr_is_link_local6(const struct dfw_addr *addr)
 	return addr->bytes[0] == 0xfe && (addr->bytes[1] & 0xc0) == 0x80;
 }
 
+bool addr_listed(const struct dfw_addr *list, size_t nr, const struct dfw_addr *addr)
+{
+	for (size_t i = 0; i < nr; i++)
+		if (memcmp(&list[i], addr, sizeof(*addr)) == 0)
+			return true;
+	return false;
+}
+
 struct dfw_addr addr_of_mac(const uint8_t mac[6])
 {
 	return (struct dfw_addr){{0xfe, 0x80, [8] = mac[0] ^ 0x02, mac[1], mac[2], 0xff, 0xfe,

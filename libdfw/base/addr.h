@@ -37,6 +37,9 @@ const char *addr_range_parse(const char *text, struct addr_range *range);
  * most 254 prefixes, or 62 for IPv4. *bits is out of 128. Returns false if nothing is left. */
 bool addr_range_next(struct addr_range *range, struct dfw_addr *addr, uint32_t *bits);
 
+/* Whether one of the `nr` addresses is `addr`. */
+bool addr_listed(const struct dfw_addr *list, size_t nr, const struct dfw_addr *addr);
+
 bool addr_is_v4(const struct dfw_addr *addr);
 /* False for unspecified, multicast and broadcast addresses, and for 127.0.0.0/8. */
 bool addr_is_unicast(const struct dfw_addr *addr);

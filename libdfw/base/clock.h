@@ -12,5 +12,7 @@ void clock_init(void);
 
 /* The host's CLOCK_MONOTONIC in nanoseconds: the clock of the datapath's times. */
 uint64_t monotonic_ns(void);
+/* The same clock in milliseconds. */
+int64_t monotonic_ms(void);
 
 #endif

@@ -332,11 +332,6 @@ static int add_part_rows(const struct member_part *part, void *data)
 			       row_of_prefix(reading->arena, part->address, part->prefix_bits));
 }
 
-static void release_spec(void *spec)
-{
-	spec_free(spec);
-}
-
 /* Whether another host's vport also exists on this host, as during a migration. The local copy then
  * takes precedence. */
 static bool is_moving(struct db *db, const struct vport_spec *remote)
@@ -355,7 +350,7 @@ static int keep_vport(struct group_reading *reading, struct vport_cursor *cursor
 	char uuid[UUID_TEXT_LEN];
 	int r;
 
-	arena_on_free(reading->arena, release_spec, spec);
+	arena_on_free(reading->arena, spec_release, spec);
 	*list_push(reading->arena, &reading->vports) = vport_of_spec(spec);
 	r = store_get_conflict(reading->db, uuid_format(spec->uuid, uuid), reading->arena, &stored);
 	if (stored)

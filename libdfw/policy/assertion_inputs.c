@@ -7,11 +7,6 @@
 OPTIONAL_DEFINE(vport_document_list);
 RECORD_DEFINE(policy_test_arguments, POLICY_TEST_ARGUMENTS_FIELDS);
 
-static void release_spec(void *spec)
-{
-	spec_free(spec);
-}
-
 static int read_given_vport(const struct vport_document *vport, struct vport_spec *spec)
 {
 	const json_t *learned = json_object_get(vport->json, "learned_ips")
@@ -43,7 +38,7 @@ int assertions_read_vports(const struct vport_document_list *vports, struct inve
 		struct vport_spec *spec = must_have(spec_new());
 		const int r = read_given_vport(vport, spec);
 
-		arena_on_free(&arena, release_spec, spec);
+		arena_on_free(&arena, spec_release, spec);
 		if (r < 0)
 			return r;
 		if (hash_table_add_name(&arena, &names, spec->name, spec) != spec)

@@ -153,11 +153,6 @@ static void list_members(struct arena *arena, const struct group_members *all, c
 	request->nr_members = members.nr;
 }
 
-static void release_spec(void *spec)
-{
-	spec_free(spec);
-}
-
 /* Returns the operator's groups of vports that are nested in the tier's groups. They count against
  * the tier's quota, since each enclosing group stores their addresses again. */
 static struct operand_list borrowed_groups(struct arena *arena, const struct quota_request *request,
@@ -218,7 +213,7 @@ static int list_vports(struct arena *arena, const struct quota_state *state, con
 		if (is_retagged)
 			inventory_change_tags(arena, &vport, state->tag_changes);
 		*list_push(arena, &vports) = vport;
-		arena_on_free(arena, release_spec, TAKE_PTR(cursor.spec));
+		arena_on_free(arena, spec_release, TAKE_PTR(cursor.spec));
 	}
 	request->vports = vports.items;
 	request->nr_vports = vports.nr;

@@ -50,9 +50,8 @@ static void match_replayed_name(const char *fqdn, const struct dfw_addr *address
 {
 	struct replayed *one = data;
 
-	for (size_t i = 0; i < one->nr_names; i++)
-		if (memcmp(&one->names[i], address, sizeof(*address)) == 0)
-			return;
+	if (addr_listed(one->names, one->nr_names, address))
+		return;
 	if (one->nr_names < ARRAY_SIZE(one->names) && policy_name_covers(fqdn, one->name))
 		one->names[one->nr_names++] = *address;
 }

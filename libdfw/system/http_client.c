@@ -552,7 +552,7 @@ static struct http_result call_blocking(struct http *http, const char *path,
 		const int64_t wait_ms = MAX(http->timer_ms - http->now_ms, 0);
 
 		poll(&(struct pollfd){http->epoll, POLLIN, 0}, 1, (int)MIN(wait_ms, timeout_ms));
-		http_serve(http, (int64_t)(monotonic_ns() / 1000000));
+		http_serve(http, monotonic_ms());
 	}
 	return blocking.result;
 }

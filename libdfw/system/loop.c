@@ -11,7 +11,6 @@
 #include "util.h"
 
 #define EVENTS_AT_ONCE 32
-#define MS_NS	       1000000
 #define LONGEST_MS     1000
 
 struct loop_source {
@@ -22,7 +21,7 @@ struct loop_source {
 int loop_open(struct loop *loop)
 {
 	*loop = (struct loop){.epoll = epoll_create1(EPOLL_CLOEXEC)};
-	loop->now_ms = (int64_t)(monotonic_ns() / MS_NS);
+	loop->now_ms = monotonic_ms();
 	if (loop->epoll < 0)
 		return -errno;
 	return 0;
@@ -78,7 +77,7 @@ void loop_remove(struct loop *loop, int fd)
 
 static int loop_wait_ms(const struct loop *loop)
 {
-	int64_t now = (int64_t)(monotonic_ns() / MS_NS), wait = loop->next_ms - now;
+	int64_t now = monotonic_ms(), wait = loop->next_ms - now;
 
 	if (wait < 0)
 		return 0;
@@ -95,7 +94,7 @@ int loop_run(struct loop *loop, void (*turn)(void *data), void *data)
 
 		if (nr < 0 && errno != EINTR)
 			return fail_errno(-errno, "epoll_wait");
-		loop->now_ms = (int64_t)(monotonic_ns() / MS_NS);
+		loop->now_ms = monotonic_ms();
 		loop->next_ms = loop->now_ms + LONGEST_MS;
 		for (int i = 0; i < nr; i++) {
 			/* Skip a source that an earlier callback has removed. */

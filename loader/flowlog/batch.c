@@ -91,14 +91,8 @@ static struct logged_vport *batch_vport(struct batch *batch, const struct vport_
  * address that several vports share, as with keepalived, is stored as a full-length prefix. */
 static bool has_whole_address(const struct policy_vport *vport, const struct dfw_addr *address)
 {
-	for (size_t i = 0; i < vport->nr_addresses; i++)
-		if (memcmp(&vport->addresses[i], address, sizeof(*address)) == 0)
-			return true;
-	for (size_t i = 0; i < vport->nr_prefixes; i++)
-		if (vport->prefixes[i].bits == DFW_ADDR_BITS &&
-		    memcmp(&vport->prefixes[i].address, address, sizeof(*address)) == 0)
-			return true;
-	return false;
+	return addr_listed(vport->addresses, vport->nr_addresses, address) ||
+	       prefixes_list(vport->prefixes, vport->nr_prefixes, address);
 }
 
 bool logged_vport_shares(const struct logged_vport *vport, const struct dfw_addr *address)

@@ -64,10 +64,7 @@ bool spec_covers(const struct vport_spec *spec, const struct dfw_addr *address)
 {
 	if (!spec)
 		return false;
-	for (size_t i = 0; i < spec->nr_addresses; i++)
-		if (memcmp(&spec->addresses[i], address, sizeof(*address)) == 0)
-			return true;
-	return spec_has_within(spec, address);
+	return spec_has(spec, address) || spec_has_within(spec, address);
 }
 
 static bool spec_owns(const struct vport_spec *spec, uint64_t space, const struct dfw_addr *address)

@@ -211,9 +211,8 @@ static bool same_scope(const struct dfw_addr *a, const struct dfw_addr *b)
 
 static void add_resolver(struct vport_lookups *state, const struct dfw_addr *address)
 {
-	for (size_t i = 0; i < state->nr_resolvers; i++)
-		if (same_address(&state->resolvers[i], address))
-			return;
+	if (addr_listed(state->resolvers, state->nr_resolvers, address))
+		return;
 	if (state->nr_resolvers < LOOKUP_RESOLVERS)
 		state->resolvers[state->nr_resolvers++] = *address;
 }

@@ -30,7 +30,6 @@
 #include "libdfw/pins/view_pins.h"
 #include "libdfw/system/sandbox.h"
 
-#define MS_NS	      1000000
 #define LEAVE_MS      200 /* delay before exiting, so that the last reply is sent */
 #define SERVE_AT_ONCE 16  /* requests per iteration of the event loop */
 
@@ -156,7 +155,7 @@ static int begin_exit(const struct dfwd_request *request, struct arena *arena,
 			return r;
 	}
 	d->stop = true;
-	d->stop_ms = (int64_t)(monotonic_ns() / MS_NS) + LEAVE_MS;
+	d->stop_ms = monotonic_ms() + LEAVE_MS;
 	return 0;
 }
 DFWD_SERVES(dfwd_exit, begin_exit);

@@ -29,22 +29,21 @@ static struct migrated_vport *append_migrated(struct migrated *migrated,
 	_cleanup_free_ char *text = must_have(json_dumps(json, JSON_COMPACT));
 	struct migrated_vport *new = must_have(calloc(1, sizeof(*new) + strlen(text) + 1));
 
-	if (ARRAY_GROW(&migrated->list, migrated->nr, &migrated->capacity, 16) < 0)
-		out_of_memory();
 	new->number = number;
 	strcpy(new->name, spec->name);
 	memcpy(new->uuid, spec->uuid, sizeof(new->uuid));
 	device_key_set(&new->key, spec);
 	memcpy(new->text, text, strlen(text));
-	return migrated->list[migrated->nr++] = new;
+	*list_push(NULL, migrated) = new;
+	return new;
 }
 
 static void drop_migrated(struct migrated *migrated, size_t i)
 {
-	*list_push(NULL, &migrated->forgotten) = migrated->list[i]->number;
+	*list_push(NULL, &migrated->forgotten) = migrated->items[i]->number;
 	migrated->unsaved = true;
-	free(migrated->list[i]);
-	memmove(migrated->list + i, migrated->list + i + 1,
+	free(migrated->items[i]);
+	memmove(migrated->items + i, migrated->items + i + 1,
 		(--migrated->nr - i) * sizeof(struct migrated_vport *));
 }
 
@@ -64,14 +63,15 @@ void migrated_write(const struct migrated *migrated, struct db *db)
 {
 	list_for_each (number, &migrated->forgotten)
 		store_remove_migrated(db, *number);
-	for (size_t i = migrated->nr; i > 0 && migrated->list[i - 1]->unsaved; i--)
-		store_put_migrated(db, migrated->list[i - 1]->number, migrated->list[i - 1]->text);
+	for (size_t i = migrated->nr; i > 0 && migrated->items[i - 1]->unsaved; i--)
+		store_put_migrated(db, migrated->items[i - 1]->number,
+				   migrated->items[i - 1]->text);
 }
 
 void migrated_saved(struct migrated *migrated)
 {
-	for (size_t i = migrated->nr; i > 0 && migrated->list[i - 1]->unsaved; i--)
-		migrated->list[i - 1]->unsaved = false;
+	for (size_t i = migrated->nr; i > 0 && migrated->items[i - 1]->unsaved; i--)
+		migrated->items[i - 1]->unsaved = false;
 	migrated->forgotten.nr = 0;
 	migrated->unsaved = false;
 }
@@ -79,8 +79,8 @@ void migrated_saved(struct migrated *migrated)
 void migrated_free(struct migrated *migrated)
 {
 	while (migrated->nr)
-		free(migrated->list[--migrated->nr]);
-	free(migrated->list);
+		free(migrated->items[--migrated->nr]);
+	free(migrated->items);
 	free(migrated->forgotten.items);
 	*migrated = (struct migrated){};
 }
@@ -93,14 +93,14 @@ void migrated_back(struct migrated *migrated, const struct vport_spec *spec)
 
 	device_key_set(&key, spec);
 	for (size_t i = migrated->nr; i-- > 0;)
-		if (strcmp(migrated->list[i]->name, spec->name) == 0 &&
-		    device_key_covers(&key, &migrated->list[i]->key))
+		if (strcmp(migrated->items[i]->name, spec->name) == 0 &&
+		    device_key_covers(&key, &migrated->items[i]->key))
 			drop_migrated(migrated, i);
 }
 
 void migrated_add(struct migrated *migrated, const struct vport_spec *spec)
 {
-	const int64_t last = migrated->nr ? migrated->list[migrated->nr - 1]->number : 0;
+	const int64_t last = migrated->nr ? migrated->items[migrated->nr - 1]->number : 0;
 	struct migrated_vport *new;
 
 	migrated_back(migrated, spec);
@@ -108,7 +108,7 @@ void migrated_add(struct migrated *migrated, const struct vport_spec *spec)
 	new->unsaved = migrated->unsaved = true;
 	if (migrated->nr > DFW_MAX_VPORTS) {
 		log_notice("vport %s: has left this host long ago, and is forgotten",
-			   migrated->list[0]->name);
+			   migrated->items[0]->name);
 		drop_migrated(migrated, 0);
 	}
 }
@@ -121,8 +121,8 @@ bool migrated_forget(struct migrated *migrated, const char *name, const struct v
 	if (spec)
 		device_key_set(&key, spec);
 	for (size_t i = nr; i-- > 0;)
-		if ((name && strcmp(migrated->list[i]->name, name) == 0) ||
-		    device_keys_meet(&key, &migrated->list[i]->key))
+		if ((name && strcmp(migrated->items[i]->name, name) == 0) ||
+		    device_keys_meet(&key, &migrated->items[i]->key))
 			drop_migrated(migrated, i);
 	return migrated->nr < nr;
 }
@@ -130,7 +130,7 @@ bool migrated_forget(struct migrated *migrated, const char *name, const struct v
 void migrated_forget_followed(struct migrated *migrated, const char *follower)
 {
 	for (size_t i = migrated->nr; i-- > 0;) {
-		_cleanup_json_ json_t *json = json_loads(migrated->list[i]->text, 0, NULL);
+		_cleanup_json_ json_t *json = json_loads(migrated->items[i]->text, 0, NULL);
 
 		if (streq(json_text(json_object_get(json, "tags"), FOLLOW_TAG), follower))
 			drop_migrated(migrated, i);
@@ -142,27 +142,27 @@ void migrated_forget_followed(struct migrated *migrated, const char *follower)
 const char *migrated_of_device(const struct migrated *migrated, const struct link_event *link)
 {
 	for (size_t i = migrated->nr; i-- > 0;)
-		if (device_key_matches(&migrated->list[i]->key, link))
-			return migrated->list[i]->text;
+		if (device_key_matches(&migrated->items[i]->key, link))
+			return migrated->items[i]->text;
 	return NULL;
 }
 
 const char *migrated_of_uuid(const struct migrated *migrated, const uint8_t uuid[16])
 {
 	for (size_t i = migrated->nr; i-- > 0;)
-		if (memcmp(migrated->list[i]->uuid, uuid, 16) == 0)
-			return migrated->list[i]->text;
+		if (memcmp(migrated->items[i]->uuid, uuid, 16) == 0)
+			return migrated->items[i]->text;
 	return NULL;
 }
 
 const struct device_key *migrated_key(const struct migrated *migrated, size_t i)
 {
-	return &migrated->list[i]->key;
+	return &migrated->items[i]->key;
 }
 
 const char *migrated_like(const struct migrated *migrated, size_t i, const struct vport_spec *spec)
 {
-	const struct migrated_vport *one = migrated->list[i];
+	const struct migrated_vport *one = migrated->items[i];
 	struct device_key key;
 
 	device_key_set(&key, spec);

@@ -15,9 +15,8 @@ struct device_key;
 
 /* A zeroed struct is an empty list. */
 struct migrated {
-	struct migrated_vport **list; /* the oldest first */
-	size_t nr, capacity;
-	bool unsaved; /* the database lacks a change */
+	LIST_OF(struct migrated_vport *); /* the oldest first */
+	bool unsaved;			  /* the database lacks a change */
 	/* numbers of the records to delete from the database; malloc'd */
 	struct i64_list forgotten;
 };

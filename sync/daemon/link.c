@@ -40,7 +40,7 @@ static void ping_dfwd(struct syncd *d)
 	if (!d->cluster.sync || d->dfwd.pinged_ms || d->loop.now_ms - d->dfwd.heard_ms < PING_MS)
 		return;
 	if (dfwd_call(d, link_ping, NULL, NULL, NULL) == 0)
-		d->dfwd.pinged_ms = (int64_t)(monotonic_ns() / 1000000);
+		d->dfwd.pinged_ms = monotonic_ms();
 }
 
 /* ---- Connections ----------------------------------------------------------------------------- */

@@ -124,21 +124,8 @@ static struct remote_vport *remote_vport_new(json_t *json, const struct vport_sp
 /* Whether the address is one of the vport's configured, unshared addresses. */
 static bool has_given(const struct remote_vport *remote, const struct dfw_addr *address)
 {
-	for (size_t i = 0; i < remote->vport.nr_addresses - remote->nr_learned; i++)
-		if (memcmp(&remote->vport.addresses[i], address, sizeof(*address)) == 0)
-			return true;
-	return false;
-}
-
-/* Whether one of the prefixes is just this address. */
-static bool has_shared(const struct policy_prefix *prefixes, size_t nr,
-		       const struct dfw_addr *address)
-{
-	for (size_t i = 0; i < nr; i++)
-		if (prefixes[i].bits == DFW_ADDR_BITS &&
-		    memcmp(&prefixes[i].address, address, sizeof(*address)) == 0)
-			return true;
-	return false;
+	return addr_listed(remote->vport.addresses, remote->vport.nr_addresses - remote->nr_learned,
+			   address);
 }
 
 /* Whether `new` has a name, a share group (vports that share their flows), an address space or a
@@ -154,8 +141,8 @@ static bool claims_more(const struct remote_vport *new, const struct remote_vpor
 		more |= !has_given(old, &vport->addresses[i]);
 	for (size_t i = 0; i < vport->nr_prefixes; i++)
 		more |= vport->prefixes[i].bits == DFW_ADDR_BITS &&
-			!has_shared(old->vport.prefixes, old->vport.nr_prefixes,
-				    &vport->prefixes[i].address);
+			!prefixes_list(old->vport.prefixes, old->vport.nr_prefixes,
+				       &vport->prefixes[i].address);
 	return more;
 }
 
@@ -299,7 +286,7 @@ void remote_vports_free(struct remote_vports *remote)
 static bool has_given_or_shared(const struct remote_vport *remote, const struct dfw_addr *address)
 {
 	return has_given(remote, address) ||
-	       has_shared(remote->vport.prefixes, remote->vport.nr_prefixes, address);
+	       prefixes_list(remote->vport.prefixes, remote->vport.nr_prefixes, address);
 }
 
 const struct remote_vport *remote_vports_owner(const struct remote_vports *remote,
@@ -347,7 +334,8 @@ static const struct dfw_addr *taken_address(const struct remote_vport *other,
 		const struct dfw_addr *address = &spec->shared_ips[i].address;
 
 		if (!spec->shared_ips[i].bits && has_given(other, address) &&
-		    !(previous && has_shared(previous->prefixes, previous->nr_prefixes, address)))
+		    !(previous &&
+		      prefixes_list(previous->prefixes, previous->nr_prefixes, address)))
 			return address;
 	}
 	return NULL;

@@ -43,6 +43,11 @@ static struct vport_spec *spec_alloc(void)
 	return spec;
 }
 
+void spec_release(void *spec)
+{
+	spec_free(spec);
+}
+
 struct vport_spec *spec_new(void)
 {
 	struct vport_spec *spec = spec_alloc();
@@ -373,15 +378,6 @@ const size_t nr_vport_fields = ARRAY_SIZE(vport_fields);
 	CHECK_##shape(member)
 VPORT_FIELDS(CHECK_FIELD, )
 
-/* Whether one of the `nr` addresses is `addr`. */
-static bool list_has(const struct dfw_addr *list, size_t nr, const struct dfw_addr *addr)
-{
-	for (size_t i = 0; i < nr; i++)
-		if (memcmp(&list[i], addr, sizeof(*addr)) == 0)
-			return true;
-	return false;
-}
-
 /* ---- Its device ------------------------------------------------------------------------------ */
 
 bool spec_is_tap(const struct vport_spec *spec, const struct link_event *link)
@@ -471,7 +467,7 @@ bool spec_enters_space(const struct vport_spec *spec, const struct vport_spec *b
 
 bool spec_has(const struct vport_spec *spec, const struct dfw_addr *addr)
 {
-	return list_has(spec->addresses, spec->nr_addresses, addr);
+	return addr_listed(spec->addresses, spec->nr_addresses, addr);
 }
 
 bool spec_has_within(const struct vport_spec *spec, const struct dfw_addr *addr)
@@ -559,7 +555,7 @@ int spec_learn(struct vport_spec *spec, const struct dfw_addr *addr)
 
 bool spec_has_learned(const struct vport_spec *spec, const struct dfw_addr *addr)
 {
-	return list_has(spec->learned, spec->nr_learned, addr);
+	return addr_listed(spec->learned, spec->nr_learned, addr);
 }
 
 void spec_forget(struct vport_spec *spec, const struct dfw_addr *addr)
@@ -576,7 +572,7 @@ void spec_forget(struct vport_spec *spec, const struct dfw_addr *addr)
 bool spec_must_unlearn(const struct vport_spec *spec, const struct vport_spec *other)
 {
 	for (size_t i = 0; i < spec->nr_learned && specs_meet(spec, other); i++)
-		if (list_has(other->addresses, nr_claimed(other), &spec->learned[i]))
+		if (addr_listed(other->addresses, nr_claimed(other), &spec->learned[i]))
 			return true;
 	return false;
 }
@@ -588,7 +584,7 @@ void spec_unlearn(struct vport_spec *spec, const struct vport_spec *other)
 	if (!specs_meet(spec, other))
 		return;
 	for (size_t i = 0; i < spec->nr_learned; i++)
-		if (!list_has(other->addresses, nr_claimed(other), &spec->learned[i]))
+		if (!addr_listed(other->addresses, nr_claimed(other), &spec->learned[i]))
 			spec->learned[kept++] = spec->learned[i];
 	spec->nr_learned = kept;
 	spec_derive_addresses(spec);
@@ -1103,6 +1099,15 @@ int spec_from_json(const json_t *json, struct vport_spec **spec)
 
 #define taken(...) fail(-EEXIST, __VA_ARGS__)
 
+bool prefixes_list(const struct policy_prefix *prefixes, size_t nr, const struct dfw_addr *address)
+{
+	for (size_t i = 0; i < nr; i++)
+		if (prefixes[i].bits == DFW_ADDR_BITS &&
+		    memcmp(&prefixes[i].address, address, sizeof(*address)) == 0)
+			return true;
+	return false;
+}
+
 /* Whether the vport has this single address as a shared one. */
 static bool shares(const struct vport_spec *spec, const struct dfw_addr *addr)
 {
@@ -1133,7 +1138,7 @@ int spec_conflict(const struct vport_spec *spec, const struct vport_spec *other)
 	for (size_t i = 0; i < nr_claimed(spec); i++) {
 		const struct dfw_addr *address = &spec->addresses[i];
 
-		if (list_has(other->addresses, nr_claimed(other), address))
+		if (addr_listed(other->addresses, nr_claimed(other), address))
 			return taken("ip %s belongs to vport %s already; tenants with the same "
 				     "addresses need --network",
 				     addr_format(address, text), other->name);
@@ -1142,7 +1147,7 @@ int spec_conflict(const struct vport_spec *spec, const struct vport_spec *other)
 				     addr_format(address, text), other->name);
 	}
 	for (size_t i = 0; i < spec->nr_shared_ips; i++)
-		if (list_has(other->addresses, nr_claimed(other), &spec->shared_ips[i].address))
+		if (addr_listed(other->addresses, nr_claimed(other), &spec->shared_ips[i].address))
 			return taken("ip %s belongs to vport %s alone: give it to both as shared",
 				     addr_format(&spec->shared_ips[i].address, text), other->name);
 	return 0;

@@ -167,6 +167,8 @@ struct vport_spec {
 
 /* Frees the spec with its tags. */
 void spec_free(struct vport_spec *spec);
+/* The same, for arena_on_free(). */
+void spec_release(void *spec);
 /* For _cleanup_spec_. */
 static inline void spec_cleanup(struct vport_spec **spec)
 {
@@ -175,6 +177,8 @@ static inline void spec_cleanup(struct vport_spec **spec)
 
 /* Returns a spec with a new uuid, the default profile and epoch 1. NULL: no random bytes. */
 struct vport_spec *spec_new(void);
+/* Whether the address is listed as a whole among the prefixes, and not merely contained in one. */
+bool prefixes_list(const struct policy_prefix *prefixes, size_t nr, const struct dfw_addr *address);
 /* Returns a deep copy. */
 struct vport_spec *spec_copy(const struct vport_spec *spec);
 

@@ -831,14 +831,7 @@ void datapath_flow_share(void *data, struct uuid id, const struct flow_record *r
  * it. */
 static bool lists_address(const struct vport_spec *spec, const struct dfw_addr *address)
 {
-	for (size_t i = 0; i < spec->nr_addresses; i++)
-		if (memcmp(&spec->addresses[i], address, sizeof(*address)) == 0)
-			return true;
-	for (size_t i = 0; i < spec->nr_prefixes; i++)
-		if (spec->prefixes[i].bits == DFW_ADDR_BITS &&
-		    memcmp(&spec->prefixes[i].address, address, sizeof(*address)) == 0)
-			return true;
-	return false;
+	return spec_has(spec, address) || prefixes_list(spec->prefixes, spec->nr_prefixes, address);
 }
 
 /*
