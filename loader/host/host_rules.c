@@ -355,8 +355,6 @@ static size_t translate_tiers(struct translation *t, uint32_t slot)
 	const int nr = evaluate_incoming_rules(&evaluator, &t->own, rules);
 	size_t nr_tiers = 0;
 
-	if (nr < 0)
-		out_of_memory();
 	for (int i = 0; i < nr; nr_tiers++) {
 		const struct tier *tier = rules[i]->tier;
 

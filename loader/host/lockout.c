@@ -58,8 +58,6 @@ static int refuse(const struct check *check, const char *from, const char *to, u
 /* Returns 0 if the check can go on. */
 static int check_progress(const struct check *check)
 {
-	if (check->before.error < 0 || check->after.error < 0)
-		return -ENOMEM;
 	if (check->before.evaluator.steps + check->after.evaluator.steps <= STEPS_MAX)
 		return 0;
 	return fail(
@@ -112,8 +110,8 @@ static void check_init(struct check *check, const struct vport_editor *editor,
 {
 	const struct remote_vports *remote = &editor->realised->remote;
 
-	check->before = (struct proposed_state){editor, &no_change, {.policy = policy}, 0};
-	check->after = (struct proposed_state){editor, change, {.policy = policy}, 0};
+	check->before = (struct proposed_state){editor, &no_change, {.policy = policy}};
+	check->after = (struct proposed_state){editor, change, {.policy = policy}};
 	if (change->policy)
 		check->after.evaluator.policy = change->policy;
 	for (size_t i = 0; i < editor->vports->nr; i++)
@@ -385,13 +383,14 @@ static int check_any_source(struct check *check, const struct peer *host)
 {
 	_cleanup_(ssh_sources_free) struct ssh_sources sources = {};
 	const struct peer updated = proposed_update_peer(&check->after, host);
-	int r = ssh_sources_find(&sources, &check->after, &updated, 1);
 
+	ssh_sources_find(&sources, &check->after, &updated, 1);
 	check->denial = NULL;
-	if (r < 0 || is_managed(check, &sources, host))
-		return r;
+	if (is_managed(check, &sources, host))
+		return 0;
 	for (size_t i = 0; i < sources.nr; i++) {
-		r = check_progress(check);
+		const int r = check_progress(check);
+
 		if (r < 0 || reaches_vport(check, &sources.items[i], host))
 			return r;
 	}
@@ -438,7 +437,7 @@ static int check_operators(struct check *check)
 	int r = 0;
 
 	if (check->before.evaluator.policy)
-		r = ssh_sources_find(&sources, &check->before, check->hosts.items, check->hosts.nr);
+		ssh_sources_find(&sources, &check->before, check->hosts.items, check->hosts.nr);
 	for (size_t i = 0; i < check->hosts.nr && r == 0; i++) {
 		const struct peer *host = &check->hosts.items[i];
 

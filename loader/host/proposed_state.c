@@ -276,19 +276,16 @@ bool proposed_admits(struct proposed_state *state, enum dfw_direction direction,
 	const struct viewpoint at = {state, direction == DFW_IN ? server : client};
 	const bool separated = state->change->leaves_cluster && from.here != to.here;
 	struct evaluator evaluator = evaluator_at(&at);
-	struct evaluation result = {};
-	int r;
+	struct evaluation result;
 
 	if (!proposed_enforces(state, at.peer))
 		return true;
 	if (!far_end->vport->name || separated || !vports_meet(&from, &to))
 		far_end->vport = NULL;
-	r = evaluate_packet(&evaluator, direction, &source, &destination, &result);
+	result = evaluate_packet(&evaluator, direction, &source, &destination);
 	/* A stateless rule creates no flow, so the replies need a rule of their own. */
-	if (r == 0 && result.allowed && result.rule && result.rule->stateless)
-		r = evaluate_packet(&evaluator, reverse, &destination, &source, &result);
-	if (r < 0)
-		state->error = r;
+	if (result.allowed && result.rule && result.rule->stateless)
+		result = evaluate_packet(&evaluator, reverse, &destination, &source);
 	state->evaluator.steps = evaluator.steps;
 	*denial = result.rule;
 	return result.allowed;
@@ -308,10 +305,8 @@ bool proposed_rule_applies(struct proposed_state *state, const struct rule *rule
 	const struct connection_end destination = {&server->address, &vport, port};
 	const struct viewpoint at = {state, server};
 	struct evaluator evaluator = evaluator_at(&at);
-	const int r = evaluate_destination(&evaluator, rule, &destination);
+	const bool applies = evaluate_destination(&evaluator, rule, &destination);
 
-	if (r < 0)
-		state->error = r;
 	state->evaluator.steps = evaluator.steps;
-	return r > 0;
+	return applies;
 }

@@ -41,7 +41,6 @@ struct proposed_state {
 	const struct vport_editor *editor;
 	const struct proposed_change *change;
 	struct evaluator evaluator; /* matches packets against the policy, which may be NULL */
-	int error;		    /* 0 or the first error; later answers are meaningless */
 };
 
 /* An address, and the vport that has it. At most one of the pointers is set. */

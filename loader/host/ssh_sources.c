@@ -149,7 +149,7 @@ static void add_operands(struct source_search *search, const struct operand_list
 							  .bits = prefix.bits};
 
 			if (prefix_list_push(&prefixes, &item) < 0)
-				search->state->error = -ENOMEM;
+				out_of_memory();
 		}
 	}
 	add_prefix_list(search, &prefixes, owner);
@@ -194,10 +194,10 @@ static void add_anywhere(struct source_search *search, const struct peer *hosts,
 			subnet.bits = DFW_V4_PREFIX_BITS + 24;
 		addr_mask(&subnet.address, subnet.bits);
 		if (prefix_list_push(&subnets, &subnet) < 0)
-			search->state->error = -ENOMEM;
+			out_of_memory();
 	}
 	if (prefix_list_sort(&subnets) < 0)
-		search->state->error = -ENOMEM;
+		out_of_memory();
 	add_prefix_list(search, &subnets, "the hosts' subnets");
 	add_prefix_text(search, "0.0.0.0/0");
 	add_prefix_text(search, "2000::/3");
@@ -222,8 +222,8 @@ static bool only_excludes(const struct operand_list *operands)
 	return true;
 }
 
-int ssh_sources_find(struct ssh_sources *sources, struct proposed_state *state,
-		     const struct peer *hosts, size_t nr)
+void ssh_sources_find(struct ssh_sources *sources, struct proposed_state *state,
+		      const struct peer *hosts, size_t nr)
 {
 	const struct policy *policy = state->evaluator.policy;
 	_cleanup_free_ bool *visited = must_have(calloc(policy->groups.nr, sizeof(*visited)));
@@ -241,5 +241,4 @@ int ssh_sources_find(struct ssh_sources *sources, struct proposed_state *state,
 	}
 	if (search.from_anywhere || policy->defaults[DFW_IN].action == DFW_ACTION_ALLOW)
 		add_anywhere(&search, hosts, nr);
-	return state->error;
 }

@@ -34,8 +34,8 @@ struct ssh_sources {
 void ssh_sources_free(struct ssh_sources *sources);
 
 /* Fills an empty list with the sources that the state's policy names for one of the `nr` hosts.
- * Other rules may deny them. Returns 0 or -ENOMEM. */
-int ssh_sources_find(struct ssh_sources *sources, struct proposed_state *state,
-		     const struct peer *hosts, size_t nr);
+ * Other rules may deny them. */
+void ssh_sources_find(struct ssh_sources *sources, struct proposed_state *state,
+		      const struct peer *hosts, size_t nr);
 
 #endif

@@ -35,22 +35,19 @@ static void subjects_free(struct subjects *subjects)
 	free(subjects->cache);
 }
 
-static int subjects_init(struct subjects *subjects, struct evaluator *evaluator,
-			 const struct connection_end *local, const struct connection_end *remote)
+static void subjects_init(struct subjects *subjects, struct evaluator *evaluator,
+			  const struct connection_end *local, const struct connection_end *remote)
 {
 	const size_t nr = evaluator->policy->groups.nr;
 	const bool ambiguous = remote->vport && remote->vport->ambiguous;
-	struct cached_group *cache = calloc(3 * nr, sizeof(*cache));
+	struct cached_group *cache = must_have(calloc(3 * nr, sizeof(*cache)));
 
-	if (!cache)
-		return -ENOMEM;
 	*subjects = (struct subjects){
 		.vport = {evaluator, NULL, local->vport, false, cache},
 		.local = {evaluator, local->address, local->vport, false, cache + nr},
 		.remote = {evaluator, remote->address, remote->vport, ambiguous, cache + 2 * nr},
 		.cache = cache,
 	};
-	return 0;
 }
 
 static bool group_matches(const struct subject *subject, const struct group *group, bool in_denial);
@@ -200,41 +197,34 @@ static const struct rule *match_tier(const struct subjects *subjects, const stru
 	return NULL;
 }
 
-int evaluate_packet(struct evaluator *evaluator, enum dfw_direction direction,
-		    const struct connection_end *source, const struct connection_end *destination,
-		    struct evaluation *result)
+struct evaluation evaluate_packet(struct evaluator *evaluator, enum dfw_direction direction,
+				  const struct connection_end *source,
+				  const struct connection_end *destination)
 {
 	_cleanup_(subjects_free) struct subjects subjects = {};
 	const struct policy *policy = evaluator->policy;
 	const struct rule *rule;
-	int r;
 
 	if (direction == DFW_IN)
-		r = subjects_init(&subjects, evaluator, destination, source);
+		subjects_init(&subjects, evaluator, destination, source);
 	else
-		r = subjects_init(&subjects, evaluator, source, destination);
-	if (r < 0)
-		return r;
+		subjects_init(&subjects, evaluator, source, destination);
 	rule = match_tier(&subjects, policy->first, direction, source->port, destination->port);
 	for (size_t i = 0; i < policy->tiers.nr && !rule; i++)
 		rule = match_tier(&subjects, policy->tiers.items[i], direction, source->port,
 				  destination->port);
-	*result = (struct evaluation){};
 	if (rule)
-		*result = (struct evaluation){rule, rule->id, rule->action == DFW_ACTION_ALLOW};
-	else
-		result->allowed = policy->defaults[direction].action == DFW_ACTION_ALLOW;
-	return 0;
+		return (struct evaluation){rule, rule->id, rule->action == DFW_ACTION_ALLOW};
+	return (struct evaluation){.allowed =
+					   policy->defaults[direction].action == DFW_ACTION_ALLOW};
 }
 
-int evaluate_destination(struct evaluator *evaluator, const struct rule *rule,
-			 const struct connection_end *destination)
+bool evaluate_destination(struct evaluator *evaluator, const struct rule *rule,
+			  const struct connection_end *destination)
 {
 	_cleanup_(subjects_free) struct subjects subjects = {};
-	int r = subjects_init(&subjects, evaluator, destination, &(struct connection_end){});
 
-	if (r < 0)
-		return r;
+	subjects_init(&subjects, evaluator, destination, &(struct connection_end){});
 	return rule_covers_incoming_port(rule, destination->port) &&
 	       local_end_matches(&subjects, rule, DFW_IN);
 }
@@ -246,10 +236,9 @@ int evaluate_incoming_rules(struct evaluator *evaluator, const struct policy_vpo
 	const struct connection_end local = {.vport = vport}, remote = {};
 	const struct policy *policy = evaluator->policy;
 	const size_t nr_first = policy->first->rules.nr;
-	int nr = 0, r = subjects_init(&subjects, evaluator, &local, &remote);
+	int nr = 0;
 
-	if (r < 0)
-		return r;
+	subjects_init(&subjects, evaluator, &local, &remote);
 	for (size_t i = 0; i < nr_first + policy->nr_rules; i++) {
 		const struct rule *rule =
 			i < nr_first ? policy->first->rules.items[i] : policy->rules[i - nr_first];

@@ -38,18 +38,17 @@ struct evaluation {
 };
 
 /* Decides a packet at the vport of the destination (DFW_IN) or of the source (DFW_OUT). That end
- * must have a vport. Returns 0 or -ENOMEM. */
-int evaluate_packet(struct evaluator *evaluator, enum dfw_direction direction,
-		    const struct connection_end *source, const struct connection_end *destination,
-		    struct evaluation *result);
+ * must have a vport. */
+struct evaluation evaluate_packet(struct evaluator *evaluator, enum dfw_direction direction,
+				  const struct connection_end *source,
+				  const struct connection_end *destination);
 
-/* Returns 1 if the rule matches incoming packets for `destination` from some source, 0 if it does
- * not, or -ENOMEM. */
-int evaluate_destination(struct evaluator *evaluator, const struct rule *rule,
-			 const struct connection_end *destination);
+/* Whether the rule matches incoming packets for `destination` from some source. */
+bool evaluate_destination(struct evaluator *evaluator, const struct rule *rule,
+			  const struct connection_end *destination);
 
 /* Fills `rules`, which has room for all rules including the built-in ones, with the active rules
- * for incoming packets that apply to the vport, in their order. Returns their number or -ENOMEM. */
+ * for incoming packets that apply to the vport, in their order. Returns their number. */
 int evaluate_incoming_rules(struct evaluator *evaluator, const struct policy_vport *vport,
 			    const struct rule **rules);
 

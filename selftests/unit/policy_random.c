@@ -978,7 +978,7 @@ static bool evaluation_agrees(const char *text, const struct policy *policy)
 		packet.vlan = 0;
 		source->port = packet.source_port;
 		destination->port = packet.destination_port;
-		CHECK(evaluate_packet(&evaluator, direction, source, destination, &result) == 0);
+		result = evaluate_packet(&evaluator, direction, source, destination);
 		if (policy_find_rule(policy, result.rule_id, &rule))
 			snprintf(is, sizeof(is), "%s/%s", rule.tier, rule.name);
 		else
