@@ -33,11 +33,9 @@ static void write_events(FILE *out)
 
 int export_events_answer(const char *instance, const char *rest, char **text, size_t *bytes)
 {
-	FILE *out = open_memstream(text, bytes);
+	FILE *out = must_have(open_memstream(text, bytes));
 
 	(void)rest;
-	if (!out)
-		return -ENOMEM;
 	subscription.instance = instance;
 	if (subscription.nn >= 0 || subscription_open(&subscription) == 0)
 		write_events(out);

@@ -462,7 +462,7 @@ void rollout_on_host(struct sync *sync);
 /* objects.c */
 /* Fetches the object of the policy that the entry prepares or activates. */
 void objects_fetch(struct sync *sync, const struct log_entry *entry);
-void objects_free(struct sync *sync);
+void objects_end_fetch(struct policy_state *policy);
 void objects_on_object_get(struct sync *sync, uint32_t from, const struct object_get *message);
 void objects_on_object(struct sync *sync, uint32_t from, const struct object *message);
 

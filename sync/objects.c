@@ -45,7 +45,7 @@ static void send_object_get(struct sync *sync)
 	policy->fetch_ms = sync->now + (FETCH_FIRST_MS << policy->fetch_tries);
 }
 
-static void fetch_end(struct policy_state *policy)
+void objects_end_fetch(struct policy_state *policy)
 {
 	free(policy->bytes);
 	policy->bytes = NULL;
@@ -54,17 +54,12 @@ static void fetch_end(struct policy_state *policy)
 	policy->fetch_tries = 0;
 }
 
-void objects_free(struct sync *sync)
-{
-	fetch_end(&sync->policy);
-}
-
 static void fetch_object(struct sync *sync, const struct digest *name, uint32_t from)
 {
 	struct policy_state *policy = &sync->policy;
 
 	if (policy->is_fetching && !digest_equal(&policy->fetching, name))
-		fetch_end(policy);
+		objects_end_fetch(policy);
 	if (policy->is_fetching && sync->now < policy->fetch_ms)
 		return;
 	/* Keep the bytes received so far: all holders have the same object. */
@@ -172,6 +167,6 @@ void objects_on_object(struct sync *sync, uint32_t from, const struct object *me
 	} else {
 		policy->retry_ms = sync->now;
 	}
-	fetch_end(policy);
+	objects_end_fetch(policy);
 	wake(sync, policy->retry_ms);
 }

@@ -199,11 +199,6 @@ static bool uses_names(const struct realised *realised, const struct vport *vpor
 	return realised->policy && (vport->config.flags & needed) == needed;
 }
 
-static bool same_address(const struct dfw_addr *a, const struct dfw_addr *b)
-{
-	return memcmp(a, b, sizeof(*a)) == 0;
-}
-
 static bool same_scope(const struct dfw_addr *a, const struct dfw_addr *b)
 {
 	return addr_is_v4(a) == addr_is_v4(b) && addr_is_link_local6(a) == addr_is_link_local6(b);
@@ -572,7 +567,8 @@ static void take_dropped_packet(void *part, const struct event_view *view)
 		const struct dfw_addr *local = &event->key.local;
 
 		route.resolver = vport->lookups.resolvers[i];
-		if (is_icmp && same_address(&route.resolver, &event->key.remote))
+		if (is_icmp &&
+		    memcmp(&route.resolver, &event->key.remote, sizeof(route.resolver)) == 0)
 			vport->lookups.answered = true;
 		else if (vport->lookups.answered || !is_denial(event))
 			continue;
