@@ -39,7 +39,7 @@ static const char *host_key(uint32_t host, char key[HOST_KEY_LEN])
 
 static void compare_at(struct sync *sync, int64_t at)
 {
-	sync->log.compare_ms = earlier(sync->log.compare_ms, at);
+	sync->log.compare_ms = sooner_of(sync->log.compare_ms, at);
 	wake(sync, at);
 }
 
@@ -317,7 +317,7 @@ static void judge_progress(struct sync *sync, const struct head_scan *scan)
 	struct log_state *log = &sync->log;
 
 	if (scan->living)
-		log->alone_ms = earlier(log->alone_ms, sync->now + MEET_MS);
+		log->alone_ms = sooner_of(log->alone_ms, sync->now + MEET_MS);
 	if (sync->now < log->alone_ms)
 		compare_at(sync, log->alone_ms);
 	log->caught_up = !scan->unheard && sync->now >= log->alone_ms;
@@ -329,12 +329,6 @@ static void judge_progress(struct sync *sync, const struct head_scan *scan)
 		log->informed |= sync->in_step;
 	else
 		log->informed |= dict_size(dict_get(&log->set.records, "host")) <= 1;
-}
-
-static void publish_head(struct sync *sync, bool is_covered)
-{
-	if (host_info_publish(sync, is_covered))
-		sync->counters.no_memory++;
 }
 
 /* Sees to it that some host advertises our head, and that this one advertises no outdated head. */
@@ -351,7 +345,7 @@ static void keep_head_advertised(struct sync *sync, bool is_covered)
 	if (is_covered) {
 		log->uncovered_ms = 0;
 		if (advertises)
-			publish_head(sync, true);
+			host_info_publish(sync, true);
 		return;
 	}
 	if (!log->uncovered_ms)
@@ -363,7 +357,7 @@ static void keep_head_advertised(struct sync *sync, bool is_covered)
 	if (sync->now < at)
 		compare_at(sync, at);
 	else
-		publish_head(sync, false);
+		host_info_publish(sync, false);
 }
 
 static void compare_heads(struct sync *sync)
@@ -456,9 +450,9 @@ void log_pull_announce(struct sync *sync)
 	}
 	/* Each announcement costs all hosts a signature to check, so they are rarer in a large
 	 * cluster. */
-	log->announce_ms = sync->now + earlier(10 * (int64_t)sync_alive(sync), ANNOUNCE_MS);
+	log->announce_ms = sync->now + sooner_of(10 * (int64_t)sync_alive(sync), ANNOUNCE_MS);
 	log->has_appended = false;
-	publish_head(sync, false);
+	host_info_publish(sync, false);
 }
 
 void log_pull_init(struct sync *sync)

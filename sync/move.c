@@ -196,9 +196,8 @@ static void send_move_answer(struct sync *sync, uint32_t to, struct uuid id, uin
 			     const struct core_vport *vport)
 {
 	uint8_t bytes[WIRE_DATAGRAM];
-	struct writer packet;
+	struct writer packet = datagram_begin(bytes);
 
-	packet_begin(&packet, bytes, sizeof(bytes));
 	put_move_answer(&packet,
 			&(struct move_answer){.vport = id,
 					      .move = move,
@@ -271,9 +270,8 @@ static void send_prepare(struct sync *sync, struct core_vport *vport)
 {
 	uint64_t flows = env_of(sync)->vport_flows(env_of(sync)->data, vport->id);
 	uint8_t bytes[WIRE_DATAGRAM];
-	struct writer packet;
+	struct writer packet = datagram_begin(bytes);
 
-	packet_begin(&packet, bytes, sizeof(bytes));
 	put_move_prepare(&packet, &(struct move_prepare){
 					  .vport = vport->id,
 					  .move = vport->move.id,
@@ -289,12 +287,11 @@ static void send_final(struct sync *sync, struct core_vport *vport)
 {
 	const struct peer *peer = peer_find(vport, vport->move.peer);
 	uint8_t bytes[WIRE_DATAGRAM];
-	struct writer packet;
+	struct writer packet = datagram_begin(bytes);
 
 	vport->move.send_ms = sync->now + (vport->move.ready ? SEND_SLOW_MS : SEND_MS);
 	if (!peer)
 		return;
-	packet_begin(&packet, bytes, sizeof(bytes));
 	put_move_final(&packet, &(struct move_final){.vport = vport->id,
 						     .move = vport->move.id,
 						     .epoch = vport->epoch,
@@ -310,9 +307,8 @@ static void send_final(struct sync *sync, struct core_vport *vport)
 static void send_abort(struct sync *sync, struct core_vport *vport)
 {
 	uint8_t bytes[WIRE_DATAGRAM];
-	struct writer packet;
+	struct writer packet = datagram_begin(bytes);
 
-	packet_begin(&packet, bytes, sizeof(bytes));
 	put_move_abort(&packet, &(struct move_abort){.vport = vport->id,
 						     .move = vport->move.id,
 						     .epoch = vport->epoch});
@@ -808,9 +804,8 @@ static void tick_source(struct sync *sync, struct core_vport *vport)
 static void send_claimed(struct sync *sync, struct core_vport *vport)
 {
 	uint8_t bytes[WIRE_DATAGRAM];
-	struct writer packet;
+	struct writer packet = datagram_begin(bytes);
 
-	packet_begin(&packet, bytes, sizeof(bytes));
 	put_move_claimed(&packet, &(struct move_claimed){.vport = vport->id,
 							 .move = vport->move.id,
 							 .epoch = vport->move.claimed});
@@ -921,11 +916,11 @@ static void begin_with_copy(struct sync *sync, struct core_vport *vport)
 /* Attaches the vport and holds it. An error leaves the role unchanged; -EINPROGRESS: call again. */
 static int arrive(struct sync *sync, struct core_vport *vport, const struct move_prepare *message)
 {
-	int r = core_vport_describe(vport, message->description);
+	int r;
 
-	if (r == 0)
-		r = env_of(sync)->vport_prepare(env_of(sync)->data, vport->id, message->description,
-						message->flows);
+	core_vport_describe(vport, message->description);
+	r = env_of(sync)->vport_prepare(env_of(sync)->data, vport->id, message->description,
+					message->flows);
 	if (r < 0)
 		return r;
 	if (vport->role == VPORT_REPLICA)
@@ -952,15 +947,10 @@ void move_on_prepare(struct sync *sync, uint32_t from, const struct move_prepare
 {
 	struct core_vport *vport = vport_get(sync, message->vport);
 	enum move_result result = MOVE_OK;
-	const struct entry *owner;
+	const struct entry *owner = registry_owner(&sync->registry, vport->id);
 	bool fresh;
 	int r;
 
-	if (!vport) {
-		sync->counters.no_memory++;
-		return;
-	}
-	owner = registry_owner(&sync->registry, vport->id);
 	if (owner)
 		vport->fence = higher(vport->fence, owner->epoch);
 	if (epoch_host(message->epoch) != from || vport->role == VPORT_ACTIVE ||
@@ -1081,9 +1071,8 @@ static void tell_final(struct sync *sync, const struct core_vport *vport, struct
  * the vport. In a pull, the vport was added locally, and keeps publishing that description. */
 static void take_description(struct sync *sync, struct core_vport *vport, struct slice description)
 {
-	if (vport->role != VPORT_PULLING && description.nr &&
-	    core_vport_describe(vport, description) < 0)
-		sync->counters.no_memory++;
+	if (vport->role != VPORT_PULLING && description.nr)
+		core_vport_describe(vport, description);
 	tell_final(sync, vport, description);
 }
 
@@ -1163,9 +1152,8 @@ void move_progress(struct sync *sync, struct core_vport *vport)
 static void send_pull(struct sync *sync, struct core_vport *vport)
 {
 	uint8_t bytes[WIRE_DATAGRAM];
-	struct writer packet;
+	struct writer packet = datagram_begin(bytes);
 
-	packet_begin(&packet, bytes, sizeof(bytes));
 	put_move_pull(&packet, &(struct move_pull){.vport = vport->id,
 						   .move = vport->move.id,
 						   .flags = vport->move.strict});
@@ -1352,9 +1340,9 @@ static void tick_destination(struct sync *sync, struct core_vport *vport)
 			send_pull(sync, vport);
 		if (vport->role == VPORT_PULLING)
 			vport_wake(sync, vport,
-				   earlier(move->deadline_ms, move->peer && !move->have_final
-								      ? move->send_ms
-								      : INT64_MAX));
+				   sooner_of(move->deadline_ms, move->peer && !move->have_final
+									? move->send_ms
+									: INT64_MAX));
 		return;
 	}
 }

@@ -90,21 +90,18 @@ static void unindex_name(struct entry *entry)
 		entry->next_by_name->link_by_name = entry->link_by_name;
 }
 
-/* Returns both tables with `nr` empty buckets each, or NULL. */
+/* Returns both tables with `nr` empty buckets each. */
 static struct entry **new_buckets(size_t nr)
 {
-	return calloc(2 * nr, sizeof(struct entry *));
+	return must_have(calloc(2 * nr, sizeof(struct entry *)));
 }
 
 static void grow_buckets(struct registry *registry)
 {
 	struct entry **old = registry->buckets;
 	size_t nr_old = registry->nr_buckets;
-	struct entry **buckets = new_buckets(2 * nr_old);
 
-	if (!buckets)
-		return; /* a failed resize only makes the hash chains longer */
-	registry->buckets = buckets;
+	registry->buckets = new_buckets(2 * nr_old);
 	registry->nr_buckets = 2 * nr_old;
 	for (size_t i = 0; i < nr_old; i++) {
 		for (struct entry *entry = old[i], *next; entry; entry = next) {
@@ -201,28 +198,12 @@ bool registry_has_older(const struct registry *registry, struct uuid vport, uint
 
 /* ---- One origin ------------------------------------------------------------------------------ */
 
-static struct origin *origin_get(struct registry *registry, uint32_t host)
+struct origin *registry_know(struct registry *registry, uint32_t host)
 {
-	struct origin *origin = hostmap_find(&registry->origins, host);
+	struct origin *origin = hostmap_ensure(&registry->origins, host, sizeof(*origin));
 
-	if (origin)
-		return origin;
-	origin = calloc(1, sizeof(*origin));
-	if (!origin)
-		return NULL;
 	origin->host = host;
-	if (hostmap_insert(&registry->origins, host, origin)) {
-		free(origin);
-		return NULL;
-	}
 	return origin;
-}
-
-int registry_know(struct registry *registry, uint32_t host)
-{
-	if (!origin_get(registry, host))
-		return -ENOMEM;
-	return 0;
 }
 
 const struct origin *registry_origin(const struct registry *registry, uint32_t host)
@@ -262,10 +243,8 @@ static struct entry *entry_insert(struct registry *registry, struct origin *orig
 	size_t at;
 
 	if (ARRAY_GROW(&origin->entries, origin->nr, &origin->capacity, 4) < 0)
-		return NULL;
-	entry = calloc(1, sizeof(*entry) + record->value.nr + record->signature.nr);
-	if (!entry)
-		return NULL;
+		out_of_memory();
+	entry = must_have(calloc(1, sizeof(*entry) + record->value.nr + record->signature.nr));
 	entry->rumour.kind = RUMOUR_ENTRY;
 	entry->origin = origin;
 	entry->version = record->version;
@@ -296,7 +275,7 @@ static void pass_on_running(struct entry *source, struct entry *successor)
 {
 	if (source->ran_ms && successor->runs_ms &&
 	    vport_successor(entry_value(source)) == successor->origin->host) {
-		successor->runs_ms = earlier(successor->runs_ms, source->ran_ms);
+		successor->runs_ms = sooner_of(successor->runs_ms, source->ran_ms);
 		source->ran_ms = 0;
 	}
 }
@@ -392,7 +371,7 @@ static bool has_version(const struct origin *origin, uint64_t version)
 	return at && origin->entries[at - 1]->version == version;
 }
 
-/* Verifies and stores a received entry, unless it is outdated. Returns 0, -ENOMEM, -ENOSPC, or the
+/* Verifies and stores a received entry, unless it is outdated. Returns 0, -ENOSPC, or the
  * error of verify_record(). */
 static int apply_entry(struct registry *registry, struct origin *origin,
 		       const struct entry_record *record, uint64_t previous, bool rumour)
@@ -424,8 +403,6 @@ static int apply_entry(struct registry *registry, struct origin *origin,
 	if (r < 0)
 		return r;
 	entry = entry_insert(registry, origin, record, previous);
-	if (!entry)
-		return -ENOMEM;
 	note_running(registry, entry, old);
 	if (old)
 		entry_remove(registry, old);
@@ -443,7 +420,8 @@ static int republish_above(struct registry *registry, uint64_t version)
 	/* Other hosts may have still higher versions of ours, so leave a margin. */
 	registry->last_version = version + OVERTAKE_BY;
 	registry->overtaken = true;
-	return registry_rebase(registry);
+	registry_rebase(registry);
+	return 0;
 }
 
 int registry_overtake(struct registry *registry, uint64_t version)
@@ -486,9 +464,7 @@ int registry_on_entries(struct registry *registry, struct reader reader)
 		return 0;
 	if (registry->origins.nr >= ORIGINS_MAX && !registry_origin(registry, head.origin))
 		return -ENOSPC;
-	origin = origin_get(registry, head.origin);
-	if (!origin)
-		return -ENOMEM;
+	origin = registry_know(registry, head.origin);
 
 	previous = head.from;
 	while (!r && get_entry_record(&reader, &record)) {
@@ -598,42 +574,34 @@ const struct entry *registry_get(const struct registry *registry, uint32_t host,
 
 /* ---- This host's own entries ----------------------------------------------------------------- */
 
-static int sign_record(const struct registry *registry, struct entry_record *record,
-		       uint8_t signature[ENTRY_SIGNATURE])
+static void sign_record(const struct registry *registry, struct entry_record *record,
+			uint8_t signature[ENTRY_SIGNATURE])
 {
 	const struct sync_env *env = registry->gossip->env;
 	uint8_t bytes[ENTRY_SIGNED_MAX];
-	int r;
 
 	record->signature = (struct slice){0};
 	if (!env->entry_sign)
-		return 0;
-	r = env->entry_sign(env->data, bytes, entry_signed(registry->own->host, record, bytes),
-			    signature);
-	if (r == 0)
-		record->signature = (struct slice){.bytes = signature, .nr = ENTRY_SIGNATURE};
-	return r;
+		return;
+	env->entry_sign(env->data, bytes, entry_signed(registry->own->host, record, bytes),
+			signature);
+	record->signature = (struct slice){.bytes = signature, .nr = ENTRY_SIGNATURE};
 }
 
-static int write_own(struct registry *registry, struct entry_record *record)
+static void write_own(struct registry *registry, struct entry_record *record)
 {
 	struct origin *own = registry->own;
 	struct entry *old = find_entry(registry, own, record->kind, record->id), *entry;
 	uint8_t signature[ENTRY_SIGNATURE];
 	uint64_t previous = own->known;
-	int r;
 
 	/* If the new entry replaces our latest one, let it cover that version too. A host that has
 	 * missed the replaced entry then sees no gap in the versions. */
 	if (old && old->version == previous)
 		previous = old->previous;
 	record->version = registry->last_version + 1;
-	r = sign_record(registry, record, signature);
-	if (r < 0)
-		return r;
+	sign_record(registry, record, signature);
 	entry = entry_insert(registry, own, record, previous);
-	if (!entry)
-		return -ENOMEM;
 	note_running(registry, entry, old);
 	if (old)
 		entry_remove(registry, old);
@@ -642,39 +610,35 @@ static int write_own(struct registry *registry, struct entry_record *record)
 	if (!registry->withheld)
 		gossip_tell(registry->gossip, &entry->rumour);
 	registry->changed(registry->data, entry);
-	return 0;
 }
 
-static int write_entry_anew(struct registry *registry, const struct entry *entry, uint64_t epoch)
+static void write_entry_anew(struct registry *registry, const struct entry *entry, uint64_t epoch)
 {
-	return write_own(registry, &(struct entry_record){.kind = entry->kind,
-							  .deleted = entry->deleted,
-							  .id = entry->id,
-							  .epoch = epoch,
-							  .value = entry_value(entry)});
+	write_own(registry, &(struct entry_record){.kind = entry->kind,
+						   .deleted = entry->deleted,
+						   .id = entry->id,
+						   .epoch = epoch,
+						   .value = entry_value(entry)});
 }
 
-static int rebase(struct registry *registry, bool keeps_all)
+static void rebase(struct registry *registry, bool keeps_all)
 {
 	struct origin *own = registry->own;
 	uint64_t floor = registry->last_version;
 	const struct entry *host = NULL;
 	size_t nr = own->nr;
-	_cleanup_free_ struct entry **before = calloc(nr + 1, sizeof(struct entry *));
-	int r = 0;
+	_cleanup_free_ struct entry **before = must_have(calloc(nr + 1, sizeof(struct entry *)));
 
-	if (!before)
-		return -ENOMEM;
 	memcpy(before, own->entries, nr * sizeof(*before));
 	/* The certificate goes first, so that the rest can be verified. The host entry goes last: a
 	 * host that has applied it has applied all. Rewriting frees the old entry. */
-	for (size_t i = 0; i < nr && !r; i++) {
+	for (size_t i = 0; i < nr; i++) {
 		if (before[i]->kind != ENTRY_CERTIFICATE)
 			continue;
-		r = write_entry_anew(registry, before[i], 0);
+		write_entry_anew(registry, before[i], 0);
 		before[i] = NULL;
 	}
-	for (size_t i = 0; i < nr && !r; i++) {
+	for (size_t i = 0; i < nr; i++) {
 		const struct entry *entry = before[i];
 
 		if (!entry)
@@ -683,24 +647,23 @@ static int rebase(struct registry *registry, bool keeps_all)
 			host = entry;
 		else if (!entry->deleted || keeps_all ||
 			 registry_has_older(registry, entry->id, entry->epoch))
-			r = write_entry_anew(registry, entry, entry->epoch);
+			write_entry_anew(registry, entry, entry->epoch);
 	}
-	if (!r && host)
-		r = write_entry_anew(registry, host, floor);
-	if (!r && host)
+	if (host) {
+		write_entry_anew(registry, host, floor);
 		drop_below(registry, own, floor);
+	}
 	registry->kept_tombstones = own->nr_deleted;
-	return r;
 }
 
-int registry_rebase(struct registry *registry)
+void registry_rebase(struct registry *registry)
 {
-	return rebase(registry, false);
+	rebase(registry, false);
 }
 
-int registry_start(struct registry *registry)
+void registry_start(struct registry *registry)
 {
-	return rebase(registry, true);
+	rebase(registry, true);
 }
 
 int registry_put(struct registry *registry, enum entry_kind kind, struct uuid id, uint64_t epoch,
@@ -713,36 +676,35 @@ int registry_put(struct registry *registry, enum entry_kind kind, struct uuid id
 	/* Keep the version floor of the last full republication, which the host entry carries. */
 	if (kind == ENTRY_HOST && old)
 		epoch = old->epoch;
-	return write_own(registry,
-			 &(struct entry_record){
-				 .kind = (uint8_t)kind, .id = id, .epoch = epoch, .value = value});
+	write_own(registry,
+		  &(struct entry_record){
+			  .kind = (uint8_t)kind, .id = id, .epoch = epoch, .value = value});
+	return 0;
 }
 
-int registry_delete(struct registry *registry, enum entry_kind kind, struct uuid id)
+void registry_delete(struct registry *registry, enum entry_kind kind, struct uuid id)
 {
 	const struct entry *old = find_entry(registry, registry->own, (uint8_t)kind, id);
-	int r;
+	const struct origin *own = registry->own;
 
 	if (!old || old->deleted)
-		return 0;
-	r = write_own(registry,
-		      &(struct entry_record){
-			      .kind = (uint8_t)kind, .deleted = 1, .id = id, .epoch = old->epoch});
-	if (!r && registry->own->nr_deleted >
-			  (registry->own->nr + registry->kept_tombstones) / 2 + REBASE_SLACK)
-		r = registry_rebase(registry);
-	return r;
+		return;
+	write_own(registry,
+		  &(struct entry_record){
+			  .kind = (uint8_t)kind, .deleted = 1, .id = id, .epoch = old->epoch});
+	if (own->nr_deleted > (own->nr + registry->kept_tombstones) / 2 + REBASE_SLACK)
+		registry_rebase(registry);
 }
 
-int registry_put_tombstone(struct registry *registry, struct uuid vport, uint64_t epoch)
+void registry_put_tombstone(struct registry *registry, struct uuid vport, uint64_t epoch)
 {
 	struct entry_record record = {
 		.kind = ENTRY_VPORT, .deleted = 1, .id = vport, .epoch = epoch};
 
-	return write_own(registry, &record);
+	write_own(registry, &record);
 }
 
-int registry_retire(struct registry *registry)
+void registry_retire(struct registry *registry)
 {
 	struct origin *own = registry->own;
 
@@ -751,15 +713,16 @@ int registry_retire(struct registry *registry)
 
 		if (entry->kind != ENTRY_VPORT)
 			continue;
-		if (!registry_has_older(registry, entry->id, entry->epoch) ||
-		    registry_put_tombstone(registry, entry->id, entry->epoch) < 0)
+		if (registry_has_older(registry, entry->id, entry->epoch))
+			registry_put_tombstone(registry, entry->id, entry->epoch);
+		else
 			entry_remove(registry, entry);
 	}
-	return registry_rebase(registry);
+	registry_rebase(registry);
 }
 
-int registry_init(struct registry *registry, struct gossip *gossip, uint32_t host,
-		  uint64_t base_version)
+void registry_init(struct registry *registry, struct gossip *gossip, uint32_t host,
+		   uint64_t base_version)
 {
 	memset(registry, 0, sizeof(*registry));
 	registry->gossip = gossip;
@@ -767,12 +730,7 @@ int registry_init(struct registry *registry, struct gossip *gossip, uint32_t hos
 	registry->last_version = registry->base_version = base_version;
 	registry->nr_buckets = 16;
 	registry->buckets = new_buckets(registry->nr_buckets);
-	if (!registry->buckets)
-		return -ENOMEM;
-	registry->own = origin_get(registry, host);
-	if (!registry->own)
-		return -ENOMEM;
-	return 0;
+	registry->own = registry_know(registry, host);
 }
 
 static void origin_free(struct origin *origin)
@@ -783,16 +741,13 @@ static void origin_free(struct origin *origin)
 	free(origin);
 }
 
-int registry_withhold(struct registry *registry)
+void registry_withhold(struct registry *registry)
 {
-	struct origin *own = calloc(1, sizeof(*own));
+	struct origin *own = must_have(calloc(1, sizeof(*own)));
 
-	if (!own)
-		return -ENOMEM;
 	own->host = registry->own->host;
 	registry->own = own;
 	registry->withheld = true;
-	return 0;
 }
 
 void registry_reclaim(struct registry *registry)

@@ -82,41 +82,41 @@ struct registry {
 	void *data;
 };
 
-/* This host's entries get the versions after `base_version`. Returns 0 or -ENOMEM. */
-int registry_init(struct registry *registry, struct gossip *gossip, uint32_t host,
-		  uint64_t base_version);
+/* This host's entries get the versions after `base_version`. */
+void registry_init(struct registry *registry, struct gossip *gossip, uint32_t host,
+		   uint64_t base_version);
 void registry_free(struct registry *registry);
 
-/* Sets `withheld`, before any entry is written. Returns 0 or -ENOMEM. */
-int registry_withhold(struct registry *registry);
+/* Sets `withheld`, before any entry is written. */
+void registry_withhold(struct registry *registry);
 /* Replaces this host's relayed earlier entries by `own`. registry_rebase() must follow. */
 void registry_reclaim(struct registry *registry);
 
-/* Write or delete an entry of this host. They return 0, -EMSGSIZE or -ENOMEM. Deleting a missing
- * entry is not an error. */
+/* Writes an entry of this host. Returns 0 or -EMSGSIZE. */
 int registry_put(struct registry *registry, enum entry_kind kind, struct uuid id, uint64_t epoch,
 		 struct slice value);
-int registry_delete(struct registry *registry, enum entry_kind kind, struct uuid id);
+/* Deletes an entry of this host, if there is one. */
+void registry_delete(struct registry *registry, enum entry_kind kind, struct uuid id);
 /* Writes the tombstone of a vport that an earlier run of the daemon has owned in this epoch. */
-int registry_put_tombstone(struct registry *registry, struct uuid vport, uint64_t epoch);
+void registry_put_tombstone(struct registry *registry, struct uuid vport, uint64_t epoch);
 
 /* Republishes all entries of this host with new versions, so that all hosts drop the older entries
  * and tombstones. A tombstone stays as long as it supersedes another host's entry. Needs a host
  * entry. Runs automatically when tombstones outnumber the rest. */
-int registry_rebase(struct registry *registry);
+void registry_rebase(struct registry *registry);
 /* The rebase of a start, after all vports are put. It keeps all tombstones, since the entries of
  * other hosts are not loaded yet. */
-int registry_start(struct registry *registry);
+void registry_start(struct registry *registry);
 
 /* Removes all vports of this host from the registry in one step. */
-int registry_retire(struct registry *registry);
+void registry_retire(struct registry *registry);
 
 /* Reports that a peer has entries of ours up to `version`. If this run never wrote them, for
  * example after a restore from a backup, republishes our entries above that version. Returns
  * -EKEYREJECTED if peers have claimed that too often; then only a signed entry has that effect. */
 int registry_overtake(struct registry *registry, uint64_t version);
 
-/* Applies a TLV of entries, up to the first one that is refused. Returns 0, -EBADMSG, -ENOMEM,
+/* Applies a TLV of entries, up to the first one that is refused. Returns 0, -EBADMSG,
  * -ENOSPC, or an error of entry_verify (<sync/env.h>). */
 int registry_on_entries(struct registry *registry, struct reader reader);
 
@@ -136,8 +136,8 @@ bool registry_put_unsaved(struct registry *registry, bool anew, struct writer *p
 
 /* Notes that the host's entries so far may be out of date. */
 void registry_outdate(struct origin *origin);
-/* Creates the origin of a host that has sent no entry yet. Returns 0 or -ENOMEM. */
-int registry_know(struct registry *registry, uint32_t host);
+/* Returns a host's origin, which it creates if the host has sent no entry yet. */
+struct origin *registry_know(struct registry *registry, uint32_t host);
 const struct origin *registry_origin(const struct registry *registry, uint32_t host);
 /* The live entry of one host, NULL when there is none. */
 const struct entry *registry_get(const struct registry *registry, uint32_t host,

@@ -8,7 +8,6 @@
 #include <util.h>
 
 #include "core.h"
-#include "hash.h"
 
 #define CHOOSE_MS 1000 /* least interval between two choices of replica hosts */
 
@@ -23,8 +22,6 @@ int sync_restore(struct sync *sync, const struct ledger *ledger)
 	if (sync->started || !known)
 		return -EINVAL;
 	vport = vport_get(sync, ledger->vport);
-	if (!vport)
-		return -ENOMEM;
 	/* A host that was restored from a backup reads its ledger late, and may hold a replica of
 	 * the vport by then. Keep that newer role. */
 	if (vport->role != VPORT_NONE)
@@ -55,11 +52,7 @@ int sync_vport_add(struct sync *sync, struct uuid id, struct slice description, 
 	if (description.nr > ENTRY_VALUE_MAX)
 		return -EMSGSIZE;
 	vport = vport_get(sync, id);
-	if (!vport)
-		return -ENOMEM;
-	r = core_vport_describe(vport, description);
-	if (r < 0)
-		return r;
+	core_vport_describe(vport, description);
 	sync->shares |= vport->share[0] != '\0';
 	if (owner)
 		vport->fence = higher(vport->fence, owner->epoch);
@@ -99,13 +92,13 @@ int sync_vport_add(struct sync *sync, struct uuid id, struct slice description, 
 	}
 }
 
-int sync_vport_remove(struct sync *sync, struct uuid id)
+void sync_vport_remove(struct sync *sync, struct uuid id)
 {
 	struct core_vport *vport = vport_find(sync, id);
 	uint64_t owned_epoch = 0;
 
 	if (!vport)
-		return -ENOENT;
+		return;
 	if (vport->role == VPORT_ACTIVE)
 		owned_epoch = vport->epoch;
 	while (vport->nr_peers)
@@ -113,10 +106,12 @@ int sync_vport_remove(struct sync *sync, struct uuid id)
 	if (vport->attached)
 		sync->env->vport_release(sync->env->data, id);
 	vport_forget(sync, vport);
-	if (owned_epoch && !sync->started)
-		return registry_put_tombstone(&sync->registry, id, owned_epoch);
+	if (owned_epoch && !sync->started) {
+		registry_put_tombstone(&sync->registry, id, owned_epoch);
+		return;
+	}
 	sync_forget_removal(sync, id, owned_epoch);
-	return registry_delete(&sync->registry, ENTRY_VPORT, id);
+	registry_delete(&sync->registry, ENTRY_VPORT, id);
 }
 
 void sync_forget_removal(struct sync *sync, struct uuid id, uint64_t epoch)
@@ -405,8 +400,7 @@ static bool vport_expired(struct sync *sync, struct core_vport *vport)
 static void withdraw(struct sync *sync, struct core_vport *vport)
 {
 	vport->withdraw_ms = 0;
-	if (registry_delete(&sync->registry, ENTRY_VPORT, vport->id))
-		sync->counters.no_memory++;
+	registry_delete(&sync->registry, ENTRY_VPORT, vport->id);
 }
 
 static void vport_tick(struct sync *sync, struct core_vport *vport)
@@ -448,8 +442,7 @@ static void member_changed(void *data, const struct member *member)
 {
 	struct sync *sync = data;
 
-	if (registry_know(&sync->registry, member->host))
-		sync->counters.no_memory++;
+	registry_know(&sync->registry, member->host);
 	if (member->state >= MEMBER_DEAD)
 		registry_outdate(hostmap_find(&sync->registry.origins, member->host));
 	sync->members_changed = sync->unsaved = true;
@@ -518,7 +511,7 @@ static int on_progress_report(struct sync *sync, uint32_t from,
 #define HANDLERS(H)                                                                                \
 	H(PING, ping, members_on_ping(&sync->members, from, &message))                             \
 	H(ACK, ack, members_on_ack(&sync->members, sync->now, from, &message))                     \
-	H(NACK, nack, members_on_nack(&sync->members, from, &message))                             \
+	H(NACK, nack, members_on_nack(&sync->members, &message))                                   \
 	H(PING_REQUEST, ping_request,                                                              \
 	  members_on_ping_request(&sync->members, sync->now, from, &message))                      \
 	H(MEMBER, member_record, r = members_on_record(&sync->members, sync->now, from, &message)) \
@@ -665,8 +658,7 @@ static bool env_is_complete(const struct sync_env *env)
 	return env->random && network && ledger && moves && vport_state && flows && policy && log;
 }
 
-/* Returns NULL for an invalid configuration, if a required callback is missing, or without
- * memory. */
+/* Returns NULL for an invalid configuration, or if a required callback is missing. */
 struct sync *sync_new(const struct sync_config *config, const struct sync_env *env, int64_t now)
 {
 	struct sync *sync;
@@ -676,20 +668,15 @@ struct sync *sync_new(const struct sync_config *config, const struct sync_env *e
 		return NULL;
 	if (!env_is_complete(env))
 		return NULL;
-	sync = calloc(1, sizeof(*sync));
-	if (!sync)
-		return NULL;
+	sync = must_have(calloc(1, sizeof(*sync)));
 	sync->config = *config;
 	sync->env = env;
 	sync->now = sync->wall = sync->ticked = now;
 	gossip_init(&sync->gossip, env);
-	if (registry_init(&sync->registry, &sync->gossip, config->host,
-			  (uint64_t)config->incarnation << 32 | config->base_version) ||
-	    (config->restored && registry_withhold(&sync->registry))) {
-		registry_free(&sync->registry);
-		free(sync);
-		return NULL;
-	}
+	registry_init(&sync->registry, &sync->gossip, config->host,
+		      (uint64_t)config->incarnation << 32 | config->base_version);
+	if (config->restored)
+		registry_withhold(&sync->registry);
 	members_init(&sync->members, &sync->gossip, config->host, config->incarnation,
 		     config->address, config->seeds, config->nr_seeds, now);
 	sync->registry.changed = entry_changed;
@@ -713,7 +700,7 @@ void sync_free(struct sync *sync)
 		vport_forget(sync, sync->vports[sync->nr_vports - 1]);
 	free(sync->vports);
 	free(sync->timers);
-	objects_free(sync);
+	objects_end_fetch(&sync->policy);
 	log_pull_free(sync);
 	sync_log_free(sync);
 	members_free(&sync->members);
@@ -721,22 +708,16 @@ void sync_free(struct sync *sync)
 	free(sync);
 }
 
-int sync_start(struct sync *sync)
+void sync_start(struct sync *sync)
 {
-	int r;
-
 	log_pull_update_head(sync);
-	r = host_info_publish(sync, false);
-	if (r == 0)
-		r = registry_start(&sync->registry);
-	if (r < 0)
-		return r;
+	host_info_publish(sync, false);
+	registry_start(&sync->registry);
 	sync->started = true;
 	for (size_t i = 0; i < sync->nr_vports; i++)
 		if (sync->vports[i]->role == VPORT_HANDOVER)
 			move_resume(sync, sync->vports[i]);
 	wake(sync, sync->now);
-	return 0;
 }
 
 void sync_reclaim_entries(struct sync *sync)
@@ -751,7 +732,7 @@ int sync_certificate(struct sync *sync, struct slice certificate)
 
 	/* Sign all entries again with the new key. */
 	if (r == 0 && sync->started)
-		return registry_rebase(&sync->registry);
+		registry_rebase(&sync->registry);
 	return r;
 }
 
@@ -759,8 +740,7 @@ void sync_leave(struct sync *sync)
 {
 	if (sync->registry.withheld)
 		registry_reclaim(&sync->registry);
-	if (registry_retire(&sync->registry))
-		sync->counters.no_memory++;
+	registry_retire(&sync->registry);
 	members_leave(&sync->members);
 	wake(sync, sync->now);
 }

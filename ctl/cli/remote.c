@@ -140,7 +140,7 @@ static void await_answer(struct remote_answer *answer, bool watches)
 	struct pollfd ready = {.fd = http_fd(server.http), .events = POLLIN};
 
 	for (;;) {
-		const int64_t now_ms = (int64_t)(monotonic_ns() / 1000000);
+		const int64_t now_ms = monotonic_ms();
 		int64_t wait_ms;
 
 		http_serve(server.http, now_ms);
@@ -238,8 +238,7 @@ static enum exit_status use_token(const char *file, const char *given_token)
 		return EXIT_DONE;
 	token[strcspn(token, " \r\n")] = '\0';
 	snprintf(header, sizeof(header), "Bearer %s", token);
-	if (http_authorize(server.http, header) < 0)
-		return no_memory();
+	http_authorize(server.http, header);
 	return EXIT_DONE;
 }
 

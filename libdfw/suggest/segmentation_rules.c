@@ -41,13 +41,11 @@ struct rule_edge {
 };
 
 struct rule_edges {
-	struct rule_edge **items;
-	size_t nr, capacity;
+	LIST_OF(struct rule_edge *);
 };
 
 struct rule_drafts {
-	struct rule_edges *items;
-	size_t nr, capacity;
+	LIST_OF(struct rule_edges);
 };
 
 /* ---- Edges ----------------------------------------------------------------------------------- */
@@ -707,7 +705,8 @@ static struct rule_side side_of_rule(const struct segmentation *graph,
 	return side;
 }
 
-struct node_list rule_side_nodes(struct arena *arena, const struct rule_side *side)
+/* Returns the nodes of a source or destination, including the members of its groups. */
+static struct node_list rule_side_nodes(struct arena *arena, const struct rule_side *side)
 {
 	struct node_list nodes = {};
 

@@ -62,8 +62,8 @@ typedef void http_line(void *data, const char *line, size_t nr);
 
 /* Returns why an endpoint's URL is invalid, or NULL. */
 const char *http_url_error(const char *url);
-/* Returns the malloc'd percent-encoding of a text (RFC 3986, 2.1). NULL: no memory or libcurl. */
-char *http_escape(const char *text);
+/* Returns the percent-encoding of a text (RFC 3986, 2.1). It needs libcurl. */
+const char *http_escape(struct arena *arena, const char *text);
 
 /* Returns 0, or fail() if libcurl or a file is missing, or an endpoint is invalid. */
 int http_open(const struct http_config *config, struct http **http);
@@ -75,8 +75,8 @@ int64_t http_next(const struct http *http);
 
 size_t http_endpoints(const struct http *http);
 const char *http_url(const struct http *http, size_t endpoint);
-/* Sets the Authorization header of all later calls; NULL: none. Returns 0 or -ENOMEM. */
-int http_authorize(struct http *http, const char *token);
+/* Sets the Authorization header of all later calls; NULL: none. */
+void http_authorize(struct http *http, const char *token);
 
 /* Posts `body` (JSON, malloc'd) to an endpoint, and always takes ownership of it. After a negative
  * errno nothing has begun. */

@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "arena.h"
 #include "clock.h"
 #include "log.h"
 #include "loop.h"
@@ -10,7 +11,6 @@
 #include "util.h"
 
 #define EVENTS_AT_ONCE 32
-#define MS_NS	       1000000
 #define LONGEST_MS     1000
 
 struct loop_source {
@@ -21,7 +21,7 @@ struct loop_source {
 int loop_open(struct loop *loop)
 {
 	*loop = (struct loop){.epoll = epoll_create1(EPOLL_CLOEXEC)};
-	loop->now_ms = (int64_t)(monotonic_ns() / MS_NS);
+	loop->now_ms = monotonic_ms();
 	if (loop->epoll < 0)
 		return -errno;
 	return 0;
@@ -34,32 +34,25 @@ void loop_close(struct loop *loop)
 	*loop = (struct loop){.epoll = -1};
 }
 
-static int make_space_for_fd(struct loop *loop, int fd)
+static void make_space_for_fd(struct loop *loop, int fd)
 {
 	int nr = loop->nr_sources ? loop->nr_sources : 32;
-	struct loop_source *sources;
 
 	if (fd < loop->nr_sources)
-		return 0;
+		return;
 	while (nr <= fd)
 		nr *= 2;
-	sources = realloc(loop->sources, (size_t)nr * sizeof(*sources));
-	if (!sources)
-		return -ENOMEM;
+	loop->sources = must_have(reallocarray(loop->sources, (size_t)nr, sizeof(*loop->sources)));
 	for (int i = loop->nr_sources; i < nr; i++)
-		sources[i] = (struct loop_source){};
-	loop->sources = sources;
+		loop->sources[i] = (struct loop_source){};
 	loop->nr_sources = nr;
-	return 0;
 }
 
 int loop_add(struct loop *loop, int fd, uint32_t events, loop_ready *ready, void *data)
 {
 	struct epoll_event event = {.events = events, .data.fd = fd};
-	int r = make_space_for_fd(loop, fd);
 
-	if (r < 0)
-		return r;
+	make_space_for_fd(loop, fd);
 	if (epoll_ctl(loop->epoll, EPOLL_CTL_ADD, fd, &event) < 0)
 		return -errno;
 	loop->sources[fd] = (struct loop_source){ready, data};
@@ -84,7 +77,7 @@ void loop_remove(struct loop *loop, int fd)
 
 static int loop_wait_ms(const struct loop *loop)
 {
-	int64_t now = (int64_t)(monotonic_ns() / MS_NS), wait = loop->next_ms - now;
+	int64_t now = monotonic_ms(), wait = loop->next_ms - now;
 
 	if (wait < 0)
 		return 0;
@@ -101,7 +94,7 @@ int loop_run(struct loop *loop, void (*turn)(void *data), void *data)
 
 		if (nr < 0 && errno != EINTR)
 			return fail_errno(-errno, "epoll_wait");
-		loop->now_ms = (int64_t)(monotonic_ns() / MS_NS);
+		loop->now_ms = monotonic_ms();
 		loop->next_ms = loop->now_ms + LONGEST_MS;
 		for (int i = 0; i < nr; i++) {
 			/* Skip a source that an earlier callback has removed. */

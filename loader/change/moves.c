@@ -50,15 +50,15 @@ static void note_followed(struct vport *vport, json_t *description)
 }
 
 /* Returns whether the spec claims something that the policy reserves and that the operator's grant
- * (NULL: none) does not cover; or -ENOMEM. */
-static int lacks_grant(const struct policy *policy, const struct vport_spec *spec, json_t *grant)
+ * (NULL: none) does not cover. */
+static bool lacks_grant(const struct policy *policy, const struct vport_spec *spec, json_t *grant)
 {
 	_cleanup_json_ json_t *json = spec_to_json(spec);
 	const struct remote_vport changed = {
 		.json = json, .plain = true, .vport = vport_of_spec(spec)};
 
 	if (json_object_update_new(json, json_pack("{s:O*}", "grant", grant)))
-		return -ENOMEM;
+		out_of_memory();
 	return remote_lacks_grant(&changed, policy);
 }
 
@@ -84,7 +84,7 @@ static int follow_granted(const struct realised *realised, struct vport_spec *sp
 	const bool plain = !entry || json_is_true(json_object_get(entry, "plain"));
 	const bool monitored = would_monitor(realised->policy, spec);
 	_cleanup_spec_ struct vport_spec *next = spec_copy(spec);
-	int r = next ? spec_follow(next, before, now) : -ENOMEM;
+	int r = spec_follow(next, before, now);
 
 	if (r == 0 && plain)
 		r = lacks_grant(realised->policy, next, json_object_get(entry, "grant"));
@@ -170,9 +170,7 @@ static int follow(struct vport_editor *editor, struct vport *vport, json_t *desc
 	if (!description)
 		return 0;
 	spec = spec_copy(vport->spec);
-	if (!spec)
-		r = -ENOMEM;
-	else if (vport->returned)
+	if (vport->returned)
 		r = follow_granted(editor->realised, spec, vport->followed, description);
 	else
 		r = spec_follow(spec, vport->followed, description);
@@ -441,7 +439,7 @@ int moves_release(struct vport_editor *editor, struct vport *vport, const char *
 
 	/* A vport from a device pattern needs no record, since the pattern creates it again. */
 	if (r == 0 && !vport->spec->arriving && !vport->spec->pattern[0]) {
-		r = migrated_add(&editor->vports->migrated, vport->spec);
+		migrated_add(&editor->vports->migrated, vport->spec);
 		editor->vports->changes++;
 	}
 	if (r < 0)
@@ -505,32 +503,24 @@ int run_vport_prepare(struct vport_editor *editor, const struct vport_arrival *r
 
 /* ---- Returning ------------------------------------------------------------------------------- */
 
-static const char *followed_id(const struct policy_vport *vport)
-{
-	for (size_t i = 0; i < vport->nr_tags; i++)
-		if (streq(vport->tags[i].key, FOLLOW_ID_TAG))
-			return vport->tags[i].value;
-	return NULL;
-}
-
 /* dfw-follow renames a vport by replacing it. Returns the vport of another host that stands for the
  * same NIC of the platform, or NULL. */
 static const struct remote_vport *find_renamed(const struct vport_editor *editor,
 					       const struct vport_spec *spec)
 {
 	const struct remote_vports *remote = &editor->realised->remote;
-	const struct policy_vport own = vport_of_spec(spec);
-	const char *id = followed_id(&own);
+	const char *id = tags_get(spec->tags, spec->nr_tags, FOLLOW_ID_TAG);
 
 	for (size_t i = 0; id && i < remote->nr; i++) {
 		const struct remote_vport *other = remote->list[i];
 
-		if (other->is_host || !streq(followed_id(&other->vport), id))
+		if (other->is_host ||
+		    !streq(tags_get(other->vport.tags, other->vport.nr_tags, FOLLOW_ID_TAG), id))
 			continue;
 		/* This host must not publish a reserved name that a host without the operator role
 		 * has taken without a grant. */
 		if (!vports_find(editor->vports, other->vport.name) &&
-		    remote_lacks_grant(other, editor->realised->policy) == 0)
+		    !remote_lacks_grant(other, editor->realised->policy))
 			return other;
 	}
 	return NULL;

@@ -42,16 +42,14 @@ struct guard_scan {
 #define _cleanup_guard_scan_ _cleanup_(guard_scan_free)
 void guard_scan_free(struct guard_scan *scan);
 
-/* Fills `devices` and `faults`. `switches` names the ports of Open vSwitch. 0 or -ENOMEM. */
-int guard_scan_run(struct guard_scan *scan, struct ovs *const *switches, size_t nr);
+/* Fills `devices` and `faults`. `switches` names the ports of Open vSwitch. */
+void guard_scan_run(struct guard_scan *scan, struct ovs *const *switches, size_t nr);
 
 /* The result for a device; NULL: the scan has not seen it. */
 const struct scanned_device *guard_scan_find(const struct guard_scan *scan, uint32_t ifindex);
 /* Whether the guard `key` covers the switch or routed device `name`. The only wildcard is a
  * trailing asterisk, as in nftables. */
 bool guard_covers(const char *key, bool routed, const char *name);
-/* The key of the first guard that covers a switch, or a routed device; NULL: none does. */
-const char *guard_covering(const json_t *guards, bool routed, const char *name);
 /* Like guard_covering() for a bridge of Open vSwitch, but followers' guards count, too. */
 const char *guard_of_ovs(const json_t *guards, const char *name);
 /* Returns the name or pattern in a key of `guards`, or NULL if its kind does not match `routed`. */

@@ -6,6 +6,8 @@
 
 #include <dfw/types.h>
 
+#include "arena.h"
+
 struct peer_addresses;
 
 /* An address at which a member's dfwsyncd or an etcd server listens. */
@@ -17,13 +19,11 @@ struct cluster_endpoint {
 };
 
 struct cluster_endpoints {
-	struct cluster_endpoint *items; /* malloc'd */
-	size_t nr;
+	LIST_OF(struct cluster_endpoint); /* malloc'd */
 };
 
-/* Replaces the list by dfwsyncd's report. URLs with a host name are left out.
- * Returns 0 or -ENOMEM. */
-int cluster_endpoints_read(struct cluster_endpoints *endpoints,
-			   const struct peer_addresses *report);
+/* Replaces the list by dfwsyncd's report. URLs with a host name are left out. */
+void cluster_endpoints_read(struct cluster_endpoints *endpoints,
+			    const struct peer_addresses *report);
 
 #endif

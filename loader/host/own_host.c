@@ -17,7 +17,7 @@
 static int confirm_guest(struct vport_editor *editor, struct vport *vport,
 			 struct policy_errors *errors)
 {
-	_cleanup_spec_ struct vport_spec *spec = must_have(spec_copy(vport->spec));
+	_cleanup_spec_ struct vport_spec *spec = spec_copy(vport->spec);
 	int r;
 
 	if (spec_monitors(spec, &vport->config.profile) &&
@@ -51,21 +51,12 @@ int own_host_confirm(struct vport_editor *editor, struct vport *vport, struct po
 			"and its device, `vport set %s --mode enforce` begins a commit-confirm",
 			name, name);
 	spec = spec_copy(vport->spec);
-	if (!spec)
-		return fail_errno(-ENOMEM, "vport %s", name);
 	spec->host.confirmed = true;
 	spec->host.confirm_until_s = 0;
 	return vport_set(editor, vport, &spec, errors);
 }
 
 /* ---- Each second ----------------------------------------------------------------------------- */
-
-static int note_address_change(const struct nlmsghdr *header, void *stale)
-{
-	(void)header;
-	*(bool *)stale = true;
-	return MNL_CB_OK;
-}
 
 /* Whether the host's vport needs an update for another reason than changed IP addresses. */
 static bool host_has_changed(const struct vport_editor *editor, const struct vport_spec *spec)
@@ -79,7 +70,7 @@ static bool host_has_changed(const struct vport_editor *editor, const struct vpo
 
 static int update_host(struct vport_editor *editor, struct vport *vport, bool confirm_expired)
 {
-	_cleanup_spec_ struct vport_spec *spec = must_have(spec_copy(vport->spec));
+	_cleanup_spec_ struct vport_spec *spec = spec_copy(vport->spec);
 	_cleanup_(policy_errors_free) struct policy_errors errors = {};
 	int r = spec_is_host(spec) ? follow_host(editor, spec) : 0;
 
@@ -122,7 +113,7 @@ void own_host_tick(struct own_host *host, struct vport_editor *editor)
 	if (devices != host->devices)
 		host->stale = true;
 	host->devices = devices;
-	if (host->addresses && netlink_read(host->addresses, note_address_change, &host->stale) < 0)
+	if (host->addresses && netlink_read(host->addresses, netlink_mark_stale, &host->stale) < 0)
 		host->stale = true;
 	for (size_t i = 0; i < editor->vports->nr; i++) {
 		struct vport *vport = editor->vports->list[i];

@@ -27,15 +27,11 @@ void ssh_sources_free(struct ssh_sources *sources)
 
 static void add_source(struct source_search *search, struct ssh_source *source)
 {
-	struct ssh_sources *sources = search->sources;
 
 	if (!source->nr_samples)
 		return;
 	source->origin = search->origin;
-	if (ARRAY_GROW(&sources->items, sources->nr, &sources->capacity, 16) < 0)
-		search->state->error = -ENOMEM;
-	else
-		sources->items[sources->nr++] = *source;
+	*list_push(NULL, search->sources) = *source;
 }
 
 static void add_sample(struct ssh_source *source, struct dfw_addr address)
@@ -137,8 +133,7 @@ static void add_operands(struct source_search *search, const struct operand_list
 {
 	_cleanup_prefixes_ struct prefix_list prefixes = {};
 
-	for (size_t i = 0; i < operands->nr; i++) {
-		const struct operand *operand = &operands->items[i];
+	list_for_each (operand, operands) {
 		struct model_prefix prefix;
 
 		if (operand->negated || operand->fqdn)
@@ -154,7 +149,7 @@ static void add_operands(struct source_search *search, const struct operand_list
 							  .bits = prefix.bits};
 
 			if (prefix_list_push(&prefixes, &item) < 0)
-				search->state->error = -ENOMEM;
+				out_of_memory();
 		}
 	}
 	add_prefix_list(search, &prefixes, owner);
@@ -199,10 +194,10 @@ static void add_anywhere(struct source_search *search, const struct peer *hosts,
 			subnet.bits = DFW_V4_PREFIX_BITS + 24;
 		addr_mask(&subnet.address, subnet.bits);
 		if (prefix_list_push(&subnets, &subnet) < 0)
-			search->state->error = -ENOMEM;
+			out_of_memory();
 	}
 	if (prefix_list_sort(&subnets) < 0)
-		search->state->error = -ENOMEM;
+		out_of_memory();
 	add_prefix_list(search, &subnets, "the hosts' subnets");
 	add_prefix_text(search, "0.0.0.0/0");
 	add_prefix_text(search, "2000::/3");
@@ -227,15 +222,13 @@ static bool only_excludes(const struct operand_list *operands)
 	return true;
 }
 
-int ssh_sources_find(struct ssh_sources *sources, struct proposed_state *state,
-		     const struct peer *hosts, size_t nr)
+void ssh_sources_find(struct ssh_sources *sources, struct proposed_state *state,
+		      const struct peer *hosts, size_t nr)
 {
 	const struct policy *policy = state->evaluator.policy;
-	_cleanup_free_ bool *visited = calloc(policy->groups.nr, sizeof(*visited));
+	_cleanup_free_ bool *visited = must_have(calloc(policy->groups.nr, sizeof(*visited)));
 	struct source_search search = {.state = state, .sources = sources, .visited = visited};
 
-	if (!visited)
-		return -ENOMEM;
 	add_management(&search);
 	for (size_t i = 0; i < policy->nr_rules; i++) {
 		const struct rule *rule = policy->rules[i];
@@ -248,5 +241,4 @@ int ssh_sources_find(struct ssh_sources *sources, struct proposed_state *state,
 	}
 	if (search.from_anywhere || policy->defaults[DFW_IN].action == DFW_ACTION_ALLOW)
 		add_anywhere(&search, hosts, nr);
-	return state->error;
 }

@@ -107,7 +107,7 @@ static void find_rule_peers(const struct policy *policy, const struct vport *vpo
 		if (!addresses[i].bits)
 			addresses[i].bits = DFW_ADDR_BITS;
 	}
-	groups = must_have(policy_groups_of(policy, &query));
+	groups = policy_groups_of(policy, &query);
 	for (uint32_t i = 0; vport->rules && i < vport->config.hits_count; i++) {
 		const enum dfw_direction direction = vport->rules[i].direction;
 		const struct rule *rule = policy_rule_by_id(policy, vport->rules[i].rule);
@@ -199,11 +199,6 @@ static bool uses_names(const struct realised *realised, const struct vport *vpor
 	return realised->policy && (vport->config.flags & needed) == needed;
 }
 
-static bool same_address(const struct dfw_addr *a, const struct dfw_addr *b)
-{
-	return memcmp(a, b, sizeof(*a)) == 0;
-}
-
 static bool same_scope(const struct dfw_addr *a, const struct dfw_addr *b)
 {
 	return addr_is_v4(a) == addr_is_v4(b) && addr_is_link_local6(a) == addr_is_link_local6(b);
@@ -211,9 +206,8 @@ static bool same_scope(const struct dfw_addr *a, const struct dfw_addr *b)
 
 static void add_resolver(struct vport_lookups *state, const struct dfw_addr *address)
 {
-	for (size_t i = 0; i < state->nr_resolvers; i++)
-		if (same_address(&state->resolvers[i], address))
-			return;
+	if (addr_listed(state->resolvers, state->nr_resolvers, address))
+		return;
 	if (state->nr_resolvers < LOOKUP_RESOLVERS)
 		state->resolvers[state->nr_resolvers++] = *address;
 }
@@ -573,7 +567,8 @@ static void take_dropped_packet(void *part, const struct event_view *view)
 		const struct dfw_addr *local = &event->key.local;
 
 		route.resolver = vport->lookups.resolvers[i];
-		if (is_icmp && same_address(&route.resolver, &event->key.remote))
+		if (is_icmp &&
+		    memcmp(&route.resolver, &event->key.remote, sizeof(route.resolver)) == 0)
 			vport->lookups.answered = true;
 		else if (vport->lookups.answered || !is_denial(event))
 			continue;

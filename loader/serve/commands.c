@@ -18,24 +18,18 @@
 #include "follower_socket.h"
 #include "json.h"
 #include "loader/guards/bridge_guard.h"
-#include "loader/change/staged_policy.h"
-#include "loader/change/groups.h"
 #include "loader/host/lockout.h"
-#include "loader/change/moves.h"
 #include "loader/change/policies.h"
-#include "loader/change/remote_vports.h"
 #include "loader/change/uplinks.h"
 #include "loader/hooks/attach.h"
 #include "loader/hooks/blocker.h"
 #include "loader/state/rule_stats.h"
 #include "loader/state/vports.h"
-#include "loader/state/commit_confirm.h"
 #include "log.h"
 #include "request.h"
 #include "libdfw/pins/view_pins.h"
 #include "libdfw/system/sandbox.h"
 
-#define MS_NS	      1000000
 #define LEAVE_MS      200 /* delay before exiting, so that the last reply is sent */
 #define SERVE_AT_ONCE 16  /* requests per iteration of the event loop */
 
@@ -163,7 +157,7 @@ static int begin_exit(const struct dfwd_request *request, struct arena *arena,
 			return r;
 	}
 	d->stop = true;
-	d->stop_ms = (int64_t)(monotonic_ns() / MS_NS) + LEAVE_MS;
+	d->stop_ms = monotonic_ms() + LEAVE_MS;
 	return 0;
 }
 DFWD_SERVES(dfwd_exit, begin_exit);

@@ -15,9 +15,8 @@ struct device_key;
 
 /* A zeroed struct is an empty list. */
 struct migrated {
-	struct migrated_vport **list; /* the oldest first */
-	size_t nr, capacity;
-	bool unsaved; /* the database lacks a change */
+	LIST_OF(struct migrated_vport *); /* the oldest first */
+	bool unsaved;			  /* the database lacks a change */
 	/* numbers of the records to delete from the database; malloc'd */
 	struct i64_list forgotten;
 };
@@ -26,8 +25,8 @@ struct migrated {
 int migrated_read(struct migrated *migrated, struct db *db);
 void migrated_free(struct migrated *migrated);
 
-/* Remembers the vport. Beyond DFW_MAX_VPORTS the oldest is forgotten. Returns 0 or -ENOMEM. */
-int migrated_add(struct migrated *migrated, const struct vport_spec *spec);
+/* Remembers the vport. Beyond DFW_MAX_VPORTS the oldest is forgotten. */
+void migrated_add(struct migrated *migrated, const struct vport_spec *spec);
 /* Writes the changes within a transaction. Call migrated_saved() after its commit. */
 void migrated_write(const struct migrated *migrated, struct db *db);
 void migrated_saved(struct migrated *migrated);

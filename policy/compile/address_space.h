@@ -46,9 +46,7 @@ struct address_class {
 };
 
 struct set_list {
-	uint32_t *items;
-	size_t nr;
-	size_t capacity;
+	LIST_OF(uint32_t);
 };
 
 /* A derived set is a formula over other sets, as for a group with exceptions. It holds the
@@ -62,9 +60,7 @@ struct derived_set {
 };
 
 struct derived_sets {
-	struct derived_set *items; /* sorted by set number */
-	size_t nr;
-	size_t capacity;
+	LIST_OF(struct derived_set); /* sorted by set number */
 };
 
 struct address_node;
@@ -163,13 +159,5 @@ int address_space_each(const struct address_space *space, uint64_t layer, addres
 int address_space_within(const struct address_space *space, uint64_t layer,
 			 const struct dfw_addr *address, uint32_t bits, address_space_visit *each,
 			 void *data, uint32_t *class);
-
-/* Returns whether the address lies in 1::/16, which the tables use for internal keys such as host
- * names. A vport's address in that range is put in no group, or such a key would get the vport's
- * rights. */
-static inline bool stands_for_name(const struct dfw_addr *address)
-{
-	return (address->bytes[0] << 8 | address->bytes[1]) == DFW_NAME_FIRST;
-}
 
 #endif

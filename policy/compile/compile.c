@@ -117,9 +117,7 @@ bool end_is_mixed(const struct compiler *compiler, const struct operand_list *li
  * which of a vport's own addresses the group matches. */
 static void note_telling(struct compiler *compiler, const struct operand_list *list, bool *seen)
 {
-	for (size_t i = 0; i < list->nr; i++) {
-		const struct operand *operand = &list->items[i];
-
+	list_for_each (operand, list) {
 		if (operand->kind == OPERAND_GROUP) {
 			if (seen[operand->group->index])
 				continue;
@@ -150,8 +148,7 @@ static void match_vports(struct compiler *compiler, const struct operand_list *l
 	memset(match->in, 0, words * sizeof(uint64_t));
 	memset(match->out, 0, words * sizeof(uint64_t));
 	match->has_addresses = false;
-	for (size_t i = 0; i < list->nr; i++) {
-		const struct operand *operand = &list->items[i];
+	list_for_each (operand, list) {
 		uint64_t *bits = operand->negated ? match->out : match->in;
 
 		all &= operand->negated;
@@ -369,9 +366,7 @@ struct address_set_key {
 };
 
 struct characters {
-	char *items;
-	size_t nr;
-	size_t capacity;
+	LIST_OF(char);
 };
 
 static void append_text(struct arena *arena, struct characters *out, const char *text)
@@ -524,9 +519,7 @@ static void list_sets(struct compiler *compiler, const struct group *group,
 		*list_push(&compiler->scratch, sets) =
 			keyed_set(compiler, &key, sizeof(key), &direct);
 	}
-	for (size_t i = 0; i < list->nr; i++) {
-		const struct operand *operand = &list->items[i];
-
+	list_for_each (operand, list) {
 		if (operand->negated != negated || operand->kind == OPERAND_ANY ||
 		    (group && operand->kind == OPERAND_PREFIX))
 			continue;
@@ -743,7 +736,7 @@ static void add_group(struct compiler *compiler, const struct group *group)
 				&compiler->members[compiled->present.items[i]];
 			uint64_t layer;
 
-			if (!stands_for_name(&member->address) &&
+			if (!dfw_address_is_name(&member->address) &&
 			    layer_of_space(compiler->out, member->space, &layer))
 				address_space_add(&compiler->addresses, layer, &member->address,
 						  member->prefix_bits, compiled->sets.items[set]);
@@ -751,15 +744,17 @@ static void add_group(struct compiler *compiler, const struct group *group)
 	}
 }
 
+/* The tables use 1::/16 for internal keys such as host names. A vport's address in that range is
+ * put in no group, or such a key would get the vport's rights. */
 static void add_vport_addresses(struct compiler *compiler, const struct policy_vport *vport,
 				uint64_t layer, uint32_t set)
 {
 	for (size_t i = 0; i < vport->nr_addresses; i++)
-		if (vport_keeps(vport, i) && !stands_for_name(&vport->addresses[i]))
+		if (vport_keeps(vport, i) && !dfw_address_is_name(&vport->addresses[i]))
 			address_space_add(&compiler->addresses, layer, &vport->addresses[i],
 					  DFW_ADDR_BITS, set);
 	for (size_t i = 0; i < vport->nr_prefixes; i++)
-		if (!stands_for_name(&vport->prefixes[i].address))
+		if (!dfw_address_is_name(&vport->prefixes[i].address))
 			address_space_add(&compiler->addresses, layer, &vport->prefixes[i].address,
 					  vport->prefixes[i].bits, set);
 }

@@ -8,7 +8,6 @@
 #include <string.h>
 
 #include "arena.h"
-#include "util.h"
 #include "v4_tree.h"
 
 #define V4_BITS	    32
@@ -22,9 +21,7 @@ struct item {
 };
 
 struct items {
-	struct item *items; /* sorted, outer ones before those in them */
-	size_t nr;
-	size_t capacity;
+	LIST_OF(struct item); /* sorted, outer ones before those in them */
 	struct arena *arena;
 };
 
@@ -179,8 +176,7 @@ static int paint_roots(struct painter *painter, uint32_t address, uint32_t bits,
 
 	for (uint32_t i = 0; i < nr; i++)
 		classes[i] = class;
-	for (size_t i = 0; i < items->nr; i++) {
-		const struct item *item = &items->items[i];
+	list_for_each (item, items) {
 		uint32_t root = item->address >> (V4_BITS - DFW_V4_ROOT_BITS);
 
 		for (uint32_t n = 0;

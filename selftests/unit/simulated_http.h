@@ -75,10 +75,9 @@ void http_cancel(struct http_call *call)
 		call->path = NULL;
 }
 
-int http_authorize(struct http *http UNUSED, const char *token)
+void http_authorize(struct http *http UNUSED, const char *token)
 {
 	authorization = text("%s", token);
-	return 0;
 }
 
 int http_open(const struct http_config *config UNUSED, struct http **http UNUSED)
@@ -105,9 +104,9 @@ int64_t http_next(const struct http *http UNUSED)
 	return INT64_MAX;
 }
 
-char *http_escape(const char *plain)
+const char *http_escape(struct arena *memory UNUSED, const char *plain)
 {
-	return strdup(plain);
+	return plain;
 }
 
 const char *http_url_error(const char *url UNUSED)

@@ -140,7 +140,7 @@ static void rebase_forgets(void)
 		for (uint8_t i = 2; i <= 4; i++)
 			registry_delete(&a.registry, ENTRY_VPORT, vport(i));
 		put(&a, 9, 1, 1);
-		CHECK(registry_rebase(&a.registry) == 0);
+		registry_rebase(&a.registry);
 		CHECK(registry_origin(&a.registry, 1)->nr == 2);
 		/* b hears nothing of the deletes: their tombstones are gone. */
 		CHECK(pass(&a, &b, 1, known(&b, 1)));
@@ -196,7 +196,7 @@ static void forgotten_incarnation(void)
 		static struct host twin;
 
 		gossip_init(&twin.gossip, &env);
-		CHECK(registry_init(&twin.registry, &twin.gossip, 1, (1ULL << 32) + 1000) == 0);
+		registry_init(&twin.registry, &twin.gossip, 1, (1ULL << 32) + 1000);
 		CHECK(registry_overtake(&twin.registry, (1ULL << 32) - 1) == 0);
 		CHECK(!twin.registry.overtaken);
 		CHECK(registry_overtake(&twin.registry, (1ULL << 32) + 5) == 0);
@@ -304,7 +304,7 @@ static void rebase_order(void)
 			     (struct slice){0});
 		for (uint8_t i = 1; i <= 3; i++)
 			put(&certified, i, 1, 5);
-		CHECK(registry_rebase(&certified.registry) == 0);
+		registry_rebase(&certified.registry);
 		own = registry_origin(&certified.registry, 5);
 		CHECK(own->nr == 5 && own->entries[0]->kind == ENTRY_CERTIFICATE &&
 		      own->entries[4]->kind == ENTRY_HOST);
@@ -331,8 +331,7 @@ static void max_entries(void)
 			;
 		CHECK(registry_origin(&other.registry, 7)->nr == ENTRIES_MAX);
 		for (uint32_t i = 1000; other.registry.origins.nr < ORIGINS_MAX; i++)
-			if (!CHECK(registry_know(&other.registry, i) == 0))
-				break;
+			registry_know(&other.registry, i);
 		CHECK(!pass(&a, &other, 1, 0) && !registry_origin(&other.registry, 1));
 		registry_free(&many.registry);
 		registry_free(&other.registry);

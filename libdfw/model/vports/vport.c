@@ -32,25 +32,26 @@ void spec_free(struct vport_spec *spec)
 	free(spec);
 }
 
-/* Returns a spec with the defaults, but without a uuid. NULL: no memory. */
+/* Returns a spec with the defaults, but without a uuid. */
 static struct vport_spec *spec_alloc(void)
 {
-	struct vport_spec *spec = calloc(1, sizeof(*spec));
+	struct vport_spec *spec = must_have(calloc(1, sizeof(*spec)));
 
-	if (!spec)
-		return NULL;
 	strcpy(spec->profile, DEFAULT_PROFILE);
 	spec->epoch = 1;
 	spec->adopt_seconds = ADOPT_IF_BUSY;
 	return spec;
 }
 
+void spec_release(void *spec)
+{
+	spec_free(spec);
+}
+
 struct vport_spec *spec_new(void)
 {
 	struct vport_spec *spec = spec_alloc();
 
-	if (!spec)
-		return NULL;
 	/* A random UUID (RFC 9562 5.4). getrandom() never returns a short read for so few bytes. */
 	if (getrandom(spec->uuid, sizeof(spec->uuid), 0) != sizeof(spec->uuid)) {
 		free(spec);
@@ -61,19 +62,24 @@ struct vport_spec *spec_new(void)
 	return spec;
 }
 
+/* Appends a copy of a tag that is known to be valid. */
+static void append_tag(struct vport_spec *spec, const char *key, const char *value)
+{
+	spec->tags = must_have(reallocarray(spec->tags, spec->nr_tags + 1, sizeof(*spec->tags)));
+	spec->tags[spec->nr_tags++] = (struct policy_tag){.key = must_have(strdup(key)),
+							  .value = must_have(strdup(value))};
+}
+
 struct vport_spec *spec_copy(const struct vport_spec *spec)
 {
-	_cleanup_spec_ struct vport_spec *copy = malloc(sizeof(*copy));
+	struct vport_spec *copy = must_have(malloc(sizeof(*copy)));
 
-	if (!copy)
-		return NULL;
 	*copy = *spec;
 	copy->tags = NULL;
 	copy->nr_tags = 0;
 	for (size_t i = 0; i < spec->nr_tags; i++)
-		if (spec_add_tag(copy, spec->tags[i].key, spec->tags[i].value) < 0)
-			return NULL;
-	return TAKE_PTR(copy);
+		append_tag(copy, spec->tags[i].key, spec->tags[i].value);
+	return copy;
 }
 
 int spec_set_name(struct vport_spec *spec, const char *name)
@@ -372,15 +378,6 @@ const size_t nr_vport_fields = ARRAY_SIZE(vport_fields);
 	CHECK_##shape(member)
 VPORT_FIELDS(CHECK_FIELD, )
 
-/* Whether one of the `nr` addresses is `addr`. */
-static bool list_has(const struct dfw_addr *list, size_t nr, const struct dfw_addr *addr)
-{
-	for (size_t i = 0; i < nr; i++)
-		if (memcmp(&list[i], addr, sizeof(*addr)) == 0)
-			return true;
-	return false;
-}
-
 /* ---- Its device ------------------------------------------------------------------------------ */
 
 bool spec_is_tap(const struct vport_spec *spec, const struct link_event *link)
@@ -470,7 +467,7 @@ bool spec_enters_space(const struct vport_spec *spec, const struct vport_spec *b
 
 bool spec_has(const struct vport_spec *spec, const struct dfw_addr *addr)
 {
-	return list_has(spec->addresses, spec->nr_addresses, addr);
+	return addr_listed(spec->addresses, spec->nr_addresses, addr);
 }
 
 bool spec_has_within(const struct vport_spec *spec, const struct dfw_addr *addr)
@@ -558,7 +555,7 @@ int spec_learn(struct vport_spec *spec, const struct dfw_addr *addr)
 
 bool spec_has_learned(const struct vport_spec *spec, const struct dfw_addr *addr)
 {
-	return list_has(spec->learned, spec->nr_learned, addr);
+	return addr_listed(spec->learned, spec->nr_learned, addr);
 }
 
 void spec_forget(struct vport_spec *spec, const struct dfw_addr *addr)
@@ -575,7 +572,7 @@ void spec_forget(struct vport_spec *spec, const struct dfw_addr *addr)
 bool spec_must_unlearn(const struct vport_spec *spec, const struct vport_spec *other)
 {
 	for (size_t i = 0; i < spec->nr_learned && specs_meet(spec, other); i++)
-		if (list_has(other->addresses, nr_claimed(other), &spec->learned[i]))
+		if (addr_listed(other->addresses, nr_claimed(other), &spec->learned[i]))
 			return true;
 	return false;
 }
@@ -587,7 +584,7 @@ void spec_unlearn(struct vport_spec *spec, const struct vport_spec *other)
 	if (!specs_meet(spec, other))
 		return;
 	for (size_t i = 0; i < spec->nr_learned; i++)
-		if (!list_has(other->addresses, nr_claimed(other), &spec->learned[i]))
+		if (!addr_listed(other->addresses, nr_claimed(other), &spec->learned[i]))
 			spec->learned[kept++] = spec->learned[i];
 	spec->nr_learned = kept;
 	spec_derive_addresses(spec);
@@ -631,8 +628,6 @@ static bool has_space_for_tag(const struct vport_spec *spec, const char *key, co
 
 int spec_add_tag(struct vport_spec *spec, const char *key, const char *value)
 {
-	_cleanup_free_ char *own_key = NULL, *own_value = NULL;
-	struct policy_tag *tags;
 
 	/* Written as KEY=VALUE, the tag would be read back with a shorter key. */
 	if (key && strchr(key, '='))
@@ -648,16 +643,7 @@ int spec_add_tag(struct vport_spec *spec, const char *key, const char *value)
 			"tag \"%.80s\": a vport has at most %d tags beside " POLICY_QUARANTINE
 			" and " POLICY_HOST ", of %d bytes together",
 			key, SPEC_TAGS - 2, SPEC_TAGS_BYTES);
-	tags = reallocarray(spec->tags, spec->nr_tags + 1, sizeof(*tags));
-	if (!tags)
-		return -ENOMEM;
-	spec->tags = tags;
-	own_key = strdup(key);
-	own_value = strdup(value);
-	if (!own_key || !own_value)
-		return -ENOMEM;
-	spec->tags[spec->nr_tags++] =
-		(struct policy_tag){.key = TAKE_PTR(own_key), .value = TAKE_PTR(own_value)};
+	append_tag(spec, key, value);
 	return 0;
 }
 
@@ -1029,19 +1015,19 @@ static int read_learned(struct vport_spec *spec, json_t *list)
 
 int spec_follow(struct vport_spec *spec, const json_t *before, const json_t *now)
 {
-	_cleanup_json_ json_t *changes = json_object();
-	int r = changes ? 0 : -ENOMEM;
+	_cleanup_json_ json_t *changes = must_have(json_object());
+	int r = 0;
 
-	for (size_t i = 0; i < nr_vport_fields && r == 0; i++) {
+	for (size_t i = 0; i < nr_vport_fields; i++) {
 		const char *key = vport_fields[i].key;
 		json_t *value = json_object_get(now, key);
 
 		if (value && strcmp(key, "dev") != 0 &&
 		    !json_equal(value, json_object_get(before, key)) &&
 		    json_object_set(changes, key, value) < 0)
-			r = -ENOMEM;
+			out_of_memory();
 	}
-	if (r == 0 && json_object_get(changes, "tags"))
+	if (json_object_get(changes, "tags"))
 		r = spec_quarantine(spec, false);
 	if (r == 0)
 		r = spec_read(spec, changes);
@@ -1082,11 +1068,8 @@ int spec_from_json(const json_t *json, struct vport_spec **spec)
 {
 	_cleanup_spec_ struct vport_spec *read = spec_alloc();
 	const char *pattern = json_text(json, "pattern");
-	int r;
+	int r = spec_set_name(read, json_text(json, "name"));
 
-	if (!read)
-		return -ENOMEM;
-	r = spec_set_name(read, json_text(json, "name"));
 	if (r == 0)
 		r = spec_read(read, json);
 	if (r == 0)
@@ -1115,6 +1098,15 @@ int spec_from_json(const json_t *json, struct vport_spec **spec)
 /* ---- Conflicts ------------------------------------------------------------------------------- */
 
 #define taken(...) fail(-EEXIST, __VA_ARGS__)
+
+bool prefixes_list(const struct policy_prefix *prefixes, size_t nr, const struct dfw_addr *address)
+{
+	for (size_t i = 0; i < nr; i++)
+		if (prefixes[i].bits == DFW_ADDR_BITS &&
+		    memcmp(&prefixes[i].address, address, sizeof(*address)) == 0)
+			return true;
+	return false;
+}
 
 /* Whether the vport has this single address as a shared one. */
 static bool shares(const struct vport_spec *spec, const struct dfw_addr *addr)
@@ -1146,7 +1138,7 @@ int spec_conflict(const struct vport_spec *spec, const struct vport_spec *other)
 	for (size_t i = 0; i < nr_claimed(spec); i++) {
 		const struct dfw_addr *address = &spec->addresses[i];
 
-		if (list_has(other->addresses, nr_claimed(other), address))
+		if (addr_listed(other->addresses, nr_claimed(other), address))
 			return taken("ip %s belongs to vport %s already; tenants with the same "
 				     "addresses need --network",
 				     addr_format(address, text), other->name);
@@ -1155,7 +1147,7 @@ int spec_conflict(const struct vport_spec *spec, const struct vport_spec *other)
 				     addr_format(address, text), other->name);
 	}
 	for (size_t i = 0; i < spec->nr_shared_ips; i++)
-		if (list_has(other->addresses, nr_claimed(other), &spec->shared_ips[i].address))
+		if (addr_listed(other->addresses, nr_claimed(other), &spec->shared_ips[i].address))
 			return taken("ip %s belongs to vport %s alone: give it to both as shared",
 				     addr_format(&spec->shared_ips[i].address, text), other->name);
 	return 0;

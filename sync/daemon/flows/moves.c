@@ -7,13 +7,10 @@
 #include "libdfw/cluster/migration_records.h"
 #include "json.h"
 #include "log.h"
-#include "policy/policy.h"
 #include "sync/daemon/counters.h"
 #include "sync/daemon/daemon.h"
-#include "sync/daemon/vports/vport_text.h"
 #include "moves.h"
 #include "libdfw/pins/view_pins.h"
-#include "libdfw/model/vports/vlans.h"
 
 #define WAIT_MS	     10000
 #define WAIT_MAX_MS  20000 /* so that the caller notices a daemon that does not answer */
@@ -166,10 +163,8 @@ struct move_call {
 static int wait_for_move(struct syncd *d, struct control_call *call,
 			 const struct local_vport *vport, enum wait_for wait, int64_t ms)
 {
-	struct move_call *waiting = malloc(sizeof(*waiting));
+	struct move_call *waiting = must_have(malloc(sizeof(*waiting)));
 
-	if (!waiting)
-		return fail_errno(-ENOMEM, "cannot wait");
 	*waiting = (struct move_call){
 		.next = d->moves.waiting,
 		.call = call,

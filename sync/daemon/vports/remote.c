@@ -9,7 +9,6 @@
 
 #include "libdfw/model/vports/claims.h"
 #include "libdfw/model/state_file.h"
-#include "libdfw/rpc/operation.h"
 #include "libdfw/vports/vport_view.h"
 #include "json.h"
 #include "log.h"
@@ -141,9 +140,7 @@ struct found_vport {
 struct collection {
 	const struct syncd *d;
 	struct hostmap hosts; /* holds struct host_view */
-	struct found_vport *items;
-	size_t nr;
-	size_t capacity;
+	LIST_OF(struct found_vport);
 };
 
 static void collection_free(struct collection *collection)
@@ -310,7 +307,7 @@ static bool lacks_grant(const struct syncd *d, const struct found_vport *found)
 	    describe_found(d, found, &vport) < 0)
 		return false;
 	list = json_pack("[O]", vport);
-	return remote_vports_put(&one, list) > 0 && remote_lacks_grant(one.list[0], policy) > 0;
+	return remote_vports_put(&one, list) > 0 && remote_lacks_grant(one.list[0], policy);
 }
 
 /* dfwd resolves conflicts between vports, but does not know all decisions of operators. Marks a
