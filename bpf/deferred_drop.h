@@ -42,16 +42,15 @@ static __always_inline __u64 local_port_hash(const struct packet *p)
 
 /* Handles an outgoing packet that the host forwards with its own source address. If it is the reply
  * to a denied packet, remembers that its local port is forwarded by DNAT. */
-DFW_STEP int note_forwarded_reply(const struct packet *p)
+static __always_inline void note_forwarded_reply(const struct packet *p)
 {
 	__u64 hash;
 
-	if (!p || !p->hash || deferred_flows[p->hash % FORWARD_CACHE] != p->hash)
-		return 0;
+	if (!p->hash || deferred_flows[p->hash % FORWARD_CACHE] != p->hash)
+		return;
 	hash = local_port_hash(p);
 	forwarded_ports[hash % FORWARD_CACHE].hash = hash;
 	forwarded_ports[hash % FORWARD_CACHE].until_ns = p->now_ns + FORWARDED_PORT_NS;
-	return 0;
 }
 
 static __always_inline bool port_is_forwarded(const struct packet *p)
@@ -65,9 +64,9 @@ static __always_inline bool port_is_forwarded(const struct packet *p)
 /* Must the drop of this incoming packet be left to nftables? That is so if the host may still
  * forward the packet, and on a device without Ethernet headers, where the datapath cannot send a
  * rejection itself. */
-DFW_STEP bool drop_must_wait(context_t *ctx, const struct packet *p)
+static __always_inline bool drop_must_wait(context_t *ctx, const struct packet *p)
 {
-	if (!p || ctx->ifindex == LOOPBACK_IFINDEX || !context_for_host(ctx))
+	if (ctx->ifindex == LOOPBACK_IFINDEX || !context_for_host(ctx))
 		return false;
 	if (p->ethertype != ETH_P_IP && p->ethertype != ETH_P_IPV6)
 		return false;

@@ -17,6 +17,7 @@
 
 #include "bpf/track/association.h"
 #include "staged_policy.h"
+#include "capture.h"
 #include "bpf/guard/challenge.h"
 #include "deferred_drop.h"
 #include "bpf/names/dns_guard.h"
@@ -802,6 +803,8 @@ static __always_inline int handle_fully(context_t *ctx, struct packet *p,
 			return TC_ACT_UNSPEC;
 		reason = monitor_spare(p, config, reason) ?: reason;
 	}
+	if (unlikely(config->flags & DFW_VPORT_CAPTURED || p->own_slot))
+		capture_packet(ctx, p, reason);
 	count_rule(p, config);
 	if (unlikely(p->wanted))
 		event_wanted(ctx, p, reason);
@@ -1036,8 +1039,9 @@ static __always_inline bool sum_and_offload_ok(context_t *ctx, const struct fast
  * the host may lack. */
 static __always_inline bool fast_path_applies(context_t *ctx, const struct dfw_vport_config *config)
 {
-	const __u32 flags = config->flags & (DFW_VPORT_READY | DFW_VPORT_HELD |
-					     DFW_VPORT_UPGRADING | DFW_VPORT_HOST);
+	const __u32 flags =
+		config->flags & (DFW_VPORT_READY | DFW_VPORT_HELD | DFW_VPORT_UPGRADING |
+				 DFW_VPORT_HOST | DFW_VPORT_CAPTURED);
 
 	if (likely(flags == DFW_VPORT_READY))
 		return true;

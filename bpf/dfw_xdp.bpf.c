@@ -86,6 +86,8 @@ DFW_STEP enum dfw_outcome decide_new(struct xdp_md *ctx, struct packet *p, bool 
 
 	if (!config)
 		return DFW_OUTCOME_NOT_READY;
+	if (config->flags & DFW_VPORT_CAPTURED)
+		return DFW_OUTCOME_UNDECIDED;
 	ruling = fast_judge(ctx, p, config);
 	asks = ruling.reason == DFW_REASON_SYN_CHALLENGE;
 	if (ruling.reason == DFW_REASON_PASSED || (asks && !(whole && may_answer())) ||

@@ -36,6 +36,8 @@
  *   proven            ARRAY struct dfw_proven
  *   events            RINGBUF struct dfw_event
  *   event_losses      PERCPU_ARRAY[1] u64
+ *   captures          ARRAY struct dfw_capture
+ *   capture_rings     ARRAY_OF_MAPS of RINGBUF struct dfw_captured
  *   listeners         ARRAY[1] u32: a bit for each flow event (enum dfw_event_type) that has a
  *                     listener
  *   changes           RINGBUF struct dfw_change

@@ -123,7 +123,8 @@ enum dfw_vport_flag {
 	DFW_VPORT_HAS_RESOLVER = 1 << 23, /* a rule names a trusted DNS resolver */
 	/* On a macvtap or for the host: dfw_out runs at the egress, and dfw_in at the ingress. */
 	DFW_VPORT_REVERSED = 1 << 24,
-	DFW_VPORT_STEERED = 1 << 26, /* a rule has `mirror` or `inspect` */
+	DFW_VPORT_CAPTURED = 1 << 25, /* `captures` is not 0, so all packets take the slow path */
+	DFW_VPORT_STEERED = 1 << 26,  /* a rule has `mirror` or `inspect` */
 };
 #define DFW_VPORT_UPGRADING (DFW_VPORT_JOINING | DFW_VPORT_LEADING)
 
@@ -147,7 +148,7 @@ enum dfw_vport_flag {
  * configuration is replaced. */
 #define DFW_VPORT_SWITCHES                                                          \
 	(DFW_VPORT_HELD | DFW_VPORT_WATCHED | DFW_VPORT_SHARED | DFW_VPORT_COPIED | \
-	 DFW_VPORT_STAGED_POLICY | DFW_VPORT_UPGRADING | DFW_VPORT_REVERSED)
+	 DFW_VPORT_STAGED_POLICY | DFW_VPORT_UPGRADING | DFW_VPORT_REVERSED | DFW_VPORT_CAPTURED)
 
 enum dfw_address_flag {
 	DFW_ADDRESS_LEARNED = 1 << 0, /* learned from traffic: another host may claim it, too */
@@ -182,9 +183,9 @@ DFW_ASSERT_SIZE(struct dfw_vport_spaces, 168);
 #define DFW_MAX_SIBLINGS      32
 
 /* A vport as the datapath sees it: the only value of its `config` map. Only the switches in
- * `flags`, and `next_sibling`, change in place. Any other change makes a new map and swaps it into
- * the outer map, so that no packet sees half of the change. The members that packets of known flows
- * need come first, to fit in few cache lines. */
+ * `flags`, `next_sibling` and `captures` change in place. Any other change makes a new map and
+ * swaps it into the outer map, so that no packet sees half of the change. The members that packets
+ * of known flows need come first, to fit in few cache lines. */
 struct dfw_vport_config {
 	__u32 slot;
 	__u32 flags;		       /* enum dfw_vport_flag */
@@ -228,7 +229,8 @@ struct dfw_vport_config {
 	__u32 next_sibling; /* 1 + the next slot in the ring of its siblings; 0: it has none */
 	/* With DFW_VPORT_STEERED: the VLAN that names it in steered packets; 0: none was free. */
 	__u32 steering_tag;
-	__u32 reserved[6];
+	__u32 captures; /* a bit for each capture that selects it, see <dfw/capture.h> */
+	__u32 reserved[5];
 	struct dfw_vlans vlans;
 	struct dfw_vport_spaces spaces;
 };

@@ -32,6 +32,7 @@
 	X(events)          \
 	X(event_losses)    \
 	X(listeners)       \
+	X(captures)        \
 	X(changes)         \
 	X(change_losses)   \
 	X(tombstones)      \
@@ -54,6 +55,7 @@
 	X(limits)            \
 	X(counters)          \
 	X(states)            \
+	X(capture_rings)     \
 	X(rule_infos)        \
 	X(row_refs)          \
 	X(row_chunks)        \

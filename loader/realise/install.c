@@ -364,6 +364,7 @@ static int fill_config(struct revision *revision, size_t i, const struct dfw_vpo
 	config->slot = active->slot;
 	config->flags = active->flags & DFW_VPORT_SWITCHES;
 	config->next_sibling = active->next_sibling;
+	config->captures = active->captures;
 	config->led_since_cs = active->led_since_cs;
 	config->rules_due_s = active->rules_due_s;
 	spec_take_profile(spec, revision_profile(revision, i), config);

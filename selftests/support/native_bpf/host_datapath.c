@@ -37,6 +37,8 @@ void host_begin(void)
 	HOST_MAP(proven);
 	HOST_RING(events);
 	HOST_MAP(event_losses);
+	HOST_MAP(captures);
+	HOST_OUTER(capture_rings);
 	HOST_MAP(listeners);
 	host_map_update(&listeners, &(uint32_t){0}, &(uint32_t){1}, BPF_ANY);
 	HOST_RING(changes);
