@@ -138,6 +138,7 @@ static void connect_parts(struct dfwd *d)
 	d->realised.steering.vports = &d->vports;
 	d->flow_log.scan.realised = &d->realised;
 	d->self_check.realised = &d->realised;
+	d->captures.realised = &d->realised;
 	d->sweep.instance = &d->instance;
 	d->sweep.events = &d->events;
 	d->sweep.object = &d->object;
@@ -384,6 +385,8 @@ int daemon_start(struct dfwd *d)
 		rule_stats_follow(&d->vports, d->realised.policy);
 	}
 	if (r == 0)
+		r = captures_open(&d->captures);
+	if (r == 0)
 		r = control_open(d);
 	if (r < 0)
 		return r;
@@ -628,6 +631,7 @@ static void dfwd_turn(void *data)
 		early_block_update(&d->early_block);
 		siblings_link(&d->vports);
 		cluster_link_turn(d);
+		captures_turn(&d->captures);
 		if (name_lookups_turn(&d->name_lookups))
 			events_consume(&d->events);
 		loop_wake(&d->loop, flow_log_hurry(&d->flow_log) ? d->loop.now_ms : d->tick_ms);
@@ -673,6 +677,7 @@ void daemon_stop(struct dfwd *d)
 	early_block_end(&d->early_block);
 	control_close(d);
 	cluster_link_close(d);
+	captures_close(&d->captures);
 	rule_stats_close(&d->vports, d->realised.policy);
 	long_flows_close();
 	service_flows_close();

@@ -241,7 +241,7 @@ static int call_for_user(const struct api_monitor *monitor, const struct api_use
 	const struct operation *row = operation_find(name);
 	json_t *arguments = json_object_get(request, "arguments");
 	const bool limited = row && user->role != USER_OPERATOR;
-	const bool charged = limited && row->writes;
+	bool charged = limited && row->writes;
 	enum dfw_status status = DFW_FAILED;
 	unsigned int seconds;
 	int r = api_share_begin_call(&monitor->share, turn_of(user, row));
@@ -252,6 +252,12 @@ static int call_for_user(const struct api_monitor *monitor, const struct api_use
 	if (charged && (seconds = api_share_write_delay(&monitor->share))) {
 		log_warning("%s: %s writes too much, and is refused", monitor->peer, user->name);
 		return refuse_write(reply, seconds);
+	}
+	/* A capture pays for its audit entry in advance, and lets its user write while it runs. */
+	if (charged && row == OPERATION(capture)) {
+		api_share_charge_write(&monitor->share, arguments, NULL);
+		api_share_end_call(&monitor->share);
+		charged = false;
 	}
 	if (r > 0)
 		check_login_again(&stream);

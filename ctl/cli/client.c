@@ -138,6 +138,22 @@ static void print_error_lines(const char *command, const char *text)
 	}
 }
 
+volatile sig_atomic_t was_interrupted;
+
+static void note_interrupt(int signal)
+{
+	(void)signal;
+	was_interrupted = 1;
+}
+
+void catch_interrupts(void)
+{
+	const struct sigaction action = {.sa_handler = note_interrupt, .sa_flags = SA_RESTART};
+
+	sigaction(SIGINT, &action, NULL);
+	sigaction(SIGTERM, &action, NULL);
+}
+
 /* The hosts already reported as not answering, so that each is reported only once. */
 static struct string_set lacking;
 

@@ -5,6 +5,8 @@
 /* Calls the operations of dfw's API through libdfw, and prints their errors. With the option -j,
  * dfwctl prints results as JSON. */
 
+#include <signal.h>
+
 #include <dfw/api.h>
 
 #include "libdfw/rpc/operation.h"
@@ -85,6 +87,11 @@ enum exit_status decode_result(const struct value_type *type, const json_t *json
 		return function(call, &result);                                               \
 	}                                                                                     \
 	extern const struct operation operation_##name
+
+/* After catch_interrupts(), SIGINT and SIGTERM only set `was_interrupted`, so that a stream can end
+ * cleanly. */
+extern volatile sig_atomic_t was_interrupted;
+void catch_interrupts(void);
 
 bool answer_was_incomplete(void);
 /* Makes the next call report the hosts that do not answer, even if they were reported before. */

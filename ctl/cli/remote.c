@@ -10,6 +10,7 @@
 #include "libdfw/system/http_client.h"
 #include "input.h"
 #include "remote.h"
+#include "word_list.h"
 
 #define SCHEME		  "https://"
 #define TOKEN_BYTES	  256
@@ -185,7 +186,7 @@ static json_t *call_server(const struct dfw_context *context, const char *name,
 			      on_call_done, &answer, &call);
 	if (r < 0)
 		return reply_unreachable(strerror(-r), false);
-	await_answer(&answer, context->each && strcmp(name, "watch") == 0);
+	await_answer(&answer, context->each && word_listed("watch capture", name));
 	if (!answer.done)
 		http_cancel(call);
 	json_decref(answer.last_line);

@@ -1,119 +1,160 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Writes pcapng (draft-ietf-opsawg-pcapng, sections 3 and 4), because libpcap cannot write
- * comments. Numbers are in host byte order, which the first block declares. */
+/* The command `capture`: writes the packets of a vport or a rule into a file, as they come. */
 #include <pcap/pcap.h>
 
-#include "addr.h"
-#include "capture.h"
-#include "duration.h"
-#include "util.h"
+#include "capture_file.h"
+#include "ctl/cli/client.h"
+#include "ctl/cli/options.h"
+#include "policy/language/words.h"
 
-#include <dfw/event.h>
+struct running_capture {
+	const struct invocation *call;
+	const char *path; /* NULL: only -j is given */
+	struct capture_file file;
+	bool has_begun;
+	unsigned long long nr_packets, nr_lost;
+	enum exit_status status;
+};
 
-#define SECTION_HEADER	  0x0a0d0d0a
-#define INTERFACE	  1
-#define ENHANCED_PACKET	  6
-#define BYTE_ORDER_MAGIC  0x1a2b3c4d
-#define LINKTYPE_ETHERNET 1
-#define OPTION_COMMENT	  1
-
-#define PADDED(bytes) (((bytes) + 3) & ~(size_t)3)
-
-/* Writes a block. The `bytes` of its body are a multiple of 4. */
-static void write_block(FILE *file, uint32_t type, const void *body, size_t bytes)
+/* Compiles the command's arguments, which are the words of a tcpdump expression. Hosts get only the
+ * result, so no daemon parses a user's text. */
+static enum exit_status compile_filter(const struct invocation *call, struct arena *arena,
+				       struct u32_list *filter)
 {
-	const uint32_t head[2] = {type, (uint32_t)bytes + 12};
+	const struct string_list words = {.items = call->arguments, .nr = call->nr_arguments};
+	const char *snaplen = given_value(call, "--snaplen");
+	const unsigned long bytes = snaplen ? number_value(snaplen) : CAPTURE_FILE_SNAPLEN;
+	pcap_t *pcap = must_have(pcap_open_dead(DLT_EN10MB, (int)MIN(bytes, CAPTURE_FILE_SNAPLEN)));
+	enum exit_status status = EXIT_DONE;
+	struct bpf_program program = {};
 
-	fwrite(head, sizeof(head), 1, file);
-	fwrite(body, 1, bytes, file);
-	fwrite(&head[1], sizeof(head[1]), 1, file);
+	if (pcap_compile(pcap, &program, strings_joined(arena, &words, " "), 1,
+			 PCAP_NETMASK_UNKNOWN) < 0)
+		status = input_error("FILTER: %s", pcap_geterr(pcap));
+	for (size_t i = 0; i < program.bf_len; i++) {
+		*list_push(arena, filter) = program.bf_insns[i].code;
+		*list_push(arena, filter) = program.bf_insns[i].jt;
+		*list_push(arena, filter) = program.bf_insns[i].jf;
+		*list_push(arena, filter) = program.bf_insns[i].k;
+	}
+	pcap_freecode(&program);
+	pcap_close(pcap);
+	return status;
 }
 
-static void write_capture_head(FILE *file)
+/* Takes an element of the stream. The file is made only when the capture has begun, so that a wrong
+ * command leaves an existing one alone. */
+static int take_capture_batch(json_t *json, void *data)
 {
-	const struct {
-		uint32_t magic;
-		uint16_t version[2];
-		int64_t bytes; /* length of the section; -1: unknown */
-	} section = {BYTE_ORDER_MAGIC, {1, 0}, -1};
-	const struct {
-		uint16_t link_type, reserved;
-		uint32_t snap_bytes;
-	} interface = {LINKTYPE_ETHERNET, 0, DFW_EVENT_FRAME_BYTES};
+	_cleanup_arena_ struct arena scratch = {};
+	struct running_capture *capture = data;
+	const char *vport = given_value(capture->call, "--vport");
+	struct capture_batch batch;
 
-	write_block(file, SECTION_HEADER, &section, sizeof(section));
-	write_block(file, INTERFACE, &interface, sizeof(interface));
+	if (!json)
+		return was_interrupted || capture_file_is_abandoned(&capture->file);
+	if (!capture->has_begun && capture->path)
+		capture->status = capture_file_open(&capture->file, capture->path, vport);
+	if (capture->status == EXIT_FAILED)
+		return 1;
+	if (!capture->has_begun)
+		fprintf(stderr, "Capturing; press Ctrl-C to stop.\n");
+	capture->has_begun = true;
+	if (record_decode(capture_batch, json, &scratch, &batch) < 0) {
+		capture->status = command_error("a packet is malformed: do the versions differ?");
+		return 1;
+	}
+	if (batch.note) {
+		print_error("capture: %s", batch.note);
+		capture->status = EXIT_INCOMPLETE;
+	}
+	if (batch.limit)
+		fprintf(stderr, "The capture has reached its %s limit.\n", batch.limit);
+	capture->nr_packets += batch.packets.nr;
+	capture->nr_lost += batch.lost;
+	if (capture->call->json && json_dumpf(json, stdout, JSON_COMPACT) == 0)
+		putchar('\n');
+	for (size_t i = 0; capture->path && i < batch.packets.nr; i++)
+		capture_file_add(&capture->file, &batch.packets.items[i]);
+	return fflush(NULL) != 0;
 }
 
-/* Writes an Enhanced Packet Block: the frame, a comment option, and the end-of-options marker. */
-static void write_packet(FILE *file, const struct logged_drop *drop)
+static enum exit_status run_capture(const struct invocation *call)
 {
-	const uint64_t time = (uint64_t)time_parse_us(drop->head.time);
-	char comment[300];
-	struct {
-		uint32_t interface, time_high, time_low, captured, bytes;
-		uint8_t rest[PADDED(DFW_EVENT_FRAME_BYTES) + 4 + PADDED(sizeof(comment)) + 4];
-	} body = {.time_high = (uint32_t)(time >> 32),
-		  .time_low = (uint32_t)time,
-		  .bytes = drop->frame_bytes};
-	uint16_t option[2] = {OPTION_COMMENT};
-	uint8_t *at;
+	struct running_capture capture = {.call = call, .path = given_value(call, "--write")};
+	struct dfw_context context = context_of(call);
+	_cleanup_arena_ struct arena arena = {};
+	_cleanup_json_ json_t *reply = NULL;
+	struct capture_arguments arguments;
+	enum exit_status status;
 
-	snprintf(comment, sizeof(comment), "vport=%s direction=%s reason=%s rule=\"%s\"",
-		 drop->head.vport, event_packet_direction_text(&drop->packet), drop->packet.reason,
-		 string_or(drop->packet.rule, ""));
-	option[1] = (uint16_t)strlen(comment);
-	body.captured = (uint32_t)hex_parse(drop->frame, body.rest, DFW_EVENT_FRAME_BYTES);
-	at = mempcpy(body.rest + PADDED(body.captured), option, sizeof(option));
-	memcpy(at, comment, option[1]);
-	write_block(file, ENHANCED_PACKET, &body,
-		    (size_t)(at - (uint8_t *)&body) + PADDED(option[1]) + 4);
+	if (streq(capture.path, "-") && (call->json || isatty(STDOUT_FILENO)))
+		return input_error("-w -: the output must be a pipe or a file, without -j");
+	status = command_arguments(capture, call, &arena, &arguments);
+	if (status == EXIT_DONE)
+		status = compile_filter(call, &arena, &arguments.selection.filter);
+	if (status != EXIT_DONE)
+		return status;
+	if (given(call, "--size"))
+		size_parse(given_value(call, "--size"), CAPTURE_MAX_BYTES, &arguments.max_bytes);
+	catch_interrupts();
+	signal(SIGPIPE, SIG_IGN);
+	context.each = take_capture_batch;
+	context.data = &capture;
+	ctl_call(&context, "capture", operation_encode_arguments(&operation_capture, &arguments),
+		 &reply);
+	if (capture.has_begun)
+		json_object_del(reply, "missing"); /* the notes have named these hosts */
+	status = take_call_reply(call, reply, NULL);
+	if (capture.file.stream && capture_file_close(&capture.file) != EXIT_DONE)
+		return EXIT_FAILED;
+	if (capture.has_begun)
+		fprintf(stderr, "%llu packets captured, %llu lost\n", capture.nr_packets,
+			capture.nr_lost);
+	if (status != EXIT_DONE)
+		return status;
+	return capture.status;
 }
 
-enum exit_status capture_write(const char *path, const struct logged_drop_list *drops)
+static const char *check_capture_size(const char *value)
 {
-	bool standard = strcmp(path, "-") == 0;
-	FILE *file = standard ? stdout : fopen(path, "we");
-	bool failed;
+	uint64_t bytes;
 
-	if (!file)
-		return command_error("%s: %s", path, strerror(errno));
-	write_capture_head(file);
-	list_for_each (drop, drops)
-		write_packet(file, drop);
-	failed = fflush(file) != 0 || ferror(file);
-	if (!standard)
-		failed |= fclose(file) != 0;
-	if (failed)
-		return command_error("cannot write %s", path);
-	return EXIT_DONE;
+	if (size_parse(value, CAPTURE_MAX_BYTES, &bytes) < 0 || !bytes)
+		return "is not a size such as 500K or 100M, of at most 16G";
+	return NULL;
 }
 
-enum exit_status capture_read(const char *path, capture_each *each, void *data)
-{
-	char error[PCAP_ERRBUF_SIZE];
-	FILE *file = strcmp(path, "-") == 0 ? stdin : fopen(path, "re");
-	pcap_t *capture = file ? pcap_fopen_offline(file, error) : NULL;
-	const bool ethernet = capture && pcap_datalink(capture) == DLT_EN10MB;
-	struct pcap_pkthdr *head;
-	const u_char *frame;
-	int r = PCAP_ERROR;
+static const struct option_spec capture_options[] = {
+	VALUE_OPTION("--vport", "V", check_vport, "the packets of this vport, on any host",
+		     .completion = COMPLETE_VPORT, .required = true, .unless = "--rule"),
+	TEXT_OPTION("--rule", "RULE", "the packets that this rule decides: \"tier/name\""),
+	VALUE_OPTION("--write", "FILE", check_file, "the pcapng file; -: standard output",
+		     .letter = 'w', .completion = COMPLETE_FILE, .required = true,
+		     .unless = "--json"),
+	DURATION_OPTION("--duration", "TIME", "end after this time (10m)", .key = "ms"),
+	VALUE_OPTION("--size", "SIZE", check_capture_size, "end after this much data (100M)"),
+	COUNT_OPTION("--count", "end after N packets", .letter = 'c', .key = "max_packets"),
+	COUNT_OPTION("--snaplen", "keep only the first N bytes of each packet", .letter = 's'),
+	HOST_OPTION,
+};
 
-	if (!file)
-		return input_error("%s: %s", path, strerror(errno));
-	while (ethernet && (r = pcap_next_ex(capture, &head, &frame)) == 1)
-		if (each(frame, head->caplen, head->caplen < head->len, data))
-			break;
-	if (capture && !ethernet)
-		print_error("%s: was not captured on an Ethernet device", path);
-	else if (r == PCAP_ERROR)
-		print_error("%s: is not a capture of tcpdump or Wireshark, or is truncated: %s",
-			    path, capture ? pcap_geterr(capture) : error);
-	if (capture)
-		pcap_close(capture);
-	else
-		fclose(file);
-	if (r == PCAP_ERROR)
-		return EXIT_INPUT;
-	return EXIT_DONE;
-}
+const struct command capture_command = {
+	.name = "capture",
+	.argument = {.name = "FILTER",
+		     .help = "only packets that match this expression of pcap-filter(7)",
+		     .check = check_utf8,
+		     .key = "expression",
+		     .optional = true,
+		     .repeats = true},
+	OPTIONS(capture_options),
+	.help = "write the packets of a vport or a rule to a file for Wireshark",
+	.details =
+		"Passed and dropped packets are captured on all hosts, so a capture follows its VM "
+		"through a migration. Each packet has a comment with its vport, verdict and rule. "
+		"To watch live, use `-w - | wireshark -k -i -`. Packets that come too fast are "
+		"counted as lost. If a host has not captured all the time, the exit status is 4. "
+		"Only operator hosts receive packets from other hosts.",
+	.operation = "capture",
+	.run = run_capture,
+};

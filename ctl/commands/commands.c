@@ -80,6 +80,7 @@
 	X(flow_kill)        \
 	X(stats)            \
 	X(drops)            \
+	X(capture)          \
 	X(top)              \
 	X(trace)            \
 	X(watch)

@@ -4,7 +4,7 @@
 
 #include "libdfw/model/reasons.h"
 #include "libdfw/flows/drops.h"
-#include "capture.h"
+#include "capture_file.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/columns.h"
 #include "ctl/cli/options.h"
@@ -101,6 +101,36 @@ static void explain_reason(const struct logged_drop_list *drops, const struct re
 		printf("  ... and the same for %zu more.\n", said.nr - MAX_ADVICES);
 }
 
+static enum exit_status save_drops(const char *path, const char *vport,
+				   const struct logged_drop_list *drops)
+{
+	struct capture_file file;
+	const enum exit_status status = capture_file_open(&file, path, vport);
+
+	if (status != EXIT_DONE)
+		return status;
+	/* reordercap 4.0 fails on an interface that follows a packet. */
+	list_for_each (drop, drops)
+		capture_file_interface(&file, drop->head.vport);
+	list_for_each (drop, drops) {
+		const struct event_packet *event = &drop->packet;
+		const struct captured_packet packet = {
+			.time_us = time_parse_us(drop->head.time),
+			.host = drop->host,
+			.vport = drop->head.vport,
+			.direction = event_packet_goes(event, DFW_OUT) ? DFW_OUT : DFW_IN,
+			.verdict = packet_verdict_of(event->reason, event->would_drop),
+			.reason = event->reason,
+			.rule = string_or(event->rule, ""),
+			.frame_bytes = drop->frame_bytes,
+			.frame = drop->frame,
+		};
+
+		capture_file_add(&file, &packet);
+	}
+	return capture_file_close(&file);
+}
+
 /* Prints the drops in `result`, or saves them with --pcap. `reply` has the counts of further drops
  * that are not listed. */
 static enum exit_status show_drops(const struct invocation *call, struct arena *arena,
@@ -118,7 +148,7 @@ static enum exit_status show_drops(const struct invocation *call, struct arena *
 	if (status != EXIT_DONE)
 		return status;
 	if (pcap)
-		status = capture_write(pcap, &drops);
+		status = save_drops(pcap, given_value(call, "--vport"), &drops);
 	else if (text)
 		status = print_drops(call, &drops);
 	else

@@ -2,7 +2,7 @@
 /* dfwctl trace: shows how a packet, or each packet of a capture, would be decided. */
 #include "libdfw/trace/frame.h"
 #include "libdfw/trace/trace.h"
-#include "capture.h"
+#include "capture_file.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/columns.h"
 #include "ctl/cli/options.h"

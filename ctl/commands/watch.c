@@ -1,19 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The command `watch`: prints each event on a line, as it comes. */
-#include <signal.h>
-
 #include "libdfw/flows/watch.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/columns.h"
 #include "ctl/cli/options.h"
-
-static volatile sig_atomic_t interrupted;
-
-static void interrupt(int signal)
-{
-	(void)signal;
-	interrupted = 1;
-}
 
 /* Returns a copy of the event with only the fields to print as KEY=VALUE at the end of its line.
  * Fields that have their own column, or would be redundant, are cleared. */
@@ -98,7 +88,7 @@ static int show_event(json_t *json, void *data)
 	struct event_record event;
 
 	if (!json || decode_result(&type_event_record, json, &scratch, &event) != EXIT_DONE)
-		return interrupted;
+		return was_interrupted;
 	if (event.note)
 		print_error("watch: %s", event.note);
 	else if (!call->json)
@@ -111,12 +101,10 @@ static int show_event(json_t *json, void *data)
 
 static enum exit_status run_watch(const struct invocation *call)
 {
-	const struct sigaction action = {.sa_handler = interrupt};
 	_cleanup_json_ json_t *reply = NULL;
 	struct dfw_context context = context_of(call);
 
-	sigaction(SIGINT, &action, NULL);
-	sigaction(SIGTERM, &action, NULL);
+	catch_interrupts();
 	context.each = show_event;
 	context.data = (void *)call;
 	ctl_call(&context, "watch", given_arguments(call, "watch"), &reply);

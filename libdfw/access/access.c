@@ -196,10 +196,12 @@ static int pass_element(json_t *element, void *data)
 	_cleanup_json_ json_t *visible = NULL;
 	struct user_call *call = data;
 	const struct dfw_context *caller = call->given;
+	/* Not one packet may reach an editor that was captured after its vport left the scope. */
+	const bool has_packets = element && call->row == OPERATION(capture);
 	int r;
 
 	if (call->editor && operation_returns_array(call->row) &&
-	    monotonic_ns() >= call->read_ns + SCOPE_NS) {
+	    (has_packets || monotonic_ns() >= call->read_ns + SCOPE_NS)) {
 		r = scope_read_active(&call->scope, caller->instance);
 		if (r < 0)
 			return r;
@@ -438,7 +440,7 @@ enum dfw_status access_call(const struct dfw_context *context, const struct api_
 	own.data = &call;
 	own.view = call.editor ? &view : NULL;
 	sandbox_forget_failure();
-	sandbox_reuse(call.row != OPERATION(watch));
+	sandbox_reuse(call.row != OPERATION(watch) && call.row != OPERATION(capture));
 	status = admit_and_run(&own, &call, name, given, reply);
 	if (is_page_short(&call, given, *reply)) {
 		json_decref(*reply);

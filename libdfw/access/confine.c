@@ -7,6 +7,7 @@
 #include "addr.h"
 #include "admission.h"
 #include "libdfw/audit/audit.h"
+#include "libdfw/flows/capture.h"
 #include "libdfw/flows/drops.h"
 #include "libdfw/flows/filter.h"
 #include "libdfw/flows/flow_log_records.h"
@@ -228,6 +229,20 @@ static void confine_trace(const struct scope *scope, struct arena *arena,
 	arguments->at = own_vport_names(scope, arena);
 }
 
+/* Restricts a capture to the editor's vports. All users with the same scope have one share of the
+ * hosts' captures. */
+static void confine_capture(const struct scope *scope, struct arena *arena,
+			    struct capture_selection *selection)
+{
+	selection->tenant =
+		arena_printf(arena, "%s;%s", strings_joined(arena, &scope->user->tiers, ","),
+			     strings_joined(arena, &scope->user->networks, ","));
+	if (selection->vport)
+		*list_push(arena, &selection->own) = selection->vport;
+	else
+		selection->own = *own_vport_names(scope, arena);
+}
+
 /* Lists only the editor's vports, so that `skip` and `most` count no others. */
 static void confine_listing(const struct scope *scope, struct arena *arena,
 			    struct vport_list_arguments *arguments)
@@ -300,6 +315,8 @@ static int narrow_arguments(const struct scope *scope, const struct operation *r
 		confine_filter(scope, &arena, &((struct flow_list_arguments *)arguments)->filter);
 	else if (type == &type_drops_arguments)
 		confine_drops(scope, &arena, arguments);
+	else if (type == &type_capture_arguments)
+		confine_capture(scope, &arena, &((struct capture_arguments *)arguments)->selection);
 	else if (type == &type_trace_arguments)
 		confine_trace(scope, &arena, arguments);
 	else if (type == &type_vport_list_arguments)

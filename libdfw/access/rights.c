@@ -24,6 +24,7 @@ static const struct right rights[] = {
 	{.operation = "flow-history", .editor = true},
 	{.operation = "drops", .editor = true},
 	{.operation = "watch", .editor = true},
+	{.operation = "capture", .editor = true},
 	{.operation = "rules", .editor = true},
 	{.operation = "trace", .editor = true, .needed = "from to"},
 	{.operation = "flow-find"},

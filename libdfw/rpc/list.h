@@ -43,6 +43,8 @@ CALLER(host_rules)
 CALLER(vport_rules)
 CALLER(watch)
 DFWD(events)
+CALLER(capture)
+DFWD(host_capture)
 
 /* Vports: reading */
 CALLER(vport_list)

@@ -60,17 +60,11 @@ static uint64_t hash_settings(const struct realised *realised)
 	return hash;
 }
 
-static uint64_t count_changes(const struct realised *realised)
-{
-	return realised->changes.in_place + realised->changes.rebuilt + realised->vports->changes +
-	       realised->revision.revision;
-}
-
 bool host_tables_outdated(const struct host_tables *tables)
 {
 	if (tables->settings != hash_settings(tables->realised))
 		return true;
-	return tables->changes != count_changes(tables->realised) &&
+	return tables->changes != realised_changes(tables->realised) &&
 	       monotonic_ns() >= tables->refresh_ns;
 }
 
@@ -140,7 +134,7 @@ void host_tables_refresh(struct host_tables *tables)
 	if (realised->store->confirm_ms && sandbox_task_commit() < 0)
 		return;
 	tables->settings = hash_settings(realised);
-	tables->changes = count_changes(realised);
+	tables->changes = realised_changes(realised);
 	tables->refresh_ns = monotonic_ns() + REFRESH_NS;
 	free(TAKE_PTR(tables->rules));
 	if (!any_has_fallback(realised->vports))

@@ -66,4 +66,11 @@ static inline bool realised_lags(const struct realised *realised)
 	return realised->failure[0] != '\0';
 }
 
+/* Returns a number that changes with the vports and their rules. It is never 0. */
+static inline uint64_t realised_changes(const struct realised *realised)
+{
+	return 1 + realised->changes.in_place + realised->changes.rebuilt +
+	       realised->vports->changes + realised->revision.revision;
+}
+
 #endif

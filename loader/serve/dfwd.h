@@ -4,6 +4,7 @@
 
 #include "libdfw/rpc/server.h"
 #include "time_budget.h"
+#include "captures.h"
 #include "cluster_link.h"
 #include "loader/guards/bridge_guard.h"
 #include "loader/change/devices.h"
@@ -50,6 +51,7 @@ struct dfwd {
 	struct host_devices host_devices;
 	struct flow_log flow_log;
 	struct self_check self_check;
+	struct captures captures;
 
 	struct policy_queue policy_queue;
 	struct rpc_socket control;

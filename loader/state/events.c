@@ -110,6 +110,14 @@ const char *events_recent_rule_name(const struct events *events, uint32_t id)
 	return string_or(name, "");
 }
 
+uint32_t events_rule_id(const struct events *events, const char *name)
+{
+	for (size_t i = 0; name && i < events->nr_rules; i++)
+		if (streq(events->rules[i].name, name))
+			return events->rules[i].id;
+	return 0;
+}
+
 /* ---- To the listeners ------------------------------------------------------------------------ */
 
 #define FLOW_EVENTS                                                    \

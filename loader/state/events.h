@@ -74,6 +74,8 @@ void events_set_policy(struct events *events, const struct policy *policy);
 const char *events_rule_name(const struct events *events, uint32_t id);
 /* Like events_rule_name(), but also finds a rule that the last change has removed. */
 const char *events_recent_rule_name(const struct events *events, uint32_t id);
+/* Returns the id of the active rule with this whole name, or 0. `name` may be NULL. */
+uint32_t events_rule_id(const struct events *events, const char *name);
 
 /* Publishes one of dfwd's own events, and gives it its kind and its time. */
 void events_publish(struct events *events, enum event_kind kind, struct event_record event);

@@ -56,7 +56,7 @@ static const char *const editors_operations =
 	"audit drops flow-history flow-kill flow-list group-add group-del group-list group-show "
 	"open-vports policy-apply policy-check policy-diff policy-draft policy-edit policy-history "
 	"policy-show policy-text quarantine quota rule-add rule-del rules service-list stats trace "
-	"vport-list vport-set vport-show watch policy-rollback";
+	"vport-list vport-set vport-show watch policy-rollback capture";
 /* A viewer also has those of an editor that only read. */
 static const char *const viewers_operations =
 	"cluster-status dfwd-status doctor drift flow-find host-counters host-flows host-rules "
@@ -211,6 +211,8 @@ static const char *const grammar[][2] = {
 	{"mark", "||delegated"},
 	{"main", "own.dfw"},
 	{"rule", "r1|r2|r3|<tier>/r1|!calm/r1|!provider/closed"},
+	{"capture.rule",
+	 "<tier>/r1|<tier>/kept|default in|!calm/r1|!calm/last|!r1|!provider/closed"},
 	{"rule-add.rule", "n<number>: <body>"},
 	{"rule-add.before", "<rule>"},
 	{"rule-add.after", "<rule>"},
@@ -433,6 +435,8 @@ static json_t *call(const struct operation *row, json_t *arguments)
 		context.each = record_element;
 		context.host = "h0";
 	}
+	if (streq(row->name, "capture"))
+		context.each = record_element;
 	if (context.host || (!row->writes && draw(2)))
 		on(2);
 	access_call(&context, &acting->editor, row->name, arguments, &reply);

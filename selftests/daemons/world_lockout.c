@@ -110,6 +110,7 @@ static const struct example {
 };
 
 static const char *const without_examples[] = {
+	"capture", /* it changes no verdict */
 	/* Steps of operations that have examples. */
 	"members-add", "members-del", "change-publish", "policy-publish", "policy-write",
 	"stage-prepare", "stage-finish", "apply-here", "vport-remove", "migrate-begin",

@@ -452,6 +452,29 @@ static void watch_drops(int t)
 	on(0);
 }
 
+/* Collects the batches of a capture, and causes drops at all VMs when it has begun. */
+static int drop_and_capture(json_t *batch, void *batches)
+{
+	if (!batch)
+		return 0;
+	for (int vm = 1; !json_array_size(batches) && vm <= TAPS; vm++)
+		CHECK(!reaches(vm % TAPS + 1, vm, FORBIDDEN));
+	return json_array_append(batches, batch);
+}
+
+static void capture_drops(int t)
+{
+	for (int v = 0; v < TAPS; v++) {
+		_cleanup_json_ json_t *batches = json_array();
+		const struct dfw_context context = {
+			.instance = "t", .each = drop_and_capture, .data = batches};
+
+		call_in(&context, t, "capture",
+			json_pack("{s:s, s:i}", "vport", vports[v].name, "ms", 1));
+		CHECK(or_show(!!strstr(printed, "\"frame\"") == owns_vport(t, v), "capture"));
+	}
+}
+
 /* Tries a rule that would end all flows, and then adds and deletes a harmless one. */
 static void change_policy(int t)
 {
@@ -664,6 +687,7 @@ static void run_round(void)
 	for (int t = 0; t < TENANTS; t++) {
 		read_lists(t);
 		watch_drops(t);
+		capture_drops(t);
 		change_policy(t);
 		for (int g = 0; g < GROUPS; g++)
 			use_group(t, g);

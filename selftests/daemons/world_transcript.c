@@ -417,6 +417,35 @@ static void watch(const char *options)
 	fputc('\n', transcript);
 }
 
+/* Captures on h0, while packets pass and are dropped on h1. */
+static void capture(const char *options)
+{
+	_cleanup_free_ char *words = host_text("capture --duration 3s %s", options);
+	const pid_t capturer = spawn_words("dfwctl", words, PRINTED_FILE);
+
+	poll(NULL, 0, 1500);
+	on(1);
+	CHECK(!reaches(24, 2, 23) && reaches(1, 2, 5432));
+	on(0);
+	waitpid(capturer, NULL, 0);
+	read_printed(PRINTED_FILE);
+	fprintf(transcript, "$ dfwctl %s\n", words);
+	record(printed);
+	fputc('\n', transcript);
+}
+
+static void capture_packets(void)
+{
+	capture("--vport vm2 -j --snaplen 7");
+	capture("--vport vm2 -c 1 -w " CAPTURE " tcp port 23");
+	command("capture --vport nobody -w " CAPTURE);
+	command("capture --rule no/such -w " CAPTURE);
+	command("capture --vport vm2 -w " CAPTURE " tcp port");
+	command("capture --vport vm2 --duration 2d -w " CAPTURE);
+	command("capture --vport vm2 --size 17G -w " CAPTURE);
+	command("capture -w " CAPTURE);
+}
+
 static void edit_rules(void)
 {
 	command("rule add allow 8000:8010/tcp --first");
@@ -542,6 +571,7 @@ static void run_options(void)
 	run_top();
 	watch("--drops --numeric");
 	watch("--flows --verdicts --port 5432 --count 2");
+	capture_packets();
 	edit_rules();
 	edit_members();
 	edit_vports();

@@ -71,6 +71,13 @@ static int drop_element(json_t *element, void *data)
 	return 0;
 }
 
+/* Ends a capture as soon as it has begun. */
+static int end_stream(json_t *element, void *data)
+{
+	(void)element, (void)data;
+	return 1;
+}
+
 static void end_dfwd(void)
 {
 	kill(host->dfwd, SIGKILL);
@@ -115,6 +122,8 @@ static bool call_as(enum user_role role, const char *operation, const json_t *ar
 		if (role != USER_EDITOR)
 			context.each = drop_element; /* dfw-api streams it, too */
 	}
+	if (streq(operation, "capture"))
+		context.each = end_stream;
 	status = access_call(&context, &user, operation, json_deep_copy(arguments), &reply);
 	require(status != DFW_UNREACHABLE || host_is_ready(), "dfwd survives");
 	budget_check("microseconds of dfwd", process_cpu_us(host->dfwd) - dfwd_us, budget.max_us);

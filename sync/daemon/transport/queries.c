@@ -491,19 +491,6 @@ static bool may_keep_answer(const struct peer_request *request, size_t bytes)
 	return of_role <= KEPT_BYTES && (request->by_operator || of_host <= KEPT_BYTES / 2);
 }
 
-void peer_request_answer(struct peer_request *request, const struct rpc_reply *reply)
-{
-	_cleanup_json_ json_t *text = serialise(rpc_reply_encode(reply));
-	const size_t bytes = json_string_length(text);
-
-	if (bytes > QUERY_LARGEST)
-		reject_request(request, -EFBIG, "its answer is too large");
-	else if (bytes > CHUNK_BYTES && !may_keep_answer(request, bytes))
-		reject_request(request, -ENOBUFS, "too many of its answers have not been read");
-	else
-		finish_request(request, text);
-}
-
 /* Takes the request out of its list, and frees it. */
 static void forget_served(struct syncd *d, struct peer_request **at)
 {
@@ -514,6 +501,37 @@ static void forget_served(struct syncd *d, struct peer_request **at)
 	json_decref(request->answer.text);
 	free(request->message.text);
 	free(request);
+}
+
+/* Evicts the oldest large answer that an operator host was sent in full. Returns false if there is
+ * none. Without this, the answers of one capture would soon leave no memory for other requests. */
+static bool evict_sent_answer(struct syncd *d)
+{
+	struct peer_request **oldest = NULL;
+
+	for (struct peer_request **at = &d->queries.served; *at; at = &(*at)->next)
+		if ((*at)->by_operator && (*at)->answer.total > CHUNK_BYTES &&
+		    (*at)->answer.sent == (*at)->answer.total)
+			oldest = at;
+	if (oldest)
+		forget_served(d, oldest);
+	return oldest;
+}
+
+void peer_request_answer(struct peer_request *request, const struct rpc_reply *reply)
+{
+	_cleanup_json_ json_t *text = serialise(rpc_reply_encode(reply));
+	const size_t bytes = json_string_length(text);
+
+	while (request->by_operator && !may_keep_answer(request, MIN(bytes, QUERY_LARGEST)))
+		if (!evict_sent_answer(request->d))
+			break;
+	if (bytes > QUERY_LARGEST)
+		reject_request(request, -EFBIG, "its answer is too large");
+	else if (bytes > CHUNK_BYTES && !may_keep_answer(request, bytes))
+		reject_request(request, -ENOBUFS, "too many of its answers have not been read");
+	else
+		finish_request(request, text);
 }
 
 /* Returns whether another request of `requester` may be served. At a limit, the oldest fully sent
