@@ -296,6 +296,17 @@ isolates() {
         until_true 30 queries "$APP1" && view "audit?operation=quarantine" && shows ann tbody
 }
 it "a VM goes into quarantine and back, and the audit log names the user" isolates
+captures() {
+    view "vms?vm=app1" && holds "catchBinaryDownload()" && press "Capture packets" &&
+        shows "packets of app1 captured" .panel && until_true 30 queries "$APP1" &&
+        holds "!the('.panel .note').textContent.startsWith('0 ')" && picture capture &&
+        press "Stop and download" && holds "window.downloaded" || return 1
+    jq -r . <<<"$SAID" | base64 -d >"$TMP/app1.pcapng"
+    saying tcpdump -nr "$TMP/app1.pcapng" && grep -q ' IP ' "$TMP/out" &&
+        grep -aq 'vport=app1 direction=out verdict=pass' "$TMP/app1.pcapng" &&
+        view "audit?operation=capture" && shows "Capture packets" tbody
+}
+it "a VM's packets are captured, and download as a file that tcpdump reads" captures
 tagged() { [[ $(ctl_on c -j vport show mon1 | jq -r .tags.owner) == "$1" ]]; }
 tags() {
     view "vms?vm=mon1" && fill tag owner=ops && shows "No effect on traffic" .preview &&
@@ -429,6 +440,7 @@ it "after a logout, a link logs in, and its token leaves the address bar" by_lin
 viewer() {
     view "vms?vm=app1" && shows enforcing .panel &&
         holds "!the('button', 'Quarantine') && !the('input[name=tag]')" &&
+        holds "!the('button', 'Capture packets')" &&
         view "map?focus=tag:db" && shows Inbound .panel && holds "!the('button', 'Suggest')" &&
         view "policy?tab=edit" && holds "the('.CodeMirror').CodeMirror.isReadOnly()" &&
         view "drops?from=web1&to=db1" && press postgres td && shows "would allow it" &&

@@ -110,6 +110,16 @@ function catchDownload() {
   return true;
 }
 
+// Like catchDownload(), for a binary file. `downloaded` is its content in base64.
+function catchBinaryDownload() {
+  catchDownload();
+  URL.createObjectURL = async blob => {
+    const bytes = new Uint8Array(await blob.arrayBuffer());
+    window.downloaded = btoa(Array.from(bytes, byte => String.fromCharCode(byte)).join(''));
+  };
+  return true;
+}
+
 // Whether nothing must be scrolled sideways.
 const fitsWidth = () => all('html, .content, .table, .panel, .top nav')
   .every(box => box.scrollWidth <= box.clientWidth + 1);

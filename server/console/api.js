@@ -6,25 +6,34 @@ const LIVE_MS = 3000;
 const LATE_MS = 1000; // a late query waits for the others at most this long
 const TIMEOUT_MS = 60000; // for the answer to a live query
 const REST = 10; // a query rests at least so many times as long as it took
+const NO_RESPONSE = 'The server is not responding.';
 
 export const session = {me: null, acting: false, outcome: null};
 
-// Returns the answer's JSON. Throws an Error with the server's words.
-export async function request(path, body, signal) {
+// Returns a successful response. Throws an Error with the server's words.
+export async function send(path, body, signal, accept = 'application/json') {
   const answer = await fetch(`api/v1/${path}`, {
     method: body ? 'POST' : 'GET',
-    headers: {'Content-Type': 'application/json', 'X-Requested-With': 'dfw'},
+    headers: {'Content-Type': 'application/json', 'X-Requested-With': 'dfw', Accept: accept},
     body: body && JSON.stringify(body),
     signal,
-  }).catch(() => Promise.reject(new Error('The server is not responding.')));
+  }).catch(() => Promise.reject(new Error(NO_RESPONSE)));
+  if (answer.ok) return answer;
   const json = await answer.json().catch(() => null);
-  if (answer.ok && !signal?.aborted) return json;
   if (answer.status === 401) location.reload(); // the server then shows the login
   const places = (json?.errors ?? []).map(error => `\n${error.text}`).join('');
   throw Object.assign(new Error((json?.detail ?? `HTTP ${answer.status}`) + places), {
     passes: answer.status === 429,
     code: json?.code,
   });
+}
+
+// Like send(), but returns the answer's JSON.
+export async function request(path, body, signal) {
+  const answer = await send(path, body, signal);
+  const json = await answer.json().catch(() => null);
+  if (signal?.aborted) throw new Error(NO_RESPONSE);
+  return json;
 }
 
 const withoutEmpty = values =>

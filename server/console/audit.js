@@ -57,6 +57,7 @@ const TITLES = new Map(
     'change-publish': 'Publish to cluster',
     quarantine: 'Quarantine VM',
     unquarantine: 'Release VM',
+    capture: 'Capture packets',
   }),
 );
 

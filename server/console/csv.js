@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 // Saves a table as CSV (RFC 4180).
-import {address} from './page.js';
+import {address, save} from './page.js';
 import {inFull} from './words.js';
 
 // Returns the text of a cell's elements, without that of its controls.
@@ -29,8 +29,6 @@ export function saveCsv(rows, columns) {
     ...rows.map(row => columns.map(({cell}) => cell(row))),
   ]).map(cells => `${cells.map(csvField).join()}\r\n`);
   // Excel needs the byte order mark to read UTF-8.
-  const href = URL.createObjectURL(new Blob(['\ufeff', ...lines], {type: 'text/csv'}));
-  const download = `dfw-${address().tab ?? address().view}.csv`;
-  Object.assign(document.createElement('a'), {href, download}).click();
-  setTimeout(() => URL.revokeObjectURL(href), 60000);
+  const blob = new Blob(['\ufeff', ...lines], {type: 'text/csv'});
+  save(blob, `dfw-${address().tab ?? address().view}.csv`);
 }

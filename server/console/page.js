@@ -61,3 +61,10 @@ export function go(values) {
 export const change = values => go({...address(), ...values});
 
 addEventListener('hashchange', redraw);
+
+// Offers a Blob as a file to download.
+export function save(blob, download) {
+  const href = URL.createObjectURL(blob);
+  Object.assign(document.createElement('a'), {href, download}).click();
+  setTimeout(() => URL.revokeObjectURL(href), 60000);
+}

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 // The list of VMs, the page of one VM, and the controls for tags, monitor mode and quarantine.
 import {call, query} from './api.js';
+import {captureButton} from './capture.js';
 import {effects} from './effects.js';
 import {forEachVm, previewEnforcing, readinessTab} from './enforce.js';
 import {activeFlows, dropTable, tracePanel} from './flows.js';
@@ -241,6 +242,7 @@ const vmPanel = name =>
       tagEditor([vport]),
       modeButtons([vport]),
       quarantine(vport),
+      captureButton(vport),
     ]),
   );
 
