@@ -248,7 +248,7 @@ static void capture_until(struct capturing *capturing, uint64_t end_ns)
 /* Stops the capture on all hosts, and takes their last packets. */
 static void finish_capture(struct capturing *capturing)
 {
-	const uint64_t end_ns = monotonic_ns() + CAPTURE_LEASE_MS * 1000000ULL;
+	const uint64_t end_ns = monotonic_ns() + 30 * SECOND_NS; /* a host might never finish */
 
 	poll_capture(capturing, capturing->context, (struct capture_poll){.stops = true});
 	while (fetch_packets(capturing, false, end_ns))
