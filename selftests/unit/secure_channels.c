@@ -44,6 +44,24 @@ static struct letter *catch_frame(void)
 	return catch_one();
 }
 
+/* Host 1 sends a datagram to host 2, whose acknowledgement takes that long. All other messages are
+ * lost meanwhile. */
+static void acknowledge_after(int64_t ms)
+{
+	struct letter *late = catch_datagram();
+
+	for (int64_t passed = 0; passed < ms; passed += 100) {
+		world.now += 100;
+		channels_tick(A->channels, world.now);
+		for (struct letter *lost; (lost = take_letter());)
+			free(lost);
+	}
+	hand_over(late);
+	free(late);
+	channels_tick(B->channels, world.now + 500); /* ends the delay of its acknowledgement */
+	run_world(500);
+}
+
 /* ---- The right way --------------------------------------------------------------------------- */
 
 static void test_sessions(void)
@@ -1158,6 +1176,29 @@ static void test_restarts(void)
 		}
 		CHECK(B->datagrams > 5);
 		CHECK(COUNTER(2, no_session) > 0);
+		world_end();
+	}
+	TEST("a peer that is only slow costs one handshake, and one that restarts still gets a new "
+	     "one")
+	{
+		uint64_t begun;
+
+		world_begin(63, 2);
+		meet(1, 2);
+		run_world(1000);
+		begun = COUNTER(1, handshakes_begun);
+		acknowledge_after(2600);
+		CHECK(COUNTER(1, handshakes_begun) > begun);
+		begun = COUNTER(1, handshakes_begun);
+		for (int i = 0; i < 5; i++)
+			acknowledge_after(6000);
+		CHECK(COUNTER(1, handshakes_begun) == begun && COUNTER(1, sessions) == 1);
+
+		host_stop(2);
+		host_start(2);
+		send_number(1, 2, 1);
+		run_world(11000);
+		CHECK(COUNTER(1, sessions) == 2);
 		world_end();
 	}
 	TEST("handshakes with a host that is gone are not retried for ever")

@@ -141,6 +141,7 @@ struct channel {
 	/* The handshake that we began. */
 	struct handshake *handshake;
 	uint32_t attempts;
+	bool only_silent; /* the peer's silence is the only reason for it */
 	int64_t retry_ms;
 	int64_t wanted_ms;	    /* last attempt to send */
 	struct handshake *accepted; /* the handshake that the peer began */
@@ -414,10 +415,22 @@ static struct session *sending_session(struct channels *channels, struct channel
 	return channel->current;
 }
 
+/* Late answers mean that the hosts are overloaded, and further handshakes would keep them so. */
+static bool is_congested(const struct channels *channels)
+{
+	return channels->now < channels->congested_until_ms;
+}
+
+/* How long a peer may be silent before a handshake begins. */
+static int64_t patience_ms(const struct channels *channels)
+{
+	return is_congested(channels) ? WANTED_MS : SILENT_MS;
+}
+
 static void expect_answer(struct channels *channels, struct channel *channel)
 {
 	channel->unanswered_ms = channels->now;
-	channel->ask_ms = channels->now + SILENT_MS / 2;
+	channel->ask_ms = channels->now + patience_ms(channels) / 2;
 	wake_channel(channels, channel, channel->ask_ms);
 }
 
@@ -1271,10 +1284,9 @@ static void transmit_handshake(struct channels *channels, struct channel *channe
 		gate_seal(&channels->gate, SECURE_HANDSHAKE, packet, writer_used(&writer)));
 }
 
-/* Late answers mean that the hosts are overloaded, and early retries would keep them so. */
 static void retry_after(struct channels *channels, struct channel *channel, int64_t pause_ms)
 {
-	if (pause_ms > RETRY_MAX_MS || channels->now < channels->congested_until_ms)
+	if (pause_ms > RETRY_MAX_MS || is_congested(channels))
 		pause_ms = RETRY_MAX_MS;
 	channel->retry_ms = channels->now + pause_ms;
 	wake_channel(channels, channel, channel->retry_ms);
@@ -1304,6 +1316,7 @@ static void try_handshake(struct channels *channels, struct channel *channel)
 
 static void begin_handshake(struct channels *channels, struct channel *channel)
 {
+	channel->only_silent = false;
 	if (channel->handshake || !channel->address[0] ||
 	    strcmp(channel->address, channels->address) == 0)
 		return;
@@ -1373,6 +1386,7 @@ static void use_session(struct channels *channels, struct channel *channel, stru
 	}
 	channels->counters.sessions++;
 	channel->attempts = 0;
+	channel->only_silent = false;
 	channel->acked = channel->to_answer = 0;
 	channel->unanswered_ms = NEVER;
 	channel->heard_ms = channels->now;
@@ -1660,6 +1674,13 @@ static void on_acked(struct channels *channels, struct channel *channel,
 	if (session != channel->current || seen == channel->acked)
 		return;
 	channel->acked = seen;
+	if (channel->only_silent || channel->unanswered_ms <= channels->now - SILENT_MS)
+		channels->congested_until_ms = channels->now + WANTED_MS;
+	if (channel->only_silent) {
+		drop_handshake(channels, &channel->handshake);
+		channel->attempts = 0;
+		channel->only_silent = false;
+	}
 	if ((int32_t)(seen - channel->to_answer) >= 0)
 		channel->unanswered_ms = NEVER;
 	else
@@ -2083,12 +2104,15 @@ static void on_silence(struct channels *channels, struct channel *channel)
 {
 	int64_t since = channels->now - channel->unanswered_ms;
 
-	if (since >= SILENT_MS) {
+	if (since >= patience_ms(channels)) {
 		channel->unanswered_ms = NEVER;
-		begin_handshake(channels, channel);
+		if (!channel->handshake) {
+			begin_handshake(channels, channel);
+			channel->only_silent = true;
+		}
 		return;
 	}
-	channel->ask_ms = channel->unanswered_ms + SILENT_MS;
+	channel->ask_ms = channel->unanswered_ms + patience_ms(channels);
 	if (channel->current)
 		send_in(channels, channel, channel->current, KIND_ASK, NULL, 0);
 }
