@@ -148,14 +148,14 @@ WORLD := $(wildcard selftests/support/world/*.c)
 WORLD_PROGRAMS := $(patsubst %,$(S)/world/%.o,dfwd dfwsyncd dfwctl)
 $(foreach name,dfwd dfwsyncd dfwctl,$(eval $(S)/world/$(name).o: $(call obj,$(SOURCES_$(name)))))
 $(S)/world/follow.o: $(call obj,$(SOURCES_dfw-follow)) $(B)/obj/import.a
-# A world has no TCP, so a test may define its own api_probe().
+# A world has no TCP, so it has its own limiter_greet(), and a test may define its own api_probe().
 $(WORLD_PROGRAMS) $(S)/world/follow.o: $(S)/world/%.o: selftests/support/world/statics.ld \
 		$(B)/obj/sync.a $(B)/libdfw.a
 	$(call say,LINK,$@)
 	@mkdir -p $(@D)
 	$(Q)$(LD) -r -o $@ -T $< $(filter %.o,$^) --start-group $(filter %.a,$^) --end-group
 	$(Q)$(OBJCOPY) --redefine-sym main=$*_main -G $*_main -G api_probe -W api_probe \
-		--rename-section statics=$*_statics $@
+		-G limiter_greet -W limiter_greet --rename-section statics=$*_statics $@
 $(call obj,$(WORLD) $(KERNEL)): CPPFLAGS += -DPER_PROCESS=_Thread_local
 $(call obj,$(call source_of,$(SPAWNING_TESTS))): private CPPFLAGS += -DPER_PROCESS=_Thread_local
 $(call obj,$(WORLD) $(KERNEL)): FORTIFY := -U_FORTIFY_SOURCE

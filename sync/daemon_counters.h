@@ -11,12 +11,12 @@
 	  "connections from a host's address, closed because it had more than it needs")
 
 /* The counters of the transport between hosts, with one for each reason to drop or refuse. */
-#define XPORT_COUNTERS(X)                                                         \
-	CHANNEL_COUNTERS(X)                                                       \
-	LIMITER_COUNTERS(X)                                                       \
-	X(hellos_sent, "times that this host announced its address to its peers") \
-	X(hellos_taken, "connections whose peer was identified by a hello")       \
-	X(frames_unsent, "bulk frames that no connection took, dropped")          \
+#define XPORT_COUNTERS(X)                                                      \
+	CHANNEL_COUNTERS(X)                                                    \
+	LIMITER_COUNTERS(X)                                                    \
+	X(hellos_sent, "times that this host announced its address to a peer") \
+	X(hellos_taken, "connections whose peer was identified by a hello")    \
+	X(frames_unsent, "bulk frames that no connection took, dropped")       \
 	X(socket_errors, "errors of the network library")
 
 /* The daemon's own counters, beside the network's (XPORT_COUNTERS) and the core's (SYNC_COUNTERS).

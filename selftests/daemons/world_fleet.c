@@ -100,7 +100,7 @@ int main(void)
 		many = work_done();
 		CHECK(many.frames == 0 && many.turns == 0 && many.comparisons == 0);
 	}
-	TEST("...and send no hellos, each of which would reach all hosts")
+	TEST("...and send no hellos")
 	{
 		CHECK(many.hellos == 0);
 	}

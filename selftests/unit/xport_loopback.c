@@ -306,6 +306,35 @@ static void hello_from_elsewhere(void)
 	}
 }
 
+static bool hears_hello(int ear)
+{
+	char hello[512];
+
+	return nn_recv(ear, hello, sizeof(hello), NN_DONTWAIT) > 0;
+}
+
+static void hello_for_newcomer(void)
+{
+	TEST("a new connection gets a hello, and the others get none")
+	{
+		char url[WIRE_TEXT_LEN + 8];
+		int ears[2];
+
+		snprintf(url, sizeof(url), "tcp://%s", b->address);
+		for (size_t i = 0; i < ARRAY_SIZE(ears); i++) {
+			bool heard = false;
+
+			ears[i] = nn_socket(AF_SP, NN_RESPONDENT);
+			CHECK(nn_connect(ears[i], url) >= 0);
+			CHECK(SERVE_UNTIL(heard || (heard = hears_hello(ears[i])), 30000));
+		}
+		CHECK(reaches(b, a, "later", 30000));
+		CHECK(!hears_hello(ears[0]));
+		nn_close(ears[0]);
+		nn_close(ears[1]);
+	}
+}
+
 static void restart_of_one(void)
 {
 	TEST("a host that restarts is reached again, and its frames start over")
@@ -405,6 +434,7 @@ int main(void)
 	known_and_unknown_addresses();
 	frames_in_order();
 	hello_from_elsewhere();
+	hello_for_newcomer();
 	restart_of_one();
 	restart_of_both();
 	another_cluster();

@@ -25,6 +25,7 @@
 #include <nanomsg/survey.h>
 
 #include "selftests/support/kernel_sim/kernel.h"
+#include "sync/daemon/transport/limiter.h"
 #include "world.h"
 
 #define MAX_SOCKETS 64 /* sockets, and connections */
@@ -59,6 +60,7 @@ static struct connection {
 	char address[ADDRESS_LEN];
 	int64_t dial_ns;
 	uint64_t key;
+	bool greeted;
 } connections[MAX_SOCKETS];
 
 /* The header of a raw message, see nn_cmsg(3). */
@@ -114,6 +116,7 @@ static void dial(struct connection *connection)
 		    !are_parted(connection->from, nn)) {
 			connection->to = nn;
 			connection->key = ++last_key;
+			connection->greeted = false;
 			nn->accepted++;
 		}
 }
@@ -194,6 +197,23 @@ static int transmit(const struct nn *nn, uint64_t key, const void *data, size_t 
 		}
 	}
 	return sent || nn->protocol != NN_PUSH ? (int)bytes : refuse(EAGAIN);
+}
+
+/* The real function writes to nanomsg's descriptors, which do not exist here. */
+size_t limiter_greet(struct limiter *limiter UNUSED, const void *bytes, size_t nr)
+{
+	const size_t framing = sizeof(uint64_t) + sizeof(uint32_t); /* length and survey id */
+	size_t greeted = 0;
+
+	EACH (one, connections) {
+		if (!one->to || one->to->owner != self || one->to->protocol != NN_SURVEYOR ||
+		    one->greeted || are_parted(one->from, one->to))
+			continue;
+		enqueue(one->from, one->key, (const char *)bytes + framing, nr - framing);
+		one->greeted = true;
+		greeted++;
+	}
+	return greeted;
 }
 
 /* ---- Control sockets: one request on each connection, as in libdfw/control/request.c
@@ -382,8 +402,7 @@ int nn_getsockopt(int s, int level UNUSED, int option, void *value, size_t *byte
 
 uint64_t nn_get_statistic(int s, int statistic)
 {
-	/* Broken connections stay current, since the daemons use only the sum of both. */
-	if (statistic == NN_STAT_ACCEPTED_CONNECTIONS || statistic == NN_STAT_CURRENT_CONNECTIONS)
+	if (statistic == NN_STAT_ACCEPTED_CONNECTIONS)
 		return sockets[s].accepted;
 	return 0;
 }

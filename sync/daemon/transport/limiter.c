@@ -44,6 +44,7 @@ struct tcp_connection {
 	uint16_t port; /* the other end's; 0: the descriptor is not a connection to our ports */
 	uint8_t plane;
 	bool closing; /* we have shut it down */
+	bool greeted;
 	int64_t since_ms;
 };
 
@@ -53,7 +54,7 @@ struct limiter {
 	unsigned int max[LIMITER_PLANES]; /* limit on unauthenticated connections */
 	unsigned int unauthenticated[LIMITER_PLANES];
 	struct limiter_counters counters;
-	/* `hand` is a spare descriptor for locks_out(). When idle, it is a duplicate of the
+	/* `hand` is a spare descriptor for take_in_hand(). When idle, it is a duplicate of the
 	 * placeholder `nothing`. */
 	int nothing, hand;
 	int listeners[LIMITER_PLANES]; /* nanomsg's listening sockets; -1: not found yet */
@@ -142,18 +143,24 @@ static void keep_alive(int fd)
 	setsockopt(fd, IPPROTO_TCP, TCP_KEEPCNT, &nr, sizeof(nr));
 }
 
-/* Shuts a connection down. nanomsg may close the descriptor and reuse its number at any time, so
- * this works on a duplicate, which cannot change. */
+/* Duplicates `fd` to `hand`, since nanomsg may close the descriptor and reuse its number at any
+ * time. Returns whether it is still the connection that the scan has found. */
+static bool take_in_hand(struct limiter *limiter, int fd)
+{
+	struct tcp_connection connection;
+
+	return dup3(fd, limiter->hand, O_CLOEXEC) >= 0 &&
+	       identify(limiter, limiter->hand, &connection) &&
+	       same_connection(&connection, &limiter->connections[fd]);
+}
+
+/* Shuts a connection down. */
 static bool locks_out(struct limiter *limiter, int fd)
 {
 	static const struct linger at_once = {.l_onoff = 1};
 	bool done = false;
-	struct tcp_connection connection;
 
-	if (dup3(fd, limiter->hand, O_CLOEXEC) < 0)
-		return false;
-	if (identify(limiter, limiter->hand, &connection) &&
-	    same_connection(&connection, &limiter->connections[fd])) {
+	if (take_in_hand(limiter, fd)) {
 		/* Leave no state of the connection in the kernel. */
 		setsockopt(limiter->hand, SOL_SOCKET, SO_LINGER, &at_once, sizeof(at_once));
 		done = shutdown(limiter->hand, SHUT_RDWR) == 0;
@@ -372,6 +379,25 @@ int64_t limiter_run(struct limiter *limiter, int64_t now)
 				       LIMITER_UNKNOWN_MS;
 	}
 	return next;
+}
+
+size_t limiter_greet(struct limiter *limiter, const void *bytes, size_t nr)
+{
+	size_t greeted = 0;
+
+	for (unsigned int fd = 0; fd < limiter->files; fd++) {
+		struct tcp_connection *connection = &limiter->connections[fd];
+
+		if (!connection->port || connection->plane != 0 || connection->closing ||
+		    connection->greeted)
+			continue;
+		connection->greeted = true;
+		if (take_in_hand(limiter, (int)fd) &&
+		    send(limiter->hand, bytes, nr, MSG_DONTWAIT | MSG_NOSIGNAL) == (ssize_t)nr)
+			greeted++;
+		dup3(limiter->nothing, limiter->hand, O_CLOEXEC);
+	}
+	return greeted;
 }
 
 bool limiter_crowded(const struct limiter *limiter)

@@ -25,7 +25,7 @@
  *     trying thus gets in, however many unauthenticated peers come.
  *
  * The scan also sets the options that nanomsg lacks: keepalives on accepted connections, and a time
- * limit for unacknowledged data on dialled ones.
+ * limit for unacknowledged data on dialled ones. And it allows a greeting to new connections alone.
  *
  * One thread. Times are milliseconds of CLOCK_MONOTONIC.
  */
@@ -63,6 +63,9 @@ void limiter_host(struct limiter *limiter, const struct in6_addr *address);
 
 /* Checks all connections. Returns when to check again if no new one arrives, or INT64_MAX. */
 int64_t limiter_run(struct limiter *limiter, int64_t now_ms);
+/* Writes the bytes to each connection of the first port that limiter_run() has found and kept, once
+ * in its life. Returns the number of connections that took them. */
+size_t limiter_greet(struct limiter *limiter, const void *bytes, size_t nr);
 /* Whether unauthenticated connections are near their limit, so that the next scan should come
  * soon. */
 bool limiter_crowded(const struct limiter *limiter);

@@ -4,15 +4,15 @@
  *
  * Datagram plane: each host binds a raw SURVEYOR, and has one raw RESPONDENT that dials the
  * SURVEYOR of every other host. A RESPONDENT can address a single connection, by the key in the
- * header of a message from there. So the SURVEYOR only broadcasts hellos, and all other messages go
- * from RESPONDENT to SURVEYOR. A full connection drops messages.
+ * header of a message from there. So a connection begins with a hello from the SURVEYOR's side, and
+ * all other messages go from RESPONDENT to SURVEYOR. A full connection drops messages.
  *
  * Bulk plane: each host binds a PULL and has a PUSH for each host that it sends to. There are at
  * most 128, since a process can have only 512 nanomsg sockets.
  *
- * A hello announces its sender's host id, restart count and address. Since it reaches all peers, it
- * is sent only when one has connected, and a peer that needs another one dials again. A pusher is a
- * PUSH socket with its queue of frames.
+ * A hello announces its sender's host id, restart count and address. It is sent once on each
+ * connection, and a peer that needs another one dials again. A pusher is a PUSH socket with its
+ * queue of frames.
  */
 #include <arpa/inet.h>
 #include <errno.h>
@@ -116,7 +116,6 @@ struct xport {
 	uint64_t dialled;
 	int64_t dialled_ms; /* when to look for new dialled connections */
 	int64_t silence_ms; /* until then, some peer counts as silent */
-	uint64_t greeted;   /* connections that had been set up before the last hello */
 	int64_t look_ms;
 	int64_t eager_ms; /* until then, poll for new connections every LOOK_MS */
 	int64_t sweep_ms;
@@ -217,32 +216,26 @@ static int watch_fd(const struct xport *xport, int fd)
 struct raw_header {
 	struct nn_cmsghdr head;
 	size_t nr;
-	uint8_t bytes[sizeof(struct pipe_key)];
+	struct pipe_key key;
 };
 
-static void raw_header_set(struct raw_header *header, const void *bytes, size_t nr)
-{
-	memset(header, 0, sizeof(*header));
-	header->head.cmsg_len = NN_CMSG_SPACE(sizeof(size_t) + nr);
-	header->head.cmsg_level = PROTO_SP;
-	header->head.cmsg_type = SP_HDR;
-	header->nr = nr;
-	memcpy(header->bytes, bytes, nr);
-}
-
-static int send_raw(int nn, const void *header_bytes, size_t nr_header, const void *bytes,
-		    size_t nr)
+static int send_raw(int nn, const struct pipe_key *key, const void *bytes, size_t nr)
 {
 	struct nn_iovec vector = {.iov_base = (void *)bytes, .iov_len = nr};
-	struct raw_header header;
+	struct raw_header header = {
+		.head.cmsg_len = NN_CMSG_SPACE(sizeof(size_t) + sizeof(*key)),
+		.head.cmsg_level = PROTO_SP,
+		.head.cmsg_type = SP_HDR,
+		.nr = sizeof(*key),
+		.key = *key,
+	};
 	struct nn_msghdr message = {
 		.msg_iov = &vector,
 		.msg_iovlen = 1,
 		.msg_control = &header,
-		.msg_controllen = NN_CMSG_SPACE(sizeof(size_t) + nr_header),
+		.msg_controllen = header.head.cmsg_len,
 	};
 
-	raw_header_set(&header, header_bytes, nr_header);
 	return nn_sendmsg(nn, &message, NN_DONTWAIT) < 0 ? -nn_errno() : 0;
 }
 
@@ -267,7 +260,7 @@ static int receive_raw(int nn, void **message, struct pipe_key *key)
 		nn_freemsg(*message);
 		return -EBADMSG;
 	}
-	memcpy(key->bytes, header.bytes, sizeof(key->bytes));
+	*key = header.key;
 	return nr;
 }
 
@@ -436,21 +429,30 @@ static void on_peer_hello(struct xport *xport, const struct pipe_key *key, uint8
 	route_learn(xport, route, key, host, incarnation);
 }
 
-static void send_hello(struct xport *xport)
+/* Sends a hello on each new connection. A SURVEYOR could only send it to all peers, so the message
+ * is framed here, as in "TCP Mapping for Scalability Protocols". */
+static void greet_newcomers(struct xport *xport)
 {
-	static const uint8_t survey[4] = {0x80, 0, 0, 1}; /* a survey id; its top bit must be set */
-	uint8_t packet[GATE_BYTES + WIRE_HEADER + 8 + ADDRESS_LEN];
+	struct __attribute__((packed)) {
+		uint64_t length;
+		uint32_t survey; /* its id, whose top bit must be set */
+		uint8_t packet[GATE_BYTES + WIRE_HEADER + 8 + ADDRESS_LEN];
+	} hello = {.survey = htobe32(0x80000001)};
 	struct writer writer;
 	size_t nr;
 
-	packet_begin(&writer, packet + GATE_HEADROOM, sizeof(packet) - GATE_BYTES);
+	packet_begin(&writer, hello.packet + GATE_HEADROOM, sizeof(hello.packet) - GATE_BYTES);
 	put_u32(&writer, channels_host(xport->channels));
 	put_u32(&writer, xport->incarnation);
 	put_text(&writer, xport->address);
-	nr = gate_seal(channels_gate(xport->channels), SECURE_HELLO, packet, writer_used(&writer));
-	if (send_raw(xport->surveyor, survey, sizeof(survey), packet, nr) < 0)
-		xport->counters.socket_errors++;
-	xport->counters.hellos_sent++;
+	nr = sizeof(hello.survey) + gate_seal(channels_gate(xport->channels), SECURE_HELLO,
+					      hello.packet, writer_used(&writer));
+	hello.length = htobe64(nr);
+	/* nanomsg's own header must come first. It accepts a connection and sends that header under
+	 * the socket's lock, for which this call waits. */
+	get_option(xport->surveyor, NN_RCVFD);
+	xport->counters.hellos_sent +=
+		limiter_greet(xport->limiter, &hello, sizeof(hello.length) + nr);
 }
 
 /* ---- The connection limiter ------------------------------------------------------------------ */
@@ -512,20 +514,6 @@ static void run_limiter(struct xport *xport)
 	xport->limiter_ms = limiter_run(xport->limiter, xport->now);
 }
 
-/* Sends a hello if a connection has been set up since the last one. An accepted connection would
- * miss it until both ends have exchanged nanomsg's header, and only then counts as current. */
-static void greet_newcomers(struct xport *xport)
-{
-	/* In this order, a connection that breaks in between is not counted twice. */
-	const uint64_t broken = nn_get_statistic(xport->surveyor, NN_STAT_BROKEN_CONNECTIONS);
-	const uint64_t current = nn_get_statistic(xport->surveyor, NN_STAT_CURRENT_CONNECTIONS);
-
-	if (broken + current <= xport->greeted)
-		return;
-	xport->greeted = broken + current;
-	send_hello(xport);
-}
-
 static void look_for_connections(struct xport *xport)
 {
 	bool came = somebody_came(xport, xport->surveyor, 0);
@@ -535,7 +523,8 @@ static void look_for_connections(struct xport *xport)
 		xport->eager_ms = xport->now + EAGER_MS;
 	if (any || has_dialled(xport) || xport->now >= xport->limiter_ms)
 		run_limiter(xport);
-	greet_newcomers(xport);
+	if (came)
+		greet_newcomers(xport);
 }
 
 static void look_if_due(struct xport *xport)
@@ -681,7 +670,7 @@ static bool env_transmit(void *data, const char *address, const void *packet, si
 	route->used_ms = xport->now;
 	if (!route->open)
 		return false;
-	if (send_raw(xport->respondent, route->key.bytes, sizeof(route->key.bytes), packet, nr) < 0)
+	if (send_raw(xport->respondent, &route->key, packet, nr) < 0)
 		xport->counters.socket_errors++;
 	return true;
 }
