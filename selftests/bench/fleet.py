@@ -5,6 +5,7 @@ Each host is a namespace with a dfwd and a dfwsyncd, and each vport has a tap. T
 clsact, since the kernel needs minutes to remove 10,000 tcx links. The bench is the VM behind ten
 taps of each host. It sends frames to them, and a change is enforced on a host when a frame arrives
 that only the change allows. Times count from the start of the command."""
+import concurrent.futures
 import contextlib
 import fcntl
 import itertools
@@ -232,7 +233,9 @@ class Fleet:
         self.delays, self.costs = [], {"tag": [], "vport": []}
         place.space_make(self.switch)
         place.sh(f"ip -n {self.switch} link add br0 up type bridge mcast_snooping 0")
-        self.hosts = [Member(self, i, vports // hosts, live) for i in range(hosts)]
+        with concurrent.futures.ThreadPoolExecutor(os.cpu_count()) as pool:
+            self.hosts = list(pool.map(lambda i: Member(self, i, vports // hosts, live),
+                                       range(hosts)))
         self.stopped = [host.vports[-1 - i] for i in range(stopped) for host in self.hosts]
         self.add_neighbours()
         self.join()

@@ -3,11 +3,12 @@
 
 Each host has ten vports. The time is that of both daemons and dfwd's sandboxes, and for a change it
 excludes the work at rest. Both clusters run at once, so they share the machine's caches alike."""
+import json
 import statistics
 import time
 import place
 from changes import release_build
-from fleet import AT_REST, LIVE, Fleet, enforced, policy_text, row, work_ms
+from fleet import AT_REST, LIVE, Fleet, enforced, policy_text, row, until, work_ms
 from frames import progress
 
 FEW, MANY = 10, 100
@@ -54,16 +55,27 @@ def cost_of(change, rounds, fleets, idle):
     return [[(ms - rate * seconds) / rounds for ms in hosts] for hosts, rate in zip(used, idle)]
 
 
+def wait_for_connections(fleet):
+    """A host connects to another when it first has a message for it, at the latest a probe."""
+    def peers(host):
+        return json.loads(host.ctl("-j", "sync", "counters", "--local"))["network"]["hellos_taken"]
+
+    for host in fleet.hosts:
+        until(f"host {host.name} has connected to all others",
+              lambda host=host: peers(host) >= len(fleet.hosts) - 1)
+
+
 def growth_rows(options):
     sizes = (max(MANY // options.shrink, 3), max(FEW // options.shrink, 2))
     fleets = [Fleet(name, place.BUILD, size, size * LIVE) for name, size in zip("mf", sizes)]
+    for fleet in fleets:
+        wait_for_connections(fleet)
     fleets[0].settle()
-    progress("each host probes all others, which opens the last connections")
-    time.sleep(max(AT_REST, sizes[0]))
+    time.sleep(AT_REST)
     progress("the hosts are at rest")
     seconds, used = work_during(fleets, lambda: time.sleep(5 * options.rounds))
     idle = [statistics.mean(hosts) / seconds for hosts in used]
-    progress("vports and policies change")
+    progress(f"a host takes {idle[0]:.1f} and {idle[1]:.1f} ms/s; vports and policies change")
     vport = cost_of(change_vport, 2 * options.rounds, fleets, idle)
     policy = cost_of(change_policy, options.rounds, fleets, idle)
     rows = []
