@@ -206,6 +206,7 @@ install: all ## install binaries, man pages, completion and units (DESTDIR, PREF
 	install -D -m 0644 -t $(DESTDIR)$(DATADIR)/console $(B)/console/*
 	install -D -m 0644 -t $(DESTDIR)$(DATADIR)/monitoring contrib/monitoring/*
 	install -D -m 0644 -t $(DESTDIR)$(DATADIR)/fail2ban contrib/fail2ban/dfw.conf
+	install -D -m 0644 -t $(DESTDIR)$(DATADIR)/suricata contrib/suricata/*
 	install -d $(DESTDIR)$(COMPLETIONDIR) $(DESTDIR)$(UNITDIR)
 	$(B)/dfwctl --bash-completion > $(DESTDIR)$(COMPLETIONDIR)/dfwctl
 	$(B)/dfwctl --schema > $(DESTDIR)$(DATADIR)/api.schema.json
@@ -226,7 +227,7 @@ uninstall: ## remove the installed files
 	rm -f $(addprefix $(DESTDIR)$(MANDIR)/man5/,$(notdir $(wildcard docs/man/*.5)))
 	rm -f $(addprefix $(DESTDIR)$(MANDIR)/man7/,$(notdir $(wildcard docs/man/*.7)))
 	rm -rf $(addprefix $(DESTDIR)$(DATADIR)/,hooks fail2ban dfw-migrate monitoring console)
-	rm -f $(addprefix $(DESTDIR)$(DATADIR)/,api.schema.json dfw.jq)
+	rm -rf $(addprefix $(DESTDIR)$(DATADIR)/,api.schema.json dfw.jq suricata)
 	rm -f $(addprefix $(DESTDIR)$(MANDIR)/man8/,$(notdir $(wildcard docs/man/*.8)))
 	rm -f $(addprefix $(DESTDIR)$(UNITDIR)/,$(notdir $(patsubst %.in,%,$(UNITS))))
 	rm -f $(DESTDIR)$(UNITDIR)/dfw-*@proxmox.service.d/log.conf

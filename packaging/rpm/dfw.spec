@@ -19,7 +19,7 @@ BuildRequires: libfixbuf-devel jansson-devel libmicrohttpd-devel libmnl-devel na
 BuildRequires: ncurses-devel libpcap-devel libsodium-devel libxdp-devel llvm make pkgconfig
 BuildRequires: expat-devel gnutls-devel libcap-ng-devel libseccomp-devel zlib-devel
 BuildRequires: cjose-devel openssl-devel sqlite-devel /usr/bin/esbuild /usr/bin/npm
-Recommends:    nftables
+Recommends:    iproute nftables
 
 %description
 dfw decides every packet of a host's virtual machines and containers in the

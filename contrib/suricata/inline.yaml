@@ -1,0 +1,33 @@
+%YAML 1.1
+---
+# SPDX-License-Identifier: GPL-2.0
+#
+# Suricata as the IPS of dfw's rules with `inspect ips`. Enable dfw-inspector@ips.service, and end
+# /etc/suricata/suricata.yaml with this line:
+#
+#   include: /usr/share/dfw/suricata/inline.yaml
+
+af-packet:
+  - interface: ips0
+    copy-iface: ips1
+    cluster-id: 98
+  - interface: ips1
+    copy-iface: ips0
+    cluster-id: 97
+  - interface: default
+    copy-mode: ips
+    cluster-type: cluster_flow
+    # A datagram that the kernel has reassembled is too large to be sent on.
+    defrag: no
+    # dfw lets each vport queue 1,024 packets, and learns from its probes how many have left the
+    # queue. That needs one queue for each device, with room for several vports.
+    threads: 1
+    ring-size: 8192
+
+# Otherwise open connections hang after a migration, and after a restart of Suricata.
+stream.midstream: true
+# The outer VLAN tag names the vport, and the inner one tells a connection from an earlier one with
+# the same ports.
+vlan.use-for-tracking: true
+# The two directions of a connection arrive on different devices.
+livedev.use-for-tracking: false
