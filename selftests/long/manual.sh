@@ -85,7 +85,7 @@ page platforms "Proxmox VE"
 "$MACHINE" rm "$M"
 
 # These pages need a cluster or a fresh machine.
-for script in long/manual_cluster long/bed_proxmox_tutorial netns/recipes long/repo; do
+for script in long/manual_cluster long/bed_{proxmox_tutorial,suricata} netns/recipes long/repo; do
     DFW_SUITES=$SUITE bash "$HERE/$script.sh" || ((++FAILED))
 done
 

@@ -6,20 +6,23 @@
 
 runs() { ctl_on "$@" >out 2>&1 || because "on $*: $(cat out)"; }
 # types HEADING [FIRST [LAST]]: the commands below that heading. The daemons run without systemd.
+# With TYPED_ON, that host stands for the prompt's. Each command's output replaces $TMP/out.
 types() {
-    local lines line words
+    local lines line words host
     mapfile -t lines < <(awk -v heading="$1" '/^#/ { here = index($0, heading) }
         here && /^    [a-z]# /' "$ROOT/docs/$PAGE" | sed -n "${2:-1},${3:-\$}p")
     ((${#lines[@]})) || because "the guide has no commands below \"$1\"" || return 1
     for line in "${lines[@]}"; do
         read -r -a words <<<"${line#*# }"
+        host=${TYPED_ON:-${line:4:1}}
         printf '%s\t%s\n' "$PAGE" "${line#*# }" >>"${DFW_TYPED:-/dev/null}"
         case ${words[*]} in
         "systemctl stop dfwsyncd dfwd")
-            syncd_end_on "${line:4:1}" TERM && dfwd_end_on "${line:4:1}" TERM ;;
-        "systemctl start dfwd dfwsyncd") host_rise "${line:4:1}" ;;
-        dfw-follow*) saying on "${line:4:1}" "${words[@]}" ;;
-        *) runs "${line:4:1}" "${words[@]:1}" ;;
+            syncd_end_on "$host" TERM && dfwd_end_on "$host" TERM ;;
+        "systemctl start dfwd dfwsyncd") host_rise "$host" ;;
+        dfwctl*) runs "$host" "${words[@]:1}" ;;
+        dfw-follow*) saying on "$host" "${words[@]}" ;;
+        *) saying on "$host" sh -c "${line#*# }" ;;
         esac || return 1
     done
 }
