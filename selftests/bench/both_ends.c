@@ -19,9 +19,10 @@
 #include <time.h>
 #include <unistd.h>
 
-#define PAIRS_MAX   16
-#define FIRST_PAIR  6 /* among the arguments */
-#define BLOCK_BYTES 60000
+#define PAIRS_MAX      16
+#define FIRST_PAIR     6 /* among the arguments */
+#define BLOCK_BYTES    60000
+#define DOWNLOAD_BYTES (128 << 20)
 
 struct connection {
 	int client;
@@ -75,16 +76,39 @@ static void exchange(struct connection connection)
 	carry(connection.server, connection.client, 1);
 }
 
-/* It ends with a reset. Otherwise connections in TIME_WAIT would use up the ports. */
-static void short_connection(const struct pair *pair)
+/* With a reset. Otherwise connections in TIME_WAIT would use up the ports. */
+static void hang_up(struct connection connection)
 {
-	const struct connection connection = dial(pair);
 	const struct linger reset = {.l_onoff = 1};
 
-	exchange(connection);
 	must(setsockopt(connection.client, SOL_SOCKET, SO_LINGER, &reset, sizeof(reset)), "linger");
 	close(connection.client);
 	close(connection.server);
+}
+
+static void send_at_once(int sender)
+{
+	must(setsockopt(sender, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on)), "nodelay");
+	/* Cubic does not pace. */
+	must(setsockopt(sender, IPPROTO_TCP, TCP_CONGESTION, "cubic", 5), "cubic");
+}
+
+static void short_connection(const struct pair *pair)
+{
+	const struct connection connection = dial(pair);
+
+	exchange(connection);
+	hang_up(connection);
+}
+
+static void download(const struct pair *pair)
+{
+	const struct connection connection = dial(pair);
+
+	send_at_once(connection.server);
+	for (size_t bytes = 0; bytes < DOWNLOAD_BYTES; bytes += BLOCK_BYTES)
+		carry(connection.server, connection.client, BLOCK_BYTES);
+	hang_up(connection);
 }
 
 static void request(const struct pair *pair)
@@ -100,7 +124,13 @@ static void stream(const struct pair *pair)
 static const struct load {
 	const char *name;
 	void (*run)(const struct pair *pair);
-} loads[] = {{"connection", short_connection}, {"request", request}, {"stream", stream}, {}};
+} loads[] = {
+	{"connection", short_connection},
+	{"request", request},
+	{"stream", stream},
+	{"download", download},
+	{},
+};
 
 static int enter(const char *path)
 {
@@ -119,9 +149,7 @@ static void pair_open(struct pair *pair, const char *client, const char *server)
 	must(listen(pair->listener, 16), "listen");
 	pair->client_space = enter(client);
 	pair->open = dial(pair);
-	must(setsockopt(pair->open.client, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on)), "nodelay");
-	/* Cubic does not pace. */
-	must(setsockopt(pair->open.client, IPPROTO_TCP, TCP_CONGESTION, "cubic", 5), "cubic");
+	send_at_once(pair->open.client);
 }
 
 static double time_load(const struct load *load, const struct pair *pair, int times)
@@ -137,7 +165,7 @@ static double time_load(const struct load *load, const struct pair *pair, int ti
 
 static int usage(void)
 {
-	fputs("usage: both_ends connection|request|stream ADDRESS PORT ROUNDS TIMES "
+	fputs("usage: both_ends connection|request|stream|download ADDRESS PORT ROUNDS TIMES "
 	      "CLIENT SERVER...\n",
 	      stderr);
 	return 2;

@@ -31,12 +31,17 @@ def release_build(*programs, version="0.3.0"):
     return folder
 
 
+def process_seconds(pid):
+    """Processor time of a process, see clock_getcpuclockid(3)."""
+    return time.clock_gettime(~pid << 3 | 2)
+
+
 def cpu_seconds(daemon):
-    """Processor time of a dfwd and its sandboxes, see clock_getcpuclockid(3). That of ended
-    sandboxes is known only in clock ticks."""
+    """Processor time of a dfwd and its sandboxes. That of ended sandboxes is known only in clock
+    ticks."""
     with open(f"/proc/{daemon.daemon.pid}/stat", encoding="ascii") as file:
         ended = sum(map(int, file.read().split()[15:17])) / os.sysconf("SC_CLK_TCK")
-    return ended + sum(time.clock_gettime(~pid << 3 | 2) for pid in daemon.pids())
+    return ended + sum(map(process_seconds, daemon.pids()))
 
 
 def timed(daemon, work, starts=False):
@@ -120,14 +125,19 @@ def in_pairs(draws, rounds, unit, limit):
             for name, pairs in runs.items()]
 
 
+def injector_costs(options):
+    """The injector's own ns a frame, for each kind of row."""
+    bare = Host("rb", ["a"])
+    return {row.kind: statistics.median(row.measure(options.frames, 0) for _ in range(5))
+            for row in (Row("", bare, "a", "", "", drop=True, flows=MANY),
+                        Row("", bare, "a", "", "", drop=True, syns=True))}
+
+
 def against_release(options):
     builds = {"r": options.against or release_build(), "t": BUILD}
     commands = [command_steps("c" + name, build) for name, build in builds.items()]
     rows = in_pairs([commands], options.rounds, "ms", TIME_LIMIT)
-    bare = Host("rb", ["a"])
-    own = {row.kind: statistics.median(row.measure(options.frames, 0) for _ in range(5))
-           for row in (Row("", bare, "a", "", "", drop=True, flows=MANY),
-                       Row("", bare, "a", "", "", drop=True, syns=True))}
+    own = injector_costs(options)
     # A host's placement in kernel memory changes its figures, so several hosts take turns.
     draws = [[frame_steps(f"f{name}{draw}", build, own, options) for name, build in builds.items()]
              for draw in range(1 if options.quick else DRAWS)]

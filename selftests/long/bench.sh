@@ -39,6 +39,9 @@ it "the bench measures a member of a cluster" has_rows "deployed --shrink 20" \
 it "the bench measures traffic from VM to VM" has_rows vm-to-vm \
     "VM to VM, "{connection,request,stream}", dfw / nftables"
 it "the bench measures networks" has_rows networks "1,000 networks / none, new flows"
+it "the bench measures mirrors and inspection, with Suricata" has_rows steering \
+    {"no rule","another"}" steers, established, in" "a stream, mirrored / plain" \
+    "a stream, first 1M / NFQUEUE"
 it "the bench measures a large table of flows" has_rows "flows --only 100k" \
     "above the bridge, 100k flows" "memory of a flow, of 100k, at rest"
 it "the bench measures packets beside the flow log and the API" has_rows history \
