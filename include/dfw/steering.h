@@ -32,7 +32,7 @@ struct dfw_steering {
 	__u32 flags; /* enum dfw_steering_flag */
 	__u32 mirror;
 	__u32 inspector[DFW_DIRECTIONS];
-	__u64 first_bytes; /* a flow is inspected until this much payload has come back; 0: always */
+	__u64 first_bytes; /* a flow is inspected until this much payload is back; 0: always */
 };
 DFW_ASSERT_SIZE(struct dfw_steering, 24);
 

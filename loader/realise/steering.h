@@ -57,7 +57,8 @@ bool steering_applies(const struct steering *steering, const struct policy *poli
  * tags that are taken. It starts empty, and serves for all vports of one change. */
 uint32_t steering_take_tag(struct steering *steering, struct slot_set *used, const char *name);
 
-/* Returns -EHOSTUNREACH (logged) if an inspector of this host would stop the connections of an arriving VM. */
+/* Returns -EHOSTUNREACH (logged) if an inspector of this host would stop the connections of an
+ * arriving VM. */
 int steering_check_arrival(const struct steering *steering, const struct policy *policy,
 			   const struct vport *vport);
 
