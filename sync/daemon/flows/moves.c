@@ -36,8 +36,8 @@ static const char *const result_texts[MOVE_RESULTS] = {
 	[MOVE_ABORTED] = "taken back",
 	[MOVE_NO_POLICY] =
 		"the destination lacks the cluster's policy: see `dfwctl cluster status`",
-	[MOVE_NO_INSPECTOR] = "an inspector of its rules is down on the destination, or would drop "
-			      "its connections: see `dfwctl doctor`",
+	[MOVE_NO_INSPECTOR] =
+		"an inspector of its rules is not ready on the destination: see `dfwctl doctor`",
 };
 
 static const enum migration_phase reported_phases[] = {
