@@ -101,6 +101,7 @@ static int set_up_device(const struct steering *steering, const struct link_even
 			 uint32_t other, bool known)
 {
 	const struct dfw_steered_device device = read_device(steering, link->ifindex);
+	const struct dfw_steered_device partner = read_device(steering, other);
 	int r;
 
 	if (known && device.other == other && steering->rounds % ROUNDS_PER_REPAIR != 0)
@@ -108,8 +109,8 @@ static int set_up_device(const struct steering *steering, const struct link_even
 	r = enter_device(steering, link->ifindex, other);
 	if (r == 0)
 		r = inspector_end_offloads(link->name);
-	/* Other software may have removed the programs. */
-	if (r == 0 && (!known || is_silent(&device)))
+	/* Other software may have removed the programs. They receive the other device's probes. */
+	if (r == 0 && (!known || is_silent(&device) || is_silent(&partner)))
 		r = inspector_attach(steering->vports->hooks, link->ifindex);
 	return r;
 }
