@@ -13,20 +13,6 @@
  * power of 2, which suits an MTU of 1,500. */
 #define CAPTURE_LEAST_SPACE 96
 
-struct {
-	__uint(type, BPF_MAP_TYPE_ARRAY);
-	__uint(max_entries, DFW_MAX_CAPTURES);
-	__uint(map_flags, BPF_F_MMAPABLE);
-	__type(key, __u32);
-	__type(value, struct dfw_capture);
-} captures SEC(".maps");
-
-struct capture_ring {
-	__uint(type, BPF_MAP_TYPE_RINGBUF);
-	__uint(max_entries, 1 << 16); /* the largest page; dfwd makes larger rings */
-};
-DFW_OUTER(capture_rings, struct capture_ring, DFW_MAX_CAPTURES);
-
 static __always_inline void wire_frame_read(context_t *ctx, const struct packet *p,
 					    struct wire_frame *frame)
 {

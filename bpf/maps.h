@@ -3,6 +3,7 @@
 #define DFW_BPF_MAPS_H
 
 #include <dfw/staged_policy.h>
+#include <dfw/capture.h>
 #include <dfw/change.h>
 #include <dfw/event.h>
 #include <dfw/exchange.h>
@@ -358,6 +359,20 @@ struct {
 	__type(key, struct dfw_inspected_key);
 	__type(value, struct dfw_inspected_flow);
 } inspected_flows SEC(".maps");
+
+struct {
+	__uint(type, BPF_MAP_TYPE_ARRAY);
+	__uint(max_entries, DFW_MAX_CAPTURES);
+	__uint(map_flags, BPF_F_MMAPABLE);
+	__type(key, __u32);
+	__type(value, struct dfw_capture);
+} captures SEC(".maps");
+
+struct capture_ring {
+	__uint(type, BPF_MAP_TYPE_RINGBUF);
+	__uint(max_entries, 1 << 16); /* the largest page; dfwd makes larger rings */
+};
+DFW_OUTER(capture_rings, struct capture_ring, DFW_MAX_CAPTURES);
 
 /* A per-CPU buffer for data too large for the stack of 512 bytes. One is enough, since no packet
  * interrupts another while it is in use, see preemption.h. */
