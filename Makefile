@@ -166,8 +166,10 @@ $(call obj,$(shell grep -rl --include='*.c' DFW_VERSION ctl export follow libdfw
 	server sync)): $(CHANGELOG)
 $(call obj,$(LIBRARY)): | $(GENERATED_HEADERS)
 $(call obj,$(SOURCES_dfwd)): | $(SKELETONS)
-# libfixbuf needs GLib.
+# libfixbuf needs GLib, but Debian 12's does not name it as a dependency.
 $(call obj,$(SOURCES_dfw-export)): private CPPFLAGS += $(GLIB)
+%/dfw-export %/export_records: private LDLIBS := \
+	-Wl,--push-state,--no-as-needed -lglib-2.0 -Wl,--pop-state $(LDLIBS)
 
 # compile WORD, COMMAND: the recipe for an object. The .cmd file is for compile_commands.json.
 define compile
