@@ -42,10 +42,11 @@ static __always_inline bool is_foreign_drop(const struct packet *p,
 	return reason == DFW_REASON_VLAN || !vport_owns_mac(own, frame->head);
 }
 
-/* Reserves a record with so much space, and copies the frame's first `bytes` into it. */
-static __always_inline struct dfw_captured *capture_reserve(context_t *ctx, void *ring,
-							    const struct wire_frame *frame,
-							    __u64 bytes, const __u64 space)
+/* Submits a record with so much space, which has the frame's first `bytes`. False: no room. */
+static __always_inline bool capture_submit(context_t *ctx, void *ring, const struct packet *p,
+					   const struct dfw_vport_config *own, __u32 reason,
+					   const struct wire_frame *frame, __u64 bytes,
+					   const __u64 space)
 {
 	struct dfw_captured *record =
 		bpf_ringbuf_reserve(ring, sizeof(*record) + WIRE_HEAD_BYTES + space, 0);
@@ -53,13 +54,22 @@ static __always_inline struct dfw_captured *capture_reserve(context_t *ctx, void
 	__u64 head_bytes = frame->head_bytes, last = bytes - head_bytes - 1;
 
 	if (!record)
-		return NULL;
+		return false;
+	record->time_ns = bpf_ktime_get_ns();
+	record->rule = p->rule;
+	record->frame_bytes = frame->bytes;
+	record->captured = bytes;
+	record->direction = p->direction;
+	record->reason = reason;
+	record->would_drop = !!p->would_drop;
+	__builtin_memcpy(record->vport, own->name, sizeof(record->vport));
 	__builtin_memcpy(record->frame, frame->head, WIRE_HEAD_BYTES);
 	barrier_var(last);
 	barrier_var(head_bytes);
 	if (last < space && head_bytes <= WIRE_HEAD_BYTES)
 		context_load_bytes(ctx, frame->body_offset, record->frame + head_bytes, last + 1);
-	return record;
+	bpf_ringbuf_submit(record, BPF_RB_NO_WAKEUP);
+	return true;
 }
 
 /* Gives the packet to the capture `index`, if that wants it. `own` is the device's vport. */
@@ -69,7 +79,7 @@ DFW_STEP int capture_offer(context_t *ctx, const struct packet *p,
 	struct dfw_capture *capture = bpf_map_lookup_elem(&captures, &index);
 	void *ring = bpf_map_lookup_elem(&capture_rings, &index);
 	struct wire_frame frame = {};
-	struct dfw_captured *record = NULL;
+	bool copied = false;
 	__u32 bytes;
 
 	if (!p || !own || !capture || !ring || p->now_ns >= capture->until_ns)
@@ -86,25 +96,13 @@ DFW_STEP int capture_offer(context_t *ctx, const struct packet *p,
 		bytes = frame.bytes;
 	if (bytes > DFW_CAPTURE_FRAME_BYTES)
 		bytes = DFW_CAPTURE_FRAME_BYTES;
-	/* Each size needs its own call, or Linux 7.3 verifies the whole program several times. */
+	/* Each size needs its own call, or Linux 7.3 verifies the whole program several times. And
+	 * no record may outlive that call, since Linux 6.1 does not see that only one size fits. */
 #pragma GCC unroll 16
 	for (__u32 space = CAPTURE_LEAST_SPACE; space <= DFW_CAPTURE_FRAME_BYTES; space *= 2)
 		if (bytes <= space && (bytes > space / 2 || space == CAPTURE_LEAST_SPACE))
-			record = capture_reserve(ctx, ring, &frame, bytes, space);
-	if (!record) {
-		__sync_fetch_and_add(&capture->lost, 1);
-		return 0;
-	}
-	record->time_ns = bpf_ktime_get_ns();
-	record->rule = p->rule;
-	record->frame_bytes = frame.bytes;
-	record->captured = bytes;
-	record->direction = p->direction;
-	record->reason = reason;
-	record->would_drop = !!p->would_drop;
-	__builtin_memcpy(record->vport, own->name, sizeof(record->vport));
-	bpf_ringbuf_submit(record, BPF_RB_NO_WAKEUP);
-	__sync_fetch_and_add(&capture->copied, 1);
+			copied = capture_submit(ctx, ring, p, own, reason, &frame, bytes, space);
+	__sync_fetch_and_add(copied ? &capture->copied : &capture->lost, 1);
 	return 0;
 }
 
