@@ -67,11 +67,11 @@ DFW_INLINE _Bool dfw_inspector_is_down(const struct dfw_steered_device *device, 
 /* The Ethernet header of a probe. Its addresses carry the data, so that each segment of a GSO frame
  * has them. Only the prefixes and the EtherType are in network byte order. */
 struct dfw_inspector_probe {
-	__be16 destination_prefix;
+	__u16 destination_prefix;
 	__u32 sent; /* how many packets the vport had sent before it */
-	__be16 source_prefix;
+	__u16 source_prefix;
 	__u32 tag; /* the vport's tag; 0: the probe is dfwd's */
-	__be16 ethertype;
+	__u16 ethertype;
 } __attribute__((packed));
 DFW_ASSERT_SIZE(struct dfw_inspector_probe, 14);
 
