@@ -687,8 +687,9 @@ static void run_round(void)
 	for (int t = 0; t < TENANTS; t++) {
 		read_lists(t);
 		watch_drops(t);
-		capture_drops(t);
 		change_policy(t);
+		/* From here on, the editor's audit log has the foreign names that it has tried. */
+		capture_drops(t);
 		for (int g = 0; g < GROUPS; g++)
 			use_group(t, g);
 		for (int v = 0; v < VPORTS; v++)
