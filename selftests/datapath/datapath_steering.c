@@ -195,10 +195,15 @@ static const char *send_frame(enum dfw_direction direction, struct frame f)
 
 static struct frame udp(enum dfw_direction direction, uint16_t port, size_t bytes)
 {
-	const bool in = direction == DFW_IN;
-	struct frame f = frame_ip(in ? &peer : &vm, in ? &vm : &peer, false, 17);
+	struct frame f;
 
-	frame_udp(&f, in ? 40000 : port, in ? port : 40000, bytes);
+	if (direction == DFW_IN) {
+		f = frame_ip(&peer, &vm, false, 17);
+		frame_udp(&f, 40000, port, bytes);
+	} else {
+		f = frame_ip(&vm, &peer, false, 17);
+		frame_udp(&f, port, 40000, bytes);
+	}
 	frame_done(&f);
 	return f;
 }
@@ -216,11 +221,17 @@ static const char *answer(uint16_t port, size_t bytes)
 static const char *segment(enum dfw_direction direction, uint8_t flags, uint32_t seq, uint32_t ack,
 			   size_t bytes)
 {
-	const bool in = direction == DFW_IN;
-	struct frame f = frame_ip(in ? &peer : &vm, in ? &vm : &peer, true, 6);
+	const struct tcp_fields in = {40000, 80, seq, ack, flags, 60000, .bytes = bytes};
+	const struct tcp_fields out = {80, 40000, seq, ack, flags, 60000, .bytes = bytes};
+	struct frame f;
 
-	frame_tcp(&f, &(struct tcp_fields){in ? 40000 : 80, in ? 80 : 40000, seq, ack, flags, 60000,
-					   .bytes = bytes});
+	if (direction == DFW_IN) {
+		f = frame_ip(&peer, &vm, true, 6);
+		frame_tcp(&f, &in);
+	} else {
+		f = frame_ip(&vm, &peer, true, 6);
+		frame_tcp(&f, &out);
+	}
 	frame_done(&f);
 	return send_frame(direction, f);
 }

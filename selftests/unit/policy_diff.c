@@ -109,7 +109,11 @@ static void make_fields(char *text)
 /* Returns the end of a rule's line from its `mirror` or `inspect` on, which may be empty. */
 static char *steering_in(const char *line)
 {
-	return strstr(line, " mirror") ?: strstr(line, " inspect") ?: strchr(line, '\0');
+	char *clause = strstr(line, " mirror");
+
+	if (!clause)
+		clause = strstr(line, " inspect");
+	return clause ?: strchr(line, '\0');
 }
 
 /* Gives half of the allow rules a new steering clause, and the others none. */
