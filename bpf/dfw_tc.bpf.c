@@ -188,6 +188,7 @@ DFW_STEP int reclaim(struct packet *p)
 		removed = flow_make_space(p);
 		p->key = kept->key;
 	}
+	p->hash = flow_hash(&p->key);
 	return removed > 0;
 }
 
@@ -730,6 +731,7 @@ static __always_inline bool parse_own(context_t *ctx, struct packet *p,
 	if (owner == FRAME_OF_OTHERS)
 		return false;
 	p->parsed = parse_fully(ctx, p, config, link_bytes);
+	p->hash = flow_hash(&p->key);
 	p->new_device = device && p->now_ns < device->adopts_until_ns;
 	p->masqueraded = owner == FRAME_MASQUERADED;
 	return true;
@@ -1216,7 +1218,7 @@ DFW_STEP int sweep_suspend(struct packet *p, bool suspends)
 
 	if (!p)
 		return 0;
-	entry = flow_search(p->slot, &p->key, flow_hash(&p->key), false);
+	entry = flow_search(p->slot, &p->key, p->hash, false);
 	if (!entry)
 		return 0;
 	preemption_disable();
@@ -1308,6 +1310,7 @@ int dfw_sweep(struct __sk_buff *skb)
 	if (config)
 		packet_take_switches(p, config);
 	p->key = request.key;
+	p->hash = flow_hash(&p->key);
 	p->process_runs = true;
 	if (request.op == DFW_SWEEP_EXPIRED) {
 		names_sweep(p, config);

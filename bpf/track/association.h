@@ -117,9 +117,11 @@ DFW_STEP bool association_take(struct packet *p, bool allowed)
 	if (!p)
 		return false;
 	packet_restore_view(p);
-	if (allowed)
-		p->key = p->association;
-	return allowed;
+	if (!allowed)
+		return false;
+	p->key = p->association;
+	p->hash = flow_hash(&p->key);
+	return true;
 }
 
 /* Looks for the association by verification tag, for a packet (or one quoted in an ICMP error) that

@@ -206,16 +206,14 @@ static __always_inline struct dfw_flow_entry *flow_search(__u32 slot,
 
 	if (!bucket.page)
 		return NULL;
-	if (!half_opened && bucket_has_strays(bucket))
-		index = chain_index(slot, bucket.page, bucket.number, key, hash);
-	else
-		index = bucket_index(bucket, key, hash);
-	if (half_opened && index == NO_INDEX && page_overflows(bucket.page))
+	if (!half_opened) {
+		entry = chain_search(slot, bucket, key, hash);
+		return entry && !entry_is_vacant(entry) ? entry : NULL;
+	}
+	index = bucket_index(bucket, key, hash);
+	if (index == NO_INDEX && page_overflows(bucket.page))
 		index = second_index(slot, bucket.page, key, hash);
-	entry = place_entry(slot, bucket.page, index);
-	if (!half_opened && entry && entry_is_vacant(entry))
-		return NULL;
-	return entry;
+	return place_entry(slot, bucket.page, index);
 }
 
 /* The fast lookup of a confirmed flow. `tops` is the mask of candidate entries from bucket_tops.
@@ -228,7 +226,7 @@ static __always_inline struct dfw_flow_entry *flow_guess(void *table, struct buc
 
 	if (likely(entry) || (!tops && !bucket_has_strays(bucket)))
 		return entry;
-	entry = recent_entry(p->slot, recent_place(p->hash), &p->key);
+	entry = recent_entry(p->slot, &p->key, p->hash);
 	if (entry)
 		return entry;
 	entry = chain_guess_likely(p->slot, table, bucket, &p->key, p->hash);
@@ -242,17 +240,14 @@ static __always_inline int flow_put(__u32 slot, const struct dfw_flow_entry *ent
 				    const __u32 flags)
 {
 	struct bucket bucket = flow_bucket(slot, hash, false);
-	struct dfw_flow_entry *there = NULL;
+	struct dfw_flow_entry *there;
 	int r = ERRNO_FULL;
 
 	if (!bucket.page)
 		return ERRNO_FULL;
 	if (!lock_take(&bucket.page->lock))
 		return ERRNO_BUSY;
-	if (bucket_may_know(bucket, hash))
-		there = place_entry(
-			slot, bucket.page,
-			chain_index(slot, bucket.page, bucket.number, &entry->key, hash));
+	there = chain_search(slot, bucket, &entry->key, hash);
 	if (there && !(flags & PUT_REPLACE) && there->flow.state != DFW_FLOW_DEAD &&
 	    flow_key_equal(&there->key, &entry->key))
 		r = ERRNO_EXISTS;
@@ -471,7 +466,7 @@ static __always_inline bool entry_is_wanted_again(const struct packet *p)
 
 /* Ends the flow of p->key in `flows`, or in `half_open` if `half_opened`. The flow becomes DEAD
  * first, so that packets that have found it stop using it. Returns 1, 0 if there is no such flow,
- * or ERRNO_BUSY if another CPU keeps it locked. */
+ * or ERRNO_BUSY if another CPU keeps it locked. p->hash must be the key's. */
 DFW_STEP int flow_remove(struct packet *p, bool half_opened, __u32 reason)
 {
 	struct dfw_flow_entry *entry;
@@ -480,7 +475,6 @@ DFW_STEP int flow_remove(struct packet *p, bool half_opened, __u32 reason)
 
 	if (!p)
 		return 0;
-	p->hash = flow_hash(&p->key);
 	entry = flow_search(p->slot, &p->key, p->hash, half_opened);
 	if (!entry)
 		return 0;
@@ -535,14 +529,13 @@ DFW_STEP int half_open_expire(const struct packet *p, const struct dfw_vport_con
 /* Returns the live flow of p->key, or NULL. p->flags says whether the flow is half-open, or whether
  * an expired entry remains. `newcomer`: the flow probably does not exist. A search that begins with
  * `half_open` cannot miss a flow that is being confirmed. The other order must search `flows`
- * twice. */
+ * twice. p->hash must be the key's. */
 static __always_inline struct dfw_flow_entry *flow_find(struct packet *p,
 							const struct dfw_vport_config *config,
 							bool newcomer)
 {
 	struct dfw_flow_entry *entry, *half_opened = NULL;
 
-	p->hash = flow_hash(&p->key);
 	p->flags &= ~(PACKET_HALF_OPEN | PACKET_STALE | PACKET_QUIET);
 	if (newcomer)
 		half_opened = flow_search(p->slot, &p->key, p->hash, true);

@@ -307,6 +307,7 @@ DFW_STEP int fragment_follow(struct packet *p)
 	if (reason || record->stateless)
 		return reason;
 
+	p->hash = flow_hash(&p->key);
 	entry = flow_find(p, config, false);
 	if (!entry || flow_hold(entry, &p->key) != STEP_PASS)
 		return DFW_REASON_FRAGMENT_ORPHAN;

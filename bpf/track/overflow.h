@@ -162,49 +162,53 @@ static __always_inline void chain_count(struct dfw_flow_page *page, __u32 home, 
 	__sync_fetch_and_add(&page->elsewhere, change);
 }
 
-/* The locations in overflow pages that were found or filled last, so that a short connection walks
- * its chain once, and not for each packet. A word has the upper half of the key's hash, and the
- * location. All vports and CPUs share it without a lock: it is only a hint. */
-#define RECENT_PLACES 512
-static volatile __u64 recent_places[RECENT_PLACES];
+/* Caches the locations of entries in overflow pages, so that neither a connection's later packets
+ * nor its successor on the same ports walks the chain. A word has the upper half of the key's hash,
+ * and the location. All vports and CPUs share it without a lock: it is only a hint. */
+#define RECENT_BITS	 17
+#define RECENT_RUN_PORTS 1024
+static volatile __u64 recent_places[1 << RECENT_BITS];
 
-static __always_inline volatile __u64 *recent_word(__u64 hash)
+/* Most clients take their ports in rising order (RFC 6056 3.3.4). So a run of ports gets a run of
+ * words, and the next connection finds its word in the CPU's cache. */
+static __always_inline volatile __u64 *recent_word(__u32 slot, const struct dfw_flow_key *key)
 {
-	return &recent_places[(hash >> 16) % RECENT_PLACES];
+	const __u64 ports = key->local_port + key->remote_port;
+	const __u64 run = addr_half(&key->remote, 1) + (ports / RECENT_RUN_PORTS << 24);
+	const __u64 start =
+		(run + ((__u64)slot << 32)) * 0x9e3779b97f4a7c15ULL >> (64 - RECENT_BITS);
+
+	return &recent_places[(start + ports) % (1 << RECENT_BITS)];
 }
 
-static __always_inline void recent_note(__u64 hash, __u32 place)
+static __always_inline void recent_note(__u32 slot, const struct dfw_flow_key *key, __u64 hash,
+					__u32 place)
 {
-	*recent_word(hash) = hash >> 32 << 32 | place;
+	*recent_word(slot, key) = hash >> 32 << 32 | place;
 }
 
-/* Returns the location that was noted for the hash, or 0. */
-static __always_inline __u32 recent_place(__u64 hash)
+/* Returns the entry that was noted for the key, if it is still the key's. */
+static __always_inline struct dfw_flow_entry *recent_entry(__u32 slot,
+							   const struct dfw_flow_key *key,
+							   __u64 hash)
 {
-	const __u64 word = *recent_word(hash);
+	const __u64 word = *recent_word(slot, key);
+	struct dfw_flow_entry *entry;
 
-	return word >> 32 == hash >> 32 ? (__u32)word : 0;
-}
-
-/* Returns the entry at a result of recent_place, if it is still the key's. */
-static __always_inline struct dfw_flow_entry *recent_entry(__u32 slot, __u32 place,
-							   const struct dfw_flow_key *key)
-{
-	struct dfw_flow_entry *entry = place_entry(slot, NULL, place);
-
+	if (word >> 32 != hash >> 32)
+		return NULL;
+	entry = place_entry(slot, NULL, (__u32)word);
 	return entry && entry_belongs_to(entry, key) ? entry : NULL;
 }
 
-/* Returns the location of the key's live or vacant entry, or NO_INDEX. */
+/* Walks the chain. Returns the location of the key's live or vacant entry, or NO_INDEX. */
 DFW_STEP int chain_index(__u32 slot, struct dfw_flow_page *head, __u32 home,
 			 const struct dfw_flow_key *key, __u64 hash)
 {
-	__u32 index = recent_place(hash);
+	__u32 index;
 
 	if (!head || !key)
 		return NO_INDEX;
-	if (recent_entry(slot, index, key))
-		return index;
 	index = page_search(head, key, hash);
 	if (index < NO_INDEX || !chain_goes_on(head, home))
 		return index;
@@ -217,13 +221,28 @@ DFW_STEP int chain_index(__u32 slot, struct dfw_flow_page *head, __u32 home,
 		index = page_search(page, key, hash);
 		if (index < NO_INDEX) {
 			index |= number << INDEX_INDEX_BITS;
-			recent_note(hash, index);
+			recent_note(slot, key, hash, index);
 			return index;
 		}
 		if (!chain_goes_on(page, home))
 			break;
 	}
 	return NO_INDEX;
+}
+
+/* Returns the key's live or vacant entry, or NULL. `head` is its bucket in the array. */
+static __always_inline struct dfw_flow_entry *chain_search(__u32 slot, struct bucket head,
+							   const struct dfw_flow_key *key,
+							   __u64 hash)
+{
+	struct dfw_flow_entry *entry;
+
+	if (!bucket_has_strays(head))
+		return page_entry(head.page, bucket_index(head, key, hash));
+	entry = recent_entry(slot, key, hash);
+	if (entry)
+		return entry;
+	return place_entry(slot, head.page, chain_index(slot, head.page, head.number, key, hash));
 }
 
 /* While the number of flows that have overflowed a page of the array is in this range, most of them
@@ -334,7 +353,7 @@ DFW_STEP int chain_put_at(__u32 slot, __u32 number, __u32 home, const struct dfw
 	if (r < 0)
 		chain_count(page, home, 1);
 	else
-		recent_note(hash, number << INDEX_INDEX_BITS | r);
+		recent_note(slot, &entry->key, hash, number << INDEX_INDEX_BITS | r);
 	lock_free(&page->lock);
 	return r < 0 ? PAGE_PASSED : 0;
 }

@@ -70,7 +70,6 @@ DFW_STEP __u32 slot_with_flow(struct packet *p, const struct dfw_vport_config *o
 	if (!p)
 		return 0;
 	slot = p->slot;
-	p->hash = flow_hash(&p->key);
 	for (int i = 0; i < DFW_MAX_SIBLINGS; i++) {
 		slot = search_sibling(p, own, slot);
 		if (slot & SEARCH_OVER)

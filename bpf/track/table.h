@@ -272,12 +272,6 @@ static __always_inline bool bucket_has_strays(struct bucket bucket)
 	return *(volatile __u32 *)&bucket.page->strays[bucket.number % DFW_PAGE_BUCKETS];
 }
 
-/* Could a live flow with this hash be in the bucket, or have overflowed from it? */
-static __always_inline bool bucket_may_know(struct bucket bucket, __u64 hash)
-{
-	return bucket_tops(bucket, hash) || bucket_has_strays(bucket);
-}
-
 /* Returns the first entry of `tops` (see bucket_tops), if its key is alike. The caller must compare
  * the whole key. */
 static __always_inline struct dfw_flow_entry *bucket_guess(struct bucket bucket, __u64 tops,
