@@ -26,8 +26,11 @@
 #define CHAIN_PRIORITY (-1000) /* before the priorities that nftables has names for */
 
 /* skb->mark of a frame from the VM, between the device's ingress qdisc and its ingress hook. */
-#define MARK_ENTERED 0x5f3e7ec0
-#define MARK_PASSED  0x5f3e7ec1
+#define MARK_PASSED 0x5f3e7ec1
+/* A word of skb->cb that dfw_out does not use has this value within the shortcut. skb->mark must
+ * reach dfw_out unchanged, or a frame that returns from an inspector would be sent there again. */
+#define ENTERED_WORD 2
+#define ENTERED	     0x5f3e7ec0
 
 /* ---- The veth -------------------------------------------------------------------------------- */
 
@@ -332,21 +335,18 @@ static int add_shortcut(uint32_t ifindex, int program)
 		INSN_SET(BPF_REG_0, TC_ACT_OK),
 		INSN_LOAD_FIELD(BPF_REG_2, mark),
 		INSN_SKIP(BPF_JEQ, BPF_REG_2, MARK_PASSED, 3), /* it comes back from the veth */
-		INSN_SET(BPF_REG_2, MARK_ENTERED),
-		INSN_STORE_FIELD(mark, BPF_REG_2),
+		INSN_SET(BPF_REG_2, ENTERED),
+		INSN_STORE_FIELD(cb[ENTERED_WORD], BPF_REG_2),
 		INSN_SET(BPF_REG_0, TC_ACT_UNSPEC),
 		INSN_EXIT,
 	};
 	const struct bpf_insn leave[] = {
-		INSN_LOAD_FIELD(BPF_REG_2, mark),
-		INSN_SKIP(BPF_JNE, BPF_REG_2, MARK_ENTERED, 2),
+		INSN_LOAD_FIELD(BPF_REG_2, cb[ENTERED_WORD]),
+		INSN_SKIP(BPF_JNE, BPF_REG_2, ENTERED, 2),
 		INSN_SET(BPF_REG_2, MARK_PASSED),
 		INSN_STORE_FIELD(mark, BPF_REG_2),
 		INSN_SET(BPF_REG_2, 0),
-		INSN_STORE_FIELD(tc_index,
-				 /* Clearing tc_index keeps dfw from forwarding the frame past the
-				 * bridge, which would skip the policer. */
-				 BPF_REG_2),
+		INSN_STORE_FIELD(cb[ENTERED_WORD], BPF_REG_2),
 		INSN_SET(BPF_REG_0, TC_ACT_UNSPEC),
 		INSN_EXIT,
 	};

@@ -19,8 +19,7 @@
  * shortcut: dfw_out runs there, and FILTER_LEAVE sets the mark that lets the frame pass the hook.
  *
  * The kernel lets a frame skip the egress hook if tc has redirected it, or if it came through an
- * ifb. So a redirect veth is safe only while no foreign filter redirects, and it has no bridge
- * bypass.
+ * ifb. So a redirect veth is safe only while no foreign filter redirects.
  *
  * Functions take the index of the VM's device, return 0 or a negative errno, and log nothing.
  */
