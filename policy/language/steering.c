@@ -77,6 +77,12 @@ static void check_rule(struct parser *parser, const struct rule *rule)
 		parser_error(parser, &rule->place,
 			     "rule '%s': inspect needs flows, so it cannot be 'stateless'",
 			     rule->name);
+	if (rule->inspector && rule->on_change == DFW_ON_CHANGE_KEEP)
+		parser_error(
+			parser, &rule->place,
+			"rule '%s': its flows would outlive their inspection, so inspect cannot "
+			"have 'on-change keep'",
+			rule->name);
 	if (!author_may_steer(rule))
 		parser_error(parser, &rule->place,
 			     "rule '%s': %s names a device, so it belongs in an operator's tier",

@@ -130,6 +130,7 @@ static void test_errors(void)
 		 "1:1: rule 'r': mirror hands over allowed packets, so it requires 'allow'"},
 		{"r: pass inspect i", "1:1: rule 'r': inspect hands over allowed packets"},
 		{"r: allow stateless inspect i", "1:1: rule 'r': inspect needs flows"},
+		{"r: allow on-change keep inspect i", "1:1: rule 'r': its flows would outlive"},
 		{"r: allow first 1M", "1:10: unexpected 'first': it follows 'inspect NAME'"},
 		{"r: allow mirror m fail open",
 		 "1:19: unexpected 'fail': it follows 'inspect NAME'"},
