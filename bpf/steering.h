@@ -103,7 +103,8 @@ static __always_inline int plan_inspection(context_t *ctx, struct packet *p,
 	if (!device || !device->other || !plan->tag)
 		return without_inspector;
 	window = planned_window(p);
-	if (!window)
+	/* A frame that no window can hold must not become probes either. */
+	if (!window || p->segments > DFW_INSPECTION_WINDOW)
 		return DFW_REASON_INSPECTOR_BUSY;
 	if (window->sent - window->probed >= PROBE_AFTER ||
 	    (__s64)(p->now_ns - window->probed_ns) >= (__s64)DFW_PROBE_INTERVAL_NS) {
@@ -133,7 +134,7 @@ DFW_STEP int steering_plan(context_t *ctx, struct packet *p, const struct dfw_vp
 	if (!p || !config)
 		return DFW_REASON_INTERNAL;
 	p->steering = (struct steering_plan){};
-	rule = steering_of_rule(p->rule);
+	rule = steering_of_rule(config, p->rule);
 	if (!rule || p->parsed != STEP_PASS || config->flags & DFW_VPORT_JOINING)
 		return p->parsed;
 	if (rule->flags & DFW_STEERING_MIRRORS) {

@@ -83,7 +83,7 @@ struct packet {
 
 	/* Header fields, set by fast_parse or parse.h. Cleared by packet_clear. */
 	struct dfw_flow_key key;
-	__u64 hash;	 /* the key's hash, set by the flow's lookup */
+	__u64 hash;	 /* the key's hash */
 	__u32 bytes;	 /* the length of the IP packet */
 	__u32 segments;	 /* packets after segmentation offload; otherwise 1 */
 	__u32 l4_bytes;	 /* transport header and payload, of this fragment */
@@ -282,8 +282,11 @@ static __always_inline struct dfw_vport_state *vport_state(__u32 slot)
 }
 
 /* Returns the clauses `mirror` and `inspect` of the rule with this id, or NULL. */
-static __always_inline const struct dfw_steering *steering_of_rule(__u32 rule)
+static __always_inline const struct dfw_steering *steering_of_rule(
+	const struct dfw_vport_config *config, __u32 rule)
 {
+	if (likely(!(config->steered_rules & dfw_steered_rule_bit(rule))))
+		return NULL;
 	return bpf_map_lookup_elem(&steered_rules, &rule);
 }
 

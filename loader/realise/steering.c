@@ -32,11 +32,6 @@ static struct dfw_steered_device read_device(const struct steering *steering, ui
 	return device;
 }
 
-static bool is_silent(const struct dfw_steered_device *device)
-{
-	return !device->answered_ns || dfw_inspector_is_down(device, monotonic_ns());
-}
-
 /* Adds a device to the kernel's map. One that is there already keeps its counters. */
 static int enter_device(const struct steering *steering, uint32_t ifindex, uint32_t other)
 {
@@ -54,8 +49,10 @@ static void set_fault(struct steering_target *target, const char *device, const 
 	memset(target->ifindex, 0, sizeof(target->ifindex));
 }
 
-/* Returns why a device cannot be used, or NULL. */
-static const char *find_device(const char *name, struct link_event *link)
+/* Returns why a device cannot be used, or NULL. On the guests' network, a copy's tag would select a
+ * real VLAN, and an inspector's device would lose all frames that it receives. */
+static const char *find_device(const struct vports *vports, const char *name,
+			       struct link_event *link)
 {
 	if (links_find(name, link) < 0)
 		return "it does not exist";
@@ -63,6 +60,10 @@ static const char *find_device(const char *name, struct link_event *link)
 		return "it is not an Ethernet device";
 	if (!link->up)
 		return "it is down";
+	if (link->master || streq(link->kind, "bridge") ||
+	    vports_find_ifindex(vports, link->ifindex) ||
+	    uplinks_find_ifindex(vports->uplinks, link->ifindex))
+		return "it belongs to a bridge, a vport or an uplink";
 	return NULL;
 }
 
@@ -70,7 +71,7 @@ static void update_mirror(const struct steering *steering, const char *name,
 			  struct steering_target *target)
 {
 	struct link_event link;
-	const char *fault = find_device(name, &link);
+	const char *fault = find_device(steering->vports, name, &link);
 	const uint32_t ifindex = fault ? 0 : link.ifindex;
 	const int r = enter_device(steering, ifindex, 0);
 
@@ -79,29 +80,11 @@ static void update_mirror(const struct steering *steering, const char *name,
 		set_fault(target, name, string_or(fault, strerror(-r)));
 }
 
-/* Like find_device(). An inspector's device loses all frames that it receives. */
-static const char *find_inspector_device(const struct vports *vports, const char *name,
-					 struct link_event *link)
-{
-	const char *fault = find_device(name, link);
-
-	if (fault)
-		return fault;
-	if (link->master || vports_find_ifindex(vports, link->ifindex) ||
-	    uplinks_find_ifindex(vports->uplinks, link->ifindex))
-		return "it belongs to a bridge, a vport or an uplink";
-	/* The previous build's programs must keep the device while they decide. */
-	if (vports->object->joins)
-		return "the datapath is being upgraded";
-	return NULL;
-}
-
 /* Sets up one device of an inspector. `known`: that was done before, and may only need a repair. */
 static int set_up_device(const struct steering *steering, const struct link_event *link,
 			 uint32_t other, bool known)
 {
 	const struct dfw_steered_device device = read_device(steering, link->ifindex);
-	const struct dfw_steered_device partner = read_device(steering, other);
 	int r;
 
 	if (known && device.other == other && steering->rounds % ROUNDS_PER_REPAIR != 0)
@@ -109,8 +92,8 @@ static int set_up_device(const struct steering *steering, const struct link_even
 	r = enter_device(steering, link->ifindex, other);
 	if (r == 0)
 		r = inspector_end_offloads(link->name);
-	/* Other software may have removed the programs. They receive the other device's probes. */
-	if (r == 0 && (!known || is_silent(&device) || is_silent(&partner)))
+	/* Probes do not show all programs that other software may have removed. */
+	if (r == 0)
 		r = inspector_attach(steering->vports->hooks, link->ifindex);
 	return r;
 }
@@ -136,7 +119,10 @@ static void update_inspector(const struct steering *steering, const char *name,
 		const char *fault;
 
 		snprintf(device, sizeof(device), "%s%s", name, suffixes[direction]);
-		fault = find_inspector_device(steering->vports, device, &links[direction]);
+		fault = find_device(steering->vports, device, &links[direction]);
+		/* The previous build's programs must keep the device while they decide. */
+		if (!fault && steering->vports->object->joins)
+			fault = "the datapath is being upgraded";
 		if (fault) {
 			set_fault(target, device, fault);
 			return;
@@ -319,16 +305,18 @@ void steering_close(struct steering *steering)
 
 /* ---- Vports ---------------------------------------------------------------------------------- */
 
-bool steering_applies(const struct steering *steering, const struct policy *policy,
-		      const struct dfw_rule_total_key *rules, size_t nr)
+uint32_t steering_rule_bits(const struct steering *steering, const struct policy *policy,
+			    const struct dfw_rule_total_key *rules, size_t nr)
 {
+	uint32_t bits = 0;
+
 	if (!policy || !rules ||
 	    !(dict_size(&steering->mirrors) || dict_size(&steering->inspectors)))
-		return false;
+		return 0;
 	for (size_t i = 0; i < nr; i++)
 		if (is_steered(policy_rule_by_id(policy, rules[i].rule)))
-			return true;
-	return false;
+			bits |= dfw_steered_rule_bit(rules[i].rule);
+	return bits;
 }
 
 uint32_t steering_take_tag(struct steering *steering, struct slot_set *used, const char *name)
@@ -369,7 +357,7 @@ static struct steering_status inspector_status(const struct steering *steering, 
 		const struct dfw_steered_device device =
 			read_device(steering, target->ifindex[direction]);
 
-		if (is_silent(&device))
+		if (!device.answered_ns || dfw_inspector_is_down(&device, monotonic_ns()))
 			status.fault = "it does not answer probes";
 		else if (direction == DFW_IN)
 			status.drops_midstream =
@@ -413,7 +401,7 @@ struct string_map steering_exceptions(const struct steering *steering, const str
 			*list_push(arena, &reasons) =
 				(struct string_entry){name, "other vports have all VLAN tags"};
 		if (spec_is_host(vport->spec) &&
-		    steering_applies(steering, policy, vport->rules, vport->config.hits_count))
+		    steering_rule_bits(steering, policy, vport->rules, vport->config.hits_count))
 			*list_push(arena, &reasons) =
 				(struct string_entry){name, "it is the host's own vport"};
 	}

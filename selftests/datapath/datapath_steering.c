@@ -140,6 +140,7 @@ static void steer(const char *rule, struct dfw_steering steering)
 {
 	const uint32_t id = policy_rule_id("t", rule);
 
+	config()->steered_rules |= dfw_steered_rule_bit(id);
 	steering.mirror = MIRROR;
 	steering.inspector[DFW_IN] = TO_VM;
 	steering.inspector[DFW_OUT] = FROM_VM;
@@ -436,6 +437,19 @@ static void test_window(void)
 		CHECK_TEXT(answer(80, 10), "inspected");
 		CHECK(inspect(PASSES) == DFW_INSPECTION_WINDOW + 1);
 		CHECK_TEXT(ask(80, 10), "inspected");
+	}
+	TEST("a GSO frame that is larger than the window is dropped, and sends no probe")
+	{
+		const struct frame f = udp(DFW_IN, 80, DFW_INSPECTION_WINDOW + 1);
+		context_t skb = skb_of(&f, VPORT);
+
+		begin((struct dfw_steering){.flags = INSPECTS});
+		skb.gso_size = 1;
+		skb.gso_type = GSO_UDP_SEGMENTS;
+		skb.ip_summed = CHECKSUM_UNNECESSARY;
+		CHECK(host_run(0, DFW_IN, &skb) == TC_ACT_SHOT && queue.nr == 0);
+		CHECK(host_counters(0, DFW_IN)->inspector_busy.packets > DFW_INSPECTION_WINDOW);
+		host_skb_drop(&skb);
 	}
 	TEST("a guest's frame that looks like a probe acknowledges nothing")
 	{

@@ -101,6 +101,30 @@ listed() {
 it "any host lists the tag, and the vport's host has logged it" listed
 stalled() { kill -STOP "$READER" && pours 32 && talks old && pid_end "$READER" KILL; }
 it "a reader that has stopped does not stop a stream" stalled
+bridged() {
+    on a ip link add side type bridge && on a ip link set ids master side &&
+        has_problem a mirror-down
+    local status=$?
+    on a ip link del side && is_green a && ((status == 0))
+}
+it "a port of a bridge is refused as a mirror" bridged
+# vm3 has the address of vm2 in another tenant's network. Both get the same datagram.
+twins() {
+    local n tag
+    VM_IP[3]=${VM_IP[2]} && vm_on a 3 --network other &&
+        background twins on a "${INSPECTOR[@]}" listen ids0 &&
+        until_true 30 grep -q ready "$TMP/twins" && (($(tag_of vm2) != $(tag_of vm3))) || return 1
+    for n in 2 3; do
+        tag=$(tag_of "vm$n" | as_number) &&
+            ip -n "$WIRE" neigh replace "${VM_IP[2]}" lladdr "${VM_MAC[n]}" dev w0 &&
+            in_wire nc -u -q 0 -p 40000 "${VM_IP[2]}" 7000 <<<apple
+        until_true 30 grep -q "^$tag 40000 7000 " "$TMP/twins" ||
+            because "no copy of vm$n" || return 1
+    done
+    pid_end "$LAST" KILL && on a ip link del tap3 && runs a vport del vm3 &&
+        ip -n "$WIRE" neigh del "${VM_IP[2]}" dev w0
+}
+it "tenants with the same addresses and ports get different tags" twins
 
 # ---- inspect -------------------------------------------------------------------------------------
 
@@ -214,6 +238,23 @@ with_clsact() {
     printf '[daemon]\nhook = clsact\n' >"$TMP/clsact.conf"
     dfwd_end_on a TERM && dfwd_on a -c "$TMP/clsact.conf" && steers inspect ips && is_green a &&
         has_programs && inspected && on a tc qdisc del dev ips-out clsact &&
-        until_true 30 inspected && runs a shutdown --detach && not has_programs
+        until_true 30 inspected
 }
-it "with clsact, removed filters are repaired, and a shutdown takes them away" with_clsact
+it "with clsact, the removed filters of a device are repaired" with_clsact
+# has_filter DEVICE SIDE PROGRAM
+has_filter() { on a tc filter show dev "$1" "$2" | grep -q "$3"; }
+one_filter() {
+    is_green a && on a tc filter del dev ips-in egress &&
+        until_true 30 has_filter ips-in egress dfw_ips_out && pours 4
+}
+it "...and so is a single one, although dfwd's probes still return without it" one_filter
+# A filter stands in for the policer, which long/rate_limits.sh has.
+limited() {
+    dfwd_end_on a TERM && vm_cable a 1 && on a tc qdisc add dev tap1 ingress &&
+        on a tc filter add dev tap1 parent ffff: protocol all u32 match u32 0 0 flowid :1 &&
+        dfwd_on a -c "$TMP/clsact.conf" && until_true 30 has_filter tap1 ingress dfw_enter &&
+        inspected && talks old
+}
+it "a VM with a rate limit is inspected, and its answers arrive" limited
+detaches() { runs a shutdown --detach && not has_programs; }
+it "a shutdown takes the filters away" detaches
