@@ -163,6 +163,18 @@ static double time_load(const struct load *load, const struct pair *pair, int ti
 	return (now_ns() - begin) / times;
 }
 
+/* A pair inherits the caches and the kernel's deferred work from the one before it, so no pair may
+ * always follow the same other. */
+static void shuffle(int *order, int nr)
+{
+	for (int i = 0; i < nr; i++) {
+		const int other = (int)(random() % (i + 1));
+
+		order[i] = order[other];
+		order[other] = i;
+	}
+}
+
 static int usage(void)
 {
 	fputs("usage: both_ends connection|request|stream|download ADDRESS PORT ROUNDS TIMES "
@@ -188,8 +200,11 @@ int main(int argc, char **argv)
 	for (int i = 0; i < nr; i++)
 		pair_open(&pairs[i], argv[FIRST_PAIR + 2 * i], argv[FIRST_PAIR + 2 * i + 1]);
 	for (int round = 0; round < atoi(argv[4]); round++) {
+		int order[PAIRS_MAX] = {};
+
+		shuffle(order, nr);
 		for (int i = 0; i < nr; i++)
-			ns[i] = time_load(load, &pairs[i], atoi(argv[5]));
+			ns[order[i]] = time_load(load, &pairs[order[i]], atoi(argv[5]));
 		for (int i = 0; i < nr; i++)
 			printf("%.0f%c", ns[i], i + 1 < nr ? ' ' : '\n');
 	}

@@ -185,6 +185,9 @@ class RealHost(Host):
                 f"ip -n {far} addr add {address}/24 dev {device} && "
                 f"ip -n {far} link set {device} up"
             )
+            # TCP sends at most half its congestion window at once. By chance, that could stay just
+            # too small for a block of both_ends.c, which would double one host's packets.
+            sh(f"ip -n {far} route replace 10.98.0.0/24 dev {device} initcwnd 128")
 
     def serve(self, *words):
         CHILDREN.append(

@@ -167,6 +167,14 @@ def through_dfw(name, clauses, settings=None, inspected=0):
     return Way(host, 4, daemon, suricata, inspected)
 
 
+def sniffed():
+    """The floor of any mirror: Suricata reads the VM's own device, and dfw copies nothing."""
+    plain = through_dfw("sf", "")
+    suricata = Suricata(plain.host, plain.daemon.work + "/suricata", "--af-packet", "--include",
+                        SHIPPED + "/mirror.yaml", "--set", "af-packet.0.interface=taps")
+    return Way(plain.host, plain.per_turn, plain.daemon, suricata, STREAM_BYTES)
+
+
 def through_nfqueue(folder):
     host = RealHost("sq")
     suricata = Suricata(host, folder, "-q", "0", "--runmode", "workers")
@@ -176,7 +184,7 @@ def through_nfqueue(folder):
 
 
 def stream_rows(options):
-    ways = {"plain": through_dfw("sp", ""),
+    ways = {"plain": through_dfw("sp", ""), "sniffed": sniffed(),
             "mirrored": through_dfw("sm", "mirror ids", "mirror.yaml", STREAM_BYTES),
             "first 1M": through_dfw("si", "inspect ips first 1M", "inline.yaml", MIB)}
     ways["NFQUEUE"] = through_nfqueue(ways["plain"].daemon.work + "/suricata")
@@ -194,6 +202,7 @@ def stream_rows(options):
 
     return [*({"name": f"a stream of 128 MiB, {name}", "unit": "ms", "limit": None,
                "figure": statistics.median(ms[name] for ms in rounds)} for name in ways),
+            ratio("sniffed", "plain", MIRROR_LIMIT) | {"limit": None},
             ratio("mirrored", "plain", MIRROR_LIMIT), ratio("first 1M", "NFQUEUE", FIRST_LIMIT)]
 
 
