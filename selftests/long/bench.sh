@@ -13,7 +13,7 @@ has_rows() {
         >"$TMP/rows" 2>&1 ||
         because "$(tail -n 5 "$TMP/rows")" || return 1
     for row in "${@:2}"; do
-        grep -q "^$row  *[0-9]" "$TMP/rows" || because "no figure for $row" || return 1
+        grep -q "^$row  *-\?[0-9]" "$TMP/rows" || because "no figure for $row" || return 1
     done
 }
 it "the bench measures commands, starts and frames in turns with another build" \
