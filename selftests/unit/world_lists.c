@@ -391,6 +391,7 @@ static void test_untidy_input(void)
 {
 	TEST("a range with blanks is blocked whole, but not by a dry run")
 	{
+		CHECK(!twin.tagged || changes_vport()); /* deletes the vport of the random steps */
 		CHECK(enforces("r: allow in service tcp 80\n"));
 		CHECK(writes(LIST_FILE, "10.77.0.40 - 10.77.0.47\n"));
 		CHECK(shows("block --dry-run --file " LIST_FILE, "dry run*1 blocked") &&
