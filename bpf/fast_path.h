@@ -312,7 +312,7 @@ static __always_inline bool fast_track(const struct packet *p, struct dfw_flow *
 	 * or steer a packet. The outer test lets vports without these features skip all checks. */
 	if (unlikely(config->flags & (DFW_VPORT_WATCHED | DNS_GUARD_FLAGS | DFW_VPORT_STEERED)) &&
 	    ((watched && !(flow->flags & DFW_FLOW_TOUCHED)) || dns_guarded(p, config) ||
-	     (config->flags & DFW_VPORT_STEERED && steering_of_rule(config, flow->rule))))
+	     (config->flags & DFW_VPORT_STEERED && steering_of_rule(flow->rule))))
 		return false;
 	if (p->key.protocol == PROTOCOL_TCP) {
 		struct tcp_segment segment;

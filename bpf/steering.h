@@ -71,6 +71,15 @@ static __always_inline struct dfw_window *planned_window(const struct packet *p)
 	return bpf_map_lookup_elem(&inspection_windows, &key);
 }
 
+static __always_inline bool probe_is_due(const struct packet *p, const struct dfw_window *window)
+{
+	/* Each segment may become a probe, see probe_write(). */
+	if (p->segments > DFW_INSPECTION_WINDOW)
+		return false;
+	return window->sent - window->probed >= PROBE_AFTER ||
+	       (__s64)(p->now_ns - window->probed_ns) >= (__s64)DFW_PROBE_INTERVAL_NS;
+}
+
 /* Plans the packet's way through the inspector. Returns PASSED or a reason to drop. */
 static __always_inline int plan_inspection(context_t *ctx, struct packet *p,
 					   const struct dfw_steering *rule)
@@ -103,11 +112,9 @@ static __always_inline int plan_inspection(context_t *ctx, struct packet *p,
 	if (!device || !device->other || !plan->tag)
 		return without_inspector;
 	window = planned_window(p);
-	/* A frame that no window can hold must not become probes either. */
-	if (!window || p->segments > DFW_INSPECTION_WINDOW)
+	if (!window)
 		return DFW_REASON_INSPECTOR_BUSY;
-	if (window->sent - window->probed >= PROBE_AFTER ||
-	    (__s64)(p->now_ns - window->probed_ns) >= (__s64)DFW_PROBE_INTERVAL_NS) {
+	if (probe_is_due(p, window)) {
 		window->probed = window->sent;
 		window->probed_ns = p->now_ns;
 		plan->probes = true;
@@ -134,7 +141,7 @@ DFW_STEP int steering_plan(context_t *ctx, struct packet *p, const struct dfw_vp
 	if (!p || !config)
 		return DFW_REASON_INTERNAL;
 	p->steering = (struct steering_plan){};
-	rule = steering_of_rule(config, p->rule);
+	rule = steering_of_rule(p->rule);
 	if (!rule || p->parsed != STEP_PASS || config->flags & DFW_VPORT_JOINING)
 		return p->parsed;
 	if (rule->flags & DFW_STEERING_MIRRORS) {

@@ -282,11 +282,8 @@ static __always_inline struct dfw_vport_state *vport_state(__u32 slot)
 }
 
 /* Returns the clauses `mirror` and `inspect` of the rule with this id, or NULL. */
-static __always_inline const struct dfw_steering *steering_of_rule(
-	const struct dfw_vport_config *config, __u32 rule)
+static __always_inline const struct dfw_steering *steering_of_rule(__u32 rule)
 {
-	if (likely(!(config->steered_rules & dfw_steered_rule_bit(rule))))
-		return NULL;
 	return bpf_map_lookup_elem(&steered_rules, &rule);
 }
 

@@ -36,12 +36,6 @@ struct dfw_steering {
 };
 DFW_ASSERT_SIZE(struct dfw_steering, 24);
 
-/* Returns a rule id's bit in its vports' Bloom filter, which spares most other rules a lookup. */
-DFW_INLINE __u32 dfw_steered_rule_bit(__u32 rule)
-{
-	return 1U << rule % 32;
-}
-
 /* The value of the map `steered_devices`, by ifindex. The element 0 counts for missing devices.
  * Times are CLOCK_MONOTONIC. */
 struct dfw_steered_device {

@@ -229,9 +229,8 @@ struct dfw_vport_config {
 	__u32 next_sibling; /* 1 + the next slot in the ring of its siblings; 0: it has none */
 	/* With DFW_VPORT_STEERED: the VLAN that names it in steered packets; 0: none was free. */
 	__u32 steering_tag;
-	__u32 captures;	     /* a bit for each capture that selects it, see <dfw/capture.h> */
-	__u32 steered_rules; /* a Bloom filter of its rules with `mirror` or `inspect` */
-	__u32 reserved[4];
+	__u32 captures; /* a bit for each capture that selects it, see <dfw/capture.h> */
+	__u32 reserved[5];
 	struct dfw_vlans vlans;
 	struct dfw_vport_spaces spaces;
 };

@@ -8,6 +8,7 @@
 
 #include "file.h"
 #include "inspector.h"
+#include "libdfw/pins/hook_state.h"
 #include "libdfw/pins/view.h"
 #include "loader/kernel/maps.h"
 #include "log.h"
@@ -25,6 +26,28 @@ static struct hook_owner inspector_owner(uint32_t ifindex)
 
 	snprintf(owner.folder, sizeof(owner.folder), "inspectors/%u", ifindex);
 	return owner;
+}
+
+/* Only the programs of the host's own vport may come before ours. */
+static bool is_first_on_side(uint32_t ifindex, bool egress)
+{
+	struct tcx_programs programs;
+	struct tc_filters filters;
+
+	if (tcx_list(ifindex, egress, &programs) < 0 ||
+	    tc_filters_list(ifindex, egress, &filters) < 0)
+		return false;
+	for (size_t i = 0; i < filters.nr && programs.nr < ARRAY_SIZE(programs.ids); i++)
+		programs.ids[programs.nr++] = filters.list[i].program;
+	for (size_t i = 0; i < programs.nr; i++)
+		if (!program_is_named(programs.ids[i], "dfw_host_"))
+			return program_is_named(programs.ids[i], "dfw_ips_");
+	return false;
+}
+
+bool inspector_is_attached(uint32_t ifindex)
+{
+	return is_first_on_side(ifindex, false) && is_first_on_side(ifindex, true);
 }
 
 int inspector_attach(const struct hooks *hooks, uint32_t ifindex)

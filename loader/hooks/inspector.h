@@ -11,6 +11,8 @@
 
 /* Attaches the programs that are missing on the device, and replaces those of another build. */
 int inspector_attach(const struct hooks *hooks, uint32_t ifindex);
+/* Whether both programs are still the first on their sides, as the kernel lists them. */
+bool inspector_is_attached(uint32_t ifindex);
 /* Lets the kernel segment the device's frames and finish their checksums. An inspector passes on
  * neither kind of offload. */
 int inspector_end_offloads(const char *device);

@@ -343,11 +343,8 @@ static void fill_steering(struct revision *revision, const struct vport_spec *sp
 	struct steering *steering = &revision->realised->steering;
 	struct dfw_vport_config *config = &installed->config;
 
-	if (spec_is_host(spec))
-		return;
-	config->steered_rules = steering_rule_bits(steering, revision->policy, installed->rules,
-						   config->hits_count);
-	if (!config->steered_rules)
+	if (spec_is_host(spec) ||
+	    !steering_applies(steering, revision->policy, installed->rules, config->hits_count))
 		return;
 	config->flags |= DFW_VPORT_STEERED;
 	config->steering_tag = active->steering_tag;

@@ -92,8 +92,7 @@ static int set_up_device(const struct steering *steering, const struct link_even
 	r = enter_device(steering, link->ifindex, other);
 	if (r == 0)
 		r = inspector_end_offloads(link->name);
-	/* Probes do not show all programs that other software may have removed. */
-	if (r == 0)
+	if (r == 0 && !(known && inspector_is_attached(link->ifindex)))
 		r = inspector_attach(steering->vports->hooks, link->ifindex);
 	return r;
 }
@@ -305,18 +304,16 @@ void steering_close(struct steering *steering)
 
 /* ---- Vports ---------------------------------------------------------------------------------- */
 
-uint32_t steering_rule_bits(const struct steering *steering, const struct policy *policy,
-			    const struct dfw_rule_total_key *rules, size_t nr)
+bool steering_applies(const struct steering *steering, const struct policy *policy,
+		      const struct dfw_rule_total_key *rules, size_t nr)
 {
-	uint32_t bits = 0;
-
 	if (!policy || !rules ||
 	    !(dict_size(&steering->mirrors) || dict_size(&steering->inspectors)))
-		return 0;
+		return false;
 	for (size_t i = 0; i < nr; i++)
 		if (is_steered(policy_rule_by_id(policy, rules[i].rule)))
-			bits |= dfw_steered_rule_bit(rules[i].rule);
-	return bits;
+			return true;
+	return false;
 }
 
 uint32_t steering_take_tag(struct steering *steering, struct slot_set *used, const char *name)
@@ -401,7 +398,7 @@ struct string_map steering_exceptions(const struct steering *steering, const str
 			*list_push(arena, &reasons) =
 				(struct string_entry){name, "other vports have all VLAN tags"};
 		if (spec_is_host(vport->spec) &&
-		    steering_rule_bits(steering, policy, vport->rules, vport->config.hits_count))
+		    steering_applies(steering, policy, vport->rules, vport->config.hits_count))
 			*list_push(arena, &reasons) =
 				(struct string_entry){name, "it is the host's own vport"};
 	}

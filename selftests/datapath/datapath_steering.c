@@ -140,7 +140,6 @@ static void steer(const char *rule, struct dfw_steering steering)
 {
 	const uint32_t id = policy_rule_id("t", rule);
 
-	config()->steered_rules |= dfw_steered_rule_bit(id);
 	steering.mirror = MIRROR;
 	steering.inspector[DFW_IN] = TO_VM;
 	steering.inspector[DFW_OUT] = FROM_VM;

@@ -185,6 +185,17 @@ anew() {
         is_down a && inspector_devices a && inspector_on a && is_green a && inspected
 }
 it "dfwd follows devices that are made anew" anew
+# The host's own vport filters all of its devices, and so also those of the mirror and the inspector.
+protected() {
+    local status
+    steers mirror ids inspect ips && background copies on a "${INSPECTOR[@]}" listen ids0 &&
+        runs a vport add hv --type host --confirm 0 --force && inspected && pours 1 &&
+        hears cherry cherry && until_true 30 grep -q "^$TAG [0-9]* 7000 52\$" "$TMP/copies" &&
+        holds a 'all(.steering[]; .fault == null)'
+    status=$?
+    runs a vport del hv && steers inspect ips && ((status == 0))
+}
+it "both clauses work on a host that has its own firewall" protected
 upgrades() {
     local later
     later=$(later_build) && dfwd_end_on a TERM &&
