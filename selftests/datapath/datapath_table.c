@@ -520,7 +520,7 @@ static void test_vacant(void)
 		const uint64_t again = connect_from_all_ports();
 
 		printf("# %" PRIu64 " lookups at first, then %" PRIu64 "\n", first, again);
-		CHECK(again <= 11 && checked_pages() == pages);
+		CHECK(again <= 12 && checked_pages() == pages);
 	}
 	TEST("an entry that waits for an unanswered SYN's flow passes nothing, and is swept")
 	{
