@@ -162,8 +162,9 @@ $(B)/dfw-follow: $(B)/obj/import.a
 # sandbox.
 %/dfwsyncd %/dfw-follow: private LDLIBS += -Wl,--push-state,--no-as-needed -lcurl -Wl,--pop-state
 
-$(call obj,$(shell grep -rl --include='*.c' DFW_VERSION ctl export follow libdfw loader \
-	server sync)): $(CHANGELOG)
+VERSIONED := $(shell grep -rl --include='*.c' DFW_VERSION ctl export follow libdfw loader \
+	selftests server sync)
+$(call obj,$(VERSIONED)): $(CHANGELOG)
 $(call obj,$(LIBRARY)): | $(GENERATED_HEADERS)
 $(call obj,$(SOURCES_dfwd)): | $(SKELETONS)
 # libfixbuf needs GLib, but Debian 12's does not name it as a dependency.

@@ -21,6 +21,7 @@ san = $(patsubst %.c,$(B)/san/%.o,$(1))
 $(B)/san/%.o: %.c
 	$(call compile,SAN,$(CC) $(CPPFLAGS) $(CFLAGS) $(SANITIZE))
 $(call san,$(LIBRARY)): | $(GENERATED_HEADERS)
+$(call san,$(VERSIONED)): $(CHANGELOG)
 $(call san,$(wildcard selftests/datapath/bpf_*.c)): | $(SKELETONS)
 
 TESTLIB := $(wildcard selftests/support/classifier/*.c)
