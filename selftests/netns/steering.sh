@@ -185,14 +185,17 @@ anew() {
         is_down a && inspector_devices a && inspector_on a && is_green a && inspected
 }
 it "dfwd follows devices that are made anew" anew
-# The host's own vport filters all of its devices, and so also those of the mirror and the inspector.
+# The host's own vport filters all its devices, including those of mirrors and inspectors.
 protected() {
     local status
-    steers mirror ids inspect ips && background copies on a "${INSPECTOR[@]}" listen ids0 &&
+    background protected on a "${INSPECTOR[@]}" listen ids0
+    READER=$LAST
+    until_true 30 grep -q ready "$TMP/protected" && steers mirror ids inspect ips &&
         runs a vport add hv --type host --confirm 0 --force && inspected && pours 1 &&
-        hears cherry cherry && until_true 30 grep -q "^$TAG [0-9]* 7000 52\$" "$TMP/copies" &&
+        hears damsons damsons && until_true 30 grep -q "^$TAG [0-9]* 7000 53\$" "$TMP/protected" &&
         holds a 'all(.steering[]; .fault == null)'
     status=$?
+    pid_end "$READER" KILL
     runs a vport del hv && steers inspect ips && ((status == 0))
 }
 it "both clauses work on a host that has its own firewall" protected
