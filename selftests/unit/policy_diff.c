@@ -113,7 +113,9 @@ static char *steering_in(const char *line)
 
 	if (!clause)
 		clause = strstr(line, " inspect");
-	return clause ?: strchr(line, '\0');
+	if (clause)
+		return clause;
+	return strchr(line, '\0');
 }
 
 /* Gives half of the allow rules a new steering clause, and the others none. */
