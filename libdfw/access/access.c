@@ -309,6 +309,12 @@ static bool is_page_short(const struct user_call *call, const json_t *arguments,
 	       json_array_size(page) < (size_t)json_number(arguments, "most");
 }
 
+static bool is_dry_run(const struct operation *row, const json_t *given)
+{
+	return operation_argument(row, "dry_run") &&
+	       json_is_true(json_object_get(given, "dry_run"));
+}
+
 /* Returns 0 if the call may run, or fail(). */
 static int admit_call(const struct dfw_context *context, struct user_call *call, const char *name,
 		      const json_t *given, json_t *arguments)
@@ -322,7 +328,7 @@ static int admit_call(const struct dfw_context *context, struct user_call *call,
 	if (!role_may_call(call->user, call->row))
 		return forbid("the role %s cannot call %s",
 			      enum_name(&type_user_role, call->user->role), name);
-	if (is_read_only_here(call->user, call->row))
+	if (is_read_only_here(call->user, call->row) && !is_dry_run(call->row, given))
 		return forbid("this is not an operator host, so its API is read-only: use the API "
 			      "of an operator host");
 	if (!arguments)

@@ -1121,6 +1121,10 @@ static void test_cluster(void)
 		CHECK(calls(tokens[OPERATOR], "vport-list", "{}") == DFW_DONE);
 		calls(tokens[OPERATOR], "vport-del", "{'name':'vm3'}");
 		CHECK(or_show(is_forbidden() && strstr(printed, "read-only"), "vport-del"));
+		CHECK(calls(tokens[OPERATOR], "rule-add", "{'rule':'c: allow','dry_run':true}") ==
+		      DFW_DONE);
+		calls(tokens[OPERATOR], "token-revoke", "{'name':'olga','dry_run':true}");
+		CHECK(or_show(is_forbidden() && strstr(printed, "read-only"), "token-revoke"));
 		CHECK(fails("token add mallory --role operator", 2, "operator"));
 		CHECK(fails("token revoke olga", 2, "operator"));
 	}
