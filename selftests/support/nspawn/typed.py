@@ -35,7 +35,7 @@ DOCS = Path(__file__).resolve().parents[3] / "docs"
 # The name of another host may stand before it.
 PROMPT = re.compile(r"(\w*)[#$] (.*)")
 # A block that starts like this is a policy, a configuration or output. Any other holds commands.
-DATA = re.compile(r"(group|tier|default|server) |[\w-]+: |\[\w|\{\"|[A-Z]{4,} ")
+DATA = re.compile(r"(group|tier|default|server) |service \S+ \{|[\w-]+: |\[\w|\{\"|[A-Z]{4,} ")
 # These pages describe the implementation, and their blocks are diagrams and formats.
 INTERNALS = ("ARCHITECTURE.md", "design.md", "sync-design.md")
 # Optional features: a word in the block, and the program that the block then needs.
