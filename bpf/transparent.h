@@ -35,7 +35,8 @@ DFW_STEP bool transparent_passes(struct packet *p, const struct dfw_vport_config
 
 	if (!p || !config || !(config->flags & DFW_VPORT_READY) || !reason_is_of_check(reason))
 		return false;
-	if (vport_is_closed(p, config))
+	/* An inspected flow's frame could match another rule, and so avoid its inspector. */
+	if (config->flags & DFW_VPORT_INSPECTED || vport_is_closed(p, config))
 		return false;
 	slot = classify_named(p, config, true);
 	if (slot < 0)

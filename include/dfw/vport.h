@@ -123,8 +123,9 @@ enum dfw_vport_flag {
 	DFW_VPORT_HAS_RESOLVER = 1 << 23, /* a rule names a trusted DNS resolver */
 	/* On a macvtap or for the host: dfw_out runs at the egress, and dfw_in at the ingress. */
 	DFW_VPORT_REVERSED = 1 << 24,
-	DFW_VPORT_CAPTURED = 1 << 25, /* `captures` is not 0, so all packets take the slow path */
-	DFW_VPORT_STEERED = 1 << 26,  /* a rule has `mirror` or `inspect` */
+	DFW_VPORT_CAPTURED = 1 << 25,  /* `captures` is not 0, so all packets take the slow path */
+	DFW_VPORT_STEERED = 1 << 26,   /* a rule has `mirror` or `inspect` */
+	DFW_VPORT_INSPECTED = 1 << 27, /* a rule has `inspect` */
 };
 #define DFW_VPORT_UPGRADING (DFW_VPORT_JOINING | DFW_VPORT_LEADING)
 

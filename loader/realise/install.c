@@ -342,11 +342,14 @@ static void fill_steering(struct revision *revision, const struct vport_spec *sp
 {
 	struct steering *steering = &revision->realised->steering;
 	struct dfw_vport_config *config = &installed->config;
+	const uint32_t clauses =
+		steering_clauses(steering, revision->policy, installed->rules, config->hits_count);
 
-	if (spec_is_host(spec) ||
-	    !steering_applies(steering, revision->policy, installed->rules, config->hits_count))
+	if (spec_is_host(spec) || !clauses)
 		return;
 	config->flags |= DFW_VPORT_STEERED;
+	if (clauses & DFW_STEERING_INSPECTS)
+		config->flags |= DFW_VPORT_INSPECTED;
 	config->steering_tag = active->steering_tag;
 	if (!config->steering_tag)
 		config->steering_tag = steering_take_tag(steering, &revision->tags, spec->name);

@@ -173,25 +173,36 @@ static void update_targets(struct steering *steering, struct steering_targets *t
 
 /* ---- Rules ----------------------------------------------------------------------------------- */
 
+/* Returns enum dfw_steering_flag. */
+static uint32_t clauses_of(const struct rule *rule)
+{
+	uint32_t clauses = 0;
+
+	if (rule->mirror)
+		clauses |= DFW_STEERING_MIRRORS;
+	if (rule->inspector)
+		clauses |= DFW_STEERING_INSPECTS;
+	if (rule->fail_open)
+		clauses |= DFW_STEERING_FAILS_OPEN;
+	return clauses;
+}
+
 static int add_rule(struct steering *steering, const struct rule *rule)
 {
 	const int map = steering->vports->object->steered_rules;
-	struct dfw_steering entry = {.first_bytes = rule->first_bytes}, present;
+	struct dfw_steering entry = {.flags = clauses_of(rule), .first_bytes = rule->first_bytes};
+	struct dfw_steering present;
 	const struct steering_target *target;
 
 	if (rule->mirror) {
 		target = want_target(steering, &steering->mirrors, rule->mirror, update_mirror);
-		entry.flags |= DFW_STEERING_MIRRORS;
 		entry.mirror = target->ifindex[0];
 	}
 	if (rule->inspector) {
 		target = want_target(steering, &steering->inspectors, rule->inspector,
 				     update_inspector);
-		entry.flags |= DFW_STEERING_INSPECTS;
 		memcpy(entry.inspector, target->ifindex, sizeof(entry.inspector));
 	}
-	if (rule->fail_open)
-		entry.flags |= DFW_STEERING_FAILS_OPEN;
 	if (map_get(map, &rule->id, &present) == 0 && memcmp(&present, &entry, sizeof(entry)) == 0)
 		return 0;
 	return map_put(map, &rule->id, &entry);
@@ -304,16 +315,21 @@ void steering_close(struct steering *steering)
 
 /* ---- Vports ---------------------------------------------------------------------------------- */
 
-bool steering_applies(const struct steering *steering, const struct policy *policy,
-		      const struct dfw_rule_total_key *rules, size_t nr)
+uint32_t steering_clauses(const struct steering *steering, const struct policy *policy,
+			  const struct dfw_rule_total_key *rules, size_t nr)
 {
+	uint32_t clauses = 0;
+
 	if (!policy || !rules ||
 	    !(dict_size(&steering->mirrors) || dict_size(&steering->inspectors)))
-		return false;
-	for (size_t i = 0; i < nr; i++)
-		if (is_steered(policy_rule_by_id(policy, rules[i].rule)))
-			return true;
-	return false;
+		return 0;
+	for (size_t i = 0; i < nr; i++) {
+		const struct rule *rule = policy_rule_by_id(policy, rules[i].rule);
+
+		if (is_steered(rule))
+			clauses |= clauses_of(rule);
+	}
+	return clauses;
 }
 
 uint32_t steering_take_tag(struct steering *steering, struct slot_set *used, const char *name)
@@ -398,7 +414,7 @@ struct string_map steering_exceptions(const struct steering *steering, const str
 			*list_push(arena, &reasons) =
 				(struct string_entry){name, "other vports have all VLAN tags"};
 		if (spec_is_host(vport->spec) &&
-		    steering_applies(steering, policy, vport->rules, vport->config.hits_count))
+		    steering_clauses(steering, policy, vport->rules, vport->config.hits_count))
 			*list_push(arena, &reasons) =
 				(struct string_entry){name, "it is the host's own vport"};
 	}

@@ -50,9 +50,9 @@ void steering_follow(struct steering *steering, const struct policy *policy);
 void steering_tick(struct steering *steering, const struct policy *policy);
 void steering_close(struct steering *steering);
 
-/* Whether one of these `nr` rules of the policy has a clause. */
-bool steering_applies(const struct steering *steering, const struct policy *policy,
-		      const struct dfw_rule_total_key *rules, size_t nr);
+/* Returns the clauses (enum dfw_steering_flag) that any of these `nr` rules of the policy has. */
+uint32_t steering_clauses(const struct steering *steering, const struct policy *policy,
+			  const struct dfw_rule_total_key *rules, size_t nr);
 /* Returns a new tag for the vport of this name, and logs it; or 0 if none is free. `used` has the
  * tags that are taken. It starts empty, and serves for all vports of one change. */
 uint32_t steering_take_tag(struct steering *steering, struct slot_set *used, const char *name);

@@ -346,12 +346,18 @@ static void test_way_back(void)
 		CHECK_TEXT(ask(80, 10), "passed");
 		CHECK(nr_copies == 1 && queue.nr == 0);
 	}
-	TEST("a transparent vport's packet that fails a check is still inspected")
+	TEST("a transparent vport's packet that fails a check is still mirrored")
 	{
-		begin((struct dfw_steering){.flags = INSPECTS});
+		begin((struct dfw_steering){.flags = DFW_STEERING_MIRRORS});
 		CHECK_TEXT(segment(DFW_IN, TH_ACK, 1, 1, 10), "tcp-no-flow");
 		config()->profile.flags |= DFW_PROFILE_TRANSPARENT;
-		CHECK_TEXT(segment(DFW_IN, TH_ACK, 1, 1, 10), "inspected");
+		CHECK_TEXT(segment(DFW_IN, TH_ACK, 1, 1, 10), "passed");
+		CHECK(nr_copies == 1);
+	}
+	TEST("...and is dropped if any rule of the vport inspects")
+	{
+		config()->flags |= DFW_VPORT_INSPECTED;
+		CHECK_TEXT(segment(DFW_IN, TH_ACK, 1, 1, 10), "tcp-no-flow");
 	}
 }
 

@@ -14,7 +14,7 @@ declare -A INSPECTORS=()
 
 # steers CLAUSES: the rule for port 7000 gets them
 steers() {
-    printf '%s\n' "default in drop" "default out allow" \
+    printf '%s\n' "default in drop" "default out allow" "${PROFILE-}" \
         "web: allow in service tcp 7000, udp 7000 $*" \
         "plain: allow in service tcp 7001, udp 7001" | apply_on a --wait 60
 }
@@ -154,6 +154,19 @@ first() {
     (($(counted sent) - before < 6000)) || because "$before, then $(counted sent)"
 }
 it "first 64K spares the inspector the rest of a stream" first
+# A transparent vport would give this answer, which fails a check, to the rule `default out`.
+answers_badly() {
+    in_vm 1 /usr/bin/python3 -c 'import socket, struct, sys
+tcp = struct.pack("!HHIIBBHHH", 7000, 40000, 1, 1, 0x50, 0x10, 512, 0, 0) + b"banana"
+socket.socket(socket.AF_INET, socket.SOCK_RAW, 6).sendto(tcp, (sys.argv[1], 0))' "$WIRE_IP"
+}
+transparent() {
+    local PROFILE="profile default { transparent on }"
+    steers mirror ids && answers_badly && (($(dropped vm1 l4-checksum) == 0)) &&
+        steers inspect ips && answers_badly && (($(dropped vm1 l4-checksum) == 1)) ||
+        because "$(ctl stats vm1)"
+}
+it "inspect keeps the checks of a transparent vport, and mirror does not" transparent
 
 flood() {
     steers inspect ips && inspector_on a slow && is_green a || return 1
