@@ -301,10 +301,9 @@ static void write_judging_chain(const struct table_writer *out, const struct end
 	fputs("\t}\n", out->file);
 }
 
-/* The first rule accepts frames between two open devices without comparing names. */
+/* A frame between two open devices costs two lookups, and no name is compared. */
 static const char bridge_chains[] = "\tchain forward {\n"
 				    "\t\ttype filter hook forward priority -310; policy accept;\n"
-				    "\t\tiif @open oif @open accept\n"
 				    "\t\tiif != @open jump sender\n"
 				    "\t\toif != @open jump receiver\n"
 				    "\t}\n"
