@@ -7,7 +7,7 @@ time that a firewall adds to that of a bare bridge."""
 import statistics
 from deployed import CLIENT_PORTS, RULES
 from frames import progress
-from place import BUILD, OUTSIDE, TALK, TOOLS, Dfw, RealHost, nft_set, sh
+from place import BUILD, OUTSIDE, TALK, TOOLS, Dfw, RealHost, clear_away, nft_set, sh
 from report import given_up
 
 BRIDGE, NFT, DFW = "no firewall", "nftables", "dfw"
@@ -15,6 +15,9 @@ BRIDGE, NFT, DFW = "no firewall", "nftables", "dfw"
 # its present figure. The last two are percentages of what nftables adds.
 LOADS = {"request": (300, 40, 85), "stream": (200, 40, 95), "connection": (300, 70, 100)}
 UNGUARDED = "unguarded"
+# A firewall's time depends by a tenth on where the kernel happens to put its code and tables. So
+# the rounds come from several sets of new hosts.
+SETUPS = 5
 
 
 def host_with_dfw(name, build, guarded=True):
@@ -36,13 +39,12 @@ def play(load, hosts, rounds, times):
     return [dict(zip(hosts, map(float, line.split()))) for line in said.splitlines()]
 
 
-def load_rows(load, hosts, nr_rounds):
+def load_rows(load, rounds):
     def row(name, figure, unit):
         return {"name": f"VM to VM, {load}, {name}", "figure": figure, "unit": unit, "limit": None}
 
-    progress(f"VM to VM, {load}")
-    times, aim, bound = LOADS[load]
-    rounds = play(load, hosts, nr_rounds, times)
+    _, aim, bound = LOADS[load]
+    hosts = list(rounds[0])
     added = {name: statistics.median(ns[name] - ns[BRIDGE] for ns in rounds) for name in hosts}
     shares = {name: row(f"{name} / nftables", 100 * added[name] / added[NFT], "%")
               for name in hosts if name not in (BRIDGE, NFT)}
@@ -51,11 +53,22 @@ def load_rows(load, hosts, nr_rounds):
             *(row(f"{name} adds", added[name], "ns") for name in (NFT, DFW)), *shares.values()]
 
 
-def vm_to_vm_rows(options):
+def new_hosts(options):
     hosts = {BRIDGE: RealHost("vb"), NFT: RealHost("vn"), DFW: host_with_dfw("vd", BUILD),
              UNGUARDED: host_with_dfw("vu", BUILD, guarded=False)}
     if options.against:
         hosts["other build"] = host_with_dfw("vo", options.against)
     nft_set(hosts[NFT], RULES)
     play("connection", hosts, 1, CLIENT_PORTS)  # fills the tables with closed connections
-    return [row for load in LOADS for row in load_rows(load, hosts, 12 * options.rounds)]
+    return hosts
+
+
+def vm_to_vm_rows(options):
+    rounds = {load: [] for load in LOADS}
+    for setup in range(1 if options.quick else SETUPS):
+        progress(f"VM to VM, set-up {setup + 1}")
+        hosts = new_hosts(options)
+        for load, (times, _, _) in LOADS.items():
+            rounds[load] += play(load, hosts, 12 * options.rounds, times)
+        clear_away()
+    return [row for load in LOADS for row in load_rows(load, rounds[load])]
