@@ -404,10 +404,9 @@ DFW_STEP int decide_before_flow(context_t *ctx, struct packet *p,
 	}
 	if (p->key.protocol == PROTOCOL_ICMP || p->key.protocol == PROTOCOL_ICMP6)
 		return decide_icmp(ctx, p);
-	return p->key.protocol == PROTOCOL_UDP && dhcp_server_speaks(p) &&
-			       config->profile.flags & DFW_PROFILE_GUARD_DHCP
-		       ? DFW_REASON_DHCP_SERVER
-		       : STEP_GO_ON;
+	if (dhcp_server_speaks(p) && config->profile.flags & DFW_PROFILE_GUARD_DHCP)
+		return DFW_REASON_DHCP_SERVER;
+	return STEP_GO_ON;
 }
 
 /* The next step after a flow lookup. The lower 16 bits carry a result. */
@@ -438,7 +437,7 @@ DFW_STEP int decide_by_flow(context_t *ctx, struct packet *p, const struct dfw_v
 
 	if (!p || !config)
 		return decide_step(DECIDE_OVER, DFW_REASON_INTERNAL);
-	entry = flow_find(p, config, p->key.protocol == PROTOCOL_UDP || packet_is_syn(p));
+	entry = flow_find(p, config);
 	if (!entry) {
 		bool changed = false;
 
@@ -1069,7 +1068,7 @@ static __always_inline int handle_at(context_t *ctx, const __u32 direction, __u3
 		   sum_and_offload_ok(ctx, &fast, p, config))) {
 		struct dfw_flow_entry *entry = fast_find(&fast, p, direction);
 
-		if (likely(entry && fast_pass(&fast, p, entry, config, direction)))
+		if (likely(entry && fast_pass(p, entry, config, direction)))
 			return packet_leave(TC_ACT_UNSPEC);
 		if (direction == DFW_IN && unlikely(path_marked(ctx)))
 			path_learn(ctx, p, config);

@@ -9,9 +9,8 @@
 /*
  * The fast path handles ordinary packets, which nearly all are. Such a packet is unfragmented and
  * linear, and has at most one tag. It is TCP or UDP, without IPv4 options or IPv6 extension
- * headers. Its flow is established, alive, and decided by the active revision. The fast path calls
- * only array lookups and, if necessary, the checksum step. It clears and copies as little as
- * possible.
+ * headers. It is not a SYN, and its flow is confirmed, alive, and decided by the active revision.
+ * The fast path clears, copies and calls as little as possible.
  *
  * The fast path never disagrees with the slow path. It leaves any other packet to the slow path,
  * with nothing changed. For a packet that it passes, it updates the flow and the counters exactly
@@ -23,9 +22,6 @@
  *	fast_pass	tracks and counts the packet if its flow passes it, or changes nothing
  *	fast_leave	hands the parsed headers to the slow path
  *
- * The flow is the most likely cache miss. So it is prefetched as soon as the key is known, and the
- * headers are validated while it loads.
- *
  * XDP has no slow path, and uses two more functions for a packet without a flow:
  *
  *	fast_judge	asks whether the rules simply drop it, or allow a challenge in a flood
@@ -36,34 +32,15 @@
  * A challenge is an ACK that makes the sender of a SYN prove its address.
  */
 
-/* Pointers and values that the fast path's steps share. */
+/* What the fast path's steps know of the frame. */
 struct fast_path {
-	/* The vport's flow table and counters. */
-	void *flows;
-	void *hits;
-	struct dfw_direction_counters *of_direction;
-
-	/* The frame. */
 	const void *ip;
 	const void *transport;
 	const void *end;
 	__u16 vlan;
 	__u8 protocol;
 	bool v6;
-
-	struct bucket bucket; /* the bucket for the flow's key */
-	__u64 tops;	      /* mask of the bucket's entries whose hash byte matches the key's */
 };
-
-/* Looks up the vport's maps first, as the frame may miss the cache. False: a map is missing. */
-static __always_inline bool fast_enter(struct fast_path *fast, const struct packet *p,
-				       const __u32 direction)
-{
-	fast->flows = vport_map(&flows, p);
-	fast->hits = vport_hits(p);
-	fast->of_direction = vport_counters(p->slot, direction);
-	return likely(fast->flows && fast->hits && fast->of_direction);
-}
 
 /* Reads a MAC of the frame as an integer, see mac_number. */
 static __always_inline __u64 fast_mac(const __u8 *mac)
@@ -163,7 +140,7 @@ static __always_inline bool fast_read_ip6(struct fast_path *fast, struct packet 
 	return true;
 }
 
-/* Reads the key and prefetches its flow. */
+/* Reads and hashes the flow's key. */
 static __always_inline bool fast_read(context_t *ctx, struct fast_path *fast, struct packet *p,
 				      const struct dfw_vport_config *config, const __u32 direction)
 {
@@ -181,10 +158,6 @@ static __always_inline bool fast_read(context_t *ctx, struct fast_path *fast, st
 		direction == DFW_OUT ? p->destination_port : p->source_port, fast->vlan,
 		fast->protocol);
 	p->hash = flow_hash(&p->key);
-	fast->bucket = table_bucket(fast->flows, p->hash);
-	if (unlikely(!fast->bucket.page))
-		return false;
-	fast->tops = bucket_approach(fast->flows, fast->bucket, p->hash);
 	return true;
 }
 
@@ -266,8 +239,7 @@ static __always_inline bool fast_check(context_t *ctx, const struct fast_path *f
 static __always_inline bool fast_parse(context_t *ctx, struct fast_path *fast, struct packet *p,
 				       const struct dfw_vport_config *config, const __u32 direction)
 {
-	return fast_enter(fast, p, direction) && fast_read(ctx, fast, p, config, direction) &&
-	       fast_check(ctx, fast, p, config);
+	return fast_read(ctx, fast, p, config, direction) && fast_check(ctx, fast, p, config);
 }
 
 /* Is the transport checksum right, or not required? `summed` is the frame's context_ip_summed. */
@@ -293,16 +265,31 @@ static __always_inline bool fast_sum_ok(context_t *ctx, const struct fast_path *
 static __always_inline struct dfw_flow_entry *fast_find(const struct fast_path *fast,
 							struct packet *p, const __u32 direction)
 {
-	if (unlikely(fast->protocol == PROTOCOL_TCP
-			     ? p->tcp_flags & (TCP_SYN | TCP_FIN | TCP_RST)
-			     : direction == DFW_OUT && dhcp_server_speaks(p)))
+	if (unlikely(fast->protocol == PROTOCOL_TCP && p->tcp_flags & TCP_SYN))
 		return NULL;
-	return flow_guess(fast->flows, fast->bucket, fast->tops, p);
+	if (direction == DFW_OUT && unlikely(dhcp_server_speaks(p)))
+		return NULL;
+	return flow_guess(p);
+}
+
+/* Like fast_track, for a TCP segment without SYN. */
+static __always_inline bool fast_track_tcp(const struct packet *p, struct dfw_flow *flow,
+					   __u32 from)
+{
+	const __u8 leg_flags = flow->leg_flags[DFW_ORIG] | flow->leg_flags[DFW_REPLY];
+	struct tcp_segment segment;
+
+	if (unlikely(flow->state == DFW_FLOW_TCP_SYN_SENT || flow->state == DFW_FLOW_TCP_CLOSED ||
+		     leg_flags & (DFW_LEG_RESYNC | DFW_LEG_LINE)))
+		return false;
+	packet_segment(p, &segment);
+	segment.flags &= ~TCP_SYN; /* lets the compiler leave out the handshake */
+	return tcp_track(flow, &segment, from) == TCP_PASS;
 }
 
 /* Tracks the packet and returns true if the locked flow passes it. */
 static __always_inline bool fast_track(const struct packet *p, struct dfw_flow *flow,
-				       const struct dfw_vport_config *config, const __u32 from)
+				       const struct dfw_vport_config *config, __u32 from)
 {
 	bool watched = config->flags & DFW_VPORT_WATCHED;
 
@@ -314,12 +301,8 @@ static __always_inline bool fast_track(const struct packet *p, struct dfw_flow *
 	    ((watched && !(flow->flags & DFW_FLOW_TOUCHED)) || dns_guarded(p, config) ||
 	     (config->flags & DFW_VPORT_STEERED && steering_of_rule(flow->rule))))
 		return false;
-	if (p->key.protocol == PROTOCOL_TCP) {
-		struct tcp_segment segment;
-
-		packet_segment(p, &segment);
-		return tcp_track_plain(flow, &segment, from);
-	}
+	if (p->key.protocol == PROTOCOL_TCP)
+		return fast_track_tcp(p, flow, from);
 	if (unlikely(flow->state != DFW_FLOW_UDP_STREAM) &&
 	    (watched || flow->state != DFW_FLOW_UDP_REPLIED))
 		return false;
@@ -335,28 +318,34 @@ static __always_inline bool fast_track(const struct packet *p, struct dfw_flow *
 }
 
 /* Lets the packet pass, if its flow does. False: nothing has changed. */
-static __always_inline bool fast_pass(const struct fast_path *fast, struct packet *p,
-				      struct dfw_flow_entry *entry,
+static __always_inline bool fast_pass(struct packet *p, struct dfw_flow_entry *entry,
 				      const struct dfw_vport_config *config, const __u32 direction)
 {
 	struct dfw_flow *flow = &entry->flow;
-	__u32 from, initiator, rule_slot;
+	__u32 from, initiator, rule_slot, before;
 
 	if (unlikely(flow_hold(entry, &p->key) != STEP_PASS))
 		return false;
+	before = flow->state;
 	initiator = flow->initiator;
 	from = direction == initiator ? DFW_ORIG : DFW_REPLY;
-	if (unlikely(!(from == DFW_ORIG ? fast_track(p, flow, config, DFW_ORIG)
-					: fast_track(p, flow, config, DFW_REPLY)))) {
+	if (unlikely(!fast_track(p, flow, config, from))) {
 		flow_unlock(entry);
 		return false;
 	}
 	flow->last_seen_ns = p->now_ns;
 	dfw_leg_count(&flow->legs[from & 1], p->segments, p->bytes);
 	rule_slot = flow->rule_slot;
-	flow_unlock(entry);
-	count_hit(fast->hits, p, config, initiator, rule_slot, 0);
-	count_packets(fast->of_direction, DFW_REASON_PASSED, p->segments, p->bytes);
+	if (likely(flow->state == before)) {
+		flow_unlock(entry);
+	} else {
+		if (config->flags & DFW_VPORT_WATCHED)
+			p->flags |= PACKET_WATCHED;
+		track_over(p, entry);
+		track_done(p, entry, before);
+	}
+	count_hit(vport_hits(p), p, config, initiator, rule_slot, 0);
+	count_packets(vport_counters(p->slot, direction), DFW_REASON_PASSED, p->segments, p->bytes);
 	return true;
 }
 

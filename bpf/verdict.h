@@ -361,7 +361,7 @@ static __always_inline bool event_heard(__u32 type)
 static __always_inline void event_flow(struct packet *p, __u32 type, __u32 reason,
 				       struct dfw_flow *flow)
 {
-	if (event_heard(type))
+	if (unlikely(event_heard(type)))
 		event_packet(p, type, reason, flow);
 }
 

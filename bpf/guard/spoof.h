@@ -45,7 +45,7 @@ static __always_inline bool address_never_source(const struct packet *p,
 	const __u64 *half = (const __u64 *)addr->bytes;
 	const __u32 *word = (const __u32 *)addr->bytes;
 
-	if (p->flags & PACKET_V6)
+	if (unlikely(p->flags & PACKET_V6))
 		/* multicast; ::/96 with :: and ::1; v4-mapped */
 		return addr->bytes[0] == 0xff ||
 		       (half[0] == 0 && (word[2] == 0 || word[2] == bpf_htonl(0xffff)));
@@ -60,7 +60,7 @@ static __always_inline bool address_never_destination(const struct packet *p,
 	const __u64 *half = (const __u64 *)addr->bytes;
 	const __u32 *word = (const __u32 *)addr->bytes;
 
-	if (p->flags & PACKET_V6)
+	if (unlikely(p->flags & PACKET_V6))
 		/* scopes 0 and 1 of multicast never leave a node */
 		return (addr->bytes[0] == 0xff && (addr->bytes[1] & 15) < 2) ||
 		       (half[0] == 0 && (word[2] == 0 || word[2] == bpf_htonl(0xffff)));
@@ -148,9 +148,10 @@ static __always_inline int spoof_addresses(struct packet *p, const struct dfw_vp
 {
 	const struct dfw_addr *source = packet_source(p), *destination = packet_destination(p);
 
-	if (membership_from_nobody(p) || dhcp_from_nobody(p, config))
+	if (unlikely(addr_unspecified(source)) &&
+	    (membership_from_nobody(p) || dhcp_from_nobody(p, config)))
 		return STEP_PASS;
-	if (addr_equal(source, destination) && !is_bfd_echo(p))
+	if (unlikely(addr_equal(source, destination)) && !is_bfd_echo(p))
 		return DFW_REASON_LAND;
 	if (address_never_source(p, config, source) ||
 	    address_never_destination(p, config, destination))
@@ -586,7 +587,7 @@ static __always_inline bool dhcp_server_speaks(const struct packet *p)
 {
 	const bool v6 = p->flags & PACKET_V6;
 
-	return p->direction == DFW_OUT &&
+	return p->key.protocol == PROTOCOL_UDP && p->direction == DFW_OUT &&
 	       (p->source_port == (v6 ? DHCP6_SERVER : DHCP_SERVER) ||
 		p->destination_port == (v6 ? DHCP6_CLIENT : DHCP_CLIENT));
 }

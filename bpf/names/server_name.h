@@ -574,7 +574,7 @@ static __always_inline int hello_advance(context_t *ctx, struct packet *p, struc
 static __always_inline int hello_decide(context_t *ctx, struct packet *p,
 					const struct dfw_vport_config *config)
 {
-	struct dfw_flow_entry *entry = flow_find(p, config, false);
+	struct dfw_flow_entry *entry = flow_find(p, config);
 	int result, reason = STEP_PASS;
 	struct dfw_flow *flow;
 	__u32 before;

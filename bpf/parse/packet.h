@@ -68,18 +68,6 @@ struct packet {
 	__u8 direction; /* enum dfw_direction */
 	/* a program run from user space is active on this CPU, see process_mark */
 	__u8 process_runs;
-	struct dfw_addr reporter; /* PACKET_ERROR: the error's sender */
-	union {
-		/* multihomed SCTP: the key of the association's flow */
-		struct dfw_flow_key association;
-		struct steering_plan steering; /* set once the packet is decided */
-	};
-	union {
-		/* the remote address, while a DNS name's hash replaces it in `key` */
-		struct dfw_addr named;
-		/* if `differs` is set: the id of the trial policy's rule */
-		__u32 staged_policy_rule;
-	};
 
 	/* Header fields, set by fast_parse or parse.h. Cleared by packet_clear. */
 	struct dfw_flow_key key;
@@ -163,6 +151,20 @@ struct packet {
 	__u32 own_slot;	   /* if `slot` is that of a sibling: 1 + the slot of the device's vport */
 	/* a counter of the sweep; on the stack, it would make the verifier follow each value */
 	__u32 swept;
+
+	/* Never cleared. They come last, so that the common fields share few cache lines. */
+	struct dfw_addr reporter; /* PACKET_ERROR: the error's sender */
+	union {
+		/* multihomed SCTP: the key of the association's flow */
+		struct dfw_flow_key association;
+		struct steering_plan steering; /* set once the packet is decided */
+	};
+	union {
+		/* the remote address, while a DNS name's hash replaces it in `key` */
+		struct dfw_addr named;
+		/* if `differs` is set: the id of the trial policy's rule */
+		__u32 staged_policy_rule;
+	};
 };
 
 /* Packets and the sweep each have their own per-CPU struct packet, since a packet may interrupt the
@@ -240,12 +242,13 @@ static __always_inline struct packet *packet_enter(const __u32 position, const _
 }
 
 /* The compiler clears by whole words only if it is told the alignment. */
-#define PACKET_CLEAR_FROM(p, member)                                                          \
-	({                                                                                    \
-		_Static_assert(offsetof(struct packet, member) % 8 == 0, "begins a word");    \
-		__builtin_memset(__builtin_assume_aligned(                                    \
-					 (char *)(p) + offsetof(struct packet, member), 8),   \
-				 0, sizeof(struct packet) - offsetof(struct packet, member)); \
+#define PACKET_CLEAR_FROM(p, member)                                                             \
+	({                                                                                       \
+		_Static_assert(offsetof(struct packet, member) % 8 == 0, "begins a word");       \
+		__builtin_memset(                                                                \
+			__builtin_assume_aligned((char *)(p) + offsetof(struct packet, member),  \
+						 8),                                             \
+			0, offsetof(struct packet, reporter) - offsetof(struct packet, member)); \
 	})
 
 /* Clears the decision and keeps the parsed headers. */
@@ -256,7 +259,7 @@ static __always_inline void packet_clear_decision(struct packet *p)
 	p->rule_direction = p->direction;
 }
 
-/* Clears all but the fields of packet_enter. */
+/* Clears the headers and the decision. */
 static __always_inline void packet_clear(struct packet *p)
 {
 	PACKET_CLEAR_FROM(p, key);

@@ -200,34 +200,45 @@ static __always_inline struct dfw_flow_entry *flow_search(__u32 slot,
 							  const struct dfw_flow_key *key,
 							  __u64 hash, bool half_opened)
 {
-	struct bucket bucket = flow_bucket(slot, hash, half_opened);
 	struct dfw_flow_entry *entry;
+	struct bucket bucket;
 	__u32 index;
 
-	if (!bucket.page)
-		return NULL;
 	if (!half_opened) {
-		entry = chain_search(slot, bucket, key, hash);
+		entry = recent_entry(slot, key, hash);
+		if (!entry)
+			entry = chain_search(slot, flow_bucket(slot, hash, false), key, hash);
 		return entry && !entry_is_vacant(entry) ? entry : NULL;
 	}
+	bucket = flow_bucket(slot, hash, true);
+	if (unlikely(!bucket.page))
+		return NULL;
 	index = bucket_index(bucket, key, hash);
-	if (index == NO_INDEX && page_overflows(bucket.page))
-		index = second_index(slot, bucket.page, key, hash);
-	return place_entry(slot, bucket.page, index);
+	if (likely(index < NO_INDEX || !page_overflows(bucket.page)))
+		return page_entry(bucket.page, index);
+	return place_entry(slot, bucket.page, second_index(slot, bucket.page, key, hash));
 }
 
-/* The fast lookup of a confirmed flow. `tops` is the mask of candidate entries from bucket_tops.
- * The result may only have a similar key: the caller must lock the entry, compare the key, and
- * search again on a mismatch. */
-static __always_inline struct dfw_flow_entry *flow_guess(void *table, struct bucket bucket,
-							 __u64 tops, const struct packet *p)
+/* The fast lookup of a confirmed flow. The result may only have a similar key: the caller must lock
+ * the entry, compare the key, and search again on a mismatch. */
+static __always_inline struct dfw_flow_entry *flow_guess(const struct packet *p)
 {
-	struct dfw_flow_entry *entry = bucket_guess(bucket, tops, &p->key);
+	struct dfw_flow_entry *entry = recent_entry(p->slot, &p->key, p->hash);
+	struct bucket bucket;
+	void *table;
+	__u64 tops;
 
-	if (likely(entry) || (!tops && !bucket_has_strays(bucket)))
-		return entry;
-	entry = recent_entry(p->slot, &p->key, p->hash);
 	if (entry)
+		return entry_is_vacant(entry) ? NULL : entry;
+	table = vport_map(&flows, p);
+	if (unlikely(!table))
+		return NULL;
+	bucket = table_bucket(table, p->hash);
+	if (unlikely(!bucket.page))
+		return NULL;
+	tops = bucket_approach(table, bucket, p->hash);
+	entry = bucket_guess(bucket, tops, &p->key);
+	if (likely(entry) || (!tops && !bucket_has_strays(bucket)))
 		return entry;
 	entry = chain_guess_likely(p->slot, table, bucket, &p->key, p->hash);
 	return likely(entry) ? entry
@@ -239,20 +250,17 @@ static __always_inline struct dfw_flow_entry *flow_guess(void *table, struct buc
 static __always_inline int flow_put(__u32 slot, const struct dfw_flow_entry *entry, __u64 hash,
 				    const __u32 flags)
 {
-	struct bucket bucket = flow_bucket(slot, hash, false);
-	struct dfw_flow_entry *there;
-	int r = ERRNO_FULL;
+	int r = entry_replace(recent_entry(slot, &entry->key, hash), entry, flags);
+	struct bucket bucket;
 
+	if (r != ERRNO_FULL)
+		return r;
+	bucket = flow_bucket(slot, hash, false);
 	if (!bucket.page)
 		return ERRNO_FULL;
 	if (!lock_take(&bucket.page->lock))
 		return ERRNO_BUSY;
-	there = chain_search(slot, bucket, &entry->key, hash);
-	if (there && !(flags & PUT_REPLACE) && there->flow.state != DFW_FLOW_DEAD &&
-	    flow_key_equal(&there->key, &entry->key))
-		r = ERRNO_EXISTS;
-	else if (there)
-		r = bucket_replace(there, &entry->key, &entry->flow);
+	r = entry_replace(chain_search(slot, bucket, &entry->key, hash), entry, flags);
 	if (r == ERRNO_FULL && page_put(bucket.page, entry, hash, bucket.number) >= 0)
 		r = 0;
 	if (r == ERRNO_FULL)
@@ -386,7 +394,7 @@ static __always_inline void count_flow(struct packet *p, struct dfw_flow *flow)
 static __always_inline void uncount_flow(struct packet *p, struct dfw_flow *flow)
 {
 	bool counted = flow->flags & DFW_FLOW_COUNTED;
-	__s64 *number = counted ? rule_flows_of(p, flow->rule, false) : NULL;
+	__s64 *number = unlikely(counted) ? rule_flows_of(p, flow->rule, false) : NULL;
 
 	flow->flags &= ~DFW_FLOW_COUNTED;
 	if (number)
@@ -527,24 +535,22 @@ DFW_STEP int half_open_expire(const struct packet *p, const struct dfw_vport_con
 }
 
 /* Returns the live flow of p->key, or NULL. p->flags says whether the flow is half-open, or whether
- * an expired entry remains. `newcomer`: the flow probably does not exist. A search that begins with
- * `half_open` cannot miss a flow that is being confirmed. The other order must search `flows`
- * twice. p->hash must be the key's. */
+ * an expired entry remains. It is done with `half_open` before it reads `flows`, so it cannot miss
+ * a flow that is being confirmed. p->hash must be the key's. */
 static __always_inline struct dfw_flow_entry *flow_find(struct packet *p,
-							const struct dfw_vport_config *config,
-							bool newcomer)
+							const struct dfw_vport_config *config)
 {
-	struct dfw_flow_entry *entry, *half_opened = NULL;
+	struct dfw_flow_entry *half_opened = flow_search(p->slot, &p->key, p->hash, true);
+	const bool is_half_open =
+		half_opened && !flow_expired(config, &half_opened->flow, p->now_ns);
+	struct dfw_flow_entry *entry;
 
-	p->flags &= ~(PACKET_HALF_OPEN | PACKET_STALE | PACKET_QUIET);
-	if (newcomer)
-		half_opened = flow_search(p->slot, &p->key, p->hash, true);
+	barrier();
 	entry = flow_search(p->slot, &p->key, p->hash, false);
+	p->flags &= ~(PACKET_HALF_OPEN | PACKET_STALE | PACKET_QUIET);
 	if (entry && !flow_expired(config, &entry->flow, p->now_ns))
 		return entry;
-	if (!newcomer)
-		half_opened = flow_search(p->slot, &p->key, p->hash, true);
-	if (half_opened && !flow_expired(config, &half_opened->flow, p->now_ns)) {
+	if (is_half_open) {
 		/* The expired flow would block the confirmation of the half-open one. */
 		if (entry)
 			flow_remove(p, false, DFW_REASON_PASSED);
@@ -556,10 +562,7 @@ static __always_inline struct dfw_flow_entry *flow_find(struct packet *p,
 		half_open_expire(p, config, half_opened);
 	if (entry)
 		p->flags |= PACKET_STALE;
-	if (entry || half_opened || newcomer)
-		return NULL;
-	entry = flow_search(p->slot, &p->key, p->hash, false);
-	return entry && !flow_expired(config, &entry->flow, p->now_ns) ? entry : NULL;
+	return NULL;
 }
 
 /* Returns how long the sweep `op` keeps a flow that is over and idle. */

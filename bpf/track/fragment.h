@@ -308,7 +308,7 @@ DFW_STEP int fragment_follow(struct packet *p)
 		return reason;
 
 	p->hash = flow_hash(&p->key);
-	entry = flow_find(p, config, false);
+	entry = flow_find(p, config);
 	if (!entry || flow_hold(entry, &p->key) != STEP_PASS)
 		return DFW_REASON_FRAGMENT_ORPHAN;
 	from = p->direction == entry->flow.initiator ? DFW_ORIG : DFW_REPLY;

@@ -20,7 +20,7 @@
  * Invariants, beside those of table.h:
  *   - Each page of a chain counts the flows that went past it, in `strays` and `elsewhere`. A flow
  *     is counted before it is visible. So a search may end at the first page that counts none.
- *   - A confirmed flow is put under the lock of its page of the array, wherever it goes.
+ *   - A confirmed flow's entry is always allocated under the lock of its page of the array.
  *   - An overflow page of half-open flows belongs to one page of the array, which counts it in
  *     `elsewhere`. While it exists, no new key of its buckets enters the array. So no key is there
  *     twice, and a flood takes no lock of the array.
@@ -163,22 +163,25 @@ static __always_inline void chain_count(struct dfw_flow_page *page, __u32 home, 
 }
 
 /* Caches the locations of entries in overflow pages, so that neither a connection's later packets
- * nor its successor on the same ports walks the chain. A word has the upper half of the key's hash,
- * and the location. All vports and CPUs share it without a lock: it is only a hint. */
+ * nor its successor on the same ports reads another page of the chain, not even the first. A word
+ * has the upper half of the key's hash, and the location. All vports and CPUs share it without a
+ * lock: it is only a hint. */
 #define RECENT_BITS	 17
 #define RECENT_RUN_PORTS 1024
 static volatile __u64 recent_places[1 << RECENT_BITS];
 
 /* Most clients take their ports in rising order (RFC 6056 3.3.4). So a run of ports gets a run of
- * words, and the next connection finds its word in the CPU's cache. */
+ * words, and the next connection finds its word in the CPU's cache. Even and odd ports have
+ * separate runs, since Linux connects from the even ones. */
 static __always_inline volatile __u64 *recent_word(__u32 slot, const struct dfw_flow_key *key)
 {
 	const __u64 ports = key->local_port + key->remote_port;
-	const __u64 run = addr_half(&key->remote, 1) + (ports / RECENT_RUN_PORTS << 24);
+	const __u64 first_port = ports & ~(RECENT_RUN_PORTS - 2);
+	const __u64 run = addr_half(&key->remote, 1) + (first_port << 15);
 	const __u64 start =
 		(run + ((__u64)slot << 32)) * 0x9e3779b97f4a7c15ULL >> (64 - RECENT_BITS);
 
-	return &recent_places[(start + ports) % (1 << RECENT_BITS)];
+	return &recent_places[(start + ports / 2) % (1 << RECENT_BITS)];
 }
 
 static __always_inline void recent_note(__u32 slot, const struct dfw_flow_key *key, __u64 hash,
@@ -235,13 +238,10 @@ static __always_inline struct dfw_flow_entry *chain_search(__u32 slot, struct bu
 							   const struct dfw_flow_key *key,
 							   __u64 hash)
 {
-	struct dfw_flow_entry *entry;
-
+	if (unlikely(!head.page))
+		return NULL;
 	if (!bucket_has_strays(head))
 		return page_entry(head.page, bucket_index(head, key, hash));
-	entry = recent_entry(slot, key, hash);
-	if (entry)
-		return entry;
 	return place_entry(slot, head.page, chain_index(slot, head.page, head.number, key, hash));
 }
 

@@ -25,10 +25,11 @@
  *   - Allocating an entry needs the page's lock. Writing it needs the entry's lock (flow.lock). The
  *     tag is set last. It is cleared, under the entry's lock, when the flow is DEAD.
  *   - The exception is a vacant entry. Its flow is DEAD, but it keeps its tag and its key, and the
- *     next flow of that key takes it.
+ *     next flow of that key takes it. That needs only the entry's lock.
  *   - So a lookup without a lock is a guess until the entry is locked and its key is compared again
  *     (flow_hold). A key that was not found was absent at some moment of the search.
- *   - An insert checks for the key under the page's lock, so no key is stored twice.
+ *   - Before an entry is allocated, its key is searched under the page's lock. So no key is stored
+ *     twice.
  *   - A bucket's `strays` is at least the number of its flows outside it. A stray is counted before
  *     its tag is set, and uncounted after the tag is cleared.
  *
@@ -515,27 +516,6 @@ static __always_inline void flow_write(struct dfw_flow *to, const struct dfw_flo
 		((__u64 *)to)[i] = words[i];
 }
 
-/* Replaces the flow of an entry that was found under the page's lock. Returns ERRNO_EXISTS or
- * WAS_OVER on success, or 0 if it was vacant; else ERRNO_BUSY, or ERRNO_FULL if it has gone. */
-static __always_inline int bucket_replace(struct dfw_flow_entry *entry,
-					  const struct dfw_flow_key *key,
-					  const struct dfw_flow *flow)
-{
-	int result = ERRNO_FULL;
-
-	if (!lock_take(&entry->flow.lock))
-		return ERRNO_BUSY;
-	if (entry_belongs_to(entry, key)) {
-		if (entry_is_vacant(entry))
-			result = 0;
-		else
-			result = entry->flow.flags & DFW_FLOW_OVER ? WAS_OVER : ERRNO_EXISTS;
-		flow_write(&entry->flow, flow);
-	}
-	lock_free(&entry->flow.lock);
-	return result;
-}
-
 /* Locks a free entry for a confirmed flow and sets `bucket` to the entry's bucket. */
 static __always_inline int page_take_free(struct bucket *bucket, __u64 hash)
 {
@@ -561,6 +541,33 @@ enum put_flag {
 	PUT_KNOWN = 1 << 6,
 };
 #define PUT_SLOT_SHIFT 8 /* the higher bits of the flags identify the vport, to report evictions */
+
+/* Writes a flow into the entry that was found for its key, if that is vacant or `flags` has
+ * PUT_REPLACE. Returns 0 if it was vacant, ERRNO_EXISTS or WAS_OVER if it was not, ERRNO_BUSY, or
+ * ERRNO_FULL if the entry is NULL or has gone. */
+static __always_inline int entry_replace(struct dfw_flow_entry *entry,
+					 const struct dfw_flow_entry *new, const __u32 flags)
+{
+	int result;
+
+	if (!entry)
+		return ERRNO_FULL;
+	if (unlikely(!lock_take(&entry->flow.lock)))
+		return ERRNO_BUSY;
+	if (unlikely(!entry_belongs_to(entry, &new->key))) {
+		result = ERRNO_FULL;
+	} else if (entry_is_vacant(entry)) {
+		result = 0;
+		flow_write(&entry->flow, &new->flow);
+	} else if (flags & PUT_REPLACE) {
+		result = entry->flow.flags & DFW_FLOW_OVER ? WAS_OVER : ERRNO_EXISTS;
+		flow_write(&entry->flow, &new->flow);
+	} else {
+		result = ERRNO_EXISTS;
+	}
+	lock_free(&entry->flow.lock);
+	return result;
+}
 
 /* Writes a flow into an allocated entry, sets its tag to make it visible, and unlocks it. */
 static __always_inline void bucket_fill(struct bucket bucket, __u32 index,
@@ -613,7 +620,7 @@ DFW_STEP int bucket_put(struct dfw_flow_page *page, const struct dfw_flow_entry 
 	if (entry && !(flags & PUT_REPLACE))
 		return ERRNO_EXISTS;
 	if (entry) {
-		int r = bucket_replace(entry, &new->key, &new->flow);
+		int r = entry_replace(entry, new, PUT_REPLACE);
 
 		/* The replacement may have the other initiator, and so another kind. */
 		if (r == ERRNO_EXISTS)

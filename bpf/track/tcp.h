@@ -188,10 +188,15 @@ static __always_inline bool tcp_answers_syn_again(const struct dfw_flow *flow,
 	       segment->ack == flow->legs[DFW_REPLY].ack;
 }
 
+static __always_inline bool tcp_has_ended(const struct dfw_flow *flow)
+{
+	return flow->state == DFW_FLOW_TCP_CLOSED || flow->state == DFW_FLOW_TCP_TIME_WAIT;
+}
+
 /* Has the connection ended, or may the end `from` have tried to open a new one in its place? */
 static __always_inline bool tcp_is_abandoned(const struct dfw_flow *flow, __u32 from)
 {
-	if (flow->state == DFW_FLOW_TCP_CLOSED || flow->state == DFW_FLOW_TCP_TIME_WAIT)
+	if (tcp_has_ended(flow))
 		return true;
 	return from == DFW_ORIG && flow->leg_flags[DFW_ORIG] & DFW_LEG_SYN_REPEATED;
 }
@@ -461,23 +466,6 @@ static __always_inline __u8 tcp_state(const struct dfw_flow *flow)
 	if (any & DFW_LEG_FIN)
 		return DFW_FLOW_TCP_FIN_WAIT;
 	return DFW_FLOW_TCP_ESTABLISHED;
-}
-
-/* Tracks the common segment: no SYN, FIN or RST, on a fully established connection. On true the
- * effect is that of tcp_track. On false nothing has changed, and tcp_track must run. */
-static __always_inline bool tcp_track_plain(struct dfw_flow *flow,
-					    const struct tcp_segment *segment, __u32 from)
-{
-	__u8 both = flow->leg_flags[DFW_ORIG] & flow->leg_flags[DFW_REPLY];
-	__u8 any = flow->leg_flags[DFW_ORIG] | flow->leg_flags[DFW_REPLY];
-	__u32 end = segment->seq + segment->bytes;
-
-	if (flow->state != DFW_FLOW_TCP_ESTABLISHED || !(both & DFW_LEG_SYN_ACKED) ||
-	    any & (DFW_LEG_FIN | DFW_LEG_RESYNC | DFW_LEG_LINE) ||
-	    tcp_in_window(flow, segment, from, end) != TCP_PASS)
-		return false;
-	tcp_advance(flow, segment, from, end);
-	return true;
 }
 
 /* Tracks a later fragment of a segment whose first fragment tcp_track has seen. `segment` describes

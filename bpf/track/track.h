@@ -127,6 +127,13 @@ static __always_inline void track_count(struct packet *p, struct dfw_flow *flow,
 	p->rule_direction = flow->initiator;
 }
 
+/* Updates the counts if the packet has ended or revived its locked, confirmed flow. */
+static __always_inline void track_over(struct packet *p, struct dfw_flow_entry *entry)
+{
+	if (unlikely(flow_is_over(&entry->flow) != !!(entry->flow.flags & DFW_FLOW_OVER)))
+		flow_turn(p, entry);
+}
+
 /* Unlocks the flow, and reports its change unless a report is pending. `before` is its previous
  * state. */
 static __always_inline int track_done(struct packet *p, struct dfw_flow_entry *entry, __u32 before)
@@ -170,15 +177,14 @@ static __always_inline bool hello_may_lag(const struct packet *p, const struct d
 }
 
 /* Sets p->hello if a packet of this locked flow must go through the server name check. */
-DFW_STEP int track_hello(struct packet *p, const struct dfw_flow *flow)
+static __always_inline void track_hello(struct packet *p, const struct dfw_flow *flow)
 {
-	if (!p || !flow || p->key.protocol != PROTOCOL_TCP)
-		return 0;
+	if (p->key.protocol != PROTOCOL_TCP)
+		return;
 	if (p->tcp_flags & (TCP_SYN | TCP_RST) || dfw_hello_undecided(dfw_flow_hello(flow)))
 		p->hello = packet_affects_stream(p);
 	else
 		p->hello = (flow->leg_flags[DFW_ORIG] | flow->leg_flags[DFW_REPLY]) & DFW_LEG_LINE;
-	return 0;
 }
 
 /* May more than one segment of the VM's DNS queries be unacknowledged? DNS flows keep this in the
@@ -301,11 +307,21 @@ static __always_inline bool replaces_stalled_handshake(const struct packet *p,
 	       (__s64)(p->now_ns - flow->last_seen_ns) > (__s64)NS_PER_SECOND / 2;
 }
 
+/* Runs the TCP tracker on a locked flow. Returns enum tcp_verdict. */
+DFW_STEP int track_tcp(const struct packet *p, struct dfw_flow *flow, __u32 from)
+{
+	struct tcp_segment segment;
+
+	if (!p || !flow)
+		return DFW_REASON_INTERNAL;
+	track_segment(p, &segment);
+	return tcp_track(flow, &segment, from & 1);
+}
+
 /* Lets the flow's tracker see the packet. Returns PASSED, a reason to drop, or enum
  * track_result. */
 DFW_STEP int track(struct packet *p, struct dfw_flow_entry *entry)
 {
-	struct tcp_segment segment = {};
 	struct dfw_flow *flow;
 	__u32 from, before;
 	int verdict;
@@ -313,8 +329,9 @@ DFW_STEP int track(struct packet *p, struct dfw_flow_entry *entry)
 	if (!p || !entry)
 		return DFW_REASON_INTERNAL;
 	flow = &entry->flow;
-	if (p->key.protocol == PROTOCOL_TCP)
-		track_segment(p, &segment);
+	/* A client reuses its ports. The tracker would change nothing, so this needs no lock. */
+	if (packet_is_syn(p) && tcp_has_ended(flow) && !p->has_queries)
+		return TRACK_RESTART;
 	verdict = flow_hold(entry, &p->key);
 	if (verdict)
 		return verdict;
@@ -329,7 +346,7 @@ DFW_STEP int track(struct packet *p, struct dfw_flow_entry *entry)
 		if (!verdict && unlikely(flow->state == DFW_FLOW_TCP_CLOSED))
 			verdict = track_revival(p, flow);
 		if (!verdict)
-			verdict = tcp_track(flow, &segment, from);
+			verdict = track_tcp(p, flow, from);
 		if (verdict == TCP_PASS_QUIET && replaces_stalled_handshake(p, flow))
 			verdict = TCP_RESTART;
 		break;
@@ -368,12 +385,10 @@ DFW_STEP int track(struct packet *p, struct dfw_flow_entry *entry)
 	} else if (unlikely(flow->legs[DFW_ORIG].saved)) {
 		track_hello(p, flow);
 	}
-	if (!(p->flags & PACKET_HALF_OPEN)) {
-		if (unlikely(flow_is_over(flow) != !!(flow->flags & DFW_FLOW_OVER)))
-			flow_turn(p, entry);
-	} else if (flow_confirmed(flow, from)) {
+	if (!(p->flags & PACKET_HALF_OPEN))
+		track_over(p, entry);
+	else if (flow_confirmed(flow, from))
 		return TRACK_CONFIRM;
-	}
 	return track_done(p, entry, before);
 }
 
@@ -403,7 +418,8 @@ static __always_inline int flow_copy(struct packet *p, const struct dfw_flow_ent
 	copy->flow.lock = 0;
 	if (over)
 		copy->flow.flags |= DFW_FLOW_OVER;
-	count_flow(p, &copy->flow);
+	if (unlikely(config->limited_rules))
+		count_flow(p, &copy->flow);
 	if (p->flags & PACKET_WATCHED)
 		change_note_confirmed(p, &copy->flow);
 	r = flow_put(p->slot, copy, p->hash, 0);
@@ -658,7 +674,7 @@ DFW_STEP int flow_may_begin(context_t *ctx, struct packet *p)
 	config = vport_config(p->slot, p->bank);
 	if (!config)
 		return DFW_REASON_INTERNAL;
-	if (p->key.protocol == PROTOCOL_UDP && dhcp_client_speaks(ctx, p, config))
+	if (unlikely(p->key.protocol == PROTOCOL_UDP) && dhcp_client_speaks(ctx, p, config))
 		return STEP_PASS;
 	reason = spoof_new_addresses(p, config);
 	if (reason)

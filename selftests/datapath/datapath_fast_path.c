@@ -65,7 +65,8 @@ static const char *const policies[DFW_BANKS] = {
 static const uint8_t untouched[6] = {0xde, 0xad, 0xbe, 0xef, 0xde, 0xad};
 
 static uint64_t frames, passed, by_fast_path;
-static unsigned int nr_events; /* the events of the path that runs */
+static uint8_t flags_by_fast_path; /* all that its TCP segments had */
+static unsigned int nr_events;	   /* the events of the path that runs */
 static char where[256];
 
 static void count_event(const void *record)
@@ -109,7 +110,11 @@ static bool send_both(uint32_t vport, bool out, const struct frame *f, const con
 	events_of_one = nr_events;
 	frames++;
 	passed += action == TC_ACT_UNSPEC;
-	by_fast_path += memcmp(p->source_mac, untouched, sizeof(untouched)) == 0;
+	if (memcmp(p->source_mac, untouched, sizeof(untouched)) == 0) {
+		by_fast_path++;
+		if (p->key.protocol == PROTOCOL_TCP)
+			flags_by_fast_path |= p->tcp_flags;
+	}
 	nr_events = 0;
 	wanted = host_run_fully(TWIN(vport), direction, &other);
 	difference = host_difference(vport, TWIN(vport));
@@ -450,6 +455,10 @@ int main(int argc, char **argv)
 		printf("# %llu frames, %llu passed, %llu of them by the fast path\n",
 		       (unsigned long long)frames, (unsigned long long)passed,
 		       (unsigned long long)by_fast_path);
+	}
+	TEST("it also closes connections, but opens none")
+	{
+		CHECK((flags_by_fast_path & (TH_SYN | TH_FIN | TH_RST)) == (TH_FIN | TH_RST));
 	}
 	for (uint32_t bank = 0; bank < DFW_BANKS; bank++) {
 		compiled_free(compiled[bank]);

@@ -433,15 +433,12 @@ static void sweep_after(uint64_t seconds)
 static void check_guesses(uint32_t nr, uint32_t percent)
 {
 	const uint64_t before = host_hash_lookups;
-	void *table = host_inner(&flows, 0);
 	uint64_t found = 0, lookups;
 
 	for (uint32_t i = 0; i < nr; i++) {
 		const struct dfw_flow_key key = nth(i);
 		const struct packet p = {.key = key, .hash = flow_hash(&key)};
-		const struct bucket bucket = table_bucket(table, p.hash);
-		const struct dfw_flow_entry *entry =
-			flow_guess(table, bucket, bucket_tops(bucket, p.hash), &p);
+		const struct dfw_flow_entry *entry = flow_guess(&p);
 
 		found += entry && flow_key_equal(&entry->key, &key);
 	}
@@ -521,6 +518,17 @@ static void test_vacant(void)
 
 		printf("# %" PRIu64 " lookups at first, then %" PRIu64 "\n", first, again);
 		CHECK(again <= 12 && checked_pages() == pages);
+	}
+	TEST("an insert leaves an entry alone that is not vacant")
+	{
+		for (uint32_t i = 0; i < CLOSED_FLOWS; i++) {
+			const struct dfw_flow_entry rival = {
+				.key = nth(i), .flow.state = DFW_FLOW_TCP_ESTABLISHED};
+			const uint64_t hash = flow_hash(&rival.key);
+
+			CHECK(flow_put(0, &rival, hash, 0) == ERRNO_EXISTS);
+			CHECK(tcp_has_ended(&flow_search(0, &rival.key, hash, false)->flow));
+		}
 	}
 	TEST("an entry that waits for an unanswered SYN's flow passes nothing, and is swept")
 	{
