@@ -50,6 +50,7 @@ static __always_inline void expect_fill(const struct packet *p, struct dfw_flow 
  * than an earlier, used one with the same key, or they would ignore it. */
 static __always_inline void expectation_put(const struct packet *p, struct dfw_flow_entry *entry)
 {
+	entry->flow.generation = p->generation; /* it is this host's, see flow_awaits_rules */
 	if (p->flags & PACKET_SHARED)
 		entry->flow.incarnation =
 			tombstone_next_incarnation(vport_config(p->slot, p->bank), &entry->key);
@@ -140,6 +141,7 @@ DFW_STEP bool expected_begin(context_t *ctx, struct packet *p)
 		p->fields = dfw_flow_fields(&entry->flow);
 	expect_fill(p, &scratch->flow, entry->flow.initiator, entry->flow.rule,
 		    flow_helper(&entry->flow), dfw_asked_port(&entry->flow));
+	scratch->flow.generation = entry->flow.generation;
 	scratch->flow.leg_flags[DFW_ORIG] = entry->flow.leg_flags[DFW_ORIG];
 	if (p->key.protocol == PROTOCOL_TCP) {
 		struct tcp_segment segment = {};

@@ -1618,8 +1618,31 @@ static void test_confined_helpers(bool v6)
 	}
 }
 
+/* Makes an entry look as if another host had sent it. */
+static void forget_verdict(struct dfw_flow_entry *entry, void *data)
+{
+	(void)data;
+	entry->flow.generation = entry->flow.revision = 0;
+}
+
 static void test_confined_tiers(void)
 {
+	TEST("a denied data connection waits for rules only if a migration has brought its offer")
+	{
+		for (size_t migrated = 0; migrated < 2; migrated++) {
+			struct connection c;
+
+			enforce_tenant("r: drop service tcp 51210", CLIENT "rest: drop");
+			for (uint32_t bank = 0; bank < DFW_BANKS; bank++)
+				vport_config(0, bank)->rules_due_s = UINT32_MAX;
+			c = session(&vm, &peer, false);
+			CHECK(says(&c, 1, PASSIVE));
+			if (migrated)
+				host_flows_each(0, true, forget_verdict, NULL);
+			CHECK(!connects(&vm, 2000, &peer, 51210, false));
+			CHECK(host_flows_each(0, true, NULL, NULL) == migrated);
+		}
+	}
 	TEST("a confined tier's helper does not get around the limits of an earlier rule")
 	{
 		struct connection c;
