@@ -129,13 +129,15 @@ static void remove_unequal(json_t *json)
 	json_object_foreach_safe (json, next, key, inner) {
 		/* Hosts log a request to all of them in any order. */
 		const bool is_logging_host = streq(key, "host") && json_text(json, "operation");
+		const bool is_restored_generation = streq(key, "from") && json_is_integer(inner);
 
+		mask_after(inner, "return to ", "0123456789");
 		mask_after(inner, "policy generation ", "0123456789");
 		/* a time of the simulated clock, such as the end of a rule with `for` */
 		mask_after(inner, "2027-01-", "0123456789: ");
 		if (streq(key, "who"))
 			mask_after(inner, "/", "0123456789abcdef"); /* the token's random id */
-		if (word_listed(unequal_keys, key) || is_logging_host)
+		if (word_listed(unequal_keys, key) || is_logging_host || is_restored_generation)
 			json_object_del(json, key);
 		else
 			remove_unequal(inner);
@@ -336,7 +338,8 @@ static json_t *random_number(const char *key)
 		return json_integer(1 << 30);
 	if (streq(key, "step_s"))
 		return json_integer(3000000000); /* one period covers the run */
-	if (streq(key, "base"))
+	/* All tenants count generations together, so a fixed number would differ in its meaning. */
+	if (streq(key, "base") || (streq(key, "generation") && acting == &quiet))
 		return json_integer(acting->generation);
 	return json_integer(draw(4));
 }
@@ -459,6 +462,9 @@ static void call_until_accepted(const struct operation *row)
 
 		if (!call(row, arguments) || is_dry)
 			continue;
+		/* This host hears a moment later of a change to another host's vport. */
+		if (word_listed("vport-set quarantine unquarantine", row->name))
+			poll(NULL, 0, TURN_S * 1000);
 		if (row->writes)
 			note_generation();
 		return;
