@@ -209,6 +209,16 @@ static void test_members(void)
 		CHECK(asks_h1(2, "policy-flows", 100000, "\"ends\""));
 		CHECK(asks_h1(2, "policy-flows", 4 << 20, "only operator hosts"));
 	}
+	TEST("a host is still found by the id that has stood for its name")
+	{
+		on(2);
+		CHECK(replies(DFWSYNCD, "ask",
+			      json_pack("{s:s, s:s}", "command", "host-health", "host", "1"),
+			      "\"clock_ms\""));
+		CHECK(replies(DFWSYNCD, "ask",
+			      json_pack("{s:s, s:s}", "command", "host-health", "host", "99"),
+			      "there is no host"));
+	}
 	TEST("a member's other requests are short")
 	{
 		CHECK(asks_h1(2, "host-health", 100, "\"clock_ms\""));

@@ -61,8 +61,8 @@ int cluster_ready(const struct syncd *d);
 const char *cluster_host_name(const struct syncd *d, uint32_t host, char *text);
 /* Is the host revoked for good? */
 bool cluster_bans(const struct syncd *d, uint32_t host);
-/* Returns the id of the host with this name, or 0. Skips revoked hosts, and prefers a live host to
- * a dead one. */
+/* Returns the id of the host with this name, or else with this id, or 0. Skips revoked hosts, and
+ * prefers a live host to a dead one. */
 uint32_t cluster_host_find(const struct syncd *d, const char *name);
 
 /* The core's callbacks, in env.c. */

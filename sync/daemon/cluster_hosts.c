@@ -58,6 +58,17 @@ static void match_member(void *data, const struct member_record *member)
 		search->host = member->host;
 }
 
+/* The caller may have got the id from cluster_host_name(), just before the name became known. */
+static void match_id(void *data, const struct member_record *member)
+{
+	struct host_search *search = data;
+	char id[WIRE_TEXT_LEN];
+
+	snprintf(id, sizeof(id), "%u", member->host);
+	if (!cluster_bans(search->d, member->host) && strcmp(id, search->name) == 0)
+		search->host = member->host;
+}
+
 uint32_t cluster_host_find(const struct syncd *d, const char *name)
 {
 	struct host_search search = {.d = d, .name = name};
@@ -65,5 +76,7 @@ uint32_t cluster_host_find(const struct syncd *d, const char *name)
 	if (strcmp(name, d->cluster.config.name) == 0)
 		return d->cluster.host;
 	sync_each_member(d->cluster.sync, match_member, &search);
+	if (!search.host)
+		sync_each_member(d->cluster.sync, match_id, &search);
 	return search.host;
 }
