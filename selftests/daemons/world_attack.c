@@ -41,12 +41,14 @@
 #include "selftests/support/world/world.h"
 #include "simulated_http.h"
 #include "word_list.h"
+#include "sorted.h"
 
 #define CLOSED_PORT  3389 /* the provider always denies it */
 #define REVOKED_PORT 7007 /* the provider denies it at the end */
 #define TRUSTED_PORT 7100 /* the provider allows it only from the quiet owner's guest */
 #define TURN_S	     4	  /* longer than the flow log needs to see a flow */
 #define MAX_TRIES    2000 /* to find arguments that an operation accepts */
+#define SETTLE_MS    1500
 #define ROUNDS	     3
 #define SEEDS	     12 /* each order of tiers and of events, with and without addresses=ipam */
 
@@ -117,6 +119,23 @@ static void mask_after(json_t *string, const char *prefix, const char *set)
 	}
 }
 
+/* Flows come in the order of their table, which depends on when its idle pages were freed. */
+static void sort_flows(json_t *list)
+{
+	struct string_list flows = {};
+	json_t *flow;
+	size_t i;
+
+	json_array_foreach (list, i, flow) {
+		_cleanup_free_ char *text = json_dumps(flow, JSON_COMPACT);
+
+		*list_push(&texts, &flows) = TEXT("%s", text);
+	}
+	list_sort(&flows, compare_strings);
+	for (i = 0; i < flows.nr; i++)
+		json_array_set_new(list, i, json_loads(flows.items[i], 0, NULL));
+}
+
 static void remove_unequal(json_t *json)
 {
 	const char *key;
@@ -126,6 +145,8 @@ static void remove_unequal(json_t *json)
 
 	json_array_foreach (json, i, inner)
 		remove_unequal(inner);
+	if (json_object_get(json_array_get(json, 0), "initiator"))
+		sort_flows(json);
 	json_object_foreach_safe (json, next, key, inner) {
 		/* Hosts log a request to all of them in any order. */
 		const bool is_logging_host = streq(key, "host") && json_text(json, "operation");
@@ -462,11 +483,12 @@ static void call_until_accepted(const struct operation *row)
 
 		if (!call(row, arguments) || is_dry)
 			continue;
-		/* This host hears a moment later of a change to another host's vport. */
-		if (word_listed("vport-set quarantine unquarantine", row->name))
-			poll(NULL, 0, TURN_S * 1000);
-		if (row->writes)
-			note_generation();
+		if (!row->writes)
+			return;
+		/* This host hears a moment later of a change to another host's vport. And a rule's
+		 * `for` is described differently within its first second. */
+		poll(NULL, 0, SETTLE_MS);
+		note_generation();
 		return;
 	}
 	printf("# %s accepts no arguments: extend the grammar\n", row->name);
