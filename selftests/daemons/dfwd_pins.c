@@ -60,6 +60,7 @@ static void test_xdp_stays(void)
 	TEST("without the pin `paths`, a detach fails until the operator removes the XDP program")
 	{
 		CHECK(starts_with_uplink());
+		dfwd_end(SIGTERM); /* it would restore the pin */
 		CHECK(unlink(PINS "paths") == 0);
 		CHECK(!detaches() && xdp_program());
 		for (size_t i = 0; i < MAX_DEVICES; i++)
