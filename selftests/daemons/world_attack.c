@@ -151,6 +151,8 @@ static void remove_unequal(json_t *json)
 		/* Hosts log a request to all of them in any order. */
 		const bool is_logging_host = streq(key, "host") && json_text(json, "operation");
 		const bool is_restored_generation = streq(key, "from") && json_is_integer(inner);
+		/* A host counts the losses of its flow log for all tenants together. */
+		const bool is_coverage = streq(key, "complete") && json_text(json, "sum_by");
 
 		mask_after(inner, "return to ", "0123456789");
 		mask_after(inner, "policy generation ", "0123456789");
@@ -158,7 +160,8 @@ static void remove_unequal(json_t *json)
 		mask_after(inner, "2027-01-", "0123456789: ");
 		if (streq(key, "who"))
 			mask_after(inner, "/", "0123456789abcdef"); /* the token's random id */
-		if (word_listed(unequal_keys, key) || is_logging_host || is_restored_generation)
+		if (word_listed(unequal_keys, key) || is_logging_host || is_restored_generation ||
+		    is_coverage)
 			json_object_del(json, key);
 		else
 			remove_unequal(inner);
