@@ -702,7 +702,8 @@ DFW_STEP int flow_make_space(struct packet *p)
 			sweep_page(p, config, page, DFW_SWEEP_ALL_OVER);
 		if (p->swept || depth == DFW_OVERFLOW_DEPTH)
 			break;
-		page = overflow_page(p->slot, dfw_overflow_page(&head->overflow, hash, depth));
+		page = overflow_page(p->slot,
+				     dfw_overflow_page(&head->overflow, &p->key, hash, depth));
 	}
 	return p->swept;
 }

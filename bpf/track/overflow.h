@@ -166,22 +166,12 @@ static __always_inline void chain_count(struct dfw_flow_page *page, __u32 home, 
  * nor its successor on the same ports reads another page of the chain, not even the first. A word
  * has the upper half of the key's hash, and the location. All vports and CPUs share it without a
  * lock: it is only a hint. */
-#define RECENT_BITS	 17
-#define RECENT_RUN_PORTS 1024
+#define RECENT_BITS 17
 static volatile __u64 recent_places[1 << RECENT_BITS];
 
-/* Most clients take their ports in rising order (RFC 6056 3.3.4). So a run of ports gets a run of
- * words, and the next connection finds its word in the CPU's cache. Even and odd ports have
- * separate runs, since Linux connects from the even ones. */
 static __always_inline volatile __u64 *recent_word(__u32 slot, const struct dfw_flow_key *key)
 {
-	const __u64 ports = key->local_port + key->remote_port;
-	const __u64 first_port = ports & ~(RECENT_RUN_PORTS - 2);
-	const __u64 run = addr_half(&key->remote, 1) + (first_port << 15);
-	const __u64 start =
-		(run + ((__u64)slot << 32)) * 0x9e3779b97f4a7c15ULL >> (64 - RECENT_BITS);
-
-	return &recent_places[(start + ports / 2) % (1 << RECENT_BITS)];
+	return &recent_places[(dfw_flow_ordinal(key) + slot * 0x9e3779b9) % (1 << RECENT_BITS)];
 }
 
 static __always_inline void recent_note(__u32 slot, const struct dfw_flow_key *key, __u64 hash,
@@ -216,7 +206,7 @@ DFW_STEP int chain_index(__u32 slot, struct dfw_flow_page *head, __u32 home,
 	if (index < NO_INDEX || !chain_goes_on(head, home))
 		return index;
 	for (__u32 depth = 0; depth < DFW_OVERFLOW_DEPTH; depth++) {
-		const __u32 number = dfw_overflow_page(&head->overflow, hash, depth);
+		const __u32 number = dfw_overflow_page(&head->overflow, key, hash, depth);
 		struct dfw_flow_page *page = overflow_page(slot, number);
 
 		if (!page)
@@ -275,8 +265,8 @@ static __always_inline struct dfw_flow_entry *chain_guess_likely(__u32 slot, voi
 		     : !chain_is_long(head.page, context_map_entries(table)))
 		return NULL;
 	page = overflow_page(
-		slot, is_short ? dfw_overflow_page(overflow, hash, 0)
-			       : dfw_overflow_page(overflow, hash, dfw_last_level(overflow)));
+		slot, is_short ? dfw_overflow_page(overflow, key, hash, 0)
+			       : dfw_overflow_page(overflow, key, hash, dfw_last_level(overflow)));
 	if (unlikely(!page))
 		return NULL;
 	bucket = page_bucket(page, head.number);
@@ -299,7 +289,7 @@ static __always_inline struct dfw_flow_entry *chain_guess(__u32 slot, struct dfw
 
 	for (__u32 depth = 0; depth < CHAIN_GUESS_DEPTH && !entry && page_overflows(page);
 	     depth++) {
-		page = overflow_page(slot, dfw_overflow_page(&head->overflow, hash, depth));
+		page = overflow_page(slot, dfw_overflow_page(&head->overflow, key, hash, depth));
 		if (!page)
 			break;
 		/* A page at the end of a chain is seldom full, so most of its flows are in their
@@ -313,15 +303,18 @@ static __always_inline struct dfw_flow_entry *chain_guess(__u32 slot, struct dfw
 
 /* Each page of a chain counts the flows that have overflowed past it. This subtracts one flow from
  * those counts, in all pages before the overflow page at `depth`. */
-DFW_STEP int chain_uncount(__u32 slot, struct dfw_flow_page *head, __u32 home, __u64 hash,
-			   __u32 depth)
+DFW_STEP int chain_uncount(__u32 slot, struct dfw_flow_page *head, __u32 home,
+			   const struct dfw_flow_key *key, __u32 depth)
 {
-	if (!head)
+	__u64 hash;
+
+	if (!head || !key)
 		return 0;
+	hash = flow_hash(key);
 	chain_count(head, home, -1);
 	for (__u32 before = 0; before < DFW_OVERFLOW_DEPTH && before < depth; before++) {
 		struct dfw_flow_page *page =
-			overflow_page(slot, dfw_overflow_page(&head->overflow, hash, before));
+			overflow_page(slot, dfw_overflow_page(&head->overflow, key, hash, before));
 
 		if (page)
 			chain_count(page, home, -1);
@@ -377,17 +370,17 @@ DFW_STEP int chain_put(__u32 slot, struct dfw_flow_page *head, __u32 home,
 	int r = PAGE_PASSED;
 	__u32 depth;
 
-	if (!head || chains_are_full(slot, head))
+	if (!head || !entry || chains_are_full(slot, head))
 		return ERRNO_FULL;
 	chain_count(head, home, 1);
 	for (depth = 0; depth < DFW_OVERFLOW_DEPTH; depth++) {
-		r = chain_put_at(slot, dfw_overflow_page(&head->overflow, hash, depth), home, entry,
-				 hash);
+		r = chain_put_at(slot, dfw_overflow_page(&head->overflow, &entry->key, hash, depth),
+				 home, entry, hash);
 		if (r != PAGE_PASSED)
 			break;
 	}
 	if (r)
-		chain_uncount(slot, head, home, hash, depth);
+		chain_uncount(slot, head, home, &entry->key, depth);
 	return r == PAGE_PASSED ? ERRNO_FULL : r;
 }
 
@@ -396,11 +389,11 @@ static __always_inline void chain_forget(__u32 slot, struct dfw_flow_page *head,
 					 const struct dfw_flow_entry *entry, __u64 hash)
 {
 	for (__u32 depth = 0; depth < DFW_OVERFLOW_DEPTH; depth++) {
-		struct dfw_flow_page *page =
-			overflow_page(slot, dfw_overflow_page(&head->overflow, hash, depth));
+		struct dfw_flow_page *page = overflow_page(
+			slot, dfw_overflow_page(&head->overflow, &entry->key, hash, depth));
 
 		if (page && bucket_forget(page_bucket(page, home), entry)) {
-			chain_uncount(slot, head, home, hash, depth);
+			chain_uncount(slot, head, home, &entry->key, depth);
 			return;
 		}
 	}

@@ -402,34 +402,33 @@ static __always_inline struct dfw_flow_entry *scratch_entry(void)
 }
 
 /* Copies a locked half-open flow into the confirmed flows. Returns 0 or a negative errno. */
-static __always_inline int flow_copy(struct packet *p, const struct dfw_flow_entry *entry)
+static __always_inline int flow_copy(struct packet *p, struct dfw_flow_entry *entry)
 {
 	const struct dfw_vport_config *config = vport_config(p->slot, p->bank);
 	const struct dfw_vport_state *state = vport_state(p->slot);
-	struct dfw_flow_entry *copy = scratch_entry();
+	const __u8 flags = entry->flow.flags;
 	bool over = flow_is_over(&entry->flow);
 	int r;
 
-	if (!config || !state || !copy)
+	if (!config || !state)
 		return -1;
 	if (!over && vport_is_full(config, state, 0))
 		return ERRNO_FULL;
-	__builtin_memcpy(copy, entry, sizeof(*copy));
-	copy->flow.lock = 0;
 	if (over)
-		copy->flow.flags |= DFW_FLOW_OVER;
+		entry->flow.flags |= DFW_FLOW_OVER;
 	if (unlikely(config->limited_rules))
-		count_flow(p, &copy->flow);
+		count_flow(p, &entry->flow);
 	if (p->flags & PACKET_WATCHED)
-		change_note_confirmed(p, &copy->flow);
-	r = flow_put(p->slot, copy, p->hash, 0);
+		change_note_confirmed(p, &entry->flow);
+	r = flow_put(p->slot, entry, p->hash, 0);
 	if (r == 0) {
 		vport_flows_add(p, 1, over);
 		if (p->flags & PACKET_WATCHED)
-			change_tell_confirmed(p, &copy->flow);
-		event_flow(p, DFW_EVENT_FLOW_CONFIRMED, DFW_REASON_PASSED, &copy->flow);
+			change_tell_confirmed(p, &entry->flow);
+		event_flow(p, DFW_EVENT_FLOW_CONFIRMED, DFW_REASON_PASSED, &entry->flow);
 	} else {
-		uncount_flow(p, &copy->flow);
+		uncount_flow(p, &entry->flow);
+		entry->flow.flags = flags;
 	}
 	return r;
 }

@@ -51,6 +51,24 @@ static inline __attribute__((always_inline)) __u8 dfw_flow_tag(__u64 hash)
 	return tag ? tag : 1;
 }
 
+/* Returns a number that is consecutive for a client's connections to one service from consecutive
+ * ports. Most clients take their ports in rising order (RFC 6056 3.3.4), so what is stored by this
+ * number is still in the CPU's cache for the next connection. Even and odd ports are numbered
+ * separately, since Linux connects from the even ones. An attacker can choose the number. */
+static inline __attribute__((always_inline)) __u32 dfw_flow_ordinal(const struct dfw_flow_key *key)
+{
+	const __u64 *word = (const __u64 *)key;
+	const __u64 ports = key->local_port + key->remote_port;
+	const __u64 service =
+		key->local_port < key->remote_port ? key->local_port : key->remote_port;
+	const __u64 start = word[0] + word[1] * 2 + word[2] + word[3] + service * 2 + ports % 2;
+
+	return (__u32)(((start ^ start >> 32) * 0x9e3779b97f4a7c15ULL >> 32) + ports / 2);
+}
+
+/* So many consecutive ordinals try the same page. More would fill the pages too unevenly. */
+#define DFW_ORDINALS_PER_PAGE (DFW_PAGE_BUCKETS * DFW_BUCKET_ENTRIES / 2)
+
 /* The overflow pages of confirmed flows form levels, each eight times the size of the one before.
  * So a few flows take few pages. Returns the last level's number. A large table has one more. */
 static inline __attribute__((always_inline)) __u32
@@ -68,9 +86,11 @@ dfw_level_end(const struct dfw_overflow *overflow, __u32 level)
 
 /* Returns the number of the overflow page that a confirmed flow tries at `depth`, which is below
  * DFW_OVERFLOW_DEPTH. It tries one page of each level. Later tries go to distinct pages of the last
- * level, by double hashing (Knuth, TAOCP 6.4). */
+ * level, by double hashing (Knuth, TAOCP 6.4). In the small levels, neighbouring flows share a
+ * page. The last level goes by the key's hash alone, since it must fill evenly. */
 static inline __attribute__((always_inline)) __u32
-dfw_overflow_page(const struct dfw_overflow *overflow, __u64 hash, __u32 depth)
+dfw_overflow_page(const struct dfw_overflow *overflow, const struct dfw_flow_key *key, __u64 hash,
+		  __u32 depth)
 {
 	const __u64 mixed = (hash ^ hash >> 29) * 0xbf58476d1ce4e5b9ULL;
 	const __u32 last = dfw_last_level(overflow), level = depth < last ? depth : last;
@@ -79,7 +99,9 @@ dfw_overflow_page(const struct dfw_overflow *overflow, __u64 hash, __u32 depth)
 		(level < last ? dfw_level_end(overflow, level) : overflow->pages) - begin;
 	__u32 at = (__u32)((mixed >> 32) * size >> 32);
 
-	if (depth > last) {
+	if (depth < last) {
+		at = dfw_flow_ordinal(key) / DFW_ORDINALS_PER_PAGE % size;
+	} else if (depth > last) {
 		const __u32 stride =
 			(__u32)((mixed & 0xffffffff) * (size / DFW_OVERFLOW_DEPTH) >> 32);
 

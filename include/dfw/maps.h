@@ -79,7 +79,7 @@
 /* Raise this when a map changes its shape or meaning. A new member in `reserved` (see
  * <dfw/types.h>) needs no new version. */
 #ifndef DFW_LAYOUT_VERSION /* the upgrade test builds a later version */
-#define DFW_LAYOUT_VERSION 24
+#define DFW_LAYOUT_VERSION 25
 #endif
 /* The oldest layout version with the present format of flows. An upgrade can keep the flows only if
  * both builds have the same number here; dfwd refuses other pins. */

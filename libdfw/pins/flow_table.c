@@ -349,8 +349,9 @@ static int fill_confirmed(struct flow_filler *filler, struct dfw_flow_page *page
 		page->elsewhere++;
 		if (depth == DFW_OVERFLOW_DEPTH || !filler->size.overflow.pages)
 			return -E2BIG;
-		page = filler_page(filler, dfw_overflow_page(&filler->size.overflow, hash, depth),
-				   NULL);
+		page = filler_page(
+			filler, dfw_overflow_page(&filler->size.overflow, &entry->key, hash, depth),
+			NULL);
 	}
 	return -ENOMEM;
 }

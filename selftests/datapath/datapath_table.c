@@ -462,8 +462,8 @@ static void test_levels(void)
 				uint32_t chain[DFW_OVERFLOW_DEPTH];
 
 				for (uint32_t depth = 0; depth < DFW_OVERFLOW_DEPTH; depth++) {
-					chain[depth] = dfw_overflow_page(&overflow, flow_hash(&key),
-									 depth);
+					chain[depth] = dfw_overflow_page(&overflow, &key,
+									 flow_hash(&key), depth);
 					wrong += !dfw_overflow_has(&overflow, chain[depth]);
 					for (uint32_t before = 0; before < depth; before++)
 						wrong += chain[before] == chain[depth];
@@ -486,6 +486,68 @@ static void test_levels(void)
 		}
 		CHECK(lost == 0 && checked_pages() > 0);
 		check_guesses(6000, 220);
+	}
+}
+
+static bool is_stored(const struct dfw_flow_key *key)
+{
+	const struct dfw_flow_entry entry = {.key = *key, .flow.state = DFW_FLOW_TCP_ESTABLISHED};
+
+	return flow_put(0, &entry, flow_hash(key), 0) == 0;
+}
+
+/* Stores `nr` flows of clients that take turns, each with rising even ports. Returns how many
+ * find no space. */
+static uint32_t store_from_clients(uint32_t nr, uint32_t clients)
+{
+	uint32_t lost = 0;
+
+	host_usual_vport(0);
+	for (uint32_t i = 0; i < nr; i++) {
+		struct dfw_flow_key key = connection(443, (uint16_t)(1024 + i / clients * 2));
+
+		key.remote.bytes[14] = (uint8_t)(i % clients >> 8);
+		key.remote.bytes[15] = (uint8_t)(i % clients);
+		lost += !is_stored(&key);
+	}
+	return lost;
+}
+
+static void test_ordinals(void)
+{
+	TEST("a client's next connection usually has the same pages in the small levels")
+	{
+		const struct dfw_overflow overflow = {DFW_OVERFLOW_CONFIRMED, 4000};
+		uint32_t differ = 0;
+
+		for (uint32_t i = 0; i < 1000; i++) {
+			const struct dfw_flow_key key = nth(i), next = nth(i + 2);
+
+			differ += dfw_overflow_page(&overflow, &key, flow_hash(&key), 1) !=
+				  dfw_overflow_page(&overflow, &next, flow_hash(&next), 1);
+		}
+		CHECK(differ > 0 && differ < 200);
+	}
+	TEST("the flows of any number of clients fit, and a few take few pages")
+	{
+		for (uint32_t clients = 3; clients < 10000; clients *= 7) {
+			CHECK(store_from_clients(6000, clients) == 0 && checked_pages() < 1000);
+			CHECK(store_from_clients(DFW_DEFAULT_MAX_FLOWS, clients) == 0);
+		}
+	}
+	TEST("flows that an attacker has given one ordinal fit, too")
+	{
+		struct dfw_flow_key key = connection(443, 40000);
+		const uint32_t ordinal = dfw_flow_ordinal(&key);
+		uint32_t lost = 0;
+
+		host_usual_vport(0);
+		for (uint32_t i = 0; i < DFW_DEFAULT_MAX_FLOWS; i++) {
+			((__u64 *)&key.remote)[0]++;
+			((__u64 *)&key.remote)[1]--;
+			lost += !is_stored(&key);
+		}
+		CHECK(dfw_flow_ordinal(&key) == ordinal && lost == 0);
 	}
 }
 
@@ -649,6 +711,28 @@ static void test_growth_at_random(void)
 	}
 }
 
+static void test_failed_confirmation(void)
+{
+	TEST("a query whose answer finds its page locked stays an ordinary half-open flow")
+	{
+		const struct asked query = {.protocol = 17, .by_vm = true};
+		uint32_t *lock;
+
+		host_usual_vport(0);
+		host_tables(0, FLOW_PAGE_ENTRIES, DFW_DEFAULT_MAX_FLOWS, DFW_DEFAULT_MAX_HALF_OPEN);
+		lock = &host_first_page(0, false)->lock;
+		CHECK(passes(&query, 5000, false));
+		*lock = 1;
+		for (int i = 0; i < 3; i++)
+			CHECK(!passes(&query, 5000, true));
+		*lock = 0;
+		host_now_ns += 3 * NS_PER_SECOND; /* by now it is a stream */
+		for (int i = 0; i < 3; i++)
+			CHECK(passes(&query, 5000, true));
+		CHECK(vport_numbers()->flows == 1 && vport_numbers()->over == 0);
+	}
+}
+
 static void test_full_tombstones(void)
 {
 	const struct dfw_flow_key key = nth(1), other = nth(2);
@@ -705,6 +789,8 @@ int main(void)
 	test_floods();
 	test_over();
 	test_levels();
+	test_ordinals();
+	test_failed_confirmation();
 	test_vacant();
 	test_growth();
 	test_growth_at_random();

@@ -55,8 +55,8 @@ static inline void table_check_flow(const struct table_copy *copy, struct dfw_fl
 		} else {
 			at->strays[home]--;
 			at->elsewhere--;
-			at = copied_overflow(copy,
-					     dfw_overflow_page(&copy->size.overflow, hash, depth));
+			at = copied_overflow(copy, dfw_overflow_page(&copy->size.overflow,
+								     &entry->key, hash, depth));
 		}
 	}
 	CHECK(at == page && times_in_page(page, &entry->key) == 1);
