@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0
-# shellcheck shell=bash disable=SC2015,SC2317
+# shellcheck shell=bash disable=SC2015,SC2034,SC2317
 #
 # For tests on the cluster of nodes.sh. Source lib.sh first. If $DFW_NODES is set, that cluster is
 # used, or made, and stays up. Each test has a namespace of its own, $ID.

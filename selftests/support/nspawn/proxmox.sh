@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0
-# shellcheck shell=bash disable=SC2015,SC2317
+# shellcheck shell=bash disable=SC2015,SC2034,SC2317
 #
 # Makes the hosts of the test bed play nodes of Proxmox VE 9. Source bed.sh first. No program of
 # Proxmox VE runs: /etc/pve is a shared folder, ./pve-firewall stands in for its firewall, and the
