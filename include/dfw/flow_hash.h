@@ -69,7 +69,7 @@ static inline __attribute__((always_inline)) __u32 dfw_flow_ordinal(const struct
 /* So many consecutive ordinals try the same page. More would fill the pages too unevenly. */
 #define DFW_ORDINALS_PER_PAGE (DFW_PAGE_BUCKETS * DFW_BUCKET_ENTRIES / 2)
 
-/* The overflow pages of confirmed flows form levels, each eight times the size of the one before.
+/* The overflow pages of confirmed flows form levels, each several times the size of the one before.
  * So a few flows take few pages. Returns the last level's number. A large table has one more. */
 static inline __attribute__((always_inline)) __u32
 dfw_last_level(const struct dfw_overflow *overflow)
@@ -77,11 +77,12 @@ dfw_last_level(const struct dfw_overflow *overflow)
 	return overflow->pages < 8192 ? 2 : 3;
 }
 
-/* Returns the number of pages up to the end of a level before the last. No level is empty. */
+/* Returns the number of pages up to the end of a level before the last. No level is empty. These
+ * levels have 3/16 of all pages, which by default holds the 14,116 ports of a Linux client. */
 static inline __attribute__((always_inline)) __u32
 dfw_level_end(const struct dfw_overflow *overflow, __u32 level)
 {
-	return (overflow->pages >> 3 * (dfw_last_level(overflow) - level)) + 1;
+	return (overflow->pages * 3 / 2 >> 3 * (dfw_last_level(overflow) - level)) + 1;
 }
 
 /* Returns the number of the overflow page that a confirmed flow tries at `depth`, which is below

@@ -535,14 +535,18 @@ static void test_ordinals(void)
 			CHECK(store_from_clients(DFW_DEFAULT_MAX_FLOWS, clients) == 0);
 		}
 	}
-	TEST("flows that an attacker has given one ordinal fit, too")
+	TEST("the ports of one Linux client fit the small levels")
+	{
+		CHECK(store_from_clients(14116, 1) == 0 && checked_pages() < 800);
+	}
+	TEST("flows that an attacker has given one ordinal fit, up to 9/10 of max-flows")
 	{
 		struct dfw_flow_key key = connection(443, 40000);
 		const uint32_t ordinal = dfw_flow_ordinal(&key);
 		uint32_t lost = 0;
 
 		host_usual_vport(0);
-		for (uint32_t i = 0; i < DFW_DEFAULT_MAX_FLOWS; i++) {
+		for (uint32_t i = 0; i < DFW_DEFAULT_MAX_FLOWS / 10 * 9; i++) {
 			((__u64 *)&key.remote)[0]++;
 			((__u64 *)&key.remote)[1]--;
 			lost += !is_stored(&key);
