@@ -639,6 +639,7 @@ struct probe {
 	uint8_t staged; /* under the next policy, with the names that the active one has learned */
 	uint8_t after;
 	char rule[DFW_RULE_NAME_LEN]; /* by the last trace */
+	const char *steering_before;
 };
 
 static bool lists(const json_t *array, const char *text)
@@ -951,8 +952,36 @@ static bool change_has(const json_t *change, const struct talk *talk, bool own)
 	       holds_now(json_text(change, "when"));
 }
 
-static void check_change(const struct probe *probe, const json_t *diff)
+/* Returns "mirror", "inspect" or "", for a rule as trace names it. */
+static const char *steering_of(const struct plan *plan, const char *rule)
 {
+	const char *name = strstr(rule, "/r");
+
+	for (size_t i = 0; name && i < plan->nr; i++) {
+		if (plan->rules[i].name != strtoul(name + 2, NULL, 10))
+			continue;
+		if (strstr(plan->rules[i].text, "mirror"))
+			return "mirror";
+		if (strstr(plan->rules[i].text, "inspect"))
+			return "inspect";
+	}
+	return "";
+}
+
+static void note_steering(struct probe *probes, const struct plan *active)
+{
+	for (struct probe *first = probes; first < probes + PROBES; first += PROBES / TAPS) {
+		_cleanup_json_ json_t *frames = trace_all(first, PROBES / TAPS);
+
+		for (size_t i = 0; i < PROBES / TAPS; i++)
+			first[i].steering_before = steering_of(
+				active, json_text_or(json_array_get(frames, i), "rule", ""));
+	}
+}
+
+static void check_change(const struct probe *probe, const struct plan *plan, const json_t *diff)
+{
+	const bool steers_alike = streq(probe->steering_before, steering_of(plan, probe->rule));
 	const struct talk *talk = &probe->talk;
 	const char *before = action_of(probe->before), *after = action_of(probe->after);
 	const json_t *change;
@@ -972,8 +1001,8 @@ static void check_change(const struct probe *probe, const json_t *diff)
 			 strcmp(json_text(json_object_get(change, "after"), "action"), after) == 0;
 	}
 	/* A packet with a name is also in the sets of its address, which hold without the name. */
-	if (strcmp(before, after) != 0 ? !right || (listed > 1 && !name_of(talk))
-				       : listed && !name_of(talk))
+	if (!streq(before, after) || !steers_alike ? !right || (listed > 1 && !name_of(talk))
+						   : listed && !name_of(talk))
 		fault("the diff lists %zu changes for %s, then %s: %s", listed, before, after,
 		      talk_text(talk));
 	seen.changed += right;
@@ -1125,10 +1154,11 @@ static void play_round(struct plan *plan)
 	write_plan(plan);
 	on(0);
 	CHECK(does("policy stage " NEXT_FILE));
-	for (size_t i = 0; i < PROBES; i++) {
+	for (size_t i = 0; i < PROBES; i++)
 		probes[i].talk = random_talk(i, PROBES);
+	note_steering(probes, &before);
+	for (size_t i = 0; i < PROBES; i++)
 		probes[i].before = first_reason(probes[i].talk);
-	}
 	refused[0] = resolve_names();
 	/* Any host can ask, and the dry run leaves the staged policy as it is. */
 	on((int)below(HOSTS));
@@ -1156,7 +1186,7 @@ static void play_round(struct plan *plan)
 
 		for (size_t i = 0; i < PROBES / TAPS; i++) {
 			first[i].after = traced_reason(&first[i], json_array_get(frames, i));
-			check_change(&first[i], dry_run);
+			check_change(&first[i], plan, dry_run);
 		}
 	}
 	useless = check_lint(plan, probes, lint);
