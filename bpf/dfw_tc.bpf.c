@@ -688,13 +688,13 @@ static __always_inline void packet_take_switches(struct packet *p,
 		p->flags |= PACKET_BEHIND;
 }
 
-/* Parses the packet, and decides it if that needs no flow lookup. Otherwise returns STEP_GO_ON. */
+/* Parses the packet into a cleared `p`, and decides it if that needs no flow lookup. Otherwise
+ * returns STEP_GO_ON. */
 static __always_inline int parse_fully(context_t *ctx, struct packet *p,
 				       const struct dfw_vport_config *config, int link_bytes)
 {
 	int result;
 
-	packet_clear(p);
 	p->segments = context_segments(ctx, context_gso_size(ctx), 0);
 	packet_take_switches(p, config);
 	result = parse_packet(ctx, p, link_bytes);
@@ -729,10 +729,12 @@ static __always_inline bool parse_own(context_t *ctx, struct packet *p,
 	}
 	if (owner == FRAME_OF_OTHERS)
 		return false;
-	p->parsed = parse_fully(ctx, p, config, link_bytes);
-	p->hash = flow_hash(&p->key);
+	packet_clear(p);
+	/* If these came last, the verifier would check parse_fully for each of their cases. */
 	p->new_device = device && p->now_ns < device->adopts_until_ns;
 	p->masqueraded = owner == FRAME_MASQUERADED;
+	p->parsed = parse_fully(ctx, p, config, link_bytes);
+	p->hash = flow_hash(&p->key);
 	return true;
 }
 

@@ -82,6 +82,7 @@ int host_run_fully(uint32_t slot, enum dfw_direction direction, context_t *skb)
 
 	skb->ifindex = HOST_IFINDEX + slot;
 	host_current = skb;
+	packet_clear(p);
 	p->parsed = parse_fully(skb, p, vport_config(slot, p->bank), ETHERNET_BYTES);
 	p->hash = flow_hash(&p->key);
 	if (decide_parsed(skb, p, vport_config(slot, p->bank)))
