@@ -181,13 +181,14 @@ starting() {
 }
 it "another node allows and denies a pod during its postStart hook" starting
 
-has_its_address() {
+# The monitor needs both addresses, and the API may list only one of a pod that is starting.
+has_its_addresses() {
     local both
-    both=$(addresses "pod/$1") && [[ $both ]] &&
+    both=$(addresses "pod/$1") && [[ $both == *' '* ]] &&
         nsenter --net="$(netns_of "$1")" ip address | grep -qF " ${both% *}/"
 }
 reboots() {
-    saying nodes off node2 && saying nodes boot node2 && until_true 120 has_its_address client &&
+    saying nodes off node2 && saying nodes boot node2 && until_true 120 has_its_addresses client &&
         has_caught_up && until_true 60 nodes dfwctl node2 status
 }
 must "a node loses its power, and starts its pods again" reboots
