@@ -511,25 +511,21 @@ static int64_t tick_relays(struct members *members, int64_t now)
 	return next;
 }
 
-static void ask_helpers(struct members *members, int64_t now)
+/* Asks PROBE_INDIRECT different hosts to probe the target, or all if there are fewer (SWIM 3.1). */
+static void ask_helpers(struct members *members)
 {
 	struct probe *probe = &members->probe;
-	uint32_t asked[PROBE_INDIRECT] = {0};
+	const size_t nr = members->map.nr, first = random_below(env_of_members(members), nr);
 
 	probe->indirect = true;
-	for (size_t i = 0; i < PROBE_INDIRECT; i++) {
-		const struct member *helper = pick(members, now, is_living);
+	for (size_t i = 0; i < nr && probe->helpers < PROBE_INDIRECT; i++) {
+		const struct member *helper = members->order[(first + i) % nr];
 		uint8_t bytes[WIRE_DATAGRAM];
 		struct writer packet = datagram_begin(bytes);
-		bool again = false;
 
-		if (!helper || helper->host == probe->target)
+		if (helper->host == probe->target || !living(helper) ||
+		    !is_worth_a_message(members, helper->host))
 			continue;
-		for (size_t j = 0; j < i; j++)
-			again |= asked[j] == helper->host;
-		if (again)
-			continue;
-		asked[i] = helper->host;
 		probe->helpers++;
 		put_ping_request(&packet, &(struct ping_request){.sequence = probe->sequence,
 								 .target = probe->target});
@@ -603,7 +599,7 @@ static int64_t tick_probe(struct members *members, int64_t now)
 	struct probe *probe = &members->probe;
 
 	if (probe->target && !probe->acked && !probe->indirect && now >= probe->indirect_ms)
-		ask_helpers(members, now);
+		ask_helpers(members);
 	if (now >= members->probe_ms) {
 		if (probe->target)
 			probe_end(members, now);
