@@ -14,10 +14,11 @@ types() {
 apt() { types "apt-get update -qq && apt-get install -y -qq --no-install-recommends $1"; }
 # On this machine's network, npm needs this machine's registry and local CAs, as behind a proxy.
 share_registry() {
-    local cas=/usr/local/share/ca-certificates
+    local cas=/usr/local/share/ca-certificates registry
+    registry=$(npm config get registry) || because "npm does not name its registry" || return 1
     [[ ! -d $cas ]] || cp -rLT "$cas" "$M/root$cas" || return 1
     printf 'registry=%s\ncafile=/etc/ssl/certs/ca-certificates.crt\n' \
-        "$(npm config get registry)" >"$M/root/root/.npmrc"
+        "$registry" >"$M/root/root/.npmrc"
 }
 # bare COMMAND...: makes a bare machine with the tree that the command writes as a tar archive
 bare() {
