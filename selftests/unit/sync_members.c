@@ -21,6 +21,7 @@ static struct datagram {
 
 static size_t nr_queued;
 static uint32_t nr_hosts;
+static uint32_t last_up;  /* the hosts after this one are down */
 static uint32_t last_cut; /* hosts 2 to this one have no link to host 1 */
 static int64_t now = 1;
 
@@ -34,6 +35,8 @@ static void env_send(void *data, uint32_t to, const void *bytes, size_t nr)
 {
 	const struct host *from = data;
 
+	if (from->id > last_up || to > last_up)
+		return;
 	if ((from->id == 1 && to <= last_cut) || (to == 1 && from->id <= last_cut))
 		return;
 	if (!CHECK(nr_queued < sizeof(queue) / sizeof(queue[0])))
@@ -68,16 +71,20 @@ static void step(void)
 	nr_queued = 0;
 }
 
-/* Runs `nr` hosts for ten minutes, while host 1 has lost `links` of its links. Returns the worst
- * enum member_state that host 2 has seen it in. */
-static uint8_t worst_state(uint32_t nr, uint32_t links)
+/* Runs `nr` hosts, of which the last `down` never answer. After three minutes, host 1 loses `links`
+ * of its links for ten more. Returns the worst enum member_state that host 2 has seen it in. */
+static uint8_t worst_state(uint32_t nr, uint32_t down, uint32_t links)
 {
 	uint8_t worst = MEMBER_ALIVE;
 
 	nr_hosts = nr;
-	last_cut = 1 + links;
+	last_up = nr - down;
+	last_cut = 1;
 	for (uint32_t id = 1; id <= nr; id++)
 		start_host(id);
+	for (int i = 0; i < 180000 / STEP_MS; i++)
+		step();
+	last_cut = 1 + links;
 	for (int i = 0; i < 600000 / STEP_MS; i++) {
 		const struct member *member = members_find(&hosts[2].core->members, 1);
 
@@ -95,16 +102,20 @@ int main(void)
 	TEST("one broken link makes no host a suspect")
 	{
 		for (uint32_t nr = 3; nr <= HOSTS_MAX; nr++)
-			CHECK(worst_state(nr, 1) == MEMBER_ALIVE);
+			CHECK(worst_state(nr, 0, 1) == MEMBER_ALIVE);
 	}
 	TEST("nor do three, since a probe asks three different hosts for help")
 	{
 		for (uint32_t nr = 5; nr <= HOSTS_MAX; nr++)
-			CHECK(worst_state(nr, PROBE_INDIRECT) == MEMBER_ALIVE);
+			CHECK(worst_state(nr, 0, PROBE_INDIRECT) == MEMBER_ALIVE);
+	}
+	TEST("dead hosts do not take the place of a helper")
+	{
+		CHECK(worst_state(HOSTS_MAX, HOSTS_MAX - 3, 1) == MEMBER_ALIVE);
 	}
 	TEST("a host without any link is dead")
 	{
-		CHECK(worst_state(3, 2) == MEMBER_DEAD);
+		CHECK(worst_state(3, 0, 2) == MEMBER_DEAD);
 	}
 	return check_done();
 }
