@@ -279,9 +279,16 @@ it "monitor mode migrates with the VM" keeps_mode
 
 for_both() { dfw "${NODE[$SOURCE]}" "$1" "$VPORT" && dfw "${NODE[$SOURCE]}" "$1" "$POD_VPORT"; }
 is_isolated() { closed "$LAN" $IP 7000 && not pod_answers "$TARGET"; }
+# A failure shows whether the network has missed the silent guest's move, or dfw drops the packets.
+is_released() {
+    opens "$LAN" $IP 7000 && pod_answers "$SOURCE" && return
+    { echo "the guest is on ${NODE[$SOURCE]}" && bridge -n "$LAN" -s fdb | grep $MAC
+      nodes dfwctl "${NODE[$SOURCE]}" drops | tail -n 10; } 2>&1 | sed 's/^/# /'
+    return 1
+}
 keeps_quarantine() {
     for_both quarantine && begin_migration && switch_over && is_isolated && complete_migration &&
-        is_isolated && for_both unquarantine && opens "$LAN" $IP 7000 && pod_answers "$SOURCE"
+        is_isolated && for_both unquarantine && is_released
 }
 it "so does a quarantine, in both networks" keeps_quarantine
 
