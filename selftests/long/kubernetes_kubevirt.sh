@@ -278,6 +278,8 @@ keeps_mode() {
 it "monitor mode migrates with the VM" keeps_mode
 
 for_both() { dfw "${NODE[$SOURCE]}" "$1" "$VPORT" && dfw "${NODE[$SOURCE]}" "$1" "$POD_VPORT"; }
+# lan_leads_to POD: has the network learned that the guest is on this pod's node?
+lan_leads_to() { [[ $(bridge -n "$LAN" fdb) == *"$MAC dev lan${NODE[$1]#node} "* ]]; }
 is_isolated() { closed "$LAN" $IP 7000 && not pod_answers "$TARGET"; }
 # A failure shows whether the network has missed the silent guest's move, or dfw drops the packets.
 is_released() {
@@ -287,10 +289,26 @@ is_released() {
     return 1
 }
 keeps_quarantine() {
-    for_both quarantine && begin_migration && switch_over && is_isolated && complete_migration &&
+    for_both quarantine && begin_migration && vports_are_in "$TARGET" true && switch_over &&
+        until_true 30 lan_leads_to "$TARGET" && is_isolated && complete_migration &&
         is_isolated && for_both unquarantine && is_released
 }
 it "so does a quarantine, in both networks" keeps_quarantine
+
+# The guest's announcements are dropped, so only an ARP request finds it (docs/limits.md).
+is_found_by_arp() {
+    ip -n "$LAN" neighbour flush $IP && knocks_at "$LAN" $IP 7000 && lan_leads_to "$TARGET"
+}
+arrives_early() {
+    local node=${NODE[$SOURCE]} pid status
+    for_both quarantine && launcher "$(other_node)" && pid=$(nodes on "$node" pgrep -x dfwsyncd) &&
+        nodes on "$node" kill -STOP "$pid" || return 1
+    begin_copy && switch_over && ip -n "$LAN" neighbour flush $IP && is_isolated
+    status=$?
+    nodes on "$node" kill -CONT "$pid" && ((status == 0)) && complete_migration &&
+        until_true 30 is_found_by_arp && is_isolated && for_both unquarantine && is_released
+}
+it "the quarantine also holds for a guest that arrives before its vports" arrives_early
 
 leaves_nothing() {
     pod_end "$SOURCE" && until_true 60 says_no "${ID:0:16}:" nodes dfwctl node1 -j vport list &&
