@@ -6,7 +6,7 @@
 const struct kube_resource kube_resources[KUBE_KINDS] = {
 	[KUBE_KIND_NAMESPACE] = {"namespaces", "Namespace", "api", .versions = {"v1"},
 				 .secondary = true, .type = &type_kube_namespace,
-				 .decode = kube_decode_namespace},
+				 .decode = kube_decode_namespace, .cluster_scoped = true},
 	[KUBE_KIND_POD] = {"pods", "Pod", "api", .versions = {"v1"}, .secondary = true,
 			   .type = &type_kube_pod, .decode = kube_decode_pod},
 	[KUBE_KIND_MULTI_POLICY] = {"multi-networkpolicies", "MultiNetworkPolicy",
@@ -25,9 +25,9 @@ const struct kube_resource kube_resources[KUBE_KINDS] = {
 				      "apis/policy.networking.k8s.io",
 				      .versions = {"v1beta1", "v1alpha2", ""}, .custom = true,
 				      .type = &type_kube_policy,
-				      .decode = kube_decode_cluster_policy},
+				      .decode = kube_decode_cluster_policy, .cluster_scoped = true},
 	[KUBE_KIND_NODE] = {"nodes", "Node", "api", .versions = {"v1"}, .type = &type_kube_node,
-			    .decode = kube_decode_node},
+			    .decode = kube_decode_node, .cluster_scoped = true},
 	[KUBE_KIND_SERVICE] = {"services", "Service", "api", .versions = {"v1"},
 			       .type = &type_kube_service, .decode = kube_decode_service},
 	[KUBE_KIND_SLICE] = {"endpointslices", "EndpointSlice", "apis/discovery.k8s.io",
@@ -91,6 +91,13 @@ static void remove_record(struct kube_table *table, const char *namespace, const
 	dict_remove_inner(&table->records, namespace, name);
 }
 
+static bool namespace_fits(const struct kube_resource *resource, const char *namespace)
+{
+	if (resource->cluster_scoped)
+		return !*namespace;
+	return kube_name_valid(namespace, KUBE_LABEL_BYTES);
+}
+
 void kube_table_put(struct kube_table *table, const struct kube_resource *resource,
 		    const json_t *object, bool gone)
 {
@@ -100,9 +107,8 @@ void kube_table_put(struct kube_table *table, const struct kube_resource *resour
 	void *record = arena_alloc(&arena, resource->type->size);
 	_cleanup_counted_ void *copy = NULL;
 
-	/* Skip invalid names, which a real API server never sends. */
-	if (!kube_name_valid(name, KUBE_NAME_BYTES) ||
-	    (*namespace && !kube_name_valid(namespace, KUBE_LABEL_BYTES)))
+	/* Skip invalid names and namespaces, which a real API server never sends. */
+	if (!kube_name_valid(name, KUBE_NAME_BYTES) || !namespace_fits(resource, namespace))
 		return;
 	refund_quota(table, namespace, name);
 	kube_read_rows(&arena, resource->type, object, record);

@@ -28,6 +28,7 @@ struct kube_resource {
 	/* API versions, newest first. A final "" probes whether the API group has any other
 	 * version. */
 	const char *versions[4];
+	bool cluster_scoped;
 	bool custom;	/* a custom resource, which may not be installed */
 	bool secondary; /* watched even if dfw filters only secondary (Multus) networks */
 	const struct value_type *type;

@@ -676,8 +676,25 @@ static void test_secondary_networks(void)
 	}
 }
 
+/* Is an object of this kind and namespace kept? */
+static bool is_stored(enum kube_kind kind, const char *namespace)
+{
+	_cleanup_(fed_free) struct fed fed = fed_new();
+	_cleanup_json_ json_t *object =
+		json_pack("{s:{s:s, s:s}, s:{s:s}}", "metadata", "name", "a", "namespace",
+			  namespace, "spec", "nodeName", "here");
+
+	kube_table_put(&fed.store->tables[kind], &kube_resources[kind], object, false);
+	return dict_size(&fed.store->tables[kind].records) > 0;
+}
+
 static void test_odd_objects(void)
 {
+	TEST("an object whose namespace contradicts its kind is ignored")
+	{
+		CHECK(is_stored(KUBE_KIND_POD, "x") && !is_stored(KUBE_KIND_POD, ""));
+		CHECK(is_stored(KUBE_KIND_NODE, "") && !is_stored(KUBE_KIND_NODE, "x"));
+	}
 	TEST("a wrong part allows nothing, is named, and concerns its own namespace")
 	{
 		static const char *const specs[] = {
