@@ -14,7 +14,8 @@ typedef struct http_result http_method(struct http *http, const char *path, cons
 
 static int call_api(struct membership *m, http_method *method, const char *path, json_t **object)
 {
-	_cleanup_free_ char *body = *object ? must_have(json_dumps(*object, JSON_COMPACT)) : NULL;
+	_cleanup_free_ char *body =
+		*object ? must_have(json_dumps(*object, JSON_COMPACT | JSON_ENCODE_ANY)) : NULL;
 	struct http_result result;
 	json_t *answer;
 	int r = kube_watch_authorize(&m->api);

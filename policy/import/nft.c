@@ -920,7 +920,7 @@ static struct import_chain *nft_chain(struct nft_reader *reader, const json_t *o
 		return NULL;
 	}
 	if (!word_listed("ip ip6 inet bridge netdev", family)) {
-		_cleanup_free_ char *text = must_have(json_dumps(object, 0));
+		_cleanup_free_ char *text = must_have(json_dumps(object, JSON_ENCODE_ANY));
 
 		if (is(family, "arp") && !strstr(text, "\"drop\""))
 			diagnose(reader->firewall, RANK_NOTE, place,
