@@ -52,6 +52,7 @@ struct peer {
 	uint32_t stream;
 	uint32_t start; /* the peer's restart count when the stream began */
 	uint32_t credit;
+	uint64_t first_head; /* the head of the log when the stream began */
 	uint64_t sent;
 	uint64_t acked;
 	uint64_t in_way[FRAMES_IN_WAY]; /* last sequence number of each unacknowledged frame */

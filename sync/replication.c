@@ -48,6 +48,7 @@ void peer_restart(struct sync *sync, struct core_vport *vport, struct peer *peer
 {
 	peer->start = start_of(sync, peer->host);
 	peer->stream = ++sync->last_stream;
+	peer->first_head = vport->flows.head;
 	peer->sent = peer->acked = 0;
 	peer->nr_in_way = 0;
 	peer->credit = FRAMES_IN_WAY;
@@ -168,6 +169,14 @@ static bool peer_rests(const struct core_vport *vport, const struct peer *peer)
 	       vport->move.state == MOVE_IDLE;
 }
 
+/* Whether tombstones that the peer needs are gone, so that it must get the whole set again
+ * (invariant F4 in docs/sync-design.md). It needs none from before its stream began: the stream
+ * does not name those flows, so the peer removes them when it has caught up. */
+static bool peer_misses_tombstones(const struct core_vport *vport, const struct peer *peer)
+{
+	return peer->sent && higher(peer->sent, peer->first_head) < vport->flows.floor;
+}
+
 static void peer_tick(struct sync *sync, struct core_vport *vport, struct peer *peer)
 {
 	const struct flow_table *flows = &vport->flows;
@@ -187,9 +196,7 @@ static void peer_tick(struct sync *sync, struct core_vport *vport, struct peer *
 		peer->timeout_ms = sooner_of(2 * peer->timeout_ms, TIMEOUT_MAX_MS);
 		peer->idle_ms = sync->now;
 	}
-	/* The peer has missed tombstones that are gone: send the whole set again (invariant F4 in
-	 * docs/sync-design.md). */
-	if (peer->sent && peer->sent < flows->floor)
+	if (peer_misses_tombstones(vport, peer))
 		peer_restart(sync, vport, peer);
 
 	/* A change waits briefly to be batched with others. A move does not wait. Nor does a share

@@ -10,6 +10,7 @@
 #define BURST	18
 #define FEW	2
 #define MANY	200
+#define FLOWS	100000 /* several times as many as fit the frames that a stream has in flight */
 
 struct work {
 	uint64_t messages, bytes, host_ticks, vport_ticks, vports_changed;
@@ -123,7 +124,7 @@ static void start(uint32_t id)
 						    .seeds = seeds,
 						    .nr_seeds = id > 1,
 						    .replicas = 1,
-						    .replica_capacity = 1},
+						    .replica_capacity = 2 * FLOWS},
 			      with_idle_callbacks(&host->env), now);
 	if (CHECK(host->sync) && !host->restored)
 		sync_start(host->sync);
@@ -307,6 +308,61 @@ static void test_copies(void)
 	}
 }
 
+static void report_flows(struct uuid id, uint32_t from, uint32_t to, bool have_ended)
+{
+	static uint64_t version;
+
+	sync_clock(hosts[1].sync, now);
+	for (uint32_t number = from; number < to; number++) {
+		const struct flow_record record = {
+			.key = {.local_port = (uint16_t)number,
+				.remote_port = (uint16_t)(number >> 16)},
+			.version = ++version,
+			.age_ms = 5000,
+		};
+
+		if (have_ended)
+			CHECK(sync_flow_remove(hosts[1].sync, id, &record.key, version) == 0);
+		else
+			CHECK(sync_flow_update(hosts[1].sync, id, &record) == 0);
+	}
+}
+
+static bool replica_has(const struct core_vport *vport, uint64_t flows)
+{
+	const struct core_vport *copy = vport_find(hosts[vport->peers[0].host].sync, vport->id);
+
+	return copy && copy->reading.complete && copy->flows.count == flows;
+}
+
+static void test_long_streams(void)
+{
+	struct core_vport *vport = vport_find(hosts[1].sync, id_of(1, 0));
+
+	TEST("a new stream of many idle flows completes, although a later flow has ended")
+	{
+		report_flows(vport->id, 0, FLOWS + 1, false);
+		run(200);
+		report_flows(vport->id, FLOWS, FLOWS + 1, true);
+		run(200);
+		CHECK(replica_has(vport, FLOWS) && vport->flows.dead == 0);
+		peer_restart(hosts[1].sync, vport, &vport->peers[0]);
+		run(200);
+		CHECK(replica_has(vport, FLOWS));
+	}
+	TEST("flows that end during a stream leave the copy, even if their tombstones are dropped")
+	{
+		peer_restart(hosts[1].sync, vport, &vport->peers[0]);
+		run(5);
+		CHECK(!replica_has(vport, FLOWS));
+		/* The flows that were sent end last, so that their tombstones must wait. */
+		report_flows(vport->id, FLOWS / 2, FLOWS, true);
+		report_flows(vport->id, 0, FLOWS / 2, true);
+		run(200);
+		CHECK(replica_has(vport, 0));
+	}
+}
+
 /* Tells all hosts for a while that host 2 has ended. Returns whether one of them believed it. */
 static bool is_believed(uint8_t state, int every_ms, uint64_t incarnation)
 {
@@ -465,6 +521,7 @@ int main(void)
 	}
 	test_sizes();
 	test_copies();
+	test_long_streams();
 	test_reports();
 	test_fetch();
 	TEST("a restarted host trusts its peers' log heads only once their registries match")
