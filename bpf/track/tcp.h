@@ -128,13 +128,17 @@ static __always_inline int tcp_pick_up(struct dfw_flow *flow, const struct tcp_s
 				       __u32 from)
 {
 	struct dfw_leg *s = &flow->legs[from & 1], *r = &flow->legs[!from];
+	const __u8 handshake = DFW_LEG_SYN | DFW_LEG_SYN_ACKED | DFW_LEG_SCALE;
 
 	if (segment->flags & (TCP_SYN | TCP_RST) || !(segment->flags & TCP_ACK))
 		return DFW_REASON_TCP_NO_FLOW;
 	flow->state = segment->flags & TCP_FIN ? DFW_FLOW_TCP_FIN_WAIT : DFW_FLOW_TCP_ESTABLISHED;
-	flow->leg_flags[from & 1] =
-		DFW_LEG_SYN | DFW_LEG_SYN_ACKED | (segment->flags & TCP_FIN ? DFW_LEG_FIN : 0);
-	flow->leg_flags[!from] = DFW_LEG_SYN | DFW_LEG_SYN_ACKED | DFW_LEG_RESYNC;
+	flow->leg_flags[from & 1] = handshake | (segment->flags & TCP_FIN ? DFW_LEG_FIN : 0);
+	flow->leg_flags[!from] = handshake | DFW_LEG_RESYNC;
+	/* Only the SYNs tell the window scales. Assume the largest, since too small a scale would
+	 * drop data that the receiver has asked for. */
+	flow->orig_scale = TCP_MAX_SCALE;
+	flow->reply_scale = TCP_MAX_SCALE;
 	s->end = segment->seq + segment->bytes + !!(segment->flags & TCP_FIN);
 	/* The segment may be a keep-alive, whose number is one too low (RFC 9293 3.8.4). */
 	if (s->end == segment->seq)

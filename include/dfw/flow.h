@@ -137,7 +137,7 @@ enum dfw_leg_flag {
 	DFW_LEG_SYN_ACKED = 1 << 1, /* its SYN was acknowledged */
 	DFW_LEG_FIN = 1 << 2,	    /* has sent its FIN: `end` includes it */
 	DFW_LEG_FIN_ACKED = 1 << 3, /* its FIN was acknowledged */
-	DFW_LEG_SCALE = 1 << 4,	    /* its SYN carried a window scale option (RFC 7323 2.2) */
+	DFW_LEG_SCALE = 1 << 4,	    /* its SYN had a window scale (RFC 7323 2.2), or was not seen */
 	/* The TCP window is still being learned from segments: the flow was picked up without a
 	 * SYN, or its copy from another host may be out of date. */
 	DFW_LEG_RESYNC = 1 << 5,

@@ -196,6 +196,20 @@ static void one_sided_scale(void)
 	}
 }
 
+static void assumed_scale(void)
+{
+	TEST("a flow that was picked up keeps the largest scale in an exchange")
+	{
+		const struct tcp_segment segment = {.seq = ISS, .ack = IRS, .flags = TCP_ACK};
+
+		memset(&a, 0, sizeof(a));
+		CHECK(tcp_begin(&a, &segment, false) == TCP_PASS);
+		b = a;
+		tell();
+		CHECK(a.orig_scale == TCP_MAX_SCALE && a.reply_scale == TCP_MAX_SCALE);
+	}
+}
+
 static void stream_within_bounds(void)
 {
 	TEST("a stream of megabytes passes without an exchange, within bounds")
@@ -264,6 +278,7 @@ int main(void)
 	initiator_before_the_answer();
 	both_established();
 	one_sided_scale();
+	assumed_scale();
 	stream_within_bounds();
 	vport_alone();
 	reset_is_exact();

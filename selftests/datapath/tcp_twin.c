@@ -45,7 +45,7 @@
  *   IV   ack >= A.got - max(A.window, 66000), his MAXACKWINDOW (RFC 5961 5.2)
  */
 
-enum { MAX_ACK_LAG = 66000, LOOSE_WINDOW = 16 << 20, NO_SCALE = 0xff };
+enum { MAX_ACK_LAG = 66000, LOOSE_WINDOW = 16 << 20, MAX_SCALE = 14, NO_SCALE = 0xff };
 
 struct fact {
 	bool syn, syn_acked, fin, fin_acked;
@@ -186,6 +186,8 @@ static enum verdict twin_begin(struct twin *t, const struct tcp_segment *segment
 			   .fin = segment->flags & TCP_FIN,
 			   .window = LOOSE_WINDOW};
 	*b = (struct fact){.syn = true, .syn_acked = true, .unheard = true, .window = LOOSE_WINDOW};
+	t->both_scale = true;
+	a->scale = b->scale = MAX_SCALE;
 	/* An empty segment may be a keep-alive, which lies one below the next byte (RFC 9293
 	 * 3.8.4). */
 	a->high = (1LL << 40) + segment->seq +
@@ -957,7 +959,7 @@ static bool converse(uint64_t seed)
 			e->expected = ends[!i].isn + 1;
 			e->offered = e->expected;
 			e->edge = e->next + 1000;
-			e->scale = e->other_scale = -1;
+			e->other_scale = ends[!i].scale;
 		}
 	} else if (chance(80)) {
 		speak(&ends[0], &segment);
@@ -1019,6 +1021,29 @@ static struct dfw_flow handed_over(void)
 					       .ack = 1000};
 	}
 	return f;
+}
+
+/* Picks up a connection, in which the end `from` then sends far more than the first window. Its
+ * peer offers 1 MiB with the scale 7. Returns whether all segments pass. */
+static bool fills_scaled_windows(int from)
+{
+	const uint32_t window = 1 << 20;
+	struct tcp_segment ack = {.seq = 1, .ack = 1, .window = window >> 7, .flags = TCP_ACK};
+	struct tcp_segment data = ack;
+	struct dfw_flow f = {};
+
+	data.bytes = 1024;
+	CHECK(tcp_begin(&f, &ack, false) == TCP_PASS);
+	while (data.seq < 2 * LOOSE_WINDOW) {
+		for (; data.seq < ack.ack + window; data.seq += data.bytes)
+			if (tcp_track(&f, &data, from) != TCP_PASS)
+				return false;
+		ack.ack = data.seq;
+		CHECK(tcp_track(&f, &ack, !from) == TCP_PASS);
+	}
+	data.seq += (ack.window << MAX_SCALE) + 1;
+	CHECK(tcp_track(&f, &data, from) == DFW_REASON_TCP_WINDOW);
+	return true;
 }
 
 int main(int argc, char **argv)
@@ -1085,6 +1110,11 @@ int main(int argc, char **argv)
 		f.leg_flags[DFW_ORIG] &= ~DFW_LEG_RESYNC;
 		CHECK(tcp_track(&f, &answer, DFW_REPLY) == TCP_PASS);
 		CHECK(!(f.leg_flags[DFW_REPLY] & DFW_LEG_RESYNC));
+	}
+	TEST("a flow that was picked up: each end may fill the scaled windows of the other")
+	{
+		CHECK(fills_scaled_windows(DFW_ORIG));
+		CHECK(fills_scaled_windows(DFW_REPLY));
 	}
 	return check_done();
 }

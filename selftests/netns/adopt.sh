@@ -32,6 +32,7 @@ default in drop
 default out drop
 tier test {
     ssh-in: allow in service tcp 2222
+    nfs-in: allow in service tcp 2049
     web-out: allow out service tcp 8080
 }
 EOP
@@ -61,6 +62,18 @@ cut() {
         (($(dropped vm1 tcp-no-flow) > 0)) || because "${FAIL_REASON:-$(ctl stats vm1)}"
 }
 it "with --adopt 0 each connection begins with a SYN" cut
+
+# The stream is several times as long as the window that a flow gets when it is picked up.
+streams() {
+    local peer=(/usr/bin/python3 "$HERE/netns/peer.py")
+    has_arrived() { (($(wc -l <"$TMP/sink") == 2)) && cmp "$TMP/sink" "$TMP/pour"; }
+    ctl vport del vm1 >/dev/null && background sink in_vm 1 "${peer[@]}" sink 2049 &&
+        until_true 30 grep -q ready "$TMP/sink" &&
+        background pour in_wire "${peer[@]}" pour "${VM_IP[1]}" 2049 64 "$TMP/start" &&
+        until_true 30 grep -q ready "$TMP/pour" && vport_add 1 && touch "$TMP/start" || return 1
+    until_true 30 has_arrived && (($(dropped vm1 tcp-window) == 0)) || because "$(ctl stats vm1)"
+}
+it "an adopted connection carries 64 MiB, and none of it is dropped as beyond the window" streams
 
 # ---- A silent VM that learns ---------------------------------------------------------------------
 

@@ -19,7 +19,8 @@ peer.py fresh ADDRESS PORT      begins one flow after the other, UDP and TCP in 
                                 question and its answer; on SIGTERM a line
                                 "udp N lost N tcp N resent N failed N". Only TCP repeats itself
 peer.py sink PORT               TCP stream; both print the sha256 of the data
-peer.py pour ADDRESS PORT MIB   its other end"""
+peer.py pour ADDRESS PORT MIB   its other end
+peer.py pour ADDRESS PORT MIB F the same; says "ready" once connected, and waits for the file F"""
 import hashlib, os, random, selectors, signal, socket, sys, time
 
 def family(a): return socket.AF_INET6 if ":" in a else socket.AF_INET
@@ -211,10 +212,13 @@ def sink(port):
         if not d: break
         h.update(d)
     print(h.hexdigest(), flush=True)
-def pour(address, port, mib):
+def pour(address, port, mib, start=None):
     blob = random.Random(7).randbytes(1 << 20)
     h = hashlib.sha256()
     s = socket.create_connection((address, int(port)), 10)
+    if start:
+        print("ready", flush=True)
+        while not os.path.exists(start): time.sleep(0.05)
     for _ in range(int(mib)): s.sendall(blob); h.update(blob)
     s.close()
     print(h.hexdigest())
