@@ -137,7 +137,7 @@ struct string_list *launcher_ips(const struct vport_task *task, const struct vpo
 
 /* ---- The migration --------------------------------------------------------------------------- */
 
-int launcher_advance_migration(const struct vport_task *task)
+int launcher_renew_preparation(const struct vport_task *task)
 {
 	const struct wanted_vport *wanted = &task->nic->wanted;
 	const struct vport_info *source =
@@ -145,21 +145,11 @@ int launcher_advance_migration(const struct vport_task *task)
 	struct follow *follow = task->pass->follow;
 	const struct migrate_prepare_arguments prepare = {
 		.vport = task->vport->name, .to = follow->host, .wait_ms = SOME_I64(0)};
-	const struct migrate_activate_arguments activate = {.vport = task->vport->name};
 
-	if (!source)
+	/* A restart of either host's dfwsyncd ends the preparation, but not the copy. */
+	if (!source || !source->status.attached || existing_is_expected(follow, task->vport))
 		return 0;
-	if (wanted->place == GUEST_ELSEWHERE) {
-		/* A restart of either host's dfwsyncd ends the preparation, but not the copy. */
-		if (!source->status.attached || existing_is_expected(follow, task->vport))
-			return 0;
-		return follow_command(follow, migrate_prepare, &prepare);
-	}
-	/* Behind a pod's NAT, the guest's announcement of its arrival does not reach the vport. */
-	if (!source->status.attached || source->status.cluster.lost)
-		return follow_command(follow, migrate_activate, &activate);
-	follow->vports.awaits_other_host = true;
-	return 0;
+	return follow_command(follow, migrate_prepare, &prepare);
 }
 
 void launcher_note_loss(const struct vport_task *task)

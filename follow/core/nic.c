@@ -362,6 +362,24 @@ static int note_device_present(const struct vport_task *task)
 	return r;
 }
 
+/* Activates the held vport of a guest that has arrived, once the source has lost its device. The
+ * guest's first frame does that too, but it may never come: the guest may have announced itself
+ * before it had this vport, or behind a pod's NAT, and a held vport drops all that it would
+ * answer. */
+static int finish_arrival(const struct vport_task *task)
+{
+	const struct migrate_activate_arguments activate = {.vport = task->vport->name};
+	const struct vport_info *source = same_id_elsewhere(task);
+	struct follow *follow = task->pass->follow;
+
+	if (!source)
+		return 0;
+	if (!source->status.attached || source->status.cluster.lost)
+		return follow_command(follow, migrate_activate, &activate);
+	follow->vports.awaits_other_host = true;
+	return 0;
+}
+
 /* ---- A vport that this host lacks ------------------------------------------------------------ */
 
 static const char *quarantine_of_guest(const struct vport_task *task)
@@ -498,17 +516,34 @@ static int replace_vport(struct vport_task *task)
 
 /* The target pod has other tags and addresses than the source. The vport needs them before the
  * guest arrives. */
-static int update_held_vport(struct vport_task *task)
+static int update_held_launcher(struct vport_task *task)
 {
 	int r;
 
 	task->base.target.name = task->vport->name;
-	r = launcher_advance_migration(task);
+	if (task->nic->wanted.place == GUEST_ELSEWHERE)
+		r = launcher_renew_preparation(task);
+	else
+		r = finish_arrival(task);
 	if (r == 0)
 		r = check_and_write(task, task->vport);
 	if (r < 0 && r != -ECANCELED)
 		return vport_task_stalls(task, r);
 	return r;
+}
+
+static int update_held_vport(struct vport_task *task)
+{
+	const struct follow *follow = task->pass->follow;
+	/* A hook is called before its guest runs. */
+	const bool has_arrived = task->runs && !nic_arrives(task) && !follow->one_guest;
+
+	if (task->nic->wanted.in_launcher)
+		return update_held_launcher(task);
+	/* A pull ends by itself, and waiting for it would delay the other NICs. */
+	if (!has_arrived || existing_is_pulled(follow, task->vport))
+		return 0;
+	return finish_arrival(task);
 }
 
 static int update_vport(struct vport_task *task)
@@ -532,10 +567,10 @@ static int update_vport(struct vport_task *task)
 		r = note_device_present(task);
 	else
 		note_device_absent(follow, vport);
-	if (r == 0 && vport->status.held && task->nic->wanted.in_launcher)
-		return update_held_vport(task);
-	if (r < 0 || vport->status.held)
+	if (r < 0)
 		return r;
+	if (vport->status.held)
+		return update_held_vport(task);
 	task->is_renamed = bound_vport_is_renamed(task);
 	if (task->is_renamed && existing_delete(pass, vport) == 0)
 		return replace_vport(task);

@@ -171,8 +171,8 @@ int launcher_free_device(const struct vport_task *task);
 bool launcher_must_be_closed(const struct vport_task *task);
 /* Returns the first addresses of the NIC's vport `own`, followed by those of the NIC. */
 struct string_list *launcher_ips(const struct vport_task *task, const struct vport_info *own);
-/* Takes the step, if any, that the task's held vport is waiting for. Returns 0 or fail(). */
-int launcher_advance_migration(const struct vport_task *task);
+/* Prepares the migration of the task's held vport again, if that is needed. Returns 0 or fail(). */
+int launcher_renew_preparation(const struct vport_task *task);
 /* Notes that the NIC arrives without a vport. */
 void launcher_note_loss(const struct vport_task *task);
 /* Returns fail() with a warning during and shortly after such a migration, or else 0. */

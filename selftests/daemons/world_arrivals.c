@@ -185,6 +185,29 @@ static void test_incus(void)
 	}
 }
 
+static void test_late_vport(void)
+{
+	struct conversation c = {.vm = INCUS_VM, .vm_port = OPEN_PORT};
+
+	TEST("a vport that comes after its VM's announcements is held while the source has a tap")
+	{
+		CHECK(handshake(&c));
+		plug(2);
+		kernel_device(tap_name)->received = 5;
+		CHECK(follows_on(2));
+		location = "h2";
+		CHECK(follows_on(2) && shows("-j migrate status web", "{'role': 'prepared'}"));
+	}
+	TEST("it becomes active when that tap goes, although the VM is silent")
+	{
+		on(1);
+		kernel_remove_device(host->taps[INCUS_VM]);
+		on(2);
+		CHECK(follows(5));
+		CHECK(shows("-j migrate status web", "{'role': 'active'}") && goes_on(&c));
+	}
+}
+
 int main(void)
 {
 	if (!say(make_cluster()) ||
@@ -197,6 +220,7 @@ int main(void)
 	test_adoption();
 	test_siblings();
 	test_incus();
+	test_late_vport();
 	follow_free(&follow);
 	arena_free(&arena);
 	return cluster_end();
