@@ -20,6 +20,8 @@
 #include "libdfw/model/vports/claims.h"
 #include "enforce.h"
 #include "json.h"
+#include "loader/guards/bridge_guard.h"
+#include "loader/kernel/ask.h"
 #include "loader/state/vports.h"
 #include "log.h"
 #include "moves.h"
@@ -287,12 +289,34 @@ int run_vport_copied(struct vport_editor *editor, const struct vport_uuid *reque
 	return switches_set(editor->object, vport, DFW_VPORT_COPIED, 0);
 }
 
+/* If a VM has sent frames before its vport was active, the guard or the held vport may have dropped
+ * its announcements, and the switches would keep sending its frames to the old host. Only the first
+ * MAC is announced, since another machine may be using a further one. */
+static void repeat_announcement(struct vport_editor *editor, const struct vport *vport)
+{
+	struct address_probe probe = {.reversed = vport->config.flags & DFW_VPORT_REVERSED,
+				      .ifindex = vport->ifindex};
+	const bool has_sent = vport->seen || vport->late;
+	int r;
+
+	if (!has_sent || !vport->ifindex || !vport->spec->nr_macs)
+		return;
+	/* The guard may still block a device that has only just got its vport. */
+	bridge_guard_tick(editor->bridge_guard);
+	memcpy(probe.mac, vport->spec->macs[0].bytes, sizeof(probe.mac));
+	r = ask_announce_mac(&probe);
+	if (r < 0)
+		log_warning("vport %s: cannot announce its VM, which may be unreachable until it "
+			    "sends: %s",
+			    vport->spec->name, strerror(-r));
+}
+
 int run_vport_activate(struct vport_editor *editor, const struct vport_activation *request)
 {
 	const uint64_t epoch = request->epoch;
 	struct dfw_vport_config next;
 	struct vport *vport;
-	bool held;
+	bool held, arrives;
 	int r = find_moving_vport(editor->vports, request->uuid, &vport);
 
 	if (r < 0)
@@ -308,11 +332,14 @@ int run_vport_activate(struct vport_editor *editor, const struct vport_activatio
 	held = next.flags & DFW_VPORT_HELD;
 	next.flags &= ~(uint32_t)(DFW_VPORT_HELD | DFW_VPORT_COPIED);
 	next.epoch = epoch;
-	if (vport->spec->arriving || vport->pulled)
+	arrives = vport->spec->arriving || vport->pulled;
+	if (arrives)
 		next.rules_due_s = (uint32_t)(monotonic_ns() / 1000000000) + RULES_WAIT_S;
 	r = switches_write(editor->object, vport, &next);
 	if (r < 0)
 		return r;
+	if (held && arrives)
+		repeat_announcement(editor, vport);
 	/* Packets flow again. Saving that to disk can wait. */
 	vport->answer_ns = 0;
 	vport->seen = vport->late = false;

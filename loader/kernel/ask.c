@@ -16,9 +16,12 @@
 
 #define ETHERTYPE_IP4	   0x0800
 #define ETHERTYPE_ARP	   0x0806
+#define ETHERTYPE_RARP	   0x8035
 #define ETHERTYPE_VLAN	   0x8100
 #define ETHERTYPE_IP6	   0x86dd
+#define ARP_ETHERNET	   1
 #define ARP_REQUEST	   1
+#define RARP_REQUEST	   3
 #define ICMP6_SOLICITATION 135
 #define ICMP6_ADVERT	   136
 #define ICMP6_OVERRIDE	   0x20000000 /* advertisement flag: replace the cached entry */
@@ -60,19 +63,43 @@ static void put_ethernet(struct probe_frame *frame, const uint8_t to[6], const u
 
 /* ---- ARP ------------------------------------------------------------------------------------- */
 
+static const uint8_t broadcast_mac[6] = {0xff, 0xff, 0xff, 0xff, 0xff, 0xff};
+
+static void put_arp_header(struct probe_frame *frame, uint16_t operation)
+{
+	const uint8_t address_lengths[] = {sizeof(broadcast_mac), sizeof(struct in_addr)};
+
+	append16(frame, ARP_ETHERNET);
+	append16(frame, ETHERTYPE_IP4);
+	frame_append(frame, address_lengths, sizeof(address_lengths));
+	append16(frame, operation);
+}
+
 /* Builds an ARP request for the probed address. `sender` is in network byte order. */
 static void put_arp(struct probe_frame *frame, const struct address_probe *probe,
 		    const uint8_t mac[6], uint32_t sender)
 {
-	static const uint8_t all[6] = {0xff, 0xff, 0xff, 0xff, 0xff, 0xff}, none[6];
-	static const uint8_t head[] = {0, 1, 8, 0, 6, 4, 0, ARP_REQUEST};
+	static const uint8_t none[6];
 
-	put_ethernet(frame, all, mac, probe->vlan, ETHERTYPE_ARP);
-	frame_append(frame, head, sizeof(head));
+	put_ethernet(frame, broadcast_mac, mac, probe->vlan, ETHERTYPE_ARP);
+	put_arp_header(frame, ARP_REQUEST);
 	frame_append(frame, mac, 6);
 	frame_append(frame, &sender, sizeof(sender));
 	frame_append(frame, none, 6);
 	frame_append(frame, probe->address.bytes + 12, 4);
+}
+
+/* Builds a RARP request (RFC 903) whose sender and target are the VM. */
+static void put_rarp(struct probe_frame *frame, const struct address_probe *probe)
+{
+	const struct in_addr unknown = {};
+
+	put_ethernet(frame, broadcast_mac, probe->mac, probe->vlan, ETHERTYPE_RARP);
+	put_arp_header(frame, RARP_REQUEST);
+	frame_append(frame, probe->mac, sizeof(probe->mac));
+	frame_append(frame, &unknown, sizeof(unknown));
+	frame_append(frame, probe->mac, sizeof(probe->mac));
+	frame_append(frame, &unknown, sizeof(unknown));
 }
 
 /* ---- Neighbour discovery --------------------------------------------------------------------- */
@@ -253,6 +280,14 @@ int ask_announce(const struct address_probe *probe)
 	else
 		put_nd(&frame, probe, probe->mac, ICMP6_ADVERT, &probe->address, &all_nodes,
 		       probe->mac);
+	return send_marked(probe, &frame, mark_from_vm(probe));
+}
+
+int ask_announce_mac(const struct address_probe *probe)
+{
+	struct probe_frame frame = {};
+
+	put_rarp(&frame, probe);
 	return send_marked(probe, &frame, mark_from_vm(probe));
 }
 

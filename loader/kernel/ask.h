@@ -37,6 +37,8 @@ int ask_station(const struct address_probe *probe, const uint8_t station[6]);
 int ask_vm(const struct address_probe *probe);
 /* Announces the address on the VM's behalf. */
 int ask_announce(const struct address_probe *probe);
+/* Announces the VM's MAC to the switches by RARP, as QEMU does. The address is not used. */
+int ask_announce_mac(const struct address_probe *probe);
 /* Sends an IP packet on the VM's behalf. The vport's rules judge it like the VM's own. */
 int ask_send_from_vm(const struct address_probe *probe, const uint8_t next_hop[6],
 		     const uint8_t *packet, size_t bytes);

@@ -4,10 +4,12 @@
 #include "dfwd_cluster.h"
 #include "dfwd_ctl.h"
 #include "follow/core/loop.h"
+#include "selftests/support/world/world.h"
 #include "simulated_http.h"
 
 #define OPEN_PORT 7000
 #define INCUS_VM  3
+#define INCUS_MAC "\x02\0\0\0\x77\x03"
 
 /* ---- Adoption -------------------------------------------------------------------------------- */
 
@@ -185,6 +187,17 @@ static void test_incus(void)
 	}
 }
 
+static int announcements;
+
+static void count_announcement(const void *frame, size_t bytes)
+{
+	static const char rarp[] = "\xff\xff\xff\xff\xff\xff" INCUS_MAC "\x80\x35"
+				   "\0\1\x08\0\6\4\0\3" INCUS_MAC "\0\0\0\0" INCUS_MAC "\0\0\0\0";
+
+	if (bytes == sizeof(rarp) - 1 && memcmp(frame, rarp, bytes) == 0)
+		announcements++;
+}
+
 static void test_late_vport(void)
 {
 	struct conversation c = {.vm = INCUS_VM, .vm_port = OPEN_PORT};
@@ -192,11 +205,13 @@ static void test_late_vport(void)
 	TEST("a vport that comes after its VM's announcements is held while the source has a tap")
 	{
 		CHECK(handshake(&c));
+		announcements = 0;
 		plug(2);
 		kernel_device(tap_name)->received = 5;
 		CHECK(follows_on(2));
 		location = "h2";
 		CHECK(follows_on(2) && shows("-j migrate status web", "{'role': 'prepared'}"));
+		CHECK(announcements == 0);
 	}
 	TEST("it becomes active when that tap goes, although the VM is silent")
 	{
@@ -206,10 +221,15 @@ static void test_late_vport(void)
 		CHECK(follows(5));
 		CHECK(shows("-j migrate status web", "{'role': 'active'}") && goes_on(&c));
 	}
+	TEST("dfwd then repeats the VM's announcement")
+	{
+		CHECK(announcements == 1);
+	}
 }
 
 int main(void)
 {
+	world_sends_frame = count_announcement;
 	if (!say(make_cluster()) ||
 	    !enforces("profile default { guard-mac off }\ndefault in drop\ndefault out drop\n"
 		      "r: allow in to any-vport service tcp 7000\n"

@@ -295,10 +295,7 @@ keeps_quarantine() {
 }
 it "so does a quarantine, in both networks" keeps_quarantine
 
-# The guest's announcements are dropped, so only an ARP request finds it (docs/limits.md).
-is_found_by_arp() {
-    ip -n "$LAN" neighbour flush $IP && knocks_at "$LAN" $IP 7000 && lan_leads_to "$TARGET"
-}
+# The guest's announcements are dropped, so the LAN learns its place from dfwd's.
 arrives_early() {
     local node=${NODE[$SOURCE]} pid status
     for_both quarantine && launcher "$(other_node)" && pid=$(nodes on "$node" pgrep -x dfwsyncd) &&
@@ -306,7 +303,8 @@ arrives_early() {
     begin_copy && switch_over && ip -n "$LAN" neighbour flush $IP && is_isolated
     status=$?
     nodes on "$node" kill -CONT "$pid" && ((status == 0)) && complete_migration &&
-        until_true 30 is_found_by_arp && is_isolated && for_both unquarantine && is_released
+        until_true 30 lan_leads_to "$TARGET" && is_isolated && for_both unquarantine &&
+        is_released
 }
 it "the quarantine also holds for a guest that arrives before its vports" arrives_early
 
