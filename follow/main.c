@@ -33,6 +33,7 @@ enum task_kind {
 	ONCE,
 	PRINT,
 	CHECK,
+	HOOK,
 	SETUP,
 	CONFIRM,
 	AWAIT_CONFIRMATION,
@@ -129,6 +130,13 @@ static int open_reader(struct follow *follow, const char *guest)
 	return reader->guest(follow, follow->state, guest);
 }
 
+static int install_hook(struct follow *follow)
+{
+	if (!follow->reader->hook)
+		return fail(-EINVAL, "--hook: %s has no hook to install", follow->reader->name);
+	return follow->reader->hook(follow, follow->state);
+}
+
 static int run_task(struct follow *follow, enum task_kind task, const char *guest,
 		    struct optional_i64 confirm_s)
 {
@@ -164,6 +172,8 @@ static int run_task(struct follow *follow, enum task_kind task, const char *gues
 		return print_objects(follow);
 	if (task == CHECK)
 		return setup_check(follow);
+	if (task == HOOK)
+		return install_hook(follow);
 	if (task == SETUP)
 		return setup_run(follow, confirm_s);
 
@@ -194,6 +204,7 @@ static int follow_usage(FILE *out, int status)
 	      "      --guest GUEST    for hooks: only this guest, which starts here\n"
 	      "      --take-over      also follow other vports that have a guest's MAC\n"
 	      "      --confined       for the service: drop the privileges that are not needed\n"
+	      "      --hook           libvirt: only install the hook, which --setup does too\n"
 	      "      --join           Kubernetes: keep this node in the cluster of all nodes\n"
 	      "      --ca             Kubernetes: admit, renew and forget that cluster's nodes\n"
 	      "      --leave          delete the follower's guards, vports and tiers\n\n"
@@ -322,16 +333,25 @@ static int log_failure(int r, int exit_status)
 
 int main(int argc, char **argv)
 {
-	static const struct option options[] = {
-		{"instance", 1, NULL, 'i'}, {"verbose", 0, NULL, 'v'},
-		{"help", 0, NULL, 'h'},	    {"version", 0, NULL, 'V'},
-		{"once", 0, NULL, ONCE},    {"print", 0, NULL, PRINT},
-		{"setup", 0, NULL, SETUP},  {"check", 0, NULL, CHECK},
-		{"confirm", 2, NULL, 'c'},  {"await-confirmation", 0, NULL, AWAIT_CONFIRMATION},
-		{"undo", 0, NULL, UNDO},    {"leave", 0, NULL, LEAVE},
-		{"guest", 1, NULL, 'g'},    {"take-over", 0, NULL, 't'},
-		{"confined", 0, NULL, 'd'}, {"join", 0, NULL, JOIN},
-		{"ca", 0, NULL, CA},	    {}};
+	static const struct option options[] = {{"instance", 1, NULL, 'i'},
+						{"verbose", 0, NULL, 'v'},
+						{"help", 0, NULL, 'h'},
+						{"version", 0, NULL, 'V'},
+						{"once", 0, NULL, ONCE},
+						{"print", 0, NULL, PRINT},
+						{"setup", 0, NULL, SETUP},
+						{"hook", 0, NULL, HOOK},
+						{"check", 0, NULL, CHECK},
+						{"confirm", 2, NULL, 'c'},
+						{"await-confirmation", 0, NULL, AWAIT_CONFIRMATION},
+						{"undo", 0, NULL, UNDO},
+						{"leave", 0, NULL, LEAVE},
+						{"guest", 1, NULL, 'g'},
+						{"take-over", 0, NULL, 't'},
+						{"confined", 0, NULL, 'd'},
+						{"join", 0, NULL, JOIN},
+						{"ca", 0, NULL, CA},
+						{}};
 	_cleanup_(follow_free) struct follow follow = FOLLOW_INIT;
 	enum task_kind task = FOLLOW;
 	const char *guest = NULL, *confirm = NULL;

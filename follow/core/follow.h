@@ -156,6 +156,8 @@ struct follow_reader {
 	/* Optional, for a guest's start hook: calls follow_put() for that guest only. Returns 0 or
 	 * fail(). */
 	int (*guest)(struct follow *follow, void *state, const char *guest);
+	/* Optional, for --hook: installs the platform's hook. Returns 0 or fail(). */
+	int (*hook)(struct follow *follow, void *state);
 	/* Optional, for --setup: prepares the host, and prints advice. Returns 0 or fail(). */
 	int (*setup)(struct follow *follow, void *state);
 	/* Optional, for --check: prints what would differ on this host. `vports` are those of all

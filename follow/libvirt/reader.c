@@ -7,6 +7,7 @@
 #include <sys/inotify.h>
 
 #include "libdfw/system/broker.h"
+#include "hook.h"
 #include "libvirt.h"
 
 enum libvirt_folder { DEFINED, RUNNING, NETWORKS_DEFINED, NETWORKS_RUNNING, LIBVIRT_FOLDERS };
@@ -37,7 +38,7 @@ static void watch_folders(const struct libvirt *libvirt)
 static int libvirt_open(struct follow *follow, void **state)
 {
 	static const char *const below[] = {"qemu", "qemu", "qemu/networks", "network"};
-	const char *const roots[] = {follow_setting(follow, "etc", "/etc/libvirt"),
+	const char *const roots[] = {follow_setting(follow, "etc", LIBVIRT_ETC),
 				     follow_setting(follow, "run", "/run/libvirt")};
 	struct libvirt *libvirt = must_have(calloc(1, sizeof(*libvirt)));
 
@@ -102,16 +103,24 @@ static int read_networks(struct libvirt *libvirt)
 	return 0;
 }
 
-/* A hook counts as dfw's if it mentions dfw, so that it may be a wrapper. */
-static void look_for_hook(struct libvirt *libvirt)
+static int read_hooks(struct libvirt *libvirt)
 {
 	const char *const patterns[] = {libvirt->hook_patterns[0], libvirt->hook_patterns[1], NULL};
+
+	return platform_files_scan(&libvirt->hooks, patterns);
+}
+
+static void look_for_hook(struct libvirt *libvirt)
+{
 	bool has_hook = false;
 
-	if (platform_files_scan(&libvirt->hooks, patterns) < 0)
+	if (read_hooks(libvirt) < 0)
 		failure_forget();
+	if (libvirt->hooks.changed)
+		libvirt->domains.changed = true; /* for put_link_warning() */
+	libvirt->hooks.changed = false;
 	dict_for_each (file, &libvirt->hooks.by_path)
-		if (file->text && strstr(file->text, "dfw"))
+		if (libvirt_hook_runs_dfw(file))
 			has_hook = true;
 	if (has_hook == libvirt->host.has_hook)
 		return;
@@ -182,6 +191,22 @@ static void put_guard(struct follow *follow, const struct libvirt *libvirt)
 	follow_put(follow, "libvirt/guard", &object);
 }
 
+static void put_link_warning(struct follow *follow, const struct libvirt *libvirt)
+{
+	const char *path = libvirt_hook_find_link(&libvirt->hooks);
+	_cleanup_arena_ struct arena arena = {};
+	struct follow_object object = {};
+
+	if (!path)
+		return;
+	strings_add(&arena, &object.warnings,
+		    arena_printf(&arena,
+				 "%s is a link, with which no guest starts under AppArmor: "
+				 "`dfw-follow libvirt --hook` replaces it",
+				 path));
+	follow_put(follow, "libvirt/hook", &object);
+}
+
 static int note_folder(const char *path, const struct stat *status, void *exists)
 {
 	(void)path;
@@ -219,6 +244,7 @@ static int libvirt_read(struct follow *follow, void *state)
 	dict_for_each_key (path, &libvirt->domains.by_path)
 		put_domain(follow, libvirt, basename(path));
 	put_guard(follow, libvirt);
+	put_link_warning(follow, libvirt);
 	follow_sweep(follow);
 	libvirt->domains.changed = false;
 	return 0;
@@ -244,13 +270,30 @@ static int libvirt_guest(struct follow *follow, void *state, const char *guest)
 	return 0;
 }
 
+static int install_hook(struct follow *follow, struct libvirt *libvirt, bool by_setup)
+{
+	const int r = read_hooks(libvirt);
+
+	if (r < 0)
+		return r;
+	return libvirt_hook_install(follow, &libvirt->hooks, by_setup);
+}
+
+static int libvirt_hook(struct follow *follow, void *state)
+{
+	return install_hook(follow, state, false);
+}
+
+/* The follower works without the hook, so a host without Python gets only a warning. */
 static int libvirt_setup(struct follow *follow, void *state)
 {
-	(void)follow, (void)state;
-	puts("Install the hook, so that a guest runs only when it is filtered, and migrates with "
-	     "its flows:\n"
-	     "  ln -s /usr/share/dfw/hooks/libvirt /etc/libvirt/hooks/qemu\n"
-	     "  systemctl restart libvirtd");
+	const int r = install_hook(follow, state, true);
+
+	if (r != -ENOENT)
+		return r;
+	printf("Warning: libvirt's hook is not installed, since %s. Then repeat --setup.\n",
+	       failure_text(r));
+	failure_forget();
 	return 0;
 }
 
@@ -262,5 +305,7 @@ const struct follow_reader libvirt_follower = {
 	.close = libvirt_close,
 	.files = libvirt_files,
 	.guest = libvirt_guest,
+	.hook = libvirt_hook,
 	.setup = libvirt_setup,
+	.leave = libvirt_hook_remove,
 };

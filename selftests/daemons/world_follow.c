@@ -9,6 +9,7 @@
 #include "arena.h"
 #include "dfwd_cluster.h"
 #include "dfwd_ctl.h"
+#include "libdfw/vports/hook_scripts.h"
 #include "policy/followed.h"
 #include "selftests/support/world/world.h"
 
@@ -899,7 +900,7 @@ static void test_command_line(void)
 			      prints_guard("", "chosen0") == routed);
 		}
 	}
-	TEST("the command line is checked, and libvirt's setup names its hook")
+	TEST("the command line is checked, and libvirt's setup names unreadable domains")
 	{
 		begin_platform(LIBVIRT);
 		CHECK(follower_ends(0, "--help", 0, "usage*libvirt*etc run"));
@@ -914,10 +915,99 @@ static void test_command_line(void)
 		settings = "";
 		put_file("h0/qemu/a.xml", "<domain");
 		put_file("run/qemu/b.xml", "<other/>");
-		CHECK(follower_ends(0, "--setup", 0, "hooks/libvirt"));
+		CHECK(follower_ends(0, "--setup", 0, "dfw follows libvirt"));
 		CHECK(has_words(printed, "a: it cannot be read*b: it cannot be read"));
 		leave_platform();
 	}
+}
+
+/* ---- libvirt's hook -------------------------------------------------------------------------- */
+
+#define MAIN_HOOK     "h0/hooks/qemu"
+#define OWN_HOOK      "h0/hooks/qemu.d/dfw"
+#define OTHER_PROGRAM "#!/bin/sh\nlogger -n dfw1.example.org\n"
+
+/* dfw-follow looks for the hooks near its own file. */
+static const char *own_file = "selftests/dfw-follow";
+
+ssize_t readlink(const char *path, char *target, size_t capacity)
+{
+	if (!streq(path, "/proc/self/exe"))
+		return readlinkat(AT_FDCWD, path, target, capacity);
+	return snprintf(target, capacity, "%s", own_file);
+}
+
+static void put_hook(const char *name, const char *content)
+{
+	put_file(name, content);
+	CHECK(chmod(text("%s/%s", root, name), 0755) == 0);
+}
+
+/* Whether the hook is an executable file, and no link, with these words. */
+static bool hook_has(const char *name, const char *words)
+{
+	const char *path = text("%s/%s", root, name);
+	struct stat status;
+
+	if (lstat(path, &status) < 0 || status.st_mode != (S_IFREG | 0755))
+		return false;
+	read_printed(path);
+	return strstr(printed, words);
+}
+
+static void check_link_is_replaced(const char *name, const char *other_name)
+{
+	_cleanup_free_ char *script = must_have(realpath("contrib/hooks/libvirt", NULL));
+
+	put_file(name, NULL);
+	put_file(other_name, NULL);
+	CHECK(symlink(script, text("%s/%s", root, name)) == 0);
+	CHECK(follower_ends(0, "--check", 0, text("%s is a link*AppArmor", name)));
+	CHECK(follower_ends(0, "--setup", 0, "was a link"));
+	CHECK(hook_has(name, script) && !directory_has(root, other_name));
+	CHECK(follower_ends(0, "--check", 0, "none"));
+	CHECK(follower_ends(0, "--leave", 0, "") && hook_has(name, script));
+}
+
+static void test_libvirt_hook(void)
+{
+	begin_platform(LIBVIRT);
+	TEST("libvirt's setup adds its hook beside another program's, and the undo removes it")
+	{
+		put_hook(MAIN_HOOK, OTHER_PROGRAM);
+		CHECK(follower_ends(0, "--setup", 0, OWN_HOOK "*restart libvirtd"));
+		CHECK(hook_has(OWN_HOOK, "contrib/hooks/libvirt"));
+		CHECK(follower_ends(0, "--setup", 0, "already"));
+		CHECK(follower_ends(0, "--undo", 0, "") && !directory_has(root, OWN_HOOK));
+		CHECK(hook_has(MAIN_HOOK, OTHER_PROGRAM));
+	}
+	TEST("a hook from before the setup outlasts the undo")
+	{
+		CHECK(follower_ends(0, "--hook", 0, OWN_HOOK));
+		CHECK(follower_ends(0, "--setup", 0, "already") &&
+		      follower_ends(0, "--undo", 0, ""));
+		CHECK(hook_has(OWN_HOOK, "contrib/hooks/libvirt"));
+	}
+	TEST("another program's file of the hook's name is neither replaced nor removed")
+	{
+		put_hook(OWN_HOOK, OTHER_PROGRAM);
+		CHECK(follower_ends(0, "--setup", 1, "rename or remove"));
+		CHECK(follower_ends(0, "--undo", 0, "") && hook_has(OWN_HOOK, OTHER_PROGRAM));
+	}
+	TEST("a link in either place is reported, and replaced without a second hook")
+	{
+		check_link_is_replaced(MAIN_HOOK, OWN_HOOK);
+		check_link_is_replaced(OWN_HOOK, MAIN_HOOK);
+	}
+	TEST("a hook that could not run is not installed")
+	{
+		own_file = "/nowhere/dfw-follow";
+		put_file(OWN_HOOK, NULL);
+		CHECK(follower_ends(0, "--hook", 1, "missing"));
+		CHECK(follower_ends(0, "--setup", 0, "Warning*missing"));
+		CHECK(!directory_has(root, OWN_HOOK));
+	}
+	leave_platform();
 }
 
 /* ---- The readers ----------------------------------------------------------------------------- */
@@ -1101,6 +1191,10 @@ int main(void)
 	test_duplicates();
 	test_hooks_and_moves();
 	test_command_line();
+	if (access(HOOK_SCRIPTS_PYTHON, X_OK) == 0)
+		test_libvirt_hook();
+	else
+		puts("# libvirt's hook is not tested: python3 is missing");
 	test_operators_settings();
 	TEST("vports and verdicts follow a random history of Proxmox VE")
 	{

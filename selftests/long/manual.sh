@@ -72,7 +72,7 @@ page how-to/protect-the-host
 page how-to/turn-off
 
 page how-to/kubernetes
-given "a running domain without hook or vport" 'rm /etc/libvirt/hooks/qemu
+given "a running domain without hook or vport" 'rm /etc/libvirt/hooks/qemu.d/dfw
     dfwctl vport del hv1; dfwctl vport del web1
     printf "cgroup_controllers = []\nnamespaces = []\nmax_core = 0\n" >>/etc/libvirt/qemu.conf
     systemctl restart libvirtd; virsh start web1'

@@ -299,6 +299,14 @@ unprivileged() {
     grep -qE '^CapPrm:.0{16}$' "$status" && not grep -qE '^(Uid|Gid|Groups):.*\<0\>' "$status"
 }
 it "its follower is not root, and has no capability" unprivileged
+linked() {
+    local warns='any(.followers[0].warnings[]; .object == "libvirt/hook")'
+    mkdir "$TMP/etc/hooks" && ln -s "$ROOT/contrib/hooks/libvirt" "$TMP/etc/hooks/qemu" &&
+        chmod a+x "$TMP" && becomes "$warns" status &&
+        saying follow libvirt --hook "etc=$TMP/etc" && becomes "$warns | not" status &&
+        chmod 700 "$TMP"
+}
+it "it warns while libvirt's hook is a link" linked
 bad() {
     becomes '.followers[0].warnings | map(.object) | sort == ["b", "c", "d"]' status &&
         becomes '.quarantined == ["b"]' status && becomes '.tags == {}' vport show own &&

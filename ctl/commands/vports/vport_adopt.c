@@ -4,6 +4,7 @@
 #include <limits.h>
 #include <sys/wait.h>
 
+#include "libdfw/vports/hook_scripts.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/input.h"
 #include "file.h"
@@ -21,27 +22,6 @@ COMMAND_RESULT_DECLARE(adoption_result, ADOPTION_RESULT_FIELDS);
 RECORD_DEFINE(adoption_result, ADOPTION_RESULT_FIELDS);
 
 static const char *const managers[] = {"libvirt", "proxmox", "lxc"};
-
-/* The hooks' folder relative to dfwctl: when installed, and in the build tree. */
-static const char *const places[] = {"../share/dfw/hooks", "../contrib/hooks"};
-
-/* Finds the folder of the hook scripts, and exports dfwctl's path for them. Returns -ENOENT if they
- * are not installed. */
-static int hooks_folder(char path[PATH_MAX])
-{
-	char self[PATH_MAX], place[PATH_MAX];
-	ssize_t bytes = readlink("/proc/self/exe", self, sizeof(self) - 1);
-
-	if (bytes < 0)
-		return -errno;
-	self[bytes] = '\0';
-	setenv("DFW_HOOK_DFWCTL", self, 1);
-	*strrchr(self, '/') = '\0';
-	for (size_t i = 0; i < ARRAY_SIZE(places); i++)
-		if (realpath(path_in(self, places[i], place), path))
-			return 0;
-	return -ENOENT;
-}
 
 /* ---- Asking the managers --------------------------------------------------------------------- */
 
@@ -83,17 +63,15 @@ static char *with_network(struct arena *arena, char *text, const char *network)
 static enum exit_status ask_managers(const struct invocation *call, struct arena *arena,
 				     json_t *vports, FILE *copy)
 {
+	_cleanup_free_ char *dfwctl = realpath("/proc/self/exe", NULL);
 	char folder[PATH_MAX];
 	enum exit_status all = EXIT_DONE;
-	int r = hooks_folder(folder);
+	const int r = hook_scripts_find(folder);
 
 	if (r < 0)
-		return command_error(
-			"vport adopt: the hooks, /usr/share/dfw/hooks, are missing: %s",
-			strerror(-r));
-	if (access("/usr/bin/python3", X_OK) < 0)
-		return command_error(
-			"vport adopt: the hooks are written in Python: install python3");
+		return command_error("vport adopt: %s", failure_text(r));
+	if (dfwctl)
+		setenv("DFW_HOOK_DFWCTL", dfwctl, 1);
 	for (size_t i = 0; i < ARRAY_SIZE(managers); i++) {
 		_cleanup_free_ char *answer = ask_manager(folder, managers[i]);
 		char *text = answer;
