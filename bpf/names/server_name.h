@@ -186,7 +186,7 @@ DFW_STEP bool server_name_copy(struct host_name *name)
 
 	if (!name || !hello || !hello->name.bytes)
 		return false;
-	__builtin_memcpy(name->text, hello->name.text, sizeof(hello->name.text));
+	copy_inline(name->text, hello->name.text, sizeof(hello->name.text));
 	name->bytes = hello->name.bytes;
 	return true;
 }

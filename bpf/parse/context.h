@@ -130,6 +130,10 @@ static __always_inline __u32 context_map_entries(void *map)
 /* Copies a constant number of bytes out of a frame, at any alignment. */
 #define context_copy(to, from, bytes) __builtin_memcpy(to, __builtin_assume_aligned(from, 8), bytes)
 
+/* For a copy of more than 192 unaligned bytes, clang 23 would call memcpy(), which BPF lacks
+ * (findings/clang-bpf-calls-memcpy-without-a-warning.sh). */
+#define copy_inline(to, from, bytes)  __builtin_memcpy_inline(to, from, bytes)
+
 /* The linear part of the frame. */
 static __always_inline const void *context_data(context_t *ctx)
 {

@@ -638,6 +638,9 @@ DFW_STEP int bucket_put(struct dfw_flow_page *page, const struct dfw_flow_entry 
 			likely(kinds == kind * KIND_EACH_INDEX) ? kind : kind_yields(kinds, kind);
 
 		index = bucket_take_oldest(page, bucket.number, yields);
+		/* clang 22 knows the range of the result, and would omit the check in page_entry().
+		 * The verifier does not know it. */
+		barrier_var(index);
 		if (index < 0)
 			return ERRNO_FULL;
 		entry = page_entry(page, bucket.number * DFW_BUCKET_ENTRIES + index);

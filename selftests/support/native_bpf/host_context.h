@@ -330,6 +330,7 @@ int dfw_dns(context_t *skb);
 	return ((int (*[])(context_t *)){dfw_parse, dfw_decide, dfw_hello, dfw_dns})[index](ctx)
 
 #define context_copy(to, from, bytes) memcpy(to, from, bytes)
+#define copy_inline(to, from, bytes)  memcpy(to, from, bytes)
 
 static __always_inline const void *context_data(context_t *ctx)
 {
