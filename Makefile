@@ -11,6 +11,7 @@ LISTS_demo := build demo
 LISTS_lint := build deb lint
 LISTS_check := build deb test lint
 LISTS_check-long := build deb repo image site demo test long lint
+LISTS_search := $(LISTS_check-long)
 LISTS_conformance := build test
 LISTS_bench := build test
 LISTS := $(sort $(foreach goal,$(MAKECMDGOALS),$(LISTS_$(goal))))

@@ -50,14 +50,17 @@ unit = $(addprefix $(S)/unit/,$(1))
 PLAIN_TESTS := $(call unit,$(filter-out bpf_% world_%,$(NAMES)))
 BPF_TESTS := $(call unit,$(filter bpf_%,$(NAMES)))
 WORLD_TESTS := $(call unit,$(filter world_%,$(NAMES)))
-# For selftests/long/, these world tests are also built with a real process for each daemon.
-LONG_TESTS := $(call unit,dfwd_hosts dfwd_judge dfwd_moves)
-UNIT_TESTS := $(PLAIN_TESTS) $(BPF_TESTS) $(WORLD_TESTS) $(LONG_TESTS)
+UNIT_TESTS := $(PLAIN_TESTS) $(BPF_TESTS) $(WORLD_TESTS)
+# The other builds of a unit test, which selftests/table explains and names.
+builds = $(addprefix $(S)/,$(sort $(shell grep -so '^unit/[a-z_]*\.$(1)' selftests/table)))
+FAST_TESTS := $(call builds,fast)
+FAST_WORLDS := $(call builds,world)
+REAL_WORLDS := $(call builds,real)
 tests = $(filter $(call unit,$(1)),$(UNIT_TESTS))
 
 .SECONDEXPANSION:
 $(PLAIN_TESTS) $(BPF_TESTS): $(S)/unit/%: $$(call san,$$(call source_of,$$*))
-$(LONG_TESTS): $(S)/unit/dfwd_%: $(B)/san/selftests/daemons/world_%.o
+$(REAL_WORLDS): $(S)/unit/%.real: $(B)/san/selftests/daemons/%.o $(B)/san/libdfw.a $(B)/san/tests.a
 $(BPF_TESTS): | $(BPF_OBJECTS) $(S)/bench/classify.bpf.o
 $(filter-out $(call tests,sync_% world_%),$(UNIT_TESTS)): $(B)/san/libdfw.a $(B)/san/tests.a
 $(call tests,sync_%): $(call san,$(wildcard sync/*.c)) $(B)/san/libdfw.a
@@ -103,20 +106,6 @@ OPERATIONS := access audit cluster flows groups policy rpc status suggest trace 
 SELDOM_RUN := $(call sources,$(OPERATIONS:%=libdfw/%) ctl follow server selftests/fuzz)
 $(call san,$(filter-out $(KUBERNETES),$(SELDOM_RUN))): private SANITIZE += -O0
 
-# These tests compute much, and sanitizers make them several times slower. `make check` runs them
-# with sanitizers. `make test` runs NAME.fast, which is linked with the product's own objects.
-HEAVY_TESTS := daemon_link db group_members history_entries import_random kubernetes \
-	log_limit platform_proxmox policy_diff policy_edit policy_random policy_tables \
-	policy_times secure_channels suggest_fleets sync_fleet sync_pull sync_registry tcp_twin \
-	suggest_next_day vport_changes vport_forms vport_networks
-# Sanitizers also slow down the many forks and requests of these.
-HEAVY_TESTS += api_isolation api_share dfwd_api follow_sandbox kubernetes_ca
-HEAVY_TESTS += $(addprefix datapath_,allows exchange fast_path fields hello helpers host \
-	own_host protocols)
-FAST_TESTS := $(call unit,$(HEAVY_TESTS:=.fast))
-# These spend their time on starting dfwctl and on real timers. Their NAME.fast is a world test.
-SPAWNING_TESTS := $(addprefix dfwd_,adds commands monitor pins policies)
-FAST_WORLDS := $(call unit,$(SPAWNING_TESTS:=.fast))
 ARCHIVES += $(B)/obj/tested.a
 $(B)/obj/tested.a: $(call obj,$(TESTLIB) $(SYNC_PARTS) $(CTL_PARTS) \
 	sync/daemon/transport/queries.c \
@@ -140,8 +129,8 @@ $(S)/kernel.so: $(KERNEL) $(wildcard selftests/support/kernel_sim/*.h)
 	@mkdir -p $(@D)
 	$(Q)$(CC) $(CPPFLAGS) $(filter-out -MMD -MP,$(CFLAGS)) -shared -fPIC -o $@ \
 		$(KERNEL) -lmnl -lpthread
-$(call tests,dfwd_% bpf_same_kernel): $(call san,$(KERNEL))
-$(call tests,dfwd_%): | $(S)/kernel.so $(S)/later/dfwd $(addprefix $(B)/,$(PROGRAMS))
+$(call tests,dfwd_% bpf_same_kernel) $(REAL_WORLDS): $(call san,$(KERNEL))
+$(call tests,dfwd_%) $(REAL_WORLDS): | $(S)/kernel.so $(S)/later/dfwd $(PROGRAMS:%=$(B)/%)
 
 # A world test runs all programs of a cluster in one process: selftests/support/world/world.h.
 WORLD := $(wildcard selftests/support/world/*.c)
@@ -157,10 +146,11 @@ $(WORLD_PROGRAMS) $(S)/world/follow.o: $(S)/world/%.o: selftests/support/world/s
 	$(Q)$(OBJCOPY) --redefine-sym main=$*_main -G $*_main -G api_probe -W api_probe \
 		-G limiter_greet -W limiter_greet --rename-section statics=$*_statics $@
 $(call obj,$(WORLD) $(KERNEL)): CPPFLAGS += -DPER_PROCESS=_Thread_local
-$(call obj,$(call source_of,$(SPAWNING_TESTS))): private CPPFLAGS += -DPER_PROCESS=_Thread_local
+$(call obj,$(call source_of,$(FAST_WORLDS:$(S)/unit/%.world=%))): \
+	private CPPFLAGS += -DPER_PROCESS=_Thread_local
 $(call obj,$(WORLD) $(KERNEL)): FORTIFY := -U_FORTIFY_SOURCE
 $(WORLD_TESTS): $(S)/unit/%: $$(call obj,$$(call source_of,$$*))
-$(FAST_WORLDS): $(S)/unit/%.fast: $$(call obj,$$(call source_of,$$*))
+$(FAST_WORLDS): $(S)/unit/%.world: $$(call obj,$$(call source_of,$$*))
 $(WORLD_TESTS) $(FAST_WORLDS): $(WORLD_PROGRAMS) $(call obj,$(WORLD) $(KERNEL)) $(B)/libdfw.a | \
 		$(S)/kernel.so $(BPF_OBJECTS)
 $(WORLD_TESTS) $(FAST_WORLDS): private LDLIBS := $(filter-out -lnanomsg,$(LDLIBS)) \
@@ -227,15 +217,15 @@ $(S)/later/dfwd: $(call later,$(SOURCES_dfwd)) $(S)/later/libdfw.a
 $(S)/later/dfwctl: $(call later,$(SOURCES_dfwctl)) $(S)/later/libdfw.a $(B)/obj/sync.a
 $(S)/later/dfwsyncd: $(call later,$(SOURCES_dfwsyncd)) $(S)/later/libdfw.a $(B)/obj/sync.a
 
-# For selftests/long/api_asan.sh: the programs behind the API, with sanitizers.
-SANITIZED := $(addprefix $(B)/sanitized/,dfwd dfwctl dfw-api)
+# A build folder in which these programs have sanitizers. The rest are links to the usual one.
+SANITIZED := $(addprefix $(B)/sanitized/,dfwd dfwsyncd dfwctl dfw-api)
 $(foreach path,$(SANITIZED),$(eval $(path): $(call san,$(SOURCES_$(notdir $(path))))))
-$(SANITIZED): $(B)/san/libdfw.a $(B)/san/sync.a
+$(SANITIZED): $(call san,selftests/support/sanitizers.c) $(B)/san/libdfw.a $(B)/san/sync.a
 $(call san,$(SOURCES_dfwd)): | $(SKELETONS) $(GENERATED_HEADERS)
 LINKED += $(SANITIZED)
 .PHONY: sanitized
 sanitized: all $(SANITIZED)
-	@ln -sfn ../console $(B)/sanitized/console
+	@ln -sf -t $(B)/sanitized $(addprefix ../,bpf console selftests dfw-export dfw-follow)
 
 BENCH_TOOLS := $(addprefix $(S)/bench/,both_ends churn classify inject moves talk)
 $(BENCH_TOOLS): $(S)/bench/%: $(B)/obj/selftests/bench/%.o $(B)/libdfw.a
@@ -293,7 +283,7 @@ search-operations: export DFW_BUILD = $(B)
 $(B)/fuzz/secure_% $(S)/fuzz/secure_%: private LDLIBS += -Wl,--wrap=crypto_sign_verify_detached
 
 # A program that has an object with sanitizers is linked with them.
-LINKED += $(UNIT_TESTS) $(FAST_TESTS) $(FAST_WORLDS)
+LINKED += $(UNIT_TESTS) $(FAST_TESTS) $(FAST_WORLDS) $(REAL_WORLDS)
 LINKED += $(TOOLS) $(BENCH_TOOLS) $(B)/sim $(SEARCHERS) $(REPLAYS)
 LINK_FLAGS = $(if $(filter $(B)/san/%,$^),$(SANITIZE))
 # gold links the many tests in half the time.
@@ -313,40 +303,41 @@ bench: all ## speed and memory, against no firewall, nftables and 0.3.0 (root; A
 bench-tools: $(BENCH_TOOLS)
 
 ##@ Test
-.PHONY: test check check-long kernels unit-tests conformance sim fuzz lint format-console
-# `make test` runs every unit test but these. None needs a package beyond those of the build.
-ROOT_TESTS := bpf_% ctl_client view_pins
-SLOW_TESTS := datapath_soak datapath_table dfwd_hosts dfwd_judge dfwd_moves \
-	dfwd_rule_stats host_queries policy_classbench seed_replay world_attack \
-	world_certificates world_fleet world_growth world_history world_member world_moves \
-	world_name_moves world_networks world_registry world_theft world_times world_udp \
-	world_watched world_kubevirt
-TEST_NAMES := $(notdir $(UNIT_TESTS) $(FAST_TESTS) $(FAST_WORLDS))
-QUICK_TESTS := $(filter-out $(ROOT_TESTS) $(SLOW_TESTS) $(HEAVY_TESTS) $(SPAWNING_TESTS),\
-	$(TEST_NAMES))
-# dfwd_dies then kills dfwd after each request, and once in the middle of each upgrade.
-QUICK_SETTINGS := DFW_KILL_FROM=250 DFW_KILL_STEP=999 DFW_QUICK=1 DFW_BRIEF=1 DFW_STORIES=0
-# Overwriting freed memory and faulting in small pages would take a sixth of a world test's time.
-QUICK_SETTINGS += MALLOC_PERTURB_=0 GLIBC_TUNABLES=glibc.malloc.hugetlb=1
-QUICK_SEEDS := 1..200
-# Two more than there are processors, since some tests wait for real timers.
-QUICK_JOBS = $$(($$(OMP_THREAD_LIMIT=8 nproc) + 2))
+.PHONY: test check check-long search kernels conformance sim fuzz lint format-console
+.PHONY: unit-tests test-tools lint-tools fuzzers
+
+# run_tests WORDS: builds what the tests need that these words choose, and runs them.
+define run_tests
++@targets=$$(selftests/run --targets $(B) $(1)) && \
+	$(MAKE) --no-print-directory tested TESTED="$$targets"
+@DFW_BUILD=$(B) selftests/run -j $$(nproc) $(1)
+endef
+.PHONY: tested
+tested: $(TESTED)
+	@mkdir -p $(B) && tools/compile_commands.sh $(B)
+
 ifeq ($(origin T),command line)
-# Each word of T selects the test of that name, or else all tests whose names contain it.
-containing = $(foreach name,$(notdir $(filter-out $(LONG_TESTS),$(UNIT_TESTS))),\
-	$(if $(findstring $(1),$(name)),$(name)))
-SELECTED := $(foreach word,$(T),$(or $(filter $(word),$(TEST_NAMES)),\
-	$(strip $(call containing,$(word))),$(error no unit test has "$(word)" in its name)))
+TEST_WORDS := unit $(T)
 else
-SELECTED := $(QUICK_TESTS)
-test: $(B)/sim
+TEST_WORDS := unit sim --without root
 endif
-test: export DFW_BUILD = $(B)
 test: export DFW_CASE = $(CASE)
-test: $(call unit,$(SELECTED)) ## quick tests without root; a single one: T=roles CASE='a viewer'
-	@tools/compile_commands.sh $(B)
-	@$(QUICK_SETTINGS) selftests/run -j $(QUICK_JOBS) --exact unit $(SELECTED)
-	@$(if $(filter $(B)/sim,$^),$(B)/sim --seeds $(QUICK_SEEDS))
+test: ## the unit tests of `make check` that need no root; a single one: T=roles CASE='a viewer'
+	$(call run_tests,$(TEST_WORDS))
+
+check: ## the tests for each change, or those of ARGS, see selftests/run --help (root)
+	$(call run_tests,$(ARGS))
+
+check-long: ## all tests that a release needs; an interrupted run resumes (root; ARGS as above)
+	$(call run_tests,--tier long $(ARGS))
+
+search: ## look for new faults: new seeds, soak, long fuzzing, sid, arm64 (root; ARGS as above)
+	$(call run_tests,--tier search $(ARGS))
+
+unit-tests: $(UNIT_TESTS) $(FAST_TESTS) $(FAST_WORLDS) $(REPLAYS) test-tools
+test-tools: all $(TOOLS) $(S)/bench/churn $(S)/bench/inject
+lint-tools: all $(B)/npm/lint/installed
+fuzzers: $(SEARCHERS)
 
 # -fdata-sections lets selftests/support/world/statics.ld tell gcov's counters from a program's
 # variables.
@@ -364,18 +355,6 @@ endif
 .PHONY: mutants
 mutants: ## plant faults in a copy of the tree; `make test` must find 9 in 10 (ARGS=NAME..)
 	+@tools/mutants/run $(ARGS)
-
-check: $(B)/npm/lint/installed
-check: all unit-tests $(B)/sim deb ## tests and lint, or those of ARGS, see selftests/run (root)
-	@$(if $(ARGS),,DFW_QUICK=1) selftests/run $(or $(ARGS),-j $$(nproc))
-
-check-long: sanitized
-check-long: all unit-tests $(LONG_TESTS) $(B)/sim deb ## the slow tests, or those of ARGS (root)
-	@selftests/run long $(ARGS)
-
-unit-tests: $(filter-out $(LONG_TESTS),$(UNIT_TESTS)) ## build the unit tests (with ASan and UBSan)
-unit-tests: $(TOOLS) $(S)/bench/churn $(S)/bench/inject $(REPLAYS)
-	@tools/compile_commands.sh $(B)
 
 kernels: all $(B)/selftests/verifier ## run the verifiers of other kernels (ARGS="-k 7.0 -c 19")
 	@selftests/support/qemu/verifiers $(ARGS)

@@ -3,12 +3,12 @@
 #
 # lint.sh [CHECK...]: checks the sources without running them. It prints a line a check, and exits
 # with 1 if any fails. Without an argument it runs all: format columns prose plain layers tidy
-# sparse shell man packages first-line leftovers faults inventory codecs console.
+# sparse shell man packages first-line leftovers faults table inventory codecs console.
 #
-# lint.sh --list prints those names. --quick, before the checks, is for `make check`. It runs no
-# make, so the programs, the packages and Biome must be there. And shellcheck does not read the
-# files that a script sources, which is nine tenths of its work; four of its warnings need them.
-# clang-tidy leaves out the unit tests.
+# lint.sh --list prints those names. Two options may come before the checks:
+#   --built   runs no make, so the programs, the packages and Biome must be there.
+#   --quick   shellcheck does not read the files that a script sources, which is nine tenths of its
+#             work; four of its warnings need them. clang-tidy leaves out the unit tests.
 # shellcheck disable=SC2317
 
 set -u -o pipefail
@@ -16,7 +16,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit 1
 export LC_ALL=C
 
 CHECKS=(format columns prose plain layers tidy sparse shell man packages first-line leftovers
-    faults inventory codecs console)
+    faults table inventory codecs console)
 JOBS=$(nproc)
 BUILD=build
 SHELLCHECK=(-n 8 shellcheck -x)
@@ -193,6 +193,11 @@ check_faults() {
     tools/mutants/run --check
 }
 
+# Each test has its row in selftests/table.
+check_table() {
+    selftests/run --check-table
+}
+
 # The sandbox's messages carry every member of the policy and its tables.
 check_codecs() {
     tools/codecs.py
@@ -206,15 +211,18 @@ check_console() {
         ! grep -Hn '"resolved":' server/console/package-lock.json
 }
 
-case ${1:-} in
---list) echo "${CHECKS[*]}" && exit ;;
---quick)
-    make() { :; }
-    TIDY_TESTS=
-    SHELLCHECK=(-n 1 shellcheck "--exclude=SC1091,SC2034,SC2153,SC2154")
+while :; do
+    case ${1:-} in
+    --list) echo "${CHECKS[*]}" && exit ;;
+    --built) make() { :; } ;;
+    --quick)
+        TIDY_TESTS=
+        SHELLCHECK=(-n 1 shellcheck "--exclude=SC1091,SC2034,SC2153,SC2154")
+        ;;
+    *) break ;;
+    esac
     shift
-    ;;
-esac
+done
 for check in "${@:-${CHECKS[@]}}"; do
     [[ " ${CHECKS[*]} " == *" $check "* ]] || {
         echo "lint.sh: there is no check \"$check\"; there are: ${CHECKS[*]}" >&2

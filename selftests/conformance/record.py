@@ -150,8 +150,8 @@ def main():
         int(sys.argv[3]) if len(sys.argv) > 3 else 60,
     )
     r = random.Random(seed)
-    # `make check` takes every fourth conformance case, and long/in_full.sh all.
-    cases = CASES if os.environ.get("DFW_LONG") else CASES[seed % 4 :: 4]
+    # `make check` takes every fourth conformance case, and `make check-long` all.
+    cases = CASES[seed % 4 :: 4] if os.environ.get("DFW_TIER", "check") == "check" else CASES
     todo = cases + [random_case(r, n) for n in range(number)]
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
     results = []

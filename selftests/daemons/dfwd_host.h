@@ -61,12 +61,6 @@ static struct host {
 	char said[512];		 /* why the last request was refused */
 } hosts[HOSTS + SPARES], *host = hosts;
 
-/* `make test` sets DFW_BRIEF, unlike `make check`. A test then leaves out its costly cases. */
-static inline bool is_brief(void)
-{
-	return getenv("DFW_BRIEF");
-}
-
 /* Formats a malloc'd string. */
 __attribute__((format(printf, 1, 2))) static inline char *host_text(const char *format, ...)
 {

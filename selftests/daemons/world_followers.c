@@ -640,9 +640,7 @@ static void play_platform(int nr_series)
 
 static int number_of_series(void)
 {
-	if (getenv("DFW_LONG"))
-		return 40;
-	return check_quickly() ? 1 : 2;
+	return check_quickly() ? 1 : 40;
 }
 
 int main(void)

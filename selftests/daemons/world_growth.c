@@ -183,7 +183,7 @@ int main(void)
 	world_is_sleepy = true;
 	on(0);
 	test_vports();
-	if (getenv("DFW_LONG")) /* selftests/long/in_full.sh */
+	if (!check_quickly())
 		test_checkpoints();
 	return cluster_end();
 }

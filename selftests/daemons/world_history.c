@@ -565,7 +565,7 @@ int main(void)
 	test_damaged_sync_db();
 	test_theft();
 	test_planted();
-	if (getenv("DFW_LONG")) /* selftests/long/in_full.sh */
+	if (!check_quickly())
 		test_long_absence();
 	test_closed_tier();
 	test_revocation();

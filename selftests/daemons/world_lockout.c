@@ -327,7 +327,7 @@ static void test_blocks(void)
 		CHECK(or_show(has_words(printed, "h1 at 10.77.0.2 is blocked"), "doctor"));
 		CHECK(does("unblock 10.0.0.0/8") && logs_in(DESK));
 	}
-	if (is_brief())
+	if (check_quickly())
 		return;
 	TEST("an ssh client is blocked, and a VM is quarantined, while a host is down")
 	{
@@ -548,7 +548,7 @@ int main(int argc, char **argv)
 	if (argc > 1)
 		random_state = strtoull(argv[1], NULL, 10);
 	printf("# seed %llu\n", (unsigned long long)random_state);
-	world_is_sleepy = is_brief();
+	world_is_sleepy = check_quickly();
 	subnet = "10.77.0";
 	operators = HOSTS;
 	if (!CHECK(say(make_cluster() && enforces(CLOSED) && protect_hosts())))
@@ -559,7 +559,7 @@ int main(int argc, char **argv)
 
 		CHECK(draw_writes(order) == ARRAY_SIZE(examples));
 	}
-	for (size_t i = 0; i < ARRAY_SIZE(sites) && !is_brief(); i++) {
+	for (size_t i = 0; i < ARRAY_SIZE(sites) && !check_quickly(); i++) {
 		TEST(sites[i].name)
 		{
 			set_up(&sites[i]);
@@ -569,7 +569,7 @@ int main(int argc, char **argv)
 	test_blocks();
 	test_guards();
 	test_policies();
-	if (!is_brief())
+	if (!check_quickly())
 		test_lifetimes();
 	test_membership();
 	return cluster_end();

@@ -284,7 +284,7 @@ static void test_resources(void)
 	TEST("a full disk saves a block, a revocation, and a rollback to a policy of any size")
 	{
 		_cleanup_free_ char *large =
-			host_text("%s#%*s\n", BASE, is_brief() ? 100000 : 3000000, "");
+			host_text("%s#%*s\n", BASE, check_quickly() ? 100000 : 3000000, "");
 
 		CHECK(enforces(large) && does("token add vera --role viewer"));
 		CHECK(enforces(BASE "tier more { new: allow in service tcp 26 }\n"));
@@ -366,7 +366,7 @@ static void test_lost_commits(void)
 
 	TEST("dfwd refuses a database whose write-ahead log has lost a change")
 	{
-		const size_t nr = is_brief() ? 1 : ARRAY_SIZE(commands);
+		const size_t nr = check_quickly() ? 1 : ARRAY_SIZE(commands);
 
 		CHECK(does("token add tom --role viewer"));
 		for (size_t i = 0; i < nr && check_state.ok; i++) {
@@ -424,7 +424,7 @@ static void test_each_call(void)
 			bool failed = true;
 			int call, lagged = 0;
 
-			for (call = 1; failed && check_state.ok; call += check_quickly() ? 23 : 1) {
+			for (call = 1; failed && check_state.ok; call++) {
 				CHECK(enforces(BASE) &&
 				      enforces(BASE "tier t { new: allow in service tcp 26 }\n"));
 				CHECK(reaches(70, 1, 26));
@@ -490,7 +490,7 @@ int main(void)
 	test_unreadable();
 	test_resources();
 	test_lost_commits();
-	if (is_brief())
+	if (check_quickly())
 		return host_end();
 	test_each_call();
 	host_remove();

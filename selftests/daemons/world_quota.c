@@ -584,9 +584,8 @@ int main(void)
 		test_history();
 	test_limit_maps();
 	test_slot_reuse();
-	if (!is_brief())
-		test_floods();
 	if (!check_quickly()) {
+		test_floods();
 		test_whole_limits();
 		test_many_vports();
 		test_classes_of_all();

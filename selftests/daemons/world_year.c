@@ -11,9 +11,9 @@
  *   - 30 s after the last fault all is green, or the cluster names a decision for an operator.
  *     Then all hosts decide as the VMs' tags and the last policy say.
  *
- * Usage: world_year [SEED [STORIES]], or DFW_SEED and DFW_STORIES. Each seed draws one story, and
- * seed 0 tells the written ones. The default is 0 and the seeds 1 to 200. A *year* is one cluster
- * that lives the stories of 25 seeds in a row, so a run begins with the first seed of its year.
+ * Usage: world_year [SEED [STORIES]]. Each seed draws one story, and seed 0, the default, tells the
+ * written ones. A *year* is one cluster that lives the stories of 25 seeds in a row, so a run
+ * begins with the first seed of its year.
  *
  * A new kind of event is a function and a row of STEPS.
  */
@@ -35,7 +35,6 @@
 #define STORY_MAX     8	   /* steps; the first SEEDS stories have half as many */
 #define YEAR_SEEDS    25
 #define SEEDS	      200
-#define QUICK_SEEDS   50    /* the default with DFW_QUICK */
 #define CLONE	      HOSTS /* the spare machine */
 #define NEVER	      INT64_MAX
 #define UNUSED	      __attribute__((unused))
@@ -1680,8 +1679,8 @@ static int live_year(long year, long last, long wanted)
 	static void (*const written[])(void) = {
 		test_ownership, test_outdated_answers, test_restart, test_decisions,
 		test_terms,	test_catching_up,      test_clone};
-	/* `make test` leaves out the last two, which let minutes pass. */
-	const size_t nr_written = ARRAY_SIZE(written) - (is_brief() ? 2 : 0);
+	/* `make check` leaves out the last two, which let minutes pass. */
+	const size_t nr_written = ARRAY_SIZE(written) - (check_quickly() ? 2 : 0);
 
 	story = stdout;
 	subnet = ground.subnet;
@@ -1715,16 +1714,9 @@ static long year_of(long seed)
 int main(int argc, char **argv)
 {
 	const char *seed = argc > 1 ? argv[1] : getenv("DFW_SEED");
-	const char *stories = argc > 2 ? argv[2] : getenv("DFW_STORIES");
-	/* Seed 0 has the written stories. DFW_STORIES=0 leaves only those. */
-	const long first = seed ? atol(seed) : stories && atol(stories);
-	long last = first;
+	const long first = seed ? atol(seed) : 0;
+	const long last = argc > 2 ? first + atol(argv[2]) - 1 : first;
 	int failed = 0, status;
-
-	if (stories && atol(stories))
-		last = first + atol(stories) - 1;
-	else if (!stories && !seed)
-		last = check_quickly() ? QUICK_SEEDS : SEEDS;
 
 	/* Each year has a process of its own, and the last one takes this process. */
 	for (long year = year_of(first); year < year_of(last); year++) {

@@ -152,8 +152,8 @@ static void test_classbench(void)
 		printf("# ClassBench's own rule sets are left out: DFW_CLASSBENCH is not set\n");
 		return;
 	}
-	/* The sets of 10,000 rules are left to long/in_full.sh. */
-	snprintf(pattern, sizeof(pattern), "%s/*%s.rules", folder, getenv("DFW_LONG") ? "" : "_1k");
+	/* The sets of 10,000 rules are left to `make check-long`. */
+	snprintf(pattern, sizeof(pattern), "%s/*%s.rules", folder, check_quickly() ? "_1k" : "");
 	if (glob(pattern, 0, NULL, &files) != 0) {
 		printf("# %s: ClassBench's rule sets are not at hand\n", pattern);
 		return;

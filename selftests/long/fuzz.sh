@@ -1,4 +1,5 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# Each fuzzer searches for half a minute. `make check` only replays the corpora.
-exec make -s -j"$(nproc)" -C "$(dirname "$0")/../.." fuzz FUZZ_SECONDS=30
+# fuzz.sh [SECONDS]: each fuzzer searches for that long, one after the other. The tests of the kind
+# fuzz only replay the corpora.
+exec make -s -C "$(dirname "$0")/../.." fuzz FUZZ_SECONDS="${1:-5}"

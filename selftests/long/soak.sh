@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# Runs datapath/datapath_soak.c for many different days; `make check` runs eight hours.
+# soak.sh [SEED]: runs datapath/datapath_soak.c for many days, each with the next seed.
 # DFW_SOAK_MINUTES sets the duration (default 10). The last day runs to its end.
 set -u
 BUILD=${DFW_BUILD:-$(dirname "$0")/../../build}
@@ -8,7 +8,7 @@ SOAK=$BUILD/selftests/unit/datapath_soak
 [[ -x $SOAK ]] || { echo "$SOAK is not built"; exit 77; }
 end=$((SECONDS + ${DFW_SOAK_MINUTES:-10} * 60))
 failed=0
-for ((day = 2; SECONDS < end; day++)); do
+for ((day = ${1:-2}; SECONDS < end; day++)); do
     if said=$("$SOAK" 24 "$day"); then
         grep '^# 24 hours' <<<"$said"
     else

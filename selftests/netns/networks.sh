@@ -85,7 +85,7 @@ guarded() {
 }
 it "a VM cannot use the address of another network's web server" guarded
 
-[[ ${DFW_QUICK:-} ]] && exit $((FAILED > 0)) # selftests/long/in_full.sh runs the rest
+check_quickly && exit $((FAILED > 0))
 
 named() {
     talk acme "${VM[1]}" "$DB" 7000 && talk beta "${VM[3]}" "$DB" 7001 &&

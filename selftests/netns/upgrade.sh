@@ -1,7 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
 # An upgrade in place, to maps with another layout and back: under traffic no connection is lost and
-# no packet is decided wrongly. DFW_LONG adds a build with one more drop reason.
+# no packet is decided wrongly. `make check-long` adds a build with one more drop reason.
 # shellcheck source=selftests/support/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../support/lib.sh"
 need_root
@@ -130,6 +130,6 @@ one_more_reason() {
     changes_to "$TREE" || return 1
     [[ $(flows_map) == "$map" ]] || because "dfwd has replaced the maps"
 }
-[[ -z ${DFW_LONG:-} ]] ||
+check_quickly ||
     it "to one more drop reason and back, on the same maps: nothing is lost or decided wrongly" \
         one_more_reason

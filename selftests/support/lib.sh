@@ -97,6 +97,9 @@ skip_all() {
     exit 0
 }
 
+# Whether the script runs in the tier check of selftests/table, as it does when started by hand.
+check_quickly() { [[ ${DFW_TIER:-check} == check ]]; }
+
 # ---- waiting -------------------------------------------------------------------------------------
 
 # nap SECONDS: sleeps without starting a process, by reading a FIFO that stays empty.
@@ -128,6 +131,14 @@ is_child() {
     grep -q "^PPid:[[:space:]]*$$\$" "/proc/$1/status" 2>/dev/null
 }
 
+# A finding ends its process, but a test may restart that or not miss it. So this reads the logs.
+sanitizers_are_silent() {
+    local found
+    found=$(find "$TMP" -maxdepth 1 -type f -exec \
+        grep -aHE -m 1 -A 30 'ERROR: [A-Za-z]+Sanitizer|: runtime error: ' {} +)
+    [[ -z $found ]] || because "$found"
+}
+
 cleanup() {
     local status=$? pid space mount
     trap - EXIT INT TERM HUP
@@ -142,6 +153,7 @@ cleanup() {
     for pid in ${PIDS[@]+"${PIDS[@]}"}; do
         until_true 3 not is_child "$pid" || kill -9 "$pid" 2>/dev/null
     done
+    [[ $BUILD != */sanitized ]] || it "the sanitizers have found nothing" sanitizers_are_silent
     for space in ${SPACES[@]+"${SPACES[@]}"}; do
         ip netns del "$space" 2>/dev/null
     done

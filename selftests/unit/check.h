@@ -78,12 +78,14 @@ static inline bool check_that(bool holds, const char *file, int line, const char
 }
 
 /*
- * `make test` and `make check` set DFW_QUICK. A slow test then runs fewer rounds, or leaves out its
- * large cases. selftests/long/in_full.sh runs those tests without it.
+ * Whether the test runs in the tier check of selftests/table, as it does when started by hand. A
+ * slow test then runs fewer rounds, or leaves out its large cases.
  */
 static inline bool check_quickly(void)
 {
-	return getenv("DFW_QUICK");
+	const char *tier = getenv("DFW_TIER");
+
+	return !tier || strcmp(tier, "check") == 0;
 }
 
 /* Prints the plan; for `return` in main. */

@@ -180,7 +180,7 @@ int main(void)
 		CHECK(append(&set, 2, "checkpoint", NULL, NULL, NULL) == 1);
 		CHECK(sealed(&set, 2, now_ms) == 2 && sealed(&set, 2, before) == 1 &&
 		      sealed(&set, 1, before) == 2);
-		while (getenv("DFW_LONG") &&
+		while (!check_quickly() &&
 		       append(&set, 2, "note", NULL, json_incref(large), NULL) == 1)
 			;
 		CHECK(sealed(&set, 0, now_ms) == set.nr && sealed(&set, 2, now_ms) < 50);
