@@ -27,7 +27,7 @@ declare -A PACKAGES=(
     [repo]="apt-utils gpg gpg-agent"
     [image]="busybox-static ca-certificates curl jq netbase nftables tini tzdata"
     [site]="mandoc mkdocs"
-    [demo]="curl iproute2 iputils-ping jq netcat-openbsd procps python3
+    [demo]="curl iproute2 iputils-ping jq netcat-openbsd nftables procps python3
         dnsmasq-base dropbear-bin nginx postgresql python3-psycopg2 redis-tools util-linux"
     # libclang-rt: fuzzers. busybox to xdp-tools: the machine with another kernel,
     # selftests/support/qemu/guest.sh. mmdebstrap, systemd-container: bare machines,

@@ -140,9 +140,12 @@ dfwd_on() {
         >>"$log" 2>&1 </dev/null &
     DFWD_PIDS[$host]=$!
     PIDS+=("$!")
-    until_true "${DFWD_WAIT:-120}" ctl_on "$host" status --wait 1 ||
-        because "dfwd of host $host does not come up: $(tail -n 3 "$log")"
+    until_true "${DFWD_WAIT:-120}" dfwd_up_or_dead_on "$host" ||
+        because "dfwd of host $host does not come up: $(tail -n 3 "$log")" || return 1
+    kill -0 "${DFWD_PIDS[$host]}" 2>/dev/null ||
+        because "dfwd of host $host has ended: $(tail -n 3 "$log")"
 }
+dfwd_up_or_dead_on() { ctl_on "$1" status --wait 1 || ! kill -0 "${DFWD_PIDS[$1]}"; }
 
 # SYNCD_TIME names a time namespace for dfwsyncd.
 syncd_on() {

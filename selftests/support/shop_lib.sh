@@ -25,7 +25,7 @@ POSTGRES=$(find /usr/lib/postgresql -maxdepth 2 -name bin 2>/dev/null | sort -V 
 # Prints the first program of the shop that is not installed, or fails.
 shop_lacks() {
     local program
-    for program in nginx redis-check-rdb dnsmasq dropbear dropbearkey "$POSTGRES/postgres"; do
+    for program in nft nginx redis-check-rdb dnsmasq dropbear dropbearkey "$POSTGRES/postgres"; do
         PATH=$PATH:/usr/sbin command -v "$program" >/dev/null || { echo "$program"; return; }
     done
     /usr/bin/python3 -c 'import psycopg2' 2>/dev/null && return 1
@@ -169,19 +169,14 @@ socket.create_server((host.strip("[]"), int(port)), family=family)' "$1" 2>"$TMP
 
 api_has_answered() { grep -qs "console are at" "$TMP/api"; }
 api_has_settled() { api_has_answered || ! kill -0 "$CONSOLE_PID"; }
-# shop_api ADDRESS [COMMAND..]: starts the API through the command, and waits until it has answered.
-# Sets CONSOLE_PID.
-shop_api() {
-    background api exec "${@:2}" "$DFWCTL" -i "${HOST_INSTANCE[a]}" api start --foreground "$1"
-    CONSOLE_PID=$LAST
-    until_true 60 api_has_settled && api_has_answered || because "$(cat "$TMP/api")"
-}
 
 # shop_console ADDRESS: serves the console in the machine's own network namespace, where a browser
 # can reach it, and prints a login link. Sets CONSOLE_PID.
 shop_console() {
     local token
-    shop_api "$1" || return 1
+    background api "$DFWCTL" -i "${HOST_INSTANCE[a]}" api start --foreground "$1"
+    CONSOLE_PID=$LAST
+    until_true 60 api_has_settled && api_has_answered || because "$(cat "$TMP/api")" || return 1
     token=$(ctl_on a token add you --role operator 2>"$TMP/out") || because "$(cat "$TMP/out")" ||
         return 1
     cat <<END

@@ -2,8 +2,8 @@
 # SPDX-License-Identifier: GPL-2.0
 # Shows the firewall at work, in plain words and with real output: three hosts, six VMs (all
 # namespaces), one policy, a VM that moves with its connections, a host that dies. Then a shop of
-# twelve VMs gets its policy from its own traffic. On a terminal, the demo ends with the console
-# open on that shop, until the user presses Enter.
+# twelve VMs gets its policy from its own traffic. The demo ends with the console open on that shop.
+# On a terminal, it stays open until the user presses Enter.
 # shellcheck source=selftests/support/shop_lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../shop_lib.sh"
 [[ $(id -u) == 0 ]] || { echo "demo: needs root (sudo make demo)" >&2; exit 1; }
@@ -14,6 +14,8 @@ BOLD="" DIM="" NORMAL=""
 [[ -t 1 ]] && { BOLD=$'\033[1m' DIM=$'\033[2m' NORMAL=$'\033[0m'; }
 STEP=0
 declare -A OUTCOME=([YES]=allowed [NO]=blocked)
+# The seconds that a client waits. An answer may take long on a slow machine.
+declare -A PATIENCE=([YES]=30 [NO]=1)
 
 step() {
     STEP=$((STEP + 1))
@@ -37,7 +39,7 @@ on_host() {
 }
 # expect YES|NO "in words" command...: runs it and prints the outcome
 expect() {
-    local want=$1 text=$2 got=NO
+    local want=$1 text=$2 got=NO seconds=${PATIENCE[$1]}
     shift 2
     "$@" >/dev/null 2>&1 && got=YES
     if [[ $got == "$want" ]]; then
@@ -47,10 +49,10 @@ expect() {
         FAILED=$((FAILED + 1))
     fi
 }
-fetch() { ip netns exec "$1" curl -sf -m 2 "http://$2/"; }
+fetch() { ip netns exec "$1" curl -sf -m "$seconds" "http://$2/"; }
 # Like talks, but with a short wait, for connections that should be dead.
 talks_shortly() { not silent "$1"; }
-reach() { ip netns exec "$1" nc -z -w 1 "$2" "$3"; }
+reach() { ip netns exec "$1" nc -z -w "$seconds" "$2" "$3"; }
 end_demo() {
     echo "${BOLD}The demo cannot go on: $FAIL_REASON$NORMAL"
     exit 1
@@ -65,8 +67,9 @@ vport() {
         end_demo
 }
 
+lacking=$(shop_lacks) && FAIL_REASON="$lacking is not installed" && end_demo
 CONSOLE=${DFW_CONSOLE:-127.0.0.1:9443}
-if [[ -t 0 && -t 1 ]] && command -v python3 >/dev/null && ! shop_port_is_free "$CONSOLE"; then
+if ! shop_port_is_free "$CONSOLE"; then
     FAIL_REASON+="; choose another port with DFW_CONSOLE=ADDRESS:PORT"
     end_demo
 fi
@@ -102,9 +105,9 @@ mkdir -p "$TMP/www" && echo "hello from web1" >"$TMP/www/index.html"
 background web in_vm 1 /usr/bin/python3 -m http.server 80 --bind :: --directory "$TMP/www"
 for n in 3 4; do listen "${VM[n]}" 5432 || end_demo; done
 listen "${VM[3]}" 22 && listen "$OUT" 25 || end_demo
-until_true 10 in_vm 1 bash -c 'ss -tln | grep -q ":80 "'
+until_true 60 in_vm 1 bash -c 'ss -tln | grep -q ":80 "'
 knows_six() { (($(ctl_on b -j vport list | jq length) == 6)); }
-until_true 10 knows_six
+until_true 60 knows_six
 on_host b vport list
 words "" "A vport without a policy denies: nothing fails open."
 expect NO "outside opens the web page of web1" fetch "$OUT" 10.77.0.1
@@ -191,7 +194,6 @@ on_host a status
 expect YES "the open connection of web1 to db1" talks session2
 
 step "A shop takes their place: 12 VMs with nginx, PostgreSQL, Redis and more, all open"
-lacking=$(shop_lacks) && FAIL_REASON="$lacking is not installed" && end_demo
 for vm in web1 web2 db1 db2 dev1 dev2; do ctl_on a vport del $vm >/dev/null || end_demo; done
 knows_none() { (($(ctl_on "$1" -j vport list | jq length) == 0)); }
 for host in a b c; do until_true 30 knows_none $host; done
@@ -216,14 +218,13 @@ flawless() { until_true 60 sells && (($(shop_failures) == 0)); }
 expect YES "every request of the clients, before and after" flawless
 expect NO "web1 opens the database db1, past the application" reach "${VM[21]}" "${VM_IP[41]}" 5432
 
+step "Explore the shop in the console"
+shop_guards && shop_console "$CONSOLE" || end_demo
 if [[ -t 0 && -t 1 ]]; then
-    step "Explore the shop in the console"
-    shop_guards && shop_console "$CONSOLE" || end_demo
-    read -r -p "   Press Enter to end the demo and clean up. "
+    words "Press Enter to end the demo and clean up."
+    read -r
 else
-    step "The console"
-    shop_api 127.0.0.1:9443 nsenter --net="/run/netns/${HOST_SPACE[a]}" || end_demo
-    words "It has answered on host a. On a terminal, the demo pauses here and prints a login link."
+    words "On a terminal, the demo pauses here."
 fi
 pid_end "$CONSOLE_PID" TERM || end_demo
 
