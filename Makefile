@@ -131,16 +131,16 @@ all: $(LINKED) ## build everything
 
 deps: ; @: ## install the Debian packages that building needs (root)
 
-# npm installs the console's libraries in build/npm/bundle, and with its linter in build/npm/lint.
-NPM_FILES := $(addprefix server/console/,package.json package-lock.json .npmrc)
-NPM_FLAGS_bundle := --omit=dev
-NPM_FLAGS_lint := --include=dev
-$(B)/npm/%/installed: $(NPM_FILES)
-	$(call say,NPM,$(@D))
-	@rm -rf $(@D) && mkdir -p $(@D) && cp $^ $(@D)
-	$(Q)cd $(@D) && npm ci --ignore-scripts $(NPM_FLAGS_$*) >log 2>&1 || { tail -n 20 log; \
-		echo "Cannot install the console's packages. That needs npm and access to its" \
-			"registry; see docs/how-to/install.md."; exit 1; } >&2
+# The console's libraries are in build/npm/bundle, and its linter is in build/npm/lint.
+$(B)/npm/bundle/installed: server/console/package-lock.json
+	$(call say,FETCH,$(@D))
+	$(Q)rm -rf $(@D) && tools/npm.sh $< $(@D)
+	@touch $@
+# Biome's own launcher needs Node.js, so the link leads to the program itself.
+$(B)/npm/lint/installed: server/console/package-lock.json
+	$(call say,FETCH,$(@D))
+	$(Q)rm -rf $(@D) && tools/npm.sh $< $(@D) --dev
+	$(Q)cd $(@D)/node_modules && mkdir .bin && ln -sr @biomejs/cli-*/biome .bin/
 	@touch $@
 
 ESBUILD ?= esbuild

@@ -17,10 +17,10 @@
 set -euo pipefail
 
 declare -A PACKAGES=(
-    [build]="esbuild npm
+    [build]="ca-certificates curl esbuild jq
         bison bpftool clang-19 flex gcc libbpf-dev libc6-dev libcurl4-openssl-dev libelf-dev
         libfixbuf-dev libjansson-dev libmicrohttpd-dev libmnl-dev libnanomsg-dev libncurses-dev
-        libpcap-dev libsodium-dev libxdp-dev linux-libc-dev llvm-19 make pkg-config zlib1g-dev
+        libpcap-dev libsodium-dev libxdp-dev linux-libc-dev make pkg-config zlib1g-dev
         libexpat1-dev libsqlite3-dev libgnutls28-dev libcjose-dev libssl-dev
         libcap-ng-dev libseccomp-dev"
     [deb]="debhelper"
@@ -42,7 +42,7 @@ declare -A PACKAGES=(
         bc dpkg-dev pahole e2fsprogs sqlite3 gnutls-bin mmdebstrap systemd-container
         ipset iptables openssl ufw libvirt-clients libvirt-daemon libvirt-daemon-driver-qemu lxc
         chromium fail2ban knot-resolver libfixbuf-tools nfdump pmacct prometheus unbound vsftpd"
-    [long]="default-jdk-headless git
+    [long]="default-jdk-headless git npm
         ansible-core firefox-esr ipxe ovmf qemu-system-arm rpm wireguard-tools
         corosync frr libcharon-extra-plugins libnfs-utils libstrongswan-standard-plugins
         nfs-ganesha nfs-ganesha-vfs ngtcp2-client ngtcp2-server qemu-block-extra qemu-utils rpcbind

@@ -16,9 +16,9 @@ License:       GPL-2.0-only
 Source0:       dfw-%{version}.tar.gz
 BuildRequires: bison bpftool clang flex gcc libbpf-devel libcurl-devel elfutils-libelf-devel
 BuildRequires: libfixbuf-devel jansson-devel libmicrohttpd-devel libmnl-devel nanomsg-devel
-BuildRequires: ncurses-devel libpcap-devel libsodium-devel libxdp-devel llvm make pkgconfig
+BuildRequires: ncurses-devel libpcap-devel libsodium-devel libxdp-devel make pkgconfig
 BuildRequires: expat-devel gnutls-devel libcap-ng-devel libseccomp-devel zlib-devel
-BuildRequires: cjose-devel openssl-devel sqlite-devel /usr/bin/esbuild /usr/bin/npm
+BuildRequires: cjose-devel openssl-devel sqlite-devel /usr/bin/esbuild /usr/bin/curl jq
 Recommends:    iproute nftables
 
 %description

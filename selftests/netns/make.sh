@@ -8,7 +8,7 @@ need_root
 TREE=$TMP/tree
 mkdir -p "$TREE"/{selftests,server,tools} && chmod 0755 "$TMP" &&
     cp -r "$ROOT"/{Makefile,include,libdfw,packaging} "$TREE" &&
-    cp -r "$ROOT/server/console" "$TREE/server" &&
+    cp -r "$ROOT/server/console" "$TREE/server" && cp "$ROOT/tools/npm.sh" "$TREE/tools" &&
     cp "$ROOT/selftests/Makefile" "$TREE/selftests" && ln -s /bin/true "$TREE/tools/deps.sh" &&
     chown -R nobody: "$TREE" || exit 1
 MAKE=(env -u MAKEFLAGS -u MAKELEVEL -u SECOND_MAKE make -s -C "$TREE")
@@ -28,16 +28,27 @@ parallel() {
 }
 it "goals that install packages use all processors" parallel
 
+# The registry is a folder, which is empty at first.
+echo "registry = file://$TMP/registry/" >"$TMP/.npmrc"
 offline() {
-    npm_config_offline=true npm_config_cache=$TMP/cache \
-        "${MAKE[@]}" build/console/index.html >"$TMP/out" 2>&1
+    env -i PATH="$PATH" HOME="$TMP" "$@" "${MAKE[@]}" build/console/index.html >"$TMP/out" 2>&1
 }
+# fails_offline TEXT [VARIABLE=VALUE]
 fails_offline() {
-    ! offline && grep -q "Cannot install the console's packages" "$TMP/out" &&
-        [[ ! -e $TREE/build/console && ! -e $TREE/build/npm/bundle/installed ]] ||
+    ! offline "${@:2}" && grep -q "$1" "$TMP/out" &&
+        [[ ! -e $TREE/build/console && -z $(ls "$TREE/build/npm/bundle") ]] ||
         because "$(tail -n 3 "$TMP/out")"
 }
-it "the build fails if it cannot download the console's libraries" fails_offline
+it "the build fails if it cannot download the console's libraries" fails_offline "cannot download"
+it "...from the registry that the environment names" \
+    fails_offline "$TMP/mirror/" "npm_config_registry=file://$TMP/mirror"
+forged() {
+    local folder=$TMP/registry/@dagrejs/dagre/- version
+    version=$(jq -r '.dependencies["@dagrejs/dagre"]' "$ROOT/server/console/package.json") &&
+        mkdir -p "$folder" && tar czf "$folder/dagre-$version.tgz" -C "$TREE" tools &&
+        fails_offline "does not match its checksum"
+}
+it "...or if one has been tampered with" forged
 builds_offline() {
     cp -r "$BUILD/npm/bundle" "$TREE/build/npm" && offline &&
         [[ -s $TREE/build/console/main.js ]] || because "$(tail -n 3 "$TMP/out")"
