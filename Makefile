@@ -49,7 +49,8 @@ OVS_WANTS := $(UNITDIR)/ovs-vswitchd.service.wants
 
 # Outside Debian, clang's name has no version number.
 CLANG ?= $(if $(shell command -v clang-19),clang-19,clang)
-BPFTOOL ?= bpftool
+# Ubuntu 24.04's bpftool is a wrapper, which fails unless the running kernel's tools are installed.
+BPFTOOL ?= $(lastword bpftool $(wildcard /usr/lib/linux-tools/*/bpftool))
 BISON ?= bison
 FLEX ?= flex
 

@@ -1,9 +1,12 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
 #
-# deps.sh [LIST]...: installs the Debian packages of these lists, by default of all. It is quick and
-# silent if all are installed. It never removes a package. It skips and names a package that
-# conflicts with an installed one, as Debian's QEMU does on Proxmox VE.
+# deps.sh [--missing] [LIST]...: installs the packages of these lists, by default of all, on Debian
+# or Ubuntu. It is quick and silent if all are installed. It never removes a package. It skips and
+# names a package that conflicts with an installed one, as Debian's QEMU does on Proxmox VE.
+# --missing only prints the packages that it would install.
+#
+# Without apt it installs nothing, and checks for the programs and libraries themselves.
 #
 # build   compile dfw
 # deb     make Debian packages of it
@@ -11,60 +14,140 @@
 # image   make the image for Kubernetes
 # site    build the manual as a web site
 # demo    run `make demo`
+# guest   boot another kernel in QEMU
 # test    run the tests
 # long    run the slow tests, too
 # lint    check the sources
 set -euo pipefail
 
-declare -A PACKAGES=(
-    [build]="ca-certificates curl esbuild jq
-        bison bpftool clang-19 flex gcc libbpf-dev libc6-dev libcurl4-openssl-dev libelf-dev
-        libfixbuf-dev libjansson-dev libmicrohttpd-dev libmnl-dev libnanomsg-dev libncurses-dev
-        libpcap-dev libsodium-dev libxdp-dev linux-libc-dev make pkg-config zlib1g-dev
-        libexpat1-dev libsqlite3-dev libgnutls28-dev libcjose-dev libssl-dev
-        libcap-ng-dev libseccomp-dev"
-    [deb]="debhelper"
-    [repo]="apt-utils gpg gpg-agent"
-    [image]="busybox-static ca-certificates curl jq netbase nftables tini tzdata"
-    [site]="mandoc mkdocs"
-    [demo]="curl iproute2 iputils-ping jq netcat-openbsd nftables procps python3
-        dnsmasq-base dropbear-bin nginx postgresql python3-psycopg2 redis-tools util-linux"
-    # libclang-rt: fuzzers. busybox to xdp-tools: the machine with another kernel,
-    # selftests/support/qemu/guest.sh. mmdebstrap, systemd-container: bare machines,
-    # selftests/support/nspawn/machine.sh. libvirt without its service: netns/libvirt.sh.
-    # lxc: netns/lxc.sh.
-    # bc to pahole: kernel modules that Debian has dropped, selftests/support/qemu/debian.sh
-    [test]="conntrack curl etcd-client etcd-server ethtool gojq iperf3 iproute2 iputils-ping jq kmod
-        lftp libclang-rt-19-dev netbase netcat-openbsd nftables procps python3 python3-pyftpdlib
-        python3-jsonschema python3-scapy sip-tester strace tcpdump tmux util-linux valgrind xz-utils
-        bind9-dnsutils dhcpcd-base dnsmasq-base isc-dhcp-client keepalived libusrsctp-dev
-        busybox-static cpio debian-archive-keyring qemu-system-x86 xdp-tools
-        bc dpkg-dev pahole e2fsprogs sqlite3 gnutls-bin mmdebstrap systemd-container
-        ipset iptables openssl ufw libvirt-clients libvirt-daemon libvirt-daemon-driver-qemu lxc
-        chromium fail2ban knot-resolver libfixbuf-tools nfdump pmacct prometheus unbound vsftpd"
-    [long]="default-jdk-headless git npm
-        ansible-core firefox-esr ipxe ovmf qemu-system-arm rpm wireguard-tools
-        corosync frr libcharon-extra-plugins libnfs-utils libstrongswan-standard-plugins
-        nfs-ganesha nfs-ganesha-vfs ngtcp2-client ngtcp2-server qemu-block-extra qemu-utils rpcbind
-        samba smbclient strongswan-charon strongswan-swanctl tgt"
-    [lint]="clang-format-19 clang-tidy-19 lintian mandoc shellcheck sparse"
+declare -A PACKAGES=()
+# add LIST PACKAGE...
+add() { PACKAGES[$1]+=" ${*:2} "; }
+
+add build bison bpftool clang-19 flex gcc libc6-dev linux-libc-dev make pkg-config
+add build libbpf-dev libcap-ng-dev libcjose-dev libcurl4-openssl-dev libelf-dev libexpat1-dev
+add build libfixbuf-dev libgnutls28-dev libjansson-dev libmicrohttpd-dev libmnl-dev libnanomsg-dev
+add build libncurses-dev libpcap-dev libseccomp-dev libsodium-dev libsqlite3-dev libssl-dev
+add build libxdp-dev zlib1g-dev
+add build ca-certificates curl esbuild jq # the console
+
+add deb debhelper
+add repo apt-utils gpg gpg-agent
+add image busybox-static ca-certificates curl jq netbase nftables tini tzdata
+add site mandoc mkdocs
+add lint clang-format-19 clang-tidy-19 lintian mandoc shellcheck sparse
+
+add demo curl iproute2 iputils-ping jq netcat-openbsd nftables procps python3 util-linux
+add demo dnsmasq-base dropbear-bin nginx postgresql python3-psycopg2 redis-tools # the shop
+
+add guest busybox-static cpio debian-archive-keyring kmod qemu-system-x86 xz-utils
+
+add test "${PACKAGES[guest]}"
+add test curl gojq iproute2 iputils-ping jq netbase netcat-openbsd nftables procps util-linux
+add test python3 python3-jsonschema python3-scapy
+add test conntrack ethtool iperf3 tcpdump xdp-tools
+add test e2fsprogs gnutls-bin openssl sqlite3 strace tmux valgrind
+add test etcd-client etcd-server
+add test lftp python3-pyftpdlib vsftpd # FTP
+add test keepalived libusrsctp-dev sip-tester # VRRP, SCTP and SIP
+add test bind9-dnsutils dnsmasq-base knot-resolver unbound # DNS
+add test dhcpcd-base isc-dhcp-client # DHCP
+add test fail2ban ipset iptables ufw # other firewalls
+add test libfixbuf-tools nfdump pmacct prometheus # collectors
+add test libvirt-clients libvirt-daemon libvirt-daemon-driver-qemu # libvirt without its service
+add test lxc
+add test chromium
+add test libclang-rt-19-dev # fuzzers
+add test mmdebstrap systemd-container # bare machines
+add test bc dpkg-dev pahole # kernel modules that Debian has dropped
+
+add long ansible-core default-jdk-headless firefox-esr git npm rpm
+add long ipxe ovmf qemu-block-extra qemu-system-arm qemu-utils
+add long corosync frr ngtcp2-client ngtcp2-server wireguard-tools
+add long libcharon-extra-plugins libstrongswan-standard-plugins strongswan-charon strongswan-swanctl
+add long libnfs-utils nfs-ganesha nfs-ganesha-vfs rpcbind samba smbclient tgt # storage
+
+# The services that packages bring. Tests start their own servers, so these are disabled.
+declare -A SERVICES=(
+    [corosync]=corosync [etcd-server]=etcd [fail2ban]=fail2ban [frr]=frr
+    [knot-resolver]=kres-cache-gc [nfs-ganesha]=nfs-ganesha [nginx]=nginx [postgresql]=postgresql
+    [prometheus]=prometheus [rpcbind]=rpcbind [samba]="nmbd samba-ad-dc smbd"
+    [strongswan-charon]="ipsec strongswan-starter" [tgt]=tgt [unbound]=unbound [vsftpd]=vsftpd
 )
+# PostgreSQL may be installed already, by a package with its version in the name.
+[[ ! -d /etc/postgresql ]] || unset 'SERVICES[postgresql]'
+
+# What a machine without apt is checked for. The libraries have the names of pkg-config.
+declare -A PROGRAMS=(
+    [build]="${BISON:-bison} ${BPFTOOL:-bpftool} ${ESBUILD:-esbuild} ${FLEX:-flex} ${CC:-cc}
+        curl jq pkg-config tar"
+    [deb]="dh dpkg-buildpackage"
+    [demo]="curl dnsmasq dropbear initdb ip jq nc nft nginx ping python3 redis-check-rdb sysctl"
+)
+LIBRARIES=("libbpf >= 1.1" "libcurl >= 7.87" "libxdp >= 1.3" "sqlite3 >= 3.36" cjose expat glib-2.0
+    gnutls jansson libcap-ng libcrypto libelf libfixbuf libmicrohttpd libmnl libpcap libseccomp
+    libsodium nanomsg ncursesw zlib)
 
 die() {
     echo "deps.sh: $*" >&2
     exit 1
 }
 
-(($#)) || set -- build deb repo image site demo test long lint
+# lacking LIST: prints each program or library that the machine lacks.
+lacking() {
+    local name clang version
+    for name in ${PROGRAMS[$1]}; do
+        [[ $name == -* ]] || PATH=$PATH:/usr/sbin command -v "$name" >/dev/null || echo "$name"
+    done
+    [[ $1 == build ]] || return 0
+    clang=${CLANG:-$(command -v clang-19 || echo clang)}
+    version=$($clang -dumpversion 2>/dev/null) || version=0
+    ((${version%%.*} >= 19)) || echo "clang >= 19"
+    for name in "${LIBRARIES[@]}"; do
+        pkg-config --exists "$name" 2>/dev/null || echo "$name, with its headers"
+    done
+}
+
+# check_without_apt LIST...
+check_without_apt() {
+    local list lacks=()
+    for list; do
+        if [[ ${PROGRAMS[$list]-} ]]; then
+            mapfile -t -O ${#lacks[@]} lacks < <(lacking "$list")
+        else
+            echo "deps.sh: without apt, the list \"$list\" is neither installed nor checked" >&2
+        fi
+    done
+    ((${#lacks[@]} == 0)) ||
+        die "install these by hand (see docs/how-to/install.md):$(printf '\n  %s' "${lacks[@]}")"
+}
+
+# On Ubuntu 24.04 and its derivatives, bpftool is one of the kernel's tools.
+if grep -qsx UBUNTU_CODENAME=noble /etc/os-release; then
+    PACKAGES[build]=${PACKAGES[build]/ bpftool / linux-tools-generic }
+fi
+
+only_print=
+if [[ ${1-} == --missing ]]; then
+    only_print=1
+    shift
+fi
+(($#)) || set -- "${!PACKAGES[@]}"
 wanted=()
 for list; do
-    [[ -n ${PACKAGES[$list]-} ]] ||
-        die "there is no list \"$list\"; there are: build deb repo image site demo test long lint"
-    read -r -d '' -a packages <<<"${PACKAGES[$list]}" || :
+    [[ -n ${PACKAGES[$list]-} ]] || die "there is no list \"$list\"; there are: ${!PACKAGES[*]}"
+    read -r -a packages <<<"${PACKAGES[$list]}"
     wanted+=("${packages[@]}")
 done
-command -v apt-get >/dev/null ||
-    die "installs with apt-get only. Install the equivalents of these by hand: ${wanted[*]}"
+if [[ " $* " == *" long "* ]] && ! command -v micromamba >/dev/null; then
+    echo "deps.sh: micromamba is missing. Some long tests need it for programs of conda-forge."
+    echo "  Put it into /usr/local/bin, as described at"
+    echo "  https://mamba.readthedocs.io/en/latest/installation/micromamba-installation.html"
+fi >&2
+if ! command -v apt-get >/dev/null; then
+    check_without_apt "$@"
+    exit 0
+fi
 
 # Lists the installed packages, and the names that they provide.
 there() {
@@ -75,6 +158,10 @@ missing() { comm -23 <(printf '%s\n' "${wanted[@]}" | sort -u) <(there); }
 export LC_ALL=C
 mapfile -t missing < <(missing)
 ((${#missing[@]})) || exit 0
+if [[ $only_print ]]; then
+    echo "${missing[*]}"
+    exit 0
+fi
 [[ $(id -u) == 0 ]] || die "only root can install the missing packages: ${missing[*]}"
 
 export DEBIAN_FRONTEND=noninteractive
@@ -108,8 +195,7 @@ if ! possible "${missing[@]}"; then
 fi
 
 # shellcheck disable=SC2317 # it is called by the name in `command`
-# Tests start an etcd and a Prometheus of their own, if any. Services that packages bring are
-# neither started nor enabled.
+# Services that packages bring are neither started nor enabled.
 without_service() {
     local policy=/usr/sbin/policy-rc.d
     if [[ ! -e $policy ]]; then
@@ -117,10 +203,10 @@ without_service() {
         printf '#!/bin/sh\nexit 101\n' >"$policy"
         chmod 0755 "$policy"
     fi
-    "$@"
+    "$@" || return
     # A package has an init script, a unit, or both.
     local service
-    for service in etcd fail2ban kres-cache-gc prometheus unbound vsftpd "${new_servers[@]}"; do
+    for service in "${new_servers[@]}"; do
         [[ ! -e /etc/init.d/$service ]] || update-rc.d "$service" disable
         ! command -v systemctl >/dev/null ||
             systemctl --quiet disable "$service.service" 2>/dev/null || :
@@ -145,19 +231,13 @@ install_with_progress() { install -o APT::Status-Fd=3 "$@" 3>&1 >/dev/null | sho
 if ((${#missing[@]})); then
     echo "Installing these packages and their dependencies: ${missing[*]}" | fold -s -w 100
     command=(install_with_progress "${missing[@]}")
-    services='etcd-server|fail2ban|knot-resolver|nginx|postgresql|prometheus|unbound|vsftpd'
-    services+='|corosync|frr|nfs-ganesha|rpcbind|samba|strongswan-charon|tgt'
     # A server that the machine had before stays enabled.
     new_servers=()
     for package in "${missing[@]}"; do
-        case $package in
-        corosync | frr | nfs-ganesha | nginx | rpcbind | tgt) new_servers+=("$package") ;;
-        samba) new_servers+=(nmbd samba-ad-dc smbd) ;;
-        strongswan-charon) new_servers+=(ipsec strongswan-starter) ;;
-        esac
+        read -r -a services <<<"${SERVICES[$package]-}"
+        new_servers+=("${services[@]}")
     done
-    [[ " ${missing[*]} " != *" postgresql "* || -d /etc/postgresql ]] || new_servers+=(postgresql)
-    [[ " ${missing[*]} " != *" "@($services)" "* ]] || command=(without_service "${command[@]}")
+    ((${#new_servers[@]} == 0)) || command=(without_service "${command[@]}")
     # apt's lists may name versions that have been replaced since.
     "${command[@]}" 2>/dev/null || { apt-get update -qq && "${command[@]}"; } ||
         die "apt-get cannot install them; see its output above"

@@ -14,11 +14,13 @@ Release:       1
 Summary:       Stateful firewall for the network ports of virtual machines
 License:       GPL-2.0-only
 Source0:       dfw-%{version}.tar.gz
-BuildRequires: bison bpftool clang flex gcc libbpf-devel libcurl-devel elfutils-libelf-devel
-BuildRequires: libfixbuf-devel jansson-devel libmicrohttpd-devel libmnl-devel nanomsg-devel
-BuildRequires: ncurses-devel libpcap-devel libsodium-devel libxdp-devel make pkgconfig
-BuildRequires: expat-devel gnutls-devel libcap-ng-devel libseccomp-devel zlib-devel
-BuildRequires: cjose-devel openssl-devel sqlite-devel /usr/bin/esbuild /usr/bin/curl jq
+# These packages have been built and run only on Debian. RHEL 9's libcurl and SQLite are
+# too old. docs/how-to/install.md has the oldest tested version of each library.
+BuildRequires: bison bpftool clang >= 19 flex gcc jq make pkgconfig /usr/bin/curl /usr/bin/esbuild
+BuildRequires: libbpf-devel >= 1.1 libcurl-devel >= 7.87 libxdp-devel >= 1.3 sqlite-devel >= 3.36
+BuildRequires: cjose-devel elfutils-libelf-devel expat-devel glib2-devel gnutls-devel jansson-devel
+BuildRequires: libcap-ng-devel libfixbuf-devel libmicrohttpd-devel libmnl-devel libpcap-devel
+BuildRequires: libseccomp-devel libsodium-devel nanomsg-devel ncurses-devel openssl-devel zlib-devel
 Recommends:    iproute nftables
 
 %description
