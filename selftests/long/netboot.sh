@@ -86,8 +86,8 @@ machine() {
     in_host sysctl -qw net.ipv6.conf.tap1.disable_ipv6=1
     ip -n "$HOST" link set tap1 master br0 up
     until_true 30 enforced_ || because "tap1 is not enforced" || return 1
-    background machine in_host qemu-system-x86_64 -M q35 -accel tcg -cpu max -m 256 \
-        -nodefaults -no-user-config -display none \
+    background machine in_host qemu-system-x86_64 -M q35 -cpu max -m 256 \
+        -accel "$("$HERE/support/qemu/guest.sh" accel)" -nodefaults -no-user-config -display none \
         -no-reboot -netdev tap,id=net,ifname=tap1,script=no,downscript=no "$@"
 }
 enforced_() { ctl vport show vm1 | grep -q enforcing; }

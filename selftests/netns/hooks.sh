@@ -37,8 +37,8 @@ refusing() { echo "$1" >"$TMP/refuse"; }
 qemu() {
     local name=$1
     shift
-    background "qemu-$name" exec ip netns exec "$HOST" qemu-system-x86_64 -M q35 -accel tcg -m 64 \
-        -nodefaults -display none \
+    background "qemu-$name" exec ip netns exec "$HOST" qemu-system-x86_64 -M q35 -m 64 \
+        -accel "$("$HERE/support/qemu/guest.sh" accel)" -nodefaults -display none \
         -qmp "unix:$TMP/$name.qmp,server,nowait" -qmp "unix:$TMP/$name.qmp2,server,nowait" "$@"
     QEMUS[$name]=$LAST
     until_true 20 test -S "$TMP/$name.qmp2" || because "no QEMU: $(cat "$TMP/qemu-$name")"

@@ -2,9 +2,10 @@
 # SPDX-License-Identifier: GPL-2.0
 #
 # A small machine with another kernel: one of Debian's cloud kernels and a handful of programs of
-# this host in an initramfs, under qemu without KVM. DFW_GUEST_KERNEL says of which series the
-# kernel is (6.1, 7.0, ..); without it, 6.1: the oldest that dfw runs on. With "arm64" the
-# machine is an arm64 with Linux 6.1, and programs that are given by name are Debian's for arm64.
+# this host in an initramfs, under qemu, with KVM where that is usable. DFW_GUEST_KERNEL says of
+# which series the kernel is (6.1, 7.0, ..); without it, 6.1: the oldest that dfw runs on. With
+# "arm64" the machine is an emulated arm64 with Linux 6.1, and programs that are given by name are
+# Debian's for arm64.
 #
 # guest.sh need [alone]
 #     gets the kernel if it is not here, with its modules or alone. Exit status 77 and a reason if
@@ -15,6 +16,8 @@
 # guest.sh boot FILE [QEMU OPTION]..
 #     boots it: console on stdin and stdout; ends when SCRIPT does. The process becomes qemu, so the
 #     caller knows its number
+# guest.sh accel
+#     prints the value for -accel of qemu-system-x86_64
 #
 # arm64 needs the package qemu-system-arm.
 # Packages: qemu-system-x86, busybox-static, cpio, kmod, xz-utils. debian.sh unpacks the kernel: to
@@ -148,6 +151,15 @@ image() {
 
 # ---- boot ----------------------------------------------------------------------------------------
 
+# A container may have the device, and still be forbidden to open it.
+accel() {
+    if [[ $(uname -m) == x86_64 && -c /dev/kvm ]] && true 2>/dev/null <>/dev/kvm; then
+        echo kvm
+    else
+        echo tcg,thread=multi
+    fi
+}
+
 boot() {
     local file=$1
     shift
@@ -163,7 +175,7 @@ boot() {
     # guest's seconds become a fraction of ours. No fast string instructions: TCG carries them out
     # byte by byte, and the verifier copies much. The boot's check of the timer interrupt would
     # panic on a busy host.
-    exec $QEMU -M q35 -accel tcg,thread=multi -cpu max,erms=off,fsrm=off -smp 2 -m 512 \
+    exec $QEMU -M q35 -accel "$(accel)" -cpu max,erms=off,fsrm=off -smp 2 -m 512 \
         -nodefaults -no-user-config -display none -no-reboot \
         -serial stdio -kernel "$KERNEL" -initrd "$file" \
         -append "console=ttyS0 quiet loglevel=4 panic=-1 no_timer_check mitigations=off nokaslr \
@@ -171,10 +183,10 @@ boot() {
         "$@"
 }
 
-(($#)) || die "need, image or boot"
+(($#)) || die "need, image, boot or accel"
 command=$1
 shift
 case $command in
-need | image | boot) "$command" "$@" ;;
-*) die "$command: need, image or boot" ;;
+need | image | boot | accel) "$command" "$@" ;;
+*) die "$command: need, image, boot or accel" ;;
 esac
