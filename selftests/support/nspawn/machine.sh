@@ -11,6 +11,8 @@
 #                                 before OTHER
 # machine.sh run DIR command...   runs a command in it while it is switched off, with this machine's
 #                                 network
+# machine.sh terminal DIR command...
+#                                 does the same on a terminal, whose keys come from standard input
 # machine.sh boot DIR [OPTION..]  boots it, with a network of its own and these options of
 #                                 systemd-nspawn; returns when systemd has started everything
 # machine.sh in DIR command...    runs a command in the booted machine
@@ -138,11 +140,17 @@ groups() {
     done
 }
 
-run() {
+run() { once "$@" </dev/null; }
+terminal() { once "$1" --console=interactive "${@:2}"; }
+# `off` can end the command, so an interrupted test leaves nothing running.
+once() {
     local dir=$1 status=0
     shift
-    (container "$dir" --as-pid2 --resolv-conf=copy-host --bind-ro="$HERE/apt.conf:/run/apt.conf" \
-        --setenv=APT_CONFIG=/run/apt.conf "$@" </dev/null) || status=$?
+    (
+        echo "$BASHPID" >"$dir/pid"
+        container "$dir" --as-pid2 --resolv-conf=copy-host \
+            --bind-ro="$HERE/apt.conf:/run/apt.conf" --setenv=APT_CONFIG=/run/apt.conf "$@"
+    ) || status=$?
     off "$dir"
     return "$status"
 }
@@ -197,12 +205,12 @@ remove() {
     rm -rf "$dir"
 }
 
-(($# > 1)) || die "need, new, like, run, boot, in, off or rm"
+(($# > 1)) || die "need, new, like, run, terminal, boot, in, off or rm"
 command=$1
 shift
 case $command in
-need | new | like | run | boot | off) "$command" "$@" ;;
+need | new | like | run | terminal | boot | off) "$command" "$@" ;;
 in) enter "$@" ;;
 rm) remove "$@" ;;
-*) die "$command: need, new, like, run, boot, in, off or rm" ;;
+*) die "$command: need, new, like, run, terminal, boot, in, off or rm" ;;
 esac

@@ -1,0 +1,79 @@
+#!/bin/bash
+# SPDX-License-Identifier: GPL-2.0
+# bare.sh [SUITE [demo]]: types the README's commands on a terminal of a bare Debian, by default
+# trixie, that has only this tree, make and sudo. The demo comes first, then the packages, and then
+# `make check`: all of it on trixie, and its first tests elsewhere. With "demo", it ends after the
+# demo. The terminal's output is kept in build/bare-SUITE.log.
+# shellcheck source=selftests/support/lib.sh disable=SC2015,SC2119,SC2317
+. "$(dirname "$0")/../support/lib.sh"
+need_root
+SUITE=${1:-trixie}
+export DFW_BUILD=$BUILD
+reason=$("$HERE/support/nspawn/machine.sh" need "$SUITE") || skip_all "$reason"
+# shellcheck source=selftests/support/nspawn/tests.sh
+. "$HERE/support/nspawn/tests.sh"
+# shellcheck source=selftests/support/demo_lib.sh
+. "$HERE/support/demo_lib.sh"
+
+TREE=$M/root/root/dfw
+TERMINAL=("$MACHINE" terminal "$M" --chdir=/root/dfw "--setenv=DFW_CONSOLE=$DFW_CONSOLE" sh -c)
+TRANSCRIPT=$BUILD/bare-$SUITE.log
+: >"$TRANSCRIPT"
+
+types() {
+    "${TERMINAL[@]}" "$1" <&"$KEYS" >>"$TRANSCRIPT" 2>&1 ||
+        because "exit status $?:$(echo && tail -n 60 "$TRANSCRIPT" | sed 's/^/# /')"
+}
+installs() {
+    types "DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends $*"
+}
+
+# On this machine's network, it needs this machine's npm registry and local CAs, as behind a proxy.
+share_registry() {
+    local cas=/usr/local/share/ca-certificates registry
+    registry=$(npm config get registry) || because "npm does not name its registry" || return 1
+    [[ ! -d $cas ]] || cp -rLT "$cas" "$M/root$cas" || return 1
+    echo "registry=$registry" >"$M/root/root/.npmrc"
+}
+bare() {
+    saying "$MACHINE" new "$M" "$SUITE" && mkdir "$TREE" &&
+        tar c -C "$ROOT" --exclude=./build --exclude=./.git . | tar x -C "$TREE" &&
+        share_registry && types "apt-get update -qq" && installs make sudo || return 1
+    printf 'Defaults %s\n' 'env_keep += "APT_CONFIG DFW_CONSOLE"' '!fqdn' \
+        >"$M/root/etc/sudoers.d/test"
+    printf '[Service]\nExecStart=true\n[Install]\nWantedBy=multi-user.target\n' \
+        >"$M/root/etc/systemd/system/fail2ban.service"
+    types "systemctl enable fail2ban"
+}
+must "a bare machine of $SUITE" bare
+
+packages() { grep -c '^Status: install ok installed' "$M/root/var/lib/dpkg/status"; }
+before=$(packages)
+must "sudo make demo reaches the console" demo_pauses "${TERMINAL[@]}" "sudo make demo"
+it "...on this kernel" demo_says "This kernel lets the demo run"
+it "its link works" demo_link_works
+must "Enter ends it, and all its checks have passed" demo_ends_by_key
+cat "$TMP/demo" >>"$TRANSCRIPT"
+added=$(($(packages) - before))
+echo "# $added packages"
+it "it has installed at most 300 packages" test "$added" -le 300
+it "their services are disabled, and the machine's own are not" \
+    types "! systemctl is-enabled nginx postgresql && systemctl is-enabled fail2ban"
+it "it leaves no objects that the packages would take" test ! -e "$TREE/build/obj"
+[[ ${2:-} != demo ]] || exit 0
+
+FIRST=$(sed -n '/ in five commands:$/,/^Now /s/^    //p' "$ROOT/README.md" | head -n 1)
+must "$FIRST" types "$FIRST"
+lintian() {
+    installs lintian && types "lintian --allow-root --fail-on error,warning build/deb/*.changes"
+}
+it "the packages pass lintian of $SUITE" lintian
+# The README's reader has libvirt on this machine.
+DFW_READER="python3 libvirt-daemon-system libvirt-clients qemu-system-x86" \
+    DFW_SUITE=$SUITE DFW_PACKAGES=$TREE/build/deb bash "$HERE/netns/boot.sh" || ((++FAILED))
+
+if [[ $SUITE == trixie ]]; then
+    it "sudo make check" types "sudo make check"
+else
+    it "sudo make check, as far as its first tests" types "sudo make check ARGS='unit forms text'"
+fi
