@@ -7,7 +7,7 @@ LISTS_deb := build deb
 LISTS_repo := build deb repo
 LISTS_image := build image
 LISTS_site := site
-LISTS_demo := build demo
+LISTS_demo = build demo $(if $(shell tools/privileges.sh),guest)
 LISTS_lint := build deb lint
 LISTS_check := build deb test lint
 LISTS_check-long := build deb repo image site demo test long lint
@@ -25,6 +25,7 @@ ifneq ($(if $(SECOND_MAKE),,$(LISTS)$(OWNER)),)
 PARALLEL = $(if $(filter -j% clean,$(MAKEFLAGS) $(MAKECMDGOALS)),,-j$(shell nproc))
 .PHONY: first-make $(MAKECMDGOALS)
 first-make:
+	@$(if $(filter demo,$(MAKECMDGOALS)),selftests/support/demo/plan.sh $(LISTS))
 	@$(if $(LISTS),tools/deps.sh $(LISTS))
 	@$(if $(OWNER),trap '[ ! -d $(B) ] || chown -R $(OWNER) $(B)' EXIT; \
 		trap exit HUP INT TERM;) \

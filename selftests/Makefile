@@ -293,10 +293,13 @@ endif
 
 ##@ Try
 .PHONY: demo bench bench-tools
-demo: ## show the main job on real packets, then open the console (root)
-	@mkdir -p $(B)
-	@tools/progress.sh "Building dfw" $(B)/demo-build.log $(MAKE) all
-	@selftests/support/demo/demo.sh
+# The demo has its own build without optimisation, which nothing installs. The datapath is the same.
+DEMO := $(B)/demo
+demo: ## show the main job on real packets, then open the console (in QEMU without root)
+	@mkdir -p $(DEMO)
+	@CFLAGS=-O0 tools/progress.sh "Building dfw" $(DEMO)/log $(MAKE) B=$(DEMO) FORTIFY= \
+		$(addprefix $(DEMO)/,console/index.html dfwd dfwsyncd dfwctl dfw-api)
+	@DFW_BUILD=$(abspath $(DEMO)) selftests/support/demo/demo.sh
 
 bench: all ## speed and memory, against no firewall, nftables and 0.3.0 (root; ARGS=--help)
 	@selftests/bench/run $(ARGS)

@@ -37,7 +37,7 @@ add image busybox-static ca-certificates curl jq netbase nftables tini tzdata
 add site mandoc mkdocs
 add lint clang-format-19 clang-tidy-19 lintian mandoc shellcheck sparse
 
-add demo curl iproute2 iputils-ping jq netcat-openbsd nftables procps python3 util-linux
+add demo curl iproute2 iputils-ping jq netbase netcat-openbsd nftables procps python3 util-linux
 add demo dnsmasq-base dropbear-bin nginx postgresql python3-psycopg2 redis-tools # the shop
 
 add guest busybox-static cpio debian-archive-keyring kmod qemu-system-x86 xz-utils

@@ -21,6 +21,8 @@ SHOP_VMS=(lb1:11:a web1:21:a web2:22:b app1:31:a app2:32:b app3:33:c db1:41:b db
 SHOP=$TMP/shop
 SHOP_PIDS=()
 POSTGRES=$(find /usr/lib/postgresql -maxdepth 2 -name bin 2>/dev/null | sort -V | tail -n 1)
+# Outside Debian, its programs are among all others.
+: "${POSTGRES:=/usr/bin}"
 
 # Prints the first program of the shop that is not installed, or fails.
 shop_lacks() {
@@ -183,10 +185,13 @@ shop_console() {
 
     console       https://$1/#token=$token
     token         $token
+END
+    # The user cannot reach the files of a guest.
+    [[ ${DFW_IN_GUEST:-} ]] || cat <<END
     CA            ${HOST_STATE[a]}/api/ca.pem; without it, the browser shows a warning
     command line  sudo $DFWCTL -i ${HOST_INSTANCE[a]} flow history --by tag --outside group
-
 END
+    echo
     # Other users can read a process's arguments, so the browser does not get the token this way.
     if [[ ${SUDO_USER:-} && ${DISPLAY:-} ]] && command -v xdg-open >/dev/null; then
         runuser -u "$SUDO_USER" -- setsid -f xdg-open "https://$1/" >/dev/null 2>&1

@@ -3,12 +3,12 @@
 # Shows the firewall at work, in plain words and with real output: three hosts, six VMs (all
 # namespaces), one policy, a VM that moves with its connections, a host that dies. Then a shop of
 # twelve VMs gets its policy from its own traffic. The demo ends with the console open on that shop.
-# On a terminal, it stays open until the user presses Enter.
+# On a terminal, it stays open until the user presses Enter. Where namespaces or BPF are refused,
+# this script runs in a QEMU guest.
 # shellcheck source=selftests/support/shop_lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../shop_lib.sh"
-[[ $(id -u) == 0 ]] || { echo "demo: needs root (sudo make demo)" >&2; exit 1; }
+PATH=$PATH:/usr/sbin:/sbin
 [[ -x $DFWD && -x $DFWCTL && -x $DFWSYNCD ]] || { echo "demo: build first (make)" >&2; exit 1; }
-mountpoint -q /sys/fs/bpf || mount -t bpf bpf /sys/fs/bpf
 
 BOLD="" DIM="" NORMAL=""
 [[ -t 1 ]] && { BOLD=$'\033[1m' DIM=$'\033[2m' NORMAL=$'\033[0m'; }
@@ -73,6 +73,12 @@ if ! shop_port_is_free "$CONSOLE"; then
     FAIL_REASON+="; choose another port with DFW_CONSOLE=ADDRESS:PORT"
     end_demo
 fi
+if ! FAIL_REASON=$("$ROOT/tools/privileges.sh"); then
+    [[ -z ${DFW_IN_GUEST:-} ]] || end_demo
+    rm -r "$TMP"
+    exec "$HERE/support/demo/in_guest.sh" "$CONSOLE"
+fi
+mountpoint -q /sys/fs/bpf || mount -t bpf bpf /sys/fs/bpf
 
 echo "${BOLD}dfw: one stateful firewall for many hosts, one vport per VM, decided in the kernel" \
     "$NORMAL"
@@ -259,4 +265,5 @@ if ((FAILED)); then
     exit 1
 fi
 echo "${BOLD}All checks passed.$NORMAL"
-echo "To start only the shop and its console: ${BOLD}sudo selftests/support/demo/shop.sh$NORMAL"
+[[ ${DFW_IN_GUEST:-} ]] || echo "To start only the shop and its console:" \
+    "${BOLD}sudo DFW_BUILD=$BUILD selftests/support/demo/shop.sh$NORMAL"

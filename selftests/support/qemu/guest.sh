@@ -10,9 +10,10 @@
 # guest.sh need [alone]
 #     gets the kernel if it is not here, with its modules or alone. Exit status 77 and a reason if
 #     that is impossible. If Debian lists no modules any more, a few are built from source
-# guest.sh image FILE SCRIPT [-m MODULE].. [-p PROGRAM].. [-f FROM:TO]..
+# guest.sh image FILE SCRIPT [-m MODULE].. [-p PROGRAM].. [-f FROM:TO].. [-t PATH]..
 #     makes an initramfs that runs SCRIPT once its modules are loaded. A PROGRAM (a name or a path)
-#     comes to /bin with its libraries, a file FROM of the host to TO
+#     comes to /bin with its libraries, a file or folder FROM of the host to TO. A PATH keeps its
+#     place, and brings its libraries
 # guest.sh boot FILE [QEMU OPTION]..
 #     boots it: console on stdin and stdout; ends when SCRIPT does. The process becomes qemu, so the
 #     caller knows its number
@@ -90,7 +91,7 @@ copy_arm64() {
 }
 
 copy_program() {
-    local tree=$1 path library
+    local tree=$1 path
     if [[ $SERIES == arm64 ]]; then
         copy_arm64 "$2" "$tree/bin"
         return
@@ -98,21 +99,27 @@ copy_program() {
     path=$(command -v "$2") || die "no program $2"
     rm -f "$tree/bin/${path##*/}"
     cp -L "$path" "$tree/bin/" || exit 1
-    # Not an ELF file, or a static one: then there is nothing to copy.
-    { ldd "$path" 2>/dev/null | grep -o '/[^ ]*' || :; } | while read -r library; do
+    copy_libraries "$tree" "$path"
+}
+
+# copy_libraries TREE FILE..: a file that is not ELF, or is static, has none.
+copy_libraries() {
+    local tree=$1 library
+    { ldd "${@:2}" 2>/dev/null | grep -oP '/\S*(?= \(0x)' || :; } | while read -r library; do
         mkdir -p "$tree$(dirname "$library")"
         cp -Lu "$library" "$tree$library" || exit 1
     done || exit 1
 }
 
 image() {
-    local file=$1 script=$2 tree entry modules=() programs=() files=() option applet
+    local file=$1 script=$2 tree entry modules=() programs=() files=() paths=() option applet
     shift 2
-    while getopts m:p:f: option; do
+    while getopts m:p:f:t: option; do
         case $option in
         m) modules+=("$OPTARG") ;;
         p) programs+=("$OPTARG") ;;
         f) files+=("$OPTARG") ;;
+        t) paths+=("$OPTARG") ;;
         *) exit 2 ;;
         esac
     done
@@ -132,9 +139,13 @@ image() {
         copy_program "$tree" "$entry"
     done
     for entry in ${files[@]+"${files[@]}"}; do
-        mkdir -p "$tree$(dirname "${entry#*:}")" && cp -L "${entry%%:*}" "$tree${entry#*:}" ||
+        mkdir -p "$tree$(dirname "${entry#*:}")" && cp -rL "${entry%%:*}" "$tree${entry#*:}" ||
             exit 1
     done
+    if ((${#paths[@]})); then
+        tar -ch -C / "${paths[@]#/}" | tar -x -C "$tree" || exit 1
+        copy_libraries "$tree" "${paths[@]}"
+    fi
     modules_of ${modules[@]+"${modules[@]}"} >"$tree/modules/paths" || exit 1
     while read -r entry; do
         if [[ $entry == *.xz ]]; then

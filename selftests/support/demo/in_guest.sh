@@ -1,0 +1,64 @@
+#!/bin/bash
+# SPDX-License-Identifier: GPL-2.0
+# in_guest.sh ADDRESS: runs demo.sh in a QEMU guest, with this machine's programs, and forwards
+# ADDRESS to its console. The guest has no other network. This needs no privileges.
+# shellcheck source=selftests/support/shop_lib.sh disable=SC2015,SC2119,SC2317
+. "$(dirname "$0")/../shop_lib.sh"
+CONSOLE=$1
+GUEST=$HERE/support/qemu/guest.sh
+RELAY_PORT=1
+TERMINAL=
+[[ -t 0 && -t 1 ]] && TERMINAL=1
+
+MODULES=(bridge cls_bpf nf_tables nft_meta_bridge sch_ingress veth virtio_net virtio_pci)
+PROGRAMS=(bash curl dnsmasq dropbear dropbearkey find grep ip jq locale ls nc nft nginx nsenter ping
+    /usr/bin/python3 redis-check-rdb sed setpriv sort ss sysctl unshare)
+
+# Prints the files of the Python modules that the demo's scripts import.
+python_files() {
+    /usr/bin/python3 -I - "$HERE/netns/peer.py" "$HERE/support/demo/shop.py" <<'END'
+import argparse, contextlib, encodings.idna, locale, os, runpy, sys
+for script in sys.argv[1:]:
+    exec("".join(line for line in open(script) if line.startswith(("import ", "from "))))
+for module in list(sys.modules.values()):
+    for path in getattr(module, "__file__", None), getattr(module, "__cached__", None):
+        if path and os.path.isfile(path):
+            print(path)
+END
+}
+
+make_image() {
+    local postgres=${POSTGRES%/bin} name options=()
+    declare -p CONSOLE RELAY_PORT TERMINAL >"$TMP/settings"
+    for name in dfwd dfwctl dfwsyncd dfw-api; do options+=(-p "$BUILD/$name"); done
+    for name in tools/privileges.sh selftests/netns/peer.py \
+        selftests/support/{demo,lib.sh,cluster_lib.sh,shop_lib.sh}; do
+        options+=(-f "$ROOT/$name:/dfw/$name")
+    done
+    for name in $(python_files) /etc/{protocols,services} "/usr/share/postgresql/${postgres##*/}" \
+        "$postgres"/{bin/{initdb,pg_isready,postgres},lib/{dict_snowball,libpqwal*,plpgsql}.so}; do
+        options+=(-t "$name")
+    done
+    "$GUEST" image "$TMP/image" "$HERE/support/qemu/demo.guest" "${MODULES[@]/#/-m}" \
+        "${PROGRAMS[@]/#/-p}" -f "$TMP/settings:/settings" -f "$BUILD/console:/bin/console" \
+        "${options[@]}"
+}
+
+echo "Starting a QEMU guest for the demo ..."
+"$GUEST" need && make_image || exit 1
+mkfifo "$TMP"/{keys,screen} && exec {keys}<>"$TMP/keys" || exit 1
+"$GUEST" boot "$TMP/image" -m 1536 -device virtio-net-pci,netdev=net,romfile= \
+    -netdev "user,id=net,restrict=on,hostfwd=tcp:$CONSOLE-:$RELAY_PORT" <&"$keys" >"$TMP/screen" &
+PIDS+=($!)
+
+# QEMU does not get the terminal, since it would leave it in raw mode if it were killed.
+while IFS= read -r -u 3 line; do
+    [[ $line != "guest: exit "* ]] || exit "${line##* }"
+    echo "$line"
+    if [[ $line == *"Press Enter"* ]]; then
+        read -r
+        echo >&"$keys"
+    fi
+done 3<"$TMP/screen"
+echo "The demo cannot go on: its guest has ended." >&2
+exit 1
