@@ -247,7 +247,7 @@ vm_cable() {
     local space
     space=${HOST_SPACE[$1]}
     ip -n "${VM[$2]}" link del eth0 2>/dev/null
-    ip link add eth0 netns "${VM[$2]}" address "${VM_MAC[$2]}" type veth peer name "tap$2" netns \
+    ip -n "${VM[$2]}" link add eth0 address "${VM_MAC[$2]}" type veth peer name "tap$2" netns \
             "$space" ||
         return 1
     no_ipv6 "$space" "tap$2"

@@ -282,7 +282,7 @@ vm_space() {
 vm_plug() {
     local n=$1
     shift
-    ip link add eth0 netns "${VM[n]}" address "${VM_MAC[n]}" type veth peer name "tap$n" netns \
+    ip -n "${VM[n]}" link add eth0 address "${VM_MAC[n]}" type veth peer name "tap$n" netns \
             "$HOST" ||
         return 1
     in_host sysctl -qw "net.ipv6.conf.tap$n.disable_ipv6=1"

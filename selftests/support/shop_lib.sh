@@ -52,7 +52,7 @@ shop_vms() {
     for vm in "${SHOP_VMS[@]}"; do
         IFS=: read -r name n host <<<"$vm"
         vm_space "$n"
-        ip link add eth0 netns "${VM[n]}" address "${VM_MAC[n]}" type veth \
+        ip -n "${VM[n]}" link add eth0 address "${VM_MAC[n]}" type veth \
             peer name "tap$n" netns "${HOST_SPACE[$host]}" || return 1
         ip -n "${HOST_SPACE[$host]}" -batch - <<<"link set tap$n addrgenmode none
             link set tap$n master br0 up" || return 1
