@@ -11,20 +11,16 @@ TERMINAL=
 [[ -t 0 && -t 1 ]] && TERMINAL=1
 
 MODULES=(bridge cls_bpf nf_tables nft_meta_bridge sch_ingress veth virtio_net virtio_pci)
-PROGRAMS=(bash curl dnsmasq dropbear dropbearkey find grep ip jq locale ls nc nft nginx nsenter ping
-    /usr/bin/python3 redis-check-rdb sed setpriv sort ss sysctl unshare)
+PROGRAMS=(bash curl dnsmasq dropbear dropbearkey find grep install ip jq locale ls mountpoint nc
+    nft nginx nsenter ping /usr/bin/python3 redis-check-rdb sed setpriv sort ss sysctl unshare)
 
-# Prints the files of the Python modules that the demo's scripts import.
+# Prints the files of Python's standard library and of psycopg2.
 python_files() {
-    /usr/bin/python3 -I - "$HERE/netns/peer.py" "$HERE/support/demo/shop.py" <<'END'
-import argparse, contextlib, encodings.idna, locale, os, runpy, sys
-for script in sys.argv[1:]:
-    exec("".join(line for line in open(script) if line.startswith(("import ", "from "))))
-for module in list(sys.modules.values()):
-    for path in getattr(module, "__file__", None), getattr(module, "__cached__", None):
-        if path and os.path.isfile(path):
-            print(path)
-END
+    local folder
+    for folder in $(/usr/bin/python3 -I -c \
+        'import os, psycopg2; print(os.path.dirname(os.__file__), *psycopg2.__path__)'); do
+        find "$folder" \( -name 'config-*' -o -name test \) -prune -o -type f -print
+    done
 }
 
 make_image() {

@@ -106,8 +106,9 @@ copy_program() {
 copy_libraries() {
     local tree=$1 library
     { ldd "${@:2}" 2>/dev/null | grep -oP '/\S*(?= \(0x)' || :; } | while read -r library; do
+        [[ ! -e $tree$library ]] || continue
         mkdir -p "$tree$(dirname "$library")"
-        cp -Lu "$library" "$tree$library" || exit 1
+        cp -L "$library" "$tree$library" || exit 1
     done || exit 1
 }
 
@@ -144,6 +145,7 @@ image() {
     done
     if ((${#paths[@]})); then
         tar -ch -C / "${paths[@]#/}" | tar -x -C "$tree" || exit 1
+        mapfile -t paths < <(find -L "${paths[@]}" -type f \( -executable -o -name '*.so' \))
         copy_libraries "$tree" "${paths[@]}"
     fi
     modules_of ${modules[@]+"${modules[@]}"} >"$tree/modules/paths" || exit 1
