@@ -57,7 +57,7 @@ add test libfixbuf-tools nfdump pmacct prometheus # collectors
 add test libvirt-clients libvirt-daemon libvirt-daemon-driver-qemu # libvirt without its service
 add test lxc
 add test chromium
-add test libclang-rt-19-dev # fuzzers
+add test libclang-rt-19-dev llvm-19 # fuzzers, and the names in their stack traces
 add test mmdebstrap systemd-container # bare machines
 add test bc dpkg-dev pahole # kernel modules that Debian has dropped
 
