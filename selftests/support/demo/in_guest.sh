@@ -6,11 +6,12 @@
 . "$(dirname "$0")/../shop_lib.sh"
 CONSOLE=$1
 GUEST=$HERE/support/qemu/guest.sh
+export DFW_GUEST_KERNEL=6.1
 RELAY_PORT=1
 TERMINAL=
 [[ -t 0 && -t 1 ]] && TERMINAL=1
 
-MODULES=(bridge cls_bpf nf_tables nft_meta_bridge sch_ingress veth virtio_net virtio_pci)
+MODULES=(bridge cls_bpf nft_meta_bridge nft_objref sch_ingress veth virtio_net virtio_pci)
 PROGRAMS=(bash curl dnsmasq dropbear dropbearkey find grep install ip jq locale ls mountpoint nc
     nft nginx nsenter ping /usr/bin/python3 redis-check-rdb sed setpriv sort ss sysctl unshare)
 

@@ -23,6 +23,8 @@ APPS = (31, 32, 33)
 ALL = (LB, 21, 22, *APPS, DB, 42, CACHE, DNS, BASTION)
 WIRE = None
 TIMEOUT = 20  # a busy machine is slow, and that is no failure
+# The usual traffic would take all the processor time of an emulated guest.
+SLOWDOWN = 10 if "DFW_IN_GUEST" in os.environ else 1
 CLONE_NEWNET = 0x40000000
 
 
@@ -145,7 +147,7 @@ def repeat(work, seconds, first, begun):
             line = f"failed {work.__name__}: {' '.join(str(error).split())}"
         with open(f"{FOLDER}/requests", "a", encoding="utf-8") as requests:
             print(line, file=requests)
-        time.sleep(seconds)
+        time.sleep(seconds * SLOWDOWN)
 
 
 def main():
