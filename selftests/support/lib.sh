@@ -102,9 +102,9 @@ check_quickly() { [[ ${DFW_TIER:-check} == check ]]; }
 
 # ---- waiting -------------------------------------------------------------------------------------
 
-# nap SECONDS: sleeps without starting a process, by reading a FIFO that stays empty.
-mkfifo "$TMP/nap" && exec {NAP}<>"$TMP/nap" || exit 1
-nap() { read -r -t "$1" -u "$NAP" || :; }
+# nap SECONDS. `read -t` would save a process, but bash 5.2 blocks arbitrary signals from then on if
+# the time is over before it begins to read.
+nap() { sleep "$1"; }
 
 # until_true SECONDS command...: retries the command until it succeeds. The limit only catches
 # hangs; it measures nothing. It is tripled while the machine is overloaded. Each try starts
