@@ -8,7 +8,7 @@ GUEST=$HERE/support/qemu/guest.sh
 reason=$("$GUEST" need) || { (($? == 77)) && skip_all "$reason"; exit 1; }
 GUEST_MEMORY=160
 GUEST_BOOT="<kernel>$BUILD/debian/kernel/6.1/vmlinuz</kernel><initrd>$TMP/image</initrd>
-    <cmdline>quiet mitigations=off nokaslr no_timer_check tsc=unstable</cmdline>"
+    <cmdline>quiet mitigations=off nokaslr norandmaps no_timer_check tsc=unstable</cmdline>"
 
 # Host b has neither the hook nor a follower.
 begin() {

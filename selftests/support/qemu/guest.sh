@@ -187,12 +187,13 @@ boot() {
     # The HPET is the clock: when this host is busy, the TSC's calibration goes wrong and the
     # guest's seconds become a fraction of ours. No fast string instructions: TCG carries them out
     # byte by byte, and the verifier copies much. The boot's check of the timer interrupt would
-    # panic on a busy host.
+    # panic on a busy host. With random addresses, TCG would translate each program anew at each
+    # start, which triples its cost.
     exec $QEMU -M q35 -accel "$(accel)" -cpu max,erms=off,fsrm=off -smp 2 -m 512 \
         -nodefaults -no-user-config -display none -no-reboot \
         -serial stdio -kernel "$KERNEL" -initrd "$file" \
         -append "console=ttyS0 quiet loglevel=4 panic=-1 no_timer_check mitigations=off nokaslr \
-            tsc=unstable clocksource=hpet" \
+            tsc=unstable clocksource=hpet norandmaps" \
         "$@"
 }
 
