@@ -30,7 +30,7 @@ def up():
         sh(f"ip netns add {n}")
         sysctl(n, "net.ipv6.conf.default.disable_ipv6=1 net.ipv6.conf.all.disable_ipv6=1")
     sh(f"ip link add w0 netns {WIRE} address {GW} mtu {MTU} type veth peer name up0 netns {HOST}")
-    sh(f"ip link add eth0 netns {VMNS} address {VM} mtu {MTU} type veth "
+    sh(f"ip -n {VMNS} link add eth0 address {VM} mtu {MTU} type veth "
        f"peer name tap0 netns {HOST}")
     for n, d in ((WIRE, "w0"), (VMNS, "eth0"), (HOST, "up0"), (HOST, "tap0"), (HOST, "lo")):
         sh(f"ip -n {n} link set {d} up" + (f" mtu {MTU}" if d != "lo" else ""))

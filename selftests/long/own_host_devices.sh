@@ -72,7 +72,7 @@ set_up() {
             net.ipv6.conf.all.forwarding=1 net.ipv4.icmp_ratemask=0 net.ipv6.icmp.ratemask=0 &&
         has_addresses "$HOST" br0 "$HOST_IP" "$HOST_IP6" &&
         ip -n "$WIRE" addr add 10.77.0.200/24 dev w0 &&
-        ip link add eth0 netns "${VM[2]}" address "${VM_MAC[2]}" type veth \
+        ip -n "${VM[2]}" link add eth0 address "${VM_MAC[2]}" type veth \
             peer name tap2 netns "$HOST" &&
         has_addresses "$HOST" tap2 10.78.0.1 fd78::1 &&
         has_addresses "${VM[2]}" eth0 10.78.0.2 fd78::2 &&

@@ -14,7 +14,7 @@ ip -n "${VM[1]}" route add default via "$WIRE_IP"
 HIDDEN=${ID}n
 hidden_up() {
     space_add "$HIDDEN"
-    ip link add eth0 netns "$HIDDEN" type veth peer name nat0 netns "$WIRE" &&
+    ip -n "$HIDDEN" link add eth0 type veth peer name nat0 netns "$WIRE" &&
         ip -n "$WIRE" addr add 192.168.77.1/24 dev nat0 && ip -n "$WIRE" link set nat0 up &&
         ip -n "$HIDDEN" addr add 192.168.77.2/24 dev eth0 && ip -n "$HIDDEN" link set eth0 up &&
         ip -n "$HIDDEN" route add default via 192.168.77.1 &&

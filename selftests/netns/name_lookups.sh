@@ -48,7 +48,7 @@ it "another VM's names are not asked for" not grep -q theirs.test "$TMP/dns"
 # VM 2 sends on a device outside the bridge, so nothing answers. dfwd serves the vports in turn:
 # once it has resolved the name for a later vport, it has seen that of VM 2.
 never_answered() {
-    vm_space 2 && ip link add eth0 netns "${VM[2]}" address "${VM_MAC[2]}" up type veth \
+    vm_space 2 && ip -n "${VM[2]}" link add eth0 address "${VM_MAC[2]}" up type veth \
         peer name tap2 netns "$HOST" && in_host sysctl -qw net.ipv6.conf.tap2.disable_ipv6=1 &&
         ip -n "$HOST" link set tap2 up && ip -n "${VM[2]}" addr add "${VM_IP[2]}/24" dev eth0 &&
         in_vm 2 /usr/bin/python3 -S "$HERE/netns/peer.py" announce eth0 && vport_add 2 &&

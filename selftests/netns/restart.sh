@@ -156,7 +156,7 @@ moved_in() {
     dfwd_start && dfwd_end KILL && ip netns del "$HOST" && until_true 30 lost_device 1 &&
         until_true 30 lost_device 2 || because "the devices stay" || return 1
     HOST=$OTHER
-    ip link add eth0 netns "${VM[2]}" address "${VM_MAC[2]}" type veth peer name tap2 netns \
+    ip -n "${VM[2]}" link add eth0 address "${VM_MAC[2]}" type veth peer name tap2 netns \
             "$HOST" &&
         ip -n "$HOST" addr add "$WIRE_IP/24" dev tap2 &&
         ip -n "$HOST" link set tap2 up && ip -n "${VM[2]}" addr add "${VM_IP[2]}/24" dev eth0 &&

@@ -74,7 +74,7 @@ relay() {
     kill "$SERVER" && wait "$SERVER"
     vm_space 3
     ip link add eth1 netns "${VM[1]}" address 02:00:00:00:78:01 type veth peer tap1b netns "$HOST"
-    ip link add eth0 netns "${VM[3]}" type veth peer tap3 netns "$HOST"
+    ip -n "${VM[3]}" link add eth0 type veth peer tap3 netns "$HOST"
     printf '%s\n' "link add br1 up type bridge" "link set tap1b master br1 up" \
         "link set tap3 master br1 up" | ip -n "$HOST" -batch -
     printf '%s\n' "link set eth1 up" "addr add 10.78.0.1/24 dev eth1" \

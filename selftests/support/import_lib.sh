@@ -50,7 +50,7 @@ machines() {
     host_up
     vm_up 1
     space_add "$ORIGINAL" && space_add "$WIRE2" || return 1
-    ip link add eth0 netns "$ORIGINAL" address "${VM_MAC[1]}" type veth \
+    ip -n "$ORIGINAL" link add eth0 address "${VM_MAC[1]}" type veth \
         peer name w0 netns "$WIRE2" address "$WIRE_MAC" || return 1
     ip -n "$WIRE2" addr add "$WIRE_IP/24" dev w0
     ip -n "$WIRE2" addr add "$WIRE_IP6/64" dev w0 nodad
