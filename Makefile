@@ -9,7 +9,8 @@ LISTS_image := build image
 LISTS_site := site
 LISTS_demo = build demo $(if $(shell tools/privileges.sh),guest)
 LISTS_lint := build deb lint
-LISTS_check := build deb test lint
+# ARGS may name a test of another tier.
+LISTS_check := build deb check $(if $(ARGS),test lint)
 LISTS_check-long := build deb repo image site demo test long lint
 LISTS_search := $(LISTS_check-long)
 LISTS_conformance := build test

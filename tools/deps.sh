@@ -15,8 +15,9 @@
 # site    build the manual as a web site
 # demo    run `make demo`
 # guest   boot another kernel in QEMU
-# test    run the tests
-# long    run the slow tests, too
+# check   run `make check`
+# test    run any test of selftests/netns/
+# long    run those of selftests/long/, too
 # lint    check the sources
 set -euo pipefail
 
@@ -42,23 +43,27 @@ add demo dnsmasq-base dropbear-bin nginx postgresql python3-psycopg2 redis-tools
 
 add guest busybox-static cpio debian-archive-keyring kmod qemu-system-x86 xz-utils
 
-add test "${PACKAGES[guest]}"
-add test curl gojq iproute2 iputils-ping jq netbase netcat-openbsd nftables procps util-linux
-add test python3 python3-jsonschema python3-scapy
-add test conntrack ethtool iperf3 tcpdump xdp-tools
-add test e2fsprogs gnutls-bin openssl sqlite3 strace tmux valgrind
+add check curl gojq iproute2 iputils-ping jq netbase netcat-openbsd nftables procps util-linux
+add check python3 python3-jsonschema python3-scapy
+add check busybox-static conntrack ethtool iperf3 ipset iptables kmod tcpdump
+add check gnutls-bin openssl sqlite3 strace
+add check dnsmasq-base keepalived python3-pyftpdlib sip-tester # DNS, VRRP, FTP and SIP
+add check libfixbuf-tools nfdump pmacct # collectors
+add check debian-archive-keyring mmdebstrap systemd-container # bare machines
+add check clang-format-19 mandoc
+
+add test "${PACKAGES[check]}" "${PACKAGES[guest]}"
+add test e2fsprogs tmux valgrind xdp-tools
 add test etcd-client etcd-server
-add test lftp python3-pyftpdlib vsftpd # FTP
-add test keepalived libusrsctp-dev sip-tester # VRRP, SCTP and SIP
-add test bind9-dnsutils dnsmasq-base knot-resolver unbound # DNS
+add test lftp libusrsctp-dev vsftpd # FTP and SCTP
+add test bind9-dnsutils knot-resolver unbound # DNS
 add test dhcpcd-base isc-dhcp-client # DHCP
-add test fail2ban ipset iptables ufw # other firewalls
-add test libfixbuf-tools nfdump pmacct prometheus # collectors
+add test fail2ban ufw # other firewalls
+add test prometheus
 add test libvirt-clients libvirt-daemon libvirt-daemon-driver-qemu # libvirt without its service
 add test lxc
 add test chromium
 add test libclang-rt-19-dev llvm-19 # fuzzers, and the names in their stack traces
-add test mmdebstrap systemd-container # bare machines
 add test bc dpkg-dev pahole # kernel modules that Debian has dropped
 
 add long ansible-core default-jdk-headless firefox-esr git npm rpm

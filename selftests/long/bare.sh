@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: GPL-2.0
 # bare.sh [SUITE [demo]]: types the README's commands on a terminal of a bare Debian, by default
 # trixie, that has only this tree, make and sudo. The demo comes first, then the packages, and then
-# `make check`: all of it on trixie, and its first tests elsewhere. With "demo", it ends after the
+# `make check`: all of it on trixie, and one test elsewhere. With "demo", it ends after the
 # demo. The terminal's output is kept in build/bare-SUITE.log.
 # shellcheck source=selftests/support/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../support/lib.sh"
@@ -33,7 +33,8 @@ share_registry() {
     local cas=/usr/local/share/ca-certificates registry
     registry=$(npm config get registry) || because "npm does not name its registry" || return 1
     [[ ! -d $cas ]] || cp -rLT "$cas" "$M/root$cas" || return 1
-    echo "registry=$registry" >"$M/root/root/.npmrc"
+    [[ $registry == "$(env -i "PATH=$PATH" npm config get registry --userconfig /dev/null \
+        --globalconfig "$TMP/none")" ]] || echo "registry=$registry" >"$M/root/root/.npmrc"
 }
 bare() {
     saying "$MACHINE" new "$M" "$SUITE" && mkdir "$TREE" &&
@@ -75,5 +76,5 @@ DFW_READER="python3 libvirt-daemon-system libvirt-clients qemu-system-x86" \
 if [[ $SUITE == trixie ]]; then
     it "sudo make check" types "sudo make check"
 else
-    it "sudo make check, as far as its first tests" types "sudo make check ARGS='unit forms text'"
+    it "sudo make check, as far as one test" types "sudo make check ARGS='netns deny'"
 fi

@@ -32,13 +32,16 @@ ends() {
 }
 
 FAILS_ONCE='(($(wc -l <"$MARKS/once") > 1)) || echo "not ok - a forbidden packet has passed"'
-fails_once() { new_tree && add once check network "$FAILS_ONCE" && ends "1 1 0" -j 2 && ran once 1; }
+fails_once() {
+    new_tree && add once check network "$FAILS_ONCE" && ends "1 1 0" -j 2 && ran once 1
+}
 it "a test that fails once fails the run, and is not repeated" fails_once
 it "a run that has ended is not resumed" ends "2 0 0" -j 2
 
 quiet_failures() {
-    new_tree && add status check - 'echo "ok - so far"; exit 3' && add killed check - 'kill -9 $$' &&
-        add typo check - 'no-such-program; true' && ends "2 3 0"
+    new_tree && add status check - 'echo "ok - so far"; exit 3' &&
+        add killed check - 'kill -9 $$' && add typo check - 'no-such-program; true' &&
+        ends "2 3 0"
 }
 it "an exit status, a signal and an error of the shell each fail a test" quiet_failures
 
@@ -101,4 +104,4 @@ unprivileged() {
         ends "1 0 1" && tail -n 2 "$TMP/out" | grep -q netns/packets &&
         refuses 1 "need namespaces and BPF" "${RUN[@]}" --tier long
 }
-it "without privileges, the last lines name what was left out, and a release is refused" unprivileged
+it "without privileges, the last lines name what is left out, and a release is refused" unprivileged

@@ -134,6 +134,7 @@ is_child() {
 # A finding ends its process, but a test may restart that or not miss it. So this reads the logs.
 sanitizers_are_silent() {
     local found
+    # shellcheck disable=SC2033
     found=$(find "$TMP" -maxdepth 1 -type f -exec \
         grep -aHE -m 1 -A 30 'ERROR: [A-Za-z]+Sanitizer|: runtime error: ' {} +)
     [[ -z $found ]] || because "$found"
@@ -201,6 +202,7 @@ says_no() {
 
 # `grep -q` exits at the first match, and its writer then dies of SIGPIPE. With pipefail, the pipe
 # would fail despite the match. This wrapper reads all input.
+# shellcheck disable=SC2032
 grep() {
     if [[ $1 =~ ^-[a-zA-Z]*q[a-zA-Z]*$ ]]; then
         local options=${1/q/}
