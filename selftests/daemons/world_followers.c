@@ -260,6 +260,7 @@ static void serve_call(struct http_call *call)
 
 static void publish(const struct guest *guest)
 {
+	/* NOLINTNEXTLINE(bugprone-suspicious-memory-comparison): the padding is copied, too */
 	if (memcmp(guest, &shown[guest->slot], sizeof(*guest)) == 0)
 		return;
 	platform->publish(guest, &shown[guest->slot]);

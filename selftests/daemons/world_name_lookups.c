@@ -55,7 +55,7 @@ static void answer_query(const struct frame *query)
 
 	nr_queries++;
 	CHECK(device_passes(host->taps[VM], false, query));
-	if (resolver_is_down || !is_type_a || letter == removed_name)
+	if (resolver_is_down || !is_type_a || (char)letter == removed_name)
 		return;
 	frame_udp(&f, 53, port, question_end - DNS_AT + sizeof(record));
 	memcpy(f.bytes + DNS_AT, query->bytes + DNS_AT, question_end - DNS_AT);

@@ -102,7 +102,7 @@ static bool stages(const char *policy)
 }
 
 /* Does the VM's SYN reach 10.77.0.PEER? */
-static bool gets(int peer)
+static bool fetches(int peer)
 {
 	on(home);
 	return segment(&(struct conversation){.vm = VM, .peer = peer, .peer_port = 443}, false,
@@ -158,7 +158,7 @@ static void test_resolvers(void)
 		CHECK(does("stage discard") && applies_all(ASK_ANY) && stages(ASK REPO));
 		CHECK(resolves(VM, "x.repo.test", "10.77.0.71"));
 		CHECK(does("stage discard") && applies_all(ASK REPO));
-		CHECK(!gets(70) && gets(71) && does("flow kill --vport vm1"));
+		CHECK(!fetches(70) && fetches(71) && does("flow kill --vport vm1"));
 	}
 }
 
@@ -230,10 +230,10 @@ static void test_lasting(void)
 		CHECK(segment(&c, true, TH_SYN | TH_ACK, 0) && segment(&c, false, TH_ACK, 0));
 		CHECK(dfwd_restarts() && say(move()) && dfwd_restarts());
 		CHECK(applies_all(GUARD GET("early", "one.early.test")));
-		CHECK(gets(81) && !gets(82) && goes_on(&c));
+		CHECK(fetches(81) && !fetches(82) && goes_on(&c));
 		CHECK(applies_all(GUARD "group early { fqdn \"*.early.test\" }\n"
 					"early: allow out to early service https\n"));
-		CHECK(gets(81) && gets(82) && !gets(83) && goes_on(&c));
+		CHECK(fetches(81) && fetches(82) && !fetches(83) && goes_on(&c));
 		on(0);
 		CHECK(shows("group show early", "10.77.0.82*two.early.test, learned by vm1"));
 	}
@@ -319,7 +319,7 @@ static void test_wildcards(void)
 	{
 		CHECK(applies_all(GUARD GET("images", IMAGES PRIVATE)));
 		on(home);
-		CHECK(resolves(VM, "images-7.s3.eu.example.org", "10.77.0.90") && gets(90));
+		CHECK(resolves(VM, "images-7.s3.eu.example.org", "10.77.0.90") && fetches(90));
 		CHECK(asks(VM, "images-.s3.x.example.org") && !asks(VM, "images-7.s3.example.org"));
 		CHECK(!asks(VM, "images-7.x.s3.eu.example.org") &&
 		      !asks(VM, "images-7.s3.eu.x.example.org"));
@@ -335,7 +335,7 @@ static void test_wildcards(void)
 		CHECK(lints(ASK GET("all", "\"*.example.org\"") GET("images", IMAGES PRIVATE),
 			    "nothing found"));
 		CHECK(!applies_all(ASK "all: allow out" PRIVATE "\n"));
-		CHECK(applies_all(GUARD GET("images", IMAGES)) && !gets(90));
+		CHECK(applies_all(GUARD GET("images", IMAGES)) && !fetches(90));
 		dfwctl("trace --from vm1 --to 10.77.0.90 tcp 443");
 		CHECK(has_words(printed, "default out*only with private-addresses"));
 		on(0);

@@ -11,7 +11,6 @@
 #include "libdfw/access/access.h"
 #include "libdfw/access/redact.h"
 #include "libdfw/access/rights.h"
-#include "libdfw/control/request.h"
 #include "libdfw/model/tokens.h"
 #include "libdfw/pins/event_records.h"
 #include "dfwd_forge.h"

@@ -298,7 +298,7 @@ static void test_way_back(void)
 	{
 		for (int trunk = 0; trunk < 2; trunk++) {
 			begin((struct dfw_steering){.flags = INSPECTS});
-			for (enum dfw_direction way = 0; way < DFW_DIRECTIONS; way++) {
+			for (int way = 0; way < DFW_DIRECTIONS; way++) {
 				struct frame f = udp(way, 80, 30);
 
 				if (trunk)

@@ -306,8 +306,8 @@ int main(void)
 			"pod:commit=3f786850e387550fdab836ed7e6dc881de23001b",
 			"pod:team=payments",
 			"pod:cost-center=48213",
-			"pod:batch.kubernetes.io/"
-			"controller-uid=0f8fad5b-d9cb-469f-a165-70867728950e",
+			("pod:batch.kubernetes.io/"
+			 "controller-uid=0f8fad5b-d9cb-469f-a165-70867728950e"),
 			"ns:kubernetes.io/metadata.name=storefront",
 			"ns:pod-security.kubernetes.io/enforce=restricted",
 		};

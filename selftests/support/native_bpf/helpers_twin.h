@@ -164,8 +164,8 @@ static void read_lines(enum named_kind kind, const uint8_t *data, size_t bytes)
 		char line[4096];
 		uint32_t port;
 
-		for (end = at; end < bytes && data[end++] != '\n';)
-			;
+		for (end = at + 1; end < bytes && data[end - 1] != '\n';)
+			end++;
 		memcpy(line, data + at, end - at);
 		line[end - at] = '\0';
 		/* A string ends at its first zero, a line does not. */
@@ -177,9 +177,9 @@ static void read_lines(enum named_kind kind, const uint8_t *data, size_t bytes)
 			named_ports[nr++] = port;
 	}
 	/* If there are too many ports, the last ones count. */
-	for (size_t i = nr; i-- && nr - i <= (sip ? SIP_STREAMS : 1);)
+	for (size_t back = 1; back <= nr && back <= (sip ? SIP_STREAMS : 1); back++)
 		for (uint32_t more = 0; more <= sip; more++)
-			named_want_port(named_ports[i] + more, of_vm, sip ? 17 : 6);
+			named_want_port(named_ports[nr - back] + more, of_vm, sip ? 17 : 6);
 }
 
 /* ---- Names of hosts -------------------------------------------------------------------------- */
