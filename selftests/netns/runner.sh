@@ -105,3 +105,15 @@ unprivileged() {
         refuses 1 "need namespaces and BPF" "${RUN[@]}" --tier long
 }
 it "without privileges, the last lines name what is left out, and a release is refused" unprivileged
+
+# daemon_does STATEMENT: a script of the sanitized build ignores the end of such a daemon.
+daemon_does() {
+    cc -w -fsanitize=address,undefined -x c -o "$TMP/daemon" "$HERE/support/sanitizers.c" - \
+        <<<"int main(int one, char **words) { char *p = __builtin_malloc(1); $1; }" || return 126
+    DFW_BUILD=$TMP/sanitized bash -c '. "$0"; ulimit -c 0; "$1" 2>"$LOG" || :' \
+        "$HERE/support/lib.sh" "$TMP/daemon" >"$TMP/out" 2>&1
+}
+findings() {
+    daemon_does 'p[0] = 0' && not daemon_does 'p[one] = 0' && not daemon_does 'one <<= 40'
+}
+it "a sanitizer's report in a daemon's log fails its script" findings

@@ -45,7 +45,10 @@ it() {
         echo "not ok - $name"
         echo "# ${FAIL_REASON:-$* failed}"
         FAILED=$((FAILED + 1))
-        [[ -s $LOG ]] && tail -n 5 "$LOG" | sed 's/^/# dfwd: /'
+        local log
+        for log in "$LOG" "$TMP"/dfw{d,syncd}-?.log; do
+            [[ -s $log ]] && tail -n 5 "$log" | sed "s/^/# ${log##*/}: /"
+        done
     fi
     return 0
 }
@@ -102,8 +105,7 @@ check_quickly() { [[ ${DFW_TIER:-check} == check ]]; }
 
 # ---- waiting -------------------------------------------------------------------------------------
 
-# nap SECONDS. `read -t` would save a process, but bash 5.2 blocks arbitrary signals from then on if
-# the time is over before it begins to read.
+# nap SECONDS. `read -t` would save a process, but bash 5.2 may keep signals blocked after it.
 nap() { sleep "$1"; }
 
 # until_true SECONDS command...: retries the command until it succeeds. The limit only catches
@@ -136,7 +138,7 @@ sanitizers_are_silent() {
     local found
     # shellcheck disable=SC2033
     found=$(find "$TMP" -maxdepth 1 -type f -exec \
-        grep -aHE -m 1 -A 30 'ERROR: [A-Za-z]+Sanitizer|: runtime error: ' {} +)
+        grep -aHE -m 1 -A 30 '[a-z]Sanitizer|: runtime error: ' {} +)
     [[ -z $found ]] || because "$found"
 }
 
