@@ -6,8 +6,8 @@ const char *__ubsan_default_options(void);
 
 /*
  * A finding aborts, since a test could take exit status 1 for an expected refusal. The search for
- * leaks needs ptrace(2), which the daemons forbid themselves. They also forbid sigaltstack(2), which
- * the sanitizer would call in each new thread.
+ * leaks needs ptrace(2), which the daemons forbid themselves. They also forbid sigaltstack(2),
+ * which the sanitizer would call in each new thread.
  */
 const char *__asan_default_options(void)
 {
