@@ -17,6 +17,7 @@
 #include <bpf/bpf.h>
 
 #include "libdfw/control/control.h"
+#include "libdfw/flows/flow_log_gaps.h"
 #include "libdfw/model/vports/claims.h"
 #include "enforce.h"
 #include "json.h"
@@ -338,7 +339,8 @@ int run_vport_activate(struct vport_editor *editor, const struct vport_activatio
 	r = switches_write(editor->object, vport, &next);
 	if (r < 0)
 		return r;
-	if (held && arrives)
+	/* A new vport is held, too, while the cluster is asked for its owner. */
+	if (held && arrives && EPOCH_HAS_MOVED(epoch))
 		repeat_announcement(editor, vport);
 	/* Packets flow again. Saving that to disk can wait. */
 	vport->answer_ns = 0;

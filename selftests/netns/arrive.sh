@@ -79,9 +79,16 @@ knows_neighbours() {
     ip -n "$WIRE" neigh replace "${VM_IP[3]}" lladdr "${VM_MAC[3]}" dev w0 &&
         ip -n "${VM[3]}" neigh replace "$WIRE_IP" lladdr "$WIRE_MAC" dev eth0
 }
+hears_rarp() { grep -q 'Reverse Request' "$TMP/rarps"; }
+is_new() {
+    background rarps in_wire tcpdump -lni w0 --immediate-mode "rarp and ether src ${VM_MAC[3]}"
+    until_true 30 grep -q listening "$TMP/rarps" && vm_on a 3 && no_ipv6 "${VM[3]}" default &&
+        knows_neighbours && listen "${VM[3]}" 7000 && opens "$WIRE" "${VM_IP[3]}" 7000 &&
+        not hears_rarp
+}
+it "a running VM that gets its first vport is not announced" is_new
 resumes_early() {
-    vm_on a 3 && no_ipv6 "${VM[3]}" default && knows_neighbours && listen "${VM[3]}" 7000 &&
-        opens "$WIRE" "${VM_IP[3]}" 7000 && saying ctl_on b bridge guard br0 --trust up0 &&
+    saying ctl_on b bridge guard br0 --trust up0 &&
         vm_cable b 3 2>/dev/null && knows_neighbours &&
         in_vm 3 /usr/bin/python3 "$HERE/netns/peer.py" announce eth0 &&
         closed "$WIRE" "${VM_IP[3]}" 7000
@@ -89,6 +96,7 @@ resumes_early() {
 must "a guard drops the announcements of a VM that resumes before it has a vport" resumes_early
 is_announced() {
     saying ctl_on b vport add vm3 --moved --dev tap3 --mac "${VM_MAC[3]}" &&
-        until_true 60 owned_by b vm3 && opens "$WIRE" "${VM_IP[3]}" 7000
+        until_true 60 owned_by b vm3 && opens "$WIRE" "${VM_IP[3]}" 7000 &&
+        until_true 30 hears_rarp
 }
 it "dfwd announces the silent VM when its vport has arrived, so that it is reached" is_announced
