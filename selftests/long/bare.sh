@@ -20,9 +20,13 @@ TERMINAL=("$MACHINE" terminal "$M" --chdir=/root/dfw "--setenv=DFW_CONSOLE=$DFW_
 TRANSCRIPT=$BUILD/bare-$SUITE.log
 : >"$TRANSCRIPT"
 
+# systemd-nspawn writes from the start of a file, so each command gets an empty one.
 types() {
-    "${TERMINAL[@]}" "$1" <&"$KEYS" >>"$TRANSCRIPT" 2>&1 ||
-        because "exit status $?:$(echo && tail -n 60 "$TRANSCRIPT" | sed 's/^/# /')"
+    local status=0
+    "${TERMINAL[@]}" "$1" <&"$KEYS" >"$TMP/typed" 2>&1 || status=$?
+    cat "$TMP/typed" >>"$TRANSCRIPT"
+    ((status == 0)) ||
+        because "exit status $status:$(echo && tail -n 60 "$TMP/typed" | sed 's/^/# /')"
 }
 installs() {
     types "DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends $*"
