@@ -54,15 +54,32 @@ lists() {
     [[ $(names) == "$1" && $(cd "$PINS/vports" && echo *) == "$1" ]] ||
         because "listed: $(names); pinned: $(cd "$PINS/vports" && echo *)"
 }
+saved_hits() { sqlite3 -readonly "$STATE/state.db" "SELECT * FROM rule_hits"; }
+has_saved_hits() {
+    local now
+    now=$(saved_hits) && [[ $now != "$1" ]]
+}
+# killed_in_commit CALL command...: kills dfwd at that call of the command's transaction, and starts
+# it again. Soon after its start, dfwd saves the hits of rules, and then not for five minutes. The
+# trap is set only after that, or it might catch the wrong transaction.
+killed_in_commit() {
+    local before
+    dfwd_end TERM && before=$(saved_hits) && go_on && dfwd_start && disown "$DFWD_PID" || return 1
+    until_true 60 has_saved_hits "$before" || because "dfwd saves no hits" || return 1
+    background strace strace -p "$DFWD_PID" -P "$STATE/state.db-wal" -e "trace=$1" \
+        -e "inject=$1:signal=KILL"
+    until_true 30 grep -q attached "$TMP/strace" || because "$(cat "$TMP/strace")" || return 1
+    "${@:2}" >"$TMP/out" 2>&1
+    until_true 30 not kill -0 "$DFWD_PID" || because "dfwd lives: $(cat "$TMP/out")" || return 1
+    dfwd_start
+}
 interrupted_add() {
-    killed_at pwrite64 "$STATE/state.db-wal" vport_add 3 && lists "vm1 vm2" && vport_add 3 &&
+    killed_in_commit pwrite64 vport_add 3 && lists "vm1 vm2" && vport_add 3 &&
         lists "vm1 vm2 vm3" && decided
 }
-# The first sync after a start is that of the write-ahead log's header.
 interrupted_del() {
-    killed_at pwrite64 "$STATE/state.db-wal" ctl vport del vm3 && lists "vm1 vm2 vm3" &&
-        killed_at fdatasync:when=2 "$STATE/state.db-wal" ctl vport del vm3 &&
-        lists "vm1 vm2" && decided
+    killed_in_commit pwrite64 ctl vport del vm3 && lists "vm1 vm2 vm3" &&
+        killed_in_commit fdatasync ctl vport del vm3 && lists "vm1 vm2" && decided
 }
 if command -v strace >/dev/null; then
     it "killed between kernel and disk: a vport that was being added is removed, and can be added" \
