@@ -99,7 +99,8 @@ it "the shards together run each test once" shards
 unprivileged() {
     local plain=("${RUN[@]}")
     local RUN=("${plain[@]}")
-    [[ $(id -u) != 0 ]] || RUN=(setpriv --bounding-set "-sys_admin,-net_admin" "${plain[@]}")
+    [[ $(id -u) != 0 ]] ||
+        RUN=(setpriv --inh-caps -all --bounding-set "-sys_admin,-net_admin" "${plain[@]}")
     new_tree && cp "$ROOT/tools/privileges.sh" "$TREE/tools" && add packets check root false &&
         ends "1 0 1" && tail -n 2 "$TMP/out" | grep -q netns/packets &&
         refuses 1 "need namespaces and BPF" "${RUN[@]}" --tier long

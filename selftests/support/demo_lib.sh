@@ -8,7 +8,7 @@ export DFW_CONSOLE=127.$((1 + $$ / 65536)).$(($$ / 256 % 256)).$(($$ % 256)):944
 # Runs a command with Docker's default capabilities.
 CONTAINER_CAPABILITIES=-all$(printf ',+%s' audit_write chown dac_override fowner fsetid kill mknod \
     net_bind_service net_raw setfcap setgid setpcap setuid sys_chroot)
-AS_IN_CONTAINER=(setpriv --bounding-set "$CONTAINER_CAPABILITIES")
+AS_IN_CONTAINER=(setpriv --inh-caps -all --bounding-set "$CONTAINER_CAPABILITIES")
 mkfifo "$TMP/keys" && exec {KEYS}<>"$TMP/keys" || exit 1
 
 demo_says() {
