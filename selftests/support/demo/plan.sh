@@ -24,7 +24,7 @@ else
         give_up "To run it in a QEMU guest, name a Debian mirror for the guest's kernel:" \
             "make demo DFW_DEBIAN=URL"
     say "It will run in a QEMU guest instead, with a kernel that it downloads from Debian."
-    duration="7 minutes without KVM"
+    duration="10 minutes without KVM"
 fi
 
 missing=$("$TOOLS/deps.sh" --missing "$@")
