@@ -102,7 +102,7 @@ static inline void cleanup_policy(struct policy **policy)
 bool policy_is_void(const struct policy *policy);
 #define POLICY_VOID_TEXT                                                                        \
 	"there is no rule and no default in it, so it would drop every packet of every vport; " \
-	"add --force if that is meant"
+	"add --force=empty-policy if that is meant"
 
 struct policy_vport;
 

@@ -36,7 +36,7 @@ RECORD_DECLARE(call_query, CALL_QUERY_FIELDS);
 
 #define WRITE_QUERY_FIELDS(F)                                              \
 	F(boolean, dry_run, TENANT, "change nothing, and tell the effect") \
-	F(boolean, force, OPERATOR, "make the change even if it may lock a host out")
+	F(force, force, OPERATOR, FORCE_HELP)
 RECORD_DECLARE(write_query, WRITE_QUERY_FIELDS);
 
 #define VPORT_WRITE_QUERY_FIELDS(F)                         \

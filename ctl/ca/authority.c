@@ -625,11 +625,11 @@ enum exit_status authority_certificate(const struct authority *authority, const 
 
 enum exit_status authority_may_sign(const struct authority *authority)
 {
-	if (!authority->index.restored || given(authority->call, "--force"))
+	if (!authority->index.restored || is_forced(authority->call, CHECK_RESTORED_CA))
 		return EXIT_DONE;
 	return command_error(
 		"this host may come from a backup, and has met no other host since: it could "
-		"undo a later revocation; --force overrides this check");
+		"undo a later revocation; --force=restored-ca overrides this check");
 }
 
 /* Records the end of the cluster log in the trust bundle (the seal), so that a revoked host cannot

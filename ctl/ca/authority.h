@@ -79,7 +79,7 @@ enum exit_status authority_renew(struct authority *authority, struct ca_host *ho
 enum exit_status authority_certificate(const struct authority *authority, const char *text,
 				       struct certificate *certificate);
 /* Fails on a host that was restored from a backup and has not contacted another member yet: its CA
- * may be out of date, and must never undo a revocation (I2). --force overrides this. */
+ * may be out of date, and must never undo a revocation (I2). --force waives this. */
 enum exit_status authority_may_sign(const struct authority *authority);
 /* Signs and saves the trust bundle after a change. It records the current end of the cluster log,
  * so that revoked hosts cannot add later entries. */

@@ -259,7 +259,7 @@ static enum exit_status await_recovery(const struct invocation *call)
 	char live[PATH_MAX];
 
 	path_in(CONTROL_STATE_DIR, call->instance, live);
-	if (given(call, "--force") &&
+	if (is_forced(call, CHECK_LOST_HOSTS) &&
 	    call_operation(call, "recovery-force", NULL, NULL) != EXIT_DONE)
 		return EXIT_FAILED;
 	for (int ms = 0; ms < REPORT_WAIT_MS; ms += REPORT_POLL_MS) {
@@ -269,7 +269,7 @@ static enum exit_status await_recovery(const struct invocation *call)
 	}
 	return command_error(
 		"this host has not caught up with its cluster, and blocks its VMs; `dfwctl status` "
-		"says why. If the other hosts are lost, run `dfwctl restore --force`");
+		"says why. If the other hosts are lost, run `dfwctl restore --force=lost-hosts`");
 }
 
 /* ---- Replacing the state --------------------------------------------------------------------- */
@@ -329,7 +329,7 @@ static enum exit_status merge_with_present(const struct invocation *call, const 
 	int r;
 
 	log_set_level(LOG_CRIT); /* keep fail() from printing the error */
-	r = restore_merge(call->instance, live, state, given(call, "--force"));
+	r = restore_merge(call->instance, live, state, is_forced(call, CHECK_LOCKOUT));
 	log_set_level(LOG_INFO);
 	if (r == 0)
 		return EXIT_DONE;
@@ -409,7 +409,7 @@ static enum exit_status restore_ca(const struct invocation *call, const char *st
 static enum exit_status run_restore(const struct invocation *call)
 {
 	char folder[] = CONTROL_STATE_DIR "/.restore.XXXXXX", state[PATH_MAX];
-	const bool afterwards = given(call, "--report") || given(call, "--force");
+	const bool afterwards = given(call, "--report") || is_forced(call, CHECK_LOST_HOSTS);
 	enum exit_status status;
 	int r;
 
@@ -448,9 +448,7 @@ static const struct option_spec restore_options[] = {
 	{.name = "--ca", .help = "take only the cluster's CA, onto another member"},
 	{.name = "--report",
 	 .help = "wait until the restored host has caught up, and list what was newer"},
-	{.name = "--force",
-	 .help = "with FILE: proceed despite the risk of a lockout; without: stop waiting for lost "
-		 "hosts, although later changes of vports may be lost"},
+	FORCE_OPTION(CHECK_LOCKOUT | CHECK_LOST_HOSTS, 0),
 };
 
 const struct command backup_command = {
@@ -481,9 +479,10 @@ const struct command restore_command = {
 		"tokens stay. Otherwise a member of a cluster gets them from the other hosts when "
 		"its daemons start. Until then its VMs are blocked, and it accepts no login.\n"
 		"If the host's own vport would then enforce the backup's policy and blocks, the "
-		"restore needs --force: they may no longer admit you.\n"
+		"restore needs --force=lockout: they may no longer admit you.\n"
 		"The host waits for one host that was not restored, or else for all hosts. "
-		"--report waits up to 30 seconds for that. --force alone ends the wait: the vports "
+		"--report waits up to 30 seconds for that. --force without FILE ends the wait: the "
+		"vports "
 		"then replace what the absent hosts know of them, even a quarantine.",
 	.signature = signature_of_restore_result,
 	.run = run_restore,

@@ -397,8 +397,12 @@ static enum exit_status end_membership(const struct invocation *call, bool forge
 	/* If a revoked host and a member have the same name, the revoked one is meant. */
 	host = forgot ? NULL : authority_find(authority, name);
 	id = host ? host->id : 0;
-	if (!id && !forgot && forget && given(call, "--force"))
+	if (!id && !forgot && forget) {
 		id = reserved_id(authority, name);
+		if (id && !is_forced(call, CHECK_UNKNOWN_HOST))
+			return input_error(
+				"there is no host %s; --force=unknown-host forgets this id", name);
+	}
 	if (!id && !forgot)
 		return input_error("there is no host %s that is not %s%s", name,
 				   forget ? "forgotten" : "revoked",
@@ -527,7 +531,7 @@ static enum exit_status check_renewed(const struct invocation *call,
 	char issuer[2 * KEY_BYTES + 1];
 	enum exit_status status;
 
-	if (given(call, "--force"))
+	if (is_forced(call, CHECK_OLD_CERTIFICATE))
 		return EXIT_DONE;
 	sodium_bin2hex(issuer, sizeof(issuer), newest->bytes, KEY_BYTES);
 	status = command_invoke(cluster_status, call, &arena, NULL, &cluster);
@@ -539,7 +543,7 @@ static enum exit_status check_renewed(const struct invocation *call,
 		if (host->certificate && streq(host->certificate->issuer, issuer))
 			continue;
 		print_error("host %s has no certificate of the new key yet and would be locked "
-			    "out; --force overrides this check",
+			    "out; --force=old-certificate overrides this check",
 			    host->host);
 		status = EXIT_FAILED;
 	}
@@ -566,7 +570,7 @@ static enum exit_status run_cluster_rotate(const struct invocation *call)
 	_cleanup_authority_ struct authority *authority = NULL;
 	enum exit_status status;
 
-	if (!given(call, "--ca") && (given(call, "--retire") || given(call, "--force")))
+	if (!given(call, "--ca") && (given(call, "--retire") || forced_checks(call)))
 		return input_error("--retire and --force require --ca");
 	if (!given(call, "--ca"))
 		return rotate_host(call);
@@ -588,10 +592,6 @@ static const struct option_spec cluster_init_options[] = {
 	STORE_OPTIONS,
 };
 
-#define FORCE_RESTORED      \
-	{.name = "--force", \
-	 .help = "proceed even if this host has not contacted another host since its restore"}
-
 static const struct option_spec cluster_invite_options[] = {
 	FILE_OPTION("--request",
 		    "the output of `cluster request` on the new host; - is the standard input"),
@@ -601,30 +601,24 @@ static const struct option_spec cluster_invite_options[] = {
 		 "does not expire"},
 	DURATION_OPTION("--for", "DURATION",
 			"how long the invitation can be used (" INVITATION_LIFETIME ")"),
-	FORCE_RESTORED,
+	FORCE_OPTION(CHECK_RESTORED_CA, 0),
 	FILE_OPTION("--out",
 		    "write the invitation to this file, mode 0600, instead of the standard output"),
 };
 
-#define FORCE_REVOCATION                                                                          \
-	{.name = "--force",                                                                       \
-	 .help = "proceed despite the risk of a lockout, or even if this host has not contacted " \
-		 "another host since its restore"}
-
 static const struct option_spec cluster_revoke_options[] = {
 	{.name = "--old", .help = "revoke only its previous certificates; it stays a member"},
-	FORCE_REVOCATION,
+	FORCE_OPTION(CHECK_RESTORED_CA, CHECK_LOCKOUT),
 };
 
-static const struct option_spec cluster_forget_options[] = {FORCE_REVOCATION};
+static const struct option_spec cluster_forget_options[] = {
+	FORCE_OPTION(CHECK_RESTORED_CA | CHECK_UNKNOWN_HOST, CHECK_LOCKOUT)};
 
 static const struct option_spec cluster_rotate_options[] = {
 	{.name = "--ca",
 	 .help = "generate a new key for the CA, and new certificates for all hosts"},
 	{.name = "--retire", .help = "with --ca: trust only the CA's newest key"},
-	{.name = "--force",
-	 .help = "with --ca: proceed even if hosts are unreachable, or have no new certificate "
-		 "yet"},
+	FORCE_OPTION(CHECK_RESTORED_CA | CHECK_OLD_CERTIFICATE, 0),
 };
 
 const struct command cluster_init_command = {
@@ -678,12 +672,12 @@ const struct command cluster_forget_command = {
 	.argument = {.name = "NAME", .help = "name or id of the host", .check = check_host_name},
 	OPTIONS(cluster_forget_options),
 	.help = "on the CA's host: revoke a host, and remove all records of it",
-	.details =
-		"Use it for a host that is permanently lost, has left, or was reinstalled. Its "
-		"vports leave their groups, and a new host can take its name. If it is the "
-		"writer of the policy, this host takes over. " LOST_WITH_HOST
-		"\nWith --force, an id from a reusable invitation is accepted even if its host has "
-		"never connected.",
+	.details = "Use it for a host that is permanently lost, has left, or was reinstalled. Its "
+		   "vports leave their groups, and a new host can take its name. If it is the "
+		   "writer of the policy, this host takes over. " LOST_WITH_HOST
+		   "\nWith --force=unknown-host, an id from a reusable invitation is accepted even "
+		   "if its host has "
+		   "never connected.",
 	.signature = signature_of_trust_change,
 	.run = run_cluster_forget,
 };

@@ -138,7 +138,7 @@ bool membership_risks_lockout(const struct invocation *call, const struct member
 	const struct dfw_context context = {.instance = call->instance, .local = true};
 	_cleanup_json_ json_t *reply = NULL;
 
-	if (given(call, "--force"))
+	if (is_forced(call, CHECK_LOCKOUT))
 		return false;
 	operation_call(&context, &operation_membership_check,
 		       record_encode(membership_change, change), &reply);

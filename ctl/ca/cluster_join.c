@@ -241,12 +241,13 @@ static enum exit_status begin_commit_confirms(const struct invocation *call)
 
 	if (given(call, "--confirm"))
 		seconds = (duration_value_ms(given_value(call, "--confirm")) + 999) / 1000;
-	if (!seconds || given(call, "--force"))
+	if (!seconds || is_forced(call, CHECK_LOCKOUT))
 		return EXIT_DONE;
 	r = find_confirmed_vports(call->instance, &confirmed);
 	if (r < 0)
-		return command_error("cannot read this host's vports: %s; --force joins anyway",
-				     strerror(-r));
+		return command_error(
+			"cannot read this host's vports: %s; --force=lockout joins anyway",
+			strerror(-r));
 	dict_for_each_key (name, &confirmed) {
 		enum exit_status status;
 
@@ -256,7 +257,7 @@ static enum exit_status begin_commit_confirms(const struct invocation *call)
 		if (status != EXIT_DONE) {
 			print_error(
 				"the cluster's policy may lock this host out, and vport %s cannot "
-				"begin a commit-confirm; --force joins anyway",
+				"begin a commit-confirm; --force=lockout joins anyway",
 				name);
 			return status;
 		}
@@ -370,9 +371,10 @@ static const struct option_spec cluster_join_options[] = {
 	 .check = check_host_name},
 	COUNT_OPTION("--number",
 		     "with a reusable invitation: a number that no other host has used"),
-	DURATION_OPTION("--confirm", "DURATION",
-			"the time for `vport confirm` of the host's own vports (2m)"),
-	{.name = "--force", .help = "join without that commit-confirm"},
+	DURATION_OPTION(
+		"--confirm", "DURATION",
+		"the time for `vport confirm` of the host's own vports (2m); --force: none"),
+	LOCKOUT_OPTION,
 	OWN_STORE("how the writer is chosen (default: as on the inviting host)"),
 	STORE_OPTIONS};
 

@@ -171,7 +171,8 @@ static enum exit_status sign_policy(const struct invocation *call,
 				    const struct policy_bundle *policy, json_int_t *generation)
 {
 	const struct policy_apply_arguments arguments = {
-		.bundle = *policy, .options = {.force = true, .comment = "taken into the cluster"}};
+		.bundle = *policy,
+		.options = {.force = {CHECKS_ALL}, .comment = "taken into the cluster"}};
 	_cleanup_json_ json_t *result = NULL;
 	enum exit_status status;
 

@@ -447,7 +447,8 @@ static int check_lockout(struct merge *merge)
 		if (spec_is_host(cursor.spec) && cursor.spec->host.confirmed)
 			return fail(-ENOLINK,
 				    "risk of a lockout: vport %s would filter this host's own "
-				    "traffic by the backup's policy and blocks; give --force if "
+				    "traffic by the backup's policy and blocks; give "
+				    "--force=lockout if "
 				    "they admit you, or if you have a console",
 				    cursor.spec->name);
 	return cursor.query.error;

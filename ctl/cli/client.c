@@ -77,10 +77,14 @@ json_t *given_arguments(const struct invocation *call, const char *operation)
 {
 	const struct operation *row = operation_find(operation);
 	const struct argument_spec *own = &call->command->argument;
+	const struct force force = given_force(call);
 	json_t *arguments = json_object();
 
 	for (size_t i = 0; i < call->nr_options; i++)
-		set_option(arguments, row, call->options[i].spec, call->options[i].value);
+		if (!call->options[i].spec->checks)
+			set_option(arguments, row, call->options[i].spec, call->options[i].value);
+	if (force.checks && operation_argument(row, "force"))
+		json_object_set_new(arguments, "force", record_encode(force, &force));
 	for (size_t i = 0; i < call->nr_arguments; i++)
 		set_argument(arguments, row, string_or(own->key, first_argument(row)), own->check,
 			     call->arguments[i]);

@@ -102,6 +102,50 @@ bool given(const struct invocation *call, const char *option)
 	return false;
 }
 
+uint32_t forced_checks(const struct invocation *call)
+{
+	uint32_t checks = 0;
+
+	for (size_t i = 0; i < call->nr_options; i++) {
+		const struct given_option *option = &call->options[i];
+
+		if (option->spec->checks && option->value)
+			checks |= checks_parse(option->value);
+		else
+			checks |= option->spec->bare_checks;
+	}
+	return checks;
+}
+
+bool is_forced(const struct invocation *call, enum waivable_check check)
+{
+	return forced_checks(call) & check;
+}
+
+struct force given_force(const struct invocation *call)
+{
+	const uint32_t checks = forced_checks(call);
+
+	/* Prefer the bare form, which hosts of release 0.5 understand, too. */
+	for (size_t i = 0; i < call->nr_options; i++)
+		if (checks && call->options[i].spec->bare_checks == checks)
+			return (struct force){CHECKS_UNNAMED};
+	return (struct force){checks};
+}
+
+const char *option_help(struct arena *arena, const struct option_spec *spec)
+{
+	const uint32_t named_only = spec->checks & ~spec->bare_checks;
+	const char *help = spec->help;
+
+	if (spec->checks)
+		help = arena_printf(arena, "%s: %s", help, checks_text(arena, spec->bare_checks));
+	if (named_only)
+		help = arena_printf(arena, "%s; only by name: %s", help,
+				    checks_text(arena, named_only));
+	return help;
+}
+
 void invocation_free(struct invocation *call)
 {
 	free(call->options);

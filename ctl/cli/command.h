@@ -52,6 +52,8 @@ struct option_spec {
 	/* If set, the option's value is optional, and this is its default. The next word is taken
 	 * as the value only if it passes the check. */
 	const char *open;
+	/* For --force: the checks that it can waive, and those that it waives without a name. */
+	uint32_t checks, bare_checks;
 	bool repeats;
 	bool required;
 	const char *unless; /* the option is not required if this other option is given */
@@ -152,6 +154,13 @@ bool given(const struct invocation *call, const char *option);
 /* Return an option's value, or the n-th (from 0) of a repeated option. NULL: not given. */
 const char *given_value(const struct invocation *call, const char *option);
 const char *given_nth(const struct invocation *call, const char *option, size_t n);
+/* Returns the checks that --force waives. A bare --force gives those that it stands for. */
+uint32_t forced_checks(const struct invocation *call);
+bool is_forced(const struct invocation *call, enum waivable_check check);
+/* Returns --force as an operation's argument. */
+struct force given_force(const struct invocation *call);
+/* Returns an option's line of help. */
+const char *option_help(struct arena *arena, const struct option_spec *spec);
 
 /* Returns NULL if no command has this name. */
 const struct command *command_find(const char *name);

@@ -50,6 +50,8 @@ static void print_synopsis(const struct command *command)
 
 static void print_options(const struct option_spec *options, size_t nr)
 {
+	_cleanup_arena_ struct arena arena = {};
+
 	for (size_t i = 0; i < nr; i++) {
 		char form[64], letter[] = "    ";
 
@@ -58,7 +60,8 @@ static void print_options(const struct option_spec *options, size_t nr)
 		option_form(&options[i], form, sizeof(form));
 		if (options[i].letter)
 			snprintf(letter, sizeof(letter), "-%c, ", options[i].letter);
-		printf("  %s%-*s %s\n", letter, OPTION_WIDTH, form, options[i].help);
+		printf("  %s%-*s %s\n", letter, OPTION_WIDTH, form,
+		       option_help(&arena, &options[i]));
 	}
 }
 

@@ -82,12 +82,14 @@ static void print_option_form(const struct option_spec *spec, const char *font)
 
 static void print_option(const struct option_spec *spec)
 {
+	_cleanup_arena_ struct arena arena = {};
+
 	printf(".TP\n.B ");
 	if (spec->letter)
 		printf("\\-%c, ", spec->letter);
 	print_option_form(spec, "\\fR");
 	putchar('\n');
-	print_man_text(spec->help);
+	print_man_text(option_help(&arena, spec));
 	if (spec->required)
 		printf("; needed");
 	if (spec->repeats)
@@ -188,6 +190,18 @@ static void print_reasons(void)
 		printf("%s.\nAdvice: ", reason_texts[i].help);
 		print_man_line(reason_texts[i].advice);
 	}
+}
+
+static void print_man_checks(void)
+{
+	puts(".SH CHECKS\n"
+	     "A refusal that an operator can override names its check, as in\n"
+	     ".BR \\-\\-force=assertion .\n"
+	     "That option waives this check alone; separate several names with commas.\n"
+	     "Without a name, it waives the checks that the command's help lists first.\n"
+	     "These include the lockout check only if the command has no other.");
+	for (size_t i = 0; i < NR_CHECKS; i++)
+		print_tagged(".B", check_infos[i].name, check_infos[i].help);
 }
 
 static void print_man_problems(void)
@@ -299,6 +313,7 @@ enum exit_status print_man_page(void)
 	     "They may come before or after the command.");
 	for (size_t i = 0; i < nr_global_options; i++)
 		print_option(&global_options[i]);
+	print_man_checks();
 	fputs(man_conclusion, stdout);
 	for (size_t i = 0; i < nr_help_topics; i++)
 		print_topic_page(&help_topics[i]);

@@ -92,7 +92,18 @@ static const struct option_spec host_options[] = {HOST_OPTION};
 #define WHERE_OPTION \
 	TEXT_OPTION("--where", "FILTER", "only these JSON entries: service=S3,region=eu-*")
 
-#define REASON_OPTION  TEXT_OPTION("--reason", "TEXT", "why, for the listings and the audit log")
-#define LOCKOUT_OPTION {.name = "--force", .help = "make the change even if it may lock a host out"}
+#define REASON_OPTION TEXT_OPTION("--reason", "TEXT", "why, for the listings and the audit log")
+
+/* --force, for the checks that it waives even without a name, and for those that need their name.
+ * The operation's handler must make the same distinction, see libdfw/model/checks.h. */
+#define FORCE_OPTION(bare, named_only)    \
+	{.name = "--force",               \
+	 .argument = "[CHECK]",           \
+	 .help = "waive a check",         \
+	 .open = "",                      \
+	 .checks = (bare) | (named_only), \
+	 .bare_checks = (bare),           \
+	 .repeats = true}
+#define LOCKOUT_OPTION FORCE_OPTION(CHECK_LOCKOUT, 0)
 
 #endif

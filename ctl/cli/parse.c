@@ -153,11 +153,34 @@ static const char *spell_word(struct argv_parser *parser, enum completion kind, 
 	return word;
 }
 
+/* Parses --force. The next word is its value only if it names checks of the command. */
+static enum exit_status take_force(struct argv_parser *parser, const struct option_spec *spec,
+				   const char *value)
+{
+	struct invocation *call = parser->call;
+	_cleanup_arena_ struct arena arena = {};
+	uint32_t checks;
+
+	if (!value && parser->next < parser->argc &&
+	    checks_parse(parser->argv[parser->next]) & spec->checks)
+		value = parser->argv[parser->next++];
+	call->options[call->nr_options++] = (struct given_option){.spec = spec, .value = value};
+	if (!value)
+		return EXIT_DONE;
+	checks = checks_parse(value);
+	if (!checks || checks & ~spec->checks)
+		return input_error("%s: '%s' is not among the checks of this command: %s",
+				   spec->name, value, checks_text(&arena, spec->checks));
+	return EXIT_DONE;
+}
+
 static enum exit_status take_option(struct argv_parser *parser, const struct option_spec *spec,
 				    const char *value)
 {
 	struct invocation *call = parser->call;
 
+	if (spec->checks)
+		return take_force(parser, spec, value);
 	if (spec->argument && !value) {
 		const char *next = parser->next < parser->argc ? parser->argv[parser->next] : NULL;
 

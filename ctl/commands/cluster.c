@@ -194,8 +194,7 @@ const struct command cluster_status_command = {
 
 static const struct option_spec takeover_options[] = {
 	HOST_OPTION,
-	{.name = "--force",
-	 .help = "even if a live host has a generation that this host cannot fetch"},
+	FORCE_OPTION(CHECK_NEWER_POLICY, 0),
 };
 
 const struct command cluster_takeover_command = {

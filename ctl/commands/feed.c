@@ -126,7 +126,7 @@ static int replace_list(struct feed_job *job, const struct prefix_list *list)
 	const struct members_change change = {
 		.name = arena_printf(job->arena, "%s@%s", job->feed.group, job->name),
 		.members = encode_prefixes(job->arena, list),
-		.force = given(job->call, "--force")};
+		.force = {forced_checks(job->call)}};
 	const struct group_add_arguments request = {.common.change = change, .replace = true};
 	_cleanup_json_ json_t *reply = NULL, *unused = NULL;
 	struct members_result result;
@@ -289,13 +289,13 @@ static const struct option_spec feed_add_options[] = {
 	WHERE_OPTION,
 	VALUE_OPTION("--except", "ADDRESS", check_addresses, "leave these out", .repeats = true),
 	DURATION_OPTION("--every", "DURATION", "the time between downloads (6h)"),
-	{.name = "--force", .help = "accept this list even if it covers a vport or a host"},
+	FORCE_OPTION(CHECK_COVERED_VPORT, CHECK_LOCKOUT),
 };
 
 static const struct option_spec feed_update_options[] = {
 	{.name = "--due", .help = "only if it is time, as dfw-feeds@.timer does"},
 	{.name = "--accept", .help = "apply a list whose size has changed sharply"},
-	LOCKOUT_OPTION,
+	FORCE_OPTION(CHECK_COVERED_VPORT, CHECK_LOCKOUT),
 };
 static const struct option_spec feed_del_options[] = {LOCKOUT_OPTION};
 

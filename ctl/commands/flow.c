@@ -299,8 +299,7 @@ static const struct option_spec flow_kill_options[] = {
 	FILTER_OPTIONS,
 	{.name = "--host", .argument = "HOST", .help = "only on that host", .check = check_vport},
 	{.name = "--everywhere", .help = "on all hosts (the default)", .rare = true},
-	{.name = "--force",
-	 .help = "end every flow of every vport, if no other option selects flows"},
+	FORCE_OPTION(CHECK_ALL_FLOWS, 0),
 };
 
 const struct command flow_list_command = {

@@ -255,7 +255,7 @@ static enum exit_status send_sorted_members(const struct invocation *call,
 		.common.change.name = members_name(call, &arena),
 		.common.change.members = encode_prefixes(&arena, list),
 		.common.change.reason = given_value(call, "--reason"),
-		.common.change.force = given(call, "--force"),
+		.common.change.force = given_force(call),
 		.common.everywhere = given(call, "--everywhere"),
 		.common.dry_run = given(call, "--dry-run"),
 		.replace = given(call, "--replace"),
@@ -393,8 +393,6 @@ static enum exit_status run_group_change(const struct invocation *call)
 		 .check = check_addresses,                                                        \
 		 .repeats = true},                                                                \
 		{.name = "--dry-run", .help = "check and count, but change nothing"},             \
-		{.name = "--force",                                                               \
-		 .help = "make the change even if it may lock a host out, or blocks a vport"},    \
 		{.name = "--follow",                                                              \
 		 .help = "read the standard input until it ends, and apply lines as they "        \
 			 "come"},                                                                 \
@@ -408,10 +406,11 @@ static enum exit_status run_group_change(const struct invocation *call)
 		.rare = true                                                                      \
 	}
 
-static const struct option_spec group_options[] = {MEMBER_OPTIONS};
+static const struct option_spec group_options[] = {MEMBER_OPTIONS, LOCKOUT_OPTION};
 
 static const struct option_spec group_add_options[] = {
 	MEMBER_OPTIONS,
+	FORCE_OPTION(CHECK_COVERED_VPORT, CHECK_LOCKOUT),
 	REASON_OPTION,
 	DURATION_OPTION(
 		"--for", "DURATION",
@@ -507,10 +506,11 @@ const struct command block_command = {
 		   "show dfw-blocked` lists the blocked addresses. For fail2ban there is an action "
 		   "in /usr/share/dfw/fail2ban.\n"
 		   "A new block that covers an address of a vport on any host names the vport, and "
-		   "needs --force. Published lists often contain the private ranges: leave yours "
+		   "needs --force=covered-vport. Published lists often contain the private ranges: "
+		   "leave yours "
 		   "out with --except. `group add` describes the formats of --file.\n"
 		   "If hosts have vports of their own, a block that covers a host or a member of "
-		   "the cluster needs --force. The cluster's ports stay open even then.\n"
+		   "the cluster needs --force=lockout. The cluster's ports stay open even then.\n"
 		   "In a cluster the command blocks on all hosts, as `group add` does. Other hosts "
 		   "accept blocks only from an operator host, so that an intruder on one host "
 		   "cannot block addresses for all. Any other host blocks for its own vports and "

@@ -222,7 +222,7 @@ void policy_status_lines(struct table *table, uint32_t generation, int64_t confi
 static enum exit_status read_given_policy(const struct invocation *call, struct arena *arena,
 					  struct policy_check_arguments *arguments)
 {
-	arguments->force = given(call, "--force");
+	arguments->force = given_force(call);
 	return bundle_read(arena, given_argument(call), NULL, call->json, &arguments->bundle);
 }
 
@@ -521,13 +521,13 @@ static const struct option_spec policy_rollback_options[] = {
 	LOCKOUT_OPTION, DRY_RUN_OPTION};
 static const struct option_spec policy_history_options[] = {
 	TEXT_OPTION("--part", "TIER", "only the changes of the tenant's part of this tier")};
-static const struct option_spec stage_promote_options[] = {WRITE_OPTIONS, LOCKOUT_OPTION};
+static const struct option_spec stage_promote_options[] = {WRITE_OPTIONS, POLICY_FORCE_OPTION};
 static const struct option_spec policy_confirm_options[] = {WAIT_OPTION};
 static const struct option_spec policy_new_options[] = {
-	WRITE_OPTIONS, FORCE_OPTION, DRY_RUN_OPTION,
+	WRITE_OPTIONS, POLICY_FORCE_OPTION, DRY_RUN_OPTION,
 	TEXT_OPTION("--reclaim", "TIER", "delete the tenant's part of this tier; can be repeated",
 		    .repeats = true)};
-static const struct option_spec policy_check_options[] = {FORCE_OPTION};
+static const struct option_spec policy_check_options[] = {FORCE_OPTION(CHECK_EMPTY_POLICY, 0)};
 
 static const struct option_spec policy_show_options[] = {
 	{.name = "--json-model", .help = "the JSON form of the policy, as -j"},

@@ -24,10 +24,9 @@
 			"roll back after this time (60s, 5m) unless `policy confirm` is run"), \
 		TEXT_OPTION("--comment", "TEXT", "the reason, shown by `policy history`")
 
-#define FORCE_OPTION                                                                             \
-	{.name = "--force",                                                                      \
-	 .help = "accept an empty policy, a lockout, a broken assertion, or a host that cannot " \
-		 "read it"}
+#define POLICY_FORCE_OPTION                                                                        \
+	FORCE_OPTION(CHECK_ASSERTION | CHECK_EMPTY_POLICY | CHECK_TENANT_PART | CHECK_OTHER_HOSTS, \
+		     CHECK_LOCKOUT)
 
 #define VPORTS_OPTION \
 	FILE_OPTION("--vports", "take the vports from a file of `vport apply`, and ask no daemon")

@@ -215,18 +215,18 @@ static const struct option_spec rule_add_options[] = {
 	TEXT_OPTION("--after", "RULE", "put it after this rule"),
 	{.name = "--first", .help = "put it at the start of its tier (default tier: the first)"},
 	WRITE_OPTIONS,
-	LOCKOUT_OPTION,
+	POLICY_FORCE_OPTION,
 	DRY_RUN_OPTION,
 };
 
 static const struct option_spec rule_del_options[] = {
 	TEXT_OPTION("--tier", "TIER", "look only in this tier"),
 	WRITE_OPTIONS,
-	LOCKOUT_OPTION,
+	POLICY_FORCE_OPTION,
 	DRY_RUN_OPTION,
 };
 
-static const struct option_spec policy_edit_options[] = {WRITE_OPTIONS, FORCE_OPTION,
+static const struct option_spec policy_edit_options[] = {WRITE_OPTIONS, POLICY_FORCE_OPTION,
 							 DRY_RUN_OPTION};
 
 const struct command rule_add_command = {

@@ -103,7 +103,7 @@ static int leave_cluster(const struct dfw_context *context, struct arena *arena,
 {
 	const struct membership_change change = {.leaves = true};
 
-	if (!arguments->force &&
+	if (!is_waived(arguments->force, CHECK_LOCKOUT) &&
 	    operation_invoke(membership_check, context, arena, &change, result) == -ENOLINK)
 		return -ENOLINK;
 	failure_forget();

@@ -234,8 +234,7 @@ int64_t saved_policies_read(const char *instance, struct arena *arena,
 
 /* ---- Changes --------------------------------------------------------------------------------- */
 
-#define CLUSTER_TAKEOVER_ARGUMENTS_FIELDS(F) \
-	F(boolean, force, OPERATOR, "also if a live host has a generation that cannot be fetched")
+#define CLUSTER_TAKEOVER_ARGUMENTS_FIELDS(F) F(force, force, OPERATOR, FORCE_HELP)
 RECORD_DECLARE(cluster_takeover_arguments, CLUSTER_TAKEOVER_ARGUMENTS_FIELDS);
 
 #define CLUSTER_TAKEOVER_FIELDS(F)                     \
@@ -244,8 +243,7 @@ RECORD_DECLARE(cluster_takeover_arguments, CLUSTER_TAKEOVER_ARGUMENTS_FIELDS);
 	F(u32, generation, VIEWER, "the active generation")
 RECORD_DECLARE(cluster_takeover, CLUSTER_TAKEOVER_FIELDS);
 
-#define CLUSTER_LEAVE_ARGUMENTS_FIELDS(F) \
-	F(boolean, force, OPERATOR, "make the change even if it may lock a host out")
+#define CLUSTER_LEAVE_ARGUMENTS_FIELDS(F) F(force, force, OPERATOR, FORCE_HELP)
 RECORD_DECLARE(cluster_leave_arguments, CLUSTER_LEAVE_ARGUMENTS_FIELDS);
 
 OPERATION_DECLARE(cluster_takeover, cluster_takeover_arguments, cluster_takeover);

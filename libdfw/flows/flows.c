@@ -502,10 +502,11 @@ static int kill_flows(const struct dfw_context *context, struct arena *arena,
 	struct flow_kill_answers answers;
 	int r;
 
-	if (kills_all && !arguments->force && daemon_running(context->instance, DFWD) > 0)
+	if (kills_all && !is_waived(arguments->force, CHECK_ALL_FLOWS) &&
+	    daemon_running(context->instance, DFWD) > 0)
 		return fail_invalid("flow kill: this would end every connection of every VM; "
 				    "choose some by --vport, --addr, --port or another filter, or "
-				    "add --force");
+				    "add --force=all-flows");
 	r = filter_check(context->instance, &arguments->filter);
 	if (r < 0)
 		return r;

@@ -66,7 +66,7 @@ RECORD_DECLARE(flow_batch, FLOW_BATCH_FIELDS);
 
 #define FLOW_KILL_ARGUMENTS_FIELDS(F)                             \
 	F(filter_arguments, filter, TENANT, "", .embedded = true) \
-	F(boolean, force, OPERATOR, "end every flow, if no other argument selects flows")
+	F(force, force, OPERATOR, FORCE_HELP)
 RECORD_DECLARE(flow_kill_arguments, FLOW_KILL_ARGUMENTS_FIELDS);
 
 #define KILLED_FLOWS_FIELDS(F)                                                             \

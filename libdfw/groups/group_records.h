@@ -78,8 +78,7 @@ json_t *encode_prefixes(struct arena *arena, const struct prefix_list *list);
 	  .required = true)                                                                  \
 	F(i64, seconds, TENANT, "added members expire after this time")                      \
 	F(optional_string, reason, OPERATOR, "why they are added", .omit_empty = true)       \
-	F(boolean, force, OPERATOR,                                                          \
-	  "make the change even if it may lock a host out, or blocks a vport")
+	F(force, force, OPERATOR, FORCE_HELP)
 RECORD_DECLARE(members_change, MEMBERS_CHANGE_FIELDS);
 
 #define GROUP_CHANGE_ARGUMENTS_FIELDS(F)                                                      \

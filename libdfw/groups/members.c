@@ -238,8 +238,8 @@ static int replace_half(const struct dfw_context *context, struct update *update
 	struct members_result done;
 	int r;
 
-	/* Skip the lockout check for this half, since the replacement has passed it as a whole. */
-	update->arguments.change.force = true;
+	/* Skip the checks for this half, since the replacement has passed them as a whole. */
+	update->arguments.change.force.checks = CHECK_LOCKOUT | CHECK_COVERED_VPORT;
 	r = change_members(context, update, &done);
 	if (r < 0)
 		return r;

@@ -7,7 +7,7 @@
 
 #include <dfw/reason.h>
 
-#include "libdfw/encoding/record.h"
+#include "checks.h"
 
 /* What a field names (`.refers_to`), and so which of its values a tenant may see. */
 enum reference {

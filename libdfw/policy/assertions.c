@@ -76,7 +76,8 @@ int assertions_check_change(const char *instance, struct arena *arena, struct po
 {
 	const struct assertion_result_list results =
 		test_on_hosts(instance, arena, &(struct dated_policy){.bundle = change->whole});
-	const bool only_warns = change->options->force || change->options->dry_run;
+	const bool only_warns =
+		is_waived(change->options->force, CHECK_ASSERTION) || change->options->dry_run;
 	struct assertion_result_list before = {};
 
 	list_for_each (result, &results) {
@@ -90,8 +91,9 @@ int assertions_check_change(const char *instance, struct arena *arena, struct po
 		if (!before.nr && change->is_edit)
 			before = assertions_of_active(instance, arena);
 		if (!has_same_result(&before, result))
-			return fail_invalid("%s\nnothing was changed; --force overrides assertions",
-					    text);
+			return fail_invalid(
+				"%s\nnothing was changed; give --force=assertion if that is meant",
+				text);
 	}
 	return 0;
 }

@@ -58,7 +58,7 @@ static int check_policy(const struct dfw_context *context, struct arena *arena,
 
 	if (r < 0 && r != -EINVAL)
 		return policy_errors_fail(context, r, &errors);
-	if (r == 0 && policy_is_void(policy) && !arguments->force)
+	if (r == 0 && policy_is_void(policy) && !is_waived(arguments->force, CHECK_EMPTY_POLICY))
 		return fail_invalid("%s: " POLICY_VOID_TEXT, arguments->bundle.main);
 	*result = describe_policy_errors(arena, &errors);
 	if (r == 0 && policy_notes(policy, NULL, 0, &errors) == 0) {
@@ -203,6 +203,25 @@ bool rollout_is_incomplete(const struct policy_rollout *rollout)
 	return rollout->realised.set && !rollout->realised.value;
 }
 
+/* Whether the change skips a check that only new files and editors' changes undergo. */
+static bool skips_check(const struct dfw_context *context, const struct policy_change *change,
+			enum waivable_check check)
+{
+	if (context->view)
+		return false;
+	return !change->has_new_files || is_waived(change->options->force, check);
+}
+
+static bool skips_lockout_check(const struct policy_change *change)
+{
+	/* A confirmation shows that the operator still has access. */
+	if (change->update.confirms)
+		return true;
+	if (cause_is_rollback(change->update.author.cause))
+		return is_waived(change->options->force, CHECK_LOCKOUT);
+	return is_waived_by_name(change->options->force, CHECK_LOCKOUT);
+}
+
 /* Completes the request that makes a daemon write the change. */
 static void finish_update(const struct dfw_context *context, struct arena *arena,
 			  struct policy_change *change)
@@ -217,10 +236,9 @@ static void finish_update(const struct dfw_context *context, struct arena *arena
 	update->author.who = arena_strdup(arena, audit_user(context->user));
 	update->author.comment = options->comment;
 	update->author.by_editor = context->view != NULL;
-	update->force = SOME_BOOLEAN(!context->view && (!change->has_new_files || options->force));
+	update->force = SOME_BOOLEAN(skips_check(context, change, CHECK_EMPTY_POLICY));
 	update->confirm = options->confirm_s;
-	/* A confirmation shows that the operator still has access. */
-	update->allow_lockout = options->force || update->confirms;
+	update->allow_lockout = skips_lockout_check(change);
 }
 
 /* Waits up to `ms` until all active hosts have the generation, and lists them in its rollout. */
@@ -274,8 +292,8 @@ static int send_change(const struct dfw_context *context, struct arena *arena,
 	/* Check that the other hosts can accept the policy. A rollback skips this, since they may
 	 * be busy with a tenant's policy text. */
 	if (!cause_is_rollback(update->author.cause))
-		r = preflight_policy(context, arena, &change->whole, !update->force.value,
-				     &blockers);
+		r = preflight_policy(context, arena, &change->whole,
+				     !skips_check(context, change, CHECK_OTHER_HOSTS), &blockers);
 	if (r < 0)
 		return r;
 	r = operation_invoke(policy_publish, context, arena, update, &reply);
@@ -333,6 +351,16 @@ static void save_initial(const struct dfw_context *context, struct arena *arena)
 		failure_forget();
 }
 
+static int refuse_for_other_hosts(const struct dfw_context *context,
+				  const struct policy_errors *errors)
+{
+	const int r = policy_errors_fail(context, -EINVAL, errors);
+
+	return with_code(CODED(POLICY_ERRORS),
+			 fail(r, "%s; --force=other-hosts ignores the followers of other hosts",
+			      failure_text(r)));
+}
+
 /* Hosts have different followers' parts, so a change must parse both with and without them. */
 static int check_followers(const struct dfw_context *context, struct arena *arena,
 			   const struct policy_change *change)
@@ -342,17 +370,22 @@ static int check_followers(const struct dfw_context *context, struct arena *aren
 	_cleanup_policy_ struct policy *joined = NULL, *alone = NULL;
 	struct policy_bundle bundle = generation_in_force(&change->base)->bundle;
 	struct policy_bundle own = bundle_of_operator(arena, &change->whole);
+	const size_t nr_local_files = bundle.files.nr;
 	struct followed_part_list parts = {};
+	bool has_remote_parts;
 	int r;
 
-	if (!is_rollback && !change->options->force)
+	if (!is_rollback && !is_waived(change->options->force, CHECK_OTHER_HOSTS))
 		followed_parts_fetch(context, arena, &bundle);
+	has_remote_parts = bundle.files.nr > nr_local_files;
 	parts = followed_parts_and_those_of(arena, &parts, &bundle);
 	if (!parts.nr)
 		return 0;
 	own = bundle_take_parts(arena, &own, &change->whole, &change->update.parts);
 	bundle = bundle_with_followed(arena, &own, &parts);
 	r = bundle_parse_texts(&bundle, &joined, &errors);
+	if (r == -EINVAL && !context->view && has_remote_parts)
+		return refuse_for_other_hosts(context, &errors);
 	if (r == 0)
 		r = bundle_parse_texts(&own, &alone, &errors);
 	if (r == -EINVAL && !context->view)

@@ -281,10 +281,10 @@ int policy_change_check_tenants(struct arena *arena, struct policy_change *chang
 	broken = policy_new_fault(&(struct policy){}, after.policy);
 	if (broken && draft_open(&before, texts_before(change)) == 0)
 		broken = policy_new_fault(before.policy, after.policy);
-	if (broken && !change->options->force)
-		return fail_invalid(
-			"the part of tier %s would not build: %s; --force closes that tier",
-			broken->name, broken->fault);
+	if (broken && !is_waived(change->options->force, CHECK_TENANT_PART))
+		return fail_invalid("the part of tier %s would not build: %s; --force=tenant-part "
+				    "closes that tier",
+				    broken->name, broken->fault);
 	if (brings_operators_text(change))
 		warn_of_unused_text(arena, &own, &after, change);
 	return 0;

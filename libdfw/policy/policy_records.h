@@ -12,7 +12,7 @@
 
 #define POLICY_CHECK_ARGUMENTS_FIELDS(F)                       \
 	F(policy_bundle, bundle, TENANT, "", .embedded = true) \
-	F(boolean, force, VIEWER, "accept an empty policy")
+	F(force, force, VIEWER, FORCE_HELP)
 RECORD_DECLARE(policy_check_arguments, POLICY_CHECK_ARGUMENTS_FIELDS);
 
 #define POLICY_MESSAGE_FIELDS(F)                             \
@@ -36,16 +36,15 @@ OPERATION_DECLARE(policy_check, policy_check_arguments, policy_check_result);
 
 /* ---- Common to all changes ------------------------------------------------------------------- */
 
-#define WRITE_OPTIONS_FIELDS(F)                                                       \
-	F(boolean, force, VIEWER,                                                     \
-	  "accept an empty policy, a lockout, or a host that cannot read the policy") \
-	F(optional_string, comment, TENANT, "the reason, for `policy history`")       \
-	F(optional_i64, confirm_s, VIEWER,                                            \
-	  "roll back after so many seconds unless it is confirmed")                   \
-	F(optional_i64, wait_ms, TENANT,                                              \
-	  "wait so long until every active host enforces the policy")                 \
-	F(boolean, dry_run, TENANT, "change nothing, and return what would change")   \
-	F(optional_string, if_match, TENANT,                                          \
+#define WRITE_OPTIONS_FIELDS(F)                                                     \
+	F(force, force, VIEWER, FORCE_HELP)                                         \
+	F(optional_string, comment, TENANT, "the reason, for `policy history`")     \
+	F(optional_i64, confirm_s, VIEWER,                                          \
+	  "roll back after so many seconds unless it is confirmed")                 \
+	F(optional_i64, wait_ms, TENANT,                                            \
+	  "wait so long until every active host enforces the policy")               \
+	F(boolean, dry_run, TENANT, "change nothing, and return what would change") \
+	F(optional_string, if_match, TENANT,                                        \
 	  "change nothing unless this is the ETag of the active policy")
 RECORD_DECLARE(write_options, WRITE_OPTIONS_FIELDS);
 

@@ -84,7 +84,7 @@ static void add_blocker(struct arena *arena, struct host_blocker_list *blockers,
 
 static int refuse_policy(const struct host_blocker_list *blockers)
 {
-	fail(-EINVAL, "nothing was changed; --force lets the other hosts go ahead");
+	fail(-EINVAL, "nothing was changed; --force=other-hosts lets the other hosts go ahead");
 	list_for_each (blocker, blockers)
 		fail(-EINVAL, "%s\nhost %s: %s", failure_text(-EINVAL), blocker->host,
 		     blocker->text);

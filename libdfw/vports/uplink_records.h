@@ -36,7 +36,7 @@ RECORD_DECLARE(uplink_change, UPLINK_CHANGE_FIELDS);
 
 #define UPLINK_DEL_ARGUMENTS_FIELDS(F)                                    \
 	F(string, name, OPERATOR, "its network device", .required = true) \
-	F(boolean, force, OPERATOR, "even if a guard then blocks the device")
+	F(force, force, OPERATOR, FORCE_HELP)
 RECORD_DECLARE(uplink_del_arguments, UPLINK_DEL_ARGUMENTS_FIELDS);
 
 #define UPLINK_DELETION_FIELDS(F) F(string, deleted, VIEWER, "name of the uplink")

@@ -261,7 +261,7 @@ RECORD_DECLARE(vport_name_arguments, VPORT_NAME_ARGUMENTS_FIELDS);
 	F(optional_string, if_match, TENANT,                                                   \
 	  "change nothing unless this is the ETag of the vport")                               \
 	F(boolean, tenant_etag, OPERATOR, "that ETag covers only the fields that tenants see") \
-	F(boolean, force, OPERATOR, "risk a lockout, or take a device with the host's own traffic")
+	F(force, force, OPERATOR, FORCE_HELP)
 RECORD_DECLARE(vport_target, VPORT_TARGET_FIELDS);
 
 /* Maps the key of a tag to its new value, or to NULL if it is to be removed. */
@@ -358,13 +358,13 @@ struct vport_document {
 TYPE_DECLARE(vport_document, struct vport_document);
 LIST_DECLARE(vport_document);
 
-#define VPORT_APPLY_ARGUMENTS_FIELDS(F)                                                            \
-	F(vport_document_list, vports, OPERATOR,                                                   \
-	  "as vport-add takes them; \"host\" places a new one", .required = true)                  \
-	F(boolean, prune, OPERATOR, "delete the host's vports that are not in the list")           \
-	F(boolean, dry_run, OPERATOR, "only return the changes")                                   \
-	F(boolean, force, OPERATOR, "risk a lockout, or take devices with the host's own traffic") \
-	F(optional_string, if_match, OPERATOR,                                                     \
+#define VPORT_APPLY_ARGUMENTS_FIELDS(F)                                                  \
+	F(vport_document_list, vports, OPERATOR,                                         \
+	  "as vport-add takes them; \"host\" places a new one", .required = true)        \
+	F(boolean, prune, OPERATOR, "delete the host's vports that are not in the list") \
+	F(boolean, dry_run, OPERATOR, "only return the changes")                         \
+	F(force, force, OPERATOR, FORCE_HELP)                                            \
+	F(optional_string, if_match, OPERATOR,                                           \
 	  "change nothing unless this is the ETag of the list's only vport")
 RECORD_DECLARE(vport_apply_arguments, VPORT_APPLY_ARGUMENTS_FIELDS);
 

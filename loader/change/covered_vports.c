@@ -103,7 +103,7 @@ int covered_vports_refuse(struct arena *arena, const char *group,
 				     covered->nr - NAMED_VPORTS_MAX);
 	return fail(-ENOLINK,
 		    "the %s%s. Nothing was changed; leave your own networks out "
-		    "with --except, or give --force",
+		    "with --except, or give --force=covered-vport",
 		    policy_members_are_blocks(group) ? "block would cut off" : "list covers",
 		    names);
 }

@@ -153,17 +153,18 @@ static void check_link_mac(const struct link_event *link, void *data)
 		return;
 	for (size_t i = 0; i < spec->nr_macs && check->r == 0; i++)
 		if (memcmp(spec->macs[i].bytes, link->mac, sizeof(link->mac)) == 0) {
-			check->r = fail(-EINVAL,
-					"mac %s: device %s of this host has it. Give the MAC of "
-					"the VM's network card, as the VM sees it",
-					mac_format(link->mac, text), link->name);
+			check->r = fail(
+				-EINVAL,
+				"mac %s: device %s of this host has it. Give the MAC of "
+				"the VM's network card, as the VM sees it, or --force=wrong-device",
+				mac_format(link->mac, text), link->name);
 		}
 	if (check->r == 0 && !spec->found && !spec_names_device(spec) && link_shows_guest(link) &&
 	    strcmp(link->name, spec->dev) == 0) {
 		check->r = fail(-EINVAL,
 				"dev: %s is the tap of a VM whose MAC ends as %s does, which is "
 				"not a MAC of this vport. Correct --mac, or leave --dev out: the "
-				"tap is found by the MAC",
+				"tap is found by the MAC. --force=wrong-device accepts it",
 				spec->dev, mac_format(link->mac, text));
 	}
 }
@@ -214,7 +215,7 @@ int device_check_guest(const struct vports *vports, const char *name)
 		return 0;
 	return fail(-EINVAL,
 		    "dev: %s %s: as a vport it would lock out the host. If a VM really is behind "
-		    "the device, add --force",
+		    "the device, add --force=wrong-device",
 		    name, why);
 }
 

@@ -133,11 +133,11 @@ static int check_entry(struct realised *realised, const struct vport_list *list,
 		r = vport_must_be_ours(realised->instance, plan->vport);
 	/* A list sent by another host may predate a migration, or mean another VM of the same
 	 * name. */
-	if (r == 0 && list->forwarded && !list->request->force && plan->vport &&
-	    plan->vport->ifindex && !is_same_guest(plan->spec, plan->vport->spec))
+	if (r == 0 && list->forwarded && !is_waived(list->request->force, CHECK_RUNNING_VM) &&
+	    plan->vport && plan->vport->ifindex && !is_same_guest(plan->spec, plan->vport->spec))
 		r = fail(-EEXIST,
 			 "vport %s filters a running VM on %s of another host, and the list has "
-			 "another device or MAC: correct the list, or give --force",
+			 "another device or MAC: correct the list, or give --force=running-vm",
 			 plan->spec->name, plan->vport->spec->dev);
 	if (r == 0 && plan->vport)
 		r = vport_may_change(plan->vport, plan->spec);
@@ -145,7 +145,8 @@ static int check_entry(struct realised *realised, const struct vport_list *list,
 		r = vports_conflict(realised->vports, plan->spec, plan->vport);
 	if (r == 0)
 		r = device_check(plan->spec);
-	if (r == 0 && !list->request->force && !spec_is_host(plan->spec))
+	if (r == 0 && !is_waived(list->request->force, CHECK_WRONG_DEVICE) &&
+	    !spec_is_host(plan->spec))
 		r = device_check_guest(realised->vports, plan->spec->dev);
 	return r;
 }
@@ -336,7 +337,7 @@ int vports_apply(struct devices *devices, const struct vport_list *list, struct 
 	_cleanup_plans_ struct plans plans = {};
 	int r = make_plans(devices->editor, list, &plans);
 
-	if (r == 0 && !list->request->force)
+	if (r == 0 && !is_waived_by_name(list->request->force, CHECK_LOCKOUT))
 		r = check_lockout(devices->editor, &plans);
 	if (r < 0)
 		return r;

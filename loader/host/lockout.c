@@ -36,8 +36,8 @@ static const char *remedy(const struct check *check)
 	if (check->after.change->unattended)
 		return "correct the platform's rules, or set a management address";
 	if (check->after.change->policy)
-		return "try it with --confirm 2m, or give --force";
-	return "give --force if that is meant";
+		return "try it with --confirm 2m, or give --force=lockout";
+	return "give --force=lockout if that is meant";
 }
 
 /* `from` and `to` describe the ends of the connection that the change would deny. */

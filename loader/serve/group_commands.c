@@ -26,14 +26,16 @@ static int check_lockout(const struct dfwd *d, struct arena *arena,
 {
 	const struct proposed_change proposed = {
 		.group = change->name, .members = list, .action = action};
-	int r;
+	bool skips_lockout = is_waived_by_name(change->force, CHECK_LOCKOUT);
+	int r = 0;
 
+	if (action == MEMBERS_REMOVE)
+		skips_lockout = is_waived(change->force, CHECK_LOCKOUT);
 	if (action != MEMBERS_REMOVE && must_spare_vports(change->name))
 		*covered = covered_vports_after(&d->editor, arena, change->name, list);
-	if (change->force)
-		return 0;
-	r = lockout_check(&d->editor, &proposed);
-	if (r == 0 && covered->nr)
+	if (!skips_lockout)
+		r = lockout_check(&d->editor, &proposed);
+	if (r == 0 && covered->nr && !is_waived(change->force, CHECK_COVERED_VPORT))
 		return covered_vports_refuse(arena, change->name, covered);
 	return r;
 }

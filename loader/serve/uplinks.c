@@ -74,7 +74,7 @@ static int delete_uplink(const struct dfwd_request *request, struct arena *arena
 	int r = find_uplink(request->d, arguments->name, &uplink);
 
 	(void)arena;
-	if (r == 0 && !arguments->force)
+	if (r == 0 && !is_waived(arguments->force, CHECK_LOCKOUT))
 		r = bridge_guard_check_lockout(&request->d->bridge_guard,
 					       &request->d->instance.config, uplink);
 	if (r < 0)

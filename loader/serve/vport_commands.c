@@ -76,7 +76,7 @@ static int check_guest(const struct edit *edit, const struct vport_spec *spec)
 	const struct vport_update *update = &edit->arguments->update;
 	int r = 0;
 
-	if (edit->arguments->target.force || spec_is_host(spec))
+	if (is_waived(edit->arguments->target.force, CHECK_WRONG_DEVICE) || spec_is_host(spec))
 		return 0;
 	if (update->dev && update->dev[0])
 		r = device_check_guest(&edit->d->vports, update->dev);
@@ -161,7 +161,8 @@ static int add_checked_vport(const struct edit *edit, struct vport_spec **spec)
 	if (r == 0)
 		r = remote_vports_conflict(&d->realised.remote, *spec, NULL);
 	/* A VM that has moved runs here already. A refusal would leave it without a vport. */
-	if (r == 0 && !arguments->moved && !arguments->target.force)
+	if (r == 0 && !arguments->moved &&
+	    !is_waived_by_name(arguments->target.force, CHECK_LOCKOUT))
 		r = lockout_check_vport(&d->editor, NULL, *spec);
 	if (r < 0)
 		return r;
@@ -255,7 +256,7 @@ static int set_checked_vport(const struct edit *edit, struct vport *vport, struc
 		r = check_guest(edit, *spec);
 	if (r == 0)
 		r = remote_vports_conflict(&d->realised.remote, *spec, vport->spec);
-	if (r == 0 && !edit->arguments->target.force)
+	if (r == 0 && !is_waived_by_name(edit->arguments->target.force, CHECK_LOCKOUT))
 		r = lockout_check_vport(&d->editor, vport->spec, *spec);
 	if (r < 0)
 		return r;
@@ -399,7 +400,7 @@ static int set_quarantine(const struct dfwd_request *request, struct arena *aren
 	result->name = target->name;
 	result->quarantined = on;
 	result->changed = spec_is_quarantined(vport->spec) != on;
-	if (result->changed && !target->force)
+	if (result->changed && !is_waived(target->force, CHECK_LOCKOUT))
 		r = check_quarantine(d, vport, on);
 	if (r < 0 || target->dry_run)
 		return r;
@@ -476,7 +477,7 @@ static int delete_checked_vport(const struct dfwd_request *request,
 	struct dfwd *d = request->d;
 	int r = vport_must_be_ours(&d->instance, vport);
 
-	if (r == 0 && !target->force)
+	if (r == 0 && !is_waived(target->force, CHECK_LOCKOUT))
 		r = lockout_check_vport(&d->editor, vport->spec, NULL);
 	if (r < 0 || target->dry_run)
 		return r;

@@ -224,7 +224,7 @@ static bool is_refused(const char *command)
 static void empty_group(const char *group)
 {
 	_cleanup_free_ char *arguments =
-		host_text("'name':'%s','members':[],'replace':true,'force':true", group);
+		host_text("'name':'%s','members':[],'replace':true,'force':['lockout']", group);
 
 	CHECK(say(call("group-add", arguments)));
 }
@@ -235,21 +235,22 @@ static void set_up(const struct site *site)
 
 	on(0);
 	CHECK(writes(POLICY_FILE, site->policy) &&
-	      does("policy apply --force " POLICY_FILE " --wait"));
+	      does("policy apply --force=lockout " POLICY_FILE " --wait"));
 	for (size_t i = 0; i < ARRAY_SIZE(groups); i++)
 		empty_group(groups[i]);
 	if (site->group)
 		CHECK(say(ctl("group add %s 10.77.0.200", site->group)));
 	for (int i = 0; i < HOSTS; i++) {
-		_cleanup_free_ char *arguments = host_text("'name':'hv%d','tags':{'role':'host'},'"
-							   "networks':[],'confirm':0,'force':true",
-							   i);
+		_cleanup_free_ char *arguments =
+			host_text("'name':'hv%d','tags':{'role':'host'},'"
+				  "networks':[],'confirm':0,'force':['lockout']",
+				  i);
 
 		CHECK(say(call("vport-set", arguments)));
 	}
 	on(1);
 	CHECK(say(call("vport-apply",
-		       "'force':true,'vports':[{" JUMP_VPORT ",'tags':{'role':'jump'}}]")));
+		       "'force':['lockout'],'vports':[{" JUMP_VPORT ",'tags':{'role':'jump'}}]")));
 	/* A new vport is held until dfwsyncd has made this host its owner. */
 	CHECK(soon_shows("unquarantine jump", ""));
 	CHECK(say(all_follow("")));
@@ -321,7 +322,9 @@ static void test_blocks(void)
 		set_up(&sites[0]);
 		CHECK(is_refused("block 10.0.0.0/8"));
 		CHECK(!call("group-add", MEMBER("dfw-blocked", "10.77.0.2") ",'dry_run':true"));
-		CHECK(does("block 10.0.0.0/8 --force"));
+		CHECK(is_refused("block 10.0.0.0/8 --force"));
+		CHECK(fails("block 10.0.0.0/8 --force=lockout", 2, "--force=covered-vport"));
+		CHECK(does("block 10.0.0.0/8 --force=lockout,covered-vport"));
 		CHECK(!logs_in(DESK) && cluster_is_open());
 		dfwctl("doctor");
 		CHECK(or_show(has_words(printed, "h1 at 10.77.0.2 is blocked"), "doctor"));
@@ -389,9 +392,36 @@ static void test_policies(void)
 		CHECK(is_refused("quarantine jump") && does("quarantine jump --force"));
 		CHECK(!logs_in(JUMP_VM) && does("unquarantine jump"));
 		settle();
-		CHECK(is_refused("rule del ssh") && does("rule del ssh --force --wait"));
+		CHECK(is_refused("rule del ssh") && does("rule del ssh --force lockout --wait"));
 		CHECK(!logs_in(JUMP_VM) && does("policy rollback --wait") && logs_in(JUMP_VM));
 		CHECK(is_refused("policy rollback 1") && does("policy rollback 1 --force --wait"));
+	}
+	TEST("--force waives only the check that it names, and never the lockout check in passing")
+	{
+		static const char *const steps[][2] = {
+			{"", "--force=assertion"},
+			{"--force=lockout", "--force=assertion"},
+			{"--force=assertion", "--force=lockout"},
+			{"--force", "--force=lockout"},
+			{"--force=all-flows", "not among the checks*lockout, assertion"},
+			{"--force=", "not among the checks"},
+		};
+
+		set_up(&sites[1]);
+		CHECK(writes(POLICY_FILE,
+			     CLOSED "assert allow in to tag role=jump service telnet\n"));
+		for (size_t i = 0; i < ARRAY_SIZE(steps); i++) {
+			_cleanup_free_ char *command =
+				host_text("policy apply %s " POLICY_FILE, steps[i][0]);
+
+			CHECK(fails(command, 2, steps[i][1]) && logs_in(DESK));
+			on(0);
+		}
+		CHECK(!call("rule-del", "'rule':'ssh','force':true") && logs_in(DESK));
+		on(0);
+		CHECK(does(
+			"policy apply --force assertion --force=lockout --wait 30 " POLICY_FILE));
+		CHECK(!logs_in(DESK));
 	}
 	TEST("a change during a commit-confirm must keep the way back open")
 	{
@@ -406,7 +436,7 @@ static void test_policies(void)
 	{
 		set_up(&sites[1]);
 		CHECK(say(all_follow("tier f { x: allow in from 10.77.0.222, 10.77.0.223 }")));
-		CHECK(does("rule del ssh --force --wait"));
+		CHECK(does("rule del ssh --force lockout --wait"));
 		CHECK(say(all_follow("tier f { x: allow in from 10.77.0.222 }")));
 		CHECK(!all_follow(""));
 		CHECK(say(strstr(said, "risk of a lockout")) && logs_in(STRANGER));
@@ -495,7 +525,8 @@ static void test_membership(void)
 	{
 		CHECK(writes(POLICY_FILE,
 			     CLOSED "ssh: allow in service ssh applied-to tag dfw-host=alone"));
-		CHECK(does("policy apply --force " POLICY_FILE) && reaches_host(DESK, 2, 22));
+		CHECK(does("policy apply --force=lockout " POLICY_FILE) &&
+		      reaches_host(DESK, 2, 22));
 		CHECK(is_refused("cluster init --name h2 --address 10.77.0.3"));
 	}
 	TEST("a host that joins a cluster whose policy locks it out returns to monitor mode")
@@ -517,7 +548,7 @@ static void test_membership(void)
 		on(0);
 		CHECK(is_refused("cluster revoke h1") && is_refused("cluster forget h1"));
 		CHECK(does("cluster revoke h3") && reaches_host(JUMP_VM, 0, 22));
-		CHECK(does("cluster revoke h1 --force"));
+		CHECK(does("cluster revoke h1 --force=lockout"));
 		settle();
 		CHECK(!reaches_host(JUMP_VM, 0, 22));
 	}

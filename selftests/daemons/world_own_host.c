@@ -156,7 +156,8 @@ static const struct {
 
 static bool forces(const char *policy)
 {
-	return writes(POLICY_FILE, policy) && does("policy apply --force " POLICY_FILE);
+	return writes(POLICY_FILE, policy) &&
+	       does("policy apply --force=lockout,empty-policy " POLICY_FILE);
 }
 
 static bool is_refused(const char *command, const char *words)

@@ -65,7 +65,8 @@ blocks() {
     printf '%s\n' 198.51.100.7 "${HOST_ADDRESS[b]}" 198.51.100.8 >"$TMP/bans"
     refuses 1 "risk of a lockout" block_bans &&
         says 'map(.member) == ["198.51.100.7", "198.51.100.8"]' b group show dfw-blocked &&
-        runs a block --force 10.0.0.0/8 && closed "$A" "${HOST_ADDRESS[b]}" 22 &&
+        runs a block --force=lockout,covered-vport 10.0.0.0/8 &&
+        closed "$A" "${HOST_ADDRESS[b]}" 22 &&
         opens "$A" "${HOST_ADDRESS[b]}" 2379 &&
         says 'any(.name == "host-blocked")' b doctor &&
         runs a unblock 10.0.0.0/8 && opens "$A" "${HOST_ADDRESS[b]}" 22
@@ -112,8 +113,9 @@ it "an operator confirms from another host" confirms
 
 reboots() {
     host_die b && rm -r "/sys/fs/bpf/dfw/${HOST_INSTANCE[b]}" &&
-        apply_on a --force < <(policy "more: allow in from hosts service tcp 23") && host_rise b &&
-        cluster_whole && listen "$B" 23 && until_true 30 opens "$A" "${HOST_ADDRESS[b]}" 23 &&
+        apply_on a --force=lockout < <(policy "more: allow in from hosts service tcp 23") &&
+        host_rise b && cluster_whole && listen "$B" 23 &&
+        until_true 30 opens "$A" "${HOST_ADDRESS[b]}" 23 &&
         closed "$A" "${HOST_ADDRESS[b]}" 22
 }
 it "after a boot a host comes back, and takes the policy that it has missed" reboots

@@ -204,9 +204,10 @@ from_bridge() {
     } | sort
 }
 random_policy() {
-    apply_with --force < <("${TOOL[@]}" policy "$1") &&
-        quiet group add added 10.77.0.200 --force &&
-        quiet vport set me --mode enforce --confirm 0 --force && from_bridge >"$TMP/expected" &&
+    apply_with --force --force=lockout < <("${TOOL[@]}" policy "$1") &&
+        quiet group add added 10.77.0.200 --force=lockout &&
+        quiet vport set me --mode enforce --confirm 0 --force=lockout &&
+        from_bridge >"$TMP/expected" &&
         sed "s|dfw-$ID/boot|copy|" "$STATE/guard.nft" >"$TMP/copy.nft" &&
         quiet vport set me --mode monitor && in_host nft -f "$TMP/copy.nft" && agrees from_bridge &&
         in_host nft delete table inet copy

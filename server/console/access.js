@@ -30,7 +30,8 @@ async function changeBlocks(operation, values, verb) {
   return `${text}.`;
 }
 
-// A block that covers a VM or a host is refused with their names, and can then be forced.
+// A block that covers a VM or a host is refused with their names. Each refusal names its check,
+// which the user can then waive.
 async function addBlocks(force) {
   const {address, seconds} = block;
   try {
@@ -45,7 +46,8 @@ async function addBlocks(force) {
       'Blocked',
     );
   } catch (error) {
-    if (error.code === 'lockout') block.refused = address;
+    const check = /--force=([a-z-]+)/.exec(error.message)?.[1];
+    if (check) Object.assign(block, {refused: address, force: [...force, check]});
     throw error;
   }
 }
@@ -61,7 +63,7 @@ export function blocksTab() {
     h('p.dim', 'A block takes effect immediately on all hosts, ahead of all rules.'),
     may('group-add') &&
       form(
-        () => addBlocks(null),
+        () => addBlocks([]),
         h(
           'div.inline',
           textInput(block, 'address', 'Address or prefix', {required: true}),
@@ -73,7 +75,7 @@ export function blocksTab() {
     block.refused === block.address &&
       h(
         'p',
-        action('danger', 'Block anyway', () => addBlocks(true)),
+        action('danger', 'Block anyway', () => addBlocks(block.force)),
       ),
     answer(query('group-show', {name: BLOCKED}), rows => [
       table(

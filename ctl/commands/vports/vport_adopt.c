@@ -112,10 +112,10 @@ static enum exit_status add_adopted_vports(const struct invocation *call, json_t
 
 	if (status != EXIT_DONE)
 		return status;
-	if (!json_number(dfwd, "generation") && !given(call, "--force"))
+	if (!json_number(dfwd, "generation") && !is_forced(call, CHECK_EMPTY_POLICY))
 		return input_error("vport adopt: there is no policy yet, so these machines "
 				   "would be cut off; run `dfwctl policy apply` first, or give "
-				   "--force");
+				   "--force=empty-policy");
 	ctl_call(&here, "vport-apply", json_pack("{s:O}", "vports", vports), &reply);
 	return take_call_reply(call, reply, result);
 }
@@ -167,7 +167,7 @@ static enum exit_status run_vport_adopt(const struct invocation *call)
 
 static const struct option_spec vport_adopt_options[] = {
 	{.name = "--yes", .letter = 'y', .help = "add the vports without asking"},
-	{.name = "--force", .help = "add them even without a policy, which cuts the machines off"},
+	FORCE_OPTION(CHECK_EMPTY_POLICY, 0),
 	{.name = "--network",
 	 .argument = "NAME",
 	 .help = "the network of all these vports",

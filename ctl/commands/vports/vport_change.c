@@ -268,8 +268,8 @@ static bool may_cut_off(const struct invocation *call)
 	const struct dfw_context context = context_of(call);
 	_cleanup_json_ json_t *reply = NULL;
 
-	if (given(call, "--force") || given(call, "--type") || call->json || !input_person() ||
-	    !device || context.host || remote_api_in_use() || !is_used(device) ||
+	if (is_forced(call, CHECK_EMPTY_POLICY) || given(call, "--type") || call->json ||
+	    !input_person() || !device || context.host || remote_api_in_use() || !is_used(device) ||
 	    ctl_call(&context, "dfwd-status", NULL, &reply) != DFW_DONE ||
 	    json_number(json_object_get(reply, "result"), "generation"))
 		return true;
@@ -457,10 +457,6 @@ RESULT_PRINTER(vport_del, print_deleted_vport);
 	 .completion = COMPLETE_##completes,                                                       \
 	 use##_##shape(kind, needed)},
 
-#define FORCE_DEVICE        \
-	{.name = "--force", \
-	 .help = "risk a lockout, or take a device with the host's own traffic, as a bridge"}
-
 #define VPORTS_ARGUMENT                                           \
 	{.name = "NAME",                                          \
 	 .help = "name of a vport, or K=V for all with this tag", \
@@ -482,7 +478,7 @@ static const struct option_spec vport_add_options[] = {
 		"how long to pick up existing connections that the policy allows; 0: never (600 "
 		"if the device is in use already, else 0)"),
 	CONFIRM_OPTION,
-	FORCE_DEVICE,
+	FORCE_OPTION(CHECK_WRONG_DEVICE | CHECK_EMPTY_POLICY, CHECK_LOCKOUT),
 	HOST_OPTION,
 };
 
@@ -498,7 +494,7 @@ static const struct option_spec vport_set_options[] = {
 	{.name = "--dry-run",
 	 .help = "only check the change; with --mode, list what enforcing would block"},
 	CONFIRM_OPTION,
-	FORCE_DEVICE};
+	FORCE_OPTION(CHECK_WRONG_DEVICE, CHECK_LOCKOUT)};
 
 const struct command vport_add_command = {
 	.name = "vport add",

@@ -351,7 +351,7 @@ static int become_writer(struct syncd *d, struct control_call *call, bool force)
 	if (newest.host && !force)
 		return fail(-EINVAL,
 			    "host %s has generation %u, which this host cannot fetch: take over "
-			    "there, or add --force to take that host back",
+			    "there, or add --force=newer-policy to take that host back",
 			    cluster_host_name(d, newest.host, name), newest.generation);
 	r = sync_policy_take_over(d->cluster.sync);
 	if (r < 0)
@@ -368,13 +368,16 @@ static int become_writer(struct syncd *d, struct control_call *call, bool force)
  * the command has been answered, and false if it must keep waiting. */
 static bool takeover_look(struct syncd *d, struct wait *wait)
 {
+	struct force force;
 	int r;
 
 	if (still_learns(d, wait->deadline_ms)) {
 		loop_wake(&d->loop, d->loop.now_ms + AGAIN_MS);
 		return false;
 	}
-	r = become_writer(d, wait->call, json_is_true(json_object_get(wait->result, "force")));
+	r = record_decode(force, json_object_get(wait->result, "force"), NULL, &force);
+	if (r == 0)
+		r = become_writer(d, wait->call, is_waived(force, CHECK_NEWER_POLICY));
 	if (r < 0)
 		control_failed_errno(wait->call, r);
 	return true;
