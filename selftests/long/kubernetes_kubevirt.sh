@@ -79,7 +79,7 @@ link set lan-nic up type bridge_slave learning off
 tuntap add tap0 mode tap vnet_hdr
 link set tap0 up master k6t
 END
-    background "console-$1" nsenter --net="${NETNS[$1]}" "$GUEST" boot "$TMP/image" -smp 1 \
+    background "console-$1" nsenter --net="${NETNS[$1]}" "$GUEST" boot "$TMP/image" \
         -m 128 -netdev tap,id=net,ifname=tap0,script=no,downscript=no \
         -device "virtio-net-pci,netdev=net,mac=$MAC,romfile=" \
         -qmp "unix:$TMP/$1.qmp,server=on,wait=off" "${@:2}"

@@ -20,4 +20,4 @@ makes_guest() {
             -f "$ROOT/contrib/hooks/dfw_hooks.py:/hooks/dfw_hooks.py"
 }
 must "a guest with Debian 13, libvirt and dfw" makes_guest
-run_guest "$TMP/image" -m 2G -smp 1 -drive "file=$TMP/disk,format=raw,if=virtio,cache=unsafe"
+run_guest "$TMP/image" -m 2G -drive "file=$TMP/disk,format=raw,if=virtio,cache=unsafe"

@@ -11,7 +11,7 @@ reason=$(DFW_BUILD=$BUILD "$GUEST" need) || skip_all "$reason"
     skip_all "dfwd, dfwsyncd and dfwctl are not built in $BUILD"
 
 export DFW_BUILD=$BUILD
-PROGRAMS=(bash bpftool ip jq mountpoint nc nsenter ping sysctl tc)
+PROGRAMS=(bash bpftool gojq ip mountpoint nc nsenter ping sysctl tc)
 MODULES=(bridge cls_bpf sch_ingress sch_netem veth)
 "$GUEST" image "$TMP/image" "$HERE/support/qemu/netem61.guest" "${PROGRAMS[@]/#/-p}" \
     "${MODULES[@]/#/-m}" -f /etc/passwd:/etc/passwd -f /etc/group:/etc/group \
@@ -20,4 +20,4 @@ MODULES=(bridge cls_bpf sch_ingress sch_netem veth)
     -p "$DFWD" -p "$DFWCTL" -p "$DFWSYNCD" ||
     exit 1
 
-run_guest "$TMP/image" -m 1024
+run_guest "$TMP/image" -m 1024 -smp 2

@@ -17,7 +17,7 @@ done
 QEMU=$("$HERE/support/qemu/debian.sh" programs sid qemu-system-{x86,common,data} seabios) ||
     skip_all "Debian's newest QEMU is not available"
 
-PROGRAMS=(bash ethtool ip jq mountpoint nc nsenter sysctl "$DFWD" "$DFWCTL"
+PROGRAMS=(bash ethtool gojq ip mountpoint nc nsenter sysctl "$DFWD" "$DFWCTL"
     "$BUILD"/selftests/{frame,offloads})
 MODULES=(bridge cls_bpf fou geneve ip6_gre ip_gre sch_ingress sit tun veth virtio_net vxlan)
 

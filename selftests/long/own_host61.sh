@@ -10,7 +10,7 @@ reason=$("$GUEST" need) || { (($? == 77)) && skip_all "$reason"; exit 1; }
 command -v nft >/dev/null || skip_all "needs nftables"
 command -v wg >/dev/null || skip_all "needs wireguard-tools"
 
-PROGRAMS=(bash ip jq mountpoint nc nft nsenter sysctl wg "$DFWD" "$DFWCTL")
+PROGRAMS=(bash gojq ip mountpoint nc nft nsenter sysctl wg "$DFWD" "$DFWCTL")
 MODULES=(8021q bridge cls_bpf ip_gre ipip nft_chain_nat nft_ct nft_nat nft_reject_inet sch_ingress
     veth vrf wireguard)
 # Later kernels have this in nf_tables.

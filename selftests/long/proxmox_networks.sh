@@ -2,5 +2,4 @@
 # SPDX-License-Identifier: GPL-2.0
 # The follower of Proxmox VE with VLAN-aware bridges, bonds, rate= and Open vSwitch, in a guest with
 # Debian 13's kernel. That has tcx, as Proxmox VE's has.
-# With two emulated processors on a busy machine, it may panic while it patches its own code.
-DFW_GUEST_KERNEL=${DFW_GUEST_KERNEL:-6.12} exec "$(dirname "$0")/shapes61.sh" proxmox.guest -smp 1
+DFW_GUEST_KERNEL=${DFW_GUEST_KERNEL:-6.12} exec "$(dirname "$0")/shapes61.sh" proxmox.guest

@@ -9,7 +9,7 @@ export DFW_BUILD=$BUILD DFW_GUEST_KERNEL=6.1
 reason=$("$GUEST" need) || { (($? == 77)) && skip_all "$reason"; exit 1; }
 [[ -x $DFWD && -x $DFWCTL ]] || skip_all "dfwd and dfwctl are not built in $BUILD"
 
-PROGRAMS=(bash ip jq mountpoint nsenter sysctl tc "$DFWD" "$DFWCTL")
+PROGRAMS=(bash gojq ip mountpoint nsenter sysctl tc "$DFWD" "$DFWCTL")
 MODULES=(act_police bridge cls_basic cls_u32 crc32c_generic nft_fwd_netdev sch_htb veth)
 FILES=("$HERE/support/lib.sh:/dfw/selftests/support/lib.sh")
 for module in "$BUILD"/debian/kernel/6.1/lib/modules/*/kernel/net/sched/{sch_ingress,cls_bpf}.ko; do

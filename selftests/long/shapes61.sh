@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: GPL-2.0
 # Tests the host networks of shapes_lib.sh in a guest with Debian's Linux 6.1, which has VLANs,
 # bonds and Open vSwitch. DFW_SHAPES="NAME.." chooses some, DFW_GUEST_KERNEL another kernel.
-# The arguments may name another script for that guest, and options of QEMU.
+# The argument may name another script for that guest.
 # shellcheck source=selftests/support/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../support/lib.sh"
 # shellcheck source=selftests/support/shapes_lib.sh
@@ -16,8 +16,8 @@ ovs_fetch || skip_all "cannot fetch Open vSwitch"
 cc -O1 -o "$TMP/probe" "$HERE/netns/probe.c" || exit 1
 echo "${DFW_SHAPES:-}" >"$TMP/chosen"
 
-PROGRAMS=(bash bridge ethtool ip jq mountpoint nft nsenter sysctl tc "$DFWD" "$DFWCTL" "$TMP/probe"
-    "$BUILD/dfw-follow" "$OVS"/ovs*)
+PROGRAMS=(bash bridge ethtool gojq ip mountpoint nft nsenter sysctl tc "$DFWD" "$DFWCTL"
+    "$TMP/probe" "$BUILD/dfw-follow" "$OVS"/ovs*)
 MODULES=(8021q act_mirred act_police bonding br_netfilter cls_bpf cls_u32 ifb macvtap nft_chain_nat
     nft_ct nft_fwd_netdev nft_masq nft_meta_bridge nft_nat nft_reject_inet openvswitch sch_htb
     cls_basic sch_ingress sch_tbf tun veth vxlan)
@@ -36,4 +36,4 @@ done
 "$GUEST" image "$TMP/image" "$HERE/support/qemu/${1:-shapes.guest}" "${PROGRAMS[@]/#/-p}" \
     "${MODULES[@]/#/-m}" "${FILES[@]/#/-f}" || exit 1
 
-GUEST_SECONDS=3000 run_guest "$TMP/image" -m 1024 "${@:2}"
+GUEST_SECONDS=3000 run_guest "$TMP/image" -m 1024

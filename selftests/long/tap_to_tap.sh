@@ -35,7 +35,7 @@ END
 must "two of four taps have vports" start
 "$GUEST" image "$TMP/image" "$HERE/support/qemu/tap_to_tap.guest" "${PROGRAMS[@]/#/-p}" \
     "${MODULES[@]/#/-m}" -f "$HERE/support/lib.sh:/dfw/selftests/support/lib.sh" || exit 1
-background console in_host env "PATH=$QEMU:$PATH" "$GUEST" boot "$TMP/image" -smp 1 \
+background console in_host env "PATH=$QEMU:$PATH" "$GUEST" boot "$TMP/image" \
     -L "$QEMU/../usr/share/qemu" -L "$QEMU/../usr/share/seabios" "${NICS[@]}"
 until_true 900 guest_over
 cat "$TMP/console"

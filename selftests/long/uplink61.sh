@@ -45,7 +45,7 @@ clang-19 -g -O2 -target bpf -I"/usr/include/$(gcc -print-multiarch)" -c "$TMP/ot
     exit 1
 
 export DFW_BUILD=$BUILD
-PROGRAMS=(bash bpftool bridge ethtool ip jq mountpoint nc nsenter ping sysctl tc xdp-loader)
+PROGRAMS=(bash bpftool bridge ethtool gojq ip mountpoint nc nsenter ping sysctl tc xdp-loader)
 MODULES=(8021q bridge cls_bpf sch_ingress veth)
 "$GUEST" image "$TMP/image" "$HERE/support/qemu/uplink61.guest" "${PROGRAMS[@]/#/-p}" \
     "${MODULES[@]/#/-m}" -f "$HERE/support/lib.sh:/dfw/selftests/support/lib.sh" \

@@ -9,7 +9,7 @@ reason=$(DFW_BUILD=$BUILD "$GUEST" need) || { (($? == 77)) && skip_all "$reason"
 [[ -x $DFWD && -x $DFWCTL ]] || skip_all "dfwd and dfwctl are not built in $BUILD"
 
 export DFW_BUILD=$BUILD
-PROGRAMS=(bash bpftool ip jq mountpoint nc nsenter ping sysctl tc "$BUILD/selftests/frame")
+PROGRAMS=(bash bpftool gojq ip mountpoint nc nsenter ping sysctl tc "$BUILD/selftests/frame")
 MODULES=(8021q bridge cls_bpf sch_ingress veth)
 "$GUEST" image "$TMP/image" "$HERE/support/qemu/kernel61.guest" "${PROGRAMS[@]/#/-p}" \
     "${MODULES[@]/#/-m}" -f "$HERE/support/lib.sh:/dfw/selftests/support/lib.sh" \

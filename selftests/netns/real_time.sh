@@ -15,10 +15,10 @@ DISPATCHER=$(dirname "$(readlink -f "${LIBXDP:-/}")")/bpf/xdp-dispatcher.o
 [[ -f $DISPATCHER ]] || skip_all "needs libxdp's dispatcher (package libxdp1)"
 
 echo "${1:-1000} ${2:-1}" >"$TMP/options"
-PROGRAMS=(bash bridge ip jq tc "$DFWD" "$DFWCTL" "$BUILD/selftests/senders")
+PROGRAMS=(bash bridge gojq ip tc "$DFWD" "$DFWCTL" "$BUILD/selftests/senders")
 MODULES=(bridge cls_bpf sch_ingress tun)
 "$GUEST" image "$TMP/image" "$HERE/support/qemu/real_time.guest" "${PROGRAMS[@]/#/-p}" \
     "${MODULES[@]/#/-m}" -f "$HERE/support/lib.sh:/dfw/selftests/support/lib.sh" \
     -f "$TMP/options:/dfw/options" -f "$DISPATCHER:$DISPATCHER" || exit 1
 
-run_guest "$TMP/image"
+run_guest "$TMP/image" -smp 2

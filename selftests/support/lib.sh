@@ -217,7 +217,7 @@ grep() {
 }
 
 # jq 1.6 needs ten times as long to start as gojq, and its -e succeeds on empty input. gojq sorts
-# the keys of objects, so a test compares objects in the filter, not as text. Guests have only jq.
+# the keys of objects, so a test compares objects in the filter, not as text.
 if command -v gojq >/dev/null; then
     jq() { gojq "$@"; }
 fi
@@ -609,7 +609,7 @@ talks() {
         because "connection $1 stands still: $(tail -n 1 "$TMP/talk-$1")"
 }
 # run_guest IMAGE [option of guest.sh boot..]: boots it and passes on its output, TAP lines too.
-guest_over() { ! kill -0 "$LAST" || grep -q '^guest: exit' "$TMP/console"; }
+guest_over() { ! kill -0 "$LAST" || grep -q '^guest: exit' "$TMP/console" || not nap 1; }
 # A guest whose tests fail says which.
 guest_ended() {
     grep -q '^guest: exit 0$' "$TMP/console" ||

@@ -44,7 +44,7 @@ make_image() {
 echo "Starting a QEMU guest for the demo ..."
 "$GUEST" need && make_image || exit 1
 mkfifo "$TMP"/{keys,screen} && exec {keys}<>"$TMP/keys" || exit 1
-"$GUEST" boot "$TMP/image" -m 1536 -device virtio-net-pci,netdev=net,romfile= \
+"$GUEST" boot "$TMP/image" -m 1536 -smp 2 -device virtio-net-pci,netdev=net,romfile= \
     -netdev "user,id=net,restrict=on,hostfwd=tcp:$CONSOLE-:$RELAY_PORT" <&"$keys" >"$TMP/screen" &
 PIDS+=($!)
 

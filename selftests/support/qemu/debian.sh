@@ -253,7 +253,7 @@ root() {
 
 # ---- arm64 ---------------------------------------------------------------------------------------
 
-ARM64_PROGRAMS=(bash bpftool busybox-static iproute2 iputils-ping jq netcat-openbsd procps
+ARM64_PROGRAMS=(bash bpftool busybox-static gojq iproute2 iputils-ping jq netcat-openbsd procps
     util-linux)
 ARM64_HEADERS=(libbpf-dev libc6-dev libcurl4-openssl-dev libelf-dev libfixbuf-dev libglib2.0-dev
     libjansson-dev libmicrohttpd-dev libmnl-dev libnanomsg-dev libncurses-dev libsodium-dev

@@ -158,8 +158,7 @@ image() {
         fi && echo "/modules/${entry##*/}" || exit 1
     done <"$tree/modules/paths" >"$tree/modules/order"
     install -m 755 "$HERE/init" "$tree/init" && install -m 755 "$script" "$tree/script" || exit 1
-    (cd "$tree" && find . | cpio -o -H newc --quiet -R 0:0 | gzip -1) >"$file" ||
-        die "cannot write $file"
+    (cd "$tree" && find . | cpio -o -H newc --quiet -R 0:0) >"$file" || die "cannot write $file"
 }
 
 # ---- boot ----------------------------------------------------------------------------------------
@@ -188,12 +187,13 @@ boot() {
     # guest's seconds become a fraction of ours. No fast string instructions: TCG carries them out
     # byte by byte, and the verifier copies much. The boot's check of the timer interrupt would
     # panic on a busy host. With random addresses, TCG would translate each program anew at each
-    # start, which triples its cost.
-    exec $QEMU -M q35 -accel "$(accel)" -cpu max,erms=off,fsrm=off -smp 2 -m 512 \
+    # start, which triples its cost. A second processor spins whenever this host holds up the first,
+    # and the kernel may then panic while it patches its own code.
+    exec $QEMU -M q35 -accel "$(accel)" -cpu max,erms=off,fsrm=off -smp 1 -m 512 \
         -nodefaults -no-user-config -display none -no-reboot \
         -serial stdio -kernel "$KERNEL" -initrd "$file" \
         -append "console=ttyS0 quiet loglevel=4 panic=-1 no_timer_check mitigations=off nokaslr \
-            tsc=unstable clocksource=hpet norandmaps" \
+            tsc=unstable clocksource=hpet norandmaps cryptomgr.notests" \
         "$@"
 }
 
