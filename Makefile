@@ -241,13 +241,13 @@ uninstall: ## remove the installed files
 	rm -f $(DESTDIR)$(OVS_WANTS)/dfw-guard-ovs.service
 
 # debhelper packages the result of `make install`. -d skips the check of build dependencies:
-# tools/deps.sh installs them, without a C++ compiler.
+# tools/deps.sh installs them, without a C++ compiler. xz's usual level would take most of the time.
 DEB := $(B)/deb
 deb: all ## make Debian packages in build/deb
 	@rm -rf $(DEB) && mkdir -p $(DEB)/dfw && cp -r packaging/debian *.md docs $(DEB)/dfw/
 	$(call say,DEB,$(DEB))
 	$(Q)cd $(DEB)/dfw && env -u MAKEFLAGS -u MAKELEVEL TREE=$(CURDIR) \
-		DEB_BUILD_OPTIONS=noautodbgsym \
+		DEB_BUILD_OPTIONS=noautodbgsym DPKG_DEB_COMPRESSOR_LEVEL=1 \
 		dpkg-buildpackage -b -d -us -uc >../log 2>&1 || { tail -n 30 ../log; exit 1; }
 	@ls $(DEB)/*.deb
 

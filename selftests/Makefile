@@ -6,6 +6,7 @@ endif
 
 OBJCOPY ?= objcopy
 S := $(B)/selftests
+IS_GCC := $(filter cc gcc,$(CC))
 SANITIZE := -fsanitize=address,undefined -fno-sanitize-recover=all -fno-omit-frame-pointer -O1
 # These checks take a quarter of the compiler's time, and AddressSanitizer stops the access to which
 # each such error leads. The searching fuzzers keep them.
@@ -98,13 +99,16 @@ $(call san,$(HOST_SOURCES)) $(call obj,$(HOST_SOURCES)): CPPFLAGS += $(HOST_FLAG
 # Optimising a test's own source takes longer than the time that it saves, except for these.
 OPTIMISED_TESTS := $(HOST_TESTS) $(notdir $(BPF_TESTS)) policy_classbench policy_random
 UNOPTIMISED := $(filter-out $(call source_of,$(OPTIMISED_TESTS)),$(TEST_SOURCES))
-$(call san,$(UNOPTIMISED)): private SANITIZE += -O0
+# A call for each of AddressSanitizer's checks compiles faster than the check itself.
+COMPILE_FAST := -O0 $(if $(IS_GCC),--param=asan-instrumentation-with-call-threshold=0)
+$(call san,$(UNOPTIMISED)): private SANITIZE += $(COMPILE_FAST)
 $(call obj,$(UNOPTIMISED)): private CFLAGS += -O0
 $(call obj,$(UNOPTIMISED)): private FORTIFY := -U_FORTIFY_SOURCE
 # The same holds for the code in which tests with sanitizers spend little time.
 OPERATIONS := access audit cluster flows groups policy rpc status suggest trace vports
-SELDOM_RUN := $(call sources,$(OPERATIONS:%=libdfw/%) ctl follow server selftests/fuzz)
-$(call san,$(filter-out $(KUBERNETES),$(SELDOM_RUN))): private SANITIZE += -O0
+SELDOM_RUN := $(call sources,$(addprefix libdfw/,$(OPERATIONS) control store system) \
+	ctl follow policy/edit policy/import server sync/etcd sync/secure selftests/fuzz)
+$(call san,$(filter-out $(KUBERNETES),$(SELDOM_RUN))): private SANITIZE += $(COMPILE_FAST)
 
 ARCHIVES += $(B)/obj/tested.a
 $(B)/obj/tested.a: $(call obj,$(TESTLIB) $(SYNC_PARTS) $(CTL_PARTS) \
@@ -193,8 +197,8 @@ $(call tests,seed_replay): | $(S)/unit/world_hosts
 # ---- The tests' tools ----------------------------------------------------------------------------
 
 # These play a stranger and a stolen host for selftests/long/strangers.sh.
-$(S)/handshakes $(S)/liar: $(S)/%: $(B)/san/selftests/support/attackers/%.o
-$(S)/handshakes $(S)/liar: $(B)/san/sync.a $(B)/san/libdfw.a
+$(S)/handshakes $(S)/liar: $(S)/%: $(B)/obj/selftests/support/attackers/%.o
+$(S)/handshakes $(S)/liar: $(call obj,$(XPORT)) $(B)/obj/sync.a $(B)/libdfw.a
 # For other kernels in qemu: without sanitizers, which slow an emulated machine.
 $(S)/frame $(S)/offloads $(S)/senders $(S)/signed_tcp: $(S)/%: $(B)/obj/selftests/support/qemu/%.o
 $(S)/verifier: $(call obj,selftests/datapath/bpf_verifier_stats.c)
@@ -243,7 +247,7 @@ TOOLS := $(addprefix $(S)/,handshakes liar frame offloads senders verifier year 
 # findings go to build/fuzz/found-NAME. clang builds build/fuzz/NAME, which searches;
 # build/selftests/fuzz/NAME only replays files. All fuzzers share one archive of the tested code.
 FUZZ_SECONDS ?= 60
-FUZZ_CFLAGS := -std=gnu17 -g -O1 -fsanitize=address,undefined -fno-sanitize-recover=all -MMD -MP
+FUZZ_CFLAGS := -std=gnu17 -g1 -O1 -fsanitize=address,undefined -fno-sanitize-recover=all -MMD -MP
 FUZZERS := $(patsubst selftests/fuzz/%_fuzz.c,%,$(wildcard selftests/fuzz/*_fuzz.c))
 SEARCHERS := $(FUZZERS:%=$(B)/fuzz/%)
 REPLAYS := $(FUZZERS:%=$(S)/fuzz/%)
@@ -286,9 +290,10 @@ $(B)/fuzz/secure_% $(S)/fuzz/secure_%: private LDLIBS += -Wl,--wrap=crypto_sign_
 LINKED += $(UNIT_TESTS) $(FAST_TESTS) $(FAST_WORLDS) $(REAL_WORLDS)
 LINKED += $(TOOLS) $(BENCH_TOOLS) $(B)/sim $(SEARCHERS) $(REPLAYS)
 LINK_FLAGS = $(if $(filter $(B)/san/%,$^),$(SANITIZE))
-# gold links the many tests in half the time.
-ifneq ($(and $(filter cc gcc,$(CC)),$(shell command -v ld.gold)),)
-$(UNIT_TESTS) $(FAST_TESTS) $(FAST_WORLDS) $(REPLAYS): private LDFLAGS += -fuse-ld=gold
+# gold links the many tests in half the time, and in less without hashing them.
+ifneq ($(and $(IS_GCC),$(shell command -v ld.gold)),)
+$(UNIT_TESTS) $(FAST_TESTS) $(FAST_WORLDS) $(REPLAYS): private LDFLAGS += -fuse-ld=gold \
+	-Wl,--build-id=none
 endif
 
 ##@ Try
