@@ -50,7 +50,7 @@ add check gnutls-bin openssl sqlite3 strace
 add check dnsmasq-base keepalived python3-pyftpdlib sip-tester # DNS, VRRP, FTP and SIP
 add check libfixbuf-tools nfdump pmacct # collectors
 add check debian-archive-keyring mmdebstrap systemd-container # bare machines
-add check clang-format-19 mandoc
+add check mandoc
 
 add test "${PACKAGES[check]}" "${PACKAGES[guest]}"
 add test e2fsprogs tmux valgrind xdp-tools

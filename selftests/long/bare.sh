@@ -1,13 +1,20 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# bare.sh [SUITE [demo]]: types the README's commands on a terminal of a bare Debian, by default
-# trixie, that has only this tree, make and sudo. The demo comes first, then the packages, and then
-# `make check`: all of it on trixie, and one test elsewhere. With "demo", it ends after the
-# demo. The terminal's output is kept in build/bare-SUITE.log.
+# bare.sh [SUITE [demo|packages|check]]: types the README's commands on a terminal of a bare Debian,
+# by default trixie, that has only this tree, make and sudo. The last word says how far it goes:
+#
+#   demo       `make demo`. This is the default for this machine's own release of Debian, whose
+#              packages the other tests build and use
+#   packages   then the packages, their boot, and one test of `make check`
+#   check      the same, with all of `make check`
+#
+# The terminal's output is kept in build/bare-SUITE.log.
 # shellcheck source=selftests/support/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../support/lib.sh"
 need_root
 SUITE=${1:-trixie}
+UP_TO=${2:-packages}
+! grep -qx "VERSION_CODENAME=$SUITE" /etc/os-release || UP_TO=${2:-demo}
 export DFW_BUILD=$BUILD
 reason=$("$HERE/support/nspawn/machine.sh" need "$SUITE") || skip_all "$reason"
 # shellcheck source=selftests/support/nspawn/tests.sh
@@ -65,7 +72,7 @@ it "it has installed at most 300 packages" test "$added" -le 300
 it "their services are disabled, and the machine's own are not" \
     types "! systemctl is-enabled nginx postgresql && systemctl is-enabled fail2ban"
 it "it leaves no objects that the packages would take" test ! -e "$TREE/build/obj"
-[[ ${2:-} != demo ]] || exit 0
+[[ $UP_TO != demo ]] || exit 0
 
 FIRST=$(sed -n '/ in five commands:$/,/^Now /s/^    //p' "$ROOT/README.md" | head -n 1)
 must "$FIRST" types "$FIRST"
@@ -77,8 +84,10 @@ it "the packages pass lintian of $SUITE" lintian
 DFW_READER="python3 libvirt-daemon-system libvirt-clients qemu-system-x86" \
     DFW_SUITE=$SUITE DFW_PACKAGES=$TREE/build/deb bash "$HERE/netns/boot.sh" || ((++FAILED))
 
-if [[ $SUITE == trixie ]]; then
+if [[ $UP_TO == check ]]; then
     it "sudo make check" types "sudo make check"
 else
-    it "sudo make check, as far as one test" types "sudo make check ARGS='netns deny'"
+    # With ARGS alone, make would also install the packages of the longer tests.
+    it "sudo make check, as far as one test" \
+        types "sudo make check ARGS='netns deny' LISTS='build deb check'"
 fi

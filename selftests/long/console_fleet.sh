@@ -2,7 +2,8 @@
 # SPDX-License-Identifier: GPL-2.0
 # The console for the shop, for 300 vports in 15 more groups, and for 10,000 vports in 200 groups.
 # One vport of each added group has a tap, and calls two other groups; the other VMs are off.
-# DFW_VPORTS=2000 makes the last fleet smaller. The median times are only printed, not checked.
+# DFW_VPORTS=2000 makes the last fleet smaller. The times are only printed, not checked; with
+# DFW_LOADS=7 each is the median of seven.
 # shellcheck source=selftests/support/console_lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../support/console_lib.sh"
 # shellcheck source=selftests/support/many_lib.sh
@@ -98,7 +99,7 @@ ask() {
 }
 
 must "the fleet grows to 300 vports" grow 288 15
-it "each view shows them" measure 300 3
+it "each view shows them" measure 300 "${DFW_LOADS:-1}"
 VPORTS=${DFW_VPORTS:-10000}
 must "the fleet grows to $VPORTS vports in 200 groups" grow $((VPORTS - 12)) 192
 # A new link begins with several requests for each vport. The question comes after them.
@@ -109,7 +110,7 @@ link_holds() {
         because "$(cat "$TMP/out")"
 }
 must "the daemons keep their link, also after a restart of dfwsyncd" link_holds
-it "each view shows them" measure "$VPORTS" 7
+it "each view shows them" measure "$VPORTS" "${DFW_LOADS:-1}"
 finds() {
     holds "delete sessionStorage.layouts" &&
         view map && shows "lines: search" footer && holds "!overlaps() && the('.node .more')" &&

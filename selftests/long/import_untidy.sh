@@ -1,16 +1,17 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# Many untidy rule sets of iptables and nft: each imported policy against the kernel. Then sets of
-# a million addresses.
+# import_untidy.sh [RULE_SETS]: many untidy rule sets of iptables and nft, each imported policy
+# against the kernel. Then sets of a million addresses.
 # shellcheck source=selftests/support/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../support/lib.sh"
 need_root
+RULE_SETS=${1:-480}
 
 untidy() {
-    "$HERE/support/untidy.py" "$BUILD/dfwctl" "$TMP" "$((${DFW_SEED:-1} * 480))" 480 \
+    "$HERE/support/untidy.py" "$BUILD/dfwctl" "$TMP" "$((${DFW_SEED:-1} * RULE_SETS))" "$RULE_SETS" \
         >"$TMP/out" 2>&1 || because "$(cat "$TMP/out")"
 }
-it "the policies of 480 untidy rule sets pass no more than the kernel does" untidy
+it "the policies of $RULE_SETS untidy rule sets pass no more than the kernel does" untidy
 kinds() {
     VERIFY=1 bash "$HERE/netns/import_kinds.sh" >"$TMP/out" 2>&1 ||
         because "$(grep -v '^ok' "$TMP/out")"

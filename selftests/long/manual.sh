@@ -86,7 +86,7 @@ page platforms "Proxmox VE"
 
 # These pages need a cluster or a fresh machine.
 for script in long/manual_cluster long/bed_{proxmox_tutorial,suricata} netns/recipes long/repo; do
-    DFW_SUITES=$SUITE bash "$HERE/$script.sh" || ((++FAILED))
+    bash "$HERE/$script.sh" || ((++FAILED))
 done
 
 untested() { /usr/bin/python3 "$HERE/support/nspawn/typed.py" --untested "$1"; }

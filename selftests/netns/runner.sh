@@ -50,6 +50,12 @@ tiers() {
         ends "1 0 0" && ends "2 0 0" --tier long && ends "0 1 0" --tier search && ends "1 0 0" slow
 }
 it "each tier runs its own tests, a release also those of check, and a name finds any" tiers
+repeats() {
+    new_tree && add short quick - '[[ $DFW_TIER == check ]]' &&
+        add part covered - '[[ $DFW_TIER == long ]]' && ends "2 0 0" && ends "1 0 0" --tier long &&
+        ran short 1 && ran part 0 && ends "1 0 0" part
+}
+it "a release leaves out the rows that others repeat" repeats
 it "a name that finds no test is an error" refuses 1 'no test has "goood"' "${RUN[@]}" good goood
 unlisted() { new_tree && echo false >"$TREE/selftests/netns/new.sh" && ends "1 1 0"; }
 it "a test without a row runs all the same" unlisted

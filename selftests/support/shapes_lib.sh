@@ -654,8 +654,9 @@ run_shape() {
 
 # each_shape FUNCTION: calls it with the columns of each row that DFW_SHAPES names, or of all rows
 each_shape() {
-    local name row needs verdicts guard title
-    for name in ${DFW_SHAPES:-$(sed '1,2d; s/|.*//' <<<"$SHAPES")}; do
+    local names name row needs verdicts guard title
+    names=${DFW_SHAPES:-$(sed '1,2d; s/|.*//' <<<"$SHAPES")}
+    for name in ${names//,/ }; do
         row=$(grep "^$name *|" <<<"$SHAPES") || { echo "not ok - no shape $name" && exit 1; }
         IFS='|' read -r _ needs verdicts guard title <<<"$row"
         "$1" "$name" "$needs" "${verdicts// /}" "${guard// /}" "${title# }"

@@ -63,17 +63,25 @@ need() {
         { echo "needs ${missing[*]} (packages mmdebstrap systemd-container)"; exit 77; }
     grep -qw overlay /proc/filesystems || modprobe overlay 2>/dev/null ||
         { echo "the kernel has no overlayfs"; exit 77; }
-    [[ -f $(archive "$1") ]] || bootstrap "$1"
-    [[ -f $(archive "$@") ]] || extend "$@"
+    cached bootstrap "$1" && cached extend "$@"
 }
+
+# cached FUNCTION SUITE [PACKAGES]: makes the tree if it is missing. Tests that begin together wait
+# for the first of them.
+cached() (
+    local file
+    file=$(archive "${@:2}")
+    mkdir -p "$CACHE" && exec 9>"$file.lock" && flock 9 || exit 1
+    [[ -f $file ]] || "$@"
+)
 
 bootstrap() {
     local suite=$1 from work
     from=$(mirror)
     [[ -n $from ]] || { echo "apt knows no mirror of Debian (apt-get update?)"; exit 77; }
-    mkdir -p "$CACHE" && work=$(mktemp -d "$CACHE/make.XXXXXX") || exit 1
-    # Two tests may build the tree at once, so it gets its final name only when complete. An old
-    # snapshot of a suite is good enough. The files need not survive a power failure.
+    work=$(mktemp -d "$CACHE/make.XXXXXX") || exit 1
+    # The tree gets its final name only when complete. An old snapshot of a suite is good enough.
+    # The files need not survive a power failure.
     if mmdebstrap --quiet --variant=minbase --include=$INCLUDE \
         --aptopt='Acquire::Check-Valid-Until "false"' \
         --dpkgopt=force-unsafe-io --dpkgopt='path-exclude=/usr/share/locale/*' \
