@@ -8,8 +8,8 @@ need_root
 RULE_SETS=${1:-480}
 
 untidy() {
-    "$HERE/support/untidy.py" "$BUILD/dfwctl" "$TMP" "$((${DFW_SEED:-1} * RULE_SETS))" "$RULE_SETS" \
-        >"$TMP/out" 2>&1 || because "$(cat "$TMP/out")"
+    "$HERE/support/untidy.py" "$BUILD/dfwctl" "$TMP" "$((${DFW_SEED:-1} * RULE_SETS))" \
+        "$RULE_SETS" >"$TMP/out" 2>&1 || because "$(cat "$TMP/out")"
 }
 it "the policies of $RULE_SETS untidy rule sets pass no more than the kernel does" untidy
 kinds() {
