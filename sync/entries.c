@@ -181,12 +181,20 @@ static int64_t covered_clock(const struct checkpoint *checkpoint, const char *au
 	return sooner_of(json_number(covers_of(checkpoint), author), checkpoint->entry->clock - 1);
 }
 
+bool seals_have(const struct seals *seals, const struct digest *name)
+{
+	for (size_t i = 0; i < seals->nr; i++)
+		if (digest_equal(&seals->names[i], name))
+			return true;
+	return false;
+}
+
 /* Does a checkpoint cover the entry without keeping it? */
 static bool is_ended(const struct entries *set, const struct log_entry *entry)
 {
 	char key[HOST_KEY_LEN];
 
-	if (digest_equal(&entry->name, &set->seal))
+	if (seals_have(&set->seals, &entry->name))
 		return false;
 	list_for_each (checkpoint, &set->checkpoints)
 		if (entry->clock <= covered_clock(checkpoint, author_key(entry, key)) &&
@@ -204,7 +212,7 @@ bool entries_have_space(const struct entries *set, const struct log_entry *entry
 {
 	size_t nr_max = LOG_ENTRIES_MAX, bytes_max = LOG_BYTES_MAX;
 
-	if (entry->type == LOG_CHECKPOINT || digest_equal(&entry->name, &set->seal))
+	if (entry->type == LOG_CHECKPOINT || seals_have(&set->seals, &entry->name))
 		return true;
 	if (is_policy_entry(entry)) {
 		nr_max += nr_max / LOG_RESERVE_SHARE;

@@ -47,6 +47,15 @@ struct checkpoint {
 };
 
 /* A zeroed set is empty. */
+#define LOG_SEALS_MAX 9
+
+/* The names of the seals in force: that of the trust bundle, and those of its rivals. A name of
+ * zeros stands for a bundle without a seal. */
+struct seals {
+	size_t nr;
+	struct digest names[LOG_SEALS_MAX];
+};
+
 struct entries {
 	LIST_OF(struct log_entry *); /* sorted by clock, then by name */
 	size_t bytes;
@@ -63,9 +72,10 @@ struct entries {
 	struct entry_dicts members; /* the newest entry, by group and member */
 	/* changed group members; the caller removes those that it has handled */
 	struct changed_groups changed;
-	/* name of the current seal, which no checkpoint discards; set by the caller */
-	struct digest seal;
+	struct seals seals; /* no checkpoint discards these; set by the caller */
 };
+
+bool seals_have(const struct seals *seals, const struct digest *name);
 
 /* Takes ownership of the entry. Returns 1 if it was added; 0 if the set has it already, or a
  * checkpoint has discarded it; or -E2BIG if the set is full. */

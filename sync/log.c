@@ -100,7 +100,7 @@ bool log_entry_counts(const struct sync *sync, const struct log_entry *entry, bo
 {
 	const struct log_state *log = &sync->log;
 
-	if (digest_equal(&entry->name, &log->set.seal) || dict_has(&log->sealed, entry->hex_name))
+	if (seals_have(&log->set.seals, &entry->name) || dict_has(&log->sealed, entry->hex_name))
 		return true;
 	if (!is_below_ceiling(log, entry))
 		return false;
@@ -269,22 +269,42 @@ static bool is_void_entry(void *data, const struct log_entry *entry)
 	return true;
 }
 
-/* Drops the entries that are invalid under the current seal. Then fetches the other hosts' logs
+static const struct log_entry *find_seal(const struct entries *set, size_t index)
+{
+	char name[DIGEST_TEXT_LEN];
+
+	return dict_get(&set->names, digest_format(&set->seals.names[index], name));
+}
+
+static bool lacks_a_seal(const struct entries *set)
+{
+	for (size_t i = 0; i < set->seals.nr; i++)
+		if (!digest_is_zero(&set->seals.names[i]) && !find_seal(set, i))
+			return true;
+	return false;
+}
+
+/* Drops the entries that are invalid under the current seals. Then fetches the other hosts' logs
  * again: if a checkpoint has become invalid, they may still have the entries that it discarded
  * here. */
 static void apply_seal(struct sync *sync)
 {
 	struct log_state *log = &sync->log;
-	char name[DIGEST_TEXT_LEN];
-	const struct log_entry *seal =
-		dict_get(&log->set.names, digest_format(&log->set.seal, name));
 
-	log->has_seal = seal != NULL;
+	log->has_seal = log->set.seals.nr > 0;
 	dict_clear(&log->sealed);
-	if (seal)
+	for (size_t i = 0; i < log->set.seals.nr; i++) {
+		const struct log_entry *seal = find_seal(&log->set, i);
+
+		if (!seal) {
+			log->has_seal = false;
+			continue;
+		}
 		list_for_each (parent, &seal->parents)
 			string_set_add(&log->sealed, *parent);
-	entries_drop(&log->set, seal ? is_void_entry : NULL, sync, real_time_ms(sync) / 1000);
+	}
+	entries_drop(&log->set, log->has_seal ? is_void_entry : NULL, sync,
+		     real_time_ms(sync) / 1000);
 	follow_entries(sync);
 	log->caught_up = false;
 	log->compare_ms = sync->now;
@@ -304,7 +324,7 @@ void sync_log_trust(struct sync *sync, const struct log_trust *trust, struct log
 	struct log_state *log = &sync->log;
 
 	log->trust = *trust;
-	log->set.seal = trust->seal;
+	log->set.seals = trust->seals;
 	log->record_ms = sync->now;
 	log->pause_ms = 0;
 	log->vouch_ms = sync->now + SEAL_MS;
@@ -343,7 +363,7 @@ int sync_log_make_seal(struct sync *sync, uint32_t revoked, struct log_entry **s
 	_cleanup_dict_ struct string_set parents = {};
 	const struct log_state *log = &sync->log;
 
-	if (!log->has_seal && !digest_is_zero(&log->set.seal))
+	if (lacks_a_seal(&log->set))
 		return -ENOENT;
 	entries_seal(&log->set, revoked, real_time_ms(sync), &parents);
 	/* Carry over the entries of the current seal that this host has lost. Other hosts may still

@@ -147,7 +147,7 @@ static bool stage_line(struct sync *sync, struct log_pull *pull, const char *lin
 	string_set_add(&pull->received, entry->hex_name);
 	if (!entries_lack(set, entry))
 		return true;
-	if (digest_equal(&entry->name, &set->seal)) {
+	if (seals_have(&set->seals, &entry->name)) {
 		sync_log_add_seal(sync, TAKE_PTR(entry));
 		return true;
 	}

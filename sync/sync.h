@@ -326,8 +326,7 @@ struct log_trust {
 	uint64_t serial;     /* of the certificate */
 	bool is_operator;    /* this host may append entries */
 	int64_t revocations; /* a number that grows with each revocation */
-	/* The name of the seal, which lists the valid entries of revoked hosts; zero: none. */
-	struct digest seal;
+	struct seals seals;  /* they list the valid entries of revoked hosts */
 };
 
 /* An entry to append to the cluster log. With a `key` it sets a key-value record: the newest entry
@@ -340,13 +339,13 @@ struct log_change {
 };
 
 /* Returns the cluster log's set of entries. The caller may change only two of its fields: it sets
- * `seal` before the first sync_log_load(), and removes from `changed` the address group members
+ * `seals` before the first sync_log_load(), and removes from `changed` the address group members
  * that it has handled. */
 struct entries *sync_log(struct sync *sync);
 /* Adds a saved entry without checking its signature. Returns 0, -EBADMSG or -E2BIG. */
 int sync_log_load(struct sync *sync, const char *line);
 /* Checks again which entries are valid, after the trust bundle or this host's certificate has
- * changed. `seal` is the entry that `trust` names, or NULL if the caller lacks it; the core takes
+ * changed. `seal` is an entry that `trust` names, or NULL if the caller lacks it; the core takes
  * ownership. */
 void sync_log_trust(struct sync *sync, const struct log_trust *trust, struct log_entry *seal);
 

@@ -196,39 +196,14 @@ static void learn_number(struct ca_index *index, uint64_t *next, uint64_t used)
 	mark_copied(index);
 }
 
-static bool same_bundle(const struct trust_bundle *a, const struct trust_bundle *b)
-{
-	return a->nr == b->nr && memcmp(a->bytes, b->bytes, a->nr) == 0;
-}
-
-/* Adds the revocations of `other`. Returns whether one was new. */
-static bool unite_revocations(struct trust_bundle *bundle, const struct trust_bundle *other)
-{
-	bool changed = false;
-
-	for (size_t i = 0; i < other->nr_revoked; i++) {
-		const struct revocation *one = &other->revoked[i];
-		const struct certificate last = {.cluster = bundle->cluster,
-						 .host = one->host,
-						 .serial = one->below - 1,
-						 .issuer = bundle->keys[0]};
-
-		if (one->forgotten && !trust_bundle_forgets(bundle, one->host))
-			changed |= trust_bundle_forget(bundle, one->host) == 0;
-		else if (trust_bundle_admits(bundle, &last) == 0)
-			changed |= trust_bundle_revoke(bundle, one->host, one->below) == 0;
-	}
-	return changed;
-}
-
 /* Adopts the newer of the CA's trust bundle and this host's, with the revocations of both. Sets
- * *unsent if the result is ahead of this host's, and must be published. */
+ * *unsent if the result is ahead of this host's or has rivals, and must be signed and published. */
 static enum exit_status learn_trust_bundle(struct authority *authority, struct trust_bundle *hosts,
 					   bool *unsent)
 {
 	struct trust_bundle *own = &authority->trust_bundle;
-	_cleanup_free_ struct trust_bundle *older = must_have(malloc(sizeof(*older)));
 	bool trusted = false;
+	int r;
 
 	for (size_t i = 0; i < authority->nr_keys; i++) {
 		const struct public_key key = secret_key_public(&authority->keys[i]);
@@ -243,11 +218,11 @@ static enum exit_status learn_trust_bundle(struct authority *authority, struct t
 			"the CA in %s is of another cluster, or its key was retired: restore a "
 			"newer copy",
 			authority->directory);
-	*unsent = own->version > hosts->version;
-	*older = *(*unsent ? hosts : own);
-	if (!*unsent)
-		*own = *hosts;
-	*unsent |= !same_bundle(own, older) && unite_revocations(own, older);
+	r = trust_bundle_merge(hosts, own);
+	if (r < 0)
+		return ca_file_error(authority, "trust-bundle", r);
+	*unsent = r > 0 || hosts->nr_rivals;
+	*own = *hosts;
 	for (size_t i = 0; i < own->nr_revoked; i++)
 		learn_number(&authority->index, &authority->index.next, own->revoked[i].host);
 	return EXIT_DONE;
@@ -669,7 +644,7 @@ enum exit_status authority_sign_trust_bundle(struct authority *authority)
 	if (authority_may_sign(authority) != EXIT_DONE)
 		return EXIT_FAILED;
 	seal_cluster_log(authority);
-	authority->trust_bundle.version++;
+	authority->trust_bundle.version = trust_bundle_next_version(&authority->trust_bundle);
 	r = trust_bundle_sign(&authority->trust_bundle, authority->keys, authority->nr_keys);
 	if (r < 0)
 		return command_error("the trust bundle cannot be signed: %s", strerror(-r));

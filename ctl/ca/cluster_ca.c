@@ -91,7 +91,7 @@ static enum exit_status run_cluster_init(const struct invocation *call)
 	if (status == EXIT_DONE)
 		status = refuse_member(directory);
 	if (status == EXIT_DONE &&
-	    membership_risks_lockout(call, &(struct membership_change){.founds = true}))
+	    membership_is_refused(call, &(struct membership_change){.founds = true}))
 		status = EXIT_INPUT;
 	if (status == EXIT_DONE)
 		status = cluster_config_check(call, directory, NULL);
@@ -147,6 +147,12 @@ static enum exit_status forget_revoked(struct authority *authority, const char *
 	const struct ca_host *host;
 
 	while (status == EXIT_DONE && (host = authority_find_revoked(authority, name))) {
+		/* The revocation has already taken every right, so no lockout can follow. */
+		const struct membership_change change = {
+			.revoked = host->name, .forgets = true, .force = {CHECK_LOCKOUT}};
+
+		if (membership_is_refused(authority->call, &change))
+			return EXIT_INPUT;
 		status = authority_revocation(
 			trust_bundle_forget(&authority->trust_bundle, host->id));
 		*any = true;
@@ -411,12 +417,13 @@ static enum exit_status end_membership(const struct invocation *call, bool forge
 					   : "; dfwsyncd may know it, but does not answer");
 	if (!old && id == authority->index.holder)
 		return input_error(
-			"%s is this host, with the cluster's CA: use `cluster leave` to remove it",
+			"%s is this host, with the cluster's CA: move the CA to another host with "
+			"`dfwctl restore --ca`, and remove this one there",
 			name);
 	if (host && !old) {
-		const struct membership_change change = {.revoked = host->name};
+		const struct membership_change change = {.revoked = host->name, .forgets = forget};
 
-		if (membership_risks_lockout(call, &change))
+		if (membership_is_refused(call, &change))
 			return EXIT_INPUT;
 	}
 	authority->revoking = old ? 0 : id;
@@ -434,7 +441,9 @@ static enum exit_status end_membership(const struct invocation *call, bool forge
 		return print_trust_bundle(call, authority, "host forgotten");
 	if (old)
 		return print_trust_bundle(call, authority, "previous certificates revoked");
-	return print_trust_bundle(call, authority, "host revoked");
+	return print_trust_bundle(call, authority,
+				  "host revoked; until `cluster forget`, every denial of vports "
+				  "applies to the addresses of its VMs");
 }
 
 static enum exit_status run_cluster_revoke(const struct invocation *call)
@@ -601,7 +610,7 @@ static const struct option_spec cluster_invite_options[] = {
 		 "does not expire"},
 	DURATION_OPTION("--for", "DURATION",
 			"how long the invitation can be used (" INVITATION_LIFETIME ")"),
-	FORCE_OPTION(CHECK_RESTORED_CA, 0),
+	FORCE_OPTION(CHECK_RESTORED_CA, CHECK_LOST_DENIAL),
 	FILE_OPTION("--out",
 		    "write the invitation to this file, mode 0600, instead of the standard output"),
 };
@@ -612,7 +621,7 @@ static const struct option_spec cluster_revoke_options[] = {
 };
 
 static const struct option_spec cluster_forget_options[] = {
-	FORCE_OPTION(CHECK_RESTORED_CA | CHECK_UNKNOWN_HOST, CHECK_LOCKOUT)};
+	FORCE_OPTION(CHECK_RESTORED_CA | CHECK_UNKNOWN_HOST, CHECK_LOCKOUT | CHECK_LOST_DENIAL)};
 
 static const struct option_spec cluster_rotate_options[] = {
 	{.name = "--ca",
@@ -659,7 +668,8 @@ const struct command cluster_revoke_command = {
 	.details =
 		"The trust bundle records the revocation, and spreads from host to host. Each host "
 		"ends its sessions with the revoked one at once. The revoked host's own vports "
-		"stay as they are.\n"
+		"stay as they are. On the other hosts their addresses lose all rights of their "
+		"groups, and match every denial that selects vports, until `cluster forget`.\n"
 		"Its changes remain valid if they have reached this host; all hosts discard the "
 		"others. If it was the writer of the policy, this host takes over. " LOST_WITH_HOST,
 	.signature = signature_of_trust_change,
@@ -672,12 +682,14 @@ const struct command cluster_forget_command = {
 	.argument = {.name = "NAME", .help = "name or id of the host", .check = check_host_name},
 	OPTIONS(cluster_forget_options),
 	.help = "on the CA's host: revoke a host, and remove all records of it",
-	.details = "Use it for a host that is permanently lost, has left, or was reinstalled. Its "
-		   "vports leave their groups, and a new host can take its name. If it is the "
-		   "writer of the policy, this host takes over. " LOST_WITH_HOST
-		   "\nWith --force=unknown-host, an id from a reusable invitation is accepted even "
-		   "if its host has "
-		   "never connected.",
+	.details =
+		"Use it for a host that is permanently lost, has left, or was reinstalled. Its "
+		"vports leave their groups, and a new host can take its name. If it is the "
+		"writer of the policy, this host takes over. " LOST_WITH_HOST
+		"\nIf a rule holds one of its VMs back by tag or name, the command names both and "
+		"refuses, since that VM may still run.\n"
+		"With --force=unknown-host, an id from a reusable invitation is accepted even if "
+		"its host has never connected.",
 	.signature = signature_of_trust_change,
 	.run = run_cluster_forget,
 };

@@ -133,18 +133,27 @@ enum exit_status cluster_config_seeds(const struct invocation *call, struct invi
 	return EXIT_DONE;
 }
 
-bool membership_risks_lockout(const struct invocation *call, const struct membership_change *change)
+bool membership_is_refused(const struct invocation *call, const struct membership_change *change)
 {
 	const struct dfw_context context = {.instance = call->instance, .local = true};
+	const bool checks_denials = change->forgets && !is_forced(call, CHECK_LOST_DENIAL);
+	struct membership_change checked = *change;
 	_cleanup_json_ json_t *reply = NULL;
 
-	if (is_forced(call, CHECK_LOCKOUT))
+	checked.force.checks |= forced_checks(call) & (CHECK_LOCKOUT | CHECK_LOST_DENIAL);
+	if (checked.force.checks & CHECK_LOCKOUT && !checks_denials)
 		return false;
 	operation_call(&context, &operation_membership_check,
-		       record_encode(membership_change, change), &reply);
-	if (reply_code(reply) != ERROR_LOCKOUT)
+		       record_encode(membership_change, &checked), &reply);
+	if (json_object_get(reply, "result"))
+		return false;
+	if (reply_code(reply) != ERROR_LOCKOUT && !checks_denials)
 		return false;
 	print_error("%s", json_text(reply, "error"));
+	if (json_number(reply, "status") != DFW_WRONG_INPUT)
+		print_error("dfwd cannot tell which denials end with the vports of host %s; "
+			    "--force=lost-denial forgets it anyway",
+			    change->revoked);
 	return true;
 }
 
@@ -163,7 +172,7 @@ static bool address_risks_lockout(const struct invocation *call, const char *nam
 	if (addr_parse(host + strspn(host, "["), &moved.address) < 0)
 		return false;
 	moved.port = (uint16_t)port;
-	return membership_risks_lockout(call, &moved);
+	return membership_is_refused(call, &moved);
 }
 
 static enum exit_status run_cluster_address(const struct invocation *call)

@@ -30,9 +30,8 @@ enum exit_status cluster_config_seeds(const struct invocation *call, struct invi
 /* Adds a seed address to the invitation, unless it is a duplicate or does not fit. */
 void cluster_config_add_seed(struct invitation *invitation, const char *address);
 
-/* Asks dfwd whether the change could cut off access to a host, and prints the reason if so. Returns
- * false with --force, or if dfwd is not running. */
-bool membership_risks_lockout(const struct invocation *call,
-			      const struct membership_change *change);
+/* Asks dfwd whether the change could cut off access to a host or would lift a denial, unless
+ * --force waives that. Prints the reason if so. Without dfwd, only a `forget` is refused. */
+bool membership_is_refused(const struct invocation *call, const struct membership_change *change);
 
 #endif

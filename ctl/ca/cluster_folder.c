@@ -76,11 +76,14 @@ enum exit_status cluster_folder_identity(const struct invocation *call, struct i
 int cluster_folder_trust(const char *directory, const struct trust_bundle *trust_bundle)
 {
 	_cleanup_free_ struct trust_bundle *here = must_have(malloc(sizeof(*here)));
+	int r = identity_load_trust_bundle(directory, here);
 
-	if (identity_load_trust_bundle(directory, here) == 0 &&
-	    here->version >= trust_bundle->version &&
-	    memcmp(&here->cluster, &trust_bundle->cluster, sizeof(here->cluster)) == 0)
-		return 0;
+	if (r == 0)
+		r = trust_bundle_merge(here, trust_bundle);
+	if (r == 0 || r == -ENOMEM)
+		return r;
+	if (r > 0)
+		return identity_keep_trust_bundle(directory, here);
 	return identity_keep_trust_bundle(directory, trust_bundle);
 }
 

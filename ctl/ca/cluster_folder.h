@@ -19,11 +19,12 @@ enum exit_status cluster_folder_make(const char *directory);
 enum exit_status cluster_folder_identity(const struct invocation *call, struct identity **identity);
 bool cluster_folder_is_member(const char *directory);
 
-/* Writes the trust bundle, unless the stored one is as new. Returns 0 or a negative errno. */
+/* Merges the trust bundle into the stored one. It replaces one that is missing, damaged or of
+ * another cluster. Returns 0 or a negative errno. */
 int cluster_folder_trust(const char *directory, const struct trust_bundle *trust_bundle);
 /* Writes trust bundle and certificate, in an order that keeps the membership through a power
- * failure. The key must exist already, as the key in use or as host.key.new. A trust bundle older
- * than the stored one is ignored. */
+ * failure. The key must exist already, as the key in use or as host.key.new. The stored trust
+ * bundle loses no revocation. */
 enum exit_status cluster_folder_certify(const char *directory,
 					const struct certificate *certificate,
 					const struct trust_bundle *trust_bundle);

@@ -410,7 +410,8 @@ const struct command cluster_adopt_command = {
 	.argument = FILE_ARGUMENT("a reusable invitation; - is the standard input"),
 	.help = "take over the CA of a lost host, from a reusable invitation",
 	.details = "The invitation has the CA's key, and the cluster knows its hosts, so no backup "
-		   "is needed. Only one host should use the CA at a time.",
+		   "is needed. Only one host should use the CA at a time. If two have signed, the "
+		   "revocations of both hold, and `cluster renew` on either unites them.",
 	.signature = signature_of_trust_change,
 	.run = run_cluster_adopt,
 };

@@ -422,6 +422,93 @@ static int skip_starts(struct db *sync)
 	return sync_db_set(sync, DB_WRITE, SYNC_INCARNATION, DB_INT(starts));
 }
 
+/* ---- Revocations and the CA ------------------------------------------------------------------ */
+
+/* Keeps this member's present key and certificate, if they are newer than the backup's. */
+static int keep_certificate(const char *present, const char *restored, struct identity *saved)
+{
+	_cleanup_identity_ struct identity *self = NULL;
+	int r;
+
+	if (identity_load(present, &self) < 0 ||
+	    self->certificate.host != saved->certificate.host ||
+	    self->certificate.serial <= saved->certificate.serial)
+		return 0;
+	saved->certificate = self->certificate;
+	r = identity_keep_next_secret(restored, &self->secret);
+	if (r == 0)
+		r = identity_keep_certificate(restored, &self->certificate);
+	if (r == 0)
+		r = identity_take_next_secret(restored);
+	return r;
+}
+
+/* Whether the CA in the folder has an intact key that the trust bundle trusts. */
+static bool is_trusted_ca(const char *folder, const struct trust_bundle *trust_bundle)
+{
+	_cleanup_free_ struct secret_key *keys = NULL;
+	char path[PATH_MAX];
+	struct public_key newest;
+	bool is_whole;
+	size_t nr;
+
+	if (file_read(path_in(folder, "ca.key", path), TRUST_BUNDLE_KEYS * sizeof(*keys),
+		      (char **)&keys, &nr) < 0 ||
+	    nr < sizeof(*keys))
+		return false;
+	is_whole = secret_key_whole(keys) && nr % sizeof(*keys) == 0;
+	newest = secret_key_public(keys);
+	sodium_memzero(keys, nr);
+	return is_whole && trust_bundle_trusts(trust_bundle, &newest);
+}
+
+/* Keeps the present keys of the CA, which may have come to this host or been rotated after the
+ * backup. Its other files stay if the backup lacks them. */
+static int keep_ca(const struct merge *merge, const struct trust_bundle *trust_bundle)
+{
+	static const char *const files[] = {"ca.key", "hosts.json", "trust-bundle", "api-ca.key",
+					    "api-ca.pem"};
+	char present[PATH_MAX], restored[PATH_MAX], from[PATH_MAX], to[PATH_MAX];
+	int r;
+
+	if (!is_trusted_ca(path_in(merge->present.folder, "ca", present), trust_bundle))
+		return 0;
+	r = directory_make(path_in(merge->restored.folder, "ca", restored), 0700);
+	if (r < 0)
+		return r;
+	unlink(path_in(restored, "ca.key", to));
+	for (size_t i = 0; i < ARRAY_SIZE(files); i++) {
+		r = link(path_in(present, files[i], from), path_in(restored, files[i], to));
+		if (r < 0 && errno != ENOENT && errno != EEXIST)
+			return -errno;
+	}
+	return 0;
+}
+
+/* Keeps the revocations that this host has learned since the backup, and the cluster's CA. */
+static int merge_trust(const struct merge *merge)
+{
+	_cleanup_free_ struct trust_bundle *known = must_have(malloc(sizeof(*known)));
+	_cleanup_identity_ struct identity *saved = NULL;
+	char present[PATH_MAX], restored[PATH_MAX];
+	int r;
+
+	path_in(merge->present.folder, "cluster", present);
+	path_in(merge->restored.folder, "cluster", restored);
+	if (identity_load(restored, &saved) < 0 || identity_load_trust_bundle(present, known) < 0 ||
+	    trust_bundle_merge(known, &saved->trust_bundle) < 0)
+		return 0;
+	r = keep_certificate(present, restored, saved);
+	/* With a certificate that is no longer admitted, dfwsyncd could not fetch its renewal. */
+	if (r == 0 && trust_bundle_admits(known, &saved->certificate) == 0)
+		r = identity_keep_trust_bundle(restored, known);
+	if (r == 0)
+		r = keep_ca(merge, known);
+	if (r < 0)
+		return fail_errno(r, "cannot keep the present revocations and the CA");
+	return 0;
+}
+
 /* ---- The result ------------------------------------------------------------------------------ */
 
 /* Whether the merged state has the present vports, members of groups, and policy. */
@@ -481,5 +568,7 @@ int restore_merge(const char *instance, const char *present, const char *restore
 		r = skip_starts(merge.restored.sync);
 	if (r == 0 && !force)
 		r = check_lockout(&merge);
+	if (r == 0)
+		r = merge_trust(&merge);
 	return r;
 }

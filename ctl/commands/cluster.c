@@ -207,13 +207,17 @@ const struct command cluster_takeover_command = {
 	.print = print_takeover_stub,
 };
 
-static const struct option_spec cluster_leave_options[] = {LOCKOUT_OPTION};
+static const struct option_spec cluster_leave_options[] = {
+	FORCE_OPTION(CHECK_LOCKOUT | CHECK_LAST_CA | CHECK_LAST_WRITER, CHECK_LOST_DENIAL)};
 
 const struct command cluster_leave_command = {
 	.name = "cluster leave",
 	.help = "leave the cluster",
 	.details = "The other hosts are notified, and this host's key and certificate are deleted. "
-		   "The policy stays active, but its groups contain only the vports of this host.",
+		   "The policy stays active, but its groups contain only the vports of this host.\n"
+		   "While other members remain, the command refuses on the writer, and on the only "
+		   "host that has the CA. It also refuses if a rule by tag or name would no longer "
+		   "hold between this host's VMs and those of the others, and names them.",
 	OPTIONS(cluster_leave_options),
 	.operation = "cluster-leave",
 	.print = print_leave,

@@ -151,15 +151,16 @@ static int become_member(struct joining *join)
 	return use_invitation(join, peers);
 }
 
-/* Stores this member's address. The founder also renews the invitation, whose key may be old. */
+/* Stores this member's address. The node with the CA also renews the invitation, whose key may be
+ * old, and takes the founder's place if the CA has moved. */
 static int announce_member(struct joining *join)
 {
 	const struct join_store *store = join->store;
 	struct shared_cluster *shared = &join->shared;
 	char path[PATH_MAX];
 
-	if (streq(shared->founder, store->name) &&
-	    access(state_path(join->instance, "ca/ca.key", path), F_OK) == 0) {
+	if (shared->founder && access(state_path(join->instance, "ca/ca.key", path), F_OK) == 0) {
+		shared->founder = store->name;
 		shared->invitation = join_command(join->arena, join->instance, "",
 						  WORDS("invite", "nodes", "--reusable"));
 		shared->nr_admitted = 0;

@@ -152,6 +152,19 @@ static int read_state(struct ca *ca)
 	return 0;
 }
 
+/* Puts this node's trust bundle into the Secret, if it is newer and lacks no revocation. After a
+ * partition each may have revocations of its own, and `cluster renew` must unite them first. */
+static void follow_trust_bundle(struct ca *ca, const struct trust_bundle *own)
+{
+	struct invitation *invitation = &ca->invitation;
+	const bool follows = trust_bundle_follows(&invitation->trust_bundle, own) == 0;
+
+	if (own->nr_rivals || !trust_bundle_covers(own, &invitation->trust_bundle))
+		ca->renew_ns = 0;
+	else if (follows && trust_bundle_admits(own, &invitation->certificate) == 0)
+		invitation->trust_bundle = *own;
+}
+
 /* Takes what this node knows of the cluster, if it is a member. An operator may also have revoked a
  * host or rotated the CA's key here. */
 static int learn_from_node(struct ca *ca)
@@ -173,8 +186,7 @@ static int learn_from_node(struct ca *ca)
 		drop_local_copy(ca);
 		return 0;
 	}
-	if (follows == 0 && trust_bundle_admits(&self->trust_bundle, &invitation->certificate) == 0)
-		invitation->trust_bundle = self->trust_bundle;
+	follow_trust_bundle(ca, &self->trust_bundle);
 	if (follow_query(m->follow, cluster_certificates, &m->arena, NULL, &ca->view) < 0)
 		return 0;
 	if (file_read(key_file, BUFSIZ, &keys, &bytes) < 0 || bytes < SECRET_BYTES)
@@ -330,7 +342,8 @@ static int forget_retired(struct ca *ca)
 
 		if (!trust_bundle_forgets(&ca->invitation.trust_bundle, id))
 			return membership_command(
-				ca->m, "", WORDS("forget", text, "--force", "--force=lockout"));
+				ca->m, "",
+				WORDS("forget", text, "--force", "--force=lockout,lost-denial"));
 		printf("host %u is forgotten\n", id);
 	}
 	return store_state(ca);

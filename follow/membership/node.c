@@ -8,14 +8,13 @@
 #include "libdfw/rpc/instance.h"
 #include "file.h"
 #include "follow/core/join.h"
+#include "libdfw/cluster/ca_holders.h"
 #include "membership.h"
 #include "sync/secure/address.h"
 #include "uuid.h"
 
 #define MEMBER_TURN_S  20
 #define REFUSED_TURN_S 60
-/* In the state folder: this node's membership is left to Kubernetes. */
-#define AUTOMATIC_MARK "joins-by-itself"
 
 int membership_command(struct membership *m, const char *input, const char *const *words)
 {
@@ -73,7 +72,7 @@ int membership_reset(struct membership *m, bool founds)
 	if (!in_cluster(instance))
 		return 0;
 	puts("this node gives up its identity, which the roster does not have");
-	return membership_command(m, "", WORDS("leave", "--force"));
+	return membership_command(m, "", WORDS("leave", "--force", "--force=lost-denial"));
 }
 
 static int send_request(struct membership *m, char path[PATH_MAX])

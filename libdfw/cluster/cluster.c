@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The operations that show and manage the cluster. Most of them run in dfwsyncd. */
+#include "ca_holders.h"
 #include "membership_check.h"
 #include "cluster_log_records.h"
 #include "cluster_records.h"
@@ -87,7 +88,7 @@ const struct operation operation_membership_check = {
 	.runner = IN_DFWD,
 };
 
-/* The step of cluster-leave that follows the lockout check. */
+/* The step of cluster-leave that follows its checks. */
 const struct operation operation_leave_now = {
 	.name = "leave-now",
 	.signature = signature_of_leave_now,
@@ -96,16 +97,69 @@ const struct operation operation_leave_now = {
 	.runner = IN_DFWSYNCD,
 };
 
-/* Leaves the cluster, unless dfwd's lockout check refuses. Other errors of that check are ignored,
- * since a host must be able to leave while its dfwd is down. */
+/* Whether this host leaves other members behind. A clone does not: its original has the same
+ * roles. */
+static bool leaves_others(const struct cluster_status *cluster)
+{
+	bool any = false;
+
+	list_for_each (host, &cluster->hosts) {
+		if (host->self && (host->clone || cluster->clone_of))
+			return false;
+		any |= !host->self && member_belongs(host);
+	}
+	return any;
+}
+
+/* Whether etcd can elect another host as the writer. */
+static bool has_successor(const struct cluster_status *cluster)
+{
+	list_for_each (host, &cluster->hosts)
+		if (!host->self && member_belongs(host) && host->certificate &&
+		    host->certificate->is_operator)
+			return cluster->store == CLUSTER_STORE_ETCD;
+	return false;
+}
+
+/* Refuses to leave the other members without a CA or a writer. */
+static int check_roles(const char *instance, const struct cluster_status *cluster,
+		       struct force force)
+{
+	const bool writes = cluster->hosts.items[0].writer && !has_successor(cluster);
+
+	if (!is_waived(force, CHECK_LAST_CA)) {
+		const struct ca_holders holders = ca_holders_find(instance);
+
+		if ((holders.is_here || ca_is_here(instance)) && !holders.is_elsewhere)
+			return fail_invalid(
+				"no other host has the cluster's CA: run `dfwctl backup` here and "
+				"`dfwctl restore --ca` on another member, or give --force=last-ca");
+	}
+	if (writes && !is_waived(force, CHECK_LAST_WRITER))
+		return fail_invalid("this host is the writer of the policy: run `dfwctl cluster "
+				    "takeover` on another operator host, or give --force=writer");
+	return 0;
+}
+
+/* Leaves the cluster, unless a check refuses. A check that cannot run is skipped, since a host must
+ * be able to leave while its dfwd is down, or its dfwsyncd cannot join. */
 static int leave_cluster(const struct dfw_context *context, struct arena *arena,
 			 const struct cluster_leave_arguments *arguments, struct empty *result)
 {
-	const struct membership_change change = {.leaves = true};
+	const struct dfw_context here = {.instance = context->instance};
+	const struct membership_change change = {.leaves = true, .force = arguments->force};
+	struct cluster_status cluster;
+	int r = operation_invoke(cluster_status, &here, arena, NULL, &cluster);
 
-	if (!is_waived(arguments->force, CHECK_LOCKOUT) &&
-	    operation_invoke(membership_check, context, arena, &change, result) == -ENOLINK)
-		return -ENOLINK;
+	failure_forget();
+	if (r == 0 && leaves_others(&cluster)) {
+		r = check_roles(context->instance, &cluster, arguments->force);
+		if (r < 0)
+			return r;
+	}
+	r = operation_invoke(membership_check, context, arena, &change, result);
+	if (r == -ENOLINK || r == -EINVAL)
+		return r;
 	failure_forget();
 	return operation_invoke(leave_now, context, arena, NULL, result);
 }

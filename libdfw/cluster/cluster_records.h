@@ -126,6 +126,12 @@ static inline bool member_has_answered(const struct member_status *member)
 	return member->health.version && member->health.version[0];
 }
 
+/* Whether the host still belongs to the cluster, even if it is down. */
+static inline bool member_belongs(const struct member_status *member)
+{
+	return member->state != MEMBER_IS_LEFT && !member->revoked;
+}
+
 /* ---- The cluster ----------------------------------------------------------------------------- */
 
 #define STAGED_POLICY_INFO_FIELDS(F)                         \
@@ -203,6 +209,8 @@ ENUM_DECLARE(cluster_store);
 	  "only until this host has reached another one: an address that it tries",               \
 	  .omit_empty = true)                                                                     \
 	F(member_status_list, hosts, VIEWER, "the members, this host first")                      \
+	F(u32, rival_bundles, VIEWER,                                                             \
+	  "trust bundles of another copy of the CA, until `cluster renew`", .omit_empty = true)   \
 	F(u64, void_tokens, VIEWER, "tokens that have ended because their host was revoked")      \
 	F(u64, conflicts, VIEWER, "vports that claim a name or an address of another one")        \
 	F(u64, lost_vports, VIEWER, "vports of dead hosts; they stay in their groups")            \

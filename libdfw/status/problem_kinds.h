@@ -119,6 +119,14 @@
 	  "renew` there") \
 	X(ONE_OPERATOR, "single-operator", false, \
 	  "invite a second host with `dfwctl cluster invite NAME --operator`, and join it again") \
+	X(NO_WRITER, "no-writer", true, \
+	  "run `dfwctl cluster takeover` on an operator host") \
+	X(NO_CA, "no-ca", true, \
+	  "start the host that has it; or run `dfwctl restore --ca` with that host's backup, or " \
+	  "`dfwctl cluster adopt` with a reusable invitation") \
+	X(RIVAL_CA, "rival-ca", true, \
+	  "run `dfwctl cluster renew` on one host that has the CA, and remove the folder ca/ on " \
+	  "the other") \
 	X(ETCD, "etcd-down", true, \
 	  "restore etcd's quorum or connectivity, see dfw-etcd(7); the hosts' firewalls admit " \
 	  "only a host with a vport of its own: `dfwctl vport add NAME --type host`") \

@@ -11,6 +11,7 @@
 #include "hash_table.h"
 #include "libdfw/control/request.h"
 #include "libdfw/model/policy/bundle.h"
+#include "libdfw/cluster/ca_holders.h"
 #include "libdfw/cluster/cluster_contact.h"
 #include "libdfw/rpc/instance.h"
 #include "libdfw/policy/preflight.h"
@@ -313,12 +314,6 @@ static void judge_living_host(struct findings at, const struct member_status *ho
 		judge_disk(at, SOME_I64(host->health.free_bytes), &host->health.secrets);
 }
 
-/* Whether the host still belongs to the cluster, even if it is down. */
-static bool is_member(const struct member_status *host)
-{
-	return host->state != MEMBER_IS_LEFT && !host->revoked;
-}
-
 static void judge_host(struct findings at, const struct member_status *host)
 {
 	judge_identity(at, host);
@@ -342,7 +337,7 @@ static void judge_operators(struct findings at, const struct member_status_list 
 	size_t members = 0, operators = 0;
 
 	list_for_each (host, hosts) {
-		if (!is_member(host))
+		if (!member_belongs(host))
 			continue;
 		if (!host->certificate)
 			return;
@@ -363,7 +358,7 @@ static void judge_isolation(struct findings here, const struct member_status_lis
 	size_t down = 0;
 
 	list_for_each (host, hosts) {
-		if (host->self || !is_member(host))
+		if (host->self || !member_belongs(host))
 			continue;
 		if (host->state != MEMBER_IS_DEAD || host->other_protocol)
 			return;
@@ -377,6 +372,46 @@ static void judge_isolation(struct findings here, const struct member_status_lis
 			    here.host);
 }
 
+/* Reports a writer that has left or was revoked. One that is down is reported as that. */
+static void judge_writer(struct findings at, const struct cluster_status *cluster)
+{
+	list_for_each (host, &cluster->hosts)
+		if (host->writer && member_belongs(host))
+			return;
+	if (!cluster->joining)
+		add_problem(at, PROBLEM_NO_WRITER,
+			    "the writer is no member any more, so nobody can change the policy");
+}
+
+/* Reports that no host has the CA, if each member has either answered or is down. */
+static void judge_ca(struct findings at, const char *instance, const struct cluster_status *cluster)
+{
+	size_t nr_up = 0, nr_down = 0;
+	struct ca_holders holders;
+
+	if (cluster->rival_bundles)
+		add_problem(
+			at, PROBLEM_RIVAL_CA,
+			"two copies of the CA have signed trust bundles; the revocations of both "
+			"hold, but not yet on hosts of release 0.5");
+	if (cluster->joining || ca_is_here(instance))
+		return;
+	list_for_each (host, &cluster->hosts) {
+		if (!member_belongs(host))
+			continue;
+		if (host->state == MEMBER_IS_DEAD)
+			nr_down++;
+		else
+			nr_up++;
+	}
+	holders = ca_holders_find(instance);
+	if (holders.is_here || holders.is_elsewhere || holders.nr_answers < nr_up)
+		return;
+	add_problem(at, PROBLEM_NO_CA,
+		    "no host %shas the cluster's CA, so none can be invited, renewed or revoked",
+		    nr_down ? "that is up " : "");
+}
+
 /* Judges the result of cluster-status. */
 static void judge_cluster(struct findings here, const struct cluster_status *cluster)
 {
@@ -384,9 +419,10 @@ static void judge_cluster(struct findings here, const struct cluster_status *clu
 	const struct etcd_connection *etcd = cluster->etcd;
 
 	list_for_each (host, &cluster->hosts)
-		if (is_member(host))
+		if (member_belongs(host))
 			judge_host(on_host(here, host->host), host);
 	judge_operators(at, &cluster->hosts);
+	judge_writer(at, cluster);
 	judge_isolation(here, &cluster->hosts);
 	if (cluster->joining)
 		add_problem(here, PROBLEM_NOT_JOINED, "it has not reached its cluster, since %s",
@@ -545,7 +581,7 @@ static bool is_change_under_way(const struct cluster_status *cluster)
 	list_for_each (host, &cluster->hosts) {
 		const bool works = member_has_answered(host) && host->health.dfwd && !host->error;
 
-		if (is_member(host) && works && (host->behind || host->cluster_log_lags))
+		if (member_belongs(host) && works && (host->behind || host->cluster_log_lags))
 			return true;
 	}
 	return false;
@@ -585,6 +621,7 @@ static int ask_cluster(const struct dfw_context *context, struct findings here,
 	if (r < 0)
 		return r;
 	judge_cluster(here, &cluster);
+	judge_ca(on_host(here, NULL), context->instance, &cluster);
 	r = operation_invoke(ask, context, here.arena, &request, &outcomes);
 	list_for_each (outcome, &outcomes) {
 		if (outcome->answer)

@@ -34,6 +34,7 @@ static const char *const keys[] = {
 	[SYNC_REGISTRY_HOST] = "registry_host",
 	[SYNC_REGISTRY_WHOLE] = "registry_whole",
 	[SYNC_TRUST_BUNDLE] = "trust_bundle",
+	[SYNC_TRUST_RIVALS] = "trust_rivals",
 };
 
 int sync_db_set(struct db *db, unsigned int mode, enum sync_setting setting, struct db_value value)

@@ -24,6 +24,7 @@ enum sync_setting {
 	SYNC_REGISTRY_HOST, /* the id of the host that has written the table `registry` */
 	SYNC_REGISTRY_WHOLE, /* 1 if that table has all hosts that this one has ever known */
 	SYNC_TRUST_BUNDLE,   /* the last trust bundle that could not be written to its file */
+	SYNC_TRUST_RIVALS,   /* the rivals of that bundle */
 };
 
 /* Stores a setting in a transaction of `mode`. Returns 0, or an error of <db.h>. */

@@ -82,7 +82,7 @@ static bool would_monitor(const struct policy *policy, const struct vport_spec *
 static int follow_granted(const struct realised *realised, struct vport_spec *spec,
 			  const json_t *before, const json_t *now)
 {
-	const struct remote_vport *owners = remote_vports_find(&realised->remote, spec->uuid);
+	const struct remote_vport *owners = remote_vports_trusted(&realised->remote, spec->uuid);
 	const json_t *entry = owners ? owners->json : NULL;
 	const bool plain = !entry || json_is_true(json_object_get(entry, "plain"));
 	const bool monitored = would_monitor(realised->policy, spec);
@@ -108,7 +108,7 @@ static void vet_mode(const struct vport_editor *editor, struct vport_spec *spec,
 		     bool runs)
 {
 	const struct remote_vport *owners =
-		remote_vports_find(&editor->realised->remote, spec->uuid);
+		remote_vports_trusted(&editor->realised->remote, spec->uuid);
 
 	if (runs || strcmp(spec->mode, MODE_MONITOR) != 0 || strcmp(before, MODE_MONITOR) == 0)
 		return;
@@ -140,7 +140,7 @@ static void vet_move_back(const struct vport_editor *editor, struct vport_spec *
 	const struct migrated *migrated = &editor->vports->migrated;
 	const struct policy *policy = editor->realised->policy;
 	const struct remote_vport *owners =
-		remote_vports_find(&editor->realised->remote, spec->uuid);
+		remote_vports_trusted(&editor->realised->remote, spec->uuid);
 
 	if (!asks_to_monitor(policy, spec->mode, spec->profile) ||
 	    (owners && !owners->plain &&
@@ -200,7 +200,7 @@ void moves_follow_owners(struct vport_editor *editor, const json_t *changed)
 		struct vport *vport =
 			vports_find_uuid_text(editor->vports, json_text(entry, "uuid"));
 		const struct remote_vport *owners =
-			vport ? remote_vports_find(&editor->realised->remote, vport->spec->uuid)
+			vport ? remote_vports_trusted(&editor->realised->remote, vport->spec->uuid)
 			      : NULL;
 
 		/* Until a host restored from a backup has published its vports, the entry may be
@@ -543,7 +543,7 @@ static const struct remote_vport *find_renamed(const struct vport_editor *editor
 	for (size_t i = 0; id && i < remote->nr; i++) {
 		const struct remote_vport *other = remote->list[i];
 
-		if (other->is_host ||
+		if (other->is_host || other->revoked ||
 		    !streq(tags_get(other->vport.tags, other->vport.nr_tags, FOLLOW_ID_TAG), id))
 			continue;
 		/* This host must not publish a reserved name that a host without the operator role
@@ -565,7 +565,7 @@ static void take_successor(const struct vport_editor *editor, struct vport_spec 
 	_cleanup_spec_ struct vport_spec *successor = NULL;
 	const struct remote_vport *renamed;
 
-	if (remote_vports_find(remote, spec->uuid))
+	if (remote_vports_trusted(remote, spec->uuid))
 		return;
 	renamed = find_renamed(editor, spec);
 	if (renamed)
@@ -615,7 +615,7 @@ int moves_return(struct vport_editor *editor, const char *migrated)
 	vport->returned = true;
 	log_notice("vport %s: has left this host, but its device %s is here again",
 		   vport->spec->name, vport->spec->dev);
-	owners = remote_vports_find(&editor->realised->remote, vport->spec->uuid);
+	owners = remote_vports_trusted(&editor->realised->remote, vport->spec->uuid);
 	follow(editor, vport, owners ? owners->json : NULL, false);
 	return 0;
 }

@@ -29,7 +29,7 @@ struct policy_vport proposed_peer_vport(const struct peer *peer)
 		return vport_of_spec(peer->local);
 	if (peer->remote) {
 		vport = peer->remote->vport;
-		vport.ambiguous = peer->remote->liveness < LIVENESS_NO_DEVICE;
+		vport.ambiguous = peer->remote->liveness < LIVENESS_NO_DEVICE || peer->is_revoked;
 	}
 	return vport;
 }
@@ -52,7 +52,8 @@ struct peer proposed_update_peer(const struct proposed_state *state, const struc
 {
 	struct peer updated = *peer;
 
-	if (peer->remote && proposed_revokes(state, peer->remote->host))
+	updated.is_revoked = peer->remote && proposed_revokes(state, peer->remote->host);
+	if (updated.is_revoked && state->change->forgets_host)
 		updated.remote = NULL;
 	for (size_t i = 0; peer->local && i < state->change->nr_vports; i++)
 		if (state->change->vports[i].old == peer->local)
@@ -102,17 +103,21 @@ struct peer proposed_find_peer(const struct proposed_state *state, uint64_t spac
 	const struct claim_index *index = &state->editor->realised->remote.index;
 	struct claim_search search = {.key = claim_of_prefix(space, address, DFW_ADDR_BITS)};
 	struct peer peer = {.address = *address, .local = find_local_owner(state, space, address)};
+	struct peer revoked = {.address = *address};
 	const struct remote_vport *vport;
 
 	if (peer.local)
 		return peer;
 	while ((vport = claim_index_next(index, &search))) {
-		if (!prefix_has(&search.found->value, search.found->bits, address) ||
-		    proposed_revokes(state, vport->host))
+		if (!prefix_has(&search.found->value, search.found->bits, address))
 			continue;
-		if (!peer.remote || vport->liveness >= peer.remote->liveness)
+		if (proposed_revokes(state, vport->host))
+			revoked.remote = vport;
+		else if (!peer.remote || vport->liveness >= peer.remote->liveness)
 			peer.remote = vport;
 	}
+	if (!peer.remote)
+		return proposed_update_peer(state, &revoked);
 	return peer;
 }
 
@@ -309,4 +314,23 @@ bool proposed_rule_applies(struct proposed_state *state, const struct rule *rule
 
 	state->evaluator.steps = evaluator.steps;
 	return applies;
+}
+
+const struct rule *proposed_restriction(struct proposed_state *state, const struct peer *peer)
+{
+	const struct policy_vport vport = proposed_peer_vport(peer);
+	const struct viewpoint at = {state, peer};
+	struct evaluator evaluator = evaluator_at(&at);
+	struct connection_end end = {.vport = &vport};
+	const struct rule *rule = NULL;
+
+	for (size_t i = 0; i < vport.nr_addresses && !rule; i++) {
+		end.address = &vport.addresses[i];
+		rule = evaluate_restriction(&evaluator, &end);
+	}
+	for (size_t i = 0; i < vport.nr_prefixes && !rule; i++) {
+		end.address = &vport.prefixes[i].address;
+		rule = evaluate_restriction(&evaluator, &end);
+	}
+	return rule;
 }

@@ -34,6 +34,7 @@ struct proposed_change {
 	bool founds_cluster;
 	bool leaves_cluster;
 	const char *revoked_host;
+	bool forgets_host; /* its vports go; otherwise they stay, and count only for denials */
 	const struct cluster_endpoint *moved; /* a cluster member's new address and port */
 };
 
@@ -48,7 +49,8 @@ struct peer {
 	struct dfw_addr address;
 	const struct vport_spec *local;
 	const struct remote_vport *remote;
-	uint16_t port; /* of a client; 0: an ephemeral one */
+	uint16_t port;	 /* of a client; 0: an ephemeral one */
+	bool is_revoked; /* the change revokes the host of `remote` */
 };
 
 /* Whether the address is among the vport's addresses or within its prefixes, regardless of address
@@ -90,5 +92,7 @@ bool proposed_connects(struct proposed_state *state, const struct peer *client,
 /* Whether the rule matches connections to the server's port from some client. */
 bool proposed_rule_applies(struct proposed_state *state, const struct rule *rule,
 			   const struct peer *server, uint16_t port);
+/* Like evaluate_restriction(), for any address of the peer's vport. */
+const struct rule *proposed_restriction(struct proposed_state *state, const struct peer *peer);
 
 #endif

@@ -19,6 +19,7 @@
 #include "json.h"
 #include "loader/guards/bridge_guard.h"
 #include "loader/host/lockout.h"
+#include "loader/host/lost_denials.h"
 #include "loader/change/policies.h"
 #include "loader/change/uplinks.h"
 #include "loader/hooks/attach.h"
@@ -93,14 +94,20 @@ static int check_membership(const struct dfwd_request *request, struct arena *ar
 		.founds_cluster = arguments->founds,
 		.leaves_cluster = arguments->leaves,
 		.revoked_host = arguments->revoked,
+		.forgets_host = arguments->forgets,
 	};
+	int r = 0;
 
 	(void)arena, (void)result;
 	if (arguments->readdressed) {
 		snprintf(moved.name, sizeof(moved.name), "%s", arguments->readdressed);
 		change.moved = &moved;
 	}
-	return lockout_check(&request->d->editor, &change);
+	if (!is_waived(arguments->force, CHECK_LOCKOUT))
+		r = lockout_check(&request->d->editor, &change);
+	if (r == 0 && !is_waived_by_name(arguments->force, CHECK_LOST_DENIAL))
+		r = lost_denials_check(&request->d->editor, &change);
+	return r;
 }
 DFWD_SERVES(membership_check, check_membership);
 

@@ -2,6 +2,7 @@
 /* Serves dfwd's part of the operations that apply, try or stage a policy. */
 #include <limits.h>
 
+#include "libdfw/cluster/ca_holders.h"
 #include "libdfw/control/control.h"
 #include "libdfw/model/policy/bundle.h"
 #include "libdfw/policy/preflight.h"
@@ -153,6 +154,7 @@ static int report_health(const struct dfwd_request *request, struct arena *arena
 		.free_bytes = (int64_t)file_system_free(d->instance.state_dir),
 		.generation = d->policies.store.active,
 		.unconfirmed = d->policies.store.confirm_ms != 0,
+		.has_ca = SOME_BOOLEAN(ca_is_here(d->instance.name)),
 	};
 	if (d->realised.conflicts.resolved)
 		result->conflicts = SOME_I64(conflicts_count_losses(&d->realised.conflicts));

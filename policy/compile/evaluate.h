@@ -52,6 +52,11 @@ bool evaluate_destination(struct evaluator *evaluator, const struct rule *rule,
 int evaluate_incoming_rules(struct evaluator *evaluator, const struct policy_vport *vport,
 			    const struct rule **rules);
 
+/* Returns a rule that holds traffic of this remote end back only because of its vport: a denial
+ * that selects the vport, or an allowance that excludes it. NULL: there is none. */
+const struct rule *evaluate_restriction(struct evaluator *evaluator,
+					const struct connection_end *remote);
+
 /* Whether the rule matches incoming packets for this TCP port at some vport. */
 bool rule_covers_incoming_port(const struct rule *rule, uint16_t port);
 

@@ -380,7 +380,7 @@ static void test_founding(void)
 	{
 		for (int i = 0; i < HOSTS; i++) {
 			on(i);
-			CHECK(does("cluster leave"));
+			CHECK(does("cluster leave --force"));
 		}
 		on(0);
 		CHECK(directory_remove("/var/lib/dfw/t/ca") == 0);

@@ -277,6 +277,7 @@ static void test_running_vm(void)
 		on(VICTIM);
 		plug(VICTIM, true);
 		CHECK(adds_vport(2, "--tag app=web") && is_listed_on(VICTIM));
+		poll(NULL, 0, 2000); /* until the thief's dfwd has that, too */
 		CHECK(claims_round(5) && stays(2, FROM_WEB, true));
 		syncd(VICTIM, false);
 		on(0);

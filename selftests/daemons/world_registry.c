@@ -462,14 +462,34 @@ static void test_restarts(void)
 		plug(2, 2, true);
 		CHECK(adds_vport(2, "--tag app=web") && soon(is_web));
 	}
-	TEST("a host that is revoked after a restart loses its vports")
+	TEST("a revoked host's vports lose their rights, but no denial, also after restarts")
 	{
 		for (int i = HOSTS - 1; i >= 0; i--)
 			syncd(i, false);
 		syncd(1, true);
 		syncd(0, true);
-		CHECK(stays(is_web) && does("cluster revoke h2") && soon(is_stranger));
+		CHECK(stays(is_web) && does("cluster revoke h2") && soon(is_ambiguous));
 		CHECK(shows("-j vport list", "[{'name':'vm1'}]"));
+		CHECK(does("cluster rotate --ca"));
+		poll(NULL, 0, 5000);
+		CHECK(does("cluster rotate --ca --retire"));
+		syncd(0, false);
+		syncd(0, true);
+		poll(NULL, 0, 15000);
+		CHECK(dfwd_restarts() && stays(is_ambiguous));
+	}
+	TEST("its VM may start elsewhere without a conflict")
+	{
+		CHECK(adds_vport(2, "--tag app=web") && soon(is_web));
+		CHECK(shows("-j cluster status", "{'conflicts':0}"));
+		CHECK(does("vport del vm2") && soon(is_ambiguous));
+	}
+	TEST("forgetting that host, also by an invitation, names the denial and refuses")
+	{
+		CHECK(fails("cluster forget h2", 2, "vport vm2: rule *--force=lost-denial"));
+		CHECK(fails("cluster forget h2 --force", 2, "vport vm2: rule"));
+		CHECK(fails("cluster invite h2", 2, "vport vm2: rule") && stays(is_ambiguous));
+		CHECK(does("cluster forget h2 --force=lost-denial") && soon(is_stranger));
 		syncd(2, true);
 	}
 }
@@ -488,7 +508,7 @@ static void test_lone_host(void)
 {
 	TEST("on a lone host, too, rights end with the VM and come back with it")
 	{
-		CHECK(does_on(0, "cluster leave"));
+		CHECK(does_on(0, "cluster leave --force"));
 		CHECK(adds_vport(3, "--tag app=web") && stays(vm3_is_web));
 		plug(0, 3, false);
 		CHECK(soon(vm3_is_ambiguous) && dfwd_restarts() && vm3_is_ambiguous());

@@ -1074,7 +1074,7 @@ static void end_clone(void)
 	if (cloned < 0)
 		return;
 	on(CLONE);
-	CHECK(say(ctl("cluster leave")));
+	CHECK(say(ctl("cluster leave --force")));
 	switch_off(CLONE);
 	troubled[cloned] = true;
 	cloned = -1;

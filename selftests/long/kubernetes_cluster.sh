@@ -249,7 +249,8 @@ own_policy() {
     local node mark=/var/lib/dfw/default/joins-by-itself
     only_ca() { system get pods -l app.kubernetes.io/component=ca -o 'jsonpath={..nodeName}'; }
     saying system scale deployment dfw-ca --replicas 1 && soon prints '^node.$' only_ca &&
-        node=$(only_ca) && nodes on "$node" rm $mark && saying nodes dfwctl "$node" cluster leave &&
+        node=$(only_ca) && nodes on "$node" rm $mark &&
+        saying nodes dfwctl "$node" cluster leave --force &&
         soon prints 'not joined.*cluster.takeOver' nodes dfwctl "$node" status &&
         nodes on "$node" touch $mark && soon are_all node{1..3}
 }

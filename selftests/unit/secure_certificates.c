@@ -128,6 +128,62 @@ static void test_certificates(void)
 	identity_free(identity);
 }
 
+/* Signs a successor of the cluster's bundle that revokes one more host. */
+static void sign_rival(struct trust_bundle *rival, uint64_t ahead, uint32_t host)
+{
+	*rival = cluster.trust_bundle;
+	rival->version += ahead;
+	trust_bundle_revoke(rival, host, REVOKED_FOR_GOOD);
+	CHECK(trust_bundle_sign(rival, &cluster.ca, 1) == 0);
+}
+
+static void test_rivals(void)
+{
+	static struct trust_bundle rivals[3], merged, other;
+
+	TEST("bundles of several CAs merge into the same revocations, in any order")
+	{
+		for (uint32_t i = 0; i < 3; i++)
+			sign_rival(&rivals[i], 1 + i / 2, 20 + i);
+		for (size_t first = 0; first < 3; first++) {
+			other = merged;
+			merged = rivals[first];
+			CHECK(trust_bundle_merge(&merged, &rivals[(first + 1) % 3]) == 1);
+			CHECK(trust_bundle_merge(&merged, &rivals[(first + 2) % 3]) == 1);
+			CHECK(trust_bundle_merge(&merged, &cluster.trust_bundle) == 0);
+			CHECK(merged.nr_rivals == 2 && (!first || merged.hash == other.hash));
+			for (size_t i = 0; i < 3; i++)
+				CHECK(trust_bundle_covers(&merged, &rivals[i]));
+		}
+	}
+	TEST("the union ends the rivals")
+	{
+		other = merged;
+		other.version = trust_bundle_next_version(&other);
+		CHECK(trust_bundle_sign(&other, &cluster.ca, 1) == 0);
+		CHECK(trust_bundle_merge(&merged, &other) == 1 && merged.nr_rivals == 0);
+		CHECK(trust_bundle_merge(&merged, &rivals[0]) == 0 &&
+		      trust_bundle_bans(&merged, 20));
+	}
+	TEST("no later bundle brings a retired key back")
+	{
+		struct secret_key keys[2] = {cluster.ca};
+		const struct public_key retired = secret_key_public(&cluster.ca);
+		struct public_key newest;
+
+		secret_key_make(&keys[1]);
+		newest = secret_key_public(&keys[1]);
+		merged = cluster.trust_bundle;
+		merged.nr_keys = 0;
+		CHECK(trust_bundle_trust(&merged, &newest) == 0);
+		CHECK(trust_bundle_sign(&merged, keys, 2) == 0);
+		CHECK(trust_bundle_merge(&merged, &rivals[2]) == 1 &&
+		      trust_bundle_bans(&merged, 22));
+		CHECK(!trust_bundle_trusts(&merged, &retired));
+		CHECK(trust_bundle_next_version(&merged) > rivals[2].version);
+	}
+}
+
 static void test_trust_bundles(void)
 {
 	static struct trust_bundle next, other;
@@ -416,6 +472,7 @@ int main(void)
 	test_cluster_make(&cluster, 1);
 	test_certificates();
 	test_trust_bundles();
+	test_rivals();
 	test_texts();
 	test_addresses();
 	test_files();

@@ -33,7 +33,8 @@ static inline void peer_exchange(struct test_peer *peer, struct slice in)
 static inline void peer_begin(struct test_peer *peer, enum tls_role role,
 			      const struct identity *identity, const char *address)
 {
-	*peer = (struct test_peer){.own = {0x1234, 1, identity->trust_bundle.version}};
+	*peer = (struct test_peer){
+		.own = {0x1234, 1, identity->trust_bundle.version, identity->trust_bundle.hash}};
 	strcpy(peer->own.address, address);
 	gate_init(&peer->gate, &identity->trust_bundle.cluster);
 	peer->tls = tls_new(role, identity, &peer->own);

@@ -70,6 +70,18 @@ static void sign_anew(struct syncd *d)
 		log_errno(r, "cannot sign this host's messages with the new key");
 }
 
+static int save_trust_in_db(struct db *db, const struct trust_bundle *bundle)
+{
+	int r = 0;
+
+	if (bundle->nr_rivals)
+		r = sync_db_set(db, DB_URGENT, SYNC_TRUST_RIVALS,
+				DB_BLOB(bundle->rival_bytes, bundle->nr_rival_bytes));
+	if (r < 0)
+		return r;
+	return sync_db_set(db, DB_URGENT, SYNC_TRUST_BUNDLE, DB_BLOB(bundle->bytes, bundle->nr));
+}
+
 /* Saves the trust bundle and the certificate that other hosts have sent, unless they are saved.
  * Returns 0 or a negative errno; follow_identity() then tries again. */
 static int save_identity(struct syncd *d)
@@ -88,8 +100,7 @@ static int save_identity(struct syncd *d)
 		cluster->unsaved_trust_bundle = r < 0;
 	}
 	/* A full disk takes no new file, but the database has reserved space. */
-	if (!cluster->unsaved_trust_bundle || sync_db_set(d->disk.db, DB_URGENT, SYNC_TRUST_BUNDLE,
-							  DB_BLOB(bundle->bytes, bundle->nr)) == 0)
+	if (!cluster->unsaved_trust_bundle || save_trust_in_db(d->disk.db, bundle) == 0)
 		cluster->unsaved_revocations = false;
 	cluster->identity_stamp = identity_stamp(cluster->dir);
 	return r;
@@ -107,8 +118,10 @@ static void on_trust_bundle(void *data, const struct trust_bundle *trust_bundle)
 	if (d->cluster.unsaved_revocations)
 		log_errno(r, "cannot save the cluster's new trust bundle yet");
 	log_notice("trust bundle %llu holds", (unsigned long long)trust_bundle->version);
-	/* Have dfwd updated, since the vports of newly revoked hosts must leave the policy's
-	 * address groups. */
+	if (trust_bundle->nr_rivals)
+		log_warning("two copies of the CA have signed trust bundles; the revocations of "
+			    "both hold");
+	/* Have dfwd updated, since the vports of newly revoked hosts must lose their rights. */
 	remote_hosts_changed(d);
 }
 
@@ -313,24 +326,51 @@ void cluster_close(struct syncd *d)
 	syncd_config_free(&cluster->config);
 }
 
-/* Replaces the trust bundle from the file if sync.db has a newer one. Returns 0, or a negative
- * errno if that one does not admit this host. */
+/* Merges a trust bundle into the one from the file. Returns 0 or a negative errno. */
+static int merge_unsaved(struct cluster *cluster, struct identity *identity,
+			 const struct trust_bundle *unsaved)
+{
+	const int r = trust_bundle_merge(&identity->trust_bundle, unsaved);
+
+	if (r > 0)
+		cluster->unsaved_trust_bundle = true;
+	return MIN(r, 0);
+}
+
+static void add_saved_rivals(struct db *db, struct trust_bundle *bundle)
+{
+	_cleanup_query_ struct db_query query = sync_db_get(db, SYNC_TRUST_RIVALS);
+	const void *bytes;
+	size_t nr;
+
+	if (!db_next(&query))
+		return;
+	bytes = db_blob(&query, 0, &nr);
+	if (trust_bundle_add_rivals(bundle, bytes, nr) < 0)
+		log_error("the rival trust bundles in sync.db are damaged");
+}
+
+/* Adds the trust bundle in sync.db to the one from the file. Returns 0, or a negative errno if the
+ * result does not admit this host. */
 static int load_newer_trust_bundle(struct syncd *d, struct identity *identity)
 {
 	_cleanup_query_ struct db_query query = sync_db_get(d->disk.db, SYNC_TRUST_BUNDLE);
 	_cleanup_free_ struct trust_bundle *saved = must_have(malloc(sizeof(*saved)));
 	const void *bytes;
 	size_t nr;
+	int r;
 
 	if (!db_next(&query))
 		return query.error;
 	bytes = db_blob(&query, 0, &nr);
 	if (trust_bundle_open(saved, bytes, nr) < 0 ||
-	    trust_bundle_follows(&identity->trust_bundle, saved) < 0)
+	    !trust_bundle_believes(&identity->trust_bundle, saved))
 		return 0;
-	identity->trust_bundle = *saved;
-	d->cluster.unsaved_trust_bundle = true;
-	return trust_bundle_admits(saved, &identity->certificate);
+	add_saved_rivals(d->disk.db, saved);
+	r = merge_unsaved(&d->cluster, identity, saved);
+	if (r < 0)
+		return r;
+	return trust_bundle_admits(&identity->trust_bundle, &identity->certificate);
 }
 
 /* Loads this host's key, certificate and trust bundle. The caller frees *identity in any case. */
@@ -418,16 +458,15 @@ static void follow_identity(struct syncd *d)
 	}
 	cluster->identity_stamp = stamp;
 	r = load_identity(d, &identity);
+	/* The file may lack what other hosts have sent since, or what the disk has refused. */
+	if (r == 0)
+		r = merge_unsaved(cluster, identity, &cluster->identity->trust_bundle);
 	if (r == 0)
 		r = channels_identity(cluster->channels, identity);
 	if (r < 0) {
 		log_errno(r, "the new key or certificate in %s is not used", cluster->dir);
 		return;
 	}
-	/* Keep the trust bundle in memory if it is newer than the file's, which happens when saving
-	 * it has failed. */
-	if (trust_bundle_follows(&identity->trust_bundle, &cluster->identity->trust_bundle) == 0)
-		identity->trust_bundle = cluster->identity->trust_bundle;
 	*cluster->identity = *identity;
 	hand_out_renewals(d);
 	sign_anew(d);
@@ -504,9 +543,10 @@ int cluster_leave(struct syncd *d, struct control_call *call)
  * the host may join this cluster again. */
 static void finish_leaving(struct syncd *d)
 {
-	static const char *const files[] = {
-		"cluster.json", "host.key",	 "host.key.new", "host.cert",	  "trust-bundle",
-		"etcd-ca.pem",	"etcd-cert.pem", "etcd-key.pem", "etcd-password", "renewals"};
+	static const char *const files[] = {"cluster.json",  "host.key",      "host.key.new",
+					    "host.cert",     "trust-bundle",  "trust-rivals",
+					    "etcd-ca.pem",   "etcd-cert.pem", "etcd-key.pem",
+					    "etcd-password", "renewals"};
 	char path[PATH_MAX];
 
 	log_notice("this host has left the cluster");

@@ -244,6 +244,7 @@ static void send_status(struct status_call *status)
 		.entries_refused = sync_counters(d->cluster.sync)->log_refused,
 		.forks = revisions_forks(d, arena),
 		.clone_of = channels_clone(d->cluster.channels, d->cluster.host),
+		.rival_bundles = d->cluster.identity->trust_bundle.nr_rivals,
 		.void_tokens = tokens_count_void(d),
 	};
 	struct activations activations = {};

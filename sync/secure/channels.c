@@ -72,7 +72,7 @@ enum message_kind {
 	KIND_ASK = 2,	      /* acknowledge at once */
 	KIND_FRAMES_ACK = 3,  /* u64 stream, u32 next expected sequence, u8 gap */
 	KIND_FRAMES_POLL = 4, /* u64 stream: asks for KIND_FRAMES_ACK */
-	KIND_VERSION = 5,     /* u64 version of the trust bundle */
+	KIND_VERSION = 5,     /* u64 version of the trust bundle, u64 its hash */
 	KIND_TRUST_BUNDLE = 6,
 	KIND_CERTIFICATE = 7, /* the receiver's renewed certificate */
 	KIND_CLONE = 8,	      /* the receiver is a clone of the host at this address */
@@ -126,6 +126,7 @@ struct channel {
 	uint32_t incarnation;
 	uint64_t stamp;			 /* anti-replay counter of the peer's last handshake */
 	uint64_t trust_bundle;		 /* version of the peer's trust bundle */
+	uint64_t trust_hash;		 /* its hash; 0: the peer is of release 0.5 */
 	int64_t trust_bundle_sent_ms;	 /* when we last sent it our trust bundle */
 	struct certificate *certificate; /* NULL before the first handshake */
 	struct certificate *renewed;	 /* a renewed certificate to deliver to the peer */
@@ -702,32 +703,62 @@ static void poll_frames(struct channels *channels, struct channel *channel)
 
 /* ---- Trust bundle and certificates ----------------------------------------------------------- */
 
+/* Whether the peer may lack our trust bundle, or one of its rivals. */
+static bool trust_differs(const struct channels *channels, const struct channel *channel)
+{
+	const struct trust_bundle *trust_bundle = &channels->identity.trust_bundle;
+
+	if (channel->trust_hash)
+		return channel->trust_hash != trust_bundle->hash;
+	return channel->trust_bundle < trust_bundle->version;
+}
+
+/* Returns false if there is no space for it now. */
+static bool send_signed_bundle(struct channels *channels, struct channel *channel,
+			       const uint8_t *bytes, size_t nr)
+{
+	if (nr > CONTROL_MAX)
+		return send_frame(channels, channel, KIND_TRUST_BUNDLE, bytes, nr) != -EAGAIN;
+	send_in(channels, channel, channel->current, KIND_TRUST_BUNDLE, bytes, nr);
+	return true;
+}
+
 static void send_trust_bundle(struct channels *channels, struct channel *channel)
 {
 	const struct trust_bundle *trust_bundle = &channels->identity.trust_bundle;
-	int r = 0;
+	bool is_sent = true;
 
 	channel->trust_bundle_due = false;
-	if (!channel->current || channel->trust_bundle >= trust_bundle->version ||
+	if (!channel->current || !trust_differs(channels, channel) ||
 	    channels->now - channel->trust_bundle_sent_ms < TELL_AGAIN_MS)
 		return;
 	channel->trust_bundle_sent_ms = channels->now;
-	if (trust_bundle->nr <= CONTROL_MAX)
-		send_in(channels, channel, channel->current, KIND_TRUST_BUNDLE, trust_bundle->bytes,
-			trust_bundle->nr);
-	else
-		r = send_frame(channels, channel, KIND_TRUST_BUNDLE, trust_bundle->bytes,
-			       trust_bundle->nr);
-	if (r == -EAGAIN) {
-		channel->trust_bundle_due = true;
-		channel->trust_bundle_sent_ms = INT64_MIN / 2;
-		wake_channel(channels, channel, channels->now + FRAME_POLL_MS);
+	for (size_t i = 0; i < trust_bundle->nr_rivals && is_sent; i++) {
+		const struct trust_rival *rival = &trust_bundle->rivals[i];
+
+		is_sent = send_signed_bundle(channels, channel,
+					     trust_bundle->rival_bytes + rival->at, rival->nr);
 	}
+	if (is_sent && send_signed_bundle(channels, channel, trust_bundle->bytes, trust_bundle->nr))
+		return;
+	channel->trust_bundle_due = true;
+	channel->trust_bundle_sent_ms = INT64_MIN / 2;
+	wake_channel(channels, channel, channels->now + FRAME_POLL_MS);
 }
 
 static void send_version(struct channels *channels, struct channel *channel)
 {
-	uint64_t version = channels->identity.trust_bundle.version;
+	const struct trust_bundle *trust_bundle = &channels->identity.trust_bundle;
+	const uint64_t words[] = {trust_bundle->version, trust_bundle->hash};
+
+	send_in(channels, channel, channel->current, KIND_VERSION, words, sizeof(words));
+}
+
+/* A host of release 0.5 names no hash, and sends its trust bundle only to a host with a lower
+ * version. Its bundle may be a rival of ours, so claim to have none. */
+static void ask_for_trust_bundle(struct channels *channels, struct channel *channel)
+{
+	const uint64_t version = 0;
 
 	send_in(channels, channel, channel->current, KIND_VERSION, &version, sizeof(version));
 }
@@ -779,19 +810,28 @@ static void follow_trust_bundle(struct channels *channels)
 	channels->next_ms = sooner_of(channels->next_ms, channels->spread_ms);
 }
 
-/* Adopts a verified trust bundle, if it is newer than ours and signed by a key that we trust. */
+/* Merges a verified trust bundle into ours, if it is signed by a key that we trust. */
 static int take_trust_bundle(struct channels *channels, const struct trust_bundle *trust_bundle)
 {
-	int r = trust_bundle_follows(&channels->identity.trust_bundle, trust_bundle);
+	struct trust_bundle *own = &channels->identity.trust_bundle;
+	int r;
 
-	if (r == 0) {
-		channels->identity.trust_bundle = *trust_bundle;
-		channels->counters.trust_bundles_followed++;
-		follow_trust_bundle(channels);
-	} else if (r != -ESTALE) {
-		channels->counters.trust_bundles_refused++;
+	if (!trust_bundle_believes(own, trust_bundle)) {
+		r = trust_bundle_follows(own, trust_bundle);
+		if (r != -ESTALE)
+			channels->counters.trust_bundles_refused++;
+		return r;
 	}
-	return r;
+	r = trust_bundle_merge(own, trust_bundle);
+	if (r == 0)
+		return -ESTALE;
+	if (r < 0) {
+		channels->counters.no_memory++;
+		return r;
+	}
+	channels->counters.trust_bundles_followed++;
+	follow_trust_bundle(channels);
+	return 0;
 }
 
 static void on_trust_bundle_frame(struct channels *channels, struct channel *channel,
@@ -805,10 +845,14 @@ static void on_trust_bundle_frame(struct channels *channels, struct channel *cha
 		return;
 	}
 	r = take_trust_bundle(channels, trust_bundle);
-	if ((r == 0 || r == -ESTALE) && trust_bundle->version > channel->trust_bundle)
+	if ((r == 0 || r == -ESTALE) && trust_bundle->version > channel->trust_bundle) {
 		channel->trust_bundle = trust_bundle->version;
+		if (channel->trust_hash)
+			channel->trust_hash = trust_bundle->hash;
+	}
 	if (r == 0)
-		channels->user.on_trust_bundle(channels->user.data, trust_bundle);
+		channels->user.on_trust_bundle(channels->user.data,
+					       &channels->identity.trust_bundle);
 	/* Acknowledge the trust bundle, unless it has just cut off its sender. */
 	if (channel->current)
 		send_version(channels, channel);
@@ -816,31 +860,32 @@ static void on_trust_bundle_frame(struct channels *channels, struct channel *cha
 
 static void on_version(struct channels *channels, struct channel *channel, struct reader *reader)
 {
-	uint64_t version;
+	uint64_t version, hash = 0;
 
 	get_u64(reader, &version);
+	if (reader_left(reader))
+		get_u64(reader, &hash);
 	if (reader->bad) {
 		channels->counters.malformed++;
 		return;
 	}
 	channel->trust_bundle = version;
-	if (version < channels->identity.trust_bundle.version)
-		send_trust_bundle(channels, channel);
-	else if (version > channels->identity.trust_bundle.version && channel->current)
+	channel->trust_hash = hash;
+	send_trust_bundle(channels, channel);
+	if (version > channels->identity.trust_bundle.version && channel->current)
 		send_version(channels, channel);
 }
 
 /* Sends the trust bundle to a few hosts at a time, until all have confirmed it. */
 static void spread_trust_bundle(struct channels *channels)
 {
-	uint64_t version = channels->identity.trust_bundle.version;
 	size_t reported = 0, left = 0, last = 0;
 
 	for (size_t i = 0; i < channels->map.nr; i++) {
 		struct channel *channel =
 			channels->map.values[(channels->spread + i) % channels->map.nr];
 
-		if (!channel->current || channel->trust_bundle >= version)
+		if (!channel->current || !trust_differs(channels, channel))
 			continue;
 		left++;
 		if (reported == SPREAD_NR ||
@@ -1211,7 +1256,8 @@ static int start_tls(struct channels *channels, struct channel *channel,
 		     struct handshake *handshake, enum tls_role role)
 {
 	struct tls_parameters own = {.incarnation = channels->incarnation,
-				     .trust_bundle = channels->identity.trust_bundle.version};
+				     .trust_bundle = channels->identity.trust_bundle.version,
+				     .trust_hash = channels->identity.trust_bundle.hash};
 
 	reset_handshake(channels, handshake);
 	own.index = handshake->index = slot_take(channels, channel);
@@ -1391,6 +1437,8 @@ static void use_session(struct channels *channels, struct channel *channel, stru
 	channel->unanswered_ms = NEVER;
 	channel->heard_ms = channels->now;
 	flush_queue(channels, channel);
+	if (!channel->trust_hash)
+		ask_for_trust_bundle(channels, channel);
 	catch_up(channels, channel);
 	/* The established host is alive, so any other machine that answers for its id now is a
 	 * clone. */
@@ -1599,6 +1647,7 @@ static struct session *finish_tls(struct channels *channels, struct channel **ch
 	session->tag = channels->gate.tag;
 	session->made_ms = channels->now;
 	(*channel)->trust_bundle = peer->trust_bundle;
+	(*channel)->trust_hash = peer->trust_hash;
 	learn_address(channels, *channel, peer->address);
 	return session;
 }
@@ -2050,19 +2099,17 @@ int channels_identity(struct channels *channels, const struct identity *identity
 {
 	struct identity *own = &channels->identity;
 	const bool renewed = identity->certificate.serial != own->certificate.serial;
-	const uint64_t version = own->trust_bundle.version;
-	const int follows = trust_bundle_follows(&identity->trust_bundle, &own->trust_bundle);
+	int r;
 
 	if (identity->certificate.host != own->certificate.host)
 		return -EINVAL;
-	if (follows == -EXDEV)
-		return -EXDEV;
+	/* The trust bundle on disk may lack what has arrived since. */
+	r = trust_bundle_merge(&own->trust_bundle, &identity->trust_bundle);
+	if (r < 0)
+		return r;
 	own->secret = identity->secret;
 	own->certificate = identity->certificate;
-	/* The trust bundle on disk may be older than one that has arrived since. */
-	if (follows < 0)
-		own->trust_bundle = identity->trust_bundle;
-	if (own->trust_bundle.version != version)
+	if (r > 0)
 		follow_trust_bundle(channels);
 	if (renewed)
 		renew_sessions(channels);

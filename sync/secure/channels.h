@@ -97,7 +97,7 @@ struct channels_user {
 	void (*on_frame)(void *data, uint32_t from, const void *bytes, size_t nr);
 	/* channels_bulk() said -EAGAIN for `to`, and there is space again. */
 	void (*on_bulk_ready)(void *data, uint32_t to);
-	/* A newer trust bundle has been taken. Save it. */
+	/* A newer trust bundle or a rival has been taken. Save the result. */
 	void (*on_trust_bundle)(void *data, const struct trust_bundle *trust_bundle);
 	/* A newer certificate for this host's key has been taken. Save it. */
 	void (*on_renewed)(void *data, const struct certificate *certificate);
@@ -151,7 +151,8 @@ void channels_leave(struct channels *channels);
 /* Copies this host's new key, certificate or trust bundle. Sessions continue and are renewed one by
  * one. -EXDEV: another cluster's identity. -EINVAL: another host's. */
 int channels_identity(struct channels *channels, const struct identity *identity);
-/* Takes a signed trust bundle, and spreads it. Errors as trust_bundle_follows(). */
+/* Takes a signed trust bundle, and spreads it. Errors as trust_bundle_follows(); -ESTALE only if it
+ * brings nothing new. */
 int channels_trust_bundle(struct channels *channels, const void *bytes, size_t nr);
 /* Hands a certificate that the CA has renewed to its host. */
 int channels_renew(struct channels *channels, const struct certificate *certificate);

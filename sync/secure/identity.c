@@ -17,6 +17,7 @@
 #define NEXT_KEY_FILE	  "host.key.new"
 #define CERTIFICATE_FILE  "host.cert"
 #define TRUST_BUNDLE_FILE "trust-bundle"
+#define RIVALS_FILE	  "trust-rivals"
 #define RENEWALS_FILE	  "renewals"
 #define RENEWALS_MAX	  (4 << 20)
 
@@ -91,15 +92,30 @@ static int load_secret_of(const char *directory, const struct certificate *certi
 	return -EKEYREJECTED;
 }
 
+static int load_rivals(const char *directory, struct trust_bundle *trust_bundle)
+{
+	_cleanup_free_ char *data = NULL;
+	size_t nr;
+	int r = read_identity_file(directory, RIVALS_FILE, TRUST_RIVALS_MAX, &data, &nr);
+
+	if (r == -ENOENT)
+		return 0;
+	if (r < 0)
+		return r;
+	return trust_bundle_add_rivals(trust_bundle, data, nr);
+}
+
 int identity_load_trust_bundle(const char *directory, struct trust_bundle *trust_bundle)
 {
 	_cleanup_free_ char *data = NULL;
 	size_t nr;
 	int r = read_identity_file(directory, TRUST_BUNDLE_FILE, TRUST_BUNDLE_MAX, &data, &nr);
 
+	if (r == 0)
+		r = trust_bundle_open(trust_bundle, data, nr);
 	if (r < 0)
 		return r;
-	return trust_bundle_open(trust_bundle, data, nr);
+	return load_rivals(directory, trust_bundle);
 }
 
 int identity_load(const char *directory, struct identity **identity)
@@ -149,10 +165,21 @@ int identity_write_file(const char *directory, const char *file, const void *dat
 	return file_commit(&prepared);
 }
 
+/* The order of the writes keeps the revocations of the previous bundle through a power failure. */
 int identity_keep_trust_bundle(const char *directory, const struct trust_bundle *trust_bundle)
 {
-	return identity_write_file(directory, TRUST_BUNDLE_FILE, trust_bundle->bytes,
-				   trust_bundle->nr);
+	char path[PATH_MAX];
+	int r = identity_path(directory, RIVALS_FILE, path);
+
+	if (r == 0 && trust_bundle->nr_rivals)
+		r = identity_write_file(directory, RIVALS_FILE, trust_bundle->rival_bytes,
+					trust_bundle->nr_rival_bytes);
+	if (r == 0)
+		r = identity_write_file(directory, TRUST_BUNDLE_FILE, trust_bundle->bytes,
+					trust_bundle->nr);
+	if (r == 0 && !trust_bundle->nr_rivals)
+		unlink(path);
+	return r;
 }
 
 int identity_keep_certificate(const char *directory, const struct certificate *certificate)

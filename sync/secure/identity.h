@@ -12,6 +12,7 @@
  *	host.key.new	a key that has no certificate yet, or whose certificate has just come
  *	host.cert	the certificate of one of these keys
  *	trust-bundle	the newest trust bundle, signed: CA keys and revocations
+ *	trust-rivals	bundles of another copy of the CA, until one bundle has all revocations
  *	renewals	on an operator's host: certificates that wait for their hosts
  *
  * Writes are atomic and durable, and the files get the folder's owner. Functions return 0 or a

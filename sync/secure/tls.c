@@ -60,6 +60,7 @@ static int send_parameters(gnutls_session_t session, gnutls_buffer_t extension)
 	put_u64(&writer, tls->own.trust_bundle);
 	put_text(&writer, tls->own.address);
 	put_slice(&writer, certificate_slice(&tls->own_legacy));
+	put_u64(&writer, tls->own.trust_hash);
 	return gnutls_buffer_append_data(extension, bytes, writer_used(&writer));
 }
 
@@ -75,6 +76,8 @@ static int receive_parameters(gnutls_session_t session, const unsigned char *byt
 	get_u64(&reader, &tls->peer.trust_bundle);
 	get_text(&reader, tls->peer.address);
 	get_slice(&reader, &legacy);
+	if (reader_left(&reader))
+		get_u64(&reader, &tls->peer.trust_hash);
 	if (reader.bad ||
 	    (legacy.nr && certificate_open(&tls->peer_legacy, legacy.bytes, legacy.nr) < 0))
 		return GNUTLS_E_RECEIVED_ILLEGAL_EXTENSION;

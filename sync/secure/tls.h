@@ -21,6 +21,7 @@ struct tls_parameters {
 	uint32_t index; /* names the handshake, and then the session, in messages to this host */
 	uint32_t incarnation;
 	uint64_t trust_bundle; /* its version */
+	uint64_t trust_hash;   /* its hash; 0 from a host of release 0.5 */
 	char address[WIRE_TEXT_LEN];
 };
 

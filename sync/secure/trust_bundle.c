@@ -1,10 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The signed list of the cluster's CA keys and revoked certificates. */
 #include <errno.h>
+#include <stdlib.h>
 
 #include "trust_bundle.h"
 #include "sorted.h"
 #include "signature.h"
+#include "sync/hash.h"
+#include "util.h"
 
 #define SIGNER_BYTES (KEY_BYTES + SIGNATURE_BYTES)
 
@@ -50,6 +53,32 @@ static void get_trailer(struct reader *reader, struct trust_bundle *trust_bundle
 		trust_bundle->revoked[i].forgotten = bits[i / 8] >> i % 8 & 1;
 }
 
+/* The hash does not depend on the order in which the rivals have arrived. */
+static void update_hash(struct trust_bundle *trust_bundle)
+{
+	uint64_t hash = sync_hash_bytes(trust_bundle->bytes, trust_bundle->nr, 0);
+
+	for (size_t i = 0; i < trust_bundle->nr_revoked; i++) {
+		const struct revocation *one = &trust_bundle->revoked[i];
+
+		hash = sync_hash_mix(hash ^ ((uint64_t)one->host << 1 | one->forgotten));
+		hash = sync_hash_mix(hash ^ one->below);
+	}
+	for (size_t i = 0; i < trust_bundle->nr_rivals; i++) {
+		const struct trust_rival *rival = &trust_bundle->rivals[i];
+
+		hash += sync_hash_bytes(trust_bundle->rival_bytes + rival->at, rival->nr, 0);
+	}
+	trust_bundle->hash = hash | 1;
+}
+
+static void end_rivals(struct trust_bundle *trust_bundle)
+{
+	trust_bundle->nr_rivals = 0;
+	trust_bundle->nr_rival_bytes = 0;
+	update_hash(trust_bundle);
+}
+
 int trust_bundle_sign(struct trust_bundle *trust_bundle, const struct secret_key *cas,
 		      size_t nr_cas)
 {
@@ -82,6 +111,7 @@ int trust_bundle_sign(struct trust_bundle *trust_bundle, const struct secret_key
 		return -EINVAL;
 	trust_bundle->nr_signers = (uint16_t)nr_cas;
 	trust_bundle->nr = (uint16_t)writer_used(&writer);
+	end_rivals(trust_bundle);
 	return 0;
 }
 
@@ -138,19 +168,33 @@ int trust_bundle_open(struct trust_bundle *trust_bundle, const void *bytes, size
 		return r;
 	memcpy(trust_bundle->bytes, bytes, nr);
 	trust_bundle->nr = (uint16_t)nr;
+	end_rivals(trust_bundle);
 	return 0;
+}
+
+static bool is_same_cluster(const struct trust_bundle *a, const struct trust_bundle *b)
+{
+	return memcmp(&a->cluster, &b->cluster, sizeof(a->cluster)) == 0;
+}
+
+bool trust_bundle_believes(const struct trust_bundle *trust_bundle,
+			   const struct trust_bundle *other)
+{
+	for (size_t i = 0; i < other->nr_signers; i++)
+		if (trust_bundle_trusts(trust_bundle, &other->signers[i]))
+			return is_same_cluster(trust_bundle, other);
+	return false;
 }
 
 int trust_bundle_follows(const struct trust_bundle *trust_bundle, const struct trust_bundle *next)
 {
-	if (memcmp(&trust_bundle->cluster, &next->cluster, sizeof(next->cluster)) != 0)
+	if (!is_same_cluster(trust_bundle, next))
 		return -EXDEV;
 	if (next->version <= trust_bundle->version)
 		return -ESTALE;
-	for (size_t i = 0; i < next->nr_signers; i++)
-		if (trust_bundle_trusts(trust_bundle, &next->signers[i]))
-			return 0;
-	return -EKEYREJECTED;
+	if (!trust_bundle_believes(trust_bundle, next))
+		return -EKEYREJECTED;
+	return 0;
 }
 
 bool trust_bundle_trusts(const struct trust_bundle *trust_bundle, const struct public_key *key)
@@ -158,6 +202,14 @@ bool trust_bundle_trusts(const struct trust_bundle *trust_bundle, const struct p
 	for (size_t i = 0; i < trust_bundle->nr_keys; i++)
 		if (public_key_equal(&trust_bundle->keys[i], key))
 			return true;
+	return false;
+}
+
+bool trust_bundle_retires(const struct trust_bundle *trust_bundle, const struct public_key *key)
+{
+	for (size_t i = 0; i < trust_bundle->nr_signers; i++)
+		if (public_key_equal(&trust_bundle->signers[i], key))
+			return !trust_bundle_trusts(trust_bundle, key);
 	return false;
 }
 
@@ -245,4 +297,166 @@ int trust_bundle_forget(struct trust_bundle *trust_bundle, uint32_t host)
 	if (r == 0)
 		trust_bundle->revoked[revoked_lower(trust_bundle, host)].forgotten = true;
 	return r;
+}
+
+/* ---- Rivals ---------------------------------------------------------------------------------- */
+
+bool trust_bundle_covers(const struct trust_bundle *trust_bundle, const struct trust_bundle *other)
+{
+	for (size_t i = 0; i < other->nr_revoked; i++) {
+		const struct revocation *wanted = &other->revoked[i];
+		const size_t at = revoked_lower(trust_bundle, wanted->host);
+		const struct revocation *own = &trust_bundle->revoked[at];
+
+		if (at == trust_bundle->nr_revoked || own->host != wanted->host)
+			return false;
+		if (own->below < wanted->below || (wanted->forgotten && !own->forgotten))
+			return false;
+	}
+	return true;
+}
+
+static void unite_revocations(struct trust_bundle *trust_bundle, const struct trust_bundle *other)
+{
+	for (size_t i = 0; i < other->nr_revoked; i++) {
+		const struct revocation *one = &other->revoked[i];
+
+		if (one->forgotten && one->below == REVOKED_FOR_GOOD)
+			trust_bundle_forget(trust_bundle, one->host);
+		else
+			trust_bundle_revoke(trust_bundle, one->host, one->below);
+	}
+}
+
+/* Whether `bytes` are those of the bundle, or of one of its rivals. */
+static bool has_bytes(const struct trust_bundle *trust_bundle, struct slice bytes)
+{
+	for (size_t i = 0; i < trust_bundle->nr_rivals; i++) {
+		const struct trust_rival *rival = &trust_bundle->rivals[i];
+
+		if (rival->nr == bytes.nr &&
+		    memcmp(trust_bundle->rival_bytes + rival->at, bytes.bytes, bytes.nr) == 0)
+			return true;
+	}
+	return trust_bundle->nr == bytes.nr &&
+	       memcmp(trust_bundle->bytes, bytes.bytes, bytes.nr) == 0;
+}
+
+/* A rival without space is still obeyed, but is neither saved nor handed on. */
+static void store_rival(struct trust_bundle *trust_bundle, const struct trust_bundle *other)
+{
+	const uint32_t used = trust_bundle->nr_rival_bytes;
+	struct trust_rival *rival = &trust_bundle->rivals[trust_bundle->nr_rivals];
+	struct writer writer;
+
+	if (trust_bundle->nr_rivals == TRUST_BUNDLE_RIVALS)
+		return;
+	writer_init(&writer, trust_bundle->rival_bytes + used, TRUST_RIVALS_MAX - used);
+	put_slice(&writer, (struct slice){other->bytes, other->nr});
+	if (writer.full)
+		return;
+	trust_bundle->nr_rival_bytes += (uint32_t)writer_used(&writer);
+	trust_bundle->nr_rivals++;
+	rival->version = other->version;
+	memcpy(rival->seal, other->seal, sizeof(rival->seal));
+	rival->at = trust_bundle->nr_rival_bytes - other->nr;
+	rival->nr = other->nr;
+}
+
+/* Adds a signed bundle as a rival, unless the current one has succeeded it. That does not depend on
+ * the other rivals, so all hosts end with the same ones. */
+static int add_rival(struct trust_bundle *trust_bundle, struct slice bytes)
+{
+	_cleanup_free_ struct trust_bundle *current = NULL, *rival = NULL;
+	int r;
+
+	if (has_bytes(trust_bundle, bytes))
+		return 0;
+	current = malloc(sizeof(*current));
+	rival = malloc(sizeof(*rival));
+	if (!current || !rival)
+		return -ENOMEM;
+	r = trust_bundle_open(rival, bytes.bytes, bytes.nr);
+	if (r == 0)
+		r = trust_bundle_open(current, trust_bundle->bytes, trust_bundle->nr);
+	if (r < 0 || !is_same_cluster(current, rival))
+		return r;
+	if (rival->version < current->version && trust_bundle_covers(current, rival))
+		return 0;
+	unite_revocations(trust_bundle, rival);
+	store_rival(trust_bundle, rival);
+	update_hash(trust_bundle);
+	return 0;
+}
+
+int trust_bundle_add_rivals(struct trust_bundle *trust_bundle, const void *bytes, size_t nr)
+{
+	struct reader reader;
+	int r = 0;
+
+	reader_init(&reader, bytes, nr);
+	while (r == 0 && reader_left(&reader)) {
+		struct slice rival;
+
+		get_slice(&reader, &rival);
+		if (reader.bad || !rival.nr)
+			return -EBADMSG;
+		r = add_rival(trust_bundle, rival);
+	}
+	return r;
+}
+
+static int add_with_rivals(struct trust_bundle *merged, const struct trust_bundle *other)
+{
+	const int r = add_rival(merged, (struct slice){other->bytes, other->nr});
+
+	if (r < 0)
+		return r;
+	unite_revocations(merged, other);
+	return trust_bundle_add_rivals(merged, other->rival_bytes, other->nr_rival_bytes);
+}
+
+/* The retirement of a key is a revocation, too: no later version brings the key back. */
+static bool supersedes(const struct trust_bundle *next, const struct trust_bundle *trust_bundle)
+{
+	for (size_t i = 0; i < next->nr_keys; i++)
+		if (trust_bundle_retires(trust_bundle, &next->keys[i]))
+			return false;
+	return next->version > trust_bundle->version;
+}
+
+int trust_bundle_merge(struct trust_bundle *trust_bundle, const struct trust_bundle *other)
+{
+	const struct trust_bundle *newer = supersedes(other, trust_bundle) ? other : trust_bundle;
+	_cleanup_free_ struct trust_bundle *merged = NULL;
+	int r;
+
+	if (!is_same_cluster(trust_bundle, other))
+		return -EXDEV;
+	if (trust_bundle->hash == other->hash)
+		return 0;
+	merged = malloc(sizeof(*merged));
+	if (!merged)
+		return -ENOMEM;
+	r = trust_bundle_open(merged, newer->bytes, newer->nr);
+	if (r == 0)
+		r = add_with_rivals(merged, trust_bundle);
+	if (r == 0)
+		r = add_with_rivals(merged, other);
+	if (r < 0)
+		return r;
+	update_hash(merged);
+	if (merged->hash == trust_bundle->hash)
+		return 0;
+	*trust_bundle = *merged;
+	return 1;
+}
+
+uint64_t trust_bundle_next_version(const struct trust_bundle *trust_bundle)
+{
+	uint64_t highest = trust_bundle->version;
+
+	for (size_t i = 0; i < trust_bundle->nr_rivals; i++)
+		highest = MAX(highest, trust_bundle->rivals[i].version);
+	return highest + 1;
 }

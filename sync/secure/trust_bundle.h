@@ -9,11 +9,17 @@
  * certificates. A host passes its trust bundle to hosts with an older one, so changes reach every
  * host without a server. Several CA keys may sign it, and the previous trust bundle must trust one
  * of them. So a host that was down while the CA's key changed still follows.
+ *
+ * Two copies of the CA may sign without knowing of each other. A host then keeps the other bundles
+ * beside the newest one, as its rivals, and obeys the revocations of all. It hands the rivals on,
+ * until a CA signs their union.
  */
 
 #define TRUST_BUNDLE_KEYS    8
 #define TRUST_BUNDLE_REVOKED 4000
 #define TRUST_BUNDLE_MAX     50000 /* bytes including the signatures; fits into one message */
+#define TRUST_BUNDLE_RIVALS  8
+#define TRUST_RIVALS_MAX     (2 * TRUST_BUNDLE_MAX) /* bytes of all rivals */
 
 /* Certificates of `host` with a serial below `below` are revoked. */
 struct revocation {
@@ -23,6 +29,13 @@ struct revocation {
 };
 
 #define REVOKED_FOR_GOOD UINT64_MAX
+
+struct trust_rival {
+	uint64_t version;
+	uint8_t seal[32];
+	uint32_t at; /* its place in `rival_bytes` */
+	uint16_t nr;
+};
 
 struct trust_bundle {
 	struct uuid cluster;
@@ -37,13 +50,19 @@ struct trust_bundle {
 	uint16_t nr_signers;
 	uint16_t nr;
 	struct public_key keys[TRUST_BUNDLE_KEYS];	 /* trusted, ascending */
-	struct revocation revoked[TRUST_BUNDLE_REVOKED]; /* ascending by host */
+	struct revocation revoked[TRUST_BUNDLE_REVOKED]; /* ascending by host; also the rivals' */
 	struct public_key signers[TRUST_BUNDLE_KEYS];
 	uint8_t bytes[TRUST_BUNDLE_MAX]; /* as it is on the wire and on disk */
+
+	uint64_t hash; /* of the bundle with its rivals; never 0 */
+	uint16_t nr_rivals;
+	uint32_t nr_rival_bytes;
+	struct trust_rival rivals[TRUST_BUNDLE_RIVALS];
+	uint8_t rival_bytes[TRUST_RIVALS_MAX]; /* a slice for each rival, as on disk */
 };
 
-/* Encodes and signs the bundle, which sets `signers`, `bytes` and `nr`. -EINVAL: it has no keys, or
- * a list is not sorted. */
+/* Encodes and signs the bundle, which sets `signers`, `bytes` and `nr`, and ends its rivals.
+ * -EINVAL: it has no keys, or a list is not sorted. */
 int trust_bundle_sign(struct trust_bundle *trust_bundle, const struct secret_key *cas,
 		      size_t nr_cas);
 /* Parses a trust bundle and verifies every signature. Errors: -EBADMSG, -EKEYREJECTED. */
@@ -51,8 +70,23 @@ int trust_bundle_open(struct trust_bundle *trust_bundle, const void *bytes, size
 /* Whether `next` may take the place of `trust_bundle`: 0; -ESTALE: not newer; -EXDEV: of another
  * cluster; -EKEYREJECTED: signed by no key that `trust_bundle` trusts. */
 int trust_bundle_follows(const struct trust_bundle *trust_bundle, const struct trust_bundle *next);
+/* Whether `other` is of the same cluster, and signed by a key that `trust_bundle` trusts. */
+bool trust_bundle_believes(const struct trust_bundle *trust_bundle,
+			   const struct trust_bundle *other);
+/* Makes `trust_bundle` the newer of the two, with the revocations and the rivals of both. The
+ * caller decides whether `other` is to be believed. Returns 1 if that is a change, 0 if not, -EXDEV
+ * for another cluster, or -ENOMEM. */
+int trust_bundle_merge(struct trust_bundle *trust_bundle, const struct trust_bundle *other);
+/* Adds the rivals in `bytes`, a saved `rival_bytes`. Errors as trust_bundle_open(), -ENOMEM. */
+int trust_bundle_add_rivals(struct trust_bundle *trust_bundle, const void *bytes, size_t nr);
+/* Whether `trust_bundle` has every revocation of `other`. */
+bool trust_bundle_covers(const struct trust_bundle *trust_bundle, const struct trust_bundle *other);
+/* Returns a version above that of the bundle and of its rivals. */
+uint64_t trust_bundle_next_version(const struct trust_bundle *trust_bundle);
 
 bool trust_bundle_trusts(const struct trust_bundle *trust_bundle, const struct public_key *key);
+/* Whether the key is a former one of the CA: it has signed the bundle, but is not trusted. */
+bool trust_bundle_retires(const struct trust_bundle *trust_bundle, const struct public_key *key);
 /* Checks a certificate against the bundle. Returns 0, -EXDEV for another cluster, -EKEYREJECTED for
  * an untrusted issuer, or -EKEYREVOKED. */
 int trust_bundle_admits(const struct trust_bundle *trust_bundle,

@@ -538,6 +538,7 @@ int claims_resolve(struct candidate *candidates, size_t nr, struct space_address
 struct vport_conflict candidate_conflict(const struct candidate *candidate)
 {
 	const struct candidate *other = candidate->conflicting;
+	const bool is_revoked = candidate->remote && candidate->remote->revoked;
 	struct vport_conflict conflict = {
 		.loss = candidate->loss,
 		.learned_stale = candidate->remote && candidate->remote->learned_stale,
@@ -547,6 +548,9 @@ struct vport_conflict candidate_conflict(const struct candidate *candidate)
 		.lost_prefixes = candidate->lost_prefixes,
 	};
 
+	/* The VMs of a revoked host are expected to start elsewhere, with the same addresses. */
+	if (is_revoked)
+		conflict.loss = LOSS_NONE;
 	if (candidate->address)
 		conflict.address = *candidate->address;
 	if (other && other->remote) {

@@ -88,6 +88,7 @@ static struct remote_vport *remote_vport_new(json_t *json, const struct vport_sp
 		.liveness = liveness_of(json),
 		.is_host = spec_is_host(spec),
 		.lost = json_is_true(json_object_get(json, "lost")),
+		.revoked = json_is_true(json_object_get(json, "revoked")),
 		.plain = json_is_true(json_object_get(json, "plain")),
 		.learned_stale = json_is_true(json_object_get(json, "learned_stale")),
 		.duplicate_claim = json_is_true(json_object_get(json, "duplicate_claim")),
@@ -172,6 +173,16 @@ struct remote_vport *remote_vports_find(const struct remote_vports *remote, cons
 	if (at == remote->nr || memcmp(remote->list[at]->uuid, uuid, 16) != 0)
 		return NULL;
 	return remote->list[at];
+}
+
+const struct remote_vport *remote_vports_trusted(const struct remote_vports *remote,
+						 const uint8_t uuid[16])
+{
+	const struct remote_vport *vport = remote_vports_find(remote, uuid);
+
+	if (vport && vport->revoked)
+		return NULL;
+	return vport;
 }
 
 void remote_vport_note(struct remote_vports *remote, const struct remote_vport *vport)
@@ -413,7 +424,7 @@ json_t *remote_vports_named(const struct remote_vports *remote, const char *name
 	const struct remote_vport *vport, *best = NULL;
 
 	while ((vport = claim_index_next(&remote->index, &search)))
-		if (strcmp(vport->vport.name, name) == 0 &&
+		if (strcmp(vport->vport.name, name) == 0 && !vport->revoked &&
 		    (!best || vport->liveness > best->liveness))
 			best = vport;
 	if (!best)

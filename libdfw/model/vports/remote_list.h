@@ -52,6 +52,7 @@ struct remote_vport {
 	 * docs/sync-design.md). */
 	bool ran;	      /* its VM has run since it was last stopped */
 	bool duplicate_claim; /* the cluster log says that another VM came first */
+	bool revoked;	      /* its host is, so it counts only for denials */
 	bool over_quota;      /* its host has too many such duplicates to record them one by one */
 	bool seems_duplicate; /* claims_resolve() found that it should be recorded as a duplicate */
 	/* until this time its claims are new, and lose to those of established VMs; 0: they are not
@@ -100,6 +101,9 @@ void remote_vports_track(struct remote_vports *remote, bool tracks_changes);
 size_t remote_vports_lower_bound(const struct remote_vports *remote, const uint8_t uuid[16]);
 /* Returns the vport with this uuid, or NULL. */
 struct remote_vport *remote_vports_find(const struct remote_vports *remote, const uint8_t uuid[16]);
+/* Likewise, but returns NULL if the vport's host is revoked. */
+const struct remote_vport *remote_vports_trusted(const struct remote_vports *remote,
+						 const uint8_t uuid[16]);
 
 /* Returns the remote vport that has this address configured, in one of the address spaces of
  * `spec`; or NULL. Skips the vport of `spec` itself, which may be migrating here. */

@@ -244,12 +244,16 @@ static void read_next_seal(struct syncd *d)
 		log_errno(-EBADMSG, "cannot read the saved seal");
 }
 
-static struct digest seal_of(const struct trust_bundle *bundle)
-{
-	struct digest seal;
+_Static_assert(TRUST_BUNDLE_RIVALS < LOG_SEALS_MAX, "each rival may have a seal");
 
-	memcpy(seal.bytes, bundle->seal, sizeof(bundle->seal));
-	return seal;
+static struct seals seals_of(const struct trust_bundle *bundle)
+{
+	struct seals seals = {.nr = 1 + bundle->nr_rivals};
+
+	memcpy(seals.names[0].bytes, bundle->seal, sizeof(bundle->seal));
+	for (size_t i = 0; i < bundle->nr_rivals; i++)
+		memcpy(seals.names[1 + i].bytes, bundle->rivals[i].seal, sizeof(bundle->seal));
+	return seals;
 }
 
 /* Returns a number that grows with each revocation. */
@@ -276,9 +280,10 @@ static void follow_trust(struct syncd *d)
 		.serial = identity->certificate.serial,
 		.is_operator = signatures_operator(d, d->cluster.host),
 		.revocations = sum_revocations(bundle),
-		.seal = seal_of(bundle),
+		.seals = seals_of(bundle),
 	};
-	if (log->next_seal && digest_equal(&log->next_seal->name, &log->trust.seal))
+	log->trust_hash = bundle->hash;
+	if (log->next_seal && seals_have(&log->trust.seals, &log->next_seal->name))
 		seal = TAKE_PTR(log->next_seal);
 	sync_log_trust(d->cluster.sync, &log->trust, seal);
 	loop_wake(&d->loop, d->loop.now_ms);
@@ -371,7 +376,7 @@ SYNCD_SERVES(cluster_log_fetch, send_page);
 void cluster_log_start(struct syncd *d)
 {
 	d->log.set = sync_log(d->cluster.sync);
-	d->log.set->seal = seal_of(&d->cluster.identity->trust_bundle);
+	d->log.set->seals = seals_of(&d->cluster.identity->trust_bundle);
 	read_log(d);
 	read_next_seal(d);
 	follow_trust(d);
@@ -380,12 +385,12 @@ void cluster_log_start(struct syncd *d)
 void cluster_log_turn(struct syncd *d)
 {
 	const struct identity *identity = d->cluster.identity;
-	const struct log_trust *trust = &d->log.trust;
+	const struct cluster_log *log = &d->log;
 
 	if (!d->cluster.sync)
 		return;
-	if (trust->version != identity->trust_bundle.version ||
-	    trust->serial != identity->certificate.serial)
+	if (log->trust_hash != identity->trust_bundle.hash ||
+	    log->trust.serial != identity->certificate.serial)
 		follow_trust(d);
 }
 

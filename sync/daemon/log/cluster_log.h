@@ -17,6 +17,7 @@ struct syncd;
 struct cluster_log {
 	struct entries *set;	/* NULL while this host is in no cluster */
 	struct log_trust trust; /* what the entries' validity was last checked against */
+	uint64_t trust_hash;	/* of the trust bundle behind `trust` */
 	/* the seal for the next trust bundle, which the CA has yet to sign */
 	struct log_entry *next_seal;
 	/* The state of the table `log` in sync.db, which stores the entries. */

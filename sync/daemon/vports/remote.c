@@ -118,6 +118,7 @@ static void record_duplicates(struct syncd *d, json_t *duplicates)
 struct host_view {
 	char name[WIRE_TEXT_LEN];
 	bool revoked;
+	bool forgotten;
 	bool plain;	 /* the host lacks the operator role */
 	bool over_quota; /* it has too many duplicate vports */
 	bool dead;
@@ -139,6 +140,7 @@ struct found_vport {
  * changes. */
 struct collection {
 	const struct syncd *d;
+	bool with_revoked;    /* also the vports of revoked hosts, which count only for denials */
 	struct hostmap hosts; /* holds struct host_view */
 	LIST_OF(struct found_vport);
 };
@@ -163,6 +165,7 @@ static void look_at_host(const struct syncd *d, uint32_t host, struct host_view 
 
 	cluster_host_name(d, host, view->name);
 	view->revoked = signatures_revoked(d, host);
+	view->forgotten = trust_bundle_forgets(&d->cluster.identity->trust_bundle, host);
 	view->plain = !signatures_operator((struct syncd *)d, host);
 	view->over_quota = record_content(cluster_log_records(d, RECORD_DUPLICATE), view->name);
 	view->dead =
@@ -194,10 +197,12 @@ static void collect_remote(void *data, const struct sync_vport *entry)
 	struct collection *collection = data;
 	const struct host_view *host = view_of_host(collection, entry->host);
 	const bool removed = vport_is_removed(collection->d, entry);
+	const bool has_device = vport_device_of(entry->description) == VPORT_DEVICE_PRESENT;
 	struct found_vport *found;
 
-	if (host->revoked || (removed && (host->dead || vport_device_of(entry->description) !=
-								VPORT_DEVICE_PRESENT)))
+	if (host->forgotten || (host->revoked && !collection->with_revoked))
+		return;
+	if (removed && (host->dead || !has_device))
 		return;
 	if (entry->ended && host->dead)
 		return;
@@ -209,7 +214,7 @@ static void collect_remote(void *data, const struct sync_vport *entry)
 				      vport_is_duplicate_claim(collection->d, entry),
 				      is_of_previous_start(collection->d, entry),
 				      NULL};
-	found->entry.ended |= removed;
+	found->entry.ended |= removed || host->revoked;
 	if (host->plain && grant_counts_on(collection->d, entry->vport, entry->host))
 		found->grant = vport_granted(collection->d, entry->vport);
 }
@@ -270,6 +275,8 @@ static int describe_found(const struct syncd *d, const struct found_vport *found
 		json_object_set_new(json, "over_quota", json_true());
 	if (found->removed)
 		json_object_set_new(json, "removed", json_true());
+	if (found->host->revoked)
+		json_object_set_new(json, "revoked", json_true());
 	mark_stale_addresses(json, found);
 	*vport = json;
 	return 0;
@@ -661,7 +668,7 @@ static void make_all_due(struct syncd *d)
  * With `all` every vport counts as changed. */
 static void list_changes(struct syncd *d, bool all, struct message *message)
 {
-	_cleanup_(collection_free) struct collection one = {.d = d};
+	_cleanup_(collection_free) struct collection one = {.d = d, .with_revoked = true};
 	struct remote *remote = &d->remote;
 
 	if (remote->all_changed)

@@ -57,15 +57,23 @@ bool signatures_operator(void *data, uint32_t host)
 static int open_certificate(const struct syncd *d, uint32_t origin, struct slice value,
 			    struct certificate *certificate)
 {
+	const struct trust_bundle *bundle = &identity_of(d)->trust_bundle;
 	int r = certificate_open(certificate, value.bytes, value.nr);
 
-	if (r == 0 && certificate->host != origin)
-		r = -EKEYREJECTED;
-	if (r == 0)
-		r = trust_bundle_admits(&identity_of(d)->trust_bundle, certificate);
-	/* Keep a revoked host's entries, but never use them. If only some hosts refused them,
-	 * anti-entropy would resend them for ever. */
+	if (r < 0)
+		return r;
+	if (certificate->host != origin)
+		return -EKEYREJECTED;
+	r = trust_bundle_admits(bundle, certificate);
+	/* Keep a revoked host's entries, since denials still apply to its vports. If only some
+	 * hosts refused them, anti-entropy would also resend them for ever. */
 	if (r == -EKEYREVOKED)
+		return 0;
+	/* A host that is revoked or away has got no certificate of the CA's new key. */
+	if (r == -EKEYREJECTED && d->signatures.reloading)
+		return 0;
+	if (r == -EKEYREJECTED && trust_bundle_bans(bundle, origin) &&
+	    trust_bundle_retires(bundle, &certificate->issuer))
 		return 0;
 	return r;
 }
