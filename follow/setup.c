@@ -634,8 +634,9 @@ static int restore_vport(struct setup *setup, const struct earlier_vport *earlie
 	if (r < 0)
 		return r;
 	/* Restoring the old name means recreating the vport, which is safe only while it has no
-	 * device. A running guest's vport therefore keeps its new name. */
-	if (!streq(earlier->name, now->name) && existing_is_idle(follow, now)) {
+	 * device. The vport of a running or quarantined guest therefore keeps its new name. */
+	if (!streq(earlier->name, now->name) && existing_is_idle(follow, now) &&
+	    existing_quarantine(now) != OPERATORS_QUARANTINE) {
 		strings_add(&follow->arena, &follow->spared,
 			    arena_strdup(&follow->arena, earlier->name));
 		r = follow_command(follow, vport_del, &current);

@@ -702,6 +702,7 @@ void daemon_stop(struct dfwd *d)
 	groups_sync(&d->realised);
 	listed_close(&d->realised.lists);
 	group_members_close(&d->realised.members);
+	saved_groups_free(&d->realised.saved_groups);
 	live_forget(&d->realised.live);
 	steering_close(&d->realised.steering);
 	policy_free(d->realised.policy);

@@ -109,7 +109,7 @@ static void print_forks(const struct policy_fork_list *forks)
 	}
 	if (forks->nr)
 		puts("to resolve the fork, apply the intended policy, even if it is already "
-		     "active");
+		     "active; a tenant's part needs a write of its own");
 }
 
 static void print_summary(const struct cluster_status *status)
@@ -187,7 +187,7 @@ const struct command cluster_status_command = {
 		   "A fork arises if two hosts write the policy during a network partition. The "
 		   "sides are merged part by part. If both have written a part, the later takeover "
 		   "wins, or else the higher number. The losers stay in `policy history` under new "
-		   "numbers, and are named here until the next policy is applied.",
+		   "numbers, and are named here until the disputed part is written again.",
 	.operation = "cluster-status",
 	.print = print_cluster_stub,
 };

@@ -211,10 +211,6 @@ static enum exit_status print_members_changed(const struct invocation *call,
 	list_for_each (one, &result->covered)
 		print_error("warning: a block of %s cuts off vport %s at %s", one->block,
 			    one->vport, one->address);
-	if (result->feed)
-		return command_error(
-			"the entry is removed, but %s of feed %s: add the feed again with --except",
-			result->still_covered, result->feed);
 	if (result->still_covered)
 		print_error("warning: %s", result->still_covered);
 	if (given(call, "--follow"))

@@ -24,15 +24,13 @@ static bool has_lost_device(const struct vport_pass *pass, const struct vport_in
 
 static int release_vport(struct vport_pass *pass, const struct vport_info *vport, const char *id)
 {
-	const enum quarantine_owner quarantine = existing_quarantine(vport);
-	char guest[SPEC_TAG_BYTES];
 	struct string_list none = {};
 	const struct vport_edit_arguments strip = {.update = {.macs = &none, .ips = &none},
 						   .forget = strings_of(&pass->arena, "all")};
 
 	if (!has_lost_device(pass, vport, id))
 		return 0;
-	if (quarantine != OPERATORS_QUARANTINE || !dict_has(&pass->guests, guest_of_id(id, guest)))
+	if (existing_quarantine(vport) != OPERATORS_QUARANTINE)
 		return existing_delete(pass, vport);
 	/* A quarantine that an operator has imposed must outlast a restart of the container. So
 	 * keep the vport, but give it a placeholder for its device's name. */

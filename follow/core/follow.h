@@ -73,8 +73,8 @@ MAP_DECLARE(followed_addresses);
 /*
  * The fields of an object:
  *
- * guest     Identifies the guest. A vport that an operator has quarantined is kept as long as its
- *           guest exists, so that the guest's next NIC inherits the quarantine.
+ * guest     Identifies the guest. If an operator has quarantined one of its vports, its next NIC
+ *           inherits the quarantine.
  * tenant    Objects with the same tenant count together when capacity runs out.
  * departed  The ids of NICs that migrate away. Their vports stay until another host takes them.
  * policy    "groups", "services", "profiles" and "tiers" in the JSON form of dfw-policy(5). It must

@@ -176,22 +176,26 @@ bool existing_is_pulled(const struct follow *follow, const struct vport_info *vp
 	       migration.role == MIGRATION_ROLE_PULLING;
 }
 
-int existing_detach(struct vport_pass *pass, const struct vport_info *vport,
-		    struct vport_edit_arguments edit)
+int existing_change(struct vport_pass *pass, const struct vport_edit_arguments *edit)
 {
 	struct vport_edit_result *result =
 		arena_new(&pass->here->arena, struct vport_edit_result, 1);
-	int r;
+	const int r = follow_query(pass->follow, vport_set, &pass->here->arena, edit, result);
 
+	if (r == 0)
+		vport_index_add(pass->here, &result->now.vport);
+	return r;
+}
+
+int existing_detach(struct vport_pass *pass, const struct vport_info *vport,
+		    struct vport_edit_arguments edit)
+{
 	edit.target.name = vport->name;
 	edit.update.dev =
 		arena_printf(&pass->arena, "none-%.8s", string_or(vport->status.uuid, ""));
 	if (streq(vport->status.settings.dev, edit.update.dev))
 		return 0;
-	r = follow_query(pass->follow, vport_set, &pass->here->arena, &edit, result);
-	if (r == 0)
-		vport_index_add(pass->here, &result->now.vport);
-	return r;
+	return existing_change(pass, &edit);
 }
 
 int existing_delete(struct vport_pass *pass, const struct vport_info *vport)

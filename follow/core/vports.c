@@ -89,8 +89,6 @@ static void remember_ruled_macs(const struct vport_pass *pass)
 static bool may_delete(const struct vport_pass *pass, const struct vport_info *vport,
 		       const char *id)
 {
-	char guest[SPEC_TAG_BYTES];
-
 	if (string_list_has(&pass->follow->spared, vport->name))
 		return false;
 	if (pass->follow->host && dict_has(&pass->departed, id))
@@ -99,13 +97,34 @@ static bool may_delete(const struct vport_pass *pass, const struct vport_info *v
 	if (vport->status.held && !vport->status.attached && pass->follow->reader->knows_devices &&
 	    existing_is_pulled(pass->follow, vport))
 		return true;
-	/* A quarantined vport is kept as long as its guest exists, so that the guest's next NIC
-	 * inherits the quarantine. */
-	if (existing_quarantine(vport) == OPERATORS_QUARANTINE &&
-	    dict_has(&pass->guests, guest_of_id(id, guest)))
+	/* The guest may return, or get another NIC, which inherits the quarantine. */
+	if (existing_quarantine(vport) == OPERATORS_QUARANTINE)
 		return false;
 	return pass->follow->leaves || existing_filters_host(vport) ||
 	       existing_is_idle(pass->follow, vport);
+}
+
+/* Whether the vport is kept only for its quarantine, but has addresses that the platform may give
+ * to another guest. */
+static bool hoards_addresses(const struct vport_pass *pass, const struct vport_info *vport,
+			     const char *id)
+{
+	char guest[SPEC_TAG_BYTES];
+
+	if (existing_quarantine(vport) != OPERATORS_QUARANTINE || !vport->status.settings.ips.nr)
+		return false;
+	if (pass->follow->leaves || dict_has(&pass->departed, id) ||
+	    dict_has(&pass->guests, guest_of_id(id, guest)))
+		return false;
+	return existing_is_idle(pass->follow, vport);
+}
+
+static int give_up_addresses(struct vport_pass *pass, const struct vport_info *vport)
+{
+	struct string_list none = {};
+	const struct vport_edit_arguments edit = {.target.name = vport->name, .update.ips = &none};
+
+	return existing_change(pass, &edit);
 }
 
 static int delete_unwanted(struct vport_pass *pass)
@@ -120,6 +139,8 @@ static int delete_unwanted(struct vport_pass *pass)
 		note_device_absent(pass->follow, vport);
 		if (r == 0 && may_delete(pass, vport, id))
 			r = existing_delete(pass, vport);
+		else if (r == 0 && hoards_addresses(pass, vport, id))
+			r = give_up_addresses(pass, vport);
 	}
 	return r;
 }

@@ -99,6 +99,8 @@ bool existing_is_expected(const struct follow *follow, const struct vport_info *
 bool existing_is_pulled(const struct follow *follow, const struct vport_info *vport);
 /* Deletes a vport of this host. Its struct stays valid. Returns 0 or fail(). */
 int existing_delete(struct vport_pass *pass, const struct vport_info *vport);
+/* Changes a vport, and updates the index. Returns 0 or fail(). */
+int existing_change(struct vport_pass *pass, const struct vport_edit_arguments *edit);
 /* Replaces the name of the vport's device by a placeholder, along with the changes in `edit`.
  * Returns 0 or fail(). */
 int existing_detach(struct vport_pass *pass, const struct vport_info *vport,

@@ -181,6 +181,24 @@ const struct group_prefix *prefix_list_covering(const struct prefix_list *list,
 	return NULL;
 }
 
+const struct group_prefix *prefix_list_overlapping(const struct prefix_list *list,
+						   const struct group_prefix *prefix)
+{
+	const struct group_prefix *cover = prefix_list_covering(list, &prefix->address, NULL);
+	struct group_prefix first = *prefix;
+	size_t at = 0;
+
+	if (cover)
+		return cover;
+	for (first.bits++; first.bits <= DFW_ADDR_BITS; first.bits++) {
+		prefix_list_seek(list, &at, &first);
+		if (at < list->nr &&
+		    prefix_has(&prefix->address, prefix->bits, &list->items[at].address))
+			return &list->items[at];
+	}
+	return NULL;
+}
+
 struct prefix_list prefix_list_within(const struct prefix_list *list,
 				      const struct dfw_addr *address, uint32_t bits)
 {

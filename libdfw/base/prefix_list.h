@@ -54,6 +54,9 @@ struct group_prefix *prefix_list_seek(const struct prefix_list *list, size_t *at
 const struct group_prefix *prefix_list_covering(const struct prefix_list *list,
 						const struct dfw_addr *address,
 						const struct prefix_list *except);
+/* Returns an item that has an address in common with the prefix, or NULL. */
+const struct group_prefix *prefix_list_overlapping(const struct prefix_list *list,
+						   const struct group_prefix *prefix);
 /* Returns the list's single addresses within a prefix of `bits` out of 128. The result points into
  * the list, and must not be freed. */
 struct prefix_list prefix_list_within(const struct prefix_list *list,

@@ -40,7 +40,7 @@ RECORD_DECLARE(state_change, STATE_CHANGE_FIELDS);
 enum group_presence {
 	GROUP_PRESENT,
 	GROUP_ABSENT,
-	GROUP_MAY_RETURN, /* missing from the active policy, which may still be rolled back */
+	GROUP_MAY_RETURN, /* missing from the active policy, but a rollback could bring it back */
 };
 ENUM_DECLARE(group_presence);
 

@@ -376,10 +376,17 @@ static int delete_members(const struct dfw_context *context, struct arena *arena
 		.everywhere = arguments->everywhere,
 		.arguments.change = arguments->change,
 	};
+	int r;
 
 	if (arguments->dry_run)
 		return count_change(context, arena, &comparison, result);
-	return change_members(context, &update, result);
+	r = change_members(context, &update, result);
+	/* An editor does not see feeds. */
+	if (r < 0 || !result->feed || context->view)
+		return r;
+	return fail(-EBUSY,
+		    "the entry is removed, but %s of feed %s: add the feed again with --except",
+		    result->still_covered, result->feed);
 }
 OPERATION_RUNS(group_del, delete_members);
 

@@ -16,12 +16,13 @@
 	C(LOCKOUT, "lockout", "The change may cut a host off from its operators or its cluster.")  \
 	C(ASSERTION, "assertion", "The change breaks an assertion, or it cannot be checked.")      \
 	C(EMPTY_POLICY, "empty-policy", "There is no rule and no default, so all is dropped.")     \
-	C(TENANT_PART, "tenant-part", "A tenant's part would not build, which closes its tier.")   \
+	C(TENANT_PART, "tenant-part", "A tenant's part would not build, or not be rolled back.")   \
 	C(OTHER_HOSTS, "other-hosts",                                                              \
 	  "Another host cannot read the policy, or cannot build it with its followers' parts.")    \
 	C(COVERED_VPORT, "covered-vport", "A block or a feed covers an address of a vport.")       \
 	C(WRONG_DEVICE, "wrong-device", "The device or the MAC seems not to be that of the VM.")   \
 	C(RUNNING_VM, "running-vm", "A list takes the vport from a running VM of another host.")   \
+	C(QUARANTINE, "quarantine", "The vport of a lost host is in quarantine.")                  \
 	C(ALL_FLOWS, "all-flows", "Every connection of every VM would end.")                       \
 	C(NEWER_POLICY, "newer-policy", "A live host has a generation that cannot be fetched.")    \
 	C(LOST_HOSTS, "lost-hosts", "A restored host has not yet caught up with all other hosts.") \

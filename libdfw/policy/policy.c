@@ -2,19 +2,19 @@
 /* The operations that check or change the policy. A change writes only some of its parts, see
  * libdfw/model/policy/generation.h. */
 #include "assertions.h"
-#include "hash.h"
+#include "delegation.h"
 #include "libdfw/control/audit_log.h"
 #include "libdfw/model/errors.h"
 #include "libdfw/control/request.h"
 #include "libdfw/pins/view_pins.h"
-#include "policy/edit/draft.h"
-#include "policy/language/text_write.h"
+#include "policy/edit/part_text.h"
 #include "policy/language/words.h"
 #include "revisions.h"
 #include "policy.h"
 #include "policy/language/model.h"
 #include "policy_follow.h"
 #include "preflight.h"
+#include "returning_groups.h"
 #include "libdfw/rpc/sandbox_report.h"
 
 #define SLICE_MS 5000 /* the longest wait in a single policy-wait request */
@@ -68,133 +68,6 @@ static int check_policy(const struct dfw_context *context, struct arena *arena,
 	return 0;
 }
 OPERATION_RUNS(policy_check, check_policy);
-
-/* ---- The initial content of tiers ------------------------------------------------------------ */
-
-static void hash_text(uint64_t *hash, const char *text)
-{
-	*hash = hash_bytes(*hash, text, strlen(text) + 1);
-}
-
-static void hash_definitions(struct policy_draft *draft, enum syntax_kind kind,
-			     struct u64_map *tiers)
-{
-	list_for_each (entry, &draft->entries[kind]) {
-		const struct tier *tier = policy_tier_of_name(draft->policy, entry->name);
-
-		if (tier && entry->node)
-			hash_text(&tiers->items[tier->index].value,
-				  node_text(&draft->arena, entry->node));
-	}
-}
-
-/* Hashes the rules, groups and services that the operator's text gives each tier. */
-static struct u64_map hash_initial_content(struct arena *arena, const struct policy_bundle *bundle)
-{
-	const struct policy_bundle own = bundle_of_operator(arena, bundle);
-	_cleanup_draft_ struct policy_draft draft = {};
-	struct u64_map tiers = {};
-
-	if (draft_open(&draft, &own) < 0)
-		return tiers;
-	list_for_each (tier, &draft.policy->tiers) {
-		struct u64_entry entry = {arena_strdup(arena, (*tier)->name), 0};
-
-		list_for_each (rule, &(*tier)->rules)
-			hash_text(&entry.value, model_rule_text(&draft.arena, *rule));
-		*list_push(arena, &tiers) = entry;
-	}
-	hash_definitions(&draft, SYNTAX_GROUP, &tiers);
-	hash_definitions(&draft, SYNTAX_SERVICE, &tiers);
-	return tiers;
-}
-
-/* Returns the tiers of `after` that have no part in `before`, and had other content there. */
-static struct string_list changed_initial_content(struct arena *arena,
-						  const struct policy_bundle *before,
-						  const struct policy_bundle *after)
-{
-	struct string_list changed = {};
-	struct hash_table by_name = {};
-	struct u64_map earlier, later;
-
-	if (bundle_part_version(before, OPERATOR_PART) == bundle_part_version(after, OPERATOR_PART))
-		return changed;
-	earlier = hash_initial_content(arena, before);
-	later = hash_initial_content(arena, after);
-	list_for_each (tier, &earlier)
-		hash_table_add_name(arena, &by_name, tier->key, &tier->value);
-	list_for_each (tier, &later) {
-		const uint64_t *hash = hash_table_find_name(&by_name, tier->key);
-
-		if (tier->value != (hash ? *hash : 0) && !bundle_part_text(before, tier->key))
-			*list_push(arena, &changed) = tier->key;
-	}
-	return changed;
-}
-
-/* An editor's first write copies the initial content, which no rollback would then take back. */
-static int check_editor_confirms_nothing(struct arena *arena, const struct policy_change *change)
-{
-	const struct policy_generation *base = &change->base;
-	struct string_list used = {}, tried;
-
-	if (!generation_unconfirmed(base))
-		return 0;
-	tried = changed_initial_content(arena, &base->confirm->previous.bundle,
-					texts_before(change));
-	record_copy(string_list, arena, &used, &change->update.parts);
-	if (parts_overlap(&tried, &used))
-		*list_push(arena, &used) = OPERATOR_PART;
-	return policy_check_confirmed(base, &used);
-}
-
-/* Makes an operator's edit of a tier stale if a part has come to override it meanwhile. */
-static int expect_no_new_parts(const struct dfw_context *context, struct arena *arena,
-			       const struct policy_edit_arguments *edit,
-			       struct policy_change *change)
-{
-	struct policy_generation earlier = change->base;
-	struct string_list edited;
-
-	if (edit->base != earlier.policy.generation) {
-		const int r =
-			revisions_read(context->instance, (uint32_t)edit->base, arena, &earlier);
-
-		if (r < 0)
-			return r;
-		revisions_split(context->instance, arena, &earlier);
-	}
-	edited = changed_initial_content(arena, &generation_in_force(&earlier)->bundle,
-					 &edit->bundle);
-	list_for_each (tier, &edited)
-		*list_push(arena, &change->update.base) = (struct u64_entry){*tier, 0};
-	return 0;
-}
-
-/* Checks a rollback of tenants' parts to a generation that may lack them. `saved` has its texts
- * before revisions_split(). */
-static int check_initial_content(const struct dfw_context *context, struct arena *arena,
-				 const struct policy_bundle *saved, struct policy_change *change)
-{
-	const struct string_list changed =
-		changed_initial_content(arena, saved, texts_before(change));
-
-	list_for_each (part, &change->update.parts) {
-		const bool has_part = bundle_part_text(&change->whole, *part);
-		const bool deletes = !has_part && bundle_part_text(texts_before(change), *part);
-
-		/* Only an operator may bring back what the operator's text no longer has. */
-		if (string_list_has(&changed, *part) && (deletes || (has_part && context->view)))
-			return fail_detail(context->view ? ERROR_FORBIDDEN : ERROR_INVALID,
-					   "in generation %u, tier %s had its initial content, "
-					   "which an operator has changed since",
-					   change->restored.generation, *part);
-		if (deletes)
-			policy_change_expect(arena, change, OPERATOR_PART);
-	}
-	return 0;
-}
 
 /* ---- Writing --------------------------------------------------------------------------------- */
 
@@ -400,6 +273,14 @@ static int check_followers(const struct dfw_context *context, struct arena *aren
 	return 0;
 }
 
+/* A rollback restores groups. A confirmation or the edit of one rule leaves them as they are. */
+static bool may_define_groups(const struct policy_change *change)
+{
+	if (change->options->dry_run || change->update.confirms || change->restored.generation)
+		return false;
+	return !change->is_edit || change->has_new_files;
+}
+
 int policy_change_write(const struct dfw_context *context, struct arena *arena,
 			struct policy_change *change, struct policy_apply_result *result)
 {
@@ -409,15 +290,17 @@ int policy_change_write(const struct dfw_context *context, struct arena *arena,
 	if (!update->parts.nr)
 		return fail_detail(ERROR_FORBIDDEN, "the policy has no tier of yours");
 	if (context->view && !change->options->dry_run)
-		r = check_editor_confirms_nothing(arena, change);
+		r = delegation_check_confirmed(arena, change);
 	if (!context->view && !update->confirms && !cause_is_rollback(update->author.cause))
-		r = policy_change_check_tenants(arena, change);
+		r = policy_change_check_tenants(context->instance, arena, change);
 	change->whole = bundle_without_followed(arena, &change->whole);
 	if (r == 0 && !context->view && !update->confirms &&
 	    !cause_is_rollback(update->author.cause))
 		r = assertions_check_change(context->instance, arena, change);
 	if (r == 0 && !update->confirms)
 		r = check_followers(context, arena, change);
+	if (r == 0 && may_define_groups(change))
+		r = returning_groups_clear(context, arena, change);
 	if (r < 0)
 		return r;
 	if (change->options->if_match)
@@ -519,8 +402,6 @@ static int apply_edited(const struct dfw_context *context, struct arena *arena,
 		return refuse_stale(string_or(change.base.author.who, "somebody"),
 				    change.base.policy.generation);
 	r = policy_change_edit(context, arena, &texts, &change);
-	if (r == 0 && !context->view)
-		r = expect_no_new_parts(context, arena, arguments, &change);
 	if (r < 0)
 		return r;
 	return policy_change_write(context, arena, &change, result);
@@ -569,7 +450,6 @@ static int find_restored(const struct dfw_context *context, struct arena *arena,
 	unsigned int number = (unsigned int)arguments->generation.value;
 	struct string_list *parts = &change->update.parts;
 	struct policy_generation target;
-	struct policy_bundle saved;
 	int r = 0;
 
 	if (arguments->part) {
@@ -586,14 +466,11 @@ static int find_restored(const struct dfw_context *context, struct arena *arena,
 		return r;
 	if (chooses_parts && target.lost && target.policy.parts.nr)
 		*parts = target.policy.parts;
-	saved = target.policy.bundle;
 	if (!string_list_has(parts, OPERATOR_PART))
-		revisions_split(context->instance, arena, &target);
+		target.policy.bundle = bundle_split_parts(arena, &target.policy.bundle, parts);
 	change->restored = target.policy;
 	change->whole = bundle_take_parts(arena, &change->whole, &target.policy.bundle, parts);
-	if (string_list_has(parts, OPERATOR_PART))
-		return 0;
-	return check_initial_content(context, arena, &saved, change);
+	return 0;
 }
 
 /* Checks an editor's rollback, or tells an operator what the rollback leaves as it is. */
@@ -617,7 +494,9 @@ static int check_restored(const struct dfw_context *context, struct arena *arena
 				     "the tenant's part of tier %s stays as it is; `policy "
 				     "rollback --part %s` acts on it",
 				     *part, *part);
-	return 0;
+	if (is_waived_by_name(change->options->force, CHECK_TENANT_PART))
+		return 0;
+	return delegation_check_rollback(arena, change);
 }
 
 /* Gives some parts the texts of an earlier generation, which every host has. */

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Works out which parts a caller's texts change, and whether the other parts can live with that. */
 #include "policy_change.h"
+#include "delegation.h"
 #include "libdfw/model/etag.h"
 #include "libdfw/model/policy/followed_files.h"
 #include "policy/edit/draft.h"
-#include "policy/language/text_write.h"
 
 /* ---- Making a change ------------------------------------------------------------------------- */
 
@@ -132,77 +132,18 @@ bool policy_change_rebase(const struct dfw_context *context, struct arena *arena
 
 /* ---- The operator's text and the tenants' parts ---------------------------------------------- */
 
-/* Whether the operator's text gives a tier rules that are not in force. */
-static bool has_other_rules(const struct tier *written, const struct tier *in_force)
-{
-	_cleanup_arena_ struct arena arena = {};
-
-	if (written->rules.nr != in_force->rules.nr)
-		return written->rules.nr > 0;
-	for (size_t i = 0; i < written->rules.nr; i++)
-		if (!streq(model_rule_text(&arena, written->rules.items[i]),
-			   model_rule_text(&arena, in_force->rules.items[i])))
-			return true;
-	return false;
-}
-
-/* Adds the tiers whose parts override a group or a service of the operator's text. */
-static void add_overriding(struct arena *arena, const struct draft_entries *written,
-			   struct policy_draft *whole, struct string_list *tiers)
-{
-	list_for_each (entry, written) {
-		const struct tier *tier = policy_tier_of_name(whole->policy, entry->name);
-		struct string_list members, in_force = {};
-		const struct draft_entry *found;
-
-		if (!tier || !tier->has_part)
-			continue;
-		members = draft_get(arena, entry).members;
-		draft_find(whole, entry->kind, entry->name, &found);
-		if (found)
-			in_force = draft_get(arena, found).members;
-		if (!found || !record_equal(string_list, &members, &in_force))
-			string_list_add(arena, tiers, tier->name);
-	}
-}
-
-static void warn_of_unused_text(struct arena *arena, const struct policy_draft *own,
-				struct policy_draft *whole, struct policy_change *change)
+static void warn_of_lost_tiers(struct arena *arena, const struct policy *own,
+			       struct policy_change *change)
 {
 	const struct string_list tenants = bundle_tenants(arena, &change->whole);
-	struct string_list overriding = {};
 
-	list_for_each (name, &tenants) {
-		const struct tier *tier = hash_table_find_name(&own->policy->tiers_by_name, *name);
-
-		if (!tier)
-			*list_push(arena, &change->warnings) =
-				arena_printf(arena,
-					     "there is no tier %s, but its tenant's part is kept; "
-					     "`policy apply --reclaim %s` deletes it",
-					     *name, *name);
-		else if (has_other_rules(tier, whole->policy->tiers.items[tier->index]))
-			*list_push(arena, &overriding) = *name;
-	}
-	add_overriding(arena, &own->entries[SYNTAX_GROUP], whole, &overriding);
-	add_overriding(arena, &own->entries[SYNTAX_SERVICE], whole, &overriding);
-	list_for_each (name, &overriding)
-		*list_push(arena, &change->warnings) =
-			arena_printf(arena,
-				     "tier %s keeps its tenant's rules, groups and services, not "
-				     "those of this text; `policy edit %s` changes them",
-				     *name, *name);
-}
-
-/* Whether an operator has written the text by hand. A single rule is always put where it counts. */
-static bool brings_operators_text(const struct policy_change *change)
-{
-	const uint64_t before = bundle_part_version(texts_before(change), OPERATOR_PART);
-
-	if (!change->is_edit)
-		return true;
-	return change->has_new_files &&
-	       bundle_part_version(&change->whole, OPERATOR_PART) != before;
+	list_for_each (name, &tenants)
+		if (!hash_table_find_name(&own->tiers_by_name, *name))
+			*list_push(arena, &change->warnings) = arena_printf(
+				arena,
+				"there is no tier %s, so its tenant's rules do not apply; "
+				"they are kept until `policy apply --reclaim %s`",
+				*name, *name);
 }
 
 /* Returns the changed parts, and those that override something in the operator's text, `own`. */
@@ -217,10 +158,6 @@ static struct string_list concerned_parts(struct arena *arena, const struct poli
 		*list_push(arena, &tiers) = policy_tier_of_name(own, (*group)->name);
 	list_for_each (service, &own->services)
 		*list_push(arena, &tiers) = policy_tier_of_name(own, (*service)->name);
-	if (brings_operators_text(change))
-		list_for_each (tier, &own->tiers)
-			if ((*tier)->rules.nr)
-				*list_push(arena, &tiers) = *tier;
 	list_for_each (tier, &tiers)
 		if (*tier)
 			string_list_add(arena, &parts, (*tier)->name);
@@ -268,12 +205,16 @@ static int open_affected(struct arena *arena, const struct policy *own,
 	return draft_open(after, &change->whole);
 }
 
-int policy_change_check_tenants(struct arena *arena, struct policy_change *change)
+int policy_change_check_tenants(const char *instance, struct arena *arena,
+				struct policy_change *change)
 {
 	const struct policy_bundle texts = bundle_of_operator(arena, &change->whole);
 	_cleanup_draft_ struct policy_draft own = {}, before = {}, after = {};
 	const struct tier *broken;
+	const int r = delegation_take_text(instance, arena, change);
 
+	if (r < 0)
+		return r;
 	/* dfwd reports any errors of the operator's part. */
 	if (!bundle_tenants(arena, &change->whole).nr || draft_open(&own, &texts) < 0 ||
 	    open_affected(arena, own.policy, change, &after) < 0)
@@ -285,7 +226,7 @@ int policy_change_check_tenants(struct arena *arena, struct policy_change *chang
 		return fail_invalid("the part of tier %s would not build: %s; --force=tenant-part "
 				    "closes that tier",
 				    broken->name, broken->fault);
-	if (brings_operators_text(change))
-		warn_of_unused_text(arena, &own, &after, change);
+	if (!change->is_edit || change->has_new_files)
+		warn_of_lost_tiers(arena, own.policy, change);
 	return 0;
 }

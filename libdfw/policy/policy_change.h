@@ -50,8 +50,9 @@ bool policy_change_rebase(const struct dfw_context *context, struct arena *arena
 /* Checks `whole` against an editor's scope and quotas. policy_change_texts() has done that. */
 int policy_change_admit(const struct policy_view *view, struct arena *arena,
 			struct policy_change *change);
-/* Refuses an operator's change that closes a tenant's tier, unless it is forced. Warns of text that
- * a tenant's part overrides. */
-int policy_change_check_tenants(struct arena *arena, struct policy_change *change);
+/* Calls delegation_take_text() for an operator's change. Refuses one that closes a tenant's tier,
+ * unless it is forced. */
+int policy_change_check_tenants(const char *instance, struct arena *arena,
+				struct policy_change *change);
 
 #endif

@@ -153,6 +153,21 @@ static void list_members(struct arena *arena, const struct group_members *all, c
 	request->nr_members = members.nr;
 }
 
+/* Counts the members of the tier's former groups, which are kept for a rollback. */
+static uint64_t count_kept_members(const struct quota_state *state, const struct tier *tier)
+{
+	uint64_t nr = 0;
+
+	for (size_t i = 0; i < state->members->nr_groups; i++) {
+		const struct member_group *group = &state->members->groups[i];
+
+		if (!policy_members_target(state->policy, group->name, NULL) &&
+		    quota_tier_pays(state->policy, tier, group->name))
+			nr += group->list.nr;
+	}
+	return nr;
+}
+
 /* Returns the operator's groups of vports that are nested in the tier's groups. They count against
  * the tier's quota, since each enclosing group stores their addresses again. */
 static struct operand_list borrowed_groups(struct arena *arena, const struct quota_request *request,
@@ -235,6 +250,7 @@ int quota_of_tier(const struct quota_state *state, const struct tier *tier,
 	r = quota_measure(&request, use);
 	if (r < 0)
 		return fail_errno(r, "cannot measure tier %s", tier->name);
+	use->of[QUOTA_MEMBERS] += count_kept_members(state, tier);
 	use->of[QUOTA_TEXT_BYTES] = count_text(&arena, state->policy, tier);
 	use->of[QUOTA_TAG_BYTES] = most_tag_bytes(state, &request);
 	use->of[QUOTA_TIMED_RULES] = count_timed_rules(tier);

@@ -93,23 +93,31 @@ static bool has_editor(const struct stored_token_map *tokens, const struct tier 
 	return false;
 }
 
-void revisions_split(const char *instance, struct arena *arena, struct policy_generation *saved)
+struct string_list revisions_delegated_tiers(const char *instance, struct arena *arena,
+					     const struct policy_bundle *bundle)
 {
-	struct dated_policy *policy = (struct dated_policy *)generation_in_force(saved);
 	_cleanup_draft_ struct policy_draft draft = {};
 	struct stored_token_map tokens = {};
 	struct string_list tiers = {};
-	struct policy_bundle split;
 
-	if (policy->parts.nr || saved_tokens_of(instance, NULL, arena, &tokens) < 0)
-		return;
-	if (!tokens.nr || draft_open(&draft, &policy->bundle) < 0)
-		return;
+	if (saved_tokens_of(instance, NULL, arena, &tokens) < 0 || !tokens.nr ||
+	    draft_open(&draft, bundle) < 0)
+		return tiers;
 	list_for_each (tier, &draft.policy->tiers)
 		if ((*tier)->node && has_editor(&tokens, *tier) && !tier_steers(*tier))
-			*list_push(arena, &tiers) = (*tier)->name;
-	if (tiers.nr && draft_split_parts(arena, &draft, &tiers, &split) == 0)
-		policy->bundle = bundle_take_parts(arena, &policy->bundle, &split, &tiers);
+			*list_push(arena, &tiers) = arena_strdup(arena, (*tier)->name);
+	return tiers;
+}
+
+void revisions_split(const char *instance, struct arena *arena, struct policy_generation *saved)
+{
+	struct dated_policy *policy = (struct dated_policy *)generation_in_force(saved);
+	struct string_list tiers;
+
+	if (policy->parts.nr)
+		return;
+	tiers = revisions_delegated_tiers(instance, arena, &policy->bundle);
+	policy->bundle = bundle_split_parts(arena, &policy->bundle, &tiers);
 }
 
 static int add_followed(const char *instance, struct arena *arena, struct policy_bundle *bundle)
@@ -228,10 +236,12 @@ static const char *differing_part(struct history_walk *walk, const struct policy
 	const struct policy_bundle *now = &generation_in_force(base)->bundle;
 
 	list_for_each (part, parts) {
-		if (!streq(*part, OPERATOR_PART))
-			revisions_split(walk->instance, &walk->arena, &walk->saved);
-		if (bundle_part_version(&walk->saved.policy.bundle, *part) !=
-		    bundle_part_version(now, *part))
+		const struct string_list one = {.items = part, .nr = 1};
+		struct policy_bundle then = walk->saved.policy.bundle;
+
+		if (bundle_part_text(now, *part))
+			then = bundle_split_parts(&walk->arena, &then, &one);
+		if (bundle_part_version(&then, *part) != bundle_part_version(now, *part))
 			return *part;
 	}
 	return NULL;
@@ -291,6 +301,18 @@ int revisions_rollback_target(const char *instance, const struct policy_generati
 	return fail_invalid("there is no generation before the active one");
 }
 
+/* Whether the generation has written the operator's text while that had one of these tiers. */
+static bool wrote_before_parts(const struct policy_generation *saved,
+			       const struct string_list *tiers)
+{
+	if (!string_list_has(&saved->policy.parts, OPERATOR_PART))
+		return false;
+	list_for_each (tier, tiers)
+		if (!bundle_part_text(&saved->policy.bundle, *tier))
+			return true;
+	return false;
+}
+
 bool revisions_overruled(const char *instance, unsigned int generation,
 			 const struct string_list *parts)
 {
@@ -298,7 +320,8 @@ bool revisions_overruled(const char *instance, unsigned int generation,
 
 	while (walk_back(&walk) && walk.above > generation)
 		if (!walk.saved.author.by_editor && !is_merge(&walk.saved) &&
-		    generation_wrote(&walk.saved, parts))
+		    (generation_wrote(&walk.saved, parts) ||
+		     wrote_before_parts(&walk.saved, parts)))
 			return true;
 	return false;
 }

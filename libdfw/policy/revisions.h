@@ -24,6 +24,9 @@ int revisions_staged(const char *instance, struct arena *arena, struct policy_up
 /* Reads the active generation, to build a change on. Without a policy it is generation 0. Its texts
  * in force have the files of this host's followers. */
 int revisions_base(const char *instance, struct arena *arena, struct policy_generation *base);
+/* Returns the bundle's tiers that have an editor, and that can have a part. */
+struct string_list revisions_delegated_tiers(const char *instance, struct arena *arena,
+					     const struct policy_bundle *bundle);
 /* In a generation of dfw 0.4, makes a part of each tier that has an editor, so that the operator's
  * next apply leaves it alone. revisions_base() has done that already. */
 void revisions_split(const char *instance, struct arena *arena, struct policy_generation *saved);

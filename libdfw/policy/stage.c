@@ -6,6 +6,7 @@
 #include "libdfw/rpc/cluster_operation.h"
 #include "libdfw/model/errors.h"
 #include "stage.h"
+#include "delegation.h"
 #include "dict.h"
 #include "libdfw/flows/flow_log.h"
 #include "libdfw/flows/naming.h"
@@ -97,6 +98,9 @@ static int stage_policy(const struct dfw_context *context, struct arena *arena,
 				    change.update.parts.items[1]);
 	policy_change_expect(arena, &change, OPERATOR_PART);
 	proposal.update.base = change.update.base;
+	r = delegation_check_text(arena, &change);
+	if (r < 0)
+		return r;
 	proposal.update.bundle = bundle_of_operator(arena, &change.whole);
 	if (getrandom(&proposal.sender, sizeof(proposal.sender), 0) < 0)
 		return fail_errno(-errno, "cannot get a random number");

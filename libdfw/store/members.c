@@ -87,6 +87,16 @@ int saved_members_read(struct db *db, struct group_members *members)
 	return query.error;
 }
 
+struct string_list saved_members_names(struct db *db, struct arena *arena)
+{
+	_cleanup_query_ struct db_query query = db_query(db, "SELECT DISTINCT name" ALL_CHUNKS);
+	struct string_list names = {};
+
+	while (db_next(&query))
+		*list_push(arena, &names) = arena_strdup(arena, db_text(&query, 0));
+	return names;
+}
+
 int saved_members_of(const char *instance, struct group_members *members)
 {
 	_cleanup_db_ struct db *db = NULL;

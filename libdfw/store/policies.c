@@ -73,6 +73,48 @@ int saved_policy_read(struct db *db, uint32_t generation, struct arena *arena,
 	return query.error;
 }
 
+bool saved_serial_exists(struct db *db, int64_t serial)
+{
+	int64_t found;
+
+	return db_get_int(db, &found, "SELECT 1 FROM revisions WHERE serial = ?", DB_INT(serial)) !=
+	       -ENOENT;
+}
+
+int saved_texts_each(struct db *db, int64_t *serial,
+		     void (*each)(void *data, int64_t serial, const char *texts), void *data)
+{
+	_cleanup_query_ struct db_query query =
+		db_query(db,
+			 "SELECT serial, files FROM revisions CROSS JOIN policy_texts"
+			 " ON id IN (texts, previous_texts) WHERE serial > ? ORDER BY serial",
+			 DB_INT(*serial));
+	int64_t last = *serial;
+
+	while (db_next(&query)) {
+		last = db_int(&query, 0);
+		each(data, last, db_text(&query, 1));
+	}
+	if (query.error == 0)
+		*serial = last;
+	return query.error;
+}
+
+struct u64_map saved_starts_read(struct db *db, struct arena *arena)
+{
+	_cleanup_query_ struct db_query query = db_query(
+		db,
+		"SELECT key, value, max(generation) FROM"
+		" (SELECT generation, description FROM revisions WHERE json_valid(description)),"
+		" json_each(description, '$.started') GROUP BY key");
+	struct u64_map starts = {};
+
+	while (db_next(&query))
+		*list_push(arena, &starts) = (struct u64_entry){
+			arena_strdup(arena, db_text(&query, 0)), (uint64_t)db_int(&query, 1)};
+	return starts;
+}
+
 /* ---- Writing --------------------------------------------------------------------------------- */
 
 /* Moves the bundle's texts into their table, and returns their id there. Returns 0 after an error,

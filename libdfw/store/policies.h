@@ -35,6 +35,14 @@ bool saved_generation_is(struct db *db, uint32_t generation, const char *object,
 int saved_policy_read(struct db *db, uint32_t generation, struct arena *arena,
 		      struct policy_generation *saved);
 
+/* Whether the generation with this serial is still saved. Each write has a higher serial. */
+bool saved_serial_exists(struct db *db, int64_t serial);
+/* Calls `each` with the files, as JSON, of the generations after *serial, and advances that. */
+int saved_texts_each(struct db *db, int64_t *serial,
+		     void (*each)(void *data, int64_t serial, const char *texts), void *data);
+/* Returns the start of each temporary rule in the newest generation that has the rule. */
+struct u64_map saved_starts_read(struct db *db, struct arena *arena);
+
 /* Saves a generation in place of one with the same number and state. */
 int saved_policy_write(struct db *db, const struct policy_generation *saved,
 		       enum revision_state state);

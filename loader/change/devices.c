@@ -17,10 +17,15 @@
 #include "uplinks.h"
 #include "vport_editor.h"
 
-/* Whether the vport is deleted when its device disappears. That applies to one created by a device
- * pattern, unless it awaits an incoming migration, and to one that has migrated away. */
-static bool ends_with_device(const struct vport_spec *spec)
+/* Whether the vport is deleted when its device disappears. That applies to one that has migrated
+ * away, and to one created by a device pattern, unless it is in quarantine or awaits an incoming
+ * migration. */
+static bool ends_with_device(const struct vport *vport)
 {
+	const struct vport_spec *spec = vport->spec;
+
+	if (vport_has_operators_quarantine(vport))
+		return false;
 	return spec->released || (spec->pattern[0] && !spec->arriving);
 }
 
@@ -28,7 +33,7 @@ static void end_with_device(struct vport_editor *editor, struct vport *vport)
 {
 	_cleanup_(policy_errors_free) struct policy_errors errors = {};
 
-	if (ends_with_device(vport->spec) && remote_vports_end(editor, vport, &errors) < 0)
+	if (ends_with_device(vport) && remote_vports_end(editor, vport, &errors) < 0)
 		log_warning("vport %s: cannot be removed now", vport->spec->name);
 }
 
@@ -201,7 +206,7 @@ static bool is_left_over(const struct vports *vports, const struct vport *vport)
 {
 	uint32_t ifindex;
 
-	if (vport->ifindex || !ends_with_device(vport->spec))
+	if (vport->ifindex || !ends_with_device(vport))
 		return false;
 	ifindex = links_index(vport->spec->dev);
 	return !ifindex || vports_find_ifindex(vports, ifindex);

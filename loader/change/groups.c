@@ -22,7 +22,6 @@
 #include "loader/realise/realised.h"
 #include "loader/state/commit_confirm.h"
 #include "log.h"
-#include "policy/language/model.h"
 #include "vport_editor.h"
 
 /* ---- Enforcing ------------------------------------------------------------------------------- */
@@ -192,26 +191,30 @@ static int change_members_now(struct realised *realised, const char *group,
 
 /* ---- Existing members ------------------------------------------------------------------------ */
 
-/* Drops the members of groups that the policy no longer has. With `enforced`, those members are
- * already in the kernel's maps, and are removed from there too. */
-static void forget_groups(struct realised *realised, bool enforced)
+static bool may_return(struct realised *realised, const char *group)
 {
-	/* While the policy awaits confirmation, keep all members: a revert would need them. */
-	if (realised->store->confirm_ms || !realised->policy)
+	return saved_groups_have(&realised->saved_groups, realised->instance->db, group);
+}
+
+/* Drops the members of groups that neither the policy nor a saved generation has. With `enforced`,
+ * those members are already in the kernel's maps, and are removed from there too. No rollback
+ * restores the groups that followers had in `previous`, which may be NULL. */
+static void forget_groups(struct realised *realised, const struct policy *previous, bool enforced)
+{
+	if (!realised->policy)
 		return;
 	for (size_t i = 0; i < realised->members.nr_groups; i++) {
 		const struct member_group *group = &realised->members.groups[i];
-		const struct tier *tier = policy_tier_of_name(realised->policy, group->name);
 		_cleanup_prefixes_ struct prefix_list all = {};
 		int r;
 
 		if (group->list.nr == 0 ||
 		    policy_members_target(realised->policy, group->name, NULL))
 			continue;
-		/* The groups of a part with errors return when it is corrected. */
-		if (tier && tier->fault)
+		if (!policy_members_are_followed(previous, group->name) &&
+		    may_return(realised, group->name))
 			continue;
-		log_notice("group %s is not in the new policy; its %zu members that were added at "
+		log_notice("no saved policy has the group %s; its %zu members that were added at "
 			   "run time are gone, too",
 			   group->name, group->list.nr);
 		r = prefix_list_reserve(&all, group->list.nr);
@@ -227,10 +230,10 @@ static void forget_groups(struct realised *realised, bool enforced)
 	}
 }
 
-void groups_prune(struct realised *realised)
+void groups_prune(struct realised *realised, const struct policy *previous)
 {
 	if (!realised_lags(realised))
-		forget_groups(realised, true);
+		forget_groups(realised, previous, true);
 }
 
 int groups_restore(struct realised *realised)
@@ -241,7 +244,7 @@ int groups_restore(struct realised *realised)
 	groups_time(realised);
 	if (r < 0)
 		return r;
-	forget_groups(realised, false);
+	forget_groups(realised, NULL, false);
 	for (size_t i = 0; i < realised->members.nr_groups; i++) {
 		const struct member_group *group = &realised->members.groups[i];
 
@@ -334,11 +337,17 @@ static int check_not_within(const struct realised *realised, const char *group,
 	for (size_t i = 0; i < realised->members.nr_groups; i++) {
 		const struct member_group *other = &realised->members.groups[i];
 		const char *feed = strchr(other->name, MEMBERS_FEED);
+		const struct group_prefix *block;
 
-		if (feed && policy_members_are_blocks(other->name) &&
-		    prefix_list_covering(&other->list, &prefix->address, NULL))
+		if (!feed || !policy_members_are_blocks(other->name))
+			continue;
+		block = prefix_list_overlapping(&other->list, prefix);
+		if (block && block->bits < prefix->bits)
+			block = prefix;
+		if (block)
 			return fail_invalid("feed %s blocks %s: add the feed again with --except",
-					    feed + 1, addr_format(&prefix->address, text));
+					    feed + 1,
+					    prefix_format(&block->address, block->bits, text));
 	}
 	return 0;
 }
@@ -381,22 +390,28 @@ static void report_group(struct events *events, const char *group, size_t nr, bo
 					     .members = SOME_I64(nr)});
 }
 
-/* Whether the group can be changed. Groups that dfwd's policy lacks may still exist in outdated
- * kernel tables, or in the policy to which a commit-confirm would revert. */
+/* Whether the group can be changed. One that dfwd's policy lacks may still have members that are
+ * kept for a rollback, or exist in outdated kernel tables. */
 static bool group_exists(const struct realised *realised, const char *group)
 {
-	if (policy_members_target(realised->policy, group, NULL))
+	if (policy_members_target(realised->policy, group, NULL) ||
+	    group_members_of(&realised->members, group)->nr)
 		return true;
-	return (realised_lags(realised) || realised->store->confirm_ms) &&
-	       (policy_members_are_blocks(group) ||
-		group_members_of(&realised->members, group)->nr);
+	return realised_lags(realised) && policy_members_are_blocks(group);
 }
 
-enum group_presence groups_presence(const struct realised *realised, const char *group)
+/* Whether a command may add members: they must not be accepted in vain. */
+static bool group_may_grow(const struct realised *realised, const char *group)
+{
+	return policy_members_target(realised->policy, group, NULL) || realised_lags(realised) ||
+	       realised->store->confirm_ms;
+}
+
+enum group_presence groups_presence(struct realised *realised, const char *group)
 {
 	if (group_exists(realised, group))
 		return GROUP_PRESENT;
-	if (realised->store->confirm_ms)
+	if (may_return(realised, group))
 		return GROUP_MAY_RETURN;
 	return GROUP_ABSENT;
 }
@@ -441,7 +456,8 @@ int groups_apply(struct realised *realised, struct group_plan *plan, enum plan_m
 	const char *group = plan->group;
 	int r = 0;
 
-	if (!group_exists(realised, group))
+	if (!group_exists(realised, group) ||
+	    (plan->adds && mode != PLAN_DECIDED && !group_may_grow(realised, group)))
 		return fail_with(CODED(NO_GROUP, .group = group));
 	if (plan->adds)
 		r = change_members(realised, group, &plan->added, true, mode);

@@ -12,10 +12,11 @@ struct realised;
 
 /* Members of groups that come and go at run time: `dfwctl group add`, `group del`. */
 
-/* Reads the saved members; groups that the active policy does not know lose their members. */
+/* Reads the saved members; groups that no saved generation has lose their members. */
 int groups_restore(struct realised *realised);
-/* After a change of policy: forgets the members of groups that are gone. */
-void groups_prune(struct realised *realised);
+/* After a change of policy: forgets the members of groups that no rollback can bring back.
+ * `previous` is the policy before a follower's change, or NULL. */
+void groups_prune(struct realised *realised, const struct policy *previous);
 /* Syncs the changes of members to disk, so that they survive a power failure and not only a crash
  * of dfwd. Also retries failed writes. Returns 0 or fail(). */
 int groups_sync(struct realised *realised);
@@ -56,6 +57,6 @@ int groups_apply(struct realised *realised, struct group_plan *plan, enum plan_m
  * cluster log, an addition with an expiry leaves permanent members alone. Returns 0 or fail(). */
 int groups_save_reasons(struct realised *realised, const struct group_update *update);
 /* Whether the group's members can be changed. */
-enum group_presence groups_presence(const struct realised *realised, const char *group);
+enum group_presence groups_presence(struct realised *realised, const char *group);
 
 #endif

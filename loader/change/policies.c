@@ -12,6 +12,7 @@
 #include "libdfw/model/policy/bundle.h"
 #include "libdfw/model/policy/policy_members.h"
 #include "libdfw/store/followed.h"
+#include "libdfw/store/policies.h"
 #include "followed_parts.h"
 #include "groups.h"
 #include "loader/state/vports.h"
@@ -114,7 +115,7 @@ static void take_policy(struct policies *policies, struct policy **policy, const
 	policies->realised->policy = TAKE_PTR(*policy);
 	applied->rules = policy_nr_rules(policies->realised->policy);
 	strcpy(policies->realised->policy_object, object);
-	groups_prune(policies->realised);
+	groups_prune(policies->realised, NULL);
 	policies->looked = time(NULL);
 	report_policy(policies, cause, applied);
 }
@@ -161,24 +162,51 @@ static int parse_decided(const struct policies *policies, const struct policy_ge
 	return parse_generation(policies, saved, is_rollback, policy, errors);
 }
 
-/* Records when each temporary rule (`for DURATION`) has started. A rule keeps the start that it has
- * in the active policy, or else in the target of a rollback. */
-static void settle_starts(const struct policies *policies, struct arena *arena,
-			  struct policy_generation *next, struct policy *policy)
+/* Whether the rule is a tenant's, whose part has had no effect in the active policy. */
+static bool was_suspended(const void *data, const struct policy_rule *rule)
+{
+	const struct policy *active = data;
+	const struct tier *tier;
+
+	if (!tenant_of_file(rule->file))
+		return false;
+	tier = hash_table_find_name(&active->tiers_by_name, rule->tier);
+	return !tier || tier->fault;
+}
+
+/* A rollback restarts no temporary rule: one with an unknown start counts as expired. */
+static void restore_starts(const struct policies *policies, struct arena *arena,
+			   uint32_t generation, const struct u64_map *saved_starts,
+			   struct policy *policy)
 {
 	_cleanup_(policy_errors_free) struct policy_errors errors = {};
 	_cleanup_policy_ struct policy *target = NULL;
 	struct policy_generation saved;
 
-	if (generation_restores(next) && policy_starts(arena, policy).nr) {
-		/* A rollback restarts no temporary rule: one with an unknown start counts as
-		 * expired. */
-		policy_set_time(policy, &host_zones, 1, time(NULL));
-		if (store_load(&policies->store, generation_restores(next), arena, &saved) == 0 &&
-		    dated_policy_parse(&saved.policy, &target, &errors) == 0)
-			policy_inherit_starts(policy, target, 0);
+	policy_set_time(policy, &host_zones, 1, time(NULL));
+	policy_resume_starts(policy, saved_starts, NULL, NULL);
+	if (store_load(&policies->store, generation, arena, &saved) == 0 &&
+	    dated_policy_parse(&saved.policy, &target, &errors) == 0)
+		policy_inherit_starts(policy, target, 0);
+}
+
+/* Records when each temporary rule (`for DURATION`) has started. A rule keeps the start that it has
+ * in the active policy. One that returns without being written again keeps its earlier start. */
+static void settle_starts(const struct policies *policies, struct arena *arena,
+			  struct policy_generation *next, struct policy *policy)
+{
+	const struct policy *active = policies->realised->policy;
+	struct u64_map saved_starts;
+
+	if (policy_starts(arena, policy).nr) {
+		saved_starts = saved_starts_read(policies->instance->db, arena);
+		if (generation_restores(next))
+			restore_starts(policies, arena, generation_restores(next), &saved_starts,
+				       policy);
+		else if (active)
+			policy_resume_starts(policy, &saved_starts, was_suspended, active);
 	}
-	policy_inherit_starts(policy, policies->realised->policy, 0);
+	policy_inherit_starts(policy, active, 0);
 	generation_set_starts(arena, next, policy_starts(arena, policy));
 }
 
@@ -391,6 +419,7 @@ int policies_apply_followed(struct policies *policies, const char *follower,
 	const uint32_t number = policies->store.active;
 	char cause[64];
 	const struct policy_update update = {.author.cause = cause};
+	_cleanup_policy_ struct policy *previous = NULL;
 	const struct tier *broken = NULL;
 	int r;
 
@@ -419,9 +448,9 @@ int policies_apply_followed(struct policies *policies, const char *follower,
 		leave_out_again(realised);
 		return r;
 	}
-	policy_free(realised->policy);
+	previous = realised->policy;
 	realised->policy = TAKE_PTR(*policy);
-	groups_prune(realised);
+	groups_prune(realised, previous);
 	report_parsed(&realised->policy->known);
 	log_notice("a new part of the policy is active (%s)", cause);
 	events_publish(
@@ -637,7 +666,7 @@ void policies_tick(struct policies *policies)
 	policies->store.confirm_ms = 0;
 	policies->reverted = true;
 	policies_record_revert(policies);
-	groups_prune(policies->realised);
+	groups_prune(policies->realised, NULL);
 	events_publish(policies->realised->events, EVENT_KIND_POLICY,
 		       (struct event_record){.packet.generation = SOME_I64(generation),
 					     .cause = "not confirmed"});
@@ -674,7 +703,7 @@ static bool any_left_out(const struct vports *vports)
 /* Does the work that was deferred while the kernel's tables were out of date. */
 static void catch_up(struct realised *realised)
 {
-	groups_prune(realised);
+	groups_prune(realised, NULL);
 	rule_stats_follow(realised->vports, realised->policy);
 	if (realised->policy && any_left_out(realised->vports)) {
 		include_all(realised->vports);

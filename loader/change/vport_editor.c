@@ -18,6 +18,7 @@
 #include "loader/realise/save.h"
 #include "loader/state/vports.h"
 #include "log.h"
+#include "policy/followed.h"
 #include "policy/language/model.h"
 #include "vport_editor.h"
 
@@ -611,6 +612,34 @@ int vport_may_change(const struct vport *vport, const struct vport_spec *spec)
 			      "lost: make it "
 			      "on the vport's new host, or after `migrate rollback`",
 			      spec->name));
+}
+
+bool vport_has_operators_quarantine(const struct vport *vport)
+{
+	const char *tag = spec_quarantine_tag(vport->spec);
+
+	/* The copy that a migration leaves or prepares has the quarantine of another host. */
+	if (vport->spec->arriving || vport->spec->released)
+		return false;
+	return tag && !streq(tag, FOLLOW_FAULT);
+}
+
+int vport_check_quarantine(const struct vport *vport, const struct vport_spec *spec)
+{
+	const char *name = vport->spec->name;
+
+	if (!vport_has_operators_quarantine(vport))
+		return 0;
+	if (!spec)
+		return fail_invalid("vport %s is in quarantine, which its removal would end: run "
+				    "`dfwctl unquarantine %s` first",
+				    name, name);
+	/* A follower blocks a device before it takes the vport away. */
+	if (!vport->ifindex || streq(spec->dev, vport->spec->dev) || spec_follower(vport->spec))
+		return 0;
+	return fail_invalid("vport %s is in quarantine, and another device would release %s: run "
+			    "`dfwctl unquarantine %s` first",
+			    name, vport->spec->dev, name);
 }
 
 int vport_must_be_ours(const struct instance *instance, const struct vport *vport)

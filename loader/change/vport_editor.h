@@ -63,6 +63,11 @@ void vport_guard_by_pattern(struct vport_editor *editor, const char *device);
 /* Returns -EBUSY (logged) if the vport is handed over to another host, and `spec` changes more than
  * its device. That host would not get the change. */
 int vport_may_change(const struct vport *vport, const struct vport_spec *spec);
+/* Whether this host keeps the vport in a quarantine that only `unquarantine` may end. */
+bool vport_has_operators_quarantine(const struct vport *vport);
+/* Returns -EINVAL (logged) if giving the vport `spec`, or with NULL removing it, would release a VM
+ * from such a quarantine. */
+int vport_check_quarantine(const struct vport *vport, const struct vport_spec *spec);
 /* Returns -EINVAL (logged) if a pattern of the configuration owns the vport and its device
  * exists. */
 int vport_must_be_ours(const struct instance *instance, const struct vport *vport);

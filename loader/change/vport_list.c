@@ -141,6 +141,8 @@ static int check_entry(struct realised *realised, const struct vport_list *list,
 			 plan->spec->name, plan->vport->spec->dev);
 	if (r == 0 && plan->vport)
 		r = vport_may_change(plan->vport, plan->spec);
+	if (r == 0 && plan->vport)
+		r = vport_check_quarantine(plan->vport, plan->spec);
 	if (r == 0)
 		r = vports_conflict(realised->vports, plan->spec, plan->vport);
 	if (r == 0)
@@ -201,8 +203,8 @@ static int plan_entry(struct vport_editor *editor, const struct vport_list *list
 	return r;
 }
 
-static void plan_removals(const struct vports *vports, const struct vport_list *list,
-			  struct plans *plans)
+static int plan_removals(const struct vports *vports, const struct vport_list *list,
+			 struct plans *plans)
 {
 	bool listed[DFW_MAX_VPORTS] = {};
 
@@ -216,11 +218,14 @@ static void plan_removals(const struct vports *vports, const struct vport_list *
 		struct vport *vport = vports->list[i];
 
 		/* Pruning spares the host's own vports and those that are managed automatically. */
-		if (!vport->spec->pattern[0] && !vport->spec->arriving &&
-		    !spec_is_host(vport->spec) && !spec_follower(vport->spec) &&
-		    !listed[vport->slot])
-			plans->list[plans->nr++] = (struct plan){.vport = vport};
+		if (vport->spec->pattern[0] || vport->spec->arriving || spec_is_host(vport->spec) ||
+		    spec_follower(vport->spec) || listed[vport->slot])
+			continue;
+		if (vport_check_quarantine(vport, NULL) < 0)
+			return -EINVAL;
+		plans->list[plans->nr++] = (struct plan){.vport = vport};
 	}
+	return 0;
 }
 
 static int make_plans(struct vport_editor *editor, const struct vport_list *list,
@@ -242,7 +247,7 @@ static int make_plans(struct vport_editor *editor, const struct vport_list *list
 					  string_or(entry->name, "?"), i + 1);
 	}
 	if (list->request->prune)
-		plan_removals(editor->vports, list, plans);
+		return plan_removals(editor->vports, list, plans);
 	return 0;
 }
 

@@ -8,6 +8,7 @@
 #include "live.h"
 #include "loader/state/events.h"
 #include "loader/state/policy_store.h"
+#include "loader/state/saved_groups.h"
 #include "loader/state/vports.h"
 #include "libdfw/model/policy/inventory.h"
 #include "steering.h"
@@ -48,6 +49,7 @@ struct realised {
 	} changes;
 	int64_t booted;		      /* the wall-clock time of the boot, to detect clock jumps */
 	struct group_members members; /* added to groups at run time */
+	struct saved_groups saved_groups; /* their members are kept for a rollback */
 	/* The last changes of `members` are written, but not synced to disk. */
 	bool members_unsynced;
 	bool members_unsaved; /* the database lacks a change of members */

@@ -40,19 +40,21 @@ static int check_lockout(const struct dfwd *d, struct arena *arena,
 	return r;
 }
 
-/* Returns a sentence about the first removed address that the list covers, or NULL. */
+/* Returns a sentence about the first removed prefix of which the list covers a part, or NULL. */
 static const char *describe_cover(struct arena *arena, const struct prefix_list *list,
 				  const struct prefix_list *removed)
 {
-	char address[ADDR_TEXT_LEN], prefix[PREFIX_TEXT_LEN];
+	char text[PREFIX_TEXT_LEN], cover_text[PREFIX_TEXT_LEN];
 
 	list_for_each (one, removed) {
-		const struct group_prefix *cover = prefix_list_covering(list, &one->address, NULL);
+		const struct group_prefix *cover = prefix_list_overlapping(list, one);
 
 		if (cover)
-			return arena_printf(arena, "%s is still covered by %s",
-					    addr_format(&one->address, address),
-					    prefix_format(&cover->address, cover->bits, prefix));
+			return arena_printf(
+				arena, "%s%s is still covered by %s",
+				cover->bits > one->bits ? "part of " : "",
+				prefix_format(&one->address, one->bits, text),
+				prefix_format(&cover->address, cover->bits, cover_text));
 	}
 	return NULL;
 }
@@ -203,9 +205,11 @@ static int compare_members(const struct dfwd_request *request, struct arena *are
 	_cleanup_prefixes_ struct prefix_list list = {};
 	enum members_action action = MEMBERS_ADD;
 	struct dfwd *d = request->d;
+	const bool may_remove_kept = (arguments->remove || arguments->replace) &&
+				     group_members_of(&d->realised.members, change->name)->nr;
 	int r = 0;
 
-	if (!policy_members_target(d->realised.policy, change->name, NULL))
+	if (!policy_members_target(d->realised.policy, change->name, NULL) && !may_remove_kept)
 		return fail_with(CODED(NO_GROUP, .group = change->name));
 	d->realised.trim = true;
 	if (arguments->replace)

@@ -253,6 +253,8 @@ static int set_checked_vport(const struct edit *edit, struct vport *vport, struc
 	int r = vport_may_change(vport, *spec);
 
 	if (r == 0)
+		r = vport_check_quarantine(vport, *spec);
+	if (r == 0)
 		r = check_guest(edit, *spec);
 	if (r == 0)
 		r = remote_vports_conflict(&d->realised.remote, *spec, vport->spec);
@@ -477,6 +479,8 @@ static int delete_checked_vport(const struct dfwd_request *request,
 	struct dfwd *d = request->d;
 	int r = vport_must_be_ours(&d->instance, vport);
 
+	if (r == 0)
+		r = vport_check_quarantine(vport, NULL);
 	if (r == 0 && !is_waived(target->force, CHECK_LOCKOUT))
 		r = lockout_check_vport(&d->editor, vport->spec, NULL);
 	if (r < 0 || target->dry_run)

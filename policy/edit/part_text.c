@@ -96,8 +96,8 @@ static void add_own_definitions(struct arena *arena, const struct draft_entries 
 	}
 }
 
-int draft_split_parts(struct arena *arena, const struct policy_draft *draft,
-		      const struct string_list *tiers, struct policy_bundle *bundle)
+static int draft_split_parts(struct arena *arena, const struct policy_draft *draft,
+			     const struct string_list *tiers, struct policy_bundle *bundle)
 {
 	_cleanup_draft_ struct policy_draft rest = {};
 	int r;
@@ -121,4 +121,27 @@ int draft_split_parts(struct arena *arena, const struct policy_draft *draft,
 		bundle_set_part(arena, bundle, *name, strings_joined(arena, &blocks, "\n\n"));
 	}
 	return 0;
+}
+
+struct policy_bundle bundle_split_parts(struct arena *arena, const struct policy_bundle *bundle,
+					const struct string_list *tiers)
+{
+	_cleanup_draft_ struct policy_draft draft = {};
+	struct string_list wanted = {}, found = {};
+	struct policy_bundle split;
+
+	list_for_each (name, tiers)
+		if (!bundle_part_text(bundle, *name))
+			*list_push(arena, &wanted) = *name;
+	if (!wanted.nr || draft_open(&draft, bundle) < 0)
+		return *bundle;
+	list_for_each (name, &wanted) {
+		const struct tier *tier = hash_table_find_name(&draft.policy->tiers_by_name, *name);
+
+		if (tier && tier->node)
+			*list_push(arena, &found) = *name;
+	}
+	if (!found.nr || draft_split_parts(arena, &draft, &found, &split) < 0)
+		return *bundle;
+	return bundle_take_parts(arena, bundle, &split, &found);
 }

@@ -12,9 +12,9 @@ const char *draft_tier_text(struct arena *arena, const struct policy_draft *draf
 			    const struct tier *tier);
 /* Returns the draft's files with the text of each tenant's part in the place of its tier. */
 struct policy_bundle draft_inline_parts(struct arena *arena, const struct policy_draft *draft);
-/* Sets *bundle to the draft's files and a new part for each of these tiers, with the content that
- * the operator's text gives it. Returns as draft_open(). */
-int draft_split_parts(struct arena *arena, const struct policy_draft *draft,
-		      const struct string_list *tiers, struct policy_bundle *bundle);
+/* Returns the bundle with a part for each of these tiers that has none, made of what the operator's
+ * text says of the tier. It skips unknown tiers, and all if the texts have errors. */
+struct policy_bundle bundle_split_parts(struct arena *arena, const struct policy_bundle *bundle,
+					const struct string_list *tiers);
 
 #endif

@@ -341,12 +341,23 @@ static void act_as_operator(int n)
 	}
 }
 
+/* A follower keeps a vport that is in quarantine, even without its guest. */
+static void release_guest(int n)
+{
+	if (!guests[n].exists || !guests[n].isolated)
+		return;
+	guests[n].isolated = false;
+	on(guests[n].node);
+	CHECK(does(text("unquarantine %s", json_text(vport_of(n), "name"))));
+}
+
 static void change_guest(int n)
 {
 	struct guest *guest = &guests[n];
 
 	switch (world_below(9)) {
 	case 0:
+		release_guest(n);
 		stop_guest(n);
 		guest->exists = false;
 		break;
@@ -397,6 +408,9 @@ static void play_history(int which, int steps)
 			start_follower(node);
 		}
 	}
+	CHECK(converges());
+	for (int n = 1; n <= GUESTS; n++)
+		release_guest(n);
 	for (int node = 0; node < NODES; node++)
 		stop_follower(node);
 	leave_platform();
@@ -562,6 +576,11 @@ static void test_conflicts(void)
 		put_file(pve_path(2, 0), text("net1: virtio=" MAC ",bridge=br0\n", 3));
 		CHECK(follows(0, "") && json_array_size(vports) == 3);
 		CHECK(shows("-j vport show 102:1", "{'tags': {'dfw-quarantine': 'yes'}}"));
+		put_file(pve_path(2, 0), NULL);
+		CHECK(follows(0, "") && json_array_size(vports) == 3);
+		CHECK(fails("vport del 102", 2, "unquarantine 102"));
+		CHECK(does("unquarantine 102") && does("unquarantine 102:1"));
+		CHECK(follows(0, "") && json_array_size(vports) == 1);
 		leave_platform();
 	}
 	TEST("on a full host, running guests displace stopped ones, and then get a quarantine")
@@ -810,6 +829,9 @@ static void test_operators_settings(void)
 		put_file(pve_path(1, 1), text("net1: virtio=" MAC ",bridge=br0\n", 3));
 		CHECK(follows(1, ""));
 		CHECK(shows("-j vport show 101:1", "{'tags': {'dfw-quarantine': 'yes'}}"));
+		CHECK(does("unquarantine 101:1"));
+		on(0);
+		CHECK(does("unquarantine 101"));
 		leave_platform();
 	}
 	TEST("a hook keeps the operator's fields for the same MAC, and for no other")
@@ -865,6 +887,8 @@ static void test_operators_settings(void)
 		move_stopped_guest(1);
 		for (int node = 0; node < NODES; node++)
 			stop_follower(node);
+		on(0);
+		CHECK(does("unquarantine bee"));
 		leave_platform();
 	}
 }

@@ -508,7 +508,7 @@ static void test_socket(void)
 		CHECK(does("vport add pod --mac 02:00:00:00:77:02 --tag dfw-follow=twin"));
 		CHECK(does("quarantine pod"));
 		CHECK(is_closed_to_followers("unquarantine", "'name': 'pod'"));
-		CHECK(does("vport del pod"));
+		CHECK(does("unquarantine pod") && does("vport del pod"));
 		CHECK(does("vport del own"));
 		for (size_t i = 0; i < ARRAY_SIZE(of_groups); i++) {
 			CHECK(is_closed_to_followers(of_groups[i], "'name': 'taken'"));

@@ -312,8 +312,8 @@ static void test_undo(void)
 		CHECK(follow("--once", 0, "") && shows("vport show one", "dfw-quarantine"));
 		CHECK(follow("--undo", 0, "") && does("vport del own"));
 		CHECK(shows("-j vport show one", "{'tags':{'a':'1'}}") && !strstr(printed, "dfw-"));
-		CHECK(shows("-j vport show two", "{'tags':{'a':'2','dfw-quarantine':'yes'}}"));
-		CHECK(does("vport del one") && does("vport del two"));
+		CHECK(shows("-j vport show bee", "{'tags':{'a':'2','dfw-quarantine':'yes'}}"));
+		CHECK(does("vport del one") && does("unquarantine bee") && does("vport del bee"));
 		put_guest("here", 101, NIC("1") ",firewall=1");
 	}
 	TEST("--undo restores the settings of a vport that runs under its guest's name")

@@ -222,7 +222,18 @@ static void test_members(void)
 		CHECK(shows("-j group add guests --replace 10.77.0.25", "{'removed':1101}"));
 		CHECK(all_decide(25, 80, true) && all_decide(27, 80, false));
 	}
-	TEST("the members of a group that a policy has removed do not come back")
+	TEST("the members of a removed group return with it, also on a host that was away")
+	{
+		stop_on(2);
+		on(0);
+		CHECK(fails("group add guests 10.77.0.26", 4, "h2") && opens_port(0, 7013, ""));
+		start_on(2);
+		CHECK(in_step() && all_decide(25, 80, false));
+		on(0);
+		CHECK(does("policy rollback") && in_step());
+		CHECK(all_decide(25, 80, true) && all_decide(26, 80, true));
+	}
+	TEST("a new group of that name does not allow them")
 	{
 		CHECK(opens_port(0, 7013, "") && in_step() && opens_port(0, 7013, GUESTS));
 		stop_on(2);
@@ -467,7 +478,7 @@ static void test_planted(void)
 		start_on(0);
 		CHECK(all_decide(28, 7000, false));
 		for (int i = 0; i < HOSTS; i++)
-			CHECK(soon_shows_on(i, "{'entries':2049,'generation':16}"));
+			CHECK(soon_shows_on(i, "{'entries':2049,'generation':18}"));
 		CHECK(in_step() && all_decide(22, 7000, false) && all_decide(20, 7013, true));
 	}
 }
@@ -503,7 +514,7 @@ static void test_long_absence(void)
 		for (int port = 7100; port < 7120; port++)
 			CHECK(opens_port(0, port, ""));
 		start_on(2);
-		CHECK(soon_shows("policy show 17", "7100") && in_step());
+		CHECK(soon_shows("policy show 19", "7100") && in_step());
 	}
 	TEST("a history arrives although its transfer takes minutes")
 	{

@@ -202,7 +202,8 @@ static bool answers(const char *name, const char *arguments, const char *wanted)
 /* Applies the operator's text in place of the editor's part. */
 static bool resets(const char *policy)
 {
-	return writes(POLICY_FILE, policy) && does("policy apply --reclaim a " POLICY_FILE);
+	return writes(POLICY_FILE, policy) &&
+	       does("policy apply --reclaim a --reclaim b " POLICY_FILE);
 }
 
 static bool edit_gives(int base, int port, const char *wanted)

@@ -129,6 +129,16 @@ static void test_hosts(void)
 		CHECK(soon_shows("vport show tap3", "enforcing"));
 		CHECK(soon_reaches(PEER, 3, 7000, true) && !reaches(PEER, 3, 80));
 	}
+	TEST("a pattern's vport outlasts its device while it is in quarantine")
+	{
+		CHECK(does("quarantine tap3"));
+		kernel_remove_device(host->taps[3]);
+		poll(NULL, 0, 3000);
+		host->taps[3] = kernel_add_device("tap3");
+		poll(NULL, 0, 3000);
+		CHECK(shows("vport show tap3", "quarantined") && !reaches(PEER, 3, 7000));
+		CHECK(does("unquarantine tap3") && soon_reaches(PEER, 3, 7000, true));
+	}
 	TEST("networks hold while the other hosts are away, also after a restart")
 	{
 		poll(NULL, 0, 2000); /* dfwd saves their vports at its next tick */

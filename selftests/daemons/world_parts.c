@@ -219,9 +219,9 @@ static void test_upgrade(void)
 		host_begin();
 		CHECK(dfwd_start() && adds_vport(1, "--tag site=1"));
 		CHECK(enforces(text("group acme-peer { 10.77.0.20 }\n%s", site(0))));
-		CHECK(does("token add ann --role editor --tier acme"));
 		CHECK(does("rule add --tier acme r1: allow in from acme-peer service tcp 8011"));
 		CHECK(does("rule add --tier bolt r1: allow in service tcp 8021"));
+		CHECK(does("token add ann --role editor --tier acme"));
 		dfwd_end(SIGTERM);
 		CHECK(host_sql(STATE_DB, "UPDATE revisions SET description = "
 					 "json_remove(description, '$.parts', '$.files')"));
@@ -244,7 +244,7 @@ static void test_upgrade(void)
 	{
 		CHECK(does("token add bob --role editor --tier bolt"));
 		CHECK(!calls(BOLT, "policy-rollback", json_pack("{s:i}", "generation", 3)));
-		CHECK(strstr(printed, "initial content") && !reaches(PEER, 1, 8021));
+		CHECK(strstr(printed, "an operator has") && !reaches(PEER, 1, 8021));
 	}
 	TEST("a new cluster takes the parts along")
 	{
@@ -268,14 +268,16 @@ static void test_owners(void)
 		}
 		CHECK(enforces(site(1)) && all_open(1, 1, 1));
 		CHECK(owner_applies(ACME, tier_text(ACME, 2)) && enforces(site(2)));
-		CHECK(strstr(printed, "tier acme keeps") && !strstr(printed, "bolt"));
-		CHECK(all_open(2, 2, 1));
+		CHECK(!strstr(printed, "warning") && all_open(2, 2, 1));
 	}
 	TEST("policy show has all parts, and can be applied again")
 	{
 		CHECK(shows("policy show", "8001*8011*8020") && !strstr(printed, "8010"));
 		CHECK(enforces(text("%s", printed)) && !strstr(printed, "warning"));
 		CHECK(shows("policy show --file acme", "8011") && all_open(2, 2, 1));
+		CHECK(writes(POLICY_FILE, site(2)) &&
+		      fails("policy apply " POLICY_FILE, 2, "8010"));
+		CHECK(does("policy rollback") && all_open(2, 2, 1));
 	}
 	TEST("each part has its own history and rollback")
 	{
@@ -346,7 +348,7 @@ static void test_owners(void)
 		CHECK(adds(INFRA, ACME, "lan: allow in from lan"));
 		CHECK(!calls(INFRA, "policy-apply", json_bundle("p.dfw", json_string(bare))));
 		CHECK(strstr(printed, "acme would not build") && does("rule del acme/lan"));
-		CHECK(owner_applies(INFRA, site(3)) && strstr(printed, "tier acme keeps"));
+		CHECK(owner_applies(INFRA, bare));
 	}
 	TEST("it does if that part uses the editor's group, which is then read-only")
 	{
@@ -380,7 +382,7 @@ static void test_owners(void)
 	}
 }
 
-/* Like site(1), with other initial content for acme. */
+/* Like site(1), with other rules for acme. */
 static const char *site_with_acme(unsigned int ports)
 {
 	return text("default in drop\ndefault out allow\n%s%s%s", tier_text(INFRA, 1),
@@ -395,17 +397,43 @@ static bool operator_edits(unsigned int base, const char *policy)
 	return calls(INFRA, "policy-edit", edit);
 }
 
-static void test_initial_content(void)
+static bool is_void(const char *command, const char *policy, const char *why)
+{
+	return writes(POLICY_FILE, policy) && fails(text("%s " POLICY_FILE, command), 2, why);
+}
+
+static void test_delegation(void)
 {
 	unsigned int base = 0;
 
-	TEST("a part is not rolled back to initial content that has changed since")
+	TEST("a change from before the delegation is rolled back with the part, not in vain")
 	{
-		CHECK(adds(ACME, ACME, rule_text(ACME, 1)) && enforces(site_with_acme(0)));
-		CHECK(!calls(ACME, "policy-rollback", NULL) && strstr(printed, "initial content"));
-		CHECK(fails("policy rollback --part acme", 2, "initial content"));
-		CHECK(enforces(site(2)) && calls(ACME, "policy-rollback", NULL) &&
-		      all_open(2, 1, 1));
+		CHECK(enforces(site_with_acme(9)) && revisions_active("t", &base) == 0);
+		CHECK(adds(ACME, ACME, rule_text(ACME, 1)) && all_open(1, 11, 1));
+		CHECK(!calls(ACME, "policy-rollback", json_pack("{s:i}", "generation", base - 1)));
+		CHECK(fails("policy rollback", 2, text("--part acme %u", base - 1)));
+		CHECK(does(text("policy rollback --part acme %u", base - 1)) && all_open(1, 1, 1));
+		CHECK(does(text("policy rollback %u", base - 1)) && resets(site(1)));
+	}
+	TEST("an operator's text cannot change a tenant's part")
+	{
+		CHECK(writes(POLICY_FILE, site_with_acme(4)) && does("policy stage " POLICY_FILE));
+		CHECK(adds(ACME, ACME, rule_text(ACME, 1)));
+		CHECK(fails("stage promote", 2, "acme is delegated*8012") && does("stage discard"));
+		CHECK(is_void("policy stage", site_with_acme(4), "acme is delegated"));
+		CHECK(is_void("policy apply", site_with_acme(2), "has other rules"));
+		CHECK(is_void("policy apply", text("group acme-x { }\n%s", site(1)), "acme-x"));
+		CHECK(enforces(site_with_acme(0)) && all_open(1, 3, 1));
+		CHECK(does("policy rollback") && all_open(1, 3, 1));
+	}
+	TEST("nor keep a denial that the tenant has removed")
+	{
+		const char *denies = ACME_WITH("d: drop in service tcp 8010") "default in allow\n";
+
+		CHECK(resets(denies) && adds(ACME, ACME, rule_text(ACME, 1)) && enforces(denies));
+		CHECK(calls(ACME, "rule-del", json_pack("{s:s}", "rule", "acme/d")));
+		CHECK(is_void("policy apply", denies, "no `drop in service tcp 8010`"));
+		CHECK(does("rule add --tier acme drop in service tcp 8010") && enforces(denies));
 	}
 	TEST("a tenant's first write does not copy unconfirmed rules")
 	{
@@ -415,11 +443,11 @@ static void test_initial_content(void)
 		CHECK(adds(BOLT, BOLT, rule_text(BOLT, 1)) && does("policy rollback"));
 		CHECK(adds(ACME, ACME, rule_text(ACME, 1)) && all_open(1, 3, 3));
 	}
-	TEST("an operator's edit of a tier is stale after the tenant's first write")
+	TEST("an operator's edit of a tier is refused after the tenant's first write")
 	{
 		CHECK(resets(site(1)) && revisions_active("t", &base) == 0);
 		CHECK(adds(ACME, ACME, rule_text(ACME, 1)));
-		CHECK(!operator_edits(base, site_with_acme(0)) && strstr(printed, "stale"));
+		CHECK(!operator_edits(base, site_with_acme(4)) && strstr(printed, "delegated"));
 		CHECK(operator_edits(base, site(2)) && all_open(2, 3, 1));
 	}
 	TEST("a host that has not heard of a part neither edits its tier nor overwrites it")
@@ -429,6 +457,7 @@ static void test_initial_content(void)
 		json_array_append_new(json_object_get(copy, "files"),
 				      json_pack("{s:s, s:s}", "name", "/dfw-tenant/acme", "text",
 						"tier acme { }\n"));
+		CHECK(does("token add ann --role editor --tier acme"));
 		CHECK(resets(site(1)) && revisions_active("t", &base) == 0);
 		on(1);
 		dfwd_end(SIGTERM);
@@ -441,6 +470,41 @@ static void test_initial_content(void)
 			      "apply"));
 		CHECK(dfwd_start() && all_open(1, 3, 1));
 		CHECK(resets(site(1)));
+	}
+}
+
+static void test_kept_members(void)
+{
+	const char *without_acme = text("default in drop\ndefault out allow\n%s%s",
+					tier_text(INFRA, 1), tier_text(BOLT, 1));
+	const char *view = "group acme-banned { }\n" ACME_WITH(
+		"ban: drop in from acme-banned service tcp 8010; r0: allow in service tcp 8010");
+
+	TEST("a tier that is removed by mistake returns with its members and its deadlines")
+	{
+		CHECK(owner_applies(ACME, tier_text(ACME, 0)) && all_open(1, 0, 1));
+		CHECK(owner_applies(ACME, view) && all_open(1, 1, 1));
+		CHECK(does("group add acme-banned 10.77.0.20") && all_open(1, 0, 1));
+		CHECK(adds(ACME, ACME, text("%s for 20s", rule_text(ACME, 1))) &&
+		      all_open(1, 2, 1));
+		CHECK(enforces(without_acme) && dfwd_restarts() && until(sees_all));
+		CHECK(fails("group add acme-banned 10.77.0.21", 2, "no group"));
+		poll(NULL, 0, 21000);
+		CHECK(does("policy rollback") && all_open(1, 0, 1));
+		CHECK(enforces(without_acme) && enforces(site(1)) && all_open(1, 0, 1));
+	}
+	TEST("so do the members of a denied group when a new text has it again")
+	{
+		CHECK(owner_applies(ACME, tier_text(ACME, 1)) && all_open(1, 1, 1));
+		CHECK(owner_applies(ACME, view) && all_open(1, 0, 1));
+	}
+	TEST("a tenant pays for the members of its former group, until it empties that")
+	{
+		CHECK(owner_applies(ACME, tier_text(ACME, 1)));
+		CHECK(shows("-j quota acme", "used") &&
+		      strstr(printed, "\"limit\":\"members\",\"used\":1,"));
+		CHECK(owner_applies(ACME, text("group acme-banned { }\n%s", tier_text(ACME, 1))));
+		CHECK(owner_applies(ACME, view) && all_open(1, 1, 1) && resets(site(1)));
 	}
 }
 
@@ -778,7 +842,26 @@ static void test_split_brain(void)
 	TEST("a part that both sides have written is the takeover's, and status reports the fork")
 	{
 		CHECK(all_open(1, 4, 4) && fails("status", 1, "fork"));
-		CHECK(enforces(site(1)) && shows("-j cluster status", "{'forks':[]}"));
+	}
+	TEST("only a write of that part ends the report")
+	{
+		CHECK(enforces(site(2)) && owner_applies(ACME, tier_text(ACME, 2)));
+		CHECK(all_open(2, 2, 4) && fails("status", 1, "fork"));
+		CHECK(owner_applies(BOLT, tier_text(BOLT, 4)));
+		CHECK(soon_shows("-j cluster status", "{'forks':[]}"));
+	}
+	TEST("an operator's change of a delegated tier does not lose to the first edit in silence")
+	{
+		CHECK(resets(site(1)));
+		split();
+		CHECK(adds(ACME, ACME, rule_text(ACME, 1)));
+		on(0);
+		CHECK(does("rule add --tier acme --first drop in service tcp 8010"));
+		heal();
+		CHECK(all_open(1, 3, 1) && fails("status", 1, "fork"));
+		CHECK(does("rule add --tier acme --first drop in service tcp 8010"));
+		CHECK(all_open(1, 2, 1) && soon_shows("-j cluster status", "{'forks':[]}"));
+		CHECK(enforces(site(2)) && all_open(2, 2, 1));
 	}
 }
 
@@ -864,7 +947,8 @@ int main(void)
 	test_upgrade();
 	cluster_begin();
 	test_owners();
-	test_initial_content();
+	test_delegation();
+	test_kept_members();
 	test_faults();
 	test_steering();
 	test_split_brain();

@@ -142,6 +142,14 @@ static void test_quarantine(void)
 		on(2);
 		CHECK(soon_shows("vport list", "vm1 h0 tap1 quarantined"));
 	}
+	TEST("no command takes the vport or its device away meanwhile")
+	{
+		on(0);
+		CHECK(writes("/etc/dfw/vports", "[]"));
+		CHECK(fails("vport apply --prune --force /etc/dfw/vports", 2, "unquarantine vm1"));
+		CHECK(fails("vport del vm1 --force", 2, "unquarantine vm1"));
+		CHECK(fails("vport set vm1 --dev other0", 2, "unquarantine vm1") && is_isolated());
+	}
 	TEST("it holds for new addresses, and through a restart, new tags and a migration")
 	{
 		on(0);

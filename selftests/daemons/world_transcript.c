@@ -457,7 +457,8 @@ static void edit_rules(void)
 	command("policy rollback --dry-run");
 	command("policy rollback --confirm 1h --comment back");
 	command("rule add allow 22/tcp");
-	command("policy stage " SECOND_POLICY);
+	CHECK(writes("/etc/dfw/staged.dfw", "default in drop\ndefault out drop\n"));
+	command("policy stage /etc/dfw/staged.dfw");
 	command("status --local");
 	command("policy confirm --wait");
 	command("policy confirm");

@@ -72,6 +72,7 @@ it "nor do those of one prefix" apart "${WIRE_IP%.*}.128/25"
 still_blocked() {
     does block "$WIRE_IP" && does feed add one "$URL/same" --block &&
         refuses 1 "still covered by .*/25 of feed one" ctl_on a unblock "$WIRE_IP" && stopped &&
+        ctl_on a block "$WIRE_IP" >/dev/null && ! ctl_on a -j unblock "$WIRE_IP" &>/dev/null &&
         does feed del one && passes
 }
 it "unblock fails while a feed has the address" still_blocked

@@ -598,7 +598,8 @@ const struct command vport_confirm_command = {
 	.run = run_vport_confirm,
 };
 
-static const struct option_spec vport_del_options[] = {LOCKOUT_OPTION};
+static const struct option_spec vport_del_options[] = {
+	FORCE_OPTION(CHECK_LOCKOUT, CHECK_QUARANTINE)};
 
 const struct command vport_del_command = {
 	.name = "vport del",

@@ -57,24 +57,32 @@ void policy_starts_add(struct arena *arena, struct u64_map *starts, const struct
 			*list_push(arena, starts) = *start;
 }
 
-/* Rules that `starts` lacks begin at `begin`. */
-static void set_starts(struct policy *policy, const struct u64_map *starts, int64_t begin)
+void policy_resume_starts(struct policy *policy, const struct u64_map *starts,
+			  bool (*resumes)(const void *data, const struct policy_rule *rule),
+			  const void *data)
 {
 	_cleanup_arena_ struct arena arena = {};
 	const struct hash_table known = index_starts(&arena, starts);
 	struct policy_rule rule;
 
-	policy_set_time(policy, &host_zones, begin, time(NULL));
-	if (!starts->nr)
-		return;
-	for (size_t i = 0; policy_nth_rule(policy, i, &rule); i++) {
-		const uint64_t *start =
-			rule.duration ? hash_table_find_name(&known, start_key(&arena, &rule))
-				      : NULL;
+	for (size_t i = 0; starts->nr && policy_nth_rule(policy, i, &rule); i++) {
+		const uint64_t *start;
 
+		if (!rule.duration || (resumes && !resumes(data, &rule)))
+			continue;
+		start = hash_table_find_name(&known, start_key(&arena, &rule));
 		if (start && *start > 0 && *start <= UINT32_MAX)
 			policy_set_start(policy, rule.id, (int64_t)*start);
 	}
+}
+
+/* Rules that `starts` lacks begin at `begin`. */
+static void set_starts(struct policy *policy, const struct u64_map *starts, int64_t begin)
+{
+	policy_set_time(policy, &host_zones, begin, time(NULL));
+	if (!starts->nr)
+		return;
+	policy_resume_starts(policy, starts, NULL, NULL);
 	policy_set_time(policy, &host_zones, 0, time(NULL));
 }
 

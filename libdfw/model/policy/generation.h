@@ -103,6 +103,11 @@ void dated_policy_continue(const struct dated_policy *active, struct policy *pol
 int64_t dated_policy_time(const struct dated_policy *dated);
 /* Returns the value for `started`, by which all hosts count from the same time. */
 struct u64_map policy_starts(struct arena *arena, const struct policy *policy);
+/* Gives each temporary rule that `resumes` accepts, or with NULL each one, its time in `starts`. It
+ * takes effect with the next policy_set_time(). */
+void policy_resume_starts(struct policy *policy, const struct u64_map *starts,
+			  bool (*resumes)(const void *data, const struct policy_rule *rule),
+			  const void *data);
 /* Adds the starts of the rules that `starts` lacks. */
 void policy_starts_add(struct arena *arena, struct u64_map *starts, const struct u64_map *more);
 

@@ -621,11 +621,11 @@ static void mark_waits_replaced(struct generations *generations, uint32_t kept)
 
 /* Whether an unchanged policy needs no new generation. After the history has forked, applying it
  * again resolves the fork. */
-static bool is_settled(struct syncd *d, struct arena *arena)
+static bool is_settled(const struct syncd *d, const struct string_list *parts)
 {
 	const struct manifest *manifest = sync_manifest(d->cluster.sync);
 
-	return !manifest->prepared.number && !revisions_forks(d, arena).nr;
+	return !manifest->prepared.number && !revisions_await_write(d, parts);
 }
 
 /* Records the writer's term and the previous policy's hash, so that the same text has another hash
@@ -715,7 +715,7 @@ static int merge_and_write(struct apply *apply)
 		return 0;
 	}
 	r = generation_merge(&arena, latest, &apply->update, &next);
-	if (r == 0 && latest != apply->checked.own && is_settled(d, &arena)) {
+	if (r == 0 && latest != apply->checked.own && is_settled(d, &next.policy.parts)) {
 		apply_end(apply, active.number, WRITE_UNCHANGED);
 		return 0;
 	}

@@ -48,12 +48,110 @@ uint32_t next_generation_number(const struct syncd *d)
 /* ---- Forks ----------------------------------------------------------------------------------- */
 
 /* Whether the policy has lost a fork, and none has been applied since, except partial merges. */
-static bool is_open_fork(const struct ancestry *ancestry, const struct logged_policy *lost)
+static bool is_new_fork(const struct ancestry *ancestry, const struct logged_policy *lost)
 {
 	list_for_each (policy, &ancestry->policies)
 		if (!policy->orphaned &&
 		    !streq(policy->activation->policy.cause, CAUSE_PARTIAL_MERGE))
 			return lost->orphaned && (!lost->number || lost->number > policy->number);
+	return false;
+}
+
+static bool is_open_fork(const struct syncd *d, const struct logged_policy *lost)
+{
+	list_for_each (dispute, &d->revisions.disputes)
+		if (lost->orphaned && dispute->value == lost->number)
+			return true;
+	return is_new_fork(sync_ancestry(d->cluster.sync), lost);
+}
+
+static uint64_t rank_of(const struct policy_generation *generation, const char *part)
+{
+	list_for_each (rank, &generation->ranks)
+		if (streq(rank->key, part))
+			return rank->value;
+	return 0;
+}
+
+/* Whether the write with this rank is the lost policy itself, or a later one of its side. */
+static bool is_of_losing_side(const struct ancestry *ancestry, const struct log_entry *lost,
+			      uint64_t rank)
+{
+	list_for_each (policy, &ancestry->policies) {
+		const struct policy_content *content = &policy->activation->policy;
+
+		if (policy->orphaned && content->term == lost->policy.term &&
+		    write_rank(content->term, content->generation.number) == rank)
+			return true;
+	}
+	return false;
+}
+
+/* Adds the parts that the lost policy has written in vain, and that nobody has written since. */
+static void add_disputes(struct syncd *d, const struct logged_policy *policy,
+			 const struct policy_generation *active)
+{
+	const struct ancestry *ancestry = sync_ancestry(d->cluster.sync);
+	struct revisions *revisions = &d->revisions;
+	_cleanup_arena_ struct arena arena = {};
+	const struct policy_generation *lost =
+		stored_generation(d, &arena, &policy->activation->policy.generation);
+	struct string_list differing;
+
+	if (!lost)
+		return;
+	differing = bundle_changed_parts(&arena, &lost->policy.bundle, &active->policy.bundle);
+	list_for_each (part, &lost->policy.parts) {
+		const uint64_t rank = rank_of(active, *part);
+		/* The lost policy has got a number above all that were written before it lost. */
+		const bool is_written_since = (uint32_t)rank > policy->number;
+
+		if (rank > rank_of(lost, *part) && !is_written_since &&
+		    string_list_has(&differing, *part) &&
+		    !is_of_losing_side(ancestry, policy->activation, rank))
+			*list_push(&revisions->arena, &revisions->disputes) = (struct u64_entry){
+				arena_strdup(&revisions->arena, *part), policy->number};
+	}
+}
+
+static void forget_disputes(struct revisions *revisions)
+{
+	arena_free(&revisions->arena);
+	revisions->disputes = (struct u64_map){};
+}
+
+/* Updates the list of disputes, unless the active policy has yet to arrive. */
+static void find_disputes(struct syncd *d)
+{
+	const struct ancestry *ancestry = sync_ancestry(d->cluster.sync);
+	const struct policy_generation *active = NULL;
+	_cleanup_arena_ struct arena arena = {};
+
+	list_for_each (policy, &ancestry->policies) {
+		if (!policy->orphaned || !policy->number)
+			continue;
+		if (!active) {
+			active = stored_generation(d, &arena, &ancestry->manifest.active);
+			if (!active)
+				return;
+			forget_disputes(&d->revisions);
+		}
+		add_disputes(d, policy, active);
+	}
+	if (!active)
+		forget_disputes(&d->revisions);
+}
+
+bool revisions_await_write(const struct syncd *d, const struct string_list *parts)
+{
+	const struct ancestry *ancestry = sync_ancestry(d->cluster.sync);
+
+	list_for_each (dispute, &d->revisions.disputes)
+		if (string_list_has(parts, dispute->key))
+			return true;
+	list_for_each (policy, &ancestry->policies)
+		if (is_new_fork(ancestry, policy))
+			return true;
 	return false;
 }
 
@@ -67,7 +165,7 @@ struct policy_fork_list revisions_forks(const struct syncd *d, struct arena *are
 		const struct log_entry *entry = policy->activation;
 		const struct generation *was = &entry->policy.generation;
 
-		if (!is_open_fork(ancestry, policy))
+		if (!is_open_fork(d, policy))
 			continue;
 		*list_push(arena, &forks) = (struct policy_fork){
 			.generation = {.set = policy->number != 0, .value = policy->number},
@@ -90,13 +188,13 @@ uint64_t *part_rank(struct arena *arena, struct u64_map *ranks, const char *part
 	return &ranks->items[ranks->nr - 1].value;
 }
 
-static bool is_rank_of_open_fork(const struct ancestry *ancestry, uint64_t rank)
+static bool is_rank_of_new_fork(const struct ancestry *ancestry, uint64_t rank)
 {
 	list_for_each (policy, &ancestry->policies) {
 		const struct policy_content *content = &policy->activation->policy;
 
 		if (write_rank(content->term, content->generation.number) == rank &&
-		    is_open_fork(ancestry, policy))
+		    is_new_fork(ancestry, policy))
 			return true;
 	}
 	return false;
@@ -128,7 +226,7 @@ static void take_lost_parts(struct syncd *d, struct arena *arena,
 		uint64_t *highest = part_rank(arena, &merge->ranks, write->key);
 
 		if (string_list_has(&differing, write->key) &&
-		    is_rank_of_open_fork(sync_ancestry(d->cluster.sync), MIN(rank, *highest)))
+		    is_rank_of_new_fork(sync_ancestry(d->cluster.sync), MIN(rank, *highest)))
 			merge->update.author.cause = CAUSE_PARTIAL_MERGE;
 		if (rank > *highest)
 			*list_push(arena, &taken) = write->key;
@@ -171,7 +269,7 @@ struct fork_merge revisions_merge(struct syncd *d, struct arena *arena)
 	}
 	merge.update.parts = bundle_changed_parts(arena, &confirmed_policy(active)->bundle,
 						  &merge.update.bundle);
-	if (!merge.update.parts.nr && !revisions_forks(d, arena).nr)
+	if (!merge.update.parts.nr && !revisions_await_write(d, &merge.update.parts))
 		d->revisions.merged = newest;
 	return merge;
 }
@@ -262,6 +360,7 @@ static void save_next_policy(struct syncd *d)
 			return;
 		}
 	}
+	find_disputes(d);
 	d->revisions.save_ms = INT64_MAX;
 	d->revisions.merge_due = election_writer(d) == d->cluster.host;
 	loop_wake(&d->loop, d->loop.now_ms);
@@ -288,5 +387,6 @@ void revisions_turn(struct syncd *d)
 void revisions_stop(struct syncd *d)
 {
 	dict_clear(&d->revisions.tries);
+	forget_disputes(&d->revisions);
 	d->revisions = (struct revisions){};
 }

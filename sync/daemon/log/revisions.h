@@ -22,6 +22,10 @@ struct revisions {
 	/* the cluster log's count of policy changes when `save_ms` was last reset */
 	uint64_t policy_changes;
 	int64_t save_ms; /* when to look for the next generation that dfwd may lack */
+	/* Each part that has lost in a fork and was not written since, with the number of the lost
+	 * policy. It lives in `arena`. */
+	struct u64_map disputes;
+	struct arena arena;
 	uint32_t merged; /* lost policies up to this number have nothing more to merge */
 	bool merge_due;	 /* this host is the writer, and has fetched what it can of the history */
 	bool saving;	 /* dfwd has not answered yet */
@@ -55,7 +59,9 @@ struct policy_generation *stored_generation(struct syncd *d, struct arena *arena
 					    const struct generation *generation);
 /* Returns a number above those of all known generations. */
 uint32_t next_generation_number(const struct syncd *d);
-/* Lists the policies that have lost a fork, unless a later policy has been applied since. */
+/* Whether writing these parts, even with their present texts, would end the report of a fork. */
+bool revisions_await_write(const struct syncd *d, const struct string_list *parts);
+/* Lists the policies that have lost a fork, until their disputed parts are written again. */
 struct policy_fork_list revisions_forks(const struct syncd *d, struct arena *arena);
 
 #endif

@@ -1,0 +1,124 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Keeps the former members of a group from being allowed by a new group of the same name. */
+#include "returning_groups.h"
+#include "libdfw/groups/group_records.h"
+#include "libdfw/model/policy/followed_files.h"
+#include "libdfw/model/policy/policy_members.h"
+#include "libdfw/store/members.h"
+#include "policy/language/model.h"
+
+/* Returns the names under which this host has members, apart from blocks and feeds. */
+static struct string_list groups_with_members(const char *instance, struct arena *arena)
+{
+	struct string_list all = {}, names = {};
+	_cleanup_db_ struct db *db = NULL;
+
+	if (state_db_read(instance, &db) == 0)
+		all = saved_members_names(db, arena);
+	list_for_each (name, &all)
+		if (!policy_members_are_blocks(*name) && !strchr(*name, MEMBERS_FEED))
+			*list_push(arena, &names) = *name;
+	return names;
+}
+
+/* Returns NULL if the texts have errors. */
+static struct policy *parse_quietly(const struct policy_bundle *bundle)
+{
+	_cleanup_(policy_errors_free) struct policy_errors errors = {};
+	struct policy *policy = NULL;
+
+	if (bundle_parse_texts(bundle, &policy, &errors) < 0)
+		policy_free(TAKE_PTR(policy));
+	return policy;
+}
+
+/* Returns the names whose groups the change defines anew. The groups of a tenant's part that has
+ * had no effect were never removed. */
+static struct string_list defined_anew(struct arena *arena, const struct policy_change *change,
+				       const struct string_list *names)
+{
+	const struct policy_bundle saved = bundle_without_followed(arena, texts_before(change));
+	const struct policy_bundle earlier =
+		bundle_only_parts(arena, &saved, &change->update.parts);
+	const struct policy_bundle later =
+		bundle_only_parts(arena, &change->whole, &change->update.parts);
+	_cleanup_policy_ struct policy *before = parse_quietly(&earlier);
+	_cleanup_policy_ struct policy *after = parse_quietly(&later);
+	struct string_list found = {};
+
+	list_for_each (name, names) {
+		const struct tier *tier;
+
+		if (!before || policy_members_target(before, *name, NULL) ||
+		    !policy_members_target(after, *name, NULL))
+			continue;
+		tier = policy_tier_of_name(before, *name);
+		if (!tier || !tier->fault)
+			*list_push(arena, &found) = *name;
+	}
+	return found;
+}
+
+/* Whether an operand names the group; with `negated_only`, in a negation. */
+static bool names_group(const struct operand_list *operands, const struct group *group,
+			bool negated_only)
+{
+	list_for_each (operand, operands)
+		if (operand->kind == OPERAND_GROUP && streq(operand->name, group->name) &&
+		    (operand->negated || !negated_only))
+			return true;
+	return false;
+}
+
+/* Whether a member of the group could be denied something. A nested group counts as a doubt. */
+static bool may_deny(const struct policy *policy, const struct group *group)
+{
+	list_for_each (other, &policy->groups)
+		if (names_group(&(*other)->members, group, false) ||
+		    names_group(&(*other)->exceptions, group, false))
+			return true;
+	for (size_t i = 0; i < policy->nr_rules; i++) {
+		const struct rule *rule = policy->rules[i];
+		const bool allows = rule->action == DFW_ACTION_ALLOW;
+
+		if (names_group(&rule->from, group, allows) ||
+		    names_group(&rule->to, group, allows))
+			return true;
+	}
+	return false;
+}
+
+static int remove_members(const struct dfw_context *context, struct arena *arena, const char *name)
+{
+	const struct group_add_arguments arguments = {
+		.common.change = {.name = name,
+				  .members = encode_prefixes(arena, &(struct prefix_list){})},
+		.replace = true};
+	struct dfw_context quiet = *context;
+	struct members_result result;
+
+	/* A host that is away gets the removal from the cluster log. */
+	quiet.reply = arena_take_json(arena, json_object());
+	return operation_invoke(group_add, &quiet, arena, &arguments, &result);
+}
+
+int returning_groups_clear(const struct dfw_context *context, struct arena *arena,
+			   const struct policy_change *change)
+{
+	struct string_list names = groups_with_members(context->instance, arena);
+	_cleanup_policy_ struct policy *policy = NULL;
+	int r = 0;
+
+	if (!names.nr || generation_unconfirmed(&change->base))
+		return 0;
+	names = defined_anew(arena, change, &names);
+	if (names.nr)
+		policy = parse_quietly(&change->whole);
+	list_for_each (name, &names) {
+		const struct group *group = policy_members_target(policy, *name, NULL);
+
+		if (r == 0 && group && !may_deny(policy, group))
+			r = remove_members(context, arena, *name);
+	}
+	return r;
+}
