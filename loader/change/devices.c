@@ -136,8 +136,11 @@ static void gone(struct devices *devices, uint32_t ifindex)
 static void handle_link_event(const struct link_event *event, void *data)
 {
 	struct devices *devices = data;
+	struct bridge_guard *guard = devices->editor->bridge_guard;
 
-	devices->editor->bridge_guard->dirty = true;
+	guard->dirty = true;
+	if (event->moved && event->group == guard->group)
+		guard->group_escaped = true;
 	if (event->gone)
 		gone(devices, event->ifindex);
 	else
@@ -164,6 +167,7 @@ int devices_scan(struct devices *devices)
 	early_block_catch_up(devices->early_block);
 	if (r < 0)
 		return fail_errno(r, "cannot list the devices");
+	bridge_guard_check_members(devices->editor->bridge_guard, &table);
 	for (size_t i = vports->nr; i > 0; i--)
 		if (i <= vports->nr && has_lost(vports->hooks, vports->list[i - 1], &table))
 			let_go(devices->editor, vports->list[i - 1], "has gone");

@@ -17,6 +17,7 @@
 #include "libdfw/pins/hook_state.h"
 #include "bridge_guard.h"
 #include "file.h"
+#include "guard_group.h"
 #include "json.h"
 #include "loader/kernel/nft.h"
 #include "loader/hooks/uplink.h"
@@ -96,7 +97,11 @@ static int scan_guards(struct bridge_guard *guard, const json_t *guarded, struct
 {
 	int r = 0;
 
+	if (!guard->group || guard->group_escaped)
+		guard->group = guard_group_next(guard->instance->name, guard->group);
+	guard->group_escaped = false;
 	guard_scan_free(scan);
+	scan->group = guard->group;
 	scan->vports = guard->vports;
 	scan->guards = wanted_guards(&guard->instance->config, guarded);
 	scan->all_bridges = guard->no_bridge_names || !names_all_bridges(scan->guards);
@@ -477,12 +482,28 @@ void bridge_guard_update_host(struct bridge_guard *guard)
 	update_host_tables(guard);
 }
 
-/* Updates all nftables tables. One that fails does not hold up the others. */
+/* Moves the devices that had to wait for the tables into or out of the group. */
+static int finish_group(struct bridge_guard *guard, bool loaded)
+{
+	int r;
+
+	if (loaded && !json_object_size(guard->scan.guards))
+		return guard_group_dissolve(guard->instance->name);
+	r = guard_group_assign(&guard->scan, loaded);
+	if (r < 0)
+		return r;
+	/* The tables still list the indices of the new members. */
+	guard->dirty |= r > 0;
+	return 0;
+}
+
+/* Updates the group and all nftables tables. One that fails does not hold up the others. */
 static int update_guards(struct bridge_guard *guard)
 {
 	_cleanup_json_ json_t *previous = json_incref(guard->scan.faults);
 	json_t *fault;
 	const char *key;
+	bool loaded;
 	int r, one;
 
 	drop_switches(guard);
@@ -490,12 +511,16 @@ static int update_guards(struct bridge_guard *guard)
 	guard->failed = r < 0;
 	if (r < 0)
 		return r;
+	/* This comes first, so that a new vport changes no table. finish_group() repeats a move
+	 * that fails. */
+	guard_group_assign(&guard->scan, false);
 	r = update_bridge_table(guard);
 	for (size_t i = 1; i < HOST_TABLE; i++) {
 		one = update_guard_table(guard, i, false);
 		if (r >= 0)
 			r = one;
 	}
+	loaded = r >= 0;
 	for (size_t i = 0; i < guard->nr_switches; i++)
 		if (guard->switches[i]->fresh)
 			write_switch(guard, guard->switches[i]);
@@ -504,6 +529,9 @@ static int update_guards(struct bridge_guard *guard)
 			log_warning("guard %s: %s", key, json_string_value(fault));
 	/* The boot script depends on kernel features that only loading the bridge table reveals. */
 	one = guard->tables[0].failed ? 0 : write_boot_file(guard);
+	if (r >= 0)
+		r = one;
+	one = finish_group(guard, loaded);
 	if (r >= 0)
 		r = one;
 	guard->failed = r < 0;
@@ -611,6 +639,16 @@ void bridge_guard_blocked(struct bridge_guard *guard, uint32_t ifindex)
 	guard->dirty = true;
 }
 
+void bridge_guard_check_members(struct bridge_guard *guard, const struct link_table *table)
+{
+	for (size_t i = 0; i < guard->scan.table.nr; i++) {
+		const struct link_event *link = &guard->scan.table.links[i];
+
+		if (link->group == guard->group && !link_table_find(table, link->ifindex))
+			guard->group_escaped = true;
+	}
+}
+
 bool bridge_guard_needs_blocker(const struct bridge_guard *guard, uint32_t ifindex)
 {
 	_cleanup_arena_ struct arena arena = {};
@@ -695,6 +733,8 @@ int bridge_guard_end(const char *instance, const char *run_dir)
 	for (size_t i = 0; i < GUARD_TABLES && r == 0; i++)
 		r = delete_guard_table(&guard_tables[i], instance, run_dir);
 	if (r == 0)
+		r = guard_group_dissolve(instance);
+	if (r == 0)
 		r = add_all_switches(&none, instance);
 	while (r == 0 && await_switch(&none, until_ns))
 		for (size_t i = 0; i < none.nr_switches; i++)
@@ -735,6 +775,8 @@ static enum guard_verdict bridge_guard_verdict(struct bridge_guard *guard, uint3
 	if (device && device->trusted)
 		return GUARD_TRUSTS;
 	if (!device || !device->kind || device->open || !tables_active(guard, device->kind))
+		return GUARD_NONE;
+	if (link->group == guard->scan.group)
 		return GUARD_NONE;
 	if (device->kind == GUARD_OF_OVS && !nft_can_quote(link->name))
 		return GUARD_NONE;

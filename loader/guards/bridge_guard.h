@@ -10,11 +10,11 @@
  * dead. It covers the ports of a Linux bridge or of Open vSwitch, or routed devices by their names.
  * A device that a guard lets pass is called open.
  *
- * guard_scan.h decides which devices are open. guard_tables.h writes that for nftables, which knows
- * open devices by index, so a new device with a known name is blocked. At boot, guard.nft in the
- * state directory restores the tables before dfwd starts. Open vSwitch calls no netfilter hook:
- * loader/kernel/ovs.h drops the frames from its new ports, and nftables hooks each known blocked
- * port.
+ * guard_scan.h decides which devices are open, guard_group.h puts them into a device group, and
+ * guard_tables.h writes the rules for nftables. A new device is in no such group, so it is blocked
+ * even if it has a known name or index. At boot, guard.nft in the state directory restores the
+ * tables before dfwd starts. Open vSwitch calls no netfilter hook: loader/kernel/ovs.h drops the
+ * frames from its new ports, and nftables hooks each known blocked port.
  *
  * The tables of host_tables.h, which protect the host itself, are loaded and saved likewise. */
 
@@ -41,6 +41,8 @@ struct bridge_guard {
 	bool ask_switches;    /* the ports of Open vSwitch may have changed */
 	bool no_bridge_names; /* this kernel's nftables cannot match bridges by name */
 	bool failed;	      /* the latest update must be repeated */
+	bool group_escaped;   /* a device may have taken the group to another namespace */
+	uint32_t group;	      /* the device group of open devices; 0 before the first scan */
 	uint32_t leaving;     /* ifindex of a device that is about to lose its vport */
 	uint64_t check_ns;    /* when to check next that the rules exist */
 	uint64_t retry_ns;    /* if nft is not installed: when to try HOST_TABLE again */
@@ -63,6 +65,8 @@ void bridge_guard_update_host(struct bridge_guard *guard);
 /* Blocks a guarded device before its vport lets go of it. The next tick undoes that if the vport
  * has kept the device. */
 void bridge_guard_blocked(struct bridge_guard *guard, uint32_t ifindex);
+/* For lost link events: a member of the group that `table` lacks may be in another namespace. */
+void bridge_guard_check_members(struct bridge_guard *guard, const struct link_table *table);
 
 /* Whether a pod's device is between two vports on Open vSwitch, where its follower's guard has no
  * effect. Before bridge_guard_open(), that may be true of any port there. */

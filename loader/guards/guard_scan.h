@@ -31,6 +31,7 @@ struct guard_scan {
 	 * the reference. */
 	json_t *guards;
 	bool all_bridges; /* nftables cannot tell the guarded bridges from others */
+	uint32_t group;	  /* the device group of open devices, see guard_group.h */
 	uint32_t leaving; /* a device that is about to lose its vport, or 0 */
 	const struct string_list *uplinks; /* their names after a change; NULL: those of `vports` */
 	struct link_table table;

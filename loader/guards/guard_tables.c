@@ -1,12 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Writes the nftables tables that block devices which have no vport. Each guard names a bridge, or
- * routed devices, to which that applies. The set `open` lists the devices that may pass traffic.
+ * routed devices, to which that applies. A device may pass traffic if it is in the group of
+ * guard_group.h. The set `open` lists the few that may although they are not.
  *
  * A follower's guards cover only the devices that match a name or a pattern. */
 #include <fnmatch.h>
 #include <limits.h>
 #include <linux/netfilter.h>
 
+#include "guard_group.h"
 #include "guard_tables.h"
 #include "loader/kernel/nft.h"
 
@@ -28,13 +30,14 @@ const struct guard_table guard_tables[GUARD_TABLES] = {
 /* nft's keywords for a frame's input and output device. */
 static const struct end {
 	const char *chain;
+	const char *group;
 	const char *index;
 	const char *name;
 	const char *bridge;
 	const char *hook;
 } ends[] = {
-	{"sender", "iif", "iifname", "meta ibrname", "ingress"},
-	{"receiver", "oif", "oifname", "meta obrname", "egress"},
+	{"sender", "iifgroup", "iif", "iifname", "meta ibrname", "ingress"},
+	{"receiver", "oifgroup", "oif", "oifname", "meta obrname", "egress"},
 };
 
 struct table_writer {
@@ -149,6 +152,8 @@ static bool is_open_in(const struct table_writer *out, size_t i)
 {
 	const struct scanned_device *device = &out->scan->devices[i];
 
+	if (guard_group_has(out->scan, i))
+		return false;
 	if (!device->open || device->filtered)
 		return device->open;
 	if (out->table->kind == GUARD_OF_ROUTED)
@@ -252,7 +257,7 @@ static void write_port_guards(const struct table_writer *out, const struct end *
 			fprintf(out->file, "%s \"%.*s*\" ", end->name, prefix, guard->ports);
 		}
 		if (out->table->kind == GUARD_OF_ROUTED) {
-			fprintf(out->file, "%s != @open jump %s\n", end->index, end->chain);
+			fprintf(out->file, "jump %s\n", end->chain);
 			continue;
 		}
 		if (!streq(guard->bridge, "*"))
@@ -261,14 +266,15 @@ static void write_port_guards(const struct table_writer *out, const struct end *
 	}
 }
 
-/* Writes the chain that decides about devices whose ifindex is not in the allowed set. */
+/* Writes the chain that decides about devices outside the group. */
 static void write_judging_chain(const struct table_writer *out, const struct end *end)
 {
 	const char *key, *subject;
 	json_t *trusted, *entry;
 	size_t i;
 
-	fprintf(out->file, "\tchain %s {\n\t\t%s @trusted return\n", end->chain, end->name);
+	fprintf(out->file, "\tchain %s {\n\t\t%s @open return\n\t\t%s @trusted return\n",
+		end->chain, end->index, end->name);
 	json_object_foreach (out->scan->guards, key, trusted) {
 		json_array_foreach (trusted, i, entry) {
 			const char *pattern = json_string_value(entry);
@@ -301,22 +307,32 @@ static void write_judging_chain(const struct table_writer *out, const struct end
 	fputs("\t}\n", out->file);
 }
 
-/* A frame between two open devices costs two lookups, and no name is compared. */
-static const char bridge_chains[] = "\tchain forward {\n"
-				    "\t\ttype filter hook forward priority -310; policy accept;\n"
-				    "\t\tiif != @open jump sender\n"
-				    "\t\toif != @open jump receiver\n"
-				    "\t}\n"
-				    "\tchain input {\n"
-				    "\t\ttype filter hook input priority -310; policy accept;\n"
-				    "\t\tiif != @open jump sender\n"
-				    "\t}\n"
-				    "\tchain output {\n"
-				    "\t\ttype filter hook output priority -310; policy accept;\n"
-				    "\t\toif != @open jump receiver\n"
-				    "\t}\n";
+/* A frame between two open devices meets one chain, and one comparison for each device. */
+static void write_bridge_chains(const struct table_writer *out)
+{
+	static const struct {
+		const char *hook;
+		bool has_end[ARRAY_SIZE(ends)];
+	} chains[] = {
+		{"forward", {true, true}},
+		{"input", {true, false}},
+		{"output", {false, true}},
+	};
 
-/* Writes a chain for routed devices. Its priority puts it before defragmentation. */
+	for (size_t i = 0; i < ARRAY_SIZE(chains); i++) {
+		fprintf(out->file,
+			"\tchain %s {\n\t\ttype filter hook %s priority -310; policy accept;\n",
+			chains[i].hook, chains[i].hook);
+		for (size_t k = 0; k < ARRAY_SIZE(ends); k++)
+			if (chains[i].has_end[k])
+				fprintf(out->file, "\t\t%s != %u jump %s\n", ends[k].group,
+					out->scan->group, ends[k].chain);
+		fputs("\t}\n", out->file);
+	}
+}
+
+/* Writes a chain for routed devices. A forwarded packet meets two of them, since the sender must be
+ * stopped before defragmentation and connection tracking, when the receiver is not known yet. */
 static void write_routed_chain(const struct table_writer *out, const struct end *end,
 			       const char *hook)
 {
@@ -325,13 +341,14 @@ static void write_routed_chain(const struct table_writer *out, const struct end 
 
 	fprintf(out->file, "\tchain %s {\n\t\ttype filter hook %s priority -460; policy accept;\n",
 		hook, hook);
+	fprintf(out->file, "\t\t%s %u accept\n", end->group, out->scan->group);
 	write_port_guards(out, end);
 	json_object_foreach (out->scan->guards, key, trusted) {
 		if (!subject_in(out, key))
 			continue;
 		fputs("\t\t", out->file);
 		write_subject(out, end, subject_in(out, key));
-		fprintf(out->file, "%s != @open jump %s\n", end->index, end->chain);
+		fprintf(out->file, "jump %s\n", end->chain);
 	}
 	fputs("\t}\n", out->file);
 }
@@ -386,14 +403,15 @@ void guard_table_write(FILE *file, const struct guard_table *table, const char *
 	snprintf(out.name, sizeof(out.name), "%.8s %s", table->family,
 		 guard_table_name(table, instance, name));
 	fprintf(file, "table %s {\n\tcounter " GUARD_COUNTER " { }\n", out.name);
-	if (!boot)
-		fputs("\tcounter " GUARD_COMPLETE " { }\n", file);
+	fputs("\tcounter " GUARD_COMPLETE " { }\n", file);
 	if (table->kind != GUARD_OF_OVS)
 		fputs("\tset bridges { type ifname; }\n\tset inner { type ifname; }\n"
 		      "\tset trusted { type ifname; }\n\tset guests { type ifname; }\n"
 		      "\tset open { type iface_index; size 16384; }\n",
 		      file);
 	fprintf(file, "}\nflush table %s\n", out.name);
+	if (boot)
+		fprintf(file, "delete counter %s " GUARD_COMPLETE "\n", out.name);
 	if (table->kind == GUARD_OF_OVS) {
 		write_port_chains(&out);
 		return;
@@ -408,5 +426,7 @@ void guard_table_write(FILE *file, const struct guard_table *table, const char *
 		if (table->kind == GUARD_OF_ROUTED)
 			write_routed_chain(&out, &ends[i], table->hooks[i]);
 	}
-	fprintf(file, "%s}\n", table->kind == GUARD_OF_BRIDGE ? bridge_chains : "");
+	if (table->kind == GUARD_OF_BRIDGE)
+		write_bridge_chains(&out);
+	fputs("}\n", file);
 }

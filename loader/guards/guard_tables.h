@@ -17,8 +17,8 @@
 #define HOST_INGRESS_TABLE 7
 #define HOST_BOOT_TABLE	   8
 #define GUARD_COUNTER	   "dropped"
-/* A counter that serves only as a marker: a table that has it includes the list of allowed devices.
- * The tables that are loaded at boot, before dfwd starts, have neither. */
+/* A counter that serves only as a marker: a table that has it was last loaded by dfwd. The script
+ * for the boot deletes it, since that script lists no devices, and may name an older group. */
 #define GUARD_COMPLETE "complete"
 
 #define GUARD_DROP "counter name \"" GUARD_COUNTER "\" drop\n"
@@ -42,7 +42,7 @@ const char *guard_table_name(const struct guard_table *table, const char *instan
 bool guard_table_needed(const struct guard_table *table, const struct guard_scan *scan);
 
 /* Writes the nft commands that create or update the table. With `boot`, they do not depend on the
- * existing devices, and leave the set of allowed devices unchanged. */
+ * existing devices, and leave the set `open` unchanged. */
 void guard_table_write(FILE *file, const struct guard_table *table, const char *instance,
 		       const struct guard_scan *scan, bool boot);
 

@@ -265,9 +265,10 @@ static bool no_guard(void)
 static bool bridge_lets_speak(int vm)
 {
 	_cleanup_free_ char *command =
-		host_text("nft list table bridge dfw-%s >/dev/null 2>&1 || exit 0; "
-			  "nft list set bridge dfw-%s open | grep -qw tap%d",
-			  host->instance, host->instance, vm);
+		host_text("table=$(nft list table bridge dfw-%s 2>/dev/null) || exit 0; "
+			  "group=$(ip link show tap%d | grep -o 'group [0-9a-z]*'); "
+			  "echo \"$table\" | grep -qwE \"tap%d|iifgroup != ${group#group }\"",
+			  host->instance, vm, vm);
 
 	return host->real ? system(command) == 0 : kernel_lets_speak(host->taps[vm]);
 }

@@ -78,10 +78,64 @@ guards_once() {
 }
 it "...and dfwd --guard, which is for Open vSwitch, changes neither" guards_once
 
+# ---- the device group of open devices ----
+
+link_field() { ip -n "$HOST" -j link show "$1" | jq -r ".[0].$2"; }
+in_group() { [[ $(link_field "$1" group) == "$2" ]]; }
+group_of_guard() { in_host nft list table bridge "dfw-$ID" | awk '/iifgroup/ { print $3; exit }'; }
+is_member() { in_group "$1" "$(group_of_guard)"; }
+lists_no_device() { says_no elements in_host nft list set bridge "dfw-$ID" open; }
+# plug_as N INDEX: like vm_plug, but the host's end gets that index
+plug_as() {
+    ip -n "$HOST" link add "tap$1" index "$2" up master br0 type veth \
+        peer name eth0 address "${VM_MAC[$1]}" netns "${VM[$1]}" &&
+        ip -n "${VM[$1]}" addr add "${VM_IP[$1]}/24" dev eth0 &&
+        ip -n "${VM[$1]}" link set eth0 up
+}
+same_index() {
+    local index
+    index=$(link_field tap2 ifindex) && speaks 2 && ip -n "$HOST" link del tap2 &&
+        plug_as 2 "$index" && silent_vm 2
+}
+it "...and a new device is blocked although it has the index of an enforced one" same_index
+restarts() {
+    dfwd_start && until_true 20 pings "$WIRE" "${VM_IP[2]}" && until_true 20 lists_no_device &&
+        is_member tap1 && is_member tap2 && is_member up0 && in_group other3 default
+}
+must "with dfwd, the open devices are in its group, and no set lists them" restarts
+intrudes() {
+    ip -n "$HOST" link set other3 group "$(group_of_guard)" &&
+        until_true 20 in_group other3 default && silent_vm 3
+}
+it "a device that somebody else puts into that group is taken out" intrudes
+own_groups() {
+    ip -n "$HOST" link set tap2 group 7 && ip -n "$HOST" link set other3 group 7 &&
+        until_true 20 pings "$WIRE" "${VM_IP[2]}" && speaks 2 && silent_vm 3 && in_group tap2 7 &&
+        ctl vport del vm2 >/dev/null && silent_vm 2 && in_group tap2 7 && vport_add 2 &&
+        ip -n "$HOST" link set tap2 group default && until_true 20 is_member tap2
+}
+it "devices keep an operator's group, and pass only with a vport" own_groups
+has_other_group() { [[ $(group_of_guard) != "$1" ]] && is_member tap1; }
+returns() {
+    local group
+    group=$(group_of_guard) && ip -n "$HOST" link set tap2 netns "$WIRE" &&
+        until_true 20 has_other_group "$group" && dfwd_end KILL &&
+        ip -n "$WIRE" link set tap2 netns "$HOST" && ip -n "$HOST" link set tap2 master br0 up &&
+        in_group tap2 "$group" && silent_vm 2 && speaks 1
+}
+it "a device that returns from another namespace is blocked, also without dfwd" returns
+reloads_alone() {
+    in_host nft -f "$STATE/guard.nft" && speaks 1 &&
+        in_host nft -f - <<<"flush ruleset; include \"$STATE/guard.nft\"" && speaks 1 && silent_vm 2
+}
+it "...and a reload of nftables changes no verdict" reloads_alone
+
 # Recreates the state after a boot, then acts as dfw-guard.service.
 boots() {
     local line
     rm -rf "$PINS" "/run/dfw/$ID"
+    cp "$STATE/guard.nft" "$TMP/old.nft"
+    ip -n "$HOST" link set up0 group default
     in_host nft flush ruleset && ip -n "$HOST" link del other3 && vm_plug 3 && replug 1 &&
         replug 2 && speaks 1 || because "${FAIL_REASON:-nothing passes}" || return 1
     line=$(sed -z 's/\\\n/ /g' "$ROOT/loader/dfw-guard.service.in" |
@@ -98,10 +152,9 @@ with_dfwd() { dfwd_start && until_true 20 pings "$WIRE" "${VM_IP[1]}" && speaks 
 it "with dfwd their traffic passes" with_dfwd
 
 reloaded() {
-    in_host nft -f - <<<"flush ruleset; include \"$STATE/guard.nft\"" &&
-        until_true 30 pings "$WIRE" "${VM_IP[1]}"
+    in_host nft -f "$TMP/old.nft" && until_true 30 pings "$WIRE" "${VM_IP[1]}"
 }
-it "...also after a reload of nftables has put the rules for the boot in place" reloaded
+it "...also after nftables has loaded the rules that an earlier dfwd left for the boot" reloaded
 
 flushed() {
     in_host nft flush ruleset && vm_up 4 && until_true 20 no_ping "$WIRE" "${VM_IP[4]}" &&
@@ -111,9 +164,10 @@ it "the guard comes back after a flush of all nftables rules" flushed
 # An ARP request from the time when the VM was blocked may still be pending, and make a ping fail.
 opened() {
     ctl bridge open br0 >"$TMP/out" 2>&1 && until_true 30 pings "$WIRE" "${VM_IP[4]}" &&
-        [[ -z $(in_host nft list tables) ]] || because "$(cat "$TMP/out")"
+        [[ -z $(in_host nft list tables) ]] && in_group tap1 default && in_group up0 default ||
+        because "$(cat "$TMP/out")"
 }
-it "bridge open: the VM's traffic passes, and nothing is left in nftables" opened
+it "bridge open: the VM's traffic passes, and no table or device group is left" opened
 
 configured() {
     printf '[bridges "br0"]\ntrust = up*\n[routed "cali*"]\ntrust = cali9\n' >"$TMP/bridge.conf"
@@ -126,6 +180,7 @@ configured() {
 it "the configuration can guard a bridge, too" configured
 detached() {
     ctl bridge guard br0 --trust up0 >/dev/null && silent_vm 4 &&
-        ctl shutdown --detach >/dev/null && until_true 30 pings "$WIRE" "${VM_IP[4]}"
+        ctl shutdown --detach >/dev/null && until_true 30 pings "$WIRE" "${VM_IP[4]}" &&
+        in_group tap1 default && in_group up0 default
 }
 it "shutdown --detach opens the bridge" detached

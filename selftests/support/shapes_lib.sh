@@ -297,9 +297,11 @@ also_routed() {
         refuses 1,2 "add --trust lo" ctl routed guard 'l*' && restored ruleset &&
         without_dfwd boots && until_true 30 names '[["tap3", true]]' && filters
 }
-# Acts as dfw-guard.service. The host itself stays reachable, and learns no neighbour by ARP.
+# Acts as dfw-guard.service after a boot, when all devices are in the default group. The host itself
+# stays reachable, and learns no neighbour by ARP.
 boots() {
-    in_host nft flush ruleset && third open && in_host nft -f "$STATE/guard.nft" && shut &&
+    batch "$HOST" "link set tap1 group default" "link set tap2 group default" &&
+        in_host nft flush ruleset && third open && in_host nft -f "$STATE/guard.nft" && shut &&
         probe shut "$WIRE" "${VM[1]}" "${PUBLIC[@]}" && probe open "$WIRE" "$HOST" 198.51.100.1 &&
         h neigh del "${VM_IP[3]}" dev tap3 && ip -n "${VM[3]}" neigh del 169.254.1.1 dev eth0 &&
         probe shut "${VM[3]}" "$WIRE" "${OUTSIDE[0]}" &&

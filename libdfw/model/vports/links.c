@@ -134,7 +134,9 @@ static bool read_link(const struct nlmsghdr *header, struct link_event *event)
 		return false;
 	*event = (struct link_event){
 		.ifindex = (uint32_t)info->ifi_index,
+		.group = netlink_number(link, IFLA_GROUP),
 		.gone = header->nlmsg_type == RTM_DELLINK,
+		.moved = netlink_find(link, IFLA_NEW_IFINDEX),
 		.ethernet = info->ifi_type == ARPHRD_ETHER,
 		.up = info->ifi_flags & IFF_UP,
 		.tap = strcmp(kind, "tun") == 0,
@@ -251,6 +253,15 @@ int links_find(const char *name, struct link_event *link)
 	if (r == 0 && strcmp(link->name, name) != 0)
 		return -ENODEV;
 	return r;
+}
+
+int links_set_group(uint32_t ifindex, uint32_t group)
+{
+	struct nlmsghdr *request =
+		NETLINK_REQUEST(RTM_SETLINK, struct ifinfomsg, .ifi_index = (int)ifindex);
+
+	mnl_attr_put_u32(request, IFLA_GROUP, group);
+	return netlink_ask(NETLINK_ROUTE, request, NULL, NULL);
 }
 
 static int read_namespace_id(const struct nlmsghdr *header, void *id)

@@ -44,7 +44,9 @@ struct link_event {
 	/* the id of the namespace of its lower device or veth peer, if that is another one; or
 	 * -1 */
 	int peer_namespace;
+	uint32_t group; /* its device group; 0 is the default */
 	bool gone;
+	bool moved; /* it has gone to another network namespace */
 };
 
 /* Whether the guest's MAC can be derived from the device's. A macvtap has the guest's MAC, and
@@ -93,6 +95,9 @@ int links_check_name(const char *name);
 int links_get(uint32_t ifindex, struct link_event *link);
 /* Like links_get(), by name. Returns -ENODEV for an altname, too. */
 int links_find(const char *name, struct link_event *link);
+
+/* Puts the device into a device group. 0 or a negative errno. */
+int links_set_group(uint32_t ifindex, uint32_t group);
 
 /* Returns the id under which this network namespace knows that of a process, as in
  * `peer_namespace`. The kernel assigns it when it first reports a device that leads there. -ENOENT:

@@ -92,6 +92,7 @@ static struct nlmsghdr *put_link(char *buffer, const struct device *device, uint
 	info->ifi_flags = device->down ? IFF_UP : IFF_UP | IFF_RUNNING;
 	mnl_attr_put_strz(message, IFLA_IFNAME, device->name);
 	mnl_attr_put(message, IFLA_ADDRESS, sizeof(device->mac), device->mac);
+	mnl_attr_put_u32(message, IFLA_GROUP, device->group);
 	mnl_attr_put(message, IFLA_STATS64, sizeof(stats), &stats);
 	if (device->ifindex == 1)
 		return message;
@@ -248,6 +249,21 @@ static int answer_link(const struct mnl_socket *mnl, const struct nlmsghdr *requ
 	if (!device)
 		return -ENODEV;
 	answer(mnl, put_link(buffer, device, RTM_NEWLINK), request->nlmsg_seq);
+	return 0;
+}
+
+/* dfwd changes only a device's group. The kernel would also notify the watchers, but that would
+ * block here once dfwd's own socket is full. */
+static int set_link(const struct nlmsghdr *request)
+{
+	const struct ifinfomsg *info = mnl_nlmsg_get_payload(request);
+	const struct nlattr *group = mnl_nlmsg_get_payload_offset(request, sizeof(*info));
+	struct device *device = device_of((uint32_t)info->ifi_index);
+
+	count_call();
+	if (!device)
+		return -ENODEV;
+	device->group = mnl_attr_get_u32(group);
 	return 0;
 }
 
@@ -419,6 +435,8 @@ ssize_t mnl_socket_sendto(const struct mnl_socket *mnl, const void *request, siz
 			answer_links(mnl, header);
 		else
 			error = answer_link(mnl, header);
+	} else if (header->nlmsg_type == RTM_SETLINK) {
+		error = set_link(header);
 	} else if (header->nlmsg_type == RTM_GETADDR) {
 		answer_addresses(mnl, header);
 	} else if (header->nlmsg_type == RTM_GETNEIGH) {

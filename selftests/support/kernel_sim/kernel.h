@@ -50,6 +50,7 @@ struct device {
 	uint32_t bridge; /* the bridge that it is a port of */
 	uint32_t pid;	 /* for a veth: the process at its other end, and the id of its namespace */
 	uint32_t peer;	 /* for a veth: the ifindex of that end, if a test sets it */
+	uint32_t group;
 	uint64_t received;
 	bool clsact;
 	uint32_t xdp; /* its program */

@@ -124,11 +124,19 @@ static bool drops_sender(const char *line, const struct device *device)
 	       name_matches(line, "ibrname", bridge->name);
 }
 
+/* Whether the line is the rule that lets the device's group pass. */
+static bool spares_group(const char *line, const struct device *device)
+{
+	unsigned int group;
+
+	return sscanf(line, " iifgroup != %u", &group) == 1 && group == device->group;
+}
+
 bool kernel_lets_speak(uint32_t ifindex)
 {
 	char path[PATH_MAX], line[4096];
 	FILE *file = fopen(table_path(path), "re");
-	bool found = false, is_covered = false;
+	bool found = false, is_covered = false, in_group = false;
 
 	while (file && fgets(line, sizeof(line), file)) {
 		const char *list = strstr(line, "set") || strstr(line, "element")
@@ -136,6 +144,7 @@ bool kernel_lets_speak(uint32_t ifindex)
 					   : NULL;
 
 		is_covered |= drops_sender(line, device_of(ifindex));
+		in_group |= spares_group(line, device_of(ifindex));
 		if (!list)
 			continue;
 		found = false;
@@ -148,5 +157,5 @@ bool kernel_lets_speak(uint32_t ifindex)
 	}
 	if (file)
 		fclose(file);
-	return found || !is_covered;
+	return in_group || found || !is_covered;
 }
