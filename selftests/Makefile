@@ -231,7 +231,7 @@ LINKED += $(SANITIZED)
 sanitized: all $(SANITIZED)
 	@ln -sf -t $(B)/sanitized $(addprefix ../,bpf console selftests dfw-export dfw-follow)
 
-BENCH_TOOLS := $(addprefix $(S)/bench/,both_ends churn classify inject moves talk)
+BENCH_TOOLS := $(addprefix $(S)/bench/,both_ends churn classify inject talk)
 $(BENCH_TOOLS): $(S)/bench/%: $(B)/obj/selftests/bench/%.o $(B)/libdfw.a
 $(S)/bench/classify: $(call obj,$(TESTLIB) selftests/bench/dpdk.c) $(B)/obj/loader.a | \
 	$(S)/bench/classify.bpf.o
@@ -306,7 +306,7 @@ demo: ## show the main job on real packets, then open the console (in QEMU witho
 		$(addprefix $(DEMO)/,console/index.html dfwd dfwsyncd dfwctl dfw-api)
 	@DFW_BUILD=$(abspath $(DEMO)) selftests/support/demo/demo.sh
 
-bench: all ## speed and memory, against no firewall, nftables and 0.3.0 (root; ARGS=--help)
+bench: all ## speed and memory, against no firewall, nftables and 0.5.0 (root; ARGS=--help)
 	@selftests/bench/run $(ARGS)
 bench-tools: $(BENCH_TOOLS)
 

@@ -1,28 +1,52 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * Plays both ends of TCP connections in one thread, so that no figure depends on the scheduler.
+ * Plays both ends of connections in one thread, so that no figure depends on the scheduler.
  *
- *     both_ends LOAD ADDRESS PORT ROUNDS TIMES CLIENT SERVER [CLIENT SERVER]...
+ *     both_ends [-6] [-t THREADS] LOAD ROUNDS TIMES HOST...
  *
- * CLIENT and SERVER are files of network namespaces. In each round, each pair runs LOAD so many
- * TIMES. A round prints a line with the processor time of one run in ns, for each pair.
+ * A HOST names the network namespaces of its VMs: CLIENT,SERVER[,CLIENT,SERVER]... In pair N, the
+ * client has the addresses 10.97.N.1 to 4, and the server 10.98.N.1 and 2. With -6 they are
+ * fd00:97:N::1 and so on. Thread T runs on processor T, and calls the server's address T + 1.
+ *
+ * In each round, the hosts take turns. In a turn, each thread runs LOAD so many TIMES, each time on
+ * a random pair. A round prints a line with the processor time of one run in ns, for each host.
  */
 #include <arpa/inet.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <netinet/tcp.h>
+#include <pthread.h>
 #include <sched.h>
+#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/resource.h>
 #include <sys/socket.h>
 #include <time.h>
 #include <unistd.h>
 
-#define PAIRS_MAX      16
-#define FIRST_PAIR     6 /* among the arguments */
-#define BLOCK_BYTES    60000
-#define DOWNLOAD_BYTES (128 << 20)
+#define HOSTS_MAX	 8
+#define PAIRS_MAX	 16
+#define THREADS_MAX	 2
+#define CLIENT_NET	 97
+#define SERVER_NET	 98
+#define CLIENT_ADDRESSES 4
+#define SERVER_PORT	 7000
+#define FIRST_PORT	 1024
+#define OPEN_CONNECTIONS 1024 /* of a host, for the load `request` */
+#define QUERY_BYTES	 40
+#define MESSAGE_BYTES	 100
+#define BLOCK_BYTES	 60000
+#define DOWNLOAD_BYTES	 (128 << 20)
+#define TURN_SECONDS	 120 /* a lost datagram would block for ever */
+
+union address {
+	struct sockaddr any;
+	struct sockaddr_in v4;
+	struct sockaddr_in6 v6;
+};
 
 struct connection {
 	int client;
@@ -31,11 +55,46 @@ struct connection {
 
 struct pair {
 	int client_space;
+	union address sources[CLIENT_ADDRESSES];
+	union address server;
 	int listener;
-	struct connection open;
+	int resolver; /* the server's UDP socket */
+	struct connection *open;
+	int nr_open;
 };
 
-static struct sockaddr_in server_address = {.sin_family = AF_INET};
+/* One thread's sockets on a host. */
+struct host {
+	struct pair pairs[PAIRS_MAX];
+	int nr_pairs;
+	double ns; /* of a run in the latest turn */
+};
+
+struct player {
+	pthread_t thread;
+	int number;
+	struct host hosts[HOSTS_MAX];
+};
+
+struct load {
+	const char *name;
+	void (*run)(const struct pair *pair);
+};
+
+static struct {
+	const struct load *load;
+	int family;
+	int nr_threads;
+	int rounds;
+	int times;
+	char **hosts;
+	int nr_hosts;
+} options = {.family = AF_INET, .nr_threads = 1};
+
+static struct player players[THREADS_MAX];
+static pthread_barrier_t barrier;
+static _Thread_local char block[BLOCK_BYTES];
+static _Thread_local unsigned int seed;
 static const int on = 1;
 
 static int must(long result, const char *what)
@@ -46,6 +105,195 @@ static int must(long result, const char *what)
 	exit(1);
 }
 
+static int random_below(int limit)
+{
+	return rand_r(&seed) % limit;
+}
+
+/* ---- Sockets --------------------------------------------------------------------------------- */
+
+static void set_port(union address *address, int port)
+{
+	if (options.family == AF_INET)
+		address->v4.sin_port = htons((uint16_t)port);
+	else
+		address->v6.sin6_port = htons((uint16_t)port);
+}
+
+static union address address_of(int net, int pair, int last)
+{
+	union address address = {.v6.sin6_family = (sa_family_t)options.family};
+	char text[INET6_ADDRSTRLEN];
+
+	if (options.family == AF_INET) {
+		snprintf(text, sizeof(text), "10.%d.%d.%d", net, pair, last);
+		inet_pton(AF_INET, text, &address.v4.sin_addr);
+	} else {
+		snprintf(text, sizeof(text), "fd00:%d:%d::%d", net, pair, last);
+		inet_pton(AF_INET6, text, &address.v6.sin6_addr);
+	}
+	return address;
+}
+
+static int new_socket(int type)
+{
+	return must(socket(options.family, type, 0), "socket");
+}
+
+/* Returns a socket with a random address and port, as a resolver or a NAT gateway has. */
+static int scattered_socket(const struct pair *pair, int type)
+{
+	const int client = new_socket(type);
+
+	for (;;) {
+		union address source = pair->sources[random_below(CLIENT_ADDRESSES)];
+
+		set_port(&source, FIRST_PORT + random_below(UINT16_MAX - FIRST_PORT));
+		if (bind(client, &source.any, sizeof(source)) == 0)
+			return client;
+		if (errno != EADDRINUSE)
+			must(-1, "bind");
+	}
+}
+
+static struct connection dial(const struct pair *pair, int client)
+{
+	must(connect(client, &pair->server.any, sizeof(pair->server)), "connect");
+	return (struct connection){client, must(accept(pair->listener, NULL, NULL), "accept")};
+}
+
+static void carry(int from, int to, size_t bytes)
+{
+	must(send(from, block, bytes, 0), "send");
+	must(recv(to, block, bytes, MSG_WAITALL), "recv");
+}
+
+static void exchange(struct connection connection, size_t bytes)
+{
+	carry(connection.client, connection.server, bytes);
+	carry(connection.server, connection.client, bytes);
+}
+
+static void hang_up(struct connection connection)
+{
+	close(connection.client);
+	close(connection.server);
+}
+
+/* ---- Loads ----------------------------------------------------------------------------------- */
+
+static void short_connection(const struct pair *pair, int client)
+{
+	const struct connection connection = dial(pair, client);
+
+	exchange(connection, 1);
+	hang_up(connection);
+}
+
+static void rising(const struct pair *pair)
+{
+	short_connection(pair, new_socket(SOCK_STREAM));
+}
+
+static void scattered(const struct pair *pair)
+{
+	short_connection(pair, scattered_socket(pair, SOCK_STREAM));
+}
+
+static void query(const struct pair *pair)
+{
+	const int client = scattered_socket(pair, SOCK_DGRAM);
+	union address source;
+	socklen_t bytes = sizeof(source);
+
+	must(connect(client, &pair->server.any, sizeof(pair->server)), "connect");
+	must(send(client, block, QUERY_BYTES, 0), "send");
+	must(recvfrom(pair->resolver, block, QUERY_BYTES, 0, &source.any, &bytes), "recvfrom");
+	must(sendto(pair->resolver, block, MESSAGE_BYTES, 0, &source.any, bytes), "sendto");
+	must(recv(client, block, MESSAGE_BYTES, 0), "recv");
+	close(client);
+}
+
+static void request(const struct pair *pair)
+{
+	exchange(pair->open[random_below(pair->nr_open)], MESSAGE_BYTES);
+}
+
+static void download(const struct pair *pair)
+{
+	const struct connection connection = dial(pair, new_socket(SOCK_STREAM));
+
+	must(setsockopt(connection.server, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on)), "nodelay");
+	/* Cubic does not pace. */
+	must(setsockopt(connection.server, IPPROTO_TCP, TCP_CONGESTION, "cubic", 5), "cubic");
+	for (size_t bytes = 0; bytes < DOWNLOAD_BYTES; bytes += BLOCK_BYTES)
+		carry(connection.server, connection.client, BLOCK_BYTES);
+	hang_up(connection);
+}
+
+static const struct load loads[] = {
+	{"rising", rising},   {"scattered", scattered}, {"query", query},
+	{"request", request}, {"download", download},	{},
+};
+
+/* ---- Hosts ----------------------------------------------------------------------------------- */
+
+static int enter(const char *name)
+{
+	char path[PATH_MAX];
+	int space;
+
+	snprintf(path, sizeof(path), "/run/netns/%s", name ? name : "");
+	space = must(open(path, O_RDONLY), path);
+	must(setns(space, CLONE_NEWNET), path);
+	return space;
+}
+
+static void open_server(struct pair *pair, union address address)
+{
+	set_port(&address, SERVER_PORT);
+	pair->server = address;
+	pair->listener = new_socket(SOCK_STREAM);
+	must(setsockopt(pair->listener, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on)), "reuse");
+	must(bind(pair->listener, &address.any, sizeof(address)), "bind");
+	must(listen(pair->listener, 16), "listen");
+	pair->resolver = new_socket(SOCK_DGRAM);
+	must(bind(pair->resolver, &address.any, sizeof(address)), "bind");
+}
+
+static void open_connections(struct pair *pair, int nr)
+{
+	must(setns(pair->client_space, CLONE_NEWNET), "setns");
+	pair->open = calloc((size_t)nr, sizeof(*pair->open));
+	if (!pair->open)
+		must(-1, "calloc");
+	while (pair->nr_open < nr)
+		pair->open[pair->nr_open++] = dial(pair, new_socket(SOCK_STREAM));
+}
+
+static void open_host(struct host *host, const char *spaces, int thread)
+{
+	char *rest = strdupa(spaces);
+
+	while (rest && host->nr_pairs < PAIRS_MAX) {
+		const int number = host->nr_pairs++;
+		struct pair *pair = &host->pairs[number];
+
+		pair->client_space = enter(strsep(&rest, ","));
+		for (int i = 0; i < CLIENT_ADDRESSES; i++)
+			pair->sources[i] = address_of(CLIENT_NET, number, i + 1);
+		close(enter(strsep(&rest, ",")));
+		open_server(pair, address_of(SERVER_NET, number, thread + 1));
+	}
+	if (options.load->run != request)
+		return;
+	for (int i = 0; i < host->nr_pairs; i++)
+		open_connections(&host->pairs[i],
+				 OPEN_CONNECTIONS / host->nr_pairs / options.nr_threads);
+}
+
+/* ---- Rounds ---------------------------------------------------------------------------------- */
+
 static double now_ns(void)
 {
 	struct timespec time;
@@ -54,159 +302,117 @@ static double now_ns(void)
 	return (double)time.tv_sec * 1e9 + (double)time.tv_nsec;
 }
 
-static struct connection dial(const struct pair *pair)
+static void take_turn(struct host *host)
 {
-	const int client = must(socket(AF_INET, SOCK_STREAM, 0), "socket");
+	const double begin = now_ns();
+	const struct pair *previous = NULL;
 
-	must(connect(client, (void *)&server_address, sizeof(server_address)), "connect");
-	return (struct connection){client, must(accept(pair->listener, NULL, NULL), "accept")};
+	alarm(TURN_SECONDS);
+	for (int i = 0; i < options.times; i++) {
+		const struct pair *pair = &host->pairs[random_below(host->nr_pairs)];
+
+		/* A new socket belongs to the thread's namespace. */
+		if (pair != previous && !pair->open)
+			must(setns(pair->client_space, CLONE_NEWNET), "setns");
+		previous = pair;
+		options.load->run(pair);
+	}
+	host->ns = (now_ns() - begin) / options.times;
 }
 
-static void carry(int from, int to, size_t bytes)
+/* A host inherits the caches and the kernel's deferred work from the one before it, so no host may
+ * always follow the same other. All threads get the same order from the same `state`. */
+static void shuffle(int *order, unsigned int *state)
 {
-	static char block[BLOCK_BYTES];
-
-	must(send(from, block, bytes, 0), "send");
-	must(recv(to, block, bytes, MSG_WAITALL), "recv");
-}
-
-static void exchange(struct connection connection)
-{
-	carry(connection.client, connection.server, 1);
-	carry(connection.server, connection.client, 1);
-}
-
-/* With a reset. Otherwise connections in TIME_WAIT would use up the ports. */
-static void hang_up(struct connection connection)
-{
-	const struct linger reset = {.l_onoff = 1};
-
-	must(setsockopt(connection.client, SOL_SOCKET, SO_LINGER, &reset, sizeof(reset)), "linger");
-	close(connection.client);
-	close(connection.server);
-}
-
-static void send_at_once(int sender)
-{
-	must(setsockopt(sender, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on)), "nodelay");
-	/* Cubic does not pace. */
-	must(setsockopt(sender, IPPROTO_TCP, TCP_CONGESTION, "cubic", 5), "cubic");
-}
-
-static void short_connection(const struct pair *pair)
-{
-	const struct connection connection = dial(pair);
-
-	exchange(connection);
-	hang_up(connection);
-}
-
-static void download(const struct pair *pair)
-{
-	const struct connection connection = dial(pair);
-
-	send_at_once(connection.server);
-	for (size_t bytes = 0; bytes < DOWNLOAD_BYTES; bytes += BLOCK_BYTES)
-		carry(connection.server, connection.client, BLOCK_BYTES);
-	hang_up(connection);
-}
-
-static void request(const struct pair *pair)
-{
-	exchange(pair->open);
-}
-
-static void stream(const struct pair *pair)
-{
-	carry(pair->open.client, pair->open.server, BLOCK_BYTES);
-}
-
-static const struct load {
-	const char *name;
-	void (*run)(const struct pair *pair);
-} loads[] = {
-	{"connection", short_connection},
-	{"request", request},
-	{"stream", stream},
-	{"download", download},
-	{},
-};
-
-static int enter(const char *path)
-{
-	const int space = must(open(path, O_RDONLY), path);
-
-	must(setns(space, CLONE_NEWNET), path);
-	return space;
-}
-
-static void pair_open(struct pair *pair, const char *client, const char *server)
-{
-	close(enter(server));
-	pair->listener = must(socket(AF_INET, SOCK_STREAM, 0), "socket");
-	must(setsockopt(pair->listener, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on)), "reuse");
-	must(bind(pair->listener, (void *)&server_address, sizeof(server_address)), "bind");
-	must(listen(pair->listener, 16), "listen");
-	pair->client_space = enter(client);
-	pair->open = dial(pair);
-	send_at_once(pair->open.client);
-}
-
-static double time_load(const struct load *load, const struct pair *pair, int times)
-{
-	double begin;
-
-	must(setns(pair->client_space, CLONE_NEWNET), "setns");
-	begin = now_ns();
-	for (int i = 0; i < times; i++)
-		load->run(pair);
-	return (now_ns() - begin) / times;
-}
-
-/* A pair inherits the caches and the kernel's deferred work from the one before it, so no pair may
- * always follow the same other. */
-static void shuffle(int *order, int nr)
-{
-	for (int i = 0; i < nr; i++) {
-		const int other = (int)(random() % (i + 1));
+	for (int i = 0; i < options.nr_hosts; i++) {
+		const int other = rand_r(state) % (i + 1);
 
 		order[i] = order[other];
 		order[other] = i;
 	}
 }
 
-static int usage(void)
+static void print_round(void)
 {
-	fputs("usage: both_ends connection|request|stream|download ADDRESS PORT ROUNDS TIMES "
-	      "CLIENT SERVER...\n",
-	      stderr);
-	return 2;
+	for (int i = 0; i < options.nr_hosts; i++) {
+		double ns = 0;
+
+		for (int thread = 0; thread < options.nr_threads; thread++)
+			ns += players[thread].hosts[i].ns / options.nr_threads;
+		printf("%.0f%c", ns, i + 1 < options.nr_hosts ? ' ' : '\n');
+	}
+}
+
+static void *play(void *data)
+{
+	struct player *player = data;
+	unsigned int order_state = (unsigned int)getpid();
+	cpu_set_t processor = {};
+
+	seed = (unsigned int)gettid();
+	CPU_SET((size_t)player->number, &processor);
+	must(sched_setaffinity(0, sizeof(processor), &processor), "sched_setaffinity");
+	for (int i = 0; i < options.nr_hosts; i++)
+		open_host(&player->hosts[i], options.hosts[i], player->number);
+	for (int round = 0; round < options.rounds; round++) {
+		int order[HOSTS_MAX] = {};
+
+		shuffle(order, &order_state);
+		for (int i = 0; i < options.nr_hosts; i++) {
+			pthread_barrier_wait(&barrier);
+			take_turn(&player->hosts[order[i]]);
+		}
+		if (pthread_barrier_wait(&barrier) == PTHREAD_BARRIER_SERIAL_THREAD)
+			print_round();
+	}
+	return NULL;
+}
+
+static bool read_options(int argc, char **argv)
+{
+	int option;
+
+	while ((option = getopt(argc, argv, "6t:")) != -1) {
+		if (option == '6')
+			options.family = AF_INET6;
+		else if (option == 't')
+			options.nr_threads = atoi(optarg);
+		else
+			return false;
+	}
+	options.nr_hosts = argc - optind - 3;
+	if (options.nr_hosts < 1 || options.nr_hosts > HOSTS_MAX)
+		return false;
+	for (const struct load *load = loads; load->name; load++)
+		if (strcmp(load->name, argv[optind]) == 0)
+			options.load = load;
+	options.rounds = atoi(argv[optind + 1]);
+	options.times = atoi(argv[optind + 2]);
+	options.hosts = argv + optind + 3;
+	return options.load && options.nr_threads >= 1 && options.nr_threads <= THREADS_MAX;
 }
 
 int main(int argc, char **argv)
 {
-	const int nr = (argc - FIRST_PAIR) / 2;
-	const struct load *load = loads;
-	struct pair pairs[PAIRS_MAX];
-	double ns[PAIRS_MAX] = {};
+	struct rlimit files;
 
-	if (nr < 1 || nr > PAIRS_MAX || inet_pton(AF_INET, argv[2], &server_address.sin_addr) != 1)
-		return usage();
-	while (load->name && strcmp(load->name, argv[1]) != 0)
-		load++;
-	if (!load->name)
-		return usage();
-	server_address.sin_port = htons((uint16_t)atoi(argv[3]));
-	for (int i = 0; i < nr; i++)
-		pair_open(&pairs[i], argv[FIRST_PAIR + 2 * i], argv[FIRST_PAIR + 2 * i + 1]);
-	for (int round = 0; round < atoi(argv[4]); round++) {
-		int order[PAIRS_MAX] = {};
-
-		shuffle(order, nr);
-		for (int i = 0; i < nr; i++)
-			ns[order[i]] = time_load(load, &pairs[order[i]], atoi(argv[5]));
-		for (int i = 0; i < nr; i++)
-			printf("%.0f%c", ns[i], i + 1 < nr ? ' ' : '\n');
+	if (!read_options(argc, argv)) {
+		fputs("usage: both_ends [-6] [-t THREADS] rising|scattered|query|request|download "
+		      "ROUNDS TIMES CLIENT,SERVER...\n",
+		      stderr);
+		return 2;
 	}
+	must(getrlimit(RLIMIT_NOFILE, &files), "getrlimit");
+	files.rlim_cur = files.rlim_max;
+	must(setrlimit(RLIMIT_NOFILE, &files), "setrlimit");
+	pthread_barrier_init(&barrier, NULL, (unsigned int)options.nr_threads);
+	for (int i = 0; i < options.nr_threads; i++) {
+		players[i].number = i;
+		errno = pthread_create(&players[i].thread, NULL, play, &players[i]);
+		if (errno)
+			must(-1, "pthread_create");
+	}
+	for (int i = 0; i < options.nr_threads; i++)
+		pthread_join(players[i].thread, NULL);
 	return 0;
 }

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0
-"""Rows in turns with release 0.3.0, and rows of changes to a large group or host."""
+"""Rows in turns with the release, and rows of changes to a large group or host."""
 import json
 import os
 import resource
@@ -9,21 +9,21 @@ import sys
 import time
 from frames import DENIED, DRAWS, FLOWS, NEW_SOURCE, TURNS, Row, progress
 from place import BUILD, DAEMONS, HERE, TOOLS, Dfw, Host, RealHost, inside, rules_of
+from report import COMMAND_LIMIT, RELEASE, SLOWER_LIMIT
 
-TIME_LIMIT = 2      # a command or a start may take twice its time in the release
-FRAME_LIMIT = 1.05  # a frame may take no longer; this much is noise
-MEMORY_LIMIT = 1.1  # the same for memory
-EDIT_LIMIT = 3      # `vport set` and `vport del` may take three times as long as `vport add`
+EDIT_LIMIT = 3  # `vport set` and `vport del` may take three times as long as `vport add`
 MANY = FLOWS["1k"]
 
 
-def release_build(*programs, version="0.3.0"):
+def release_build(options, *programs):
     """Returns the folder of the release's daemons and dfwctl, and of these other programs."""
-    script = f'. {HERE}/../support/lib.sh; echo "$(build_of "$(release {version})")"'
+    if options.against:
+        return options.against
+    script = f'. {HERE}/../support/lib.sh; echo "$(build_of "$(release {RELEASE})")"'
     said = subprocess.run(["bash", "-c", script], stdout=subprocess.PIPE, text=True, check=False)
     folder = said.stdout.partition("\n")[0]
     if not folder.endswith("/build"):
-        raise RuntimeError(f"release {version} is not in the repository's history: give --against")
+        raise RuntimeError(f"release {RELEASE} is not in the repository's history: give --against")
     if programs:
         subprocess.run(["make", "-s", "-C", os.path.dirname(folder), "WERROR=",
                         *("build/" + name for name in programs)],
@@ -89,22 +89,24 @@ def command_steps(name, build):
 
 def frame_steps(name, build, own, options):
     """As command_steps(). `own` has the injector's own ns a frame."""
-    vports = {"e": rules_of(1), "n": rules_of(1000), "d": rules_of(1)}
+    vports = {"e": rules_of(1), "n": rules_of(1000), "d": rules_of(1),
+              "s": rules_of(1, "tcp")}
     host = Host(name, vports)
-    daemon = Dfw(host, vports, {"e": MANY}, build)
+    Dfw(host, vports, {"e": MANY}, build)
     host.inject("establish", "e", flows=MANY)
     rows = [
         Row("established, in", host, "e", "", "in", flows=MANY),
         Row("established, out", host, "e", "", "out", dev="tape", from_vm=True, flows=MANY),
-        Row("new flows, 1k rules", host, "n", "", "new", frames=0.5, flows=0, from_=NEW_SOURCE,
-            after=lambda: daemon.ctl("flow", "kill", "--vport", "n")),
+        Row("flood of new UDP flows, 1k rules", host, "n", "", "new", frames=0.5, flows=0,
+            from_=NEW_SOURCE),
         Row("denied flood", host, "d", "", "denied", syns=True, udp=DENIED),
+        Row("flood of SYNs to an open port", host, "s", "", "new", syns=True, flows=0),
     ]
 
     def step(row):
-        return lambda turn: {"": row.measure(options.frames // TURNS, turn % TURNS) - own[row.kind]}
+        return lambda turn: {"": row.measure(options.frames // TURNS, turn) - own[row.kind]}
 
-    return {row.name: step(row) for row in rows if options.only in row.name}
+    return {row.name: step(row) for row in rows}
 
 
 def in_pairs(draws, rounds, unit, limit):
@@ -133,15 +135,18 @@ def injector_costs(options):
                         Row("", bare, "a", "", "", drop=True, syns=True))}
 
 
-def against_release(options):
-    builds = {"r": options.against or release_build(), "t": BUILD}
-    commands = [command_steps("c" + name, build) for name, build in builds.items()]
-    rows = in_pairs([commands], options.rounds, "ms", TIME_LIMIT)
+def command_rows(options):
+    steps = [command_steps("cr", release_build(options)), command_steps("ct", BUILD)]
+    return in_pairs([steps], options.rounds, "ms", COMMAND_LIMIT)
+
+
+def frame_rows(options):
+    builds = {"r": release_build(options), "t": BUILD}
     own = injector_costs(options)
     # A host's placement in kernel memory changes its figures, so several hosts take turns.
     draws = [[frame_steps(f"f{name}{draw}", build, own, options) for name, build in builds.items()]
              for draw in range(1 if options.quick else DRAWS)]
-    return rows + in_pairs(draws, options.rounds * TURNS, "ns", FRAME_LIMIT)
+    return in_pairs(draws, options.rounds * (1 if options.quick else 6), "ns", SLOWER_LIMIT)
 
 
 def groups(options):

@@ -1,16 +1,16 @@
 # SPDX-License-Identifier: GPL-2.0
 """The classifier on the ClassBench sets in DFW_CLASSBENCH: its time, also in turns with DPDK's, and
-the memory of its tables against release 0.3.0."""
+the memory of its tables against the release."""
 import glob
 import json
 import os
 import statistics
 import struct
 import subprocess
-from changes import MEMORY_LIMIT, release_build
+from changes import release_build
 from frames import progress
 from place import BUILD, ROOT, Dfw, Host
-from report import given_up
+from report import MEMORY_LIMIT, given_up, release_row
 
 
 def classify(path, *words):
@@ -51,12 +51,12 @@ def table_kib(daemon, policy):
 
 def memory_row(paths, options):
     daemons = [Dfw(Host(name, ["a"]), {}, build=build)
-               for name, build in (("kr", options.against or release_build()), ("kt", BUILD))]
+               for name, build in (("kr", release_build(options)), ("kt", BUILD))]
     pairs = [[table_kib(daemon, policy) for daemon in daemons]
              for policy in (classify(path, "--policy") for path in paths)]
     then, now = (statistics.geometric_mean(side) for side in zip(*pairs))
-    return {"name": f"classifier, tables, mean of {len(paths)} sets", "unit": "KiB",
-            "limit": MEMORY_LIMIT, "release": then, "figure": now, "ratio": now / then}
+    return release_row(f"classifier, tables, mean of {len(paths)} sets", now, then, "KiB",
+                       MEMORY_LIMIT)
 
 
 def dpdk_rows(figures):

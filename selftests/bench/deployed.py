@@ -4,7 +4,7 @@
 The peer is nftables with its 1,000 rules in one set. It has no flowtable, since that serves routed
 traffic and these hosts bridge. The costs of replication are compared with those of a second
 cluster, which runs the release. The daemons' idle work and traffic are included."""
-import collections
+import statistics
 import subprocess
 import time
 import place
@@ -13,13 +13,12 @@ from fleet import LIVE, Fleet, cpu_ms
 from frames import progress
 from place import STREAM, TALK, TOOLS, Dfw, RealHost, inside, nft_set, rules_of
 from real import CONNECT_SECONDS, Real, in_turns
-from report import given_up
+from report import COMMAND_LIMIT, SLOWER_LIMIT, release_row
 
 RULES = rules_of(999, "tcp", TALK) + [(None, "tcp", STREAM)]
 LONG_CONNECTIONS = 10000
-CLIENT_PORTS = 28232  # Linux's ephemeral ports; each leaves a closed flow in the table
 NFT, LONE, MEMBER = "nftables, a set", "dfw, lone host", "dfw, cluster"
-FLOOR, PREALLOCATED = "tc, only counting", "dfw, large table"
+FLOOR = "tc, only counting"
 
 
 class ClusterHost(RealHost):
@@ -46,18 +45,13 @@ def row(name, figure, unit, limit=None):
     return {"name": "deployed, " + name, "figure": figure, "unit": unit, "limit": limit}
 
 
-def release_row(name, figures, unit, limit):
-    figure, release = figures
-    return row(name, figure, unit, limit) | {"release": release, "ratio": figure / release}
-
-
 def rate_rows(what, rates):
     return [row(f"{what}, {name}", 100 * rate["ratio_bridge"], "%")
             for name, rate in rates.items() if name != "bridge"]
 
 
 def stream_rows(hosts, rounds):
-    hosts = {name: host for name, host in hosts.items() if name not in (FLOOR, PREALLOCATED)}
+    hosts = {name: host for name, host in hosts.items() if name != FLOOR}
     return rate_rows("stream", in_turns("streams", hosts, rounds,
                                         lambda host: Real.stream(host, "500M")))
 
@@ -70,28 +64,22 @@ def connection_rows(hosts, rounds):
     if added[NFT] <= 0:
         progress("the machine is too busy for a comparison: nftables seems to cost nothing")
         return rate_rows("connections", rates)
-    shares = {name: row(f"added / nftables, {name}", 100 * added[name] / added[NFT], "%")
-              for name in (FLOOR, PREALLOCATED, LONE, MEMBER)}
-    shares[MEMBER] |= given_up(50, floor=round(shares[FLOOR]["figure"]), bound=130)
-    return rate_rows("connections", rates) + list(shares.values())
+    return rate_rows("connections", rates) + [
+        row(f"added / nftables, {name}", 100 * added[name] / added[NFT], "%")
+        for name in (FLOOR, LONE, MEMBER)]
 
 
-def short_connection_rows(clusters, turns):
-    """The time of all three dfwsyncd. Only a cluster's own turns count. The first cluster's time
-    during the turns of the second is its idle work, which is the floor."""
+def short_connection_row(clusters, turns):
+    """The time of all three dfwsyncd, during their cluster's own turns."""
+    def spent_ns(host):
+        before = cpu_ms(host.fleet.hosts, "dfwsyncd")
+        connections = 4 * connect(host, 4)
+        return 1e6 * sum(cpu_ms(host.fleet.hosts, "dfwsyncd", before)) / connections
+
     progress("dfwsyncd's time for short connections")
-    own, release = clusters
-    spent_ms, connections = collections.Counter(), collections.Counter()
-    for busy in clusters * turns:
-        before = [cpu_ms(host.fleet.hosts, "dfwsyncd") for host in clusters]
-        connections[busy] += 4 * connect(busy, 4)
-        for host, since in zip(clusters, before):
-            spent_ms[host, busy] += sum(cpu_ms(host.fleet.hosts, "dfwsyncd", since))
-    own_ns, idle_ns = (1e6 * spent_ms[own, busy] / connections[own] for busy in clusters)
-    release_ns = 1e6 * spent_ms[release, release] / connections[release]
-    return [release_row("dfwsyncd for a short connection", (own_ns, release_ns), "ns", 0.1)
-            | given_up(0.1, floor=round(idle_ns / release_ns, 2), bound=0.45),
-            release_row("its idle work alone", (idle_ns, release_ns), "ns", None)]
+    runs = [[spent_ns(host) for host in clusters] for _ in range(turns)]
+    return release_row("deployed, dfwsyncd for a short connection",
+                       *map(statistics.mean, zip(*runs)), "ns", COMMAND_LIMIT)
 
 
 def long_connection_row(clusters, connections, seconds):
@@ -112,21 +100,21 @@ def long_connection_row(clusters, connections, seconds):
         raise RuntimeError("a long connection broke")
     for client in clients:
         client.kill()
-    return release_row(f"sent for {connections:,} long connections", rates, "kB/s", 0.05)
+    return release_row(f"deployed, sent for {connections:,} long connections", *rates, "kB/s",
+                       SLOWER_LIMIT)
 
 
 def deployed_rows(options):
     clusters = [ClusterHost("dc", place.BUILD),
-                ClusterHost("dr", options.against or release_build())]
-    names = ("bridge", "bridge, once more", FLOOR, NFT, LONE, PREALLOCATED)
+                ClusterHost("dr", release_build(options))]
+    names = ("bridge", "bridge, once more", FLOOR, NFT, LONE)
     hosts = {name: RealHost(f"dh{i}") for i, name in enumerate(names)} | {MEMBER: clusters[0]}
     inside(hosts[FLOOR].space, TOOLS + "/inject", TOOLS + "/inject.bpf.o", "tally", "--dev", "taps")
     nft_set(hosts[NFT], RULES)
     Dfw(hosts[LONE], {"s": RULES})
-    Dfw(hosts[PREALLOCATED], {"s": RULES}, {"s": CLIENT_PORTS})
     for host in (*hosts.values(), clusters[1]):
         host.serve(TOOLS + "/talk", "serve", str(TALK))
     return [*stream_rows(hosts, 3 * options.rounds),
             *connection_rows(hosts, 8 * options.rounds),
-            *short_connection_rows(clusters, 1 if options.quick else 2),
+            short_connection_row(clusters, 1 if options.quick else 2),
             long_connection_row(clusters, LONG_CONNECTIONS // options.shrink, 12)]

@@ -21,6 +21,7 @@ import time
 import place
 from changes import release_build
 from frames import progress
+from report import COMMAND_LIMIT as LIMIT
 
 ROWS = ("idle", "changes", "large", "starts")
 LIVE = 10      # vports of each host that get packets
@@ -31,7 +32,6 @@ QUIET = 4000   # bytes a second: a host that sends less has no rumours left
 PATIENCE = 120
 UNPACED = 10   # so many hosts are set up without pauses
 AT_REST = 12   # seconds until dfwd has read its new vports back
-LIMIT = 1.5    # against the release; a fleet's figures vary by a third from run to run
 # The UDP port that an address reaches, by the role of its vport. None: it has no vport.
 PORTS = {"red": 7001, "blue": 7002, None: 7003}
 TUNSETIFF, TUNSETPERSIST, TAP = 0x400454CA, 0x400454CB, 0x1002
@@ -180,6 +180,10 @@ class Member:
         frame = target.mac + source.mac + b"\x08\0" + head + struct.pack(
             "!H4s4sHHHHQ", checksum, source.ip, target.ip, 1024 + serial % 60000, PORTS[role], 16,
             0, serial)
+        return self.delivers(target, frame)
+
+    def delivers(self, target, frame):
+        """Does the frame reach the VM of that vport?"""
         try:
             self.wire.sendto(frame, (target.device, 0))
             while os.read(self.taps[target.number], 2048) != frame:
@@ -226,7 +230,7 @@ def enforced(wanted):
 class Fleet:
     """A cluster. The last `stopped` vports of each host have no device yet."""
 
-    def __init__(self, name, build, hosts, vports, stopped=0, hook="clsact", live=None):
+    def __init__(self, name, build, hosts, vports, stopped=0, hook="clsact", live=None, replicas=1):
         progress(f"a fleet of {vports:,} vports on {hosts} hosts")
         self.name, self.build, self.switch = name, build, f"{place.ID}{name}s"
         self.size, self.turns, self.hook = vports, itertools.count(), hook
@@ -238,7 +242,7 @@ class Fleet:
                                        range(hosts)))
         self.stopped = [host.vports[-1 - i] for i in range(stopped) for host in self.hosts]
         self.add_neighbours()
-        self.join()
+        self.join(replicas)
         self.fill()
 
     def add_neighbours(self):
@@ -260,9 +264,10 @@ class Fleet:
                 break
         progress(f"host {host.name} {news}")
 
-    def join(self):
+    def join(self, replicas):
         first = self.hosts[0]
-        first.ctl("cluster", "init", "--name", first.name, "--address", first.address)
+        first.ctl("cluster", "init", "--name", first.name, "--address", first.address,
+                  "--replicas", str(replicas))
         for host in self.hosts[1:]:
             invitation = host.file("invitation", first.ctl("cluster", "invite", host.name))
             host.ctl("cluster", "join", invitation, "--address", host.address)
@@ -383,7 +388,7 @@ def row(name, figure, unit, limit=None, release=None):
 
 def against_release(options, wanted, changes):
     vports = max(2000 // options.shrink, 5 * LIVE)
-    old = Fleet("o", options.against or release_build(), 5, vports)
+    old = Fleet("o", release_build(options), 5, vports)
     new = Fleet("n", place.BUILD, 5, vports)
     # With tcx, an idle dfwd does the same work for any number of vports from 64 on.
     lone = [Fleet("x", place.BUILD, 1, min(vports, 100), hook="auto")] if "idle" in wanted else []

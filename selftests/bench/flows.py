@@ -1,89 +1,93 @@
 # SPDX-License-Identifier: GPL-2.0
-"""Rows of large flow tables, in turns with release 0.3.0: a frame's time, a flow's memory."""
+"""Rows of flow tables, against the release: a frame's time among a million flows, and the memory of
+a flow and of an idle vport."""
+import glob
 import json
-import os
+import subprocess
 import time
-from changes import MEMORY_LIMIT, in_pairs, release_build
+from changes import in_pairs, release_build
 from frames import FLOWS, progress
-from place import BUILD, PINS, Dfw, Host, rules_of, sh
-from real import memlock, of_flows
+from place import BUILD, Dfw, Host, rules_of
+from report import SLOWER_LIMIT, release_row
 
-# A large table's place in memory changes its time by a tenth.
-TIME_LIMIT = 1.15
-V4_KEY, FLOW = 16, 104  # bytes: the smallest key, and struct dfw_flow
 ROUNDS = 31           # many short rounds: a difference from the bridge has the noise of both
 STREAM_SECONDS = 2.1  # a UDP flow becomes a stream with its first packet after this time
-SWEPT_SECONDS = 20    # dfwd has freed the empty pages of half-open flows by then
-
-# vport: (its row, its flows). The vports in SIZED have a `flow-table` that is made for their flows.
-TABLES = {"k": ("100k flows", FLOWS["100k"]), "m": ("1M flows", FLOWS["1M"]),
-          "d": ("50k flows, default profile", 50000)}
-SIZED = ("k", "m")
+IDLE_VPORTS = 64
+IDLE_LIMIT = 2560     # KiB
 
 
-class Tables:
-    """A host of one build, with a vport for each table."""
+def locked_bytes(daemon, vport):
+    """The memory that the kernel charges for the vport's maps."""
+    total = 0
+    for pin in glob.glob(f"/sys/fs/bpf/dfw/{daemon.instance}/vports/{vport}/*"):
+        shown = subprocess.run(["bpftool", "-j", "map", "show", "pinned", pin],
+                               capture_output=True, text=True, check=False)
+        if shown.returncode == 0:  # else the pin is no map
+            total += json.loads(shown.stdout)["bytes_memlock"]
+    return total
 
-    def __init__(self, name, build, vports):
-        self.host = Host(name, vports)
-        self.daemon = Dfw(self.host, {vport: rules_of(1) for vport in vports},
-                          {vport: TABLES[vport][1] for vport in vports if vport in SIZED}, build)
 
-    def fill(self, vport):
-        progress(f"host {self.host.name}, {TABLES[vport][0]}")
-        self.host.inject("establish", vport, flows=TABLES[vport][1])
+def kernel_kib():
+    """Unlike locked_bytes(), this includes the caches of the kernel's allocators."""
+    time.sleep(1)  # replaced maps are freed after a grace period
+    with open("/proc/meminfo", encoding="ascii") as file:
+        return sum(int(line.split()[1]) for line in file
+                   if line.startswith(("SUnreclaim:", "VmallocUsed:", "Percpu:")))
 
-    def send(self, vport, frames, turn=0):
+
+def idle_kib(name, build):
+    """Returns the locked memory of an idle vport, and the kernel's growth for one."""
+    daemon = Dfw(Host(name, ["a"]), {"a": rules_of(200)}, build=build)
+    before = kernel_kib()
+    for i in range(IDLE_VPORTS):
+        daemon.ctl("vport", "add", f"p{i}", "--dev", f"none{i}", "--mac", f"02:00:00:01:00:{i:02x}")
+    return locked_bytes(daemon, "a") / 1024, (kernel_kib() - before) / IDLE_VPORTS
+
+
+def idle_rows(options):
+    progress("idle vports")
+    release, own = idle_kib("ir", release_build(options)), idle_kib("it", BUILD)
+    rows = []
+    for name, kib, release_kib in zip(("its maps", "the kernel's growth"), own, release):
+        rows += [{"name": f"idle vport, {name}", "figure": kib, "unit": "KiB", "limit": IDLE_LIMIT},
+                 release_row(f"idle vport, {name}", kib, release_kib, "KiB", None)]
+    return rows
+
+
+class Table:
+    """A host with one vport, whose profile differs from the default in limits and timeouts."""
+
+    def __init__(self, name, build, flows):
+        progress(f"host {name}, {flows:,} flows")
+        self.host, self.flows = Host(name, ["a"]), flows
+        self.daemon = Dfw(self.host, {"a": rules_of(1)}, {"a": flows}, build)
+        self.host.inject("establish", "a", flows=flows)
+
+    def send(self, frames, turn=0):
         """Returns the ns of a frame. Each turn goes on with other flows."""
-        return self.host.inject("measure", vport, flows=TABLES[vport][1], frames=frames,
+        return self.host.inject("measure", "a", flows=self.flows, frames=frames,
                                 begin=turn * frames)[0]
 
-    def bytes_a_flow(self, vport):
-        alive = json.loads(self.daemon.ctl("-j", "vport", "show", vport))["flows"]
-        return of_flows(f"/sys/fs/bpf/dfw/{self.daemon.instance}/vports/{vport}") / alive
+    def bytes_a_flow(self):
+        alive = json.loads(self.daemon.ctl("-j", "vport", "show", "a"))["flows"]
+        if alive < 0.99 * self.flows:
+            raise RuntimeError(f"host {self.host.name} has only {alive} of {self.flows} flows")
+        return locked_bytes(self.daemon, "a") / alive
 
 
-def bare_hash(flows=130000):
-    """The bytes of a flow in a full hash map of the kernel that holds IPv4 only."""
-    sh(f"bpftool map create {PINS}/bare type hash key {V4_KEY} value {FLOW} entries {flows} "
-       "name bare")
-    size = memlock(PINS)["bare"]
-    os.unlink(PINS + "/bare")
-    return size / flows
-
-
-def memory_row(when, then, now):
-    return {"name": f"memory of a flow, of 100k, {when}", "unit": "B", "release": then,
-            "figure": now, "ratio": now / then,
-            "limit": MEMORY_LIMIT}
-
-
-def against_release(options):
-    vports = [vport for vport, (name, _) in TABLES.items() if options.only in name or vport == "k"]
-    pair = [Tables("lr", options.against or release_build(), vports), Tables("lt", BUILD, vports)]
-    bare, frames, filled = Host("lb", ["a"]), options.frames // 4, []
-    for vport in sorted(vports, key=lambda vport: vport not in SIZED):
-        for tables in pair:
-            tables.fill(vport)
-            if vport == "k":
-                filled.append(tables.bytes_a_flow(vport))
-                swept = time.monotonic() + SWEPT_SECONDS
+def table_rows(options):
+    size = "100k" if options.quick else "1M"
+    tables = [Table("lr", release_build(options), FLOWS[size]), Table("lt", BUILD, FLOWS[size])]
+    bare, frames = Host("lb", ["a"]), options.frames // 4
     time.sleep(STREAM_SECONDS)
-    for vport in vports:
-        for tables in pair:
-            # Flows whose number is no power of two are met by chance.
-            tables.send(vport, TABLES[vport][1] * (1 if vport in SIZED else 6))
+    for table in tables:
+        table.send(table.flows)
+    release_bytes, own_bytes = (table.bytes_a_flow() for table in tables)
 
-    def step(tables, vport):
-        return lambda turn: {"": tables.send(vport, frames, turn) -
+    def step(table):
+        return lambda turn: {"": table.send(frames, turn) -
                              bare.inject("measure", "a", flows=FLOWS["1k"], frames=frames)[0]}
 
-    steps = [{f"above the bridge, {TABLES[vport][0]}": step(tables, vport) for vport in vports}
-             for tables in pair]
-    rows = in_pairs([steps], ROUNDS, "ns", TIME_LIMIT)
-    floor = bare_hash()
-    time.sleep(max(0, swept - time.monotonic()))
-    return rows + [{"name": "memory of a flow in a bare hash map, IPv4 only", "unit": "B",
-                    "figure": floor, "limit": None},
-                   memory_row("just filled", *filled),
-                   memory_row("at rest", *(tables.bytes_a_flow("k") for tables in pair))]
+    steps = [{f"added to a frame, {size} flows": step(table)} for table in tables]
+    return [*in_pairs([steps], options.rounds if options.quick else ROUNDS, "ns", SLOWER_LIMIT),
+            release_row(f"memory of a flow, of {size}", own_bytes, release_bytes, "B", None)]

@@ -3,7 +3,7 @@
 import statistics
 import subprocess
 import sys
-from place import CLONES, Dfw, Host, nft, rules_of, sh, ID, OUTSIDE
+from place import CLONES, Dfw, Host, nft, rules_of, sh
 
 FLOWS = {"1": 1, "1k": 1 << 10, "100k": 1 << 17, "1M": 1 << 20}   # powers of two: see inject.bpf.c
 RULES = {"1": 1, "10": 10, "100": 100, "1k": 1000, "10k": 10000}
@@ -34,7 +34,7 @@ class Row:
     def measure(self, frames, round_number):
         count = max(200, int(frames * self.share))
         options = dict(self.options)
-        if options.get("flows") == 0 and "syns" not in options:
+        if options.get("flows") == 0:
             options["begin"] = round_number * 400000
         host = self.hosts[self.turn % len(self.hosts)]
         self.turn += 1

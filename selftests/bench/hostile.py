@@ -9,7 +9,7 @@ from lists import megabytes
 from place import Dfw, Host, rules_of
 
 QUARANTINE_LIMIT = 2  # times its usual time
-RANGES_LIMIT = 113    # MiB: a tenth of what release 0.3.0 needs
+RANGES_LIMIT = 113    # MiB
 
 
 def write_policy(daemon, lines):

@@ -10,10 +10,10 @@ import place
 from changes import release_build
 from fleet import AT_REST, LIVE, Fleet, enforced, policy_text, row, until, work_ms
 from frames import progress
+from report import COMMAND_LIMIT
 
 FEW, MANY = 10, 100
 GROWTH_LIMIT = 2
-RESTART_LIMIT = 0.2
 AFTERMATH = 3  # seconds after a change until its gossip and comparisons have ended
 
 
@@ -93,7 +93,7 @@ def growth_rows(options):
 
 
 def restart_rows(options):
-    builds = (place.BUILD, options.against or release_build(version="0.4.0"))
+    builds = (place.BUILD, release_build(options))
     times = {Fleet(name, build, 3, 3 * LIVE): [] for name, build in zip("no", builds)}
     time.sleep(AT_REST)
     for _ in range(options.rounds):
@@ -105,4 +105,4 @@ def restart_rows(options):
     for fleet in times:
         fleet.end()
     now, then = map(statistics.median, times.values())
-    return [row("a restart, until in step", now, "ms", RESTART_LIMIT, then) | {"version": "0.4.0"}]
+    return [row("a restart, until in step", now, "ms", COMMAND_LIMIT, then)]

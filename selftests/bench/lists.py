@@ -1,14 +1,14 @@
 # SPDX-License-Identifier: GPL-2.0
-"""Rows of a list of a million blocked addresses, in turns with nftables and release 0.3.0."""
+"""Rows of a list of a million blocked addresses, in turns with nftables and the release."""
 import json
 import random
 import socket
 import statistics
 import time
-from changes import MEMORY_LIMIT, release_build, timed
+from changes import release_build, timed
 from frames import progress
 from place import Dfw, Host, inside
-from report import given_up
+from report import MEMORY_LIMIT, given_up, release_row
 
 ADDRESSES = 1000000
 DIFFER = ADDRESSES // 100
@@ -85,7 +85,7 @@ def one_round(daemon, bare, files, turn):
 
 def lists(options):
     daemon, bare = (Dfw(Host(name, ["a"]), {}) for name in ("ll", "lb"))
-    release = Dfw(Host("lr", ["a"]), {}, build=options.against or release_build())
+    release = Dfw(Host("lr", ["a"]), {}, build=release_build(options))
     files = write_lists(daemon.work)
     changes(release, {"added": ADDRESSES}, "block", "--file", files[0])
     time.sleep(SETTLE_S)
@@ -103,8 +103,7 @@ def lists(options):
         return statistics.median(100 * got[key] / got[of] for got in rounds)
 
     memory = max(got["memory"] for got in rounds)
-    return [{"name": "list, memory of dfwd", "unit": "MB", "figure": memory, "release": then,
-             "ratio": memory / then, "limit": MEMORY_LIMIT},
+    return [release_row("list, memory of dfwd", memory, then, "MB", MEMORY_LIMIT),
             {"name": "list, block --replace / block --file", "figure": percent("replace", "load"),
              "unit": "%", **given_up(20, floor=14, bound=33)}] + [
         {"name": "list, " + name, "figure": figure, "unit": unit, "limit": limit}

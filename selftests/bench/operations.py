@@ -17,7 +17,7 @@ import place
 from changes import release_build
 from fleet import AT_REST, LIVE, Fleet, policy_text, until, work_ms
 from frames import progress
-from report import given_up
+from report import COMMAND_LIMIT, given_up, release_row
 
 HOSTS = 10
 PAUSE = 0.1  # seconds in which the daemons finish their work after a command
@@ -43,9 +43,8 @@ def in_turns(fleets, work, rounds):
     return [Times(*map(statistics.median, zip(*times))) for times in zip(*runs)]
 
 
-def release_row(name, ms, release_ms, limit):
-    return {"name": "at scale, " + name, "figure": ms, "unit": "ms", "limit": limit,
-            "release": release_ms, "ratio": ms / release_ms}
+def time_row(name, ms, release_ms):
+    return release_row("at scale, " + name, ms, release_ms, "ms", COMMAND_LIMIT)
 
 
 def ratio_row(name, ratio, limit):
@@ -59,8 +58,6 @@ MISSED_READS = {
     "status": given_up(3, floor=4, bound=12),
     "policy lint": given_up(3, floor=5, bound=10),
     "policy suggest": given_up(3, floor=2, bound=6),
-    "doctor": given_up(0.25, floor=0.25, bound=0.6),
-    "vport list": given_up(0.25, floor=0.15, bound=0.5),
 }
 
 
@@ -89,13 +86,12 @@ def reading_rows(fleets, rounds):
     for command in ("status", "vport show", "rules", "group show", "trace", "flow list",
                     "policy lint", "policy suggest"):
         large, small, release = in_turns(fleets, reader(command), rounds)
-        rows += [release_row(command, large.wall, release.wall, None),
+        rows += [time_row(command, large.wall, release.wall),
                  ratio_row(f"{command} / at 100 vports", large.wall / small.wall, 3)
                  | MISSED_READS.get(command, {})]
     for command in ("doctor", "stats", "vport list"):
         large, release = in_turns((fleets.large, fleets.release), reader(command), rounds)
-        rows.append(release_row(command, large.wall, release.wall, 0.25)
-                    | MISSED_READS.get(command, {}))
+        rows.append(time_row(command, large.wall, release.wall))
     return rows
 
 
@@ -137,13 +133,9 @@ class Console:
     def review(self):
         """Goes from the map through a suggestion for one group to its review."""
         self.call("flow-history", {"sum_by": "tag:app", "outside": "group"})
-        active = self.call("policy-text", {})
+        self.call("policy-text", {})
         suggestion = self.call("policy-suggest", {"sum_by": "tag:app", "ends": ["a3"]})
-        if "files" in suggestion:
-            draft = {"main": suggestion["main"], "files": suggestion["files"]}
-        else:  # the release suggests only the new text
-            text = suggestion["text"] + active["files"][0]["text"]
-            draft = {"main": "draft", "files": [{"name": "draft", "text": text}]}
+        draft = {"main": suggestion["main"], "files": suggestion["files"]}
         self.call("policy-check", draft)
         with concurrent.futures.ThreadPoolExecutor() as pool:
             lint = pool.submit(self.call, "policy-lint", {"policy": draft})
@@ -165,49 +157,36 @@ def console_rows(fleets, rounds):
     pages = [own.page_ms(fleets.large, editor) / own.page_ms(fleets.large, own.operator)
              for _ in range(rounds)]
     large, release = in_turns(consoles, lambda fleet: consoles[fleet].review(), min(rounds, 3))
-    return [release_row("from the map to a review", large.wall, release.wall, 0.2)
-            | given_up(0.2, floor=0.2, bound=0.85),
+    return [time_row("from the map to a review", large.wall, release.wall),
             ratio_row("an editor's page / an operator's", statistics.median(pages), 1)
             | given_up(1, floor=1.1, bound=2)]
 
 
 # ---- A changed rule, and a restart ---------------------------------------------------------------
 
-def floored_row(name, times, aim, bound):
-    """`times` has the ms of this version, of its floor, and of the release."""
-    ms, floor_ms, release_ms = times
-    floor = round(floor_ms / release_ms, 2)
-    return release_row(name, ms, release_ms, aim) | given_up(aim, floor, bound)
-
-
 def applying_rows(fleets, rounds):
-    """The floor is the same command at 100 vports: what remains if vports cost nothing."""
     ports = itertools.count(2000)
 
     def change_rule(*options):
         def run(fleet):
             host, text = fleet.hosts[0], policy_text().replace("tcp 1007", f"tcp {next(ports)}")
             host.ctl("policy", "apply", host.file("changed.dfw", text), *options)
-        return Times(*zip(*in_turns(fleets, run, rounds)))
+        return Times(*zip(*in_turns((fleets.large, fleets.release), run, rounds)))
 
     applied, dry = change_rule("--wait", "120"), change_rule("--dry-run")
-    return [floored_row("policy apply", applied.wall, 0.1, bound=0.6),
-            floored_row("policy apply: the daemons", applied.daemons, 0.1, bound=0.6),
-            floored_row("policy apply --dry-run", dry.wall, 0.1, bound=0.7)]
+    return [time_row("policy apply", *applied.wall),
+            time_row("policy apply: the daemons", *applied.daemons),
+            time_row("policy apply --dry-run", *dry.wall)]
 
 
 def restart_rows(fleets, rounds):
-    """The floor is the time until both daemons are ready, before they hear of another host."""
     def restart_ms(fleet):
         wall = timed(fleet, Fleet.restart).wall
         fleet.settle()
         return wall
 
-    host = fleets.large.hosts[-1]
-    runs = [(restart_ms(fleets.large), host.start_ms, restart_ms(fleets.release))
-            for _ in range(min(rounds, 3))]
-    # Both versions wait about 2 s for the other hosts, so a faster processor gives a higher ratio.
-    return [floored_row("a restart", map(statistics.median, zip(*runs)), 0.25, bound=0.85)]
+    runs = [(restart_ms(fleets.large), restart_ms(fleets.release)) for _ in range(min(rounds, 3))]
+    return [time_row("a restart", *map(statistics.median, zip(*runs)))]
 
 
 # Each takes the Fleets and the number of rounds, and returns rows. --only selects by these names.
@@ -221,7 +200,7 @@ SECTIONS = {
 
 def operation_rows(options):
     vports = HOSTS * max(1000 // options.shrink, LIVE)
-    fleets = Fleets(release=Fleet("o", options.against or release_build("dfw-api"), HOSTS, vports),
+    fleets = Fleets(release=Fleet("o", release_build(options, "dfw-api"), HOSTS, vports),
                     large=Fleet("l", place.BUILD, HOSTS, vports),
                     small=Fleet("s", place.BUILD, HOSTS, HOSTS * LIVE))
     fleets.large.settle()

@@ -248,7 +248,7 @@ table inet fw {{
 
 class Dfw:
     """A dfwd of its own instance in a host's namespace, with a policy. `rules`: {vport: its rules}.
-    `deep`: {vport: flows} for vports with many flows. `build`: the folder of dfwd and dfwctl."""
+    `deep`: {vport: flows} for vports with lasting flows. `build`: the programs' folder."""
 
     def __init__(self, host, rules, deep=None, build=BUILD):
         self.host, self.instance, self.deep, self.build = host, ID + host.name, deep or {}, build
@@ -292,15 +292,10 @@ class Dfw:
 
     def policy_file(self, rules):
         text = []
-        for flows in sorted(
-            set(self.deep.values())
-        ):  # an eighth more room than flows, as dfw-policy(5) says
-            text += [
-                f"profile deep-{flows} {{",
-                "    max-flows 2097152",
-                "    max-half-open 65536",
-                f"    flow-table {max(1792, flows * 9 // 8)}",
-            ]
+        for flows in sorted(set(self.deep.values())):
+            text += [f"profile deep-{flows} {{", f"    max-flows {max(65536, 2 * flows)}"]
+            if flows > 65536:  # see CHUNK in inject.c
+                text.append("    max-half-open 65536")
             text += [
                 f"    timeout {state} 600s" for state in ("udp-new", "udp-replied", "udp-stream")
             ] + ["}"]

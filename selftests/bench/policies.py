@@ -15,7 +15,7 @@ import time
 import place
 from changes import release_build
 from fleet import Member, until, work_ms
-from report import given_up
+from report import COMMAND_LIMIT, release_row
 
 NAMESPACE = "many"
 PAUSE = 0.3  # seconds in which the daemons finish their work after a change
@@ -138,12 +138,9 @@ class Node:
 
 
 def kubernetes_rows(options):
-    """The floor is dfwd's share: what remains if the follower costs nothing."""
     size = max(1000 // options.shrink, 1)
-    release_folder = options.against or release_build("dfw-cni", "dfw-follow")
+    release_folder = release_build(options, "dfw-cni", "dfw-follow")
     nodes = Node("n", place.BUILD, size), Node("o", release_folder, size)
     runs = [[node.change(1000 + turn) for node in nodes] for turn in range(options.rounds)]
     figure, release = (statistics.median(map(sum, of_node)) for of_node in zip(*runs))
-    floor = statistics.median(dfwd for (dfwd, _), _ in runs) / release
-    return [{"name": "Kubernetes, one of many policies", "figure": figure, "unit": "ms",
-             "release": release, "ratio": figure / release} | given_up(0.2, round(floor, 2), 1.3)]
+    return [release_row("Kubernetes, one of many policies", figure, release, "ms", COMMAND_LIMIT)]

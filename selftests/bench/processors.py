@@ -1,14 +1,15 @@
 # SPDX-License-Identifier: GPL-2.0
-"""The kernel memory of an idle vport on a host with many processors, against release 0.3.0.
+"""The kernel memory of an idle vport on a host with many processors, against the release.
 
 The kernel reserves per-CPU memory for each possible processor. So a guest with two processors and
 empty sockets for the others has the memory of a large host. processors.guest runs in it."""
 import os
 import subprocess
 import tempfile
-from changes import MEMORY_LIMIT, release_build
+from changes import release_build
 from frames import progress
 from place import BUILD, HERE
+from report import release_row
 
 GUEST = HERE + "/../support/qemu/guest.sh"
 PROCESSORS = 192
@@ -40,7 +41,7 @@ def processors(options):
     progress(f"a guest with {PROCESSORS} possible processors")
     # Percpu grows in steps of about 1 MiB, so few vports would give a coarse figure.
     vports = 40 if options.quick else 120
-    builds = {"release": options.against or release_build(), "tree": BUILD}
+    builds = {"release": release_build(options), "tree": BUILD}
     kib = {name: {} for name in builds}
     for words in console_of(builds, vports):
         if words[:1] == ["memory"]:
@@ -50,6 +51,4 @@ def processors(options):
     for name, kinds in kib.items():
         progress(name + "".join(f"  {kind} {amount:.0f} KiB" for kind, amount in kinds.items()))
     then, now = (sum(kinds.values()) for kinds in kib.values())
-    return [{"name": f"idle vport, 200 rules, {PROCESSORS} processors", "unit": "KiB",
-             "release": then, "figure": now, "ratio": now / then,
-             "limit": MEMORY_LIMIT}]
+    return [release_row(f"idle vport, 200 rules, {PROCESSORS} processors", now, then, "KiB", None)]

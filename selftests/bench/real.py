@@ -1,13 +1,10 @@
 # SPDX-License-Identifier: GPL-2.0
-"""Rows with real ends: TCP connections a second, a TCP stream, request and response; and the costs
-of a flow and a vport."""
-import glob
+"""Rows with real ends: TCP connections a second, a TCP stream, request and response."""
 import json
-import os
 import statistics
 import subprocess
-from frames import FLOWS, progress
-from place import Dfw, Host, RealHost, nft, rules_of, sh, inside, STREAM, TALK, TOOLS
+from frames import progress
+from place import Dfw, RealHost, nft, rules_of, sh, inside, STREAM, TALK, TOOLS
 
 STREAM_HOSTS = ["bridge", "bridge, once more", "tc, only counting", "nft, 1 rules", "dfw, 1 rules"]
 STREAM_ROUNDS, STREAM_BYTES = 30, "2G"
@@ -120,49 +117,3 @@ class Real:
             "latency": self.latency(),
             "connections": self.connections(),
         }
-
-
-def memlock(folder):
-    """Bytes of kernel memory of the maps pinned in a folder, by name."""
-    found = {}
-    for path in glob.glob(folder + "/*"):
-        if os.path.basename(path).startswith("link_"):
-            continue
-        done = subprocess.run(
-            ["bpftool", "-j", "map", "show", "pinned", path], capture_output=True, text=True
-        )
-        if done.returncode == 0:
-            found[os.path.basename(path)] = json.loads(done.stdout).get("bytes_memlock", 0)
-    return found
-
-
-def of_flows(folder):
-    """Bytes of kernel memory for confirmed flows: their table and its overflow map."""
-    maps = memlock(folder)
-    return maps["flows"] + maps["more_flows"]
-
-
-def slab():
-    """Bytes in the kernel's slabs and per-CPU areas."""
-    with open("/proc/meminfo", encoding="ascii") as file:
-        info = {line.split(":")[0]: int(line.split()[1]) * 1024 for line in file}
-    return info["Slab"] + info.get("Percpu", 0)
-
-
-def costs(options):
-    """Memory of a flow and of a vport."""
-    progress("memory")
-    flows = FLOWS["100k"] if options.quick else 2 * FLOWS["1M"]
-    host = Host("mm", ["m", "n"])
-    daemon = Dfw(host, {"m": rules_of(1), "n": rules_of(1)}, {"m": flows})
-    folder = f"/sys/fs/bpf/dfw/{daemon.instance}/vports/"
-    before = of_flows(folder + "m")
-    before_slab = slab()
-    host.inject("establish", "m", flows=flows)
-    after, after_slab = of_flows(folder + "m"), slab()
-    alive = json.loads(daemon.ctl("-j", "vport", "show", "m"))["flows"]
-    # The map's preallocated pages count as memory of the flows, too.
-    out = {"flows": alive, "bytes_a_flow_maps": round(after / alive, 1),
-           "bytes_a_flow_slab": round((after_slab - before_slab + before) / alive, 1),
-           "bytes_a_vport": sum(memlock(folder + "n").values())}
-    return out

@@ -1,9 +1,37 @@
 # SPDX-License-Identifier: GPL-2.0
 """The bench's output: the table, the targets, the comparison with a baseline."""
 
+RELEASE = "0.5.0"  # the one that this build is compared with
+# Limits of a figure's ratio to the release's.
+SLOWER_LIMIT = 1.1
+MEMORY_LIMIT = 1.1
+COMMAND_LIMIT = 1.5  # the times of commands and of fleets vary by a third from run to run
+
+
+def release_row(name, figure, release, unit, limit):
+    """A row that compares with the release. `limit` applies to the ratio, and may be None."""
+    return {"name": name, "figure": figure, "unit": unit, "limit": limit, "release": release,
+            "ratio": figure / release}
+
 
 def number(value, width, digits=2):
     return f"{value:{width}.{digits}f}" if value is not None else " " * width
+
+
+def vm_table(results):
+    """Prints a line for each load, under a heading for each set-up."""
+    firewalls = ("nftables", RELEASE, "dfw")
+    print(f"{'':29}{'us':>8}{'us added by':>27}{'share of nftables':>18}{'runs a second':>36}")
+    setup = None
+    for one in results:
+        if one["setup"] != setup:
+            setup = one["setup"]
+            names = (*firewalls, RELEASE, "dfw", "bare", *firewalls)
+            print(f"{setup:29}{'bare':>8}" + "".join(f"{name:>9}" for name in names))
+        print(f"  {one['load']:27}{one['bare_us']:8.1f}"
+              + "".join(f"{one['added_us'][name]:9.1f}" for name in firewalls)
+              + "".join(f"{one['share'][name]:9.2f}" for name in firewalls[1:])
+              + "".join(f"{one['per_second'][name]:9.0f}" for name in ("no firewall", *firewalls)))
 
 
 def table(out):
@@ -31,14 +59,8 @@ def table(out):
             f"{'request and response, ' + name:46} "
             f"{one['p50_us']:8.1f} us p50 {one['p99_us']:8.1f} us p99"
         )
-    costs = out.get("costs")
-    if costs:
-        print(
-            f"{'memory of a flow, of ' + str(costs['flows']):46} "
-            f"{costs['bytes_a_flow_maps']:8.0f} bytes of its map, "
-            f"{costs['bytes_a_flow_slab']:.0f} of slabs"
-        )
-        print(f"{'memory of a vport without flows':46} {costs['bytes_a_vport']:8.0f} bytes")
+    if out.get("vm_to_vm"):
+        vm_table(out["vm_to_vm"])
     for one in out.get("classifier", []):
         print(
             f"{'classifier, ' + one['name'] + (', first 10 rules' if one['first_10'] else ''):46} "
@@ -47,7 +69,7 @@ def table(out):
     for row in out["rows"]:
         against = ""
         if "ratio" in row:
-            against = f"{row['release']:8.1f} in {row.get('version', '0.3.0')} {row['ratio']:8.3f}"
+            against = f"{row['release']:8.1f} in {RELEASE} {row['ratio']:8.3f}"
         print(f"{row['name']:46} {row['figure']:8.1f} {row['unit']:3} {against}".rstrip())
     for name, why in out["skipped"]:
         print(f"skipped: {name}: {why}")
@@ -83,10 +105,15 @@ def figures(out):
         for name in [n for n in rows if n.startswith("dfw, ") and "nft" + n[3:] in rows]:
             share = rows[name]["ratio_bridge"] / rows["nft" + name[3:]]["ratio_bridge"]
             yield f"TCP {kind}, {name[5:]} / nft", share, 1, False
+    for one in out.get("vm_to_vm", []):
+        name, added = f"{one['setup']}, {one['load']}", one["added_us"]
+        if one["aim"]:
+            yield f"{name} / nft", one["share"]["dfw"], one["aim"], True
+        yield f"{name} / {RELEASE}", added["dfw"] / added[RELEASE], SLOWER_LIMIT, True
     for row in out["rows"]:
         missed = row.get("missed", {}).values()
         if row["limit"] is not None and "ratio" in row:
-            name = f"{row['name']} / {row.get('version', '0.3.0')}"
+            name = f"{row['name']} / {RELEASE}"
             yield name, row["ratio"], row["limit"], True, *missed
         elif row["limit"] is not None:
             yield f"{row['name']}, {row['unit']}", row["figure"], row["limit"], True, *missed

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0
-"""The cost of `mirror` and `inspect`: for flows without these clauses, in turns with the release
-before them, and for streams that go to Debian 13's Suricata with the shipped settings.
+"""The cost of `mirror` and `inspect`: for flows without these clauses, in turns with the release,
+and for streams that go to Debian 13's Suricata with the shipped settings.
 
 A stream is a download of 128 MiB. One thread plays both ends, and shares a processor with Suricata.
 A figure is the processor time of these two, of dfwd and of the kernel's deferred work. Suricata has
@@ -11,13 +11,12 @@ import statistics
 import subprocess
 import time
 from changes import MANY, cpu_seconds, in_pairs, injector_costs, process_seconds, release_build
-from frames import NEW_SOURCE, TURNS, Row, progress
+from frames import DRAWS, NEW_SOURCE, TURNS, Row, progress
 from place import (BUILD, CHILDREN, HERE, ROOT, TALK, TOOLS, UDP, Dfw, Host, RealHost, clear_away,
                    inside, sh)
+from report import SLOWER_LIMIT
 
-RELEASE = "0.4.0"
-FRAME_LIMIT, MIRROR_LIMIT, FIRST_LIMIT = 1.01, 2, 0.1
-DRAWS = 7  # hosts of each build: more than elsewhere, since the limit is a hundredth
+MIRROR_LIMIT, FIRST_LIMIT = 2, 0.1
 MIB = 1 << 20
 STREAM_BYTES = 128 * MIB
 SHIPPED = ROOT + "/contrib/suricata"
@@ -43,17 +42,17 @@ def apply(daemon, rules):
 
 # The vports for established and for new flows. Only the last two have the rule `other`.
 KINDS = {"no rule steers": ("e", "n"), "another steers": ("se", "sn")}
-FRAME_RULES = """other: allow in service tcp 80 applied-to vport "s*" {clauses}
+FRAME_RULES = """other: allow in service tcp 80 applied-to vport "s*" mirror ids inspect ips
 measured: allow in service udp {port}
 """
 
 
-def frame_steps(name, build, clauses, own, options):
+def frame_steps(name, build, own, options):
     """Returns {row: a function of the round's number}, for a new host."""
     host = Host(name, [vport for vports in KINDS.values() for vport in vports])
     make_devices(host)
     daemon = Dfw(host, {}, {established: MANY for established, _ in KINDS.values()}, build)
-    apply(daemon, FRAME_RULES.format(clauses=clauses, port=UDP))
+    apply(daemon, FRAME_RULES.format(port=UDP))
     rows = []
     for kind, (established, new) in KINDS.items():
         host.inject("establish", established, flows=MANY)
@@ -72,13 +71,12 @@ def frame_steps(name, build, clauses, own, options):
 
 
 def frame_rows(options):
-    release = options.against or release_build(version=RELEASE)
+    release = release_build(options)
     own = injector_costs(options)
-    draws = [(frame_steps(f"sr{draw}", release, "", own, options),
-              frame_steps(f"st{draw}", BUILD, "mirror ids inspect ips", own, options))
+    draws = [(frame_steps(f"sr{draw}", release, own, options),
+              frame_steps(f"st{draw}", BUILD, own, options))
              for draw in range(1 if options.quick else DRAWS)]
-    rows = in_pairs(draws, options.rounds * TURNS, "ns", FRAME_LIMIT)
-    return [row | {"version": RELEASE} for row in rows]
+    return in_pairs(draws, options.rounds * TURNS, "ns", SLOWER_LIMIT)
 
 
 # ---- streams -------------------------------------------------------------------------------------
@@ -139,8 +137,8 @@ class Way:
     def measure(self):
         """Returns the ms of processor time for a stream."""
         before = self.seconds_beside()
-        ns = float(sh(f"taskset -c 0 {TOOLS}/both_ends download {self.host.ip('s')} {TALK} 1 "
-                      f"{self.per_turn} /run/netns/{self.host.wire} /run/netns/{self.host.vm}"))
+        ns = float(sh(f"{TOOLS}/both_ends download 1 {self.per_turn} "
+                      f"{self.host.wire},{self.host.vm}"))
         time.sleep(0.1)  # Suricata reads the rest of its ring
         self.streams += self.per_turn
         return ns / 1e6 + 1000 * (self.seconds_beside() - before) / self.per_turn

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0
-"""Rows of a cluster member with many UDP flows, against release 0.4.0.
+"""Rows of a cluster member with many UDP flows, against the release.
 
 Each build has a cluster of three hosts. The VMs of one host keep streams in use, in one cluster
 after the other, since one sender cannot serve both. Then those of both ask queries from new ports.
@@ -13,9 +13,8 @@ import fleet
 import place
 from changes import release_build
 from frames import progress
-from report import given_up
+from report import COMMAND_LIMIT, MEMORY_LIMIT, SLOWER_LIMIT, release_row
 
-RELEASE = "0.4.0"
 VMS = 100
 FLOWS_OF_VM = 2000
 STREAM_SECONDS = 10  # between two uses of a stream
@@ -71,9 +70,9 @@ def resident(cluster):
     return pages * resource.getpagesize()
 
 
-def listing_ms(cluster, flows, *options):
+def listing_ms(cluster, flows):
     before = sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2])
-    if cluster.hosts[0].ctl("flow", "list", *options).count("udp-stream") != flows:
+    if cluster.hosts[0].ctl("flow", "list").count("udp-stream") != flows:
         raise RuntimeError("flow list: streams are missing")
     return 1000 * (sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2]) - before)
 
@@ -86,27 +85,20 @@ def set_profile(clusters, settings):
 
 def row(name, figures, unit, limit=None):
     old, new = figures
-    return {"name": "UDP, " + name, "figure": new, "unit": unit, "limit": limit, "release": old,
-            "ratio": new / old, "version": RELEASE}
+    return release_row("UDP, " + name, new, old, unit, limit)
 
 
-def floored_row(name, figures, unit, aim, floor, bound):
-    """A row whose aim is out of reach. `floor` is in the row's unit."""
-    result = row(name, figures, unit)
-    return result | given_up(aim, round(floor / result["release"], 3), bound)
+def own_row(name, figures, unit, limit):
+    """For a figure near 0, whose ratio to the release's means nothing."""
+    return {"name": "UDP, " + name, "figure": figures[-1], "unit": unit, "limit": limit}
 
 
 def listing_row(clusters, flows):
-    """The floor is a listing that matches no flow: it reads the tables, and prints nothing."""
-    turns = [[*(listing_ms(cluster, flows) for cluster in clusters),
-              listing_ms(clusters[-1], 0, "--port", "1")] for _ in range(3)]
-    *figures, floor = map(statistics.median, zip(*turns))
-    return floored_row("flow list, processor", figures, "ms", 0.1, floor, bound=0.35)
+    turns = [[listing_ms(cluster, flows) for cluster in clusters] for _ in range(3)]
+    return row("flow list, processor", map(statistics.median, zip(*turns)), "ms", COMMAND_LIMIT)
 
 
 def stream_rows(clusters, flows):
-    """The floor of dfwsyncd's time is its idle work."""
-    idle = spent(clusters, lambda: time.sleep(IDLE_SECONDS / 2))
     empty = [resident(cluster) for cluster in clusters]
 
     def memory():
@@ -123,20 +115,18 @@ def stream_rows(clusters, flows):
     progress(f"{flows:,} UDP streams")
     costs = [cost(cluster) for cluster in clusters]
     rows = [row("a stream is used every", [one["seconds"] / STREAM_ROUNDS for one in costs], "s"),
-            floored_row(f"{flows:,} streams: dfwsyncd", rates(costs, "dfwsyncd"), "ms/s", 0.05,
-                        rates(idle, "dfwsyncd")[-1], bound=0.09),
-            row(f"{flows:,} streams: bytes", rates(costs, "bytes"), "B/s", 0.1),
-            row("dfwsyncd's memory for a stream", memory(), "B", 0.25),
+            row(f"{flows:,} streams: dfwsyncd", rates(costs, "dfwsyncd"), "ms/s", SLOWER_LIMIT),
+            row(f"{flows:,} streams: bytes", rates(costs, "bytes"), "B/s", SLOWER_LIMIT),
+            row("dfwsyncd's memory for a stream", memory(), "B", MEMORY_LIMIT),
             listing_row(clusters, flows)]
     set_profile(clusters, "timeout udp-stream 1s")
     time.sleep(20)
-    rows.append(row("memory for a stream that has expired", memory(), "B", 0.025))
+    rows.append(own_row("memory for a stream that has expired", memory(), "B", 16))
     set_profile(clusters, "")
     return rows
 
 
 def query_rows(clusters, flows):
-    """The floor of the daemons' time is dfwd's share: what remains if replication costs nothing."""
     progress(f"{flows // QUERY_SECONDS:,} UDP queries a second")
     time.sleep(fleet.AT_REST)
     idle = spent(clusters, lambda: time.sleep(IDLE_SECONDS))
@@ -146,15 +136,14 @@ def query_rows(clusters, flows):
         return [sum(work[name] - rest[name] * work["seconds"] / rest["seconds"] for name in names)
                 * factor / flows for rest, work in zip(idle, busy)]
 
-    return [floored_row("a query: both daemons", each(1000, "dfwd", "dfwsyncd"), "us", 0.02,
-                        each(1000, "dfwd")[-1], bound=0.06),
-            row("a query: dfwsyncd", each(1000, "dfwsyncd"), "us", 0.02),
-            row("a query: bytes", each(1, "bytes"), "B", 0.02)]
+    return [row("a query: both daemons", each(1000, "dfwd", "dfwsyncd"), "us", COMMAND_LIMIT),
+            own_row("a query: dfwsyncd", each(1000, "dfwsyncd"), "us", 1.5),
+            own_row("a query: bytes", each(1, "bytes"), "B", 5)]
 
 
 def udp_rows(options):
     vms = max(VMS // options.shrink, fleet.LIVE)
-    builds = {"o": options.against or release_build(version=RELEASE), "n": place.BUILD}
+    builds = {"o": release_build(options), "n": place.BUILD}
     clusters = [fleet.Fleet(name, build, 3, 3 * vms, hook="auto", live=vms)
                 for name, build in builds.items()]
     time.sleep(35)  # the flows of the set-up expire

@@ -1,74 +1,143 @@
 # SPDX-License-Identifier: GPL-2.0
-"""Rows of traffic between two VMs of one host, as a follower sets it up: both have vports, the
-bridge is guarded, and the host has a vport. The peer is nftables with its rules in one set.
+"""What a firewall adds to the loads that guests make, on bridged and on routed hosts.
 
-One pinned thread plays both ends. A figure is the median, over many short rounds, of the processor
-time that a firewall adds to that of a bare bridge."""
+dfw has its guard and the default settings. nftables has the same 1,000 rules in one set, and on a
+routed host it needs no br_netfilter. One pinned thread plays both ends (both_ends.c). A figure is
+the median, over many short rounds, of the processor time that a firewall adds to a bare host's."""
+import collections
 import statistics
-from deployed import CLIENT_PORTS, RULES
+from changes import release_build
 from frames import progress
-from place import BUILD, OUTSIDE, TALK, TOOLS, Dfw, RealHost, clear_away, nft_set, sh
-from report import given_up
+from place import (BUILD, ID, TALK, TOOLS, Dfw, Host, clear_away, inside, nft_set, rules_of, sh,
+                   space_make)
+from report import RELEASE, SLOWER_LIMIT, release_row
 
-BRIDGE, NFT, DFW = "no firewall", "nftables", "dfw"
-# For each load of both_ends.c: how often it runs in a round, its aim, and the bound that guards
-# its present figure. The last two are percentages of what nftables adds.
-LOADS = {"request": (300, 40, 85), "stream": (200, 40, 95), "connection": (300, 70, 100)}
-UNGUARDED = "unguarded"
-# A firewall's time depends by a tenth on where the kernel happens to put its code and tables. So
-# the rounds come from several sets of new hosts.
-SETUPS = 5
+BARE, NFT, DFW = "no firewall", "nftables", "dfw"
+RULES = rules_of(999, "tcp", TALK) + [(None, "udp", TALK)]
+LOADS = {"rising": "connection, rising ports", "scattered": "connection, scattered ports",
+         "query": "UDP query", "request": "request among 1,024"}
+WARM_UP = 20000  # runs that fill the tables with finished flows
+TIMES = 300      # runs in a turn
+
+# `remote`: the clients are behind an uplink, and have no vport. `pairs`: of a client and a server.
+Setup = collections.namedtuple("Setup", "routed remote pairs ipv6 threads",
+                               defaults=(False, False, 1, False, 1))
+# For each set-up, the aims of the loads, as shares of what nftables adds.
+SETUPS = {
+    "bridged, both VMs here": (Setup(), (0.5, 0.6, 0.75, 0.55)),
+    "routed, one VM here": (Setup(routed=True, remote=True), (0.8,) * len(LOADS)),
+    "routed, both VMs here": (Setup(routed=True), (None,) * len(LOADS)),
+}
 
 
-def host_with_dfw(name, build, guarded=True):
-    host = RealHost(name)
-    dfw = Dfw(host, {"s": RULES}, build=build)
-    dfw.ctl("vport", "add", "c", "--dev", "up0", "--mac", OUTSIDE, "--ip", "10.98.0.254")
-    sh(f"ip -n {host.space} addr add 10.98.0.200/24 dev br0")
-    dfw.ctl("vport", "add", "hv", "--type", "host", "--confirm", "0")
-    if guarded:
-        dfw.ctl("bridge", "guard", "br0")
-    return host
+class VmHost(Host):
+    """A host with pairs of VMs, whose addresses are those that both_ends.c expects."""
+
+    def __init__(self, name, setup):
+        self.name, self.space, self.setup = name, ID + name, setup
+        self.vports = {}  # with_dfw() adds the guests itself, since they have several addresses
+        self.guests, self.vm_spaces = {}, []
+        space_make(self.space)
+        self.bridge()
+        inside(self.space, "sysctl", "-qw", f"net.ipv4.ip_forward={setup.routed:d}")
+        for pair in range(setup.pairs):
+            self.add_vm(f"c{pair}", 97, pair, 4)
+            self.add_vm(f"s{pair}", 98, pair, setup.threads)
+        if setup.remote:
+            self.guests = {vm: guest for vm, guest in self.guests.items() if vm.startswith("s")}
+
+    def add_vm(self, vm, net, pair, nr_addresses):
+        space, mac = self.space + vm, f"02:00:00:00:{net}:{pair:02x}"
+        prefix = f"fd00:{net}:{pair}::" if self.setup.ipv6 else f"10.{net}.{pair}."
+        addresses = [f"{prefix}{i + 1}" for i in range(nr_addresses)]
+        self.guests[vm] = mac, addresses
+        self.vm_spaces.append(space)
+        space_make(space)
+        self.veth("tap" + vm, space, "eth0", mac)
+        # Connections in TIME_WAIT would use up the ports.
+        inside(space, "sysctl", "-qw", "net.ipv4.tcp_max_tw_buckets=0",
+               f"net.ipv6.conf.eth0.disable_ipv6={not self.setup.ipv6:d}")
+        if self.setup.ipv6:
+            size, route = "64 nodad", "fd00::/16 dev eth0"
+        elif self.setup.routed:
+            size, route = "24", f"10.96.0.0/14 via {prefix}254"
+            sh(f"ip -n {self.space} -batch -",
+               f"link set tap{vm} nomaster\naddr add {prefix}254/24 dev tap{vm}\n")
+        else:
+            size, route = "24", "10.96.0.0/14 dev eth0"
+        lines = [f"addr add {address}/{size} dev eth0" for address in addresses]
+        sh(f"ip -n {space} -batch -", "\n".join([*lines, "link set eth0 up", f"route add {route}"]))
+
+    def with_nftables(self):
+        nft_set(self, RULES)
+        return self
+
+    def with_dfw(self, build):
+        daemon = Dfw(self, {}, build=build)
+        with open(daemon.work + "/loads.dfw", "w", encoding="ascii") as file:
+            file.write("default in drop\ndefault out allow\n")
+            for i, (source, protocol, port) in enumerate(RULES):
+                if source and self.setup.ipv6:
+                    source = f"fd00:1:{i:x}::/48"
+                file.write(f"r{i}: allow in from {source or 'any'} service {protocol} {port}\n")
+        daemon.ctl("policy", "apply", file.name)
+        for vm, (mac, addresses) in self.guests.items():
+            daemon.ctl("vport", "add", vm, "--dev", "tap" + vm, "--mac", mac,
+                       *(word for address in addresses for word in ("--ip", address)))
+        guard = ["routed", "guard", "tap*"] if self.setup.routed else ["bridge", "guard", "br0"]
+        daemon.ctl(*guard, *(["--trust", "tapc*"] if self.setup.remote else []))
+        return self
+
+
+def new_hosts(setup, options):
+    return {BARE: VmHost("vb", setup),
+            RELEASE: VmHost("vr", setup).with_dfw(release_build(options)),
+            DFW: VmHost("vd", setup).with_dfw(BUILD)}
 
 
 def play(load, hosts, rounds, times):
     """Returns {name of a host: ns} for each round."""
-    spaces = " ".join(f"/run/netns/{host.wire} /run/netns/{host.vm}" for host in hosts.values())
-    said = sh(f"taskset -c 0 {TOOLS}/both_ends {load} {hosts[BRIDGE].ip('s')} {TALK} "
-              f"{rounds} {times} {spaces}")
+    setup = hosts[BARE].setup
+    spaces = " ".join(",".join(host.vm_spaces) for host in hosts.values())
+    said = sh(f"chrt -f 1 {TOOLS}/both_ends {'-6' if setup.ipv6 else ''} -t {setup.threads} "
+              f"{load} {rounds} {times} {spaces}")
     return [dict(zip(hosts, map(float, line.split()))) for line in said.splitlines()]
 
 
-def load_rows(load, rounds):
-    def row(name, figure, unit):
-        return {"name": f"VM to VM, {load}, {name}", "figure": figure, "unit": unit, "limit": None}
-
-    _, aim, bound = LOADS[load]
-    hosts = list(rounds[0])
-    added = {name: statistics.median(ns[name] - ns[BRIDGE] for ns in rounds) for name in hosts}
-    shares = {name: row(f"{name} / nftables", 100 * added[name] / added[NFT], "%")
-              for name in hosts if name not in (BRIDGE, NFT)}
-    shares[DFW] |= given_up(aim, floor=round(shares[UNGUARDED]["figure"]), bound=bound)
-    return [row(BRIDGE, statistics.median(ns[BRIDGE] for ns in rounds), "ns"),
-            *(row(f"{name} adds", added[name], "ns") for name in (NFT, DFW)), *shares.values()]
+def measure(load, hosts, options):
+    """Returns the us of a run on the bare host, and {firewall: the us that it adds}."""
+    warm_up = TIMES if options.quick or load == "request" else WARM_UP
+    play(load, hosts, 10, warm_up // 10 // hosts[BARE].setup.threads)
+    rounds = play(load, hosts, options.rounds * (2 if options.quick else 9), TIMES)
+    added = {name: statistics.median(ns[name] - ns[BARE] for ns in rounds) / 1000
+             for name in hosts if name != BARE}
+    return statistics.median(ns[BARE] for ns in rounds) / 1000, added
 
 
-def new_hosts(options):
-    hosts = {BRIDGE: RealHost("vb"), NFT: RealHost("vn"), DFW: host_with_dfw("vd", BUILD),
-             UNGUARDED: host_with_dfw("vu", BUILD, guarded=False)}
-    if options.against:
-        hosts["other build"] = host_with_dfw("vo", options.against)
-    nft_set(hosts[NFT], RULES)
-    play("connection", hosts, 1, CLIENT_PORTS)  # fills the tables with closed connections
-    return hosts
+def vm_to_vm(options):
+    """Each load gets new hosts, whose tables have only its own flows."""
+    results = []
+    for name, (setup, aims) in SETUPS.items():
+        for load, aim in zip(LOADS, aims):
+            if options.only not in f"{name}, {LOADS[load]}":
+                continue
+            progress(f"{name}, {LOADS[load]}")
+            hosts = new_hosts(setup, options) | {NFT: VmHost("vn", setup).with_nftables()}
+            bare, added = measure(load, hosts, options)
+            clear_away()
+            results.append({
+                "setup": name, "load": LOADS[load], "aim": aim, "bare_us": bare, "added_us": added,
+                "share": {one: added[one] / added[NFT] for one in (RELEASE, DFW)},
+                "per_second": {one: 1e6 / (bare + us) for one, us in ({BARE: 0} | added).items()}})
+    return {"vm_to_vm": results}
 
 
-def vm_to_vm_rows(options):
-    rounds = {load: [] for load in LOADS}
-    for setup in range(1 if options.quick else SETUPS):
-        progress(f"VM to VM, set-up {setup + 1}")
-        hosts = new_hosts(options)
-        for load, (times, _, _) in LOADS.items():
-            rounds[load] += play(load, hosts, 12 * options.rounds, times)
-        clear_away()
-    return [row for load in LOADS for row in load_rows(load, rounds[load])]
+def release_rows(name, setup, options):
+    """Rows of the time that dfw adds in a further set-up, against the release."""
+    hosts, rows = new_hosts(setup, options), []
+    for load in ("request", "query", "scattered"):  # the later ones leave more flows behind
+        progress(f"{name}, {LOADS[load]}")
+        _, added = measure(load, hosts, options)
+        rows.append(release_row(f"{name}, {LOADS[load]}", added[DFW], added[RELEASE], "us",
+                                SLOWER_LIMIT))
+    return rows

@@ -16,8 +16,11 @@ has_rows() {
         grep -q "^$row  *-\?[0-9]" "$TMP/rows" || because "no figure for $row" || return 1
     done
 }
-it "the bench measures commands, starts and frames in turns with another build" \
-    has_rows release "vport add" "a restart" "policy apply, 200 rules" "established, in"
+it "the bench measures commands and starts in turns with another build" \
+    has_rows commands "vport add" "a restart" "policy apply, 200 rules"
+it "the bench measures what must not get slower" has_rows release "idle vport, its maps" \
+    {IPv6,"24 VMs","2 processors"}", UDP query" "added to a frame, 100k flows" "denied flood" \
+    "daemons at rest, 24 idle VMs" "a migration, start and activate"
 it "the bench measures changes of a group" has_rows groups "group, pings lost meanwhile"
 it "the bench measures a small fleet" has_rows "fleet --shrink 50 --changes 6" \
     "fleet, idle with 10 vports, sent" "fleet, idle with 50 vports on tcx, dfwd" \
@@ -37,14 +40,12 @@ it "the bench measures a member of a cluster" has_rows "deployed --shrink 20" \
     "deployed, connections, dfw, cluster" "deployed, dfwsyncd for a short connection" \
     "deployed, sent for 500 long connections"
 it "the bench measures traffic from VM to VM" has_rows vm-to-vm \
-    "VM to VM, "{connection,request,stream}", dfw / nftables"
+    "  connection, "{rising,scattered}" ports" "  UDP query" "  request among 1,024"
 it "the bench measures UDP queries in a cluster" has_rows "udp --shrink 10 --only queries" \
     "UDP, a query: both daemons" "UDP, a query: bytes"
 it "the bench measures networks" has_rows networks "1,000 networks / none, new flows"
 it "the bench measures mirrors and inspection, with Suricata" has_rows steering \
     {"no rule","another"}" steers, established, in" "a stream, mirrored / plain" \
     "a stream, first 1M / NFQUEUE"
-it "the bench measures a large table of flows" has_rows "flows --only 100k" \
-    "above the bridge, 100k flows" "memory of a flow, of 100k, at rest"
 it "the bench measures packets beside the flow log and the API" has_rows history \
     "with history and API, established, 1k flows" "with history and API, a new flow"
