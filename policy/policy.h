@@ -298,6 +298,13 @@ static inline bool network_is_in(const char *name, const char *outer)
 	return strncmp(name, outer, length) == 0 && (!name[length] || name[length] == '/');
 }
 
+/* The network default/ZONE:NAME is the network ZONE/NAME, routed to the default address space.
+ * Selectors know it by the latter name, so that rules stay valid when a zone is joined or
+ * separated. Returns the name for selectors, which is in `buffer` only for such a network. */
+const char *network_selected_as(const char *name, struct policy_network *buffer);
+/* Whether a selector or a filter with this pattern means the network. */
+bool network_is_selected(const char *name, const char *pattern);
+
 /* A vport on any host. */
 struct policy_vport {
 	const char *name;

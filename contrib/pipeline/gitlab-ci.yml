@@ -8,6 +8,7 @@ test:
   script:
     - dfwctl policy fmt --check site.dfw
     - dfwctl policy check site.dfw
+    # With --strict, an unproven assertion fails the job, too.
     - dfwctl policy test site.dfw --vports vports
 
 # Runs on an operator host. The apply tests the assertions again, with the real vports and with the

@@ -438,7 +438,10 @@ const struct command policy_lint_command = {
 		"resolver: it has host names, but no rule names a resolver for a vport.\n"
 		"tenant: a rule or a tier rests on a tag, a label, a name or a DNS answer that a "
 		"tenant of Proxmox VE or Kubernetes controls. no-address: a drop or reject rule "
-		"selects a peer that has no known address; each such vport is named once.\n"
+		"selects a peer that has no known address; each such vport is named once. "
+		"bypass: a later rule allows, uninspected, the traffic of an `inspect` rule to "
+		"addresses that a VM's vport does not list.\n"
+		"Blocks and quarantines are left out. "
 		"A stopped VM counts as running, but a rule is not called never, shadowed or "
 		"redundant if it matters while that VM's addresses are ambiguous.",
 	.operation = "policy-lint",

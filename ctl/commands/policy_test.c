@@ -46,13 +46,18 @@ static enum exit_status run_policy_test(const struct invocation *call)
 	list_for_each (result, &results) {
 		if (!call->json)
 			puts(assertion_result_text(&arena, result));
+		if (result->outcome == ASSERTION_UNPROVEN && !given(call, "--strict"))
+			continue;
 		if (result->outcome != ASSERTION_HOLDS)
 			status = EXIT_FAILED;
 	}
 	return status;
 }
 
-static const struct option_spec policy_test_options[] = {VPORTS_OPTION};
+static const struct option_spec policy_test_options[] = {
+	VPORTS_OPTION,
+	{.name = "--strict", .help = "also exit with 1 if an assertion is unproven"},
+};
 
 const struct command policy_test_command = {
 	.name = "policy test",
@@ -63,7 +68,8 @@ const struct command policy_test_command = {
 		 .completion = COMPLETE_FILE,
 		 .optional = true},
 	OPTIONS(policy_test_options),
-	.details = "Exits with 1 if an assertion is broken, describes no packet, or cannot be "
+	.details = "An assertion holds, is broken, or is unproven for a reason that is printed. "
+		   "Exits with 1 if one is broken, describes no packet, or cannot be "
 		   "checked; see ASSERTIONS in dfw-policy(5). With a file and --vports it needs "
 		   "neither dfwd nor privileges, and leaves out the parts of tenants and "
 		   "followers, and the members that groups get at run time.",
@@ -105,6 +111,9 @@ enum exit_status trace_by_policy(const struct invocation *call, const char *serv
 	if (results.nr < 2 || results.items[results.nr - 1].outcome == ASSERTION_EMPTY)
 		return input_error("trace: no vport sends or receives a packet %s", traffic);
 	results = (struct assertion_result_list){&results.items[results.nr - 2], .nr = 2};
+	if (!results.items[0].packet && !results.items[1].packet &&
+	    results.items[1].outcome == ASSERTION_UNPROVEN)
+		return input_error("trace: %s", results.items[1].text);
 	list_for_each (result, &results) {
 		if (result->outcome == ASSERTION_UNKNOWN)
 			return command_error("trace: %s", result->text);

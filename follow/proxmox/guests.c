@@ -393,7 +393,8 @@ static void add_nic(const struct guest_reader *reader, unsigned int nic, const c
 					     guest->id, nic),
 		.settings.macs = strings_of(arena, mac),
 		.settings.ips = read_addresses(reader, nic, net, mac),
-		.settings.networks = strings_of(arena, dict_get(&cluster->sdn->networks, bridge)),
+		.settings.networks =
+			strings_of(arena, pve_vnet_network(arena, cluster->sdn, bridge)),
 		.settings.tags = tags.tags,
 		.settings.profile = cluster->profile,
 	};

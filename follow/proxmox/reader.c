@@ -207,7 +207,8 @@ static const struct pve_sdn *read_sdn(struct pass *pass)
 	const char *ipam = shared_text(pass, "sdn/pve-ipam-state.json");
 
 	return pve_sdn(&pass->scratch.arena, running,
-		       import_text(&pass->scratch, "%s\n%s", vnets, subnets), ipam);
+		       import_text(&pass->scratch, "%s\n%s", vnets, subnets), ipam,
+		       follow_setting(pass->pve->follow, "separate-zones", NULL));
 }
 
 /* Reads the lines "pool:NAME:COMMENT:ID,ID:..." of user.cfg. A nested pool, "A/B", counts as A. */
@@ -512,6 +513,16 @@ static void put_address_warning(struct pass *pass)
 	follow_put(follow, "permissions", &object);
 }
 
+static void put_zone_warning(struct pass *pass)
+{
+	struct follow_object object = {};
+
+	if (!pass->cluster.sdn->warning)
+		return;
+	strings_add(&pass->scratch.arena, &object.warnings, pass->cluster.sdn->warning);
+	follow_put(pass->pve->follow, "sdn", &object);
+}
+
 static int put_objects(struct pve *pve)
 {
 	_cleanup_(end_pass) struct pass pass = {.pve = pve};
@@ -532,6 +543,7 @@ static int put_objects(struct pve *pve)
 	}
 	put_guards(pve->follow);
 	put_address_warning(&pass);
+	put_zone_warning(&pass);
 	follow_sweep(pve->follow);
 	return 0;
 }
@@ -646,7 +658,8 @@ static const struct platform_firewall own_firewall = {
 
 const struct follow_reader proxmox_follower = {
 	.name = "proxmox",
-	.settings = "folder node rules profile max-nics max-pool-guests addresses inspector",
+	.settings = "folder node rules profile max-nics max-pool-guests addresses inspector "
+		    "separate-zones",
 	.same_on_all_hosts = true,
 	.open = pve_open,
 	.read = pve_read,

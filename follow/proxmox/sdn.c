@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Reads Proxmox VE's SDN configuration. Each VNet becomes a dfw network "ZONE/VNET", and different
- * zones may use the same addresses. The subnets and the IPAM yield the IP sets that rules refer to
- * as "+sdn/NAME". */
+/* Reads Proxmox VE's SDN configuration. Each VNet becomes a dfw network. Zones are usually routed
+ * to each other, so they share the default address space unless they are separate. The subnets and
+ * the IPAM yield the IP sets that rules refer to as "+sdn/NAME". */
 #include "addr.h"
 #include "pve.h"
 
@@ -17,6 +17,12 @@ struct section_dict {
 	DICT_OF(struct section);
 };
 
+struct zone_subnet {
+	const char *zone;
+	struct dfw_addr address;
+	uint32_t bits;
+};
+
 struct sdn_reader {
 	struct arena *arena;
 	struct firewall *scratch;
@@ -24,6 +30,7 @@ struct sdn_reader {
 	struct section_dict vnets;
 	struct section_dict subnets;
 	struct string_lists sets; /* the lines of each IP set, by its name */
+	LIST_OF(struct zone_subnet) zone_subnets;
 };
 
 /* Reads sections such as "vnet: v1\n\tzone z1". */
@@ -107,11 +114,16 @@ static void add_subnet(struct sdn_reader *reader, const char *id, const struct s
 {
 	struct arena *arena = reader->arena;
 	const char *vnet = string_or(subnet->vnet, ""), *prefix = prefix_in_id(arena, id);
+	const struct section *owner = dict_get(&reader->vnets, vnet);
 	struct dfw_addr address;
 	uint32_t bits;
 
-	if (prefix_parse(prefix, &address, &bits) == 0)
+	if (prefix_parse(prefix, &address, &bits) == 0) {
 		strings_add(arena, string_lists_at(&reader->sdn->subnets, vnet), prefix);
+		if (owner && owner->zone)
+			*list_push(arena, &reader->zone_subnets) =
+				(struct zone_subnet){owner->zone, address, bits};
+	}
 	add_to_set(reader, vnet, "all", prefix);
 	add_to_set(reader, vnet, "gateway", subnet->gateway);
 	add_to_set(reader, vnet, "no-gateway", prefix);
@@ -123,6 +135,66 @@ static void add_subnet(struct sdn_reader *reader, const char *id, const struct s
 
 		add_to_set(reader, vnet, "dhcp", arena_printf(arena, "%s-%s", first, last));
 	}
+}
+
+/* Orders by address, and puts a subnet before those within it. */
+static int compare_subnets(const void *a, const void *b)
+{
+	const struct zone_subnet *left = a, *right = b;
+	const int order = memcmp(&left->address, &right->address, sizeof(left->address));
+
+	if (order)
+		return order;
+	return COMPARE(left->bits, right->bits);
+}
+
+/* Zones with the same addresses cannot be routed to each other, and in one address space their
+ * guests would take each other's addresses away. */
+static void separate_overlapping_zones(struct sdn_reader *reader)
+{
+	const struct zone_subnet *outer = NULL;
+	struct pve_sdn *sdn = reader->sdn;
+	struct string_list zones = {};
+
+	list_sort(&reader->zone_subnets, compare_subnets);
+	list_for_each (subnet, &reader->zone_subnets) {
+		if (!outer || !prefix_has(&outer->address, outer->bits, &subnet->address)) {
+			outer = subnet;
+		} else if (!streq(outer->zone, subnet->zone)) {
+			string_set_add(&sdn->separate, outer->zone);
+			string_set_add(&sdn->separate, subnet->zone);
+		}
+	}
+	dict_for_each_key (zone, &sdn->separate)
+		*list_push(reader->arena, &zones) = zone;
+	if (zones.nr)
+		sdn->warning = arena_printf(reader->arena,
+					    "the subnets of the zones %s overlap, so each is an "
+					    "address space of its own, "
+					    "and rules by tag end at its border: name the zones "
+					    "that are not routed to the "
+					    "others in separate-zones=",
+					    strings_joined(reader->arena, &zones, ", "));
+}
+
+static void separate_named_zones(struct sdn_reader *reader, const char *setting)
+{
+	char *rest = arena_strdup(reader->arena, setting), *zone;
+
+	while ((zone = strsep(&rest, ",")))
+		string_set_add(&reader->sdn->separate, zone);
+}
+
+const char *pve_vnet_network(struct arena *arena, const struct pve_sdn *sdn, const char *bridge)
+{
+	const char *network = dict_get(&sdn->networks, bridge), *zone;
+
+	if (!network)
+		return NULL;
+	zone = arena_printf(arena, "%.*s", (int)strcspn(network, "/"), network);
+	if (dict_has(&sdn->separate, zone))
+		return network;
+	return arena_printf(arena, POLICY_DEFAULT_NETWORK "/%s:%s", zone, bridge);
 }
 
 static void add_assignment(struct sdn_reader *reader, const char *address, const json_t *entry)
@@ -170,13 +242,14 @@ static const char *print_sets(const struct sdn_reader *reader)
 }
 
 const struct pve_sdn *pve_sdn(struct arena *arena, const char *running, const char *pending,
-			      const char *ipam)
+			      const char *ipam, const char *separate)
 {
 	struct pve_sdn *sdn = arena_new(arena, struct pve_sdn, 1);
 	struct sdn_reader reader = {.arena = arena, .scratch = pve_firewall_new(arena), .sdn = sdn};
 	_cleanup_json_ json_t *config = json_loads(running, 0, NULL);
 
 	arena_on_free(arena, dict_clear, &sdn->networks);
+	arena_on_free(arena, dict_clear, &sdn->separate);
 	arena_on_free(arena, dict_clear, &sdn->subnets);
 	arena_on_free(arena, dict_clear, &sdn->addresses);
 	if (config) {
@@ -189,6 +262,10 @@ const struct pve_sdn *pve_sdn(struct arena *arena, const char *running, const ch
 		add_vnet(&reader, dict_key(vnet), vnet);
 	dict_for_each (subnet, &reader.subnets)
 		add_subnet(&reader, dict_key(subnet), subnet);
+	if (separate)
+		separate_named_zones(&reader, separate);
+	else
+		separate_overlapping_zones(&reader);
 	read_ipam(&reader, ipam);
 	sdn->sets = print_sets(&reader);
 	dict_clear(&reader.vnets);

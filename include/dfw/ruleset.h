@@ -93,7 +93,8 @@ static inline __u32 dfw_row_chunk_index(const struct dfw_row_ref *ref, __u32 spa
 enum dfw_dimension {
 	DFW_DIM_REMOTE = 0,
 	DFW_DIM_LOCAL_OWN = 1, /* the local address is one of the vport's own */
-	/* any other local address (multicast, broadcast, routed): only rules that name it match */
+	/* Any other local address (multicast, broadcast, routed). A rule matches it only by naming
+	 * it, except that an inbound denial for the vport matches all. */
 	DFW_DIM_LOCAL_FOREIGN = 2,
 	DFW_DIM_L4 = 3,
 	DFW_DIM_SOURCE_PORT = 4,
@@ -127,6 +128,15 @@ struct dfw_ruleset {
 	__u32 spaces;  /* 1: address lookups distinguish overlapping networks, see <dfw/space.h> */
 };
 DFW_ASSERT_SIZE(struct dfw_ruleset, 96);
+
+/* Returns the number of a class's row. Unless a rule names foreign addresses, they share a row. */
+DFW_INLINE __u32 dfw_row_of_class(const struct dfw_ruleset *header, enum dfw_dimension dimension,
+				  __u32 class)
+{
+	if (dimension == DFW_DIM_LOCAL_FOREIGN && header->nr_classes[dimension] == 1)
+		return 0;
+	return class;
+}
 
 /* A cached decision for a combination of classes, in a two-way set-associative cache for each CPU.
  * A class keeps its meaning while the rule set keeps its serial, so no entry goes stale. */

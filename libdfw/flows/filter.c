@@ -199,7 +199,7 @@ static bool filter_selects(const struct flow_filter *flow, const char *vport,
 	if (filter->at.given && !hash_table_find_name(&filter->at.vports, vport))
 		return false;
 	return (!filter->network ||
-		network_is_in(string_or(network, POLICY_DEFAULT_NETWORK), filter->network)) &&
+		network_is_selected(string_or(network, POLICY_DEFAULT_NETWORK), filter->network)) &&
 	       end_set_has(out ? &filter->from : &filter->to, vport, space, key) &&
 	       end_set_has(out ? &filter->to : &filter->from, NULL, space, key) &&
 	       (end_set_has(&filter->addr, vport, space, key) ||

@@ -291,7 +291,8 @@ static int analyse_in_this_process(const struct analysis_job *job, struct arena 
 				    &analysis->errors) < 0)
 		return -EINVAL;
 	if (job->test)
-		return policy_prove(&analysis->variants, arena, job->test, &analysis->errors);
+		return policy_prove(&analysis->variants, &analysis->facts, arena, job->test,
+				    &analysis->errors);
 	if (job->lint)
 		return lint_side(analysis, arena, job->lint);
 	return compare_sides(analysis, arena, job->diff);
@@ -339,6 +340,7 @@ static void code_analysis_request(struct codec *codec, void *data)
 	codec_vports(codec, &analysis->vports, &analysis->nr_vports);
 	for (int side = first_side(job); side < SIDES; side++)
 		code_side(codec, analysis, &analysis->inputs[side]);
+	codec_record(codec, &type_proof_facts, &analysis->facts);
 	codec_list(codec, &analysis->variants);
 	list_for_each (variant, &analysis->variants)
 		code_side(codec, analysis, variant);

@@ -18,6 +18,7 @@ struct analysis {
 	 * one, inputs[SIDE_AFTER]. A lint uses only SIDE_AFTER. */
 	struct compile_input inputs[SIDES];
 	struct compile_inputs variants;	   /* for a test, in place of `inputs` */
+	struct proof_facts facts;	   /* for a test */
 	const struct policy_vport *vports; /* the vports of all hosts */
 	size_t nr_vports;
 	struct naming naming;

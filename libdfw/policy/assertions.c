@@ -7,6 +7,7 @@ const char *assertion_result_text(struct arena *arena, const struct assertion_re
 {
 	static const char *const phrases[] = {[ASSERTION_EMPTY] = "describes no packet",
 					      [ASSERTION_HOLDS] = "holds",
+					      [ASSERTION_UNPROVEN] = "is unproven",
 					      [ASSERTION_UNKNOWN] = "cannot be checked",
 					      [ASSERTION_BROKEN] = "is broken"};
 	const char *text = arena_printf(arena, "%s:%u: `assert %s` %s", result->file, result->line,
@@ -35,7 +36,7 @@ static struct assertion_result_list test_on_hosts(const char *instance, struct a
 		has_keyword |= strstr(file->text, "assert") != NULL;
 	if (!has_keyword || bundle_parse(&own, &policy, &errors) < 0 || !policy->assertions.nr)
 		return results;
-	r = policy_test_texts(&context, arena, texts, NULL, &results);
+	r = policy_test_texts(&context, arena, texts, NULL, TEST_IN_PASSING, &results);
 	if (r == 0)
 		return results;
 	why = json_string_value(json_array_get(json_object_get(reply, "errors"), 0));
@@ -62,12 +63,12 @@ struct assertion_result_list assertions_of_active(const char *instance, struct a
 	return (struct assertion_result_list){};
 }
 
-static bool has_same_result(const struct assertion_result_list *results,
-			    const struct assertion_result *wanted)
+/* Whether the assertion has fared as badly, or worse, among the earlier results. */
+static bool has_failed_before(const struct assertion_result_list *before,
+			      const struct assertion_result *now)
 {
-	list_for_each (result, results)
-		if (result->outcome == wanted->outcome &&
-		    streq(result->assertion, wanted->assertion))
+	list_for_each (result, before)
+		if (result->outcome >= now->outcome && streq(result->assertion, now->assertion))
 			return true;
 	return false;
 }
@@ -83,14 +84,14 @@ int assertions_check_change(const char *instance, struct arena *arena, struct po
 	list_for_each (result, &results) {
 		const char *text = assertion_result_text(arena, result);
 
-		if (result->outcome != ASSERTION_HOLDS || result->text)
+		if (result->outcome != ASSERTION_HOLDS)
 			*list_push(arena, &change->warnings) = text;
 		if (only_warns || result->outcome < ASSERTION_UNKNOWN)
 			continue;
-		/* Neither what others have broken nor a silent host may hold up an urgent edit. */
-		if (!before.nr && change->is_edit)
+		/* Neither what others have broken nor a silent host may hold up a change. */
+		if (!before.nr)
 			before = assertions_of_active(instance, arena);
-		if (!has_same_result(&before, result))
+		if (!has_failed_before(&before, result))
 			return fail_invalid(
 				"%s\nnothing was changed; give --force=assertion if that is meant",
 				text);

@@ -18,15 +18,34 @@ OPTIONAL_DECLARE(vport_document_list);
 RECORD_DECLARE(policy_test_arguments, POLICY_TEST_ARGUMENTS_FIELDS);
 OPERATION_DECLARE(policy_test, policy_test_arguments, assertion_result_list);
 
+#define KEPT_FLOWS_FIELDS(F)                                                       \
+	F(kept_flow_list, flows, VIEWER, "the host's flows with `on-change keep`") \
+	F(boolean, more, VIEWER, "it has too many to list them all")
+RECORD_DECLARE(kept_flows, KEPT_FLOWS_FIELDS);
+OPERATION_DECLARE(kept_flows, empty, kept_flows);
+
+enum test_purpose {
+	/* It reads the flow tables of all hosts. */
+	TEST_ON_REQUEST,
+	/* For `status` and changes, which are frequent or urgent. It reads only local flows. */
+	TEST_IN_PASSING,
+	/* For `trace`, which asks the rules as they are now, with blocks and quarantines. */
+	TEST_FOR_TRACE,
+};
+
 /* Tests a policy with the given vports, or for NULL with those of all hosts. Returns as
  * dfw_run(). */
 int policy_test_texts(const struct dfw_context *context, struct arena *arena,
 		      const struct dated_policy *shared, const struct vport_document_list *given,
-		      struct assertion_result_list *results);
+		      enum test_purpose purpose, struct assertion_result_list *results);
 
 struct inventory;
 /* Makes an inventory of just these vports. Returns 0 or fail(). */
 int assertions_read_vports(const struct vport_document_list *vports, struct inventory *inventory);
+/* Adds to the facts the kept flows of this host or of all, and the vports that hide theirs. */
+void assertions_find_kept_flows(const char *instance, struct arena *arena,
+				const struct inventory *inventory, bool everywhere,
+				struct proof_facts *facts);
 /* Appends `assert drop TRAFFIC` and `assert allow TRAFFIC` to a policy. */
 void assertions_add_traffic(struct arena *arena, struct policy_bundle *bundle, const char *traffic);
 
@@ -34,7 +53,7 @@ void assertions_add_traffic(struct arena *arena, struct policy_bundle *bundle, c
 const char *assertion_result_text(struct arena *arena, const struct assertion_result *result);
 /* Tests the active policy. If that fails, each outcome is ASSERTION_UNKNOWN. */
 struct assertion_result_list assertions_of_active(const char *instance, struct arena *arena);
-/* Refuses an operator's change by fail() if an assertion fails, or adds warnings to it. */
+/* Refuses an operator's change by fail() if it makes an assertion fail, or adds warnings to it. */
 int assertions_check_change(const char *instance, struct arena *arena,
 			    struct policy_change *change);
 

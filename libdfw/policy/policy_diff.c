@@ -159,6 +159,26 @@ static int read_side(const struct dfw_context *context, const struct inventory *
 	return r;
 }
 
+/* Leaves out the blocks and the quarantines. They come and go with incidents, and say nothing about
+ * the policy. */
+static void forget_incidents(struct arena *arena, struct compile_input *input)
+{
+	const struct group *blocked = policy_group(input->policy, POLICY_BLOCKED);
+	struct policy_member *members = (struct policy_member *)input->members;
+	struct policy_vport *vports = (struct policy_vport *)input->vports;
+	struct string_entry removal = {.key = POLICY_QUARANTINE};
+	size_t nr_kept = 0;
+
+	for (size_t i = 0; i < input->nr_members; i++)
+		if (members[i].group != blocked)
+			members[nr_kept++] = members[i];
+	input->nr_members = nr_kept;
+	for (size_t i = 0; i < input->nr_vports; i++)
+		if (tags_get(vports[i].tags, vports[i].nr_tags, POLICY_QUARANTINE))
+			inventory_change_tags(arena, &vports[i],
+					      &(struct string_map){&removal, .nr = 1});
+}
+
 /* ---- Flows that would end -------------------------------------------------------------------- */
 
 void ending_flows_add(struct arena *arena, struct ending_flows *all,
@@ -518,6 +538,8 @@ static int lint_inventory(const struct dfw_context *context, struct arena *arena
 	r = read_side(context, inventory, texts, &pair, SIDE_AFTER);
 	if (r < 0)
 		return r;
+	forget_incidents(arena, &pair.analysis.inputs[SIDE_AFTER]);
+	pair.analysis.vports = pair.analysis.inputs[SIDE_AFTER].vports;
 	r = analysis_lint(&pair.analysis, arena, result);
 	return report_errors(context, r, &pair.analysis.errors);
 }
@@ -625,11 +647,19 @@ static void release_pair(void *pair)
 	pair_free(pair);
 }
 
+static bool asserts_denial(const struct policy *policy)
+{
+	list_for_each (assertion, &policy->assertions)
+		if (rule_denies(*assertion))
+			return true;
+	return false;
+}
+
 /* A packet's ends may be on hosts with different followers' parts, so all variants are analysed
  * together. */
 int policy_test_texts(const struct dfw_context *context, struct arena *arena,
 		      const struct dated_policy *shared, const struct vport_document_list *given,
-		      struct assertion_result_list *results)
+		      enum test_purpose purpose, struct assertion_result_list *results)
 {
 	_cleanup_inventory_ struct inventory inventory = {};
 	_cleanup_arena_ struct arena scratch = {};
@@ -656,10 +686,17 @@ int policy_test_texts(const struct dfw_context *context, struct arena *arena,
 			pair->policies[SIDE_BEFORE] = policy_enforced(context->instance, 0);
 		if (r == 0)
 			r = read_side(context, &inventory, &texts, pair, SIDE_AFTER);
+		if (r == 0 && purpose != TEST_FOR_TRACE)
+			forget_incidents(&scratch, &pair->analysis.inputs[SIDE_AFTER]);
 		*list_push(&scratch, &analysis.variants) = pair->analysis.inputs[SIDE_AFTER];
 	}
 	if (r < 0)
 		return r;
+	analysis.facts = (struct proof_facts){.is_offline = given, .modes = inventory.modes};
+	if (!given && purpose != TEST_FOR_TRACE &&
+	    asserts_denial(analysis.variants.items[0].policy))
+		assertions_find_kept_flows(context->instance, &scratch, &inventory,
+					   purpose == TEST_ON_REQUEST, &analysis.facts);
 	r = analysis_test(&analysis, arena, results);
 	return report_errors(context, r, &analysis.errors);
 }
@@ -668,6 +705,7 @@ static int run_test(const struct dfw_context *context, struct arena *arena,
 		    const struct policy_test_arguments *arguments,
 		    struct assertion_result_list *results)
 {
+	const enum test_purpose purpose = arguments->traffic ? TEST_FOR_TRACE : TEST_ON_REQUEST;
 	struct dated_policy texts = {};
 	int r = 0;
 
@@ -679,7 +717,7 @@ static int run_test(const struct dfw_context *context, struct arena *arena,
 		return r;
 	if (arguments->traffic)
 		assertions_add_traffic(arena, &texts.bundle, arguments->traffic);
-	return policy_test_texts(context, arena, &texts, arguments->vports, results);
+	return policy_test_texts(context, arena, &texts, arguments->vports, purpose, results);
 }
 OPERATION_RUNS(policy_test, run_test);
 

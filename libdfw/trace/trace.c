@@ -154,9 +154,11 @@ static int find_ends(const char *instance, const char *network, struct end *from
 	if (from->space == DFW_SPACE_ALL && network)
 		return fail_invalid("trace: a vport is not in the address space of %s", network);
 	if (from->space == DFW_SPACE_ALL)
-		return fail_invalid("trace: %s and %s are in different address spaces, so no "
-				    "packet of one reaches the other",
-				    from->given, to->given);
+		return fail_invalid(
+			"trace: %s and %s are in different address spaces, so no tag or "
+			"name of one counts at the other. If a router or NAT joins them, "
+			"trace each with the address that it sees",
+			from->given, to->given);
 	if (from->is_address)
 		r = find_end(instance, "from", from);
 	if (r == 0 && to->is_address)

@@ -382,9 +382,10 @@ OPERATION_DECLARE(registry_list, registry_query, registry_listing);
 /* ---- The inventory --------------------------------------------------------------------------- */
 
 /* All vports of the cluster, for the analysis of a policy; see inventory_read(). */
-#define INVENTORY_RESULT_FIELDS(F)                                                        \
-	F(string, vports, OPERATOR, "those of all hosts, packed")                         \
-	F(json, management, OPERATOR, "the management addresses of dfwd's configuration", \
+#define INVENTORY_RESULT_FIELDS(F)                                                                 \
+	F(string, vports, OPERATOR, "those of all hosts, packed")                                  \
+	F(string_map, modes, OPERATOR, "by vport, unless its profile decides", .omit_empty = true) \
+	F(json, management, OPERATOR, "the management addresses of dfwd's configuration",          \
 	  .omit_empty = true)
 RECORD_DECLARE(inventory_result, INVENTORY_RESULT_FIELDS);
 OPERATION_DECLARE(inventory, empty, inventory_result);

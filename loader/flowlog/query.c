@@ -441,7 +441,7 @@ static bool is_asked_traffic(const struct answering *a, const struct stored_aggr
 		return false;
 	if (query->rule && !rule_name_matches(sum->rule, query->rule))
 		return false;
-	return !query->selection.network || network_is_in(network, query->selection.network);
+	return !query->selection.network || network_is_selected(network, query->selection.network);
 }
 
 static void take_loss(enum flow_log_loss reason, struct loss loss, void *data)

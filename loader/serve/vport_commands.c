@@ -572,6 +572,16 @@ DFWD_SERVES(apply_here, apply_given_list);
 
 /* ---- inventory ------------------------------------------------------------------------------- */
 
+/* A host's own vport monitors until the operator confirms that it may enforce. */
+static void add_mode(struct arena *arena, struct string_map *modes, const char *vport,
+		     const char *mode, bool awaits_operator)
+{
+	if (awaits_operator)
+		mode = MODE_MONITOR;
+	if (mode[0])
+		*list_push(arena, modes) = (struct string_entry){vport, mode};
+}
+
 static int list_inventory(const struct dfwd_request *request, struct arena *arena,
 			  const struct empty *arguments, struct inventory_result *result)
 {
@@ -579,8 +589,21 @@ static int list_inventory(const struct dfwd_request *request, struct arena *aren
 	const struct vport_spec **specs = arena_new(arena, const struct vport_spec *, d->vports.nr);
 
 	(void)arguments;
-	for (size_t i = 0; i < d->vports.nr; i++)
-		specs[i] = d->vports.list[i]->spec;
+	for (size_t i = 0; i < d->realised.remote.nr; i++) {
+		const struct remote_vport *remote = d->realised.remote.list[i];
+		const bool monitors = json_is_true(json_object_get(remote->json, "monitoring"));
+
+		add_mode(arena, &result->modes, remote->vport.name,
+			 json_text_or(remote->json, "mode", ""), remote->is_host && monitors);
+	}
+	for (size_t i = 0; i < d->vports.nr; i++) {
+		const struct vport_spec *spec = d->vports.list[i]->spec;
+
+		specs[i] = spec;
+		add_mode(arena, &result->modes, spec->name, spec->mode,
+			 spec_is_host(spec) &&
+				 (!spec->host.confirmed || spec->host.confirm_until_s));
+	}
 	result->vports = inventory_pack(arena, specs, d->vports.nr, &d->realised.remote);
 	result->management = d->instance.config.management;
 	return 0;

@@ -38,17 +38,18 @@ struct row_key {
 
 static const struct dfw_row_ref every_rule = {.rest = {UINT32_MAX, UINT32_MAX}};
 
-static struct dfw_row_ref row_ref(const struct compiled_ruleset *ruleset,
-				  enum dfw_dimension dimension, uint32_t class)
+struct dfw_row_ref ruleset_row_ref(const struct compiled_ruleset *ruleset,
+				   enum dfw_dimension dimension, uint32_t class)
 {
 	uint32_t base = ruleset->header.base[dimension];
+	const uint32_t row = dfw_row_of_class(&ruleset->header, dimension, class);
 	const struct dfw_row_ref none = {0};
 
 	if (base == DFW_DIM_UNUSED)
 		return every_rule;
-	if (base == DFW_DIM_NOTHING || class >= ruleset->header.nr_classes[dimension])
+	if (base == DFW_DIM_NOTHING || row >= ruleset->header.nr_classes[dimension])
 		return none;
-	return ruleset->refs[base + class];
+	return ruleset->refs[base + row];
 }
 
 /* ORs a compiled rule bitmap into `bits`, and sets the bit of the default rule. */
@@ -78,7 +79,7 @@ static void read_row(const struct compiled_ruleset *ruleset, const struct dfw_ro
 void ruleset_add_row(const struct compiled_ruleset *ruleset, enum dfw_dimension dimension,
 		     uint32_t class, uint64_t *bits)
 {
-	const struct dfw_row_ref ref = row_ref(ruleset, dimension, class);
+	const struct dfw_row_ref ref = ruleset_row_ref(ruleset, dimension, class);
 
 	read_row(ruleset, &ref, bits);
 }
@@ -115,12 +116,12 @@ static void find_rows(struct boxes *boxes, const struct box_source *source,
 		if (!source->wanted[class])
 			continue;
 		for (size_t i = 0; i < 2 && boxes->rulesets[i]; i++) {
-			key.refs[i][0] =
-				row_ref(boxes->rulesets[i], source->dimension, joint->classes[i]);
+			key.refs[i][0] = ruleset_row_ref(boxes->rulesets[i], source->dimension,
+							 joint->classes[i]);
 			for (size_t k = 0;
 			     k < REGION_NAMES && joint->names[i][k] && boxes->names[i]; k++)
-				key.refs[i][1 + k] = row_ref(boxes->rulesets[i], source->dimension,
-							     joint->names[i][k]);
+				key.refs[i][1 + k] = ruleset_row_ref(
+					boxes->rulesets[i], source->dimension, joint->names[i][k]);
 		}
 		if (hash_table_number(&boxes->scratch, &known, &key, sizeof(key),
 				      &dimension->row_of[class]))

@@ -95,12 +95,12 @@ static bool path_allows(struct counterexample *search, const struct path_rules *
 	return true;
 }
 
-/* Whether the search gets here for the first time with these rules. */
-static bool is_new_state(struct counterexample *search, enum search_level level)
+/* Hashes all that the rest of the search depends on. */
+static void hash_state(const struct counterexample *search, enum search_level level,
+		       uint64_t key[2])
 {
-	uint64_t key[2] = {level, search->is_v4};
-	uint32_t unused;
-
+	key[0] = level;
+	key[1] = search->is_v4;
 	if (level == SEARCH_SOURCE_PORT)
 		key[1] = chosen_protocol(search)->source_low;
 	list_for_each (one, &search->rules[level]) {
@@ -108,7 +108,6 @@ static bool is_new_state(struct counterexample *search, enum search_level level)
 
 		hash_bytes_both(key, identity, sizeof(identity));
 	}
-	return hash_table_number(&search->arena, &search->searched, key, sizeof(key), &unused);
 }
 
 static bool search_level(struct counterexample *search, enum search_level level);
@@ -174,11 +173,14 @@ static bool try_own_values(struct counterexample *search, enum search_level leve
 
 static bool search_level(struct counterexample *search, enum search_level level)
 {
+	uint64_t key[2];
+
 	if (level == SEARCH_LEVELS) {
 		search->has_packets = true;
 		return path_allows(search, &search->rules[level]) == rule_denies(search->assertion);
 	}
-	if (!is_new_state(search, level))
+	hash_state(search, level, key);
+	if (hash_table_find(&search->searched, key, sizeof(key)))
 		return false;
 	search->work -= STEPS_PER_ENTRY;
 	if (try_own_values(search, level) || try_borders(search, level, search->assertion))
@@ -186,6 +188,8 @@ static bool search_level(struct counterexample *search, enum search_level level)
 	list_for_each (one, &search->rules[level])
 		if (try_borders(search, level, one->rule))
 			return true;
+	hash_table_add(&search->arena, &search->searched,
+		       arena_copy(&search->arena, key, sizeof(key)), sizeof(key), search);
 	return false;
 }
 

@@ -38,8 +38,8 @@ struct counterexample {
 	bool is_v4;
 	int64_t work; /* the steps that are left; the search gives up below 0 */
 	struct path_rules rules[SEARCH_LEVELS + 1]; /* the caller fills the first */
-	struct hash_table searched;
-	bool has_packets; /* the assertion has described a packet */
+	struct hash_table searched; /* the states from which the search has found nothing */
+	bool has_packets;	    /* the assertion has described a packet */
 	uint32_t values[SEARCH_LEVELS];
 	const struct path_rule *deciding[DFW_DIRECTIONS];
 };

@@ -39,6 +39,7 @@ const char *const lint_kind_names[LINT_KINDS] = {
 	[LINT_RESOLVER] = "resolver",
 	[LINT_TENANT] = "tenant",
 	[LINT_NO_ADDRESS] = "no-address",
+	[LINT_BYPASS] = "bypass",
 };
 
 /* The results for one rule, over all vports. */
@@ -56,6 +57,8 @@ struct rule_record {
 	bool unsure;			       /* the search for `used` or `needed` gave up */
 	const struct dfw_rule_info *hidden_by; /* a single rule that hides all of it */
 	const struct dfw_rule_info *conflict;
+	const struct dfw_rule_info *bypass; /* it allows what this rule is meant to inspect */
+	bool only_to_vports;		    /* its `to` names no address */
 	/* a vport on which the rule's host names cannot work, since it has no trusted resolver */
 	const char *lacks_resolver;
 };
@@ -121,6 +124,7 @@ struct seeker {
 	struct boxes *boxes;
 	struct rule_record **records; /* indexed by the rule's number in `boxes` */
 	enum lint_query query;
+	bool is_foreign; /* the packets are for addresses that the vport does not list */
 	enum box_protocol protocol;
 	uint32_t rule;
 	struct hash_table seen; /* lists that were searched in vain; in boxes->scratch */
@@ -142,6 +146,15 @@ static unsigned int seeker_keep(const struct seeker *seeker)
 	if (seeker->query == QUERY_NEEDED)
 		return 2;
 	return 1;
+}
+
+/* Whether the rule sees these packets only because a denial covers every address of its vports.
+ * That does not count as a use, or no denial could ever be shadowed by an allowance. */
+static bool is_widened(const struct seeker *seeker, uint32_t rule)
+{
+	const struct rule_record *record = seeker->records[rule];
+
+	return seeker->is_foreign && record->only_to_vports && rule_denies(record->rule);
 }
 
 /* Charges `work` steps. Returns false if this rule's budget or the total is used up. */
@@ -305,7 +318,8 @@ static bool shown_by_packet(struct seeker *seeker, const struct box_list *list, 
 	on_way = seeker->on_way[place];
 	if (seeker->query == QUERY_USED) {
 		for (uint32_t i = 0; i < list->nr; i++)
-			seeker->records[list->rules[i]]->used |= seeker->on_way[i];
+			if (seeker->on_way[i] && !is_widened(seeker, list->rules[i]))
+				seeker->records[list->rules[i]]->used = true;
 		return on_way;
 	}
 	if (!on_way)
@@ -450,7 +464,9 @@ static bool is_wide(const struct boxes *boxes, uint32_t rule)
 	return wide;
 }
 
-static struct meeting meet_everywhere(struct seeker *seeker, uint32_t first, uint32_t second)
+/* Compares two rules on all levels but `ignored`, which may be BOX_LEVELS. */
+static struct meeting meet_on_levels(struct seeker *seeker, uint32_t first, uint32_t second,
+				     enum box_level ignored)
 {
 	const struct boxes *boxes = seeker->boxes;
 	struct meeting all = {};
@@ -459,6 +475,8 @@ static struct meeting meet_everywhere(struct seeker *seeker, uint32_t first, uin
 		const struct meeting one =
 			meet(seeker, boxes_dimension(boxes, BOX_TCP, level), first, second);
 
+		if (level == ignored)
+			continue;
 		if (!one.meet)
 			return (struct meeting){};
 		all.first_more |= one.first_more;
@@ -508,7 +526,7 @@ static void look_back(struct seeker *seeker, uint32_t rule)
 			continue;
 		if (!seeker_spend(seeker, 8))
 			return;
-		meeting = meet_everywhere(seeker, before, rule);
+		meeting = meet_on_levels(seeker, before, rule, BOX_LEVELS);
 		if (!meeting.meet)
 			continue;
 		if (!record->used && !meeting.second_more) {
@@ -522,6 +540,57 @@ static void look_back(struct seeker *seeker, uint32_t rule)
 	}
 }
 
+static bool inspects(const struct rule_record *record)
+{
+	return record->rule && record->rule->inspector;
+}
+
+/* Whether `first` matches all that `second` does, apart from the local address. */
+static bool covers_traffic(struct seeker *seeker, uint32_t first, uint32_t second)
+{
+	const struct meeting meeting = meet_on_levels(seeker, first, second, BOX_LOCAL);
+
+	return meeting.meet && !meeting.second_more;
+}
+
+/* Whether a rule before `allowing` denies or inspects all that this has in common with `rule`. */
+static bool is_intercepted(struct seeker *seeker, uint32_t rule, uint32_t allowing)
+{
+	for (uint32_t before = 0; before < allowing && seeker_spend(seeker, 8); before++) {
+		const struct rule_record *record = seeker->records[before];
+
+		if ((!rule_denies(record->rule) && !inspects(record)) ||
+		    meet(seeker, &seeker->boxes->local, before, allowing).second_more)
+			continue;
+		if (covers_traffic(seeker, before, rule) ||
+		    covers_traffic(seeker, before, allowing))
+			return true;
+	}
+	return false;
+}
+
+/* `inspect` allows, so it matches only the addresses that a vport lists. Looks for a later rule
+ * that allows the same traffic to the VM's other addresses, uninspected. */
+static void find_bypass(struct seeker *seeker, uint32_t rule)
+{
+	const struct boxes *boxes = seeker->boxes;
+	struct rule_record *record = seeker->records[rule];
+
+	seeker->left = seeker->linter->work / RULE_SHARE;
+	for (uint32_t later = rule + 1; later < boxes->end[0] && !record->bypass; later++) {
+		const struct dfw_rule_info *info = boxes_rule(boxes, later);
+
+		if (info->action != DFW_ACTION_ALLOW || inspects(seeker->records[later]) ||
+		    !box_matches(boxes, later))
+			continue;
+		if (!seeker_spend(seeker, 8))
+			return;
+		if (meet_on_levels(seeker, rule, later, BOX_LOCAL).meet &&
+		    !is_intercepted(seeker, rule, later))
+			record->bypass = info;
+	}
+}
+
 /* Finds out whether one rule is used, or needed, unless another rule set has shown that already. */
 static void ask_rule(struct seeker *seeker, uint32_t rule)
 {
@@ -529,7 +598,8 @@ static void ask_rule(struct seeker *seeker, uint32_t rule)
 	bool *answer = seeker->query == QUERY_USED ? &record->used : &record->needed;
 	bool shown = false;
 
-	if (*answer || (seeker->query == QUERY_NEEDED && !record->used))
+	if (*answer ||
+	    (seeker->query == QUERY_NEEDED && !record->used && !is_widened(seeker, rule)))
 		return;
 	seeker->rule = rule;
 	seeker->left = seeker->linter->work / RULE_SHARE;
@@ -554,8 +624,16 @@ static void ask_rules(struct seeker *seeker, enum dfw_direction direction)
 	for (uint32_t rule = 0; rule + 1 < seeker->boxes->end[0]; rule++) {
 		struct rule_record *record = seeker->records[rule];
 
+		if (seeker->is_foreign && seeker->query == QUERY_NEEDED && record->used &&
+		    record->only_to_vports && inspects(record))
+			find_bypass(seeker, rule);
 		if (!box_matches(seeker->boxes, rule))
 			continue;
+		if (is_widened(seeker, rule)) {
+			if (seeker->query == QUERY_NEEDED)
+				ask_rule(seeker, rule);
+			continue;
+		}
 		record->matches = true;
 		record->wide |= direction == DFW_IN && record->rule->action == DFW_ACTION_ALLOW &&
 				is_wide(seeker->boxes, rule);
@@ -606,7 +684,8 @@ static void lint_ruleset(struct linter *linter, size_t index, enum lint_query qu
 	const struct users *users = &linter->users[index];
 	const struct box_locals locals = {
 		own && !users->any_address ? users->own : linter->every_class, own};
-	struct seeker seeker = {.linter = linter, .boxes = &linter->boxes, .query = query};
+	struct seeker seeker = {
+		.linter = linter, .boxes = &linter->boxes, .query = query, .is_foreign = !own};
 
 	boxes_init(seeker.boxes, &linter->regions, &linter->compiled->rulesets[index], NULL,
 		   &locals);
@@ -870,6 +949,20 @@ static void tell_evasion(struct linter *linter, const struct rule_record *record
 			    record->evades->value, record->evades->name);
 }
 
+/* Whether a denial decides no packet for the addresses that its vports list, and is still in its
+ * right place: it is for their other addresses alone, or follows an `inspect` rule. */
+static bool guards_other_addresses(const struct linter *linter, const struct rule_record *record)
+{
+	const struct dfw_rule_info *hiding = record->hidden_by;
+
+	if (record->used || !record->needed)
+		return false;
+	if (!record->matches)
+		return true;
+	return hiding &&
+	       inspects(hash_table_find(&linter->record_by_id, &hiding->id, sizeof(hiding->id)));
+}
+
 static void tell_linted_rule(struct linter *linter, const struct rule_record *record)
 {
 	const struct rule *rule = record->rule;
@@ -899,6 +992,8 @@ static void tell_linted_rule(struct linter *linter, const struct rule_record *re
 			    "it decides no packet, and only lets its names pass guard-dns");
 		return;
 	}
+	if (guards_other_addresses(linter, record))
+		return;
 	if (!record->matches && !(rule->times && timeline->cut)) {
 		add_finding(linter, LINT_NEVER, place, name, "no packet matches it");
 		return;
@@ -910,14 +1005,18 @@ static void tell_linted_rule(struct linter *linter, const struct rule_record *re
 	if (only_names_resolver(linter, record))
 		return;
 	if (!record->used) {
-		if (record->hidden_by)
-			add_finding(linter, LINT_SHADOWED, place, name, "fully shadowed by %s",
-				    record->hidden_by->name);
-		else
-			add_finding(linter, LINT_SHADOWED, place, name,
-				    "fully shadowed by a combination of earlier rules");
+		add_finding(linter, LINT_SHADOWED, place, name, "fully shadowed by %s%s",
+			    record->hidden_by ? record->hidden_by->name
+					      : "a combination of earlier rules",
+			    record->needed ? ", except for addresses that no vport lists" : "");
 		return;
 	}
+	if (record->bypass)
+		add_finding(
+			linter, LINT_BYPASS, place, name,
+			"%s lets this traffic reach a VM uninspected, at an address that its vport "
+			"does not list: follow this rule by one that drops the same traffic",
+			record->bypass->name);
 	if (!record->needed && !record->unsure && !record->asks && !rule->resolver)
 		add_finding(linter, LINT_REDUNDANT, place, name,
 			    "later rules give the same verdict");
@@ -1076,6 +1175,10 @@ static void lint_tenant_values(struct linter *linter)
 static void add_record(struct linter *linter, size_t index, const struct rule *rule)
 {
 	linter->records[index].rule = rule;
+	linter->records[index].only_to_vports = true;
+	list_for_each (operand, &rule->to)
+		if (!operand->negated && operand_has_addresses(linter->compiled->compiler, operand))
+			linter->records[index].only_to_vports = false;
 	hash_table_add(&linter->arena, &linter->record_by_id, &rule->id, sizeof(rule->id),
 		       &linter->records[index]);
 }

@@ -100,7 +100,7 @@ static uint32_t match_classes(const struct compiled *compiled,
 	const uint32_t classes[DFW_DIMENSIONS] = {
 		[DFW_DIM_REMOTE] = remote,
 		[DFW_DIM_LOCAL_OWN] = local,
-		[DFW_DIM_LOCAL_FOREIGN] = local,
+		[DFW_DIM_LOCAL_FOREIGN] = dfw_row_of_class(header, DFW_DIM_LOCAL_FOREIGN, local),
 		[DFW_DIM_L4] = l4_class(compiled, packet),
 		[DFW_DIM_SOURCE_PORT] = source_class(compiled, packet),
 		[DFW_DIM_FIELDS] = value_class(

@@ -4,12 +4,18 @@
  * vports with the same rule sets, so a few of each kind stand for all.
  *
  * The assertions' `from` and `to` are compiled as the rules of a further policy, the selectors. Its
- * tables tell which addresses and vports they mean, exactly as for a rule. */
+ * tables tell which addresses and vports they mean, exactly as for a rule.
+ *
+ * An assertion that no rule breaks is still unproven if there is a doubt: a way in which one of its
+ * packets may get around the rules as they are known. */
+#include <netinet/in.h>
+
 #include "addr.h"
 #include "boxes.h"
 #include "counterexample.h"
 #include "lookup.h"
 #include "policy/compile/compile.h"
+#include "policy/language/build.h"
 #include "policy/language/text_write.h"
 #include "util.h"
 
@@ -19,10 +25,17 @@
 #define ANY_VPORT_ID  1 /* the first selector; the two of each assertion follow */
 
 ENUM_DEFINE(assertion_outcome, [ASSERTION_EMPTY] = "empty", [ASSERTION_HOLDS] = "holds",
-	    [ASSERTION_UNKNOWN] = "unknown", [ASSERTION_BROKEN] = "broken");
+	    [ASSERTION_UNPROVEN] = "unproven", [ASSERTION_UNKNOWN] = "unknown",
+	    [ASSERTION_BROKEN] = "broken");
 RECORD_DEFINE(example_end, EXAMPLE_END_FIELDS);
 RECORD_DEFINE(example_packet, EXAMPLE_PACKET_FIELDS);
 RECORD_DEFINE(assertion_result, ASSERTION_RESULT_FIELDS);
+RECORD_DEFINE(kept_flow, KEPT_FLOW_FIELDS);
+RECORD_DEFINE(proof_facts, PROOF_FACTS_FIELDS);
+
+/* The compiler leaves out a rule that cannot match yet. So each open group gets this member, ::1,
+ * which no packet has. */
+static const struct dfw_addr stand_in = {.bytes[15] = 1};
 
 struct address_kind {
 	struct dfw_addr example;
@@ -33,7 +46,10 @@ struct address_kind {
 /* A vport's rules. They are unknown if its host has not told its followers' parts. */
 struct vport_rules {
 	const struct compiled_vport *compiled;
-	size_t tables; /* index in prover.tables */
+	size_t tables;				/* index in prover.tables */
+	const struct compiled_vport *selecting; /* the vport in the tables of the selectors */
+	bool is_monitored;
+	bool hides_flows; /* its kept flows are unknown */
 };
 
 struct path_end {
@@ -41,6 +57,9 @@ struct path_end {
 	struct dfw_addr address;
 	const uint32_t *classes;
 	bool is_forged; /* the address is not one of the vport's */
+	/* It stands for the addresses that the vport does not list, and that match the same of its
+	 * rules as this one. */
+	bool is_foreign;
 };
 
 struct path_ends {
@@ -48,10 +67,21 @@ struct path_ends {
 	uint32_t selector;
 	LIST_OF(struct path_end) list;
 	struct hash_table by_kind;
+	struct hash_table by_foreign_kind;
+	/* one of the selected vports with each cause for doubt, or NULL */
+	const struct policy_vport *monitored, *learning, *hiding_flows;
+};
+
+/* A group is open if it has no members in the text, and those of run time are unknown. These are
+ * open groups whose members would add addresses to a list of operands, or take some away. */
+struct openness {
+	bool is_known;
+	const struct group *adds, *removes;
 };
 
 struct prover {
 	const struct compile_inputs *variants;
+	const struct proof_facts *facts;
 	struct arena *out;
 	struct assertion_result_list *results;
 	struct policy_errors *errors;
@@ -70,6 +100,12 @@ struct prover {
 		LIST_OF(struct dfw_addr) inside; /* all samples that vports have */
 	} space;
 	struct counterexample search;
+	struct hash_table rules_by_name; /* a vport's name -> its struct vport_rules */
+	const char **doubts;		 /* for each assertion: why it is unproven, or NULL */
+	struct openness *openness;	 /* by group; NULL if none is open */
+	bool fills_groups;		 /* assume the worst members for the open groups */
+	const struct group *filled;	 /* an open group on which the last pair's rules depend */
+	bool pass_is_open;		 /* a `pass` rule depends on one */
 };
 
 /* ---- Compiling ------------------------------------------------------------------------------- */
@@ -124,6 +160,29 @@ static int compile_selectors(struct prover *prover, struct compile_input input)
 	return add_tables(prover, &input);
 }
 
+static bool group_is_open(const struct group *group)
+{
+	return !group->built_in && !group->members.nr;
+}
+
+static int compile_variant(struct prover *prover, struct compile_input input)
+{
+	LIST_OF(struct policy_member) members = {};
+
+	if (!prover->facts->is_offline)
+		return add_tables(prover, &input);
+	list_for_each (group, &input.policy->groups)
+		if (group_is_open(*group))
+			*list_push(&prover->arena, &members) = (struct policy_member){
+				*group, stand_in, DFW_ADDR_BITS, DFW_SPACE_ALL};
+	if (members.nr)
+		prover->openness =
+			arena_new(&prover->arena, struct openness, input.policy->groups.nr);
+	input.members = members.items;
+	input.nr_members = members.nr;
+	return add_tables(prover, &input);
+}
+
 /* Whether a selector accepts a class of addresses at the vport, or without one as an outside
  * address. */
 static bool is_selected(const struct prover *prover, uint32_t selector,
@@ -171,7 +230,9 @@ static void add_sample(struct prover *prover, struct dfw_addr address, uint32_t 
 		if (address.bytes[bits / 8] & 0x80 >> bits % 8)
 			break;
 	}
-	if (!dfw_address_is_name(&address) && !kind_of_address(prover, &address).is_outside)
+	if (dfw_address_is_name(&address) || memcmp(&address, &stand_in, sizeof(address)) == 0)
+		return;
+	if (!kind_of_address(prover, &address).is_outside)
 		*list_push(&prover->space.arena, &prover->space.inside) = address;
 }
 
@@ -219,13 +280,18 @@ static void add_vport_end(struct prover *prover, struct path_ends *ends,
 {
 	const struct vport_rules *rules = &prover->rules[vport->vport];
 	const struct path_end end = {&prover->vports[vport->vport], address,
-				     kind_of_address(prover, &address).classes, is_forged};
+				     kind_of_address(prover, &address).classes,
+				     .is_forged = is_forged};
 	uint64_t key[] = {0, (uintptr_t)end.classes, rules->tables, is_forged, 0};
 	uint32_t id;
 
 	prover->search.work -= STEPS_PER_END;
 	if (prover->search.work < 0 || !is_selected(prover, ends->selector, vport, end.classes[0]))
 		return;
+	if (rules->is_monitored)
+		ends->monitored = end.vport;
+	if (rules->hides_flows)
+		ends->hiding_flows = end.vport;
 	if (rules->compiled)
 		key[4] = rules->compiled->ruleset[ends->direction];
 	for (; key[0] < 2; key[0]++) {
@@ -238,7 +304,7 @@ static void add_vport_end(struct prover *prover, struct path_ends *ends,
 
 /* A vport without addresses, or without SpoofGuard, can use others than its own. */
 static void add_forged_ends(struct prover *prover, struct path_ends *ends,
-			    const struct compiled_vport *selecting, struct assertion_result *result)
+			    const struct compiled_vport *selecting)
 {
 	const struct compiled_vport *compiled = prover->rules[selecting->vport].compiled;
 	const struct policy_vport *vport = &prover->vports[selecting->vport];
@@ -249,26 +315,91 @@ static void add_forged_ends(struct prover *prover, struct path_ends *ends,
 	    !is_selected(prover, ends->selector, selecting, 0))
 		return;
 	if (compiled->profile.flags & DFW_PROFILE_LEARN &&
-	    (!denies || compiled->profile.flags & DFW_PROFILE_GUARD_ADDRESS)) {
-		if (!result->text)
-			result->text = arena_printf(
-				prover->out,
-				"vports that have not learned an address are left out, such as %s",
-				vport->name);
+	    (!denies || compiled->profile.flags & DFW_PROFILE_GUARD_ADDRESS))
 		return;
-	}
 	for (size_t i = 0; i < prover->space.kinds.nr; i++)
 		if (prover->space.kinds.items[i].is_outside ||
-		    (denies && ends->direction == DFW_OUT))
+		    (denies && (ends->direction == DFW_OUT ||
+				prover->search.assertion->direction != RULE_OUT)))
 			add_vport_end(prover, ends, selecting, prover->space.kinds.items[i].example,
 				      true);
 }
 
-static void list_path_ends(struct prover *prover, struct path_ends *ends,
-			   struct assertion_result *result)
+/* Returns the receiver's inbound rules for a foreign address of this kind. */
+static struct dfw_row_ref foreign_row(const struct prover *prover, const struct vport_rules *rules,
+				      const uint32_t *classes)
+{
+	const struct compiled *tables = prover->tables.items[rules->tables];
+
+	return ruleset_row_ref(&tables->rulesets[rules->compiled->ruleset[DFW_IN]],
+			       DFW_DIM_LOCAL_FOREIGN, classes[rules->tables]);
+}
+
+/* Whether fewer than two receivers with the same rules and selectors have come before this one. */
+static bool is_new_receiver(struct prover *prover, struct path_ends *ends,
+			    const struct vport_rules *rules)
+{
+	uint64_t key[] = {0, rules->tables, rules->compiled->ruleset[DFW_IN],
+			  rules->selecting->ruleset[DFW_OUT]};
+	uint32_t unused;
+
+	for (; key[0] < 2; key[0]++)
+		if (hash_table_number(&prover->search.arena, &ends->by_foreign_kind, key,
+				      sizeof(key), &unused))
+			return true;
+	return false;
+}
+
+/* A sender can hand a VM a packet for any address: a broadcast, or one for a second address. */
+static void add_foreign_ends(struct prover *prover, struct path_ends *ends,
+			     const struct compiled_vport *selecting)
+{
+	const struct vport_rules *rules = &prover->rules[selecting->vport];
+	const struct policy_vport *vport = &prover->vports[selecting->vport];
+	const struct rule *assertion = prover->search.assertion;
+	_cleanup_arena_ struct arena scratch = {};
+	struct hash_table seen[2] = {};
+	uint32_t unused;
+
+	if (!rule_covers_foreign(assertion, ends->direction) || assertion->direction == RULE_OUT ||
+	    !rules->compiled || owns_every_address(vport, rules->compiled, DFW_IN) ||
+	    !is_new_receiver(prover, ends, rules) ||
+	    !is_selected(prover, ends->selector, selecting, 0))
+		return;
+	prover->search.work -= (int64_t)prover->space.kinds.nr;
+	list_for_each (kind, &prover->space.kinds) {
+		const struct dfw_row_ref row = foreign_row(prover, rules, kind->classes);
+
+		if (hash_table_number(&scratch, &seen[addr_is_v4(&kind->example)], &row,
+				      sizeof(row), &unused))
+			*list_push(&prover->search.arena, &ends->list) = (struct path_end){
+				vport, kind->example, kind->classes, .is_foreign = true};
+	}
+}
+
+/* Whether the end may come to include an address that the vport learns. A sender that takes an
+ * outside address gets the allowances of its tags for it. */
+static bool may_learn_into(const struct prover *prover, const struct path_ends *ends,
+			   const struct compiled_vport *selecting, bool has_outside)
+{
+	const struct compiled_vport *compiled = prover->rules[selecting->vport].compiled;
+
+	if (!compiled || !(compiled->profile.flags & DFW_PROFILE_LEARN))
+		return false;
+	if (has_outside && ends->direction == DFW_OUT && rule_denies(prover->search.assertion))
+		return true;
+	return is_selected(prover, ends->selector, selecting, 0);
+}
+
+static void list_path_ends(struct prover *prover, struct path_ends *ends)
 {
 	const struct compiled *selectors = prover->tables.items[0];
+	LIST_OF(struct path_end) outside = {};
 
+	list_for_each (kind, &prover->space.kinds)
+		if (kind->is_outside && is_selected(prover, ends->selector, NULL, kind->classes[0]))
+			*list_push(&prover->search.arena, &outside) = (struct path_end){
+				.address = kind->example, .classes = kind->classes};
 	for (size_t i = 0; i < selectors->nr_vports && prover->search.work-- >= 0; i++) {
 		const struct compiled_vport *selecting = &selectors->vports[i];
 		const struct policy_vport *vport = &prover->vports[selecting->vport];
@@ -286,12 +417,76 @@ static void list_path_ends(struct prover *prover, struct path_ends *ends,
 			add_vport_end(prover, ends, selecting, prefix->address, false);
 			prover->search.work -= (int64_t)prover->space.inside.nr;
 		}
-		add_forged_ends(prover, ends, selecting, result);
+		add_forged_ends(prover, ends, selecting);
+		add_foreign_ends(prover, ends, selecting);
+		if (!ends->learning && may_learn_into(prover, ends, selecting, outside.nr > 0))
+			ends->learning = vport;
 	}
-	list_for_each (kind, &prover->space.kinds)
-		if (kind->is_outside && is_selected(prover, ends->selector, NULL, kind->classes[0]))
-			*list_push(&prover->search.arena, &ends->list) =
-				(struct path_end){NULL, kind->example, kind->classes, false};
+	list_for_each (end, &outside)
+		*list_push(&prover->search.arena, &ends->list) = *end;
+}
+
+/* ---- Open groups ----------------------------------------------------------------------------- */
+
+static struct openness openness_of_group(struct prover *prover, const struct group *group);
+
+static void add_openness(struct prover *prover, const struct operand_list *list,
+			 struct openness *sum)
+{
+	list_for_each (operand, list) {
+		struct openness inner;
+
+		if (operand->kind != OPERAND_GROUP)
+			continue;
+		inner = openness_of_group(prover, operand->group);
+		if (!sum->adds)
+			sum->adds = operand->negated ? inner.removes : inner.adds;
+		if (!sum->removes)
+			sum->removes = operand->negated ? inner.adds : inner.removes;
+	}
+}
+
+static struct openness openness_of_group(struct prover *prover, const struct group *group)
+{
+	struct openness *known = &prover->openness[group->index];
+
+	if (known->is_known)
+		return *known;
+	known->is_known = true;
+	if (group_is_open(group))
+		known->adds = group;
+	add_openness(prover, &group->members, known);
+	add_openness(prover, &group->exceptions, known);
+	return *known;
+}
+
+static struct openness openness_of_list(struct prover *prover, const struct operand_list *list)
+{
+	struct openness sum = {};
+
+	add_openness(prover, list, &sum);
+	return sum;
+}
+
+/* Returns whether one end of a rule matches if the open groups have those members that are worst
+ * for the assertion. `matches` is the answer while they are empty. */
+static bool matches_at_worst(struct prover *prover, const struct rule *rule,
+			     const struct operand_list *end, bool matches)
+{
+	const bool is_adverse = rule_denies(rule) != rule_denies(prover->search.assertion);
+	const struct openness openness = openness_of_list(prover, end);
+	const struct group *changing = matches ? openness.removes : openness.adds;
+
+	prover->search.work -= 1 + (int64_t)end->nr;
+	if (!changing)
+		return matches;
+	/* Whether it is worse to pass or to stay depends on the other rules. */
+	if (rule->action == DFW_ACTION_PASS)
+		prover->pass_is_open = true;
+	else if (matches == is_adverse)
+		return matches;
+	prover->filled = changing;
+	return !matches;
 }
 
 /* ---- Pairs ----------------------------------------------------------------------------------- */
@@ -333,16 +528,26 @@ static bool add_path_rules(struct prover *prover, enum dfw_direction direction,
 	nr = ruleset->header.nr_rules;
 	memset(of_local, 0, (nr / 64 + 1) * sizeof(uint64_t));
 	memset(of_remote, 0, (nr / 64 + 1) * sizeof(uint64_t));
-	ruleset_add_row(ruleset, DFW_DIM_LOCAL_OWN, local->classes[rules->tables], of_local);
+	ruleset_add_row(ruleset, local->is_foreign ? DFW_DIM_LOCAL_FOREIGN : DFW_DIM_LOCAL_OWN,
+			local->classes[rules->tables], of_local);
 	ruleset_add_row(ruleset, DFW_DIM_REMOTE, remote->classes[rules->tables], of_remote);
 	search->work -= STEPS_PER_END + (int64_t)nr / 4;
 	for (size_t i = 0; i <= nr; i++) {
 		const struct dfw_rule_info *info = &ruleset->rules[i];
-		const bool by_address =
-			bitmap_test(of_remote, i) && !dfw_rule_has_server_name(info);
+		bool by_address = bitmap_test(of_remote, i) && !dfw_rule_has_server_name(info);
+		bool is_local = bitmap_test(of_local, i);
 		const struct rule *rule;
 
-		if (!bitmap_test(of_local, i) || !(by_address || info->flags & DFW_RULE_NAMES))
+		if (prover->fills_groups && i < nr) {
+			const bool in = direction == DFW_IN;
+
+			rule = policy_rule_by_id(tables->compiler->policy, info->id);
+			is_local = matches_at_worst(prover, rule, in ? &rule->to : &rule->from,
+						    is_local);
+			by_address = matches_at_worst(prover, rule, in ? &rule->from : &rule->to,
+						      by_address);
+		}
+		if (!is_local || !(by_address || info->flags & DFW_RULE_NAMES))
 			continue;
 		rule = i < nr ? policy_rule_by_id(tables->compiler->policy, info->id) : NULL;
 		if (by_address || (rule_denies(rule) != rule_denies(search->assertion) &&
@@ -392,8 +597,336 @@ static void prove_pair(struct prover *prover, const struct path_end *from,
 			result->text = arena_printf(prover->out, "%s; %s can use any address",
 						    result->text,
 						    (from->is_forged ? from : to)->vport->name);
+		if (to->is_foreign)
+			result->text = arena_printf(
+				prover->out,
+				"%s; %s does not list that address, but receives the packet",
+				result->text, to->vport->name);
 	}
 }
+
+/* Whether the rules of one end alone let a packet of the assertion pass. */
+static bool passes_end(struct prover *prover, enum dfw_direction direction,
+		       const struct path_end *local, const struct path_end *remote)
+{
+	struct counterexample *search = &prover->search;
+
+	search->is_v4 = addr_is_v4(&local->address);
+	search->rules[0].nr = 0;
+	return !add_path_rules(prover, direction, local, remote) || counterexample_find(search);
+}
+
+static bool vport_lists(const struct policy_vport *vport, const struct dfw_addr *address)
+{
+	for (size_t i = 0; i < vport->nr_addresses; i++)
+		if (memcmp(&vport->addresses[i], address, sizeof(*address)) == 0)
+			return true;
+	for (size_t i = 0; i < vport->nr_prefixes; i++)
+		if (prefix_has(&vport->prefixes[i].address, vport->prefixes[i].bits, address))
+			return true;
+	return false;
+}
+
+/* The kinds of addresses to which a sender's own rules let it send. */
+struct destinations {
+	bool is_known;
+	LIST_OF(struct path_end) list;
+};
+
+static void find_destinations(struct prover *prover, const struct path_end *from,
+			      struct arena *arena, struct destinations *found)
+{
+	const bool asks_sender = from->vport && prover->search.assertion->direction != RULE_IN;
+
+	found->is_known = true;
+	for (size_t i = 0; i < prover->space.kinds.nr && prover->search.work-- >= 0; i++) {
+		const struct address_kind *kind = &prover->space.kinds.items[i];
+		const struct path_end to = {NULL, kind->example, kind->classes, .is_foreign = true};
+
+		if (addr_is_v4(&to.address) == addr_is_v4(&from->address) &&
+		    (!asks_sender || passes_end(prover, DFW_OUT, from, &to)))
+			*list_push(arena, &found->list) = to;
+	}
+}
+
+/* Tries the addresses that a foreign end stands for. They are many, so each end is first asked
+ * alone: as a rule one of them denies all. */
+static void prove_foreign_pair(struct prover *prover, const struct path_ends *receivers,
+			       const struct path_end *from, const struct path_end *to,
+			       struct arena *arena, struct destinations *destinations,
+			       struct assertion_result *result)
+{
+	const struct vport_rules *rules = &prover->rules[to->vport - prover->vports];
+	const struct dfw_row_ref row = foreign_row(prover, rules, to->classes);
+
+	if (from->vport == to->vport || addr_is_v4(&from->address) != addr_is_v4(&to->address) ||
+	    (destinations->is_known && !destinations->list.nr) ||
+	    !passes_end(prover, DFW_IN, to, from))
+		return;
+	if (!destinations->is_known)
+		find_destinations(prover, from, arena, destinations);
+	for (size_t i = 0;
+	     i < destinations->list.nr && !result->packet && prover->search.work-- >= 0; i++) {
+		struct path_end one = destinations->list.items[i];
+		const struct dfw_row_ref its_row = foreign_row(prover, rules, one.classes);
+
+		one.vport = to->vport;
+		if (memcmp(&its_row, &row, sizeof(row)) == 0 &&
+		    !vport_lists(one.vport, &one.address) &&
+		    is_selected(prover, receivers->selector, rules->selecting, one.classes[0]))
+			prove_pair(prover, from, &one, result);
+	}
+}
+
+/* Tries the receivers' foreign ends, or their other ones. */
+static void prove_sender(struct prover *prover, const struct path_end *from,
+			 const struct path_ends *receivers, bool foreign,
+			 struct assertion_result *result)
+{
+	_cleanup_arena_ struct arena scratch = {};
+	struct destinations destinations = {};
+
+	for (size_t i = 0; i < receivers->list.nr && !result->packet && prover->search.work >= 0;
+	     i++) {
+		const struct path_end *to = &receivers->list.items[i];
+
+		if (to->is_foreign != foreign)
+			continue;
+		prover->search.work--;
+		if (foreign)
+			prove_foreign_pair(prover, receivers, from, to, &scratch, &destinations,
+					   result);
+		else
+			prove_pair(prover, from, to, result);
+	}
+}
+
+/* Foreign addresses come last, since a listed one makes the better example. */
+static void prove_pairs(struct prover *prover, const struct path_ends *senders,
+			const struct path_ends *receivers, struct assertion_result *result)
+{
+	list_for_each (from, &senders->list)
+		prove_sender(prover, from, receivers, false, result);
+	list_for_each (from, &senders->list)
+		if (!from->is_forged)
+			prove_sender(prover, from, receivers, true, result);
+}
+
+/* A packet with a forged source for an unlisted destination names neither vport, so no rule between
+ * the two can stop it. Only SpoofGuard can, so it counts as a doubt and not against the rules. */
+static void prove_forgeries(struct prover *prover, const struct path_ends *senders,
+			    const struct path_ends *receivers, struct assertion_result *result)
+{
+	list_for_each (from, &senders->list)
+		if (from->is_forged)
+			prove_sender(prover, from, receivers, true, result);
+}
+
+/* ---- Doubts ---------------------------------------------------------------------------------- */
+
+/* Each function here returns why an assertion is unproven, or NULL. */
+
+static const char *doubt_of_group(struct prover *prover, const struct group *group)
+{
+	if (!group)
+		return NULL;
+	return arena_printf(
+		prover->out,
+		"group %s may get members from a feed or a command, which are unknown offline",
+		group->name);
+}
+
+static const char *doubt_open_groups(struct prover *prover, const struct path_ends *senders,
+				     const struct path_ends *receivers)
+{
+	const struct rule *assertion = prover->search.assertion;
+	struct assertion_result worst = {};
+	struct openness named = {};
+
+	if (!prover->openness)
+		return NULL;
+	add_openness(prover, &assertion->from, &named);
+	add_openness(prover, &assertion->to, &named);
+	if (named.adds)
+		return doubt_of_group(prover, named.adds);
+	prover->fills_groups = true;
+	prover->pass_is_open = false;
+	prover->filled = NULL;
+	prove_pairs(prover, senders, receivers, &worst);
+	prove_forgeries(prover, senders, receivers, &worst);
+	prover->fills_groups = false;
+	for (int i = 0; worst.packet && i < DFW_DIRECTIONS; i++) {
+		const struct path_rule *deciding = prover->search.deciding[i];
+
+		if (deciding && deciding->rule) {
+			add_openness(prover, &deciding->rule->from, &named);
+			add_openness(prover, &deciding->rule->to, &named);
+		}
+	}
+	if (named.adds)
+		return doubt_of_group(prover, named.adds);
+	if (worst.packet || prover->pass_is_open)
+		return doubt_of_group(prover, prover->filled);
+	return NULL;
+}
+
+static const char *doubt_learning(struct prover *prover, const struct path_ends *senders,
+				  const struct path_ends *receivers)
+{
+	const struct policy_vport *vport = senders->learning;
+
+	if (!vport)
+		vport = receivers->learning;
+	if (!vport || (!senders->list.nr && !senders->learning) ||
+	    (!receivers->list.nr && !receivers->learning))
+		return NULL;
+	return arena_printf(prover->out, "%s may still learn an address", vport->name);
+}
+
+static const char *doubt_forgery(struct prover *prover, const struct path_ends *senders,
+				 const struct path_ends *receivers)
+{
+	struct assertion_result forged = {};
+
+	prove_forgeries(prover, senders, receivers, &forged);
+	if (!forged.packet)
+		return NULL;
+	return arena_printf(
+		prover->out,
+		"%s can send from any address, and so reach %s at one that it does not list",
+		forged.packet->from.vport, forged.packet->to.vport);
+}
+
+static bool covers_service(const struct rule *assertion, const struct kept_flow *flow)
+{
+	struct range values = {DFW_L4_OTHER + flow->protocol, DFW_L4_OTHER + flow->protocol};
+
+	if (flow->protocol == IPPROTO_TCP)
+		values.low = values.high = DFW_L4_TCP + flow->port;
+	else if (flow->protocol == IPPROTO_UDP)
+		values.low = values.high = DFW_L4_UDP + flow->port;
+	else if (flow->protocol == IPPROTO_SCTP)
+		values.low = values.high = DFW_L4_SCTP + flow->port;
+	else if (flow->protocol == IPPROTO_ICMP)
+		values = (struct range){DFW_L4_ICMP, DFW_L4_ICMP + UINT16_MAX};
+	else if (flow->protocol == IPPROTO_ICMPV6)
+		values = (struct range){DFW_L4_ICMP6, DFW_L4_ICMP6 + UINT16_MAX};
+	list_for_each (range, &assertion->traffic->values)
+		if (range->low <= values.high && values.low <= range->high)
+			return true;
+	return assertion->traffic->any;
+}
+
+static bool describes_flow(struct prover *prover, const struct path_ends *senders,
+			   const struct path_ends *receivers, const struct kept_flow *flow)
+{
+	const struct vport_rules *rules = hash_table_find_name(&prover->rules_by_name, flow->vport);
+	const struct path_ends *near = flow->inbound ? receivers : senders;
+	const struct path_ends *far = flow->inbound ? senders : receivers;
+	const struct compiled *selectors = prover->tables.items[0];
+	const uint64_t space = prover->space.id;
+
+	if (!rules || !vport_in_space(&prover->vports[rules->selecting->vport], space) ||
+	    !covers_service(prover->search.assertion, flow))
+		return false;
+	return is_selected(prover, near->selector, rules->selecting,
+			   lookup_address(selectors, space, &flow->local)) &&
+	       is_selected(prover, far->selector, NULL,
+			   lookup_address(selectors, space, &flow->remote));
+}
+
+static const char *doubt_kept_flows(struct prover *prover, const struct path_ends *senders,
+				    const struct path_ends *receivers)
+{
+	const struct policy_vport *hiding = receivers->hiding_flows;
+	char address[ADDR_TEXT_LEN];
+
+	list_for_each (flow, &prover->facts->kept) {
+		prover->search.work -= STEPS_PER_END;
+		if (prover->search.work < 0)
+			return NULL;
+		if (describes_flow(prover, senders, receivers, flow))
+			return arena_printf(prover->out,
+					    "%s has a flow %s %s that `on-change keep` keeps open; "
+					    "`dfwctl flow kill` ends it",
+					    flow->vport, flow->inbound ? "from" : "to",
+					    addr_format(&flow->remote, address));
+	}
+	if (!hiding)
+		hiding = senders->hiding_flows;
+	if (!hiding)
+		return NULL;
+	return arena_printf(
+		prover->out,
+		"the host of %s has not listed all flows that `on-change keep` keeps open",
+		hiding->name);
+}
+
+/* A sender in monitor mode can also forge its address, and so escape the receiver's rules. */
+static const char *doubt_enforcement(struct prover *prover, const struct path_ends *senders,
+				     const struct path_ends *receivers)
+{
+	const struct rule *assertion = prover->search.assertion;
+	const struct policy_vport *monitored = senders->monitored;
+
+	if (!rule_denies(assertion) || !prover->search.has_packets)
+		return NULL;
+	if (receivers->monitored && assertion->direction != RULE_OUT)
+		monitored = receivers->monitored;
+	if (monitored)
+		return arena_printf(prover->out, "%s is in monitor mode", monitored->name);
+	return doubt_kept_flows(prover, senders, receivers);
+}
+
+struct vport_samples {
+	LIST_OF(const struct policy_vport *);
+};
+
+/* Lists one of the selected vports for each combination of address spaces. A selector that accepts
+ * all outside addresses gives none, since these stand for the vports of other spaces. */
+static struct vport_samples sample_spaces(struct prover *prover, struct arena *arena,
+					  uint32_t selector)
+{
+	const struct compiled *selectors = prover->tables.items[0];
+	struct vport_samples samples = {};
+	struct hash_table seen = {};
+
+	if (is_selected(prover, selector, NULL, 0))
+		return samples;
+	for (size_t i = 0; i < selectors->nr_vports; i++) {
+		const struct policy_vport *vport = &prover->vports[selectors->vports[i].vport];
+		const uint64_t first = vport_space(vport, 0);
+		uint32_t unused;
+
+		if (is_selected(prover, selector, &selectors->vports[i], 0) &&
+		    hash_table_number(arena, &seen, vport->nr_spaces ? vport->spaces : &first,
+				      vport_nr_spaces(vport) * sizeof(first), &unused))
+			*list_push(arena, &samples) = vport;
+	}
+	return samples;
+}
+
+static const char *doubt_spaces(struct prover *prover, uint32_t n)
+{
+	_cleanup_arena_ struct arena arena = {};
+	struct vport_samples senders, receivers;
+
+	if (!prover->tables.items[0]->spaces)
+		return NULL;
+	senders = sample_spaces(prover, &arena, ANY_VPORT_ID + 2 * n + 1);
+	receivers = sample_spaces(prover, &arena, ANY_VPORT_ID + 2 * n + 2);
+	list_for_each (from, &senders)
+		list_for_each (to, &receivers)
+			if (!vports_meet(*from, *to))
+				return arena_printf(
+					prover->out,
+					"%s and %s are in different address spaces, where no tag "
+					"or name of one counts at the other",
+					(*from)->name, (*to)->name);
+	return NULL;
+}
+
+/* ---- Assertions ------------------------------------------------------------------------------ */
 
 /* Tests the n-th assertion in the current address space. */
 static void prove_assertion(struct prover *prover, uint32_t n)
@@ -402,24 +935,80 @@ static void prove_assertion(struct prover *prover, uint32_t n)
 	struct path_ends receivers = {DFW_IN, .selector = senders.selector + 1};
 	struct assertion_result *result = &prover->results->items[n];
 	struct counterexample *search = &prover->search;
+	const char **doubt = &prover->doubts[n];
 
 	arena_free(&search->arena);
 	*search = (struct counterexample){
 		.timeline = &prover->timeline,
 		.assertion = prover->variants->items[0].policy->assertions.items[n],
 		.work = search->work};
-	list_path_ends(prover, &senders, result);
-	list_path_ends(prover, &receivers, result);
-	list_for_each (from, &senders.list)
-		for (size_t i = 0; i < receivers.list.nr && !result->packet && search->work-- >= 0;
-		     i++)
-			prove_pair(prover, from, &receivers.list.items[i], result);
+	list_path_ends(prover, &senders);
+	list_path_ends(prover, &receivers);
+	prove_pairs(prover, &senders, &receivers, result);
+	if (!result->packet && !*doubt)
+		*doubt = doubt_enforcement(prover, &senders, &receivers);
+	if (!result->packet && !*doubt)
+		*doubt = doubt_learning(prover, &senders, &receivers);
+	if (!result->packet && !*doubt)
+		*doubt = doubt_forgery(prover, &senders, &receivers);
+	if (!result->packet && !*doubt)
+		*doubt = doubt_open_groups(prover, &senders, &receivers);
 	if (!result->packet && (search->work < 0 || prover->timeline.cut)) {
 		result->outcome = ASSERTION_UNKNOWN;
 		result->text = "there are too many cases to check";
 	}
 	if (search->has_packets && result->outcome == ASSERTION_EMPTY)
 		result->outcome = ASSERTION_HOLDS;
+}
+
+static void conclude(struct prover *prover, uint32_t n)
+{
+	struct assertion_result *result = &prover->results->items[n];
+	const char *doubt = prover->doubts[n];
+
+	if (result->outcome != ASSERTION_HOLDS && result->outcome != ASSERTION_EMPTY)
+		return;
+	if (!doubt)
+		doubt = doubt_spaces(prover, n);
+	if (!doubt)
+		return;
+	result->outcome = ASSERTION_UNPROVEN;
+	result->text = doubt;
+}
+
+/* Finds each vport's rules, and what the facts say about it. */
+static void index_vports(struct prover *prover)
+{
+	const struct compiled *selectors = prover->tables.items[0];
+	struct vport_rules *rules;
+
+	for (size_t i = 1; i < prover->tables.nr; i++) {
+		const struct compiled *tables = prover->tables.items[i];
+
+		for (size_t k = 0; k < tables->nr_vports; k++)
+			prover->rules[tables->vports[k].vport] = (struct vport_rules){
+				.compiled = &tables->vports[k],
+				.tables = i,
+				.is_monitored =
+					tables->vports[k].profile.flags & DFW_PROFILE_MONITOR};
+	}
+	for (size_t i = 0; i < selectors->nr_vports; i++) {
+		const size_t vport = selectors->vports[i].vport;
+
+		prover->rules[vport].selecting = &selectors->vports[i];
+		hash_table_add_name(&prover->arena, &prover->rules_by_name,
+				    prover->vports[vport].name, &prover->rules[vport]);
+	}
+	list_for_each (mode, &prover->facts->modes) {
+		rules = hash_table_find_name(&prover->rules_by_name, mode->key);
+		if (rules)
+			rules->is_monitored = streq(mode->value, "monitor");
+	}
+	list_for_each (name, &prover->facts->unlisted) {
+		rules = hash_table_find_name(&prover->rules_by_name, *name);
+		if (rules)
+			rules->hides_flows = true;
+	}
 }
 
 static int prove_all(void *data)
@@ -430,18 +1019,13 @@ static int prove_all(void *data)
 	int r = compile_selectors(prover, *first);
 
 	for (size_t i = 0; r == 0 && i < prover->variants->nr; i++)
-		r = add_tables(prover, &prover->variants->items[i]);
+		r = compile_variant(prover, prover->variants->items[i]);
 	if (r < 0)
 		return r;
 	prover->key = arena_new(&prover->arena, uint32_t, prover->tables.nr + 2);
 	prover->rules = arena_new(&prover->arena, struct vport_rules, first->nr_vports);
-	for (size_t i = 1; i < prover->tables.nr; i++) {
-		const struct compiled *tables = prover->tables.items[i];
-
-		for (size_t k = 0; k < tables->nr_vports; k++)
-			prover->rules[tables->vports[k].vport] =
-				(struct vport_rules){&tables->vports[k], i};
-	}
+	prover->doubts = arena_new(&prover->arena, const char *, first->policy->assertions.nr);
+	index_vports(prover);
 	list_for_each (assertion, &first->policy->assertions)
 		*list_push(prover->out, prover->results) = (struct assertion_result){
 			.file = arena_strdup(prover->out, (*assertion)->place.file),
@@ -453,13 +1037,16 @@ static int prove_all(void *data)
 		for (uint32_t n = 0; n < prover->results->nr; n++)
 			prove_assertion(prover, n);
 	}
+	for (uint32_t n = 0; n < prover->results->nr; n++)
+		conclude(prover, n);
 	return 0;
 }
 
-int policy_prove(const struct compile_inputs *variants, struct arena *arena,
-		 struct assertion_result_list *results, struct policy_errors *errors)
+int policy_prove(const struct compile_inputs *variants, const struct proof_facts *facts,
+		 struct arena *arena, struct assertion_result_list *results,
+		 struct policy_errors *errors)
 {
-	struct prover prover = {variants, arena, results, errors, .search.work = MAX_WORK};
+	struct prover prover = {variants, facts, arena, results, errors, .search.work = MAX_WORK};
 	const int r = arena_try(prove_all, &prover);
 
 	list_for_each (tables, &prover.tables)

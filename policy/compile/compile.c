@@ -598,6 +598,21 @@ static void match_remote(struct compiler *compiler, const struct rule *rule, enu
 			(struct set_role){.remote = true, .ambiguous = denies}, match);
 }
 
+/* Returns the condition that an address meets if it matches as an own one, or as a foreign one. */
+static struct address_match match_either(struct compiler *compiler, const struct address_match *own,
+					 const struct address_match *foreign)
+{
+	const struct derived_set as_own = {.any = own->any, .in = own->in, .out = own->out};
+	const struct derived_set as_foreign = {.in = foreign->in, .out = foreign->out};
+	const uint32_t own_set = derived_set(compiler, as_own);
+	const uint32_t foreign_set = derived_set(compiler, as_foreign);
+	struct address_match either = {.known = true};
+
+	*list_push(&compiler->scratch, &either.in) = own_set;
+	*list_push(&compiler->scratch, &either.in) = foreign_set;
+	return either;
+}
+
 /* Builds the sets of the local end of the list's n-th rule. */
 static void match_local(struct compiler *compiler, struct rule_list *list, size_t n)
 {
@@ -610,9 +625,12 @@ static void match_local(struct compiler *compiler, struct rule_list *list, size_
 		return;
 	if (!list->own) {
 		list->own = arena_new(&compiler->scratch, struct address_match, list->nr);
+		list->foreign = arena_new(&compiler->scratch, struct address_match, list->nr);
 		query_vport(compiler, list->vport);
 	}
 	match_addresses(compiler, operands, (struct set_role){.own = list}, &list->own[n]);
+	if (rule_covers_foreign(match->rule, list->direction) && !list->no_addresses)
+		list->foreign[n] = match_either(compiler, &list->own[n], &match->local[end]);
 }
 
 /* Finds or creates the set of these ranges, which must last as long as the scratch memory. */

@@ -75,7 +75,17 @@ struct rule_list {
 	/* for each entry, the condition on the vport's own addresses; it replaces the ENTRY_*
 	 * flags */
 	struct address_match *own;
+	/* likewise for its foreign addresses; set only where rule_covers_foreign() is true */
+	struct address_match *foreign;
 };
+
+/* Whether the vports at the rule's local end stand for every address, not only for their own. A VM
+ * may have addresses that dfw does not know, and it receives broadcasts, so a denial must cover
+ * them. Outbound, SpoofGuard either drops a foreign source or counts it as the vport's own. */
+static inline bool rule_covers_foreign(const struct rule *rule, enum dfw_direction direction)
+{
+	return direction == DFW_IN && rule_denies(rule);
+}
 
 /* An entry of a reverse index. `user` is a rule that refers to the set, or a class in the set. */
 struct set_use {

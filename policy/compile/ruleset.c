@@ -125,6 +125,7 @@ static struct address_term address_term(const struct builder *builder, size_t ru
 	bool in = builder->list->direction == DFW_IN;
 	uint32_t entry = builder->list->entries[rule];
 	bool own = dimension == DFW_DIM_LOCAL_OWN || builder->list->no_addresses;
+	bool means_vport = entry & ENTRY_OWN && !(entry & ENTRY_NOT);
 
 	if (dimension == DFW_DIM_REMOTE) {
 		const struct address_match *remote = &match->remote[in ? END_FROM : END_TO];
@@ -134,6 +135,10 @@ static struct address_term address_term(const struct builder *builder, size_t ru
 	if (own && builder->list->own && builder->list->own[rule].known)
 		return (struct address_term){.match = &builder->list->own[rule],
 					     .all = builder->list->own[rule].any};
+	if (!own && builder->list->foreign && builder->list->foreign[rule].known)
+		return (struct address_term){.match = &builder->list->foreign[rule]};
+	if (means_vport && rule_covers_foreign(match->rule, builder->list->direction))
+		own = true;
 	return (struct address_term){
 		.match = &match->local[in ? END_TO : END_FROM],
 		.all = own && entry & ENTRY_OWN,
@@ -296,6 +301,11 @@ static void build_addresses(struct builder *builder, enum dfw_dimension dimensio
 	/* No rule accepts any class, present or future. */
 	if (!dfw_row_spans(&rest) && rows->in.nr == 0) {
 		builder->out->header.base[dimension] = DFW_DIM_NOTHING;
+		return;
+	}
+	/* All classes have the same row, see dfw_row_of_class(). */
+	if (dimension == DFW_DIM_LOCAL_FOREIGN && rows->in.nr == 0 && rows->out.nr == 0) {
+		*open_dimension(builder, dimension, 1) = rest;
 		return;
 	}
 	refs = open_dimension(builder, dimension, nr);
@@ -641,7 +651,7 @@ static bool uses_dimension(const struct builder *builder, enum dfw_dimension dim
 		else
 			return true;
 	}
-	return has_all && has_none;
+	return has_all && has_none && dimension != DFW_DIM_LOCAL_FOREIGN;
 }
 
 uint64_t ruleset_class_bytes(const struct rule_match *matches, const struct classes *classes,

@@ -59,6 +59,7 @@ static const char *nth_network(const struct policy_vport *vport, size_t n)
 static void index_networks(struct vport_bitmaps *vports, size_t vport)
 {
 	struct arena *arena = vports->arena;
+	struct policy_network buffer;
 	const char *name;
 
 	if (!vports->items[vport].nr_networks)
@@ -66,6 +67,9 @@ static void index_networks(struct vport_bitmaps *vports, size_t vport)
 	else
 		for (size_t n = 0; (name = nth_network(&vports->items[vport], n)); n++) {
 			index_tag(vports, arena_printf(arena, "=%s", name), vport);
+			name = network_selected_as(name, &buffer);
+			if (name == buffer.name)
+				index_tag(vports, arena_printf(arena, "=%s", name), vport);
 			index_tag(vports,
 				  arena_printf(arena, "=%.*s", (int)strcspn(name, "/"), name),
 				  vport);
@@ -437,7 +441,7 @@ static bool operand_selects(const struct vport_query *query, const struct operan
 		return name_matches(operand->pattern, query->vport->name, NULL);
 	case OPERAND_NETWORK:
 		for (size_t n = 0; nth_network(query->vport, n); n++)
-			if (network_is_in(nth_network(query->vport, n), operand->pattern))
+			if (network_is_selected(nth_network(query->vport, n), operand->pattern))
 				return true;
 		return false;
 	case OPERAND_TAG:

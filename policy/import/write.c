@@ -126,7 +126,7 @@ static bool all_unicast(const struct side_sets *sets)
  * spelled out instead. Returns whether the operands already restrict the rule to the match's
  * address families. */
 static bool side_operands(struct import_writer *writer, const struct import_match *match, bool side,
-			  bool all, const char *name, json_t *list)
+			  bool all, bool denies, const char *name, json_t *list)
 {
 	const struct side_groups *groups = &match->groups[side];
 	const struct side_sets sets = sets_of_side(writer->firewall, match, side);
@@ -135,7 +135,8 @@ static bool side_operands(struct import_writer *writer, const struct import_matc
 	bool negative = sets.out[0].nr + sets.out[1].nr < sets.in[0].nr + sets.in[1].nr;
 	bool family = false;
 
-	if (own)
+	/* A denial to the VM covers multicast and broadcast, too, unless it excludes them. */
+	if (own && !(denies && all && side))
 		any = all_unicast(&sets);
 	if (sets.named)
 		negative = sets.named_out;
@@ -547,8 +548,8 @@ static void set_sides(struct import_writer *writer, const struct decision *decis
 	const char *name = json_text_or(json, "name", allows ? "allowed" : "blocked");
 
 	family |= side_operands(writer, match, false, all && !allows && direction != PATH_IN,
-				import_text(writer->firewall, "%s-sources", name), from);
-	family |= side_operands(writer, match, true, all && direction != PATH_OUT,
+				!allows, import_text(writer->firewall, "%s-sources", name), from);
+	family |= side_operands(writer, match, true, all && direction != PATH_OUT, !allows,
 				import_text(writer->firewall, "%s-destinations", name), to);
 	if (!family && json_array_size(far))
 		add_families(writer, far, FAMILIES & ~match->families, true);

@@ -823,6 +823,25 @@ bool policy_network_valid(const char *name)
 	return false;
 }
 
+const char *network_selected_as(const char *name, struct policy_network *buffer)
+{
+	const size_t skipped = strlen(POLICY_DEFAULT_NETWORK "/");
+	const char *colon = strchr(name, ':');
+
+	if (!colon || !network_is_in(name, POLICY_DEFAULT_NETWORK))
+		return name;
+	snprintf(buffer->name, sizeof(buffer->name), "%.*s/%s", (int)(colon - name - skipped),
+		 name + skipped, colon + 1);
+	return buffer->name;
+}
+
+bool network_is_selected(const char *name, const char *pattern)
+{
+	struct policy_network buffer;
+
+	return streq(name, pattern) || network_is_in(network_selected_as(name, &buffer), pattern);
+}
+
 void build_network(struct parser *parser, const struct place *place, const char *name,
 		   struct operand *operand)
 {

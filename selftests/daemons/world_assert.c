@@ -69,13 +69,18 @@ static const struct {
 	{"a VM without SpoofGuard forges", SITE PROMISES "profile open { guard-address off }", 1,
 	 "x (10.0.0.1)*x can use any address",
 	 "x --mac 02:00:00:00:00:0e --ip 10.2.0.1 --tag env=test --profile open"},
-	{"a VM that has yet to learn is named", SITE PROMISES "profile l { learn-addresses on }", 0,
-	 "left out, such as x", "x --mac 02:00:00:00:00:0e --tag app=web --profile l"},
+	{"a VM receives packets for addresses that it does not list",
+	 SITE PROMISES "a: allow to 10.0.0.255", 1, "to db1 (10.0.0.255)*does not list", ""},
+	{"so a denial at the sender is not enough",
+	 GROUPS "default allow\na: drop out from tag env=test to db\n" PROMISES, 1, "does not list",
+	 ""},
+	{"unless it covers every destination",
+	 GROUPS "default allow\na: drop out from tag env=test\n" PROMISES, 0, ":6:*db` holds", ""},
 	{"each address space is tested", "a: allow in to vport x\nassert drop", 1,
 	 "to x (10.0.0.1)", "x --mac 02:00:00:00:00:0e --ip 10.0.0.1 --network acme"},
 	{"a misspelt tag fails", SITE "assert drop from tag env=tset to db", 1,
 	 "describes no packet", ""},
-	{"so does a service of the other IP version", SITE "assert drop to db service icmp6", 1,
+	{"so does a service of the other IP version", SITE "assert allow to db service icmp6", 1,
 	 "describes no packet", ""},
 	{"JSON has assertions",
 	 "{\"assertions\": [{\"action\": \"allow\", \"to\": [{\"vport\": \"db1\"}]}]}", 1,
@@ -89,6 +94,74 @@ static const struct {
 	{"and a vport that is listed twice", SITE, 2, "db1 is listed twice",
 	 "db1 --mac 02:00:00:00:00:0e"},
 };
+
+#define ISOLATED SITE "assert drop from tag env=test to db\n"
+#define FEED	 "group feed { }\n"
+#define VPORT_X	 "x --mac 02:00:00:00:00:0e "
+
+/* Without a reason, the assertion holds. */
+static const struct {
+	const char *name, *policy, *more_vports, *reason;
+} doubts[] = {
+	{"a receiver in monitor mode", ISOLATED,
+	 VPORT_X "--ip 10.0.0.9 --tag app=db --mode monitor", "x is in monitor mode"},
+	{"a sender whose profile monitors", ISOLATED "profile m { monitor on }",
+	 VPORT_X "--ip 10.0.0.9 --tag env=test --profile m", "x is in monitor mode"},
+	{"one that enforces all the same", ISOLATED "profile m { monitor on }",
+	 VPORT_X "--ip 10.0.0.9 --tag env=test --profile m --mode enforce", NULL},
+	{"a bystander in monitor mode", ISOLATED, VPORT_X "--ip 10.0.0.9 --mode monitor", NULL},
+	{"a VM that has yet to learn", ISOLATED "profile l { learn-addresses on }",
+	 VPORT_X "--tag env=test --profile l", "x may still learn"},
+	{"one that may learn more", ISOLATED "profile l { learn-addresses on }",
+	 VPORT_X "--ip 10.0.0.9 --tag env=test --profile l", "x may still learn"},
+	{"a learning bystander", ISOLATED "profile l { learn-addresses on }", VPORT_X "--profile l",
+	 NULL},
+	{"a forged source and an unlisted destination",
+	 "default allow\n" GROUPS "a: drop from tag env=test to db\nassert drop from tag env=test "
+				  "to db\nprofile open { guard-address off }",
+	 VPORT_X "--ip 10.2.0.1 --tag env=test --profile open", "x can send from any address"},
+	{"a sender in another address space", ISOLATED,
+	 VPORT_X "--ip 10.9.0.1 --tag env=test --network lab",
+	 "x and db1 are in different address spaces"},
+	{"all senders in another one", SITE "assert drop from vport x to db",
+	 VPORT_X "--ip 10.9.0.1 --network lab", "different address spaces"},
+	{"a joined zone", SITE "assert drop from network lab to db",
+	 VPORT_X "--ip 10.9.0.1 --network default/lab:v", NULL},
+	{"a bystander in another address space", ISOLATED, VPORT_X "--ip 10.9.0.1 --network lab",
+	 NULL},
+	{"a feed of allowed sources", ISOLATED FEED "a: allow in from feed", "",
+	 "group feed may get"},
+	{"a feed of allowed destinations", ISOLATED FEED "a: allow in to feed", "",
+	 "group feed may get"},
+	{"a feed of exceptions", FEED "a: drop from not feed\nb: allow from vport lab\n" ISOLATED,
+	 "", "group feed may get"},
+	{"a feed in the assertion", SITE FEED "assert allow from feed to db", "",
+	 "group feed may get"},
+	{"a feed that an `assert allow` must fear",
+	 FEED "a: drop from feed\n" SITE "assert allow from web to db service postgres", "",
+	 "group feed may get"},
+	{"a feed behind the denial",
+	 ISOLATED FEED "a: drop from tag env=test to db\nb: allow in from feed", "", NULL},
+	{"a feed for other vports", ISOLATED FEED "a: allow in from feed to web", "", NULL},
+	{"a feed that denies", ISOLATED FEED "a: drop from feed", "", NULL},
+};
+
+static void test_doubts(void)
+{
+	for (size_t i = 0; i < ARRAY_SIZE(doubts); i++)
+		TEST(text("%s: %s", doubts[i].name, doubts[i].reason ? "unproven" : "it holds"))
+		{
+			CHECK(writes(POLICY_FILE, doubts[i].policy) &&
+			      writes(VPORTS, text(FLEET "%s", doubts[i].more_vports)));
+			if (doubts[i].reason)
+				CHECK(shows("-j policy test " OFFLINE,
+					    "[{'outcome':'unproven'}]") &&
+				      fails("policy test --strict " OFFLINE, 1,
+					    text("is unproven: *%s", doubts[i].reason)));
+			else
+				CHECK(shows("policy test --strict " OFFLINE, "holds"));
+		}
+}
 
 static void test_without_daemon(void)
 {
@@ -166,17 +239,53 @@ static void test_changes(void)
 		CHECK(!reaches(3, 2, 22) && does("stage discard"));
 		CHECK(shows("policy apply --force " POLICY_FILE, "is broken") && reaches(3, 2, 22));
 	}
-	TEST("a rollback and a block are never refused")
+	TEST("a rollback is never refused")
 	{
 		CHECK(enforces(SITE PROMISES) && does("policy rollback") && reaches(3, 2, 22));
-		CHECK(enforces(SITE PROMISES) && does("block --force 10.77.0.1"));
-		CHECK(fails("status", 1, "is broken*dfw/blocked") && does("unblock 10.77.0.1"));
+	}
+	TEST("a block and a quarantine break no assertion and cause no lint, but trace sees them")
+	{
+		static const char *const incidents[][2] = {
+			{"block --force 10.77.0.1", "unblock 10.77.0.1"},
+			{"quarantine vm2", "unquarantine vm2"}};
+
+		for (size_t i = 0; i < ARRAY_SIZE(incidents); i++) {
+			CHECK(enforces(SITE PROMISES) && does(incidents[i][0]) &&
+			      !reaches(1, 2, 5432));
+			CHECK(does("policy test --strict") && does("status") &&
+			      does("policy lint --exit-code"));
+			CHECK(shows("trace --from 10.77.0.1/32 --to vm2 5432", "dropped at*dfw/"));
+			CHECK(enforces("a: drop service telnet\n" SITE PROMISES) &&
+			      does(incidents[i][1]));
+		}
+	}
+	TEST("monitor mode makes an assertion unproven, which refuses no change")
+	{
+		CHECK(does("vport set vm2 --mode monitor") && reaches(3, 2, 22));
+		CHECK(fails("policy test --strict", 1, "is unproven: vm2 is in monitor mode"));
+		CHECK(enforces(SITE PROMISES) && shows("status", "is unproven"));
+		CHECK(does("vport set vm2 --mode enforce") && does("flow kill --force") &&
+		      does("policy test --strict"));
+	}
+	TEST("so does a kept flow, if the assertion describes it")
+	{
+		CHECK(enforces(SITE "a: allow service ssh on-change keep\n") && reaches(1, 2, 22));
+		CHECK(enforces(SITE PROMISES) && does("policy test --strict"));
+		CHECK(enforces(SITE "a: allow service ssh on-change keep\n") && reaches(3, 2, 22));
+		CHECK(enforces(SITE PROMISES) && strstr(printed, "is unproven"));
+		CHECK(fails("policy test --strict", 1, "is unproven: vm*`on-change keep`"));
+		CHECK(does("flow kill --vport vm3") && does("flow kill --vport vm2") &&
+		      does("policy test --strict"));
 	}
 	TEST("status reports what a tag breaks, and an urgent rule can still be added")
 	{
 		CHECK(does("status") && does("vport set vm1 --tag app=web,env=test"));
 		CHECK(fails("status", 1, "is broken: from vm1*by default/pg"));
 		CHECK(shows("rule add drop service telnet", "is broken"));
+		CHECK(enforces(SITE PROMISES "a: drop service ftp\n") &&
+		      strstr(printed, "is broken"));
+		CHECK(writes(POLICY_FILE, SITE PROMISES "assert drop to db\n") &&
+		      fails("policy apply " POLICY_FILE, 2, "`assert drop to db` is broken"));
 	}
 	TEST("trace asks the active policy about a prefix")
 	{
@@ -210,6 +319,22 @@ static void test_changes(void)
 		CHECK(shows("rule add --first allow in service ssh inspect ips first 2048",
 			    "first 2K"));
 	}
+	TEST("lint names the rule that lets traffic get around an inspector, until a denial "
+	     "follows")
+	{
+		CHECK(writes(POLICY_FILE, STEERS("") "w: allow in to 10.0.0.0/8 service tcp\n"));
+		CHECK(shows("policy lint " POLICY_FILE, "bypass*default/s*default/w lets"));
+		CHECK(writes(POLICY_FILE, STEERS("") "default in allow\n"));
+		CHECK(shows("policy lint " POLICY_FILE, "bypass*default/s*default in lets"));
+		CHECK(writes(POLICY_FILE, STEERS("") "w: allow in to 10.0.0.0/8 service udp\n"));
+		CHECK(does("policy lint --exit-code " POLICY_FILE));
+		CHECK(writes(POLICY_FILE,
+			     STEERS("") "d: drop in service tcp 80\ndefault in allow\n"));
+		CHECK(does("policy lint --exit-code " POLICY_FILE));
+		CHECK(writes(POLICY_FILE, PLAIN "d: drop in service tcp 80\ndefault in allow\n"));
+		CHECK(shows("policy lint " POLICY_FILE,
+			    "default/d*fully shadowed by default/p, except"));
+	}
 	TEST("lint and trace exit with 1 on request")
 	{
 		CHECK(enforces(SITE) && does("policy lint --exit-code"));
@@ -240,7 +365,8 @@ static const struct choice {
 	    {"web", 0x11},	    {"db", 0x22},
 	    {"tag env=test", 0x55}, {"any-vport", 0x77},
 	    {"not db", 0xdd},	    {"10.77.0.2/31", 0x06},
-	    {"10.77.0.20", 0x08},   {"fd77::/64, not web", 0xe0}},
+	    {"10.77.0.20", 0x08},   {"fd77::/64, not web", 0xe0},
+	    {"10.77.0.0/16", 0x0f}},
   services[] = {{"tcp, udp", 0x3f},	     {"tcp 22", 0x01}, {"tcp 22-80", 0x03},
 		{"tcp 80-90, udp 80", 0x16}, {"udp 53", 0x28}, {"udp from-port 7", 0x20}};
 
@@ -305,6 +431,26 @@ static int count_confirming(const struct claim *claim)
 	return nr;
 }
 
+/* Whether a probe that the claim denies reaches one of its VMs at an unlisted address. */
+static bool arrives_unlisted(const struct claim *claim)
+{
+	static const char *const unlisted[] = {"10.77.0.20", "10.77.9.9", "10.77.0.2", "fd77::20"};
+
+	if (claim->allows || strpbrk(claim->to.text, ".:"))
+		return false;
+	for (int i = 0; i < 8 * 3 * 4 * (int)ARRAY_SIZE(probes); i++) {
+		const int from = i % 8, vm = i / 8 % 3, probe = i / 96;
+		const char *to = unlisted[i / 24 % 4];
+
+		if (from % 4 != vm && (from >= 4) == (strchr(to, ':') != NULL) &&
+		    claim->from.covers >> from & claim->to.covers >> vm &
+			    claim->service.covers >> probe & 1 &&
+		    arrives((from + 1) % 4, addresses[from], vm + 1, to, probes[probe]))
+			return true;
+	}
+	return false;
+}
+
 static unsigned int nr_held[2], nr_broken[2];
 
 static bool agrees_with_packets(void)
@@ -342,7 +488,7 @@ static bool agrees_with_packets(void)
 				 claims[i].allows;
 			nr_broken[claims[i].allows]++;
 		} else if (streq(json_text(result, "outcome"), "holds")) {
-			agrees = count_confirming(&claims[i]) >= 0;
+			agrees = count_confirming(&claims[i]) >= 0 && !arrives_unlisted(&claims[i]);
 			nr_held[claims[i].allows]++;
 		} else {
 			agrees = count_confirming(&claims[i]) == 0;
@@ -367,7 +513,26 @@ int main(int argc, char **argv)
 	world_is_sleepy = true;
 	host_begin();
 	test_without_daemon();
+	test_doubts();
 	test_changes();
+	TEST("a denial covers every address at its vport, and an allowance only the listed ones")
+	{
+		static const char *const others[] = {"10.88.0.1", "10.77.0.255", "255.255.255.255",
+						     "224.0.0.1"};
+
+		CHECK(does("vport set vm1 --tag app=web"));
+		for (size_t i = 0; i < ARRAY_SIZE(others); i++) {
+			CHECK(enforces(GROUPS "default allow\nno: drop from tag env=test to db\n"));
+			CHECK(arrives(1, "10.77.0.1", 2, others[i], "udp 53"));
+			CHECK(!arrives(3, "10.77.0.3", 2, others[i], "udp 53"));
+			CHECK(arrives(3, "10.77.0.3", 1, others[i], "udp 53"));
+			CHECK(enforces(
+				GROUPS
+				"default out allow\nyes: allow to db\nno: drop in service tcp\n"));
+			CHECK(!arrives(1, "10.77.0.1", 2, others[i], "udp 53"));
+		}
+		CHECK(does("vport set vm1 --tag app=web,env=test"));
+	}
 	TEST("random assertions agree with the datapath")
 	{
 		for (int seed = first; seed < first + seeds; seed++) {

@@ -410,7 +410,7 @@ static void check_random_node(void)
 		.node = "a",
 		.rules = text("[OPTIONS]\nenable: %d\n", enabled),
 		.filters_node = world_below(4),
-		.sdn = pve_sdn(&arena, "", "", ""),
+		.sdn = pve_sdn(&arena, "", "", "", NULL),
 		.members = pve_read_members(
 			&arena,
 			in_cluster ? "{\"nodelist\": {\"a\": {\"ip\": \"198.19.0.1\"}}}" : ""),

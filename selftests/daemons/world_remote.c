@@ -127,6 +127,28 @@ static void test_vports(void)
 	}
 }
 
+static void test_assertions(void)
+{
+	TEST("an assertion is unproven by the monitor mode and the kept flows of another host")
+	{
+		on(0);
+		CHECK(writes(POLICY_FILE, "old: allow in service tcp 7 on-change keep\n") &&
+		      does("policy apply --wait 30 " POLICY_FILE));
+		CHECK(writes(POLICY_FILE, "assert drop to vport vm2 service tcp 7\n") &&
+		      does("policy test --strict " POLICY_FILE));
+		CHECK(does("vport set vm2 --mode monitor") &&
+		      soon_shows("policy test " POLICY_FILE, "vm2 is in monitor"));
+		CHECK(does("vport set vm2 --mode enforce") &&
+		      soon_shows("policy test " POLICY_FILE, "holds"));
+		CHECK(reaches_on(1, 20, 2, 7));
+		on(0);
+		CHECK(fails("policy test --strict " POLICY_FILE, 1,
+			    "vm2 has a flow from 10.77.0.20"));
+		CHECK(writes(POLICY_FILE, RULES) && does("policy apply --wait 30 " POLICY_FILE));
+		CHECK(does("flow kill --vport vm2"));
+	}
+}
+
 static void test_questions(void)
 {
 	TEST("every host may read the flows, drops and rules of another, and trace there")
@@ -257,6 +279,7 @@ int main(void)
 	world_is_sleepy = check_quickly();
 	cluster_begin();
 	test_vports();
+	test_assertions();
 	test_questions();
 	test_moves();
 	test_members();

@@ -135,7 +135,8 @@ static struct pve_cluster random_cluster(void)
 	return (struct pve_cluster){
 		.node = "a",
 		.rules = ENABLED,
-		.sdn = pve_sdn(&arena, when(is_applied, running), when(!is_applied, pending), ipam),
+		.sdn = pve_sdn(&arena, when(is_applied, running), when(!is_applied, pending), ipam,
+			       NULL),
 		.corosync = "",
 		.nftables = true,
 	};

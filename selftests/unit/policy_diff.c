@@ -591,9 +591,15 @@ static bool test_pair(size_t *changed)
 
 /* ---- Lint ------------------------------------------------------------------------------------ */
 
+enum use {
+	UNUSED,
+	USED_FOR_OTHERS, /* a denial, and only for addresses that its vport does not list */
+	USED,
+};
+
 /* Which rules decide a packet of the space: used[i] is that of r<i>. */
 static void find_used(const struct compiled *compiled, const struct policy_vport *vports,
-		      bool *used)
+		      enum use *used)
 {
 	struct policy_packet packets[MAX_PACKETS];
 	size_t nr = make_services(packets);
@@ -608,14 +614,20 @@ static void find_used(const struct compiled *compiled, const struct policy_vport
 			   (direction == DFW_OUT && vports[vport].profile);
 
 		for (size_t j = 0; j < nr && (own || direction == DFW_IN); j++) {
+			enum use *use;
 			uint32_t rule;
 
 			packets[j].local = *local;
 			packets[j].remote = space[rest / 2 / nr_space];
 			packets[j].local_is_own = own;
 			rule = compiled_lookup(compiled, ruleset, &packets[j]);
-			if (rule < ruleset->header.nr_rules)
-				used[atoi(strchr(ruleset->rules[rule].name, '/') + 2)] = true;
+			if (rule == ruleset->header.nr_rules)
+				continue;
+			use = &used[atoi(strchr(ruleset->rules[rule].name, '/') + 2)];
+			if (own || ruleset->rules[rule].action == DFW_ACTION_ALLOW)
+				*use = USED;
+			else if (*use == UNUSED)
+				*use = USED_FOR_OTHERS;
 		}
 	}
 }
@@ -650,13 +662,13 @@ static bool found(const struct policy_lint *lint, enum lint_kind kind, int rule)
 }
 
 static bool rule_right(const struct text *text, const struct policy_lint *lint, int rule,
-		       bool decides)
+		       enum use use)
 {
 	bool unused = found(lint, LINT_NEVER, rule) || found(lint, LINT_SHADOWED, rule);
 	bool passes = strncmp(text->rules[rule], "pass", 4) == 0;
 	struct text without = *text;
 
-	if (!passes && unused == decides) {
+	if (!passes && use != USED_FOR_OTHERS && unused == (use == USED)) {
 		printf("# r%d is said to be %s\n", rule, unused ? "unused" : "used");
 		return false;
 	}
@@ -674,8 +686,9 @@ static bool test_lint(void)
 	struct policy_lint *lint = NULL;
 	struct compiled *compiled;
 	struct policy *policy;
-	bool used[MAX_LINES] = {}, ok;
+	enum use used[MAX_LINES] = {};
 	struct text text;
+	bool ok;
 
 	make_text(&text);
 	policy = parse(&text);

@@ -775,11 +775,14 @@ static bool rule_matches(const struct rule *rule, const struct random_vport *vpo
 	const struct whats *remote = direction == DFW_IN ? &rule->from : &rule->to;
 	const struct whats *local = direction == DFW_IN ? &rule->to : &rule->from;
 	const bool denies = rule->action == DFW_ACTION_DROP || rule->action == DFW_ACTION_REJECT;
+	const bool denies_vport =
+		denies && direction == DFW_IN &&
+		list_means(local, (struct end){.addr = &packet->local, .vport = vport});
 
 	return (rule->direction < 0 || rule->direction == (int)direction) &&
 	       list_means(&rule->applied, (struct end){.vport = vport}) &&
 	       list_means(remote, remote_end(&packet->remote, denies)) &&
-	       list_means(local, local_end(&packet->local, vport)) &&
+	       (denies_vport || list_means(local, local_end(&packet->local, vport))) &&
 	       items_match(&rule->services, packet) && fields_match(rule, packet->fields) &&
 	       field_matches(rule, DFW_FIELD_VLAN, packet->vlan);
 }

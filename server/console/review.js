@@ -208,7 +208,12 @@ export function pastLosses({
   ];
 }
 
-const OUTCOMES = {broken: 'is broken', unknown: 'cannot be checked', empty: 'describes no packet'};
+const OUTCOMES = {
+  broken: 'is broken',
+  unproven: 'is unproven',
+  unknown: 'cannot be checked',
+  empty: 'describes no packet',
+};
 
 function failedAssertions(policy, options) {
   if (!may('policy-test') || !policy.files.some(({text}) => text.includes('assert'))) return null;
@@ -217,7 +222,7 @@ function failedAssertions(policy, options) {
       .filter(result => result.outcome !== 'holds')
       .map(result =>
         note(
-          result.outcome === 'empty' ? 'warn' : 'bad',
+          ['empty', 'unproven'].includes(result.outcome) ? 'warn' : 'bad',
           h('code', `assert ${result.assertion}`),
           ` ${OUTCOMES[result.outcome]}`,
           result.text && `: ${result.text}`,

@@ -395,6 +395,9 @@ int inventory_read(struct inventory *inventory, const json_t *answer)
 	*inventory = (struct inventory){.management =
 						json_incref(json_object_get(answer, "management"))};
 	r = unpack_candidates(inventory, json_text_or(answer, "vports", ""));
+	if (r == 0)
+		r = record_decode(string_map, json_object_get(answer, "modes"), &inventory->arena,
+				  &inventory->modes);
 	if (r < 0)
 		return r;
 	inventory->nr = inventory->unresolved.nr;

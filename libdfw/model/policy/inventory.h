@@ -50,7 +50,8 @@ struct inventory {
 	bool as_is; /* treat the addresses of stopped VMs as ambiguous, as dfwd does */
 	struct group_members members;
 	json_t *management; /* the addresses of POLICY_MANAGEMENT: an array of strings, or NULL */
-	size_t nr_with_ambiguous;  /* the length of `vports` with the placeholders at its end */
+	struct string_map modes;  /* of the vports whose profile does not decide that; in `arena` */
+	size_t nr_with_ambiguous; /* the length of `vports` with the placeholders at its end */
 	struct listing unresolved; /* in `arena` */
 	struct arena arena;
 };
