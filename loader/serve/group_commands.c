@@ -195,6 +195,20 @@ static int follow_log(const struct dfwd_request *request, struct arena *arena,
 }
 DFWD_SERVES(link_change, follow_log);
 
+/* Whether the change only removes members that are kept for a rollback. */
+static bool removes_kept_members(const struct realised *realised,
+				 const struct members_compare_arguments *arguments)
+{
+	_cleanup_prefixes_ struct prefix_list list = {};
+
+	if (!group_members_of(&realised->members, arguments->change.name)->nr)
+		return false;
+	if (!arguments->replace)
+		return arguments->remove;
+	return prefix_list_read(&list, arguments->change.members, GROUP_MEMBERS_MAX) == 0 &&
+	       !list.nr;
+}
+
 /* Compares a list with a group's members, and checks that the planned change would not lock the
  * operators out of a host. */
 static int compare_members(const struct dfwd_request *request, struct arena *arena,
@@ -205,11 +219,10 @@ static int compare_members(const struct dfwd_request *request, struct arena *are
 	_cleanup_prefixes_ struct prefix_list list = {};
 	enum members_action action = MEMBERS_ADD;
 	struct dfwd *d = request->d;
-	const bool may_remove_kept = (arguments->remove || arguments->replace) &&
-				     group_members_of(&d->realised.members, change->name)->nr;
 	int r = 0;
 
-	if (!policy_members_target(d->realised.policy, change->name, NULL) && !may_remove_kept)
+	if (!policy_members_target(d->realised.policy, change->name, NULL) &&
+	    !removes_kept_members(&d->realised, arguments))
 		return fail_with(CODED(NO_GROUP, .group = change->name));
 	d->realised.trim = true;
 	if (arguments->replace)

@@ -247,6 +247,16 @@ static void on_members_changed(void *data, int status, const struct dfwd_reply *
 		changes->error[0] = '\0';
 }
 
+static bool has_members(const struct syncd *d, const char *group)
+{
+	const int64_t now = time(NULL);
+
+	dict_for_each (entry, logged_members(d, group))
+		if (members_entry_holds(entry, now))
+			return true;
+	return false;
+}
+
 int group_changes_progress(const struct syncd *d, const char *group)
 {
 	const struct group_changes *changes = &d->group_changes;
@@ -254,7 +264,8 @@ int group_changes_progress(const struct syncd *d, const char *group)
 
 	if (dict_size(dict_get(&d->log.set->changed, group)) || dict_has(&changes->sent, group))
 		return -EINPROGRESS;
-	if (delivery && delivery->skipped)
+	/* A host that lacks the group has nothing to do once its last member is removed. */
+	if (delivery && delivery->skipped && has_members(d, group))
 		return with_code(
 			CODED(NO_GROUP, .group = group),
 			fail(-EIO, "there is no group \"%s\" in the active policy", group));
