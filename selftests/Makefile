@@ -170,7 +170,8 @@ CLUSTER_SOURCES := $(shell grep -slE 'cluster_begin|make_cluster' selftests/daem
 $(CLUSTER_SOURCES:selftests/daemons/%.c=$(S)/unit/%): $(WORLD_COPIES)
 $(call tests,world_certificates world_history world_member world_roles world_theft): \
 		$(B)/obj/sync.a
-$(call tests,world_follow world_follow_parts world_follow_setup): $(S)/world/follow.o
+$(call tests,world_denials world_follow world_follow_parts world_follow_setup): \
+	$(S)/world/follow.o
 $(call tests,world_follow_setup): private LDLIBS += \
 	-Wl,--wrap=getifaddrs,--wrap=freeifaddrs,--wrap=popen,--wrap=posix_spawnp
 $(call tests,world_parts): private LDLIBS += -Wl,--wrap=parse_job_run
