@@ -39,7 +39,7 @@ static __always_inline bool answerable(struct packet *p)
 	if (addr_multicast(source) || addr_unspecified(source) || addr_multicast(destination) ||
 	    addr_broadcast(destination))
 		return false;
-	return p->key.protocol != PROTOCOL_TCP || !(p->tcp_flags & TCP_RST);
+	return p->key.protocol != PROTOCOL_TCP || !(p->headers.tcp_flags & TCP_RST);
 }
 
 /* Returns the answer's pseudo-header sum. Swapping the addresses does not change it. */
@@ -56,23 +56,27 @@ static __always_inline __u64 answer_pseudo(const struct packet *p, __u32 protoco
 /* Builds a RST or, for a challenge, an ACK of data that was never sent (challenge.h). */
 static __always_inline void answer_fill_tcp(const struct packet *p, struct tcp *tcp, bool partial)
 {
-	__u32 bytes = p->l4_bytes - p->tcp_header_bytes;
+	__u32 bytes = p->headers.l4_bytes - p->headers.tcp_header_bytes;
 	__u64 sum = answer_pseudo(p, PROTOCOL_TCP, sizeof(*tcp));
 
 	__builtin_memset(tcp, 0, sizeof(*tcp));
-	tcp->source = bpf_htons(p->destination_port);
-	tcp->destination = bpf_htons(p->source_port);
+	tcp->source = bpf_htons(p->headers.destination_port);
+	tcp->destination = bpf_htons(p->headers.source_port);
 	tcp->offset = sizeof(*tcp) / 4 << 4;
 	tcp->flags = TCP_RST;
-	if (p->challenge) {
+	if (p->decision.challenge) {
 		tcp->flags = TCP_ACK;
-		tcp->ack = bpf_htonl(p->challenge);
-	} else if (p->tcp_flags & TCP_ACK) {
-		tcp->seq = bpf_htonl(p->tcp_ack);
+		tcp->ack = bpf_htonl(p->decision.challenge);
+	} else if (p->headers.tcp_flags & TCP_ACK) {
+		tcp->seq = bpf_htonl(p->headers.tcp_ack);
 	} else {
+		/* SYN and FIN each count as a byte. */
+		if (p->headers.tcp_flags & TCP_SYN)
+			bytes++;
+		if (p->headers.tcp_flags & TCP_FIN)
+			bytes++;
 		tcp->flags |= TCP_ACK;
-		tcp->ack = bpf_htonl(p->tcp_seq + bytes + !!(p->tcp_flags & TCP_SYN) +
-				     !!(p->tcp_flags & TCP_FIN));
+		tcp->ack = bpf_htonl(p->headers.tcp_seq + bytes);
 	}
 	/* A frame with checksum offload keeps it, and needs only the pseudo-header's sum. */
 	if (!partial)

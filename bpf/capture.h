@@ -18,10 +18,10 @@ static __always_inline void wire_frame_read(context_t *ctx, const struct packet 
 {
 	__be16 after_macs[2] = {ctx->vlan_proto, bpf_htons(ctx->vlan_tci)};
 
-	if (p->no_ethernet) {
-		after_macs[0] = bpf_htons(p->ethertype);
+	if (p->headers.no_ethernet) {
+		after_macs[0] = bpf_htons(p->headers.ethertype);
 		frame->head_bytes = ETHERNET_BYTES;
-		frame->body_offset = p->l3_offset;
+		frame->body_offset = p->headers.l3_offset;
 	} else {
 		context_load_bytes(ctx, 0, frame->head, MAC_PAIR_BYTES);
 		frame->head_bytes = MAC_PAIR_BYTES + (ctx->vlan_present ? VLAN_BYTES : 0);
@@ -37,7 +37,7 @@ static __always_inline bool is_foreign_drop(const struct packet *p,
 					    const struct dfw_vport_config *own,
 					    const struct wire_frame *frame, __u32 reason)
 {
-	if (p->direction == DFW_OUT || reason == DFW_REASON_PASSED || p->would_drop)
+	if (p->direction == DFW_OUT || reason == DFW_REASON_PASSED || p->decision.would_drop)
 		return false;
 	return reason == DFW_REASON_VLAN || !vport_owns_mac(own, frame->head);
 }
@@ -56,12 +56,12 @@ static __always_inline bool capture_submit(context_t *ctx, void *ring, const str
 	if (!record)
 		return false;
 	record->time_ns = bpf_ktime_get_ns();
-	record->rule = p->rule;
+	record->rule = p->decision.rule;
 	record->frame_bytes = frame->bytes;
 	record->captured = bytes;
 	record->direction = p->direction;
 	record->reason = reason;
-	record->would_drop = !!p->would_drop;
+	record->would_drop = !!p->decision.would_drop;
 	__builtin_memcpy(record->vport, own->name, sizeof(record->vport));
 	__builtin_memcpy(record->frame, frame->head, WIRE_HEAD_BYTES);
 	barrier_var(last);
@@ -84,7 +84,7 @@ DFW_STEP int capture_offer(context_t *ctx, const struct packet *p,
 
 	if (!p || !own || !capture || !ring || p->now_ns >= capture->until_ns)
 		return 0;
-	if (capture->rule && capture->rule != p->rule)
+	if (capture->rule && capture->rule != p->decision.rule)
 		return 0;
 	wire_frame_read(ctx, p, &frame);
 	if (capture->for_tenant && is_foreign_drop(p, own, &frame, reason))
@@ -113,7 +113,7 @@ DFW_STEP int capture_packet(context_t *ctx, const struct packet *p, __u32 reason
 
 	if (!p)
 		return 0;
-	own = vport_config(p->own_slot ? p->own_slot - 1 : p->slot, p->bank);
+	own = vport_config(p->decision.own_slot ? p->decision.own_slot - 1 : p->slot, p->bank);
 	if (!own || !(own->flags & DFW_VPORT_CAPTURED))
 		return 0;
 	for (__u32 index = 0; index < DFW_MAX_CAPTURES; index++)

@@ -68,14 +68,14 @@ static __always_inline bool drop_must_wait(context_t *ctx, const struct packet *
 {
 	if (ctx->ifindex == LOOPBACK_IFINDEX || !context_for_host(ctx))
 		return false;
-	if (p->ethertype != ETH_P_IP && p->ethertype != ETH_P_IPV6)
+	if (p->headers.ethertype != ETH_P_IP && p->headers.ethertype != ETH_P_IPV6)
 		return false;
-	if (p->no_ethernet)
+	if (p->headers.no_ethernet)
 		return true;
 	/* Nothing from fe80::/16 is forwarded, and nftables may answer it on another link. */
 	if (p->key.remote.bytes[0] == 0xfe && p->key.remote.bytes[1] == 0x80)
 		return false;
-	return context_forwards(ctx, p->ethertype == ETH_P_IPV6);
+	return context_forwards(ctx, p->headers.ethertype == ETH_P_IPV6);
 }
 
 static __always_inline bool may_reject(struct packet *p, const struct dfw_vport_config *config)
@@ -87,26 +87,26 @@ static __always_inline bool may_reject(struct packet *p, const struct dfw_vport_
 	       bucket_take(&state->bucket_reject_ns, p->now_ns, per_second, per_second);
 }
 
-/* Leaves the drop of a packet to nftables, and sets p->deferred. In monitor mode the packet stays
- * unchanged. Returns true if it is for a forwarded port, and is not to be counted or reported. */
-DFW_STEP bool defer_drop(context_t *ctx, struct packet *p, const struct dfw_vport_config *config)
+/* Leaves the drop of a packet to nftables, and sets p->decision.deferred. In monitor mode the
+ * packet stays unchanged. Returns true if it is for a forwarded port, and is not to be counted or
+ * reported. */
+static __always_inline bool defer_drop(context_t *ctx, struct packet *p,
+				       const struct dfw_vport_config *config)
 {
 	bool forwarded;
 
-	if (!p || !config)
-		return false;
 	deferred_flows[p->hash % FORWARD_CACHE] = p->hash;
 	forwarded = port_is_forwarded(p);
 	if (dfw_vport_monitors(config, p->now_ns))
 		return forwarded;
 	if (!context_set_for_others(ctx))
 		return false;
-	p->deferred = true;
-	if (forwarded && p->parsed == DFW_REASON_REJECTED)
+	p->decision.deferred = true;
+	if (forwarded && p->verdict == DFW_REASON_REJECTED)
 		ctx->priority = DFW_PRIORITY_REFUSED;
 	else if (forwarded)
 		ctx->priority = DFW_PRIORITY_FORWARDED;
-	else if ((p->parsed == DFW_REASON_REJECTED || p->resets) && may_reject(p, config))
+	else if ((p->verdict == DFW_REASON_REJECTED || p->decision.resets) && may_reject(p, config))
 		ctx->priority = DFW_PRIORITY_REJECTED;
 	else
 		ctx->priority = DFW_PRIORITY_DENIED;
@@ -117,18 +117,18 @@ DFW_STEP bool defer_drop(context_t *ctx, struct packet *p, const struct dfw_vpor
  * without being counted. */
 DFW_STEP bool host_lets_go(context_t *ctx, struct packet *p, const struct dfw_vport_config *config)
 {
-	if (!p)
+	if (!p || !config)
 		return false;
-	if (p->masqueraded) {
+	if (p->decision.masqueraded) {
 		note_forwarded_reply(p);
 		return true;
 	}
-	if (p->parsed == STEP_PASS && !p->would_drop)
+	if (p->verdict == VERDICT_PASS && !p->decision.would_drop)
 		return false;
 	/* Let outgoing RSTs pass: those by which nftables rejects a packet have no flow. */
 	if (p->direction == DFW_OUT)
-		return p->key.protocol == PROTOCOL_TCP && p->tcp_flags & TCP_RST;
-	if (p->parsed == DFW_REASON_SYN_CHALLENGE || p->parsed == DFW_REASON_SYN_PROVEN)
+		return p->key.protocol == PROTOCOL_TCP && p->headers.tcp_flags & TCP_RST;
+	if (p->verdict == DFW_REASON_SYN_CHALLENGE || p->verdict == DFW_REASON_SYN_PROVEN)
 		return false;
 	return drop_must_wait(ctx, p) && defer_drop(ctx, p, config);
 }

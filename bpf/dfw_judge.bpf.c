@@ -34,9 +34,9 @@ static __always_inline bool answers_pass(struct packet *p, const struct dfw_vpor
 	const struct dfw_rule_info *info;
 
 	packet_view_from(p, !p->direction);
-	p->fields = fields;
+	p->headers.fields = fields;
 	/* The type of a reply follows that of its request, except for echo in ICMP (RFC 792). */
-	p->icmp_type = p->icmp_type == 8 ? 0 : p->icmp_type + 1;
+	p->headers.icmp_type = p->headers.icmp_type == 8 ? 0 : p->headers.icmp_type + 1;
 	verdict->of_answers = 1;
 	verdict->direction = p->direction;
 	verdict->slot = classify_named(p, config, local_is_own(p, config));
@@ -84,13 +84,13 @@ int dfw_judge(struct __sk_buff *skb)
 	if (flow_expired(config, flow, p->now_ns))
 		reason = DFW_REASON_TCP_NO_FLOW; /* the policy being tested has a shorter timeout */
 	else if (flow_is_kept(flow, config, info))
-		reason = STEP_PASS;
+		reason = VERDICT_PASS;
 	else if (flow_is_killed(flow, config))
 		reason = DFW_REASON_FLOW_KILLED;
-	else if (reason == STEP_PASS)
+	else if (reason == VERDICT_PASS)
 		reason = revalidate_verdict(p, &request->query.entry.key, config, flow, info,
 					    &helper, &port);
-	if (reason == STEP_PASS && !flow_is_kept(flow, config, info) &&
+	if (reason == VERDICT_PASS && !flow_is_kept(flow, config, info) &&
 	    dfw_rule_has_server_name(info) && !dfw_hello_undecided(dfw_flow_hello(flow))) {
 		const __u32 ruleset = config->ruleset[DFW_OUT];
 		int slot;
@@ -100,15 +100,16 @@ int dfw_judge(struct __sk_buff *skb)
 		info = slot < 0 ? NULL : rule_info(ruleset, slot);
 		if (info)
 			verdict.slot = slot;
-		reason = !info || info->action != DFW_ACTION_ALLOW ? server_name_reason()
-			 : info->flags & DFW_RULE_STATELESS	   ? TRACK_RETRY
-								   : STEP_PASS;
+		if (!info || info->action != DFW_ACTION_ALLOW)
+			reason = server_name_reason();
+		else if (info->flags & DFW_RULE_STATELESS)
+			reason = VERDICT_UNDECIDED;
 	}
-	if (reason == TRACK_RETRY)
+	if (reason == VERDICT_UNDECIDED)
 		reason = !flow->legs[DFW_REPLY].packets ||
 					 answers_pass(p, config, request->query.answer_fields,
 						      &verdict)
-				 ? STEP_PASS
+				 ? VERDICT_PASS
 				 : DFW_REASON_RULE;
 	verdict.reason = reason;
 	return verdict.word;

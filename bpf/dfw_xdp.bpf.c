@@ -96,7 +96,7 @@ DFW_STEP enum dfw_outcome decide_new(struct xdp_md *ctx, struct packet *p, bool 
 	return asks && ask(ctx, p) ? DFW_OUTCOME_ASKED : DFW_OUTCOME_DROPPED;
 }
 
-/* Parses a frame. Returns an enum dfw_outcome, or STEP_GO_ON if it seems to have no flow. */
+/* Parses a frame. Returns an enum dfw_outcome, or VERDICT_UNDECIDED if it seems to have no flow. */
 DFW_STEP int parse_plain(struct xdp_md *ctx, struct packet *p)
 {
 	const struct dfw_vport_config *config = ready_config(p);
@@ -111,11 +111,11 @@ DFW_STEP int parse_plain(struct xdp_md *ctx, struct packet *p)
 		return DFW_OUTCOME_UNLEARNT;
 	if (!fast_parse(ctx, &fast, p, config, DFW_IN))
 		return DFW_OUTCOME_NOT_PLAIN;
-	if (fast_find(&fast, p, DFW_IN))
+	if (fast_may_pass(p, DFW_IN) && packet_flow(p))
 		return DFW_OUTCOME_UNDECIDED;
 	if (!fast_sum_ok(ctx, &fast, p, config, CHECKSUM_NONE))
 		return DFW_OUTCOME_NOT_PLAIN;
-	return STEP_GO_ON;
+	return VERDICT_UNDECIDED;
 }
 
 /* Decides a frame for its vport. The steps run one after the other, so they share the stack. */
@@ -123,7 +123,7 @@ static __always_inline enum dfw_outcome decide(struct xdp_md *ctx, struct packet
 {
 	const int outcome = parse_plain(ctx, p);
 
-	return outcome == STEP_GO_ON ? decide_new(ctx, p, whole) : (enum dfw_outcome)outcome;
+	return outcome == VERDICT_UNDECIDED ? decide_new(ctx, p, whole) : (enum dfw_outcome)outcome;
 }
 
 /* Like decide, for a frame whose tag the bridge would strip. Strips the tag first. */

@@ -9,7 +9,7 @@
 /*
  * The fast path handles ordinary packets, which nearly all are. Such a packet is unfragmented and
  * linear, and has at most one tag. It is TCP or UDP, without IPv4 options or IPv6 extension
- * headers. It is not a SYN, and its flow is confirmed, alive, and decided by the active revision.
+ * headers. It does not begin its flow, which is alive and decided by the active revision.
  * The fast path clears, copies and calls as little as possible.
  *
  * The fast path never disagrees with the slow path. It leaves any other packet to the slow path,
@@ -18,7 +18,6 @@
  *
  *	fast_parse	parses the headers, if they are ordinary
  *	fast_sum_ok	checks the transport checksum
- *	fast_find	looks up the flow, and changes nothing
  *	fast_pass	tracks and counts the packet if its flow passes it, or changes nothing
  *	fast_leave	hands the parsed headers to the slow path
  *
@@ -51,7 +50,7 @@ static __always_inline __u64 fast_mac(const __u8 *mac)
 	return number;
 }
 
-/* Checks the MACs like parse_frame, but refuses multicast, which has no connections. */
+/* Checks the MACs like parse_ethernet, but refuses multicast, which has no connections. */
 static __always_inline bool fast_macs(const struct ethernet *ethernet,
 				      const struct dfw_vport_config *config, const __u32 direction)
 {
@@ -86,7 +85,7 @@ static __always_inline bool fast_read_link(context_t *ctx, struct fast_path *fas
 	if (unlikely(at + sizeof(*ethernet) + sizeof(struct ip4) > fast->end))
 		return false;
 	fast->ip = at + sizeof(*ethernet);
-	p->l3_offset = sizeof(*ethernet);
+	p->headers.l3_offset = sizeof(*ethernet);
 	type = ethernet->type;
 	if (unlikely(type == bpf_htons(ETH_P_8021Q))) {
 		const struct vlan_tag *tag = fast->ip;
@@ -94,7 +93,7 @@ static __always_inline bool fast_read_link(context_t *ctx, struct fast_path *fas
 		if (tagged)
 			return false;
 		fast->ip += sizeof(*tag);
-		p->l3_offset += sizeof(*tag);
+		p->headers.l3_offset += sizeof(*tag);
 		fast->vlan = bpf_ntohs(tag->tci) & VLAN_VID_MASK;
 		type = tag->type;
 	}
@@ -114,7 +113,7 @@ static __always_inline bool fast_read_ip4(struct fast_path *fast, struct packet 
 	fast->transport = fast->ip + sizeof(*ip);
 	if (unlikely(fast->transport + sizeof(struct udp) > fast->end))
 		return false;
-	p->l4_offset = p->l3_offset + sizeof(*ip);
+	p->headers.l4_offset = p->headers.l3_offset + sizeof(*ip);
 	p->flags = 0;
 	fast->protocol = ip->protocol;
 	addr_from_v4(&p->key.local, direction == DFW_OUT ? ip->source : ip->destination);
@@ -130,7 +129,7 @@ static __always_inline bool fast_read_ip6(struct fast_path *fast, struct packet 
 	fast->transport = fast->ip + sizeof(*ip);
 	if (fast->transport + sizeof(struct udp) > fast->end)
 		return false;
-	p->l4_offset = p->l3_offset + sizeof(*ip);
+	p->headers.l4_offset = p->headers.l3_offset + sizeof(*ip);
 	p->flags = PACKET_V6;
 	fast->protocol = ip->next_header;
 	context_copy(&p->key.local, direction == DFW_OUT ? ip->source : ip->destination,
@@ -152,31 +151,32 @@ static __always_inline bool fast_read(context_t *ctx, struct fast_path *fast, st
 	    (fast->protocol != PROTOCOL_UDP && fast->protocol != PROTOCOL_TCP))
 		return false;
 	ports = fast->transport;
-	p->source_port = bpf_ntohs(ports->source);
-	p->destination_port = bpf_ntohs(ports->destination);
-	key_end(&p->key, direction == DFW_OUT ? p->source_port : p->destination_port,
-		direction == DFW_OUT ? p->destination_port : p->source_port, fast->vlan,
-		fast->protocol);
+	p->headers.source_port = bpf_ntohs(ports->source);
+	p->headers.destination_port = bpf_ntohs(ports->destination);
+	key_end(&p->key,
+		direction == DFW_OUT ? p->headers.source_port : p->headers.destination_port,
+		direction == DFW_OUT ? p->headers.destination_port : p->headers.source_port,
+		fast->vlan, fast->protocol);
 	p->hash = flow_hash(&p->key);
 	return true;
 }
 
-/* Is this a valid IPv4 header, without options and not of a fragment? Sets p->bytes. */
+/* Is this a valid IPv4 header, without options and not of a fragment? Sets p->headers.bytes. */
 static __always_inline bool fast_check_ip4(const struct ip4 *ip, struct packet *p)
 {
 	if (unlikely(ip->version_ihl != 0x45 || ip->fragment & bpf_htons(IP4_MORE | IP4_OFFSET) ||
 		     !checksum_right(checksum_words((const __u32 *)ip, sizeof(*ip) / 4))))
 		return false;
-	p->bytes = bpf_ntohs(ip->total_bytes);
-	return p->bytes >= sizeof(*ip);
+	p->headers.bytes = bpf_ntohs(ip->total_bytes);
+	return p->headers.bytes >= sizeof(*ip);
 }
 
-/* Is this a valid IPv6 header? Sets p->bytes. */
+/* Is this a valid IPv6 header? Sets p->headers.bytes. */
 static __always_inline bool fast_check_ip6(const struct ip6_words *ip, struct packet *p)
 {
 	const __be32 version = bpf_htonl(6U << 28), version_mask = bpf_htonl(15U << 28);
 
-	p->bytes = bpf_ntohs(ip->payload_bytes) + sizeof(*ip);
+	p->headers.bytes = bpf_ntohs(ip->payload_bytes) + sizeof(*ip);
 	return (ip->version_class_flow & version_mask) == version && ip->payload_bytes &&
 	       !addr_v4(&p->key.local) && !addr_v4(&p->key.remote);
 }
@@ -190,15 +190,16 @@ static __always_inline bool fast_check_tcp(context_t *ctx, const struct fast_pat
 	if (unlikely(fast->transport + sizeof(*tcp) > fast->end))
 		return false;
 	header_bytes = (tcp->offset >> 4) * 4;
-	if (header_bytes < sizeof(*tcp) || header_bytes > p->l4_bytes || !tcp->source ||
+	if (header_bytes < sizeof(*tcp) || header_bytes > p->headers.l4_bytes || !tcp->source ||
 	    !tcp->destination || !tcp_flags_possible(tcp->flags))
 		return false;
-	p->tcp_seq = bpf_ntohl(tcp->seq);
-	p->tcp_ack = bpf_ntohl(tcp->ack);
-	p->tcp_window = bpf_ntohs(tcp->window);
-	p->tcp_flags = tcp->flags & 0x3f;
-	p->tcp_header_bytes = header_bytes;
-	p->segments = context_segments(ctx, context_gso_size(ctx), p->l4_bytes - header_bytes);
+	p->headers.tcp_seq = bpf_ntohl(tcp->seq);
+	p->headers.tcp_ack = bpf_ntohl(tcp->ack);
+	p->headers.tcp_window = bpf_ntohs(tcp->window);
+	p->headers.tcp_flags = tcp->flags & 0x3f;
+	p->headers.tcp_header_bytes = header_bytes;
+	p->headers.segments =
+		context_segments(ctx, context_gso_size(ctx), p->headers.l4_bytes - header_bytes);
 	return true;
 }
 
@@ -208,17 +209,18 @@ static __always_inline bool fast_check_udp(context_t *ctx, const struct fast_pat
 	const struct udp *udp = fast->transport;
 	__u32 bytes = bpf_ntohs(udp->bytes), gso_size = context_gso_size(ctx);
 
-	if (unlikely(!udp->destination || bytes < sizeof(*udp) || p->l4_bytes < sizeof(*udp) ||
+	if (unlikely(!udp->destination || bytes < sizeof(*udp) ||
+		     p->headers.l4_bytes < sizeof(*udp) ||
 		     (!udp->checksum && fast->v6 && !udp6_may_be_unsummed(config->profile.flags))))
 		return false;
 	if (is_bfd_echo(p)) /* BFD echoes need a special flow key, see key_ports */
 		return false;
 	if (likely(!gso_size)) {
-		if (unlikely(bytes > p->l4_bytes))
+		if (unlikely(bytes > p->headers.l4_bytes))
 			return false;
-		p->l4_bytes = bytes;
+		p->headers.l4_bytes = bytes;
 	}
-	p->segments = context_segments(ctx, gso_size, p->l4_bytes - sizeof(*udp));
+	p->headers.segments = context_segments(ctx, gso_size, p->headers.l4_bytes - sizeof(*udp));
 	return true;
 }
 
@@ -228,9 +230,9 @@ static __always_inline bool fast_check(context_t *ctx, const struct fast_path *f
 {
 	if (unlikely(!(unlikely(fast->v6) ? fast_check_ip6(fast->ip, p)
 					  : fast_check_ip4(fast->ip, p)) ||
-		     p->l3_offset + p->bytes > context_bytes(ctx)))
+		     p->headers.l3_offset + p->headers.bytes > context_bytes(ctx)))
 		return false;
-	p->l4_bytes = p->l3_offset + p->bytes - p->l4_offset;
+	p->headers.l4_bytes = p->headers.l3_offset + p->headers.bytes - p->headers.l4_offset;
 	return fast->protocol == PROTOCOL_TCP ? fast_check_tcp(ctx, fast, p)
 					      : fast_check_udp(ctx, fast, p, config);
 }
@@ -257,96 +259,8 @@ static __always_inline bool fast_sum_ok(context_t *ctx, const struct fast_path *
 		return true;
 	if (checksum_vouched(summed))
 		return true;
-	return checksum_linear_ok(ctx, p->l4_offset, p->l4_bytes, checksum_pseudo(p, p->l4_bytes));
-}
-
-/* Returns the entry that probably holds the packet's flow, or NULL. fast_pass compares the whole
- * key under the entry's lock. Changes nothing. */
-static __always_inline struct dfw_flow_entry *fast_find(const struct fast_path *fast,
-							struct packet *p, const __u32 direction)
-{
-	if (unlikely(fast->protocol == PROTOCOL_TCP && p->tcp_flags & TCP_SYN))
-		return NULL;
-	if (direction == DFW_OUT && unlikely(dhcp_server_speaks(p)))
-		return NULL;
-	return flow_guess(p);
-}
-
-/* Like fast_track, for a TCP segment without SYN. */
-static __always_inline bool fast_track_tcp(const struct packet *p, struct dfw_flow *flow,
-					   __u32 from)
-{
-	const __u8 leg_flags = flow->leg_flags[DFW_ORIG] | flow->leg_flags[DFW_REPLY];
-	struct tcp_segment segment;
-
-	if (unlikely(flow->state == DFW_FLOW_TCP_SYN_SENT || flow->state == DFW_FLOW_TCP_CLOSED ||
-		     leg_flags & (DFW_LEG_RESYNC | DFW_LEG_LINE)))
-		return false;
-	packet_segment(p, &segment);
-	segment.flags &= ~TCP_SYN; /* lets the compiler leave out the handshake */
-	return tcp_track(flow, &segment, from) == TCP_PASS;
-}
-
-/* Tracks the packet and returns true if the locked flow passes it. */
-static __always_inline bool fast_track(const struct packet *p, struct dfw_flow *flow,
-				       const struct dfw_vport_config *config, __u32 from)
-{
-	bool watched = config->flags & DFW_VPORT_WATCHED;
-
-	if (unlikely(!flow_stamped(p, flow) || flow_expired(config, flow, p->now_ns)))
-		return false;
-	/* Only the slow path can report the first change of a replicated flow, filter a DNS query,
-	 * or steer a packet. The outer test lets vports without these features skip all checks. */
-	if (unlikely(config->flags & (DFW_VPORT_WATCHED | DNS_GUARD_FLAGS | DFW_VPORT_STEERED)) &&
-	    ((watched && !(flow->flags & DFW_FLOW_TOUCHED)) || dns_guarded(p, config) ||
-	     (config->flags & DFW_VPORT_STEERED && steering_of_rule(flow->rule))))
-		return false;
-	if (p->key.protocol == PROTOCOL_TCP)
-		return fast_track_tcp(p, flow, from);
-	if (unlikely(flow->state != DFW_FLOW_UDP_STREAM) &&
-	    (watched || flow->state != DFW_FLOW_UDP_REPLIED))
-		return false;
-	/* Leave it to the slow path to parse SIP and DNS, and to revive a flow that counted as
-	 * ended. */
-	if (unlikely(flow->flags & (DFW_FLOW_OVER | DFW_FLOW_HELPER)) &&
-	    (flow_helper(flow) == DFW_HELPER_SIP || flow_helper(flow) == DFW_HELPER_DNS ||
-	     (flow->flags & DFW_FLOW_OVER &&
-	      (from == DFW_REPLY || flow_age_cs(flow, p->now_ns) > UDP_STREAM_CS))))
-		return false;
-	udp_track(flow, from, p->now_ns);
-	return true;
-}
-
-/* Lets the packet pass, if its flow does. False: nothing has changed. */
-static __always_inline bool fast_pass(struct packet *p, struct dfw_flow_entry *entry,
-				      const struct dfw_vport_config *config, const __u32 direction)
-{
-	struct dfw_flow *flow = &entry->flow;
-	__u32 from, initiator, rule_slot, before;
-
-	if (unlikely(flow_hold(entry, &p->key) != STEP_PASS))
-		return false;
-	before = flow->state;
-	initiator = flow->initiator;
-	from = direction == initiator ? DFW_ORIG : DFW_REPLY;
-	if (unlikely(!fast_track(p, flow, config, from))) {
-		flow_unlock(entry);
-		return false;
-	}
-	flow->last_seen_ns = p->now_ns;
-	dfw_leg_count(&flow->legs[from & 1], p->segments, p->bytes);
-	rule_slot = flow->rule_slot;
-	if (likely(flow->state == before)) {
-		flow_unlock(entry);
-	} else {
-		if (config->flags & DFW_VPORT_WATCHED)
-			p->flags |= PACKET_WATCHED;
-		track_over(p, entry);
-		track_done(p, entry, before);
-	}
-	count_hit(vport_hits(p), p, config, initiator, rule_slot, 0);
-	count_packets(vport_counters(p->slot, direction), DFW_REASON_PASSED, p->segments, p->bytes);
-	return true;
+	return checksum_linear_ok(ctx, p->headers.l4_offset, p->headers.l4_bytes,
+				  checksum_pseudo(p, p->headers.l4_bytes));
 }
 
 /* Like tcp_syn_scale. The options of Linux and of Windows need no walk. They are:
@@ -361,8 +275,8 @@ DFW_STEP int fast_syn_scale(context_t *ctx, struct packet *p)
 
 	if (!p)
 		return TCP_NO_SCALE;
-	offset = p->l4_offset + sizeof(struct tcp);
-	bytes = p->tcp_header_bytes - sizeof(struct tcp);
+	offset = p->headers.l4_offset + sizeof(struct tcp);
+	bytes = p->headers.tcp_header_bytes - sizeof(struct tcp);
 	if (likely(bytes == 20 && context_load(ctx, offset, words, 20) &&
 		   words[1] == sack_and_stamps))
 		scale = bpf_ntohl(words[4]);
@@ -374,14 +288,113 @@ DFW_STEP int fast_syn_scale(context_t *ctx, struct packet *p)
 	return tcp_syn_scale(ctx, p);
 }
 
+/* May an existing flow pass the packet on the fast path? */
+static __always_inline bool fast_may_pass(const struct packet *p, const __u32 direction)
+{
+	if (unlikely(packet_is_syn(p)))
+		return false;
+	return direction == DFW_IN || likely(!dhcp_server_speaks(p));
+}
+
+/* Like fast_track, for a TCP segment. */
+static __always_inline bool fast_track_tcp(const struct packet *p, struct dfw_flow *flow,
+					   __u32 from)
+{
+	const __u8 leg_flags = flow->leg_flags[DFW_ORIG] | flow->leg_flags[DFW_REPLY];
+	struct tcp_segment segment;
+
+	if (unlikely(flow->state == DFW_FLOW_TCP_CLOSED ||
+		     leg_flags & (DFW_LEG_RESYNC | DFW_LEG_LINE)))
+		return false;
+	packet_segment(p, &segment);
+	if (unlikely(flow->state == DFW_FLOW_TCP_SYN_SENT || segment.flags & TCP_SYN)) {
+		if (segment.flags & TCP_RST || !tcp_answers_syn(flow, &segment, from))
+			return false;
+		tcp_take_answer(flow, &segment);
+		return true;
+	}
+	segment.flags &= ~TCP_SYN; /* lets the compiler leave out the handshake */
+	return tcp_track(flow, &segment, from) == TCP_PASS;
+}
+
+/* Does the packet of a half-open flow need nothing but tracking? An event would need more of its
+ * headers, and the host's vport must tell its own packets from those that it forwards. */
+static __always_inline bool fast_may_confirm(struct packet *p, const struct dfw_flow *flow,
+					     const struct dfw_vport_config *config)
+{
+	return !(config->flags & DFW_VPORT_HOST) && !flow_helper(flow) &&
+	       !event_heard(DFW_EVENT_FLOW_CONFIRMED) && spoof_groups(p, config) == VERDICT_PASS;
+}
+
+/* Tracks the packet and returns true if the locked flow passes it. */
+static __always_inline bool fast_track(struct packet *p, struct dfw_flow *flow,
+				       const struct dfw_vport_config *config, __u32 from)
+{
+	if (unlikely(!flow_stamped(p, flow) || flow_expired(config, flow, p->now_ns)))
+		return false;
+	/* Only the slow path can filter a DNS query, or steer a packet. The outer test lets vports
+	 * without these features skip both checks. */
+	if (unlikely(config->flags & (DNS_GUARD_FLAGS | DFW_VPORT_STEERED)) &&
+	    (dns_guarded(p, config) ||
+	     (config->flags & DFW_VPORT_STEERED && steering_of_rule(flow->rule))))
+		return false;
+	if (unlikely(dfw_flow_is_half_open(flow)) && !fast_may_confirm(p, flow, config))
+		return false;
+	if (p->key.protocol == PROTOCOL_TCP)
+		return fast_track_tcp(p, flow, from);
+	/* The slow path reads the messages of SIP and DNS. */
+	if (unlikely(flow_helper(flow) == DFW_HELPER_SIP || flow_helper(flow) == DFW_HELPER_DNS))
+		return false;
+	udp_track(flow, from, p->now_ns);
+	return true;
+}
+
+/* Lets the packet pass, if its flow does. False: the slow path must decide it. */
+static __always_inline bool fast_pass(context_t *ctx, struct packet *p, struct dfw_flow *flow,
+				      const struct dfw_vport_config *config, const __u32 direction)
+{
+	__u32 from, initiator, rule_slot, before;
+	bool is_unreported;
+
+	if (p->key.protocol == PROTOCOL_TCP && unlikely(p->headers.tcp_flags & TCP_SYN))
+		p->headers.tcp_scale = fast_syn_scale(ctx, p);
+	if (unlikely(flow_hold(p, flow) != LOCK_TAKEN))
+		return false;
+	before = flow->state;
+	initiator = flow->initiator;
+	from = direction == initiator ? DFW_ORIG : DFW_REPLY;
+	if (unlikely(!fast_track(p, flow, config, from))) {
+		flow_unlock(flow);
+		return false;
+	}
+	flow->last_seen_ns = p->now_ns;
+	dfw_leg_count(&flow->legs[from & 1], p->headers.segments, p->headers.bytes);
+	rule_slot = flow->rule_slot;
+	is_unreported = config->flags & DFW_VPORT_WATCHED && !(flow->flags & DFW_FLOW_TOUCHED);
+	if (likely(flow->state == before && flow->kind == DFW_KIND_LIVE && !is_unreported)) {
+		flow_unlock(flow);
+	} else {
+		packet_take_switches(p, config);
+		/* The slow path will track the packet again, as a retransmission, and drop it. */
+		if (unlikely(!track_finish(p, config, flow, from, before)))
+			return false;
+	}
+	count_hit(vport_hits(p), p, config, initiator, rule_slot, 0);
+	count_packets(vport_counters(p->slot, direction), DFW_REASON_PASSED, p->headers.segments,
+		      p->headers.bytes);
+	return true;
+}
+
 /* Prepares `p` for the slow path after a successful fast_parse. */
 static __always_inline void fast_leave(context_t *ctx, struct packet *p)
 {
 	packet_clear_decision(p);
-	p->ethertype = p->flags & PACKET_V6 ? ETH_P_IPV6 : ETH_P_IP;
-	context_load(ctx, sizeof(p->source_mac), p->source_mac, sizeof(p->source_mac));
+	p->headers.ethertype = p->flags & PACKET_V6 ? ETH_P_IPV6 : ETH_P_IP;
+	context_load(ctx, sizeof(p->headers.source_mac), p->headers.source_mac,
+		     sizeof(p->headers.source_mac));
 	if (p->key.protocol == PROTOCOL_TCP)
-		p->tcp_scale = p->tcp_flags & TCP_SYN ? fast_syn_scale(ctx, p) : TCP_NO_SCALE;
+		p->headers.tcp_scale =
+			p->headers.tcp_flags & TCP_SYN ? fast_syn_scale(ctx, p) : TCP_NO_SCALE;
 }
 
 /* The rules' answer for a packet without a flow. */
@@ -417,7 +430,7 @@ static __always_inline struct fast_ruling fast_judge(context_t *ctx, struct pack
 	 * of its own. */
 	if (p->key.protocol == PROTOCOL_UDP
 		    ? dhcp_ports(p)
-		    : (p->tcp_flags & (TCP_SYN | TCP_ACK | TCP_RST)) != TCP_SYN)
+		    : (p->headers.tcp_flags & (TCP_SYN | TCP_ACK | TCP_RST)) != TCP_SYN)
 		return ruling;
 	if (config->flags & (DFW_VPORT_NAMES | DFW_VPORT_STAGED_POLICY | DFW_VPORT_MONITOR))
 		return ruling;
@@ -439,35 +452,31 @@ static __always_inline struct fast_ruling fast_judge(context_t *ctx, struct pack
 
 /* Refuses the packet for the ruling's reason, which must not be PASSED. It does so only if the slow
  * path would, with no other effect than counters and rate-limited events. For SYN_CHALLENGE it sets
- * p->challenge. On false nothing has changed. */
+ * p->decision.challenge. On false nothing has changed. */
 static __always_inline bool fast_refuse(context_t *ctx, struct packet *p,
 					const struct dfw_vport_config *config,
 					const struct fast_ruling *ruling)
 {
-	/* Search the half-open table first, or a flow that is moving to the confirmed table could
-	 * be missed. */
-	if (flow_search(p->slot, &p->key, p->hash, true) ||
-	    flow_search(p->slot, &p->key, p->hash, false) ||
-	    (config->flags & DFW_VPORT_EXPECTS && expected(p)) ||
-	    flow_may_begin(ctx, p) != STEP_GO_ON ||
+	if (packet_flow(p) || (config->flags & DFW_VPORT_EXPECTS && expected(p, config)) ||
+	    flow_may_begin(ctx, p) != VERDICT_UNDECIDED ||
 	    (ruling->reason == DFW_REASON_SYN_CHALLENGE && !challenge_due(p, config, true)))
 		return false;
 	if (ruling->reason == DFW_REASON_SYN_CHALLENGE) {
-		__u32 challenge = p->challenge;
+		__u32 challenge = p->decision.challenge;
 
 		fast_leave(ctx, p);
-		if (p->tcp_signed) /* may pass without a challenge, see challenge_due */
+		if (p->headers.tcp_signed) /* may pass without a challenge, see challenge_due */
 			return false;
-		p->challenge = challenge;
+		p->decision.challenge = challenge;
 	}
-	p->rule_slot = ruling->slot;
-	p->rule_direction = p->direction;
-	p->new_flows = 0;
-	p->would_drop = DFW_REASON_PASSED;
+	p->decision.rule_slot = ruling->slot;
+	p->decision.rule_direction = p->direction;
+	p->decision.new_flows = 0;
+	p->decision.would_drop = DFW_REASON_PASSED;
 	count_rule(p, config);
-	p->ethertype = p->flags & PACKET_V6 ? ETH_P_IPV6 : ETH_P_IP;
-	p->rule = ruling->info->id;
-	p->action = ruling->info->action;
+	p->headers.ethertype = p->flags & PACKET_V6 ? ETH_P_IPV6 : ETH_P_IP;
+	p->decision.rule = ruling->info->id;
+	p->decision.action = ruling->info->action;
 	event_decision(ctx, p, DFW_EVENT_DROP, ruling->reason);
 	count_reason(p, ruling->reason);
 	return true;

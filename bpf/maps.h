@@ -10,6 +10,7 @@
 #include <dfw/flow.h>
 #include <dfw/tombstone.h>
 #include <dfw/maps.h>
+#include <dfw/note.h>
 #include <dfw/own_host.h>
 #include <dfw/override.h>
 #include <dfw/path.h>
@@ -92,47 +93,28 @@ DFW_INNER_ARRAY(l4_class_map, struct dfw_l4_block, DFW_L4_BLOCKS, BPF_F_MMAPABLE
 /* The trie of IPv4 prefixes. dfwd updates single entries in place, through mmap. */
 DFW_INNER_ARRAY(addr_prefix4_map, struct dfw_v4_node, 1, BPF_F_INNER_MAP | BPF_F_MMAPABLE);
 
-/* Mappable, so that each value is aligned to a memory page. */
-DFW_INNER_ARRAY(flow_table, struct dfw_flow_page, 1, BPF_F_INNER_MAP | BPF_F_MMAPABLE);
+#define DFW_INNER_HASH(name, key_type, value_type, entries) \
+	struct name {                                       \
+		__uint(type, BPF_MAP_TYPE_HASH);            \
+		__uint(max_entries, entries);               \
+		__uint(map_flags, BPF_F_NO_PREALLOC);       \
+		__type(key, key_type);                      \
+		__type(value, value_type);                  \
+	}
 
-/* The pages by which a vport's tables of confirmed and half-open flows grow, by page number. */
-struct more_flows_map {
-	__uint(type, BPF_MAP_TYPE_HASH);
-	__uint(max_entries, 1);
-	__uint(map_flags, BPF_F_NO_PREALLOC);
-	__type(key, __u32);
-	__type(value, struct dfw_flow_page);
-};
-
-struct fragment_map {
-	__uint(type, BPF_MAP_TYPE_HASH);
-	__uint(max_entries, DFW_DEFAULT_MAX_FRAGMENTS);
-	__uint(map_flags, BPF_F_NO_PREALLOC);
-	__type(key, struct dfw_fragment_key);
-	__type(value, struct dfw_fragment);
-};
-
-struct limit_map {
-	__uint(type, BPF_MAP_TYPE_HASH);
-	__uint(max_entries, 1);
-	__uint(map_flags, BPF_F_NO_PREALLOC);
-	__type(key, struct dfw_limit_key);
-	__type(value, struct dfw_limit);
-};
+DFW_INNER_HASH(flow_map, struct dfw_flow_key, struct dfw_flow, 1);
+DFW_INNER_HASH(note_map, struct dfw_flow_key, struct dfw_note, 1);
+DFW_INNER_HASH(queue_map, __u32, struct dfw_queue_page, 1);
+DFW_INNER_HASH(fragment_map, struct dfw_fragment_key, struct dfw_fragment,
+	       DFW_DEFAULT_MAX_FRAGMENTS);
+DFW_INNER_HASH(limit_map, struct dfw_limit_key, struct dfw_limit, 1);
+DFW_INNER_HASH(addr_exact_map, struct dfw_addr, __u32, 1);
 
 struct counter_map {
 	__uint(type, BPF_MAP_TYPE_PERCPU_ARRAY);
 	__uint(max_entries, DFW_DIRECTIONS);
 	__type(key, __u32);
 	__type(value, struct dfw_direction_counters);
-};
-
-struct addr_exact_map {
-	__uint(type, BPF_MAP_TYPE_HASH);
-	__uint(max_entries, 1);
-	__uint(map_flags, BPF_F_NO_PREALLOC);
-	__type(key, struct dfw_addr);
-	__type(value, __u32);
 };
 
 struct addr_prefix_map {
@@ -166,7 +148,8 @@ struct dfw_btf_types {
 	struct dfw_v4_node v4_node;
 	struct dfw_flow_key flow_key;
 	struct dfw_flow flow;
-	struct dfw_flow_page flow_page;
+	struct dfw_note note;
+	struct dfw_queue_page queue_page;
 	struct dfw_fragment_key fragment_key;
 	struct dfw_fragment fragment;
 	struct dfw_limit_key limit_key;
@@ -185,9 +168,9 @@ const struct dfw_btf_types *dfw_btf_types;
 
 DFW_OUTER(configs, struct config_map, DFW_MAX_VPORTS *DFW_BANKS);
 DFW_OUTER(hits, struct hits_map, DFW_MAX_VPORTS *DFW_BANKS);
-DFW_OUTER(flows, struct flow_table, DFW_MAX_VPORTS);
-DFW_OUTER(more_flows, struct more_flows_map, DFW_MAX_VPORTS);
-DFW_OUTER(half_open, struct flow_table, DFW_MAX_VPORTS);
+DFW_OUTER(flows, struct flow_map, DFW_MAX_VPORTS);
+DFW_OUTER(notes, struct note_map, DFW_MAX_VPORTS);
+DFW_OUTER(queues, struct queue_map, DFW_MAX_VPORTS);
 DFW_OUTER(fragments, struct fragment_map, DFW_MAX_VPORTS);
 DFW_OUTER(limits, struct limit_map, DFW_MAX_VPORTS);
 DFW_OUTER(counters, struct counter_map, DFW_MAX_VPORTS);
@@ -352,13 +335,6 @@ struct {
 	__type(key, struct dfw_window_key);
 	__type(value, struct dfw_window);
 } inspection_windows SEC(".maps");
-
-struct {
-	__uint(type, BPF_MAP_TYPE_LRU_HASH);
-	__uint(max_entries, DFW_MAX_INSPECTED_FLOWS);
-	__type(key, struct dfw_inspected_key);
-	__type(value, struct dfw_inspected_flow);
-} inspected_flows SEC(".maps");
 
 struct {
 	__uint(type, BPF_MAP_TYPE_ARRAY);

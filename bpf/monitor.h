@@ -27,10 +27,11 @@ static __always_inline bool vport_is_closed(const struct packet *p,
 	       !(config->flags & DFW_VPORT_COPIED && vport_was_seen(p->slot));
 }
 
-/* Lets a packet begin a flow although `reason` denies it. Returns STEP_GO_ON, or the reason. */
-DFW_STEP int monitor_admit(struct packet *p, const struct dfw_vport_config *config, int reason)
+/* Lets a packet begin a flow although `reason` denies it. Returns UNDECIDED, or the reason. */
+static __always_inline int monitor_admit(struct packet *p, const struct dfw_vport_config *config,
+					 int reason)
 {
-	if (!p || !config || !dfw_vport_monitors(config, p->now_ns))
+	if (!dfw_vport_monitors(config, p->now_ns))
 		return reason;
 	switch (reason) {
 	case DFW_REASON_RULE:
@@ -46,29 +47,28 @@ DFW_STEP int monitor_admit(struct packet *p, const struct dfw_vport_config *conf
 	default:
 		return reason;
 	}
-	p->would_drop = reason;
-	if (p->flags & PACKET_STALE)
-		flow_remove(p, false, DFW_REASON_PASSED);
-	return STEP_GO_ON;
+	p->decision.would_drop = reason;
+	return VERDICT_UNDECIDED;
 }
 
 /* In monitor mode, counts and returns the reason for which the packet would have been dropped, and
- * sets p->would_drop so that it passes. Returns PASSED if the verdict `reason` applies
- * unchanged. */
-DFW_STEP __u32 monitor_spare(struct packet *p, const struct dfw_vport_config *config, __u32 reason)
+ * sets p->decision.would_drop so that it passes. Otherwise returns `reason`. */
+static __always_inline __u32 monitor_spare(struct packet *p, const struct dfw_vport_config *config,
+					   __u32 reason)
 {
 	static const struct dfw_direction_counters none;
 	struct dfw_reason_counter *counter;
 	__u32 key;
 
-	if (!p || !config || !dfw_vport_monitors(config, p->now_ns) || reason == DFW_REASON_MOVING)
-		return DFW_REASON_PASSED;
+	if (!dfw_vport_monitors(config, p->now_ns) || reason == DFW_REASON_MOVING)
+		return reason;
 	/* A vport that is closed for a migration must also drop frames with a wrong MAC or VLAN,
 	 * which never got as far as DFW_REASON_MOVING. */
 	if (vport_is_closed(p, config))
-		return DFW_REASON_PASSED;
-	reason = p->would_drop ?: reason;
-	p->would_drop = reason;
+		return reason;
+	if (p->decision.would_drop)
+		reason = p->decision.would_drop;
+	p->decision.would_drop = reason;
 	if (reason == DFW_REASON_PASSED)
 		return reason;
 	key = p->slot * DFW_DIRECTIONS + (p->direction & 1);
@@ -77,8 +77,8 @@ DFW_STEP __u32 monitor_spare(struct packet *p, const struct dfw_vport_config *co
 	counter = bpf_map_lookup_elem(&would_drops, &key);
 	barrier_var(reason); /* the verifier must see the bound on the register that is used */
 	if (counter && reason < DFW_REASON_COUNT) {
-		__sync_fetch_and_add(&counter[reason].packets, p->segments);
-		__sync_fetch_and_add(&counter[reason].bytes, p->bytes);
+		__sync_fetch_and_add(&counter[reason].packets, p->headers.segments);
+		__sync_fetch_and_add(&counter[reason].bytes, p->headers.bytes);
 	}
 	return reason;
 }

@@ -131,16 +131,16 @@ DFW_STEP int frame_owner(context_t *ctx, struct packet *p, const struct dfw_vpor
 	return is_guest_mac(ctx, config, ethernet.source) ? FRAME_OF_OTHERS : FRAME_OF_HOST;
 }
 
-/* Replaces the Ethernet parser on other devices. Returns STEP_PASS or a reason to drop. */
+/* Replaces the Ethernet parser on other devices. Returns PASS or a reason to drop. */
 static __always_inline int parse_without_ethernet(context_t *ctx, struct packet *p, int link_bytes)
 {
-	p->no_ethernet = true;
+	p->headers.no_ethernet = true;
 	if (link_bytes < 0)
 		return DFW_REASON_TRUNCATED;
-	p->l3_offset = link_bytes;
-	p->ethertype = bpf_ntohs(ctx->protocol);
-	p->bytes = context_bytes(ctx) - link_bytes;
-	return STEP_PASS;
+	p->headers.l3_offset = link_bytes;
+	p->headers.ethertype = bpf_ntohs(ctx->protocol);
+	p->headers.bytes = context_bytes(ctx) - link_bytes;
+	return VERDICT_PASS;
 }
 
 #endif

@@ -20,6 +20,11 @@
 #define REJECT_QUOTE_BYTES 512
 #define REJECT_QUOTE_LEAST 28 /* an IPv4 header and 8 bytes (RFC 792) */
 
+static __always_inline __u8 icmp_of_family(bool v6)
+{
+	return v6 ? PROTOCOL_ICMP6 : PROTOCOL_ICMP;
+}
+
 /* Turns the frame into its answer. Returns 0, or a negative number on failure. */
 DFW_STEP int reject_write(context_t *ctx, struct packet *p)
 {
@@ -37,10 +42,11 @@ DFW_STEP int reject_write(context_t *ctx, struct packet *p)
 	ip_bytes = v6 ? sizeof(struct ip6) : sizeof(struct ip4);
 	/* Checksum offload writes at the original transport header's offset. So the answer must
 	 * have the same offset, and the original must be TCP or UDP. */
-	if (partial && (p->l4_offset != ETHERNET_BYTES + ip_bytes ||
+	if (partial && (p->headers.l4_offset != ETHERNET_BYTES + ip_bytes ||
 			(!rst && p->key.protocol != PROTOCOL_UDP)))
 		return -1;
-	if (p->l3_offset != ETHERNET_BYTES) /* a VLAN tag in the frame's data is not supported */
+	if (p->headers.l3_offset !=
+	    ETHERNET_BYTES) /* a VLAN tag in the frame's data is not supported */
 		return -1;
 	if (!context_load(ctx, 0, &frame.ethernet, sizeof(frame.ethernet)))
 		return -1;
@@ -48,11 +54,12 @@ DFW_STEP int reject_write(context_t *ctx, struct packet *p)
 
 	quote = 0;
 	if (!rst) {
-		quote = p->bytes < REJECT_QUOTE_BYTES ? p->bytes : REJECT_QUOTE_BYTES;
+		quote = p->headers.bytes < REJECT_QUOTE_BYTES ? p->headers.bytes
+							      : REJECT_QUOTE_BYTES;
 		quote &= ~1U;
 		barrier_var(quote);
 		if (quote < REJECT_QUOTE_LEAST || quote > REJECT_QUOTE_BYTES ||
-		    context_load_bytes(ctx, p->l3_offset, scratch->bytes, quote) < 0)
+		    context_load_bytes(ctx, p->headers.l3_offset, scratch->bytes, quote) < 0)
 			return -1;
 	}
 	l4_bytes = rst ? sizeof(struct tcp) : sizeof(struct icmp) + quote;
@@ -60,11 +67,7 @@ DFW_STEP int reject_write(context_t *ctx, struct packet *p)
 	if (bpf_skb_change_tail(ctx, ETHERNET_BYTES + ip_bytes + l4_bytes, 0) < 0)
 		return -1;
 
-	answer_fill_ip(p, &frame,
-		       rst  ? PROTOCOL_TCP
-		       : v6 ? PROTOCOL_ICMP6
-			    : PROTOCOL_ICMP,
-		       l4_bytes);
+	answer_fill_ip(p, &frame, rst ? PROTOCOL_TCP : icmp_of_family(v6), l4_bytes);
 	if (rst) {
 		answer_place_tcp(p, &frame, partial);
 		return bpf_skb_store_bytes(ctx, 0, &frame,
@@ -113,7 +116,7 @@ DFW_STEP int reject_write(context_t *ctx, struct packet *p)
 DFW_STEP bool has_inner_checksum(context_t *ctx, const struct packet *p)
 {
 	return p && !context_infers() && context_ip_summed(ctx) == CHECKSUM_PARTIAL &&
-	       context_checksum_request(ctx).start > p->l4_offset;
+	       context_checksum_request(ctx).start > p->headers.l4_offset;
 }
 
 /* Stores the checksum of an ICMP error whose frame still requests checksum offload for the tunneled
@@ -128,14 +131,15 @@ DFW_STEP int reject_tunnel_checksum(context_t *ctx, const struct packet *p)
 
 	if (!p || context_load_bytes(ctx, inner.start + inner.field, &field, sizeof(field)) < 0)
 		return -1;
-	sum = checksum_frame(ctx, p->l4_offset, inner.start - p->l4_offset, (__u16)~field);
+	sum = checksum_frame(ctx, p->headers.l4_offset, inner.start - p->headers.l4_offset,
+			     (__u16)~field);
 	if (sum < 0)
 		return -1;
 	if (p->flags & PACKET_V6)
-		sum += answer_pseudo(p, PROTOCOL_ICMP6, context_bytes(ctx) - p->l4_offset);
+		sum += answer_pseudo(p, PROTOCOL_ICMP6, context_bytes(ctx) - p->headers.l4_offset);
 	field = ~checksum_fold(sum);
-	return bpf_skb_store_bytes(ctx, p->l4_offset + offsetof(struct icmp, checksum), &field,
-				   sizeof(field), 0);
+	return bpf_skb_store_bytes(ctx, p->headers.l4_offset + offsetof(struct icmp, checksum),
+				   &field, sizeof(field), 0);
 }
 
 /* BPF_F_ADJ_ROOM_DECAP_*, which the headers of older kernels lack. */
@@ -149,13 +153,11 @@ enum decap_flag {
 /* Cuts a tunnel's GSO frame down to one short packet with the same headers. The kernel resizes it
  * only after a decapsulation, so room for outer headers is added and removed again. Returns
  * 0, or a negative number on failure, as on a kernel without enum decap_flag. */
-DFW_STEP int cancel_tunnel_gso(context_t *ctx, const struct packet *p)
+static __always_inline int cancel_tunnel_gso(context_t *ctx, const struct packet *p)
 {
 	__u64 flags = BPF_F_ADJ_ROOM_FIXED_GSO;
 	const __s32 header_bytes = sizeof(struct ip6) + sizeof(struct udp);
 
-	if (!p)
-		return -1;
 	if (p->key.protocol == PROTOCOL_UDP)
 		flags |= DECAP_UDP;
 	else if (p->key.protocol == PROTOCOL_GRE)
@@ -193,23 +195,23 @@ DFW_STEP int reject_tunnel_write(context_t *ctx, struct packet *p)
 		protocol = PROTOCOL_ICMP6;
 	}
 	error_bytes = sizeof(error.icmp) + ip_bytes + 8;
-	if (p->l4_offset != ETHERNET_BYTES + ip_bytes || (inner.start | inner.field) & 1 ||
-	    inner.start + inner.field < p->l4_offset + error_bytes)
+	if (p->headers.l4_offset != ETHERNET_BYTES + ip_bytes || (inner.start | inner.field) & 1 ||
+	    inner.start + inner.field < p->headers.l4_offset + error_bytes)
 		return -1;
 	if (context_load_bytes(ctx, 0, &frame.ethernet, ETHERNET_BYTES) < 0 ||
 	    context_load_bytes(ctx, ETHERNET_BYTES, error.quote, sizeof(error.quote)) < 0)
 		return -1;
 	answer_turn(&frame);
-	answer_fill_ip(p, &frame, protocol, context_bytes(ctx) - p->l4_offset);
+	answer_fill_ip(p, &frame, protocol, context_bytes(ctx) - p->headers.l4_offset);
 	if (bpf_skb_store_bytes(ctx, 0, &frame, ETHERNET_BYTES + ip_bytes, 0) < 0)
 		return -1;
-	return bpf_skb_store_bytes(ctx, p->l4_offset, &error, error_bytes, 0);
+	return bpf_skb_store_bytes(ctx, p->headers.l4_offset, &error, error_bytes, 0);
 }
 
-/* A refused DNS query over UDP gets an error response (dns_guard.h). p->named_port is the number of
- * the query's bytes that the response repeats. With this flag the code is NXDOMAIN instead of
- * REFUSED, and the whole query is repeated: without its EDNS record, clients would conclude that
- * the resolver lacks EDNS or cookies. */
+/* A refused DNS query over UDP gets an error response (dns_guard.h). p->decision.named_port is the
+ * number of the query's bytes that the response repeats. With this flag the code is NXDOMAIN
+ * instead of REFUSED, and the whole query is repeated: without its EDNS record, clients would
+ * conclude that the resolver lacks EDNS or cookies. */
 #define REFUSAL_NO_SUCH_NAME 0x8000
 #define REFUSAL_HEADER_BYTES 12
 #define REFUSAL_NXDOMAIN     3 /* RFC 1035 4.1.1 */
@@ -232,25 +234,25 @@ DFW_STEP int refusal_write(context_t *ctx, struct packet *p)
 	l4_offset = ETHERNET_BYTES + answer_ip_bytes(p);
 	/* Checksum offload writes at the offset of the query's UDP header, so the response's header
 	 * must have the same offset. */
-	if (p->l4_offset != l4_offset ||
+	if (p->headers.l4_offset != l4_offset ||
 	    !context_load(ctx, 0, &frame.ethernet, sizeof(frame.ethernet)))
 		return -1;
-	bytes = p->named_port & (SCRATCH_BYTES - 1);
+	bytes = p->decision.named_port & (SCRATCH_BYTES - 1);
 	barrier_var(bytes);
 	if (bytes < REFUSAL_HEADER_BYTES ||
 	    context_load_bytes(ctx, l4_offset + sizeof(*udp), message, bytes) < 0)
 		return -1;
 	message[2] = 0x80 | (message[2] & 0x79); /* a response, with the query's opcode and RD */
-	if (p->named_port & REFUSAL_NO_SUCH_NAME) {
+	if (p->decision.named_port & REFUSAL_NO_SUCH_NAME) {
 		message[3] = 0x80 | REFUSAL_NXDOMAIN;
 	} else {
 		message[3] = 0x80 | REFUSAL_REFUSED;
 		*(__u32 *)(message + 4) = bytes > REFUSAL_HEADER_BYTES ? bpf_htonl(1 << 16) : 0;
 		*(__u32 *)(message + 8) = 0;
 	}
-	bytes = (p->named_port & (SCRATCH_BYTES - 1)) + sizeof(*udp);
-	*udp = (struct udp){bpf_htons(p->destination_port), bpf_htons(p->source_port),
-			    bpf_htons(bytes), 0};
+	bytes = (p->decision.named_port & (SCRATCH_BYTES - 1)) + sizeof(*udp);
+	*udp = (struct udp){bpf_htons(p->headers.destination_port),
+			    bpf_htons(p->headers.source_port), bpf_htons(bytes), 0};
 	barrier_var(bytes);
 	__builtin_memset(scratch->bytes + (bytes & (SCRATCH_BYTES - 1)), 0, 3);
 	sum = bpf_csum_diff(NULL, 0, (__be32 *)scratch->bytes, (bytes + 3) & (SCRATCH_BYTES - 4),
@@ -272,7 +274,8 @@ DFW_STEP int refusal_write(context_t *ctx, struct packet *p)
 		return -1;
 	bytes--;
 	barrier_var(bytes); /* the verifier must see a length above 0 */
-	return bpf_skb_store_bytes(ctx, p->l4_offset, udp, (bytes & (SCRATCH_BYTES - 1)) + 1, 0);
+	return bpf_skb_store_bytes(ctx, p->headers.l4_offset, udp,
+				   (bytes & (SCRATCH_BYTES - 1)) + 1, 0);
 }
 
 #define REJECT_BYTES_MAX \
@@ -307,8 +310,9 @@ static __always_inline bool reject_answer(context_t *ctx, struct packet *p)
 			return false;
 		return reject_tunnel_write(ctx, p) == 0 && reject_tunnel_checksum(ctx, p) == 0;
 	}
-	return (p->key.protocol == PROTOCOL_UDP && p->named_port ? refusal_write(ctx, p)
-								 : reject_write(ctx, p)) == 0;
+	return (p->key.protocol == PROTOCOL_UDP && p->decision.named_port
+			? refusal_write(ctx, p)
+			: reject_write(ctx, p)) == 0;
 }
 
 /* Do the vport's packets of this direction pass the egress of its device? */
@@ -360,7 +364,7 @@ DFW_STEP int write_and_send(context_t *ctx, struct packet *p, const struct dfw_v
 {
 	if (!p || !config || !reject_answer(ctx, p))
 		return TC_ACT_SHOT;
-	if (p->resets_receiver)
+	if (p->decision.resets_receiver)
 		return send_onward(ctx, p);
 	return send_back(ctx, config, p->direction);
 }

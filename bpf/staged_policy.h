@@ -38,7 +38,7 @@ static __always_inline bool difference_count(const struct packet *p, struct dfw_
 	key->direction = p->direction;
 	pair = difference_of(key);
 	if (!pair) {
-		__sync_fetch_and_add(&total->missed, p->segments);
+		__sync_fetch_and_add(&total->missed, p->headers.segments);
 		return false;
 	}
 	dfw_difference_narrow(key, &p->key);
@@ -49,10 +49,10 @@ static __always_inline bool difference_count(const struct packet *p, struct dfw_
 		row = difference_of(key);
 	}
 	if (!row) {
-		__sync_fetch_and_add(&pair->packets, p->segments);
+		__sync_fetch_and_add(&pair->packets, p->headers.segments);
 		return false;
 	}
-	__sync_fetch_and_add(&row->packets, p->segments);
+	__sync_fetch_and_add(&row->packets, p->headers.segments);
 	if (row->sampled_ns && p->now_ns - row->sampled_ns <= DFW_SAMPLE_SECONDS * NS_PER_SECOND)
 		return false;
 	row->sampled_ns = p->now_ns;
@@ -75,15 +75,15 @@ DFW_STEP int staged_policy_compare(struct packet *p, const struct dfw_vport_conf
 	total = difference_total(&key);
 	if (!now || !then || !total)
 		return 0;
-	__sync_fetch_and_add(&total->packets, p->segments);
+	__sync_fetch_and_add(&total->packets, p->headers.segments);
 	key.allowed = now->action == DFW_ACTION_ALLOW;
 	if (key.allowed == (then->action == DFW_ACTION_ALLOW))
 		return 0;
 	key.before = now->id;
 	key.after = then->id;
 	if (difference_count(p, &key, &p->key.remote, total)) {
-		p->differs = 1;
-		p->staged_policy_rule = key.after;
+		p->decision.differs = 1;
+		p->scratch.staged_policy_rule = key.after;
 	}
 	return 0;
 }

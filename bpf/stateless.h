@@ -25,12 +25,12 @@ static __always_inline struct dfw_rule_info *rule_of_packet(struct packet *p,
 static __always_inline void pass_without_flow(struct packet *p, const struct dfw_rule_info *info,
 					      int slot)
 {
-	p->rule = info->id;
-	p->rule_slot = slot;
-	p->rule_direction = p->direction;
-	p->action = info->action;
-	p->log = info->flags & DFW_RULE_LOG;
-	p->stateless = 1;
+	p->decision.rule = info->id;
+	p->decision.rule_slot = slot;
+	p->decision.rule_direction = p->direction;
+	p->decision.action = info->action;
+	p->decision.log = info->flags & DFW_RULE_LOG;
+	p->decision.stateless = 1;
 }
 
 /* Does a stateless rule allow this packet, which cannot open a flow? If not, nothing changes. */
@@ -60,8 +60,9 @@ static __always_inline bool stateless_carries(struct packet *p,
 	const struct dfw_rule_info *info;
 	int slot;
 
-	p->source_port = p->direction == DFW_OUT ? p->key.local_port : p->key.remote_port;
-	p->destination_port = p->direction == DFW_OUT ? p->key.remote_port : p->key.local_port;
+	p->headers.source_port = p->direction == DFW_OUT ? p->key.local_port : p->key.remote_port;
+	p->headers.destination_port =
+		p->direction == DFW_OUT ? p->key.remote_port : p->key.local_port;
 	/* This lookup ignores rules with host names. They apply in error_allowed, which asks the
 	 * rules about the ICMP error itself. */
 	slot = classify(p, ruleset, local_is_own(p, config));
@@ -82,16 +83,16 @@ DFW_STEP bool stateless_carries_quoted(struct packet *p)
 	config = vport_config(p->slot, p->bank);
 	if (!config)
 		return false;
-	type = p->icmp_type;
-	code = p->icmp_code;
-	p->icmp_type = p->key.remote_port;
-	p->icmp_code = 0;
+	type = p->headers.icmp_type;
+	code = p->headers.icmp_code;
+	p->headers.icmp_type = p->key.remote_port;
+	p->headers.icmp_code = 0;
 	p->direction = !p->direction;
 	carries = stateless_carries(p, config);
 	p->direction = !p->direction;
 	carries = carries || stateless_carries(p, config);
-	p->icmp_type = type;
-	p->icmp_code = code;
+	p->headers.icmp_type = type;
+	p->headers.icmp_code = code;
 	return carries;
 }
 
@@ -114,7 +115,7 @@ DFW_STEP bool error_allowed(struct packet *p)
 	protocol = p->key.protocol;
 	p->key.protocol = p->flags & PACKET_V6 ? PROTOCOL_ICMP6 : PROTOCOL_ICMP;
 	quoted = *packet_source(p);
-	*packet_source(p) = p->reporter;
+	*packet_source(p) = p->scratch.reporter;
 	info = rule_of_packet(p, config, &slot);
 	*packet_source(p) = quoted;
 	p->key.protocol = protocol;
@@ -125,22 +126,23 @@ DFW_STEP bool error_allowed(struct packet *p)
 }
 
 /* Decides an ICMP error that quotes no live flow. It must quote stateless traffic and, like any
- * stateless reply, have a rule of its own. Returns PASSED or a reason to drop. */
+ * stateless reply, have a rule of its own. Returns PASS or a reason to drop. */
 static __always_inline int icmp_error_without_flow(context_t *ctx, struct packet *p)
 {
-	p->fields = header_fields(ctx, p->l4_offset + sizeof(struct icmp), p->flags & PACKET_V6);
+	p->headers.fields = header_fields(ctx, p->headers.l4_offset + sizeof(struct icmp),
+					  p->flags & PACKET_V6);
 	if (!stateless_carries_quoted(p))
 		return DFW_REASON_ICMP_ERROR;
 	packet_read_fields(ctx, p);
-	return error_allowed(p) ? STEP_PASS : DFW_REASON_ICMP_ERROR;
+	return error_allowed(p) ? VERDICT_PASS : DFW_REASON_ICMP_ERROR;
 }
 
-/* Decides an ICMP reply that answers no live request. Returns PASSED or a reason to drop. */
+/* Decides an ICMP reply that answers no live request. Returns PASS or a reason to drop. */
 static __always_inline int icmp_reply_without_flow(context_t *ctx, struct packet *p)
 {
 	packet_read_fields(ctx, p);
-	return flow_may_begin(ctx, p) == STEP_GO_ON && stateless_allows(p)
-		       ? STEP_PASS
+	return flow_may_begin(ctx, p) == VERDICT_UNDECIDED && stateless_allows(p)
+		       ? VERDICT_PASS
 		       : DFW_REASON_ICMP_NO_FLOW;
 }
 

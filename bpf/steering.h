@@ -2,6 +2,8 @@
 #ifndef DFW_BPF_STEERING_H
 #define DFW_BPF_STEERING_H
 
+#include "bpf/track/reopen.h"
+#include "bpf/track/siblings.h"
 #include "fast_path.h"
 #include "reject.h"
 
@@ -33,36 +35,25 @@ static __always_inline struct dfw_steered_device *steered_device(__u32 ifindex)
 
 /* ---- The plan -------------------------------------------------------------------------------- */
 
-/* Returns the entry of a flow under `first`, which is made if necessary. */
-static __always_inline struct dfw_inspected_flow *inspected_flow(const struct packet *p,
-								 __u64 first_bytes)
+/* Returns the flow that the inspector shall see the packet in, or NULL. A new SYN on a live flow
+ * belongs to the flow beside it, so that the inspector neither refuses it nor forgets the live
+ * connection. */
+static __always_inline const struct dfw_flow *inspected_flow(const struct packet *p)
 {
-	const struct dfw_inspected_key key = {flow_hash(&p->key), p->steering.tag};
-	struct dfw_inspected_flow *flow = bpf_map_lookup_elem(&inspected_flows, &key);
-	/* A flow that a helper has expected exists before its SYN. */
-	const bool begins = p->new_flows || (packet_is_syn(p) && p->flags & PACKET_HALF_OPEN);
+	const struct dfw_flow *flow = NULL;
+	struct dfw_flow_key key;
 
-	if (!flow) {
-		const struct dfw_inspected_flow new = {.life = p->now_ns >> 20};
-
-		bpf_map_update_elem(&inspected_flows, &key, &new, BPF_NOEXIST);
-		return bpf_map_lookup_elem(&inspected_flows, &key);
-	}
-	if (!begins)
-		return flow;
-	/* The inspector has missed the end of the last connection on these ports, and would drop
-	 * the new SYN. Otherwise the tag stays, or a SYN would make it forget a live connection. */
-	if (flow->bytes >= first_bytes)
-		flow->life++;
-	flow->bytes = 0;
-	return flow;
+	if (packet_reopens(p))
+		flow = reopening_flow(p, &key);
+	key = p->key;
+	return flow ? flow : flow_find(p->slot, &key);
 }
 
 /* Returns the vport's window at the planned device, which is made if necessary. */
 static __always_inline struct dfw_window *planned_window(const struct packet *p)
 {
 	static const struct dfw_window empty;
-	const struct dfw_window_key key = {p->steering.inspector, p->steering.tag};
+	const struct dfw_window_key key = {p->scratch.steering.inspector, p->scratch.steering.tag};
 	struct dfw_window *window = bpf_map_lookup_elem(&inspection_windows, &key);
 
 	if (window)
@@ -74,32 +65,26 @@ static __always_inline struct dfw_window *planned_window(const struct packet *p)
 static __always_inline bool probe_is_due(const struct packet *p, const struct dfw_window *window)
 {
 	/* Each segment may become a probe, see probe_write(). */
-	if (p->segments > DFW_INSPECTION_WINDOW)
+	if (p->headers.segments > DFW_INSPECTION_WINDOW)
 		return false;
 	return window->sent - window->probed >= PROBE_AFTER ||
 	       (__s64)(p->now_ns - window->probed_ns) >= (__s64)DFW_PROBE_INTERVAL_NS;
 }
 
-/* Plans the packet's way through the inspector. Returns PASSED or a reason to drop. */
+/* Plans the packet's way through the inspector. Returns PASS or a reason to drop. */
 static __always_inline int plan_inspection(context_t *ctx, struct packet *p,
 					   const struct dfw_steering *rule)
 {
 	const bool fails_open = rule->flags & DFW_STEERING_FAILS_OPEN;
-	const int without_inspector = fails_open ? STEP_PASS : DFW_REASON_INSPECTOR_DOWN;
-	struct steering_plan *plan = &p->steering;
+	const int without_inspector = fails_open ? VERDICT_PASS : DFW_REASON_INSPECTOR_DOWN;
+	struct steering_plan *plan = &p->scratch.steering;
 	struct dfw_steered_device *device;
 	struct dfw_window *window;
-	__u32 life = 0;
+	const struct dfw_flow *flow = inspected_flow(p);
+	__u32 life = flow ? flow->inspection_serial : 0;
 
-	if (rule->first_bytes) {
-		const struct dfw_inspected_flow *flow = inspected_flow(p, rule->first_bytes);
-
-		if (!flow)
-			return DFW_REASON_INSPECTOR_BUSY;
-		if (flow->bytes >= rule->first_bytes)
-			return STEP_PASS;
-		life = flow->life;
-	}
+	if (flow && rule->first_bytes && flow->inspected_bytes >= rule->first_bytes)
+		return VERDICT_PASS;
 	/* After it has failed open, the inspector has missed packets of each flow. Both directions
 	 * need the same tag, so they count the outages of the same device. */
 	device = steered_device(rule->inspector[DFW_IN]);
@@ -121,41 +106,41 @@ static __always_inline int plan_inspection(context_t *ctx, struct packet *p,
 	}
 	if (dfw_inspector_is_down(device, p->now_ns))
 		return without_inspector;
-	if (window->sent - window->answered + p->segments > DFW_INSPECTION_WINDOW)
+	if (window->sent - window->answered + p->headers.segments > DFW_INSPECTION_WINDOW)
 		return DFW_REASON_INSPECTOR_BUSY;
-	__sync_fetch_and_add(&window->sent, p->segments);
-	__sync_fetch_and_add(&device->sent, p->segments);
+	__sync_fetch_and_add(&window->sent, p->headers.segments);
+	__sync_fetch_and_add(&device->sent, p->headers.segments);
 	window->sent_ns = p->now_ns;
-	window->slot = p->own_slot ? p->own_slot - 1 : p->slot;
+	window->slot = p->decision.own_slot ? p->decision.own_slot - 1 : p->slot;
 	window->ifindex = ctx->ifindex;
 	window->direction = p->direction;
 	plan->inspects = true;
-	return STEP_PASS;
+	return VERDICT_PASS;
 }
 
-/* Fills in p->steering for a decided packet. Returns its final result. */
+/* Fills in p->scratch.steering for a decided packet. Returns its final result. */
 DFW_STEP int steering_plan(context_t *ctx, struct packet *p, const struct dfw_vport_config *config)
 {
 	const struct dfw_steering *rule;
 
 	if (!p || !config)
 		return DFW_REASON_INTERNAL;
-	p->steering = (struct steering_plan){};
-	rule = steering_of_rule(p->rule);
-	if (!rule || p->parsed != STEP_PASS || config->flags & DFW_VPORT_JOINING)
-		return p->parsed;
+	p->scratch.steering = (struct steering_plan){};
+	rule = steering_of_rule(p->decision.rule);
+	if (!rule || p->verdict != VERDICT_PASS || config->flags & DFW_VPORT_JOINING)
+		return p->verdict;
 	if (rule->flags & DFW_STEERING_MIRRORS) {
-		p->steering.mirrors = true;
-		p->steering.mirror = config->steering_tag ? rule->mirror : 0;
-		p->steering.mirror_tag = config->steering_tag;
-		p->steering.segments = p->segments;
+		p->scratch.steering.mirrors = true;
+		p->scratch.steering.mirror = config->steering_tag ? rule->mirror : 0;
+		p->scratch.steering.mirror_tag = config->steering_tag;
+		p->scratch.steering.segments = p->headers.segments;
 	}
 	if (!(rule->flags & DFW_STEERING_INSPECTS) || dfw_vport_monitors(config, p->now_ns))
-		return STEP_PASS;
+		return VERDICT_PASS;
 	/* A packet that a sibling has decided must come back to its own device. */
-	if (p->own_slot)
-		config = vport_config(p->own_slot - 1, p->bank);
-	p->steering.tag = config ? config->steering_tag : 0;
+	if (p->decision.own_slot)
+		config = vport_config(p->decision.own_slot - 1, p->bank);
+	p->scratch.steering.tag = config ? config->steering_tag : 0;
 	return plan_inspection(ctx, p, rule);
 }
 
@@ -202,11 +187,12 @@ static __always_inline bool send_probe(context_t *ctx, const struct steering_pla
 	return tag_pop(ctx);
 }
 
-/* Carries out p->steering, after which `p` is undefined. `action` is the tc action of the verdict.
- * Returns the final one. It is static, because a global function cannot enable preemption. */
+/* Carries out p->scratch.steering, after which `p` is undefined. `action` is the tc action of the
+ * verdict. Returns the final one. It is static, because a global function cannot enable
+ * preemption. */
 static __noinline int steering_send(context_t *ctx, const struct packet *p, int action)
 {
-	const struct steering_plan plan = p->steering;
+	const struct steering_plan plan = p->scratch.steering;
 	const __u32 slot = p->slot, direction = p->direction;
 	bool intact = true;
 
@@ -298,24 +284,28 @@ static __always_inline void probe_answered(const struct dfw_inspector_probe *pro
 		window->answered = probe->sent;
 }
 
-/* Adds the payload of a plain TCP or UDP packet to its flow under `first`, if it has one. */
+/* Adds the payload of a plain TCP or UDP packet to its flow. */
 static __always_inline void count_inspected(context_t *ctx, struct packet *p,
 					    const struct dfw_vport_config *config)
 {
-	struct dfw_inspected_key key = {.tag = config->steering_tag};
-	struct dfw_inspected_flow *flow;
+	struct dfw_flow *flow;
 	struct fast_path fast;
+	__u32 header_bytes;
 
 	if (!fast_parse(ctx, &fast, p, config, p->direction))
 		return;
-	key.hash = p->hash;
-	flow = bpf_map_lookup_elem(&inspected_flows, &key);
-	if (!flow)
+	header_bytes =
+		fast.protocol == PROTOCOL_TCP ? p->headers.tcp_header_bytes : sizeof(struct udp);
+	if (p->headers.l4_bytes <= header_bytes)
 		return;
-	if (fast.protocol == PROTOCOL_TCP)
-		__sync_fetch_and_add(&flow->bytes, p->l4_bytes - p->tcp_header_bytes);
-	else
-		__sync_fetch_and_add(&flow->bytes, p->l4_bytes - sizeof(struct udp));
+	/* A SYN may have had the tag of another flow, which the inspector has not blocked. */
+	if (fast.protocol == PROTOCOL_TCP && p->headers.tcp_flags & TCP_SYN)
+		return;
+	flow = flow_find(config->next_sibling ? slot_with_flow(p, config) : p->slot, &p->key);
+	if (!flow || flow_hold(p, flow) != LOCK_TAKEN)
+		return;
+	flow->inspected_bytes += p->headers.l4_bytes - header_bytes;
+	flow_unlock(flow);
 }
 
 /* Returns a tagged frame to its vport. It has left by the device `ifindex`. */

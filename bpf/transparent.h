@@ -44,8 +44,8 @@ DFW_STEP bool transparent_passes(struct packet *p, const struct dfw_vport_config
 	info = rule_info(config->ruleset[p->direction & 1], slot);
 	if (!info || info->action != DFW_ACTION_ALLOW || dfw_rule_has_server_name(info))
 		return false;
-	p->rule = info->id;
-	p->resets = false;
+	p->decision.rule = info->id;
+	p->decision.resets = false;
 	return true;
 }
 

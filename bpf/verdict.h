@@ -67,7 +67,8 @@ static __always_inline void count_packets(struct dfw_direction_counters *of_dire
 
 static __always_inline void count_reason(struct packet *p, __u32 reason)
 {
-	count_packets(vport_counters(p->slot, p->direction), reason, p->segments, p->bytes);
+	count_packets(vport_counters(p->slot, p->direction), reason, p->headers.segments,
+		      p->headers.bytes);
 }
 
 /* Counts a new flow, so that dfwd knows how many its flow log has missed: see
@@ -115,8 +116,8 @@ static __always_inline void count_hit(void *hits_of_vport, const struct packet *
 	of_rule = bpf_map_lookup_elem(hits_of_vport, &index);
 	if (!of_rule)
 		return;
-	hits_add(&of_rule->packets, p->segments);
-	hits_add(&of_rule->bytes, p->bytes);
+	hits_add(&of_rule->packets, p->headers.segments);
+	hits_add(&of_rule->bytes, p->headers.bytes);
 	if (new_flows)
 		hits_add(&of_rule->flows, new_flows);
 	of_rule->last_hit_ns = p->now_ns;
@@ -125,7 +126,8 @@ static __always_inline void count_hit(void *hits_of_vport, const struct packet *
 static __always_inline void count_rule(const struct packet *p,
 				       const struct dfw_vport_config *config)
 {
-	count_hit(vport_hits(p), p, config, p->rule_direction, p->rule_slot, p->new_flows);
+	count_hit(vport_hits(p), p, config, p->decision.rule_direction, p->decision.rule_slot,
+		  p->decision.new_flows);
 }
 
 /* Counts an event that was lost to a full ring. */
@@ -194,18 +196,18 @@ static __always_inline void event_describe(struct dfw_event *event, const struct
 {
 	event->time_ns = p->now_ns;
 	event->slot = p->slot;
-	event->rule = p->rule;
+	event->rule = p->decision.rule;
 	event->generation = p->generation;
-	event->ethertype = p->ethertype;
+	event->ethertype = p->headers.ethertype;
 	event->type = type;
 	event->direction = p->direction;
-	event->action = p->action;
+	event->action = p->decision.action;
 	event->reason = reason;
-	event->tcp_flags = p->tcp_flags;
+	event->tcp_flags = p->headers.tcp_flags;
 	event->initiator = p->direction;
 	/* means nothing in any event but DIFFERS */
-	event->staged_policy_rule = p->staged_policy_rule;
-	event->server_name = p->server_name;
+	event->staged_policy_rule = p->scratch.staged_policy_rule;
+	event->server_name = p->decision.server_name;
 	event->key = p->key;
 }
 
@@ -245,7 +247,7 @@ DFW_STEP int event_packet(struct packet *p, __u32 type, __u32 reason, struct dfw
 	}
 	__builtin_memset(event, 0, sizeof(*event));
 	event_describe(event, p, type, reason);
-	__builtin_memcpy(event->mac, p->source_mac, sizeof(event->mac));
+	__builtin_memcpy(event->mac, p->headers.source_mac, sizeof(event->mac));
 	event->suppressed = suppressed;
 	if (flow)
 		event_describe_flow(event, flow);
@@ -258,16 +260,16 @@ DFW_STEP int event_packet(struct packet *p, __u32 type, __u32 reason, struct dfw
 static __always_inline void event_capture_ip(struct dfw_packet_event *record, context_t *ctx,
 					     const struct packet *p)
 {
-	const __u32 bytes = context_bytes(ctx) - p->l3_offset;
+	const __u32 bytes = context_bytes(ctx) - p->headers.l3_offset;
 	const __u32 max = DFW_EVENT_FRAME_BYTES - ETHERNET_BYTES;
 	__u64 last = (bytes < max ? bytes : max) - 1;
 
 	record->frame_bytes = ETHERNET_BYTES + bytes;
-	record->frame[ETHERNET_BYTES - 2] = p->ethertype >> 8;
-	record->frame[ETHERNET_BYTES - 1] = p->ethertype;
+	record->frame[ETHERNET_BYTES - 2] = p->headers.ethertype >> 8;
+	record->frame[ETHERNET_BYTES - 1] = p->headers.ethertype;
 	barrier_var(last);
-	if (last < max &&
-	    context_load_bytes(ctx, p->l3_offset, record->frame + ETHERNET_BYTES, last + 1) == 0)
+	if (last < max && context_load_bytes(ctx, p->headers.l3_offset,
+					     record->frame + ETHERNET_BYTES, last + 1) == 0)
 		record->captured = ETHERNET_BYTES + last + 1;
 }
 
@@ -309,14 +311,15 @@ static __always_inline int event_frame(context_t *ctx, struct packet *p, __u32 t
 	__builtin_memset(record, 0, sizeof(*record));
 	event_describe(&record->event, p, type, reason);
 	record->event.suppressed = suppressed;
-	record->event.would_drop = !!p->would_drop;
+	record->event.would_drop = !!p->decision.would_drop;
 	if (asked)
 		((struct dfw_query_event *)record)->name = *asked;
-	if (unlikely(p->no_ethernet))
+	if (unlikely(p->headers.no_ethernet))
 		event_capture_ip(record, ctx, p);
 	else
 		event_capture(record, ctx);
-	/* Take the source MAC from the frame, since the fast path does not set p->source_mac. */
+	/* Take the source MAC from the frame, since the fast path does not set
+	 * p->headers.source_mac. */
 	__builtin_memcpy(record->event.mac, record->frame + sizeof(record->event.mac),
 			 sizeof(record->event.mac));
 	event_submit(&record->event);
@@ -332,17 +335,17 @@ DFW_STEP int event_decision(context_t *ctx, struct packet *p, __u32 type, __u32 
 }
 
 /* Reports a sample of the packets that a staged policy decides differently. */
-DFW_STEP int event_differs(context_t *ctx, struct packet *p, __u32 reason)
+static __always_inline int event_differs(context_t *ctx, struct packet *p, __u32 reason)
 {
-	return p ? event_frame(ctx, p, DFW_EVENT_DIFFERS, reason, 0, NULL) : 0;
+	return event_frame(ctx, p, DFW_EVENT_DIFFERS, reason, 0, NULL);
 }
 
 /* Reports a packet that a rule logs or that a staged policy samples, regardless of its verdict. */
 static __always_inline void event_wanted(context_t *ctx, struct packet *p, __u32 reason)
 {
-	if (p->differs)
+	if (p->decision.differs)
 		event_differs(ctx, p, reason);
-	if (p->log)
+	if (p->decision.log)
 		event_decision(ctx, p, DFW_EVENT_VERDICT, reason);
 	else if (reason != DFW_REASON_PASSED)
 		event_decision(ctx, p, DFW_EVENT_DROP, reason);
@@ -365,19 +368,20 @@ static __always_inline void event_flow(struct packet *p, __u32 type, __u32 reaso
 		event_packet(p, type, reason, flow);
 }
 
-/* Reports the end of a locked half-open flow that has expired, or is `evicted`. A single request
- * with its reply ends like this, since the client sends nothing that would confirm the flow. Other
- * evicted flows are only counted: a flood would fill the ring with them. */
-DFW_STEP int event_half_open(__u32 slot, const struct dfw_flow_entry *entry, bool evicted)
+/* Reports the end of a locked flow that has expired, or is evicted. A single request with its reply
+ * ends half-open, since the client sends nothing that would confirm the flow. Other half-open flows
+ * are only counted when they are evicted: a flood would fill the ring with them. */
+DFW_STEP int event_flow_ended(__u32 slot, const struct dfw_flow_key *key,
+			      const struct dfw_flow *flow, bool is_evicted)
 {
 	struct dfw_vport_state *state;
 	struct dfw_event *event;
 
-	if (!entry || entry->key.vlan & DFW_KEY_EXPECTED)
+	if (!key || !flow || dfw_key_is_auxiliary(key) || dfw_key_is_reopening(key))
 		return 0;
-	if (evicted &&
-	    (entry->key.protocol == PROTOCOL_TCP || entry->key.protocol == PROTOCOL_SCTP ||
-	     !entry->flow.legs[DFW_REPLY].packets)) {
+	if (is_evicted && dfw_flow_is_half_open(flow) &&
+	    (key->protocol == PROTOCOL_TCP || key->protocol == PROTOCOL_SCTP ||
+	     !flow->legs[DFW_REPLY].packets)) {
 		state = vport_state(slot);
 		if (state)
 			__sync_fetch_and_add(&state->flows_unreported, 1);
@@ -391,12 +395,12 @@ DFW_STEP int event_half_open(__u32 slot, const struct dfw_flow_entry *entry, boo
 	__builtin_memset(event, 0, sizeof(*event));
 	event->time_ns = context_now_ns();
 	event->slot = slot;
-	event->generation = entry->flow.generation;
+	event->generation = flow->generation;
 	event->type = DFW_EVENT_FLOW_CLOSED;
-	event->direction = entry->flow.initiator;
+	event->direction = flow->initiator;
 	event->action = DFW_ACTION_ALLOW;
-	event->key = entry->key;
-	event_describe_flow(event, &entry->flow);
+	event->key = *key;
+	event_describe_flow(event, flow);
 	event_submit(event);
 	return 0;
 }

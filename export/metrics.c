@@ -184,7 +184,7 @@ static int sample_vport(const struct shown_vport *vport, void *data)
 	add_sample(samples, MONITORING, NULL, NULL, monitoring);
 	add_sample(samples, OPEN, NULL, open_reason_name(vport->device.open), !!vport->device.open);
 	sample_networks(samples, vport->spec);
-	add_sample(samples, FLOWS, NULL, NULL, (int64_t)(state->flows - state->over));
+	add_sample(samples, FLOWS, NULL, NULL, state->queues[DFW_KIND_LIVE].count);
 	add_sample(samples, FLOWS_LIMIT, NULL, NULL, vport->view.config.profile.max_flows);
 	add_sample(samples, UNREPORTED, NULL, NULL, (int64_t)state->flows_unreported);
 	add_sample(samples, NAMES_EVICTED, NULL, NULL, (int64_t)state->names_evicted);

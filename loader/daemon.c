@@ -140,7 +140,6 @@ static void connect_parts(struct dfwd *d)
 	d->self_check.realised = &d->realised;
 	d->captures.realised = &d->realised;
 	d->sweep.instance = &d->instance;
-	d->sweep.events = &d->events;
 	d->sweep.object = &d->object;
 	d->sweep.vports = &d->vports;
 	d->takeover.instance = &d->instance;

@@ -247,15 +247,6 @@ int sync_flow_update_lazily(struct sync *sync, struct uuid id, const struct flow
 	return update_flow(sync, id, record, true);
 }
 
-bool sync_flow_confirmed(const struct sync *sync, struct uuid id, const struct dfw_flow_key *key)
-{
-	const struct core_vport *vport = vport_find(sync, id);
-	struct flow_entry entry;
-
-	return vport && flows_find(&vport->flows, key, &entry) &&
-	       !(entry.record.flags & (FLOW_GONE | FLOW_HALF_OPEN));
-}
-
 uint64_t sync_flow_idle_ms(const struct sync *sync, struct uuid id, const struct dfw_flow_key *key)
 {
 	const struct core_vport *vport = vport_find(sync, id);

@@ -207,10 +207,6 @@ int sync_flow_update_lazily(struct sync *sync, struct uuid vport, const struct f
 int sync_flow_remove(struct sync *sync, struct uuid vport, const struct dfw_flow_key *key,
 		     uint64_t version);
 
-/* Is a confirmed flow of that key known? Then do not report a half-open flow of the same key. */
-bool sync_flow_confirmed(const struct sync *sync, struct uuid vport,
-			 const struct dfw_flow_key *key);
-
 /* Returns the time since the flow's last reported packet, or UINT64_MAX for an unknown flow. */
 uint64_t sync_flow_idle_ms(const struct sync *sync, struct uuid vport,
 			   const struct dfw_flow_key *key);

@@ -157,8 +157,9 @@ static __always_inline void remember_proof(const struct packet *p)
 	*common = *own;
 }
 
-/* Must the sender of this allowed SYN be challenged? If so, sets p->challenge. If not, charges the
- * SYN to the rate limit, unless `ahead`: this is an early check in XDP, and tc will charge it. */
+/* Must the sender of this allowed SYN be challenged? If so, sets p->decision.challenge. If not,
+ * charges the SYN to the rate limit, unless `ahead`: this is an early check in XDP, and tc will
+ * charge it. */
 DFW_STEP bool challenge_due(struct packet *p, const struct dfw_vport_config *config, bool ahead)
 {
 	struct dfw_vport_state *state;
@@ -182,23 +183,24 @@ DFW_STEP bool challenge_due(struct packet *p, const struct dfw_vport_config *con
 	}
 	if (challenge_proven(p, state))
 		return false;
-	if (!ahead && p->tcp_signed &&
+	if (!ahead && p->headers.tcp_signed &&
 	    bucket_take(&state->bucket_signed_ns, p->now_ns, max / CHALLENGE_SECONDS / 2,
 			CHALLENGE_BURST(max) / 2))
 		return false;
 	secret = challenge_secret();
 	if (!secret)
 		return false;
-	p->challenge = challenge_number(secret, &p->key, p->now_ns >> CHALLENGE_SLOT_SHIFT);
+	p->decision.challenge =
+		challenge_number(secret, &p->key, p->now_ns >> CHALLENGE_SLOT_SHIFT);
 	return true;
 }
 
 /* Refunds the SYN's rate limit token when an inbound handshake completes. */
-static __always_inline void challenge_finished(const struct packet *p)
+static __always_inline void challenge_finished(const struct packet *p,
+					       const struct dfw_vport_config *config)
 {
-	const struct dfw_vport_config *config = vport_config(p->slot, p->bank);
 	struct dfw_vport_state *state = vport_state(p->slot);
-	__u32 max = config ? config->profile.max_half_open : 0;
+	__u32 max = config->profile.max_half_open;
 
 	if (state && max >= 2 * CHALLENGE_SECONDS && state->bucket_syn_ns > p->now_ns)
 		state->bucket_syn_ns -= NS_PER_SECOND / (max / CHALLENGE_SECONDS);
@@ -211,15 +213,15 @@ DFW_STEP bool challenge_answered(struct packet *p, const struct dfw_vport_config
 	__u64 slot;
 
 	if (!p || !config || p->direction != DFW_IN || p->key.protocol != PROTOCOL_TCP ||
-	    (p->tcp_flags & (TCP_SYN | TCP_RST)) != TCP_RST ||
+	    (p->headers.tcp_flags & (TCP_SYN | TCP_RST)) != TCP_RST ||
 	    !(config->profile.flags & DFW_PROFILE_SYN_CHALLENGE))
 		return false;
 	secret = challenge_secret();
 	if (!secret)
 		return false;
 	slot = p->now_ns >> CHALLENGE_SLOT_SHIFT;
-	if (p->tcp_seq != challenge_number(secret, &p->key, slot) &&
-	    p->tcp_seq != challenge_number(secret, &p->key, slot - 1))
+	if (p->headers.tcp_seq != challenge_number(secret, &p->key, slot) &&
+	    p->headers.tcp_seq != challenge_number(secret, &p->key, slot - 1))
 		return false;
 	remember_proof(p);
 	return true;

@@ -86,9 +86,9 @@ DFW_STEP int probe_ask(struct packet *p, const struct dfw_addr *addr)
 	return 0;
 }
 
-/* Records that another station uses an address which the VM has probed. p->source_mac is the MAC
- * that the ARP or ND answer names. Since a proxy may have answered, dfwd then asks that MAC by
- * unicast. `proves` is true if this frame may be the reply to that second probe. */
+/* Records that another station uses an address which the VM has probed. p->headers.source_mac is
+ * the MAC that the ARP or ND answer names. Since a proxy may have answered, dfwd then asks that MAC
+ * by unicast. `proves` is true if this frame may be the reply to that second probe. */
 DFW_STEP int probe_hear(struct packet *p, const struct dfw_addr *addr, bool proves)
 {
 	struct dfw_probe_key key;
@@ -136,9 +136,9 @@ DFW_STEP bool claim(struct packet *p, const struct dfw_addr *addr, __u32 as)
 
 /* Handles a dropped packet to the VM. Its destination may be an address that the vport has not
  * learned yet, so dfwd asks the VM. */
-DFW_STEP int claim_called(struct packet *p)
+static __always_inline int claim_called(struct packet *p)
 {
-	const struct dfw_vport_config *config = p ? vport_config(p->slot, p->bank) : NULL;
+	const struct dfw_vport_config *config = vport_config(p->slot, p->bank);
 
 	if (config && vport_learns(config) && !vport_only_observes(config) &&
 	    p->direction == DFW_IN && !(p->flags & PACKET_LINK_CAST) &&
@@ -149,13 +149,13 @@ DFW_STEP int claim_called(struct packet *p)
 
 /* Whether to report the source of a new flow from the VM, which may send no ARP for a long time. A
  * router has countless sources, so these reports are rare, and leave room for the other claims. */
-DFW_STEP bool claim_sample(struct packet *p, const struct dfw_vport_config *config)
+static __always_inline bool claim_sample(struct packet *p, const struct dfw_vport_config *config)
 {
 	struct dfw_vport_state *state;
 	struct dfw_probe_key key;
 	const __u64 *probe;
 
-	if (!p || !config || vport_owns(config, &p->key.local))
+	if (vport_owns(config, &p->key.local))
 		return false;
 	state = vport_state(p->slot);
 	if (!state || state->bucket_claims_ns > p->now_ns + 2 * CLAIM_SAMPLE_NS)

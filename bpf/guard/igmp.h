@@ -21,7 +21,7 @@ enum igmp_type {
 
 #define IGMP_BYTES 8
 
-/* Checks an IGMP message. Returns PASSED, a reason to drop, or STEP_GO_ON if the rules decide. */
+/* Checks an IGMP message. Returns PASS, a reason to drop, or UNDECIDED if the rules decide. */
 DFW_STEP int spoof_igmp(context_t *ctx, struct packet *p)
 {
 	struct dfw_vport_config *config;
@@ -33,14 +33,14 @@ DFW_STEP int spoof_igmp(context_t *ctx, struct packet *p)
 	if (!config)
 		return DFW_REASON_INTERNAL;
 	/* RFC 2236 2, RFC 3376 4: no message leaves its link. */
-	if (!(config->profile.flags & DFW_PROFILE_ALLOW_ARP_ND) || p->hop_limit != 1 ||
-	    p->flags & (PACKET_V6 | PACKET_FRAGMENT_HEADER) || p->l4_bytes < IGMP_BYTES ||
-	    !context_load(ctx, p->l4_offset, &type, sizeof(type)))
-		return STEP_GO_ON;
+	if (!(config->profile.flags & DFW_PROFILE_ALLOW_ARP_ND) || p->headers.hop_limit != 1 ||
+	    p->flags & (PACKET_V6 | PACKET_FRAGMENT_HEADER) || p->headers.l4_bytes < IGMP_BYTES ||
+	    !context_load(ctx, p->headers.l4_offset, &type, sizeof(type)))
+		return VERDICT_UNDECIDED;
 	switch (type) {
 	case IGMP_QUERY:
 		if (p->direction == DFW_OUT && config->profile.flags & DFW_PROFILE_GUARD_RA)
-			return STEP_GO_ON;
+			return VERDICT_UNDECIDED;
 		break;
 	case IGMP_V1_REPORT:
 	case IGMP_V2_REPORT:
@@ -48,10 +48,10 @@ DFW_STEP int spoof_igmp(context_t *ctx, struct packet *p)
 	case IGMP_V3_REPORT:
 		/* Only routers need these messages. */
 		if (p->direction == DFW_IN && config->profile.flags & DFW_PROFILE_GUARD_RA)
-			return STEP_GO_ON;
+			return VERDICT_UNDECIDED;
 		break;
 	default:
-		return STEP_GO_ON;
+		return VERDICT_UNDECIDED;
 	}
 	return spoof_addresses(p, config);
 }

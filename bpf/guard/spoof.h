@@ -91,15 +91,15 @@ static __always_inline bool cast_to_many(const struct packet *p,
 }
 
 /* Drops unicast packets in multicast frames, and packets with a multicast or broadcast source (RFC
- * 1122 3.2.1.3), even if they match a flow. The fast path can skip this check: it takes no
- * multicast frames, and a flow to a multicast address is never answered, so never confirmed. */
+ * 1122 3.2.1.3), even if they match a flow. The fast path takes no multicast frames, and checks
+ * only half-open flows: a flow to a multicast address is never answered, so never confirmed. */
 static __always_inline int spoof_groups(struct packet *p, const struct dfw_vport_config *config)
 {
 	const struct dfw_addr *source = packet_source(p);
 
 	if (cast_to_many(p, config))
 		return DFW_REASON_DESTINATION_MAC;
-	return addr_multicast(source) || addr_broadcast(source) ? DFW_REASON_MARTIAN : STEP_PASS;
+	return addr_multicast(source) || addr_broadcast(source) ? DFW_REASON_MARTIAN : VERDICT_PASS;
 }
 
 enum dhcp_port {
@@ -115,10 +115,10 @@ enum dhcp_port {
 static __always_inline bool dhcp_from_nobody(struct packet *p,
 					     const struct dfw_vport_config *config)
 {
-	return p->key.protocol == PROTOCOL_UDP && p->destination_port == DHCP_SERVER &&
+	return p->key.protocol == PROTOCOL_UDP && p->headers.destination_port == DHCP_SERVER &&
 	       !(p->flags & PACKET_V6) && addr_unspecified(packet_source(p)) &&
 	       addr_broadcast(packet_destination(p)) &&
-	       (p->direction == DFW_OUT ? p->source_port == DHCP_CLIENT
+	       (p->direction == DFW_OUT ? p->headers.source_port == DHCP_CLIENT
 					: !(config->profile.flags & DFW_PROFILE_GUARD_DHCP));
 }
 
@@ -129,7 +129,7 @@ static __always_inline bool membership_from_nobody(struct packet *p)
 	if (!addr_unspecified(packet_source(p)) || !addr_multicast(packet_destination(p)))
 		return false;
 	return p->flags & PACKET_V6
-		       ? p->key.protocol == PROTOCOL_ICMP6 && icmp6_is_mld(p->icmp_type)
+		       ? p->key.protocol == PROTOCOL_ICMP6 && icmp6_is_mld(p->headers.icmp_type)
 		       : p->key.protocol == PROTOCOL_IGMP;
 }
 
@@ -139,8 +139,8 @@ static __always_inline bool membership_from_nobody(struct packet *p)
  * returns as a reply of its flow, so the VM can use a foreign address only to return an echo. */
 static __always_inline bool is_bfd_echo(const struct packet *p)
 {
-	return unlikely(p->destination_port == BFD_ECHO_PORT) && p->key.protocol == PROTOCOL_UDP &&
-	       addr_equal(&p->key.local, &p->key.remote);
+	return unlikely(p->headers.destination_port == BFD_ECHO_PORT) &&
+	       p->key.protocol == PROTOCOL_UDP && addr_equal(&p->key.local, &p->key.remote);
 }
 
 /* Checks the addresses of a packet that has no flow. */
@@ -150,7 +150,7 @@ static __always_inline int spoof_addresses(struct packet *p, const struct dfw_vp
 
 	if (unlikely(addr_unspecified(source)) &&
 	    (membership_from_nobody(p) || dhcp_from_nobody(p, config)))
-		return STEP_PASS;
+		return VERDICT_PASS;
 	if (unlikely(addr_equal(source, destination)) && !is_bfd_echo(p))
 		return DFW_REASON_LAND;
 	if (address_never_source(p, config, source) ||
@@ -159,12 +159,12 @@ static __always_inline int spoof_addresses(struct packet *p, const struct dfw_vp
 	if (cast_to_many(p, config))
 		return DFW_REASON_DESTINATION_MAC;
 	if (!checks_addresses(config))
-		return STEP_PASS;
+		return VERDICT_PASS;
 	if (p->direction == DFW_OUT && !vport_owns(config, source))
 		return DFW_REASON_SOURCE_ADDRESS;
 	if (p->direction == DFW_IN && vport_owns_alone(config, source))
 		return DFW_REASON_OWN_ADDRESS;
-	return STEP_PASS;
+	return VERDICT_PASS;
 }
 
 /* Like spoof_addresses, for a packet that may begin a flow: the VM may be claiming its source. */
@@ -173,13 +173,13 @@ static __always_inline int spoof_new_addresses(struct packet *p,
 {
 	int reason = spoof_addresses(p, config);
 
-	if (reason == STEP_PASS && vport_only_observes(config) && p->direction == DFW_OUT &&
+	if (reason == VERDICT_PASS && vport_only_observes(config) && p->direction == DFW_OUT &&
 	    claim_sample(p, config))
 		claim(p, &p->key.local, DFW_CLAIM_SENT);
 	if (reason != DFW_REASON_SOURCE_ADDRESS || !claim(p, &p->key.local, DFW_CLAIM_SENT))
 		return reason;
 	p->flags |= PACKET_CLAIMS;
-	return STEP_PASS;
+	return VERDICT_PASS;
 }
 
 /* Like spoof_addresses, for a flow: ignores the current frame's destination MAC. */
@@ -268,7 +268,7 @@ DFW_STEP int spoof_arp(context_t *ctx, struct packet *p)
 	config = vport_config(p->slot, p->bank);
 	if (!config)
 		return DFW_REASON_INTERNAL;
-	if (!context_load(ctx, p->l3_offset, &arp, sizeof(arp)))
+	if (!context_load(ctx, p->headers.l3_offset, &arp, sizeof(arp)))
 		return DFW_REASON_TRUNCATED;
 	if (!(config->profile.flags & DFW_PROFILE_ALLOW_ARP_ND))
 		return DFW_REASON_ARP;
@@ -279,7 +279,7 @@ DFW_STEP int spoof_arp(context_t *ctx, struct packet *p)
 	addr_from_v4(&sender, arp_ip(arp.sender_ip));
 	addr_from_v4(&target, arp_ip(arp.target_ip));
 
-	if (p->ethertype == ETH_P_RARP) {
+	if (p->headers.ethertype == ETH_P_RARP) {
 		if (p->direction != DFW_OUT || arp.operation != bpf_htons(RARP_REQUEST))
 			return DFW_REASON_ARP;
 		if (checked && (!vport_owns_mac(config, arp.sender_mac) ||
@@ -290,7 +290,7 @@ DFW_STEP int spoof_arp(context_t *ctx, struct packet *p)
 		    ((!addr_unspecified(&sender) && !vport_owns(config, &sender)) ||
 		     (!addr_unspecified(&target) && !vport_owns(config, &target))))
 			return DFW_REASON_ARP_SPOOF;
-		return STEP_PASS;
+		return VERDICT_PASS;
 	}
 
 	if (arp.operation != bpf_htons(ARP_REQUEST) && arp.operation != bpf_htons(ARP_REPLY))
@@ -311,20 +311,21 @@ DFW_STEP int spoof_arp(context_t *ctx, struct packet *p)
 			if (vport_only_observes(config) && !vport_owns(config, &target))
 				probe_ask(p, &target);
 			if (!checks_addresses(config))
-				return STEP_PASS;
+				return VERDICT_PASS;
 			if (arp.operation != bpf_htons(ARP_REQUEST))
 				return DFW_REASON_ARP_SPOOF;
 			if (vport_owns(config, &target))
-				return STEP_PASS;
+				return VERDICT_PASS;
 			if (!vport_may_claim(config, &target))
 				return DFW_REASON_ARP_SPOOF;
 			probe_ask(p, &target);
-			return STEP_PASS;
+			return VERDICT_PASS;
 		}
-		return spoof_use(p, config, &sender) ? STEP_PASS : DFW_REASON_ARP_SPOOF;
+		return spoof_use(p, config, &sender) ? VERDICT_PASS : DFW_REASON_ARP_SPOOF;
 	}
 	if (vport_learns(config)) {
-		__builtin_memcpy(p->source_mac, arp.sender_mac, sizeof(p->source_mac));
+		__builtin_memcpy(p->headers.source_mac, arp.sender_mac,
+				 sizeof(p->headers.source_mac));
 		/* A reply to the dummy source address of dfwd's probes does not prove ownership: it
 		 * may be a delayed answer of proxy ARP. */
 		probe_hear(p, &sender, arp_ip(arp.target_ip) != bpf_htonl(DFW_NEUTRAL_IP4));
@@ -335,7 +336,7 @@ DFW_STEP int spoof_arp(context_t *ctx, struct packet *p)
 	    (config->profile.flags & DFW_PROFILE_GUARD_ADDRESS &&
 	     vport_owns_alone(config, &sender)))
 		return DFW_REASON_ARP_SPOOF;
-	return STEP_PASS;
+	return VERDICT_PASS;
 }
 
 #define ND_FLAG_SOLICITED 0x40
@@ -345,7 +346,7 @@ static __always_inline bool nd_has_flag(context_t *ctx, const struct packet *p, 
 {
 	__u8 flags = 0;
 
-	return context_load(ctx, p->l4_offset + 4, &flags, sizeof(flags)) && flags & flag;
+	return context_load(ctx, p->headers.l4_offset + 4, &flags, sizeof(flags)) && flags & flag;
 }
 
 #define ND_OPTION_SOURCE_LINK 1
@@ -372,7 +373,7 @@ static long nd_option(__u64 index __attribute__((unused)), void *data)
 	} option;
 
 	if (walk->offset >= walk->end) {
-		walk->reason = STEP_PASS;
+		walk->reason = VERDICT_PASS;
 		return 1;
 	}
 	if (walk->offset + sizeof(option) > walk->end ||
@@ -403,8 +404,8 @@ static __always_inline int nd_options(context_t *ctx, struct packet *p,
 	struct nd_walk walk = {
 		.ctx = ctx,
 		.config = config,
-		.offset = p->l4_offset + header,
-		.end = p->l4_offset + p->l4_bytes,
+		.offset = p->headers.l4_offset + header,
+		.end = p->headers.l4_offset + p->headers.l4_bytes,
 		.reason = DFW_REASON_ND,
 		.direction = p->direction,
 		.unspecified = unspecified,
@@ -423,22 +424,23 @@ DFW_STEP int nd_hear(context_t *ctx, struct packet *p, const struct dfw_addr *ta
 
 	if (!p || !target || (!nd_has_flag(ctx, p, ND_FLAG_OVERRIDE) && addr_half(target, 1)))
 		return 0;
-	if (p->l4_bytes >= 32 && context_load(ctx, p->l4_offset + 24, option, sizeof(option)) &&
+	if (p->headers.l4_bytes >= 32 &&
+	    context_load(ctx, p->headers.l4_offset + 24, option, sizeof(option)) &&
 	    option[0] == ND_OPTION_TARGET_LINK)
-		__builtin_memcpy(p->source_mac, option + 2, sizeof(p->source_mac));
+		__builtin_memcpy(p->headers.source_mac, option + 2, sizeof(p->headers.source_mac));
 	return probe_hear(p, target, true);
 }
 
 /* Is this a neighbour solicitation from dfw's dummy address, which asserts no ownership? */
 static __always_inline bool nd_only_asks(const struct packet *p, const struct dfw_addr *source)
 {
-	return p->icmp_type == ICMP6_NEIGHBOUR_SOLICITATION &&
+	return p->headers.icmp_type == ICMP6_NEIGHBOUR_SOLICITATION &&
 	       addr_half(source, 0) == DFW_NEUTRAL_IP6_HIGH &&
 	       addr_half(source, 1) == DFW_NEUTRAL_IP6_LOW;
 }
 
 /* Checks neighbour discovery and MLD. RFC 4861 6.1 and 7.1 require hop limit 255, code 0 and no
- * empty option. RFC 6980 forbids fragments. STEP_GO_ON: the rules decide. */
+ * empty option. RFC 6980 forbids fragments. UNDECIDED: the rules decide. */
 DFW_STEP int spoof_nd(context_t *ctx, struct packet *p)
 {
 	const struct dfw_addr *source, *destination;
@@ -457,35 +459,35 @@ DFW_STEP int spoof_nd(context_t *ctx, struct packet *p)
 	checked = checks_addresses(config);
 	unspecified = addr_unspecified(source);
 
-	switch (p->icmp_type) {
+	switch (p->headers.icmp_type) {
 	case ICMP6_MLD_QUERY:
 	case ICMP6_MLD_REPORT:
 	case ICMP6_MLD_DONE:
 	case ICMP6_MLD2_REPORT:
 		/* RFC 3810 5: hop limit 1, a Router Alert, a link-local or no source. */
-		if (p->hop_limit != 1 || !(p->flags & PACKET_ROUTER_ALERT) ||
+		if (p->headers.hop_limit != 1 || !(p->flags & PACKET_ROUTER_ALERT) ||
 		    p->flags & PACKET_FRAGMENT_HEADER || addr_equal(source, destination))
 			return DFW_REASON_ND;
 		if (!(config->profile.flags & DFW_PROFILE_ALLOW_ARP_ND))
-			return STEP_GO_ON;
+			return VERDICT_UNDECIDED;
 		if (p->direction == DFW_IN) {
 			/* Only routers need reports, whose source may be unspecified. */
-			if (p->icmp_type != ICMP6_MLD_QUERY &&
+			if (p->headers.icmp_type != ICMP6_MLD_QUERY &&
 			    config->profile.flags & DFW_PROFILE_GUARD_RA)
 				return DFW_REASON_ND;
-			if (p->icmp_type != ICMP6_MLD_QUERY && unspecified)
-				return STEP_PASS;
+			if (p->headers.icmp_type != ICMP6_MLD_QUERY && unspecified)
+				return VERDICT_PASS;
 			return addr_link_local(source) && !vport_owns(config, source)
-				       ? STEP_PASS
+				       ? VERDICT_PASS
 				       : DFW_REASON_ND;
 		}
-		if (p->icmp_type == ICMP6_MLD_QUERY)
+		if (p->headers.icmp_type == ICMP6_MLD_QUERY)
 			return config->profile.flags & DFW_PROFILE_GUARD_RA
 				       ? DFW_REASON_ROUTER_ADVERTISEMENT
-				       : STEP_PASS;
+				       : VERDICT_PASS;
 		if (!unspecified && !addr_link_local(source))
 			return DFW_REASON_ND;
-		return unspecified || spoof_use(p, config, source) ? STEP_PASS
+		return unspecified || spoof_use(p, config, source) ? VERDICT_PASS
 								   : DFW_REASON_ND_SPOOF;
 	case ICMP6_NEIGHBOUR_SOLICITATION:
 	case ICMP6_NEIGHBOUR_ADVERTISEMENT:
@@ -499,27 +501,27 @@ DFW_STEP int spoof_nd(context_t *ctx, struct packet *p)
 	case ICMP6_REDIRECT: /* could divert a victim's traffic (RFC 4890 4.3.5) */
 		return DFW_REASON_ND;
 	default:
-		return STEP_GO_ON;
+		return VERDICT_UNDECIDED;
 	}
 
-	if (p->hop_limit != 255 || p->icmp_code || p->l4_bytes < header ||
+	if (p->headers.hop_limit != 255 || p->headers.icmp_code || p->headers.l4_bytes < header ||
 	    p->flags & PACKET_FRAGMENT_HEADER || addr_equal(source, destination) ||
 	    source->bytes[0] == 0xff)
 		return DFW_REASON_ND;
 	if (!(config->profile.flags & DFW_PROFILE_ALLOW_ARP_ND))
 		return DFW_REASON_ND;
 	if (header == 24) {
-		if (!context_load(ctx, p->l4_offset + 8, &target, sizeof(target)))
+		if (!context_load(ctx, p->headers.l4_offset + 8, &target, sizeof(target)))
 			return DFW_REASON_ND;
 		if (target.bytes[0] == 0xff)
 			return DFW_REASON_ND;
 	}
 	/* Only duplicate detection and router solicitation may have an unspecified source (RFC 4862
 	 * 5.4). They must then name no MAC. */
-	if (unspecified && p->icmp_type != ICMP6_NEIGHBOUR_SOLICITATION &&
-	    p->icmp_type != ICMP6_ROUTER_SOLICITATION)
+	if (unspecified && p->headers.icmp_type != ICMP6_NEIGHBOUR_SOLICITATION &&
+	    p->headers.icmp_type != ICMP6_ROUTER_SOLICITATION)
 		return DFW_REASON_ND;
-	if (unspecified && p->icmp_type == ICMP6_NEIGHBOUR_SOLICITATION &&
+	if (unspecified && p->headers.icmp_type == ICMP6_NEIGHBOUR_SOLICITATION &&
 	    !addr_multicast(destination))
 		return DFW_REASON_ND;
 
@@ -532,7 +534,7 @@ DFW_STEP int spoof_nd(context_t *ctx, struct packet *p)
 	if (checked && p->direction == DFW_IN && vport_owns_alone(config, source))
 		return DFW_REASON_ND_SPOOF;
 
-	switch (p->icmp_type) {
+	switch (p->headers.icmp_type) {
 	case ICMP6_ROUTER_ADVERTISEMENT:
 		if (p->direction == DFW_OUT && config->profile.flags & DFW_PROFILE_GUARD_RA)
 			return DFW_REASON_ROUTER_ADVERTISEMENT;
@@ -588,8 +590,8 @@ static __always_inline bool dhcp_server_speaks(const struct packet *p)
 	const bool v6 = p->flags & PACKET_V6;
 
 	return p->key.protocol == PROTOCOL_UDP && p->direction == DFW_OUT &&
-	       (p->source_port == (v6 ? DHCP6_SERVER : DHCP_SERVER) ||
-		p->destination_port == (v6 ? DHCP6_CLIENT : DHCP_CLIENT));
+	       (p->headers.source_port == (v6 ? DHCP6_SERVER : DHCP_SERVER) ||
+		p->headers.destination_port == (v6 ? DHCP6_CLIENT : DHCP_CLIENT));
 }
 
 /* Could this be DHCP at all? */
@@ -597,7 +599,7 @@ static __always_inline bool dhcp_ports(const struct packet *p)
 {
 	__u16 client = p->flags & PACKET_V6 ? DHCP6_CLIENT : DHCP_CLIENT;
 
-	return p->source_port == client || p->destination_port == client;
+	return p->headers.source_port == client || p->headers.destination_port == client;
 }
 
 /* A BOOTP reply (RFC 951 3, RFC 2131 2). */
@@ -654,7 +656,7 @@ static __always_inline bool dhcp_acknowledges(context_t *ctx, __u32 offset)
 static __always_inline bool dhcp_answers_us(context_t *ctx, struct packet *p,
 					    const struct dfw_vport_config *config)
 {
-	__u32 offset = p->l4_offset + sizeof(struct udp);
+	__u32 offset = p->headers.l4_offset + sizeof(struct udp);
 	struct dfw_addr yours;
 	struct bootp bootp;
 
@@ -665,7 +667,8 @@ static __always_inline bool dhcp_answers_us(context_t *ctx, struct packet *p,
 	/* A neighbour can forge a lease, so it counts only where the VM would wait without it. */
 	if (vport_learns(config) && !vport_only_observes(config) && !vport_owns(config, &yours) &&
 	    dhcp_acknowledges(ctx, offset)) {
-		__builtin_memcpy(p->source_mac, bootp.client_mac, sizeof(p->source_mac));
+		__builtin_memcpy(p->headers.source_mac, bootp.client_mac,
+				 sizeof(p->headers.source_mac));
 		claim(p, &yours, DFW_CLAIM_GIVEN);
 	}
 	return true;
@@ -687,7 +690,7 @@ static __always_inline bool dhcp6_answers(context_t *ctx, const struct packet *p
 	if (!vport_owns(config, &p->key.local) &&
 	    !(vport_may_claim(config, &p->key.local) && probe_is_free(p, &p->key.local)))
 		return false;
-	return context_load(ctx, p->l4_offset + sizeof(struct udp), &type, sizeof(type)) &&
+	return context_load(ctx, p->headers.l4_offset + sizeof(struct udp), &type, sizeof(type)) &&
 	       (type == DHCP6_ADVERTISE || type == DHCP6_REPLY || type == DHCP6_RECONFIGURE);
 }
 
@@ -703,7 +706,7 @@ static __always_inline bool dhcp_client_speaks(context_t *ctx, struct packet *p,
 	if (!(config->profile.flags & DFW_PROFILE_ALLOW_DHCP) || p->flags & PACKET_FRAGMENT_HEADER)
 		return false;
 	if (p->direction == DFW_OUT) {
-		if (p->destination_port != server || p->source_port != client)
+		if (p->headers.destination_port != server || p->headers.source_port != client)
 			return false;
 		if (!v6 && addr_unspecified(&p->key.local))
 			return addr_broadcast(&p->key.remote);
@@ -711,12 +714,13 @@ static __always_inline bool dhcp_client_speaks(context_t *ctx, struct packet *p,
 		       !address_never_destination(p, config, &p->key.remote) &&
 		       (local_is_own(p, config) || (v6 && claim(p, &p->key.local, DFW_CLAIM_SENT)));
 	}
-	if (p->destination_port != client || address_never_source(p, config, &p->key.remote) ||
+	if (p->headers.destination_port != client ||
+	    address_never_source(p, config, &p->key.remote) ||
 	    vport_owns_alone(config, &p->key.remote))
 		return false;
 	if (v6)
 		return dhcp6_answers(ctx, p, config);
-	if (p->source_port != server)
+	if (p->headers.source_port != server)
 		return false;
 	names_us = dhcp_answers_us(ctx, p, config) &&
 		   (vport_learns(config) || !checks_addresses(config));

@@ -521,8 +521,8 @@ static __always_inline bool dns_note_route(context_t *ctx, const struct packet *
 	if (context_load_bytes(ctx, 0, &macs[0], 6) < 0 ||
 	    context_load_bytes(ctx, 6, &macs[1], 6) < 0)
 		return false;
-	known = known_load(p, name, name->wanted ? &name->whole : &name->none, 0, DFW_NAME_ROUTE);
-	route = dfw_resolver_route(&name->entry.flow);
+	known = known_load(p, name->wanted ? &name->whole : &name->none, 0, DFW_NAME_ROUTE);
+	route = &name->entry.note.route;
 	if (known && addr_equal(&route->local, &p->key.local) &&
 	    addr_equal(&route->resolver, &p->key.remote) && route->local_mac == macs[0] &&
 	    route->next_hop_mac == macs[1] && route->vlan == p->key.vlan)
@@ -545,13 +545,13 @@ DFW_STEP int dns_keep(context_t *ctx, const struct packet *p, const struct dfw_v
 	if (!config || !name || !dns)
 		return 0;
 	if (p->direction == DFW_OUT)
-		return known_put(p, name);
+		return known_put(p);
 	if (!name->wanted && !(config->profile.flags & DFW_PROFILE_LEARN_NAMES))
 		return 0;
 	name->until_ns = dns_until(p, dns->ttl > dns->target_ttl ? dns->ttl : dns->target_ttl);
 	name_text_write(p, name);
 	if (dns_note_route(ctx, p, name))
-		known_put(p, name);
+		known_put(p);
 	name->until_ns = dns_until(p, dns->ttl);
 	for (__u32 i = 0; i < DNS_ADDRESSES && i < dns->nr_addresses; i++)
 		if (dns_is_address(&dns->addresses[i]))
@@ -620,12 +620,12 @@ static __always_inline bool dns_note_question(const struct packet *p,
 	/* The query also matters if its name is the target of a name that the policy covers. */
 	name->until_ns = name_long_ago(p);
 	if (!name->wanted && config->flags & (DFW_VPORT_NAMES | DFW_VPORT_STAGED_POLICY))
-		name->wanted = known_load(p, name, &name->whole, 0, 0);
+		name->wanted = known_load(p, &name->whole, 0, 0);
 	of_service = name->text[1] == '_';
 	if (!name->wanted && !of_service && !(config->profile.flags & DFW_PROFILE_LEARN_NAMES))
 		return false;
 	name->until_ns = p->now_ns;
-	known_load(p, name, &name->whole, p->key.local_port, id);
+	known_load(p, &name->whole, p->key.local_port, id);
 	return true;
 }
 
@@ -643,7 +643,7 @@ DFW_STEP bool dns_look(context_t *ctx, struct packet *p, const struct dfw_vport_
 	if (p->direction == DFW_OUT)
 		return dns_note_question(p, config, name, dns->id);
 	name->until_ns = name_long_ago(p);
-	if (!known_load(p, name, &name->whole, p->key.local_port, dns->id))
+	if (!known_load(p, &name->whole, p->key.local_port, dns->id))
 		return false;
 	dns->at = DNS_HEADER_BYTES + name->bytes + DNS_QUESTION_END;
 	dns_read_records(p, dns);
@@ -664,13 +664,14 @@ DFW_STEP bool dns_look(context_t *ctx, struct packet *p, const struct dfw_vport_
 static __always_inline bool dns_look_begin(struct packet *p, const struct dfw_vport_config *config,
 					   struct dns *dns)
 {
-	if (p->rule_direction != DFW_OUT || p->flags & PACKET_QUIET || !resolver_trusted(p, config))
+	if (p->decision.rule_direction != DFW_OUT || p->flags & PACKET_QUIET ||
+	    !resolver_trusted(p, config))
 		return false;
 	dns->next_name = DNS_NEXT_MESSAGE;
 	return dns_stream_begin(p, config, &dns->stream);
 }
 
-/* Stores the questions or answers of a packet that has passed. Sets p->parsed if the packet must
+/* Stores the questions or answers of a packet that has passed. Sets p->verdict if the packet must
  * drop after all. */
 static __always_inline void dns_look_all(context_t *ctx, struct packet *p,
 					 const struct dfw_vport_config *config)

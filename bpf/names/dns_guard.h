@@ -128,13 +128,12 @@ static long name_each_rule(__u64 index __attribute__((unused)), void *data)
 
 /* Selects the rules of the staged or of the active policy. Returns whether that policy enables
  * `guard-dns` for the VM. */
-DFW_STEP bool dns_select(const struct packet *p, const struct dfw_vport_config *config,
-			 struct host_name *name, bool staged)
+static __always_inline bool dns_select(const struct packet *p,
+				       const struct dfw_vport_config *config,
+				       struct host_name *name, bool staged)
 {
 	const struct dfw_staged_policy *other;
 
-	if (!p || !config || !name)
-		return false;
 	if (!staged) {
 		__builtin_memcpy(name->rulesets, config->ruleset, sizeof(name->rulesets));
 		return config->flags & DFW_VPORT_GUARDS_DNS;
@@ -225,8 +224,9 @@ static __always_inline bool dns_rest_plain(context_t *ctx, __u32 offset, __u32 b
 	return used == bytes && bytes <= DNS_OPTIONS_BYTES;
 }
 
-/* Reads a message of the VM into `name`. Returns true if it is a plain query. Sets p->named_port to
- * the number of its bytes that an error response would repeat, see reject.h. */
+/* Reads a message of the VM into `name`. Returns true if it is a plain query. Sets
+ * p->decision.named_port to the number of its bytes that an error response would repeat, see
+ * reject.h. */
 DFW_STEP bool dns_read_query(context_t *ctx, struct packet *p, struct host_name *name, __u32 offset,
 			     __u32 bytes)
 {
@@ -236,18 +236,18 @@ DFW_STEP bool dns_read_query(context_t *ctx, struct packet *p, struct host_name 
 
 	if (!p || !name)
 		return false;
-	name->bytes = p->named_port = 0;
+	name->bytes = p->decision.named_port = 0;
 	if ((__s32)bytes < (__s32)sizeof(header) ||
 	    !context_load(ctx, offset, &header, sizeof(header)) || header.flags[0] >> 7)
 		return false;
-	p->named_port = sizeof(header);
+	p->decision.named_port = sizeof(header);
 	if (!header.queries ||
 	    !dns_read_name(ctx, name, offset + sizeof(header), bytes - sizeof(header)))
 		return false;
 	used = sizeof(header) + name->bytes + DNS_QUESTION_END;
 	if (used > bytes || !context_load(ctx, offset + used - sizeof(end), &end, sizeof(end)))
 		return false;
-	p->named_port = used;
+	p->decision.named_port = used;
 	/* A query may have the flags RD, AD and CD (RFC 6840 5.7). */
 	if (header.flags[0] & ~0x01 || header.flags[1] & ~0x30 || header.answers ||
 	    header.authorities || header.queries != bpf_htons(1) ||
@@ -259,7 +259,7 @@ DFW_STEP bool dns_read_query(context_t *ctx, struct packet *p, struct host_name 
 /* Saves the name for an event, if `result` is a refusal. Returns `result`. */
 DFW_STEP int dns_report(struct host_name *name, int result)
 {
-	if (!name || result == STEP_GO_ON)
+	if (!name || result == VERDICT_UNDECIDED)
 		return result;
 	name->refused.bytes = name->bytes;
 	name->refused.hash = name->whole;
@@ -274,9 +274,10 @@ DFW_STEP int dns_compare(context_t *ctx, struct packet *p, const struct host_nam
 	struct dfw_difference_key key;
 	struct dfw_difference *total = difference_total(&key);
 
-	if (!p || !name || !total || (result == STEP_GO_ON) == (name->staged_result == STEP_GO_ON))
+	if (!p || !name || !total ||
+	    (result == VERDICT_UNDECIDED) == (name->staged_result == VERDICT_UNDECIDED))
 		return 0;
-	key.allowed = result == STEP_GO_ON;
+	key.allowed = result == VERDICT_UNDECIDED;
 	key.before = key.allowed ? name->staged_result : result;
 	if (key.before != DFW_REASON_DNS_NAME)
 		difference_count(p, &key, &p->key.remote, total);
@@ -301,28 +302,26 @@ DFW_STEP int event_query(context_t *ctx, struct packet *p, __u32 reason)
  * DNS messages. An empty one must not have a sequence number beyond the data sent so far. */
 DFW_STEP bool dns_segment_in_place(struct packet *p)
 {
-	const struct dfw_flow_entry *entry;
+	const struct dfw_flow *flow;
 	__u32 from, bytes;
 
 	if (!p)
 		return false;
-	bytes = p->l4_bytes - p->tcp_header_bytes;
-	if (p->tcp_flags & (TCP_SYN | TCP_RST))
+	bytes = p->headers.l4_bytes - p->headers.tcp_header_bytes;
+	if (p->headers.tcp_flags & (TCP_SYN | TCP_RST))
 		return !bytes;
-	entry = flow_search(p->slot, &p->key, flow_hash(&p->key), false);
-	if (!entry)
-		entry = flow_search(p->slot, &p->key, flow_hash(&p->key), true);
-	if (!entry)
+	flow = packet_flow(p);
+	if (!flow)
 		return !bytes;
-	from = entry->flow.initiator == DFW_OUT ? DFW_ORIG : DFW_REPLY;
+	from = flow->initiator == DFW_OUT ? DFW_ORIG : DFW_REPLY;
 	barrier_var(from);
 	if (!bytes)
-		return !seq_after(p->tcp_seq, entry->flow.legs[from & 1].end);
+		return !seq_after(p->headers.tcp_seq, flow->legs[from & 1].end);
 	/* With several unacknowledged segments, a retransmission cannot be checked. So ask for a
 	 * RST, which makes the client connect again. */
-	if (queries_pipelined(&entry->flow) && p->tcp_seq == entry->flow.legs[DFW_REPLY].ack)
-		p->named_port = 1;
-	return queries_in_place(p, &entry->flow);
+	if (queries_pipelined(flow) && p->headers.tcp_seq == flow->legs[DFW_REPLY].ack)
+		p->decision.named_port = 1;
+	return queries_in_place(p, flow);
 }
 
 /* Reads the next message of a segment, of which name->read bytes are done. */
@@ -331,36 +330,36 @@ static __always_inline bool dns_read_next(context_t *ctx, struct packet *p, stru
 	__u32 offset;
 	__be16 length;
 
-	offset = p->l4_offset + name->read;
+	offset = p->headers.l4_offset + name->read;
 	if (p->key.protocol == PROTOCOL_UDP) {
-		name->read = p->l4_bytes;
+		name->read = p->headers.l4_bytes;
 		return dns_read_query(ctx, p, name, offset + sizeof(struct udp),
-				      p->l4_bytes - sizeof(struct udp));
+				      p->headers.l4_bytes - sizeof(struct udp));
 	}
 	if (!context_load(ctx, offset, &length, sizeof(length)))
 		return false;
 	name->read += sizeof(length) + bpf_ntohs(length);
-	return name->read <= p->l4_bytes &&
+	return name->read <= p->headers.l4_bytes &&
 	       dns_read_query(ctx, p, name, offset + sizeof(length), bpf_ntohs(length));
 }
 
-/* Returns STEP_GO_ON if the packet's queries can be read, or a reason to drop. */
+/* Returns UNDECIDED if the packet's queries can be read, or a reason to drop. */
 DFW_STEP int dns_guard_begin(struct packet *p, struct host_name *name)
 {
 	if (!p || !name)
 		return DFW_REASON_INTERNAL;
 	name->bytes = name->read = 0;
 	if (p->key.protocol != PROTOCOL_TCP)
-		return STEP_GO_ON;
+		return VERDICT_UNDECIDED;
 	if (p->flags & PACKET_FRAGMENT_FIRST || !dns_segment_in_place(p))
 		return DFW_REASON_DNS_UNREADABLE;
-	name->read = p->tcp_header_bytes;
-	return STEP_GO_ON;
+	name->read = p->headers.tcp_header_bytes;
+	return VERDICT_UNDECIDED;
 }
 
 /* Reads the next name to check. If the previous name was `allowed`, this is the name of the
  * packet's next query. Otherwise it is the next name that refers to the queried one, as by CNAME.
- * Returns STEP_GO_ON, STEP_PASS after the last query, or a reason to drop. */
+ * Returns UNDECIDED, PASS after the last query, or a reason to drop. */
 DFW_STEP int dns_guard_next(context_t *ctx, struct packet *p, struct host_name *name, bool allowed)
 {
 	if (!p || !name)
@@ -369,23 +368,23 @@ DFW_STEP int dns_guard_next(context_t *ctx, struct packet *p, struct host_name *
 		if (name->referral_slot == 0)
 			referrers_begin(name, &name->whole);
 		if (referrer_next(p, name))
-			return STEP_GO_ON;
+			return VERDICT_UNDECIDED;
 		/* The drop's record needs the query's own name. */
 		name->whole = name->target;
 		name->read = name->query_at;
 		dns_read_next(ctx, p, name);
 		return DFW_REASON_DNS_NAME;
 	}
-	if (name->read == p->l4_bytes)
-		return STEP_PASS;
+	if (name->read == p->headers.l4_bytes)
+		return VERDICT_PASS;
 	name->query_at = name->read;
 	name->referral_slot = 0;
 	/* After fragmentation or segmentation the resolver would get other messages than these. */
 	if (dns_read_next(ctx, p, name) && !(p->flags & PACKET_FRAGMENT_FIRST) &&
 	    !context_is_gso(ctx))
-		return STEP_GO_ON;
+		return VERDICT_UNDECIDED;
 	if (p->key.protocol == PROTOCOL_TCP)
-		p->named_port = 1;
+		p->decision.named_port = 1;
 	return DFW_REASON_DNS_UNREADABLE;
 }
 
@@ -394,8 +393,9 @@ DFW_STEP int dns_guard_next(context_t *ctx, struct packet *p, struct host_name *
 DFW_STEP bool dns_report_masked(context_t *ctx, struct packet *p,
 				const struct dfw_vport_config *config, struct host_name *name)
 {
-	if (!p || !config || !name || !dns_masks(p, config) ||
-	    dfw_vport_monitors(config, p->now_ns))
+	if (!p || !config || !name)
+		return false;
+	if (!dns_masks(p, config) || dfw_vport_monitors(config, p->now_ns))
 		return false;
 	name->masked = true;
 	dns_report(name, DFW_REASON_DNS_NAME);
@@ -405,7 +405,7 @@ DFW_STEP bool dns_report_masked(context_t *ctx, struct packet *p,
 	return true;
 }
 
-/* Checks each DNS query in the packet. Returns STEP_GO_ON, or the reason to refuse the packet. It
+/* Checks each DNS query in the packet. Returns UNDECIDED, or the reason to refuse the packet. It
  * is inlined, since BPF calls may nest only 8 deep. */
 static __always_inline int dns_guard_messages(context_t *ctx, struct packet *p,
 					      const struct dfw_vport_config *config,
@@ -414,37 +414,37 @@ static __always_inline int dns_guard_messages(context_t *ctx, struct packet *p,
 	int result = dns_guard_begin(p, name);
 	bool allowed = true;
 
-	if (result != STEP_GO_ON)
+	if (result != VERDICT_UNDECIDED)
 		return result;
 	for (int i = 0; i < DNS_NAMES; i++) {
 		result = dns_guard_next(ctx, p, name, allowed);
-		if (result == STEP_PASS)
-			return STEP_GO_ON;
+		if (result == VERDICT_PASS)
+			return VERDICT_UNDECIDED;
 		if (may_mask && result == DFW_REASON_DNS_NAME &&
 		    dns_report_masked(ctx, p, config, name)) {
-			allowed = dns_mask_query(ctx, p, config, p->l4_offset + name->query_at,
-						 name->bytes);
+			allowed = dns_mask_query(
+				ctx, p, config, p->headers.l4_offset + name->query_at, name->bytes);
 			if (allowed)
 				continue;
 		}
-		if (result != STEP_GO_ON)
+		if (result != VERDICT_UNDECIDED)
 			return result;
 		allowed = name_allowed(p, config, name);
 	}
 	return DFW_REASON_DNS_UNREADABLE;
 }
 
-/* Checks the packet's queries under the active and the staged policy. Returns STEP_GO_ON or a
- * reason to drop. After a refusal, p->named_port is 0 if the VM gets no response. */
+/* Checks the packet's queries under the active and the staged policy. Returns UNDECIDED or a
+ * reason to drop. After a refusal, p->decision.named_port is 0 if the VM gets no response. */
 static __always_inline int dns_guard(context_t *ctx, struct packet *p,
 				     const struct dfw_vport_config *config)
 {
 	struct host_name *name = host_name_of(p);
-	int result = STEP_GO_ON;
+	int result = VERDICT_UNDECIDED;
 
 	if (!name)
 		return DFW_REASON_INTERNAL;
-	name->staged_result = STEP_GO_ON;
+	name->staged_result = VERDICT_UNDECIDED;
 	name->masked = false;
 	if (dns_select(p, config, name, true))
 		name->staged_result =
@@ -453,22 +453,23 @@ static __always_inline int dns_guard(context_t *ctx, struct packet *p,
 		result = dns_report(name, dns_guard_messages(ctx, p, config, name, true));
 	if (config->flags & DFW_VPORT_STAGED_POLICY)
 		dns_compare(ctx, p, name, name->masked ? DFW_REASON_DNS_NAME : result);
-	if (result == STEP_GO_ON) {
-		p->named_port = 0;
-		p->has_queries = config->flags & DFW_VPORT_GUARDS_DNS &&
-				 p->key.protocol == PROTOCOL_TCP &&
-				 p->l4_bytes > p->tcp_header_bytes;
+	if (result == VERDICT_UNDECIDED) {
+		p->decision.named_port = 0;
+		p->decision.has_queries = config->flags & DFW_VPORT_GUARDS_DNS &&
+					  p->key.protocol == PROTOCOL_TCP &&
+					  p->headers.l4_bytes > p->headers.tcp_header_bytes;
 		return result;
 	}
 	if (dfw_vport_monitors(config, p->now_ns)) {
-		p->named_port = 0;
-		p->would_drop = result;
-		return STEP_GO_ON;
+		p->decision.named_port = 0;
+		p->decision.would_drop = result;
+		return VERDICT_UNDECIDED;
 	}
 	/* Answer NXDOMAIN, so that a stub resolver tries the next name of its search list. At
 	 * REFUSED it would give up. */
 	if (result == DFW_REASON_DNS_NAME && p->key.protocol == PROTOCOL_UDP)
-		p->named_port = (p->l4_bytes - sizeof(struct udp)) | REFUSAL_NO_SUCH_NAME;
+		p->decision.named_port =
+			(p->headers.l4_bytes - sizeof(struct udp)) | REFUSAL_NO_SUCH_NAME;
 	return result;
 }
 

@@ -93,7 +93,7 @@ DFW_STEP bool dns_buffer_store(context_t *ctx, const struct packet *p,
 	if (context_ip_summed(ctx) == CHECKSUM_PARTIAL)
 		return true;
 	after = checksum_frame(ctx, offset - odd, buffer->size + odd, 0);
-	offset = p->l4_offset + offsetof(struct tcp, checksum);
+	offset = p->headers.l4_offset + offsetof(struct tcp, checksum);
 	if (before < 0 || after < 0 ||
 	    context_load_bytes(ctx, offset, &checksum, sizeof(checksum)) < 0)
 		return false;
@@ -110,40 +110,37 @@ static __always_inline void dns_mask_key(const struct packet *p, struct dfw_flow
 	key->remote_port = id;
 }
 
-/* Saves a part of the buffered name in a flow table entry, whose member `rule` is reused for the
- * name's length. The table evicts inbound and outbound entries separately. This entry is marked as
- * inbound, so that a flood of refused names cannot evict the DNS reassembly state. */
+/* Saves a part of the buffered name in a note, whose stamp is the name's length. */
 DFW_STEP bool dns_mask_keep(const struct packet *p, const struct dfw_vport_config *config,
 			    const struct dns_stream *buffer, __u32 id, __u32 part)
 {
-	struct dfw_flow_entry *note = scratch_entry();
+	struct dfw_note_entry *entry = p ? note_begin(p, DFW_FLOW_OTHER_NEW) : NULL;
 
-	if (!p || !config || !buffer || !note)
+	if (!config || !buffer || !entry)
 		return false;
-	dns_mask_key(p, &note->key, id, part);
-	expect_fill(p, &note->flow, DFW_IN, buffer->size, DFW_HELPER_NONE, 0);
-	note->flow.state = DFW_FLOW_OTHER_NEW;
-	note->flow.last_seen_ns += DNS_MASK_NS - config->profile.timeouts_ns[DFW_FLOW_OTHER_NEW];
+	dns_mask_key(p, &entry->key, id, part);
+	entry->note.stamp = buffer->size;
+	entry->note.last_seen_ns += DNS_MASK_NS - config->profile.timeouts_ns[DFW_FLOW_OTHER_NEW];
 	barrier_var(part);
-	*(struct dns_part *)note->flow.legs = buffer->parts[part & (DNS_MASK_PARTS - 1)];
-	return auxiliary_put(p->slot, note);
+	entry->note.part = buffer->parts[part & (DNS_MASK_PARTS - 1)];
+	return note_store(p);
 }
 
-/* Reads a saved part of a name, and its length, back into the buffer. Returns false if the entry is
+/* Reads a saved part of a name, and its length, back into the buffer. Returns false if the note is
  * gone. */
 DFW_STEP bool dns_mask_recall(const struct packet *p, struct dns_stream *buffer, __u32 id,
 			      __u32 part)
 {
-	struct dfw_flow_entry *note = scratch_entry();
+	struct dfw_note_entry *entry = scratch_space();
 
-	if (!p || !buffer || !note)
+	if (!p || !buffer || !entry)
 		return false;
-	dns_mask_key(p, &note->key, id, part);
-	if (!dns_note_copy(p, note))
+	dns_mask_key(p, &entry->key, id, part);
+	if (!note_load(p->slot))
 		return false;
-	buffer->size = note->flow.rule;
+	buffer->size = entry->note.stamp;
 	barrier_var(part);
-	buffer->parts[part & (DNS_MASK_PARTS - 1)] = *(const struct dns_part *)note->flow.legs;
+	buffer->parts[part & (DNS_MASK_PARTS - 1)] = entry->note.part;
 	return true;
 }
 
@@ -215,11 +212,19 @@ DFW_STEP int dns_restore_answers(context_t *ctx, const struct packet *p,
 
 	if (!p || !config || !dns || p->direction != DFW_IN || !dns_masks(p, config))
 		return 0;
-	dns->stream.offset = p->l4_offset + p->tcp_header_bytes;
+	dns->stream.offset = p->headers.l4_offset + p->headers.tcp_header_bytes;
 	for (int i = 0; i < DNS_MASK_ANSWERS; i++)
 		if (!dns_restore_answer(ctx, p, &dns->stream))
 			break;
 	return 0;
+}
+
+/* Reads the DNS messages of a packet that passes, and restores the answers to masked queries. */
+static __always_inline void dns_read(context_t *ctx, struct packet *p,
+				     const struct dfw_vport_config *config)
+{
+	dns_look_all(ctx, p, config);
+	dns_restore_answers(ctx, p, config);
 }
 
 #endif

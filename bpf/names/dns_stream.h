@@ -4,17 +4,15 @@
 
 #include <dfw/server_name.h>
 
-#include "bpf/track/expect.h"
+#include "bpf/track/note.h"
+#include "bpf/track/track.h"
 
 /*
  * Extracts whole DNS messages from a datagram, or from the segments of a TCP connection, where each
  * message follows its 16-bit length (RFC 7766 8).
  *
- * Each direction of a connection has a note among the half-open flows, with the reader's position
- * in the stream. Further notes hold an unfinished message. So the state is bounded for each vport,
- * and moves with its VM.
- *
- * A note is an entry of the flow table that holds 64 bytes of data instead of a flow.
+ * Each direction of a connection has a note with the reader's position in the stream. Further notes
+ * hold an unfinished message.
  *
  * Invariants:
  *   - Message boundaries are followed from the handshake on, and are never guessed. Otherwise the
@@ -31,33 +29,20 @@
 #define DNS_QUERY_BYTES	  512  /* only so much of a query is read: enough for its question */
 #define DNS_LENGTH_BYTES  2
 #define DNS_PARTS	  (DNS_MESSAGE_BYTES / DFW_NOTE_BYTES)
-/* the part number of the entry that holds a struct dns_position */
+/* the part number of the note that holds the position */
 #define DNS_POSITION_PART DNS_PARTS
 
-/* The reader's position in one direction of a connection. */
-struct dns_position {
-	__u32 connection; /* identifies the connection: the resolver's initial sequence number */
-	__u32 next_seq;	  /* sequence number of the first unread byte */
-	__u32 got;	  /* bytes read of the current message, including its length prefix */
-	__u32 length;	  /* the value of that prefix, as far as it has been read */
-	__u32 total;	  /* all bytes read, so that hosts can tell the later of two positions */
-} __attribute__((may_alias));
-
-struct dns_part {
-	__u64 words[DFW_NOTE_BYTES / 8];
-} __attribute__((may_alias));
-
 struct dns_stream {
-	struct dns_position position;
+	struct dfw_dns_position position;
 	__u32 offset,
 		left;	  /* the packet's unread payload: its place in the frame, and its length */
-	__u32 stored;	  /* the bytes of the current message that are saved in the flow table */
+	__u32 stored;	  /* the bytes of the current message that are saved in notes */
 	__u32 incomplete; /* a saved part of the message has been lost */
 	__u32 size;	  /* the valid bytes of `message`, once it is whole */
 	union {
 		/* The verifier wants room for the longest copy at the last position. */
 		__u8 message[2 * DNS_MESSAGE_BYTES];
-		struct dns_part parts[DNS_PARTS];
+		struct dfw_note_part parts[DNS_PARTS];
 	};
 };
 
@@ -73,7 +58,7 @@ DFW_STEP int dns_count_unread(const struct packet *p)
 
 /* ---- Notes ----------------------------------------------------------------------------------- */
 
-/* Turns a flow's key into the key of an auxiliary entry (note) about the data that travel in
+/* Turns a flow's key into the key of a note about the data that travel in
  * `direction`. */
 static __always_inline void dns_note_key(struct dfw_flow_key *key, __u32 direction, __u32 part)
 {
@@ -82,31 +67,17 @@ static __always_inline void dns_note_key(struct dfw_flow_key *key, __u32 directi
 	key->remote_port = part * DFW_DIRECTIONS + direction;
 }
 
-/* Fills `copy` with the note that has its key. Returns false if there is none. */
-DFW_STEP bool dns_note_copy(const struct packet *p, struct dfw_flow_entry *copy)
+/* Returns a copy of a note of the packet's flow, in the scratch space, or NULL if it is lost. */
+static __always_inline const struct dfw_note *dns_note_load(const struct packet *p, __u32 direction,
+							    __u32 part)
 {
-	struct dfw_flow_entry *note;
+	struct dfw_note_entry *entry = scratch_space();
 
-	if (!p || !copy)
-		return false;
-	note = flow_search(p->slot, &copy->key, flow_hash(&copy->key), true);
-	if (!note || flow_hold(note, &copy->key) != STEP_PASS)
-		return false;
-	copy->flow = note->flow;
-	flow_unlock(note);
-	return true;
-}
-
-/* Copies a note of the packet's flow to the scratch entry. Returns false if it is lost. */
-static __always_inline bool dns_note_load(const struct packet *p, __u32 direction, __u32 part)
-{
-	struct dfw_flow_entry *copy = scratch_entry();
-
-	if (!p || !copy)
-		return false;
-	copy->key = p->key;
-	dns_note_key(&copy->key, direction, part);
-	return dns_note_copy(p, copy);
+	if (!p || !entry)
+		return NULL;
+	entry->key = p->key;
+	dns_note_key(&entry->key, direction, part);
+	return note_load(p->slot) ? &entry->note : NULL;
 }
 
 /* Returns how many bytes of the current message are in the buffer. */
@@ -127,60 +98,57 @@ static __always_inline __u32 dns_message_seq(const struct dns_stream *stream)
 }
 
 /* Saves a note: the reader's position if `part` is DNS_POSITION_PART, or else that 64-byte part of
- * the unfinished message. Two members of the flow entry are reused, so that a stale note can be
- * recognised. For a position, `rule` identifies the connection and `incarnation` counts all bytes
- * read. For a part, they hold the message's first sequence number and its size so far. */
+ * the unfinished message. The stamp of a position identifies the connection, and that of a part the
+ * message, so that a stale note can be recognised. */
 DFW_STEP bool dns_note_store(const struct packet *p, const struct dns_stream *stream,
 			     __u32 direction, __u32 part)
 {
-	struct dfw_flow_entry *note = scratch_entry();
+	struct dfw_note_entry *entry = p ? note_begin(p, DFW_FLOW_OTHER_NEW) : NULL;
 
-	if (!p || !stream || !note)
+	if (!stream || !entry)
 		return false;
-	note->key = p->key;
-	dns_note_key(&note->key, direction, part);
-	expect_fill(p, &note->flow, DFW_OUT, dns_message_seq(stream), DFW_HELPER_NONE, 0);
-	note->flow.state = DFW_FLOW_OTHER_NEW;
+	dns_note_key(&entry->key, direction, part);
 	if (part == DNS_POSITION_PART) {
-		note->flow.rule = stream->position.connection;
-		note->flow.incarnation = stream->position.total;
-		*(struct dns_position *)note->flow.legs = stream->position;
+		entry->note.stamp = stream->position.connection;
+		entry->note.progress = stream->position.total;
+		entry->note.position = stream->position;
 	} else {
 		barrier_var(part);
-		note->flow.incarnation = stream->size;
-		*(struct dns_part *)note->flow.legs = stream->parts[part & (DNS_PARTS - 1)];
+		entry->note.stamp = dns_message_seq(stream);
+		entry->note.progress = stream->size;
+		entry->note.part = stream->parts[part & (DNS_PARTS - 1)];
 	}
-	return auxiliary_put(p->slot, note);
+	return note_store(p);
 }
 
 /* Reads a part of the unfinished message back into the buffer. Returns false if it is lost. */
 static __always_inline bool dns_part_load(const struct packet *p, struct dns_stream *stream,
 					  __u32 part)
 {
-	const struct dfw_flow_entry *note = scratch_entry();
+	const struct dfw_note *note = dns_note_load(p, p->direction, part);
 	__u32 needed = (part + 1) * DFW_NOTE_BYTES;
 
-	if (!note || !dns_note_load(p, p->direction, part))
+	if (!note)
 		return false;
 	if (needed > stream->stored)
 		needed = stream->stored;
 	barrier_var(part);
-	stream->parts[part & (DNS_PARTS - 1)] = *(const struct dns_part *)note->flow.legs;
-	return note->flow.rule == dns_message_seq(stream) && note->flow.incarnation >= needed;
+	stream->parts[part & (DNS_PARTS - 1)] = note->part;
+	return note->stamp == dns_message_seq(stream) && note->progress >= needed;
 }
 
 /* Loads a direction's position. Returns false if it is lost, or if data have passed unread. */
 DFW_STEP bool dns_position_load(const struct packet *p, struct dns_stream *stream,
 				const struct dfw_flow *flow, __u32 direction)
 {
-	const struct dfw_flow_entry *note = scratch_entry();
+	const struct dfw_note *note = dns_note_load(p, direction, DNS_POSITION_PART);
 	__u32 sender = direction == DFW_OUT ? DFW_ORIG : DFW_REPLY;
 	__u32 receiver = sender ^ 1;
 	__u32 highest_ack;
 
-	if (!stream || !flow || !note || !dns_note_load(p, direction, DNS_POSITION_PART))
+	if (!stream || !flow || !note)
 		return false;
-	stream->position = *(const struct dns_position *)note->flow.legs;
+	stream->position = note->position;
 	barrier_var(sender);
 	barrier_var(receiver);
 	highest_ack = stream->position.next_seq;
@@ -192,17 +160,18 @@ DFW_STEP bool dns_position_load(const struct packet *p, struct dns_stream *strea
 
 /* Keeps the stored positions of an idle connection from expiring. Garbage collection calls this for
  * each flow. */
-DFW_STEP int dns_stream_prolong(const struct packet *p, const struct dfw_flow_entry *flow)
+DFW_STEP int dns_stream_prolong(const struct packet *p, const struct dfw_flow_key *flow_key,
+				const struct dfw_flow *flow)
 {
-	if (!p || !flow || flow->key.remote_port != DNS_PORT ||
-	    flow->flow.state != DFW_FLOW_TCP_ESTABLISHED)
+	if (!p || !flow_key || !flow || flow_key->remote_port != DNS_PORT ||
+	    flow->state != DFW_FLOW_TCP_ESTABLISHED)
 		return 0;
 	for (__u32 direction = 0; direction < DFW_DIRECTIONS; direction++) {
-		struct dfw_flow_key key = flow->key;
+		struct dfw_flow_key key = *flow_key;
 
 		dns_note_key(&key, direction, DNS_POSITION_PART);
-		note_prolong(vport_config(p->slot, p->bank),
-			     flow_search(p->slot, &key, flow_hash(&key), true), p->now_ns);
+		note_prolong(vport_config(p->slot, p->bank), &key, note_find(p->slot, &key),
+			     p->now_ns);
 	}
 	return 0;
 }
@@ -218,24 +187,22 @@ DFW_STEP int dns_refuse_segment(struct packet *p, const struct dfw_vport_config 
 		return 0;
 	if (!(config->flags & DFW_VPORT_NAMES) || dfw_vport_monitors(config, p->now_ns))
 		return dns_count_unread(p);
-	p->parsed = DFW_REASON_DNS_SEGMENT;
-	p->resets = reset;
+	p->verdict = DFW_REASON_DNS_SEGMENT;
+	p->decision.resets = reset;
 	return 0;
 }
 
 /* Stores both directions' first positions at the resolver's SYN,ACK, unless that is repeated. */
-DFW_STEP int dns_stream_open(const struct packet *p, struct dns_stream *stream)
+static __always_inline int dns_stream_open(const struct packet *p, struct dns_stream *stream)
 {
-	const struct dfw_flow_entry *note = scratch_entry();
+	const struct dfw_note *note = dns_note_load(p, DFW_IN, DNS_POSITION_PART);
 
-	if (!p || !stream || !note)
+	if ((note && note->stamp == p->headers.tcp_seq))
 		return 0;
-	if (dns_note_load(p, DFW_IN, DNS_POSITION_PART) && note->flow.rule == p->tcp_seq)
-		return 0;
-	stream->position.connection = p->tcp_seq;
-	stream->position.next_seq = p->tcp_ack;
+	stream->position.connection = p->headers.tcp_seq;
+	stream->position.next_seq = p->headers.tcp_ack;
 	dns_note_store(p, stream, DFW_OUT, DNS_POSITION_PART);
-	stream->position.next_seq = p->tcp_seq + 1;
+	stream->position.next_seq = p->headers.tcp_seq + 1;
 	dns_note_store(p, stream, DFW_IN, DNS_POSITION_PART);
 	return 0;
 }
@@ -244,21 +211,16 @@ DFW_STEP int dns_stream_open(const struct packet *p, struct dns_stream *stream)
 DFW_STEP bool dns_stream_find(struct packet *p, const struct dfw_vport_config *config,
 			      struct dns_stream *stream)
 {
-	const struct dfw_flow_entry *entry;
+	const struct dfw_flow *flow = p ? packet_flow(p) : NULL;
 
-	if (!p)
-		return false;
-	entry = flow_search(p->slot, &p->key, flow_hash(&p->key), false);
-	if (!entry)
-		entry = flow_search(p->slot, &p->key, flow_hash(&p->key), true);
-	if (!entry)
+	if (!flow)
 		return false;
 	/* A query is of no use unless its answer can be read, too. */
-	if (dns_position_load(p, stream, &entry->flow, DFW_IN) &&
-	    (p->direction == DFW_IN || dns_position_load(p, stream, &entry->flow, DFW_OUT)))
+	if (dns_position_load(p, stream, flow, DFW_IN) &&
+	    (p->direction == DFW_IN || dns_position_load(p, stream, flow, DFW_OUT)))
 		return true;
 	/* If the flow also passes another host, that host's position may not be replicated yet. */
-	if (hello_may_lag(p, &entry->flow))
+	if (hello_may_lag(p, flow))
 		dns_refuse_segment(p, config, false);
 	else if (p->direction == DFW_OUT)
 		dns_refuse_segment(p, config, true);
@@ -276,11 +238,11 @@ DFW_STEP bool dns_stream_resume(struct packet *p, const struct dfw_vport_config 
 
 	if (!p || !stream)
 		return false;
-	if (seq_after(p->tcp_seq, stream->position.next_seq)) {
+	if (seq_after(p->headers.tcp_seq, stream->position.next_seq)) {
 		dns_refuse_segment(p, config, false);
 		return false;
 	}
-	repeated = stream->position.next_seq - p->tcp_seq;
+	repeated = stream->position.next_seq - p->headers.tcp_seq;
 	if (repeated >= stream->left)
 		return false;
 	stream->offset += repeated;
@@ -302,21 +264,21 @@ static __always_inline bool dns_stream_begin(struct packet *p,
 					     struct dns_stream *stream)
 {
 	const bool is_tcp = p->key.protocol == PROTOCOL_TCP;
-	const __u32 header_bytes = is_tcp ? p->tcp_header_bytes : sizeof(struct udp);
+	const __u32 header_bytes = is_tcp ? p->headers.tcp_header_bytes : sizeof(struct udp);
 
 	if (p->flags & PACKET_FRAGMENT_FIRST) {
 		dns_count_unread(p);
 		return false;
 	}
 	__builtin_memset(stream, 0, offsetof(struct dns_stream, message));
-	stream->offset = p->l4_offset + header_bytes;
-	stream->left = p->l4_bytes - header_bytes;
+	stream->offset = p->headers.l4_offset + header_bytes;
+	stream->left = p->headers.l4_bytes - header_bytes;
 	/* The data of a SYN begin the stream (TCP Fast Open). */
 	if (!is_tcp || packet_is_syn(p))
 		return stream->left != 0;
-	if (p->tcp_flags & TCP_SYN && p->direction == DFW_IN)
+	if (p->headers.tcp_flags & TCP_SYN && p->direction == DFW_IN)
 		dns_stream_open(p, stream);
-	if (p->tcp_flags & (TCP_SYN | TCP_RST) || !stream->left)
+	if (p->headers.tcp_flags & (TCP_SYN | TCP_RST) || !stream->left)
 		return false;
 	return dns_stream_find(p, config, stream) && dns_stream_resume(p, config, stream);
 }
@@ -357,7 +319,7 @@ static __always_inline void dns_stream_append(context_t *ctx, struct dns_stream 
  * holds a whole message. Call it while stream->left is not 0. */
 DFW_STEP bool dns_stream_next(context_t *ctx, const struct packet *p, struct dns_stream *stream)
 {
-	struct dns_position *position;
+	struct dfw_dns_position *position;
 
 	if (!p || !stream)
 		return false;

@@ -3,6 +3,7 @@
 #define DFW_BPF_HELLO_H
 
 #include <dfw/name.h>
+#include <dfw/note.h>
 #include <dfw/server_name.h>
 
 #include "bpf/parse/context.h"
@@ -75,18 +76,14 @@ struct transcript {
 	__u8 symbols[DFW_NOTE_PARTS * DFW_NOTE_BYTES - 8];
 };
 
-struct note_part {
-	__u64 words[DFW_NOTE_BYTES / 8];
-};
-
 struct hello {
 	union {
 		struct transcript transcript;
-		struct note_part transcript_parts[DFW_NOTE_PARTS];
+		struct dfw_note_part transcript_parts[DFW_NOTE_PARTS];
 	};
 	union {
 		struct dfw_server_name name;
-		struct note_part name_parts[sizeof(struct dfw_server_name) / DFW_NOTE_BYTES];
+		struct dfw_note_part name_parts[sizeof(struct dfw_server_name) / DFW_NOTE_BYTES];
 	};
 	__u8 window[HELLO_WINDOW]; /* a copy of some bytes of the segment */
 
@@ -147,7 +144,8 @@ static __always_inline int hello_end(struct hello *hello)
 	barrier_var(last);
 	if (last > DFW_NAME_MAX)
 		return HELLO_NAMELESS;
-	hello->name.bytes -= hello->name.text[last] == '.';
+	if (hello->name.text[last] == '.')
+		hello->name.bytes--;
 	return hello->name.bytes > DFW_NAME_MAX ? HELLO_NAMELESS : HELLO_NAMED;
 }
 
@@ -373,7 +371,9 @@ static __always_inline int hello_transcribe(struct hello *hello, int byte)
 	} else if (byte < 0) {
 		return (__s32)hello->reader.at < hello->first ? -HELLO_REFUSED : -HELLO_MORE;
 	} else {
-		transcript->symbols[index] = text ? hello->reader.run + (byte == ' ') : (__u32)byte;
+		const __u32 ends_word = byte == ' ';
+
+		transcript->symbols[index] = text ? hello->reader.run + ends_word : (__u32)byte;
 		transcript->nr = index + 1;
 		transcript->known = hello->reader.at + 1;
 	}
@@ -448,7 +448,9 @@ DFW_STEP int hello_read(context_t *ctx, struct hello *hello)
 	__builtin_memset(&hello->reader, 0, sizeof(hello->reader));
 	hello->name.bytes = 0;
 	bpf_loop(DFW_HELLO_BYTES + 1, hello_each, &walk, 0);
-	return hello->reader.result ?: HELLO_REFUSED;
+	if (!hello->reader.result)
+		return HELLO_REFUSED;
+	return hello->reader.result;
 }
 
 #endif

@@ -7,11 +7,12 @@
 
 #include "bpf/classify.h"
 #include "dns_stream.h"
+#include "bpf/track/sweep.h"
 #include "bpf/track/track.h"
 
 /*
  * A VM's resolved names (dns.h), and the rules with names (`fqdn "*.example.org"`). <dfw/name.h>
- * describes the entries. They are stored in `half_open`, so they are bounded and move with the VM.
+ * describes the entries, which are notes.
  *
  * The policy's names are patterns. They are hashed into the classifier's address tables, where each
  * has a row: a bitmap of the rules that it may match. A resolved address has numbered slots, one
@@ -24,7 +25,7 @@
  *   - Only the patterns of a vport's own rules match, so other tenants' patterns take neither
  *     its steps nor its matches.
  *   - A name is wanted if the vport's active or staged rules cover it. An unwanted name never
- *     evicts a wanted one (table.h). The sweep stores a name anew when it has become wanted.
+ *     evicts a wanted one (queue.h). The sweep stores a name anew when it has become wanted.
  *   - An entry expires no sooner than the entries of later slots. So a search ends at a free slot.
  *   - An address expires ten minutes (`other-replied`) after its time to live, or after the last
  *     sweep that found a live flow to it.
@@ -82,8 +83,8 @@ struct host_name {
 	__u32 bytes;
 	__u32 slot, slot_rank;	     /* the best slot to evict that name_try_slot has seen */
 	__u64 until_ns;		     /* last_seen_ns of the entries to store */
-	struct dfw_flow_entry entry; /* the key of a lookup, or the entry to store */
-	struct dfw_flow_entry swept;
+	struct dfw_note_entry entry; /* the key of a lookup, or the entry to store */
+	struct dfw_note_entry swept;
 	struct dfw_asked_name refused; /* dns_guard.h: the refused name, for the drop event */
 	/* The name, in lower case, with a dot before each label. */
 	__u8 text[NAME_CAPACITY + NAME_SLACK] __attribute__((aligned(8)));
@@ -309,55 +310,67 @@ DFW_STEP int name_weigh(const struct packet *p, const struct dfw_vport_config *c
 
 /* ---- The entries ----------------------------------------------------------------------------- */
 
-/* Copies the flow table entry about a name or an address to name->entry, and extends the stored
- * entry's life to name->until_ns. If there is no live entry, initialises name->entry as a blank one
- * and returns false. */
-DFW_STEP bool known_load(const struct packet *p, struct host_name *name,
-			 const struct dfw_addr *about, __u32 port, __u32 number)
+/* Copies the note about a name or an address to name->entry, and extends the stored note's life to
+ * name->until_ns. If there is no live one, initialises name->entry as a blank one and returns
+ * false. */
+DFW_STEP bool known_load(const struct packet *p, const struct dfw_addr *about, __u32 port,
+			 __u32 number)
 {
 	const struct dfw_vport_config *config = p ? vport_config(p->slot, p->bank) : NULL;
-	struct dfw_flow_entry *entry;
+	struct host_name *name = p ? host_name_of(p) : NULL;
+	struct dfw_note *note;
 
 	if (!config || !name || !about)
 		return false;
 	name->entry.key.local = (struct dfw_addr){};
 	name->entry.key.remote = *about;
 	key_end(&name->entry.key, port, number, DFW_KEY_EXPECTED, DFW_NAME_PROTOCOL);
-	barrier(); /* keeps the compiler from spilling the key to the stack */
-	entry = flow_search(p->slot, &name->entry.key, flow_hash(&name->entry.key), true);
-	if (entry && !flow_expired(config, &entry->flow, p->now_ns)) {
-		note_prolong(config, entry, name->until_ns);
+	note = note_find(p->slot, &name->entry.key);
+	if (note && !note_expired(config, note, p->now_ns)) {
+		note_prolong(config, &name->entry.key, note, name->until_ns);
 		name->changed = false;
-		name->entry.flow = entry->flow;
-		/* Another CPU may have reused the entry meanwhile. */
+		name->entry.note = *note;
+		/* Another CPU may have reused the element meanwhile. */
 		barrier();
-		if (flow_key_equal(&entry->key, &name->entry.key))
+		if ((note->lock & ~DFW_LOCK_HELD) == key_fingerprint(&name->entry.key))
 			return true;
 	}
-	__builtin_memset(&name->entry.flow, 0, sizeof(name->entry.flow));
-	name->entry.flow.state = port ? DFW_FLOW_OTHER_NEW : DFW_FLOW_OTHER_REPLIED;
-	name->entry.flow.last_seen_ns = name->until_ns;
+	__builtin_memset(&name->entry.note, 0, sizeof(name->entry.note));
+	name->entry.note.kind = DFW_KIND_NAME;
+	name->entry.note.timeout = port ? DFW_FLOW_OTHER_NEW : DFW_FLOW_OTHER_REPLIED;
+	name->entry.note.last_seen_ns = name->until_ns;
 	name->changed = true;
 	return false;
 }
 
-/* Stores name->entry. An entry that was once wanted stays so. A failure is counted as an
+/* Stores name->entry. A note that was once wanted stays so. A failure is counted as an
  * eviction. */
-DFW_STEP int known_put(const struct packet *p, struct host_name *name)
+DFW_STEP int known_put(const struct packet *p)
 {
-	if (!p || !name)
+	const struct dfw_vport_config *config = p ? vport_config(p->slot, p->bank) : NULL;
+	struct host_name *name = p ? host_name_of(p) : NULL;
+
+	if (!config || !name)
 		return 0;
-	if (name->wanted && name->entry.flow.initiator != DFW_OUT) {
-		name->entry.flow.initiator = DFW_OUT;
+	if (name->wanted && name->entry.note.kind != DFW_KIND_WANTED_NAME)
 		name->changed = true;
-	}
-	name->entry.flow.created_cs = p->now_ns / DFW_NS_PER_CS;
-	if (half_open_insert(p->slot, &name->entry, flow_hash(&name->entry.key), PUT_REPLACE) ==
-	    ERRNO_BUSY)
-		name_evicted(p->slot, &name->entry);
+	if (name->wanted || name->entry.note.kind == DFW_KIND_WANTED_NAME)
+		name->entry.note.kind = DFW_KIND_WANTED_NAME;
+	else
+		name->entry.note.kind = DFW_KIND_NAME;
+	name->entry.note.created_cs = p->now_ns / DFW_NS_PER_CS;
+	if (note_put(config, &name->entry) < 0)
+		note_count_loss(p->slot, &name->entry.key);
 	else if (name->changed)
-		change_tell_auxiliary(&name->entry.key, p->slot);
+		change_tell_auxiliary(config, &name->entry.key);
 	return 0;
+}
+
+/* Both places are aligned to 8 bytes. */
+static __always_inline void copy_name_part(__u8 *to, const __u8 *from)
+{
+	for (int i = 0; i < DFW_NAME_PART / 8; i++)
+		((dfw_word *)to)[i] = ((const dfw_word *)from)[i];
 }
 
 /* Loads the text of the name whose hash is name->whole. Returns false if it has expired or was
@@ -368,11 +381,10 @@ DFW_STEP bool name_text_read(const struct packet *p, struct host_name *name)
 		return false;
 	name->bytes = 1;
 	for (__u32 part = 0; part < DFW_NAME_PARTS && part * DFW_NAME_PART < name->bytes; part++) {
-		if (known_load(p, name, &name->whole, 0, DFW_NAME_TEXT + part))
-			name->bytes = dfw_name_part_get(&name->entry.flow,
-							name->text + part * DFW_NAME_PART);
-		else
-			name->bytes = 0;
+		if (!known_load(p, &name->whole, 0, DFW_NAME_TEXT + part))
+			return false;
+		copy_name_part(name->text + part * DFW_NAME_PART, name->entry.note.text.part);
+		name->bytes = (__u16)name->entry.note.text.bytes;
 	}
 	return name->bytes - 1 < DFW_NAME_MAX;
 }
@@ -385,22 +397,23 @@ DFW_STEP bool name_text_fill(const struct packet *p, struct host_name *name, __u
 
 	if (!name || part * DFW_NAME_PART >= name->bytes)
 		return false;
-	known_load(p, name, &name->whole, 0, DFW_NAME_TEXT + part);
+	known_load(p, &name->whole, 0, DFW_NAME_TEXT + part);
 	/* Clear the rest of the last part, which may hold bytes of another VM's name. */
 	at = name->bytes;
 	barrier_var(at);
 	__builtin_memset(name->text + (at & (NAME_CAPACITY - 1)), 0, DFW_NAME_PART);
 	at = part * DFW_NAME_PART;
 	barrier_var(at);
-	dfw_name_part_put(&name->entry.flow, name->text + (at & (NAME_CAPACITY - 8)), name->bytes);
+	copy_name_part(name->entry.note.text.part, name->text + (at & (NAME_CAPACITY - 8)));
+	name->entry.note.text.bytes = name->bytes;
 	return true;
 }
 
-/* Stores the name's text in the flow table. It is inlined, since BPF calls may nest only 8 deep. */
+/* Stores the name's text. It is inlined, since BPF calls may nest only 8 deep. */
 static __always_inline void name_text_write(const struct packet *p, struct host_name *name)
 {
 	for (int part = 0; part < DFW_NAME_PARTS && name_text_fill(p, name, part); part++)
-		known_put(p, name);
+		known_put(p);
 }
 
 /* Returns true if this name slot of the address is free or has the name already. Otherwise ranks it
@@ -410,11 +423,11 @@ DFW_STEP bool name_try_slot(const struct packet *p, struct host_name *name,
 {
 	__u32 rank;
 
-	if (!p || !name || !known_load(p, name, address, 0, slot) ||
-	    dfw_name_asked_is(&name->entry.flow, &name->whole))
+	if (!p || !name || !known_load(p, address, 0, slot) ||
+	    addr_equal(&name->entry.note.resolved.asked, &name->whole))
 		return true;
-	rank = ((__u32)(p->now_ns / DFW_NS_PER_CS) - name->entry.flow.created_cs) >> 1;
-	if (addr_equal(dfw_leg_address(&name->entry.flow.legs[0]), name_longest(name, 0)))
+	rank = ((__u32)(p->now_ns / DFW_NS_PER_CS) - name->entry.note.created_cs) >> 1;
+	if (addr_equal(&name->entry.note.resolved.patterns[0], name_longest(name, 0)))
 		rank |= 1U << 31;
 	if (rank >= name->slot_rank) {
 		name->slot_rank = rank;
@@ -428,25 +441,26 @@ DFW_STEP bool name_try_slot(const struct packet *p, struct host_name *name,
 DFW_STEP int name_slot_fill(const struct packet *p, struct host_name *name,
 			    const struct dfw_addr *address)
 {
-	struct dfw_flow *flow;
+	struct dfw_resolved *resolved;
 	int i = 0;
 
 	if (!p || !name)
 		return 0;
 	name->slot_rank = 0;
 	while (i < DFW_NAME_SLOTS &&
-	       !name_try_slot(p, name, address, i + !name->wanted * DFW_NAME_SLOTS))
+	       !name_try_slot(p, name, address, name->wanted ? i : i + DFW_NAME_SLOTS))
 		i++;
-	if (i == DFW_NAME_SLOTS && known_load(p, name, address, 0, name->slot)) {
-		name_evicted(p->slot, &name->entry);
+	if (i == DFW_NAME_SLOTS && known_load(p, address, 0, name->slot)) {
+		note_count_loss(p->slot, &name->entry.key);
 		name->changed = true;
 	}
-	flow = &name->entry.flow;
-	dfw_name_asked_put(flow, &name->whole);
-	*dfw_leg_address(&flow->legs[0]) = *name_longest(name, 0);
-	*dfw_leg_address(&flow->legs[1]) = *name_longest(name, 1);
-	flow_stamp(p, flow);
-	flow->rule_slot = name->found <= DFW_LEGS ? name->tables : NO_RULE_SLOT;
+	resolved = &name->entry.note.resolved;
+	resolved->asked = name->whole;
+	resolved->patterns[0] = *name_longest(name, 0);
+	resolved->patterns[1] = *name_longest(name, 1);
+	resolved->generation = p->generation;
+	resolved->revision = p->revision;
+	resolved->tables = name->found <= 2 ? name->tables : DFW_NO_TABLES;
 	return 0;
 }
 
@@ -454,15 +468,16 @@ static __always_inline void name_keep(const struct packet *p, struct host_name *
 				      const struct dfw_addr *address)
 {
 	name_slot_fill(p, name, address);
-	known_put(p, name);
+	known_put(p);
 }
 
 /* The entry of a resolved address caches the patterns that match its name. Is that cache complete,
  * and was it made with the active policy and these address tables? */
-static __always_inline bool known_matched(const struct packet *p, const struct dfw_flow *flow,
-					  __u32 tables)
+static __always_inline bool known_matched(const struct packet *p,
+					  const struct dfw_resolved *resolved, __u32 tables)
 {
-	return flow_stamped(p, flow) && flow->rule_slot == tables;
+	return resolved->generation == p->generation && resolved->revision == p->revision &&
+	       resolved->tables == tables;
 }
 
 /* Returns the next name slot to search. The first half of an address's slots holds the names that
@@ -478,12 +493,9 @@ enum slot_content { SLOT_FREE, SLOT_USED, SLOT_OF_NAME };
 DFW_STEP int name_use_slot(const struct packet *p, struct host_name *name,
 			   const struct dfw_addr *address, __u32 slot)
 {
-	const struct dfw_flow *flow;
-
-	if (!name || !known_load(p, name, address, 0, slot))
+	if (!name || !known_load(p, address, 0, slot))
 		return SLOT_FREE;
-	flow = &name->entry.flow;
-	if (dfw_name_asked_is(flow, &name->whole))
+	if (addr_equal(&name->entry.note.resolved.asked, &name->whole))
 		return SLOT_OF_NAME;
 	return SLOT_USED;
 }
@@ -535,13 +547,13 @@ DFW_STEP bool referrer_next(const struct packet *p, struct host_name *name)
 		return false;
 	name->until_ns = name_long_ago(p);
 	for (int i = 0; i < DFW_NAME_ALL_SLOTS && name->referral_slot < DFW_NAME_ALL_SLOTS; i++) {
-		const bool used = known_load(p, name, &name->target, 0, name->referral_slot);
+		const bool used = known_load(p, &name->target, 0, name->referral_slot);
 
 		name->referral_slot = slot_after(name->referral_slot, used);
 		if (!used)
 			continue;
-		name->referral_until_ns = name->entry.flow.last_seen_ns;
-		dfw_name_asked_get(&name->entry.flow, &name->whole);
+		name->referral_until_ns = name->entry.note.last_seen_ns;
+		name->whole = name->entry.note.resolved.asked;
 		if (name_text_read(p, name))
 			return true;
 	}
@@ -550,47 +562,39 @@ DFW_STEP bool referrer_next(const struct packet *p, struct host_name *name)
 
 /* ---- The sweep ------------------------------------------------------------------------------- */
 
-/* Copies an entry to name->swept. Returns true if it is an unexpired address or referral. */
-DFW_STEP bool name_sweep_copy(const struct packet *p, const struct dfw_vport_config *config,
-			      struct host_name *name, struct dfw_flow_entry *entry)
+/* For the resolved address whose key is in name->swept, refreshes the notes with its name's text
+ * and the route to its resolver. Matches the name again if the policy has changed. Counts the note
+ * in p->scratch.swept. */
+DFW_STEP int name_sweep_note(struct packet *p, const struct dfw_vport_config *config,
+			     struct dfw_note *note)
 {
-	if (!p || !config || !name || !entry || !dfw_key_is_resolved(&entry->key) ||
-	    !lock_try(&entry->flow.lock))
-		return false;
-	name->swept = *entry;
-	flow_unlock(entry);
-	return dfw_key_is_resolved(&name->swept.key) &&
-	       !flow_expired(config, &name->swept.flow, p->now_ns);
-}
-
-/* For a resolved address, refreshes the entries with its name's text and the route to its resolver.
- * Matches the name again if the policy has changed. Counts the entry in p->swept. */
-DFW_STEP int name_sweep_entry(struct packet *p, const struct dfw_vport_config *config,
-			      struct dfw_flow_page *page, __u32 index)
-{
-	struct dfw_flow_entry *entry;
-	struct host_name *name;
+	struct host_name *name = p ? host_name_of(p) : NULL;
+	struct dfw_note_entry *entry;
 	bool was_wanted;
 
-	if (!p || !config || !page || !page_shows(page, index))
+	if (!name || !config || !note)
 		return 0;
-	name = host_name_of(p);
-	if (!name || !name_sweep_copy(p, config, name, page_entry(page, index)))
-		return 0;
-	p->swept++;
 	entry = &name->swept;
+	if (!dfw_key_is_resolved(&entry->key) ||
+	    !lock_try(&note->lock, key_fingerprint(&entry->key)))
+		return 0;
+	entry->note = *note;
+	lock_free(&note->lock);
+	if (note_expired(config, &entry->note, p->now_ns))
+		return 0;
+	p->scratch.swept++;
 	was_wanted = entry->key.remote_port < DFW_NAME_SLOTS;
-	dfw_name_asked_get(&entry->flow, &name->whole);
+	name->whole = entry->note.resolved.asked;
 	name->until_ns = p->now_ns;
-	if (!known_load(p, name, &name->whole, 0, DFW_NAME_ROUTE))
-		known_load(p, name, &name->none, 0, DFW_NAME_ROUTE);
+	if (!known_load(p, &name->whole, 0, DFW_NAME_ROUTE))
+		known_load(p, &name->none, 0, DFW_NAME_ROUTE);
 	if (!name_text_read(p, name) ||
 	    !(config->flags & (DFW_VPORT_NAMES | DFW_VPORT_STAGED_POLICY)) ||
-	    (known_matched(p, &entry->flow, tables_of(config->ruleset[DFW_OUT])) &&
+	    (known_matched(p, &entry->note.resolved, tables_of(config->ruleset[DFW_OUT])) &&
 	     (was_wanted || !(config->flags & DFW_VPORT_STAGED_POLICY))))
 		return 0;
 	name_weigh(p, config, name);
-	name->until_ns = entry->flow.last_seen_ns;
+	name->until_ns = entry->note.last_seen_ns;
 	if (name->wanted && !was_wanted) {
 		name_text_write(p, name);
 		name_keep(p, name, &entry->key.remote);
@@ -600,71 +604,69 @@ DFW_STEP int name_sweep_entry(struct packet *p, const struct dfw_vport_config *c
 	return 0;
 }
 
-/* Keeps the entry with a flow's server name alive. Even a finished flow needs it, for its last
+/* Keeps the notes with a flow's server name alive. Even an ended flow needs them, for its last
  * event. */
-DFW_STEP int server_name_live(const struct packet *p, const struct dfw_flow_entry *flow)
+DFW_STEP int server_name_live(const struct packet *p, const struct dfw_flow_key *flow_key,
+			      __u32 tag)
 {
-	const __u32 tag = flow ? dfw_hello_tag(dfw_flow_hello(&flow->flow)) : 0;
-
-	for (__u32 part = 0; p && tag && part < sizeof(struct dfw_server_name) / DFW_NOTE_BYTES;
-	     part++) {
-		struct dfw_flow_key key = flow->key;
-		struct dfw_flow_entry *entry;
+	if (!p || !flow_key || !tag)
+		return 0;
+	for (__u32 part = 0; part < sizeof(struct dfw_server_name) / DFW_NOTE_BYTES; part++) {
+		struct dfw_flow_key key = *flow_key;
+		struct dfw_note *note;
 
 		dfw_note_key(&key, tag, part);
-		entry = flow_search(p->slot, &key, flow_hash(&key), true);
-		if (!entry)
+		note = note_find(p->slot, &key);
+		if (!note)
 			break;
-		note_prolong(vport_config(p->slot, p->bank), entry, p->now_ns);
+		note_prolong(vport_config(p->slot, p->bank), &key, note, p->now_ns);
 	}
 	return 0;
 }
 
-/* Keeps the names of a flow's remote address alive: a name may allow the flow, now or later. */
-DFW_STEP int name_sweep_flow(const struct packet *p, struct dfw_flow_page *page, __u32 index)
+/* For the flow whose key is in name->swept, keeps the names of its remote address alive: a name may
+ * allow the flow, now or later. */
+DFW_STEP int name_sweep_flow(const struct packet *p, const struct dfw_flow *flow)
 {
-	const struct dfw_flow_entry *entry;
-	struct host_name *name;
+	struct host_name *name = p ? host_name_of(p) : NULL;
 
-	if (!p || !page || !page_shows(page, index))
+	if (!name || !flow || flow->state == DFW_FLOW_DEAD || dfw_flow_is_half_open(flow))
 		return 0;
-	name = host_name_of(p);
-	entry = page_entry(page, index);
-	if (!name || !entry || entry->flow.state == DFW_FLOW_DEAD)
-		return 0;
-	server_name_live(p, entry);
-	dns_stream_prolong(p, entry);
-	name->until_ns = entry->flow.flags & DFW_FLOW_OVER ? entry->flow.last_seen_ns : p->now_ns;
-	return name_use_slots(p, name, &entry->key.remote);
+	server_name_live(p, &name->swept.key, dfw_hello_tag(dfw_flow_hello(flow)));
+	dns_stream_prolong(p, &name->swept.key, flow);
+	name->until_ns = flow->kind == DFW_KIND_ENDED ? flow->last_seen_ns : p->now_ns;
+	return name_use_slots(p, name, &name->swept.key.remote);
 }
 
-static long name_each_page(void *map __attribute__((unused)),
-			   const void *key __attribute__((unused)), void *value, void *data)
+/* Copies the key of an element to name->swept. Call it with preemption disabled. */
+static __always_inline void name_sweep_key(const struct packet *p, const struct dfw_flow_key *key)
+{
+	struct host_name *name = host_name_of(p);
+
+	if (name)
+		name->swept.key = *key;
+}
+
+static long name_each_note(void *map __attribute__((unused)), const void *key, void *note,
+			   void *data)
 {
 	const struct sweep_walk *sweep = data;
 
 	preemption_disable();
-	for (__u32 i = 0; i < TABLE_PAGE_ENTRIES; i++)
-		name_sweep_entry(sweep->packet, sweep->config, value, i);
+	name_sweep_key(sweep->packet, key);
+	name_sweep_note(sweep->packet, sweep->config, note);
 	preemption_enable();
 	return 0;
 }
 
-static long name_each_overflow(void *map, const void *key, void *value, void *data)
-{
-	return page_of_confirmed(key) ? 0 : name_each_page(map, key, value, data);
-}
-
-static long name_each_confirmed(void *map __attribute__((unused)), const void *key, void *value,
-				void *data)
+static long name_each_flow(void *map __attribute__((unused)), const void *key, void *flow,
+			   void *data)
 {
 	const struct sweep_walk *sweep = data;
 
-	if (!page_of_confirmed(key))
-		return 0;
 	preemption_disable();
-	for (__u32 i = 0; i < TABLE_PAGE_ENTRIES; i++)
-		name_sweep_flow(sweep->packet, value, i);
+	name_sweep_key(sweep->packet, key);
+	name_sweep_flow(sweep->packet, flow);
 	preemption_enable();
 	return 0;
 }
@@ -674,18 +676,14 @@ static long name_each_confirmed(void *map __attribute__((unused)), const void *k
 static __always_inline void names_sweep(struct packet *p, const struct dfw_vport_config *config)
 {
 	struct sweep_walk sweep = {.packet = p, .config = config};
-	void *table = vport_map(&half_open, p), *more = vport_map(&more_flows, p);
+	void *table = vport_map(&notes, p);
 
-	if (!config || !table || !more)
-		return;
-	p->swept = 0;
-	bpf_for_each_map_elem(table, name_each_page, &sweep, 0);
-	bpf_for_each_map_elem(more, name_each_overflow, &sweep, 0);
+	p->scratch.swept = 0;
+	if (table)
+		bpf_for_each_map_elem(table, name_each_note, &sweep, 0);
 	table = vport_map(&flows, p);
-	if ((!p->swept && !(config->flags & DFW_VPORT_NAMES)) || !table)
-		return;
-	bpf_for_each_map_elem(table, name_each_confirmed, &sweep, 0);
-	bpf_for_each_map_elem(more, name_each_confirmed, &sweep, 0);
+	if (table && (p->scratch.swept || config->flags & DFW_VPORT_NAMES))
+		bpf_for_each_map_elem(table, name_each_flow, &sweep, 0);
 }
 
 /* ---- Deciding by names ----------------------------------------------------------------------- */
@@ -735,15 +733,15 @@ DFW_STEP bool names_add_slot(const struct packet *p, struct host_name *name, __u
 	if (!p || !name)
 		return false;
 	name->until_ns = p->now_ns;
-	used = known_load(p, name, &p->key.remote, 0, name->slot);
+	used = known_load(p, &p->key.remote, 0, name->slot);
 	name->slot = slot_after(name->slot, used);
 	if (!used)
 		return false;
-	names_add(dfw_leg_address(&name->entry.flow.legs[0]), ruleset);
-	names_add(dfw_leg_address(&name->entry.flow.legs[1]), ruleset);
-	if (known_matched(p, &name->entry.flow, tables_of(ruleset)))
+	names_add(&name->entry.note.resolved.patterns[0], ruleset);
+	names_add(&name->entry.note.resolved.patterns[1], ruleset);
+	if (known_matched(p, &name->entry.note.resolved, tables_of(ruleset)))
 		return false;
-	dfw_name_asked_get(&name->entry.flow, &name->whole);
+	name->whole = name->entry.note.resolved.asked;
 	names_add(&name->whole, ruleset);
 	return true;
 }
@@ -766,7 +764,7 @@ DFW_STEP int names_gather(const struct packet *p, __u32 ruleset)
 }
 
 /* Replaces the packet's remote address by the query's name number `i`, and saves the address in
- * p->named. Returns false if there is no such name. */
+ * p->scratch.named. Returns false if there is no such name. */
 DFW_STEP bool names_put_on(struct packet *p, __u32 i)
 {
 	const struct query *query = bpf_map_lookup_elem(&queries, &(__u32){0});
@@ -774,13 +772,14 @@ DFW_STEP bool names_put_on(struct packet *p, __u32 i)
 	if (!p || !query || i >= query->nr_names)
 		return false;
 	barrier_var(i);
-	p->named = p->key.remote;
+	p->scratch.named = p->key.remote;
 	p->key.remote = query->names[i & (QUERY_NAMES - 1)];
 	return true;
 }
 
 /* The rule at `slot` matches the name in p->key.remote. May it also match that name's address,
- * p->named? Whoever controls a public name must not open internal networks (DNS rebinding). */
+ * p->scratch.named? Whoever controls a public name must not open internal networks (DNS
+ * rebinding). */
 DFW_STEP bool rule_accepts_name(const struct packet *p, __u32 ruleset, __u32 slot)
 {
 	const struct dfw_rule_info *info = rule_info(ruleset, slot);
@@ -790,7 +789,7 @@ DFW_STEP bool rule_accepts_name(const struct packet *p, __u32 ruleset, __u32 slo
 
 	if (!p || !info || !(info->flags & DFW_RULE_NAMES))
 		return false;
-	if (!info->public_only || !dfw_address_is_private(&p->named))
+	if (!info->public_only || !dfw_address_is_private(&p->scratch.named))
 		return true;
 	exact = bpf_map_lookup_elem(&addr_exact, &tables);
 	dfw_name_internal_mark(&p->key.remote, &mark);
@@ -827,14 +826,14 @@ DFW_STEP int names_step(struct packet *p, __u32 ruleset, __u32 own, __u32 first)
 		return -1;
 	query->named_slot = query->accepting_slot = header->nr_rules;
 	for (__u32 i = 0; i < QUERY_NAMES && names_put_on(p, i); i++) {
-		if (find_classes(p, ruleset, own) == STEP_GO_ON && collect_rows(ruleset))
+		if (find_classes(p, ruleset, own) == VERDICT_UNDECIDED && collect_rows(ruleset))
 			names_note_rule(p, ruleset, first_match(ruleset, first, header->nr_rules));
-		p->key.remote = p->named;
+		p->key.remote = p->scratch.named;
 	}
 	by_address = find_classes(p, ruleset, own);
 	if ((int)by_address == CLASSES_UNKNOWN)
 		return -1;
-	by_address = (int)by_address == STEP_GO_ON && collect_rows(ruleset)
+	by_address = (int)by_address == VERDICT_UNDECIDED && collect_rows(ruleset)
 			     ? first_match(ruleset, first, header->nr_rules)
 			     : header->nr_rules;
 	slot = by_address < query->named_slot ? by_address : query->named_slot;
@@ -874,7 +873,7 @@ static __always_inline int classify_names(struct packet *p, __u32 ruleset, __u32
 		const struct dfw_ruleset *header = bpf_map_lookup_elem(&rulesets, &ruleset);
 		const bool accepted = rule_accepts_name(p, ruleset, named);
 
-		p->key.remote = p->named;
+		p->key.remote = p->scratch.named;
 		if (!header || header->nr_passes || (named < slot && !accepted))
 			return names_walk(p, ruleset, own, 0);
 		if (named < slot)

@@ -26,7 +26,7 @@ DFW_STEP bool resolver_rule_matches(struct packet *p, __u32 ruleset, __u32 own)
 	const struct dfw_rule_info *info = rule_info(ruleset, 0);
 
 	if (!p || !info || info->next_resolver == DFW_NO_RESOLVER ||
-	    find_classes(p, ruleset, own) != STEP_GO_ON || !collect_rows(ruleset))
+	    find_classes(p, ruleset, own) != VERDICT_UNDECIDED || !collect_rows(ruleset))
 		return false;
 	for (int i = 0; i < RESOLVER_STEPS; i++) {
 		const __u32 slot = first_match(ruleset, info->next_resolver, DFW_NO_RESOLVER);
@@ -51,8 +51,8 @@ DFW_STEP bool resolver_trusted(struct packet *p, const struct dfw_vport_config *
 	if (!p || !config)
 		return false;
 	/* Usually the flow's own rule names the resolver. */
-	info = rule_info(config->ruleset[DFW_OUT], p->rule_slot);
-	if (info && info->id == p->rule && info->next_resolver == p->rule_slot)
+	info = rule_info(config->ruleset[DFW_OUT], p->decision.rule_slot);
+	if (info && info->id == p->decision.rule && info->next_resolver == p->decision.rule_slot)
 		return true;
 
 	packet_view_from(p, DFW_OUT);

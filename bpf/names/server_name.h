@@ -3,6 +3,7 @@
 #define DFW_BPF_SERVER_NAME_H
 
 #include "bpf/track/expect.h"
+#include "bpf/track/revalidate.h"
 #include "hello.h"
 #include "bpf/staged_policy.h"
 
@@ -12,13 +13,12 @@
  * its names, and DNS gave the VM the flow's address for that name. Otherwise the later rules
  * decide. If they deny, the flow ends, and the packet's sender gets a RST.
  *
- * The tracker sees each packet first, and sets p->hello if it needs the program dfw_hello.
+ * The tracker sees each packet first, and sets p->decision.hello if it needs the program dfw_hello.
  * <dfw/server_name.h> describes the state.
  *
  * The hello is the TLS ClientHello or the header of the HTTP request, and its transcript is the
- * relevant bytes read so far. Transcripts and names are saved as notes: flow table entries that
- * hold data. A name's tag is a short hash in its note's key. In a share group, several hosts pass
- * the same flows.
+ * relevant bytes read so far. Transcripts and names are saved as notes (<dfw/note.h>). A name's tag
+ * is a short hash in its note's key. In a share group, several hosts pass the same flows.
  *
  * Invariants:
  *   - The initiator's leg has DFW_LEG_LINE until the server has acknowledged the hello, and the
@@ -48,9 +48,9 @@ static __always_inline struct hello *hello_scratch(void)
 
 /* ---- Notes ----------------------------------------------------------------------------------- */
 
-/* Names and transcripts are saved in parts, each in one flow table entry. Returns where a part of
+/* Names and transcripts are saved in parts, each in one note. Returns where a part of
  * the name `tag`, or of the transcript for tag 0, lies in `hello`. */
-static __always_inline struct note_part *note_part(struct hello *hello, __u32 tag, __u32 part)
+static __always_inline struct dfw_note_part *note_part(struct hello *hello, __u32 tag, __u32 part)
 {
 	barrier_var(part);
 	return tag ? &hello->name_parts[part & 3] : &hello->transcript_parts[part & 7];
@@ -71,7 +71,7 @@ static __always_inline __u32 note_parts(const struct hello *hello, __u32 tag)
 
 /* Clears a part from the offset `used` on. All VMs share the scratch space, so those bytes may be
  * from another VM's hello. */
-DFW_STEP int note_clear_tail(struct note_part *part, __u32 used)
+DFW_STEP int note_clear_tail(struct dfw_note_part *part, __u32 used)
 {
 	volatile __u8 *bytes = (volatile __u8 *)part;
 
@@ -88,29 +88,24 @@ DFW_STEP int note_clear_tail(struct note_part *part, __u32 used)
  * lost. */
 DFW_STEP bool note_read_part(const struct packet *p, struct hello *hello, __u32 tag, __u32 part)
 {
+	struct dfw_note_entry *entry = scratch_space();
 	const struct dfw_vport_config *config;
-	struct dfw_flow_entry *entry;
-	struct dfw_flow_key key;
-	bool valid;
 
-	if (!p || !hello)
+	if (!p || !hello || !entry)
 		return false;
 	config = vport_config(p->slot, p->bank);
-	key = p->key;
-	dfw_note_key(&key, tag, part);
-	entry = flow_search(p->slot, &key, flow_hash(&key), true);
-	if (!config || !entry || flow_hold(entry, &key) != STEP_PASS)
+	entry->key = p->key;
+	dfw_note_key(&entry->key, tag, part);
+	if (!config || !note_load(p->slot))
 		return false;
 	if (!part)
-		hello->stamp = entry->flow.rule;
-	valid = hello->stamp == entry->flow.rule && !flow_expired(config, &entry->flow, p->now_ns);
-	*note_part(hello, tag, part) = *(const struct note_part *)entry->flow.legs;
+		hello->stamp = entry->note.stamp;
+	*note_part(hello, tag, part) = entry->note.part;
 	/* The parts of a transcript are replicated one by one, so this part may be older than the
-	 * first. Its `incarnation` is the number of stream bytes covered when it was saved. */
-	if (!tag && entry->flow.incarnation < hello->transcript.known)
-		valid = false;
-	flow_unlock(entry);
-	return valid;
+	 * first. */
+	if (!tag && entry->note.progress < hello->transcript.known)
+		return false;
+	return hello->stamp == entry->note.stamp && !note_expired(config, &entry->note, p->now_ns);
 }
 
 /* Loads a saved name or transcript, from its part `first` on. Returns false if a part is lost. */
@@ -126,24 +121,23 @@ static __always_inline bool note_read(const struct packet *p, struct hello *hell
 	return true;
 }
 
-/* Saves one part with hello->stamp. Names and transcripts are in different eviction classes, so
- * that a flood of new flows evicts no names. */
+/* Saves one part with hello->stamp. */
 DFW_STEP bool note_write_part(const struct packet *p, struct hello *hello, __u32 tag, __u32 part)
 {
-	struct dfw_flow_entry *scratch = scratch_entry();
+	struct dfw_note_entry *entry;
 
-	if (!p || !hello || !scratch)
+	if (!p || !hello)
 		return false;
-	expect_fill(p, &scratch->flow, tag ? DFW_IN : DFW_OUT, hello->stamp, DFW_HELPER_NONE, 0);
-	scratch->flow.state = tag ? DFW_FLOW_OTHER_REPLIED : DFW_FLOW_OTHER_NEW;
-	*(struct note_part *)scratch->flow.legs = *note_part(hello, tag, part);
-	note_clear_tail((struct note_part *)scratch->flow.legs,
-			note_last_byte(hello, tag) + 1 - part * DFW_NOTE_BYTES);
+	entry = note_begin(p, tag ? DFW_FLOW_OTHER_REPLIED : DFW_FLOW_OTHER_NEW);
+	if (!entry)
+		return false;
+	dfw_note_key(&entry->key, tag, part);
+	entry->note.stamp = hello->stamp;
 	if (!tag)
-		scratch->flow.incarnation = hello->transcript.known;
-	scratch->key = p->key;
-	dfw_note_key(&scratch->key, tag, part);
-	return auxiliary_put(p->slot, scratch);
+		entry->note.progress = hello->transcript.known;
+	entry->note.part = *note_part(hello, tag, part);
+	note_clear_tail(&entry->note.part, note_last_byte(hello, tag) + 1 - part * DFW_NOTE_BYTES);
+	return note_store(p);
 }
 
 /* Saves a name or transcript. The first part is written last, since it says how much of the others
@@ -159,21 +153,20 @@ static __always_inline bool note_write(const struct packet *p, struct hello *hel
 /* Removes a part of the transcript. */
 DFW_STEP int note_remove_part(const struct packet *p, __u32 part)
 {
-	struct dfw_flow_entry *entry;
 	struct dfw_flow_key key;
-	__u64 hash;
+	struct dfw_note *note;
 
 	if (!p)
 		return 0;
 	key = p->key;
 	dfw_note_key(&key, 0, part);
-	hash = flow_hash(&key);
-	entry = flow_search(p->slot, &key, hash, true);
-	if (!entry || flow_hold(entry, &key) != STEP_PASS)
+	note = note_hold(p->slot, &key);
+	if (!note)
 		return 0;
-	entry->flow.state = DFW_FLOW_DEAD;
-	change_tell_auxiliary(&entry->key, p->slot);
-	return flow_vanish(p->slot, entry, hash, true);
+	note_delete(p->slot, &key, note);
+	if (p->flags & PACKET_WATCHED)
+		change_tell(&key, p->slot, DFW_CHANGE_STATE, 0);
+	return 0;
 }
 
 /* ---- The name and the rules ------------------------------------------------------------------ */
@@ -211,14 +204,14 @@ DFW_STEP bool server_name_in_rule(struct packet *p, __u32 ruleset, __u32 own, __
 
 	if (!name)
 		return false;
-	p->named = p->key.remote;
+	p->scratch.named = p->key.remote;
 	for (__u32 i = 0; i < DFW_NAME_MATCHES && i < name->nr_matches && !accepts; i++) {
 		p->key.remote = name->matches[i];
-		accepts = find_classes(p, ruleset, own) == STEP_GO_ON && collect_rows(ruleset) &&
-			  first_match(ruleset, slot, slot + 1) == slot &&
+		accepts = find_classes(p, ruleset, own) == VERDICT_UNDECIDED &&
+			  collect_rows(ruleset) && first_match(ruleset, slot, slot + 1) == slot &&
 			  rule_accepts_name(p, ruleset, slot);
 	}
-	p->key.remote = p->named;
+	p->key.remote = p->scratch.named;
 	return accepts;
 }
 
@@ -318,7 +311,7 @@ DFW_STEP int hello_rule(struct packet *p, __u32 ruleset, __u32 own, int slot)
 }
 
 /* Reads the name of a decided flow into `hellos`. */
-DFW_STEP int server_name_recall(const struct packet *p, __u32 state)
+static __always_inline int server_name_recall(const struct packet *p, __u32 state)
 {
 	struct hello *hello = hello_scratch();
 	const __u32 tag = dfw_hello_tag(state);
@@ -371,12 +364,12 @@ DFW_STEP int server_name_store(const struct packet *p)
 		server_name_hash(hello, i);
 	for (__u32 i = 0; i < SERVER_NAME_TRIES; i++) {
 		const __u32 tag = (hello->stamp + i) % DFW_HELLO_TAG + 1;
-		const struct dfw_flow_entry *entry;
+		const struct dfw_note *note;
 
 		key = p->key;
 		dfw_note_key(&key, tag, 0);
-		entry = flow_search(p->slot, &key, flow_hash(&key), true);
-		if (!entry || entry->flow.rule == hello->stamp)
+		note = note_find(p->slot, &key);
+		if (!note || note->stamp == hello->stamp)
 			return tag;
 	}
 	return 0;
@@ -388,11 +381,11 @@ DFW_STEP int server_name_store(const struct packet *p)
 static __always_inline int hello_segment(context_t *ctx, const struct packet *p,
 					 struct hello *hello)
 {
-	if (p->tcp_flags & TCP_URG || p->flags & PACKET_FRAGMENT_FIRST)
+	if (p->headers.tcp_flags & TCP_URG || p->flags & PACKET_FRAGMENT_FIRST)
 		return HELLO_REFUSED;
-	hello->first = (__s32)(p->tcp_seq - hello->transcript.begin);
-	hello->bytes = p->l4_bytes - p->tcp_header_bytes;
-	hello->offset = p->l4_offset + p->tcp_header_bytes;
+	hello->first = (__s32)(p->headers.tcp_seq - hello->transcript.begin);
+	hello->bytes = p->headers.l4_bytes - p->headers.tcp_header_bytes;
+	hello->offset = p->headers.l4_offset + p->headers.tcp_header_bytes;
 	return hello_read(ctx, hello);
 }
 
@@ -458,12 +451,12 @@ DFW_STEP int hello_unacked(context_t *ctx, struct packet *p, struct dfw_flow *fl
 }
 
 /* Gives a locked flow the name that was just read. */
-DFW_STEP int hello_named(const struct packet *p, struct dfw_flow *flow)
+static __always_inline int hello_named(const struct packet *p, struct dfw_flow *flow)
 {
 	struct hello *hello = hello_scratch();
 	__u32 tag = server_name_store(p);
 
-	if (!p || !flow || !hello)
+	if (!hello)
 		return 0;
 	flow->legs[DFW_ORIG].saved =
 		DFW_HELLO_UNACKED | (tag && note_write(p, hello, tag) ? tag : 0);
@@ -471,7 +464,7 @@ DFW_STEP int hello_named(const struct packet *p, struct dfw_flow *flow)
 }
 
 /* Applies the rule at `slot` to a locked flow. `first`: its hello has just been read. Returns
- * PASSED, a reason, or TRACK_RETRY if a stateless rule passes the packets without a flow. */
+ * PASS, a reason, or UNDECIDED if a stateless rule passes the packets without a flow. */
 DFW_STEP int hello_verdict(struct packet *p, const struct dfw_vport_config *config,
 			   struct dfw_flow *flow, int slot, bool first)
 {
@@ -485,28 +478,28 @@ DFW_STEP int hello_verdict(struct packet *p, const struct dfw_vport_config *conf
 	info = slot < 0 ? NULL : rule_info(config->ruleset[DFW_OUT], slot);
 	if (!info)
 		return server_name_reason();
-	p->rule = info->id;
-	p->rule_slot = slot;
-	p->action = info->action;
+	p->decision.rule = info->id;
+	p->decision.rule_slot = slot;
+	p->decision.action = info->action;
 	if (info->action != DFW_ACTION_ALLOW || first)
-		p->log = info->flags & DFW_RULE_LOG;
+		p->decision.log = info->flags & DFW_RULE_LOG;
 	if (info->action != DFW_ACTION_ALLOW)
 		return server_name_reason();
 	reason = revalidate_verdict(p, &p->key, config, flow, info, &helper, &port);
-	p->new_flows = first && slot != flow->rule_slot;
-	if (!reason && p->new_flows && (info->max_flows || info->new_flows))
+	p->decision.new_flows = first && slot != flow->rule_slot;
+	if (!reason && p->decision.new_flows && (info->max_flows || info->new_flows))
 		reason = flow_limits(p, rule_step_ns(info), info->burst, info->max_flows,
 				     info->flags & DFW_RULE_LIMIT_SOURCE);
 	if (reason) {
-		p->new_flows = 0;
+		p->decision.new_flows = 0;
 		return reason;
 	}
-	p->on_change = info->on_change;
+	p->decision.on_change = info->on_change;
 	flow_set_rule(p, flow, info, slot, helper, port);
 	if (!helper)
 		flow->leg_flags[DFW_REPLY] &= ~DFW_LEG_LINE;
 	flow->on_change = info->on_change;
-	return STEP_PASS;
+	return VERDICT_PASS;
 }
 
 /* Decides a locked flow by the name in `hellos`. Returns as hello_verdict does. */
@@ -551,7 +544,7 @@ static __always_inline int hello_advance(context_t *ctx, struct packet *p, struc
 	const __u32 state = dfw_flow_hello(flow);
 	int result = HELLO_NAMED;
 
-	if (p->tcp_flags & TCP_SYN && packet_affects_stream(p))
+	if (p->headers.tcp_flags & TCP_SYN && packet_affects_stream(p))
 		return HELLO_REFUSED;
 	if (hello_awaits_name(p, flow))
 		return HELLO_REFUSED;
@@ -569,52 +562,52 @@ static __always_inline int hello_advance(context_t *ctx, struct packet *p, struc
 	return result;
 }
 
-/* Decides a packet that its flow's tracker has passed, and for which it has set p->hello. Returns
- * PASSED or a reason to drop. */
+/* Decides a packet that its flow's tracker has passed, and for which it has set p->decision.hello.
+ * Returns PASS or a reason to drop. */
 static __always_inline int hello_decide(context_t *ctx, struct packet *p,
 					const struct dfw_vport_config *config)
 {
-	struct dfw_flow_entry *entry = flow_find(p, config);
-	int result, reason = STEP_PASS;
-	struct dfw_flow *flow;
+	struct dfw_flow *flow = flow_find(p->slot, &p->key);
+	int result, reason = VERDICT_PASS;
 	__u32 before;
 	bool stays;
 
-	if (!entry || flow_hold(entry, &p->key) != STEP_PASS)
+	if (!flow || flow_hold(p, flow) != LOCK_TAKEN)
 		return DFW_REASON_FLOW_BUSY;
-	flow = &entry->flow;
 	before = dfw_flow_hello(flow);
 	/* Another CPU has meanwhile decided the flow under another version of the rules. */
 	if (!flow_stamped(p, flow) || !before) {
-		flow_unlock(entry);
+		flow_unlock(flow);
 		return DFW_REASON_FLOW_BUSY;
 	}
 	result = hello_advance(ctx, p, flow);
-	p->server_name = dfw_flow_hello(flow);
+	p->decision.server_name = dfw_flow_hello(flow);
 	if (result == HELLO_REFUSED) {
 		reason = DFW_REASON_HELLO_SEGMENT;
 	} else if (result != HELLO_MORE && flow->leg_flags[DFW_REPLY] & DFW_LEG_LINE) {
 		if (result != HELLO_NAMED || !dfw_hello_undecided(before))
-			server_name_recall(p, p->server_name);
+			server_name_recall(p, p->decision.server_name);
 		reason = hello_judge(p, config, flow, dfw_hello_undecided(before));
 	}
-	stays = reason == STEP_PASS || result == HELLO_REFUSED;
-	if (reason > STEP_PASS && !dfw_vport_monitors(config, p->now_ns)) {
+	stays = reason == VERDICT_PASS || result == HELLO_REFUSED;
+	if (reason > VERDICT_PASS && !dfw_vport_monitors(config, p->now_ns)) {
 		dfw_leg_count(&flow->legs[p->direction == DFW_OUT ? DFW_ORIG : DFW_REPLY],
-			      -(__s64)p->segments, -(__s64)p->bytes);
-	} else if (reason > STEP_PASS && !stays) { /* monitor mode keeps the denied flow */
+			      -(__s64)p->headers.segments, -(__s64)p->headers.bytes);
+	} else if (reason > VERDICT_PASS && !stays) { /* monitor mode keeps the denied flow */
 		flow->on_change = DFW_ON_CHANGE_MONITORED;
 		flow->leg_flags[DFW_REPLY] &= ~DFW_LEG_LINE;
 		stays = true;
 	}
-	/* Report progress in the hello as a state change, so that other hosts get the flow together
-	 * with its saved transcript. */
-	track_done(p, entry, p->server_name == before ? flow->state : DFW_FLOW_DEAD);
-	if (stays)
+	if (stays) {
+		/* Report progress in the hello as a state change, so that other hosts get the flow
+		 * together with its saved transcript. */
+		track_done(p, flow,
+			   p->decision.server_name == before ? flow->state : DFW_FLOW_DEAD);
 		return reason;
-	p->resets = reason > STEP_PASS;
-	reason = p->resets ? reason : STEP_PASS;
-	flow_remove(p, p->flags & PACKET_HALF_OPEN, reason);
+	}
+	p->decision.resets = reason > VERDICT_PASS;
+	reason = p->decision.resets ? reason : VERDICT_PASS;
+	flow_end(p, config, flow, reason);
 	return reason;
 }
 

@@ -142,11 +142,11 @@ static __always_inline bool checksum_sctp_ok(context_t *ctx, struct packet *p)
 
 	if (!scratch)
 		return false;
-	__u32 bytes = p->l4_bytes;
+	__u32 bytes = p->headers.l4_bytes;
 
 	if (bytes >= SCRATCH_BYTES || bytes < 12)
 		return bytes >= 12;
-	if (context_load_bytes(ctx, p->l4_offset, scratch->bytes, bytes) < 0)
+	if (context_load_bytes(ctx, p->headers.l4_offset, scratch->bytes, bytes) < 0)
 		return false;
 	/* The CRC is stored little-endian. */
 	found = scratch->bytes[8] | scratch->bytes[9] << 8 | scratch->bytes[10] << 16 |
@@ -263,9 +263,9 @@ DFW_STEP bool checksum_ok_anywhere(context_t *ctx, struct packet *p, __u64 seed)
 		return true;
 	if (p->key.protocol == PROTOCOL_SCTP)
 		return checksum_sctp_ok(ctx, p);
-	if (checksum_linear(ctx, p->l4_offset, p->l4_bytes))
-		return checksum_linear_ok(ctx, p->l4_offset, p->l4_bytes, seed);
-	sum = checksum_frame(ctx, p->l4_offset, p->l4_bytes, checksum_fold(seed));
+	if (checksum_linear(ctx, p->headers.l4_offset, p->headers.l4_bytes))
+		return checksum_linear_ok(ctx, p->headers.l4_offset, p->headers.l4_bytes, seed);
+	sum = checksum_frame(ctx, p->headers.l4_offset, p->headers.l4_bytes, checksum_fold(seed));
 	return sum >= 0 && checksum_right((__u64)sum);
 }
 
@@ -273,17 +273,17 @@ DFW_STEP bool checksum_ok_anywhere(context_t *ctx, struct packet *p, __u64 seed)
  * short packet is faster than asking the skb whether it was checked. */
 static __always_inline bool checksum_ok(context_t *ctx, struct packet *p)
 {
-	__u32 offset = p->l4_offset;
+	__u32 offset = p->headers.l4_offset;
 	/* ICMP has no pseudo-header. Start from 0xffff, the other zero of one's complement (RFC
 	 * 1071 2), so that a message of all zeros is accepted, too. */
 	__u64 seed = 0xffff;
 
 	if (p->key.protocol != PROTOCOL_ICMP)
-		seed = checksum_pseudo(p, p->l4_bytes);
+		seed = checksum_pseudo(p, p->headers.l4_bytes);
 	barrier_var(offset);
 	if (p->key.protocol != PROTOCOL_SCTP && offset <= MAX_FRAME_OFFSET &&
-	    checksum_direct_ok(context_data(ctx) + offset, context_data_end(ctx), p->l4_bytes,
-			       seed))
+	    checksum_direct_ok(context_data(ctx) + offset, context_data_end(ctx),
+			       p->headers.l4_bytes, seed))
 		return true;
 	return checksum_ok_anywhere(ctx, p, seed);
 }

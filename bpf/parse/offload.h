@@ -54,7 +54,8 @@ static __always_inline __u32 checksum_field(__u8 protocol)
 static __always_inline bool checksum_is_outer(const struct packet *p,
 					      struct checksum_request checksum)
 {
-	return checksum.start == p->l4_offset && checksum.field == checksum_field(p->key.protocol);
+	return checksum.start == p->headers.l4_offset &&
+	       checksum.field == checksum_field(p->key.protocol);
 }
 
 /* Returns the frame offset from which a tunneled packet may begin. Returns 0 for protocols whose
@@ -62,8 +63,8 @@ static __always_inline bool checksum_is_outer(const struct packet *p,
  * payload. */
 static __always_inline __u32 tunnel_payload(const struct packet *p)
 {
-	if (!p->l4_offset) /* not IP: MPLS or PPPoE, for example */
-		return p->l3_offset + LLC_ADDRESS_BYTES;
+	if (!p->headers.l4_offset) /* not IP: MPLS or PPPoE, for example */
+		return p->headers.l3_offset + LLC_ADDRESS_BYTES;
 	switch (p->key.protocol) {
 	case PROTOCOL_TCP:
 	case PROTOCOL_SCTP:
@@ -74,14 +75,15 @@ static __always_inline __u32 tunnel_payload(const struct packet *p)
 	case PROTOCOL_UDP:
 		/* Test only the destination port: a tunnel's source port is a hash, and may have
 		 * any value. */
-		if (p->destination_port == DNS_PORT || p->destination_port == DHCP_CLIENT ||
-		    p->destination_port == DHCP6_CLIENT)
+		if (p->headers.destination_port == DNS_PORT ||
+		    p->headers.destination_port == DHCP_CLIENT ||
+		    p->headers.destination_port == DHCP6_CLIENT)
 			return 0;
-		return p->l4_offset + sizeof(struct udp);
+		return p->headers.l4_offset + sizeof(struct udp);
 	case PROTOCOL_GRE:
-		return p->l4_offset + GRE_HEADER_BYTES;
+		return p->headers.l4_offset + GRE_HEADER_BYTES;
 	}
-	return p->l4_offset;
+	return p->headers.l4_offset;
 }
 
 /* Is there an IP header at the frame offset `at`, whose transport header begins at `start` and has
@@ -117,7 +119,8 @@ DFW_STEP int inner_ip_version(context_t *ctx, __u32 at, __u32 start, __u32 field
 
 /* Does a checksum belong to a packet that begins at the frame offset `payload` or later? The search
  * for its IP header goes backwards from `start`, so it works for any encapsulation on any port. */
-DFW_STEP bool checksum_is_inner(context_t *ctx, __u32 payload, __u32 start, __u32 field)
+static __always_inline bool checksum_is_inner(context_t *ctx, __u32 payload, __u32 start,
+					      __u32 field)
 {
 	for (__u32 bytes = sizeof(struct ip4); bytes <= INNER_IP_BYTES_MAX; bytes += 4) {
 		if (payload + bytes > start)
@@ -135,7 +138,7 @@ static __always_inline bool tunnel_checksum_ok(context_t *ctx, const struct pack
 	const __u64 end = (__u64)checksum.start + checksum.field + CHECKSUM_FIELD_BYTES;
 	const __u32 payload = tunnel_payload(p);
 
-	if (!payload || end > p->l3_offset + p->bytes)
+	if (!payload || end > p->headers.l3_offset + p->headers.bytes)
 		return false;
 	/* IPsec offload encrypts after this hook, and transport mode has no inner IP header. */
 	if (p->key.protocol == PROTOCOL_ESP)
@@ -164,9 +167,9 @@ static __always_inline bool gso_protocol_ok(context_t *ctx, __u32 type, __u32 fi
 /* Would the segments of this packet carry just what the firewall has seen? */
 static __always_inline bool may_be_segmented(context_t *ctx, const struct packet *p)
 {
-	if (p->key.protocol == PROTOCOL_TCP && p->tcp_flags & (TCP_SYN | TCP_RST))
+	if (p->key.protocol == PROTOCOL_TCP && p->headers.tcp_flags & (TCP_SYN | TCP_RST))
 		return false;
-	return p->l3_offset + p->bytes >= context_bytes(ctx);
+	return p->headers.l3_offset + p->headers.bytes >= context_bytes(ctx);
 }
 
 /* Checks the GSO metadata of a frame whose checksum request has passed tunnel_checksum_ok. */
@@ -178,7 +181,7 @@ DFW_STEP bool tunnel_gso_ok(context_t *ctx, const struct packet *p, __u32 type)
 
 	if (!p)
 		return false;
-	if (!p->l4_offset) /* only tunnels over IP have a GSO type of their own */
+	if (!p->headers.l4_offset) /* only tunnels over IP have a GSO type of their own */
 		return true;
 	if (p->key.protocol != PROTOCOL_UDP)
 		return type & GSO_IP_TUNNELS && !(type & GSO_UDP_TUNNELS);
@@ -188,8 +191,8 @@ DFW_STEP bool tunnel_gso_ok(context_t *ctx, const struct packet *p, __u32 type)
 		return true;
 	checksum = context_checksum_request(ctx);
 	offsets = context_tunnel_offsets(ctx);
-	if (offsets.outer_transport != p->l4_offset ||
-	    offsets.inner_network < p->l4_offset + sizeof(struct udp) ||
+	if (offsets.outer_transport != p->headers.l4_offset ||
+	    offsets.inner_network < p->headers.l4_offset + sizeof(struct udp) ||
 	    offsets.inner_network + sizeof(struct ip4) > checksum.start)
 		return false;
 	version = inner_ip_version(ctx, offsets.inner_network, checksum.start, checksum.field);
@@ -198,8 +201,8 @@ DFW_STEP bool tunnel_gso_ok(context_t *ctx, const struct packet *p, __u32 type)
 
 static __always_inline bool may_be_offloaded(const struct packet *p)
 {
-	if (!p->l4_offset)
-		return p->ethertype != ETH_P_ARP && p->ethertype != ETH_P_RARP;
+	if (!p->headers.l4_offset)
+		return p->headers.ethertype != ETH_P_ARP && p->headers.ethertype != ETH_P_RARP;
 	return !(p->flags & PACKET_FRAGMENT_HEADER);
 }
 
@@ -256,12 +259,12 @@ static __always_inline bool offload_hidden_ok(context_t *ctx, const struct packe
 {
 	if (!may_be_offloaded(p) || (context_is_gso(ctx) && !may_be_segmented(ctx, p)))
 		return false;
-	if (!partial || !p->l4_offset || p->direction == DFW_IN)
+	if (!partial || !p->headers.l4_offset || p->direction == DFW_IN)
 		return true;
 	/* The verdict on ICMP depends on its body, and no common stack offloads its checksum. */
 	if (p->key.protocol == PROTOCOL_ICMP || p->key.protocol == PROTOCOL_ICMP6)
 		return false;
-	return context_checksum_not_before(ctx, p->l4_offset);
+	return context_checksum_not_before(ctx, p->headers.l4_offset);
 }
 
 /* The check of the slow path, for a frame of any kind whose headers are parsed. */

@@ -21,8 +21,8 @@ enum packet_flag {
 	PACKET_MORE_FRAGMENTS = 1 << 4,
 	PACKET_LINK_CAST = 1 << 5,    /* a multicast or broadcast frame */
 	PACKET_ROUTER_ALERT = 1 << 6, /* has the Router Alert that MLD requires */
-	PACKET_HALF_OPEN = 1 << 7,    /* its flow is in `half_open` */
-	PACKET_STALE = 1 << 8,	      /* `flows` still has an expired or ended flow with its key */
+	PACKET_HALF_OPEN = 1 << 7,    /* its flow is half-open */
+	PACKET_STALE = 1 << 8,	      /* a confirmed flow has its key, but has expired or ended */
 	PACKET_ERROR = 1 << 9,	      /* an ICMP error: the key is that of the flow it quotes */
 	PACKET_WATCHED = 1 << 10,     /* its vport's flow changes are reported for replication */
 	PACKET_SHARED = 1 << 11,      /* packets of its flow may also pass other hosts */
@@ -31,6 +31,7 @@ enum packet_flag {
 	PACKET_BEHIND = 1 << 14,      /* an upgrade may have hidden packets from the TCP tracker */
 	/* the vport is just learning its source address, which already counts as the VM's */
 	PACKET_CLAIMS = 1 << 15,
+	PACKET_NO_FLOW = 1 << 16, /* the fast path has looked for its flow already */
 };
 
 /* A summary of a packet's chunks. */
@@ -56,74 +57,78 @@ struct steering_plan {
 	__u8 inspects;
 } __attribute__((aligned(8)));
 
-/* The datapath's state for the current packet: scalars only, in host byte order. It is stored in a
- * per-CPU map, because a whole call chain shares 512 bytes of stack. */
-struct packet {
-	/* Set by packet_enter. The active revision is read once for the whole decision. */
-	__u64 now_ns;
-	__u32 slot;
-	__u32 bank;
-	__u32 generation;
-	__u16 revision;
-	__u8 direction; /* enum dfw_direction */
-	/* a program run from user space is active on this CPU, see process_mark */
-	__u8 process_runs;
-
-	/* Header fields, set by fast_parse or parse.h. Cleared by packet_clear. */
-	struct dfw_flow_key key;
-	__u64 hash;	 /* the key's hash */
+/* The fields of the packet's headers that are not in its key, in host byte order. */
+struct headers {
 	__u32 bytes;	 /* the length of the IP packet */
 	__u32 segments;	 /* packets after segmentation offload; otherwise 1 */
 	__u32 l4_bytes;	 /* transport header and payload, of this fragment */
 	__u16 l3_offset; /* offset of the IP header in the frame */
 	__u16 l4_offset;
-	__u16 flags;	   /* enum packet_flag */
 	__u16 source_port; /* for ICMP: the identifier */
 	__u16 destination_port;
-	__u16 tcp_window;
 	__u32 tcp_seq;
 	__u32 tcp_ack;
+	__u16 tcp_window;
 	__u8 tcp_flags;
 	__u8 tcp_header_bytes;
-	/* IP header fields that rules can match (DSCP); set only before a rule lookup */
-	__u16 fields;
 
-	/* The decision, and fields that the fast path skips. Cleared by packet_clear_decision. */
-	__u32 fragment_id __attribute__((aligned(8)));
-	__u16 ethertype;
+	/* The fast path skips the rest. */
+	__u32 fragment_id;
 	__u16 fragment_offset; /* the datagram's bytes before l4_offset */
-	__u8 tcp_scale;	       /* a SYN's window scale option, or TCP_NO_SCALE */
+	__u16 ethertype;
+	__u16 fields;	 /* those that rules can match (DSCP); set only before a rule lookup */
+	__u8 tcp_scale;	 /* a SYN's window scale option, or TCP_NO_SCALE */
+	__u8 tcp_signed; /* a SYN has a TCP-MD5 or TCP-AO option */
 	__u8 icmp_type;
 	__u8 icmp_code;
 	__u8 hop_limit;
+	__u8 no_ethernet; /* the host's device has no Ethernet headers */
 	__u8 source_mac[6];
-	__u8 tcp_signed;	 /* a SYN has a TCP-MD5 or TCP-AO option */
-	__u8 resets_receiver;	 /* with `resets`: the RST goes to the receiver instead */
 	struct sctp_packet sctp; /* set by sctp_parse */
-	/* stable id of the deciding rule; 0: the rules were not evaluated */
-	__u32 rule;
+} __attribute__((aligned(8)));
+
+/* What has been decided about the packet, beside its verdict. */
+struct decision {
+	/* The deciding rule. */
+	__u32 rule; /* its stable id; 0: the rules were not evaluated */
 	__u16 rule_slot;
-	/* the direction of that rule, which is that of the flow's first packet */
-	__u8 rule_direction;
-	__u8 action; /* enum dfw_action that was taken */
-	union {
-		__u16 wanted; /* tests `log` and `differs` at once: an event is due */
-		struct {
-			__u8 log;     /* the rule has `log` */
-			__u8 differs; /* report that a policy on trial would decide differently */
-		};
-	};
-	__u8 new_flows; /* 1: the packet has created a flow */
-	__u8 stateless; /* a stateless rule allowed it */
-	__u8 on_change; /* enum dfw_on_change of the rule */
-	__u8 helper;	/* enum dfw_helper of its flow */
+	__u8 rule_direction; /* that of the flow's first packet */
+	__u8 action;	     /* enum dfw_action that was taken */
+	__u8 log;	     /* the rule has `log` */
+	__u8 stateless;	     /* the rule is stateless */
+	__u8 on_change;	     /* enum dfw_on_change */
+	__u8 differs;	     /* report that a policy on trial would decide differently */
+
+	/* The flow. */
+	__u8 new_flows;	  /* 1: the packet has created it */
+	__u8 adopted;	  /* its connection is being picked up in mid-stream */
+	__u8 masqueraded; /* the host forwards it with its own source address (SNAT) */
+	__u8 new_device;  /* the host's device may have connections that dfw has not seen */
+	__u32 own_slot;	  /* if it is a sibling's: 1 + the slot of the device's vport */
+
+	/* The payload. */
+	__u16 asked_port; /* with a helper: the control connection's server port, such as 21 */
 	/* the data port that FTP announces (helpers.h), or how to answer a refused DNS query
 	 * (reject.h) */
 	__u16 named_port;
-	/* DFW_REASON_SYN_CHALLENGE: the sequence number that the sender must echo */
-	__u32 challenge;
-	/* The real header fields, saved while the packet poses as its flow's first packet for a
-	 * rule lookup. */
+	__u16 server_name; /* the state of the server name check (enum dfw_hello), for events */
+	__u8 helper;	   /* enum dfw_helper of its flow */
+	__u8 hello;	   /* it must go through the TLS or HTTP server name check */
+	__u8 has_queries;  /* a TCP segment with DNS queries that the query filter has allowed */
+	__u8 has_dns;	   /* it passes on a DNS flow, and must be read */
+
+	/* How a drop is carried out. */
+	__u8 would_drop;      /* in monitor mode, which drops nothing: the reason */
+	__u8 resets;	      /* answer it with a RST, but count it under its own drop reason */
+	__u8 resets_receiver; /* with `resets`: the RST goes to the receiver instead */
+	__u8 deferred;	      /* nftables drops it, unless the host forwards it */
+	__u32 challenge;      /* DFW_REASON_SYN_CHALLENGE: the number that the sender must echo */
+} __attribute__((aligned(8)));
+
+/* What single steps keep for a while. It is never cleared. */
+struct packet_scratch {
+	/* The real header fields, saved while the packet looks like its flow's first one for a rule
+	 * lookup. */
 	struct {
 		__u16 source_port;
 		__u16 destination_port;
@@ -134,25 +139,6 @@ struct packet {
 		 * but an earlier section of the policy denies or limits this flow's own ports */
 		__u8 overruled;
 	} view;
-	__u8 adopted; /* its connection is being picked up in mid-stream */
-	/* in monitor mode, which drops nothing: the reason why it would be dropped */
-	__u8 would_drop;
-	__u8 hello;	   /* it must go through the TLS or HTTP server name check */
-	__u8 resets;	   /* answer it with a RST, but count it under its own drop reason */
-	__u16 server_name; /* the state of the server name check (enum dfw_hello), for events */
-	__u16 asked_port;  /* with a helper: the control connection's server port, such as 21 */
-	__s16 parsed;	   /* the verdict so far, carried across tail calls */
-	__u8 masqueraded;  /* the host forwards it with its own source address (SNAT) */
-	__u8 no_ethernet;  /* the host's device has no Ethernet headers */
-	__u8 new_device;   /* the host's device may have connections that dfw has not seen */
-	__u8 deferred;	   /* it is denied, but nftables drops it unless the host forwards it */
-	__u8 has_queries;  /* a TCP segment with DNS queries that the query filter has allowed */
-	__u8 has_dns;	   /* it passes on a DNS flow, and dfw_dns has yet to read it */
-	__u32 own_slot;	   /* if `slot` is that of a sibling: 1 + the slot of the device's vport */
-	/* a counter of the sweep; on the stack, it would make the verifier follow each value */
-	__u32 swept;
-
-	/* Never cleared. They come last, so that the common fields share few cache lines. */
 	struct dfw_addr reporter; /* PACKET_ERROR: the error's sender */
 	union {
 		/* multihomed SCTP: the key of the association's flow */
@@ -160,11 +146,35 @@ struct packet {
 		struct steering_plan steering; /* set once the packet is decided */
 	};
 	union {
-		/* the remote address, while a DNS name's hash replaces it in `key` */
+		/* the remote address, while a DNS name's hash replaces it in the key */
 		struct dfw_addr named;
 		/* if `differs` is set: the id of the trial policy's rule */
 		__u32 staged_policy_rule;
 	};
+	/* a counter of the sweep; on the stack, it would make the verifier follow each value */
+	__u32 swept;
+};
+
+/* The datapath's state for the current packet. It is stored in a per-CPU map, because a whole call
+ * chain shares 512 bytes of stack. */
+struct packet {
+	/* Set by packet_enter. The active revision is read once for the whole decision. */
+	__u64 now_ns;
+	__u32 slot;
+	__u32 generation;
+	__u16 revision;
+	__u8 bank;
+	__u8 direction; /* enum dfw_direction */
+	/* a program run from user space is active on this CPU, see process_mark */
+	__u8 process_runs;
+
+	struct dfw_flow_key key;
+	__u64 hash;  /* the key's flow_hash() */
+	__u32 flags; /* enum packet_flag */
+	int verdict; /* enum verdict, or a reason to drop */
+	struct headers headers;
+	struct decision decision;
+	struct packet_scratch scratch;
 };
 
 /* Packets and the sweep each have their own per-CPU struct packet, since a packet may interrupt the
@@ -194,10 +204,10 @@ static __always_inline __u8 *process_mark(void)
 
 #define NO_RULE_SLOT 0xffff
 
-/* Each stage of the decision returns a reason to drop, or one of these. */
-enum step_result {
-	STEP_PASS = DFW_REASON_PASSED,
-	STEP_GO_ON = -1, /* not decided here */
+/* A verdict is one of these, or else the reason to drop: an enum dfw_reason above 0. */
+enum verdict {
+	VERDICT_PASS = DFW_REASON_PASSED,
+	VERDICT_UNDECIDED = -1, /* a later step decides */
 };
 
 static __always_inline struct dfw_vport_config *vport_config(__u32 slot, __u32 bank)
@@ -241,30 +251,65 @@ static __always_inline struct packet *packet_enter(const __u32 position, const _
 	return p;
 }
 
-/* The compiler clears by whole words only if it is told the alignment. */
-#define PACKET_CLEAR_FROM(p, member)                                                             \
-	({                                                                                       \
-		_Static_assert(offsetof(struct packet, member) % 8 == 0, "begins a word");       \
-		__builtin_memset(                                                                \
-			__builtin_assume_aligned((char *)(p) + offsetof(struct packet, member),  \
-						 8),                                             \
-			0, offsetof(struct packet, reporter) - offsetof(struct packet, member)); \
-	})
-
-/* Clears the decision and keeps the parsed headers. */
-static __always_inline void packet_clear_decision(struct packet *p)
+/* Ends the use of the per-CPU struct packet, and returns the tc action. */
+static __always_inline int packet_leave(int action)
 {
-	PACKET_CLEAR_FROM(p, fragment_id);
-	p->rule_slot = NO_RULE_SLOT;
-	p->rule_direction = p->direction;
+	preemption_enable();
+	return action;
 }
 
-/* Clears the headers and the decision. */
+/* Is an upgrade in progress, or did one just end? The old programs may have passed a packet that
+ * these missed because the flow's lock was busy. The TCP tracker must allow for that, or the
+ * connection would stall forever. */
+static __always_inline bool vport_is_behind(const struct dfw_vport_config *config, __u64 now_ns)
+{
+	if (config->flags & DFW_VPORT_UPGRADING)
+		return true;
+	if (likely(!config->led_since_cs))
+		return false;
+	barrier_var(now_ns); /* keeps the compiler from dividing for every packet */
+	return (__u32)(now_ns / DFW_NS_PER_CS) - config->led_since_cs <=
+	       config->profile.resync_seconds * 100;
+}
+
+static __always_inline void packet_take_switches(struct packet *p,
+						 const struct dfw_vport_config *config)
+{
+	if (config->flags & DFW_VPORT_WATCHED)
+		p->flags |= PACKET_WATCHED;
+	/* During a migration the old host has passed packets of these flows, and may still receive
+	 * some. */
+	if (config->flags & (DFW_VPORT_SHARED | DFW_VPORT_COPIED))
+		p->flags |= PACKET_SHARED;
+	if (unlikely(vport_is_behind(config, p->now_ns)))
+		p->flags |= PACKET_BEHIND;
+}
+
+/* The compiler clears by whole words only if it is told the alignment. */
+#define PACKET_CLEAR_FROM(p, member)                                                            \
+	({                                                                                      \
+		_Static_assert(offsetof(struct packet, member) % 8 == 0, "begins a word");      \
+		__builtin_memset(                                                               \
+			__builtin_assume_aligned((char *)(p) + offsetof(struct packet, member), \
+						 8),                                            \
+			0, offsetof(struct packet, scratch) - offsetof(struct packet, member)); \
+	})
+
+/* Clears the decision, and the headers that the fast path skips. */
+static __always_inline void packet_clear_decision(struct packet *p)
+{
+	PACKET_CLEAR_FROM(p, headers.fragment_id);
+	p->verdict = VERDICT_UNDECIDED;
+	p->decision.rule_slot = NO_RULE_SLOT;
+	p->decision.rule_direction = p->direction;
+}
+
+/* Clears the key, the headers and the decision. */
 static __always_inline void packet_clear(struct packet *p)
 {
 	PACKET_CLEAR_FROM(p, key);
-	p->rule_slot = NO_RULE_SLOT;
-	p->rule_direction = p->direction;
+	p->decision.rule_slot = NO_RULE_SLOT;
+	p->decision.rule_direction = p->direction;
 }
 
 /* Returns the vport's map in a map of maps. The key is copied to the stack, because the verifier of
@@ -417,8 +462,13 @@ DFW_STEP int vport_owned(const struct dfw_vport_config *config, const struct dfw
 
 	if (!config || !addr)
 		return 0;
-	for (__u32 i = 0; i < DFW_VPORT_ADDRESSES && i < config->nr_addresses; i++)
-		owned |= vport_owns_at(config, addr, i);
+	for (__u32 i = 0; i < DFW_VPORT_ADDRESSES && i < config->nr_addresses; i++) {
+		const __u64 *own = (const __u64 *)&config->addresses[i];
+
+		/* A single address that ends differently needs no closer look. */
+		if (config->address_bits[i] || own[1] == ((const __u64 *)addr)[1])
+			owned |= vport_owns_at(config, addr, i);
+	}
 	return owned;
 }
 
@@ -486,16 +536,16 @@ DFW_STEP __u32 header_fields(context_t *ctx, __u32 offset, bool v6)
 
 static __always_inline void packet_read_fields(context_t *ctx, struct packet *p)
 {
-	p->fields = header_fields(ctx, p->l3_offset, p->flags & PACKET_V6);
+	p->headers.fields = header_fields(ctx, p->headers.l3_offset, p->flags & PACKET_V6);
 }
 
 static __always_inline void packet_restore_view(struct packet *p)
 {
-	p->direction = p->view.direction;
-	p->icmp_type = p->view.icmp_type;
-	p->key.protocol = p->view.protocol;
-	p->source_port = p->view.source_port;
-	p->destination_port = p->view.destination_port;
+	p->direction = p->scratch.view.direction;
+	p->headers.icmp_type = p->scratch.view.icmp_type;
+	p->key.protocol = p->scratch.view.protocol;
+	p->headers.source_port = p->scratch.view.source_port;
+	p->headers.destination_port = p->scratch.view.destination_port;
 }
 
 /* Returns the address of the end that sends in `direction`. It is indexed, so that the verifier

@@ -176,7 +176,7 @@ DFW_STEP int parse_ip4_options(context_t *ctx, __u32 offset, __u32 bytes, __u32 
 		return DFW_REASON_IP_OPTION;
 	if (!allowed && (options.others || (options.alerts && protocol != PROTOCOL_IGMP)))
 		return DFW_REASON_IP_OPTION;
-	return STEP_PASS;
+	return VERDICT_PASS;
 }
 
 static __always_inline int parse_ip4(context_t *ctx, struct packet *p, __u32 profile)
@@ -186,30 +186,30 @@ static __always_inline int parse_ip4(context_t *ctx, struct packet *p, __u32 pro
 
 	if (!p)
 		return DFW_REASON_INTERNAL;
-	frame_bytes = context_bytes(ctx) - p->l3_offset;
-	if (!context_load(ctx, p->l3_offset, &ip, sizeof(ip)))
+	frame_bytes = context_bytes(ctx) - p->headers.l3_offset;
+	if (!context_load(ctx, p->headers.l3_offset, &ip, sizeof(ip)))
 		return DFW_REASON_TRUNCATED;
 	header_bytes = (ip.version_ihl & 15) * 4;
 	if (ip.version_ihl >> 4 != 4 || header_bytes < sizeof(ip))
 		return DFW_REASON_IP_HEADER;
-	p->bytes = bpf_ntohs(ip.total_bytes);
-	if (p->bytes == 0 && context_is_gso(ctx))
-		p->bytes = frame_bytes; /* BIG TCP: too large for the length field */
-	if (p->bytes < header_bytes || p->bytes > frame_bytes)
+	p->headers.bytes = bpf_ntohs(ip.total_bytes);
+	if (p->headers.bytes == 0 && context_is_gso(ctx))
+		p->headers.bytes = frame_bytes; /* BIG TCP: too large for the length field */
+	if (p->headers.bytes < header_bytes || p->headers.bytes > frame_bytes)
 		return DFW_REASON_IP_LENGTH;
 
 	if (header_bytes == sizeof(ip)) {
 		if (!checksum_right(checksum_words((__u32 *)&ip, sizeof(ip) / 4)))
 			return DFW_REASON_IP_CHECKSUM;
 	} else {
-		__s64 sum = checksum_frame(ctx, p->l3_offset, header_bytes, 0);
+		__s64 sum = checksum_frame(ctx, p->headers.l3_offset, header_bytes, 0);
 		int reason;
 
 		if (sum < 0 || !checksum_right((__u64)sum))
 			return DFW_REASON_IP_CHECKSUM;
-		reason =
-			parse_ip4_options(ctx, p->l3_offset + sizeof(ip), header_bytes - sizeof(ip),
-					  profile & DFW_PROFILE_IP_OPTIONS, ip.protocol);
+		reason = parse_ip4_options(ctx, p->headers.l3_offset + sizeof(ip),
+					   header_bytes - sizeof(ip),
+					   profile & DFW_PROFILE_IP_OPTIONS, ip.protocol);
 		if (reason)
 			return reason;
 	}
@@ -222,16 +222,17 @@ static __always_inline int parse_ip4(context_t *ctx, struct packet *p, __u32 pro
 		addr_from_v4(&p->key.remote, ip.source);
 	}
 	p->key.protocol = ip.protocol;
-	p->hop_limit = ip.ttl;
-	p->l4_offset = p->l3_offset + header_bytes;
-	p->l4_bytes = p->bytes - header_bytes;
+	p->headers.hop_limit = ip.ttl;
+	p->headers.l4_offset = p->headers.l3_offset + header_bytes;
+	p->headers.l4_bytes = p->headers.bytes - header_bytes;
 
 	fragment = bpf_ntohs(ip.fragment);
 	if (fragment & (IP4_MORE | IP4_OFFSET)) {
-		p->fragment_offset = (fragment & IP4_OFFSET) * 8;
-		p->fragment_id = bpf_ntohs(ip.id);
+		p->headers.fragment_offset = (fragment & IP4_OFFSET) * 8;
+		p->headers.fragment_id = bpf_ntohs(ip.id);
 		p->flags |= PACKET_FRAGMENT_HEADER;
-		p->flags |= p->fragment_offset ? PACKET_FRAGMENT_LATER : PACKET_FRAGMENT_FIRST;
+		p->flags |=
+			p->headers.fragment_offset ? PACKET_FRAGMENT_LATER : PACKET_FRAGMENT_FIRST;
 		if (fragment & IP4_MORE)
 			p->flags |= PACKET_MORE_FRAGMENTS;
 	}
@@ -247,7 +248,7 @@ static __always_inline int parse_ip4(context_t *ctx, struct packet *p, __u32 pro
 	case PROTOCOL_RESERVED:
 		return DFW_REASON_PROTOCOL;
 	}
-	return STEP_PASS;
+	return VERDICT_PASS;
 }
 
 #define IP6_MAX_HEADERS 8
@@ -318,7 +319,7 @@ DFW_STEP int parse_ip6_chain(context_t *ctx, __u32 offset, __u32 end, __u32 next
 				chain->fragment_offset = offset - chain->offset;
 			chain->offset = offset;
 			chain->protocol = next;
-			return STEP_PASS;
+			return VERDICT_PASS;
 		}
 		if (offset + sizeof(header) > end ||
 		    !context_load(ctx, offset, &header, sizeof(header)))
@@ -342,7 +343,7 @@ DFW_STEP int parse_ip6_chain(context_t *ctx, __u32 offset, __u32 end, __u32 next
 			if (chain->flags & PACKET_FRAGMENT_LATER) {
 				/* Data follows, not a header (RFC 8200 4.5). */
 				chain->protocol = header.next;
-				return STEP_PASS;
+				return VERDICT_PASS;
 			}
 		} else {
 			if (next == PROTOCOL_ROUTING && (header.bytes[0] == 0 || header.bytes[1]))
@@ -366,8 +367,8 @@ DFW_STEP int parse_ip6(context_t *ctx, struct packet *p)
 
 	if (!p)
 		return DFW_REASON_INTERNAL;
-	frame_bytes = context_bytes(ctx) - p->l3_offset;
-	if (!context_load(ctx, p->l3_offset, &ip, sizeof(ip)))
+	frame_bytes = context_bytes(ctx) - p->headers.l3_offset;
+	if (!context_load(ctx, p->headers.l3_offset, &ip, sizeof(ip)))
 		return DFW_REASON_TRUNCATED;
 	if ((bpf_ntohl(ip.version_class_flow) >> 28) != 6)
 		return DFW_REASON_IP_HEADER;
@@ -377,7 +378,7 @@ DFW_STEP int parse_ip6(context_t *ctx, struct packet *p)
 	/* 0 would be a jumbogram (RFC 2675), which no link here carries. */
 	if (payload == 0 || payload + sizeof(ip) > frame_bytes)
 		return DFW_REASON_IP_LENGTH;
-	p->bytes = payload + sizeof(ip);
+	p->headers.bytes = payload + sizeof(ip);
 
 	if (p->direction == DFW_OUT) {
 		p->key.local = ip.source;
@@ -389,38 +390,38 @@ DFW_STEP int parse_ip6(context_t *ctx, struct packet *p)
 	/* An IPv4-mapped address would be mistaken for IPv4. */
 	if (addr_v4(&p->key.local) || addr_v4(&p->key.remote))
 		return DFW_REASON_MARTIAN;
-	p->hop_limit = ip.hop_limit;
-	p->l4_offset = p->l3_offset + sizeof(ip);
+	p->headers.hop_limit = ip.hop_limit;
+	p->headers.l4_offset = p->headers.l3_offset + sizeof(ip);
 	p->flags |= PACKET_V6;
 	next = ip.next_header;
 	if (next != PROTOCOL_TCP && next != PROTOCOL_UDP) {
 		struct ip6_chain chain = {};
-		int reason =
-			parse_ip6_chain(ctx, p->l4_offset, p->l3_offset + p->bytes, next, &chain);
+		int reason = parse_ip6_chain(ctx, p->headers.l4_offset,
+					     p->headers.l3_offset + p->headers.bytes, next, &chain);
 
 		if (reason)
 			return reason;
 		next = chain.protocol;
-		p->l4_offset = chain.offset;
+		p->headers.l4_offset = chain.offset;
 		p->flags |= chain.flags;
-		p->fragment_offset = chain.fragment_offset;
-		p->fragment_id = chain.fragment_id;
+		p->headers.fragment_offset = chain.fragment_offset;
+		p->headers.fragment_id = chain.fragment_id;
 	}
 	p->key.protocol = next;
-	p->l4_bytes = p->l3_offset + p->bytes - p->l4_offset;
-	return STEP_PASS;
+	p->headers.l4_bytes = p->headers.l3_offset + p->headers.bytes - p->headers.l4_offset;
+	return VERDICT_PASS;
 }
 
-/* Returns a SYN's window scale, or TCP_NO_SCALE, and sets p->tcp_signed. Options after a
+/* Returns a SYN's window scale, or TCP_NO_SCALE, and sets p->headers.tcp_signed. Options after a
  * malformed one are ignored. */
 DFW_STEP int tcp_syn_scale(context_t *ctx, struct packet *p)
 {
 	struct options options;
 
-	if (!p || !options_walk(ctx, p->l4_offset + sizeof(struct tcp),
-				p->tcp_header_bytes - sizeof(struct tcp), &options))
+	if (!p || !options_walk(ctx, p->headers.l4_offset + sizeof(struct tcp),
+				p->headers.tcp_header_bytes - sizeof(struct tcp), &options))
 		return TCP_NO_SCALE;
-	p->tcp_signed = options.signature;
+	p->headers.tcp_signed = options.signature;
 	return options.scale;
 }
 
@@ -443,25 +444,28 @@ static __always_inline int parse_tcp(context_t *ctx, struct packet *p)
 {
 	struct tcp tcp;
 
-	if (p->l4_bytes < sizeof(tcp) || !context_load(ctx, p->l4_offset, &tcp, sizeof(tcp)))
+	if (p->headers.l4_bytes < sizeof(tcp) ||
+	    !context_load(ctx, p->headers.l4_offset, &tcp, sizeof(tcp)))
 		return DFW_REASON_L4_HEADER;
-	p->tcp_header_bytes = (tcp.offset >> 4) * 4;
-	if (p->tcp_header_bytes < sizeof(tcp) || p->tcp_header_bytes > p->l4_bytes)
+	p->headers.tcp_header_bytes = (tcp.offset >> 4) * 4;
+	if (p->headers.tcp_header_bytes < sizeof(tcp) ||
+	    p->headers.tcp_header_bytes > p->headers.l4_bytes)
 		return DFW_REASON_L4_HEADER;
-	p->source_port = bpf_ntohs(tcp.source);
-	p->destination_port = bpf_ntohs(tcp.destination);
-	if (!p->source_port || !p->destination_port)
+	p->headers.source_port = bpf_ntohs(tcp.source);
+	p->headers.destination_port = bpf_ntohs(tcp.destination);
+	if (!p->headers.source_port || !p->headers.destination_port)
 		return DFW_REASON_PORT_ZERO;
-	p->tcp_flags = tcp.flags & 0x3f;
-	if (!tcp_flags_possible(p->tcp_flags))
+	p->headers.tcp_flags = tcp.flags & 0x3f;
+	if (!tcp_flags_possible(p->headers.tcp_flags))
 		return DFW_REASON_TCP_FLAGS;
-	p->segments =
-		context_segments(ctx, context_gso_size(ctx), p->l4_bytes - p->tcp_header_bytes);
-	p->tcp_seq = bpf_ntohl(tcp.seq);
-	p->tcp_ack = bpf_ntohl(tcp.ack);
-	p->tcp_window = bpf_ntohs(tcp.window);
-	p->tcp_scale = p->tcp_flags & TCP_SYN ? tcp_syn_scale(ctx, p) : TCP_NO_SCALE;
-	return STEP_PASS;
+	p->headers.segments = context_segments(ctx, context_gso_size(ctx),
+					       p->headers.l4_bytes - p->headers.tcp_header_bytes);
+	p->headers.tcp_seq = bpf_ntohl(tcp.seq);
+	p->headers.tcp_ack = bpf_ntohl(tcp.ack);
+	p->headers.tcp_window = bpf_ntohs(tcp.window);
+	p->headers.tcp_scale =
+		p->headers.tcp_flags & TCP_SYN ? tcp_syn_scale(ctx, p) : TCP_NO_SCALE;
+	return VERDICT_PASS;
 }
 
 /* May UDP over IPv6 be without a checksum? Tunnels may leave it out (RFC 6935, RFC 6936 4): VXLAN,
@@ -477,48 +481,54 @@ static __always_inline int parse_udp(context_t *ctx, struct packet *p, __u32 pro
 	__u32 bytes;
 	struct udp udp;
 
-	if (p->l4_bytes < sizeof(udp) || !context_load(ctx, p->l4_offset, &udp, sizeof(udp)))
+	if (p->headers.l4_bytes < sizeof(udp) ||
+	    !context_load(ctx, p->headers.l4_offset, &udp, sizeof(udp)))
 		return DFW_REASON_L4_HEADER;
-	p->source_port = bpf_ntohs(udp.source);
-	p->destination_port = bpf_ntohs(udp.destination);
-	if (!p->destination_port) /* a source port of 0 says that no answer is wanted (RFC 768) */
+	p->headers.source_port = bpf_ntohs(udp.source);
+	p->headers.destination_port = bpf_ntohs(udp.destination);
+	/* a source port of 0 says that no answer is wanted (RFC 768) */
+	if (!p->headers.destination_port)
 		return DFW_REASON_PORT_ZERO;
 	bytes = bpf_ntohs(udp.bytes);
 	if (bytes == 0 && context_is_gso(ctx))
-		bytes = p->l4_bytes; /* BIG TCP in a tunnel: too large for the length field */
+		bytes = p->headers
+				.l4_bytes; /* BIG TCP in a tunnel: too large for the length field */
 	if (bytes < sizeof(udp))
 		return DFW_REASON_L4_HEADER;
 	if (!(p->flags & PACKET_FRAGMENT_FIRST) && !context_is_gso(ctx)) {
-		if (bytes > p->l4_bytes)
+		if (bytes > p->headers.l4_bytes)
 			return DFW_REASON_L4_HEADER;
-		p->l4_bytes = bytes; /* the checksum does not cover bytes beyond UDP's own length */
+		p->headers.l4_bytes =
+			bytes; /* the checksum does not cover bytes beyond UDP's own length */
 	}
-	p->segments = context_segments(ctx, context_gso_size(ctx), p->l4_bytes - sizeof(udp));
+	p->headers.segments =
+		context_segments(ctx, context_gso_size(ctx), p->headers.l4_bytes - sizeof(udp));
 	/* RFC 8200 8.1: IPv6 has no checksum of its own, so UDP must have one, but for tunnels. */
 	if (!udp.checksum && p->flags & PACKET_V6 && !udp6_may_be_unsummed(profile))
 		return DFW_REASON_L4_CHECKSUM;
 	if (!udp.checksum)
-		return STEP_GO_ON;
-	return STEP_PASS;
+		return VERDICT_UNDECIDED;
+	return VERDICT_PASS;
 }
 
 static __always_inline int parse_icmp(context_t *ctx, struct packet *p)
 {
 	struct icmp icmp;
 
-	if (p->l4_bytes < sizeof(icmp) || !context_load(ctx, p->l4_offset, &icmp, sizeof(icmp)))
+	if (p->headers.l4_bytes < sizeof(icmp) ||
+	    !context_load(ctx, p->headers.l4_offset, &icmp, sizeof(icmp)))
 		return DFW_REASON_L4_HEADER;
-	p->icmp_type = icmp.type;
-	p->icmp_code = icmp.code;
-	p->source_port = bpf_ntohs(icmp.id);
-	return STEP_PASS;
+	p->headers.icmp_type = icmp.type;
+	p->headers.icmp_code = icmp.code;
+	p->headers.source_port = bpf_ntohs(icmp.id);
+	return VERDICT_PASS;
 }
 
 /* Transport header of a whole packet or a first fragment. */
 DFW_STEP int parse_transport(context_t *ctx, struct packet *p, __u32 profile)
 {
 	bool has_checksum = true;
-	int reason = STEP_PASS;
+	int reason = VERDICT_PASS;
 
 	if (!p)
 		return DFW_REASON_INTERNAL;
@@ -528,9 +538,9 @@ DFW_STEP int parse_transport(context_t *ctx, struct packet *p, __u32 profile)
 		break;
 	case PROTOCOL_UDP:
 		reason = parse_udp(ctx, p, profile);
-		if (reason == STEP_GO_ON) {
+		if (reason == VERDICT_UNDECIDED) {
 			has_checksum = false;
-			reason = STEP_PASS;
+			reason = VERDICT_PASS;
 		}
 		break;
 	case PROTOCOL_ICMP:
@@ -540,22 +550,23 @@ DFW_STEP int parse_transport(context_t *ctx, struct packet *p, __u32 profile)
 	case PROTOCOL_SCTP: {
 		__be16 ports[2];
 
-		if (p->l4_bytes < 16 || !context_load(ctx, p->l4_offset, ports, sizeof(ports)))
+		if (p->headers.l4_bytes < 16 ||
+		    !context_load(ctx, p->headers.l4_offset, ports, sizeof(ports)))
 			return DFW_REASON_L4_HEADER;
-		p->source_port = bpf_ntohs(ports[0]);
-		p->destination_port = bpf_ntohs(ports[1]);
-		if (!p->source_port || !p->destination_port) /* RFC 9260 3.1 */
+		p->headers.source_port = bpf_ntohs(ports[0]);
+		p->headers.destination_port = bpf_ntohs(ports[1]);
+		if (!p->headers.source_port || !p->headers.destination_port) /* RFC 9260 3.1 */
 			return DFW_REASON_PORT_ZERO;
 		break;
 	}
 	case PROTOCOL_GRE:
-		return p->l4_bytes < 4 ? DFW_REASON_L4_HEADER : STEP_PASS;
+		return p->headers.l4_bytes < 4 ? DFW_REASON_L4_HEADER : VERDICT_PASS;
 	case PROTOCOL_ESP:
-		return p->l4_bytes < 8 ? DFW_REASON_L4_HEADER : STEP_PASS;
+		return p->headers.l4_bytes < 8 ? DFW_REASON_L4_HEADER : VERDICT_PASS;
 	case PROTOCOL_AH:
-		return p->l4_bytes < 12 ? DFW_REASON_L4_HEADER : STEP_PASS;
+		return p->headers.l4_bytes < 12 ? DFW_REASON_L4_HEADER : VERDICT_PASS;
 	default:
-		return STEP_PASS;
+		return VERDICT_PASS;
 	}
 	if (reason)
 		/* RFC 1858, RFC 7112: a first fragment holds the headers, or it is an attempt to
@@ -566,7 +577,7 @@ DFW_STEP int parse_transport(context_t *ctx, struct packet *p, __u32 profile)
 	if (has_checksum && profile & DFW_PROFILE_CHECKSUM && !(p->flags & PACKET_FRAGMENT_FIRST) &&
 	    !checksum_ok(ctx, p))
 		return DFW_REASON_L4_CHECKSUM;
-	return STEP_PASS;
+	return VERDICT_PASS;
 }
 
 #endif

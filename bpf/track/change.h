@@ -68,19 +68,13 @@ DFW_STEP int change_tell(const struct dfw_flow_key *key, __u32 slot, __u32 kind,
 	return change_submit(key, slot, kind, incarnation);
 }
 
-/* Reports that a table entry which is not a flow was written or removed, if its vport's flows are
+/* Reports that a note or an expectation was written or removed, if its vport's flows are
  * replicated. */
-DFW_STEP int change_tell_auxiliary(const struct dfw_flow_key *key, __u32 slot)
+static __always_inline void change_tell_auxiliary(const struct dfw_vport_config *config,
+						  const struct dfw_flow_key *key)
 {
-	const struct dfw_vport_config *config;
-	struct dfw_revision current;
-
-	if (!key || !read_active(&current))
-		return 0;
-	config = vport_config(slot, current.bank);
-	if (!config || !(config->flags & DFW_VPORT_WATCHED))
-		return 0;
-	return change_submit(key, slot, DFW_CHANGE_STATE, 0);
+	if (config->flags & DFW_VPORT_WATCHED)
+		change_tell(key, config->slot, DFW_CHANGE_STATE, 0);
 }
 
 /* Sets a locked flow's dirty flags. Returns true if one was clear, so that the change must be
@@ -95,8 +89,8 @@ static __always_inline bool change_note(struct dfw_flow *flow, __u32 kind)
 	return true;
 }
 
-/* Sets the dirty flags of the packet's flow, which is about to move from the half-open table to the
- * table of confirmed flows. A SIP or TFTP exchange is no finished query, however short it is. */
+/* Sets the dirty flags of the flow that the packet has confirmed. A SIP or TFTP exchange is no
+ * finished query, however short it is. */
 static __always_inline void change_note_confirmed(const struct packet *p, struct dfw_flow *flow)
 {
 	const __u8 helper = flow->flags >> DFW_FLOW_HELPER_SHIFT;
@@ -108,14 +102,14 @@ static __always_inline void change_note_confirmed(const struct packet *p, struct
 		flow->flags |= DFW_FLOW_UNCOLLECTED;
 }
 
-/* Reports the packet's flow after it has been inserted into the table of confirmed flows. */
+/* Reports the flow that the packet has confirmed. */
 static __always_inline void change_tell_confirmed(const struct packet *p,
 						  const struct dfw_flow *flow)
 {
 	__u32 kind = DFW_CHANGE_STATE;
 
 	if (flow->flags & DFW_FLOW_UNCOLLECTED)
-		kind = flow->flags & DFW_FLOW_OVER ? DFW_CHANGE_CLOSED : DFW_CHANGE_OPENED;
+		kind = flow->kind == DFW_KIND_ENDED ? DFW_CHANGE_CLOSED : DFW_CHANGE_OPENED;
 	change_tell(&p->key, p->slot, kind, 0);
 }
 

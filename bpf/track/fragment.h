@@ -23,7 +23,7 @@
  * records the datagram, as a stateless one. */
 static __always_inline void *fragments_of(const struct packet *p)
 {
-	__u32 slot = p->own_slot ? p->own_slot - 1 : p->slot;
+	__u32 slot = p->decision.own_slot ? p->decision.own_slot - 1 : p->slot;
 
 	return bpf_map_lookup_elem(&fragments, &slot);
 }
@@ -32,7 +32,7 @@ static __always_inline void fragment_key(struct packet *p, struct dfw_fragment_k
 {
 	key->source = *packet_source(p);
 	key->destination = *packet_destination(p);
-	key->id = p->fragment_id;
+	key->id = p->headers.fragment_id;
 	key->vlan = p->key.vlan;
 	/* RFC 8200 4.5: IPv6's key has no protocol, and that of later fragments is ignored. */
 	key->protocol = p->flags & PACKET_V6 ? 0 : p->key.protocol;
@@ -46,19 +46,20 @@ static __always_inline void fragment_key(struct packet *p, struct dfw_fragment_k
  * datagram. */
 static __always_inline int fragment_sane(const struct packet *p)
 {
-	__u32 headers = p->l4_offset - p->l3_offset;
+	__u32 headers = p->headers.l4_offset - p->headers.l3_offset;
 
-	if (p->l4_bytes == 0)
+	if (p->headers.l4_bytes == 0)
 		return DFW_REASON_FRAGMENT;
-	if (p->flags & PACKET_MORE_FRAGMENTS && p->l4_bytes & 7)
+	if (p->flags & PACKET_MORE_FRAGMENTS && p->headers.l4_bytes & 7)
 		return DFW_REASON_FRAGMENT;
 	/* The datagram must fit its length field. IPv4's field includes the header. IPv6's includes
 	 * the extension headers before the fragment header. */
 	if (p->flags & PACKET_V6)
 		headers -= IP6_LATER_BYTES;
-	if (p->flags & PACKET_FRAGMENT_LATER && headers + p->fragment_offset + p->l4_bytes > 65535)
+	if (p->flags & PACKET_FRAGMENT_LATER &&
+	    headers + p->headers.fragment_offset + p->headers.l4_bytes > 65535)
 		return DFW_REASON_FRAGMENT;
-	return STEP_PASS;
+	return VERDICT_PASS;
 }
 
 static __always_inline struct dfw_fragment *fragment_find(struct packet *p, void *inner,
@@ -76,7 +77,7 @@ static __always_inline struct dfw_fragment *fragment_find(struct packet *p, void
 /* Where the first fragment ends, in units of 8 bytes. */
 static __always_inline __u16 fragment_first_end(const struct packet *p)
 {
-	return (p->fragment_offset + p->l4_bytes) / 8;
+	return (p->headers.fragment_offset + p->headers.l4_bytes) / 8;
 }
 
 /* Has the whole datagram passed? Safe without the lock: ranges only grow. */
@@ -106,7 +107,7 @@ DFW_STEP int fragment_first_seen(struct packet *p)
 	fragment_key(p, &key);
 	record = fragment_find(p, inner, &key);
 	if (!record || fragment_whole(record))
-		return STEP_PASS;
+		return VERDICT_PASS;
 	/* A different first fragment could give the later ones other ports. */
 	if (record->ranges[0].end != fragment_first_end(p))
 		record->poisoned = 1;
@@ -143,34 +144,34 @@ DFW_STEP int fragments_forget(struct packet *p, __u64 before_ns)
 	return 0;
 }
 
-/* Records a first fragment that has passed. Returns TRACK_FULL if the map is full. */
+/* Records a first fragment that has passed. Returns 0 or a negative errno. */
 DFW_STEP int fragment_begin(struct packet *p)
 {
 	struct dfw_fragment_key key = {};
 	struct dfw_fragment record = {};
 	void *inner;
-	int result;
 
 	if (!p)
-		return DFW_REASON_INTERNAL;
+		return ERRNO_ABSENT;
 	inner = fragments_of(p);
 	if (!inner)
-		return DFW_REASON_INTERNAL;
+		return ERRNO_ABSENT;
 	fragment_key(p, &key);
 	record.nr_ranges = 1;
 	record.first_seen_ns = p->now_ns;
 	record.flow = p->key;
 	record.generation = p->generation;
 	record.revision = p->revision;
-	record.stateless = p->stateless || p->own_slot;
-	record.rule = p->rule;
-	record.rule_slot = p->own_slot ? NO_RULE_SLOT : p->rule_slot;
-	record.fin = !!(p->tcp_flags & TCP_FIN);
+	record.stateless = p->decision.stateless || p->decision.own_slot;
+	record.rule = p->decision.rule;
+	record.rule_slot = p->decision.own_slot ? NO_RULE_SLOT : p->decision.rule_slot;
+	record.fin = !!(p->headers.tcp_flags & TCP_FIN);
 	record.tcp_base =
-		p->tcp_seq - p->tcp_header_bytes - p->fragment_offset + !!(p->tcp_flags & TCP_SYN);
+		p->headers.tcp_seq - p->headers.tcp_header_bytes - p->headers.fragment_offset;
+	if (p->headers.tcp_flags & TCP_SYN)
+		record.tcp_base++;
 	record.ranges[0].end = fragment_first_end(p);
-	result = bpf_map_update_elem(inner, &key, &record, BPF_ANY);
-	return result == 0 ? STEP_PASS : result == ERRNO_FULL ? TRACK_FULL : DFW_REASON_FLOW_MEMORY;
+	return bpf_map_update_elem(inner, &key, &record, BPF_ANY);
 }
 
 enum fragment_fit {
@@ -203,16 +204,14 @@ DFW_STEP int fragment_fit(const struct dfw_fragment *record, __u32 begin, __u32 
 }
 
 /* Adds the range of a later fragment to the locked record. */
-DFW_STEP int fragment_take(struct dfw_fragment *record, const struct packet *p)
+static __always_inline int fragment_take(struct dfw_fragment *record, const struct packet *p)
 {
 	__u32 begin, end, index;
 	bool last;
 	int fit;
 
-	if (!record || !p)
-		return DFW_REASON_INTERNAL;
-	begin = p->fragment_offset / 8;
-	end = (p->fragment_offset + p->l4_bytes + 7) / 8;
+	begin = p->headers.fragment_offset / 8;
+	end = (p->headers.fragment_offset + p->headers.l4_bytes + 7) / 8;
 	last = !(p->flags & PACKET_MORE_FRAGMENTS);
 	/* A fragment of a complete datagram is a duplicate, or an early part of the next one. */
 	if (record->poisoned || fragment_whole(record))
@@ -243,7 +242,7 @@ DFW_STEP int fragment_take(struct dfw_fragment *record, const struct packet *p)
 taken:
 	if (last)
 		record->last_end = end;
-	return STEP_PASS;
+	return VERDICT_PASS;
 poison:
 	record->poisoned = 1;
 	return DFW_REASON_FRAGMENT_OVERLAP;
@@ -254,8 +253,8 @@ static __always_inline void fragment_segment(const struct packet *p,
 					     const struct dfw_fragment *record,
 					     struct tcp_segment *segment)
 {
-	segment->seq = record->tcp_base + p->fragment_offset;
-	segment->bytes = p->l4_bytes;
+	segment->seq = record->tcp_base + p->headers.fragment_offset;
+	segment->bytes = p->headers.l4_bytes;
 	segment->flags = record->fin && !(p->flags & PACKET_MORE_FRAGMENTS) ? TCP_FIN : 0;
 	segment->shared = packet_has_unseen(p);
 }
@@ -269,7 +268,7 @@ static __always_inline bool fragment_hides_hello(const struct dfw_flow *flow, __
 	return dfw_hello_undecided(hello) || (hello & DFW_HELLO_UNACKED && from == DFW_ORIG);
 }
 
-/* Decides a later fragment. Returns PASSED or a reason to drop. Sets p->key and the rule from the
+/* Decides a later fragment. Returns PASS or a reason to drop. Sets p->key and the rule from the
  * datagram's record. */
 DFW_STEP int fragment_follow(struct packet *p)
 {
@@ -277,7 +276,7 @@ DFW_STEP int fragment_follow(struct packet *p)
 	struct dfw_fragment_key key = {};
 	struct tcp_segment segment = {};
 	struct dfw_fragment *record;
-	struct dfw_flow_entry *entry;
+	struct dfw_flow *flow;
 	__u32 from, before;
 	int reason;
 	void *inner;
@@ -295,35 +294,35 @@ DFW_STEP int fragment_follow(struct packet *p)
 	record = fragment_find(p, inner, &key);
 	if (!record || record->generation != p->generation || record->revision != p->revision)
 		return DFW_REASON_FRAGMENT_ORPHAN;
-	if (!lock_take(&record->lock))
+	if (lock_take(&record->lock, 0) != LOCK_TAKEN)
 		return DFW_REASON_FLOW_BUSY;
 	reason = fragment_take(record, p);
 	p->key = record->flow;
-	p->rule_slot = record->rule_slot;
+	p->decision.rule_slot = record->rule_slot;
 	if (!reason && record->stateless)
-		p->rule = record->rule;
+		p->decision.rule = record->rule;
 	fragment_segment(p, record, &segment);
 	lock_free(&record->lock);
 	if (reason || record->stateless)
 		return reason;
 
 	p->hash = flow_hash(&p->key);
-	entry = flow_find(p, config);
-	if (!entry || flow_hold(entry, &p->key) != STEP_PASS)
+	flow = packet_flow(p);
+	if (!flow || flow_expired(config, flow, p->now_ns) || flow_hold(p, flow) != LOCK_TAKEN)
 		return DFW_REASON_FRAGMENT_ORPHAN;
-	from = p->direction == entry->flow.initiator ? DFW_ORIG : DFW_REPLY;
-	before = entry->flow.state;
+	from = p->direction == flow->initiator ? DFW_ORIG : DFW_REPLY;
+	before = flow->state;
 	if (p->key.protocol == PROTOCOL_TCP)
-		reason = fragment_hides_hello(&entry->flow, from)
-				 ? DFW_REASON_HELLO_SEGMENT
-				 : tcp_track_rest(&entry->flow, &segment, from);
+		reason = fragment_hides_hello(flow, from) ? DFW_REASON_HELLO_SEGMENT
+							  : tcp_track_rest(flow, &segment, from);
 	if (reason) {
-		flow_unlock(entry);
+		flow_unlock(flow);
 		return reason;
 	}
-	entry->flow.last_seen_ns = p->now_ns;
-	track_count(p, &entry->flow, from);
-	return track_done(p, entry, before);
+	flow->last_seen_ns = p->now_ns;
+	track_count(p, flow, from);
+	track_done(p, flow, before);
+	return VERDICT_PASS;
 }
 
 #endif

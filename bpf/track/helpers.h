@@ -211,59 +211,58 @@ DFW_STEP int text_part(context_t *ctx, __u32 offset, __u32 bytes)
 
 /* Does the segment begin a line? `ends`: it ends one, which is recorded for the next
  * segment. Call this before the tracker. */
-static __always_inline bool stream_begins(const struct packet *p, struct dfw_flow_entry *entry,
-					  bool ends)
+static __always_inline bool stream_begins(const struct packet *p, struct dfw_flow *flow, bool ends)
 {
-	struct dfw_flow *flow = &entry->flow;
 	__u32 from, end;
 	bool begins;
 
-	if (flow_hold(entry, &p->key) != STEP_PASS)
+	if (flow_hold(p, flow) != LOCK_TAKEN)
 		return false;
 	from = p->direction == flow->initiator ? DFW_ORIG : DFW_REPLY;
 	end = flow->legs[from & 1].end;
-	begins = p->tcp_seq == end && flow->leg_flags[from & 1] & DFW_LEG_LINE;
-	if (!seq_before(p->tcp_seq, end)) {
+	begins = p->headers.tcp_seq == end && flow->leg_flags[from & 1] & DFW_LEG_LINE;
+	if (!seq_before(p->headers.tcp_seq, end)) {
 		if (ends)
 			flow->leg_flags[from & 1] |= DFW_LEG_LINE;
 		else
 			flow->leg_flags[from & 1] &= ~DFW_LEG_LINE;
 	}
-	flow_unlock(entry);
+	flow_unlock(flow);
 	return begins;
 }
 
-/* Sets p->named_port to the port that an FTP control segment announces. For SIP, sets it to 1 if
- * the segment must be parsed after it passes. */
-DFW_STEP int text_look(context_t *ctx, struct packet *p, struct dfw_flow_entry *entry)
+/* Sets p->decision.named_port to the port that an FTP control segment announces. For SIP, sets it
+ * to 1 if the segment must be parsed after it passes. */
+DFW_STEP int text_look(context_t *ctx, struct packet *p, struct dfw_flow *flow)
 {
 	struct text *text;
 	__u32 offset, bytes;
 	__u8 last;
 
-	if (!p || !entry || flow_helper(&entry->flow) == DFW_HELPER_DNS ||
-	    p->l4_bytes <= p->tcp_header_bytes ||
+	if (!p || !flow || flow_helper(flow) == DFW_HELPER_DNS ||
+	    p->headers.l4_bytes <= p->headers.tcp_header_bytes ||
 	    p->flags & (PACKET_FRAGMENT_FIRST | PACKET_HALF_OPEN) ||
-	    !context_load(ctx, p->l4_offset + p->l4_bytes - 1, &last, sizeof(last)) ||
-	    !stream_begins(p, entry, last == '\n'))
+	    !context_load(ctx, p->headers.l4_offset + p->headers.l4_bytes - 1, &last,
+			  sizeof(last)) ||
+	    !stream_begins(p, flow, last == '\n'))
 		return 0;
-	if (flow_helper(&entry->flow) == DFW_HELPER_SIP) {
-		p->named_port = 1;
+	if (flow_helper(flow) == DFW_HELPER_SIP) {
+		p->decision.named_port = 1;
 		return 0;
 	}
 	text = text_index();
 	if (!text)
 		return 0;
 	__builtin_memset(text, 0, offsetof(struct text, bytes));
-	text->client = p->direction == entry->flow.initiator;
-	offset = p->l4_offset + p->tcp_header_bytes;
-	bytes = p->l4_bytes - p->tcp_header_bytes;
+	text->client = p->direction == flow->initiator;
+	offset = p->headers.l4_offset + p->headers.tcp_header_bytes;
+	bytes = p->headers.l4_bytes - p->headers.tcp_header_bytes;
 	for (int i = 0; i < FTP_PARTS && (__s32)bytes > 0; i++) {
 		text_part(ctx, offset, bytes);
 		offset += TEXT_PART;
 		bytes -= TEXT_PART;
 	}
-	p->named_port = text->ports[0];
+	p->decision.named_port = text->ports[0];
 	return 0;
 }
 
@@ -271,12 +270,13 @@ DFW_STEP int text_look(context_t *ctx, struct packet *p, struct dfw_flow_entry *
  * the timeout. */
 DFW_STEP int helper_expect(struct packet *p, __u32 port, __u32 helper, __u32 state)
 {
-	struct dfw_flow_entry *scratch = scratch_entry();
+	struct dfw_flow_entry *scratch = scratch_space();
 
 	if (!p || !scratch)
 		return 0;
 	scratch->key = p->key;
-	expect_fill(p, &scratch->flow, !p->direction, p->rule, helper, p->asked_port);
+	expect_fill(p, &scratch->flow, !p->direction, p->decision.rule, helper,
+		    p->decision.asked_port);
 	scratch->flow.state = state;
 	if (state == DFW_FLOW_UDP_STREAM) {
 		if (scratch->key.protocol == PROTOCOL_TCP)
@@ -294,8 +294,9 @@ DFW_STEP int helper_expect(struct packet *p, __u32 port, __u32 helper, __u32 sta
 
 static __always_inline void ftp_expect(struct packet *p)
 {
-	helper_expect(p, p->named_port,
-		      p->direction == p->rule_direction ? DFW_HELPER_FTP_BACK : DFW_HELPER_FTP,
+	helper_expect(p, p->decision.named_port,
+		      p->direction == p->decision.rule_direction ? DFW_HELPER_FTP_BACK
+								 : DFW_HELPER_FTP,
 		      DFW_FLOW_TCP_SYN_SENT);
 }
 
@@ -310,20 +311,21 @@ DFW_STEP int sip_expect(context_t *ctx, struct packet *p)
 	if (!p || !text || p->flags & (PACKET_FRAGMENT_FIRST | PACKET_QUIET))
 		return 0;
 	if (p->key.protocol == PROTOCOL_TCP)
-		header = p->named_port ? p->tcp_header_bytes : p->l4_bytes;
-	if (p->l4_bytes <= header)
+		header = p->decision.named_port ? p->headers.tcp_header_bytes : p->headers.l4_bytes;
+	if (p->headers.l4_bytes <= header)
 		return 0;
 	__builtin_memset(text, 0, offsetof(struct text, bytes));
 	text->sip = 1;
-	offset = p->l4_offset + header;
-	bytes = p->l4_bytes - header;
+	offset = p->headers.l4_offset + header;
+	bytes = p->headers.l4_bytes - header;
 	for (int i = 0; i < SIP_PARTS && (__s32)bytes > 0; i++) {
 		text_part(ctx, offset, bytes);
 		offset += TEXT_PART;
 		bytes -= TEXT_PART;
 	}
 	/* The helper depends on whether the sender is the caller or the callee. */
-	helper = p->direction == p->rule_direction ? DFW_HELPER_SIP_BACK : DFW_HELPER_SIP_STREAM;
+	helper = p->direction == p->decision.rule_direction ? DFW_HELPER_SIP_BACK
+							    : DFW_HELPER_SIP_STREAM;
 	__builtin_memcpy(ports, text->ports, sizeof(ports));
 	for (int i = 0; i < SIP_STREAMS; i++)
 		if (ports[i]) {

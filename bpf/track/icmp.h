@@ -90,30 +90,30 @@ static __always_inline bool icmp_error_sane(context_t *ctx, const struct packet 
 	struct icmp icmp;
 	__u32 mtu;
 
-	if (!context_load(ctx, p->l4_offset, &icmp, sizeof(icmp)))
+	if (!context_load(ctx, p->headers.l4_offset, &icmp, sizeof(icmp)))
 		return false;
 	if (p->flags & PACKET_V6) {
-		switch (p->icmp_type) {
+		switch (p->headers.icmp_type) {
 		case 1:
-			return p->icmp_code <= 8;
+			return p->headers.icmp_code <= 8;
 		case 2:
 			mtu = (__u32)bpf_ntohs(icmp.id) << 16 | bpf_ntohs(icmp.sequence);
 			return mtu >= ICMP6_MIN_MTU;
 		case 3:
-			return p->icmp_code <= 1;
+			return p->headers.icmp_code <= 1;
 		}
-		return p->icmp_code <= 10;
+		return p->headers.icmp_code <= 10;
 	}
-	switch (p->icmp_type) {
+	switch (p->headers.icmp_type) {
 	case 3:
 		mtu = bpf_ntohs(icmp.sequence);
 		/* 0: a router older than RFC 1191 */
-		return p->icmp_code <= 15 &&
-		       (p->icmp_code != 4 || mtu == 0 || mtu >= ICMP4_MIN_MTU);
+		return p->headers.icmp_code <= 15 &&
+		       (p->headers.icmp_code != 4 || mtu == 0 || mtu >= ICMP4_MIN_MTU);
 	case 11:
-		return p->icmp_code <= 1;
+		return p->headers.icmp_code <= 1;
 	}
-	return p->icmp_code <= 2;
+	return p->headers.icmp_code <= 2;
 }
 
 /* Parses the quoted IP header at `at` into `key`. The quoted packet went in the opposite direction
@@ -172,7 +172,8 @@ static __always_inline bool icmp_error_of_group(const struct packet *p)
 	if (!addr_multicast(destination) && !addr_broadcast(destination))
 		return false;
 	return !(p->flags & PACKET_V6) ||
-	       !(p->icmp_type == 2 || (p->icmp_type == 4 && p->icmp_code == 2));
+	       !(p->headers.icmp_type == 2 ||
+		 (p->headers.icmp_type == 4 && p->headers.icmp_code == 2));
 }
 
 /* Returns the initiate tag of a quoted SCTP INIT, or 0. */
@@ -193,8 +194,8 @@ static __always_inline __u32 icmp_quoted_init(context_t *ctx, __u32 at, __u32 en
 }
 
 /* Reads an ICMP error and puts the flow that it quotes in p->key (with PACKET_ERROR; TCP: the
- * quoted sequence number in p->tcp_seq; SCTP: the quoted tags in p->sctp). PASSED: look that flow
- * up; else the reason to drop. */
+ * quoted sequence number in p->headers.tcp_seq; SCTP: the quoted tags in p->headers.sctp). PASS:
+ * look that flow up; else the reason to drop. */
 DFW_STEP int icmp_error(context_t *ctx, struct packet *p)
 {
 	struct dfw_vport_config *config;
@@ -215,8 +216,8 @@ DFW_STEP int icmp_error(context_t *ctx, struct packet *p)
 		return DFW_REASON_ICMP_ERROR;
 
 	quoted_direction = !p->direction;
-	end = p->l4_offset + p->l4_bytes;
-	at = icmp_quoted_ip(ctx, p, p->l4_offset + sizeof(struct icmp), end, &key);
+	end = p->headers.l4_offset + p->headers.l4_bytes;
+	at = icmp_quoted_ip(ctx, p, p->headers.l4_offset + sizeof(struct icmp), end, &key);
 	if (!at || at + 8 > end)
 		return DFW_REASON_ICMP_ERROR;
 	/* An error must go to the quoted packet's sender (CVE-2019-5598). Any router may send
@@ -245,10 +246,10 @@ DFW_STEP int icmp_error(context_t *ctx, struct packet *p)
 			key.local_port = bpf_ntohs(l4.destination);
 			key.remote_port = bpf_ntohs(l4.source);
 		}
-		p->tcp_seq = bpf_ntohl(l4.seq);
+		p->headers.tcp_seq = bpf_ntohl(l4.seq);
 		if (key.protocol == PROTOCOL_SCTP) {
-			p->sctp.tag = p->tcp_seq;
-			p->sctp.init_tag = icmp_quoted_init(ctx, at, end);
+			p->headers.sctp.tag = p->headers.tcp_seq;
+			p->headers.sctp.init_tag = icmp_quoted_init(ctx, at, end);
 		}
 		break;
 	}
@@ -267,10 +268,10 @@ DFW_STEP int icmp_error(context_t *ctx, struct packet *p)
 		break;
 	}
 	}
-	p->reporter = *packet_source(p);
+	p->scratch.reporter = *packet_source(p);
 	p->key = key;
 	p->flags |= PACKET_ERROR;
-	return icmp_error_of_group(p) ? DFW_REASON_ICMP_ERROR : STEP_PASS;
+	return icmp_error_of_group(p) ? DFW_REASON_ICMP_ERROR : VERDICT_PASS;
 }
 
 /* RFC 9260 10, ICMP6: the quoted tag must match. For an INIT, the proposed tag must. `from` is the
@@ -293,17 +294,18 @@ static __always_inline int icmp_error_fits(struct packet *p, const struct dfw_fl
 	__u32 from = p->direction != flow->initiator ? DFW_ORIG : DFW_REPLY;
 	const struct dfw_leg *s = &flow->legs[from & 1], *r = &flow->legs[!from];
 
-	p->rule = flow->rule;
-	p->rule_slot = flow->rule_slot;
-	p->rule_direction = flow->initiator;
+	p->decision.rule = flow->rule;
+	p->decision.rule_slot = flow->rule_slot;
+	p->decision.rule_direction = flow->initiator;
 	if (p->key.protocol == PROTOCOL_SCTP)
-		return icmp_quotes_sctp(&p->sctp, flow, from) ? STEP_PASS : DFW_REASON_ICMP_ERROR;
+		return icmp_quotes_sctp(&p->headers.sctp, flow, from) ? VERDICT_PASS
+								      : DFW_REASON_ICMP_ERROR;
 	if (p->key.protocol != PROTOCOL_TCP)
-		return STEP_PASS;
-	if (!(flow->leg_flags[from & 1] & DFW_LEG_SYN) || seq_after(p->tcp_seq, s->end) ||
-	    tcp_too_old(r, p->tcp_seq))
+		return VERDICT_PASS;
+	if (!(flow->leg_flags[from & 1] & DFW_LEG_SYN) || seq_after(p->headers.tcp_seq, s->end) ||
+	    tcp_too_old(r, p->headers.tcp_seq))
 		return DFW_REASON_ICMP_ERROR;
-	return STEP_PASS;
+	return VERDICT_PASS;
 }
 
 #endif

@@ -72,10 +72,10 @@ DFW_STEP __u32 count_retransmission(const struct packet *p, const struct dfw_vpo
 	state = vport_state(p->slot);
 	if (!state)
 		return 0;
-	hash = (p->hash * golden_ratio + p->tcp_seq) * golden_ratio;
+	hash = (p->hash * golden_ratio + p->headers.tcp_seq) * golden_ratio;
 	/* Probes that share only their sequence number are not retransmissions. */
-	hash = (hash + p->tcp_ack) * golden_ratio;
-	hash = (hash + (p->l4_bytes << 8 | p->tcp_flags)) * golden_ratio;
+	hash = (hash + p->headers.tcp_ack) * golden_ratio;
+	hash = (hash + (p->headers.l4_bytes << 8 | p->headers.tcp_flags)) * golden_ratio;
 	record = &lost_segments[((hash >> 32) + p->slot) % LOST_SEGMENTS];
 	own = &state->lost_segments[(hash >> 32) % DFW_OWN_LOST_SEGMENTS];
 	if (record->fingerprint != (__u32)hash && own->fingerprint == (__u32)hash)
@@ -107,23 +107,18 @@ static __always_inline bool reason_is_of_tracker(int reason)
 /* Was the segment dropped (for `reason`) because its connection has lost its flow? This includes a
  * segment that does not fit a half-open or ended flow on the same ports, which then belongs to
  * another connection. */
-DFW_STEP bool flow_is_lost(struct packet *p, int reason)
+static __always_inline bool flow_is_lost(const struct dfw_flow *flow, int reason)
 {
-	const struct dfw_flow_entry *entry;
-
 	if (reason == DFW_REASON_TCP_NO_FLOW)
 		return true;
-	if (!p || !reason_is_of_tracker(reason))
+	if (!flow || !reason_is_of_tracker(reason))
 		return false;
-	entry = flow_search(p->slot, &p->key, p->hash, p->flags & PACKET_HALF_OPEN);
-	if (!entry)
-		return false;
-	return entry->flow.state == DFW_FLOW_TCP_SYN_SENT ||
-	       entry->flow.state == DFW_FLOW_TCP_SYN_RECEIVED || flow_is_over(&entry->flow);
+	return flow->state == DFW_FLOW_TCP_SYN_SENT || flow->state == DFW_FLOW_TCP_SYN_RECEIVED ||
+	       flow_is_over(flow);
 }
 
-/* Sets p->resets if the segment is a retransmission, and chooses the end that gets the RST.
- * `may_go_onward`: its ports have no flow, and the rules would let its sender open one. */
+/* Sets p->decision.resets if the segment is a retransmission, and chooses the end that gets the
+ * RST. `may_go_onward`: its ports have no flow, and the rules would let its sender open one. */
 DFW_STEP int choose_reset(struct packet *p, const struct dfw_vport_config *config,
 			  bool may_go_onward)
 {
@@ -132,12 +127,14 @@ DFW_STEP int choose_reset(struct packet *p, const struct dfw_vport_config *confi
 
 	if (!p || retransmission == 0)
 		return 0;
-	is_awaited = p->l4_bytes > p->tcp_header_bytes || p->tcp_flags & TCP_FIN;
-	is_for_client = p->destination_port > p->source_port;
-	p->resets = true;
+	is_awaited =
+		p->headers.l4_bytes > p->headers.tcp_header_bytes || p->headers.tcp_flags & TCP_FIN;
+	is_for_client = p->headers.destination_port > p->headers.source_port;
+	p->decision.resets = true;
 	if (may_go_onward && retransmission == 1 && is_awaited && is_for_client) {
-		p->resets_receiver = true;
-		p->tcp_ack = p->tcp_seq; /* becomes the sequence number of the RST */
+		p->decision.resets_receiver = true;
+		p->headers.tcp_ack =
+			p->headers.tcp_seq; /* becomes the sequence number of the RST */
 	}
 	return 0;
 }
@@ -145,19 +142,19 @@ DFW_STEP int choose_reset(struct packet *p, const struct dfw_vport_config *confi
 /* Decides whether a segment that drops for `reason` causes a RST. The initiator is unknown. It may
  * be the sender, or else the receiver if that has the higher port, as clients do. */
 static __always_inline void reset_lost_flow(struct packet *p, const struct dfw_vport_config *config,
-					    int reason)
+					    const struct dfw_flow *flow, int reason)
 {
 	int action;
 
-	if (p->key.protocol != PROTOCOL_TCP || p->tcp_flags & (TCP_SYN | TCP_RST))
+	if (p->key.protocol != PROTOCOL_TCP || p->headers.tcp_flags & (TCP_SYN | TCP_RST))
 		return;
-	if (!flow_is_lost(p, reason) || dfw_vport_monitors(config, p->now_ns))
+	if (!flow_is_lost(flow, reason) || dfw_vport_monitors(config, p->now_ns))
 		return;
 	action = action_for_syn(p, config, p->direction);
 	if (action != DFW_ACTION_DROP)
 		choose_reset(p, config,
 			     action == DFW_ACTION_ALLOW && reason == DFW_REASON_TCP_NO_FLOW);
-	else if (p->destination_port > p->source_port &&
+	else if (p->headers.destination_port > p->headers.source_port &&
 		 action_for_syn(p, config, !p->direction) != DFW_ACTION_DROP)
 		choose_reset(p, config, false);
 }

@@ -71,10 +71,10 @@ DFW_STEP __u32 sctp_chunk(context_t *ctx, struct packet *p, __u32 at, __u32 end)
 	struct sctp_packet *sctp;
 	__u32 length;
 
-	if (!p || at + sizeof(chunk) > p->l4_bytes ||
-	    !context_load(ctx, p->l4_offset + at, &chunk, sizeof(chunk)))
+	if (!p || at + sizeof(chunk) > p->headers.l4_bytes ||
+	    !context_load(ctx, p->headers.l4_offset + at, &chunk, sizeof(chunk)))
 		return 0;
-	sctp = &p->sctp;
+	sctp = &p->headers.sctp;
 	length = bpf_ntohs(chunk.bytes);
 	if (length < sizeof(chunk) || at + length > end)
 		return 0;
@@ -84,8 +84,8 @@ DFW_STEP __u32 sctp_chunk(context_t *ctx, struct packet *p, __u32 at, __u32 end)
 		if (chunk.type == SCTP_INIT || chunk.type == SCTP_INIT_ACK) {
 			__be32 word;
 
-			if (length < SCTP_INIT_BYTES || at + 8 > p->l4_bytes ||
-			    !context_load(ctx, p->l4_offset + at + 4, &word, sizeof(word)))
+			if (length < SCTP_INIT_BYTES || at + 8 > p->headers.l4_bytes ||
+			    !context_load(ctx, p->headers.l4_offset + at + 4, &word, sizeof(word)))
 				return 0;
 			sctp->init_tag = bpf_ntohl(word);
 			if (!sctp->init_tag)
@@ -113,15 +113,15 @@ DFW_STEP int sctp_parse(context_t *ctx, struct packet *p)
 
 	if (!p)
 		return DFW_REASON_INTERNAL;
-	bytes = p->l4_bytes;
+	bytes = p->headers.l4_bytes;
 	/* The last chunk of a first fragment may go on in the next. */
 	end = p->flags & PACKET_FRAGMENT_FIRST ? bytes + 65535 : bytes;
-	sctp = &p->sctp;
+	sctp = &p->headers.sctp;
 	__builtin_memset(sctp, 0, sizeof(*sctp));
-	if (!context_load(ctx, p->l4_offset + 4, &word, sizeof(word)))
+	if (!context_load(ctx, p->headers.l4_offset + 4, &word, sizeof(word)))
 		return DFW_REASON_SCTP_CHUNK;
 	sctp->tag = bpf_ntohl(word);
-	auth = sctp_auth_bytes(ctx, p->l4_offset + at);
+	auth = sctp_auth_bytes(ctx, p->headers.l4_offset + at);
 	at += auth;
 	for (int i = 0; i < SCTP_MAX_CHUNKS && at < bytes; i++) {
 		at = sctp_chunk(ctx, p, at, end);

@@ -22,24 +22,22 @@
 static __always_inline bool sibling_has_flow(struct packet *p, const struct dfw_vport_config *own,
 					     const struct dfw_vport_config *config, __u32 slot)
 {
-	const struct dfw_flow_entry *entry;
+	const struct dfw_flow_key key = p->key;
+	const struct dfw_flow *flow;
 
 	if ((config->flags ^ own->flags) & (DFW_VPORT_READY | DFW_VPORT_UPGRADING))
 		return false;
-	/* Half-open flows come first, or one that is being confirmed could be missed. */
-	entry = flow_search(slot, &p->key, p->hash, true);
-	if (!entry || flow_expired(config, &entry->flow, p->now_ns))
-		entry = flow_search(slot, &p->key, p->hash, false);
-	if (!entry || flow_expired(config, &entry->flow, p->now_ns))
+	flow = flow_find(slot, &key);
+	if (!flow || flow_expired(config, flow, p->now_ns))
 		return false;
 	if (slot == p->slot)
 		return true;
-	if (entry->flow.on_change == DFW_ON_CHANGE_MONITORED && !dfw_vport_monitors(own, p->now_ns))
+	if (flow->on_change == DFW_ON_CHANGE_MONITORED && !dfw_vport_monitors(own, p->now_ns))
 		return false;
 	if (checks_addresses(own) && !vport_owns(own, &p->key.local) &&
 	    !vport_owns(config, &p->key.local))
 		return false;
-	return p->direction != entry->flow.initiator || p->key.protocol == PROTOCOL_TCP ||
+	return p->direction != flow->initiator || p->key.protocol == PROTOCOL_TCP ||
 	       p->flags & PACKET_ERROR;
 }
 
@@ -79,7 +77,7 @@ DFW_STEP __u32 slot_with_flow(struct packet *p, const struct dfw_vport_config *o
 }
 
 /* Hands a parsed packet to the sibling that has its flow, if any, by changing p->slot. Returns
- * STEP_GO_ON or a reason to drop. */
+ * UNDECIDED or a reason to drop. */
 DFW_STEP int enter_sibling(struct packet *p, const struct dfw_vport_config *config)
 {
 	const struct dfw_rule_info *info;
@@ -87,24 +85,39 @@ DFW_STEP int enter_sibling(struct packet *p, const struct dfw_vport_config *conf
 	int rule;
 
 	if (!p || !config || packet_is_syn(p))
-		return STEP_GO_ON;
+		return VERDICT_UNDECIDED;
 	slot = slot_with_flow(p, config);
 	if (slot == p->slot)
-		return STEP_GO_ON;
+		return VERDICT_UNDECIDED;
 	rule = classify(p, config->ruleset[p->direction & 1], true);
 	info = rule < 0 ? NULL : rule_info(config->ruleset[p->direction & 1], rule);
 	if (!info || (info->flags & DFW_RULE_BUILT_IN && info->action == DFW_ACTION_DROP))
-		return STEP_GO_ON;
+		return VERDICT_UNDECIDED;
 	config = vport_config(slot, p->bank);
 	if (!config)
 		return DFW_REASON_INTERNAL;
-	p->own_slot = p->slot + 1;
+	p->decision.own_slot = p->slot + 1;
 	p->slot = slot;
-	p->flags &= ~(PACKET_WATCHED | PACKET_SHARED | PACKET_BEHIND);
+	p->flags &= ~(PACKET_WATCHED | PACKET_SHARED | PACKET_BEHIND | PACKET_NO_FLOW);
+	packet_take_switches(p, config);
 	/* The VM runs here, although it may never send on the sibling's own device. */
 	if (config->flags & DFW_VPORT_COPIED && p->direction == DFW_OUT)
 		event_seen(p);
-	return vport_is_closed(p, config) ? DFW_REASON_MOVING : STEP_GO_ON;
+	return vport_is_closed(p, config) ? DFW_REASON_MOVING : VERDICT_UNDECIDED;
+}
+
+/* Runs enter_sibling, and returns the config of the vport that then has the packet. */
+static __always_inline const struct dfw_vport_config *sibling_with_flow(
+	struct packet *p, const struct dfw_vport_config *own)
+{
+	const struct dfw_vport_config *config;
+
+	p->verdict = enter_sibling(p, own);
+	config = vport_config(p->slot, p->bank);
+	if (config)
+		return config;
+	p->verdict = DFW_REASON_INTERNAL;
+	return own;
 }
 
 #endif

@@ -323,7 +323,7 @@ static __always_inline int tcp_syn(struct dfw_flow *flow, const struct tcp_segme
 	}
 	/* The initiator may have lost its state. It gets a challenge ACK, answers with an exact
 	 * RST, and its next SYN restarts the flow (RFC 5961 4). If both ends have lost their state,
-	 * see flow_give_way. A SYN from the responder would be a flow in the other direction. */
+	 * see reopen.h. A SYN from the responder would be a flow in the other direction. */
 	return from == DFW_REPLY ? DFW_REASON_TCP_STATE : TCP_PASS_QUIET;
 }
 

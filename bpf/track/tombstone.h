@@ -37,11 +37,14 @@ static __always_inline struct dfw_tombstone_key *tombstone_name(
 	const struct dfw_vport_config *config, const struct dfw_flow_key *key, __u32 user)
 {
 	__u32 zero = 0;
-	struct dfw_tombstone_key *name = user == TOMBSTONE_SWEEP ? &sweep_tombstone_name
-					 : user == TOMBSTONE_EXCHANGE
-						 ? &exchange_tombstone_name
-						 : bpf_map_lookup_elem(&tombstone_names, &zero);
+	struct dfw_tombstone_key *name;
 
+	if (user == TOMBSTONE_SWEEP)
+		name = &sweep_tombstone_name;
+	else if (user == TOMBSTONE_EXCHANGE)
+		name = &exchange_tombstone_name;
+	else
+		name = bpf_map_lookup_elem(&tombstone_names, &zero);
 	if (!config || !key || !name)
 		return NULL;
 	__builtin_memcpy(name->vport, config->uuid, sizeof(name->vport));
@@ -139,9 +142,10 @@ DFW_STEP int tombstone_next_incarnation(const struct dfw_vport_config *config,
 	const struct dfw_tombstone *tombstone =
 		name ? bpf_map_lookup_elem(&tombstones, name) : NULL;
 
-	return !tombstone				   ? 0
-	       : tombstone->incarnation == INCARNATION_MAX ? INCARNATION_MAX
-							   : tombstone->incarnation + 1;
+	if (!tombstone)
+		return 0;
+	return tombstone->incarnation == INCARNATION_MAX ? INCARNATION_MAX
+							 : tombstone->incarnation + 1;
 }
 
 /* Has a flow of this key and incarnation been killed? Only replication may call this. */

@@ -68,11 +68,13 @@ def tuple_text($initiator):
     ]
     | join(" ");
 
-# The flows of the next table. DFW_KEY_EXPECTED in `vlan` marks an entry that is not a flow.
+# The flows of the next dump. A flag above the VLAN id marks an entry that is no flow of its own.
 def next_flows:
-    next_values.entries[][] | select(.flow.state != "DFW_FLOW_DEAD" and .key.vlan < 32768);
+    next_dump[].formatted
+    | select(.value.state != "DFW_FLOW_DEAD" and .key.vlan < 16384)
+    | {key, flow: .value};
 
-# Input: `rules`, then a vport's `config`, `half_open`, `flows` and `more_flows`.
+# Input: `rules`, then a vport's `config` and `flows`.
 # $clock: the text of /proc/timer_list, which tells CLOCK_MONOTONIC. An expired flow matches no
 # packet, but stays in its table while dfwd is down.
 def flow_lines($clock):
@@ -80,8 +82,7 @@ def flow_lines($clock):
         // error("the clock is not the text of /proc/timer_list")) as $now_ns
     | INDEX(next_values; .id) as $rules
     | next_values.profile.timeouts_ns as $timeouts_ns
-    # A flow that is confirmed between two dumps is in both.
-    | [next_flows, next_flows, next_flows] | group_by(.key)[] | max_by(.flow.last_seen_ns)
+    | [next_flows] | sort_by(.key)[]
     | . as {$key, $flow}
     | ($flow.state | enum_name("DFW_FLOW_")) as $state
     | ($flow.initiator | enum_name("DFW_")) as $initiator

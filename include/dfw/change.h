@@ -18,7 +18,7 @@
  * connection has DFW_FLOW_UNCOLLECTED from its confirmation until it is first collected. Meanwhile
  * it reports only that it has opened or closed, or was killed. The reader may wait before it
  * collects an open one, and may leave a closed one to a later scan of all flows. The same holds for
- * UDP: an answered query counts as closed (DFW_FLOW_OVER), and opens when it is used again.
+ * UDP: an answered query counts as closed (DFW_KIND_ENDED), and opens when it is used again.
  *
  * Table entries that are not flows, such as expectations and resolved DNS names, have no dirty
  * flag. Each write, removal and eviction of one is reported, before the change of any flow that

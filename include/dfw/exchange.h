@@ -23,16 +23,14 @@
  *		the VM of a copied vport runs, the removal of a closed connection spares an open
  *		one.
  *
- * While packets use a vport's tables, put and join add a note (<dfw/flow.h>) to those of this host,
- * and remove leaves it to expire.
+ * A note is exchanged as a half-open flow (<dfw/note.h>). While packets use a vport's maps, put and
+ * join add it to those of this host, and remove leaves it to expire.
  *
  * With DFW_VPORT_JOINING, put works as in a held vport and join as in a share group.
  *
  * A vport is held (closed to traffic) while another host may own it, and copied if it also has a
  * recent copy of that host's flows. A flow's incarnation distinguishes it from earlier flows with
- * the same key. A note is a table entry with other data than a flow, such as a resolved DNS name.
- *
- * A tombstone records that, so that replication does not bring the flow back.
+ * the same key.
  */
 
 enum dfw_exchange_op {
@@ -55,7 +53,7 @@ enum dfw_exchange_result {
 struct dfw_exchange {
 	struct dfw_flow_key key;
 	__u8 op;	 /* enum dfw_exchange_op */
-	__u8 half_open;	 /* the flow is in `half_open`; collect sets this */
+	__u8 half_open;	 /* collect sets this, and remove spares a flow for which it is wrong */
 	__u8 result;	 /* enum dfw_exchange_result */
 	__u8 killed;	 /* for remove: the flow was killed on another host, and must not return */
 	__u8 known_only; /* for collect, see above */

@@ -5,10 +5,10 @@
 #include <dfw/fields.h>
 #include <dfw/types.h>
 
-/* Connection tracking entries (flows) and their tables. Each vport, the firewall's port of one NIC,
- * has two tables: one for half-open flows, and one for confirmed flows, in which both ends have
- * been heard. A flow has two legs, one for the packets of each end. Its timeouts and limits come
- * from the vport's profile. */
+/* Connection tracking entries (flows). Each vport, the firewall's port of one NIC, has one hash map
+ * of them. A flow is half-open until its initiator has shown that it receives the answers, and
+ * confirmed from then on. It has two legs, one for the packets of each end. Its timeouts and limits
+ * come from the vport's profile. */
 
 /* States of a flow, of all protocols in one enum: the profile has one timeout for each.
  * X(enumerator, name in JSON and in profiles, default timeout in seconds) */
@@ -65,30 +65,73 @@ struct dfw_flow_key {
 };
 DFW_ASSERT_SIZE(struct dfw_flow_key, 40);
 
-/* A flag in `vlan` that no packet's key has. It marks an auxiliary entry, see below. */
-#define DFW_KEY_EXPECTED 0x8000
-/* The pseudo-protocol in the keys of auxiliary entries about DNS names, see <dfw/name.h>. */
+/* Flags in `vlan` that no packet's key has. The first marks an auxiliary entry, see below. The
+ * second marks the flow of a new SYN on the ports of a live flow, see bpf/track/reopen.h. */
+#define DFW_KEY_EXPECTED  0x8000
+#define DFW_KEY_REOPENING 0x4000
+/* The pseudo-protocol in the keys of notes about DNS names, see <dfw/name.h>. */
 #define DFW_NAME_PROTOCOL 255
 
-/* An auxiliary entry is stored among the half-open flows, but is not a flow: it is an expectation
- * (bpf/track/expect.h) or a note. Verdicts depend on these entries, so they are replicated to other
- * hosts like confirmed flows. */
+/* An auxiliary entry is an expectation (bpf/track/expect.h) or a note (<dfw/note.h>). Verdicts
+ * depend on these entries, so they are replicated to other hosts like confirmed flows. */
 DFW_INLINE _Bool dfw_key_is_auxiliary(const struct dfw_flow_key *key)
 {
 	return key->vlan & DFW_KEY_EXPECTED;
 }
 
-/* A note is an auxiliary entry that holds data in place of a flow's legs: a resolved DNS name, part
- * of a TLS ClientHello or of a DNS message, or the addresses of an SCTP association. The protocol
- * tells it from an expectation, which is always for TCP or UDP. */
+/* The protocol tells a note from an expectation, which is always for TCP or UDP. */
 DFW_INLINE _Bool dfw_key_is_note(const struct dfw_flow_key *key)
 {
 	return dfw_key_is_auxiliary(key) && key->protocol != 6 && key->protocol != 17;
 }
 
+/* Such a flow never leaves the datapath: it is neither listed nor replicated. */
+DFW_INLINE _Bool dfw_key_is_reopening(const struct dfw_flow_key *key)
+{
+	return (key->vlan & (DFW_KEY_EXPECTED | DFW_KEY_REOPENING)) == DFW_KEY_REOPENING;
+}
+
+/* What a flow or a note is counted as. Each kind has an eviction queue of its own (<dfw/queue.h>),
+ * so a flood of one kind evicts no other. */
+enum DFW_BYTE dfw_kind {
+	DFW_KIND_NONE, /* not counted: it is about to be inserted, or has been removed */
+
+	/* Confirmed flows. */
+	DFW_KIND_LIVE,	/* counts towards `max-flows`, and is never evicted */
+	DFW_KIND_ENDED, /* its connection has ended; it stays for late packets */
+
+	/* Half-open flows, by protocol and initiator. */
+	DFW_KIND_TCP_IN,
+	DFW_KIND_TCP_OUT,
+	DFW_KIND_UDP_IN,
+	DFW_KIND_UDP_OUT,
+	DFW_KIND_DNS_IN, /* UDP to port 53, which one-way traffic must not displace */
+	DFW_KIND_DNS_OUT,
+	DFW_KIND_ICMP_IN,
+	DFW_KIND_ICMP_OUT,
+	DFW_KIND_SCTP_IN,
+	DFW_KIND_SCTP_OUT,
+	DFW_KIND_GRE_IN,
+	DFW_KIND_GRE_OUT,
+	DFW_KIND_IPSEC_IN,
+	DFW_KIND_IPSEC_OUT,
+	DFW_KIND_OTHER_IN,
+	DFW_KIND_OTHER_OUT,
+	DFW_KIND_ANSWERED, /* UDP that the VM has answered */
+	DFW_KIND_EXPECTED, /* an expectation */
+
+	/* Notes. */
+	DFW_KIND_NAME,
+	DFW_KIND_WANTED_NAME, /* a name that the active or the staged policy uses */
+	DFW_KIND_STREAM,      /* what has been read of a hello or of a DNS connection */
+	DFW_KIND_ASKED_NAME,  /* a server name, or the name of a refused DNS query */
+	DFW_KIND_ASSOCIATION,
+	DFW_KINDS
+};
+
 /* The state of one end of a flow. TCP names follow van Rooij, "Real Stateful TCP Packet Filtering
- * in IP Filter" (2001). Sequence numbers are in host byte order, modulo 2^32. Other uses of these
- * four words have functions below, since bpftool prints every member of a union. */
+ * in IP Filter" (2001). Sequence numbers are in host byte order, modulo 2^32. SCTP's use of these
+ * four words has a function below, since bpftool prints every member of a union. */
 struct dfw_leg {
 #if __BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__
 	__u64 packets : 48;
@@ -115,13 +158,6 @@ struct dfw_sctp_tags {
 DFW_INLINE struct dfw_sctp_tags *dfw_leg_tags(const struct dfw_leg *leg)
 {
 	return (struct dfw_sctp_tags *)&leg->end;
-}
-
-/* Returns the address that an auxiliary entry (an SCTP association's address, or a resolved name)
- * stores in place of a leg's sequence numbers. */
-DFW_INLINE struct dfw_addr *dfw_leg_address(const struct dfw_leg *leg)
-{
-	return (struct dfw_addr *)((const __u64 *)leg + 2);
 }
 
 /* Adds to the leg's counters; negative values undo an earlier count. `packets` never overflows, so
@@ -160,8 +196,6 @@ enum dfw_flow_flag {
 	 * it last read the flow. */
 	DFW_FLOW_TOUCHED = 1 << 1, /* packets have passed */
 	DFW_FLOW_CHANGED = 1 << 2, /* the state has changed */
-	/* the connection has ended: it counts towards no limit, and may be evicted */
-	DFW_FLOW_OVER = 1 << 3,
 	/* a replicated TCP connection that user space has not read yet, see <dfw/change.h> */
 	DFW_FLOW_UNCOLLECTED = 1 << 4,
 };
@@ -192,16 +226,17 @@ enum dfw_leg_index {
 
 #define DFW_NS_PER_CS 10000000ULL
 
-/* A flow. `state` and the legs change under `lock`, a word taken by compare-and-swap: bpf_spin_lock
- * is not allowed in maps inside maps before Linux 6.2. Times are CLOCK_MONOTONIC of this host and
- * never leave it. */
+/* The lowest bit of `lock` is set while a CPU holds it, see bpf/track/lock.h. */
+#define DFW_LOCK_HELD 1U
+/* The `queue_position` of a flow or note that has no cell in a queue. */
+#define DFW_NO_POSITION 0xffffffffU
+
+/* The value of a vport's map `flows`. It changes only under `lock`. Times are CLOCK_MONOTONIC of
+ * this host and never leave it. The members that each packet needs come first. */
 struct dfw_flow {
-	__u32 lock;
+	__u32 lock;	  /* a fingerprint of the key, and DFW_LOCK_HELD; 0: removed */
 	__u32 generation; /* number of the policy that last decided the flow */
 	__u64 last_seen_ns;
-	/* tells successive flows with one key apart, among vports that share their flows */
-	__u32 incarnation;
-	__u32 rule; /* stable id of the rule that decided it */
 	enum dfw_flow_state state;
 	enum dfw_direction initiator; /* DFW_OUT when the VM began */
 	enum dfw_on_change on_change; /* what a change of the policy does to the flow */
@@ -209,14 +244,28 @@ struct dfw_flow {
 	__u8 reply_scale;
 	__u8 leg_flags[DFW_LEGS]; /* enum dfw_leg_flag */
 	__u8 flags;		  /* enum dfw_flow_flag */
-	__u32 created_cs;	  /* creation time in centiseconds; wraps after 497 days */
 	/* the rule's position among the vport's rules, for its hit counters */
 	__u16 rule_slot;
 	/* the version within `generation`; updates such as new group members raise it */
 	__u16 revision;
+	enum dfw_kind kind;
+	__u8 zero;
+	/* tells an inspector the flow from earlier ones on its ports, see <dfw/steering.h> */
+	__u16 inspection_serial;
 	struct dfw_leg legs[DFW_LEGS];
+	__u32 rule;	  /* stable id of the rule that decided it */
+	__u32 created_cs; /* creation time in centiseconds; wraps after 497 days */
+	/* tells successive flows with one key apart, among vports that share their flows */
+	__u32 incarnation;
+	__u32 queue_position;  /* its cell in the queue of its kind */
+	__u64 inspected_bytes; /* the payload that has come back from an inspector */
 };
-DFW_ASSERT_SIZE(struct dfw_flow, 104);
+DFW_ASSERT_SIZE(struct dfw_flow, 120);
+
+DFW_INLINE _Bool dfw_flow_is_half_open(const struct dfw_flow *flow)
+{
+	return flow->kind > DFW_KIND_ENDED;
+}
 
 #define DFW_SUSPENDED_SLOT 0xfffe
 
@@ -251,66 +300,11 @@ DFW_INLINE __u16 dfw_flow_fields(const struct dfw_flow *flow)
 	return flow->legs[DFW_REPLY].saved;
 }
 
-/* A stored flow with its key. After locking, the key shows whether the entry was reused. */
+/* A copy of a flow with its key. */
 struct dfw_flow_entry {
 	struct dfw_flow_key key;
 	struct dfw_flow flow;
 };
-DFW_ASSERT_SIZE(struct dfw_flow_entry, 144);
-
-/* Chosen so that a struct dfw_flow_page and its hash map header fit into one 4 KiB allocation. */
-#define DFW_BUCKET_ENTRIES 6
-#define DFW_PAGE_BUCKETS   4
-
-/* A table grows by overflow pages, allocated on demand in the hash map `more_flows`. This is the
- * range of keys that the table may use there. */
-struct dfw_overflow {
-	__u32 first; /* DFW_OVERFLOW_CONFIRMED or DFW_OVERFLOW_HALF_OPEN */
-	__u32 pages;
-};
-
-#define DFW_OVERFLOW_CONFIRMED 1
-/* The first key for half-open flows. It lies just below a power of two, so that the most used keys
- * of the two tables differ in their low bits. */
-#define DFW_OVERFLOW_HALF_OPEN ((1U << 25) - 192)
-/* An insertion of a confirmed flow probes this many overflow pages. A table has at least as
- * many. */
-#define DFW_OVERFLOW_DEPTH 8
-/* Average entries per overflow page. The table is sized so that the vport's quota of live flows
- * gives DFW_OVERFLOW_FILL, at which few pages are full. Ended connections may raise the average to
- * DFW_OVERFLOW_FILL_MAX. */
-#define DFW_OVERFLOW_FILL     17
-#define DFW_OVERFLOW_FILL_MAX 19
-
-/* A table of flows consists of pages of four buckets (bpf/track/table.h). A packet reads the page's
- * first cache line and the lines of its flow. */
-struct dfw_flow_page {
-	/* Byte i of a bucket's word is 0 if entry i is free, else 8 bits of its key's hash. Byte 7
-	 * counts evictions. */
-	__u64 tags[DFW_PAGE_BUCKETS];
-	union {
-		/* for confirmed flows: how many hash to the bucket, but are stored elsewhere */
-		__u32 strays[DFW_PAGE_BUCKETS];
-		/* for half-open flows: each entry's eviction class (enum dfw_flow_kind), in 4
-		 * bits */
-		__u32 kinds[DFW_PAGE_BUCKETS];
-	};
-	__u32 lock; /* held while an entry is allocated */
-	/* For confirmed flows: how many hash to this page but found it full. For half-open flows:
-	 * the overflow pages that belong to this page. */
-	__u32 elsewhere;
-	union {
-		/* in a preallocated page: the table's range of overflow pages; constant */
-		struct dfw_overflow overflow;
-		struct {
-			__u32 number; /* in an overflow page: its key */
-			/* when garbage collection found the page empty, in units of 2^30 ns; 0: in
-			 * use */
-			__u32 idle_since;
-		};
-	};
-	struct dfw_flow_entry entries[DFW_PAGE_BUCKETS][DFW_BUCKET_ENTRIES];
-};
-DFW_ASSERT_SIZE(struct dfw_flow_page, 55 * 64);
+DFW_ASSERT_SIZE(struct dfw_flow_entry, 160);
 
 #endif

@@ -3,7 +3,6 @@
 #define DFW_MAPS_H
 
 #include <dfw/flow.h>
-#include <dfw/flow_hash.h>
 #include <dfw/types.h>
 
 /*
@@ -18,7 +17,7 @@
  *                     DFW_NEAR_SLOTS
  *   host_devices      HASH ifindex -> struct dfw_host_device
  *   configs, hits     ARRAY_OF_MAPS [slot * 2 + bank]
- *   flows, more_flows, half_open, fragments, limits, counters, states
+ *   flows, notes, queues, fragments, limits, counters, states
  *                     ARRAY_OF_MAPS [slot]
  *   rulesets          ARRAY[ruleset] struct dfw_ruleset
  *   rule_infos, row_refs, row_chunks
@@ -52,7 +51,6 @@
  *   steered_devices   HASH ifindex -> struct dfw_steered_device
  *   inspection_windows
  *                     LRU_HASH struct dfw_window_key -> struct dfw_window
- *   inspected_flows   LRU_HASH struct dfw_inspected_key -> struct dfw_inspected_flow
  *   programs/         out, in, sweep, exchange, wire_in, wire_out, host_in, host_out, reclass,
  *                     ips_in, ips_out
  *   builds/HASH/      the same programs, and their PROG_ARRAY slow_path
@@ -60,7 +58,7 @@
  *   host/IFINDEX/     link_in, link_out of the vport that protects the host on all devices
  *   inspectors/IFINDEX/
  *                     link_in, link_out of an inspector's device
- *   vports/NAME/      config, flows, more_flows, half_open, fragments, counters, state, hits,
+ *   vports/NAME/      config, flows, notes, queues, fragments, counters, state, hits,
  *                     limits, rule_totals, link_in, link_out; while it is not in the list on disk,
  *                     a folder `unlisted`
  *
@@ -79,11 +77,11 @@
 /* Raise this when a map changes its shape or meaning. A new member in `reserved` (see
  * <dfw/types.h>) needs no new version. */
 #ifndef DFW_LAYOUT_VERSION /* the upgrade test builds a later version */
-#define DFW_LAYOUT_VERSION 25
+#define DFW_LAYOUT_VERSION 26
 #endif
 /* The oldest layout version with the present format of flows. An upgrade can keep the flows only if
- * both builds have the same number here; dfwd refuses other pins. */
-#define DFW_FLOWS_SINCE 18
+ * the previous build has this number, or that of release 0.5; dfwd refuses other pins. */
+#define DFW_FLOWS_SINCE 26
 
 #define DFW_MAX_VPORTS	 10000
 #define DFW_NEAR_SLOTS	 65536
@@ -95,7 +93,7 @@
 #define DFW_EVENTS_BYTES (2U << 20)
 
 /* The tail call map and the programs of the slow path, which handles all but ordinary packets of
- * established flows. */
+ * existing flows. */
 #define DFW_SLOW_PATH	    "slow_path"
 #define DFW_SLOW_PATH_NAMES {"dfw_parse", "dfw_decide", "dfw_hello", "dfw_dns"}
 /* The only slow-path program on real-time kernels where packets can preempt each other. */
@@ -131,13 +129,9 @@ DFW_ASSERT_SIZE(struct dfw_revision, 8);
 /* Requests to the `sweep` program, the garbage collector of a vport's flows. BPF_PROG_RUN passes
  * struct dfw_sweep_request as the packet's first bytes. */
 enum dfw_sweep_op {
-	DFW_SWEEP_EXPIRED = 0, /* remove expired flows and send their events */
+	DFW_SWEEP_EXPIRED = 0, /* remove expired flows and notes, and send the flows' events */
 	DFW_SWEEP_STALE = 1,   /* mark all flows for revalidation, when the revision wraps */
 	DFW_SWEEP_KILL = 2,    /* end the flow named by `key`; -EBUSY: ask again */
-	DFW_SWEEP_OVER = 3,    /* also remove ended connections that were idle for a second */
-	/* also remove ended connections that were idle for 4 minutes; used when there are many */
-	DFW_SWEEP_CROWDED = 4,
-	DFW_SWEEP_ALL_OVER = 5, /* remove expired flows and all ended connections */
 	DFW_SWEEP_FIND = 6, /* return the first slot from `slot` on with flows, or DFW_MAX_VPORTS */
 	/* Adopt connections for `seconds`. dfwd's own write of the vport's state would lose the
 	 * datapath's concurrent changes. */
@@ -225,6 +219,8 @@ DFW_ASSERT_SIZE(struct dfw_probe_key, 24);
 #define DFW_PROBE_CHECKING 5ULL /* set by dfwd while it verifies the stations that answered */
 
 #define DFW_MAX_PROBES 32768
+
+#define DFW_HASH_WORDS (sizeof(struct dfw_flow_key) / sizeof(__u64))
 
 /* Random numbers of this instance. They never leave the host. */
 struct dfw_secrets {

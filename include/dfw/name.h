@@ -95,9 +95,8 @@ DFW_NAME_INLINE void dfw_name_address(const struct dfw_name *name, enum dfw_name
 }
 
 /*
- * A VM's resolved names are stored among its half-open flows. The keys have DFW_KEY_EXPECTED and
- * DFW_NAME_PROTOCOL. Their local address is zero, so that they are the same for all members of a
- * share group. `initiator` is DFW_OUT if a policy wants the name.
+ * A VM's resolved names are notes (<dfw/note.h>), whose keys have DFW_NAME_PROTOCOL. Their local
+ * address is zero, so that they are the same for all members of a share group.
  *
  *	              remote       local_port  remote_port
  *	a question    the name     its port    its id
@@ -110,33 +109,14 @@ DFW_NAME_INLINE void dfw_name_address(const struct dfw_name *name, enum dfw_name
  * of that name, with the target's pseudo-address.
  *
  * An address has a slot for each of its names: DFW_NAME_SLOTS for wanted names, then as many for
- * others. The legs' `bytes` hold the name that the VM asked for. The legs' addresses are the two
- * longest names of the policy that cover it.
+ * others.
  */
 #define DFW_NAME_SLOTS	   16 /* wanted names stored per address; a power of two */
 #define DFW_NAME_ALL_SLOTS (2 * DFW_NAME_SLOTS)
 #define DFW_NAME_TEXT	   0x100
 #define DFW_NAME_ROUTE	   0x200
-#define DFW_NAME_PART	   48 /* bytes of a name's text that fit into one entry */
+#define DFW_NAME_PART	   48 /* bytes of a name's text that fit into one note */
 #define DFW_NAME_PARTS	   6
-
-/* How the VM reaches the resolver that last answered for a name, so that dfwd can repeat the query.
- * All names that are not wanted share one route, whose key has a zero address. The struct overlays
- * the `legs` of a flow table entry. */
-struct dfw_resolver_route {
-	__u64 zero; /* replication carries the time to live here */
-	struct dfw_addr local;
-	struct dfw_addr resolver;
-	__u64 local_mac; /* the VM's MAC, in the first six bytes */
-	__u64 next_hop_mac;
-	__u64 vlan; /* 0: untagged */
-} __attribute__((may_alias));
-DFW_ASSERT_SIZE(struct dfw_resolver_route, DFW_LEGS * sizeof(struct dfw_leg));
-
-DFW_NAME_INLINE struct dfw_resolver_route *dfw_resolver_route(const struct dfw_flow *flow)
-{
-	return (struct dfw_resolver_route *)flow->legs;
-}
 
 /* Computes the key of the table entry that flags a name as internal, such as db.internal. Such a
  * name may resolve to private addresses. */
@@ -190,45 +170,6 @@ DFW_NAME_INLINE int dfw_key_is_resolved(const struct dfw_flow_key *key)
 {
 	return key->protocol == DFW_NAME_PROTOCOL && key->vlan & DFW_KEY_EXPECTED &&
 	       !key->local_port && key->remote_port < DFW_NAME_ALL_SLOTS;
-}
-
-typedef __u64 __attribute__((may_alias)) dfw_name_word;
-
-/* These three write, read and compare the hash of the query name that resolved to an address. */
-DFW_NAME_INLINE void dfw_name_asked_put(struct dfw_flow *flow, const struct dfw_addr *name)
-{
-	for (int leg = 0; leg < DFW_LEGS; leg++)
-		flow->legs[leg].bytes = ((const dfw_name_word *)name)[leg];
-}
-
-DFW_NAME_INLINE void dfw_name_asked_get(const struct dfw_flow *flow, struct dfw_addr *name)
-{
-	for (int leg = 0; leg < DFW_LEGS; leg++)
-		((dfw_name_word *)name)[leg] = flow->legs[leg].bytes;
-}
-
-DFW_NAME_INLINE int dfw_name_asked_is(const struct dfw_flow *flow, const struct dfw_addr *name)
-{
-	const dfw_name_word *words = (const dfw_name_word *)name;
-
-	return ((flow->legs[0].bytes ^ words[0]) | (flow->legs[1].bytes ^ words[1])) == 0;
-}
-
-/* These two store and load one part of a name's text in a flow table entry. `part` must be aligned
- * to 8 bytes. The text is in lower case, with a dot before each label. Each entry also holds the
- * length of the whole text, `bytes`. */
-DFW_NAME_INLINE void dfw_name_part_put(struct dfw_flow *flow, const __u8 *part, __u32 bytes)
-{
-	for (int i = 0; i < DFW_NAME_PART / 8; i++)
-		((dfw_name_word *)&flow->legs[i / 3])[1 + i % 3] = ((const dfw_name_word *)part)[i];
-	flow->legs[DFW_REPLY].saved = (__u16)bytes;
-}
-
-DFW_NAME_INLINE __u32 dfw_name_part_get(const struct dfw_flow *flow, __u8 *part)
-{
-	for (int i = 0; i < DFW_NAME_PART / 8; i++)
-		((dfw_name_word *)part)[i] = ((const dfw_name_word *)&flow->legs[i / 3])[1 + i % 3];
-	return flow->legs[DFW_REPLY].saved;
 }
 
 #endif

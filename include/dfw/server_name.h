@@ -7,14 +7,10 @@
 /* The state of a flow whose rule checks the server's name (bpf/names/server_name.h). The name is
  * read from the hello: the TLS ClientHello, or the header of the HTTP request.
  *
- * The flow itself has only 16 bits for this, see dfw_flow_hello(). Longer data are stored as notes:
- * pseudo-flows in the table `half_open`, in parts of 64 bytes. So their memory is bounded for each
- * VM, and they migrate with it. One note holds the transcript, the relevant bytes of the hello so
- * far, until the server has acknowledged them. Another holds the name, under a short hash (its
- * tag), for all flows between the same two addresses.
- *
- * All parts of a note have the same value in `rule`. In a transcript, `incarnation` is the number
- * of stream bytes covered. */
+ * The flow itself has only 16 bits for this, see dfw_flow_hello(). Longer data are stored as notes
+ * (<dfw/note.h>), in parts of 64 bytes. One holds the transcript, the relevant bytes of the hello
+ * so far, until the server has acknowledged them. Another holds the name, under a short hash (its
+ * tag), for all flows between the same two addresses. */
 
 #define DFW_HELLO_BYTES	  16384 /* the hello must end within so many bytes of the stream */
 #define DFW_HELLO_SECONDS 30	/* the hello must end this soon after the SYN */

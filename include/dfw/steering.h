@@ -10,8 +10,8 @@
  *
  * An inspector has two devices. A packet leaves by the one of its direction, and comes back on the
  * other if the inspector passes it. Each steered packet has an outer 802.1Q tag that names its
- * vport. An inspected one also has an inner tag, which changes whenever the inspector's state of
- * the flow is out of date.
+ * vport. An inspected one also has an inner tag, which differs for successive flows on the same
+ * ports, and changes when the inspector has missed packets.
  *
  * Probes are untagged frames that an inspector passes on unread. They show that it is alive, and
  * that it has dealt with the packets before them. A guest cannot forge one, since all of its frames
@@ -103,21 +103,5 @@ struct dfw_window {
 DFW_ASSERT_SIZE(struct dfw_window, 40);
 
 #define DFW_MAX_WINDOWS 8192
-
-struct dfw_inspected_key {
-	__u64 hash; /* the hash of the flow's key */
-	__u64 tag;  /* the vport's tag */
-};
-DFW_ASSERT_SIZE(struct dfw_inspected_key, 16);
-
-/* The value of the map `inspected_flows`, for a flow under `first`. If it is evicted, the flow's
- * next bytes are inspected like its first ones. */
-struct dfw_inspected_flow {
-	__u64 bytes; /* the payload that has come back, in both directions */
-	__u64 life;  /* selects the inner tag */
-};
-DFW_ASSERT_SIZE(struct dfw_inspected_flow, 16);
-
-#define DFW_MAX_INSPECTED_FLOWS 16384
 
 #endif

@@ -3,6 +3,7 @@
 #define DFW_VPORT_H
 
 #include <dfw/flow.h>
+#include <dfw/queue.h>
 #include <dfw/types.h>
 
 /* A vport's profile holds its limits, timeouts and anti-spoofing checks. One host owns the vport at
@@ -64,7 +65,6 @@ struct dfw_profile {
 	__u32 flags; /* enum dfw_profile_flag */
 	__u32 max_flows;
 	__u32 max_half_open;
-	__u32 flow_table;	 /* the part of max_flows that is preallocated */
 	__u32 new_per_second;	 /* new flows of the vport, 0: no limit */
 	__u32 reject_per_second; /* limit on the resets and ICMP errors that `reject` sends */
 	__u32 max_fragments;	 /* fragmented datagrams tracked at once */
@@ -74,7 +74,7 @@ struct dfw_profile {
 	/* EtherTypes allowed besides IP and ARP; 0: unused */
 	__u16 ethertypes[DFW_PROFILE_ETHERTYPES];
 	__u32 learned_seconds; /* idle time after which a learned address expires; 0: never */
-	__u32 reserved[2];
+	__u32 reserved[3];
 	__u64 timeouts_ns[DFW_FLOW_STATES];
 	__u64 reserved_timeouts[DFW_FLOW_STATE_CAPACITY - DFW_FLOW_STATES];
 };
@@ -82,7 +82,6 @@ DFW_ASSERT_SIZE(struct dfw_profile, 64 + 8 * DFW_FLOW_STATE_CAPACITY);
 
 #define DFW_DEFAULT_MAX_FLOWS	      65536
 #define DFW_DEFAULT_MAX_HALF_OPEN     4096
-#define DFW_DEFAULT_FLOW_TABLE	      600 /* preallocated flows, which take 86 KiB */
 #define DFW_DEFAULT_REJECT_PER_SECOND 100
 #define DFW_DEFAULT_MAX_FRAGMENTS     1024
 #define DFW_DEFAULT_MAX_LEARNED	      16
@@ -276,17 +275,13 @@ struct dfw_vport_state {
 	__u64 bucket_new_ns;
 	__u64 bucket_reject_ns; /* token bucket of rejects; both use CLOCK_MONOTONIC */
 	__u64 reclaimed_ns;	/* when a full table was last searched for expired flows */
-	__s64 flows;		/* confirmed flows in the table */
 	/* token bucket of inbound SYNs; when it is empty, senders are challenged */
 	__u64 bucket_syn_ns;
 	/* when the VM was last reported as sending on a held vport; 0: never */
 	__u64 seen_ns;
 	__u64 bucket_claims_ns; /* token bucket of address learning events */
-	__s64 over;		/* ended connections among `flows`, which count towards no limit */
 	/* until then, TCP connections older than the vport are picked up in mid-stream */
 	__u64 adopts_until_ns;
-	/* 1: the flow tables may have grown, so garbage collection may free memory */
-	__u64 overflows;
 	__u64 tombstones_lost;	/* ended flows that the full map `tombstones` could not record */
 	__u64 flows_unreported; /* half-open flows that were evicted without a FLOW_CLOSED event */
 	__u64 bucket_lost_ns;	/* token bucket for handling TCP segments whose flow was lost */
@@ -302,12 +297,24 @@ struct dfw_vport_state {
 	__u64 bucket_tombstones_ns; /* token bucket of the vport's new entries in `tombstones` */
 	__u64 bucket_changes_ns; /* token bucket of flow changes while their ring is nearly full */
 	__u64 changes_lost;	 /* flow changes that found no space in that ring */
+	struct dfw_queue queues[DFW_KINDS]; /* by enum dfw_kind */
 	/* Private copies of the vport's latest entries in two host-wide caches, so that a flood at
 	 * another vport cannot evict them: senders that have answered a SYN challenge, and dropped
 	 * TCP segments without a flow. */
 	struct dfw_proven proven[DFW_OWN_PROVEN];
 	struct dfw_lost_segment lost_segments[DFW_OWN_LOST_SEGMENTS];
 };
-DFW_ASSERT_SIZE(struct dfw_vport_state, 176 + 8 * DFW_OWN_PROVEN + 12 * DFW_OWN_LOST_SEGMENTS);
+DFW_ASSERT_SIZE(struct dfw_vport_state,
+		152 + 12 * DFW_KINDS + 8 * DFW_OWN_PROVEN + 12 * DFW_OWN_LOST_SEGMENTS);
+
+/* Returns how many flows or notes of the kinds from `first` to `last` the vport has. */
+DFW_INLINE __s64 dfw_vport_count(const struct dfw_vport_state *state, __u32 first, __u32 last)
+{
+	__s64 count = 0;
+
+	for (__u32 kind = first; kind <= last; kind++)
+		count += state->queues[kind].count;
+	return count;
+}
 
 #endif

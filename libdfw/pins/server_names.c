@@ -2,6 +2,8 @@
 /* Reads from the kernel the TLS or HTTP server name of a flow. */
 #include <ctype.h>
 
+#include <bpf/bpf.h>
+
 #include "server_names.h"
 #include "util.h"
 #include "view_pins.h"
@@ -10,27 +12,19 @@ void server_names_close(struct server_names *names)
 {
 	if (!names->vport[0])
 		return;
-	cleanup_close(&names->table);
-	cleanup_close(&names->more);
+	cleanup_close(&names->notes);
 	names->vport[0] = '\0';
 }
 
-/* Opens the maps of another vport. Returns 0 or a negative errno. */
+/* Opens the map of another vport. Returns 0 or a negative errno. */
 static int open_notes(struct server_names *names, const char *instance, const char *vport)
 {
-	int r;
-
 	server_names_close(names);
+	names->notes = vport_map_open(instance, vport, "notes", sizeof(struct dfw_note));
+	if (names->notes < 0)
+		return names->notes;
 	snprintf(names->vport, sizeof(names->vport), "%s", vport);
-	names->table = vport_map_open(instance, vport, "half_open", sizeof(struct dfw_flow_page));
-	names->more = vport_map_open(instance, vport, "more_flows", sizeof(struct dfw_flow_page));
-	r = flow_table_read_size(names->table, &names->size);
-	if (r == 0)
-		r = instance_map_read(instance, "secrets", 0, &names->secrets,
-				      sizeof(names->secrets));
-	if (r < 0)
-		server_names_close(names);
-	return r;
+	return 0;
 }
 
 const char *server_names_get(struct server_names *names, const char *instance, const char *vport,
@@ -43,15 +37,15 @@ const char *server_names_get(struct server_names *names, const char *instance, c
 	    (strcmp(names->vport, vport) != 0 && open_notes(names, instance, vport) < 0))
 		return NULL;
 	for (size_t part = 0; part * DFW_NOTE_BYTES <= name.bytes; part++) {
-		struct dfw_flow_entry note = {.key = *key};
+		struct dfw_flow_key part_key = *key;
+		struct dfw_note note;
 
-		dfw_note_key(&note.key, dfw_hello_tag(hello), (uint32_t)part);
-		if (flow_table_find(names->table, names->more, names->size, names->secrets.flows,
-				    &note) < 0 ||
-		    (part && note.flow.rule != stamp))
+		dfw_note_key(&part_key, dfw_hello_tag(hello), (uint32_t)part);
+		if (bpf_map_lookup_elem(names->notes, &part_key, &note) < 0 ||
+		    (part && note.stamp != stamp))
 			return NULL;
-		stamp = note.flow.rule;
-		memcpy((uint8_t *)&name + part * DFW_NOTE_BYTES, note.flow.legs, DFW_NOTE_BYTES);
+		stamp = note.stamp;
+		memcpy((uint8_t *)&name + part * DFW_NOTE_BYTES, &note.part, DFW_NOTE_BYTES);
 	}
 	/* Sanitise the name, since it may have been replicated from another host. */
 	memset(names->text, 0, sizeof(names->text));

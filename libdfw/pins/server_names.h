@@ -2,20 +2,16 @@
 #ifndef DFW_SERVER_NAMES_H
 #define DFW_SERVER_NAMES_H
 
-/* Reads the server name (TLS SNI or HTTP Host) of a flow. The datapath stores it in special entries
- * of the vport's table of half-open flows; see <dfw/server_name.h>. */
+/* Reads the server name (TLS SNI or HTTP Host) of a flow. The datapath stores it in the vport's map
+ * `notes`; see <dfw/server_name.h>. */
 
-#include <dfw/maps.h>
-#include <dfw/server_name.h>
+#include <dfw/note.h>
+#include <dfw/vport.h>
 
-#include "flow_table.h"
-
-/* A reader, which keeps the maps of the most recent vport open. Initialise it with zeros. */
+/* A reader, which keeps the map of the most recent vport open. Initialise it with zeros. */
 struct server_names {
 	char vport[DFW_VPORT_NAME_LEN]; /* "": nothing is open */
-	int table, more;
-	struct flow_table_size size;
-	struct dfw_secrets secrets;
+	int notes;
 	char text[sizeof(struct dfw_server_name)];
 };
 
@@ -25,7 +21,7 @@ struct server_names {
 const char *server_names_get(struct server_names *names, const char *instance, const char *vport,
 			     const struct dfw_flow_key *key, uint16_t hello);
 
-/* Closes the maps. `names` may be used again. */
+/* Closes the map. `names` may be used again. */
 void server_names_close(struct server_names *names);
 
 #endif

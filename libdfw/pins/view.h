@@ -86,7 +86,7 @@ struct flow_filter {
 struct view_flow {
 	struct dfw_flow_key key;
 	struct dfw_flow flow;
-	bool half_open;	  /* it is in the table of flows that are not yet confirmed by both ends */
+	bool half_open;	  /* it is not yet confirmed by both ends */
 	const char *name; /* the flow's TLS or HTTP server name, or NULL */
 	int64_t age_ms;
 	int64_t idle_ms;

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Reads a vport's flows, and the DNS answers stored among them, from its pinned maps. */
+/* Reads a vport's flows and resolved names from its pinned maps. */
 #include <limits.h>
 #include <netinet/in.h>
 #include <stdlib.h>
@@ -21,7 +21,6 @@ struct filtered_walk {
 	const struct flow_filter *filter;
 	const struct dfw_profile *profile;
 	uint64_t now_ns;
-	bool half_open;
 	int (*each)(const struct view_flow *flow, void *data);
 	void *data;
 };
@@ -47,12 +46,12 @@ static int64_t ms_between(uint64_t later, uint64_t earlier)
 static int visit_flow(const struct dfw_flow_entry *entry, void *data)
 {
 	const struct filtered_walk *walk = data;
-	struct view_flow flow = {
-		.half_open = walk->half_open, .key = entry->key, .flow = entry->flow};
+	struct view_flow flow = {.half_open = dfw_flow_is_half_open(&entry->flow),
+				 .key = entry->key,
+				 .flow = entry->flow};
 	uint64_t expires_ns;
 
-	if (flow.flow.state == DFW_FLOW_DEAD || flow.flow.state >= DFW_FLOW_STATES ||
-	    flow.key.vlan & DFW_KEY_EXPECTED)
+	if (flow.flow.state >= DFW_FLOW_STATES || dfw_key_is_auxiliary(&flow.key))
 		return 0;
 	if (!view_flow_matches(walk->vport, &flow.key, flow.flow.initiator, walk->filter))
 		return 0;
@@ -70,21 +69,6 @@ static int visit_flow(const struct dfw_flow_entry *entry, void *data)
 	flow.name = server_names_get(walk->names, walk->instance, walk->vport, &flow.key,
 				     dfw_flow_hello(&flow.flow));
 	return walk->each(&flow, walk->data);
-}
-
-/* Walks the vport's table `pin`, with its overflow pages. */
-static int walk_table(const char *instance, const char *vport, const char *pin,
-		      int (*each)(const struct dfw_flow_entry *entry, void *data), void *data)
-{
-	const size_t bytes = sizeof(struct dfw_flow_page);
-	_cleanup_close_ int table = vport_map_open(instance, vport, pin, bytes);
-	_cleanup_close_ int more = vport_map_open(instance, vport, "more_flows", bytes);
-
-	if (table < 0)
-		return table;
-	if (more < 0)
-		return more;
-	return flow_table_each(table, more, each, data);
 }
 
 /* Advances *slot to the next vport that has flows, or to DFW_MAX_VPORTS. `sweep` is the datapath's
@@ -135,7 +119,9 @@ int view_flows(const char *instance, const char *vport, const struct flow_filter
 {
 	static const struct flow_filter all;
 	struct dfw_vport_config config;
+	struct dfw_vport_state state;
 	uint32_t bank;
+	_cleanup_close_ int map = -1;
 	_cleanup_(server_names_close) struct server_names names = {};
 	struct filtered_walk walk = {
 		.instance = instance,
@@ -148,43 +134,34 @@ int view_flows(const char *instance, const char *vport, const struct flow_filter
 	};
 	int r = vport_read_config(instance, vport, &config, &bank);
 
+	if (r >= 0)
+		r = vport_read_state(instance, vport, &state);
 	if (r < 0)
 		return r;
+	map = vport_map_open(instance, vport, "flows", sizeof(struct dfw_flow));
+	if (map < 0)
+		return map;
+	if (!confirmed_count(&state) && !half_open_count(&state))
+		return 0;
 	walk.now_ns = monotonic_ns();
-	r = walk_table(instance, vport, "flows", visit_flow, &walk);
-	if (r)
-		return r;
-	walk.half_open = true;
-	return walk_table(instance, vport, "half_open", visit_flow, &walk);
-}
-
-struct name_entries {
-	LIST_OF(struct dfw_flow_entry);
-};
-
-/* Appends the entry, if it is about a host name. The capacity is the next power of two. */
-static int keep_name_entry(const struct dfw_flow_entry *entry, void *data)
-{
-	struct name_entries *entries = data;
-
-	if (entry->key.protocol == DFW_NAME_PROTOCOL)
-		*list_push(NULL, entries) = *entry;
-	return 0;
+	return flow_table_each(map, visit_flow, &walk);
 }
 
 int view_resolved(const char *instance, const char *vport, struct resolved_list *list)
 {
-	struct name_entries entries = {};
 	struct dfw_vport_config config;
+	struct dfw_vport_state state;
 	uint32_t bank;
+	_cleanup_close_ int map = -1;
 	int r = vport_read_config(instance, vport, &config, &bank);
 
 	*list = (struct resolved_list){};
 	if (r >= 0)
-		r = walk_table(instance, vport, "half_open", keep_name_entry, &entries);
-	if (r == 0)
-		r = resolved_collect(entries.items, entries.nr,
-				     config.profile.timeouts_ns[DFW_FLOW_OTHER_REPLIED], list);
-	free(entries.items);
-	return r;
+		r = vport_read_state(instance, vport, &state);
+	if (r < 0 || !name_count(&state))
+		return r;
+	map = vport_map_open(instance, vport, "notes", sizeof(struct dfw_note));
+	if (map < 0)
+		return map;
+	return resolved_read(map, SIZE_MAX, &config.profile, list);
 }

@@ -136,7 +136,7 @@ OPERATION_DECLARE(link_remote_vports, remote_news, duplicate_claims);
 /* Reports the changes of the vport's flows in the ring buffer, until the link closes. */
 OPERATION_DECLARE(link_vport_watch, vport_watch, empty);
 /* Opens a vport's BPF maps for dfwsyncd. The reply carries read-only file descriptors of `flows`,
- * `more_flows`, `half_open` and `state`. */
+ * `notes`, `queues` and `state`. */
 OPERATION_DECLARE(link_vport_maps, vport_layout, vport_slot);
 /* Creates the vport of an incoming VM if necessary, and makes it drop all packets for now. -ENOSPC:
  * the VM has more flows than the profile allows. */

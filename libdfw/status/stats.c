@@ -4,6 +4,7 @@
 
 #include "libdfw/rpc/cluster_operation.h"
 #include "stats.h"
+#include "libdfw/pins/flow_table.h"
 #include "libdfw/pins/view_pins.h"
 #include "libdfw/rpc/instance.h"
 #include "libdfw/encoding/record_packed.h"
@@ -160,7 +161,7 @@ static int add_vport_totals(const char *instance, const char *vport, void *data)
 		return r;
 	totals = list_push(arena, reader->vports);
 	totals->vport = arena_strdup(arena, vport);
-	totals->flows = (uint64_t)MAX(state.flows, 0);
+	totals->flows = confirmed_count(&state);
 	for (int direction = 0; direction < DFW_DIRECTIONS; direction++) {
 		const struct reason_count_list drops = list_reasons(arena, &counters[direction]);
 

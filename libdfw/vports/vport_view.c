@@ -2,6 +2,7 @@
 /* Reads the vports of this host from the kernel, their devices and state.db, without dfwd. */
 #include "addr.h"
 #include "libdfw/store/vports.h"
+#include "libdfw/pins/flow_table.h"
 #include "libdfw/pins/view_pins.h"
 #include "libdfw/rpc/instance.h"
 #include "uuid.h"
@@ -207,7 +208,7 @@ static void describe_kernel(const struct view_vport *view, struct arena *arena,
 	status->steering_tag = config->steering_tag;
 
 	status->local.slot = SOME_I64(config->slot);
-	status->local.flows = SOME_I64(view->state.flows);
+	status->local.flows = SOME_I64((int64_t)confirmed_count(&view->state));
 	status->local.max_flows = SOME_I64(config->profile.max_flows);
 	status->local.tombstones_lost = SOME_I64(view->state.tombstones_lost);
 	status->local.flows_unreported = SOME_I64(view->state.flows_unreported);

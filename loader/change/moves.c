@@ -661,7 +661,7 @@ static int open_read_only(const struct instance *instance, const struct vport *v
 int run_vport_maps(struct vport_editor *editor, const struct vport_layout *request,
 		   struct control_call *call, struct vport_slot *result)
 {
-	static const char *const pins[] = {"flows", "more_flows", "half_open", "state"};
+	static const char *const pins[] = {"flows", "notes", "queues", "state"};
 	struct vport *vport;
 	int r = find_moving_vport(editor->vports, request->uuid, &vport);
 

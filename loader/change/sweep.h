@@ -2,12 +2,11 @@
 #ifndef DFW_LOADER_SWEEP_H
 #define DFW_LOADER_SWEEP_H
 
-#include "loader/state/events.h"
+#include "loader/state/instance.h"
 #include "loader/state/vports.h"
 
 struct sweep {
 	const struct instance *instance;
-	const struct events *events;
 	const struct object *object;
 	const struct vports *vports;
 

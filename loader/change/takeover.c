@@ -133,7 +133,6 @@ struct flow_list {
 	size_t nr;
 	size_t capacity;
 	uint32_t before_cs; /* the new datapath has tracked all flows since this time */
-	bool half_open;	    /* the table being read is that of half-open flows */
 };
 
 /* A batch of flows in the map `exchange`, which a BPF program writes into a vport's flow table. */
@@ -151,7 +150,7 @@ static int list_previous_flow(const struct dfw_flow_entry *entry, void *data)
 	struct dfw_flow flow = entry->flow;
 
 	/* A suspended flow would lose its mark, and pass again. */
-	if (flow.state == DFW_FLOW_DEAD || dfw_flow_is_suspended(&flow))
+	if (dfw_flow_is_suspended(&flow))
 		return 0;
 	if (ARRAY_GROW(&list->flows, list->nr, &list->capacity, 1024) < 0)
 		return -ENOMEM;
@@ -162,7 +161,7 @@ static int list_previous_flow(const struct dfw_flow_entry *entry, void *data)
 	list->flows[list->nr++] =
 		(struct known){.key = entry->key,
 			       .flow = flow,
-			       .half_open = list->half_open,
+			       .half_open = dfw_flow_is_half_open(&flow),
 			       .ours = (int32_t)(flow.created_cs - list->before_cs) >= 0};
 	return 0;
 }
@@ -175,6 +174,23 @@ static int compare_known(const void *a, const void *b)
 	if (r)
 		return r;
 	return (int)x->half_open - (int)y->half_open;
+}
+
+/* Sorts the list, and keeps one flow for each key: the confirmed one, if there are two. */
+static void sort_known(struct flow_list *list)
+{
+	size_t nr = 1;
+
+	if (!list->nr)
+		return;
+	qsort(list->flows, list->nr, sizeof(*list->flows), compare_known);
+	for (size_t i = 1; i < list->nr; i++) {
+		const struct dfw_flow_key *last = &list->flows[nr - 1].key;
+
+		if (memcmp(&list->flows[i].key, last, sizeof(*last)) != 0)
+			list->flows[nr++] = list->flows[i];
+	}
+	list->nr = nr;
 }
 
 #define CARRY_TRIES 10
@@ -218,29 +234,19 @@ static int carry(struct carrying *carrying)
 	return 0;
 }
 
-static int add_index(struct carrying *carrying, enum dfw_exchange_op op, const struct known *flow,
-		     bool half_open)
+static int add_index(struct carrying *carrying, enum dfw_exchange_op op, const struct known *flow)
 {
 	carrying->cells[carrying->nr++] = (struct dfw_exchange){
-		.key = flow->key, .op = op, .half_open = half_open, .flow = flow->flow};
+		.key = flow->key, .op = op, .half_open = flow->half_open, .flow = flow->flow};
 	if (carrying->nr == DFW_EXCHANGE_MAX)
 		return carry(carrying);
 	return 0;
 }
 
-/* The previous datapath's flow replaces any flow that ours made from a mid-stream packet. */
-static int put_flow(struct carrying *carrying, const struct known *flow)
-{
-	int r = flow->half_open ? 0 : add_index(carrying, DFW_EXCHANGE_REMOVE, flow, true);
-
-	if (r < 0)
-		return r;
-	return add_index(carrying, DFW_EXCHANGE_PUT, flow, flow->half_open);
-}
-
 /* Copies the flows that are new since `old`, merges those that both datapaths have, and removes
  * those that have gone. *put counts the new ones. The merge is needed since ours may have missed a
- * packet while another CPU held the flow. */
+ * packet while another CPU held the flow. A copy replaces any flow that ours has made from a packet
+ * in mid-stream. */
 static int carry_changes(struct carrying *carrying, const struct flow_list *old,
 			 const struct flow_list *new, size_t *put)
 {
@@ -261,13 +267,11 @@ static int carry_changes(struct carrying *carrying, const struct flow_list *old,
 		if (order < 0 && old->flows[i].ours)
 			r = 0; /* the new datapath has removed the flow already */
 		else if (order < 0)
-			r = add_index(carrying, DFW_EXCHANGE_REMOVE, &old->flows[i],
-				      old->flows[i].half_open);
+			r = add_index(carrying, DFW_EXCHANGE_REMOVE, &old->flows[i]);
 		else if (order > 0 && !new->flows[k].ours)
-			r = put_flow(carrying, &new->flows[k]);
+			r = add_index(carrying, DFW_EXCHANGE_PUT, &new->flows[k]);
 		else
-			r = add_index(carrying, DFW_EXCHANGE_JOIN, &new->flows[k],
-				      new->flows[k].half_open);
+			r = add_index(carrying, DFW_EXCHANGE_JOIN, &new->flows[k]);
 		if (order > 0 && !new->flows[k].ours)
 			(*put)++;
 		if (order <= 0)
@@ -299,15 +303,8 @@ static int carry_passes(struct takeover *takeover, struct carrying *carrying,
 		*old = *new;
 		*new = swap;
 		new->nr = 0;
-		/* Read the half-open table first, so that a flow that leaves it meanwhile is not
-		 * missed. */
-		for (int half_open = 1; half_open >= 0 && r == 0; half_open--) {
-			new->half_open = half_open;
-			r = previous_flows(&takeover->previous, theirs, half_open,
-					   list_previous_flow, new);
-		}
-		if (r == 0 && new->nr)
-			qsort(new->flows, new->nr, sizeof(*new->flows), compare_known);
+		r = previous_flows(&takeover->previous, theirs, list_previous_flow, new);
+		sort_known(new);
 		if (r == 0)
 			r = carry_changes(carrying, old, new, &put);
 		if (r == 0)

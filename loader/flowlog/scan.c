@@ -3,7 +3,7 @@
  * packets to the flow log's batch.
  *
  * The batch holds, in memory, one sum (aggregate) for the flows with the same vport, peer, service,
- * rule and verdict. Each vport has two flow tables, for half-open and for confirmed flows. */
+ * rule and verdict. */
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 
@@ -56,12 +56,11 @@ struct vport_scan {
 	struct scanned_vport *scanned;
 	uint64_t until_ns, now_ns;
 	int64_t now_s;
-	bool confirmed; /* the scan has moved from the half-open to the confirmed flows */
+	bool has_flows, has_names; /* by the vport's counts, when the scan began */
 	struct flow_walk walk;
 	int64_t due; /* new flows that the scan should find */
 	int64_t counted, early;
 	struct byte_counts counts;
-	LIST_OF(struct dfw_flow_entry) names;
 };
 
 /* ---- Flows ----------------------------------------------------------------------------------- */
@@ -93,7 +92,7 @@ static int64_t new_bytes(struct vport_scan *vport_scan, const struct dfw_flow_en
 
 	if (now && now->id)
 		return -1;
-	if (now && !(flow->flags & DFW_FLOW_OVER) &&
+	if (now && flow->kind != DFW_KIND_ENDED &&
 	    vport_scan->counts.nr < vport_scan->counts.capacity / 2) {
 		*now = (struct byte_count){id, bytes};
 		vport_scan->counts.nr++;
@@ -147,8 +146,8 @@ static void see_flow(struct vport_scan *vport_scan, const struct dfw_flow_entry 
 			.protocol = entry->key.protocol,
 			.verdict = flow->on_change == DFW_ON_CHANGE_MONITORED ? TRAFFIC_MONITORED
 									      : TRAFFIC_ALLOWED,
-			.answered =
-				stream ? vport_scan->confirmed : flow->legs[DFW_REPLY].packets > 0},
+			.answered = stream ? !dfw_flow_is_half_open(flow)
+					   : flow->legs[DFW_REPLY].packets > 0},
 		.fields = dfw_flow_fields(flow),
 		.first = wall_seconds(vport_scan, is_new ? created_ns : flow->last_seen_ns),
 		.last = wall_seconds(vport_scan, flow->last_seen_ns),
@@ -183,7 +182,7 @@ static void see_flow(struct vport_scan *vport_scan, const struct dfw_flow_entry 
  * queries or short connections. */
 static bool is_logged_in_full(const struct scanned_vport *scanned, const struct dfw_flow *flow)
 {
-	return flow->flags & DFW_FLOW_OVER &&
+	return flow->kind == DFW_KIND_ENDED &&
 	       (int64_t)(flow->last_seen_ns + CLOCK_LAG_NS) < (int64_t)scanned->since_ns;
 }
 
@@ -194,16 +193,11 @@ static int see_part(void *data)
 	vport_scan->now_ns = monotonic_ns();
 	vport_scan->now_s = event_time_us(vport_scan->now_ns) / 1000000;
 	for (uint32_t i = 0; i < vport_scan->walk.nr; i++) {
-		const struct dfw_flow_entry *entry = vport_scan->walk.entries[i];
+		const struct dfw_flow_entry *entry = &vport_scan->walk.entries[i];
 
-		if (entry->flow.state == DFW_FLOW_DEAD ||
-		    is_logged_in_full(vport_scan->scanned, &entry->flow))
-			continue;
-		if (!(entry->key.vlan & DFW_KEY_EXPECTED))
+		if (!dfw_key_is_auxiliary(&entry->key) &&
+		    !is_logged_in_full(vport_scan->scanned, &entry->flow))
 			see_flow(vport_scan, entry);
-		else if (entry->key.protocol == DFW_NAME_PROTOCOL &&
-			 vport_scan->names.nr < MAX_NAME_PARTS)
-			*list_push(NULL, &vport_scan->names) = *entry;
 	}
 	return 0;
 }
@@ -257,6 +251,20 @@ static int name_aggregates(void *data)
 	return 0;
 }
 
+static void find_names(struct vport_scan *vport_scan)
+{
+	const struct vport *vport = vport_scan->scanned->vport;
+	_cleanup_close_ int map =
+		vport_open_map(vport_scan->scan->realised->object, vport, "notes");
+	struct name_search search = {.vport_scan = vport_scan};
+
+	if (map < 0 || resolved_read(map, MAX_NAME_PARTS, &vport->config.profile, &search.list) < 0)
+		return;
+	if (search.list.nr)
+		arena_try(name_aggregates, &search);
+	free(search.list.items);
+}
+
 /* ---- Scans of vports ------------------------------------------------------------------------- */
 
 static void forget_scanned(struct scan *scan, uint32_t slot)
@@ -292,29 +300,14 @@ static struct scanned_vport *scanned_of(struct scan *scan, uint32_t slot)
 	return scanned;
 }
 
-static void close_table(struct vport_scan *vport_scan)
+static int open_table(struct vport_scan *vport_scan)
 {
-	cleanup_close(&vport_scan->walk.maps[0]);
-	cleanup_close(&vport_scan->walk.maps[1]);
-	flow_walk_end(&vport_scan->walk);
-}
+	const int map = vport_open_map(vport_scan->scan->realised->object,
+				       vport_scan->scanned->vport, "flows");
 
-static int open_table(struct vport_scan *vport_scan, const char *pin)
-{
-	const struct object *object = vport_scan->scan->realised->object;
-	_cleanup_close_ int table = vport_open_map(object, vport_scan->scanned->vport, pin);
-	_cleanup_close_ int more = vport_open_map(object, vport_scan->scanned->vport, "more_flows");
-	int r = table;
-
-	if (table >= 0)
-		r = flow_walk_begin(&vport_scan->walk, table, more);
-	if (r < 0) {
-		vport_scan->walk.maps[0] = vport_scan->walk.maps[1] = -1;
-		return r;
-	}
-	vport_scan->walk.maps[0] = TAKE_FD(table);
-	vport_scan->walk.maps[1] = TAKE_FD(more);
-	return r;
+	if (map < 0)
+		return map;
+	return flow_walk_begin(&vport_scan->walk, map);
 }
 
 /* Reads the vport's counters. Returns the number of flows that have begun since the last call, or
@@ -363,7 +356,7 @@ static struct vport_scan *begin_vport_scan(struct scan *scan, uint32_t slot, uin
 	begun = MAX(begun, 0);
 	map_get(scanned->vport->state, ONLY_KEY, &state);
 	while (capacity < MAX_COUNTED &&
-	       capacity / 2 < state.flows - state.over + begun + scanned->counts.nr + 16)
+	       capacity / 2 < state.queues[DFW_KIND_LIVE].count + begun + scanned->counts.nr + 16)
 		capacity *= 2;
 	vport_scan = malloc(sizeof(*vport_scan));
 	if (!vport_scan) {
@@ -374,20 +367,23 @@ static struct vport_scan *begin_vport_scan(struct scan *scan, uint32_t slot, uin
 		.scan = scan,
 		.scanned = scanned,
 		.until_ns = until_ns,
-		.walk.maps = {-1, -1},
+		.has_flows = confirmed_count(&state) || half_open_count(&state),
+		.has_names = name_count(&state),
+		.walk.map = -1,
 		.due = begun + scanned->early,
 		.counts = {calloc(capacity, sizeof(struct byte_count)), capacity}};
 	return vport_scan;
 }
 
-/* Reads the next part of the vport's flows. The half-open table is read first, so that a flow that
- * moves to the confirmed table meanwhile is not missed. Returns false at the end. */
+/* Reads the next part of the vport's flows. Returns false at the end. */
 static bool scan_part(struct vport_scan *vport_scan)
 {
 	int r = 0;
 
-	if (!vport_scan->walk.pages)
-		r = open_table(vport_scan, vport_scan->confirmed ? "flows" : "half_open");
+	if (!vport_scan->has_flows)
+		return false;
+	if (!vport_scan->walk.entries)
+		r = open_table(vport_scan);
 	if (r == 0)
 		r = flow_walk_next(&vport_scan->walk);
 	if (r >= 0 && arena_try(see_part, vport_scan) < 0)
@@ -395,27 +391,18 @@ static bool scan_part(struct vport_scan *vport_scan)
 	if (r < 0)
 		log_errno(r, "vport %s: cannot read its flows for the flow log",
 			  vport_scan->scanned->vport->spec->name);
-	if (r > 0)
-		return true;
-	close_table(vport_scan);
-	vport_scan->confirmed = !vport_scan->confirmed;
-	return r == 0 && vport_scan->confirmed;
+	return r > 0;
 }
 
 static void end_vport_scan(struct vport_scan *vport_scan)
 {
 	struct scanned_vport *scanned = vport_scan->scanned;
 	const int64_t open = vport_scan->due - vport_scan->counted;
-	struct name_search search = {.vport_scan = vport_scan};
 
-	close_table(vport_scan);
-	if (scanned->nameless && vport_scan->names.nr &&
-	    resolved_collect(vport_scan->names.items, vport_scan->names.nr,
-			     scanned->vport->config.profile.timeouts_ns[DFW_FLOW_OTHER_REPLIED],
-			     &search.list) == 0)
-		arena_try(name_aggregates, &search);
-	free(search.list.items);
-	free(vport_scan->names.items);
+	cleanup_close(&vport_scan->walk.map);
+	flow_walk_end(&vport_scan->walk);
+	if (scanned->nameless && vport_scan->has_names)
+		find_names(vport_scan);
 	free(scanned->counts.places);
 	scanned->nameless = NULL;
 	scanned->counts = vport_scan->counts;

@@ -112,7 +112,8 @@ int attach_adopts(struct vport *vport)
 	const struct vport_spec *spec = vport->spec;
 	const uint64_t now = monotonic_ns();
 	uint32_t seconds = spec->adopt_seconds;
-	struct dfw_vport_state state = {};
+	struct dfw_vport_state state;
+	int r;
 
 	if (seconds == ADOPT_IF_BUSY)
 		seconds = !spec->arriving && is_in_use(spec->dev) ? ADOPT_SECONDS : 0;
@@ -121,6 +122,9 @@ int attach_adopts(struct vport *vport)
 	log_notice("vport %s: device %s is in use: for %u s the vport adopts existing connections "
 		   "if the policy allows them",
 		   spec->name, spec->dev, seconds);
+	r = map_get(vport->state, ONLY_KEY, &state);
+	if (r < 0)
+		return r;
 	state.adopts_until_ns = now + seconds * SECOND_NS;
 	if (spec->adopt_seconds != ADOPT_IF_BUSY)
 		state.adopts_since_ns = now;

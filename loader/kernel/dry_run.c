@@ -14,11 +14,13 @@
 #include <bpf/libbpf.h>
 
 #include <dfw/dry_run.h>
+#include <dfw/flow_hash.h>
 #include <dfw/tombstone.h>
 #include <dfw/reason.h>
 
 #include "dfw_dry.skel.h"
 #include "dry_run.h"
+#include "flow_copy.h"
 #include "libdfw/pins/flow_table.h"
 #include "log.h"
 #include "maps.h"
@@ -31,24 +33,20 @@
 
 /* The maps of a vport that packets change. `pin` is the file name in the vport's bpffs
  * directory. */
-enum dry_part { FLOWS, HALF_OPEN, MORE_FLOWS, FRAGMENTS, LIMITS, COUNTERS, STATE, HITS, PARTS };
+enum dry_part { FLOWS, NOTES, QUEUES, FRAGMENTS, LIMITS, COUNTERS, STATE, HITS, PARTS };
 static const struct {
 	const char *pin;
 	const char *outer;
 	size_t offset; /* offset of the outer map in struct object */
 } parts[PARTS] = {
 #define PART(pin, outer) {pin, #outer, offsetof(struct object, outer)}
-	[FLOWS] = PART("flows", flows),
-	[HALF_OPEN] = PART("half_open", half_open),
-	[MORE_FLOWS] = PART("more_flows", more_flows),
-	[FRAGMENTS] = PART("fragments", fragments),
-	[LIMITS] = PART("limits", limits),
-	[COUNTERS] = PART("counters", counters),
-	[STATE] = PART("state", states),
-	[HITS] = PART("hits", hits),
+	[FLOWS] = PART("flows", flows),	   [NOTES] = PART("notes", notes),
+	[QUEUES] = PART("queues", queues), [FRAGMENTS] = PART("fragments", fragments),
+	[LIMITS] = PART("limits", limits), [COUNTERS] = PART("counters", counters),
+	[STATE] = PART("state", states),   [HITS] = PART("hits", hits),
 };
 
-/* The flows of a table before the next frame. */
+/* The flows before the next frame. */
 struct snapshot {
 	struct dfw_flow_entry *entries;
 	size_t nr, capacity;
@@ -74,7 +72,7 @@ struct dry_run {
 	uint32_t slot;		   /* the vport that the copies are for; DFW_MAX_VPORTS: none */
 	int maps[PARTS];
 	uint32_t entries[PARTS];
-	struct snapshot before[HALF_OPEN + 1];
+	struct snapshot before;
 };
 
 static int twin_map(const struct dry_run *dry, const char *name)
@@ -115,7 +113,6 @@ static int shrink_maps(const struct dry_run *dry)
 		{"uplink_list", 1},
 		{"steered_rules", 1},
 		{"inspection_windows", 128},
-		{"inspected_flows", 128},
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(small); i++) {
@@ -153,16 +150,20 @@ static int find_packets(struct dry_run *dry)
 	const int packet = btf__find_by_name_kind(btf, "packet", BTF_KIND_STRUCT);
 	const struct btf_member *key = btf_find_member(btf, packet, "key");
 	const struct btf_member *now = btf_find_member(btf, packet, "now_ns");
-	const struct btf_member *rule = btf_find_member(btf, packet, "rule");
+	const struct btf_member *decision = btf_find_member(btf, packet, "decision");
+	const struct btf_member *rule;
 
-	if (!map || !key || !now || !rule)
+	if (!map || !key || !now || !decision)
+		return -ENOENT;
+	rule = btf_find_member(btf, (int)decision->type, "rule");
+	if (!rule)
 		return -ENOENT;
 	dry->packets = bpf_map__fd(map);
 	dry->packet_bytes = (bpf_map__value_size(map) + 7) & ~7U;
 	dry->cpus = libbpf_num_possible_cpus();
 	dry->key_offset = key->offset / 8;
 	dry->now_offset = now->offset / 8;
-	dry->rule_offset = rule->offset / 8;
+	dry->rule_offset = (decision->offset + rule->offset) / 8;
 	return 0;
 }
 
@@ -221,10 +222,8 @@ static int load_twin(struct dry_run *dry)
 
 static void drop_maps(struct dry_run *dry)
 {
-	for (size_t i = 0; i < ARRAY_SIZE(dry->before); i++) {
-		free(dry->before[i].entries);
-		dry->before[i] = (struct snapshot){};
-	}
+	free(dry->before.entries);
+	dry->before = (struct snapshot){};
 	for (size_t i = 0; i < PARTS; i++)
 		cleanup_close(&dry->maps[i]);
 	dry->slot = DFW_MAX_VPORTS;
@@ -270,27 +269,15 @@ static int make_maps(struct dry_run *dry, const struct vport *vport)
 
 /* ---- Copies ---------------------------------------------------------------------------------- */
 
-/* Copies one element (page) of a flow table, and clears the locks in the copy. Packets keep
- * changing the original meanwhile, so a copied flow may be inconsistent. */
-static int copy_page(const void *key, const void *value, void *to)
+static int remove_entry(const void *key, const void *value, void *map)
 {
-	struct dfw_flow_page page = *(const struct dfw_flow_page *)value;
-
-	page.lock = 0;
-	if (!page.number) /* an overflow page that the datapath has not yet initialised */
-		page.number = *(const uint32_t *)key;
-	for (size_t i = 0; i < FLOW_PAGE_ENTRIES; i++)
-		page.entries[i / DFW_BUCKET_ENTRIES][i % DFW_BUCKET_ENTRIES].flow.lock = 0;
-	return map_put(*(const int *)to, key, &page);
+	(void)value;
+	return map_remove(*(const int *)map, key);
 }
 
-static void clear_hash(int map)
+static int clear_hash(int map)
 {
-	uint8_t key[128];
-
-	while (bpf_map_get_next_key(map, NULL, key) == 0)
-		if (map_remove(map, key) < 0)
-			break;
+	return map_each(map, remove_entry, &map);
 }
 
 struct map_copying {
@@ -313,8 +300,10 @@ static int copy_hash(int to, int from, const struct vport *vport,
 		     bool (*wanted)(const struct vport *vport, const void *key))
 {
 	struct map_copying copying = {.to = to, .vport = vport, .wanted = wanted};
+	int r = clear_hash(to);
 
-	clear_hash(to);
+	if (r < 0)
+		return r;
 	return map_each(from, copy_map_entry, &copying);
 }
 
@@ -330,17 +319,29 @@ static bool is_tombstone_of(const struct vport *vport, const void *key)
 	return memcmp(tombstone->vport, vport->config.uuid, sizeof(tombstone->vport)) == 0;
 }
 
+/* Packets keep changing the originals meanwhile, so a copied flow may be inconsistent. */
+static int copy_flows(const struct dry_run *dry, const int from[PARTS],
+		      struct dfw_vport_state *state)
+{
+	const struct flow_maps originals = {from[FLOWS], from[NOTES], from[QUEUES]};
+	const struct flow_maps copies = {dry->maps[FLOWS], dry->maps[NOTES], dry->maps[QUEUES]};
+	int r = map_get(from[STATE], ONLY_KEY, state);
+
+	for (size_t i = FLOWS; i <= QUEUES && r == 0; i++)
+		r = clear_hash(dry->maps[i]);
+	if (r == 0)
+		r = flow_maps_copy(&originals, &copies, state);
+	if (r < 0)
+		return r;
+	return map_put(dry->maps[STATE], ONLY_KEY, state);
+}
+
 static int copy_maps(struct dry_run *dry, const struct vport *vport, const int from[PARTS])
 {
-	static const enum dry_part order[] = {HALF_OPEN, MORE_FLOWS, FLOWS};
 	const struct object *object = dry->object;
 	struct dfw_vport_state state;
-	int r = 0;
+	int r = copy_flows(dry, from, &state);
 
-	/* Copy the half-open flows first, so that one that is confirmed meanwhile is not missed. */
-	clear_hash(dry->maps[MORE_FLOWS]);
-	for (size_t i = 0; i < ARRAY_SIZE(order) && r == 0; i++)
-		r = map_each(from[order[i]], copy_page, &dry->maps[order[i]]);
 	if (r == 0)
 		r = copy_hash(dry->maps[FRAGMENTS], from[FRAGMENTS], vport, NULL);
 	if (r == 0)
@@ -350,10 +351,6 @@ static int copy_maps(struct dry_run *dry, const struct vport *vport, const int f
 	if (r == 0)
 		r = copy_hash(twin_map(dry, "tombstones"), object->tombstones, vport,
 			      is_tombstone_of);
-	if (r == 0)
-		r = map_get(vport->state, ONLY_KEY, &state);
-	if (r == 0)
-		r = map_put(dry->maps[STATE], ONLY_KEY, &state);
 	/* `proven` has the senders that have passed a SYN challenge. It matters only in a SYN
 	 * flood. */
 	if (r == 0 && state.bucket_syn_ns > monotonic_ns())
@@ -368,26 +365,19 @@ static int snapshot_add(const struct dfw_flow_entry *entry, void *data)
 
 	if (ARRAY_GROW(&snapshot->entries, snapshot->nr, &snapshot->capacity, 64) < 0)
 		return -ENOMEM;
-	if (entry->flow.state != DFW_FLOW_DEAD)
-		snapshot->entries[snapshot->nr++] = *entry;
+	snapshot->entries[snapshot->nr++] = *entry;
 	return 0;
 }
 
-static int take_snapshots(struct dry_run *dry)
+static int take_snapshot(struct dry_run *dry)
 {
-	int r = 0;
-
-	for (size_t i = 0; i < ARRAY_SIZE(dry->before) && r == 0; i++) {
-		dry->before[i].nr = 0;
-		r = flow_table_each(dry->maps[i], dry->maps[MORE_FLOWS], snapshot_add,
-				    &dry->before[i]);
-	}
-	return r;
+	dry->before.nr = 0;
+	return flow_table_each(dry->maps[FLOWS], snapshot_add, &dry->before);
 }
 
 static int take_copies(struct dry_run *dry, const struct vport *vport)
 {
-	int from[PARTS] = {-1, -1, -1, -1, -1, -1, -1}, r = 0;
+	int from[PARTS] = {-1, -1, -1, -1, -1, -1, -1, -1}, r = 0;
 	bool same = dry->slot == vport->slot;
 
 	for (size_t i = 0; i < PARTS && r == 0; i++) {
@@ -403,7 +393,7 @@ static int take_copies(struct dry_run *dry, const struct vport *vport)
 	if (r == 0)
 		r = copy_maps(dry, vport, from);
 	if (r == 0)
-		r = take_snapshots(dry);
+		r = take_snapshot(dry);
 	for (size_t i = 0; i < PARTS; i++)
 		cleanup_close(&from[i]);
 	if (r < 0)
@@ -570,64 +560,56 @@ static int read_packet(const struct dry_run *dry, struct dry_result *result)
 static void look_up(const struct dry_run *dry, const struct dfw_flow_key *key,
 		    struct dry_flow *found)
 {
-	for (size_t i = 0; i < ARRAY_SIZE(dry->before) && key->protocol; i++) {
-		for (size_t k = 0; k < dry->before[i].nr; k++) {
-			const struct dfw_flow_entry *entry = &dry->before[i].entries[k];
+	for (size_t i = 0; i < dry->before.nr && key->protocol; i++) {
+		const struct dfw_flow_entry *entry = &dry->before.entries[i];
 
-			if (memcmp(&entry->key, key, sizeof(*key)) != 0)
-				continue;
-			*found = (struct dry_flow){
-				.known = true, .half_open = i == HALF_OPEN, .flow = entry->flow};
-			return;
-		}
+		if (memcmp(&entry->key, key, sizeof(*key)) != 0)
+			continue;
+		*found = (struct dry_flow){.known = true,
+					   .half_open = dfw_flow_is_half_open(&entry->flow),
+					   .flow = entry->flow};
+		return;
 	}
 }
 
 int dry_run_resolved(const struct dry_run *dry, struct resolved_list *list)
 {
-	return resolved_collect(dry->before[HALF_OPEN].entries, dry->before[HALF_OPEN].nr,
-				dry->vport->config.profile.timeouts_ns[DFW_FLOW_OTHER_REPLIED],
-				list);
+	return resolved_read(dry->maps[NOTES], SIZE_MAX, &dry->vport->config.profile, list);
 }
 
-/* Makes a flow table entry that stores DNS data, see <dfw/name.h>. */
-static struct dfw_flow_entry name_entry(const struct dfw_addr *about, uint32_t number)
+/* Stores a note about a DNS name, see <dfw/name.h>. It is not counted, and in no queue. */
+static int put_name_note(const struct dry_run *dry, const struct dfw_addr *about, uint32_t number,
+			 struct dfw_note *note)
 {
-	return (struct dfw_flow_entry){
-		.key = {.remote = *about,
-			.remote_port = (uint16_t)number,
-			.vlan = DFW_KEY_EXPECTED,
-			.protocol = DFW_NAME_PROTOCOL},
-		.flow = {.state = DFW_FLOW_OTHER_REPLIED,
-			 .initiator = DFW_OUT,
-			 .last_seen_ns = monotonic_ns()},
-	};
+	const struct dfw_flow_key key = {.remote = *about,
+					 .remote_port = (uint16_t)number,
+					 .vlan = DFW_KEY_EXPECTED,
+					 .protocol = DFW_NAME_PROTOCOL};
+
+	note->lock = dfw_lock_fingerprint(dfw_flow_hash(dry->object->secret_words.flows, &key));
+	note->queue_position = DFW_NO_POSITION;
+	note->last_seen_ns = monotonic_ns();
+	note->timeout = DFW_FLOW_OTHER_REPLIED;
+	note->kind = DFW_KIND_WANTED_NAME;
+	return map_put(dry->maps[NOTES], &key, note);
 }
 
 int dry_run_learn(struct dry_run *dry, const char *name, const struct dfw_addr *address)
 {
-	uint8_t text[DFW_NAME_PARTS * DFW_NAME_PART] __attribute__((aligned(8))) = ".";
+	uint8_t text[DFW_NAME_PARTS * DFW_NAME_PART] = ".";
 	const struct dfw_addr whole = policy_name_address(name, false);
-	_cleanup_(flow_filler_end) struct flow_filler filler = {};
-	struct dfw_flow_entry new = name_entry(address, 0);
+	struct dfw_note note = {.resolved = {.asked = whole, .tables = DFW_NO_TABLES}};
 	uint32_t bytes = 1;
-	int r = flow_filler_begin(&filler, dry->maps[HALF_OPEN], dry->object->secret_words.flows);
+	int r = put_name_note(dry, address, 0, &note);
 
 	for (; *name && bytes < DFW_NAME_MAX; name++)
 		text[bytes++] = (uint8_t)tolower((unsigned char)*name);
-	dfw_name_asked_put(&new.flow, &whole);
-	if (r == 0)
-		r = flow_filler_put(&filler, &new);
 	for (uint32_t part = 0; r == 0 && part * DFW_NAME_PART < bytes; part++) {
-		new = name_entry(&whole, DFW_NAME_TEXT + part);
-		dfw_name_part_put(&new.flow, text + part * DFW_NAME_PART, bytes);
-		r = flow_filler_put(&filler, &new);
+		note = (struct dfw_note){.text.bytes = bytes};
+		memcpy(note.text.part, text + part * DFW_NAME_PART, DFW_NAME_PART);
+		r = put_name_note(dry, &whole, DFW_NAME_TEXT + part, &note);
 	}
-	if (r == 0)
-		r = flow_filler_write(&filler, dry->maps[MORE_FLOWS]);
-	if (r != 0)
-		return r;
-	return take_snapshots(dry);
+	return r;
 }
 
 int dry_run_frame(struct dry_run *dry, enum dfw_direction direction, const uint8_t *frame,
@@ -657,7 +639,7 @@ int dry_run_frame(struct dry_run *dry, enum dfw_direction direction, const uint8
 	if (r < 0)
 		return fail_errno(r, "cannot run the program on a frame of %zu bytes", bytes);
 	look_up(dry, &result->key, &result->before);
-	r = take_snapshots(dry);
+	r = take_snapshot(dry);
 	if (r < 0)
 		return fail_errno(r, "cannot read the flows of the trace");
 	look_up(dry, &result->key, &result->after);

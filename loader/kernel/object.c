@@ -26,6 +26,7 @@
 #include "maps.h"
 #include "namespace.h"
 #include "object.h"
+#include "paged_flows.h"
 #include "pins_lock.h"
 #include "hash.h"
 #include "preemption.h"
@@ -161,7 +162,7 @@ static int choose_maps(struct object *object, bool (*fits)(const struct object *
 	if (layout.version == DFW_LAYOUT_VERSION && layout.maps == count_maps(object) &&
 	    instance_maps_fit(object) && fits(object))
 		return 0;
-	if (layout.flows != DFW_FLOWS_SINCE) {
+	if (layout.flows != DFW_FLOWS_SINCE && layout.flows != PAGED_FLOWS_SINCE) {
 		snprintf(why, sizeof(why),
 			 "is of layout version %u (dfwd %.44s), which this one, of version %u, "
 			 "cannot read",

@@ -49,8 +49,8 @@
 	X(configs)           \
 	X(hits)              \
 	X(flows)             \
-	X(more_flows)        \
-	X(half_open)         \
+	X(notes)             \
+	X(queues)            \
 	X(fragments)         \
 	X(limits)            \
 	X(counters)          \

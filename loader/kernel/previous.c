@@ -20,6 +20,7 @@
 #include "previous.h"
 #include "log.h"
 #include "maps.h"
+#include "paged_flows.h"
 #include "pins_lock.h"
 #include "loader/hooks/uplink.h"
 #include "util.h"
@@ -329,20 +330,28 @@ struct vport *previous_find_device(const struct previous *previous, uint32_t ifi
 
 /* ---- Flows ----------------------------------------------------------------------------------- */
 
-_Static_assert(DFW_FLOWS_SINCE == 18, "the flows of released layouts need a reader of their own");
+_Static_assert(DFW_FLOWS_SINCE == 26, "the flows of released layouts need a reader of their own");
 
-int previous_flows(const struct previous *previous, const struct vport *vport, bool half_open,
+int previous_flows(const struct previous *previous, const struct vport *vport,
 		   int (*each)(const struct dfw_flow_entry *entry, void *data), void *data)
 {
-	const char *name = vport->spec->name, *pin = half_open ? "half_open" : "flows";
-	const size_t bytes = sizeof(struct dfw_flow_page);
-	_cleanup_close_ int more = vport_map_open(previous->instance, name, "more_flows", bytes);
-	_cleanup_close_ int table =
-		more < 0 ? more : vport_map_open(previous->instance, name, pin, bytes);
+	const char *instance = previous->instance, *name = vport->spec->name;
+	_cleanup_close_ int flows =
+		vport_map_open(instance, name, "flows", sizeof(struct dfw_flow));
+	_cleanup_close_ int notes =
+		vport_map_open(instance, name, "notes", sizeof(struct dfw_note));
+	int r;
 
-	if (table < 0)
-		return table;
-	return flow_table_each(table, more, each, data);
+	if (flows == -ESTALE)
+		return paged_flows_each(instance, name, each, data);
+	if (flows < 0)
+		return flows;
+	if (notes < 0)
+		return notes;
+	r = flow_table_each(notes, each, data);
+	if (r)
+		return r;
+	return flow_table_each(flows, each, data);
 }
 
 /* ---- The end --------------------------------------------------------------------------------- */

@@ -75,8 +75,9 @@ int previous_retire(const struct object *object, struct previous *previous,
  * may be ours. `object` is ours, and loaded. Errors are logged. */
 int previous_finish(const struct object *object);
 
-/* As flow_table_each(), for the half-open or the confirmed flows of a vport. */
-int previous_flows(const struct previous *previous, const struct vport *vport, bool half_open,
+/* As flow_table_each(), for a vport's flows and notes. Release 0.5 may have two flows with one key,
+ * a half-open and a confirmed one. */
+int previous_flows(const struct previous *previous, const struct vport *vport,
 		   int (*each)(const struct dfw_flow_entry *entry, void *data), void *data);
 
 /* Reads a vport's counters of one direction, for `cpus` CPUs. -ENOENT: its build had none. */

@@ -16,7 +16,7 @@
 #include <bpf/bpf.h>
 
 #include "file.h"
-#include "libdfw/pins/flow_table.h"
+#include "flow_copy.h"
 #include "limit_map.h"
 #include "log.h"
 #include "maps.h"
@@ -41,12 +41,17 @@ struct part {
 
 static uint32_t flows_entries(const struct dfw_profile *profile)
 {
-	return flow_table_size(profile, false).pages;
+	return dfw_flows_capacity(profile->max_flows, profile->max_half_open);
 }
 
-static uint32_t half_open_entries(const struct dfw_profile *profile)
+static uint32_t notes_entries(const struct dfw_profile *profile)
 {
-	return flow_table_size(profile, true).pages;
+	return dfw_notes_capacity(profile->max_flows, profile->max_half_open);
+}
+
+static uint32_t queues_entries(const struct dfw_profile *profile)
+{
+	return dfw_queues_capacity(profile->max_flows, profile->max_half_open);
 }
 
 static uint32_t fragments_entries(const struct dfw_profile *profile)
@@ -60,8 +65,8 @@ static const struct part parts[] = {
 	{PART("config", configs), .banked = true},
 	{PART("hits", hits), .banked = true},
 	{PART("flows", flows), .entries = flows_entries},
-	{PART("more_flows", more_flows), .entries = flow_table_more},
-	{PART("half_open", half_open), .entries = half_open_entries},
+	{PART("notes", notes), .entries = notes_entries},
+	{PART("queues", queues), .entries = queues_entries},
 	{PART("fragments", fragments), .entries = fragments_entries},
 	{PART("limits", limits)},
 	{PART("counters", counters)},
@@ -100,30 +105,19 @@ static uint32_t part_entries(const struct part *part, const struct dfw_profile *
 	return part->entries(profile);
 }
 
-static bool part_is_table(const struct part *part)
-{
-	return part->entries == flows_entries || part->entries == half_open_entries;
-}
-
-static struct flow_table_size part_table_size(const struct part *part,
-					      const struct dfw_profile *profile)
-{
-	return flow_table_size(profile, part->entries == half_open_entries);
-}
-
 /* Makes an empty map of the profile's size. Returns its fd. */
 static int part_make_map(const struct object *object, const struct part *part,
 			 const struct dfw_profile *profile)
 {
-	_cleanup_close_ int map = object_make_map(object, &part_outer(object, part)->inner,
-						  part->pin, part_entries(part, profile));
-	int r = map >= 0 && part_is_table(part)
-			? flow_table_init(map, part_table_size(part, profile))
-			: 0;
+	return object_make_map(object, &part_outer(object, part)->inner, part->pin,
+			       part_entries(part, profile));
+}
 
-	if (r < 0)
-		return r;
-	return TAKE_FD(map);
+static void size_queues(struct dfw_vport_state *state, const struct dfw_profile *profile)
+{
+	for (uint32_t kind = 0; kind < DFW_KINDS; kind++)
+		state->queues[kind].size =
+			dfw_queue_size(kind, profile->max_flows, profile->max_half_open);
 }
 
 void vport_free(struct vport *vport)
@@ -165,6 +159,21 @@ static int vport_make_config(const struct object *object, const struct dfw_vport
 	return TAKE_FD(map);
 }
 
+static int vport_make_state(const struct object *object, const struct dfw_profile *profile)
+{
+	_cleanup_close_ int map = part_make_map(object, find_part("state"), profile);
+	struct dfw_vport_state state = {};
+	int r;
+
+	if (map < 0)
+		return map;
+	size_queues(&state, profile);
+	r = map_put(map, ONLY_KEY, &state);
+	if (r < 0)
+		return r;
+	return TAKE_FD(map);
+}
+
 /* ---- Creating a vport ------------------------------------------------------------------------ */
 
 static const char *part_path(const char *folder, const char *pin, char *path)
@@ -198,22 +207,31 @@ int vport_make_map(const struct object *object, const char *pin,
 		return vport_make_hits(object, part->pin, config->hits_count);
 	if (part->outer == offsetof(struct object, limits))
 		return limit_map_make(object, config);
+	if (part->outer == offsetof(struct object, states))
+		return vport_make_state(object, &config->profile);
 	return part_make_map(object, part, &config->profile);
 }
 
 static int make_parts(const struct object *object, const char *folder,
-		      const struct dfw_vport_config *config)
+		      const struct dfw_vport_config *config, bool is_sized)
 {
+	struct dfw_vport_config sizes = *config;
 	char path[PATH_MAX];
 	int r = directory_remove(folder);
 
+	if (!is_sized)
+		sizes.profile.max_flows = sizes.profile.max_half_open = 0;
 	if (r == 0 &&
 	    (mkdir(folder, 0755) < 0 || mkdir(part_path(folder, UNLISTED, path), 0700) < 0))
 		r = -errno;
 	if (r < 0)
 		return fail_errno(r, "%s", folder);
-	for (size_t i = 0; i < ARRAY_SIZE(parts) && r == 0; i++)
-		r = pin_part(folder, parts[i].pin, vport_make_map(object, parts[i].pin, config));
+	for (size_t i = 0; i < ARRAY_SIZE(parts) && r == 0; i++) {
+		const char *pin = parts[i].pin;
+
+		r = pin_part(folder, pin,
+			     vport_make_map(object, pin, parts[i].banked ? config : &sizes));
+	}
 	/* The datapath does not use this map. */
 	if (r == 0)
 		r = pin_part(
@@ -253,13 +271,14 @@ static struct vport *vport_new(struct vport_spec **spec, const struct dfw_vport_
 
 static int open_state(const struct object *object, struct vport *vport)
 {
+	cleanup_close(&vport->state);
 	vport->state = vport_open_map(object, vport, "state");
 	if (vport->state < 0)
 		return fail_errno(vport->state, "vport %s", vport->spec->name);
 	return 0;
 }
 
-static int make_vport_folder(const struct object *object, const struct vport *vport)
+static int make_vport_folder(const struct object *object, const struct vport *vport, bool is_sized)
 {
 	char path[PATH_MAX], unfinished[PATH_MAX + sizeof("%new")];
 	int r = directory_remove(pin_vport_path(object->instance, vport->spec->name, NULL, path));
@@ -268,7 +287,7 @@ static int make_vport_folder(const struct object *object, const struct vport *vp
 		return fail_errno(r, "%s", path);
 	/* While its maps are created, the folder has a name that no vport can have. */
 	snprintf(unfinished, sizeof(unfinished), "%s%%new", path);
-	r = make_parts(object, unfinished, &vport->config);
+	r = make_parts(object, unfinished, &vport->config, is_sized);
 	if (r == 0 && rename(unfinished, path) < 0)
 		r = fail_errno(-errno, "cannot rename %s to %s", unfinished, path);
 	if (r < 0)
@@ -276,22 +295,14 @@ static int make_vport_folder(const struct object *object, const struct vport *vp
 	return r;
 }
 
-int vport_create(const struct object *object, struct vport_spec **spec, uint32_t slot,
-		 const struct dfw_profile *profile, struct vport **vport)
-{
-	const struct dfw_vport_config config = vport_deny_config(*spec, slot, profile);
-
-	return vport_create_with(object, spec, &config, vport);
-}
-
-int vport_create_with(const struct object *object, struct vport_spec **spec,
-		      const struct dfw_vport_config *config, struct vport **vport)
+static int create(const struct object *object, struct vport_spec **spec,
+		  const struct dfw_vport_config *config, bool is_sized, struct vport **vport)
 {
 	_cleanup_vport_ struct vport *new = vport_new(spec, config);
 	int r = 0;
 
 	new->made_ns = monotonic_ns();
-	r = make_vport_folder(object, new);
+	r = make_vport_folder(object, new, is_sized);
 	if (r == 0)
 		r = open_state(object, new);
 	if (r < 0) {
@@ -300,6 +311,20 @@ int vport_create_with(const struct object *object, struct vport_spec **spec,
 	}
 	*vport = TAKE_PTR(new);
 	return 0;
+}
+
+int vport_create(const struct object *object, struct vport_spec **spec, uint32_t slot,
+		 const struct dfw_profile *profile, struct vport **vport)
+{
+	const struct dfw_vport_config config = vport_deny_config(*spec, slot, profile);
+
+	return create(object, spec, &config, false, vport);
+}
+
+int vport_create_with(const struct object *object, struct vport_spec **spec,
+		      const struct dfw_vport_config *config, struct vport **vport)
+{
+	return create(object, spec, config, true, vport);
 }
 
 /* ---- The list on disk ------------------------------------------------------------------------ */
@@ -366,10 +391,11 @@ int vports_install(const struct object *object, struct vport *const *vports, siz
 	return 0;
 }
 
-/* The three flow maps must be replaced together. New ones are first pinned as NAME%next, in this
- * order. Once the last of those pins exists, the replacement is completed even after a crash. */
-static const char *const table_pins[] = {"flows", "half_open", "more_flows"};
-#define MORE_FLOWS 2
+/* The three flow maps must be replaced together, and with them the state, which has the sizes and
+ * counts of their queues. New ones are first pinned as NAME%next, in this order. Once the last of
+ * those pins exists, the replacement is completed even after a crash. */
+enum table_part { FLOWS, NOTES, QUEUES, STATE, TABLE_PARTS };
+static const char *const table_pins[TABLE_PARTS] = {"flows", "notes", "queues", "state"};
 
 static const char *next_path(const struct object *object, const struct vport *vport, size_t table,
 			     char *path)
@@ -380,28 +406,57 @@ static const char *next_path(const struct object *object, const struct vport *vp
 	return pin_vport_path(object->instance, vport->spec->name, pin, path);
 }
 
-static int install_next_tables(const struct object *object, struct vport *vport)
+/* Queues the installation of the maps that are pinned as NAME%next, if they are complete. */
+static int queue_next_tables(const struct object *object, struct vport *vport,
+			     struct outer_batch *batch)
 {
-	char next[PATH_MAX], path[PATH_MAX];
-	int r = 0;
+	char next[PATH_MAX];
 
-	if (access(next_path(object, vport, MORE_FLOWS, next), F_OK) < 0)
+	if (access(next_path(object, vport, STATE, next), F_OK) < 0)
 		return 0;
 	vport->maps = ++last_maps;
-	for (size_t i = 0; i < ARRAY_SIZE(table_pins) && r == 0; i++) {
-		_cleanup_close_ int map = pin_open(next_path(object, vport, i, next));
+	vport->resizing = true;
+	for (size_t i = 0; i < TABLE_PARTS; i++) {
+		const int map = pin_open(next_path(object, vport, i, next));
 		const int outer = part_outer(object, find_part(table_pins[i]))->fd;
+		int r;
 
 		if (map == -ENOENT)
 			continue;
-		r = map < 0 ? map : map_put(outer, &vport->slot, &map);
-		pin_vport_path(object->instance, vport->spec->name, table_pins[i], path);
-		if (r == 0 && rename(next, path) < 0)
-			r = -errno;
+		r = outer_batch_add(batch, outer, vport->slot, map);
+		if (r < 0)
+			return fail_errno(r, "cannot install %s", next);
 	}
-	if (r < 0)
-		return fail_errno(r, "cannot install %s", next);
 	return 0;
+}
+
+int vport_resize_end(const struct object *object, struct vport *vport)
+{
+	char next[PATH_MAX], path[PATH_MAX];
+
+	if (!vport->resizing)
+		return 0;
+	for (size_t i = 0; i < TABLE_PARTS; i++) {
+		pin_vport_path(object->instance, vport->spec->name, table_pins[i], path);
+		if (rename(next_path(object, vport, i, next), path) < 0 && errno != ENOENT)
+			return fail_errno(-errno, "cannot install %s", next);
+	}
+	vport->resizing = false;
+	return open_state(object, vport);
+}
+
+/* Completes a replacement that a crash or an error has interrupted. */
+static int install_next_tables(const struct object *object, struct vport *vport)
+{
+	_cleanup_outer_batch_ struct outer_batch batch = {};
+	int r = queue_next_tables(object, vport, &batch);
+
+	if (r < 0)
+		return r;
+	r = outer_batch_put(&batch);
+	if (r < 0)
+		return fail_errno(r, "vport %s: cannot install its maps", vport->spec->name);
+	return vport_resize_end(object, vport);
 }
 
 /* ---- Taking over ----------------------------------------------------------------------------- */
@@ -556,37 +611,29 @@ int vport_restore_pins(const struct object *object, const struct vport *vport, u
 	return nr;
 }
 
-static int copy_one_flow(const struct dfw_flow_entry *entry, void *data)
+/* Copies the flows into maps of the profile's sizes. -E2BIG: they do not fit. */
+static int copy_flows(const int *old, const int *new, const struct dfw_profile *profile)
 {
-	struct flow_filler *filler = data;
-	int r = entry->flow.state == DFW_FLOW_DEAD ? 0 : flow_filler_put(filler, entry);
+	const struct flow_maps from = {old[FLOWS], old[NOTES], old[QUEUES]};
+	const struct flow_maps to = {new[FLOWS], new[NOTES], new[QUEUES]};
+	struct dfw_vport_state state;
+	int r = map_get(old[STATE], ONLY_KEY, &state);
 
-	/* A half-open flow that finds its bucket full is discarded; the datapath evicts such flows,
-	 * too. */
-	if (r == -E2BIG && filler->size.overflow.first == DFW_OVERFLOW_HALF_OPEN)
-		return 0;
-	return r;
-}
-
-/* Copies the flows of a table into maps of other sizes. -E2BIG: they do not fit. */
-static int copy_flows(const struct object *object, const int *old, const int *new, size_t table)
-{
-	_cleanup_(flow_filler_end) struct flow_filler filler = {};
-	int r = flow_filler_begin(&filler, new[table], object->secret_words.flows);
-
-	if (r == 0)
-		r = flow_table_each(old[table], old[MORE_FLOWS], copy_one_flow, &filler);
 	if (r < 0)
 		return r;
-	return flow_filler_write(&filler, new[MORE_FLOWS]);
+	if (state.queues[DFW_KIND_LIVE].count > (int64_t)profile->max_flows)
+		return -E2BIG;
+	size_queues(&state, profile);
+	r = flow_maps_copy(&from, &to, &state);
+	if (r < 0)
+		return r;
+	return map_put(new[STATE], ONLY_KEY, &state);
 }
 
-/* A flow's place depends on the size of its table, and both tables share `more_flows`. So all three
- * maps are replaced. */
 static int resize_flows(const struct object *object, struct vport *vport,
-			const struct dfw_profile *profile)
+			const struct dfw_profile *profile, struct outer_batch *batch)
 {
-	int old[] = {-1, -1, -1}, new[] = {-1, -1, -1}, r = 0;
+	int old[] = {-1, -1, -1, -1}, new[] = {-1, -1, -1, -1}, r = 0;
 	char path[PATH_MAX];
 
 	for (size_t i = 0; i < ARRAY_SIZE(table_pins) && r == 0; i++) {
@@ -597,8 +644,8 @@ static int resize_flows(const struct object *object, struct vport *vport,
 			new[i] = part_make_map(object, find_part(table_pins[i]), profile);
 		r = new[i] < 0 ? new[i] : 0;
 	}
-	for (size_t i = 0; i < MORE_FLOWS && r == 0; i++)
-		r = copy_flows(object, old, new, i);
+	if (r == 0)
+		r = copy_flows(old, new, profile);
 	for (size_t i = 0; i < ARRAY_SIZE(table_pins); i++) {
 		if (r == 0)
 			r = pin_replace(new[i], next_path(object, vport, i, path));
@@ -607,7 +654,7 @@ static int resize_flows(const struct object *object, struct vport *vport,
 	}
 	if (r < 0)
 		return r;
-	return install_next_tables(object, vport);
+	return queue_next_tables(object, vport, batch);
 }
 
 /* Fragments are not copied: they live for seconds, and their map evicts the oldest anyway. */
@@ -639,43 +686,38 @@ static int check_size(const struct object *object, const struct vport *vport, co
 		      const struct dfw_profile *profile)
 {
 	_cleanup_close_ int map = vport_open_map(object, vport, pin);
-	const struct part *part = find_part(pin);
-	uint32_t wanted = part_entries(part, profile), overflow = 0;
-	struct flow_table_size size = {};
+	const uint32_t wanted = part_entries(find_part(pin), profile);
 	struct bpf_map_info info;
 	int r = map < 0 ? map : map_info(map, &info);
 
-	if (r == 0 && part_is_table(part)) {
-		overflow = part_table_size(part, profile).overflow.pages;
-		r = flow_table_read_size(map, &size);
-	}
 	if (r < 0)
 		return fail_errno(r, "vport %s: %s", vport->spec->name, pin);
-	if (info.max_entries == wanted && size.overflow.pages == overflow)
+	if (info.max_entries == wanted)
 		return MAP_SIZE_FITS;
 	if (!vport_has_device(vport) || !(vport->config.flags & DFW_VPORT_READY))
 		return MAP_SIZE_RESIZABLE;
 	log_notice(
 		"vport %s: its %s map keeps its %u entries (the profile says %u) while the device "
 		"is there: flows that change while they are copied would be lost",
-		vport->spec->name, pin, info.max_entries + size.overflow.pages, wanted + overflow);
+		vport->spec->name, pin, info.max_entries, wanted);
 	return MAP_SIZE_IN_USE;
 }
 
-static const struct {
-	const char *pins[3]; /* maps that are resized together */
-	int (*resize)(const struct object *object, struct vport *vport,
-		      const struct dfw_profile *profile);
-} sized[] = {
-	{{"flows", "half_open", "more_flows"}, resize_flows},
-	{{"fragments"}, resize_fragments},
-};
+/* Compares the three flow maps with the profile. The results are those of check_size(). */
+static int check_flow_sizes(const struct object *object, const struct vport *vport,
+			    const struct dfw_profile *profile)
+{
+	int r = MAP_SIZE_FITS;
+
+	for (size_t i = FLOWS; i <= QUEUES && r == MAP_SIZE_FITS; i++)
+		r = check_size(object, vport, table_pins[i], profile);
+	return r;
+}
 
 int vport_resize(const struct object *object, struct vport *vport,
-		 const struct dfw_profile *profile)
+		 const struct dfw_profile *profile, struct outer_batch *batch)
 {
-	bool fits = true;
-	int r;
+	int flows, fragments, r;
 
 	if (vport->sized && memcmp(profile, &vport->config.profile, sizeof(*profile)) == 0)
 		return 0;
@@ -683,27 +725,22 @@ int vport_resize(const struct object *object, struct vport *vport,
 	r = install_next_tables(object, vport);
 	if (r < 0)
 		return r;
-	for (size_t i = 0; i < ARRAY_SIZE(sized); i++) {
-		r = MAP_SIZE_FITS;
-		for (size_t k = 0; k < ARRAY_SIZE(sized[i].pins) && sized[i].pins[k]; k++) {
-			r = check_size(object, vport, sized[i].pins[k], profile);
-			if (r != MAP_SIZE_FITS) {
-				fits = false;
-				break;
-			}
-		}
-		if (r == MAP_SIZE_RESIZABLE)
-			r = sized[i].resize(object, vport, profile);
-		if (r == -E2BIG || r == -ENOSPC) {
-			log_notice("vport %s: its %s map keeps its size: more flows than the "
-				   "profile allows are in use",
-				   vport->spec->name, sized[i].pins[0]);
-			continue;
-		}
-		if (r < 0)
-			return fail_errno(r, "vport %s: cannot resize its %s map",
-					  vport->spec->name, sized[i].pins[0]);
-	}
-	vport->sized = fits;
+	flows = check_flow_sizes(object, vport, profile);
+	if (flows < 0)
+		return flows;
+	fragments = check_size(object, vport, "fragments", profile);
+	if (fragments < 0)
+		return fragments;
+	if (fragments == MAP_SIZE_RESIZABLE)
+		r = resize_fragments(object, vport, profile);
+	if (r == 0 && flows == MAP_SIZE_RESIZABLE)
+		r = resize_flows(object, vport, profile, batch);
+	if (r == -E2BIG)
+		log_notice("vport %s: its flows map keeps its size: more flows than the profile "
+			   "allows are in use",
+			   vport->spec->name);
+	else if (r < 0)
+		return fail_errno(r, "vport %s: cannot resize its maps", vport->spec->name);
+	vport->sized = flows == MAP_SIZE_FITS && fragments == MAP_SIZE_FITS;
 	return 0;
 }

@@ -9,6 +9,7 @@
 #include <dfw/ruleset.h>
 
 #include "object.h"
+#include "outer_batch.h"
 #include "libdfw/model/vports/vport.h"
 #include "util.h"
 
@@ -75,6 +76,7 @@ struct vport {
 	bool listed;
 	bool installed;			/* its maps are in the outer maps */
 	bool sized;			/* its maps have the sizes that its profile gives them */
+	bool resizing;			/* new flow maps wait for vport_resize_end() */
 	bool limits_swept;		/* its map `limits` has no entry of a former rule */
 	struct dfw_vport_config config; /* the configuration that the datapath uses now */
 	/* the rule of each of the config.hits_count counters in the `hits` map */
@@ -84,6 +86,10 @@ struct vport {
 	/* Creation time, CLOCK_MONOTONIC; 0: a previous dfwd created it. Anything older in its slot
 	 * belongs to another vport. */
 	uint64_t made_ns;
+	/* A hash of its packet and flow counts and of its timeouts at the last sweep. While that
+	 * stays the same, no flow expires before `expires_ns` (CLOCK_MONOTONIC; 0: not known). */
+	uint64_t activity;
+	uint64_t expires_ns;
 	uint64_t arrived_ns; /* when a migration has brought it here; or 0 */
 	/* without a device, its VM counts as stopped from this time; 0: the vport is new */
 	uint64_t vm_stopped_ns;
@@ -122,12 +128,14 @@ static inline void vport_cleanup(struct vport **vport)
 	vport_free(*vport);
 }
 
-/* Creates the maps of a new vport, sized by the profile, and pins them in a new bpffs directory.
- * The vport denies everything, and is marked as not yet saved in state.db. Takes ownership of the
- * spec on success. Errors are logged. */
+/* Creates the maps of a new vport, and pins them in a new bpffs directory. The vport denies
+ * everything, and is marked as not yet saved in state.db. Its flow maps have the least size until
+ * vport_resize(): thousands of vports with the default sizes could exhaust the host's memory before
+ * the policy is read. Takes ownership of the spec on success. Errors are logged. */
 int vport_create(const struct object *object, struct vport_spec **spec, uint32_t slot,
 		 const struct dfw_profile *profile, struct vport **vport);
-/* vport_create() in two steps, for a caller that adds to the config in between. */
+/* vport_create() in two steps, for a caller that knows the vport's profile, and adds to the config
+ * in between. The flow maps get the profile's sizes at once. */
 struct dfw_vport_config vport_deny_config(const struct vport_spec *spec, uint32_t slot,
 					  const struct dfw_profile *profile);
 int vport_create_with(const struct object *object, struct vport_spec **spec,
@@ -158,9 +166,13 @@ int vport_destroy(const struct object *object, const char *name, uint32_t slot);
 
 /* Resizes the vport's maps as the profile says, and keeps the flows. This is safe only while the
  * vport is detached or denies everything: flows that change during the copy would be lost or
- * outdated. In any other state, it logs a notice and changes nothing. */
+ * outdated. In any other state, it logs a notice and changes nothing.
+ *
+ * New flow maps are only queued in `batch`, so that many vports share one grace period. Once that
+ * is written, call vport_resize_end(). After an error, the next vport_resize() completes both. */
 int vport_resize(const struct object *object, struct vport *vport,
-		 const struct dfw_profile *profile);
+		 const struct dfw_profile *profile, struct outer_batch *batch);
+int vport_resize_end(const struct object *object, struct vport *vport);
 
 /* A vport's maps `config` and `hits` are double-buffered. Points their bpffs pins to the copies in
  * the half `bank`. */

@@ -565,18 +565,26 @@ static void take_specs(struct revision *revision)
 
 static int resize_vports(struct revision *revision)
 {
+	const struct object *object = revision->realised->object;
+	_cleanup_outer_batch_ struct outer_batch batch = {};
+	int r;
+
 	for (size_t i = 0; i < revision->wanted.nr; i++) {
 		struct vport *vport = revision->wanted.list[i].vport;
 		const uint32_t maps = vport->maps;
-		int r = vport_resize(revision->realised->object, vport,
-				     revision_profile(revision, i));
 
+		r = vport_resize(object, vport, revision_profile(revision, i), &batch);
 		if (revision->keeps_vports && vport->maps != maps)
 			slot_set_put(&revision->realised->vports->news.unsent, vport->slot, true);
 		if (r < 0)
 			return r;
 	}
-	return 0;
+	r = outer_batch_put(&batch);
+	if (r < 0)
+		return fail_errno(r, "cannot install the resized maps of vports");
+	for (size_t i = 0; i < revision->wanted.nr && r == 0; i++)
+		r = vport_resize_end(object, revision->wanted.list[i].vport);
+	return r;
 }
 
 /* Frees the installed tables. If that fails too, the next revision frees them. */

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Serves dfwd's part of `dfwctl status` and `doctor`: its state, its problems, and differences
  * between the kernel's tables and the policy (drift). */
+#include "libdfw/pins/flow_table.h"
 #include "libdfw/status/problems.h"
 #include "clock.h"
 #include "dfwd.h"
@@ -33,7 +34,7 @@ static void count_vports(const struct vports *vports, struct dfwd_status *status
 		if (vport_has_device(vports->list[i]))
 			status->attached++;
 		if (map_get(vports->list[i]->state, ONLY_KEY, &state) == 0)
-			status->flows += state.flows;
+			status->flows += (int64_t)confirmed_count(&state);
 	}
 }
 

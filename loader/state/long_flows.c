@@ -6,6 +6,7 @@
 
 #include "events.h"
 #include "libdfw/pins/flow_table.h"
+#include "loader/kernel/maps.h"
 #include "log.h"
 #include "vports.h"
 #include "clock.h"
@@ -25,8 +26,7 @@ static void leave_vport(void)
 {
 	if (!scan.walks)
 		return;
-	cleanup_close(&scan.walk.maps[0]);
-	cleanup_close(&scan.walk.maps[1]);
+	cleanup_close(&scan.walk.map);
 	flow_walk_end(&scan.walk);
 	scan.walks = false;
 }
@@ -37,17 +37,14 @@ void long_flows_close(void)
 	scan.slot = DFW_MAX_VPORTS;
 }
 
-/* Opens its own descriptors, since the vport may be removed during the walk. */
+/* Opens its own descriptor, since the vport may be removed during the walk. */
 static int enter_vport(const struct object *object, const struct vport *vport)
 {
-	int table = vport_open_map(object, vport, "flows");
-	int more = vport_open_map(object, vport, "more_flows");
-	int r = table < 0 ? table : flow_walk_begin(&scan.walk, table, more);
+	int map = vport_open_map(object, vport, "flows");
+	int r = map < 0 ? map : flow_walk_begin(&scan.walk, map);
 
-	if (r < 0) {
-		cleanup_close(&table);
-		cleanup_close(&more);
-	}
+	if (r < 0)
+		cleanup_close(&map);
 	scan.walks = r == 0;
 	scan.made_ns = vport->made_ns;
 	return r;
@@ -87,12 +84,21 @@ static void tell_part(struct events *events)
 		(int32_t)(events->instance->config.flow_interval * (SECOND_NS / DFW_NS_PER_CS));
 
 	for (uint32_t i = 0; i < scan.walk.nr; i++) {
-		const struct dfw_flow_entry *entry = scan.walk.entries[i];
+		const struct dfw_flow_entry *entry = &scan.walk.entries[i];
 
 		if ((int32_t)(begin_cs - entry->flow.created_cs) >= interval_cs &&
-		    entry->flow.state != DFW_FLOW_DEAD)
+		    !dfw_flow_is_half_open(&entry->flow))
 			report_long_flow(events, entry);
 	}
+}
+
+static bool has_confirmed_flows(const struct vport *vport)
+{
+	struct dfw_vport_state state;
+
+	if (!vport)
+		return false;
+	return map_get(vport->state, ONLY_KEY, &state) < 0 || confirmed_count(&state);
 }
 
 /* Finds the next vport whose flows are to be reported. Returns false at the end of the round. */
@@ -104,7 +110,8 @@ static bool find_walked_vport(const struct vports *vports)
 		if (!vport || vport->made_ns != scan.made_ns)
 			leave_vport();
 	}
-	while (scan.slot < DFW_MAX_VPORTS && !scan.walks && !vports->slots[scan.slot])
+	while (scan.slot < DFW_MAX_VPORTS && !scan.walks &&
+	       !has_confirmed_flows(vports->slots[scan.slot]))
 		scan.slot++;
 	return scan.slot < DFW_MAX_VPORTS;
 }

@@ -1211,13 +1211,18 @@ static int lint_policy(void *data)
 	lint_unaddressed(linter);
 	lint_resolvers(linter);
 	lint_tenant_values(linter);
-	for (size_t i = 0; i < policy->profiles.nr; i++)
+	for (size_t i = 0; i < policy->profiles.nr; i++) {
+		const struct profile *profile = policy->profiles.items[i];
+
 		if (linter->mute[i])
-			add_finding(linter, LINT_DNS, &policy->profiles.items[i]->place,
-				    policy->profiles.items[i]->name,
+			add_finding(linter, LINT_DNS, &profile->place, profile->name,
 				    "guard-dns refuses every query of %s: none of its rules allows "
 				    "a name",
 				    linter->mute[i]);
+		if (profile->has_obsolete)
+			add_finding(linter, LINT_REDUNDANT, &profile->place, profile->name,
+				    OBSOLETE_LIMIT " has no effect: max-flows sizes the table");
+	}
 	for (size_t i = 0; i < policy->nr_rules; i++)
 		tell_linted_rule(linter, &linter->records[i]);
 	tell_evasion(linter, &linter->records[policy->nr_rules], &policy->defaults[DFW_OUT].place,

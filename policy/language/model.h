@@ -412,12 +412,14 @@ struct default_rule {
 #define PROFILE_LIMITS(X)                                                                    \
 	X(max_flows, "max-flows", DFW_DEFAULT_MAX_FLOWS, 1, 1U << 26)                        \
 	X(max_half_open, "max-half-open", DFW_DEFAULT_MAX_HALF_OPEN, 1, 1U << 26)            \
-	X(flow_table, "flow-table", DFW_DEFAULT_FLOW_TABLE, 1, 1U << 26)                     \
 	X(new_per_second, "new-per-second", 0, 0, 1000000000)                                \
 	X(reject_per_second, "reject-per-second", DFW_DEFAULT_REJECT_PER_SECOND, 0, 1000000) \
 	X(max_fragments, "max-fragments", DFW_DEFAULT_MAX_FRAGMENTS, 1, 1U << 20)            \
 	X(max_learned, "max-learned", DFW_DEFAULT_MAX_LEARNED, 0, 1U << 16)                  \
 	X(learned_seconds, "learned-seconds", DFW_DEFAULT_LEARNED_SECONDS, 0, 1U << 26)
+
+/* A limit of release 0.5, which is accepted and ignored. */
+#define OBSOLETE_LIMIT "flow-table"
 
 enum profile_limit {
 #define PROFILE_LIMIT_ENUM(field, name, initial, lowest, highest) PROFILE_LIMIT_##field,
@@ -434,6 +436,7 @@ struct profile {
 	uint32_t flags_given;
 	uint32_t limits[PROFILE_NR_LIMITS];
 	uint32_t limits_given; /* a bit for each limit that the profile sets */
+	bool has_obsolete;     /* it sets OBSOLETE_LIMIT */
 	bool ethertypes_given;
 	/* the non-IP EtherTypes that may pass; a 0 ends the list */
 	uint16_t ethertypes[DFW_PROFILE_ETHERTYPES];

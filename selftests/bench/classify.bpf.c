@@ -37,10 +37,10 @@ static __always_inline struct packet *take_header(__u32 index, __u32 *own)
 	p->key.local = header->local;
 	p->key.remote = header->remote;
 	p->key.protocol = header->protocol;
-	p->source_port = header->source_port;
-	p->destination_port = header->destination_port;
-	p->icmp_type = header->icmp_type;
-	p->icmp_code = header->icmp_code;
+	p->headers.source_port = header->source_port;
+	p->headers.destination_port = header->destination_port;
+	p->headers.icmp_type = header->icmp_type;
+	p->headers.icmp_code = header->icmp_code;
 	*own = header->own;
 	return p;
 }

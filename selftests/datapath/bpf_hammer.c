@@ -1,20 +1,17 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * Tests the flow tables (bpf/track/table.h) under real concurrency. A thread on each CPU sends
+ * Tests a vport's flows and eviction queues under real concurrency. A thread on each CPU sends
  * packets of a few flows through the datapath by BPF_PROG_RUN, while another thread sweeps and
- * kills. Then the tables are checked. They are so small that flows are evicted and become strays.
+ * kills. Then the maps are checked. Their limits are so low that flows are evicted all the time.
  *
  * Usage: hammer [OBJECT [SECONDS]]
  */
 #include <errno.h>
 #include <pthread.h>
 #include <sched.h>
-#include <sys/mman.h>
 #include <time.h>
 
 #include <linux/pkt_cls.h>
-
-#include <dfw/flow_hash.h>
 
 #include "check.h"
 #include "kernel_datapath.h"
@@ -22,27 +19,29 @@
 #include "policy_files.h"
 #include "random.h"
 #include "selftests/support/native_bpf/frames.h"
-#include "selftests/support/native_bpf/table_twin.h"
+#include "selftests/support/native_bpf/table_census.h"
 
 #define VM_MAC	    {0x02, 0, 0, 0, 0, 0x02}
 #define NR_FLOWS    96
 #define MANY_FLOWS  1200
-#define CROWD	    9
+#define CROWD	    14
 #define MAX_THREADS 16
+#define ROUNDS	    20
 
-/* RESTLESS: flows come and go. CROWDED: half-open flows evict each other from one bucket. STEADY:
- * flows stay, and so do their counters. */
-enum { VPORT_RESTLESS, VPORT_CROWDED, VPORT_STEADY, VPORT_GROWING, NR_VPORTS };
+/* RESTLESS: flows come and go. CROWDED: half-open flows evict each other. STEADY: flows stay, and
+ * so do their counters. FULL: many flows compete for max-flows. REUSED: TCP connections follow each
+ * other on the same ports. */
+enum { VPORT_RESTLESS, VPORT_CROWDED, VPORT_STEADY, VPORT_FULL, VPORT_REUSED, NR_VPORTS };
 
 static const struct side vm = {VM_MAC, {10, 0, 0, 2}, {0xfd, 0, [15] = 2}};
 static const struct side peer = {{0x02, 0, 0, 0, 0, 0x01}, {10, 1, 0, 1}, {0xfd, 1, [15] = 1}};
 
 static const char policy_text[] =
-	"profile restless {\n max-flows 60\n flow-table 24\n max-half-open 24\n"
+	"profile restless {\n max-flows 60\n max-half-open 24\n"
 	" timeout udp-new 20ms\n timeout udp-replied 40ms\n timeout udp-stream 40ms\n}\n"
-	"profile crowded {\n max-half-open 24\n}\n"
-	"profile steady {\n max-flows 60\n flow-table 24\n max-half-open 24\n}\n"
-	"profile growing {\n max-flows 900\n flow-table 24\n max-half-open 400\n"
+	"profile crowded {\n max-half-open 8\n}\n"
+	"profile steady {\n max-flows 60\n max-half-open 24\n}\n"
+	"profile full {\n max-flows 900\n max-half-open 400\n"
 	" timeout udp-new 20ms\n timeout udp-replied 200ms\n timeout udp-stream 200ms\n}\n"
 	"any: allow\n";
 
@@ -53,10 +52,10 @@ struct hammerer {
 	pthread_t thread;
 	uint64_t random;
 	uint64_t passed;
-	const uint32_t *flows;
 	uint32_t nr_flows;
 	int cpu;
 	bool answers; /* the VM is answered */
+	bool tcp;
 	bool failed;
 };
 
@@ -76,10 +75,32 @@ static struct frame packet(bool out, uint32_t flow)
 	return f;
 }
 
-static struct dfw_flow_key key_of(uint32_t flow)
+/* Returns a random segment of one of two connections that the VM opens on the flow's ports. */
+static struct frame segment(bool out, uint32_t flow, uint64_t *random)
+{
+	const uint32_t client = 1000000 * draw_below(random, 2), server = client + 500000;
+	const uint8_t flags[] = {out ? TH_SYN : TH_SYN | TH_ACK, TH_ACK, TH_RST | TH_ACK};
+	const uint16_t local = 5000, remote = (uint16_t)(6000 + flow);
+	struct frame f = frame_ip(out ? &vm : &peer, out ? &peer : &vm, flow & 1, 6);
+	struct tcp_fields tcp = {.source = out ? local : remote,
+				 .destination = out ? remote : local,
+				 .seq = out ? client : server,
+				 .flags = flags[draw_below(random, 5) % 3],
+				 .window = 1000};
+
+	if (!(tcp.flags & TH_SYN))
+		tcp.seq++;
+	if (tcp.flags & TH_ACK)
+		tcp.ack = (out ? server : client) + 1;
+	frame_tcp(&f, &tcp);
+	frame_done(&f);
+	return f;
+}
+
+static struct dfw_flow_key key_of(uint32_t flow, uint8_t protocol)
 {
 	struct dfw_flow_key key = {
-		.local_port = 5000, .remote_port = (uint16_t)(6000 + flow), .protocol = 17};
+		.local_port = 5000, .remote_port = (uint16_t)(6000 + flow), .protocol = protocol};
 
 	if (flow & 1) {
 		memcpy(key.local.bytes, vm.ip6, 16);
@@ -93,24 +114,6 @@ static struct dfw_flow_key key_of(uint32_t flow)
 	return key;
 }
 
-static const __u64 secret[DFW_HASH_WORDS] = {1, 2, 3, 4, 5}; /* as in bpf/track/table.h */
-
-/* `crowd` holds flows that hash to the first bucket of a table of one page. */
-static uint32_t everyone[MANY_FLOWS], crowd[CROWD];
-
-static void choose_flows(void)
-{
-	for (uint32_t i = 0; i < MANY_FLOWS; i++)
-		everyone[i] = i;
-	for (uint32_t i = 0, nr = 0; nr < CROWD; i++) {
-		struct dfw_flow_key key = key_of(i);
-
-		must(i < 1000, "flows of one bucket");
-		if (dfw_flow_bucket_index(dfw_flow_hash(secret, &key), 1) == 0)
-			crowd[nr++] = i;
-	}
-}
-
 static void *hammer(void *data)
 {
 	struct hammerer *self = data;
@@ -121,11 +124,12 @@ static void *hammer(void *data)
 	pthread_setaffinity_np(pthread_self(), sizeof(cpus), &cpus);
 	while (!over) {
 		bool out = !self->answers || draw_below(&self->random, 2);
-		struct frame f =
-			packet(out, self->flows[draw_below(&self->random, self->nr_flows)]);
+		const uint32_t flow = draw_below(&self->random, self->nr_flows);
+		const uint32_t most = self->answers && !self->tcp ? 40 : 3;
+		struct frame f = self->tcp ? segment(out, flow, &self->random) : packet(out, flow);
 		LIBBPF_OPTS(bpf_test_run_opts, options, .data_in = f.bytes,
 			    .data_size_in = (uint32_t)f.len,
-			    .repeat = 1 + (int)draw_below(&self->random, self->answers ? 40 : 3));
+			    .repeat = 1 + (int)draw_below(&self->random, most));
 
 		if (bpf_prog_test_run_opts(program[out ? DFW_OUT : DFW_IN], &options) < 0) {
 			self->failed = true;
@@ -150,78 +154,6 @@ static int run_sweep(uint32_t vport, uint32_t op, struct dfw_flow_key key)
 	return r < 0 ? r : (int)options.retval;
 }
 
-static int inner_of(const char *outer, uint32_t vport)
-{
-	uint32_t id;
-	int fd;
-
-	must(bpf_map_lookup_elem(fd_of(outer), &vport, &id) == 0, outer);
-	fd = bpf_map_get_fd_by_id(id);
-	must(fd >= 0, outer);
-	return fd;
-}
-
-static uint64_t length_of(const volatile struct dfw_flow_key *key)
-{
-	uint64_t flow = key->remote_port - 6000u;
-
-	return (flow & 1 ? 48 : 28) + flow;
-}
-
-/* Returns true if the entry has counted packets of another flow's length. An entry that changes
- * meanwhile is ignored: its writer either still holds the lock, or has changed a counter by the
- * second read. */
-static bool is_mixed(const volatile struct dfw_flow_entry *entry)
-{
-	uint64_t packets = entry->flow.legs[0].packets, bytes = entry->flow.legs[0].bytes;
-	uint64_t length = length_of(&entry->key);
-
-	return bytes != packets * length && !entry->flow.lock &&
-	       packets == entry->flow.legs[0].packets && bytes == entry->flow.legs[0].bytes;
-}
-
-#define LOOK_NS 50000
-
-static uint64_t now_ns(void)
-{
-	struct timespec now;
-
-	clock_gettime(CLOCK_MONOTONIC, &now);
-	return (uint64_t)now.tv_sec * 1000000000 + (uint64_t)now.tv_nsec;
-}
-
-/* Checks the first bucket while it is hammered. Its tags change with each insertion or eviction,
- * and may repeat after 256 of them. So entries read between two equal reads of the tags, close
- * together in time, are a consistent snapshot. */
-static unsigned int wrongs(const volatile struct dfw_flow_page *page)
-{
-	const volatile struct dfw_flow_entry *entries = page->entries[0];
-	uint64_t begin_ns = now_ns(), tags = page->tags[0];
-	unsigned int found = 0;
-
-	for (uint32_t a = 0; a < DFW_BUCKET_ENTRIES; a++) {
-		if (!(tags >> (8 * a) & 0xff))
-			continue;
-		found += is_mixed(&entries[a]);
-		for (uint32_t b = 0; b < a; b++)
-			found += tags >> (8 * b) & 0xff &&
-				 entries[a].key.remote_port == entries[b].key.remote_port &&
-				 entries[a].flow.state != DFW_FLOW_DEAD &&
-				 entries[b].flow.state != DFW_FLOW_DEAD;
-	}
-	__sync_synchronize();
-	return page->tags[0] == tags && now_ns() - begin_ns < LOOK_NS ? found : 0;
-}
-
-static const struct dfw_flow_page *map_page(int fd)
-{
-	void *at = mmap(NULL, sizeof(struct dfw_flow_page), PROT_READ, MAP_SHARED, fd, 0);
-
-	must(at != MAP_FAILED, "mmap");
-	close(fd);
-	return at;
-}
-
 static bool have_begun(const volatile struct hammerer *hammerers, int nr)
 {
 	for (int i = 0; i < nr; i++)
@@ -230,17 +162,15 @@ static bool have_begun(const volatile struct hammerer *hammerers, int nr)
 	return true;
 }
 
-/* Sends packets of `flows` from every CPU for a while, and sweeps the restless vport. */
-static bool hammer_for(double seconds, uint32_t vport, const uint32_t *flows, uint32_t nr_flows,
-		       bool answers)
+/* Sends packets of some flows from every CPU for a while, and meanwhile sweeps and kills. */
+static bool hammer_for(double seconds, uint32_t vport, uint32_t nr_flows)
 {
 	struct hammerer hammerers[MAX_THREADS] = {};
 	uint32_t ifindex = LOOPBACK;
 	int nr = nr_cpus < MAX_THREADS ? nr_cpus : MAX_THREADS;
-	const struct dfw_flow_page *page = map_page(inner_of("half_open", vport));
+	const bool tcp = vport == VPORT_REUSED;
 	struct timespec pause = {.tv_nsec = 2000000};
 	uint64_t random = 7;
-	unsigned int wrong = 0;
 	bool failed = false;
 
 	must(bpf_map_update_elem(fd_of("port_slots"), &ifindex, &vport, BPF_ANY) == 0,
@@ -249,20 +179,19 @@ static bool hammer_for(double seconds, uint32_t vport, const uint32_t *flows, ui
 	for (int i = 0; i < nr; i++) {
 		hammerers[i] = (struct hammerer){.random = 77 + (uint64_t)i,
 						 .cpu = i,
-						 .flows = flows,
 						 .nr_flows = nr_flows,
-						 .answers = answers};
+						 .answers = vport != VPORT_CROWDED,
+						 .tcp = tcp};
 		must(pthread_create(&hammerers[i].thread, NULL, hammer, &hammerers[i]) == 0,
 		     "a thread");
 	}
 	/* On a busy machine a thread may start late. */
 	for (int i = 0; i < (int)(seconds * 500) || !have_begun(hammerers, nr); i++) {
-		for (int look = 0; look < 20000 && vport == VPORT_CROWDED; look++)
-			wrong += wrongs(page);
 		nanosleep(&pause, NULL);
-		if (vport == VPORT_RESTLESS || vport == VPORT_GROWING) {
+		if (vport != VPORT_CROWDED && vport != VPORT_STEADY) {
 			uint32_t op = i % 7 == 0 ? DFW_SWEEP_EXPIRED : DFW_SWEEP_KILL;
-			int r = run_sweep(vport, op, key_of(flows[draw_below(&random, nr_flows)]));
+			const uint32_t flow = draw_below(&random, nr_flows);
+			int r = run_sweep(vport, op, key_of(flow, tcp ? 6 : 17));
 
 			failed |= r < 0 && r != -EBUSY;
 			ended[op] += r > 0 ? (unsigned int)r : 0;
@@ -273,10 +202,6 @@ static bool hammer_for(double seconds, uint32_t vport, const uint32_t *flows, ui
 		pthread_join(hammerers[i].thread, NULL);
 		failed |= hammerers[i].failed || !hammerers[i].passed;
 	}
-	munmap((void *)page, sizeof(*page));
-	if (!CHECK(wrong == 0))
-		printf("# %u times a flow was there twice, or had counted another's packet\n",
-		       wrong);
 	return !failed;
 }
 
@@ -300,86 +225,62 @@ static bool begin_flows(uint32_t vport, uint32_t nr_flows)
 
 /* ---- The checker ----------------------------------------------------------------------------- */
 
-struct found {
-	struct dfw_flow_key key;
-	bool half_open;
-};
-
 static struct {
-	struct found flows[4096];
 	size_t nr;
+	size_t nr_lost; /* flows that have lost their cell */
 	uint64_t packets;
-	size_t over;		  /* confirmed flows that are over */
-	size_t overflow_pages[2]; /* confirmed, half-open */
 } seen;
 
-static void note(const struct dfw_flow_entry *entry, bool half_open)
+/* Has the UDP flow counted only packets of its own length? */
+static bool has_own_packets(const struct dfw_flow_key *key, const struct dfw_flow *flow)
 {
-	/* A vacant entry has no flow. table_check() covers its lock, its tag and its key. */
-	if (!half_open && entry->flow.state == DFW_FLOW_DEAD && entry->flow.orig_scale == 0xff)
-		return;
-	CHECK(entry->flow.lock == 0 && entry->flow.state != DFW_FLOW_DEAD);
+	const uint64_t number = key->remote_port - 6000u;
+	const uint64_t length = (number & 1 ? 48 : 28) + number;
+
 	for (int leg = 0; leg < DFW_LEGS; leg++)
-		CHECK(entry->flow.legs[leg].bytes ==
-		      entry->flow.legs[leg].packets * length_of(&entry->key));
-	for (size_t i = 0; i < seen.nr; i++)
-		if (!CHECK(memcmp(&seen.flows[i].key, &entry->key, sizeof(entry->key)) != 0))
-			printf("# port %u is there twice, half-open %d and %d\n",
-			       entry->key.remote_port, seen.flows[i].half_open, half_open);
-	seen.flows[seen.nr].half_open = half_open;
-	seen.flows[seen.nr++].key = entry->key;
-	seen.packets += entry->flow.legs[0].packets + entry->flow.legs[1].packets;
-	seen.over += !half_open && entry->flow.flags & DFW_FLOW_OVER;
+		if (flow->legs[leg].bytes != flow->legs[leg].packets * length)
+			return false;
+	return true;
 }
 
-static bool read_page(bool overflow, uint32_t key, struct dfw_flow_page *page, void *maps)
+static bool read_page(uint32_t number, struct dfw_queue_page *page, void *fd)
 {
-	return bpf_map_lookup_elem(((int *)maps)[overflow], &key, page) == 0;
-}
-
-static int note_each(const struct dfw_flow_entry *entry, void *half_open)
-{
-	note(entry, *(bool *)half_open);
-	return 0;
-}
-
-static void check_table(uint32_t vport, const char *name, bool half_open)
-{
-	int maps[] = {inner_of(name, vport), inner_of("more_flows", vport)};
-	struct flow_table_size size;
-
-	must(flow_table_read_size(maps[0], &size) == 0, name);
-	seen.overflow_pages[half_open] = table_check(size, secret, read_page, maps);
-	CHECK(flow_table_each(maps[0], maps[1], note_each, &half_open) == 0);
-	close(maps[0]);
-	close(maps[1]);
+	return bpf_map_lookup_elem(*(int *)fd, &number, page) == 0;
 }
 
 /* Checks all flows of a vport. Returns how many are confirmed. */
-static size_t check_tables(uint32_t vport)
+static int64_t check_tables(uint32_t vport)
 {
-	struct dfw_vport_state state;
-	uint32_t zero = 0;
-	size_t confirmed;
-	int fd = inner_of("states", vport);
+	_cleanup_close_ int flows = inner_of("flows", vport), queues = inner_of("queues", vport);
+	const struct dfw_vport_state state = state_of(vport);
+	struct table_census census = {.state = &state,
+				      .read_page = read_page,
+				      .data = &queues,
+				      .cells_may_be_lost = true};
+	struct dfw_flow_key key;
+	struct dfw_flow flow;
 
 	memset(&seen, 0, sizeof(seen));
-	check_table(vport, "flows", false);
-	confirmed = seen.nr;
-	check_table(vport, "half_open", true);
-	must(bpf_map_lookup_elem(fd, &zero, &state) == 0, "states");
-	CHECK((size_t)state.flows == confirmed && (size_t)state.over == seen.over);
-	close(fd);
-	return confirmed;
+	for (void *last = NULL; bpf_map_get_next_key(flows, last, &key) == 0; last = &key) {
+		must(bpf_map_lookup_elem(flows, &key, &flow) == 0, "a flow");
+		census_add_flow(&census, &key, &flow);
+		CHECK(key.protocol == 6 || has_own_packets(&key, &flow));
+		seen.nr++;
+		seen.packets += flow.legs[DFW_ORIG].packets + flow.legs[DFW_REPLY].packets;
+	}
+	seen.nr_lost = census.nr_lost;
+	if (!CHECK(!census_fault(&census)))
+		printf("# %s\n", census_fault(&census));
+	return dfw_vport_count(&state, DFW_KIND_LIVE, DFW_KIND_ENDED);
 }
 
-/* Sweeps until the vport has no overflow page, for a minute at most. */
-static bool shrinks(uint32_t vport)
+/* Sweeps until the vport has no flow, for a minute at most. */
+static bool empties(uint32_t vport)
 {
 	for (int i = 0; i < 600; i++) {
-		run_sweep(vport, DFW_SWEEP_EXPIRED, key_of(0));
+		run_sweep(vport, DFW_SWEEP_EXPIRED, key_of(0, 17));
 		check_tables(vport);
-		if (!seen.overflow_pages[0] && !seen.overflow_pages[1])
+		if (!seen.nr)
 			return true;
 		usleep(100000);
 	}
@@ -427,7 +328,8 @@ int main(int argc, char **argv)
 		{.name = "restless", .profile = "restless", .here = true},
 		{.name = "crowded", .profile = "crowded", .here = true},
 		{.name = "steady", .profile = "steady", .here = true},
-		{.name = "growing", .profile = "growing", .here = true},
+		{.name = "full", .profile = "full", .here = true},
+		{.name = "reused", .profile = "crowded", .here = true},
 	};
 	const struct dfw_vport_config config = {
 		.flags = DFW_VPORT_READY, .nr_macs = 1, .macs = {{VM_MAC, {0}}}};
@@ -445,7 +347,6 @@ int main(int argc, char **argv)
 		policy_errors_print(&errors, stderr);
 		return EXIT_FAILURE;
 	}
-	choose_flows();
 	/* All CPUs count hits in one part, as some do on a host with many. */
 	installer_shared_parts = 1;
 	load_object(argc > 1 ? argv[1] : NULL);
@@ -454,10 +355,12 @@ int main(int argc, char **argv)
 		load_vport(compiled, vport, config);
 	flip(2);
 
-	TEST("flows that start, end and are evicted on all CPUs are stored once, and found")
+	TEST("flows that start, end and are evicted on all CPUs keep counts and queues right")
 	{
-		CHECK(hammer_for(seconds, VPORT_RESTLESS, everyone, NR_FLOWS, true));
-		check_tables(VPORT_RESTLESS);
+		for (int round = 0; round < ROUNDS; round++) {
+			CHECK(hammer_for(seconds / ROUNDS, VPORT_RESTLESS, NR_FLOWS));
+			check_tables(VPORT_RESTLESS);
+		}
 		CHECK(ended[DFW_SWEEP_KILL] > 0);
 		printf("# %u flows were killed, %u swept away\n", ended[DFW_SWEEP_KILL],
 		       ended[DFW_SWEEP_EXPIRED]);
@@ -467,22 +370,20 @@ int main(int argc, char **argv)
 		       (unsigned long long)COUNTED(VPORT_RESTLESS, flow_limit),
 		       (unsigned long long)COUNTED(VPORT_RESTLESS, flow_busy), seen.nr);
 	}
-	TEST("half-open flows that evict each other are stored once")
+	TEST("half-open flows that evict each other are counted once, with their own packets")
 	{
-		for (int round = 0; round < 20; round++) {
-			CHECK(hammer_for(seconds / 20, VPORT_CROWDED, crowd, CROWD, false));
-			CHECK(check_tables(VPORT_CROWDED) == 0 && seen.nr == DFW_BUCKET_ENTRIES);
+		for (int round = 0; round < ROUNDS; round++) {
+			CHECK(hammer_for(seconds / ROUNDS, VPORT_CROWDED, CROWD));
+			CHECK(check_tables(VPORT_CROWDED) == 0);
 		}
-		printf("# %llu packets of %u flows in %u places\n",
-		       (unsigned long long)COUNTED(VPORT_CROWDED, passed), CROWD,
-		       DFW_BUCKET_ENTRIES);
+		CHECK(seen.packets < COUNTED(VPORT_CROWDED, passed)); /* some were evicted */
+		printf("# %llu packets of %u flows; %zu are left, %zu have lost their cell\n",
+		       COUNTED(VPORT_CROWDED, passed), CROWD, seen.nr, seen.nr_lost);
 	}
 	TEST("flows that stay count every packet")
 	{
-		/* If two CPUs start the same flow at once, one replaces the other's entry. */
 		CHECK(begin_flows(VPORT_STEADY, 6));
-		/* Few enough that none is evicted before it is confirmed. */
-		CHECK(hammer_for(seconds, VPORT_STEADY, everyone, 6, true));
+		CHECK(hammer_for(seconds, VPORT_STEADY, 6));
 		CHECK(check_tables(VPORT_STEADY) == 6);
 		CHECK(seen.packets == COUNTED(VPORT_STEADY, passed));
 		CHECK(seen.packets == hits_in_first_part(VPORT_STEADY));
@@ -490,18 +391,26 @@ int main(int argc, char **argv)
 		       (unsigned long long)COUNTED(VPORT_STEADY, passed),
 		       (unsigned long long)COUNTED(VPORT_STEADY, flow_busy));
 	}
-	TEST("tables grow on all CPUs at once, give their pages back, and grow again")
+	TEST("a vport fills on all CPUs at once, is swept empty, and fills again")
 	{
 		for (int round = 0; round < 2; round++) {
-			CHECK(hammer_for(seconds / 2, VPORT_GROWING, everyone, MANY_FLOWS, true));
-			check_tables(VPORT_GROWING);
-			CHECK(seen.overflow_pages[0] && seen.overflow_pages[1]);
-			printf("# %zu flows, %zu and %zu overflow pages; %llu packets passed, %llu "
-			       "found a busy flow\n",
-			       seen.nr, seen.overflow_pages[0], seen.overflow_pages[1],
-			       COUNTED(VPORT_GROWING, passed), COUNTED(VPORT_GROWING, flow_busy));
-			CHECK(shrinks(VPORT_GROWING));
+			CHECK(hammer_for(seconds / 2, VPORT_FULL, MANY_FLOWS));
+			check_tables(VPORT_FULL);
+			printf("# %zu flows; %llu packets passed, %llu found a busy flow\n",
+			       seen.nr, COUNTED(VPORT_FULL, passed),
+			       COUNTED(VPORT_FULL, flow_busy));
+			CHECK(empties(VPORT_FULL));
 		}
+	}
+	TEST("connections that replace each other on all CPUs keep counts and queues right")
+	{
+		for (int round = 0; round < ROUNDS; round++) {
+			CHECK(hammer_for(seconds / ROUNDS, VPORT_REUSED, 1 + (uint32_t)round));
+			check_tables(VPORT_REUSED);
+		}
+		CHECK(COUNTED(VPORT_REUSED, internal) == 0);
+		printf("# %llu packets passed, %llu found a busy flow\n",
+		       COUNTED(VPORT_REUSED, passed), COUNTED(VPORT_REUSED, flow_busy));
 	}
 	policy_errors_free(&errors);
 	compiled_free(compiled);

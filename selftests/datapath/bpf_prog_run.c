@@ -610,42 +610,25 @@ static int run_exchange(uint32_t vport, uint32_t nr)
 	return WEXITSTATUS(status);
 }
 
+/* Returns the number of the vport's confirmed flows. */
 static int64_t flows_of(uint32_t vport)
 {
-	struct dfw_vport_state state;
-	uint32_t zero = 0, id;
-	int fd;
+	const struct dfw_vport_state state = state_of(vport);
 
-	must(bpf_map_lookup_elem(fd_of("states"), &vport, &id) == 0, "states");
-	fd = bpf_map_get_fd_by_id(id);
-	must(fd >= 0 && bpf_map_lookup_elem(fd, &zero, &state) == 0, "state");
-	close(fd);
-	return state.flows;
+	return dfw_vport_count(&state, DFW_KIND_LIVE, DFW_KIND_ENDED);
 }
 
-/* Writes the lock of a confirmed flow, as another CPU would. */
-static void hold_flow(const struct dfw_flow_key *key, uint32_t lock)
+/* Takes or releases the lock of a flow, as another CPU would. */
+static void hold_flow(const struct dfw_flow_key *key, bool holds)
 {
-	const struct dfw_flow_entry *entries[FLOW_PAGE_ENTRIES];
-	struct dfw_flow_page page;
-	uint32_t index, next, vport = VPORT_VM, id;
-	int fd, r;
+	_cleanup_close_ int fd = inner_of("flows", VPORT_VM);
+	struct dfw_flow flow;
 
-	must(bpf_map_lookup_elem(fd_of("flows"), &vport, &id) == 0, "flows");
-	fd = bpf_map_get_fd_by_id(id);
-	must(fd >= 0, "a table");
-	for (r = bpf_map_get_next_key(fd, NULL, &next); r == 0;
-	     r = bpf_map_get_next_key(fd, &index, &next)) {
-		index = next;
-		must(bpf_map_lookup_elem(fd, &index, &page) == 0, "a page");
-		for (unsigned int i = 0, nr = flow_page_entries(&page, entries); i < nr; i++) {
-			if (memcmp(&entries[i]->key, key, sizeof(*key)) != 0)
-				continue;
-			((struct dfw_flow_entry *)entries[i])->flow.lock = lock;
-			must(bpf_map_update_elem(fd, &index, &page, BPF_ANY) == 0, "a lock");
-		}
-	}
-	close(fd);
+	must(bpf_map_lookup_elem(fd, key, &flow) == 0, "a flow");
+	flow.lock &= ~DFW_LOCK_HELD;
+	if (holds)
+		flow.lock |= DFW_LOCK_HELD;
+	must(bpf_map_update_elem(fd, key, &flow, BPF_EXIST) == 0, "a lock");
 }
 
 /* Kills a flow as dfwd does. */
@@ -1020,12 +1003,12 @@ static void test_watched(void)
 	{
 		const struct dfw_flow_key key = changes[0].key;
 
-		hold_flow(&key, 1);
+		hold_flow(&key, true);
 		CHECK(kill_flow(&key) == -EBUSY);
 		read_ring("changes", on_change);
 		CHECK(nr_changes == 0 && run_exchange(VPORT_VM, 1) == 0 &&
 		      cells[0].result == DFW_EXCHANGE_BUSY);
-		hold_flow(&key, 0);
+		hold_flow(&key, false);
 		CHECK(kill_flow(&key) == 1);
 		read_ring("changes", on_change);
 		CHECK(nr_changes == 1 && changes[0].kind == DFW_CHANGE_KILLED);

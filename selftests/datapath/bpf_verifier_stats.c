@@ -34,8 +34,9 @@
  * and a later release may count the same program several times as high. */
 #define BUDGET 150000
 
-/* The kernel's limit for a program, including its main function (BPF_MAX_SUBPROGS). */
-#define MAX_FUNCTIONS 256
+/* The functions of a program, including its main one. The kernel's limit is 256 (BPF_MAX_SUBPROGS),
+ * and another compiler may inline less. */
+#define MAX_FUNCTIONS 220
 
 /* Linux 7.3 writes a line for each function, and refuses a load whose log has no space. */
 #define LOG_BYTES 65536
@@ -156,7 +157,8 @@ static size_t count_functions(const struct bpf_program *program)
 	return functions;
 }
 
-/* Does the slow path of real-time kernels keep the limit on functions? Prints that TAP test. */
+/* Does the largest program, the slow path of real-time kernels, keep the limit on functions? Prints
+ * that TAP test. */
 static bool functions_fit(const char *path, size_t test_number)
 {
 	struct bpf_object *object = open_object(path);
@@ -185,8 +187,7 @@ static bool functions_fit(const char *path, size_t test_number)
 	else if (fits)
 		printf("# it has %zu\n", functions);
 	else
-		printf("# it has %zu, so real-time kernels refuse it: inline a DFW_STEP\n",
-		       functions);
+		printf("# it has %zu: inline a DFW_STEP\n", functions);
 	return fits;
 }
 

@@ -206,7 +206,7 @@ static void test_selection(void)
 int main(void)
 {
 	host_begin();
-	host_usual_vport(0);
+	host_put_vport(0, 0, 0, 100);
 	host_now_ns = NS_PER_SECOND;
 	host_ring_seen = see_record;
 	host_map_put_inner(&capture_rings, INDEX, host_map_make(BPF_MAP_TYPE_RINGBUF, 0, 0, 1));

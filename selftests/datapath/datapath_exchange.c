@@ -5,6 +5,7 @@
 #include <dfw/tombstone.h>
 
 #include "check.h"
+#include "util.h"
 #include "selftests/support/native_bpf/talks.h"
 
 #define WEB  "web: allow in service tcp 80 on-change keep\n"
@@ -28,24 +29,17 @@ static void begin(const char *policy, uint32_t flags)
 	host_now_ns += NS_PER_SECOND;
 }
 
-static void count_over(struct dfw_flow_entry *entry, void *nr)
-{
-	*(int64_t *)nr += flow_is_over(&entry->flow);
-}
-
 /* Executes a request, and checks that the vport's counts still match its table. */
 static struct dfw_exchange execute(enum dfw_exchange_op op, struct dfw_exchange request)
 {
 	struct dfw_exchange *slot = host_map_lookup(&exchange, &(uint32_t){0});
-	int64_t nr_over = 0;
 	int nr_done;
 
 	*slot = request;
 	slot->op = op;
 	nr_done = host_exchange(0, 1);
 	CHECK(nr_done == (slot->result == DONE));
-	CHECK(vport_state(0)->flows == (int64_t)host_flows_each(0, false, count_over, &nr_over));
-	CHECK(vport_state(0)->over == nr_over);
+	CHECK(!host_table_fault(0));
 	return *slot;
 }
 
@@ -135,7 +129,7 @@ static void test_collect(void)
 		known.known_only = true;
 		begin(WEB, DFW_VPORT_WATCHED);
 		CHECK(connects_from(PORT));
-		flow = &host_flow(0, &known.key, false)->flow;
+		flow = host_flow(0, &known.key, false);
 		CHECK(flow->flags & DFW_FLOW_UNCOLLECTED);
 		CHECK(execute(DFW_EXCHANGE_COLLECT, known).result == NONE);
 		CHECK(collect(PORT).result == DONE && !(flow->flags & DFW_FLOW_DIRTY));
@@ -210,6 +204,16 @@ static void test_migration(void)
 		CHECK(collect(PORT).result == NONE);
 		set_flags(DFW_VPORT_SHARED);
 		CHECK(put(established) == DONE);
+	}
+	TEST("the copy of a mere SYN, which release 0.5 stores beside a live flow, does not "
+	     "replace it")
+	{
+		for (int upgrades = 0; upgrades <= 1; upgrades++) {
+			begin(WEB, upgrades ? DFW_VPORT_JOINING : DFW_VPORT_HELD);
+			CHECK(put(established) == DONE && put(begun) == DONE);
+			set_flags(0);
+			CHECK(goes_on());
+		}
 	}
 	TEST("once the VM runs here, a late copy takes nothing back")
 	{
@@ -325,6 +329,84 @@ static void test_tombstones(void)
 	}
 }
 
+/* Notes of each type, and where release 0.5 has their data among the 64 bytes of a flow's legs. */
+static const struct {
+	struct dfw_flow_key key;
+	enum dfw_kind kind;
+	enum dfw_direction initiator;
+	struct {
+		uint8_t in_note, in_legs, bytes;
+	} pieces[4];
+} note_layouts[] = {
+#define NOTE_KEY(type, port) {.vlan = DFW_KEY_EXPECTED, .protocol = (type), .remote_port = (port)}
+	/* the name that was asked for in each leg's `bytes`, and a pattern in each leg's numbers */
+	{NOTE_KEY(DFW_NAME_PROTOCOL, 0),
+	 DFW_KIND_WANTED_NAME,
+	 DFW_OUT,
+	 {{0, 8, 8}, {8, 40, 8}, {16, 16, 16}, {32, 48, 16}}},
+	{NOTE_KEY(DFW_NAME_PROTOCOL, DFW_NAME_ALL_SLOTS - 1),
+	 DFW_KIND_NAME,
+	 DFW_IN,
+	 {{0, 8, 8}, {8, 40, 8}, {16, 16, 16}, {32, 48, 16}}},
+	/* the text behind each leg's first word, and its length in the second leg's `saved` */
+	{NOTE_KEY(DFW_NAME_PROTOCOL, DFW_NAME_TEXT + 1),
+	 DFW_KIND_NAME,
+	 DFW_IN,
+	 {{0, 8, 24}, {24, 40, 24}, {48, 38, 2}}},
+	{NOTE_KEY(DFW_NAME_PROTOCOL, DFW_NAME_ROUTE), DFW_KIND_WANTED_NAME, DFW_OUT, {{0, 8, 56}}},
+	{NOTE_KEY(DFW_NOTE_NAME, 0), DFW_KIND_ASKED_NAME, DFW_IN, {{0, 0, 64}}},
+	{NOTE_KEY(DFW_NOTE_DNS_MASK, 0), DFW_KIND_ASKED_NAME, DFW_IN, {{0, 0, 64}}},
+	{NOTE_KEY(DFW_NOTE_TRANSCRIPT, 0), DFW_KIND_STREAM, DFW_OUT, {{0, 0, 64}}},
+	{NOTE_KEY(DFW_NOTE_DNS, 0), DFW_KIND_STREAM, DFW_OUT, {{0, 0, 64}}},
+	{NOTE_KEY(132, 0), DFW_KIND_ASSOCIATION, DFW_IN, {{0, 16, 16}, {16, 48, 16}}},
+#undef NOTE_KEY
+};
+
+static void check_note_layout(size_t type)
+{
+	const struct dfw_flow_key *key = &note_layouts[type].key;
+	struct dfw_note note = {.last_seen_ns = 1001,
+				.created_cs = 1002,
+				.stamp = 1003,
+				.progress = 1004,
+				.timeout = DFW_FLOW_OTHER_NEW,
+				.kind = note_layouts[type].kind};
+	struct dfw_flow wanted = {.last_seen_ns = 1001,
+				  .created_cs = 1002,
+				  .rule = 1003,
+				  .incarnation = 1004,
+				  .state = DFW_FLOW_OTHER_NEW,
+				  .initiator = note_layouts[type].initiator};
+	struct dfw_flow flow;
+	struct dfw_note back;
+
+	for (size_t i = 0; i < 4; i++) {
+		const __typeof__(note_layouts->pieces[0]) piece = note_layouts[type].pieces[i];
+
+		for (uint8_t at = 0; at < piece.bytes; at++) {
+			((uint8_t *)&note.part)[piece.in_note + at] = 1 + piece.in_note + at;
+			((uint8_t *)wanted.legs)[piece.in_legs + at] = 1 + piece.in_note + at;
+		}
+	}
+	if (dfw_key_is_resolved(key))
+		note.resolved.tables = DFW_NO_TABLES;
+	dfw_note_to_flow(key, &note, &flow);
+	flow.kind = DFW_KIND_NONE; /* it is not replicated */
+	dfw_note_from_flow(key, &wanted, &back);
+	if (!CHECK(memcmp(&flow, &wanted, sizeof(flow)) == 0) ||
+	    !CHECK(memcmp(&back, &note, sizeof(note)) == 0))
+		printf("# the note in row %zu\n", type);
+}
+
+static void test_note_layouts(void)
+{
+	TEST("each type of note travels in a flow exactly as release 0.5 stores it")
+	{
+		for (size_t type = 0; type < ARRAY_SIZE(note_layouts); type++)
+			check_note_layout(type);
+	}
+}
+
 int main(void)
 {
 	host_begin();
@@ -333,5 +415,6 @@ int main(void)
 	test_migration();
 	test_share_group();
 	test_tombstones();
+	test_note_layouts();
 	return check_done();
 }

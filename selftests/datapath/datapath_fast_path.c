@@ -66,7 +66,8 @@ static const uint8_t untouched[6] = {0xde, 0xad, 0xbe, 0xef, 0xde, 0xad};
 
 static uint64_t frames, passed, by_fast_path;
 static uint8_t flags_by_fast_path; /* all that its TCP segments had */
-static unsigned int nr_events;	   /* the events of the path that runs */
+static bool opened_by_fast_path;
+static unsigned int nr_events; /* the events of the path that runs */
 static char where[256];
 
 static void count_event(const void *record)
@@ -104,16 +105,18 @@ static bool send_both(uint32_t vport, bool out, const struct frame *f, const con
 	host_forget_lost_segments();
 	host_skb_put(&one, f->bytes, (uint32_t)f->len, (uint32_t)f->len);
 	host_skb_put(&other, f->bytes, (uint32_t)f->len, (uint32_t)f->len);
-	memcpy(p->source_mac, untouched, sizeof(untouched)); /* which only the slow path writes */
+	memcpy(p->headers.source_mac, untouched,
+	       sizeof(untouched)); /* which only the slow path writes */
 	nr_events = 0;
 	action = host_run(vport, direction, &one);
 	events_of_one = nr_events;
 	frames++;
 	passed += action == TC_ACT_UNSPEC;
-	if (memcmp(p->source_mac, untouched, sizeof(untouched)) == 0) {
+	if (memcmp(p->headers.source_mac, untouched, sizeof(untouched)) == 0) {
 		by_fast_path++;
 		if (p->key.protocol == PROTOCOL_TCP)
-			flags_by_fast_path |= p->tcp_flags;
+			flags_by_fast_path |= p->headers.tcp_flags;
+		opened_by_fast_path |= packet_is_syn(p);
 	}
 	nr_events = 0;
 	wanted = host_run_fully(TWIN(vport), direction, &other);
@@ -342,10 +345,11 @@ static void udp_step(struct talk *talk)
 	send_one(talk->vport, talk->vm_asks != asked, &f);
 }
 
-static void forget_news(struct dfw_flow_entry *entry, void *data)
+static void forget_news(const struct dfw_flow_key *key, struct dfw_flow *flow, void *data)
 {
+	(void)key;
 	(void)data;
-	entry->flow.flags &= (uint8_t)~(DFW_FLOW_TOUCHED | DFW_FLOW_CHANGED);
+	flow->flags &= (uint8_t)~(DFW_FLOW_TOUCHED | DFW_FLOW_CHANGED);
 }
 
 /* Simulates a reader of the vport's flow changes: it starts, collects, or stops. */
@@ -456,9 +460,11 @@ int main(int argc, char **argv)
 		       (unsigned long long)frames, (unsigned long long)passed,
 		       (unsigned long long)by_fast_path);
 	}
-	TEST("it also closes connections, but opens none")
+	TEST("it also completes handshakes and closes connections, but opens none")
 	{
-		CHECK((flags_by_fast_path & (TH_SYN | TH_FIN | TH_RST)) == (TH_FIN | TH_RST));
+		CHECK((flags_by_fast_path & (TH_SYN | TH_FIN | TH_RST)) ==
+		      (TH_SYN | TH_FIN | TH_RST));
+		CHECK(!opened_by_fast_path);
 	}
 	for (uint32_t bank = 0; bank < DFW_BANKS; bank++) {
 		compiled_free(compiled[bank]);

@@ -108,9 +108,11 @@ static bool icmp_error_passes(uint32_t value, struct frame about)
 	return gets_through(f);
 }
 
-static void forget_fields(struct dfw_flow_entry *entry, void *data __attribute__((unused)))
+static void forget_fields(const struct dfw_flow_key *key, struct dfw_flow *flow, void *data)
 {
-	entry->flow.legs[DFW_REPLY].saved = DFW_FIELDS_UNKNOWN;
+	(void)key;
+	(void)data;
+	flow->legs[DFW_REPLY].saved = DFW_FIELDS_UNKNOWN;
 }
 
 /* Begins a flow whose match fields are unknown. */
@@ -327,7 +329,7 @@ int main(void)
 
 	host_begin();
 	host_now_ns = 1000 * NS_PER_SECOND;
-	host_usual_vport(0);
+	host_put_vport(0, 0, 0, 100);
 	for (size_t i = 0; i < ARRAY_SIZE(tests); i++)
 		TEST(tests[i].name)
 		{

@@ -278,9 +278,8 @@ static struct dfw_flow *flow_of(const struct connection *c)
 				   .local_port = c->ports[0],
 				   .remote_port = c->ports[1],
 				   .protocol = 6};
-	struct dfw_flow_entry *entry = host_flow(0, &key, false);
 
-	return entry ? &entry->flow : NULL;
+	return host_flow(0, &key, false);
 }
 
 static bool on_fast_path(const struct connection *c)
@@ -289,9 +288,10 @@ static bool on_fast_path(const struct connection *c)
 		 DFW_LEG_LINE);
 }
 
-static void count_transcript(struct dfw_flow_entry *entry, void *nr)
+static void count_transcript(const struct dfw_flow_key *key, struct dfw_flow *flow, void *nr)
 {
-	*(size_t *)nr += entry->key.protocol == DFW_NOTE_TRANSCRIPT;
+	(void)flow;
+	*(size_t *)nr += key->protocol == DFW_NOTE_TRANSCRIPT;
 }
 
 static size_t transcripts(void)
@@ -302,9 +302,9 @@ static size_t transcripts(void)
 	return nr;
 }
 
-static void find_stale_bytes(struct dfw_flow_entry *entry, void *found)
+static void find_stale_bytes(const struct dfw_flow_key *key, struct dfw_flow *flow, void *found)
 {
-	if (dfw_key_is_note(&entry->key) && memmem(entry->flow.legs, DFW_NOTE_BYTES, "aaaa", 4))
+	if (dfw_key_is_note(key) && memmem(flow->legs, DFW_NOTE_BYTES, "aaaa", 4))
 		*(bool *)found = true;
 }
 

@@ -1397,7 +1397,7 @@ static void test_dns_streams(void)
 		enforce(ONLY("*.example.org"));
 		CHECK(says_bytes(&c, 1, answers, put_stream(answers, 0, &answer)));
 		CHECK(!reaches_number(0, 0) && vport_state(0)->dns_unread == 2);
-		CHECK(!says_bytes(&c, 0, asked, bytes) && host_last_packet()->resets);
+		CHECK(!says_bytes(&c, 0, asked, bytes) && host_last_packet()->decision.resets);
 	}
 }
 
@@ -1619,10 +1619,11 @@ static void test_confined_helpers(bool v6)
 }
 
 /* Makes an entry look as if another host had sent it. */
-static void forget_verdict(struct dfw_flow_entry *entry, void *data)
+static void forget_verdict(const struct dfw_flow_key *key, struct dfw_flow *flow, void *data)
 {
+	(void)key;
 	(void)data;
-	entry->flow.generation = entry->flow.revision = 0;
+	flow->generation = flow->revision = 0;
 }
 
 static void test_confined_tiers(void)

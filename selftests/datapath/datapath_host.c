@@ -378,15 +378,14 @@ static void test_options(void)
 				.local_port = (uint16_t)(6000 + i),
 				.remote_port = 7000,
 				.protocol = 6};
-			const struct dfw_flow_entry *entry;
+			const struct dfw_flow *flow;
 
 			CHECK_TEXT(out(&f), "passed");
-			entry = host_flow(0, &key, true);
-			if (!CHECK(entry))
+			flow = host_flow(0, &key, true);
+			if (!CHECK(flow))
 				continue;
-			CHECK(entry->flow.orig_scale == cases[i].scale);
-			CHECK(!!(entry->flow.leg_flags[DFW_ORIG] & DFW_LEG_SCALE) ==
-			      cases[i].offered);
+			CHECK(flow->orig_scale == cases[i].scale);
+			CHECK(!!(flow->leg_flags[DFW_ORIG] & DFW_LEG_SCALE) == cases[i].offered);
 		}
 	}
 }
@@ -799,11 +798,11 @@ static bool compare(const struct compiled *compiled, struct packet *p, uint32_t 
 	p->key.local = asked.local = random_address(v6);
 	p->key.remote = asked.remote = random_address(v6);
 	p->key.protocol = asked.protocol = protocols[below(7)];
-	p->source_port = asked.source_port = numbers[below(10)];
-	p->destination_port = asked.destination_port = numbers[below(10)];
-	p->icmp_type = asked.icmp_type =
+	p->headers.source_port = asked.source_port = numbers[below(10)];
+	p->headers.destination_port = asked.destination_port = numbers[below(10)];
+	p->headers.icmp_type = asked.icmp_type =
 		(uint8_t)(below(3) ? (asked.protocol == 1 ? 8 : 128) : below(256));
-	p->icmp_code = asked.icmp_code = (uint8_t)below(2);
+	p->headers.icmp_code = asked.icmp_code = (uint8_t)below(2);
 	p->direction = (uint8_t)direction;
 	return classify(p, HOST_RULESETS + (uint32_t)index, own) ==
 	       (int)compiled_lookup(compiled, &compiled->rulesets[index], &asked);
@@ -851,7 +850,7 @@ static const char *segment(bool from_vm, uint16_t port, uint8_t flags, uint32_t 
 	return from_vm ? out(&f) : in(&f);
 }
 
-static struct dfw_flow_entry *connection(uint16_t port, bool half_opened)
+static struct dfw_flow *connection(uint16_t port, bool half_opened)
 {
 	const struct dfw_flow_key key = {.local = {{[10] = 0xff, 0xff, 10, 0, 0, 2}},
 					 .remote = {{[10] = 0xff, 0xff, 10, 1, 0, 1}},
@@ -871,32 +870,25 @@ static void open_connection(uint16_t port, uint32_t isn)
 	CHECK(connection(port, false) && !connection(port, true));
 }
 
-static int64_t flows_counted(void)
-{
-	const struct dfw_vport_state *state =
-		host_map_lookup(host_inner(&states, 0), &(uint32_t){0});
-
-	return state->flows;
-}
-
 static void test_lost_connections(void)
 {
 	TEST("a connection that both ends have lost starts again, and is counted once")
 	{
-		int64_t before = flows_counted();
+		int64_t before = host_confirmed(0);
 
 		open_connection(80, 1000);
 		CHECK_TEXT(segment(false, 80, TH_SYN, 900000, 0), "passed");
+		CHECK(host_last_packet()->decision.new_flows);
 		CHECK_TEXT(segment(false, 80, TH_SYN, 900000, 0), "passed");
+		CHECK(!host_last_packet()->decision.new_flows);
 		CHECK(connection(80, false) && connection(80, true));
-		CHECK(connection(80, true)->flow.legs[DFW_ORIG].packets == 2);
-		CHECK(flows_counted() == before + 1);
+		CHECK(host_confirmed(0) == before + 1);
 		CHECK_TEXT(segment(true, 80, TH_SYN | TH_ACK, 70000, 900001), "passed");
 		CHECK(!connection(80, false) && connection(80, true));
-		CHECK(flows_counted() == before);
+		CHECK(host_confirmed(0) == before);
 		CHECK_TEXT(segment(false, 80, TH_ACK, 900001, 70001), "passed");
 		CHECK(connection(80, false) && !connection(80, true));
-		CHECK(flows_counted() == before + 1);
+		CHECK(host_confirmed(0) == before + 1);
 		CHECK_TEXT(segment(false, 80, TH_ACK, 1001, 5001), "tcp-window");
 	}
 	TEST("the old connection also ends when the SYN is refused")
@@ -904,7 +896,7 @@ static void test_lost_connections(void)
 		CHECK_TEXT(segment(false, 80, TH_SYN, 100000, 0), "passed");
 		CHECK_TEXT(segment(true, 80, TH_RST | TH_ACK, 0, 100001), "passed");
 		CHECK(!connection(80, false));
-		CHECK(connection(80, true)->flow.state == DFW_FLOW_TCP_CLOSED);
+		CHECK(connection(80, true)->state == DFW_FLOW_TCP_CLOSED);
 	}
 	TEST("neither the SYN itself, nor its sender, nor a wrong number ends a live connection")
 	{
@@ -920,7 +912,7 @@ static void test_lost_connections(void)
 		/* Nor does an answer to an older SYN. */
 		CHECK_TEXT(segment(false, 80, TH_SYN, 950000, 0), "passed");
 		CHECK_TEXT(segment(true, 80, TH_SYN | TH_ACK, 70000, 900001), "tcp-window");
-		CHECK(connection(80, false)->flow.state == DFW_FLOW_TCP_ESTABLISHED);
+		CHECK(connection(80, false)->state == DFW_FLOW_TCP_ESTABLISHED);
 	}
 	TEST("the new connection replaces the old one in its rule's max-flows")
 	{
@@ -987,13 +979,9 @@ static void test_flows(void)
 	}
 	TEST("the sweep removes an expired flow and lowers the count")
 	{
-		const struct dfw_vport_state *state;
-		uint32_t zero = 0;
-
 		host_now_ns += 1000 * NS_PER_SECOND;
 		CHECK(host_sweep(0, DFW_SWEEP_EXPIRED, NULL) > 0);
-		state = host_map_lookup(host_inner(&states, 0), &zero);
-		CHECK(host_flows_each(0, false, NULL, NULL) == (size_t)state->flows);
+		CHECK(host_flows_each(0, false, NULL, NULL) == (size_t)host_confirmed(0));
 	}
 	TEST("a full ring buffer costs events, never a verdict")
 	{

@@ -757,7 +757,7 @@ int main(int argc, char **argv)
 	compiled = policy ? host_policy(0, policy, vports, 1) : NULL;
 	if (!compiled || !hours)
 		return EXIT_FAILURE;
-	host_usual_vport(0);
+	host_put_vport(0, 0, 0, 100);
 	host_flip(0, 1, 1);
 
 	for (size_t i = 0; i < KINDS_OF_TRAFFIC; i++)

@@ -157,7 +157,6 @@ static void begin(struct dfw_steering steering)
 	config()->flags |= DFW_VPORT_STEERED;
 	config()->steering_tag = TAG;
 	host_map_clear(*(struct host_map **)&inspection_windows);
-	host_map_clear(*(struct host_map **)&inspected_flows);
 	for (uint32_t ifindex = MIRROR; ifindex <= FROM_VM; ifindex++) {
 		const uint32_t others[] = {[TO_VM] = FROM_VM, [FROM_VM] = TO_VM};
 
@@ -539,6 +538,110 @@ static void test_first(void)
 	}
 }
 
+/* Sends a datagram from each of many ports and addresses to the vport in `slot`. */
+static void call_often(uint32_t slot, uint32_t calls)
+{
+	for (uint32_t i = 0; i < calls; i++) {
+		struct side caller = peer;
+		struct frame f;
+		context_t skb;
+
+		caller.ip4[2] = (uint8_t)(1 + i / 50000);
+		f = frame_ip(&caller, &vm, false, 17);
+		frame_udp(&f, (uint16_t)(1024 + i % 50000), 80, 10);
+		frame_done(&f);
+		skb = skb_of(&f, VPORT + slot);
+		if (CHECK(host_run(slot, DFW_IN, &skb) == TC_ACT_REDIRECT))
+			transmit(&skb, skb.redirect_ifindex, skb.redirect_flags);
+		host_skb_drop(&skb);
+		inspect(BLOCKS);
+		host_now_ns += NS_PER_SECOND / 10000;
+	}
+}
+
+static void test_inner_tags(void)
+{
+	TEST("a neighbour's 80,000 flows change neither a flow's inner tag nor its count")
+	{
+		uint32_t tag;
+
+		begin((struct dfw_steering){.flags = INSPECTS, .first_bytes = 1000});
+		host_put_vport(1, 0, 0, 0);
+		host_twin(current.generation & 1, 0, 1);
+		vport_config(1, current.generation & 1)->steering_tag = TAG + 1;
+		tag = connects(100);
+		CHECK_TEXT(segment(DFW_IN, TH_ACK, 101, 1, 999), "inspected");
+		inspect(PASSES);
+		call_often(1, 80000);
+		CHECK_TEXT(segment(DFW_IN, TH_ACK, 1100, 1, 1), "inspected");
+		CHECK(inner_tag() == tag && inspect(PASSES) == 1);
+		CHECK_TEXT(segment(DFW_IN, TH_ACK, 1101, 1, 1), "passed");
+	}
+	TEST("a new SYN on live ports has a tag of its own, and the live connection keeps its tag")
+	{
+		for (uint64_t first = 0; first <= 1000; first += 1000) {
+			uint32_t live, new;
+
+			begin((struct dfw_steering){.flags = INSPECTS, .first_bytes = first});
+			live = connects(100);
+			CHECK_TEXT(segment(DFW_IN, TH_SYN, 900000, 0, 0), "inspected");
+			new = inner_tag();
+			CHECK(new != live);
+			CHECK_TEXT(segment(DFW_IN, TH_ACK, 101, 1, 10), "inspected");
+			CHECK(inner_tag() == live && inspect(PASSES) == 2);
+			CHECK(connects(900000) == new);
+			CHECK_TEXT(segment(DFW_IN, TH_ACK, 900001, 1, 10), "inspected");
+			CHECK(inner_tag() == new);
+		}
+	}
+	TEST("...and is inspected although the live connection has passed `first`")
+	{
+		begin((struct dfw_steering){.flags = INSPECTS, .first_bytes = 1000});
+		connects(100);
+		CHECK_TEXT(segment(DFW_IN, TH_ACK, 101, 1, 1000), "inspected");
+		inspect(PASSES);
+		CHECK_TEXT(segment(DFW_IN, TH_ACK, 1101, 1, 1), "passed");
+		connects(900000);
+		CHECK_TEXT(segment(DFW_IN, TH_ACK, 900001, 1, 10), "inspected");
+	}
+	TEST("...and its payload does not count towards `first` of a blocked connection")
+	{
+		begin((struct dfw_steering){.flags = INSPECTS, .first_bytes = 1000});
+		connects(100);
+		CHECK_TEXT(segment(DFW_IN, TH_SYN, 900000, 0, 1000), "inspected");
+		CHECK(inspect(PASSES) == 1);
+		CHECK_TEXT(segment(DFW_IN, TH_ACK, 101, 1, 10), "inspected");
+	}
+	TEST("all fragments of a datagram have the tag of its flow")
+	{
+		const struct frame whole = udp(DFW_IN, 80, 200);
+		uint32_t tag;
+
+		begin((struct dfw_steering){.flags = INSPECTS});
+		CHECK_TEXT(send_frame(DFW_IN, frame_fragment(&whole, 0, 104, true, 5)),
+			   "inspected");
+		tag = inner_tag();
+		CHECK_TEXT(send_frame(DFW_IN, frame_fragment(&whole, 104, 104, false, 5)),
+			   "inspected");
+		CHECK(inner_tag() == tag);
+	}
+	TEST("the connection after a killed one has another tag")
+	{
+		const struct dfw_flow_key key = {.local = vport.addresses[1],
+						 .remote = {{0xfd, 0, [15] = 1}},
+						 .local_port = 80,
+						 .remote_port = 40000,
+						 .protocol = 6};
+		uint32_t tag;
+
+		begin((struct dfw_steering){.flags = INSPECTS});
+		tag = connects(100);
+		CHECK(host_sweep(0, DFW_SWEEP_KILL, &key) == 1);
+		host_now_ns += NS_PER_SECOND / 10;
+		CHECK(connects(900000) != tag);
+	}
+}
+
 int main(void)
 {
 	host_begin();
@@ -549,6 +652,7 @@ int main(void)
 	test_outages();
 	test_window();
 	test_first();
+	test_inner_tags();
 	compiled_free(current.compiled);
 	policy_free(current.policy);
 	return check_done();

@@ -20,7 +20,6 @@
 #include <dfw/reason.h>
 #include <dfw/ruleset.h>
 
-#include "libdfw/pins/flow_table.h"
 #include "installer.h"
 #include "loader/kernel/vport_maps.h"
 #include "util.h"
@@ -66,8 +65,8 @@ static inline void put_vport_map(const char *outer, uint32_t index, const char *
 static inline void load_vport(const struct compiled *compiled, uint32_t vport,
 			      struct dfw_vport_config config)
 {
-	static const char *const pins[] = {"flows",	"half_open", "more_flows",
-					   "fragments", "limits",    "counters"};
+	static const char *const pins[] = {"flows",	"notes",  "queues",
+					   "fragments", "limits", "counters"};
 	const bool ready = config.flags & DFW_VPORT_READY;
 
 	config.slot = vport;
@@ -90,6 +89,27 @@ static inline void flip(uint16_t revision)
 	uint32_t zero = 0;
 
 	must(bpf_map_update_elem(fd_of("active"), &zero, &next, BPF_ANY) == 0, "active");
+}
+
+/* Returns a descriptor of a vport's map. */
+static inline int inner_of(const char *outer, uint32_t index)
+{
+	uint32_t id;
+	int fd;
+
+	must(bpf_map_lookup_elem(fd_of(outer), &index, &id) == 0, outer);
+	fd = bpf_map_get_fd_by_id(id);
+	must(fd >= 0, outer);
+	return fd;
+}
+
+static inline struct dfw_vport_state state_of(uint32_t vport)
+{
+	_cleanup_close_ int fd = inner_of("states", vport);
+	struct dfw_vport_state state;
+
+	must(bpf_map_lookup_elem(fd, &(uint32_t){0}, &state) == 0, "state");
+	return state;
 }
 
 /* Opens and loads the object of DFW_BUILD, or the one given. */

@@ -246,19 +246,12 @@ static bool syn_was_seen(const struct dfw_flow_key *key)
 	return false;
 }
 
-struct census {
-	bool half_open;
-	size_t alive;
-	size_t over;
-};
-
-static void check_flow(struct dfw_flow_entry *entry, void *data)
+static void check_flow(const struct dfw_flow_key *key, struct dfw_flow *flow, void *data)
 {
-	const struct dfw_flow_key *key = &entry->key;
-	const struct dfw_flow *flow = &entry->flow;
-	struct census *census = data;
+	struct dfw_flow_key ports = *key;
 
-	HOLDS(flow->lock == 0, "a flow stays locked");
+	(void)data;
+	ports.vlan &= ~DFW_KEY_REOPENING;
 	HOLDS(state_of_protocol(flow->state, key->protocol), "state %u of protocol %u", flow->state,
 	      key->protocol);
 	HOLDS(flow->orig_scale <= 14 && flow->reply_scale <= 14, "scales %u, %u", flow->orig_scale,
@@ -266,19 +259,15 @@ static void check_flow(struct dfw_flow_entry *entry, void *data)
 	HOLDS(flow->last_seen_ns <= host_now_ns, "times of a flow");
 	HOLDS(flow->on_change <= DFW_ON_CHANGE_KILL, "on_change %u", flow->on_change);
 	HOLDS(flow->state != DFW_FLOW_DEAD, "a dead flow keeps its place");
-	HOLDS(host_flow(slot, key, census->half_open) == entry, "a flow that is not found");
-	census->alive++;
-	census->over += !!(flow->flags & DFW_FLOW_OVER);
 	/* Such an entry is no flow. It leads from an SCTP tag to a flow
 	 * (bpf/track/association.h). */
 	if (key->vlan & DFW_KEY_EXPECTED) {
-		HOLDS(census->half_open && key->protocol == 132,
-		      "an entry that no flow has caused");
+		HOLDS(key->protocol == 132, "an entry that no flow has caused");
 		return;
 	}
 	HOLDS(flow->legs[DFW_ORIG].packets > 0, "a flow without a packet of its initiator");
 	if (key->protocol == 6 && limits_of[slot].strict)
-		HOLDS(syn_was_seen(key), "a TCP flow without a SYN");
+		HOLDS(syn_was_seen(&ports), "a TCP flow without a SYN");
 	if (key->protocol == 6 && flow->state >= DFW_FLOW_TCP_ESTABLISHED &&
 	    flow->state <= DFW_FLOW_TCP_TIME_WAIT)
 		HOLDS((flow->leg_flags[0] & flow->leg_flags[1] & DFW_LEG_SYN_ACKED),
@@ -286,9 +275,9 @@ static void check_flow(struct dfw_flow_entry *entry, void *data)
 	if (key->protocol == 132 && flow->state == DFW_FLOW_SCTP_ESTABLISHED)
 		HOLDS(dfw_leg_tags(&flow->legs[0])->tag && dfw_leg_tags(&flow->legs[1])->tag,
 		      "an association without its tags");
-	/* The exception: a SYN on a live connection starts a half-open flow beside it. */
-	if (census->half_open && !(key->protocol == 6 && flow->state == DFW_FLOW_TCP_SYN_SENT))
-		HOLDS(!host_flow(slot, key, false), "a flow lies in both maps");
+	if (dfw_key_is_reopening(key))
+		HOLDS(key->protocol == 6 && flow->state == DFW_FLOW_TCP_SYN_SENT,
+		      "a flow beside a live one has seen more than a SYN");
 }
 
 static long check_fragment(void *map, const void *key, void *value, void *data)
@@ -313,18 +302,12 @@ static long check_fragment(void *map, const void *key, void *value, void *data)
 
 static void check_maps(void)
 {
-	struct census confirmed = {}, half = {.half_open = true};
-	const struct dfw_vport_state *state;
-	uint32_t zero = 0;
+	const char *fault = host_table_fault(slot);
 
-	host_flows_each(slot, false, check_flow, &confirmed);
-	host_flows_each(slot, true, check_flow, &half);
+	HOLDS(!fault, "%s", fault);
+	host_flows_each(slot, false, check_flow, NULL);
+	host_flows_each(slot, true, check_flow, NULL);
 	host_map_each(host_inner(&fragments, slot), check_fragment, NULL);
-	state = host_map_lookup(host_inner(&states, slot), &zero);
-	HOLDS(state->flows == (__s64)confirmed.alive, "%lld flows counted, %zu are there",
-	      (long long)state->flows, confirmed.alive);
-	HOLDS(state->over == (__s64)confirmed.over, "%lld flows counted as over, %zu are",
-	      (long long)state->over, confirmed.over);
 }
 
 static struct dfw_flow_key key_of(const struct strict *s, uint32_t direction, uint16_t vlan)

@@ -75,6 +75,7 @@ grow() {
     TAPS=$2
     {
         seq "$2" | sed 's/.*/group app& { tag app=app& }/'
+        many_profile
         echo "tier fleet {"
         echo "no: drop from app7 to app14"
         seq "$2" | awk '{ print "r" $1 ": allow from app" int($1 / 2 + 0.5) " to app" $1 }'

@@ -16,7 +16,8 @@ TAPS=0
 grow() {
     many_taps "$HOST" $((TAPS + 1)) "$2" || return 1
     TAPS=$2
-    { seq "$2" | sed 's/.*/group app& { tag app=app& }/' && echo 'default allow'; } | apply &&
+    { seq "$2" | sed 's/.*/group app& { tag app=app& }/' && many_profile &&
+        echo 'default allow'; } | apply &&
         many_vports 1 "$1" | awk '{ print $0, "--tag app=app" (NR - 1) % 200 + 1 }' >"$TMP/list" &&
         ctl vport apply "$TMP/list" >"$TMP/out" 2>&1 || because "$(tail -n 3 "$TMP/out")" ||
         return 1

@@ -4,6 +4,8 @@
 # shellcheck source=selftests/support/lib.sh disable=SC2015,SC2031,SC2119,SC2317
 . "$(dirname "$0")/../support/lib.sh"
 need_root
+# shellcheck source=selftests/support/many_lib.sh
+. "$HERE/support/many_lib.sh"
 
 PVE=$TMP/pve
 NICS=2600
@@ -25,6 +27,7 @@ vports_are() { ctl -j vport list | jq -e "length == $1" >/dev/null; }
 begin() {
     local mac
     host_up && mkdir -p "$PVE"/nodes/n{1,2}/qemu-server "$PVE/firewall" && dfwd_start &&
+        many_profile | apply &&
         printf '[OPTIONS]\nenable: 1\n' >"$PVE/firewall/cluster.fw" && follow n2 || return 1
     for ((id = 1000; id < 1000 + NICS; id++)); do
         mac=02:00:00:01:${id:0:2}:${id:2}

@@ -34,7 +34,7 @@ flood_begin() {
     until_true 30 arriving "$before" || because "no flood: $(cat "$TMP/flood")"
 }
 flood_runs() { kill -0 "$FLOOD" 2>/dev/null || because "the flood has ended: $(cat "$TMP/flood")"; }
-map_of() { bpftool -j map show pinned "$PINS/vports/vm1/$1" | jq -c "[.id, .max_entries$2]"; }
+map_of() { bpftool -j map show pinned "$PINS/vports/vm1/$1" | jq -c '[.id, .max_entries]'; }
 opens_slowly() {
     # Four retransmissions of a SYN take 15 seconds.
     ip netns exec "$1" nc -z -w 20 "$2" "$3" >/dev/null 2>&1 || because "$1 cannot open $2:$3"
@@ -55,8 +55,7 @@ s.settimeout(10); s.sendall(b'after'); print(s.recv(99), flush=True)"
     until_true 30 grep -q before "$TMP/idle" && talks in && talks out && talks vms && talks other
 }
 must "three vports, connections in and out of one, one of another" begin
-HALF_OPEN=$(map_of half_open ", .bytes_memlock")
-FLOWS=$(map_of flows "")
+FLOWS=$(map_of flows)
 CONFIRMED=$(ctl -j vport show vm1 | jq .flows)
 established() { talks in && talks out && talks vms && flood_runs; }
 others() {
@@ -69,13 +68,12 @@ new_in() {
     opens_slowly "${VM[3]}" "${VM_IP[1]}" 7000 && flood_runs
 }
 bounded() {
-    local pages
-    # 171 pages of 24 hold max-half-open.
-    pages=$(bpftool -j map dump pinned "$PINS/vports/vm1/more_flows" | grep -o '"key":\[' | wc -l)
-    ((pages <= 171)) || because "$pages overflow pages" || return 1
-    [[ $(map_of half_open ", .bytes_memlock") == "$HALF_OPEN" ]] ||
-        because "half_open was $HALF_OPEN, is $(map_of half_open ", .bytes_memlock")" || return 1
-    [[ $(map_of flows "") == "$FLOWS" ]] || because "flows was $FLOWS, is $(map_of flows "")" ||
+    local waiting
+    # A kind holds a quarter more than max-half-open. The counts are read at one moment.
+    waiting=$(bpftool -j map dump pinned "$PINS/vports/vm1/state" |
+        jq '[.[0].formatted.value.queues[].count] | add')
+    ((waiting <= 5120 + 100)) || because "$waiting flows" || return 1
+    [[ $(map_of flows) == "$FLOWS" ]] || because "flows was $FLOWS, is $(map_of flows)" ||
         return 1
     # Only this test's own connections may be confirmed.
     (($(ctl -j vport show vm1 | jq .flows) <= CONFIRMED + 20)) ||

@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# An idle vport is small. Its tables grow without dfwd, keep their flows in new maps, and shrink.
+# An idle vport is small. Its table grows without dfwd, keeps its flows in new maps, and shrinks.
 # shellcheck source=selftests/support/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../support/lib.sh"
 need_root
@@ -21,11 +21,11 @@ locked() {
     find "$PINS/vports/vm1" -type f ! -name 'link_*' ! -name counters ! -name hits \
         -exec bpftool -j map show pinned {} \; | jq -s 'map(.bytes_memlock) | add / 1024 | floor'
 }
-small() { (($(locked) <= 195)) || because "$(locked) KiB"; }
+small() { (($(locked) <= 2560)) || because "$(locked) KiB"; }
 if printf '6.4\n%s\n' "$(uname -r)" | sort -CV; then
-    it "an idle vport locks at most 195 KiB beside its counters" small
+    it "an idle vport locks at most 2.5 MiB beside its counters" small
 else
-    skip "an idle vport locks at most 195 KiB" "Linux reports a map's real memory since 6.4"
+    skip "an idle vport locks at most 2.5 MiB" "Linux reports a map's real memory since 6.4"
 fi
 
 # exchange ask|answer: for each flow the VM asks, if told so, and the wire answers.
@@ -65,31 +65,74 @@ traced() {
     jq -e '[.. | .flow_before? | objects] | length > 0' "$TMP/trace" >/dev/null ||
         because "$(head -c 600 "$TMP/trace")"
 }
-it "a trace finds a flow in an overflow page" traced
+it "a trace finds the last of them" traced
 
 upgraded() { dfwd_takes_over && exchange answer; }
 it "an upgrade into new maps keeps them all" upgraded
 
-pages() { bpftool -j map show pinned "$PINS/vports/vm1/flows" | jq .max_entries; }
+capacity() { bpftool -j map show pinned "$PINS/vports/vm1/flows" | jq .max_entries; }
+# resize SETTINGS
+resize() {
+    ctl vport set vm1 --dev nowhere >/dev/null && policy "$1" &&
+        ctl vport set vm1 --dev tap1 >/dev/null
+}
+too_small() {
+    local before
+    before=$(capacity)
+    resize "max-flows 100" || return 1
+    [[ $(capacity) == "$before" ]] || because "the map has $(capacity) entries, and had $before"
+}
+it "the map keeps its size if the flows do not fit the profile's" too_small
 resized() {
-    bpftool map pin pinned "$PINS/vports/vm1/more_flows" "$PINS/vports/vm1/before" || return 1
-    ctl vport set vm1 --dev nowhere >/dev/null && policy "flow-table 2400; max-flows 13000" &&
-        ctl vport set vm1 --dev tap1 >/dev/null || return 1
-    [[ $(pages) == 100 ]] || because "the array has $(pages) pages" || return 1
+    local before
+    before=$(capacity)
+    bpftool map pin pinned "$PINS/vports/vm1/state" "$PINS/vports/vm1/before" &&
+        resize "max-flows 13000; max-half-open 64; flow-table 2400" || return 1
+    (($(capacity) < before / 2)) || because "the map has $(capacity) entries" || return 1
     exchange answer
 }
-it "tables of other sizes keep them all" resized
+it "maps of other sizes keep them all" resized
+obsolete() {
+    ctl policy lint >"$TMP/lint" 2>&1
+    grep -q 'flow-table has no effect' "$TMP/lint" || because "$(cat "$TMP/lint")"
+}
+it "a profile may still have flow-table, and lint says that it has no effect" obsolete
 
-# Simulates a crash before the last of the three maps is replaced.
+# Simulates a crash before the state, the last of the four maps, is replaced.
 half_resized() {
     local pins=$PINS/vports/vm1
-    dfwd_end KILL && mv "$pins/more_flows" "$pins/more_flows%next" &&
-        mv "$pins/before" "$pins/more_flows" &&
-        bpftool map update pinned "$PINS/more_flows" key 0 0 0 0 value pinned "$pins/more_flows" &&
+    dfwd_end KILL && mv "$pins/state" "$pins/state%next" && mv "$pins/before" "$pins/state" &&
+        bpftool map update pinned "$PINS/states" key 0 0 0 0 value pinned "$pins/state" &&
         dfwd_start && exchange answer
 }
 it "a start finishes a change of sizes that a crash has interrupted" half_resized
 
-overflows() { bpftool map getnext pinned "$PINS/vports/vm1/more_flows" >/dev/null 2>&1; }
-shrinks() { overflows && ctl flow kill --vport vm1 >/dev/null && until_true 90 not overflows; }
-it "dfwd frees the overflow pages when the flows have ended" shrinks
+# questions PORT COUNT: the VM sends datagrams from COUNT sockets, which nobody answers.
+questions() {
+    in_vm 1 /usr/bin/python3 -c "
+import socket
+for port in range(10000, 10000 + $2):
+    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as vm:
+        vm.bind(('', port))
+        vm.sendto(b'?', ('10.77.0.199', $1))"
+}
+own_kind() {
+    local waiting
+    ip -n "${VM[1]}" neigh replace 10.77.0.199 lladdr 02:00:00:00:77:c7 dev eth0 &&
+        dfwd_end KILL && questions 53 64 && questions 9 3000 || return 1
+    waiting="$(flows --vport vm1 --port 53) $(flows --vport vm1 --port 9)"
+    [[ $waiting == "64 80" ]] || because "DNS queries and others: $waiting" || return 1
+    dfwd_start
+}
+it "with dfwd dead, one-way traffic keeps to the new max-half-open, and evicts no query" own_kind
+
+is_empty() { not bpftool map getnext pinned "$PINS/vports/vm1/flows" >/dev/null 2>&1; }
+# The first sweeps see that the vport has no traffic, and that no flow is due for a long time.
+shrinks() {
+    printf '[daemon]\nsweep-interval = 1\n' >"$TMP/dfwd.conf"
+    dfwd_end TERM && dfwd_start --config "$TMP/dfwd.conf" && sleep 3 && not is_empty &&
+        policy "max-flows 13000; max-half-open 64; timeout udp-new 5s; timeout udp-replied 5s
+            timeout udp-stream 5s; timeout icmp-replied 5s" && until_true 60 is_empty ||
+        because "${FAIL_REASON:-$(bpftool map getnext pinned "$PINS/vports/vm1/flows" 2>&1)}"
+}
+it "dfwd frees the memory of a silent vport's flows when they expire" shrinks

@@ -15,12 +15,12 @@ begin() {
 must "a vport with a connection" begin
 folder() {
     local name
-    for name in config flows more_flows half_open fragments counters state; do
+    for name in config flows notes queues fragments counters state; do
         [[ -e $PINS/vports/vm1/$name ]] ||
             { because "no $name in $(ls "$PINS/vports/vm1" 2>&1)"; return 1; }
     done
 }
-it "vports/vm1 has config, flows, more_flows, half_open, fragments, counters, state" folder
+it "vports/vm1 has config, flows, notes, queues, fragments, counters, state" folder
 dumped() {
     # bpftool writes bit fields as bare hexadecimal numbers, which are not valid JSON.
     bpftool map dump pinned "$PINS/vports/vm1/flows" 2>&1 |
@@ -76,17 +76,13 @@ filters() {
 }
 it "flow list filters by vport, protocol, address, prefix and port; IPv4 has no prefix of IPv6" \
     filters
+# An element has a header of 48 bytes, and the kernel's allocator adds 8.
 small() {
-    local entry page
-    # The size of a flow in the table, and in the overflow map: key, value, the kernel's part of an
-    # element, and its size class.
-    page=$(bpftool -j map show pinned "$PINS/vports/vm1/flows" | jq '.bytes_value / 24')
-    entry=$(bpftool -j map show pinned "$PINS/vports/vm1/more_flows" |
-        jq 'pow(2; .bytes_key + .bytes_value + 48 + 8 | log2 | ceil) / 17')
-    [[ $(jq -n "$page < 150 and $entry <= 256") == true ]] ||
-        because "a flow costs $page or $entry bytes"
+    local bytes
+    bytes=$(bpftool -j map show pinned "$PINS/vports/vm1/flows" | jq '.bytes_key + .bytes_value')
+    ((bytes + 48 + 8 <= 256)) || because "a key and a flow have $bytes bytes"
 }
-it "a flow costs at most 150 bytes of a table, and 256 elsewhere" small
+it "a flow fits into an allocation of 256 bytes" small
 gone() {
     ctl vport del vm1 >/dev/null && [[ ! -e $PINS/vports/vm1 ]] || because "$(ls "$PINS/vports")"
 }

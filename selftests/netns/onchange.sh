@@ -211,12 +211,12 @@ kill_all() {
 it "flow kill of all: none is left, and the number says so" kill_all
 kill_held() {
     local status=0
-    talk k3 "$WIRE" "${VM_IP[1]}" 7001 && talks k3 && lock_flows "$PINS/vports/vm1" 0x01 || return 1
+    talk k3 "$WIRE" "${VM_IP[1]}" 7001 && talks k3 && lock_flows "$PINS/vports/vm1" 1 || return 1
     ctl -j flow kill --vport vm1 --port 7001 >"$TMP/out" 2>"$TMP/err" || status=$?
     [[ $status == 1 && $(jq -c '[.killed, .busy]' "$TMP/out") == '[0,1]' ]] &&
         grep -q "could not be killed" "$TMP/err" ||
         because "exit status $status, $(cat "$TMP/out" "$TMP/err")" || return 1
-    lock_flows "$PINS/vports/vm1" 0x00 &&
+    lock_flows "$PINS/vports/vm1" 0 &&
         [[ $(ctl -j flow kill --vport vm1 --port 7001 | jq -c '[.killed, .busy]') == '[1,0]' ]] &&
         silent k3
 }

@@ -160,8 +160,8 @@ import socket
 s = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
 for p in range(1, 3001): s.sendto(b'x', ('10.77.0.199', p))"
     listed=$(flows --vport vm1 --proto udp)
-    # three pages of 24
-    ((listed <= 72 && listed >= 32)) && talks stays && opens "${VM[1]}" "$WIRE_IP" 7005 ||
+    # A kind holds up to a quarter more than the limit. The datagram to port 53 is of another kind.
+    ((listed <= 80 + 1 && listed >= 64 + 1)) && talks stays && opens "${VM[1]}" "$WIRE_IP" 7005 ||
         because "${FAIL_REASON:-$listed half-open flows}"
 }
 listen "$WIRE" 7005

@@ -201,12 +201,12 @@ killed_late() {
     pins=/sys/fs/bpf/dfw/${HOST_INSTANCE[b]}/vports/vm2
     talk late "$CLIENT" "$WIRE_IP" 7000 && talker=$LAST &&
         until_true 30 has_flow b "tcp tcp-established" || return 1
-    kill -STOP "$talker" && sleep 0.5 && lock_flows "$pins" 0x01 && retries=$(end_retries) &&
+    kill -STOP "$talker" && sleep 0.5 && lock_flows "$pins" 1 && retries=$(end_retries) &&
         ctl_on a flow kill --vport vm1 --proto tcp >/dev/null || return 1
     until_true 30 retries_after "$retries" || because "b does not retry to end it" || return 1
     has_flow b "tcp tcp-established" || because "b has ended a flow that another CPU holds" ||
         return 1
-    lock_flows "$pins" 0x00 && until_true 30 not has_flow b tcp ||
+    lock_flows "$pins" 0 && until_true 30 not has_flow b tcp ||
         because "b: $(flows_of b), $(ctl_on b -j sync status | jq -c .counters)" || return 1
     kill -CONT "$talker" && silent late &&
         [[ -z $(flows_of a --proto tcp)$(flows_of b --proto tcp) ]] ||

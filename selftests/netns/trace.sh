@@ -67,7 +67,7 @@ it "...with the service's own ICMPv6 type; a type of IPv4 alone is refused" icmp
 
 maps() {
     local map
-    for map in "$PINS"/vports/*/{flows,more_flows,half_open,fragments,limits,counters,state,hits} \
+    for map in "$PINS"/vports/*/{flows,notes,queues,fragments,limits,counters,state,hits} \
         "$PINS"/{probes,tombstones,event_losses,path_outcomes}; do
         echo "${map#"$PINS"/} $(bpftool -j map dump pinned "$map" | sha256sum)"
     done

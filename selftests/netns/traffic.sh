@@ -12,7 +12,7 @@ PEER=("/usr/bin/python3" "$HERE/netns/traffic.py")
 NOBODY=10.77.0.200 # no system answers for this address
 policy() {
     apply <<EOP
-profile small { max-flows 200; flow-table 112; max-half-open 280 }
+profile small { max-flows 200; max-half-open 280 }
 default in drop
 default out drop
 tier test {

@@ -1,7 +1,8 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
 # An upgrade in place, to maps with another layout and back: under traffic no connection is lost and
-# no packet is decided wrongly. `make check-long` adds a build with one more drop reason.
+# no packet is decided wrongly. `make check-long` adds a build with one more drop reason, and
+# begins with release 0.5.0, which is built from git unless DFW_RELEASE_BUILD names its folder.
 # shellcheck source=selftests/support/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../support/lib.sh"
 need_root
@@ -109,8 +110,70 @@ keeps_hits() {
     [[ "$(hits vm1) $(hits)" == "$HITS $HITS" ]] ||
         because "vm1 had $HITS; now it has $(hits vm1), and the host $(hits)"
 }
-LATER=$(later_build) || { it "the build of a later layout" false; exit 1; }
+
+# VM 3 resolves a name, and begins more answered and unanswered flows than 0.5 has preallocated.
+fills_tables() {
+    vm_up 3 && vport_add 3 && listen "$WIRE" 8000 && apply <<END || return 1
+profile default { timeout udp-new 1h; timeout udp-replied 1h; timeout other-replied 1h }
+default drop
+all: allow out applied-to vport vm1, vport vm2
+servers: allow in service tcp 5201, tcp 7000, udp 7000, tcp 7002, udp 7002, tcp 7020, udp 7020
+ask: allow out to $WIRE_IP service dns, udp 9000
+named: allow out to fqdn "a.test" service tcp 8000
+END
+    closed "${VM[3]}" "$WIRE_IP" 8000 && /usr/bin/python3 - <<END
+import ctypes, os, socket
+def opens(space, address, port):
+    assert ctypes.CDLL(None).setns(os.open("/run/netns/" + space, os.O_RDONLY), 0) == 0
+    new = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
+    new.bind((address, port))
+    new.settimeout(10)
+    return new
+def asks(port, server, question, answer):
+    with opens("${VM[3]}", "${VM_IP[3]}", port) as vm:
+        vm.sendto(question, server.getsockname())
+        server.recv(99)
+        if answer:
+            server.sendto(answer, vm.getsockname())
+            vm.recv(99)
+name = b"\1a\4test\0\0\1\0\1"
+record = bytes.fromhex("c00c 0001 0001 00000e10 0004") + socket.inet_aton("$WIRE_IP")
+asks(5000, opens("$WIRE", "$WIRE_IP", 53), bytes.fromhex("0001 0100 0001 0000 0000 0000") + name,
+     bytes.fromhex("0001 8180 0001 0001 0000 0000") + name + record)
+server = opens("$WIRE", "$WIRE_IP", 9000)
+for port in range(10000, 12500):
+    asks(port, server, b"?", b"!" if port >= 10500 else None)
+END
+}
+queries() {
+    ctl -j flow list --vport vm3 --port 9000 | jq -c 'map([.sport, .state, .packets]) | sort'
+}
+from_release() {
+    local before
+    before=$(queries) && changes_to "$TREE" || return 1
+    [[ $(queries) == "$before" && $(jq length <<<"$before") -gt 2400 ]] ||
+        because "$(jq length <<<"$before") flows before, and $(queries | jq length) after"
+}
+not_to_release() {
+    dfwd_end TERM &&
+        refuses 1 "layout version" nsenter --net="/run/netns/$HOST" "$OLD/dfwd" -i "$ID" &&
+        talks old && closed "$WIRE" "${VM_IP[1]}" 7021 && dfwd_start &&
+        ctl vport del vm3 >/dev/null && apply_open 5201 7000 7002 7020
+}
+
+OLD=${DFW_RELEASE_BUILD:-}
+if [[ -z $OLD && -n $(release 0.5.0) ]] && ! check_quickly; then
+    OLD=$(build_of "$(release 0.5.0)" -O0) || { it "release 0.5.0 builds" false; exit 1; }
+fi
+[[ -z $OLD ]] || DFWD=$OLD/dfwd DFWCTL=$OLD/dfwctl
 must "two vports, a policy, and traffic" begin
+if [[ -n $OLD ]]; then
+    must "0.5.0 has thousands of flows, and a resolved name" fills_tables
+    must "from 0.5.0: no flow is lost, no packet decided wrongly" from_release
+    it "the name that was resolved under 0.5.0 still opens" opens "${VM[3]}" "$WIRE_IP" 8000
+    must "0.5.0 refuses the new pins, and enforcement continues" not_to_release
+fi
+LATER=$(later_build) || { it "the build of a later layout" false; exit 1; }
 must "a block" blocks
 must "hits of rules" counts_hits
 it "to a later layout: no connection is lost, no packet decided wrongly" changes_to "$LATER"

@@ -665,23 +665,25 @@ keepalived_end() {
     kill "${KEEPALIVED[$1]}" && until_true 30 not is_child "${KEEPALIVED[$1]}"
 }
 
-# lock_flows PINS-OF-VPORT WORD: writes WORD into the lock of each flow, as another CPU would. It
-# writes nothing else: a whole page could bring back a flow that was swept since it was read, and
-# the vport's count of flows would then be wrong.
+# lock_flows PINS-OF-VPORT 1|0: takes or frees the lock of each flow, as another CPU would. The
+# flows must be idle, since each is read and written back.
 lock_flows() {
     /usr/bin/python3 - "$1/flows" "$2" "$(bpftool -j map show pinned "$1/flows")" <<'PY'
-import ctypes, json, mmap, sys
-pin, word, info = sys.argv[1].encode(), int(sys.argv[2], 0), json.loads(sys.argv[3])
-# The layout of struct dfw_flow_page. An entry is a key and a flow, which begins with its lock.
-HEADER, BUCKETS, BUCKET_ENTRIES, ENTRY, KEY = 64, 4, 6, 144, 40
-descriptor = ctypes.CDLL("libbpf.so.1").bpf_obj_get(pin)
-assert descriptor >= 0 and info["bytes_value"] == HEADER + BUCKETS * BUCKET_ENTRIES * ENTRY
-table = mmap.mmap(descriptor, info["max_entries"] * info["bytes_value"])
-for page in range(0, len(table), info["bytes_value"]):
-    for entry in range(BUCKETS * BUCKET_ENTRIES):
-        bucket, index = divmod(entry, BUCKET_ENTRIES)
-        if table[page + 8 * bucket + index]:
-            table[page + HEADER + ENTRY * entry + KEY] = word
+import ctypes, json, sys
+pin, held, info = sys.argv[1].encode(), int(sys.argv[2]), json.loads(sys.argv[3])
+BPF_EXIST = ctypes.c_uint64(2)
+libbpf = ctypes.CDLL("libbpf.so.1")
+flows = libbpf.bpf_obj_get(pin)
+assert flows >= 0
+keys, key = [None], ctypes.create_string_buffer(info["bytes_key"])
+while libbpf.bpf_map_get_next_key(flows, keys[-1], key) == 0:
+    keys.append(key.raw)
+flow = (ctypes.c_uint8 * info["bytes_value"])()
+for key in keys[1:]:
+    # A flow begins with its lock, whose lowest bit is DFW_LOCK_HELD.
+    if libbpf.bpf_map_lookup_elem(flows, key, flow) == 0:
+        flow[0] = flow[0] & ~1 | held
+        libbpf.bpf_map_update_elem(flows, key, flow, BPF_EXIST)
 PY
 }
 # No round trip ends from now on. Retransmissions are up to 200 ms apart at first: a second is many

@@ -24,8 +24,12 @@ many_vports() {
         $1, $1, $1 / 256, $1 % 256, $1 / 250, $1 % 250 + 1 }'
 }
 
+# many_profile: a default profile under which an idle vport takes little memory
+many_profile() { echo 'profile default { max-flows 1024; max-half-open 64 }'; }
+
 # many_rules [RULE]: a policy of 200 rules, and that one
 many_rules() {
+    many_profile
     printf 'default in drop\ndefault out allow\ntier many {\n'
     seq 200 | sed 's|.*|    r&: allow in from 10.&.0.0/16 service tcp &|'
     printf '    %s\n}\n' "${1:-}"

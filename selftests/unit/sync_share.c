@@ -299,31 +299,6 @@ static void better_knowledge_stays(void)
 	}
 }
 
-static void confirmed_until_gone(void)
-{
-	TEST("a flow is known as confirmed from when it is reported as such until it is gone")
-	{
-		struct flow_record record = record_of(DFW_FLOW_TCP_SYN_SENT, 500);
-
-		record.key.local_port++;
-		record.flags = FLOW_HALF_OPEN;
-		record.version = ++a->version;
-		CHECK(sync_flow_confirmed(a->sync, a->vport, &key));
-		CHECK(!sync_flow_confirmed(a->sync, a->vport, &record.key));
-		CHECK(sync_flow_update(a->sync, a->vport, &record) == 0);
-		CHECK(!sync_flow_confirmed(a->sync, a->vport, &record.key));
-		record.flags = 0;
-		record.version = ++a->version;
-		CHECK(sync_flow_update(a->sync, a->vport, &record) == 0);
-		CHECK(sync_flow_confirmed(a->sync, a->vport, &record.key));
-		CHECK(sync_flow_remove(a->sync, a->vport, &record.key, ++a->version) == 0);
-		CHECK(!sync_flow_confirmed(a->sync, a->vport, &record.key));
-		run(100);
-		CHECK(sync_flow_remove(b->sync, b->vport, &record.key, ++b->version) == 0);
-		run(100);
-	}
-}
-
 static void expires_on_one(void)
 {
 	TEST("a flow that expires here lives on there")
@@ -497,7 +472,6 @@ int main(void)
 	told_at_once();
 	no_echo();
 	better_knowledge_stays();
-	confirmed_until_gone();
 	expires_on_one();
 	killed_on_all();
 	new_flow_of_a_key();

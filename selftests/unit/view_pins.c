@@ -16,8 +16,6 @@
 #include <bpf/bpf.h>
 #include <bpf/libbpf.h>
 
-#include <dfw/flow_hash.h>
-
 #include "addr.h"
 #include "libdfw/flows/filter.h"
 #include "check.h"
@@ -56,9 +54,7 @@ static int make(enum bpf_map_type type, const char *pin, uint32_t key, uint32_t 
 		uint32_t entries, int inner)
 {
 	LIBBPF_OPTS(bpf_map_create_opts, options,
-		    .map_flags = type == BPF_MAP_TYPE_HASH		 ? BPF_F_NO_PREALLOC
-				 : value == sizeof(struct dfw_flow_page) ? BPF_F_MMAPABLE
-									 : 0);
+		    .map_flags = type == BPF_MAP_TYPE_HASH ? BPF_F_NO_PREALLOC : 0);
 	char path[PATH_MAX];
 	int fd;
 
@@ -194,6 +190,7 @@ static struct dfw_flow flow_of(uint8_t state, uint8_t initiator, uint64_t create
 	return (struct dfw_flow){
 		.generation = GENERATION,
 		.state = state,
+		.kind = state == DFW_FLOW_TCP_SYN_SENT ? DFW_KIND_TCP_OUT : DFW_KIND_LIVE,
 		.initiator = initiator,
 		.rule = RULE_WEB,
 		.created_cs = (uint32_t)(created / DFW_NS_PER_CS),
@@ -213,28 +210,20 @@ static struct dfw_flow_key key_of(const char *remote, uint8_t protocol, uint16_t
 	return key;
 }
 
-/* The array is too small for all flows. */
-static const struct dfw_profile sizes = {
-	.flow_table = ESTABLISHED / 2, .max_flows = 2 * ESTABLISHED, .max_half_open = 1000};
-
-static int put_flow(struct flow_filler *filler, const struct dfw_flow_key *key,
-		    const struct dfw_flow *flow)
+static int put_flow(int map, const struct dfw_flow_key *key, const struct dfw_flow *flow)
 {
-	return flow_filler_put(filler, &(struct dfw_flow_entry){*key, *flow});
+	return bpf_map_update_elem(map, key, flow, BPF_NOEXIST);
 }
 
-static int make_table(const char *pin, bool half_open, struct flow_filler *filler)
+static int make_flow_map(const char *pin)
 {
-	static const __u64 secret[DFW_HASH_WORDS] = {7, 9, 11, 13, 17};
-	const struct flow_table_size size = flow_table_size(&sizes, half_open);
-	int table = make_array(pin, sizeof(struct dfw_flow_page), size.pages);
-
-	return flow_table_init(table, size) ?: flow_filler_begin(filler, table, secret);
+	return make(BPF_MAP_TYPE_HASH, pin, sizeof(struct dfw_flow_key), sizeof(struct dfw_flow),
+		    2 * ESTABLISHED, -1);
 }
 
 static int make_flows(void)
 {
-	_cleanup_(flow_filler_end) struct flow_filler flows = {}, half_open = {};
+	_cleanup_close_ int flows = make_flow_map("vports/" VPORT "/flows");
 	uint64_t now = monotonic_ns();
 	struct dfw_flow flow = flow_of(DFW_FLOW_TCP_ESTABLISHED, DFW_IN, now - 8 * S, now - 2 * S);
 	struct dfw_flow expired =
@@ -244,27 +233,23 @@ static int make_flows(void)
 	struct dfw_flow ping = flow_of(DFW_FLOW_ICMP_REPLIED, DFW_OUT, now - S, now - S);
 	struct dfw_flow_key key;
 	char remote[ADDR_TEXT_LEN];
-	int more = make(BPF_MAP_TYPE_HASH, "vports/" VPORT "/more_flows", sizeof(uint32_t),
-			sizeof(struct dfw_flow_page), flow_table_more(&sizes), -1);
-	int r = make_table("vports/" VPORT "/flows", false, &flows) |
-		make_table("vports/" VPORT "/half_open", true, &half_open);
+	int r = 0;
 
-	if (r)
-		return r;
 	for (int i = 0; i < ESTABLISHED; i++) {
 		snprintf(remote, sizeof(remote), "10.1.%d.%d", i / 256, i % 256);
 		key = key_of(remote, 6, 80, 40000);
-		r |= put_flow(&flows, &key, &flow);
+		r |= put_flow(flows, &key, &flow);
 	}
 	key = key_of("10.2.0.1", 6, 80, 40000);
-	r |= put_flow(&flows, &key, &expired);
+	r |= put_flow(flows, &key, &expired);
 	key = key_of("10.2.0.2", 6, 80, 40000);
-	r |= put_flow(&flows, &key, &dead);
+	r |= put_flow(flows, &key, &dead);
 	key = key_of("10.3.0.1", 1, 443, 8);
-	r |= put_flow(&flows, &key, &ping);
+	r |= put_flow(flows, &key, &ping);
 	key = key_of("10.4.0.1", 6, 50000, 443);
-	r |= put_flow(&half_open, &key, &syn);
-	return r | flow_filler_write(&flows, more) | flow_filler_write(&half_open, more);
+	r |= put_flow(flows, &key, &syn);
+	key.vlan = DFW_KEY_REOPENING;
+	return r | put_flow(flows, &key, &syn);
 }
 
 static int make_counters(void)
@@ -273,7 +258,7 @@ static int make_counters(void)
 	int fd = make(BPF_MAP_TYPE_PERCPU_ARRAY, "vports/" VPORT "/counters", 4,
 		      sizeof(struct dfw_direction_counters), DFW_DIRECTIONS, -1);
 	struct dfw_direction_counters *parts = calloc((size_t)cpus, sizeof(*parts));
-	struct dfw_vport_state state = {.flows = ESTABLISHED + 1};
+	struct dfw_vport_state state = {.queues[DFW_KIND_LIVE].count = ESTABLISHED + 1};
 	int r;
 
 	for (int cpu = 0; parts && cpu < cpus; cpu++) {
@@ -310,8 +295,6 @@ static void remove_instance(void)
 		"vports/" VPORT "/hits",
 		"vports/" VPORT "/rule_totals",
 		"vports/" VPORT "/flows",
-		"vports/" VPORT "/more_flows",
-		"vports/" VPORT "/half_open",
 		"vports/" VPORT "/counters",
 		"vports/" VPORT "/state",
 		"vports/" VPORT,
@@ -356,7 +339,8 @@ static void test_vport(void)
 
 	check(view_vport(instance, "nobody", &vport) == -ENOENT, "no such vport is -ENOENT");
 	check(view_vport(instance, "../" VPORT, &vport) == -ENOENT, "a path names no vport");
-	check(view_vport(instance, VPORT, &vport) == 0 && vport.state.flows == ESTABLISHED + 1,
+	check(view_vport(instance, VPORT, &vport) == 0 &&
+		      confirmed_count(&vport.state) == ESTABLISHED + 1,
 	      "a vport's state is read");
 	check(vport.config.profile.max_flows == 2000,
 	      "a vport's config is that of the active bank, not of the pin");
@@ -437,6 +421,51 @@ static int count_in(const char *prefix)
 	return read_prefix(prefix, &filter) ?: count(&filter.flow);
 }
 
+static int count_entry(const struct dfw_flow_entry *entry, void *data)
+{
+	bool *seen = data;
+
+	seen[entry->key.remote_port] = true;
+	return 0;
+}
+
+/* Returns whether the search for half-open flows finds just the ports up to `last`. */
+static bool finds_half_open(int flows, int queues, int count, uint16_t last)
+{
+	const struct dfw_vport_state state = {
+		.queues[DFW_KIND_TCP_OUT] = {.count = count, .size = 2 * DFW_QUEUE_PAGE_CELLS}};
+	bool seen[4] = {}, right;
+
+	right = flow_table_each_half_open(flows, queues, &state, count_entry, seen) == 0;
+	for (uint16_t port = 1; port < ARRAY_SIZE(seen); port++)
+		right &= seen[port] == (port <= last);
+	return right;
+}
+
+/* The flow of port 1 has a cell, that of port 2 has none, and that of port 3 is confirmed. */
+static void test_half_open(void)
+{
+	const uint32_t number = dfw_queue_page_number(DFW_KIND_TCP_OUT, DFW_QUEUE_PAGE_CELLS);
+	struct dfw_flow flow = flow_of(DFW_FLOW_TCP_SYN_SENT, DFW_OUT, 0, 0);
+	struct dfw_queue_page page = {.cells = {{key_of("10.4.0.1", 6, 80, 3), true},
+						{key_of("10.4.0.1", 6, 80, 1), true},
+						{key_of("10.4.0.1", 6, 80, 2), false}}};
+	_cleanup_close_ int flows = make_flow_map(NULL);
+	_cleanup_close_ int queues = make(BPF_MAP_TYPE_HASH, NULL, 4, sizeof(page), 2, -1);
+
+	put(queues, number, &page);
+	flow.queue_position = DFW_QUEUE_PAGE_CELLS + 1;
+	put_flow(flows, &page.cells[1].key, &flow);
+	flow.queue_position = DFW_NO_POSITION;
+	put_flow(flows, &page.cells[2].key, &flow);
+	flow = flow_of(DFW_FLOW_TCP_ESTABLISHED, DFW_OUT, 0, 0);
+	put_flow(flows, &page.cells[0].key, &flow);
+	check(finds_half_open(flows, queues, 0, 0),
+	      "no half-open flow is sought if none is counted");
+	check(finds_half_open(flows, queues, 1, 1), "half-open flows are found by their cells");
+	check(finds_half_open(flows, queues, 2, 2), "one without a cell is found by a walk");
+}
+
 static void test_flows(void)
 {
 	_cleanup_filter_ struct filter address = {};
@@ -446,7 +475,7 @@ static void test_flows(void)
 	read_prefix("10.1.3.7", &address);
 	check(view_flows(instance, VPORT, NULL, count_flow, &tally) == 0 &&
 		      tally.flows == ESTABLISHED + 2 && tally.half_open == 1,
-	      "every live flow is seen once; dead and expired ones are not");
+	      "every live flow is seen once; dead, expired and reopening ones are not");
 	check(count(&none) == ESTABLISHED + 2, "a zeroed filter is every flow");
 	check(count(&tcp) == ESTABLISHED + 1, "a filter by protocol");
 	check(count(&address.flow) == 1, "a filter by address");
@@ -532,6 +561,7 @@ static int run_tests(void)
 		test_counters();
 		test_rules();
 		test_flows();
+		test_half_open();
 		test_not_ready();
 		test_layout();
 	}

@@ -414,10 +414,8 @@ static const char *query_wrong(const uint8_t *data, size_t bytes)
 
 /* ---- Both ------------------------------------------------------------------------------------ */
 
-static void named_compare(struct dfw_flow_entry *entry, void *data)
+static void named_compare(const struct dfw_flow_key *key, struct dfw_flow *flow, void *data)
 {
-	const struct dfw_flow_key *key = &entry->key;
-
 	(void)data;
 	if (!(key->vlan & DFW_KEY_EXPECTED) || (key->protocol == 255 && !dfw_key_is_resolved(key)))
 		return;
@@ -426,7 +424,7 @@ static void named_compare(struct dfw_flow_entry *entry, void *data)
 			continue;
 		named.found[i] = true;
 		if (key->protocol == 255 && !named.vague && !dfw_address_is_name(&key->remote) &&
-		    entry->flow.last_seen_ns != host_now_ns + named.ttl_ns)
+		    flow->last_seen_ns != host_now_ns + named.ttl_ns)
 			named.wrong = "an address is known for another time";
 		return;
 	}

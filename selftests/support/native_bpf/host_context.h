@@ -42,6 +42,9 @@
 #define barrier()	      __asm__ volatile("" ::: "memory")
 #define barrier_var(variable) __asm__ volatile("" : "+r"(variable))
 
+#define __sync_val_compare_and_swap(word, old, new) \
+	(host_allow_interrupt(), __sync_val_compare_and_swap(word, old, new))
+
 #define bpf_htons(x)	   __builtin_bswap16(x)
 #define bpf_ntohs(x)	   __builtin_bswap16(x)
 #define bpf_htonl(x)	   __builtin_bswap32(x)

@@ -14,8 +14,8 @@ void host_begin(void)
 	HOST_OUTER(configs);
 	HOST_OUTER(hits);
 	HOST_OUTER(flows);
-	HOST_OUTER(more_flows);
-	HOST_OUTER(half_open);
+	HOST_OUTER(notes);
+	HOST_OUTER(queues);
 	HOST_OUTER(fragments);
 	HOST_OUTER(counters);
 	HOST_OUTER(states);
@@ -53,7 +53,6 @@ void host_begin(void)
 	HOST_MAP(steered_rules);
 	HOST_MAP(steered_devices);
 	HOST_MAP(inspection_windows);
-	HOST_MAP(inspected_flows);
 	HOST_MAP(scratches);
 	HOST_MAP(packets);
 	HOST_MAP(queries);
@@ -82,14 +81,7 @@ int host_run_fully(uint32_t slot, enum dfw_direction direction, context_t *skb)
 
 	skb->ifindex = HOST_IFINDEX + slot;
 	host_current = skb;
-	packet_clear(p);
-	p->parsed = parse_fully(skb, p, vport_config(slot, p->bank), ETHERNET_BYTES);
-	p->hash = flow_hash(&p->key);
-	if (decide_parsed(skb, p, vport_config(slot, p->bank)))
-		p->parsed = hello_decide(skb, p, vport_config(slot, p->bank));
-	if (p->has_dns)
-		inspect_dns(skb, p, vport_config(slot, p->bank));
-	return handle_fully(skb, p, vport_config(slot, p->bank));
+	return filter(skb, p, vport_config(slot, p->bank), WHOLE_SLOW_PATH);
 }
 
 int host_sweep(uint32_t slot, enum dfw_sweep_op op, const struct dfw_flow_key *key)
@@ -119,7 +111,7 @@ void host_exhaust_common_tombstones(bool exhausted)
 
 const struct packet *host_last_packet(void)
 {
-	return packet_handed_over();
+	return host_map_lookup(&packets, &(uint32_t){PACKET_INDEX_TRAFFIC});
 }
 
 void host_forget_lost_segments(void)

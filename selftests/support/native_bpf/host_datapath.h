@@ -34,10 +34,10 @@
 #include "bpf/path.h"
 #include "bpf/reject.h"
 
-#include "libdfw/pins/flow_table.h"
 #include "frames.h"
 #include "host_loader.h"
 #include "installer.h"
+#include "table_census.h"
 
 #define HOST_IFINDEX 100
 #define HOST_SLOTS   8
@@ -74,59 +74,36 @@ static inline void host_array(void *outer, uint32_t index, struct host_map *inne
 	host_replace(outer, index, inner);
 }
 
-#define HOST_BUCKETS 3
-
-/* Empties a table, and writes its overflow pages into it as flow_table_init does. */
-static inline void host_table_reset(struct host_map *table, struct dfw_overflow overflow)
-{
-	host_map_clear(table);
-	for (uint32_t i = 0; i < host_map_entries(table); i++)
-		((struct dfw_flow_page *)host_map_lookup(table, &i))->overflow = overflow;
-}
-
-static inline struct dfw_flow_page *host_first_page(uint32_t slot, bool half_opened)
-{
-	return flow_bucket(slot, 0, half_opened).page;
-}
-
-/* Makes a vport's tables as dfwd does. */
-static inline void host_tables(uint32_t slot, uint32_t flow_table, uint32_t max_flows,
-			       uint32_t max_half_open)
-{
-	const struct dfw_profile profile = {
-		.flow_table = flow_table, .max_flows = max_flows, .max_half_open = max_half_open};
-
-	for (int half = 0; half < 2; half++) {
-		const struct flow_table_size size = flow_table_size(&profile, half);
-		struct host_map *table = HOST_INNER(flow_table, size.pages);
-
-		host_table_reset(table, size.overflow);
-		host_replace(half ? (void *)&half_open : (void *)&flows, slot, table);
-	}
-	host_replace(&more_flows, slot, HOST_INNER(more_flows_map, flow_table_more(&profile)));
-}
-
-/* Makes the maps that a vport keeps under any policy. A size of 0 stands for a default. */
+/* Makes the maps that a vport keeps under any policy, as dfwd does. A size of 0 stands for a
+ * default. */
 static inline void host_put_vport(uint32_t slot, uint32_t max_flows, uint32_t max_half_open,
 				  uint32_t max_fragments)
 {
 	uint32_t ifindex = HOST_IFINDEX + slot;
+	struct dfw_vport_state state = {};
 
+	if (!max_flows)
+		max_flows = DFW_DEFAULT_MAX_FLOWS;
+	if (!max_half_open)
+		max_half_open = DFW_DEFAULT_MAX_HALF_OPEN;
+	for (uint32_t kind = 0; kind < DFW_KINDS; kind++)
+		state.queues[kind].size = dfw_queue_size(kind, max_flows, max_half_open);
 	host_map_update(&port_slots, &ifindex, &slot, BPF_ANY);
-	/* The array is so small that flows overflow. */
-	host_tables(slot, HOST_BUCKETS * FLOW_PAGE_ENTRIES, max_flows ?: DFW_DEFAULT_MAX_FLOWS,
-		    max_half_open ?: 700);
+	host_replace(&flows, slot,
+		     HOST_INNER(flow_map, dfw_flows_capacity(max_flows, max_half_open)));
+	host_replace(&notes, slot,
+		     HOST_INNER(note_map, dfw_notes_capacity(max_flows, max_half_open)));
+	host_replace(&queues, slot,
+		     HOST_INNER(queue_map, dfw_queues_capacity(max_flows, max_half_open)));
 	host_replace(&fragments, slot, HOST_INNER(fragment_map, max_fragments));
 	host_replace(&limits, slot, HOST_INNER(limit_map, DFW_LIMIT_SOURCES + 64));
 	host_replace(&counters, slot, HOST_INNER(counter_map, 0));
-	host_replace(&states, slot, HOST_INNER(state_map, 0));
+	host_array(&states, slot, HOST_INNER(state_map, 0), &state, sizeof(state), 1);
 }
 
-/* Makes the maps of a vport of the default profile. */
-static inline void host_usual_vport(uint32_t slot)
+static inline struct dfw_vport_state *host_state(uint32_t slot)
 {
-	host_put_vport(slot, 0, 0, 100);
-	host_tables(slot, DFW_DEFAULT_FLOW_TABLE, DFW_DEFAULT_MAX_FLOWS, DFW_DEFAULT_MAX_HALF_OPEN);
+	return host_map_lookup(host_inner(&states, slot), &(uint32_t){0});
 }
 
 /* Tables of a bank are at the bank's index, its rule sets from bank * HOST_RULESETS on. */
@@ -220,9 +197,8 @@ static inline const char *host_difference(uint32_t one, uint32_t other)
 	const struct {
 		const char *name;
 		void *outer;
-	} maps[] = {{"flows", &flows},	       {"more_flows", &more_flows},
-		    {"half_open", &half_open}, {"fragments", &fragments},
-		    {"counters", &counters},   {"states", &states}};
+	} maps[] = {{"flows", &flows},	       {"notes", &notes},	{"queues", &queues},
+		    {"fragments", &fragments}, {"counters", &counters}, {"states", &states}};
 
 	for (size_t i = 0; i < sizeof(maps) / sizeof(maps[0]); i++)
 		if (!host_map_equal(host_inner(maps[i].outer, one),
@@ -250,65 +226,114 @@ void host_exhaust_common_tombstones(bool exhausted);
 /* Forgets the segments that have arrived for lost flows; see bpf/track/lost_flow.h. */
 void host_forget_lost_segments(void);
 
-/* Returns the datapath's notes on the last frame. */
+/* Returns what the datapath has found out about the last frame. */
 const struct packet *host_last_packet(void);
 
-struct host_flows {
-	void (*each)(struct dfw_flow_entry *entry, void *data);
+typedef void host_flow_visitor(const struct dfw_flow_key *key, struct dfw_flow *flow, void *data);
+
+struct host_walk {
+	host_flow_visitor *each;
 	void *data;
 	size_t nr;
 	bool half_opened;
 };
 
-static long host_page_each(void *map, const void *key, void *value, void *data)
+static inline long host_visit_flow(void *map, const void *key, void *flow, void *data)
 {
-	struct dfw_flow_page *page = value;
-	struct host_flows *walk = data;
+	struct host_walk *walk = data;
 
 	(void)map;
-	(void)key;
-	if (page->lock)
-		abort();
-	for (int b = 0; b < DFW_PAGE_BUCKETS; b++) {
-		for (int i = 0; i < DFW_BUCKET_ENTRIES; i++)
-			if (page->tags[b] >> (8 * i) & 0xff) {
-				walk->nr++;
-				if (walk->each)
-					walk->each(&page->entries[b][i], walk->data);
-			}
-	}
+	if (dfw_flow_is_half_open(flow) != walk->half_opened)
+		return 0;
+	walk->nr++;
+	if (walk->each)
+		walk->each(key, flow, walk->data);
 	return 0;
 }
 
-static long host_more_each(void *map, const void *key, void *value, void *data)
+static inline long host_visit_note(void *map, const void *key, void *note, void *data)
 {
-	const struct dfw_flow_page *page = value;
-	const struct host_flows *walk = data;
+	struct dfw_flow flow;
 
-	if (page->number != *(const uint32_t *)key)
-		abort();
-	return page_of_confirmed(key) == walk->half_opened ? 0
-							   : host_page_each(map, key, value, data);
+	dfw_note_to_flow(key, note, &flow);
+	return host_visit_flow(map, key, &flow, data);
 }
 
-/* Calls `each`, which may be NULL, for the vport's confirmed flows, or its half-open ones. Returns
- * how many there are. */
-static inline size_t host_flows_each(uint32_t slot, bool half_opened,
-				     void (*each)(struct dfw_flow_entry *entry, void *data),
+/* Calls `each`, which may be NULL, for the vport's confirmed flows, or for its half-open flows and
+ * copies of its notes, in the form in which they are replicated. Returns how many there are. */
+static inline size_t host_flows_each(uint32_t slot, bool half_opened, host_flow_visitor *each,
 				     void *data)
 {
-	struct host_flows walk = {each, data, 0, half_opened};
+	struct host_walk walk = {each, data, 0, half_opened};
 
-	host_map_each(host_inner(half_opened ? (void *)&half_open : (void *)&flows, slot),
-		      host_page_each, &walk);
-	host_map_each(host_inner(&more_flows, slot), host_more_each, &walk);
+	host_map_each(host_inner(&flows, slot), host_visit_flow, &walk);
+	host_map_each(host_inner(&notes, slot), host_visit_note, &walk);
 	return walk.nr;
 }
 
-static inline struct dfw_flow_entry *host_flow(uint32_t slot, const struct dfw_flow_key *key,
-					       bool half_opened)
+/* Returns the key's confirmed flow, or its half-open one, which may be reopening a live flow. */
+static inline struct dfw_flow *host_flow(uint32_t slot, const struct dfw_flow_key *key,
+					 bool half_opened)
 {
-	return flow_search(slot, key, flow_hash(key), half_opened);
+	struct dfw_flow *flow = host_map_lookup(host_inner(&flows, slot), key);
+	struct dfw_flow_key reopening = *key;
+
+	if (flow && dfw_flow_is_half_open(flow) == half_opened)
+		return flow;
+	if (!half_opened)
+		return NULL;
+	reopening.vlan |= DFW_KEY_REOPENING;
+	return host_map_lookup(host_inner(&flows, slot), &reopening);
+}
+
+/* Returns the number of the vport's confirmed flows, as its state has counted them. */
+static inline int64_t host_confirmed(uint32_t slot)
+{
+	return dfw_vport_count(host_state(slot), DFW_KIND_LIVE, DFW_KIND_ENDED);
+}
+
+static inline bool host_read_page(uint32_t number, struct dfw_queue_page *page, void *map)
+{
+	const struct dfw_queue_page *found = host_map_lookup(map, &number);
+
+	if (found)
+		*page = *found;
+	return found;
+}
+
+static inline long host_count_flow(void *map, const void *key, void *value, void *census)
+{
+	(void)map;
+	census_add_flow(census, key, value);
+	return 0;
+}
+
+static inline long host_count_note(void *map, const void *key, void *value, void *census)
+{
+	(void)map;
+	census_add_note(census, key, value);
+	return 0;
+}
+
+static inline long host_count_page(void *map, const void *key, void *value, void *census)
+{
+	(void)map;
+	(void)key;
+	census_add_page(census, value);
+	return 0;
+}
+
+/* Returns how the vport's flows, notes, queues and counts disagree, or NULL. */
+static inline const char *host_table_fault(uint32_t slot)
+{
+	struct table_census census = {.state = host_state(slot),
+				      .read_page = host_read_page,
+				      .data = host_inner(&queues, slot)};
+
+	host_map_each(host_inner(&flows, slot), host_count_flow, &census);
+	host_map_each(host_inner(&notes, slot), host_count_note, &census);
+	host_map_each(host_inner(&queues, slot), host_count_page, &census);
+	return census_fault(&census);
 }
 
 static inline struct dfw_direction_counters *host_counters(uint32_t slot, uint32_t direction)
@@ -319,12 +344,16 @@ static inline struct dfw_direction_counters *host_counters(uint32_t slot, uint32
 /* Forgets every packet: flows, fragments, counters, limits, events. The policy stays. */
 static inline void host_forget(uint32_t slot)
 {
-	host_table_reset(host_inner(&flows, slot), host_first_page(slot, false)->overflow);
-	host_map_clear(host_inner(&more_flows, slot));
-	host_table_reset(host_inner(&half_open, slot), host_first_page(slot, true)->overflow);
+	struct dfw_vport_state *state = host_state(slot), empty = {};
+
+	for (uint32_t kind = 0; kind < DFW_KINDS; kind++)
+		empty.queues[kind].size = state->queues[kind].size;
+	*state = empty;
+	host_map_clear(host_inner(&flows, slot));
+	host_map_clear(host_inner(&notes, slot));
+	host_map_clear(host_inner(&queues, slot));
 	host_map_clear(host_inner(&fragments, slot));
 	host_map_clear(host_inner(&counters, slot));
-	host_map_clear(host_inner(&states, slot));
 	host_map_clear(host_inner(&limits, slot));
 	host_map_clear(&probes);
 	host_map_clear(&event_losses);

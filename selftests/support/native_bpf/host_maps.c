@@ -10,6 +10,10 @@
 __u64 host_now_ns;
 context_t *host_current;
 long (*host_clone_redirect)(const context_t *ctx, __u32 ifindex, __u64 flags);
+unsigned int host_cpu;
+bool host_maps_reuse;
+bool (*host_insert_fails)(void);
+void (*host_map_interrupt)(void);
 bool host_ring_full;
 uint64_t host_ring_used;
 unsigned int host_ring_held;
@@ -17,14 +21,26 @@ void (*host_ring_seen)(const void *record);
 
 #define GAP 16 /* poisoned, between an array's values */
 
-enum { FAILED_FULL = -7, FAILED_EXISTS = -17, FAILED_NONE = -2, FAILED_INVALID = -22 };
+enum {
+	FAILED_NONE = -2,
+	FAILED_FULL = -7,
+	FAILED_MEMORY = -12,
+	FAILED_EXISTS = -17,
+	FAILED_INVALID = -22,
+};
 
 struct element {
 	struct element *next; /* the next element in the bucket */
 	struct element *older, *newer;
-	uint32_t bucket;
+	uint32_t hash;
 	uint8_t *value;
 	_Alignas(8) uint8_t key[];
+};
+
+/* A walk over a hash. Its callback may delete any element, and may begin another walk. */
+struct walk {
+	struct element *next;
+	struct walk *outer;
 };
 
 struct host_map {
@@ -38,6 +54,8 @@ struct host_map {
 	struct element **buckets;
 	size_t nr_buckets;
 	struct element *oldest, *newest; /* all elements, by last use */
+	struct element *deleted;	 /* with host_maps_reuse */
+	struct walk *walk;
 	size_t count;
 };
 
@@ -69,6 +87,19 @@ static bool is_array(const struct host_map *map)
 	       map->type == BPF_MAP_TYPE_ARRAY_OF_MAPS;
 }
 
+/* Returns the number of an array's values, for all CPUs. */
+static size_t nr_values(const struct host_map *map)
+{
+	return map->type == BPF_MAP_TYPE_PERCPU_ARRAY ? HOST_CPUS * map->entries : map->entries;
+}
+
+static uint8_t *value_at(const struct host_map *map, size_t index)
+{
+	if (map->type == BPF_MAP_TYPE_PERCPU_ARRAY)
+		index += host_cpu * map->entries;
+	return map->values + index * map->stride;
+}
+
 struct host_map *host_map_make(uint32_t type, size_t key_bytes, size_t value_bytes, size_t entries)
 {
 	struct host_map *map = must_calloc(1, sizeof(*map));
@@ -80,14 +111,12 @@ struct host_map *host_map_make(uint32_t type, size_t key_bytes, size_t value_byt
 	map->entries = entries;
 	if (is_array(map)) {
 		map->stride = ((value_bytes + 7) & ~(size_t)7) + GAP;
-		map->values = must_calloc(entries, map->stride);
-		for (size_t i = 0; i < entries; i++)
+		map->values = must_calloc(nr_values(map), map->stride);
+		for (size_t i = 0; i < nr_values(map); i++)
 			ASAN_POISON_MEMORY_REGION(map->values + i * map->stride + value_bytes,
 						  map->stride - value_bytes);
 	} else if (type != BPF_MAP_TYPE_RINGBUF) {
 		map->nr_buckets = 16;
-		while (map->nr_buckets < entries && map->nr_buckets < 4096)
-			map->nr_buckets *= 2;
 		map->buckets = must_calloc(map->nr_buckets, sizeof(struct element *));
 	}
 	return map;
@@ -95,7 +124,7 @@ struct host_map *host_map_make(uint32_t type, size_t key_bytes, size_t value_byt
 
 /* ---- Hashes ---------------------------------------------------------------------------------- */
 
-static uint32_t bucket_of(const struct host_map *map, const uint8_t *key)
+static uint32_t hash_of(const struct host_map *map, const uint8_t *key)
 {
 	uint64_t hash = 0xcbf29ce484222325ULL;
 	size_t i = 0;
@@ -109,7 +138,27 @@ static uint32_t bucket_of(const struct host_map *map, const uint8_t *key)
 	}
 	for (; i < map->key_bytes; i++)
 		hash = (hash ^ key[i]) * 0x100000001b3ULL;
-	return (uint32_t)((hash ^ hash >> 32) & (map->nr_buckets - 1));
+	return (uint32_t)(hash ^ hash >> 32);
+}
+
+static struct element **bucket_of(const struct host_map *map, uint32_t hash)
+{
+	return &map->buckets[hash & (map->nr_buckets - 1)];
+}
+
+static void bucket_add(struct host_map *map, struct element *element)
+{
+	element->next = *bucket_of(map, element->hash);
+	*bucket_of(map, element->hash) = element;
+}
+
+static void double_buckets(struct host_map *map)
+{
+	free(map->buckets);
+	map->nr_buckets *= 2;
+	map->buckets = must_calloc(map->nr_buckets, sizeof(struct element *));
+	for (struct element *element = map->oldest; element; element = element->newer)
+		bucket_add(map, element);
 }
 
 static void list_add(struct host_map *map, struct element *element)
@@ -125,13 +174,16 @@ static void list_add(struct host_map *map, struct element *element)
 
 static void list_remove(struct host_map *map, struct element *element)
 {
+	for (struct walk *walk = map->walk; walk; walk = walk->outer)
+		if (walk->next == element)
+			walk->next = element->newer;
 	*(element->older ? &element->older->newer : &map->oldest) = element->newer;
 	*(element->newer ? &element->newer->older : &map->newest) = element->older;
 }
 
 static struct element *find(const struct host_map *map, const void *key)
 {
-	struct element *element = map->buckets[bucket_of(map, key)];
+	struct element *element = *bucket_of(map, hash_of(map, key));
 
 	while (element && memcmp(element->key, key, map->key_bytes) != 0)
 		element = element->next;
@@ -140,28 +192,37 @@ static struct element *find(const struct host_map *map, const void *key)
 
 static void remove_element(struct host_map *map, struct element *element)
 {
-	struct element **link = &map->buckets[element->bucket];
+	struct element **link = bucket_of(map, element->hash);
 
 	while (*link != element)
 		link = &(*link)->next;
 	*link = element->next;
 	list_remove(map, element);
 	map->count--;
-	free(element);
+	if (!host_maps_reuse) {
+		free(element);
+		return;
+	}
+	element->next = map->deleted;
+	map->deleted = element;
 }
 
 static void add_element(struct host_map *map, const void *key, const void *value)
 {
 	size_t key_capacity = (map->key_bytes + 7) & ~(size_t)7;
-	struct element *element =
-		must_calloc(1, sizeof(*element) + key_capacity + map->value_bytes);
+	struct element *element = map->deleted;
 
+	if (element)
+		map->deleted = element->next;
+	else
+		element = must_calloc(1, sizeof(*element) + key_capacity + map->value_bytes);
+	if (map->count == map->nr_buckets)
+		double_buckets(map);
 	element->value = element->key + key_capacity;
-	memcpy(element->key, key, map->key_bytes);
-	memcpy(element->value, value, map->value_bytes);
-	element->bucket = bucket_of(map, element->key);
-	element->next = map->buckets[element->bucket];
-	map->buckets[element->bucket] = element;
+	memmove(element->key, key, map->key_bytes);
+	memmove(element->value, value, map->value_bytes);
+	element->hash = hash_of(map, element->key);
+	bucket_add(map, element);
 	list_add(map, element);
 	map->count++;
 }
@@ -199,11 +260,14 @@ static void *longest_prefix(const struct host_map *map, const uint8_t *key)
 
 /* ---- The helpers ----------------------------------------------------------------------------- */
 
-uint64_t host_hash_lookups;
-
-void *host_map_lookup(void *declared, const void *key)
+void host_allow_interrupt(void)
 {
-	struct host_map *map = map_of(declared);
+	if (host_map_interrupt && !host_ring_held)
+		host_map_interrupt();
+}
+
+static void *lookup(struct host_map *map, const void *key)
+{
 	struct element *element;
 	uint8_t *value;
 	uint32_t index;
@@ -211,7 +275,6 @@ void *host_map_lookup(void *declared, const void *key)
 	if (map->type == BPF_MAP_TYPE_LPM_TRIE)
 		return longest_prefix(map, key);
 	if (!is_array(map)) {
-		host_hash_lookups++;
 		element = find(map, key);
 		if (!element)
 			return NULL;
@@ -224,8 +287,16 @@ void *host_map_lookup(void *declared, const void *key)
 	memcpy(&index, key, sizeof(index));
 	if (index >= map->entries)
 		return NULL;
-	value = map->values + index * map->stride;
+	value = value_at(map, index);
 	return map->type == BPF_MAP_TYPE_ARRAY_OF_MAPS ? *(void **)value : value;
+}
+
+void *host_map_lookup(void *declared, const void *key)
+{
+	void *value = lookup(map_of(declared), key);
+
+	host_allow_interrupt();
+	return value;
 }
 
 long host_map_update(void *declared, const void *key, const void *value, __u64 flags)
@@ -233,6 +304,7 @@ long host_map_update(void *declared, const void *key, const void *value, __u64 f
 	struct host_map *map = map_of(declared);
 	struct element *previous;
 
+	host_allow_interrupt();
 	if (is_array(map)) {
 		uint32_t index;
 
@@ -241,7 +313,7 @@ long host_map_update(void *declared, const void *key, const void *value, __u64 f
 			return FAILED_FULL;
 		if (flags == BPF_NOEXIST)
 			return FAILED_EXISTS;
-		memcpy(map->values + index * map->stride, value, map->value_bytes);
+		memcpy(value_at(map, index), value, map->value_bytes);
 		return 0;
 	}
 	previous = find(map, key);
@@ -254,6 +326,8 @@ long host_map_update(void *declared, const void *key, const void *value, __u64 f
 			return FAILED_FULL;
 		remove_element(map, map->oldest);
 	}
+	if (map->type == BPF_MAP_TYPE_HASH && host_insert_fails && host_insert_fails())
+		return FAILED_MEMORY;
 	add_element(map, key, value); /* add first: `value` may point into the old element */
 	if (previous)
 		remove_element(map, previous);
@@ -267,6 +341,7 @@ long host_map_delete(void *declared, const void *key)
 
 	if (is_array(map))
 		return FAILED_INVALID;
+	host_allow_interrupt();
 	element = find(map, key);
 	if (!element)
 		return FAILED_NONE;
@@ -284,20 +359,25 @@ long host_map_each(void *declared,
 		   void *data)
 {
 	struct host_map *map = map_of(declared);
-	struct element *newer;
+	struct walk walk = {map->oldest, map->walk};
 	long calls = 0;
 
 	for (uint32_t i = 0; is_array(map) && i < map->entries; i++) {
 		calls++;
-		if (callback(map, &i, map->values + i * map->stride, data))
+		if (callback(map, &i, value_at(map, i), data))
 			break;
 	}
-	for (struct element *element = map->oldest; element; element = newer) {
-		newer = element->newer; /* the callback may delete this element */
+	map->walk = &walk;
+	/* Elements that the callback adds come last, and must not prolong the walk for ever. */
+	for (size_t left = map->count; left && walk.next; left--) {
+		struct element *element = walk.next;
+
+		walk.next = element->newer;
 		calls++;
 		if (callback(map, element->key, element->value, data))
 			break;
 	}
+	map->walk = walk.outer;
 	return calls;
 }
 
@@ -327,13 +407,13 @@ void host_map_clear(void *declared)
 	while (map->oldest)
 		remove_element(map, map->oldest);
 	if (is_array(map) && map->type != BPF_MAP_TYPE_ARRAY_OF_MAPS)
-		for (size_t i = 0; i < map->entries; i++)
+		for (size_t i = 0; i < nr_values(map); i++)
 			memset(map->values + i * map->stride, 0, map->value_bytes);
 }
 
 static bool arrays_equal(const struct host_map *a, const struct host_map *b)
 {
-	for (size_t i = 0; i < a->entries; i++)
+	for (size_t i = 0; i < nr_values(a); i++)
 		if (memcmp(a->values + i * a->stride, b->values + i * b->stride, a->value_bytes) !=
 		    0)
 			return false;
@@ -384,8 +464,14 @@ void host_map_free(struct host_map *map)
 		return;
 	while (map->oldest)
 		remove_element(map, map->oldest);
+	while (map->deleted) {
+		struct element *element = map->deleted;
+
+		map->deleted = element->next;
+		free(element);
+	}
 	if (map->values)
-		ASAN_UNPOISON_MEMORY_REGION(map->values, map->entries * map->stride);
+		ASAN_UNPOISON_MEMORY_REGION(map->values, nr_values(map) * map->stride);
 	free(map->values);
 	free(map->buckets);
 	free(map);

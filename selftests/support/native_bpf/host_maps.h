@@ -3,10 +3,10 @@
 #define SELFTESTS_HOST_MAPS_H
 
 /*
- * BPF maps in plain C, for one CPU. They follow the kernel wherever the datapath could notice. A
+ * BPF maps in plain C. They follow the kernel wherever the datapath could notice. A
  * full hash returns -E2BIG, an LRU hash evicts, and an update replaces the whole element. The
  * kernel may reuse a deleted element within the same program run, so here the sanitizer reports any
- * later use of it.
+ * later use of it, unless a test sets host_maps_reuse.
  */
 
 #include <stdbool.h>
@@ -27,12 +27,23 @@ long host_map_each(void *map, long (*callback)(void *map, const void *key, void 
 void *host_ring_reserve(void *map, __u64 bytes);
 void host_ring_submit(void *record);
 
+/* Runs host_map_interrupt, if a test has set it. */
+void host_allow_interrupt(void);
+
 /* ---- For the tests --------------------------------------------------------------------------- */
 
 struct host_map;
 
-/* Counts the lookups in all hashes. */
-extern uint64_t host_hash_lookups;
+/* Selects the values of the per-CPU arrays. */
+#define HOST_CPUS 2
+extern unsigned int host_cpu;
+/* A hash gives a deleted element to the next insert, as the kernel does. */
+extern bool host_maps_reuse;
+/* If this returns true, an insert into a hash fails for lack of memory. */
+extern bool (*host_insert_fails)(void);
+/* Runs after each lookup, and before each change of a map and each try of a lock, so that a test
+ * can play another CPU. */
+extern void (*host_map_interrupt)(void);
 
 /* `type` is enum bpf_map_type. Ends the program when there is no memory. */
 struct host_map *host_map_make(uint32_t type, size_t key_bytes, size_t value_bytes, size_t entries);

@@ -59,6 +59,15 @@ void datapath_wake(struct syncd *d, struct datapath_vport *vport)
 	loop_wake(&d->loop, d->loop.now_ms);
 }
 
+int datapath_read_state(const struct datapath_vport *vport, struct dfw_vport_state *state)
+{
+	const uint32_t zero = 0;
+
+	if (vport->state_map < 0)
+		return -EBADF;
+	return bpf_map_lookup_elem(vport->state_map, &zero, state);
+}
+
 /* ---- Queues ---------------------------------------------------------------------------------- */
 
 static int queue_put(struct key_queue *queue, struct queued_key queued)
@@ -219,9 +228,6 @@ struct report {
 	struct syncd *d;
 	struct datapath_vport *vport;
 	uint64_t now_ns;
-	bool half_open; /* the walk reads the half-open table */
-	/* the walk reports auxiliary entries, such as resolved names, instead of flows */
-	bool auxiliary;
 };
 
 static struct report report_begin(struct syncd *d, struct datapath_vport *vport)
@@ -466,9 +472,8 @@ static bool has_new_losses(struct datapath_vport *vport)
 {
 	const uint64_t known = vport->changes_lost;
 	struct dfw_vport_state state;
-	const uint32_t zero = 0;
 
-	if (vport->state_map < 0 || bpf_map_lookup_elem(vport->state_map, &zero, &state) < 0)
+	if (datapath_read_state(vport, &state) < 0)
 		return true;
 	vport->changes_lost = state.changes_lost;
 	return state.changes_lost != known;
@@ -657,39 +662,36 @@ int64_t collect_next(const struct syncd *d, const struct datapath_vport *vport)
  * collecting it clears the mark. */
 static void report_walked(const struct report *report, const struct dfw_flow_entry *entry)
 {
-	if (entry->flow.state == DFW_FLOW_DEAD ||
-	    dfw_key_is_auxiliary(&entry->key) != report->auxiliary)
-		return;
 	if (!report->vport->eager && entry->flow.flags & DFW_FLOW_UNCOLLECTED &&
-	    entry->flow.flags & DFW_FLOW_OVER) {
+	    entry->flow.kind == DFW_KIND_ENDED) {
 		report->vport->omits = true;
 		return;
 	}
-	/* A SYN on a live connection may be forged. Report only the connection. */
-	if (report->half_open &&
-	    sync_flow_confirmed(report->d->cluster.sync, report->vport->id, &entry->key))
-		return;
-	report_flow(report, &entry->key, &entry->flow, report->half_open);
+	report_flow(report, &entry->key, &entry->flow, dfw_flow_is_half_open(&entry->flow));
 	if (entry->flow.flags & DFW_FLOW_DIRTY && report->vport->watch != WATCH_OFF &&
 	    queue_changed(&report->vport->urgent, &entry->key, report->d->loop.now_ms) < 0)
 		report->vport->scan_wanted = true;
 }
 
-/* Reports the next part of a walk. Returns the result of flow_walk_next. */
+/* Reports the next part of a walk, without its half-open flows. Returns the result of
+ * flow_walk_next. */
 static int report_part(const struct report *report, struct flow_walk *walk)
 {
 	const struct dfw_flow_key *keys[SYNC_PREFETCH];
 	int r = flow_walk_next(walk);
 
 	for (uint32_t i = 0; r >= 0 && i < walk->nr; i++) {
+		const struct dfw_flow_entry *entry = &walk->entries[i];
+
 		if (i % SYNC_PREFETCH == 0) {
 			size_t ahead = walk->nr - i < SYNC_PREFETCH ? walk->nr - i : SYNC_PREFETCH;
 
 			for (size_t k = 0; k < ahead; k++)
-				keys[k] = &walk->entries[i + k]->key;
+				keys[k] = &walk->entries[i + k].key;
 			sync_flow_prefetch(report->d->cluster.sync, report->vport->id, keys, ahead);
 		}
-		report_walked(report, walk->entries[i]);
+		if (!dfw_flow_is_half_open(&entry->flow) || dfw_key_is_auxiliary(&entry->key))
+			report_walked(report, entry);
 	}
 	return r;
 }
@@ -703,29 +705,41 @@ bool collect_scans(const struct syncd *d, const struct datapath_vport *vport)
 		(vport->scan_wanted && (d->loop.now_ms >= vport->scan_ms || in_a_hurry(d, vport))));
 }
 
+/* Whether the map of the scan's walk has anything to report, by the vport's counts. The ring
+ * reports whatever is added later. */
+static bool is_worth_walking(const struct datapath_vport *vport)
+{
+	struct dfw_vport_state state;
+
+	if (vport->walk.begun || datapath_read_state(vport, &state) < 0)
+		return true;
+	if (vport->walk.is_notes)
+		return dfw_vport_count(&state, DFW_KIND_NAME, DFW_KINDS - 1);
+	return confirmed_count(&state) || state.queues[DFW_KIND_EXPECTED].count;
+}
+
+/* The notes come first, since the verdicts of flows depend on them. */
 static int scan_begin(struct syncd *d, struct datapath_vport *vport)
 {
 	int r = sync_scan_begin(d->cluster.sync, vport->id);
 
 	if (r == 0)
-		r = flow_walk_begin(&vport->walk, vport->half_open_map, vport->more_flows_map);
-	vport->walks_auxiliary = true;
+		r = flow_walk_begin(&vport->walk, vport->notes_map);
 	vport->scanning = r == 0;
 	return r;
 }
 
 /* Reports the next part of a scan. Returns 1 if more follows, 0 at the end, or a negative errno. */
-static int scan_part(struct report *report, struct datapath_vport *vport)
+static int scan_part(const struct report *report, struct datapath_vport *vport)
 {
-	int r;
+	int r = 0;
 
-	report->half_open = report->auxiliary = vport->walks_auxiliary;
-	r = report_part(report, &vport->walk);
-	if (r != 0 || !vport->walks_auxiliary)
+	if (is_worth_walking(vport))
+		r = report_part(report, &vport->walk);
+	if (r != 0 || !vport->walk.is_notes)
 		return r;
 	flow_walk_end(&vport->walk);
-	vport->walks_auxiliary = false;
-	r = flow_walk_begin(&vport->walk, vport->flows_map, vport->more_flows_map);
+	r = flow_walk_begin(&vport->walk, vport->flows_map);
 	if (r < 0)
 		return r;
 	return 1;
@@ -768,7 +782,11 @@ static int report_each(const struct dfw_flow_entry *entry, void *report)
 int collect_half_open(struct syncd *d, struct datapath_vport *vport)
 {
 	struct report report = report_begin(d, vport);
+	struct dfw_vport_state state;
+	int r = datapath_read_state(vport, &state);
 
-	report.half_open = true;
-	return flow_table_each(vport->half_open_map, vport->more_flows_map, report_each, &report);
+	if (r < 0)
+		return r;
+	return flow_table_each_half_open(vport->flows_map, vport->queues_map, &state, report_each,
+					 &report);
 }

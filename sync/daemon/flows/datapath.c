@@ -92,7 +92,7 @@ static struct datapath_vport *get(struct syncd *d, struct uuid id)
 	vport->id = id;
 	vport->slot = DFW_MAX_VPORTS;
 	vport->result = -1;
-	vport->flows_map = vport->more_flows_map = vport->half_open_map = vport->state_map = -1;
+	vport->flows_map = vport->notes_map = vport->queues_map = vport->state_map = -1;
 	memmove(vports + at + 1, vports + at, (datapath->nr_vports - at) * sizeof(*vports));
 	vports[at] = vport;
 	datapath->nr_vports++;
@@ -103,8 +103,8 @@ static struct datapath_vport *get(struct syncd *d, struct uuid id)
 static void close_maps(struct datapath_vport *vport)
 {
 	cleanup_close(&vport->flows_map);
-	cleanup_close(&vport->more_flows_map);
-	cleanup_close(&vport->half_open_map);
+	cleanup_close(&vport->notes_map);
+	cleanup_close(&vport->queues_map);
 	cleanup_close(&vport->state_map);
 }
 
@@ -257,8 +257,8 @@ static void on_maps(void *data, int status, const struct dfwd_reply *reply)
 	close_maps(vport);
 	take_slot(d, vport, dfwd_result(link_vport_maps, reply)->slot);
 	vport->flows_map = dup(reply->fds[0]);
-	vport->more_flows_map = dup(reply->fds[1]);
-	vport->half_open_map = dup(reply->fds[2]);
+	vport->notes_map = dup(reply->fds[1]);
+	vport->queues_map = dup(reply->fds[2]);
 	vport->state_map = dup(reply->fds[3]);
 	vport->changes_lost = 0;
 	vport->scan_wanted = true;
@@ -896,12 +896,10 @@ uint64_t datapath_flows(void *data, struct uuid id)
 	const struct syncd *d = data;
 	const struct datapath_vport *vport = datapath_find(d, id);
 	struct dfw_vport_state state;
-	const uint32_t zero = 0;
 
-	if (!vport || vport->state_map < 0 ||
-	    bpf_map_lookup_elem(vport->state_map, &zero, &state) < 0 || state.flows < 0)
+	if (!vport || datapath_read_state(vport, &state) < 0)
 		return 0;
-	return (uint64_t)state.flows;
+	return confirmed_count(&state);
 }
 
 bool datapath_missed_packets(void *data, struct uuid id)

@@ -115,15 +115,13 @@ struct datapath_vport {
 	bool compared; /* the kernel's flow count differed, and a scan was requested */
 	bool maps_asked;
 	/* read-only descriptors; -1: not open */
-	int flows_map, more_flows_map, half_open_map, state_map;
+	int flows_map, notes_map, queues_map, state_map;
 
 	uint64_t version;      /* highest flow version assigned or received */
 	uint64_t changes_lost; /* the kernel's count of its changes that the ring has lost */
 	bool scan_wanted, scanning;
 	int64_t scan_ms; /* earliest start of the scan */
 	struct flow_walk walk;
-	/* the scan is in its first pass, over entries such as expectations and DNS names */
-	bool walks_auxiliary;
 	struct key_queue urgent;  /* flows whose state has changed */
 	struct key_queue touched; /* flows that have only seen traffic */
 	struct key_queue opened;  /* TCP connections that are younger than MIN_AGE_MS */
@@ -232,6 +230,8 @@ void collect_refresh(struct syncd *d);
 bool collect_scans(const struct syncd *d, const struct datapath_vport *vport);
 /* Runs the next part of the vport's scan. */
 void collect_scan(struct syncd *d, struct datapath_vport *vport);
+/* Reads the vport's map `state`. Returns 0 or a negative errno. */
+int datapath_read_state(const struct datapath_vport *vport, struct dfw_vport_state *state);
 /* Reports the half-open flows of a vport that is paused for a migration. */
 int collect_half_open(struct syncd *d, struct datapath_vport *vport);
 static inline size_t collect_queued(const struct datapath_vport *vport)

@@ -1,0 +1,91 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_BPF_QUEUE_H
+#define DFW_BPF_QUEUE_H
+
+#include "table.h"
+
+/*
+ * The eviction queues keep a vport's tables from filling up, without any daemon. Each kind of flow
+ * or note has a ring of cells, and a hand that goes round it. A newcomer writes its key into the
+ * cell at the hand, and frees the cell when it leaves or changes its kind. If the cell is still in
+ * use after a whole round, its occupant is among the oldest, and is evicted.
+ *
+ * Invariants:
+ *   - A newcomer evicts only its own kind, of its own vport.
+ *   - Nothing is evicted while the kind is below its limit; the hand skips used cells instead. Only
+ *     ended flows always give way.
+ *   - A newcomer that finds no cell in QUEUE_TRIES stays without one, until it expires.
+ *   - A cell is only a hint. Before an eviction, the occupant is locked and must name the cell.
+ */
+
+#define QUEUE_TRIES 16
+
+static __always_inline struct dfw_queue *queue_of(__u32 slot, __u32 kind)
+{
+	struct dfw_vport_state *state = vport_state(slot);
+
+	barrier_var(kind); /* the verifier must see the bound on the register that is used */
+	return likely(state && kind < DFW_KINDS) ? &state->queues[kind] : NULL;
+}
+
+/* Returns a cell of a ring, or NULL. `makes`: allocate its page if that is missing. */
+static __always_inline struct dfw_queue_cell *queue_cell(__u32 slot, __u32 kind, __u32 position,
+							 const bool makes)
+{
+	static const struct dfw_queue_page empty;
+	const __u32 number = dfw_queue_page_number(kind, position);
+	struct dfw_queue_page *page = table_find(&queues, slot, &number);
+
+	if (makes && unlikely(!page)) {
+		table_insert(&queues, slot, &number, &empty);
+		page = table_find(&queues, slot, &number);
+	}
+	if (unlikely(!page))
+		return NULL;
+	barrier_var(position);
+	/* The hand's cells were written a round ago, and are no longer cached. Load one ahead. */
+	if (makes)
+		(void)*(volatile __u64 *)&page->cells[(position + 2) % DFW_QUEUE_PAGE_CELLS].used;
+	return &page->cells[position % DFW_QUEUE_PAGE_CELLS];
+}
+
+/* Advances the hand. Returns its cell if that is free or its occupant must give way, or else
+ * NULL. */
+static __always_inline struct dfw_queue_cell *queue_advance(__u32 slot, __u32 kind, __u32 *position)
+{
+	struct dfw_queue *queue = queue_of(slot, kind);
+	struct dfw_queue_cell *cell;
+
+	if (unlikely(!queue || !queue->size))
+		return NULL;
+	*position = __sync_fetch_and_add(&queue->hand, 1) % queue->size;
+	cell = queue_cell(slot, kind, *position, true);
+	if (unlikely(!cell) || !cell->used || kind == DFW_KIND_ENDED)
+		return cell;
+	return queue->count >= (__s32)dfw_queue_limit(queue->size) ? cell : NULL;
+}
+
+static __always_inline void queue_count(__u32 slot, __u32 kind, __s32 change)
+{
+	struct dfw_queue *queue = queue_of(slot, kind);
+
+	if (likely(queue))
+		__sync_fetch_and_add(&queue->count, change);
+}
+
+/* Frees the cell of a flow or note, and uncounts it. */
+DFW_STEP int queue_leave(__u32 slot, __u32 kind, __u32 position)
+{
+	struct dfw_queue_cell *cell = NULL;
+
+	if (unlikely(kind == DFW_KIND_NONE))
+		return 0;
+	if (position != DFW_NO_POSITION)
+		cell = queue_cell(slot, kind, position, false);
+	if (cell)
+		cell->used = false;
+	queue_count(slot, kind, -1);
+	return 0;
+}
+
+#endif
