@@ -850,6 +850,21 @@ static void test_split_brain(void)
 		CHECK(owner_applies(BOLT, tier_text(BOLT, 4)));
 		CHECK(soon_shows("-j cluster status", "{'forks':[]}"));
 	}
+	TEST("the active side's write of an earlier term does not lose in silence")
+	{
+		split();
+		CHECK(owner_applies(BOLT, tier_text(BOLT, 1)));
+		on(0);
+		CHECK(owner_applies(BOLT, tier_text(BOLT, 2)));
+		CHECK(does("cluster takeover") && does("cluster takeover"));
+		CHECK(owner_applies(ACME, tier_text(ACME, 4)));
+		heal();
+		on(0);
+		CHECK(owner_applies(ACME, tier_text(ACME, 8)));
+		CHECK(all_open(2, 8, 2) && fails("status", 1, "fork"));
+		CHECK(owner_applies(BOLT, tier_text(BOLT, 4)));
+		CHECK(soon_shows("-j cluster status", "{'forks':[]}"));
+	}
 	TEST("an operator's change of a delegated tier does not lose to the first edit in silence")
 	{
 		CHECK(resets(site(1)));

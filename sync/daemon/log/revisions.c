@@ -73,16 +73,61 @@ static uint64_t rank_of(const struct policy_generation *generation, const char *
 	return 0;
 }
 
-/* Whether the write with this rank is the lost policy itself, or a later one of its side. */
-static bool is_of_losing_side(const struct ancestry *ancestry, const struct log_entry *lost,
-			      uint64_t rank)
+static const struct dated_policy *confirmed_policy(const struct policy_generation *generation)
 {
-	list_for_each (policy, &ancestry->policies) {
-		const struct policy_content *content = &policy->activation->policy;
+	return generation->confirm ? &generation->confirm->previous : &generation->policy;
+}
 
-		if (policy->orphaned && content->term == lost->policy.term &&
-		    write_rank(content->term, content->generation.number) == rank)
+/* The last write of a part. */
+struct part_write {
+	const char *part;
+	uint64_t rank;
+	const struct policy_bundle *bundle; /* has its text */
+};
+
+/* Whether the policy has made the write. Two writers may use the same rank, so the text decides. */
+static bool has_written(struct syncd *d, const struct logged_policy *policy,
+			const struct part_write *write)
+{
+	const struct policy_content *content = &policy->activation->policy;
+	const struct policy_generation *stored;
+	_cleanup_arena_ struct arena arena = {};
+	uint64_t version;
+
+	if (write_rank(content->term, content->generation.number) != write->rank)
+		return false;
+	stored = stored_generation(d, &arena, &content->generation);
+	if (!stored)
+		return true;
+	version = bundle_part_version(write->bundle, write->part);
+	return bundle_part_version(&stored->policy.bundle, write->part) == version ||
+	       bundle_part_version(&confirmed_policy(stored)->bundle, write->part) == version;
+}
+
+/* Whether the write is the lost policy itself, or a later one of its side. */
+static bool is_of_losing_side(struct syncd *d, const struct log_entry *lost,
+			      const struct part_write *write)
+{
+	list_for_each (policy, &sync_ancestry(d->cluster.sync)->policies)
+		if (policy->orphaned && policy->activation->policy.term == lost->policy.term &&
+		    has_written(d, policy, write))
 			return true;
+	return false;
+}
+
+/* Whether the write was made after the fork, and the lost policy's side has not known of it. */
+static bool is_concurrent(struct syncd *d, const struct policy_content *lost,
+			  const struct part_write *write)
+{
+	const struct ancestry *ancestry = sync_ancestry(d->cluster.sync);
+	const struct logged_policy *earlier = ancestry_find(ancestry, &lost->previous);
+
+	for (size_t i = 0; earlier && i < ancestry->policies.nr; i++) {
+		if (!earlier->orphaned)
+			return (uint32_t)write->rank > earlier->number;
+		if (has_written(d, earlier, write))
+			return false;
+		earlier = ancestry_find(ancestry, &earlier->activation->policy.previous);
 	}
 	return false;
 }
@@ -91,7 +136,6 @@ static bool is_of_losing_side(const struct ancestry *ancestry, const struct log_
 static void add_disputes(struct syncd *d, const struct logged_policy *policy,
 			 const struct policy_generation *active)
 {
-	const struct ancestry *ancestry = sync_ancestry(d->cluster.sync);
 	struct revisions *revisions = &d->revisions;
 	_cleanup_arena_ struct arena arena = {};
 	const struct policy_generation *lost =
@@ -102,13 +146,16 @@ static void add_disputes(struct syncd *d, const struct logged_policy *policy,
 		return;
 	differing = bundle_changed_parts(&arena, &lost->policy.bundle, &active->policy.bundle);
 	list_for_each (part, &lost->policy.parts) {
-		const uint64_t rank = rank_of(active, *part);
+		const struct part_write last = {*part, rank_of(active, *part),
+						&active->policy.bundle};
 		/* The lost policy has got a number above all that were written before it lost. */
-		const bool is_written_since = (uint32_t)rank > policy->number;
+		const bool is_written_since = (uint32_t)last.rank > policy->number;
 
-		if (rank > rank_of(lost, *part) && !is_written_since &&
-		    string_list_has(&differing, *part) &&
-		    !is_of_losing_side(ancestry, policy->activation, rank))
+		if (is_written_since || !string_list_has(&differing, *part) ||
+		    is_of_losing_side(d, policy->activation, &last))
+			continue;
+		if (last.rank >= rank_of(lost, *part) ||
+		    is_concurrent(d, &policy->activation->policy, &last))
 			*list_push(&revisions->arena, &revisions->disputes) = (struct u64_entry){
 				arena_strdup(&revisions->arena, *part), policy->number};
 	}
@@ -200,11 +247,6 @@ static bool is_rank_of_new_fork(const struct ancestry *ancestry, uint64_t rank)
 	return false;
 }
 
-static const struct dated_policy *confirmed_policy(const struct policy_generation *generation)
-{
-	return generation->confirm ? &generation->confirm->previous : &generation->policy;
-}
-
 /* Takes each part of a lost policy that outranks the merged one (invariant P8 in
  * docs/sync-design.md). */
 static void take_lost_parts(struct syncd *d, struct arena *arena,
@@ -224,8 +266,15 @@ static void take_lost_parts(struct syncd *d, struct arena *arena,
 		const uint64_t rank =
 			MIN(write->value, write_rank(entry->term, entry->generation.number));
 		uint64_t *highest = part_rank(arena, &merge->ranks, write->key);
+		const struct part_write last = {write->key, *highest, merged};
+		const bool differs = string_list_has(&differing, write->key);
 
-		if (string_list_has(&differing, write->key) &&
+		/* The active side's write stays, since no lost policy would report its loss. */
+		if (differs && rank > *highest && is_concurrent(d, entry, &last)) {
+			merge->update.author.cause = CAUSE_PARTIAL_MERGE;
+			continue;
+		}
+		if (differs &&
 		    is_rank_of_new_fork(sync_ancestry(d->cluster.sync), MIN(rank, *highest)))
 			merge->update.author.cause = CAUSE_PARTIAL_MERGE;
 		if (rank > *highest)
