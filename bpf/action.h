@@ -29,14 +29,15 @@ static __always_inline bool reject_awaits_names(const struct packet *p,
 	       count_retransmission(p, config) == 0;
 }
 
-/* Counts, reports and answers the decided packet. Returns its tc action. */
-DFW_STEP int carry_out(context_t *ctx, struct packet *p, const struct dfw_vport_config *config)
+/* Counts, reports and answers the decided packet. Returns its tc action. It is static, because a
+ * global function cannot enable preemption, and not inlined, to keep the stack of its callers
+ * small. */
+static __noinline int carry_out(context_t *ctx, struct packet *p,
+				const struct dfw_vport_config *config)
 {
 	__u32 reason;
 	int action;
 
-	if (!p || !config)
-		return TC_ACT_SHOT;
 	if (unlikely(config->profile.flags & DFW_PROFILE_TRANSPARENT) &&
 	    transparent_passes(p, config, p->verdict))
 		p->verdict = VERDICT_PASS;

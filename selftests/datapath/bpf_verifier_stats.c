@@ -22,9 +22,11 @@
 #include <unistd.h>
 
 #include <bpf/bpf.h>
+#include <bpf/btf.h>
 #include <bpf/libbpf.h>
 
 #include <dfw/maps.h>
+#include <dfw/preemption.h>
 
 #define LOG_STATS      4 /* the kernel's BPF_LOG_STATS: the last lines of the log alone */
 #define MAX_PROGRAMS   24
@@ -155,6 +157,52 @@ static size_t count_functions(const struct bpf_program *program)
 	}
 	free(counted);
 	return functions;
+}
+
+/* Sets the constant `preemption` of an object that is not loaded yet. Returns false if it has
+ * none. */
+static bool set_preemption(struct bpf_object *object, uint32_t value)
+{
+	const struct btf *btf = bpf_object__btf(object);
+	const struct btf_type *section =
+		btf__type_by_id(btf, btf__find_by_name_kind(btf, ".rodata", BTF_KIND_DATASEC));
+	struct bpf_map *map = bpf_object__find_map_by_name(object, ".rodata");
+	size_t bytes;
+	char *data = map ? (char *)bpf_map__initial_value(map, &bytes) : NULL;
+
+	for (int i = 0; section && data && i < btf_vlen(section); i++) {
+		const struct btf_var_secinfo *variable = &btf_var_secinfos(section)[i];
+		const __u32 name = btf__type_by_id(btf, variable->type)->name_off;
+
+		if (strcmp(btf__name_by_offset(btf, name), "preemption") == 0) {
+			memcpy(data + variable->offset, &value, sizeof(value));
+			return true;
+		}
+	}
+	return false;
+}
+
+/* Does the verifier take the slow path of real-time kernels? Any kernel from 6.10 on checks how it
+ * disables preemption. Prints that TAP test. */
+static bool nested_path_loads(const char *path, size_t test_number)
+{
+	struct btf *kernel = btf__load_vmlinux_btf();
+	const bool can_tell = kernel && btf__find_by_name(kernel, "bpf_preempt_disable") > 0;
+	struct bpf_object *object;
+	bool loads;
+
+	btf__free(kernel);
+	if (!can_tell) {
+		printf("ok %zu - %s loads # SKIP the kernel cannot disable preemption\n",
+		       test_number, DFW_SLOW_PATH_NESTED);
+		return true;
+	}
+	object = open_object(path);
+	loads = object && select_program(object, DFW_SLOW_PATH_NESTED) &&
+		set_preemption(object, DFW_PREEMPTION_NESTED) && bpf_object__load(object) == 0;
+	bpf_object__close(object);
+	printf("%sok %zu - %s loads\n", loads ? "" : "not ", test_number, DFW_SLOW_PATH_NESTED);
+	return loads;
 }
 
 /* Does the largest program, the slow path of real-time kernels, keep the limit on functions? Prints
@@ -387,6 +435,8 @@ int main(int argc, char **argv)
 	snprintf(object, sizeof(object), "%s/bpf/dfw_tc.bpf.o", build ? build : "build");
 	if (!functions_fit(object, 2 * nr + 1))
 		failures++;
-	printf("1..%zu\n", 2 * nr + 1);
+	if (!nested_path_loads(object, 2 * nr + 2))
+		failures++;
+	printf("1..%zu\n", 2 * nr + 2);
 	return failures > 0;
 }
