@@ -40,6 +40,7 @@ static inline int64_t higher_ms(int64_t a, int64_t b)
  * the move's destination, and the rest of the share group. */
 #define PEERS_MAX     (5 + SHARE_MEMBERS - 1)
 #define FRAMES_IN_WAY 32
+#define NO_SEQUENCE   UINT64_MAX
 #define RELEASED_MS   120000 /* how long the state of a released vport is kept */
 
 /* A host to which this host replicates a vport's flow changes. */
@@ -53,6 +54,9 @@ struct peer {
 	uint32_t start; /* the peer's restart count when the stream began */
 	uint32_t credit;
 	uint64_t first_head; /* the head of the log when the stream began */
+	uint64_t caught_up;  /* where the stream first reached the head; or NO_SEQUENCE */
+	uint32_t attempts;   /* streams begun since the peer last caught up */
+	int64_t awaited_ms;  /* since when an acknowledgement is missing; 0: none is */
 	uint64_t sent;
 	uint64_t acked;
 	uint64_t in_way[FRAMES_IN_WAY]; /* last sequence number of each unacknowledged frame */
@@ -74,6 +78,7 @@ struct stream_reading {
 	bool ever;     /* has caught up in any stream */
 	uint64_t kept; /* number of records from a replica host that were ignored as outdated */
 	bool closed;   /* its flows were discarded: late frames must not reopen the stream */
+	bool no_space; /* that was for lack of space */
 	int64_t heard_ms;
 };
 
@@ -353,6 +358,8 @@ int antientropy_on_digest(struct sync *sync, uint32_t from, struct reader reader
 /* replication.c */
 struct peer *peer_find(struct core_vport *vport, uint32_t host);
 struct peer *peer_add(struct sync *sync, struct core_vport *vport, uint32_t host, bool pinned);
+/* Makes the host the vport's only peer, as a move's destination. A stream to it continues. */
+void peer_keep_only(struct sync *sync, struct core_vport *vport, uint32_t host);
 void peer_drop(struct sync *sync, struct core_vport *vport, struct peer *peer);
 void peer_restart(struct sync *sync, struct core_vport *vport, struct peer *peer);
 /* Whether the peer's replication lag is small enough to pause the VM for a migration. */
@@ -360,6 +367,7 @@ bool peer_is_close(const struct sync *sync, const struct core_vport *vport,
 		   const struct peer *peer);
 int64_t peer_lag_ms(const struct sync *sync, const struct core_vport *vport,
 		    const struct peer *peer);
+enum copy_fault peer_fault(const struct sync *sync, const struct peer *peer);
 /* Destination: passes the flows that are already here to the datapath. */
 void vport_feed(struct sync *sync, struct core_vport *vport);
 /* Whether the vport's flow changes go only to replica hosts, and not to a move's destination or a

@@ -505,7 +505,7 @@ void flows_trim_oldest(struct flow_table *table, uint64_t left)
 	uint64_t surplus = table->dead > left ? table->dead - left : 0, sequence = 0;
 	const struct flow_block *block = &table->block;
 
-	for (uint32_t i = block->begin; surplus && i < block->end; i++) {
+	for (uint32_t i = log_upper(block, table->floor); surplus && i < block->end; i++) {
 		if (block->items[i].kind != ITEM_TOMBSTONE)
 			continue;
 		sequence = block->items[i].sequence;

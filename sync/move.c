@@ -24,8 +24,9 @@
 #define ROLLBACK_ASK_MS	   1000
 /* A prepared vport is given up after this long without messages, or without its VM's device. */
 #define SILENCE_MS   120000
-#define CANDIDATE_MS 1500 /* how long to wait for a host that may have the flows */
-#define CYCLE_MS     1000 /* pause before asking all possible sources of the flows again */
+#define CANDIDATE_MS 1500  /* how long to wait for a host that may have the flows */
+#define CYCLE_MS     1000  /* pause before asking all possible sources of the flows again */
+#define SERVE_MS     15000 /* a replica host serves its copy to a silent host for this long */
 #define ANNOUNCE_MS  30000
 #define MISMATCHES   3
 #define OWED_MS	     1000 /* delays the ledger write after a migration until the VM runs again */
@@ -675,7 +676,11 @@ static void on_final_answer(struct sync *sync, struct core_vport *vport, enum mo
 {
 	struct peer *peer = peer_find(vport, vport->move.peer);
 
-	if (vport->move.state != MOVE_OFFERED || !peer || result == MOVE_NOT_YET)
+	if (vport->move.state != MOVE_OFFERED || !peer)
+		return;
+	if (vport->role == VPORT_REPLICA)
+		vport->move.deadline_ms = sync->now + SERVE_MS;
+	if (result == MOVE_NOT_YET)
 		return;
 	vport->move.ready = result == MOVE_OK;
 	if (result == MOVE_MISMATCH && ++vport->move.attempts < MISMATCHES) {
@@ -1361,8 +1366,7 @@ static enum move_result offer_to(struct sync *sync, struct core_vport *vport, ui
 		return MOVE_DISK;
 	}
 	vport->offer_uncertain = false;
-	vport->nr_peers = 0;
-	peer_add(sync, vport, to, true);
+	peer_keep_only(sync, vport, to);
 	return MOVE_NOT_YET;
 }
 
@@ -1434,7 +1438,7 @@ void move_on_pull(struct sync *sync, uint32_t from, const struct move_pull *mess
 		vport->move = (struct move){.state = MOVE_OFFERED,
 					    .id = message->move,
 					    .peer = from,
-					    .deadline_ms = sync->now + 10 * CANDIDATE_MS};
+					    .deadline_ms = sync->now + SERVE_MS};
 		peer_add(sync, vport, from, true);
 		result = MOVE_NOT_YET;
 		break;

@@ -14,13 +14,13 @@
 #include "core.h"
 #include "hash.h"
 
-#define COALESCE_MS    20   /* changes wait this long to be batched */
-#define TIMEOUT_MS     300  /* initial retransmission timeout, doubled at each retry */
-#define TIMEOUT_MAX_MS 5000 /* longest retransmission timeout */
-#define HEARTBEAT_MS   10000
-#define NO_SPACE_MS    10000 /* until a peer without space is asked again */
-/* tombstones that a pulled vport may keep beyond its number of flows */
-#define PULL_TOMBSTONES 8192
+#define COALESCE_MS	20   /* changes wait this long to be batched */
+#define TIMEOUT_MS	300  /* initial retransmission timeout, doubled at each retry */
+#define TIMEOUT_MAX_MS	5000 /* longest retransmission timeout */
+#define HEARTBEAT_MS	10000
+#define NO_SPACE_MS	10000 /* until a peer without space is asked again */
+#define STALLED_MS	30000 /* a copy without an acknowledgement for this long is a fault */
+#define MANY_ATTEMPTS	5     /* so is one that has begun this often */
 #define SAFE_LAG_MS	50
 #define REPLICA_KEPT_MS 120000 /* how long a copy is kept without frames */
 #define REPLICA_LOOK_MS 30000
@@ -49,9 +49,11 @@ void peer_restart(struct sync *sync, struct core_vport *vport, struct peer *peer
 	peer->start = start_of(sync, peer->host);
 	peer->stream = ++sync->last_stream;
 	peer->first_head = vport->flows.head;
+	peer->caught_up = NO_SEQUENCE;
+	peer->attempts++;
 	peer->sent = peer->acked = 0;
 	peer->nr_in_way = 0;
-	peer->credit = FRAMES_IN_WAY;
+	peer->credit = sync->config.limits->window;
 	peer->status = FLOWS_OK;
 	peer->answered = false;
 	peer->timeout_ms = TIMEOUT_MS;
@@ -60,6 +62,17 @@ void peer_restart(struct sync *sync, struct core_vport *vport, struct peer *peer
 	sync->counters.resyncs++;
 	if (peer->shares)
 		share_resend_tombstones(sync, vport);
+	vport_wake(sync, vport, sync->now);
+}
+
+/* Makes the peer a move's destination. It may have lost or refused its copy, and the move must not
+ * wait for the next heartbeat or retry to find that out. */
+static void pin(struct sync *sync, struct core_vport *vport, struct peer *peer)
+{
+	peer->pinned = true;
+	peer->idle_ms = sync->now;
+	if (peer->status == FLOWS_NO_SPACE)
+		peer_restart(sync, vport, peer);
 	vport_wake(sync, vport, sync->now);
 }
 
@@ -74,8 +87,19 @@ struct peer *peer_add(struct sync *sync, struct core_vport *vport, uint32_t host
 		*peer = (struct peer){.host = host};
 		peer_restart(sync, vport, peer);
 	}
-	peer->pinned |= pinned;
+	if (pinned && !peer->pinned)
+		pin(sync, vport, peer);
 	return peer;
+}
+
+void peer_keep_only(struct sync *sync, struct core_vport *vport, uint32_t host)
+{
+	const struct peer *peer = peer_find(vport, host);
+
+	vport->nr_peers = 0;
+	if (peer)
+		vport->peers[vport->nr_peers++] = *peer;
+	pin(sync, vport, peer_add(sync, vport, host, false));
 }
 
 void peer_drop(struct sync *sync, struct core_vport *vport, struct peer *peer)
@@ -104,6 +128,17 @@ int64_t peer_lag_ms(const struct sync *sync, const struct core_vport *vport,
 		flows_after(&vport->flows, peer->acked, &(struct flow_entry){0});
 
 	return oldest ? sync->now - oldest->logged_ms : 0;
+}
+
+enum copy_fault peer_fault(const struct sync *sync, const struct peer *peer)
+{
+	if (peer->status == FLOWS_NO_SPACE)
+		return COPY_NO_SPACE;
+	if (peer->attempts >= MANY_ATTEMPTS)
+		return COPY_RESTARTS;
+	if (peer->awaited_ms && sync->now - peer->awaited_ms >= STALLED_MS)
+		return COPY_STALLS;
+	return COPY_PROCEEDS;
 }
 
 /* Writes as many unsent changes as fit one frame. *to is the last sequence that it covers. */
@@ -148,14 +183,18 @@ static bool send_flow_frame(struct sync *sync, struct core_vport *vport, struct 
 	struct writer packet;
 	uint64_t to;
 
-	packet_begin(&packet, bytes, sizeof(bytes));
+	packet_begin(&packet, bytes, sync->config.limits->frame_bytes);
 	put_frame(sync, vport, peer, &packet, &to);
+	if (!peer->awaited_ms)
+		peer->awaited_ms = sync->now;
 	if (sync->env->bulk(sync->env->data, peer->host, bytes, writer_used(&packet)))
 		return false;
 	if (!peer->nr_in_way)
 		peer->progress_ms = sync->now;
 	peer->in_way[peer->nr_in_way++] = to;
 	peer->sent = to;
+	if (to == vport->flows.head && peer->caught_up == NO_SEQUENCE)
+		peer->caught_up = to;
 	peer->idle_ms = sync->now + HEARTBEAT_MS;
 	return true;
 }
@@ -174,7 +213,7 @@ static bool peer_rests(const struct core_vport *vport, const struct peer *peer)
  * does not name those flows, so the peer removes them when it has caught up. */
 static bool peer_misses_tombstones(const struct core_vport *vport, const struct peer *peer)
 {
-	return peer->sent && higher(peer->sent, peer->first_head) < vport->flows.floor;
+	return higher(peer->sent, peer->first_head) < vport->flows.floor;
 }
 
 static void peer_tick(struct sync *sync, struct core_vport *vport, struct peer *peer)
@@ -212,7 +251,8 @@ static void peer_tick(struct sync *sync, struct core_vport *vport, struct peer *
 		vport_wake(sync, vport, due);
 	} else {
 		while ((peer->sent < flows->head || sync->now >= peer->idle_ms) &&
-		       peer->nr_in_way < peer->credit && peer->nr_in_way < FRAMES_IN_WAY)
+		       peer->nr_in_way < peer->credit &&
+		       peer->nr_in_way < sync->config.limits->window)
 			if (!send_flow_frame(sync, vport, peer)) {
 				vport_wake(sync, vport, sync->now + COALESCE_MS);
 				break;
@@ -223,7 +263,7 @@ static void peer_tick(struct sync *sync, struct core_vport *vport, struct peer *
 	vport_wake(sync, vport, peer->idle_ms > sync->now ? peer->idle_ms : sync->now + TIMEOUT_MS);
 }
 
-static void trim_tombstones(struct core_vport *vport)
+static void trim_tombstones(const struct sync *sync, struct core_vport *vport)
 {
 	struct flow_table *flows = &vport->flows;
 	uint64_t least = flows->head;
@@ -231,10 +271,10 @@ static void trim_tombstones(struct core_vport *vport)
 	for (size_t i = 0; i < vport->nr_peers; i++)
 		if (vport->peers[i].acked < least)
 			least = vport->peers[i].acked;
-	/* Do not keep more tombstones than flows for a slow peer. It gets a full resync instead. */
-	if (flows->dead > flows->count + 1024)
-		least = flows->head;
 	flows_trim(flows, least);
+	/* A peer that lacks more tombstones than there are flows gets a new stream instead. The
+	 * newer tombstones stay, or it would make the other peers start over, too. */
+	flows_trim_oldest(flows, flows->count + sync->config.limits->peer_tombstones);
 }
 
 /* A host that fetches a vport's flows keeps tombstones, since it may yet ask a replica host that
@@ -244,14 +284,15 @@ static void trim_tombstones(struct core_vport *vport)
 static void trim_reader(struct sync *sync, struct core_vport *vport)
 {
 	struct flow_table *flows = &vport->flows;
+	const uint64_t most = flows->count + sync->config.limits->pull_tombstones;
 	uint64_t dead = flows->dead;
 
 	if (vport->nr_peers)
 		return;
 	if (vport->role != VPORT_PULLING) {
-		trim_tombstones(vport);
-	} else if (dead > flows->count + PULL_TOMBSTONES) {
-		flows_trim_oldest(flows, (flows->count + PULL_TOMBSTONES) / 2);
+		trim_tombstones(sync, vport);
+	} else if (dead > most) {
+		flows_trim_oldest(flows, most / 2);
 		sync->counters.tombstones_dropped += dead - flows->dead;
 	}
 }
@@ -272,7 +313,7 @@ void replication_on_ack(struct sync *sync, uint32_t from, const struct flows_ack
 	uint32_t left = 0;
 
 	if (!peer || ack->epoch != vport->epoch || ack->incarnation != sync->config.incarnation ||
-	    ack->stream != peer->stream || ack->position > peer->sent)
+	    ack->stream != peer->stream || ack->position > vport->flows.head)
 		return;
 	peer->status = ack->status;
 	peer->credit = ack->credit;
@@ -306,13 +347,18 @@ void replication_on_ack(struct sync *sync, uint32_t from, const struct flows_ack
 	}
 	peer->answered = true;
 	peer->acked = higher(peer->acked, ack->position);
+	/* After a timeout, a late acknowledgement may cover more than was sent again. */
+	peer->sent = higher(peer->sent, peer->acked);
+	if (peer->acked >= peer->caught_up)
+		peer->attempts = 0;
+	peer->awaited_ms = 0;
 	peer->progress_ms = sync->now;
 	peer->timeout_ms = TIMEOUT_MS;
 	for (uint32_t i = 0; i < peer->nr_in_way; i++)
 		if (peer->in_way[i] > ack->position)
 			peer->in_way[left++] = peer->in_way[i];
 	peer->nr_in_way = left;
-	trim_tombstones(vport);
+	trim_tombstones(sync, vport);
 	vport_wake(sync, vport, sync->now);
 }
 
@@ -612,6 +658,14 @@ static bool may_write_flows(struct sync *sync, struct core_vport *vport, uint32_
 	return true;
 }
 
+/* A vport that has since become a move's destination has space again. */
+static enum flows_status why_closed(const struct core_vport *vport)
+{
+	if (vport->reading.no_space && vport->role == VPORT_REPLICA)
+		return FLOWS_NO_SPACE;
+	return FLOWS_GAP;
+}
+
 /* Returns whether the frame begins or continues its sender's newest stream. A new stream resets the
  * receive state. */
 static bool open_stream(struct sync *sync, struct core_vport *vport, uint32_t from,
@@ -623,7 +677,7 @@ static bool open_stream(struct sync *sync, struct core_vport *vport, uint32_t fr
 
 	if (same_log && head->stream == reading->stream) {
 		if (reading->closed)
-			send_flow_ack(sync, vport, from, head, FLOWS_GAP);
+			send_flow_ack(sync, vport, from, head, why_closed(vport));
 		return !reading->closed;
 	}
 	if (same_log && head->stream < reading->stream)
@@ -721,6 +775,11 @@ int replication_on_flows(struct sync *sync, uint32_t from, struct reader reader,
 	}
 	if (vport->role == VPORT_REPLICA && sync->replica_flows >= sync->config.replica_capacity &&
 	    reader_left(&reader)) {
+		/* Free the outdated copy. Otherwise its flows, even those that have ended, would
+		 * keep this and all other copies from completing. */
+		vport_clear_flows(sync, vport);
+		vport->reading.no_space = true;
+		vport->reading.heard_ms = sync->now;
 		sync->counters.no_space++;
 		send_flow_ack(sync, vport, from, &head, FLOWS_NO_SPACE);
 		return 0;
@@ -827,6 +886,8 @@ void replication_tick(struct sync *sync, struct core_vport *vport)
 		vport_wake(sync, vport, flows_admit_ms(&vport->flows, min_age));
 		share_tick(sync, vport);
 	}
+	if (vport->nr_peers)
+		trim_tombstones(sync, vport);
 	for (size_t i = 0; i < vport->nr_peers; i++)
 		peer_tick(sync, vport, &vport->peers[i]);
 	trim_reader(sync, vport);

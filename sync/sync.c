@@ -11,6 +11,13 @@
 
 #define CHOOSE_MS 1000 /* least interval between two choices of replica hosts */
 
+static const struct stream_limits usual_limits = {
+	.frame_bytes = WIRE_FRAME,
+	.window = FRAMES_IN_WAY,
+	.peer_tombstones = 1024,
+	.pull_tombstones = 8192,
+};
+
 /* ---- Vports ---------------------------------------------------------------------------------- */
 
 int sync_restore(struct sync *sync, const struct ledger *ledger)
@@ -363,6 +370,7 @@ size_t sync_lag(const struct sync *sync, struct uuid id, struct sync_lag *lag, s
 				  rollout_lags_on(sync, peer->host)),
 			.shares = peer->shares,
 			.status = peer->status,
+			.fault = peer_fault(sync, peer),
 		};
 	}
 	return vport ? vport->nr_peers : 0;
@@ -661,6 +669,8 @@ struct sync *sync_new(const struct sync_config *config, const struct sync_env *e
 		return NULL;
 	sync = must_have(calloc(1, sizeof(*sync)));
 	sync->config = *config;
+	if (!config->limits)
+		sync->config.limits = &usual_limits;
 	sync->env = env;
 	sync->now = sync->wall = sync->ticked = now;
 	gossip_init(&sync->gossip, env);

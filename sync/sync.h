@@ -26,6 +26,15 @@
 
 struct sync;
 
+/* The sizes of a stream of flow changes. The simulator makes them small, so that a few flows reach
+ * each of them. */
+struct stream_limits {
+	uint32_t frame_bytes; /* enough for one flow, and at most WIRE_FRAME */
+	uint32_t window;      /* frames without an acknowledgement, 1 to 32 */
+	/* How many more tombstones than flows a vport keeps: for its peers, and during a pull. */
+	uint32_t peer_tombstones, pull_tombstones;
+};
+
 struct sync_config {
 	uint32_t host;	      /* this host's id from its certificate, 1 .. 2^24 - 1 */
 	uint32_t incarnation; /* counts the starts of this host's dfwsyncd */
@@ -38,9 +47,10 @@ struct sync_config {
 	size_t nr_seeds;
 	/* how many other hosts keep a copy of each vport's flows, 0..2 */
 	uint32_t replicas;
-	uint32_t min_age_ms;	   /* replica hosts get only flows of at least this age */
-	uint64_t replica_capacity; /* most flows that this host keeps for others */
-	bool writer;		   /* this host writes the policy until the log names a writer */
+	uint32_t min_age_ms;		    /* replica hosts get only flows of at least this age */
+	uint64_t replica_capacity;	    /* most flows that this host keeps for others */
+	const struct stream_limits *limits; /* NULL: the usual ones; must outlive the core */
+	bool writer; /* this host writes the policy until the log names a writer */
 	/* restored from a backup: publish nothing, and take no vport, until
 	 * sync_reclaim_entries() */
 	bool restored;
@@ -243,6 +253,14 @@ struct sync_flows {
 };
 int sync_flows(const struct sync *sync, struct uuid vport, struct sync_flows *flows);
 
+/* Why a peer's copy of a vport's flows does not complete. */
+enum copy_fault {
+	COPY_PROCEEDS,
+	COPY_NO_SPACE,
+	COPY_RESTARTS, /* it starts over again and again */
+	COPY_STALLS,   /* the peer has long acknowledged nothing */
+};
+
 /* How far a peer of a vport is behind. */
 struct sync_lag {
 	uint32_t peer;
@@ -251,6 +269,7 @@ struct sync_lag {
 	bool safe;	/* a migration to it could pause the VM now: at most 50 ms behind */
 	bool shares;	/* has a member of the vport's share group */
 	uint8_t status; /* enum flows_status of its last answer */
+	enum copy_fault fault;
 };
 /* Fills up to `capacity` elements. Returns the number of peers. */
 size_t sync_lag(const struct sync *sync, struct uuid vport, struct sync_lag *lag, size_t capacity);

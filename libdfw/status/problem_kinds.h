@@ -85,6 +85,9 @@
 	  "run `dfwctl doctor` on that host") \
 	X(LAG, "lag", true, \
 	  "if it lasts for more than a few seconds, fix the cause; the host then catches up") \
+	X(COPY_STUCK, "copy-stuck", true, \
+	  "check the other host's load, and both of dfwsyncd's ports there; until then the VM " \
+	  "may lose connections in a migration or a failover") \
 	X(FORK, "fork", true, \
 	  "compare the two policies with `dfwctl policy history` and `policy diff`, and apply " \
 	  "the right one") \

@@ -309,6 +309,8 @@ static void judge_living_host(struct findings at, const struct member_status *ho
 	if (llabs(offset_ms) > CLOCK_DIFFERS_MS)
 		add_problem(at, PROBLEM_CLOCK, "its clock is %lld s %s the other hosts'",
 			    (llabs(offset_ms) + 500) / 1000, offset_ms > 0 ? "ahead of" : "behind");
+	list_for_each (copy, &host->health.stuck_copies)
+		add_problem(about(at, copy->key), PROBLEM_COPY_STUCK, "%s", copy->value);
 	judge_unsaved(at, &host->health.unsaved);
 	if (reports_health)
 		judge_disk(at, SOME_I64(host->health.free_bytes), &host->health.secrets);

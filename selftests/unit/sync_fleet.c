@@ -34,7 +34,8 @@ static struct message *first, **last = &first;
 static struct work work;
 static uint64_t seed;
 static int64_t now;
-static uint32_t unconfirmed; /* a host that gets no comparisons of registries, or 0 */
+static uint32_t unconfirmed;	/* a host that gets no comparisons of registries, or 0 */
+static uint32_t without_frames; /* a host that gets datagrams only, or 0 */
 
 static uint64_t next_random(void *data)
 {
@@ -78,6 +79,13 @@ static void send_datagram(void *data, uint32_t to, const void *bytes, size_t nr)
 	send_frame(data, to, bytes, nr);
 }
 
+static int send_bulk(void *data, uint32_t to, const void *bytes, size_t nr)
+{
+	if (to == without_frames)
+		return 0;
+	return send_frame(data, to, bytes, nr);
+}
+
 static void send_seed(void *data, const char *address, const void *bytes, size_t nr)
 {
 	send_frame(data, (uint32_t)(address[0] - 'a'), bytes, nr);
@@ -112,7 +120,7 @@ static void start(uint32_t id)
 				      .random = next_random,
 				      .send = send_datagram,
 				      .send_seed = send_seed,
-				      .bulk = send_frame,
+				      .bulk = send_bulk,
 				      .vport_changed = count_change,
 				      .vport_ticked = count_tick,
 				      .flows_held = flows_held};
@@ -363,6 +371,46 @@ static void test_long_streams(void)
 	}
 }
 
+/* Begins and ends so many flows in each of 120 steps, which take 3 s together. */
+static void churn(const struct core_vport *vport, uint32_t flows)
+{
+	static uint32_t next = 2 * FLOWS;
+
+	for (int i = 0; i < 120; i++, next += flows) {
+		report_flows(vport->id, next, next + flows, false);
+		report_flows(vport->id, next, next + flows, true);
+		run(25);
+	}
+}
+
+static void test_stuck_copy(void)
+{
+	struct sync *owner = hosts[1].sync;
+	struct core_vport *vport = vport_find(owner, id_of(1, 0));
+	const struct peer *replica = &vport->peers[0];
+
+	TEST("a peer that gets no frames starts over, which is reported, and disturbs no other")
+	{
+		const uint32_t stream = replica->stream;
+
+		without_frames = replica->host == 2 ? 3 : 2;
+		peer_add(owner, vport, without_frames, true);
+		churn(vport, 200);
+		CHECK(peer_fault(owner, peer_find(vport, without_frames)) == COPY_RESTARTS);
+		CHECK(replica->stream == stream && peer_fault(owner, replica) == COPY_PROCEEDS);
+	}
+	TEST("the report ends when the copy completes")
+	{
+		const struct peer *peer = peer_find(vport, without_frames);
+
+		without_frames = 0;
+		run(6000);
+		CHECK(peer_fault(owner, peer) == COPY_PROCEEDS &&
+		      peer_is_close(owner, vport, peer));
+		peer_drop(owner, vport, peer_find(vport, peer->host));
+	}
+}
+
 /* Tells all hosts for a while that host 2 has ended. Returns whether one of them believed it. */
 static bool is_believed(uint8_t state, int every_ms, uint64_t incarnation)
 {
@@ -522,6 +570,7 @@ int main(void)
 	test_sizes();
 	test_copies();
 	test_long_streams();
+	test_stuck_copy();
 	test_reports();
 	test_fetch();
 	TEST("a restarted host trusts its peers' log heads only once their registries match")

@@ -6,11 +6,14 @@
 #include "policy.h"
 #include "scenario.h"
 
-#define TROUBLE_MS     12000 /* things happen this long, */
-#define TIMEOUT_MS     90000 /* then the cluster has this long to settle */
-#define HOOK_MS	       50    /* the hypervisor looks at its moves this often */
-#define GRATUITOUS_MS  1000  /* a running VM shows where it is */
-#define PRECOPY_MAX_MS 5000
+#define TROUBLE_MS	  12000 /* things happen this long, */
+#define TIMEOUT_MS	  90000 /* then the cluster has this long to settle */
+#define HOOK_MS		  50	/* the hypervisor looks at its moves this often */
+#define GRATUITOUS_MS	  1000	/* a running VM shows where it is */
+#define PRECOPY_MAX_MS	  5000
+#define CALMING_MS	  6000	/* a settled cluster has this long for its last changes, */
+#define REST_MS		  11000 /* and then rests for longer than a heartbeat or a retry takes */
+#define LEAST_FRAME_BYTES 160	/* has space for one flow */
 
 /* ---- The hypervisor: knows where each VM runs, and calls the hooks --------------------------- */
 
@@ -388,6 +391,20 @@ static size_t count_namesakes(const struct sync *sync, const struct sync_vport *
 	return nr;
 }
 
+/* Whether the host may refuse a copy of the vport, which has so many flows. */
+static bool lacks_space(const struct world *world, uint32_t host, uint32_t index, uint64_t flows)
+{
+	const struct sync *sync = world->hosts[host - 1].sync;
+	struct sync_flows copy;
+
+	for (uint32_t i = 0; i < world->nr_vports; i++)
+		if (i != index &&
+		    sync_vport_role(sync, world->vports[i].id, NULL) == VPORT_REPLICA &&
+		    sync_flows(sync, world->vports[i].id, &copy) == 0)
+			flows += copy.count;
+	return flows >= world->replica_capacity;
+}
+
 static const char *vport_unsettled(const struct world *world, uint32_t index)
 {
 	const struct sim_vport *vport = &world->vports[index];
@@ -424,7 +441,9 @@ static const char *vport_unsettled(const struct world *world, uint32_t index)
 	    nr != (world->nr_hosts - 1 < world->replicas ? world->nr_hosts - 1 : world->replicas))
 		return "the vport has the wrong number of replica hosts";
 	for (size_t i = 0; i < nr; i++) {
-		if (!lag[i].safe)
+		if (lag[i].fault == COPY_NO_SPACE && lacks_space(world, lag[i].peer, index, count))
+			continue;
+		if (!lag[i].safe || lag[i].fault)
 			return "a replica host lags";
 		if (sync_flows(world->hosts[lag[i].peer - 1].sync, vport->id, &theirs) ||
 		    theirs.count != mine.count || theirs.hash != mine.hash)
@@ -524,6 +543,51 @@ void world_boot(struct world *world)
 	}
 }
 
+/* Makes the limits so small that a vport's few flows reach them. */
+static void shrink_limits(struct world *world)
+{
+	world->limits = (struct stream_limits){
+		.frame_bytes = LEAST_FRAME_BYTES + (uint32_t)world_below(world, 200),
+		.window = 1 + (uint32_t)world_below(world, 4),
+		.peer_tombstones = (uint32_t)world_below(world, 3),
+		.pull_tombstones = (uint32_t)world_below(world, 3),
+	};
+	/* A share group needs its copies. */
+	if (!world->shares && world_chance(world, 0.3))
+		world->replica_capacity = 1 + world_below(world, 2 * WORLD_KEYS);
+}
+
+static uint64_t count_refusals(const struct world *world)
+{
+	uint64_t nr = 0;
+
+	for (uint32_t i = 0; i < world->nr_hosts; i++)
+		nr += sync_counters(world->hosts[i].sync)->no_space;
+	return nr;
+}
+
+/* Invariant F14: once nothing changes, no move goes on, and no flow is sent. Only a copy that finds
+ * no space is tried again. */
+static void check_rest(struct world *world)
+{
+	struct sync_move move;
+	uint64_t sent;
+
+	world->loss = 0;
+	run_until(world, world->now + CALMING_MS);
+	sent = world->flows_sent;
+	run_until(world, world->now + REST_MS);
+	if (world->flows_sent > sent && !count_refusals(world))
+		world_fail(world, "flows are still sent, although none changes");
+	for (uint32_t i = 0; i < world->nr_vports; i++) {
+		const struct sim_vport *vport = &world->vports[i];
+
+		sync_move_status(world_host(world, vport->vm)->sync, vport->id, &move);
+		if (move.phase != PHASE_NONE)
+			world_fail(world, "the move of vport %u does not end", i);
+	}
+}
+
 void scenario_run(struct world *world, enum scenario scenario)
 {
 	struct trouble trouble = {.act_ms = 1};
@@ -531,6 +595,8 @@ void scenario_run(struct world *world, enum scenario scenario)
 
 	if (scenario == SCENARIO_SHARE || (scenario == SCENARIO_ALL && world_chance(world, 0.5)))
 		world_share(world);
+	if (world_chance(world, 0.7))
+		shrink_limits(world);
 	world_boot(world);
 	world->refuse_capacity = scenario != SCENARIO_CALM;
 	while (!world->failure[0] && world->now < TROUBLE_MS) {
@@ -560,8 +626,10 @@ void scenario_run(struct world *world, enum scenario scenario)
 			return;
 		for (uint32_t i = 0; i < world->nr_vports; i++)
 			hook(world, i);
-		if (world->now % 500 < HOOK_MS && !world_unsettled(world, text))
+		if (world->now % 500 < HOOK_MS && !world_unsettled(world, text)) {
+			check_rest(world);
 			return;
+		}
 	}
 	if (!world->failure[0] && world_unsettled(world, text))
 		world_fail(world, "the cluster has not settled after %d s: %s", TIMEOUT_MS / 1000,

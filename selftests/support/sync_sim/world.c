@@ -215,6 +215,15 @@ static void inspect_claimed(struct world *world, struct sim_host *host, struct r
 			   host->id, sim_vport_index(world, claimed.vport));
 }
 
+static void inspect_flows(struct world *world, struct reader reader)
+{
+	struct flows_head head;
+
+	get_flows_head(&reader, &head);
+	if (reader_left(&reader))
+		world->flows_sent++;
+}
+
 /* Invariant F3 seen from outside: no host acknowledges a write of an epoch below one that it has
  * accepted. */
 static void inspect(struct world *world, struct sim_host *host, uint32_t to, const void *bytes,
@@ -233,6 +242,8 @@ static void inspect(struct world *world, struct sim_host *host, uint32_t to, con
 		trap(world, type, world->trap_receiver ? to : host->id);
 		if (type == MESSAGE_MOVE_CLAIMED)
 			inspect_claimed(world, host, value);
+		if (type == MESSAGE_FLOWS)
+			inspect_flows(world, value);
 		if (type != MESSAGE_FLOWS_ACK || get_flows_ack(value, &ack) ||
 		    ack.status != FLOWS_OK)
 			continue;
@@ -1032,7 +1043,8 @@ void host_start(struct world *world, struct sim_host *host)
 		.nr_seeds = host->nr_seeds,
 		.replicas = world->replicas,
 		.min_age_ms = 2000,
-		.replica_capacity = 1000000,
+		.replica_capacity = world->replica_capacity,
+		.limits = world->limits.window ? &world->limits : NULL,
 		.writer = host->id == 1,
 	};
 
@@ -1182,6 +1194,7 @@ struct world *world_new(uint64_t seed, uint32_t nr_hosts, uint32_t nr_vports)
 	world->nr_hosts = nr_hosts;
 	world->nr_vports = nr_vports;
 	world->replicas = 1;
+	world->replica_capacity = 1000000;
 	world->delay_min = 1;
 	world->delay_max = 5;
 	world->hosts = calloc(nr_hosts, sizeof(*world->hosts));

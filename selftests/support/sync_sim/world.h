@@ -150,6 +150,9 @@ struct world {
 	struct sim_vport *vports;
 	uint32_t nr_vports;
 	uint32_t replicas;
+	struct stream_limits limits; /* all 0: the usual ones */
+	uint64_t replica_capacity;
+	uint64_t flows_sent; /* frames that have carried a change of a flow */
 
 	double loss, duplicate;
 	int64_t delay_min, delay_max;

@@ -15,7 +15,8 @@
 #define WAIT_MS	     10000
 #define WAIT_MAX_MS  20000 /* so that the caller notices a daemon that does not answer */
 #define POLL_MS	     1
-#define LAG_CAPACITY 16 /* maximum number of peers listed for a vport */
+#define LAG_CAPACITY 16	 /* maximum number of peers listed for a vport */
+#define STUCK_MAX    100 /* maximum number of stuck copies that a host reports */
 /* The most flow changes that a destination may lack when the VM is paused. Sending them takes about
  * 10 ms. */
 #define SAFE_BEHIND 10000
@@ -138,6 +139,40 @@ static struct vport_replication replication_of(const struct syncd *d, struct are
 	if (vport && vport->result >= 0)
 		status.result = result_texts[vport->result];
 	return status;
+}
+
+/* Returns a sentence about the first of the vport's copies that does not complete, or NULL. */
+static const char *describe_stuck_copy(const struct syncd *d, struct arena *arena, struct uuid id)
+{
+	static const char *const texts[] = {
+		[COPY_NO_SPACE] = "finds no space there",
+		[COPY_RESTARTS] = "starts over again and again",
+		[COPY_STALLS] = "makes no progress",
+	};
+	struct sync_lag lag[LAG_CAPACITY];
+	const size_t nr = sync_lag(d->cluster.sync, id, lag, LAG_CAPACITY);
+	char name[WIRE_TEXT_LEN];
+
+	for (size_t i = 0; i < nr && i < LAG_CAPACITY; i++)
+		if (lag[i].fault != COPY_PROCEEDS)
+			return arena_printf(arena, "the copy of its flows to host %s %s",
+					    cluster_host_name(d, lag[i].peer, name),
+					    texts[lag[i].fault]);
+	return NULL;
+}
+
+struct string_map moves_stuck_copies(const struct syncd *d, struct arena *arena)
+{
+	struct string_map stuck = {};
+
+	for (size_t i = 0; d->cluster.sync && i < d->vports.nr && stuck.nr < STUCK_MAX; i++) {
+		const struct local_vport *vport = d->vports.list[i];
+		const char *why = describe_stuck_copy(d, arena, vport->id);
+
+		if (why)
+			*list_push(arena, &stuck) = (struct string_entry){vport->name, why};
+	}
+	return stuck;
 }
 
 /* ---- Calls that wait ------------------------------------------------------------------------- */
