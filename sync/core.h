@@ -115,7 +115,8 @@ struct move {
 	bool strict;
 	bool wanted; /* destination: the VM is here */
 	bool unannounced;
-	bool ready; /* source: the destination has confirmed that it has all flows */
+	bool lacks_flows; /* destination: it has stopped waiting for the flows */
+	bool ready;	  /* source: the destination has confirmed that it has all flows */
 	bool have_final;
 	bool refused; /* unannounced move: the owner says that the VM is still there */
 	bool pulled;  /* source: the destination has requested the vport without a prior PREPARE */
@@ -176,6 +177,9 @@ struct core_vport {
 	/* ACTIVE: when to announce again that the VM runs here, after another host has claimed the
 	 * vport */
 	int64_t repeats_ms;
+	/* Destination. These outlast `move`, which a new request for the vport replaces. */
+	bool insists;	    /* the platform says that the VM runs here */
+	int64_t give_up_ms; /* when to claim the vport without its flows; 0: not yet known */
 	bool scanning;
 	int64_t expires_ms;  /* when to forget the vport, once this host has no role for it */
 	int64_t withdraw_ms; /* when to delete our registry entry after a handover; 0: never */

@@ -4,8 +4,8 @@
  * In a planned move the source sends PREPARE, and streams the log of flow changes while the VM
  * runs. It then holds the vport (blocks its traffic) and offers it with FINAL. The destination
  * claims the vport, that is, takes ownership, and sends CLAIMED. If a VM arrives unannounced, its
- * new host pulls the flows from the owner or a replica host. A strict move never activates a vport
- * without its flows.
+ * new host pulls the flows from the owner or a replica host. A strict move activates a vport
+ * without its flows only if the platform says that its VM runs here.
  *
  * See "Move" and "Ownership" in docs/sync-design.md.
  *
@@ -648,6 +648,8 @@ int sync_move_status(const struct sync *sync, struct uuid id, struct sync_move *
 		.peer = vport->move.peer,
 		.strict = vport->move.strict,
 		.wanted = vport->move.wanted,
+		.insists = vport->insists,
+		.lacks_flows = vport->move.lacks_flows,
 		.copied = (vport->role == VPORT_PREPARED || vport->role == VPORT_COMPLETE) &&
 			  vport->reading.complete && vport->reading.source == vport->move.peer,
 		.offer_uncertain = vport->offer_uncertain && vport->role == VPORT_HANDOVER,
@@ -864,7 +866,7 @@ static void announce(struct sync *sync, struct core_vport *vport)
 		vport_move_end(vport);
 		return;
 	}
-	report_move(sync, vport, MOVE_OK);
+	report_move(sync, vport, vport->move.lacks_flows ? MOVE_NO_STATE : MOVE_OK);
 	vport->move.state = MOVE_ANNOUNCING;
 	vport->move.deadline_ms = sync->now + ANNOUNCE_MS;
 	send_claimed(sync, vport);
@@ -891,6 +893,8 @@ static void claim_vport(struct sync *sync, struct core_vport *vport)
 	}
 	r = take_ownership(sync, vport, epoch, behind);
 	vport->move.claimed = epoch;
+	vport->insists = false;
+	vport->give_up_ms = 0;
 	if (intended)
 		owe_ledger(sync, vport);
 	if (intended && r < 0)
@@ -1227,6 +1231,16 @@ void move_pull(struct sync *sync, struct core_vport *vport, bool strict)
 	begin_cycle(sync, vport);
 }
 
+static void claim_without_flows(struct sync *sync, struct core_vport *vport)
+{
+	vport->move.lacks_flows = true;
+	claim_vport(sync, vport);
+	if (vport->role == VPORT_ACTIVE)
+		sync->counters.flows_lost++;
+	else
+		vport->move.lacks_flows = false;
+}
+
 /* No host has supplied the flows. Keeps waiting while the owner says that the VM is still there,
  * and indefinitely in a strict move. */
 static void end_cycle(struct sync *sync, struct core_vport *vport)
@@ -1241,11 +1255,10 @@ static void end_cycle(struct sync *sync, struct core_vport *vport)
 		vport_wake(sync, vport, move->deadline_ms);
 		return;
 	}
-	if (!vport->reading.ever) {
-		sync->counters.flows_lost++;
-		report_move(sync, vport, MOVE_NO_STATE);
-	}
-	claim_vport(sync, vport);
+	if (vport->reading.ever)
+		claim_vport(sync, vport);
+	else
+		claim_without_flows(sync, vport);
 }
 
 static void next_candidate(struct sync *sync, struct core_vport *vport)
@@ -1297,11 +1310,61 @@ int sync_move_activate(struct sync *sync, struct uuid id)
 	}
 }
 
+int sync_move_insist(struct sync *sync, struct uuid id)
+{
+	struct core_vport *vport = vport_find(sync, id);
+
+	if (vport && vport->move.state == MOVE_ARRIVING && !vport->insists) {
+		vport->insists = true;
+		vport_wake(sync, vport, sync->now);
+	}
+	return sync_move_activate(sync, id);
+}
+
+/* Whether a VM surely runs here, and is cut off until its flows come. Its frames prove that only
+ * once the owner has let go, since a pod or a second copy sends frames too. */
+static bool vm_waits(const struct sync *sync, const struct core_vport *vport,
+		     const struct entry *owner)
+{
+	const struct move *move = &vport->move;
+
+	if (!move->wanted || !owner || owner->origin == sync->registry.own ||
+	    env_of(sync)->vport_gone(env_of(sync)->data, vport->id))
+		return false;
+	if (vport->insists)
+		return true;
+	return !move->strict && (move->have_final || !entry_has_vm(sync, owner));
+}
+
+/* Claims the vport of a VM that has waited too long (invariant V14 in docs/sync-design.md). */
+static void limit_vm_wait(struct sync *sync, struct core_vport *vport)
+{
+	const struct entry *owner = registry_owner(&sync->registry, vport->id);
+
+	if (vport->role == VPORT_COMPLETE || !vm_waits(sync, vport, owner)) {
+		vport->give_up_ms = 0;
+		return;
+	}
+	if (!vport->give_up_ms)
+		vport->give_up_ms = sync->now + MOVE_PATIENCE_MS;
+	if (sync->now >= vport->give_up_ms) {
+		vport->give_up_ms = sync->now + CYCLE_MS; /* in case the ledger cannot be written */
+		vport->fence = higher(vport->fence, owner->epoch);
+		vport->move.peer = owner->origin->host;
+		vport->move.unannounced = true;
+		vport->move.have_final = false;
+		claim_without_flows(sync, vport);
+	}
+	if (vport->give_up_ms)
+		vport_wake(sync, vport, vport->give_up_ms);
+}
+
 static void tick_destination(struct sync *sync, struct core_vport *vport)
 {
 	struct move *move = &vport->move;
 	bool due = sync->now >= move->send_ms, overdue = sync->now >= move->deadline_ms;
 
+	limit_vm_wait(sync, vport);
 	switch (vport->role) {
 	case VPORT_PREPARED:
 		if (move->wanted && overdue) {
@@ -1541,22 +1604,6 @@ void move_on_abort(struct sync *sync, uint32_t from, const struct move_abort *me
 }
 
 /* ---- Ownership ------------------------------------------------------------------------------- */
-
-int sync_move_insist(struct sync *sync, struct uuid id)
-{
-	struct core_vport *vport = vport_find(sync, id);
-	const struct entry *owner = registry_owner(&sync->registry, id);
-
-	if (!vport || vport->role != VPORT_PULLING || !owner || owner->origin == sync->registry.own)
-		return -ENOENT;
-	if (vport->move.strict)
-		return -EPERM;
-	vport->move.peer = owner->origin->host;
-	claim_vport(sync, vport);
-	if (vport->role != VPORT_ACTIVE)
-		return -EIO;
-	return 0;
-}
 
 /* Whether to leave the vport to the competing host of this entry for now. Just after a partition,
  * that host may wrongly look dead. */

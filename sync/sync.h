@@ -77,7 +77,7 @@ struct sync_config {
 	X(ledger_errors, "records that could not be written to disk")                            \
 	X(stood_down, "vports given up because a higher epoch exists")                           \
 	X(reclaimed, "vports claimed back from another host, because their VM runs here")        \
-	X(flows_lost, "unannounced migrations that found no state")                              \
+	X(flows_lost, "vports that have arrived without their flows")                            \
 	X(bad_objects, "policy objects that could not be kept, or of a wrong hash")              \
 	X(log_refused, "entries of the cluster log that were malformed, forged or too many")     \
 	X(forged_entries, "entries that their origin has not signed, or may not write, refused") \
@@ -185,7 +185,7 @@ int sync_load(struct sync *sync, const void *bytes, size_t nr);
 /* Adds a local vport. `description` is the encoded vport.
  *   - A vport that is restored, or new in the cluster, is active at once.
  *   - If another host owns it, this is an unannounced move. The vport denies until its flows are
- *     pulled. With `strict` it never becomes active without them.
+ *     pulled. With `strict` only sync_move_insist() activates it without them.
  *   - If a move has prepared the vport, this call activates it.
  * Passes on the errors of vport_prepare, such as -ENOSPC. */
 int sync_vport_add(struct sync *sync, struct uuid vport, struct slice description, bool strict);
@@ -296,9 +296,10 @@ int sync_move_rollback(struct sync *sync, struct uuid vport);
 /* Destination: the VM runs here, as a command or its first RARP, GARP or NA shows. The vport
  * becomes active as soon as its flows are here. -ENOENT: neither prepared nor known. */
 int sync_move_activate(struct sync *sync, struct uuid vport);
-/* Takes over a vport whose VM runs here, without its owner's consent. Errors: -ENOENT, the vport is
- * not being requested from another host; -EPERM, the move is strict; -EIO, the ledger write
- * failed. */
+/* Like sync_move_activate, if the platform says that the VM runs here. While the vport has its
+ * device, it then becomes active after MOVE_PATIENCE_MS at the latest: without its owner's consent
+ * and without its flows if need be, even in a strict move. */
+#define MOVE_PATIENCE_MS 10000
 int sync_move_insist(struct sync *sync, struct uuid vport);
 
 /* Where a move stands. M(enumerator, name) */
@@ -326,8 +327,10 @@ struct sync_move {
 	enum move_phase phase;
 	uint32_t peer; /* the other host, 0: none, or not known */
 	bool strict;
-	bool wanted; /* destination: the VM is here already */
-	bool copied; /* destination: has all flows of the source, as they were a moment ago */
+	bool wanted;	  /* destination: the VM is here already */
+	bool insists;	  /* destination: see sync_move_insist() */
+	bool lacks_flows; /* destination: has claimed the vport without all its flows */
+	bool copied;	  /* destination: has all flows of the source, as they were a moment ago */
 	bool offer_uncertain; /* source: has restarted, and may never have offered the vport */
 };
 /* Reads the progress of a vport's migration. Returns -ENOENT for an unknown vport. */

@@ -163,6 +163,8 @@ void vport_move_end(struct core_vport *vport)
 	for (size_t i = 0; i < vport->nr_peers; i++)
 		vport->peers[i].pinned = false;
 	vport->move = (struct move){.state = MOVE_IDLE};
+	vport->insists = false;
+	vport->give_up_ms = 0;
 }
 
 void vport_leave(struct sync *sync, struct core_vport *vport)

@@ -4,8 +4,9 @@ guards its NICs.
 
 Settings, as KEY=VALUE lines in /etc/default/dfw-hooks:
 
-  UNGUARDED=refuse   a machine with a NIC that no vport guards does not start; "allow": it starts,
-                     and the log says so
+  UNGUARDED=refuse   a machine with a NIC that no vport guards does not start, and one whose
+                     vports cannot be prepared does not migrate; "allow": it does, and the log
+                     says so
   ADOPT=yes          make a vport for a NIC that has none; "no": `dfwctl vport add` does it
   PROFILE=           the profile of such a vport ("default")
   STRICT=no          libvirt: "yes": a guest whose flows cannot all come along does not migrate
@@ -40,10 +41,9 @@ NAME_LENGTH = 63
 class Refused(Exception):
     """The machine must not run; the text says why."""
 
-    def __init__(self, text, status=None, code=None):
+    def __init__(self, text, code=None):
         super().__init__(text)
-        self.status = status  # the exit status of dfwctl
-        self.code = code  # the code of its error, if it ran with -j
+        self.code = code  # the code of dfwctl's error, if it ran with -j
 
 
 def error_code(output):
@@ -113,7 +113,6 @@ def dfwctl(*arguments, program="", given=""):
         raise Refused(
             done.stderr.strip().removeprefix(f"{program or 'dfwctl'}: ")
             or f"{' '.join(command)} fails with {done.returncode}",
-            done.returncode,
             error_code(done.stdout),
         )
     return done.stdout

@@ -28,6 +28,10 @@ static void held_lines(struct table *table, const struct dfwd_status *dfwd)
 		table_line(table, "held", COLOR_YELLOW, "%s denies everything for %s: %s%s",
 			   held->vport, duration, held->why, note);
 	}
+	list_for_each (vport, &dfwd->without_flows)
+		table_line(table, "flows-lost", COLOR_YELLOW,
+			   "%s has arrived without its flows, and enforces its rules without them",
+			   *vport);
 }
 
 static void open_lines(struct table *table, const struct host_status *status)

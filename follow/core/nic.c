@@ -362,13 +362,21 @@ static int note_device_present(const struct vport_task *task)
 	return r;
 }
 
-/* Activates the held vport of a guest that has arrived, once the source has lost its device. The
- * guest's first frame does that too, but it may never come: the guest may have announced itself
- * before it had this vport, or behind a pod's NAT, and a held vport drops all that it would
- * answer. */
+static bool has_sent(const struct vport_info *vport)
+{
+	struct link_event link;
+
+	return vport->status.attached && links_find(vport->status.settings.dev, &link) == 0 &&
+	       link.received > 0;
+}
+
+/* Tells dfwsyncd that the guest of a held vport runs here, which ends the hold within a bound. The
+ * platform may only have created the guest's device so far, so it needs a second witness: a frame
+ * on that device, or the loss of the source's. */
 static int finish_arrival(const struct vport_task *task)
 {
-	const struct migrate_activate_arguments activate = {.vport = task->vport->name};
+	const struct migrate_activate_arguments activate = {.vport = task->vport->name,
+							    .wait_ms = SOME_I64(0)};
 	const struct vport_info *source = same_id_elsewhere(task);
 	struct follow *follow = task->pass->follow;
 
@@ -376,6 +384,10 @@ static int finish_arrival(const struct vport_task *task)
 		return 0;
 	if (!source->status.attached || source->status.cluster.lost)
 		return follow_command(follow, migrate_activate, &activate);
+	/* dfwsyncd refuses if the frames are from an earlier stay of the guest. */
+	if (has_sent(task->vport) && follow_command(follow, migrate_activate, &activate) == 0)
+		return 0;
+	failure_forget();
 	follow->vports.awaits_other_host = true;
 	return 0;
 }
@@ -540,8 +552,7 @@ static int update_held_vport(struct vport_task *task)
 
 	if (task->nic->wanted.in_launcher)
 		return update_held_launcher(task);
-	/* A pull ends by itself, and waiting for it would delay the other NICs. */
-	if (!has_arrived || existing_is_pulled(follow, task->vport))
+	if (!has_arrived)
 		return 0;
 	return finish_arrival(task);
 }

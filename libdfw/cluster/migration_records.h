@@ -44,9 +44,9 @@ RECORD_DECLARE(migrate_arguments, MIGRATE_ARGUMENTS_FIELDS);
 	F(i64, wait_ms, OPERATOR, "wait up to this long until the VM could be paused")
 RECORD_DECLARE(migrate_wait_arguments, MIGRATE_WAIT_ARGUMENTS_FIELDS);
 
-#define MIGRATE_ACTIVATE_ARGUMENTS_FIELDS(F)                              \
-	F(string, vport, OPERATOR, "name of the vport", .required = true) \
-	F(i64, wait_ms, OPERATOR, "has no effect on this step")           \
+#define MIGRATE_ACTIVATE_ARGUMENTS_FIELDS(F)                                           \
+	F(string, vport, OPERATOR, "name of the vport", .required = true)              \
+	F(optional_i64, wait_ms, OPERATOR, "0: do not wait until the vport is active") \
 	F(boolean, strict, OPERATOR, "refuse the migration if a flow would be lost")
 RECORD_DECLARE(migrate_activate_arguments, MIGRATE_ACTIVATE_ARGUMENTS_FIELDS);
 

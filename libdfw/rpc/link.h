@@ -117,9 +117,16 @@ RECORD_DECLARE(vport_arrival, VPORT_ARRIVAL_FIELDS);
 	F(boolean, pull, OPERATOR, "until the previous owner has given the vport up")
 RECORD_DECLARE(vport_hold, VPORT_HOLD_FIELDS);
 
-#define VPORT_ACTIVATION_FIELDS(F)                                 \
-	F(string, uuid, OPERATOR, "the vport", .required = true)   \
-	F(u64, epoch, OPERATOR, "its new epoch", .required = true) \
+#define VPORT_COPIED_FIELDS(F)                                   \
+	F(string, uuid, OPERATOR, "the vport", .required = true) \
+	F(boolean, runs, OPERATOR, "the platform says that the VM runs here", .omit_empty = true)
+RECORD_DECLARE(vport_copied, VPORT_COPIED_FIELDS);
+
+#define VPORT_ACTIVATION_FIELDS(F)                                                                \
+	F(string, uuid, OPERATOR, "the vport", .required = true)                                  \
+	F(u64, epoch, OPERATOR, "its new epoch", .required = true)                                \
+	F(boolean, runs, OPERATOR, "the platform says that the VM runs here", .omit_empty = true) \
+	F(boolean, lacks_flows, OPERATOR, "its flows have not come", .omit_empty = true)          \
 	F(json, vport, OPERATOR, "the last description by its previous owner, after a handover")
 RECORD_DECLARE(vport_activation, VPORT_ACTIVATION_FIELDS);
 
@@ -147,7 +154,7 @@ OPERATION_DECLARE(link_vport_hold, vport_hold, empty);
 OPERATION_DECLARE(link_vport_quiet, vport_uuid, empty);
 /* Reports that all flows of an incoming VM have been copied here. Its vport then passes packets as
  * soon as the VM sends one, without waiting for the old host to notice the migration. */
-OPERATION_DECLARE(link_vport_copied, vport_uuid, empty);
+OPERATION_DECLARE(link_vport_copied, vport_copied, empty);
 /* Activates the vport, and ends its hold. */
 OPERATION_DECLARE(link_vport_activate, vport_activation, empty);
 /* Removes a vport that has migrated away. As long as its device exists, the vport is only held,

@@ -38,6 +38,12 @@
 	X(VPORT_BLOCKED, "vport-blocked", false, \
 	  "`dfwctl vport show VPORT` and dfwd's log say why; `dfwctl migrate status VPORT` " \
 	  "shows a migration") \
+	X(VM_STRANDED, "vm-stranded", true, \
+	  "if the VM belongs on this host, run `dfwctl migrate activate VPORT`, or on the source " \
+	  "of its migration `dfwctl migrate rollback VPORT`; otherwise stop it") \
+	X(FLOWS_LOST, "flows-lost", false, \
+	  "check its previous host; connections that the rules allow are adopted for 10 minutes, " \
+	  "except in the pod network of Kubernetes") \
 	X(VPORT_MONITORING, "vport-monitoring", false, \
 	  "look at `dfwctl drops`, and end monitor mode with `dfwctl vport set VPORT --mode " \
 	  "enforce`") \

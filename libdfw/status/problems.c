@@ -198,6 +198,13 @@ void judge_devices(struct findings at, const struct host_status *status)
 	list_for_each (one, &dfwd->held)
 		add_problem(about(at, one->vport), PROBLEM_VPORT_BLOCKED,
 			    "it denies everything: %s", one->why);
+	list_for_each (one, &dfwd->stranded)
+		add_problem(about(at, one->key), PROBLEM_VM_STRANDED,
+			    "its VM runs here, but is cut off: %s", one->value);
+	list_for_each (one, &dfwd->without_flows)
+		add_problem(
+			about(at, *one), PROBLEM_FLOWS_LOST,
+			"it has arrived without its flows, and enforces its rules without them");
 	list_for_each (one, &status->monitoring)
 		add_problem(about(at, *one), PROBLEM_VPORT_MONITORING,
 			    "it is in monitor mode, and drops nothing");

@@ -86,6 +86,11 @@ RECORD_DECLARE(dfwd_status_arguments, DFWD_STATUS_ARGUMENTS_FIELDS);
 	F(boolean, dfwsyncd, VIEWER, "true: dfwsyncd is running and connected")                  \
 	F(held_vport_list, held, VIEWER,                                                         \
 	  "the vports that deny everything until they have migrated")                            \
+	F(string_map, stranded, VIEWER, "by vport: why it stays held, although its VM sends",    \
+	  .omit_empty = true)                                                                    \
+	F(string_list, without_flows, VIEWER,                                                    \
+	  "the vports that have arrived without their flows in the last 10 minutes",             \
+	  .omit_empty = true)                                                                    \
 	F(unguarded_device_list, unguarded, VIEWER,                                              \
 	  "the guests' devices that have no vport and are not trusted")                          \
 	F(blocked_host_list, blocked_hosts, VIEWER,                                              \

@@ -19,6 +19,7 @@
 #include "libdfw/control/control.h"
 #include "libdfw/flows/flow_log_gaps.h"
 #include "libdfw/model/vports/claims.h"
+#include "adoption.h"
 #include "enforce.h"
 #include "json.h"
 #include "loader/guards/bridge_guard.h"
@@ -34,6 +35,9 @@
 #include "vport_editor.h"
 
 #define RULES_WAIT_S 120 /* see flow_awaits_rules() */
+/* A trunk may have thousands of VLANs, and their announcements must not delay other VMs. */
+#define VLANS_AT_ONCE 256
+#define STRANDED_NS   (30 * SECOND_NS) /* a VM that sends this long into a held vport is an error */
 
 static int find_moving_vport(const struct vports *vports, const char *text, struct vport **vport)
 {
@@ -250,6 +254,49 @@ void moves_vm_came(struct vport_editor *editor, struct vport *vport)
 		moves_seen(editor->vports, vport);
 }
 
+/* ---- Announcing ------------------------------------------------------------------------------ */
+
+/* Only the first MAC is announced, since another machine may be using a further one. */
+static int announce_on(const struct vport *vport, uint16_t vlan)
+{
+	struct address_probe probe = {.reversed = vport->config.flags & DFW_VPORT_REVERSED,
+				      .ifindex = vport->ifindex,
+				      .vlan = vlan};
+	int r;
+
+	if (!vport->ifindex || !vport->spec->nr_macs)
+		return -ENODEV;
+	memcpy(probe.mac, vport->spec->macs[0].bytes, sizeof(probe.mac));
+	r = ask_announce_mac(&probe);
+	if (r < 0)
+		log_warning("vport %s: cannot announce its VM, which may be unreachable until it "
+			    "sends: %s",
+			    vport->spec->name, strerror(-r));
+	return r;
+}
+
+static void announce_on_next_vlans(struct vport *vport)
+{
+	for (int i = 0; i < VLANS_AT_ONCE && vport->next_announced; i++) {
+		const uint16_t vlan = vport->next_announced;
+
+		vport->next_announced = 0;
+		if (announce_on(vport, vlan) == 0)
+			vport->next_announced = vlans_next(&vport->spec->vlans, vlan);
+	}
+}
+
+/* Tells the switches that the VM is here. The guard or the held vport may have dropped its own
+ * announcements, and a hypervisor sends these only untagged. */
+static void announce_vm(struct vport_editor *editor, struct vport *vport)
+{
+	/* The guard may still block a device that has only just got its vport. */
+	bridge_guard_tick(editor->bridge_guard);
+	announce_on(vport, 0);
+	vport->next_announced = vlans_next(&vport->spec->vlans, 0);
+	announce_on_next_vlans(vport);
+}
+
 /* ---- Holding --------------------------------------------------------------------------------- */
 
 int run_vport_hold(struct vport_editor *editor, const struct vport_hold *request)
@@ -275,7 +322,7 @@ int run_vport_hold(struct vport_editor *editor, const struct vport_hold *request
 	return r;
 }
 
-int run_vport_copied(struct vport_editor *editor, const struct vport_uuid *request)
+int run_vport_copied(struct vport_editor *editor, const struct vport_copied *request)
 {
 	struct vport *vport;
 	int r = find_moving_vport(editor->vports, request->uuid, &vport);
@@ -287,29 +334,29 @@ int run_vport_copied(struct vport_editor *editor, const struct vport_uuid *reque
 	if (!vport->spec->arriving || !(vport->config.flags & DFW_VPORT_HELD))
 		return fail(-EINVAL, "vport %s: it is not migrating to this host",
 			    vport->spec->name);
-	return switches_set(editor->object, vport, DFW_VPORT_COPIED, 0);
+	r = switches_set(editor->object, vport, DFW_VPORT_COPIED, 0);
+	/* The announcement counts as a frame of the VM, so its packets pass from now on. */
+	if (r == 0 && request->runs && (vport->seen || vport->late))
+		announce_vm(editor, vport);
+	return r;
 }
 
-/* If a VM has sent frames before its vport was active, the guard or the held vport may have dropped
- * its announcements, and the switches would keep sending its frames to the old host. Only the first
- * MAC is announced, since another machine may be using a further one. */
-static void repeat_announcement(struct vport_editor *editor, const struct vport *vport)
+/* Adoption ignores a connection's direction, which would bypass the rules of Kubernetes. Those do
+ * not apply to its secondary networks. */
+static bool may_adopt(const struct vport_spec *spec)
 {
-	struct address_probe probe = {.reversed = vport->config.flags & DFW_VPORT_REVERSED,
-				      .ifindex = vport->ifindex};
-	const bool has_sent = vport->seen || vport->late;
-	int r;
+	return spec->nr_networks > 0 ||
+	       !streq(tags_get(spec->tags, spec->nr_tags, FOLLOW_TAG), KUBE_FOLLOWER);
+}
 
-	if (!has_sent || !vport->ifindex || !vport->spec->nr_macs)
-		return;
-	/* The guard may still block a device that has only just got its vport. */
-	bridge_guard_tick(editor->bridge_guard);
-	memcpy(probe.mac, vport->spec->macs[0].bytes, sizeof(probe.mac));
-	r = ask_announce_mac(&probe);
-	if (r < 0)
-		log_warning("vport %s: cannot announce its VM, which may be unreachable until it "
-			    "sends: %s",
-			    vport->spec->name, strerror(-r));
+static void do_without_flows(const struct vports *vports, struct vport *vport)
+{
+	log_notice("vport %s: its flows have not come from its previous host, so it enforces its "
+		   "rules without them",
+		   vport->spec->name);
+	vport->flows_lost_ns = monotonic_ns();
+	if (may_adopt(vport->spec) && adoption_begin(vports, vport, ADOPT_SECONDS) < 0)
+		failure_forget();
 }
 
 int run_vport_activate(struct vport_editor *editor, const struct vport_activation *request)
@@ -334,14 +381,17 @@ int run_vport_activate(struct vport_editor *editor, const struct vport_activatio
 	next.flags &= ~(uint32_t)(DFW_VPORT_HELD | DFW_VPORT_COPIED);
 	next.epoch = epoch;
 	arrives = vport->spec->arriving || vport->pulled;
+	if (held && request->lacks_flows && vport->ifindex)
+		do_without_flows(editor->vports, vport);
 	if (arrives)
 		next.rules_due_s = (uint32_t)(monotonic_ns() / 1000000000) + RULES_WAIT_S;
 	r = switches_write(editor->object, vport, &next);
 	if (r < 0)
 		return r;
 	/* A new vport is held, too, while the cluster is asked for its owner. */
-	if (held && arrives && EPOCH_HAS_MOVED(epoch))
-		repeat_announcement(editor, vport);
+	if (held && arrives && EPOCH_HAS_MOVED(epoch) &&
+	    (request->runs || vport->seen || vport->late))
+		announce_vm(editor, vport);
 	/* Packets flow again. Saving that to disk can wait. */
 	vport->answer_ns = 0;
 	vport->seen = vport->late = false;
@@ -455,6 +505,7 @@ static void keep_held(struct vport_editor *editor, struct vport *vport)
 			   vport->spec->name, vport->spec->dev);
 	vport->spec->arriving = vport->spec->released = true;
 	vport->seen = vport->pulled = vport->returned = false;
+	vport->next_announced = 0;
 	note_followed(vport, NULL);
 	vport->answer_ns = 0;
 	vports_touch(editor->vports, vport, true);
@@ -697,9 +748,13 @@ void moves_tick(struct vports *vports)
 {
 	uint64_t now = monotonic_ns();
 
-	for (size_t i = 0; i < vports->nr; i++)
-		if (vports->list[i]->answer_ns && vports->list[i]->answer_ns <= now)
-			give_up_vport(vports, vports->list[i]);
+	for (size_t i = 0; i < vports->nr; i++) {
+		struct vport *vport = vports->list[i];
+
+		if (vport->answer_ns && vport->answer_ns <= now)
+			give_up_vport(vports, vport);
+		announce_on_next_vlans(vport);
+	}
 }
 
 void moves_link_lost(struct vport_editor *editor)
@@ -751,11 +806,42 @@ struct held_vport_list moves_held(const struct vports *vports, struct arena *are
 	return list;
 }
 
+struct string_map moves_stranded(const struct vports *vports, struct arena *arena)
+{
+	struct string_map stranded = {};
+
+	for (size_t i = 0; i < vports->nr; i++) {
+		const struct vport *vport = vports->list[i];
+		const uint32_t switches = vport->config.flags & (DFW_VPORT_HELD | DFW_VPORT_COPIED);
+
+		if (switches == DFW_VPORT_HELD && vport->seen && vport->ifindex &&
+		    monotonic_ns() - vport->seen_ns >= STRANDED_NS)
+			*list_push(arena, &stranded) =
+				(struct string_entry){vport->spec->name, held_why(vports, vport)};
+	}
+	return stranded;
+}
+
+struct string_list moves_without_flows(const struct vports *vports, struct arena *arena)
+{
+	struct string_list names = {};
+
+	for (size_t i = 0; i < vports->nr; i++) {
+		const struct vport *vport = vports->list[i];
+
+		if (vport->flows_lost_ns &&
+		    monotonic_ns() - vport->flows_lost_ns < ADOPT_SECONDS * SECOND_NS)
+			*list_push(arena, &names) = vport->spec->name;
+	}
+	return names;
+}
+
 /* A silent VM may not send again for long, so the vport remembers the packet. */
 void moves_seen(struct vports *vports, struct vport *vport)
 {
 	if (vport->seen || !(vport->config.flags & DFW_VPORT_HELD))
 		return;
 	vport->seen = true;
+	vport->seen_ns = monotonic_ns();
 	vports_touch(vports, vport, false);
 }

@@ -15,7 +15,7 @@
 int run_vport_prepare(struct vport_editor *editor, const struct vport_arrival *request,
 		      struct vport_slot *result);
 int run_vport_hold(struct vport_editor *editor, const struct vport_hold *request);
-int run_vport_copied(struct vport_editor *editor, const struct vport_uuid *request);
+int run_vport_copied(struct vport_editor *editor, const struct vport_copied *request);
 int run_vport_activate(struct vport_editor *editor, const struct vport_activation *request);
 /* Gives the vport up. `host` is its new owner, or NULL. */
 int moves_release(struct vport_editor *editor, struct vport *vport, const char *host,
@@ -50,6 +50,11 @@ void moves_link_lost(struct vport_editor *editor);
 
 /* Lists the vports that deny everything until a migration has ended. */
 struct held_vport_list moves_held(const struct vports *vports, struct arena *arena);
+
+/* Returns, by vport, why it has been held for long although its VM sends. */
+struct string_map moves_stranded(const struct vports *vports, struct arena *arena);
+/* Returns the names of the vports that have lately arrived without their flows. */
+struct string_list moves_without_flows(const struct vports *vports, struct arena *arena);
 
 /* Records that the VM of a held vport has sent a packet. */
 void moves_seen(struct vports *vports, struct vport *vport);

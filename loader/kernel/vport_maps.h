@@ -66,6 +66,7 @@ struct vport {
 	uint8_t open;	    /* enum open_reason: why its traffic is unfiltered; 0: it is filtered */
 	/* it is held for a migration, and its VM has sent a packet on this host */
 	bool seen;
+	uint64_t seen_ns; /* when that was */
 	/* its VM sent packets before dfw attached, and it has not been active since */
 	bool late;
 	bool returned; /* it had migrated away, and its VM is on this host again */
@@ -90,7 +91,9 @@ struct vport {
 	 * stays the same, no flow expires before `expires_ns` (CLOCK_MONOTONIC; 0: not known). */
 	uint64_t activity;
 	uint64_t expires_ns;
-	uint64_t arrived_ns; /* when a migration has brought it here; or 0 */
+	uint64_t arrived_ns;	 /* when a migration has brought it here; or 0 */
+	uint64_t flows_lost_ns;	 /* when it has arrived without its flows; or 0 */
+	uint16_t next_announced; /* the next VLAN on which to announce its VM; 0: none */
 	/* without a device, its VM counts as stopped from this time; 0: the vport is new */
 	uint64_t vm_stopped_ns;
 	/* Held until dfwsyncd names the owner, at most until this CLOCK_MONOTONIC time; or 0. */

@@ -133,7 +133,7 @@ static int await_packets(const struct dfwd_request *request, struct arena *arena
 DFWD_SERVES(link_vport_quiet, await_packets);
 
 static int note_copied(const struct dfwd_request *request, struct arena *arena,
-		       const struct vport_uuid *arguments, struct empty *result)
+		       const struct vport_copied *arguments, struct empty *result)
 {
 	(void)arena, (void)result;
 	return run_vport_copied(&request->d->editor, arguments);

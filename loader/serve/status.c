@@ -112,6 +112,8 @@ static int read_status(struct dfwd *d, struct arena *arena, struct dfwd_status *
 		.steering = steering_status(&realised->steering, arena),
 		.not_steered = steering_exceptions(&realised->steering, realised->policy, arena),
 		.held = moves_held(&d->vports, arena),
+		.stranded = moves_stranded(&d->vports, arena),
+		.without_flows = moves_without_flows(&d->vports, arena),
 		.covered = covered_vports_now(&d->editor, arena),
 		.blocked_hosts = lockout_blocked_hosts(&d->editor, arena),
 		.without_address = list_without_address(d, arena),

@@ -9,7 +9,6 @@
 
 #define OPEN_PORT 7000
 #define INCUS_VM  3
-#define INCUS_MAC "\x02\0\0\0\x77\x03"
 
 /* ---- Adoption -------------------------------------------------------------------------------- */
 
@@ -187,49 +186,118 @@ static void test_incus(void)
 	}
 }
 
-static int announcements;
+#define TRUNK	    "10,100-399"
+#define TRUNK_VLANS 301
 
-static void count_announcement(const void *frame, size_t bytes)
+static struct dfw_vlans announced; /* the VLANs of dfwd's announcements; 0 is untagged */
+
+static void note_announcement(const void *frame, size_t bytes)
 {
-	static const char rarp[] = "\xff\xff\xff\xff\xff\xff" INCUS_MAC "\x80\x35"
-				   "\0\1\x08\0\6\4\0\3" INCUS_MAC "\0\0\0\0" INCUS_MAC "\0\0\0\0";
+	static const char rarp[] = "\x80\x35\0\1\x08\0\6\4\0\3";
+	const uint8_t *type = (const uint8_t *)frame + 12;
+	unsigned int vlan = 0;
 
-	if (bytes == sizeof(rarp) - 1 && memcmp(frame, rarp, bytes) == 0)
-		announcements++;
+	if (bytes >= 46 && type[0] == 0x81) {
+		vlan = type[2] << 8 | type[3];
+		type += 4;
+	}
+	if (bytes >= 42 && memcmp(type, rarp, sizeof(rarp) - 1) == 0)
+		announced.words[vlan / 64] |= 1ULL << vlan % 64;
+}
+
+static bool is_announced(void)
+{
+	return announced.words[0] & 1;
+}
+
+static void unplug_on(int number, int vm)
+{
+	on(number);
+	kernel_remove_device(host->taps[vm]);
+	host->taps[vm] = 0;
 }
 
 static void test_late_vport(void)
 {
 	struct conversation c = {.vm = INCUS_VM, .vm_port = OPEN_PORT};
 
-	TEST("a vport that comes after its VM's announcements is held while the source has a tap")
+	TEST("a VM that has sent before it had its vport is announced once the platform reports it")
 	{
 		CHECK(handshake(&c));
-		announcements = 0;
+		announced = (struct dfw_vlans){};
 		plug(2);
 		kernel_device(tap_name)->received = 5;
-		CHECK(follows_on(2));
+		CHECK(follows_on(2) && !is_announced());
 		location = "h2";
-		CHECK(follows_on(2) && shows("-j migrate status web", "{'role': 'prepared'}"));
-		CHECK(announcements == 0);
+		CHECK(follows_on(2) && is_announced());
+		CHECK(shows("-j migrate status web", "{'role': 'prepared'}"));
 	}
-	TEST("it becomes active when that tap goes, although the VM is silent")
+	TEST("its vport becomes active when the source's tap goes, although the VM is silent")
 	{
-		on(1);
-		kernel_remove_device(host->taps[INCUS_VM]);
+		unplug_on(1, INCUS_VM);
 		on(2);
 		CHECK(follows(5));
 		CHECK(shows("-j migrate status web", "{'role': 'active'}") && goes_on(&c));
+		CHECK(!adopts(INCUS_VM, OPEN_PORT) && shows("-j status", "{'held': []}"));
 	}
-	TEST("dfwd then repeats the VM's announcement")
+	TEST("a device that has not sent takes no vport from a running VM, whatever the platform "
+	     "says")
 	{
-		CHECK(announcements == 1);
+		announced = (struct dfw_vlans){};
+		plug(0);
+		location = "h0";
+		CHECK(follows_on(0) && follows(12) && !is_announced());
+		CHECK(shows("-j migrate status web", "{'held': true}"));
+	}
+	TEST("a VM that runs does not wait for a source that keeps its tap, and adopts connections")
+	{
+		segment(&c, false, TH_ACK, 0);
+		CHECK(follows(15) && is_announced());
+		CHECK(goes_on(&c) && !adopts(INCUS_VM, FORBIDDEN));
+		CHECK(dfwctl("status") >= 0 && strstr(printed, "flows-lost"));
+		unplug_on(2, INCUS_VM);
+		on(0);
+		CHECK(soon_shows("-j cluster status", "{'duplicates': []}") && goes_on(&c));
+	}
+}
+
+/* ---- Without a follower ---------------------------------------------------------------------- */
+
+static void test_unanswered_pull(void)
+{
+	TEST("a VM that sends into a held vport for long is an error")
+	{
+		struct conversation c = {.vm = 2, .vm_port = OPEN_PORT};
+
+		on(0);
+		CHECK(does("vport set vm2 --vlan " TRUNK) && does("quarantine vm2"));
+		poll(NULL, 0, 2000);
+		on(1);
+		host->taps[2] = kernel_add_device("tap2b");
+		CHECK(does("vport add vm2 --moved --dev tap2b --mac 02:00:00:00:77:02"));
+		CHECK(!segment(&c, false, TH_ACK, 0));
+		CHECK(dfwctl("status") >= 0 && !strstr(printed, "vm-stranded"));
+		poll(NULL, 0, 35000);
+		CHECK(dfwctl("status") == 1 && strstr(printed, "vm-stranded"));
+	}
+	TEST("`migrate activate` ends that, and the VM is announced on each of its VLANs")
+	{
+		announced = (struct dfw_vlans){};
+		CHECK(does("migrate activate vm2"));
+		poll(NULL, 0, 3000);
+		CHECK(is_announced() && vlans_count(&announced) == 1 + TRUNK_VLANS);
+		CHECK(dfwctl("status") >= 0 && !strstr(printed, "vm-stranded"));
+	}
+	TEST("its quarantine stays")
+	{
+		CHECK(!adopts(2, OPEN_PORT));
+		CHECK(does("unquarantine vm2 --local") && adopts(2, OPEN_PORT));
 	}
 }
 
 int main(void)
 {
-	world_sends_frame = count_announcement;
+	world_sends_frame = note_announcement;
 	if (!say(make_cluster()) ||
 	    !enforces("profile default { guard-mac off }\ndefault in drop\ndefault out drop\n"
 		      "r: allow in to any-vport service tcp 7000\n"
@@ -241,6 +309,7 @@ int main(void)
 	test_siblings();
 	test_incus();
 	test_late_vport();
+	test_unanswered_pull();
 	follow_free(&follow);
 	arena_free(&arena);
 	return cluster_end();

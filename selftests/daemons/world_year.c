@@ -268,7 +268,8 @@ static bool must_follow(int h, int from, int64_t change_ms)
 /* ---- The hosts' reports ---------------------------------------------------------------------- */
 
 /* The problems of `dfwctl status` that only an operator can end. */
-static const char *const decisions[] = {"duplicate", "conflict", "fork", "clone", "vport-blocked"};
+static const char *const decisions[] = {"duplicate", "conflict",      "fork",
+					"clone",     "vport-blocked", "vm-stranded"};
 
 static json_t *problems[HOSTS]; /* as the last look has found them */
 
@@ -302,6 +303,15 @@ static bool any_reports(const char *name)
 	return false;
 }
 
+/* The host's own devices are virtual here, so dfw takes them for VMs without a vport. And a loss of
+ * flows is reported for longer than a story waits. */
+static bool is_no_fault(const json_t *problem)
+{
+	if (strcmp(json_text(problem, "name"), "unguarded") == 0)
+		return strncmp(json_text(problem, "subject"), "vm", 2) != 0;
+	return strcmp(json_text(problem, "name"), "flows-lost") == 0;
+}
+
 /* Does the host report no problem? With `or_decided`, an operator's decision may be open. */
 static bool host_is_green(int h, bool or_decided)
 {
@@ -314,13 +324,9 @@ static bool host_is_green(int h, bool or_decided)
 		return false;
 	status = ask(h, "status");
 	problems[h] = json_incref(json_object_get(status, "problems"));
-	/* The host's own devices are virtual here, so dfw takes them for VMs without a vport. */
-	for (i = json_array_size(problems[h]); i-- > 0;) {
-		one = json_array_get(problems[h], i);
-		if (strcmp(json_text(one, "name"), "unguarded") == 0 &&
-		    strncmp(json_text(one, "subject"), "vm", 2) != 0)
+	for (i = json_array_size(problems[h]); i-- > 0;)
+		if (is_no_fault(json_array_get(problems[h], i)))
 			json_array_remove(problems[h], i);
-	}
 	json_array_foreach (problems[h], i, one)
 		if (!or_decided || !is_decision(one))
 			return because("h%d reports %s of %s: %s", h, json_text(one, "name"),

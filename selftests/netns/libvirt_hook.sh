@@ -35,12 +35,17 @@ for strict in yes no; do
 done
 accepts() { blocker DROP && until_true 60 has_policy b && hook yes; }
 it "the hook accepts the migration once the host has the policy" accepts
+cannot_prepare() {
+    ctl_on a migrate rollback vm1 >/dev/null && syncd_end_on a KILL &&
+        refuses 1 "migrate begin" hook no && syncd_on a && cluster_whole
+}
+it "the hook refuses a migration that the source cannot prepare" cannot_prepare
 other_failure() {
     syncd_end_on b TERM && DFW_HOOK_UNGUARDED=allow refuses 1 "migrate begin" hook yes &&
         DFW_HOOK_UNGUARDED=allow refuses 0 "migrate begin" hook no
 }
-it "another failure stops a migration only with STRICT=yes" other_failure
-it "...or if no vport could take the guest, since dfwsyncd does not run" \
+it "with UNGUARDED=allow, a failure stops a migration only with STRICT=yes" other_failure
+it "the hook refuses a migration to a host whose dfwsyncd does not run" \
     refuses 1 "dfwsyncd .* does not run" hook no
 
 ha_restart() {

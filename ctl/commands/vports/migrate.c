@@ -184,7 +184,9 @@ const struct command migrate_activate_command = {
 	.help = "activate the vport on this host, where its VM runs",
 	.details = "Not needed when the VM announces itself (RARP, gratuitous ARP, neighbour "
 		   "advertisement) or sends anything else: that activates it. If the vport was "
-		   "not prepared, its flows are pulled from the host that had it, or from a copy.",
+		   "not prepared, its flows are pulled from the host that had it, or from a copy. "
+		   "If the vport has its device, it is active after 10 seconds at the latest, even "
+		   "if that host does not give it up. It then adopts the VM's connections.",
 	.operation = "migrate-activate",
 	.run = run_migrate_activate,
 };

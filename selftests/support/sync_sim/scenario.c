@@ -47,7 +47,10 @@ static void appear(struct world *world, uint32_t index)
 	case VPORT_PREPARED:
 	case VPORT_COMPLETE:
 	case VPORT_PULLING:
-		sync_move_activate(host->sync, vport->id);
+		if (world->platform_reports)
+			sync_move_insist(host->sync, vport->id);
+		else
+			sync_move_activate(host->sync, vport->id);
 		break;
 	default:
 		world_log(world, "VM %u appears on host %u", index, host->id);
@@ -543,6 +546,26 @@ void world_boot(struct world *world)
 	}
 }
 
+/* Invariant V14: a VM that the platform reports has an active vport within a bound, even if no
+ * frame of flows arrives any more. */
+static void check_arrival(struct world *world)
+{
+	const int64_t deadline = world->now + MOVE_PATIENCE_MS + 2 * GRATUITOUS_MS;
+	struct sim_vport *vport = &world->vports[0];
+
+	world->loses_frames = true;
+	world->platform_reports = true;
+	world->forgetful = true;
+	vport->orderly = false;
+	vport->vm = vport->vm % world->nr_hosts + 1;
+	while (!world->failure[0] && !host_twin(world_host(world, vport->vm), 0)->active) {
+		hook(world, 0);
+		run_until(world, world->now + HOOK_MS);
+		if (world->now > deadline)
+			world_fail(world, "the VM of vport 0 stays cut off on host %u", vport->vm);
+	}
+}
+
 /* Makes the limits so small that a vport's few flows reach them. */
 static void shrink_limits(struct world *world)
 {
@@ -595,6 +618,7 @@ void scenario_run(struct world *world, enum scenario scenario)
 
 	if (scenario == SCENARIO_SHARE || (scenario == SCENARIO_ALL && world_chance(world, 0.5)))
 		world_share(world);
+	world->platform_reports = world_chance(world, 0.5);
 	if (world_chance(world, 0.7))
 		shrink_limits(world);
 	world_boot(world);
@@ -628,6 +652,8 @@ void scenario_run(struct world *world, enum scenario scenario)
 			hook(world, i);
 		if (world->now % 500 < HOOK_MS && !world_unsettled(world, text)) {
 			check_rest(world);
+			if (scenario == SCENARIO_UNANNOUNCED)
+				check_arrival(world);
 			return;
 		}
 	}

@@ -286,7 +286,7 @@ bool world_transmits(struct sim_host *from, const struct sim_host *to, size_t nr
 
 	from->bytes_out += nr + WORLD_OVERHEAD;
 	from->packets_out++;
-	if (!reachable(world, from, to))
+	if (!reachable(world, from, to) || (bulk && world->loses_frames))
 		return false;
 	/* Bulk runs over TCP, so data is lost only if the connection breaks. */
 	return !world_chance(world, bulk ? world->loss / 20 : world->loss);

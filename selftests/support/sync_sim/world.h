@@ -157,6 +157,8 @@ struct world {
 	double loss, duplicate;
 	int64_t delay_min, delay_max;
 	bool partitioned;
+	bool loses_frames;		   /* only datagrams arrive */
+	bool platform_reports;		   /* the hypervisor says where a VM runs */
 	uint32_t one_way_from, one_way_to; /* 0: none */
 	bool refuse_capacity;		   /* vport_prepare refuses now and then */
 

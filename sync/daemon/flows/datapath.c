@@ -23,8 +23,6 @@
 
 #define PREPARED_MS 10000 /* timeout for a prepared vport whose migration never began */
 #define RECHECK_MS  1000  /* delay from activation to the scan that verifies the flows */
-/* how long a VM that has come back waits for the vport's owner to hand it over */
-#define INSIST_MS 10000
 /* timeout for a prepared vport that is left over from before a restart */
 #define LEFT_OVER_MS 120000
 
@@ -485,8 +483,10 @@ static void follow_activate(struct syncd *d, struct datapath_vport *vport)
 	 * that no change is missed. For a held vport it is on already. */
 	if (followed && vport->watch == WATCH_OFF)
 		follow_watch(d, vport);
-	vport->activate_asked = ask_about_vport(d, vport, link_vport_activate, on_activated,
-						.epoch = vport->epoch, .vport = vport->final) == 0;
+	vport->activate_asked =
+		ask_about_vport(d, vport, link_vport_activate, on_activated, .epoch = vport->epoch,
+				.vport = vport->final, .runs = vport->runs,
+				.lacks_flows = vport->lacks_flows) == 0;
 }
 
 void datapath_final(void *data, struct uuid id, struct slice description)
@@ -503,7 +503,11 @@ int datapath_activate(void *data, struct uuid id, uint64_t epoch, bool resync)
 {
 	struct syncd *d = data;
 	struct datapath_vport *vport = get(d, id);
+	struct sync_move move = {};
 
+	sync_move_status(d->cluster.sync, id, &move);
+	vport->runs = move.insists;
+	vport->lacks_flows = move.lacks_flows;
 	vport->pause = PAUSE_NONE;
 	vport->release_wanted = false;
 	vport->prepare = PREPARE_NONE;
@@ -680,11 +684,15 @@ static void follow_copy(struct syncd *d, struct datapath_vport *vport)
 {
 	struct sync_move move = {};
 
-	if (vport->copied || !vport->held || !vport->arriving || !dfwd_connected(d) ||
+	if (!vport->held || !vport->arriving || !dfwd_connected(d) ||
 	    sync_move_status(d->cluster.sync, vport->id, &move) < 0 || !move.copied)
 		return;
+	if (vport->copied && vport->runs == move.insists)
+		return;
 	datapath_flush(d);
-	vport->copied = ask_about_vport(d, vport, link_vport_copied, ignore_answer) == 0;
+	vport->runs = move.insists;
+	vport->copied = ask_about_vport(d, vport, link_vport_copied, ignore_answer,
+					.runs = vport->runs) == 0;
 }
 
 /* Whether to delay telling the core that the VM runs here. A vport that was created for an incoming
@@ -1170,22 +1178,13 @@ static void follow_return(struct syncd *d, struct datapath_vport *vport)
 	vport->went = offered && !vport->attached;
 }
 
-/* If the VM is back on this host but the vport's owner refuses to return it, takes it anyway after
- * a timeout. So no member can keep a VM blocked (invariant O6 in docs/sync-design.md). */
-static void follow_refusal(struct syncd *d, struct datapath_vport *vport)
+/* A VM that is back on this host takes its vport even if the owner refuses to return it. So no
+ * member can keep a VM blocked (invariant O6 in docs/sync-design.md). */
+static void follow_refusal(struct syncd *d, const struct datapath_vport *vport)
 {
-	if (!vport->returned || !vport->seen || !vport->attached ||
-	    sync_vport_role(d->cluster.sync, vport->id, NULL) != VPORT_PULLING) {
-		vport->insist_ms = 0;
-		return;
-	}
-	if (vport->insist_ms && d->loop.now_ms < vport->insist_ms)
-		return;
-	if (vport->insist_ms && sync_move_insist(d->cluster.sync, vport->id) == 0)
-		log_warning("vport %s: its owner keeps it, but its VM runs here too, so this host "
-			    "filters a second copy",
-			    name_of_vport(d, vport->id));
-	vport->insist_ms = d->loop.now_ms + INSIST_MS;
+	if (vport->returned && vport->seen && vport->attached &&
+	    sync_vport_role(d->cluster.sync, vport->id, NULL) == VPORT_PULLING)
+		sync_move_insist(d->cluster.sync, vport->id);
 }
 
 static void vport_turn(struct syncd *d, struct datapath_vport *vport)

@@ -98,6 +98,7 @@ struct datapath_vport {
 	/* The epoch of an activation that dfwd has not confirmed yet; 0: none. */
 	uint64_t epoch;
 	bool activate_asked;
+	bool runs, lacks_flows; /* as in link-vport-activate */
 	json_t *final; /* the vport's configuration from the source of its migration, or NULL */
 	json_t *first; /* likewise, from the start of the migration */
 	bool release_wanted, release_asked;
@@ -106,9 +107,6 @@ struct datapath_vport {
 	int prepared;
 	int64_t prepared_ms;
 	int64_t left_over_ms; /* when to release it as left over from a move; 0: never */
-
-	/* when to take a returned VM's vport without its owner's consent; 0: never */
-	int64_t insist_ms;
 
 	uint8_t pause; /* enum pause_state */
 	uint8_t watch; /* enum watch_state */

@@ -14,6 +14,7 @@
 
 #define WAIT_MS	     10000
 #define WAIT_MAX_MS  20000 /* so that the caller notices a daemon that does not answer */
+#define ACTIVATE_MS  (MOVE_PATIENCE_MS + 5000)
 #define POLL_MS	     1
 #define LAG_CAPACITY 16	 /* maximum number of peers listed for a vport */
 #define STUCK_MAX    100 /* maximum number of stuck copies that a host reports */
@@ -33,7 +34,7 @@ static const char *const result_texts[MOVE_RESULTS] = {
 	[MOVE_DISK] = "the ledger on disk could not be written",
 	[MOVE_TIMEOUT] = "the other host did not answer in time",
 	[MOVE_PEER_DEAD] = "the other host is not alive",
-	[MOVE_NO_STATE] = "no host has the flows",
+	[MOVE_NO_STATE] = "no host has supplied the flows",
 	[MOVE_ABORTED] = "taken back",
 	[MOVE_NO_POLICY] =
 		"the destination lacks the cluster's policy: see `dfwctl cluster status`",
@@ -182,6 +183,7 @@ enum wait_for {
 	WAIT_HANDED_OVER,
 	WAIT_ACTIVE,
 	WAIT_BACK,
+	WAIT_NOTHING,
 };
 
 struct move_call {
@@ -264,6 +266,8 @@ static int arrived(struct syncd *d, const struct move_call *call)
 		if (call->result == MOVE_CLAIMED || role == VPORT_RELEASED || role == VPORT_NONE)
 			return -1;
 		return role == VPORT_ACTIVE && move.phase == PHASE_NONE && vport && !vport->epoch;
+	case WAIT_NOTHING:
+		return 1;
 	}
 	return -1;
 }
@@ -451,6 +455,13 @@ static int start_migration(struct syncd *d, struct control_call *call, struct ar
 }
 SYNCD_SERVES(migrate_start, start_migration);
 
+static bool is_here_or_arrives(const struct syncd *d, struct uuid id)
+{
+	const enum vport_role role = sync_vport_role(d->cluster.sync, id, NULL);
+
+	return role != VPORT_NONE && role != VPORT_RELEASED && role != VPORT_REPLICA;
+}
+
 static int activate_migration(struct syncd *d, struct control_call *call, struct arena *arena,
 			      const struct migrate_activate_arguments *arguments)
 {
@@ -466,12 +477,17 @@ static int activate_migration(struct syncd *d, struct control_call *call, struct
 			    "back",
 			    vport->name);
 	}
-	r = sync_move_activate(d->cluster.sync, vport->id);
-	if (r == -ENOENT)
+	if (!is_here_or_arrives(d, vport->id))
 		r = datapath_here(d, vport, arguments->strict);
+	if (r == 0 && arguments->strict)
+		r = sync_move_activate(d->cluster.sync, vport->id);
+	else if (r == 0)
+		r = sync_move_insist(d->cluster.sync, vport->id);
 	if (r < 0)
 		return fail_errno(r, "vport %s cannot be activated", vport->name);
-	return wait_for_move(d, call, vport, WAIT_ACTIVE, WAIT_MS);
+	if (arguments->wait_ms.set && arguments->wait_ms.value == 0)
+		return wait_for_move(d, call, vport, WAIT_NOTHING, 0);
+	return wait_for_move(d, call, vport, WAIT_ACTIVE, ACTIVATE_MS);
 }
 SYNCD_SERVES(migrate_activate, activate_migration);
 

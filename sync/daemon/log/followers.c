@@ -7,7 +7,15 @@
 #include "policy/followed.h"
 #include "word_list.h"
 
-/* Whether its owner describes the vport as a follower's, and it does not run on another host. */
+static bool has_sent_here(const struct syncd *d, struct uuid id)
+{
+	const struct datapath_vport *vport = datapath_find(d, id);
+
+	return vport && vport->attached && (vport->seen || vport->missed_packets);
+}
+
+/* Whether its owner describes the vport as a follower's, and it has sent frames here or does not
+ * run on another host. */
 static bool follower_may_activate(const struct syncd *d, const char *name)
 {
 	_cleanup_json_ json_t *json = NULL;
@@ -18,8 +26,8 @@ static bool follower_may_activate(const struct syncd *d, const char *name)
 		return false;
 	if (!json_text(json_object_get(json, "tags"), FOLLOW_TAG))
 		return false;
-	return entry.host == d->cluster.host || remote_host_lost(d, entry.host) ||
-	       !json_is_true(json_object_get(json, "attached"));
+	return has_sent_here(d, entry.vport) || entry.host == d->cluster.host ||
+	       remote_host_lost(d, entry.host) || !json_is_true(json_object_get(json, "attached"));
 }
 
 int syncd_admit_follower(const struct control_call *call)
