@@ -107,13 +107,13 @@ static int print_objects(struct follow *follow)
 	return 0;
 }
 
-/* A hook fails if a NIC of its guest lacks a usable vport. */
-static int check_guest(const struct follow *follow)
+/* A hook fails if a NIC of its guest lacks a usable vport, or its flows in a migration. */
+static int check_guest(struct follow *follow)
 {
 	dict_for_each (outcome, &follow->vports.outcomes)
 		if (!outcome->usable)
 			return fail(-EINVAL, "%s", outcome->warning.text);
-	return 0;
+	return follow_await_copies(follow);
 }
 
 /* Opens the platform's reader. With a `guest`, also reads that guest's configuration. */

@@ -15,9 +15,9 @@
 
 #include "core.h"
 
-#define SEND_MS		   100	/* retransmits an unanswered message */
-#define SEND_SLOW_MS	   1000 /* keepalive interval for an offer that was acknowledged */
-#define PREPARE_TIMEOUT_MS 5000
+#define SEND_MS		   100	 /* retransmits an unanswered message */
+#define SEND_SLOW_MS	   1000	 /* keepalive interval for an offer that was acknowledged */
+#define PREPARE_TIMEOUT_MS 15000 /* in an evacuation, the destination has many vports to make */
 #define POLICY_TIMEOUT_MS  10000
 #define POLICY_ASK_MS	   50
 #define PAUSE_TIMEOUT_MS   5000
@@ -745,6 +745,10 @@ static void tick_source(struct sync *sync, struct core_vport *vport)
 
 	switch (move->state) {
 	case MOVE_PREPARING:
+		if (!members_alive(&sync->members, move->peer)) {
+			stop_move(sync, vport, MOVE_PEER_DEAD);
+			return;
+		}
 		if (sync->now >= move->deadline_ms) {
 			stop_move(sync, vport, move->awaits_policy ? MOVE_NO_POLICY : MOVE_TIMEOUT);
 			return;

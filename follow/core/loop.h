@@ -139,6 +139,10 @@ struct vports_state {
 	ruled_macs; /* By NIC id: the MAC that the NIC had when its active rules were generated. */
 	struct vport_index *cached; /* this host's vports, if the next round may use them again */
 	bool awaits_other_host;	    /* that raises no event, so the next round looks again */
+	bool awaits_guest;	    /* a guest migrates to this host, and may resume at any time */
+	/* By name of a vport that its source prepares here: when to ask whether it still does. */
+	DICT_OF(uint64_t) expected;
+	struct string_set prepared; /* in a hook: the names of those that have come */
 	/* By NIC id: until when `status` reports that it has arrived without its vport. */
 	DICT_OF(uint64_t) losses;
 };
@@ -204,7 +208,7 @@ int follow_read(struct follow *follow);
 /* Runs one round. Returns 0, -EINPROGRESS during the initial listing, or fail(). */
 int follow_round(struct follow *follow);
 /* Repeats one of these two functions, for up to 30 seconds, until the initial listing is
- * complete. */
+ * complete and no vport is expected. */
 int follow_complete(struct follow *follow, int (*step)(struct follow *follow));
 /* Takes the daemon's lock. Returns 0 or fail(); -EBUSY: the daemon runs. */
 int follow_lock(struct follow *follow);
@@ -227,6 +231,12 @@ void follow_retry_objects(struct follow *follow);
 int follow_check_host_rules(const struct follow *follow);
 /* Returns the warnings of all vports and objects. The texts are not copied. */
 struct object_warning_list follow_warnings(const struct follow *follow, struct arena *arena);
+
+/* ---- arrivals.c ------------------------------------------------------------------------------ */
+
+/* For a hook: waits until the flows of the vports that it has prepared are copied. Returns 0, or
+ * fail() if the guest must not migrate. */
+int follow_await_copies(struct follow *follow);
 
 /* ---- budget.c -------------------------------------------------------------------------------- */
 

@@ -335,11 +335,16 @@ static int rename_device(const struct vport_task *task)
 static int begin_arrival(const struct vport_task *task)
 {
 	const struct vport_info *vport = task->vport, *source = same_id_elsewhere(task);
+	int r;
 
 	if (!vport->status.held || !source || !source->status.attached)
 		return adopt_connections(task);
-	if (!existing_is_expected(task->pass->follow, vport))
-		vport_task_prepare(task, vport->name);
+	if (existing_is_expected(task->pass->follow, vport))
+		return 0;
+	r = arrival_begin(task, source);
+	/* After other failures, the vport is pulled when its guest has arrived. */
+	if (r == -ESTALE || r == -EBUSY)
+		return r;
 	return 0;
 }
 
@@ -438,7 +443,7 @@ static int provide_vport(struct vport_task *task)
 	if (is_host && !follow->tiers.equal)
 		return VPORT_NOT_NEEDED;
 	remote = find_vport(task, vports_elsewhere(task->pass));
-	if (remote && !task->runs)
+	if (remote && (!task->runs || dict_has(&follow->vports.expected, remote->name)))
 		return VPORT_NOT_NEEDED;
 
 	/* A host without capacity must not take the vport of a guest that still runs on the source
@@ -447,10 +452,11 @@ static int provide_vport(struct vport_task *task)
 	if ((!task->runs || migrates_live) && !reserve_rule_sets(task))
 		return fail(-ENOSPC, "it has no vport yet: " HOST_IS_FULL, follow->vports.max_nics);
 	if (migrates_live) {
-		const int r = vport_task_prepare(task, remote->name);
+		const int r = arrival_begin(task, remote);
 
-		/* Without an answer the migration may be under way, and a takeover would end it. */
-		if (r == 0 || r == -ESTALE || r == -EBUSY || r == -ECONNREFUSED)
+		if (r == 0)
+			return VPORT_NOT_NEEDED;
+		if (r == -ESTALE || r == -EBUSY)
 			return r;
 	}
 
@@ -546,10 +552,11 @@ static int update_held_launcher(struct vport_task *task)
 
 static int update_held_vport(struct vport_task *task)
 {
-	const struct follow *follow = task->pass->follow;
+	struct follow *follow = task->pass->follow;
 	/* A hook is called before its guest runs. */
 	const bool has_arrived = task->runs && !nic_arrives(task) && !follow->one_guest;
 
+	follow->vports.awaits_guest |= nic_arrives(task);
 	if (task->nic->wanted.in_launcher)
 		return update_held_launcher(task);
 	if (!has_arrived)

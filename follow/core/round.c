@@ -18,7 +18,8 @@
 #include "loop.h"
 #include "libdfw/system/sandbox.h"
 
-#define TICK_MS 1000
+#define TICK_MS		1000
+#define ARRIVAL_TICK_MS 200 /* while a guest may be cut off until the platform reports it */
 /* polling interval, since changes on other hosts raise no event */
 #define CHECK_NS     (10 * SECOND_NS)
 #define REPORT_NS    (SECOND_NS / 2)
@@ -273,7 +274,7 @@ int follow_read(struct follow *follow)
 	const uint64_t began_ns = monotonic_ns();
 	int r;
 
-	follow->wake_ms = TICK_MS;
+	follow->wake_ms = follow->vports.awaits_guest ? ARRIVAL_TICK_MS : TICK_MS;
 	if (follow->one_guest)
 		return 0;
 	sandbox_forget_failure();
@@ -334,9 +335,14 @@ int follow_complete(struct follow *follow, int (*step)(struct follow *follow))
 	const uint64_t end = monotonic_ns() + ONCE_NS;
 	int r;
 
-	while ((r = step(follow)) == -EINPROGRESS && monotonic_ns() <= end)
+	for (;;) {
+		r = step(follow);
+		if (r == 0 && dict_size(&follow->vports.expected) > 0)
+			r = fail(-EINPROGRESS, "the vport of a migrating guest has not come");
+		if (r != -EINPROGRESS || monotonic_ns() > end)
+			return r;
 		poll(&(struct pollfd){follow->wake_fd, POLLIN, 0}, 1, (int)follow->wake_ms);
-	return r;
+	}
 }
 
 int follow_lock(struct follow *follow)
@@ -370,6 +376,8 @@ void follow_free(struct follow *follow)
 	dict_clear(&follow->vports.with_device);
 	dict_clear(&follow->vports.ruled_macs);
 	dict_clear(&follow->vports.losses);
+	dict_clear(&follow->vports.expected);
+	dict_clear(&follow->vports.prepared);
 	counted_unref(follow->round.report);
 	counted_unref(follow->tiers.quota);
 	free(follow->host);

@@ -2,10 +2,7 @@
 /* Gives a vport the settings that the followed platform wants, or quarantines it if dfwd refuses
  * them. The follower lifts only the quarantines that it has imposed itself, never an operator's. */
 #include "hash.h"
-#include "libdfw/cluster/migration_records.h"
 #include "vports.h"
-
-#define PREPARE_MS 2000
 
 bool device_is_found_by_mac(const char *dev)
 {
@@ -350,40 +347,4 @@ int vport_task_write(const struct vport_task *task, const struct wanted_vport *w
 	if (r == 0)
 		return fail(-EINVAL, "%s; its vport is in quarantine", why);
 	return fail(r, "%s; it is not filtered as wanted", why);
-}
-
-int vport_task_stalls(const struct vport_task *task, int r)
-{
-	return fail(-EBUSY, "its VM's vport cannot migrate yet: %s",
-		    arena_strdup(task->arena, failure_text(r)));
-}
-
-int vport_task_prepare(const struct vport_task *task, const char *name)
-{
-	struct follow *follow = task->pass->follow;
-	const struct migrate_prepare_arguments arguments = {
-		.vport = name, .to = follow->host, .wait_ms = SOME_I64(PREPARE_MS)};
-	char guest[SPEC_TAG_BYTES];
-	int r;
-
-	if (follow_guest_lags(follow, guest_of_id(task->nic->wanted.id, guest)))
-		r = -ESTALE;
-	else
-		r = follow_command(follow, migrate_prepare, &arguments);
-	if (r < 0 && task->nic->wanted.in_launcher)
-		return vport_task_stalls(task, r);
-	if (r == -ESTALE) {
-		dict_remove(&follow->vports.with_device, name);
-		task->pass->must_repeat = true;
-		return fail(-ESTALE, "its migration waits until this host has its rules");
-	}
-	r = follow_command(follow, vport_read_back, &(struct vport_name_arguments){name});
-	if (r < 0)
-		return r;
-	log_notice("vport %s arrives", name);
-	string_set_add(&follow->vports.with_device, name);
-	if (!follow->one_guest)
-		task->pass->must_repeat = true; /* for rename_device() */
-	follow_wake_in(follow, 0);
-	return 0;
 }

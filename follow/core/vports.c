@@ -240,7 +240,7 @@ static bool may_use_cache(const struct vport_pass *pass)
 		if (outcome->warning.text || !outcome->enforces ||
 		    !dict_has(&pass->nics, dict_key(outcome)))
 			return false;
-	return pass->follow->vports.cached != NULL;
+	return pass->follow->vports.cached && dict_size(&pass->follow->vports.expected) == 0;
 }
 
 static int reconcile_from_cache(struct vport_pass *pass)
@@ -273,6 +273,8 @@ static int reconcile_from_list(struct vport_pass *pass)
 		if (!dict_has(&pass->nics, id))
 			dict_remove(&follow->vports.losses, id);
 	follow->vports.awaits_other_host = false;
+	follow->vports.awaits_guest = false;
+	arrivals_update(pass);
 	/* Deletions come first, since other vports may need the addresses. */
 	if (!follow->one_guest)
 		deleted = delete_unwanted(pass);
@@ -290,6 +292,8 @@ static void end_pass(struct vport_pass *pass)
 	dict_clear(&pass->guests);
 	dict_clear(&pass->departed);
 	dict_clear(&pass->previous);
+	dict_clear(&pass->unprepared);
+	dict_clear(&pass->silent_hosts);
 	arena_free(&pass->arena);
 }
 

@@ -54,6 +54,8 @@ struct vport_pass {
 	struct string_set guests;
 	struct string_set departed;	/* NIC ids */
 	struct vport_outcomes previous; /* outcomes of the last pass that are still valid */
+	DICT_OF(const char) unprepared; /* by name of a vport: why its migration has failed */
+	struct string_set silent_hosts; /* they have not answered a request of this pass */
 	/* dfwd was still adding or removing a vport, so another pass is needed */
 	bool must_repeat;
 };
@@ -147,9 +149,15 @@ int vport_task_write(const struct vport_task *task, const struct wanted_vport *w
 int vport_task_close(const struct vport_task *task);
 /* Removes the MACs and addresses of another vport, and quarantines it. Returns 0 or fail(). */
 int vport_release_addresses(const struct vport_task *task, struct vport_info *vport);
-/* Begins the live migration of a vport to this host. Returns 0 if this host has it now, or fail();
- * -ESTALE: the migration waits for the guest's rules; -EBUSY: it is to be tried again. */
-int vport_task_prepare(const struct vport_task *task, const char *name);
+
+/* ---- arrivals.c ------------------------------------------------------------------------------ */
+
+/* Begins the live migration of another host's vport to this one, which a later pass finds. Returns
+ * 0 or fail(); -ESTALE: the migration waits for the guest's rules; -EBUSY: it is to be tried
+ * again. */
+int arrival_begin(const struct vport_task *task, const struct vport_info *source);
+/* Notes which of the expected vports have come, and which will not. Call it before the NICs. */
+void arrivals_update(struct vport_pass *pass);
 /* Turns a failure into a warning about this NIC, so that other pods can start meanwhile. */
 int vport_task_stalls(const struct vport_task *task, int r);
 

@@ -1,0 +1,140 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Prepares the live migrations of vports to this host.
+ *
+ * A pass only asks the source to begin, and later passes find the vport. So no guest waits for the
+ * migration of another. */
+#include "libdfw/cluster/migration_records.h"
+#include "clock.h"
+#include "vports.h"
+
+#define PASS_MS 100 /* between two passes while a vport is expected */
+/* how often the source is asked whether it still prepares a vport that has not come */
+#define ASK_NS	(2 * SECOND_NS)
+#define COPY_MS 20000 /* how long a hook waits for the flows of a vport */
+
+int vport_task_stalls(const struct vport_task *task, int r)
+{
+	return fail(-EBUSY, "its VM's vport cannot migrate yet: %s",
+		    arena_strdup(task->arena, failure_text(r)));
+}
+
+static void pass_again_soon(struct vport_pass *pass)
+{
+	pass->must_repeat = true;
+	follow_wake_in(pass->follow, PASS_MS);
+}
+
+static int ask_source(const struct vport_task *task, const struct vport_info *source)
+{
+	struct vport_pass *pass = task->pass;
+	const char *host = source->status.host;
+	const char *failure = dict_get(&pass->unprepared, source->name);
+	const struct migrate_prepare_arguments arguments = {
+		.vport = source->name, .to = pass->follow->host, .wait_ms = SOME_I64(0)};
+	int r;
+
+	if (failure)
+		return fail(-EIO, "vport %s is not ready to migrate: %s", source->name, failure);
+	/* Each further request would wait for its timeout, too. */
+	if (dict_has(&pass->silent_hosts, host))
+		return fail(-ECONNREFUSED, "host %s does not answer", host);
+	r = follow_command(pass->follow, migrate_prepare, &arguments);
+	if (r == -ECONNREFUSED)
+		string_set_add(&pass->silent_hosts, host);
+	return r;
+}
+
+int arrival_begin(const struct vport_task *task, const struct vport_info *source)
+{
+	struct follow *follow = task->pass->follow;
+	char guest[SPEC_TAG_BYTES];
+	int r;
+
+	if (follow_guest_lags(follow, guest_of_id(task->nic->wanted.id, guest)))
+		r = -ESTALE;
+	else
+		r = ask_source(task, source);
+	if (r == 0) {
+		*dict_ensure(&follow->vports.expected, source->name, free) =
+			monotonic_ns() + ASK_NS;
+		pass_again_soon(task->pass);
+		return 0;
+	}
+	/* A hook's failure stops the migration, while the guest still runs on its source. */
+	if (task->nic->wanted.in_launcher || follow->one_guest)
+		return vport_task_stalls(task, r);
+	if (r == -ESTALE) {
+		task->pass->must_repeat = true;
+		return fail(-ESTALE, "its migration waits until this host has its rules");
+	}
+	return r;
+}
+
+/* Returns why the source has stopped preparing the vport, or NULL if it goes on. */
+static const char *why_unprepared(struct vport_pass *pass, const char *name)
+{
+	struct vport_replication status;
+	const int r = follow_query(pass->follow, migrate_status, &pass->arena,
+				   &(struct migrate_arguments){name}, &status);
+
+	if (r < 0)
+		return arena_strdup(&pass->arena, failure_text(r));
+	if (status.state.phase != MIGRATION_PHASE_NONE)
+		return NULL;
+	return string_or(status.result, "the migration has ended");
+}
+
+static void await_vport(struct vport_pass *pass, const char *name, uint64_t *ask_ns)
+{
+	const char *why = NULL;
+
+	if (monotonic_ns() >= *ask_ns) {
+		why = why_unprepared(pass, name);
+		*ask_ns = monotonic_ns() + ASK_NS;
+	}
+	if (!why) {
+		pass_again_soon(pass);
+		return;
+	}
+	dict_put(&pass->unprepared, name, why);
+	dict_remove(&pass->follow->vports.expected, name);
+}
+
+void arrivals_update(struct vport_pass *pass)
+{
+	struct vports_state *state = &pass->follow->vports;
+
+	dict_for_each (ask_ns, &state->expected) {
+		const char *name = dict_key(ask_ns);
+
+		if (!dict_has(&pass->here->by_name, name)) {
+			await_vport(pass, name, ask_ns);
+			continue;
+		}
+		log_notice("vport %s arrives", name);
+		string_set_add(&state->with_device, name);
+		if (pass->follow->one_guest)
+			string_set_add(&state->prepared, name);
+		dict_remove(&state->expected, name);
+	}
+}
+
+int follow_await_copies(struct follow *follow)
+{
+	_cleanup_arena_ struct arena arena = {};
+
+	dict_for_each_key (name, &follow->vports.prepared) {
+		const struct migrate_wait_arguments wait = {.vport = name, .wait_ms = COPY_MS};
+		struct migration_step step;
+		const int r = follow_query(follow, migrate_wait, &arena, &wait, &step);
+
+		if (r < 0)
+			return r;
+		if (step.progress.safe)
+			continue;
+		follow_command(follow, migrate_rollback, &(struct migrate_arguments){name});
+		return fail(-ETIMEDOUT, "vport %s cannot migrate: its flows are not copied in time",
+			    name);
+	}
+	return 0;
+}
