@@ -229,6 +229,7 @@ def enforced(wanted):
 
 class Fleet:
     """A cluster. The last `stopped` vports of each host have no device yet."""
+    invitation_options = ()
 
     def __init__(self, name, build, hosts, vports, stopped=0, hook="clsact", live=None, replicas=1):
         progress(f"a fleet of {vports:,} vports on {hosts} hosts")
@@ -269,7 +270,8 @@ class Fleet:
         first.ctl("cluster", "init", "--name", first.name, "--address", first.address,
                   "--replicas", str(replicas))
         for host in self.hosts[1:]:
-            invitation = host.file("invitation", first.ctl("cluster", "invite", host.name))
+            invitation = host.file("invitation", first.ctl("cluster", "invite", host.name,
+                                                           *self.invitation_options))
             host.ctl("cluster", "join", invitation, "--address", host.address)
             self.pace(host, "has joined")
         until("all hosts are alive", lambda: first.ctl("-j", "cluster", "status").count('"alive"')

@@ -116,7 +116,8 @@ def figures(out):
             name = f"{row['name']} / {RELEASE}"
             yield name, row["ratio"], row["limit"], True, *missed
         elif row["limit"] is not None:
-            yield f"{row['name']}, {row['unit']}", row["figure"], row["limit"], True, *missed
+            less = not row.get("at_least")
+            yield f"{row['name']}, {row['unit']}", row["figure"], row["limit"], less, *missed
     sets = {}
     for one in out.get("classifier", []):
         sets.setdefault(one["name"], {})[one["first_10"]] = one["ns"]

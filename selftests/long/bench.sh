@@ -43,6 +43,9 @@ it "the bench measures traffic from VM to VM" has_rows vm-to-vm \
     "  connection, "{rising,scattered}" ports" "  UDP query" "  request among 1,024"
 it "the bench measures UDP queries in a cluster" has_rows "udp --shrink 10 --only queries" \
     "UDP, a query: both daemons" "UDP, a query: bytes"
+it "the bench measures an evacuation" has_rows "evacuation --shrink 25" \
+    "2 guests, 1 s: "{"cut off",lost,"gap / without"} "8,000 flows, 3 s: gap / without" \
+    "a connection, "{adopted,migrated,restored}": rate / a new one's"
 it "the bench measures networks" has_rows networks "1,000 networks / none, new flows"
 it "the bench measures mirrors and inspection, with Suricata" has_rows steering \
     {"no rule","another"}" steers, established, in" "a stream, mirrored / plain" \
