@@ -59,33 +59,52 @@ static struct string_list defined_anew(struct arena *arena, const struct policy_
 	return found;
 }
 
-/* Whether an operand names the group; with `negated_only`, in a negation. */
+/* Whether an operand names the group: in a negation, or else outside of one. */
 static bool names_group(const struct operand_list *operands, const struct group *group,
-			bool negated_only)
+			bool negated)
 {
 	list_for_each (operand, operands)
 		if (operand->kind == OPERAND_GROUP && streq(operand->name, group->name) &&
-		    (operand->negated || !negated_only))
+		    operand->negated == negated)
 			return true;
 	return false;
 }
 
-/* Whether a member of the group could be denied something. A nested group counts as a doubt. */
-static bool may_deny(const struct policy *policy, const struct group *group)
+static bool rule_names_group(const struct rule *rule, const struct group *group, bool negated)
 {
-	list_for_each (other, &policy->groups)
-		if (names_group(&(*other)->members, group, false) ||
-		    names_group(&(*other)->exceptions, group, false))
+	return names_group(&rule->from, group, negated) || names_group(&rule->to, group, negated);
+}
+
+/* Whether an address could be denied something because it joins the group, or else because it
+ * leaves it. `seen` has a flag for each group and each of the two. */
+static bool may_deny(const struct policy *policy, const struct group *group, bool joins,
+		     bool (*seen)[2])
+{
+	if (seen[group->index][joins])
+		return false;
+	seen[group->index][joins] = true;
+	list_for_each (outer, &policy->groups)
+		if ((names_group(&(*outer)->members, group, false) &&
+		     may_deny(policy, *outer, joins, seen)) ||
+		    (names_group(&(*outer)->exceptions, group, true) &&
+		     may_deny(policy, *outer, !joins, seen)))
 			return true;
 	for (size_t i = 0; i < policy->nr_rules; i++) {
 		const struct rule *rule = policy->rules[i];
-		const bool allows = rule->action == DFW_ACTION_ALLOW;
 
-		if (names_group(&rule->from, group, allows) ||
-		    names_group(&rule->to, group, allows))
+		/* It begins to match a rule that is no allowance, or ceases to match one that is no
+		 * denial. */
+		if ((rule->action != DFW_ACTION_ALLOW && rule_names_group(rule, group, !joins)) ||
+		    (!rule_denies(rule) && rule_names_group(rule, group, joins)))
 			return true;
 	}
 	return false;
+}
+
+static bool only_allows(struct arena *arena, const struct policy *policy, const struct group *group)
+{
+	return !may_deny(policy, group, true,
+			 arena_alloc(arena, policy->groups.nr * sizeof(bool[2])));
 }
 
 static int remove_members(const struct dfw_context *context, struct arena *arena, const char *name)
@@ -117,7 +136,7 @@ int returning_groups_clear(const struct dfw_context *context, struct arena *aren
 	list_for_each (name, &names) {
 		const struct group *group = policy_members_target(policy, *name, NULL);
 
-		if (r == 0 && group && !may_deny(policy, group))
+		if (r == 0 && group && only_allows(arena, policy, group))
 			r = remove_members(context, arena, *name);
 	}
 	return r;

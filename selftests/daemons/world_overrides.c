@@ -477,6 +477,31 @@ static void test_cluster(void)
 	}
 }
 
+/* Adds a member to group g, applies a policy without g, and then `rules` with a new g. */
+static bool outlasts_its_group(const char *rules)
+{
+	_cleanup_free_ char *text = host_text("group g { 192.0.2.1 }\n%s\n", rules);
+
+	CHECK(enforces(text) && does("group add g 10.77.0.35") && enforces(BASE) && enforces(text));
+	CHECK(does("group show g"));
+	return strstr(printed, "10.77.0.35");
+}
+
+static void test_new_groups(void)
+{
+	TEST("a new group gets the members of a former one only if that may deny them something")
+	{
+		CHECK(outlasts_its_group("a: drop in from g"));
+		CHECK(outlasts_its_group("a: allow in from not g"));
+		CHECK(outlasts_its_group("group h { g }\na: drop out to h"));
+		CHECK(outlasts_its_group("group h { 10.0.0.0/8, not g }\na: allow in from h"));
+		CHECK(!outlasts_its_group("a: allow in from g"));
+		CHECK(!outlasts_its_group("a: drop in from not g"));
+		CHECK(!outlasts_its_group("group h { g }\na: allow in from h"));
+		CHECK(!outlasts_its_group("group h { 10.0.0.0/8, not g }\na: drop in from h"));
+	}
+}
+
 int main(void)
 {
 	world_is_sleepy = check_quickly();
@@ -490,6 +515,7 @@ int main(void)
 	test_unreadable();
 	test_resources();
 	test_lost_commits();
+	test_new_groups();
 	if (check_quickly())
 		return host_end();
 	test_each_call();
