@@ -72,12 +72,6 @@ int policy_change_texts(const struct dfw_context *context, struct arena *arena,
 	return 0;
 }
 
-void policy_change_expect(struct arena *arena, struct policy_change *change, const char *part)
-{
-	*list_push(arena, &change->update.base) =
-		(struct u64_entry){part, bundle_part_version(texts_before(change), part)};
-}
-
 void policy_change_expect_all(struct arena *arena, struct policy_change *change)
 {
 	list_for_each (part, &change->update.parts) {

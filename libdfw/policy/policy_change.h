@@ -27,6 +27,14 @@ static inline const struct policy_bundle *texts_before(const struct policy_chang
 	return &generation_in_force(&change->base)->bundle;
 }
 
+/* Lets the write fail with -ESTALE unless the part is still as in `base`. */
+static inline void policy_change_expect(struct arena *arena, struct policy_change *change,
+					const char *part)
+{
+	*list_push(arena, &change->update.base) =
+		(struct u64_entry){part, bundle_part_version(texts_before(change), part)};
+}
+
 /* Errors are returned by fail(). */
 
 /* Reads the active policy, and checks the option `if_match`. */
@@ -35,9 +43,7 @@ int policy_change_begin(const struct dfw_context *context, struct arena *arena,
 /* Takes the caller's new version of `seen`. The parts that it lacks stay as they are. */
 int policy_change_texts(const struct dfw_context *context, struct arena *arena,
 			const struct policy_bundle *texts, struct policy_change *change);
-/* Lets the write fail with -ESTALE unless the part is still as in `base`. */
-void policy_change_expect(struct arena *arena, struct policy_change *change, const char *part);
-/* Does so for all parts that the change writes. */
+/* Calls policy_change_expect() for all parts that the change writes. */
 void policy_change_expect_all(struct arena *arena, struct policy_change *change);
 /* Like policy_change_texts(), for an edit: it must undo no other change, and confirm none. */
 int policy_change_edit(const struct dfw_context *context, struct arena *arena,

@@ -371,6 +371,7 @@ static void test_assertions(void)
 	{
 		CHECK(enforces("a: allow in to tag open\nprofile small { }\n"
 			       "assert drop in to vport vm2\nassert drop to tag none\n"));
+		CHECK(does("vport set vm2 --mode enforce"));
 		close(bind_place(SOCK_STREAM));
 		export_start("metrics");
 		CHECK(soon_serves("GET /metrics", "assertion-broken\",severity=\"error\"} 0 "));
