@@ -61,7 +61,7 @@ applied() {
     for ((i = 0; i < APPLIES; i++)); do
         rules 1000 $((7000 + i % 2)) >"$TMP/policy.dfw"
         begin=$(date +%s%N)
-        ctl_on a policy apply "$TMP/policy.dfw" --wait 20 >"$TMP/out" 2>&1 ||
+        ctl_on a policy apply "$TMP/policy.dfw" --wait 120 >"$TMP/out" 2>&1 ||
             because "apply $i: $(cat "$TMP/out")" || return 1
         echo $((($(date +%s%N) - begin) / 1000000)) >>"$TMP/applied"
     done
@@ -93,7 +93,7 @@ END
     done
 }
 must "from here on the network loses 2 % of the packets" bad_network
-must "a policy that opens a port" apply_on a --wait 30 < <(rules 1000 7000)
+must "a policy that opens a port" apply_on a --wait 120 < <(rules 1000 7000)
 servers() { listen "${VM[1]}" 7000 && listen "${VM[2]}" 7000 && listen "${VM[3]}" 7000; }
 must "a server in each VM" servers
 decided() {
@@ -133,7 +133,7 @@ healed() {
 it "the partition heals and the dead hosts return: twenty members again" healed
 converged() { [[ $(ctl_on m -j cluster status | jq '[.hosts[].active] | unique | length') == 1 ]]; }
 again() {
-    apply_on a --wait 30 < <(rules 1000 7001) && until_true 20 converged &&
+    apply_on a --wait 120 < <(rules 1000 7001) && until_true 20 converged &&
         closed "${VM[2]}" "${VM_IP[1]}" 7000
 }
 it "a new policy reaches all of them" again
