@@ -25,6 +25,8 @@
 /* A vport with this tag is attached to its named device only if the device's ifindex equals the
  * tag's value, and not to a later device that reuses the name. */
 #define FOLLOW_IFINDEX_TAG "dfw-ifindex"
+/* The name of a VM that gets other ids at each start. Its quarantine goes by that name. */
+#define FOLLOW_VM_TAG "dfw-vm"
 /* Vports of one host with the same value of this tag are siblings. */
 #define SIBLINGS_TAG "dfw-siblings"
 

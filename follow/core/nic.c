@@ -49,6 +49,8 @@ static struct vport_info *find_vport(const struct vport_task *task, const struct
 	const struct follow *follow = task->pass->follow;
 	struct vport_info *vport = dict_get(&index->by_id, wanted->id);
 
+	if (!vport)
+		vport = launcher_unused_vport(task, index);
 	if (vport)
 		return vport;
 	vport = dict_get(&index->by_mac, first_mac(&wanted->settings));
@@ -257,7 +259,7 @@ static int check_and_write(const struct vport_task *task, const struct vport_inf
 
 	if (wanted.standby_for && launcher_must_be_closed(task))
 		return vport_task_close(task);
-	if (wanted.keeps_ips && own)
+	if (wanted.keeps_ips && own && streq(existing_tag(own, FOLLOW_ID_TAG), wanted.id))
 		wanted.settings.ips = launcher_ips(task, own);
 	if (!fault)
 		fault = rules_fault(task);
@@ -408,6 +410,8 @@ static const char *quarantine_of_guest(const struct vport_task *task)
 	vport = dict_get(&task->pass->here->quarantined, guest);
 	if (!vport)
 		vport = dict_get(&vports_elsewhere(task->pass)->quarantined, guest);
+	if (!vport && task->nic->wanted.in_launcher)
+		vport = launcher_former_vport(task);
 	if (!vport)
 		return NULL;
 	return arena_strdup(task->arena, string_or(existing_tag(vport, POLICY_QUARANTINE), "yes"));

@@ -49,6 +49,9 @@ static int normalise(const struct vport_task *task, const struct vport_update *g
 		out->tags = arena_new(task->arena, struct string_map, 1);
 	/* A guest's owner must neither begin nor end a quarantine by a tag. */
 	remove_tag(out->tags, POLICY_QUARANTINE);
+	remove_tag(out->tags, FOLLOW_VM_TAG);
+	if (launcher_vm(task) && !task->nic->wanted.standby_for)
+		tags_add(task->arena, out->tags, FOLLOW_VM_TAG, launcher_vm(task));
 	set_tag(task->arena, out->tags, FOLLOW_TAG, task->pass->follow->reader->name);
 	set_tag(task->arena, out->tags, FOLLOW_ID_TAG, task->nic->wanted.id);
 	if (task->nic->wanted.ifindex)

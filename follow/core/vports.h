@@ -173,6 +173,13 @@ void note_device_absent(struct follow *follow, const struct vport_info *vport);
 
 /* ---- launchers.c ----------------------------------------------------------------------------- */
 
+/* Returns the name of the VM whose pod has the NIC, or NULL. */
+const char *launcher_vm(const struct vport_task *task);
+/* If the NIC's VM has restarted, returns a vport in quarantine that it had before, or else NULL. */
+const struct vport_info *launcher_former_vport(const struct vport_task *task);
+/* Likewise for a vport of this index that the NIC can take over. */
+struct vport_info *launcher_unused_vport(const struct vport_task *task,
+					 const struct vport_index *index);
 /* Takes the NIC's device from a standby vport if a VM arrives, or from a VM's vport if it has left.
  * The device is blocked until it has its next vport. Returns 0, or else VPORT_NOT_NEEDED or fail()
  * if the NIC must wait. */

@@ -85,6 +85,9 @@ static void add_vport(struct translation *t, const char *id, const struct kube_n
 	if (!streq(nic->network, POD_NETWORK))
 		strings_add(arena, vport.settings.networks, kube_name_of(t, string, &nic->network));
 	kube_describe_vm(t, nic, &vport);
+	if (nic->launcher.vm)
+		tags_add(arena, vport.settings.tags, FOLLOW_VM_TAG,
+			 arena_printf(arena, "%s/%s", nic->namespace, nic->launcher.vm));
 	if (pod)
 		describe_pod(t, pod, nic, &vport.settings);
 	else

@@ -129,12 +129,18 @@ static struct vm {
 	const char *name, *vport, *migration;
 	bool masquerades;
 	const char *active_pod;
+	int restarts; /* each makes an instance with another UID */
 } vm;
+
+static const char *uid_of(const char *name)
+{
+	return text("u-%s-%d", name, vm.restarts);
+}
 
 static void put_vm(const char *node, const char *outcome)
 {
 	put("virtualmachineinstances", vm.name,
-	    text("'uid': 'u-%s', 'creationTimestamp': 'p0',", vm.name),
+	    text("'uid': '%s', 'creationTimestamp': 'p0',", uid_of(vm.name)),
 	    text("'spec': {'networks': [{'name': 'a', %s}], 'domain': {'devices': {'interfaces': "
 		 "[{'name': 'a', '%s': {}}]}}}, 'status': {'nodeName': '%s', 'interfaces': "
 		 "[{'name': 'a', 'podInterfaceName': 'n', 'mac': '02:00:00:00:77:01'}], "
@@ -151,8 +157,8 @@ static void put_pod_as(const struct pod *pod, const char *phase, const char *cre
 {
 	put("pods", pod->name,
 	    text("'uid': '%s', 'creationTimestamp': '%s', 'ownerReferences': [{'kind': "
-		 "'VirtualMachineInstance', 'name': '%s', 'uid': 'u-%s'}],",
-		 pod->name, created, owner, owner),
+		 "'VirtualMachineInstance', 'name': '%s', 'uid': '%s'}],",
+		 pod->name, created, owner, uid_of(owner)),
 	    text("'spec': {'nodeName': 'h%d'}, 'status': {'phase': '%s'}", pod->node, phase));
 }
 
@@ -520,7 +526,8 @@ static void test_addresses(void)
 	{
 		for (int masquerades = 0; masquerades < 2; masquerades++) {
 			end_pod(&source);
-			vm = (struct vm){text("far%d", masquerades), NULL, "", masquerades, NULL};
+			vm = (struct vm){
+				text("far%d", masquerades), NULL, "", masquerades, NULL, 0};
 			source = (struct pod){"far", 9, 0};
 			put_vm("h9", "");
 			begin_migration(GUEST, GUEST);
@@ -622,6 +629,64 @@ static void test_claims(void)
 	}
 }
 
+static bool guest_is_cut_off(void)
+{
+	enter(&source);
+	return !guest_announces() && !reaches(WIRE, GUEST, PORT);
+}
+
+static void restart_vm(int node)
+{
+	end_pod(&source);
+	vm.restarts++;
+	put_vm("", "");
+	source = start_pod(node, GUEST, GUEST);
+}
+
+static void test_restarts(void)
+{
+	TEST("a VM that restarts on any node keeps its vport in quarantine, from its first packet")
+	{
+		start_vm("jailed", true, GUEST);
+		operate("quarantine", "");
+		for (int i = 0; i < 3; i++) {
+			restart_vm(i % NODES);
+			CHECK(guest_is_cut_off());
+			put_vm(text("h%d", source.node), "");
+			CHECK(guest_is_cut_off());
+			check_owner(&source);
+			CHECK(shows("-j vport list", "[{'state':'quarantined'}]"));
+		}
+	}
+	TEST("`unquarantine` releases it for good")
+	{
+		operate("unquarantine", "");
+		CHECK(!guest_is_cut_off());
+		restart_vm(0);
+		put_vm("h0", "");
+		CHECK(!guest_is_cut_off());
+	}
+	TEST("the next instance inherits the quarantine of a pod that has yet to end")
+	{
+		struct pod former = source;
+
+		vm.vport = text("x:%s", source.name);
+		operate("quarantine", "");
+		vm.restarts++;
+		put_vm("", "");
+		source = start_pod(1, 2, 2);
+		put_vm("h1", "");
+		enter(&source);
+		CHECK(!reaches(WIRE, 2, PORT));
+		end_pod(&former);
+		CHECK(does(text("unquarantine %s", vm.vport)));
+		vm.vport = text("x:%s", source.name);
+		operate("unquarantine", "");
+		enter(&source);
+		CHECK(reaches(WIRE, 2, PORT));
+	}
+}
+
 static void test_open_vswitch(void)
 {
 	TEST("on Open vSwitch no device is ever open, also while the migration cannot begin")
@@ -676,6 +741,7 @@ int main(void)
 			bridges[node] = kernel_add_device_of("br0", "bridge", 0);
 		}
 	}
+	test_restarts();
 	test_bridged_vm();
 	test_outages();
 	test_addresses();
