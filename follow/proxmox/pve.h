@@ -41,10 +41,10 @@ RECORD_DECLARE(pve_address, PVE_ADDRESS_FIELDS);
 
 /* The software-defined networks. */
 struct pve_sdn {
-	DICT_OF(const char) networks;  /* by VNet: the name by which rules select it */
-	struct string_set separate;    /* the zones that have an address space of their own */
-	const char *warning;	       /* about zones that overlap, or NULL */
-	struct string_lists subnets;   /* by VNet */
+	DICT_OF(const char) networks; /* by VNet: the name by which rules select it */
+	struct string_set separate;   /* the zones that have an address space of their own */
+	struct string_list warnings; /* about zones that are separate against the operator's will */
+	struct string_lists subnets; /* by VNet */
 	struct string_lists addresses; /* by "VMID MAC": those that the IPAM has assigned */
 	const char *sets;	       /* the SDN's IP sets, in the syntax of cluster.fw */
 };
@@ -99,8 +99,11 @@ struct pve_guest {
 /* Parses the SDN configuration. `running` is the text of sdn/.running-config. If it is empty,
  * `pending` is used: the texts of vnets.cfg and subnets.cfg. `ipam` is pve-ipam-state.json.
  * `separate` is the setting separate-zones, or NULL. */
-const struct pve_sdn *pve_sdn(struct arena *arena, const char *running, const char *pending,
-			      const char *ipam, const char *separate);
+struct pve_sdn *pve_sdn(struct arena *arena, const char *running, const char *pending,
+			const char *ipam, const char *separate);
+/* Keeps each zone separate for which a group has members of its own, since they would no longer
+ * apply. `groups` has such a group for each address space. */
+void pve_sdn_keep_scopes(struct arena *arena, struct pve_sdn *sdn, const struct string_map *groups);
 /* Returns the network of a NIC on this bridge, or NULL if the bridge is not a VNet. */
 const char *pve_vnet_network(struct arena *arena, const struct pve_sdn *sdn, const char *bridge);
 struct follow_object *pve_guest_object(struct arena *arena, const struct pve_cluster *cluster,

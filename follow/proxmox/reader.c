@@ -6,6 +6,7 @@
 
 #include <dfw/maps.h>
 
+#include "libdfw/policy/policy_follow.h"
 #include "libdfw/status/proxmox_node.h"
 #include "clock.h"
 #include "policy/language/build.h"
@@ -49,6 +50,10 @@ struct pve {
 	uint64_t addresses_due_ns;
 	/* when the host last had at least as many addresses as `addresses` lists */
 	uint64_t addresses_seen_ns;
+	bool has_zones;
+	struct arena scopes_arena;
+	struct string_map scoped_groups; /* as dfwd has last reported them */
+	unsigned long scopes_version;
 	const char *only; /* for a hook: the id of the one guest that is wanted */
 	bool found;
 	bool has_deferred; /* the last pass has left a guest for the next one */
@@ -132,6 +137,7 @@ static void pve_close(void *state)
 
 	platform_files_free(&pve->files);
 	arena_free(&pve->addresses_arena);
+	arena_free(&pve->scopes_arena);
 	arena_free(&pve->arena);
 	free(pve);
 }
@@ -205,10 +211,15 @@ static const struct pve_sdn *read_sdn(struct pass *pass)
 	const char *vnets = shared_text(pass, "sdn/vnets.cfg");
 	const char *subnets = shared_text(pass, "sdn/subnets.cfg");
 	const char *ipam = shared_text(pass, "sdn/pve-ipam-state.json");
+	struct pve *pve = pass->pve;
+	struct pve_sdn *sdn = pve_sdn(&pass->scratch.arena, running,
+				      import_text(&pass->scratch, "%s\n%s", vnets, subnets), ipam,
+				      follow_setting(pve->follow, "separate-zones", NULL));
 
-	return pve_sdn(&pass->scratch.arena, running,
-		       import_text(&pass->scratch, "%s\n%s", vnets, subnets), ipam,
-		       follow_setting(pass->pve->follow, "separate-zones", NULL));
+	pve->has_zones = dict_size(&sdn->networks) > 0;
+	pve_sdn_keep_scopes(&pass->scratch.arena, sdn, &pve->scoped_groups);
+	pass->version = import_text(&pass->scratch, "%s %lu", pass->version, pve->scopes_version);
+	return sdn;
 }
 
 /* Reads the lines "pool:NAME:COMMENT:ID,ID:..." of user.cfg. A nested pool, "A/B", counts as A. */
@@ -513,14 +524,12 @@ static void put_address_warning(struct pass *pass)
 	follow_put(follow, "permissions", &object);
 }
 
-static void put_zone_warning(struct pass *pass)
+static void put_zone_warnings(struct pass *pass)
 {
-	struct follow_object object = {};
+	const struct follow_object object = {.warnings = pass->cluster.sdn->warnings};
 
-	if (!pass->cluster.sdn->warning)
-		return;
-	strings_add(&pass->scratch.arena, &object.warnings, pass->cluster.sdn->warning);
-	follow_put(pass->pve->follow, "sdn", &object);
+	if (object.warnings.nr)
+		follow_put(pass->pve->follow, "sdn", &object);
 }
 
 static int put_objects(struct pve *pve)
@@ -543,7 +552,7 @@ static int put_objects(struct pve *pve)
 	}
 	put_guards(pve->follow);
 	put_address_warning(&pass);
-	put_zone_warning(&pass);
+	put_zone_warnings(&pass);
 	follow_sweep(pve->follow);
 	return 0;
 }
@@ -574,6 +583,34 @@ static int update_addresses(struct pve *pve)
 	return 0;
 }
 
+/* Asks dfwd which address spaces have members of their own. Returns whether that has changed. */
+static bool update_scopes(struct pve *pve)
+{
+	_cleanup_arena_ struct arena arena = {};
+	struct change_counters now;
+
+	if (follow_query(pve->follow, follower_changes, &arena, NULL, &now) < 0) {
+		failure_forget();
+		return false;
+	}
+	if (record_equal(string_map, &now.scoped_groups, &pve->scoped_groups))
+		return false;
+	arena_free(&pve->scopes_arena);
+	record_copy(string_map, &pve->scopes_arena, &pve->scoped_groups, &now.scoped_groups);
+	pve->scopes_version++;
+	return true;
+}
+
+static int update_objects(struct pve *pve)
+{
+	int r;
+
+	pve->has_deferred = false;
+	r = put_objects(pve);
+	pve->files.changed = r < 0 || pve->has_deferred;
+	return r;
+}
+
 static int pve_read(struct follow *follow, void *state)
 {
 	struct pve *pve = state;
@@ -585,11 +622,11 @@ static int pve_read(struct follow *follow, void *state)
 		follow_wake_in(follow, EDITOR_MS);
 	if (r == 0 && monotonic_ns() >= pve->addresses_due_ns)
 		r = update_addresses(pve);
-	if (r < 0 || !pve->files.changed)
-		return r;
-	pve->has_deferred = false;
-	r = put_objects(pve);
-	pve->files.changed = r < 0 || pve->has_deferred;
+	if (r == 0 && pve->files.changed)
+		r = update_objects(pve);
+	/* This comes last, since dfwd may have started meanwhile, and gets the vports next. */
+	if (r == 0 && pve->has_zones && update_scopes(pve))
+		r = update_objects(pve);
 	return r;
 }
 

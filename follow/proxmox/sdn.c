@@ -168,13 +168,12 @@ static void separate_overlapping_zones(struct sdn_reader *reader)
 	dict_for_each_key (zone, &sdn->separate)
 		*list_push(reader->arena, &zones) = zone;
 	if (zones.nr)
-		sdn->warning = arena_printf(reader->arena,
-					    "the subnets of the zones %s overlap, so each is an "
-					    "address space of its own, "
-					    "and rules by tag end at its border: name the zones "
-					    "that are not routed to the "
-					    "others in separate-zones=",
-					    strings_joined(reader->arena, &zones, ", "));
+		*list_push(reader->arena, &sdn->warnings) = arena_printf(
+			reader->arena,
+			"the subnets of the zones %s overlap, so each is an address space of its "
+			"own, and rules by tag end at its border: name the zones that are not "
+			"routed to the others in separate-zones=",
+			strings_joined(reader->arena, &zones, ", "));
 }
 
 static void separate_named_zones(struct sdn_reader *reader, const char *setting)
@@ -185,13 +184,35 @@ static void separate_named_zones(struct sdn_reader *reader, const char *setting)
 		string_set_add(&reader->sdn->separate, zone);
 }
 
+static const char *zone_of(struct arena *arena, const char *network)
+{
+	return arena_copy(arena, network, strcspn(network, "/"));
+}
+
+void pve_sdn_keep_scopes(struct arena *arena, struct pve_sdn *sdn, const struct string_map *groups)
+{
+	dict_for_each (network, &sdn->networks) {
+		const char *zone = zone_of(arena, network), *group = string_map_get(groups, zone);
+
+		if (!group || streq(zone, POLICY_DEFAULT_NETWORK) ||
+		    !string_set_add(&sdn->separate, zone))
+			continue;
+		*list_push(arena, &sdn->warnings) = arena_printf(
+			arena,
+			"zone %s stays an address space of its own, and rules by tag end at its "
+			"border, since group %s has members with --network %s: add them without "
+			"that option and remove the old ones, or name the zone in separate-zones=",
+			zone, group, zone);
+	}
+}
+
 const char *pve_vnet_network(struct arena *arena, const struct pve_sdn *sdn, const char *bridge)
 {
 	const char *network = dict_get(&sdn->networks, bridge), *zone;
 
 	if (!network)
 		return NULL;
-	zone = arena_printf(arena, "%.*s", (int)strcspn(network, "/"), network);
+	zone = zone_of(arena, network);
 	if (dict_has(&sdn->separate, zone))
 		return network;
 	return arena_printf(arena, POLICY_DEFAULT_NETWORK "/%s:%s", zone, bridge);
@@ -241,8 +262,8 @@ static const char *print_sets(const struct sdn_reader *reader)
 	return arena_strdup(reader->arena, text);
 }
 
-const struct pve_sdn *pve_sdn(struct arena *arena, const char *running, const char *pending,
-			      const char *ipam, const char *separate)
+struct pve_sdn *pve_sdn(struct arena *arena, const char *running, const char *pending,
+			const char *ipam, const char *separate)
 {
 	struct pve_sdn *sdn = arena_new(arena, struct pve_sdn, 1);
 	struct sdn_reader reader = {.arena = arena, .scratch = pve_firewall_new(arena), .sdn = sdn};

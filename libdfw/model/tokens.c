@@ -62,10 +62,8 @@ const struct stored_token *token_find(const struct stored_token_map *tokens, con
 
 bool editor_has_network(const struct string_list *networks, const char *network)
 {
-	/* Rules select a joined zone's network by the zone's name. So neither the zone nor the
-	 * default space alone may lead into it. */
 	list_for_each (given, networks)
-		if (network_is_in(network, *given) && network_is_selected(network, *given))
+		if (network_is_selected(network, *given))
 			return true;
 	return false;
 }

@@ -8,11 +8,13 @@
 #include "libdfw/groups/group_records.h"
 #include "hash_table.h"
 
-#define CHANGE_COUNTERS_FIELDS(F)                                                               \
-	F(optional_string, host, VIEWER, "this host's name in its cluster", .omit_empty = true) \
-	F(string_list, pod_tags, VIEWER, "the keys pod:* that the operator's policy tests",     \
-	  .omit_empty = true)                                                                   \
-	F(i64, policy, VIEWER, "changes whenever the active policy changes")                    \
+#define CHANGE_COUNTERS_FIELDS(F)                                                                 \
+	F(optional_string, host, VIEWER, "this host's name in its cluster", .omit_empty = true)   \
+	F(string_list, pod_tags, VIEWER, "the keys pod:* that the operator's policy tests",       \
+	  .omit_empty = true)                                                                     \
+	F(string_map, scoped_groups, VIEWER, "by address space: a group with members only there", \
+	  .omit_empty = true)                                                                     \
+	F(i64, policy, VIEWER, "changes whenever the active policy changes")                      \
 	F(i64, vports, VIEWER, "changes whenever the saved vports change")
 RECORD_DECLARE(change_counters, CHANGE_COUNTERS_FIELDS);
 OPERATION_DECLARE(follower_changes, empty, change_counters);

@@ -56,7 +56,11 @@ static void list_keys(const struct policy_vport *vport, struct string_set *keys)
 			add_key(keys, KEY_TAG "%s=%s" KEY_END, tag->key, value);
 	}
 	for (size_t i = 0; i < vport->nr_networks; i++) {
-		add_key(keys, KEY_NETWORK "%s" KEY_END, vport->networks[i].name);
+		const char *name = vport->networks[i].name;
+		struct policy_network buffer;
+
+		add_key(keys, KEY_NETWORK "%s" KEY_END, name);
+		add_key(keys, KEY_NETWORK "%s" KEY_END, network_selected_as(name, &buffer));
 		if (!vport->networks[i].vlan)
 			in_default_network = false;
 	}

@@ -175,6 +175,25 @@ static struct string_list operators_pod_tags(struct arena *arena, const struct p
 	return dict_sorted_keys(arena, &keys);
 }
 
+/* The follower of Proxmox VE must not dissolve these address spaces. */
+static struct string_map scoped_groups(struct arena *arena, const struct group_members *members)
+{
+	struct string_map groups = {};
+
+	for (size_t i = 0; i < members->nr_groups; i++) {
+		const char *name = members->groups[i].name, *mark = strchr(name, MEMBERS_ZONE);
+		const char *space;
+
+		if (!mark || !members->groups[i].list.nr)
+			continue;
+		space = arena_copy(arena, mark + 1, strcspn(mark + 1, "/"));
+		if (!string_map_get(&groups, space))
+			*list_push(arena, &groups) = (struct string_entry){
+				space, arena_copy(arena, name, (size_t)(mark - name))};
+	}
+	return groups;
+}
+
 static int count_changes(const struct dfwd_request *request, struct arena *arena,
 			 const struct empty *arguments, struct change_counters *result)
 {
@@ -187,6 +206,7 @@ static int count_changes(const struct dfwd_request *request, struct arena *arena
 		result->host = arena_strdup(arena, host);
 	if (request->d->realised.policy)
 		result->pod_tags = operators_pod_tags(arena, request->d->realised.policy);
+	result->scoped_groups = scoped_groups(arena, &request->d->realised.members);
 	saved_generations_read(db, &saved);
 	result->policy = saved.serial + request->d->realised.followed_changes;
 	result->vports = store_vport_changes(db);

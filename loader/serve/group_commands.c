@@ -2,6 +2,7 @@
 /* Serves the operations that add and remove group members at run time, including blocked
  * addresses. */
 #include "libdfw/model/policy/policy_members.h"
+#include "libdfw/model/vports/networks.h"
 #include "libdfw/groups/group_records.h"
 #include "libdfw/rpc/link.h"
 #include "libdfw/store/tokens.h"
@@ -18,11 +19,47 @@ static bool must_spare_vports(const char *name)
 	return policy_members_are_blocks(name) || strchr(name, MEMBERS_FEED);
 }
 
-/* Refuses a change that would lock the operators out of a host or block a vport, unless it is
- * forced. *covered gets those vports. */
-static int check_lockout(const struct dfwd *d, struct arena *arena,
-			 const struct members_change *change, const struct prefix_list *list,
-			 enum members_action action, struct covered_vport_list *covered)
+/* Whether rules select the vport by this address space, although it is in the default one. */
+static bool has_left_space(const struct policy_vport *vport, uint64_t space)
+{
+	for (size_t i = 0; i < vport->nr_networks; i++) {
+		const char *name = vport->networks[i].name;
+		struct policy_network buffer;
+
+		if (network_is_in(name, POLICY_DEFAULT_NETWORK) &&
+		    network_space(network_selected_as(name, &buffer), NULL) == space)
+			return true;
+	}
+	return false;
+}
+
+/* Refuses members for a zone that has joined the default address space: they would not apply. */
+static int check_space(const struct dfwd *d, const char *name)
+{
+	const uint64_t space = policy_members_space(name);
+	bool is_joined = false;
+
+	if (space == DFW_SPACE_ALL || space == DFW_SPACE_DEFAULT)
+		return 0;
+	for (size_t i = 0; i < d->vports.nr && !is_joined; i++) {
+		const struct policy_vport vport = vport_of_spec(d->vports.list[i]->spec);
+
+		is_joined = has_left_space(&vport, space);
+	}
+	for (size_t i = 0; i < d->realised.remote.nr && !is_joined; i++)
+		is_joined = has_left_space(&d->realised.remote.list[i]->vport, space);
+	if (!is_joined)
+		return 0;
+	return fail_invalid("network %s is part of the default address space: give --network "
+			    "default, or leave --network out",
+			    strchr(name, MEMBERS_ZONE) + 1);
+}
+
+/* Refuses a change that would be in vain. Unless it is forced, also refuses one that would lock the
+ * operators out of a host or block a vport. *covered gets those vports. */
+static int check_change(const struct dfwd *d, struct arena *arena,
+			const struct members_change *change, const struct prefix_list *list,
+			enum members_action action, struct covered_vport_list *covered)
 {
 	const struct proposed_change proposed = {
 		.group = change->name, .members = list, .action = action};
@@ -31,6 +68,10 @@ static int check_lockout(const struct dfwd *d, struct arena *arena,
 
 	if (action == MEMBERS_REMOVE)
 		skips_lockout = is_waived(change->force, CHECK_LOCKOUT);
+	else
+		r = check_space(d, change->name);
+	if (r < 0)
+		return r;
 	if (action != MEMBERS_REMOVE && must_spare_vports(change->name))
 		*covered = covered_vports_after(&d->editor, arena, change->name, list);
 	if (!skips_lockout)
@@ -93,11 +134,11 @@ static int apply_requested(struct dfwd *d, struct arena *arena,
 	if (!plan.adds && !plan.removed.nr && !arguments->if_present)
 		return fail_invalid("must name a group and have a list \"members\"");
 	if (plan.adds)
-		r = check_lockout(d, arena, &arguments->change, &plan.added, MEMBERS_ADD,
-				  &result->covered);
+		r = check_change(d, arena, &arguments->change, &plan.added, MEMBERS_ADD,
+				 &result->covered);
 	else
-		r = check_lockout(d, arena, &arguments->change, &plan.removed, MEMBERS_REMOVE,
-				  &result->covered);
+		r = check_change(d, arena, &arguments->change, &plan.removed, MEMBERS_REMOVE,
+				 &result->covered);
 	if (r < 0)
 		return r;
 	r = groups_apply(&d->realised, &plan, arguments->dry_run ? PLAN_DRY_RUN : PLAN_REQUESTED);
@@ -232,7 +273,7 @@ static int compare_members(const struct dfwd_request *request, struct arena *are
 	if (lockout_possible(&d->editor) || must_spare_vports(change->name))
 		r = as_invalid(prefix_list_read(&list, change->members, GROUP_MEMBERS_MAX));
 	if (r == 0)
-		r = check_lockout(d, arena, change, &list, action, &result->covered);
+		r = check_change(d, arena, change, &list, action, &result->covered);
 	if (r < 0)
 		return r;
 	return members_compare(group_members_of(&d->realised.members, change->name), change, arena,

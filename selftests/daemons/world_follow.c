@@ -463,6 +463,51 @@ static bool sends_from(int n, uint8_t last_byte)
 	return device_passes(guests[n].tap, false, &frame);
 }
 
+static void test_zones(void)
+{
+	const char *apart = "{'networks': ['lab/v']}", *joined = "{'networks': ['default/lab:v']}";
+
+	TEST("a zone stays a separate address space while a block names it")
+	{
+		begin_platform(PROXMOX);
+		put_file("sdn/vnets.cfg", "vnet: v\n\tzone lab\n");
+		put_file(pve_path(1, 1), text("ipconfig0: ip=10.77.0.1/24\n"
+					      "net0: virtio=" MAC ",bridge=v\n",
+					      1));
+		guests[1].node = 1;
+		start_guest(1);
+		settings = "separate-zones=lab";
+		CHECK(follows(1, "") && does("block 10.77.0.20 --network lab"));
+		settings = "";
+		CHECK(follower_ends(1, "--guest 101", 0, "") && shows("-j vport show 101", apart));
+		CHECK(follows(1, "zone lab stays*dfw-blocked") &&
+		      shows("-j vport show 101", apart));
+		on(1);
+		host->taps[1] = guests[1].tap;
+		CHECK(reaches(21, 1, 7000) && !reaches(20, 1, 7000));
+	}
+	TEST("it then joins the default one, and no host accepts a block that would not apply")
+	{
+		start_follower(1);
+		poll(NULL, 0, 3000);
+		CHECK(does("unblock 10.77.0.20 --network lab"));
+		CHECK(soon_shows("-j vport show 101", joined));
+		stop_follower(1);
+		poll(NULL, 0, 2000);
+		for (int node = 0; node < NODES; node++) {
+			on(node);
+			CHECK(fails("block 10.77.0.20 --network lab/v", 2, "--network default"));
+			CHECK(fails("block 10.77.0.20 --network lab --local", 2,
+				    "--network default"));
+		}
+		CHECK(soon_reaches(20, 1, 7000, true) &&
+		      does("block 10.77.0.20 --network default"));
+		CHECK(soon_reaches(20, 1, 7000, false));
+		CHECK(does("unblock 10.77.0.20 --network default"));
+		leave_platform();
+	}
+}
+
 static void test_address_claims(void)
 {
 	TEST("an ipfilter shares another's address only with equal tags, or an operator's consent")
@@ -1077,7 +1122,7 @@ static bool reads_pve_guest(void)
 		     when(!guarded && in_ipam, ", '10.5.0.7'"),
 		     when(guarded, text("'10.1.0.0/24', 'fd00::1', 'fe80::ff:fe00:770%d'%s", mac,
 					when(container, ", '10.1.0.1'"))),
-		     when(vnet, "'z1/v1'"),
+		     when(vnet, "'default/z1:v1'"),
 		     trunk ? "'5', '7-9'" : when(!filtered && !tagged, "'1-4094'"), wanted_profile,
 		     limited ? "true" : "false");
 
@@ -1209,6 +1254,7 @@ int main(void)
 	{
 		play_history(LIBVIRT, check_quickly() ? 10 : 30);
 	}
+	test_zones();
 	test_conflicts();
 	test_address_claims();
 	test_limits_and_setup();

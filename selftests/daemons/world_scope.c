@@ -203,6 +203,18 @@ static void test_vports(void)
 		CHECK(scope_owns(&network, SCOPE_TIER, "n"));
 		CHECK(!scope_owns(&network, SCOPE_TIER, "m"));
 	}
+	TEST("a zone in the default address space stays its editor's, and becomes nobody else's")
+	{
+		const struct api_user of_default = {
+			.role = USER_EDITOR,
+			.networks = {.items = (const char *[]){"default"}, .nr = 1}};
+		_cleanup_scope_ struct scope other = {.user = &of_default};
+
+		CHECK(does("vport set vm2 --network default/n:v"));
+		CHECK(scope_read_active(&network, "t") == 0 && scope_has_vport(&network, "vm2"));
+		CHECK(scope_read_active(&other, "t") == 0);
+		CHECK(scope_has_vport(&other, "vm1") && !scope_has_vport(&other, "vm2"));
+	}
 	TEST("a trunk is not the editor's if any one of its networks is another tenant's")
 	{
 		/* For untagged packets, and for the VLANs 1 and 2. */
