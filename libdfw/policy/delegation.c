@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Compares what the operator's text says of the delegated tiers with their parts. */
 #include "delegation.h"
+#include "hash.h"
 #include "policy/edit/part_text.h"
 #include "policy/language/text_write.h"
 
@@ -110,6 +111,40 @@ static struct string_list differing_tiers(struct arena *arena, const struct poli
 	return differing;
 }
 
+static void hash_text(uint64_t *hash, const char *text)
+{
+	*hash = hash_bytes(*hash, text, strlen(text) + 1);
+}
+
+/* Returns a hash of the rules, groups and services that the operator's text gives each tier. */
+static struct u64_map hash_tiers(struct arena *arena, const struct policy_bundle *bundle)
+{
+	static const enum syntax_kind kinds[] = {SYNTAX_GROUP, SYNTAX_SERVICE};
+	const struct policy_bundle own = bundle_of_operator(arena, bundle);
+	_cleanup_draft_ struct policy_draft draft = {};
+	struct u64_map hashes = {};
+
+	if (draft_open(&draft, &own) < 0)
+		return hashes;
+	list_for_each (tier, &draft.policy->tiers) {
+		struct u64_entry entry = {arena_strdup(arena, (*tier)->name), 0};
+
+		list_for_each (rule, &(*tier)->rules)
+			hash_text(&entry.value, model_rule_text(&draft.arena, *rule));
+		*list_push(arena, &hashes) = entry;
+	}
+	for (size_t k = 0; k < ARRAY_SIZE(kinds); k++) {
+		list_for_each (entry, &draft.entries[kinds[k]]) {
+			const struct tier *tier = policy_tier_of_name(draft.policy, entry->name);
+
+			if (tier && entry->node)
+				hash_text(&hashes.items[tier->index].value,
+					  node_text(&draft.arena, entry->node));
+		}
+	}
+	return hashes;
+}
+
 /* ---- An operator's change -------------------------------------------------------------------- */
 
 static int refuse_text(struct arena *arena, const char *tier, const char *statement)
@@ -200,6 +235,26 @@ static void add_first_parts(const char *instance, struct arena *arena, struct po
 	}
 }
 
+/* Another host may have delegated any tier, and given it a part, without this one's knowledge. So a
+ * change of a tier in the operator's text expects that there is none. The writer then refuses it as
+ * stale, or reports the two as a fork. */
+static void expect_no_parts(struct arena *arena, struct policy_change *change)
+{
+	const struct u64_map before = hash_tiers(arena, texts_before(change));
+	const struct u64_map after = hash_tiers(arena, &change->whole);
+	struct hash_table earlier = {};
+
+	list_for_each (tier, &before)
+		hash_table_add_name(arena, &earlier, tier->key, &tier->value);
+	list_for_each (tier, &after) {
+		const uint64_t *hash = hash_table_find_name(&earlier, tier->key);
+
+		if (hash && *hash != tier->value &&
+		    !bundle_part_text(texts_before(change), tier->key))
+			policy_change_expect(arena, change, tier->key);
+	}
+}
+
 int delegation_take_text(const char *instance, struct arena *arena, struct policy_change *change)
 {
 	const bool changes_text = bundle_part_version(texts_before(change), OPERATOR_PART) !=
@@ -214,6 +269,8 @@ int delegation_take_text(const char *instance, struct arena *arena, struct polic
 	}
 	if (changes_text)
 		add_first_parts(instance, arena, change);
+	if (changes_text && change->base.object)
+		expect_no_parts(arena, change);
 	return 0;
 }
 

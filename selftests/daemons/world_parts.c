@@ -878,6 +878,23 @@ static void test_split_brain(void)
 		CHECK(all_open(1, 2, 1) && soon_shows("-j cluster status", "{'forks':[]}"));
 		CHECK(enforces(site(2)) && all_open(2, 2, 1));
 	}
+	TEST("nor does it on either side if the tier is delegated on the other")
+	{
+		for (int operator_on = 0; operator_on < 2; operator_on++) {
+			CHECK(does("token revoke ann") && resets(site(1)));
+			split();
+			on(!operator_on);
+			CHECK(does("token add ann --role editor --tier acme"));
+			CHECK(adds(ACME, ACME, rule_text(ACME, 1)));
+			on(operator_on);
+			CHECK(does("rule add --tier acme --first drop in service tcp 8010"));
+			heal();
+			CHECK(all_open(1, operator_on ? 0 : 3, 1) && fails("status", 1, "fork"));
+			CHECK(does("rule add --tier acme --first drop in service tcp 8011"));
+			CHECK(soon_shows("-j cluster status", "{'forks':[]}"));
+		}
+		CHECK(resets(site(1)));
+	}
 }
 
 /* Draws without replacement, so that even a short run has each of the `nr` kinds of step. */

@@ -648,6 +648,8 @@ static void place_in_ancestry(const struct syncd *d, struct arena *arena,
 static void rank_parts(const struct apply *apply, struct arena *arena,
 		       const struct policy_generation *latest, struct policy_generation *next)
 {
+	const uint64_t rank = write_rank(next->term, apply->next.number);
+
 	if (!apply->call) {
 		next->ranks = apply->merge.ranks;
 		return;
@@ -655,7 +657,11 @@ static void rank_parts(const struct apply *apply, struct arena *arena,
 	if (sync_manifest(apply->d->cluster.sync)->active.number)
 		record_copy(u64_map, arena, &next->ranks, &latest->ranks);
 	list_for_each (part, &next->policy.parts)
-		*part_rank(arena, &next->ranks, *part) = write_rank(next->term, apply->next.number);
+		*part_rank(arena, &next->ranks, *part) = rank;
+	/* A write that counts on the absence of a part conflicts with that part's first write. */
+	list_for_each (part, &apply->update.base)
+		if (!part->value && !bundle_part_version(&next->policy.bundle, part->key))
+			*part_rank(arena, &next->ranks, part->key) = rank;
 }
 
 /* Returns 0, -EAGAIN while the previous generation is being distributed, or fail(). */

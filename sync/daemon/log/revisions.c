@@ -73,6 +73,15 @@ static uint64_t rank_of(const struct policy_generation *generation, const char *
 	return 0;
 }
 
+/* Whether the generation has changed the part, or has counted on its absence. */
+static bool has_claimed(const struct policy_generation *generation, const char *part)
+{
+	const uint64_t own_rank = write_rank(generation->term, generation->policy.generation);
+
+	return string_list_has(&generation->policy.parts, part) ||
+	       rank_of(generation, part) == own_rank;
+}
+
 static const struct dated_policy *confirmed_policy(const struct policy_generation *generation)
 {
 	return generation->confirm ? &generation->confirm->previous : &generation->policy;
@@ -145,13 +154,13 @@ static void add_disputes(struct syncd *d, const struct logged_policy *policy,
 	if (!lost)
 		return;
 	differing = bundle_changed_parts(&arena, &lost->policy.bundle, &active->policy.bundle);
-	list_for_each (part, &lost->policy.parts) {
+	list_for_each (part, &differing) {
 		const struct part_write last = {*part, rank_of(active, *part),
 						&active->policy.bundle};
 		/* The lost policy has got a number above all that were written before it lost. */
 		const bool is_written_since = (uint32_t)last.rank > policy->number;
 
-		if (is_written_since || !string_list_has(&differing, *part) ||
+		if (is_written_since || !has_claimed(lost, *part) ||
 		    is_of_losing_side(d, policy->activation, &last))
 			continue;
 		if (last.rank >= rank_of(lost, *part) ||
