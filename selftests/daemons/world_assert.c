@@ -118,7 +118,7 @@ static const struct {
 	 NULL},
 	{"a forged source and an unlisted destination",
 	 "default allow\n" GROUPS "a: drop from tag env=test to db\nassert drop from tag env=test "
-				  "to db\nprofile open { guard-address off }",
+	 "to db\nprofile open { guard-address off }",
 	 VPORT_X "--ip 10.2.0.1 --tag env=test --profile open", "x can send from any address"},
 	{"a sender in another address space", ISOLATED,
 	 VPORT_X "--ip 10.9.0.1 --tag env=test --network lab",
@@ -136,6 +136,9 @@ static const struct {
 	{"a feed of exceptions", FEED "a: drop from not feed\nb: allow from vport lab\n" ISOLATED,
 	 "", "group feed may get"},
 	{"a feed in the assertion", SITE FEED "assert allow from feed to db", "",
+	 "group feed may get"},
+	{"a feed that a rule allows",
+	 SITE FEED "a: allow from feed to db\nassert allow from feed to db", "",
 	 "group feed may get"},
 	{"a feed that an `assert allow` must fear",
 	 FEED "a: drop from feed\n" SITE "assert allow from web to db service postgres", "",

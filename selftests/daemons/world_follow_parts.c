@@ -193,7 +193,9 @@ static void test_views(void)
 			on(node);
 			CHECK(writes(POLICY_FILE, OWN_POLICY "no: drop in service tcp 7000\n"));
 			dfwctl("-j policy apply --dry-run " POLICY_FILE);
-			CHECK(or_show(has_json(printed, "{'changes': [{'vports': ['g2']}]}"),
+			CHECK(or_show(has_json(printed,
+					       "{'changes': [{'vports': ['g2'], 'own': true}, "
+					       "{'vports': ['g2'], 'own': false}]}"),
 				      "the dry run"));
 		}
 	}

@@ -519,8 +519,11 @@ static void end_story(void)
 	if (setup_leave(&follow) < 0)
 		host_fail(failure_text(-EIO));
 	vports = follow_all_vports(&follow, &recorded_arena);
-	list_for_each (vport, &vports)
+	list_for_each (vport, &vports) {
+		if (string_map_get(&vport->status.settings.tags, POLICY_QUARANTINE))
+			CHECK(does(TEXT("unquarantine %s", vport->name)));
 		CHECK(does(TEXT("vport del %s", vport->name)));
+	}
 	cleanup_close(&follow.lock);
 	follow_free(&follow);
 	list_for_each (name, &story.devices) {

@@ -439,6 +439,27 @@ static void test_restarts(void)
 		syncd(0, true);
 		CHECK(soon(is_web) && reaches(20, VM, GUEST_DENIED));
 	}
+	TEST("a lost host's vport that is in quarantine is removed only with --force=quarantine")
+	{
+		syncd(2, true);
+		CHECK(does("quarantine vm2"));
+		poll(NULL, 0, 5000);
+		syncd(2, false);
+		on(0);
+		CHECK(soon_shows("cluster status", "h2*dead"));
+		CHECK(fails("vport del vm2", 2, "in quarantine*--force=quarantine"));
+		CHECK(fails("vport del vm2 --force", 2, "--force=quarantine"));
+		CHECK(shows("vport del vm2 --force=quarantine", "h2 is dead"));
+		CHECK(soon_shows("-j vport list", "[{'name':'vm1'}]"));
+
+		syncd(2, true);
+		poll(NULL, 0, 5000);
+		CHECK(does("unquarantine vm2") && does("vport del vm2"));
+		CHECK(adds_vport(2, "--tag app=web") && soon(is_web));
+		syncd(2, false);
+		on(0);
+		CHECK(soon_shows("cluster status", "h2*dead"));
+	}
 	TEST("an operator removes a lost host's vport, also for a host that is away")
 	{
 		on(1);

@@ -459,6 +459,7 @@ def operations_conditions():
                              ("policy", "policy-rollback", {}),
                              ("vports/two", "vport-set", {"name": "two", "tags": {"c": "d"}}),
                              ("vports/two", "quarantine", {"name": "two"}),
+                             ("vports/two", "unquarantine", {"name": "two"}),
                              ("vports/two", "vport-del", {"name": "two"})):
         def changes():
             return ask("POST", "operations/audit", {"operation": name[:5], "match": '"done"'}).json

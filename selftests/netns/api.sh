@@ -106,7 +106,8 @@ it "an editor learns that the flow log is incomplete, although not why" editors_
 editors_dry_run() {
     local -x DFW_TOKEN
     DFW_TOKEN=$(ctl token add eda --role editor --tier own 2>/dev/null) &&
-        echo 'tier own applied-to vport vm1 { r: allow out }' | ctl policy apply - >out 2>&1 &&
+        echo 'tier own applied-to vport vm1 { r: allow out }' |
+        ctl policy apply --reclaim own - >out 2>&1 &&
         far rule add --dry-run --tier own allow in service ssh >out 2>&1 &&
         grep -q 'service tcp 22' out && far rule add --tier own allow in service ssh >out 2>&1 &&
         grep -q ': applied' out && ctl vport set vm1 --tag a=b >out &&

@@ -42,7 +42,8 @@ follow_confined() {
         - "$TMP/pod" "$ID" "$BUILD/dfw-follow" -i "$ID" "$@"
 }
 proxmox_start() {
-    background follower follow_confined proxmox "folder=$PVE" node=n1 && FOLLOWER=$LAST
+    background follower follow_confined proxmox "folder=$PVE" node=n1 separate-zones=acme &&
+        FOLLOWER=$LAST
 }
 
 begin() {
@@ -195,9 +196,12 @@ new_nic() {
         echo "net1: virtio=${VM_MAC[8]},bridge=vmbr0" >>"$PVE/nodes/n1/qemu-server/99.conf" &&
         becomes '.quarantined | sort == ["squat", "squat:1"]' status
     local status=$?
-    rm "$PVE/nodes/n1/qemu-server/99.conf" && becomes '.quarantined == []' status && return $status
+    rm "$PVE/nodes/n1/qemu-server/99.conf" && guest 1 shop "app-shop;gone" &&
+        becomes '.tags.gone' vport show web && saying ctl unquarantine squat &&
+        saying ctl unquarantine squat:1 &&
+        becomes 'all(.name | test("^squat") | not)' vport list && return $status
 }
-it "a guest's next NIC is in its quarantine, until the guest is destroyed" new_nic
+it "a guest's next NIC is in its quarantine, which outlasts the guest" new_nic
 back() {
     rules 1 "IN ACCEPT -p tcp -dport 80,8282" && has_rule 8282 &&
         ctl policy rollback >/dev/null 2>&1 &&
@@ -245,7 +249,7 @@ sdn() {
         becomes '[.networks, .vlans, .ips] == [["acme/front"], [7, 10, 11, 12], ["10.77.0.1"]]' \
             vport show clone
 }
-it "a VNet is a network with its own addresses and sets" sdn
+it "a VNet of a separate zone is a network with its own addresses and sets" sdn
 outage() {
     kill "$FOLLOWER" && becomes '.problems | any(.name == "follower-down")' status &&
         rm "$PVE"/nodes/n1/qemu-server/10[23].conf && proxmox_start &&
