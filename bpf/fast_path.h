@@ -374,6 +374,7 @@ static __always_inline bool fast_pass(context_t *ctx, struct packet *p, struct d
 	if (likely(flow->state == before && flow->kind == DFW_KIND_LIVE && !is_unreported)) {
 		flow_unlock(flow);
 	} else {
+		p->decision.masqueraded = false; /* only the slow path can tell */
 		packet_take_switches(p, config);
 		/* The slow path will track the packet again, as a retransmission, and drop it. */
 		if (unlikely(!track_finish(p, config, flow, from, before)))

@@ -70,8 +70,12 @@ static __always_inline int parse_ethernet(context_t *ctx, struct packet *p,
 			return DFW_REASON_SOURCE_MAC;
 	} else if (config->nr_macs && config->profile.flags & DFW_PROFILE_GUARD_MAC) {
 		if (vport_owns_mac(config, ethernet.source) && !mac_shared(ethernet.source) &&
-		    !is_hairpin(ctx, config, &ethernet))
+		    !is_hairpin(ctx, config, &ethernet)) {
+			/* The VM of a held vport may well run on another host. */
+			if (config->flags & DFW_VPORT_HELD)
+				return DFW_REASON_MOVING;
 			return DFW_REASON_OWN_MAC;
+		}
 		if (!(ethernet.destination[0] & 1) && !vport_owns_mac(config, ethernet.destination))
 			return DFW_REASON_DESTINATION_MAC;
 	}

@@ -28,7 +28,7 @@ enum packet_flag {
 	PACKET_SHARED = 1 << 11,      /* packets of its flow may also pass other hosts */
 	PACKET_QUIET = 1 << 12,	      /* passes, but does not update its flow's state */
 	PACKET_REPLY = 1 << 13,	      /* an ICMP reply: it opens no flow */
-	PACKET_BEHIND = 1 << 14,      /* an upgrade may have hidden packets from the TCP tracker */
+	PACKET_BEHIND = 1 << 14, /* the TCP tracker may have missed packets, see led_since_cs */
 	/* the vport is just learning its source address, which already counts as the VM's */
 	PACKET_CLAIMS = 1 << 15,
 	PACKET_NO_FLOW = 1 << 16, /* the fast path has looked for its flow already */

@@ -82,12 +82,33 @@ static __always_inline void rule_uncount_flow(__u32 slot, struct dfw_flow *flow)
 		__sync_fetch_and_add(number, -1);
 }
 
-/* Has the vport reached its quota of live flows? */
-static __always_inline bool vport_is_full(const struct dfw_vport_config *config)
+/* Has the vport at least so many live flows? */
+static __always_inline bool vport_has_flows(const struct dfw_vport_config *config, __u32 number)
 {
 	const struct dfw_vport_state *state = vport_state(config->slot);
 
-	return !state || state->queues[DFW_KIND_LIVE].count >= (__s64)config->profile.max_flows;
+	return !state || state->queues[DFW_KIND_LIVE].count >= (__s64)number;
+}
+
+/* Has the vport reached its quota of live flows? */
+static __always_inline bool vport_is_full(const struct dfw_vport_config *config)
+{
+	return vport_has_flows(config, config->profile.max_flows);
+}
+
+#define VXLAN_PORT	 4789
+#define LINUX_VXLAN_PORT 8472
+#define GENEVE_PORT	 6081
+
+/* Does this packet of a host's vport carry a guest's frame? Its source port is a hash of the inner
+ * flow, so guests decide how many flows a tunnel has. */
+static __always_inline bool packet_is_tunnelled(const struct packet *p,
+						const struct dfw_vport_config *config)
+{
+	const __u16 port = p->headers.destination_port;
+
+	return config->flags & DFW_VPORT_HOST && p->key.protocol == PROTOCOL_UDP &&
+	       (port == VXLAN_PORT || port == LINUX_VXLAN_PORT || port == GENEVE_PORT);
 }
 
 /* Returns the interval between new flows that the rule's limit allows; 0: no limit. */
@@ -128,7 +149,7 @@ DFW_STEP int flow_limits(struct packet *p, __u64 step_ns, __u32 burst, __u32 max
 			return per_source ? DFW_REASON_SOURCE_LIMIT : DFW_REASON_RULE_LIMIT;
 		limit->bucket_ns = due;
 	}
-	if (config->profile.new_per_second &&
+	if (config->profile.new_per_second && !packet_is_tunnelled(p, config) &&
 	    !bucket_take(&state->bucket_new_ns, p->now_ns, config->profile.new_per_second,
 			 config->profile.new_per_second))
 		return DFW_REASON_RATE_LIMIT;

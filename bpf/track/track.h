@@ -115,16 +115,28 @@ static __always_inline bool flow_confirmed(const struct dfw_flow *flow, __u32 fr
 	return false;
 }
 
-/* A flow that was picked up in mid-stream learns its TCP windows from the next packets. This ends
- * that phase after the profile's `resync` time. */
-static __always_inline void bound_resync(const struct packet *p, struct dfw_flow *flow)
+/* Has no packet of the flow passed since this time, in centiseconds? */
+static __always_inline bool flow_is_silent_since(const struct dfw_flow *flow, __u32 since_cs,
+						 __u64 now_ns)
 {
-	const struct dfw_vport_config *config;
+	const __u32 elapsed_cs = (__u32)(now_ns / DFW_NS_PER_CS) - since_cs;
 
+	return (__s64)(now_ns - flow->last_seen_ns) > (__s64)((elapsed_cs + 1ULL) * DFW_NS_PER_CS);
+}
+
+/* A flow that was picked up in mid-stream, or restored from an older copy, learns its TCP windows
+ * from the next packets. This ends that phase the profile's `resync` time after the first of them.
+ * A restored flow was last seen before its creation here, so its age restarts until then. */
+static __always_inline void bound_resync(const struct packet *p,
+					 const struct dfw_vport_config *config,
+					 struct dfw_flow *flow)
+{
 	if (likely(!((flow->leg_flags[DFW_ORIG] | flow->leg_flags[DFW_REPLY]) & DFW_LEG_RESYNC)))
 		return;
-	config = vport_config(p->slot, p->bank);
-	if (config && flow_age_cs(flow, p->now_ns) <= config->profile.resync_seconds * 100)
+	if (flow_is_silent_since(flow, flow->created_cs, p->now_ns))
+		flow->created_cs = p->now_ns / DFW_NS_PER_CS;
+	/* The clock is coarse, so the age may be negative. */
+	if ((__s32)flow_age_cs(flow, p->now_ns) <= (__s32)config->profile.resync_seconds * 100)
 		return;
 	flow->leg_flags[DFW_ORIG] &= ~DFW_LEG_RESYNC;
 	flow->leg_flags[DFW_REPLY] &= ~DFW_LEG_RESYNC;
@@ -167,6 +179,13 @@ static __always_inline void track_confirmed(struct packet *p, const struct dfw_v
 	flow_unlock(flow);
 }
 
+/* Is this a flow of the host's guests that has no place among its live flows yet? */
+static __always_inline bool flow_is_forwarded(const struct packet *p, const struct dfw_flow *flow)
+{
+	return flow->kind == DFW_KIND_FORWARDED ||
+	       (p->decision.masqueraded && flow->kind != DFW_KIND_LIVE);
+}
+
 /* Ends the work on a locked flow that has passed and counted a packet of its end `from`. Gives the
  * flow the kind that its state now calls for, reports the change, and unlocks it. `before` is its
  * previous state. Returns false if the packet must be dropped, since the vport is full. */
@@ -183,6 +202,13 @@ DFW_STEP bool track_finish(struct packet *p, const struct dfw_vport_config *conf
 		kind = half_open_kind(&p->key, flow);
 	else
 		kind = confirmed_kind(flow);
+	/* Half of the host's quota is reserved for its own flows. A forwarded connection outlives
+	 * the eviction of its flow, see deferred_drop.h. */
+	if (unlikely(flow_is_forwarded(p, flow)) &&
+	    (kind != DFW_KIND_LIVE || vport_has_flows(config, config->profile.max_flows / 2))) {
+		kind = DFW_KIND_FORWARDED;
+		confirms = false;
+	}
 	if (kind == flow->kind) {
 		track_done(p, flow, before);
 		return true;
@@ -395,7 +421,10 @@ DFW_STEP enum flow_match track(struct packet *p, const struct dfw_vport_config *
 
 	switch (p->key.protocol) {
 	case PROTOCOL_TCP:
-		bound_resync(p, flow);
+		bound_resync(p, config, flow);
+		if (unlikely(config->led_since_cs) &&
+		    flow_is_silent_since(flow, config->led_since_cs, p->now_ns))
+			p->flags |= PACKET_BEHIND;
 		if (unlikely(p->decision.has_queries | flow->legs[DFW_ORIG].saved))
 			verdict = track_stream(p, flow);
 		if (!verdict && unlikely(flow->state == DFW_FLOW_TCP_CLOSED))
@@ -534,7 +563,10 @@ DFW_STEP int flow_begin(struct packet *p, const struct dfw_vport_config *config,
 		(p->flags & (PACKET_WATCHED | PACKET_SHARED)) == (PACKET_WATCHED | PACKET_SHARED);
 	if (unlikely(reported))
 		flow->flags |= DFW_FLOW_TOUCHED | DFW_FLOW_CHANGED;
-	flow->kind = half_open_kind(&p->key, flow);
+	if (unlikely(p->decision.masqueraded || packet_is_tunnelled(p, config)))
+		flow->kind = DFW_KIND_FORWARDED;
+	else
+		flow->kind = half_open_kind(&p->key, flow);
 	scratch->key = p->key;
 	if (unlikely(p->flags & PACKET_QUIET)) { /* a SYN on a live flow, see reopen.h */
 		struct dfw_flow *live = old;

@@ -117,6 +117,9 @@ enum DFW_BYTE dfw_kind {
 	DFW_KIND_IPSEC_OUT,
 	DFW_KIND_OTHER_IN,
 	DFW_KIND_OTHER_OUT,
+	/* At a host's vport: what the host forwards with its own address, or tunnels for its
+	 * guests. Such a flow may have any state, see track_finish(). */
+	DFW_KIND_FORWARDED,
 	DFW_KIND_ANSWERED, /* UDP that the VM has answered */
 	DFW_KIND_EXPECTED, /* an expectation */
 

@@ -203,9 +203,10 @@ struct dfw_vport_config {
 	__u64 epoch; /* incremented whenever another host becomes the owner */
 	__u8 uuid[16];
 	char name[DFW_VPORT_NAME_LEN];
-	/* When these programs took over in an upgrade, in centiseconds of CLOCK_MONOTONIC; 0: there
-	 * was no upgrade. They may have missed packets of older flows, so TCP window checks are
-	 * relaxed for the profile's `resync` time. */
+	/* When these programs took over in an upgrade, or came late to a new device, in
+	 * centiseconds of CLOCK_MONOTONIC; 0: never. They may have missed packets of older flows,
+	 * so TCP window checks are relaxed for the profile's `resync` time, and for each such
+	 * flow's next packet. */
 	__u32 led_since_cs;
 	/* For each of `addresses`: its prefix length if 1 to 127; 128 for a single address that
 	 * other vports may share; 0 for one that belongs to this vport alone. */
@@ -298,6 +299,7 @@ struct dfw_vport_state {
 	__u64 bucket_changes_ns; /* token bucket of flow changes while their ring is nearly full */
 	__u64 changes_lost;	 /* flow changes that found no space in that ring */
 	struct dfw_queue queues[DFW_KINDS]; /* by enum dfw_kind */
+	__u32 zero;
 	/* Private copies of the vport's latest entries in two host-wide caches, so that a flood at
 	 * another vport cannot evict them: senders that have answered a SYN challenge, and dropped
 	 * TCP segments without a flow. */
@@ -305,7 +307,7 @@ struct dfw_vport_state {
 	struct dfw_lost_segment lost_segments[DFW_OWN_LOST_SEGMENTS];
 };
 DFW_ASSERT_SIZE(struct dfw_vport_state,
-		152 + 12 * DFW_KINDS + 8 * DFW_OWN_PROVEN + 12 * DFW_OWN_LOST_SEGMENTS);
+		156 + 12 * DFW_KINDS + 8 * DFW_OWN_PROVEN + 12 * DFW_OWN_LOST_SEGMENTS);
 
 /* Returns how many flows or notes of the kinds from `first` to `last` the vport has. */
 DFW_INLINE __s64 dfw_vport_count(const struct dfw_vport_state *state, __u32 first, __u32 last)

@@ -41,7 +41,7 @@ void drop_log_close(struct drop_log *log);
 
 /* Records a drop. A full log overwrites the oldest record of the vport that has the most, so a
  * flood evicts only its own records. `rule` may be "", and `name` NULL. `harmless` marks the normal
- * traffic of IPv6 autoconfiguration. */
+ * traffic of IPv6 autoconfiguration and of migrations. */
 void drop_log_add(struct drop_log *log, int64_t time_us, const char *vport, const char *rule,
 		  const char *name, const struct dfw_packet_event *packet, bool harmless);
 
@@ -58,7 +58,7 @@ struct drop_filter {
 	int64_t before_us; /* likewise; 0: no limit */
 	size_t last;	   /* only this many of the newest records; 0: no limit */
 	bool joins_copies; /* the copies of a multicast packet count once for `last` */
-	bool hides;	   /* leave out the harmless drops, those of IPv6 autoconfiguration */
+	bool hides;	   /* leave out the harmless drops */
 };
 
 /* The drops that are not listed, in the period of the selected records. */

@@ -11,6 +11,7 @@
 #include "loader/guards/bridge_guard.h"
 #include "enforce.h"
 #include "loader/hooks/filters.h"
+#include "loader/kernel/maps.h"
 #include "loader/state/events.h"
 #include "loader/state/vports.h"
 #include "log.h"
@@ -35,6 +36,21 @@ int device_orient(const struct vports *vports, struct vport *vport, uint32_t ifi
 	return switches_set(vports->object, vport, flag, flag ^ DFW_VPORT_REVERSED);
 }
 
+/* If the VM has used its new device unfiltered, its TCP flows have missed segments. This lets them
+ * catch up. An error is logged. */
+static void resync_flows(const struct vports *vports, struct vport *vport)
+{
+	struct dfw_vport_config next = vport->config;
+	struct dfw_vport_state state;
+
+	if (!vport->late || next.flags & DFW_VPORT_HELD)
+		return;
+	if (map_get(vport->state, ONLY_KEY, &state) == 0 && !state.queues[DFW_KIND_LIVE].count)
+		return;
+	next.led_since_cs = MAX((uint32_t)(monotonic_ns() / DFW_NS_PER_CS), 1U);
+	switches_write(vports->object, vport, &next);
+}
+
 /* A renamed device may still be attached to another vport. Its hooks are then transferred. */
 int device_attach(struct enforcer *enforcer, struct vport *vport, uint32_t ifindex)
 {
@@ -55,6 +71,7 @@ int device_attach(struct enforcer *enforcer, struct vport *vport, uint32_t ifind
 	if (r < 0)
 		return r;
 	vport->attach_failed = false;
+	resync_flows(enforcer->vports, vport);
 	vports_reindex(enforcer->vports, vport);
 	if (holder)
 		device_tell(enforcer, holder, "has another name now");

@@ -20,6 +20,7 @@
 #include "vports.h"
 
 #define ETHERTYPE_IP6	     0x86dd
+#define ETHERTYPE_RARP	     0x8035
 #define MLD2_LISTENER_REPORT 143
 #define DHCP6_SERVER_PORT    547
 
@@ -54,10 +55,15 @@ static enum start_up_kind icmp6_start_up(uint8_t type, uint8_t hop_limit)
 	return START_UP_OTHER;
 }
 
+static const uint8_t *network_header(const struct dfw_packet_event *packet)
+{
+	return packet->frame + (packet->frame[12] == 0x81 ? 18 : 14);
+}
+
 /* Reads a packet to a multicast group of the link. Any other is START_UP_OTHER. */
 static struct start_up read_start_up(const struct dfw_packet_event *packet)
 {
-	const uint8_t *ip = packet->frame + (packet->frame[12] == 0x81 ? 18 : 14), *l4 = ip + 40;
+	const uint8_t *ip = network_header(packet), *l4 = ip + 40;
 	const uint8_t *end = packet->frame + packet->captured;
 	struct start_up read = {};
 	uint8_t protocol = ip[6];
@@ -142,6 +148,21 @@ static bool is_ipv6_start_up(const struct dfw_packet_event *packet, const struct
 	       (read.kind == START_UP_CALL || read.kind == START_UP_SOLICITATION);
 }
 
+/* Is this the broadcast by which QEMU or dfwd announces a VM that has migrated? It is a RARP
+ * request about its own sender (RFC 903), and reaches the neighbours and the VM's old vport. */
+static bool is_announcement(const struct dfw_packet_event *packet)
+{
+	static const uint8_t request[] = {0, 1, 8, 0, 6, 4, 0, 3};
+	const uint8_t *rarp = network_header(packet);
+	const uint8_t *source = packet->frame + 6, *sender = rarp + 8, *target = rarp + 18;
+
+	if (packet->event.direction != DFW_IN || packet->event.ethertype != ETHERTYPE_RARP ||
+	    target + 6 > packet->frame + packet->captured)
+		return false;
+	return packet->frame[0] == 0xff && memcmp(rarp, request, sizeof(request)) == 0 &&
+	       memcmp(sender, source, 6) == 0 && memcmp(target, source, 6) == 0;
+}
+
 static struct drop_log *drops;
 
 /* A failure is not fatal: enforcement does not depend on this log. */
@@ -164,6 +185,8 @@ static bool is_harmless(const struct drop_recorder *watchdog, const struct dfw_p
 	struct dfw_addr used;
 	uint64_t space;
 
+	if (is_announcement(packet))
+		return true;
 	if (!vport || !is_ipv6_start_up(packet, vport->spec, &used))
 		return false;
 	if (packet->event.direction == DFW_IN)

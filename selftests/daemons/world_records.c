@@ -118,12 +118,28 @@ static struct frame frame_of(const struct drop *drop)
 	return frame;
 }
 
+/* Sends vm1 a RARP from this station about the station `target`. Returns whether it drops. */
+static bool drops_rarp(int station, uint8_t operation, int target)
+{
+	struct frame frame = {.bytes = "\xff\xff\xff\xff\xff\xffsource\x80\x35\0\1\x08\0\6\4",
+			      .len = 60};
+	bool passes;
+
+	memcpy(frame.bytes + 6, dual_side(station).mac, 6);
+	frame.bytes[21] = operation;
+	memcpy(frame.bytes + 22, dual_side(station).mac, 6);
+	memcpy(frame.bytes + 32, dual_side(target).mac, 6);
+	passes = device_passes(host->taps[1], true, &frame);
+	poll(NULL, 0, 300);
+	return !passes;
+}
+
 static void test_drops(void)
 {
-	TEST("only IPv6's ordinary start-up is hidden among the drops")
-	{
-		int nr_hidden = 0;
+	int nr_hidden = 0;
 
+	TEST("of IPv6, only the ordinary start-up is hidden among the drops")
+	{
 		for (size_t i = 0; i < ARRAY_SIZE(drops) && check_state.ok; i++) {
 			struct frame frame = frame_of(&drops[i]);
 
@@ -132,6 +148,13 @@ static void test_drops(void)
 			poll(NULL, 0, 300);
 			CHECK(shows("drops", text("%d hidden as harmless", nr_hidden)));
 		}
+	}
+	TEST("so is the announcement of a migration, a neighbour's or the VM's, but no other RARP")
+	{
+		const char *two_more = text("%d hidden as harmless", nr_hidden + 2);
+
+		CHECK(drops_rarp(20, 3, 20) && drops_rarp(1, 3, 1) && shows("drops", two_more));
+		CHECK(drops_rarp(20, 4, 20) && drops_rarp(20, 3, 1) && shows("drops", two_more));
 	}
 }
 

@@ -101,6 +101,38 @@ static bool goes_on(void)
 	return says(&same, 0, "more") && says(&same, 1, "more");
 }
 
+/* Lets the client send `bytes` past the datapath. Returns whether the server's answer passes. */
+static bool answers_unseen(struct connection *connection, uint32_t bytes)
+{
+	connection->seq[0] += bytes;
+	return says(connection, 1, "answer");
+}
+
+static void test_resync(void)
+{
+	TEST("a restored flow resynchronises from its first packet on, however late that comes")
+	{
+		struct dfw_exchange copy = established;
+		struct connection same = web;
+
+		begin(WEB, DFW_VPORT_HELD);
+		copy.flow.leg_flags[DFW_ORIG] |= DFW_LEG_RESYNC;
+		copy.flow.leg_flags[DFW_REPLY] |= DFW_LEG_RESYNC;
+		copy.flow.last_seen_ns = host_now_ns - NS_PER_SECOND / 10;
+		copy.flow.created_cs = (uint32_t)(host_now_ns / DFW_NS_PER_CS);
+		CHECK(put(copy) == DONE);
+		set_flags(0);
+		host_now_ns += 3600 * NS_PER_SECOND;
+		CHECK(!passes(&same, 1, same.seq[1] + (1U << 30), TH_ACK, "forged"));
+		host_now_ns += 3600 * NS_PER_SECOND;
+		CHECK(answers_unseen(&same, 50));
+		host_now_ns += 29 * NS_PER_SECOND;
+		CHECK(answers_unseen(&same, 50));
+		host_now_ns += 2 * NS_PER_SECOND;
+		CHECK(!answers_unseen(&same, 50));
+	}
+}
+
 static void test_collect(void)
 {
 	TEST("collect copies a flow in each of its states, and finds no other")
@@ -412,6 +444,7 @@ int main(void)
 	host_begin();
 	host_put_vport(0, 0, 0, 100);
 	test_collect();
+	test_resync();
 	test_migration();
 	test_share_group();
 	test_tombstones();

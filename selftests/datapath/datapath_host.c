@@ -1056,6 +1056,30 @@ static void test_takeover(void)
 		}
 		config->led_since_cs = 0;
 	}
+	TEST("...and at the first packet of a flow that has been silent since, however late")
+	{
+		struct frame first = web_frame(true, 5104, 1, 101, TH_ACK, 50),
+			     second = web_frame(true, 5104, 51, 201, TH_ACK, 50);
+
+		web_connect(5104);
+		host_now_ns += NS_PER_SECOND;
+		config->led_since_cs = (uint32_t)(host_now_ns / DFW_NS_PER_CS);
+		host_now_ns += 3600 * NS_PER_SECOND;
+		CHECK_TEXT(out(&first), "passed");
+		CHECK_TEXT(out(&second), "tcp-ack");
+		config->led_since_cs = 0;
+	}
+	TEST("a held vport takes frames from its VM's MAC for the VM's own, from another host")
+	{
+		struct frame f = udp_frame(&peer, &vm, false, 4302, 6000, 8);
+
+		memcpy(f.bytes + 6, vm.mac, 6);
+		memset(f.bytes, 0xff, 6);
+		CHECK_TEXT(in(&f), "own-mac");
+		config->flags |= DFW_VPORT_HELD;
+		CHECK_TEXT(in(&f), "moving");
+		config->flags &= ~DFW_VPORT_HELD;
+	}
 }
 
 /* ---- What the vports share ------------------------------------------------------------------- */

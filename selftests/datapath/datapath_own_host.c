@@ -31,7 +31,8 @@ static void begin(uint32_t flags)
 {
 	enforce_for(&vport, "profile default { guard-mac off; guard-address off }\n"
 			    "default in drop\ndefault out drop\n"
-			    "ssh: allow service tcp 22\nno: reject in service tcp 23\n");
+			    "ssh: allow service tcp 22\nno: reject in service tcp 23\n"
+			    "ntp: allow out service udp 123\nvxlan: allow service udp 4789\n");
 	vport_config(0, current.generation & 1)->flags |= DFW_VPORT_HOST | flags;
 	host_forget(0);
 	host_now_ns += 7200 * NS_PER_SECOND;
@@ -296,6 +297,90 @@ static void test_deferred_drops(void)
 	}
 }
 
+#define MAX_FLOWS     40
+#define MAX_HALF_OPEN 8
+
+static int32_t count_of(enum dfw_kind kind)
+{
+	return host_state(0)->queues[kind].count;
+}
+
+/* Opens a connection to port 22. `own_skb` is that of the packets from the host's address. Returns
+ * whether the last packet goes on. */
+static bool connects(enum dfw_direction direction, context_t own_skb)
+{
+	const struct side *client = direction == DFW_OUT ? &own : &peer;
+	const struct side *server = direction == DFW_OUT ? &peer : &own;
+	const context_t client_skb = direction == DFW_OUT ? own_skb : forwarding;
+	const context_t server_skb = direction == DFW_OUT ? forwarding : own_skb;
+	struct tcp_fields last = {.destination = 22, .seq = 1, .ack = 1, .flags = TH_ACK};
+
+	fate(direction, syn(client, server, 22), client_skb);
+	if (!strstr(fate(!direction, answer(server, client, 22, TH_SYN), server_skb), "goes on"))
+		return false;
+	last.source = client_port;
+	return strstr(fate(direction, tcp(client, server, last), client_skb), "goes on");
+}
+
+static const char *datagram(enum dfw_direction direction, uint16_t source, uint16_t destination,
+			    context_t skb)
+{
+	struct frame frame = direction == DFW_OUT ? frame_ip(&own, &peer, v6, 17)
+						  : frame_ip(&peer, &own, v6, 17);
+
+	frame_udp(&frame, source, destination, 8);
+	frame_done(&frame);
+	return fate(direction, frame, skb);
+}
+
+static void begin_small(void)
+{
+	begin(0);
+	vport_config(0, current.generation & 1)->profile.max_flows = MAX_FLOWS;
+}
+
+static void test_guests_share(void)
+{
+	host_put_vport(0, MAX_FLOWS, MAX_HALF_OPEN, 100);
+	TEST(in_family("guests behind SNAT or DNAT leave the host half of its flows"))
+	{
+		for (enum dfw_direction direction = DFW_IN; direction <= DFW_OUT; direction++) {
+			begin_small();
+			for (int i = 0; i < 3 * MAX_FLOWS; i++)
+				CHECK(connects(direction, from_other_device));
+			CHECK(count_of(DFW_KIND_LIVE) == MAX_FLOWS / 2);
+			for (int i = 0; i < MAX_FLOWS / 2; i++)
+				CHECK(connects(i % 2, plain));
+			CHECK(!connects(DFW_OUT, plain) && !host_table_fault(0));
+		}
+	}
+	TEST(in_family("neither their floods nor their tunnels evict the host's half-open flows"))
+	{
+		begin_small();
+		CHECK_TEXT(datagram(DFW_OUT, 999, 123, plain), "goes on");
+		for (uint16_t port = 1000; port < 1000 + 10 * MAX_HALF_OPEN; port++) {
+			CHECK_TEXT(datagram(DFW_OUT, port, 123, from_other_device), EXEMPT);
+			CHECK_TEXT(datagram(DFW_OUT, port, 4789, plain), "goes on");
+			CHECK_TEXT(datagram(DFW_IN, port, 4789, plain), "goes on");
+		}
+		CHECK(count_of(DFW_KIND_UDP_OUT) == 1 && count_of(DFW_KIND_UDP_IN) == 0);
+		CHECK_TEXT(datagram(DFW_IN, 123, 999, plain), "goes on");
+		CHECK_TEXT(datagram(DFW_IN, 123, 998, plain), "drops");
+		CHECK(!host_table_fault(0));
+	}
+	TEST(in_family("tunnels take nothing from the host's rate of new flows"))
+	{
+		begin_small();
+		vport_config(0, current.generation & 1)->profile.new_per_second = 1;
+		for (uint16_t port = 1000; port < 1010; port++)
+			CHECK_TEXT(datagram(DFW_OUT, port, 4789, plain), "goes on");
+		CHECK_TEXT(datagram(DFW_OUT, 1000, 123, plain), "goes on");
+		CHECK_TEXT(datagram(DFW_OUT, 1001, 123, plain), "goes on");
+		CHECK_TEXT(datagram(DFW_OUT, 1002, 123, plain), "drops");
+	}
+	host_put_vport(0, 0, 0, 100);
+}
+
 int main(void)
 {
 	host_begin();
@@ -304,6 +389,7 @@ int main(void)
 		v6 = family;
 		test_owners();
 		test_deferred_drops();
+		test_guests_share();
 	}
 	TEST("a packet from a link-local address is never forwarded, so it drops at once")
 	{

@@ -124,6 +124,14 @@ unseen() {
         guarded || because "$FAIL_REASON $(tail -n 3 "$LOG")"
 }
 it "nor is one that reused the index while netlink messages were lost" unseen
+talks_meanwhile() {
+    talk one "$WIRE" "${VM_IP[1]}" 7000 || return 1
+    kill -STOP "$DFWD_PID"
+    link del tap1 && plug_as 900 && talks one
+    kill -CONT "$DFWD_PID"
+    until_true 30 closed "$WIRE" "${VM_IP[1]}" 7001 && talks one
+}
+it "a connection that talks while its new device is unfiltered goes on afterwards" talks_meanwhile
 
 # ---- kinds ---------------------------------------------------------------------------------------
 

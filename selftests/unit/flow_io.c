@@ -90,6 +90,12 @@ static void test_there_and_back(void)
 		}
 		CHECK(back.created_cs == OTHER_NS / DFW_NS_PER_CS);
 	}
+	TEST("such a flow was last seen before its creation, however busy it has been")
+	{
+		record.idle_ms = 0;
+		CHECK(flow_from_record(&record, OTHER_NS, &back) == 0);
+		CHECK(back.last_seen_ns / DFW_NS_PER_CS + 2 < back.created_cs);
+	}
 	TEST("the windows of a quiet connection do not grow with each such move")
 	{
 		for (int move = 0; move < 200; move++) {

@@ -438,6 +438,35 @@ static void test_stale_addresses(void)
 	}
 }
 
+/* Puts a host's vport that has 10.1.0.1 in the member `key`. */
+static void put_gateway(unsigned int id, const char *key)
+{
+	json_t *vport = vport_json(id, id, "web");
+
+	give(vport, key, json_string("10.1.0.1"));
+	json_object_set_new(vport, "type", json_string("host"));
+	json_object_set_new(json_object_get(vport, "tags"), POLICY_HOST,
+			    json_string(POLICY_HOST_MEMBER));
+	put(vport);
+}
+
+static void test_anycast_gateway(void)
+{
+	TEST("an address on the devices of several hosts is no conflict, unless a VM has it too")
+	{
+		put_gateway(0, "learned");
+		put_gateway(1, "learned");
+		CHECK(loss_of(0) == LOSS_NONE && loss_of(1) == LOSS_NONE);
+		put_gateway(2, "shared_ips");
+		CHECK(loss_of(0) == LOSS_NONE && loss_of(2) == LOSS_NONE);
+		put_gateway(2, "ips");
+		CHECK(loss_of(0) == LOSS_ADDRESS);
+		put_learner(2, NULL);
+		CHECK(loss_of(0) == LOSS_AMBIGUOUS && loss_of(2) == LOSS_AMBIGUOUS);
+		remote_vports_free(&remote);
+	}
+}
+
 /* ---- The database ---------------------------------------------------------------------------- */
 
 static json_t *remote_vports_json(const struct remote_vports *vports)
@@ -529,6 +558,7 @@ int main(void)
 	test_database();
 	test_over_quota();
 	test_stale_addresses();
+	test_anycast_gateway();
 	db_close(&db);
 	directory_remove(folder);
 	return check_done();

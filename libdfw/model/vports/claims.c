@@ -348,23 +348,60 @@ static bool is_of_host(const struct policy_vport *vport)
 	return tags_get(vport->tags, vport->nr_tags, POLICY_HOST);
 }
 
+static bool is_learned(const struct address_claim *claim)
+{
+	const struct candidate *candidate = claim->candidate;
+	const size_t nr_configured = candidate->vport->nr_addresses - candidate->nr_learned;
+
+	return !claim->shared && claim->index >= nr_configured;
+}
+
+/* Whether these claims to one address are those of an anycast gateway, which several hosts have on
+ * their devices. */
+static bool is_anycast_gateway(const struct address_claim *first, const struct address_claim *end)
+{
+	for (const struct address_claim *at = first; at < end; at++)
+		if (!is_of_host(at->candidate->vport) || !(is_learned(at) || at->shared))
+			return false;
+	return true;
+}
+
 /* Whether the VM that has lost this claim must be blocked, because its packets would have the
  * winner's rights. A learned address is forgotten instead. */
 static bool loss_blocks_vm(const struct address_claim *claim)
 {
-	const struct candidate *candidate = claim->candidate;
-	const size_t nr_configured = candidate->vport->nr_addresses - candidate->nr_learned;
-	const bool learned = !claim->shared && claim->index >= nr_configured;
-
-	if (learned || is_of_host(candidate->vport))
+	if (is_learned(claim) || is_of_host(claim->candidate->vport))
 		return false;
 	return claim->rank == RANK_DUPLICATE || claim->rank == RANK_OVER_QUOTA;
 }
 
+/* Notes the conflict of a claim with the best one. `equal` is a conflicting claim that is as good
+ * as the best, or NULL. */
+static void note_address_loss(const struct address_claim *claim, const struct address_claim *best,
+			      const struct address_claim *equal)
+{
+	struct candidate *candidate = claim->candidate;
+	const bool agrees = claims_agree(best, claim);
+	const struct candidate *other = agrees && equal ? equal->candidate : best->candidate;
+
+	if (!agrees)
+		note_conflicts(best->candidate, best->rank, candidate, claim->rank);
+	if (equal) {
+		note_loss(candidate, LOSS_AMBIGUOUS, other, claimed_address(claim));
+	} else if (!agrees && loss_blocks_vm(claim)) {
+		candidate->blocked = true;
+		note_loss(candidate, LOSS_DUPLICATE, other, claimed_address(claim));
+	} else if (!agrees) {
+		note_loss(candidate, LOSS_ADDRESS, other, claimed_address(claim));
+	}
+}
+
 /* Resolves the claims to one address, which are sorted with the best first. If a conflicting claim
- * is as good as the best, the address counts for no vport. */
+ * is as good as the best, the address counts for no vport. That holds for an anycast gateway, too,
+ * but is no conflict. */
 static void resolve_address(const struct address_claim *best, const struct address_claim *end)
 {
+	const bool is_conflict = !is_anycast_gateway(best, end);
 	const struct address_claim *equal = NULL;
 
 	for (const struct address_claim *at = best + 1; at < end && !equal; at++)
@@ -373,19 +410,9 @@ static void resolve_address(const struct address_claim *best, const struct addre
 	for (const struct address_claim *at = equal ? best : best + 1; at < end; at++) {
 		struct candidate *candidate = at->candidate;
 		const bool agrees = claims_agree(best, at);
-		const struct candidate *other =
-			agrees && equal ? equal->candidate : best->candidate;
 
-		if (!agrees)
-			note_conflicts(best->candidate, best->rank, candidate, at->rank);
-		if (equal) {
-			note_loss(candidate, LOSS_AMBIGUOUS, other, claimed_address(at));
-		} else if (!agrees && loss_blocks_vm(at)) {
-			candidate->blocked = true;
-			note_loss(candidate, LOSS_DUPLICATE, other, claimed_address(at));
-		} else if (!agrees) {
-			note_loss(candidate, LOSS_ADDRESS, other, claimed_address(at));
-		}
+		if (is_conflict)
+			note_address_loss(at, best, equal);
 		/* A shared address stays in the groups of all VMs that may use it. */
 		if (at->shared && (equal || !agrees || candidate->liveness < LIVENESS_NO_DEVICE))
 			candidate->lost_prefixes |= 1U << at->index;

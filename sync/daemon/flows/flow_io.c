@@ -121,8 +121,11 @@ static uint32_t offered_end(const struct dfw_leg *sender, const struct dfw_leg *
 	return (int32_t)(sender->max_end - max) > 0 ? max : sender->max_end;
 }
 
+#define RESYNC_IDLE_NS (100 * NS_PER_MS) /* well above the error of the datapath's clock */
+
 /* Widens the tracked TCP windows by DFW_RESYNC_WINDOW, since the endpoints may have sent more after
- * the flow was copied. */
+ * the flow was copied. The flow was last seen before its new creation time, which tells the
+ * datapath that it has not begun to resynchronise. */
 static void mark_resync(struct dfw_flow *flow, uint64_t now_ns)
 {
 	for (int leg = 0; leg < DFW_LEGS; leg++) {
@@ -133,6 +136,8 @@ static void mark_resync(struct dfw_flow *flow, uint64_t now_ns)
 			offered_end(&flow->legs[leg], &flow->legs[!leg]) + DFW_RESYNC_WINDOW;
 	}
 	flow->created_cs = (uint32_t)(now_ns / DFW_NS_PER_CS);
+	if (now_ns - flow->last_seen_ns < RESYNC_IDLE_NS)
+		flow->last_seen_ns = now_ns - RESYNC_IDLE_NS;
 }
 
 int flow_from_record(const struct flow_record *record, uint64_t now_ns, struct dfw_flow *flow)
