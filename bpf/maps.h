@@ -283,7 +283,7 @@ struct {
 	__type(value, struct dfw_exchange);
 } exchange SEC(".maps");
 
-/* Mappable, or release 0.4 could not take these pins over. */
+/* Mappable, as in the pins of release 0.5. */
 struct {
 	__uint(type, BPF_MAP_TYPE_ARRAY);
 	__uint(max_entries, DFW_MAX_UPLINKS);

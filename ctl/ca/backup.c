@@ -179,7 +179,7 @@ static const char *state_fault(const char *state, bool ca_only)
 		return "it contains no dfw state";
 	if (format == STATE_FORMAT_UNMARKED)
 		return "it is from a release before 0.4.0, and only that release can restore it";
-	if (format != STATE_FORMAT && format != STATE_FORMAT_PREVIOUS)
+	if (format != STATE_FORMAT)
 		return "it has another state format, and needs the release that made it";
 	if (ca_only && !directory_has(state, "ca/ca.key"))
 		return "it has no CA";

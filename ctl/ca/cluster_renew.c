@@ -107,7 +107,7 @@ static enum exit_status look_after_host(struct renewal *renewal, struct ca_host 
 		return EXIT_DONE;
 	if (!public_key_equal(&newest.key, &used.key))
 		newest = used;
-	if (newest.legacy || newest.expires < renewal->now + CERTIFICATE_LIFETIME - RENEW_AFTER)
+	if (newest.expires < renewal->now + CERTIFICATE_LIFETIME - RENEW_AFTER)
 		return renew_host(renewal, host, &newest);
 	return EXIT_DONE;
 }

@@ -77,8 +77,6 @@ RECORD_DECLARE(member_report, MEMBER_REPORT_FIELDS);
 	F(boolean, is_operator, VIEWER, "true: the host may change the policy", .key = "operator") \
 	F(string, issuer, VIEWER, "the public key of the CA, in hex")                              \
 	F(optional_i64, expires, VIEWER, "its end, in seconds since 1970; null: never")            \
-	F(boolean, legacy, VIEWER, "true: it is of release 0.4, and not yet X.509",                \
-	  .omit_empty = true)                                                                      \
 	F(boolean, expired, VIEWER, "true: the CA has declared it expired, and the host is refused")
 RECORD_DECLARE(member_certificate, MEMBER_CERTIFICATE_FIELDS);
 

@@ -80,7 +80,7 @@ int state_format_check(const char *directory)
 
 	if (format < 0)
 		return fail_errno(format, "%s", directory);
-	if (format == STATE_FORMAT || format == STATE_FORMAT_PREVIOUS)
+	if (format == STATE_FORMAT)
 		return 0;
 	if (format == STATE_FORMAT_UNMARKED)
 		return refuse_unmarked(directory);

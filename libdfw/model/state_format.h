@@ -6,9 +6,6 @@
  * The releases before 0.4.0 recorded none, and count as STATE_FORMAT_UNMARKED. */
 #define STATE_FORMAT	      3
 #define STATE_FORMAT_UNMARKED 1
-/* That of 0.4, which is taken over as it is. 0.4 must not read the present one: it would ignore the
- * tenants' and followers' parts of the policy, with their denials. */
-#define STATE_FORMAT_PREVIOUS 2
 
 /* Returns the format of a state directory, or a negative errno. A directory that is missing, or
  * that no daemon has used, has STATE_FORMAT. */

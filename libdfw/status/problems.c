@@ -283,9 +283,6 @@ static void judge_identity(struct findings at, const struct member_status *host)
 	else if (expires && expires < now + EXPIRES_SOON_S)
 		add_problem(at, PROBLEM_CERTIFICATE_EXPIRES, "its certificate expires at %s",
 			    time_text(expires, text));
-	else if (certificate->legacy && host->state == MEMBER_IS_ALIVE)
-		add_problem(at, PROBLEM_CERTIFICATE_EXPIRES,
-			    "its certificate is of release 0.4, and is due for renewal as X.509");
 }
 
 /* Judges a host that is not known to be down. */

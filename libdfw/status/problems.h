@@ -33,7 +33,7 @@ void judge_uplink(struct findings at, const struct uplink_status *uplink);
 struct running_api {
 	int64_t expires; /* the end of its certificate, in seconds since 1970 */
 	long pid;
-	const char *endpoint; /* where it listens; NULL for a server of release 0.4.0 */
+	const char *endpoint; /* where it listens */
 };
 
 /* Describes the instance's dfw-api. All members are zero if none runs. */

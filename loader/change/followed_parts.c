@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Saves the followers' parts, takes them over from dfw 0.4, and closes one that does not build. */
+/* Saves the followers' parts, and closes one that does not build. */
 #include "followed_parts.h"
 #include "libdfw/store/followed.h"
 #include "loader/realise/realise.h"
@@ -14,32 +14,6 @@ int followed_parts_save(struct realised *realised, unsigned int mode,
 	if (r == 0)
 		realised->followed_changes++;
 	return r;
-}
-
-static bool has_vport_of(const struct vports *vports, const char *follower)
-{
-	for (size_t i = 0; i < vports->nr; i++)
-		if (streq(spec_follower(vports->list[i]->spec), follower))
-			return true;
-	return false;
-}
-
-int followed_parts_adopt(struct realised *realised, const struct policy_bundle *active)
-{
-	_cleanup_arena_ struct arena arena = {};
-	struct followed_part_list saved, all, kept = {};
-	const int r = saved_followed_read(realised->instance->db, &arena, &saved);
-
-	if (r < 0)
-		return r;
-	all = followed_parts_and_those_of(&arena, &saved, active);
-	list_for_each (part, &all)
-		if (followed_part_find(&saved, part->name) ||
-		    has_vport_of(realised->vports, part->name))
-			*list_push(&arena, &kept) = *part;
-	if (kept.nr == saved.nr)
-		return 0;
-	return followed_parts_save(realised, DB_URGENT, &kept);
 }
 
 /* Saves the parts if the policy builds with them, and returns whether it has. */

@@ -10,9 +10,6 @@
 /* Replaces the saved parts, with this mode of db_begin(). Returns 0 or fail(). */
 int followed_parts_save(struct realised *realised, unsigned int mode,
 			const struct followed_part_list *parts);
-/* Saves the parts that a generation of dfw 0.4 has for this host's followers, since the next
- * generation will lack them. Returns 0 or fail(). */
-int followed_parts_adopt(struct realised *realised, const struct policy_bundle *active);
 /* For a policy that must become active, but does not build: closes the saved parts that are in its
  * way. Returns whether it has, so that another attempt will succeed. */
 bool followed_parts_give_way(struct realised *realised, const struct dated_policy *texts);

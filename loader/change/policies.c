@@ -811,8 +811,6 @@ static int read_active_policy(struct policies *policies)
 	if (r == 0)
 		resume_confirm(policies, &arena, &saved);
 	if (r == 0)
-		r = followed_parts_adopt(policies->realised, &generation_in_force(&saved)->bundle);
-	if (r == 0)
 		r = parse_decided(policies, &saved, false, &policies->realised->policy, &errors);
 	if (r == 0)
 		durations_select(&policies->durations, policies->instance,

@@ -345,32 +345,15 @@ static void test_faults(void)
 	}
 }
 
-/* Moves the part into the active generation, where dfw 0.4 has it. */
-static bool saves_as_before(void)
+static void test_without_follower(void)
 {
-	static const char *const files[][2] = {{"", "text"}, {".last", "last_text"}};
-
-	for (size_t i = 0; i < ARRAY_SIZE(files); i++)
-		if (!host_sql(STATE_DB,
-			      "UPDATE policy_texts SET files = json_set(files, '$[0].text',"
-			      " (files ->> '$[0].text') || 'include \"/dfw-follow/proxmox%s\""
-			      " # placed by dfw\n', '$[#]', json_object('name',"
-			      " '/dfw-follow/proxmox%s', 'text', (SELECT value ->> '$[0].%s'"
-			      " FROM settings WHERE key = 'followed_parts')))",
-			      files[i][0], files[i][0], files[i][1]))
-			return false;
-	return host_sql(STATE_DB, "DELETE FROM settings WHERE key = 'followed_parts'");
-}
-
-static void test_upgrade(void)
-{
-	TEST("a host takes the part out of a generation of dfw 0.4, even without its follower")
+	TEST("a host keeps the part across a restart, even without its follower")
 	{
 		CHECK(gets_port(2, 7001));
 		stop_follower(1);
 		stop_follower(2);
 		dfwd_end(SIGTERM);
-		CHECK(saves_as_before() && dfwd_start() && has_port(2, 7001));
+		CHECK(dfwd_start() && has_port(2, 7001));
 		poll(NULL, 0, 3000);
 		CHECK(operator_does("apply --wait", "default in allow\n") && has_port(2, 7001));
 	}
@@ -415,6 +398,6 @@ int main(void)
 	test_views();
 	test_unprepared_moves();
 	test_faults();
-	test_upgrade();
+	test_without_follower();
 	return cluster_end();
 }

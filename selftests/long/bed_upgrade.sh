@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# On the test bed, a cluster is upgraded from the packages of 0.4, one host at a time. The calls to
+# On the test bed, a cluster is upgraded from the packages of 0.5, one host at a time. The calls to
 # web1 depend on the operator's rule, those to db1 on a tenant's, and those to app1 on a follower's.
 # DFW_RELEASE_BUILD names a build folder of that release after `make deb`; otherwise it is built
 # from git.
@@ -19,19 +19,18 @@ builds_release() {
         saying env CFLAGS=-O0 WERROR= FORTIFY= make -C "$OLD/.." deb
 }
 if [[ -z $OLD ]]; then
-    RELEASE=$(release '0\.4\.[0-9]*')
+    RELEASE=$(release '0\.5\.[0-9]*')
     [[ $RELEASE ]] || skip_all "needs the repository's history, or DFW_RELEASE_BUILD"
-    must "the packages of 0.4 build" builds_release
+    must "the packages of 0.5 build" builds_release
 fi
 
 OLD_DEBS=("$OLD"/deb/dfw{,-sync,-api,-export}_*.deb)
 bed_hosts "$(for file in "${OLD_DEBS[@]}"; do dpkg-deb -f "$file" Depends; done)"
-# The packages of 0.4.0 warn of their units.
 dpkg_old() { saying on "$1" sh -c "dpkg -i old/*.deb"; }
 installs_old() {
     mkdir "$SHARED/old" && cp "${OLD_DEBS[@]}" "$SHARED/old/" && each_host dpkg_old
 }
-must "the packages of 0.4 install" installs_old
+must "the packages of 0.5 install" installs_old
 must "they make a cluster" bed_cluster
 must "two guests start" bed_guests
 
@@ -66,27 +65,23 @@ all_write() {
         on a install -m 644 /var/lib/dfw/default/api/ca.pem . &&
         TOKEN=$(ctl_on a token add ann --role operator) &&
         EDITOR_TOKEN=$(ctl_on a token add bob --role editor --tier acme) &&
-        runs a rule add --tier acme allow in service tcp 5432 && follows_rules
+        tenant_allows 5432 && follows_rules
 }
 exporter_is_enabled() { saying on a systemctl enable --now dfw-export@metrics; }
-# The API of 0.4.0 does not answer on Debian 13, so the operator writes the tenant's first rule.
 must "the operator, a tenant and a follower have rules" all_write
-each_host new_warnings >/dev/null # those of 0.4
+each_host new_warnings >/dev/null # those of 0.5
 must "the guests are filtered" monitored true
 
 # A single scenario, so that the same connections last through all three upgrades.
 upgrades() {
     local host
-    declares "^warning: .: dfw-.* of instance 'default' (does not run|ended before|runs but)" \
-        '^warning: .: dfwsyncd: a host that speaks protocol . is refused'
-    # The old follower may meet the new dfwd before it is restarted, too.
-    declares '^warning: b: dfw.*: there is no command "follower-'
-    for host in b a; do
-        host_install $host && holds c "any(.hosts[]; .host == \"$host\" and .state == \"dead\")" \
-            cluster status || return 1
+    declares "^warning: .: dfw-.* of instance 'default' (does not run|ended before|runs but)"
+    for host in b a c; do
+        host_install $host &&
+            each_host holds '[.hosts[].state] == ["alive", "alive", "alive"]' cluster status ||
+            return 1
     done
-    host_install c && each_host holds '[.hosts[].state] == ["alive", "alive", "alive"]' \
-        cluster status && runs a cluster renew && each_host holds '.problems == []' status
+    each_host holds '.problems == []' status
 }
 scenario "the follower's host is upgraded, then the writer, then the third" upgrades
 

@@ -157,11 +157,12 @@ old_file() {
         are_shut 1 2 3 && [[ ! -e $STATE/state.db ]]
 }
 it "an old state file is refused by its name, and is not taken for an empty state" old_file
-later_state() {
-    reboot && mv "$STATE"/format-* "$STATE/format-99" &&
-        start_fails "state format 99" "all others are blocked" && are_shut 1 3
+other_format() {
+    reboot && mv "$STATE"/format-* "$STATE/format-$1" &&
+        start_fails "state format $1" "all others are blocked" && are_shut 1 3
 }
-it "the state of a later format is refused, too" later_state
+it "the state of release 0.4 is refused, too" other_format 2
+it "so is that of a later format" other_format 99
 old_pins() {
     local layout
     reboot && dfwd_start -c "$CONFIG" && dfwd_end TERM || return 1

@@ -85,7 +85,7 @@ static void test_certificates(void)
 			CHECK(read.roles == ROLE_OPERATOR && !read.legacy);
 		}
 	}
-	TEST("a certificate of release 0.4 is read, and cannot be changed either")
+	TEST("a log entry's certificate of release 0.4 is read, and cannot be changed either")
 	{
 		struct certificate old = identity->certificate;
 

@@ -720,15 +720,6 @@ static void check_authentication(enum tls_role role)
 	shown = *A->identity;
 	alter_certificate(&shown.certificate);
 	CHECK(!tls_accepts(role, &shown) && COUNTER(2, bad_certificate) == 1);
-
-	/* Certificates of release 0.4: a forged one, a true one, and a stolen one. */
-	test_make_legacy(&shown.certificate, &other.ca);
-	CHECK(!tls_accepts(role, &shown) && COUNTER(2, tls_failed) == 1);
-	test_make_legacy(&shown.certificate, &world.cluster.ca);
-	CHECK(tls_accepts(role, &shown));
-	secret_key_make(&shown.secret);
-	shown.certificate.key = secret_key_public(&shown.secret);
-	CHECK(!tls_accepts(role, &shown) && COUNTER(2, bad_signature) == 1);
 	world_end();
 }
 
@@ -742,7 +733,7 @@ static void begin_and_deliver(int nr)
 		deliver_one();
 }
 
-static void give_longest_names(uint32_t id, bool legacy)
+static void give_longest_names(uint32_t id)
 {
 	struct world_host *host = &world.hosts[id];
 	struct certificate *certificate = &host->identity->certificate;
@@ -754,8 +745,6 @@ static void give_longest_names(uint32_t id, bool legacy)
 	certificate->serial = INT64_MAX;
 	certificate->roles = ROLE_OPERATOR;
 	CHECK(certificate_sign(certificate, &world.cluster.ca) == 0);
-	if (legacy)
-		test_make_legacy(certificate, &world.cluster.ca);
 	host_start(id);
 }
 
@@ -839,17 +828,15 @@ static void test_tls(void)
 			}
 		}
 	}
-	TEST("the longest names fit into the handshake's datagrams, with both kinds of certificate")
+	TEST("the longest names fit into the handshake's datagrams")
 	{
-		for (int legacy = 0; legacy < 2; legacy++) {
-			world_begin(93, 2);
-			give_longest_names(1, legacy);
-			give_longest_names(2, legacy);
-			channels_send_seed(A->channels, B->address, "12345678", 8);
-			run_world(1);
-			CHECK(B->datagrams == 1);
-			world_end();
-		}
+		world_begin(93, 2);
+		give_longest_names(1);
+		give_longest_names(2);
+		channels_send_seed(A->channels, B->address, "12345678", 8);
+		run_world(1);
+		CHECK(B->datagrams == 1);
+		world_end();
 	}
 }
 

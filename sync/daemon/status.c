@@ -56,7 +56,6 @@ static struct member_certificate *describe_certificate(const struct syncd *d, st
 		.serial = certificate->serial,
 		.is_operator = certificate->roles & ROLE_OPERATOR,
 		.issuer = arena_strdup(arena, issuer),
-		.legacy = certificate->legacy,
 		.expired = trust_bundle_expires(&d->cluster.identity->trust_bundle, certificate),
 	};
 	if (certificate->expires)

@@ -237,7 +237,8 @@ static int read_x509(struct certificate *certificate)
 	return 0;
 }
 
-/* Certificates of release 0.4 remain in the cluster log's entries and in backups. */
+/* No host has a certificate in this format of release 0.4 any more. But the log of a cluster that
+ * old has signed entries with them, which each host must be able to verify. */
 static int read_legacy(struct certificate *certificate)
 {
 	struct reader reader;

@@ -20,9 +20,6 @@ struct tls {
 	enum tls_role role;
 	bool complete;
 	struct tls_parameters own, peer;
-	/* A host with a certificate of release 0.4 sends it with its parameters, and gives TLS a
-	 * self-signed certificate of the same key. For other hosts, `nr` is 0. */
-	struct certificate own_legacy, peer_legacy;
 	struct reader in;
 	struct writer *out;
 };
@@ -51,7 +48,7 @@ static ssize_t push_records(gnutls_transport_ptr_t data, const void *bytes, size
 static int send_parameters(gnutls_session_t session, gnutls_buffer_t extension)
 {
 	const struct tls *tls = gnutls_transport_get_ptr(session);
-	uint8_t bytes[sizeof(tls->own) + sizeof(tls->own_legacy)];
+	uint8_t bytes[2 * sizeof(tls->own)];
 	struct writer writer;
 
 	writer_init(&writer, bytes, sizeof(bytes));
@@ -59,7 +56,7 @@ static int send_parameters(gnutls_session_t session, gnutls_buffer_t extension)
 	put_u32(&writer, tls->own.incarnation);
 	put_u64(&writer, tls->own.trust_bundle);
 	put_text(&writer, tls->own.address);
-	put_slice(&writer, certificate_slice(&tls->own_legacy));
+	put_slice(&writer, (struct slice){.bytes = bytes}); /* unused, but 0.5 expects it */
 	put_u64(&writer, tls->own.trust_hash);
 	return gnutls_buffer_append_data(extension, bytes, writer_used(&writer));
 }
@@ -68,18 +65,17 @@ static int receive_parameters(gnutls_session_t session, const unsigned char *byt
 {
 	struct tls *tls = gnutls_transport_get_ptr(session);
 	struct reader reader;
-	struct slice legacy;
+	struct slice unused;
 
 	reader_init(&reader, bytes, nr);
 	get_u32(&reader, &tls->peer.index);
 	get_u32(&reader, &tls->peer.incarnation);
 	get_u64(&reader, &tls->peer.trust_bundle);
 	get_text(&reader, tls->peer.address);
-	get_slice(&reader, &legacy);
+	get_slice(&reader, &unused);
 	if (reader_left(&reader))
 		get_u64(&reader, &tls->peer.trust_hash);
-	if (reader.bad ||
-	    (legacy.nr && certificate_open(&tls->peer_legacy, legacy.bytes, legacy.nr) < 0))
+	if (reader.bad)
 		return GNUTLS_E_RECEIVED_ILLEGAL_EXTENSION;
 	return 0;
 }
@@ -87,15 +83,8 @@ static int receive_parameters(gnutls_session_t session, const unsigned char *byt
 static bool set_credentials(struct tls *tls, const struct identity *identity)
 {
 	_cleanup_x509_key_ gnutls_x509_privkey_t key = secret_key_for_x509(&identity->secret);
-	_cleanup_x509_ gnutls_x509_crt_t x509 = NULL;
-	struct certificate own = identity->certificate;
+	_cleanup_x509_ gnutls_x509_crt_t x509 = certificate_for_x509(&identity->certificate);
 
-	if (own.legacy) {
-		tls->own_legacy = own;
-		if (certificate_sign(&own, &identity->secret) < 0)
-			return false;
-	}
-	x509 = certificate_for_x509(&own);
 	if (!key || !x509 || gnutls_certificate_allocate_credentials(&tls->credentials) < 0)
 		return false;
 	/* identity_load() has compared them. GnuTLS would make and verify a signature. */
@@ -172,7 +161,6 @@ int tls_finish(const struct tls *tls, struct session *session, struct certificat
 	const bool client = tls->role == TLS_CLIENT;
 	unsigned int nr = 0;
 	const gnutls_datum_t *chain = gnutls_certificate_get_peers(tls->session, &nr);
-	int r;
 
 	if (!tls->complete || nr != 1 ||
 	    !export_keys(tls, CLIENT_KEYS_LABEL, client ? session->seal : session->open) ||
@@ -181,11 +169,5 @@ int tls_finish(const struct tls *tls, struct session *session, struct certificat
 	session->ours = tls->own.index;
 	session->theirs = tls->peer.index;
 	session->begun_here = client;
-	r = certificate_open(peer, chain->data, chain->size);
-	if (r < 0 || !tls->peer_legacy.nr)
-		return r;
-	if (!public_key_equal(&tls->peer_legacy.key, &peer->key))
-		return -EBADE;
-	*peer = tls->peer_legacy;
-	return 0;
+	return certificate_open(peer, chain->data, chain->size);
 }

@@ -36,8 +36,8 @@ int tls_exchange(struct tls *tls, struct slice in, struct writer *out);
 /* The parameters in the peer's first flight. Only tls_finish() proves them authentic. */
 const struct tls_parameters *tls_peer(const struct tls *tls);
 /* Gets the session's keys and indices, and the peer's certificate. The caller must check that the
- * trust bundle admits it. Errors: -EPROTO if the handshake is incomplete, -EBADE as above, and
- * those of certificate_open(). */
+ * trust bundle admits it. Errors: -EPROTO if the handshake is incomplete, and those of
+ * certificate_open(). */
 int tls_finish(const struct tls *tls, struct session *session, struct certificate *peer);
 
 #endif
