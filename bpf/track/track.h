@@ -215,7 +215,7 @@ DFW_STEP bool track_finish(struct packet *p, const struct dfw_vport_config *conf
 	}
 	/* The peers must not believe in a connection that may be evicted. The tracker has seen the
 	 * packet, and will accept its retransmission. */
-	if (confirms && kind == DFW_KIND_LIVE && unlikely(vport_is_full(config))) {
+	if (kind == DFW_KIND_LIVE && unlikely(vport_is_full(config))) {
 		dfw_leg_count(&flow->legs[from & 1], -(__s64)p->headers.segments,
 			      -(__s64)p->headers.bytes);
 		flow_unlock(flow);
