@@ -34,17 +34,20 @@ uint32_t guard_group_next(const char *instance, uint32_t previous)
 	return first_of_range(instance) | (serial & SERIAL_BITS);
 }
 
-/* A filtered device is a member wherever it is, since it may join a bridge at any time. */
-static bool belongs_in_group(const struct scanned_device *device)
+/* A filtered device is a member wherever it is, since it may join a bridge at any time. The
+ * group opens both kinds of guard, whereas a device is trusted by only one. */
+static bool belongs_in_group(const struct guard_scan *scan, const struct scanned_device *device)
 {
 	if (device->filtered)
 		return true;
-	return device->open && device->under && device->kind != GUARD_OF_OVS;
+	return device->open && device->under && device->kind != GUARD_OF_OVS &&
+	       !scan->has_both_kinds;
 }
 
 bool guard_group_has(const struct guard_scan *scan, size_t i)
 {
-	return scan->table.links[i].group == scan->group && belongs_in_group(&scan->devices[i]);
+	return scan->table.links[i].group == scan->group &&
+	       belongs_in_group(scan, &scan->devices[i]);
 }
 
 static int move_device(struct link_event *link, uint32_t group)
@@ -64,7 +67,8 @@ int guard_group_assign(struct guard_scan *scan, bool loaded)
 	for (size_t i = 0; i < scan->table.nr; i++) {
 		const struct scanned_device *device = &scan->devices[i];
 		struct link_event *link = &scan->table.links[i];
-		const uint32_t wanted = belongs_in_group(device) ? scan->group : DEFAULT_GROUP;
+		const uint32_t wanted =
+			belongs_in_group(scan, device) ? scan->group : DEFAULT_GROUP;
 		const bool is_blocked = device->kind && !device->open;
 		int r;
 

@@ -348,6 +348,17 @@ static void note_filtered(const struct guard_scan *scan)
 	}
 }
 
+static bool has_both_kinds(json_t *guards)
+{
+	size_t nr_routed = 0;
+	const char *key;
+	json_t *trusted;
+
+	json_object_foreach (guards, key, trusted)
+		nr_routed += guard_subject(key, true) != NULL;
+	return nr_routed && nr_routed < json_object_size(guards);
+}
+
 void guard_scan_run(struct guard_scan *scan, struct ovs *const *switches, size_t nr)
 {
 	_cleanup_arena_ struct arena arena = {};
@@ -358,6 +369,7 @@ void guard_scan_run(struct guard_scan *scan, struct ovs *const *switches, size_t
 	json_decref(scan->faults);
 	scan->devices = must_have(calloc(scan->table.nr + 1, sizeof(*scan->devices)));
 	scan->faults = must_have(json_object());
+	scan->has_both_kinds = has_both_kinds(scan->guards);
 	note_filtered(scan);
 	for (size_t i = 0; i < scan->table.nr; i++) {
 		check_subject(scan, &links[i]);

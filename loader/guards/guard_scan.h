@@ -37,13 +37,14 @@ struct guard_scan {
 	struct link_table table;
 
 	struct scanned_device *devices; /* the result for each device of `table` */
+	bool has_both_kinds;		/* there are guards of bridges, and of routed devices */
 	json_t *faults; /* for each guard that is ineffective or harms the host, the reason */
 };
 
 #define _cleanup_guard_scan_ _cleanup_(guard_scan_free)
 void guard_scan_free(struct guard_scan *scan);
 
-/* Fills `devices` and `faults`. `switches` names the ports of Open vSwitch. */
+/* Fills in the results. `switches` names the ports of Open vSwitch. */
 void guard_scan_run(struct guard_scan *scan, struct ovs *const *switches, size_t nr);
 
 /* The result for a device; NULL: the scan has not seen it. */

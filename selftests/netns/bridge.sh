@@ -173,11 +173,12 @@ configured() {
     printf '[bridges "br0"]\ntrust = up*\n[routed "cali*"]\ntrust = cali9\n' >"$TMP/bridge.conf"
     dfwd_end TERM && dfwd_start -c "$TMP/bridge.conf" && silent_vm 4 && speaks 1 &&
         in_host nft list table inet "dfw-$ID" | grep -q 'iifname "cali\*"' &&
+        is_member tap1 && until_true 20 in_group up0 default && speaks 1 &&
         refuses 1,2 "guarded by .*bridge.conf" ctl bridge open br0 || return 1
     : >"$TMP/bridge.conf"
     kill -HUP "$DFWD_PID" && until_true 20 pings "$WIRE" "${VM_IP[4]}"
 }
-it "the configuration can guard a bridge, too" configured
+it "the configuration can guard a bridge, whose trust does not open a routed guard" configured
 detached() {
     ctl bridge guard br0 --trust up0 >/dev/null && silent_vm 4 &&
         ctl shutdown --detach >/dev/null && until_true 30 pings "$WIRE" "${VM_IP[4]}" &&
