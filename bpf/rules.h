@@ -190,7 +190,7 @@ static __always_inline void ask_rules_again(context_t *ctx, struct packet *p,
 	const __u16 rule_slot = p->decision.rule_slot;
 	const __u8 action = p->decision.action, log = p->decision.log;
 
-	if (reopening_is_known(p, config))
+	if (reopening_is_known(p, config, live))
 		return;
 	ask_rules(ctx, p, config, live);
 	p->decision.would_drop = DFW_REASON_PASSED;

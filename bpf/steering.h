@@ -44,7 +44,7 @@ static __always_inline const struct dfw_flow *inspected_flow(const struct packet
 	struct dfw_flow_key key;
 
 	if (packet_reopens(p))
-		flow = reopening_flow(p, &key);
+		flow = reopening_flow(p, NULL, &key);
 	key = p->key;
 	return flow ? flow : flow_find(p->slot, &key);
 }

@@ -88,6 +88,18 @@ static __always_inline bool flow_has_lines(const struct dfw_flow *flow)
 	       flow_helper(flow);
 }
 
+/* Decides an ICMP error by the flow that it quotes. This takes no lock, so it checks afterwards
+ * that the entry has not gone to another flow meanwhile. */
+static __always_inline enum flow_match match_error(struct packet *p, const struct dfw_flow *flow)
+{
+	const int verdict = icmp_error_fits(p, flow);
+
+	barrier();
+	if ((flow->lock & ~DFW_LOCK_HELD) != dfw_lock_fingerprint(p->hash))
+		return MATCH_AGAIN;
+	return decided(p, verdict);
+}
+
 /* Decides the packet by `flow`, the result of find_flow. */
 DFW_STEP enum flow_match match_flow(context_t *ctx, struct packet *p,
 				    const struct dfw_vport_config *config, struct dfw_flow *flow)
@@ -108,7 +120,7 @@ DFW_STEP enum flow_match match_flow(context_t *ctx, struct packet *p,
 	if (verdict == VERDICT_UNDECIDED)
 		return MATCH_AGAIN;
 	if (verdict == VERDICT_PASS && unlikely(p->flags & PACKET_ERROR))
-		return decided(p, icmp_error_fits(p, flow));
+		return match_error(p, flow);
 	if (verdict == VERDICT_PASS && unlikely(p->key.protocol == PROTOCOL_SCTP))
 		verdict = sctp_parse(ctx, p);
 	if (verdict != VERDICT_PASS)

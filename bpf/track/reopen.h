@@ -22,24 +22,30 @@ static __always_inline bool packet_reopens(const struct packet *p)
 	return p->flags & PACKET_QUIET && packet_is_syn(p) && !(p->flags & PACKET_HALF_OPEN);
 }
 
-/* Returns the half-open flow beside the packet's own, or NULL. *key becomes its key. */
+/* Returns the half-open flow beside `live`, the packet's own, or NULL. *key becomes its key. One
+ * that is older than `live` was begun beside an earlier connection, and proves nothing. */
 static __always_inline struct dfw_flow *reopening_flow(const struct packet *p,
+						       const struct dfw_flow *live,
 						       struct dfw_flow_key *key)
 {
+	struct dfw_flow *flow;
+
 	*key = p->key;
 	key->vlan |= DFW_KEY_REOPENING;
-	return flow_find(p->slot, key);
+	flow = flow_find(p->slot, key);
+	return flow && live && (__s32)(flow->created_cs - live->created_cs) < 0 ? NULL : flow;
 }
 
 /* Is this SYN a retransmission of the one that has begun such a flow? */
-DFW_STEP bool reopening_is_known(const struct packet *p, const struct dfw_vport_config *config)
+DFW_STEP bool reopening_is_known(const struct packet *p, const struct dfw_vport_config *config,
+				 const struct dfw_flow *live)
 {
 	const struct dfw_flow *flow;
 	struct dfw_flow_key key;
 
 	if (!p || !config)
 		return false;
-	flow = reopening_flow(p, &key);
+	flow = reopening_flow(p, live, &key);
 	return flow && flow_stamped(p, flow) && !flow_expired(config, flow, p->now_ns) &&
 	       flow->legs[DFW_REPLY].ack == p->headers.tcp_seq;
 }
@@ -60,7 +66,8 @@ static __always_inline bool repeats_handshake(const struct packet *p, const stru
 
 /* Removes the half-open flow whose SYN the packet answers, and leaves it in the scratch space with
  * the packet's key. Returns false if there is none. */
-DFW_STEP bool reopening_take(const struct packet *p, const struct dfw_vport_config *config)
+DFW_STEP bool reopening_take(const struct packet *p, const struct dfw_vport_config *config,
+			     const struct dfw_flow *old)
 {
 	struct dfw_flow_entry *scratch = scratch_space();
 	struct tcp_segment segment = {};
@@ -68,7 +75,7 @@ DFW_STEP bool reopening_take(const struct packet *p, const struct dfw_vport_conf
 
 	if (!p || !config || !scratch)
 		return false;
-	flow = reopening_flow(p, &scratch->key);
+	flow = reopening_flow(p, old, &scratch->key);
 	if (!flow || lock_take(&flow->lock, key_fingerprint(&scratch->key)) != LOCK_TAKEN)
 		return false;
 	track_segment(p, &segment);
@@ -89,7 +96,7 @@ DFW_STEP bool reopening_take(const struct packet *p, const struct dfw_vport_conf
 static __always_inline bool reopen(const struct packet *p, const struct dfw_vport_config *config,
 				   struct dfw_flow *old)
 {
-	return reopening_take(p, config) && flow_store(p, config, old, true) == VERDICT_PASS;
+	return reopening_take(p, config, old) && flow_store(p, config, old, true) == VERDICT_PASS;
 }
 
 #endif

@@ -404,6 +404,34 @@ static void test_ended(void)
 			CHECK(host_confirmed(slot) == 1 && count_of(DFW_KIND_ENDED) == (i <= 2));
 		}
 	}
+	TEST("and then needs room, however it has begun")
+	{
+		int32_t nr = 0;
+
+		host_forget(slot);
+		for (uint16_t port = 1024; port < 1024 + MANY; port++) {
+			CHECK(passes(&asked[UDP_OUT], port, false));
+			CHECK(passes(&asked[UDP_OUT], port, true));
+			CHECK(passes(&asked[UDP_OUT], port, true));
+			if (!passes(&asked[UDP_OUT], port, true))
+				break;
+			nr++;
+		}
+		CHECK(nr == 200 && count_of(DFW_KIND_LIVE) == nr && is_consistent());
+	}
+	TEST("the answer to a SYN that an earlier connection has seen does not end the next one")
+	{
+		const struct dfw_flow_key key = nth(0);
+
+		host_forget(slot);
+		CHECK(connects(&key, 100) &&
+		      say(&key, true, TH_SYN, 500000, 0) == DFW_REASON_PASSED);
+		CHECK(say(&key, true, TH_RST, 101, 0) == DFW_REASON_PASSED);
+		host_now_ns += 2 * DFW_NS_PER_CS;
+		CHECK(connects(&key, 900000));
+		CHECK(say(&key, false, TH_RST | TH_ACK, 3000000, 500001) == DFW_REASON_TCP_RST);
+		CHECK(goes_on(&key, 900000));
+	}
 	TEST("only live flows count towards a rule's max-flows")
 	{
 		struct dfw_flow_key key;
