@@ -38,8 +38,14 @@ feed_arrives() {
 scenario "the unit of the feeds brings a new list to another host" feed_follows
 
 found_on() { types "Query the cluster" && grep -q "web1@a .* db1@$1" "$TMP/out"; }
-migrates() { found_on b && guest_migrate db1 c && until_true 60 found_on c; }
-scenario "db1 migrates with its connections, and a third host finds their ends" migrates
+migrates() {
+    # The idle connections open in one burst, which the exporter may not keep up with.
+    check_quickly || declares '^warning: b: dfw.* came faster than they were read$'
+    found_on b && guest_migrate db1 c && until_true 60 found_on c
+}
+ONLY_ANSWERS=db1 CROWDED=db1 scenario \
+    "db1, which only answers, migrates with many idle connections, and a third host finds them" \
+    migrates
 
 # A node of Kubernetes is no member of a cluster, so host c runs a second instance for it.
 POD=${ID}p
@@ -96,7 +102,7 @@ scenario "when dfw-cni returns, the pod's NetworkPolicy holds" pod_is_filtered
 
 # detects FUNCTION PATTERN..: that scenario fails, with a finding for each pattern
 detects() {
-    local pattern PATIENCE=3
+    local pattern PATIENCE=3 SIZES=(--crowd 10)
     not monitored "$1" || because "the scenario passes" || return 1
     not grep -q '^failed' "$TMP/findings" || return 1
     for pattern in "${@:2}"; do
@@ -121,9 +127,19 @@ opens_briefly() {
 it "so does a probe that passes, even if all is well at the end" \
     detects opens_briefly "^passed: web1: a "{TCP,UDP}" probe from "{10.77,fd77}
 
-kills_flows() { runs a flow kill --port 5432; }
-it "so does a lost connection" \
-    detects kills_flows "^lost: web1 to db1, IPv"{4,6}": the "{busy,idle}" connection"
+# A segment with a wrong number stands in for a valid one that a faulty tracker refuses.
+spoils_segment() {
+    local rule='tcp dport 5432 tcp flags & psh == psh tcp sequence set 1'
+    in_wire nft "table ip spoil { chain out { type filter hook output priority 0; $rule; }; }" ||
+        return 1
+    in_wire nc -w 1 "${VM_IP[1]}" 5432 <<<x
+    in_wire nft delete table ip spoil
+}
+it "so does a segment that the TCP tracker drops" detects spoils_segment '^dropped: a: web1: tcp-'
+
+kills_flows() { runs a flow kill --port 5432 && runs a flow kill --addr "$WIRE_IP"; }
+CROWDED=web1 it "so does a lost connection" detects kills_flows '^lost: wire to web1: one of' \
+    "^lost: web1 to db1, IPv"{4,6}": the "{busy,bulk,idle}" connection"
 
 # dfw cannot know that the policy is a mistake, or that a switch has failed.
 breaks_unseen() {

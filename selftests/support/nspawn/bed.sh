@@ -19,6 +19,9 @@ GUESTS=()
 declare -A GUEST_NUMBER=() GUEST_DEVICE=() GUEST_HOST=()
 DEBS=("${DFW_PACKAGES:-$BUILD/deb}"/dfw{,-sync,-api,-export}_*.deb)
 PATIENCE=30 # seconds after which a silent connection is lost, and a status has to be right
+# The monitor's bulk streams, and the idle connections of the guest that CROWDED names.
+SIZES=(--bulk $((4 << 20)) --crowd 50000)
+! check_quickly || SIZES=(--crowd 400)
 # The hosts run on this machine's kernel, which may lack an option that Debian's has.
 ALWAYS_DECLARED=('^warning: .*CONFIG_NFT_BRIDGE_META')
 PAGE=tutorial/cluster.md
@@ -162,7 +165,7 @@ scenario() { it "$1" monitored "${@:2}"; }
 declares() { printf '%s\n' "$@" >>"$TMP/declared"; }
 
 monitored() {
-    local monitor guest n nodes=("wire,$WIRE,$WIRE_IP,$WIRE_IP6")
+    local monitor guest n began=$SECONDS nodes=("wire,$WIRE,$WIRE_IP,$WIRE_IP6")
     for guest in "${GUESTS[@]}"; do
         n=${GUEST_NUMBER[$guest]}
         [[ -z ${GUEST_HOST[$guest]-} ]] || nodes+=("$guest,${VM[n]},${VM_IP[n]},${VM_IP6[n]}")
@@ -170,16 +173,18 @@ monitored() {
     : >"$TMP/findings"
     : >"$TMP/declared"
     declares "${ALWAYS_DECLARED[@]}"
-    background monitor /usr/bin/python3 "$HERE/support/nspawn/monitor.py" "$PATIENCE" "${nodes[@]}"
+    background monitor /usr/bin/python3 "$HERE/support/nspawn/monitor.py" "${SIZES[@]}" \
+        --crowded "${CROWDED-}" --only-answers "${ONLY_ANSWERS-}" "$PATIENCE" "${nodes[@]}"
     monitor=$LAST
     is_ready_or_dead() { grep -qx ready "$TMP/monitor" || ! is_child "$monitor"; }
-    until_true 90 is_ready_or_dead && is_child "$monitor" && "$@" ||
+    until_true 300 is_ready_or_dead && is_child "$monitor" && "$@" ||
         echo "failed: ${FAIL_REASON:-$*}" >>"$TMP/findings"
     kill "$monitor" && wait "$monitor" || echo "failed: the monitor" >>"$TMP/findings"
     until_true "$PATIENCE" status_agrees
     {
         grep -Ev '^(ready$|now )' "$TMP/monitor"
         cat "$TMP/disagreements"
+        each_host dropped_segments "$began"
         each_host new_warnings | grep -vxFf "$TMP/warnings-of-debian"
     } >>"$TMP/findings"
     only_declared "$TMP/findings"
@@ -187,6 +192,16 @@ monitored() {
 only_declared() {
     not grep -Eqv -f "$TMP/declared" "$1" ||
         because "$(grep -Ev -f "$TMP/declared" "$1" | head -n 30 | sed '2,$s/^/# /')"
+}
+
+# dropped_segments HOST SINCE: prints why the TCP tracker has dropped segments of the monitor since
+# that value of SECONDS. The monitor sends only valid ones. dfwd need not run.
+dropped_segments() {
+    is_up "$1" || return 0
+    local since=$((SECONDS - $2 + 1))s
+    { ctl_on "$1" -j --local drops --port 5432 --since "$since" 2>/dev/null || :; } |
+        jq -r --arg host "$1" '.[] | select(.reason | IN("tcp-window", "tcp-ack", "tcp-state")) |
+            "dropped: \($host): \(.vport): \(.reason)"' | sort -u
 }
 
 # Prints the warnings and errors of the host's journal since the last call, also across a reboot.

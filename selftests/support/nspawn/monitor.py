@@ -1,18 +1,24 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: GPL-2.0
 """
-monitor.py PATIENCE CONTROL GUEST...: the traffic of the test bed, see bed.sh.
+monitor.py [OPTION..] PATIENCE CONTROL GUEST...: the traffic of the test bed, see bed.sh.
 
 CONTROL and each GUEST are "NAME,NAMESPACE,IPV4,IPV6". Each guest calls the next one, with both
-address families: it holds a busy and an idle connection to the allowed port, keeps opening new
-ones, and probes the forbidden port with TCP and UDP. CONTROL may reach both ports of all guests.
+address families: it holds a busy, a bulk and an idle connection to the allowed port, keeps opening
+new ones, and probes the forbidden port with TCP and UDP. CONTROL may reach both ports of any guest.
 A connection is lost if it is reset, or silent for PATIENCE seconds.
 NAMESPACE is a name or a path. If two more addresses follow, the allowed port is called at those.
+
+    --bulk BYTES          what a bulk connection sends at once, four times a second
+    --only-answers NAME   this guest calls nobody; the guest before it makes its calls
+    --crowded NAME        CONTROL holds many idle connections to this guest
+    --crowd NUMBER        so many
 
 The monitor prints "ready" when the traffic runs, and then each finding once. After SIGTERM it uses
 all connections a last time, and prints "now GUEST filtered", "open" or "blocked" for each guest.
 """
 
+import argparse
 import contextlib
 import ctypes
 import os
@@ -25,11 +31,23 @@ import time
 import traceback
 
 ALLOWED, FORBIDDEN = 5432, 22
+CROWD_PORTS = range(10000, 30000)  # below the ephemeral ones
+CROWD_SOCKETS = 200  # so many connections of a crowd keep their sockets
+TCP_REPAIR = 19
 FAMILIES = {"IPv4": socket.AF_INET, "IPv6": socket.AF_INET6}
 PROTOCOLS = {"TCP": socket.SOCK_STREAM, "UDP": socket.SOCK_DGRAM}
 TOTAL_RETRANS = struct.Struct("100xI")  # of struct tcp_info
 LIBC = ctypes.CDLL(None, use_errno=True)
-PATIENCE = float(sys.argv[1])
+
+parser = argparse.ArgumentParser(usage=__doc__)
+parser.add_argument("--bulk", type=int, default=128 << 10)
+parser.add_argument("--only-answers")
+parser.add_argument("--crowded")
+parser.add_argument("--crowd", type=int, default=0)
+parser.add_argument("patience", type=float)
+parser.add_argument("nodes", nargs="+")
+OPTIONS = parser.parse_args()
+PATIENCE = OPTIONS.patience
 
 ending = threading.Event()
 said = set()
@@ -58,16 +76,18 @@ def crash(error):
     os._exit(1)
 
 
-def round_trip(connection):
-    connection.sendall(b"x")
+def round_trip(connection, request=b"x"):
+    connection.sendall(request)
     if connection.recv(1) != b"x":
         raise ConnectionError("closed by the server")
 
 
 def echo(connection):
+    """Answers each request, which ends with an "x"."""
     with connection, contextlib.suppress(OSError):
-        while data := connection.recv(100):
-            connection.sendall(data)
+        while data := connection.recv(1 << 16):
+            if data.endswith(b"x"):
+                connection.sendall(b"x")
 
 
 class Node:
@@ -125,14 +145,14 @@ class Path:
             connection.connect((self.server.frontends[self.family], ALLOWED))
             yield connection
 
-    def hold(self, kind, pause, begun):
+    def hold(self, kind, pause, request, begun):
         try:
             with self.connection() as connection:
                 round_trip(connection)
                 begun.set()
                 while not ending.wait(pause):
-                    round_trip(connection)
-                round_trip(connection)
+                    round_trip(connection, request)
+                round_trip(connection, request)
         except OSError as error:
             say(f"lost: {self.name}: the {kind} connection: {error}")
             begun.set()
@@ -174,6 +194,53 @@ class Path:
         return all(self.arrivals())
 
 
+def forget(connection):
+    """Closes the socket without a packet, so that its connection looks idle to the firewall."""
+    connection.setsockopt(socket.SOL_TCP, TCP_REPAIR, 1)
+    connection.close()
+
+
+def hold_crowd(control, guest, begun):
+    """Opens many idle connections, and uses an even sample of them at the end."""
+    servers, ends = [], []
+    try:
+        for n in range(OPTIONS.crowd):
+            if n % len(CROWD_PORTS) == 0:
+                servers.append(guest.listen("IPv4", "TCP", 0))
+                servers[-1].settimeout(PATIENCE)
+            client = control.socket("IPv4", "TCP")
+            client.settimeout(PATIENCE)
+            client.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            client.bind(("", CROWD_PORTS[n % len(CROWD_PORTS)]))
+            client.connect(servers[-1].getsockname())
+            accepted = servers[-1].accept()[0]
+            if n % (OPTIONS.crowd // CROWD_SOCKETS or 1) == 0:
+                ends.append((client, accepted))
+            else:
+                forget(client)
+                forget(accepted)
+        begun.set()
+        ending.wait()
+        for client, accepted in ends:
+            accepted.sendall(b"x")
+            round_trip(client)
+    except OSError as error:
+        say(f"lost: {control.name} to {guest.name}: one of many idle connections: {error}")
+        begun.set()
+
+
+def pair_up(guests):
+    """Returns (client, server) for each guest: the nearest one before it that makes calls."""
+    pairs = []
+    for n, server in enumerate(guests):
+        others = guests[n + 1:] + guests[:n]
+        clients = [guest for guest in others if guest.name != OPTIONS.only_answers]
+        if not clients:
+            sys.exit(f"monitor.py: needs another guest that calls {server.name}")
+        pairs.append((clients[-1], server))
+    return pairs
+
+
 def examine(guest, client, control):
     """Tells how the guest is filtered now."""
     paths = [Path(client, guest, family) for family in FAMILIES]
@@ -198,19 +265,22 @@ def examine(guest, client, control):
 def main():
     threading.excepthook = crash
     signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
-    control, *guests = map(Node, sys.argv[2:])
-    if len(guests) < 2:
-        sys.exit("monitor.py: needs two guests")
-    pairs = list(zip(guests, guests[1:] + guests[:1]))
+    control, *guests = map(Node, OPTIONS.nodes)
+    pairs = pair_up(guests)
     paths = [Path(client, server, family) for client, server in pairs for family in FAMILIES]
     for guest in guests:
         guest.serve(control)
 
     threads, beginnings = [], []
+    kinds = (("busy", 0.05, b"x"), ("bulk", 0.25, bytes(OPTIONS.bulk) + b"x"), ("idle", None, b"x"))
     for path in paths:
-        for kind, pause in (("busy", 0.05), ("idle", None)):
+        for kind in kinds:
             beginnings.append(threading.Event())
-            threads.append(start(path.hold, kind, pause, beginnings[-1]))
+            threads.append(start(path.hold, *kind, beginnings[-1]))
+    for guest in guests:
+        if guest.name == OPTIONS.crowded:
+            beginnings.append(threading.Event())
+            threads.append(start(hold_crowd, control, guest, beginnings[-1]))
     for begun in beginnings:
         begun.wait()
     for path in paths:
