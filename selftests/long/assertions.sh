@@ -11,6 +11,7 @@ TAGS=([1]=web web db)
 declare -A MEMBERS=(['tag app=web']='1 2' ['tag app=db']=3 ['vport vm1']=1 ['vport vm2']=2)
 OPERANDS=('tag app=web' 'tag app=db' 'vport vm1' 'vport vm2')
 NR_HELD=0 NR_BROKEN=0
+STRAY=100 # the last byte of an address that no vport lists; each round has another
 
 starts() {
     local n port
@@ -20,6 +21,8 @@ starts() {
         echo "vm$n --dev tap$n --mac ${VM_MAC[n]} --ip ${VM_IP[n]} --tag app=${TAGS[n]}" \
             >>"$TMP/vports"
         for port in "${PORTS[@]}"; do listen "${VM[n]}" "$port" || return 1; done
+        background "seen$n" in_vm $n tcpdump -lnq --immediate-mode -Q in -i eth0 tcp
+        until_true 60 grep -q listening "$TMP/seen$n" || return 1
     done
     saying ctl vport apply "$TMP/vports"
 }
@@ -41,28 +44,37 @@ draw_policy() {
         echo "r$n: ${actions[RANDOM % 4]} ${directions[RANDOM % 3]} $MATCH"
     done
 }
-# Writes "allow" or "drop" into the file verdict-FROM-TO-PORT, for all connections.
+# Writes "allow" or "drop" into the file verdict-FROM-TO-PORT, for all connections. Each is also
+# tried to an unlisted address behind the receiver's MAC: 10.77.TO.STRAY.
 probe_all() (
     for pair in 1-2 1-3 2-1 2-3 3-1 3-2; do
+        address=10.77.${pair#*-}.$STRAY
+        in_vm "${pair%-*}" ip -batch - <<<"route add $address dev eth0
+            neighbour add $address dev eth0 lladdr ${VM_MAC[${pair#*-}]}"
         for port in "${PORTS[@]}"; do
+            in_vm "${pair%-*}" nc -z -w 4 "$address" "$port" 2>/dev/null &
             { in_vm "${pair%-*}" nc -z -w 4 "${VM_IP[${pair#*-}]}" "$port" 2>/dev/null &&
                 echo allow || echo drop; } >"$TMP/verdict-$pair-$port" &
         done
     done
     wait
 )
+reached_stray() { grep -q "IP ${VM_IP[$1]}\.[0-9]* > 10.77.$2.$STRAY.$3:" "$TMP/seen$2"; }
 packets_agree() {
     local from to port
     for from in ${MEMBERS[$FROM]}; do
         for to in ${MEMBERS[$TO]}; do
             for ((port = FIRST; port <= LAST_PORT; port++)); do
                 [[ $(<"$TMP/verdict-$from-$to-$port") == "$1" ]] || return 1
+                # A denial covers every address at the receiver, an allowance only its own.
+                [[ $1 == allow ]] || ! reached_stray "$from" "$to" "$port" || return 1
             done
         done
     done
 }
 round() {
     local verdict wanted
+    STRAY=$((STRAY + 1))
     draw_policy >"$TMP/rules" && saying ctl policy apply "$TMP/rules" && probe_all || return 1
     for verdict in {allow,drop}{,,,,}; do
         draw_match
