@@ -116,6 +116,17 @@ static int check_guest(struct follow *follow)
 	return follow_await_copies(follow);
 }
 
+static int run_for_guest(struct follow *follow)
+{
+	int r = follow_complete(follow, follow_round);
+
+	if (r == 0)
+		r = check_guest(follow);
+	if (r < 0)
+		return follow_cancel_arrivals(follow, r);
+	return 0;
+}
+
 /* Opens the platform's reader. With a `guest`, also reads that guest's configuration. */
 static int open_reader(struct follow *follow, const char *guest)
 {
@@ -176,12 +187,12 @@ static int run_task(struct follow *follow, enum task_kind task, const char *gues
 		return install_hook(follow);
 	if (task == SETUP)
 		return setup_run(follow, confirm_s);
+	if (guest)
+		return run_for_guest(follow);
 
 	r = follow_complete(follow, follow_round);
 	if (r < 0)
 		return r;
-	if (guest)
-		return check_guest(follow);
 	follow_report(follow, NULL, false, false);
 	return 0;
 }

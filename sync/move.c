@@ -5,7 +5,7 @@
  * runs. It then holds the vport (blocks its traffic) and offers it with FINAL. The destination
  * claims the vport, that is, takes ownership, and sends CLAIMED. If a VM arrives unannounced, its
  * new host pulls the flows from the owner or a replica host. A strict move activates a vport
- * without its flows only if the platform says that its VM runs here.
+ * without its flows only if the platform says that its VM runs here, or the VM has come back.
  *
  * See "Move" and "Ownership" in docs/sync-design.md.
  *
@@ -938,6 +938,8 @@ static int arrive(struct sync *sync, struct core_vport *vport, const struct move
 		return r;
 	if (vport->role == VPORT_REPLICA)
 		sync->replica_flows -= vport->flows.count;
+	if (vport->role == VPORT_PULLING)
+		vport_move_end(vport);
 	vport->role = VPORT_PREPARED;
 	vport->attached = true;
 	vport->nr_peers = 0;
@@ -956,6 +958,13 @@ static enum move_result result_of_error(int r)
 	return MOVE_REFUSED;
 }
 
+/* A pull without a device is left over from an aborted migration, and yields to the next one. */
+static bool pulls_for_vm(const struct sync *sync, const struct core_vport *vport)
+{
+	return vport->role == VPORT_PULLING &&
+	       !env_of(sync)->vport_gone(env_of(sync)->data, vport->id);
+}
+
 void move_on_prepare(struct sync *sync, uint32_t from, const struct move_prepare *message)
 {
 	struct core_vport *vport = vport_get(sync, message->vport);
@@ -967,7 +976,7 @@ void move_on_prepare(struct sync *sync, uint32_t from, const struct move_prepare
 	if (owner)
 		vport->fence = higher(vport->fence, owner->epoch);
 	if (epoch_host(message->epoch) != from || vport->role == VPORT_ACTIVE ||
-	    vport->role == VPORT_HANDOVER || vport->role == VPORT_PULLING)
+	    vport->role == VPORT_HANDOVER || pulls_for_vm(sync, vport))
 		result = MOVE_REFUSED;
 	else if (message->epoch < vport->fence)
 		result = MOVE_FENCED;
@@ -1340,6 +1349,13 @@ static bool vm_waits(const struct sync *sync, const struct core_vport *vport,
 	return !move->strict && (move->have_final || !entry_has_vm(sync, owner));
 }
 
+/* Whether the datapath has a complete copy of the flows, from the latest epoch. */
+static bool has_whole_copy(const struct sync *sync, const struct core_vport *vport)
+{
+	return vport->reading.complete && vport->epoch >= vport->fence &&
+	       env_of(sync)->flows_held(env_of(sync)->data, vport->id) == 0;
+}
+
 /* Claims the vport of a VM that has waited too long (invariant V14 in docs/sync-design.md). */
 static void limit_vm_wait(struct sync *sync, struct core_vport *vport)
 {
@@ -1357,7 +1373,10 @@ static void limit_vm_wait(struct sync *sync, struct core_vport *vport)
 		vport->move.peer = owner->origin->host;
 		vport->move.unannounced = true;
 		vport->move.have_final = false;
-		claim_without_flows(sync, vport);
+		if (has_whole_copy(sync, vport))
+			claim_vport(sync, vport);
+		else
+			claim_without_flows(sync, vport);
 	}
 	if (vport->give_up_ms)
 		vport_wake(sync, vport, vport->give_up_ms);
@@ -1368,6 +1387,9 @@ static void tick_destination(struct sync *sync, struct core_vport *vport)
 	struct move *move = &vport->move;
 	bool due = sync->now >= move->send_ms, overdue = sync->now >= move->deadline_ms;
 
+	/* The platform's word does not hold for a later device, which may only await a VM. */
+	if (overdue && env_of(sync)->vport_gone(env_of(sync)->data, vport->id))
+		vport->insists = false;
 	limit_vm_wait(sync, vport);
 	switch (vport->role) {
 	case VPORT_PREPARED:

@@ -298,7 +298,7 @@ int sync_move_rollback(struct sync *sync, struct uuid vport);
 int sync_move_activate(struct sync *sync, struct uuid vport);
 /* Like sync_move_activate, if the platform says that the VM runs here. While the vport has its
  * device, it then becomes active after MOVE_PATIENCE_MS at the latest: without its owner's consent
- * and without its flows if need be, even in a strict move. */
+ * and without its flows if need be, even in a strict move. That lapses without a device. */
 #define MOVE_PATIENCE_MS 10000
 int sync_move_insist(struct sync *sync, struct uuid vport);
 

@@ -271,7 +271,8 @@ def guard(nics, admit):
         reasons = [str(reason)]
     if not reasons and len(devices) == len(nics) and enforced(devices, 0):
         return
-    for nic in [] if reasons else nics:
+    # A machine that runs despite the failure still needs its vports, which may hold a quarantine.
+    for nic in [] if reasons and SETTINGS["UNGUARDED"] != "allow" else nics:
         try:
             adopt(nic)
         except Refused as reason:

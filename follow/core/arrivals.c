@@ -3,6 +3,8 @@
  *
  * A pass only asks the source to begin, and later passes find the vport. So no guest waits for the
  * migration of another. */
+#include <poll.h>
+
 #include "libdfw/cluster/migration_records.h"
 #include "clock.h"
 #include "vports.h"
@@ -10,7 +12,8 @@
 #define PASS_MS 100 /* between two passes while a vport is expected */
 /* how often the source is asked whether it still prepares a vport that has not come */
 #define ASK_NS	(2 * SECOND_NS)
-#define COPY_MS 20000 /* how long a hook waits for the flows of a vport */
+#define COPY_MS 20000		/* how long a hook waits for the flows of a vport */
+#define GONE_NS (2 * SECOND_NS) /* and for a vport to go after a rollback */
 
 int vport_task_stalls(const struct vport_task *task, int r)
 {
@@ -130,11 +133,36 @@ int follow_await_copies(struct follow *follow)
 
 		if (r < 0)
 			return r;
-		if (step.progress.safe)
-			continue;
-		follow_command(follow, migrate_rollback, &(struct migrate_arguments){name});
-		return fail(-ETIMEDOUT, "vport %s cannot migrate: its flows are not copied in time",
-			    name);
+		if (!step.progress.safe)
+			return fail(-ETIMEDOUT,
+				    "vport %s cannot migrate: its flows are not copied in time",
+				    name);
 	}
 	return 0;
+}
+
+/* Waits for the held vport to go, so that the hook does not mistake it for one that stays. */
+static void cancel_arrival(struct follow *follow, struct arena *arena, const char *name)
+{
+	const uint64_t end = monotonic_ns() + GONE_NS;
+	const struct vport_name_arguments arguments = {name};
+	struct vport_reading reading;
+
+	if (follow_command(follow, migrate_rollback, &(struct migrate_arguments){name}) < 0)
+		return;
+	while (monotonic_ns() < end &&
+	       follow_query(follow, vport_read_back, arena, &arguments, &reading) == 0)
+		poll(NULL, 0, PASS_MS);
+}
+
+int follow_cancel_arrivals(struct follow *follow, int r)
+{
+	_cleanup_arena_ struct arena arena = {};
+	const char *why = arena_strdup(&arena, failure_text(r));
+
+	dict_for_each_key (name, &follow->vports.prepared)
+		cancel_arrival(follow, &arena, name);
+	dict_for_each (ask_ns, &follow->vports.expected)
+		cancel_arrival(follow, &arena, dict_key(ask_ns));
+	return fail(r, "%s", why);
 }

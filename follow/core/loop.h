@@ -237,6 +237,9 @@ struct object_warning_list follow_warnings(const struct follow *follow, struct a
 /* For a hook: waits until the flows of the vports that it has prepared are copied. Returns 0, or
  * fail() if the guest must not migrate. */
 int follow_await_copies(struct follow *follow);
+/* For a hook that has failed with `r`: rolls back the migrations of all its vports. Returns that
+ * failure. */
+int follow_cancel_arrivals(struct follow *follow, int r);
 
 /* ---- budget.c -------------------------------------------------------------------------------- */
 

@@ -337,12 +337,16 @@ static int rename_device(const struct vport_task *task)
 static int begin_arrival(const struct vport_task *task)
 {
 	const struct vport_info *vport = task->vport, *source = same_id_elsewhere(task);
+	struct follow *follow = task->pass->follow;
 	int r;
 
 	if (!vport->status.held || !source || !source->status.attached)
 		return adopt_connections(task);
-	if (existing_is_expected(task->pass->follow, vport))
+	if (existing_is_expected(follow, vport)) {
+		if (follow->one_guest)
+			string_set_add(&follow->vports.prepared, vport->name);
 		return 0;
+	}
 	r = arrival_begin(task, source);
 	/* After other failures, the vport is pulled when its guest has arrived. */
 	if (r == -ESTALE || r == -EBUSY)
@@ -384,7 +388,7 @@ static int finish_arrival(const struct vport_task *task)
 {
 	const struct migrate_activate_arguments activate = {.vport = task->vport->name,
 							    .wait_ms = SOME_I64(0)};
-	const struct vport_info *source = same_id_elsewhere(task);
+	const struct vport_info *source = find_vport(task, vports_elsewhere(task->pass));
 	struct follow *follow = task->pass->follow;
 
 	if (!source)
@@ -582,6 +586,8 @@ static int update_vport(struct vport_task *task)
 	if (belongs_to_operator(pass, vport)) {
 		if (follow->one_guest)
 			return 0;
+		if (vport->status.held && !task->nic->wanted.in_launcher)
+			update_held_vport(task);
 		return fail(-EEXIST, "an operator's vport, %s, has its MAC: see --take-over",
 			    vport->name);
 	}

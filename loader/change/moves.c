@@ -341,12 +341,16 @@ int run_vport_copied(struct vport_editor *editor, const struct vport_copied *req
 	return r;
 }
 
+static bool is_of_kubernetes(const struct vport_spec *spec)
+{
+	return streq(tags_get(spec->tags, spec->nr_tags, FOLLOW_TAG), KUBE_FOLLOWER);
+}
+
 /* Adoption ignores a connection's direction, which would bypass the rules of Kubernetes. Those do
  * not apply to its secondary networks. */
 static bool may_adopt(const struct vport_spec *spec)
 {
-	return spec->nr_networks > 0 ||
-	       !streq(tags_get(spec->tags, spec->nr_tags, FOLLOW_TAG), KUBE_FOLLOWER);
+	return spec->adopt_seconds != 0 && (spec->nr_networks > 0 || !is_of_kubernetes(spec));
 }
 
 static void do_without_flows(const struct vports *vports, struct vport *vport)
@@ -806,16 +810,26 @@ struct held_vport_list moves_held(const struct vports *vports, struct arena *are
 	return list;
 }
 
+static bool is_cut_off(const struct vport *vport)
+{
+	const struct vport_spec *spec = vport->spec;
+
+	if (!(vport->config.flags & DFW_VPORT_HELD) || !vport->ifindex)
+		return false;
+	if (vport->seen)
+		return !(vport->config.flags & DFW_VPORT_COPIED);
+	/* Its VM has sent only before dfw attached. In Kubernetes, that may have been its pod. */
+	return vport->late && spec->arriving && !spec->released && !is_of_kubernetes(spec);
+}
+
 struct string_map moves_stranded(const struct vports *vports, struct arena *arena)
 {
 	struct string_map stranded = {};
 
 	for (size_t i = 0; i < vports->nr; i++) {
 		const struct vport *vport = vports->list[i];
-		const uint32_t switches = vport->config.flags & (DFW_VPORT_HELD | DFW_VPORT_COPIED);
 
-		if (switches == DFW_VPORT_HELD && vport->seen && vport->ifindex &&
-		    monotonic_ns() - vport->seen_ns >= STRANDED_NS)
+		if (is_cut_off(vport) && monotonic_ns() - vport->seen_ns >= STRANDED_NS)
 			*list_push(arena, &stranded) =
 				(struct string_entry){vport->spec->name, held_why(vports, vport)};
 	}

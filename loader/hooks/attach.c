@@ -188,6 +188,7 @@ static void give_device(struct vport *vport, uint32_t ifindex)
 	vport->ifindex = ifindex;
 	vport->devices++;
 	vport->late = attach_is_late(ifindex);
+	vport->seen_ns = monotonic_ns();
 }
 
 int attach_keep(struct attaching *attaching, struct vport *vport)

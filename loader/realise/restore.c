@@ -15,6 +15,7 @@
 #include "loader/kernel/tables.h"
 #include "loader/state/vports.h"
 #include "libdfw/store/vports.h"
+#include "clock.h"
 #include "log.h"
 #include "realised.h"
 #include "libdfw/pins/view.h"
@@ -258,8 +259,10 @@ static int restore_existing(struct realised *realised, struct found *found,
 		r = attach_find(realised->vports->hooks, &found->devices, *vport);
 	/* The vport is blocked for a migration. Check again whether packets may have passed before
 	 * it was attached, since the restart has lost that information. */
-	if (r == 0 && (*vport)->ifindex && (*vport)->config.flags & DFW_VPORT_HELD)
+	if (r == 0 && (*vport)->ifindex && (*vport)->config.flags & DFW_VPORT_HELD) {
 		(*vport)->late = attach_is_late((*vport)->ifindex);
+		(*vport)->seen_ns = monotonic_ns();
+	}
 	return r;
 }
 

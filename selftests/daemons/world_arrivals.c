@@ -249,12 +249,12 @@ static void test_late_vport(void)
 		CHECK(follows_on(0) && follows(12) && !is_announced());
 		CHECK(shows("-j migrate status web", "{'held': true}"));
 	}
-	TEST("a VM that runs does not wait for a source that keeps its tap, and adopts connections")
+	TEST("a VM that runs does not wait for a source that keeps its tap, and keeps its flows")
 	{
 		segment(&c, false, TH_ACK, 0);
 		CHECK(follows(15) && is_announced());
-		CHECK(goes_on(&c) && !adopts(INCUS_VM, FORBIDDEN));
-		CHECK(dfwctl("status") >= 0 && strstr(printed, "flows-lost"));
+		CHECK(goes_on(&c) && !adopts(INCUS_VM, OPEN_PORT));
+		CHECK(dfwctl("status") >= 0 && !strstr(printed, "flows-lost"));
 		unplug_on(2, INCUS_VM);
 		on(0);
 		CHECK(soon_shows("-j cluster status", "{'duplicates': []}") && goes_on(&c));
@@ -287,11 +287,87 @@ static void test_unanswered_pull(void)
 		poll(NULL, 0, 3000);
 		CHECK(is_announced() && vlans_count(&announced) == 1 + TRUNK_VLANS);
 		CHECK(dfwctl("status") >= 0 && !strstr(printed, "vm-stranded"));
+		CHECK(strstr(printed, "flows-lost"));
 	}
 	TEST("its quarantine stays")
 	{
 		CHECK(!adopts(2, OPEN_PORT));
 		CHECK(does("unquarantine vm2 --local") && adopts(2, OPEN_PORT));
+	}
+}
+
+/* ---- Leftovers ------------------------------------------------------------------------------- */
+
+static void test_leftovers(void)
+{
+	TEST("a source does not take the vport back for the tap of its paused VM")
+	{
+		on(0);
+		kernel_device(tap_name)->received = 5;
+		CHECK(does("migrate prepare web --to h1"));
+		on(1);
+		host->taps[INCUS_VM] = kernel_add_device_of(tap_name, "tun", 0);
+		on(0);
+		CHECK(does("migrate start web") && dfwd_restarts());
+		on(1);
+		CHECK(does("migrate activate web"));
+		poll(NULL, 0, 3000);
+		on(0);
+		announced = (struct dfw_vlans){};
+		follows_on(0);
+		follows(15);
+		CHECK(!is_announced() && shows("-j vport show web", "{'state': 'moving'}"));
+		unplug_on(0, INCUS_VM);
+	}
+	TEST("`migrate activate` without a device does not take the vport for a later one")
+	{
+		on(2);
+		CHECK(does("vport add vm1 --moved --dev tap1c --mac 02:00:00:00:77:01"));
+		CHECK(dfwctl("migrate activate vm1") != 0);
+		host->taps[1] = kernel_add_device("tap1c");
+		poll(NULL, 0, 15000);
+		CHECK(shows("-j migrate status vm1", "{'role': 'pulling'}"));
+	}
+	TEST("a pull that has lost its device yields to the next migration")
+	{
+		unplug_on(2, 1);
+		poll(NULL, 0, 2000);
+		on(0);
+		CHECK(does("migrate prepare vm1 --to h2"));
+		on(2);
+		CHECK(shows("-j migrate status vm1", "{'role': 'prepared'}"));
+		host->taps[1] = kernel_add_device("tap1c");
+		on(0);
+		CHECK(does("migrate start vm1"));
+		on(2);
+		CHECK(does("migrate activate vm1"));
+	}
+}
+
+static void test_operators_vport(void)
+{
+	TEST("a silent VM that has sent before it had its vport is an error")
+	{
+		on(1);
+		CHECK(does("vport del web"));
+		CHECK(does(text("vport add own --dev %s --mac 02:00:00:00:77:03", tap_name)));
+		poll(NULL, 0, 3000);
+		on(2);
+		host->taps[INCUS_VM] = kernel_add_device_of(tap_name, "tun", 0);
+		kernel_device(tap_name)->received = 5;
+		on(1);
+		CHECK(does("migrate prepare own --to h2"));
+		on(2);
+		CHECK(dfwctl("status") >= 0 && !strstr(printed, "vm-stranded"));
+		poll(NULL, 0, 35000);
+		CHECK(dfwctl("status") == 1 && strstr(printed, "vm-stranded"));
+	}
+	TEST("a follower activates its vport, although that is an operator's")
+	{
+		location = "h2";
+		follows_on(2);
+		follows(15);
+		CHECK(shows("-j migrate status own", "{'role': 'active'}"));
 	}
 }
 
@@ -310,6 +386,8 @@ int main(void)
 	test_incus();
 	test_late_vport();
 	test_unanswered_pull();
+	test_leftovers();
+	test_operators_vport();
 	follow_free(&follow);
 	arena_free(&arena);
 	return cluster_end();

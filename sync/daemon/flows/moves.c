@@ -462,9 +462,22 @@ static bool is_here_or_arrives(const struct syncd *d, struct uuid id)
 	return role != VPORT_NONE && role != VPORT_RELEASED && role != VPORT_REPLICA;
 }
 
+/* Whether the vport's device here is only what its VM has left behind, such as the tap of a paused
+ * QEMU. Its counters and its platform still suggest a running VM, and after a restart dfwd takes
+ * it for a device that has returned. */
+static bool is_left_behind(const struct syncd *d, const struct local_vport *local)
+{
+	const struct datapath_vport *vport = datapath_find(d, local->id);
+
+	return vport && (vport->released || vport->release_wanted) && !vport->seen &&
+	       remote_has_vm(d, local->name);
+}
+
 static int activate_migration(struct syncd *d, struct control_call *call, struct arena *arena,
 			      const struct migrate_activate_arguments *arguments)
 {
+	/* Followers do not wait. An operator does, and may take any vport. */
+	const bool waits = !arguments->wait_ms.set || arguments->wait_ms.value != 0;
 	const struct local_vport *vport;
 	int r = find_moved_vport(d, arguments->vport, &vport);
 
@@ -477,6 +490,8 @@ static int activate_migration(struct syncd *d, struct control_call *call, struct
 			    "back",
 			    vport->name);
 	}
+	if (!waits && is_left_behind(d, vport))
+		return fail(-EBUSY, "vport %s: its VM has left this host", vport->name);
 	if (!is_here_or_arrives(d, vport->id))
 		r = datapath_here(d, vport, arguments->strict);
 	if (r == 0 && arguments->strict)
@@ -485,7 +500,7 @@ static int activate_migration(struct syncd *d, struct control_call *call, struct
 		r = sync_move_insist(d->cluster.sync, vport->id);
 	if (r < 0)
 		return fail_errno(r, "vport %s cannot be activated", vport->name);
-	if (arguments->wait_ms.set && arguments->wait_ms.value == 0)
+	if (!waits)
 		return wait_for_move(d, call, vport, WAIT_NOTHING, 0);
 	return wait_for_move(d, call, vport, WAIT_ACTIVE, ACTIVATE_MS);
 }

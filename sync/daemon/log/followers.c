@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Admits the requests of followers, which may list the cluster's vports and run live migrations to
- * this host. An operator's vport migrates with its guest, too, but only that guest activates it. */
+ * this host. An operator's vport migrates with its guest, too, but is activated only once that
+ * guest has sent here. */
 #include "sync/daemon/daemon.h"
 #include "sync/daemon/vports/vport_text.h"
 #include "followers.h"
@@ -14,8 +15,8 @@ static bool has_sent_here(const struct syncd *d, struct uuid id)
 	return vport && vport->attached && (vport->seen || vport->missed_packets);
 }
 
-/* Whether its owner describes the vport as a follower's, and it has sent frames here or does not
- * run on another host. */
+/* Whether the vport's VM has sent frames here, or the vport is a follower's and its VM does not run
+ * on another host. */
 static bool follower_may_activate(const struct syncd *d, const char *name)
 {
 	_cleanup_json_ json_t *json = NULL;
@@ -24,10 +25,9 @@ static bool follower_may_activate(const struct syncd *d, const char *name)
 	if (!d->cluster.sync || !remote_find(d, name, &entry) ||
 	    vport_to_json(entry.vport, entry.epoch, entry.description, &json) < 0)
 		return false;
-	if (!json_text(json_object_get(json, "tags"), FOLLOW_TAG))
-		return false;
-	return has_sent_here(d, entry.vport) || entry.host == d->cluster.host ||
-	       remote_host_lost(d, entry.host) || !json_is_true(json_object_get(json, "attached"));
+	if (has_sent_here(d, entry.vport))
+		return true;
+	return json_text(json_object_get(json, "tags"), FOLLOW_TAG) && !remote_has_vm(d, name);
 }
 
 int syncd_admit_follower(const struct control_call *call)

@@ -467,6 +467,18 @@ bool remote_host_lost(const struct syncd *d, uint32_t host)
 	       knows_liveness(d);
 }
 
+bool remote_has_vm(const struct syncd *d, const char *name)
+{
+	_cleanup_json_ json_t *json = NULL;
+	struct sync_vport entry;
+
+	if (!remote_find(d, name, &entry) || entry.host == d->cluster.host ||
+	    remote_host_lost(d, entry.host) ||
+	    vport_to_json(entry.vport, entry.epoch, entry.description, &json) < 0)
+		return false;
+	return json_is_true(json_object_get(json, "attached"));
+}
+
 /* Counts the vports that size limits affect: local vports that are too large to be published in
  * full, and other hosts' vports that were left out of dfwd's list because their host exceeded its
  * quota. */

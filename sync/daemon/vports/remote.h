@@ -61,6 +61,8 @@ uint32_t vport_stopped_on(const struct syncd *d, struct uuid vport);
 bool remote_find(const struct syncd *d, const char *name, struct sync_vport *vport);
 /* Whether the host is dead, and not merely unheard of since this start. */
 bool remote_host_lost(const struct syncd *d, uint32_t host);
+/* Whether the vport's owner is another host, which is alive and has the VM's device. */
+bool remote_has_vm(const struct syncd *d, const char *name);
 /* Sets `conflicts`, `lost_vports` and `oversized_vports` of the cluster's status. `resolved` is the
  * number of address conflicts that dfwd has found, if it has answered. */
 void remote_count(const struct syncd *d, struct optional_i64 resolved,

@@ -1,0 +1,39 @@
+#!/bin/bash
+# SPDX-License-Identifier: GPL-2.0
+# Tests the hookscript for Proxmox VE in a migration that cannot be prepared. That fails for only
+# one of the guest's two NICs.
+# shellcheck source=selftests/support/cluster_lib.sh disable=SC2015,SC2119,SC2317
+. "$(dirname "$0")/../support/cluster_lib.sh"
+need_root
+[[ -x $DFWSYNCD ]] || skip_all "dfwsyncd is not built in $BUILD"
+
+mkdir -p "$TMP"/pve/nodes/{a,b}/{qemu-server,lxc}
+ln -s nodes/b/qemu-server nodes/b/lxc "$TMP/pve"
+printf '%s\n' "name: web" "net0: virtio=${VM_MAC[1]},bridge=br0" \
+    "net1: virtio=${VM_MAC[2]},bridge=br0" >"$TMP/pve/nodes/a/qemu-server/100.conf"
+
+# hook UNGUARDED: the guest begins to migrate to host b
+hook() {
+    on b env DFW_HOOK_SETTINGS=/dev/null DFW_HOOK_LOG="$TMP/no-log" DFW_HOOK_UNGUARDED="$1" \
+        DFW_HOOK_INSTANCE="${HOST_INSTANCE[b]}" DFW_HOOK_DFWCTL="$DFWCTL" \
+        DFW_HOOK_PVE="$TMP/pve" PVE_MIGRATED_FROM=a "$ROOT/contrib/hooks/proxmox" 100 pre-start
+}
+# lists NAMES [OPTION]: host b lists these vports
+lists() {
+    local said
+    said=$(ctl_on b -j vport list "${@:2}" | jq -r 'map(.name) | sort | join(" ")')
+    [[ $said == "$1" ]] || because "host b lists: $said"
+}
+
+begin() {
+    cluster_up a b c && vm_on a 1 && vm_on a 2 && until_true 30 lists "vm1 vm2" &&
+        ctl_on a migrate prepare vm2 --to c >/dev/null
+}
+must "the second vport is migrating to a third host" begin
+rolls_back() {
+    refuses 1 "cannot migrate" hook refuse && lists "" --local &&
+        ctl_on a -j migrate status vm1 | jq -e '.phase == "none"' >/dev/null
+}
+it "the hook refuses the migration, and rolls back the first vport" rolls_back
+allowed() { refuses 0 "runs all the same" hook allow && lists "vm1 vm2" --local; }
+it "with UNGUARDED=allow, the guest migrates with its vports" allowed
