@@ -11,7 +11,7 @@ TAGS=([1]=web web db)
 declare -A MEMBERS=(['tag app=web']='1 2' ['tag app=db']=3 ['vport vm1']=1 ['vport vm2']=2)
 OPERANDS=('tag app=web' 'tag app=db' 'vport vm1' 'vport vm2')
 NR_HELD=0 NR_BROKEN=0
-STRAY=100 # the last byte of an address that no vport lists; each round has another
+ROUND=100 # also the first digits of the source ports of misdirected SYNs
 
 starts() {
     local n port
@@ -44,22 +44,32 @@ draw_policy() {
         echo "r$n: ${actions[RANDOM % 4]} ${directions[RANDOM % 3]} $MATCH"
     done
 }
-# Writes "allow" or "drop" into the file verdict-FROM-TO-PORT, for all connections. Each is also
-# tried to an unlisted address behind the receiver's MAC: 10.77.TO.STRAY.
+# Writes "allow" or "drop" into the file verdict-FROM-TO-PORT, for all connections.
 probe_all() (
     for pair in 1-2 1-3 2-1 2-3 3-1 3-2; do
-        address=10.77.${pair#*-}.$STRAY
-        in_vm "${pair%-*}" ip -batch - <<<"route add $address dev eth0
-            neighbour add $address dev eth0 lladdr ${VM_MAC[${pair#*-}]}"
         for port in "${PORTS[@]}"; do
-            in_vm "${pair%-*}" nc -z -w 4 "$address" "$port" 2>/dev/null &
             { in_vm "${pair%-*}" nc -z -w 4 "${VM_IP[${pair#*-}]}" "$port" 2>/dev/null &&
                 echo allow || echo drop; } >"$TMP/verdict-$pair-$port" &
         done
     done
     wait
 )
-reached_stray() { grep -q "IP ${VM_IP[$1]}\.[0-9]* > 10.77.$2.$STRAY.$3:" "$TMP/seen$2"; }
+# Sends SYNs to each receiver's MAC, for addresses that are not its own: the third VM's, and one
+# that no vport lists.
+misdirect_all() (
+    for pair in 1-2 1-3 2-1 2-3 3-1 3-2; do
+        from=${pair%-*} to=${pair#*-}
+        for address in "${VM_IP[6 - from - to]}" "10.77.0.10$to"; do
+            in_vm "$from" ip neighbour replace "$address" dev eth0 lladdr "${VM_MAC[to]}"
+            for port in "${PORTS[@]}"; do
+                in_vm "$from" nc -z -w 2 -p "$ROUND$to${port: -1}" "$address" "$port" 2>/dev/null &
+            done
+        done
+    done
+    wait
+    for n in 1 2 3; do in_vm $n ip neighbour flush dev eth0 nud all; done
+)
+was_misdirected() { grep -q "IP ${VM_IP[$1]}\.$ROUND$2${3: -1} > " "$TMP/seen$2"; }
 packets_agree() {
     local from to port
     for from in ${MEMBERS[$FROM]}; do
@@ -67,15 +77,16 @@ packets_agree() {
             for ((port = FIRST; port <= LAST_PORT; port++)); do
                 [[ $(<"$TMP/verdict-$from-$to-$port") == "$1" ]] || return 1
                 # A denial covers every address at the receiver, an allowance only its own.
-                [[ $1 == allow ]] || ! reached_stray "$from" "$to" "$port" || return 1
+                [[ $1 == allow ]] || ! was_misdirected "$from" "$to" "$port" || return 1
             done
         done
     done
 }
 round() {
     local verdict wanted
-    STRAY=$((STRAY + 1))
-    draw_policy >"$TMP/rules" && saying ctl policy apply "$TMP/rules" && probe_all || return 1
+    ROUND=$((ROUND + 1))
+    draw_policy >"$TMP/rules" && saying ctl policy apply "$TMP/rules" && probe_all &&
+        misdirect_all || return 1
     for verdict in {allow,drop}{,,,,}; do
         draw_match
         cat "$TMP/rules" - <<<"assert $verdict $MATCH" >"$TMP/asserted"
