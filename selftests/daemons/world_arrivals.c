@@ -313,6 +313,7 @@ static void test_leftovers(void)
 		CHECK(does("migrate activate web"));
 		poll(NULL, 0, 3000);
 		on(0);
+		CHECK(dfwd_restarts());
 		announced = (struct dfw_vlans){};
 		follows_on(0);
 		follows(15);

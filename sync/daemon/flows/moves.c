@@ -469,8 +469,12 @@ static bool is_left_behind(const struct syncd *d, const struct local_vport *loca
 {
 	const struct datapath_vport *vport = datapath_find(d, local->id);
 
-	return vport && (vport->released || vport->release_wanted) && !vport->seen &&
-	       remote_has_vm(d, local->name);
+	if (!vport || vport->seen || !remote_has_vm(d, local->name))
+		return false;
+	if (vport->released || vport->release_wanted)
+		return true;
+	/* A dfwd that has restarted may not know of the release yet. */
+	return !vport->arriving && !is_here_or_arrives(d, local->id);
 }
 
 static int activate_migration(struct syncd *d, struct control_call *call, struct arena *arena,
