@@ -33,7 +33,10 @@ static __always_inline struct dfw_flow *reopening_flow(const struct packet *p,
 	*key = p->key;
 	key->vlan |= DFW_KEY_REOPENING;
 	flow = flow_find(p->slot, key);
-	return flow && live && (__s32)(flow->created_cs - live->created_cs) < 0 ? NULL : flow;
+	/* The age of a restored flow restarts until it speaks, see bound_resync(). */
+	if (!flow || !live || flow_resyncs(live))
+		return flow;
+	return (__s32)(flow->created_cs - live->created_cs) < 0 ? NULL : flow;
 }
 
 /* Is this SYN a retransmission of the one that has begun such a flow? */

@@ -124,6 +124,11 @@ static __always_inline bool flow_is_silent_since(const struct dfw_flow *flow, __
 	return (__s64)(now_ns - flow->last_seen_ns) > (__s64)((elapsed_cs + 1ULL) * DFW_NS_PER_CS);
 }
 
+static __always_inline bool flow_resyncs(const struct dfw_flow *flow)
+{
+	return (flow->leg_flags[DFW_ORIG] | flow->leg_flags[DFW_REPLY]) & DFW_LEG_RESYNC;
+}
+
 /* A flow that was picked up in mid-stream, or restored from an older copy, learns its TCP windows
  * from the next packets. This ends that phase the profile's `resync` time after the first of them.
  * A restored flow was last seen before its creation here, so its age restarts until then. */
@@ -131,7 +136,7 @@ static __always_inline void bound_resync(const struct packet *p,
 					 const struct dfw_vport_config *config,
 					 struct dfw_flow *flow)
 {
-	if (likely(!((flow->leg_flags[DFW_ORIG] | flow->leg_flags[DFW_REPLY]) & DFW_LEG_RESYNC)))
+	if (likely(!flow_resyncs(flow)))
 		return;
 	if (flow_is_silent_since(flow, flow->created_cs, p->now_ns))
 		flow->created_cs = p->now_ns / DFW_NS_PER_CS;

@@ -432,6 +432,20 @@ static void test_ended(void)
 		CHECK(say(&key, false, TH_RST | TH_ACK, 3000000, 500001) == DFW_REASON_TCP_RST);
 		CHECK(goes_on(&key, 900000));
 	}
+	TEST("but a restored connection that both ends have lost starts again")
+	{
+		const struct dfw_flow_key key = nth(0);
+		struct dfw_flow *flow = host_flow(slot, &key, false);
+
+		flow->leg_flags[DFW_ORIG] |= DFW_LEG_RESYNC;
+		flow->leg_flags[DFW_REPLY] |= DFW_LEG_RESYNC;
+		flow->last_seen_ns -= 10 * DFW_NS_PER_CS;
+		CHECK(say(&key, true, TH_SYN, 2000000000, 0) == DFW_REASON_PASSED);
+		host_now_ns += 2 * DFW_NS_PER_CS;
+		CHECK(say(&key, false, TH_SYN | TH_ACK, 1500000000, 2000000001) ==
+		      DFW_REASON_PASSED);
+		CHECK(host_flow(slot, &key, true));
+	}
 	TEST("only live flows count towards a rule's max-flows")
 	{
 		struct dfw_flow_key key;
