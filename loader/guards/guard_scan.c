@@ -355,7 +355,8 @@ static bool has_both_kinds(json_t *guards)
 	json_t *trusted;
 
 	json_object_foreach (guards, key, trusted)
-		nr_routed += guard_subject(key, true) != NULL;
+		if (guard_subject(key, true))
+			nr_routed++;
 	return nr_routed && nr_routed < json_object_size(guards);
 }
 

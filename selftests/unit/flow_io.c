@@ -8,10 +8,19 @@
 #define NOW_NS	 5000000000000ULL
 #define MS_NS	 1000000ULL
 #define OTHER_NS 17000000ULL /* the other host was started a moment ago */
-#define VM_LOCAL {.bytes = {[10] = 0xff, 0xff, 10, 0, 0, 2}}
-#define OUTSIDE	 {.bytes = {[10] = 0xff, 0xff, 10, 1, 0, 1}}
-#define TCP_KEY \
-	{.local = VM_LOCAL, .remote = OUTSIDE, .local_port = 80, .remote_port = 999, .protocol = 6}
+#define VM_LOCAL                                            \
+	{                                                   \
+		.bytes = { [10] = 0xff, 0xff, 10, 0, 0, 2 } \
+	}
+#define OUTSIDE                                             \
+	{                                                   \
+		.bytes = { [10] = 0xff, 0xff, 10, 1, 0, 1 } \
+	}
+#define TCP_KEY                                                                             \
+	{                                                                                   \
+		.local = VM_LOCAL, .remote = OUTSIDE, .local_port = 80, .remote_port = 999, \
+		.protocol = 6                                                               \
+	}
 
 static const struct dfw_flow_key key = TCP_KEY;
 
@@ -94,7 +103,8 @@ static void test_there_and_back(void)
 	{
 		record.idle_ms = 0;
 		CHECK(flow_from_record(&record, OTHER_NS, &back) == 0);
-		CHECK(back.last_seen_ns / DFW_NS_PER_CS + 2 < back.created_cs);
+		CHECK(back.created_cs == OTHER_NS / DFW_NS_PER_CS);
+		CHECK((int64_t)(OTHER_NS - back.last_seen_ns) > 3 * (int64_t)DFW_NS_PER_CS);
 	}
 	TEST("the windows of a quiet connection do not grow with each such move")
 	{
