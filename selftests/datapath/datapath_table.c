@@ -444,7 +444,7 @@ static void test_ended(void)
 		host_now_ns += 2 * DFW_NS_PER_CS;
 		CHECK(say(&key, false, TH_SYN | TH_ACK, 1500000000, 2000000001) ==
 		      DFW_REASON_PASSED);
-		CHECK(host_flow(slot, &key, true));
+		CHECK(host_flow(slot, &key, false)->state == DFW_FLOW_TCP_SYN_RECEIVED);
 	}
 	TEST("only live flows count towards a rule's max-flows")
 	{
