@@ -1276,10 +1276,14 @@ static int run_seed(long seed, int nr_steps, bool tells)
 int main(int argc, char **argv)
 {
 	const long first = argc > 1 ? atol(argv[1]) : 1;
-	const long seeds = argc > 2 ? atol(argv[2]) : (argc > 1 ? 1 : THEMES);
 	const int nr_steps = argc > 3 ? atoi(argv[3]) : 20;
+	long seeds = THEMES;
 	int failed = 0, status;
 
+	if (argc > 2)
+		seeds = atol(argv[2]);
+	else if (argc > 1)
+		seeds = 1;
 	/* Each seed has a process of its own, and the last one takes this process. */
 	for (long seed = first; seed < first + seeds - 1; seed++) {
 		const pid_t child = fflush(stdout) == 0 ? fork() : -1;

@@ -81,13 +81,17 @@ static struct frame segment(bool out, uint32_t flow, uint64_t *random)
 	const uint32_t client = 1000000 * draw_below(random, 2), server = client + 500000;
 	const uint8_t flags[] = {out ? TH_SYN : TH_SYN | TH_ACK, TH_ACK, TH_RST | TH_ACK};
 	const uint16_t local = 5000, remote = (uint16_t)(6000 + flow);
-	struct frame f = frame_ip(out ? &vm : &peer, out ? &peer : &vm, flow & 1, 6);
 	struct tcp_fields tcp = {.source = out ? local : remote,
 				 .destination = out ? remote : local,
 				 .seq = out ? client : server,
 				 .flags = flags[draw_below(random, 5) % 3],
 				 .window = 1000};
+	struct frame f;
 
+	if (out)
+		f = frame_ip(&vm, &peer, flow & 1, 6);
+	else
+		f = frame_ip(&peer, &vm, flow & 1, 6);
 	if (!(tcp.flags & TH_SYN))
 		tcp.seq++;
 	if (tcp.flags & TH_ACK)
