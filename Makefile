@@ -68,7 +68,7 @@ say = @$(if $(V),true,printf '  %-7s %s\n' $(1) $(2))
 # WERROR=1, for developers and CI: a warning ends the build. Compilers newer than ours warn of more,
 # and sometimes wrongly.
 WARNINGS := -Wall -Wextra $(if $(WERROR),-Werror)
-CPPFLAGS += -Iinclude -I. -Ilibdfw/base -I$(B) -I$(B)/bpf -D_GNU_SOURCE -DDFW_VERSION='"$(VERSION)"'
+CPPFLAGS += -Iinclude -I. -I$(B) -D_GNU_SOURCE -DDFW_VERSION='"$(VERSION)"'
 # -g1 keeps only the line numbers, and builds faster.
 DEBUG_INFO ?= -g
 CFLAGS ?= -O2 $(DEBUG_INFO)
@@ -101,8 +101,8 @@ obj = $(patsubst %.c,$(B)/obj/%.o,$(1))
 GENERATED := $(patsubst %.y,$(B)/%.tab.c,$(wildcard policy/*/*.y)) \
 	$(patsubst %.l,$(B)/%.lex.c,$(wildcard policy/*/*.l))
 GENERATED_HEADERS := $(GENERATED:.c=.h)
-IMPORT := $(call sources,policy/import)
-LIBRARY := $(filter-out $(IMPORT),$(call sources,libdfw policy)) $(GENERATED)
+IMPORT := $(call sources,libdfw/import)
+LIBRARY := $(filter-out $(IMPORT),$(call sources,common libdfw policy)) $(GENERATED)
 SYNC := $(wildcard sync/*.c) $(call sources,sync/secure sync/etcd)
 SOURCES_dfwd := $(call sources,loader)
 SOURCES_dfwsyncd := $(call sources,sync/daemon)
@@ -162,11 +162,11 @@ $(foreach name,$(PROGRAMS),$(eval $(B)/$(name): $(call obj,$(SOURCES_$(name))) $
 $(B)/dfwsyncd $(B)/dfwctl $(B)/dfw-follow: $(B)/obj/sync.a
 $(B)/obj/import.a: $(call obj,$(IMPORT))
 $(B)/dfw-follow: $(B)/obj/import.a
-# libdfw/system/http_client.c finds libcurl by dlopen(). These load it at their start, before any
+# common/system/http_client.c finds libcurl by dlopen(). These load it at their start, before any
 # sandbox.
 %/dfwsyncd %/dfw-follow: private LDLIBS += -Wl,--push-state,--no-as-needed -lcurl -Wl,--pop-state
 
-VERSIONED := $(shell grep -rl --include='*.c' DFW_VERSION ctl export follow libdfw loader \
+VERSIONED := $(shell grep -rl --include='*.c' DFW_VERSION common ctl export follow libdfw loader \
 	selftests server sync)
 $(call obj,$(VERSIONED)): $(CHANGELOG)
 $(call obj,$(LIBRARY)): | $(GENERATED_HEADERS)

@@ -4,13 +4,13 @@
 
 #include "bpf/names/dns_guard.h"
 #include "bpf/track/lost_flow.h"
-#include "capture.h"
-#include "deferred_drop.h"
-#include "monitor.h"
-#include "reject.h"
-#include "steering.h"
-#include "transparent.h"
-#include "verdict.h"
+#include "bpf/capture.h"
+#include "bpf/deferred_drop.h"
+#include "bpf/monitor.h"
+#include "bpf/reject.h"
+#include "bpf/steering.h"
+#include "bpf/transparent.h"
+#include "bpf/verdict.h"
 
 /* The end of the slow path: turns p->verdict into a tc action. */
 

@@ -3,7 +3,7 @@
 #define DFW_BPF_CAPTURE_H
 
 #include "bpf/parse/packet.h"
-#include "capture_filter.h"
+#include "bpf/capture_filter.h"
 
 /* Copies decided packets into the rings of the captures that select them, see <dfw/capture.h>. A
  * full ring loses the copy, and never delays the packet. */

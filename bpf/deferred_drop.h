@@ -4,8 +4,8 @@
 
 #include <dfw/own_host.h>
 
-#include "answer.h"
-#include "verdict.h"
+#include "bpf/answer.h"
+#include "bpf/verdict.h"
 
 /*
  * The host's firewall must drop only what is for the host. But tc runs before DNAT, which may

@@ -8,11 +8,11 @@
  * `packets`, `queries` and `decisions`. It shares all other maps.
  */
 #include "bpf/parse/context.h"
-#include "maps.h"
+#include "bpf/maps.h"
 
 #include "bpf/track/revalidate.h"
 #include "bpf/names/server_name.h"
-#include "staged_policy.h"
+#include "bpf/staged_policy.h"
 #include "bpf/track/track.h"
 
 struct {

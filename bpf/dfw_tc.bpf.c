@@ -1,16 +1,16 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The datapath at a vport's device. filter() decides a packet; README.md draws the programs. */
 #include "bpf/parse/context.h"
-#include "maps.h"
+#include "bpf/maps.h"
 
-#include "action.h"
-#include "hooks.h"
+#include "bpf/action.h"
+#include "bpf/hooks.h"
 #include "bpf/names/server_name.h"
 #include "bpf/parse/frame.h"
 #include "bpf/track/match.h"
 #include "bpf/track/siblings.h"
-#include "requests.h"
-#include "rules.h"
+#include "bpf/requests.h"
+#include "bpf/rules.h"
 
 #define LOOKUP_TRIES 4
 

@@ -11,11 +11,11 @@
  */
 #define DFW_XDP
 #include "bpf/parse/context.h"
-#include "maps.h"
+#include "bpf/maps.h"
 
-#include "answer.h"
-#include "fast_path.h"
-#include "path.h"
+#include "bpf/answer.h"
+#include "bpf/fast_path.h"
+#include "bpf/path.h"
 
 /* Each uplink has its own program. On a bond, the frame's device is a slave and not the uplink. */
 const volatile __u32 uplink_ifindex;

@@ -2,7 +2,7 @@
 #ifndef DFW_BPF_FAST_PATH_H
 #define DFW_BPF_FAST_PATH_H
 
-#include "classify.h"
+#include "bpf/classify.h"
 #include "bpf/track/expect.h"
 #include "bpf/track/track.h"
 

@@ -2,11 +2,11 @@
 #ifndef DFW_BPF_HOOKS_H
 #define DFW_BPF_HOOKS_H
 
-#include "fast_path.h"
-#include "own_host.h"
+#include "bpf/fast_path.h"
+#include "bpf/own_host.h"
 #include "bpf/parse/offload.h"
-#include "path.h"
-#include "reject.h"
+#include "bpf/path.h"
+#include "bpf/reject.h"
 
 /* Where a packet enters: finds the device's vport, tries the fast path, and hands the rest to the
  * slow path. */

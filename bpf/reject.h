@@ -2,8 +2,8 @@
 #ifndef DFW_BPF_REJECT_H
 #define DFW_BPF_REJECT_H
 
-#include "answer.h"
-#include "verdict.h"
+#include "bpf/answer.h"
+#include "bpf/verdict.h"
 
 /*
  * `reject` turns the frame into its answer and sends it back: to the VM through its device, or to

@@ -7,9 +7,9 @@
 #include "bpf/track/lost_flow.h"
 #include "bpf/track/reopen.h"
 #include "bpf/track/sweep.h"
-#include "monitor.h"
-#include "staged_policy.h"
-#include "stateless.h"
+#include "bpf/monitor.h"
+#include "bpf/staged_policy.h"
+#include "bpf/stateless.h"
 
 /* Decides a packet that has no flow by the rules, and begins its flow if they allow it. */
 

@@ -4,8 +4,8 @@
 
 #include "bpf/track/reopen.h"
 #include "bpf/track/siblings.h"
-#include "fast_path.h"
-#include "reject.h"
+#include "bpf/fast_path.h"
+#include "bpf/reject.h"
 
 /*
  * Mirrors and inspects the packets that have passed, see <dfw/steering.h>.

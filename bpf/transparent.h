@@ -2,7 +2,7 @@
 #ifndef DFW_BPF_TRANSPARENT_H
 #define DFW_BPF_TRANSPARENT_H
 
-#include "monitor.h"
+#include "bpf/monitor.h"
 #include "bpf/track/track.h"
 
 /* Under a profile with `transparent on`, only the rules drop frames. A frame that fails a check is

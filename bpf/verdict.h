@@ -2,7 +2,7 @@
 #ifndef DFW_BPF_VERDICT_H
 #define DFW_BPF_VERDICT_H
 
-#include "classify.h"
+#include "bpf/classify.h"
 #include "bpf/parse/packet.h"
 
 /* Counters and events. Every verdict ends here.

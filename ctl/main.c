@@ -5,7 +5,7 @@
 #include <bpf/libbpf.h>
 #include <sodium.h>
 
-#include "libdfw/base/clock.h"
+#include "common/base/clock.h"
 #include "libdfw/control/audit_log.h"
 #include "libdfw/audit/audit.h"
 #include "libdfw/rpc/instance.h"
@@ -14,8 +14,8 @@
 #include "ctl/cli/error_output.h"
 #include "ctl/cli/output.h"
 #include "ctl/commands/vports/vport.h"
-#include "json.h"
-#include "libdfw/system/sandbox.h"
+#include "common/base/json.h"
+#include "common/system/sandbox.h"
 
 /* Fails if the output could not be written, for example to a full disk. */
 static enum exit_status flush_output(enum exit_status status)

@@ -2,9 +2,9 @@
 /* Carries the requests of an exporter's unprivileged worker to its privileged monitor. */
 #include <poll.h>
 
-#include "ask.h"
-#include "libdfw/system/notify.h"
-#include "libdfw/system/privsep.h"
+#include "export/ask.h"
+#include "common/system/notify.h"
+#include "common/system/privsep.h"
 
 /* Answers one request. Returns 0 or the socket's negative errno. */
 static int answer_worker(int fd, const char *instance, const struct monitor_request *request)

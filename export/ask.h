@@ -2,7 +2,7 @@
 #ifndef DFW_EXPORT_ASK_H
 #define DFW_EXPORT_ASK_H
 
-#include "libdfw/base/util.h"
+#include "common/base/util.h"
 
 /*
  * The protocol between the two processes of an exporter. The worker has the network and no

@@ -4,11 +4,11 @@
 #include <netdb.h>
 #include <poll.h>
 
-#include "delivery.h"
-#include "libdfw/base/clock.h"
-#include "libdfw/system/endpoint.h"
-#include "libdfw/base/log.h"
-#include "libdfw/base/util.h"
+#include "export/delivery.h"
+#include "common/base/clock.h"
+#include "common/system/endpoint.h"
+#include "common/base/log.h"
+#include "common/base/util.h"
 
 #define RETRY_NS   (SECOND_NS / 10)
 #define WARNING_NS (60 * SECOND_NS)

@@ -4,10 +4,10 @@
 #include <libgen.h>
 #include <sys/mman.h>
 
-#include "clock.h"
-#include "dfwctl.h"
+#include "common/base/clock.h"
+#include "export/dfwctl.h"
 #include "libdfw/policy/revisions.h"
-#include "libdfw/system/tool.h"
+#include "common/system/tool.h"
 
 /* a result is cached for this multiple of the time that it took to measure */
 #define KEEP_FACTOR 20

@@ -2,10 +2,10 @@
 /* Passes dfwd's events from an exporter's privileged process to its unprivileged worker. */
 #include "libdfw/rpc/subscription.h"
 #include "libdfw/control/request.h"
-#include "events.h"
+#include "export/events.h"
 #include "libdfw/pins/event_text.h"
-#include "libdfw/base/json.h"
-#include "libdfw/base/log.h"
+#include "common/base/json.h"
+#include "common/base/log.h"
 
 #define AT_ONCE	      4096 /* an answer to the worker ends once it has so many events */
 #define LOOK_AGAIN_MS 500  /* retry interval while dfwd is down */

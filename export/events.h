@@ -4,7 +4,7 @@
 
 #include "libdfw/pins/event_records.h"
 
-#include "ask.h"
+#include "export/ask.h"
 
 /* The events of exports.sock, see dfwd(8): flows that live on or have ended, verdicts and drops. */
 

@@ -4,12 +4,12 @@
 #include <net/ethernet.h>
 #include <time.h>
 
-#include "libdfw/base/addr.h"
-#include "libdfw/base/arena.h"
-#include "libdfw/base/dict.h"
-#include "libdfw/base/duration.h"
+#include "common/base/addr.h"
+#include "common/base/arena.h"
+#include "common/base/dict.h"
+#include "common/base/duration.h"
 #include "libdfw/pins/view.h"
-#include "exported_flow.h"
+#include "export/exported_flow.h"
 
 /* ---- Reading --------------------------------------------------------------------------------- */
 

@@ -2,7 +2,7 @@
 #ifndef DFW_EXPORT_EXPORTER_H
 #define DFW_EXPORT_EXPORTER_H
 
-#include "ask.h"
+#include "export/ask.h"
 
 /* To add an exporter, define this struct in a new file and add it to the table in main.c. */
 struct exporter {

@@ -5,16 +5,16 @@
 
 #include <fixbuf/public.h>
 
-#include "libdfw/system/endpoint.h"
-#include "delivery.h"
-#include "events.h"
-#include "exporter.h"
-#include "libdfw/base/addr.h"
-#include "libdfw/base/log.h"
-#include "libdfw/base/clock.h"
-#include "libdfw/base/rate.h"
-#include "libdfw/base/util.h"
-#include "exported_flow.h"
+#include "common/system/endpoint.h"
+#include "export/delivery.h"
+#include "export/events.h"
+#include "export/exporter.h"
+#include "common/base/addr.h"
+#include "common/base/log.h"
+#include "common/base/clock.h"
+#include "common/base/rate.h"
+#include "common/base/util.h"
+#include "export/exported_flow.h"
 
 #define MESSAGE_BYTES 1400 /* fits into one frame */
 #define HEADER_BYTES  16

@@ -8,20 +8,20 @@
 #include <sys/socket.h>
 #include <sys/un.h>
 
-#include "libdfw/system/endpoint.h"
+#include "common/system/endpoint.h"
 #include "libdfw/model/reasons.h"
-#include "delivery.h"
-#include "events.h"
-#include "exporter.h"
+#include "export/delivery.h"
+#include "export/events.h"
+#include "export/exporter.h"
 #include "libdfw/pins/event_text.h"
-#include "libdfw/base/log.h"
+#include "common/base/log.h"
 #include "libdfw/pins/view.h"
 #include "libdfw/pins/wire.h"
-#include "exported_flow.h"
-#include "libdfw/base/clock.h"
-#include "libdfw/base/dict.h"
-#include "libdfw/base/rate.h"
-#include "libdfw/system/device_name.h"
+#include "export/exported_flow.h"
+#include "common/base/clock.h"
+#include "common/base/dict.h"
+#include "common/base/rate.h"
+#include "common/system/device_name.h"
 
 #define LINE_LEN 2048
 #define PRIORITY 132 /* local0, warning */

@@ -2,11 +2,11 @@
 /* dfw-export: reports the firewall's activity to other systems. */
 #include <getopt.h>
 
-#include "libdfw/base/clock.h"
-#include "exporter.h"
-#include "libdfw/base/log.h"
-#include "libdfw/system/notify.h"
-#include "libdfw/system/privsep.h"
+#include "common/base/clock.h"
+#include "export/exporter.h"
+#include "common/base/log.h"
+#include "common/system/notify.h"
+#include "common/system/privsep.h"
 #include "libdfw/pins/view.h"
 
 static const struct exporter *const exporters[] = {

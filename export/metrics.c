@@ -9,16 +9,16 @@
 
 #include "libdfw/rpc/operation.h"
 #include "libdfw/control/request.h"
-#include "libdfw/system/endpoint.h"
-#include "exporter.h"
-#include "libdfw/system/http.h"
+#include "common/system/endpoint.h"
+#include "export/exporter.h"
+#include "common/system/http.h"
 #include "libdfw/control/control.h"
-#include "libdfw/base/json.h"
-#include "libdfw/base/log.h"
-#include "libdfw/base/util.h"
+#include "common/base/json.h"
+#include "common/base/log.h"
+#include "common/base/util.h"
 #include "libdfw/pins/view_pins.h"
 #include "libdfw/status/problems.h"
-#include "dfwctl.h"
+#include "export/dfwctl.h"
 #include "libdfw/vports/vport_view.h"
 
 #define KEEP_NS 1000000000ULL /* the text is cached this long */

@@ -10,16 +10,16 @@
 
 #include "libdfw/model/vports/links.h"
 #include "libdfw/model/valid_names.h"
-#include "clock.h"
-#include "policy/import/firewall.h"
-#include "file.h"
+#include "common/base/clock.h"
+#include "libdfw/import/firewall.h"
+#include "common/base/file.h"
 #include "follow/core/loop.h"
 #include "follow/membership/membership.h"
-#include "libdfw/system/notify.h"
+#include "common/system/notify.h"
 #include "policy/language/words.h"
-#include "privileges.h"
-#include "setup.h"
-#include "libdfw/system/sandbox.h"
+#include "follow/privileges.h"
+#include "follow/setup.h"
+#include "common/system/sandbox.h"
 
 #define SERVICE_FILE_BYTES 65536
 

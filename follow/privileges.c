@@ -2,7 +2,7 @@
 /* Drops the privileges of a dfw-follow process (a follower) that runs as a service.
  *
  * A follower that only reads a platform's files becomes the user dfwfollow, without capabilities. A
- * privileged helper process, the broker (libdfw/system/broker.h), opens those files for it, and
+ * privileged helper process, the broker (common/system/broker.h), opens those files for it, and
  * also the daemons' sockets for followers. File modes cannot grant this access, since those in
  * /etc/pve are fixed, and the group that may read it can also read private keys.
  *
@@ -16,11 +16,11 @@
 #include "libdfw/control/follower_socket.h"
 #include "libdfw/status/followers.h"
 #include "libdfw/rpc/instance.h"
-#include "libdfw/system/broker.h"
-#include "libdfw/system/capabilities.h"
-#include "file.h"
+#include "common/system/broker.h"
+#include "common/system/capabilities.h"
+#include "common/base/file.h"
 #include "follow/core/loop.h"
-#include "privileges.h"
+#include "follow/privileges.h"
 
 #define FOLLOW_USER "dfwfollow"
 #define SPARE_ID    65528 /* the user and group ID if that user does not exist */

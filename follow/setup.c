@@ -19,12 +19,12 @@
 #include "libdfw/model/vports/links.h"
 #include "libdfw/policy/policy_follow.h"
 #include "libdfw/status/proxmox_node.h"
-#include "libdfw/system/tool.h"
-#include "clock.h"
-#include "file.h"
+#include "common/system/tool.h"
+#include "common/base/clock.h"
+#include "common/base/file.h"
 #include "follow/core/vports.h"
-#include "libdfw/encoding/record_file.h"
-#include "setup.h"
+#include "common/encoding/record_file.h"
+#include "follow/setup.h"
 
 #define DEFAULT_CONFIRM_S 600
 #define DAEMON_END_NS	  (60 * SECOND_NS)

@@ -7,7 +7,7 @@
 #include "libdfw/model/errors.h"
 #include "libdfw/control/request.h"
 #include "libdfw/migrate.h"
-#include "json.h"
+#include "common/base/json.h"
 
 /* The longest wait for one answer, so that a hanging dfwsyncd is noticed. */
 #define WAIT_SLICE_MS 10000

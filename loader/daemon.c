@@ -9,8 +9,8 @@
 #include "libdfw/store/state_db.h"
 #include "libdfw/model/state_format.h"
 #include "libdfw/control/request.h"
-#include "daemon.h"
-#include "file.h"
+#include "loader/daemon.h"
+#include "common/base/file.h"
 #include "loader/change/adoption.h"
 #include "loader/change/siblings.h"
 #include "loader/guards/bridge_guard.h"
@@ -43,10 +43,10 @@
 #include "loader/state/refusal.h"
 #include "loader/state/rule_stats.h"
 #include "loader/host/lockout.h"
-#include "log.h"
-#include "libdfw/system/netlink.h"
-#include "libdfw/system/notify.h"
-#include "clock.h"
+#include "common/base/log.h"
+#include "common/system/netlink.h"
+#include "common/system/notify.h"
+#include "common/base/clock.h"
 
 #define TICK_MS	  50 /* polling interval: the datapath does not wake us for each event */
 #define SECOND_MS 1000

@@ -7,10 +7,10 @@
 #include <sys/resource.h>
 #include <sys/stat.h>
 
-#include "libdfw/base/clock.h"
+#include "common/base/clock.h"
 #include "libdfw/control/control.h"
-#include "daemon.h"
-#include "file.h"
+#include "loader/daemon.h"
+#include "common/base/file.h"
 #include "loader/guards/bridge_guard.h"
 #include "loader/guards/early_block.h"
 #include "loader/change/watchdog.h"
@@ -22,10 +22,10 @@
 #include "loader/hooks/inspector.h"
 #include "loader/state/refusal.h"
 #include "loader/serve/follower_socket.h"
-#include "libdfw/system/lock.h"
-#include "log.h"
-#include "libdfw/system/notify.h"
-#include "libdfw/system/sandbox.h"
+#include "common/system/lock.h"
+#include "common/base/log.h"
+#include "common/system/notify.h"
+#include "common/system/sandbox.h"
 
 struct arguments {
 	const char *instance;

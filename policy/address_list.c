@@ -7,10 +7,10 @@
 
 #include <dfw/name.h>
 
-#include "address_list.h"
-#include "hash.h"
-#include "sorted.h"
-#include "util.h"
+#include "policy/address_list.h"
+#include "common/base/hash.h"
+#include "common/base/sorted.h"
+#include "common/base/util.h"
 
 /* ---- Classes --------------------------------------------------------------------------------- */
 

@@ -10,7 +10,7 @@
  * A change has two steps, so that the compiled tables can learn the new classes in between. After
  * address_list_plan(), call address_list_commit() or address_list_cancel(). */
 
-#include "prefix_list.h"
+#include "common/base/prefix_list.h"
 
 /* The members that a feed gives a group are kept apart from its others, as GROUP@FEED. */
 #define MEMBERS_FEED '@'

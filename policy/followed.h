@@ -5,7 +5,7 @@
 #include <stdbool.h>
 #include <string.h>
 
-#include "policy.h"
+#include "policy/policy.h"
 
 /* A follower keeps its tiers in two virtual files of the policy: FOLLOWED_FOLDER "NAME", and the
  * same name with the suffix FOLLOWED_LAST. */

@@ -29,7 +29,7 @@
 #include <dfw/space.h>
 #include <dfw/types.h>
 
-#include "quota.h"
+#include "policy/quota.h"
 
 #define POLICY_MAX_BYTES	 (16U << 20) /* the size of all texts of one policy together */
 #define POLICY_MAX_ERRORS	 20	     /* reported in one run; more are counted */

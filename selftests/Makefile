@@ -12,9 +12,7 @@ SANITIZE := -fsanitize=address,undefined -fno-sanitize-recover=all -fno-omit-fra
 # each such error leads. The searching fuzzers keep them.
 SANITIZE += -fno-sanitize=null,object-size,pointer-overflow
 # The datapath's headers, compiled for this machine's CPU.
-HOST_FLAGS := -DDFW_HOST -Iselftests/support/native_bpf -fno-strict-aliasing
-TEST_FLAGS = $(if $(filter selftests/%,$<),-Iselftests/unit -Iselftests/support/classifier)
-CPPFLAGS += $(TEST_FLAGS)
+HOST_FLAGS := -DDFW_HOST -fno-strict-aliasing
 
 # ---- Objects: optimised in obj/, with sanitizers in san/, for clang's fuzzers in fuzz/obj/ -------
 
@@ -106,8 +104,8 @@ $(call obj,$(UNOPTIMISED)): private CFLAGS += -O0
 $(call obj,$(UNOPTIMISED)): private FORTIFY := -U_FORTIFY_SOURCE
 # The same holds for the code in which tests with sanitizers spend little time.
 OPERATIONS := access audit cluster flows groups policy rpc status suggest trace vports
-SELDOM_RUN := $(call sources,$(addprefix libdfw/,$(OPERATIONS) control store system) \
-	ctl follow policy/edit policy/import server sync/etcd sync/secure selftests/fuzz)
+SELDOM_RUN := $(call sources,$(addprefix libdfw/,$(OPERATIONS) control store) common/system \
+	ctl follow policy/edit libdfw/import server sync/etcd sync/secure selftests/fuzz)
 $(call san,$(filter-out $(KUBERNETES),$(SELDOM_RUN))): private SANITIZE += $(COMPILE_FAST)
 
 ARCHIVES += $(B)/obj/tested.a

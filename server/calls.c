@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Serves the paths that run an operation, stream events, or begin and end a session. */
-#include "calls.h"
-#include "route.h"
+#include "server/calls.h"
+#include "server/route.h"
 
 /* ---- Streams --------------------------------------------------------------------------------- */
 

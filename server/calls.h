@@ -4,7 +4,7 @@
 
 /* The routes that pass a request unchanged to the connection's privileged process. */
 
-#include "exchange.h"
+#include "server/exchange.h"
 
 void api_operation(const struct api_request *request);
 void api_events(const struct api_request *request);

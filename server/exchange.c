@@ -4,9 +4,9 @@
 #include <sodium.h>
 #include <stdarg.h>
 
-#include "exchange.h"
-#include "libdfw/system/privsep.h"
-#include "shapes.h"
+#include "server/exchange.h"
+#include "common/system/privsep.h"
+#include "server/shapes.h"
 
 #define JSON_FORM (JSON_COMPACT | JSON_SORT_KEYS)
 

@@ -9,8 +9,8 @@
 #include "libdfw/model/errors.h"
 #include "libdfw/model/etag.h"
 #include "libdfw/rpc/operation.h"
-#include "libdfw/system/http.h"
-#include "monitor.h"
+#include "common/system/http.h"
+#include "server/monitor.h"
 
 #define API_ROOT       "/api/v1"
 #define SESSION_COOKIE "__Host-dfw-session"

@@ -4,7 +4,7 @@
 #include <fcntl.h>
 #include <sys/stat.h>
 
-#include "files.h"
+#include "server/files.h"
 
 #define FILE_BYTES (16 << 20)
 

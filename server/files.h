@@ -2,7 +2,7 @@
 #ifndef DFW_SERVER_FILES_H
 #define DFW_SERVER_FILES_H
 
-#include "exchange.h"
+#include "server/exchange.h"
 
 /* Whether this file of the web console is served without a login, because the login page needs
  * it. */

@@ -23,12 +23,12 @@
 
 #include "libdfw/model/state_file.h"
 #include "libdfw/rpc/instance.h"
-#include "libdfw/system/capabilities.h"
-#include "arena.h"
-#include "file.h"
-#include "isolation.h"
-#include "log.h"
-#include "libdfw/system/syscall_rules.h"
+#include "common/system/capabilities.h"
+#include "common/base/arena.h"
+#include "common/base/file.h"
+#include "server/isolation.h"
+#include "common/base/log.h"
+#include "common/system/syscall_rules.h"
 
 /* ---- Mounts ---------------------------------------------------------------------------------- */
 

@@ -18,17 +18,17 @@
 #include <bpf/libbpf.h>
 #include <gnutls/x509.h>
 
-#include "libdfw/base/clock.h"
+#include "common/base/clock.h"
 #include "libdfw/rpc/instance.h"
 #include "libdfw/status/problems.h"
 #include "libdfw/pins/view.h"
-#include "libdfw/system/endpoint.h"
-#include "file.h"
-#include "isolation.h"
-#include "libdfw/system/notify.h"
-#include "libdfw/system/privsep.h"
-#include "routes.h"
-#include "libdfw/system/sandbox.h"
+#include "common/system/endpoint.h"
+#include "common/base/file.h"
+#include "server/isolation.h"
+#include "common/system/notify.h"
+#include "common/system/privsep.h"
+#include "server/routes.h"
+#include "common/system/sandbox.h"
 
 #define DEFAULT_ADDRESS	    ":9443"
 #define MAX_UNAUTHENTICATED 64 /* limit on connections without a login, per client address */

@@ -7,11 +7,11 @@
 
 #include "libdfw/access/access.h"
 #include "libdfw/model/errors.h"
-#include "clock.h"
-#include "libdfw/system/heap_limit.h"
-#include "libdfw/system/http.h"
-#include "monitor.h"
-#include "libdfw/system/privsep.h"
+#include "common/base/clock.h"
+#include "common/system/heap_limit.h"
+#include "common/system/http.h"
+#include "server/monitor.h"
+#include "common/system/privsep.h"
 
 #define CERTIFICATE_BYTES 16384
 #define LIST_BYTES	  (32 << 20) /* of a long list in one answer */

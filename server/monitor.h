@@ -17,7 +17,7 @@
 
 #include "libdfw/access/access.h"
 #include "server/oidc/oidc.h"
-#include "share.h"
+#include "server/share.h"
 
 #define MONITOR_REQUEST_BYTES (32 << 20)
 #define MONITOR_ANSWER_BYTES  (256 << 20)

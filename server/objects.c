@@ -3,7 +3,7 @@
  * changes are made in a draft, an editable copy of the active policy, which is then applied as a
  * new generation (version). */
 #include "libdfw/model/policy/followed_files.h"
-#include "objects.h"
+#include "server/objects.h"
 #include "libdfw/control/request.h"
 #include "libdfw/model/policy/bundle.h"
 #include "libdfw/model/vports/vport.h"

@@ -6,8 +6,8 @@
  * user's rights. GET must return exactly what was written, so PUT and POST accept only an object's
  * canonical form. */
 
-#include "exchange.h"
-#include "shapes.h"
+#include "server/exchange.h"
+#include "server/shapes.h"
 
 void api_objects_list(const struct api_request *request);
 void api_objects_get(const struct api_request *request);

@@ -2,8 +2,8 @@
 /* The OpenAPI description, from the table of routes and the table of operations. */
 #include <ctype.h>
 
-#include "route.h"
-#include "shapes.h"
+#include "server/route.h"
+#include "server/shapes.h"
 
 #define SCHEMAS "#/components/schemas/"
 

@@ -3,7 +3,7 @@
 #define DFW_SERVER_ROUTE_H
 
 #include "libdfw/access/scope.h"
-#include "exchange.h"
+#include "server/exchange.h"
 
 enum route_flag {
 	ROUTE_OPEN = 1 << 0,   /* needs no login */

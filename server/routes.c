@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The paths of the API, and the checks that every request passes. */
 #include "libdfw/flows/watch.h"
-#include "calls.h"
-#include "files.h"
-#include "objects.h"
-#include "route.h"
-#include "routes.h"
-#include "shapes.h"
+#include "server/calls.h"
+#include "server/files.h"
+#include "server/objects.h"
+#include "server/route.h"
+#include "server/routes.h"
+#include "server/shapes.h"
 
 #define LOGIN_BYTES 1024
 /* largest request body of an OpenID login; some providers' authorization codes are long */

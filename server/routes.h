@@ -2,7 +2,7 @@
 #ifndef DFW_SERVER_ROUTES_H
 #define DFW_SERVER_ROUTES_H
 
-#include "exchange.h"
+#include "server/exchange.h"
 
 /* The HTTP server's callbacks. api_admit() authenticates a request before its body is read, and
  * api_handle() then serves it. */

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Defines the types of the API's queries, bodies and answers. */
-#include "shapes.h"
-#include "monitor.h"
+#include "server/shapes.h"
+#include "server/monitor.h"
 
 static const char *const kind_names[] = {
 	[OBJECT_RULE] = "rule",

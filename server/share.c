@@ -7,11 +7,11 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "clock.h"
-#include "hash.h"
-#include "log.h"
-#include "prefix_list.h"
-#include "share.h"
+#include "common/base/clock.h"
+#include "common/base/hash.h"
+#include "common/base/log.h"
+#include "common/base/prefix_list.h"
+#include "server/share.h"
 
 #define CONNECTIONS 48 /* limit on each user's concurrent connections */
 #define CALLS	    32

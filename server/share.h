@@ -9,7 +9,7 @@
 
 #include <sys/types.h>
 
-#include "json.h"
+#include "common/base/json.h"
 
 #define MAX_CLIENTS 256
 

@@ -3,8 +3,8 @@
  *
  * A host becomes the writer by a takeover entry, which begins a new term. An orphan stays available
  * under a new revision number. */
-#include "ancestry.h"
-#include "util.h"
+#include "sync/ancestry.h"
+#include "common/base/util.h"
 
 struct entry_list {
 	LIST_OF(const struct log_entry *);

@@ -2,8 +2,8 @@
 #ifndef SYNC_ANCESTRY_H
 #define SYNC_ANCESTRY_H
 
-#include "hash_table.h"
-#include "entries.h"
+#include "common/base/hash_table.h"
+#include "sync/entries.h"
 
 /* What the cluster log says about the policy: who writes it, which revision is active, which ones
  * led to it, and which ones have lost after a split brain. All of it is computed from the set of

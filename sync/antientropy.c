@@ -3,8 +3,8 @@
  *
  * The state that is compared is the membership and the registry. A digest has one line per host,
  * with that host's membership state and the version up to which its entries are known. */
-#include "core.h"
-#include "hash.h"
+#include "sync/core.h"
+#include "sync/hash.h"
 
 /*
  * COMPARE carries one hash of the sender's state. The receiver answers with its own and,

@@ -10,10 +10,10 @@
  *
  * A log entry's name is its hash, and a log's head is one hash over all its entries. */
 
-#include "flows.h"
-#include "members.h"
-#include "registry.h"
-#include "sync.h"
+#include "sync/flows.h"
+#include "sync/members.h"
+#include "sync/registry.h"
+#include "sync/sync.h"
 
 static inline bool has_host(const uint32_t *hosts, uint32_t nr, uint32_t host)
 {

@@ -11,8 +11,8 @@
 
 #include <sodium.h>
 
-#include "json.h"
-#include "entries.h"
+#include "common/base/json.h"
+#include "sync/entries.h"
 
 /* checkpoints keep expired members this long, to allow for clock skew */
 #define EXPIRED_FOR_S 86400

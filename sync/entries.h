@@ -2,8 +2,8 @@
 #ifndef SYNC_ENTRIES_H
 #define SYNC_ENTRIES_H
 
-#include "dict.h"
-#include "log_entry.h"
+#include "common/base/dict.h"
+#include "sync/log_entry.h"
 
 /* The cluster log in memory: a replicated set of signed entries, and the state derived from them.
  * That state consists of key-value records and the run-time members of address groups.

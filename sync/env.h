@@ -5,7 +5,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "log_entry.h"
+#include "sync/log_entry.h"
 
 /* The interface through which the core, the cluster's state machine, reaches the network, the disk
  * and the datapath.

@@ -10,9 +10,9 @@
 #include <sys/param.h>
 #include <unistd.h>
 
-#include "flows.h"
-#include "sorted.h"
-#include "hash.h"
+#include "sync/flows.h"
+#include "common/base/sorted.h"
+#include "sync/hash.h"
 
 #define NO_ITEM	    UINT32_MAX
 #define ITEM_BYTES  UINT8_MAX /* the longest encoding of an entry */

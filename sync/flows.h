@@ -2,7 +2,7 @@
 #ifndef SYNC_FLOWS_H
 #define SYNC_FLOWS_H
 
-#include "env.h"
+#include "sync/env.h"
 
 /* The flows of one vport, and the log of their changes for replication. The log is compacted: each
  * flow appears once, at its last change. A deleted flow stays as a tombstone until the peers have

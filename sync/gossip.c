@@ -3,7 +3,7 @@
  *
  * Such an update is called a rumour. There is one queue, or level, for each number of times that a
  * rumour has been sent. */
-#include "gossip.h"
+#include "sync/gossip.h"
 
 /* A packet counts as full after this many rumours did not fit: the next one may be shorter. */
 #define MISFITS 3

@@ -4,8 +4,8 @@
 
 #include <stdbool.h>
 
-#include "env.h"
-#include "util.h"
+#include "sync/env.h"
+#include "common/base/util.h"
 
 /*
  * The queue of rumours. Each is sent a bounded number of times, the least often sent first. A

@@ -7,8 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "arena.h"
-#include "sorted.h"
+#include "common/base/arena.h"
+#include "common/base/sorted.h"
 
 /* A sorted array that maps host ids to pointers. The ids are stored together, so a binary search
  * among a thousand hosts touches few cache lines. */

@@ -2,8 +2,8 @@
 /* Publishes this host's registry entry, and answers queries about other hosts and vports. */
 #include <errno.h>
 
-#include "core.h"
-#include "hash.h"
+#include "sync/core.h"
+#include "sync/hash.h"
 
 #define OVERLAP_MS 2000 /* two hosts may both report a VM for this long during a migration */
 /* A report that is further behind than this was not delayed, but is from another start. */

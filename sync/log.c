@@ -9,8 +9,8 @@
  * A host becomes the writer by a takeover entry, which begins a new term. */
 #include <errno.h>
 
-#include "json.h"
-#include "core.h"
+#include "common/base/json.h"
+#include "sync/core.h"
 
 #define SEAL_MS	       3000 /* the wait for the seal of a new trust bundle */
 #define PAUSE_FIRST_MS 1000 /* initial backoff after a failed append */

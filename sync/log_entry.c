@@ -2,8 +2,8 @@
 /* Decodes the untrusted lines of the cluster log into typed entries. */
 #include <sodium.h>
 
-#include "json.h"
-#include "log_entry.h"
+#include "common/base/json.h"
+#include "sync/log_entry.h"
 
 #define CLOCK_MAX (INT64_MAX / 2)
 

@@ -4,8 +4,8 @@
 
 #include <jansson.h>
 
-#include "libdfw/encoding/record.h"
-#include "messages.h"
+#include "common/encoding/record.h"
+#include "sync/messages.h"
 
 /*
  * One entry of the cluster log. On disk and between hosts it is a line, "NAME SIGNATURE TEXT". NAME

@@ -8,7 +8,7 @@
  * author of an entry, or if no other host covers it by advertising the same. */
 #include <errno.h>
 
-#include "core.h"
+#include "sync/core.h"
 
 #define COMPARE_MS  1000
 #define RETRY_MS    100 /* after a pull has failed */

@@ -2,7 +2,7 @@
 /* Detects failed hosts by SWIM with the Lifeguard extensions. */
 #include <math.h>
 
-#include "members.h"
+#include "sync/members.h"
 
 /* The highest SWIM incarnation number. A host reaches it only through a forged membership
  * record. */

@@ -2,8 +2,8 @@
 #ifndef SYNC_MEMBERS_H
 #define SYNC_MEMBERS_H
 
-#include "gossip.h"
-#include "hostmap.h"
+#include "sync/gossip.h"
+#include "sync/hostmap.h"
 
 /*
  * Tracks which hosts are alive. SWIM (Das, Gupta, Motivala 2002) gives suspicion, piggybacked

@@ -2,7 +2,7 @@
 /* Encodes and decodes the messages between hosts. */
 #include <errno.h>
 
-#include "messages.h"
+#include "sync/messages.h"
 
 static void put_digest(struct writer *writer, struct digest digest)
 {

@@ -5,7 +5,7 @@
 #include <dfw/flow.h>
 #include <dfw/vport.h>
 
-#include "wire.h"
+#include "sync/wire.h"
 
 /*
  * Each message is listed once, with its wire type, its struct and its fields in order. The struct,

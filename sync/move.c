@@ -13,7 +13,7 @@
  * deleted flow. */
 #include <errno.h>
 
-#include "core.h"
+#include "sync/core.h"
 
 #define SEND_MS		   100	 /* retransmits an unanswered message */
 #define SEND_SLOW_MS	   1000	 /* keepalive interval for an offer that was acknowledged */

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Fetches policy objects from other hosts, one at a time. An object holds the text of a policy
  * revision (a generation), and is accepted only if its hash matches its name. */
-#include "core.h"
+#include "sync/core.h"
 
 #define RETRY_MS       1000
 #define FETCH_FIRST_MS 250  /* first timeout for an answer; it doubles */

@@ -7,11 +7,11 @@
  * describes itself. */
 #include <errno.h>
 
-#include <util.h>
+#include "common/base/util.h"
 
-#include "hash.h"
-#include "sorted.h"
-#include "registry.h"
+#include "sync/hash.h"
+#include "common/base/sorted.h"
+#include "sync/registry.h"
 
 /* Republishing all entries costs one message per entry and host, so a few tombstones do not trigger
  * it. */

@@ -2,8 +2,8 @@
 #ifndef SYNC_REGISTRY_H
 #define SYNC_REGISTRY_H
 
-#include "gossip.h"
-#include "hostmap.h"
+#include "sync/gossip.h"
+#include "sync/hostmap.h"
 
 /*
  * The entries that all hosts share. Only its origin writes an entry, and the origin's versions

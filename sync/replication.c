@@ -11,8 +11,8 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#include "core.h"
-#include "hash.h"
+#include "sync/core.h"
+#include "sync/hash.h"
 
 #define COALESCE_MS	20   /* changes wait this long to be batched */
 #define TIMEOUT_MS	300  /* initial retransmission timeout, doubled at each retry */

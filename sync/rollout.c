@@ -4,7 +4,7 @@
  * from the log. */
 #include <errno.h>
 
-#include "core.h"
+#include "sync/core.h"
 
 #define TIMEOUT_MS 5000	 /* the writer waits this long for all hosts to prepare */
 #define STUCK_MS   20000 /* a rollout that is stuck this long may be replaced by the next */

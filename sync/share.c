@@ -10,9 +10,9 @@
 #include <dfw/tombstone.h>
 #include <dfw/merge.h>
 
-#include "core.h"
-#include "hash.h"
-#include "util.h"
+#include "sync/core.h"
+#include "sync/hash.h"
+#include "common/base/util.h"
 
 /* a tombstone lasts this long, unless there are more than TOMBSTONES_MAX. */
 #define TOMBSTONE_MS   (DFW_TOMBSTONE_SECONDS * 1000)

@@ -5,9 +5,9 @@
  * names. */
 #include <errno.h>
 
-#include <util.h>
+#include "common/base/util.h"
 
-#include "core.h"
+#include "sync/core.h"
 
 #define CHOOSE_MS 1000 /* least interval between two choices of replica hosts */
 

@@ -2,8 +2,8 @@
 #ifndef SYNC_SYNC_H
 #define SYNC_SYNC_H
 
-#include "ancestry.h"
-#include "env.h"
+#include "sync/ancestry.h"
+#include "sync/env.h"
 
 /*
  * One host of the distributed firewall as a state machine. docs/sync-design.md lists the

@@ -4,9 +4,9 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#include "core.h"
-#include "sorted.h"
-#include "util.h"
+#include "sync/core.h"
+#include "common/base/sorted.h"
+#include "common/base/util.h"
 
 #define STEP_MAX_MS 1000 /* the internal clock advances by at most this much per call */
 

@@ -2,8 +2,8 @@
 /* Reads and writes the strings and TLVs of the wire format, with bounds checks. */
 #include <errno.h>
 
-#include "wire.h"
-#include "utf8.h"
+#include "sync/wire.h"
+#include "common/base/utf8.h"
 
 /* ---- Texts ----------------------------------------------------------------------------------- */
 

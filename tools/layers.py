@@ -16,7 +16,7 @@ from collections import Counter
 
 OBJECTS = "build/obj"
 TABLE = "docs/ARCHITECTURE.md"
-PROGRAMS = ["ctl", "export", "follow", "libdfw", "loader", "policy", "server", "sync"]
+PROGRAMS = ["common", "ctl", "export", "follow", "libdfw", "loader", "policy", "server", "sync"]
 PRODUCT = PROGRAMS + ["bpf", "include"]
 MAX_FILES = 40
 # Every layer may use these: they know no firewall.
@@ -82,11 +82,17 @@ def calls():
 def includes():
     for source in sources(*PRODUCT):
         for name in re.findall(r'^#include ["<]([^">]+)', read(source), re.MULTILINE):
-            paths = (os.path.normpath(os.path.join(folder, name))
-                     for folder in (os.path.dirname(source), "include", ".", "libdfw/base"))
-            path = next(filter(os.path.exists, paths), None)
+            path = next(filter(os.path.exists, (name, f"include/{name}")), None)
             if path:
                 yield source, path
+
+
+def relative_includes():
+    for source in sources(*PRODUCT, "selftests"):
+        for name in re.findall(r'^#include "([^"]+)', read(source), re.MULTILINE):
+            path = os.path.normpath(os.path.join(os.path.dirname(source), name))
+            if os.path.exists(path) and not os.path.exists(name):
+                yield f'{source} includes "{name}": write "{path}"'
 
 
 def named_structs():
@@ -142,6 +148,7 @@ def main():
                if user not in INTERFACES and all(goes_up(user, home) for home in homes)]
     if errors:
         errors.append(f"a layer uses only those below it: see the table of folders in {TABLE}")
+    errors += relative_includes()
     errors += [f"{folder}/ has {count} sources, the limit is {MAX_FILES}: give a feature its folder"
                for folder, count in files.items() if count > MAX_FILES]
     circles = [circle for circle in (find_circle(uses, file) for file in sorted(uses)) if circle]

@@ -44,8 +44,7 @@ named() {
 }
 
 # The Makefile's flags. Generated headers count as system headers, which hides their warnings.
-INCLUDES=(-Iinclude -I. -Ilibdfw/base -Iselftests/unit -Iselftests/support/classifier
-    -Iselftests/support/native_bpf -isystem "$BUILD" -isystem "$BUILD/bpf")
+INCLUDES=(-Iinclude -I. -isystem "$BUILD")
 # libfixbuf needs GLib.
 read -r -a glib < <(pkg-config --cflags glib-2.0)
 INCLUDES+=("${glib[@]/#-I/-isystem}")
@@ -62,9 +61,9 @@ check_columns() {
     tools/prose.py columns "${FILES[@]}"
 }
 
-# Each function in a header of libdfw/ has its comment, except in its general helpers.
+# Each function in a header of libdfw/ has its comment, except in its importers.
 check_prose() {
-    named 'libdfw/*.h' include/dfw/api.h | grep -vE '^libdfw/(base|encoding|system)/' |
+    named 'libdfw/*.h' include/dfw/api.h | grep -v '^libdfw/import/' |
         xargs tools/prose.py comments
 }
 
@@ -88,7 +87,7 @@ check_tidy() {
     local status=0
     # -DDFW_HOST is for the tests that run the datapath on the host, see
     # selftests/support/native_bpf/host_context.h.
-    named 'libdfw/*.c' 'ctl/*.c' 'export/*.c' 'follow/*.c' 'loader/*.c' \
+    named 'common/*.c' 'libdfw/*.c' 'ctl/*.c' 'export/*.c' 'follow/*.c' 'loader/*.c' \
         'policy/*.c' 'server/*.c' 'sync/*.c' "$TIDY_TESTS" 'selftests/support/classifier/*.c' \
         'selftests/support/sync_sim/*.c' 'selftests/bench/*.c' 'selftests/support/native_bpf/*.c' |
         grep -v '\.bpf\.c$' |
@@ -115,7 +114,7 @@ tidy() {
 check_sparse() {
     local found
     found=$(named 'libdfw/*.c' 'loader/*.c' 'ctl/*.c' 'export/*.c' 'follow/*.c' \
-        'policy/import/*.c' 'server/*.c' |
+        'common/*.c' 'server/*.c' |
         xargs -P "$JOBS" -n 1 sparse -D__CHECK_ENDIAN__ -Dmax_align_t=long -Wno-decl \
         "${INCLUDES[@]/-isystem/-I}" \
         '-D_Static_assert(...)=_Static_assert(1, "")' "${DEFINES[@]}" 2>&1 |

@@ -2,7 +2,7 @@
 #ifndef DFW_BPF_IGMP_H
 #define DFW_BPF_IGMP_H
 
-#include "spoof.h"
+#include "bpf/guard/spoof.h"
 
 /*
  * IGMP, the IPv4 counterpart of MLD. A snooping bridge forwards multicast only to bridge ports that

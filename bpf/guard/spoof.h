@@ -2,7 +2,7 @@
 #ifndef DFW_BPF_SPOOF_H
 #define DFW_BPF_SPOOF_H
 
-#include "claim.h"
+#include "bpf/guard/claim.h"
 #include "bpf/parse/parse.h"
 #include "bpf/verdict.h"
 

@@ -2,9 +2,9 @@
 #ifndef DFW_BPF_DNS_H
 #define DFW_BPF_DNS_H
 
-#include "dns_stream.h"
-#include "names.h"
-#include "resolver.h"
+#include "bpf/names/dns_stream.h"
+#include "bpf/names/names.h"
+#include "bpf/names/resolver.h"
 
 /*
  * Reads a VM's own DNS questions and answers. They decide which addresses have a name, for this VM

@@ -2,7 +2,7 @@
 #ifndef DFW_BPF_DNS_GUARD_H
 #define DFW_BPF_DNS_GUARD_H
 
-#include "dns_mask.h"
+#include "bpf/names/dns_mask.h"
 #include "bpf/reject.h"
 #include "bpf/staged_policy.h"
 

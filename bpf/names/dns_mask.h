@@ -3,7 +3,7 @@
 #define DFW_BPF_DNS_MASK_H
 
 #include "bpf/parse/checksum.h"
-#include "dns.h"
+#include "bpf/names/dns.h"
 
 /*
  * Refuses a DNS query within a TCP connection, which other queries still need. dfw cannot insert an

@@ -6,7 +6,7 @@
 #include <dfw/server_name.h>
 
 #include "bpf/classify.h"
-#include "dns_stream.h"
+#include "bpf/names/dns_stream.h"
 #include "bpf/track/sweep.h"
 #include "bpf/track/track.h"
 

@@ -4,7 +4,7 @@
 
 #include "bpf/track/expect.h"
 #include "bpf/track/revalidate.h"
-#include "hello.h"
+#include "bpf/names/hello.h"
 #include "bpf/staged_policy.h"
 
 /*

@@ -2,7 +2,7 @@
 #ifndef DFW_BPF_CHECKSUM_H
 #define DFW_BPF_CHECKSUM_H
 
-#include "packet.h"
+#include "bpf/parse/packet.h"
 
 /* A receiver discards a segment with a wrong checksum. If the firewall accepted it, an attacker
  * could change the firewall's state alone (Ptacek and Newsham 1998, "insertion"). A packet is not

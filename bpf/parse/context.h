@@ -63,7 +63,7 @@ enum gso_type {
 };
 
 #ifdef DFW_HOST
-#include "host_context.h"
+#include "selftests/support/native_bpf/host_context.h"
 #else
 
 #include <stdbool.h>

@@ -2,7 +2,7 @@
 #ifndef DFW_BPF_ETHERTYPE_H
 #define DFW_BPF_ETHERTYPE_H
 
-#include "packet.h"
+#include "bpf/parse/packet.h"
 
 #define LLC_SNAP 0xaa
 

@@ -3,7 +3,7 @@
 #define DFW_BPF_OFFLOAD_H
 
 #include "bpf/track/flow.h"
-#include "parse.h"
+#include "bpf/parse/parse.h"
 #include "bpf/guard/spoof.h"
 
 /*

@@ -4,7 +4,7 @@
 
 #include <dfw/mac.h>
 
-#include "context.h"
+#include "bpf/parse/context.h"
 #include "bpf/maps.h"
 #include "bpf/preemption.h"
 

@@ -2,8 +2,8 @@
 #ifndef DFW_BPF_PARSE_H
 #define DFW_BPF_PARSE_H
 
-#include "checksum.h"
-#include "packet.h"
+#include "bpf/parse/checksum.h"
+#include "bpf/parse/packet.h"
 #include "bpf/track/tcp.h"
 
 struct ethernet {

@@ -2,8 +2,8 @@
 #ifndef DFW_BPF_ASSOCIATION_H
 #define DFW_BPF_ASSOCIATION_H
 
-#include "expect.h"
-#include "note.h"
+#include "bpf/track/expect.h"
+#include "bpf/track/note.h"
 #include "bpf/stateless.h"
 
 /* A multihomed SCTP association (RFC 9260 5.1.2, 5.4) is one flow. Its key has the two addresses

@@ -6,8 +6,8 @@
 
 #include <dfw/merge.h>
 
-#include "exchange_notes.h"
-#include "flow.h"
+#include "bpf/track/exchange_notes.h"
+#include "bpf/track/flow.h"
 
 /* The program `exchange`, by which dfwsyncd reads, inserts, merges and removes flows; see
  * <dfw/exchange.h>. */

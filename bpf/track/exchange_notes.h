@@ -2,7 +2,7 @@
 #ifndef DFW_BPF_EXCHANGE_NOTES_H
 #define DFW_BPF_EXCHANGE_NOTES_H
 
-#include "note.h"
+#include "bpf/track/note.h"
 
 /*
  * Merges another host's note into a table that packets are using: that of a share group's member,

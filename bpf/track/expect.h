@@ -2,7 +2,7 @@
 #ifndef DFW_BPF_EXPECT_H
 #define DFW_BPF_EXPECT_H
 
-#include "track.h"
+#include "bpf/track/track.h"
 
 /*
  * Expected flows. Some protocols continue in a second flow between the same two hosts: a TFTP

@@ -2,13 +2,13 @@
 #ifndef DFW_BPF_FLOW_H
 #define DFW_BPF_FLOW_H
 
-#include "change.h"
-#include "tombstone.h"
+#include "bpf/track/change.h"
+#include "bpf/track/tombstone.h"
 #include "bpf/guard/spoof.h"
-#include "limit.h"
-#include "queue.h"
-#include "sctp.h"
-#include "tcp.h"
+#include "bpf/track/limit.h"
+#include "bpf/track/queue.h"
+#include "bpf/track/sctp.h"
+#include "bpf/track/tcp.h"
 #include "bpf/verdict.h"
 
 /*

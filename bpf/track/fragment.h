@@ -2,7 +2,7 @@
 #ifndef DFW_BPF_FRAGMENT_H
 #define DFW_BPF_FRAGMENT_H
 
-#include "track.h"
+#include "bpf/track/track.h"
 
 /*
  * Fragments, without reassembly. The first fragment holds the transport header (RFC 1858, RFC 7112)

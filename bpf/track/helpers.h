@@ -2,7 +2,7 @@
 #ifndef DFW_BPF_HELPERS_H
 #define DFW_BPF_HELPERS_H
 
-#include "expect.h"
+#include "bpf/track/expect.h"
 
 /*
  * Ports that a payload announces. FTP names the data port on its control connection: the client by

@@ -2,7 +2,7 @@
 #ifndef DFW_BPF_ICMP_H
 #define DFW_BPF_ICMP_H
 
-#include "track.h"
+#include "bpf/track/track.h"
 
 /* ICMP and ICMPv6: queries are flows, errors belong to the flow that they quote. */
 

@@ -2,7 +2,7 @@
 #ifndef DFW_BPF_LIMIT_H
 #define DFW_BPF_LIMIT_H
 
-#include "table.h"
+#include "bpf/track/table.h"
 #include "bpf/verdict.h"
 
 /* The limits on flows: a vport's quota and rate, and the `limit` and `max-flows` of rules. */

@@ -3,7 +3,7 @@
 #define DFW_BPF_LOST_FLOW_H
 
 #include "bpf/names/names.h"
-#include "track.h"
+#include "bpf/track/track.h"
 
 /*
  * A TCP connection can outlive its flow: the flow times out or is killed, a delayed SYN replaces

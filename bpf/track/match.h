@@ -2,15 +2,15 @@
 #ifndef DFW_BPF_MATCH_H
 #define DFW_BPF_MATCH_H
 
-#include "association.h"
-#include "expect.h"
-#include "fragment.h"
-#include "helpers.h"
-#include "icmp.h"
-#include "lost_flow.h"
-#include "reopen.h"
-#include "revalidate.h"
-#include "sweep.h"
+#include "bpf/track/association.h"
+#include "bpf/track/expect.h"
+#include "bpf/track/fragment.h"
+#include "bpf/track/helpers.h"
+#include "bpf/track/icmp.h"
+#include "bpf/track/lost_flow.h"
+#include "bpf/track/reopen.h"
+#include "bpf/track/revalidate.h"
+#include "bpf/track/sweep.h"
 
 /* Decides a packet by its flow, and handles what a passing packet means for other flows. */
 

@@ -4,8 +4,8 @@
 
 #include <dfw/note.h>
 
-#include "change.h"
-#include "queue.h"
+#include "bpf/track/change.h"
+#include "bpf/track/queue.h"
 
 /* A vport's table of notes, see <dfw/note.h>. Each write, removal and eviction is reported for
  * replication. */

@@ -2,7 +2,7 @@
 #ifndef DFW_BPF_QUEUE_H
 #define DFW_BPF_QUEUE_H
 
-#include "table.h"
+#include "bpf/track/table.h"
 
 /*
  * The eviction queues keep a vport's tables from filling up, without any daemon. Each kind of flow

@@ -2,7 +2,7 @@
 #ifndef DFW_BPF_REOPEN_H
 #define DFW_BPF_REOPEN_H
 
-#include "track.h"
+#include "bpf/track/track.h"
 
 /*
  * Both ends may lose a connection while its flow is live. A new SYN is then answered by SYN,ACK or

@@ -3,7 +3,7 @@
 #define DFW_BPF_SIBLINGS_H
 
 #include "bpf/monitor.h"
-#include "track.h"
+#include "bpf/track/track.h"
 
 /*
  * A guest with several NICs may answer on one what it has received on another. If a packet has no

@@ -2,8 +2,8 @@
 #ifndef DFW_BPF_SWEEP_H
 #define DFW_BPF_SWEEP_H
 
-#include "flow.h"
-#include "note.h"
+#include "bpf/track/flow.h"
+#include "bpf/track/note.h"
 
 /* A sweep walks a vport's table and removes what has expired. dfwd runs it regularly, to give the
  * memory back. Without dfwd, a packet that finds the vport full does. */

@@ -4,7 +4,7 @@
 
 #include <dfw/flow_hash.h>
 
-#include "lock.h"
+#include "bpf/track/lock.h"
 
 /*
  * A vport's tables `flows` and `notes` are hash maps of the kernel. This file has what they share.

@@ -4,7 +4,7 @@
 
 #include "bpf/guard/challenge.h"
 #include "bpf/classify.h"
-#include "flow.h"
+#include "bpf/track/flow.h"
 
 /* Connection tracking: runs the protocol's tracker under the flow's lock, and begins flows. */
 

@@ -15,12 +15,12 @@
 #include <sys/stat.h>
 #include <time.h>
 
-#include "authority.h"
-#include "cluster_folder.h"
+#include "ctl/ca/authority.h"
+#include "ctl/ca/cluster_folder.h"
 #include "libdfw/control/audit_log.h"
-#include "file.h"
+#include "common/base/file.h"
 #include "libdfw/rpc/instance.h"
-#include "libdfw/encoding/record_file.h"
+#include "common/encoding/record_file.h"
 
 #define KEY_FILE   "ca.key"
 #define HOSTS_FILE "hosts.json"

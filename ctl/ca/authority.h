@@ -3,9 +3,9 @@
 #define DFWCTL_AUTHORITY_H
 
 #include "libdfw/cluster/cluster_log_records.h"
-#include "authority_records.h"
+#include "ctl/ca/authority_records.h"
 #include "ctl/cli/command.h"
-#include "dict.h"
+#include "common/base/dict.h"
 #include "sync/secure/invitation.h"
 
 /*

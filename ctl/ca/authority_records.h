@@ -4,7 +4,7 @@
 
 /* What the cluster's CA records about hosts. See "Identity" in docs/sync-design.md. */
 
-#include "libdfw/encoding/record.h"
+#include "common/encoding/record.h"
 
 #define CA_HOST_FIELDS(F)                                                                     \
 	F(u32, id, OPERATOR, "its number in certificates")                                    \

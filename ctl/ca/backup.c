@@ -17,14 +17,14 @@
 #include "libdfw/rpc/instance.h"
 #include "libdfw/store/recovery.h"
 #include "libdfw/store/sync_db.h"
-#include "cluster_folder.h"
+#include "ctl/ca/cluster_folder.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/options.h"
 #include "ctl/cli/output.h"
-#include "private_file.h"
-#include "libdfw/system/tool.h"
-#include "restore_merge.h"
-#include "results.h"
+#include "ctl/ca/private_file.h"
+#include "common/system/tool.h"
+#include "ctl/ca/restore_merge.h"
+#include "ctl/ca/results.h"
 
 #define PREVIOUS       "before-restore" /* in the state folder: the state before the last restore */
 #define REPORT_WAIT_MS 30000

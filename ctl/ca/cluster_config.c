@@ -5,16 +5,16 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "addr.h"
+#include "common/base/addr.h"
 #include "libdfw/model/errors.h"
-#include "cluster_config.h"
-#include "cluster_folder.h"
-#include "json.h"
+#include "ctl/ca/cluster_config.h"
+#include "ctl/ca/cluster_folder.h"
+#include "common/base/json.h"
 #include "ctl/cli/output.h"
 #include "ctl/cli/options.h"
-#include "store.h"
+#include "ctl/ca/store.h"
 #include "sync/secure/address.h"
-#include "results.h"
+#include "ctl/ca/results.h"
 
 /* Writes this host's cluster address in canonical form. The port is optional in `value`. */
 static int own_address(const char *value, char canonical[WIRE_TEXT_LEN])

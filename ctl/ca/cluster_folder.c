@@ -4,16 +4,16 @@
 #include <limits.h>
 #include <string.h>
 
-#include "cluster_folder.h"
-#include "file.h"
+#include "ctl/ca/cluster_folder.h"
+#include "common/base/file.h"
 #include "libdfw/control/control.h"
 #include "libdfw/control/request.h"
 #include "libdfw/cluster/cluster_contact.h"
 #include "libdfw/rpc/instance.h"
-#include "clock.h"
-#include "json.h"
-#include "libdfw/encoding/record_file.h"
-#include "log.h"
+#include "common/base/clock.h"
+#include "common/base/json.h"
+#include "common/encoding/record_file.h"
+#include "common/base/log.h"
 
 #define PROOF_NS      (15 * SECOND_NS)
 #define PROOF_POLL_MS 50

@@ -12,14 +12,14 @@
 #include "libdfw/model/vports/vport.h"
 #include "libdfw/store/tokens.h"
 #include "ctl/cli/client.h"
-#include "authority.h"
-#include "cluster_config.h"
-#include "cluster_folder.h"
+#include "ctl/ca/authority.h"
+#include "ctl/ca/cluster_config.h"
+#include "ctl/ca/cluster_folder.h"
 #include "ctl/cli/input.h"
 #include "ctl/cli/output.h"
 #include "ctl/cli/options.h"
-#include "store.h"
-#include "results.h"
+#include "ctl/ca/store.h"
+#include "ctl/ca/results.h"
 
 /* ---- request --------------------------------------------------------------------------------- */
 

@@ -4,10 +4,10 @@
 #include <stdio.h>
 #include <time.h>
 
-#include "authority.h"
-#include "cluster_config.h"
+#include "ctl/ca/authority.h"
+#include "ctl/ca/cluster_config.h"
 #include "ctl/cli/output.h"
-#include "results.h"
+#include "ctl/ca/results.h"
 
 #define RENEW_AFTER (30LL * DAY_S)
 /* a host's certificate can expire only after it was down for this many hourly runs: a week */

@@ -4,11 +4,11 @@
 #include <limits.h>
 #include <stdio.h>
 
-#include "cluster_folder.h"
+#include "ctl/ca/cluster_folder.h"
 #include "ctl/cli/options.h"
 #include "ctl/cli/output.h"
-#include "store.h"
-#include "results.h"
+#include "ctl/ca/store.h"
+#include "ctl/ca/results.h"
 
 static enum exit_status change_store(const struct invocation *call, struct arena *arena,
 				     struct cluster_settings *settings)

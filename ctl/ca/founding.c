@@ -13,11 +13,11 @@
 #include "libdfw/cluster/tokens.h"
 #include "libdfw/store/members.h"
 #include "libdfw/store/policies.h"
-#include "cluster_folder.h"
+#include "ctl/ca/cluster_folder.h"
 #include "ctl/cli/client.h"
-#include "json.h"
-#include "log.h"
-#include "founding.h"
+#include "common/base/json.h"
+#include "common/base/log.h"
+#include "ctl/ca/founding.h"
 
 /* ---- Reading --------------------------------------------------------------------------------- */
 

@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "private_file.h"
+#include "ctl/ca/private_file.h"
 
 int private_file_open(const char *path, struct prepared_file *file)
 {

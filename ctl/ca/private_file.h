@@ -2,7 +2,7 @@
 #ifndef DFWCTL_PRIVATE_FILE_H
 #define DFWCTL_PRIVATE_FILE_H
 
-#include "file.h"
+#include "common/base/file.h"
 
 /* Writes secrets into a folder of the user's choice, such as /tmp. Temporary files get random
  * names, since another user could create a file with a predictable name first. */

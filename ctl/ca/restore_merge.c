@@ -17,9 +17,9 @@
 #include "libdfw/store/tokens.h"
 #include "libdfw/store/vports.h"
 #include "ctl/cli/output.h"
-#include "file.h"
-#include "log.h"
-#include "restore_merge.h"
+#include "common/base/file.h"
+#include "common/base/log.h"
+#include "ctl/ca/restore_merge.h"
 #include "sync/secure/identity.h"
 
 #define STARTS_AHEAD 1000 /* assumed upper bound on dfwsyncd's starts since the backup */

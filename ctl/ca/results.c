@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Defines the JSON that the commands for keys and backups print with -j. */
-#include "results.h"
+#include "ctl/ca/results.h"
 
 RECORD_DEFINE(api_started, API_STARTED_FIELDS);
 RECORD_DEFINE(issued_certificate, ISSUED_CERTIFICATE_FIELDS);

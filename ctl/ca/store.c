@@ -7,9 +7,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "file.h"
-#include "json.h"
-#include "store.h"
+#include "common/base/file.h"
+#include "common/base/json.h"
+#include "ctl/ca/store.h"
 #include "sync/secure/identity.h"
 
 #define FILE_MAX (256 << 10)

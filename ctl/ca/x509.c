@@ -4,10 +4,10 @@
 #include <errno.h>
 #include <sodium.h>
 
-#include "log.h"
-#include "private_file.h"
-#include "x509.h"
-#include "libdfw/system/x509_cleanup.h"
+#include "common/base/log.h"
+#include "ctl/ca/private_file.h"
+#include "ctl/ca/x509.h"
+#include "common/system/x509_cleanup.h"
 
 #define CA_DAYS	  3650
 #define PEM_BYTES 65536

@@ -4,7 +4,7 @@
 
 /* Issues the certificates of dfw-api. Their keys are of the curve P-256, which browsers accept. */
 
-#include "libdfw/encoding/record.h"
+#include "common/encoding/record.h"
 
 #define X509_SERVER_DAYS 825 /* Apple's systems refuse a longer validity */
 

@@ -4,8 +4,8 @@
 #include <sched.h>
 
 #include "libdfw/status/problems.h"
-#include "api_probe.h"
-#include "libdfw/system/http_client.h"
+#include "ctl/cli/api_probe.h"
+#include "common/system/http_client.h"
 
 #define ANSWER_MS    10000
 #define OPEN_PATH    "/api/v1/oidc" /* needs no login */

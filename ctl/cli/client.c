@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Turns a command line into a call of libdfw, and prints the errors of the reply. */
-#include "client.h"
+#include "ctl/cli/client.h"
 #include "libdfw/rpc/operation.h"
-#include "dict.h"
-#include "error_output.h"
-#include "output.h"
-#include "libdfw/system/sandbox.h"
-#include "value.h"
+#include "common/base/dict.h"
+#include "ctl/cli/error_output.h"
+#include "ctl/cli/output.h"
+#include "common/system/sandbox.h"
+#include "ctl/cli/value.h"
 
 /* Converts a command-line word that has passed `check` to the JSON value of the argument `name`.
  * `types` has the allowed bits of enum json_types. `word` is NULL for a flag. */

@@ -10,8 +10,8 @@
 #include <dfw/api.h>
 
 #include "libdfw/rpc/operation.h"
-#include "command.h"
-#include "remote.h"
+#include "ctl/cli/command.h"
+#include "ctl/cli/remote.h"
 
 /* Builds an operation's arguments from the command line. An option sets the argument of the same
  * name: --min-rate sets "min_rate", and --wait sets "wait_ms" or "wait_s". The positional argument

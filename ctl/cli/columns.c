@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Prints the elements of a result as the rows of a table. */
-#include "columns.h"
-#include "decimal.h"
+#include "ctl/cli/columns.h"
+#include "common/base/decimal.h"
 #include "libdfw/rpc/operation.h"
 
 #define NAMES_WIDTH 255

@@ -5,8 +5,8 @@
 /* Prints the objects of a result as a table, a row each. Any member may be missing. */
 
 #include "libdfw/pins/flow_records.h"
-#include "output.h"
-#include "libdfw/encoding/record.h"
+#include "ctl/cli/output.h"
+#include "common/encoding/record.h"
 
 /* Prints a list of records as a table, with each field that is declared with a `.column`. The
  * column HOST is left out if the first row has no host, as outside a cluster. */

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Finds commands in their table, and reads the options that a command line has given. */
 #include "libdfw/rpc/operation.h"
-#include "options.h"
-#include "topic.h"
+#include "ctl/cli/options.h"
+#include "ctl/cli/topic.h"
 
 const struct command *const *commands;
 size_t nr_commands;

@@ -11,7 +11,7 @@
 #include <stddef.h>
 
 #include "libdfw/rpc/operation.h"
-#include "libdfw/system/device_name.h"
+#include "common/system/device_name.h"
 
 enum exit_status {
 	EXIT_DONE = 0,

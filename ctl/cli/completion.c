@@ -6,7 +6,7 @@
 
 #include <dfw/reason.h>
 
-#include "command.h"
+#include "ctl/cli/command.h"
 #include "libdfw/pins/view.h"
 
 static const char script_head[] =

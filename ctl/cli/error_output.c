@@ -3,9 +3,9 @@
 #include <stdarg.h>
 
 #include "libdfw/model/errors.h"
-#include "command.h"
-#include "error_output.h"
-#include "util.h"
+#include "ctl/cli/command.h"
+#include "ctl/cli/error_output.h"
+#include "common/base/util.h"
 
 #define MESSAGES_MAX 65536 /* bytes; bounded since `watch` runs for days */
 

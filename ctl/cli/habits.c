@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Words that operators type out of habit with other tools. */
-#include "command.h"
-#include "util.h"
+#include "ctl/cli/command.h"
+#include "common/base/util.h"
 
 #define COMMAND_LEN 64
 

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Prints the usage of commands. */
-#include "command.h"
-#include "topic.h"
-#include "util.h"
+#include "ctl/cli/command.h"
+#include "ctl/cli/topic.h"
+#include "common/base/util.h"
 
 #define OPTION_WIDTH 24
 #define LINE_WIDTH   80

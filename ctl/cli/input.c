@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Reads input files, and asks the user for confirmation. */
-#include "file.h"
-#include "input.h"
+#include "common/base/file.h"
+#include "ctl/cli/input.h"
 
 enum exit_status input_read(const char *file, size_t longest, char **text, size_t *nr)
 {

@@ -2,7 +2,7 @@
 #ifndef DFWCTL_INPUT_H
 #define DFWCTL_INPUT_H
 
-#include "command.h"
+#include "ctl/cli/command.h"
 
 /* Reads a file ("-": the standard input) into a malloc'd, NUL-terminated *text. Prints any
  * error. */

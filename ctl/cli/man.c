@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The man pages and the JSON schema, from the command table and the sections in man_text.c. */
 #include "libdfw/status/problems.h"
-#include "command.h"
-#include "man_text.h"
-#include "output.h"
+#include "ctl/cli/command.h"
+#include "ctl/cli/man_text.h"
+#include "ctl/cli/output.h"
 #include "libdfw/model/vports/open_reason.h"
 #include "libdfw/model/reasons.h"
-#include "topic.h"
-#include "util.h"
+#include "ctl/cli/topic.h"
+#include "common/base/util.h"
 
 #include <ctype.h>
 

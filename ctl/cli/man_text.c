@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The handwritten sections of dfwctl's man pages, in roff. */
-#include "man_text.h"
+#include "ctl/cli/man_text.h"
 
 const char man_introduction[] =
 	".SH NAME\n"

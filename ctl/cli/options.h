@@ -4,9 +4,9 @@
 
 /* Options and arguments that the commands of several files share. */
 
-#include "command.h"
-#include "value.h"
-#include "util.h"
+#include "ctl/cli/command.h"
+#include "ctl/cli/value.h"
+#include "common/base/util.h"
 
 #define OPTIONS(list) .options = (list), .nr_options = ARRAY_SIZE(list)
 

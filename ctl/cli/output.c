@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Formats quantities, and prints results as JSON. */
-#include "error_output.h"
-#include "decimal.h"
-#include "json.h"
-#include "output.h"
+#include "ctl/cli/error_output.h"
+#include "common/base/decimal.h"
+#include "common/base/json.h"
+#include "ctl/cli/output.h"
 
 #define EXACT_BELOW 100000U
 

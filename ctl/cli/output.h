@@ -9,9 +9,9 @@
 
 #include <jansson.h>
 
-#include "command.h"
-#include "duration.h"
-#include "table.h"
+#include "ctl/cli/command.h"
+#include "common/base/duration.h"
+#include "ctl/cli/table.h"
 #include "libdfw/pins/view.h"
 
 #define QUANTITY_TEXT_LEN 24

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Parses argv into a struct invocation, according to the command table. */
-#include "command.h"
+#include "ctl/cli/command.h"
 #include "policy/language/words.h"
-#include "util.h"
-#include "value.h"
+#include "common/base/util.h"
+#include "ctl/cli/value.h"
 
 #include <dfw/maps.h>
 

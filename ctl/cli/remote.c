@@ -6,11 +6,11 @@
 
 #include "libdfw/model/errors.h"
 #include "libdfw/model/tokens.h"
-#include "clock.h"
-#include "libdfw/system/http_client.h"
-#include "input.h"
-#include "remote.h"
-#include "word_list.h"
+#include "common/base/clock.h"
+#include "common/system/http_client.h"
+#include "ctl/cli/input.h"
+#include "ctl/cli/remote.h"
+#include "common/base/word_list.h"
 
 #define SCHEME		  "https://"
 #define TOKEN_BYTES	  256

@@ -6,7 +6,7 @@
 
 #include <limits.h>
 
-#include "command.h"
+#include "ctl/cli/command.h"
 
 /* Connects the later calls to the server that the command line or the environment names, if any.
  * Prints an error if the command cannot run there. */

@@ -2,8 +2,8 @@
 /* Prints tables, aligned or as CSV, and in parts if they are long. */
 #include <stdarg.h>
 
-#include "arena.h"
-#include "table.h"
+#include "common/base/arena.h"
+#include "ctl/cli/table.h"
 
 #define ROWS_AT_ONCE 2048
 #define GAP	     2 /* spaces between columns */

@@ -8,9 +8,9 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#include "command.h"
-#include "utf8.h"
-#include "util.h"
+#include "ctl/cli/command.h"
+#include "common/base/utf8.h"
+#include "common/base/util.h"
 
 #define MAX_COLUMNS 16
 

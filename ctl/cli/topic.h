@@ -2,7 +2,7 @@
 #ifndef DFWCTL_TOPIC_H
 #define DFWCTL_TOPIC_H
 
-#include "command.h"
+#include "ctl/cli/command.h"
 
 /* Related commands, which share a heading in the help, and the man page dfwctl-NAME(8). */
 struct help_topic {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Shortens the identities in the audit log and the policy history to the names of people. */
-#include "user_names.h"
+#include "ctl/cli/user_names.h"
 
 struct identity {
 	const char *name;

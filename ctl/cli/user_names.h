@@ -5,7 +5,7 @@
 /* Names the users in a table. The logs record a local user as USER@HOST, which is shown unchanged,
  * and a user of the API as NAME@HOST/TOKEN, which is shown as NAME. */
 
-#include "libdfw/encoding/record.h"
+#include "common/encoding/record.h"
 
 /* Returns the name for `who`, or "-" for NULL. If another of the `users` has the same name, the
  * token's ID follows in parentheses. */

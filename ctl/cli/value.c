@@ -4,16 +4,16 @@
 
 #include <dfw/mac.h>
 
-#include "addr.h"
+#include "common/base/addr.h"
 #include "libdfw/model/vports/vport.h"
 #include "libdfw/model/reasons.h"
 #include "libdfw/model/vports/vlans.h"
 #include "libdfw/pins/view.h"
-#include "libdfw/system/device_name.h"
-#include "json.h"
+#include "common/system/device_name.h"
+#include "common/base/json.h"
 #include "policy/language/words.h"
-#include "utf8.h"
-#include "value.h"
+#include "common/base/utf8.h"
+#include "ctl/cli/value.h"
 
 #define MAX_SECONDS 1e9
 #define MAX_NAME    64

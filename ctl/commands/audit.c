@@ -7,7 +7,7 @@
 #include "ctl/cli/columns.h"
 #include "ctl/cli/options.h"
 #include "ctl/cli/user_names.h"
-#include "word_list.h"
+#include "common/base/word_list.h"
 
 #define USUAL_ACTIONS	 50
 #define MAX_HOSTS_NAMED	 4

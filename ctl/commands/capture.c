@@ -2,7 +2,7 @@
 /* The command `capture`: writes the packets of a vport or a rule into a file, as they come. */
 #include <pcap/pcap.h>
 
-#include "capture_file.h"
+#include "ctl/commands/capture_file.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/options.h"
 #include "policy/language/words.h"

@@ -11,7 +11,7 @@
 #include <pcap/pcap.h>
 #include <sodium.h>
 
-#include "capture_file.h"
+#include "ctl/commands/capture_file.h"
 
 #define SECTION_HEADER	  0x0a0d0d0a
 #define INTERFACE	  1

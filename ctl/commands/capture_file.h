@@ -4,7 +4,7 @@
 
 #include <stdio.h>
 
-#include "hash_table.h"
+#include "common/base/hash_table.h"
 #include "libdfw/flows/capture.h"
 
 #include "ctl/cli/command.h"

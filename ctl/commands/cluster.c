@@ -7,7 +7,7 @@
 #include "libdfw/policy/preflight.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/columns.h"
-#include "policy.h"
+#include "ctl/commands/policy.h"
 
 /* ---- status ---------------------------------------------------------------------------------- */
 

@@ -5,7 +5,7 @@
 #include "ctl/cli/api_probe.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/options.h"
-#include "doctor.h"
+#include "ctl/commands/doctor.h"
 
 enum exit_status status_by_problems(const struct found_problem_list *problems)
 {

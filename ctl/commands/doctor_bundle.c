@@ -4,10 +4,10 @@
 #include <sys/stat.h>
 
 #include "libdfw/control/control.h"
-#include "libdfw/system/tool.h"
+#include "common/system/tool.h"
 #include "ctl/ca/private_file.h"
 #include "ctl/cli/client.h"
-#include "doctor.h"
+#include "ctl/commands/doctor.h"
 
 /* $1 is dfwctl, and $2 the instance. A command that fails is recorded with its error. URLs are
  * removed, since any part of one may be a credential. */

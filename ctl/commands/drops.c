@@ -4,7 +4,7 @@
 
 #include "libdfw/model/reasons.h"
 #include "libdfw/flows/drops.h"
-#include "capture_file.h"
+#include "ctl/commands/capture_file.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/columns.h"
 #include "ctl/cli/options.h"

@@ -5,16 +5,16 @@
 #include <sys/socket.h>
 #include <sys/wait.h>
 
-#include "addr.h"
+#include "common/base/addr.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/options.h"
-#include "file.h"
-#include "libdfw/encoding/list_file.h"
+#include "common/base/file.h"
+#include "common/encoding/list_file.h"
 #include "libdfw/groups/feeds.h"
 #include "libdfw/groups/group_records.h"
 #include "libdfw/rpc/instance.h"
-#include "libdfw/system/http_client.h"
-#include "libdfw/system/privsep.h"
+#include "common/system/http_client.h"
+#include "common/system/privsep.h"
 #include "policy/quota.h"
 
 #define DOWNLOAD_BYTES (64U << 20)

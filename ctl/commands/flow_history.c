@@ -7,7 +7,7 @@
 #include "ctl/cli/client.h"
 #include "ctl/cli/columns.h"
 #include "ctl/cli/options.h"
-#include "policy.h"
+#include "ctl/commands/policy.h"
 
 /* Adds the cell for a source or destination. A host name comes from a DNS answer, which may be
  * false, so its address is shown beside it. */

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* dfwctl import: translates another firewall's rules by the readers in policy/import/.
+/* dfwctl import: translates another firewall's rules by the readers in libdfw/import/.
  *
  * A diagnostic reports a rule that could not be translated exactly. Its rank is its severity. */
 #include <ctype.h>
@@ -9,13 +9,13 @@
 #include "ctl/cli/error_output.h"
 #include "ctl/cli/options.h"
 #include "ctl/cli/output.h"
-#include "file.h"
-#include "policy/import/netns.h"
-#include "json.h"
-#include "log.h"
+#include "common/base/file.h"
+#include "libdfw/import/netns.h"
+#include "common/base/json.h"
+#include "common/base/log.h"
 #include "policy/language/build.h"
 #include "policy/policy.h"
-#include "util.h"
+#include "common/base/util.h"
 
 #define MAX_PRINTED 12	/* maximum number of diagnostics of each severity on stderr */
 #define MAX_IN_HEAD 100 /* the same limit for the policy's header comment */

@@ -8,7 +8,7 @@
 #include "libdfw/control/request.h"
 #include "ctl/cli/output.h"
 #include "ctl/cli/remote.h"
-#include "file.h"
+#include "common/base/file.h"
 
 #define SLOW_DOWN_S    5 /* RFC 8628, 3.5 */
 #define INTERVAL_MAX_S 60

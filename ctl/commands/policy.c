@@ -14,7 +14,7 @@
 #include "ctl/cli/client.h"
 #include "ctl/cli/output.h"
 #include "ctl/cli/user_names.h"
-#include "policy.h"
+#include "ctl/commands/policy.h"
 
 /* ---- Printing a new generation --------------------------------------------------------------- */
 

@@ -8,7 +8,7 @@
 #include "libdfw/policy/policy_records.h"
 #include "libdfw/model/policy/bundle.h"
 #include "ctl/cli/table.h"
-#include "json.h"
+#include "common/base/json.h"
 #include "ctl/cli/options.h"
 
 #define WAIT_OPTION                                                                            \

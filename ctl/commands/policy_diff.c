@@ -5,7 +5,7 @@
 #include "ctl/cli/client.h"
 #include "ctl/cli/columns.h"
 #include "ctl/cli/output.h"
-#include "policy.h"
+#include "ctl/commands/policy.h"
 
 #define MAX_NAMES 8 /* maximum number of vport or host names on a line; -j lists all */
 

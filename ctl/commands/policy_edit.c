@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0
 /* rule add, rule del and policy edit: changes to the texts of the active policy. */
 
-#include "libdfw/system/tool.h"
+#include "common/system/tool.h"
 #include "policy/followed.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/output.h"
-#include "file.h"
-#include "policy.h"
+#include "common/base/file.h"
+#include "ctl/commands/policy.h"
 
 /* ---- rule add, rule del ---------------------------------------------------------------------- */
 

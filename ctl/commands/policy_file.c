@@ -7,8 +7,8 @@
 #include "libdfw/policy/policy.h"
 #include "ctl/cli/error_output.h"
 #include "ctl/cli/output.h"
-#include "file.h"
-#include "policy.h"
+#include "common/base/file.h"
+#include "ctl/commands/policy.h"
 #include "policy/followed.h"
 
 #define STDIN_NAME "<stdin>"

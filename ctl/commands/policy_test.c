@@ -2,14 +2,14 @@
 /* The commands for a pipeline: `policy test`, `trace --policy` and `policy fmt`. */
 #include <sys/stat.h>
 
-#include "addr.h"
+#include "common/base/addr.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/input.h"
 #include "ctl/cli/output.h"
 #include "ctl/commands/vports/vport.h"
-#include "file.h"
+#include "common/base/file.h"
 #include "libdfw/policy/assertions.h"
-#include "policy.h"
+#include "ctl/commands/policy.h"
 #include "policy/edit/format.h"
 
 static enum exit_status test_policy(const struct invocation *call, struct arena *arena,

@@ -5,8 +5,8 @@
 #include "libdfw/model/vports/vport.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/columns.h"
-#include "doctor.h"
-#include "policy.h"
+#include "ctl/commands/doctor.h"
+#include "ctl/commands/policy.h"
 
 static void number_line(struct table *table, const char *label, int64_t number)
 {

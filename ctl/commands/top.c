@@ -5,9 +5,9 @@
 #include "ctl/cli/error_output.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/output.h"
-#include "json.h"
-#include "top_sample.h"
-#include "clock.h"
+#include "common/base/json.h"
+#include "ctl/commands/top_sample.h"
+#include "common/base/clock.h"
 #include "ctl/cli/options.h"
 
 /* curses must be included after table.h, whose names clash with its macros. */

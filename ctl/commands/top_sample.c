@@ -3,11 +3,11 @@
 #include "libdfw/model/reasons.h"
 #include "libdfw/policy/rules.h"
 #include "libdfw/status/stats.h"
-#include "clock.h"
+#include "common/base/clock.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/columns.h"
-#include "top_sample.h"
-#include "util.h"
+#include "ctl/commands/top_sample.h"
+#include "common/base/util.h"
 
 #define NS_PER_SECOND 1000000000.0
 

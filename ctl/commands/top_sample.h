@@ -11,7 +11,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "libdfw/encoding/record.h"
+#include "common/encoding/record.h"
 
 #include "ctl/cli/command.h"
 

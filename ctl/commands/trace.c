@@ -2,11 +2,11 @@
 /* dfwctl trace: shows how a packet, or each packet of a capture, would be decided. */
 #include "libdfw/trace/frame.h"
 #include "libdfw/trace/trace.h"
-#include "capture_file.h"
+#include "ctl/commands/capture_file.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/columns.h"
 #include "ctl/cli/options.h"
-#include "policy.h"
+#include "ctl/commands/policy.h"
 #include "policy/language/words.h"
 #include "ctl/commands/vports/vport.h"
 

@@ -12,13 +12,13 @@
 
 #include <dfw/cni.h>
 
-#include "addr.h"
+#include "common/base/addr.h"
 #include "libdfw/model/valid_names.h"
-#include "clock.h"
-#include "json.h"
-#include "log.h"
-#include "libdfw/system/cni_result.h"
-#include "libdfw/system/netlink.h"
+#include "common/base/clock.h"
+#include "common/base/json.h"
+#include "common/base/log.h"
+#include "common/system/cni_result.h"
+#include "common/system/netlink.h"
 
 #define WAIT_S		 30
 #define LONGEST_PAUSE_MS 500

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Decodes the Docker Engine API. Podman serves it too, but names bridges only in its own API. */
-#include "containers.h"
-#include "word_list.h"
+#include "follow/containers/containers.h"
+#include "common/base/word_list.h"
 
 #define ID_DIGITS 64
 /* The actions of the events after which a container is read again. Other actions, such as the

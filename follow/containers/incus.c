@@ -5,8 +5,8 @@
  * has the prefix LABEL_TAG, so that it cannot imitate a tag that dfw or the operator sets. */
 #include <ctype.h>
 
-#include "containers.h"
-#include "word_list.h"
+#include "follow/containers/containers.h"
+#include "common/base/word_list.h"
 
 #define INSTANCES   "/1.0/instances/"
 #define PROJECT_TAG "project:"

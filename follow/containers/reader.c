@@ -4,8 +4,8 @@
  * whenever the engine's state or the host's devices have changed. */
 #include <glob.h>
 
-#include "clock.h"
-#include "watch.h"
+#include "common/base/clock.h"
+#include "follow/containers/watch.h"
 
 /* A container that cannot be read so many times in a row is quarantined. Until then it keeps its
  * vports, since an engine that shuts down fails requests, too. */

@@ -4,9 +4,9 @@
  * The engine is Incus, Docker or Podman. */
 #include <ctype.h>
 
-#include "containers.h"
+#include "follow/containers/containers.h"
 #include "follow/core/files.h"
-#include "word_list.h"
+#include "common/base/word_list.h"
 
 #define LEARNING_PROFILE "container-learns"
 /* The types of networks and NICs whose traffic crosses a veth or a tap of the host. */

@@ -5,8 +5,8 @@
  *
  * The overview is the rest of that state: the engine's networks, projects and list of
  * containers. */
-#include "clock.h"
-#include "watch.h"
+#include "common/base/clock.h"
+#include "follow/containers/watch.h"
 
 #define LONGEST_BYTES (32U << 20)
 #define REQUEST_MS    15000

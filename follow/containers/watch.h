@@ -7,8 +7,8 @@
  * The overview is the engine's networks, projects and list of containers. The engine is "away"
  * while its API cannot be read. */
 
-#include "containers.h"
-#include "libdfw/system/http_client.h"
+#include "follow/containers/containers.h"
+#include "common/system/http_client.h"
 
 struct watched_container {
 	struct engine_watch *watch;

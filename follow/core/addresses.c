@@ -7,7 +7,7 @@
  * both list it as shared (`shared_ips`, as for VRRP) and have the same owners and tags, or if an
  * operator gives it to the second vport. Equal tags alone prove nothing, since an owner can copy
  * them. */
-#include "vports.h"
+#include "follow/core/vports.h"
 
 struct address_claim {
 	const struct vport_task *task;

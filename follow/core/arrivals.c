@@ -6,8 +6,8 @@
 #include <poll.h>
 
 #include "libdfw/cluster/migration_records.h"
-#include "clock.h"
-#include "vports.h"
+#include "common/base/clock.h"
+#include "follow/core/vports.h"
 
 #define PASS_MS 100 /* between two passes while a vport is expected */
 /* how often the source is asked whether it still prepares a vport that has not come */

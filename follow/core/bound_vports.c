@@ -3,7 +3,7 @@
  * stopped container's device name, MAC and addresses to the next one. So a bound vport never
  * attaches to another device, and gives all of them up when its own is gone. */
 #include "libdfw/model/vports/links.h"
-#include "vports.h"
+#include "follow/core/vports.h"
 
 static bool has_lost_device(const struct vport_pass *pass, const struct vport_info *vport,
 			    const char *id)

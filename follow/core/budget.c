@@ -7,7 +7,7 @@
  *
  * The pool is the amount of a resource, such as group members, that the whole platform may use. A
  * share is the amount that one object may use. An object that gets its fallback is "denied". */
-#include "loop.h"
+#include "follow/core/loop.h"
 #include "policy/compile/shares.h"
 
 #define MAX_LISTED 20 /* `dfwctl quota` shows so many of the largest objects */

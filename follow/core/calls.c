@@ -5,7 +5,7 @@
 #include <dfw/api.h>
 
 #include "libdfw/control/request.h"
-#include "loop.h"
+#include "follow/core/loop.h"
 
 /* Whether calls go to the daemons' sockets for followers, which permit only some operations. A
  * guest's start hook, --setup and --take-over also change what the operator has configured, and so

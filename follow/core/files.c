@@ -4,10 +4,10 @@
 #include <sys/stat.h>
 #include <time.h>
 
-#include "libdfw/system/broker.h"
-#include "clock.h"
-#include "file.h"
-#include "files.h"
+#include "common/system/broker.h"
+#include "common/base/clock.h"
+#include "common/base/file.h"
+#include "follow/core/files.h"
 
 #define MAX_SCANS 20
 /* mtime may have a resolution of seconds, so files this recent are always reread */

@@ -4,7 +4,7 @@
 
 /* A cache of configuration files, for following platforms such as libvirt and Proxmox VE. */
 
-#include "follow.h"
+#include "follow/core/follow.h"
 
 #define PLATFORM_FILE_BYTES (4U << 20)
 

@@ -15,9 +15,9 @@
 
 #include "libdfw/model/host_records.h"
 #include "libdfw/vports/vport_records.h"
-#include "log.h"
+#include "common/base/log.h"
 #include "policy/followed.h"
-#include "values.h"
+#include "follow/core/values.h"
 
 /* ---- Objects --------------------------------------------------------------------------------- */
 

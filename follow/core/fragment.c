@@ -3,8 +3,8 @@
  * and measures what it uses of the shared limits. This is done once for each change of the object,
  * so the other objects' policies are only copied when the follower writes its files. */
 #include "libdfw/model/policy/bundle.h"
-#include "hash.h"
-#include "loop.h"
+#include "common/base/hash.h"
+#include "follow/core/loop.h"
 #include "policy/compile/shares.h"
 #include "policy/language/text_write.h"
 

@@ -5,7 +5,7 @@
  * applies to one bridge, or to all bridges ("*"). */
 #include "libdfw/model/vports/link_table.h"
 #include "libdfw/vports/uplink_records.h"
-#include "loop.h"
+#include "follow/core/loop.h"
 
 void follow_infer_guards(struct follow *follow)
 {

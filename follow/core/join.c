@@ -8,11 +8,11 @@
 #include "libdfw/control/request.h"
 #include "libdfw/policy/revisions.h"
 #include "libdfw/rpc/instance.h"
-#include "libdfw/system/tool.h"
-#include "clock.h"
-#include "file.h"
-#include "join.h"
-#include "values.h"
+#include "common/system/tool.h"
+#include "common/base/clock.h"
+#include "common/base/file.h"
+#include "follow/core/join.h"
+#include "follow/core/values.h"
 
 #define PATIENCE_NS  (30 * SECOND_NS)
 #define POLL_MS	     500

@@ -5,7 +5,7 @@
 /* Makes a platform's nodes one cluster, through a secret text that the platform shares among them.
  * Whoever can read that text can join as an operator host. */
 
-#include "arena.h"
+#include "common/base/arena.h"
 
 struct join_store {
 	const char *place;	 /* where the text is kept */

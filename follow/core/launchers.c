@@ -9,8 +9,8 @@
  *
  * This file exchanges the two, so that nic.c and dfwsyncd see a device that comes or goes. */
 #include "libdfw/cluster/migration_records.h"
-#include "clock.h"
-#include "vports.h"
+#include "common/base/clock.h"
+#include "follow/core/vports.h"
 
 static const struct vport_info *find_anywhere(struct vport_pass *pass, const char *id)
 {

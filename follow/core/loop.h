@@ -14,7 +14,7 @@
 
 #include "libdfw/model/policy/followed_files.h"
 #include "libdfw/policy/quota.h"
-#include "follow.h"
+#include "follow/core/follow.h"
 
 /* ---- Objects --------------------------------------------------------------------------------- */
 

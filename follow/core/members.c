@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Keeps the dynamic members of dfwd's address groups in sync with the followed platform. */
 #include "libdfw/policy/policy_follow.h"
-#include "loop.h"
+#include "follow/core/loop.h"
 
 static size_t count_distinct(const struct string_list *list)
 {

@@ -4,11 +4,11 @@
  * created by hand rather than by dfw-follow. */
 #include <net/if.h>
 
-#include "addr.h"
+#include "common/base/addr.h"
 #include "libdfw/model/vports/links.h"
 #include "libdfw/model/valid_names.h"
 #include "libdfw/cluster/migration_records.h"
-#include "vports.h"
+#include "follow/core/vports.h"
 
 #define RENEW_SECONDS 60
 #define HOST_IS_FULL  "this host has %zu NICs with rules, and takes no more"

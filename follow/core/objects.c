@@ -2,8 +2,8 @@
 /* Stores the objects that a platform's reader supplies: guests, namespaces and the like, each with
  * its vports, group members and part of the policy. Each policy is validated on its own, so an
  * invalid one affects no other object. */
-#include "loop.h"
-#include "libdfw/system/sandbox.h"
+#include "follow/core/loop.h"
+#include "common/system/sandbox.h"
 
 /* per object, so that one object cannot crowd out the others' warnings */
 #define MAX_OBJECT_WARNINGS 10

@@ -2,7 +2,7 @@
 /* Parses the JSON of a platform's API, parts of which a tenant has written. */
 #include <ctype.h>
 
-#include "platform_json.h"
+#include "follow/core/platform_json.h"
 
 #define MAX_DEPTH  64 /* no field that dfw reads lies deeper */
 #define MAX_DIGITS 18 /* any number with this many digits fits json_int_t */

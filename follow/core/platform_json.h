@@ -4,7 +4,7 @@
 
 /* Parses and walks the JSON of a platform's API. */
 
-#include "json.h"
+#include "common/base/json.h"
 
 /* Returns the value at a path of keys in nested objects, or NULL if a key is missing. */
 #define JSON_AT(object, ...) json_follow(object, (const char *const[]){__VA_ARGS__, NULL})

@@ -2,7 +2,7 @@
 /* Type descriptors for copying, comparing and printing the structs of follow.h. */
 #include <ctype.h>
 
-#include "follow.h"
+#include "follow/core/follow.h"
 
 const struct value_type type_followed_addresses = {
 	.kind = TYPE_LIST,

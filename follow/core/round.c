@@ -11,12 +11,12 @@
 #include "libdfw/status/followers.h"
 #include "libdfw/policy/policy_follow.h"
 #include "libdfw/rpc/instance.h"
-#include "libdfw/system/broker.h"
-#include "clock.h"
-#include "file.h"
-#include "libdfw/system/lock.h"
-#include "loop.h"
-#include "libdfw/system/sandbox.h"
+#include "common/system/broker.h"
+#include "common/base/clock.h"
+#include "common/base/file.h"
+#include "common/system/lock.h"
+#include "follow/core/loop.h"
+#include "common/system/sandbox.h"
 
 #define TICK_MS		1000
 #define ARRIVAL_TICK_MS 200 /* while a guest may be cut off until the platform reports it */

@@ -7,8 +7,8 @@
 
 #include "libdfw/model/policy/followed_files.h"
 #include "libdfw/policy/policy_follow.h"
-#include "hash_table.h"
-#include "loop.h"
+#include "common/base/hash_table.h"
+#include "follow/core/loop.h"
 #include "policy/language/syntax.h"
 
 #define RULE_STEM_BYTES 54 /* bytes kept of a rule's name when a suffix is added */

@@ -2,8 +2,8 @@
 /* Reference counts, lists of strings, and sorted lists. */
 #include <stdalign.h>
 
-#include "sorted.h"
-#include "values.h"
+#include "common/base/sorted.h"
+#include "follow/core/values.h"
 
 struct counted {
 	size_t references;

@@ -4,7 +4,7 @@
 
 /* Reference counts and lists, as all parts of dfw-follow use them. */
 
-#include "dict.h"
+#include "common/base/dict.h"
 
 /* ---- Values with a reference count ----------------------------------------------------------- */
 

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Gives a vport the settings that the followed platform wants, or quarantines it if dfwd refuses
  * them. The follower lifts only the quarantines that it has imposed itself, never an operator's. */
-#include "hash.h"
-#include "vports.h"
+#include "common/base/hash.h"
+#include "follow/core/vports.h"
 
 bool device_is_found_by_mac(const char *dev)
 {

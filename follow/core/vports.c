@@ -6,7 +6,7 @@
 
 #include "libdfw/status/followers.h"
 #include "libdfw/rpc/instance.h"
-#include "vports.h"
+#include "follow/core/vports.h"
 
 /* ---- The NICs of all objects ----------------------------------------------------------------- */
 

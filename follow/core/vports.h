@@ -9,7 +9,7 @@
  * vport_write.c sends the differences to dfwd. */
 
 #include "libdfw/model/vports/vport.h"
-#include "loop.h"
+#include "follow/core/loop.h"
 
 /* ---- The vports that exist ------------------------------------------------------------------- */
 

@@ -6,10 +6,10 @@
 #include <libgen.h>
 #include <sys/stat.h>
 
-#include "chain.h"
-#include "decode.h"
-#include "file.h"
-#include "libdfw/encoding/record_file.h"
+#include "follow/kubernetes/chain.h"
+#include "follow/kubernetes/decode.h"
+#include "common/base/file.h"
+#include "common/encoding/record_file.h"
 
 #define PLUGIN		    "dfw-cni"
 #define LIST_SUFFIX	    ".conflist"

@@ -6,10 +6,10 @@
 #include <sodium.h>
 
 #include "libdfw/model/vports/links.h"
-#include "libdfw/system/cni_result.h"
-#include "cni_cache.h"
-#include "decode.h"
-#include "file.h"
+#include "common/system/cni_result.h"
+#include "follow/kubernetes/cni_cache.h"
+#include "follow/kubernetes/decode.h"
+#include "common/base/file.h"
 
 #define CACHED_BYTES (4U << 20) /* a file also has the pod's annotations */
 

@@ -2,7 +2,7 @@
 #ifndef DFW_KUBERNETES_CNI_CACHE_H
 #define DFW_KUBERNETES_CNI_CACHE_H
 
-#include "objects.h"
+#include "follow/kubernetes/objects.h"
 
 /* Returns the NICs in the container runtime's cache, such as /var/lib/cni, whose devices exist.
  * Those of a secondary network count only if they were made with dfw-cni, which names the

@@ -4,8 +4,8 @@
 
 #include <dfw/vport.h>
 
-#include "addr.h"
-#include "decode.h"
+#include "common/base/addr.h"
+#include "follow/kubernetes/decode.h"
 
 /* ---- The sources of fields ------------------------------------------------------------------- */
 

@@ -5,7 +5,7 @@
 /* Decodes the JSON of the Kubernetes API server into records: the C structs of objects.h. */
 
 #include "follow/core/platform_json.h"
-#include "objects.h"
+#include "follow/kubernetes/objects.h"
 
 #define KUBE_NAME_BYTES	 253
 #define KUBE_LABEL_BYTES 63

@@ -2,7 +2,7 @@
 /* Decodes NetworkPolicy, MultiNetworkPolicy and ClusterNetworkPolicy into struct kube_policy. A
  * part that is invalid or unknown fails closed: it allows nothing, and the policy gets a warning.
  * The parsing functions return whether their part is valid. */
-#include "decode.h"
+#include "follow/kubernetes/decode.h"
 #include "policy/policy.h"
 
 /* The API's words for each direction. */

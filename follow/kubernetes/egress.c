@@ -15,7 +15,7 @@
  * pods that have left or joined a class since. */
 #include <limits.h>
 
-#include "services.h"
+#include "follow/kubernetes/services.h"
 
 /* The owner of cluster-wide classes. The capital letter avoids a clash with any namespace. */
 #define CLUSTER	   "Cluster"

@@ -2,8 +2,8 @@
 /* Matches pods against selectors, and keeps the dynamic members of address groups up to date, pod
  * by pod. A search is the continuously updated result of a query. It has one group for a pod
  * selector, or one for each number that a named port resolves to. */
-#include "addr.h"
-#include "steps.h"
+#include "common/base/addr.h"
+#include "follow/kubernetes/steps.h"
 
 #define MEMBER_BYTES 16 /* what a group member costs against the size budget for rules */
 /* Each number that a named port resolves to needs a rule. This limits how many such numbers the

@@ -2,7 +2,7 @@
 /* Makes a pod's tags fit into its vport's entry for other nodes, by leaving out the labels that no
  * policy tests, including the operator's. Its namespace's labels always stay. */
 #include "libdfw/model/vports/packed_tags.h"
-#include "steps.h"
+#include "follow/kubernetes/steps.h"
 
 #define RESERVED_BYTES 150 /* for the tags that the core and dfwd add, packed or not */
 

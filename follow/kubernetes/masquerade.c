@@ -5,7 +5,7 @@
  * This concerns hairpin connections through a Service, and connections to a node port, external IP
  * or host port that masquerades. Those from outside the cluster look like the node's own, and cause
  * a warning. The sender's vport also stands in for a blocked endpoint outside the cluster. */
-#include "services.h"
+#include "follow/kubernetes/services.h"
 
 #define CALLERS_WORK  (1L << 22)
 #define CALLERS_BYTES (1L << 20)

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Makes the vports of this node's pods, and the rules that every node has. */
 #include "libdfw/model/vports/vport.h"
-#include "steps.h"
+#include "follow/kubernetes/steps.h"
 
 #define LEARNING_PROFILE "k8s-learns" /* learns the addresses of a NIC without IPAM */
 #define NODE_GROUP	 "k8s-node"

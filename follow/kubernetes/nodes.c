@@ -2,8 +2,8 @@
 /* Finds all addresses of the nodes. A node's status lacks the first two of its pods' subnet: the
  * network address, which flannel gives to its tunnel, and the gateway on the bridge. Other plugins
  * give these to pods, so they count only if this node's own gateway follows that pattern. */
-#include "addr.h"
-#include "services.h"
+#include "common/base/addr.h"
+#include "follow/kubernetes/services.h"
 
 enum { TUNNEL, GATEWAY };
 

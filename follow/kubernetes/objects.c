@@ -2,8 +2,8 @@
 /* Type descriptors and accessors for the structs that hold decoded Kubernetes objects. */
 #include <sodium.h>
 
-#include "addr.h"
-#include "objects.h"
+#include "common/base/addr.h"
+#include "follow/kubernetes/objects.h"
 
 ENUM_DEFINE(kube_protocol, [KUBE_TCP] = "tcp", [KUBE_UDP] = "udp", [KUBE_SCTP] = "sctp");
 ENUM_DEFINE(kube_direction, [KUBE_INGRESS] = "in", [KUBE_EGRESS] = "out");

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Tracks which pod has which address, and which pods are on this node. A pod claims the addresses
  * that are reported for it. When an address is reused, several pods may claim it for a while. */
-#include "steps.h"
+#include "follow/kubernetes/steps.h"
 
 #define ADDRESS_KEY_LEN 448
 

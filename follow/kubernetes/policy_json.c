@@ -2,7 +2,7 @@
 /* Builds the policies of the Kubernetes follower in the JSON form of dfw-policy(5). */
 #include <dfw/ruleset.h>
 
-#include "steps.h"
+#include "follow/kubernetes/steps.h"
 
 static const char *const tier_names[] = {
 	[KUBE_NODE] = "k8s-node",	  [KUBE_SERVICES] = "k8s-services",

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Turns NetworkPolicies, MultiNetworkPolicies and ClusterNetworkPolicies into dfw's rules. */
-#include "addr.h"
-#include "steps.h"
+#include "common/base/addr.h"
+#include "follow/kubernetes/steps.h"
 
 /* Size budgets, in bytes of JSON, for the rules of a namespace and of a ClusterNetworkPolicy.
  * Beyond them, translation stops and the pods concerned are blocked. */

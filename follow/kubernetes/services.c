@@ -4,8 +4,8 @@
  *
  * If the exact rules for a namespace's frontends would be too large, they are replaced by a denial:
  * a small set of rules that blocks all those frontends. */
-#include "services.h"
-#include "addr.h"
+#include "follow/kubernetes/services.h"
+#include "common/base/addr.h"
 
 /* Limit on the ports and external IPs in the rules that deny all of a namespace's
  * Services. */

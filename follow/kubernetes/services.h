@@ -9,7 +9,7 @@
  *
  * This runs in incremental steps. Each has a work budget, which limits its comparisons. */
 
-#include "steps.h"
+#include "follow/kubernetes/steps.h"
 
 /* A Service or a pod's host port, for either IPv4 or IPv6. */
 struct frontend {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The scheduler of the incremental translation from Kubernetes to dfw. A step runs one stage for
  * one name, such as a pod or a namespace, and reruns when an input that it has declared changes. */
-#include "steps.h"
+#include "follow/kubernetes/steps.h"
 
 void kube_schedule(struct translation *t, enum kube_stage stage, const char *name)
 {

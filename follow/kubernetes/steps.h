@@ -18,7 +18,7 @@
  * The draft is the object that the current step is building. If its rules are too large, they are
  * replaced by a denial: a few rules that block all the traffic concerned. */
 
-#include "translate.h"
+#include "follow/kubernetes/translate.h"
 
 #define ALL_NODES_4 "k8s-nodes4" /* names of the groups with all nodes' addresses */
 #define ALL_NODES_6 "k8s-nodes6"

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Keeps the decoded objects of Kubernetes, notes their changes, and enforces each namespace's
  * quota. */
-#include "store.h"
+#include "follow/kubernetes/store.h"
 
 const struct kube_resource kube_resources[KUBE_KINDS] = {
 	[KUBE_KIND_NAMESPACE] = {"namespaces", "Namespace", "api", .versions = {"v1"},

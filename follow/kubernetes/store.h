@@ -6,7 +6,7 @@
  * namespace and name. Cluster-wide objects have the namespace "". Records are reference counted and
  * immutable, and are replaced only if their content changes. */
 
-#include "decode.h"
+#include "follow/kubernetes/decode.h"
 
 enum kube_kind {
 	KUBE_KIND_NAMESPACE,

@@ -6,9 +6,9 @@
 #include <arpa/inet.h>
 #include <ctype.h>
 
-#include "addr.h"
+#include "common/base/addr.h"
 #include "libdfw/model/vports/vport.h"
-#include "decode.h"
+#include "follow/kubernetes/decode.h"
 
 #define DIGITS		 "0123456789"
 #define LOWER_AND_DIGITS "abcdefghijklmnopqrstuvwxyz" DIGITS

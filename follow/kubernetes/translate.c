@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Translates Kubernetes resources incrementally: schedules the steps that depend on the changed
  * resources, and runs them stage by stage. */
-#include "steps.h"
+#include "follow/kubernetes/steps.h"
 
 static void (*const stages[KUBE_STAGES])(struct translation *t, const char *name) = {
 	[STAGE_NODES] = kube_index_nodes,

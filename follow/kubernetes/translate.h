@@ -5,7 +5,7 @@
 /* Translates the cached Kubernetes resources (the store) into what one node needs: objects with
  * vports, rules and group members. */
 
-#include "store.h"
+#include "follow/kubernetes/store.h"
 
 /* Receives a translated object, which is valid only during the call. NULL means that it was
  * deleted. */

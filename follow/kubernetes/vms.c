@@ -6,7 +6,7 @@
  *   - nodeName, once the first pod is ready;
  *   - migrationState with both pods' names, once the target pod is ready;
  *   - nodeName again, once the guest runs on the target; or else migrationState.failed. */
-#include "steps.h"
+#include "follow/kubernetes/steps.h"
 
 const struct kube_vm *kube_vm_of(const struct translation *t, const struct kube_pod *pod)
 {

@@ -4,11 +4,11 @@
 #include <poll.h>
 #include <sodium.h>
 
-#include "clock.h"
-#include "file.h"
+#include "common/base/clock.h"
+#include "common/base/file.h"
 #include "follow/core/follow.h"
-#include "log.h"
-#include "watch.h"
+#include "common/base/log.h"
+#include "follow/kubernetes/watch.h"
 
 #define LONGEST_BYTES (64U << 20) /* maximum size of a response; enough for any single object */
 /* limit for a page of a list, which takes far more memory once parsed */

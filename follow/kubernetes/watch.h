@@ -5,8 +5,8 @@
 /* Keeps a local cache (the store) in sync with the Kubernetes API server, by listing and then
  * watching each resource. */
 
-#include "store.h"
-#include "libdfw/system/http_client.h"
+#include "follow/kubernetes/store.h"
+#include "common/system/http_client.h"
 
 #define KUBE_ACCOUNT "/var/run/secrets/kubernetes.io/serviceaccount/"
 /* In the follower's run folder: why `dfw-follow --join` has not made this node a member. */

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Derives the vports of a libvirt domain from its interfaces, and from dfw's part of its
  * metadata. */
-#include "libdfw/system/device_name.h"
-#include "policy/import/firewall.h"
-#include "libvirt.h"
-#include "xml.h"
+#include "common/system/device_name.h"
+#include "libdfw/import/firewall.h"
+#include "follow/libvirt/libvirt.h"
+#include "follow/libvirt/xml.h"
 
 #define METADATA "urn:dfw vport"
 /* Interface types whose traffic crosses no network device of the host, and so cannot be

@@ -5,8 +5,8 @@
 #include <dfw/maps.h>
 
 #include "libdfw/vports/hook_scripts.h"
-#include "file.h"
-#include "hook.h"
+#include "common/base/file.h"
+#include "follow/libvirt/hook.h"
 
 #define HOOK_MODE 0755
 

@@ -6,9 +6,9 @@
 #include <limits.h>
 #include <sys/inotify.h>
 
-#include "libdfw/system/broker.h"
-#include "hook.h"
-#include "libvirt.h"
+#include "common/system/broker.h"
+#include "follow/libvirt/hook.h"
+#include "follow/libvirt/libvirt.h"
 
 enum libvirt_folder { DEFINED, RUNNING, NETWORKS_DEFINED, NETWORKS_RUNNING, LIBVIRT_FOLDERS };
 

@@ -3,7 +3,7 @@
 #include <expat.h>
 #include <limits.h>
 
-#include "xml.h"
+#include "follow/libvirt/xml.h"
 
 #define MAX_DEPTH      64	/* deeper elements are left out */
 #define MAX_TEXT_BYTES NAME_MAX /* only names and UUIDs are needed */

@@ -4,7 +4,7 @@
 
 /* An XML document as a tree. All functions take a NULL element as one that is empty. */
 
-#include "libdfw/encoding/record.h"
+#include "common/encoding/record.h"
 
 struct xml_element {
 	const char *name; /* "NAMESPACE NAME" if it has a namespace */

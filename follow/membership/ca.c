@@ -8,10 +8,10 @@
 
 #include "libdfw/cluster/cluster_log_records.h"
 #include "libdfw/rpc/instance.h"
-#include "clock.h"
-#include "file.h"
+#include "common/base/clock.h"
+#include "common/base/file.h"
 #include "follow/core/join.h"
-#include "membership.h"
+#include "follow/membership/membership.h"
 
 #define NODES_PER_TURN	  16
 #define REQUESTS_PER_TURN 50

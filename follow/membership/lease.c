@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Elects the active pod of the CA by a Lease. As in client-go, the Lease expires when this process
  * has seen no change for its duration, so the nodes' clocks need not agree. */
-#include "clock.h"
-#include "membership.h"
+#include "common/base/clock.h"
+#include "follow/membership/membership.h"
 
 int lease_update(struct membership *m, struct lease *lease, bool is_wanted)
 {

@@ -16,7 +16,7 @@
 
 #include "follow/core/loop.h"
 #include "follow/kubernetes/watch.h"
-#include "libdfw/system/tool.h"
+#include "common/system/tool.h"
 #include "sync/secure/invitation.h"
 
 #define CLUSTER_OBJECT "dfw-cluster"

@@ -2,16 +2,16 @@
 /* `dfw-follow --join`: asks for a new identity whenever the roster does not have this node's. */
 #include "libdfw/control/control.h"
 #include "libdfw/control/request.h"
-#include "libdfw/encoding/record_file.h"
+#include "common/encoding/record_file.h"
 #include "libdfw/model/cluster_settings.h"
 #include "libdfw/policy/revisions.h"
 #include "libdfw/rpc/instance.h"
-#include "file.h"
+#include "common/base/file.h"
 #include "follow/core/join.h"
 #include "libdfw/cluster/ca_holders.h"
-#include "membership.h"
+#include "follow/membership/membership.h"
 #include "sync/secure/address.h"
-#include "uuid.h"
+#include "common/base/uuid.h"
 
 #define MEMBER_TURN_S  20
 #define REFUSED_TURN_S 60

@@ -3,7 +3,7 @@
  * spec.extra from the caller's token, which kubelet has had bound to one pod on one node. */
 #include <sodium.h>
 
-#include "membership.h"
+#include "follow/membership/membership.h"
 
 /* A Node's name may be too long, or look like a host's id. None has an underscore. */
 const char *membership_host_name(struct membership *m, const char *node)

@@ -4,7 +4,7 @@
 #include <sodium.h>
 
 #include "libdfw/rpc/instance.h"
-#include "membership.h"
+#include "follow/membership/membership.h"
 
 #define CALL_MS 10000
 #define BASE64	sodium_base64_VARIANT_ORIGINAL

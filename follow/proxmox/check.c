@@ -2,7 +2,7 @@
 /* Prints the devices and port forwards of a node for `dfw-follow proxmox --check`, each with the
  * way that dfw would treat it. Nothing here changes the node, or needs dfwd. */
 #include "libdfw/model/vports/link_table.h"
-#include "pve.h"
+#include "follow/proxmox/pve.h"
 
 /* These commands change nothing. A program that is not installed has no rules. If iptables uses
  * nftables, a rule may be listed twice. */

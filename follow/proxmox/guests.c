@@ -2,12 +2,12 @@
 /* The vports of a VM or container, from its configuration. */
 #include <dfw/vport.h>
 
-#include "addr.h"
-#include "pve.h"
-#include "policy/import/netdb_names.h"
+#include "common/base/addr.h"
+#include "follow/proxmox/pve.h"
+#include "libdfw/import/netdb_names.h"
 #include "policy/analyse/tenant_values.h"
-#include "libdfw/system/device_name.h"
-#include "libdfw/system/sandbox.h"
+#include "common/system/device_name.h"
+#include "common/system/sandbox.h"
 
 #define GUARDED_ENTRIES 256 /* limit on ipfilter entries, since each costs a pass over the set */
 

@@ -7,11 +7,11 @@
 #include <net/if.h>
 #include <netdb.h>
 
-#include "addr.h"
+#include "common/base/addr.h"
 #include "libdfw/model/vports/links.h"
-#include "file.h"
-#include "hash.h"
-#include "pve.h"
+#include "common/base/file.h"
+#include "common/base/hash.h"
+#include "follow/proxmox/pve.h"
 
 #define PROC_BYTES     4096 /* enough to read the default route, which is listed first */
 #define COROSYNC_PORTS "-p udp -dport 5404:5405"

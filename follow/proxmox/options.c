@@ -3,8 +3,8 @@
  * dfw differs on this node. docs/reference/proxmox-options.md lists them all. */
 #include <arpa/inet.h>
 
-#include "addr.h"
-#include "pve.h"
+#include "common/base/addr.h"
+#include "follow/proxmox/pve.h"
 
 #define FOLLOWED_OPTIONS                                                                           \
 	"enable policy_in policy_out policy_forward log_level_in log_level_out log_level_forward " \

@@ -6,8 +6,8 @@
 
 #include "libdfw/model/vports/link_table.h"
 #include "libdfw/status/proxmox_node.h"
-#include "file.h"
-#include "pve.h"
+#include "common/base/file.h"
+#include "follow/proxmox/pve.h"
 
 /* pve-firewall creates this file unless the node uses nftables. Proxmox VE gives a NIC a firewall
  * bridge only while it exists, and the rules for iptables see no other NIC. */

@@ -8,9 +8,9 @@
 
 #include "libdfw/policy/policy_follow.h"
 #include "libdfw/status/proxmox_node.h"
-#include "clock.h"
+#include "common/base/clock.h"
 #include "policy/language/build.h"
-#include "pve.h"
+#include "follow/proxmox/pve.h"
 
 #define ADDRESSES_NS (2 * SECOND_NS)
 #define RELOAD_NS    (10 * SECOND_NS) /* how long a reload of the network may take */

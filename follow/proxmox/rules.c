@@ -9,7 +9,7 @@
 #include <sodium.h>
 
 #include "libdfw/model/policy/bundle.h"
-#include "pve.h"
+#include "follow/proxmox/pve.h"
 
 /* A NIC's firewall options, as bits. Each combination has its own vport profile. */
 enum { MACFILTER = 1, RADV = 2, DHCP = 4, IPFILTER = 8, PVE_PROFILES = 16 };

@@ -2,8 +2,8 @@
 /* Reads Proxmox VE's SDN configuration. Each VNet becomes a dfw network. Zones are usually routed
  * to each other, so they share the default address space unless they are separate. The subnets and
  * the IPAM yield the IP sets that rules refer to as "+sdn/NAME". */
-#include "addr.h"
-#include "pve.h"
+#include "common/base/addr.h"
+#include "follow/proxmox/pve.h"
 
 /* The configuration of a VNet or a subnet. */
 struct section {

@@ -3,8 +3,8 @@
 #include <sys/stat.h>
 #include <utime.h>
 
-#include "file.h"
-#include "pve.h"
+#include "common/base/file.h"
+#include "follow/proxmox/pve.h"
 
 static int read_store(const struct join_store *store, struct arena *arena, const char **text)
 {

@@ -7,7 +7,7 @@
  * and all others are protected. A free tag never changes, hides or imitates a protected one.
  */
 #include "policy/tag_values.h"
-#include "pve.h"
+#include "follow/proxmox/pve.h"
 
 #define TAG_LETTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_+.-"
 

@@ -2,17 +2,17 @@
 /* Runs an operation for a user: checks the role and the arguments, and redacts the result.
  *
  * An editor's view is the part of the policy that it may read. */
-#include "access.h"
-#include "admission.h"
+#include "libdfw/access/access.h"
+#include "libdfw/access/admission.h"
 #include "libdfw/control/audit_log.h"
 #include "libdfw/audit/audit.h"
 #include "libdfw/policy/policy_records.h"
 #include "libdfw/policy/revisions.h"
 #include "libdfw/vports/vport_records.h"
-#include "clock.h"
-#include "confine.h"
-#include "redact.h"
-#include "rights.h"
+#include "common/base/clock.h"
+#include "libdfw/access/confine.h"
+#include "libdfw/access/redact.h"
+#include "libdfw/access/rights.h"
 #include "libdfw/rpc/sandbox_report.h"
 
 #define SCOPE_NS 5000000000ULL /* a stream reads the editor's scope again after this time */

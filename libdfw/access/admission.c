@@ -3,7 +3,7 @@
  * policy, and each tier gets a share of the limits that all tenants have in common. A tier's use
  * depends on its text, the members of its groups, and the tags of its vports. An operator may take
  * a tier beyond its share; the editor then cannot raise that use further. */
-#include "admission.h"
+#include "libdfw/access/admission.h"
 #include "libdfw/policy/quota.h"
 #include "libdfw/store/members.h"
 #include "policy/compile/shares.h"

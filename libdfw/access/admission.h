@@ -7,7 +7,7 @@
  * or a negative errno, with the error code ERROR_QUOTA if a share would be exceeded. */
 
 #include "libdfw/groups/group_records.h"
-#include "scope.h"
+#include "libdfw/access/scope.h"
 
 /* Checks a change of the policy's text. `whole` is the complete policy with the editor's changes.
  * Sets *largest to the editor's tier with the most classes (sets of addresses that no rule tells

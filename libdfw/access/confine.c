@@ -3,9 +3,9 @@
  *
  * The field tables declare which arguments a tenant may give, and which of them name objects. This
  * file adds the checks that a table cannot express. */
-#include "confine.h"
-#include "addr.h"
-#include "admission.h"
+#include "libdfw/access/confine.h"
+#include "common/base/addr.h"
+#include "libdfw/access/admission.h"
 #include "libdfw/audit/audit.h"
 #include "libdfw/flows/capture.h"
 #include "libdfw/flows/drops.h"
@@ -18,7 +18,7 @@
 #include "libdfw/trace/trace.h"
 #include "libdfw/vports/vport_records.h"
 #include "policy/language/model.h"
-#include "rights.h"
+#include "libdfw/access/rights.h"
 
 /* limit for the entries that an editor reads from one audit log; decoded, they are much larger */
 #define AUDIT_SEARCH_BYTES (1 << 20)

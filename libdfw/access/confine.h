@@ -2,7 +2,7 @@
 #ifndef DFW_ACCESS_CONFINE_H
 #define DFW_ACCESS_CONFINE_H
 
-#include "scope.h"
+#include "libdfw/access/scope.h"
 
 /* Keeps the call of an editor (a tenant) within its scope, the tiers and vports that it manages.
  * Refuses arguments that reach beyond the scope, and narrows those that would otherwise cover other

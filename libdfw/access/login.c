@@ -10,11 +10,11 @@
 
 #include <sodium.h>
 
-#include "access.h"
+#include "libdfw/access/access.h"
 #include "libdfw/control/request.h"
 #include "libdfw/model/policy/bundle.h"
 #include "libdfw/cluster/tokens.h"
-#include "file.h"
+#include "common/base/file.h"
 
 /* The file in the run directory that has all sessions, keyed by the hash of their secrets, the
  * oldest first. */

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Defines the records of a login by OpenID Connect, for dfw-api and dfwctl. */
-#include "oidc_records.h"
+#include "libdfw/access/oidc_records.h"
 
 RECORD_DEFINE(oidc_offer, OIDC_OFFER_FIELDS);
 RECORD_DEFINE(oidc_start, OIDC_START_FIELDS);

@@ -14,7 +14,7 @@
  * (RFC 8628).
  */
 
-#include "access.h"
+#include "libdfw/access/access.h"
 
 #define OIDC_OFFER_FIELDS(F) \
 	F(optional_string, issuer, TENANT, "the OpenID provider; null: this server has none")

@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Removes from a result all that the user must not see, as declared in the field tables
- * (libdfw/encoding/record.h). This file adds the few rules for tenants that a table cannot express,
+ * (common/encoding/record.h). This file adds the few rules for tenants that a table cannot express,
  * and rewrites their error messages. */
 #include "libdfw/audit/audit.h"
 #include "libdfw/flows/flow_log.h"
 #include "libdfw/policy/policy_records.h"
 #include "libdfw/trace/trace.h"
 #include "libdfw/pins/event_records.h"
-#include "redact.h"
-#include "sorted.h"
+#include "libdfw/access/redact.h"
+#include "common/base/sorted.h"
 
 static json_t *encode_for_tenant(const struct scope *scope, const struct value_type *type,
 				 const void *value)

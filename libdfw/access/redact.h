@@ -4,7 +4,7 @@
 
 /* Removes from results and messages what a user must not see. */
 
-#include "scope.h"
+#include "libdfw/access/scope.h"
 
 /* Returns the part of a value that scope->user may see, as a new reference; NULL if all of it is
  * hidden. It may change *value, and allocate from `arena`. For an editor, call scope_read_active()

@@ -5,8 +5,8 @@
 #include <string.h>
 
 #include "libdfw/rpc/operation.h"
-#include "rights.h"
-#include "util.h"
+#include "libdfw/access/rights.h"
+#include "common/base/util.h"
 
 /* clang-format off */
 static const struct right rights[] = {

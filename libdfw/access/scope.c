@@ -7,7 +7,7 @@
 #include "libdfw/policy/revisions.h"
 #include "libdfw/store/vports.h"
 #include "policy/address_list.h"
-#include "scope.h"
+#include "libdfw/access/scope.h"
 #include "policy/compile/vport_bitmaps.h"
 #include "policy/language/words.h"
 

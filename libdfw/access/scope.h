@@ -6,12 +6,12 @@
  * view is a policy text with only those parts. "Roles of users" in docs/security.md gives the
  * rules. */
 
-#include "access.h"
+#include "libdfw/access/access.h"
 #include "libdfw/model/errors.h"
 #include "libdfw/model/policy/generation.h"
-#include "hash_table.h"
+#include "common/base/hash_table.h"
 #include "policy/edit/draft.h"
-#include "word_list.h"
+#include "common/base/word_list.h"
 
 #define SCOPE_TEXT_MAX (1 << 20) /* size limit of an editor's policy text, in bytes */
 

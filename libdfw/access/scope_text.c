@@ -6,8 +6,8 @@
 #include "libdfw/policy/revisions.h"
 #include "policy/edit/part_text.h"
 #include "policy/language/text_write.h"
-#include "scope.h"
-#include "utf8.h"
+#include "libdfw/access/scope.h"
+#include "common/base/utf8.h"
 
 /* Fails if the editor owns the implicit tier, which holds the rules outside any `tier` block, since
  * there is no block to extract. Otherwise returns 0. */

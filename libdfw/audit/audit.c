@@ -10,10 +10,10 @@
 #include "libdfw/model/state_format.h"
 #include "libdfw/pins/event_text.h"
 #include "libdfw/pins/view_pins.h"
-#include "audit.h"
+#include "libdfw/audit/audit.h"
 #include "libdfw/cluster/cluster_log_records.h"
 #include "libdfw/cluster/cluster_records.h"
-#include "hash_table.h"
+#include "common/base/hash_table.h"
 #include "libdfw/rpc/instance.h"
 #include "libdfw/rpc/stream.h"
 

@@ -6,12 +6,12 @@
  * requesting host and the same outcome, so a partial failure is always a row of its own. */
 #include <time.h>
 
-#include "audit.h"
-#include "hash_table.h"
-#include "json.h"
-#include "util.h"
-#include "word_list.h"
-#include "duration.h"
+#include "libdfw/audit/audit.h"
+#include "common/base/hash_table.h"
+#include "common/base/json.h"
+#include "common/base/util.h"
+#include "common/base/word_list.h"
+#include "common/base/duration.h"
 
 #define SAME_ACTION_S 10 /* the longest time between two entries of one action */
 

@@ -3,7 +3,7 @@
 #include <limits.h>
 #include <unistd.h>
 
-#include "ca_holders.h"
+#include "libdfw/cluster/ca_holders.h"
 #include "libdfw/policy/preflight.h"
 #include "libdfw/rpc/instance.h"
 

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The operations that show and manage the cluster. Most of them run in dfwsyncd. */
-#include "ca_holders.h"
-#include "membership_check.h"
-#include "cluster_log_records.h"
-#include "cluster_records.h"
+#include "libdfw/cluster/ca_holders.h"
+#include "libdfw/cluster/membership_check.h"
+#include "libdfw/cluster/cluster_log_records.h"
+#include "libdfw/cluster/cluster_records.h"
 
 uint64_t counter_by_name(const struct u64_map *counters, const char *name)
 {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Tests whether this host exchanges messages with its cluster. */
-#include "cluster_contact.h"
+#include "libdfw/cluster/cluster_contact.h"
 #include "libdfw/rpc/instance.h"
 
 /* Too long for a datagram, so that the request and its answer take the port for bulk transfers. */

@@ -4,7 +4,7 @@
 
 /* Tests whether this host exchanges messages with its cluster. */
 
-#include "cluster_records.h"
+#include "libdfw/cluster/cluster_records.h"
 
 #define ECHO_TEXT_FIELDS(F) F(string, text, OPERATOR, "any text, which the answer repeats")
 RECORD_DECLARE(echo_text, ECHO_TEXT_FIELDS);

@@ -2,7 +2,7 @@
 /* Defines the JSON conversion for the arguments and results of dfwsyncd's internal operations.
  * These serve the cluster log (the signed log of changes that every host replicates), the
  * certificate authority, and restoring a backup. */
-#include "cluster_log_records.h"
+#include "libdfw/cluster/cluster_log_records.h"
 
 RECORD_DEFINE(log_append_arguments, LOG_APPEND_ARGUMENTS_FIELDS);
 RECORD_DEFINE(log_seal_arguments, LOG_SEAL_ARGUMENTS_FIELDS);

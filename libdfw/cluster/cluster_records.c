@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Defines the records of the operations on the cluster and its members. */
-#include "cluster_records.h"
+#include "libdfw/cluster/cluster_records.h"
 
 RECORD_DEFINE(query_outcome, QUERY_OUTCOME_FIELDS);
 RECORD_DEFINE(ask_arguments, ASK_ARGUMENTS_FIELDS);

@@ -3,7 +3,7 @@
  * has the vport. */
 #include "libdfw/migrate.h"
 #include "libdfw/control/request.h"
-#include "migration_records.h"
+#include "libdfw/cluster/migration_records.h"
 
 #define PREPARE_MS 60000
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Defines the records of live migration and of the replication of flows. */
-#include "migration_records.h"
+#include "libdfw/cluster/migration_records.h"
 
 ENUM_DEFINE(migration_role, [MIGRATION_ROLE_NONE] = "none", [MIGRATION_ROLE_ACTIVE] = "active",
 	    [MIGRATION_ROLE_HANDOVER] = "handover", [MIGRATION_ROLE_RELEASED] = "released",

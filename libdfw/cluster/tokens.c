@@ -10,7 +10,7 @@
 #include "libdfw/groups/changes.h"
 #include "libdfw/rpc/instance.h"
 #include "policy/language/model.h"
-#include "tokens.h"
+#include "libdfw/cluster/tokens.h"
 
 #define DEFAULT_SECONDS (90 * 86400)
 #define SECONDS_MAX	(3650 * 86400)

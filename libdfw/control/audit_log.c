@@ -4,11 +4,11 @@
 
 #include "libdfw/pins/event_text.h"
 #include "libdfw/pins/view_pins.h"
-#include "audit_log.h"
-#include "dict.h"
-#include "json.h"
-#include "prefix_list.h"
-#include "log.h"
+#include "libdfw/control/audit_log.h"
+#include "common/base/dict.h"
+#include "common/base/json.h"
+#include "common/base/prefix_list.h"
+#include "common/base/log.h"
 
 #define NAME_BYTES     128
 #define ARGUMENT_BYTES 1024 /* a longer argument is truncated in the log */

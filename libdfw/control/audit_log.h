@@ -5,7 +5,7 @@
 /* Makes the entries of the audit log. dfwd saves them, so other programs hand theirs to dfwd. */
 
 #include "libdfw/store/audit.h"
-#include "envelope.h"
+#include "libdfw/control/envelope.h"
 
 #define AUDIT_WHO_BYTES 128
 

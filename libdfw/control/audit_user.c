@@ -2,8 +2,8 @@
 /* Names the user on whose behalf this process acts. Clients link this without the audit log. */
 #include <pwd.h>
 
-#include "audit_log.h"
-#include "file.h"
+#include "libdfw/control/audit_log.h"
+#include "common/base/file.h"
 
 #define LOGIN_UID "/proc/self/loginuid"
 

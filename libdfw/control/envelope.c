@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Encodes, decodes and checks the envelopes of requests and replies. */
-#include "envelope.h"
-#include "log.h"
+#include "libdfw/control/envelope.h"
+#include "common/base/log.h"
 
 #define ERRNO_MAX 4095
 

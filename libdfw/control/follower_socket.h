@@ -8,7 +8,7 @@
 #include <stdio.h>
 #include <sys/stat.h>
 
-#include "request.h"
+#include "libdfw/control/request.h"
 
 /* A container mounts this folder, since the socket is new after each start of dfwsyncd. */
 #define FOLLOWER_SYNC_FOLDER "sync-follower"
@@ -17,7 +17,7 @@
 
 /* Makes the socket file `name` world-writable. The run directory's mode of 0700 still limits access
  * to root, and to a follower, whose privileged helper process opens files for it
- * (libdfw/system/broker.h). If the chmod fails, only root can connect. */
+ * (common/system/broker.h). If the chmod fails, only root can connect. */
 static inline void follower_socket_permit(const char *run_dir, const char *name)
 {
 	char path[PATH_MAX];

@@ -12,13 +12,13 @@
 #include <nanomsg/nn.h>
 #include <nanomsg/reqrep.h>
 
-#include "request.h"
-#include "audit_log.h"
-#include "libdfw/system/broker.h"
-#include "control.h"
-#include "envelope.h"
-#include "follower_socket.h"
-#include "util.h"
+#include "libdfw/control/request.h"
+#include "libdfw/control/audit_log.h"
+#include "common/system/broker.h"
+#include "libdfw/control/control.h"
+#include "libdfw/control/envelope.h"
+#include "libdfw/control/follower_socket.h"
+#include "common/base/util.h"
 
 #define POLL_MS	       10  /* interval between attempts to connect */
 #define RECONNECT_MS   500 /* longest reconnect interval while the daemon is down */

@@ -6,11 +6,11 @@
 #include <sys/stat.h>
 #include <sys/un.h>
 
-#include "arena.h"
-#include "file.h"
-#include "json.h"
-#include "sync_link.h"
-#include "util.h"
+#include "common/base/arena.h"
+#include "common/base/file.h"
+#include "common/base/json.h"
+#include "libdfw/control/sync_link.h"
+#include "common/base/util.h"
 
 #define IN_MEMFD "+"
 

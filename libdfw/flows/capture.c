@@ -3,8 +3,8 @@
  *
  * Once a second it renews the capture on every host, so a host to which a vport migrates is already
  * waiting for it. In between it fetches packets, only from the hosts that have some. */
-#include "capture.h"
-#include "clock.h"
+#include "libdfw/flows/capture.h"
+#include "common/base/clock.h"
 #include "libdfw/audit/audit.h"
 #include "libdfw/control/audit_log.h"
 #include "libdfw/control/request.h"

@@ -2,14 +2,14 @@
 /* The operation `drops`: reads each host's log of dropped packets, and merges them by time. */
 #include <limits.h>
 
-#include "addr.h"
-#include "duration.h"
+#include "common/base/addr.h"
+#include "common/base/duration.h"
 #include "libdfw/trace/advice.h"
 #include "libdfw/control/request.h"
 #include "libdfw/pins/drop_log.h"
 #include "libdfw/pins/event_text.h"
 #include "libdfw/pins/view_pins.h"
-#include "drops.h"
+#include "libdfw/flows/drops.h"
 #include "libdfw/rpc/instance.h"
 
 #define MAX_DROPS 5000 /* maximum number of drops in a reply to another host */

@@ -4,7 +4,7 @@
 
 /* The records of the operation `drops`, which reads the hosts' drop logs. */
 
-#include "filter.h"
+#include "libdfw/flows/filter.h"
 
 #define DROPS_ARGUMENTS_FIELDS(F)                                                              \
 	F(filter_arguments, filter, TENANT, "", .embedded = true)                              \

@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Selects flows, drops and events by vports, tags, addresses, networks and services. */
-#include "filter.h"
+#include "libdfw/flows/filter.h"
 
 #include <netinet/in.h>
 
-#include "addr.h"
+#include "common/base/addr.h"
 #include "libdfw/pins/drop_log.h"
-#include "log.h"
-#include "naming.h"
+#include "common/base/log.h"
+#include "libdfw/flows/naming.h"
 #include "policy/compile/vport_bitmaps.h"
 
 #define MAX_NAMES_BYTES 16384

@@ -5,7 +5,7 @@
 /* The arguments that select flows, drops and events, by numbers or by names. */
 
 #include "libdfw/pins/event_records.h"
-#include "naming.h"
+#include "libdfw/flows/naming.h"
 #include "libdfw/rpc/operation.h"
 #include "policy/policy.h"
 

@@ -4,14 +4,14 @@
  *
  * A report consists of rows, each the sum of the flows between two endpoints ("ends") for one
  * service. */
-#include "flow_log.h"
+#include "libdfw/flows/flow_log.h"
 
-#include "addr.h"
+#include "common/base/addr.h"
 #include "libdfw/model/vports/tag_label.h"
 #include "libdfw/pins/view.h"
-#include "dict.h"
-#include "filter.h"
-#include "hash_table.h"
+#include "common/base/dict.h"
+#include "libdfw/flows/filter.h"
+#include "common/base/hash_table.h"
 #include "libdfw/rpc/instance.h"
 
 #define DEFAULT_RETENTION_S (30 * 86400LL) /* the default of dfwd's setting history-days */

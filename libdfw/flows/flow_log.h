@@ -8,7 +8,7 @@
  * a new policy. */
 
 #include "libdfw/model/policy/inventory.h"
-#include "flow_log_records.h"
+#include "libdfw/flows/flow_log_records.h"
 #include "libdfw/rpc/operation.h"
 
 OPERATION_DECLARE(flow_history, flow_log_arguments, flow_log_result);

@@ -3,9 +3,9 @@
  * message for each. */
 #include "libdfw/model/policy/bundle.h"
 #include "libdfw/cluster/cluster_log_records.h"
-#include "duration.h"
-#include "flow_log.h"
-#include "hash_table.h"
+#include "common/base/duration.h"
+#include "libdfw/flows/flow_log.h"
+#include "common/base/hash_table.h"
 
 static const char *format_time(struct arena *arena, int64_t seconds)
 {

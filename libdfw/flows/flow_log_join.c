@@ -2,10 +2,10 @@
 /* A connection between two vports appears in the flow log twice, as a row at its source and a row
  * at its destination. This file joins such rows, so that the connection counts once. A multicast
  * packet likewise counts once, however many vports have received it. */
-#include "flow_log.h"
-#include "hash_table.h"
-#include "naming.h"
-#include "sorted.h"
+#include "libdfw/flows/flow_log.h"
+#include "common/base/hash_table.h"
+#include "libdfw/flows/naming.h"
+#include "common/base/sorted.h"
 
 #define MAX_NAMES 8 /* maximum number of rule names, and of host names, in a row */
 

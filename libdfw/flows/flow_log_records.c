@@ -2,10 +2,10 @@
 /* Defines the types of the flow log's records. */
 #include <netinet/in.h>
 
-#include "addr.h"
-#include "flow_log_records.h"
+#include "common/base/addr.h"
+#include "libdfw/flows/flow_log_records.h"
 #include "libdfw/model/policy/bundle.h"
-#include "duration.h"
+#include "common/base/duration.h"
 
 /* Another host may give any time, so it is limited to the years that RFC 3339 can express. */
 static json_t *encode_time(const void *value)

@@ -6,7 +6,7 @@
  * them. */
 
 #include "libdfw/model/field_types.h"
-#include "flow_log_gaps.h"
+#include "libdfw/flows/flow_log_gaps.h"
 
 /* Seconds since 1970 in C, and RFC 3339 in JSON. The optional one is null for 0. */
 TYPE_DECLARE(flow_log_time, int64_t);

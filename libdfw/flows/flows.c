@@ -3,13 +3,13 @@
  * Lists, pairs and ends active flows. A host may have millions, so this host's flows are streamed
  * from its tables, and each other host sends only a limited number.
  */
-#include "flows.h"
+#include "libdfw/flows/flows.h"
 #include "libdfw/control/request.h"
 #include "libdfw/pins/view_pins.h"
-#include "dict.h"
+#include "common/base/dict.h"
 #include "libdfw/rpc/instance.h"
 #include "libdfw/policy/revisions.h"
-#include "rule_names.h"
+#include "libdfw/flows/rule_names.h"
 #include "libdfw/rpc/stream.h"
 
 #define MAX_FLOWS 5000 /* maximum number of flows in one host's reply */

@@ -4,7 +4,7 @@
 
 /* The records of the operations on active flows: flow-list, flow-find and flow-kill. */
 
-#include "filter.h"
+#include "libdfw/flows/filter.h"
 
 /* Sort orders for flows: text fields ascending, numbers descending. */
 enum flow_order {

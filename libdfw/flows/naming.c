@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Finds the names of vports and services for addresses and ports, in the state directory. */
 #include "libdfw/model/valid_names.h"
-#include "naming.h"
+#include "libdfw/flows/naming.h"
 
-#include "addr.h"
-#include "decimal.h"
+#include "common/base/addr.h"
+#include "common/base/decimal.h"
 #include "libdfw/model/policy/bundle.h"
 #include "libdfw/rpc/instance.h"
-#include "log.h"
+#include "common/base/log.h"
 #include "policy/language/model.h"
 #include "policy/language/services.h"
 #include "policy/language/text_write.h"

@@ -9,7 +9,7 @@
 
 #include "libdfw/store/vports.h"
 #include "libdfw/pins/flow_records.h"
-#include "hash_table.h"
+#include "common/base/hash_table.h"
 #include "libdfw/rpc/operation.h"
 
 /* A cache of names, each read on first use. Set `instance` and zero the rest. */

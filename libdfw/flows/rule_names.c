@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Finds the name of the rule that has allowed a flow, which keeps only the rule's id. */
-#include "rule_names.h"
-#include "util.h"
+#include "libdfw/flows/rule_names.h"
+#include "common/base/util.h"
 
 #include "libdfw/pins/view.h"
 #include "libdfw/rpc/instance.h"

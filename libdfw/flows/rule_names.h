@@ -8,7 +8,7 @@
 
 #include <stdint.h>
 
-#include "hash_table.h"
+#include "common/base/hash_table.h"
 
 #define RULE_ID_TEXT_LEN 16
 

@@ -9,7 +9,7 @@
 #include "libdfw/rpc/instance.h"
 #include "libdfw/rpc/stream.h"
 #include "libdfw/rpc/subscription.h"
-#include "watch.h"
+#include "libdfw/flows/watch.h"
 
 #define POLL_NS	 1000000000ULL	/* polling interval; not shorter, since hosts cache each reply */
 #define NAMES_NS (10 * POLL_NS) /* names are read again after this time */

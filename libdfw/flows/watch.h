@@ -4,7 +4,7 @@
 
 /* The arguments of the operation `watch`. Its events are in libdfw/pins/event_records.h. */
 
-#include "filter.h"
+#include "libdfw/flows/filter.h"
 
 #define WATCH_ARGUMENTS_FIELDS(F)                                                               \
 	F(filter_arguments, filter, TENANT, "", .embedded = true)                               \

@@ -3,8 +3,8 @@
  * hosts have applied such a change. */
 #include <time.h>
 
-#include "changes.h"
-#include "clock.h"
+#include "libdfw/groups/changes.h"
+#include "common/base/clock.h"
 
 ENUM_DEFINE(
 	expiry_kept, [KEEP_LATER] = "later", [KEEP_PERMANENT] = "permanent", [KEEP_NONE] = "none");

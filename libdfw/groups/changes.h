@@ -8,7 +8,7 @@
  * hosts have applied it. On a lone host both steps do nothing. */
 
 #include "libdfw/model/tokens.h"
-#include "group_records.h"
+#include "libdfw/groups/group_records.h"
 
 /* What happens when an existing member is added again with an expiry: the later expiry wins; the
  * new one wins unless the member is permanent; or the new one always wins. */

@@ -3,7 +3,7 @@
 #include <glob.h>
 
 #include "libdfw/rpc/instance.h"
-#include "feeds.h"
+#include "libdfw/groups/feeds.h"
 
 #define OVERDUE_S 3600LL
 

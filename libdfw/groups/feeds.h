@@ -5,7 +5,7 @@
 /* Address feeds: published lists that a group follows. The host that downloads a feed keeps its
  * settings in FEEDS_FOLDER/NAME.json of the state directory, which only dfwctl writes. */
 
-#include "libdfw/encoding/record_file.h"
+#include "common/encoding/record_file.h"
 
 #define FEEDS_FOLDER "feeds"
 

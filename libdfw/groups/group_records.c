@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Defines the records of the group operations, and compares a list with a group's members. */
-#include "group_records.h"
-#include "utf8.h"
+#include "libdfw/groups/group_records.h"
+#include "common/base/utf8.h"
 #include "libdfw/model/policy/group_members.h"
 
 static json_t *encode_prefixes_field(const void *value)

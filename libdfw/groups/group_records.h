@@ -6,7 +6,7 @@
 
 #include "libdfw/model/host_records.h"
 #include "libdfw/rpc/operation.h"
-#include "prefix_list.h"
+#include "common/base/prefix_list.h"
 
 /* ---- Reading groups -------------------------------------------------------------------------- */
 

@@ -10,18 +10,18 @@
 #include "libdfw/model/policy/followed_files.h"
 #include "libdfw/rpc/cluster_operation.h"
 #include "libdfw/pins/resolved.h"
-#include "addr.h"
+#include "common/base/addr.h"
 #include "libdfw/model/policy/policy_members.h"
 #include "libdfw/model/vports/claims.h"
 #include "libdfw/store/vports.h"
 #include "libdfw/store/members.h"
-#include "group_records.h"
-#include "hash_table.h"
+#include "libdfw/groups/group_records.h"
+#include "common/base/hash_table.h"
 #include "libdfw/policy/revisions.h"
 #include "libdfw/rpc/instance.h"
 #include "libdfw/rpc/operation.h"
 #include "policy/language/model.h"
-#include "util.h"
+#include "common/base/util.h"
 
 #define MAX_REMOTE_ROWS 20000 /* maximum number of rows in a reply to another host */
 

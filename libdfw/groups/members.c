@@ -5,7 +5,7 @@
 
 #include "libdfw/control/audit_log.h"
 #include "libdfw/model/policy/group_members.h"
-#include "changes.h"
+#include "libdfw/groups/changes.h"
 
 /* The timeout for other hosts is AWAIT_MS, plus 1 ms for every MEMBERS_PER_MS members. */
 #define AWAIT_MS       10000

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Converts sets of waivable checks to and from their names. */
-#include "checks.h"
-#include "util.h"
+#include "libdfw/model/checks.h"
+#include "common/base/util.h"
 
 #define CHECK_INFO(symbol, name, help) {name, help},
 const struct check_info check_infos[NR_CHECKS] = {CHECKS(CHECK_INFO)};

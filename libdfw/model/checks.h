@@ -9,7 +9,7 @@
  * A bare --force, or `true` in a request, waives the lockout check only where there is no other.
  */
 
-#include "libdfw/encoding/record.h"
+#include "common/encoding/record.h"
 
 /* C(symbol, name, what the check refuses) */
 #define CHECKS(C)                                                                                  \

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Converts this host's cluster settings to and from the JSON of cluster.json. */
-#include "cluster_settings.h"
+#include "libdfw/model/cluster_settings.h"
 
 static json_t *encode_store(const void *value)
 {

@@ -4,7 +4,7 @@
 
 /* cluster.json, which dfwctl writes when a host becomes a member, and which dfwsyncd reads. */
 
-#include "libdfw/encoding/record.h"
+#include "common/encoding/record.h"
 
 #define CLUSTER_ETCD_URLS_MAX 8
 

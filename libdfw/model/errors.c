@@ -3,7 +3,7 @@
 #include <errno.h>
 #include <stdio.h>
 
-#include "errors.h"
+#include "libdfw/model/errors.h"
 
 #define HIDDEN	     "(outside your scope)"
 #define NAME_BYTES   256

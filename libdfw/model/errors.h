@@ -10,8 +10,8 @@
  * reveals nothing, and a failure that a tenant can correct needs a code.
  */
 
-#include "field_types.h"
-#include "log.h"
+#include "libdfw/model/field_types.h"
+#include "common/base/log.h"
 
 /* E(symbol, name, errno, whether nothing was changed and a later attempt may succeed, template) */
 #define ERRORS(E)                                                                              \

@@ -3,9 +3,9 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "errors.h"
-#include "etag.h"
-#include "hash.h"
+#include "libdfw/model/errors.h"
+#include "libdfw/model/etag.h"
+#include "common/base/hash.h"
 #include "libdfw/model/vports/vport.h"
 
 const char *etag_of(const json_t *object, char tag[ETAG_LEN])

@@ -5,7 +5,7 @@
 /* Conditional writes, as with If-Match of RFC 9110. The process that changes a vport or the policy
  * checks the condition, so no other write comes between. */
 
-#include "libdfw/encoding/record.h"
+#include "common/encoding/record.h"
 
 #define ETAG_LEN    20
 #define ETAG_ABSENT "none" /* as a condition: the object does not exist */

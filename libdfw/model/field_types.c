@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The names that the datapath's enums have in JSON. */
-#include "field_types.h"
+#include "libdfw/model/field_types.h"
 
 ENUM_DEFINE(dfw_action, [DFW_ACTION_NONE] = "none", [DFW_ACTION_ALLOW] = "allow",
 	    [DFW_ACTION_DROP] = "drop", [DFW_ACTION_REJECT] = "reject", [DFW_ACTION_PASS] = "pass");

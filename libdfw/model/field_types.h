@@ -3,11 +3,11 @@
 #define DFW_FIELD_TYPES_H
 
 /* Firewall-specific types for the field tables that map structs to JSON (see
- * libdfw/encoding/record.h). */
+ * common/encoding/record.h). */
 
 #include <dfw/reason.h>
 
-#include "checks.h"
+#include "libdfw/model/checks.h"
 
 /* What a field names (`.refers_to`), and so which of its values a tenant may see. */
 enum reference {

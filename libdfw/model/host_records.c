@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Defines the JSON form of a host's status records: uplinks, guards, blocked traffic and drift. */
-#include "host_records.h"
+#include "libdfw/model/host_records.h"
 
 ENUM_DEFINE(uplink_mode, [UPLINK_AUTO] = "auto", [UPLINK_NATIVE] = "native",
 	    [UPLINK_GENERIC] = "generic");

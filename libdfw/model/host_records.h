@@ -4,7 +4,7 @@
 
 /* The status records of a host: uplinks, devices without a vport, blocked traffic and drift. */
 
-#include "libdfw/encoding/record.h"
+#include "common/encoding/record.h"
 
 /* ---- Uplinks --------------------------------------------------------------------------------- */
 

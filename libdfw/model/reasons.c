@@ -2,7 +2,7 @@
 /* The names, meanings and remedies of the drop reasons. */
 #include <string.h>
 
-#include "reasons.h"
+#include "libdfw/model/reasons.h"
 
 const struct reason_text reason_texts[DFW_REASON_COUNT + 1] = {
 #define REASON(symbol, field, name, help, advice) [DFW_REASON_##symbol] = {name, help, advice},

@@ -9,9 +9,9 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "file.h"
-#include "log.h"
-#include "state_format.h"
+#include "common/base/file.h"
+#include "common/base/log.h"
+#include "libdfw/model/state_format.h"
 
 #define MARK_PREFIX "format-"
 /* Only releases before 0.4.0 write this file. They ignore a later release's "format-N" file, so a

@@ -4,10 +4,10 @@
 
 #include <sodium.h>
 
-#include "log.h"
+#include "common/base/log.h"
 #include "policy/followed.h"
 #include "policy/language/model.h"
-#include "tokens.h"
+#include "libdfw/model/tokens.h"
 
 ENUM_DEFINE(user_role, [USER_PROXY] = "proxy", [USER_VIEWER] = "viewer", [USER_EDITOR] = "editor",
 	    [USER_OPERATOR] = "operator");

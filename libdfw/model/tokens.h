@@ -7,7 +7,7 @@
  * never used again. Each host keeps all tokens in state.db.
  */
 
-#include "libdfw/encoding/record.h"
+#include "common/encoding/record.h"
 
 #define TOKENS_MAX	 1024
 #define TOKENS_FULL_TEXT "there are 1024 tokens already: revoke some"

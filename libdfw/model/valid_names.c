@@ -5,8 +5,8 @@
 
 #include <dfw/vport.h>
 
-#include "log.h"
-#include "valid_names.h"
+#include "common/base/log.h"
+#include "libdfw/model/valid_names.h"
 
 /* Spelled out, since isalnum() depends on the locale. */
 #define LETTERS_AND_DIGITS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"

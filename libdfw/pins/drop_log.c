@@ -7,12 +7,12 @@
 
 #include <dfw/maps.h>
 
-#include "addr.h"
-#include "drop_log.h"
-#include "event_text.h"
-#include "fair_ring.h"
-#include "util.h"
-#include "wire.h"
+#include "common/base/addr.h"
+#include "libdfw/pins/drop_log.h"
+#include "libdfw/pins/event_text.h"
+#include "common/base/fair_ring.h"
+#include "common/base/util.h"
+#include "libdfw/pins/wire.h"
 
 /* "dfwdrop" and the version of the file format. */
 #define MAGIC 0x01706f7264776664ULL

@@ -15,7 +15,7 @@
 #include <dfw/vport.h>
 #include <dfw/ruleset.h>
 
-#include "event_records.h"
+#include "libdfw/pins/event_records.h"
 
 #define DROP_LOG_FILE	 "drops"
 #define DROP_LOG_RECORDS 16384

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Defines the records of events and dropped packets, and merges those of several hosts. */
-#include "event_records.h"
+#include "libdfw/pins/event_records.h"
 
 ENUM_DEFINE(
 	event_kind, [EVENT_KIND_FLOW_NEW] = "flow-new",

@@ -6,7 +6,7 @@
  * writes the datapath's events directly as JSON text. Each member that it writes must also be
  * declared here, or it is lost when the text is decoded. */
 
-#include "flow_records.h"
+#include "libdfw/pins/flow_records.h"
 
 enum event_kind {
 	EVENT_KIND_NONE,

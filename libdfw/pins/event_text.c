@@ -5,11 +5,11 @@
 #include <stdarg.h>
 #include <time.h>
 
-#include "addr.h"
-#include "event_text.h"
-#include "util.h"
-#include "view_pins.h"
-#include "wire.h"
+#include "common/base/addr.h"
+#include "libdfw/pins/event_text.h"
+#include "common/base/util.h"
+#include "libdfw/pins/view_pins.h"
+#include "libdfw/pins/wire.h"
 
 /* The name of each enum dfw_event_type, and the topic letter by which subscribers select it. */
 static const struct {

@@ -4,8 +4,8 @@
 
 #include <dfw/server_name.h>
 
-#include "addr.h"
-#include "flow_records.h"
+#include "common/base/addr.h"
+#include "libdfw/pins/flow_records.h"
 #include "policy/language/words.h"
 
 #define STATE_NAME(symbol, name, seconds) [DFW_FLOW_##symbol] = name,

@@ -5,7 +5,7 @@
 /* Active flows as records, and the parts that they share with dropped packets and events. */
 
 #include "libdfw/model/field_types.h"
-#include "view.h"
+#include "libdfw/pins/view.h"
 
 ENUM_DECLARE(dfw_flow_state);
 OPTIONAL_DECLARE(dfw_flow_state);

@@ -2,9 +2,9 @@
 /* Reads a vport's flows and notes from the kernel's hash maps. */
 #include <bpf/bpf.h>
 
-#include "arena.h"
-#include "flow_table.h"
-#include "util.h"
+#include "common/base/arena.h"
+#include "libdfw/pins/flow_table.h"
+#include "common/base/util.h"
 
 /* Packets change the counts while they are read, so a sum may be briefly negative. */
 static uint64_t count_kinds(const struct dfw_vport_state *state, uint32_t first, uint32_t last)

@@ -21,10 +21,10 @@
 #include <linux/pkt_sched.h>
 #include <linux/rtnetlink.h>
 
-#include "hook_state.h"
-#include "libdfw/system/netlink.h"
-#include "util.h"
-#include "view.h"
+#include "libdfw/pins/hook_state.h"
+#include "common/system/netlink.h"
+#include "common/base/util.h"
+#include "libdfw/pins/view.h"
 
 static const struct {
 	const char *name;

@@ -4,8 +4,8 @@
 
 #include "libdfw/model/reasons.h"
 #include "policy/language/words.h"
-#include "util.h"
-#include "view.h"
+#include "common/base/util.h"
+#include "libdfw/pins/view.h"
 
 #define PROTOCOL_TEXT_LEN 16
 

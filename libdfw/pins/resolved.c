@@ -7,10 +7,10 @@
 #include <string.h>
 
 #include "policy/policy.h"
-#include "resolved.h"
-#include "util.h"
-#include "clock.h"
-#include "view_pins.h"
+#include "libdfw/pins/resolved.h"
+#include "common/base/util.h"
+#include "common/base/clock.h"
+#include "libdfw/pins/view_pins.h"
 
 /* The unexpired notes about names. */
 struct name_notes {

@@ -4,9 +4,9 @@
 
 #include <bpf/bpf.h>
 
-#include "server_names.h"
-#include "util.h"
-#include "view_pins.h"
+#include "libdfw/pins/server_names.h"
+#include "common/base/util.h"
+#include "libdfw/pins/view_pins.h"
 
 void server_names_close(struct server_names *names)
 {

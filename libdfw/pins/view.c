@@ -5,9 +5,9 @@
 
 #include <bpf/bpf.h>
 
-#include "sorted.h"
-#include "util.h"
-#include "view_pins.h"
+#include "common/base/sorted.h"
+#include "common/base/util.h"
+#include "libdfw/pins/view_pins.h"
 
 int view_vports(const char *instance, struct arena *arena, struct string_list *names)
 {

@@ -19,7 +19,7 @@
 #include <dfw/reason.h>
 #include <dfw/ruleset.h>
 
-#include "libdfw/encoding/record.h"
+#include "common/encoding/record.h"
 #include "libdfw/model/valid_names.h"
 
 /* "/sys/fs/bpf/dfw/INSTANCE/PART" (PART may be NULL). Returns `path`, which has space for

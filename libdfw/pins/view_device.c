@@ -10,9 +10,9 @@
 
 #include <dfw/own_host.h>
 
-#include "arena.h"
-#include "view_device.h"
-#include "view_pins.h"
+#include "common/base/arena.h"
+#include "libdfw/pins/view_device.h"
+#include "libdfw/pins/view_pins.h"
 #include "libdfw/model/vports/vport.h"
 
 /* ---- The instance's namespace ---------------------------------------------------------------- */

@@ -2,11 +2,11 @@
 #ifndef DFW_VIEW_DEVICE_H
 #define DFW_VIEW_DEVICE_H
 
-#include "hook_state.h"
+#include "libdfw/pins/hook_state.h"
 #include "libdfw/model/vports/link_table.h"
 #include "libdfw/model/vports/open_reason.h"
 #include "libdfw/model/vports/vport.h"
-#include "dict.h"
+#include "common/base/dict.h"
 
 /* Checks on a vport's device whether dfw really filters its frames. A device is open if frames pass
  * without a verdict. This needs no daemon. */

@@ -6,13 +6,13 @@
 
 #include <bpf/bpf.h>
 
-#include "dict.h"
-#include "flow_table.h"
-#include "resolved.h"
-#include "server_names.h"
-#include "util.h"
-#include "view_pins.h"
-#include "wire.h"
+#include "common/base/dict.h"
+#include "libdfw/pins/flow_table.h"
+#include "libdfw/pins/resolved.h"
+#include "libdfw/pins/server_names.h"
+#include "common/base/util.h"
+#include "libdfw/pins/view_pins.h"
+#include "libdfw/pins/wire.h"
 
 struct filtered_walk {
 	const char *instance;

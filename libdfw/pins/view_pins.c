@@ -5,8 +5,8 @@
 #include <bpf/bpf.h>
 #include <bpf/libbpf.h>
 
-#include "util.h"
-#include "view_pins.h"
+#include "common/base/util.h"
+#include "libdfw/pins/view_pins.h"
 
 #define BATCH_ELEMENTS 1024U
 

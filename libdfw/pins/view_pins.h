@@ -8,8 +8,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "clock.h"
-#include "view.h"
+#include "common/base/clock.h"
+#include "libdfw/pins/view.h"
 
 /* Opens a pinned map and checks its value size (4 for a map of maps). Returns a descriptor,
  * -ENOENT, -EPERM, or -ESTALE for a map of another layout. */

@@ -2,8 +2,8 @@
 /* Reads a vport's rules and their hit counters from the pinned maps. */
 #include <bpf/bpf.h>
 
-#include "util.h"
-#include "view_pins.h"
+#include "common/base/util.h"
+#include "libdfw/pins/view_pins.h"
 
 #define TRIES 5 /* a policy may become active while we read */
 

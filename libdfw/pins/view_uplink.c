@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Reads the uplinks' hooks and counters from the pinned maps. */
-#include "util.h"
-#include "view_pins.h"
+#include "common/base/util.h"
+#include "libdfw/pins/view_pins.h"
 
 int view_uplinks(const char *instance, struct dfw_uplink uplinks[DFW_MAX_UPLINKS])
 {

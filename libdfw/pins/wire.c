@@ -8,9 +8,9 @@
 
 #include <dfw/reason.h>
 
-#include "addr.h"
-#include "util.h"
-#include "wire.h"
+#include "common/base/addr.h"
+#include "common/base/util.h"
+#include "libdfw/pins/wire.h"
 
 #define VLAN_BYTES	4
 #define TCP_FLAGS_AT	13

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Compiles policies, and then compares two of them (diff) or checks one for mistakes (lint), in
  * this process or in a sandbox. Converts the findings to the API's result types. */
-#include "analysis.h"
+#include "libdfw/policy/analysis.h"
 #include "libdfw/model/policy/zones.h"
 #include "policy/analyse/diff.h"
 #include "policy/language/build.h"

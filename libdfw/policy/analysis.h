@@ -3,13 +3,13 @@
 #define DFW_OPS_ANALYSIS_H
 
 /* Compiles policies for all vports of the cluster, and analyses their tables. If the program has
- * enabled sandboxes (libdfw/system/sandbox.h), the tables exist only there. */
+ * enabled sandboxes (common/system/sandbox.h), the tables exist only there. */
 
-#include "assertions.h"
+#include "libdfw/policy/assertions.h"
 #include "libdfw/flows/naming.h"
 #include "policy/compile/tables_codec.h"
-#include "policy_diff.h"
-#include "libdfw/system/sandbox.h"
+#include "libdfw/policy/policy_diff.h"
+#include "common/system/sandbox.h"
 
 enum { SIDE_BEFORE, SIDE_AFTER, SIDES };
 

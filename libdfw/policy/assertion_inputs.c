@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Turns the arguments of policy-test into the vports, the facts and the texts to analyse. */
-#include "assertions.h"
-#include "addr.h"
-#include "dict.h"
+#include "libdfw/policy/assertions.h"
+#include "common/base/addr.h"
+#include "common/base/dict.h"
 #include "libdfw/model/policy/inventory.h"
 #include "libdfw/model/vports/claims.h"
 #include "libdfw/pins/view.h"

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Holds a policy to its assertions: before it is written, and while it is active. */
-#include "assertions.h"
+#include "libdfw/policy/assertions.h"
 #include "policy/language/text_write.h"
 
 const char *assertion_result_text(struct arena *arena, const struct assertion_result *result)

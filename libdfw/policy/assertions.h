@@ -5,7 +5,7 @@
 /* The operation policy-test, and the tests of assertions that changes and `status` make. */
 
 #include "policy/analyse/prove.h"
-#include "policy_change.h"
+#include "libdfw/policy/policy_change.h"
 
 OPTIONAL_DECLARE(vport_document_list);
 

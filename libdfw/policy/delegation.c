@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Compares what the operator's text says of the delegated tiers with their parts. */
-#include "delegation.h"
-#include "hash.h"
+#include "libdfw/policy/delegation.h"
+#include "common/base/hash.h"
 #include "policy/edit/part_text.h"
 #include "policy/language/text_write.h"
 

@@ -7,7 +7,7 @@
  *
  * The functions return 0 or fail(). They leave texts with errors to dfwd, which reports those. */
 
-#include "policy_change.h"
+#include "libdfw/policy/policy_change.h"
 
 /* Refuses an operator's text whose content for a tier would have no effect, because of its part. */
 int delegation_check_text(struct arena *arena, const struct policy_change *change);

@@ -1,20 +1,20 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The operations that check or change the policy. A change writes only some of its parts, see
  * libdfw/model/policy/generation.h. */
-#include "assertions.h"
-#include "delegation.h"
+#include "libdfw/policy/assertions.h"
+#include "libdfw/policy/delegation.h"
 #include "libdfw/control/audit_log.h"
 #include "libdfw/model/errors.h"
 #include "libdfw/control/request.h"
 #include "libdfw/pins/view_pins.h"
 #include "policy/edit/part_text.h"
 #include "policy/language/words.h"
-#include "revisions.h"
-#include "policy.h"
+#include "libdfw/policy/revisions.h"
+#include "libdfw/policy/policy.h"
 #include "policy/language/model.h"
-#include "policy_follow.h"
-#include "preflight.h"
-#include "returning_groups.h"
+#include "libdfw/policy/policy_follow.h"
+#include "libdfw/policy/preflight.h"
+#include "libdfw/policy/returning_groups.h"
 #include "libdfw/rpc/sandbox_report.h"
 
 #define SLICE_MS 5000 /* the longest wait in a single policy-wait request */

@@ -6,8 +6,8 @@
 
 #include "libdfw/model/policy/bundle.h"
 #include "libdfw/model/etag.h"
-#include "policy_change.h"
-#include "policy_records.h"
+#include "libdfw/policy/policy_change.h"
+#include "libdfw/policy/policy_records.h"
 
 /* Writes the change, or with the option `dry_run` compares it with the active policy. */
 int policy_change_write(const struct dfw_context *context, struct arena *arena,

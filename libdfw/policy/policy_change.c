@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Works out which parts a caller's texts change, and whether the other parts can live with that. */
-#include "policy_change.h"
-#include "delegation.h"
+#include "libdfw/policy/policy_change.h"
+#include "libdfw/policy/delegation.h"
 #include "libdfw/model/etag.h"
 #include "libdfw/model/policy/followed_files.h"
 #include "policy/edit/draft.h"

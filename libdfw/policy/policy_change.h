@@ -4,8 +4,8 @@
 
 /* The steps by which an operation makes a change of the policy, before policy_change_write(). */
 
-#include "policy_records.h"
-#include "revisions.h"
+#include "libdfw/policy/policy_records.h"
+#include "libdfw/policy/revisions.h"
 
 /* A change of the policy, while the caller makes it. Its contents live in one arena. */
 struct policy_change {

@@ -2,7 +2,7 @@
 /* The operation policy-draft, which lets a client edit a policy without parsing it. It makes one
  * change in the given texts, and lists their objects. It neither reads nor changes the active
  * policy, so its result reveals nothing that the caller has not sent. */
-#include "addr.h"
+#include "common/base/addr.h"
 #include "libdfw/rpc/operation.h"
 #include "policy/compile/membership.h"
 #include "policy/edit/draft.h"

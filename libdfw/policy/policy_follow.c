@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Collects the followers' parts of all hosts, and defines the operations on them. */
-#include "policy_follow.h"
+#include "libdfw/policy/policy_follow.h"
 #include "libdfw/store/vports.h"
 
 #define MAX_ASKED 8 /* hosts, for the parts that this host lacks */

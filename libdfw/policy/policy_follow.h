@@ -6,7 +6,7 @@
 
 #include "libdfw/model/policy/followed_files.h"
 #include "libdfw/groups/group_records.h"
-#include "hash_table.h"
+#include "common/base/hash_table.h"
 
 #define CHANGE_COUNTERS_FIELDS(F)                                                                 \
 	F(optional_string, host, VIEWER, "this host's name in its cluster", .omit_empty = true)   \

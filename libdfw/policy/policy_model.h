@@ -5,7 +5,7 @@
 /* The result of policy-show: the JSON form of the policy language, see dfw-policy(5). */
 
 #include "policy/language/json_form.h"
-#include "policy_records.h"
+#include "libdfw/policy/policy_records.h"
 
 OPERATION_DECLARE(policy_show, policy_show_arguments, policy_model);
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Defines the types of policy_records.h and policy_diff.h. */
-#include "policy_records.h"
-#include "readiness.h"
+#include "libdfw/policy/policy_records.h"
+#include "libdfw/policy/readiness.h"
 
 static json_t *encode_choice(const void *value)
 {

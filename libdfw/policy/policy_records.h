@@ -6,7 +6,7 @@
 
 #include "libdfw/model/policy/generation.h"
 #include "policy/edit/texts.h"
-#include "policy_diff.h"
+#include "libdfw/policy/policy_diff.h"
 
 /* ---- policy-check ---------------------------------------------------------------------------- */
 

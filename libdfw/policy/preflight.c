@@ -3,7 +3,7 @@
  * disk space for it, and have the right time. */
 #include "libdfw/model/policy/bundle.h"
 #include "libdfw/pins/event_text.h"
-#include "preflight.h"
+#include "libdfw/policy/preflight.h"
 
 #define TIMEOUT_MS 1500
 

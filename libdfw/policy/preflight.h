@@ -5,7 +5,7 @@
 /* Checks that the other hosts can accept a policy before it is written, and afterwards that they
  * have activated a policy that was applied with --confirm. */
 
-#include "policy_records.h"
+#include "libdfw/policy/policy_records.h"
 
 #define DISK_FULL_BYTES	 (1 << 20) /* a disk with less space counts as full */
 #define CLOCK_DIFFERS_MS 3000	   /* a clock with a larger offset counts as wrong */

@@ -4,7 +4,7 @@
 #include <glob.h>
 
 #include "policy/edit/draft.h"
-#include "quota.h"
+#include "libdfw/policy/quota.h"
 #include "libdfw/status/followers.h"
 #include "libdfw/rpc/instance.h"
 #include "libdfw/model/policy/inventory.h"
@@ -13,8 +13,8 @@
 #include "libdfw/store/vports.h"
 #include "policy/compile/shares.h"
 #include "policy/compile/vport_bitmaps.h"
-#include "revisions.h"
-#include "sorted.h"
+#include "libdfw/policy/revisions.h"
+#include "common/base/sorted.h"
 
 #define MINUTE_S 60
 

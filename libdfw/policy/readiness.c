@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Tells what the vports in monitor mode would lose if they enforced. A diff judges them as if they
  * did, so this compares the active policy with itself, and sums the losses by application. */
-#include "readiness.h"
+#include "libdfw/policy/readiness.h"
 
-#include "hash_table.h"
+#include "common/base/hash_table.h"
 #include "libdfw/flows/flow_log.h"
 #include "libdfw/model/vports/tag_label.h"
 #include "libdfw/pins/view.h"

@@ -4,7 +4,7 @@
 
 /* The records of the operations that tell what the end of monitor mode would do. */
 
-#include "policy_diff.h"
+#include "libdfw/policy/policy_diff.h"
 
 #define MONITORED_QUERY_FIELDS(F) F(boolean, unconfirmed, VIEWER, "only those in a commit-confirm")
 RECORD_DECLARE(monitored_query, MONITORED_QUERY_FIELDS);

@@ -5,16 +5,16 @@
 
 #include <dfw/name.h>
 
-#include "addr.h"
-#include "analysis.h"
+#include "common/base/addr.h"
+#include "libdfw/policy/analysis.h"
 #include "libdfw/pins/view.h"
 #include "libdfw/flows/filter.h"
 #include "libdfw/flows/flow_log.h"
-#include "hash_table.h"
+#include "common/base/hash_table.h"
 #include "libdfw/flows/naming.h"
-#include "readiness.h"
-#include "revisions.h"
-#include "rules.h"
+#include "libdfw/policy/readiness.h"
+#include "libdfw/policy/revisions.h"
+#include "libdfw/policy/rules.h"
 #include "policy/analyse/lookup.h"
 #include "policy/language/model.h"
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Keeps the former members of a group from being allowed by a new group of the same name. */
-#include "returning_groups.h"
+#include "libdfw/policy/returning_groups.h"
 #include "libdfw/groups/group_records.h"
 #include "libdfw/model/policy/followed_files.h"
 #include "libdfw/model/policy/policy_members.h"

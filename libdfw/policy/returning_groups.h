@@ -2,7 +2,7 @@
 #ifndef DFW_POLICY_RETURNING_GROUPS_H
 #define DFW_POLICY_RETURNING_GROUPS_H
 
-#include "policy_change.h"
+#include "libdfw/policy/policy_change.h"
 
 /* The members of a removed group are kept for a rollback. A new text that defines the group again
  * may correct a mistake, or mean another group. So the members return if that may deny something,

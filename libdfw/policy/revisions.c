@@ -11,11 +11,11 @@
 #include "libdfw/model/policy/followed_files.h"
 #include "libdfw/pins/view.h"
 #include "policy/edit/part_text.h"
-#include "revisions.h"
+#include "libdfw/policy/revisions.h"
 #include "libdfw/rpc/instance.h"
 #include "policy/language/text_write.h"
-#include "policy_follow.h"
-#include "policy_model.h"
+#include "libdfw/policy/policy_follow.h"
+#include "libdfw/policy/policy_model.h"
 
 /* ---- Reading --------------------------------------------------------------------------------- */
 

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The operations rule-add and rule-del, which edit one rule in the text of the active policy. */
 #include "libdfw/model/policy/rule_edit.h"
-#include "revisions.h"
-#include "policy.h"
+#include "libdfw/policy/revisions.h"
+#include "libdfw/policy/policy.h"
 
 #define MAX_TRIES 50 /* retries when other writers change the same part */
 

@@ -4,15 +4,15 @@
 #include <time.h>
 
 #include "libdfw/store/members.h"
-#include "addr.h"
+#include "common/base/addr.h"
 #include "libdfw/model/policy/policy_members.h"
 #include "libdfw/pins/event_text.h"
 #include "libdfw/pins/flow_records.h"
 #include "libdfw/pins/view_pins.h"
 #include "libdfw/store/vports.h"
-#include "hash_table.h"
+#include "common/base/hash_table.h"
 #include "libdfw/rpc/instance.h"
-#include "rules.h"
+#include "libdfw/policy/rules.h"
 #include "libdfw/rpc/stream.h"
 
 static json_t *encode_rate(const void *value)

@@ -5,13 +5,13 @@
 
 #include "libdfw/rpc/cluster_operation.h"
 #include "libdfw/model/errors.h"
-#include "stage.h"
-#include "delegation.h"
-#include "dict.h"
+#include "libdfw/policy/stage.h"
+#include "libdfw/policy/delegation.h"
+#include "common/base/dict.h"
 #include "libdfw/flows/flow_log.h"
 #include "libdfw/flows/naming.h"
-#include "policy.h"
-#include "revisions.h"
+#include "libdfw/policy/policy.h"
+#include "libdfw/policy/revisions.h"
 
 RECORD_DEFINE(policy_stage_result, POLICY_STAGE_RESULT_FIELDS);
 RECORD_DEFINE(stage_proposal, STAGE_PROPOSAL_FIELDS);

@@ -6,7 +6,7 @@
  * active policy to report differences, but is not enforced. */
 
 #include "libdfw/pins/event_records.h"
-#include "policy_records.h"
+#include "libdfw/policy/policy_records.h"
 
 #define POLICY_STAGE_RESULT_FIELDS(F)      \
 	F(boolean, staged, VIEWER, "true") \

@@ -1,18 +1,18 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The table of all operations, and dfw_call(), the entry point of libdfw. */
-#include "operation.h"
-#include "libdfw/system/sandbox.h"
+#include "libdfw/rpc/operation.h"
+#include "common/system/sandbox.h"
 
 #define CALLER(name) extern const struct operation operation_##name;
 #define DFWD	     CALLER
 #define DFWSYNCD     CALLER
-#include "list.h"
+#include "libdfw/rpc/list.h"
 
 const struct operation *const operations[] = {
 #define CALLER(name) &operation_##name,
 #define DFWD	     CALLER
 #define DFWSYNCD     CALLER
-#include "list.h"
+#include "libdfw/rpc/list.h"
 };
 const size_t nr_operations = ARRAY_SIZE(operations);
 

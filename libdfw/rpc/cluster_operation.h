@@ -5,14 +5,14 @@
 /* Macros that define operations which run on all hosts. Compilation fails if such an operation is
  * missing from list.h. */
 
-#include "operation.h"
+#include "libdfw/rpc/operation.h"
 
 enum {
 #define CLUSTER(process, name, role) list_h_has_CLUSTER_##process##_##name,
 #define CALLER(name)
 #define DFWD(name)
 #define DFWSYNCD(name)
-#include "list.h"
+#include "libdfw/rpc/list.h"
 };
 
 #define CLUSTER_READS		    .allowed_hosts = ANY_HOST

@@ -10,10 +10,10 @@
 #include "libdfw/model/state_file.h"
 #include "libdfw/pins/view_pins.h"
 #include "libdfw/store/followed.h"
-#include "instance.h"
-#include "json.h"
-#include "libdfw/system/broker.h"
-#include "log.h"
+#include "libdfw/rpc/instance.h"
+#include "common/base/json.h"
+#include "common/system/broker.h"
+#include "common/base/log.h"
 
 const char *state_path(const char *instance, const char *file, char *path)
 {

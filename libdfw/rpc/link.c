@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Defines the operations on the link between dfwd and dfwsyncd. */
-#include "link.h"
+#include "libdfw/rpc/link.h"
 
 RECORD_DEFINE(dfwd_hello, DFWD_HELLO_FIELDS);
 RECORD_DEFINE(vport_news, VPORT_NEWS_FIELDS);

@@ -22,7 +22,7 @@
 #include "libdfw/model/policy/generation.h"
 #include "libdfw/store/audit.h"
 #include "libdfw/groups/changes.h"
-#include "operation.h"
+#include "libdfw/rpc/operation.h"
 
 /* ---- Notices of dfwd, which get no reply ----------------------------------------------------- */
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Describes operations, and validates their arguments. */
-#include "operation.h"
+#include "libdfw/rpc/operation.h"
 
 const char *operation_audit_name(const struct operation *operation)
 {

@@ -13,7 +13,7 @@
 #include <dfw/api.h>
 
 #include "libdfw/model/errors.h"
-#include "log.h"
+#include "common/base/log.h"
 
 /* The hosts that an operation goes to, unless the context names one. */
 enum route {

@@ -5,8 +5,8 @@
 #include "libdfw/control/request.h"
 #include "libdfw/pins/view_pins.h"
 #include "libdfw/cluster/cluster_records.h"
-#include "instance.h"
-#include "operation.h"
+#include "libdfw/rpc/instance.h"
+#include "libdfw/rpc/operation.h"
 
 enum dfw_status status_of(int r)
 {

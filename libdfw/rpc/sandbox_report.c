@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Turns the failure of a sandbox into an error of the API call, and reports it to dfwd, which
  * counts such failures. */
-#include "sandbox_report.h"
+#include "libdfw/rpc/sandbox_report.h"
 #include "libdfw/model/errors.h"
 
 ENUM_DEFINE(sandbox_failure, [SANDBOX_NO_START] = "start", [SANDBOX_MEMORY] = "memory",

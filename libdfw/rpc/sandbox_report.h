@@ -5,8 +5,8 @@
 /* Reports failed sandboxes to dfwd, which counts them. dfw-api cannot keep that count itself, since
  * its processes last only for one connection. */
 
-#include "operation.h"
-#include "libdfw/system/sandbox.h"
+#include "libdfw/rpc/operation.h"
+#include "common/system/sandbox.h"
 
 ENUM_DECLARE(sandbox_failure);
 

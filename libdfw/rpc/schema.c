@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Describes the table of operations as a JSON schema. */
-#include "operation.h"
+#include "libdfw/rpc/operation.h"
 
 /* Returns the schema of an operation's {"arguments", "result"}. */
 static json_t *describe_signature(const struct operation *operation)

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Dispatches a request from any transport to its operation, and sends the reply back. */
 #include "libdfw/control/audit_log.h"
-#include "server.h"
+#include "libdfw/rpc/server.h"
 
 /* ---- Ending a call --------------------------------------------------------------------------- */
 

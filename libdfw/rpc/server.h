@@ -12,7 +12,7 @@
 
 #include "libdfw/control/audit_log.h"
 #include "libdfw/control/envelope.h"
-#include "operation.h"
+#include "libdfw/rpc/operation.h"
 
 #define CALL_FDS_MAX 5
 

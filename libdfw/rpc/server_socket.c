@@ -6,7 +6,7 @@
 #include <nanomsg/reqrep.h>
 
 #include "libdfw/control/control.h"
-#include "server.h"
+#include "libdfw/rpc/server.h"
 
 /* A client that waits for a reply. The raw socket exposes nanomsg's routing header, with which the
  * reply can be sent at any later time. */

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Passes the items of a long result to the caller, as JSON or as structs. */
-#include "json.h"
-#include "stream.h"
+#include "common/base/json.h"
+#include "libdfw/rpc/stream.h"
 
 int stream_to_sink(json_t *item, void *data)
 {

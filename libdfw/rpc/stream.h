@@ -5,7 +5,7 @@
 /* Streams results that are lists of any length. If the caller's context has the callback `each`, it
  * receives the items one by one, and no list is built. */
 
-#include "operation.h"
+#include "libdfw/rpc/operation.h"
 
 /* Receives the items as structs: set the context's `each` to stream_to_sink(), and its `data` to
  * this. An operation that runs in the same process then builds no JSON. */

@@ -5,7 +5,7 @@
 #include <nanomsg/pubsub.h>
 
 #include "libdfw/control/request.h"
-#include "subscription.h"
+#include "libdfw/rpc/subscription.h"
 #include "libdfw/flows/watch.h"
 
 #define RECEIVE_BYTES (16 << 20)

@@ -6,7 +6,7 @@
  * events of all vports alike, so those that it has dropped are fetched from dfwd's backlog, in
  * which each vport has a share. */
 
-#include "libdfw/encoding/record.h"
+#include "common/encoding/record.h"
 
 struct subscription {
 	const char *instance;

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Gathers the state of all hosts, for problems.c to diagnose. */
 #include "libdfw/rpc/instance.h"
-#include "problems.h"
+#include "libdfw/status/problems.h"
 
 /* Marks the result as incomplete if `r` is an error. Unreachable daemons and hosts are skipped,
  * since they are already listed as problems. */

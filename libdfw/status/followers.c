@@ -7,10 +7,10 @@
 #include <sys/stat.h>
 
 #include "libdfw/control/request.h"
-#include "file.h"
-#include "followers.h"
+#include "common/base/file.h"
+#include "libdfw/status/followers.h"
 #include "libdfw/rpc/instance.h"
-#include "status_records.h"
+#include "libdfw/status/status_records.h"
 
 #define HANGS_AFTER_S 60
 #define REPORT_BYTES  (4 << 20)

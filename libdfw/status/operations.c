@@ -3,7 +3,7 @@
  * policy's compiler, which dfw-export does not contain. */
 #include "libdfw/control/request.h"
 #include "libdfw/policy/assertions.h"
-#include "problems.h"
+#include "libdfw/status/problems.h"
 
 static void judge_assertions(const char *instance, struct findings at)
 {

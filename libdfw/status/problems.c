@@ -7,15 +7,15 @@
 #include <stdarg.h>
 #include <sys/stat.h>
 
-#include "clock.h"
-#include "hash_table.h"
+#include "common/base/clock.h"
+#include "common/base/hash_table.h"
 #include "libdfw/control/request.h"
 #include "libdfw/model/policy/bundle.h"
 #include "libdfw/cluster/ca_holders.h"
 #include "libdfw/cluster/cluster_contact.h"
 #include "libdfw/rpc/instance.h"
 #include "libdfw/policy/preflight.h"
-#include "problems.h"
+#include "libdfw/status/problems.h"
 
 #define DAY_S	       86400
 #define EXPIRES_SOON_S (60 * DAY_S)

@@ -4,7 +4,7 @@
 
 /* Finds the problems of problem_kinds.h in the facts that the daemons report. */
 
-#include "status_records.h"
+#include "libdfw/status/status_records.h"
 #include "libdfw/vports/uplink_records.h"
 
 /* A list of problems, and the host and subject to which new ones are attributed. */

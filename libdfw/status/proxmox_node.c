@@ -4,8 +4,8 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "file.h"
-#include "proxmox_node.h"
+#include "common/base/file.h"
+#include "libdfw/status/proxmox_node.h"
 
 #define PVE_FOLDER     "/etc/pve"
 #define PVE_FILE_BYTES (4 << 20)

@@ -6,7 +6,7 @@
 #include "libdfw/control/request.h"
 #include "libdfw/pins/view.h"
 #include "libdfw/rpc/instance.h"
-#include "status_records.h"
+#include "libdfw/status/status_records.h"
 
 #define POLL_MS	  10
 #define GONE_MS	  30000

@@ -3,11 +3,11 @@
 #include <bpf/bpf.h>
 
 #include "libdfw/rpc/cluster_operation.h"
-#include "stats.h"
+#include "libdfw/status/stats.h"
 #include "libdfw/pins/flow_table.h"
 #include "libdfw/pins/view_pins.h"
 #include "libdfw/rpc/instance.h"
-#include "libdfw/encoding/record_packed.h"
+#include "common/encoding/record_packed.h"
 
 RECORD_DEFINE(stats_arguments, STATS_ARGUMENTS_FIELDS);
 RECORD_DEFINE(packet_count, PACKET_COUNT_FIELDS);

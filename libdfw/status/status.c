@@ -4,11 +4,11 @@
 #include <limits.h>
 #include <sys/file.h>
 
-#include "addr.h"
+#include "common/base/addr.h"
 #include "libdfw/control/request.h"
 #include "libdfw/rpc/instance.h"
-#include "problems.h"
-#include "proxmox_node.h"
+#include "libdfw/status/problems.h"
+#include "libdfw/status/proxmox_node.h"
 #include "libdfw/vports/vport_view.h"
 
 #define POLL_MS	  100

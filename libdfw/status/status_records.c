@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Defines the JSON conversion for the arguments and results of the operations `status`, `doctor`,
  * `drift` and `shutdown`. */
-#include "status_records.h"
+#include "libdfw/status/status_records.h"
 
 #define PROBLEM_NAME(id, name, ...) [PROBLEM_##id] = name,
 ENUM_DEFINE(problem, PROBLEMS(PROBLEM_NAME));

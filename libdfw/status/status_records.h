@@ -9,7 +9,7 @@
 #include "libdfw/cluster/cluster_records.h"
 #include "libdfw/flows/flow_log_records.h"
 #include "libdfw/groups/feeds.h"
-#include "problem_kinds.h"
+#include "libdfw/status/problem_kinds.h"
 
 /* ---- Problems -------------------------------------------------------------------------------- */
 

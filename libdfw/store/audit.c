@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Appends to the audit logs in state.db, keeps each within its size, and reads them. */
-#include "audit.h"
+#include "libdfw/store/audit.h"
 
 ENUM_DEFINE(audit_outcome, [AUDIT_DONE] = "done", [AUDIT_REFUSED] = "refused",
 	    [AUDIT_FAILED] = "failed");

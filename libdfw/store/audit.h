@@ -13,7 +13,7 @@
  */
 
 #include "libdfw/model/errors.h"
-#include "state_db.h"
+#include "libdfw/store/state_db.h"
 
 #define AUDIT_LOG_BYTES (8 << 20)
 

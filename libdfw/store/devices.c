@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Stores in state.db the host's uplinks, and its guards, which block devices without a vport. */
-#include "devices.h"
-#include "log.h"
+#include "libdfw/store/devices.h"
+#include "common/base/log.h"
 
 RECORD_DEFINE(stored_uplink, STORED_UPLINK_FIELDS);
 

@@ -8,7 +8,7 @@
  * one. */
 
 #include "libdfw/model/host_records.h"
-#include "state_db.h"
+#include "libdfw/store/state_db.h"
 
 #define STORED_UPLINK_FIELDS(F)                                              \
 	F(string, name, OPERATOR, "name of the device", .required = true)    \

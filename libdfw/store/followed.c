@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Reads and writes the followers' parts of the policy in state.db. */
-#include "followed.h"
-#include "policies.h"
+#include "libdfw/store/followed.h"
+#include "libdfw/store/policies.h"
 
 int saved_followed_read(struct db *db, struct arena *arena, struct followed_part_list *parts)
 {

@@ -6,7 +6,7 @@
 
 #include "libdfw/model/policy/followed_files.h"
 #include "libdfw/model/policy/generation.h"
-#include "state_db.h"
+#include "libdfw/store/state_db.h"
 
 #define SETTING_FOLLOWED "followed_parts"
 

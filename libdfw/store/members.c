@@ -10,8 +10,8 @@
  */
 #include <arpa/inet.h>
 
-#include "log.h"
-#include "members.h"
+#include "common/base/log.h"
+#include "libdfw/store/members.h"
 
 #define CHUNK_MEMBERS 180
 #define ALL_CHUNKS    " FROM members WHERE name >= ' '"

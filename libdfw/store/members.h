@@ -6,7 +6,7 @@
  * such members too, of a built-in group. The functions return 0 or an error of <db.h>. */
 
 #include "libdfw/model/policy/group_members.h"
-#include "state_db.h"
+#include "libdfw/store/state_db.h"
 
 /* Fills the empty `members`. The caller frees them, also after an error. */
 int saved_members_read(struct db *db, struct group_members *members);

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Reads and writes the policy generations and the staged policy in state.db. */
-#include "policies.h"
-#include "hash.h"
+#include "libdfw/store/policies.h"
+#include "common/base/hash.h"
 
 #define REVISIONS_PER_PART 10
 

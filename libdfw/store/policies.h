@@ -11,7 +11,7 @@
 
 #include "libdfw/model/policy/generation.h"
 #include "libdfw/model/state_file.h"
-#include "state_db.h"
+#include "libdfw/store/state_db.h"
 
 enum revision_state { REVISION_INACTIVE, REVISION_PREPARED, REVISION_ACTIVE };
 

@@ -2,8 +2,8 @@
 /* Writes the report of a restore: how the host's vports differ from those in the backup. */
 #include <errno.h>
 
-#include "recovery.h"
-#include "vports.h"
+#include "libdfw/store/recovery.h"
+#include "libdfw/store/vports.h"
 
 bool recovery_is_pending(struct db *db)
 {

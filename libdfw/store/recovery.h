@@ -5,7 +5,7 @@
 /* The settings of state.db that `dfwctl restore` and dfwd share. See "Recovery" in
  * docs/sync-design.md. */
 
-#include "state_db.h"
+#include "libdfw/store/state_db.h"
 
 /* The restored vports, as {uuid: vport}. While this setting exists, the host has not caught up with
  * its cluster, and the vports of its VMs deny everything. */

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Reads and writes the rule statistics in state.db. There may be tens of thousands of rows, so each
  * number has a column, which is much faster than JSON. */
-#include "rule_hits.h"
+#include "libdfw/store/rule_hits.h"
 
 RECORD_DEFINE(hit_counts, HIT_COUNTS_FIELDS);
 RECORD_DEFINE(stored_hits, STORED_HITS_FIELDS);

@@ -5,7 +5,7 @@
 /* The rule statistics in state.db: the hits that outlive vports and reboots. */
 
 #include "libdfw/model/field_types.h"
-#include "state_db.h"
+#include "libdfw/store/state_db.h"
 
 #define HIT_COUNTS_FIELDS(F)                                         \
 	F(u64, packets, VIEWER, "packets that the rule has decided") \

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Defines the tables of state.db. A record is stored as JSON, so that a new field needs no new
  * schema; only the values that rows are searched by have columns of their own. */
-#include "schema.h"
+#include "libdfw/store/schema.h"
 
 const char state_db_schema[] =
 	/* The vports of all hosts, their search index, their conflicts, and those that have

@@ -9,10 +9,10 @@
 
 #include "libdfw/model/state_file.h"
 #include "libdfw/model/state_format.h"
-#include "file.h"
-#include "log.h"
-#include "schema.h"
-#include "state_db.h"
+#include "common/base/file.h"
+#include "common/base/log.h"
+#include "libdfw/store/schema.h"
+#include "libdfw/store/state_db.h"
 
 #define LOCK_WAIT_MS	30000
 #define SETTING_CHANGES "changes"

@@ -11,7 +11,7 @@
  * start: the kernel goes on enforcing what it has, and the devices of other VMs are blocked.
  */
 
-#include "libdfw/system/db.h"
+#include "common/system/db.h"
 
 #define STATE_DB_FILE "state.db"
 /* This file tells a lost database from one that was never made. It also holds the number of

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Defines the tables of sync.db, and reads and writes its single values. */
-#include "sync_db.h"
+#include "libdfw/store/sync_db.h"
 
 static const char schema[] =
 	/* Single values; see enum sync_setting. */

@@ -5,7 +5,7 @@
 /* sync.db is the SQLite database in which dfwsyncd keeps its state; sync_db.c lists the tables.
  * Apart from that daemon, only `dfwctl backup` and `dfwctl restore` open it. */
 
-#include "libdfw/system/db.h"
+#include "common/system/db.h"
 
 #define SYNC_DB_FILE "sync/sync.db" /* in the state directory */
 

@@ -2,8 +2,8 @@
 /* Reads and writes the API's tokens in state.db. */
 #include <time.h>
 
-#include "log.h"
-#include "tokens.h"
+#include "common/base/log.h"
+#include "libdfw/store/tokens.h"
 
 #define HAD_TOKENS "had-tokens"
 

@@ -5,7 +5,7 @@
 /* The API's tokens in state.db. The functions return 0 or fail(). */
 
 #include "libdfw/model/tokens.h"
-#include "state_db.h"
+#include "libdfw/store/state_db.h"
 
 /* Reads an instance's tokens in the order of their creation; with an `id`, only that one. */
 int saved_tokens_of(const char *instance, const char *id, struct arena *arena,

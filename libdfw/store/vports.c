@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Writes, indexes and reads the vports in state.db. */
 #include "policy/tag_values.h"
-#include "vports.h"
-#include "addr.h"
-#include "log.h"
+#include "libdfw/store/vports.h"
+#include "common/base/addr.h"
+#include "common/base/log.h"
 #include "policy/language/model.h"
 
 /* ---- The keys of the index ------------------------------------------------------------------- */

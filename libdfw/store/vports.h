@@ -14,7 +14,7 @@
 
 #include "libdfw/model/vports/claims.h"
 #include "libdfw/model/vports/vport.h"
-#include "state_db.h"
+#include "libdfw/store/state_db.h"
 
 /* ---- Writing, within a transaction whose commit reports any error ---------------------------- */
 

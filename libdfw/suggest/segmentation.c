@@ -3,10 +3,10 @@
  * attempt to reach a port of a vport that was denied or not answered. */
 #include <dfw/name.h>
 
-#include "segmentation.h"
-#include "addr.h"
-#include "util.h"
-#include "word_list.h"
+#include "libdfw/suggest/segmentation.h"
+#include "common/base/addr.h"
+#include "common/base/util.h"
+#include "common/base/word_list.h"
 
 /* a source is a scanner if it probes this many ports, mostly in vain */
 #define SCAN_PORTS 4

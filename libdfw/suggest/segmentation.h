@@ -18,7 +18,7 @@
  */
 
 #include "libdfw/flows/flow_log_records.h"
-#include "hash_table.h"
+#include "common/base/hash_table.h"
 #include "policy/language/services.h"
 #include "policy/policy.h"
 

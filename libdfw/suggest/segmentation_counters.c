@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Counts and numbers things in hash tables, for the steps of `policy suggest`. */
-#include "segmentation.h"
+#include "libdfw/suggest/segmentation.h"
 
 uint32_t *counter_of(struct arena *arena, struct hash_table *table, uint32_t a, uint32_t b,
 		     uint32_t c)

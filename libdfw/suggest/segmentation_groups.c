@@ -10,11 +10,11 @@
  * vport is untidy if one of its grouping tags is missing or misspelt. */
 #include <fnmatch.h>
 
-#include "log.h"
-#include "segmentation_labels.h"
-#include "util.h"
-#include "word_list.h"
-#include "sorted.h"
+#include "common/base/log.h"
+#include "libdfw/suggest/segmentation_labels.h"
+#include "common/base/util.h"
+#include "common/base/word_list.h"
+#include "common/base/sorted.h"
 
 #define MAX_GROUPING_KEYS 12
 #define MAX_SPELLINGS	  4

@@ -3,9 +3,9 @@
  * inconsistent ones still lead to the right group. */
 #include <ctype.h>
 
-#include "segmentation_labels.h"
-#include "util.h"
-#include "word_list.h"
+#include "libdfw/suggest/segmentation_labels.h"
+#include "common/base/util.h"
+#include "common/base/word_list.h"
 
 #define MAX_TAG_KEYS	  32
 #define MAX_COMMON_VALUES 256 /* the values of a key with which the rarer ones are compared */

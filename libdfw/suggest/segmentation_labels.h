@@ -4,7 +4,7 @@
 
 /* Normalises the tags and names by which `policy suggest` groups vports. */
 
-#include "segmentation.h"
+#include "libdfw/suggest/segmentation.h"
 
 /* A tag's key or value. Spellings that differ only in case are the same label. */
 struct tag_label {

@@ -2,8 +2,8 @@
 /* Finds the edges whose port will be another one tomorrow, for `policy suggest`. Known services are
  * recognised by their control port. For the others, many ports within one band suggest a range. */
 #include "libdfw/pins/view.h"
-#include "segmentation.h"
-#include "util.h"
+#include "libdfw/suggest/segmentation.h"
+#include "common/base/util.h"
 
 #define FIRST_RARE_PORT 10000 /* few services have a fixed port above this one */
 #define FIRST_EPHEMERAL 32768 /* Linux's ip_local_port_range */

@@ -7,13 +7,13 @@
  * merge_client_samples(). */
 #include <netinet/in.h>
 
-#include "addr.h"
+#include "common/base/addr.h"
 #include "libdfw/pins/view.h"
 #include "policy/policy.h"
-#include "segmentation.h"
-#include "util.h"
-#include "sorted.h"
-#include "word_list.h"
+#include "libdfw/suggest/segmentation.h"
+#include "common/base/util.h"
+#include "common/base/sorted.h"
+#include "common/base/word_list.h"
 
 /* with more public subnets than these, a service's peers are the internet */
 #define MAX_SUBNETS	   32

@@ -3,7 +3,7 @@
  * vports for which rules are wanted. segmentation.h derives the groups and rules, suggest_text.h
  * writes them, and libdfw/model/policy/suggestion_merge.h decides their position in the active
  * policy. */
-#include "addr.h"
+#include "common/base/addr.h"
 #include "libdfw/model/vports/claims.h"
 #include "libdfw/model/vports/tag_label.h"
 #include "libdfw/flows/flow_log.h"
@@ -11,7 +11,7 @@
 #include "policy/language/model.h"
 #include "policy/language/words.h"
 #include "libdfw/policy/revisions.h"
-#include "suggest_text.h"
+#include "libdfw/suggest/suggest_text.h"
 #include "libdfw/vports/vport_view.h"
 
 RECORD_DEFINE(suggest_arguments, SUGGEST_ARGUMENTS_FIELDS);

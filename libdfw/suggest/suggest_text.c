@@ -3,11 +3,11 @@
  * comments. The selection is the set of vports for which rules are wanted. */
 #include <ctype.h>
 
-#include "addr.h"
+#include "common/base/addr.h"
 #include "policy/followed.h"
 #include "policy/language/model.h"
 #include "policy/language/words.h"
-#include "suggest_text.h"
+#include "libdfw/suggest/suggest_text.h"
 
 #define MAX_INLINE 4   /* members of a rule's source or destination; more become a group */
 #define MAX_LISTED 100 /* scanners or vports that a comment lists */

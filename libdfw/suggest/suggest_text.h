@@ -5,8 +5,8 @@
 /* Writes derived groups and rules in the policy language. */
 
 #include "libdfw/model/policy/suggestion_merge.h"
-#include "segmentation.h"
-#include "suggest.h"
+#include "libdfw/suggest/segmentation.h"
+#include "libdfw/suggest/suggest.h"
 
 /* Returns a member of a group that has the tags joined by `and`. A NULL value gives `not KEY`. */
 const char *tags_selector(struct arena *arena, const struct string_map *tags);

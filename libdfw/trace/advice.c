@@ -3,12 +3,12 @@
  * placeholders are filled in from the packet. */
 #include <netinet/tcp.h>
 
-#include "addr.h"
-#include "advice.h"
+#include "common/base/addr.h"
+#include "libdfw/trace/advice.h"
 #include "libdfw/model/reasons.h"
 #include "libdfw/suggest/suggest_text.h"
 #include "policy/policy.h"
-#include "word_list.h"
+#include "common/base/word_list.h"
 
 #define HEAD_BYTES		80 /* enough for a VLAN-tagged IPv6 neighbour discovery message */
 #define ECHO_REPLY		0

@@ -6,9 +6,9 @@
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 
-#include "addr.h"
-#include "arena.h"
-#include "frame.h"
+#include "common/base/addr.h"
+#include "common/base/arena.h"
+#include "libdfw/trace/frame.h"
 #include "policy/language/words.h"
 
 #define IP4_BYTES 20

@@ -4,12 +4,12 @@
 #include <ctype.h>
 #include <netinet/in.h>
 
-#include "addr.h"
+#include "common/base/addr.h"
 #include "libdfw/control/request.h"
-#include "frame.h"
+#include "libdfw/trace/frame.h"
 #include "libdfw/rpc/instance.h"
 #include "libdfw/flows/naming.h"
-#include "trace.h"
+#include "libdfw/trace/trace.h"
 
 #define USUAL_PORT    50000 /* default source port */
 #define LOADING_MS    50

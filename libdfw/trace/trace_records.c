@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Defines the records of a trace: its arguments, and its hops, frames and steps. */
-#include "trace.h"
+#include "libdfw/trace/trace.h"
 
 ENUM_DEFINE(
 	traced_verdict, [TRACED_DROP] = "drop", [TRACED_REJECT] = "reject", [TRACED_PASS] = "pass");

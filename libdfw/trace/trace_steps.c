@@ -2,12 +2,12 @@
 /* Explains the datapath's decision about a traced frame in words, step by step. */
 #include <dfw/reason.h>
 
-#include "addr.h"
-#include "advice.h"
+#include "common/base/addr.h"
+#include "libdfw/trace/advice.h"
 #include "libdfw/model/reasons.h"
-#include "duration.h"
+#include "common/base/duration.h"
 #include "policy/policy.h"
-#include "trace.h"
+#include "libdfw/trace/trace.h"
 
 /* The steps of the datapath. Steps after the deciding one have not run. */
 enum datapath_step {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The operations on guards. */
-#include "uplink_records.h"
+#include "libdfw/vports/uplink_records.h"
 
 const struct operation operation_bridge_guard = {
 	.name = "bridge-guard",

@@ -5,9 +5,9 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "file.h"
-#include "hook_scripts.h"
-#include "log.h"
+#include "common/base/file.h"
+#include "libdfw/vports/hook_scripts.h"
+#include "common/base/log.h"
 
 /* The hooks' folder relative to the programs: when installed, and in the build tree. */
 static const char *const places[] = {"../share/dfw/hooks", "../contrib/hooks"};

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The operations that isolate a VM and end its isolation. A quarantine is stored as the vport's tag
  * POLICY_QUARANTINE, so it persists and migrates with the vport. */
-#include "vport_records.h"
+#include "libdfw/vports/vport_records.h"
 
 const struct operation operation_quarantine = {
 	.name = "quarantine",

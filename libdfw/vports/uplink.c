@@ -3,9 +3,9 @@
 #include "libdfw/rpc/cluster_operation.h"
 #include "libdfw/pins/view.h"
 #include "libdfw/pins/view_device.h"
-#include "libdfw/system/device_name.h"
+#include "common/system/device_name.h"
 #include "libdfw/rpc/instance.h"
-#include "uplink_records.h"
+#include "libdfw/vports/uplink_records.h"
 
 static const struct outcome {
 	const char *name;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Defines the records of the operations on uplinks and guards. */
-#include "uplink_records.h"
+#include "libdfw/vports/uplink_records.h"
 
 /* Both enums begin with NONE, whose name is empty. Map it to NULL, so that "" is not a valid value
  * in JSON. */

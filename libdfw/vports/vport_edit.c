@@ -2,9 +2,9 @@
 /* Operations that change vports. */
 #include "libdfw/control/request.h"
 #include "libdfw/store/vports.h"
-#include "hash_table.h"
+#include "common/base/hash_table.h"
 #include "libdfw/rpc/instance.h"
-#include "vport_view.h"
+#include "libdfw/vports/vport_view.h"
 
 /* how long to wait for the cluster to confirm that no other host owns a new vport */
 #define CONFIRMED_MS 1000

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Defines the records of the vport operations, and derives a vport's state from its status. */
-#include "vport_records.h"
+#include "libdfw/vports/vport_records.h"
 
 /* ---- The state ------------------------------------------------------------------------------- */
 

@@ -7,7 +7,7 @@
 #include "libdfw/model/vports/open_reason.h"
 #include "libdfw/model/vports/vport.h"
 #include "libdfw/rpc/operation.h"
-#include "libdfw/encoding/record_packed.h"
+#include "common/encoding/record_packed.h"
 
 /* ---- The fields that an operator sets -------------------------------------------------------- */
 

@@ -8,7 +8,7 @@
 #include "libdfw/cluster/cluster_records.h"
 #include "libdfw/rpc/instance.h"
 #include "libdfw/status/status_records.h"
-#include "vport_view.h"
+#include "libdfw/vports/vport_view.h"
 
 #define POLL_MS	    10
 #define PAGE_VPORTS 500 /* for a longer listing, all devices are read at once */

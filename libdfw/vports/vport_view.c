@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Reads the vports of this host from the kernel, their devices and state.db, without dfwd. */
-#include "addr.h"
+#include "common/base/addr.h"
 #include "libdfw/store/vports.h"
 #include "libdfw/pins/flow_table.h"
 #include "libdfw/pins/view_pins.h"
 #include "libdfw/rpc/instance.h"
-#include "uuid.h"
-#include "vport_view.h"
+#include "common/base/uuid.h"
+#include "libdfw/vports/vport_view.h"
 
 void vport_reader_open(struct vport_reader *reader, const char *instance, bool reads_state)
 {

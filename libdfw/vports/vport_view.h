@@ -9,8 +9,8 @@
 #include "libdfw/pins/view.h"
 #include "libdfw/pins/view_device.h"
 #include "libdfw/pins/view_pins.h"
-#include "dict.h"
-#include "vport_records.h"
+#include "common/base/dict.h"
+#include "libdfw/vports/vport_records.h"
 
 /* A vport: as dfwd keeps it on disk, and as the kernel has it. One of the two may be missing. */
 struct shown_vport {

@@ -2,11 +2,11 @@
 /* Keeps the connections of a VM that arrives without its flows. Its device appears before its
  * memory is copied, which may take hours, so the time for adoption counts from its first frame.
  * The kernel always has a deadline, so that no vport adopts forever if dfwd dies. */
-#include "adoption.h"
-#include "clock.h"
+#include "loader/change/adoption.h"
+#include "common/base/clock.h"
 #include "loader/hooks/attach.h"
 #include "loader/kernel/maps.h"
-#include "log.h"
+#include "common/base/log.h"
 
 int adoption_begin(const struct vports *vports, struct vport *vport, uint32_t seconds)
 {

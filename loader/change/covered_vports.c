@@ -3,10 +3,10 @@
  * of a guest's address cuts it off from all its peers. */
 #include <errno.h>
 
-#include "addr.h"
+#include "common/base/addr.h"
 #include "libdfw/model/policy/policy_members.h"
-#include "covered_vports.h"
-#include "log.h"
+#include "loader/change/covered_vports.h"
+#include "common/base/log.h"
 
 #define NAMED_VPORTS_MAX 8 /* in one message */
 

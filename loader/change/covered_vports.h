@@ -6,7 +6,7 @@
  * never waits for a compile, a disk or another host. */
 
 #include "libdfw/model/host_records.h"
-#include "vport_editor.h"
+#include "loader/change/vport_editor.h"
 
 /* Lists the cluster's vports that `blocks` would cover as members of `group`, which is
  * POLICY_BLOCKED with or without an address space. Present members do not count, so a list that was

@@ -5,17 +5,17 @@
 #include <string.h>
 
 #include "libdfw/model/vports/link_table.h"
-#include "devices.h"
-#include "enforce.h"
+#include "loader/change/devices.h"
+#include "loader/change/enforce.h"
 #include "loader/guards/early_block.h"
 #include "loader/guards/bridge_guard.h"
 #include "loader/hooks/attach.h"
 #include "loader/state/vports.h"
-#include "log.h"
-#include "moves.h"
-#include "remote_vports.h"
-#include "uplinks.h"
-#include "vport_editor.h"
+#include "common/base/log.h"
+#include "loader/change/moves.h"
+#include "loader/change/remote_vports.h"
+#include "loader/change/uplinks.h"
+#include "loader/change/vport_editor.h"
 
 /* Whether the vport is deleted when its device disappears. That applies to one that has migrated
  * away, and to one created by a device pattern, unless it is in quarantine or awaits an incoming

@@ -5,17 +5,17 @@
 
 #include <bpf/bpf.h>
 
-#include "addr.h"
+#include "common/base/addr.h"
 #include "libdfw/pins/view_device.h"
-#include "clock.h"
+#include "common/base/clock.h"
 #include "loader/guards/bridge_guard.h"
-#include "enforce.h"
+#include "loader/change/enforce.h"
 #include "loader/hooks/filters.h"
 #include "loader/kernel/maps.h"
 #include "loader/state/events.h"
 #include "loader/state/vports.h"
-#include "log.h"
-#include "takeover.h"
+#include "common/base/log.h"
+#include "loader/change/takeover.h"
 
 void device_tell(struct enforcer *enforcer, struct vport *vport, const char *change)
 {

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Saves the followers' parts, and closes one that does not build. */
-#include "followed_parts.h"
+#include "loader/change/followed_parts.h"
 #include "libdfw/store/followed.h"
 #include "loader/realise/realise.h"
-#include "log.h"
-#include "libdfw/system/sandbox.h"
+#include "common/base/log.h"
+#include "common/system/sandbox.h"
 
 int followed_parts_save(struct realised *realised, unsigned int mode,
 			const struct followed_part_list *parts)

@@ -12,17 +12,17 @@
 #include <time.h>
 
 #include "libdfw/model/errors.h"
-#include "addr.h"
+#include "common/base/addr.h"
 #include "libdfw/model/policy/policy_members.h"
 #include "libdfw/store/members.h"
-#include "groups.h"
+#include "loader/change/groups.h"
 #include "loader/realise/live.h"
 #include "loader/realise/overrides.h"
 #include "loader/realise/realise.h"
 #include "loader/realise/realised.h"
 #include "loader/state/commit_confirm.h"
-#include "log.h"
-#include "vport_editor.h"
+#include "common/base/log.h"
+#include "loader/change/vport_editor.h"
 
 /* ---- Enforcing ------------------------------------------------------------------------------- */
 

@@ -5,7 +5,7 @@
 #include "libdfw/model/host_records.h"
 #include "libdfw/rpc/link.h"
 #include "libdfw/rpc/server.h"
-#include "vport_editor.h"
+#include "loader/change/vport_editor.h"
 
 /* Migration of vports between hosts. A held vport drops all traffic, since another host may own it.
  *

@@ -10,12 +10,12 @@
 
 #include "libdfw/store/recovery.h"
 #include "libdfw/model/state_file.h"
-#include "enforce.h"
-#include "json.h"
+#include "loader/change/enforce.h"
+#include "common/base/json.h"
 #include "loader/state/vports.h"
-#include "log.h"
+#include "common/base/log.h"
 #include "policy/language/model.h"
-#include "recovery.h"
+#include "loader/change/recovery.h"
 
 /* Returns {uuid: vport} for this host's vports. */
 static json_t *present_vports(const struct vports *vports)

@@ -3,7 +3,7 @@
 #define DFW_LOADER_RECOVERY_H
 
 #include "libdfw/rpc/link.h"
-#include "vport_editor.h"
+#include "loader/change/vport_editor.h"
 
 /* Blocks all VMs' vports if the host was restored from a backup and has not caught up with its
  * cluster. Call it at the start, before any device is attached or any rule changes. Returns 0 or

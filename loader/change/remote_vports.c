@@ -11,12 +11,12 @@
 #include "libdfw/model/vports/claims.h"
 #include "libdfw/store/vports.h"
 #include "libdfw/model/state_file.h"
-#include "json.h"
-#include "log.h"
-#include "remote_vports.h"
-#include "clock.h"
-#include "uuid.h"
-#include "vport_editor.h"
+#include "common/base/json.h"
+#include "common/base/log.h"
+#include "loader/change/remote_vports.h"
+#include "common/base/clock.h"
+#include "common/base/uuid.h"
+#include "loader/change/vport_editor.h"
 
 /* The waiting period of a new remote vport. It gives a host with the operator role time to record
  * that the vport duplicates an older one's name or address (A7 in docs/sync-design.md). */

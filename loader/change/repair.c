@@ -16,17 +16,17 @@
 #include <linux/rtnetlink.h>
 
 #include "libdfw/pins/view.h"
-#include "file.h"
-#include "hash.h"
+#include "common/base/file.h"
+#include "common/base/hash.h"
 #include "loader/hooks/attach.h"
 #include "loader/hooks/filters.h"
 #include "loader/realise/realised.h"
 #include "loader/state/events.h"
-#include "log.h"
-#include "libdfw/system/netlink.h"
-#include "repair.h"
-#include "uplinks.h"
-#include "clock.h"
+#include "common/base/log.h"
+#include "common/system/netlink.h"
+#include "loader/change/repair.h"
+#include "loader/change/uplinks.h"
+#include "common/base/clock.h"
 
 /* How many vports are polled per tick. TCX_A_TICK devices have their tcx programs listed, or only
  * FILTERS_A_TICK if dfw uses clsact filters and so has no tcx programs of its own. FOLDERS_A_TICK

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Links siblings in rings, which bpf/track/siblings.h searches for a packet's flow. */
-#include "arena.h"
+#include "common/base/arena.h"
 #include "policy/followed.h"
-#include "siblings.h"
+#include "loader/change/siblings.h"
 
 struct sibling {
 	const char *guest;

@@ -6,12 +6,12 @@
 #include <dfw/reason.h>
 #include <dfw/tombstone.h>
 
-#include "hash.h"
+#include "common/base/hash.h"
 #include "libdfw/pins/flow_table.h"
 #include "loader/kernel/limit_map.h"
 #include "loader/kernel/maps.h"
-#include "log.h"
-#include "sweep.h"
+#include "common/base/log.h"
+#include "loader/change/sweep.h"
 #include "libdfw/pins/view_pins.h"
 
 #define MAX_DEBT_VPORTS 64 /* most vports swept in one call, even when behind */

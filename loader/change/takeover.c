@@ -20,9 +20,9 @@
 #include "loader/kernel/maps.h"
 #include "loader/realise/hits.h"
 #include "loader/state/vports.h"
-#include "log.h"
+#include "common/base/log.h"
 #include "loader/host/host_devices.h"
-#include "takeover.h"
+#include "loader/change/takeover.h"
 #include "libdfw/pins/view.h"
 #include "libdfw/pins/view_pins.h"
 

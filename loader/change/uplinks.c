@@ -3,13 +3,13 @@
 #include <errno.h>
 #include <string.h>
 
-#include "file.h"
+#include "common/base/file.h"
 #include "loader/kernel/maps.h"
 #include "loader/state/events.h"
 #include "loader/state/vports.h"
 #include "libdfw/store/devices.h"
-#include "log.h"
-#include "uplinks.h"
+#include "common/base/log.h"
+#include "loader/change/uplinks.h"
 #include "libdfw/pins/hook_state.h"
 #include "libdfw/pins/view.h"
 

@@ -10,17 +10,17 @@
 
 #include "libdfw/model/errors.h"
 #include "loader/guards/bridge_guard.h"
-#include "enforce.h"
+#include "loader/change/enforce.h"
 #include "loader/host/host_spec.h"
 #include "loader/hooks/attach.h"
 #include "loader/realise/overrides.h"
 #include "loader/realise/realise.h"
 #include "loader/realise/save.h"
 #include "loader/state/vports.h"
-#include "log.h"
+#include "common/base/log.h"
 #include "policy/followed.h"
 #include "policy/language/model.h"
-#include "vport_editor.h"
+#include "loader/change/vport_editor.h"
 
 /* An address that the operator assigns overrides one learned from a VM. */
 static int unlearn(const struct vports *vports, struct wanted *wanted,

@@ -6,14 +6,14 @@
 
 #include "libdfw/model/vports/packed_tags.h"
 #include "loader/guards/bridge_guard.h"
-#include "devices.h"
-#include "enforce.h"
+#include "loader/change/devices.h"
+#include "loader/change/enforce.h"
 #include "loader/state/vports.h"
 #include "loader/host/lockout.h"
-#include "log.h"
-#include "remote_vports.h"
-#include "vport_list.h"
-#include "vport_editor.h"
+#include "common/base/log.h"
+#include "loader/change/remote_vports.h"
+#include "loader/change/vport_list.h"
+#include "loader/change/vport_editor.h"
 
 /* The planned change of one vport. */
 struct plan {

@@ -6,7 +6,7 @@
 
 #include "libdfw/vports/vport_records.h"
 #include "policy/policy.h"
-#include "vport_editor.h"
+#include "loader/change/vport_editor.h"
 
 /* Returns the vport that already equals `wanted`, or NULL. */
 const struct vport *vport_equal(const struct vports *vports, const struct vport_spec *wanted);

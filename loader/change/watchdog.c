@@ -13,10 +13,10 @@
 
 #include "libdfw/control/request.h"
 #include "libdfw/pins/view.h"
-#include "file.h"
+#include "common/base/file.h"
 #include "loader/state/commit_confirm.h"
-#include "log.h"
-#include "watchdog.h"
+#include "common/base/log.h"
+#include "loader/change/watchdog.h"
 
 #define POLL_MS	     1000
 #define GRACE_MS     2000   /* the time that dfwd gets to revert by itself */

@@ -5,7 +5,7 @@
  * Each such sum is an aggregate, and the aggregates that await the next write are a batch. */
 #include <netinet/in.h>
 
-#include "batch.h"
+#include "loader/flowlog/batch.h"
 
 /* Peers that are listed separately per vport and service, once the batch is crowded. Answered flows
  * with other vports do not count. */

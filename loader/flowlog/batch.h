@@ -5,9 +5,9 @@
 /* A batch holds aggregated flows in memory until they are written to the flow log's database.
  * Functions that add to it must run within arena_try(). */
 
-#include "addr.h"
+#include "common/base/addr.h"
 #include "libdfw/flows/flow_log_records.h"
-#include "hash_table.h"
+#include "common/base/hash_table.h"
 #include "loader/realise/realised.h"
 
 /* Each class of traffic has its own limits. A port scan therefore cannot displace answered traffic,

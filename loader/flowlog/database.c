@@ -7,10 +7,10 @@
  * traffic (unanswered, with outside peers, between vports) has a share of its own. An
  * aggregate that does not fit is folded: into its host name or network prefix, then into one for
  * all peers, then into one for all ports. */
-#include "clock.h"
-#include "database.h"
-#include "libdfw/system/db.h"
-#include "file.h"
+#include "common/base/clock.h"
+#include "loader/flowlog/database.h"
+#include "common/system/db.h"
+#include "common/base/file.h"
 
 #define DAY	     86400
 #define SPARED_BYTES (32 << 20) /* disk space that is left free for dfwd's other state */

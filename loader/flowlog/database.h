@@ -6,7 +6,7 @@
  * out of dfwd's event loop and must not log. They return 0, or a negative errno of <db.h>, which
  * they also leave in `error`. */
 
-#include "scan.h"
+#include "loader/flowlog/scan.h"
 
 #define FLOW_DB_FILE "flows.db" /* in the state directory */
 

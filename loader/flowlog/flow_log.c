@@ -10,11 +10,11 @@
 
 #include "libdfw/flows/flow_log.h"
 #include "libdfw/rpc/server.h"
-#include "clock.h"
-#include "hash.h"
-#include "log.h"
-#include "flow_log.h"
-#include "query.h"
+#include "common/base/clock.h"
+#include "common/base/hash.h"
+#include "common/base/log.h"
+#include "loader/flowlog/flow_log.h"
+#include "loader/flowlog/query.h"
 
 #define SCAN_NS	      (2 * SECOND_NS)
 #define LONGEST_PAUSE (10 * SECOND_NS) /* the longest pause between two scans */

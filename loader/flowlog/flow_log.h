@@ -10,7 +10,7 @@
  */
 
 #include "loader/state/listener.h"
-#include "scan.h"
+#include "loader/flowlog/scan.h"
 
 #define MAX_QUERIES 16
 

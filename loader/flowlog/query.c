@@ -14,9 +14,9 @@
 #include "libdfw/pins/drop_log.h"
 #include "libdfw/pins/view.h"
 #include "libdfw/store/followed.h"
-#include "json.h"
+#include "common/base/json.h"
 #include "policy/language/services.h"
-#include "query.h"
+#include "loader/flowlog/query.h"
 
 #define MAX_MEMBERS	1024 /* a group with more added members is not used to name peers */
 #define MAX_LINES	200000

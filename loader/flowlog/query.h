@@ -5,7 +5,7 @@
 /* Answers the request `host-flow-log`, a query of this host's flow log, from the database. The work
  * is done in a background thread, so that dfwd's event loop does not wait for the disk. */
 
-#include "database.h"
+#include "loader/flowlog/database.h"
 
 /* A snapshot of the cluster's vports and group members. It is taken before the background thread
  * starts, so that the thread need not read data that dfwd is changing. */

@@ -13,10 +13,10 @@
 #include "libdfw/pins/event_text.h"
 #include "libdfw/pins/resolved.h"
 #include "libdfw/pins/view_pins.h"
-#include "hash.h"
+#include "common/base/hash.h"
 #include "loader/kernel/maps.h"
-#include "log.h"
-#include "scan.h"
+#include "common/base/log.h"
+#include "loader/flowlog/scan.h"
 
 /* The most batches of flows that are read when a vport is removed. Further flows count as
  * missed. */

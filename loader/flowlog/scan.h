@@ -11,7 +11,7 @@
  */
 
 #include "libdfw/pins/flow_table.h"
-#include "batch.h"
+#include "loader/flowlog/batch.h"
 
 struct event_view;
 

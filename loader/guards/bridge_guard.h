@@ -2,7 +2,7 @@
 #ifndef DFW_LOADER_BRIDGE_GUARD_H
 #define DFW_LOADER_BRIDGE_GUARD_H
 
-#include "guard_tables.h"
+#include "loader/guards/guard_tables.h"
 #include "loader/host/host_tables.h"
 #include "loader/state/instance.h"
 

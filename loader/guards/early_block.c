@@ -15,14 +15,14 @@
 
 #include "loader/realise/save.h"
 #include "loader/change/enforce.h"
-#include "bridge_guard.h"
-#include "early_block.h"
+#include "loader/guards/bridge_guard.h"
+#include "loader/guards/early_block.h"
 #include "libdfw/model/vports/links.h"
 #include "loader/hooks/filters.h"
 #include "loader/hooks/blocker.h"
 #include "loader/state/vports.h"
-#include "log.h"
-#include "libdfw/system/notify.h"
+#include "common/base/log.h"
+#include "common/system/notify.h"
 #include "loader/change/vport_editor.h"
 
 #define DISMISSED_MS 500 /* time for the fallback process to notice that it must exit */

@@ -2,10 +2,10 @@
 /* Keeps the devices that a guard lets pass in a device group. */
 #include <errno.h>
 
-#include "guard_group.h"
-#include "clock.h"
-#include "hash.h"
-#include "log.h"
+#include "loader/guards/guard_group.h"
+#include "common/base/clock.h"
+#include "common/base/hash.h"
+#include "common/base/log.h"
 
 #define DEFAULT_GROUP 0
 

@@ -2,7 +2,7 @@
 #ifndef DFW_LOADER_GUARD_GROUP_H
 #define DFW_LOADER_GUARD_GROUP_H
 
-#include "guard_scan.h"
+#include "loader/guards/guard_scan.h"
 
 /* The guards' rules recognise an open device by its device group (`ip link set DEV group N`), which
  * costs one comparison. The kernel puts a new device into the default group, so it is blocked.

@@ -6,7 +6,7 @@
 #include <limits.h>
 #include <stdarg.h>
 
-#include "guard_scan.h"
+#include "loader/guards/guard_scan.h"
 #include "loader/kernel/nft.h"
 
 /* ---- Names ----------------------------------------------------------------------------------- */

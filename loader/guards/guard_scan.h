@@ -6,7 +6,7 @@
 #include "libdfw/model/vports/link_table.h"
 #include "loader/kernel/ovs.h"
 #include "loader/state/vports.h"
-#include "port_guards.h"
+#include "loader/guards/port_guards.h"
 
 /* A guard blocks the ports of a bridge, or routed devices, that have no vport and are not trusted.
  * The scan decides for each device whether a guard covers it, and whether it is open, that is, may

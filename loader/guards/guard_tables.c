@@ -8,8 +8,8 @@
 #include <limits.h>
 #include <linux/netfilter.h>
 
-#include "guard_group.h"
-#include "guard_tables.h"
+#include "loader/guards/guard_group.h"
+#include "loader/guards/guard_tables.h"
 #include "loader/kernel/nft.h"
 
 #define CHAIN_DEVICES 255 /* the kernel's limit for one chain */

@@ -4,7 +4,7 @@
 
 #include <stdio.h>
 
-#include "guard_scan.h"
+#include "loader/guards/guard_scan.h"
 
 /* Writes the nft scripts for the guards, which block devices that have no vport. Each address
  * family has a table dfw-INSTANCE, and the vports that protect the host itself have

@@ -4,10 +4,10 @@
 #include <ctype.h>
 
 #include "libdfw/model/valid_names.h"
-#include "libdfw/system/device_name.h"
+#include "common/system/device_name.h"
 #include "loader/kernel/nft.h"
-#include "log.h"
-#include "port_guards.h"
+#include "common/base/log.h"
+#include "loader/guards/port_guards.h"
 
 #define MAX_PORT_GUARDS 8192 /* for each follower */
 

@@ -10,15 +10,15 @@
 
 #include <bpf/bpf.h>
 
-#include "attach.h"
-#include "file.h"
-#include "filters.h"
+#include "loader/hooks/attach.h"
+#include "common/base/file.h"
+#include "loader/hooks/filters.h"
 #include "libdfw/model/vports/links.h"
-#include "log.h"
+#include "common/base/log.h"
 #include "loader/hooks/instructions.h"
 #include "loader/kernel/maps.h"
-#include "blocker.h"
-#include "util.h"
+#include "loader/hooks/blocker.h"
+#include "common/base/util.h"
 #include "libdfw/pins/view.h"
 #include "libdfw/pins/view_pins.h"
 

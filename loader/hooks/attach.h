@@ -5,7 +5,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "hooks.h"
+#include "loader/hooks/hooks.h"
 #include "loader/kernel/vport_maps.h"
 
 /* Attaches the datapath to the devices of vports. */

@@ -9,12 +9,12 @@
 
 #include <bpf/bpf.h>
 
-#include "file.h"
-#include "instructions.h"
-#include "log.h"
+#include "common/base/file.h"
+#include "loader/hooks/instructions.h"
+#include "common/base/log.h"
 #include "loader/kernel/maps.h"
-#include "blocker.h"
-#include "util.h"
+#include "loader/hooks/blocker.h"
+#include "common/base/util.h"
 #include "libdfw/pins/view.h"
 
 #define DROPS "drops"

@@ -5,7 +5,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "hooks.h"
+#include "loader/hooks/hooks.h"
 
 /*
  * A blocked device drops everything in both directions. The program has six instructions, so every

@@ -8,8 +8,8 @@
 #include <linux/pkt_sched.h>
 #include <linux/rtnetlink.h>
 
-#include "filters.h"
-#include "libdfw/system/netlink.h"
+#include "loader/hooks/filters.h"
+#include "common/system/netlink.h"
 
 #define PRIORITY_FIRST 1
 #define PRIORITY_LAST  0xff00

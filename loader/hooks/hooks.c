@@ -19,16 +19,16 @@
 
 #include <dfw/vport.h>
 
-#include "redirect_veth.h"
-#include "file.h"
-#include "filters.h"
-#include "hooks.h"
-#include "instructions.h"
+#include "loader/hooks/redirect_veth.h"
+#include "common/base/file.h"
+#include "loader/hooks/filters.h"
+#include "loader/hooks/hooks.h"
+#include "loader/hooks/instructions.h"
 #include "libdfw/model/vports/links.h"
-#include "log.h"
+#include "common/base/log.h"
 #include "loader/kernel/maps.h"
 #include "loader/kernel/pins_lock.h"
-#include "util.h"
+#include "common/base/util.h"
 #include "libdfw/pins/view.h"
 
 /* Flags and attributes of bpf(2) for a tcx link, since Linux 6.6. */

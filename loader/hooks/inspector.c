@@ -6,14 +6,14 @@
 
 #include <linux/ethtool.h>
 
-#include "file.h"
-#include "inspector.h"
+#include "common/base/file.h"
+#include "loader/hooks/inspector.h"
 #include "libdfw/pins/hook_state.h"
 #include "libdfw/pins/view.h"
 #include "loader/kernel/maps.h"
-#include "log.h"
-#include "uplink.h"
-#include "util.h"
+#include "common/base/log.h"
+#include "loader/hooks/uplink.h"
+#include "common/base/util.h"
 
 static const struct hook_side sides[HOOK_SIDES] = {
 	{"link_in", offsetof(struct programs, ips_in), .egress = false},

@@ -4,7 +4,7 @@
 
 #include <dfw/steering.h>
 
-#include "hooks.h"
+#include "loader/hooks/hooks.h"
 
 /* The devices of inline inspectors, see <dfw/steering.h>. Functions return 0 or a negative errno.
  * Only those that detach log their errors. */

@@ -6,7 +6,7 @@
 
 #include <bpf/bpf.h>
 
-#include "util.h"
+#include "common/base/util.h"
 
 /* Macros for assembling tc programs of a few BPF instructions, which need no object file. */
 

@@ -16,11 +16,11 @@
 
 #include <dfw/vport.h>
 
-#include "redirect_veth.h"
-#include "filters.h"
-#include "instructions.h"
-#include "libdfw/system/netlink.h"
-#include "util.h"
+#include "loader/hooks/redirect_veth.h"
+#include "loader/hooks/filters.h"
+#include "loader/hooks/instructions.h"
+#include "common/system/netlink.h"
+#include "common/base/util.h"
 
 #define PEER_INDEX     (DFW_REDIRECT_VETH_INDEX | DFW_REDIRECT_VETH_INDEX >> 1)
 #define CHAIN_PRIORITY (-1000) /* before the priorities that nftables has names for */

@@ -11,16 +11,16 @@
 #include <linux/ethtool.h>
 #include <linux/sockios.h>
 
-#include "file.h"
-#include "filters.h"
+#include "common/base/file.h"
+#include "loader/hooks/filters.h"
 #include "libdfw/model/vports/links.h"
-#include "log.h"
+#include "common/base/log.h"
 #include "loader/kernel/maps.h"
-#include "uplink.h"
-#include "util.h"
+#include "loader/hooks/uplink.h"
+#include "common/base/util.h"
 #include "libdfw/pins/view.h"
-#include "xdp.h"
-#include "xdp_lease.h"
+#include "loader/hooks/xdp.h"
+#include "loader/hooks/xdp_lease.h"
 
 static const struct hook_side sides[HOOK_SIDES] = {
 	{"link_in", offsetof(struct programs, wire_in), .egress = false},

@@ -9,8 +9,8 @@
 #include <dfw/path.h>
 
 #include "libdfw/model/host_records.h"
-#include "libdfw/system/device_name.h"
-#include "hooks.h"
+#include "common/system/device_name.h"
+#include "loader/hooks/hooks.h"
 
 /* An uplink enforces nothing that the vports would not. Its XDP program only refuses frames
  * earlier. */

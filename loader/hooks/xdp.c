@@ -9,12 +9,12 @@
 #include <linux/if_link.h>
 #include <xdp/libxdp.h>
 
-#include "dfw_xdp.skel.h"
-#include "file.h"
-#include "log.h"
+#include "bpf/dfw_xdp.skel.h"
+#include "common/base/file.h"
+#include "common/base/log.h"
 #include "loader/kernel/maps.h"
-#include "util.h"
-#include "xdp.h"
+#include "common/base/util.h"
+#include "loader/hooks/xdp.h"
 
 #define PROGRAM_NAME "dfw_xdp"
 #define PROGRAM_MAPS 64

@@ -6,12 +6,12 @@
 #include <linux/if_link.h>
 #include <linux/rtnetlink.h>
 
-#include "clock.h"
-#include "file.h"
+#include "common/base/clock.h"
+#include "common/base/file.h"
 #include "libdfw/model/vports/links.h"
-#include "libdfw/system/netlink.h"
-#include "util.h"
-#include "xdp_lease.h"
+#include "common/system/netlink.h"
+#include "common/base/util.h"
+#include "loader/hooks/xdp_lease.h"
 
 #define LEASE_NS (4 * SECOND_NS)
 

@@ -6,8 +6,8 @@
 #include <string.h>
 
 #include "libdfw/rpc/link.h"
-#include "addr.h"
-#include "cluster_endpoints.h"
+#include "common/base/addr.h"
+#include "loader/host/cluster_endpoints.h"
 
 /* Appends "10.0.0.1:7472" or "[2001:db8::1]:7472", which may be part of a URL. */
 static void add_endpoint(struct cluster_endpoints *endpoints, const char *name, const char *text,

@@ -6,7 +6,7 @@
 
 #include <dfw/types.h>
 
-#include "arena.h"
+#include "common/base/arena.h"
 
 struct peer_addresses;
 

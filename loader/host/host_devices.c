@@ -11,14 +11,14 @@
 #include "libdfw/model/vports/link_table.h"
 #include "libdfw/pins/view.h"
 #include "libdfw/pins/view_pins.h"
-#include "clock.h"
-#include "file.h"
-#include "host_devices.h"
+#include "common/base/clock.h"
+#include "common/base/file.h"
+#include "loader/host/host_devices.h"
 #include "loader/hooks/attach.h"
 #include "loader/hooks/filters.h"
 #include "loader/kernel/maps.h"
-#include "log.h"
-#include "libdfw/system/netlink.h"
+#include "common/base/log.h"
+#include "common/system/netlink.h"
 
 /* Most new taps and veths join a bridge at once, and attaching to them would only delay that. */
 #define GUEST_DELAY_NS SECOND_NS

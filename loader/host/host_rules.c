@@ -4,11 +4,11 @@
 
 #include "libdfw/model/policy/policy_members.h"
 #include "loader/guards/guard_tables.h"
-#include "addr.h"
-#include "host_rules.h"
+#include "common/base/addr.h"
+#include "loader/host/host_rules.h"
 #include "policy/compile/evaluate.h"
 #include "policy/compile/vport_bitmaps.h"
-#include "ranges.h"
+#include "common/base/ranges.h"
 
 #define MEMBERS_MAX 16384 /* a larger group would take nft too long to load */
 

@@ -10,11 +10,11 @@
 
 #include "libdfw/model/vports/links.h"
 #include "libdfw/model/state_file.h"
-#include "clock.h"
-#include "host_spec.h"
+#include "common/base/clock.h"
+#include "loader/host/host_spec.h"
 #include "loader/state/vports.h"
-#include "log.h"
-#include "libdfw/system/netlink.h"
+#include "common/base/log.h"
+#include "common/system/netlink.h"
 #include "loader/change/vport_editor.h"
 
 /* How long the host's vport keeps an address that its device has lost. Reloading the network

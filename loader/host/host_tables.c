@@ -8,13 +8,13 @@
  * apply on devices to which the datapath is not attached. */
 #include <limits.h>
 
-#include "addr.h"
-#include "clock.h"
-#include "hash.h"
-#include "host_rules.h"
-#include "host_tables.h"
+#include "common/base/addr.h"
+#include "common/base/clock.h"
+#include "common/base/hash.h"
+#include "loader/host/host_rules.h"
+#include "loader/host/host_tables.h"
 #include "loader/kernel/nft.h"
-#include "libdfw/system/sandbox.h"
+#include "common/system/sandbox.h"
 
 #define REFRESH_NS (5 * SECOND_NS)
 

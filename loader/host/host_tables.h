@@ -3,7 +3,7 @@
 #define DFW_LOADER_HOST_TABLES_H
 
 #include "loader/guards/guard_tables.h"
-#include "host_devices.h"
+#include "loader/host/host_devices.h"
 
 /*
  * Writes the nftables tables that complete the host's own firewall.

@@ -4,12 +4,12 @@
  * from which the policy allows ssh to a host. */
 #include <errno.h>
 
-#include "hash_table.h"
-#include "addr.h"
-#include "host_spec.h"
-#include "lockout.h"
-#include "log.h"
-#include "ssh_sources.h"
+#include "common/base/hash_table.h"
+#include "common/base/addr.h"
+#include "loader/host/host_spec.h"
+#include "loader/host/lockout.h"
+#include "common/base/log.h"
+#include "loader/host/ssh_sources.h"
 
 #define STEPS_MAX 100000000 /* rules and operands that one check may read, in about a second */
 /* Each cluster member is checked against this many others, since a large cluster has too many

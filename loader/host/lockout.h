@@ -24,7 +24,7 @@
 
 #include "libdfw/model/policy/generation.h"
 #include "libdfw/model/host_records.h"
-#include "proposed_state.h"
+#include "loader/host/proposed_state.h"
 
 /* Whether any host of the cluster has a vport of its own. */
 bool lockout_possible(const struct vport_editor *editor);

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Names the denials that end when hosts forget each other's vports. A rule by tag or name knows a
  * remote VM only by its vport, and the VM may run on without it. */
-#include "log.h"
-#include "lost_denials.h"
+#include "common/base/log.h"
+#include "loader/host/lost_denials.h"
 
 #define NAMED_MAX 10
 

@@ -5,13 +5,13 @@
 #include <string.h>
 
 #include "libdfw/model/vports/links.h"
-#include "clock.h"
-#include "hash.h"
-#include "host_spec.h"
+#include "common/base/clock.h"
+#include "common/base/hash.h"
+#include "loader/host/host_spec.h"
 #include "loader/state/vports.h"
-#include "log.h"
-#include "libdfw/system/netlink.h"
-#include "own_host.h"
+#include "common/base/log.h"
+#include "common/system/netlink.h"
+#include "loader/host/own_host.h"
 #include "loader/change/vport_editor.h"
 
 static int confirm_guest(struct vport_editor *editor, struct vport *vport,

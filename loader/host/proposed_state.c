@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Answers questions about the cluster with a proposed change laid over dfwd's present state. */
-#include "addr.h"
+#include "common/base/addr.h"
 #include "libdfw/model/policy/policy_members.h"
-#include "json.h"
-#include "proposed_state.h"
+#include "common/base/json.h"
+#include "loader/host/proposed_state.h"
 
 #define CLIENT_PORT 50000 /* an ephemeral port on all common systems */
 

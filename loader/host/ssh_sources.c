@@ -3,10 +3,10 @@
  * in to the hosts. Each source is represented by a few sample addresses. */
 #include <errno.h>
 
-#include "addr.h"
+#include "common/base/addr.h"
 #include "libdfw/model/policy/policy_members.h"
 #include "policy/compile/vport_bitmaps.h"
-#include "ssh_sources.h"
+#include "loader/host/ssh_sources.h"
 
 #define LONG_LIST   64 /* a longer list, such as a country's prefixes, counts as one source */
 #define SAMPLE_BITS 3

@@ -9,7 +9,7 @@
  * has access as long as one of them has. So blocking one address does not end a wide source.
  */
 
-#include "proposed_state.h"
+#include "loader/host/proposed_state.h"
 
 #define SSH_PORT       22
 #define SOURCE_SAMPLES 8

@@ -9,10 +9,10 @@
 #include <dfw/steering.h>
 #include <dfw/vport.h>
 
-#include "addr.h"
+#include "common/base/addr.h"
 #include "libdfw/model/vports/links.h"
-#include "ask.h"
-#include "util.h"
+#include "loader/kernel/ask.h"
+#include "common/base/util.h"
 
 #define ETHERTYPE_IP4	   0x0800
 #define ETHERTYPE_ARP	   0x0806

@@ -18,15 +18,15 @@
 #include <dfw/tombstone.h>
 #include <dfw/reason.h>
 
-#include "dfw_dry.skel.h"
-#include "dry_run.h"
-#include "flow_copy.h"
+#include "bpf/dfw_dry.skel.h"
+#include "loader/kernel/dry_run.h"
+#include "loader/kernel/flow_copy.h"
 #include "libdfw/pins/flow_table.h"
-#include "log.h"
-#include "maps.h"
-#include "outer_batch.h"
+#include "common/base/log.h"
+#include "loader/kernel/maps.h"
+#include "loader/kernel/outer_batch.h"
 #include "policy/policy.h"
-#include "util.h"
+#include "common/base/util.h"
 #include "libdfw/pins/view_pins.h"
 
 #define LOOPBACK 1 /* the device that BPF_PROG_RUN gives a frame */

@@ -11,8 +11,8 @@
 #include <dfw/ruleset.h>
 
 #include "libdfw/pins/resolved.h"
-#include "object.h"
-#include "vport_maps.h"
+#include "loader/kernel/object.h"
+#include "loader/kernel/vport_maps.h"
 
 /*
  * Runs a frame through the datapath without side effects. The programs are loaded a second time.

@@ -4,9 +4,9 @@
 
 #include <dfw/note.h>
 
-#include "flow_copy.h"
+#include "loader/kernel/flow_copy.h"
 #include "libdfw/pins/view_pins.h"
-#include "maps.h"
+#include "loader/kernel/maps.h"
 
 struct copying {
 	const struct flow_maps *to;

@@ -4,9 +4,9 @@
 #include <limits.h>
 
 #include "libdfw/pins/view_pins.h"
-#include "hash_table.h"
-#include "limit_map.h"
-#include "maps.h"
+#include "common/base/hash_table.h"
+#include "loader/kernel/limit_map.h"
+#include "loader/kernel/maps.h"
 
 /* Returns the map's size for this config. It is a power of two, since the kernel rounds its hash
  * buckets, of 16 bytes each, up to one anyway. Each rule counts twice, since old and new rules both

@@ -2,8 +2,8 @@
 #ifndef DFW_LOADER_LIMIT_MAP_H
 #define DFW_LOADER_LIMIT_MAP_H
 
-#include "outer_batch.h"
-#include "vport_maps.h"
+#include "loader/kernel/outer_batch.h"
+#include "loader/kernel/vport_maps.h"
 
 /* Makes an empty map `limits` for the rules of `config`. Returns its fd, or a negative errno. */
 int limit_map_make(const struct object *object, const struct dfw_vport_config *config);

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "link_macs.h"
+#include "loader/kernel/link_macs.h"
 
 /* Entries are so small that a walk over 10,000 takes a few microseconds. */
 struct link_mac {

@@ -4,7 +4,7 @@
 
 #include <stddef.h>
 
-#include "libdfw/base/arena.h"
+#include "common/base/arena.h"
 #include "libdfw/model/vports/links.h"
 
 /*

@@ -12,10 +12,10 @@
 #include <bpf/bpf.h>
 #include <bpf/libbpf.h>
 
-#include "file.h"
-#include "log.h"
-#include "maps.h"
-#include "util.h"
+#include "common/base/file.h"
+#include "common/base/log.h"
+#include "loader/kernel/maps.h"
+#include "common/base/util.h"
 
 #define TRIES	     10
 #define TRY_AGAIN_US 5000 /* doubled each time: 5 s in all */

@@ -9,7 +9,7 @@
 #include <bpf/btf.h>
 #include <linux/bpf.h>
 
-#include "arena.h"
+#include "common/base/arena.h"
 
 /* Wrappers for the map calls of bpf(2). They return 0, an fd or a negative errno. They retry for a
  * while after -EBUSY, -EAGAIN and -EINTR. */

@@ -13,11 +13,11 @@
 #include <dfw/path.h>
 #include <dfw/vport.h>
 
-#include "log.h"
-#include "maps.h"
-#include "namespace.h"
+#include "common/base/log.h"
+#include "loader/kernel/maps.h"
+#include "loader/kernel/namespace.h"
 #include "loader/hooks/uplink.h"
-#include "util.h"
+#include "common/base/util.h"
 #include "libdfw/pins/view_pins.h"
 
 int namespace_cookie(uint64_t *cookie)

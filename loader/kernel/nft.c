@@ -10,11 +10,11 @@
 #include <linux/netfilter/nf_tables.h>
 #include <linux/netfilter/nfnetlink.h>
 
-#include "file.h"
-#include "hash.h"
-#include "log.h"
-#include "libdfw/system/netlink.h"
-#include "nft.h"
+#include "common/base/file.h"
+#include "common/base/hash.h"
+#include "common/base/log.h"
+#include "common/system/netlink.h"
+#include "loader/kernel/nft.h"
 
 static int spawn_nft(char *path, bool quiet)
 {

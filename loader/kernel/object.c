@@ -20,17 +20,17 @@
 
 #include <dfw/ruleset.h>
 
-#include "dfw_tc.skel.h"
-#include "file.h"
-#include "log.h"
-#include "maps.h"
-#include "namespace.h"
-#include "object.h"
-#include "paged_flows.h"
-#include "pins_lock.h"
-#include "hash.h"
-#include "preemption.h"
-#include "util.h"
+#include "bpf/dfw_tc.skel.h"
+#include "common/base/file.h"
+#include "common/base/log.h"
+#include "loader/kernel/maps.h"
+#include "loader/kernel/namespace.h"
+#include "loader/kernel/object.h"
+#include "loader/kernel/paged_flows.h"
+#include "loader/kernel/pins_lock.h"
+#include "common/base/hash.h"
+#include "loader/kernel/preemption.h"
+#include "common/base/util.h"
 #include "libdfw/pins/view_pins.h"
 
 /* Whether the map is pinned and outlives dfwd. Other maps are created anew with each load of the

@@ -8,7 +8,7 @@
 
 #include <dfw/maps.h>
 
-#include "programs.h"
+#include "loader/kernel/programs.h"
 
 /* The BPF object of an instance: its programs, its maps, and their pins in bpffs. A build is one
  * version of the object. During an upgrade, the previous build's datapath runs beside ours. */

@@ -2,9 +2,9 @@
 /* Batches updates of maps of maps, so that they share one RCU grace period. */
 #include <pthread.h>
 
-#include "maps.h"
-#include "outer_batch.h"
-#include "util.h"
+#include "loader/kernel/maps.h"
+#include "loader/kernel/outer_batch.h"
+#include "common/base/util.h"
 
 void outer_batch_clear(struct outer_batch *batch)
 {

@@ -7,9 +7,9 @@
 #include <sys/socket.h>
 #include <sys/un.h>
 
-#include "libdfw/base/arena.h"
-#include "ovs.h"
-#include "util.h"
+#include "common/base/arena.h"
+#include "loader/kernel/ovs.h"
+#include "common/base/util.h"
 
 #define OPENFLOW_13 4
 

@@ -6,8 +6,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "arena.h"
-#include "libdfw/system/device_name.h"
+#include "common/base/arena.h"
+#include "common/system/device_name.h"
 
 /*
  * Blocks the ports of an Open vSwitch bridge that dfw does not filter, by OpenFlow 1.3 on the

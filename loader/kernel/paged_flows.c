@@ -4,8 +4,8 @@
  * A vport has two arrays of pages there, `half_open` and `flows`. Both grow by pages in the hash
  * map `more_flows`. */
 #include "libdfw/pins/view_pins.h"
-#include "paged_flows.h"
-#include "util.h"
+#include "loader/kernel/paged_flows.h"
+#include "common/base/util.h"
 
 #define BUCKETS	       4
 #define BUCKET_ENTRIES 6

@@ -10,10 +10,10 @@
 
 #include <dfw/maps.h>
 
-#include "file.h"
-#include "log.h"
-#include "pins_lock.h"
-#include "util.h"
+#include "common/base/file.h"
+#include "common/base/log.h"
+#include "loader/kernel/pins_lock.h"
+#include "common/base/util.h"
 #include "libdfw/pins/view.h"
 
 /* We retry when another process creates, renames or removes a folder between two of our steps. */

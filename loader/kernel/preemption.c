@@ -10,9 +10,9 @@
 
 #include <bpf/btf.h>
 
-#include "file.h"
-#include "maps.h"
-#include "preemption.h"
+#include "common/base/file.h"
+#include "loader/kernel/maps.h"
+#include "loader/kernel/preemption.h"
 
 /* Only real-time kernels have this file. */
 #define REAL_TIME_FILE "/sys/kernel/realtime"

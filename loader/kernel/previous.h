@@ -10,9 +10,9 @@
 #include <dfw/reason.h>
 
 #include "loader/hooks/hooks.h"
-#include "maps.h"
-#include "pins_lock.h"
-#include "vport_maps.h"
+#include "loader/kernel/maps.h"
+#include "loader/kernel/pins_lock.h"
+#include "loader/kernel/vport_maps.h"
 
 /*
  * Upgrade from a build whose maps ours cannot use.

@@ -11,12 +11,12 @@
 
 #include <dfw/maps.h>
 
-#include "file.h"
-#include "log.h"
-#include "maps.h"
-#include "programs.h"
-#include "util.h"
-#include "clock.h"
+#include "common/base/file.h"
+#include "common/base/log.h"
+#include "loader/kernel/maps.h"
+#include "loader/kernel/programs.h"
+#include "common/base/util.h"
+#include "common/base/clock.h"
 
 #define PROGRAM(name) {"dfw_" #name, #name, offsetof(struct programs, name)}
 

@@ -13,13 +13,13 @@
 #include <bpf/bpf.h>
 #include <bpf/libbpf.h>
 
-#include "addr.h"
-#include "arena.h"
-#include "log.h"
-#include "maps.h"
-#include "hash.h"
-#include "tables.h"
-#include "util.h"
+#include "common/base/addr.h"
+#include "common/base/arena.h"
+#include "common/base/log.h"
+#include "loader/kernel/maps.h"
+#include "common/base/hash.h"
+#include "loader/kernel/tables.h"
+#include "common/base/util.h"
 #include "libdfw/pins/view_pins.h"
 
 /* ---- Arrays ---------------------------------------------------------------------------------- */

@@ -5,8 +5,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "object.h"
-#include "outer_batch.h"
+#include "loader/kernel/object.h"
+#include "loader/kernel/outer_batch.h"
 #include "policy/policy.h"
 
 /* Loads the compiled policy into kernel maps (see <dfw/ruleset.h>). The tables map each address and

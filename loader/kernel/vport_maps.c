@@ -15,13 +15,13 @@
 
 #include <bpf/bpf.h>
 
-#include "file.h"
-#include "flow_copy.h"
-#include "limit_map.h"
-#include "log.h"
-#include "maps.h"
-#include "outer_batch.h"
-#include "vport_maps.h"
+#include "common/base/file.h"
+#include "loader/kernel/flow_copy.h"
+#include "loader/kernel/limit_map.h"
+#include "common/base/log.h"
+#include "loader/kernel/maps.h"
+#include "loader/kernel/outer_batch.h"
+#include "loader/kernel/vport_maps.h"
 #include "libdfw/pins/view_pins.h"
 
 /* initial size of the map with the hits under earlier policies; a full one is replaced by a larger

@@ -8,10 +8,10 @@
 #include <dfw/vport.h>
 #include <dfw/ruleset.h>
 
-#include "object.h"
-#include "outer_batch.h"
+#include "loader/kernel/object.h"
+#include "loader/kernel/outer_batch.h"
 #include "libdfw/model/vports/vport.h"
-#include "util.h"
+#include "common/base/util.h"
 
 /* The state of an IP address that a vport has learned. dfwd asks the VM by ARP or neighbour
  * discovery whether it still has the address. Times are CLOCK_MONOTONIC. */

@@ -6,10 +6,10 @@
 #include <linux/neighbour.h>
 #include <linux/rtnetlink.h>
 
-#include "learn.h"
-#include "libdfw/system/netlink.h"
+#include "loader/learn/learn.h"
+#include "common/system/netlink.h"
 #include "loader/kernel/vport_maps.h"
-#include "log.h"
+#include "common/base/log.h"
 
 #define DISCOVER_STATIONS 1024
 

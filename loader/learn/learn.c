@@ -9,16 +9,16 @@
 #include <string.h>
 
 #include "loader/realise/save.h"
-#include "addr.h"
+#include "common/base/addr.h"
 #include "libdfw/model/vports/claims.h"
 #include "libdfw/pins/view_pins.h"
-#include "learn.h"
+#include "loader/learn/learn.h"
 #include "loader/kernel/ask.h"
 #include "loader/kernel/maps.h"
 #include "loader/realise/realise.h"
 #include "loader/state/vports.h"
-#include "log.h"
-#include "clock.h"
+#include "common/base/log.h"
+#include "common/base/clock.h"
 
 #define WAIT_NS	    (10 * SECOND_NS) /* pause after a failure, since each try compiles the policy */
 #define ANSWER_NS   (SECOND_NS / 4)  /* time for an address's owner to answer */

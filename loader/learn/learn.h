@@ -8,7 +8,7 @@
 
 #include <dfw/event.h>
 
-#include "dict.h"
+#include "common/base/dict.h"
 #include "loader/realise/realised.h"
 
 /* Learns a vport's addresses from its traffic. docs/design.md, "Whose address is it?", has the

@@ -16,17 +16,17 @@
 #include <dfw/mac.h>
 #include <dfw/reason.h>
 
-#include "addr.h"
+#include "common/base/addr.h"
 #include "libdfw/trace/frame.h"
 #include "libdfw/pins/resolved.h"
 #include "libdfw/pins/view.h"
-#include "clock.h"
-#include "hash.h"
+#include "common/base/clock.h"
+#include "common/base/hash.h"
 #include "loader/kernel/ask.h"
 #include "loader/realise/realise.h"
 #include "loader/realise/realised.h"
-#include "log.h"
-#include "name_lookups.h"
+#include "common/base/log.h"
+#include "loader/learn/name_lookups.h"
 #include "policy/language/model.h"
 
 #define SCAN_NS (SECOND_NS / 5)

@@ -3,9 +3,9 @@
  * active.
  *
  * The revision number changes whenever existing flows must be checked against the rules again. */
-#include "clock.h"
-#include "log.h"
-#include "revision.h"
+#include "common/base/clock.h"
+#include "common/base/log.h"
+#include "loader/realise/revision.h"
 
 /* Revision numbers wrap after 65535. A flow that was idle for so long must not mistake its old
  * verdict for a current one, so all flows forget their verdicts. */

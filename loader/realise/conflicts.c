@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Records which vports have lost a name or an address because another vport of the cluster has it
  * too, so that readers of state.db need not resolve these conflicts again. */
-#include "conflicts.h"
+#include "loader/realise/conflicts.h"
 #include "libdfw/store/vports.h"
 
 struct kept_conflict {

@@ -3,15 +3,15 @@
 #include <errno.h>
 #include <inttypes.h>
 
-#include "clock.h"
-#include "drift.h"
-#include "live.h"
+#include "common/base/clock.h"
+#include "loader/realise/drift.h"
+#include "loader/realise/live.h"
 #include "loader/kernel/maps.h"
 #include "loader/state/vports.h"
-#include "log.h"
-#include "hash.h"
-#include "realised.h"
-#include "revision.h"
+#include "common/base/log.h"
+#include "common/base/hash.h"
+#include "loader/realise/realised.h"
+#include "loader/realise/revision.h"
 #include "libdfw/pins/view.h"
 #include "libdfw/pins/view_device.h"
 

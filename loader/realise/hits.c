@@ -9,10 +9,10 @@
 
 #include <bpf/bpf.h>
 
-#include "hits.h"
+#include "loader/realise/hits.h"
 #include "loader/kernel/maps.h"
-#include "log.h"
-#include "util.h"
+#include "common/base/log.h"
+#include "common/base/util.h"
 #include "libdfw/pins/view_pins.h"
 #include "libdfw/pins/view.h"
 

@@ -8,13 +8,13 @@
 #include <dfw/staged_policy.h>
 
 #include "libdfw/model/errors.h"
-#include "hash.h"
-#include "live.h"
+#include "common/base/hash.h"
+#include "loader/realise/live.h"
 #include "loader/kernel/limit_map.h"
 #include "loader/kernel/maps.h"
-#include "log.h"
+#include "common/base/log.h"
 #include "policy/language/model.h"
-#include "revision.h"
+#include "loader/realise/revision.h"
 
 /* ---- Tables and rule sets -------------------------------------------------------------------- */
 

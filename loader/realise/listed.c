@@ -6,11 +6,11 @@
 #include <bpf/bpf.h>
 
 #include "libdfw/pins/view_pins.h"
-#include "hash.h"
-#include "listed.h"
+#include "common/base/hash.h"
+#include "loader/realise/listed.h"
 #include "loader/kernel/maps.h"
-#include "log.h"
-#include "util.h"
+#include "common/base/log.h"
+#include "common/base/util.h"
 
 #define SPARE_ELEMENTS 4096
 #define INSERT_AT_ONCE 1024

@@ -8,12 +8,12 @@
 #include <string.h>
 #include <sys/mman.h>
 
-#include "live.h"
+#include "loader/realise/live.h"
 #include "loader/kernel/maps.h"
 #include "loader/kernel/object.h"
-#include "log.h"
-#include "revision.h"
-#include "clock.h"
+#include "common/base/log.h"
+#include "loader/realise/revision.h"
+#include "common/base/clock.h"
 
 #define MANY_TOMBSTONES 4096
 #define MAX_REMOVED	16384 /* the most addresses that one call of live_tidy() removes */

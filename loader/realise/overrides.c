@@ -8,13 +8,13 @@
 #include <bpf/bpf.h>
 #include <dfw/override.h>
 
-#include "addr.h"
+#include "common/base/addr.h"
 #include "libdfw/model/policy/policy_members.h"
 #include "loader/kernel/maps.h"
-#include "log.h"
-#include "overrides.h"
+#include "common/base/log.h"
+#include "loader/realise/overrides.h"
 #include "policy/language/model.h"
-#include "realise.h"
+#include "loader/realise/realise.h"
 
 /* Up to this many blocked prefixes are all copied into the override map; beyond it, only new
  * ones. */

@@ -15,7 +15,7 @@
  * also for established flows.
  */
 
-#include "realised.h"
+#include "loader/realise/realised.h"
 
 /* Writes the overrides that need no knowledge of earlier changes: for quarantined vports, for timed
  * rules that do not apply now, and for the blocked addresses if they are few. */

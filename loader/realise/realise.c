@@ -8,17 +8,17 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "hits.h"
-#include "live.h"
+#include "loader/realise/hits.h"
+#include "loader/realise/live.h"
 #include "loader/kernel/maps.h"
 #include "libdfw/model/policy/policy_members.h"
 #include "loader/state/vports.h"
 #include "loader/state/rule_stats.h"
-#include "log.h"
-#include "overrides.h"
-#include "realise.h"
-#include "revision.h"
-#include "clock.h"
+#include "common/base/log.h"
+#include "loader/realise/overrides.h"
+#include "loader/realise/realise.h"
+#include "loader/realise/revision.h"
+#include "common/base/clock.h"
 
 /* Adds the time elapsed since *since to *us, and restarts *since. */
 static void took(uint64_t *us, uint64_t *since)

@@ -8,7 +8,7 @@
 #include "loader/kernel/vport_maps.h"
 #include "loader/state/vports.h"
 #include "policy/policy.h"
-#include "util.h"
+#include "common/base/util.h"
 
 /*
  * A revision brings a policy and the list of vports into the kernel, in two steps:

@@ -3,15 +3,15 @@
 #define DFW_LOADER_REALISED_H
 
 #include "libdfw/model/policy/group_members.h"
-#include "conflicts.h"
-#include "listed.h"
-#include "live.h"
+#include "loader/realise/conflicts.h"
+#include "loader/realise/listed.h"
+#include "loader/realise/live.h"
 #include "loader/state/events.h"
 #include "loader/state/policy_store.h"
 #include "loader/state/saved_groups.h"
 #include "loader/state/vports.h"
 #include "libdfw/model/policy/inventory.h"
-#include "steering.h"
+#include "loader/realise/steering.h"
 
 /* What the kernel enforces now: the active revision (the policy, compiled for the present vports),
  * and the inputs from which it was built. */

@@ -7,17 +7,17 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "restore.h"
-#include "file.h"
-#include "hits.h"
+#include "loader/realise/restore.h"
+#include "common/base/file.h"
+#include "loader/realise/hits.h"
 #include "loader/hooks/attach.h"
 #include "loader/kernel/maps.h"
 #include "loader/kernel/tables.h"
 #include "loader/state/vports.h"
 #include "libdfw/store/vports.h"
-#include "clock.h"
-#include "log.h"
-#include "realised.h"
+#include "common/base/clock.h"
+#include "common/base/log.h"
+#include "loader/realise/realised.h"
 #include "libdfw/pins/view.h"
 
 int realised_read(struct realised *realised)

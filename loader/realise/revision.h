@@ -3,8 +3,8 @@
 #define DFW_LOADER_REVISION_H
 
 #include "loader/kernel/tables.h"
-#include "realise.h"
-#include "realised.h"
+#include "loader/realise/realise.h"
+#include "loader/realise/realised.h"
 
 /* The internals of a revision: one atomic update of the kernel's tables, for a policy and a list of
  * vports. It is installed in the inactive one of two sets of maps (banks). A small change is made

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Writes the changes of vports to state.db, with one transaction for each change. */
-#include "save.h"
+#include "loader/realise/save.h"
 #include "libdfw/store/vports.h"
 
 static bool has_own_changes(const struct vports *vports)

@@ -13,8 +13,8 @@
  * taken a right away, so they may use half of the space that is reserved for a full disk.
  */
 
-#include "libdfw/system/db.h"
-#include "realised.h"
+#include "common/system/db.h"
+#include "loader/realise/realised.h"
 
 /* These return 0 or an error of <db.h>. After an error, the changes stay noted for the next try. */
 int vports_begin(const struct realised *realised, struct db_transaction *transaction);

@@ -10,13 +10,13 @@
 #include <bpf/libbpf.h>
 
 #include "loader/state/vports.h"
-#include "staged_tables.h"
-#include "dfw_judge.skel.h"
+#include "loader/realise/staged_tables.h"
+#include "bpf/dfw_judge.skel.h"
 #include "loader/kernel/maps.h"
 #include "libdfw/pins/view.h"
 #include "libdfw/pins/view_pins.h"
-#include "log.h"
-#include "revision.h"
+#include "common/base/log.h"
+#include "loader/realise/revision.h"
 
 /* ---- Tables ---------------------------------------------------------------------------------- */
 

@@ -5,15 +5,15 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "clock.h"
+#include "common/base/clock.h"
 #include "libdfw/pins/view_pins.h"
 #include "loader/hooks/filters.h"
 #include "loader/hooks/uplink.h"
 #include "loader/kernel/ask.h"
 #include "loader/kernel/maps.h"
-#include "log.h"
+#include "common/base/log.h"
 #include "policy/language/model.h"
-#include "steering.h"
+#include "loader/realise/steering.h"
 
 #define ROUNDS_PER_REPAIR 4
 

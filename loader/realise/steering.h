@@ -2,7 +2,7 @@
 #ifndef DFW_LOADER_STEERING_H
 #define DFW_LOADER_STEERING_H
 
-#include "dict.h"
+#include "common/base/dict.h"
 #include "libdfw/model/host_records.h"
 #include "loader/hooks/inspector.h"
 #include "loader/state/vports.h"

@@ -5,14 +5,14 @@
 
 #include <bpf/libbpf.h>
 
-#include "addr.h"
-#include "captures.h"
-#include "clock.h"
-#include "dfwd.h"
+#include "common/base/addr.h"
+#include "loader/serve/captures.h"
+#include "common/base/clock.h"
+#include "loader/serve/dfwd.h"
 #include "libdfw/pins/view.h"
 #include "libdfw/pins/event_text.h"
 #include "loader/kernel/maps.h"
-#include "request.h"
+#include "loader/serve/request.h"
 
 #define TENANT_SHARE	  2	     /* captures of one tenant; only one once half are in use */
 #define OPERATOR_RESERVE  8	     /* the last captures, which tenants do not get */

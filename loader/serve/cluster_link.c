@@ -2,16 +2,16 @@
 /* dfwd's end of the socket to dfwsyncd: connects, reports changes, and takes requests. */
 #include <errno.h>
 
-#include "cluster_link.h"
-#include "commands.h"
-#include "dfwd.h"
-#include "json.h"
+#include "loader/serve/cluster_link.h"
+#include "loader/serve/commands.h"
+#include "loader/serve/dfwd.h"
+#include "common/base/json.h"
 #include "loader/change/devices.h"
 #include "loader/change/moves.h"
 #include "loader/change/remote_vports.h"
 #include "loader/realise/save.h"
 #include "loader/state/vports.h"
-#include "log.h"
+#include "common/base/log.h"
 #include "libdfw/model/vports/open_reason.h"
 #include "libdfw/pins/view_pins.h"
 

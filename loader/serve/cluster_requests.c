@@ -1,15 +1,15 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Serves the operations that dfwsyncd asks of dfwd on their link; see libdfw/rpc/link.h. */
 #include "libdfw/rpc/link.h"
-#include "clock.h"
-#include "dfwd.h"
-#include "flows.h"
+#include "common/base/clock.h"
+#include "loader/serve/dfwd.h"
+#include "loader/serve/flows.h"
 #include "loader/host/lockout.h"
 #include "loader/change/moves.h"
 #include "loader/change/policies.h"
 #include "loader/change/recovery.h"
 #include "loader/change/remote_vports.h"
-#include "request.h"
+#include "loader/serve/request.h"
 
 /* ---- Policy ---------------------------------------------------------------------------------- */
 

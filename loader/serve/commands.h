@@ -2,7 +2,7 @@
 #ifndef DFW_LOADER_COMMANDS_H
 #define DFW_LOADER_COMMANDS_H
 
-#include "dfwd.h"
+#include "loader/serve/dfwd.h"
 
 /* The operations that the cluster daemon dfwsyncd may request on its socket to dfwd, for itself and
  * for other hosts. */

@@ -3,9 +3,9 @@
 #define DFW_LOADER_DFWD_H
 
 #include "libdfw/rpc/server.h"
-#include "time_budget.h"
-#include "captures.h"
-#include "cluster_link.h"
+#include "loader/serve/time_budget.h"
+#include "loader/serve/captures.h"
+#include "loader/serve/cluster_link.h"
 #include "loader/guards/bridge_guard.h"
 #include "loader/change/devices.h"
 #include "loader/change/enforce.h"
@@ -20,9 +20,9 @@
 #include "loader/change/uplinks.h"
 #include "loader/change/vport_editor.h"
 #include "loader/flowlog/flow_log.h"
-#include "libdfw/system/loop.h"
-#include "self_check.h"
-#include "policy_queue.h"
+#include "common/system/loop.h"
+#include "loader/serve/self_check.h"
+#include "loader/serve/policy_queue.h"
 
 /* All of dfwd's components, lowest layer first, and its event loop. One thread runs everything but
  * the blocking of new devices (early_block) and the flow log's disk I/O. Lower layers get only the

@@ -2,8 +2,8 @@
 /* Serves the queries of the flow log. Also tells on which host a vport has always run, so that
  * other hosts' reports about it can be checked. */
 #include "libdfw/flows/flow_log.h"
-#include "dfwd.h"
-#include "request.h"
+#include "loader/serve/dfwd.h"
+#include "loader/serve/request.h"
 
 /* Queues a query of the flow log. The reply is sent later, once a background thread has read the
  * database. */

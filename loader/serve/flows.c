@@ -7,12 +7,12 @@
 
 #include "libdfw/flows/rule_names.h"
 #include "libdfw/flows/watch.h"
-#include "dfwd.h"
-#include "request.h"
-#include "flows.h"
+#include "loader/serve/dfwd.h"
+#include "loader/serve/request.h"
+#include "loader/serve/flows.h"
 #include "loader/state/vports.h"
-#include "log.h"
-#include "util.h"
+#include "common/base/log.h"
+#include "common/base/util.h"
 
 struct kill_list {
 	const struct filter *filter;

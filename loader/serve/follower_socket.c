@@ -14,15 +14,15 @@
 #include "libdfw/store/followed.h"
 #include "libdfw/store/policies.h"
 #include "libdfw/store/vports.h"
-#include "addr.h"
-#include "dfwd.h"
-#include "dict.h"
-#include "file.h"
-#include "follower_socket.h"
+#include "common/base/addr.h"
+#include "loader/serve/dfwd.h"
+#include "common/base/dict.h"
+#include "common/base/file.h"
+#include "loader/serve/follower_socket.h"
 #include "loader/host/lockout.h"
 #include "loader/change/staged_policy.h"
 #include "policy/language/model.h"
-#include "request.h"
+#include "loader/serve/request.h"
 
 /* ---- Admission ------------------------------------------------------------------------------- */
 

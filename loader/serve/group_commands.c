@@ -6,12 +6,12 @@
 #include "libdfw/groups/group_records.h"
 #include "libdfw/rpc/link.h"
 #include "libdfw/store/tokens.h"
-#include "commands.h"
+#include "loader/serve/commands.h"
 #include "loader/change/covered_vports.h"
 #include "loader/change/groups.h"
-#include "addr.h"
+#include "common/base/addr.h"
 #include "loader/host/lockout.h"
-#include "request.h"
+#include "loader/serve/request.h"
 
 /* Whether the list must not cover a vport. Nobody reviews a feed, and a rule may deny its group. */
 static bool must_spare_vports(const char *name)

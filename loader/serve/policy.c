@@ -8,13 +8,13 @@
 #include "libdfw/policy/preflight.h"
 #include "libdfw/pins/event_text.h"
 #include "libdfw/pins/view_pins.h"
-#include "file.h"
+#include "common/base/file.h"
 #include "loader/host/lockout.h"
 #include "loader/change/policies.h"
 #include "loader/change/staged_policy.h"
-#include "dfwd.h"
+#include "loader/serve/dfwd.h"
 #include "policy/language/model.h"
-#include "request.h"
+#include "loader/serve/request.h"
 
 /* ---- Applying -------------------------------------------------------------------------------- */
 

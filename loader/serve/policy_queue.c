@@ -3,7 +3,7 @@
  *
  * A call is a request that awaits its reply. A generation's rollout in a cluster takes three
  * requests to each host: probe, prepare and activate. */
-#include "policy_queue.h"
+#include "loader/serve/policy_queue.h"
 #include "libdfw/model/errors.h"
 #include "libdfw/model/policy/policy_members.h"
 #include "libdfw/rpc/link.h"
@@ -11,10 +11,10 @@
 #include "libdfw/policy/policy_records.h"
 #include "libdfw/policy/preflight.h"
 #include "loader/change/policies.h"
-#include "word_list.h"
-#include "libdfw/system/sandbox.h"
+#include "common/base/word_list.h"
+#include "common/system/sandbox.h"
 #include "libdfw/policy/policy_follow.h"
-#include "clock.h"
+#include "common/base/clock.h"
 
 #define MAX_QUEUED 64 /* calls of one kind */
 #define RESERVED   8  /* the last places, which users of the API do not get */

@@ -3,7 +3,7 @@
 #define DFWD_POLICY_QUEUE_H
 
 /* Queues the requests that bring a new policy. The policy is parsed and compiled in a sandboxed
- * child process (libdfw/system/sandbox.h). Meanwhile the request's task is suspended, and dfwd
+ * child process (common/system/sandbox.h). Meanwhile the request's task is suspended, and dfwd
  * serves other requests. An attempt is one run of the request's handler, which is repeated once the
  * child has answered.
  *
@@ -12,8 +12,8 @@
  * addresses, rollbacks and migrations are never deferred. */
 
 #include "libdfw/rpc/server.h"
-#include "libdfw/system/loop.h"
-#include "libdfw/system/sandbox.h"
+#include "common/system/loop.h"
+#include "common/system/sandbox.h"
 
 struct policies;
 

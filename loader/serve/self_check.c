@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Finds this host's problems for `status`, within a budget of time. */
-#include "self_check.h"
+#include "loader/serve/self_check.h"
 #include "libdfw/status/problems.h"
 #include "libdfw/vports/vport_view.h"
-#include "clock.h"
+#include "common/base/clock.h"
 #include "loader/realise/realised.h"
 #include "loader/state/vports.h"
 

@@ -5,7 +5,7 @@
 #include <stdbool.h>
 
 #include "libdfw/status/status_records.h"
-#include "time_budget.h"
+#include "loader/serve/time_budget.h"
 #include "loader/realise/drift.h"
 
 /* Checks this host for the `status` command, which may be run on any host of the cluster. One check

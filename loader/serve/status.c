@@ -3,9 +3,9 @@
  * between the kernel's tables and the policy (drift). */
 #include "libdfw/pins/flow_table.h"
 #include "libdfw/status/problems.h"
-#include "clock.h"
-#include "dfwd.h"
-#include "file.h"
+#include "common/base/clock.h"
+#include "loader/serve/dfwd.h"
+#include "common/base/file.h"
 #include "loader/change/covered_vports.h"
 #include "loader/host/lockout.h"
 #include "loader/change/moves.h"
@@ -14,7 +14,7 @@
 #include "loader/state/commit_confirm.h"
 #include "policy/analyse/unaddressed.h"
 #include "policy/language/model.h"
-#include "request.h"
+#include "loader/serve/request.h"
 #include "libdfw/rpc/sandbox_report.h"
 
 /* Returns the time since a reading of CLOCK_MONOTONIC, or 0 if there was none. */

@@ -2,9 +2,9 @@
 /* Limits the share of dfwd's time that costly requests of other hosts may take. */
 #include <errno.h>
 
-#include "time_budget.h"
-#include "clock.h"
-#include "log.h"
+#include "loader/serve/time_budget.h"
+#include "common/base/clock.h"
+#include "common/base/log.h"
 
 #define FACTOR	 10
 #define BURST_NS (30 * SECOND_NS) /* a tenth of this, 3 s of work, is allowed in a burst */

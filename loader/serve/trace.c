@@ -5,17 +5,17 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "addr.h"
+#include "common/base/addr.h"
 #include "libdfw/model/policy/policy_members.h"
 #include "libdfw/trace/trace.h"
 #include "loader/change/policies.h"
 #include "loader/kernel/dry_run.h"
 #include "loader/realise/realised.h"
 #include "loader/state/vports.h"
-#include "dfwd.h"
-#include "log.h"
-#include "request.h"
-#include "trace.h"
+#include "loader/serve/dfwd.h"
+#include "common/base/log.h"
+#include "loader/serve/request.h"
+#include "loader/serve/trace.h"
 #include "libdfw/pins/view_device.h"
 #include "libdfw/pins/view.h"
 #include "libdfw/pins/view_pins.h"

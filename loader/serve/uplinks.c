@@ -2,10 +2,10 @@
 /* Serves the operations that change this host's uplinks, and its guards, which block devices that
  * have no vport. */
 #include "libdfw/vports/uplink_records.h"
-#include "dfwd.h"
+#include "loader/serve/dfwd.h"
 #include "loader/guards/bridge_guard.h"
 #include "loader/change/uplinks.h"
-#include "request.h"
+#include "loader/serve/request.h"
 
 static struct uplink_change describe_uplink(const struct uplink *uplink)
 {

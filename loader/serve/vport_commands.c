@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Serves the operations that add, change, quarantine and delete the vports of this host. */
-#include "addr.h"
+#include "common/base/addr.h"
 #include "libdfw/groups/group_records.h"
 #include "policy/followed.h"
 #include "libdfw/model/etag.h"
 #include "libdfw/model/vports/packed_tags.h"
 #include "libdfw/vports/vport_records.h"
 #include "libdfw/policy/readiness.h"
-#include "commands.h"
+#include "loader/serve/commands.h"
 #include "loader/change/adoption.h"
 #include "loader/guards/bridge_guard.h"
 #include "loader/change/devices.h"
@@ -20,7 +20,7 @@
 #include "loader/change/vport_list.h"
 #include "loader/state/vports.h"
 #include "loader/realise/save.h"
-#include "request.h"
+#include "loader/serve/request.h"
 
 #define CONFIRM_SECONDS_MAX 86400
 

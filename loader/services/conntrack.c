@@ -5,9 +5,9 @@
 #include <linux/netfilter/nfnetlink.h>
 #include <linux/netfilter/nfnetlink_conntrack.h>
 
-#include "conntrack.h"
-#include "libdfw/system/netlink.h"
-#include "log.h"
+#include "loader/services/conntrack.h"
+#include "common/system/netlink.h"
+#include "common/base/log.h"
 
 static struct dfw_addr tuple_address(struct attributes ip, uint16_t v4_type, uint16_t v6_type)
 {

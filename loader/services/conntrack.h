@@ -4,7 +4,7 @@
 
 #include <dfw/flow.h>
 
-#include "hash_table.h"
+#include "common/base/hash_table.h"
 
 /* The connections to which netfilter has given another destination (DNAT). */
 struct conntrack {

@@ -5,13 +5,13 @@
  * follower's rules, it only suspends a flow that they deny. */
 #include <netinet/in.h>
 
-#include "clock.h"
+#include "common/base/clock.h"
 #include "libdfw/pins/view.h"
 #include "loader/host/proposed_state.h"
-#include "conntrack.h"
-#include "log.h"
+#include "loader/services/conntrack.h"
+#include "common/base/log.h"
 #include "policy/followed.h"
-#include "service_flows.h"
+#include "loader/services/service_flows.h"
 
 #define SLICE_NS     (SECOND_NS / 200)
 #define PAUSE_FACTOR 4	      /* a pause is so many times as long as the work before it */

@@ -3,8 +3,8 @@
 #include <string.h>
 
 #include "libdfw/model/policy/bundle.h"
-#include "file.h"
-#include "commit_confirm.h"
+#include "common/base/file.h"
+#include "loader/state/commit_confirm.h"
 
 #define BOOT_ID "/proc/sys/kernel/random/boot_id"
 /* Seconds of clock skew between hosts that do not end a commit-confirm. */

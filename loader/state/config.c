@@ -7,12 +7,12 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "addr.h"
-#include "config.h"
-#include "file.h"
-#include "json.h"
+#include "common/base/addr.h"
+#include "loader/state/config.h"
+#include "common/base/file.h"
+#include "common/base/json.h"
 #include "loader/kernel/nft.h"
-#include "log.h"
+#include "common/base/log.h"
 
 #define CONFIG_MAX_BYTES (1 << 20)
 

@@ -9,7 +9,7 @@
 
 #include "libdfw/model/vports/vport.h"
 #include "loader/hooks/uplink.h"
-#include "libdfw/system/sandbox.h"
+#include "common/system/sandbox.h"
 
 /* dfwd's configuration file; dfwd(8) describes it. */
 

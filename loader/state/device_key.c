@@ -4,7 +4,7 @@
 
 #include <dfw/mac.h>
 
-#include "guest_devices.h"
+#include "loader/state/guest_devices.h"
 
 void device_key_set(struct device_key *key, const struct vport_spec *spec)
 {

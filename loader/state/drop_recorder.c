@@ -10,14 +10,14 @@
 #include <dfw/event.h>
 #include <dfw/reason.h>
 
-#include "addr.h"
+#include "common/base/addr.h"
 #include "libdfw/model/vports/vport.h"
 #include "libdfw/pins/drop_log.h"
-#include "instance.h"
-#include "listener.h"
-#include "log.h"
+#include "loader/state/instance.h"
+#include "loader/state/listener.h"
+#include "common/base/log.h"
 #include "libdfw/model/vports/remote_list.h"
-#include "vports.h"
+#include "loader/state/vports.h"
 
 #define ETHERTYPE_IP6	     0x86dd
 #define ETHERTYPE_RARP	     0x8035

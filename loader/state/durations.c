@@ -3,12 +3,12 @@
  * back. */
 #include <limits.h>
 
-#include "libdfw/encoding/record_file.h"
+#include "common/encoding/record_file.h"
 #include "libdfw/model/policy/zones.h"
-#include "commit_confirm.h"
-#include "durations.h"
-#include "json.h"
-#include "log.h"
+#include "loader/state/commit_confirm.h"
+#include "loader/state/durations.h"
+#include "common/base/json.h"
+#include "common/base/log.h"
 
 #define KEY_LEN	       64
 #define DURATIONS_FILE "durations.json"

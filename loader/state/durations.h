@@ -9,7 +9,7 @@
 
 #include <jansson.h>
 
-#include "instance.h"
+#include "loader/state/instance.h"
 #include "policy/policy.h"
 
 struct durations {

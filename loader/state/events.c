@@ -10,13 +10,13 @@
 #include <dfw/name.h>
 
 #include "libdfw/pins/event_text.h"
-#include "events.h"
-#include "listener.h"
+#include "loader/state/events.h"
+#include "loader/state/listener.h"
 #include "loader/kernel/maps.h"
-#include "log.h"
-#include "vports.h"
+#include "common/base/log.h"
+#include "loader/state/vports.h"
 #include "libdfw/pins/view_pins.h"
-#include "util.h"
+#include "common/base/util.h"
 
 #define CONSUME_AT_ONCE 8192 /* events per iteration of the event loop */
 

@@ -3,12 +3,12 @@
 #include <errno.h>
 #include <string.h>
 
-#include "libdfw/encoding/record_file.h"
+#include "common/encoding/record_file.h"
 #include "libdfw/store/devices.h"
 #include "libdfw/store/vports.h"
-#include "guest_devices.h"
-#include "json.h"
-#include "log.h"
+#include "loader/state/guest_devices.h"
+#include "common/base/json.h"
+#include "common/base/log.h"
 #include "libdfw/model/state_file.h"
 
 static void add_uplink_name(struct device_names *names, const char *name)

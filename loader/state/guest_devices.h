@@ -2,8 +2,8 @@
 #ifndef DFW_LOADER_GUEST_DEVICES_H
 #define DFW_LOADER_GUEST_DEVICES_H
 
-#include "libdfw/base/arena.h"
-#include "vports.h"
+#include "common/base/arena.h"
+#include "loader/state/vports.h"
 
 /* Lists the devices that must never pass traffic unfiltered: those of vports, including vports that
  * have migrated away, and those that match a [vports] pattern of the configuration.

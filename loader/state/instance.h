@@ -5,7 +5,7 @@
 #include <limits.h>
 #include <stdio.h>
 
-#include "config.h"
+#include "loader/state/config.h"
 
 /* The instance's name, paths, configuration and database. */
 struct instance {

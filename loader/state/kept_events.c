@@ -2,9 +2,9 @@
 /* Keeps the recently published events, with a share for each vport. */
 #include <dfw/maps.h>
 
-#include "fair_ring.h"
-#include "kept_events.h"
-#include "util.h"
+#include "common/base/fair_ring.h"
+#include "loader/state/kept_events.h"
+#include "common/base/util.h"
 
 struct kept_event {
 	uint64_t sequence; /* 0: unused */

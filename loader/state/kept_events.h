@@ -6,7 +6,7 @@
  * KEPT_EVENTS all stay. A second pool of that size keeps older ones. When it is full, the vport
  * with the most events there loses its oldest, so a flood at one vport displaces no others. */
 
-#include "libdfw/encoding/record.h"
+#include "common/encoding/record.h"
 
 #define KEPT_EVENTS 4096
 

@@ -4,12 +4,12 @@
 
 #include <dfw/event.h>
 
-#include "events.h"
+#include "loader/state/events.h"
 #include "libdfw/pins/flow_table.h"
 #include "loader/kernel/maps.h"
-#include "log.h"
-#include "vports.h"
-#include "clock.h"
+#include "common/base/log.h"
+#include "loader/state/vports.h"
+#include "common/base/clock.h"
 
 #define PARTS_AT_ONCE 64 /* batches of FLOW_WALK_PART flows that are read each second */
 

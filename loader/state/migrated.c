@@ -5,12 +5,12 @@
 #include <unistd.h>
 
 #include "libdfw/store/vports.h"
-#include "migrated.h"
-#include "guest_devices.h"
-#include "json.h"
-#include "log.h"
+#include "loader/state/migrated.h"
+#include "loader/state/guest_devices.h"
+#include "common/base/json.h"
+#include "common/base/log.h"
 #include "policy/followed.h"
-#include "util.h"
+#include "common/base/util.h"
 
 struct migrated_vport {
 	int64_t number; /* a sequence number; newer records have higher ones */

@@ -4,7 +4,7 @@
 
 #include "libdfw/model/vports/links.h"
 #include "libdfw/model/vports/vport.h"
-#include "libdfw/system/db.h"
+#include "common/system/db.h"
 
 /* The vports that have migrated from this host to another one. Their VMs may start here again, so
  * their devices must not pass traffic unfiltered (O6 in docs/sync-design.md). The list is kept in

@@ -6,10 +6,10 @@
 
 #include "libdfw/store/followed.h"
 #include "libdfw/store/policies.h"
-#include "log.h"
+#include "common/base/log.h"
 #include "policy/language/model.h"
-#include "policy_store.h"
-#include "commit_confirm.h"
+#include "loader/state/policy_store.h"
+#include "loader/state/commit_confirm.h"
 
 int store_load(const struct policy_store *store, uint32_t generation, struct arena *arena,
 	       struct policy_generation *saved)

@@ -5,7 +5,7 @@
 #include <jansson.h>
 
 #include "libdfw/model/policy/generation.h"
-#include "instance.h"
+#include "loader/state/instance.h"
 #include "policy/policy.h"
 
 /*

@@ -12,12 +12,12 @@
 #include <bpf/libbpf.h>
 
 #include "libdfw/control/control.h"
-#include "libdfw/encoding/record_file.h"
-#include "file.h"
-#include "json.h"
+#include "common/encoding/record_file.h"
+#include "common/base/file.h"
+#include "common/base/json.h"
 #include "loader/kernel/object.h"
-#include "log.h"
-#include "refusal.h"
+#include "common/base/log.h"
+#include "loader/state/refusal.h"
 
 #define VERIFIER_LOG	 "verifier.log"
 #define LOG_BYTES_MAX	 (1U << 20) /* a longer log is cut to its end, which shows the cause */

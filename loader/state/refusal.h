@@ -4,7 +4,7 @@
 
 #include <stdbool.h>
 
-#include "instance.h"
+#include "loader/state/instance.h"
 
 struct object;
 

@@ -5,11 +5,11 @@
 #include <time.h>
 
 #include "libdfw/store/rule_hits.h"
-#include "hash_table.h"
+#include "common/base/hash_table.h"
 #include "loader/kernel/maps.h"
-#include "log.h"
-#include "vports.h"
-#include "rule_stats.h"
+#include "common/base/log.h"
+#include "loader/state/vports.h"
+#include "loader/state/rule_stats.h"
 #include "libdfw/pins/view_pins.h"
 
 #define ROUND_SECONDS 300 /* the period in which the counters of all vports are read once */

@@ -6,8 +6,8 @@
  * with the same hash, at worst keep some members for longer. */
 #include <ctype.h>
 
-#include "saved_groups.h"
-#include "hash.h"
+#include "loader/state/saved_groups.h"
+#include "common/base/hash.h"
 #include "libdfw/store/policies.h"
 #include "policy/policy.h"
 

@@ -2,7 +2,7 @@
 #ifndef DFW_LOADER_SAVED_GROUPS_H
 #define DFW_LOADER_SAVED_GROUPS_H
 
-#include "libdfw/system/db.h"
+#include "common/system/db.h"
 
 /* An index of the groups that the saved generations define. A zeroed one is empty. */
 struct saved_groups {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Keeps dfwd's state in memory, so that a policy can be reverted while the disk hangs. */
 #include "libdfw/store/state_db.h"
-#include "snapshot.h"
+#include "loader/state/snapshot.h"
 
 static bool is_unchanged(const struct stat *before, const struct stat *now)
 {

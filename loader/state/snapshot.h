@@ -6,7 +6,7 @@
 #include <stdint.h>
 #include <sys/stat.h>
 
-#include "instance.h"
+#include "loader/state/instance.h"
 
 /* A thread copies the database, because any read of it may wait for a stalled disk. */
 struct snapshot_copier {

@@ -10,13 +10,13 @@
 #include <nanomsg/pubsub.h>
 
 #include "libdfw/pins/event_text.h"
-#include "clock.h"
-#include "instance.h"
-#include "json.h"
-#include "kept_events.h"
-#include "listener.h"
-#include "log.h"
-#include "vports.h"
+#include "common/base/clock.h"
+#include "loader/state/instance.h"
+#include "common/base/json.h"
+#include "loader/state/kept_events.h"
+#include "loader/state/listener.h"
+#include "common/base/log.h"
+#include "loader/state/vports.h"
 
 #define QUEUE_BYTES (4 << 20) /* the send buffer of each subscriber */
 #define ENDS                                                                                      \

@@ -3,11 +3,11 @@
 #include <dfw/maps.h>
 
 #include "libdfw/pins/event_text.h"
-#include "instance.h"
-#include "listener.h"
-#include "log.h"
-#include "rate.h"
-#include "clock.h"
+#include "loader/state/instance.h"
+#include "loader/state/listener.h"
+#include "common/base/log.h"
+#include "common/base/rate.h"
+#include "common/base/clock.h"
 
 static struct rate rate, vport_rates[DFW_MAX_VPORTS];
 static uint64_t suppressed, reported;

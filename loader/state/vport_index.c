@@ -2,8 +2,8 @@
 /* Indexes this host's vports by name, uuid, device, MAC and IP address. */
 #include <string.h>
 
-#include "hash.h"
-#include "vport_index.h"
+#include "common/base/hash.h"
+#include "loader/state/vport_index.h"
 
 uint32_t key_of_name(const char *name)
 {

@@ -5,15 +5,15 @@
 #include <string.h>
 
 #include "libdfw/pins/view_pins.h"
-#include "guest_devices.h"
+#include "loader/state/guest_devices.h"
 #include "loader/hooks/attach.h"
 #include "loader/kernel/maps.h"
 #include "loader/kernel/vport_maps.h"
-#include "log.h"
-#include "sorted.h"
-#include "uuid.h"
-#include "vports.h"
-#include "rule_stats.h"
+#include "common/base/log.h"
+#include "common/base/sorted.h"
+#include "common/base/uuid.h"
+#include "loader/state/vports.h"
+#include "loader/state/rule_stats.h"
 #include "libdfw/pins/view.h"
 #include "libdfw/pins/view_device.h"
 

@@ -8,15 +8,15 @@
 
 #include <dfw/vport.h>
 
-#include "migrated.h"
-#include "file.h"
-#include "instance.h"
+#include "loader/state/migrated.h"
+#include "common/base/file.h"
+#include "loader/state/instance.h"
 #include "loader/kernel/previous.h"
 #include "loader/hooks/hooks.h"
 #include "libdfw/model/vports/links.h"
 #include "loader/kernel/vport_maps.h"
-#include "slot_set.h"
-#include "vport_index.h"
+#include "loader/state/slot_set.h"
+#include "loader/state/vport_index.h"
 
 /* The vports of an instance: the list, and their state in the kernel.
  *

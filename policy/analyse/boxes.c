@@ -14,11 +14,11 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "boxes.h"
-#include "hash.h"
-#include "hash_table.h"
+#include "policy/analyse/boxes.h"
+#include "common/base/hash.h"
+#include "common/base/hash_table.h"
 #include "policy/language/text_write.h"
-#include "util.h"
+#include "common/base/util.h"
 
 /* ---- Rows ------------------------------------------------------------------------------------ */
 

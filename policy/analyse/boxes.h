@@ -16,9 +16,9 @@
  * A class is a numbered set of addresses or ports that the whole policies treat alike; a row merges
  * one or more classes. */
 
-#include "arena.h"
+#include "common/base/arena.h"
 #include "policy/policy.h"
-#include "regions.h"
+#include "policy/analyse/regions.h"
 
 enum box_level {
 	BOX_SERVICE,

@@ -3,8 +3,8 @@
  * change only at the border of a rule's range, so trying each border covers all packets. */
 #include <netinet/in.h>
 
-#include "counterexample.h"
-#include "hash.h"
+#include "policy/analyse/counterexample.h"
+#include "common/base/hash.h"
 #include "policy/language/build.h"
 #include "policy/language/text_write.h"
 

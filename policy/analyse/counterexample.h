@@ -4,8 +4,8 @@
 
 /* Searches the packets between two addresses for one that breaks an assertion. */
 
-#include "prove.h"
-#include "regions.h"
+#include "policy/analyse/prove.h"
+#include "policy/analyse/regions.h"
 
 /* A rule that can still match. */
 struct path_rule {

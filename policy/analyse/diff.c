@@ -9,10 +9,10 @@
 #include <string.h>
 
 #include "policy/compile/compile.h"
-#include "diff.h"
-#include "diff_walk.h"
-#include "queries.h"
-#include "util.h"
+#include "policy/analyse/diff.h"
+#include "policy/analyse/diff_walk.h"
+#include "policy/analyse/queries.h"
+#include "common/base/util.h"
 
 /* The budget of steps for the walk over all rule sets: a few seconds. */
 #define MAX_WORK 2000000000UL

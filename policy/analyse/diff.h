@@ -8,7 +8,7 @@
  * been resolved from a host name; if it was, an `fqdn` rule may decide instead. The diff covers all
  * times from now on, see policy_select_all(). */
 
-#include "arena.h"
+#include "common/base/arena.h"
 #include "policy/policy.h"
 
 /* An entry of an address set. The longest matching prefix decides whether an address is in the

@@ -4,11 +4,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "addr.h"
-#include "diff.h"
+#include "common/base/addr.h"
+#include "policy/analyse/diff.h"
 #include "policy/language/model.h"
-#include "regions.h"
-#include "util.h"
+#include "policy/analyse/regions.h"
+#include "common/base/util.h"
 #include "policy/language/words.h"
 
 /* ---- Addresses ------------------------------------------------------------------------------- */

@@ -7,11 +7,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "diff_walk.h"
-#include "hash.h"
-#include "hash_table.h"
-#include "sorted.h"
-#include "util.h"
+#include "policy/analyse/diff_walk.h"
+#include "common/base/hash.h"
+#include "common/base/hash_table.h"
+#include "common/base/sorted.h"
+#include "common/base/util.h"
 
 /* The memory limit of a diff. */
 #define MAX_BYTES (512U << 20)

@@ -10,7 +10,7 @@
  * differences alone. Rules that both sets have in the same order cause no difference, so the walk
  * follows only rows that a changed rule matches. */
 
-#include "boxes.h"
+#include "policy/analyse/boxes.h"
 
 /* A set of rows of one dimension: those listed, or all others if `inverted` is set. */
 struct row_set {

@@ -10,16 +10,16 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "boxes.h"
+#include "policy/analyse/boxes.h"
 #include "policy/compile/compile.h"
 #include "policy/followed.h"
-#include "lint.h"
-#include "lookup.h"
-#include "queries.h"
-#include "sorted.h"
-#include "tenant_values.h"
-#include "unaddressed.h"
-#include "util.h"
+#include "policy/analyse/lint.h"
+#include "policy/analyse/lookup.h"
+#include "policy/analyse/queries.h"
+#include "common/base/sorted.h"
+#include "policy/analyse/tenant_values.h"
+#include "policy/analyse/unaddressed.h"
+#include "common/base/util.h"
 #include "policy/language/words.h"
 
 /* The budget of steps for all searches: a few seconds. One rule gets only 1/RULE_SHARE of what

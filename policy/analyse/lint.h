@@ -10,7 +10,7 @@
  * `guard-dns` is the filter that lets a vport query only the host names that its rules allow.
  */
 
-#include "arena.h"
+#include "common/base/arena.h"
 #include "policy/policy.h"
 
 struct place;

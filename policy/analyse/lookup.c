@@ -5,10 +5,10 @@
 #include <netinet/in.h>
 #include <string.h>
 
-#include "addr.h"
-#include "lookup.h"
+#include "common/base/addr.h"
+#include "policy/analyse/lookup.h"
 #include "policy/compile/compile.h"
-#include "util.h"
+#include "common/base/util.h"
 
 static uint32_t value_class(const struct compiled *compiled, uint32_t value)
 {

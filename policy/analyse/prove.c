@@ -10,14 +10,14 @@
  * packets may get around the rules as they are known. */
 #include <netinet/in.h>
 
-#include "addr.h"
-#include "boxes.h"
-#include "counterexample.h"
-#include "lookup.h"
+#include "common/base/addr.h"
+#include "policy/analyse/boxes.h"
+#include "policy/analyse/counterexample.h"
+#include "policy/analyse/lookup.h"
 #include "policy/compile/compile.h"
 #include "policy/language/build.h"
 #include "policy/language/text_write.h"
-#include "util.h"
+#include "common/base/util.h"
 
 #define MAX_WORK      400000000 /* steps for all assertions: a few seconds */
 #define STEPS_PER_END 16

@@ -4,7 +4,7 @@
 
 /* Proves or refutes the assertions of a policy, see ASSERTIONS in dfw-policy(5). */
 
-#include "libdfw/encoding/record.h"
+#include "common/encoding/record.h"
 #include "policy/compile/tables_codec.h"
 
 enum assertion_outcome {

@@ -4,8 +4,8 @@
  * alike (one address class). `rows` is a bitmap of time periods. */
 #include <string.h>
 
-#include "boxes.h"
-#include "queries.h"
+#include "policy/analyse/boxes.h"
+#include "policy/analyse/queries.h"
 
 #define RULE_WORDS (DFW_MAX_RULES / 64 + 1)
 /* the cost of one requester in the work budget, which also covers its memory */

@@ -5,7 +5,7 @@
 /* Finds the host names that the DNS filter (`guard-dns`) lets a vport query, under one policy or
  * under two that are compared. It mirrors bpf/names/dns_guard.h. */
 
-#include "regions.h"
+#include "policy/analyse/regions.h"
 
 /* A group of vports whose DNS queries are treated alike: they have `guard-dns` in one of the
  * policies, the same rules, and a source address of the same class. */

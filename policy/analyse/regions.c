@@ -11,10 +11,10 @@
 
 #include <dfw/name.h>
 
-#include "addr.h"
+#include "common/base/addr.h"
 #include "policy/compile/compile.h"
-#include "regions.h"
-#include "sorted.h"
+#include "policy/analyse/regions.h"
+#include "common/base/sorted.h"
 
 const struct value_protocol value_protocols[VALUE_PROTOCOLS] = {
 	{"tcp", DFW_L4_TCP, DFW_L4_UDP - 1, DFW_L4_SOURCE_TCP},

@@ -11,11 +11,11 @@
 
 #include <dfw/name.h>
 
-#include "arena.h"
+#include "common/base/arena.h"
 #include "policy/language/model.h"
 #include "policy/policy.h"
-#include "hash_table.h"
-#include "timeline.h"
+#include "common/base/hash_table.h"
+#include "policy/analyse/timeline.h"
 
 #define REGION_NONE UINT32_MAX
 

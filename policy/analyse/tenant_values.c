@@ -4,10 +4,10 @@
  * its host. */
 #include <fnmatch.h>
 
-#include "addr.h"
+#include "common/base/addr.h"
 #include "policy/followed.h"
-#include "tenant_values.h"
-#include "util.h"
+#include "policy/analyse/tenant_values.h"
+#include "common/base/util.h"
 
 #define WILDCARDS "*?["
 

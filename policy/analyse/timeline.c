@@ -4,12 +4,12 @@
  * is a combination of conditions that hold together at some moment. */
 #include <string.h>
 
-#include "hash.h"
-#include "libdfw/encoding/record.h"
+#include "common/base/hash.h"
+#include "common/encoding/record.h"
 #include "policy/language/model.h"
-#include "sorted.h"
-#include "timeline.h"
-#include "util.h"
+#include "common/base/sorted.h"
+#include "policy/analyse/timeline.h"
+#include "common/base/util.h"
 
 #define DAY  86400
 #define WEEK (7 * DAY)

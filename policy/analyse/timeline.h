@@ -10,8 +10,8 @@
  * depends on it: whether its TLS server name matches the host name of its address (`server-name`),
  * and whether that address is public (`private-addresses`). */
 
-#include "arena.h"
-#include "hash_table.h"
+#include "common/base/arena.h"
+#include "common/base/hash_table.h"
 #include "policy/policy.h"
 
 #define TIMELINE_MAX_ROWS  16384 /* more than the minutes of a week */

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Finds the vports that a denial cannot recognise as peers, since they have no known address. */
-#include "addr.h"
+#include "common/base/addr.h"
 #include "policy/compile/vport_bitmaps.h"
 #include "policy/followed.h"
-#include "unaddressed.h"
+#include "policy/analyse/unaddressed.h"
 
 #define MAX_STEPS (16 << 20) /* dfwd matches tenants' patterns here, in its own thread */
 

@@ -2,7 +2,7 @@
 #ifndef POLICY_UNADDRESSED_H
 #define POLICY_UNADDRESSED_H
 
-#include "arena.h"
+#include "common/base/arena.h"
 #include "policy/language/model.h"
 
 /* A vport without a known address, and the first drop or reject rule that selects it as a peer. */

@@ -13,8 +13,8 @@
 
 #include <dfw/name.h>
 
-#include "address_space.h"
-#include "sorted.h"
+#include "policy/compile/address_space.h"
+#include "common/base/sorted.h"
 
 /* A prefix in host byte order, so that its words compare in the order of addresses. */
 struct prefix {

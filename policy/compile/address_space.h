@@ -25,11 +25,11 @@
 #include <dfw/name.h>
 #include <dfw/types.h>
 
-#include "arena.h"
-#include "combination.h"
-#include "meter.h"
+#include "common/base/arena.h"
+#include "policy/compile/combination.h"
+#include "policy/compile/meter.h"
 #include "policy/policy.h"
-#include "hash_table.h"
+#include "common/base/hash_table.h"
 
 /* A class stores only how its sets differ from those of its parent, the class of the prefix within
  * which it first appeared. Full lists would grow with the square of the overlapping ranges. */

@@ -11,9 +11,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "addr.h"
-#include "compile_job.h"
-#include "util.h"
+#include "common/base/addr.h"
+#include "policy/compile/compile_job.h"
+#include "common/base/util.h"
 
 void compiled_changes_free(struct compiled_changes *changes)
 {

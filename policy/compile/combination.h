@@ -16,7 +16,7 @@
 #include <stdlib.h>
 #include <sys/random.h>
 
-#include "hash.h"
+#include "common/base/hash.h"
 
 struct combination_key {
 	uint64_t seeds[2];

@@ -9,12 +9,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "addr.h"
-#include "compile_job.h"
+#include "common/base/addr.h"
+#include "policy/compile/compile_job.h"
 #include "policy/language/parser.h"
 #include "policy/language/traffic.h"
-#include "table_digest.h"
-#include "util.h"
+#include "policy/compile/table_digest.h"
+#include "common/base/util.h"
 
 /*
  * The compiler's steps, in order:

@@ -10,16 +10,16 @@
  * packet field). A rule's local end is the vport's side: `to` inbound, `from` outbound. The other
  * end is remote. A derived set is a formula over other sets. */
 
-#include "address_space.h"
+#include "policy/compile/address_space.h"
 #include "policy/address_list.h"
 #include "policy/language/model.h"
 #include "policy/policy.h"
-#include "rows.h"
-#include "shares.h"
-#include "hash_table.h"
-#include "v4_tree.h"
-#include "value_classes.h"
-#include "vport_bitmaps.h"
+#include "policy/compile/rows.h"
+#include "policy/compile/shares.h"
+#include "common/base/hash_table.h"
+#include "policy/compile/v4_tree.h"
+#include "policy/compile/value_classes.h"
+#include "policy/compile/vport_bitmaps.h"
 
 #define ANY_SET UINT32_MAX
 

@@ -3,9 +3,9 @@
  * sandboxes. This file has both the parent's and the child's side of each request: the full
  * compile, and the incremental changes that follow it. The address list holds the single addresses
  * that were added to groups at run time. */
-#include "compile_job.h"
-#include "libdfw/system/sandbox.h"
-#include "util.h"
+#include "policy/compile/compile_job.h"
+#include "common/system/sandbox.h"
+#include "common/base/util.h"
 #include "policy/language/traffic.h"
 
 /* A request about at most this many vports or addresses has the short time limit. */

@@ -2,12 +2,12 @@
 #ifndef POLICY_COMPILE_JOB_H
 #define POLICY_COMPILE_JOB_H
 
-/* The compiler in a sandbox (libdfw/system/sandbox.h). The parent gets a copy of the tables. The
+/* The compiler in a sandbox (common/system/sandbox.h). The parent gets a copy of the tables. The
  * compiler's state stays in the child, which lives as long as that copy and computes its
  * incremental changes. The functions of policy.h lead here if the program has enabled sandboxes. */
 
-#include "compile.h"
-#include "tables_codec.h"
+#include "policy/compile/compile.h"
+#include "policy/compile/tables_codec.h"
 
 struct remote_compiler {
 	struct sandbox *sandbox;

@@ -5,10 +5,10 @@
 #include <netinet/in.h>
 #include <stdlib.h>
 
-#include "addr.h"
-#include "evaluate.h"
-#include "util.h"
-#include "vport_bitmaps.h"
+#include "common/base/addr.h"
+#include "policy/compile/evaluate.h"
+#include "common/base/util.h"
+#include "policy/compile/vport_bitmaps.h"
 
 struct cached_group {
 	/* whether `matches` is valid; both are indexed by `in_denial`, see operand_matches() */

@@ -10,10 +10,10 @@
  */
 #include <errno.h>
 
-#include "compile.h"
+#include "policy/compile/compile.h"
 #include "policy/language/parser.h"
 #include "policy/language/wildcards.h"
-#include "util.h"
+#include "common/base/util.h"
 
 /* Reports that a vport, or the whole policy if `vport` is NULL, exceeds a limit. Tenants may read
  * the text, so it must name no object. */

@@ -2,8 +2,8 @@
 /* Measures what a tenant uses of the shared limits, by compiling its rules alone. */
 #include <errno.h>
 
-#include "shares.h"
-#include "util.h"
+#include "policy/compile/shares.h"
+#include "common/base/util.h"
 
 int quota_measure(const struct quota_request *request, struct quota_amounts *use)
 {

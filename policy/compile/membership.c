@@ -5,11 +5,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "addr.h"
-#include "address_space.h"
-#include "membership.h"
-#include "util.h"
-#include "vport_bitmaps.h"
+#include "common/base/addr.h"
+#include "policy/compile/address_space.h"
+#include "policy/compile/membership.h"
+#include "common/base/util.h"
+#include "policy/compile/vport_bitmaps.h"
 
 /* ---- The groups of a vport or an address ----------------------------------------------------- */
 

@@ -4,7 +4,7 @@
 
 /* Counts what one run of the compiler uses, and stops a run that uses too much. */
 
-#include "arena.h"
+#include "common/base/arena.h"
 #include "policy/quota.h"
 
 struct meter {

@@ -5,11 +5,11 @@
 #include <errno.h>
 #include <string.h>
 
-#include "hash.h"
-#include "util.h"
+#include "common/base/hash.h"
+#include "common/base/util.h"
 #include "policy/followed.h"
 #include "policy/language/parser.h"
-#include "vport_bitmaps.h"
+#include "policy/compile/vport_bitmaps.h"
 #include "policy/language/words.h"
 
 /* The limit on matching patterns, about a tenth of a second. dfwd makes the notes in its own

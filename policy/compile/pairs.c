@@ -11,8 +11,8 @@
 
 #include <dfw/name.h>
 
-#include "compile.h"
-#include "util.h"
+#include "policy/compile/compile.h"
+#include "common/base/util.h"
 
 /* A range of the address list with more than this many addresses per class is not scanned, but
  * assumed to contain all classes. A needless pair does no harm. */

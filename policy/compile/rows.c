@@ -8,8 +8,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "hash.h"
-#include "rows.h"
+#include "common/base/hash.h"
+#include "policy/compile/rows.h"
 
 #define COARSE_CAPACITY 1024
 #define SPARE_ROWS	32 /* spare capacity, in full-size bitmaps, for classes added at run time */

@@ -9,7 +9,7 @@
 
 #include <stdbool.h>
 
-#include "arena.h"
+#include "common/base/arena.h"
 #include "policy/policy.h"
 
 struct known_part {

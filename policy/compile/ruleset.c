@@ -8,13 +8,13 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "compile.h"
-#include "table_digest.h"
+#include "policy/compile/compile.h"
+#include "policy/compile/table_digest.h"
 #include "policy/language/traffic.h"
-#include "rows.h"
-#include "sorted.h"
-#include "util.h"
-#include "vport_bitmaps.h"
+#include "policy/compile/rows.h"
+#include "common/base/sorted.h"
+#include "common/base/util.h"
+#include "policy/compile/vport_bitmaps.h"
 #include "policy/followed.h"
 
 struct builder {

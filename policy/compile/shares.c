@@ -6,10 +6,10 @@
 
 #include <dfw/maps.h>
 
-#include "compile.h"
+#include "policy/compile/compile.h"
 #include "policy/followed.h"
 #include "policy/language/wildcards.h"
-#include "util.h"
+#include "common/base/util.h"
 
 #define KI (1ULL << 10)
 #define MI (1ULL << 20)

@@ -4,7 +4,7 @@
  * A compromised compiler may have written the tables. The decoder checks each size, index and
  * string that user space relies on. Classes and rule bitmaps are only passed on to the datapath,
  * whose lookups the kernel's verifier has proved to stay within their maps. */
-#include "tables_codec.h"
+#include "policy/compile/tables_codec.h"
 #include "policy/language/words.h"
 
 #define BLOCK_BYTES 64

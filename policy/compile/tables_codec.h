@@ -2,7 +2,7 @@
 #ifndef POLICY_TABLES_CODEC_H
 #define POLICY_TABLES_CODEC_H
 
-/* The compiler's input and output in the messages of a sandbox, see libdfw/encoding/codec.h. */
+/* The compiler's input and output in the messages of a sandbox, see common/encoding/codec.h. */
 
 #include "policy/address_list.h"
 #include "policy/language/model_codec.h"

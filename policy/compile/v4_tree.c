@@ -7,8 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "arena.h"
-#include "v4_tree.h"
+#include "common/base/arena.h"
+#include "policy/compile/v4_tree.h"
 
 #define V4_BITS	    32
 #define SPARE_NODES 1024 /* spare nodes for membership changes, on top of 50% of those in use */

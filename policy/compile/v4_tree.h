@@ -8,7 +8,7 @@
  * The address space is the compiler's own trie of all prefixes. A lookup gives a class: a number
  * for all addresses that the rules treat alike. */
 
-#include "address_space.h"
+#include "policy/compile/address_space.h"
 #include "policy/policy.h"
 
 struct v4_tree {

@@ -2,10 +2,10 @@
 /* Partitions ports, ICMP types and protocols into classes by the ranges that rules name. */
 #include <stdlib.h>
 
-#include "combination.h"
-#include "hash_table.h"
-#include "value_classes.h"
-#include "util.h"
+#include "policy/compile/combination.h"
+#include "common/base/hash_table.h"
+#include "policy/compile/value_classes.h"
+#include "common/base/util.h"
 
 static int compare_events(const void *a, const void *b)
 {

@@ -4,8 +4,8 @@
 #include <string.h>
 
 #include "policy/tag_values.h"
-#include "util.h"
-#include "vport_bitmaps.h"
+#include "common/base/util.h"
+#include "policy/compile/vport_bitmaps.h"
 
 #define MATCH_STEPS 32 /* the fixed cost of matching a pattern, in steps of the compiler */
 

@@ -7,8 +7,8 @@
 
 #include "policy/language/model.h"
 #include "policy/policy.h"
-#include "hash_table.h"
-#include "meter.h"
+#include "common/base/hash_table.h"
+#include "policy/compile/meter.h"
 
 struct vport_bitmaps {
 	struct arena *arena;

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Opens a policy for editing: parses its texts, and lists its objects. */
-#include "draft.h"
+#include "policy/edit/draft.h"
 #include "policy/followed.h"
 #include "policy/language/parse_job.h"
 #include "policy/language/text_write.h"
-#include "util.h"
+#include "common/base/util.h"
 
 void draft_free(struct policy_draft *draft)
 {

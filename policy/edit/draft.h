@@ -12,9 +12,9 @@
  * succeeds invalidates all pointers into the draft.
  */
 
-#include "hash_table.h"
-#include "splice.h"
-#include "texts.h"
+#include "common/base/hash_table.h"
+#include "policy/edit/splice.h"
+#include "policy/edit/texts.h"
 
 /* The kinds of nodes that are objects: rules, groups, services and tiers. */
 #define DRAFT_KINDS (SYNTAX_TIER + 1)

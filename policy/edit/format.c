@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Lays out the text of a policy. Only white space and the semicolons between statements change. */
-#include "format.h"
-#include "util.h"
+#include "policy/edit/format.h"
+#include "common/base/util.h"
 
 /* What the syntax tree says about a byte of the text. */
 struct byte_role {

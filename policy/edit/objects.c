@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Gets, puts, moves and deletes the rules, groups, services and tiers of a draft: a parsed policy
  * that is being edited in its source text. */
-#include "draft.h"
+#include "policy/edit/draft.h"
 #include "policy/followed.h"
 #include "policy/language/words.h"
-#include "util.h"
+#include "common/base/util.h"
 
 #define SHORT_BODY_BYTES 60	   /* members up to this size are written on one line */
 #define IMPLICIT_TIER	 "default" /* the tier of the rules that are written outside any tier */

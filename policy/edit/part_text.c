@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Moves the content of tiers between the operator's text and the tenants' parts. */
-#include "part_text.h"
+#include "policy/edit/part_text.h"
 #include "policy/language/words.h"
-#include "util.h"
+#include "common/base/util.h"
 
 /* Returns the text `around` a block, with the head of `tier` in place of the block's own. */
 static const char *with_head_of(struct arena *arena, const struct tier *tier,

@@ -4,7 +4,7 @@
 
 /* Writes the texts of tenants' parts, see policy/parts.h. The results live in the arena. */
 
-#include "draft.h"
+#include "policy/edit/draft.h"
 
 /* Returns a tier's block with its comments: the operator's head around the rules in force. If its
  * part has errors, returns all of that part. */

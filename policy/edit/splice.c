@@ -2,8 +2,8 @@
 /* Edits a policy's text at the byte ranges (spans) that the parser has recorded for each node of
  * the syntax tree. A splice replaces one span by new text. This code never looks at a token, only
  * at the white space, separators and comments between two nodes. */
-#include "splice.h"
-#include "util.h"
+#include "policy/edit/splice.h"
+#include "common/base/util.h"
 
 #define BLANKS	   " \t\r"
 #define SEPARATORS ";,"

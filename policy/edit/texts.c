@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Finds, compares and replaces the files and the parts of a bundle. */
-#include "hash.h"
-#include "texts.h"
-#include "hash_table.h"
+#include "common/base/hash.h"
+#include "policy/edit/texts.h"
+#include "common/base/hash_table.h"
 #include "policy/followed.h"
-#include "util.h"
+#include "common/base/util.h"
 
 RECORD_DEFINE(bundle_file, BUNDLE_FILE_FIELDS);
 RECORD_DEFINE(policy_bundle, POLICY_BUNDLE_FIELDS);

@@ -6,7 +6,7 @@
  * tenants' parts. */
 
 #include "policy/parts.h"
-#include "libdfw/encoding/record.h"
+#include "common/encoding/record.h"
 #include "policy/policy.h"
 
 #define BUNDLE_FILE_FIELDS(F)                                        \

@@ -10,10 +10,10 @@
 
 #include <dfw/name.h>
 
-#include "addr.h"
-#include "build.h"
+#include "common/base/addr.h"
+#include "policy/language/build.h"
 #include "policy/followed.h"
-#include "util.h"
+#include "common/base/util.h"
 
 #define NS_PER_SECOND	   1000000000ULL
 #define LONGEST_TIMEOUT_NS (366ULL * 86400 * NS_PER_SECOND)

@@ -9,8 +9,8 @@
  * The model is the parsed form of a policy.
  */
 
-#include "parser.h"
-#include "words.h"
+#include "policy/language/parser.h"
+#include "policy/language/words.h"
 
 struct group *build_group(struct parser *parser, const struct place *place, const char *name);
 struct service *build_service(struct parser *parser, const struct place *place, const char *name);

@@ -4,10 +4,10 @@
  * A part replaces its tier's rules. Of the operator's groups and services "TIER-...", only those
  * stay that are still used. The operator's text cannot use what a part defines, so no tenant can
  * change its meaning or break it. */
-#include "parser.h"
+#include "policy/language/parser.h"
 #include "policy/followed.h"
-#include "words.h"
-#include "util.h"
+#include "policy/language/words.h"
+#include "common/base/util.h"
 
 /* A group or a service. */
 struct definition {

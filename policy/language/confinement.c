@@ -6,9 +6,9 @@
  * the API marks the tier as `delegated` when a tenant writes a selector. Such a tier reaches other
  * vports only through a group that an operator has defined. Selectors elsewhere match all
  * vports. */
-#include "parser.h"
+#include "policy/language/parser.h"
 #include "policy/followed.h"
-#include "util.h"
+#include "common/base/util.h"
 
 const struct tier *policy_tier_of_name(const struct policy *policy, const char *name)
 {

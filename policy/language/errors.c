@@ -4,9 +4,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "parser.h"
-#include "util.h"
-#include "words.h"
+#include "policy/language/parser.h"
+#include "common/base/util.h"
+#include "policy/language/words.h"
 
 /* Replaces control characters and invalid UTF-8 with '?'. Messages quote the input and may cut it
  * inside a character. Control characters could command a terminal, and JSON cannot carry invalid

@@ -41,7 +41,7 @@ int policy_yylex(union POLICY_YYSTYPE *value, struct place *place, struct source
 #include <stdio.h>
 #include <string.h>
 
-#include "util.h"
+#include "common/base/util.h"
 
 /* A symbol has the place of its first token, and a span up to its last. An empty symbol ends where
  * the previous one does. */

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Defines the types of a policy's JSON form. */
-#include "json_form.h"
-#include "words.h"
+#include "policy/language/json_form.h"
+#include "policy/language/words.h"
 
 static json_t *encode_value(const void *value)
 {

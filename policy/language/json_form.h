@@ -6,8 +6,8 @@
  * the JSON writer and the schema are generated from them. A tenant may see all fields, since it
  * only ever gets its own view of the policy. */
 
-#include "model.h"
-#include "libdfw/encoding/record.h"
+#include "policy/language/model.h"
+#include "common/encoding/record.h"
 
 /* a string that is written as a JSON number if it has only digits */
 TYPE_DECLARE(form_value, const char *);

@@ -3,9 +3,9 @@
 #include <jansson.h>
 #include <string.h>
 
-#include "build.h"
-#include "parser.h"
-#include "util.h"
+#include "policy/language/build.h"
+#include "policy/language/parser.h"
+#include "common/base/util.h"
 
 /* A value of the document. jansson does not record the positions of values, so semantic errors
  * name the path: "tiers[0].rules[3].from[1]". */

@@ -4,12 +4,12 @@
 #include <jansson.h>
 #include <stdlib.h>
 
-#include "addr.h"
-#include "build.h"
-#include "json_form.h"
+#include "common/base/addr.h"
+#include "policy/language/build.h"
+#include "policy/language/json_form.h"
 #include "policy/policy.h"
-#include "util.h"
-#include "words.h"
+#include "common/base/util.h"
+#include "policy/language/words.h"
 
 static struct form_tag tag_form(struct arena *arena, const struct tag_expr *expr)
 {

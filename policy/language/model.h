@@ -19,8 +19,8 @@
 #include <dfw/ruleset.h>
 #include <dfw/types.h>
 
-#include "arena.h"
-#include "hash_table.h"
+#include "common/base/arena.h"
+#include "common/base/hash_table.h"
 #include "policy/quota.h"
 
 /* the longest name of a group, service, tier, rule or profile, in bytes */

@@ -7,11 +7,11 @@
  *
  * Each code_*() function both encodes and decodes. A place is a source location for error
  * messages. */
-#include "model_codec.h"
-#include "build.h"
-#include "parsed_file.h"
-#include "libdfw/system/sandbox.h"
-#include "util.h"
+#include "policy/language/model_codec.h"
+#include "policy/language/build.h"
+#include "policy/language/parsed_file.h"
+#include "common/system/sandbox.h"
+#include "common/base/util.h"
 
 #define DAY_MINUTES (24 * 60)
 

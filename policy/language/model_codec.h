@@ -2,10 +2,10 @@
 #ifndef POLICY_MODEL_CODEC_H
 #define POLICY_MODEL_CODEC_H
 
-/* A parsed policy and its errors in the messages of a sandbox, see libdfw/encoding/codec.h. */
+/* A parsed policy and its errors in the messages of a sandbox, see common/encoding/codec.h. */
 
-#include "libdfw/encoding/codec.h"
-#include "syntax.h"
+#include "common/encoding/codec.h"
+#include "policy/language/syntax.h"
 
 /* What a message has beside the definitions of a policy. */
 struct model_form {

@@ -2,11 +2,11 @@
 /* Parses the texts of a policy, in a sandbox if the program has enabled them. */
 #include <sodium.h>
 
-#include "parse_job.h"
-#include "parser.h"
+#include "policy/language/parse_job.h"
+#include "policy/language/parser.h"
 #include "policy/followed.h"
-#include "libdfw/system/sandbox.h"
-#include "util.h"
+#include "common/system/sandbox.h"
+#include "common/base/util.h"
 
 /* Removes "//" and "./" in place. ".." stays, because the component before it may be a link. */
 static void shorten(char *path)

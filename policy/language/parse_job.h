@@ -3,9 +3,9 @@
 #define POLICY_PARSE_JOB_H
 
 /* Parses texts that are in memory. A privileged program does that in a sandbox
- * (libdfw/system/sandbox.h). */
+ * (common/system/sandbox.h). */
 
-#include "model_codec.h"
+#include "policy/language/model_codec.h"
 
 struct policy_source {
 	const char *name;

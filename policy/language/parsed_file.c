@@ -2,9 +2,9 @@
 /* Records what parsing a file adds to the model, and adds the same later without parsing.
  *
  * Names are not resolved yet, so the record depends only on the file's name and text. */
-#include "parsed_file.h"
-#include "build.h"
-#include "util.h"
+#include "policy/language/parsed_file.h"
+#include "policy/language/build.h"
+#include "common/base/util.h"
 
 /* Appends the items of `from`, beginning with number `first`. */
 #define APPEND_ITEMS(arena, to, from, first)          \

@@ -4,8 +4,8 @@
 
 /* Lets the parser skip the files that an earlier run has parsed. */
 
-#include "model_codec.h"
-#include "parser.h"
+#include "policy/language/model_codec.h"
+#include "policy/language/parser.h"
 
 /* The statements of a file up to its next include, or up to its end. */
 struct file_section {

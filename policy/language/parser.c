@@ -4,10 +4,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "hash.h"
-#include "parsed_file.h"
+#include "common/base/hash.h"
+#include "policy/language/parsed_file.h"
 #include "policy/followed.h"
-#include "util.h"
+#include "common/base/util.h"
 
 void policy_free(struct policy *policy)
 {

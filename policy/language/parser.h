@@ -7,9 +7,9 @@
 
 #include <stdarg.h>
 
-#include "model.h"
+#include "policy/language/model.h"
 #include "policy/parts.h"
-#include "syntax.h"
+#include "policy/language/syntax.h"
 
 struct parser_file {
 	const char *name;

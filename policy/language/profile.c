@@ -3,7 +3,7 @@
 #include <errno.h>
 #include <string.h>
 
-#include "model.h"
+#include "policy/language/model.h"
 #include "policy/followed.h"
 
 #define NS_PER_SECOND 1000000000ULL

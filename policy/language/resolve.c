@@ -7,13 +7,13 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "addr.h"
+#include "common/base/addr.h"
 #include "policy/followed.h"
-#include "build.h"
-#include "hash_table.h"
-#include "parser.h"
-#include "traffic.h"
-#include "util.h"
+#include "policy/language/build.h"
+#include "common/base/hash_table.h"
+#include "policy/language/parser.h"
+#include "policy/language/traffic.h"
+#include "common/base/util.h"
 
 struct resolver {
 	struct parser *parser;

@@ -12,10 +12,10 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "hash.h"
-#include "parser.h"
+#include "common/base/hash.h"
+#include "policy/language/parser.h"
 #include "policy/followed.h"
-#include "util.h"
+#include "common/base/util.h"
 
 #define BLOCKS_PER_HALF (1U << (31 - DFW_RULE_BLOCK_SHIFT))
 #define IDS_PER_BLOCK	(1U << DFW_RULE_BLOCK_SHIFT)

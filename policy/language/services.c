@@ -11,10 +11,10 @@
 
 #include <dfw/ruleset.h>
 
-#include "services.h"
-#include "util.h"
-#include "word_list.h"
-#include "words.h"
+#include "policy/language/services.h"
+#include "common/base/util.h"
+#include "common/base/word_list.h"
+#include "policy/language/words.h"
 
 const struct built_in_service built_in_services[] = {
 	/* ICMP and basic network services */

@@ -4,9 +4,9 @@
 
 /* One file of the text form while it is read: text_read.c stands between lexer.l and grammar.y. */
 
-#include "model.h"
-#include "parser.h"
-#include "words.h"
+#include "policy/language/model.h"
+#include "policy/language/parser.h"
+#include "policy/language/words.h"
 
 #define SOURCE_MAX_PARENTHESES 64
 

@@ -2,9 +2,9 @@
 /* Builds and checks the clauses `mirror` and `inspect`, which hand a rule's flows to a device. */
 #include <string.h>
 
-#include "build.h"
+#include "policy/language/build.h"
 #include "policy/followed.h"
-#include "util.h"
+#include "common/base/util.h"
 
 bool tier_steers(const struct tier *tier)
 {

@@ -5,7 +5,7 @@
 /* The syntax tree: where each statement and member stands in the text. The parser records it on
  * request, for policy/edit/. It lives in the arena of the policy that it was parsed with. */
 
-#include "model.h"
+#include "policy/language/model.h"
 #include "policy/policy.h"
 
 enum syntax_kind {

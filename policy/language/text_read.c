@@ -8,8 +8,8 @@
  * ours. */
 #define YY_EXTRA_TYPE struct source *
 #include "policy/language/lexer.lex.h"
-#include "source.h"
-#include "util.h"
+#include "policy/language/source.h"
+#include "common/base/util.h"
 
 /* Sorted, for bsearch. */
 static const struct word keywords[] = {

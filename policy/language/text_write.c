@@ -7,13 +7,13 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "addr.h"
-#include "build.h"
-#include "model.h"
+#include "common/base/addr.h"
+#include "policy/language/build.h"
+#include "policy/language/model.h"
 #include "policy/policy.h"
-#include "text_write.h"
-#include "util.h"
-#include "words.h"
+#include "policy/language/text_write.h"
+#include "common/base/util.h"
+#include "policy/language/words.h"
 
 /* Like open_memstream(), but without the lock that each of the many small writes would take. */
 static FILE *open_text(char **text, size_t *bytes)

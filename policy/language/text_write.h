@@ -5,7 +5,7 @@
 /* Writes parts of a model in the canonical text form: equal parts have equal texts. The names in
  * them need not be resolved. The results live in the arena. */
 
-#include "model.h"
+#include "policy/language/model.h"
 
 /* Like policy_to_text(). Only the lists of definitions and the defaults need to be set. */
 const char *model_text(struct arena *arena, const struct policy *model);

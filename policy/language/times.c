@@ -4,8 +4,8 @@
 #include <limits.h>
 #include <string.h>
 
-#include "build.h"
-#include "util.h"
+#include "policy/language/build.h"
+#include "common/base/util.h"
 
 #define NS_PER_SECOND 1000000000ULL
 #define DAY_MINUTES   (24 * 60)

@@ -7,9 +7,9 @@
 
 #include <dfw/ruleset.h>
 
-#include "traffic.h"
-#include "util.h"
-#include "words.h"
+#include "policy/language/traffic.h"
+#include "common/base/util.h"
+#include "policy/language/words.h"
 
 static const struct {
 	uint8_t protocol;

@@ -8,7 +8,7 @@
  *     80, tcp 443 from-port 53". One rule of a rule set cannot express that.
  *   - -E2BIG: the helpers have more ports than a rule can hold. */
 
-#include "model.h"
+#include "policy/language/model.h"
 
 /* Sorts the ranges, and merges those that overlap or touch. */
 void range_list_normalise(struct range_list *list);

@@ -18,9 +18,9 @@
 
 #include <dfw/name.h>
 
-#include "parser.h"
-#include "util.h"
-#include "wildcards.h"
+#include "policy/language/parser.h"
+#include "common/base/util.h"
+#include "policy/language/wildcards.h"
 
 #define LABEL	     64 /* the longest DNS label in bytes, with its dot */
 #define ONE_WILDCARD (LABEL * (LABEL + 5) / 2)

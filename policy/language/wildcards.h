@@ -2,7 +2,7 @@
 #ifndef POLICY_WILDCARDS_H
 #define POLICY_WILDCARDS_H
 
-#include "model.h"
+#include "policy/language/model.h"
 
 #define WILDCARD_MAX_STEPS (1 << 16) /* must equal NAME_WILDCARD_STEPS in bpf/names/names.h */
 

@@ -8,9 +8,9 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "model.h"
-#include "util.h"
-#include "words.h"
+#include "policy/language/model.h"
+#include "common/base/util.h"
+#include "policy/language/words.h"
 
 const struct word action_words[] = {
 	{"allow", DFW_ACTION_ALLOW},

@@ -25,8 +25,8 @@
 #include <nanomsg/reqrep.h>
 
 #include "libdfw/control/control.h"
-#include "random.h"
-#include "util.h"
+#include "selftests/support/classifier/random.h"
+#include "common/base/util.h"
 
 #define ANSWER_MS 20000
 #define SECOND_NS 1000000000ULL

@@ -5,7 +5,7 @@
  * the classifier alone.
  */
 #include "bpf/classify.h"
-#include "classify.h"
+#include "selftests/bench/classify.h"
 
 struct {
 	__uint(type, BPF_MAP_TYPE_ARRAY);

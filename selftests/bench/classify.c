@@ -23,13 +23,13 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "addr.h"
+#include "common/base/addr.h"
 #include "libdfw/model/policy/bundle.h"
-#include "classifier.h"
-#include "dpdk.h"
-#include "file.h"
-#include "rulegen.h"
-#include "util.h"
+#include "selftests/support/classifier/classifier.h"
+#include "selftests/bench/dpdk.h"
+#include "common/base/file.h"
+#include "selftests/support/classifier/rulegen.h"
+#include "common/base/util.h"
 
 struct options {
 	size_t headers;

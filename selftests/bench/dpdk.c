@@ -8,10 +8,10 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "addr.h"
-#include "clock.h"
-#include "dpdk.h"
-#include "util.h"
+#include "common/base/addr.h"
+#include "common/base/clock.h"
+#include "selftests/bench/dpdk.h"
+#include "common/base/util.h"
 
 /* ---- The library's binary interface ---------------------------------------------------------- */
 

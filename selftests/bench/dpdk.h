@@ -5,7 +5,7 @@
 /* DPDK's classifier (librte-acl), as a peer of ours. The library is loaded at run time, so the
  * bench builds without DPDK's headers, which need 200 packages. Errors are printed to stderr. */
 
-#include "rulegen.h"
+#include "selftests/support/classifier/rulegen.h"
 
 struct dpdk;
 

@@ -18,7 +18,7 @@
 #include <bpf/bpf_endian.h>
 #include <bpf/bpf_helpers.h>
 
-#include "inject.h"
+#include "selftests/bench/inject.h"
 
 /* In a section, hence a map, of its own. */
 SEC(".data.config") struct inject_config config = {};

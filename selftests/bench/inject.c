@@ -53,7 +53,7 @@
 #include <linux/bpf.h>
 #include <linux/if_ether.h>
 
-#include "inject.h"
+#include "selftests/bench/inject.h"
 
 #define BATCH	     64
 #define FLOOD_FRAMES 2048	/* frames between two reads of the clock */

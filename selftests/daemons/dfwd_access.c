@@ -5,8 +5,8 @@
 
 #include "libdfw/access/access.h"
 #include "libdfw/control/request.h"
-#include "dfwd_ctl.h"
-#include "libdfw/system/sandbox.h"
+#include "selftests/daemons/dfwd_ctl.h"
+#include "common/system/sandbox.h"
 
 static const struct api_user editor = {.name = "ed",
 				       .id = "1",

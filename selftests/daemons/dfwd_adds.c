@@ -5,7 +5,7 @@
  */
 #include <dfw/vport.h>
 
-#include "dfwd_host.h"
+#include "selftests/daemons/dfwd_host.h"
 #include "libdfw/pins/view_pins.h"
 
 #define POLICY                                      \

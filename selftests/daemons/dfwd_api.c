@@ -19,8 +19,8 @@
 
 #include <dfw/api.h>
 
-#include "api_client.h"
-#include "loopback.h"
+#include "selftests/unit/api_client.h"
+#include "selftests/unit/loopback.h"
 #include "server/exchange.h"
 
 #define API_LOG "/etc/dfw/api.log"

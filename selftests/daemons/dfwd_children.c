@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Checks the commands that start a process of their own, which a world test cannot do: the watchdog
  * of a commit-confirm, and the editor. */
-#include "dfwd_ctl.h"
+#include "selftests/daemons/dfwd_ctl.h"
 
 static bool tries(const char *command)
 {

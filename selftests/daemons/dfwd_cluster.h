@@ -7,7 +7,7 @@
  * connection runs on one host.
  */
 #define HOSTS 3
-#include "dfwd_host.h"
+#include "selftests/daemons/dfwd_host.h"
 
 #define STATE_DB "/var/lib/dfw/t/state.db"
 #define SYNC_DB	 "/var/lib/dfw/t/sync/sync.db"

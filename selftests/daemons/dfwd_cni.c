@@ -2,8 +2,8 @@
 /* The real dfw-cni in a simulated kernel. The test plays the container runtime and dfw-follow. */
 #include <dfw/cni.h>
 
-#include "dfwd_ctl.h"
-#include "recorded.h"
+#include "selftests/daemons/dfwd_ctl.h"
+#include "selftests/unit/recorded.h"
 #include "selftests/support/kernel_sim/calls.h"
 
 #define CONFIG_FILE "/etc/dfw/cni.json"

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /* An operator's day with the real dfwctl: each command of one host, on known packets. */
 #include "libdfw/flows/naming.h"
-#include "dfwd_ctl.h"
-#include "dfwd_xdp.h"
+#include "selftests/daemons/dfwd_ctl.h"
+#include "selftests/daemons/dfwd_xdp.h"
 
 #define RULES                                                        \
 	"group web { tag app=web }\ngroup guests { }\n"              \

@@ -12,7 +12,7 @@
 #include <ctype.h>
 #include <netinet/in.h>
 
-#include "dfwd_host.h"
+#include "selftests/daemons/dfwd_host.h"
 
 #define PRINTED_FILE "/etc/dfw/printed"
 #define POLICY_FILE  "/etc/dfw/p.dfw"

@@ -7,7 +7,7 @@
  * these calls, or DFW_SEED draws it. `dfwd_dies NAME` runs only the scenarios whose names contain
  * NAME.
  */
-#include "dfwd_xdp.h"
+#include "selftests/daemons/dfwd_xdp.h"
 
 /* Ports 7001 and 7002 show which policy is active at a vport. */
 #define POLICY(port)                                                 \

@@ -5,7 +5,7 @@
 /* A VM of the current host, and its resolver at 10.77.0.53. */
 #include <arpa/inet.h>
 
-#include "dfwd_ctl.h"
+#include "selftests/daemons/dfwd_ctl.h"
 
 static uint16_t dns_ttl = 4096; /* of the answers, in seconds */
 

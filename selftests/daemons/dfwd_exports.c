@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Checks each exporter of the real dfw-export, and `dfwctl watch`, on known packets. */
-#include "dfwd_ctl.h"
-#include "loopback.h"
+#include "selftests/daemons/dfwd_ctl.h"
+#include "selftests/unit/loopback.h"
 
 #define LOG_FILE "/etc/dfw/export.log"
 

@@ -5,8 +5,8 @@
 /* Writes entries of the history as a thief, with the key of a host of dfwd_cluster.h. */
 #include <sodium.h>
 
-#include "dfwd_cluster.h"
-#include "dfwd_ctl.h"
+#include "selftests/daemons/dfwd_cluster.h"
+#include "selftests/daemons/dfwd_ctl.h"
 #include "sync/secure/identity.h"
 #include "sync/secure/signature.h"
 

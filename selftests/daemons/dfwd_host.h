@@ -26,9 +26,9 @@
 #include <bpf/bpf.h>
 #include <bpf/libbpf.h>
 
-#include "check.h"
-#include "file.h"
-#include "json.h"
+#include "selftests/unit/check.h"
+#include "common/base/file.h"
+#include "common/base/json.h"
 #include "selftests/support/native_bpf/frames.h"
 #include "selftests/support/kernel_sim/kernel.h"
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Monitor mode, by its effect on packets and records. vm2 enforces, and is the control. */
-#include "dfwd_ctl.h"
-#include "dfwd_xdp.h"
+#include "selftests/daemons/dfwd_ctl.h"
+#include "selftests/daemons/dfwd_xdp.h"
 
 #define RULES                                           \
 	"profile watched { monitor on }\n"              \

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* dfwd finds pins that are damaged or half made, in a simulated kernel. */
-#include "dfwd_xdp.h"
+#include "selftests/daemons/dfwd_xdp.h"
 
 #define PINS  "/sys/fs/bpf/dfw/t/"
 #define ASIDE "/sys/fs/bpf/aside"

@@ -4,7 +4,7 @@
 
 #include "libdfw/control/control.h"
 #include "libdfw/flows/naming.h"
-#include "dfwd_ctl.h"
+#include "selftests/daemons/dfwd_ctl.h"
 #include "libdfw/pins/view.h"
 
 #define OFFICE "group office { }\nr: allow in from office service tcp 80\n"

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Checks dfwd's rule statistics while large policies come and go. */
-#include "dfwd_host.h"
+#include "selftests/daemons/dfwd_host.h"
 
 #define RULES 45000 /* three policies have more than dfwd remembers */
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Checks dfwd's commands by their effect on packets, in a simulated kernel and without root. */
-#include "dfwd_host.h"
+#include "selftests/daemons/dfwd_host.h"
 
 #define POLICY                                      \
 	"default in drop\ndefault out allow\n"      \

@@ -8,7 +8,7 @@
  */
 #include <dfw/path.h>
 
-#include "dfwd_host.h"
+#include "selftests/daemons/dfwd_host.h"
 #include "libdfw/pins/view.h"
 #include "libdfw/pins/view_pins.h"
 

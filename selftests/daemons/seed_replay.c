@@ -2,7 +2,7 @@
 /* A seed decides a whole run of a cluster, see selftests/support/world/world.h. */
 #include <limits.h>
 
-#include "check.h"
+#include "selftests/unit/check.h"
 
 #define STEPS 12
 

@@ -5,8 +5,8 @@
  *
  *	world_advice [SEED [PACKETS]]
  */
-#include "addr.h"
-#include "dfwd_ctl.h"
+#include "common/base/addr.h"
+#include "selftests/daemons/dfwd_ctl.h"
 
 #define PROFILE "profile default { guard-dhcp off }\n"
 #define VRRP	112

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Connections that a vport has no flow for: those of an arriving VM, and those of its siblings. The
  * test plays the API of an Incus cluster, whose member "old" has no dfw. */
-#include "dfwd_cluster.h"
-#include "dfwd_ctl.h"
+#include "selftests/daemons/dfwd_cluster.h"
+#include "selftests/daemons/dfwd_ctl.h"
 #include "follow/core/loop.h"
 #include "selftests/support/world/world.h"
-#include "simulated_http.h"
+#include "selftests/unit/simulated_http.h"
 
 #define OPEN_PORT 7000
 #define INCUS_VM  3

@@ -4,10 +4,10 @@
  * no packet may contradict one that holds, and the example of a broken one must break it.
  * Usage: world_assert [FIRST_SEED [SEEDS]]
  */
-#include "addr.h"
-#include "dfwd_ctl.h"
-#include "libdfw/encoding/record.h"
-#include "random.h"
+#include "common/base/addr.h"
+#include "selftests/daemons/dfwd_ctl.h"
+#include "common/encoding/record.h"
+#include "selftests/support/classifier/random.h"
 #include "selftests/support/world/world.h"
 
 #define text(...)   arena_printf(&arena, __VA_ARGS__)

@@ -33,15 +33,15 @@
 #include "libdfw/policy/policy_diff.h"
 #include "libdfw/policy/policy_records.h"
 #include "libdfw/trace/trace.h"
-#include "bundles.h"
-#include "dfwd_cluster.h"
-#include "dfwd_ctl.h"
+#include "selftests/unit/bundles.h"
+#include "selftests/daemons/dfwd_cluster.h"
+#include "selftests/daemons/dfwd_ctl.h"
 #include "follow/core/loop.h"
 #include "selftests/support/classifier/random.h"
 #include "selftests/support/world/world.h"
-#include "simulated_http.h"
-#include "word_list.h"
-#include "sorted.h"
+#include "selftests/unit/simulated_http.h"
+#include "common/base/word_list.h"
+#include "common/base/sorted.h"
 
 #define CLOSED_PORT  3389 /* the provider always denies it */
 #define REVOKED_PORT 7007 /* the provider denies it at the end */

@@ -6,8 +6,8 @@
 #define PER_PROCESS _Thread_local
 #include <sys/stat.h>
 
-#include "dfwd_cluster.h"
-#include "dfwd_ctl.h"
+#include "selftests/daemons/dfwd_cluster.h"
+#include "selftests/daemons/dfwd_ctl.h"
 
 #define STATE	    "/var/lib/dfw/t"
 #define CONFIG	    "/etc/dfw/t.conf"

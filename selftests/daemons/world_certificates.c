@@ -3,7 +3,7 @@
 #define PER_PROCESS _Thread_local
 #include <sys/stat.h>
 
-#include "dfwd_forge.h"
+#include "selftests/daemons/dfwd_forge.h"
 
 #define DAY 86400
 

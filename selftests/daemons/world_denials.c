@@ -15,12 +15,12 @@
  */
 #define PER_PROCESS _Thread_local
 #include "libdfw/access/access.h"
-#include "bundles.h"
-#include "dfwd_cluster.h"
-#include "dfwd_ctl.h"
-#include "random.h"
+#include "selftests/unit/bundles.h"
+#include "selftests/daemons/dfwd_cluster.h"
+#include "selftests/daemons/dfwd_ctl.h"
+#include "selftests/support/classifier/random.h"
 #include "selftests/support/world/world.h"
-#include "word_list.h"
+#include "common/base/word_list.h"
 
 #define text(...)    arena_printf(&arena, __VA_ARGS__)
 #define EACH_HOST(h) for (int h = 0; h < HOSTS; h++)

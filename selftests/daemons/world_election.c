@@ -5,10 +5,10 @@
 #include <arpa/inet.h>
 #include <sodium.h>
 
-#include "arena.h"
-#include "clock.h"
-#include "dfwd_cluster.h"
-#include "dfwd_ctl.h"
+#include "common/base/arena.h"
+#include "common/base/clock.h"
+#include "selftests/daemons/dfwd_cluster.h"
+#include "selftests/daemons/dfwd_ctl.h"
 
 #define text(...) arena_printf(&arena, __VA_ARGS__)
 

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The way from monitor mode to enforcement in a cluster: previews, readiness and commit-confirm. */
 #define PER_PROCESS _Thread_local
-#include "dfwd_cluster.h"
-#include "dfwd_ctl.h"
+#include "selftests/daemons/dfwd_cluster.h"
+#include "selftests/daemons/dfwd_ctl.h"
 
 #define RULES "a: allow in service tcp 80, tcp 7000\ndefault in drop\ndefault out allow\n"
 #define FTP   "f: allow in service ftp\n" RULES

@@ -6,8 +6,8 @@
 
 #include <dfw/api.h>
 
-#include "dfwd_cluster.h"
-#include "dfwd_ctl.h"
+#include "selftests/daemons/dfwd_cluster.h"
+#include "selftests/daemons/dfwd_ctl.h"
 
 #define DATABASE    "/var/lib/dfw/t/flows.db"
 #define OTHER	    "/etc/dfw/other.dfw"

@@ -6,9 +6,9 @@
  */
 #include <sys/stat.h>
 
-#include "arena.h"
-#include "dfwd_cluster.h"
-#include "dfwd_ctl.h"
+#include "common/base/arena.h"
+#include "selftests/daemons/dfwd_cluster.h"
+#include "selftests/daemons/dfwd_ctl.h"
 #include "libdfw/vports/hook_scripts.h"
 #include "policy/followed.h"
 #include "selftests/support/world/world.h"

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The readers of Incus, Docker and Podman beside a real dfwd. The test takes the place of the HTTP
  * client, and delivers the answers of engine.h late and in any order. */
-#include "engine.h"
+#include "selftests/unit/engine.h"
 #include "follow/containers/containers.h"
 #include "follow/core/loop.h"
-#include "simulated_http.h"
+#include "selftests/unit/simulated_http.h"
 
 #define WEB_PORT 80
 #define DB_PORT	 5432

@@ -7,7 +7,7 @@
 #include "libdfw/access/scope.h"
 #include "libdfw/control/request.h"
 #include "libdfw/model/policy/group_members.h"
-#include "dfwd_ctl.h"
+#include "selftests/daemons/dfwd_ctl.h"
 #include "follow/core/loop.h"
 #include "follow/proxmox/pve.h"
 #include "policy/compile/shares.h"

@@ -6,11 +6,11 @@
  */
 #include <dfw/cni.h>
 
-#include "dfwd_ctl.h"
+#include "selftests/daemons/dfwd_ctl.h"
 #include "follow/core/loop.h"
 #include "follow/kubernetes/chain.h"
 #include "selftests/support/world/world.h"
-#include "simulated_http.h"
+#include "selftests/unit/simulated_http.h"
 
 #define FIRST_PEER 10
 #define PEERS	   4

@@ -6,9 +6,9 @@
 #include <dfw/migrate.h>
 
 #include "libdfw/access/access.h"
-#include "arena.h"
-#include "dfwd_cluster.h"
-#include "dfwd_ctl.h"
+#include "common/base/arena.h"
+#include "selftests/daemons/dfwd_cluster.h"
+#include "selftests/daemons/dfwd_ctl.h"
 #include "selftests/support/world/world.h"
 
 #define text(...) arena_printf(&arena, __VA_ARGS__)

@@ -6,8 +6,8 @@
 #include <netdb.h>
 
 #include "libdfw/status/followers.h"
-#include "arena.h"
-#include "dfwd_ctl.h"
+#include "common/base/arena.h"
+#include "selftests/daemons/dfwd_ctl.h"
 #include "selftests/support/world/world.h"
 
 #define PVE	     "/etc/dfw/pve"

@@ -10,11 +10,11 @@
  */
 #include <dfw/cni.h>
 
-#include "addr.h"
-#include "dfwd_ctl.h"
-#include "engine.h"
+#include "common/base/addr.h"
+#include "selftests/daemons/dfwd_ctl.h"
+#include "selftests/unit/engine.h"
 #include "follow/setup.h"
-#include "simulated_http.h"
+#include "selftests/unit/simulated_http.h"
 
 #define GUESTS	   4 /* the first one always runs */
 #define ADDRESSES  (GUESTS + 1)

@@ -10,8 +10,8 @@
 #include <sys/param.h>
 
 #include "libdfw/rpc/operation.h"
-#include "dfwd_cluster.h"
-#include "dfwd_ctl.h"
+#include "selftests/daemons/dfwd_cluster.h"
+#include "selftests/daemons/dfwd_ctl.h"
 
 #define CHECKPOINTS	       7
 #define CHECKPOINT_INTERVAL    4096

@@ -3,7 +3,7 @@
  * damaged file. h0 and h1 are operators. */
 #define PER_PROCESS _Thread_local
 #include "libdfw/store/sync_db.h"
-#include "dfwd_forge.h"
+#include "selftests/daemons/dfwd_forge.h"
 
 #define PAGE_BYTES (256 << 10)
 #define GUESTS	   "group guests { }\nguest: allow in from guests service tcp 80\n"

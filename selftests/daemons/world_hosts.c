@@ -3,8 +3,8 @@
  * A cluster of hosts, each with the real dfwd and dfwsyncd on a simulated kernel. A VM moves,
  * policies change and daemons die, in an order that a seed gives. Usage: world_hosts [SEED [STEPS]]
  */
-#include "dfwd_cluster.h"
-#include "random.h"
+#include "selftests/daemons/dfwd_cluster.h"
+#include "selftests/support/classifier/random.h"
 
 /* Makes the dfwd of a random host die after `calls` more calls. With 0 no dfwd dies. */
 static void arm(int64_t calls)

@@ -8,11 +8,11 @@
 #include <stdarg.h>
 #include <time.h>
 
-#include "addr.h"
+#include "common/base/addr.h"
 #include "libdfw/pins/view.h"
-#include "dfwd_cluster.h"
-#include "dfwd_dns.h"
-#include "random.h"
+#include "selftests/daemons/dfwd_cluster.h"
+#include "selftests/daemons/dfwd_dns.h"
+#include "selftests/support/classifier/random.h"
 
 #define ROUNDS	  2
 #define PROBES	  240 /* first packets in a round */

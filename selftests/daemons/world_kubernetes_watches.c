@@ -6,10 +6,10 @@
 #define PER_PROCESS _Thread_local
 #include <dfw/cni.h>
 
-#include "dfwd_cluster.h"
-#include "dfwd_ctl.h"
+#include "selftests/daemons/dfwd_cluster.h"
+#include "selftests/daemons/dfwd_ctl.h"
 #include "follow/core/loop.h"
-#include "simulated_http.h"
+#include "selftests/unit/simulated_http.h"
 
 #define CLIENTS	   2  /* p1 may call only friends, and p2 all but strangers */
 #define ANCHOR	   10 /* the friend to which the held connections lead */

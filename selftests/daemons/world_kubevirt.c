@@ -3,11 +3,11 @@
  * in KubeVirt's order. The guest is 10.77.0.1. */
 #include <dfw/cni.h>
 
-#include "dfwd_cluster.h"
-#include "dfwd_dns.h"
+#include "selftests/daemons/dfwd_cluster.h"
+#include "selftests/daemons/dfwd_dns.h"
 #include "follow/core/loop.h"
 #include "libdfw/cluster/migration_records.h"
-#include "simulated_http.h"
+#include "selftests/unit/simulated_http.h"
 
 #define NODES 2
 #define PORT  7000

@@ -4,7 +4,7 @@
  * dfwd's ARP and ND queries through the datapath. vm1 and vm2 learn addresses, and vm3 does not.
  * An address is written as its last byte, and is 10.77.0.N or fd77::N.
  */
-#include "dfwd_ctl.h"
+#include "selftests/daemons/dfwd_ctl.h"
 #include "selftests/support/world/world.h"
 
 #define WIRE  0

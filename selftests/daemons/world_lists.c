@@ -5,11 +5,11 @@
 
 #include <dfw/maps.h>
 
-#include "addr.h"
+#include "common/base/addr.h"
 #include "libdfw/pins/view.h"
-#include "dfwd_ctl.h"
-#include "file.h"
-#include "random.h"
+#include "selftests/daemons/dfwd_ctl.h"
+#include "common/base/file.h"
+#include "selftests/support/classifier/random.h"
 
 #define LIST_FILE "/etc/dfw/list"
 

@@ -5,9 +5,9 @@
  * that writes must have examples here. Usage: world_lockout [SEED]
  */
 #include "libdfw/rpc/operation.h"
-#include "dfwd_cluster.h"
-#include "dfwd_ctl.h"
-#include "random.h"
+#include "selftests/daemons/dfwd_cluster.h"
+#include "selftests/daemons/dfwd_ctl.h"
+#include "selftests/support/classifier/random.h"
 
 /* The last bytes of addresses in 10.77.0.0/24. The hosts have 1 to 3. */
 #define JUMP_VM	 50 /* on h1 */

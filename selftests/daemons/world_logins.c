@@ -8,9 +8,9 @@
 #include "libdfw/model/tokens.h"
 #include "libdfw/flows/flow_log_records.h"
 #include "libdfw/pins/event_records.h"
-#include "bundles.h"
-#include "dfwd_ctl.h"
-#include "dict.h"
+#include "selftests/unit/bundles.h"
+#include "selftests/daemons/dfwd_ctl.h"
+#include "common/base/dict.h"
 #include "policy/followed.h"
 
 #define ISSUER	 "https://id.example"

@@ -10,8 +10,8 @@
 #include "sync/sync.h"
 #undef object
 
-#include "dfwd_forge.h"
-#include "uuid.h"
+#include "selftests/daemons/dfwd_forge.h"
+#include "common/base/uuid.h"
 
 enum { ANYONE = 7000, FROM_WEB, FROM_ROOT, TO_WEB };
 enum { VICTIM = 1, THIEF };

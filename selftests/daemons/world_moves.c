@@ -6,7 +6,7 @@
  */
 #include <sys/stat.h>
 
-#include "dfwd_cluster.h"
+#include "selftests/daemons/dfwd_cluster.h"
 
 static bool holds_at_home(void)
 {

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /* A VM that has cached an address and never asks again keeps its right, because dfwd asks for it:
  * through changes of its rules, an outage of its resolver, restarts, a move and a failover. */
-#include "dfwd_cluster.h"
-#include "dfwd_dns.h"
+#include "selftests/daemons/dfwd_cluster.h"
+#include "selftests/daemons/dfwd_dns.h"
 #include "selftests/support/world/world.h"
 
 #define TIMEOUT 16 /* seconds after which an unused address expires */

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Resolved names, expected ports and unfinished hellos reach another host like flows: when the VM
  * runs there before its move is complete, when the old host is dead, and in a share group. */
-#include "dfwd_cluster.h"
-#include "dfwd_dns.h"
+#include "selftests/daemons/dfwd_cluster.h"
+#include "selftests/daemons/dfwd_dns.h"
 
 #define RULES                                                                       \
 	"default drop\n"                                                            \

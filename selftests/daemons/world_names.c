@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Checks `guard-dns`, resolved names and `server-name` in a cluster: in diff, lint and staging,
  * after a restart and after a move. */
-#include "dfwd_cluster.h"
-#include "dfwd_dns.h"
+#include "selftests/daemons/dfwd_cluster.h"
+#include "selftests/daemons/dfwd_dns.h"
 
 #define ASK		 "default drop\nask: allow out to 10.77.0.53 service dns\n"
 #define GUARD		 "profile default { guard-dns on }\n" ASK

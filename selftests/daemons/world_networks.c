@@ -5,8 +5,8 @@
  *     acme:  vm1 on h0, with a connection     web, 10.77.0.9, on h1
  *     beta:  vm2 on h0                        desk, 10.77.0.9, on h2
  */
-#include "dfwd_cluster.h"
-#include "dfwd_ctl.h"
+#include "selftests/daemons/dfwd_cluster.h"
+#include "selftests/daemons/dfwd_ctl.h"
 
 #define PEER 9
 #define BASE           \

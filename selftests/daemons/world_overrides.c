@@ -7,8 +7,8 @@
 
 #include <sys/stat.h>
 
-#include "dfwd_cluster.h"
-#include "dfwd_ctl.h"
+#include "selftests/daemons/dfwd_cluster.h"
+#include "selftests/daemons/dfwd_ctl.h"
 
 #define BASE                                                       \
 	"default in drop\ndefault out allow\n"                     \

@@ -2,8 +2,8 @@
 /* Checks the vport that protects a lone host: its addresses, its commit-confirm, and which changes
  * are refused as a lockout. The host is 10.77.0.100 on m0. */
 #include "libdfw/model/vports/vport.h"
-#include "arena.h"
-#include "dfwd_ctl.h"
+#include "common/base/arena.h"
+#include "selftests/daemons/dfwd_ctl.h"
 
 #define text(...) arena_printf(&arena, __VA_ARGS__)
 

@@ -13,10 +13,10 @@
 #include "libdfw/access/access.h"
 #include "libdfw/policy/revisions.h"
 #include "policy/language/parse_job.h"
-#include "bundles.h"
-#include "dfwd_cluster.h"
-#include "dfwd_ctl.h"
-#include "random.h"
+#include "selftests/unit/bundles.h"
+#include "selftests/daemons/dfwd_cluster.h"
+#include "selftests/daemons/dfwd_ctl.h"
+#include "selftests/support/classifier/random.h"
 #include "selftests/support/world/world.h"
 
 #define text(...) arena_printf(&arena, __VA_ARGS__)

@@ -25,17 +25,17 @@
 #include <dfw/cni.h>
 #include <ifaddrs.h>
 
-#include "addr.h"
+#include "common/base/addr.h"
 #include "libdfw/status/followers.h"
 #include "libdfw/vports/uplink_records.h"
 #include "libdfw/policy/policy_follow.h"
-#include "libdfw/system/broker.h"
-#include "dfwd_ctl.h"
+#include "common/system/broker.h"
+#include "selftests/daemons/dfwd_ctl.h"
 #include "follow/core/platform_json.h"
 #include "follow/setup.h"
-#include "recorded.h"
-#include "simulated_http.h"
-#include "word_list.h"
+#include "selftests/unit/recorded.h"
+#include "selftests/unit/simulated_http.h"
+#include "common/base/word_list.h"
 
 #define CONTAINER_ID "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef"
 

@@ -8,8 +8,8 @@
 #include "libdfw/model/state_file.h"
 #include "libdfw/policy/revisions.h"
 #include "libdfw/pins/view_pins.h"
-#include "bundles.h"
-#include "dfwd_ctl.h"
+#include "selftests/unit/bundles.h"
+#include "selftests/daemons/dfwd_ctl.h"
 #include "selftests/support/world/world.h"
 
 #define text(...) arena_printf(&arena, __VA_ARGS__)

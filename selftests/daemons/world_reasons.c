@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Checks that the reasons of blocks and quarantines reach all hosts, and last. */
 #define PER_PROCESS _Thread_local
-#include "dfwd_cluster.h"
-#include "dfwd_ctl.h"
+#include "selftests/daemons/dfwd_cluster.h"
+#include "selftests/daemons/dfwd_ctl.h"
 
 #define BLOCKS "group show dfw-blocked --local"
 

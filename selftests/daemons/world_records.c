@@ -2,8 +2,8 @@
 /* Checks the rules' hits over many policies, and which drops `dfwctl drops` hides as harmless. */
 #include <arpa/inet.h>
 
-#include "arena.h"
-#include "dfwd_ctl.h"
+#include "common/base/arena.h"
+#include "selftests/daemons/dfwd_ctl.h"
 
 #define text(...) arena_printf(&arena, __VA_ARGS__)
 

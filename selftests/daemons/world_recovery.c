@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Checks that hosts which are restored on new disks block their VMs until they have heard an intact
  * host, and then have every change that their backups lack. */
-#include "dfwd_cluster.h"
-#include "dfwd_ctl.h"
+#include "selftests/daemons/dfwd_cluster.h"
+#include "selftests/daemons/dfwd_ctl.h"
 #include "selftests/support/world/world.h"
 
 #define BACKUP "/etc/dfw/backup"

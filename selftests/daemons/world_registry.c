@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Checks which vport an address counts for, and that the registry outlives the daemons. Only h0 is
  * an operator's host. */
-#include "dfwd_cluster.h"
-#include "dfwd_ctl.h"
+#include "selftests/daemons/dfwd_cluster.h"
+#include "selftests/daemons/dfwd_ctl.h"
 
 #define STATE "/var/lib/dfw/t/"
 

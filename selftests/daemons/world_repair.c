@@ -3,7 +3,7 @@
  * that the check without a cause, one a second, does not find them. */
 #include <sys/select.h>
 
-#include "dfwd_ctl.h"
+#include "selftests/daemons/dfwd_ctl.h"
 
 #define PINS	    "/sys/fs/bpf/dfw/t/vports/vm1/"
 #define VPORTS_FILE "/etc/dfw/vports"

@@ -2,8 +2,8 @@
 /* Checks that a revocation outlasts a second copy of the CA, and that no command leaves the cluster
  * without a CA or a writer in silence. h0 has founded the cluster. */
 #define PER_PROCESS _Thread_local
-#include "dfwd_cluster.h"
-#include "dfwd_ctl.h"
+#include "selftests/daemons/dfwd_cluster.h"
+#include "selftests/daemons/dfwd_ctl.h"
 #include "selftests/support/world/world.h"
 
 #define BACKUP	 "/etc/dfw/backup"

@@ -3,9 +3,9 @@
  * The test calls libdfw/access/ as dfw-api does. */
 #define PER_PROCESS _Thread_local
 #include "libdfw/control/request.h"
-#include "bundles.h"
+#include "selftests/unit/bundles.h"
 #include "policy/edit/part_text.h"
-#include "word_list.h"
+#include "common/base/word_list.h"
 #include "libdfw/audit/audit.h"
 #include "libdfw/policy/policy_records.h"
 #include "libdfw/access/access.h"
@@ -13,7 +13,7 @@
 #include "libdfw/access/rights.h"
 #include "libdfw/model/tokens.h"
 #include "libdfw/pins/event_records.h"
-#include "dfwd_forge.h"
+#include "selftests/daemons/dfwd_forge.h"
 
 #define ACME_HEAD   "tier acme applied-to tag tenant=acme {"
 #define MARKED_HEAD "tier acme delegated applied-to tag tenant=acme {"

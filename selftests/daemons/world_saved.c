@@ -2,8 +2,8 @@
 /* Takes rights away while disks are full or hosts are away, and checks that no restart brings them
  * back. Only h0 is an operator host. */
 #define PER_PROCESS _Thread_local
-#include "dfwd_cluster.h"
-#include "dfwd_ctl.h"
+#include "selftests/daemons/dfwd_cluster.h"
+#include "selftests/daemons/dfwd_ctl.h"
 
 #define WEB_ONLY 5432
 #define RULES	 POLICY("7001") "web: allow in from tag app=web service tcp 5432\n"

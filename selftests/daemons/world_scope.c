@@ -8,8 +8,8 @@
 #include "libdfw/access/redact.h"
 #include "libdfw/flows/flow_log_records.h"
 #include "libdfw/policy/policy_records.h"
-#include "bundles.h"
-#include "dfwd_ctl.h"
+#include "selftests/unit/bundles.h"
+#include "selftests/daemons/dfwd_ctl.h"
 #include "policy/edit/part_text.h"
 
 #define text(...) arena_printf(&arena, __VA_ARGS__)

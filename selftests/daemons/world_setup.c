@@ -4,7 +4,7 @@
 #define PER_PROCESS _Thread_local
 #include <sys/stat.h>
 
-#include "dfwd_ctl.h"
+#include "selftests/daemons/dfwd_ctl.h"
 #include "ctl/cli/api_probe.h"
 #include "selftests/support/world/world.h"
 

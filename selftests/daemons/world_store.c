@@ -5,8 +5,8 @@
 
 #include "libdfw/access/access.h"
 #include "libdfw/store/vports.h"
-#include "dfwd_cluster.h"
-#include "dfwd_ctl.h"
+#include "selftests/daemons/dfwd_cluster.h"
+#include "selftests/daemons/dfwd_ctl.h"
 
 #define VM3 "vport add vm3 --dev tap3 --mac 02:00:00:00:77:03"
 

@@ -5,11 +5,11 @@
  *
  *	world_suggest [SEED [POLICIES]]
  */
-#include "addr.h"
+#include "common/base/addr.h"
 #include "libdfw/model/policy/followed_files.h"
 #include "libdfw/policy/revisions.h"
-#include "bundles.h"
-#include "dfwd_ctl.h"
+#include "selftests/unit/bundles.h"
+#include "selftests/daemons/dfwd_ctl.h"
 #include "policy/analyse/lookup.h"
 #include "policy/language/model.h"
 

@@ -9,9 +9,9 @@
  */
 #define PER_PROCESS _Thread_local
 #include "libdfw/access/redact.h"
-#include "bundles.h"
-#include "dfwd_cluster.h"
-#include "dfwd_ctl.h"
+#include "selftests/unit/bundles.h"
+#include "selftests/daemons/dfwd_cluster.h"
+#include "selftests/daemons/dfwd_ctl.h"
 #include "selftests/support/classifier/random.h"
 
 #define MARKER	   "zq" /* is in each generated name, and in no other text */

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Checks that the harm of a stolen operator's host ends with its revocation. All hosts are
  * operators after test_modes(), and h0 has the CA. */
-#include "dfwd_forge.h"
+#include "selftests/daemons/dfwd_forge.h"
 
 #define CEILING(version) ((json_int_t)((1 << 28) + ((version) << 18)))
 #define IN_STEP		 "{'state':'alive','behind':0,'cluster_log_lags':false,'error':null}"

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Checks in a cluster the time of rules, the members of groups, and quarantine. */
-#include "addr.h"
-#include "dfwd_cluster.h"
-#include "dfwd_ctl.h"
+#include "common/base/addr.h"
+#include "selftests/daemons/dfwd_cluster.h"
+#include "selftests/daemons/dfwd_ctl.h"
 #include "policy/policy.h"
 
 #define BASE	     POLICY("7001")

@@ -12,8 +12,8 @@
 #include <regex.h>
 
 #include "libdfw/access/access.h"
-#include "dfwd_cluster.h"
-#include "dfwd_ctl.h"
+#include "selftests/daemons/dfwd_cluster.h"
+#include "selftests/daemons/dfwd_ctl.h"
 #include "selftests/support/world/terminal.h"
 
 #define SHOP(sql_port)                                                           \

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Which UDP flows are replicated, and what a failover, a migration and a share group get of them:
  * invariants F11 and F12 in docs/sync-design.md. Only a flow lets a datagram reach the VM. */
-#include "dfwd_cluster.h"
-#include "dfwd_ctl.h"
+#include "selftests/daemons/dfwd_cluster.h"
+#include "selftests/daemons/dfwd_ctl.h"
 
 #define MAC "--mac 02:00:00:00:77:01"
 

@@ -10,9 +10,9 @@
 #include "libdfw/control/audit_log.h"
 #include "libdfw/control/request.h"
 #include "libdfw/model/policy/bundle.h"
-#include "bundles.h"
-#include "dfwd_cluster.h"
-#include "dfwd_ctl.h"
+#include "selftests/unit/bundles.h"
+#include "selftests/daemons/dfwd_cluster.h"
+#include "selftests/daemons/dfwd_ctl.h"
 
 #define BASE POLICY("7001")
 #define SSH  BASE "ssh: allow in service tcp 22\n"

@@ -20,9 +20,9 @@
 #define SPARES 1
 #include <time.h>
 
-#include "dfwd_cluster.h"
-#include "ground.h"
-#include "random.h"
+#include "selftests/daemons/dfwd_cluster.h"
+#include "selftests/daemons/ground.h"
+#include "selftests/support/classifier/random.h"
 
 #define FOLLOWS_S     5
 #define SETTLES_S     30

@@ -7,12 +7,12 @@
 #include <glob.h>
 #include <inttypes.h>
 
-#include "addr.h"
-#include "check.h"
-#include "classifier.h"
-#include "policy_files.h"
-#include "rulegen.h"
-#include "util.h"
+#include "common/base/addr.h"
+#include "selftests/unit/check.h"
+#include "selftests/support/classifier/classifier.h"
+#include "selftests/unit/policy_files.h"
+#include "selftests/support/classifier/rulegen.h"
+#include "common/base/util.h"
 
 #define HEADERS 20000
 

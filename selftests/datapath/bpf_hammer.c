@@ -13,11 +13,11 @@
 
 #include <linux/pkt_cls.h>
 
-#include "check.h"
-#include "kernel_datapath.h"
+#include "selftests/unit/check.h"
+#include "selftests/datapath/kernel_datapath.h"
 #include "loader/kernel/maps.h"
-#include "policy_files.h"
-#include "random.h"
+#include "selftests/unit/policy_files.h"
+#include "selftests/support/classifier/random.h"
 #include "selftests/support/native_bpf/frames.h"
 #include "selftests/support/native_bpf/table_census.h"
 

@@ -26,11 +26,11 @@
 #include <dfw/reason.h>
 #include <dfw/ruleset.h>
 
-#include "check.h"
-#include "libdfw/base/clock.h"
-#include "dfw_xdp.skel.h"
-#include "kernel_datapath.h"
-#include "policy_files.h"
+#include "selftests/unit/check.h"
+#include "common/base/clock.h"
+#include "bpf/dfw_xdp.skel.h"
+#include "selftests/datapath/kernel_datapath.h"
+#include "selftests/unit/policy_files.h"
 #include "selftests/support/native_bpf/spoilers.h"
 
 enum { VPORT_VM, VPORT_TIGHT, VPORT_UNREADY, VPORT_FLOODED, NR_VPORTS };

@@ -13,10 +13,10 @@
 #include <bpf/bpf.h>
 #include <bpf/libbpf.h>
 
-#include "check.h"
-#include "file.h"
+#include "selftests/unit/check.h"
+#include "common/base/file.h"
 #include "selftests/support/kernel_sim/kernel.h"
-#include "util.h"
+#include "common/base/util.h"
 
 #define PINS	    "/sys/fs/bpf/dfw-same"
 #define TCX_INGRESS ((enum bpf_attach_type)46)

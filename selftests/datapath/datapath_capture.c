@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Tests what the datapath copies into a capture. libpcap is the twin of its filter. */
-#include "check.h"
+#include "selftests/unit/check.h"
 #include "selftests/support/native_bpf/talks.h"
 #include "bpf/capture.h"
-#include "random.h"
-#include "util.h"
+#include "selftests/support/classifier/random.h"
+#include "common/base/util.h"
 
 /* libpcap and the kernel both have a struct bpf_insn. */
 #define bpf_insn pcap_insn

@@ -4,8 +4,8 @@
 #include <dfw/exchange.h>
 #include <dfw/tombstone.h>
 
-#include "check.h"
-#include "util.h"
+#include "selftests/unit/check.h"
+#include "common/base/util.h"
 #include "selftests/support/native_bpf/talks.h"
 
 #define WEB  "web: allow in service tcp 80 on-change keep\n"

@@ -4,12 +4,12 @@
  * goes through both, each at its own vport. After each frame both vports must hold the same flows,
  * fragments and counters. Usage: datapath_fast_path [SEED]
  */
-#include "check.h"
+#include "selftests/unit/check.h"
 #include "selftests/support/native_bpf/host_datapath.h"
 #include "selftests/support/native_bpf/frames.h"
-#include "policy_files.h"
-#include "random.h"
-#include "util.h"
+#include "selftests/unit/policy_files.h"
+#include "selftests/support/classifier/random.h"
+#include "common/base/util.h"
 
 #define CONVERSATIONS 6000
 #define STEPS	      60

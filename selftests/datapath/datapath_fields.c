@@ -5,9 +5,9 @@
  */
 #include <dfw/merge.h>
 
-#include "check.h"
+#include "selftests/unit/check.h"
 #include "selftests/support/native_bpf/talks.h"
-#include "util.h"
+#include "common/base/util.h"
 
 /* These write a field as the RFCs place it. They do not use the table, which they check. */
 static void put_dscp(uint8_t *ip, bool v6, uint32_t value)

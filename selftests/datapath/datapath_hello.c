@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Tests rules with `server-name`: the reader against its plain twin, and whole connections. */
-#include "check.h"
+#include "selftests/unit/check.h"
 #include "selftests/support/native_bpf/host_datapath.h"
 #include "selftests/support/native_bpf/talks.h"
 #include "selftests/support/native_bpf/hello_twin.h"

@@ -3,11 +3,11 @@
  * Runs the datapath in user space, under the sanitizers. Compares its parts with simple twins, and
  * the classifier with the compiler's own lookup on random policies. Usage: datapath_host [SEED]
  */
-#include "check.h"
+#include "selftests/unit/check.h"
 #include "selftests/support/native_bpf/host_datapath.h"
 #include "selftests/support/native_bpf/spoilers.h"
-#include "policy_files.h"
-#include "random.h"
+#include "selftests/unit/policy_files.h"
+#include "selftests/support/classifier/random.h"
 #include "policy/analyse/lookup.h"
 
 #define VM_MAC	 {0x02, 0, 0, 0, 0, 0x02}

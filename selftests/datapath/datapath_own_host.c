@@ -3,9 +3,9 @@
  * to nftables because NAT may still forward the packet. */
 #include <dfw/own_host.h>
 
-#include "check.h"
-#include "policy_active.h"
-#include "util.h"
+#include "selftests/unit/check.h"
+#include "selftests/unit/policy_active.h"
+#include "common/base/util.h"
 
 #define HOST_MAC {2, 0, 0, 0, 0, 2}
 

@@ -4,11 +4,11 @@
  * devices: it keeps the frames that are sent to them, and decides which ones come back, and when.
  * netns/steering.sh has the same on real devices.
  */
-#include "check.h"
-#include "util.h"
+#include "selftests/unit/check.h"
+#include "common/base/util.h"
 #include "selftests/support/native_bpf/host_datapath.h"
 #include "selftests/support/native_bpf/frames.h"
-#include "policy_active.h"
+#include "selftests/unit/policy_active.h"
 
 #define VM_MAC {2, 0, 0, 0, 0, 2}
 #define TAG    77

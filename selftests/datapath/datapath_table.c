@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Tests what a vport's table of flows promises under floods, at its limits, without memory, and
  * when another CPU interrupts a packet. Usage: datapath_table [SEED] */
-#include "check.h"
+#include "selftests/unit/check.h"
 #include "selftests/support/native_bpf/host_datapath.h"
 #include "selftests/support/native_bpf/frames.h"
-#include "policy_files.h"
-#include "random.h"
-#include "util.h"
+#include "selftests/unit/policy_files.h"
+#include "selftests/support/classifier/random.h"
+#include "common/base/util.h"
 
 static const struct side vm = {{0x02, 0, 0, 0, 0, 0x02}, {10, 0, 0, 2}, {0xfd, 0, [15] = 2}};
 static const struct side peer = {{0x02, 0, 0, 0, 0, 0x01}, {10, 1, 0, 1}, {0xfd, 1, [15] = 1}};

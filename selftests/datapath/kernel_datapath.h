@@ -20,9 +20,9 @@
 #include <dfw/reason.h>
 #include <dfw/ruleset.h>
 
-#include "installer.h"
+#include "selftests/support/classifier/installer.h"
 #include "loader/kernel/vport_maps.h"
-#include "util.h"
+#include "common/base/util.h"
 
 #define LOOPBACK 1 /* the device of a frame in BPF_PROG_RUN */
 

@@ -13,10 +13,10 @@
  */
 #include <inttypes.h>
 
-#include "check.h"
+#include "selftests/unit/check.h"
 #include "bpf/parse/context.h"
 #include "bpf/track/tcp.h"
-#include "random.h"
+#include "selftests/support/classifier/random.h"
 
 /*
  * ==== The twin ===================================================================================

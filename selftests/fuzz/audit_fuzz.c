@@ -9,7 +9,7 @@
 
 #include "libdfw/control/audit_log.h"
 #include "libdfw/audit/audit.h"
-#include "json.h"
+#include "common/base/json.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

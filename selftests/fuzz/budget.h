@@ -14,7 +14,7 @@
 #include <stdio.h>
 #include <time.h>
 
-#include "util.h"
+#include "common/base/util.h"
 
 #define BUDGET_US	      2000000
 #define BUDGET_US_PER_BYTE    50

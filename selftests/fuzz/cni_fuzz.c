@@ -8,8 +8,8 @@
 #include "follow/cni/main.c" // NOLINT(bugprone-suspicious-include)
 #undef main
 
-#include "arena.h"
-#include "budget.h"
+#include "common/base/arena.h"
+#include "selftests/fuzz/budget.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

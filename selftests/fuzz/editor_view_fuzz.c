@@ -8,7 +8,7 @@
 #include <stdlib.h>
 
 #include "libdfw/access/scope.h"
-#include "budget.h"
+#include "selftests/fuzz/budget.h"
 #include "selftests/unit/bundles.h"
 
 #define BEFORE	"group b-db { tag t=b }"

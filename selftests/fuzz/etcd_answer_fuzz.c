@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "sync/etcd/message.h"
-#include "util.h"
+#include "common/base/util.h"
 
 static void must(bool holds)
 {

@@ -11,7 +11,7 @@
 #include <stdint.h>
 #include <sys/mman.h>
 
-#include "file.h"
+#include "common/base/file.h"
 #include "follow/containers/containers.h"
 #include "follow/kubernetes/chain.h"
 #include "follow/kubernetes/cni_cache.h"
@@ -20,7 +20,7 @@
 #include "follow/core/loop.h"
 #include "follow/proxmox/pve.h"
 #include "libdfw/status/proxmox_node.h"
-#include "libdfw/system/websocket.h"
+#include "common/system/websocket.h"
 
 #define FILES 7
 

@@ -7,7 +7,7 @@
 #include <stdint.h>
 #include <stdlib.h>
 
-#include "json.h"
+#include "common/base/json.h"
 #include "sync/ancestry.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

@@ -9,8 +9,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "policy/import/firewall.h"
-#include "json.h"
+#include "libdfw/import/firewall.h"
+#include "common/base/json.h"
 
 static void read_machine(struct firewall *firewall, char *text)
 {

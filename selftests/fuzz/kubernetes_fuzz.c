@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Fuzzes the reader of Kubernetes with a list of objects. No object may spoil the policy. */
-#include "log.h"
+#include "common/base/log.h"
 #include "selftests/support/kubernetes/translated.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t nr);

@@ -4,9 +4,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "libdfw/encoding/list_file.h"
-#include "log.h"
-#include "util.h"
+#include "common/encoding/list_file.h"
+#include "common/base/log.h"
+#include "common/base/util.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes);
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes)

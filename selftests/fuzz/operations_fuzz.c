@@ -10,7 +10,7 @@
 #include "libdfw/access/access.h"
 #include "libdfw/control/request.h"
 #include "libdfw/model/policy/bundle.h"
-#include "budget.h"
+#include "selftests/fuzz/budget.h"
 #include "selftests/daemons/dfwd_host.h"
 #include "selftests/unit/bundles.h"
 

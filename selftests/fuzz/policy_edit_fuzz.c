@@ -6,7 +6,7 @@
  */
 #include "policy/edit/draft.h"
 #include "policy/language/text_write.h"
-#include "util.h"
+#include "common/base/util.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -10,9 +10,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "addr.h"
+#include "common/base/addr.h"
 #include "policy/policy.h"
-#include "util.h"
+#include "common/base/util.h"
 #include "policy/analyse/lookup.h"
 #include "policy/edit/format.h"
 #include "policy/language/text_write.h"

@@ -6,7 +6,7 @@
  * Bytes that are no JSON are decoded as the binary form of the result.
  */
 #include "libdfw/rpc/operation.h"
-#include "libdfw/encoding/codec.h"
+#include "common/encoding/codec.h"
 
 static bool sees_short_names(const void *data, int kind, const char *name)
 {

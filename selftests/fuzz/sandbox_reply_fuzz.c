@@ -9,7 +9,7 @@
 #include "policy/edit/splice.h"
 #include "policy/language/parse_job.h"
 #include "policy/language/parsed_file.h"
-#include "util.h"
+#include "common/base/util.h"
 
 #define BUDGET (64U << 20)
 

@@ -5,11 +5,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "addr.h"
+#include "common/base/addr.h"
 #include "libdfw/store/members.h"
-#include "file.h"
-#include "log.h"
-#include "util.h"
+#include "common/base/file.h"
+#include "common/base/log.h"
+#include "common/base/util.h"
 
 static void check_same(const struct group_members *one, const struct group_members *other)
 {

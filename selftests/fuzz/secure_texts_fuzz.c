@@ -7,7 +7,7 @@
 #include <sodium.h>
 #include <stdlib.h>
 
-#include <util.h>
+#include "common/base/util.h"
 
 #include "sync/secure/address.h"
 #include "sync/secure/invitation.h"

@@ -2,9 +2,6 @@
 /*
  * Fuzzes the core with messages from a stranger, and from the owner of a vport that is moving here.
  * Every decoder and every state machine must refuse or accept them, and still work.
- *
- *	clang -fsanitize=fuzzer,address,undefined -Iinclude -I. -Ilib
- *	selftests/fuzz/sync_message_fuzz.c sync/\*.c -lm
  */
 #include <errno.h>
 #include <stdlib.h>

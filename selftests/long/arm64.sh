@@ -17,7 +17,7 @@ builds() {
         B="$(realpath --relative-to="$ROOT" "$DFW_BUILD")" >"$TMP/make" 2>&1 &&
         mkdir -p "$DFW_BUILD/selftests" &&
         "$ARM/cc" -o "$DFW_BUILD/selftests/frame" "$HERE/support/qemu/frame.c" >"$TMP/make" 2>&1 &&
-        "$ARM/cc" -D_GNU_SOURCE -I"$ROOT" -I"$ROOT/libdfw/base" -I"$ROOT/include" \
+        "$ARM/cc" -D_GNU_SOURCE -I"$ROOT" -I"$ROOT/include" \
             -o "$TMP/syncd_seccomp" "$HERE/unit/syncd_seccomp.c" \
             "$DFW_BUILD"/{obj/sync.a,libdfw.a} -lgnutls -lsodium -ljansson -lseccomp \
             >"$TMP/make" 2>&1 ||

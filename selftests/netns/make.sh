@@ -7,7 +7,7 @@ need_root
 
 TREE=$TMP/tree
 mkdir -p "$TREE"/{selftests,server,tools} && chmod 0755 "$TMP" &&
-    cp -r "$ROOT"/{Makefile,include,libdfw,packaging} "$TREE" &&
+    cp -r "$ROOT"/{Makefile,common,include,libdfw,packaging} "$TREE" &&
     cp -r "$ROOT/server/console" "$TREE/server" && cp "$ROOT/tools/npm.sh" "$TREE/tools" &&
     cp "$ROOT/selftests/Makefile" "$TREE/selftests" && ln -s /bin/true "$TREE/tools/deps.sh" &&
     chown -R nobody: "$TREE" || exit 1
@@ -16,13 +16,13 @@ MAKE=(env -u MAKEFLAGS -u MAKELEVEL -u SECOND_MAKE make -s -C "$TREE")
 # cleans GOAL...: root makes the goals, and the tree's owner can clean up.
 cleans() {
     "${MAKE[@]}" "$@" >"$TMP/out" 2>&1
-    [[ -f $TREE/build/obj/libdfw/base/uuid.o ]] ||
+    [[ -f $TREE/build/obj/common/base/uuid.o ]] ||
         because "nothing was built: $(tail -n 1 "$TMP/out")" || return 1
     setpriv --reuid nobody --regid nogroup --clear-groups "${MAKE[@]}" clean >"$TMP/out" 2>&1 ||
         because "$(tail -n 1 "$TMP/out")"
 }
-it "after sudo make, the tree's owner can make clean" cleans deps build/obj/libdfw/base/uuid.o
-it "...also after a failure" cleans -k build/obj/libdfw/base/uuid.o no-such-goal
+it "after sudo make, the tree's owner can make clean" cleans deps build/obj/common/base/uuid.o
+it "...also after a failure" cleans -k build/obj/common/base/uuid.o no-such-goal
 parallel() {
     "${MAKE[@]}" -n deps 2>&1 | grep -q -- "-j$(nproc) deps" || because "there is no -j"
 }

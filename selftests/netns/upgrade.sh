@@ -14,7 +14,7 @@ OURS=$DFWD
 reason_build() (
     local line='X(ONE_MORE, one_more, "one-more", "a test", "nothing")'
     mkdir -p "$TMP/tree/build" && cd "$TMP/tree" &&
-        cp -a "$ROOT"/{Makefile,bpf,ctl,include,libdfw,loader,packaging,policy,sync} . &&
+        cp -a "$ROOT"/{Makefile,bpf,common,ctl,include,libdfw,loader,packaging,policy,sync} . &&
         cp -a "$ROOT"/{export,follow,server} . &&
         cp -a "$ROOT/selftests" . &&
         cp -a "$ROOT"/build/{bpf,obj,policy} build/ &&

@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Tests libdfw/base/addr.h and libdfw/pins/names.c. */
+/* Tests common/base/addr.h and libdfw/pins/names.c. */
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "addr.h"
-#include "check.h"
-#include "util.h"
+#include "common/base/addr.h"
+#include "selftests/unit/check.h"
+#include "common/base/util.h"
 #include "libdfw/pins/view.h"
 
 static void check(bool holds, const char *what, const char *text)

@@ -6,11 +6,11 @@
  * texts are allocated from the arena of recorded.h. */
 #include <linux/tcp.h>
 
-#include "clock.h"
+#include "common/base/clock.h"
 #include "selftests/daemons/dfwd_ctl.h"
-#include "libdfw/system/http.h"
-#include "recorded.h"
-#include "self_signed.h"
+#include "common/system/http.h"
+#include "selftests/unit/recorded.h"
+#include "selftests/unit/self_signed.h"
 
 static struct sockaddr_in api_place;
 

@@ -4,7 +4,7 @@
 #include <signal.h>
 #include <sys/socket.h>
 
-#include "self_signed.h"
+#include "selftests/unit/self_signed.h"
 #include "server/exchange.h"
 
 static json_t *taken; /* the credentials of the last request, and its "condition" */

@@ -8,8 +8,8 @@
 #include <sys/syscall.h>
 #include <sys/wait.h>
 
-#include "check.h"
-#include "file.h"
+#include "selftests/unit/check.h"
+#include "common/base/file.h"
 #include "server/isolation.h"
 
 #define STATE "/var/lib/dfw/t"

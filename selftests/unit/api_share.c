@@ -9,8 +9,8 @@
 #include <sys/prctl.h>
 #include <sys/wait.h>
 
-#include "check.h"
-#include "clock.h"
+#include "selftests/unit/check.h"
+#include "common/base/clock.h"
 #include "server/share.h"
 
 #define NO_CALL (-1)

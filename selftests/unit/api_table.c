@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Checks the table of operations, and the check of arguments. */
 #include "libdfw/policy/policy_model.h"
-#include "check.h"
+#include "selftests/unit/check.h"
 
 static const enum runner listed[] = {
 #define CALLER(name)   IN_CALLER,

@@ -2,7 +2,7 @@
 /* The deadline of an unconfirmed policy across a reboot, and on a host that gets it late. */
 #include "loader/state/commit_confirm.h"
 #include "libdfw/model/policy/bundle.h"
-#include "check.h"
+#include "selftests/unit/check.h"
 
 #define HOUR   3600
 #define PASSED 1

@@ -4,10 +4,10 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-#include "check.h"
-#include "json.h"
+#include "selftests/unit/check.h"
+#include "common/base/json.h"
 #include "loader/state/config.h"
-#include "util.h"
+#include "common/base/util.h"
 
 static struct config config;
 static char logged[4096];

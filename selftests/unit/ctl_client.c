@@ -12,7 +12,7 @@
 #include <pthread.h>
 #include <sys/stat.h>
 
-#include "check.h"
+#include "selftests/unit/check.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/error_output.h"
 

@@ -4,8 +4,8 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "check.h"
-#include "json.h"
+#include "selftests/unit/check.h"
+#include "common/base/json.h"
 #include "libdfw/control/sync_link.h"
 
 static struct sync_link ends[2];

@@ -5,11 +5,11 @@
 #include <sys/syscall.h>
 #include <sys/vfs.h>
 
-#include "check.h"
-#include "libdfw/system/db.h"
-#include "file.h"
-#include "log.h"
-#include "random.h"
+#include "selftests/unit/check.h"
+#include "common/system/db.h"
+#include "common/base/file.h"
+#include "common/base/log.h"
+#include "selftests/support/classifier/random.h"
 
 #define PATH	   "live/test.db"
 #define AFTER_LOSS "synced/test.db"

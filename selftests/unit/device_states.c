@@ -19,8 +19,8 @@
 #include "libdfw/model/vports/link_table.h"
 #include "libdfw/pins/hook_state.h"
 #include "libdfw/pins/view.h"
-#include "check.h"
-#include "libdfw/system/netlink.h"
+#include "selftests/unit/check.h"
+#include "common/system/netlink.h"
 
 #define REPLACE(name, type, parameters...) \
 	type __wrap_##name(parameters);    \

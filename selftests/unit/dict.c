@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Random changes of a dictionary, against an array. */
-#include "check.h"
-#include "dict.h"
-#include "random.h"
+#include "selftests/unit/check.h"
+#include "common/base/dict.h"
+#include "selftests/support/classifier/random.h"
 
 #define KEYS 100
 

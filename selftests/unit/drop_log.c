@@ -3,8 +3,8 @@
 #include <unistd.h>
 
 #include "libdfw/pins/drop_log.h"
-#include "check.h"
-#include "util.h"
+#include "selftests/unit/check.h"
+#include "common/base/util.h"
 
 static char path[] = "/tmp/dfw-drops.XXXXXX";
 static struct drop_log *drops;

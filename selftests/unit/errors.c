@@ -2,7 +2,7 @@
 /* Tests how an error's code travels with a failure, and the ETags of tenants. */
 #include "libdfw/model/errors.h"
 #include "libdfw/model/etag.h"
-#include "check.h"
+#include "selftests/unit/check.h"
 
 #define SERVER_FIELDS(F)                    \
 	F(string, name, TENANT, "its name") \

@@ -11,10 +11,10 @@
 #include <sys/stat.h>
 #include <time.h>
 
-#include "check.h"
-#include "log.h"
+#include "selftests/unit/check.h"
+#include "common/base/log.h"
 #include "sync/etcd/etcd.h"
-#include "util.h"
+#include "common/base/util.h"
 
 #define CONNECTIONS 16
 #define REQUEST_MAX (2 << 20)

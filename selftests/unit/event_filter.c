@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Which events the filters of `watch` select, in both directions. */
 #include "libdfw/flows/filter.h"
-#include "check.h"
-#include "json.h"
+#include "selftests/unit/check.h"
+#include "common/base/json.h"
 
 /* Each packet goes from 10.0.0.1 to 10.0.0.2. */
 enum { WEB, DNS, PING, TIMESTAMP, PACKETS };

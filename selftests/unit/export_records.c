@@ -11,10 +11,10 @@
 #include <sys/wait.h>
 
 #include "export/exporter.h"
-#include "log.h"
-#include "loopback.h"
-#include "libdfw/system/privsep.h"
-#include "recorded.h"
+#include "common/base/log.h"
+#include "selftests/unit/loopback.h"
+#include "common/system/privsep.h"
+#include "selftests/unit/recorded.h"
 
 #define TIMEOUT_MS 60000
 /* An event for which each exporter sends something. It shows that all earlier output has come. */

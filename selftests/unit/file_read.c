@@ -2,8 +2,8 @@
 /* Tests the reading of whole files. */
 #include <errno.h>
 
-#include "check.h"
-#include "file.h"
+#include "selftests/unit/check.h"
+#include "common/base/file.h"
 
 int main(void)
 {

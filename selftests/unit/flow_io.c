@@ -2,7 +2,7 @@
 /* Tests the conversion of flows to the records that hosts exchange, and back. */
 #include <errno.h>
 
-#include "check.h"
+#include "selftests/unit/check.h"
 #include "sync/daemon/flows/flow_io.h"
 
 #define NOW_NS	 5000000000000ULL

@@ -2,10 +2,10 @@
 /* The follower of Proxmox VE reads valid files while its sandbox fails. */
 #include <sys/socket.h>
 
-#include "check.h"
-#include "file.h"
+#include "selftests/unit/check.h"
+#include "common/base/file.h"
 #include "follow/core/loop.h"
-#include "libdfw/system/sandbox.h"
+#include "common/system/sandbox.h"
 
 #define ENABLED "[OPTIONS]\nenable: 1\n"
 #define ALWAYS	1000

@@ -4,14 +4,14 @@
 #include <errno.h>
 #include <unistd.h>
 
-#include "addr.h"
-#include "check.h"
-#include "file.h"
+#include "common/base/addr.h"
+#include "selftests/unit/check.h"
+#include "common/base/file.h"
 #include "libdfw/store/members.h"
-#include "json.h"
-#include "log.h"
-#include "random.h"
-#include "util.h"
+#include "common/base/json.h"
+#include "common/base/log.h"
+#include "selftests/support/classifier/random.h"
+#include "common/base/util.h"
 
 enum { MAX_MEMBERS = 3000, GROUPS = 3 };
 

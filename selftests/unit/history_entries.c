@@ -6,8 +6,8 @@
 
 #include "libdfw/status/status_records.h"
 #include "libdfw/rpc/operation.h"
-#include "check.h"
-#include "json.h"
+#include "selftests/unit/check.h"
+#include "common/base/json.h"
 #include "sync/entries.h"
 
 #define MEMBERS 3000

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Tests requests between hosts over a network that loses packets and has a small window. */
-#include "check.h"
+#include "selftests/unit/check.h"
 #include "selftests/support/native_bpf/query_peers.h"
 #include "selftests/support/classifier/random.h"
 

@@ -2,7 +2,7 @@
 /* The validation of ID tokens, with tokens that an honest OpenID provider never sends. */
 #include <cjose/cjose.h>
 
-#include "check.h"
+#include "selftests/unit/check.h"
 #include "server/oidc/id_token.h"
 
 #define GOOD_CLAIMS                                                                    \

@@ -16,12 +16,12 @@
 #include <linux/capability.h>
 #include <sys/prctl.h>
 
-#include "check.h"
-#include "policy/import/proxmox.h"
-#include "policy/import/netns.h"
-#include "json.h"
-#include "log.h"
-#include "recorded.h"
+#include "selftests/unit/check.h"
+#include "libdfw/import/proxmox.h"
+#include "libdfw/import/netns.h"
+#include "common/base/json.h"
+#include "common/base/log.h"
+#include "selftests/unit/recorded.h"
 
 struct rule_set {
 	const char *heading;

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Tests how `dfwctl import` translates the rules of other firewalls. Packets are sent by
  * selftests/netns/import.sh. */
-#include "check.h"
-#include "policy/import/firewall.h"
-#include "json.h"
+#include "selftests/unit/check.h"
+#include "libdfw/import/firewall.h"
+#include "common/base/json.h"
 
 static struct firewall firewall;
 

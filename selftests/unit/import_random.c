@@ -10,11 +10,11 @@
 #include <netinet/in.h>
 #include <sys/stat.h>
 
-#include "addr.h"
-#include "check.h"
-#include "policy/import/document.h"
+#include "common/base/addr.h"
+#include "selftests/unit/check.h"
+#include "libdfw/import/document.h"
 #include "policy/analyse/lookup.h"
-#include "random.h"
+#include "selftests/support/classifier/random.h"
 
 #define VALUES	    8 /* addresses, and ports; the value VALUES itself is in no rule */
 #define FIRST_PORT  4000

@@ -6,10 +6,10 @@
 #include <netinet/in.h>
 #include <stdarg.h>
 
-#include "bundles.h"
-#include "check.h"
+#include "selftests/unit/bundles.h"
+#include "selftests/unit/check.h"
 #include "follow/kubernetes/services.h"
-#include "log.h"
+#include "common/base/log.h"
 #include "policy/analyse/lookup.h"
 #include "selftests/support/kubernetes/translated.h"
 

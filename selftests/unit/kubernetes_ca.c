@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Whom dfw-ca admits and forgets, and its Lease. long/kubernetes_cluster.sh has real nodes. */
-#include "check.h"
+#include "selftests/unit/check.h"
 #include "selftests/support/kubernetes/ca_api.h"
 
 #define CLAIM(name, value) "'authentication.kubernetes.io/" name "': ['" value "']"

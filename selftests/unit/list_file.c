@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Checks the reader of address lists with the formats of real publishers, and --except. */
-#include "addr.h"
-#include "check.h"
-#include "libdfw/encoding/list_file.h"
-#include "log.h"
-#include "util.h"
+#include "common/base/addr.h"
+#include "selftests/unit/check.h"
+#include "common/encoding/list_file.h"
+#include "common/base/log.h"
+#include "common/base/util.h"
 
 #define NET "198.51.100.0/24"
 

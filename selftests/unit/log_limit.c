@@ -7,9 +7,9 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "check.h"
-#include "log.h"
-#include "util.h"
+#include "selftests/unit/check.h"
+#include "common/base/log.h"
+#include "common/base/util.h"
 
 #define LINES 10000
 

@@ -6,7 +6,7 @@
 #include <arpa/inet.h>
 #include <unistd.h>
 
-#include "check.h"
+#include "selftests/unit/check.h"
 
 static struct sockaddr_in place; /* of the latest socket */
 

@@ -7,8 +7,8 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "check.h"
-#include "libdfw/system/notify.h"
+#include "selftests/unit/check.h"
+#include "common/system/notify.h"
 
 static int manager;
 

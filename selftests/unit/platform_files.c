@@ -7,10 +7,10 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#include "libdfw/system/broker.h"
-#include "check.h"
-#include "clock.h"
-#include "file.h"
+#include "common/system/broker.h"
+#include "selftests/unit/check.h"
+#include "common/base/clock.h"
+#include "common/base/file.h"
 #include "follow/core/files.h"
 
 static char folder[] = "/tmp/dfw-platform-XXXXXX";

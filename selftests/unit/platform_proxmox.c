@@ -5,17 +5,17 @@
  */
 #include <netinet/in.h>
 
-#include "addr.h"
-#include "check.h"
+#include "common/base/addr.h"
+#include "selftests/unit/check.h"
 #include "follow/proxmox/pve.h"
 #include "policy/analyse/lint.h"
 #include "policy/analyse/lookup.h"
 #include "policy/analyse/tenant_values.h"
 #include "policy/analyse/unaddressed.h"
 #include "policy/compile/vport_bitmaps.h"
-#include "policy_files.h"
-#include "random.h"
-#include "libdfw/system/sandbox.h"
+#include "selftests/unit/policy_files.h"
+#include "selftests/support/classifier/random.h"
+#include "common/system/sandbox.h"
 
 #define text(...)    arena_printf(&arena, __VA_ARGS__)
 #define ANY_OF(list) ((list)[below(ARRAY_SIZE(list))])

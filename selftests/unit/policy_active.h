@@ -4,7 +4,7 @@
 
 #include <stdlib.h>
 
-#include "policy_files.h"
+#include "selftests/unit/policy_files.h"
 #include "selftests/support/native_bpf/host_datapath.h"
 
 /* The active policy of the datapath in user space. */

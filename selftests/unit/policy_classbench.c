@@ -7,11 +7,11 @@
 #include <inttypes.h>
 #include <time.h>
 
-#include "addr.h"
-#include "check.h"
-#include "policy_files.h"
-#include "rulegen.h"
-#include "util.h"
+#include "common/base/addr.h"
+#include "selftests/unit/check.h"
+#include "selftests/unit/policy_files.h"
+#include "selftests/support/classifier/rulegen.h"
+#include "common/base/util.h"
 #include "policy/analyse/lookup.h"
 
 /* CPU time of this process, so that other load does not count. */

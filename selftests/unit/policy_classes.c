@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The classes of addresses and ports stay small and distinct, whoever writes the rules. */
-#include "check.h"
+#include "selftests/unit/check.h"
 #include "policy/compile/compile.h"
-#include "policy_files.h"
-#include "util.h"
+#include "selftests/unit/policy_files.h"
+#include "common/base/util.h"
 
 #define HASH_BITS 128
 #define SETS	  (HASH_BITS + 1)

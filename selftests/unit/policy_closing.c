@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Checks which tenant's tier the compiler closes when a vport exceeds a limit. */
-#include "arena.h"
-#include "check.h"
-#include "policy_files.h"
-#include "util.h"
+#include "common/base/arena.h"
+#include "selftests/unit/check.h"
+#include "selftests/unit/policy_files.h"
+#include "common/base/util.h"
 
 #define text(...) arena_printf(&arena, __VA_ARGS__)
 

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Checks that the selectors of a tenant's tier cost no more than their text, and the tier's own
  * vports. The memory is what the sanitizer's allocator reports. */
-#include "arena.h"
-#include "check.h"
-#include "policy_files.h"
+#include "common/base/arena.h"
+#include "selftests/unit/check.h"
+#include "selftests/unit/policy_files.h"
 #include "selftests/fuzz/budget.h"
 
 #define NR_VPORTS 4000

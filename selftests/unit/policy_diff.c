@@ -11,14 +11,14 @@
 #include <netinet/in.h>
 #include <time.h>
 
-#include "addr.h"
-#include "check.h"
+#include "common/base/addr.h"
+#include "selftests/unit/check.h"
 #include "policy/analyse/diff.h"
 #include "policy/analyse/lint.h"
 #include "policy/language/words.h"
-#include "policy_files.h"
-#include "rulegen.h"
-#include "util.h"
+#include "selftests/unit/policy_files.h"
+#include "selftests/support/classifier/rulegen.h"
+#include "common/base/util.h"
 #include "policy/analyse/lookup.h"
 
 static struct rulegen generator, steering_generator;

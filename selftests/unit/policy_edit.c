@@ -6,11 +6,11 @@
  *
  * Usage: policy_edit [SEED [ROUNDS]]
  */
-#include "check.h"
+#include "selftests/unit/check.h"
 #include "policy/edit/draft.h"
 #include "policy/language/text_write.h"
 #include "selftests/support/classifier/random.h"
-#include "util.h"
+#include "common/base/util.h"
 
 #define BYTE_ORDER_MARK "\xef\xbb\xbf"
 #define MAX_OBJECTS	64

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Tests that the JSON form means the same as the text, and that bad JSON is refused. */
-#include "check.h"
-#include "policy_files.h"
-#include "util.h"
+#include "selftests/unit/check.h"
+#include "selftests/unit/policy_files.h"
+#include "common/base/util.h"
 
 static const char everything[] =
 	"group web { tag app=web and not tag env=test }\n"

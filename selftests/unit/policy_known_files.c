@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Checks that the parser skips the files that it knows. The twin is a parse of all files. */
-#include "check.h"
-#include "libdfw/system/sandbox.h"
+#include "selftests/unit/check.h"
+#include "common/system/sandbox.h"
 #include "policy/language/parse_job.h"
-#include "util.h"
+#include "common/base/util.h"
 
 #define TIERS "tier a applied-to tag a { old: allow }\ntier b applied-to tag b { }\n"
 

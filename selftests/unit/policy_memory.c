@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Lets each allocation of policy/ fail in turn. Every function must then return -ENOMEM, and the
  * leak check of the sanitizers must find nothing. The Makefile wraps calloc() and realloc(). */
-#include "addr.h"
-#include "check.h"
+#include "common/base/addr.h"
+#include "selftests/unit/check.h"
 #include "policy/analyse/diff.h"
 #include "policy/analyse/lint.h"
-#include "policy_files.h"
-#include "util.h"
+#include "selftests/unit/policy_files.h"
+#include "common/base/util.h"
 
 static long until_failure; /* 0: nothing fails, or it has failed */
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Tests the notes about policies that are valid but probably mistaken. */
-#include "check.h"
-#include "policy_files.h"
+#include "selftests/unit/check.h"
+#include "selftests/unit/policy_files.h"
 
 static const struct policy_tag web[] = {{"app", "web"}, {"site", "a"}};
 static const struct policy_vport vports[] = {

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Tests the errors of the text form: their words and their positions. */
 #include "libdfw/model/policy/bundle.h"
-#include "check.h"
+#include "selftests/unit/check.h"
 #include "policy/language/model.h"
-#include "json.h"
-#include "policy_files.h"
-#include "util.h"
+#include "common/base/json.h"
+#include "selftests/unit/policy_files.h"
+#include "common/base/util.h"
 
 struct bad {
 	const char *name;

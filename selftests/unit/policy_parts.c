@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Checks how the parser composes a policy of the operator's part and those of the tiers a and b. */
 #include "libdfw/model/policy/bundle.h"
-#include "check.h"
+#include "selftests/unit/check.h"
 #include "policy/edit/part_text.h"
 #include "policy/language/text_write.h"
-#include "util.h"
+#include "common/base/util.h"
 
 #define TIERS "tier a applied-to tag a { old: allow }\ntier b applied-to tag b { }\n"
 

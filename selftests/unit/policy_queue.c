@@ -2,11 +2,11 @@
 /* The order in which dfwd's queue of policy requests runs its calls, with real sandboxes. */
 #include <sys/eventfd.h>
 
-#include "check.h"
-#include "clock.h"
+#include "selftests/unit/check.h"
+#include "common/base/clock.h"
 #include "loader/change/policies.h"
 #include "loader/serve/policy_queue.h"
-#include "libdfw/system/sandbox.h"
+#include "common/system/sandbox.h"
 
 static struct arena arena;
 static struct policy_queue queue;

@@ -8,11 +8,11 @@
 #include <inttypes.h>
 #include <netinet/in.h>
 
-#include "addr.h"
-#include "check.h"
-#include "policy_files.h"
-#include "random.h"
-#include "util.h"
+#include "common/base/addr.h"
+#include "selftests/unit/check.h"
+#include "selftests/unit/policy_files.h"
+#include "selftests/support/classifier/random.h"
+#include "common/base/util.h"
 #include "policy/analyse/lookup.h"
 #include "policy/compile/evaluate.h"
 

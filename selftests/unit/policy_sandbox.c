@@ -8,14 +8,14 @@
 #include <sys/socket.h>
 #include <sys/syscall.h>
 
-#include "addr.h"
+#include "common/base/addr.h"
 #include "libdfw/model/policy/bundle.h"
-#include "bundles.h"
-#include "check.h"
-#include "json.h"
-#include "log.h"
+#include "selftests/unit/bundles.h"
+#include "selftests/unit/check.h"
+#include "common/base/json.h"
+#include "common/base/log.h"
 #include "policy/address_list.h"
-#include "libdfw/system/sandbox_child.h"
+#include "common/system/sandbox_child.h"
 
 /* ---- Confinement and failures ---------------------------------------------------------------- */
 

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Tests the clauses `mirror` and `inspect`: their text, their errors, and who may write them. */
 #include "libdfw/model/policy/bundle.h"
-#include "check.h"
+#include "selftests/unit/check.h"
 #include "policy/followed.h"
 #include "policy/language/text_write.h"
-#include "policy_files.h"
-#include "random.h"
-#include "util.h"
+#include "selftests/unit/policy_files.h"
+#include "selftests/support/classifier/random.h"
+#include "common/base/util.h"
 
 #define text(...)   arena_printf(&arena, __VA_ARGS__)
 #define PICK(array) ((array)[below(ARRAY_SIZE(array))])

@@ -3,11 +3,11 @@
 #include <netinet/in.h>
 #include <time.h>
 
-#include "addr.h"
-#include "check.h"
+#include "common/base/addr.h"
+#include "selftests/unit/check.h"
 #include "policy/language/model.h"
-#include "policy_files.h"
-#include "util.h"
+#include "selftests/unit/policy_files.h"
+#include "common/base/util.h"
 #include "policy/analyse/lookup.h"
 
 static struct dfw_addr addr(const char *text)

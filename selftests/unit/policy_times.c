@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Rules that hold only at times, with the host's time zones. */
-#include "check.h"
+#include "selftests/unit/check.h"
 #include "libdfw/model/policy/zones.h"
 #include "policy/analyse/diff.h"
 #include "policy/analyse/lint.h"
-#include "policy_files.h"
-#include "util.h"
+#include "selftests/unit/policy_files.h"
+#include "common/base/util.h"
 
 /* Seconds since 1970, of UTC. */
 static int64_t utc(const char *text)

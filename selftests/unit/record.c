@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Checks the encoder, the decoder and the schema of typed records, and the fields' visibility. */
-#include "libdfw/encoding/record.h"
-#include "check.h"
-#include "libdfw/encoding/codec.h"
-#include "log.h"
-#include "libdfw/encoding/record_packed.h"
+#include "common/encoding/record.h"
+#include "selftests/unit/check.h"
+#include "common/encoding/codec.h"
+#include "common/base/log.h"
+#include "common/encoding/record_packed.h"
 
 enum link_state { LINK_UNKNOWN, LINK_UP, LINK_DOWN };
 ENUM_DECLARE(link_state);

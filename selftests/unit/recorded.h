@@ -9,10 +9,10 @@
  */
 #include <sys/stat.h>
 
-#include "arena.h"
-#include "check.h"
-#include "file.h"
-#include "libdfw/encoding/record.h"
+#include "common/base/arena.h"
+#include "selftests/unit/check.h"
+#include "common/base/file.h"
+#include "common/encoding/record.h"
 
 #define RECORDED_BYTES (16U << 20)
 

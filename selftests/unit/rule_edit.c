@@ -2,9 +2,9 @@
 /* Checks that adding and removing a rule changes just that rule's bytes. */
 #include "libdfw/model/policy/generation.h"
 #include "libdfw/model/policy/rule_edit.h"
-#include "check.h"
+#include "selftests/unit/check.h"
 #include "libdfw/model/policy/bundle.h"
-#include "log.h"
+#include "common/base/log.h"
 
 #define ADD(...) (struct rule_edit){.number = 7, .rule = __VA_ARGS__}, rule_edit_add
 #define DEL(...) (struct rule_edit){.rule = __VA_ARGS__}, rule_edit_remove

@@ -7,8 +7,8 @@
 #include <errno.h>
 
 #include "libdfw/model/policy/bundle.h"
-#include "bundles.h"
-#include "check.h"
+#include "selftests/unit/bundles.h"
+#include "selftests/unit/check.h"
 
 #define INSTANCE "unit-rule-names" /* does not exist, so the kernel knows no rules */
 

@@ -4,12 +4,12 @@
 #include <limits.h>
 #include <sys/stat.h>
 
-#include "check.h"
-#include "file.h"
-#include "secure_cluster.h"
+#include "selftests/unit/check.h"
+#include "common/base/file.h"
+#include "selftests/unit/secure_cluster.h"
 #include "sync/secure/address.h"
 #include "sync/secure/invitation.h"
-#include "util.h"
+#include "common/base/util.h"
 
 static struct test_cluster cluster;
 

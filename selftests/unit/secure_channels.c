@@ -3,11 +3,11 @@
 #include <errno.h>
 #include <time.h>
 
-#include "check.h"
-#include "secure_peer.h"
-#include "secure_world.h"
+#include "selftests/unit/check.h"
+#include "selftests/unit/secure_peer.h"
+#include "selftests/unit/secure_world.h"
 #include "sync/secure/signature.h"
-#include "util.h"
+#include "common/base/util.h"
 
 #define A (&world.hosts[1])
 #define B (&world.hosts[2])

@@ -5,7 +5,7 @@
 /* Hosts with sealed channels. The network is a list, so messages in flight can be inspected, lost,
  * duplicated, changed and kept. Time is simulated, and a seed decides the losses. */
 
-#include "secure_cluster.h"
+#include "selftests/unit/secure_cluster.h"
 #include "sync/hash.h"
 #include "sync/secure/channels.h"
 

@@ -7,7 +7,7 @@
 
 #include <gnutls/x509.h>
 
-#include "check.h"
+#include "selftests/unit/check.h"
 
 #define PEM_LEN 2048
 #define DAY	86400

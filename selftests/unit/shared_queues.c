@@ -2,10 +2,10 @@
 /* Checks that a flood of one vport or user displaces nothing of another from the queues that they
  * share. */
 #include "libdfw/control/audit_log.h"
-#include "check.h"
+#include "selftests/unit/check.h"
 #include "export/exported_flow.h"
 #include "loader/state/kept_events.h"
-#include "util.h"
+#include "common/base/util.h"
 
 static size_t nr_lost_entries;
 

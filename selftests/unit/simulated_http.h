@@ -7,8 +7,8 @@
 
 #include <sys/eventfd.h>
 
-#include "arena.h"
-#include "libdfw/system/http_client.h"
+#include "common/base/arena.h"
+#include "common/system/http_client.h"
 #include "selftests/support/world/world.h"
 
 #define text(...) arena_printf(&arena, __VA_ARGS__)

@@ -9,11 +9,11 @@
 #include <ctype.h>
 #include <netinet/in.h>
 
-#include "addr.h"
+#include "common/base/addr.h"
 #include "libdfw/model/policy/bundle.h"
 #include "libdfw/suggest/suggest_text.h"
-#include "bundles.h"
-#include "check.h"
+#include "selftests/unit/bundles.h"
+#include "selftests/unit/check.h"
 #include "policy/analyse/lookup.h"
 
 enum naming { NAMES_PLAIN, NAMES_INNER_NUMBER, NAMES_HASHED, NAMES_OPAQUE };

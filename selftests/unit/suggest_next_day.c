@@ -10,15 +10,15 @@
 #include <ctype.h>
 #include <netinet/in.h>
 
-#include "addr.h"
+#include "common/base/addr.h"
 #include "libdfw/flows/naming.h"
 #include "libdfw/model/policy/bundle.h"
 #include "libdfw/pins/view.h"
 #include "libdfw/suggest/suggest_text.h"
-#include "bundles.h"
-#include "check.h"
+#include "selftests/unit/bundles.h"
+#include "selftests/unit/check.h"
 #include "policy/analyse/lookup.h"
-#include "word_list.h"
+#include "common/base/word_list.h"
 
 /* Machines that do the same. */
 struct role {

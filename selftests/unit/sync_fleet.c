@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Counts the work of ten cores on a network without loss or delay, with few and many vports. */
-#include "check.h"
+#include "selftests/unit/check.h"
 #include "selftests/support/native_bpf/idle_env.h"
 #include "sync/core.h"
 #include "sync/hash.h"

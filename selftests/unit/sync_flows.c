@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-#include "check.h"
+#include "selftests/unit/check.h"
 #include "sync/flows.h"
 #include "sync/hash.h"
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Tests the queue of rumours. Anti-entropy would hide its faults in a whole cluster. */
-#include "check.h"
+#include "selftests/unit/check.h"
 #include "sync/gossip.h"
 
 #define RUMOURS (GOSSIP_QUEUE_MAX + 1)

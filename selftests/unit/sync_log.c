@@ -3,8 +3,8 @@
  * simulator in selftests/support/sync_sim tests whole clusters. */
 #include <errno.h>
 
-#include "check.h"
-#include "json.h"
+#include "selftests/unit/check.h"
+#include "common/base/json.h"
 #include "selftests/support/native_bpf/idle_env.h"
 #include "sync/members.h"
 

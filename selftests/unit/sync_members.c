@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Tests the failure detector on a network that loses messages only between certain hosts. */
-#include "check.h"
+#include "selftests/unit/check.h"
 #include "selftests/support/native_bpf/idle_env.h"
 #include "sync/core.h"
 

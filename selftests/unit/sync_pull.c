@@ -4,7 +4,7 @@
  * hosts. */
 #include <errno.h>
 
-#include "check.h"
+#include "selftests/unit/check.h"
 #include "selftests/support/native_bpf/idle_env.h"
 #include "sync/core.h"
 

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
 #include <errno.h>
 
-#include "check.h"
+#include "selftests/unit/check.h"
 #include "sync/members.h"
 #include "sync/registry.h"
-#include "util.h"
+#include "common/base/util.h"
 
 static uint64_t no_random(void *data)
 {

@@ -3,7 +3,7 @@
  * datapath. */
 #include <errno.h>
 
-#include "check.h"
+#include "selftests/unit/check.h"
 #include "selftests/support/native_bpf/idle_env.h"
 #include "sync/sync.h"
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 #include <errno.h>
 
-#include "check.h"
+#include "selftests/unit/check.h"
 #include "sync/messages.h"
 
 static struct reader first_tlv(const void *bytes, size_t nr, uint16_t *type)

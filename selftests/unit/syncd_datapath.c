@@ -7,9 +7,9 @@
 
 #include <bpf/bpf.h>
 
-#include "check.h"
-#include "file.h"
-#include "json.h"
+#include "selftests/unit/check.h"
+#include "common/base/file.h"
+#include "common/base/json.h"
 #include "selftests/support/native_bpf/idle_env.h"
 #include "sync/daemon/daemon.h"
 

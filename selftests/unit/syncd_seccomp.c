@@ -9,8 +9,8 @@
 #include <sys/wait.h>
 #include <time.h>
 
-#include "check.h"
-#include "secure_world.h"
+#include "selftests/unit/check.h"
+#include "selftests/unit/secure_world.h"
 #include "sync/daemon/seccomp.c"
 
 static void use_files(const char *folder)

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Checks the limit on the work that hosts without the operator's role can cause. */
-#include "check.h"
+#include "selftests/unit/check.h"
 #include "loader/serve/time_budget.c"
 
 int main(void)

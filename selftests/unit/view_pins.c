@@ -16,11 +16,11 @@
 #include <bpf/bpf.h>
 #include <bpf/libbpf.h>
 
-#include "addr.h"
+#include "common/base/addr.h"
 #include "libdfw/flows/filter.h"
-#include "check.h"
+#include "selftests/unit/check.h"
 #include "libdfw/pins/flow_table.h"
-#include "util.h"
+#include "common/base/util.h"
 #include "libdfw/pins/view.h"
 #include "libdfw/pins/view_pins.h"
 

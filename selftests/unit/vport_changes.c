@@ -3,15 +3,15 @@
  * dfwd resolves a change of vports among the few that it concerns, changes the tables in place, and
  * stores only those. The slow twin resolves all vports, compiles them, and keeps them in memory.
  */
-#include "addr.h"
+#include "common/base/addr.h"
 #include "libdfw/model/vports/claims.h"
 #include "libdfw/model/vports/effective_vports.h"
 #include "libdfw/store/vports.h"
-#include "check.h"
-#include "file.h"
-#include "json.h"
+#include "selftests/unit/check.h"
+#include "common/base/file.h"
+#include "common/base/json.h"
 #include "policy/compile/compile.h"
-#include "policy_files.h"
+#include "selftests/unit/policy_files.h"
 
 /* Each vport has all rules, so that each compilation numbers the sets alike. */
 #define POLICY                                                     \

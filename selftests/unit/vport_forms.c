@@ -6,8 +6,8 @@
 #include <errno.h>
 #include <zlib.h>
 
-#include "check.h"
-#include "json.h"
+#include "selftests/unit/check.h"
+#include "common/base/json.h"
 #include "sync/daemon/vports/vport_text.h"
 #include "libdfw/model/vports/packed_tags.h"
 #include "libdfw/model/vports/vport.h"

@@ -5,14 +5,14 @@
  */
 #include <netinet/in.h>
 
-#include "addr.h"
+#include "common/base/addr.h"
 #include "libdfw/model/vports/claims.h"
 #include "libdfw/model/vports/effective_vports.h"
 #include "libdfw/model/policy/policy_members.h"
-#include "check.h"
-#include "json.h"
+#include "selftests/unit/check.h"
+#include "common/base/json.h"
 #include "policy/analyse/lookup.h"
-#include "policy_files.h"
+#include "selftests/unit/policy_files.h"
 
 #define POLICY                                                        \
 	"default in drop\ndefault out allow\n"                        \

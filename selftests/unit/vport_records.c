@@ -2,7 +2,7 @@
 /* Checks how a vport's state is derived, and what tenants see and set of vports and groups. */
 #include "libdfw/vports/vport_records.h"
 #include "libdfw/groups/group_records.h"
-#include "check.h"
+#include "selftests/unit/check.h"
 
 static struct arena arena;
 

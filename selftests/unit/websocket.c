@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The frames of RFC 6455, 5.7, give the same messages however the connection divides them. */
-#include "libdfw/system/websocket.h"
-#include "check.h"
-#include "util.h"
+#include "common/system/websocket.h"
+#include "selftests/unit/check.h"
+#include "common/base/util.h"
 
 static char received[64], pong[64];
 

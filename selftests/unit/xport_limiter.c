@@ -7,9 +7,9 @@
 #include <string.h>
 #include <sys/socket.h>
 
-#include "check.h"
+#include "selftests/unit/check.h"
 #include "sync/daemon/transport/limiter.h"
-#include "util.h"
+#include "common/base/util.h"
 
 #define PORT	29872
 #define FILES	8192

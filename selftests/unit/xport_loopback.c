@@ -8,11 +8,11 @@
 #include <nanomsg/nn.h>
 #include <nanomsg/survey.h>
 
-#include "check.h"
-#include "secure_cluster.h"
+#include "selftests/unit/check.h"
+#include "selftests/unit/secure_cluster.h"
 #include "sync/daemon/transport/xport.h"
 #include "sync/secure/address.h"
-#include "util.h"
+#include "common/base/util.h"
 
 #define HOSTS	  3
 #define FRAMES	  400

@@ -4,7 +4,7 @@
 #include <cjose/cjose.h>
 #include <sodium.h>
 
-#include "id_token.h"
+#include "server/oidc/id_token.h"
 
 #define CLOCK_SKEW_S   120
 #define BASE64URL      sodium_base64_VARIANT_URLSAFE_NO_PADDING

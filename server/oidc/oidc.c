@@ -7,9 +7,9 @@
 #include <sys/stat.h>
 #include <sys/wait.h>
 
-#include "file.h"
-#include "libdfw/system/privsep.h"
-#include "provider.h"
+#include "common/base/file.h"
+#include "common/system/privsep.h"
+#include "server/oidc/provider.h"
 
 #define SECRET_BYTES 4096
 #define PEM_BYTES    (1 << 20)

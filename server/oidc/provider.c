@@ -4,9 +4,9 @@
 #include <sodium.h>
 #include <time.h>
 
-#include "libdfw/system/http_client.h"
-#include "id_token.h"
-#include "provider.h"
+#include "common/system/http_client.h"
+#include "server/oidc/id_token.h"
+#include "server/oidc/provider.h"
 
 #define TIMEOUT_MS	   15000
 #define ANSWER_BYTES	   (256 << 10)

@@ -4,7 +4,7 @@
 
 /* The requests to an OpenID provider. They block, and must run without privileges. */
 
-#include "oidc.h"
+#include "server/oidc/oidc.h"
 
 #define OIDC_VERDICT_FIELDS(F)                                                              \
 	F(optional_oidc_person, person, OPERATOR, "null: the device flow is still pending") \

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Hands dfwsyncd's audit entries to dfwd, and copies this host's changes to another host. */
 #include "libdfw/control/audit_log.h"
-#include "json.h"
-#include "log.h"
-#include "daemon.h"
+#include "common/base/json.h"
+#include "common/base/log.h"
+#include "sync/daemon/daemon.h"
 
 #define COPY_MS	     1000 /* minimum interval between two batches to the other host */
 #define COPY_WAIT_MS 5000

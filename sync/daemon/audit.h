@@ -3,7 +3,7 @@
 #define SYNC_DAEMON_AUDIT_H
 
 #include "libdfw/control/audit_log.h"
-#include "control.h"
+#include "sync/daemon/control.h"
 
 /* dfwsyncd's entries for the audit log. dfwd writes them, so they wait here while it is away. */
 struct audit_queue {

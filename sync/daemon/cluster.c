@@ -8,10 +8,10 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "log.h"
-#include "daemon.h"
+#include "common/base/log.h"
+#include "sync/daemon/daemon.h"
 #include "sync/secure/address.h"
-#include "util.h"
+#include "common/base/util.h"
 
 #define LOOK_MS		 1000
 #define ADDRESS_MS	 200

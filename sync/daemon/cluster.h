@@ -4,7 +4,7 @@
 
 #include <limits.h>
 
-#include "config.h"
+#include "sync/daemon/config.h"
 #include "sync/daemon/transport/xport.h"
 #include "sync/members.h"
 #include "sync/sync.h"

@@ -4,8 +4,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "log.h"
-#include "daemon.h"
+#include "common/base/log.h"
+#include "sync/daemon/daemon.h"
 
 int cluster_ready(const struct syncd *d)
 {

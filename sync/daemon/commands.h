@@ -2,7 +2,7 @@
 #ifndef SYNC_DAEMON_COMMANDS_H
 #define SYNC_DAEMON_COMMANDS_H
 
-#include "control.h"
+#include "sync/daemon/control.h"
 
 /* Handles the notifications that dfwd sends over its socket to dfwsyncd. */
 extern const struct rpc_service syncd_link_service;

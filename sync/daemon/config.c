@@ -3,9 +3,9 @@
 #include <errno.h>
 #include <string.h>
 
-#include "log.h"
-#include "libdfw/encoding/record_file.h"
-#include "config.h"
+#include "common/base/log.h"
+#include "common/encoding/record_file.h"
+#include "sync/daemon/config.h"
 
 static bool text_fits(const char *text)
 {

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Lists dfwsyncd's counters by name. */
-#include "control.h"
-#include "counters.h"
-#include "daemon.h"
+#include "sync/daemon/control.h"
+#include "sync/daemon/counters.h"
+#include "sync/daemon/daemon.h"
 
 #define ADD(name, value)                             \
 	*list_push(arena, &map) = (struct u64_entry) \

@@ -2,7 +2,7 @@
 #ifndef SYNC_DAEMON_COUNTERS_H
 #define SYNC_DAEMON_COUNTERS_H
 
-#include "libdfw/encoding/record.h"
+#include "common/encoding/record.h"
 
 struct syncd;
 

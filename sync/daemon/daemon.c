@@ -5,11 +5,11 @@
 #include <sys/signalfd.h>
 #include <unistd.h>
 
-#include "log.h"
-#include "libdfw/system/notify.h"
-#include "commands.h"
-#include "daemon.h"
-#include "privileges.h"
+#include "common/base/log.h"
+#include "common/system/notify.h"
+#include "sync/daemon/commands.h"
+#include "sync/daemon/daemon.h"
+#include "sync/daemon/privileges.h"
 #include "sync/daemon/transport/query_answers.h"
 
 /* ---- Start ----------------------------------------------------------------------------------- */

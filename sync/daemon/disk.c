@@ -14,11 +14,11 @@
 #include <sodium.h>
 
 #include "libdfw/model/state_file.h"
-#include "file.h"
-#include "log.h"
-#include "daemon.h"
-#include "disk.h"
-#include "util.h"
+#include "common/base/file.h"
+#include "common/base/log.h"
+#include "sync/daemon/daemon.h"
+#include "sync/daemon/disk.h"
+#include "common/base/util.h"
 
 #define CHECKPOINT_MS 1000
 /* A policy up to this size is stored even on a full disk, since it may be a rollback. */

@@ -4,8 +4,8 @@
 
 #include <sodium.h>
 
-#include "log.h"
-#include "daemon.h"
+#include "common/base/log.h"
+#include "sync/daemon/daemon.h"
 
 static uint64_t env_random(void *data)
 {

@@ -4,10 +4,10 @@
 #include <stdlib.h>
 #include <sys/socket.h>
 
-#include "clock.h"
-#include "json.h"
-#include "log.h"
-#include "daemon.h"
+#include "common/base/clock.h"
+#include "common/base/json.h"
+#include "common/base/log.h"
+#include "sync/daemon/daemon.h"
 
 #define SERVE_AT_ONCE 64   /* packets per iteration of the event loop */
 #define PING_MS	      2000 /* the silence after which dfwd gets a ping */

@@ -6,13 +6,13 @@
 #include <sys/resource.h>
 #include <sys/stat.h>
 
-#include "libdfw/base/clock.h"
+#include "common/base/clock.h"
 #include "libdfw/control/control.h"
-#include "libdfw/system/lock.h"
-#include "log.h"
-#include "daemon.h"
-#include "privileges.h"
-#include "util.h"
+#include "common/system/lock.h"
+#include "common/base/log.h"
+#include "sync/daemon/daemon.h"
+#include "sync/daemon/privileges.h"
+#include "common/base/util.h"
 #include "libdfw/pins/view.h"
 
 #define FILES_MAX 65536

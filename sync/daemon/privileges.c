@@ -6,11 +6,11 @@
 #include <sys/prctl.h>
 #include <unistd.h>
 
-#include "libdfw/system/capabilities.h"
-#include "log.h"
-#include "daemon.h"
-#include "privileges.h"
-#include "seccomp.h"
+#include "common/system/capabilities.h"
+#include "common/base/log.h"
+#include "sync/daemon/daemon.h"
+#include "sync/daemon/privileges.h"
+#include "sync/daemon/seccomp.h"
 
 #define NOBODY_ID 65534
 

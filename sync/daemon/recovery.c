@@ -9,12 +9,12 @@
 #include <unistd.h>
 
 #include "libdfw/cluster/cluster_log_records.h"
-#include "dict.h"
-#include "log.h"
-#include "control.h"
-#include "daemon.h"
+#include "common/base/dict.h"
+#include "common/base/log.h"
+#include "sync/daemon/control.h"
+#include "sync/daemon/daemon.h"
 #include "sync/daemon/vports/vport_text.h"
-#include "uuid.h"
+#include "common/base/uuid.h"
 
 #define POLL_MS	  250
 #define RETRY_MS  2000

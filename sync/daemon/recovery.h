@@ -5,7 +5,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "libdfw/encoding/record.h"
+#include "common/encoding/record.h"
 
 struct syncd;
 

@@ -9,9 +9,9 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#include "libdfw/system/syscall_rules.h"
-#include "seccomp.h"
-#include "util.h"
+#include "common/system/syscall_rules.h"
+#include "sync/daemon/seccomp.h"
+#include "common/base/util.h"
 
 static const struct syscall_rule filter[] = {
 	/* Sockets and events. */

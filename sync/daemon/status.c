@@ -8,10 +8,10 @@
 #include "libdfw/cluster/cluster_log_records.h"
 #include "libdfw/cluster/cluster_records.h"
 #include "libdfw/policy/preflight.h"
-#include "control.h"
-#include "daemon.h"
+#include "sync/daemon/control.h"
+#include "sync/daemon/daemon.h"
 #include "sync/daemon/log/tokens.h"
-#include "sorted.h"
+#include "common/base/sorted.h"
 
 #define ASK_MS 1500 /* how long the status waits for a live host's answer */
 

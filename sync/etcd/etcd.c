@@ -13,12 +13,12 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "arena.h"
-#include "file.h"
-#include "log.h"
-#include "etcd.h"
+#include "common/base/arena.h"
+#include "common/base/file.h"
+#include "common/base/log.h"
+#include "sync/etcd/etcd.h"
 #include "sync/wire.h"
-#include "util.h"
+#include "common/base/util.h"
 
 #define CALL_TIMEOUT_MS	  3000
 #define RENEW_MS	  1000

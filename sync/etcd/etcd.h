@@ -2,8 +2,8 @@
 #ifndef SYNC_ETCD_ETCD_H
 #define SYNC_ETCD_ETCD_H
 
-#include "libdfw/system/http_client.h"
-#include "message.h"
+#include "common/system/http_client.h"
+#include "sync/etcd/message.h"
 
 /*
  * A leader election on etcd v3: the leader is the host whose lease is attached to one key. This

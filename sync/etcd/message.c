@@ -6,9 +6,9 @@
 #include <sodium.h>
 #include <string.h>
 
-#include "arena.h"
-#include "json.h"
-#include "message.h"
+#include "common/base/arena.h"
+#include "common/base/json.h"
+#include "sync/etcd/message.h"
 
 #define BASE64	   sodium_base64_VARIANT_ORIGINAL
 #define NUMBER_LEN 24

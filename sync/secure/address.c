@@ -5,9 +5,9 @@
 #include <stdio.h>
 #include <sys/socket.h>
 
-#include <util.h>
+#include "common/base/util.h"
 
-#include "address.h"
+#include "sync/secure/address.h"
 
 #define PORT_MAX 65534 /* a host also listens on the next port, for bulk transfers */
 

@@ -5,9 +5,9 @@
 #include <gnutls/abstract.h>
 #include <sodium.h>
 
-#include "certificate.h"
-#include "signature.h"
-#include "libdfw/system/x509_cleanup.h"
+#include "sync/secure/certificate.h"
+#include "sync/secure/signature.h"
+#include "common/system/x509_cleanup.h"
 
 #define NO_EXPIRY   253402300799 /* the end of the year 9999 (RFC 5280 4.1.2.5) */
 #define HEX_KEY_LEN (2 * KEY_BYTES + 1)

@@ -12,13 +12,13 @@
 #include <stdlib.h>
 #include <sys/queue.h>
 
-#include <util.h>
+#include "common/base/util.h"
 
 #include "sync/hostmap.h"
-#include "address.h"
-#include "channels.h"
-#include "tls.h"
-#include "rate.h"
+#include "sync/secure/address.h"
+#include "sync/secure/channels.h"
+#include "sync/secure/tls.h"
+#include "common/base/rate.h"
 
 #define SLOT_BITS 14 /* sizes the table of sessions and handshakes: three per host, and spares */
 #define SLOTS	  (1U << SLOT_BITS)

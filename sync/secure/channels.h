@@ -2,7 +2,7 @@
 #ifndef SYNC_SECURE_CHANNELS_H
 #define SYNC_SECURE_CHANNELS_H
 
-#include "gate.h"
+#include "sync/secure/gate.h"
 
 /*
  * A host's encrypted channels to all others: handshakes, sessions, rekeying, limits, the bulk

@@ -3,8 +3,8 @@
 #include <errno.h>
 #include <sodium.h>
 
-#include "gate.h"
-#include "signature.h"
+#include "sync/secure/gate.h"
+#include "sync/secure/signature.h"
 
 #define NONCE_BYTES crypto_aead_xchacha20poly1305_ietf_NPUBBYTES
 #define GATE_HEAD   4 /* type, version, cluster tag */

@@ -2,8 +2,8 @@
 #ifndef SYNC_SECURE_GATE_H
 #define SYNC_SECURE_GATE_H
 
-#include "identity.h"
-#include "session.h"
+#include "sync/secure/identity.h"
+#include "sync/secure/session.h"
 
 /*
  * The gate keeps strangers away from TLS, as OpenVPN's tls-crypt does. It is a defence against

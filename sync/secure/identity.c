@@ -7,12 +7,12 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
-#include <file.h>
-#include <log.h>
-#include <util.h>
+#include "common/base/file.h"
+#include "common/base/log.h"
+#include "common/base/util.h"
 
 #include "sync/hash.h"
-#include "identity.h"
+#include "sync/secure/identity.h"
 
 #define KEY_FILE	  "host.key"
 #define NEXT_KEY_FILE	  "host.key.new"

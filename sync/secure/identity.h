@@ -2,7 +2,7 @@
 #ifndef SYNC_SECURE_IDENTITY_H
 #define SYNC_SECURE_IDENTITY_H
 
-#include "trust_bundle.h"
+#include "sync/secure/trust_bundle.h"
 
 /*
  * A member's identity is its key, its certificate and the trust bundle. The files in the cluster

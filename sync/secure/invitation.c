@@ -6,12 +6,12 @@
 #include <stdlib.h>
 #include <time.h>
 
-#include <json.h>
+#include "common/base/json.h"
 
-#include "address.h"
-#include "invitation.h"
-#include "signature.h"
-#include "libdfw/system/x509_cleanup.h"
+#include "sync/secure/address.h"
+#include "sync/secure/invitation.h"
+#include "sync/secure/signature.h"
+#include "common/system/x509_cleanup.h"
 
 #define BASE64 sodium_base64_VARIANT_ORIGINAL
 

@@ -2,7 +2,7 @@
 #ifndef SYNC_SECURE_INVITATION_H
 #define SYNC_SECURE_INVITATION_H
 
-#include "identity.h"
+#include "sync/secure/identity.h"
 
 /*
  * The texts that a person carries between an operator's host and a host that joins or changes

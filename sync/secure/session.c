@@ -3,7 +3,7 @@
 #include <errno.h>
 #include <sodium.h>
 
-#include "session.h"
+#include "sync/secure/session.h"
 
 _Static_assert(SESSION_MAC == crypto_aead_xchacha20poly1305_ietf_ABYTES, "the seal's length");
 _Static_assert(sizeof((struct session_key){}.key) == crypto_aead_xchacha20poly1305_ietf_KEYBYTES,

@@ -2,7 +2,7 @@
 /* Ed25519 signatures that are bound to their purpose. */
 #include <sodium.h>
 
-#include "signature.h"
+#include "sync/secure/signature.h"
 
 _Static_assert(KEY_BYTES == crypto_sign_PUBLICKEYBYTES, "a key is Ed25519's");
 _Static_assert(SECRET_BYTES == crypto_sign_SECRETKEYBYTES, "a secret is Ed25519's");

@@ -2,7 +2,7 @@
 #ifndef SYNC_SECURE_SIGNATURE_H
 #define SYNC_SECURE_SIGNATURE_H
 
-#include "certificate.h"
+#include "sync/secure/certificate.h"
 
 /* The purpose of a signature, so that it cannot be reused for another. The values are signed: never
  * renumber. */

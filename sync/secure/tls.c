@@ -3,8 +3,8 @@
 #include <errno.h>
 #include <sys/param.h>
 
-#include "tls.h"
-#include "libdfw/system/x509_cleanup.h"
+#include "sync/secure/tls.h"
+#include "common/system/x509_cleanup.h"
 
 #define PRIORITIES                                                                \
 	"NONE:+VERS-TLS1.3:+GROUP-X25519:+SIGN-EDDSA-ED25519:+CHACHA20-POLY1305:" \

@@ -2,8 +2,8 @@
 #ifndef SYNC_SECURE_TLS_H
 #define SYNC_SECURE_TLS_H
 
-#include "identity.h"
-#include "session.h"
+#include "sync/secure/identity.h"
+#include "sync/secure/session.h"
 
 /*
  * Two hosts authenticate each other and agree on keys by a TLS 1.3 handshake of GnuTLS, with a

@@ -3,11 +3,11 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#include "trust_bundle.h"
-#include "sorted.h"
-#include "signature.h"
+#include "sync/secure/trust_bundle.h"
+#include "common/base/sorted.h"
+#include "sync/secure/signature.h"
 #include "sync/hash.h"
-#include "util.h"
+#include "common/base/util.h"
 
 #define SIGNER_BYTES (KEY_BYTES + SIGNATURE_BYTES)
 

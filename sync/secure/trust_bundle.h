@@ -2,7 +2,7 @@
 #ifndef SYNC_SECURE_TRUST_BUNDLE_H
 #define SYNC_SECURE_TRUST_BUNDLE_H
 
-#include "certificate.h"
+#include "sync/secure/certificate.h"
 
 /*
  * The trust bundle is a signed, versioned list of the cluster's trusted CA keys and revoked

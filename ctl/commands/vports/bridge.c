@@ -2,7 +2,7 @@
 /* The commands bridge guard, bridge open, routed guard and routed open. */
 #include "libdfw/vports/uplink_records.h"
 #include "ctl/cli/client.h"
-#include "json.h"
+#include "common/base/json.h"
 #include "ctl/cli/output.h"
 #include "ctl/cli/options.h"
 

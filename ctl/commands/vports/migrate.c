@@ -5,7 +5,7 @@
 #include "libdfw/cluster/migration_records.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/columns.h"
-#include "vport.h"
+#include "ctl/commands/vports/vport.h"
 #include "ctl/cli/options.h"
 
 /* ---- migrate --------------------------------------------------------------------------------- */

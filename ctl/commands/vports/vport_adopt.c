@@ -7,11 +7,11 @@
 #include "libdfw/vports/hook_scripts.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/input.h"
-#include "file.h"
-#include "json.h"
+#include "common/base/file.h"
+#include "common/base/json.h"
 #include "ctl/cli/output.h"
 #include "ctl/cli/value.h"
-#include "vport.h"
+#include "ctl/commands/vports/vport.h"
 #include "ctl/cli/options.h"
 
 #define ADOPTION_RESULT_FIELDS(F)                                         \

@@ -2,9 +2,9 @@
 /* vport apply: makes the vports match a file. */
 #include "ctl/cli/client.h"
 #include "ctl/cli/input.h"
-#include "file.h"
-#include "json.h"
-#include "vport.h"
+#include "common/base/file.h"
+#include "common/base/json.h"
+#include "ctl/commands/vports/vport.h"
 #include "ctl/cli/options.h"
 
 #define FILE_MAX_BYTES (64 << 20)

@@ -2,12 +2,12 @@
 /* The commands that change vports: vport add, set, confirm, del and grant. */
 #include "ctl/cli/client.h"
 #include "ctl/cli/input.h"
-#include "json.h"
+#include "common/base/json.h"
 #include "libdfw/policy/readiness.h"
 #include "libdfw/model/vports/vport.h"
 #include "ctl/cli/output.h"
 #include "ctl/cli/value.h"
-#include "vport.h"
+#include "ctl/commands/vports/vport.h"
 #include "ctl/cli/options.h"
 
 static bool has_value(const json_t *list, const json_t *value)

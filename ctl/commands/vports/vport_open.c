@@ -2,7 +2,7 @@
 /* Warns after a change that it has no effect on open vports, whose traffic passes unfiltered. */
 #include "ctl/cli/client.h"
 #include "ctl/cli/output.h"
-#include "vport.h"
+#include "ctl/commands/vports/vport.h"
 
 #define NAMED_MAX 10
 

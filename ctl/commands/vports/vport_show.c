@@ -3,7 +3,7 @@
 #include "ctl/cli/client.h"
 #include "ctl/cli/columns.h"
 #include "ctl/cli/options.h"
-#include "vport.h"
+#include "ctl/commands/vports/vport.h"
 
 /* ---- Cells ----------------------------------------------------------------------------------- */
 

@@ -2,10 +2,10 @@
 /* Parses the texts of a policy, and reports their errors. */
 #include <time.h>
 
-#include "bundle.h"
+#include "libdfw/model/policy/bundle.h"
 #include "policy/language/parse_job.h"
-#include "util.h"
-#include "zones.h"
+#include "common/base/util.h"
+#include "libdfw/model/policy/zones.h"
 
 const char *bundle_text(const struct policy_bundle *bundle, const char *name)
 {

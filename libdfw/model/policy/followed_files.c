@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Adds the files of the followers' parts to a bundle, and takes them out again. */
-#include "followed_files.h"
-#include "hash.h"
-#include "util.h"
+#include "libdfw/model/policy/followed_files.h"
+#include "common/base/hash.h"
+#include "common/base/util.h"
 
 RECORD_DEFINE(followed_part, FOLLOWED_PART_FIELDS);
 

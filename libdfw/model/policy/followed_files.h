@@ -6,7 +6,7 @@
  * added to a bundle only to parse or to show it. The parser reads them where the operator has
  * included them, or else after the main file. */
 
-#include "bundle.h"
+#include "libdfw/model/policy/bundle.h"
 #include "policy/followed.h"
 
 #define FOLLOWED_PARTS_MAX 16 /* on one host */

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Merges a write into the latest generation, and reads a generation's times and commit-confirm. */
-#include "generation.h"
-#include "duration.h"
-#include "hash_table.h"
-#include "log.h"
-#include "util.h"
-#include "zones.h"
+#include "libdfw/model/policy/generation.h"
+#include "common/base/duration.h"
+#include "common/base/hash_table.h"
+#include "common/base/log.h"
+#include "common/base/util.h"
+#include "libdfw/model/policy/zones.h"
 
 RECORD_DEFINE(dated_policy, DATED_POLICY_FIELDS);
 RECORD_DEFINE(confirm_deadline, CONFIRM_DEADLINE_FIELDS);

@@ -10,7 +10,7 @@
  * never conflict, and none changes a part that it does not name.
  */
 
-#include "bundle.h"
+#include "libdfw/model/policy/bundle.h"
 
 #define DATED_POLICY_FIELDS(F)                                                                   \
 	F(u32, generation, VIEWER, "its number; 0: it has none yet", .omit_empty = true)         \

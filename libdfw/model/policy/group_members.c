@@ -2,9 +2,9 @@
 /* Keeps the addresses that were added to groups at run time in memory, with their expiry. */
 #include <string.h>
 
-#include "arena.h"
-#include "group_members.h"
-#include "util.h"
+#include "common/base/arena.h"
+#include "libdfw/model/policy/group_members.h"
+#include "common/base/util.h"
 
 /* Returns the group, or NULL. */
 static struct member_group *find_member_group(const struct group_members *members, const char *name)

@@ -9,7 +9,7 @@
 #include <stdint.h>
 
 #include "policy/quota.h"
-#include "prefix_list.h"
+#include "common/base/prefix_list.h"
 
 struct group_members {
 	struct member_group {

@@ -3,12 +3,12 @@
  * count for it: those that it has not lost in a conflict with another vport. An address that counts
  * for no running VM is ambiguous: it matches every group in rules that deny, and none in rules that
  * allow. Vports conflict only within one address space ("space"). */
-#include "addr.h"
+#include "common/base/addr.h"
 #include "libdfw/model/vports/claims.h"
-#include "libdfw/encoding/codec_text.h"
-#include "dict.h"
-#include "inventory.h"
-#include "json.h"
+#include "common/encoding/codec_text.h"
+#include "common/base/dict.h"
+#include "libdfw/model/policy/inventory.h"
+#include "common/base/json.h"
 #include "policy/compile/tables_codec.h"
 
 #define MAX_UNPACKED_BYTES (1UL << 30)

@@ -11,8 +11,8 @@
 
 #include <jansson.h>
 
-#include "group_members.h"
-#include "hash_table.h"
+#include "libdfw/model/policy/group_members.h"
+#include "common/base/hash_table.h"
 #include "libdfw/model/vports/remote_list.h"
 #include "libdfw/model/vports/vport.h"
 
@@ -57,7 +57,7 @@ struct inventory {
 };
 
 /* Returns the vports for the answer to the request "inventory": base64 of a message of
- * libdfw/encoding/codec.h, in the arena. As JSON objects they would take longer to read than to
+ * common/encoding/codec.h, in the arena. As JSON objects they would take longer to read than to
  * analyse. */
 const char *inventory_pack(struct arena *arena, const struct vport_spec *const *specs,
 			   size_t nr_specs, const struct remote_vports *remote);

@@ -2,12 +2,12 @@
 /* Adds the run-time members of groups to a parsed policy. */
 #include <stdlib.h>
 
-#include "addr.h"
+#include "common/base/addr.h"
 #include "libdfw/model/vports/networks.h"
 #include "policy/followed.h"
 #include "policy/language/model.h"
 #include "libdfw/model/valid_names.h"
-#include "policy_members.h"
+#include "libdfw/model/policy/policy_members.h"
 
 uint64_t policy_members_space(const char *name)
 {

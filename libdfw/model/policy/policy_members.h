@@ -4,7 +4,7 @@
 
 #include <jansson.h>
 
-#include "group_members.h"
+#include "libdfw/model/policy/group_members.h"
 #include "policy/address_list.h"
 #include "policy/policy.h"
 

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Adds or removes a rule that is given on the command line: chooses its name and its tier, or finds
  * it by its name or its words. */
-#include "rule_edit.h"
+#include "libdfw/model/policy/rule_edit.h"
 #include "policy/followed.h"
 #include "policy/language/text_write.h"
 #include "policy/language/words.h"
-#include "util.h"
-#include "zones.h"
+#include "common/base/util.h"
+#include "libdfw/model/policy/zones.h"
 
 #define BLANKS " \t\r"
 #define ORIGIN "rule" /* the file name in errors of the given rule */

@@ -2,11 +2,11 @@
 /* Places suggested rules in the active policy, after its denials. The files are edited in place, so
  * that the operator's comments and layout stay. */
 #include "policy/edit/part_text.h"
-#include "suggestion_merge.h"
-#include "followed_files.h"
-#include "log.h"
+#include "libdfw/model/policy/suggestion_merge.h"
+#include "libdfw/model/policy/followed_files.h"
+#include "common/base/log.h"
 #include "policy/language/text_write.h"
-#include "util.h"
+#include "common/base/util.h"
 
 /* Explains by fail() why the draft of `what` could not be opened. */
 static int explain(const struct policy_draft *draft, int r, const char *what)

@@ -16,7 +16,7 @@
  *   - Groups, services, profiles and the tenants' parts stay.
  */
 
-#include "bundle.h"
+#include "libdfw/model/policy/bundle.h"
 #include "policy/edit/draft.h"
 
 /* The active policy, and the position of the suggested rules in it. */

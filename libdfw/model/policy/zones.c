@@ -2,8 +2,8 @@
 /* Looks up time zones for the schedules of rules. */
 #include <limits.h>
 
-#include "util.h"
-#include "zones.h"
+#include "common/base/util.h"
+#include "libdfw/model/policy/zones.h"
 
 #define ZONES_DIR "/usr/share/zoneinfo"
 

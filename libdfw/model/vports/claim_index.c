@@ -2,11 +2,11 @@
 /* Indexes the cluster's vports by the uuids, names and addresses that they claim. */
 #include <search.h>
 
-#include "addr.h"
-#include "arena.h"
-#include "claim_index.h"
-#include "hash.h"
-#include "util.h"
+#include "common/base/addr.h"
+#include "common/base/arena.h"
+#include "libdfw/model/vports/claim_index.h"
+#include "common/base/hash.h"
+#include "common/base/util.h"
 
 /* ---- Keys ------------------------------------------------------------------------------------ */
 

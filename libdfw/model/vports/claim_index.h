@@ -7,7 +7,7 @@
  * It may give false positives, since names are hashed and ::/0 includes IPv4 here, so the caller
  * checks each result. */
 
-#include "networks.h"
+#include "libdfw/model/vports/networks.h"
 #include "policy/policy.h"
 
 enum claim_kind { CLAIM_UUID, CLAIM_NAME, CLAIM_ADDRESS };

@@ -10,13 +10,13 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "addr.h"
-#include "claims.h"
-#include "hash.h"
-#include "hash_table.h"
-#include "json.h"
-#include "util.h"
-#include "vport.h"
+#include "common/base/addr.h"
+#include "libdfw/model/vports/claims.h"
+#include "common/base/hash.h"
+#include "common/base/hash_table.h"
+#include "common/base/json.h"
+#include "common/base/util.h"
+#include "libdfw/model/vports/vport.h"
 
 /* the low bits of a vport's epoch (its ownership counter) are the owning host's id */
 #define EPOCH_HOST_MASK 0xffffff

@@ -13,8 +13,8 @@
  * The result depends on the vports alone, so all hosts reach the same one, once a new claim is a
  * few seconds old. docs/sync-design.md has the invariants. */
 
-#include "arena.h"
-#include "remote_list.h"
+#include "common/base/arena.h"
+#include "libdfw/model/vports/remote_list.h"
 
 #define AMBIGUOUS_TEXT "no group's allowance and every group's denial"
 

@@ -5,9 +5,9 @@
  * A vport claims its uuid, name, addresses and prefixes, and each claim is a key in an index. If
  * vports claim the same, one wins and the others lose it. An address that nobody wins is ambiguous,
  * and gets a placeholder vport. */
-#include "addr.h"
-#include "claims.h"
-#include "effective_vports.h"
+#include "common/base/addr.h"
+#include "libdfw/model/vports/claims.h"
+#include "libdfw/model/vports/effective_vports.h"
 
 enum holder { HOLDER_HERE, HOLDER_REMOTE, HOLDER_NONE /* an ambiguous address or prefix */ };
 

@@ -8,7 +8,7 @@
  * changed vports, those that conflict with them, and those that conflict with these in turn.
  * docs/design.md, "A change of a vport", has the invariants. */
 
-#include "arena.h"
+#include "common/base/arena.h"
 #include "libdfw/model/policy/inventory.h"
 
 struct effective_vport;

@@ -5,11 +5,11 @@
 #include <linux/if_ether.h>
 #include <linux/rtnetlink.h>
 
-#include "link_table.h"
-#include "libdfw/base/arena.h"
-#include "libdfw/system/netlink.h"
-#include "sorted.h"
-#include "util.h"
+#include "libdfw/model/vports/link_table.h"
+#include "common/base/arena.h"
+#include "common/system/netlink.h"
+#include "common/base/sorted.h"
+#include "common/base/util.h"
 
 #define DUMP_TRIES 50 /* a change during a dump ends it with -EINTR */
 

@@ -2,8 +2,8 @@
 #ifndef DFW_LINK_TABLE_H
 #define DFW_LINK_TABLE_H
 
-#include "links.h"
-#include "util.h"
+#include "libdfw/model/vports/links.h"
+#include "common/base/util.h"
 
 /* The devices of this network namespace at one moment, and their roles. */
 

@@ -14,10 +14,10 @@
 
 #include <dfw/vport.h>
 
-#include "links.h"
-#include "log.h"
-#include "libdfw/system/netlink.h"
-#include "util.h"
+#include "libdfw/model/vports/links.h"
+#include "common/base/log.h"
+#include "common/system/netlink.h"
+#include "common/base/util.h"
 
 int links_open(struct links *links)
 {

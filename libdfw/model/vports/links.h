@@ -7,7 +7,7 @@
 #include <stdint.h>
 #include <string.h>
 
-#include "libdfw/system/device_name.h"
+#include "common/system/device_name.h"
 
 /* The devices of this network namespace, by rtnetlink. */
 

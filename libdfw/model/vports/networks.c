@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "networks.h"
+#include "libdfw/model/vports/networks.h"
 
 /* ---- Text ------------------------------------------------------------------------------------ */
 

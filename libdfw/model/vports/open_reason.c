@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The names and explanations of the reasons why a vport's device is not filtered. */
-#include "open_reason.h"
-#include "util.h"
+#include "libdfw/model/vports/open_reason.h"
+#include "common/base/util.h"
 
 #define OPEN_NAME(symbol, name, text) [OPEN_##symbol] = name,
 #define OPEN_TEXT(symbol, name, text) [OPEN_##symbol] = (text),

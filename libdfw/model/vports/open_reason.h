@@ -2,7 +2,7 @@
 #ifndef DFW_OPEN_REASON_H
 #define DFW_OPEN_REASON_H
 
-#include "libdfw/encoding/record.h"
+#include "common/encoding/record.h"
 
 /* Why frames pass a vport's device without a verdict. X(enumerator, name, text)
  * Other hosts get the number in four bits, so add new reasons at the end. */

@@ -5,12 +5,12 @@
 #include <string.h>
 #include <zlib.h>
 
-#include "json.h"
-#include "libdfw/base/arena.h"
-#include "log.h"
-#include "packed_tags.h"
-#include "utf8.h"
-#include "vport.h"
+#include "common/base/json.h"
+#include "common/base/arena.h"
+#include "common/base/log.h"
+#include "libdfw/model/vports/packed_tags.h"
+#include "common/base/utf8.h"
+#include "libdfw/model/vports/vport.h"
 
 #define LEARNED_KEPT  4 /* learned addresses for which an entry must have space */
 #define PACKING_SLACK 8 /* spare bytes, since the compressed size depends on the tags' order */

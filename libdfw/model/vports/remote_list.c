@@ -5,12 +5,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "addr.h"
-#include "json.h"
-#include "log.h"
-#include "remote_list.h"
-#include "sorted.h"
-#include "vport.h"
+#include "common/base/addr.h"
+#include "common/base/json.h"
+#include "common/base/log.h"
+#include "libdfw/model/vports/remote_list.h"
+#include "common/base/sorted.h"
+#include "libdfw/model/vports/vport.h"
 
 /* ---- One vport ------------------------------------------------------------------------------- */
 

@@ -10,10 +10,10 @@
 
 #include <dfw/vport.h>
 
-#include "claim_index.h"
-#include "dict.h"
+#include "libdfw/model/vports/claim_index.h"
+#include "common/base/dict.h"
 #include "policy/policy.h"
-#include "uuid.h"
+#include "common/base/uuid.h"
 
 struct vport_spec;
 

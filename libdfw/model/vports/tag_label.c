@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Builds a label such as "crm/prod" from a vport's tag values, under which the flow log aggregates
  * vports. */
-#include "tag_label.h"
+#include "libdfw/model/vports/tag_label.h"
 
 #include <string.h>
 
-#include "util.h"
+#include "common/base/util.h"
 
 const char *tag_value(const struct policy_vport *vport, const char *key, size_t length)
 {

@@ -2,7 +2,7 @@
 #ifndef DFW_TAG_LABEL_H
 #define DFW_TAG_LABEL_H
 
-#include "arena.h"
+#include "common/base/arena.h"
 #include "policy/policy.h"
 
 #define MAX_LABEL_KEYS 8

@@ -2,9 +2,9 @@
 /* Parses and formats the set of VLANs of a trunk port. */
 #include <ctype.h>
 
-#include "log.h"
-#include "util.h"
-#include "vlans.h"
+#include "common/base/log.h"
+#include "common/base/util.h"
+#include "libdfw/model/vports/vlans.h"
 
 /* Reads an id, and moves *text behind it. 0: there is no valid id. */
 static uint32_t take_vlan_id(const char **text)

@@ -5,14 +5,14 @@
 #include <dfw/mac.h>
 
 #include "libdfw/model/errors.h"
-#include "addr.h"
-#include "json.h"
-#include "links.h"
-#include "log.h"
+#include "common/base/addr.h"
+#include "common/base/json.h"
+#include "libdfw/model/vports/links.h"
+#include "common/base/log.h"
 #include "policy/followed.h"
-#include "uuid.h"
+#include "common/base/uuid.h"
 #include "libdfw/model/valid_names.h"
-#include "vport.h"
+#include "libdfw/model/vports/vport.h"
 
 /* Removes all tags. */
 static void free_tags(struct vport_spec *spec)

@@ -11,11 +11,11 @@
 
 #include <dfw/vport.h>
 
-#include "libdfw/system/device_name.h"
-#include "networks.h"
+#include "common/system/device_name.h"
+#include "libdfw/model/vports/networks.h"
 #include "policy/policy.h"
-#include "util.h"
-#include "vlans.h"
+#include "common/base/util.h"
+#include "libdfw/model/vports/vlans.h"
 
 /*
  * A vport's configuration, called its spec, and the table of the fields that an operator sets.

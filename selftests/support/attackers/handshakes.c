@@ -14,7 +14,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "secure_peer.h"
+#include "selftests/unit/secure_peer.h"
 
 #define NEWCOMERS 100000 /* no host has an id from here on */
 

@@ -7,11 +7,11 @@
 #include <bpf/bpf.h>
 #include <bpf/libbpf.h>
 
-#include "classifier.h"
-#include "installer.h"
+#include "selftests/support/classifier/classifier.h"
+#include "selftests/support/classifier/installer.h"
 #include "loader/kernel/maps.h"
 #include "loader/kernel/object.h"
-#include "util.h"
+#include "common/base/util.h"
 
 struct classifier {
 	struct bpf_object *object;

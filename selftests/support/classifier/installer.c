@@ -2,9 +2,9 @@
 #include <bpf/btf.h>
 #include <bpf/libbpf.h>
 
-#include "installer.h"
+#include "selftests/support/classifier/installer.h"
 #include "loader/realise/revision.h"
-#include "util.h"
+#include "common/base/util.h"
 
 uint32_t installer_shared_parts;
 

@@ -5,10 +5,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "addr.h"
-#include "random.h"
-#include "rulegen.h"
-#include "util.h"
+#include "common/base/addr.h"
+#include "selftests/support/classifier/random.h"
+#include "selftests/support/classifier/rulegen.h"
+#include "common/base/util.h"
 
 void rulegen_seed(struct rulegen *generator, uint64_t seed)
 {

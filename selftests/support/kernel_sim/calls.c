@@ -11,8 +11,8 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#include "calls.h"
-#include "kernel.h"
+#include "selftests/support/kernel_sim/calls.h"
+#include "selftests/support/kernel_sim/kernel.h"
 
 #define TCX_INGRESS  46
 #define TCX_EGRESS   47

@@ -34,8 +34,8 @@
 #include <linux/rtnetlink.h>
 #include <linux/sockios.h>
 
-#include "calls.h"
-#include "kernel.h"
+#include "selftests/support/kernel_sim/calls.h"
+#include "selftests/support/kernel_sim/kernel.h"
 
 #define MESSAGE_BYTES 1024
 

@@ -22,8 +22,8 @@
 
 #include <linux/magic.h>
 
-#include "calls.h"
-#include "kernel.h"
+#include "selftests/support/kernel_sim/calls.h"
+#include "selftests/support/kernel_sim/kernel.h"
 
 PER_PROCESS struct world *world;
 static PER_PROCESS int64_t *calls_left;

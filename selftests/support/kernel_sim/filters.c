@@ -8,8 +8,8 @@
 
 #include <bpf/libbpf.h>
 
-#include "calls.h"
-#include "kernel.h"
+#include "selftests/support/kernel_sim/calls.h"
+#include "selftests/support/kernel_sim/kernel.h"
 
 #define BOTH (BPF_TC_INGRESS | BPF_TC_EGRESS)
 

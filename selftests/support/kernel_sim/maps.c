@@ -6,7 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "kernel.h"
+#include "selftests/support/kernel_sim/kernel.h"
 
 /* An element of a hash or of a trie. */
 struct slot {

@@ -10,8 +10,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "calls.h"
-#include "kernel.h"
+#include "selftests/support/kernel_sim/calls.h"
+#include "selftests/support/kernel_sim/kernel.h"
 
 #define MAX_ARGUMENTS 32
 

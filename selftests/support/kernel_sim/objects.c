@@ -12,8 +12,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "calls.h"
-#include "kernel.h"
+#include "selftests/support/kernel_sim/calls.h"
+#include "selftests/support/kernel_sim/kernel.h"
 
 static PER_PROCESS struct handle **handles; /* by id */
 static PER_PROCESS uint32_t nr_handles;

@@ -9,7 +9,7 @@
 
 #include <linux/if_ether.h>
 
-#include "kernel.h"
+#include "selftests/support/kernel_sim/kernel.h"
 
 #define TICKS_PER_SECOND 250
 #define STACK_BYTES	 512

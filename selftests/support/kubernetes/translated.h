@@ -4,7 +4,7 @@
 
 /* Takes objects of Kubernetes all the way to the compiled tables of the node "here". */
 
-#include "addr.h"
+#include "common/base/addr.h"
 #include "libdfw/model/policy/bundle.h"
 #include "libdfw/model/vports/vport.h"
 #include "follow/kubernetes/translate.h"

@@ -26,7 +26,7 @@
 
 #include <dfw/types.h>
 
-#include "host_maps.h"
+#include "selftests/support/native_bpf/host_maps.h"
 
 #ifndef __noinline
 #define __noinline __attribute__((noinline))

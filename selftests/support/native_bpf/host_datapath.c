@@ -2,7 +2,7 @@
 /* The datapath's programs in user space. They are slow to compile, so all tests share this file. */
 #include "bpf/dfw_tc.bpf.c"
 
-#include "host_datapath.h"
+#include "selftests/support/native_bpf/host_datapath.h"
 
 void host_begin(void)
 {

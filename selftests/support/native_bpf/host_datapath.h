@@ -34,10 +34,10 @@
 #include "bpf/path.h"
 #include "bpf/reject.h"
 
-#include "frames.h"
-#include "host_loader.h"
-#include "installer.h"
-#include "table_census.h"
+#include "selftests/support/native_bpf/frames.h"
+#include "selftests/support/native_bpf/host_loader.h"
+#include "selftests/support/classifier/installer.h"
+#include "selftests/support/native_bpf/table_census.h"
 
 #define HOST_IFINDEX 100
 #define HOST_SLOTS   8

@@ -5,7 +5,7 @@
 
 #include <bpf/bpf.h>
 
-#include "host_loader.h"
+#include "selftests/support/native_bpf/host_loader.h"
 
 struct object host_object;
 

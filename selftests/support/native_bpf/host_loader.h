@@ -5,7 +5,7 @@
 /* Lets dfwd's code make and fill the maps of host_maps.h: host_loader.c takes the place of the few
  * functions of libbpf that it calls. */
 
-#include "host_maps.h"
+#include "selftests/support/native_bpf/host_maps.h"
 #include "loader/kernel/object.h"
 
 extern struct object host_object;

@@ -12,8 +12,8 @@
 
 #include <dfw/reason.h>
 
-#include "check.h"
-#include "frames.h"
+#include "selftests/unit/check.h"
+#include "selftests/support/native_bpf/frames.h"
 
 /* A good packet: one of each combination of these is given to spoil(). */
 struct good_packet {

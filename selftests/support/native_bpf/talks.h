@@ -6,8 +6,8 @@
  * A VM on the vport in slot 0, and its peers. They exchange arbitrary bytes over TCP and UDP.
  */
 
-#include "frames.h"
-#include "policy_active.h"
+#include "selftests/support/native_bpf/frames.h"
+#include "selftests/unit/policy_active.h"
 
 #define VM_MAC {0x02, 0, 0, 0, 0, 0x02}
 #define GW_MAC {0x02, 0, 0, 0, 0, 0x01}

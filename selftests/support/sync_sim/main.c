@@ -6,8 +6,8 @@
 #include <string.h>
 #include <time.h>
 
-#include "measure.h"
-#include "scenario.h"
+#include "selftests/support/sync_sim/measure.h"
+#include "selftests/support/sync_sim/scenario.h"
 
 static void usage(FILE *out)
 {

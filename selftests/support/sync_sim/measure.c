@@ -3,9 +3,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "measure.h"
-#include "scenario.h"
-#include "policy.h"
+#include "selftests/support/sync_sim/measure.h"
+#include "selftests/support/sync_sim/scenario.h"
+#include "selftests/support/sync_sim/policy.h"
 #include "sync/members.h"
 
 #define ROUND_MS	  200

@@ -8,8 +8,8 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "json.h"
-#include "policy.h"
+#include "common/base/json.h"
+#include "selftests/support/sync_sim/policy.h"
 #include "sync/hash.h"
 
 #define EPOCH_MS  1700000000000 /* the real time at which each world begins */

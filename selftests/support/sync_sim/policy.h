@@ -5,7 +5,7 @@
 /* The simulated hosts' cluster log and policies: their disks, the requests for pages of the log,
  * and a plain twin of the rule that decides which policy is active. */
 
-#include "world.h"
+#include "selftests/support/sync_sim/world.h"
 
 /* Sets the callbacks for the cluster log and for policies. */
 void policy_callbacks(struct sync_env *env);

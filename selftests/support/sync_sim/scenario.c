@@ -3,8 +3,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "policy.h"
-#include "scenario.h"
+#include "selftests/support/sync_sim/policy.h"
+#include "selftests/support/sync_sim/scenario.h"
 
 #define TROUBLE_MS	  12000 /* things happen this long, */
 #define TIMEOUT_MS	  90000 /* then the cluster has this long to settle */

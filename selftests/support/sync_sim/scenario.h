@@ -2,7 +2,7 @@
 #ifndef SIM_SCENARIO_H
 #define SIM_SCENARIO_H
 
-#include "world.h"
+#include "selftests/support/sync_sim/world.h"
 
 enum scenario {
 	SCENARIO_CALM,

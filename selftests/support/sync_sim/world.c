@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "policy.h"
+#include "selftests/support/sync_sim/policy.h"
 #include "sync/hash.h"
 
 /* ---- Chance ---------------------------------------------------------------------------------- */

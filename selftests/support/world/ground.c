@@ -2,7 +2,7 @@
 /* The world as the ground of world_year.c, see <ground.h>. */
 #include "selftests/daemons/ground.h"
 #include "selftests/support/kernel_sim/kernel.h"
-#include "world.h"
+#include "selftests/support/world/world.h"
 
 static void begin(uint64_t seed, bool sleepy)
 {

@@ -16,8 +16,8 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#include "random.h"
-#include "world.h"
+#include "selftests/support/classifier/random.h"
+#include "selftests/support/world/world.h"
 
 static uint64_t trace_hash = 0xcbf29ce484222325; /* FNV-1a */
 static const char *trace_path;

@@ -26,7 +26,7 @@
 
 #include "selftests/support/kernel_sim/kernel.h"
 #include "sync/daemon/transport/limiter.h"
-#include "world.h"
+#include "selftests/support/world/world.h"
 
 #define MAX_SOCKETS 64 /* sockets, and connections */
 #define ADDRESS_LEN 108

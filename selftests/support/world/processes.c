@@ -15,7 +15,7 @@
 
 #include "selftests/support/kernel_sim/calls.h"
 #include "selftests/support/kernel_sim/kernel.h"
-#include "world.h"
+#include "selftests/support/world/world.h"
 
 #define FIRST_PID 5000000 /* above the pids of Linux */
 

@@ -4,8 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "terminal.h"
-#include "world.h"
+#include "selftests/support/world/terminal.h"
+#include "selftests/support/world/world.h"
 
 #define MAX_COLUMNS 200
 #define MAX_ROWS    50

@@ -13,7 +13,7 @@
 #include <time.h>
 
 #include "selftests/support/kernel_sim/kernel.h"
-#include "world.h"
+#include "selftests/support/world/world.h"
 
 #define BOOT_NS		(1800000000 * SECOND) /* since 1970 */
 #define PREEMPT_ONE_IN	16

@@ -12,7 +12,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "world.h"
+#include "selftests/support/world/world.h"
 
 #define OPEN_FILES_MAX 64
 

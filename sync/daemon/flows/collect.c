@@ -14,13 +14,13 @@
 #include <bpf/bpf.h>
 
 #include "libdfw/pins/flow_table.h"
-#include "log.h"
+#include "common/base/log.h"
 #include "sync/daemon/daemon.h"
-#include "datapath.h"
+#include "sync/daemon/flows/datapath.h"
 #include "sync/flows.h"
 #include "sync/hash.h"
 #include "libdfw/pins/view_pins.h"
-#include "util.h"
+#include "common/base/util.h"
 
 #define RING_AT_ONCE	8192 /* records per iteration of the event loop */
 #define COLLECT_AT_ONCE 4096

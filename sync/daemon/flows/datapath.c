@@ -14,12 +14,12 @@
 #include <bpf/bpf.h>
 
 #include "libdfw/model/vports/vport.h"
-#include "json.h"
-#include "log.h"
-#include "sorted.h"
+#include "common/base/json.h"
+#include "common/base/log.h"
+#include "common/base/sorted.h"
 #include "sync/daemon/daemon.h"
 #include "sync/daemon/vports/vport_text.h"
-#include "uuid.h"
+#include "common/base/uuid.h"
 
 #define PREPARED_MS 10000 /* timeout for a prepared vport whose migration never began */
 #define RECHECK_MS  1000  /* delay from activation to the scan that verifies the flows */

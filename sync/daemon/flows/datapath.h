@@ -7,7 +7,7 @@
 
 #include <dfw/maps.h>
 
-#include "flow_io.h"
+#include "sync/daemon/flows/flow_io.h"
 #include "sync/env.h"
 
 struct link_packet;

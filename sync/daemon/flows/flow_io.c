@@ -10,9 +10,9 @@
 
 #include <dfw/merge.h>
 
-#include "arena.h"
-#include "flow_io.h"
-#include "util.h"
+#include "common/base/arena.h"
+#include "sync/daemon/flows/flow_io.h"
+#include "common/base/util.h"
 
 #define NS_PER_MS 1000000ULL
 #define NS_PER_S  1000000000ULL

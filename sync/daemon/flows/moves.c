@@ -5,11 +5,11 @@
 #include <string.h>
 
 #include "libdfw/cluster/migration_records.h"
-#include "json.h"
-#include "log.h"
+#include "common/base/json.h"
+#include "common/base/log.h"
 #include "sync/daemon/counters.h"
 #include "sync/daemon/daemon.h"
-#include "moves.h"
+#include "sync/daemon/flows/moves.h"
 #include "libdfw/pins/view_pins.h"
 
 #define WAIT_MS	     10000

@@ -9,8 +9,8 @@
 #include <sodium.h>
 
 #include "libdfw/model/policy/bundle.h"
-#include "json.h"
-#include "log.h"
+#include "common/base/json.h"
+#include "common/base/log.h"
 #include "sync/daemon/control.h"
 #include "sync/daemon/daemon.h"
 

@@ -6,10 +6,10 @@
 #include <errno.h>
 #include <unistd.h>
 
-#include "log.h"
+#include "common/base/log.h"
 #include "sync/daemon/daemon.h"
 #include "sync/etcd/etcd.h"
-#include "uuid.h"
+#include "common/base/uuid.h"
 
 #define FIRST_HOST	 1 /* the host of `cluster init` writes the first generation */
 #define OPERATOR_POLL_MS 1000

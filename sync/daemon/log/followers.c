@@ -4,9 +4,9 @@
  * guest has sent here. */
 #include "sync/daemon/daemon.h"
 #include "sync/daemon/vports/vport_text.h"
-#include "followers.h"
+#include "sync/daemon/log/followers.h"
 #include "policy/followed.h"
-#include "word_list.h"
+#include "common/base/word_list.h"
 
 static bool has_sent_here(const struct syncd *d, struct uuid id)
 {

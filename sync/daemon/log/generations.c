@@ -9,8 +9,8 @@
 
 #include "libdfw/model/policy/bundle.h"
 #include "libdfw/policy/policy_records.h"
-#include "json.h"
-#include "log.h"
+#include "common/base/json.h"
+#include "common/base/log.h"
 #include "sync/daemon/control.h"
 #include "sync/daemon/daemon.h"
 #include "libdfw/pins/view_pins.h"

@@ -4,11 +4,11 @@
 #include <errno.h>
 #include <time.h>
 
-#include "addr.h"
+#include "common/base/addr.h"
 #include "libdfw/groups/group_records.h"
 #include "libdfw/model/policy/policy_members.h"
 #include "libdfw/rpc/link.h"
-#include "log.h"
+#include "common/base/log.h"
 #include "sync/daemon/control.h"
 #include "sync/daemon/daemon.h"
 

@@ -5,10 +5,10 @@
  * A generation's object is the stored policy text, which hosts fetch from each other by its
  * hash. */
 #include "libdfw/model/state_file.h"
-#include "json.h"
-#include "log.h"
+#include "common/base/json.h"
+#include "common/base/log.h"
 #include "sync/daemon/daemon.h"
-#include "util.h"
+#include "common/base/util.h"
 
 #define FETCH_MS    250
 #define FETCH_TRIES 40

@@ -6,7 +6,7 @@
 
 #include "libdfw/model/policy/generation.h"
 #include "libdfw/cluster/cluster_records.h"
-#include "dict.h"
+#include "common/base/dict.h"
 #include "sync/messages.h"
 
 struct syncd;

@@ -4,11 +4,11 @@
 
 #include "libdfw/rpc/link.h"
 #include "libdfw/cluster/tokens.h"
-#include "hash.h"
-#include "log.h"
+#include "common/base/hash.h"
+#include "common/base/log.h"
 #include "sync/daemon/control.h"
 #include "sync/daemon/daemon.h"
-#include "tokens.h"
+#include "sync/daemon/log/tokens.h"
 
 /* After its start, a host may not know of revoked tokens. So it accepts no login until it has
  * caught up with another host's log, or this time has passed (invariant T2 in docs/sync-design.md).

@@ -15,10 +15,10 @@
 #include <sys/signalfd.h>
 #include <sys/socket.h>
 
-#include <util.h>
+#include "common/base/util.h"
 
-#include "limiter.h"
-#include "sorted.h"
+#include "sync/daemon/transport/limiter.h"
+#include "common/base/sorted.h"
 
 #define HOSTS_MAX 8192 /* addresses beyond this limit are treated as unknown peers */
 #define CHUNK	  1024 /* descriptors per call of poll() */

@@ -2,7 +2,7 @@
 /* Remembers other hosts' addresses, to use them as seeds at the next start. */
 #include <string.h>
 
-#include "log.h"
+#include "common/base/log.h"
 #include "sync/daemon/daemon.h"
 
 #define WRITE_MS 10000 /* batches changes of the membership */

@@ -9,7 +9,7 @@
 #include <dfw/api.h>
 
 #include "libdfw/cluster/cluster_records.h"
-#include "json.h"
+#include "common/base/json.h"
 #include "sync/daemon/daemon.h"
 #include "libdfw/pins/view_pins.h"
 

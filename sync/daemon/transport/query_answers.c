@@ -2,7 +2,7 @@
 /* Serves the requests of other hosts: checks their roles, and passes dfwd's operations on to it. */
 #include "sync/daemon/commands.h"
 #include "sync/daemon/daemon.h"
-#include "query_answers.h"
+#include "sync/daemon/transport/query_answers.h"
 
 /* ---- Who may ask for what -------------------------------------------------------------------- */
 

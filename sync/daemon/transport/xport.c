@@ -26,11 +26,11 @@
 #include <nanomsg/survey.h>
 #include <nanomsg/tcp.h>
 
-#include <util.h>
+#include "common/base/util.h"
 
-#include "log.h"
-#include "sorted.h"
-#include "xport.h"
+#include "common/base/log.h"
+#include "common/base/sorted.h"
+#include "sync/daemon/transport/xport.h"
 #include "sync/secure/address.h"
 
 #define ROUTES_MAX   (CHANNELS_MAX + 64)

@@ -2,7 +2,7 @@
 #ifndef SYNC_DAEMON_XPORT_H
 #define SYNC_DAEMON_XPORT_H
 
-#include "limiter.h"
+#include "sync/daemon/transport/limiter.h"
 #include "sync/secure/channels.h"
 
 /*

@@ -3,9 +3,9 @@
  * that writes the cluster's policy. */
 #include <errno.h>
 
-#include "log.h"
+#include "common/base/log.h"
 #include "sync/daemon/daemon.h"
-#include "forward.h"
+#include "sync/daemon/vports/forward.h"
 
 #define LONGEST_MS 70000 /* longer than any command waits */
 /* Timeouts for the writer's answer, and then for this host to enforce the policy. Their sum is

@@ -2,7 +2,7 @@
 /* Durably records this host's role and epoch for each vport, before it acts on them.
  *
  * The role says, for example, whether this host owns the vport or has handed it over. */
-#include "ledger.h"
+#include "sync/daemon/vports/ledger.h"
 
 int ledger_write(struct db *db, const struct ledger *record)
 {

@@ -5,7 +5,7 @@
 /* The ledger is the table of sync.db with this host's role and epoch for each vport. The ledger can
  * be written on a full disk. Functions return 0, or an error of <db.h>. */
 
-#include "libdfw/system/db.h"
+#include "common/system/db.h"
 #include "sync/env.h"
 
 /* The record is durable when this returns, after one sync. */

@@ -10,11 +10,11 @@
 #include "libdfw/model/vports/claims.h"
 #include "libdfw/model/state_file.h"
 #include "libdfw/vports/vport_view.h"
-#include "json.h"
-#include "log.h"
-#include "sorted.h"
+#include "common/base/json.h"
+#include "common/base/log.h"
+#include "common/base/sorted.h"
 #include "sync/daemon/daemon.h"
-#include "vport_text.h"
+#include "sync/daemon/vports/vport_text.h"
 #include "sync/hash.h"
 
 #define RETRY_MS  1000

@@ -4,7 +4,7 @@
  * The entries are saved in a table of sync.db, in batches called frames. */
 #include <sodium.h>
 
-#include "log.h"
+#include "common/base/log.h"
 #include "sync/daemon/daemon.h"
 
 #define SLACK_BYTES (256U << 10)

@@ -5,12 +5,12 @@
 #include <string.h>
 
 #include "libdfw/model/vports/remote_list.h"
-#include "json.h"
-#include "log.h"
-#include "sorted.h"
+#include "common/base/json.h"
+#include "common/base/log.h"
+#include "common/base/sorted.h"
 #include "sync/daemon/daemon.h"
-#include "vport_text.h"
-#include "uuid.h"
+#include "sync/daemon/vports/vport_text.h"
+#include "common/base/uuid.h"
 
 /* Returns the vport's index in the list, or the index at which to insert it. */
 static size_t index_of_local(const struct local_vports *vports, struct uuid id, bool *found)

@@ -6,12 +6,12 @@
 #include "libdfw/vports/vport_records.h"
 #include "libdfw/model/policy/bundle.h"
 #include "libdfw/model/vports/claims.h"
-#include "json.h"
-#include "log.h"
+#include "common/base/json.h"
+#include "common/base/log.h"
 #include "policy/followed.h"
 #include "sync/daemon/control.h"
 #include "sync/daemon/daemon.h"
-#include "vport_text.h"
+#include "sync/daemon/vports/vport_text.h"
 
 /* ---- Commands -------------------------------------------------------------------------------- */
 

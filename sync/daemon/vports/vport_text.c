@@ -8,12 +8,12 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "json.h"
+#include "common/base/json.h"
 #include "libdfw/model/vports/open_reason.h"
 #include "libdfw/model/vports/packed_tags.h"
 #include "libdfw/vports/vport_records.h"
-#include "vport_text.h"
-#include "uuid.h"
+#include "sync/daemon/vports/vport_text.h"
+#include "common/base/uuid.h"
 #include "libdfw/model/vports/vport.h"
 
 static const struct {

@@ -2,10 +2,10 @@
 /* Publishes the changes of this host's vports, as dfwd reports them. */
 #include <string.h>
 
-#include "json.h"
-#include "log.h"
+#include "common/base/json.h"
+#include "common/base/log.h"
 #include "sync/daemon/daemon.h"
-#include "uuid.h"
+#include "common/base/uuid.h"
 
 #define SWEEP_MS 60000
 
