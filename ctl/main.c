@@ -35,7 +35,7 @@ static void audit_command_line(const struct invocation *call, enum exit_status s
 	const struct rpc_request request = {.arguments = words, .by = audit_user(NULL)};
 	const struct rpc_reply reply = {.status = (enum dfw_status)status,
 					.error = json_text(messages, "error")};
-	const struct force force = {forced_checks(call)};
+	struct force force = {forced_checks(call)};
 	_cleanup_audit_ struct audited_request audited = {};
 	char name[32], path[PATH_MAX];
 
@@ -46,6 +46,8 @@ static void audit_command_line(const struct invocation *call, enum exit_status s
 		json_object_set_new(words, call->options[i].spec->name + 2,
 				    call->options[i].value ? json_string(call->options[i].value)
 							   : json_true());
+	if (__builtin_popcount(force.checks) > 1)
+		force = given_force(call);
 	if (force.checks)
 		json_object_set_new(words, "force", record_encode(force, &force));
 	snprintf(name, sizeof(name), "%s", call->command->name);

@@ -374,6 +374,7 @@ static struct authority *new_authority(const struct invocation *call)
 	struct authority *new = must_have(calloc(1, sizeof(*new)));
 
 	new->call = call;
+	new->force = given_force(call);
 	new->lock = -1;
 	state_path(call->instance, "ca", new->directory);
 	return new;
@@ -598,9 +599,9 @@ enum exit_status authority_certificate(const struct authority *authority, const 
 
 /* ---- The trust bundle ------------------------------------------------------------------------ */
 
-enum exit_status authority_may_sign(const struct authority *authority)
+enum exit_status authority_may_sign(struct authority *authority)
 {
-	if (!authority->index.restored || is_forced(authority->call, CHECK_RESTORED_CA))
+	if (!authority->index.restored || force_spend(&authority->force, CHECK_RESTORED_CA))
 		return EXIT_DONE;
 	return command_error(
 		"this host may come from a backup, and has met no other host since: it could "

@@ -20,6 +20,7 @@
 
 struct authority {
 	const struct invocation *call;
+	struct force force; /* that of `call` */
 	char directory[4096];
 	int lock;
 	struct secret_key keys[TRUST_BUNDLE_KEYS];
@@ -80,7 +81,7 @@ enum exit_status authority_certificate(const struct authority *authority, const 
 				       struct certificate *certificate);
 /* Fails on a host that was restored from a backup and has not contacted another member yet: its CA
  * may be out of date, and must never undo a revocation (I2). --force waives this. */
-enum exit_status authority_may_sign(const struct authority *authority);
+enum exit_status authority_may_sign(struct authority *authority);
 /* Signs and saves the trust bundle after a change. It records the current end of the cluster log,
  * so that revoked hosts cannot add later entries. */
 enum exit_status authority_sign_trust_bundle(struct authority *authority);

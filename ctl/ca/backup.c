@@ -481,7 +481,8 @@ const struct command restore_command = {
 		"If the host's own vport would then enforce the backup's policy and blocks, the "
 		"restore needs --force=lockout: they may no longer admit you.\n"
 		"The host waits for one host that was not restored, or else for all hosts. "
-		"--report waits up to 30 seconds for that. --force without FILE ends the wait: the "
+		"--report waits up to 30 seconds for that. --force=lost-hosts, without FILE, ends "
+		"the wait: the "
 		"vports "
 		"then replace what the absent hosts know of them, even a quarantine.",
 	.signature = signature_of_restore_result,

@@ -405,7 +405,7 @@ static enum exit_status end_membership(const struct invocation *call, bool forge
 	id = host ? host->id : 0;
 	if (!id && !forgot && forget) {
 		id = reserved_id(authority, name);
-		if (id && !is_forced(call, CHECK_UNKNOWN_HOST))
+		if (id && !force_spend(&authority->force, CHECK_UNKNOWN_HOST))
 			return input_error(
 				"there is no host %s; --force=unknown-host forgets this id", name);
 	}
@@ -532,7 +532,7 @@ static enum exit_status rotate_ca(const struct invocation *call, struct authorit
 }
 
 /* Checks that no host's certificate depends on an old CA key, or that host would be locked out. */
-static enum exit_status check_renewed(const struct invocation *call,
+static enum exit_status check_renewed(const struct invocation *call, struct force *force,
 				      const struct public_key *newest)
 {
 	_cleanup_arena_ struct arena arena = {};
@@ -540,7 +540,7 @@ static enum exit_status check_renewed(const struct invocation *call,
 	char issuer[2 * KEY_BYTES + 1];
 	enum exit_status status;
 
-	if (is_forced(call, CHECK_OLD_CERTIFICATE))
+	if (is_waived_by_name(*force, CHECK_OLD_CERTIFICATE))
 		return EXIT_DONE;
 	sodium_bin2hex(issuer, sizeof(issuer), newest->bytes, KEY_BYTES);
 	status = command_invoke(cluster_status, call, &arena, NULL, &cluster);
@@ -551,6 +551,8 @@ static enum exit_status check_renewed(const struct invocation *call,
 			continue;
 		if (host->certificate && streq(host->certificate->issuer, issuer))
 			continue;
+		if (force_spend(force, CHECK_OLD_CERTIFICATE))
+			break;
 		print_error("host %s has no certificate of the new key yet and would be locked "
 			    "out; --force=old-certificate overrides this check",
 			    host->host);
@@ -562,7 +564,7 @@ static enum exit_status check_renewed(const struct invocation *call,
 static enum exit_status retire_keys(const struct invocation *call, struct authority *authority)
 {
 	struct public_key newest = secret_key_public(&authority->keys[0]);
-	enum exit_status status = check_renewed(call, &newest);
+	enum exit_status status = check_renewed(call, &authority->force, &newest);
 
 	if (status != EXIT_DONE)
 		return status;

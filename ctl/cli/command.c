@@ -102,19 +102,30 @@ bool given(const struct invocation *call, const char *option)
 	return false;
 }
 
-uint32_t forced_checks(const struct invocation *call)
+/* Returns the checks that --force names. *bare gets those that it may stand for without a name. */
+static uint32_t named_checks(const struct invocation *call, uint32_t *bare)
 {
 	uint32_t checks = 0;
 
+	*bare = 0;
 	for (size_t i = 0; i < call->nr_options; i++) {
 		const struct given_option *option = &call->options[i];
 
+		*bare |= option->spec->bare_checks;
 		if (option->spec->checks && option->value)
 			checks |= checks_parse(option->value);
-		else
-			checks |= option->spec->bare_checks;
 	}
 	return checks;
+}
+
+uint32_t forced_checks(const struct invocation *call)
+{
+	uint32_t bare;
+	const uint32_t named = named_checks(call, &bare);
+
+	if (named)
+		return named;
+	return bare;
 }
 
 bool is_forced(const struct invocation *call, enum waivable_check check)
@@ -124,13 +135,14 @@ bool is_forced(const struct invocation *call, enum waivable_check check)
 
 struct force given_force(const struct invocation *call)
 {
-	const uint32_t checks = forced_checks(call);
+	uint32_t bare;
+	const uint32_t named = named_checks(call, &bare);
+	/* Hosts of release 0.5 understand only the bare form. */
+	const bool equals_bare = named == bare && __builtin_popcount(bare) == 1;
 
-	/* Prefer the bare form, which hosts of release 0.5 understand, too. */
-	for (size_t i = 0; i < call->nr_options; i++)
-		if (checks && call->options[i].spec->bare_checks == checks)
-			return (struct force){CHECKS_UNNAMED};
-	return (struct force){checks};
+	if (equals_bare || (bare && !named))
+		return (struct force){CHECKS_UNNAMED};
+	return (struct force){named};
 }
 
 const char *option_help(struct arena *arena, const struct option_spec *spec)

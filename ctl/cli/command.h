@@ -52,7 +52,7 @@ struct option_spec {
 	/* If set, the option's value is optional, and this is its default. The next word is taken
 	 * as the value only if it passes the check. */
 	const char *open;
-	/* For --force: the checks that it can waive, and those that it waives without a name. */
+	/* For --force: the checks that it can waive, and those that do not need their name. */
 	uint32_t checks, bare_checks;
 	bool repeats;
 	bool required;
@@ -154,7 +154,8 @@ bool given(const struct invocation *call, const char *option);
 /* Return an option's value, or the n-th (from 0) of a repeated option. NULL: not given. */
 const char *given_value(const struct invocation *call, const char *option);
 const char *given_nth(const struct invocation *call, const char *option, size_t n);
-/* Returns the checks that --force waives. A bare --force gives those that it stands for. */
+/* Returns the checks that --force waives. A bare --force gives those that it may stand for, so a
+ * command with several of them uses given_force() and force_spend(). */
 uint32_t forced_checks(const struct invocation *call);
 bool is_forced(const struct invocation *call, enum waivable_check check);
 /* Returns --force as an operation's argument. */

@@ -198,8 +198,8 @@ static void print_man_checks(void)
 	     "A refusal that an operator can override names its check, as in\n"
 	     ".BR \\-\\-force=assertion .\n"
 	     "That option waives this check alone; separate several names with commas.\n"
-	     "Without a name, it waives the checks that the command's help lists first.\n"
-	     "These include the lockout check only if the command has no other.");
+	     "Without a name, it waives only the first check that refuses, unless the command's\n"
+	     "help lists that one as \\(lqonly by name\\(rq. Beside a name, it adds nothing.");
 	for (size_t i = 0; i < NR_CHECKS; i++)
 		print_tagged(".B", check_infos[i].name, check_infos[i].help);
 }

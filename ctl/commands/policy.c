@@ -518,7 +518,7 @@ static enum exit_status run_policy_suggest(const struct invocation *call)
 
 static const struct option_spec policy_rollback_options[] = {
 	TEXT_OPTION("--part", "TIER", "roll back the tenant's part of this tier"), WRITE_OPTIONS,
-	FORCE_OPTION(CHECK_LOCKOUT, CHECK_TENANT_PART), DRY_RUN_OPTION};
+	FORCE_OPTION(CHECK_LOCKOUT, CHECK_TENANT_PART | CHECK_NEWER_POLICY), DRY_RUN_OPTION};
 static const struct option_spec policy_history_options[] = {
 	TEXT_OPTION("--part", "TIER", "only the changes of the tenant's part of this tier")};
 static const struct option_spec stage_promote_options[] = {WRITE_OPTIONS, POLICY_FORCE_OPTION};

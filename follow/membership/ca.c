@@ -341,9 +341,10 @@ static int forget_retired(struct ca *ca)
 		const char *text = arena_printf(&ca->m->arena, "%u", id);
 
 		if (!trust_bundle_forgets(&ca->invitation.trust_bundle, id))
-			return membership_command(
-				ca->m, "",
-				WORDS("forget", text, "--force", "--force=lockout,lost-denial"));
+			return membership_command(ca->m, "",
+						  WORDS("forget", text,
+							"--force=restored-ca,unknown-host",
+							"--force=lockout,lost-denial"));
 		printf("host %u is forgotten\n", id);
 	}
 	return store_state(ca);

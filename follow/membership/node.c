@@ -72,7 +72,8 @@ int membership_reset(struct membership *m, bool founds)
 	if (!in_cluster(instance))
 		return 0;
 	puts("this node gives up its identity, which the roster does not have");
-	return membership_command(m, "", WORDS("leave", "--force", "--force=lost-denial"));
+	return membership_command(m, "",
+				  WORDS("leave", "--force=last-ca,writer,lockout,lost-denial"));
 }
 
 static int send_request(struct membership *m, char path[PATH_MAX])

@@ -123,19 +123,20 @@ static bool has_successor(const struct cluster_status *cluster)
 
 /* Refuses to leave the other members without a CA or a writer. */
 static int check_roles(const char *instance, const struct cluster_status *cluster,
-		       struct force force)
+		       struct force *force)
 {
 	const bool writes = cluster->hosts.items[0].writer && !has_successor(cluster);
 
-	if (!is_waived(force, CHECK_LAST_CA)) {
+	if (!is_waived_by_name(*force, CHECK_LAST_CA)) {
 		const struct ca_holders holders = ca_holders_find(instance);
 
-		if ((holders.is_here || ca_is_here(instance)) && !holders.is_elsewhere)
+		if ((holders.is_here || ca_is_here(instance)) && !holders.is_elsewhere &&
+		    !force_spend(force, CHECK_LAST_CA))
 			return fail_invalid(
 				"no other host has the cluster's CA: run `dfwctl backup` here and "
 				"`dfwctl restore --ca` on another member, or give --force=last-ca");
 	}
-	if (writes && !is_waived(force, CHECK_LAST_WRITER))
+	if (writes && !force_spend(force, CHECK_LAST_WRITER))
 		return fail_invalid("this host is the writer of the policy: run `dfwctl cluster "
 				    "takeover` on another operator host, or give --force=writer");
 	return 0;
@@ -147,13 +148,13 @@ static int leave_cluster(const struct dfw_context *context, struct arena *arena,
 			 const struct cluster_leave_arguments *arguments, struct empty *result)
 {
 	const struct dfw_context here = {.instance = context->instance};
-	const struct membership_change change = {.leaves = true, .force = arguments->force};
+	struct membership_change change = {.leaves = true, .force = arguments->force};
 	struct cluster_status cluster;
 	int r = operation_invoke(cluster_status, &here, arena, NULL, &cluster);
 
 	failure_forget();
 	if (r == 0 && leaves_others(&cluster)) {
-		r = check_roles(context->instance, &cluster, arguments->force);
+		r = check_roles(context->instance, &cluster, &change.force);
 		if (r < 0)
 			return r;
 	}

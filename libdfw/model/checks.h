@@ -6,7 +6,8 @@
  * The checks that an operator can waive. Each has a name, which its refusal prints as --force=NAME,
  * so that waiving one leaves the others in place.
  *
- * A bare --force, or `true` in a request, waives the lockout check only where there is no other.
+ * A bare --force, or `true` in a request, waives one check, too: the first that refuses, of those
+ * that do not need their name.
  */
 
 #include "common/encoding/record.h"
@@ -24,7 +25,7 @@
 	C(RUNNING_VM, "running-vm", "A list takes the vport from a running VM of another host.")   \
 	C(QUARANTINE, "quarantine", "The vport of a lost host is in quarantine.")                  \
 	C(ALL_FLOWS, "all-flows", "Every connection of every VM would end.")                       \
-	C(NEWER_POLICY, "newer-policy", "A live host has a generation that cannot be fetched.")    \
+	C(NEWER_POLICY, "newer-policy", "The cluster's newest generation cannot be fetched.")      \
 	C(LOST_HOSTS, "lost-hosts", "A restored host has not yet caught up with all other hosts.") \
 	C(RESTORED_CA, "restored-ca", "The CA has met no other host since it was restored.")       \
 	C(LOST_DENIAL, "lost-denial", "A denial would end as a side effect.")                      \
@@ -62,7 +63,8 @@ struct force {
 TYPE_DECLARE(force, struct force);
 #define FORCE_HELP "the checks to waive, by the names that refusals give; true: as a bare --force"
 
-/* Whether the request names the check, or has a bare --force. */
+/* Whether the request names the check, or has a bare --force. If that can stand for several checks,
+ * use force_spend() for all but the last. */
 static inline bool is_waived(struct force force, enum waivable_check check)
 {
 	return force.checks & (check | CHECKS_UNNAMED);
@@ -72,6 +74,14 @@ static inline bool is_waived(struct force force, enum waivable_check check)
 static inline bool is_waived_by_name(struct force force, enum waivable_check check)
 {
 	return force.checks & check;
+}
+
+/* Like is_waived(), for a check that has refused. A bare --force then stands for this one alone. */
+static inline bool force_spend(struct force *force, enum waivable_check check)
+{
+	if (force->checks == CHECKS_UNNAMED)
+		force->checks = check;
+	return is_waived_by_name(*force, check);
 }
 
 /* Returns the bits of the names, which commas separate, or 0 if one of them is unknown. */

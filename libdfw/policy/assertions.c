@@ -78,7 +78,7 @@ int assertions_check_change(const char *instance, struct arena *arena, struct po
 	const struct assertion_result_list results =
 		test_on_hosts(instance, arena, &(struct dated_policy){.bundle = change->whole});
 	const bool only_warns =
-		is_waived(change->options->force, CHECK_ASSERTION) || change->options->dry_run;
+		is_waived_by_name(change->force, CHECK_ASSERTION) || change->options->dry_run;
 	struct assertion_result_list before = {};
 
 	list_for_each (result, &results) {
@@ -91,7 +91,8 @@ int assertions_check_change(const char *instance, struct arena *arena, struct po
 		/* Neither what others have broken nor a silent host may hold up a change. */
 		if (!before.nr)
 			before = assertions_of_active(instance, arena);
-		if (!has_failed_before(&before, result))
+		if (!has_failed_before(&before, result) &&
+		    !force_spend(&change->force, CHECK_ASSERTION))
 			return fail_invalid(
 				"%s\nnothing was changed; give --force=assertion if that is meant",
 				text);

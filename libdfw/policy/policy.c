@@ -76,15 +76,6 @@ bool rollout_is_incomplete(const struct policy_rollout *rollout)
 	return rollout->realised.set && !rollout->realised.value;
 }
 
-/* Whether the change skips a check that only new files and editors' changes undergo. */
-static bool skips_check(const struct dfw_context *context, const struct policy_change *change,
-			enum waivable_check check)
-{
-	if (context->view)
-		return false;
-	return !change->has_new_files || is_waived(change->options->force, check);
-}
-
 static bool skips_lockout_check(const struct policy_change *change)
 {
 	/* A confirmation shows that the operator still has access. */
@@ -109,9 +100,12 @@ static void finish_update(const struct dfw_context *context, struct arena *arena
 	update->author.who = arena_strdup(arena, audit_user(context->user));
 	update->author.comment = options->comment;
 	update->author.by_editor = context->view != NULL;
-	update->force = SOME_BOOLEAN(skips_check(context, change, CHECK_EMPTY_POLICY));
 	update->confirm = options->confirm_s;
 	update->allow_lockout = skips_lockout_check(change);
+	update->skips_newer = is_waived_by_name(change->force, CHECK_NEWER_POLICY);
+	/* Only new files and editors' changes undergo these checks. */
+	if (!context->view && !change->has_new_files)
+		change->force.checks = CHECK_OTHER_HOSTS | CHECK_EMPTY_POLICY;
 }
 
 /* Waits up to `ms` until all active hosts have the generation, and lists them in its rollout. */
@@ -150,12 +144,12 @@ static int refuse_stale(const char *who, uint32_t generation)
 
 /* Checks the other hosts, has the daemon write the change, and waits as the options say. */
 static int send_change(const struct dfw_context *context, struct arena *arena,
-		       const struct policy_change *change, struct written_policy *written)
+		       struct policy_change *change, struct written_policy *written)
 {
 	const struct write_options *options = change->options;
 	const uint64_t end_ns = monotonic_ns() + (uint64_t)options->confirm_s.value * 1000000000;
 	struct host_blocker_list blockers = {};
-	const struct policy_update *update = &change->update;
+	struct policy_update *update = &change->update;
 	struct policy_write_result reply;
 	/* If the parser's sandbox has failed during this call, some checks were skipped. */
 	int r = sandbox_check_call();
@@ -165,10 +159,10 @@ static int send_change(const struct dfw_context *context, struct arena *arena,
 	/* Check that the other hosts can accept the policy. A rollback skips this, since they may
 	 * be busy with a tenant's policy text. */
 	if (!cause_is_rollback(update->author.cause))
-		r = preflight_policy(context, arena, &change->whole,
-				     !skips_check(context, change, CHECK_OTHER_HOSTS), &blockers);
+		r = preflight_policy(context, arena, &change->whole, &change->force, &blockers);
 	if (r < 0)
 		return r;
+	update->force = SOME_BOOLEAN(is_waived(change->force, CHECK_EMPTY_POLICY));
 	r = operation_invoke(policy_publish, context, arena, update, &reply);
 	/* Without a cluster, dfwd numbers the generation by itself. */
 	if (r == 0 && !reply.stale && !reply.written.generation)
@@ -234,9 +228,10 @@ static int refuse_for_other_hosts(const struct dfw_context *context,
 			      failure_text(r)));
 }
 
-/* Hosts have different followers' parts, so a change must parse both with and without them. */
+/* Hosts have different followers' parts, so a change must parse both with and without them.
+ * Returns -EAGAIN if it has spent a bare --force, and must be called again. */
 static int check_followers(const struct dfw_context *context, struct arena *arena,
-			   const struct policy_change *change)
+			   struct policy_change *change)
 {
 	const bool is_rollback = cause_is_rollback(change->update.author.cause);
 	_cleanup_(policy_errors_free) struct policy_errors errors = {};
@@ -248,7 +243,7 @@ static int check_followers(const struct dfw_context *context, struct arena *aren
 	bool has_remote_parts;
 	int r;
 
-	if (!is_rollback && !is_waived(change->options->force, CHECK_OTHER_HOSTS))
+	if (!is_rollback && !is_waived_by_name(change->force, CHECK_OTHER_HOSTS))
 		followed_parts_fetch(context, arena, &bundle);
 	has_remote_parts = bundle.files.nr > nr_local_files;
 	parts = followed_parts_and_those_of(arena, &parts, &bundle);
@@ -257,6 +252,8 @@ static int check_followers(const struct dfw_context *context, struct arena *aren
 	own = bundle_take_parts(arena, &own, &change->whole, &change->update.parts);
 	bundle = bundle_with_followed(arena, &own, &parts);
 	r = bundle_parse_texts(&bundle, &joined, &errors);
+	if (r == -EINVAL && has_remote_parts && force_spend(&change->force, CHECK_OTHER_HOSTS))
+		return -EAGAIN;
 	if (r == -EINVAL && !context->view && has_remote_parts)
 		return refuse_for_other_hosts(context, &errors);
 	if (r == 0)
@@ -287,6 +284,8 @@ int policy_change_write(const struct dfw_context *context, struct arena *arena,
 	const struct policy_update *update = &change->update;
 	int r = 0;
 
+	if (!context->view)
+		change->force = change->options->force;
 	if (!update->parts.nr)
 		return fail_detail(ERROR_FORBIDDEN, "the policy has no tier of yours");
 	if (context->view && !change->options->dry_run)
@@ -298,6 +297,8 @@ int policy_change_write(const struct dfw_context *context, struct arena *arena,
 	    !cause_is_rollback(update->author.cause))
 		r = assertions_check_change(context->instance, arena, change);
 	if (r == 0 && !update->confirms)
+		r = check_followers(context, arena, change);
+	if (r == -EAGAIN)
 		r = check_followers(context, arena, change);
 	if (r == 0 && may_define_groups(change))
 		r = returning_groups_clear(context, arena, change);

@@ -216,7 +216,7 @@ int policy_change_check_tenants(const char *instance, struct arena *arena,
 	broken = policy_new_fault(&(struct policy){}, after.policy);
 	if (broken && draft_open(&before, texts_before(change)) == 0)
 		broken = policy_new_fault(before.policy, after.policy);
-	if (broken && !is_waived(change->options->force, CHECK_TENANT_PART))
+	if (broken && !force_spend(&change->force, CHECK_TENANT_PART))
 		return fail_invalid("the part of tier %s would not build: %s; --force=tenant-part "
 				    "closes that tier",
 				    broken->name, broken->fault);

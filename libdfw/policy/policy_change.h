@@ -10,6 +10,7 @@
 /* A change of the policy, while the caller makes it. Its contents live in one arena. */
 struct policy_change {
 	const struct write_options *options;
+	struct force force;	       /* that of the options, for force_spend() */
 	struct policy_generation base; /* the active generation */
 	struct policy_bundle seen;     /* its texts as the caller sees them */
 	struct policy_bundle whole;    /* all parts after the change */

@@ -92,7 +92,7 @@ static int refuse_policy(const struct host_blocker_list *blockers)
 }
 
 int preflight_policy(const struct dfw_context *context, struct arena *arena,
-		     const struct policy_bundle *bundle, bool strict,
+		     const struct policy_bundle *bundle, struct force *force,
 		     struct host_blocker_list *blockers)
 {
 	const struct policy_probe_answers answers = probe_hosts(context, arena, bundle);
@@ -109,7 +109,7 @@ int preflight_policy(const struct dfw_context *context, struct arena *arena,
 		blockers->nr = 0;
 		return 0;
 	}
-	if (blockers->nr && strict)
+	if (blockers->nr && !force_spend(force, CHECK_OTHER_HOSTS))
 		return refuse_policy(blockers);
 
 	list_for_each (answer, &answers) {

@@ -31,9 +31,9 @@ OPERATION_DECLARE(policy_probe, policy_bundle, policy_probe_result);
 
 /* Appends to `blockers` each other host that may fail to activate the policy in `bundle`, and
  * passes it to the context's callback `each`. Hosts that do not answer are left out. Returns 0, or
- * -EINVAL with an error message if `strict` is set and a host cannot parse the policy. */
+ * -EINVAL with an error message if a host cannot parse the policy, unless `force` waives that. */
 int preflight_policy(const struct dfw_context *context, struct arena *arena,
-		     const struct policy_bundle *bundle, bool strict,
+		     const struct policy_bundle *bundle, struct force *force,
 		     struct host_blocker_list *blockers);
 
 /* After an apply with --confirm, marks in *written the hosts that have rolled back too early

@@ -133,8 +133,9 @@ static int check_entry(struct realised *realised, const struct vport_list *list,
 		r = vport_must_be_ours(realised->instance, plan->vport);
 	/* A list sent by another host may predate a migration, or mean another VM of the same
 	 * name. */
-	if (r == 0 && list->forwarded && !is_waived(list->request->force, CHECK_RUNNING_VM) &&
-	    plan->vport && plan->vport->ifindex && !is_same_guest(plan->spec, plan->vport->spec))
+	if (r == 0 && list->forwarded &&
+	    !is_waived_by_name(list->request->force, CHECK_RUNNING_VM) && plan->vport &&
+	    plan->vport->ifindex && !is_same_guest(plan->spec, plan->vport->spec))
 		r = fail(-EEXIST,
 			 "vport %s filters a running VM on %s of another host, and the list has "
 			 "another device or MAC: correct the list, or give --force=running-vm",

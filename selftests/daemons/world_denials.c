@@ -1054,8 +1054,7 @@ static bool replace_suspect(int h)
 {
 	if (members & BIT(SUSPECT) || away >= 0 || !gets_ca(h))
 		return false;
-	if (!runs(SUSPECT, "cluster leave --force"))
-		must_run(SUSPECT, "cluster leave --force --force=lost-denial");
+	must_run(SUSPECT, "cluster leave --force=last-ca,writer,lost-denial");
 	rejoin(SUSPECT, h);
 	return true;
 }

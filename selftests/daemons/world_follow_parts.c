@@ -365,7 +365,7 @@ static void test_founding(void)
 	{
 		for (int i = 0; i < HOSTS; i++) {
 			on(i);
-			CHECK(does("cluster leave --force"));
+			CHECK(does("cluster leave --force=last-ca,writer"));
 		}
 		on(0);
 		CHECK(directory_remove("/var/lib/dfw/t/ca") == 0);

@@ -529,7 +529,7 @@ static void test_lone_host(void)
 {
 	TEST("on a lone host, too, rights end with the VM and come back with it")
 	{
-		CHECK(does_on(0, "cluster leave --force"));
+		CHECK(does_on(0, "cluster leave --force=last-ca,writer"));
 		CHECK(adds_vport(3, "--tag app=web") && stays(vm3_is_web));
 		plug(0, 3, false);
 		CHECK(soon(vm3_is_ambiguous) && dfwd_restarts() && vm3_is_ambiguous());

@@ -1080,7 +1080,7 @@ static void end_clone(void)
 	if (cloned < 0)
 		return;
 	on(CLONE);
-	CHECK(say(ctl("cluster leave --force")));
+	CHECK(say(ctl("cluster leave --force=last-ca,writer")));
 	switch_off(CLONE);
 	troubled[cloned] = true;
 	cloned = -1;

@@ -250,7 +250,7 @@ own_policy() {
     only_ca() { system get pods -l app.kubernetes.io/component=ca -o 'jsonpath={..nodeName}'; }
     saying system scale deployment dfw-ca --replicas 1 && soon prints '^node.$' only_ca &&
         node=$(only_ca) && nodes on "$node" rm $mark &&
-        saying nodes dfwctl "$node" cluster leave --force &&
+        saying nodes dfwctl "$node" cluster leave --force=last-ca,writer,lockout &&
         soon prints 'not joined.*cluster.takeOver' nodes dfwctl "$node" status &&
         nodes on "$node" touch $mark && soon are_all node{1..3}
 }

@@ -358,7 +358,8 @@ keeps_its_vm() {
     for line in "--dev tap9 --mac ${VM_MAC[2]}" "--dev tap2 --mac 02:00:00:00:99:03"; do
         echo "vm2 $line" >stale
         refuses 2 "running VM on tap2" ctl_on a vport apply stale &&
-            works a vport apply stale --force --dry-run && works b vport on tap2 || return 1
+            works a vport apply stale --force=running-vm --dry-run &&
+            works b vport on tap2 || return 1
     done
 }
 on_hosts it "another host's list does not take a vport from its running VM" keeps_its_vm

@@ -204,7 +204,7 @@ protected() {
     background protected on a "${INSPECTOR[@]}" listen ids0
     READER=$LAST
     until_true 30 grep -q ready "$TMP/protected" && steers mirror ids inspect ips &&
-        runs a vport add hv --type host --confirm 0 --force --force=lockout && inspected &&
+        runs a vport add hv --type host --confirm 0 --force=lockout && inspected &&
         pours 1 &&
         hears damsons damsons && until_true 30 grep -q "^$TAG [0-9]* 7000 53\$" "$TMP/protected" &&
         holds a 'all(.steering[]; .fault == null)'

@@ -159,7 +159,7 @@ static enum exit_status run_vport_apply(const struct invocation *call)
 static const struct option_spec vport_apply_options[] = {
 	{.name = "--prune", .help = "delete this host's vports that are not in the file"},
 	{.name = "--dry-run", .help = "only show the changes"},
-	FORCE_OPTION(CHECK_WRONG_DEVICE | CHECK_RUNNING_VM, CHECK_LOCKOUT),
+	FORCE_OPTION(CHECK_WRONG_DEVICE, CHECK_RUNNING_VM | CHECK_LOCKOUT),
 	HOST_OPTION,
 };
 
@@ -175,7 +175,8 @@ const struct command vport_apply_command = {
 		"is accepted, too. The whole file is checked before anything changes. Vports "
 		"that [vports] sections make are left alone. Those of dfw-follow are not pruned, "
 		"and keep its tags.\nIn a cluster an existing vport is "
-		"changed on its host. On another host, only --force gives the vport of a running "
+		"changed on its host. On another host, only --force=running-vm gives the vport of "
+		"a running "
 		"VM another device or replaces all its MACs. "
 		"A new one is added on the host that its line or object names, else on this one. "
 		"--prune deletes on one host only.",

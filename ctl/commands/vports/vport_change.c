@@ -283,7 +283,8 @@ static enum exit_status run_vport_add(const struct invocation *call)
 {
 	if (may_cut_off(call))
 		return change_vport(call, "added", NULL);
-	return input_error("vport add: nothing has changed; apply a policy first");
+	return input_error("vport add: nothing has changed; apply a policy first, or give "
+			   "--force=empty-policy");
 }
 
 static const char *check_selection(const char *value)
@@ -478,7 +479,7 @@ static const struct option_spec vport_add_options[] = {
 		"how long to pick up existing connections that the policy allows; 0: never (600 "
 		"if the device is in use already, else 0)"),
 	CONFIRM_OPTION,
-	FORCE_OPTION(CHECK_WRONG_DEVICE | CHECK_EMPTY_POLICY, CHECK_LOCKOUT),
+	FORCE_OPTION(CHECK_WRONG_DEVICE, CHECK_EMPTY_POLICY | CHECK_LOCKOUT),
 	HOST_OPTION,
 };
 

@@ -71,6 +71,8 @@ RECORD_DECLARE(policy_generation, POLICY_GENERATION_FIELDS);
 	F(optional_boolean, force, VIEWER, "false: refuse an empty policy")                        \
 	F(optional_string, editor_tier, VIEWER, "if an editor writes: its tier with most classes") \
 	F(u64, editor_classes, VIEWER, "their number")                                             \
+	F(boolean, skips_newer, VIEWER, "the newest generation may be left out, if it is lost",    \
+	  .omit_empty = true)                                                                      \
 	F(boolean, allow_lockout, VIEWER, "skip the lockout check")
 RECORD_DECLARE(policy_update, POLICY_UPDATE_FIELDS);
 

@@ -593,7 +593,7 @@ static const struct policy_generation *read_latest(const struct apply *apply, st
 	object = digest_parse(own->object);
 	if (!active->number || digest_equal(&object, &active->object))
 		return own;
-	if (apply->update.allow_lockout && apply->d->loop.now_ms >= apply->deadline_ms)
+	if (apply->update.skips_newer && apply->d->loop.now_ms >= apply->deadline_ms)
 		return own;
 	return NULL;
 }
@@ -713,6 +713,11 @@ static int merge_and_write(struct apply *apply)
 	int r;
 
 	latest = read_latest(apply, &arena, &active);
+	if (!latest && d->loop.now_ms >= apply->deadline_ms)
+		return fail(-EIO,
+			    "generation %u cannot be fetched; nothing was changed; "
+			    "--force=newer-policy gives up its changes",
+			    active.number);
 	if (!latest)
 		return -EAGAIN;
 	if (is_late_merge ||
