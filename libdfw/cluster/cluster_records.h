@@ -6,6 +6,7 @@
  * hosts, such as `cluster-status` and `cluster-leave`. */
 
 #include "libdfw/control/envelope.h"
+#include "libdfw/model/policy/generation.h"
 #include "libdfw/rpc/operation.h"
 
 /* ---- Requests to other hosts ----------------------------------------------------------------- */
@@ -164,16 +165,6 @@ RECORD_DECLARE(etcd_connection, ETCD_CONNECTION_FIELDS);
 	F(string, vport, VIEWER, "name of the vport") \
 	F(string_list, hosts, VIEWER, "the host that owns the vport, and the other one")
 RECORD_DECLARE(duplicate_vm, DUPLICATE_VM_FIELDS);
-
-#define POLICY_FORK_FIELDS(F)                                                          \
-	F(optional_i64, generation, VIEWER,                                            \
-	  "its number in policy-history; null: no operator host has given it one yet") \
-	F(i64, was, VIEWER, "its number before")                                       \
-	F(string, host, VIEWER, "the host that recorded it")                           \
-	F(optional_string, who, VIEWER, "the user that applied it")                    \
-	F(string, applied_at, VIEWER, "the time of that")                              \
-	F(string, object, VIEWER, "its hash")
-RECORD_DECLARE(policy_fork, POLICY_FORK_FIELDS);
 
 enum cluster_store {
 	CLUSTER_STORE_LOCAL,

@@ -167,15 +167,17 @@ int saved_policy_write(struct db *db, const struct policy_generation *saved,
 }
 
 /* Deletes old generations. It keeps the newest POLICY_REVISIONS_KEPT, and up to as many again that
- * are among the latest of their part. What operators have written comes first. */
+ * are among the latest of their part, or of its lost ones. The operators' come first. */
 static void delete_old_revisions(struct db *db)
 {
 	db_run(db,
 	       "WITH origins AS (SELECT generation, json_extract(description, '$.parts') AS parts,"
-	       "  json_extract(description, '$.by_editor') AS by_editor"
+	       "  json_extract(description, '$.by_editor') AS by_editor,"
+	       "  json_extract(description, '$.lost') IS NULL AS was_active"
 	       "  FROM revisions WHERE json_valid(description)),"
 	       " ranked AS (SELECT generation, by_editor, row_number() OVER"
-	       "  (PARTITION BY parts, by_editor ORDER BY generation DESC) AS age FROM origins)"
+	       "  (PARTITION BY parts, by_editor, was_active ORDER BY generation DESC) AS age"
+	       "  FROM origins)"
 	       " DELETE FROM revisions WHERE state = ?1 AND generation NOT IN"
 	       " (SELECT generation FROM revisions ORDER BY generation DESC LIMIT ?2)"
 	       " AND generation NOT IN"

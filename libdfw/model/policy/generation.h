@@ -50,14 +50,28 @@ RECORD_DECLARE(policy_confirm, POLICY_CONFIRM_FIELDS);
 	F(boolean, by_editor, VIEWER, "the user is an editor", .omit_empty = true)
 RECORD_DECLARE(policy_author, POLICY_AUTHOR_FIELDS);
 
-#define POLICY_GENERATION_FIELDS(F)                                                               \
-	F(dated_policy, policy, VIEWER, "", .embedded = true)                                     \
-	F(policy_author, author, VIEWER, "", .embedded = true)                                    \
-	F(optional_policy_confirm, confirm, VIEWER, "its commit-confirm", .omit_empty = true)     \
-	F(optional_string, object, VIEWER, "its hash in a cluster", .omit_empty = true)           \
-	F(optional_string, previous, VIEWER, "the hash of the one before it", .omit_empty = true) \
-	F(u32, term, VIEWER, "the term of its writer", .omit_empty = true)                        \
-	F(u64_map, ranks, VIEWER, "by part: the rank of its last write", .omit_empty = true)      \
+/* A policy that has lost in a fork. */
+#define POLICY_FORK_FIELDS(F)                                                          \
+	F(optional_i64, generation, VIEWER,                                            \
+	  "its number in policy-history; null: no operator host has given it one yet") \
+	F(i64, was, VIEWER, "its number before")                                       \
+	F(string, host, VIEWER, "the host that recorded it")                           \
+	F(optional_string, who, VIEWER, "the user that applied it")                    \
+	F(string, applied_at, VIEWER, "the time of that")                              \
+	F(optional_string, part, VIEWER, "the part that both sides have written",      \
+	  .omit_empty = true)                                                          \
+	F(string, object, VIEWER, "its hash")
+RECORD_DECLARE(policy_fork, POLICY_FORK_FIELDS);
+
+#define POLICY_GENERATION_FIELDS(F)                                                                \
+	F(dated_policy, policy, VIEWER, "", .embedded = true)                                      \
+	F(policy_author, author, VIEWER, "", .embedded = true)                                     \
+	F(optional_policy_confirm, confirm, VIEWER, "its commit-confirm", .omit_empty = true)      \
+	F(optional_string, object, VIEWER, "its hash in a cluster", .omit_empty = true)            \
+	F(optional_string, previous, VIEWER, "the hash of the one before it", .omit_empty = true)  \
+	F(u32, term, VIEWER, "the term of its writer", .omit_empty = true)                         \
+	F(u64_map, ranks, VIEWER, "by part: the rank of its last write", .omit_empty = true)       \
+	F(policy_fork_list, disputes, VIEWER, "the forks that are still open", .omit_empty = true) \
 	F(u32, lost, VIEWER, "its number before it lost in a fork", .omit_empty = true)
 RECORD_DECLARE(policy_generation, POLICY_GENERATION_FIELDS);
 

@@ -682,6 +682,7 @@ static int write_generation(struct apply *apply, struct arena *arena,
 	place_in_ancestry(d, arena, next);
 	apply->next = (struct generation){.number = next_generation_number(d)};
 	rank_parts(apply, arena, latest, next);
+	revisions_pass_disputes(d, arena, latest, next);
 	r = keep_object(d, next, &apply->next.object);
 	if (r < 0)
 		return r;

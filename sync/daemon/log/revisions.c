@@ -57,12 +57,39 @@ static bool is_new_fork(const struct ancestry *ancestry, const struct logged_pol
 	return false;
 }
 
-static bool is_open_fork(const struct syncd *d, const struct logged_policy *lost)
+static bool is_disputed(const struct syncd *d, const struct logged_policy *lost)
 {
 	list_for_each (dispute, &d->revisions.disputes)
-		if (lost->orphaned && dispute->value == lost->number)
+		if (dispute->generation.value == lost->number)
 			return true;
-	return is_new_fork(sync_ancestry(d->cluster.sync), lost);
+	return false;
+}
+
+static bool has_dispute(const struct policy_fork_list *disputes, const char *part)
+{
+	list_for_each (dispute, disputes)
+		if (streq(dispute->part, part))
+			return true;
+	return false;
+}
+
+/* `part` may be NULL. */
+static void add_fork(struct arena *arena, struct policy_fork_list *forks,
+		     const struct logged_policy *lost, const char *part)
+{
+	const struct log_entry *entry = lost->activation;
+	char object[DIGEST_TEXT_LEN];
+	const struct policy_fork fork = {
+		.generation = {.set = lost->number != 0, .value = lost->number},
+		.was = entry->policy.generation.number,
+		.host = entry->where,
+		.who = entry->who,
+		.applied_at = entry->policy.applied_at,
+		.part = part,
+		.object = digest_format(&entry->policy.generation.object, object),
+	};
+
+	record_copy(policy_fork, arena, list_push(arena, forks), &fork);
 }
 
 static uint64_t rank_of(const struct policy_generation *generation, const char *part)
@@ -71,6 +98,13 @@ static uint64_t rank_of(const struct policy_generation *generation, const char *
 		if (streq(rank->key, part))
 			return rank->value;
 	return 0;
+}
+
+/* A lost policy gets a number above all that were written before it lost. */
+static bool is_written_since(const struct policy_generation *generation, const char *part,
+			     int64_t lost)
+{
+	return (uint32_t)rank_of(generation, part) > lost;
 }
 
 /* Whether the generation has changed the part, or has counted on its absence. */
@@ -157,45 +191,58 @@ static void add_disputes(struct syncd *d, const struct logged_policy *policy,
 	list_for_each (part, &differing) {
 		const struct part_write last = {*part, rank_of(active, *part),
 						&active->policy.bundle};
-		/* The lost policy has got a number above all that were written before it lost. */
-		const bool is_written_since = (uint32_t)last.rank > policy->number;
 
-		if (is_written_since || !has_claimed(lost, *part) ||
+		if (is_written_since(active, *part, policy->number) || !has_claimed(lost, *part) ||
 		    is_of_losing_side(d, policy->activation, &last))
 			continue;
 		if (last.rank >= rank_of(lost, *part) ||
 		    is_concurrent(d, &policy->activation->policy, &last))
-			*list_push(&revisions->arena, &revisions->disputes) = (struct u64_entry){
-				arena_strdup(&revisions->arena, *part), policy->number};
+			add_fork(&revisions->arena, &revisions->disputes, policy, *part);
 	}
 }
 
 static void forget_disputes(struct revisions *revisions)
 {
 	arena_free(&revisions->arena);
-	revisions->disputes = (struct u64_map){};
+	revisions->disputes = (struct policy_fork_list){};
+}
+
+/* Copies the disputes that are open in the generation, and about a part that `to` lacks. */
+static void copy_open_disputes(struct arena *arena, struct policy_fork_list *to,
+			       const struct policy_fork_list *from,
+			       const struct policy_generation *generation)
+{
+	list_for_each (dispute, from)
+		if (dispute->part && !has_dispute(to, dispute->part) &&
+		    !is_written_since(generation, dispute->part, dispute->generation.value))
+			record_copy(policy_fork, arena, list_push(arena, to), dispute);
+}
+
+void revisions_pass_disputes(const struct syncd *d, struct arena *arena,
+			     const struct policy_generation *latest, struct policy_generation *next)
+{
+	if (!sync_manifest(d->cluster.sync)->active.number)
+		return;
+	copy_open_disputes(arena, &next->disputes, &d->revisions.disputes, next);
+	copy_open_disputes(arena, &next->disputes, &latest->disputes, next);
 }
 
 /* Updates the list of disputes, unless the active policy has yet to arrive. */
 static void find_disputes(struct syncd *d)
 {
 	const struct ancestry *ancestry = sync_ancestry(d->cluster.sync);
-	const struct policy_generation *active = NULL;
+	struct revisions *revisions = &d->revisions;
 	_cleanup_arena_ struct arena arena = {};
+	const struct policy_generation *active =
+		stored_generation(d, &arena, &ancestry->manifest.active);
 
-	list_for_each (policy, &ancestry->policies) {
-		if (!policy->orphaned || !policy->number)
-			continue;
-		if (!active) {
-			active = stored_generation(d, &arena, &ancestry->manifest.active);
-			if (!active)
-				return;
-			forget_disputes(&d->revisions);
-		}
-		add_disputes(d, policy, active);
-	}
 	if (!active)
-		forget_disputes(&d->revisions);
+		return;
+	forget_disputes(revisions);
+	list_for_each (policy, &ancestry->policies)
+		if (policy->orphaned && policy->number)
+			add_disputes(d, policy, active);
+	copy_open_disputes(&revisions->arena, &revisions->disputes, &active->disputes, active);
 }
 
 bool revisions_await_write(const struct syncd *d, const struct string_list *parts)
@@ -203,7 +250,7 @@ bool revisions_await_write(const struct syncd *d, const struct string_list *part
 	const struct ancestry *ancestry = sync_ancestry(d->cluster.sync);
 
 	list_for_each (dispute, &d->revisions.disputes)
-		if (string_list_has(parts, dispute->key))
+		if (string_list_has(parts, dispute->part))
 			return true;
 	list_for_each (policy, &ancestry->policies)
 		if (is_new_fork(ancestry, policy))
@@ -215,23 +262,12 @@ struct policy_fork_list revisions_forks(const struct syncd *d, struct arena *are
 {
 	const struct ancestry *ancestry = sync_ancestry(d->cluster.sync);
 	struct policy_fork_list forks = {};
-	char object[DIGEST_TEXT_LEN];
 
-	list_for_each (policy, &ancestry->policies) {
-		const struct log_entry *entry = policy->activation;
-		const struct generation *was = &entry->policy.generation;
-
-		if (!is_open_fork(d, policy))
-			continue;
-		*list_push(arena, &forks) = (struct policy_fork){
-			.generation = {.set = policy->number != 0, .value = policy->number},
-			.was = was->number,
-			.host = entry->where,
-			.who = entry->who,
-			.applied_at = entry->policy.applied_at,
-			.object = arena_strdup(arena, digest_format(&was->object, object)),
-		};
-	}
+	list_for_each (dispute, &d->revisions.disputes)
+		record_copy(policy_fork, arena, list_push(arena, &forks), dispute);
+	list_for_each (policy, &ancestry->policies)
+		if (is_new_fork(ancestry, policy) && !is_disputed(d, policy))
+			add_fork(arena, &forks, policy, NULL);
 	return forks;
 }
 

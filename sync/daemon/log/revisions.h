@@ -22,9 +22,8 @@ struct revisions {
 	/* the cluster log's count of policy changes when `save_ms` was last reset */
 	uint64_t policy_changes;
 	int64_t save_ms; /* when to look for the next generation that dfwd may lack */
-	/* Each part that has lost in a fork and was not written since, with the number of the lost
-	 * policy. It lives in `arena`. */
-	struct u64_map disputes;
+	/* Each part that has lost in a fork and was not written since. It lives in `arena`. */
+	struct policy_fork_list disputes;
 	struct arena arena;
 	uint32_t merged; /* lost policies up to this number have nothing more to merge */
 	bool merge_due;	 /* this host is the writer, and has fetched what it can of the history */
@@ -61,6 +60,11 @@ struct policy_generation *stored_generation(struct syncd *d, struct arena *arena
 uint32_t next_generation_number(const struct syncd *d);
 /* Whether writing these parts, even with their present texts, would end the report of a fork. */
 bool revisions_await_write(const struct syncd *d, const struct string_list *parts);
+/* Gives a new generation, which has its ranks, the disputes that it leaves open: one for each part.
+ * Their report thus outlasts the lost policies and their log entries. */
+void revisions_pass_disputes(const struct syncd *d, struct arena *arena,
+			     const struct policy_generation *latest,
+			     struct policy_generation *next);
 /* Lists the policies that have lost a fork, until their disputed parts are written again. */
 struct policy_fork_list revisions_forks(const struct syncd *d, struct arena *arena);
 
