@@ -26,7 +26,7 @@
 
 #define POLICY_FORCE_OPTION                                                                        \
 	FORCE_OPTION(CHECK_ASSERTION | CHECK_EMPTY_POLICY | CHECK_TENANT_PART | CHECK_OTHER_HOSTS, \
-		     CHECK_LOCKOUT | CHECK_NEWER_POLICY)
+		     CHECK_LOCKOUT | CHECK_NEWER_POLICY | CHECK_LOST_DENIAL)
 
 #define VPORTS_OPTION \
 	FILE_OPTION("--vports", "take the vports from a file of `vport apply`, and ask no daemon")

@@ -5,6 +5,7 @@
 #include "libdfw/model/policy/followed_files.h"
 #include "libdfw/model/policy/policy_members.h"
 #include "libdfw/store/members.h"
+#include "libdfw/store/policies.h"
 #include "policy/language/model.h"
 
 /* Returns the names under which this host has members, apart from blocks and feeds. */
@@ -107,6 +108,47 @@ static bool only_allows(struct arena *arena, const struct policy *policy, const 
 			 arena_alloc(arena, policy->groups.nr * sizeof(bool[2])));
 }
 
+/* Returns the last generation with the group if its members were denied something there, or 0. */
+static uint32_t last_denied_in(const char *instance, uint32_t active, const char *name)
+{
+	_cleanup_db_ struct db *db = NULL;
+
+	if (state_db_read(instance, &db) < 0)
+		return 0;
+	for (uint32_t at = saved_generation_below(db, active + 1); at;
+	     at = saved_generation_below(db, at)) {
+		_cleanup_policy_ struct policy *policy = NULL;
+		_cleanup_arena_ struct arena arena = {};
+		struct policy_generation saved;
+		const struct group *group;
+
+		if (saved_policy_read(db, at, &arena, &saved) == 0)
+			policy = parse_quietly(&saved.policy.bundle);
+		group = policy_members_target(policy, name, NULL);
+		if (group)
+			return only_allows(&arena, policy, group) ? 0 : at;
+	}
+	return 0;
+}
+
+/* Refuses to remove members whose denial a rollback would bring back. A tenant cannot force a
+ * change, and frees its quota in this way. */
+static int check_removal(const struct dfw_context *context, const struct policy_change *change,
+			 const char *name)
+{
+	uint32_t generation;
+
+	if (context->view || is_waived_by_name(change->force, CHECK_LOST_DENIAL))
+		return 0;
+	generation = last_denied_in(context->instance, change->base.policy.generation, name);
+	if (!generation)
+		return 0;
+	return fail_invalid(
+		"generation %u denies the members of group %s, and this policy would delete them, "
+		"since it does not: add that rule again, or give --force=lost-denial",
+		generation, name);
+}
+
 static int remove_members(const struct dfw_context *context, struct arena *arena, const char *name)
 {
 	const struct group_add_arguments arguments = {
@@ -136,7 +178,11 @@ int returning_groups_clear(const struct dfw_context *context, struct arena *aren
 	list_for_each (name, &names) {
 		const struct group *group = policy_members_target(policy, *name, NULL);
 
-		if (r == 0 && group && only_allows(arena, policy, group))
+		if (!group || !only_allows(arena, policy, group))
+			continue;
+		if (r == 0)
+			r = check_removal(context, change, *name);
+		if (r == 0)
 			r = remove_members(context, arena, *name);
 	}
 	return r;

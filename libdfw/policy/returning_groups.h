@@ -8,7 +8,8 @@
  * may correct a mistake, or mean another group. So the members return if that may deny something,
  * but not if it can only allow.
  *
- * Removes the members that must not return with this change. Returns 0 or fail(). */
+ * Removes the members that must not return with this change, or refuses an operator's change if
+ * they were denied something before. Returns 0 or fail(). */
 int returning_groups_clear(const struct dfw_context *context, struct arena *arena,
 			   const struct policy_change *change);
 
