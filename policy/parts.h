@@ -6,7 +6,7 @@
  * A policy is composed of parts, each with one owner. A tenant's part is named after its tier, and
  * is the one file TENANT_FOLDER "TIER". It has the tier's rules, and the groups and services
  * "TIER-...". The operator's part is the main file with its includes. It decides which tiers there
- * are, their order and their applied-to. It cannot change a tier that has a part.
+ * are, their order and their applied-to. Its rules for a tier that has a part are not in force.
  */
 
 #include <string.h>

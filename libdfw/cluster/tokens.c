@@ -8,6 +8,7 @@
 #include "libdfw/model/policy/bundle.h"
 #include "libdfw/store/tokens.h"
 #include "libdfw/groups/changes.h"
+#include "libdfw/policy/policy.h"
 #include "libdfw/rpc/instance.h"
 #include "policy/language/model.h"
 #include "libdfw/cluster/tokens.h"
@@ -18,6 +19,7 @@
 #define USER_NAME_MAX	64
 #define GROUP_NAME_MAX	255
 #define SPREAD_MS	3000 /* how long to wait for a change to reach the hosts */
+#define DELEGATE_TRIES	8
 #define LETTERS		"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
 
 RECORD_DEFINE(token_info, TOKEN_INFO_FIELDS);
@@ -358,6 +360,21 @@ static int make_token(struct arena *arena, const struct token_add_arguments *arg
 	return choose_login(arena, arguments, token, secret);
 }
 
+static int delegate_tiers(const struct dfw_context *context, struct arena *arena,
+			  const struct stored_token *token)
+{
+	struct dfw_context quiet = *context;
+	int r = -ESTALE;
+
+	quiet.reply = arena_take_json(arena, json_object());
+	quiet.each = NULL;
+	for (int i = 0; i < DELEGATE_TRIES && r == -ESTALE; i++)
+		r = policy_delegate(&quiet, arena, token);
+	if (r < 0)
+		return fail(r, "the editor's tiers cannot be delegated: %s", failure_text(r));
+	return 0;
+}
+
 static int add_token(const struct dfw_context *context, struct arena *arena,
 		     const struct token_add_arguments *arguments, struct new_token *result)
 {
@@ -374,6 +391,8 @@ static int add_token(const struct dfw_context *context, struct arena *arena,
 	if (r < 0)
 		return r;
 	r = check_login_unique(context, arena, &store.token);
+	if (r == 0 && store.token.role == USER_EDITOR)
+		r = delegate_tiers(context, arena, &store.token);
 	if (r < 0)
 		return r;
 	r = store_token(context, arena, &store);

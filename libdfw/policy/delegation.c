@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Compares what the operator's text says of the delegated tiers with their parts. */
+/* Makes the parts of delegated tiers, and carries changes of the operator's file over to them. */
 #include "libdfw/policy/delegation.h"
-#include "common/base/hash.h"
 #include "policy/edit/part_text.h"
 #include "policy/language/text_write.h"
 
@@ -78,246 +77,174 @@ static struct policy_bundle parts_by_text(struct arena *arena, const struct poli
 	return bundle_split_parts(arena, &own, tiers);
 }
 
-/* Whether both bundles, from parts_by_text(), have the tier, but with different content. */
-static bool tier_differs(struct arena *arena, const struct policy_bundle *a,
-			 const struct policy_bundle *b, const char *tier)
+static bool is_same_content(const struct content *a, const struct content *b)
 {
-	struct content left, right;
-
-	if (!bundle_part_text(a, tier) || !bundle_part_text(b, tier) ||
-	    streq(bundle_part_text(a, tier), bundle_part_text(b, tier)))
-		return false;
-	left = content_of(arena, a, tier);
-	right = content_of(arena, b, tier);
-	return !have_same_rules(&left, &right) || left.definitions.nr != right.definitions.nr ||
-	       first_missing(&left.definitions, &right.definitions, NULL);
+	return have_same_rules(a, b) && a->definitions.nr == b->definitions.nr &&
+	       !first_missing(&a->definitions, &b->definitions, NULL);
 }
 
-/* Returns those of the tiers to which the operator's texts give different content. */
-static struct string_list differing_tiers(struct arena *arena, const struct policy_bundle *a,
-					  const struct policy_bundle *b,
-					  const struct string_list *tiers)
-{
-	struct string_list differing = {};
-	struct policy_bundle of_a, of_b;
+/* ---- The operator's file --------------------------------------------------------------------- */
 
-	if (bundle_part_version(a, OPERATOR_PART) == bundle_part_version(b, OPERATOR_PART))
-		return differing;
-	of_a = parts_by_text(arena, a, tiers);
-	of_b = parts_by_text(arena, b, tiers);
-	list_for_each (tier, tiers)
-		if (tier_differs(arena, &of_a, &of_b, *tier))
-			*list_push(arena, &differing) = *tier;
-	return differing;
+/* Lets the change write a part, unless somebody else does so first. */
+static void claim_part(struct arena *arena, struct policy_change *change, const char *tier)
+{
+	string_list_add(arena, &change->update.parts, tier);
+	policy_change_expect(arena, change, tier);
 }
 
-static void hash_text(uint64_t *hash, const char *text)
+/* A delegated tier in the operator's new text, in the text before it, and in its part. */
+struct tier_texts {
+	const char *name;
+	struct content written, before, part;
+};
+
+/* Whether the part holds nothing but what the operator's text has put there. */
+static bool follows_text(const char *instance, const struct tier_texts *tier)
 {
-	*hash = hash_bytes(*hash, text, strlen(text) + 1);
+	return tier->before.exists && is_same_content(&tier->before, &tier->part) &&
+	       revisions_is_by_operator(instance, tier->name);
 }
 
-/* Returns a hash of the rules, groups and services that the operator's text gives each tier. */
-static struct u64_map hash_tiers(struct arena *arena, const struct policy_bundle *bundle)
+/* Says how the new text contradicts the part, or returns NULL. It may keep what it said before, so
+ * that a tenant's change does not stop the operator's. But each denial must be in force. */
+static const char *text_conflict(struct arena *arena, const struct tier_texts *tier)
 {
-	static const enum syntax_kind kinds[] = {SYNTAX_GROUP, SYNTAX_SERVICE};
-	const struct policy_bundle own = bundle_of_operator(arena, bundle);
-	_cleanup_draft_ struct policy_draft draft = {};
-	struct u64_map hashes = {};
-
-	if (draft_open(&draft, &own) < 0)
-		return hashes;
-	list_for_each (tier, &draft.policy->tiers) {
-		struct u64_entry entry = {arena_strdup(arena, (*tier)->name), 0};
-
-		list_for_each (rule, &(*tier)->rules)
-			hash_text(&entry.value, model_rule_text(&draft.arena, *rule));
-		*list_push(arena, &hashes) = entry;
-	}
-	for (size_t k = 0; k < ARRAY_SIZE(kinds); k++) {
-		list_for_each (entry, &draft.entries[kinds[k]]) {
-			const struct tier *tier = policy_tier_of_name(draft.policy, entry->name);
-
-			if (tier && entry->node)
-				hash_text(&hashes.items[tier->index].value,
-					  node_text(&draft.arena, entry->node));
-		}
-	}
-	return hashes;
-}
-
-/* ---- An operator's change -------------------------------------------------------------------- */
-
-static int refuse_text(struct arena *arena, const char *tier, const char *statement)
-{
-	const char *difference = "other rules";
-
-	if (statement)
-		difference = arena_printf(arena, "no `%.*s`",
-					  (int)MIN(strcspn(statement, "\n"), 120), statement);
-	return fail_invalid(
-		"tier %s is delegated, and its part has %s: leave the tier empty in this "
-		"text and change it with `policy edit %s`, or replace the part with "
-		"`policy apply --reclaim %s`",
-		tier, difference, tier, tier);
-}
-
-/* The operator's text may keep what it said before the tier had a part, so that a tenant's change
- * does not stop the operator's next one. But it must not have a denial that is not in force. */
-static int check_tier(struct arena *arena, const char *tier, const struct content *written,
-		      const struct content *before, const struct content *part)
-{
-	const bool changes_rules = written->rules.nr && !have_same_rules(written, before);
+	const struct content *written = &tier->written, *part = &tier->part;
+	const bool changes_rules = written->rules.nr && !have_same_rules(written, &tier->before);
 	const char *missing =
-		first_missing(&written->definitions, &part->definitions, &before->definitions);
+		first_missing(&written->definitions, &part->definitions, &tier->before.definitions);
+	const char *difference = "other rules";
 
 	if (!missing)
 		missing = first_missing(changes_rules ? &written->rules : &written->denials,
 					&part->rules, NULL);
-	if (missing || (changes_rules && before->exists && !have_same_rules(written, part)))
-		return refuse_text(arena, tier, missing);
-	return 0;
+	if (missing)
+		difference = arena_printf(arena, "no `%.*s`", (int)MIN(strcspn(missing, "\n"), 120),
+					  missing);
+	else if (!changes_rules || !tier->before.exists || have_same_rules(written, part))
+		return NULL;
+	return arena_printf(
+		arena,
+		"tier %s is delegated, and its part has %s: leave the tier empty in this "
+		"text and change it with `policy edit %s`, or replace the part with "
+		"`policy apply --reclaim %s`",
+		tier->name, difference, tier->name, tier->name);
 }
 
-int delegation_check_text(struct arena *arena, const struct policy_change *change)
+/* Says why a rollback would leave a change of the tier in force, or returns NULL. */
+static const char *rollback_conflict(struct arena *arena, const struct tier_texts *tier,
+				     uint32_t generation)
+{
+	if (is_same_content(&tier->written, &tier->before))
+		return NULL;
+	return arena_printf(
+		arena,
+		"generation %u has other rules for tier %s, whose part has been changed "
+		"since: run `policy rollback --part %s %u` first, or give "
+		"--force=tenant-part to leave that part as it is",
+		generation, tier->name, tier->name, generation);
+}
+
+/* Whether the text says what the tier shall have. Empty braces do not. A restored text does only if
+ * the tier then had this content. */
+static bool states_content(struct arena *arena, const struct policy_change *change,
+			   const struct tier_texts *tier)
+{
+	struct content restored;
+
+	if (!change->restored.generation)
+		return tier->written.rules.nr || tier->written.definitions.nr;
+	if (!tier->written.exists || !tier->before.rules.nr)
+		return false;
+	restored = content_of(arena, &change->restored.bundle, tier->name);
+	return !restored.exists || is_same_content(&restored, &tier->written);
+}
+
+static void merge_into_parts(const char *instance, struct arena *arena,
+			     struct policy_change *change)
 {
 	const struct string_list tiers = bundle_tenants(arena, &change->whole);
 	const struct policy_bundle written = parts_by_text(arena, &change->whole, &tiers);
+	const uint32_t restored = change->restored.generation;
+	struct string_list reclaimed = {};
 	struct policy_bundle before = {};
 
-	list_for_each (tier, &tiers) {
-		const struct content now = content_of(arena, &written, *tier);
-		struct content earlier, part;
-		int r;
+	/* Under dfw 0.4 the tenants wrote into the operator's text. */
+	if (generation_in_force(&change->base)->parts.nr)
+		before = parts_by_text(arena, texts_before(change), &tiers);
+	list_for_each (name, &tiers) {
+		struct tier_texts tier = {*name,
+					  content_of(arena, &written, *name),
+					  content_of(arena, &before, *name),
+					  {}};
+		bool has_rules;
 
-		if (!now.rules.nr && !now.definitions.nr)
+		if (!states_content(arena, change, &tier))
 			continue;
-		/* Under dfw 0.4 the tenants wrote into the operator's text. */
-		if (!before.main && generation_in_force(&change->base)->parts.nr)
-			before = parts_by_text(arena, texts_before(change), &tiers);
-		earlier = content_of(arena, &before, *tier);
-		part = content_of(arena, &change->whole, *tier);
-		r = check_tier(arena, *tier, &now, &earlier, &part);
-		if (r < 0)
-			return r;
+		tier.part = content_of(arena, &change->whole, *name);
+		if (is_same_content(&tier.written, &tier.part))
+			continue;
+		/* Empty braces beside the tier's groups must not delete its rules. */
+		has_rules = restored || tier.written.rules.nr || !tier.part.rules.nr;
+		if (has_rules && follows_text(instance, &tier))
+			*list_push(arena, &reclaimed) = *name;
+		else if (!change->conflict && restored)
+			change->conflict = rollback_conflict(arena, &tier, restored);
+		else if (!change->conflict)
+			change->conflict = text_conflict(arena, &tier);
 	}
-	return 0;
+	change->whole =
+		bundle_take_parts(arena, &change->whole, &(struct policy_bundle){}, &reclaimed);
+	list_for_each (name, &reclaimed)
+		claim_part(arena, change, *name);
 }
 
-/* Returns the delegated tiers that have no part, and that the change does not reclaim. */
-static struct string_list tiers_without_part(const char *instance, struct arena *arena,
-					     const struct policy_change *change)
+/* A tier that was delegated under dfw 0.5 may have no part yet. If the new text leaves it empty,
+ * the old one gives the part. */
+static void keep_emptied_tiers(const char *instance, struct arena *arena,
+			       struct policy_change *change)
 {
-	const struct policy_bundle own = bundle_of_operator(arena, &change->whole);
-	const struct string_list delegated = revisions_delegated_tiers(instance, arena, &own);
-	struct string_list tiers = {};
+	const struct policy_bundle own = bundle_of_operator(arena, texts_before(change));
+	const struct string_list delegated = revisions_delegated_tiers(instance, arena, &own, NULL);
+	struct string_list tiers = {}, emptied = {};
+	struct policy_bundle written, before;
 
 	list_for_each (tier, &delegated)
-		if (!bundle_part_text(&change->whole, *tier) &&
+		if (!bundle_part_text(texts_before(change), *tier) &&
 		    !string_list_has(&change->update.parts, *tier))
 			*list_push(arena, &tiers) = *tier;
-	return tiers;
-}
-
-static void add_first_parts(const char *instance, struct arena *arena, struct policy_change *change)
-{
-	const struct string_list tiers = tiers_without_part(instance, arena, change);
-	const struct string_list changed =
-		differing_tiers(arena, texts_before(change), &change->whole, &tiers);
-	const struct policy_bundle parts = parts_by_text(arena, &change->whole, &changed);
-
-	/* The edit of a single rule then concerns only the part. */
-	if (changed.nr && change->is_edit && !change->has_new_files)
-		change->whole = *texts_before(change);
-	change->whole = bundle_take_parts(arena, &change->whole, &parts, &changed);
-	list_for_each (tier, &changed) {
-		*list_push(arena, &change->update.parts) = *tier;
-		policy_change_expect(arena, change, *tier);
-	}
-}
-
-/* Another host may have delegated any tier, and given it a part, without this one's knowledge. So a
- * change of a tier in the operator's text expects that there is none. The writer then refuses it as
- * stale, or reports the two as a fork. */
-static void expect_no_parts(struct arena *arena, struct policy_change *change)
-{
-	const struct u64_map before = hash_tiers(arena, texts_before(change));
-	const struct u64_map after = hash_tiers(arena, &change->whole);
-	struct hash_table earlier = {};
-
-	list_for_each (tier, &before)
-		hash_table_add_name(arena, &earlier, tier->key, &tier->value);
-	list_for_each (tier, &after) {
-		const uint64_t *hash = hash_table_find_name(&earlier, tier->key);
-
-		if (hash && *hash != tier->value &&
-		    !bundle_part_text(texts_before(change), tier->key))
-			policy_change_expect(arena, change, tier->key);
-	}
-}
-
-int delegation_take_text(const char *instance, struct arena *arena, struct policy_change *change)
-{
-	const bool changes_text = bundle_part_version(texts_before(change), OPERATOR_PART) !=
-				  bundle_part_version(&change->whole, OPERATOR_PART);
-
-	/* An edit of a single rule is always put where it counts. */
-	if (!change->is_edit || (change->has_new_files && changes_text)) {
-		const int r = delegation_check_text(arena, change);
-
-		if (r < 0)
-			return r;
-	}
-	if (changes_text)
-		add_first_parts(instance, arena, change);
-	if (changes_text && change->base.object)
-		expect_no_parts(arena, change);
-	return 0;
-}
-
-/* ---- Changes from before a tier had its part ------------------------------------------------- */
-
-int delegation_check_rollback(struct arena *arena, const struct policy_change *change)
-{
-	const struct string_list tenants = bundle_tenants(arena, &change->whole);
-	const struct policy_bundle *target = &change->restored.bundle;
-	struct policy_bundle present, restored;
-	struct string_list tiers = {};
-
-	list_for_each (tier, &tenants)
-		if (!bundle_part_text(target, *tier))
-			*list_push(arena, &tiers) = *tier;
-	tiers = differing_tiers(arena, texts_before(change), target, &tiers);
-	present = parts_by_text(arena, texts_before(change), &tiers);
-	restored = parts_by_text(arena, target, &tiers);
+	written = parts_by_text(arena, &change->whole, &tiers);
+	before = parts_by_text(arena, &own, &tiers);
 	list_for_each (tier, &tiers) {
-		/* To empty the tier in the operator's text has changed nothing. */
-		if (!content_of(arena, &present, *tier).rules.nr ||
-		    !tier_differs(arena, &restored, &change->whole, *tier))
+		if (content_of(arena, &written, *tier).rules.nr ||
+		    !content_of(arena, &before, *tier).rules.nr)
 			continue;
-		return fail_invalid(
-			"generation %u has other rules for tier %s, which has become a tenant's "
-			"part since: run `policy rollback --part %s %u` first, or give "
-			"--force=tenant-part to leave that part as it is",
-			change->restored.generation, *tier, *tier, change->restored.generation);
+		*list_push(arena, &emptied) = *tier;
+		claim_part(arena, change, *tier);
 	}
-	return 0;
+	change->whole = bundle_take_parts(arena, &change->whole, &before, &emptied);
 }
 
-int delegation_check_confirmed(struct arena *arena, const struct policy_change *change)
+void delegation_merge_text(const char *instance, struct arena *arena, struct policy_change *change)
 {
-	const struct policy_generation *base = &change->base;
-	struct string_list used = {}, without_part = {};
+	if (!change->restored.generation && !change->is_edit)
+		keep_emptied_tiers(instance, arena, change);
+	merge_into_parts(instance, arena, change);
+}
 
-	if (!generation_unconfirmed(base))
-		return 0;
-	list_for_each (tier, &change->update.parts) {
-		*list_push(arena, &used) = *tier;
-		if (!bundle_part_text(texts_before(change), *tier))
-			*list_push(arena, &without_part) = *tier;
-	}
-	if (differing_tiers(arena, &base->confirm->previous.bundle, texts_before(change),
-			    &without_part)
-		    .nr)
-		*list_push(arena, &used) = OPERATOR_PART;
-	return policy_check_confirmed(base, &used);
+/* ---- New parts ------------------------------------------------------------------------------- */
+
+size_t delegation_add_parts(const char *instance, struct arena *arena,
+			    const struct stored_token *new_token, struct policy_change *change)
+{
+	const struct policy_bundle own = bundle_of_operator(arena, &change->whole);
+	const struct string_list tiers =
+		revisions_delegated_tiers(instance, arena, &own, new_token);
+	const struct policy_bundle split = bundle_split_parts(arena, &change->whole, &tiers);
+	const struct string_list added = bundle_changed_parts(arena, &change->whole, &split);
+
+	change->whole = split;
+	list_for_each (tier, &added)
+		claim_part(arena, change, *tier);
+	return added.nr;
 }

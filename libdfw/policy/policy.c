@@ -278,6 +278,20 @@ static bool may_define_groups(const struct policy_change *change)
 	return !change->is_edit || change->has_new_files;
 }
 
+/* Refuses a change that builds on a text which awaits confirmation. A new part builds on the
+ * operator's. */
+static int check_base_confirmed(struct arena *arena, const struct policy_change *change)
+{
+	struct string_list used = {};
+
+	list_for_each (part, &change->update.parts) {
+		*list_push(arena, &used) = *part;
+		if (!bundle_part_text(texts_before(change), *part))
+			*list_push(arena, &used) = OPERATOR_PART;
+	}
+	return policy_check_confirmed(&change->base, &used);
+}
+
 int policy_change_write(const struct dfw_context *context, struct arena *arena,
 			struct policy_change *change, struct policy_apply_result *result)
 {
@@ -289,9 +303,11 @@ int policy_change_write(const struct dfw_context *context, struct arena *arena,
 	if (!update->parts.nr)
 		return fail_detail(ERROR_FORBIDDEN, "the policy has no tier of yours");
 	if (context->view && !change->options->dry_run)
-		r = delegation_check_confirmed(arena, change);
+		r = check_base_confirmed(arena, change);
+	if (!context->view && !change->is_blind)
+		delegation_add_parts(context->instance, arena, NULL, change);
 	if (!context->view && !update->confirms && !cause_is_rollback(update->author.cause))
-		r = policy_change_check_tenants(context->instance, arena, change);
+		r = policy_change_check_tenants(arena, change);
 	change->whole = bundle_without_followed(arena, &change->whole);
 	if (r == 0 && !context->view && !update->confirms &&
 	    !cause_is_rollback(update->author.cause))
@@ -315,10 +331,31 @@ int policy_change_write(const struct dfw_context *context, struct arena *arena,
 	return r;
 }
 
+int policy_delegate(const struct dfw_context *context, struct arena *arena,
+		    const struct stored_token *token)
+{
+	const struct write_options options = {};
+	struct policy_change change = {.options = &options, .update.author.cause = CAUSE_DELEGATE};
+	struct written_policy written;
+	int r = policy_change_begin(context, arena, &change);
+
+	if (r < 0)
+		return r;
+	change.update.parts.nr = 0;
+	change.whole = bundle_without_followed(arena, &change.whole);
+	if (!delegation_add_parts(context->instance, arena, token, &change))
+		return 0;
+	r = check_base_confirmed(arena, &change);
+	if (r < 0)
+		return r;
+	policy_change_expect(arena, &change, OPERATOR_PART);
+	finish_update(context, arena, &change);
+	return send_change(context, arena, &change, &written);
+}
+
 /* ---- Apply, edit, confirm and roll back ------------------------------------------------------ */
 
-/* Like policy_change_begin(), but a damaged policy must not prevent its replacement. Returns 1 if
- * it cannot be read. */
+/* Like policy_change_begin(), but a damaged policy must not prevent its replacement. */
 static int begin_replacing(const struct dfw_context *context, struct arena *arena,
 			   struct policy_change *change)
 {
@@ -329,8 +366,9 @@ static int begin_replacing(const struct dfw_context *context, struct arena *aren
 	change->base = generation_initial(arena);
 	change->whole = change->seen = change->base.policy.bundle;
 	revisions_active(context->instance, &change->base.policy.generation);
+	change->is_blind = true;
 	failure_forget();
-	return 1;
+	return 0;
 }
 
 /* An operator's texts may be an old copy of the whole policy. Leaves out the tenants' parts that
@@ -364,7 +402,7 @@ static int apply_policy(const struct dfw_context *context, struct arena *arena,
 				       .has_new_files = true};
 	struct policy_bundle texts = arguments->bundle;
 	int r = begin_replacing(context, arena, &change);
-	const bool keeps_parts = r == 0 && !context->view;
+	const bool keeps_parts = !change.is_blind && !context->view;
 
 	if (r < 0)
 		return r;
@@ -479,6 +517,7 @@ static int check_restored(const struct dfw_context *context, struct arena *arena
 			  struct policy_change *change)
 {
 	const uint32_t number = change->restored.generation;
+	struct policy_bundle target;
 	struct string_list kept;
 
 	if (context->view && revisions_overruled(context->instance, number, &change->update.parts))
@@ -488,16 +527,20 @@ static int check_restored(const struct dfw_context *context, struct arena *arena
 		return policy_change_admit(context->view, arena, change);
 	if (!string_list_has(&change->update.parts, OPERATOR_PART))
 		return 0;
-	kept = bundle_changed_parts(arena, &change->restored.bundle, &change->whole);
+	delegation_merge_text(context->instance, arena, change);
+	if (change->conflict && !is_waived_by_name(change->options->force, CHECK_TENANT_PART))
+		return fail_invalid("%s", change->conflict);
+	kept = bundle_tenants(arena, &change->whole);
+	target = bundle_split_parts(arena, &change->restored.bundle, &kept);
 	list_for_each (part, &kept)
-		*list_push(arena, &change->warnings) =
-			arena_printf(arena,
-				     "the tenant's part of tier %s stays as it is; `policy "
-				     "rollback --part %s` acts on it",
-				     *part, *part);
-	if (is_waived_by_name(change->options->force, CHECK_TENANT_PART))
-		return 0;
-	return delegation_check_rollback(arena, change);
+		if (!streq(bundle_part_text(&target, *part),
+			   bundle_part_text(&change->whole, *part)))
+			*list_push(arena, &change->warnings) =
+				arena_printf(arena,
+					     "the tenant's part of tier %s stays as it is; `policy "
+					     "rollback --part %s` acts on it",
+					     *part, *part);
+	return 0;
 }
 
 /* Gives some parts the texts of an earlier generation, which every host has. */
@@ -509,11 +552,10 @@ static int roll_back(const struct dfw_context *context, struct arena *arena,
 	struct policy_change change = {.options = &arguments->options};
 	const struct optional_i64 wanted = arguments->generation;
 	int r = begin_replacing(context, arena, &change);
-	const bool is_readable = r == 0;
 
 	if (wanted.set && (wanted.value < 1 || wanted.value > UINT32_MAX))
 		return fail(-EINVAL, "generation: must be a number from 1");
-	if (r >= 0)
+	if (r == 0)
 		r = find_restored(context, arena, arguments, &change);
 	if (r < 0 && daemon_running(context->instance, DFWD) == 0)
 		return daemon_fail(context, DFWD, -ECONNREFUSED);
@@ -521,7 +563,7 @@ static int roll_back(const struct dfw_context *context, struct arena *arena,
 		r = check_restored(context, arena, &change);
 	if (r < 0)
 		return r;
-	if (!wanted.set && is_readable)
+	if (!wanted.set && !change.is_blind)
 		policy_change_expect_all(arena, &change);
 	result->from = change.restored.generation;
 	change.update.author.cause = arena_printf(arena, "%s%u", cause, result->from);

@@ -13,6 +13,11 @@
 int policy_change_write(const struct dfw_context *context, struct arena *arena,
 			struct policy_change *change, struct policy_apply_result *result);
 
+/* Writes a generation in which the tiers of a new editor's token are parts, unless they are so
+ * already. Returns 0 or fail(); -ESTALE if another change has come first. */
+int policy_delegate(const struct dfw_context *context, struct arena *arena,
+		    const struct stored_token *token);
+
 /* Whether a host of the cluster is known to lack the written generation. */
 bool rollout_is_incomplete(const struct policy_rollout *rollout);
 

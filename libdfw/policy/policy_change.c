@@ -69,6 +69,9 @@ int policy_change_texts(const struct dfw_context *context, struct arena *arena,
 			*list_push(arena, &change->update.parts) = *part;
 	change->whole =
 		bundle_take_parts(arena, texts_before(change), &given, &change->update.parts);
+	/* The edit of a single rule is always put where it counts. */
+	if (!change->is_edit || (change->has_new_files && string_list_has(&changed, OPERATOR_PART)))
+		delegation_merge_text(context->instance, arena, change);
 	return 0;
 }
 
@@ -85,11 +88,12 @@ void policy_change_expect_all(struct arena *arena, struct policy_change *change)
 int policy_change_edit(const struct dfw_context *context, struct arena *arena,
 		       const struct policy_bundle *texts, struct policy_change *change)
 {
-	const int r = policy_change_texts(context, arena, texts, change);
+	int r;
 
+	change->is_edit = true;
+	r = policy_change_texts(context, arena, texts, change);
 	if (r < 0)
 		return r;
-	change->is_edit = true;
 	policy_change_expect_all(arena, change);
 	if (change->options->dry_run || change->options->confirm_s.set)
 		return 0;
@@ -199,19 +203,31 @@ static int open_affected(struct arena *arena, const struct policy *own,
 	return draft_open(after, &change->whole);
 }
 
-int policy_change_check_tenants(const char *instance, struct arena *arena,
-				struct policy_change *change)
+/* This host may lag, and must not rewrite a tier whose part it has not heard of. */
+static void expect_no_other_parts(struct arena *arena, const struct policy *own,
+				  struct policy_change *change)
+{
+	list_for_each (tier, &own->tiers)
+		if (!bundle_part_text(&change->whole, (*tier)->name))
+			policy_change_expect(arena, change, arena_strdup(arena, (*tier)->name));
+}
+
+int policy_change_check_tenants(struct arena *arena, struct policy_change *change)
 {
 	const struct policy_bundle texts = bundle_of_operator(arena, &change->whole);
 	_cleanup_draft_ struct policy_draft own = {}, before = {}, after = {};
 	const struct tier *broken;
-	const int r = delegation_take_text(instance, arena, change);
+	const bool has_tenants = bundle_tenants(arena, &change->whole).nr;
+	const bool may_lag = change->base.object != NULL;
 
-	if (r < 0)
-		return r;
+	if (change->conflict)
+		return fail_invalid("%s", change->conflict);
 	/* dfwd reports any errors of the operator's part. */
-	if (!bundle_tenants(arena, &change->whole).nr || draft_open(&own, &texts) < 0 ||
-	    open_affected(arena, own.policy, change, &after) < 0)
+	if ((!has_tenants && !may_lag) || draft_open(&own, &texts) < 0)
+		return 0;
+	if (may_lag)
+		expect_no_other_parts(arena, own.policy, change);
+	if (!has_tenants || open_affected(arena, own.policy, change, &after) < 0)
 		return 0;
 	broken = policy_new_fault(&(struct policy){}, after.policy);
 	if (broken && draft_open(&before, texts_before(change)) == 0)

@@ -16,6 +16,8 @@ struct policy_change {
 	struct policy_bundle whole;    /* all parts after the change */
 	/* The request so far. Its parts are the caller's own, and any others that have changed. */
 	struct policy_update update;
+	const char *conflict; /* why the operator's text cannot change a delegated tier */
+	bool is_blind;	      /* the active generation cannot be read */
 	bool is_edit;
 	bool has_new_files;	      /* they may be empty or invalid by mistake */
 	struct dated_policy restored; /* the target of a rollback */
@@ -57,9 +59,7 @@ bool policy_change_rebase(const struct dfw_context *context, struct arena *arena
 /* Checks `whole` against an editor's scope and quotas. policy_change_texts() has done that. */
 int policy_change_admit(const struct policy_view *view, struct arena *arena,
 			struct policy_change *change);
-/* Calls delegation_take_text() for an operator's change. Refuses one that closes a tenant's tier,
- * unless it is forced. */
-int policy_change_check_tenants(const char *instance, struct arena *arena,
-				struct policy_change *change);
+/* Refuses an operator's change that has a conflict, or that closes a tenant's tier unforced. */
+int policy_change_check_tenants(struct arena *arena, struct policy_change *change);
 
 #endif

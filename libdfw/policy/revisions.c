@@ -94,14 +94,18 @@ static bool has_editor(const struct stored_token_map *tokens, const struct tier 
 }
 
 struct string_list revisions_delegated_tiers(const char *instance, struct arena *arena,
-					     const struct policy_bundle *bundle)
+					     const struct policy_bundle *bundle,
+					     const struct stored_token *new_token)
 {
 	_cleanup_draft_ struct policy_draft draft = {};
 	struct stored_token_map tokens = {};
 	struct string_list tiers = {};
 
-	if (saved_tokens_of(instance, NULL, arena, &tokens) < 0 || !tokens.nr ||
-	    draft_open(&draft, bundle) < 0)
+	if (saved_tokens_of(instance, NULL, arena, &tokens) < 0)
+		return tiers;
+	if (new_token)
+		list_push(arena, &tokens)->value = *new_token;
+	if (!tokens.nr || draft_open(&draft, bundle) < 0)
 		return tiers;
 	list_for_each (tier, &draft.policy->tiers)
 		if ((*tier)->node && has_editor(&tokens, *tier) && !tier_steers(*tier))
@@ -116,7 +120,7 @@ void revisions_split(const char *instance, struct arena *arena, struct policy_ge
 
 	if (policy->parts.nr)
 		return;
-	tiers = revisions_delegated_tiers(instance, arena, &policy->bundle);
+	tiers = revisions_delegated_tiers(instance, arena, &policy->bundle, NULL);
 	policy->bundle = bundle_split_parts(arena, &policy->bundle, &tiers);
 }
 
@@ -264,7 +268,8 @@ int revisions_last_parts(const char *instance, struct arena *arena,
 		const char *changed;
 
 		skip_to(&walk, generation_went_back_to(saved));
-		if (generation_went_back_to(saved) || saved->author.by_editor)
+		if (generation_went_back_to(saved) || saved->author.by_editor ||
+		    streq(saved->author.cause, CAUSE_DELEGATE))
 			continue;
 		skip_to(&walk, generation_restores(saved));
 		if (generation_restores(saved))
@@ -299,6 +304,16 @@ int revisions_rollback_target(const char *instance, const struct policy_generati
 			skip_to(&walk, generation_restores(&walk.saved));
 	}
 	return fail_invalid("there is no generation before the active one");
+}
+
+bool revisions_is_by_operator(const char *instance, const char *part)
+{
+	_cleanup_walk_ struct history_walk walk = {.instance = instance, .above = UINT_MAX};
+
+	while (walk_back(&walk))
+		if (string_list_has(&walk.saved.policy.parts, part))
+			return !walk.saved.author.by_editor && !is_merge(&walk.saved);
+	return false;
 }
 
 /* Whether the generation has written the operator's text while that had one of these tiers. */
@@ -486,8 +501,7 @@ static int read_staged(const char *instance, struct arena *arena, struct policy_
 	if (r == 0)
 		r = revisions_base(instance, arena, &base);
 	if (r == 0)
-		*bundle = bundle_with_tenants(arena, &staged.bundle,
-					      &generation_in_force(&base)->bundle);
+		*bundle = generation_with_staged(arena, &base, &staged);
 	return r;
 }
 

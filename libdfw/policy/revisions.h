@@ -7,6 +7,7 @@
 
 #include "libdfw/model/policy/bundle.h"
 #include "libdfw/model/policy/generation.h"
+#include "libdfw/model/tokens.h"
 #include "libdfw/rpc/operation.h"
 
 /* Sets *generation to the one that the kernel enforces, which may briefly be ahead of the disk. If
@@ -24,9 +25,11 @@ int revisions_staged(const char *instance, struct arena *arena, struct policy_up
 /* Reads the active generation, to build a change on. Without a policy it is generation 0. Its texts
  * in force have the files of this host's followers. */
 int revisions_base(const char *instance, struct arena *arena, struct policy_generation *base);
-/* Returns the bundle's tiers that have an editor, and that can have a part. */
+/* Returns the bundle's tiers that have an editor, and that can have a part. `new_token` counts
+ * beside the saved tokens, and may be NULL. */
 struct string_list revisions_delegated_tiers(const char *instance, struct arena *arena,
-					     const struct policy_bundle *bundle);
+					     const struct policy_bundle *bundle,
+					     const struct stored_token *new_token);
 /* In a generation of dfw 0.4, makes a part of each tier that has an editor, so that the operator's
  * next apply leaves it alone. revisions_base() has done that already. */
 void revisions_split(const char *instance, struct arena *arena, struct policy_generation *saved);
@@ -63,6 +66,8 @@ int revisions_last_parts(const char *instance, struct arena *arena,
  * counts as the generation that it restored, so a second rollback goes further. */
 int revisions_rollback_target(const char *instance, const struct policy_generation *base,
 			      const struct string_list *parts, unsigned int *generation);
+/* Whether the last write of a part is known to be an operator's. */
+bool revisions_is_by_operator(const char *instance, const char *part);
 /* Whether an operator has changed one of these parts after this generation. */
 bool revisions_overruled(const char *instance, unsigned int generation,
 			 const struct string_list *parts);

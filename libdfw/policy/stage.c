@@ -6,7 +6,6 @@
 #include "libdfw/rpc/cluster_operation.h"
 #include "libdfw/model/errors.h"
 #include "libdfw/policy/stage.h"
-#include "libdfw/policy/delegation.h"
 #include "common/base/dict.h"
 #include "libdfw/flows/flow_log.h"
 #include "libdfw/flows/naming.h"
@@ -92,15 +91,16 @@ static int stage_policy(const struct dfw_context *context, struct arena *arena,
 		r = policy_change_texts(context, arena, &arguments->bundle, &change);
 	if (r < 0)
 		return r;
-	if (change.update.parts.nr > 1)
-		return fail_invalid("only the operator's part can be staged, and these texts "
-				    "change the part of tier %s",
-				    change.update.parts.items[1]);
+	list_for_each (part, &change.update.parts)
+		if (bundle_part_text(&change.whole, *part))
+			return fail_invalid("only the operator's part can be staged, and these "
+					    "texts change the part of tier %s",
+					    *part);
+	if (change.conflict)
+		return fail_invalid("%s", change.conflict);
 	policy_change_expect(arena, &change, OPERATOR_PART);
 	proposal.update.base = change.update.base;
-	r = delegation_check_text(arena, &change);
-	if (r < 0)
-		return r;
+	proposal.update.parts = change.update.parts;
 	proposal.update.bundle = bundle_of_operator(arena, &change.whole);
 	if (getrandom(&proposal.sender, sizeof(proposal.sender), 0) < 0)
 		return fail_errno(-errno, "cannot get a random number");

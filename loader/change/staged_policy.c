@@ -447,13 +447,12 @@ static void forget_staged_policy(void)
 }
 
 /* Loads the operator's staged part together with the tenants' active ones. */
-static int load_staged(struct realised *realised, const struct policy_bundle *own, time_t staged_at,
-		       struct policy_errors *errors)
+static int load_staged(struct realised *realised, const struct policy_update *update,
+		       time_t staged_at, struct policy_errors *errors)
 {
 	_cleanup_arena_ struct arena arena = {};
 	const struct policy_generation latest = store_latest(realised->store, &arena);
-	const struct policy_bundle *active = &generation_in_force(&latest)->bundle;
-	const struct policy_bundle bundle = bundle_with_tenants(&arena, own, active);
+	const struct policy_bundle bundle = generation_with_staged(&arena, &latest, update);
 	_cleanup_policy_ struct policy *policy = NULL;
 	int r = store_parse(realised->store, realised->policy,
 			    &(struct dated_policy){.bundle = bundle}, &policy, errors);
@@ -477,7 +476,7 @@ static int staged_policy_set(struct realised *realised, const struct policy_upda
 			     struct policy_errors *errors)
 {
 	const time_t now = time(NULL);
-	int r = load_staged(realised, &update->bundle, now, errors);
+	int r = load_staged(realised, update, now, errors);
 
 	if (r < 0)
 		return r;
@@ -557,7 +556,7 @@ static int resume_staged(struct realised *realised, struct policy_errors *errors
 	int64_t staged_at;
 
 	if (saved_stage_read(realised->instance->db, &arena, &saved, &staged_at) == 0)
-		return load_staged(realised, &saved.bundle, staged_at, errors);
+		return load_staged(realised, &saved, staged_at, errors);
 	return staged_tables_end(realised);
 }
 

@@ -11,6 +11,7 @@
 #define PER_PROCESS _Thread_local
 #define SPARES	    1
 #include "libdfw/access/access.h"
+#include "libdfw/model/state_file.h"
 #include "libdfw/policy/revisions.h"
 #include "policy/language/parse_job.h"
 #include "selftests/unit/bundles.h"
@@ -21,9 +22,10 @@
 
 #define text(...) arena_printf(&arena, __VA_ARGS__)
 
-#define PORTS  4
-#define PEER   20
-#define SHARED "group shared-peers { 10.77.0.20 }\n"
+#define PORTS	      4
+#define PEER	      20
+#define DELEGATE_ACME "token add ann --role editor --tier acme"
+#define SHARED	      "group shared-peers { 10.77.0.20 }\n"
 
 enum part { INFRA, ACME, BOLT, PARTS, FOLLOWED = PARTS };
 static const char *const tiers[] = {"infra", "acme", "bolt", "platform"};
@@ -211,6 +213,16 @@ static void test_steering(void)
 	}
 }
 
+/* Gives the tier an editor as dfw 0.5 did, and leaves dfwd stopped. */
+static void delegate_without_part(const char *tier)
+{
+	CHECK(does("token add old --role editor --tier placeholder"));
+	dfwd_end(SIGTERM);
+	CHECK(host_sql(
+		STATE_DB,
+		text("UPDATE tokens SET token = replace(token, 'placeholder', '%s')", tier)));
+}
+
 static void test_upgrade(void)
 {
 	TEST("the tiers that had editors under dfw 0.4 outlast the operator's next apply")
@@ -221,8 +233,7 @@ static void test_upgrade(void)
 		CHECK(enforces(text("group acme-peer { 10.77.0.20 }\n%s", site(0))));
 		CHECK(does("rule add --tier acme r1: allow in from acme-peer service tcp 8011"));
 		CHECK(does("rule add --tier bolt r1: allow in service tcp 8021"));
-		CHECK(does("token add ann --role editor --tier acme"));
-		dfwd_end(SIGTERM);
+		delegate_without_part("acme");
 		CHECK(host_sql(STATE_DB, "UPDATE revisions SET description = "
 					 "json_remove(description, '$.parts', '$.files')"));
 		CHECK(dfwd_start() && reaches(PEER, 1, 8011) && reaches(PEER, 1, 8021));
@@ -246,6 +257,15 @@ static void test_upgrade(void)
 		CHECK(!calls(BOLT, "policy-rollback", json_pack("{s:i}", "generation", 3)));
 		CHECK(strstr(printed, "an operator has") && !reaches(PEER, 1, 8021));
 	}
+	TEST("a tier that was delegated under dfw 0.5 keeps its rules when the file is emptied")
+	{
+		const char *head = text("%stier old applied-to tag site", site(1));
+
+		CHECK(enforces(text("%s { r: allow in service tcp 8040 }", head)));
+		delegate_without_part("old");
+		CHECK(dfwd_start() && enforces(text("%s { }", head)) && reaches(PEER, 1, 8040));
+		CHECK(shows("policy show --file old", "8040"));
+	}
 	TEST("a new cluster takes the parts along")
 	{
 		syncd_start(HOSTS);
@@ -259,14 +279,17 @@ static void test_upgrade(void)
 
 static void test_owners(void)
 {
-	TEST("the operator's file gives a tier its content until the tenant writes")
+	TEST("a tier becomes a part when it is delegated, and a rollback passes over that")
 	{
 		for (int i = HOSTS - 1; i >= 0; i--) {
 			on(i);
 			CHECK(i ? adds_vport(i + 1, "--tag site=1")
 				: does("vport set vm1 --tag site=1"));
 		}
-		CHECK(enforces(site(1)) && all_open(1, 1, 1));
+		CHECK(enforces(site(1)) && enforces(site(8)) && dfwctl("policy show --file acme"));
+		CHECK(does(DELEGATE_ACME) && does("token add bob --role editor --tier bolt"));
+		CHECK(shows("policy show --file acme", "8010") && all_open(8, 1, 1));
+		CHECK(does("policy rollback") && !strstr(printed, "warning") && all_open(1, 1, 1));
 		CHECK(owner_applies(ACME, tier_text(ACME, 2)) && enforces(site(2)));
 		CHECK(!strstr(printed, "warning") && all_open(2, 2, 1));
 	}
@@ -283,8 +306,9 @@ static void test_owners(void)
 	{
 		CHECK(enforces(site(4)) && owner_applies(ACME, tier_text(ACME, 4)) &&
 		      owner_applies(BOLT, tier_text(BOLT, 4)));
-		CHECK(json_array_size(calls(ACME, "policy-history", NULL)) == 2);
-		CHECK(shows("-j policy history --part bolt", "[{'parts':['bolt']}]"));
+		CHECK(json_array_size(calls(ACME, "policy-history", NULL)) == 3);
+		CHECK(shows("-j policy history --part bolt",
+			    "[{'parts':['bolt']},{'cause':'delegate'}]"));
 		CHECK(shows("policy rollback --dry-run", "8002") && !strstr(printed, "8012"));
 		CHECK(does("policy rollback") && all_open(2, 4, 4));
 		CHECK(calls(ACME, "policy-rollback", NULL) && all_open(2, 2, 4));
@@ -406,9 +430,23 @@ static void test_delegation(void)
 {
 	unsigned int base = 0;
 
+	TEST("the file writes a part that nobody else has changed, as the stage and dry run say")
+	{
+		CHECK(writes(POLICY_FILE, site_with_acme(4)) && does("policy stage " POLICY_FILE));
+		CHECK(all_open(1, 1, 1) && soon_shows("stage report", "8012"));
+		CHECK(shows("policy apply --dry-run " POLICY_FILE, "8012"));
+		CHECK(does("stage promote") && all_open(1, 4, 1));
+		CHECK(shows("policy show --file acme", "8012"));
+		CHECK(does("policy rollback") && all_open(1, 1, 1));
+	}
 	TEST("a change from before the delegation is rolled back with the part, not in vain")
 	{
+		CHECK(does("token revoke ann") && resets(site(1)));
+		CHECK(enforces(site_with_acme(9)) && does(DELEGATE_ACME));
+		CHECK(does("policy rollback") && all_open(1, 1, 1));
+		CHECK(does("token revoke ann") && resets(site(1)));
 		CHECK(enforces(site_with_acme(9)) && revisions_active("t", &base) == 0);
+		CHECK(does(DELEGATE_ACME));
 		CHECK(adds(ACME, ACME, rule_text(ACME, 1)) && all_open(1, 11, 1));
 		CHECK(!calls(ACME, "policy-rollback", json_pack("{s:i}", "generation", base - 1)));
 		CHECK(fails("policy rollback", 2, text("--part acme %u", base - 1)));
@@ -419,7 +457,7 @@ static void test_delegation(void)
 	{
 		CHECK(writes(POLICY_FILE, site_with_acme(4)) && does("policy stage " POLICY_FILE));
 		CHECK(adds(ACME, ACME, rule_text(ACME, 1)));
-		CHECK(fails("stage promote", 2, "acme is delegated*8012") && does("stage discard"));
+		CHECK(fails("stage promote", 1, "has changed since") && does("stage discard"));
 		CHECK(is_void("policy stage", site_with_acme(4), "acme is delegated"));
 		CHECK(is_void("policy apply", site_with_acme(2), "has other rules"));
 		CHECK(is_void("policy apply", text("group acme-x { }\n%s", site(1)), "acme-x"));
@@ -443,6 +481,13 @@ static void test_delegation(void)
 		CHECK(adds(BOLT, BOLT, rule_text(BOLT, 1)) && does("policy rollback"));
 		CHECK(adds(ACME, ACME, rule_text(ACME, 1)) && all_open(1, 3, 3));
 	}
+	TEST("nor does a delegation")
+	{
+		CHECK(does("token revoke ann") && resets(site(1)));
+		CHECK(does(text("rule add --confirm 1h --tier acme %s", rule_text(ACME, 3))));
+		CHECK(fails(DELEGATE_ACME, 2, "awaiting confirmation") && does("policy rollback"));
+		CHECK(does(DELEGATE_ACME) && all_open(1, 1, 1));
+	}
 	TEST("an operator's edit of a tier is refused after the tenant's first write")
 	{
 		CHECK(resets(site(1)) && revisions_active("t", &base) == 0);
@@ -457,11 +502,12 @@ static void test_delegation(void)
 		json_array_append_new(json_object_get(copy, "files"),
 				      json_pack("{s:s, s:s}", "name", "/dfw-tenant/acme", "text",
 						"tier acme { }\n"));
-		CHECK(does("token add ann --role editor --tier acme"));
+		CHECK(does("token revoke ann"));
 		CHECK(resets(site(1)) && revisions_active("t", &base) == 0);
 		on(1);
 		dfwd_end(SIGTERM);
 		on(0);
+		CHECK(does(DELEGATE_ACME));
 		CHECK(or_show(adds(ACME, ACME, rule_text(ACME, 1)), "add"));
 		on(1);
 		CHECK(or_show(!operator_edits(base, site_with_acme(0)) && strstr(printed, "stale"),
@@ -505,6 +551,18 @@ static void test_kept_members(void)
 		      strstr(printed, "\"limit\":\"members\",\"used\":1,"));
 		CHECK(owner_applies(ACME, text("group acme-banned { }\n%s", tier_text(ACME, 1))));
 		CHECK(owner_applies(ACME, view) && all_open(1, 1, 1) && resets(site(1)));
+	}
+	TEST("an operator's file that has a ban list without its rule does not empty it unasked")
+	{
+		const char *unused = text("group banned { }\n%s", site(1));
+		const char *bans = text("tier t { b: drop in from banned }\n%s", unused);
+
+		CHECK(resets(bans) && does("group add banned 10.77.0.20") && enforces(site(1)));
+		CHECK(is_void("policy apply", unused, "group banned*--force=lost-denial"));
+		CHECK(does("policy rollback") && all_open(0, 0, 0) && enforces(site(1)));
+		CHECK(writes(POLICY_FILE, unused) &&
+		      does("policy apply --force=lost-denial " POLICY_FILE));
+		CHECK(enforces(bans) && all_open(1, 1, 1) && enforces(site(1)));
 	}
 }
 
@@ -778,6 +836,7 @@ static void split(void)
 	CHECK(does("cluster takeover"));
 	poll(NULL, 0, 2000);
 	world_parts = isolates_h0;
+	poll(NULL, 0, 5000);
 	CHECK(soon_shows("cluster status", "dead*dead"));
 	on(1);
 	CHECK(soon_shows("cluster status", "dead") && does("cluster takeover"));
@@ -847,6 +906,11 @@ static void test_split_brain(void)
 	{
 		CHECK(enforces(site(2)) && owner_applies(ACME, tier_text(ACME, 2)));
 		CHECK(all_open(2, 2, 4) && fails("status", 1, "fork"));
+		/* In the long run, the hosts drop the lost policy's text from their logs. */
+		for (int i = 0; !check_quickly() && i < 2 * POLICY_REVISIONS_KEPT; i++)
+			CHECK(owner_applies(ACME, tier_text(ACME, 1 + i % 2)));
+		CHECK(fails("status", 1, "in the part bolt"));
+		CHECK(shows("policy history --part bolt", "lost in a fork"));
 		CHECK(owner_applies(BOLT, tier_text(BOLT, 4)));
 		CHECK(soon_shows("-j cluster status", "{'forks':[]}"));
 	}
@@ -884,13 +948,13 @@ static void test_split_brain(void)
 			CHECK(does("token revoke ann") && resets(site(1)));
 			split();
 			on(!operator_on);
-			CHECK(does("token add ann --role editor --tier acme"));
+			CHECK(does(DELEGATE_ACME));
 			CHECK(adds(ACME, ACME, rule_text(ACME, 1)));
 			on(operator_on);
 			CHECK(does("rule add --tier acme --first drop in service tcp 8010"));
 			heal();
-			CHECK(all_open(1, operator_on ? 0 : 3, 1) && fails("status", 1, "fork"));
-			CHECK(does("rule add --tier acme --first drop in service tcp 8011"));
+			CHECK(all_open(1, 3, 1) && fails("status", 1, "fork"));
+			CHECK(enforces(site_with_acme(0)));
 			CHECK(soon_shows("-j cluster status", "{'forks':[]}"));
 		}
 		CHECK(resets(site(1)));

@@ -502,8 +502,8 @@ static void test_editor_reads(void)
 		CHECK(editor_gets("rules", "{'vport':'vm1'}",
 				  "[{'name':'acme/web'},{'name':'acme/ssh'}]"));
 		CHECK(editor_gets("group-list", "{}",
-				  "[{'name':'office'},{'name':'shared-dns'},{'name':'acme-old'},"
-				  "{'name':'acme-backed-up'}]"));
+				  "[{'name':'office'},{'name':'shared-dns'},"
+				  "{'name':'acme-backed-up'},{'name':'acme-old'}]"));
 		CHECK(editor_gets("trace", "{'from':'10.77.0.2','to':'vm1','service':'tcp 7002'}",
 				  "[{'vport':'vm1','frames':[{'rule':'acme/web'}]}]"));
 		CHECK(has_words(printed, "steps*from 10.77.0.2*to vm1*acme/web*verdict"));

@@ -501,7 +501,7 @@ static void change_policy(int t)
 	     TEXT("{'rule':'old: drop service tcp 9','tier':'%s','comment':'%s'}", tier, tier));
 	call(t, true, "rule-del", "{'rule':'old','wait_ms':60000}");
 	call(t, true, "policy-history", "{}");
-	CHECK(json_array_size(result) == 2);
+	CHECK(json_array_size(result) == 3); /* with the delegation */
 	call(t, true, "policy-rollback", "{'dry_run':true}");
 	call(t, true, "audit", "{}");
 	CHECK(or_show(strstr(printed, tier), "audit"));

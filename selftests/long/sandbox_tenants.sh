@@ -46,7 +46,7 @@ contained() {
         -H 'Content-Type: application/json' --data-binary "@$TMP/costly" \
         "$API_URL/api/v1/operations/$2" >"$TMP/answer"
     jq -e '.code == "limit" and (.detail | test("compiler has exceeded"))' "$TMP/answer" &&
-        ctl -j status | jq -e ".generation == 1 and (.sandbox_failures | add) == $3" ||
+        ctl -j status | jq -e ".generation == 2 and (.sandbox_failures | add) == $3" ||
         because "$(head -c 500 "$TMP/answer")"
 }
 it "a viewer's costly text is a named and counted refusal" contained "$VIEWER" policy-check 1

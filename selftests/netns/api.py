@@ -435,7 +435,10 @@ def conditions():
         ask("GET", path, None, 304, {"If-None-Match": old.headers["ETag"]})
         ask("PUT", path, old.json | change, 200, match)
         ask("PUT", path, old.json, 412, match)
-        same(ask("GET", path).json, old.json | change)
+        new = ask("GET", path).json
+        if path == "policy":
+            new["files"] = [one for one in new["files"] if "/dfw-tenant/" not in one["name"]]
+        same(new, old.json | change)
     assert ask("DELETE", "vports/vm1?dry_run=true").json["changed"]
     ask("DELETE", "vports/vm1", None, 412, {"If-Match": '"0"'})
     ask("GET", "vports/vm1")

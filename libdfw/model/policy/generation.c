@@ -175,6 +175,16 @@ bool generation_wrote(const struct policy_generation *generation, const struct s
 
 /* ---- Merging --------------------------------------------------------------------------------- */
 
+struct policy_bundle generation_with_staged(struct arena *arena,
+					    const struct policy_generation *latest,
+					    const struct policy_update *staged)
+{
+	const struct policy_bundle all =
+		bundle_with_tenants(arena, &staged->bundle, &generation_in_force(latest)->bundle);
+
+	return bundle_take_parts(arena, &all, &staged->bundle, &staged->parts);
+}
+
 bool generation_outdates(const struct policy_generation *latest, const struct policy_update *update)
 {
 	const struct dated_policy *present = generation_in_force(latest);

@@ -95,6 +95,9 @@ RECORD_DECLARE(policy_update, POLICY_UPDATE_FIELDS);
 #define CAUSE_ROLLBACK	      "rollback to "
 #define CAUSE_EDITOR_ROLLBACK "return to "
 
+/* The cause of a generation that only makes the parts of newly delegated tiers. */
+#define CAUSE_DELEGATE "delegate"
+
 /* Causes of the generation that takes parts from the losing side of a fork. */
 #define CAUSE_MERGE	    "merge of a fork"
 #define CAUSE_PARTIAL_MERGE "partial merge of a fork"
@@ -147,6 +150,10 @@ bool generation_wrote(const struct policy_generation *generation, const struct s
 /* Whether the lists have a part in common. */
 bool parts_overlap(const struct string_list *a, const struct string_list *b);
 
+/* Returns the texts in force, with the operator's part and the other parts of a staged update. */
+struct policy_bundle generation_with_staged(struct arena *arena,
+					    const struct policy_generation *latest,
+					    const struct policy_update *staged);
 /* Whether the update would undo a change that its author has not seen. */
 bool generation_outdates(const struct policy_generation *latest,
 			 const struct policy_update *update);

@@ -649,6 +649,7 @@ static void rank_parts(const struct apply *apply, struct arena *arena,
 		       const struct policy_generation *latest, struct policy_generation *next)
 {
 	const uint64_t rank = write_rank(next->term, apply->next.number);
+	struct string_list source = {};
 
 	if (!apply->call) {
 		next->ranks = apply->merge.ranks;
@@ -658,10 +659,11 @@ static void rank_parts(const struct apply *apply, struct arena *arena,
 		record_copy(u64_map, arena, &next->ranks, &latest->ranks);
 	list_for_each (part, &next->policy.parts)
 		*part_rank(arena, &next->ranks, *part) = rank;
-	/* A write that counts on the absence of a part conflicts with that part's first write. */
-	list_for_each (part, &apply->update.base)
-		if (!part->value && !bundle_part_version(&next->policy.bundle, part->key))
-			*part_rank(arena, &next->ranks, part->key) = rank;
+	/* A delegation takes rules from the operator's text, so it conflicts with a concurrent
+	 * write of that. But it does not settle a dispute about it. */
+	*list_push(arena, &source) = OPERATOR_PART;
+	if (streq(next->author.cause, CAUSE_DELEGATE) && !revisions_await_write(apply->d, &source))
+		*part_rank(arena, &next->ranks, OPERATOR_PART) = rank;
 }
 
 /* Returns 0, -EAGAIN while the previous generation is being distributed, or fail(). */

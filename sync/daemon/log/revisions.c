@@ -107,7 +107,7 @@ static bool is_written_since(const struct policy_generation *generation, const c
 	return (uint32_t)rank_of(generation, part) > lost;
 }
 
-/* Whether the generation has changed the part, or has counted on its absence. */
+/* Whether the generation has changed the part, or has delegated a tier of it. */
 static bool has_claimed(const struct policy_generation *generation, const char *part)
 {
 	const uint64_t own_rank = write_rank(generation->term, generation->policy.generation);
