@@ -54,3 +54,9 @@ lets_in() {
         not_from "$GUESSER6" "${VM_IP6[1]}" || because "$(tail -n 5 "$TMP/server")"
 }
 it "an address that fail2ban lets in again is let in" lets_in
+stays_blocked() {
+    ctl block "$GUESSER6" >/dev/null && client unban "$GUESSER6" >/dev/null &&
+        not_from "$GUESSER6" "${VM_IP6[1]}" && ctl unblock "$GUESSER6" >/dev/null &&
+        until_true 30 from "$GUESSER6" "${VM_IP6[1]}"
+}
+it "the end of a ban leaves an operator's block of that address" stays_blocked
