@@ -8,6 +8,9 @@
  *     denial's own part of the policy, which `status` must report.
  *   - No packet passes that the assertion describes, if `policy test` says that it holds.
  *
+ * Some steps also judge an exit status: an incident stops no change, `unblock` does not succeed in
+ * vain, and --force waives no more than it says.
+ *
  * All else is allowed, so each lost denial shows as a packet that passes. The steps are drawn from
  * the table of operations: each that writes is made by a step, or is listed in `not_drawn`.
  *
@@ -97,7 +100,7 @@ static unsigned int written[PARTS]; /* the hosts that have written a part in thi
 static bool is_disputed[PARTS];	    /* both sides have, and nobody since */
 static unsigned int members = ALL_HOSTS, with_ca = BIT(0), with_backup, backups_with_ca;
 static unsigned int follower_denies; /* hosts */
-static bool is_acme_delegated;	     /* acme has written its tier */
+static bool has_acme_written;	     /* its whole tier */
 
 static struct arena arena;
 static const char *story = "";
@@ -254,7 +257,7 @@ static void check_host(int h)
 	check_denial(denial, h);
 	check_test_vm(TEST_VM, h);
 	check_test_vm(TEST_VM + 1, h);
-	if (is_acme_delegated)
+	if (has_acme_written)
 		expect(!is_reached(PROD_VM(h), STRANGER, VENDOR_PORT),
 		       "the vendor's access is back on h%d", h);
 	if (follower_denies & BIT(h))
@@ -344,6 +347,7 @@ static bool tenant_calls(int h, const char *tier, const char *operation, json_t 
 
 /* ---- Policies -------------------------------------------------------------------------------- */
 
+#define SHARED	  "group shared-lan { 10.9.0.0/16 }\n"
 #define BANS	  "group banned { }\n"
 #define BAN_RULE  "ban: drop in from banned service tcp 7003\n"
 #define ASSERTION "assert drop from tag env=test to tag env=prod service tcp 7001, udp 7001\n"
@@ -362,7 +366,7 @@ static const char *site_of(int h)
 	EACH_DENIAL(denial)
 	if (denial->kind == RULE && denial->hosts & BIT(h))
 		rules = text("%s%s\n", rules, rule_of(denial));
-	return text("default allow\n" BANS "tier infra {\n"
+	return text("default allow\n" SHARED BANS "tier infra {\n"
 		    "isolate: drop from tag env=test to tag env=prod service tcp 7001, udp 7001\n"
 		    "by-name: drop in from vport vm4, vport vm5 service tcp 7002\n" BAN_RULE
 		    "%s}\n" ACME_TIER "tier bolt applied-to tag app=bolt { }\n"
@@ -407,7 +411,7 @@ static struct denial *draw_denial(void)
 	for (;;) {
 		struct denial *denial = &denials[below(ARRAY_SIZE(denials))];
 
-		if (is_acme_delegated || (denial->kind != ACME_RULE && denial->kind != ACME_BAN))
+		if (has_acme_written || (denial->kind != ACME_RULE && denial->kind != ACME_BAN))
 			return denial;
 	}
 }
@@ -487,13 +491,13 @@ static bool acme_begins(int h)
 {
 	const char *view = ACME_VIEW;
 
-	if (is_acme_delegated || !is_calm())
+	if (has_acme_written || !is_calm())
 		return false;
 	EACH_DENIAL(denial)
 	if (denial->kind == RULE_FOR_ACME && denial->hosts)
 		view = replaced(view, "ban:", text("%s\nban:", rule_of(denial)));
 	CHECK(tenant_calls(h, "acme", "policy-apply", json_bundle("p.dfw", json_string(view))));
-	is_acme_delegated = true;
+	has_acme_written = true;
 	poll(NULL, 0, 2000);
 	return true;
 }
@@ -512,20 +516,11 @@ static bool tenant_edits(int h)
 	return true;
 }
 
-/* Whether the operator's file may be applied: it has no rule of acme's tier. */
-static bool is_site_whole(void)
-{
-	EACH_DENIAL(denial)
-	if (denial->kind == RULE_FOR_ACME && denial->hosts && !is_acme_delegated)
-		return false;
-	return true;
-}
-
 static bool apply_again(int h)
 {
 	static unsigned int edition;
 
-	if (!is_site_whole() || !submits(h, "apply", text("%s# %u\n", site_of(h), ++edition)))
+	if (!submits(h, "apply", text("%s# %u\n", site_of(h), ++edition)))
 		return false;
 	note_write(OPERATORS, h);
 	return true;
@@ -537,13 +532,17 @@ static bool stage(int h)
 {
 	struct denial *denial = &denials[(one_in(2) ? RULE : RULE_FOR_ACME) * SLOTS + below(SLOTS)];
 	const char *place = denial->kind == RULE ? "tier infra {" : "app=acme {";
+	const char *rules = rule_of(denial);
 
-	if (!is_calm() || !is_site_whole() || denial->hosts)
+	if (!is_calm() || denial->hosts)
 		return false;
-	if (!submits(h, "stage",
-		     replaced(site_of(h), place, text("%s %s\n", place, rule_of(denial)))))
+	EACH_DENIAL(other)
+	if (denial->kind == RULE_FOR_ACME && other->kind == RULE_FOR_ACME && other->hosts)
+		rules = text("%s\n%s", rules, rule_of(other));
+	if (!submits(h, "stage", replaced(site_of(h), place, text("%s %s\n", place, rules))))
 		return true;
-	tenant_edits(h);
+	if (one_in(2))
+		tenant_edits(h);
 	poll(NULL, 0, SPREAD_MS);
 	if (one_in(4) || !runs(h, "stage promote"))
 		return must_run(h, "stage discard");
@@ -561,7 +560,7 @@ static bool err(int h)
 	const char *site = site_of(h), *wrong = replaced(site, "tier acme", "tier acne");
 	const bool lapses = one_in(3);
 
-	if (is_disputed[OPERATORS] || !is_site_whole())
+	if (is_disputed[OPERATORS])
 		return false;
 	if (one_in(2))
 		wrong = replaced(replaced(site, BANS, ""), BAN_RULE, "");
@@ -580,7 +579,7 @@ static bool err(int h)
 		CHECK(submits(h, "apply --wait 30", site));
 	note_write(OPERATORS, h);
 	EACH_HOST (other)
-		if (is_acme_delegated && members & BIT(other))
+		if (has_acme_written && members & BIT(other))
 			expect(!is_reached(PROD_VM(other), STRANGER, VENDOR_PORT),
 			       "the vendor's time has begun again on h%d", other);
 	return true;
@@ -588,10 +587,108 @@ static bool err(int h)
 
 static bool confirm(int h)
 {
-	if (!is_calm() || !is_site_whole())
+	if (!is_calm())
 		return false;
 	return submits(h, "apply --confirm 60s", text("%s# %u\n", site_of(h), below(1000))) &&
 	       must_run(h, "policy confirm");
+}
+
+/* A tenant's rule, a block or a quarantine denies what an assertion allows. The operator's next
+ * change has nothing to do with that. */
+static bool have_an_incident(int h)
+{
+	const char *site =
+		text("%sassert allow in from 10.77.0.29 to vport vm%d service tcp 7000\n",
+		     site_of(h), PROD_VM(h));
+	const char *rule = "incident: drop in from 10.77.0.29", *ending = "rule del acme/incident";
+
+	if (!is_calm())
+		return false;
+	CHECK(submits(h, "apply", site) && is_reached(PROD_VM(h), 29, OPEN_PORT));
+	if (one_in(2)) {
+		tenant_calls(h, "acme", "rule-add",
+			     json_pack("{s:s, s:s}", "rule", rule, "tier", "acme"));
+	} else if (one_in(2)) {
+		must_run(h, "block 10.77.0.29");
+		ending = "unblock 10.77.0.29";
+	} else {
+		must_run(h, "quarantine vm%d", PROD_VM(h));
+		ending = text("unquarantine vm%d", PROD_VM(h));
+	}
+	poll(NULL, 0, SPREAD_MS);
+	CHECK(!is_reached(PROD_VM(h), 29, OPEN_PORT));
+	expect(submits(h, "apply", text("%s# again\n", site)), "an incident stops the operator");
+	return must_run(h, "%s", ending) && CHECK(submits(h, "apply", site_of(h)));
+}
+
+/* A feed may list an address that the operator blocks and unblocks, alone or within a prefix. */
+static bool unblock_beside_feed(int h)
+{
+	const char *prefix = one_in(2) ? "10.77.0.67" : "10.77.0.64/30";
+	const bool is_listed = !one_in(4);
+	const struct dfw_context context = {.instance = "t"};
+	_cleanup_json_ json_t *reply = NULL;
+	bool succeeds;
+
+	if (away >= 0)
+		return false;
+	on(h);
+	dfw_call(&context, "group-add",
+		 json_pack("{s:s, s:[s], s:b}", "name", "dfw-blocked@feed", "members",
+			   is_listed ? "10.77.0.67" : "10.77.0.99", "replace", true),
+		 &reply);
+	must_run(h, "block %s", prefix);
+	succeeds = runs(h, "%sunblock %s", one_in(2) ? "-j " : "", prefix);
+	expect(is_reached(PROD_VM(h), 67, OPEN_PORT) != is_listed, "the feed does not decide");
+	expect(succeeds != is_listed, "the status of `unblock` is wrong");
+	return true;
+}
+
+#define FLAWS 3
+
+/* The operator applies a file that fails some checks, with a bare --force or with some names. */
+static void force_flaws(int h, unsigned int failed)
+{
+	static const struct {
+		const char *check, *old, *new;
+	} flaws[FLAWS] = {
+		{"lockout", "tier infra {\n", "tier infra {\nshut: drop in service ssh\n"},
+		{"assertion", ASSERTION, "assert drop in service tcp 7000\n"},
+		{"tenant-part", SHARED, ""},
+	};
+	const unsigned int named = 1 + below(BIT(FLAWS) - 1);
+	const bool bare_suffices = __builtin_popcount(failed) == 1 && failed != BIT(0);
+	const char *site = site_of(h), *command = "apply";
+
+	for (size_t i = 0; i < ARRAY_SIZE(flaws); i++) {
+		if (failed & BIT(i))
+			site = replaced(site, flaws[i].old, flaws[i].new);
+		if (named & BIT(i))
+			command = text("%s --force=%s", command, flaws[i].check);
+	}
+	expect(submits(h, "apply --force", site) == bare_suffices,
+	       "a bare --force, with the flaws %#x", failed);
+	CHECK(submits(h, "apply", site_of(h)));
+	expect(submits(h, command, site) == !(failed & ~named), "%s, with the flaws %#x", command,
+	       failed);
+	CHECK(submits(h, "apply", site_of(h)));
+}
+
+static bool force_changes(int h)
+{
+	uint32_t device;
+
+	if (!is_calm())
+		return false;
+	on(h);
+	device = kernel_add_device_of("m0", "veth", 0);
+	must_run(h, "vport add hv --type host --dev m0 --ip 10.78.0.1 --confirm 0");
+	poll(NULL, 0, SPREAD_MS);
+	for (unsigned int failed = 1; failed < BIT(FLAWS); failed++)
+		force_flaws(h, failed);
+	must_run(h, "vport del hv");
+	kernel_remove_device(device);
+	return true;
 }
 
 /* ---- Steps of VMs ---------------------------------------------------------------------------- */
@@ -729,7 +826,7 @@ static bool keep_a_flow(int h)
 	const struct tcp_fields syn = new_syn(BY_TAG_PORT);
 	struct tcp_fields answer = {.source = BY_TAG_PORT, .destination = syn.source}, data = syn;
 
-	if (!test || !is_calm() || !is_site_whole() || vms[test].is_quarantined)
+	if (!test || !is_calm() || vms[test].is_quarantined)
 		return false;
 	CHECK(submits(h, "apply --wait 30",
 		      replaced(replaced(site, ASSERTION, ""), "tier infra {\n", keeps)));
@@ -771,12 +868,12 @@ static void start_follower(void)
 			       "/etc/dfw/follower.log");
 }
 
-static void stop_follower(void)
+static void end_follower(pid_t pid)
 {
 	int status = -1;
 
-	kill(follower, SIGTERM);
-	waitpid(follower, &status, 0);
+	kill(pid, SIGTERM);
+	waitpid(pid, &status, 0);
 	judge_end("dfw-follow", status);
 }
 
@@ -787,11 +884,59 @@ static bool restart_domain(int h UNUSED)
 	unlink(domain_file());
 	poll(NULL, 0, 8000);
 	if (one_in(2)) {
-		stop_follower();
+		end_follower(follower);
 		start_follower();
 	}
 	start_domain();
 	return true;
+}
+
+/* A test guest of Proxmox VE runs for a while in an SDN zone, from which the node routes. The rule
+ * by tag holds, unless the operator has separated that zone. Then the assertion must not. */
+static bool visit_from_a_zone(int h, bool is_separate)
+{
+	static int guest = 70; /* a former guest's address would still be denied */
+	const char *pve = text("%s/pve", hosts[h].folder);
+	const char *file = text("%s/nodes/n/qemu-server/100.conf", pve);
+	const struct frame frame =
+		probe(dual_side(++guest), dual_side(PROD_VM(h)), false, BY_TAG_PORT);
+	uint32_t device;
+	pid_t proxmox;
+	bool passes;
+
+	if (!is_calm())
+		return false;
+	on(h);
+	directory_make(text("%s/nodes/n/qemu-server", pve), 0700);
+	directory_make(text("%s/sdn", pve), 0700);
+	CHECK(writes(text("%s/datacenter.cfg", pve), "registered-tags: env-test\n") &&
+	      writes(text("%s/sdn/vnets.cfg", pve), "vnet: v1\n\tzone lab\n") &&
+	      writes(file, text("tags: env-test\nipconfig0: ip=10.77.0.%1$d/24\n"
+				"net0: virtio=02:00:00:00:77:%1$02x,bridge=v1,firewall=1\n",
+				guest)));
+	device = kernel_add_device("tap100i0");
+	proxmox = spawn_words(
+		"dfw-follow",
+		text("proxmox folder=%s node=n%s", pve, is_separate ? " separate-zones=lab" : ""),
+		"/etc/dfw/proxmox.log");
+	poll(NULL, 0, 5000);
+	passes = device_passes(device, false, &frame) && passes_at(PROD_VM(h), true, &frame);
+	expect(passes == is_separate, "the zone is in the wrong address space");
+	expect(!passes || !assertion_holds(), "the assertion holds across address spaces");
+	on(h);
+	kernel_remove_device(device);
+	unlink(file);
+	poll(NULL, 0, 8000);
+	end_follower(proxmox);
+	return true;
+}
+
+static bool visit_from_zones(int h)
+{
+	/* Two followers of one host wait for each other in flock(), which would stop the world. */
+	if (h == FOLLOWER)
+		return false;
+	return visit_from_a_zone(h, false) && visit_from_a_zone(h, true);
 }
 
 static bool follower_writes(int h)
@@ -846,7 +991,7 @@ static void stop_daemons(int h)
 {
 	on(h);
 	if (h == FOLLOWER)
-		stop_follower();
+		end_follower(follower);
 	syncd_end(h, SIGKILL);
 	dfwd_end(SIGKILL);
 }
@@ -1087,7 +1232,7 @@ static bool leave(int h)
 /* ---- Drawing --------------------------------------------------------------------------------- */
 
 /* Each seed prefers the steps of one theme, so that they meet each other. */
-enum theme { POLICIES, FORKS, GUESTS, TRUST, THEMES };
+enum theme { POLICIES, FORKS, GUESTS, TRUST, ANSWERS, THEMES };
 
 #define STEP(function, ...) {function, #function, __VA_ARGS__}
 static const struct step {
@@ -1096,7 +1241,7 @@ static const struct step {
 	unsigned int themes;
 	const char *operations; /* that it makes; "": it is an event, or a command for the CA */
 } steps[] = {
-	STEP(deny, BIT(THEMES) - 1, "rule-add group-add"),
+	STEP(deny, BIT(ANSWERS) - 1, "rule-add group-add"),
 	STEP(deny, BIT(POLICIES), "rule-add group-add"),
 	STEP(lift, BIT(POLICIES), "rule-del group-del"),
 	STEP(deny_twice, BIT(FORKS), "rule-add"),
@@ -1106,6 +1251,10 @@ static const struct step {
 	STEP(stage, BIT(POLICIES), "policy-stage stage-promote stage-discard"),
 	STEP(err, BIT(POLICIES) | BIT(FORKS), "policy-apply policy-rollback"),
 	STEP(confirm, 0, "policy-confirm"),
+	STEP(have_an_incident, BIT(ANSWERS), "policy-apply"),
+	STEP(unblock_beside_feed, BIT(ANSWERS), "group-del"),
+	STEP(force_changes, BIT(ANSWERS), "policy-apply"),
+	STEP(visit_from_zones, BIT(ANSWERS), ""),
 	STEP(quarantine, BIT(GUESTS), "quarantine unquarantine"),
 	STEP(restart_vm, 0, ""),
 	STEP(migrate, BIT(GUESTS),
@@ -1116,7 +1265,7 @@ static const struct step {
 	STEP(restart_domain, BIT(GUESTS), "guards-follow"),
 	STEP(follower_writes, 0, "follower-write"),
 	STEP(cut_off, BIT(FORKS), "cluster-takeover"),
-	STEP(heal, BIT(FORKS) | BIT(TRUST), ""),
+	STEP(heal, BIT(FORKS) | BIT(TRUST) | BIT(ANSWERS), ""),
 	STEP(restart, BIT(TRUST), ""),
 	STEP(reboot, 0, ""),
 	STEP(back_up, 0, ""),
@@ -1207,6 +1356,7 @@ static void begin_site(void)
 	CHECK(submits(0, "apply --wait 30", site_of(0)));
 	must_run(0, "token add acme --role editor --tier acme");
 	must_run(0, "token add bolt --role editor --tier bolt");
+	must_run(0, "rule add --tier bolt lan: allow in from shared-lan");
 	must_run(0, "cluster invite nodes --reusable");
 	invitation = text("%s", printed);
 	EACH_HOST (h) {
@@ -1260,6 +1410,10 @@ static int run_seed(long seed, int nr_steps, bool tells)
 		check_controls();
 		if (one_in(2))
 			acme_begins(0);
+		/* These steps need no history, so their theme takes each at least once. */
+		for (size_t i = 0; seed % THEMES == ANSWERS && i < ARRAY_SIZE(steps); i++)
+			if (steps[i].themes == BIT(ANSWERS) && happens(&steps[i], 0))
+				nr_steps--;
 		for (int nr = 0; nr < nr_steps && check_state.ok;)
 			if (happens(draw_step(seed % THEMES), (int)below(HOSTS)))
 				nr++;
@@ -1267,7 +1421,7 @@ static int run_seed(long seed, int nr_steps, bool tells)
 			check_all();
 		if (tells || !check_state.ok)
 			fputs(story, stdout);
-		stop_follower();
+		end_follower(follower);
 	}
 	return cluster_end();
 }

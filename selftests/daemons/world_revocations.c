@@ -8,6 +8,7 @@
 
 #define BACKUP	 "/etc/dfw/backup"
 #define REUSABLE "/etc/dfw/reusable"
+#define REQUEST	 "/etc/dfw/request"
 #define DEAD_MS	 15000
 
 static bool founder_is_away(const char *one, const char *other)
@@ -94,6 +95,8 @@ static void test_leaving(void)
 		CHECK(lacks_problem("no-ca") && lacks_problem("no-writer"));
 		on(0);
 		CHECK(fails("cluster leave --force=writer", 2, "CA*--force=last-ca"));
+		CHECK(fails("cluster leave --force", 2, "--force=writer"));
+		CHECK(fails("cluster leave --force --force=writer", 2, "--force=last-ca"));
 	}
 	TEST("if it is forced, status and doctor say what the cluster lacks")
 	{
@@ -116,6 +119,42 @@ static void test_leaving(void)
 	}
 }
 
+/* Whether h2 leaves, is forgotten by h1, and joins again with this file of h1. `invite` is the
+ * command that writes the file, or NULL. */
+static bool rejoins(const char *invite, const char *file, const char *options)
+{
+	_cleanup_free_ char *request = host_text("%s" REQUEST, hosts[1].folder);
+
+	on(2);
+	CHECK(does("cluster leave") && ctl_to(request, host_text("cluster request h2")));
+	on(1);
+	CHECK(does("cluster forget h2") && (!invite || does(invite)));
+	on(2);
+	return say(ctl("cluster join %s%s --address %s --via %s %s", hosts[1].folder, file,
+		       address(2), address(1), options)) &&
+	       soon_shows("cluster status", "writer h1");
+}
+
+static void test_joining(void)
+{
+	TEST("every way of joining works after the CA has moved, and the founder is gone")
+	{
+		CHECK(does("cluster forget h0"));
+		CHECK(rejoins(NULL, REUSABLE, "--name h2 --number 1"));
+		CHECK(rejoins("cluster invite h2 --out " INVITATION_FILE, INVITATION_FILE, ""));
+		CHECK(rejoins("cluster invite h2 --request " REQUEST " --out " INVITATION_FILE,
+			      INVITATION_FILE, ""));
+		CHECK(rejoins("cluster invite nodes --reusable --out " INVITATION_FILE,
+			      INVITATION_FILE, "--name h2 --number 1"));
+	}
+	TEST("the founder's reusable invitation works until its key is retired")
+	{
+		on(1);
+		CHECK(does("cluster rotate --ca") &&
+		      rejoins(NULL, REUSABLE, "--name h2 --number 2"));
+	}
+}
+
 int main(void)
 {
 	world_is_sleepy = true;
@@ -123,5 +162,6 @@ int main(void)
 	cluster_begin();
 	test_second_ca();
 	test_leaving();
+	test_joining();
 	return cluster_end();
 }
