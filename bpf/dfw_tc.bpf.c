@@ -15,7 +15,7 @@
 #define LOOKUP_TRIES 4
 
 /* Stands for all programs of the slow path in one, see dfw_full. */
-#define WHOLE_SLOW_PATH DFW_SLOW_PATH_PROGRAMS
+#define WHOLE_SLOW_PATH DFW_PROGRAMS
 
 /*
  * Decides any packet, and returns its tc action. The fast path (fast_path.h) is a short cut through
@@ -31,14 +31,14 @@ static __always_inline int filter(context_t *ctx, struct packet *p,
 	struct dfw_flow *flow = NULL;
 
 	/* Parse the headers, and guard against spoofing. */
-	if (program == DFW_SLOW_PATH_PARSE || program == WHOLE_SLOW_PATH) {
+	if (program == DFW_PROGRAM_PARSE || program == WHOLE_SLOW_PATH) {
 		if (!parse_frame(ctx, p, config))
 			return packet_leave(TC_ACT_UNSPEC);
 		if (p->verdict == VERDICT_UNDECIDED)
 			p->verdict = guard_packet(ctx, p, config);
 		p->hash = flow_hash(&p->key);
-		if (program == DFW_SLOW_PATH_PARSE)
-			return hand_over(ctx, p, DFW_SLOW_PATH_DECIDE);
+		if (program == DFW_PROGRAM_PARSE)
+			return hand_over(ctx, p, DFW_PROGRAM_DECIDE);
 	}
 	if (p->verdict == VERDICT_UNDECIDED && unlikely(config->next_sibling))
 		config = sibling_with_flow(p, config);
@@ -64,11 +64,11 @@ static __always_inline int filter(context_t *ctx, struct packet *p,
 		p->verdict = expect_related(ctx, p);
 	if (p->verdict == VERDICT_PASS && unlikely(p->decision.hello)) {
 		if (program != WHOLE_SLOW_PATH)
-			return hand_over(ctx, p, DFW_SLOW_PATH_HELLO);
+			return hand_over(ctx, p, DFW_PROGRAM_HELLO);
 		p->verdict = hello_decide(ctx, p, config);
 	} else if (p->verdict == VERDICT_PASS && unlikely(p->decision.has_dns)) {
 		if (program != WHOLE_SLOW_PATH)
-			return hand_over(ctx, p, DFW_SLOW_PATH_DNS);
+			return hand_over(ctx, p, DFW_PROGRAM_DNS);
 		dns_read(ctx, p, config);
 	}
 	return give_verdict(ctx, p, config);
@@ -102,20 +102,26 @@ int dfw_host_in(struct __sk_buff *skb)
 	return enter_at_host(skb, DFW_IN);
 }
 
+/* All four hooks continue here. */
+SEC("tc")
+int dfw_fast(struct __sk_buff *skb)
+{
+	return try_fast_path(skb);
+}
+
 /* ---- The slow path --------------------------------------------------------------------------- */
 
 /* Continues with the packet that another program has handed over to `program`. */
-static __always_inline int take_over(context_t *ctx, const enum dfw_slow_path program)
+static __always_inline int take_over(context_t *ctx, const enum dfw_tail_call program)
 {
-	const __u32 index = PACKET_INDEX_TRAFFIC;
-	struct packet *p = bpf_map_lookup_elem(&packets, &index);
+	struct packet *p = packet_at(PACKET_INDEX_TRAFFIC);
 	const struct dfw_vport_config *config = p ? vport_config(p->slot, p->bank) : NULL;
 
 	if (!config)
 		return TC_ACT_SHOT;
-	if (program == DFW_SLOW_PATH_HELLO)
+	if (program == DFW_PROGRAM_HELLO)
 		p->verdict = hello_decide(ctx, p, config);
-	else if (program == DFW_SLOW_PATH_DNS)
+	else if (program == DFW_PROGRAM_DNS)
 		dns_read(ctx, p, config);
 	else
 		return filter(ctx, p, config, program);
@@ -125,25 +131,25 @@ static __always_inline int take_over(context_t *ctx, const enum dfw_slow_path pr
 SEC("tc")
 int dfw_parse(struct __sk_buff *skb)
 {
-	return take_over(skb, DFW_SLOW_PATH_PARSE);
+	return take_over(skb, DFW_PROGRAM_PARSE);
 }
 
 SEC("tc")
 int dfw_decide(struct __sk_buff *skb)
 {
-	return take_over(skb, DFW_SLOW_PATH_DECIDE);
+	return take_over(skb, DFW_PROGRAM_DECIDE);
 }
 
 SEC("tc")
 int dfw_hello(struct __sk_buff *skb)
 {
-	return take_over(skb, DFW_SLOW_PATH_HELLO);
+	return take_over(skb, DFW_PROGRAM_HELLO);
 }
 
 SEC("tc")
 int dfw_dns(struct __sk_buff *skb)
 {
-	return take_over(skb, DFW_SLOW_PATH_DNS);
+	return take_over(skb, DFW_PROGRAM_DNS);
 }
 
 /* The whole slow path in one program, for kernels that preempt BPF programs. Tail calls are not
@@ -153,10 +159,8 @@ SEC("?tc")
 int dfw_full(struct __sk_buff *skb)
 {
 	const struct dfw_vport_config *config;
-	struct packet *p;
+	struct packet *p = packet_receive(skb);
 
-	preemption_disable();
-	p = packet_enter(PACKET_INDEX_TRAFFIC, skb->cb[HANDED_DIRECTION] & 1, skb->cb[HANDED_SLOT]);
 	if (!p)
 		return packet_leave(TC_ACT_SHOT);
 	config = vport_config(p->slot, p->bank);

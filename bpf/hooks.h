@@ -2,6 +2,8 @@
 #ifndef DFW_BPF_HOOKS_H
 #define DFW_BPF_HOOKS_H
 
+#include <dfw/tail_calls.h>
+
 #include "bpf/fast_path.h"
 #include "bpf/own_host.h"
 #include "bpf/parse/offload.h"
@@ -56,12 +58,12 @@ static __always_inline int pass_own_frame(context_t *ctx, const __u32 direction)
 	return direction == DFW_IN ? bpf_redirect(ctx->ifindex, BPF_F_INGRESS) : TC_ACT_UNSPEC;
 }
 
-/* The slow path is four tail-called programs that all hooks share, so it is verified only once,
- * and on two CPUs in parallel. Each loaded build has its own copy of this map, so a tail call never
- * crosses into another build. */
+/* The programs that all hooks share. So each is verified only once, and a packet between two VMs
+ * finds the code in the CPU's caches at its second vport. Each loaded build has its own copy of
+ * this map, so a tail call never crosses into another build. */
 struct {
 	__uint(type, BPF_MAP_TYPE_PROG_ARRAY);
-	__uint(max_entries, DFW_SLOW_PATH_PROGRAMS);
+	__uint(max_entries, DFW_PROGRAMS);
 	__type(key, __u32);
 	__type(value, __u32);
 } slow_path SEC(".maps");
@@ -88,6 +90,22 @@ static __always_inline int hand_over(context_t *ctx, struct packet *p, const __u
 	count_packets(vport_counters(p->slot, p->direction), DFW_REASON_INTERNAL, 1,
 		      context_bytes(ctx));
 	return packet_leave(TC_ACT_SHOT);
+}
+
+/* Like packet_enter, for a packet of which only the slot and the direction were handed over. */
+static __always_inline struct packet *packet_receive(context_t *ctx)
+{
+	struct packet *p;
+
+	preemption_disable();
+	p = packet_at(PACKET_INDEX_TRAFFIC);
+	if (unlikely(!p || !packet_stamp(p)))
+		return NULL;
+	if (packets_nest()) {
+		p->slot = ctx->cb[HANDED_SLOT];
+		p->direction = ctx->cb[HANDED_DIRECTION] & 1;
+	}
+	return p;
 }
 
 /* Drops a packet of a vport that has no configuration, and releases the per-CPU struct packet. */
@@ -124,28 +142,29 @@ static __always_inline bool fast_path_applies(context_t *ctx, const struct dfw_v
 	return flags == (DFW_VPORT_READY | DFW_VPORT_HOST) && has_ethernet_header(ctx);
 }
 
-/* Decides a packet for the vport in `slot`. */
-static __always_inline int enter_vport(context_t *ctx, const __u32 direction, __u32 slot)
+/* Passes an ordinary packet of an existing flow, and hands any other to the slow path. */
+static __always_inline int try_fast_path(context_t *ctx)
 {
 	const struct dfw_vport_config *config;
 	struct dfw_flow *flow = NULL;
 	struct fast_path fast;
 	struct packet *p;
+	__u32 direction;
 
 	context_begin(ctx);
-	preemption_disable();
-	p = packet_enter(PACKET_INDEX_TRAFFIC, direction, slot);
+	p = packet_receive(ctx);
 	if (unlikely(!p))
 		return packet_leave(TC_ACT_SHOT);
-	config = vport_config(slot, p->bank);
+	direction = p->direction & 1;
+	config = vport_config(p->slot, p->bank);
 	if (unlikely(!config))
 		return drop_unready(ctx, p);
 	if (unlikely(!fast_path_applies(ctx, config) ||
 		     !fast_parse(ctx, &fast, p, config, direction) ||
 		     !sum_and_offload_ok(ctx, &fast, p, config)))
-		return hand_over(ctx, p, DFW_SLOW_PATH_PARSE);
+		return hand_over(ctx, p, DFW_PROGRAM_PARSE);
 	if (fast_may_pass(p, direction)) {
-		flow = flow_find(slot, &p->key);
+		flow = flow_find(p->slot, &p->key);
 		if (likely(flow && fast_pass(ctx, p, flow, config, direction)))
 			return packet_leave(TC_ACT_UNSPEC);
 		if (!flow)
@@ -158,9 +177,23 @@ static __always_inline int enter_vport(context_t *ctx, const __u32 direction, __
 	    !dns_guarded(p, config)) {
 		fast_leave(ctx, p);
 		packet_take_switches(p, config);
-		return hand_over(ctx, p, DFW_SLOW_PATH_DECIDE);
+		return hand_over(ctx, p, DFW_PROGRAM_DECIDE);
 	}
-	return hand_over(ctx, p, DFW_SLOW_PATH_PARSE);
+	return hand_over(ctx, p, DFW_PROGRAM_PARSE);
+}
+
+/* Decides a packet for the vport in `slot`. */
+static __always_inline int enter_vport(context_t *ctx, const __u32 direction, __u32 slot)
+{
+	struct packet *p;
+
+	preemption_disable();
+	p = packet_at(PACKET_INDEX_TRAFFIC);
+	if (unlikely(!p))
+		return packet_leave(TC_ACT_SHOT);
+	p->slot = slot;
+	p->direction = direction;
+	return hand_over(ctx, p, DFW_PROGRAM_FAST);
 }
 
 /* Decides a packet at the device of a VM. */

@@ -153,6 +153,7 @@ struct packet_scratch {
 	};
 	/* a counter of the sweep; on the stack, it would make the verifier follow each value */
 	__u32 swept;
+	bool needs_room; /* the sweep is for a full vport */
 };
 
 /* The datapath's state for the current packet. It is stored in a per-CPU map, because a whole call
@@ -192,12 +193,17 @@ struct {
 	__type(value, struct packet);
 } packets SEC(".maps");
 
+/* Returns this CPU's struct packet for an enum packet_index. */
+static __always_inline struct packet *packet_at(__u32 index)
+{
+	return bpf_map_lookup_elem(&packets, &index);
+}
+
 /* Returns the per-CPU flag that is set while user space runs one of the programs. Before Linux 6.3
  * a packet may interrupt such a program, and must then not wait long for its locks. */
 static __always_inline __u8 *process_mark(void)
 {
-	__u32 index = PACKET_INDEX_SWEEP;
-	struct packet *p = bpf_map_lookup_elem(&packets, &index);
+	struct packet *p = packet_at(PACKET_INDEX_SWEEP);
 
 	return p ? &p->process_runs : NULL;
 }
@@ -231,23 +237,30 @@ static __always_inline bool read_active(struct dfw_revision *current)
 	return true;
 }
 
+/* Gives the packet the active revision and the time. False: a map is missing. */
+static __always_inline bool packet_stamp(struct packet *p)
+{
+	struct dfw_revision current;
+
+	if (unlikely(!read_active(&current)))
+		return false;
+	p->bank = current.bank & 1;
+	p->generation = current.generation;
+	p->revision = current.revision;
+	p->now_ns = context_now_ns();
+	return true;
+}
+
 /* Returns the per-CPU struct packet with its first fields set, or NULL if a map is missing. */
 static __always_inline struct packet *packet_enter(const __u32 position, const __u32 direction,
 						   __u32 slot)
 {
-	struct dfw_revision current;
-	struct packet *p;
-	__u32 index = position;
+	struct packet *p = packet_at(position);
 
-	p = bpf_map_lookup_elem(&packets, &index);
-	if (!p || !read_active(&current))
+	if (!p || !packet_stamp(p))
 		return NULL;
-	p->bank = current.bank & 1;
-	p->generation = current.generation;
-	p->revision = current.revision;
 	p->slot = slot;
 	p->direction = direction;
-	p->now_ns = context_now_ns();
 	return p;
 }
 

@@ -92,20 +92,6 @@
 #define DFW_LISTED	 DFW_MAX_TABLES
 #define DFW_EVENTS_BYTES (2U << 20)
 
-/* The tail call map and the programs of the slow path, which handles all but ordinary packets of
- * existing flows. */
-#define DFW_SLOW_PATH	    "slow_path"
-#define DFW_SLOW_PATH_NAMES {"dfw_parse", "dfw_decide", "dfw_hello", "dfw_dns"}
-/* The only slow-path program on real-time kernels where packets can preempt each other. */
-#define DFW_SLOW_PATH_NESTED "dfw_full"
-enum dfw_slow_path {
-	DFW_SLOW_PATH_PARSE,
-	DFW_SLOW_PATH_DECIDE,
-	DFW_SLOW_PATH_HELLO,
-	DFW_SLOW_PATH_DNS,
-	DFW_SLOW_PATH_PROGRAMS,
-};
-
 struct dfw_layout {
 	__u32 version;	/* DFW_LAYOUT_VERSION */
 	__u32 maps;	/* number of instance-wide pins: another build may have more */

@@ -19,6 +19,7 @@
 #include <bpf/libbpf.h>
 
 #include <dfw/ruleset.h>
+#include <dfw/tail_calls.h>
 
 #include "bpf/dfw_tc.skel.h"
 #include "common/base/file.h"
@@ -37,7 +38,7 @@
  * programs. */
 static bool is_instance_map(const struct bpf_map *map)
 {
-	return !bpf_map__is_internal(map) && strcmp(bpf_map__name(map), DFW_SLOW_PATH) != 0;
+	return !bpf_map__is_internal(map) && strcmp(bpf_map__name(map), DFW_TAIL_CALL_MAP) != 0;
 }
 
 /* ---- Where pins are -------------------------------------------------------------------------- */

@@ -10,6 +10,7 @@
 #include <bpf/libbpf.h>
 
 #include <dfw/maps.h>
+#include <dfw/tail_calls.h>
 
 #include "common/base/file.h"
 #include "common/base/log.h"
@@ -58,7 +59,13 @@ void programs_close(struct programs *programs)
 	cleanup_close(&programs->slow_path);
 }
 
-static const char *const slow_path_names[] = DFW_SLOW_PATH_NAMES;
+/* Returns the name of the program that a tail call reaches. */
+static const char *called_program(enum dfw_tail_call call, bool nested)
+{
+	static const char *const names[DFW_PROGRAMS] = DFW_PROGRAM_NAMES;
+
+	return nested && call != DFW_PROGRAM_FAST ? DFW_SLOW_PATH_NESTED : names[call];
+}
 
 void programs_choose(struct bpf_object *opened, enum dfw_preemption preemption)
 {
@@ -69,21 +76,22 @@ void programs_choose(struct bpf_object *opened, enum dfw_preemption preemption)
 	{
 		const char *name = bpf_program__name(program);
 
-		if (strcmp(name, DFW_SLOW_PATH_NESTED) == 0)
-			bpf_program__set_autoload(program, nested);
-		for (size_t i = 0; i < ARRAY_SIZE(slow_path_names); i++)
-			if (strcmp(name, slow_path_names[i]) == 0)
-				bpf_program__set_autoload(program, !nested);
+		for (enum dfw_tail_call call = 0; call < DFW_PROGRAMS; call++) {
+			if (streq(name, called_program(call, nested)))
+				bpf_program__set_autoload(program, true);
+			else if (streq(name, called_program(call, !nested)))
+				bpf_program__set_autoload(program, false);
+		}
 	}
 }
 
 int programs_link(const struct bpf_object *loaded)
 {
-	int map = bpf_object__find_map_fd_by_name(loaded, DFW_SLOW_PATH), r = map;
-	int whole = loaded_program(loaded, DFW_SLOW_PATH_NESTED);
+	int map = bpf_object__find_map_fd_by_name(loaded, DFW_TAIL_CALL_MAP), r = map;
+	const bool nested = loaded_program(loaded, DFW_SLOW_PATH_NESTED) >= 0;
 
-	for (uint32_t i = 0; i < ARRAY_SIZE(slow_path_names) && r >= 0; i++) {
-		int program = whole >= 0 ? whole : loaded_program(loaded, slow_path_names[i]);
+	for (uint32_t i = 0; i < DFW_PROGRAMS && r >= 0; i++) {
+		int program = loaded_program(loaded, called_program(i, nested));
 
 		r = program < 0 ? program : map_put(map, &i, &program);
 	}
@@ -108,7 +116,7 @@ int programs_keep(const struct bpf_object *loaded, const char *pins, const char 
 	if (r == 0)
 		r = directory_make(path, 0700);
 	if (r == 0)
-		r = bpf_obj_pin(map, program_path(pins, build, DFW_SLOW_PATH, path));
+		r = bpf_obj_pin(map, program_path(pins, build, DFW_TAIL_CALL_MAP, path));
 	for (size_t i = 0; i < ARRAY_SIZE(program_table) && r == 0; i++)
 		r = bpf_obj_pin(loaded_program(loaded, program_table[i].name),
 				program_path(pins, build, program_table[i].pin, path));
@@ -122,7 +130,7 @@ int programs_keep(const struct bpf_object *loaded, const char *pins, const char 
 int programs_open(const char *pins, const char *build, struct programs *programs, char *path)
 {
 	if (build) {
-		programs->slow_path = pin_open(program_path(pins, build, DFW_SLOW_PATH, path));
+		programs->slow_path = pin_open(program_path(pins, build, DFW_TAIL_CALL_MAP, path));
 		if (programs->slow_path < 0)
 			return programs->slow_path;
 	}
@@ -154,7 +162,8 @@ int programs_pin(const char *pins, const struct programs *programs)
 int programs_restore_pins(const char *pins, const char *build, const struct programs *programs)
 {
 	char path[PATH_MAX];
-	int nr = pin_restore(programs->slow_path, program_path(pins, build, DFW_SLOW_PATH, path));
+	int nr = pin_restore(programs->slow_path,
+			     program_path(pins, build, DFW_TAIL_CALL_MAP, path));
 
 	for (size_t i = 0; i < ARRAY_SIZE(program_table); i++) {
 		const int fd = *program_fd(programs, i);

@@ -7,7 +7,7 @@
  * `builds/HASH/` keeps those of one object file, so the next start of that build needs no verifier.
  *
  * A build's folder also pins its map `slow_path`. The kernel empties a map of programs that has
- * neither a pin nor a descriptor, and then only established flows would pass. Invariants:
+ * neither a pin nor a descriptor, and then the hooks would drop every packet. Invariants:
  *   - A build's folder is whole before any hook gets its programs.
  *   - It is removed only after all hooks have another build's, and a grace period has passed.
  *

@@ -26,6 +26,7 @@
 #include <bpf/libbpf.h>
 
 #include <dfw/maps.h>
+#include <dfw/tail_calls.h>
 #include <dfw/preemption.h>
 
 #define LOG_STATS      4 /* the kernel's BPF_LOG_STATS: the last lines of the log alone */

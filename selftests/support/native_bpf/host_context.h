@@ -323,14 +323,16 @@ static inline __s64 bpf_csum_diff(const __be32 *from, __u32 from_bytes, const __
 
 #define MAX_FRAME_OFFSET 0x7fff
 
+int dfw_fast(context_t *skb);
 int dfw_parse(context_t *skb);
 int dfw_decide(context_t *skb);
 int dfw_hello(context_t *skb);
 int dfw_dns(context_t *skb);
 
-/* A tail call does not come back, so this macro returns. The index is an enum dfw_slow_path. */
-#define context_tail_call(ctx, programs, index) \
-	return ((int (*[])(context_t *)){dfw_parse, dfw_decide, dfw_hello, dfw_dns})[index](ctx)
+/* A tail call does not come back, so this macro returns. The index is an enum dfw_tail_call. */
+#define context_tail_call(ctx, programs, index)                                      \
+	return ((int (*[])(context_t *)){dfw_fast, dfw_parse, dfw_decide, dfw_hello, \
+					 dfw_dns})[index](ctx)
 
 #define context_copy(to, from, bytes) memcpy(to, from, bytes)
 #define copy_inline(to, from, bytes)  memcpy(to, from, bytes)
