@@ -76,7 +76,7 @@ static __always_inline int remove_expired(struct packet *p, const struct dfw_vpo
 	}
 	if (!vport_has_kinds(p->slot, DFW_KIND_LIVE, DFW_KIND_EXPECTED))
 		return 0;
-	return sweep_flows(p, config);
+	return sweep_flows(p, config, false);
 }
 
 static long stop_at_flows(__u64 index, void *first_slot)

@@ -144,6 +144,8 @@ static __always_inline int begin_if_allowed(context_t *ctx, struct packet *p,
 	}
 	if (verdict == VERDICT_UNDECIDED) {
 		verdict = flow_begin(p, config, old);
+		if (unlikely(verdict == DFW_REASON_FLOW_LIMIT) && sweep_for_room(p, config))
+			verdict = flow_begin(p, config, old);
 		p->decision.new_flows = verdict == VERDICT_PASS;
 	}
 	if (p->decision.new_flows)
@@ -173,8 +175,6 @@ DFW_STEP int ask_rules(context_t *ctx, struct packet *p, const struct dfw_vport_
 	if (unlikely(p->headers.tcp_flags & TCP_RST) && challenge_answered(p, config))
 		return DFW_REASON_SYN_PROVEN;
 	verdict = begin_if_allowed(ctx, p, config, old);
-	if (unlikely(verdict == DFW_REASON_FLOW_LIMIT))
-		sweep_for_room(p, config);
 	if (verdict == DFW_REASON_TCP_NO_FLOW)
 		reset_lost_flow(p, config, NULL, verdict);
 	return verdict;

@@ -55,6 +55,7 @@ static __always_inline void expectation_put(const struct packet *p, struct dfw_f
 
 	if (!config)
 		return;
+	entry->flow.lock = key_fingerprint(&entry->key);
 	entry->flow.kind = DFW_KIND_EXPECTED;
 	entry->flow.generation = p->generation; /* it is this host's, see flow_awaits_rules */
 	if (p->flags & PACKET_SHARED)
@@ -150,7 +151,7 @@ DFW_STEP bool expected_begin(context_t *ctx, struct packet *p,
 		tcp_begin(flow, &segment, true);
 	}
 	expectation_end(p, config, &scratch->key, expectation);
-	scratch->key = p->key;
+	flow_take_key(scratch, p);
 	flow->kind = half_open_kind(&p->key, flow);
 	flow->inspection_serial = flow_next_serial(p, old);
 	if (flow_store(p, config, old, false) != VERDICT_PASS)

@@ -129,20 +129,22 @@ static __always_inline bool flow_expired(const struct dfw_vport_config *config,
 
 #define ANSWERED_PACKETS 2 /* a resolver asks for both families' addresses from one port */
 
-/* Have both ends closed the connection, has one reset it, or was it a query that was answered? */
+/* Have both ends closed the connection, or has one reset it? */
+static __always_inline bool flow_is_closed(const struct dfw_flow *flow)
+{
+	return tcp_has_ended(flow) || flow->state == DFW_FLOW_SCTP_CLOSED;
+}
+
+/* Is the connection closed, or was it a query that was answered? */
 static __always_inline bool flow_is_over(const struct dfw_flow *flow)
 {
 	switch ((__u8)flow->state) {
-	case DFW_FLOW_TCP_TIME_WAIT:
-	case DFW_FLOW_TCP_CLOSED:
-	case DFW_FLOW_SCTP_CLOSED:
-		return true;
 	case DFW_FLOW_UDP_REPLIED:
 	case DFW_FLOW_ICMP_REPLIED:
 	case DFW_FLOW_OTHER_REPLIED:
 		return flow->legs[DFW_REPLY].packets <= ANSWERED_PACKETS;
 	}
-	return false;
+	return flow_is_closed(flow);
 }
 
 static __always_inline enum dfw_kind confirmed_kind(const struct dfw_flow *flow)
@@ -285,38 +287,68 @@ DFW_STEP int flow_end(struct packet *p, const struct dfw_vport_config *config,
 
 /* ---- Insertion ------------------------------------------------------------------------------- */
 
+static __always_inline bool flow_has_cell(const struct dfw_flow *flow, __u32 kind, __u32 position)
+{
+	return flow->kind == kind && flow->queue_position == position;
+}
+
+/* May a locked flow that has lost its cell stay without one? An answered query may, while the vport
+ * has room: unlike a closed connection, it could still get further answers. */
+static __always_inline bool flow_outlives_cell(const struct dfw_vport_config *config,
+					       const struct dfw_flow *flow)
+{
+	const struct dfw_vport_state *state;
+
+	if (flow->kind != DFW_KIND_ENDED || flow_is_closed(flow))
+		return false;
+	state = vport_state(config->slot);
+	return state &&
+	       dfw_vport_count(state, DFW_KIND_LIVE, DFW_KIND_ENDED) < config->profile.max_flows;
+}
+
 /* Tries the next cell of a kind's queue for the flow with this key, and evicts its occupant if that
- * is due. Returns the cell's position, or DFW_NO_POSITION. */
+ * is due. Counts the flow and returns the cell's position, or returns DFW_NO_POSITION. */
 DFW_STEP __u32 flow_take_cell(const struct dfw_vport_config *config, __u32 kind,
 			      const struct dfw_flow_key *key)
 {
 	struct dfw_queue_cell *cell;
 	struct dfw_flow_key old_key;
 	struct dfw_flow *old = NULL;
+	struct dfw_queue *queue;
+	bool has_evicted = false;
 	__u32 position = 0;
 
 	if (!config || !key)
 		return DFW_NO_POSITION;
-	cell = queue_advance(config->slot, kind, &position);
+	queue = queue_of(config->slot, kind);
+	cell = queue_advance(queue, config->slot, kind, &position);
 	if (!cell)
 		return DFW_NO_POSITION;
 	if (cell->used) {
 		old_key = cell->key;
 		old = flow_find(config->slot, &old_key);
 	}
+	/* Ask before locking, too: the CPU then fetches the old flow's cache lines side by side. */
+	if (old && !flow_has_cell(old, kind, position))
+		old = NULL;
 	if (old && !lock_try(&old->lock, key_fingerprint(&old_key)))
 		return DFW_NO_POSITION;
-	if (old && (old->kind != kind || old->queue_position != position)) {
+	if (old && !flow_has_cell(old, kind, position)) {
+		flow_unlock(old);
+	} else if (old && flow_outlives_cell(config, old)) {
+		old->queue_position = DFW_NO_POSITION;
 		flow_unlock(old);
 	} else if (old) {
 		flow_report_end(config, &old_key, old, true);
-		queue_count(config->slot, kind, -1);
 		old->kind = DFW_KIND_NONE;
 		old->state = DFW_FLOW_DEAD;
 		table_delete(&flows, config->slot, &old_key, &old->lock);
+		has_evicted = true;
 	}
 	cell->key = *key;
 	cell->used = true;
+	if (!has_evicted)
+		__sync_fetch_and_add(&queue->count, 1);
 	return position;
 }
 
@@ -332,7 +364,8 @@ static __always_inline void flow_enqueue(const struct dfw_vport_config *config,
 		for (int i = 0; i < QUEUE_TRIES && position == DFW_NO_POSITION; i++)
 			position = flow_take_cell(config, flow->kind, key);
 	flow->queue_position = position;
-	queue_count(config->slot, flow->kind, 1);
+	if (position == DFW_NO_POSITION)
+		queue_count(config->slot, flow->kind, 1);
 }
 
 /* Stores a flow as entry->flow.kind. If `old` is not NULL, it is the locked flow with that key, and
@@ -347,6 +380,7 @@ static __always_inline int flow_put(const struct dfw_vport_config *config,
 	if (old)
 		flow_uncount(config->slot, old);
 	flow_enqueue(config, &entry->key, flow, flow->kind);
+	barrier_var(old); /* Linux 6.1 must see the test of the pointer, not that of a saved flag */
 	if (old) {
 		COPY_BEHIND_LOCK(old, flow);
 		flow_unlock(old);
@@ -369,9 +403,16 @@ static __always_inline bool flow_gives_way(const struct packet *p,
 	       (dfw_flow_is_half_open(flow) || tcp_has_ended(flow));
 }
 
-/* Stores the flow that a packet has built in the scratch space. `old` is the flow that was found
- * for its key, or NULL. That stays if another packet has just renewed it, unless `forces` is set.
- * Returns PASS or a reason to drop. */
+/* Gives a flow in the scratch space the packet's key. */
+static __always_inline void flow_take_key(struct dfw_flow_entry *entry, const struct packet *p)
+{
+	entry->key = p->key;
+	entry->flow.lock = dfw_lock_fingerprint(p->hash);
+}
+
+/* Stores the flow that a packet has built in the scratch space, with its key's fingerprint in the
+ * lock. `old` is the flow that was found for that key, or NULL. It stays if another packet has just
+ * renewed it, unless `forces` is set. Returns PASS or a reason to drop. */
 DFW_STEP int flow_store(const struct packet *p, const struct dfw_vport_config *config,
 			struct dfw_flow *old, bool forces)
 {
@@ -381,7 +422,6 @@ DFW_STEP int flow_store(const struct packet *p, const struct dfw_vport_config *c
 
 	if (!p || !config || !entry)
 		return DFW_REASON_INTERNAL;
-	entry->flow.lock = key_fingerprint(&entry->key);
 	if (old)
 		lock = lock_take(&old->lock, entry->flow.lock);
 	if (unlikely(lock == LOCK_BUSY))

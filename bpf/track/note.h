@@ -64,7 +64,7 @@ DFW_STEP __u32 note_take_cell(const struct dfw_vport_config *config, __u32 kind,
 
 	if (!config || !key)
 		return DFW_NO_POSITION;
-	cell = queue_advance(config->slot, kind, &position);
+	cell = queue_advance(queue_of(config->slot, kind), config->slot, kind, &position);
 	if (!cell)
 		return DFW_NO_POSITION;
 	old_key = cell->key;

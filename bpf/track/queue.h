@@ -13,7 +13,7 @@
  * Invariants:
  *   - A newcomer evicts only its own kind, of its own vport.
  *   - Nothing is evicted while the kind is below its limit; the hand skips used cells instead. Only
- *     ended flows always give way.
+ *     ended flows always give up their cell.
  *   - A newcomer that finds no cell in QUEUE_TRIES stays without one, until it expires.
  *   - A cell is only a hint. Before an eviction, the occupant is locked and must name the cell.
  */
@@ -43,17 +43,18 @@ static __always_inline struct dfw_queue_cell *queue_cell(__u32 slot, __u32 kind,
 	if (unlikely(!page))
 		return NULL;
 	barrier_var(position);
-	/* The hand's cells were written a round ago, and are no longer cached. Load one ahead. */
-	if (makes)
-		(void)*(volatile __u64 *)&page->cells[(position + 2) % DFW_QUEUE_PAGE_CELLS].used;
+	/* The hand's page was written a round ago, and is no longer cached. Load it in one go. */
+	if (makes && unlikely(position % DFW_QUEUE_PAGE_CELLS == 0))
+		for (int i = 0; i < DFW_QUEUE_PAGE_CELLS; i++)
+			(void)*(volatile __u64 *)&page->cells[i].used;
 	return &page->cells[position % DFW_QUEUE_PAGE_CELLS];
 }
 
-/* Advances the hand. Returns its cell if that is free or its occupant must give way, or else
- * NULL. */
-static __always_inline struct dfw_queue_cell *queue_advance(__u32 slot, __u32 kind, __u32 *position)
+/* Advances the hand of `queue`, the result of queue_of. Returns its cell if that is free or its
+ * occupant must give way, or else NULL. */
+static __always_inline struct dfw_queue_cell *queue_advance(struct dfw_queue *queue, __u32 slot,
+							    __u32 kind, __u32 *position)
 {
-	struct dfw_queue *queue = queue_of(slot, kind);
 	struct dfw_queue_cell *cell;
 
 	if (unlikely(!queue || !queue->size))

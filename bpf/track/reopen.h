@@ -90,7 +90,7 @@ DFW_STEP bool reopening_take(const struct packet *p, const struct dfw_vport_conf
 	}
 	scratch->flow = *flow;
 	flow_delete(p->slot, &scratch->key, flow);
-	scratch->key = p->key;
+	flow_take_key(scratch, p);
 	return true;
 }
 

@@ -13,7 +13,18 @@ struct sweep_walk {
 	const struct dfw_vport_config *config;
 };
 
-/* Removes the flow if it has expired, and counts it in p->scratch.swept. */
+/* A full vport also gives up the ended flows that no queue would evict, see flow_outlives_cell. */
+static __always_inline bool sweep_is_due(const struct packet *p,
+					 const struct dfw_vport_config *config,
+					 const struct dfw_flow *flow)
+{
+	if (p->scratch.needs_room && flow->kind == DFW_KIND_ENDED &&
+	    flow->queue_position == DFW_NO_POSITION)
+		return true;
+	return flow_expired(config, flow, p->now_ns);
+}
+
+/* Removes the flow if that is due, and counts it in p->scratch.swept. */
 DFW_STEP int sweep_flow(struct packet *p, const struct dfw_vport_config *config,
 			const struct dfw_flow_key *found, struct dfw_flow *flow)
 {
@@ -25,7 +36,7 @@ DFW_STEP int sweep_flow(struct packet *p, const struct dfw_vport_config *config,
 	/* Not lock_take: a locked flow is handling a packet, so it is alive. */
 	if (!lock_try(&flow->lock, key_fingerprint(&key)))
 		return 0;
-	if (!flow_expired(config, flow, p->now_ns)) {
+	if (!sweep_is_due(p, config, flow)) {
 		flow_unlock(flow);
 		return 0;
 	}
@@ -45,7 +56,7 @@ static long sweep_each_flow(void *map __attribute__((unused)), const void *found
 	const struct sweep_walk *sweep = data;
 	const struct dfw_flow_key key = *(const struct dfw_flow_key *)found;
 
-	if (!flow_expired(sweep->config, flow, sweep->packet->now_ns))
+	if (!sweep_is_due(sweep->packet, sweep->config, flow))
 		return 0;
 	preemption_disable();
 	sweep_flow(sweep->packet, sweep->config, &key, flow);
@@ -53,13 +64,15 @@ static long sweep_each_flow(void *map __attribute__((unused)), const void *found
 	return 0;
 }
 
-/* Removes the vport's expired flows, and returns their number. */
-static __always_inline __u32 sweep_flows(struct packet *p, const struct dfw_vport_config *config)
+/* Removes the vport's flows that are due, and returns their number. */
+static __always_inline __u32 sweep_flows(struct packet *p, const struct dfw_vport_config *config,
+					 bool needs_room)
 {
 	struct sweep_walk sweep = {p, config};
 	void *table = vport_map(&flows, p);
 
 	p->scratch.swept = 0;
+	p->scratch.needs_room = needs_room;
 	if (table)
 		bpf_for_each_map_elem(table, sweep_each_flow, &sweep, 0);
 	return p->scratch.swept;
@@ -73,7 +86,7 @@ DFW_STEP bool sweep_for_room(struct packet *p, const struct dfw_vport_config *co
 	if (!state || !config || p->now_ns - state->reclaimed_ns < NS_PER_SECOND)
 		return false;
 	state->reclaimed_ns = p->now_ns;
-	return sweep_flows(p, config) > 0;
+	return sweep_flows(p, config, true) > 0;
 }
 
 /* Like sweep_flow, for a note. */

@@ -572,11 +572,12 @@ DFW_STEP int flow_begin(struct packet *p, const struct dfw_vport_config *config,
 		flow->kind = DFW_KIND_FORWARDED;
 	else
 		flow->kind = half_open_kind(&p->key, flow);
-	scratch->key = p->key;
+	flow_take_key(scratch, p);
 	if (unlikely(p->flags & PACKET_QUIET)) { /* a SYN on a live flow, see reopen.h */
 		struct dfw_flow *live = old;
 
 		scratch->key.vlan |= DFW_KEY_REOPENING;
+		flow->lock = key_fingerprint(&scratch->key);
 		old = flow_find(p->slot, &scratch->key);
 		flow->inspection_serial = flow_next_serial(p, old ? old : live);
 	} else {

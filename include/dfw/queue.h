@@ -71,7 +71,8 @@ DFW_INLINE __u32 dfw_queue_size(__u32 kind, __u32 max_flows, __u32 max_half_open
 	return size;
 }
 
-/* Returns the capacity of the map `flows`. No flood from outside can fill it. */
+/* Returns the capacity of the map `flows`. No flood from outside can fill it, unless it holds
+ * answered queries that then give way. */
 DFW_INLINE __u32 dfw_flows_capacity(__u32 max_flows, __u32 max_half_open)
 {
 	return max_flows + dfw_queue_size(DFW_KIND_ENDED, max_flows, max_half_open) +

@@ -5,7 +5,7 @@
  *
  *   measure     sends frames; prints nanoseconds a frame, how many were sent, and how many have
  *               arrived at --arrived
- *   establish   sends three questions and three answers of each of --flows flows, --rate flows a
+ *   establish   sends two questions and two answers of each of --flows flows, --rate flows a
  *               second; prints how many flows
  *   flood       sends TCP SYNs from all over the /8 of --from, for --seconds; prints how many a
  *               second
@@ -340,13 +340,13 @@ static void establish(struct injector *injector, const struct options *options)
 	struct inject_config config = options->config;
 	const unsigned int chunk = CHUNK(config.flows);
 
-	/* Until its third answer, dfw takes a flow for an answered query, which may give way. */
+	/* Twice each way: some engines call a flow established with the second answer only. */
 	for (__u32 done = 0; done < config.flows; done += chunk) {
 		unsigned int count = config.flows - done < chunk ? config.flows - done : chunk;
 
 		if (options->rate)
 			wait_until(begin + done * SECOND_NS / options->rate);
-		for (int round = 0; round < 3; round++) {
+		for (int round = 0; round < 2; round++) {
 			config.next = done;
 			config.from_vm = 0;
 			run(injector, &config, options->device, count);

@@ -11,20 +11,24 @@
 static const struct side vm = {{0x02, 0, 0, 0, 0, 0x02}, {10, 0, 0, 2}, {0xfd, 0, [15] = 2}};
 static const struct side peer = {{0x02, 0, 0, 0, 0, 0x01}, {10, 1, 0, 1}, {0xfd, 1, [15] = 1}};
 
-enum { VPORT_USUAL, VPORT_SMALL, VPORT_NEIGHBOUR, NR_VPORTS };
+enum { VPORT_USUAL, VPORT_SMALL, VPORT_NEIGHBOUR, VPORT_ROOMY, NR_VPORTS };
 
 /* The limits of the profile `small`. */
 #define MAX_FLOWS     200
 #define MAX_HALF_OPEN 100
+/* The profile `roomy` allows more flows than its queue of ended flows holds. */
+#define ROOMY_FLOWS 8000
 
 static const struct hosted_vport vports[NR_VPORTS] = {
 	{.name = "usual"},
 	{.name = "small", .profile = "small"},
 	{.name = "neighbour", .profile = "small"},
+	{.name = "roomy", .profile = "roomy"},
 };
 
 static const char policy_text[] =
 	"profile small {\n max-flows 200\n max-half-open 100\n syn-challenge off\n}\n"
+	"profile roomy {\n max-flows 8000\n max-half-open 100\n}\n"
 	"one: allow in service tcp 81 max-flows 1\ndefault in allow\ndefault out allow\n";
 
 static uint32_t slot; /* the vport that gets the packets */
@@ -361,6 +365,50 @@ static void test_handshakes(void)
 #define MANY	6000 /* several times what the small vport holds */
 #define LIVING	50
 #define STEP_NS (NS_PER_SECOND / 10000)
+
+/* Sends queries from so many ports, and answers each. */
+static bool ask_and_answer(uint16_t first_port, uint16_t nr)
+{
+	for (uint16_t port = first_port; port < first_port + nr; port++)
+		if (!passes(&asked[UDP_OUT], port, false) || !passes(&asked[UDP_OUT], port, true))
+			return false;
+	return true;
+}
+
+static void test_answered(void)
+{
+	const int32_t nr_cells = (int32_t)dfw_queue_size(DFW_KIND_ENDED, ROOMY_FLOWS, 0);
+
+	begin(VPORT_ROOMY);
+	TEST("an answered query outlasts any number of closed connections, and dfwd's sweep")
+	{
+		CHECK(ask_and_answer(999, 1));
+		for (uint32_t i = 0; i < MANY; i++) {
+			const struct dfw_flow_key key = nth(i);
+
+			CHECK(connect_and_end(&key, true, BY_RST) == 0);
+		}
+		sweep_after(1);
+		CHECK(count_of(DFW_KIND_ENDED) == nr_cells + 1 && is_consistent());
+	}
+	TEST("max-flows answered queries stay, and no more")
+	{
+		host_forget(slot);
+		CHECK(ask_and_answer(1024, ROOMY_FLOWS));
+		CHECK(count_of(DFW_KIND_ENDED) == ROOMY_FLOWS);
+		CHECK(ask_and_answer(20000, 100));
+		CHECK(count_of(DFW_KIND_ENDED) == ROOMY_FLOWS && is_consistent());
+	}
+	TEST("they give way to max-flows connections, which lose no packet")
+	{
+		for (uint32_t i = 0; i < ROOMY_FLOWS; i++) {
+			const struct dfw_flow_key key = nth(i);
+
+			CHECK(connects(&key, 100));
+		}
+		CHECK(count_of(DFW_KIND_ENDED) == nr_cells && is_consistent());
+	}
+}
 
 static void test_ended(void)
 {
@@ -839,12 +887,14 @@ int main(int argc, char **argv)
 	host_put_vport(VPORT_USUAL, 0, 0, 100);
 	host_put_vport(VPORT_SMALL, MAX_FLOWS, MAX_HALF_OPEN, 100);
 	host_put_vport(VPORT_NEIGHBOUR, MAX_FLOWS, MAX_HALF_OPEN, 100);
+	host_put_vport(VPORT_ROOMY, ROOMY_FLOWS, MAX_HALF_OPEN, 100);
 	compiled = policy ? host_policy(0, policy, vports, NR_VPORTS) : NULL;
 	if (!compiled)
 		return EXIT_FAILURE;
 	host_flip(0, 1, 1);
 	test_floods();
 	test_handshakes();
+	test_answered();
 	test_ended();
 	test_full();
 	test_at_random();
