@@ -21,6 +21,8 @@ PRODUCT = PROGRAMS + ["bpf", "include"]
 MAX_FILES = 40
 # Every layer may use these: they know no firewall.
 BASICS = ["include/dfw/types.h"]
+# Stands in for the kernel when the tests compile the datapath for this machine.
+HOST_CONTEXT = "selftests/support/native_bpf/host_context.h"
 # The interface of the layers above it names their structs, but cannot look into them.
 INTERFACES = ["policy/policy.h", "include/dfw/api.h"]
 
@@ -83,7 +85,7 @@ def includes():
     for source in sources(*PRODUCT):
         for name in re.findall(r'^#include ["<]([^">]+)', read(source), re.MULTILINE):
             path = next(filter(os.path.exists, (name, f"include/{name}")), None)
-            if path:
+            if path and path != HOST_CONTEXT:
                 yield source, path
 
 
