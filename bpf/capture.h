@@ -4,14 +4,21 @@
 
 #include "bpf/parse/packet.h"
 #include "bpf/capture_filter.h"
+#include "bpf/reject.h"
 
 /* Copies decided packets into the rings of the captures that select them, see <dfw/capture.h>. A
  * full ring loses the copy, and never delays the packet. */
 
-#define MAC_PAIR_BYTES 12
 /* A record's size must be a constant for the verifier. So the space for a frame is this, times a
  * power of 2, which suits an MTU of 1,500. */
 #define CAPTURE_LEAST_SPACE 96
+
+/* Reads the bytes behind the MACs, and returns whether they are a VLAN tag. */
+static __always_inline bool read_inline_tag(context_t *ctx, __be16 tag[2])
+{
+	return context_load_bytes(ctx, MAC_PAIR_BYTES, tag, VLAN_BYTES) == 0 &&
+	       (tag[0] == bpf_htons(ETH_P_8021Q) || tag[0] == bpf_htons(ETH_P_8021AD));
+}
 
 static __always_inline void wire_frame_read(context_t *ctx, const struct packet *p,
 					    struct wire_frame *frame)
@@ -24,8 +31,14 @@ static __always_inline void wire_frame_read(context_t *ctx, const struct packet 
 		frame->body_offset = p->headers.l3_offset;
 	} else {
 		context_load_bytes(ctx, 0, frame->head, MAC_PAIR_BYTES);
-		frame->head_bytes = MAC_PAIR_BYTES + (ctx->vlan_present ? VLAN_BYTES : 0);
 		frame->body_offset = MAC_PAIR_BYTES;
+		if (ctx->vlan_present) {
+			frame->tag_bytes = VLAN_BYTES;
+		} else if (read_inline_tag(ctx, after_macs)) {
+			frame->tag_bytes = VLAN_BYTES;
+			frame->body_offset += VLAN_BYTES;
+		}
+		frame->head_bytes = MAC_PAIR_BYTES + frame->tag_bytes;
 	}
 	__builtin_memcpy(frame->head + MAC_PAIR_BYTES, after_macs, sizeof(after_macs));
 	frame->bytes = frame->head_bytes + context_bytes(ctx) - frame->body_offset;
@@ -87,6 +100,8 @@ DFW_STEP int capture_offer(context_t *ctx, const struct packet *p,
 	if (capture->rule && capture->rule != p->decision.rule)
 		return 0;
 	wire_frame_read(ctx, p, &frame);
+	if (is_at_egress(own, p->direction))
+		frame.packet_type = PACKET_TYPE_OUTGOING;
 	if (capture->for_tenant && is_foreign_drop(p, own, &frame, reason))
 		return 0;
 	bytes = filter_run(ctx, &frame, capture);

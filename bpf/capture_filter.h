@@ -9,14 +9,17 @@
 #include "bpf/parse/context.h"
 
 /*
- * Runs the filter of a capture: classic BPF (McCanne and Jacobson, 1993), with the results of
- * libpcap's bpf_filter(). It runs here, so that unwanted packets never take space in the ring.
+ * Runs the filter of a capture: classic BPF (McCanne and Jacobson, 1993). It runs here, so that
+ * unwanted packets never take space in the ring. As on tcpdump's packet socket, the filter sees a
+ * frame without its outer VLAN tag, and reads that tag and the direction at special offsets.
  *
  * Tenants write filters. Whatever one contains, it reads only its frame and its own registers, and
  * ends after DFW_FILTER_LENGTH instructions.
  */
 
-#define WIRE_HEAD_BYTES 16
+#define WIRE_HEAD_BYTES	     16
+#define MAC_PAIR_BYTES	     12
+#define PACKET_TYPE_OUTGOING 4 /* as in <linux/if_packet.h> */
 
 /* A frame as it is on an Ethernet wire: `head`, followed by the skb from `body_offset` on. The skb
  * itself may lack its VLAN tag, or the whole Ethernet header. */
@@ -25,6 +28,8 @@ struct wire_frame {
 	__u32 head_bytes;
 	__u32 body_offset;
 	__u32 bytes;
+	__u32 tag_bytes;   /* those of the VLAN tag with which `head` ends, or 0 */
+	__u32 packet_type; /* PACKET_TYPE_OUTGOING if the device transmits the frame, or else 0 */
 };
 
 struct filter_machine {
@@ -34,6 +39,21 @@ struct filter_machine {
 	__u32 memory[BPF_MEMWORDS];
 };
 
+/* Reads the value of a special offset. False: there is no such offset. */
+static __always_inline bool filter_read_special(const struct wire_frame *frame, __u64 offset,
+						__u32 *value)
+{
+	if (offset == DFW_FILTER_PACKET_TYPE)
+		*value = frame->packet_type;
+	else if (offset == DFW_FILTER_HAS_TAG)
+		*value = frame->tag_bytes != 0;
+	else if (offset == DFW_FILTER_TAG)
+		*value = frame->head[WIRE_HEAD_BYTES - 2] << 8 | frame->head[WIRE_HEAD_BYTES - 1];
+	else
+		return false;
+	return true;
+}
+
 /* Reads a big-endian number of the size that `code` names. False: the frame is too short. */
 static __always_inline bool filter_read_frame(context_t *ctx, const struct wire_frame *frame,
 					      __u32 code, __u64 offset, __u32 *value)
@@ -42,11 +62,11 @@ static __always_inline bool filter_read_frame(context_t *ctx, const struct wire_
 
 	if (BPF_SIZE(code) == BPF_W)
 		bytes = 4;
-	if (offset + bytes > frame->bytes)
-		return false;
+	if (offset + bytes > frame->bytes - frame->tag_bytes)
+		return filter_read_special(frame, offset, value);
 	*value = 0;
 	for (__u32 i = 0; i < bytes; i++) {
-		const __u32 at = offset + i;
+		const __u32 at = offset + i + (offset + i < MAC_PAIR_BYTES ? 0 : frame->tag_bytes);
 		__u8 byte = frame->head[at % WIRE_HEAD_BYTES];
 
 		if (at >= frame->head_bytes)
@@ -67,7 +87,7 @@ static __always_inline bool filter_load(context_t *ctx, const struct wire_frame 
 	if (BPF_MODE(code) == BPF_MEM)
 		value = machine->memory[constant % BPF_MEMWORDS];
 	else if (BPF_MODE(code) == BPF_LEN)
-		value = frame->bytes;
+		value = frame->bytes - frame->tag_bytes;
 	else if (BPF_MODE(code) != BPF_IMM &&
 		 !filter_read_frame(ctx, frame, code, base + constant, &value))
 		return false;

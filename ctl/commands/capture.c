@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The command `capture`: writes the packets of a vport or a rule into a file, as they come. */
+#include <ctype.h>
 #include <pcap/pcap.h>
+
+#include <dfw/capture.h>
 
 #include "ctl/commands/capture_file.h"
 #include "ctl/cli/client.h"
@@ -16,20 +19,54 @@ struct running_capture {
 	enum exit_status status;
 };
 
+/* Returns the length of the keyword, name or number at the start of a filter's text. */
+static size_t word_length(const char *text)
+{
+	size_t length = 0;
+
+	while (isalnum((unsigned char)text[length]) ||
+	       (text[length] && strchr("-_.\\", text[length])))
+		length++;
+	return length;
+}
+
+/* Replaces the first `vlan [ID]` by a test of the special offsets that have the outer tag. libpcap
+ * does that only for an open device, which needs privileges. */
+static const char *with_outer_tag(struct arena *arena, const char *expression)
+{
+	const char *word = expression, *rest, *id_test = "";
+
+	while (*word && !streq(arena_copy(arena, word, word_length(word)), "vlan"))
+		word += MAX(word_length(word), 1U);
+	if (!*word)
+		return expression;
+	rest = word + strlen("vlan");
+	rest += strspn(rest, " \t\r\n");
+	if (isdigit((unsigned char)*rest)) {
+		if (strtoul(rest, NULL, 0) > 0xfff)
+			return expression; /* which libpcap refuses */
+		id_test = arena_printf(arena, " and ether[%u:2] & 0xfff = %.*s", DFW_FILTER_TAG,
+				       (int)word_length(rest), rest);
+		rest += word_length(rest);
+	}
+	return arena_printf(arena, "%.*s(ether[%u] = 1%s) %s", (int)(word - expression), expression,
+			    DFW_FILTER_HAS_TAG, id_test, rest);
+}
+
 /* Compiles the command's arguments, which are the words of a tcpdump expression. Hosts get only the
  * result, so no daemon parses a user's text. */
 static enum exit_status compile_filter(const struct invocation *call, struct arena *arena,
 				       struct u32_list *filter)
 {
 	const struct string_list words = {.items = call->arguments, .nr = call->nr_arguments};
+	const char *expression = with_outer_tag(arena, strings_joined(arena, &words, " "));
 	const char *snaplen = given_value(call, "--snaplen");
 	const unsigned long bytes = snaplen ? number_value(snaplen) : CAPTURE_FILE_SNAPLEN;
 	pcap_t *pcap = must_have(pcap_open_dead(DLT_EN10MB, (int)MIN(bytes, CAPTURE_FILE_SNAPLEN)));
 	enum exit_status status = EXIT_DONE;
 	struct bpf_program program = {};
 
-	if (pcap_compile(pcap, &program, strings_joined(arena, &words, " "), 1,
-			 PCAP_NETMASK_UNKNOWN) < 0)
+	if (pcap_compile(pcap, &program, expression, 1, PCAP_NETMASK_UNKNOWN) < 0)
 		status = input_error("FILTER: %s", pcap_geterr(pcap));
 	for (size_t i = 0; i < program.bf_len; i++) {
 		*list_push(arena, filter) = program.bf_insns[i].code;

@@ -12,6 +12,12 @@
 #define DFW_CAPTURE_FRAME_BYTES (96U << 10) /* a longer frame, as of BIG TCP, is truncated */
 #define DFW_FILTER_LENGTH	256
 
+/* The special offsets of Linux that a filter can read: SKF_AD_OFF of <linux/filter.h> plus
+ * SKF_AD_PKTTYPE, SKF_AD_VLAN_TAG and SKF_AD_VLAN_TAG_PRESENT. */
+#define DFW_FILTER_PACKET_TYPE 0xfffff004U
+#define DFW_FILTER_TAG	       0xfffff02cU
+#define DFW_FILTER_HAS_TAG     0xfffff030U
+
 /* An instruction of classic BPF, as pcap_compile(3) makes it. */
 struct dfw_filter_instruction {
 	__u16 code;

@@ -20,7 +20,7 @@
 	F(optional_string, rule, TENANT, "the packets that this rule decides: \"tier/name\"",  \
 	  .refers_to = REF_RULE)                                                               \
 	F(u32_list, filter, TENANT,                                                            \
-	  "classic BPF for Ethernet: the output of `tcpdump -ddd`, without its first number")  \
+	  "classic BPF: the output of `tcpdump -i lo -ddd`, without its first number")         \
 	F(optional_string, tenant, OPERATOR, "capture for this tenant, and only at \"own\"")   \
 	F(string_list, own, OPERATOR, "that tenant's vports")
 RECORD_DECLARE(capture_selection, CAPTURE_SELECTION_FIELDS);

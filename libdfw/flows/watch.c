@@ -299,6 +299,8 @@ static int watch_hosts(const struct dfw_context *context, struct arena *arena,
 		strcat(watching.topics, "v");
 	if (r == 0 && !context->each && !arguments->count)
 		r = fail_invalid("watch needs \"count\", or a function for each event");
+	if (r == 0 && arguments->filter.vport)
+		r = filter_check_names(context->instance, &arguments->filter);
 	if (r == 0 && own)
 		r = subscribe_to_dfwd(&watching);
 	if (arguments->ms.set)

@@ -145,15 +145,27 @@ static int find_free_capture(const struct captures *captures, const char *tenant
 	return index;
 }
 
+/* Whether the instruction reads one of the kernel's special offsets that the datapath lacks. */
+static bool reads_unknown_offset(uint32_t code, uint32_t offset)
+{
+	if (BPF_CLASS(code) != BPF_LD || BPF_MODE(code) != BPF_ABS || offset <= INT32_MAX)
+		return false;
+	return offset != DFW_FILTER_PACKET_TYPE && offset != DFW_FILTER_TAG &&
+	       offset != DFW_FILTER_HAS_TAG;
+}
+
 /* Decodes a filter; an empty one takes all. The datapath is safe with any filter, but would cut a
  * loop short. */
 static int read_capture_filter(const struct u32_list *numbers, struct dfw_capture *settings)
 {
 	const size_t length = numbers->nr / FILTER_NUMBERS;
 
-	if (numbers->nr % FILTER_NUMBERS || length > DFW_FILTER_LENGTH)
-		return fail_invalid("filter: must have at most %d instructions, of 4 numbers each",
-				    DFW_FILTER_LENGTH);
+	if (numbers->nr % FILTER_NUMBERS)
+		return fail_invalid("filter: each instruction must have 4 numbers");
+	if (length > DFW_FILTER_LENGTH)
+		return fail_invalid("filter: it is too long, with %zu instructions of at most %d: "
+				    "name fewer hosts and ports, or use `net` and `portrange`",
+				    length, DFW_FILTER_LENGTH);
 	settings->filter[0] =
 		(struct dfw_filter_instruction){BPF_RET | BPF_K, .constant = UINT32_MAX};
 	for (size_t i = 0; i < length; i++) {
@@ -162,8 +174,15 @@ static int read_capture_filter(const struct u32_list *numbers, struct dfw_captur
 		const uint32_t skipped =
 			code == (BPF_JMP | BPF_JA) ? constant : MAX(if_true, if_false);
 
+		if (reads_unknown_offset(code, constant))
+			return fail_invalid(
+				"filter: `ifindex` and other metadata are not supported, "
+				"except `vlan`, `inbound` and `outbound`");
+		if (skipped > INT32_MAX)
+			return fail_invalid("filter: `protochain` is not supported, since it jumps "
+					    "back: use `proto`");
 		if (code > UINT8_MAX || (BPF_CLASS(code) != BPF_RET && skipped >= length - i - 1))
-			return fail_invalid("filter: step %zu is unknown, or jumps back or out", i);
+			return fail_invalid("filter: step %zu is unknown, or jumps out", i);
 		settings->filter[i] =
 			(struct dfw_filter_instruction){code, if_true, if_false, constant};
 	}

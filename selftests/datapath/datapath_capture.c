@@ -91,9 +91,12 @@ static int accepted_by(const struct pcap_insn *program, size_t length)
 			datagram(below(2) ? &vm : &peer, below(2), 52 + below(3), below(600));
 		uint32_t wanted;
 
+		/* The filter does not see the outer tag. */
 		if (below(3) == 0)
 			f = tagged(f, 0x2000 + below(3));
 		wanted = bpf_filter(program, f.bytes, (uint32_t)f.len, (uint32_t)f.len);
+		if (get16(f.bytes + 12) == ETH_P_8021Q || below(3) == 0)
+			f = tagged(f, 9);
 		CHECK(captured_of(f) == MIN(wanted, f.len));
 		if (wanted)
 			nr_accepted++;
@@ -132,6 +135,21 @@ static void test_filters(void)
 		}
 	}
 	pcap_close(pcap);
+	TEST("a filter reads the outer tag and the direction at the kernel's offsets")
+	{
+		const struct frame in = datagram(&peer, false, 53, 99),
+				   out = datagram(&vm, false, 53, 9);
+
+		capture->filter[0] =
+			(struct dfw_filter_instruction){.code = BPF_LD | BPF_B | BPF_ABS};
+		capture->filter[1] = (struct dfw_filter_instruction){.code = BPF_RET | BPF_A};
+		capture->filter[0].constant = SKF_AD_OFF + SKF_AD_VLAN_TAG;
+		CHECK(captured_of(tagged(in, 77)) == 77);
+		capture->filter[0].constant = SKF_AD_OFF + SKF_AD_VLAN_TAG_PRESENT;
+		CHECK(captured_of(tagged(in, 77)) == 1 && captured_of(in) == 0);
+		capture->filter[0].constant = SKF_AD_OFF + SKF_AD_PKTTYPE;
+		CHECK(captured_of(in) == 4 && captured_of(out) == 0);
+	}
 	TEST("random bytes as a filter end, and read nothing outside the frame")
 	{
 		for (int i = 0; i < 3000; i++) {

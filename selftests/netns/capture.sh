@@ -19,7 +19,7 @@ begin() {
 default in drop
 default out allow
 tier infra {
-    echo: allow in service udp 7000, tcp 7000, ping
+    echo: allow in service udp 7000, udp 7009, tcp 7000, ping
     no:   reject in service udp 7001
 }
 tier guard applied-to vport vm1 { secret: drop in service udp 7003 }
@@ -80,6 +80,29 @@ EOC
 it "passed, rejected, dropped and tagged frames are captured byte for byte, with verdicts" whole
 it "the file has the mode 0600, although it existed" test "$(stat -c %a whole)" == 600
 it "the host keeps nothing of a capture that has ended" is_clean b
+# Port 7009 matches every filter, and marks the start and the end. libpcap judges its first packet
+# in user space, where it does not know the direction.
+as_tcpdump() {
+    local filter="udp dst port 7009 or (udp src port 4000 and ($1))" reference
+    has_marks() { (($(packets reference udp port 7009) == $1)); }
+    background tcpdump on b tcpdump -Z root -Ui tap1 --immediate-mode -w reference "$filter"
+    reference=$LAST
+    until_true 30 grep -q listening "$TMP/tcpdump" && starts ours near --vport vm1 "$filter" &&
+        sends 7009 && until_true 30 has_marks 1 && sends 7000 7000/10 7004/10 7000/20 7009 &&
+        until_true 30 has_marks 2 && pid_end "$reference" TERM && stops ours &&
+        has_packets ours $(($2 + 2)) && [[ $(dump ours -eq) == "$(dump reference -eq)" ]] ||
+        because "$(dump ours -eq), but tcpdump: $(dump reference -eq)"
+}
+must "vm1 becomes a trunk" saying near vport set vm1 --vlan 10 --vlan 20
+while read -r number filter; do
+    it "the filter \"$filter\" finds what tcpdump finds" as_tcpdump "$filter" "$number"
+done <<END
+3 outbound and port 7000
+1 inbound or not port 7000
+1 vlan 10 and port 7000
+1 not vlan
+1 len = 1110
+END
 large() {
     local sink
     background sink in_vm 1 /usr/bin/python3 "$HERE/netns/peer.py" sink 7000
@@ -135,6 +158,10 @@ it "limits of size, count and time end captures that run at once" limits
 wrong() {
     echo old >kept && refuses 2 'no vport "vm9"' near capture --vport vm9 -w kept &&
         refuses 2 "jumps back" near capture --vport vm1 -w kept ip6 protochain 6 &&
+        refuses 2 "ifindex" near capture --vport vm1 -w kept ifindex 3 &&
+        refuses 2 "too long" near capture --vport vm1 -w kept host ::1 "or "{1..40}::1 &&
+        refuses 2 'no vport "vm9"' near watch --vport vm9 --seconds 1 &&
+        saying near watch --vport vm1 --seconds 1 &&
         [[ $(<kept) == old ]] && refuses 1 "cannot write" near capture --vport vm1 -w /dev/full
 }
 it "a wrong vport or filter leaves the file alone, and a full disk is an error" wrong
