@@ -58,6 +58,8 @@ ENUM_DECLARE(guest_place);
 	F(optional_string, standby_for, VIEWER, "the id of the VM's NIC that may get its device", \
 	  .omit_empty = true)                                                                     \
 	F(boolean, keeps_ips, VIEWER, "its first addresses stay, too", .omit_empty = true)        \
+	F(boolean, overridable, VIEWER, "an operator's settings win over these",                  \
+	  .omit_empty = true)                                                                     \
 	F(optional_string, fault, VIEWER, "why it must be in quarantine", .omit_empty = true)
 RECORD_DECLARE(wanted_vport, WANTED_VPORT_FIELDS);
 

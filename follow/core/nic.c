@@ -428,6 +428,7 @@ static int fetch_vport(struct vport_task *task, const struct vport_info *remote)
 
 	task->base.target.name = remote->name;
 	task->base.moved = true;
+	task->former = remote;
 	if (!belongs_to_operator(task->pass, remote))
 		return check_and_write(task, remote);
 	/* An operator's vport keeps all settings except its device name, which is specific to the
@@ -533,6 +534,7 @@ static int replace_vport(struct vport_task *task)
 	struct vport_info *deleted = TAKE_PTR(task->vport);
 
 	if (streq(existing_mac(deleted), first_mac(&task->nic->wanted.settings))) {
+		task->former = deleted;
 		task->base.update.mode = deleted->status.settings.mode;
 		task->base.update.share = deleted->status.settings.share;
 		task->base.update.shared_ips = &deleted->status.settings.shared_ips;

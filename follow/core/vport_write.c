@@ -184,6 +184,16 @@ static int add_vport(const struct vport_task *task, const struct vport_update *s
 	return r;
 }
 
+/* With another MAC it may be another guest. So it is if it takes over a vport that has been kept
+ * for an operator's settings. */
+static bool changes_guest(const struct vport_task *task, const struct vport_update *changes)
+{
+	if (changes->macs)
+		return !task->nic->wanted.in_launcher;
+	return operator_settings_exist(task->vport) &&
+	       !streq(existing_tag(task->vport, FOLLOW_ID_TAG), task->nic->wanted.id);
+}
+
 static int change_vport(const struct vport_task *task, const struct vport_update *changes)
 {
 	struct vport_edit_arguments edit = {.target.name = task->vport->name, .update = *changes};
@@ -192,9 +202,11 @@ static int change_vport(const struct vport_task *task, const struct vport_update
 
 	if (record_equal(vport_update, changes, &(struct vport_update){}))
 		return 0;
-	/* With another MAC it may be another guest, which must inherit no address or privilege. */
-	if (changes->macs && !task->nic->wanted.in_launcher) {
+	/* Another guest must inherit no address or privilege. */
+	if (changes_guest(task, changes)) {
 		edit.forget = strings_of(task->arena, "all");
+		if (operator_settings_exist(task->vport))
+			edit.update.shared_ips = strings_new(task->arena);
 		if (streq(task->vport->status.settings.mode, MODE_MONITOR))
 			edit.update.mode = "";
 		if (has_text(task->vport->status.settings.share))
@@ -216,6 +228,8 @@ static int write_settings(const struct vport_task *task, const struct vport_upda
 
 	if (r < 0)
 		return r;
+	if (task->nic->wanted.overridable)
+		operator_settings_apply(task, &settings);
 	if (task->vport)
 		quarantine = existing_quarantine(task->vport);
 	if (task->inherited_quarantine)
@@ -226,8 +240,8 @@ static int write_settings(const struct vport_task *task, const struct vport_upda
 		return add_vport(task, &settings);
 
 	changes = difference(&settings, &task->vport->status.settings);
-	if (task->pass->follow->hook_only && !changes.macs && !is_faulty &&
-	    quarantine != FOLLOWERS_QUARANTINE)
+	if (task->pass->follow->hook_only && !task->nic->wanted.overridable && !changes.macs &&
+	    !is_faulty && quarantine != FOLLOWERS_QUARANTINE)
 		keep_operators_values(&changes, given);
 	return change_vport(task, &changes);
 }

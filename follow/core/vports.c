@@ -85,9 +85,21 @@ static void remember_ruled_macs(const struct vport_pass *pass)
 
 /* ---- The pass -------------------------------------------------------------------------------- */
 
+/* Whether the vport has an operator's settings for a guest that may return. A cloud removes a
+ * domain whenever it stops, so only the reuse of its MAC shows that it is gone for good. */
+static bool awaits_its_guest(struct vport_pass *pass, const struct vport_info *vport,
+			     const char *id)
+{
+	const struct vport_info *other;
+
+	if (pass->follow->leaves || !existing_mac(vport) || !operator_settings_exist(vport))
+		return false;
+	other = dict_get(&vports_elsewhere(pass)->by_mac, existing_mac(vport));
+	return !other || !other->status.attached || streq(existing_tag(other, FOLLOW_ID_TAG), id);
+}
+
 /* Whether a vport whose NIC no longer exists on the platform can be deleted now. */
-static bool may_delete(const struct vport_pass *pass, const struct vport_info *vport,
-		       const char *id)
+static bool may_delete(struct vport_pass *pass, const struct vport_info *vport, const char *id)
 {
 	if (string_list_has(&pass->follow->spared, vport->name))
 		return false;
@@ -98,20 +110,22 @@ static bool may_delete(const struct vport_pass *pass, const struct vport_info *v
 	    existing_is_pulled(pass->follow, vport))
 		return true;
 	/* The guest may return, or get another NIC, which inherits the quarantine. */
-	if (existing_quarantine(vport) == OPERATORS_QUARANTINE)
+	if (existing_quarantine(vport) == OPERATORS_QUARANTINE || awaits_its_guest(pass, vport, id))
 		return false;
 	return pass->follow->leaves || existing_filters_host(vport) ||
 	       existing_is_idle(pass->follow, vport);
 }
 
-/* Whether the vport is kept only for its quarantine, but has addresses that the platform may give
- * to another guest. */
+/* Whether the vport is kept only for its quarantine or an operator's settings, but has addresses
+ * that the platform may give to another guest. */
 static bool hoards_addresses(const struct vport_pass *pass, const struct vport_info *vport,
 			     const char *id)
 {
 	char guest[SPEC_TAG_BYTES];
 
-	if (existing_quarantine(vport) != OPERATORS_QUARANTINE || !vport->status.settings.ips.nr)
+	if (existing_quarantine(vport) != OPERATORS_QUARANTINE && !operator_settings_exist(vport))
+		return false;
+	if (!vport->status.settings.ips.nr || operator_settings_have_ips(vport))
 		return false;
 	if (pass->follow->leaves || dict_has(&pass->departed, id) ||
 	    dict_has(&pass->guests, guest_of_id(id, guest)))

@@ -68,6 +68,8 @@ struct vport_task {
 	bool runs; /* its guest runs or starts on this host */
 	/* the NIC's vport on this host; NULL if it has none yet */
 	struct vport_info *vport;
+	/* without `vport`: the one that it replaces, or takes over from another host; or NULL */
+	const struct vport_info *former;
 	/* Arguments for adding the vport that do not come from the platform's settings. */
 	struct vport_edit_arguments base;
 	/* a running container was renamed, so its vport is replaced by one with the new name */
@@ -149,6 +151,14 @@ int vport_task_write(const struct vport_task *task, const struct wanted_vport *w
 int vport_task_close(const struct vport_task *task);
 /* Removes the MACs and addresses of another vport, and quarantines it. Returns 0 or fail(). */
 int vport_release_addresses(const struct vport_task *task, struct vport_info *vport);
+
+/* ---- operator_settings.c --------------------------------------------------------------------- */
+
+/* Replaces the normalised settings of an overridable NIC by those that an operator has given. */
+void operator_settings_apply(const struct vport_task *task, struct vport_update *settings);
+/* Whether an operator has overridden any setting of the vport, or its addresses. */
+bool operator_settings_exist(const struct vport_info *vport);
+bool operator_settings_have_ips(const struct vport_info *vport);
 
 /* ---- arrivals.c ------------------------------------------------------------------------------ */
 

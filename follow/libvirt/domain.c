@@ -250,6 +250,7 @@ static void read_interface(struct domain_reader *reader, const struct xml_elemen
 			.name = nic_vport_name(arena, reader->name, nic),
 			.place = reader->place,
 			.settings = read_settings(reader, interface, mac),
+			.overridable = !reader->metadata,
 			.limited =
 				xml_child(actual_child(interface, "bandwidth"), "outbound") != NULL,
 		};

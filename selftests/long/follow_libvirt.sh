@@ -93,3 +93,61 @@ undefined() {
         vports_are '[]' && becomes a 'all(.name | test("follower") | not)' doctor
 }
 it "the vport goes with the last definition" undefined
+
+# ---- a cloud -------------------------------------------------------------------------------------
+
+# The cloud's own hook changes the XML of a migrating domain, as that of CloudStack does.
+# shellcheck disable=SC2016
+beside_its_hook() {
+    local host dir
+    printf '%s\n' '#!/bin/sh' '[ "$2" != migrate ] || sed "s/<title>new/<title>moved/"' >"$TMP/hook"
+    for host in a b; do
+        dir=$TMP/libvirt-$host
+        cat "$TMP/hook" >"$dir/etc/hooks/qemu" &&
+            saying on $host "$BUILD/dfw-follow" -i "${HOST_INSTANCE[$host]}" libvirt --setup \
+                "etc=$dir/etc" "run=$dir/run" && cmp "$TMP/hook" "$dir/etc/hooks/qemu" &&
+            sed -i "1a export DFW_HOOK_SETTINGS=$dir/settings" "$dir/etc/hooks/qemu.d/dfw" ||
+            return 1
+    done
+}
+must "--setup installs the hook beside a cloud's" beside_its_hook
+# deploys HOST DIGIT: a transient domain without dfw's metadata, whose UUID ends in the digit
+deploys() {
+    sed "s|</name>|&<title>new</title><uuid>00000000-0000-4000-8000-00000000000$2</uuid>|
+        s|<name>copy|<name>one-4$2|" "$TMP/copy.xml" >"$TMP/cloud.xml" &&
+        tells "$1" create "$TMP/cloud.xml" && guarded "$1" "one-4$2"
+}
+rounds() {
+    for host in a b; do
+        saying on $host "$BUILD/dfw-follow" -i "${HOST_INSTANCE[$host]}" libvirt --once \
+            "etc=$TMP/libvirt-$host/etc" "run=$TMP/libvirt-$host/run" || return 1
+    done
+}
+# lasts HOST STATE
+lasts() {
+    vports_are "[\"one-42 $1 $2\"]" && rounds &&
+        becomes a '[.tags.app, .ips, .networks] == ["web", ["10.0.0.42"], ["shop"]]' \
+            vport show one-42
+}
+given() {
+    deploys a 2 && saying ctl_on a vport set one-42 --tag app=web --ip 10.0.0.42 --network shop &&
+        lasts a enforcing
+}
+must "an operator's tag, address and network stay with a cloud's domain" given
+restarts() {
+    stops "$1" one-42 && lasts "$1" "no device" && deploys "$2" 2 && lasts "$2" enforcing
+}
+it "...through a restart" restarts a a
+it "...also on another host" restarts a b
+moves() {
+    tells b migrate --live one-42 "qemu+unix:///system?socket=$TMP/libvirt-a/run/libvirt-sock" \
+        "tcp://${HOST_ADDRESS[a]}" && lasts a enforcing &&
+        [[ $(virsh_on a desc one-42 --title) == moved ]]
+}
+it "...and through a live migration, in which the cloud's hook has its effect" moves
+reused() {
+    stops a one-42 && lasts a "no device" && deploys b 3 && vports_are '["one-43 b enforcing"]' &&
+        becomes a '.tags.app == null and .ips == []' vport show one-43 && stops b one-43 &&
+        vports_are '[]'
+}
+it "another domain with its MAC inherits nothing, and leaves no vport behind" reused

@@ -77,6 +77,8 @@ given "a running domain without hook or vport" 'rm /etc/libvirt/hooks/qemu.d/dfw
     printf "cgroup_controllers = []\nnamespaces = []\nmax_core = 0\n" >>/etc/libvirt/qemu.conf
     systemctl restart libvirtd; virsh start web1'
 page platforms libvirt
+given "a vport of a cloud's VM" 'dfwctl vport add one-42 --mac 02:00:0a:00:00:2a'
+page how-to/libvirt-clouds
 given "the files of a Proxmox VE node" 'virsh destroy web1
     mkdir -p /etc/pve/{firewall,nodes/hv1/qemu-server}; cd /etc/pve; ln -s nodes/hv1 local
     echo "net0: virtio=52:54:00:12:01:00,bridge=br0,firewall=1" >local/qemu-server/100.conf
