@@ -470,7 +470,7 @@ int daemon_revert(struct dfwd *d, struct watchdog *watchdog)
 /* Reads the configuration for a reload. Returns 0, or a negative errno after logging the cause. */
 static int read_new_config(struct dfwd *d, struct config *config)
 {
-	const struct proposed_change change = {.config = config, .unattended = true};
+	const struct proposed_change change = {.config = config};
 	int r = config_read(d->instance.config_path, d->instance.config_wanted, config);
 
 	if (r < 0)

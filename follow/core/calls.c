@@ -78,13 +78,30 @@ static int fail_by_reply(enum dfw_status status, const json_t *reply)
 	return fail(-EINVAL, "%s", text);
 }
 
+/* A platform that writes the host's own rules also decides who reaches the host. So no vport waits
+ * for the lockout check, not even that of a guest from which operators log in. */
+static json_t *encode_request(const struct follow *follow, const struct operation *operation,
+			      const void *arguments)
+{
+	const struct platform_firewall *firewall = follow->reader->firewall;
+	const struct force force = {CHECK_LOCKOUT};
+	json_t *request;
+
+	if (!arguments)
+		return NULL;
+	request = value_encode_request(operation->signature().arguments, arguments);
+	if (firewall && firewall->is_replaced(follow) && operation_argument(operation, "force"))
+		json_object_set_new(request, "force", record_encode(force, &force));
+	return request;
+}
+
 int follow_call(const struct follow *follow, const struct operation *operation, struct arena *arena,
 		const void *arguments, void *result)
 {
 	const char *name = operation->name;
 	const bool needs_cluster = strncmp(name, "migrate-", 8) == 0;
 	const struct signature signature = operation->signature();
-	json_t *request = arguments ? value_encode_request(signature.arguments, arguments) : NULL;
+	json_t *request = encode_request(follow, operation, arguments);
 	_cleanup_json_ json_t *reply = NULL;
 	const enum dfw_status status = call(follow, !needs_cluster, name, request, &reply);
 	const json_t *value = json_object_get(reply, "result");

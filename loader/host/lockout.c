@@ -33,8 +33,6 @@ static const char *remedy(const struct check *check)
 {
 	if (check->after.change->config)
 		return "restart dfwd if that is meant";
-	if (check->after.change->unattended)
-		return "correct the platform's rules, or set a management address";
 	if (check->after.change->policy)
 		return "try it with --confirm 2m, or give --force=lockout";
 	return "give --force=lockout if that is meant";
@@ -119,9 +117,6 @@ static void check_init(struct check *check, const struct vport_editor *editor,
 	for (size_t i = 0; i < change->nr_vports; i++)
 		if (!change->vports[i].old)
 			add_host(check, (struct peer){.local = change->vports[i].spec});
-	/* A follower's part holds only on this host. */
-	if (change->unattended && change->policy)
-		return;
 	for (size_t i = 0; remote->nr_hosts && i < remote->nr; i++)
 		if (remote->list[i]->liveness != LIVENESS_ENDED)
 			add_host(check, (struct peer){.remote = remote->list[i]});
@@ -415,8 +410,8 @@ static int check_each_source(struct check *check, const struct ssh_sources *sour
 		if (!source_connects(check, &check->before, source, host) ||
 		    source_connects(check, &check->after, source, host))
 			continue;
-		/* An automatic change has no --force, so only a complete lockout stops it. */
-		if (check->after.change->unattended)
+		/* A reload has no --force, so only a complete lockout stops it. */
+		if (check->after.change->config)
 			return check_any_source(check, host);
 		return refuse(check, source->name, proposed_peer_vport(host).name, SSH_PORT);
 	}
@@ -531,7 +526,7 @@ static int complete_vport(const struct vport_editor *editor, struct proposed_vpo
 	/* A vport that awaits confirmation counts as being in monitor mode, since it falls back to
 	 * that. An operator who turns a vport on with `--confirm 0` has declined the lockout
 	 * check. */
-	waived = !(change.old && change.old->host.confirmed) && !spec_follower(spec);
+	waived = !(change.old && change.old->host.confirmed);
 	spec->host.confirm_until_s = 0;
 	if (waived)
 		spec->host.confirmed = false;

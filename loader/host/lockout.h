@@ -7,7 +7,8 @@
  *
  * A host is protected if a vport filters its own traffic in enforce mode. Each change that has
  * neither --force nor a commit-confirm (an automatic revert unless it is confirmed) is checked
- * before it is made, for all protected hosts.
+ * before it is made, for all protected hosts. A follower's rules are not: its platform has decided
+ * them, and a refusal would hold up the rules of all guests.
  *
  * Invariants, for a change that passes:
  *   - It blocks no address of a protected host or of a cluster member.

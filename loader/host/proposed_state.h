@@ -21,7 +21,6 @@ struct proposed_vport {
 struct proposed_change {
 	const struct policy *policy;
 	const struct config *config;
-	bool unattended; /* automatic (dfw-follow or a reload): cannot be confirmed or forced */
 
 	/* The group whose run-time members change: GROUP, or GROUP%SPACE for one address space. */
 	const char *group;

@@ -19,7 +19,7 @@
 #include "common/base/dict.h"
 #include "common/base/file.h"
 #include "loader/serve/follower_socket.h"
-#include "loader/host/lockout.h"
+#include "loader/host/proposed_state.h"
 #include "loader/change/staged_policy.h"
 #include "policy/language/model.h"
 #include "loader/serve/request.h"
@@ -246,9 +246,6 @@ static int write_followed_part(const struct dfwd_request *request, struct arena 
 	if (after.nr > FOLLOWED_PARTS_MAX)
 		return fail(-EINVAL, "a host has at most %d followers", FOLLOWED_PARTS_MAX);
 	r = policies_parse_followed(&d->policies, &after, &policy, errors);
-	if (r == 0)
-		r = lockout_check(&d->editor,
-				  &(struct proposed_change){.policy = policy, .unattended = true});
 	if (r == 0)
 		r = policies_apply_followed(&d->policies, part->name, &before, &after, &policy,
 					    errors);

@@ -59,7 +59,6 @@ static const struct example {
 	{"policy-apply", TEXTS(SSH("any") "; service dfw-sync { tcp 9 }")},
 	{"policy-apply", TEXTS("all: drop") ",'confirm_s':2"},
 	{"policy-edit", TEXTS(CLOSED)},
-	{"follower-write", "'name':'f','text':'tier f { x: drop out service ssh }','last_text':''"},
 	{"policy-confirm", ""},
 	{"policy-rollback", "'generation':1"},
 	{"rule-add", "'rule':'drop in service tcp 1-1000','first':true"},
@@ -118,6 +117,8 @@ static const char *const without_examples[] = {
 	/* These deny no packet. */
 	"token-add", "token-revoke", "token-store", "token-drop", "shutdown", "dfwd-exit",
 	"follower-forget",
+	/* The platform has decided it. */
+	"follower-write",
 	/* See test_membership(). */
 	"cluster-leave", "leave-now"};
 
@@ -432,14 +433,14 @@ static void test_policies(void)
 		CHECK(is_refused("policy apply " POLICY_FILE));
 		CHECK(does("policy confirm --wait") && !logs_in(DESK));
 	}
-	TEST("a follower may take ssh from one source, but not from all")
+	TEST("a follower's rules take effect even if they close ssh for everybody")
 	{
 		set_up(&sites[1]);
 		CHECK(say(all_follow("tier f { x: allow in from 10.77.0.222, 10.77.0.223 }")));
 		CHECK(does("rule del ssh --force lockout --wait"));
 		CHECK(say(all_follow("tier f { x: allow in from 10.77.0.222 }")));
-		CHECK(!all_follow(""));
-		CHECK(say(strstr(said, "risk of a lockout")) && logs_in(STRANGER));
+		CHECK(logs_in(STRANGER));
+		CHECK(say(all_follow("")) && !logs_in(STRANGER));
 	}
 	TEST("ssh may be closed once each host has a management address in its configuration")
 	{
