@@ -3,11 +3,16 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <spawn.h>
+#include <stdio.h>
 #include <sys/wait.h>
 
+#include "common/base/arena.h"
+#include "common/base/file.h"
 #include "common/base/log.h"
 #include "common/system/tool.h"
 #include "common/base/util.h"
+
+#define OUTPUT_BYTES (256 << 20)
 
 int tool_run(const char *const *words, int in, int out)
 {
@@ -31,4 +36,20 @@ int tool_run(const char *const *words, int in, int out)
 	if (r)
 		return fail_errno(-r, "cannot run %s", words[0]);
 	return WEXITSTATUS(status);
+}
+
+const char *tool_output(struct arena *arena, const char *command)
+{
+	FILE *pipe = popen(arena_printf(arena, "%s 2>/dev/null", command), "re");
+	_cleanup_free_ char *text = NULL;
+	size_t bytes;
+	int r;
+
+	if (!pipe)
+		return "";
+	r = file_read_stream(fileno(pipe), OUTPUT_BYTES, &text, &bytes);
+	pclose(pipe);
+	if (r < 0)
+		return "";
+	return arena_copy(arena, text, bytes);
 }

@@ -7,12 +7,12 @@
 #include "libdfw/model/vports/link_table.h"
 #include "libdfw/status/proxmox_node.h"
 #include "common/base/file.h"
+#include "common/system/tool.h"
 #include "follow/proxmox/pve.h"
 
 /* pve-firewall creates this file unless the node uses nftables. Proxmox VE gives a NIC a firewall
  * bridge only while it exists, and the rules for iptables see no other NIC. */
 #define IPTABLES_FLAG "/run/proxmox-nftables-firewall-force-disable"
-#define RULES_BYTES   (256 << 20)
 
 struct kernel_rules {
 	const char *ipv4, *ipv6, *nftables;
@@ -30,23 +30,6 @@ int pve_keep_firewall_bridges(const char *folder)
 	if (fd < 0)
 		return fail_errno(-errno, IPTABLES_FLAG);
 	return 0;
-}
-
-/* Returns "" for a program that is missing. */
-static const char *output_of(struct arena *arena, const char *command)
-{
-	FILE *pipe = popen(arena_printf(arena, "%s 2>/dev/null", command), "re");
-	_cleanup_free_ char *text = NULL;
-	size_t bytes;
-	int r;
-
-	if (!pipe)
-		return "";
-	r = file_read_stream(fileno(pipe), RULES_BYTES, &text, &bytes);
-	pclose(pipe);
-	if (r < 0)
-		return "";
-	return arena_copy(arena, text, bytes);
 }
 
 static bool must_be_filtered(const char *folder, const char *id, const char *nic)
@@ -94,12 +77,13 @@ int pve_check_own_firewall(const char *folder)
 		return fail(-ENOENT, "%s/nodes is not there: does pve-cluster run?", folder);
 	if (!proxmox_switch(folder, "firewall/cluster.fw", "enable", false))
 		return 0;
-	rules.ipv4 = output_of(&arena, "iptables-save");
-	rules.ipv6 = output_of(&arena, "ip6tables-save");
-	rules.nftables = output_of(&arena, "nft list map bridge proxmox-firewall-guests vm-map-in");
+	rules.ipv4 = tool_output(&arena, "iptables-save");
+	rules.ipv6 = tool_output(&arena, "ip6tables-save");
+	rules.nftables =
+		tool_output(&arena, "nft list map bridge proxmox-firewall-guests vm-map-in");
 	rules.uses_iptables = strstr(rules.ipv4, "fwln+");
 	rules.sees_bridges =
-		*output_of(&arena, "cat /proc/sys/net/bridge/bridge-nf-call-iptables") != '0';
+		*tool_output(&arena, "cat /proc/sys/net/bridge/bridge-nf-call-iptables") != '0';
 	for (size_t i = 0; i < table.nr; i++) {
 		const struct link_event *link = &table.links[i];
 		const struct link_event *bridge = link_table_find(&table, link->bridge);
@@ -114,7 +98,7 @@ int pve_check_own_firewall(const char *folder)
 			open = arena_printf(&arena, "%s %s", open, id);
 	}
 	if (!rules.uses_iptables &&
-	    !strstr(output_of(&arena, "nft list tables"), "proxmox-firewall"))
+	    !strstr(tool_output(&arena, "nft list tables"), "proxmox-firewall"))
 		return fail(-ENODATA,
 			    "Proxmox VE's firewall has no rules for this node and its guests%s",
 			    open);

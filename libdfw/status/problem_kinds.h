@@ -140,7 +140,8 @@
 	  "restore etcd's quorum or connectivity, see dfw-etcd(7); the hosts' firewalls admit " \
 	  "only a host with a vport of its own: `dfwctl vport add NAME --type host`") \
 	X(NODE_OPEN, "node-open", true, \
-	  "run `dfw-follow proxmox --setup`, or unmask and start Proxmox VE's firewall") \
+	  "run `dfw-follow proxmox --setup`, or unmask and start Proxmox VE's firewall; if that " \
+	  "runs, its journal says why it loads no rules") \
 	X(FOLLOWER_DOWN, "follower-down", true, \
 	  "start it: `systemctl start dfw-follow@PLATFORM`; or end it for good with `dfw-follow " \
 	  "PLATFORM --undo`") \

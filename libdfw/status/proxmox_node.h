@@ -10,8 +10,11 @@
 bool proxmox_switch(const char *folder, const char *file, const char *name, bool otherwise);
 /* Whether systemd's service of this name is masked. */
 bool service_is_masked(const char *name);
-/* Whether the firewall is enabled in Proxmox VE, but its daemon is off. With `only_node`, the
- * node's own firewall must be enabled, too. */
-bool proxmox_firewall_is_missing(bool only_node);
+/* Whether this host has Proxmox VE's firewall, and cluster.fw enables it. */
+bool proxmox_firewall_is_enabled(void);
+/* Whether the kernel lacks that firewall's rules for the node. If host.fw turns these off, the
+ * rules for guests count instead, except with `only_node`. It needs CAP_NET_ADMIN and
+ * CAP_NET_RAW. */
+bool proxmox_rules_are_missing(bool only_node);
 
 #endif

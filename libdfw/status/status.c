@@ -8,7 +8,6 @@
 #include "libdfw/control/request.h"
 #include "libdfw/rpc/instance.h"
 #include "libdfw/status/problems.h"
-#include "libdfw/status/proxmox_node.h"
 #include "libdfw/vports/vport_view.h"
 
 #define POLL_MS	  100
@@ -115,17 +114,6 @@ struct running_api running_api_read(const char *instance, struct arena *arena)
 	return api;
 }
 
-/* Another instance than the default one answers for the node only if it follows Proxmox VE. */
-static bool node_is_open(const char *instance, const struct host_status *status)
-{
-	if (status->host_vports.nr > 0)
-		return false;
-	list_for_each (platform, &status->followers)
-		if (streq(platform->name, "proxmox"))
-			return proxmox_firewall_is_missing(true);
-	return streq(instance, "default") && proxmox_firewall_is_missing(false);
-}
-
 int status_read_back(const char *instance, const struct spec_dict *known, struct arena *arena,
 		     struct host_status *status)
 {
@@ -138,7 +126,6 @@ int status_read_back(const char *instance, const struct spec_dict *known, struct
 	 * count. */
 	status->dfwd.attached = 0;
 	r = vports_each_device(instance, known, count_device, &reader);
-	status->node_open = r == 0 && node_is_open(instance, status);
 	/* A missing or damaged state.db is no error: the vports in the kernel have still been
 	 * examined. */
 	if (r == -ENOENT || r == -EBADMSG)

@@ -118,6 +118,8 @@ RECORD_DECLARE(dfwd_status_arguments, DFWD_STATUS_ARGUMENTS_FIELDS);
 	F(string_map, not_steered, VIEWER, "by vport: why `mirror` and `inspect` fail there",    \
 	  .omit_empty = true)                                                                    \
 	F(feed_status_list, feeds, VIEWER, "the address feeds", .omit_empty = true)              \
+	F(boolean, node_open, VIEWER, "only on a node of Proxmox VE that no firewall filters",   \
+	  .omit_empty = true)                                                                    \
 	F(flow_log_status, flow_log, VIEWER, "the state of the flow log")                        \
 	F(optional_i64, free_bytes, VIEWER, "the space on the disk of the state directory")
 RECORD_DECLARE(dfwd_status, DFWD_STATUS_FIELDS);
@@ -232,8 +234,6 @@ ENUM_DECLARE(cluster_membership);
 	  "the names of this host's vports that deny by host name, but have no resolver")          \
 	F(rule_gap_list, rule_gaps, VIEWER,                                                        \
 	  "the limits that make rules inexact at this host's vports")                              \
-	F(boolean, node_open, VIEWER, "only on a node of Proxmox VE that no firewall filters",     \
-	  .omit_empty = true)                                                                      \
 	F(followed_platform_list, followers, VIEWER, "the followed platforms, see dfw-follow(8)")  \
 	F(i64, api_certificate_expires, VIEWER,                                                    \
 	  "only while dfw-api runs: the end of its certificate, in seconds since 1970",            \

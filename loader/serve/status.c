@@ -2,7 +2,9 @@
 /* Serves dfwd's part of `dfwctl status` and `doctor`: its state, its problems, and differences
  * between the kernel's tables and the policy (drift). */
 #include "libdfw/pins/flow_table.h"
+#include "libdfw/status/followers.h"
 #include "libdfw/status/problems.h"
+#include "libdfw/status/proxmox_node.h"
 #include "common/base/clock.h"
 #include "loader/serve/dfwd.h"
 #include "common/base/file.h"
@@ -86,6 +88,29 @@ static struct string_map list_without_address(const struct dfwd *d, struct arena
 	return rules;
 }
 
+static bool filters_own_host(const struct vports *vports)
+{
+	for (size_t i = 0; i < vports->nr; i++)
+		if (spec_is_host(vports->list[i]->spec) &&
+		    !dfw_vport_monitors(&vports->list[i]->config, monotonic_ns()))
+			return true;
+	return false;
+}
+
+/* Another instance than the default one answers for the node only if it follows Proxmox VE. */
+static bool node_is_open(const struct dfwd *d, struct arena *arena)
+{
+	struct followed_platform_list platforms;
+
+	if (filters_own_host(&d->vports) || !proxmox_firewall_is_enabled())
+		return false;
+	platforms = followers_read(d->instance.name, arena);
+	list_for_each (platform, &platforms)
+		if (streq(platform->name, PVE_FOLLOWER))
+			return proxmox_rules_are_missing(true);
+	return streq(d->instance.name, DFW_DEFAULT_INSTANCE) && proxmox_rules_are_missing(false);
+}
+
 static int read_status(struct dfwd *d, struct arena *arena, struct dfwd_status *status)
 {
 	const struct realised *realised = &d->realised;
@@ -111,6 +136,7 @@ static int read_status(struct dfwd *d, struct arena *arena, struct dfwd_status *
 		.feeds = feeds_status(d->instance.name, arena),
 		.steering = steering_status(&realised->steering, arena),
 		.not_steered = steering_exceptions(&realised->steering, realised->policy, arena),
+		.node_open = node_is_open(d, arena),
 		.held = moves_held(&d->vports, arena),
 		.stranded = moves_stranded(&d->vports, arena),
 		.without_flows = moves_without_flows(&d->vports, arena),

@@ -20,7 +20,8 @@ OPEN='any(.problems[]; .name == "node-open")'
 
 neither() {
     runs c status && on c systemctl stop pve-firewall && holds c "$OPEN" status &&
-        not ctl_on c status >/dev/null && on c systemctl start pve-firewall && runs c status
+        not ctl_on c status >/dev/null && on c systemctl start pve-firewall &&
+        holds c "$OPEN | not" status && runs c status
 }
 scenario "a node that neither firewall filters is an error in status" neither
 expires() {
