@@ -11,7 +11,7 @@
 struct node_check {
 	struct arena arena;
 	const struct wanted_vport_list *vports;
-	const struct pve_address_list *addresses;
+	const struct pve_cluster *cluster;
 	struct link_table links;
 	bool filters_node;
 };
@@ -39,6 +39,16 @@ static const struct wanted_vport *running_duplicate(const struct node_check *che
 	return NULL;
 }
 
+static bool is_on_filtered_vnet(struct node_check *check, const struct wanted_vport *nic)
+{
+	const char *network = strings_first(nic->settings.networks);
+
+	list_for_each (vnet, &check->cluster->filtered_vnets)
+		if (streq(pve_vnet_network(&check->arena, check->cluster->sdn, *vnet), network))
+			return true;
+	return false;
+}
+
 static const char *describe_nic(struct node_check *check, const struct wanted_vport *nic)
 {
 	const struct wanted_vport *duplicate = running_duplicate(check, nic);
@@ -49,6 +59,8 @@ static const char *describe_nic(struct node_check *check, const struct wanted_vp
 		return arena_printf(&check->arena,
 				    "has the MAC of %s; while both run, one would be in quarantine",
 				    duplicate->id);
+	if (streq(nic->settings.profile, "pve-open") && is_on_filtered_vnet(check, nic))
+		return "would be filtered by the firewall of its VNet alone";
 	if (streq(nic->settings.profile, "pve-open"))
 		return "stays unfiltered";
 	return "would be filtered; VLANs outside its trunks and frames other than IP and ARP drop";
@@ -111,7 +123,7 @@ static bool is_own_target(struct node_check *check, const char *target)
 	address[strcspn(address, "] ")] = '\0';
 	if (strchr(address, ':') == strrchr(address, ':'))
 		address[strcspn(address, ":")] = '\0';
-	list_for_each (own, check->addresses)
+	list_for_each (own, &check->cluster->addresses)
 		if (streq(own->address, address))
 			return true;
 	return !*address || strncmp(address, "127.", 4) == 0;
@@ -162,10 +174,9 @@ static int print_forwards(struct node_check *check)
 	return 0;
 }
 
-int pve_print_check(const struct wanted_vport_list *vports,
-		    const struct pve_address_list *addresses)
+int pve_print_check(const struct wanted_vport_list *vports, const struct pve_cluster *cluster)
 {
-	struct node_check check = {.vports = vports, .addresses = addresses};
+	struct node_check check = {.vports = vports, .cluster = cluster};
 	int r = link_table_read(&check.links);
 
 	list_for_each (vport, vports)

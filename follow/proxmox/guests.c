@@ -352,6 +352,10 @@ static bool add_nic_rules(const struct guest_reader *reader, struct wanted_vport
 		reader->object->inspector = cluster->inspector;
 	if (cluster->nftables && node_routes_for(reader, net))
 		tags_add(reader->arena, settings->tags, PVE_ROUTER_TAG, cluster->node);
+	if (cluster->nftables && pve_is_gateway(cluster, option(reader, net, "bridge")) &&
+	    !has_text(option(reader, net, "tag")))
+		tags_add(reader->arena, settings->tags, PVE_GATEWAY_TAG,
+			 option(reader, net, "bridge"));
 	pve_add_import(reader->arena, reader->object, &job.import,
 		       json_pack("{s:o}", "tag", pve_tag_is(FOLLOW_ID_TAG, vport->id)), vport->id,
 		       options.filtered ? PVE_TRACKED : PVE_OPEN,

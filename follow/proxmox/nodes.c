@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The firewall of a Proxmox VE node: host.fw, the rules of cluster.fw, and the implicit rules for
  * management and corosync. A vport of type "host" filters the node's own traffic on all devices.
- * Each device that a rule names with "-i" gets another. */
+ * Each device that a rule names with "-i" gets another, and so does a VNet with a firewall. */
 #include <ctype.h>
 #include <ifaddrs.h>
 #include <net/if.h>
@@ -82,6 +82,12 @@ static struct pve_address describe_address(struct arena *arena, const struct ifa
 		sysctl = arena_printf(arena, "/proc/sys/net/ipv4/conf/%s/forwarding", own.dev);
 	own.forwards = !is_link_local(text) && proc_has(sysctl, "1");
 	own.routes = own.forwards && !proc_has("/proc/net/route", default_route);
+	/* A device has no routes while a reload of the network has it down. */
+	if (!is_ipv6(text) && entry->ifa_flags & IFF_UP) {
+		own.route_bits = pve_route_bits(text);
+		if (!own.route_bits)
+			own.route_bits = 32;
+	}
 	return own;
 }
 
@@ -168,33 +174,58 @@ static const struct pve_address *find_own_address(const struct pve_cluster *clus
 	return in_subnet;
 }
 
-/* Returns the address of a lone node: the one that /etc/hosts gives it, or else its first, or NULL.
- * DNS is not asked, since its outage would stall the follower and change the rules. */
-static const struct pve_address *lone_address(const struct pve_cluster *cluster)
+static bool is_loopback(const char *address)
+{
+	return strncmp(address, "127.", 4) == 0 || streq(address, "::1");
+}
+
+/* Returns the addresses that /etc/hosts gives a name, except those of the loopback device. */
+static struct string_list addresses_in_hosts(struct arena *arena, const char *name)
 {
 	_cleanup_free_ char *hosts = NULL;
 	char *rest = NULL, *line, tidy[ADDR_TEXT_LEN];
+	struct string_list found = {};
 	struct dfw_addr address;
 	size_t bytes;
 
 	if (file_read(PVE_HOSTS, PLATFORM_FILE_BYTES, &hosts, &bytes) == 0)
 		rest = hosts;
 	while ((line = strsep(&rest, "\n"))) {
-		const struct pve_address *own;
 		char *words = NULL, *word;
 
 		line[strcspn(line, "#")] = '\0';
 		word = strtok_r(line, " \t", &words);
-		if (!word || addr_parse(word, &address) < 0)
+		if (!word || addr_parse(word, &address) < 0 ||
+		    is_loopback(addr_format(&address, tidy)))
 			continue;
-		own = find_own_address(cluster, addr_format(&address, tidy));
-		while (own && (word = strtok_r(NULL, " \t\r", &words)))
-			if (strcasecmp(word, cluster->node) == 0)
-				return own;
+		while ((word = strtok_r(NULL, " \t\r", &words)))
+			if (strcasecmp(word, name) == 0 && !string_list_has(&found, tidy))
+				strings_add(arena, &found, arena_strdup(arena, tidy));
 	}
-	if (cluster->addresses.nr == 0)
-		return NULL;
-	return &cluster->addresses.items[0];
+	return found;
+}
+
+/* Returns the address of a cluster member or of a name in /etc/hosts, or NULL. Of several, Proxmox
+ * VE takes the resolver's first. Other names are not looked up, since an outage of DNS would stall
+ * the follower and change the rules. */
+static const char *address_of(struct arena *arena, const struct pve_cluster *cluster,
+			      const char *name)
+{
+	const char *first = member_address(cluster, name);
+	struct string_list listed;
+	struct addrinfo *sorted;
+	char text[NI_MAXHOST];
+
+	if (first)
+		return first;
+	listed = addresses_in_hosts(arena, name);
+	if (listed.nr < 2 || getaddrinfo(name, NULL, &(struct addrinfo){}, &sorted) != 0)
+		return strings_first(&listed);
+	for (const struct addrinfo *one = sorted; one && !first; one = one->ai_next)
+		if (socket_address_text(one->ai_addr, text) && string_list_has(&listed, text))
+			first = arena_strdup(arena, text);
+	freeaddrinfo(sorted);
+	return first;
 }
 
 /* Returns a node's management network. The prefix lengths of other nodes are unknown, so they are
@@ -203,22 +234,19 @@ const char *pve_node_network(struct firewall *scratch, const struct pve_cluster 
 			     const char *node)
 {
 	const char *alias = proxmox_alias(scratch, cluster->rules, "local_network");
-	const char *in_cluster = member_address(cluster, cluster->node);
-	const struct pve_address *own = NULL;
+	const char *address = address_of(&scratch->arena, cluster, cluster->node);
+	const struct pve_address *own = find_own_address(cluster, string_or(address, ""));
+	uint32_t bits;
 
 	if (alias)
 		return alias;
-	if (in_cluster)
-		own = find_own_address(cluster, in_cluster);
-	/* This node is in no cluster, or has moved to another subnet. Use its present address,
-	 * since it may write the rules of all nodes, and the fallback below would lock the operator
-	 * out of them. */
 	if (!own)
-		own = lone_address(cluster);
-	if (!own || (in_cluster && is_ipv6(in_cluster) != is_ipv6(own->address)))
-		return "127.0.0.0/8";
+		return PVE_NO_NETWORK;
+	bits = own->bits;
+	if (!cluster->nftables)
+		bits = MAX(bits, own->route_bits);
 	return import_text(scratch, "%s/%u", string_or(member_address(cluster, node), own->address),
-			   own->bits);
+			   bits);
 }
 
 /* ---- The rules that Proxmox VE implies ------------------------------------------------------- */
@@ -257,25 +285,34 @@ static struct corosync read_corosync(struct arena *arena, const char *text)
 	return corosync;
 }
 
-/* Writes a corosync ring address. A name that is not a node's might resolve differently on each
- * node, so it matches any address. */
-static void write_ring_option(FILE *out, const struct pve_cluster *cluster, const char *option,
-			      const char *ring)
+/* `ring` is an address or a name. Returns NULL if the name is unknown. */
+static const char *ring_address(struct arena *arena, const struct pve_cluster *cluster,
+				const char *ring)
 {
-	const char *text = string_or(member_address(cluster, ring), ring);
 	struct dfw_addr address;
 
-	if (addr_parse(text, &address) == 0)
-		fprintf(out, " %s %s", option, text);
+	if (addr_parse(ring, &address) == 0)
+		return ring;
+	return address_of(arena, cluster, ring);
 }
 
-static void write_ring_rule(FILE *out, const struct pve_cluster *cluster, const char *direction,
-			    const char *from, const char *to)
+const char *pve_unknown_link(struct arena *arena, const struct pve_cluster *cluster)
 {
-	fprintf(out, "%s ACCEPT", direction);
-	write_ring_option(out, cluster, "-source", from);
-	write_ring_option(out, cluster, "-dest", to);
-	fputs(" " COROSYNC_PORTS "\n", out);
+	char *rest = arena_strdup(arena, cluster->corosync), *line, name[256];
+
+	while ((line = strsep(&rest, "\n")))
+		if (sscanf(line, " ring%*u_addr: %255[!-~]", name) == 1 &&
+		    !ring_address(arena, cluster, name))
+			return arena_strdup(arena, name);
+	return NULL;
+}
+
+static void write_ring_rules(FILE *out, const char *own, const char *peer)
+{
+	if (!own || !peer)
+		return;
+	fprintf(out, "IN ACCEPT -source %s -dest %s " COROSYNC_PORTS "\n", peer, own);
+	fprintf(out, "OUT ACCEPT -source %s -dest %s " COROSYNC_PORTS "\n", own, peer);
 }
 
 static void write_corosync_rules(FILE *out, struct arena *arena, const struct pve_cluster *cluster,
@@ -296,10 +333,9 @@ static void write_corosync_rules(FILE *out, struct arena *arena, const struct pv
 		list_for_each (peer, rings) {
 			const struct string_entry *own = keyed_find(own_rings, peer->key);
 
-			if (!own)
-				continue;
-			write_ring_rule(out, cluster, "IN", peer->value, own->value);
-			write_ring_rule(out, cluster, "OUT", own->value, peer->value);
+			if (own)
+				write_ring_rules(out, ring_address(arena, cluster, own->value),
+						 ring_address(arena, cluster, peer->value));
 		}
 	}
 	dict_clear(&corosync.rings);
@@ -406,7 +442,7 @@ static void add_vport(const struct node_reader *reader, const char *dev, const c
 /* Adds the node's vports. A device that the rules name, perhaps by an altname, gets its vport
  * before it exists, so that its rules hold from its first packet on. Bridge ports are skipped,
  * since the node's own stack receives no packets on them. */
-static void add_vports(const struct node_reader *reader)
+static void add_vports(const struct node_reader *reader, const struct pve_cluster *cluster)
 {
 	_cleanup_dict_ struct string_set with_vport = {};
 
@@ -426,7 +462,32 @@ static void add_vports(const struct node_reader *reader)
 		if (string_set_add(&with_vport, dev))
 			add_vport(reader, arena_strdup(reader->arena, dev), named);
 	}
+	list_for_each (own, &cluster->addresses)
+		if (reader->files.nftables && string_list_has(&cluster->filtered_vnets, own->dev) &&
+		    string_set_add(&with_vport, own->dev))
+			add_vport(reader, own->dev, own->dev);
 	add_vport(reader, ALL_DEVICES, NULL);
+}
+
+/* Names what dfw leaves closed on this node because it cannot derive it. */
+static void warn_of_unknown(const struct node_reader *reader, const struct pve_cluster *cluster)
+{
+	struct string_list *warnings = &reader->object->warnings;
+	struct arena *arena = reader->arena;
+	const char *name = pve_unknown_link(arena, cluster);
+
+	if (streq(reader->files.network, PVE_NO_NETWORK))
+		strings_add(
+			arena, warnings,
+			"local_network: neither the cluster nor " PVE_HOSTS " gives this node an "
+			"address in one of its subnets, so only the set `management` may log in: "
+			"correct the address, or define that alias in cluster.fw");
+	if (name && !reader->files.nftables)
+		strings_add(arena, warnings,
+			    arena_printf(arena,
+					 "corosync.conf: dfw does not resolve %s by DNS, so that "
+					 "link is closed: add the name to " PVE_HOSTS,
+					 name));
 }
 
 struct follow_object *pve_node_object(struct arena *arena, const struct pve_cluster *cluster,
@@ -456,8 +517,10 @@ struct follow_object *pve_node_object(struct arena *arena, const struct pve_clus
 	add_named_devices(&reader.devices, cluster->rules);
 	dict_for_each_key (device, &reader.devices)
 		add_device_rules(&reader, device);
-	if (add_device_rules(&reader, "") && cluster->filters_node && streq(node, cluster->node))
-		add_vports(&reader);
+	if (add_device_rules(&reader, "") && cluster->filters_node && streq(node, cluster->node)) {
+		add_vports(&reader, cluster);
+		warn_of_unknown(&reader, cluster);
+	}
 	dict_clear(&reader.devices);
 	return reader.object;
 }

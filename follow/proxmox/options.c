@@ -99,24 +99,33 @@ struct pve_differences pve_compare_options(struct firewall *scratch,
 
 /* ---- Derived values -------------------------------------------------------------------------- */
 
-/* Returns pve-firewall's local_network for an IPv4 address: the first route of at least 8 bits that
- * contains it, even one through a gateway. */
-static const char *network_by_routes(struct firewall *scratch, struct in_addr address)
+uint32_t pve_route_bits(const char *address)
 {
 	FILE *routes = fopen("/proc/net/route", "re");
-	const char *found = NULL;
-	struct in_addr first;
+	const in_addr_t wanted = inet_addr(address);
+	uint32_t first, mask, bits = 0;
 	char line[256];
-	uint32_t mask;
 
-	while (routes && !found && fgets(line, sizeof(line), routes))
-		if (sscanf(line, "%*s %x %*s %*s %*s %*s %*s %x", &first.s_addr, &mask) == 2 &&
-		    __builtin_popcount(mask) >= 8 && (address.s_addr & mask) == first.s_addr)
-			found = import_text(scratch, "%s/%d", inet_ntoa(first),
-					    __builtin_popcount(mask));
-	if (routes)
-		fclose(routes);
-	return string_or(found, "127.0.0.0/8");
+	if (!routes)
+		return 0;
+	while (!bits && fgets(line, sizeof(line), routes))
+		if (sscanf(line, "%*s %x %*s %*s %*s %*s %*s %x", &first, &mask) == 2 &&
+		    __builtin_popcount(mask) >= 8 && (wanted & mask) == first)
+			bits = (uint32_t)__builtin_popcount(mask);
+	fclose(routes);
+	return bits;
+}
+
+/* Returns pve-firewall's local_network for an IPv4 address. */
+static const char *network_by_routes(struct firewall *scratch, const char *address)
+{
+	uint32_t bits = pve_route_bits(address);
+	struct dfw_addr first;
+
+	if (!bits ||
+	    prefix_parse(import_text(scratch, "%s/%u", address, bits), &first, &bits) == -EINVAL)
+		return PVE_NO_NETWORK;
+	return prefix_format(&first, bits, arena_alloc(&scratch->arena, PREFIX_TEXT_LEN));
 }
 
 static void print_local_network(struct firewall *scratch, const struct pve_cluster *cluster,
@@ -126,33 +135,18 @@ static void print_local_network(struct firewall *scratch, const struct pve_clust
 	const char *theirs = "a network that may differ";
 	char ours[PREFIX_TEXT_LEN];
 	struct dfw_addr first;
-	struct in_addr address;
 	uint32_t bits;
 
 	if (proxmox_alias(scratch, cluster->rules, "local_network") ||
-	    prefix_parse(network, &first, &bits) == -EINVAL)
+	    streq(network, PVE_NO_NETWORK) || prefix_parse(network, &first, &bits) == -EINVAL)
 		return;
 	prefix_format(&first, bits, ours);
-	if (!nftables && inet_pton(AF_INET, own, &address) == 1)
-		theirs = network_by_routes(scratch, address);
+	if (!nftables && addr_is_v4(&first))
+		theirs = network_by_routes(scratch, own);
 	if (!streq(ours, theirs))
 		printf("  local_network: dfw admits management from %s, and Proxmox VE from %s; "
 		       "define that alias in cluster.fw\n",
 		       ours, theirs);
-}
-
-static void print_named_links(struct firewall *scratch, const struct pve_cluster *cluster)
-{
-	char *rest = arena_strdup(&scratch->arena, cluster->corosync), *line, name[256];
-	struct dfw_addr address;
-
-	while ((line = strsep(&rest, "\n")))
-		if (sscanf(line, " ring%*u_addr: %255s", name) == 1 &&
-		    addr_parse(name, &address) < 0 &&
-		    !string_map_get(&cluster->members.addresses, name))
-			printf("  corosync.conf: dfw does not resolve %s, and opens corosync's "
-			       "ports to any address\n",
-			       printable_text(scratch, name));
 }
 
 void pve_print_differences(struct firewall *scratch, const struct pve_cluster *cluster,
@@ -163,11 +157,9 @@ void pve_print_differences(struct firewall *scratch, const struct pve_cluster *c
 	puts("Other differences:");
 	list_for_each (note, &found.notes)
 		printf("  %s\n", *note);
-	if (cluster->filters_node) {
+	if (cluster->filters_node)
 		print_local_network(scratch, cluster, network,
 				    proxmox_uses_nftables(scratch, rules));
-		print_named_links(scratch, cluster);
-	}
 	printf("  Connections are limited for each NIC, by default to %d, and not for the node.\n",
 	       DFW_DEFAULT_MAX_FLOWS);
 	puts("  A filtered NIC does not pick up a TCP connection again after it has expired.\n"

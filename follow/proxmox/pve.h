@@ -15,9 +15,11 @@
 #define PVE_NODE_TAG	 "dfw-node"
 #define PVE_NODE_PROFILE "pve-node"
 #define PVE_DEVICE_TAG	 "dfw-device"
-#define PVE_ROUTER_TAG	 "dfw-router" /* vport tag: the node that routes the NIC's packets */
+#define PVE_ROUTER_TAG	 "dfw-router"  /* vport tag: the node that routes the NIC's packets */
+#define PVE_GATEWAY_TAG	 "dfw-gateway" /* vport tag: its VNet, if the node is the gateway */
 
-#define PVE_HOSTS "/etc/hosts"
+#define PVE_HOSTS      "/etc/hosts"
+#define PVE_NO_NETWORK "127.0.0.0/8" /* as in pve-firewall, if it finds no local network */
 
 /* Patterns for the devices of guests, such as tap100i0. */
 #define PVE_VM_DEVICES	      "tap%di%d"
@@ -31,12 +33,13 @@ enum pve_list {
 };
 
 /* An address of this host. */
-#define PVE_ADDRESS_FIELDS(F)                                           \
-	F(string, dev, VIEWER, "its device")                            \
-	F(string, address, VIEWER, "the address")                       \
-	F(u32, bits, VIEWER, "the length of its prefix")                \
-	F(boolean, forwards, VIEWER, "the host forwards packets there") \
-	F(boolean, routes, VIEWER, "it forwards, and knows no other router on that device")
+#define PVE_ADDRESS_FIELDS(F)                                                               \
+	F(string, dev, VIEWER, "its device")                                                \
+	F(string, address, VIEWER, "the address")                                           \
+	F(u32, bits, VIEWER, "the length of its prefix")                                    \
+	F(boolean, forwards, VIEWER, "the host forwards packets there")                     \
+	F(boolean, routes, VIEWER, "it forwards, and knows no other router on that device") \
+	F(u32, route_bits, VIEWER, "see pve_route_bits(); 32 without a route, and 0 if unknown")
 RECORD_DECLARE(pve_address, PVE_ADDRESS_FIELDS);
 
 /* The software-defined networks. */
@@ -45,6 +48,8 @@ struct pve_sdn {
 	struct string_set separate;   /* the zones that have an address space of their own */
 	struct string_list warnings; /* about zones that are separate against the operator's will */
 	struct string_lists subnets; /* by VNet */
+	struct string_lists routed_subnets; /* those of them that have a gateway */
+	struct string_lists gateways;
 	struct string_lists addresses; /* by "VMID MAC": those that the IPAM has assigned */
 	const char *sets;	       /* the SDN's IP sets, in the syntax of cluster.fw */
 };
@@ -77,7 +82,8 @@ struct pve_cluster {
 	struct pve_address_list addresses; /* the addresses of this host */
 	/* at least one node uses Proxmox VE's nftables firewall */
 	bool nftables;
-	const char *inspector; /* for the guests with `ips: 1` */
+	struct string_list filtered_vnets; /* those whose firewall is enabled */
+	const char *inspector;		   /* for the guests with `ips: 1` */
 };
 
 struct pve_guest {
@@ -132,9 +138,12 @@ int pve_own_addresses(struct arena *arena, struct pve_address_list *addresses);
 /* Returns a number that changes when a device of the node joins or leaves a bridge or a bond. */
 uint64_t pve_hash_ports(void);
 struct pve_members pve_read_members(struct arena *arena, const char *text);
-/* Returns the network of a node's address, which Proxmox VE trusts for management. */
+/* Returns the network of a node's address, which Proxmox VE trusts for management, or else
+ * PVE_NO_NETWORK. */
 const char *pve_node_network(struct firewall *scratch, const struct pve_cluster *cluster,
 			     const char *node);
+/* Returns the first name of a link in corosync.conf whose address is unknown, or NULL. */
+const char *pve_unknown_link(struct arena *arena, const struct pve_cluster *cluster);
 /* Returns the object with a node's own firewall. `rules` is the text of its host.fw. */
 struct follow_object *pve_node_object(struct arena *arena, const struct pve_cluster *cluster,
 				      const char *node, const char *rules);
@@ -150,6 +159,9 @@ struct pve_differences {
 const char *pve_helpers(struct firewall *scratch, const char *rules);
 struct pve_differences pve_compare_options(struct firewall *scratch,
 					   const struct pve_cluster *cluster, const char *rules);
+/* Returns the prefix length of pve-firewall's local_network for an IPv4 address: the first route of
+ * at least 8 bits that contains it, even one through a gateway. 0: there is none. */
+uint32_t pve_route_bits(const char *address);
 /* Prints the differences on this node that cause no warning. `network` is the node's own. */
 void pve_print_differences(struct firewall *scratch, const struct pve_cluster *cluster,
 			   const char *network, const char *rules);
@@ -157,8 +169,7 @@ void pve_print_differences(struct firewall *scratch, const struct pve_cluster *c
 /* ---- check.c --------------------------------------------------------------------------------- */
 
 /* Prints how dfw would treat this node's devices and port forwards. Returns 0 or fail(). */
-int pve_print_check(const struct wanted_vport_list *vports,
-		    const struct pve_address_list *addresses);
+int pve_print_check(const struct wanted_vport_list *vports, const struct pve_cluster *cluster);
 
 /* ---- own_firewall.c and store.c -------------------------------------------------------------- */
 
@@ -172,6 +183,8 @@ struct join_store pve_join_store(struct firewall *scratch, const struct pve_clus
 
 /* ---- rules.c --------------------------------------------------------------------------------- */
 
+/* Whether the VNet has gateways, and this node has them all and forwards there. */
+bool pve_is_gateway(const struct pve_cluster *cluster, const char *vnet);
 /* Returns the object with a VNet's firewall. `rules` is its file's text, or NULL if that is too
  * long. */
 struct follow_object *pve_vnet_object(struct arena *arena, const struct pve_cluster *cluster,
@@ -192,8 +205,8 @@ struct follow_object *pve_object_new(struct arena *arena);
 /* Returns an importer's firewall that is freed with the arena. */
 struct firewall *pve_firewall_new(struct arena *arena);
 /* Adds the imported rules and warnings of one NIC, node or VNet to `object`. `vports` selects the
- * vports that they apply to, and its reference is consumed. The rules' names begin with `prefix`.
- * If `firewall` is NULL, all traffic of these vports is denied. */
+ * vports that they apply to, as one member or a list, and its reference is consumed. The rules'
+ * names begin with `prefix`. If `firewall` is NULL, all traffic of these vports is denied. */
 void pve_add_rules(struct arena *arena, struct follow_object *object, struct firewall *firewall,
 		   json_t *vports, const char *prefix, enum pve_list list);
 

@@ -222,6 +222,20 @@ static const struct pve_sdn *read_sdn(struct pass *pass)
 	return sdn;
 }
 
+static void find_filtered_vnets(struct pass *pass)
+{
+	dict_for_each_key (vnet, &pass->cluster.sdn->networks) {
+		const char *file = import_text(&pass->scratch, "sdn/firewall/%s.fw", vnet);
+		const struct string_map options =
+			proxmox_options(&pass->scratch, text_of(pass, file));
+
+		if (!streq(string_map_get(&options, "enable"), "1"))
+			continue;
+		strings_add(&pass->scratch.arena, &pass->cluster.filtered_vnets, vnet);
+		pass->version = import_text(&pass->scratch, "%s %s", pass->version, vnet);
+	}
+}
+
 /* Reads the lines "pool:NAME:COMMENT:ID,ID:..." of user.cfg. A nested pool, "A/B", counts as A. */
 static void read_pools(struct pass *pass)
 {
@@ -316,6 +330,8 @@ static int begin_pass(struct pass *pass)
 	if (!streq(rules, "none")) {
 		cluster->rules = shared_text(pass, "firewall/cluster.fw");
 		read_pools(pass);
+		if (cluster->nftables)
+			find_filtered_vnets(pass);
 	}
 	return 0;
 }
@@ -653,7 +669,7 @@ static int pve_check(struct follow *follow, void *state, const struct wanted_vpo
 
 	(void)follow;
 	if (r == 0)
-		r = pve_print_check(vports, &pass.cluster.addresses);
+		r = pve_print_check(vports, &pass.cluster);
 	if (r == 0 && pass.cluster.rules)
 		pve_print_differences(
 			&pass.scratch, &pass.cluster,
@@ -662,13 +678,29 @@ static int pve_check(struct follow *follow, void *state, const struct wanted_vpo
 	return r;
 }
 
+/* A closed link can cost the node its quorum, and get it fenced before the setup is undone. */
+static int check_corosync(struct pass *pass)
+{
+	const char *rules = text_of(pass, host_rules_file(pass, pass->cluster.node));
+	const char *name = pve_unknown_link(&pass->scratch.arena, &pass->cluster);
+
+	if (!name || !pass->cluster.filters_node || proxmox_uses_nftables(&pass->scratch, rules))
+		return 0;
+	return fail(-EINVAL,
+		    "corosync.conf: dfw would close the link %s: add that name to " PVE_HOSTS,
+		    name);
+}
+
 static int pve_join(struct follow *follow, void *state)
 {
 	_cleanup_(end_pass) struct pass pass = {.pve = state};
-	const int r = begin_pass(&pass);
+	int r = begin_pass(&pass);
 	struct join_store store;
 
 	if (r < 0 || pass.cluster.members.addresses.nr < 2)
+		return r;
+	r = check_corosync(&pass);
+	if (r < 0)
 		return r;
 	store = pve_join_store(&pass.scratch, &pass.cluster, pass.pve->folder);
 	if (!store.address)

@@ -8,11 +8,14 @@
 #include <netinet/in.h>
 #include <sodium.h>
 
+#include "common/base/addr.h"
 #include "libdfw/model/policy/bundle.h"
 #include "follow/proxmox/pve.h"
 
 /* A NIC's firewall options, as bits. Each combination has its own vport profile. */
 enum { MACFILTER = 1, RADV = 2, DHCP = 4, IPFILTER = 8, PVE_PROFILES = 16 };
+
+#define NODE_ADDRESSES "pve-node-addresses" /* a group whose members differ on each node */
 
 enum pve_order { ORDER_ROUTED = -2, ORDER_VNET };
 
@@ -322,11 +325,18 @@ struct pve_import pve_import_of(struct arena *arena, struct firewall *firewall)
 	return import;
 }
 
+static json_t *as_list(json_t *members)
+{
+	if (json_is_array(members))
+		return members;
+	return must_have(json_pack("[o]", members));
+}
+
 void pve_add_import(struct arena *arena, struct follow_object *object,
 		    const struct pve_import *import, json_t *vports, const char *prefix,
 		    enum pve_list list, const char *inspector)
 {
-	_cleanup_json_ json_t *applied_to = must_have(json_pack("[o]", vports)), *imported = NULL;
+	_cleanup_json_ json_t *applied_to = as_list(vports), *imported = NULL;
 	const char *denial_prefix = arena_printf(arena, "%s-deny-", prefix);
 	const char *why = string_or(import->refusal, "no memory");
 
@@ -364,6 +374,100 @@ static struct follow_object *forward_object_new(struct arena *arena, const char 
 			   json_pack("{s:[o]}", "tiers", pve_tier(tier, order)));
 }
 
+static json_t *address_members(const struct string_list *prefixes)
+{
+	json_t *members = json_array();
+
+	list_for_each (prefix, prefixes)
+		json_array_append_new(members, json_pack("{s:s}", "address", *prefix));
+	return members;
+}
+
+/* Returns the addresses that a guest in these subnets reaches without a router. */
+static json_t *on_link_members(const struct string_list *subnets)
+{
+	const char *unrouted[] = {"0.0.0.0", "255.255.255.255", "224.0.0.0/4", "fe80::/10",
+				  "ff00::/8"};
+	json_t *members = address_members(
+		&(struct string_list){.items = unrouted, .nr = ARRAY_SIZE(unrouted)});
+	_cleanup_json_ json_t *own = address_members(subnets);
+
+	json_array_extend(members, own);
+	return members;
+}
+
+static void define_node_addresses(struct arena *arena, const struct pve_cluster *cluster,
+				  struct follow_object *object)
+{
+	struct followed_addresses_entry *group = list_push(arena, &object->members);
+
+	json_array_append_new(json_object_get(object->policy, "groups"),
+			      json_pack("{s:s, s:[]}", "name", NODE_ADDRESSES, "members"));
+	group->key = NODE_ADDRESSES;
+	list_for_each (own, &cluster->addresses)
+		if (!string_list_has(&group->value, own->address))
+			strings_add(arena, &group->value, own->address);
+}
+
+/* Exempts what the node routes: Proxmox VE applies a VNet's rules only to bridged frames and to the
+ * node's own traffic. The guest's address must be in a subnet, so that two guests cannot get around
+ * the rules with other addresses. */
+static void pass_routed(const struct pve_sdn *sdn, const char *vnet, json_t *policy)
+{
+	_cleanup_json_ json_t *inside = address_members(dict_get(&sdn->routed_subnets, vnet));
+	_cleanup_json_ json_t *outside = on_link_members(dict_get(&sdn->subnets, vnet));
+	_cleanup_json_ json_t *vports =
+		json_pack("[{s:o}]", "tag", pve_tag_is(PVE_GATEWAY_TAG, vnet));
+	json_t *member;
+	size_t i;
+
+	json_array_append_new(outside, json_pack("{s:s}", "group", NODE_ADDRESSES));
+	json_array_foreach (outside, i, member)
+		json_object_set_new(member, "not", json_true());
+	append_pve_rule(policy, 0,
+			json_pack("{s:s+, s:s, s:s, s:O, s:O, s:O}", "name", vnet, ".in.routed",
+				  "action", "pass", "direction", "in", "from", outside, "to",
+				  inside, "applied_to", vports));
+	append_pve_rule(policy, 0,
+			json_pack("{s:s+, s:s, s:s, s:O, s:O, s:O}", "name", vnet, ".out.routed",
+				  "action", "pass", "direction", "out", "from", inside, "to",
+				  outside, "applied_to", vports));
+}
+
+static bool forwards_at(const struct pve_cluster *cluster, const char *dev, const char *gateway)
+{
+	char tidy[ADDR_TEXT_LEN];
+	struct dfw_addr address;
+
+	if (addr_parse(gateway, &address) < 0)
+		return false;
+	addr_format(&address, tidy);
+	list_for_each (own, &cluster->addresses)
+		if (own->forwards && streq(own->dev, dev) && streq(own->address, tidy))
+			return true;
+	return false;
+}
+
+bool pve_is_gateway(const struct pve_cluster *cluster, const char *vnet)
+{
+	const struct string_list *gateways = dict_get(&cluster->sdn->gateways, vnet);
+
+	if (!gateways)
+		return false;
+	list_for_each (gateway, gateways)
+		if (!forwards_at(cluster, vnet, *gateway))
+			return false;
+	return true;
+}
+
+static bool routes_on(const struct pve_cluster *cluster, const char *dev)
+{
+	list_for_each (own, &cluster->addresses)
+		if (own->routes && streq(own->dev, dev))
+			return true;
+	return false;
+}
+
 struct follow_object *pve_vnet_object(struct arena *arena, const struct pve_cluster *cluster,
 				      const char *vnet, const char *rules)
 {
@@ -390,8 +494,19 @@ struct follow_object *pve_vnet_object(struct arena *arena, const struct pve_clus
 		return object;
 	}
 	object = forward_object_new(arena, "proxmox-vnet", ORDER_VNET);
+	if (dict_has(&cluster->sdn->gateways, vnet)) {
+		define_node_addresses(arena, cluster, object);
+		pass_routed(cluster->sdn, vnet, object->policy);
+	}
+	if (routes_on(cluster, vnet) && !pve_is_gateway(cluster, vnet))
+		diagnose(
+			&firewall, RANK_NARROWER, arena_printf(arena, "%s.fw", vnet),
+			"the VNet's rules also hold for what this node routes, unless the node has "
+			"the gateways of the VNet's subnets");
 	pve_add_rules(arena, object, rules ? &firewall : NULL,
-		      json_pack("{s:s}", "network", network), vnet, PVE_FORWARD);
+		      json_pack("[{s:s}, {s:o}]", "network", network, "tag",
+				pve_tag_is(PVE_DEVICE_TAG, vnet)),
+		      vnet, PVE_FORWARD);
 	return object;
 }
 
@@ -443,15 +558,9 @@ static void pass_unrouted(struct arena *arena, json_t *policy, const char *netwo
 struct follow_object *pve_link_object(struct arena *arena, const char *network,
 				      const struct string_list *subnets)
 {
-	static const char *const unrouted[] = {"0.0.0.0", "255.255.255.255", "224.0.0.0/4",
-					       "fe80::/10", "ff00::/8"};
 	struct follow_object *object = forward_object_new(arena, "proxmox-routed", ORDER_ROUTED);
-	_cleanup_json_ json_t *on_link = json_array();
+	_cleanup_json_ json_t *on_link = on_link_members(subnets);
 
-	for (size_t i = 0; i < ARRAY_SIZE(unrouted); i++)
-		json_array_append_new(on_link, json_pack("{s:s}", "address", unrouted[i]));
-	list_for_each (prefix, subnets)
-		json_array_append_new(on_link, json_pack("{s:s}", "address", *prefix));
 	pass_unrouted(arena, object->policy, network, "in", "from", on_link);
 	pass_unrouted(arena, object->policy, network, "out", "to", on_link);
 	return object;

@@ -120,6 +120,12 @@ static void add_subnet(struct sdn_reader *reader, const char *id, const struct s
 
 	if (prefix_parse(prefix, &address, &bits) == 0) {
 		strings_add(arena, string_lists_at(&reader->sdn->subnets, vnet), prefix);
+		if (subnet->gateway) {
+			strings_add(arena, string_lists_at(&reader->sdn->routed_subnets, vnet),
+				    prefix);
+			strings_add(arena, string_lists_at(&reader->sdn->gateways, vnet),
+				    arena_strdup(arena, subnet->gateway));
+		}
 		if (owner && owner->zone)
 			*list_push(arena, &reader->zone_subnets) =
 				(struct zone_subnet){owner->zone, address, bits};
@@ -272,6 +278,8 @@ struct pve_sdn *pve_sdn(struct arena *arena, const char *running, const char *pe
 	arena_on_free(arena, dict_clear, &sdn->networks);
 	arena_on_free(arena, dict_clear, &sdn->separate);
 	arena_on_free(arena, dict_clear, &sdn->subnets);
+	arena_on_free(arena, dict_clear, &sdn->routed_subnets);
+	arena_on_free(arena, dict_clear, &sdn->gateways);
 	arena_on_free(arena, dict_clear, &sdn->addresses);
 	if (config) {
 		read_running(arena, json_object_get(config, "vnets"), &reader.vnets);

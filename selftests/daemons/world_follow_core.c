@@ -403,9 +403,9 @@ static void check_random_node(void)
 {
 	const bool in_cluster = world_below(2), routes = world_below(2), tagged = world_below(2);
 	const bool enabled = world_below(4), is_own = world_below(2);
-	struct pve_address addresses[] = {{"vmbr0", "198.18.0.1", 24, false, false},
-					  {"vmbr0", "fd00::1", 64, false, false},
-					  {"vmbr0.7", "198.19.0.1", 16, routes, routes}};
+	struct pve_address addresses[] = {{"vmbr0", "198.18.0.1", 24, false, false, 0},
+					  {"vmbr0", "fd00::1", 64, false, false, 0},
+					  {"vmbr0.7", "198.19.0.1", 16, routes, routes, 0}};
 	const struct pve_cluster cluster = {
 		.node = "a",
 		.rules = text("[OPTIONS]\nenable: %d\n", enabled),
@@ -439,7 +439,8 @@ static void check_random_node(void)
 		      streq(string_or(string_map_get(vport->settings.tags, PVE_DEVICE_TAG),
 				      ALL_DEVICES),
 			    vport->settings.dev));
-	CHECK(policy_has(object, in_cluster ? "198.19.0.0/16" : "198.18.0.0/24") == enabled);
+	CHECK(policy_has(object, "198.19.0.0/16") == (enabled && in_cluster));
+	CHECK(!policy_has(object, "198.18.0.0/24"));
 	object = pve_router_object(&arena, &cluster, node,
 				   "[OPTIONS]\nnftables: 1\n[RULES]\nFORWARD DROP -p udp\n",
 				   "198.18.0.1/24");

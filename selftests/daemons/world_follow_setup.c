@@ -227,7 +227,8 @@ static void test_node(void)
 			CHECK(!strstr(printed, "192.0.2.0/24"));
 		}
 		CHECK(unlink(PVE "/.members") == 0 &&
-		      follow("--print rules=all", 0, "192.0.2.0/24"));
+		      follow("--print rules=all", 0, "only the set `management` may log in"));
+		CHECK(!strstr(printed, "192.0.2.0/24"));
 	}
 	TEST("a device that the node's rules name gets a vport, unless it is a port or a guest's")
 	{

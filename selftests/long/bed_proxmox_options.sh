@@ -105,7 +105,7 @@ scenario "passive FTP works once the node has that helper" helper
 
 named() {
     local text
-    declares '^warning: a: .*nf_conntrack_allow_invalid'
+    declares '^warning: (a: .*nf_conntrack_allow_invalid|.: .*resolve b-link)'
     host_options "nf_conntrack_allow_invalid: 1" "nf_conntrack_max: 999999" &&
         pve_write corosync.conf "node {" "name: b" "ring0_addr: b-link" "}" &&
         beside a ip route add 10.0.0.0/8 via 10.99.0.254 || return 1
@@ -113,7 +113,8 @@ named() {
         says "$text" on a dfw-follow proxmox --check || return 1
     done
     says_no "nf_conntrack\|local_network" on b dfw-follow proxmox --check &&
-        holds a 'any(.problems[]; .text | test("allow_invalid"))' status && host_options
+        holds a 'any(.problems[]; .text | test("allow_invalid"))' status && host_options &&
+        pve_write corosync.conf ""
 }
 scenario "--check names the options and derived values that differ on its node" named
 

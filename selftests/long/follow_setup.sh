@@ -54,6 +54,7 @@ esac
 END
     chmod +x "$TMP/bin/systemctl" && touch "$TMP/units/pve-firewall" &&
         rm "$PVE/nodes/n1/qemu-server/103.conf" &&
+        echo "{\"nodelist\": {\"n1\": {\"ip\": \"$NODE\"}}}" >"$PVE/.members" &&
         printf 'INSTANCE=%s\nSETTINGS=folder=%s node=n1\n' "$ID" "$PVE" \
             >"$TMP/default/dfw-follow-proxmox" &&
         printf '[OPTIONS]\nenable: 1\n' >"$PVE/firewall/cluster.fw" &&

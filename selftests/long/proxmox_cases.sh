@@ -46,6 +46,7 @@ begin() {
         ip -n "$HOST" -b - || return 1
     echo "net0: virtio=02:00:00:00:00:03,bridge=vmbr0" >"$NODE/qemu-server/900.conf"
     { ring 1 2 2 2 3 3 3 11 11 && printf 'totem {\n transport: udp\n}\n'; } >"$PVE/corosync.conf"
+    echo '{"nodelist": {"n1": {"ip": "172.16.1.2"}}}' >"$PVE/.members"
     dfwd_start
 }
 must "a node with the guests of the cases" begin
@@ -78,8 +79,8 @@ done
 # manages_from PREFIX LINE..: the node's rules have the prefix if /etc/hosts has these lines
 # shellcheck disable=SC2016
 manages_from() {
-    printf '[OPTIONS]\nenable: 1\n' >"$PVE/firewall/cluster.fw" && rm -f "$NODE/host.fw" &&
-        printf '%s\n' "${@:2}" >"$TMP/hosts" &&
+    printf '[OPTIONS]\nenable: 1\n' >"$PVE/firewall/cluster.fw" &&
+        rm -f "$NODE/host.fw" "$PVE/.members" && printf '%s\n' "${@:2}" >"$TMP/hosts" &&
         in_host unshare -m sh -c 'mount --bind "$0" /etc/hosts && exec "$@"' "$TMP/hosts" \
             "$BUILD/dfw-follow" --print proxmox "folder=$PVE" node=n1 >"$TMP/out" &&
         jq -e --arg prefix "$1" '.["node n1"].policy | tostring | contains($prefix)' "$TMP/out" \
@@ -87,4 +88,7 @@ manages_from() {
 }
 it "a lone node is managed from the network of its address in /etc/hosts" \
     manages_from 10.9.0.0/24 "127.0.1.1 n1" $'10.9.0.254\tn1.example n1'
-it "...or else from that of its first address" manages_from 172.16.1.0/24 "10.9.0.254 n11 # n1"
+from_none() {
+    not manages_from 172.16.1.0/24 "10.9.0.254 n11 # n1" && grep -q local_network: "$TMP/out"
+}
+it "...or else from none, with a warning" from_none

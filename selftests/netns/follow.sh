@@ -51,7 +51,8 @@ begin() {
     for n in 1 2; do
         vm_up $n && ip -n "$HOST" link set "tap$n" down name "tap10${n}i0" up || return 1
     done
-    put "$FW/cluster.fw" "[OPTIONS]" "enable: 1" && guest 1 web app-web && guest 2 db &&
+    put "$FW/cluster.fw" "[OPTIONS]" "enable: 1" "[ALIASES]" "local_network 10.77.0.0/24" &&
+        guest 1 web app-web && guest 2 db &&
         rules 1 "IN ACCEPT -p tcp -dport 80" "IN REJECT -p tcp -dport 81" && dfwd_start &&
         ctl vport add own --mac "${VM_MAC[9]}" >/dev/null 2>&1 && listen "${VM[1]}" 80 &&
         listen "${VM[1]}" 82 && listen "${VM[2]}" 82

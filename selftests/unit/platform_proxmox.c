@@ -263,7 +263,7 @@ static void check_guest_options(void)
 
 static void check_forwarding(void)
 {
-	struct pve_address address = {"v", "10.5.0.1", 24, true, one_in(2)};
+	struct pve_address address = {"v", "10.5.0.1", 24, true, one_in(2), 0};
 	struct pve_cluster cluster = random_cluster();
 	const bool of_vnet = one_in(2), too_long = of_vnet && one_in(4), guest_is_read = !one_in(6);
 	const int forwarded = 80 + (int)below(2), accepted = 80 + (int)below(2);
@@ -271,6 +271,9 @@ static void check_forwarding(void)
 		text(ENABLED "%s[RULES]\nFORWARD ACCEPT -p tcp -dport %d\nFORWARD DROP\n",
 		     when(!of_vnet, "nftables: 1\n"), forwarded);
 	const char *own = text(ENABLED "[RULES]\nIN ACCEPT -p tcp -dport %d\n", accepted);
+	const bool is_routed = !of_vnet || one_in(2);
+	const bool is_judged = of_vnet ? !is_routed : address.routes;
+	const char *peer = is_routed ? "10.6.0.1" : "10.5.0.8";
 	const struct follow_object *object;
 
 	cluster.addresses = (struct pve_address_list){.items = &address, .nr = 1};
@@ -283,13 +286,11 @@ static void check_forwarding(void)
 	CHECK(!pve_vnet_object(&arena, &cluster, "unknown", rules)->policy);
 	compile_guest(&cluster, policy_of(object), guest_is_read ? own : NULL);
 	for (int port = 80; port < 82; port++) {
-		const bool passes =
-			!too_long && (port == forwarded || !(of_vnet || address.routes));
+		const bool passes = !is_judged || (!too_long && port == forwarded);
 
-		CHECK(allows(DFW_IN, GUEST, "10.6.0.1", IPPROTO_TCP, port) ==
+		CHECK(allows(DFW_IN, GUEST, peer, IPPROTO_TCP, port) ==
 		      (guest_is_read && passes && port == accepted));
-		CHECK(allows(DFW_OUT, GUEST, "10.6.0.1", IPPROTO_TCP, port) ==
-		      (guest_is_read && passes));
+		CHECK(allows(DFW_OUT, GUEST, peer, IPPROTO_TCP, port) == (guest_is_read && passes));
 	}
 }
 
@@ -304,7 +305,7 @@ static void check_node(void)
 	const char *const rings[] = {"198.51.100.2", "198.51.100.1"};
 	const char *const managers[] = {"192.0.3.9", "192.0.2.9"};
 	const char *own = rings[is_own], *peer = rings[!is_own];
-	struct pve_address address = {"vmbr0", "192.0.2.1", 24, false, false};
+	struct pve_address address = {"vmbr0", "192.0.2.1", 24, false, false, 0};
 	struct pve_cluster cluster = random_cluster();
 	struct string_map tags = {};
 
