@@ -136,7 +136,7 @@ static void print_summary(const struct cluster_status *status)
 	if (status->clone_of)
 		printf("this host is refused as a clone of the host at %s\n", status->clone_of);
 	if (status->conflicts)
-		printf("%" PRIu64 " vport%s in conflict with another one: see `vport list`\n",
+		printf("%" PRIu64 " vport%s in conflict, or without a grant: see `vport list`\n",
 		       status->conflicts, plural(status->conflicts));
 	list_for_each (vm, &status->duplicates)
 		if (vm->hosts.nr == 2)

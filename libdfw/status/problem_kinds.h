@@ -98,7 +98,7 @@
 	  "compare the two policies with `dfwctl policy history` and `policy diff`, and apply " \
 	  "the right one") \
 	X(CONFLICT, "conflict", true, \
-	  "`dfwctl vport list` names them; delete the wrong vport, or change its address") \
+	  "`dfwctl vport list` names them, each with its cause and the remedy") \
 	X(DUPLICATE, "duplicate", true, \
 	  "stop one of the two VMs") \
 	X(LOST_VPORTS, "lost-vports", false, \

@@ -456,9 +456,11 @@ static void judge_cluster(struct findings here, const struct cluster_status *clu
 				    "the VM of vport %s runs on the hosts %s and %s", one->vport,
 				    one->hosts.items[0], one->hosts.items[1]);
 	if (cluster->conflicts)
-		add_problem(at, PROBLEM_CONFLICT,
-			    "vports claim the name or an address of another one: %" PRIu64,
-			    cluster->conflicts);
+		add_problem(
+			at, PROBLEM_CONFLICT,
+			"vports lack the grant for a reserved tag or address, or claim the name "
+			"or an address of another one: %" PRIu64,
+			cluster->conflicts);
 	if (cluster->oversized_vports)
 		add_problem(here, PROBLEM_OVERSIZED,
 			    "vports have more tags or addresses than can be sent to other hosts, "
