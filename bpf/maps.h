@@ -337,6 +337,21 @@ struct {
 } inspection_windows SEC(".maps");
 
 struct {
+	__uint(type, BPF_MAP_TYPE_LRU_HASH);
+	__uint(max_entries, DFW_MAX_INSPECTED_SEGMENTS);
+	__type(key, struct dfw_segment_key);
+	__type(value, struct dfw_segment_origin);
+} inspected_segments SEC(".maps");
+
+struct {
+	__uint(type, BPF_MAP_TYPE_HASH);
+	__uint(max_entries, DFW_MAX_STEERED_DEVICES);
+	__uint(map_flags, BPF_F_NO_PREALLOC);
+	__type(key, struct dfw_tunnel_end);
+	__type(value, __u32);
+} mirror_tunnels SEC(".maps");
+
+struct {
 	__uint(type, BPF_MAP_TYPE_ARRAY);
 	__uint(max_entries, DFW_MAX_CAPTURES);
 	__uint(map_flags, BPF_F_MMAPABLE);

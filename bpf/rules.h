@@ -10,6 +10,7 @@
 #include "bpf/monitor.h"
 #include "bpf/staged_policy.h"
 #include "bpf/stateless.h"
+#include "bpf/steering.h"
 
 /* Decides a packet that has no flow by the rules, and begins its flow if they allow it. */
 
@@ -79,6 +80,8 @@ DFW_STEP int apply_rule(struct packet *p, const struct dfw_vport_config *config)
 		if (reason)
 			return reason;
 	}
+	if (unlikely(config->flags & DFW_VPORT_INSPECTED) && !inspector_admits(p, config, info))
+		return DFW_REASON_INSPECTOR_BUSY;
 	p->decision.on_change = info->on_change;
 	p->decision.helper = rule_helper(info, config, p->key.protocol, p->headers.destination_port,
 					 p->direction);

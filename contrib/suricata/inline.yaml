@@ -24,6 +24,17 @@ af-packet:
     threads: 1
     ring-size: 8192
 
+# Resets for `reject` leave by the packet's own device, and not by the host's routes.
+host-mode: sniffer-only
+
+# dfw lets a vport begin 2,000 inspected flows a second, and Suricata keeps a flow for up to ten
+# minutes. That is 1.3 million flows, and these limits hold twice as many. The memory is taken only
+# when it is needed.
+flow.memcap: 1gb
+flow.hash-size: 262144
+stream.memcap: 1gb
+stream.reassembly.memcap: 2gb
+
 # Otherwise open connections hang after a migration, and after a restart of Suricata.
 stream.midstream: true
 # The outer VLAN tag names the vport, and the inner one tells a connection from an earlier one with

@@ -18,6 +18,8 @@ af-packet:
     block-size: 1048576
     ring-size: 8192
 
+# Resets for `reject` end at the mirror's device, and do not follow the host's routes.
+host-mode: sniffer-only
 # A VM that migrates to this host brings open connections.
 stream.midstream: true
 # The VLAN tag names the vport, and keeps tenants with the same addresses apart.

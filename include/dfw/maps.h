@@ -47,10 +47,10 @@
  *   path_state        ARRAY struct dfw_xdp_lease
  *   uplink_list       ARRAY struct dfw_uplink
  *   path_outcomes     PERCPU_ARRAY struct dfw_outcome_counters
- *   steered_rules     HASH rule id -> struct dfw_steering
- *   steered_devices   HASH ifindex -> struct dfw_steered_device
- *   inspection_windows
- *                     LRU_HASH struct dfw_window_key -> struct dfw_window
+ *   steered_rules, steered_devices, mirror_tunnels
+ *                     HASH, see <dfw/steering.h>
+ *   inspection_windows, inspected_segments
+ *                     LRU_HASH, likewise
  *   programs/         out, in, sweep, exchange, wire_in, wire_out, host_in, host_out, reclass,
  *                     ips_in, ips_out
  *   builds/HASH/      the same programs, and their PROG_ARRAY slow_path

@@ -192,12 +192,12 @@
 	  "a part of its connection",                                                              \
 	  "no action is needed if this is rare: the sender repeats it, or connects again")         \
 	X(INSPECTOR_DOWN, inspector_down, "inspector-down",                                        \
-	  "the rule's inspector is missing or does not answer, and the rule fails closed",         \
+	  "the rule's inspector is missing, silent or full, and the rule fails closed",            \
 	  "start the inspector; `dfwctl status` on the vport's host shows its state")              \
 	X(INSPECTOR_BUSY, inspector_busy, "inspector-busy",                                        \
-	  "too many of the vport's packets are waiting for the inspector",                         \
+	  "the vport has too many packets waiting for the inspector, or too many new flows",       \
 	  "no action is needed if this is rare: the sender slows down; `first` in the rule "       \
-	  "relieves the inspector")
+	  "relieves the inspector, and `limit` sets another rate of new flows")
 
 enum dfw_reason {
 #define DFW_REASON_ENUM(symbol, field, name, help, advice) DFW_REASON_##symbol,

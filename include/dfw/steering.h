@@ -15,7 +15,8 @@
  *
  * Probes are untagged frames that an inspector passes on unread. They show that it is alive, and
  * that it has dealt with the packets before them. A guest cannot forge one, since all of its frames
- * are tagged.
+ * are tagged. dfwd also sends TCP segments, to learn whether it picks connections up in mid-stream,
+ * and whether it has room for new ones.
  */
 
 #define DFW_MAX_STEERED_RULES	16384
@@ -47,9 +48,11 @@ struct dfw_steered_device {
 	__u64 answered_ns;	   /* when a probe of dfwd last came back */
 	__u64 midstream_ns;	   /* when dfwd's TCP segment without a handshake last came back */
 	__u32 outages;
-	__u32 other; /* the ifindex of the inspector's other device; 0 for a mirror */
+	__u32 other;	    /* the ifindex of the inspector's other device; 0 for a mirror */
+	__u32 refused_syns; /* how many of dfwd's SYNs in a row it has read, but not passed */
+	__u32 reserved;
 };
-DFW_ASSERT_SIZE(struct dfw_steered_device, 56);
+DFW_ASSERT_SIZE(struct dfw_steered_device, 64);
 
 #define DFW_PROBE_INTERVAL_NS 250000000ULL
 #define DFW_PROBE_TIMEOUT_NS  1000000000ULL
@@ -60,6 +63,25 @@ DFW_INLINE _Bool dfw_inspector_is_down(const struct dfw_steered_device *device, 
 
 	return since_ns && (__s64)(now_ns - since_ns) > (__s64)DFW_PROBE_TIMEOUT_NS;
 }
+
+#define DFW_MAX_REFUSED_SYNS 4
+#define DFW_SYN_INTERVAL_NS  10000000000ULL /* the longest time between two SYNs of dfwd */
+
+/* Whether the inspector takes no new flows. Only dfwd can find out that it does again, so this ends
+ * when dfwd does. */
+DFW_INLINE _Bool dfw_inspector_is_full(const struct dfw_steered_device *device, __u64 now_ns)
+{
+	return device->refused_syns > DFW_MAX_REFUSED_SYNS &&
+	       (__s64)(now_ns - device->answered_ns) < (__s64)DFW_SYN_INTERVAL_NS;
+}
+
+/* The frames of dfwd, which have this in `sent`. */
+enum dfw_probe_kind {
+	DFW_PROBE_PLAIN,
+	DFW_PROBE_BEFORE_SYN, /* its return shows that the SYN behind it is not merely waiting */
+	DFW_PROBE_SYN,
+	DFW_PROBE_MIDSTREAM, /* a TCP segment without a handshake */
+};
 
 #define DFW_PROBE_ETHERTYPE 0x88b5 /* IEEE 802's Local Experimental EtherType 1 */
 #define DFW_PROBE_PREFIX    0x02df /* begins a locally administered unicast MAC */
@@ -77,6 +99,23 @@ DFW_ASSERT_SIZE(struct dfw_inspector_probe, 14);
 
 /* The skb->mark of a copy that becomes a probe at the inspector's device. */
 #define DFW_MARK_PROBE 0xdf3e7ec5
+/* That of a mirror's copy. A tunnel's packets inherit it, so it avoids the bits on which kube-proxy
+ * and VPNs act. */
+#define DFW_MARK_COPY 0xdf0000c4
+
+/* The key of the map `mirror_tunnels`: where a mirror that is a tunnel sends its copies. */
+struct dfw_tunnel_end {
+	struct dfw_addr address;
+	__u32 port; /* in host byte order; 0 for GRE */
+	__u32 protocol;
+};
+DFW_ASSERT_SIZE(struct dfw_tunnel_end, 24);
+
+/* How many flows one vport may begin at an inspector, unless their rule has its own limit. An
+ * inspector remembers a flow for minutes after dfw, so `max-flows` alone does not bound its memory.
+ * contrib/suricata/inline.yaml is sized for these numbers. */
+#define DFW_INSPECTED_PER_SECOND 2000
+#define DFW_INSPECTED_BURST	 65536
 
 /* How many packets of one vport may wait at one device of an inspector. An inspector whose queue
  * holds several such windows still has room for the neighbours of a vport that floods it. */
@@ -93,6 +132,7 @@ DFW_ASSERT_SIZE(struct dfw_window_key, 8);
 struct dfw_window {
 	__u64 sent_ns;	 /* when the last packet left */
 	__u64 probed_ns; /* when the last probe left */
+	__u64 bucket_ns; /* token bucket of new flows, at the device for packets to the VM */
 	__u32 sent;
 	__u32 probed;	/* `sent` at the last probe */
 	__u32 answered; /* `sent` at the last probe that has come back */
@@ -100,8 +140,31 @@ struct dfw_window {
 	__u32 ifindex;	 /* the vport's device */
 	__u32 direction; /* enum dfw_direction */
 };
-DFW_ASSERT_SIZE(struct dfw_window, 40);
+DFW_ASSERT_SIZE(struct dfw_window, 48);
 
 #define DFW_MAX_WINDOWS 8192
+
+/* The key of the map `inspected_segments`: what a reset tells about the TCP segment that has caused
+ * it, in host byte order. The acknowledgement keeps tenants with equal addresses apart. */
+struct dfw_segment_key {
+	struct dfw_addr source;
+	struct dfw_addr destination;
+	__u16 source_port;
+	__u16 destination_port;
+	__u32 ack;
+	__u32 direction; /* a segment between two VMs of a host is inspected twice */
+	__u32 zero;
+};
+DFW_ASSERT_SIZE(struct dfw_segment_key, 48);
+
+/* Its value: what an inspector's reset lacks, since that is a bare IP packet. */
+struct dfw_segment_origin {
+	struct dfw_window_key window;
+	__u8 macs[12]; /* as in the segment's frame */
+	__u32 vlan;    /* the guest's own, or 0 */
+};
+DFW_ASSERT_SIZE(struct dfw_segment_origin, 24);
+
+#define DFW_MAX_INSPECTED_SEGMENTS 8192
 
 #endif

@@ -65,7 +65,7 @@
 	X(INSPECTOR_MIDSTREAM, "inspector-midstream", true, \
 	  "set `stream.midstream: true` in Suricata's configuration, and restart it") \
 	X(MIRROR_DOWN, "mirror-down", false, \
-	  "start dfw-mirror@NAME, or make the device; no guest is affected") \
+	  "start dfw-mirror@NAME or make the device, and start the IDS; no guest is affected") \
 	X(NOT_STEERED, "not-steered", false, \
 	  "let the rules with `mirror` or `inspect` apply to fewer vports; see dfw-policy(5)") \
 	X(UNGUARDED, "unguarded", false, \

@@ -150,7 +150,8 @@ static void judge_unsaved(struct findings at, const struct string_list *unsaved)
 static void judge_steering(struct findings at, const struct steering_status *one)
 {
 	if (one->fault && !one->inspects)
-		add_problem(at, PROBLEM_MIRROR_DOWN, "the mirror gets no copies: %s", one->fault);
+		add_problem(at, PROBLEM_MIRROR_DOWN, "the mirror's copies are lost: %s",
+			    one->fault);
 	else if (one->fault)
 		add_problem(at, PROBLEM_INSPECTOR_DOWN, "the inspector is down: %s", one->fault);
 	else if (one->drops_midstream)

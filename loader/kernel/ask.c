@@ -3,6 +3,7 @@
 #include <arpa/inet.h>
 #include <errno.h>
 #include <linux/if_packet.h>
+#include <netinet/tcp.h>
 #include <string.h>
 #include <sys/socket.h>
 
@@ -10,6 +11,7 @@
 #include <dfw/vport.h>
 
 #include "common/base/addr.h"
+#include "common/base/clock.h"
 #include "libdfw/model/vports/links.h"
 #include "loader/kernel/ask.h"
 #include "common/base/util.h"
@@ -30,6 +32,8 @@
 
 /* the longest frame: an Ethernet header, two VLAN tags and a packet of the usual MTU */
 #define INSPECTOR_PROBE_BYTES (14 + 8 + 1500)
+#define MIDSTREAM_PORT	      49152
+#define SYN_PORTS	      16000
 
 struct probe_frame {
 	uint8_t bytes[INSPECTOR_PROBE_BYTES];
@@ -322,10 +326,12 @@ int ask_send_to_vm(const struct address_probe *probe, const uint8_t *packet, siz
 
 /* ---- Inspectors ------------------------------------------------------------------------------ */
 
-static void put_inspector_header(struct probe_frame *frame, uint16_t ethertype)
+static void put_inspector_header(struct probe_frame *frame, enum dfw_probe_kind kind,
+				 uint16_t ethertype)
 {
 	const struct dfw_inspector_probe header = {
 		.destination_prefix = htons(DFW_PROBE_PREFIX),
+		.sent = kind,
 		.source_prefix = htons(DFW_PROBE_PREFIX),
 		.ethertype = htons(ethertype),
 	};
@@ -333,27 +339,62 @@ static void put_inspector_header(struct probe_frame *frame, uint16_t ethertype)
 	frame_append(frame, &header, sizeof(header));
 }
 
-int ask_inspector(uint32_t ifindex)
+static int send_probe(uint32_t ifindex, enum dfw_probe_kind kind)
 {
 	struct probe_frame frame = {};
 
-	put_inspector_header(&frame, DFW_PROBE_ETHERTYPE);
+	put_inspector_header(&frame, kind, DFW_PROBE_ETHERTYPE);
 	frame.nr = INSPECTOR_PROBE_BYTES;
 	return send_marked(&(struct address_probe){.ifindex = ifindex}, &frame, 0);
 }
 
-int ask_inspector_midstream(uint32_t ifindex)
+/* Sends a SYN or an ACK from this port of 192.0.2.1 to 192.0.2.2:9 (RFC 5737). */
+static int send_segment(uint32_t ifindex, enum dfw_probe_kind kind, uint16_t port)
 {
-	/* An ACK from 192.0.2.1:49152 to 192.0.2.2:9 (RFC 5737), with both checksums. */
 	static const uint16_t ip[] = {0x4500, 40,     0,      0x4000, 0x4006,
 				      0xb6cc, 0xc000, 0x0201, 0xc000, 0x0202};
-	static const uint16_t tcp[] = {49152, 9, 0, 1, 0, 1, 0x5010, 0xffff, 0x6bc5, 0};
+	const uint32_t pseudo_header =
+		ip[6] + ip[7] + ip[8] + ip[9] + IPPROTO_TCP + sizeof(struct tcphdr);
+	struct tcphdr tcp = {
+		.th_sport = htons(port),
+		.th_dport = htons(9),
+		.th_seq = htonl(1),
+		.th_off = sizeof(tcp) / 4,
+		.th_flags = TH_SYN,
+		.th_win = UINT16_MAX,
+	};
 	struct probe_frame frame = {};
 
-	put_inspector_header(&frame, ETHERTYPE_IP4);
+	if (kind == DFW_PROBE_MIDSTREAM) {
+		tcp.th_flags = TH_ACK;
+		tcp.th_ack = htonl(1);
+	}
+	tcp.th_sum = htons(internet_checksum((const uint8_t *)&tcp, sizeof(tcp), pseudo_header));
+	put_inspector_header(&frame, kind, ETHERTYPE_IP4);
 	for (size_t i = 0; i < ARRAY_SIZE(ip); i++)
 		append16(&frame, ip[i]);
-	for (size_t i = 0; i < ARRAY_SIZE(tcp); i++)
-		append16(&frame, tcp[i]);
+	frame_append(&frame, &tcp, sizeof(tcp));
 	return send_marked(&(struct address_probe){.ifindex = ifindex}, &frame, 0);
+}
+
+int ask_inspector(uint32_t ifindex)
+{
+	return send_probe(ifindex, DFW_PROBE_PLAIN);
+}
+
+int ask_inspector_midstream(uint32_t ifindex)
+{
+	return send_segment(ifindex, DFW_PROBE_MIDSTREAM, MIDSTREAM_PORT);
+}
+
+int ask_inspector_syn(uint32_t ifindex, enum dfw_direction direction)
+{
+	/* The clock gives the port, so that a restarted dfwd does not repeat its predecessor's. */
+	const uint64_t number = monotonic_ns() / DFW_PROBE_INTERVAL_NS * DFW_DIRECTIONS + direction;
+	const int r = send_probe(ifindex, DFW_PROBE_BEFORE_SYN);
+
+	if (r < 0)
+		return r;
+	return send_segment(ifindex, DFW_PROBE_SYN,
+			    (uint16_t)(MIDSTREAM_PORT + 1 + number % SYN_PORTS));
 }

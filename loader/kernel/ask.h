@@ -50,5 +50,7 @@ int ask_send_to_vm(const struct address_probe *probe, const uint8_t *packet, siz
 int ask_inspector(uint32_t ifindex);
 /* Likewise, a segment of a TCP connection whose handshake the inspector has not seen. */
 int ask_inspector_midstream(uint32_t ifindex);
+/* Likewise, a SYN from a port that the inspector has not seen lately in either direction. */
+int ask_inspector_syn(uint32_t ifindex, enum dfw_direction direction);
 
 #endif

@@ -113,6 +113,7 @@ static int shrink_maps(const struct dry_run *dry)
 		{"uplink_list", 1},
 		{"steered_rules", 1},
 		{"inspection_windows", 128},
+		{"inspected_segments", 128},
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(small); i++) {

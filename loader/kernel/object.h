@@ -41,6 +41,7 @@
 	X(path_state)      \
 	X(uplink_list)     \
 	X(path_outcomes)   \
+	X(mirror_tunnels)  \
 	X(steered_rules)   \
 	X(steered_devices)
 

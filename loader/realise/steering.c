@@ -5,9 +5,12 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include <bpf/bpf.h>
+
 #include "common/base/clock.h"
 #include "libdfw/pins/view_pins.h"
 #include "loader/hooks/filters.h"
+#include "loader/hooks/mirror.h"
 #include "loader/hooks/uplink.h"
 #include "loader/kernel/ask.h"
 #include "loader/kernel/maps.h"
@@ -72,10 +75,17 @@ static void update_mirror(const struct steering *steering, const char *name,
 {
 	struct link_event link;
 	const char *fault = find_device(steering->vports, name, &link);
-	const uint32_t ifindex = fault ? 0 : link.ifindex;
-	const int r = enter_device(steering, ifindex, 0);
+	int r;
 
-	*target = (struct steering_target){.ifindex = {ifindex}, .wanted = target->wanted};
+	*target = (struct steering_target){.wanted = target->wanted};
+	if (!fault)
+		fault = mirror_find_tunnel(&link, &target->tunnel);
+	if (!fault)
+		target->ifindex[0] = link.ifindex;
+	r = enter_device(steering, target->ifindex[0], 0);
+	if (r == 0 && target->tunnel.protocol)
+		r = map_put(steering->vports->object->mirror_tunnels, &target->tunnel,
+			    &link.ifindex);
 	if (fault || r < 0)
 		set_fault(target, name, string_or(fault, strerror(-r)));
 }
@@ -105,6 +115,23 @@ static void probe_inspector(struct steering_target *target, const struct link_ev
 	for (int direction = 0; direction < DFW_DIRECTIONS; direction++)
 		if (ask_inspector(links[direction].ifindex) == -EMSGSIZE)
 			set_fault(target, links[direction].name, "its MTU is below 1508");
+}
+
+/* Tries whether the inspector takes new flows. Each SYN costs it a session and a line in its log,
+ * so they are rare while all packets come back. */
+static void probe_new_flows(const struct steering *steering, struct steering_target *target)
+{
+	const struct dfw_steered_device in = read_device(steering, target->ifindex[DFW_IN]);
+	const struct dfw_steered_device out = read_device(steering, target->ifindex[DFW_OUT]);
+	const uint64_t missing = in.sent - in.returned + out.sent - out.returned;
+	const bool is_suspect = missing > target->missing || in.refused_syns || out.refused_syns;
+
+	target->missing = missing;
+	if (!is_suspect && monotonic_ns() < target->syn_due_ns)
+		return;
+	target->syn_due_ns = monotonic_ns() + DFW_SYN_INTERVAL_NS;
+	ask_inspector_syn(target->ifindex[DFW_IN], DFW_IN);
+	ask_inspector_syn(target->ifindex[DFW_OUT], DFW_OUT);
 }
 
 static void update_inspector(const struct steering *steering, const char *name,
@@ -139,6 +166,7 @@ static void update_inspector(const struct steering *steering, const char *name,
 		target->ifindex[direction] = link->ifindex;
 	}
 	target->fault[0] = '\0';
+	probe_new_flows(steering, target);
 	probe_inspector(target, links);
 }
 
@@ -166,7 +194,8 @@ static void update_targets(struct steering *steering, struct steering_targets *t
 		const struct steering_target before = *target;
 
 		update(steering, dict_key(target), target);
-		if (memcmp(before.ifindex, target->ifindex, sizeof(before.ifindex)) != 0)
+		if (memcmp(before.ifindex, target->ifindex, sizeof(before.ifindex)) != 0 ||
+		    memcmp(&before.tunnel, &target->tunnel, sizeof(before.tunnel)) != 0)
 			steering->outdated = true;
 	}
 }
@@ -272,6 +301,31 @@ static int remove_stale_devices(const struct steering *steering)
 	return r;
 }
 
+static bool has_tunnel(const struct steering *steering, const struct dfw_tunnel_end *end)
+{
+	dict_for_each (target, &steering->mirrors)
+		if (memcmp(&target->tunnel, end, sizeof(*end)) == 0)
+			return true;
+	return false;
+}
+
+static int remove_stale_tunnels(const struct steering *steering)
+{
+	const int map = steering->vports->object->mirror_tunnels;
+	struct dfw_tunnel_end next;
+	bool has_next = bpf_map_get_next_key(map, NULL, &next) == 0;
+	int r = 0;
+
+	while (has_next && r == 0) {
+		const struct dfw_tunnel_end end = next;
+
+		has_next = bpf_map_get_next_key(map, &end, &next) == 0;
+		if (!has_tunnel(steering, &end))
+			r = map_remove(map, &end);
+	}
+	return r;
+}
+
 void steering_follow(struct steering *steering, const struct policy *policy)
 {
 	int r;
@@ -288,6 +342,8 @@ void steering_follow(struct steering *steering, const struct policy *policy)
 		remove_unwanted(&steering->inspectors);
 		r = remove_stale_devices(steering);
 	}
+	if (r == 0)
+		r = remove_stale_tunnels(steering);
 	if (r < 0 && !steering->outdated)
 		log_errno(r, "cannot update the mirrors and inspectors");
 	steering->outdated = r < 0;
@@ -372,6 +428,9 @@ static struct steering_status inspector_status(const struct steering *steering, 
 
 		if (!device.answered_ns || dfw_inspector_is_down(&device, monotonic_ns()))
 			status.fault = "it does not answer probes";
+		else if (dfw_inspector_is_full(&device, monotonic_ns()))
+			status.fault = "it takes no new flows: its memory is full, or it drops the "
+				       "probes from 192.0.2.1";
 		else if (direction == DFW_IN)
 			status.drops_midstream =
 				device.answered_ns > device.midstream_ns + DFW_PROBE_TIMEOUT_NS;
@@ -380,6 +439,15 @@ static struct steering_status inspector_status(const struct steering *steering, 
 		status.lost += device.lost;
 	}
 	return status;
+}
+
+static const char *mirror_fault(const struct steering_target *target)
+{
+	if (target->fault[0])
+		return target->fault;
+	if (mirror_is_unread(target->ifindex[0]))
+		return "no program reads the other end of its device";
+	return NULL;
 }
 
 struct steering_status_list steering_status(const struct steering *steering, struct arena *arena)
@@ -391,7 +459,7 @@ struct steering_status_list steering_status(const struct steering *steering, str
 
 		*list_push(arena, &list) = (struct steering_status){
 			.name = dict_key(target),
-			.fault = target->fault[0] ? target->fault : NULL,
+			.fault = mirror_fault(target),
 			.sent = device.sent,
 			.lost = device.lost,
 		};

@@ -23,7 +23,10 @@
 struct steering_target {
 	/* The devices by direction, or 0 if they cannot be used. A mirror has only the first. */
 	uint32_t ifindex[DFW_DIRECTIONS];
-	char fault[128]; /* why they cannot be used; empty if they can */
+	char fault[128];	      /* why they cannot be used; empty if they can */
+	struct dfw_tunnel_end tunnel; /* of a mirror; its protocol is 0 if it is no tunnel */
+	uint64_t missing; /* an inspector's packets that had not come back at the last round */
+	uint64_t syn_due_ns;
 	bool wanted;
 };
 

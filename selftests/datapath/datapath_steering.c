@@ -642,6 +642,130 @@ static void test_inner_tags(void)
 	}
 }
 
+static void test_copies(void)
+{
+	TEST("neither a copy nor a packet of a mirror's tunnel is copied, but other traffic is")
+	{
+		const struct dfw_tunnel_end end = {vport.addresses[0], 80, PROTOCOL_UDP};
+		const struct frame whole = udp(DFW_IN, 80, 200);
+		context_t skb = skb_of(&whole, VPORT);
+
+		begin((struct dfw_steering){.flags = MIRRORS});
+		steer("other", (struct dfw_steering){.flags = MIRRORS});
+		CHECK_TEXT(ask(80, 10), "passed");
+		skb.mark = copy.mark;
+		CHECK(host_run(0, DFW_IN, &skb) == TC_ACT_UNSPEC && nr_copies == 1);
+		host_skb_drop(&skb);
+		host_map_update(&mirror_tunnels, &end, &(uint32_t){MIRROR}, BPF_ANY);
+		CHECK_TEXT(send_frame(DFW_IN, frame_fragment(&whole, 0, 104, true, 5)), "passed");
+		CHECK_TEXT(send_frame(DFW_IN, frame_fragment(&whole, 104, 104, false, 5)),
+			   "passed");
+		CHECK(nr_copies == 1);
+		CHECK_TEXT(ask(81, 10), "passed");
+		CHECK(nr_copies == 2);
+	}
+}
+
+/* Lets a frame of dfwd come back that has left by the device for packets from the VM. */
+static void dfwd_hears(enum dfw_probe_kind kind)
+{
+	const struct dfw_inspector_probe probe = {.sent = kind,
+						  .source_prefix = bpf_htons(DFW_PROBE_PREFIX)};
+	struct sent sent = {.ifindex = FROM_VM};
+
+	frame_add(&sent.frame, &probe, sizeof(probe));
+	comes_back(&sent);
+}
+
+static void fill_inspector(void)
+{
+	dfwd_hears(DFW_PROBE_PLAIN);
+	for (int i = 0; i <= DFW_MAX_REFUSED_SYNS; i++)
+		dfwd_hears(DFW_PROBE_BEFORE_SYN);
+}
+
+static void test_new_flows(void)
+{
+	TEST("a full inspector that fails closed keeps its flows, and gets no new one")
+	{
+		begin((struct dfw_steering){.flags = INSPECTS});
+		connects(100);
+		fill_inspector();
+		CHECK_TEXT(ask(80, 10), "inspector-down");
+		CHECK_TEXT(segment(DFW_IN, TH_ACK, 101, 1, 10), "inspected");
+	}
+	TEST("it fails open until it takes a SYN again, or until dfwd is gone")
+	{
+		uint32_t tag;
+
+		begin((struct dfw_steering){.flags = FAILS_OPEN});
+		CHECK_TEXT(ask(80, 10), "inspected");
+		tag = inner_tag();
+		fill_inspector();
+		CHECK_TEXT(ask_for(2, PASSES), "passed");
+		dfwd_hears(DFW_PROBE_SYN);
+		CHECK_TEXT(ask(80, 10), "inspected");
+		CHECK(inner_tag() != tag);
+		fill_inspector();
+		CHECK_TEXT(ask_for(11, PASSES), "inspected");
+	}
+	TEST("a vport's new inspected flows are limited, also with fail open, and no others")
+	{
+		const struct dfw_window_key key = {TO_VM, TAG};
+		struct dfw_window *window;
+
+		begin((struct dfw_steering){.flags = FAILS_OPEN});
+		config()->flags |= DFW_VPORT_INSPECTED;
+		bpf_map_delete_elem(&steered_rules, &(uint32_t){policy_rule_id("t", "other")});
+		connects(100);
+		window = host_map_lookup(&inspection_windows, &key);
+		window->bucket_ns +=
+			DFW_INSPECTED_BURST * (NS_PER_SECOND / DFW_INSPECTED_PER_SECOND);
+		CHECK_TEXT(ask(80, 10), "inspector-busy");
+		CHECK_TEXT(ask(80, 10), "inspector-busy");
+		CHECK_TEXT(ask(81, 10), "passed");
+		CHECK_TEXT(segment(DFW_IN, TH_ACK, 101, 1, 10), "inspected");
+		host_now_ns += NS_PER_SECOND / DFW_INSPECTED_PER_SECOND;
+		CHECK_TEXT(ask(80, 10), "inspected");
+	}
+}
+
+/* Returns whether this untagged segment of the inspector reaches the VM's peer in VLAN 7. */
+static bool injects(uint8_t flags, uint32_t seq)
+{
+	struct frame f = frame_ip(&vm, &peer, false, PROTOCOL_TCP);
+	struct sent sent = {.ifindex = FROM_VM};
+
+	frame_tcp(&f, &(struct tcp_fields){80, 40000, seq, 101, flags, .bytes = 0});
+	frame_done(&f);
+	sent.frame = f;
+	memset(sent.frame.bytes, 0x42, 12);
+	frame_tag(&f, ETH_P_8021Q, 7);
+	nr_deliveries = 0;
+	comes_back(&sent);
+	return nr_deliveries &&
+	       CHECK(is_tagged(&delivery, &f, 0) && delivery.flags == BPF_F_INGRESS);
+}
+
+static void test_resets(void)
+{
+	TEST("an inspector's reset gets the MACs and the VLAN of the recent segment that it "
+	     "answers")
+	{
+		struct frame syn = frame_ip(&peer, &vm, false, PROTOCOL_TCP);
+
+		frame_tcp(&syn, &(struct tcp_fields){40000, 80, 100, 0, TH_SYN, 60000, .bytes = 0});
+		frame_done(&syn);
+		frame_tag(&syn, ETH_P_8021Q, 7);
+		begin((struct dfw_steering){.flags = INSPECTS});
+		CHECK(!injects(TH_RST, 0));
+		CHECK_TEXT(send_frame(DFW_IN, syn), "inspected");
+		CHECK(injects(TH_RST, 0) && !injects(TH_RST, 1) && !injects(TH_ACK, 0));
+		host_now_ns += 3 * NS_PER_SECOND;
+		CHECK(!injects(TH_RST, 0));
+	}
+}
+
 int main(void)
 {
 	host_begin();
@@ -653,6 +777,9 @@ int main(void)
 	test_window();
 	test_first();
 	test_inner_tags();
+	test_copies();
+	test_new_flows();
+	test_resets();
 	compiled_free(current.compiled);
 	policy_free(current.policy);
 	return check_done();

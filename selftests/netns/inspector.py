@@ -7,6 +7,7 @@ inspector.py pass A B [HABIT]     passes frames between two devices, unless they
                                   "strict" drops TCP whose SYN it has not seen under the same tags,
                                   as Suricata does by default; "slow" pauses after each frame
 inspector.py says ADDRESS PORT T  sends the text by UDP, and prints the answer or "silence"
+inspector.py calls DEVICE NUMBER  sends SYNs from VM 1 to so many addresses that do not exist
 """
 import select
 import socket
@@ -93,4 +94,21 @@ def says(address, port, text):
         print("silence")
 
 
-{"listen": listen, "pass": pass_frames, "says": says}[sys.argv[1]](*sys.argv[2:])
+def calls(name, number):
+    def checksum(data):
+        return struct.pack("!H", 0xFFFF - int.from_bytes(data, "big") % 0xFFFF)
+
+    device = open_device(name)
+    ethernet = bytes.fromhex("0200000077fe" "020000007701" "0800")
+    ip = struct.pack("!BBHIBB", 0x45, 0, 40, 0, 64, socket.IPPROTO_TCP)
+    tcp = struct.pack("!HHIIBBH", 40000, 443, 1, 0, 0x50, 0x02, 512)
+    for count in range(int(number)):
+        ends = socket.inet_aton("10.77.0.1") + struct.pack("!I", 0x0A800000 + count)
+        pseudo = ends + struct.pack("!HH", socket.IPPROTO_TCP, 20)
+        device.send(ethernet + ip + checksum(ip + ends) + ends + tcp + checksum(pseudo + tcp) +
+                    bytes(2))
+        if count % 100 == 0:
+            time.sleep(0.002)
+
+
+{"listen": listen, "pass": pass_frames, "says": says, "calls": calls}[sys.argv[1]](*sys.argv[2:])

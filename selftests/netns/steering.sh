@@ -101,11 +101,16 @@ listed() {
 it "any host lists the tag, and the vport's host has logged it" listed
 stalled() { kill -STOP "$READER" && pours 32 && talks old && pid_end "$READER" KILL; }
 it "a reader that has stopped does not stop a stream" stalled
+unread() {
+    has_problem a mirror-down && background copies on a "${INSPECTOR[@]}" listen ids0 &&
+        READER=$LAST && is_green a
+}
+it "a mirror that no program reads is reported" unread
 bridged() {
     on a ip link add side type bridge && on a ip link set ids master side &&
         has_problem a mirror-down
     local status=$?
-    on a ip link del side && is_green a && ((status == 0))
+    on a ip link del side && is_green a && pid_end "$READER" KILL && ((status == 0))
 }
 it "a port of a bridge is refused as a mirror" bridged
 # vm3 has the address of vm2 in another tenant's network. Both get the same datagram.

@@ -53,6 +53,8 @@ void host_begin(void)
 	HOST_MAP(steered_rules);
 	HOST_MAP(steered_devices);
 	HOST_MAP(inspection_windows);
+	HOST_MAP(inspected_segments);
+	HOST_MAP(mirror_tunnels);
 	HOST_MAP(scratches);
 	HOST_MAP(packets);
 	HOST_MAP(queries);
