@@ -14,7 +14,7 @@
  *   seen      it is held and its VM sends, so the VM runs here
  *   late      its VM had sent before the device was enforced
  *   asks      it is new, and held until link-vport-activate says that no other host has it
- *   arriving  link-vport-prepare has made it, or it is released
+ *   arriving  link-vports-prepare has made it, or it is released
  *   released  see link-vport-release
  *   returned  it had migrated away, and its device is here again
  */
@@ -112,6 +112,15 @@ RECORD_DECLARE(vport_slot, VPORT_SLOT_FIELDS);
 	F(u64, flows, OPERATOR, "the number of its flows")
 RECORD_DECLARE(vport_arrival, VPORT_ARRIVAL_FIELDS);
 
+#define VPORT_ARRIVALS_FIELDS(F) F(vport_arrival_list, vports, OPERATOR, "the incoming vports")
+RECORD_DECLARE(vport_arrivals, VPORT_ARRIVALS_FIELDS);
+
+#define PREPARED_VPORT_FIELDS(F) \
+	F(u32, slot, OPERATOR, "the index of the vport in the maps") \
+	F(u32, error_number, OPERATOR, "the errno if it is not prepared") \
+	F(optional_string, error, OPERATOR, "the reason")
+RECORD_DECLARE(prepared_vport, PREPARED_VPORT_FIELDS);
+
 #define VPORT_HOLD_FIELDS(F)                                     \
 	F(string, uuid, OPERATOR, "the vport", .required = true) \
 	F(boolean, pull, OPERATOR, "until the previous owner has given the vport up")
@@ -145,9 +154,9 @@ OPERATION_DECLARE(link_vport_watch, vport_watch, empty);
 /* Opens a vport's BPF maps for dfwsyncd. The reply carries read-only file descriptors of `flows`,
  * `notes`, `queues` and `state`. */
 OPERATION_DECLARE(link_vport_maps, vport_layout, vport_slot);
-/* Creates the vport of an incoming VM if necessary, and makes it drop all packets for now. -ENOSPC:
- * the VM has more flows than the profile allows. */
-OPERATION_DECLARE(link_vport_prepare, vport_arrival, vport_slot);
+/* Creates the vports of incoming VMs if necessary, and makes them drop all packets for now. Each
+ * has a result of its own, in the same order. ENOSPC: it has more flows than its profile allows. */
+OPERATION_DECLARE(link_vports_prepare, vport_arrivals, prepared_vport_list);
 /* Holds the vport: it drops all packets from now on. Packets in flight may still pass. */
 OPERATION_DECLARE(link_vport_hold, vport_hold, empty);
 /* Replies once all packets that were in flight when the vport was held have drained. */

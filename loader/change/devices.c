@@ -72,14 +72,23 @@ static void belongs_to_owner(struct enforcer *enforcer, struct vport *owner,
 	owner->attach_failed = r < 0;
 }
 
-/* Creates a vport for a device that matches a pattern, or whose vport had migrated away. */
+/* Creates a vport for a device that matches a pattern. If the device's vport had migrated away, it
+ * is left to make_returning(), since the VMs of a whole host may come back at once. */
 static int make_owner(struct devices *devices, const struct link_event *event)
 {
 	const char *migrated = vports_await(devices->vports, event);
 
-	if (migrated)
-		return moves_return(devices->editor, migrated);
-	return vport_add_by_pattern(devices->editor, event->name);
+	if (!migrated)
+		return vport_add_by_pattern(devices->editor, event->name);
+	string_set_add(&devices->returning, migrated);
+	return 0;
+}
+
+static void make_returning(struct devices *devices)
+{
+	if (!moves_return(devices->editor, &devices->returning))
+		devices->unmade.any = true;
+	dict_clear(&devices->returning);
 }
 
 static void seen(struct devices *devices, const struct link_event *event)
@@ -117,10 +126,13 @@ static void seen(struct devices *devices, const struct link_event *event)
 		belongs_to_owner(devices->enforcer, owner, event);
 	else if (!event->unfit && make_owner(devices, event) < 0)
 		devices->unmade.any = true;
-	/* The device was renamed. Its new vport, if any, has already taken it over. */
-	if (holder && holder->ifindex)
+	if (!holder)
+		return;
+	/* The device was renamed. Its new vport, if any, takes it over first. */
+	make_returning(devices);
+	if (holder->ifindex)
 		let_go(devices->editor, holder, "has another name now");
-	else if (holder)
+	else
 		end_with_device(devices->editor, holder);
 }
 
@@ -177,6 +189,7 @@ int devices_scan(struct devices *devices)
 			gone(devices, uplinks[i]->ifindex);
 	for (size_t i = 0; i < table.nr; i++)
 		handle_link_event(&table.links[i], devices);
+	make_returning(devices);
 	return 0;
 }
 
@@ -190,6 +203,7 @@ void devices_read(struct devices *devices)
 		log_info("the kernel dropped messages about devices: looking at all of them");
 		r = devices_scan(devices);
 	}
+	make_returning(devices);
 	if (r < 0)
 		log_errno(r, "cannot read the kernel's messages about devices");
 }

@@ -14,6 +14,7 @@ struct devices {
 	struct early_block *early_block;
 
 	struct links links;
+	struct string_set returning; /* for moves_return(), while devices are being read */
 	/* Retry state for devices whose vport could not be created automatically. */
 	struct {
 		bool any;

@@ -457,33 +457,6 @@ static void take_pattern(const struct instance *instance, struct vport_spec *spe
 		spec->pattern[0] = '\0';
 }
 
-static int make_held(struct vport_editor *editor, struct vport_spec **spec, bool by_pattern,
-		     struct vport **vport)
-{
-	_cleanup_(policy_errors_free) struct policy_errors errors = {};
-	char name[DFW_VPORT_NAME_LEN];
-	int r;
-
-	strcpy(name, (*spec)->name);
-	(*spec)->arriving = true;
-	take_pattern(editor->instance, *spec, by_pattern);
-	/* The tap's name on the other host means nothing here. */
-	if (!spec_names_device(*spec))
-		(*spec)->dev[0] = '\0';
-	device_find(editor->enforcer, *spec);
-	/* Any member can prepare a migration, so refuse a device that carries this host's own
-	 * traffic. */
-	r = device_check_guest(editor->vports, (*spec)->dev);
-	if (r == 0)
-		r = vport_add(editor, spec, &errors);
-	if (r == 0)
-		*vport = vports_find(editor->vports, name);
-	else if (errors.nr)
-		fail(-EINVAL, "vport %s: the policy here does not accept it: %s", name,
-		     errors.list[0].text);
-	return r;
-}
-
 /* Gives a vport that stays behind its VM a new tag. If the VM returns, an inspector must not
  * continue its connections from what it has seen before. */
 static void renew_tag(struct vport_editor *editor, struct vport *vport)
@@ -541,14 +514,35 @@ int moves_release(struct vport_editor *editor, struct vport *vport, const char *
 	return vport_del(editor, vport, errors);
 }
 
-int run_vport_prepare(struct vport_editor *editor, const struct vport_arrival *request,
-		      struct vport_slot *result)
+/* Prepares an existing vport, or one that is `made` for this arrival and goes if that fails. */
+static int expect_vm(struct vport_editor *editor, struct vport *vport, bool made,
+		     const struct vport_arrival *request, struct prepared_vport *result)
 {
-	json_t *description = request->vport;
+	_cleanup_(policy_errors_free) struct policy_errors errors = {};
+	int r = check_capacity(vport, request->flows);
+
+	if (r == 0)
+		r = steering_check_arrival(&editor->realised->steering, editor->realised->policy,
+					   vport);
+	if (r < 0 && made)
+		moves_release(editor, vport, NULL, &errors);
+	if (r < 0)
+		return r;
+	vport->answer_ns = 0;
+	vports_touch(editor->vports, vport, vport->spec->released);
+	vport->spec->released = false;
+	note_followed(vport, request->vport);
+	result->slot = vport->slot;
+	return 0;
+}
+
+/* Prepares the vport if this host has it. Otherwise sets *missing to the spec that it needs. */
+static int begin_arrival(struct vport_editor *editor, const struct vport_arrival *request,
+			 struct prepared_vport *result, struct vport_spec **missing)
+{
 	_cleanup_spec_ struct vport_spec *spec = NULL;
 	struct vport *vport;
-	bool made = false;
-	int r = spec_from_json(description, &spec);
+	int r = spec_from_json(request->vport, &spec);
 
 	if (r < 0)
 		return r;
@@ -556,33 +550,62 @@ int run_vport_prepare(struct vport_editor *editor, const struct vport_arrival *r
 	if (vport) {
 		r = switches_set(editor->object, vport, DFW_VPORT_HELD, 0);
 		if (r == 0)
-			r = follow(editor, vport, description, spec->attached);
-	} else {
-		vet_mode(editor, spec, "", spec->attached);
-		vet_move_back(editor, spec);
-		r = make_held(editor, &spec,
-			      json_is_true(json_object_get(description, "by_pattern")), &vport);
-		made = r == 0;
+			r = follow(editor, vport, request->vport, spec->attached);
+		if (r < 0)
+			return r;
+		return expect_vm(editor, vport, false, request, result);
 	}
+	vet_mode(editor, spec, "", spec->attached);
+	vet_move_back(editor, spec);
+	spec->arriving = true;
+	take_pattern(editor->instance, spec,
+		     json_is_true(json_object_get(request->vport, "by_pattern")));
+	/* The tap's name on the other host means nothing here. */
+	if (!spec_names_device(spec))
+		spec->dev[0] = '\0';
+	device_find(editor->enforcer, spec);
+	/* Any member can prepare a migration, so refuse a device that carries this host's own
+	 * traffic. */
+	r = device_check_guest(editor->vports, spec->dev);
 	if (r == 0)
-		r = check_capacity(vport, request->flows);
-	if (r == 0)
-		r = steering_check_arrival(&editor->realised->steering, editor->realised->policy,
-					   vport);
-	if (r < 0 && made) {
-		struct policy_errors errors = {};
+		*missing = TAKE_PTR(spec);
+	return r;
+}
 
-		moves_release(editor, vport, NULL, &errors);
-		policy_errors_free(&errors);
+static void note_refusal(struct arena *arena, struct prepared_vport *result, int r)
+{
+	if (r == 0)
+		return;
+	result->error_number = (uint32_t)-r;
+	result->error = arena_strdup(arena, failure_text(r));
+	failure_forget();
+}
+
+void run_vports_prepare(struct vport_editor *editor, struct arena *arena,
+			const struct vport_arrival_list *requests,
+			struct prepared_vport_list *results)
+{
+	struct vport_addition *new = arena_new(arena, struct vport_addition, requests->nr);
+
+	for (size_t i = 0; i < requests->nr; i++) {
+		struct prepared_vport *result = list_push(arena, results);
+		const int r = begin_arrival(editor, &requests->items[i], result, &new[i].spec);
+
+		note_refusal(arena, result, r);
 	}
-	if (r < 0)
-		return r;
-	vport->answer_ns = 0;
-	vports_touch(editor->vports, vport, vport->spec->released);
-	vport->spec->released = false;
-	note_followed(vport, description);
-	result->slot = vport->slot;
-	return 0;
+	vports_add_each(editor, arena, new, requests->nr);
+	for (size_t i = 0; i < requests->nr; i++) {
+		_cleanup_spec_ struct vport_spec *spec = new[i].spec;
+		struct prepared_vport *result = &results->items[i];
+		int r = new[i].error;
+
+		if (r < 0)
+			fail(r, "vport %s: %s", spec->name, new[i].why);
+		else if (spec)
+			r = expect_vm(editor, vports_find(editor->vports, spec->name), true,
+				      &requests->items[i], result);
+		note_refusal(arena, result, r);
+	}
 }
 
 /* ---- Returning ------------------------------------------------------------------------------- */
@@ -633,18 +656,25 @@ static void take_successor(const struct vport_editor *editor, struct vport_spec 
 	}
 }
 
-int moves_return(struct vport_editor *editor, const char *migrated)
+static void tell_no_return(const char *name, const char *why)
 {
-	_cleanup_(policy_errors_free) struct policy_errors errors = {};
+	log_warning("vport %s: has left this host, and cannot return: %s; its device is blocked "
+		    "until `vport add` or `vport del --local`",
+		    name, why);
+}
+
+/* Returns the spec with which the vport of this record returns, or NULL after an error (logged). */
+static struct vport_spec *returning_spec(struct vport_editor *editor, const char *migrated)
+{
 	_cleanup_json_ json_t *json = json_loads(migrated, 0, NULL);
 	_cleanup_spec_ struct vport_spec *spec = NULL;
-	const struct remote_vport *owners;
-	struct vport *vport;
-	char path[PATH_MAX], name[DFW_VPORT_NAME_LEN];
+	char path[PATH_MAX];
 	int r = json ? spec_from_json(json, &spec) : -ENOMEM;
 
-	if (r < 0)
-		return fail_errno(r, "cannot read a vport that has left this host");
+	if (r < 0) {
+		fail_errno(r, "cannot read a vport that has left this host");
+		return NULL;
+	}
 	/* In a cluster, hold the vport until its VM sends: the device may await a live
 	 * migration. */
 	spec->arriving = spec->released =
@@ -652,27 +682,44 @@ int moves_return(struct vport_editor *editor, const char *migrated)
 	spec->vm_stopped = false;
 	spec->epoch = 1;
 	take_successor(editor, spec);
-	strcpy(name, spec->name);
-	if (vports_find_uuid(editor->vports, spec->uuid))
-		r = fail(-EEXIST, "vport %s has another device now", spec->name);
-	else
-		r = device_find(editor->enforcer, spec);
+	r = device_find(editor->enforcer, spec);
 	if (r == 0)
-		r = vport_add(editor, &spec, &errors);
-	if (r < 0) {
-		log_warning("vport %s: has left this host, and cannot return: %s; its device is "
-			    "blocked until `vport add` or `vport del --local`",
-			    json_text(json, "name"),
-			    errors.nr ? errors.list[0].text : failure_text(r));
-		return r;
-	}
-	vport = vports_find(editor->vports, name);
+		return TAKE_PTR(spec);
+	tell_no_return(json_text(json, "name"), failure_text(r));
+	return NULL;
+}
+
+static void note_return(struct vport_editor *editor, struct vport *vport)
+{
+	const struct remote_vport *owners =
+		remote_vports_trusted(&editor->realised->remote, vport->spec->uuid);
+
 	vport->returned = true;
 	log_notice("vport %s: has left this host, but its device %s is here again",
 		   vport->spec->name, vport->spec->dev);
-	owners = remote_vports_trusted(&editor->realised->remote, vport->spec->uuid);
 	follow(editor, vport, owners ? owners->json : NULL, false);
-	return 0;
+}
+
+bool moves_return(struct vport_editor *editor, const struct string_set *migrated)
+{
+	_cleanup_arena_ struct arena arena = {};
+	LIST_OF(struct vport_addition) additions = {};
+	size_t nr_returned = 0;
+
+	dict_for_each_key (text, migrated)
+		list_push(&arena, &additions)->spec = returning_spec(editor, text);
+	vports_add_each(editor, &arena, additions.items, additions.nr);
+	list_for_each (new, &additions) {
+		_cleanup_spec_ struct vport_spec *spec = new->spec;
+
+		if (new->error < 0) {
+			tell_no_return(spec->name, new->why);
+		} else if (spec) {
+			note_return(editor, vports_find(editor->vports, spec->name));
+			nr_returned++;
+		}
+	}
+	return nr_returned == additions.nr;
 }
 
 int moves_confirm_return(struct vport_editor *editor, struct vport *vport)

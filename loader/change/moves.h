@@ -12,8 +12,9 @@
  * The run_*() functions serve dfwsyncd's requests to move a vport or to copy its flows.
  * libdfw/rpc/link.h describes them. */
 
-int run_vport_prepare(struct vport_editor *editor, const struct vport_arrival *request,
-		      struct vport_slot *result);
+void run_vports_prepare(struct vport_editor *editor, struct arena *arena,
+			const struct vport_arrival_list *requests,
+			struct prepared_vport_list *results);
 int run_vport_hold(struct vport_editor *editor, const struct vport_hold *request);
 int run_vport_copied(struct vport_editor *editor, const struct vport_copied *request);
 int run_vport_activate(struct vport_editor *editor, const struct vport_activation *request);
@@ -33,10 +34,10 @@ int moves_inherit(const struct vport_editor *editor, struct vport_spec *spec);
 /* Called once a VM that has moved here unannounced has got its vport. */
 void moves_vm_came(struct vport_editor *editor, struct vport *vport);
 
-/* Re-creates a vport that had migrated away, since its device has reappeared and must not pass
- * traffic unfiltered. `migrated` is the saved vport as JSON text, from vports_await(). After an
- * error (logged) the device stays blocked. */
-int moves_return(struct vport_editor *editor, const char *migrated);
+/* Re-creates vports that had migrated away, since their devices have reappeared and must not pass
+ * traffic unfiltered. `migrated` has the saved vports as JSON texts, from vports_await(). Returns
+ * false if one has failed (logged), whose device then stays blocked. */
+bool moves_return(struct vport_editor *editor, const struct string_set *migrated);
 /* Called when an operator adds a vport that moves_return() has already re-created. It is then held
  * like any new vport, and outlasts its device. Returns 0 or a negative errno (logged). */
 int moves_confirm_return(struct vport_editor *editor, struct vport *vport);

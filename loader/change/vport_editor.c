@@ -303,6 +303,57 @@ int vport_add(struct vport_editor *editor, struct vport_spec **spec, struct poli
 	return vports_add(editor, spec, 1, errors);
 }
 
+static bool any_conflict(struct vport_spec *const *specs, size_t nr)
+{
+	for (size_t i = 0; i < nr; i++)
+		for (size_t k = 0; k < i; k++)
+			if (memcmp(specs[i]->uuid, specs[k]->uuid, sizeof(specs[i]->uuid)) == 0 ||
+			    spec_conflict(specs[i], specs[k]) < 0 ||
+			    spec_must_unlearn(specs[i], specs[k]) ||
+			    spec_must_unlearn(specs[k], specs[i]))
+				return true;
+	return false;
+}
+
+static int add_together(struct vport_editor *editor, struct arena *arena,
+			const struct vport_addition *additions, size_t nr)
+{
+	_cleanup_(policy_errors_free) struct policy_errors errors = {};
+	LIST_OF(struct vport_spec *) specs = {};
+	int r = 0;
+
+	for (size_t i = 0; i < nr; i++)
+		if (additions[i].spec)
+			*list_push(arena, &specs) = spec_copy(additions[i].spec);
+	list_for_each (spec, &specs)
+		if (vports_find_uuid(editor->vports, (*spec)->uuid))
+			r = fail(-EEXIST, "vport %s has another device now", (*spec)->name);
+	if (any_conflict(specs.items, specs.nr))
+		r = -EEXIST;
+	if (r == 0)
+		r = vports_add(editor, specs.items, specs.nr, &errors);
+	list_for_each (spec, &specs)
+		spec_free(*spec);
+	if (r < 0 && errors.nr)
+		return fail(r, "the policy here does not accept it: %s", errors.list[0].text);
+	return r;
+}
+
+/* Finds the vports that fail by bisection. */
+void vports_add_each(struct vport_editor *editor, struct arena *arena,
+		     struct vport_addition *additions, size_t nr)
+{
+	const int r = add_together(editor, arena, additions, nr);
+
+	if (r < 0 && nr == 1) {
+		additions->error = r;
+		additions->why = arena_strdup(arena, failure_text(r));
+	} else if (r < 0) {
+		vports_add_each(editor, arena, additions, nr / 2);
+		vports_add_each(editor, arena, additions + nr / 2, nr - nr / 2);
+	}
+}
+
 /* ---- Set ------------------------------------------------------------------------------------- */
 
 /* Attaches the vport, if any, that is waiting for a device which another vport has just left. Two

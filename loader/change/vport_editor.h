@@ -38,6 +38,17 @@ int vport_add(struct vport_editor *editor, struct vport_spec **spec, struct poli
 /* Adds all the vports in one atomic update, or none. They must not conflict with each other. */
 int vports_add(struct vport_editor *editor, struct vport_spec **specs, size_t nr,
 	       struct policy_errors *errors);
+
+struct vport_addition {
+	struct vport_spec *spec; /* stays the caller's; NULL: there is nothing to add */
+	int error;		 /* the result: 0 or a negative errno */
+	const char *why;	 /* the text of that error */
+};
+
+/* Adds as many of the vports as possible, in as few updates as possible. The texts of errors are in
+ * the arena. */
+void vports_add_each(struct vport_editor *editor, struct arena *arena,
+		     struct vport_addition *additions, size_t nr);
 int vport_set(struct vport_editor *editor, struct vport *vport, struct vport_spec **spec,
 	      struct policy_errors *errors);
 /* For a dry run: checks `spec` as the new settings of `vport`, or of a new vport if that is NULL.

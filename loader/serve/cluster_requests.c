@@ -106,13 +106,13 @@ static int open_maps(const struct dfwd_request *request, struct arena *arena,
 }
 DFWD_SERVES(link_vport_maps, open_maps);
 
-static int prepare_vport(const struct dfwd_request *request, struct arena *arena,
-			 const struct vport_arrival *arguments, struct vport_slot *result)
+static int prepare_vports(const struct dfwd_request *request, struct arena *arena,
+			 const struct vport_arrivals *arguments, struct prepared_vport_list *result)
 {
-	(void)arena;
-	return run_vport_prepare(&request->d->editor, arguments, result);
+	run_vports_prepare(&request->d->editor, arena, &arguments->vports, result);
+	return 0;
 }
-DFWD_SERVES(link_vport_prepare, prepare_vport);
+DFWD_SERVES(link_vports_prepare, prepare_vports);
 
 static int hold_vport(const struct dfwd_request *request, struct arena *arena,
 		      const struct vport_hold *arguments, struct empty *result)

@@ -588,36 +588,78 @@ void datapath_release(void *data, struct uuid id)
 
 /* ---- Preparing ------------------------------------------------------------------------------- */
 
-static void on_prepared(void *data, int status, const struct dfwd_reply *reply)
+static void note_prepared(struct syncd *d, struct uuid id, const struct prepared_vport *result)
 {
-	struct syncd *d;
-	struct datapath_vport *vport = answered(data, &d);
+	struct datapath_vport *vport = find_awake(d, id);
 
 	if (!vport || vport->prepare != PREPARE_ASKED)
 		return;
-	if (status < 0)
-		tell_failure(d, vport, "prepare it", status, reply);
-	else
-		take_slot(d, vport, dfwd_result(link_vport_prepare, reply)->slot);
 	vport->prepare = PREPARE_DONE;
-	vport->prepared = status;
+	vport->prepared = -(int)result->error_number;
 	vport->prepared_ms = d->loop.now_ms;
+	if (vport->prepared == 0)
+		take_slot(d, vport, result->slot);
+	else
+		log_error("vport %s: dfwd cannot prepare it: %s", name_of_vport(d, id),
+			  string_or(result->error, strerror(-vport->prepared)));
 }
 
-static int ask_prepare(struct syncd *d, struct datapath_vport *vport, struct slice description,
-		       uint64_t flows)
+static void on_prepared(void *data, int status, const struct dfwd_reply *reply)
 {
-	_cleanup_json_ json_t *spec = NULL;
-	int r = vport_to_json(vport->id, 1, description, &spec);
+	struct syncd *d = data;
+	struct datapath *datapath = &d->datapath;
+	const struct prepared_vport_list *results =
+		status == 0 ? dfwd_result(link_vports_prepare, reply) : NULL;
 
-	if (r == 0)
-		r = ask_row_about(d, vport, &operation_link_vport_prepare,
-				  &(struct vport_arrival){spec, flows}, on_prepared);
+	for (size_t i = 0; i < datapath->nr_preparing; i++) {
+		struct prepared_vport result = {.error_number = EBADMSG};
+
+		if (status < 0)
+			result.error_number = (uint32_t)-status;
+		else if (i < results->nr)
+			result = results->items[i];
+		note_prepared(d, datapath->preparing[i], &result);
+	}
+	datapath->nr_preparing = 0;
+}
+
+/* Asks dfwd for all vports that have been wanted since its last answer. It makes many vports in
+ * about the time of one, since most of that goes into the compiler and RCU grace periods. */
+static void ask_prepare(struct syncd *d)
+{
+	struct datapath *datapath = &d->datapath;
+	_cleanup_arena_ struct arena arena = {};
+	struct vport_arrivals request = {};
+	struct datapath_vport *vport;
+	int r;
+
+	if (datapath->nr_preparing)
+		return;
+	LIST_FOREACH (vport, &datapath->busy, busy) {
+		if (vport->prepare != PREPARE_WANTED || datapath->nr_preparing == PREPARE_AT_ONCE)
+			continue;
+		vport->prepare = PREPARE_ASKED;
+		datapath->preparing[datapath->nr_preparing++] = vport->id;
+		*list_push(&arena, &request.vports) =
+			(struct vport_arrival){vport->first, vport->expected_flows};
+	}
+	if (!datapath->nr_preparing)
+		return;
+	r = dfwd_call(d, link_vports_prepare, &request, on_prepared, d);
+	if (r < 0)
+		on_prepared(d, r, NULL);
+}
+
+static int want_prepare(struct datapath_vport *vport, struct slice description, uint64_t flows)
+{
+	int r;
+
+	clear_failures(vport);
+	r = vport_to_json(vport->id, 1, description, &vport->first);
 	if (r < 0)
 		return fail_errno(r, "cannot ask dfwd to prepare a vport");
-	vport->prepare = PREPARE_ASKED;
-	clear_failures(vport);
-	vport->first = TAKE_PTR(spec);
+	vport->prepare = PREPARE_WANTED;
+	vport->expected_flows = flows;
 	return -EINPROGRESS;
 }
 
@@ -642,7 +684,8 @@ int datapath_prepare(void *data, struct uuid id, struct slice description, uint6
 		return -EINPROGRESS;
 	switch (vport->prepare) {
 	case PREPARE_NONE:
-		return ask_prepare(d, vport, description, flows);
+		return want_prepare(vport, description, flows);
+	case PREPARE_WANTED:
 	case PREPARE_ASKED:
 		return -EINPROGRESS;
 	}
@@ -1243,6 +1286,7 @@ void datapath_turn(struct syncd *d)
 		if (!vport->here && !find_local_vport(d, vport->id))
 			forget_vport(d, vport);
 	}
+	ask_prepare(d);
 	datapath_flush(d);
 }
 

@@ -54,9 +54,12 @@ enum pause_state {
 
 enum prepare_state {
 	PREPARE_NONE = 0,
-	PREPARE_ASKED = 1,
-	PREPARE_DONE = 2, /* dfwd has answered, and its status is in `prepared` */
+	PREPARE_WANTED = 1, /* it goes into the next request */
+	PREPARE_ASKED = 2,
+	PREPARE_DONE = 3, /* dfwd has answered, and its status is in `prepared` */
 };
+
+#define PREPARE_AT_ONCE 64 /* vports in one request, during which dfwd does nothing else */
 
 /* A FIFO of the keys of flows whose changes must be read from the kernel. */
 struct key_queue {
@@ -104,6 +107,7 @@ struct datapath_vport {
 	bool release_wanted, release_asked;
 
 	uint8_t prepare; /* enum prepare_state */
+	uint64_t expected_flows;
 	int prepared;
 	int64_t prepared_ms;
 	int64_t left_over_ms; /* when to release it as left over from a move; 0: never */
@@ -169,6 +173,8 @@ struct datapath {
 	bool adding;		/* the core is adding a vport that dfwd already has */
 	bool endpoints_changed; /* dfwd lacks the members' present names and addresses */
 	int64_t endpoints_ms;	/* earliest time to send them to dfwd */
+	struct uuid preparing[PREPARE_AT_ONCE]; /* the vports of the pending request to dfwd */
+	size_t nr_preparing;
 	bool member_reported;	/* dfwd knows that this host is a member */
 	uint64_t losses;	/* the ring's count of losses, as last read */
 	int64_t ring_ms;	/* when to read the ring next; 0: when it is readable */
