@@ -169,8 +169,6 @@ void judge_devices(struct findings at, const struct host_status *status)
 		add_problem(at, PROBLEM_NOT_REALISED, "its kernel lacks the wanted state: %s",
 			    dfwd->not_realised);
 	judge_unsaved(at, &dfwd->unsaved_parts);
-	if (dfwd->unsaved && !dfwd->unsaved_parts.nr) /* an older dfwd names none */
-		add_problem(at, PROBLEM_NOT_SAVED, "a change is enforced but not saved");
 	list_for_each (tier, &dfwd->closed_tiers)
 		add_problem(at, PROBLEM_TIER_CLOSED,
 			    "tier %s does not build, so its vports are closed: %s", tier->key,

@@ -119,9 +119,7 @@ systemd-sysusers dfw-export.conf || :
 %preun export
 [ "$1" != 0 ] || systemctl stop 'dfw-export@*.service' || :
 
-# Releases up to 0.2.1 had the exporter web.
 %posttrans export
-systemctl --quiet disable --now dfw-export@web.service 2>/dev/null || :
 systemctl try-restart 'dfw-export@*.service' || :
 
 %post api
