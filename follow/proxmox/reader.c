@@ -82,7 +82,8 @@ struct pass {
 	DICT_OF(struct pool_member) pool_members; /* by the guests' ids */
 	/* by guest id: its resource pool and the users with permissions on it */
 	DICT_OF(const char *) owners;
-	bool has_tenants; /* some user has permissions on a single guest or pool */
+	struct string_set guests; /* the ids that have been read */
+	bool has_tenants;	  /* some user has permissions on a single guest or pool */
 };
 
 static int pve_open(struct follow *follow, void **state)
@@ -340,6 +341,7 @@ static void end_pass(struct pass *pass)
 {
 	dict_clear(&pass->nodes);
 	dict_clear(&pass->owners);
+	dict_clear(&pass->guests);
 	dict_clear(&pass->pool_members);
 	firewall_free(&pass->scratch);
 }
@@ -402,6 +404,10 @@ static void put_guest(struct pass *pass, struct pve_guest guest,
 	const struct follow_object *object = NULL;
 	unsigned int attempts = 0;
 
+	/* The cache keeps a file that has gone for the debounce time, after all others. If the
+	 * guest has migrated, it must not wait for that. */
+	if (!string_set_add(&pass->guests, guest.id) && configuration->held_until_ns)
+		return;
 	pass->pve->found = true;
 	if (owners) {
 		guest.owners = *owners;
