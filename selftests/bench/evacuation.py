@@ -9,9 +9,9 @@ import fcntl
 import os
 import select
 import socket
+import statistics
 import struct
 import subprocess
-import threading
 import time
 import place
 from fleet import TAP, TUNSETIFF, Fleet, finish, until
@@ -19,6 +19,7 @@ from frames import progress
 from migration import ACK, PEER_MAC, SYN, segment
 
 GUESTS, FLOWS, MANY_FLOWS = 50, 1000, 200000
+DEFAULT_MAX_FLOWS = 65536
 COPY_SECONDS = (1, 3, 10)
 DOWNTIME = 0.3                             # QEMU's default limit
 ANNOUNCEMENTS = (0, 0.05, 0.2, 0.45, 0.8)  # QEMU's, in seconds after the guest has resumed
@@ -28,7 +29,9 @@ CUT_OFF = 30                               # a guest that is silent for this lon
 GAP_LIMIT, RATE_AIM = 1.5, 95
 PORTS, PEER_PORT = 50000, 443
 BLOCK = bytes(4 << 20)
-BLOCKS = 32                                # of a stream's turn: far more than any window
+BLOCKS = 8                                 # of a stream's turn: more than any window
+TURNS = 10                                 # in each round
+BUFFER, SO_SNDBUFFORCE, SO_RCVBUFFORCE = 1 << 20, 32, 33
 
 
 class Site(Fleet):
@@ -146,9 +149,8 @@ class Guest:
 class Proxmox:
     """The files of a cluster, and a follower on each node."""
 
-    def __init__(self):
-        self.site = Site("e", 0, f"profile default {{ max-flows {2 * MANY_FLOWS} }}\n"
-                         "default in drop\n")
+    def __init__(self, max_flows):
+        self.site = Site("e", 0, f"profile default {{ max-flows {max_flows} }}\ndefault in drop\n")
         self.folder, self.hosts = self.site.hosts[0].work + "/pve", {}
         for folder in ("firewall", "sdn", *(f"nodes/{one.name}/qemu-server"
                                             for one in self.site.hosts)):
@@ -167,7 +169,8 @@ class Proxmox:
 
     @staticmethod
     def configuration(guest, host):
-        return f"nodes/{host.name}/qemu-server/{guest.id}.conf"
+        """The followers ignore the file of a guest without a vport, but it moves like any other."""
+        return f"nodes/{host.name}/qemu-server/{guest.id}.{'conf' if guest.filtered else 'bare'}"
 
     @staticmethod
     def plug(guests, host):
@@ -186,9 +189,10 @@ class Proxmox:
             self.hosts[guest] = host
             if guest.filtered:
                 self.write(f"firewall/{guest.id}.fw", "[OPTIONS]\nenable: 1\n"
-                           f"[IPSET ipfilter-net0]\n{socket.inet_ntoa(guest.ip)}\n")
-                self.write(self.configuration(guest, host), f"name: vm{guest.id}\n"
-                           f"net0: virtio={guest.mac.hex(':')},bridge=br0,firewall=1\n")
+                           f"[IPSET ipfilter-net0]\n{socket.inet_ntoa(guest.ip)}\n"
+                           f"[RULES]\nIN ACCEPT -p tcp -dport {guest.id}\n")
+            self.write(self.configuration(guest, host), f"name: vm{guest.id}\n"
+                       f"net0: virtio={guest.mac.hex(':')},bridge=br0,firewall=1\n")
         self.plug(guests, host)
         self.await_vports()
         for guest in guests:
@@ -214,9 +218,8 @@ class Proxmox:
             guest.tap = None
         self.probe(guests, time.monotonic() + DOWNTIME)
         for guest in guests:
-            if guest.filtered:
-                os.rename(*(f"{self.folder}/{self.configuration(guest, host)}"
-                            for host in (source, target)))
+            os.rename(*(f"{self.folder}/{self.configuration(guest, host)}"
+                        for host in (source, target)))
             guest.tap, self.hosts[guest] = target.taps[guest.device], target
             guest.finds(None)
         resumed = time.monotonic()
@@ -251,7 +254,8 @@ def row(name, figure, unit, limit=None):
     return {"name": name, "figure": figure, "unit": unit, "limit": limit}
 
 
-def move_rows(proxmox, name, numbers, flows, copies):
+def move_rows(name, nr_guests, flows, copies):
+    proxmox, numbers = Proxmox(max(DEFAULT_MAX_FLOWS, 2 * flows)), range(1, nr_guests + 1)
     bare = [Guest(number, 1, False) for number in numbers]
     filtered = [Guest(number, flows, True) for number in numbers]
     progress(f"{name}: the guests start")
@@ -271,10 +275,20 @@ def move_rows(proxmox, name, numbers, flows, copies):
         if cut_off:
             break
         proxmox.await_vports()
+    place.clear_away()
     return rows
 
 
 # ---- the speed of a connection -------------------------------------------------------------------
+
+def stream_socket(space):
+    """Its buffers are fixed, and nothing paces it. So its rate does not depend on its past."""
+    new = socket_in(space)
+    new.setsockopt(socket.SOL_TCP, socket.TCP_CONGESTION, b"reno")
+    for option in (SO_SNDBUFFORCE, SO_RCVBUFFORCE):
+        new.setsockopt(socket.SOL_SOCKET, option, BUFFER)
+    return new
+
 
 class Server:
     """A VM with a real TCP stack. Its device moves between the hosts' namespaces."""
@@ -288,12 +302,12 @@ class Server:
                         f"netns {self.host.space}", f"address add {self.ADDRESS}/24 dev eth0"])
         ip(self.host.space, ["link set tap0 master br0 up"])
         ip(self.site.switch, ["address add 10.77.0.254/24 dev w0"])
-        self.listener = socket_in(self.space)
+        self.listener = stream_socket(self.space)
         self.listener.bind((self.ADDRESS, place.STREAM))
         self.listener.listen()
 
     def connect(self):
-        client = socket_in(self.site.switch)
+        client = stream_socket(self.site.switch)
         client.settimeout(CUT_OFF)
         client.connect((self.ADDRESS, place.STREAM))
         server = self.listener.accept()[0]
@@ -324,37 +338,45 @@ class Server:
 
 
 def stream_seconds(client, server, blocks):
-    def receive():
-        room, left = bytearray(len(BLOCK)), blocks * len(BLOCK)
-        while left:
-            left -= server.recv_into(room)
-
-    receiver = threading.Thread(target=receive, daemon=True)
+    """One thread serves both ends, so that the scheduler has no say."""
+    unsent = unread = blocks * len(BLOCK)
+    data, room = memoryview(BLOCK), bytearray(len(BLOCK))
     begin = time.monotonic()
-    receiver.start()
-    for _ in range(blocks):
-        client.sendall(BLOCK)
-    receiver.join()
+    while unread:
+        readable, writable, _ = select.select([server], [client] if unsent else [], [], CUT_OFF)
+        if writable:
+            unsent -= client.send(data[:unsent])
+        elif readable:
+            unread -= server.recv_into(room)
+        else:
+            raise RuntimeError("a connection stands still")
     return time.monotonic() - begin
 
 
+def rate_percent(old, new, turns):
+    """The median of many short turns, in which each connection is as often first as second."""
+    ratios = []
+    for turn in range(turns):
+        order = (old, new) if turn % 2 else (new, old)
+        seconds = {ends: stream_seconds(*ends, BLOCKS) for ends in order}
+        ratios.append(seconds[new] / seconds[old])
+    return 100 * statistics.median(ratios)
+
+
 def rate_rows(options):
+    """The connection that is left alone shows the noise."""
     server, rows = Server(), []
-    blocks = BLOCKS // (4 if options.quick else 1)
-    for name, event in (("adopted", server.add_vport), ("migrated", server.migrate),
-                        ("restored", server.fail_over)):
+    for name, event in (("adopted", server.add_vport), ("left alone", lambda: None),
+                        ("migrated", server.migrate), ("restored", server.fail_over)):
         progress(f"a connection is {name}")
         old = server.connect()
         stream_seconds(*old, 1)
         event()
         await_enforcing(server.host, 1)
         new = server.connect()
-        turns = [(stream_seconds(*new, blocks), stream_seconds(*old, blocks))
-                 for _ in range(3 * options.rounds)]
-        # Other work only ever slows a turn down, while a narrow window slows down each one.
-        new_seconds, old_seconds = map(min, zip(*turns))
-        rows.append(row(f"a connection, {name}: rate / a new one's",
-                        100 * new_seconds / old_seconds, "%", RATE_AIM) | {"at_least": True})
+        percent = rate_percent(old, new, TURNS * options.rounds)
+        rows.append(row(f"a connection, {name}: rate / a new one's", percent, "%", RATE_AIM)
+                    | {"at_least": True})
         for end in (*old, *new):
             end.close()
     return rows
@@ -362,9 +384,7 @@ def rate_rows(options):
 
 def evacuation_rows(options):
     guests, flows = max(GUESTS // options.shrink, 2), MANY_FLOWS // options.shrink
-    proxmox = Proxmox()
-    rows = move_rows(proxmox, f"{guests} guests", range(1, guests + 1), FLOWS,
+    rows = move_rows(f"{guests} guests", guests, FLOWS,
                      COPY_SECONDS[:1] if options.quick else COPY_SECONDS)
-    rows += move_rows(proxmox, f"{flows:,} flows", [GUESTS + 1], flows, COPY_SECONDS[1:2])
-    place.clear_away()
+    rows += move_rows(f"{flows:,} flows", 1, flows, COPY_SECONDS[1:2])
     return rows + rate_rows(options)

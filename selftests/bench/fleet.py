@@ -127,11 +127,11 @@ class Member:
         for name, words in (("dfwsyncd", []), ("dfwd", ["-c", config])):
             with self.inside(), socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as ready, \
                     open(f"{self.work}/{name}.log", "ab") as log:
-                ready.bind("\0ready")
+                ready.bind("\0" + name)  # another thread's child may still hold the last socket
                 ready.settimeout(PATIENCE)
                 self.daemons[name] = subprocess.Popen(
                     [f"{self.build}/{name}", "-i", self.instance, *words],
-                    env=os.environ | {"NOTIFY_SOCKET": "@ready"}, stdin=subprocess.DEVNULL,
+                    env=os.environ | {"NOTIFY_SOCKET": "@" + name}, stdin=subprocess.DEVNULL,
                     stdout=log, stderr=log)
                 ready.recv(4096)
         self.start_ms = 1000 * (time.monotonic() - begin)
