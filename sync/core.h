@@ -161,6 +161,9 @@ struct core_vport {
 	uint32_t renew;
 	int64_t prune_ms;
 	struct peer peers[PEERS_MAX];
+	/* The peer whose pull was refused, and that gets all flows until `puller_ms`; 0: none. */
+	uint32_t puller;
+	int64_t puller_ms;
 	size_t nr_peers;
 	bool chooses; /* its replica hosts are chosen at its next tick */
 	struct stream_reading reading;

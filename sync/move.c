@@ -26,7 +26,7 @@
 #define SILENCE_MS   120000
 #define CANDIDATE_MS 1500  /* how long to wait for a host that may have the flows */
 #define CYCLE_MS     1000  /* pause before asking all possible sources of the flows again */
-#define SERVE_MS     15000 /* a replica host serves its copy to a silent host for this long */
+#define SERVE_MS     15000 /* a pulling host that has fallen silent gets flows for this long */
 #define ANNOUNCE_MS  30000
 #define MISMATCHES   3
 #define OWED_MS	     1000 /* delays the ledger write after a migration until the VM runs again */
@@ -35,6 +35,8 @@
 /* A vport is reclaimed only after the VM has been gone from the competing host for this long, since
  * it may be migrating. */
 #define YIELD_MS 3000
+
+#define PULL_HAS_DEVICE 2 /* a flag of PULL: its sender has a device for the VM */
 
 static const struct sync_env *env_of(const struct sync *sync)
 {
@@ -240,6 +242,7 @@ static int take_ownership(struct sync *sync, struct core_vport *vport, uint64_t 
 	/* Replication starts afresh, so no peer needs the log's tombstones. Drop them, since the
 	 * datapath may number its flow versions from the start again. */
 	vport->nr_peers = 0;
+	vport->puller = 0;
 	flows_trim(&vport->flows, vport->flows.head);
 	/* Also forget which flows a command has ended in earlier epochs: their keys may belong to
 	 * other flows by now. */
@@ -323,7 +326,7 @@ static void stop_move(struct sync *sync, struct core_vport *vport, enum move_res
 	struct peer *peer = peer_find(vport, vport->move.peer);
 
 	send_abort(sync, vport);
-	if (peer)
+	if (peer && peer->host != vport->puller)
 		peer_drop(sync, vport, peer);
 	report_move(sync, vport, result);
 	vport_move_end(vport);
@@ -637,6 +640,18 @@ static enum move_phase phase_of(const struct core_vport *vport)
 	return PHASE_NONE;
 }
 
+/* Whether a VM may use the flows that its vport's owner has sent so far (invariant V11 in
+ * docs/sync-design.md). The owner has not agreed to a pull, so that needs the platform's word. */
+static bool is_copied(const struct core_vport *vport)
+{
+	if (!vport->reading.complete)
+		return false;
+	if (vport->role == VPORT_PULLING)
+		return vport->insists && vport->move.refused && vport->epoch >= vport->fence;
+	return (vport->role == VPORT_PREPARED || vport->role == VPORT_COMPLETE) &&
+	       vport->reading.source == vport->move.peer;
+}
+
 int sync_move_status(const struct sync *sync, struct uuid id, struct sync_move *status)
 {
 	const struct core_vport *vport = vport_find(sync, id);
@@ -650,8 +665,9 @@ int sync_move_status(const struct sync *sync, struct uuid id, struct sync_move *
 		.wanted = vport->move.wanted,
 		.insists = vport->insists,
 		.lacks_flows = vport->move.lacks_flows,
-		.copied = (vport->role == VPORT_PREPARED || vport->role == VPORT_COMPLETE) &&
-			  vport->reading.complete && vport->reading.source == vport->move.peer,
+		.copied = is_copied(vport),
+		.leaves = vport->puller || (vport->move.state >= MOVE_PREPARING &&
+					    vport->move.state <= MOVE_PAUSING),
 		.offer_uncertain = vport->offer_uncertain && vport->role == VPORT_HANDOVER,
 	};
 	return 0;
@@ -1024,6 +1040,23 @@ void move_on_prepare(struct sync *sync, uint32_t from, const struct move_prepare
 	vport_wake(sync, vport, vport->move.deadline_ms);
 }
 
+/* Gives a prepared vport up. The move is remembered, or a repeated PREPARE would create the vport
+ * again. */
+static void end_arrival(struct sync *sync, struct core_vport *vport, enum move_result result)
+{
+	vport->aborted = vport->move.id;
+	report_move(sync, vport, result);
+	vport_leave(sync, vport);
+}
+
+void sync_move_decline(struct sync *sync, struct uuid id)
+{
+	struct core_vport *vport = vport_find(sync, id);
+
+	if (vport && vport->role == VPORT_PREPARED && !vport->move.wanted)
+		end_arrival(sync, vport, MOVE_ABORTED);
+}
+
 static void begin_cycle(struct sync *sync, struct core_vport *vport);
 static void next_candidate(struct sync *sync, struct core_vport *vport);
 
@@ -1173,12 +1206,14 @@ void move_progress(struct sync *sync, struct core_vport *vport)
 
 static void send_pull(struct sync *sync, struct core_vport *vport)
 {
+	struct move_pull pull = {
+		.vport = vport->id, .move = vport->move.id, .flags = vport->move.strict};
 	uint8_t bytes[WIRE_DATAGRAM];
 	struct writer packet = datagram_begin(bytes);
 
-	put_move_pull(&packet, &(struct move_pull){.vport = vport->id,
-						   .move = vport->move.id,
-						   .flags = vport->move.strict});
+	if (!env_of(sync)->vport_gone(env_of(sync)->data, vport->id))
+		pull.flags |= PULL_HAS_DEVICE;
+	put_move_pull(&packet, &pull);
 	send_move_packet(sync, vport->move.peer, &packet);
 	vport->move.send_ms = sync->now + SEND_MS;
 }
@@ -1400,11 +1435,7 @@ static void tick_destination(struct sync *sync, struct core_vport *vport)
 		if (move->wanted && due)
 			send_pull(sync, vport);
 		if (!move->wanted && overdue) {
-			/* Remember the aborted move, or a repeated PREPARE would create the vport
-			 * again. */
-			vport->aborted = move->id;
-			report_move(sync, vport, MOVE_TIMEOUT);
-			vport_leave(sync, vport);
+			end_arrival(sync, vport, MOVE_TIMEOUT);
 			return;
 		}
 		vport_wake(sync, vport, move->wanted ? move->send_ms : move->deadline_ms);
@@ -1487,6 +1518,16 @@ static enum move_result pull_offered(struct sync *sync, struct core_vport *vport
 	return MOVE_NOT_YET;
 }
 
+/* Streams the flows to a host whose pull is refused. Its VM may well run there already, since a
+ * hypervisor removes the source's device last. */
+static void copy_to_puller(struct sync *sync, struct core_vport *vport, uint32_t host)
+{
+	if ((vport->puller && vport->puller != host) || !peer_add(sync, vport, host, false))
+		return;
+	vport->puller = host;
+	vport->puller_ms = sync->now + SERVE_MS;
+}
+
 void move_on_pull(struct sync *sync, uint32_t from, const struct move_pull *message)
 {
 	struct core_vport *vport = vport_find(sync, message->vport);
@@ -1505,9 +1546,13 @@ void move_on_pull(struct sync *sync, uint32_t from, const struct move_pull *mess
 	switch (vport->role) {
 	case VPORT_ACTIVE:
 		result = MOVE_REFUSED;
-		if (vport->move.state == MOVE_PAUSING || vport->move.state == MOVE_CLAIMING ||
-		    !env_of(sync)->vport_gone(env_of(sync)->data, vport->id))
+		if (vport->move.state == MOVE_PAUSING || vport->move.state == MOVE_CLAIMING)
 			break;
+		if (!env_of(sync)->vport_gone(env_of(sync)->data, vport->id)) {
+			if (message->flags & PULL_HAS_DEVICE)
+				copy_to_puller(sync, vport, from);
+			break;
+		}
 		if (vport->move.state == MOVE_PREPARING || vport->move.state == MOVE_PRECOPY) {
 			if (vport->move.peer != from)
 				stop_move(sync, vport, MOVE_ABORTED);
@@ -1614,9 +1659,7 @@ void move_on_abort(struct sync *sync, uint32_t from, const struct move_abort *me
 	} else if (!vport || vport->move.id != message->move || vport->move.peer != from) {
 		result = MOVE_UNKNOWN;
 	} else if (vport->role == VPORT_PREPARED || vport->role == VPORT_COMPLETE) {
-		vport->aborted = message->move;
-		report_move(sync, vport, MOVE_ABORTED);
-		vport_leave(sync, vport);
+		end_arrival(sync, vport, MOVE_ABORTED);
 	} else {
 		/* The source took the vport back before we claimed it. Request it again in a new
 		 * move. */

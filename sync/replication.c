@@ -435,7 +435,7 @@ static void choose_peers(struct sync *sync, struct core_vport *vport,
 		struct peer *peer = &vport->peers[i];
 
 		peer->shares &= has_host(sharers, nr_sharers, peer->host);
-		if (!peer->pinned && !peer->shares &&
+		if (!peer->pinned && !peer->shares && peer->host != vport->puller &&
 		    !has_host(replica_hosts, nr_replica_hosts, peer->host))
 			peer_drop(sync, vport, peer);
 		else if (!peer->pinned && peer->start != start_of(sync, peer->host))
@@ -861,7 +861,7 @@ static void renew(struct sync *sync, struct core_vport *vport)
 
 bool replicates_lazily(const struct core_vport *vport)
 {
-	return !vport->share[0] && vport->move.state == MOVE_IDLE;
+	return !vport->share[0] && vport->move.state == MOVE_IDLE && !vport->puller;
 }
 
 void replication_tick(struct sync *sync, struct core_vport *vport)
@@ -872,6 +872,12 @@ void replication_tick(struct sync *sync, struct core_vport *vport)
 		vport_wake(sync, vport, replica_look_ms(sync));
 	}
 	renew(sync, vport);
+	if (vport->puller && sync->now >= vport->puller_ms) {
+		vport->puller = 0;
+		sync->members_changed = true;
+	} else if (vport->puller) {
+		vport_wake(sync, vport, vport->puller_ms);
+	}
 	/* Choose the vport's peers. On a host with share groups, replication_choose() does that
 	 * instead. */
 	if (vport->chooses && !sync->shares && has_replicas(vport))

@@ -331,8 +331,12 @@ struct sync_move {
 	bool insists;	  /* destination: see sync_move_insist() */
 	bool lacks_flows; /* destination: has claimed the vport without all its flows */
 	bool copied;	  /* destination: has all flows of the source, as they were a moment ago */
+	bool leaves;	  /* source: another host awaits the VM, or says that it has it */
 	bool offer_uncertain; /* source: has restarted, and may never have offered the vport */
 };
+/* Destination: gives up a prepared vport without asking its source. Does nothing once the vport is
+ * handed over, or its VM is here. */
+void sync_move_decline(struct sync *sync, struct uuid vport);
 /* Reads the progress of a vport's migration. Returns -ENOENT for an unknown vport. */
 int sync_move_status(const struct sync *sync, struct uuid vport, struct sync_move *status);
 

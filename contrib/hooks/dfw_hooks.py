@@ -34,6 +34,7 @@ import sys
 
 SETTINGS_FILE = os.environ.get("DFW_HOOK_SETTINGS", "/etc/default/dfw-hooks")
 DFWCTL_SECONDS = 30
+FOLLOWER_SECONDS = 180  # it gives up by itself much sooner, and must get the time to roll back
 GUARD_SECONDS = 5  # until dfwd has seen a new device
 NAME_LENGTH = 63
 
@@ -105,7 +106,7 @@ def dfwctl(*arguments, program="", given=""):
             text=True,
             errors="replace",
             check=False,
-            timeout=DFWCTL_SECONDS,
+            timeout=FOLLOWER_SECONDS if program == "dfw-follow" else DFWCTL_SECONDS,
         )
     except (OSError, subprocess.TimeoutExpired) as error:
         raise Refused(f"{command[0]}: {error}") from error

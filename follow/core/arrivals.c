@@ -148,8 +148,8 @@ static void cancel_arrival(struct follow *follow, struct arena *arena, const cha
 	const struct vport_name_arguments arguments = {name};
 	struct vport_reading reading;
 
-	if (follow_command(follow, migrate_rollback, &(struct migrate_arguments){name}) < 0)
-		return;
+	/* The vport goes even if the source does not answer. */
+	follow_command(follow, migrate_rollback, &(struct migrate_arguments){name});
 	while (monotonic_ns() < end &&
 	       follow_query(follow, vport_read_back, arena, &arguments, &reading) == 0)
 		poll(NULL, 0, PASS_MS);

@@ -96,7 +96,8 @@ RECORD_DECLARE(vport_uuid, VPORT_UUID_FIELDS);
 
 #define VPORT_WATCH_FIELDS(F)                                    \
 	F(string, uuid, OPERATOR, "the vport", .required = true) \
-	F(boolean, on, OPERATOR, "false ends the watch")
+	F(boolean, on, OPERATOR, "false ends the watch")         \
+	F(boolean, leaves, OPERATOR, "its VM migrates, and may run on another host already")
 RECORD_DECLARE(vport_watch, VPORT_WATCH_FIELDS);
 
 #define VPORT_LAYOUT_FIELDS(F)                                   \
@@ -115,8 +116,8 @@ RECORD_DECLARE(vport_arrival, VPORT_ARRIVAL_FIELDS);
 #define VPORT_ARRIVALS_FIELDS(F) F(vport_arrival_list, vports, OPERATOR, "the incoming vports")
 RECORD_DECLARE(vport_arrivals, VPORT_ARRIVALS_FIELDS);
 
-#define PREPARED_VPORT_FIELDS(F) \
-	F(u32, slot, OPERATOR, "the index of the vport in the maps") \
+#define PREPARED_VPORT_FIELDS(F)                                          \
+	F(u32, slot, OPERATOR, "the index of the vport in the maps")      \
 	F(u32, error_number, OPERATOR, "the errno if it is not prepared") \
 	F(optional_string, error, OPERATOR, "the reason")
 RECORD_DECLARE(prepared_vport, PREPARED_VPORT_FIELDS);

@@ -2,6 +2,7 @@
 #ifndef DFW_LOADER_DEVICES_H
 #define DFW_LOADER_DEVICES_H
 
+#include "common/base/dict.h"
 #include "loader/state/vports.h"
 
 /* Tracks the vports' devices as they appear, disappear and are renamed. */

@@ -39,12 +39,13 @@
 #define VLANS_AT_ONCE 256
 #define STRANDED_NS   (30 * SECOND_NS) /* a VM that sends this long into a held vport is an error */
 
+/* Logs nothing, since the vport may have gone while dfwsyncd's request was on its way. */
 static int find_moving_vport(const struct vports *vports, const char *text, struct vport **vport)
 {
 	*vport = vports_find_uuid_text(vports, text);
 	if (*vport)
 		return 0;
-	return fail(-ENOENT, "there is no vport with the uuid \"%s\"", text);
+	return -ENOENT;
 }
 
 /* ---- Following the owner --------------------------------------------------------------------- */
@@ -324,14 +325,18 @@ int run_vport_hold(struct vport_editor *editor, const struct vport_hold *request
 
 int run_vport_copied(struct vport_editor *editor, const struct vport_copied *request)
 {
+	bool arrives;
 	struct vport *vport;
 	int r = find_moving_vport(editor->vports, request->uuid, &vport);
 
 	if (r < 0)
 		return r;
 	/* DFW_VPORT_COPIED lets packets pass as soon as the VM sends on this host. Allow that only
-	 * for a vport created for an incoming migration, since no other VM has used it. */
-	if (!vport->spec->arriving || !(vport->config.flags & DFW_VPORT_HELD))
+	 * for a vport created for an incoming migration, since no other VM has used it, or for one
+	 * whose VM is known to run here. */
+	arrives = vport->spec->arriving ||
+		  (vport->pulled && request->runs && !editor->vports->restored);
+	if (!arrives || !(vport->config.flags & DFW_VPORT_HELD))
 		return fail(-EINVAL, "vport %s: it is not migrating to this host",
 			    vport->spec->name);
 	r = switches_set(editor->object, vport, DFW_VPORT_COPIED, 0);
@@ -419,14 +424,14 @@ int run_vport_watch(struct vport_editor *editor, const struct vport_watch *reque
 {
 	bool on = request->on;
 	struct vport *vport;
-	int r;
+	const int r = find_moving_vport(editor->vports, request->uuid, &vport);
 
-	/* After a migration, the end of the watch may follow the vport's release. */
-	if (!on && !vports_find_uuid_text(editor->vports, request->uuid))
-		return 0;
-	r = find_moving_vport(editor->vports, request->uuid, &vport);
 	if (r < 0)
 		return r;
+	/* The drops that are still unread belong to the migration. */
+	if (vport->leaves)
+		events_consume(editor->events);
+	vport->leaves = request->leaves;
 	return switches_set(editor->object, vport, on ? DFW_VPORT_WATCHED : 0,
 			    on ? 0 : DFW_VPORT_WATCHED);
 }
@@ -815,6 +820,7 @@ void moves_link_lost(struct vport_editor *editor)
 		struct vport *vport = editor->vports->list[i];
 
 		switches_set(editor->object, vport, 0, DFW_VPORT_WATCHED);
+		vport->leaves = false;
 		if (vport->answer_ns)
 			give_up_vport(editor->vports, vport);
 	}
@@ -826,6 +832,8 @@ static const char *held_why(const struct vports *vports, const struct vport *vpo
 		return "this host was restored, and has not caught up with its cluster";
 	if (vport->answer_ns)
 		return "it is new, and may be on another host";
+	if (vport->returned && vport->spec->released && !vport->seen && vport->late)
+		return "it has left this host; if its VM is back, run `dfwctl migrate activate`";
 	if (vport->returned && vport->spec->released && !vport->seen)
 		return "it has left this host; its device is here again, but its VM has not sent";
 	if (vport->spec->released)
@@ -865,8 +873,11 @@ static bool is_cut_off(const struct vport *vport)
 		return false;
 	if (vport->seen)
 		return !(vport->config.flags & DFW_VPORT_COPIED);
+	/* The frames on a device that its VM has left behind are old. */
+	if (!spec->arriving || (spec->released && spec->epoch > 1))
+		return false;
 	/* Its VM has sent only before dfw attached. In Kubernetes, that may have been its pod. */
-	return vport->late && spec->arriving && !spec->released && !is_of_kubernetes(spec);
+	return vport->late && !is_of_kubernetes(spec);
 }
 
 struct string_map moves_stranded(const struct vports *vports, struct arena *arena)

@@ -69,6 +69,7 @@ struct vport {
 	uint64_t seen_ns; /* when that was */
 	/* its VM sent packets before dfw attached, and it has not been active since */
 	bool late;
+	bool leaves;   /* its VM migrates, and may run on another host already */
 	bool returned; /* it had migrated away, and its VM is on this host again */
 	/* it was created automatically for a device name pattern, but the policy cannot be applied
 	 * to it; it drops everything until the next policy */

@@ -107,7 +107,8 @@ static int open_maps(const struct dfwd_request *request, struct arena *arena,
 DFWD_SERVES(link_vport_maps, open_maps);
 
 static int prepare_vports(const struct dfwd_request *request, struct arena *arena,
-			 const struct vport_arrivals *arguments, struct prepared_vport_list *result)
+			  const struct vport_arrivals *arguments,
+			  struct prepared_vport_list *result)
 {
 	run_vports_prepare(&request->d->editor, arena, &arguments->vports, result);
 	return 0;

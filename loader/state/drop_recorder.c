@@ -187,6 +187,9 @@ static bool is_harmless(const struct drop_recorder *watchdog, const struct dfw_p
 
 	if (is_announcement(packet))
 		return true;
+	/* The VM's broadcasts from its new host reach the device that it leaves behind. */
+	if (vport && vport->leaves && packet->event.reason == DFW_REASON_OWN_MAC)
+		return true;
 	if (!vport || !is_ipv6_start_up(packet, vport->spec, &used))
 		return false;
 	if (packet->event.direction == DFW_IN)

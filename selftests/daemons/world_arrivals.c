@@ -4,6 +4,7 @@
 #include "selftests/daemons/dfwd_cluster.h"
 #include "selftests/daemons/dfwd_ctl.h"
 #include "follow/core/loop.h"
+#include "libdfw/cluster/migration_records.h"
 #include "selftests/support/world/world.h"
 #include "selftests/unit/simulated_http.h"
 
@@ -263,6 +264,11 @@ static void test_late_vport(void)
 
 /* ---- Without a follower ---------------------------------------------------------------------- */
 
+static bool parts_first_two(const char *one, const char *other)
+{
+	return !streq(one, other) && !streq(one, hosts[2].folder) && !streq(other, hosts[2].folder);
+}
+
 static void test_unanswered_pull(void)
 {
 	TEST("a VM that sends into a held vport for long is an error")
@@ -273,6 +279,7 @@ static void test_unanswered_pull(void)
 		CHECK(does("vport set vm2 --vlan " TRUNK) && does("quarantine vm2"));
 		poll(NULL, 0, 2000);
 		on(1);
+		world_parts = parts_first_two;
 		host->taps[2] = kernel_add_device("tap2b");
 		CHECK(does("vport add vm2 --moved --dev tap2b --mac 02:00:00:00:77:02"));
 		CHECK(!segment(&c, false, TH_ACK, 0));
@@ -288,6 +295,8 @@ static void test_unanswered_pull(void)
 		CHECK(is_announced() && vlans_count(&announced) == 1 + TRUNK_VLANS);
 		CHECK(dfwctl("status") >= 0 && !strstr(printed, "vm-stranded"));
 		CHECK(strstr(printed, "flows-lost"));
+		world_parts = NULL;
+		poll(NULL, 0, 35000);
 	}
 	TEST("its quarantine stays")
 	{
@@ -372,9 +381,118 @@ static void test_operators_vport(void)
 	}
 }
 
+/* ---- Without preparation --------------------------------------------------------------------- */
+
+static void test_silent_return(void)
+{
+	struct conversation c = {.vm = INCUS_VM, .vm_port = OPEN_PORT};
+
+	TEST("a silent VM that returns to a former host unprepared is an error")
+	{
+		unplug_on(1, INCUS_VM);
+		poll(NULL, 0, 10000);
+		on(2);
+		CHECK(handshake(&c));
+		on(1);
+		host->taps[INCUS_VM] = kernel_add_device_of(tap_name, "tun", 0);
+		kernel_device(tap_name)->received = 5;
+		poll(NULL, 0, 3000);
+		CHECK(dfwctl("status") >= 0 && !strstr(printed, "vm-stranded"));
+		poll(NULL, 0, 35000);
+		CHECK(dfwctl("status") == 1 && strstr(printed, "vm-stranded"));
+	}
+	TEST("once the platform reports it, it is announced, although its source keeps the tap")
+	{
+		announced = (struct dfw_vlans){};
+		location = "h1";
+		follows_on(1);
+		CHECK(is_announced() && shows("-j migrate status own", "{'role': 'pulling'}"));
+	}
+	TEST("its source refuses the pull, but its connections go on")
+	{
+		segment(&c, false, TH_ACK, 0);
+		CHECK(goes_on(&c) && !adopts(INCUS_VM, OPEN_PORT));
+		CHECK(shows("-j migrate status own", "{'role': 'pulling'}"));
+	}
+}
+
+/* ---- Many at once ---------------------------------------------------------------------------- */
+
+#define CROWD 8
+
+/* Runs a command for each vport of the crowd. Each %1$d in it is that vport's number. */
+static bool each_does(const char *format)
+{
+	for (int i = 0; i < CROWD; i++)
+		if (!does(text(format, i)))
+			return false;
+	return true;
+}
+
+static int revision(void)
+{
+	const char *member =
+		dfwctl("-j status --local") >= 0 ? strstr(printed, "\"revision\":") : NULL;
+
+	return member ? atoi(strchr(member, ':') + 1) : -1;
+}
+
+/* Lets the crowd migrate to a host whose dfwd is busy at first. Returns its new revisions. */
+static int crowd_comes_to(int number)
+{
+	int before;
+
+	on(number);
+	before = revision();
+	kill(host->dfwd, SIGSTOP);
+	for (int i = 0; i < CROWD; i++) {
+		const struct migrate_prepare_arguments arguments = {
+			.vport = text("c%d", i), .to = text("h%d", number), .wait_ms = SOME_I64(0)};
+
+		CHECK(follow_command(&follow, migrate_begin, &arguments) == 0);
+	}
+	poll(NULL, 0, 500);
+	kill(host->dfwd, SIGCONT);
+	poll(NULL, 0, 1000);
+	return revision() - before;
+}
+
+static void test_crowd(void)
+{
+	TEST("vports that arrive while dfwd is busy are made in one revision")
+	{
+		on(0);
+		CHECK(each_does("vport add c%1$d --dev crowd%1$d --mac 02:00:00:00:78:0%1$d"));
+		poll(NULL, 0, 5000);
+		CHECK(crowd_comes_to(1) == 2);
+		CHECK(shows("-j migrate status c7", "{'role': 'prepared'}"));
+	}
+	TEST("a rollback on the destination needs no answer of the source")
+	{
+		kill(syncds[0], SIGSTOP);
+		CHECK(dfwctl("migrate rollback c7") != 0 && dfwctl("vport show c7 --local") != 0);
+		CHECK(does("vport show c6 --local"));
+		kill(syncds[0], SIGCONT);
+		poll(NULL, 0, 35000);
+		on(0);
+		CHECK(shows("-j migrate status c7", "{'phase': 'none'}"));
+		for (int i = 0; i < CROWD; i++)
+			dfwctl(text("migrate rollback c%d", i));
+	}
+	TEST("one that the destination refuses does not stop the others")
+	{
+		on(2);
+		CHECK(does("vport add other --dev crowd4 --mac 02:00:00:00:79:01"));
+		crowd_comes_to(2);
+		for (int i = 0; i < CROWD; i++)
+			CHECK((dfwctl(text("vport show c%d --local", i)) == 0) == (i != 4));
+	}
+}
+
 int main(void)
 {
 	world_sends_frame = note_announcement;
+	replicas = 0;
 	if (!say(make_cluster()) ||
 	    !enforces("profile default { guard-mac off }\ndefault in drop\ndefault out drop\n"
 		      "r: allow in to any-vport service tcp 7000\n"
@@ -389,6 +507,8 @@ int main(void)
 	test_unanswered_pull();
 	test_leftovers();
 	test_operators_vport();
+	test_silent_return();
+	test_crowd();
 	follow_free(&follow);
 	arena_free(&arena);
 	return cluster_end();

@@ -135,7 +135,8 @@ static void test_stopped_vm(void)
 		plug(THIEF, true);
 		CHECK(is_pulled(""));
 		plug(VICTIM, true);
-		CHECK(!vm_works(2, 5) && vm_works(2, 10));
+		CHECK(vm_works(2, 5));
+		poll(NULL, 0, 10000);
 		for (int i = 0; i < HOSTS; i++) {
 			on(i);
 			CHECK(soon_ends_with("status", 1,

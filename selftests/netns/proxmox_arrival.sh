@@ -35,5 +35,18 @@ rolls_back() {
         ctl_on a -j migrate status vm1 | jq -e '.phase == "none"' >/dev/null
 }
 it "the hook refuses the migration, and rolls back the first vport" rolls_back
+stalls_source() {
+    until [[ -d /sys/fs/bpf/dfw/${HOST_INSTANCE[b]}/vports/vm1 ]]; do nap 0.005; done
+    kill -STOP "${SYNCD_PIDS[a]}"
+}
+stalled_source() {
+    local status
+    background stall stalls_source
+    refuses 1 "cannot migrate" hook refuse && lists "" --local
+    status=$?
+    kill -CONT "${SYNCD_PIDS[a]}"
+    ((status == 0)) && cluster_whole
+}
+it "so it does if the source falls silent once that vport is made" stalled_source
 allowed() { refuses 0 "runs all the same" hook allow && lists "vm1 vm2" --local; }
 it "with UNGUARDED=allow, the guest migrates with its vports" allowed

@@ -261,14 +261,18 @@ static int run_or_forward(struct control_call *call)
 {
 	const char *vport = json_text(call->request->arguments, "vport");
 	struct syncd *d = call->daemon;
+	const struct local_vport *local = vport ? vports_find_name(d, vport) : NULL;
 	uint32_t owner = 0;
 
 	/* Answer `migrate-status` locally if the vport exists here, so that the destination of a
 	 * migration reports its own progress and not the owner's. */
-	if (call->operation == OPERATION(migrate_status) && vports_find_name(d, vport))
+	if (call->operation == OPERATION(migrate_status) && local)
 		return syncd_run_here(call);
 	if (call->operation->route == ROUTE_OWNER)
 		owner = forward_owner(d, vport);
+	/* A source that does not answer now learns of the rollback at its next PREPARE. */
+	if (call->operation == OPERATION(migrate_rollback) && owner && local)
+		sync_move_decline(d->cluster.sync, local->id);
 	if (owner)
 		return forward_command(d, owner, call);
 	return syncd_run_here(call);

@@ -216,7 +216,8 @@ static void note_answer(const struct syncd *d, struct datapath_vport *vport,
 		*retry = (struct retry){};
 		return;
 	}
-	if (status != retry->status)
+	/* A vport may go with its device at any time. dfwd's notice of that is on its way. */
+	if (status != retry->status && (status != -ENOENT || request == RETRY_ACTIVATE))
 		tell_failure(d, vport, texts[request], status, reply);
 	retry->status = status;
 	retry->wait_ms = retry->wait_ms ? 2 * retry->wait_ms : RETRY_FIRST_MS;
@@ -303,13 +304,20 @@ static bool needs_watch(const struct syncd *d, const struct datapath_vport *vpor
 static void follow_watch(struct syncd *d, struct datapath_vport *vport)
 {
 	bool wanted = needs_watch(d, vport);
+	struct sync_move move = {};
 
 	if (!dfwd_connected(d))
 		return;
+	sync_move_status(d->cluster.sync, vport->id, &move);
+	if (vport->watch != WATCH_OFF && vport->leaves != move.leaves)
+		ask_about_vport(d, vport, link_vport_watch, ignore_answer, .on = true,
+				.leaves = move.leaves);
+	vport->leaves = move.leaves;
 	if (wanted)
 		want_maps(d, vport);
 	if (wanted && vport->watch == WATCH_OFF && request_is_due(d, vport, RETRY_WATCH) &&
-	    ask_about_vport(d, vport, link_vport_watch, on_watched, .on = true) == 0)
+	    ask_about_vport(d, vport, link_vport_watch, on_watched, .on = true,
+			    .leaves = move.leaves) == 0)
 		vport->watch = WATCH_ASKED;
 	if (!wanted && vport->watch == WATCH_ON) {
 		ask_about_vport(d, vport, link_vport_watch, ignore_answer, .on = false);
@@ -635,7 +643,8 @@ static void ask_prepare(struct syncd *d)
 
 	if (datapath->nr_preparing)
 		return;
-	LIST_FOREACH (vport, &datapath->busy, busy) {
+	LIST_FOREACH(vport, &datapath->busy, busy)
+	{
 		if (vport->prepare != PREPARE_WANTED || datapath->nr_preparing == PREPARE_AT_ONCE)
 			continue;
 		vport->prepare = PREPARE_ASKED;
@@ -727,7 +736,7 @@ static void follow_copy(struct syncd *d, struct datapath_vport *vport)
 {
 	struct sync_move move = {};
 
-	if (!vport->held || !vport->arriving || !dfwd_connected(d) ||
+	if (!vport->held || !dfwd_connected(d) ||
 	    sync_move_status(d->cluster.sync, vport->id, &move) < 0 || !move.copied)
 		return;
 	if (vport->copied && vport->runs == move.insists)

@@ -114,6 +114,7 @@ struct datapath_vport {
 
 	uint8_t pause; /* enum pause_state */
 	uint8_t watch; /* enum watch_state */
+	bool leaves;   /* as dfwd was told with the watch */
 	bool compared; /* the kernel's flow count differed, and a scan was requested */
 	bool maps_asked;
 	/* read-only descriptors; -1: not open */
@@ -175,11 +176,11 @@ struct datapath {
 	int64_t endpoints_ms;	/* earliest time to send them to dfwd */
 	struct uuid preparing[PREPARE_AT_ONCE]; /* the vports of the pending request to dfwd */
 	size_t nr_preparing;
-	bool member_reported;	/* dfwd knows that this host is a member */
-	uint64_t losses;	/* the ring's count of losses, as last read */
-	int64_t ring_ms;	/* when to read the ring next; 0: when it is readable */
-	uint64_t reports;	/* number of flow versions assigned */
-	uint64_t turns;		/* how often a vport has been processed */
+	bool member_reported; /* dfwd knows that this host is a member */
+	uint64_t losses;      /* the ring's count of losses, as last read */
+	int64_t ring_ms;      /* when to read the ring next; 0: when it is readable */
+	uint64_t reports;     /* number of flow versions assigned */
+	uint64_t turns;	      /* how often a vport has been processed */
 	/* retries to end a flow that another CPU held */
 	uint64_t flow_end_retries;
 	/* flows from other members of share groups that the kernel did not take */

@@ -241,6 +241,8 @@ static int arrived(struct syncd *d, const struct move_call *call)
 	const struct datapath_vport *vport = datapath_find(d, call->id);
 	struct sync_move move = {};
 	bool failed = call->result > MOVE_OK;
+	/* The new owner's first flows may come in the same turn as its claim. */
+	const bool has_left = role == VPORT_RELEASED || role == VPORT_REPLICA;
 
 	sync_move_status(d->cluster.sync, call->id, &move);
 	switch (call->wait) {
@@ -251,7 +253,7 @@ static int arrived(struct syncd *d, const struct move_call *call)
 			return -1;
 		return 0;
 	case WAIT_HANDED_OVER:
-		if (move.phase == PHASE_HANDED_OVER || role == VPORT_RELEASED)
+		if (move.phase == PHASE_HANDED_OVER || has_left)
 			return 1;
 		if (failed || role == VPORT_NONE)
 			return -1;
@@ -259,11 +261,11 @@ static int arrived(struct syncd *d, const struct move_call *call)
 	case WAIT_ACTIVE:
 		if (role == VPORT_ACTIVE)
 			return vport && !vport->epoch;
-		if (role == VPORT_NONE || role == VPORT_RELEASED)
+		if (role == VPORT_NONE || has_left)
 			return -1;
 		return 0;
 	case WAIT_BACK:
-		if (call->result == MOVE_CLAIMED || role == VPORT_RELEASED || role == VPORT_NONE)
+		if (call->result == MOVE_CLAIMED || has_left || role == VPORT_NONE)
 			return -1;
 		return role == VPORT_ACTIVE && move.phase == PHASE_NONE && vport && !vport->epoch;
 	case WAIT_NOTHING:
@@ -463,16 +465,18 @@ static bool is_here_or_arrives(const struct syncd *d, struct uuid id)
 }
 
 /* Whether the vport's device here is only what its VM has left behind, such as the tap of a paused
- * QEMU. Its counters and its platform still suggest a running VM, and after a restart dfwd takes
- * it for a device that has returned. */
+ * QEMU. Its counters and its platform still suggest a running VM. Unlike the vport of a device that
+ * has returned, this one has been active here. */
 static bool is_left_behind(const struct syncd *d, const struct local_vport *local)
 {
 	const struct datapath_vport *vport = datapath_find(d, local->id);
 
 	if (!vport || vport->seen || !remote_has_vm(d, local->name))
 		return false;
-	if (vport->released || vport->release_wanted)
+	if (vport->release_wanted)
 		return true;
+	if (vport->released)
+		return vport->was_active > 1;
 	/* A dfwd that has restarted may not know of the release yet. */
 	return !vport->arriving && !is_here_or_arrives(d, local->id);
 }

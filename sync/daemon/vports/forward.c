@@ -39,11 +39,24 @@ static void on_forwarded_answer(void *data, const struct query *query, json_t *a
 		control_failed(call, query_error(query));
 }
 
+static bool host_is_down(const struct syncd *d, uint32_t host)
+{
+	struct member_record member;
+
+	return sync_member(d->cluster.sync, host, &member) < 0 || member.state == MEMBER_DEAD ||
+	       member.state == MEMBER_LEFT;
+}
+
 int forward_command(struct syncd *d, uint32_t host, struct control_call *call)
 {
-	int r = query_ask(d, host, rpc_request_encode(call->request), LONGEST_MS,
-			  on_forwarded_answer, call);
+	char name[WIRE_TEXT_LEN];
+	int r;
 
+	if (host_is_down(d, host))
+		return fail(-EHOSTDOWN, "the vport's host %s is down",
+			    cluster_host_name(d, host, name));
+	r = query_ask(d, host, rpc_request_encode(call->request), LONGEST_MS, on_forwarded_answer,
+		      call);
 	if (r < 0)
 		return fail_errno(r, "cannot ask the vport's host");
 	control_passed_on(call);
@@ -96,11 +109,9 @@ static void on_writer_reply(void *call, const struct query *query, json_t *resul
 static int forward_to_writer(struct syncd *d, struct control_call *call)
 {
 	const uint32_t writer = election_writer(d);
-	struct member_record member;
 	int r;
 
-	if (sync_member(d->cluster.sync, writer, &member) < 0 || member.state == MEMBER_DEAD ||
-	    member.state == MEMBER_LEFT)
+	if (host_is_down(d, writer))
 		return writer_fail(
 			d, writer, -EPERM,
 			"is down: `dfwctl cluster takeover` makes an operator host the writer");
