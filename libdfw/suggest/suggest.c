@@ -12,6 +12,7 @@
 #include "policy/language/words.h"
 #include "libdfw/policy/revisions.h"
 #include "libdfw/suggest/suggest_text.h"
+#include "policy/followed.h"
 #include "libdfw/vports/vport_view.h"
 
 RECORD_DEFINE(suggest_arguments, SUGGEST_ARGUMENTS_FIELDS);
@@ -115,6 +116,16 @@ static void examine_vport(struct suggest_request *request, const struct policy_v
 				group_name(policy_nth_group(active, i));
 }
 
+/* The operator's rules cannot use a follower's groups. Returns NULL if there is no other. */
+static const char *first_own_group(const struct suggest_request *request,
+				   const struct string_list *names)
+{
+	list_for_each (name, names)
+		if (!file_is_followed(policy_group(request->plan->draft.policy, *name)->place.file))
+			return *name;
+	return NULL;
+}
+
 static void add_known_vport(struct suggest_request *request, const struct hosted_vport *hosted)
 {
 	const bool by_policy = request->graph.grouping == GROUP_BY_POLICY;
@@ -136,8 +147,8 @@ static void add_known_vport(struct suggest_request *request, const struct hosted
 	if (request->ends_keys.nr)
 		vport->label =
 			tag_label(arena, model, strings_joined(arena, &request->ends_keys, ","));
-	if (by_policy && vport->groups.nr)
-		vport->node->policy_group = vport->groups.items[0];
+	if (by_policy)
+		vport->node->policy_group = first_own_group(request, &vport->groups);
 }
 
 static int compare_hosted_vports(const void *a, const void *b)

@@ -4,7 +4,6 @@
 #include <ctype.h>
 
 #include "common/base/addr.h"
-#include "policy/followed.h"
 #include "policy/language/model.h"
 #include "policy/language/words.h"
 #include "libdfw/suggest/suggest_text.h"
@@ -653,7 +652,7 @@ static const char *tier_text(struct draft *made)
 		else
 			write_suggested_rule(made, &out, rule, describe_rule(made, rule),
 					     direction_of(rule));
-	if (!made->plan->all_vports)
+	if (!made->plan->all_vports || made->plan->open_end)
 		add_text(made, &out,
 			 "\t%s: drop from " ALL_ADDRESSES " to " ALL_ADDRESSES " log%s\n",
 			 new_name(made, "rule", "rest"), new_tier ? "" : made->selection);
@@ -675,8 +674,7 @@ static void add_unselected(struct draft *made, struct string_list *members,
 			*list_push(made->arena, &unselected) =
 				vport_selector(made->arena, (*vport)->end.name);
 	if (unselected.nr == group->members.nr) {
-		if (existing && !existing->has_addresses && !existing->excepts_addresses &&
-		    !file_is_followed(existing->place.file)) {
+		if (existing && !existing->has_addresses && !existing->excepts_addresses) {
 			*list_push(made->arena, members) = quoted_if_needed(made->arena, name);
 			return;
 		}

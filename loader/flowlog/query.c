@@ -15,6 +15,8 @@
 #include "libdfw/pins/view.h"
 #include "libdfw/store/followed.h"
 #include "common/base/json.h"
+#include "policy/followed.h"
+#include "policy/language/model.h"
 #include "policy/language/services.h"
 #include "loader/flowlog/query.h"
 
@@ -169,11 +171,17 @@ static const char *first_group(const struct answering *a, const struct group_que
 {
 	const struct policy *policy = a->cluster->policy;
 	_cleanup_free_ bool *holds = policy ? policy_groups_of(policy, query) : NULL;
+	/* Such names go into suggested rules, which cannot use a follower's groups. */
+	const bool needs_own = !query->vport && a->query->outside == OUTSIDE_BY_NAME;
 
-	for (size_t i = 0; holds && policy_nth_group(policy, i); i++)
-		if (holds[i] && (!among || hash_table_find_name(
-						   among, group_name(policy_nth_group(policy, i)))))
-			return group_name(policy_nth_group(policy, i));
+	for (size_t i = 0; holds && policy_nth_group(policy, i); i++) {
+		const struct group *group = policy_nth_group(policy, i);
+
+		if (needs_own && file_is_followed(group->place.file))
+			continue;
+		if (holds[i] && (!among || hash_table_find_name(among, group_name(group))))
+			return group_name(group);
+	}
 	return NULL;
 }
 

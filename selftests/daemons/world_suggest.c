@@ -480,6 +480,24 @@ int main(int argc, char **argv)
 		      suggests_safely(NULL) && does("policy apply " POLICY_FILE));
 		CHECK(suggests_safely(NULL) && !strstr(printed, "seen-2"));
 	}
+	TEST("a suggestion comes before the tier by which Kubernetes allows the rest")
+	{
+		CHECK(host_asks("follower-write",
+				json_pack("{s:s, s:s, s:s}", "name", "kubernetes", "text",
+					  "group k8s-node { 10.77.0.20, vport vm1 }\n"
+					  "tier first { no: drop service tcp 21 }\n",
+					  "last_text", "tier k8s-default { all: allow }\n")));
+		for (int only = 0; only < 2; only++) {
+			CHECK(enforces("default drop\n") && reaches(3, 2, UNUSED_PORT));
+			CHECK(applies_suggestion(only ? "--by tag:app --only db" : ""));
+			CHECK(reaches(1, 2, 5432) && !reaches(1, 2, 21) &&
+			      !reaches(3, 2, UNUSED_PORT));
+			CHECK(reaches(3, 1, UNUSED_PORT) == only);
+		}
+		CHECK(enforces("default drop\n") && applies_suggestion("--by group"));
+		CHECK(enforces("default allow\n") &&
+		      host_asks("follower-write", json_pack("{s:s}", "name", "kubernetes")));
+	}
 	TEST("applications are segmented one after the other")
 	{
 		CHECK(enforces("default allow\n") && suggests_safely("db") &&

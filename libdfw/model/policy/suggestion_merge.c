@@ -8,6 +8,8 @@
 #include "policy/language/text_write.h"
 #include "common/base/util.h"
 
+#define KUBERNETES_DEFAULT FOLLOWED_FOLDER KUBE_FOLLOWER FOLLOWED_LAST
+
 /* Explains by fail() why the draft of `what` could not be opened. */
 static int explain(const struct policy_draft *draft, int r, const char *what)
 {
@@ -109,6 +111,15 @@ static bool is_editable(const struct merge_plan *plan)
 	return true;
 }
 
+static const struct syntax_node *find_include(const struct policy_draft *draft, const char *name)
+{
+	list_for_each (file, &draft->syntax)
+		list_for_each (node, &(*file)->root.children)
+			if ((*node)->kind == SYNTAX_INCLUDE && streq((*node)->included, name))
+				return *node;
+	return NULL;
+}
+
 /* Sets the plan's position to just after the last denial or tier of another part. Returns the
  * number of rules after that position in the same tier. */
 static size_t find_last_denial(struct merge_plan *plan)
@@ -117,12 +128,17 @@ static size_t find_last_denial(struct merge_plan *plan)
 
 	for (size_t i = 0; i < plan->draft.policy->tiers.nr; i++) {
 		const struct tier *tier = plan->draft.policy->tiers.items[i];
-		const bool is_foreign = file_is_followed(tier->place.file) || tier->has_part;
+		bool is_foreign = file_is_followed(tier->place.file) || tier->has_part;
 		size_t kept = tier->rules.nr;
 
+		if (streq(tier->place.file, KUBERNETES_DEFAULT)) {
+			plan->open_end = find_include(&plan->draft, KUBERNETES_DEFAULT);
+			is_foreign = !plan->open_end;
+		}
 		while (!is_foreign && kept && !rule_can_deny(tier->rules.items[kept - 1]))
 			kept--;
 		if (is_foreign || kept) {
+			plan->open_end = NULL;
 			plan->nr_tiers_before = i + 1;
 			plan->nr_rules_before = nr_rules + kept;
 			tier_end = nr_rules + tier->rules.nr;
@@ -212,7 +228,8 @@ bool merge_keeps_tier(const struct merge_plan *plan, size_t index)
 {
 	const struct tier *tier = plan->draft.policy->tiers.items[index];
 
-	if (!plan->all_vports || index < plan->nr_tiers_before)
+	if (!plan->all_vports || index < plan->nr_tiers_before ||
+	    file_is_followed(tier->place.file))
 		return true;
 	for (size_t i = 0; i < tier->rules.nr; i++)
 		if (tier->rules.items[i]->resolver)
@@ -233,6 +250,8 @@ static void remove_replaced(struct splices *splices, const struct merge_plan *pl
 	for (size_t i = 0; i < plan->draft.policy->tiers.nr; i++) {
 		const struct tier *tier = plan->draft.policy->tiers.items[i];
 
+		if (file_is_followed(tier->place.file))
+			continue;
 		if (!merge_keeps_tier(plan, i) && !tier_is_implicit(tier)) {
 			splice_delete_with_comments(splices, tier->node);
 			continue;
@@ -282,10 +301,13 @@ static void insert_suggestion(struct splices *splices, const struct merge_plan *
 {
 	const struct insertion_point end = end_of_rules(plan->draft.syntax.items[0]);
 	struct insertion_point for_groups = end, for_rules = end;
+	const struct rule *next = NULL;
 
-	if (!plan->all_vports && plan->nr_rules_before < plan->draft.policy->nr_rules) {
-		const struct rule *next = plan->draft.policy->rules[plan->nr_rules_before];
-
+	if (plan->open_end)
+		for_groups = for_rules = (struct insertion_point){INSERT_BEFORE, plan->open_end};
+	if (!plan->all_vports && plan->nr_rules_before < plan->draft.policy->nr_rules)
+		next = plan->draft.policy->rules[plan->nr_rules_before];
+	if (next && !file_is_followed(next->tier->place.file)) {
 		for_groups = for_rules = (struct insertion_point){INSERT_BEFORE, next->node};
 		if (!plan->untiered)
 			for_groups.anchor = next->tier->node;
