@@ -6,6 +6,7 @@
 
 #include "ctl/ca/authority.h"
 #include "ctl/ca/cluster_config.h"
+#include "ctl/cli/options.h"
 #include "ctl/cli/output.h"
 #include "ctl/ca/results.h"
 
@@ -156,7 +157,7 @@ static enum exit_status renew_due(struct renewal *renewal)
 	return status;
 }
 
-static enum exit_status renew_named(struct renewal *renewal, const char *name)
+static enum exit_status renew_named(struct renewal *renewal, const char *name, const char *role)
 {
 	struct ca_host *host = authority_find(renewal->authority, name);
 	struct certificate certificate;
@@ -167,6 +168,10 @@ static enum exit_status renew_named(struct renewal *renewal, const char *name)
 	status = used_certificate(renewal->authority, host, &certificate);
 	if (status != EXIT_DONE)
 		return status;
+	if (streq(role, "member") && host->id == renewal->authority->index.holder)
+		return input_error("%s has the cluster's CA, and must stay an operator host", name);
+	if (role)
+		certificate.roles = streq(role, "operator") ? ROLE_OPERATOR : 0;
 	return renew_host(renewal, host, &certificate);
 }
 
@@ -182,7 +187,9 @@ static enum exit_status run_cluster_renew(const struct invocation *call)
 	if (status != EXIT_DONE)
 		return status;
 	if (given_argument(call))
-		status = renew_named(&renewal, given_argument(call));
+		status = renew_named(&renewal, given_argument(call), given_value(call, "--role"));
+	else if (given(call, "--role"))
+		status = input_error("--role needs the name of a host");
 	else
 		status = renew_due(&renewal);
 	if (status == EXIT_DONE)
@@ -200,8 +207,21 @@ static enum exit_status run_cluster_renew(const struct invocation *call)
 	return EXIT_DONE;
 }
 
+static const char *check_host_role(const char *value)
+{
+	if (streq(value, "operator") || streq(value, "member"))
+		return NULL;
+	return "is not a host's role: operator or member";
+}
+
+static const struct option_spec cluster_renew_options[] = {
+	VALUE_OPTION("--role", "ROLE", check_host_role,
+		     "operator or member; `cluster revoke --old` then ends the former role"),
+};
+
 const struct command cluster_renew_command = {
 	.name = "cluster renew",
+	OPTIONS(cluster_renew_options),
 	.argument =
 		{.name = "NAME",
 		 .help = "renew this host's, even if it is away or has expired (all that are due)",
