@@ -227,6 +227,8 @@ struct sync_env {
 	bool (*host_proven)(void *data, uint32_t host);
 	/* Whether the host is revoked, and so gets no gossip. If NULL, no host is. */
 	bool (*host_revoked)(void *data, uint32_t host);
+	/* Whether no record of that other host is to be kept (I7). If NULL, all are kept. */
+	bool (*host_purged)(void *data, uint32_t host);
 	/* Whether the host's certificate is known and still valid. If NULL, each one is. */
 	bool (*host_admitted)(void *data, uint32_t host);
 

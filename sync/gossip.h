@@ -61,6 +61,11 @@ static inline struct writer datagram_begin(uint8_t bytes[WIRE_DATAGRAM])
 void gossip_send(struct gossip *gossip, uint32_t to, struct writer *packet);
 void gossip_send_seed(struct gossip *gossip, const char *address, struct writer *packet);
 
+static inline bool host_is_purged(const struct sync_env *env, uint32_t host)
+{
+	return env->host_purged && env->host_purged(env->data, host);
+}
+
 static inline uint64_t random_below(const struct sync_env *env, uint64_t below)
 {
 	return env->random(env->data) % below;

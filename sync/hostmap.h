@@ -59,6 +59,17 @@ static inline int hostmap_insert(struct hostmap *map, uint32_t host, void *value
 	return 0;
 }
 
+/* Removes the host at this index, and returns its value. */
+static inline void *hostmap_take(struct hostmap *map, size_t at)
+{
+	void *value = map->values[at];
+
+	map->nr--;
+	memmove(map->hosts + at, map->hosts + at + 1, (map->nr - at) * sizeof(*map->hosts));
+	memmove(map->values + at, map->values + at + 1, (map->nr - at) * sizeof(*map->values));
+	return value;
+}
+
 static inline void hostmap_free(struct hostmap *map)
 {
 	free(map->hosts);

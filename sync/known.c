@@ -77,6 +77,12 @@ int sync_member(const struct sync *sync, uint32_t host, struct member_record *re
 	return 0;
 }
 
+void sync_purge(struct sync *sync)
+{
+	members_purge(&sync->members, sync->now);
+	registry_purge(&sync->registry);
+}
+
 size_t sync_alive(const struct sync *sync)
 {
 	return sync->members.nr_alive;

@@ -295,6 +295,8 @@ static int apply_member_record(struct members *members, int64_t now,
 
 	member = hostmap_find(&members->map, record->host);
 	if (!member) {
+		if (host_is_purged(env_of_members(members), record->host))
+			return 0;
 		if (!space_for(members, now, record->host))
 			return -ENOSPC;
 		member = add_new_member(members, now, record->host);
@@ -358,7 +360,8 @@ int members_restore(struct members *members, int64_t now, const struct member_re
 {
 	struct member *member = hostmap_find(&members->map, record->host);
 
-	if (!record->host || record->host == members->self.host)
+	if (!record->host || record->host == members->self.host ||
+	    host_is_purged(env_of_members(members), record->host))
 		return 0;
 	if (!member && members->map.nr >= MEMBERS_MAX)
 		return -ENOSPC;
@@ -369,6 +372,23 @@ int members_restore(struct members *members, int64_t now, const struct member_re
 	set_state(members, now, member, record->state == MEMBER_LEFT ? MEMBER_LEFT : MEMBER_DEAD);
 	members->changed(members->data, member);
 	return 0;
+}
+
+void members_purge(struct members *members, int64_t now)
+{
+	for (size_t i = members->map.nr; i > 0; i--) {
+		struct member *member = members->order[i - 1];
+
+		if (!host_is_purged(env_of_members(members), member->host))
+			continue;
+		if (members->probe.target == member->host)
+			members->probe.target = 0;
+		set_state(members, now, member, MEMBER_LEFT);
+		members->changed(members->data, member);
+		gossip_forget(members->gossip, &member->rumour);
+		members->order[i - 1] = members->order[members->map.nr - 1];
+		free(hostmap_take(&members->map, hostmap_lower(&members->map, member->host)));
+	}
 }
 
 /* Applies this host's own judgement like a record from another host. */

@@ -141,6 +141,9 @@ int members_on_record(struct members *members, int64_t now, uint32_t from,
  * record from the host itself supersedes this one. Returns 0 or -ENOSPC. */
 int members_restore(struct members *members, int64_t now, const struct member_record *record);
 
+/* Removes the members that are purged. Each first changes to MEMBER_LEFT. */
+void members_purge(struct members *members, int64_t now);
+
 /* NULL when unknown. This host is a member too. */
 const struct member *members_find(const struct members *members, uint32_t host);
 bool members_alive(const struct members *members, uint32_t host);

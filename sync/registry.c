@@ -460,7 +460,7 @@ int registry_on_entries(struct registry *registry, struct reader reader)
 	get_entries_head(&reader, &head);
 	if (reader.bad)
 		return -EBADMSG;
-	if (!head.origin)
+	if (!head.origin || host_is_purged(registry->gossip->env, head.origin))
 		return 0;
 	if (registry->origins.nr >= ORIGINS_MAX && !registry_origin(registry, head.origin))
 		return -ENOSPC;
@@ -739,6 +739,19 @@ static void origin_free(struct origin *origin)
 		free(origin->entries[i]);
 	free(origin->entries);
 	free(origin);
+}
+
+void registry_purge(struct registry *registry)
+{
+	for (size_t i = registry->origins.nr; i > 0; i--) {
+		struct origin *origin = registry->origins.values[i - 1];
+
+		if (!host_is_purged(registry->gossip->env, origin->host))
+			continue;
+		if (origin->nr)
+			drop_below(registry, origin, UINT64_MAX);
+		origin_free(hostmap_take(&registry->origins, i - 1));
+	}
 }
 
 void registry_withhold(struct registry *registry)

@@ -134,6 +134,9 @@ bool registry_put_single(struct writer *writer, const struct entry *entry, bool 
  * false if the packet is full; then call it again with an empty one. */
 bool registry_put_unsaved(struct registry *registry, bool anew, struct writer *packet);
 
+/* Removes the origins that are purged, with their entries. */
+void registry_purge(struct registry *registry);
+
 /* Notes that the host's entries so far may be out of date. */
 void registry_outdate(struct origin *origin);
 /* Returns a host's origin, which it creates if the host has sent no entry yet. */

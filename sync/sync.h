@@ -340,6 +340,9 @@ void sync_move_decline(struct sync *sync, struct uuid vport);
 /* Reads the progress of a vport's migration. Returns -ENOENT for an unknown vport. */
 int sync_move_status(const struct sync *sync, struct uuid vport, struct sync_move *status);
 
+/* Drops all records of the hosts that `host_purged` of the environment names. */
+void sync_purge(struct sync *sync);
+
 /* ---- The cluster log ------------------------------------------------------------------------- */
 
 /* What the CA's trust bundle and this host's certificate mean for the cluster log. */

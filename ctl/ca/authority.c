@@ -224,7 +224,7 @@ static enum exit_status learn_trust_bundle(struct authority *authority, struct t
 	*unsent = r > 0 || hosts->nr_rivals;
 	*own = *hosts;
 	for (size_t i = 0; i < own->nr_revoked; i++)
-		learn_number(&authority->index, &authority->index.next, own->revoked[i].host);
+		learn_number(&authority->index, &authority->index.next, own->revoked[i].last);
 	return EXIT_DONE;
 }
 
@@ -304,6 +304,7 @@ static void learn_hosts(struct authority *authority, const struct certificate *s
 	authority->daemon_answers = ask_dfwsyncd(authority, cluster_certificates, NULL, &cluster);
 	authority->writer = cluster.writer;
 	authority->sealed = cluster.sealed;
+	authority->reads_ranges = cluster.reads_ranges;
 	json_object_foreach (cluster.records, key, entry)
 		learn_record(authority, key, json_object_get(entry, "content"));
 	learn_host(authority, self);
@@ -645,6 +646,8 @@ enum exit_status authority_sign_trust_bundle(struct authority *authority)
 	if (authority_may_sign(authority) != EXIT_DONE)
 		return EXIT_FAILED;
 	seal_cluster_log(authority);
+	if (authority->reads_ranges)
+		trust_bundle_make_ranges(&authority->trust_bundle);
 	authority->trust_bundle.version = trust_bundle_next_version(&authority->trust_bundle);
 	r = trust_bundle_sign(&authority->trust_bundle, authority->keys, authority->nr_keys);
 	if (r < 0)
@@ -740,12 +743,18 @@ static bool record_host(struct authority *authority, const struct ca_host *host)
 	return true;
 }
 
-/* Records each host's id, role and revocation in the cluster log (I8). The next command retries
- * failures. */
+/* Records each host's id, role and revocation in the cluster log (I8), and deletes the records of
+ * purged hosts. The next command retries failures. */
 static void record_hosts(struct authority *authority)
 {
 	if (!authority->daemon_answers)
 		return;
+	dict_for_each_key (id, &authority->records) {
+		const struct log_append_arguments removal = {.kind = "host", .key = id};
+
+		if (trust_bundle_purges(&authority->trust_bundle, (uint32_t)strtoul(id, NULL, 10)))
+			ask_dfwsyncd(authority, cluster_log_append, &removal, &(struct empty){});
+	}
 	list_for_each (host, &authority->index.hosts) {
 		if (record_host(authority, host))
 			continue;
@@ -755,13 +764,25 @@ static void record_hosts(struct authority *authority)
 	}
 }
 
+static void drop_purged_hosts(struct authority *authority)
+{
+	struct ca_host_list kept = {};
+
+	list_for_each (host, &authority->index.hosts)
+		if (!trust_bundle_purges(&authority->trust_bundle, host->id))
+			*list_push(&authority->arena, &kept) = *host;
+	authority->index.hosts = kept;
+}
+
 enum exit_status authority_publish(struct authority *authority)
 {
-	enum exit_status status = keep_hosts(authority);
+	enum exit_status status;
 	char directory[PATH_MAX];
 	uint64_t stamp;
 	int r;
 
+	drop_purged_hosts(authority);
+	status = keep_hosts(authority);
 	if (status != EXIT_DONE)
 		return status;
 	stamp = identity_stamp(cluster_folder(authority->call->instance, directory));

@@ -28,12 +28,13 @@ struct authority {
 	struct arena arena;
 	struct ca_index index;
 	struct trust_bundle trust_bundle;
-	bool daemon_answers;		      /* dfwsyncd has supplied the next four members */
+	bool daemon_answers;		      /* dfwsyncd has supplied the next five members */
 	DICT_OF(struct certified_host) known; /* the hosts with a valid certificate, by id */
 	DICT_OF(struct logged_host) records;  /* what the cluster log has about hosts, by id */
 	/* This host has the seal: the entry that marked the end of the cluster log when the trust
 	 * bundle was signed. */
 	bool sealed;
+	bool reads_ranges; /* the members understand trust_bundle_make_ranges() */
 	uint32_t writer;   /* the host that writes the policy; 0: unknown */
 	uint32_t revoking; /* id of the host that this command revokes permanently, or 0 */
 };

@@ -261,6 +261,33 @@ static void test_trust_bundles(void)
 		CHECK(trust_bundle_open(&other, next.bytes, next.nr) == 0);
 		CHECK(!trust_bundle_trusts(&other, &key));
 	}
+	TEST("any number of forgotten hosts fits, and the hosts between them stay as they were")
+	{
+		next = cluster.trust_bundle;
+		for (uint32_t host = 6; host < 20000 && check_state.ok; host++) {
+			CHECK(host % 1000 == 0 || trust_bundle_forget(&next, host) == 0);
+			next.version++;
+			trust_bundle_make_ranges(&next);
+			CHECK(host > TRUST_BUNDLE_SINGLES || !trust_bundle_purges(&next, 7));
+		}
+		CHECK(trust_bundle_sign(&next, &cluster.ca, 1) == 0);
+		CHECK(trust_bundle_open(&other, next.bytes, next.nr) == 0 &&
+		      other.hash == next.hash);
+		for (uint32_t host = 5; host <= 20000 && check_state.ok; host++)
+			CHECK(trust_bundle_bans(&other, host) == (host > 5 && host % 1000));
+		CHECK(trust_bundle_bans(&other, 4) && !trust_bundle_forgets(&other, 4));
+	}
+	TEST("a rival with a higher version ends no range")
+	{
+		other = cluster.trust_bundle;
+		other.version = next.version + 1;
+		CHECK(trust_bundle_forget(&other, 6) == 0 &&
+		      trust_bundle_revoke(&other, 9, 1) == 0);
+		CHECK(trust_bundle_sign(&other, &cluster.ca, 1) == 0);
+		CHECK(trust_bundle_covers(&next, &other) && !trust_bundle_covers(&other, &next));
+		CHECK(trust_bundle_merge(&next, &other) == 1 && next.nr_rivals == 1);
+		CHECK(trust_bundle_purges(&next, 9) && !trust_bundle_bans(&next, 1000));
+	}
 	TEST("the longest trust bundle fits, one that is longer is not made")
 	{
 		next = cluster.trust_bundle;

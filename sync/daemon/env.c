@@ -132,6 +132,14 @@ static bool env_host_revoked(void *data, uint32_t host)
 	return cluster_bans(data, host);
 }
 
+static bool env_host_purged(void *data, uint32_t host)
+{
+	const struct syncd *d = data;
+
+	return host != d->cluster.host &&
+	       trust_bundle_purges(&d->cluster.identity->trust_bundle, host);
+}
+
 static bool env_host_admitted(void *data, uint32_t host)
 {
 	return signatures_proven(data, host) && !signatures_revoked(data, host);
@@ -151,6 +159,7 @@ const struct sync_env cluster_env = {
 	.entry_verify = signatures_verify,
 	.host_proven = signatures_proven,
 	.host_revoked = env_host_revoked,
+	.host_purged = env_host_purged,
 	.host_admitted = env_host_admitted,
 	.ledger_write = env_ledger_write,
 	.ledger_drop = env_ledger_drop,

@@ -327,7 +327,7 @@ SYNCD_SERVES(cluster_status, begin_status);
 struct certificate_list {
 	const struct syncd *d;
 	struct arena *arena;
-	struct certified_host_list *hosts;
+	struct cluster_certificates *result;
 };
 
 static void add_member_certificate(void *data, const struct member_record *member)
@@ -340,7 +340,10 @@ static void add_member_certificate(void *data, const struct member_record *membe
 		return;
 	sodium_bin2base64(text, sizeof(text), certificate->bytes, certificate->nr,
 			  sodium_base64_VARIANT_ORIGINAL);
-	*list_push(list->arena, list->hosts) = (struct certified_host){
+	if (member->state != MEMBER_LEFT && !cluster_bans(list->d, member->host) &&
+	    channels_is_of_0_5(list->d->cluster.channels, member->host))
+		list->result->reads_ranges = false;
+	*list_push(list->arena, &list->result->hosts) = (struct certified_host){
 		.certificate = arena_strdup(list->arena, text),
 		.alive = member->state < MEMBER_DEAD,
 		.address = arena_strdup(list->arena, member->address),
@@ -350,8 +353,8 @@ static void add_member_certificate(void *data, const struct member_record *membe
 static int report_certificates(struct syncd *d, struct control_call *call, struct arena *arena,
 			       const struct empty *arguments)
 {
-	struct cluster_certificates result = {};
-	struct certificate_list list = {d, arena, &result.hosts};
+	struct cluster_certificates result = {.reads_ranges = true};
+	struct certificate_list list = {d, arena, &result};
 	struct member_record self;
 
 	(void)arguments;
@@ -362,7 +365,8 @@ static int report_certificates(struct syncd *d, struct control_call *call, struc
 	result.sealed = sync_log_status(d->cluster.sync).has_seal;
 	result.records = arena_take_json(arena, json_object());
 	dict_for_each (entry, cluster_log_records(d, "host"))
-		json_object_set(result.records, entry->key, entry->json);
+		if (entry->content)
+			json_object_set(result.records, entry->key, entry->json);
 	control_result(cluster_certificates, call, &result);
 	return 0;
 }

@@ -2215,14 +2215,24 @@ static void sweep_channel(struct channels *channels, struct channel *channel)
 			drop_channel(channels, &channel->contenders[i]);
 }
 
+static void free_purged_channels(struct channels *channels)
+{
+	for (size_t i = channels->map.nr; i > 0; i--)
+		if (trust_bundle_purges(&channels->identity.trust_bundle,
+					channels->map.hosts[i - 1]))
+			free_channel(channels, hostmap_take(&channels->map, i - 1));
+}
+
 void channels_tick(struct channels *channels, int64_t now)
 {
 	bool sweep;
 
 	advance_clock(channels, now);
 	sweep = channels->now >= channels->sweep_ms;
-	if (sweep)
+	if (sweep) {
 		channels->sweep_ms = channels->now + SWEEP_MS;
+		free_purged_channels(channels);
+	}
 	if (channels->now >= channels->spread_ms)
 		spread_trust_bundle(channels);
 	if (channels->now >= channels->farewell_ms)
@@ -2299,6 +2309,13 @@ const struct gate *channels_gate(const struct channels *channels)
 uint32_t channels_host(const struct channels *channels)
 {
 	return channels->identity.certificate.host;
+}
+
+bool channels_is_of_0_5(const struct channels *channels, uint32_t host)
+{
+	const struct channel *channel = hostmap_find(&channels->map, host);
+
+	return channel && channel->certificate && !channel->trust_hash;
 }
 
 const struct certificate *channels_certificate(const struct channels *channels, uint32_t host)

@@ -25,7 +25,7 @@ static bool trust_bundle_well_formed(const struct trust_bundle *trust_bundle)
 		if (compare_keys(&trust_bundle->keys[i - 1], &trust_bundle->keys[i]) >= 0)
 			return false;
 	for (size_t i = 1; i < trust_bundle->nr_revoked; i++)
-		if (trust_bundle->revoked[i - 1].host >= trust_bundle->revoked[i].host)
+		if (trust_bundle->revoked[i - 1].last >= trust_bundle->revoked[i].host)
 			return false;
 	return true;
 }
@@ -49,8 +49,41 @@ static void get_trailer(struct reader *reader, struct trust_bundle *trust_bundle
 	get_u64(reader, &trust_bundle->time);
 	get_bytes(reader, bits, (trust_bundle->nr_revoked + 7U) / 8);
 	get_bytes(reader, trust_bundle->seal, sizeof(trust_bundle->seal));
-	for (size_t i = 0; i < trust_bundle->nr_revoked; i++)
-		trust_bundle->revoked[i].forgotten = bits[i / 8] >> i % 8 & 1;
+	for (size_t i = 0; i < trust_bundle->nr_revoked; i++) {
+		struct revocation *one = &trust_bundle->revoked[i];
+		const uint64_t further_hosts = REVOKED_FOR_GOOD - one->below;
+
+		one->forgotten = bits[i / 8] >> i % 8 & 1;
+		one->last = one->host;
+		if (!one->forgotten)
+			continue;
+		reader->bad |= further_hosts > UINT32_MAX - one->host;
+		one->last += (uint32_t)further_hosts;
+		one->below = REVOKED_FOR_GOOD;
+	}
+}
+
+/* On the wire, the number of a range's further hosts is subtracted from its serial. */
+static uint64_t encoded_serial(const struct revocation *one)
+{
+	return one->below - (one->last - one->host);
+}
+
+void trust_bundle_make_ranges(struct trust_bundle *trust_bundle)
+{
+	struct revocation *kept = trust_bundle->revoked;
+
+	if (trust_bundle->nr_revoked <= TRUST_BUNDLE_SINGLES)
+		return;
+	for (size_t i = 1; i < trust_bundle->nr_revoked; i++) {
+		const struct revocation *next = &trust_bundle->revoked[i];
+
+		if (kept->forgotten && next->forgotten && kept->last + 1 == next->host)
+			kept->last = next->last;
+		else
+			*++kept = *next;
+	}
+	trust_bundle->nr_revoked = (uint16_t)(kept + 1 - trust_bundle->revoked);
 }
 
 /* The hash does not depend on the order in which the rivals have arrived. */
@@ -62,7 +95,7 @@ static void update_hash(struct trust_bundle *trust_bundle)
 		const struct revocation *one = &trust_bundle->revoked[i];
 
 		hash = sync_hash_mix(hash ^ ((uint64_t)one->host << 1 | one->forgotten));
-		hash = sync_hash_mix(hash ^ one->below);
+		hash = sync_hash_mix(hash ^ encoded_serial(one));
 	}
 	for (size_t i = 0; i < trust_bundle->nr_rivals; i++) {
 		const struct trust_rival *rival = &trust_bundle->rivals[i];
@@ -96,7 +129,7 @@ int trust_bundle_sign(struct trust_bundle *trust_bundle, const struct secret_key
 	put_u16(&writer, trust_bundle->nr_revoked);
 	for (size_t i = 0; i < trust_bundle->nr_revoked; i++) {
 		put_u32(&writer, trust_bundle->revoked[i].host);
-		put_u64(&writer, trust_bundle->revoked[i].below);
+		put_u64(&writer, encoded_serial(&trust_bundle->revoked[i]));
 	}
 	put_trailer(&writer, trust_bundle);
 	nr = writer_used(&writer);
@@ -213,40 +246,50 @@ bool trust_bundle_retires(const struct trust_bundle *trust_bundle, const struct 
 	return false;
 }
 
-/* Returns the index of the first revocation whose host id is at least `host`. */
+/* Returns the index of the first revocation for `host` or a higher id. */
 static size_t revoked_lower(const struct trust_bundle *trust_bundle, uint32_t host)
 {
-	return LOWER_BOUND(i, 0, trust_bundle->nr_revoked, trust_bundle->revoked[i].host < host);
+	return LOWER_BOUND(i, 0, trust_bundle->nr_revoked, trust_bundle->revoked[i].last < host);
+}
+
+/* Returns the host's revocation, or one that revokes nothing. */
+static struct revocation revocation_of(const struct trust_bundle *trust_bundle, uint32_t host)
+{
+	const size_t at = revoked_lower(trust_bundle, host);
+
+	if (at < trust_bundle->nr_revoked && trust_bundle->revoked[at].host <= host)
+		return trust_bundle->revoked[at];
+	return (struct revocation){.host = host, .last = host};
 }
 
 int trust_bundle_admits(const struct trust_bundle *trust_bundle,
 			const struct certificate *certificate)
 {
-	size_t at = revoked_lower(trust_bundle, certificate->host);
-
 	if (memcmp(&trust_bundle->cluster, &certificate->cluster, sizeof(trust_bundle->cluster)) !=
 	    0)
 		return -EXDEV;
 	if (!trust_bundle_trusts(trust_bundle, &certificate->issuer))
 		return -EKEYREJECTED;
-	if (at < trust_bundle->nr_revoked && trust_bundle->revoked[at].host == certificate->host &&
-	    certificate->serial < trust_bundle->revoked[at].below)
+	if (certificate->serial < revocation_of(trust_bundle, certificate->host).below)
 		return -EKEYREVOKED;
 	return 0;
 }
 
 bool trust_bundle_bans(const struct trust_bundle *trust_bundle, uint32_t host)
 {
-	size_t at = revoked_lower(trust_bundle, host);
-
-	return at < trust_bundle->nr_revoked && trust_bundle->revoked[at].host == host &&
-	       trust_bundle->revoked[at].below == REVOKED_FOR_GOOD;
+	return revocation_of(trust_bundle, host).below == REVOKED_FOR_GOOD;
 }
 
 bool trust_bundle_forgets(const struct trust_bundle *trust_bundle, uint32_t host)
 {
-	return trust_bundle_bans(trust_bundle, host) &&
-	       trust_bundle->revoked[revoked_lower(trust_bundle, host)].forgotten;
+	return revocation_of(trust_bundle, host).forgotten;
+}
+
+bool trust_bundle_purges(const struct trust_bundle *trust_bundle, uint32_t host)
+{
+	const struct revocation one = revocation_of(trust_bundle, host);
+
+	return one.last > one.host;
 }
 
 bool trust_bundle_expires(const struct trust_bundle *trust_bundle,
@@ -272,31 +315,39 @@ int trust_bundle_trust(struct trust_bundle *trust_bundle, const struct public_ke
 	return 0;
 }
 
+/* Adds a revocation, which absorbs those that it overlaps. Returns 0 or -ENOSPC. */
+static int add_revocation(struct trust_bundle *trust_bundle, struct revocation added)
+{
+	const size_t first = revoked_lower(trust_bundle, added.host), nr = trust_bundle->nr_revoked;
+	struct revocation *all = trust_bundle->revoked;
+	size_t end = first;
+
+	for (; end < nr && all[end].host <= added.last; end++) {
+		added.host = MIN(added.host, all[end].host);
+		added.last = MAX(added.last, all[end].last);
+		added.below = MAX(added.below, all[end].below);
+		added.forgotten |= all[end].forgotten;
+	}
+	if (end == first && nr == TRUST_BUNDLE_REVOKED)
+		return -ENOSPC;
+	memmove(all + first + 1, all + end, (nr - end) * sizeof(*all));
+	all[first] = added;
+	trust_bundle->nr_revoked = (uint16_t)(first + 1 + nr - end);
+	return 0;
+}
+
 int trust_bundle_revoke(struct trust_bundle *trust_bundle, uint32_t host, uint64_t below)
 {
-	size_t at = revoked_lower(trust_bundle, host);
-
-	if (at < trust_bundle->nr_revoked && trust_bundle->revoked[at].host == host) {
-		if (trust_bundle->revoked[at].below < below)
-			trust_bundle->revoked[at].below = below;
-		return 0;
-	}
-	if (trust_bundle->nr_revoked == TRUST_BUNDLE_REVOKED)
-		return -ENOSPC;
-	memmove(trust_bundle->revoked + at + 1, trust_bundle->revoked + at,
-		(trust_bundle->nr_revoked - at) * sizeof(*trust_bundle->revoked));
-	trust_bundle->revoked[at] = (struct revocation){.host = host, .below = below};
-	trust_bundle->nr_revoked++;
-	return 0;
+	return add_revocation(trust_bundle, (struct revocation){host, host, false, below});
 }
 
 int trust_bundle_forget(struct trust_bundle *trust_bundle, uint32_t host)
 {
-	int r = trust_bundle_revoke(trust_bundle, host, REVOKED_FOR_GOOD);
-
-	if (r == 0)
-		trust_bundle->revoked[revoked_lower(trust_bundle, host)].forgotten = true;
-	return r;
+	/* A CA of release 0.5 may have filled the list. */
+	if (trust_bundle->nr_revoked == TRUST_BUNDLE_REVOKED)
+		trust_bundle_make_ranges(trust_bundle);
+	return add_revocation(trust_bundle,
+			      (struct revocation){host, host, true, REVOKED_FOR_GOOD});
 }
 
 /* ---- Rivals ---------------------------------------------------------------------------------- */
@@ -305,12 +356,11 @@ bool trust_bundle_covers(const struct trust_bundle *trust_bundle, const struct t
 {
 	for (size_t i = 0; i < other->nr_revoked; i++) {
 		const struct revocation *wanted = &other->revoked[i];
-		const size_t at = revoked_lower(trust_bundle, wanted->host);
-		const struct revocation *own = &trust_bundle->revoked[at];
+		const struct revocation own = revocation_of(trust_bundle, wanted->host);
 
-		if (at == trust_bundle->nr_revoked || own->host != wanted->host)
+		if (own.last < wanted->last || own.below < wanted->below)
 			return false;
-		if (own->below < wanted->below || (wanted->forgotten && !own->forgotten))
+		if (wanted->forgotten && !own.forgotten)
 			return false;
 	}
 	return true;
@@ -318,14 +368,8 @@ bool trust_bundle_covers(const struct trust_bundle *trust_bundle, const struct t
 
 static void unite_revocations(struct trust_bundle *trust_bundle, const struct trust_bundle *other)
 {
-	for (size_t i = 0; i < other->nr_revoked; i++) {
-		const struct revocation *one = &other->revoked[i];
-
-		if (one->forgotten && one->below == REVOKED_FOR_GOOD)
-			trust_bundle_forget(trust_bundle, one->host);
-		else
-			trust_bundle_revoke(trust_bundle, one->host, one->below);
-	}
+	for (size_t i = 0; i < other->nr_revoked; i++)
+		add_revocation(trust_bundle, other->revoked[i]);
 }
 
 /* Whether `bytes` are those of the bundle, or of one of its rivals. */

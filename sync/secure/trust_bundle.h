@@ -13,17 +13,22 @@
  * Two copies of the CA may sign without knowing of each other. A host then keeps the other bundles
  * beside the newest one, as its rivals, and obeys the revocations of all. It hands the rivals on,
  * until a CA signs their union.
+ *
+ * A long list has ranges in place of consecutive forgotten hosts. Their hosts are purged: no host
+ * keeps or accepts a record of them. So replaced hosts take no space.
  */
 
 #define TRUST_BUNDLE_KEYS    8
 #define TRUST_BUNDLE_REVOKED 4000
 #define TRUST_BUNDLE_MAX     50000 /* bytes including the signatures; fits into one message */
+#define TRUST_BUNDLE_SINGLES 256   /* up to this length, forgotten hosts keep their records */
 #define TRUST_BUNDLE_RIVALS  8
 #define TRUST_RIVALS_MAX     (2 * TRUST_BUNDLE_MAX) /* bytes of all rivals */
 
 /* Certificates of `host` with a serial below `below` are revoked. */
 struct revocation {
 	uint32_t host;
+	uint32_t last;	/* of a range of forgotten hosts; otherwise equal to `host` */
 	bool forgotten; /* hide the host from all listings; only with REVOKED_FOR_GOOD */
 	uint64_t below;
 };
@@ -97,6 +102,8 @@ bool trust_bundle_bans(const struct trust_bundle *trust_bundle, uint32_t host);
 
 /* Is the host banned, and left out of all lists? */
 bool trust_bundle_forgets(const struct trust_bundle *trust_bundle, uint32_t host);
+/* Is the host in a range of forgotten hosts? */
+bool trust_bundle_purges(const struct trust_bundle *trust_bundle, uint32_t host);
 /* Whether the certificate has expired by the trust bundle's time. trust_bundle_admits() does not
  * check that. */
 bool trust_bundle_expires(const struct trust_bundle *trust_bundle,
@@ -109,5 +116,8 @@ int trust_bundle_trust(struct trust_bundle *trust_bundle, const struct public_ke
 int trust_bundle_revoke(struct trust_bundle *trust_bundle, uint32_t host, uint64_t below);
 /* Revokes the host for good, and marks it as forgotten. -ENOSPC. */
 int trust_bundle_forget(struct trust_bundle *trust_bundle, uint32_t host);
+/* Joins consecutive forgotten hosts if the list is long; sign the trust bundle afterwards. A host
+ * of release 0.5 takes only the first host of a range as revoked. */
+void trust_bundle_make_ranges(struct trust_bundle *trust_bundle);
 
 #endif

@@ -261,9 +261,25 @@ static int64_t sum_revocations(const struct trust_bundle *bundle)
 {
 	int64_t sum = 0;
 
-	for (size_t i = 0; i < bundle->nr_revoked; i++)
-		sum += (int64_t)MIN(bundle->revoked[i].below, (uint64_t)UINT32_MAX);
+	for (size_t i = 0; i < bundle->nr_revoked; i++) {
+		const struct revocation *one = &bundle->revoked[i];
+		const int64_t nr_hosts =
+			MIN(one->last, HOST_ID_MAX) - MIN(one->host, HOST_ID_MAX) + 1;
+
+		sum += nr_hosts * (int64_t)MIN(one->below, (uint64_t)UINT32_MAX);
+	}
 	return sum;
+}
+
+static void purge_hosts(struct syncd *d)
+{
+	struct hostmap *certificates = &d->signatures.certificates;
+
+	sync_purge(d->cluster.sync);
+	for (size_t i = certificates->nr; i > 0; i--)
+		if (trust_bundle_purges(&d->cluster.identity->trust_bundle,
+					certificates->hosts[i - 1]))
+			free(hostmap_take(certificates, i - 1));
 }
 
 /* Passes the current trust bundle and certificate to the state machine, which then checks again
@@ -286,6 +302,7 @@ static void follow_trust(struct syncd *d)
 	if (log->next_seal && seals_have(&log->trust.seals, &log->next_seal->name))
 		seal = TAKE_PTR(log->next_seal);
 	sync_log_trust(d->cluster.sync, &log->trust, seal);
+	purge_hosts(d);
 	loop_wake(&d->loop, d->loop.now_ms);
 }
 
