@@ -141,7 +141,9 @@ outage() {
     # The watch of pods has the most to send. It returns after the others' next retransmission.
     port=$(nodes on control ss -Htn dst 192.0.2.2 sport 6443 | sort -nk 3 | sed -n '$s/.*://p')
     api_filter -I --dport $((port)) && api_filter -D && nap 10 && api_filter -D --dport $((port)) &&
-        ((status == 0)) && reaches client "pod/$1" && has_caught_up
+        ((status == 0)) && reaches client "pod/$1" && has_caught_up || return 1
+    # An echo server would give the next scenario's bulk connections wrong answers.
+    saying kube label pod "$1" app- && until_true 60 not lists "$1" && has_caught_up
 }
 scenario "connections last when a node misses a new endpoint for a while" outage second
 
