@@ -94,6 +94,8 @@ MAP_DECLARE(followed_addresses);
  * bridges   Those that the guests' devices join. The guards for all bridges ("*") cover a bridge
  *           of Open vSwitch only if it is listed here.
  * inspector The inspector that `policy` names. --check and --setup tell the operator to start it.
+ * errors    Say that traffic is not filtered as the platform wants. A platform reports a guest's
+ *           start and end with a delay, so for ten seconds they count as warnings.
  */
 #define FOLLOW_OBJECT_FIELDS(F)                                                                   \
 	F(optional_string, guest, VIEWER, "the start of its vports' ids", .omit_empty = true)     \
@@ -107,6 +109,7 @@ MAP_DECLARE(followed_addresses);
 	F(port_guard_list, guards, VIEWER, "devices that wait for a vport", .omit_empty = true)   \
 	F(string_list, bridges, VIEWER, "bridges for guests", .omit_empty = true)                 \
 	F(optional_string, inspector, VIEWER, "the inspector that it needs", .omit_empty = true)  \
+	F(string_list, errors, VIEWER, "they make `dfwctl status` fail", .omit_empty = true)      \
 	F(string_list, warnings, VIEWER, "texts for `dfwctl status`")
 RECORD_DECLARE(follow_object, FOLLOW_OBJECT_FIELDS);
 

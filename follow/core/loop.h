@@ -60,6 +60,7 @@ struct tracked_object {
 	/* a text from the reader that changes whenever the object's inputs do */
 	char *version;
 	uint64_t vports_serial; /* changes whenever its vports do */
+	uint64_t errors_ns;	/* since when it has errors */
 	/* the reader has reported it since the last removal of vanished objects */
 	bool kept;
 	bool was_read;	 /* it has been read successfully at least once */
@@ -80,9 +81,10 @@ struct tracked_object {
  * dfw-follow that has given up root can still write its report. */
 #define FOLLOWERS_FOLDER_MODE 0770
 
-#define OBJECT_WARNING_FIELDS(F)                        \
-	F(string, object, VIEWER, "name of the object") \
-	F(string, text, VIEWER, "what is wrong with it")
+#define OBJECT_WARNING_FIELDS(F)                         \
+	F(string, object, VIEWER, "name of the object")  \
+	F(string, text, VIEWER, "what is wrong with it") \
+	F(boolean, is_error, VIEWER, "it is an error", .key = "error", .omit_empty = true)
 RECORD_DECLARE(object_warning, OBJECT_WARNING_FIELDS);
 
 /* ---- The state ------------------------------------------------------------------------------- */
@@ -229,7 +231,7 @@ bool follow_dfwd_runs(const struct follow *follow);
 void follow_retry_objects(struct follow *follow);
 /* Returns fail() if a failure of the sandbox would deny the host's own traffic, and otherwise 0. */
 int follow_check_host_rules(const struct follow *follow);
-/* Returns the warnings of all vports and objects. The texts are not copied. */
+/* Returns the errors and then the warnings of all vports and objects. The texts are not copied. */
 struct object_warning_list follow_warnings(const struct follow *follow, struct arena *arena);
 
 /* ---- arrivals.c ------------------------------------------------------------------------------ */

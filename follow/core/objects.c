@@ -2,10 +2,12 @@
 /* Stores the objects that a platform's reader supplies: guests, namespaces and the like, each with
  * its vports, group members and part of the policy. Each policy is validated on its own, so an
  * invalid one affects no other object. */
+#include "common/base/clock.h"
 #include "follow/core/loop.h"
 #include "common/system/sandbox.h"
 
 /* per object, so that one object cannot crowd out the others' warnings */
+#define ERROR_AFTER_NS	    (10 * SECOND_NS)
 #define MAX_OBJECT_WARNINGS 10
 #define SANDBOX_ATTEMPTS    3
 
@@ -219,6 +221,8 @@ void follow_put(struct follow *follow, const char *name, const struct follow_obj
 	if (!record_equal(port_guard_list, &before->guards, &given->guards) ||
 	    !strings_equal(&before->bridges, &given->bridges))
 		follow->guards.stale = true;
+	if (given->errors.nr && !before->errors.nr)
+		object->errors_ns = monotonic_ns();
 	if (!streq(before->tenant, given->tenant))
 		follow->tiers.stale = true;
 	if (take_members(object, &given->members))
@@ -293,7 +297,21 @@ static void add_warning(struct warning_collector *collector, const char *object,
 	/* A warning "FILE:LINE: text" about a shared file comes from many objects. Show it once. */
 	if (text[strcspn(text, " :")] == ':' && !string_set_add(&collector->about_files, text))
 		return;
-	*list_push(collector->arena, &collector->list) = (struct object_warning){object, text};
+	*list_push(collector->arena, &collector->list) =
+		(struct object_warning){.object = object, .text = text};
+}
+
+static void add_object_errors(struct warning_collector *collector, const char *name,
+			      const struct tracked_object *object)
+{
+	const struct string_list *errors = &object->given.errors;
+
+	for (size_t i = 0; i < MIN(errors->nr, MAX_OBJECT_WARNINGS); i++)
+		*list_push(collector->arena, &collector->list) = (struct object_warning){
+			.object = name,
+			.text = errors->items[i],
+			.is_error = monotonic_ns() >= object->errors_ns + ERROR_AFTER_NS,
+		};
 }
 
 static void add_object_warnings(struct warning_collector *collector, const char *name,
@@ -337,6 +355,8 @@ struct object_warning_list follow_warnings(const struct follow *follow, struct a
 {
 	struct warning_collector collector = {.arena = arena};
 
+	dict_for_each (object, &follow->objects)
+		add_object_errors(&collector, dict_key(object), object);
 	add_vport_warnings(&collector, follow);
 	dict_for_each (object, &follow->objects)
 		add_object_warnings(&collector, dict_key(object), object);

@@ -147,6 +147,8 @@
 	  "PLATFORM --undo`") \
 	X(FOLLOWER_LAG, "follower-lag", true, \
 	  "fix the cause; the follower then catches up") \
+	X(FOLLOWER_ERROR, "follower-error", true, \
+	  "traffic is not filtered as the platform wants; correct the cause there") \
 	X(FOLLOWER_WARNING, "follower-warning", false, \
 	  "correct the object on its platform; see dfw-follow(8)") \
 	X(FEED_STALE, "feed-stale", false, "fix the cause, and run `dfwctl feed update` there") \

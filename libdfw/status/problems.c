@@ -122,7 +122,9 @@ static void judge_follower(struct findings at, const struct followed_platform *p
 		add_problem(at, PROBLEM_FOLLOWER_LAG, "its follower is %lld s behind: %s", lag_s,
 			    string_or(platform->report.why, "?"));
 	list_for_each (warning, &platform->report.warnings)
-		add_problem(at, PROBLEM_FOLLOWER_WARNING, "%s: %s", warning->object, warning->text);
+		add_problem(at,
+			    warning->is_error ? PROBLEM_FOLLOWER_ERROR : PROBLEM_FOLLOWER_WARNING,
+			    "%s: %s", warning->object, warning->text);
 }
 
 /* Reports an expired or expiring TLS certificate of dfw-api. `expires` is in seconds since 1970, or

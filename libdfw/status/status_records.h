@@ -160,7 +160,8 @@ RECORD_DECLARE(rule_gap, RULE_GAP_FIELDS);
 
 #define PLATFORM_WARNING_FIELDS(F)                      \
 	F(string, object, VIEWER, "name of the object") \
-	F(string, text, VIEWER, "its fault")
+	F(string, text, VIEWER, "its fault")            \
+	F(boolean, is_error, VIEWER, "true: it is an error", .key = "error", .omit_empty = true)
 RECORD_DECLARE(platform_warning, PLATFORM_WARNING_FIELDS);
 
 /* What a dfw-follow process reports, in its status file, about the platform that it mirrors, such
