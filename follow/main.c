@@ -39,6 +39,7 @@ enum task_kind {
 	AWAIT_CONFIRMATION,
 	UNDO,
 	LEAVE,
+	UNCHAIN,
 	JOIN,
 	CA
 };
@@ -148,6 +149,13 @@ static int install_hook(struct follow *follow)
 	return follow->reader->hook(follow, follow->state);
 }
 
+static int unchain(struct follow *follow)
+{
+	if (follow->reader != &kubernetes_follower)
+		return fail(-EINVAL, "--unchain: %s has no CNI plugin", follow->reader->name);
+	return follow->reader->leave(follow);
+}
+
 static int run_task(struct follow *follow, enum task_kind task, const char *guest,
 		    struct optional_i64 confirm_s)
 {
@@ -163,6 +171,8 @@ static int run_task(struct follow *follow, enum task_kind task, const char *gues
 		return membership_serve_ca(follow);
 	if (task == LEAVE)
 		return setup_leave(follow);
+	if (task == UNCHAIN)
+		return unchain(follow);
 	if (task == UNDO)
 		return setup_undo(follow);
 	if (task == CONFIRM)
@@ -218,6 +228,7 @@ static int follow_usage(FILE *out, int status)
 	      "      --hook           libvirt: only install the hook, which --setup does too\n"
 	      "      --join           Kubernetes: keep this node in the cluster of all nodes\n"
 	      "      --ca             Kubernetes: admit, renew and forget that cluster's nodes\n"
+	      "      --unchain        Kubernetes: only remove dfw-cni from the pod network\n"
 	      "      --leave          delete the follower's guards, vports and tiers\n\n"
 	      "Platforms, and their keys:\n",
 	      out);
@@ -357,6 +368,7 @@ int main(int argc, char **argv)
 						{"await-confirmation", 0, NULL, AWAIT_CONFIRMATION},
 						{"undo", 0, NULL, UNDO},
 						{"leave", 0, NULL, LEAVE},
+						{"unchain", 0, NULL, UNCHAIN},
 						{"guest", 1, NULL, 'g'},
 						{"take-over", 0, NULL, 't'},
 						{"confined", 0, NULL, 'd'},

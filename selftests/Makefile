@@ -29,7 +29,7 @@ XPORT := $(wildcard sync/daemon/transport/xport*.c sync/daemon/transport/limiter
 # The parts of dfwctl and dfwsyncd that unit tests and fuzzers call.
 CTL_PARTS := $(call sources,ctl/cli) $(IMPORT)
 SYNC_PARTS := $(SYNC) $(XPORT) sync/daemon/vports/vport_text.c
-KUBERNETES := $(filter-out %/reader.c %/watch.c,$(wildcard follow/kubernetes/*.c)) \
+KUBERNETES := $(filter-out %/notices.c %/reader.c %/watch.c,$(wildcard follow/kubernetes/*.c)) \
 	follow/core/platform_json.c follow/core/records.c follow/core/values.c
 ARCHIVES += $(addprefix $(B)/san/,libdfw.a sync.a ctl.a tests.a) $(B)/obj/loader.a
 # selftests/support/classifier/installer.h fills maps by this code.

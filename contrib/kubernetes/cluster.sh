@@ -3,9 +3,9 @@
 # shellcheck shell=dash disable=SC2016,SC3040
 #
 # The chart's steps for the whole cluster. They run in the image. $TAINT is the start-up taint's
-# key.
+# key, and $SELECTOR has the labels of the nodes that run dfw.
 #
-# cluster.sh taint    keeps that taint on each node until dfw filters there for the first time
+# cluster.sh taint    keeps that taint on each new node until dfw filters there for the first time
 # cluster.sh stop     begins `helm uninstall`: ends the daemons, if all nodes can be cleaned up
 # cluster.sh release  ends it: waits until all nodes are clean, and removes the taints and labels
 set -eu -o pipefail
@@ -13,7 +13,7 @@ ACCOUNT=/var/run/secrets/kubernetes.io/serviceaccount
 NAMESPACE=$(cat $ACCOUNT/namespace)
 APPS=/apis/apps/v1/namespaces/$NAMESPACE
 PODS="/api/v1/namespaces/$NAMESPACE/pods?labelSelector=app.kubernetes.io/name=dfw"
-NODES='/api/v1/nodes?labelSelector=kubernetes.io/os!=windows,!dfw/exclude'
+NODES="/api/v1/nodes?labelSelector=kubernetes.io/os!=windows,$SELECTOR"
 # A node that has filtered has this label. Its value is the DaemonSet's UID.
 export LABEL=dfw/filtering
 
@@ -52,7 +52,8 @@ patch_nodes() {
 }
 
 # NoExecute also keeps off the pods that name their node. It would evict those that run already, so
-# only a node that has just joined gets it.
+# only a node that has just joined gets it. Older nodes than dfw get no taint, so that an
+# installation that fails does not stop the cluster.
 TAINTING='
 def created: .metadata.creationTimestamp | fromdate;
 def filters: any(.status.containerStatuses[]?; .name == "follow" and .ready);
@@ -60,10 +61,9 @@ input as $set | input.items as $nodes
 | INDEX(input.items[] | select(filters); .spec.nodeName) as $pods
 | $nodes[]
 | $pods[.metadata.name] as $pod
-| (created > ($set | created) and now - created < 300) as $is_new
 | if $pod then patch($set.metadata.uid; [])
-  elif is_tainted then empty
-  elif $is_new then patch(null; [{key: env.TAINT, effect: "NoExecute"}])
+  elif is_tainted or created <= ($set | created) then empty
+  elif now - created < 300 then patch(null; [{key: env.TAINT, effect: "NoExecute"}])
   else patch(null; [{key: env.TAINT, effect: "NoSchedule"}])
   end'
 
@@ -76,8 +76,16 @@ taint_once() {
     { printf %s "$set" && api "$waiting" && api "$PODS"; } | jq -nr "$PATCHES $TAINTING" |
         patch_nodes
 }
+IS_READY='def is_ready: any(.status.conditions[]?; .type == "Ready" and .status == "True");'
+# A node's pod of dfw-cleanup ends with the label.
+unmark_clean_nodes() {
+    api "$PODS,app.kubernetes.io/component=cleanup" | jq -r "$IS_READY"'
+        .items[] | select(is_ready)
+        | "\(.spec.nodeName) \({metadata: {labels: {(env.LABEL): null}}})"' | patch_nodes
+}
 taint() {
     while :; do
+        unmark_clean_nodes || echo "trying again" >&2
         taint_once || echo "trying again" >&2
         sleep 2
     done
@@ -93,7 +101,6 @@ await_none() {
     done
 }
 
-IS_READY='def is_ready: any(.status.conditions[]?; .type == "Ready" and .status == "True");'
 daemon_pods() { api "$PODS,!dfw/uninstall" | jq -r '[.items[].metadata.name] | join(" ")'; }
 
 stop() {

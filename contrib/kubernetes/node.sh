@@ -4,7 +4,7 @@
 #
 # The chart's steps on a node. They run in the image, with the node's folders mounted.
 #
-# node.sh install FOLDER        places the CNI plugin; FOLDER is the node's name for /opt/cni/bin
+# node.sh install DIR NETWORKS  places the CNI plugin; DIR is the node's name for /opt/cni/bin
 # node.sh filters               succeeds once the policies are applied and the plugin is chained
 # node.sh serve PORT COMMAND..  runs a server at all addresses, also on a node without IPv6
 # node.sh uninstall             ends the filtering and deletes the state, once no daemon runs
@@ -13,10 +13,31 @@ PLUGIN=/opt/cni/bin/dfw-cni
 RUN=/run/dfw/default
 STATE=/var/lib/dfw/default
 
+# In another folder the runtime would not find dfw-cni, and could neither start nor end a pod. A new
+# node has no configuration yet. On k3s the plugins are links that lead out of the folder.
+check_folder() {
+    local file type
+    for file in /etc/cni/net.d/*; do
+        case $file in *.conf | *.conflist | *.json) ;; *) continue ;; esac
+        type=$(jq -er '.type // .plugins[0].type' "$file") || continue
+        if [ -e "/opt/cni/bin/$type" ] || [ -L "/opt/cni/bin/$type" ]; then return; fi
+        echo "cni.binDir: $1 lacks the plugin $type, which ${file##*/} names. Give the folder" \
+            "of the container runtime, such as /usr/lib/cni for Debian's containerd." >&2
+        exit 1
+    done
+}
+
+# Another program's damaged file is no reason to stop. An entry that stays lets pods pass.
+unchain() { dfw-follow --unchain kubernetes || :; }
+
+follower_runs() { echo '{"cniVersion": "1.1.0"}' | CNI_COMMAND=STATUS /usr/lib/dfw/cni/dfw-cni; }
+
 # The node may have neither the plugin's libraries nor a shell. So the plugin gets a folder with its
 # libraries, and the runtime starts a "#!" line that names their loader.
 install() {
     local folder old on_node
+    check_folder "$1"
+    [ "$2" = all ] || unchain
     folder=$(mktemp -d $PLUGIN.d.XXXXXX)
     on_node=$1/${folder##*/}
     cp -L /usr/lib/dfw/cni/* "$folder"
@@ -34,7 +55,7 @@ install() {
 
 filters() {
     local why
-    echo '{"cniVersion": "1.1.0"}' | CNI_COMMAND=STATUS /usr/lib/dfw/cni/dfw-cni
+    follower_runs
     why=$(jq -r '.why // (.warnings[] | select(.object == "CNI configuration").text)' \
         $STATE/follow/kubernetes.json)
     echo "$why"
@@ -48,31 +69,11 @@ serve() {
     exec "$@" "$address"
 }
 
-# `dfw-follow --leave` would need dfwd, which may never have started on this node.
-unchain() {
-    local file
-    for file in /etc/cni/net.d/*+dfw.conflist; do
-        rm -f "$file"
-        # Multus names the file that it delegates to.
-        if grep -qsF "${file##*/}" /etc/cni/net.d/*; then
-            ln -s "$(basename "$file" +dfw.conflist).conflist" "$file"
-        fi
-    done
-    for file in /etc/cni/net.d/*.conflist; do
-        [ ! -L "$file" ] || continue
-        jq -e 'any(.plugins[]; .type == "dfw-cni")' "$file" >/dev/null 2>&1 || continue
-        cp -p "$file" "$file.new"
-        jq 'del(.plugins[] | select(.type == "dfw-cni"))' "$file" >"$file.new"
-        sync "$file.new"
-        mv -f "$file.new" "$file"
-    done
-}
-
 # The plugin stays, switched off: NetworkAttachmentDefinitions may name it, and CRI-O and Multus
 # delete a pod with the configuration that it has started with.
 uninstall() {
     local folder
-    dfwd --detach
+    while follower_runs >/dev/null || ! dfwd --detach; do sleep 2; done
     for folder in "$PLUGIN".d.*; do
         [ ! -d "$folder" ] || touch "$folder/dfw-cni.off"
     done

@@ -84,7 +84,7 @@ bool cni_cache_decode(struct arena *arena, const json_t *cached, struct kube_nic
 	if (!network && streq(interface, "eth0"))
 		network = POD_NETWORK;
 	/* This fails if a required text is NULL. */
-	request = json_pack("{s:s, s:s, s:s, s:s, s:s*, s:s, s:s, s:s*, s:[], s:[], s:[]}",
+	request = json_pack("{s:s, s:s, s:s, s:s, s:s*, s:s, s:s*, s:s*, s:[], s:[], s:[]}",
 			    "container", json_text(cached, "containerId"), "interface", interface,
 			    "namespace", cached_argument(cached, "K8S_POD_NAMESPACE"), "pod",
 			    cached_argument(cached, "K8S_POD_NAME"), "uid",
@@ -95,6 +95,9 @@ bool cni_cache_decode(struct arena *arena, const json_t *cached, struct kube_nic
 		return false;
 	if (cni_result_addresses(request, result) < 0 ||
 	    record_decode(kube_nic, request, arena, nic) < 0)
+		return false;
+	/* Calico's result has no MAC. A routed pod shares no segment, so its vport needs none. */
+	if (!*nic->mac && link.on != LINK_ALONE)
 		return false;
 	nic->dev = arena_strdup(arena, link.name);
 	nic->ifindex = link.ifindex;

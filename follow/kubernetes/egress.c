@@ -15,6 +15,8 @@
  * pods that have left or joined a class since. */
 #include <limits.h>
 
+#include <arpa/nameser.h>
+
 #include "follow/kubernetes/services.h"
 
 /* The owner of cluster-wide classes. The capital letter avoids a clash with any namespace. */
@@ -325,6 +327,24 @@ static void add_verdict(struct translation *t, struct pair *pair, const struct f
 		merge_rule(&pair->rules, rule_key(&t->scratch, verdict, label, digest), rule);
 }
 
+void kube_set_dns_cache(struct translation *t, const struct string_list *addresses)
+{
+	_cleanup_dict_ struct string_set before = t->dns_cache;
+
+	t->dns_cache = (struct string_set){};
+	list_for_each (address, addresses)
+		string_set_add(&t->dns_cache, *address);
+	if (!dict_same_keys(&before, &t->dns_cache))
+		kube_invalidate(t, TOPIC_NODES, "");
+}
+
+/* Whether this node answers at the cluster IP, so that no packet reaches an endpoint. */
+static bool is_answered_here(const struct translation *t, const struct frontend_port *at)
+{
+	return at->port->port == NS_DEFAULTPORT &&
+	       dict_has(&t->dns_cache, strings_first(&at->frontend->service.cluster_ips));
+}
+
 /* Decides egress to one port of a Service. Anyone can give a Service external IPs, so these are
  * never allowed merely because its endpoints are. */
 static void judge_port(struct translation *t, struct pair *pair, const struct frontend_port *at,
@@ -349,7 +369,7 @@ static void judge_port(struct translation *t, struct pair *pair, const struct fr
 			continue;
 		}
 		strings_add(&arena, &denied, *name);
-		if (written != DENIED)
+		if (written != DENIED && !is_answered_here(t, at))
 			strings_add(&arena, &at_cluster_ip[DENIED], *name);
 		if (judge_addresses(t, class, at, &service->external_ips) != DENIED)
 			strings_add(&arena, &to_close_external, *name);

@@ -28,14 +28,17 @@ static const char *profile_of_nic(const struct kube_nic *nic)
 	return DEFAULT_PROFILE;
 }
 
-/* Adds the tags of the pod and its namespace. */
+/* Adds the tags of the pod and its namespace, and the profile that the namespace names. */
 static void describe_pod(struct translation *t, const struct kube_pod *pod,
 			 const struct kube_nic *nic, struct vport_update *settings)
 {
 	const struct kube_namespace *namespace =
 		dict_get(kube_namespaces(t->store, ""), pod->namespace);
+	const char *profile = string_map_get(&namespace->tags, PROFILE_TAG);
 	struct arena *arena = &t->scratch;
 
+	if (has_text(profile) && streq(nic->network, POD_NETWORK))
+		settings->profile = profile;
 	list_for_each (tag, &namespace->tags)
 		tags_add(arena, settings->tags, tag->key, tag->value);
 	list_for_each (tag, &pod->tags)
@@ -71,7 +74,7 @@ static void add_vport(struct translation *t, const char *id, const struct kube_n
 		.place = GUEST_RUNS_HERE,
 		.adopt = SOME_I64(0),
 		.settings.dev = nic->dev,
-		.settings.macs = strings_of(arena, nic->mac),
+		.settings.macs = strings_new(arena),
 		.settings.ips = strings_new(arena),
 		.settings.networks = strings_new(arena),
 		.settings.tags = arena_new(arena, struct string_map, 1),
@@ -80,6 +83,8 @@ static void add_vport(struct translation *t, const char *id, const struct kube_n
 
 	if (nic->was_running && !has_admin_denial(t, pod, nic))
 		vport.adopt = SOME_I64(ADOPT_SECONDS);
+	if (*nic->mac)
+		strings_add(arena, vport.settings.macs, nic->mac);
 	strings_extend(arena, vport.settings.ips, &nic->ips);
 	/* Each secondary network is an address space: tenants may use the same addresses. */
 	if (!streq(nic->network, POD_NETWORK))
@@ -104,16 +109,46 @@ static bool network_has_policies(const struct translation *t, const char *namesp
 	return streq(network, POD_NETWORK) && t->store->has_pod_network;
 }
 
-static void warn_of_unfiltered_nics(struct translation *t, const struct kube_pod *pod)
+/* Whether one of the policies denies some of the pod's traffic in that network. */
+static bool is_isolated_by(const struct translation *t, const struct kube_policy_dict *policies,
+			   const struct kube_pod *pod, const char *network)
+{
+	dict_for_each (policy, policies)
+		if (keyed_find(&policy->networks, network) &&
+		    kube_selects_pod(t, &policy->subject, pod))
+			list_for_each (rule, &policy->rules)
+				if (rule->action == KUBE_DROP)
+					return true;
+	return false;
+}
+
+/* kube_classify() has made the step depend on the policies. */
+static bool must_have_vport(const struct translation *t, const struct kube_pod *pod,
+			    const char *network)
+{
+	if (!streq(network, POD_NETWORK))
+		return is_isolated_by(t, kube_multi_policies(t->store, pod->namespace), pod,
+				      network);
+	return kube_is_younger_than_chain(t->store, pod) ||
+	       is_isolated_by(t, kube_network_policies(t->store, pod->namespace), pod, network) ||
+	       is_isolated_by(t, &t->cluster_policies, pod, network);
+}
+
+static void report_unfiltered_nics(struct translation *t, const struct kube_pod *pod)
 {
 	list_for_each (network, &pod->addresses) {
-		if (network->value.nr == 0 || kube_is_attached(t, pod, network->key))
+		struct string_list *texts = &t->draft.object.warnings;
+
+		if (network->value.nr == 0 || kube_is_attached(t, pod, network->key) ||
+		    !network_has_policies(t, pod->namespace, network->key))
 			continue;
-		if (network_has_policies(t, pod->namespace, network->key))
-			kube_warn(t,
-				  "pod %s is not filtered in the network %s: chain dfw-cni there, "
-				  "and start the pod again",
-				  pod->key, network->key);
+		if (must_have_vport(t, pod, network->key))
+			texts = &t->draft.object.errors;
+		strings_add(&t->scratch, texts,
+			    arena_printf(&t->scratch,
+					 "pod %s is not filtered in the network %s: chain dfw-cni "
+					 "there, and start the pod again",
+					 pod->key, network->key));
 	}
 }
 
@@ -127,7 +162,7 @@ void kube_write_local_pod(struct translation *t, const char *key)
 	list_for_each (id, &ids)
 		add_vport(t, *id, dict_get(nics, *id));
 	if (pod && !pod->terminating) {
-		warn_of_unfiltered_nics(t, pod);
+		report_unfiltered_nics(t, pod);
 		kube_warn_of_rivals(t, pod);
 	}
 	kube_put_draft(t, "pod", key);

@@ -18,6 +18,7 @@
 #define POD_TAG	      "k8s:pod"
 #define NETWORK_TAG   "k8s:network"
 #define CLASS_TAG     "k8s:class"
+#define PROFILE_TAG   "ns:dfw/profile"
 #define DIGEST_LEN    21
 
 /* Gives a field's source as a JSON pointer (RFC 6901), in which "~1" stands for a slash within a
@@ -129,7 +130,7 @@ RECORD_DECLARE(kube_launcher, KUBE_LAUNCHER_FIELDS);
 	F(string, network, VIEWER, POD_NETWORK ", or NAMESPACE/NAME")                        \
 	F(string, dev, VIEWER, "its peer on the node")                                       \
 	F(u32, ifindex, VIEWER, "the index of that device")                                  \
-	F(string, mac, VIEWER, "its MAC")                                                    \
+	F(string, mac, VIEWER, "its MAC; empty: it is unknown")                              \
 	F(string_list, ips, VIEWER, "its addresses")                                         \
 	F(string_list, cidrs, VIEWER, "the same, with prefix lengths", .omit_empty = true)   \
 	F(string_list, node_ips, VIEWER, "the addresses from which the node calls it")       \

@@ -3,7 +3,9 @@
  * dfw-cni reports each new NIC over a Unix socket, and is told whether its vport is filtering.
  *
  * The chain is the list of plugins in the pod network's CNI configuration. */
+#include <ifaddrs.h>
 #include <limits.h>
+#include <netdb.h>
 #include <poll.h>
 #include <sodium.h>
 #include <sys/epoll.h>
@@ -22,7 +24,8 @@
 #include "common/base/clock.h"
 #include "follow/kubernetes/cni_cache.h"
 #include "common/base/file.h"
-#include "follow/core/follow.h"
+#include "follow/core/loop.h"
+#include "follow/kubernetes/notices.h"
 #include "common/encoding/record_file.h"
 #include "common/base/log.h"
 #include "follow/kubernetes/translate.h"
@@ -30,6 +33,8 @@
 
 #define NICS_FILE    FOLLOWER_RUN_FOLDER "/cni-nics.json"
 #define CACHE_NS     (5 * SECOND_NS) /* between two readings of the runtime's cache */
+#define RELOAD_S     2		     /* the time that a runtime gets to load a changed chain */
+#define DNS_DEVICE   "nodelocaldns"  /* NodeLocal DNSCache answers at its addresses */
 #define NIC_ID_LEN   128
 #define BLOCKS_ASKED 4096 /* addresses in one request */
 #define CALLERS	     64
@@ -52,7 +57,8 @@ struct kubernetes {
 	struct translation *translation;
 	char node[256];
 	bool pod_network;
-	bool whole; /* the last read succeeded, so all changes have been translated */
+	bool awaits_policy; /* nothing is filtered before the operator's policy has come */
+	bool whole;	    /* the last read succeeded, so all changes have been translated */
 	int epoll;
 	int listener;
 	struct sockaddr_un address;
@@ -61,10 +67,11 @@ struct kubernetes {
 	struct cni_caller callers[CALLERS];
 	size_t nr_callers;
 	struct cni_chain chain; /* its folder is NULL if this process leaves the chain alone */
-	int chain_events;	/* inotify */
+	int cni_events;		/* inotify, for the chain and the runtime's cache */
 	uint64_t chain_due_ns;
 	uint64_t cache_due_ns;
 	uint64_t blocks_due_ns;
+	uint64_t dns_due_ns;
 	bool has_guards; /* the core has the guards for the present NICs */
 };
 
@@ -118,12 +125,16 @@ static int receive_nic(int fd, struct arena *arena, struct kube_nic *nic)
 	return 0;
 }
 
+/* Whether the NIC is in the pod network, and another program filters that. */
+static bool is_left_to_others(const struct kubernetes *kube, const struct kube_nic *nic)
+{
+	return !kube->pod_network && streq(nic->network, POD_NETWORK);
+}
+
 static int check_nic(const struct kubernetes *kube, struct kube_nic *nic)
 {
 	const struct kube_pod *pod = kube_pod_of(&kube->watch.store, nic);
 
-	if (streq(nic->network, POD_NETWORK) && !kube->pod_network)
-		return fail(-EINVAL, "dfw-follow runs with networks=secondary");
 	if (!streq(nic->network, POD_NETWORK) && !kube_network_valid(nic->network))
 		return fail(-EINVAL, "\"network\" must be NAMESPACE/NAME, not \"%s\"",
 			    nic->network);
@@ -172,7 +183,7 @@ static int take_nic(struct follow *follow, struct kubernetes *kube, struct kube_
 }
 
 /* Handles a request of dfw-cni. `away` is NULL, or the reason why no pod can start now. Returns 0
- * or fail(). */
+ * or fail(). The caller's id stays empty if its NIC needs no vport. */
 static int take_request(struct follow *follow, struct kubernetes *kube, struct cni_caller *caller,
 			const char *away)
 {
@@ -182,8 +193,11 @@ static int take_request(struct follow *follow, struct kubernetes *kube, struct c
 
 	if (away)
 		return fail(-EAGAIN, "%s", away);
-	if (r < 0)
+	caller->id[0] = '\0';
+	if (r < 0 || is_left_to_others(kube, &nic))
 		return r;
+	if (streq(nic.network, POD_NETWORK))
+		kube_notice_set(follow, NOTICE_BYPASS, NULL);
 	return take_nic(follow, kube, nic, caller->id);
 }
 
@@ -199,6 +213,8 @@ static void accept_callers(struct follow *follow, struct kubernetes *kube, const
 		r = take_request(follow, kube, caller, away);
 		if (r < 0)
 			answer_cni(caller->fd, failure_text(r));
+		else if (!*caller->id)
+			answer_cni(caller->fd, NULL);
 		else
 			kube->nr_callers++;
 		failure_forget();
@@ -269,35 +285,67 @@ static bool find_chain(const struct follow *follow, struct cni_chain *chain)
 	return true;
 }
 
+static bool take_cni_events(const struct kubernetes *kube)
+{
+	char events[4096];
+	bool has_any = false;
+
+	while (read(kube->cni_events, events, sizeof(events)) > 0)
+		has_any = true;
+	return has_any;
+}
+
+/* A new node has no configuration yet, but then it has no pods either. */
+static void check_chain_folder(struct follow *follow, const struct kubernetes *kube)
+{
+	_cleanup_arena_ struct arena arena = {};
+	struct follow_object object = {};
+
+	if (kube->chain.is_configured || dict_size(&kube->watch.store.nics) == 0) {
+		follow_remove(follow, "CNI folder");
+		return;
+	}
+	strings_add(&arena, &object.errors,
+		    "it has no configuration although pods run: set cni.confDir to the folder of "
+		    "the container runtime");
+	follow_put(follow, "CNI folder", &object);
+}
+
+static void expect_cni_calls(struct kube_store *store)
+{
+	const time_t since = time(NULL) + RELOAD_S;
+	struct tm parts;
+
+	if (store->has_pod_network && !*store->chained_since)
+		strftime(store->chained_since, sizeof(store->chained_since), "%FT%TZ",
+			 gmtime_r(&since, &parts));
+}
+
 /* Puts dfw-cni back into the chain if it is missing. The check runs after each inotify event, and
  * every second in case the folder is new and not yet watched. */
 static void keep_chain(struct follow *follow, struct kubernetes *kube)
 {
-	bool is_due = monotonic_ns() >= kube->chain_due_ns;
 	_cleanup_arena_ struct arena arena = {};
 	struct follow_object object = {};
-	char events[4096];
 	int r;
 
-	while (read(kube->chain_events, events, sizeof(events)) > 0)
-		is_due = true;
-	if (!kube->chain.folder || !is_due)
+	if (!kube->chain.folder || monotonic_ns() < kube->chain_due_ns)
 		return;
 	kube->chain_due_ns = monotonic_ns() + SECOND_NS;
-	inotify_add_watch(kube->chain_events, kube->chain.folder,
+	inotify_add_watch(kube->cni_events, kube->chain.folder,
 			  IN_MOVE | IN_DELETE | IN_CLOSE_WRITE);
 	r = cni_chain_keep(&kube->chain);
 	if (r < 0) {
-		strings_add(&arena, &object.warnings,
+		strings_add(&arena, &object.errors,
 			    arena_printf(&arena, "cannot keep dfw-cni in the chain: %s",
 					 failure_text(r)));
 		failure_forget();
 		/* Discard the inotify events that the failed attempt has caused, or it would be
 		 * retried in a busy loop. */
-		while (read(kube->chain_events, events, sizeof(events)) > 0)
-			;
+		take_cni_events(kube);
 	}
 	follow_put(follow, "CNI configuration", &object);
+	check_chain_folder(follow, kube);
 }
 
 /* Returns a pattern for the names that a CNI plugin gives its veths, such as "veth*" for
@@ -365,24 +413,6 @@ static void warn_of_unknown_version(struct follow *follow, const struct kube_str
 	follow_put(follow, resource->name, &object);
 }
 
-static void warn_unless_joined(struct follow *follow)
-{
-	_cleanup_arena_ struct arena arena = {};
-	_cleanup_free_ char *reason = NULL;
-	struct follow_object object = {};
-	char path[PATH_MAX];
-	size_t bytes;
-
-	run_path(follow_instance(follow), FOLLOWER_RUN_FOLDER KUBE_UNJOINED_FILE, path);
-	if (file_read(path, BUFSIZ, &reason, &bytes) < 0) {
-		follow_remove(follow, "cluster");
-		return;
-	}
-	strings_add(&arena, &object.warnings,
-		    arena_printf(&arena, "this node has not joined the others: %s", reason));
-	follow_put(follow, "cluster", &object);
-}
-
 static void hand_over(void *follow, const char *name, const struct follow_object *object)
 {
 	if (object)
@@ -406,7 +436,21 @@ static bool guards_block(const struct port_guard_list *guards, const struct kube
 	return false;
 }
 
-/* Takes the NICs that dfw-cni has not reported. A pod that remains without one gets a warning. */
+/* A pod that is younger than the chain or the guard proves that the runtime bypasses dfw-cni. */
+static void note_bypass(const struct follow *follow, const struct kube_store *store,
+			const struct kube_nic *nic)
+{
+	const struct kube_pod *pod = kube_pod_of(store, nic);
+	_cleanup_arena_ struct arena arena = {};
+
+	if (!streq(nic->network, POD_NETWORK) || !follow_is_daemon(follow))
+		return;
+	if (!nic->was_running || kube_is_younger_than_chain(store, pod))
+		kube_notice_set(follow, NOTICE_BYPASS,
+				arena_printf(&arena, "pod %s has started without it", pod->key));
+}
+
+/* Takes the NICs that dfw-cni has not reported. A pod that remains without one is reported. */
 static void take_cached_nics(struct follow *follow, struct kubernetes *kube)
 {
 	const char *folder = follow_setting(follow, "cni-cache", NULL);
@@ -424,17 +468,21 @@ static void take_cached_nics(struct follow *follow, struct kubernetes *kube)
 		return;
 	}
 	kube->cache_due_ns = monotonic_ns() + CACHE_NS;
+	inotify_add_watch(kube->cni_events, arena_printf(&arena, "%s/results", folder),
+			  IN_CLOSE_WRITE | IN_MOVED_TO);
 	/* A NIC's class comes from the translation. */
 	kube_translate(kube->translation, hand_over, follow);
 	dict_for_each (nic, &kube->watch.store.nics)
 		string_set_add(&devices, nic->dev);
 	cached = cni_cache_read(&arena, folder);
 	list_for_each (nic, &cached) {
-		if (dict_has(&devices, nic->dev))
+		if (dict_has(&devices, nic->dev) || is_left_to_others(kube, nic))
 			continue;
 		nic->was_running = !guards_block(&guards, nic);
-		if (take_nic(follow, kube, *nic, id) == 0)
-			string_set_add(&devices, nic->dev);
+		if (take_nic(follow, kube, *nic, id) < 0)
+			continue;
+		string_set_add(&devices, nic->dev);
+		note_bypass(follow, &kube->watch.store, nic);
 	}
 	failure_forget();
 }
@@ -473,6 +521,42 @@ static void close_blocked_services(struct follow *follow, struct kubernetes *kub
 	kube_translate(kube->translation, hand_over, follow);
 }
 
+static void find_dns_cache(struct kubernetes *kube)
+{
+	_cleanup_arena_ struct arena arena = {};
+	struct string_list addresses = {};
+	struct ifaddrs *all = NULL;
+	char text[NI_MAXHOST];
+
+	if (monotonic_ns() < kube->dns_due_ns)
+		return;
+	kube->dns_due_ns = monotonic_ns() + SECOND_NS;
+	if (links_index(DNS_DEVICE) && getifaddrs(&all) < 0)
+		return;
+	for (const struct ifaddrs *one = all; one; one = one->ifa_next)
+		if (streq(one->ifa_name, DNS_DEVICE) && one->ifa_addr &&
+		    getnameinfo(one->ifa_addr, sizeof(struct sockaddr_in6), text, sizeof(text),
+				NULL, 0, NI_NUMERICHOST) == 0)
+			strings_add(&arena, &addresses, arena_strdup(&arena, text));
+	if (all)
+		freeifaddrs(all);
+	kube_set_dns_cache(kube->translation, &addresses);
+}
+
+/* The operator's policy may ask for monitor mode. A node that filters already does not wait. */
+static bool must_await_policy(struct follow *follow, struct kubernetes *kube)
+{
+	_cleanup_arena_ struct arena arena = {};
+	struct change_counters active = {};
+
+	if (!kube->awaits_policy)
+		return false;
+	follow_query(follow, follower_changes, &arena, NULL, &active);
+	kube->awaits_policy = !active.generation && !follow_tiers_present(follow);
+	failure_forget();
+	return kube->awaits_policy;
+}
+
 static int read_kubernetes(struct follow *follow, void *state)
 {
 	struct kubernetes *kube = state;
@@ -480,7 +564,13 @@ static int read_kubernetes(struct follow *follow, void *state)
 	long wait_ms;
 	int r;
 
+	kube_notices_put(follow);
+	if (must_await_policy(follow, kube))
+		return fail(-EINPROGRESS, "it waits for dfwd to have the operator's policy");
+	if (take_cni_events(kube))
+		kube->chain_due_ns = kube->cache_due_ns = 0;
 	keep_chain(follow, kube);
+	expect_cni_calls(&kube->watch.store);
 	r = kube_watch_serve(&kube->watch, &wait_ms);
 	kube->whole = false;
 	follow_wake_in(follow, wait_ms);
@@ -493,6 +583,7 @@ static int read_kubernetes(struct follow *follow, void *state)
 	}
 	accept_callers(follow, kube, NULL);
 	forget_unplugged_nics(kube);
+	find_dns_cache(kube);
 	take_cached_nics(follow, kube);
 	if (kube_note_launchers(kube->translation))
 		kube->unsaved = true;
@@ -506,7 +597,6 @@ static int read_kubernetes(struct follow *follow, void *state)
 	close_blocked_services(follow, kube);
 	for (size_t i = 0; i < kube->watch.nr_streams; i++)
 		warn_of_unknown_version(follow, &kube->watch.streams[i]);
-	warn_unless_joined(follow);
 	kube->whole = true;
 	return 0;
 }
@@ -524,23 +614,32 @@ static void answer_callers(struct follow *follow, void *state)
 	kube->nr_callers = 0;
 }
 
+static int check_yes_or_no(const struct follow *follow, const char *key)
+{
+	const char *value = follow_setting(follow, key, "no");
+
+	if (!streq(value, "yes") && !streq(value, "no"))
+		return fail(-EINVAL, "%s=%s: give yes or no", key, value);
+	return 0;
+}
+
 static int open_kubernetes(struct follow *follow, void **state)
 {
 	const char *networks = follow_setting(follow, "networks", "all");
-	const char *copy = follow_setting(follow, "cni-copy", "no");
 	struct kubernetes *kube = must_have(calloc(1, sizeof(*kube)));
 	char host[HOST_NAME_MAX + 1] = "";
 	int r;
 
 	*state = kube;
 	kube->listener = -1;
-	kube->chain_events = inotify_init1(IN_NONBLOCK | IN_CLOEXEC);
+	kube->cni_events = inotify_init1(IN_NONBLOCK | IN_CLOEXEC);
 	kube->epoll = epoll_create1(EPOLL_CLOEXEC);
 	kube->pod_network = strcmp(networks, "all") == 0;
 	if (!kube->pod_network && strcmp(networks, "secondary") != 0)
 		return fail(-EINVAL, "networks=%s: give all or secondary", networks);
-	if (!streq(copy, "yes") && !streq(copy, "no"))
-		return fail(-EINVAL, "cni-copy=%s: give yes or no", copy);
+	if (check_yes_or_no(follow, "cni-copy") < 0 || check_yes_or_no(follow, "await-policy") < 0)
+		return -EINVAL;
+	kube->awaits_policy = streq(follow_setting(follow, "await-policy", "no"), "yes");
 	gethostname(host, sizeof(host) - 1);
 	snprintf(kube->node, sizeof(kube->node), "%s", follow_setting(follow, "node", host));
 	kube->address.sun_family = AF_UNIX;
@@ -559,11 +658,14 @@ static int open_kubernetes(struct follow *follow, void **state)
 		      &(struct epoll_event){.events = EPOLLIN}) < 0)
 		return fail_errno(-errno, "cannot watch the API server");
 	/* Without inotify the chain is still examined every second. */
-	if (follow_is_daemon(follow) && find_chain(follow, &kube->chain))
-		epoll_ctl(kube->epoll, EPOLL_CTL_ADD, kube->chain_events,
-			  &(struct epoll_event){.events = EPOLLIN});
+	epoll_ctl(kube->epoll, EPOLL_CTL_ADD, kube->cni_events,
+		  &(struct epoll_event){.events = EPOLLIN});
+	if (follow_is_daemon(follow))
+		find_chain(follow, &kube->chain);
 	if (kube->pod_network)
 		follow_infer_guards(follow);
+	else if (follow_is_daemon(follow))
+		kube_notice_set(follow, NOTICE_BYPASS, NULL);
 	follow_wake_on(follow, kube->epoll);
 	return 0;
 }
@@ -575,7 +677,7 @@ static void close_kubernetes(void *state)
 	kube_translation_free(kube->translation);
 	kube_watch_close(&kube->watch);
 	cleanup_close(&kube->listener);
-	cleanup_close(&kube->chain_events);
+	cleanup_close(&kube->cni_events);
 	cleanup_close(&kube->epoll);
 	free(kube);
 }
@@ -583,7 +685,7 @@ static void close_kubernetes(void *state)
 const struct follow_reader kubernetes_follower = {
 	.name = KUBE_FOLLOWER,
 	.settings = "server ca token certificate key node networks cni cni-copy cni-cache "
-		    "namespace address pod",
+		    "await-policy namespace address pod nodes operators",
 	.knows_devices = true,
 	.open = open_kubernetes,
 	.read = read_kubernetes,

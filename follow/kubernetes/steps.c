@@ -64,8 +64,9 @@ void kube_put(struct translation *t, const char *kind, const char *name,
 void kube_put_draft(struct translation *t, const char *kind, const char *name)
 {
 	const struct follow_object *object = &t->draft.object;
+	const bool has_texts = object->warnings.nr || object->errors.nr;
 
-	if (!object->policy && !object->vports.nr && !object->members.nr && !object->warnings.nr)
+	if (!object->policy && !object->vports.nr && !object->members.nr && !has_texts)
 		object = NULL;
 	kube_put(t, kind, name, object);
 	dict_clear(&t->draft.groups);

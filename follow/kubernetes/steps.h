@@ -140,6 +140,7 @@ struct translation {
 	/* Services and the egress rules for them, maintained by services.c and egress.c. */
 	DICT_OF(const struct frontends) frontends; /* each namespace's Services and host ports */
 	struct string_set blocked;		   /* see kube_block_endpoints() */
+	struct string_set dns_cache;		   /* see kube_set_dns_cache() */
 	/* pods with egress rules, by class owner and pod */
 	DICT_OF(struct sender_dict) senders;
 	/* by namespace and pod: tags of egress classes that the pod has left */

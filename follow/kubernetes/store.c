@@ -171,6 +171,12 @@ const struct kube_pod *kube_pod_of(const struct kube_store *store, const struct 
 	return pod;
 }
 
+bool kube_is_younger_than_chain(const struct kube_store *store, const struct kube_pod *pod)
+{
+	return *store->chained_since && !*pod->mirror &&
+	       strcmp(pod->created, store->chained_since) > 0;
+}
+
 void kube_store_free(struct kube_store *store)
 {
 	for (size_t i = 0; i < KUBE_KINDS; i++)

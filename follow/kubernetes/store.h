@@ -76,6 +76,7 @@ struct kube_store {
 	bool nics_changed;
 	/* false: another program filters the pod network, so its resources are not watched */
 	bool has_pod_network;
+	char chained_since[32]; /* since when pods must call dfw-cni, in RFC 3339; or "" */
 };
 
 /* Defines a function that returns the records of a namespace, or NULL if it has none. */
@@ -109,6 +110,8 @@ bool kube_store_nic(struct kube_store *store, const char *id, const struct kube_
 /* Returns the pod of a NIC, or NULL if the store lacks it or its namespace. */
 const struct kube_pod *kube_pod_of(const struct kube_store *store, const struct kube_nic *nic);
 #define KUBE_UNKNOWN_POD "the API server has not told of the pod %s/%s"
+/* Whether the pod was created after `chained_since`. Static pods, whose age is unknown, are not. */
+bool kube_is_younger_than_chain(const struct kube_store *store, const struct kube_pod *pod);
 void kube_store_free(struct kube_store *store);
 
 #endif

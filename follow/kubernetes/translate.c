@@ -130,6 +130,7 @@ void kube_translation_free(struct translation *t)
 	dict_clear(&t->cluster_objects);
 	dict_clear(&t->frontends);
 	dict_clear(&t->blocked);
+	dict_clear(&t->dns_cache);
 	dict_clear(&t->senders);
 	dict_clear(&t->outdated_tags);
 	dict_clear(&t->classes);

@@ -35,6 +35,9 @@ struct string_list kube_outside_endpoints(const struct translation *t, struct ar
 /* Names those that the operator has blocked. They have no vport, so their Services are closed. */
 void kube_block_endpoints(struct translation *t, const struct string_list *addresses);
 
+/* Names the addresses at which this node answers DNS itself, in place of their Services. */
+void kube_set_dns_cache(struct translation *t, const struct string_list *addresses);
+
 /* Returns the id of the vport for a NIC in the store. It is valid until the store changes. */
 const char *kube_vport_id(struct translation *t, const char *nic_id);
 

@@ -9,8 +9,6 @@
 #include "common/system/http_client.h"
 
 #define KUBE_ACCOUNT "/var/run/secrets/kubernetes.io/serviceaccount/"
-/* In the follower's run folder: why `dfw-follow --join` has not made this node a member. */
-#define KUBE_UNJOINED_FILE "/unjoined"
 
 struct follow;
 

@@ -1,12 +1,16 @@
 // SPDX-License-Identifier: GPL-2.0
 /* `dfw-follow --ca`: while it holds the Lease, it admits and forgets nodes, renews certificates,
- * and replaces a lost writer. Each turn starts from the Secret, and stores a decision there by
- * compare-and-swap before it acts. So a pod that has lost the Lease unawares issues no id twice. */
+ * replaces a lost writer, and applies the chart's policy. Each turn starts from the Secret, and
+ * stores a decision there by compare-and-swap before it acts. So a pod that has lost the Lease
+ * unawares issues no id twice. */
 #include <linux/magic.h>
 #include <sodium.h>
 #include <sys/vfs.h>
 
 #include "libdfw/cluster/cluster_log_records.h"
+#include "libdfw/model/policy/bundle.h"
+#include "libdfw/policy/policy_records.h"
+#include "libdfw/policy/revisions.h"
 #include "libdfw/rpc/instance.h"
 #include "common/base/clock.h"
 #include "common/base/file.h"
@@ -17,12 +21,17 @@
 #define REQUESTS_PER_TURN 50
 #define RENEW_NS	  (3600 * SECOND_NS)
 #define WRITER_LOST_NS	  (10 * SECOND_NS)
+#define POLICY_RETRY_NS	  (15 * SECOND_NS)
+#define DEMOTION_S	  60		   /* a node that keeps its role for longer is forgotten */
 #define RESIGN_NS	  (30 * SECOND_NS) /* a pod that fails for so long lets another one try */
 
-#define ADMITTED_NODE_FIELDS(F)                               \
-	F(u32, id, OPERATOR, "its host id", .required = true) \
-	F(string, public_key, OPERATOR, "its key, in base64") \
-	F(string, address, OPERATOR, "its IP address")
+#define ADMITTED_NODE_FIELDS(F)                                                            \
+	F(u32, id, OPERATOR, "its host id", .required = true)                              \
+	F(string, public_key, OPERATOR, "its key, in base64")                              \
+	F(string, address, OPERATOR, "its IP address")                                     \
+	F(boolean, is_worker, OPERATOR, "it has no valid certificate as an operator host", \
+	  .omit_empty = true)                                                              \
+	F(i64, demote_by, OPERATOR, "Unix time by which it must be a worker", .omit_empty = true)
 RECORD_DECLARE(admitted_node, ADMITTED_NODE_FIELDS);
 RECORD_DEFINE(admitted_node, ADMITTED_NODE_FIELDS);
 MAP_DECLARE(admitted_node);
@@ -32,6 +41,9 @@ MAP_DEFINE(admitted_node);
 	F(string, invitation, OPERATOR, "reusable, with the newest trust bundle")          \
 	F(u32, nr_admitted, OPERATOR, "the last number that was taken for the invitation") \
 	F(admitted_node_map, nodes, OPERATOR, "the members, by the names of their Nodes")  \
+	F(string, policy, OPERATOR, "the hash of the chart's policy, once it is applied",  \
+	  .omit_empty = true)                                                              \
+	F(optional_string, policy_error, OPERATOR, "why it is not", .omit_empty = true)    \
 	F(u32_list, retired, OPERATOR, "the ids of former members that are not forgotten yet")
 RECORD_DECLARE(ca_state, CA_STATE_FIELDS);
 RECORD_DEFINE(ca_state, CA_STATE_FIELDS);
@@ -42,6 +54,7 @@ struct ca {
 	uint64_t worked_ns;	 /* the last turn without a failure */
 	uint64_t writer_seen_ns; /* the last turn in which the writer was not known to be lost */
 	uint64_t renew_ns;
+	uint64_t policy_ns; /* the next attempt after a refusal */
 	size_t next_node;
 	char next_page[2048]; /* of the list of requests */
 
@@ -50,7 +63,8 @@ struct ca {
 	json_t *secret, *roster;
 	struct ca_state state;
 	struct invitation invitation;
-	struct cluster_certificates view; /* empty unless this node is a running member */
+	struct cluster_certificates view;      /* empty unless this node is a running member */
+	struct string_list operators, workers; /* the Nodes of this turn, by their labels */
 };
 
 /* ---- The state ------------------------------------------------------------------------------- */
@@ -88,8 +102,9 @@ static int store_state(struct ca *ca)
 		       json_pack("{s:s}", "ca.json", kube_encode(ca->m, text, strlen(text))));
 	if (r < 0)
 		return r;
-	/* This key, which no Node can have, keeps a roster without nodes from looking new. */
-	roster = json_pack("{s:s}", "CA", membership_entry(ca->m, cluster, 0));
+	/* No Node can have these keys. The first keeps a roster without nodes from looking new. */
+	roster = json_pack("{s:s, s:s*}", "CA", membership_entry(ca->m, cluster, 0),
+			   POLICY_ERROR_KEY, ca->state.policy_error);
 	list_for_each (node, &ca->state.nodes)
 		json_object_set_new(roster, node->key,
 				    json_string(membership_entry(ca->m, cluster, node->value.id)));
@@ -123,8 +138,8 @@ static int create_cluster(struct ca *ca)
 	if (r < 0)
 		return r;
 	puts("this node has created the cluster");
-	*list_push(&m->arena, &ca->state.nodes) =
-		(struct admitted_node_entry){m->node, {1, "", m->address}};
+	*list_push(&m->arena, &ca->state.nodes) = (struct admitted_node_entry){
+		m->node, {.id = 1, .public_key = "", .address = m->address}};
 	ca->renew_ns = 0;
 	return make_invitation(ca);
 }
@@ -136,7 +151,7 @@ static int read_state(struct ca *ca)
 	struct membership *m = ca->m;
 	int r = kube_get(m, kube_cluster_object(m, "api/v1", "configmaps"), &ca->roster);
 
-	ca->state = (struct ca_state){};
+	ca->state = (struct ca_state){.policy = ""};
 	if (r == 0)
 		r = kube_get(m, kube_cluster_object(m, "api/v1", "secrets"), &ca->secret);
 	if (r < 0)
@@ -197,8 +212,12 @@ static int learn_from_node(struct ca *ca)
 	return 0;
 }
 
-/* Returns a host as this node's dfwsyncd knows it, or NULL. */
-static const struct certified_host *find_host(const struct ca *ca, uint32_t id)
+/* A host as this node's dfwsyncd knows it. */
+struct seen_host {
+	bool is_known, is_alive, is_operator;
+};
+
+static struct seen_host find_host(const struct ca *ca, uint32_t id)
 {
 	struct certificate certificate;
 	uint8_t der[CERTIFICATE_MAX];
@@ -209,8 +228,9 @@ static const struct certified_host *find_host(const struct ca *ca, uint32_t id)
 				      strlen(host->certificate), NULL, &nr, NULL,
 				      sodium_base64_VARIANT_ORIGINAL) == 0 &&
 		    certificate_read(&certificate, der, nr) == 0 && certificate.host == id)
-			return host;
-	return NULL;
+			return (struct seen_host){true, host->alive,
+						  certificate.roles & ROLE_OPERATOR};
+	return (struct seen_host){};
 }
 
 /* ---- Nodes come and go ----------------------------------------------------------------------- */
@@ -224,22 +244,32 @@ static void retire_node(struct ca *ca, struct admitted_node_entry *node)
 	keyed_sort(nodes);
 }
 
+static bool runs_dfw(struct membership *m, const char *name, const json_t *node)
+{
+	return streq(name, m->node) || membership_selects(m, "nodes", node);
+}
+
 /* Looks at a few Nodes in each turn. One that the operator has forgotten may join again. */
 static int retire_deleted_nodes(struct ca *ca)
 {
 	struct admitted_node_map *nodes = &ca->state.nodes;
 
+	ca->operators = ca->workers = (struct string_list){};
 	for (size_t i = 0; i < NODES_PER_TURN && i < nodes->nr; i++) {
 		struct admitted_node_entry *node = &nodes->items[ca->next_node++ % nodes->nr];
 		const char *path = arena_printf(&ca->m->arena, "/api/v1/nodes/%s", node->key);
 		json_t *object;
 		const int r = kube_get(ca->m, path, &object);
 
-		if (r == -ENOENT ||
+		if (r < 0 && r != -ENOENT)
+			return r;
+		if (r == -ENOENT || !runs_dfw(ca->m, node->key, object) ||
 		    trust_bundle_forgets(&ca->invitation.trust_bundle, node->value.id))
 			retire_node(ca, node);
-		else if (r < 0)
-			return r;
+		else if (membership_is_operator(ca->m, object))
+			strings_add(&ca->m->arena, &ca->operators, node->key);
+		else
+			strings_add(&ca->m->arena, &ca->workers, node->key);
 	}
 	return store_state(ca);
 }
@@ -263,9 +293,15 @@ static int assign_number(struct ca *ca, const struct applicant *applicant, uint3
 	/* The Secret may come from a backup. */
 	do
 		*number = ++ca->state.nr_admitted;
-	while (trust_bundle_bans(bundle, base + *number) || find_host(ca, base + *number));
-	*list_push(&ca->m->arena, &ca->state.nodes) = (struct admitted_node_entry){
-		applicant->node, {base + *number, key, applicant->address}};
+	while (trust_bundle_bans(bundle, base + *number) || find_host(ca, base + *number).is_known);
+	if (*number > INVITATION_USES)
+		return fail(-EAGAIN, "node %s waits for the next invitation", applicant->node);
+	*list_push(&ca->m->arena, &ca->state.nodes) =
+		(struct admitted_node_entry){applicant->node,
+					     {.id = base + *number,
+					      .public_key = key,
+					      .address = applicant->address,
+					      .is_worker = !applicant->is_operator}};
 	keyed_sort(&ca->state.nodes);
 	printf("node %s becomes host %u\n", applicant->node, base + *number);
 	return store_state(ca);
@@ -294,6 +330,8 @@ static int answer_request(struct ca *ca, json_t *csr)
 	if (r < 0)
 		return r;
 	answer = arena_copy(&ca->m->arena, &ca->invitation, sizeof(*answer));
+	if (keyed_find(&ca->state.nodes, applicant.node)->value.is_worker || !applicant.is_operator)
+		answer->certificate.roles = 0;
 	if (invitation_personalise(answer, &applicant.request, number) < 0)
 		return fail(-EINVAL, "node %s cannot be certified", applicant.node);
 	answer->nr_seeds = 0;
@@ -350,19 +388,147 @@ static int forget_retired(struct ca *ca)
 	return store_state(ca);
 }
 
+static int certify_as(struct ca *ca, const struct admitted_node_entry *node, const char *role)
+{
+	const char *id = arena_printf(&ca->m->arena, "%u", node->value.id);
+
+	printf("node %s gets the role %s\n", node->key, role);
+	return membership_command(ca->m, "", WORDS("renew", id, "--role", role));
+}
+
+static int promote_node(struct ca *ca, struct admitted_node_entry *node)
+{
+	const struct seen_host host = find_host(ca, node->value.id);
+	int r;
+
+	node->value.demote_by = 0;
+	if (!host.is_alive || host.is_operator)
+		return 0;
+	node->value.is_worker = false;
+	r = store_state(ca);
+	if (r < 0)
+		return r;
+	return certify_as(ca, node, "operator");
+}
+
+/* The old certificate is revoked only once the node uses the new one, since its pods would lose
+ * their tags meanwhile. */
+static int demote_node(struct ca *ca, struct admitted_node_entry *node)
+{
+	const char *id = arena_printf(&ca->m->arena, "%u", node->value.id);
+	const struct seen_host host = find_host(ca, node->value.id);
+	int r = 0;
+
+	if (node->value.is_worker && !host.is_operator)
+		return 0;
+	node->value.is_worker = false;
+	if (!node->value.demote_by) {
+		node->value.demote_by = time(NULL) + DEMOTION_S;
+		/* It may have kept an operator's certificate unused, so it needs a newer one. */
+		if (host.is_known)
+			r = certify_as(ca, node, "member");
+	} else if (host.is_alive && !host.is_operator) {
+		r = membership_command(ca->m, "", WORDS("revoke", id, "--old"));
+		node->value.is_worker = true;
+		node->value.demote_by = 0;
+	} else if (time(NULL) > node->value.demote_by) {
+		retire_node(ca, node);
+	}
+	if (r < 0)
+		return r;
+	return store_state(ca);
+}
+
+static int change_roles(struct ca *ca, const struct string_list *names,
+			int (*change)(struct ca *ca, struct admitted_node_entry *node))
+{
+	int r = 0;
+
+	list_for_each (name, names) {
+		struct admitted_node_entry *node = keyed_find(&ca->state.nodes, *name);
+
+		if (r == 0 && node &&
+		    !trust_bundle_bans(&ca->invitation.trust_bundle, node->value.id))
+			r = change(ca, node);
+	}
+	return r;
+}
+
+static int write_policy(struct membership *m, const char *text)
+{
+	const struct dfw_context context = {.instance = m->follow->instance};
+	const struct policy_apply_arguments arguments = {
+		.bundle = bundle_of_text(&m->arena, "policy", text),
+		.options.force = {CHECK_EMPTY_POLICY}, /* the follower's tiers decide for pods */
+		.options.comment = "the chart's value",
+	};
+	_cleanup_json_ json_t *reply = NULL;
+	const char *first_error;
+
+	operation_call(&context, &operation_policy_apply,
+		       value_encode_request(&type_policy_apply_arguments, &arguments), &reply);
+	if (JSON_AT(reply, "result"))
+		return 0;
+	first_error = json_string_value(json_array_get(JSON_AT(reply, "errors"), 0));
+	return fail(-EINVAL, "%s", string_or(first_error, TEXT_AT(reply, "error")));
+}
+
+/* The Secret may have outlasted all nodes that had the policy. */
+static bool has_lost_policy(const struct ca *ca)
+{
+	unsigned int generation = 0;
+
+	revisions_active(ca->m->follow->instance, &generation);
+	return *ca->state.policy && !generation;
+}
+
+/* Applies the chart's policy when that changes, and only then, so that a rollback holds. */
+static int apply_chart_policy(struct ca *ca)
+{
+	struct membership *m = ca->m;
+	const char *path = arena_printf(&m->arena, "/api/v1/namespaces/%s/configmaps/dfw-policy",
+					m->namespace);
+	const char *text, *hash = "";
+	json_t *object;
+	int r = kube_get(m, path, &object);
+
+	if (r < 0)
+		return r;
+	text = TEXT_AT(object, "data", "policy");
+	if (*text)
+		hash = kube_digest(string, &text, arena_alloc(&m->arena, DIGEST_LEN));
+	if (!streq(hash, ca->state.policy) || has_lost_policy(ca)) {
+		if (monotonic_ns() < ca->policy_ns)
+			return 0;
+		r = write_policy(m, text);
+	}
+	if (r < 0) {
+		ca->state.policy_error = arena_strdup(&m->arena, failure_text(r));
+		ca->policy_ns = monotonic_ns() + POLICY_RETRY_NS;
+	} else {
+		ca->state.policy_error = NULL;
+		ca->state.policy = hash;
+	}
+	return store_state(ca);
+}
+
 static int maintain_cluster(struct ca *ca)
 {
-	const struct certified_host *writer = find_host(ca, ca->view.writer);
+	struct admitted_node_entry *own = keyed_find(&ca->state.nodes, ca->m->node);
+	const struct seen_host writer = find_host(ca, ca->view.writer);
 	const bool has_met_cluster = ca->view.hosts.nr > 1 || json_object_size(ca->view.records);
 	const uint64_t now_ns = monotonic_ns();
+	int r;
 
 	/* A newcomer's seal of its empty cluster log would void all that a forgotten host wrote. */
-	if (!ca->view.hosts.nr || (!has_met_cluster && ca->state.nodes.nr > 1)) {
+	if (!own || !ca->view.hosts.nr || (!has_met_cluster && ca->state.nodes.nr > 1)) {
 		ca->writer_seen_ns = now_ns;
 		return fail(-ENOTCONN,
 			    "this node takes no part in the cluster, so it only admits nodes");
 	}
-	if (writer && writer->alive)
+	if (!find_host(ca, own->value.id).is_operator)
+		return promote_node(ca, own);
+	if (writer.is_alive && writer.is_operator)
 		ca->writer_seen_ns = now_ns;
 	if (now_ns >= ca->writer_seen_ns + WRITER_LOST_NS) {
 		puts("the writer is lost, so this node takes over");
@@ -372,7 +538,14 @@ static int maintain_cluster(struct ca *ca)
 		ca->renew_ns = now_ns + RENEW_NS;
 		return membership_command(ca->m, "", WORDS("renew"));
 	}
-	return forget_retired(ca);
+	r = change_roles(ca, &ca->operators, promote_node);
+	if (r == 0)
+		r = change_roles(ca, &ca->workers, demote_node);
+	if (r == 0)
+		r = forget_retired(ca);
+	if (r < 0)
+		return r;
+	return apply_chart_policy(ca);
 }
 
 /* ---- The turn -------------------------------------------------------------------------------- */

@@ -11,6 +11,8 @@
  *	ConfigMap	the roster: for each Node, the identity that it should have
  *	Lease		names the CA's pod that is active
  *
+ * The ConfigMap dfw-policy has the chart's value `policy`, which the active pod applies.
+ *
  * See "Kubernetes" in docs/sync-design.md. Functions that return an int return 0 or fail().
  */
 
@@ -19,11 +21,12 @@
 #include "common/system/tool.h"
 #include "sync/secure/invitation.h"
 
-#define CLUSTER_OBJECT "dfw-cluster"
-#define SIGNER_NAME    "dfw.internal/node"
-#define REQUESTS_PATH  "/apis/certificates.k8s.io/v1/certificatesigningrequests"
-#define PEM_BEGIN      "\n-----BEGIN CERTIFICATE-----\n"
-#define TURN_S	       2
+#define CLUSTER_OBJECT	 "dfw-cluster"
+#define SIGNER_NAME	 "dfw.internal/node"
+#define REQUESTS_PATH	 "/apis/certificates.k8s.io/v1/certificatesigningrequests"
+#define PEM_BEGIN	 "\n-----BEGIN CERTIFICATE-----\n"
+#define TURN_S		 2
+#define POLICY_ERROR_KEY "POLICY" /* in the roster: why the chart's policy is not applied */
 
 struct membership {
 	struct follow *follow;
@@ -74,7 +77,13 @@ int membership_reset(struct membership *m, bool founds);
 struct applicant {
 	const char *node, *address;
 	struct request request;
+	bool is_operator;
 };
+
+/* Whether a Node's labels match the selector in that setting, such as "a=b,!c". */
+bool membership_selects(struct membership *m, const char *setting, const json_t *node);
+/* Whether a Node is to be an operator host. This one is, since it has the CA's key. */
+bool membership_is_operator(struct membership *m, const json_t *node);
 
 /* Returns the name that a Node has as a host. */
 const char *membership_host_name(struct membership *m, const char *node);

@@ -8,6 +8,7 @@
 #include "libdfw/rpc/instance.h"
 #include "common/base/file.h"
 #include "follow/core/join.h"
+#include "follow/kubernetes/notices.h"
 #include "libdfw/cluster/ca_holders.h"
 #include "follow/membership/membership.h"
 #include "sync/secure/address.h"
@@ -144,13 +145,7 @@ static int keep_address(struct membership *m)
 /* Tells the follower why this node is not a member, for `dfwctl status`. Returns `r`. */
 static int report_unjoined(const struct membership *m, int r)
 {
-	char path[PATH_MAX];
-
-	run_path(m->follow->instance, FOLLOWER_RUN_FOLDER KUBE_UNJOINED_FILE, path);
-	if (r < 0)
-		file_replace(path, failure_text(r), strlen(failure_text(r)));
-	else
-		unlink(path);
+	kube_notice_set(m->follow, NOTICE_UNJOINED, r < 0 ? failure_text(r) : NULL);
 	return r;
 }
 
@@ -170,8 +165,10 @@ static int join_turn(struct membership *m, void *data)
 	json_t *roster;
 	int r;
 
-	if (m->is_ending)
+	if (m->is_ending) {
+		kube_notice_set(m->follow, NOTICE_POLICY, NULL);
 		return report_unjoined(m, 0);
+	}
 	r = kube_get(m, kube_cluster_object(m, "api/v1", "configmaps"), &roster);
 	if (r == 0 && !json_object_size(JSON_AT(roster, "data")))
 		r = fail(-EAGAIN, "no pod of dfw-ca has created the cluster yet");
@@ -180,6 +177,8 @@ static int join_turn(struct membership *m, void *data)
 		return r;
 	if (r < 0)
 		return report_unjoined(m, r);
+	kube_notice_set(m->follow, NOTICE_POLICY,
+			json_text(JSON_AT(roster, "data"), POLICY_ERROR_KEY));
 	if (streq(own_entry(m), TEXT_AT(roster, "data", m->node))) {
 		request_path[0] = '\0';
 		return report_unjoined(m, keep_address(m));

@@ -18,6 +18,30 @@ const char *membership_host_name(struct membership *m, const char *node)
 			    sodium_bin2hex(hex, sizeof(hex), hash, sizeof(hex) / 2));
 }
 
+bool membership_selects(struct membership *m, const char *setting, const json_t *node)
+{
+	char *rest = arena_strdup(&m->arena, follow_setting(m->follow, setting, "")), *value;
+	const json_t *labels = JSON_AT(node, "metadata", "labels");
+
+	while ((value = strsep(&rest, ","))) {
+		const char *key = strsep(&value, "=");
+
+		if (*key == '!') {
+			if (json_text(labels, key + 1))
+				return false;
+		} else if (*key && !streq(json_text(labels, key), string_or(value, ""))) {
+			return false;
+		}
+	}
+	return true;
+}
+
+bool membership_is_operator(struct membership *m, const json_t *node)
+{
+	return streq(TEXT_AT(node, "metadata", "name"), m->node) ||
+	       membership_selects(m, "operators", node);
+}
+
 static const json_t *find_condition(const json_t *csr, const char *type)
 {
 	EACH_ELEMENT (condition, JSON_AT(csr, "status", "conditions"))
@@ -80,6 +104,7 @@ int kube_request_verify(struct membership *m, const json_t *csr, struct applican
 		r = get_bound(m, pods, CLAIM(csr, "pod-name"), CLAIM(csr, "pod-uid"), &pod);
 	if (r != 0)
 		return r;
+	applicant->is_operator = membership_is_operator(m, node);
 	applicant->address = TEXT_AT(pod, "status", "hostIP");
 	EACH_ELEMENT (owner, JSON_AT(pod, "metadata", "ownerReferences"))
 		if (streq(TEXT_AT(owner, "kind"), "DaemonSet"))

@@ -14,6 +14,7 @@
 	  .omit_empty = true)                                                                     \
 	F(string_map, scoped_groups, VIEWER, "by address space: a group with members only there", \
 	  .omit_empty = true)                                                                     \
+	F(u32, generation, VIEWER, "of the operator's policy; 0: none", .omit_empty = true)       \
 	F(i64, policy, VIEWER, "changes whenever the active policy changes")                      \
 	F(i64, vports, VIEWER, "changes whenever the saved vports change")
 RECORD_DECLARE(change_counters, CHANGE_COUNTERS_FIELDS);

@@ -208,6 +208,7 @@ static int count_changes(const struct dfwd_request *request, struct arena *arena
 		result->pod_tags = operators_pod_tags(arena, request->d->realised.policy);
 	result->scoped_groups = scoped_groups(arena, &request->d->realised.members);
 	saved_generations_read(db, &saved);
+	result->generation = saved.active;
 	result->policy = saved.serial + request->d->realised.followed_changes;
 	result->vports = store_vport_changes(db);
 	return 0;

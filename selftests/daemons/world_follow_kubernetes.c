@@ -194,8 +194,11 @@ static void play_step(void)
 		CHECK(reaches(FIRST_PEER + k, 1, PORT) == (peers[k] == FRIEND));
 }
 
+/* Gives an object a cniVersion, unless it has one. */
 static bool installs(const char *name, const char *json)
 {
+	if (*json == '{' && !strstr(json, "cniVersion"))
+		json = text("{'cniVersion': '1.0.0', %s", json + 1);
 	return writes(text("%s/net.d/%s", host->folder, name), with_quotes(text("%s", json)));
 }
 
@@ -263,6 +266,62 @@ static void test_chain(void)
 	}
 }
 
+static void test_neighbours(void)
+{
+	struct cni_chain chain = {
+		.folder = text("%s/net.d", host->folder), .instance = "t", .keeps_copy = true};
+	const char *plain = "{'name': 'n', 'plugins': [{'type': 'flannel'}]}";
+	const char *meshed =
+		"{'plugins': [{'type': 'flannel'}, {'type': 'dfw-cni'}, {'type': 'mesh'}]}";
+
+	snprintf(chain.entry_path, sizeof(chain.entry_path), "%s/entry", chain.folder);
+	TEST("dfw-cni also joins and leaves the list that Multus has copied")
+	{
+		CHECK(installs("00.conf", "{'type': 'multus', 'delegates': [{'cniVersion': "
+					  "'0.3.1', 'type': 'flannel'}]}"));
+		CHECK(cni_chain_keep(&chain) == 0);
+		CHECK(file_has("00.conf",
+			       "{'delegates': [{'plugins': [{}, {'type': 'dfw-cni'}]}]}"));
+		CHECK(cni_chain_leave(&chain) == 0 &&
+		      file_has("00.conf", "{'delegates': [{'plugins': [{'type': 'flannel'}]}]}"));
+	}
+	TEST("a mesh's plugin in the copy outlasts the installer, a change of the network, and dfw")
+	{
+		CHECK(cni_chain_keep(&chain) == 0 && installs("05+dfw.conflist", meshed));
+		CHECK(installs("05.conflist", plain) && cni_chain_keep(&chain) == 0);
+		CHECK(file_has("05+dfw.conflist", meshed));
+		CHECK(installs("05.conflist", "{'type': 'ptp'}") && cni_chain_keep(&chain) == 0);
+		CHECK(file_has("05+dfw.conflist",
+			       "{'plugins': [{'type': 'ptp'}, {}, {'type': 'mesh'}]}"));
+		CHECK(cni_chain_leave(&chain) == 0 &&
+		      file_has("05.conflist", "{'plugins': [{}, {'type': 'mesh'}]}"));
+	}
+	TEST("a copy that Multus names leads to the original afterwards")
+	{
+		CHECK(installs(
+			"00.conf",
+			"{'type': 'multus-shim', 'clusterNetwork': '/host/05+dfw.conflist'}"));
+		CHECK(installs("05.conflist", plain) && cni_chain_keep(&chain) == 0);
+		CHECK(cni_chain_leave(&chain) == 0 && file_has("05+dfw.conflist", plain));
+	}
+	TEST("a network in which dfw-cni would refuse every pod stays as it is")
+	{
+		CHECK(installs("03.conf", "{'type': 'macvlan'}") && cni_chain_keep(&chain) < 0);
+		CHECK(installs("03.conf", "{'type': 'ptp', 'cniVersion': '0.2.0'}"));
+		CHECK(cni_chain_keep(&chain) < 0 && file_has("03.conf", "{'type': 'ptp'}"));
+	}
+}
+
+static bool has_error(const char *words)
+{
+	const struct object_warning_list all = follow_warnings(&follow, &arena);
+
+	list_for_each (warning, &all)
+		if (warning->is_error && strstr(warning->text, words))
+			return true;
+	return false;
+}
+
 static bool runtime_caches(const char *interface, const char *uid, const char *config)
 {
 	return writes(
@@ -328,8 +387,16 @@ static void test_cache(void)
 	}
 	TEST("a pod that the guard has blocked picks up no connection")
 	{
+		CHECK(!has_error(""));
 		replace_veth(&veth, 0);
 		CHECK(!server_adopts());
+	}
+	TEST("it is an error, also after a restart, until the runtime calls dfw-cni")
+	{
+		CHECK(restart_with("cni-cache", text("%s/cni", host->folder)) == 0);
+		CHECK(follows() && has_error("x/server has started without it"));
+		CHECK(cni_hears(", 'pod': 'unknown'", "has not told") && follows() &&
+		      !has_error(""));
 	}
 	TEST("nor does a pod with a denial of the tier Admin")
 	{
@@ -368,7 +435,7 @@ int main(void)
 		CHECK(restart_with("networks", "some") < 0 && restart_with("server", "api") < 0);
 		CHECK(restart_with("token", "/etc/dfw/none") == 0 && !follows());
 		CHECK(restart_with("networks", "secondary") == 0 && follows());
-		CHECK(cni_hears("", "networks=secondary"));
+		CHECK(cni_hears("", "{}") && shows("-j vport list", "[]"));
 		CHECK(restart_with("networks", "all") == 0 &&
 		      follow_round(&follow) == -EINPROGRESS);
 		CHECK(cni_hears("", "waits for the API server") && follows());
@@ -397,6 +464,12 @@ int main(void)
 		CHECK(follows() && follow_warnings(&follow, &arena).nr == 0);
 	}
 	test_chain();
+	test_neighbours();
+	TEST("a folder without a configuration is an error while pods run")
+	{
+		CHECK(restart_with("cni", "/nonexistent") == 0 && follows() && follows());
+		CHECK(has_error("cni.confDir"));
+	}
 	test_guard();
 	TEST("a vport goes with its device")
 	{

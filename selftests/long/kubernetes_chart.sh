@@ -9,6 +9,7 @@
 . "$HERE/support/kubernetes/nodes_lib.sh"
 
 CHAIN=etc/cni/net.d/10-pods.conflist
+SERVERS=console.tlsSecret=console,metrics.enabled=true
 system() { nodes kubectl --namespace dfw-system "$@"; }
 ctl() { system exec daemonset/dfw -- dfwctl "$@"; }
 # Asks seldom, since kubectl is costly.
@@ -43,13 +44,13 @@ has_service() { grep -q "$ID/c ->" <<<"$(nodes on "$1" ip6tables-save)"; }
 # A new vport is held until the cluster has confirmed its owner. No rule may deny the allowed port.
 install() {
     declares '^passed: ' '^delayed: '
-    saying nodes install_dfw && are_green &&
+    saying nodes install_dfw --set $SERVERS && are_green &&
         says_no ':postgresql  *rule' nodes dfwctl node1 drops --since 1h
 }
 upgrade() {
     local before
     before=$(system get pods -l app.kubernetes.io/component=node -o name) &&
-        saying nodes install_dfw --set "config=# another" && are_green &&
+        saying nodes install_dfw --set "$SERVERS,config=# another" && are_green &&
         not grep -qF "$before" <<<"$(system get pods -o name)"
 }
 uninstall() {
@@ -82,8 +83,7 @@ lists_vports() {
 }
 console_answers() {
     local hosts host token
-    system get secret dfw-console -o 'jsonpath={.data.tls\.crt}' |
-        base64 -d >"$DFW_NODES/shared/console.crt"
+    saying system rollout status daemonset/dfw-console --timeout 120s || return 1
     token=$(ctl -j token add "$ID" --role viewer | jq -r .token)
     read -r -a hosts <<<"$(service_hosts dfw-console)" && ((${#hosts[@]} == 2)) || return 1
     for host in "${hosts[@]}"; do
@@ -94,7 +94,7 @@ console_answers() {
 
 has_few_rights() {
     may() { system auth can-i --quiet --as system:serviceaccount:dfw-system:dfw "$@" 2>/dev/null; }
-    may list pods && not may get secret/dfw-console && not may patch nodes && not may create pods
+    may list pods && not may get secret/console && not may patch nodes && not may create pods
 }
 
 # The node boots as with flannel, whose installer writes its file again. A file in the place of
@@ -153,6 +153,7 @@ pods_start_as_before() {
 nodes_up
 must "the nodes have no dfw" saying nodes helm uninstall dfw -n dfw-system --ignore-not-found
 cp "$DFW_NODES/node2/root/$CHAIN" "$TMP/chain"
+must "the console has a certificate" make_console_secret
 must "pods run without it" start_pods
 MONITORED=(a b c:c)
 

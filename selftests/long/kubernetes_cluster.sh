@@ -10,7 +10,8 @@
 . "$HERE/support/kubernetes/nodes_lib.sh"
 
 nodes_up
-must "dfw is installed, and the nodes join" saying nodes install_dfw
+must "the console has a certificate" make_console_secret
+must "dfw is installed, and the nodes join" saying nodes install_dfw --set console.tlsSecret=console
 
 system() { nodes kubectl --namespace dfw-system "$@"; }
 # pod_of COMPONENT NODE
@@ -20,16 +21,6 @@ pod_of() {
 }
 active_ca() { system get lease dfw-cluster -o 'jsonpath={.spec.holderIdentity}'; }
 at_ca() { system exec "$(active_ca)" -- dfwctl "$@"; }
-# soon command...: repeats it without haste, and reports its last failure
-soon() {
-    slowly() { "$@" || { sleep 2 && false; }; }
-    until_true 120 slowly "$@" || "$@"
-}
-# prints PATTERN command...: whatever its exit status
-prints() {
-    "${@:2}" >"$TMP/said" 2>&1
-    grep -Eq "$1" "$TMP/said" || because "${*:2}: $(tail -n 6 "$TMP/said" | tr '\n' ' ')"
-}
 # cluster NODE FILTER: applies a filter of jq to the cluster as that node sees it
 cluster() { nodes dfwctl "$1" -j cluster status | jq -er "$2"; }
 # host_field NODE HOST FIELD

@@ -468,6 +468,24 @@ static void test_services(void)
 		CHECK(passes(WEB, SERVICE, 8080) && passes(WEB, NODE, 30080) &&
 		      !passes(WEB, "203.0.113.1", 8080));
 	}
+	TEST("a pod without a vport is an error once a policy isolates it")
+	{
+		begin_cluster();
+		add_host_port("x", "bare", "here", "10.1.0.9", "");
+		add_policy("x", "'podSelector': " APP("db"));
+		CHECK(warns("x/bare is not filtered") &&
+		      !JSON_AT(objects(), "pod x/bare", "errors"));
+		add_policy("x", "'podSelector': " APP("bare"));
+		CHECK(JSON_AT(objects(), "pod x/bare", "errors"));
+	}
+	TEST("a namespace's label names the profile of its pods")
+	{
+		begin_cluster();
+		add("{'kind': 'Namespace', 'metadata': {'name': 'y', 'labels': "
+		    "{'dfw/profile': 'vpn'}}}");
+		CHECK_TEXT(TEXT_AT(vport_with("nic7"), "profile"), "vpn");
+		CHECK_TEXT(TEXT_AT(vport_with("nic3"), "profile"), "default");
+	}
 	TEST("external IPs that a denial has no room for are reported")
 	{
 		begin_cluster();

@@ -100,6 +100,35 @@ static void test_admission(void)
 			CHECK(kube_request_refusal(JSON_AT(api.objects, "requests")));
 		}
 	}
+	TEST("only the selected nodes become operator hosts, and an excluded one is forgotten")
+	{
+		begin();
+		tags_add(&pod.arena, &follow.settings, "nodes", "!out");
+		tags_add(&pod.arena, &follow.settings, "operators", "!out,plane=");
+		CHECK(granted_id() && answer.certificate.roles == 0);
+		patch("{'requests': {'status': null}, "
+		      "'nodes/n1': {'metadata': {'labels': {'plane': ''}}}}");
+		api_put_request("n1");
+		CHECK(granted_id() && answer.certificate.roles == ROLE_OPERATOR);
+		patch("{'nodes/n1': {'metadata': {'labels': {'out': 'yes'}}}}");
+		CHECK(admit_nodes() == 0 && !is_in_roster());
+		follow.settings = (struct string_map){};
+	}
+	TEST("a node that does not give up its role is forgotten")
+	{
+		begin();
+		CHECK(granted_id() && demote_node(&authority, authority.state.nodes.items) == 0);
+		CHECK(demote_node(&authority, authority.state.nodes.items) == 0 && is_in_roster());
+		authority.state.nodes.items[0].value.demote_by -= DEMOTION_S + 1;
+		CHECK(demote_node(&authority, authority.state.nodes.items) == 0 && !is_in_roster());
+	}
+	TEST("no id beyond the invitation's is taken")
+	{
+		begin();
+		api_put_secret(arena_take_json(&pod.arena,
+					       json_pack("{s:i}", "nr_admitted", INVITATION_USES)));
+		CHECK(granted_id() == 0 && !is_in_roster());
+	}
 	TEST("no id is issued before the Secret has it")
 	{
 		begin();

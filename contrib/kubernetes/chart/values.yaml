@@ -10,7 +10,13 @@ image:
 # `all`, or `secondary` if another program enforces the policies of the pod network.
 networks: all
 
-# The container runtime's folders on the nodes.
+# The labels of the nodes that run dfw, such as {kubernetes.io/hostname: node7} for a trial.
+nodeSelector: {}
+
+# Your own policy; see dfw-policy(5). "profile default { monitor on }" drops nothing.
+policy: ""
+
+# The container runtime's folders on the nodes. The manual has those of Debian, k3s and RKE2.
 cni:
   binDir: /opt/cni/bin
   # With "", you chain dfw-cni into the pod network yourself.
@@ -18,7 +24,7 @@ cni:
   # With "", pods that have started without dfw-cni get no vport.
   cacheDir: /var/lib/cni
 
-# Keeps pods off a node until it filters. The Cluster Autoscaler knows this key's prefix.
+# Keeps pods off a new node until it filters. The Cluster Autoscaler knows this key's prefix.
 taint:
   enabled: true
   key: startup-taint.cluster-autoscaler.kubernetes.io/dfw
@@ -28,25 +34,27 @@ cluster:
   enabled: true
   # Also joins a node that has a policy of its own, or was joined by hand. It loses both.
   takeOver: false
-  # Root on a node with one of these pods can read the key of the cluster's CA. The selector and
-  # the tolerations also apply to the pods that may change Nodes, such as those of dfw-taint.
   ca:
     replicas: 2
+    # The operator hosts: root there can change the firewall of all nodes, and read the CA's key.
+    # By default they are the nodes of the control plane. If Helm sees none, they are ALL nodes.
     nodeSelector: {}
-    tolerations: [{key: node-role.kubernetes.io/control-plane, operator: Exists}]
+    tolerations:
+      - {key: node-role.kubernetes.io/control-plane, operator: Exists}
+      - {key: node-role.kubernetes.io/etcd, operator: Exists}
+      - {key: CriticalAddonsOnly, operator: Exists}
 
-# The Service dfw-console. Each node listens at this port.
+# The Service dfw-console. Each operator host listens at this port.
 console:
-  enabled: true
+  # A Secret of the type kubernetes.io/tls. With it the console runs, unless `enabled` is false.
+  tlsSecret: ""
   port: 9443
   serviceType: ClusterIP
-  # A Secret of the type kubernetes.io/tls. By default the chart makes a self-signed certificate.
-  tlsSecret: ""
   options: [] # of dfw-api(8)
 
-# The Service dfw-metrics. Each node listens at this port, without authentication.
+# The Service dfw-metrics. Each node listens at this port, and tells any caller its pods' names.
 metrics:
-  enabled: true
+  enabled: false
   port: 9479
 
 # The text of dfwd's configuration file; see dfwd(8).
@@ -54,6 +62,9 @@ config: ""
 
 # The number or percentage of nodes that `helm upgrade` changes at a time.
 maxUnavailable: 1
+
+# Replaces all objects by those that remove dfw from the nodes, for use without `helm uninstall`.
+uninstall: false
 
 # By container. The kernel charges the flows of all pods to dfwd, so it has no limit.
 resources:

@@ -80,6 +80,8 @@ static void api_put_secret(json_t *state)
 	invitation.secret = reusable.secret = cluster.ca;
 	test_certify(&cluster, &reusable, FIRST_ID);
 	invitation.certificate = reusable.certificate;
+	invitation.certificate.roles = ROLE_OPERATOR;
+	certificate_sign(&invitation.certificate, &cluster.ca);
 	invitation.trust_bundle = cluster.trust_bundle;
 	invitation.has_secret = true;
 	add_seed(&invitation, "192.0.2.1:7472");

@@ -8,6 +8,7 @@
 # nodes.sh up | down               makes the cluster, without dfw, or removes it
 # nodes.sh pause | resume          stops and continues all its processes
 # nodes.sh install_dfw [OPTION..]  installs or upgrades the chart, with these options of Helm
+# nodes.sh stage_dfw               only imports the image, and copies the chart to /shared/chart
 # nodes.sh dfwctl NODE ARGUMENT..  runs dfwctl for that node; give it files on its standard input
 # nodes.sh network routed | vxlan  chooses how pods reach other nodes; at first vxlan
 # nodes.sh add | off | boot NODE   adds node3 to node9, cuts a node's power, or boots it again
@@ -153,6 +154,8 @@ if [[ $2 == vxlan ]]; then
     ip link add flannel.1 up address 02:00:00:00:0f:0$1 type vxlan id 1 local 192.0.2.$1 \
         dev eth0 dstport 8472 nolearning
     ip address add 10.244.$1.0/32 dev flannel.1
+    # An older bridge has this address for anycast, which would hide the tunnel's.
+    ip route del anycast fd44:0:0:$1:: table local dev cni0 2>/dev/null || :
     ip address add fd44:0:0:$1::/128 dev flannel.1
 fi
 for n in $(seq 9 | grep -vx $1); do
@@ -355,7 +358,7 @@ down() {
 # ---- dfw -----------------------------------------------------------------------------------------
 
 # The tag is a checksum, so that a new build is an upgrade.
-install_dfw() {
+stage_dfw() {
     local archive=$STATE/dfw.tar tag
     tag=$(cat "$BUILD"/{dfwd,dfwsyncd,dfwctl,dfw-{api,cni,export,follow}} \
         "$TREE"/{contrib/kubernetes/*.sh,tools/image.sh} | cksum | tr ' ' -)
@@ -366,8 +369,12 @@ install_dfw() {
     fi
     rm -rf "$archive" "$STATE/shared/chart"
     cp -r "$TREE/contrib/kubernetes/chart" "$STATE/shared/"
-    helm upgrade --install dfw ./chart --namespace dfw-system --create-namespace \
-        --set "image.tag=$tag" "$@" >/dev/null
+    sed -i "s/^  tag: \"\"/  tag: $tag/" "$STATE/shared/chart/values.yaml"
+}
+install_dfw() {
+    stage_dfw
+    helm upgrade --install dfw ./chart --namespace dfw-system --create-namespace --reset-values \
+        "$@" >/dev/null
     kubectl -n dfw-system rollout status daemonset/dfw --timeout 600s >/dev/null
     await is_untainted
     [[ $* == *cluster.enabled=false* ]] || await are_joined
@@ -392,7 +399,7 @@ are_joined() {
 case ${1-} in
 pause) signal_machines STOP ;;
 resume) signal_machines CONT ;;
-need | up | down | install_dfw | network | add | off | boot | on | kubectl | helm | \
+need | up | down | stage_dfw | install_dfw | network | add | off | boot | on | kubectl | helm | \
     dfwctl | import | image | netns) "$@" ;;
 *) die "the top of this file lists the commands" ;;
 esac

@@ -10,6 +10,16 @@ PATIENCE=30 # seconds after which a silent connection is lost
 
 nodes() { "$HERE/support/kubernetes/nodes.sh" "$@"; }
 kube() { nodes kubectl --namespace "$ID" "$@"; }
+# soon command...: repeats it without haste, and reports its last failure
+soon() {
+    slowly() { "$@" || { sleep 2 && false; }; }
+    until_true 120 slowly "$@" || "$@"
+}
+# prints PATTERN command...: whatever its exit status
+prints() {
+    "${@:2}" >"$TMP/said" 2>&1
+    grep -Eq "$1" "$TMP/said" || because "${*:2}: $(tail -n 6 "$TMP/said" | tr '\n' ' ')"
+}
 
 # Provides the cluster, or skips the test. A new cluster has no dfw yet.
 nodes_up() {
@@ -21,6 +31,8 @@ nodes_up() {
     nodes resume
     must "the test has a namespace" saying kube create namespace "$ID"
     until_true 60 kube get serviceaccount default
+    # After a long pause, kubelet reports its node as not ready for a while.
+    kube wait --for condition=Ready --timeout 60s nodes --all >/dev/null
 }
 nodes_leave() {
     local status=$?
@@ -68,6 +80,17 @@ connects() {
     local space
     space=$(netns_of "$1") || return 126
     nsenter --net="$space" nc -z -w 2 "$2" "${3:-5432}" 2>/dev/null
+}
+
+# Makes the Secret `console` for the chart's console.tlsSecret, and /shared/console.crt.
+make_console_secret() {
+    nodes kubectl create namespace dfw-system &>/dev/null
+    saying openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=dfw \
+        -addext subjectAltName=DNS:dfw-console.dfw-system.svc \
+        -keyout "$DFW_NODES/shared/console.key" -out "$DFW_NODES/shared/console.crt" &&
+        saying nodes kubectl -n dfw-system delete secret console --ignore-not-found &&
+        saying nodes kubectl -n dfw-system create secret tls console --cert console.crt \
+            --key console.key
 }
 
 # ---- scenarios -----------------------------------------------------------------------------------

@@ -12,7 +12,7 @@ enableServiceLinks: false
 imagePullSecrets: {{ toJson .Values.image.pullSecrets }}
 {{- end }}
 
-{{/* The nodes that run dfw. NODES in cluster.sh selects the same ones. */}}
+{{/* The nodes that run dfw. "dfw.nodes" and "dfw.operators" test the same labels. */}}
 {{- define "dfw.nodeAffinity" -}}
 nodeAffinity:
   requiredDuringSchedulingIgnoredDuringExecution:
@@ -20,6 +20,47 @@ nodeAffinity:
       - matchExpressions:
           - {key: kubernetes.io/os, operator: NotIn, values: [windows]}
           - {key: dfw/exclude, operator: DoesNotExist}
+          {{- range $key, $value := .Values.nodeSelector }}
+          - {key: {{ quote $key }}, operator: In, values: [{{ quote $value }}]}
+          {{- end }}
+{{- end }}
+
+{{/* Writes a map of labels as a label selector, which also leaves out the excluded nodes. */}}
+{{- define "dfw.nodes" -}}
+!dfw/exclude{{ range $key, $value := . }},{{ $key }}={{ $value }}{{ end }}
+{{- end }}
+
+{{/* The labels of the operator hosts, in JSON. Fails if Helm sees nodes, and none has them. */}}
+{{- define "dfw.operators" -}}
+{{- $role := "node-role.kubernetes.io/control-plane" }}
+{{- $given := .Values.cluster.ca.nodeSelector | default dict }}
+{{- $operators := $given }}
+{{- $nodes := (lookup "v1" "Node" "" "").items }}
+{{- $hasAny := not $nodes }}
+{{- range $node := $nodes }}
+  {{- $labels := $node.metadata.labels | default dict }}
+  {{- $matches := not (hasKey $labels "dfw/exclude") }}
+  {{- range $selector := list $given $.Values.nodeSelector }}
+    {{- range $key, $value := $selector }}
+      {{- $matches = and $matches (hasKey $labels $key) (eq (get $labels $key) $value) }}
+    {{- end }}
+  {{- end }}
+  {{- $hasAny = or $hasAny $matches }}
+  {{- if and $matches (not $operators) }}
+    {{- $operators = pick $labels $role }}
+  {{- end }}
+{{- end }}
+{{- if not $hasAny }}
+  {{- fail "no node matches both nodeSelector and cluster.ca.nodeSelector" }}
+{{- end }}
+{{- toJson $operators }}
+{{- end }}
+
+{{/* Is empty unless the console runs. */}}
+{{- define "dfw.hasConsole" -}}
+{{- if and (dig "enabled" true .Values.console) (not .Values.uninstall) }}
+{{- .Values.console.tlsSecret }}
+{{- end }}
 {{- end }}
 
 {{- define "dfw.image" -}}
@@ -54,7 +95,7 @@ securityContext:
 priorityClassName: system-cluster-critical
 affinity: {{- include "dfw.nodeAffinity" $root | nindent 2 }}
 # Whoever has this pod's token can label any Node, and so attract the pods of dfw-ca.
-nodeSelector: {{ toJson $root.Values.cluster.ca.nodeSelector }}
+nodeSelector: {{ include "dfw.operators" $root }}
 tolerations:
   {{- range $root.Values.cluster.ca.tolerations }}
   - {{ toJson . }}
@@ -64,7 +105,9 @@ containers:
   - name: {{ last . }}
     {{- include "dfw.image" $root | nindent 4 }}
     args: [/usr/share/dfw/cluster.sh, {{ last . }}]
-    env: [{name: TAINT, value: {{ $root.Values.taint.key }}}]
+    env:
+      - {name: TAINT, value: {{ $root.Values.taint.key }}}
+      - {name: SELECTOR, value: {{ include "dfw.nodes" $root.Values.nodeSelector | quote }}}
     resources: {{ toJson $root.Values.resources.taint }}
     securityContext:
       runAsUser: 65534
@@ -80,9 +123,19 @@ containers:
 - {name: run, hostPath: {path: /run/dfw, type: DirectoryOrCreate}}
 - {name: state, hostPath: {path: /var/lib/dfw, type: DirectoryOrCreate}}
 - {name: bpf, hostPath: {path: /sys/fs/bpf, type: Directory}}
+{{- end }}
+
+{{- define "dfw.cniVolumes" -}}
 - {name: cni-bin, hostPath: {path: {{ quote .Values.cni.binDir }}, type: DirectoryOrCreate}}
 {{- with .Values.cni.confDir }}
 - {name: cni-conf, hostPath: {path: {{ quote . }}, type: DirectoryOrCreate}}
+{{- end }}
+{{- end }}
+
+{{- define "dfw.cniMounts" -}}
+- {name: cni-bin, mountPath: /opt/cni/bin}
+{{- if .Values.cni.confDir }}
+- {name: cni-conf, mountPath: /etc/cni/net.d}
 {{- end }}
 {{- end }}
 

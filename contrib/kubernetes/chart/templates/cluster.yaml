@@ -24,6 +24,7 @@ cluster:
     resourceNames: [dfw.internal/node]
 namespace:
   - {verbs: [get], apiGroups: [""], resources: [pods]}
+  - {verbs: [get], apiGroups: [""], resources: [configmaps], resourceNames: [dfw-policy]}
   - verbs: [get, update]
     apiGroups: ["", coordination.k8s.io]
     resources: [configmaps, leases, secrets]
@@ -49,6 +50,10 @@ containers:
       - node=$(NODE)
       - address=$(ADDRESS)
       - pod=$(POD)
+      {{- if eq $task "ca" }}
+      - nodes={{ include "dfw.nodes" $root.Values.nodeSelector }}
+      - operators={{ include "dfw.operators" $root | fromJson | include "dfw.nodes" }}
+      {{- end }}
     env:
       - {name: NODE, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
       - {name: ADDRESS, valueFrom: {fieldRef: {fieldPath: status.hostIP}}}
@@ -67,7 +72,15 @@ volumes:
   {{- end }}
 {{- end }}
 
-{{- if .Values.cluster.enabled }}
+{{- if and .Values.policy (not .Values.cluster.enabled) }}
+{{- fail "policy: it needs cluster.enabled, since dfw-ca applies it" }}
+{{- end }}
+{{- if and .Values.cluster.enabled (not .Values.uninstall) }}
+apiVersion: v1
+kind: ConfigMap
+metadata: {name: dfw-policy, namespace: {{ .Release.Namespace }}}
+data: {policy: {{ .Values.policy | default "" | toJson }}}
+---
 {{ include "dfw.account" (list $ "dfw.joinAccount") }}
 ---
 {{ include "dfw.account" (list $ "dfw.caAccount") }}
@@ -118,7 +131,7 @@ spec:
     spec:
       {{- include "dfw.membershipPod" (list $ "ca") | nindent 6 }}
       priorityClassName: system-cluster-critical
-      nodeSelector: {{ toJson .Values.cluster.ca.nodeSelector }}
+      nodeSelector: {{ include "dfw.operators" . }}
       tolerations:
         - {operator: Exists, key: {{ .Values.taint.key }}}
         {{- range .Values.cluster.ca.tolerations }}

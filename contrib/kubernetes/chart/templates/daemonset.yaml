@@ -1,7 +1,5 @@
-# SPDX-License-Identifier: GPL-2.0
-{{- if not (has .Values.networks (list "all" "secondary")) }}
-{{- fail "networks: give all or secondary" }}
-{{- end }}
+{{- /* SPDX-License-Identifier: GPL-2.0 */}}
+{{- if not .Values.uninstall }}
 {{- $chains := and .Values.cni.confDir (eq .Values.networks "all") }}
 apiVersion: apps/v1
 kind: DaemonSet
@@ -28,11 +26,15 @@ spec:
       serviceAccountName: dfw
       automountServiceAccountToken: false
       initContainers:
-        - {{- include "dfw.container" (list $ "install" "DAC_OVERRIDE" "FOWNER") | nindent 10 }}
-          args: [/usr/share/dfw/node.sh, install, {{ quote .Values.cni.binDir }}]
+        - {{- include "dfw.container" (list $ "install" "DAC_OVERRIDE") | nindent 10 }}
+          args:
+            - /usr/share/dfw/node.sh
+            - install
+            - {{ quote .Values.cni.binDir }}
+            - {{ .Values.networks }}
           volumeMounts:
             {{- include "dfw.mounts" . | nindent 12 }}
-            - {name: cni-bin, mountPath: /opt/cni/bin}
+            {{- include "dfw.cniMounts" . | nindent 12 }}
       # The programs' systemd units explain their capabilities.
       containers:
         # The last three are for dfwctl, which works on the files of dfwsyncd's user.
@@ -44,7 +46,8 @@ spec:
             - {name: config, mountPath: /etc/dfw}
             - {name: tmp, mountPath: /tmp}
 
-        # The runtime's seccomp profile refuses bpf() to a container without BPF.
+        # The runtime's seccomp profile refuses bpf() to a container without BPF. KILL lets tini
+        # pass signals to dfwsyncd's user.
         - {{- include "dfw.container" (list $ "sync" "BPF" "CHOWN" "DAC_OVERRIDE" "FOWNER" "KILL"
                 "SETGID" "SETPCAP" "SETUID" "SYS_NICE") | nindent 10 }}
           args: [dfwsyncd]
@@ -62,6 +65,9 @@ spec:
             - {{ if $chains }}cni-copy=yes{{ else }}cni=none{{ end }}
             {{- if .Values.cni.cacheDir }}
             - cni-cache=/var/lib/cni
+            {{- end }}
+            {{- if .Values.policy }}
+            - await-policy=yes
             {{- end }}
           env:
             - {name: NODE, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
@@ -88,32 +94,8 @@ spec:
             - {name: cni-cache, mountPath: /var/lib/cni, readOnly: true}
             {{- end }}
 
-        {{- if .Values.console.enabled }}
-        - {{- include "dfw.container" (list $ "console" "BPF" "DAC_OVERRIDE" "KILL" "NET_ADMIN"
-                "SETGID" "SETUID" "SYS_ADMIN") | nindent 10 }}
-          args:
-            - /usr/share/dfw/node.sh
-            - serve
-            - {{ quote .Values.console.port }}
-            - dfw-api
-            - --cert=/etc/dfw/tls.crt
-            - --key=/etc/dfw/tls.key
-            {{- range .Values.console.options }}
-            - {{ quote . }}
-            {{- end }}
-          ports: [{name: console, containerPort: {{ .Values.console.port }}}]
-          startupProbe:
-            httpGet: {port: console, scheme: HTTPS, path: /}
-            periodSeconds: 3
-            timeoutSeconds: 20
-            failureThreshold: 200
-          volumeMounts:
-            {{- include "dfw.mounts" . | nindent 12 }}
-            - {name: tls, mountPath: /etc/dfw}
-        {{- end }}
-
         {{- if .Values.metrics.enabled }}
-        - {{- include "dfw.container" (list $ "metrics" "BPF" "DAC_READ_SEARCH" "KILL" "NET_ADMIN"
+        - {{- include "dfw.container" (list $ "metrics" "BPF" "DAC_READ_SEARCH" "NET_ADMIN"
                 "SETGID" "SETUID" "SYS_ADMIN") | nindent 10 }}
           args: [/usr/share/dfw/node.sh, serve, "{{ .Values.metrics.port }}", dfw-export, metrics]
           ports: [{name: metrics, containerPort: {{ .Values.metrics.port }}}]
@@ -129,6 +111,7 @@ spec:
         {{- end }}
       volumes:
         {{- include "dfw.volumes" . | nindent 8 }}
+        {{- include "dfw.cniVolumes" . | nindent 8 }}
         - name: follow-socket
           hostPath: {path: /run/dfw/default/follow-socket, type: DirectoryOrCreate}
         - name: sync-socket
@@ -154,9 +137,4 @@ spec:
               - serviceAccountToken: {path: token}
               - configMap: {name: kube-root-ca.crt}
               - downwardAPI: {items: [{path: namespace, fieldRef: {fieldPath: metadata.namespace}}]}
-        {{- if .Values.console.enabled }}
-        - name: tls
-          secret:
-            secretName: {{ .Values.console.tlsSecret | default "dfw-console" }}
-            defaultMode: 0400
-        {{- end }}
+{{- end }}

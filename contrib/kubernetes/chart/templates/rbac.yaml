@@ -1,5 +1,5 @@
-# SPDX-License-Identifier: GPL-2.0
-# The account of the nodes' pods reads no Secrets, and changes neither Nodes nor workloads.
+{{- /* SPDX-License-Identifier: GPL-2.0 */}}
+{{- /* The account of the nodes' pods reads no Secrets, and changes nothing. */}}
 {{- define "dfw.nodeAccount" }}
 name: dfw
 cluster:
@@ -15,4 +15,6 @@ cluster:
     resources: [clusternetworkpolicies]
   {{- end }}
 {{- end }}
+{{- if not .Values.uninstall }}
 {{ include "dfw.account" (list $ "dfw.nodeAccount") }}
+{{- end }}

@@ -7,7 +7,7 @@ namespace:
   - {verbs: [list], apiGroups: [""], resources: [pods]}
   - {verbs: [get], apiGroups: [apps], resources: [daemonsets], resourceNames: [dfw]}
 {{- end }}
-{{- if .Values.taint.enabled }}
+{{- if and .Values.taint.enabled (not .Values.uninstall) }}
 {{ include "dfw.account" (list $ "dfw.taintAccount") }}
 ---
 # Both replicas act, since a new node is often the replacement of a lost one.

@@ -1,0 +1,52 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Keeps texts for `dfwctl status` in files, and reports them as the follower's objects. */
+#include <limits.h>
+
+#include "common/base/file.h"
+#include "follow/kubernetes/notices.h"
+#include "libdfw/control/request.h"
+#include "libdfw/rpc/instance.h"
+
+static const struct {
+	const char *file, *object, *preamble;
+	bool is_error;
+} notices[KUBE_NOTICES] = {
+	[NOTICE_UNJOINED] = {FOLLOWER_RUN_FOLDER "/unjoined", "cluster",
+			     "this node has not joined the others", false},
+	[NOTICE_POLICY] = {FOLLOWER_RUN_FOLDER "/policy-error", "chart",
+			   "its value `policy` is not applied", true},
+	[NOTICE_BYPASS] = {FOLLOWER_RUN_FOLDER "/bypass", "container runtime",
+			   "it does not call dfw-cni, so check cni.confDir and its first file",
+			   true},
+};
+
+void kube_notice_set(const struct follow *follow, enum kube_notice notice, const char *text)
+{
+	char path[PATH_MAX];
+
+	run_path(follow_instance(follow), notices[notice].file, path);
+	if (text)
+		file_replace(path, text, strnlen(text, BUFSIZ - 1));
+	else
+		unlink(path);
+}
+
+void kube_notices_put(struct follow *follow)
+{
+	for (enum kube_notice i = 0; i < KUBE_NOTICES; i++) {
+		_cleanup_arena_ struct arena arena = {};
+		_cleanup_free_ char *text = NULL;
+		struct follow_object object = {};
+		char path[PATH_MAX];
+		size_t bytes;
+
+		run_path(follow_instance(follow), notices[i].file, path);
+		if (file_read(path, BUFSIZ, &text, &bytes) < 0) {
+			follow_remove(follow, notices[i].object);
+			continue;
+		}
+		strings_add(&arena, notices[i].is_error ? &object.errors : &object.warnings,
+			    arena_printf(&arena, "%s: %s", notices[i].preamble, text));
+		follow_put(follow, notices[i].object, &object);
+	}
+}
