@@ -816,6 +816,8 @@ void replication_on_drop(struct sync *sync, uint32_t from, const struct flows_dr
 	if (!vport || vport->role != VPORT_REPLICA || vport->reading.source != from ||
 	    vport->epoch != drop->epoch)
 		return;
+	/* A new stream may have overtaken this message. Its owner must learn of the loss. */
+	ask_anew(sync, vport);
 	replica_drop(sync, vport);
 }
 

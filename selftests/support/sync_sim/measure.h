@@ -12,7 +12,7 @@ struct measure {
 
 /* Measures a large cluster: how fast it converges, how fast a rumour spreads, its idle traffic, and
  * how soon every host has realised a policy. Each function prints its results, and returns
- * EXIT_FAILURE if a target of docs/sync-design.md is missed. */
+ * EXIT_FAILURE if a target of measure.c is missed. */
 int measure_spread(const struct measure *measure);
 int measure_idle(const struct measure *measure);
 int measure_apply(const struct measure *measure);
