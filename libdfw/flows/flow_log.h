@@ -95,7 +95,7 @@ struct flow_log_row_list join_flow_log(const char *instance, struct arena *arena
 				       const enum traffic_verdict *verdict, size_t limit,
 				       uint64_t *more);
 
-/* Sorts the rows by time, and joins and counts those of each period of query->step_s. */
+/* Counts the flows of each period of query->step_s. They add up to those of join_flow_log(). */
 struct flow_log_period_list count_periods(struct arena *arena, struct gathered_rows *rows,
 					  const struct flow_log_arguments *query);
 

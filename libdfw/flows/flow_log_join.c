@@ -9,11 +9,16 @@
 
 #define MAX_NAMES 8 /* maximum number of rule names, and of host names, in a row */
 
+struct row_pointers {
+	LIST_OF(const struct gathered_row *);
+};
+
 struct joint_row {
 	const char *key;
 	/* its flows and bytes are those counted at the destination */
 	struct flow_log_row row;
-	uint64_t sent_flows, sent_bytes; /* as counted at the source */
+	uint64_t sent_flows, sent_bytes;   /* as counted at the source */
+	struct row_pointers counted, sent; /* the rows that make up row.flows and sent_flows */
 	struct hash_table receivers, blocked_at;
 };
 
@@ -109,12 +114,17 @@ static void add_reporter(struct arena *arena, struct flow_log_row *sum,
 }
 
 static void add_receiver(struct arena *arena, struct joint_row *joint,
-			 const struct reported_row *row)
+			 const struct gathered_row *gathered)
 {
+	const struct reported_row *row = &gathered->row;
 	const char *name = row->path.to.name;
 	uint32_t number;
 
-	joint->row.flows = MAX(joint->row.flows, (uint64_t)row->flows);
+	if ((uint64_t)row->flows > joint->row.flows) {
+		joint->row.flows = (uint64_t)row->flows;
+		joint->counted.nr = 0;
+		*list_push(arena, &joint->counted) = gathered;
+	}
 	joint->row.bytes = MAX(joint->row.bytes, (uint64_t)row->bytes);
 	if (!row->path.to.gone &&
 	    hash_table_number(arena, &joint->receivers, name, strlen(name), &number))
@@ -144,12 +154,14 @@ static void add_to_joint_row(struct arena *arena, struct joint_row *joint,
 	sum->first = MIN(sum->first, row->first);
 	sum->last = MAX(sum->last, row->last);
 	if (row->side == DFW_IN && row->path.multicast) {
-		add_receiver(arena, joint, row);
+		add_receiver(arena, joint, gathered);
 	} else if (row->side == DFW_IN || row->verdict == TRAFFIC_DENIED) {
 		/* A packet is denied at only one end, so the denials of both ends add up. */
 		sum->flows = add_saturating(sum->flows, (uint64_t)row->flows);
 		sum->bytes = add_saturating(sum->bytes, (uint64_t)row->bytes);
+		*list_push(arena, &joint->counted) = gathered;
 	} else {
+		*list_push(arena, &joint->sent) = gathered;
 		joint->sent_flows = add_saturating(joint->sent_flows, (uint64_t)row->flows);
 		joint->sent_bytes = add_saturating(joint->sent_bytes, (uint64_t)row->bytes);
 	}
@@ -195,7 +207,10 @@ static void join_side(struct join *join, const struct gathered_rows *rows, enum 
  * have missed some. */
 static void finish_joint_row(struct joint_row *joint)
 {
-	joint->row.flows = MAX(joint->row.flows, joint->sent_flows);
+	if (joint->sent_flows > joint->row.flows) {
+		joint->row.flows = joint->sent_flows;
+		joint->counted = joint->sent;
+	}
 	joint->row.bytes = MAX(joint->row.bytes, joint->sent_bytes);
 	list_sort(&joint->row.receivers, compare_strings);
 	/* Clamp the times, which come from other hosts, to a range that gmtime() can handle. */
@@ -246,50 +261,102 @@ struct flow_log_row_list join_flow_log(const char *instance, struct arena *arena
 	return result;
 }
 
-static struct flow_log_period count_period(const struct gathered_rows *rows, int64_t start,
-					   const enum traffic_verdict *verdict)
+/* ---- Periods --------------------------------------------------------------------------------- */
+
+/* Returns a key that is equal for a host's rows that differ only in their period. */
+static const char *key_of_series(struct arena *arena, struct hash_table *counts,
+				 const struct gathered_row *gathered)
 {
-	_cleanup_arena_ struct arena scratch = {};
-	struct join join = {.arena = &scratch, .scratch = &scratch};
-	uint64_t flows[TRAFFIC_MONITORED + 1] = {};
+	const struct reported_row *row = &gathered->row;
+	const char *key = arena_printf(arena, "%s%s %s %d %d %d", key_of_path(arena, &row->path),
+				       row->path.to.name, string_or(gathered->reporter->host, ""),
+				       row->side, row->verdict, row->answered);
+	/* The receivers of multicast have a row each, even if a tag gives them one name. */
+	size_t *nr = hash_table_add_name(arena, counts,
+					 arena_printf(arena, "%s %lld", key, (long long)row->first),
+					 arena_new(arena, size_t, 1));
 
-	join_side(&join, rows, DFW_IN);
-	join_side(&join, rows, DFW_OUT);
-	list_for_each (joint, &join.rows) {
-		const struct flow_log_row *row = &(*joint)->row;
+	return arena_printf(arena, "%s %zu", key, (*nr)++);
+}
 
-		finish_joint_row(*joint);
-		if (!verdict || row->verdict == *verdict)
-			flows[row->verdict] = add_saturating(flows[row->verdict], row->flows);
+/* Returns the rows as a query without periods would. parts[i] gets those that row i sums. */
+static struct gathered_rows sum_over_periods(struct arena *arena, const struct gathered_rows *rows,
+					     struct row_pointers *parts)
+{
+	struct hash_table numbers = {}, counts = {};
+	struct gathered_rows sums = {};
+
+	list_for_each (gathered, rows) {
+		const char *key = key_of_series(arena, &counts, gathered);
+		uint32_t i;
+
+		if (hash_table_number(arena, &numbers, key, strlen(key), &i))
+			*list_push(arena, &sums) = *gathered;
+		else
+			sums.items[i].row.flows +=
+				MIN(gathered->row.flows, INT64_MAX - sums.items[i].row.flows);
+		*list_push(arena, &parts[i]) = gathered;
 	}
-	return (struct flow_log_period){
-		.start = MIN(start, (int64_t)UINT32_MAX),
-		.allowed = flows[TRAFFIC_ALLOWED],
-		.monitored = flows[TRAFFIC_MONITORED],
-		.denied = flows[TRAFFIC_DENIED],
-	};
+	return sums;
 }
 
-static int compare_first_packets(const void *a, const void *b)
+struct period_counts {
+	struct arena *arena;
+	uint32_t step_s;
+	struct hash_table numbers;
+	struct flow_log_period_list periods;
+};
+
+static void count_in_period(struct period_counts *counts, const struct reported_row *row,
+			    enum traffic_verdict verdict)
 {
-	const struct gathered_row *left = a, *right = b;
+	int64_t *start = arena_new(counts->arena, int64_t, 1);
+	uint64_t *flows;
+	uint32_t i;
 
-	return COMPARE(left->row.first, right->row.first);
+	*start = MIN(row->first, (int64_t)UINT32_MAX) / counts->step_s * counts->step_s;
+	if (hash_table_number(counts->arena, &counts->numbers, start, sizeof(*start), &i))
+		*list_push(counts->arena, &counts->periods) =
+			(struct flow_log_period){.start = *start};
+	if (verdict == TRAFFIC_ALLOWED)
+		flows = &counts->periods.items[i].allowed;
+	else if (verdict == TRAFFIC_MONITORED)
+		flows = &counts->periods.items[i].monitored;
+	else
+		flows = &counts->periods.items[i].denied;
+	*flows = add_saturating(*flows, (uint64_t)row->flows);
 }
 
+static int compare_periods(const void *a, const void *b)
+{
+	const struct flow_log_period *left = a, *right = b;
+
+	return COMPARE(left->start, right->start);
+}
+
+/* The two ends may log a connection in different periods, so joining each period by itself would
+ * count it twice. */
 struct flow_log_period_list count_periods(struct arena *arena, struct gathered_rows *rows,
 					  const struct flow_log_arguments *query)
 {
-	struct flow_log_period_list periods = {};
+	_cleanup_arena_ struct arena scratch = {};
+	struct row_pointers *parts = arena_new(&scratch, struct row_pointers, rows->nr + 1);
+	const struct gathered_rows sums = sum_over_periods(&scratch, rows, parts);
+	struct period_counts counts = {.arena = arena, .step_s = query->step_s};
+	struct join join = {.arena = &scratch, .scratch = &scratch};
 
-	list_sort(rows, compare_first_packets);
-	for (size_t i = 0; i < rows->nr;) {
-		const int64_t start = rows->items[i].row.first / query->step_s * query->step_s;
-		struct gathered_rows own = {.items = &rows->items[i]};
+	join_side(&join, &sums, DFW_IN);
+	join_side(&join, &sums, DFW_OUT);
+	list_for_each (joint, &join.rows) {
+		const enum traffic_verdict verdict = (*joint)->row.verdict;
 
-		for (; i < rows->nr && rows->items[i].row.first - start < query->step_s; i++)
-			own.nr++;
-		*list_push(arena, &periods) = count_period(&own, start, query->verdict);
+		if (query->verdict && verdict != *query->verdict)
+			continue;
+		finish_joint_row(*joint);
+		list_for_each (sum, &(*joint)->counted)
+			list_for_each (part, &parts[*sum - sums.items])
+				count_in_period(&counts, &(*part)->row, verdict);
 	}
-	return periods;
+	list_sort(&counts.periods, compare_periods);
+	return counts.periods;
 }

@@ -14,6 +14,10 @@ const STEPS = [
   {step: 864e5, kept: Infinity, name: 'day (UTC)'},
 ];
 
+// The questions whose rows do not fit into the hosts' reports. They get coarser ends, unless a
+// filter may need the names.
+const crowded = new Set();
+
 function bars(periods, verdicts, since, until, step) {
   const byStart = new Map(periods.map(period => [Date.parse(period.start), period]));
   const sum = period => verdicts.reduce((flows, verdict) => flows + period[verdict], 0);
@@ -49,13 +53,16 @@ export function chart(title, filter, {verdicts = Object.keys(VERDICTS), ignored}
   const since = range.ago_ms instanceof Date ? +range.ago_ms : now - range.ago_ms;
   const until = Math.min(now, (range.before_ms ?? Infinity) - 1);
   const {step, name} = STEPS.find(({kept}) => now - since <= kept);
-  // Coarse ends keep the hosts' reports small, but a filter may need their names.
-  const ends = Object.values(filter).some(Boolean) ? {} : {sum_by: 'tag', outside: 'group'};
-  const history = query(
-    'flow-history',
-    {...filter, ...ends, ...range, step_s: step / 1000},
-    {late: true, pause: 15000, live: !address().paused},
-  );
+  const question = {...filter, ...range, step_s: step / 1000};
+  const key = JSON.stringify(question);
+  const ask = () =>
+    query(
+      'flow-history',
+      {...question, ...(crowded.has(key) && {sum_by: 'tag', outside: 'group'})},
+      {late: true, pause: 15000, live: !address().paused},
+    );
+  if (ask().result?.more && !Object.values(filter).some(Boolean)) crowded.add(key);
+  const history = ask();
   const periods = history.result?.periods?.filter(({start}) => Date.parse(start) <= until) ?? [];
   const total = verdict => periods.reduce((sum, period) => sum + period[verdict], 0);
   const draw = ({more, hosts}) => [
@@ -69,6 +76,7 @@ export function chart(title, filter, {verdicts = Object.keys(VERDICTS), ignored}
           `${number(total(verdict))} ${VERDICTS[verdict]}`,
         ),
       ),
+      crowded.has(key) && h('span', 'Summed by tag, so the table may differ.'),
       ignored && h('span', `Not filtered by ${ignored}.`),
       (more > 0 || hosts.some(({gaps}) => gaps.some(gap => gap.reason !== 'young'))) &&
         h('span', 'The counts may be incomplete.'),
