@@ -51,6 +51,15 @@ DFW_STEP int apply_rule(struct packet *p, const struct dfw_vport_config *config)
 	p->decision.action = info->action;
 	p->decision.log = info->flags & DFW_RULE_LOG;
 
+	/* Unless a rule asks for such a packet, it gets no flow, and stays out of the flow log. */
+	if (calls_other_machines(p, config)) {
+		if (info->flags & DFW_RULE_DEFAULT)
+			p->decision.log = false;
+		if (info->action != DFW_ACTION_ALLOW)
+			return DFW_REASON_FOR_OTHERS;
+		if (info->flags & DFW_RULE_DEFAULT)
+			return VERDICT_PASS;
+	}
 	switch (info->action) {
 	case DFW_ACTION_ALLOW:
 		break;
@@ -94,9 +103,13 @@ DFW_STEP int apply_rule(struct packet *p, const struct dfw_vport_config *config)
  * set by dfwd, a TCP segment without a flow begins one, if the rules allow the connection. The
  * initiator must be guessed: it is the end with an ephemeral port. If both ends or neither have
  * one, it is the sender. If the rules deny that, a segment of the other end may succeed.
+ *
+ * In monitor mode the first guess always stands, and a policy is suggested from it. There the
+ * higher port is taken for the client's, except that NFS clients use a privileged one.
  */
 
 #define CALLER_PORTS 32768 /* Linux starts here; others start at 49152 (RFC 6335 6) */
+#define NFS_PORT     2049
 
 /* Makes the packet look like the connection's first one. Returns UNDECIDED or a reason to
  * drop. */
@@ -113,6 +126,11 @@ static __always_inline int adopt(struct packet *p, const struct dfw_vport_config
 		p->decision.would_drop = DFW_REASON_TCP_NO_FLOW;
 	by_vm = p->key.local_port >= CALLER_PORTS;
 	by_other = p->key.remote_port >= CALLER_PORTS;
+	if (dfw_vport_monitors(config, p->now_ns) && p->key.local_port != NFS_PORT &&
+	    p->key.remote_port != NFS_PORT) {
+		by_vm = p->key.local_port > p->key.remote_port;
+		by_other = p->key.remote_port > p->key.local_port;
+	}
 	if (by_vm == by_other)
 		packet_view_from(p, p->direction);
 	else

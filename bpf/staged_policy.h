@@ -68,7 +68,7 @@ DFW_STEP int staged_policy_compare(struct packet *p, const struct dfw_vport_conf
 	struct dfw_difference_key key;
 	struct dfw_difference *total;
 
-	if (!p || !config || before < 0 || after < 0)
+	if (!p || !config || before < 0 || after < 0 || calls_other_machines(p, config))
 		return 0;
 	now = rule_info(config->ruleset[p->direction & 1], before);
 	then = rule_info(ruleset, after);

@@ -20,6 +20,7 @@ static __always_inline bool reason_is_of_check(__u32 reason)
 	case DFW_REASON_SYN_CHALLENGE:
 	case DFW_REASON_SYN_PROVEN:
 	case DFW_REASON_OFFLOAD:
+	case DFW_REASON_FOR_OTHERS:
 		return true;
 	default:
 		return reason >= DFW_REASON_TRUNCATED && reason <= DFW_REASON_ICMP_ERROR;

@@ -122,6 +122,24 @@ static __always_inline bool dhcp_from_nobody(struct packet *p,
 					: !(config->profile.flags & DFW_PROFILE_GUARD_DHCP));
 }
 
+/* Is this a neighbour's multicast to the link's DHCP servers or multicast routers, while the
+ * profile says that the VM is none? spoof_igmp() has passed IGMP queries before. */
+static __always_inline bool calls_other_machines(const struct packet *p,
+						 const struct dfw_vport_config *config)
+{
+	const __u32 flags = config->profile.flags;
+	const __u16 server = p->flags & PACKET_V6 ? DHCP6_SERVER : DHCP_SERVER;
+
+	if (likely(!(p->flags & PACKET_LINK_CAST)) || p->direction != DFW_IN ||
+	    flags & DFW_PROFILE_TRANSPARENT)
+		return false;
+	if (p->key.protocol == PROTOCOL_IGMP)
+		return p->headers.hop_limit == 1 && flags & DFW_PROFILE_ALLOW_ARP_ND &&
+		       flags & DFW_PROFILE_GUARD_RA;
+	return p->key.protocol == PROTOCOL_UDP && p->headers.destination_port == server &&
+	       flags & DFW_PROFILE_GUARD_DHCP;
+}
+
 /* Is this IGMP or MLD from the unspecified address? A querying bridge has no address, and a VM may
  * have none yet (RFC 4541 2.1.1, RFC 3376 4.2.13, RFC 3810 5.2.13). */
 static __always_inline bool membership_from_nobody(struct packet *p)
@@ -280,8 +298,11 @@ DFW_STEP int spoof_arp(context_t *ctx, struct packet *p)
 	addr_from_v4(&target, arp_ip(arp.target_ip));
 
 	if (p->headers.ethertype == ETH_P_RARP) {
-		if (p->direction != DFW_OUT || arp.operation != bpf_htons(RARP_REQUEST))
+		if (arp.operation != bpf_htons(RARP_REQUEST))
 			return DFW_REASON_ARP;
+		if (p->direction == DFW_IN)
+			return mac_equal(arp.sender_mac, arp.target_mac) ? DFW_REASON_FOR_OTHERS
+									 : DFW_REASON_ARP;
 		if (checked && (!vport_owns_mac(config, arp.sender_mac) ||
 				!vport_owns_mac(config, arp.target_mac)))
 			return DFW_REASON_ARP_SPOOF;
@@ -474,7 +495,7 @@ DFW_STEP int spoof_nd(context_t *ctx, struct packet *p)
 			/* Only routers need reports, whose source may be unspecified. */
 			if (p->headers.icmp_type != ICMP6_MLD_QUERY &&
 			    config->profile.flags & DFW_PROFILE_GUARD_RA)
-				return DFW_REASON_ND;
+				return DFW_REASON_FOR_OTHERS;
 			if (p->headers.icmp_type != ICMP6_MLD_QUERY && unspecified)
 				return VERDICT_PASS;
 			return addr_link_local(source) && !vport_owns(config, source)
@@ -544,7 +565,7 @@ DFW_STEP int spoof_nd(context_t *ctx, struct packet *p)
 	case ICMP6_ROUTER_SOLICITATION:
 		/* Only routers need solicitations. */
 		if (p->direction == DFW_IN && config->profile.flags & DFW_PROFILE_GUARD_RA)
-			return DFW_REASON_ND;
+			return DFW_REASON_FOR_OTHERS;
 		break;
 	case ICMP6_NEIGHBOUR_SOLICITATION:
 		if (vport_only_observes(config) && p->direction == DFW_OUT && unspecified &&
@@ -557,7 +578,7 @@ DFW_STEP int spoof_nd(context_t *ctx, struct packet *p)
 		if (vport_owns(config, &target))
 			break;
 		if (p->direction == DFW_IN && !vport_may_claim(config, &target))
-			return DFW_REASON_ND;
+			return DFW_REASON_FOR_OTHERS;
 		if (p->direction == DFW_IN || !unspecified)
 			break;
 		/* Duplicate detection claims nothing (RFC 4862 5.1). */

@@ -59,9 +59,9 @@ static __always_inline int parse_ethernet(context_t *ctx, struct packet *p,
 	    p->headers.ethertype == ETH_P_QINQ1)
 		return DFW_REASON_VLAN;
 	/* VLAN 0 is a priority, not a VLAN: the frame is judged as if untagged. */
+	p->key.vlan = vlan;
 	if (vlan && !vport_owns_vlan(config, vlan))
 		return DFW_REASON_VLAN;
-	p->key.vlan = vlan;
 
 	if (p->direction == DFW_OUT) {
 		if (ethernet.source[0] & 1 ||

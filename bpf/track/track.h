@@ -606,6 +606,9 @@ DFW_STEP int flow_may_begin(context_t *ctx, struct packet *p)
 	if (unlikely(p->key.protocol == PROTOCOL_UDP) && dhcp_client_speaks(ctx, p, config))
 		return VERDICT_PASS;
 	reason = spoof_new_addresses(p, config);
+	if (reason == DFW_REASON_MARTIAN && addr_unspecified(&p->key.remote) &&
+	    calls_other_machines(p, config))
+		return DFW_REASON_FOR_OTHERS;
 	if (reason)
 		return reason;
 	if (p->key.protocol == PROTOCOL_TCP || p->key.protocol == PROTOCOL_SCTP) {

@@ -155,7 +155,7 @@ static enum exit_status show_drops(const struct invocation *call, struct arena *
 		status = print_json(json_incref(result));
 	if (unlisted.hidden)
 		fprintf(text ? stdout : stderr,
-			"%llu hidden as harmless IPv6 start-up or migration; --all shows them.\n",
+			"%llu hidden as harmless or meant for others; --all shows them.\n",
 			(unsigned long long)unlisted.hidden);
 	if (text && unlisted.left_out)
 		printf("%llu more came too fast to be recorded; `dfwctl stats` counts them all.\n",
@@ -190,7 +190,7 @@ static enum exit_status run_drops(const struct invocation *call)
 static const struct option_spec drops_options[] = {
 	NUMERIC_OPTION,
 	{.name = "--all",
-	 .help = "include the harmless drops caused by IPv6 autoconfiguration and migrations"},
+	 .help = "include harmless drops: IPv6 autoconfiguration, and frames for other machines"},
 	COUNT_OPTION("--last", "only the most recent N (default: 20, or all with --since)"),
 	SINCE_OPTION,
 	BEFORE_OPTION,
@@ -216,9 +216,8 @@ const struct command drops_command = {
 		"across a restart of dfwd. During a flood it records a sample and counts the rest, "
 		"evicting the oldest records of the vport with the most drops. Only operator hosts "
 		"receive packet contents from other hosts. Every guest runs IPv6 "
-		"autoconfiguration, even if its vport has no IPv6 address. These drops, the "
-		"neighbours' solicitations and MLD reports, and the RARP announcements of VMs that "
-		"have migrated are hidden and counted, unless --all or "
+		"autoconfiguration, even if its vport has no IPv6 address. These drops, and "
+		"frames that are meant for other machines, are hidden and counted, unless --all or "
 		"--reason is given. A VM that claims another machine's address is never hidden. "
 		"A multicast or broadcast packet that several vports have dropped for the same "
 		"reason is listed once, with the number of further vports.",

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The commands `policy diff`, `policy apply --dry-run`, `policy lint` and `stage report`. */
+#include "libdfw/model/reasons.h"
 #include "libdfw/policy/readiness.h"
 #include "libdfw/policy/stage.h"
 #include "ctl/cli/client.h"
@@ -329,6 +330,30 @@ static enum exit_status print_applications(const struct invocation *call,
 	return finish_table(table);
 }
 
+static enum exit_status print_guard_drops(const struct invocation *call,
+					  const struct guard_drop_list *drops)
+{
+	static const struct column columns[] = {
+		COLUMN("VPORT"),
+		COLUMN("REASON"),
+		COLUMN("USES"),
+		COLUMN("ADVICE"),
+	};
+	_cleanup_table_ struct table *table = table_new(columns, ARRAY_SIZE(columns), call->color);
+
+	puts("\nGuards and limits would drop:");
+	list_for_each (drop, drops) {
+		text_cell(table, drop->vport);
+		text_cell(table, reason_texts[drop->reason].name);
+		text_cell(table, drop->subject);
+		if (drop->reason == DFW_REASON_DHCP_SERVER && !drop->certain)
+			text_cell(table, "the guard is off; wait until a client has got a lease");
+		else
+			text_cell(table, reason_texts[drop->reason].advice);
+	}
+	return finish_table(table);
+}
+
 static enum exit_status print_readiness(const struct invocation *call,
 					const struct readiness_report *report)
 {
@@ -342,6 +367,8 @@ static enum exit_status print_readiness(const struct invocation *call,
 		return EXIT_DONE;
 	}
 	status = print_applications(call, &report->applications);
+	if (status == EXIT_DONE && report->drops.nr)
+		status = print_guard_drops(call, &report->drops);
 	if (status == EXIT_DONE)
 		status = print_endings(call, &report->ending);
 	if (status != EXIT_DONE)
@@ -354,7 +381,7 @@ RESULT_PRINTER(vport_readiness, print_readiness);
 
 static const struct option_spec readiness_options[] = {
 	TEXT_OPTION("--by", "HOW",
-		    "what an application is: tag (the most useful key), tag:KEY, vport",
+		    "how to group the vports: auto (default), tag:KEY,KEY..., name, group, vport",
 		    .key = "sum_by"),
 	SINCE_OPTION,
 };
@@ -362,11 +389,16 @@ static const struct option_spec readiness_options[] = {
 const struct command vport_readiness_command = {
 	.name = "vport readiness",
 	OPTIONS(readiness_options),
-	.details = "Judges the active flows and the flow log of each vport in monitor mode by the "
-		   "active policy. An application is \"not ready\" if it would lose some of that "
-		   "traffic. \"check\": it would drop only multicast that no vport accepts, or it "
-		   "has counted drops by a guard or a limit. \"unknown\": a host, its flow log or "
-		   "some rows are missing. Otherwise it is \"ready\".",
+	.details =
+		"Groups the vports in monitor mode as `policy suggest` does, and judges their "
+		"active flows, flow log and drops by the active policy and their present settings. "
+		"An "
+		"application is \"not ready\" if a rule or a guard would drop some of that "
+		"traffic. "
+		"\"check\": it would drop multicast that no vport accepts, has reached a limit, or "
+		"has had invalid packets in the last hour. \"unknown\": a host, one of its logs or "
+		"some rows are missing, or a VM has just migrated. "
+		"Otherwise it is \"ready\".",
 	.operation = "vport-readiness",
 	.print = print_readiness_stub,
 };

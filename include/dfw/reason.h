@@ -54,16 +54,15 @@
 	  "look for a second machine with the address `ADDR`; its MAC is `MAC`")                   \
 	X(MARTIAN, martian, "martian",                                                             \
 	  "an address that is not valid in this place (loopback, multicast source, ...)",          \
-	  "look at the sender's routes and addresses: no network forwards this; a DHCP server "    \
-	  "needs `guard-dhcp off` to get requests from 0.0.0.0")                                   \
+	  "look at the sender's routes and addresses: no network forwards this")                   \
 	X(LAND, land, "land", "source and destination are the same",                               \
 	  "no action is needed: this is an old attack, and no working stack sends such packets")   \
 	X(ARP, arp, "arp", "malformed ARP or RARP, or of a kind that is not allowed",              \
 	  "look at the sender: no working stack sends this")                                       \
 	X(ARP_SPOOF, arp_spoof, "arp-spoof", "ARP that claims another machine's address or MAC",   \
 	  "if the guest may use the address: `dfwctl vport set VPORT --ip +ADDR`")                 \
-	X(ND, nd, "nd", "neighbour discovery: malformed, not allowed, or not for this VM",         \
-	  "look at the sender: the message may come from another link, or be for another machine") \
+	X(ND, nd, "nd", "neighbour discovery: malformed, or not allowed",                          \
+	  "look at the sender: the message may come from another link")                            \
 	X(ND_SPOOF, nd_spoof, "nd-spoof",                                                          \
 	  "neighbour discovery with an address or MAC that its sender may not use",                \
 	  "if the guest may use the address: `dfwctl vport set VPORT --ip +ADDR`")                 \
@@ -197,7 +196,11 @@
 	X(INSPECTOR_BUSY, inspector_busy, "inspector-busy",                                        \
 	  "the vport has too many packets waiting for the inspector, or too many new flows",       \
 	  "no action is needed if this is rare: the sender slows down; `first` in the rule "       \
-	  "relieves the inspector, and `limit` sets another rate of new flows")
+	  "relieves the inspector, and `limit` sets another rate of new flows")                    \
+	X(FOR_OTHERS, for_others, "for-others",                                                    \
+	  "a neighbour's DHCP, IGMP, MLD, ND or RARP message that is meant for other machines",    \
+	  "no action is needed, unless the VM is a DHCP server, which needs `guard-dhcp off`, "    \
+	  "or a router, which needs `guard-ra off`")
 
 enum dfw_reason {
 #define DFW_REASON_ENUM(symbol, field, name, help, advice) DFW_REASON_##symbol,

@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 
 #include <dfw/maps.h>
+#include <dfw/reason.h>
 
 #include "common/base/addr.h"
 #include "libdfw/pins/drop_log.h"
@@ -118,6 +119,42 @@ static int map_file(const char *path, int flags, int protection, struct drop_fil
 	return 0;
 }
 
+bool drop_is_by_setting(const struct dfw_event *event)
+{
+	switch (event->reason) {
+	case DFW_REASON_ETHERTYPE:
+	case DFW_REASON_VLAN:
+	case DFW_REASON_SOURCE_MAC:
+	case DFW_REASON_SOURCE_ADDRESS:
+	case DFW_REASON_ARP_SPOOF:
+	case DFW_REASON_ND_SPOOF:
+	case DFW_REASON_ROUTER_ADVERTISEMENT:
+	case DFW_REASON_DHCP_SERVER:
+		return event->direction == DFW_OUT;
+	case DFW_REASON_FLOW_LIMIT:
+	case DFW_REASON_RATE_LIMIT:
+	case DFW_REASON_RULE_LIMIT:
+	case DFW_REASON_SOURCE_LIMIT:
+	case DFW_REASON_NO_SERVER_NAME:
+	case DFW_REASON_OTHER_SERVER_NAME:
+	case DFW_REASON_DNS_NAME:
+		return true;
+	default:
+		return false;
+	}
+}
+
+/* A vport in monitor mode has a second share of the log, so that everyday drops do not displace the
+ * rare ones on which its readiness depends. */
+static uint32_t owner_of(const struct dfw_event *event, bool harmless)
+{
+	const uint32_t slot = event->slot % DFW_MAX_VPORTS;
+
+	if (event->would_drop && !harmless && drop_is_by_setting(event))
+		return DFW_MAX_VPORTS + slot;
+	return slot;
+}
+
 int drop_log_create(const char *path, struct drop_log **log)
 {
 	_cleanup_free_ struct drop_position *positions = NULL;
@@ -134,13 +171,14 @@ int drop_log_create(const char *path, struct drop_log **log)
 	positions = sorted_positions(file);
 	*log = must_have(calloc(1, sizeof(**log)));
 	(*log)->file = file;
-	(*log)->positions = fair_ring_new(DROP_LOG_RECORDS, DFW_MAX_VPORTS);
+	(*log)->positions = fair_ring_new(DROP_LOG_RECORDS, 2 * DFW_MAX_VPORTS);
 	for (size_t i = 0; i < DROP_LOG_RECORDS; i++) {
 		const uint16_t position = positions[i].position;
+		const struct dfw_event *event = &file->records[position].packet.event;
 		uint32_t owner = FAIR_RING_UNUSED;
 
 		if (positions[i].sequence)
-			owner = file->records[position].packet.event.slot % DFW_MAX_VPORTS;
+			owner = owner_of(event, event->harmless);
 		fair_ring_put((*log)->positions, position, owner);
 	}
 	return 0;
@@ -161,7 +199,7 @@ void drop_log_add(struct drop_log *log, int64_t time_us, const char *vport, cons
 {
 	uint64_t sequence = atomic_load_explicit(&log->file->last, memory_order_relaxed) + 1;
 	const uint16_t position =
-		fair_ring_take(log->positions, packet->event.slot % DFW_MAX_VPORTS);
+		fair_ring_take(log->positions, owner_of(&packet->event, harmless));
 	struct drop_record *record = &log->file->records[position];
 	const size_t bytes = name ? strlen(name) : 0;
 	const size_t kept = MIN(bytes, (size_t)DROP_NAME_LEN - 1);

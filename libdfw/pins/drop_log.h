@@ -41,9 +41,12 @@ void drop_log_close(struct drop_log *log);
 
 /* Records a drop. A full log overwrites the oldest record of the vport that has the most, so a
  * flood evicts only its own records. `rule` may be "", and `name` NULL. `harmless` marks the normal
- * traffic of IPv6 autoconfiguration and of migrations. */
+ * traffic of IPv6 autoconfiguration, and frames that are meant for other machines. */
 void drop_log_add(struct drop_log *log, int64_t time_us, const char *vport, const char *rule,
 		  const char *name, const struct dfw_packet_event *packet, bool harmless);
+
+/* Whether a guard or a limit has caused the drop, which a setting of the vport could prevent. */
+bool drop_is_by_setting(const struct dfw_event *event);
 
 /* Returns whether `wanted` is the rule's "tier/name", or its name alone. */
 bool rule_name_matches(const char *rule, const char *wanted);

@@ -106,7 +106,7 @@ RECORD_DECLARE(event_packet, EVENT_PACKET_FIELDS);
 	  "its first bytes, in hexadecimal; empty for another host's drop, unless this is an "    \
 	  "operator host")                                                                        \
 	F(boolean, harmless, TENANT,                                                              \
-	  "true: IPv6's start-up or a migration caused it; listed only by --all or --reason")     \
+	  "true: IPv6's start-up, or meant for others; listed only by --all or --reason")         \
 	F(string_list, also_at, TENANT,                                                           \
 	  "for multicast and broadcast: further vports that have dropped it", .omit_empty = true, \
 	  .refers_to = REF_VPORT)                                                                 \

@@ -3,12 +3,10 @@
  * did, so this compares the active policy with itself, and sums the losses by application. */
 #include "libdfw/policy/readiness.h"
 
-#include "common/base/hash_table.h"
+#include "common/base/dict.h"
 #include "libdfw/flows/flow_log.h"
-#include "libdfw/model/vports/tag_label.h"
 #include "libdfw/pins/view.h"
-#include "libdfw/status/stats.h"
-#include "libdfw/vports/vport_view.h"
+#include "libdfw/suggest/suggest.h"
 
 RECORD_DEFINE(readiness_query, READINESS_QUERY_FIELDS);
 ENUM_DEFINE(readiness, [READINESS_READY] = "ready", [READINESS_CHECK] = "check",
@@ -20,48 +18,92 @@ struct application_dict {
 	DICT_OF(struct application);
 };
 
-/* Groups the monitored vports of the query as the flow log does. Returns 0 or fail(). */
+static void worsen(struct application *application, enum readiness state)
+{
+	if (application->state == READINESS_NOT_READY)
+		return;
+	if (application->state != READINESS_UNKNOWN || state == READINESS_NOT_READY)
+		application->state = state;
+}
+
+/* The flow log has a DHCP server's replies only once its guard is off. Until then, the replay
+ * cannot tell whether the rules allow them. */
+static bool has_logged_dhcp(const struct dfw_context *context, struct arena *arena,
+			    const char *vport)
+{
+	struct string_list server = {.items = &vport, .nr = 1};
+	const struct flow_log_arguments query = {
+		.at = &server, .from = vport, .service = "udp 67-68, udp 546-547"};
+	struct flow_log_result log = {};
+
+	if (read_flow_log(context, arena, &query, 0, &log) < 0)
+		failure_forget();
+	return log.rows.nr > 0;
+}
+
+static void add_vport(const struct dfw_context *context, struct arena *arena,
+		      struct application *application, const struct monitored_vport *vport,
+		      uint64_t ago_ms, struct readiness_report *report)
+{
+	*list_push(arena, &application->vports) = vport->vport;
+	/* It enforces meanwhile, and the replay skips what was really dropped. */
+	if (vport->confirm_left_s)
+		worsen(application, READINESS_CHECK);
+	if (!vport->knows_drops)
+		worsen(application, READINESS_UNKNOWN);
+	list_for_each (drop, &vport->drops) {
+		if (ago_ms && drop->ago_s > ago_ms / 1000)
+			continue;
+		if (drop->reason == DFW_REASON_DHCP_SERVER && !drop->certain &&
+		    has_logged_dhcp(context, arena, vport->vport))
+			continue;
+		*list_push(arena, &report->drops) = *drop;
+		string_list_add(arena, &application->reasons, reason_name(drop->reason));
+		worsen(application, drop->certain ? READINESS_NOT_READY : READINESS_CHECK);
+	}
+}
+
+/* Groups the monitored vports of the query as `policy suggest` does. Returns 0 or fail(). */
 static int find_applications(const struct dfw_context *context, struct arena *arena,
 			     const struct readiness_query *query, struct application_dict *by_name,
-			     struct application_dict *by_vport)
+			     struct application_dict *by_vport, struct readiness_report *report)
 {
-	const struct flow_log_request grouping = {
-		.query.selection = {.sum_by = string_or(query->sum_by, "tag"), .ago_ms = 1}};
-	_cleanup_inventory_ struct inventory inventory = {};
+	const struct suggest_arguments grouping = {.sum_by = query->sum_by, .groups_only = true};
+	_cleanup_dict_ struct {
+		DICT_OF(struct vport_group);
+	} groups = {};
 	struct monitored_vport_list monitored;
-	struct hash_table known = {};
-	struct gathered_log log;
-	int r = gather_flow_log(context, arena, &grouping, 0, &log);
+	struct policy_suggestion suggestion;
+	int r = operation_invoke(policy_suggest, context, arena, &grouping, &suggestion);
 
-	if (r == 0)
-		r = inventory_ask(context, &inventory);
 	if (r == 0)
 		r = operation_invoke(monitored_vports, context, arena, NULL, &monitored);
 	if (r < 0)
 		return r;
-	for (size_t i = 0; i < inventory.nr; i++)
-		hash_table_add_name(arena, &known, inventory.vports[i].name, &inventory.vports[i]);
+	list_for_each (group, &suggestion.groups)
+		list_for_each (vport, &group->vports)
+			dict_put(&groups, *vport, group);
 	for (size_t i = 0; query->vports && i < query->vports->nr; i++)
-		if (!hash_table_find_name(&known, query->vports->items[i]))
+		if (!dict_has(&groups, query->vports->items[i]))
 			return fail_with(CODED(NO_VPORT, .vport = query->vports->items[i]));
 	list_for_each (one, &monitored) {
-		const struct policy_vport *vport = hash_table_find_name(&known, one->vport);
-		const char *colon = strchr(log.sum_by, ':'), *name = one->vport;
+		const struct vport_group *group = dict_get(&groups, one->vport);
+		const char *name = group ? group->name : one->vport;
 		struct application *application;
 
 		if (query->vports && !string_list_has(query->vports, one->vport))
 			continue;
-		if (vport && colon)
-			name = string_or(tag_label(arena, vport, colon + 1), name);
 		application = dict_ensure(by_name, name, free);
-		application->name = arena_strdup(arena, name);
-		*list_push(arena, &application->vports) = one->vport;
-		/* It enforces meanwhile, and the replay skips what was really dropped. */
-		if (one->confirm_left_s)
-			application->state = READINESS_CHECK;
+		application->name = name;
+		add_vport(context, arena, application, one, query->ago_ms, report);
 		dict_put(by_vport, one->vport, application);
 	}
 	return 0;
+}
+
+static bool is_dhcp_request(const struct traffic_path *path)
+{
+	return streq(path->proto, "udp") && streq(path->from.name, "0.0.0.0");
 }
 
 /* Counts the row once for each application that would block it. Returns whether there is one. */
@@ -76,8 +118,11 @@ static bool count_past_row(const struct application_dict *by_vport, const struct
 		if (!application)
 			continue;
 		is_first = string_set_add(&counted, application->name);
-		/* Multicast arrives at all vports of a network, whether they want it or not. */
-		if (row->path.multicast ? streq(*vport, row->path.from.name) : is_first)
+		/* Multicast arrives at all vports of a network, whether they want it or not. But
+		 * a DHCP request without a source is logged only at servers. */
+		if (row->path.multicast && !is_dhcp_request(&row->path)
+			    ? streq(*vport, row->path.from.name)
+			    : is_first)
 			application->past++;
 		else if (is_first && !row->passes_elsewhere)
 			application->multicast++;
@@ -109,27 +154,10 @@ static void take_losses(struct arena *arena, const struct application_dict *by_v
 	}
 }
 
-/* Adds the reasons that a replay of the rules does not find. Leaves out those that any network has:
- * flooded frames, STP, and connections that are older than the vport. */
-static void add_reasons(struct arena *arena, struct application *application,
-			const struct reason_count_list *counts)
-{
-	list_for_each (count, counts) {
-		const char *name = reason_name(count->reason);
-
-		if (count->reason <= DFW_REASON_REJECT_SILENT || count->reason == DFW_REASON_LLC ||
-		    count->reason == DFW_REASON_DESTINATION_MAC ||
-		    count->reason == DFW_REASON_TCP_NO_FLOW)
-			continue;
-		if (application)
-			string_list_add(arena, &application->reasons, name);
-	}
-}
-
 static enum readiness readiness_of(const struct application *application,
 				   const struct readiness_report *report)
 {
-	if (application->flows || application->past)
+	if (application->flows || application->past || application->state == READINESS_NOT_READY)
 		return READINESS_NOT_READY;
 	if (!report->flows_complete || report->past.more || !report->past.hosts.nr)
 		return READINESS_UNKNOWN;
@@ -137,10 +165,9 @@ static enum readiness readiness_of(const struct application *application,
 		list_for_each (gap, &host->gaps)
 			if (gap->reason == LOSS_OFF || gap->reason == LOSS_SILENT)
 				return READINESS_UNKNOWN;
-	if (application->state == READINESS_CHECK || application->multicast ||
-	    application->reasons.nr)
+	if (application->state == READINESS_READY && application->multicast)
 		return READINESS_CHECK;
-	return READINESS_READY;
+	return application->state;
 }
 
 static int report_readiness(const struct dfw_context *context, struct arena *arena,
@@ -148,30 +175,20 @@ static int report_readiness(const struct dfw_context *context, struct arena *are
 {
 	_cleanup_dict_ struct application_dict by_name = {}, by_vport = {};
 	struct policy_diff_result diff;
-	struct vport_stats_list stats;
 	struct string_list names;
 	int r;
 
-	if (streq(query->sum_by, "group"))
-		return fail_invalid("\"group\" is not one of vport, tag and tag:KEY");
-	r = find_applications(context, arena, query, &by_name, &by_vport);
+	r = find_applications(context, arena, query, &by_name, &by_vport, report);
 	report->flows_complete = !json_object_get(context->reply, "missing");
 	report->past.complete = report->flows_complete;
 	if (r < 0 || !dict_size(&by_name))
 		return r;
-	r = operation_invoke(stats, context, arena, NULL, &stats);
-	if (r == 0)
-		r = operation_invoke(policy_diff, context, arena, &(struct policy_diff_arguments){},
-				     &diff);
+	r = operation_invoke(policy_diff, context, arena, &(struct policy_diff_arguments){}, &diff);
 	if (r < 0)
 		return r;
 
 	take_losses(arena, &by_vport, &diff, query->ago_ms, report);
 	report->flows_complete &= diff.complete;
-	list_for_each (one, &stats) {
-		add_reasons(arena, dict_get(&by_vport, one->vport), &one->in.would_drop);
-		add_reasons(arena, dict_get(&by_vport, one->vport), &one->out.would_drop);
-	}
 	names = dict_sorted_keys(arena, &by_name);
 	list_for_each (name, &names) {
 		struct application *application = dict_get(&by_name, *name);

@@ -99,19 +99,24 @@ static const struct dfw_rule_info *replay_by(const struct analysis *diff, int si
 						 one->nr_names, needs_private, held_then, one)];
 }
 
+static bool has_address(const struct policy_vport *vport, const struct dfw_addr *address)
+{
+	for (size_t i = 0; i < vport->nr_prefixes; i++)
+		if (prefix_has(&vport->prefixes[i].address, vport->prefixes[i].bits, address))
+			return true;
+	return addr_listed(vport->addresses, vport->nr_addresses, address);
+}
+
 /* Replaces an address that the vport no longer has by its first one of that family. */
 static void follow_renumbering(const struct policy_vport *vport, struct dfw_addr *address)
 {
 	const struct dfw_addr *first = NULL;
 
-	for (size_t i = 0; i < vport->nr_prefixes; i++)
-		if (prefix_has(&vport->prefixes[i].address, vport->prefixes[i].bits, address))
-			return;
+	if (has_address(vport, address))
+		return;
 	for (size_t i = vport->nr_addresses; i-- > 0;) {
 		const struct dfw_addr *own = &vport->addresses[i];
 
-		if (memcmp(own, address, sizeof(*own)) == 0)
-			return;
 		if (addr_is_v4(own) == addr_is_v4(address) &&
 		    addr_is_link_local6(own) == addr_is_link_local6(address))
 			first = own;
@@ -156,6 +161,8 @@ static bool read_replayed(const struct inventory *inventory, const struct hash_t
 	};
 	if (packet->local_is_own)
 		follow_renumbering(vport, &packet->local);
+	else /* Any source that SpoofGuard lets out counts as the vport's own. */
+		packet->local_is_own = row->side == DFW_OUT || has_address(vport, &packet->local);
 	if (other->inside)
 		follow_renumbering(peer, &packet->remote);
 	if (vport_nr_spaces(vport) > 1) {

@@ -45,8 +45,8 @@
 	  "check its previous host; connections that the rules allow are adopted for 10 minutes, " \
 	  "except in the pod network of Kubernetes") \
 	X(VPORT_MONITORING, "vport-monitoring", false, \
-	  "look at `dfwctl drops`, and end monitor mode with `dfwctl vport set VPORT --mode " \
-	  "enforce`") \
+	  "check `dfwctl vport readiness`, and end monitor mode with `dfwctl vport set VPORT " \
+	  "--mode enforce --confirm 10m`") \
 	X(HOST_BLOCKED, "host-blocked", false, \
 	  "end the block with `dfwctl unblock ADDRESS`, and exempt the hosts in its source, such " \
 	  "as fail2ban's ignoreip") \

@@ -47,6 +47,8 @@ static struct direction_stats summarise_direction(struct arena *arena,
 	};
 
 	list_for_each (reason, &stats.reasons) {
+		if (reason->reason == DFW_REASON_FOR_OTHERS)
+			continue;
 		stats.dropped.packets += reason->count.packets;
 		stats.dropped.bytes += reason->count.bytes;
 	}
@@ -168,8 +170,9 @@ static int add_vport_totals(const char *instance, const char *vport, void *data)
 		totals->passed.packets += counters[direction].passed.packets;
 		totals->passed.bytes += counters[direction].passed.bytes;
 		list_for_each (drop, &drops)
-			*list_push(arena, &totals->drops) =
-				(struct drop_total){direction, drop->reason, drop->count.packets};
+			if (drop->reason != DFW_REASON_FOR_OTHERS)
+				*list_push(arena, &totals->drops) = (struct drop_total){
+					direction, drop->reason, drop->count.packets};
 	}
 	return 0;
 }

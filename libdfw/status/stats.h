@@ -22,7 +22,7 @@ RECORD_DECLARE(reason_count, REASON_COUNT_FIELDS);
 
 #define DIRECTION_STATS_FIELDS(F)                                                             \
 	F(packet_count, passed, TENANT, "the packets that passed")                            \
-	F(packet_count, dropped, TENANT, "the packets that were dropped, for any reason")     \
+	F(packet_count, dropped, TENANT, "the packets that were dropped, except for-others")  \
 	F(reason_count_list, reasons, TENANT, "the drops, for each reason that has occurred") \
 	F(reason_count_list, would_drop, TENANT,                                              \
 	  "the packets that passed only because of monitor mode; a denied connection counts " \

@@ -18,6 +18,7 @@
 RECORD_DEFINE(suggest_arguments, SUGGEST_ARGUMENTS_FIELDS);
 RECORD_DEFINE(suggested_rule, SUGGESTED_RULE_FIELDS);
 RECORD_DEFINE(probing_source, PROBING_SOURCE_FIELDS);
+RECORD_DEFINE(vport_group, VPORT_GROUP_FIELDS);
 RECORD_DEFINE(odd_vport, ODD_VPORT_FIELDS);
 RECORD_DEFINE(policy_suggestion, POLICY_SUGGESTION_FIELDS);
 
@@ -416,6 +417,10 @@ static int suggest_policy(const struct dfw_context *context, struct arena *arena
 		r = select_vports(&request, &selection);
 	if (r < 0)
 		return r;
+	if (arguments->groups_only) {
+		write_vport_groups(&request.graph, result);
+		return 0;
+	}
 	segmentation_find_rules(&request.graph);
 	return write_suggestion(&request.graph, &plan, arguments, &selection, result);
 }

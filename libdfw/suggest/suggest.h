@@ -23,7 +23,8 @@
 	F(optional_string, addr, VIEWER, "only for the vports with an address in this prefix")     \
 	F(string_list, disable, VIEWER, "names of suggested rules to comment out")                 \
 	F(string_list, enable, VIEWER, "names of suggested rules to keep despite weak evidence")   \
-	F(string_list, trust, VIEWER, "vports and addresses that are not scanners")
+	F(string_list, trust, VIEWER, "vports and addresses that are not scanners")                \
+	F(boolean, groups_only, VIEWER, "only group the vports, and suggest no rules")
 RECORD_DECLARE(suggest_arguments, SUGGEST_ARGUMENTS_FIELDS);
 
 #define SUGGESTED_RULE_FIELDS(F)                                                  \
@@ -56,6 +57,11 @@ RECORD_DECLARE(probing_source, PROBING_SOURCE_FIELDS);
 	F(optional_string, group, VIEWER, "its group; null if no rule uses that")
 RECORD_DECLARE(odd_vport, ODD_VPORT_FIELDS);
 
+#define VPORT_GROUP_FIELDS(F)                        \
+	F(string, name, VIEWER, "name of the group") \
+	F(string_list, vports, VIEWER, "its members")
+RECORD_DECLARE(vport_group, VPORT_GROUP_FIELDS);
+
 #define POLICY_SUGGESTION_FIELDS(F)                                                              \
 	F(policy_bundle, bundle, VIEWER, "", .embedded = true)                                   \
 	F(string, text, VIEWER, "the active policy with the suggested rules, as a single file")  \
@@ -63,6 +69,7 @@ RECORD_DECLARE(odd_vport, ODD_VPORT_FIELDS);
 	F(string, sum_by, VIEWER, "how the vports were grouped, with the tags that were chosen") \
 	F(string_list, keys, VIEWER, "the tag keys in use, the most common first")               \
 	F(u32, vports, VIEWER, "number of vports that the rules apply to")                       \
+	F(vport_group_list, groups, VIEWER, "with groups_only: the groups", .omit_empty = true)  \
 	F(suggested_rule_list, rules, VIEWER, "the suggested rules")                             \
 	F(probing_source_list, scanners, VIEWER, "the sources of port scans, which get no rule") \
 	F(probing_source_list, unanswered, VIEWER, "other sources of unanswered probes")         \

@@ -883,6 +883,26 @@ static const char *grouping_text(const struct segmentation *graph)
 	return "name";
 }
 
+void write_vport_groups(const struct segmentation *graph, struct policy_suggestion *result)
+{
+	struct arena *arena = graph->arena;
+	struct hash_table names = {};
+
+	result->text = "";
+	result->sum_by = grouping_text(graph);
+	result->keys = graph->all_keys;
+	list_for_each (item, &graph->groups) {
+		struct vport_group group = {.name = (*item)->name};
+
+		list_for_each (member, &(*item)->members)
+			*list_push(arena, &group.vports) = (*member)->end.name;
+		while (hash_table_add_name(arena, &names, group.name, *item) != *item)
+			group.name =
+				arena_printf(arena, "%s-%s", group.name, group.vports.items[0]);
+		*list_push(arena, &result->groups) = group;
+	}
+}
+
 /* Fails unless each name is that of a suggested rule. Otherwise a typo could silently leave a rule
  * enabled that the user meant to disable. */
 static int check_rule_names(const struct draft *made, const struct string_list *names)

@@ -21,5 +21,7 @@ const char *quoted_if_needed(struct arena *arena, const char *name);
 int write_suggestion(const struct segmentation *graph, const struct merge_plan *plan,
 		     const struct suggest_arguments *arguments, const struct string_list *selection,
 		     struct policy_suggestion *result);
+/* Fills in only the groups of *result, each with a unique name, and how they were formed. */
+void write_vport_groups(const struct segmentation *graph, struct policy_suggestion *result);
 
 #endif

@@ -20,6 +20,7 @@
 #include "loader/change/vport_list.h"
 #include "loader/state/vports.h"
 #include "loader/realise/save.h"
+#include "loader/serve/guard_drops.h"
 #include "loader/serve/request.h"
 
 #define CONFIRM_SECONDS_MAX 86400
@@ -468,6 +469,8 @@ static int list_monitored(const struct dfwd_request *request, struct arena *aren
 			*list_push(arena, result) = (struct monitored_vport){
 				.vport = vport->spec->name, .confirm_left_s = left_s};
 	}
+	if (result->nr && !query->unconfirmed)
+		guard_drops_find(&request->d->vports, arena, result);
 	return 0;
 }
 DFWD_SERVES(monitored_vports, list_monitored);

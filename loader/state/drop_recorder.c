@@ -144,8 +144,7 @@ static bool is_ipv6_start_up(const struct dfw_packet_event *packet, const struct
 			(!was_given_ipv6(spec) &&
 			 (reason == DFW_REASON_ND_SPOOF || reason == DFW_REASON_SOURCE_ADDRESS))) &&
 		       vm_starts_up(packet, &read, used);
-	return (moving || reason == DFW_REASON_ND) &&
-	       (read.kind == START_UP_CALL || read.kind == START_UP_SOLICITATION);
+	return moving && (read.kind == START_UP_CALL || read.kind == START_UP_SOLICITATION);
 }
 
 /* Is this the broadcast by which QEMU or dfwd announces a VM that has migrated? It is a RARP
@@ -185,7 +184,8 @@ static bool is_harmless(const struct drop_recorder *watchdog, const struct dfw_p
 	struct dfw_addr used;
 	uint64_t space;
 
-	if (is_announcement(packet))
+	if (packet->event.reason == DFW_REASON_FOR_OTHERS ||
+	    packet->event.reason == DFW_REASON_DESTINATION_MAC || is_announcement(packet))
 		return true;
 	/* The VM's broadcasts from its new host reach the device that it leaves behind. */
 	if (vport && vport->leaves && packet->event.reason == DFW_REASON_OWN_MAC)

@@ -165,6 +165,8 @@ struct event_backlog subscribers_backlog(struct arena *arena, const struct event
 static void take_all(void *vports, const struct event_view *view)
 {
 	(void)vports;
+	if (view->event->type == DFW_EVENT_DROP && view->event->reason == DFW_REASON_FOR_OTHERS)
+		return;
 	if (hears_all())
 		publish_event(&all, view);
 	if (HEARS(view->event->type) & ENDS && is_subscribed(&ends))

@@ -173,6 +173,11 @@ int main(void)
 		CHECK(until(arrives) && monitors(1) &&
 		      fails("vport confirm vm1", 2, "is in monitor mode"));
 	}
+	TEST("a VM that has just migrated is not known to be ready")
+	{
+		CHECK(rolls_out("default allow\n"));
+		CHECK(shows("vport readiness --by vport", "vm1 unknown") && rolls_out(RULES));
+	}
 	TEST("no application is ready while a host is missing")
 	{
 		CHECK(does("vport add idle --dev none0 --mac 02:00:00:00:99:01 --mode monitor"));

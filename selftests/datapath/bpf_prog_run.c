@@ -319,6 +319,8 @@ static void test_link(void)
 		expect(DFW_IN, &f, "passed");
 		f.bytes[f.l3 + 7] = 64;
 		expect(DFW_IN, &f, "nd");
+		f = icmp(&link_peer, &link_vm, true, 135, link_peer.ip6);
+		expect(DFW_IN, &f, "for-others");
 		f = icmp(&link_vm, &link_peer, true, 136, link_peer.ip6);
 		expect(DFW_OUT, &f, "nd-spoof");
 		f = icmp(&link_vm, &everyone, true, 134, NULL);

@@ -193,7 +193,7 @@ static void try_guard_address(bool allowed)
 			   "passed");
 	}
 	PASSES_IF(allowed, out(arp(&behind, &peer, 2)), "arp-spoof");
-	PASSES_IF(allowed, in(nd(&peer, &behind, 135)), "nd");
+	PASSES_IF(allowed, in(nd(&peer, &behind, 135)), "for-others");
 	PASSES_IF(allowed, out(nd(&behind, &peer, 136)), "nd-spoof");
 	CHECK_TEXT(out(udp(&inner, &peer, false, 4000, 53)), "source-mac");
 }
@@ -202,8 +202,8 @@ static void try_guard_dhcp(bool allowed)
 {
 	const struct side client = {PEER_MAC, {10, 0, 0, 100}, {0}};
 
-	PASSES_IF(allowed, in(discover(&client)), "martian");
-	PASSES_IF(allowed, in(discover(&inner)), "martian");
+	PASSES_IF(allowed, in(discover(&client)), "for-others");
+	PASSES_IF(allowed, in(discover(&inner)), "for-others");
 	PASSES_IF(allowed, out(udp(&vm, &everyone, false, 67, 68)), "dhcp-server");
 	PASSES_IF(allowed, out(offer(&vm, &client, false)), "dhcp-server");
 	/* A renewal, and a rebinding. */
@@ -225,12 +225,12 @@ static void try_guard_dhcp(bool allowed)
 
 static void try_guard_ra(bool allowed)
 {
-	PASSES_IF(allowed, in(nd(&peer_link, &all_nodes, 133)), "nd");
+	PASSES_IF(allowed, in(nd(&peer_link, &all_nodes, 133)), "for-others");
 	PASSES_IF(allowed, out(nd(&vm_link, &all_nodes, 134)), "router-advertisement");
 	PASSES_IF(allowed, out(nd(&vm_link, &peer_link, 134)), "router-advertisement");
 	PASSES_IF(allowed, out(mld(&vm_link, 130)), "router-advertisement");
-	PASSES_IF(allowed, in(mld(&peer_link, 143)), "nd");
-	PASSES_IF(allowed, in(mld(&(struct side){.mac = PEER_MAC}, 143)), "nd");
+	PASSES_IF(allowed, in(mld(&peer_link, 143)), "for-others");
+	PASSES_IF(allowed, in(mld(&(struct side){.mac = PEER_MAC}, 143)), "for-others");
 }
 
 static void try_arp_nd(bool allowed)

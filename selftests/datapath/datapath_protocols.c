@@ -244,7 +244,7 @@ static void test_groups(void)
 		CHECK_TEXT(out(igmp(&vm, peer.ip4, igmp3, 0x22, 1)), "source-address");
 		CHECK_TEXT(out(igmp(&vm, vm.ip4, all_systems, 0x11, 1)), "default");
 		CHECK_TEXT(out(igmp(&vm, nobody, all_systems, 0x11, 1)), "default");
-		CHECK_TEXT(in(igmp(&peer, peer.ip4, igmp3, 0x22, 1)), "default");
+		CHECK_TEXT(in(igmp(&peer, peer.ip4, igmp3, 0x22, 1)), "for-others");
 	}
 	TEST("a VM that is a multicast router asks, and hears the reports, by profile or by rule")
 	{

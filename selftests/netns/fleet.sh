@@ -44,7 +44,7 @@ hidden() {
     counted() { said drops --vport vm2 && grep -Eq '^[0-9]+ hidden ' "$TMP/said"; }
     in_vm 1 /usr/bin/python3 -S "$HERE/netns/neighbour.py" probe eth0 "${VM_IP6[1]}" >/dev/null
     until_true 30 counted && ! grep -q icmp6 "$TMP/said" || because "$(cat "$TMP/said")" || return 1
-    said drops --vport vm2 --all && says '^b .* vm2 +in +icmp6 .* nd '
+    said drops --vport vm2 --all && says '^b .* vm2 +in +icmp6 .* for-others '
 }
 it "...but only counts a neighbour's start-up of IPv6 there, unless asked" hidden
 

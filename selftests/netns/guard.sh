@@ -43,7 +43,8 @@ nd() {
     ip -n "$WIRE" neigh del fd77::77 dev w0 2>/dev/null
     in_wire ping -n -q -c 1 -W 1 fd77::77 >/dev/null 2>&1
     not grep -q "${VM_MAC[1]}" <(ip -n "$WIRE" neigh show fd77::77) &&
-        (($(dropped vm1 nd-spoof) + $(dropped vm1 nd) > 0)) || because "$(ctl stats vm1)"
+        (($(dropped vm1 nd-spoof) + $(dropped vm1 for-others) > 0)) ||
+        because "$(ctl stats vm1)"
 }
 it "neither is neighbour solicitation" nd
 added() {

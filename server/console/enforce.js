@@ -73,8 +73,14 @@ function showReport(report, {enforce, last}) {
       ...(!enforce && {Enforcement: preview}),
     }),
     h('h2', 'Effect of enforcing'),
-    apps.some(app => app.reasons.length) &&
-      note('warn', 'Drops by guards and limits are listed in ', to({view: 'drops'}, 'Drops'), '.'),
+    report.drops && [
+      note('warn', 'Guards and limits would drop these packets, whatever the rules allow.'),
+      table(report.drops, {
+        VM: drop => to({view: 'vms', vm: drop.vport}, drop.vport),
+        Reason: drop => badge(drop.reason, drop.certain ? 'bad' : 'warn'),
+        Uses: drop => drop.subject,
+      }),
+    ],
     activeLosses(report),
     pastLosses(report),
     enforce && may('vport-set') && enforceForm(names, loses),

@@ -47,8 +47,8 @@ static char *ask_manager(const char *folder, const char *manager)
 	return NULL;
 }
 
-/* Returns the lines of `text`, each with --network at its end. Modifies `text`. */
-static char *with_network(struct arena *arena, char *text, const char *network)
+/* Returns the lines of `text`, each with the option at its end. Modifies `text`. */
+static char *with_option(struct arena *arena, char *text, const char *option, const char *value)
 {
 	struct memory_stream stream;
 	FILE *out = memory_stream_open(&stream);
@@ -56,7 +56,7 @@ static char *with_network(struct arena *arena, char *text, const char *network)
 
 	while ((line = strsep(&text, "\n")))
 		if (line[0])
-			fprintf(out, "%s --network %s\n", line, network);
+			fprintf(out, "%s %s %s\n", line, option, value);
 	return memory_stream_close(&stream, arena);
 }
 
@@ -77,7 +77,10 @@ static enum exit_status ask_managers(const struct invocation *call, struct arena
 		char *text = answer;
 
 		if (text && given(call, "--network"))
-			text = with_network(arena, text, given_value(call, "--network"));
+			text = with_option(arena, text, "--network",
+					   given_value(call, "--network"));
+		if (text && given(call, "--mode") && given_value(call, "--mode")[0])
+			text = with_option(arena, text, "--mode", given_value(call, "--mode"));
 		if (text)
 			fputs(text, copy);
 		if (!text || vport_lines(managers[i], text, vports) != EXIT_DONE) {
@@ -172,6 +175,11 @@ static const struct option_spec vport_adopt_options[] = {
 	 .argument = "NAME",
 	 .help = "the network of all these vports",
 	 .check = check_network_name},
+	{.name = "--mode",
+	 .argument = "MODE",
+	 .help = "monitor: record drops, but drop nothing; enforce",
+	 .check = check_mode,
+	 .completion = COMPLETE_MODE},
 };
 
 const struct command vport_adopt_command = {

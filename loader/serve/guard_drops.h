@@ -1,0 +1,13 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_GUARD_DROPS_H
+#define DFW_GUARD_DROPS_H
+
+#include "libdfw/policy/readiness.h"
+#include "loader/state/vports.h"
+
+/* Fills in `drops` and `knows_drops` of the listed vports from the drop log, with memory from the
+ * arena. */
+void guard_drops_find(const struct vports *vports, struct arena *arena,
+		      struct monitored_vport_list *monitored);
+
+#endif
