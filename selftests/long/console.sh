@@ -58,7 +58,7 @@ narrows() {
 }
 it "a filter and a time range narrow the map, and are in the address" narrows
 several_tags() {
-    view "map?by=tag:app,none" && holds "card('web/-') && the('option:checked', 'app + none')" &&
+    view "map?by=tag:app,none" && holds "card('web') && the('option:checked', 'app + none')" &&
         holds "all('option').some(option => option.value == 'tag:app')" && view map
 }
 it "cards can combine several tags, and the other choices outlast a reload" several_tags

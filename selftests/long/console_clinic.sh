@@ -94,19 +94,25 @@ legible() {
 whole() {
     view map && holds "all('.node.inside').length == 23" && picture clinic && legible &&
         holds "framed('ehr') == 'api db lb web' && framed('pacs') == 'archive db viewer'" &&
-        holds "framed('lab') == 'api ftp labdb-1' && card('spare-1')" &&
-        click "card('ad/dc')" && shows "2 VMs" .panel && shows "differ in case" .panel &&
+        holds "framed('lab') == 'api ftp lab' && card('spare')" &&
+        click "card('ad-dc')" && shows "2 VMs" .panel && shows "differ in case" .panel &&
         picture clinic-focus
 }
 it "the map has all 23 groups within their applications, and no line crosses a label" whole
+selects() {
+    local name
+    for name in ehr-db ceph-osd ehr-api vdi; do
+        view map && click "card('$name')" && shows "$name" .panel && picture "clinic-$name" &&
+            holds "the('.edge') && all('.edge').every(edge => edge.querySelector('text') &&
+                edge.firstChild.textContent.includes('$name'))" && holds "!overlaps()" || return 1
+    done
+}
+it "a selected card shows only its own lines, each with its label" selects
 unlabelled() {
     view map && holds "window.bare = all('.edge').find(edge => !edge.querySelector('text'))" &&
-        holds "isEasyToPointAt(bare)" &&
-        holds "window.words = bare.firstChild.textContent.match(/(.*) → (.*):.*\\s.*: ([^,]*)/)" &&
-        click "card(words[1])" && holds "all('.panel tr').some(({textContent}) =>
-            textContent.includes(words[2]) && textContent.includes(words[3]))"
+        holds "isEasyToPointAt(bare) && /→.*allowed|→.*dropped/s.test(bare.firstChild.textContent)"
 }
-it "the services of a line without a label are in its tooltip, and in its card's details" unlabelled
+it "the services of a line without a label are in its tooltip" unlabelled
 grows() {
     view map && holds "window.before = places()" && calls spare:sql:7009 && shows 7009 .edge &&
         holds "before.join() == places().join()" && legible
@@ -219,4 +225,11 @@ one_warning() {
         shows vdi-1 .note && holds "the('.note', 'vdi-1') == the('.note', 'vdi-5')"
 }
 it "a host's VMs in monitor mode are one warning" one_warning
+one_grouping() {
+    local names
+    ctl_on a vport set vdi-1 --tag +env=test >/dev/null 2>&1 &&
+        names=$(ctl_on a -j vport readiness | jq -c '[.applications[].name]') && view map &&
+        holds "$names.length == 2 && $names.every(card)"
+}
+it "the map and the readiness have the same groups, with a test VM apart" one_grouping
 it "no script has failed" no_errors

@@ -3,6 +3,7 @@
 // letter case does not count.
 
 const APPLICATION = /^app(lication)?$/i;
+const SCOPES = [/^tenant$/i, /^env(ironment)?$/i, /^k8s:namespace$/];
 const ROLE = /^(role|tier|component)$/i;
 
 export const nodeId = ({kind, name}) => `${kind}:${kind === 'tag' ? name.toLowerCase() : name}`;
@@ -10,11 +11,33 @@ export const nodeId = ({kind, name}) => `${kind}:${kind === 'tag' ? name.toLower
 const commonest = texts =>
   [...Map.groupBy(texts, text => text).values()].sort((a, b) => b.length - a.length)[0]?.[0];
 
-// Returns the sum_by of flow-history for a card for each role of each application.
+// Maps each VM's name to the end for its group of policy-suggest, unless it stands for itself.
+export const endsOfGroups = (groups = []) =>
+  new Map(
+    groups
+      .filter(({name, vports}) => vports.join() !== name)
+      .flatMap(({name, vports}) =>
+        vports.map(vm => [vm, {kind: 'tag', name, inside: true, vports: vports.length}]),
+      ),
+  );
+
+// Returns names that select exactly the VMs `chosen` of `all`: their tags, where these suffice.
+export function labelsOf(chosen, all, by) {
+  const names = new Set(chosen.map(vport => vport.name));
+  return [...Map.groupBy(all, vport => endOf(vport, by).name)].flatMap(([label, vports]) => {
+    const own = vports.map(vport => vport.name).filter(name => names.has(name));
+    return own.length === vports.length ? [label] : own;
+  });
+}
+
+// Returns the sum_by of flow-history for a fleet that is too large to be read by VM: the tags with
+// which policy-suggest begins, as far as this sample has them.
 export function usualGrouping(vports) {
   const all = vports.flatMap(vport => Object.keys(vport.tags ?? {}));
-  const keys = [APPLICATION, ROLE].map(pattern => commonest(all.filter(key => pattern.test(key))));
-  return keys.every(Boolean) ? `tag:${keys.join()}` : 'tag';
+  const keys = [APPLICATION, ...SCOPES, ROLE].map(pattern =>
+    commonest(all.filter(key => pattern.test(key))),
+  );
+  return keys.some(Boolean) ? `tag:${keys.filter(Boolean).join()}` : 'tag';
 }
 
 // Returns the end under which flow-history sums a vport, unless it sums by group.

@@ -25,10 +25,18 @@ const LEGIBLE = {width: 1800, height: 820}; // a larger layered map gives way to
 
 const edgeId = (from, to, common) => [from, to, common].join(' ');
 
+const withoutMissingTags = name =>
+  name
+    .split('/')
+    .filter(part => part !== '-')
+    .join('/') || name;
+
 // Returns {nodes: Map by id, edges}. An edge is the traffic from one node to another. It has the
 // `names` of the allowed services, those of the `denied` ones, and the worst verdict.
 // `vports` become the `members` of the nodes; with `idle`, even those without traffic get a node.
-export function graphOf(rows, by, vports = [], idle = false) {
+// `groups` is from endsOfGroups(), for rows that are summed by vport.
+export function graphOf(rows, by, vports = [], idle = false, groups = new Map()) {
+  const grouped = end => (end.kind === 'vport' && !end.gone && groups.get(end.name)) || end;
   const nodes = new Map();
   const edges = new Map();
   const node = end => {
@@ -38,7 +46,10 @@ export function graphOf(rows, by, vports = [], idle = false) {
     spellings.set(end.name, spellings.get(end.name) ?? end.vports);
     return nodes.get(id);
   };
-  const all = classifyOutside(rows).map(row => ({...row, from: node(row.from), to: node(row.to)}));
+  const sums = classifyOutside(
+    rows.map(row => ({...row, from: grouped(row.from), to: grouped(row.to)})),
+  );
+  const all = sums.map(row => ({...row, from: node(row.from), to: node(row.to)}));
   markInfrastructure(all, [...nodes.values()].filter(({inside}) => inside).length);
   for (const row of all) {
     const {from, to, verdict} = row;
@@ -53,13 +64,14 @@ export function graphOf(rows, by, vports = [], idle = false) {
     for (const end of new Set([from, to])) end.rows.push(row);
   }
   for (const vport of by === 'group' ? [] : vports) {
-    const end = endOf(vport, by);
+    const end = grouped(endOf(vport, by));
     if (idle || nodes.has(nodeId(end))) node(end).members.push(vport);
   }
   for (const own of nodes.values()) {
     const counted = [...own.spellings.values()].reduce((sum, vms = 0) => sum + vms, 0);
     own.vports = Math.max(counted, idle ? own.members.length : 0);
     own.name = [...own.spellings.keys()].sort().at(-1);
+    if (own.kind === 'tag') own.name = withoutMissingTags(own.name);
   }
   nest(nodes.values());
   return {nodes, edges: [...edges.values()]};
@@ -179,13 +191,10 @@ const sizedLine = (line, compact) => ({
 // Traffic within a node is written on its card.
 const within = edge => edge.from === edge.to;
 
-// Leaves out the tags that a node's VMs lack, and the application if a frame names it.
+// Leaves out the application if a frame names it.
 function titleOf({kind, name}, frame) {
-  if (kind !== 'tag') return name;
-  const parts = name.split('/').filter(part => part !== '-');
-  return (
-    parts.filter(part => part.toLowerCase() !== frame?.toLowerCase()).join('/') || parts[0] || name
-  );
+  const begins = separator => name.toLowerCase().startsWith(frame.toLowerCase() + separator);
+  return kind === 'tag' && frame && ['/', '-'].some(begins) ? name.slice(frame.length + 1) : name;
 }
 
 function shapeOf(all, edges, hidden, withHosts, upright) {
@@ -203,6 +212,7 @@ function shapeOf(all, edges, hidden, withHosts, upright) {
     return {
       id: node.id,
       name: cut(titleOf(node, frame)),
+      fullName: cut(node.name),
       inside: node.inside,
       frame: frame && cut(frame),
       verdict: own?.verdict,
@@ -393,6 +403,29 @@ function place(shape) {
   const cards = shape.cards.map(card => sizedCard(card, true));
   const lines = shape.lines.map(line => sizedLine(line, true));
   return routed({...placeInGrid(cards, lines, shape.upright), compact: true}, shape.upright);
+}
+
+const selections = new WeakMap(); // the last result of onlyLinesOf() for each layout
+
+// Returns the layout with only the lines of the cards `ids`. The cards stay in place, unless a
+// single card's lines then lack room for a label: it is drawn with only its peers instead.
+export function onlyLinesOf(places, ids, upright) {
+  if (selections.get(places)?.key === ids.join()) return selections.get(places).own;
+  const lines = places.lines.filter(line => ids.includes(line.from) || ids.includes(line.to));
+  const copies = () => lines.map(line => ({...line, bare: false}));
+  let own = {...places, lines: copies()};
+  routeAround(
+    own,
+    own.lines.filter(line => !line.stops),
+  );
+  if (ids.length === 1 && own.lines.some(line => line.bare)) {
+    const cards = places.cards
+      .filter(({id}) => lines.some(line => line.from === id || line.to === id))
+      .map(card => ({...card, name: card.fullName}));
+    own = routed(placeParts({cards, lines: copies(), upright, compact: true}, ATTEMPTS), upright);
+  }
+  selections.set(places, {key: ids.join(), own});
+  return own;
 }
 
 // ---- Keeping the layout -------------------------------------------------------------------------

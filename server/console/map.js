@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 // The map: applications as cards, and their traffic as lines.
 import {query} from './api.js';
-import {usualGrouping} from './applications.js';
-import {fitsWhole, fitting, forgetLayout, graphOf, kindOf, layout} from './graph.js';
+import {endOf, endsOfGroups, labelsOf, usualGrouping} from './applications.js';
+import {fitsWhole, fitting, forgetLayout, graphOf, kindOf, layout, onlyLinesOf} from './graph.js';
 import {address, change, h, redraw} from './page.js';
 import {
   action,
@@ -207,7 +207,7 @@ function rearrange() {
 
 // `lit` has the nodes that are chosen or found; null: nothing is dimmed.
 function picture(nodes, edges, hidden, lit, withHosts) {
-  const places = layout(
+  const whole = layout(
     fitsWhole(nodes, phone.matches) ? [...nodes.values()] : null,
     edges,
     hidden,
@@ -215,6 +215,8 @@ function picture(nodes, edges, hidden, lit, withHosts) {
     phone.matches,
     `${location.hash} ${phone.matches}`,
   );
+  const chosen = focusIds().filter(id => nodes.has(id));
+  const places = chosen.length ? onlyLinesOf(whole, chosen, phone.matches) : whole;
   const byId = new Map(edges.map(edge => [edge.id, edge]));
   const touches = edge => lit.has(edge.from) || lit.has(edge.to);
   const near = lit && new Set(edges.filter(touches).flatMap(edge => [edge.from.id, edge.to.id]));
@@ -348,7 +350,9 @@ function suggest({ago_ms, before_ms, sum_by, tag, addr, ends: [filter] = []}, en
   );
 }
 
-function selection(chosen, question, allVms) {
+// If the cards are the groups of policy-suggest, `grouped` has all `vports`, and in `filtered` the
+// members of a group that the filter names.
+function selection(chosen, question, allVms, grouped) {
   const inside = chosen.filter(node => node.inside && !node.gone);
   const [first] = chosen;
   const rows = [...new Set(chosen.flatMap(node => node.rows))];
@@ -379,10 +383,21 @@ function selection(chosen, question, allVms) {
   };
   const From = row => name(row.from);
   const To = row => name(row.to);
+  const members = inside
+    .flatMap(node => node.members)
+    .filter(vport => grouped?.filtered?.includes(vport.name) ?? true);
+  const ends = () =>
+    grouped
+      ? labelsOf(members, grouped.vports, question.sum_by)
+      : inside.flatMap(node => [...node.spellings.keys()]);
+  const spellings = grouped
+    ? [...new Set(first.members.map(vport => endOf(vport, question.sum_by).name))]
+    : [...first.spellings.keys()];
   // The other views filter by a single tag.
   const tag =
     first.kind === 'tag' &&
-    !question.sum_by.includes(',') &&
+    /^tag:[^,]*$/.test(question.sum_by) &&
+    spellings.includes(first.name) &&
     `${question.sum_by.slice('tag:'.length)}=${first.name}`;
   const filter = tag ? {tag} : first.kind === 'vport' && {addr: first.name};
   return panel(
@@ -406,21 +421,12 @@ function selection(chosen, question, allVms) {
         vmNames(first).map(vm => to({view: 'vms', vm}, vm)),
       ),
     chosen.length === 1 &&
-      first.spellings.size > 1 &&
-      note(
-        'warn',
-        'The tags differ in case, which rules tell apart: ',
-        `${[...first.spellings.keys()].join(', ')}.`,
-      ),
-    inside.length > 0 &&
+      new Set(spellings.map(text => text.toLowerCase())).size < spellings.length &&
+      note('warn', 'The tags differ in case, which rules tell apart: ', `${spellings.join(', ')}.`),
+    ends().length > 0 &&
       may('policy-suggest') &&
       may('policy-edit') && [
-        action('primary', 'Suggest rules', () =>
-          suggest(
-            question,
-            allVms ? undefined : inside.flatMap(node => [...node.spellings.keys()]),
-          ),
-        ),
+        action('primary', 'Suggest rules', () => suggest(question, allVms ? undefined : ends())),
         h(
           'p.dim',
           'The draft allows the traffic of this time range and drops the rest at ' +
@@ -450,36 +456,44 @@ function groupings(current) {
   const byTags = list => [`tag:${list.join()}`, `By tag ${list.join(' + ')}`];
   const choices = new Map(lists.map(byTags));
   if (current.startsWith('tag:')) choices.set(...byTags(current.slice('tag:'.length).split(',')));
-  if (!choices.size) choices.set('tag', 'By tag');
-  return [...choices, ['group', 'By group'], ['vport', 'By VM']];
+  return [['', 'Automatic'], ...choices, ['group', 'By group'], ['vport', 'By VM']];
 }
 
 export function mapView(values) {
   const listing = isEditor() ? {} : query('vport-list', {most: LISTED_VMS + 1}, {pause: 10000});
   const vports = listing.result?.length <= LISTED_VMS ? listing.result : [];
+  const grouping =
+    vports.length && !values.by && !values.hosts
+      ? query('policy-suggest', {groups_only: true}, {pause: 15000})
+      : {};
+  const {groups} = grouping.result ?? {};
+  const filtered = groups?.find(group => group.name === values.filter)?.vports;
   const question = {
     ...timeRange(values),
     verdict: values.verdict,
-    sum_by: values.hosts ? 'vport' : values.by || usualGrouping(vports),
-    ...endFilter(values.filter),
+    sum_by: values.hosts || groups ? 'vport' : values.by || usualGrouping(listing.result ?? []),
+    ...(filtered ? {ends: filtered} : endFilter(values.filter)),
   };
   const key = JSON.stringify(question);
   const ask = () =>
-    listing.loading
-      ? listing
-      : query('flow-history', {...question, outside: crowded.has(key) ? 'group' : 'named'});
+    [listing, grouping].find(entry => entry.loading) ??
+    query('flow-history', {...question, outside: crowded.has(key) ? 'group' : 'named'});
   if (ask().result?.more) crowded.add(key);
   const history = ask();
+  if (history.result && history.result.groups !== groups)
+    Object.assign(history.result, {groups, graph: null});
   if (history.result)
     history.result.graph ??= graphOf(
       history.result.rows,
       history.result.sum_by,
       vports,
       !values.filter && !values.verdict,
+      endsOfGroups(groups),
     );
   const {nodes, edges} = history.result?.graph ?? graphOf([]);
-  const by = history.result?.sum_by ?? question.sum_by;
-  if (history.result?.keys?.length) keys = history.result.keys;
+  const summed = groups ? grouping.result : history.result;
+  const by = summed?.sum_by ?? question.sum_by;
+  if (summed?.keys?.length) keys = summed.keys;
   const chosen = focusIds()
     .map(id => nodes.get(id))
     .filter(Boolean);
@@ -533,7 +547,7 @@ export function mapView(values) {
         'div.toolbar',
         field('find', 'Search', {instant: true}),
         field('filter', 'Filter', {hint: isEditor() ? 'name, address' : 'name, tag, address'}),
-        !isEditor() && choice('by', 'Cards', groupings(by), by),
+        !isEditor() && choice('by', 'Cards', groupings(by)),
         range(),
         verdictChoice(),
         toggle('infrastructure', 'Infrastructure'),
@@ -548,6 +562,12 @@ export function mapView(values) {
       ),
       answer(history, draw),
     ),
-    chosen.length > 0 && selection(chosen, {...question, sum_by: by}, allVms),
+    chosen.length > 0 &&
+      selection(
+        chosen,
+        {...question, sum_by: by, ...(filtered && {ends: []})},
+        allVms,
+        groups && {vports, filtered},
+      ),
   ];
 }
