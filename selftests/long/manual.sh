@@ -87,7 +87,8 @@ page platforms "Proxmox VE"
 "$MACHINE" rm "$M"
 
 # These pages need a cluster or a fresh machine.
-for script in long/manual_cluster long/bed_{proxmox_tutorial,suricata} netns/recipes long/repo; do
+for script in long/manual_cluster long/bed_{proxmox_tutorial,suricata} netns/{recipes,segment} \
+    long/repo; do
     bash "$HERE/$script.sh" || ((++FAILED))
 done
 

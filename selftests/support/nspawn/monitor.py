@@ -11,6 +11,7 @@ NAMESPACE is a name or a path. If two more addresses follow, the allowed port is
 
     --bulk BYTES          what a bulk connection sends at once, four times a second
     --only-answers NAME   this guest calls nobody; the guest before it makes its calls
+    --late-probes         probe the forbidden port only at the end
     --crowded NAME        CONTROL holds many idle connections to this guest
     --crowd NUMBER        so many
 
@@ -42,6 +43,7 @@ LIBC = ctypes.CDLL(None, use_errno=True)
 parser = argparse.ArgumentParser(usage=__doc__)
 parser.add_argument("--bulk", type=int, default=128 << 10)
 parser.add_argument("--only-answers")
+parser.add_argument("--late-probes", action="store_true")
 parser.add_argument("--crowded")
 parser.add_argument("--crowd", type=int, default=0)
 parser.add_argument("patience", type=float)
@@ -284,7 +286,9 @@ def main():
     for begun in beginnings:
         begun.wait()
     for path in paths:
-        threads += [start(path.keep_connecting), start(path.keep_probing)]
+        threads.append(start(path.keep_connecting))
+        if not OPTIONS.late_probes:
+            threads.append(start(path.keep_probing))
     say("ready")
 
     signal.sigwait([signal.SIGTERM])
