@@ -19,11 +19,12 @@ DFW_OF_MAC _Bool mac_of_station(const __u8 *mac)
 	       !(mac[0] == 0x01 && mac[1] == 0x80 && mac[2] == 0xc2);
 }
 
-/* May several vports have the MAC? True for virtual routers (RFC 9568 7.3) and server clusters. */
+/* May several vports have the MAC? True for server clusters and for virtual routers: those of VRRP
+ * (RFC 9568 7.3), and those of ucarp, whose fifth byte is 0. */
 DFW_OF_MAC _Bool mac_shared(const __u8 *mac)
 {
-	return mac[0] & 1 || (mac[0] == 0 && mac[1] == 0 && mac[2] == 0x5e && mac[3] == 0 &&
-			      (mac[4] == 1 || mac[4] == 2));
+	return mac[0] & 1 ||
+	       (mac[0] == 0 && mac[1] == 0 && mac[2] == 0x5e && mac[3] == 0 && mac[4] <= 2);
 }
 
 #endif
