@@ -33,7 +33,14 @@ static void add_packet_cells(struct table *table, const struct event_packet *pac
 	if (packet->quoted)
 		detail = arena_printf(&arena, "quotes %s",
 				      event_packet_quoted_text(&arena, packet->quoted));
-	if (event_packet_is_known_by_mac(packet)) {
+	else if (packet->target)
+		detail = arena_printf(&arena, "for %s", packet->target);
+	if (packet->arp_sender) {
+		text_cell(table, "arp");
+		table_cell(table, COLOR_NONE, "%s (%s)", packet->arp_sender,
+			   string_or(packet->arp_mac, packet->mac));
+		text_cell(table, packet->target);
+	} else if (event_packet_is_known_by_mac(packet)) {
 		table_cell(table, COLOR_NONE, "0x%04x", (unsigned int)packet->ethertype.value);
 		text_cell(table, packet->mac);
 		text_cell(table, "-");

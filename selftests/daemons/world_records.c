@@ -149,7 +149,11 @@ static void test_drops(void)
 			CHECK(shows("drops", text("%d hidden as harmless", nr_hidden)));
 		}
 	}
-	TEST("so is the announcement of a migration, a neighbour's or the VM's, but no other RARP")
+	TEST("the table names the address that a VM has claimed")
+	{
+		CHECK(shows("drops -n --vport vm2", "for fd77::99*nd-spoof"));
+	}
+	TEST("the announcement of any VM's migration is hidden, too, but no other RARP")
 	{
 		const char *two_more = text("%d hidden as harmless", nr_hidden + 2);
 
