@@ -588,8 +588,7 @@ static void diagnose_closed_services(struct firewall *firewall, const struct cha
 								&first->items[i].match);
 		if (closes)
 			diagnose(firewall, RANK_BLOCKING, caveat->place,
-				 "drops a whole service: a policy cannot express: %s",
-				 caveat->text);
+				 "drops a whole service: not translated: %s", caveat->text);
 	}
 }
 
@@ -655,15 +654,14 @@ static void resolve_caveats(struct firewall *firewall, struct decisions *list, b
 				later->verdict == decision.verdict ? RANK_NOTE : RANK_APPROXIMATE;
 
 			diagnose(firewall, rank, caveat->place,
-				 "left out where later rules %s, too: a policy cannot express: %s",
+				 "left out where later rules %s, too: not translated: %s",
 				 allows ? "allow" : "deny", caveat->text);
 		}
 		if (later || (caveat && !diagnose_unsupported(firewall, caveat, allows)))
 			continue;
 		if (caveat && caveat != last && first && ++widened == MAX_WIDENED)
 			diagnose(firewall, RANK_BLOCKING, caveat->place,
-				 "%d drops or more are widened, as this one: a policy cannot "
-				 "express: %s",
+				 "%d drops or more are widened, as this one: not translated: %s",
 				 MAX_WIDENED, caveat->text);
 		last = caveat;
 		for (size_t side = 0; side < 2 && i < end; side++) {

@@ -84,13 +84,13 @@ bool diagnose_unsupported(struct firewall *firewall, const struct caveat *caveat
 					 : "=PREFIX,.. with the networks behind it");
 	if (allows)
 		diagnose(firewall, RANK_NARROWER, caveat->place,
-			 "left out where it allows: a policy cannot express: %s", caveat->text);
+			 "left out where it allows: not translated: %s", caveat->text);
 	else if (firewall->lenient)
 		diagnose(firewall, RANK_WIDER, caveat->place,
-			 "left out where it drops: a policy cannot express: %s", caveat->text);
+			 "left out where it drops: not translated: %s", caveat->text);
 	else
 		diagnose(firewall, RANK_NARROWER, caveat->place,
-			 "drops more than before: a policy cannot express: %s", caveat->text);
+			 "drops more than before: not translated: %s", caveat->text);
 	return !allows && !firewall->lenient;
 }
 

@@ -154,7 +154,7 @@ struct import_group {
 	entries; /* firewall_group_settle() moves these into `addresses` */
 };
 
-/* A condition of an original rule that a dfw policy cannot express. */
+/* A condition of an original rule that the import does not translate. */
 struct caveat {
 	const char *place;
 	const char *text;

@@ -1086,7 +1086,7 @@ static void add_nsx_rule(struct nsx_writer *writer, const json_t *policy, const 
 			 unsupported);
 	else if (unsupported && !json_object_get(rule, "from"))
 		diagnose(firewall, RANK_BLOCKING, place,
-			 "drops a whole service: a policy cannot express: %s", unsupported);
+			 "drops a whole service: not translated: %s", unsupported);
 	/* Spell out "all addresses". On the VM's side of a rule, dfw's `any` matches only the VM's
 	 * own addresses, whereas NSX's ANY includes multicast. */
 	if (*action != 'a' && !json_object_get(rule, "from"))

@@ -839,7 +839,7 @@ static bool import_agrees(bool may_narrow)
 	if (text && document_parse((const char *[2]){text}, &policy, &errors) == 0)
 		compiled = compile(policy, addresses);
 	agrees = compiled && CHECK(!is_diagnosed(RANK_WIDER, "")) &&
-		 CHECK(may_narrow || !is_diagnosed(RANK_NARROWER, "cannot express"));
+		 CHECK(may_narrow || !is_diagnosed(RANK_NARROWER, "not translated"));
 	for (int i = 0; agrees && i < PROBES; i++)
 		agrees = probe_agrees(compiled, addresses, may_narrow);
 	if (!agrees)
