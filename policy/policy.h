@@ -229,6 +229,10 @@ const char *group_name(const struct group *group);
 #define POLICY_HOST_ALONE  "alone"
 /* A policy may define this group. Only an operator assigns the names, tags and addresses in it. */
 #define POLICY_RESERVED "dfw-reserved"
+/* A policy that uses this group without defining it gets the built-in one: the public addresses
+ * that no vport has. That group takes no members at run time. */
+#define POLICY_INTERNET "internet"
+bool group_is_internet(const struct group *group);
 bool group_built_in(const struct group *group);
 /* The number of members that the policy gives the group, and the malloc'd text of member n. The
  * exceptions count, and come last. */

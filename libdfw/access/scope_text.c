@@ -105,6 +105,7 @@ static int check_edited_object(const struct scope *scope, const struct scope_obj
 	const bool is_unchanged = was_visible && have_same_declaration(edited, old);
 	const bool is_reserved_group = edited->kind == SCOPE_GROUP &&
 				       strncmp(edited->name, OWN_PREFIX, strlen(OWN_PREFIX)) == 0;
+	const bool is_operators_internet = old && old->group && streq(old->name, POLICY_INTERNET);
 
 	if (is_declared && !is_unchanged && !scope_owns(scope, edited->kind, edited->name))
 		return forbid("%s %s is not yours: an editor can change the rules of their own "
@@ -118,7 +119,7 @@ static int check_edited_object(const struct scope *scope, const struct scope_obj
 			      kind, edited->name);
 	/* Built-in groups need no declaration, and nesting one in the editor's own group would
 	 * reveal its members. */
-	if (is_reserved_group && edited->visible && !was_visible)
+	if ((is_reserved_group || is_operators_internet) && edited->visible && !was_visible)
 		return forbid("only an operator uses the group %s", edited->name);
 	return 0;
 }

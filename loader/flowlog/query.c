@@ -179,7 +179,10 @@ static const char *first_group(const struct answering *a, const struct group_que
 
 		if (needs_own && file_is_followed(group->place.file))
 			continue;
-		if (holds[i] && (!among || hash_table_find_name(among, group_name(group))))
+		/* `internet` would hide the addresses of all public peers. */
+		if (!holds[i] || group_is_internet(group))
+			continue;
+		if (!among || hash_table_find_name(among, group_name(group)))
 			return group_name(group);
 	}
 	return NULL;

@@ -461,7 +461,10 @@ static int change_object(struct policy_draft *draft, const struct syntax_node *n
 	_cleanup_splices_ struct splices splices = {};
 	struct arena *arena = &splices.arena;
 
-	if (node->kind == SYNTAX_RULE)
+	/* A rule without a name would get another one with its new text. */
+	if (node->kind == SYNTAX_RULE && node->value.begin == node->span.begin)
+		splice_span(&splices, node->file, node->span, statement_text(arena, object));
+	else if (node->kind == SYNTAX_RULE)
 		splice_span(&splices, node->file, node->value, object->value);
 	else if (node->kind == SYNTAX_TIER)
 		splice_span(&splices, node->file, node->head, head_text(arena, object->value));

@@ -42,6 +42,7 @@ int policy_yylex(union POLICY_YYSTYPE *value, struct place *place, struct source
 #include <string.h>
 
 #include "common/base/util.h"
+#include "policy/language/text_write.h"
 
 /* A symbol has the place of its first token, and a span up to its last. An empty symbol ends where
  * the previous one does. */
@@ -95,7 +96,7 @@ static void read_unit(struct source *source, const struct place *place, const ch
 %token ALLOW "allow" DROP "drop" REJECT "reject" PASS "pass"
 %token IN "in" OUT "out" FROM "from" TO "to" APPLIED_TO "applied-to" LOG "log" STATELESS "stateless"
 %token ON_CHANGE "on-change" LIMIT "limit" BURST "burst" PER "per" MAX_FLOWS "max-flows"
-%token ANY "any" ANY_VPORT "any-vport" VPORT "vport" TAG "tag" FQDN "fqdn" NOT "not"
+%token ANY "any" ANY_VPORT "any-vport" VPORT "vport" TAG "tag" FQDN "fqdn" NOT "not" ONLY "only"
 %token NETWORK "network"
 %token AND "and" OR "or"
 %token TCP "tcp" UDP "udp" SCTP "sctp" ICMP "icmp" ICMP6 "icmp6" PROTOCOL "protocol"
@@ -237,6 +238,15 @@ member:
 	{
 		$$ = $2;
 		$$.negated = true;
+	}
+| NOT ANY_VPORT
+	{
+		$$ = (struct operand){.kind = OPERAND_ANY_VPORT, .negated = true, .place = @2};
+	}
+| ONLY TAG tag
+	{
+		$$ = (struct operand){.kind = OPERAND_TAG, .negated = true, .place = @2};
+		$$.tag = build_tag_not(PARSER, &@1, $3);
 	}
 ;
 
@@ -538,6 +548,11 @@ rule_head:
 	{
 		begin_rule(source, &@1, $1, $2);
 		source->action_begin = @2.span.begin;
+	}
+| action
+	{
+		begin_rule(source, &@1, word_name(action_words, $1), $1);
+		source->action_begin = @1.span.begin;
 	}
 ;
 
@@ -846,8 +861,23 @@ static void begin_rule(struct source *source, const struct place *place, const c
 	source->clauses = 0;
 }
 
+/* Names a rule by its action and a hash of its text, so that it keeps its counters and its flows
+ * when other rules come and go. */
+static void name_rule(struct source *source, struct rule *rule)
+{
+	_cleanup_arena_ struct arena scratch = {};
+	uint32_t hash = rule->place.span.begin;
+
+	/* After an error, the rule may be too incomplete to have a text. */
+	if (!PARSER->errors->nr && !PARSER->errors->nr_unreported)
+		hash = policy_rule_id("", model_rule_text(&scratch, rule));
+	rule->name = arena_printf(ARENA, "%s-%08" PRIx32, rule->name, hash);
+}
+
 static void end_rule(struct source *source, const struct place *place)
 {
+	if (source->action_begin == place->span.begin)
+		name_rule(source, source->rule);
 	source->rule->node =
 		ADD_NODE(SYNTAX_RULE, *place, .value = {source->action_begin, place->span.end});
 	build_rule(PARSER, source->tier, TAKE_PTR(source->rule));

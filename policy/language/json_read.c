@@ -261,6 +261,14 @@ static struct tag_expr *read_tag(struct value tag, unsigned int depth)
 	return build_tag(tag.parser, &tag.place, key, value);
 }
 
+/* Whether `any` or `any-vport` is valid here. `not any-vport` is valid everywhere. */
+static bool may_stand_for_all(const struct operand *operand, bool in_group)
+{
+	if (operand->negated)
+		return operand->kind == OPERAND_ANY_VPORT;
+	return !in_group;
+}
+
 static void read_operand(struct value object, bool in_group, struct operand *operand)
 {
 	static const char *const kinds[] = {"address", "fqdn",	    "vport",   "group", "tag",
@@ -285,7 +293,7 @@ static void read_operand(struct value object, bool in_group, struct operand *ope
 		operand->tag = read_tag(member(object, kind), 1);
 	} else if (has(object, "any") || has(object, "any_vport")) {
 		operand->kind = has(object, "any") ? OPERAND_ANY : OPERAND_ANY_VPORT;
-		if (in_group || operand->negated || !true_at(object, kind))
+		if (!true_at(object, kind) || !may_stand_for_all(operand, in_group))
 			value_error(object,
 				    "any and any_vport must be true, in a rule, and without 'not'");
 	} else if ((text = string_of(member(object, kind)))) {

@@ -147,6 +147,11 @@ bool group_built_in(const struct group *group)
 	return group->built_in;
 }
 
+bool group_is_internet(const struct group *group)
+{
+	return group->built_in && streq(group->name, POLICY_INTERNET);
+}
+
 size_t group_size(const struct group *group)
 {
 	return group->members.nr + group->exceptions.nr;
@@ -169,6 +174,27 @@ static bool is_name_with_number(const char *wanted, const char *name)
 	       strspn(wanted + len, "0123456789-_") == strlen(wanted + len);
 }
 
+static void walk_group(struct resolver *resolver, struct group *group, const struct place *place);
+
+/* Defines the group `internet` at its first use, so that other policies do not pay for it. */
+static struct group *add_internet(struct resolver *resolver, const struct place *use)
+{
+	static const char text[] =
+		"group " POLICY_INTERNET " { 1.0.0.0-223.255.255.255, 2000::/3, not any-vport\n"
+		"not 10.0.0.0/8, not 100.64.0.0/10, not 127.0.0.0/8, not 169.254.0.0/16\n"
+		"not 172.16.0.0/12, not 192.168.0.0/16 }";
+	struct policy *policy = resolver->policy;
+	const size_t index = policy->groups.nr;
+	struct group *group;
+
+	text_read(resolver->parser, "built-in", text, strlen(text), NULL);
+	group = policy->groups.items[index];
+	group->index = index;
+	group->built_in = true;
+	walk_group(resolver, group, use);
+	return hash_table_add_name(&policy->arena, &policy->groups_by_name, group->name, group);
+}
+
 static bool find_group(struct resolver *resolver, struct operand *operand)
 {
 	struct suggestion suggestion = {.wanted = operand->name};
@@ -176,6 +202,8 @@ static bool find_group(struct resolver *resolver, struct operand *operand)
 	char mean[SUGGESTION_TEXT_LEN];
 
 	operand->group = hash_table_find_name(&policy->groups_by_name, operand->name);
+	if (!operand->group && streq(operand->name, POLICY_INTERNET))
+		operand->group = add_internet(resolver, &operand->place);
 	if (operand->group)
 		return true;
 	for (size_t i = 0; i < policy->groups.nr && !parser_errors_full(resolver->parser); i++)
@@ -288,8 +316,6 @@ static bool operand_is_unspecific(const struct operand *operand)
 	}
 	return operand->kind == OPERAND_ANY || operand->kind == OPERAND_ANY_VPORT;
 }
-
-static void walk_group(struct resolver *resolver, struct group *group, const struct place *place);
 
 static void walk_operand(struct resolver *resolver, struct group *group, struct operand *operand)
 {

@@ -147,6 +147,19 @@ static bool wants_more(int kind)
 	       kind == T_NOT;
 }
 
+static bool is_action_token(int kind)
+{
+	return kind == T_ALLOW || kind == T_DROP || kind == T_REJECT || kind == T_PASS;
+}
+
+/* Whether the next token, of this kind, is the first of a rule without a name. */
+static bool begins_unnamed_rule(const struct source *source, int kind)
+{
+	const bool is_first = source->given == T_SEPARATOR || source->given == '{';
+
+	return is_first && is_action_token(kind) && (!source->braces || source->tier);
+}
+
 /* A newline ends a statement, a member or a rule. The exceptions: inside parentheses, after a comma
  * or an operator, and before a line that is indented deeper than the rule's name. */
 static bool line_ends_something(struct source *source)
@@ -159,6 +172,8 @@ static bool line_ends_something(struct source *source)
 		return true;
 	if (!source->bad_statement && (source->parentheses || wants_more(source->given)))
 		return false;
+	if (is_action_token(next->kind) && source->given != T_LABEL && source->given != T_ASSERT)
+		return true;
 	return !source->rule_column || next->kind == T_LABEL ||
 	       next->place.column <= source->rule_column;
 }
@@ -211,6 +226,8 @@ static bool begins_network(struct source *source, const struct token *token)
 
 static int give_token(struct source *source, const struct token *token, int kind)
 {
+	if (begins_unnamed_rule(source, kind))
+		source->rule_column = token->place.column;
 	switch (kind) {
 	case '{':
 		source->braces++;
@@ -289,6 +306,9 @@ int policy_yylex(union POLICY_YYSTYPE *value, struct place *place, struct source
 		source->has_ahead = true;
 		kind = T_SEPARATOR;
 	}
+	/* `only` is also a valid name. */
+	if (kind == T_WORD && streq(token.text, "only") && peek_source(source)->kind == T_TAG)
+		kind = T_ONLY;
 	if (kind == T_WORD)
 		kind = begins_network(source, &token) ? T_NETWORK : clause_or_name(source, &token);
 

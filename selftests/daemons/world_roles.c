@@ -849,6 +849,19 @@ static void test_editor_writes(void)
 		      scope_owns(&scope, SCOPE_GROUP, "etcd-peer"));
 		CHECK(!scope_owns(&scope, SCOPE_SERVICE, "etcd-peer"));
 	}
+	TEST("an editor uses the built-in group internet, but not an operator's of that name")
+	{
+		const struct api_user user = {.tiers = {.items = (const char *[]){"a"}, .nr = 1}};
+		const struct policy_bundle *view = BUNDLE("v", "tier a { allow to internet }");
+		_cleanup_scope_ struct scope plain = {.user = &user}, own = plain;
+		const struct dfw_context context = {};
+		struct policy_bundle whole;
+
+		CHECK(scope_read(&plain, BUNDLE("p", "tier a { }")) == 0);
+		CHECK(scope_merge(&context, &plain, &plain.arena, view, &whole) == 0);
+		CHECK(scope_read(&own, BUNDLE("p", "group internet { }\ntier a { }")) == 0);
+		CHECK(scope_merge(&context, &own, &own.arena, view, &whole) < 0);
+	}
 	TEST("the comment of a deleted group does not fall to the next tenant")
 	{
 		const struct api_user user = {.tiers = {.items = (const char *[]){"a"}, .nr = 1}};

@@ -88,7 +88,7 @@ static void make_end(char *text, const char *word)
 	do {
 		first = places[below(ARRAY_SIZE(places))];
 		second = places[below(ARRAY_SIZE(places))];
-	} while (form && (strncmp(first, "any", 3) == 0 || strncmp(second, "any", 3) == 0));
+	} while (form && (strcmp(first, "any") == 0 || strcmp(second, "any") == 0));
 	text += strlen(text);
 	snprintf(text, 80, forms[form], word, first, second);
 }

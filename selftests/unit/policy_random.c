@@ -221,6 +221,9 @@ static struct whats random_whats(int groups, bool in_group, bool vports_only)
 	/* A group has at least one member. */
 	if (in_group)
 		whats.list[below((uint32_t)whats.nr)].negated = false;
+	for (int i = 0; i < whats.nr; i++)
+		if (whats.list[i].negated && whats.list[i].pattern == patterns[0])
+			whats.list[i].kind = ANY_VPORT;
 	return whats;
 }
 

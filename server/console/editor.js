@@ -10,7 +10,7 @@ const STYLES = Object.entries({
   good: words('allow pass'),
   bad: words('drop reject'),
   keyword: words(
-    'group service tier profile default include assert in out from to applied-to log not ' +
+    'group service tier profile default include assert in out from to applied-to log not only ' +
       'and or tag vport fqdn network any any-vport stateless on-change limit max-flows schedule ' +
       'for until server-name private-addresses dscp vlan delegated disabled mirror inspect',
   ),

@@ -36,6 +36,7 @@ const struct group *policy_members_target(const struct policy *policy, const cha
 {
 	const size_t length = strcspn(name, (const char[]){MEMBERS_ZONE, MEMBERS_FEED, '\0'});
 	char group[DFW_RULE_NAME_LEN];
+	const struct group *target;
 
 	if (!policy || length >= sizeof(group) || !suffix_valid(name + length))
 		return NULL;
@@ -43,7 +44,10 @@ const struct group *policy_members_target(const struct policy *policy, const cha
 		*space = policy_members_space(name);
 	memcpy(group, name, length);
 	group[length] = '\0';
-	return policy_group(policy, group);
+	target = policy_group(policy, group);
+	if (target && group_is_internet(target))
+		return NULL;
+	return target;
 }
 
 /* Returns the group's prefixes. Single addresses are included with `whole`, or if the members are
