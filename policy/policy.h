@@ -232,6 +232,9 @@ const char *group_name(const struct group *group);
 /* A policy that uses this group without defining it gets the built-in one: the public addresses
  * that no vport has. That group takes no members at run time. */
 #define POLICY_INTERNET "internet"
+#define INTERNET_MEMBERS                                                                          \
+	"1.0.0.0-223.255.255.255, 2000::/3, not 10.0.0.0/8, not 100.64.0.0/10, not 127.0.0.0/8, " \
+	"not 169.254.0.0/16, not 172.16.0.0/12, not 192.168.0.0/16, not any-vport"
 bool group_is_internet(const struct group *group);
 bool group_built_in(const struct group *group);
 /* The number of members that the policy gives the group, and the malloc'd text of member n. The

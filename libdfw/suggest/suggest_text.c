@@ -4,7 +4,9 @@
 #include <ctype.h>
 
 #include "common/base/addr.h"
+#include "policy/followed.h"
 #include "policy/language/model.h"
+#include "policy/language/text_write.h"
 #include "policy/language/words.h"
 #include "libdfw/suggest/suggest_text.h"
 
@@ -13,10 +15,10 @@
 
 /* At the VM's end of a rule, `any` would leave out multicast and routed addresses. */
 #define ALL_ADDRESSES "0.0.0.0/0, ::/0"
-/* the addresses of is_public_address() */
-#define PUBLIC_ADDRESSES                                                                          \
-	"1.0.0.0-223.255.255.255, 2000::/3, not 10.0.0.0/8, not 100.64.0.0/10, not 127.0.0.0/8, " \
-	"not 169.254.0.0/16, not 172.16.0.0/12, not 192.168.0.0/16"
+
+#define MEMBERS_WIDTH 88 /* columns for the members on one line of a group */
+/* Each `only tag` costs the compiler a set of nearly all vports, so larger fleets do without. */
+#define MAX_VPORTS_FOR_ONLY 500
 
 /* caps a row's flow count, so that no host's report can overflow a sum */
 #define MAX_FLOWS_OF_ROW (1ULL << 40)
@@ -46,7 +48,7 @@ struct draft {
 	/* those that serve as exceptions; they come last, since the flow history shows each vport
 	 * under the first group that contains it */
 	struct string_list last_groups;
-	const char *all_vports; /* the name of a group of all vports, if a rule needs it */
+	struct hash_table active_groups; /* maps a members_key() to an operator's group */
 	struct name_set rule_names;
 	/* flow log rows that are reported only by a host that lacks their vports */
 	size_t nr_unconfirmed;
@@ -148,6 +150,7 @@ static void take_active_names(struct draft *made)
 	const struct policy *active = made->active;
 	const size_t nr_rules = plan->all_vports ? plan->nr_rules_before : active->nr_rules;
 
+	reserve_name(made, "group", POLICY_INTERNET);
 	for (size_t i = 0; policy_nth_group(active, i); i++)
 		reserve_name(made, "group", group_name(policy_nth_group(active, i)));
 	for (size_t i = 0; i < active->tiers.nr; i++)
@@ -181,7 +184,7 @@ static const char *new_name(struct draft *made, const char *kind, const char *wa
 
 /* ---- Groups ---------------------------------------------------------------------------------- */
 
-/* Returns a text that is equal for equal members, whether or not a vport's name is quoted. */
+/* Returns a text that is equal for equal members, whether suggested or in canonical form. */
 static const char *members_key(struct arena *arena, const struct string_list *members)
 {
 	struct string_list texts = {};
@@ -191,25 +194,58 @@ static const char *members_key(struct arena *arena, const struct string_list *me
 
 		if (strncmp(text, "vport ", 6) == 0 && name_valid(text + 6))
 			text = vport_selector(arena, text + 6);
+		else if (begins_with(text, "only tag ") && strchr(text + 9, ' '))
+			text = arena_printf(arena, "not tag not (%s)", text + 9);
+		else if (begins_with(text, "only tag "))
+			text = arena_printf(arena, "not tag not %s", text + 9);
 		*list_push(arena, &texts) = text;
 	}
 	return strings_joined(arena, &texts, "\n");
 }
 
-/* Whether the active policy has a group of this name with just these members. */
-static bool active_group_is(const struct draft *made, const char *name, const char *key)
+/* Notes the groups that new rules can use: those that neither a tenant nor a follower controls. */
+static void take_active_groups(struct draft *made)
 {
-	const struct group *group = policy_group(made->active, name);
-	struct string_list members = {};
+	list_for_each (item, &made->active->groups) {
+		struct group *group = *item;
+		struct string_list members = {};
 
-	for (size_t i = 0; group && i < group_size(group); i++) {
-		_cleanup_free_ char *text = NULL;
-
-		if (group_member_text(group, i, &text) < 0)
-			return false;
-		add_text(made, &members, "%s", text);
+		if (group->built_in || begins_with(group->name, OWN_PREFIX) ||
+		    file_is_followed(group->place.file) ||
+		    policy_tier_of_name(made->active, group->name))
+			continue;
+		for (size_t i = 0; i < group_size(group); i++)
+			*list_push(made->arena, &members) =
+				model_operand_text(made->arena, group_operand(group, i));
+		hash_table_add_name(made->arena, &made->active_groups,
+				    members_key(made->arena, &members), group);
 	}
-	return streq(members_key(made->arena, &members), key);
+}
+
+/* Returns a group's definition, on as few lines as its members need. */
+static const char *group_definition(struct arena *arena, const char *name,
+				    const struct string_list *members)
+{
+	const char *line = strings_joined(arena, members, ", ");
+	struct string_list lines = {};
+
+	if (members->nr <= 1 || strlen(name) + strlen(line) <= MEMBERS_WIDTH)
+		return arena_printf(arena, "group %s { %s }\n", name, line);
+	list_for_each (member, members) {
+		const char **last = lines.nr ? &lines.items[lines.nr - 1] : NULL;
+
+		if (last && strlen(*last) + strlen(*member) <= MEMBERS_WIDTH)
+			*last = arena_printf(arena, "%s, %s", *last, *member);
+		else
+			*list_push(arena, &lines) = *member;
+	}
+	return arena_printf(arena, "group %s {\n\t%s\n}\n", name,
+			    strings_joined(arena, &lines, "\n\t"));
+}
+
+static bool names_clients(const char *name)
+{
+	return strstr(name, "-clients");
 }
 
 /* A group named TIER-... belongs to that tier and to its editor. Returns a name that does not. */
@@ -226,30 +262,24 @@ static const char *outside_of_tiers(const struct draft *made, const char *wanted
 	return name;
 }
 
-/* Returns the name of the group with these members, and defines the group at its first use. A group
- * is not reused for another purpose, where its name would mislead. */
+/* Returns the name of the group with these members, and defines the group at its first use. The
+ * same clients share one group. Other new groups are not reused, as their names would mislead. */
 static const char *define_group(struct draft *made, const char *wanted,
 				const struct string_list *members)
 {
 	struct arena *arena = made->arena;
 	const char *key = members_key(arena, members);
-	const char *use = arena_printf(arena, "%s\n%s", wanted, key);
+	const char *use = arena_printf(arena, "%s\n%s", names_clients(wanted) ? "" : wanted, key);
+	const struct group *existing = hash_table_find_name(&made->active_groups, key);
 	const char *name = hash_table_find_name(&made->group_names, use);
 
 	if (name)
 		return name;
-	name = wanted = outside_of_tiers(made, wanted);
-	if (!active_group_is(made, wanted, key)) {
-		name = new_name(made, "group", wanted);
-		if (members->nr > 1 && strlen(name) + strlen(key) + members->nr > 88)
-			add_text(made, &made->groups, "group %s {\n\t%s\n}\n",
-				 quoted_if_needed(arena, name),
-				 strings_joined(arena, members, "\n\t"));
-		else
-			add_text(made, &made->groups, "group %s { %s }\n",
-				 quoted_if_needed(arena, name),
-				 strings_joined(arena, members, ", "));
-	}
+	if (existing)
+		return arena_strdup(arena, existing->name);
+	name = new_name(made, "group", outside_of_tiers(made, wanted));
+	*list_push(arena, &made->groups) =
+		group_definition(arena, quoted_if_needed(arena, name), members);
 	return hash_table_add_name(arena, &made->group_names, use, (void *)name);
 }
 
@@ -278,12 +308,29 @@ static const char *define_other_names(struct draft *made, const struct node_grou
 	return name;
 }
 
+/* Returns the members `vport "PATTERN", ..., only tag TAGS`. */
+static struct string_list patterns_within_tags(struct draft *made, const struct node_group *group)
+{
+	struct arena *arena = made->arena;
+	struct string_list members = {}, spellings = {};
+
+	list_for_each (pattern, &group->patterns)
+		*list_push(arena, &members) = vport_selector(arena, *pattern);
+	list_for_each (tags, &group->tags)
+		*list_push(arena, &spellings) = tags_selector(arena, tags) + strlen("tag ");
+	add_text(made, &members, "only tag %s", strings_joined(arena, &spellings, " or "));
+	return members;
+}
+
 /* A pattern never selects a vport without the tags, since a guest's owner may choose its name. */
 static struct string_list selectors_of_group(struct draft *made, const struct node_group *group)
 {
 	struct arena *arena = made->arena;
 	struct string_list members = tag_selectors(arena, group);
 
+	if (group->patterns.nr && members.nr && !group->listed.nr && !group->excepted.nr &&
+	    made->graph->vports.nr <= MAX_VPORTS_FOR_ONLY)
+		return patterns_within_tags(made, group);
 	list_for_each (vport, &group->listed)
 		*list_push(arena, &members) = vport_selector(arena, (*vport)->end.name);
 	list_for_each (vport, &group->excepted)
@@ -383,9 +430,8 @@ static struct string_list summarised(struct arena *arena, struct string_list add
 static void add_exceptions(struct draft *made, struct string_list *members,
 			   const struct name_set *subnets)
 {
-	if (!subnets && !made->all_vports)
-		made->all_vports = new_name(made, "group", "all_vports");
-	add_text(made, members, "not %s", subnets ? "vport \"*\"" : made->all_vports);
+	if (subnets)
+		add_text(made, members, "not any-vport");
 	list_for_each (scanner, &made->scanners)
 		if (!subnets || set_has(subnets, subnet_around(made->arena, *scanner, 48)))
 			add_text(made, members, "not %s", *scanner);
@@ -402,9 +448,11 @@ static struct side_text outside_text(struct draft *made, const struct rule_side 
 	struct side_text text = {};
 
 	if (side->internet) {
-		/* Write the addresses inline. If they were a group, the flow log would show every
-		 * outside peer under that group's name. */
-		add_to_side(made, &text, "internet", PUBLIC_ADDRESSES);
+		const struct group *group = policy_group(made->active, POLICY_INTERNET);
+		const bool is_redefined = group && !group_is_internet(group);
+
+		add_to_side(made, &text, POLICY_INTERNET,
+			    is_redefined ? INTERNET_MEMBERS : POLICY_INTERNET);
 		add_exceptions(made, &text.members, NULL);
 		text.wide = true;
 		return text;
@@ -541,7 +589,7 @@ static struct suggested_rule describe_rule(struct draft *made, const struct deri
 	const struct side_text from = text_of_side(made, &rule->from, clients);
 	/* Leave a generated "-clients" group out of the rule's name, to avoid names such as
 	 * web-clients-to-web. */
-	const char *from_label = from.label && streq(from.label, clients) ? NULL : from.label;
+	const char *from_label = from.label && names_clients(from.label) ? NULL : from.label;
 	struct suggested_rule described = {
 		.name = telling_name(made, "rule",
 				     wanted_rule_name(arena, from_label, to.label, service),
@@ -939,6 +987,7 @@ int write_suggestion(const struct segmentation *graph, const struct merge_plan *
 	result->sum_by = grouping_text(graph);
 	result->keys = graph->all_keys;
 	take_active_names(&made);
+	take_active_groups(&made);
 	list_probes(&made);
 	tier = tier_text(&made);
 	if (check_rule_names(&made, &arguments->disable) < 0 ||
@@ -955,8 +1004,6 @@ int write_suggestion(const struct segmentation *graph, const struct merge_plan *
 	texts.last = unsegmented_text(&made);
 	list_for_each (line, &made.last_groups)
 		*list_push(arena, &made.groups) = *line;
-	if (made.all_vports)
-		add_text(&made, &made.groups, "group %s { vport \"*\" }\n", made.all_vports);
 	texts.groups = strings_joined(arena, &made.groups, "");
 	texts.rules = arena_printf(arena, "%s%s", head_text(&made), tier);
 	r = merge_suggestion(arena, plan, &texts, &merged);

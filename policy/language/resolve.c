@@ -179,10 +179,7 @@ static void walk_group(struct resolver *resolver, struct group *group, const str
 /* Defines the group `internet` at its first use, so that other policies do not pay for it. */
 static struct group *add_internet(struct resolver *resolver, const struct place *use)
 {
-	static const char text[] =
-		"group " POLICY_INTERNET " { 1.0.0.0-223.255.255.255, 2000::/3, not any-vport\n"
-		"not 10.0.0.0/8, not 100.64.0.0/10, not 127.0.0.0/8, not 169.254.0.0/16\n"
-		"not 172.16.0.0/12, not 192.168.0.0/16 }";
+	static const char text[] = "group " POLICY_INTERNET " { " INTERNET_MEMBERS " }";
 	struct policy *policy = resolver->policy;
 	const size_t index = policy->groups.nr;
 	struct group *group;

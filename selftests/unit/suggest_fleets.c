@@ -458,6 +458,7 @@ static void test_internet(void)
 	add_rule(&fleet, fleet.vms, (struct span){0, NR_CLIENTS}, 443, 1);
 	add_scan(&fleet, SCANNER);
 	if (CHECK(suggests(&fleet, &result) && compiles(&fleet, result.text, &policy, &compiled))) {
+		CHECK(strstr(result.text, "allow in from internet, not 203.1."));
 		CHECK(passes(&fleet, compiled, (struct triple){STRANGER, WEB, 443}));
 		CHECK(!passes(&fleet, compiled, (struct triple){SCANNER, WEB, 443}));
 		CHECK(!passes(&fleet, compiled, (struct triple){WEB + 1, WEB, 443}));
