@@ -181,7 +181,7 @@ static void rewrite_steps(const struct scope *scope, struct arena *arena, struct
 	/* A hop that is hidden or malformed becomes empty, and so has no vport to show. */
 	record_decode(trace_hop, visible, arena, hop);
 	list_for_each (frame, &hop->frames)
-		frame->steps = trace_steps(arena, hop, frame);
+		trace_explain(arena, hop, frame);
 }
 
 /* Removes the name of the policy's main file from an audit log entry. */

@@ -67,36 +67,49 @@ static const char *advised_service(struct arena *arena, const struct flow_tuple 
 {
 	if (word_listed("tcp udp sctp", flow->proto) && flow->dport.value)
 		return arena_printf(arena, "%s %d", flow->proto, (int)flow->dport.value);
+	if (flow->icmp_type.set)
+		return arena_printf(arena, "%s %d", flow->proto, (int)flow->icmp_type.value);
 	if (word_listed("tcp udp sctp icmp icmp6", flow->proto))
 		return flow->proto;
 	return arena_printf(arena, "protocol %s", flow->proto);
 }
 
-/* Returns a rule that allows the packet's flow, or NULL if too little is known. */
-static const char *advised_rule(struct arena *arena, const struct logged_drop *drop)
+/* Returns an end of a rule: the vport if there is one, or else the address. */
+static const char *advised_end(struct arena *arena, const char *vport, const char *address)
+{
+	if (!vport)
+		return address;
+	return arena_printf(arena, "vport %s", quoted_if_needed(arena, vport));
+}
+
+const char *advised_rule(struct arena *arena, const struct logged_drop *drop, const char *host_name)
 {
 	const bool inbound = event_packet_goes(&drop->packet, DFW_IN);
-	const char *owner = inbound ? drop->packet.names.dst_name : drop->packet.names.src_name;
+	struct flow_names names = drop->packet.names;
+	const char **local = inbound ? &names.dst_name : &names.src_name;
 	const struct flow_tuple flow = drop->packet.tuple;
-	const char *service, *vport;
+	const char *direction = "", *scope = "", *from, *to;
 
 	if (!flow.proto || !flow.src || !flow.dst || !drop->head.vport)
 		return NULL;
-	service = advised_service(arena, &flow);
-	if (drop->also_at.nr)
-		return arena_printf(arena, "allow from %s to %s service %s", flow.src, flow.dst,
-				    service);
-	vport = quoted_if_needed(arena, drop->head.vport);
 	/* `vport` does not match a multicast, broadcast or routed address. */
-	if (!streq(owner, drop->head.vport))
-		return arena_printf(arena, "allow %s from %s to %s service %s applied-to vport %s",
-				    event_packet_direction_text(&drop->packet), flow.src, flow.dst,
-				    service, vport);
-	if (inbound)
-		return arena_printf(arena, "allow in from %s to vport %s service %s", flow.src,
-				    vport, service);
-	return arena_printf(arena, "allow out to %s from vport %s service %s", flow.dst, vport,
-			    service);
+	if (!streq(*local, drop->head.vport))
+		*local = NULL;
+	from = advised_end(arena, names.src_name, flow.src);
+	to = advised_end(arena, names.dst_name, flow.dst);
+	/* A rule without a direction opens both ends. Even a bare address may lead to a vport: it
+	 * can be shared, routed or multicast. */
+	if (inbound && !names.src_name) {
+		direction = " in";
+		if (!names.dst_name && !drop->also_at.nr)
+			scope = arena_printf(arena, " applied-to %s",
+					     advised_end(arena, drop->head.vport, NULL));
+	} else if (!inbound && !names.dst_name && host_name) {
+		direction = " out";
+		to = arena_printf(arena, "fqdn %s", quoted_if_needed(arena, host_name));
+	}
+	return arena_printf(arena, "allow%s from %s to %s service %s%s", direction, from, to,
+			    advised_service(arena, &flow), scope);
 }
 
 /* Fills in *seen. Returns the reason whose advice fits the packet. */
@@ -170,7 +183,7 @@ static const char *fill_in(struct arena *arena, const char *advice, const struct
 	return memory_stream_close(&stream, arena);
 }
 
-const char *drop_advice(struct arena *arena, const struct logged_drop *drop)
+const char *drop_advice(struct arena *arena, const struct logged_drop *drop, const char *host_name)
 {
 	const struct flow_tuple *tuple = &drop->packet.tuple;
 	const char *rule = string_or(drop->packet.rule, "");
@@ -178,7 +191,7 @@ const char *drop_advice(struct arena *arena, const struct logged_drop *drop)
 	const uint32_t reason = examine_drop(arena, drop, &seen);
 	const char *advice = reason_texts[reason].advice;
 
-	seen.rule = advised_rule(arena, drop);
+	seen.rule = advised_rule(arena, drop, host_name);
 	if (reason == DFW_REASON_DEFAULT && continues_flow(&drop->packet))
 		advice = "no rule allows the packet's connection: open it again, and follow the "
 			 "advice for its first packet";

@@ -5,7 +5,12 @@
 #include "libdfw/pins/event_records.h"
 
 /* Returns the advice of <dfw/reason.h> for a dropped packet, with the placeholders filled in from
- * the packet. Only its reason is required. The text is in the arena. */
-const char *drop_advice(struct arena *arena, const struct logged_drop *drop);
+ * the packet. Only its reason is required. The text is in the arena. `host_name` is a name by
+ * which a rule can allow the destination, or NULL. */
+const char *drop_advice(struct arena *arena, const struct logged_drop *drop, const char *host_name);
+/* Returns the rule of that advice, which allows the packet's flow at both ends. Returns NULL if too
+ * little is known. */
+const char *advised_rule(struct arena *arena, const struct logged_drop *drop,
+			 const char *host_name);
 
 #endif

@@ -56,27 +56,30 @@ RECORD_DECLARE(trace_step, TRACE_STEP_FIELDS);
 
 /* The decision about one frame. The texts in `steps` quote the other fields, so for a tenant
  * libdfw/access/ regenerates them from the fields that the tenant may see. */
-#define TRACED_FRAME_FIELDS(F)                                                                  \
-	F(traced_verdict, verdict, TENANT, "\"pass\", \"drop\" or \"reject\"")                  \
-	F(dfw_reason, reason, TENANT, "the reason, see REASONS")                                \
-	F(optional_string, rule, TENANT,                                                        \
-	  "\"tier/name\" of the rule that decides it, or its flow; null: none")                 \
-	F(optional_string, tier, TENANT, "the rule's tier; null: a default")                    \
-	F(optional_string, file, VIEWER, "the file of the policy that has the rule")            \
-	F(optional_i64, line, VIEWER, "its line there")                                         \
-	F(optional_string, text, VIEWER, "the rule in the language")                            \
-	F(optional_traced_flow, flow_before, TENANT,                                            \
-	  "the packet's flow as it is; null: it has none")                                      \
-	F(optional_traced_flow, flow_after, TENANT, "the flow as it would be after the packet") \
-	F(boolean, would_drop, TENANT, "only if it passes because of monitor mode",             \
-	  .omit_empty = true)                                                                   \
-	F(boolean, server_name, TENANT, "true, only if the rule has `server-name`",             \
-	  .omit_empty = true)                                                                   \
-	F(dfw_direction, direction, TENANT, "\"out\": from the VM, \"in\": to it")              \
-	F(optional_string, proto, TENANT, "its protocol", .omit_empty = true)                   \
-	F(optional_traced_end, source, TENANT, "the sender", .omit_empty = true)                \
-	F(optional_traced_end, destination, TENANT, "the receiver", .omit_empty = true)         \
-	F(trace_step_list, steps, TENANT, "the steps of the decision", .omit_empty = true)      \
+#define TRACED_FRAME_FIELDS(F)                                                                     \
+	F(traced_verdict, verdict, TENANT, "\"pass\", \"drop\" or \"reject\"")                     \
+	F(dfw_reason, reason, TENANT, "the reason, see REASONS")                                   \
+	F(optional_string, rule, TENANT,                                                           \
+	  "\"tier/name\" of the rule that decides it, or its flow; null: none")                    \
+	F(optional_string, tier, TENANT, "the rule's tier; null: a default")                       \
+	F(optional_string, file, VIEWER, "the file of the policy that has the rule")               \
+	F(optional_i64, line, VIEWER, "its line there")                                            \
+	F(optional_string, text, VIEWER, "the rule in the language")                               \
+	F(optional_traced_flow, flow_before, TENANT,                                               \
+	  "the packet's flow as it is; null: it has none")                                         \
+	F(optional_traced_flow, flow_after, TENANT, "the flow as it would be after the packet")    \
+	F(boolean, would_drop, TENANT, "only if it passes because of monitor mode",                \
+	  .omit_empty = true)                                                                      \
+	F(boolean, server_name, TENANT, "true, only if the rule has `server-name`",                \
+	  .omit_empty = true)                                                                      \
+	F(dfw_direction, direction, TENANT, "\"out\": from the VM, \"in\": to it")                 \
+	F(optional_string, proto, TENANT, "its protocol", .omit_empty = true)                      \
+	F(optional_traced_end, source, TENANT, "the sender", .omit_empty = true)                   \
+	F(optional_traced_end, destination, TENANT, "the receiver", .omit_empty = true)            \
+	F(optional_i64, icmp_type, TENANT, "its type, for ICMP and ICMPv6", .omit_empty = true)    \
+	F(optional_string, advised_rule, TENANT, "if the policy denies it: a rule that allows it", \
+	  .omit_empty = true)                                                                      \
+	F(trace_step_list, steps, TENANT, "the steps of the decision", .omit_empty = true)         \
 	F(u64, packet, TENANT, "its number in the file of --pcap, from 1", .omit_empty = true)
 RECORD_DECLARE(traced_frame, TRACED_FRAME_FIELDS);
 
@@ -102,9 +105,8 @@ RECORD_DECLARE(trace_hop, TRACE_HOP_FIELDS);
 OPERATION_DECLARE(trace_packet, trace_arguments, trace_hop_list);
 
 /* Puts the decision about a frame into words, in the order in which the datapath takes its
- * steps. */
-struct trace_step_list trace_steps(struct arena *arena, const struct trace_hop *hop,
-				   const struct traced_frame *frame);
+ * steps. Sets the frame's `steps` and `advised_rule`. */
+void trace_explain(struct arena *arena, const struct trace_hop *hop, struct traced_frame *frame);
 
 /* ---- At one vport's host --------------------------------------------------------------------- */
 

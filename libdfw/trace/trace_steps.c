@@ -137,10 +137,34 @@ static const char *describe_state(struct arena *arena, const struct traced_frame
 	return arena_printf(arena, "valid; the flow %s %s", verb, flow_state_name(after->state));
 }
 
-/* Returns the remedy for a dropped frame. */
-static const char *advise(struct arena *arena, const struct trace_hop *hop,
-			  const struct traced_frame *frame)
+/* Returns a host name by which a plain rule allows this end, or NULL. `end` may be NULL. */
+static const char *allowing_name(const struct traced_end *end)
 {
+	struct dfw_addr address;
+
+	if (!end || !end->names.nr || addr_parse(end->address, &address) < 0 ||
+	    policy_name_needs_private(end->names.items[0], &address))
+		return NULL;
+	return end->names.items[0];
+}
+
+/* Whether a rule or a default denies the frame, so that an earlier rule can allow it. */
+static bool is_denied_by_policy(const struct traced_frame *frame)
+{
+	const uint32_t reason = frame->reason;
+
+	if (streq(frame->tier, POLICY_FIRST_TIER))
+		return false;
+	return reason == DFW_REASON_RULE || reason == DFW_REASON_DEFAULT ||
+	       reason == DFW_REASON_REJECTED || reason == DFW_REASON_REJECT_LIMIT ||
+	       reason == DFW_REASON_REJECT_SILENT;
+}
+
+/* Returns the remedy for a dropped frame, and sets its `advised_rule`. */
+static const char *advise(struct arena *arena, const struct trace_hop *hop,
+			  struct traced_frame *frame)
+{
+	const char *host_name = allowing_name(frame->destination);
 	enum dfw_direction direction = frame->direction;
 	struct logged_drop drop;
 
@@ -157,7 +181,10 @@ static const char *advise(struct arena *arena, const struct trace_hop *hop,
 		drop.packet.tuple.dst = frame->destination->address;
 		drop.packet.tuple.dport = SOME_I64(frame->destination->port);
 	}
-	return drop_advice(arena, &drop);
+	drop.packet.tuple.icmp_type = frame->icmp_type;
+	if (is_denied_by_policy(frame))
+		frame->advised_rule = advised_rule(arena, &drop, host_name);
+	return drop_advice(arena, &drop, host_name);
 }
 
 /* Says how a host name got its address. */
@@ -263,11 +290,11 @@ static void add_policy_steps(struct explanation *out, const struct trace_hop *ho
 			 "name that the rule allows, and that resolved to this address");
 }
 
-struct trace_step_list trace_steps(struct arena *arena, const struct trace_hop *hop,
-				   const struct traced_frame *frame)
+void trace_explain(struct arena *arena, const struct trace_hop *hop, struct traced_frame *frame)
 {
 	struct explanation out = {.arena = arena, .frame = frame};
 
+	frame->advised_rule = NULL;
 	add_check(&out, TRACE_VPORT, "vport",
 		  arena_printf(arena, "policy generation %u is active", hop->generation));
 	add_check(&out, TRACE_HEADERS, "headers", "valid");
@@ -283,5 +310,5 @@ struct trace_step_list trace_steps(struct arena *arena, const struct trace_hop *
 			 arena_printf(arena,
 				      "the vport is open, so the packet may pass regardless: %s",
 				      open_reason_text(hop->open)));
-	return out.steps;
+	frame->steps = out.steps;
 }

@@ -276,6 +276,8 @@ static void add_ends(struct arena *arena, const struct world *world, const struc
 		local->port = key->local_port;
 		remote->port = key->remote_port;
 	}
+	if (key->protocol == IPPROTO_ICMP || key->protocol == IPPROTO_ICMPV6)
+		frame->icmp_type = SOME_I64(key->remote_port & 0xff); /* see struct dfw_flow_key */
 	if (frame->direction == DFW_OUT) {
 		frame->source = local;
 		frame->destination = remote;

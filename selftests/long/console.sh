@@ -198,7 +198,7 @@ no_mouse() {
 it "the keyboard alone goes from a drop to a draft, and through the editor" no_mouse
 allows() {
     view "drops?from=web1&to=db1" && press postgres td && shows web1 .hop &&
-        shows 'allow from vport "web1" to vport "db1" service tcp 5432' .remedy && picture drop &&
+        shows 'allow from vport web1 to vport db1 service tcp 5432' .remedy && picture drop &&
         press "Add it to a draft" && shows "newly allowed" && press Apply "button.primary" &&
         shows "on 3 hosts" && press Confirm && holds "!the('[role=timer]')" &&
         queries "$WEB1" && barred "$WEB2"

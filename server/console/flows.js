@@ -26,7 +26,7 @@ import {
 } from './parts.js';
 import {openDraft} from './review.js';
 import {connections, filterBar, filters, historyTab} from './traffic.js';
-import {bytes, count, duration, port, quoted, time, timeRange} from './words.js';
+import {bytes, count, duration, port, time, timeRange} from './words.js';
 
 const byRule = ({reason}) => /^(rule$|default$|reject)/.test(reason);
 
@@ -69,13 +69,8 @@ function hop({vport, host, open}, frame) {
 // Offers the narrowest rule that allows the packet, in front of the rule that drops it.
 function remedy(frames) {
   const stop = frames.find(frame => frame.verdict !== 'pass' || frame.would_drop);
-  if (!stop || !byRule(stop) || stop.tier === 'dfw') return null;
-  const end = ({vport, names, address: ip}) =>
-    vport ? `vport ${quoted(vport)}` : names?.length ? `fqdn ${quoted(names[0])}` : ip;
-  const way = !stop.source.vport ? ' in' : !stop.destination.vport ? ' out' : '';
-  const rule =
-    `allow${way} from ${end(stop.source)} to ${end(stop.destination)} ` +
-    `service ${address().trace_service}`;
+  const rule = stop?.advised_rule;
+  if (!rule) return null;
   const place = stop.tier ? {tier: stop.tier, before: stop.rule.slice(stop.tier.length + 1)} : {};
   return h(
     'section.remedy',
