@@ -15,6 +15,7 @@
 #include "policy/followed.h"
 #include "policy/analyse/lint.h"
 #include "policy/analyse/lookup.h"
+#include "policy/analyse/multicast.h"
 #include "policy/analyse/queries.h"
 #include "common/base/sorted.h"
 #include "policy/analyse/tenant_values.h"
@@ -40,6 +41,7 @@ const char *const lint_kind_names[LINT_KINDS] = {
 	[LINT_TENANT] = "tenant",
 	[LINT_NO_ADDRESS] = "no-address",
 	[LINT_BYPASS] = "bypass",
+	[LINT_MULTICAST] = "multicast",
 };
 
 /* The results for one rule, over all vports. */
@@ -1086,6 +1088,19 @@ static void lint_unaddressed(struct linter *linter)
 		linter->out->nr_unsure++;
 }
 
+static void lint_multicast(struct linter *linter)
+{
+	const struct multicast_gaps gaps = multicast_gaps(&linter->arena, linter->policy);
+
+	list_for_each (gap, &gaps)
+		add_finding(linter, LINT_MULTICAST, &gap->rule->place,
+			    arena_printf(&linter->out->arena, "%s/%s", gap->rule->tier->name,
+					 gap->rule->name),
+			    "it does not pass the multicast of %s: add %s to its destinations, or "
+			    "`comment \"unicast\"` if it needs none",
+			    gap->protocol, gap->addresses);
+}
+
 /* Whether a tier that tenants write, directly or through a platform, comes after this one. */
 static bool precedes_tenant(const struct policy *policy, const struct tier *tier)
 {
@@ -1209,6 +1224,7 @@ static int lint_policy(void *data)
 	}
 	lint_groups(linter);
 	lint_unaddressed(linter);
+	lint_multicast(linter);
 	lint_resolvers(linter);
 	lint_tenant_values(linter);
 	for (size_t i = 0; i < policy->profiles.nr; i++) {

@@ -29,6 +29,7 @@ enum lint_kind {
 	LINT_TENANT,	 /* a rule or a tier rests on a value that a tenant controls */
 	LINT_NO_ADDRESS, /* a denial selects a peer that has no known address */
 	LINT_BYPASS,	 /* a later rule lets traffic get around an `inspect` rule */
+	LINT_MULTICAST,	 /* a rule for a multicast protocol lacks its addresses */
 	LINT_KINDS,
 };
 

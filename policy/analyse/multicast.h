@@ -1,0 +1,21 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef POLICY_MULTICAST_H
+#define POLICY_MULTICAST_H
+
+#include "policy/language/model.h"
+
+/* A rule for a multicast protocol whose packets no rule lets in. */
+struct multicast_gap {
+	const struct rule *rule;
+	const char *protocol;  /* such as "OSPF" */
+	const char *addresses; /* the destinations that the rule needs, separated by commas */
+};
+
+struct multicast_gaps {
+	LIST_OF(struct multicast_gap);
+};
+
+/* Returns the policy's gaps, in the arena. A rule whose comment says "unicast" has none. */
+struct multicast_gaps multicast_gaps(struct arena *arena, const struct policy *policy);
+
+#endif
