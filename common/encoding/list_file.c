@@ -34,6 +34,16 @@ static int refuse_text(const struct list_file *file, const char *text, const cha
 	return fail(-EINVAL, "%s:%u: '%s' %s", file->name, file->line, shown, fault);
 }
 
+/* Whether the text is an IPv4-mapped IPv6 address, with or without a prefix length. */
+static bool is_mapped(const char *text)
+{
+	struct in6_addr address;
+	char host[WORD_BYTES];
+
+	snprintf(host, sizeof(host), "%.*s", (int)strcspn(text, "/"), text);
+	return inet_pton(AF_INET6, host, &address) == 1 && IN6_IS_ADDR_V4MAPPED(&address);
+}
+
 /* Adds an address, a prefix or a range. Returns NULL, or a phrase that says why it cannot. */
 static const char *push_entry(struct list_file *file, const char *text)
 {
@@ -43,7 +53,12 @@ static const char *push_entry(struct list_file *file, const char *text)
 		out_of_memory();
 	if (file->list->nr > file->max)
 		return "makes the list too long";
-	return fault;
+	if (!fault || !is_mapped(text))
+		return fault;
+	/* Lists of bogons have this prefix. The datapath drops such packets anyway. */
+	if (streq(strchr(text, '/'), "/96"))
+		return NULL;
+	return "is an IPv4-mapped address, which cannot be listed: write it as IPv4";
 }
 
 static bool is_number(const char *text)
@@ -59,6 +74,21 @@ static size_t count_character(const char *text, size_t bytes, char wanted)
 		if (text[i] == wanted)
 			nr++;
 	return nr;
+}
+
+/* Like push_entry(), for the value of a named field. It may be IPV4:PORT or [IPV6]:PORT. */
+static const char *push_field_value(struct list_file *file, const char *text)
+{
+	char host[WORD_BYTES];
+	int end = 0;
+
+	if (*text == '[')
+		sscanf(text, "[%64[^]]]:%*5[0-9]%n", host, &end);
+	else
+		sscanf(text, "%15[0-9.]:%*5[0-9]%n", host, &end);
+	if (end && !text[end])
+		return push_entry(file, host);
+	return push_entry(file, text);
 }
 
 /* Whether the text begins like an address, even a malformed one. Dates, times, coordinates, MAC
@@ -103,11 +133,20 @@ static int parse_filter(struct list_file *file)
 	return 0;
 }
 
-/* Whether the object's field matches one of the pattern's alternatives. */
-static bool condition_accepts(struct list_condition condition, const json_t *object)
+/* Whether the value, or an element of it, matches one of the pattern's alternatives. */
+static bool condition_accepts(struct list_condition condition, const json_t *json)
 {
-	const char *value = json_text(object, condition.field);
+	const char *value = json_string_value(json);
+	char scalar[WORD_BYTES] = "";
 
+	for (size_t i = 0; i < json_array_size(json); i++)
+		if (condition_accepts(condition, json_array_get(json, i)))
+			return true;
+	if (json_is_number(json) || json_is_boolean(json)) {
+		json_dumpb(json, scalar, sizeof(scalar) - 1,
+			   JSON_ENCODE_ANY | JSON_REAL_PRECISION(15));
+		value = scalar;
+	}
 	for (char *rest = condition.pattern; value && rest;)
 		if (fnmatch(strsep(&rest, "|"), value, FNM_CASEFOLD) == 0)
 			return true;
@@ -120,9 +159,15 @@ static unsigned int conditions_met(const struct list_file *file, const json_t *o
 	unsigned int met = 0;
 
 	for (unsigned int n = 0; n < file->nr_conditions; n++)
-		if (condition_accepts(file->conditions[n], object))
+		if (condition_accepts(file->conditions[n],
+				      json_object_get(object, file->conditions[n].field)))
 			met |= 1U << n;
 	return met;
+}
+
+static bool are_all_conditions(const struct list_file *file, unsigned int met)
+{
+	return met == (1U << file->nr_conditions) - 1;
 }
 
 /* ---- Text and CSV ---------------------------------------------------------------------------- */
@@ -337,12 +382,9 @@ static size_t mark_bytes(const char *text)
 	return 0;
 }
 
-int list_file_read_line(struct list_file *file, char *line, size_t bytes)
+/* Counts and checks a line, and removes its carriage returns. */
+static int begin_list_line(struct list_file *file, char *line, size_t bytes)
 {
-	const size_t before = file->list->nr;
-	char *comment;
-	int r;
-
 	file->line++;
 	if (bytes > LIST_LINE_MAX_BYTES)
 		return fail(-EINVAL, "%s:%u: the line is longer than %u bytes", file->name,
@@ -353,6 +395,17 @@ int list_file_read_line(struct list_file *file, char *line, size_t bytes)
 		if ((unsigned char)line[i] < ' ' && line[i] != '\t')
 			return fail(-EINVAL, "%s:%u: the line has the control character 0x%02x",
 				    file->name, file->line, line[i]);
+	return 0;
+}
+
+int list_file_read_line(struct list_file *file, char *line, size_t bytes)
+{
+	const size_t before = file->list->nr;
+	char *comment;
+	int r = begin_list_line(file, line, bytes);
+
+	if (r < 0)
+		return r;
 	/* Most lines of a long list need no splitting into words. */
 	if (file->past_header && !file->has_range_columns && !push_entry(file, line))
 		return 0;
@@ -374,15 +427,102 @@ int list_file_read_line(struct list_file *file, char *line, size_t bytes)
 	return r;
 }
 
+/* Returns the next cell of a row of CSV, without its quotes and the spaces around it. *rest becomes
+ * NULL after the last cell. */
+static const char *next_csv_cell(char **rest)
+{
+	char *cell = *rest + strspn(*rest, " "), *from = cell, *to = cell;
+	bool quoted = false;
+
+	for (; *from && (quoted || !strchr(",;\t", *from)); from++)
+		if (*from == '"')
+			quoted = !quoted;
+		else
+			*to++ = *from;
+	*rest = *from ? from + 1 : NULL;
+	while (to > cell && to[-1] == ' ')
+		to--;
+	*to = '\0';
+	return cell;
+}
+
+/* Takes the line as the header if it names the wanted column. */
+static void try_csv_header(struct list_file *file, char *line, json_t *header)
+{
+	json_array_clear(header);
+	while (line) {
+		const char *name = next_csv_cell(&line);
+
+		if (json_array_append_new(header, json_string_nocheck(name)) < 0)
+			out_of_memory();
+		file->past_header |= streq(name, file->field);
+	}
+}
+
+/* Returns a row as an object. A column that the header does not name has its number as the key. */
+static json_t *csv_row(char *line, const json_t *header)
+{
+	json_t *row = must_have(json_object());
+
+	for (size_t i = 0; line; i++) {
+		const char *name = json_string_value(json_array_get(header, i));
+		char number[32];
+
+		snprintf(number, sizeof(number), "%zu", i + 1);
+		if (json_object_set_new_nocheck(row, string_or(name, number),
+						json_string_nocheck(next_csv_cell(&line))) < 0)
+			out_of_memory();
+	}
+	return row;
+}
+
+/* Reads the column file->field of a line. Some publishers write the header as a comment. */
+static int read_csv_line(struct list_file *file, char *line, size_t bytes, json_t *header)
+{
+	_cleanup_json_ json_t *row = NULL;
+	const char *value, *fault;
+	bool is_comment;
+
+	if (begin_list_line(file, line, bytes) < 0)
+		return -EINVAL;
+	line += mark_bytes(line);
+	is_comment = *line == '#' || !line[strspn(line, " \t")];
+	if (!file->past_header && !is_number(file->field)) {
+		try_csv_header(file, line + strspn(line, "#"), header);
+		if (!file->past_header && !is_comment)
+			return refuse_text(file, file->field, "is not a column of this header");
+		return 0;
+	}
+	if (is_comment)
+		return 0;
+	row = csv_row(line, header);
+	value = json_text(row, file->field);
+	if (!value)
+		return refuse_text(file, file->field, "is not a column of this row");
+	if (!*value || !are_all_conditions(file, conditions_met(file, row)))
+		return 0;
+	fault = push_field_value(file, value);
+	if (fault)
+		return refuse_text(file, value, fault);
+	return 0;
+}
+
 static int read_list_lines(struct list_file *file, char *text, const char *end)
 {
+	_cleanup_json_ json_t *header = must_have(json_array());
+	int r;
+
 	while (text < end) {
 		const char *feed = memchr(text, '\n', (size_t)(end - text));
 		const size_t bytes = (size_t)((feed ? feed : end) - text);
 
 		text[bytes] = '\0';
-		if (list_file_read_line(file, text, bytes) < 0)
-			return -EINVAL;
+		if (file->field)
+			r = read_csv_line(file, text, bytes, header);
+		else
+			r = list_file_read_line(file, text, bytes);
+		if (r < 0)
+			return r;
 		text += bytes + 1;
 	}
 	return 0;
@@ -392,12 +532,14 @@ static int read_list_lines(struct list_file *file, char *text, const char *end)
 
 /* Every publisher has its own schema. A first pass therefore finds the fields that hold addresses,
  * and a second one requires each value of these fields to be an address. A field is identified by
- * its name and its depth. */
+ * its name and its depth. Unless the user names the fields, each IP version may have only one. */
 struct json_walk {
 	struct list_file *file;
-	json_t *address_fields; /* an object that serves as a set */
-	const char *text;	/* the current top-level value, which begins in file->line */
-	unsigned int met;	/* the conditions that the enclosing objects meet */
+	json_t *address_fields;	   /* an object that serves as a set */
+	const char *text;	   /* the current top-level value, which begins in file->line */
+	unsigned int met;	   /* the conditions that the enclosing objects meet */
+	json_t *wanted;		   /* for each name in file->field: whether it holds addresses */
+	char found[2][WORD_BYTES]; /* otherwise the names of the fields with IPv4 and with IPv6 */
 	int (*visit)(struct json_walk *walk, const char *field, const json_t *value);
 };
 
@@ -427,6 +569,39 @@ static bool may_extend(const char *address, const json_t *other)
 	return may_be_length(address, json_is_integer(other) ? number : text);
 }
 
+static void set_json_flag(json_t *object, const char *key, bool value)
+{
+	if (json_object_set_new_nocheck(object, key, json_boolean(value)) < 0)
+		out_of_memory();
+}
+
+static int find_named_field(struct json_walk *walk, const char *field, const json_t *value)
+{
+	const char *text = string_or(json_string_value(value), ""), *name = strchr(field, ' ') + 1;
+
+	if (json_object_get(walk->wanted, name) && resembles_address(text + strspn(text, " ["))) {
+		set_json_flag(walk->wanted, name, true);
+		set_json_flag(walk->address_fields, field, true);
+	}
+	return 0;
+}
+
+/* Fails if another field has addresses of the same IP version, since the two may differ in
+ * meaning. */
+static int note_only_field(struct json_walk *walk, const char *field, const char *address)
+{
+	char *found = walk->found[strchr(address, ':') != NULL], both[3 * WORD_BYTES];
+	const char *name = strchr(field, ' ') + 1;
+
+	if (*found && !streq(found, name)) {
+		snprintf(both, sizeof(both), "%s' and '%s", found, name);
+		return refuse_text(walk->file, both, "both hold addresses: choose with --field");
+	}
+	snprintf(found, WORD_BYTES, "%s", name);
+	set_json_flag(walk->address_fields, field, true);
+	return 0;
+}
+
 static int find_address_field(struct json_walk *walk, const char *field, const json_t *value)
 {
 	const char *text = string_or(json_string_value(value), ""), *key, *other_key;
@@ -434,9 +609,8 @@ static int find_address_field(struct json_walk *walk, const char *field, const j
 	struct dfw_addr single;
 	size_t i;
 
-	if (resembles_address(text + strspn(text, " ")) &&
-	    json_object_set_new_nocheck(walk->address_fields, field, json_true()) < 0)
-		out_of_memory();
+	if (resembles_address(text + strspn(text, " ")) && note_only_field(walk, field, text) < 0)
+		return -EINVAL;
 	json_array_foreach (value, i, member) {
 		const char *first = string_or(json_string_value(json_array_get(member, 0)), "");
 
@@ -444,7 +618,7 @@ static int find_address_field(struct json_walk *walk, const char *field, const j
 		    may_extend(first, json_array_get(member, 1)))
 			return refuse_string(walk, first,
 					     "may form a range or a network with the next "
-					     "value: extract the list with jq");
+					     "value");
 	}
 	json_object_foreach ((json_t *)value, key, member) {
 		const char *address = string_or(json_string_value(member), "");
@@ -457,7 +631,7 @@ static int find_address_field(struct json_walk *walk, const char *field, const j
 			if (may_extend(address, other))
 				return refuse_string(walk, address,
 						     "may form a range or a network with another "
-						     "member: extract the list with jq");
+						     "member: name the addresses with --field");
 	}
 	return 0;
 }
@@ -468,12 +642,14 @@ static int take_json_value(struct json_walk *walk, const char *field, const json
 
 	if (!json_object_get(walk->address_fields, field))
 		return 0;
+	if (!are_all_conditions(walk->file, walk->met))
+		return 0;
 	if (json_is_number(value) || json_is_boolean(value))
 		return refuse_text(walk->file, strchr(field, ' ') + 1,
 				   "has a value that is not an address or prefix");
 	if (!json_string_length(value))
 		return 0;
-	fault = push_entry(walk->file, json_string_value(value));
+	fault = push_field_value(walk->file, json_string_value(value));
 	if (fault)
 		return refuse_string(walk, json_string_value(value), fault);
 	return 0;
@@ -484,7 +660,6 @@ static int walk_json(struct json_walk *walk, const char *name, unsigned int dept
 {
 	char field[WORD_BYTES];
 	const unsigned int met_outside = walk->met;
-	const size_t before = walk->file->list->nr;
 	const char *key;
 	json_t *inner;
 	size_t i;
@@ -492,8 +667,6 @@ static int walk_json(struct json_walk *walk, const char *name, unsigned int dept
 	snprintf(field, sizeof(field), "%u %.100s", depth, name);
 	if (walk->visit(walk, field, value) < 0)
 		return -EINVAL;
-	if (walk->met != (1U << walk->file->nr_conditions) - 1)
-		walk->file->list->nr = before;
 	walk->met |= conditions_met(walk->file, value);
 	json_array_foreach (value, i, inner)
 		if (walk_json(walk, name, depth, inner) < 0)
@@ -539,11 +712,23 @@ static int walk_json_text(struct json_walk *walk, const char *text, const char *
 static int read_list_json(struct list_file *file, const char *text, const char *end)
 {
 	_cleanup_json_ json_t *fields = must_have(json_object());
-	struct json_walk walk = {.file = file, .address_fields = fields};
+	_cleanup_json_ json_t *wanted = must_have(json_object());
+	_cleanup_free_ char *names = NULL;
+	struct json_walk walk = {file, fields, .wanted = wanted, .visit = find_address_field};
+	const json_t *is_found;
+	const char *name;
 
-	walk.visit = find_address_field;
-	if (parse_filter(file) < 0 || walk_json_text(&walk, text, end) < 0)
+	if (file->field) {
+		names = must_have(strdup(file->field));
+		walk.visit = find_named_field;
+	}
+	for (char *rest = names; rest;)
+		set_json_flag(wanted, strsep(&rest, ","), false);
+	if (walk_json_text(&walk, text, end) < 0)
 		return -EINVAL;
+	json_object_foreach (wanted, name, is_found)
+		if (json_is_false(is_found))
+			return refuse_text(file, name, "is not a field with addresses");
 	walk.visit = take_json_value;
 	return walk_json_text(&walk, text, end);
 }
@@ -553,12 +738,14 @@ int list_file_read(struct list_file *file, char *text, size_t bytes)
 	const char *start = text + mark_bytes(text);
 	const char first = start[strspn(start, " \t\r\n")];
 	const size_t before = file->list->nr;
-	int r;
+	int r = parse_filter(file);
 
+	if (r < 0)
+		return r;
 	if (first == '{' || first == '[')
 		r = read_list_json(file, start, text + bytes);
-	else if (file->where)
-		r = fail(-EINVAL, "%s:1: --where needs a list in JSON", file->name);
+	else if (file->where && !file->field)
+		r = fail(-EINVAL, "%s:1: --where needs a list in JSON, or --field", file->name);
 	else
 		r = read_list_lines(file, text, text + bytes);
 	if (r < 0)

@@ -18,8 +18,11 @@ struct list_file {
 	const char *name; /* for messages */
 	struct prefix_list *list;
 	size_t max; /* the most prefixes that the list may hold */
-	/* Selects entries of JSON: conditions FIELD=PATTERN, separated by commas; NULL: none. */
+	/* Selects entries: conditions FIELD=PATTERN, separated by commas; NULL: none. */
 	const char *where;
+	/* The fields of JSON that hold the addresses, separated by commas, or the name or number of
+	 * such a column of CSV. NULL: the list must leave no choice. */
+	const char *field;
 	/* The rest starts as zero. */
 	unsigned int line;
 	struct list_condition {

@@ -89,8 +89,9 @@ static const struct option_spec host_options[] = {HOST_OPTION};
 #define VPORT_ARGUMENT(described) \
 	{.name = "NAME", .help = described, .check = check_vport, .completion = COMPLETE_VPORT}
 
-#define WHERE_OPTION \
-	TEXT_OPTION("--where", "FILTER", "only these JSON entries: service=S3,region=eu-*")
+#define LIST_OPTIONS                                                                            \
+	TEXT_OPTION("--field", "NAME", "the JSON fields or the CSV column with the addresses"), \
+		TEXT_OPTION("--where", "FILTER", "only these entries: service=S3,region=eu-*")
 
 #define REASON_OPTION TEXT_OPTION("--reason", "TEXT", "why, for the listings and the audit log")
 

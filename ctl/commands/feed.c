@@ -44,7 +44,8 @@ static int download_list(const struct feed *feed, struct arena *arena, struct pr
 					   .redirects = true,
 					   .connect_ms = DOWNLOAD_S * 1000,
 					   .longest = DOWNLOAD_BYTES};
-	struct list_file file = {"download", list, GROUP_MEMBERS_MAX, .where = feed->where};
+	struct list_file file = {"download", list, GROUP_MEMBERS_MAX, .where = feed->where,
+				 .field = feed->field};
 	_cleanup_prefixes_ struct prefix_list holes = {};
 	struct http_result got;
 	struct http *http;
@@ -210,6 +211,7 @@ static int add_feed(struct feed_job *job)
 	if (job->feed.entries && !streq(job->feed.group, group))
 		return fail(-EINVAL, "it belongs to group %s: delete it first", job->feed.group);
 	job->feed = (struct feed){group, call->arguments[1], given_value(call, "--where"),
+				  given_value(call, "--field"),
 				  .every_s = (uint32_t)MIN(every_ms / 1000, UINT32_MAX)};
 	for (size_t n = 0; (text = given_nth(call, "--except", n)); n++)
 		*list_push(job->arena, &job->feed.except) = text;
@@ -286,7 +288,7 @@ static enum exit_status run_feed_del(const struct invocation *call)
 static const struct option_spec feed_add_options[] = {
 	{.name = "--block", .help = "block the listed addresses"},
 	VALUE_OPTION("--group", "GROUP", check_group, "add them to this group of the policy"),
-	WHERE_OPTION,
+	LIST_OPTIONS,
 	VALUE_OPTION("--except", "ADDRESS", check_addresses, "leave these out", .repeats = true),
 	DURATION_OPTION("--every", "DURATION", "the time between downloads (6h)"),
 	FORCE_OPTION(CHECK_COVERED_VPORT, CHECK_LOCKOUT),

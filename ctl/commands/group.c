@@ -99,13 +99,15 @@ static void add_given_member(struct prefix_list *list, const char *text)
 }
 
 /* The file may be a pipe. */
-static enum exit_status add_file(struct prefix_list *list, const char *path, const char *where)
+static enum exit_status add_file(const struct invocation *call, struct prefix_list *list,
+				 const char *path)
 {
 	const bool standard_input = streq(path, "-");
 	struct list_file file = {.name = standard_input ? "<stdin>" : path,
 				 .list = list,
 				 .max = GROUP_MEMBERS_MAX,
-				 .where = where};
+				 .where = given_value(call, "--where"),
+				 .field = given_value(call, "--field")};
 	_cleanup_close_ int fd =
 		standard_input ? dup(STDIN_FILENO) : open(path, O_RDONLY | O_CLOEXEC);
 	_cleanup_free_ char *text = NULL;
@@ -147,8 +149,8 @@ static enum exit_status finish_members(const struct invocation *call, struct pre
 static enum exit_status collect_members(const struct invocation *call, size_t n,
 					struct prefix_list *list)
 {
-	const char *file = given_value(call, "--file"), *where = given_value(call, "--where");
-	enum exit_status status = file ? add_file(list, file, where) : EXIT_DONE;
+	const char *file = given_value(call, "--file");
+	enum exit_status status = file ? add_file(call, list, file) : EXIT_DONE;
 
 	for (size_t i = n; i < call->nr_arguments && status == EXIT_DONE; i++)
 		add_given_member(list, call->arguments[i]);
@@ -359,6 +361,8 @@ static enum exit_status run_group_change(const struct invocation *call)
 
 	if (given(call, "--where") && !given(call, "--file"))
 		return input_error("%s: --where needs --file", call->command->name);
+	if (given(call, "--field") && !given(call, "--file"))
+		return input_error("%s: --field needs --file", call->command->name);
 	if (!given(call, "--follow")) {
 		const enum exit_status status = collect_members(call, first, &list);
 
@@ -382,7 +386,7 @@ static enum exit_status run_group_change(const struct invocation *call)
 		"read the addresses from a file of text, CSV or JSON; - is the standard input")
 
 #define MEMBER_OPTIONS                                                                            \
-	MEMBER_FILE, WHERE_OPTION,                                                                \
+	MEMBER_FILE, LIST_OPTIONS,                                                                \
 		{.name = "--except",                                                              \
 		 .argument = "ADDRESS",                                                           \
 		 .help = "leave this address, prefix or range out of those given",                \
@@ -463,8 +467,8 @@ const struct command group_add_command = {
 		"A line of a file has addresses, prefixes, ranges or ADDRESS NETMASK. Counts, "
 		"further columns after a comma or a tab, and a comment after # or ; may follow. "
 		"Two addresses alone are a range if a header row or a prefix length in the third "
-		"column says so, and are otherwise refused. In JSON and JSON Lines, all fields "
-		"that hold addresses are read. A line that is not understood whole is reported, "
+		"column says so, and are otherwise refused. JSON needs --field if several "
+		"fields hold addresses. A line that is not understood whole is reported, "
 		"and nothing is changed.\n"
 		"`feed add` follows a published list. With --replace, new "
 		"addresses are added before old ones are removed. An empty file is refused.\n"

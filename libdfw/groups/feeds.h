@@ -9,17 +9,18 @@
 
 #define FEEDS_FOLDER "feeds"
 
-#define FEED_FIELDS(F)                                                                  \
-	F(string, group, OPERATOR, "the group that follows it", .required = true)       \
-	F(string, url, OPERATOR, "it may contain a secret", .required = true)           \
-	F(optional_string, where, OPERATOR, "the filter")                               \
-	F(string_list, except, OPERATOR, "addresses, prefixes and ranges to leave out") \
-	F(u32, every_s, OPERATOR, "the time between downloads")                         \
-	F(u32, tried, OPERATOR, "the last download, in seconds since 1970")             \
-	F(u32, updated, OPERATOR, "the last one that was applied")                      \
-	F(u32, entries, OPERATOR, "the length of that list")                            \
-	F(u64, ipv4, OPERATOR, "the IPv4 addresses that it covers")                     \
-	F(u64, ipv6, OPERATOR, "the IPv6 /48 networks that it covers")                  \
+#define FEED_FIELDS(F)                                                                           \
+	F(string, group, OPERATOR, "the group that follows it", .required = true)                \
+	F(string, url, OPERATOR, "it may contain a secret", .required = true)                    \
+	F(optional_string, where, OPERATOR, "the filter")                                        \
+	F(optional_string, field, OPERATOR, "the fields with the addresses", .omit_empty = true) \
+	F(string_list, except, OPERATOR, "addresses, prefixes and ranges to leave out")          \
+	F(u32, every_s, OPERATOR, "the time between downloads")                                  \
+	F(u32, tried, OPERATOR, "the last download, in seconds since 1970")                      \
+	F(u32, updated, OPERATOR, "the last one that was applied")                               \
+	F(u32, entries, OPERATOR, "the length of that list")                                     \
+	F(u64, ipv4, OPERATOR, "the IPv4 addresses that it covers")                              \
+	F(u64, ipv6, OPERATOR, "the IPv6 /48 networks that it covers")                           \
 	F(optional_string, error, OPERATOR, "why the last download was not applied")
 RECORD_DECLARE(feed, FEED_FIELDS);
 

@@ -23,6 +23,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes)
 	if (strlen(text) < bytes && text[strlen(text) + 1] == '?') {
 		bytes = strlen(text);
 		file.where = text + bytes + 2;
+	} else if (strlen(text) < bytes && text[strlen(text) + 1] == '.') { /* or a field's name */
+		bytes = strlen(text);
+		file.field = text + bytes + 2;
 	}
 	r = list_file_read(&file, text, bytes);
 	if (list.nr > file.max || (r < 0 && list.nr))

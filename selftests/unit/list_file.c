@@ -80,11 +80,33 @@ static const char *const refused[] = {
 	"\n::1-ffff::",
 };
 
-static const char *filter;
+#define GITHUB "{\"hooks\":[\"" NET "\"],\"web\":[\"192.0.2.1\"],\"domains\":{\"web\":[\"a.org\"]}}"
+
+/* A list, --field, --where, and the addresses; NULL: it is refused. */
+static const char *const with_fields[][4] = {
+	{GITHUB, NULL, NULL, NULL},
+	{GITHUB, "hooks", NULL, NET},
+	{GITHUB, "hooks,web", NULL, NET " 192.0.2.1"},
+	{GITHUB, "hooks,wbe", NULL, NULL},
+	{"[{\"ip\":\"2001:db8::\",\"n\":100},{\"ip\":\"x\",\"n\":9}]", "ip", "n=100", "2001:db8::"},
+	{"[{\"ip\":\"::1\",\"t\":[\"a\",\"b\"]},{\"ip\":\"::2\",\"t\":[]}]", NULL, "t=b", "::1"},
+	{"{\"at\":[\"[::1]:80\",\"192.0.2.1:443\"]}", "at", NULL, "::1 192.0.2.1"},
+	{"#\n# \"who\",\"ip\"\r\n\"A, Inc.\", \"192.0.2.1:80\"\r\n# end", "ip", NULL, "192.0.2.1"},
+	{"up;ip\nyes;::1\nno;::2", "ip", "up=yes", "::1"},
+	{"a\t::1", "2", NULL, "::1"},
+	{"a,b\n1,::1", "ip", NULL, NULL},
+	{"a,ip\n1,::1\n2", "ip", NULL, NULL},
+	{"a,ip\n1,::1\n2,x", "ip", NULL, NULL},
+	{"::ffff:0:0/96\n" NET, NULL, NULL, NET},
+	{"::ffff:192.0.2.1", NULL, NULL, NULL},
+};
+
+static const char *filter, *field;
 
 static int read_copy(struct prefix_list *list, const char *text, size_t bytes)
 {
-	struct list_file file = {.name = "list", .list = list, .max = 100, .where = filter};
+	struct list_file file = {
+		.name = "list", .list = list, .max = 100, .where = filter, .field = field};
 	_cleanup_free_ char *copy = calloc(1, bytes + 1);
 
 	return list_file_read(&file, memcpy(copy, text, bytes), bytes);
@@ -97,7 +119,7 @@ static bool gives(const char *text, const char *except, const char *wanted)
 
 	if (read_copy(&list, text, strlen(text)) < 0)
 		printf("# %s\n", failure_text(-EINVAL));
-	CHECK(read_copy(&holes, except, strlen(except)) == 0);
+	CHECK(!*except || read_copy(&holes, except, strlen(except)) == 0);
 	CHECK(prefix_list_subtract(&list, &holes, 100) == 0);
 	for (size_t i = 0; i < list.nr; i++)
 		end += sprintf(end, " %s",
@@ -172,6 +194,20 @@ int main(void)
 		CHECK(read_copy(&list, NET, strlen(NET)) == -EINVAL);
 		filter = "region=eu-1,us-1";
 		CHECK(read_copy(&list, aws, strlen(aws)) == -EINVAL);
+	}
+	TEST("a named field or column is read, and a list that leaves a choice needs one")
+	{
+		for (size_t i = 0; i < ARRAY_SIZE(with_fields); i++) {
+			const char *text = with_fields[i][0], *wanted = with_fields[i][3];
+			_cleanup_prefixes_ struct prefix_list list = {};
+
+			field = with_fields[i][1];
+			filter = with_fields[i][2];
+			if (wanted)
+				CHECK(gives(text, "", wanted));
+			else
+				CHECK(read_copy(&list, text, strlen(text)) == -EINVAL && !list.nr);
+		}
 	}
 	return check_done();
 }
