@@ -8,6 +8,7 @@ test:
   script:
     - dfwctl policy fmt --check site.dfw
     - dfwctl policy check site.dfw
+    - dfwctl policy lint --exit-code site.dfw --vports vports
     # With --strict, an unproven assertion fails the job, too.
     - dfwctl policy test site.dfw --vports vports
 

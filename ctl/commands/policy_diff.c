@@ -7,6 +7,7 @@
 #include "ctl/cli/columns.h"
 #include "ctl/cli/output.h"
 #include "ctl/commands/policy.h"
+#include "ctl/commands/vports/vport.h"
 
 #define MAX_NAMES 8 /* maximum number of vport or host names on a line; -j lists all */
 
@@ -23,6 +24,33 @@ enum exit_status choose_policy(struct arena *arena, const char *name, struct pol
 	}
 	choice->bundle = arena_new(arena, struct policy_bundle, 1);
 	return bundle_read(arena, name, NULL, false, choice->bundle);
+}
+
+enum exit_status read_given_vports(const struct invocation *call, struct arena *arena,
+				   struct vport_document_list **vports)
+{
+	enum exit_status status;
+	json_t *json = NULL;
+
+	if (!given(call, "--vports"))
+		return EXIT_DONE;
+	status = vports_read_file(given_value(call, "--vports"), &json);
+	if (json)
+		arena_take_json(arena, json);
+	if (status != EXIT_DONE)
+		return status;
+	if (record_decode(optional_vport_document_list, json, arena, vports) < 0)
+		return input_error("--vports: %s", failure_text(-EINVAL));
+	return EXIT_DONE;
+}
+
+/* After an analysis of files has failed, says how to run it without dfwd. */
+static void offer_offline_analysis(const struct invocation *call, enum exit_status status)
+{
+	const bool lacks_dfwd = status == EXIT_UNREACHABLE || (status == EXIT_FAILED && geteuid());
+
+	if (lacks_dfwd && !given(call, "--vports"))
+		print_error("note: with --vports FILE, this needs neither dfwd nor root");
 }
 
 /* ---- Flows that would end -------------------------------------------------------------------- */
@@ -265,10 +293,17 @@ static enum exit_status run_policy_diff(const struct invocation *call)
 	if (status != EXIT_DONE)
 		return status;
 	status = choose_policy(&arena, call->arguments[1], &policies.after);
+	if (status == EXIT_DONE)
+		status = read_given_vports(call, &arena, &policies.vports);
 	if (status != EXIT_DONE)
 		return status;
-	return print_policy_diff(call, &policies);
+	status = print_policy_diff(call, &policies);
+	if (policies.before.bundle && policies.after.bundle)
+		offer_offline_analysis(call, status);
+	return status;
 }
+
+static const struct option_spec policy_diff_options[] = {VPORTS_OPTION};
 
 #define POLICY_SIDE(letter)                                           \
 	{.name = (letter),                                            \
@@ -280,6 +315,7 @@ const struct command policy_diff_command = {
 	.name = "policy diff",
 	.argument = POLICY_SIDE("A"),
 	.more = POLICY_SIDE("B"),
+	OPTIONS(policy_diff_options),
 	.help = "which packets, and which active flows, another policy decides differently",
 	.details =
 		"A and B are each a file, the number of a generation, or \"active\" for the active "
@@ -428,13 +464,17 @@ static enum exit_status run_policy_lint(const struct invocation *call)
 {
 	const char *name = string_or(given_argument(call), "active");
 	_cleanup_arena_ struct arena arena = {};
-	struct policy_lint_arguments arguments;
+	struct policy_lint_arguments arguments = {};
 	struct policy_lint_result lint;
 	enum exit_status status = choose_policy(&arena, name, &arguments.policy);
 
+	if (status == EXIT_DONE)
+		status = read_given_vports(call, &arena, &arguments.vports);
 	if (status != EXIT_DONE)
 		return status;
 	status = command_invoke(policy_lint, call, &arena, &arguments, &lint);
+	if (arguments.policy.bundle)
+		offer_offline_analysis(call, status);
 	if (status == EXIT_DONE)
 		status = print_lint(call, &lint);
 	if (status == EXIT_DONE && given(call, "--exit-code") && (lint.findings.nr || lint.unsure))
@@ -443,7 +483,7 @@ static enum exit_status run_policy_lint(const struct invocation *call)
 }
 
 static const struct option_spec policy_lint_options[] = {
-	{.name = "--exit-code", .help = "exit with 1 if there is a finding"}};
+	VPORTS_OPTION, {.name = "--exit-code", .help = "exit with 1 if there is a finding"}};
 
 const struct command policy_lint_command = {
 	.name = "policy lint",

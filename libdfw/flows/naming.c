@@ -79,7 +79,7 @@ static void *add_entry(struct naming *naming, struct hash_table *table, const ch
 				   arena_alloc(&naming->arena, bytes));
 }
 
-static void add_owner(struct naming *naming, uint64_t space, const struct dfw_addr *address,
+void naming_add_owner(struct naming *naming, uint64_t space, const struct dfw_addr *address,
 		      const char *vport)
 {
 	char text[ADDR_TEXT_LEN], key[NAMING_KEY_LEN];
@@ -113,7 +113,8 @@ static int name_addresses(const struct vport_spec *spec, void *data)
 	}
 	for (size_t k = 0; k < vport_nr_spaces(&vport); k++)
 		for (size_t i = 0; i < spec->nr_addresses; i++)
-			add_owner(naming, vport_space(&vport, k), &spec->addresses[i], spec->name);
+			naming_add_owner(naming, vport_space(&vport, k), &spec->addresses[i],
+					 spec->name);
 	return 0;
 }
 
@@ -123,7 +124,7 @@ static void naming_read_vports(struct naming *naming, const char *word)
 	_cleanup_selection_ struct vport_selection selection = {};
 	struct dfw_addr address;
 
-	if (!word || !*word || hash_table_find_name(&naming->searched, word))
+	if (naming->is_offline || !word || !*word || hash_table_find_name(&naming->searched, word))
 		return;
 	if (!naming->searched.nr)
 		store_open_vports(naming->instance, &naming->db);
@@ -267,10 +268,12 @@ const char *naming_port(struct naming *naming, const char *protocol, json_int_t 
 	if (!protocol || !port)
 		return NULL;
 	if (!naming->services.nr) {
-		_cleanup_policy_ struct policy *active = policy_enforced(naming->instance, 0);
+		_cleanup_policy_ struct policy *active = NULL;
 		_cleanup_policy_ struct policy *built_in = built_in_policy();
 		struct hash_table defined = {};
 
+		if (!naming->is_offline)
+			active = policy_enforced(naming->instance, 0);
 		name_ports(naming, active, false, &defined);
 		name_ports(naming, built_in, true, &defined);
 	}

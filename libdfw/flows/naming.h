@@ -22,7 +22,12 @@ struct naming {
 	struct hash_table services; /* maps a key such as "443 tcp" to a service name */
 	struct hash_table searched; /* the names and addresses whose vports have been read */
 	struct db *db;
+	bool is_offline; /* only the names of naming_add_owner() and the built-in services count */
 };
+
+/* Makes naming_address() return `vport` for an address in an address space. */
+void naming_add_owner(struct naming *naming, uint64_t space, const struct dfw_addr *address,
+		      const char *vport);
 
 /* Frees the names that were read. */
 void naming_close(struct naming *naming);

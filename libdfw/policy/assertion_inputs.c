@@ -12,7 +12,6 @@
 #define MAX_KEPT_FLOWS	      10000 /* in one host's answer */
 #define KEPT_FLOWS_TIMEOUT_MS 5000
 
-OPTIONAL_DEFINE(vport_document_list);
 RECORD_DEFINE(policy_test_arguments, POLICY_TEST_ARGUMENTS_FIELDS);
 RECORD_DEFINE(kept_flows, KEPT_FLOWS_FIELDS);
 

@@ -36,7 +36,8 @@ static struct assertion_result_list test_on_hosts(const char *instance, struct a
 		has_keyword |= strstr(file->text, "assert") != NULL;
 	if (!has_keyword || bundle_parse(&own, &policy, &errors) < 0 || !policy->assertions.nr)
 		return results;
-	r = policy_test_texts(&context, arena, texts, NULL, TEST_IN_PASSING, &results);
+	r = policy_test_texts(&context, arena, texts, &(struct policy_test_arguments){},
+			      TEST_IN_PASSING, &results);
 	if (r == 0)
 		return results;
 	why = json_string_value(json_array_get(json_object_get(reply, "errors"), 0));

@@ -6,13 +6,14 @@
 
 #include "policy/analyse/prove.h"
 #include "libdfw/policy/policy_change.h"
-
-OPTIONAL_DECLARE(vport_document_list);
+#include "libdfw/policy/policy_diff.h"
 
 #define POLICY_TEST_ARGUMENTS_FIELDS(F)                                                            \
 	F(policy_choice, policy, VIEWER, "\"active\" (the default), a generation, or texts")       \
-	F(optional_vport_document_list, vports, OPERATOR,                                          \
-	  "as for vport-apply, in place of all that the hosts know", .omit_empty = true)           \
+	GIVEN_VPORTS_FIELD(F)                                                                      \
+	F(string_list, retagged, VIEWER, "vports to test with other tags", .omit_empty = true)     \
+	F(tag_changes, tag_changes, VIEWER, "the tags to set on these vports; null removes one",   \
+	  .omit_empty = true)                                                                      \
 	F(optional_string, traffic, VIEWER, "the clauses for two last assertions, drop and allow", \
 	  .omit_empty = true)
 RECORD_DECLARE(policy_test_arguments, POLICY_TEST_ARGUMENTS_FIELDS);
@@ -33,10 +34,9 @@ enum test_purpose {
 	TEST_FOR_TRACE,
 };
 
-/* Tests a policy with the given vports, or for NULL with those of all hosts. Returns as
- * dfw_run(). */
+/* Tests the texts with the vports and tags of `given`. Returns as dfw_run(). */
 int policy_test_texts(const struct dfw_context *context, struct arena *arena,
-		      const struct dated_policy *shared, const struct vport_document_list *given,
+		      const struct dated_policy *shared, const struct policy_test_arguments *given,
 		      enum test_purpose purpose, struct assertion_result_list *results);
 
 struct inventory;

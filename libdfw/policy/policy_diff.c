@@ -39,7 +39,8 @@ static struct policy_pair pair_for(const struct dfw_context *context,
 {
 	return (struct policy_pair){.analysis = {.vports = inventory->vports,
 						 .nr_vports = inventory->nr,
-						 .naming.instance = context->instance}};
+						 .naming.instance = context->instance,
+						 .naming.is_offline = inventory->is_offline}};
 }
 
 static void pair_free(struct policy_pair *pair)
@@ -52,12 +53,22 @@ static void pair_free(struct policy_pair *pair)
 	}
 }
 
-/* Reads the vports of all hosts, and their followers' parts. Returns 0 or fail(). */
+/* Reads the given vports, or for NULL those of all hosts with their followers' parts. Returns 0 or
+ * fail(). */
 static int read_inventory(const struct dfw_context *context, struct arena *arena,
-			  struct inventory *inventory, struct parts_variants *variants)
+			  const struct vport_document_list *given, struct inventory *inventory,
+			  struct parts_variants *variants)
 {
-	const int r = inventory_ask(context, inventory);
+	int r;
 
+	if (given) {
+		*variants = (struct parts_variants){};
+		*list_push(arena, &variants->list) = arena_new(arena, struct host_parts, 1);
+		r = assertions_read_vports(given, inventory);
+		inventory->is_offline = true;
+		return r;
+	}
+	r = inventory_ask(context, inventory);
 	if (r < 0)
 		return r;
 	return parts_variants_read(context->instance, arena, variants);
@@ -69,6 +80,8 @@ static int select_variant(const struct dfw_context *context, const struct parts_
 {
 	int r;
 
+	if (inventory->is_offline)
+		return 0;
 	for (size_t i = 0; i < inventory->nr; i++) {
 		const void *own =
 			hash_table_find_name(&variants->by_vport, inventory->vports[i].name);
@@ -98,16 +111,20 @@ static void forget_errors(const struct dfw_context *context)
 	failure_forget();
 }
 
-/* Reads the chosen policy. Given texts get the other parts of the active one. If there is no policy
- * yet, an empty one is used, which drops everything too. */
+/* Reads the chosen policy. Unless `offline`, given texts get the other parts of the active one. If
+ * there is no policy yet, an empty one is used, which drops everything too. */
 static int find_texts(const struct dfw_context *context, struct arena *arena,
-		      const struct policy_choice *choice, struct dated_policy *texts)
+		      const struct policy_choice *choice, bool offline, struct dated_policy *texts)
 {
 	struct policy_change change = {};
 	struct policy_generation saved;
 	int r;
 
 	*texts = (struct dated_policy){.bundle = bundle_of_text(arena, "nothing", "")};
+	if (choice->bundle && offline) {
+		texts->bundle = *choice->bundle;
+		return 0;
+	}
 	if (choice->bundle) {
 		r = policy_change_begin(context, arena, &change);
 		if (r == 0)
@@ -157,6 +174,37 @@ static int read_side(const struct dfw_context *context, const struct inventory *
 		vports[i].here = inventory->vports[i].here;
 	input->vports = vports;
 	return r;
+}
+
+/* Offline, the members that a group gets at run time are unknown. Gives each empty group an address
+ * of 198.18.0.0/16 (RFC 2544) in their place, or its rules would seem to have no effect. */
+static void add_example_members(struct naming *naming, struct compile_input *input)
+{
+	const size_t capacity = input->nr_members + input->policy->groups.nr;
+	struct policy_member *members =
+		must_have(reallocarray((void *)input->members, capacity, sizeof(*members)));
+
+	input->members = members;
+	list_for_each (group, &input->policy->groups) {
+		const uint32_t hash = policy_rule_id("", (*group)->name);
+		const struct dfw_addr address = {
+			.bytes = {[10] = 0xff, 0xff, 198, 18, (uint8_t)(hash >> 8), (uint8_t)hash}};
+
+		if ((*group)->built_in || (*group)->members.nr)
+			continue;
+		members[input->nr_members++] =
+			(struct policy_member){*group, address, DFW_ADDR_BITS, DFW_SPACE_ALL};
+		naming_add_owner(naming, DFW_SPACE_DEFAULT, &address,
+				 arena_printf(&naming->arena, "group %s", (*group)->name));
+	}
+}
+
+static void name_given_vport(struct naming *naming, const struct policy_vport *vport)
+{
+	for (size_t k = 0; k < vport_nr_spaces(vport); k++)
+		for (size_t i = 0; i < vport->nr_addresses; i++)
+			naming_add_owner(naming, vport_space(vport, k), &vport->addresses[i],
+					 vport->name);
 }
 
 /* Leaves out the blocks and the quarantines. They come and go with incidents, and say nothing about
@@ -251,23 +299,23 @@ static int add_ending_flows(const struct dfw_context *context, struct arena *are
 
 /* Applies the requested tag changes to the vports in `retagged`, but only for the new policy
  * (SIDE_AFTER), so that the diff shows their effect. */
-static int retag_vports(struct arena *arena, const struct policy_diff_arguments *arguments,
-			struct analysis *analysis)
+static int retag_vports(struct arena *arena, const struct string_list *retagged,
+			const struct string_map *changes, struct analysis *analysis)
 {
 	struct policy_vport *vports = (struct policy_vport *)analysis->inputs[SIDE_AFTER].vports;
 	_cleanup_dict_ struct string_set wanted = {}, found = {};
 
-	if (arguments->tag_changes.nr > MAX_TAG_CHANGES)
+	if (changes->nr > MAX_TAG_CHANGES)
 		return fail_invalid("tag_changes: at most %d tags can change", MAX_TAG_CHANGES);
-	list_for_each (name, &arguments->retagged)
+	list_for_each (name, retagged)
 		string_set_add(&wanted, *name);
 	for (size_t i = 0; i < analysis->nr_vports; i++) {
 		if (!dict_has(&wanted, analysis->vports[i].name))
 			continue;
-		inventory_change_tags(arena, &vports[i], &arguments->tag_changes);
+		inventory_change_tags(arena, &vports[i], changes);
 		string_set_add(&found, analysis->vports[i].name);
 	}
-	list_for_each (name, &arguments->retagged)
+	list_for_each (name, retagged)
 		if (!dict_has(&found, *name))
 			return fail_with(CODED(NO_VPORT, .vport = *name));
 	return 0;
@@ -315,9 +363,16 @@ static int read_and_compare(const struct dfw_context *context, struct arena *are
 		return r;
 	r = read_side(context, inventory, &texts[SIDE_AFTER], pair, SIDE_AFTER);
 	if (r == 0)
-		r = retag_vports(arena, arguments, &pair->analysis);
+		r = retag_vports(arena, &arguments->retagged, &arguments->tag_changes,
+				 &pair->analysis);
 	if (r < 0)
 		return r;
+	if (inventory->is_offline) {
+		for (size_t i = 0; i < inventory->nr; i++)
+			name_given_vport(&pair->analysis.naming, &inventory->vports[i]);
+		for (int side = 0; side < SIDES; side++)
+			add_example_members(&pair->analysis.naming, &pair->analysis.inputs[side]);
+	}
 	/* `policy history` shows what a generation changed at the time when it was applied. */
 	if (arguments->before.generation && arguments->after.generation) {
 		const int64_t applied_at = dated_policy_time(&texts[SIDE_AFTER]);
@@ -394,7 +449,7 @@ static void add_past_traffic(const struct dfw_context *context, struct arena *ar
 /* Active flows and past traffic are judged only if the diff starts from the active policy. */
 static bool starts_from_active(const struct policy_diff_arguments *arguments)
 {
-	return !arguments->before.bundle && !arguments->before.generation;
+	return !arguments->before.bundle && !arguments->before.generation && !arguments->vports;
 }
 
 static int diff_variant(const struct dfw_context *context, struct arena *arena,
@@ -453,10 +508,11 @@ static int diff_texts(const struct dfw_context *context, struct arena *arena,
 	_cleanup_inventory_ struct inventory inventory = {};
 	struct dated_policy texts[SIDES] = {[SIDE_AFTER] = *after};
 	struct parts_variants variants;
-	int r = read_inventory(context, arena, &inventory, &variants);
+	int r = read_inventory(context, arena, arguments->vports, &inventory, &variants);
 
 	if (r == 0)
-		r = find_texts(context, arena, &arguments->before, &texts[SIDE_BEFORE]);
+		r = find_texts(context, arena, &arguments->before, inventory.is_offline,
+			       &texts[SIDE_BEFORE]);
 	if (r == 0)
 		r = select_variant(context, &variants, variants.list.items[0], &inventory);
 	if (r == 0)
@@ -494,7 +550,8 @@ int policy_diff_without_flows(const struct dfw_context *context, struct arena *a
 			      struct policy_bundle *after, struct policy_diff_result *result)
 {
 	struct dated_policy texts;
-	const int r = find_texts(context, arena, &(struct policy_choice){.bundle = after}, &texts);
+	const int r =
+		find_texts(context, arena, &(struct policy_choice){.bundle = after}, false, &texts);
 
 	if (r < 0)
 		return r;
@@ -506,7 +563,8 @@ static int run_diff(const struct dfw_context *context, struct arena *arena,
 		    struct policy_diff_result *result)
 {
 	struct dated_policy after;
-	const int r = find_texts(context, arena, &arguments->after, &after);
+	const int r =
+		find_texts(context, arena, &arguments->after, arguments->vports != NULL, &after);
 
 	if (r < 0)
 		return r;
@@ -534,10 +592,13 @@ static int lint_inventory(const struct dfw_context *context, struct arena *arena
 	_cleanup_(pair_free) struct policy_pair pair = pair_for(context, inventory);
 	int r;
 
-	pair.policies[SIDE_BEFORE] = policy_enforced(context->instance, 0);
+	if (!inventory->is_offline)
+		pair.policies[SIDE_BEFORE] = policy_enforced(context->instance, 0);
 	r = read_side(context, inventory, texts, &pair, SIDE_AFTER);
 	if (r < 0)
 		return r;
+	if (inventory->is_offline)
+		add_example_members(&pair.analysis.naming, &pair.analysis.inputs[SIDE_AFTER]);
 	forget_incidents(arena, &pair.analysis.inputs[SIDE_AFTER]);
 	pair.analysis.vports = pair.analysis.inputs[SIDE_AFTER].vports;
 	r = analysis_lint(&pair.analysis, arena, result);
@@ -611,10 +672,10 @@ static int run_lint(const struct dfw_context *context, struct arena *arena,
 	_cleanup_inventory_ struct inventory inventory = {};
 	struct parts_variants variants = {};
 	struct dated_policy texts;
-	int r = read_inventory(context, arena, &inventory, &variants);
+	int r = read_inventory(context, arena, arguments->vports, &inventory, &variants);
 
 	if (r == 0)
-		r = find_texts(context, arena, &arguments->policy, &texts);
+		r = find_texts(context, arena, &arguments->policy, inventory.is_offline, &texts);
 	if (r == 0)
 		r = lint_variant(context, arena, texts, &variants, 0, &inventory, result);
 	for (size_t i = 1; r == 0 && i < variants.list.nr; i++) {
@@ -658,42 +719,40 @@ static bool asserts_denial(const struct policy *policy)
 /* A packet's ends may be on hosts with different followers' parts, so all variants are analysed
  * together. */
 int policy_test_texts(const struct dfw_context *context, struct arena *arena,
-		      const struct dated_policy *shared, const struct vport_document_list *given,
+		      const struct dated_policy *shared, const struct policy_test_arguments *given,
 		      enum test_purpose purpose, struct assertion_result_list *results)
 {
 	_cleanup_inventory_ struct inventory inventory = {};
 	_cleanup_arena_ struct arena scratch = {};
 	_cleanup_(analysis_free) struct analysis analysis = {};
 	struct parts_variants variants = {};
-	int r;
+	int r = read_inventory(context, &scratch, given->vports, &inventory, &variants);
 
-	if (given) {
-		*list_push(&scratch, &variants.list) = arena_new(&scratch, struct host_parts, 1);
-		r = assertions_read_vports(given, &inventory);
-	} else {
-		r = read_inventory(context, &scratch, &inventory, &variants);
-	}
 	for (size_t i = 0; r == 0 && i < variants.list.nr; i++) {
 		const struct host_parts *variant = variants.list.items[i];
 		struct policy_pair *pair = arena_new(&scratch, struct policy_pair, 1);
 		struct dated_policy texts = *shared;
 
+		*pair = pair_for(context, &inventory);
 		arena_on_free(&scratch, release_pair, pair);
 		texts.bundle = bundle_with_followed(&scratch, &shared->bundle, &variant->parts);
-		if (!given)
-			r = select_variant(context, &variants, variant, &inventory);
-		if (!given && !texts.generation && i == 0)
+		r = select_variant(context, &variants, variant, &inventory);
+		if (!inventory.is_offline && !texts.generation && i == 0)
 			pair->policies[SIDE_BEFORE] = policy_enforced(context->instance, 0);
 		if (r == 0)
 			r = read_side(context, &inventory, &texts, pair, SIDE_AFTER);
+		if (r == 0)
+			r = retag_vports(&scratch, &given->retagged, &given->tag_changes,
+					 &pair->analysis);
 		if (r == 0 && purpose != TEST_FOR_TRACE)
 			forget_incidents(&scratch, &pair->analysis.inputs[SIDE_AFTER]);
 		*list_push(&scratch, &analysis.variants) = pair->analysis.inputs[SIDE_AFTER];
 	}
 	if (r < 0)
 		return r;
-	analysis.facts = (struct proof_facts){.is_offline = given, .modes = inventory.modes};
-	if (!given && purpose != TEST_FOR_TRACE &&
+	analysis.facts =
+		(struct proof_facts){.is_offline = inventory.is_offline, .modes = inventory.modes};
+	if (!inventory.is_offline && purpose != TEST_FOR_TRACE &&
 	    asserts_denial(analysis.variants.items[0].policy))
 		assertions_find_kept_flows(context->instance, &scratch, &inventory,
 					   purpose == TEST_ON_REQUEST, &analysis.facts);
@@ -707,17 +766,14 @@ static int run_test(const struct dfw_context *context, struct arena *arena,
 {
 	const enum test_purpose purpose = arguments->traffic ? TEST_FOR_TRACE : TEST_ON_REQUEST;
 	struct dated_policy texts = {};
-	int r = 0;
+	const int r =
+		find_texts(context, arena, &arguments->policy, arguments->vports != NULL, &texts);
 
-	if (arguments->vports && arguments->policy.bundle)
-		texts.bundle = *arguments->policy.bundle;
-	else
-		r = find_texts(context, arena, &arguments->policy, &texts);
 	if (r < 0)
 		return r;
 	if (arguments->traffic)
 		assertions_add_traffic(arena, &texts.bundle, arguments->traffic);
-	return policy_test_texts(context, arena, &texts, arguments->vports, purpose, results);
+	return policy_test_texts(context, arena, &texts, arguments, purpose, results);
 }
 OPERATION_RUNS(policy_test, run_test);
 

@@ -19,6 +19,11 @@ struct policy_choice {
 };
 TYPE_DECLARE(policy_choice, struct policy_choice);
 
+OPTIONAL_DECLARE(vport_document_list);
+#define GIVEN_VPORTS_FIELD(F)                             \
+	F(optional_vport_document_list, vports, OPERATOR, \
+	  "as for vport-apply, in place of all that the hosts know", .omit_empty = true)
+
 /* ---- Flows that would end -------------------------------------------------------------------- */
 
 #define FLOW_ENDING_FIELDS(F)                                                              \
@@ -65,6 +70,7 @@ void ending_flows_finish(const char *instance, struct arena *arena, struct endin
 	F(policy_choice, before, TENANT,                                                         \
 	  "policy A: \"active\" (the default), a generation, or texts")                          \
 	F(policy_choice, after, TENANT, "policy B, likewise", .required = true)                  \
+	GIVEN_VPORTS_FIELD(F)                                                                    \
 	F(string_list, retagged, VIEWER,                                                         \
 	  "vports that have other tags under B; active flows are then not judged",               \
 	  .omit_empty = true)                                                                    \
@@ -136,8 +142,9 @@ OPERATION_DECLARE(policy_diff, policy_diff_arguments, policy_diff_result);
 
 ENUM_DECLARE(lint_kind);
 
-#define POLICY_LINT_ARGUMENTS_FIELDS(F) \
-	F(policy_choice, policy, VIEWER, "\"active\" (the default), a generation, or texts")
+#define POLICY_LINT_ARGUMENTS_FIELDS(F)                                                      \
+	F(policy_choice, policy, VIEWER, "\"active\" (the default), a generation, or texts") \
+	GIVEN_VPORTS_FIELD(F)
 RECORD_DECLARE(policy_lint_arguments, POLICY_LINT_ARGUMENTS_FIELDS);
 
 #define POLICY_FINDING_FIELDS(F)                                                                \

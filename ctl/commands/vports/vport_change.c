@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The commands that change vports: vport add, set, confirm, del and grant. */
 #include "ctl/cli/client.h"
+#include "ctl/commands/policy.h"
 #include "ctl/cli/input.h"
 #include "common/base/json.h"
 #include "libdfw/policy/readiness.h"
@@ -203,6 +204,24 @@ static void note_removed_tags(json_t *before, const struct string_map *after)
 				string_or(json_string_value(value), ""));
 }
 
+/* For a dry run: tests the assertions with the new tags. They replace `previous`, unless that is
+ * NULL. */
+static void preview_tags(const struct invocation *call, json_t *previous)
+{
+	_cleanup_json_ json_t *arguments = must_have(json_object());
+	_cleanup_json_ json_t *changes = must_have(json_object());
+	const json_t *value;
+	const char *key;
+
+	take_tags(call, arguments);
+	json_object_foreach (previous, key, value)
+		if (!begins_with(key, "dfw-"))
+			json_object_set_new(changes, key, json_null());
+	json_object_update(changes, json_object_get(arguments, "tags"));
+	json_object_update(changes, json_object_get(arguments, "tag_changes"));
+	warn_of_retagging(call, changes);
+}
+
 /* Runs `vport add` or `vport set`. Fails unless the vport's device is then filtered or absent. If
  * `results` is not NULL, it gets the JSON result, which is then not printed. */
 static enum exit_status change_vport(const struct invocation *call, const char *done,
@@ -231,6 +250,8 @@ static enum exit_status change_vport(const struct invocation *call, const char *
 		printf("vport %s would be %s\n", name, result.changed ? done : "unchanged");
 	else if (!call->json)
 		print_changed_vport(name, done, &result);
+	if (given(call, "--dry-run") && given(call, "--tag"))
+		preview_tags(call, previous_tags);
 	if (given(call, "--dry-run"))
 		return status;
 	note_removed_tags(previous_tags, &vport->settings.tags);

@@ -46,6 +46,7 @@ int inventory_list(struct listing *listing, const struct policy *policy,
 struct inventory {
 	struct policy_vport *vports; /* those marked as local get rule sets; at first, all */
 	size_t nr;
+	bool is_offline; /* the vports come from a file, and nothing else is known */
 	bool any_stopped;
 	bool as_is; /* treat the addresses of stopped VMs as ambiguous, as dfwd does */
 	struct group_members members;
