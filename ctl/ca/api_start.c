@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0
-/* The commands `api start` and `api certificate`: issue dfw-api's certificate, and start it. */
+/* The commands that issue dfw-api's certificate, and start and stop it. */
 #include <arpa/inet.h>
 #include <ifaddrs.h>
 #include <libgen.h>
 #include <netdb.h>
 #include <signal.h>
+#include <poll.h>
+#include <sys/pidfd.h>
 #include <sys/prctl.h>
 #include <sys/stat.h>
 
@@ -23,6 +25,8 @@
 #define API_ADDRESS ":9443"
 #define PLAIN_BYTES "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_"
 #define START_NS    (30 * SECOND_NS)
+#define STOP_MS	    30000
+#define PID_FILE    "api.pid" /* in the run folder, for a server in the foreground */
 #define POLL_MS	    50
 #define API_OPTIONS "/etc/default/dfw-api-"
 
@@ -220,6 +224,15 @@ static enum exit_status tell_api_url(const struct invocation *call, const char *
 	return EXIT_DONE;
 }
 
+static void write_pid_file(const char *instance)
+{
+	char path[PATH_MAX], text[32];
+
+	snprintf(text, sizeof(text), "%d\n", getpid());
+	if (file_replace(run_path(instance, PID_FILE, path), text, strlen(text)) < 0)
+		print_error("note: cannot write %s, so `api stop` will not find this server", path);
+}
+
 /* Starts dfw-api, through systemd or by replacing this process. words[3] is the first option. */
 static enum exit_status launch_api(const struct invocation *call, const char **words,
 				   const char *host, const char *port, const char *ca)
@@ -254,6 +267,7 @@ static enum exit_status launch_api(const struct invocation *call, const char **w
 		fflush(stdout);
 		_exit(EXIT_DONE);
 	}
+	write_pid_file(call->instance);
 	execv(words[0], (char *const *)words);
 	return command_error("%s: %s", words[0], strerror(errno));
 }
@@ -321,6 +335,79 @@ static enum exit_status run_api_start(const struct invocation *call)
 			  string_or(given_value(call, "--name"), *host ? host : hostname), port,
 			  ca);
 }
+
+/* ---- The stop -------------------------------------------------------------------------------- */
+
+/* Whether the process is this instance's server. The pid file outlives it. */
+static bool is_api_server(pid_t pid, const char *instance)
+{
+	char path[64], wanted[128], line[PATH_MAX];
+	const int length = snprintf(wanted, sizeof(wanted), "/dfw-api%c-i%c%s", 0, 0, instance);
+	_cleanup_close_ int fd = -1;
+	ssize_t bytes;
+
+	snprintf(path, sizeof(path), "/proc/%d/cmdline", pid);
+	fd = open(path, O_RDONLY | O_CLOEXEC);
+	if (fd < 0)
+		return false;
+	bytes = read(fd, line, sizeof(line));
+	return bytes > 0 && memmem(line, (size_t)bytes, wanted, (size_t)length + 1);
+}
+
+/* Ends a server in the foreground, and waits for it. Returns 0, -ESRCH if there is none, or another
+ * negative errno. */
+static int stop_foreground_api(const char *instance)
+{
+	_cleanup_free_ char *text = NULL;
+	_cleanup_close_ int process = -1;
+	char path[PATH_MAX];
+	size_t bytes;
+	pid_t pid;
+
+	if (file_read(run_path(instance, PID_FILE, path), 32, &text, &bytes) < 0)
+		return -ESRCH;
+	pid = (pid_t)strtol(text, NULL, 10);
+	process = pidfd_open(pid, 0);
+	if (!is_api_server(pid, instance))
+		return -ESRCH;
+	if (pidfd_send_signal(process, SIGTERM, NULL, 0) < 0)
+		return -errno;
+	if (poll(&(struct pollfd){.fd = process, .events = POLLIN}, 1, STOP_MS) != 1)
+		return -ETIMEDOUT;
+	unlink(path);
+	return 0;
+}
+
+static enum exit_status run_api_stop(const struct invocation *call)
+{
+	char unit[128];
+	int r;
+
+	if (geteuid() != 0)
+		return command_error("api stop: run this as root");
+	r = stop_foreground_api(call->instance);
+	if (r == -ESRCH && access("/run/systemd/system", F_OK) == 0) {
+		snprintf(unit, sizeof(unit), "dfw-api@%s", call->instance);
+		if (tool_run(WORDS("systemctl", "--quiet", "disable", "--now", unit), -1, -1) != 0)
+			return command_error("api stop: systemctl cannot disable %s", unit);
+		r = 0;
+	}
+	if (r < 0 && r != -ESRCH)
+		return command_error("api stop: %s", strerror(-r));
+	if (call->json)
+		return print_json(json_object());
+	puts(r == 0 ? "the API and the console are stopped"
+		    : "no server of `api start` is running");
+	return EXIT_DONE;
+}
+
+const struct command api_stop_command = {
+	.name = "api stop",
+	.help = "stop the API and the console, now and at each boot",
+	.details = "The certificate and the tokens are kept. Filtering is not affected.",
+	.audited = true,
+	.run = run_api_stop,
+};
 
 #define NAME_OPTION(text, ...) \
 	VALUE_OPTION("--name", "NAME", check_alt_name, text, .repeats = true, __VA_ARGS__)

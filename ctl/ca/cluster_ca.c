@@ -284,7 +284,7 @@ static int hide_output(void)
 static enum exit_status write_invitation(const struct invocation *call,
 					 const struct invitation *invitation)
 {
-	const char *out = given_value(call, "--out");
+	const char *out = given_value(call, "--output");
 	char *text = NULL;
 	int r = invitation_write(invitation, &text);
 
@@ -307,10 +307,10 @@ static enum exit_status run_cluster_invite(const struct invocation *call)
 	_cleanup_authority_ struct authority *authority = NULL;
 	enum exit_status status;
 
-	if (!given(call, "--request") && !given(call, "--out") && isatty(STDOUT_FILENO))
+	if (!given(call, "--request") && !given(call, "--output") && isatty(STDOUT_FILENO))
 		return input_error(
 			"cluster invite: the invitation holds the secret key of the new host, "
-			"which should not stay on a terminal: write it into a file with --out "
+			"which should not stay on a terminal: write it into a file with --output "
 			"FILE");
 	status = authority_open(call, &authority);
 	if (status == EXIT_DONE)
@@ -472,7 +472,7 @@ static enum exit_status rotate_host(const struct invocation *call)
 			"the CA is not here. Three steps give this host a new key:\n"
 			"  here:                   dfwctl cluster request %s > request\n"
 			"  on the CA's host:       dfwctl cluster invite %s --request request "
-			"--out certificate\n"
+			"--output certificate\n"
 			"  here:                   dfwctl cluster join certificate",
 			self->certificate.name, self->certificate.name);
 	status = authority_open(call, &authority);
@@ -613,7 +613,7 @@ static const struct option_spec cluster_invite_options[] = {
 	DURATION_OPTION("--for", "DURATION",
 			"how long the invitation can be used (" INVITATION_LIFETIME ")"),
 	FORCE_OPTION(CHECK_RESTORED_CA, CHECK_LOST_DENIAL),
-	FILE_OPTION("--out",
+	FILE_OPTION("--output",
 		    "write the invitation to this file, mode 0600, instead of the standard output"),
 };
 

@@ -253,6 +253,8 @@ static void print_option_words(void)
 	       "\t\tcase $command in\n");
 	for (size_t i = 0; i < nr_commands; i++) {
 		printf("\t\t'%s'*) _dfwctl_offer '", commands[i]->name);
+		if (folded_option(commands[i]))
+			printf("%s ", folded_option(commands[i]));
 		print_option_names(commands[i]->options, commands[i]->nr_options);
 		print_option_names(global_options, nr_global_options);
 		printf("'; return ;;\n");
@@ -286,7 +288,7 @@ static void print_first_words(void)
 	printf("\tcase $command in\n"
 	       "\t'') _dfwctl_offer '");
 	for (size_t i = 0; i < nr_commands; i++)
-		if (first_of_group(i))
+		if (first_of_group(i) && !command_is_folded(commands[i]))
 			printf("%.*s ", (int)strcspn(commands[i]->name, " "), commands[i]->name);
 	printf("' ;;\n");
 }
@@ -300,7 +302,8 @@ static void print_second_words(void)
 			continue;
 		printf("\t%.*s) _dfwctl_offer '", (int)len, commands[i]->name);
 		for (size_t j = i; j < nr_commands; j++)
-			if (same_first_word(commands[i]->name, commands[j]->name))
+			if (same_first_word(commands[i]->name, commands[j]->name) &&
+			    commands[j]->name[len] && !command_is_folded(commands[j]))
 				printf("%s ", commands[j]->name + len + 1);
 		printf("' ;;\n");
 	}

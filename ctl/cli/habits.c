@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Words that operators type out of habit with other tools. */
+/* Words that operators type out of habit with other tools, or with earlier releases. */
 #include "ctl/cli/command.h"
 #include "common/base/util.h"
 
@@ -25,6 +25,27 @@ static const struct {
 	{"flows", "flow list"},	   {"groups", "group list"},  {"monitor", "watch"},
 	{"apply", "policy apply"}, {"check", "policy check"}, {"rollback", "policy rollback"},
 	{"ban", "block"},	   {"unban", "unblock"},
+};
+
+/* The old spellings keep working, but neither the help nor the completion lists them. An old option
+ * counts only if the command has no option of that name. */
+static const struct {
+	const char *old;
+	const char *now;
+} spellings[] = {
+	{"flow find", "flow list --pairs"},
+	{"routed guard", "bridge guard --routed"},
+	{"routed open", "bridge open --routed"},
+	{"stage show", "policy show --staged"},
+	{"sync counters", "sync status --counters"},
+	{"uplink stats", "uplink list --counters"},
+	{"--before", "--until"},
+	{"--duration", "--for"},
+	{"--out", "--output"},
+	{"--pcap", "--output"},
+	{"--reason", "--comment"},
+	{"--size", "--max-size"},
+	{"--write", "--output"},
 };
 
 #define RULES_ARE_TEXT                                                                         \
@@ -71,6 +92,49 @@ const struct command *habit_command(const char *group, const char *word)
 	for (size_t i = 0; !group[0] && i < ARRAY_SIZE(whole); i++)
 		if (strcmp(word, whole[i].typed) == 0)
 			return command_find(whole[i].command);
+	return NULL;
+}
+
+const char *command_spelling(const struct command *command)
+{
+	for (size_t i = 0; i < ARRAY_SIZE(spellings); i++)
+		if (streq(spellings[i].old, command->name))
+			return spellings[i].now;
+	return command->name;
+}
+
+bool command_is_folded(const struct command *command)
+{
+	return command_spelling(command) != command->name;
+}
+
+const struct command *folded_command(const struct command *command, const char *option)
+{
+	char typed[COMMAND_LEN];
+
+	snprintf(typed, sizeof(typed), "%s %s", command->name, option);
+	for (size_t i = 0; i < ARRAY_SIZE(spellings); i++)
+		if (streq(spellings[i].now, typed))
+			return command_find(spellings[i].old);
+	return NULL;
+}
+
+const char *folded_option(const struct command *command)
+{
+	char start[COMMAND_LEN];
+
+	snprintf(start, sizeof(start), "%s --", command->name);
+	for (size_t i = 0; i < ARRAY_SIZE(spellings); i++)
+		if (begins_with(spellings[i].now, start))
+			return strstr(spellings[i].now, "--");
+	return NULL;
+}
+
+const char *renamed_option(const char *name, size_t len)
+{
+	for (size_t i = 0; i < ARRAY_SIZE(spellings); i++)
+		if (strlen(spellings[i].old) == len && strncmp(spellings[i].old, name, len) == 0)
+			return spellings[i].now;
 	return NULL;
 }
 

@@ -39,7 +39,7 @@ static void print_argument_synopsis(const struct argument_spec *argument)
 
 static void print_synopsis(const struct command *command)
 {
-	printf("dfwctl %s", command->name);
+	printf("dfwctl %s", command_spelling(command));
 	print_argument_synopsis(&command->argument);
 	print_argument_synopsis(&command->more);
 	for (size_t i = 0; i < command->nr_options; i++)
@@ -87,6 +87,8 @@ static void print_command_usage(const struct command *command)
 	const struct argument_spec *argument = &command->argument;
 
 	print_synopsis(command);
+	if (folded_option(command))
+		print_synopsis(folded_command(command, folded_option(command)));
 	if (command->details) {
 		putchar('\n');
 		print_wrapped(command->details);
@@ -104,8 +106,12 @@ static void print_command_usage(const struct command *command)
 
 static void print_group_usage(const char *group)
 {
+	char start[LINE_WIDTH];
+
+	snprintf(start, sizeof(start), "%s ", group);
 	for (size_t i = 0; i < nr_commands; i++)
-		if (command_in_group(commands[i], group))
+		if (command_in_group(commands[i], group) ||
+		    begins_with(command_spelling(commands[i]), start))
 			print_synopsis(commands[i]);
 }
 
@@ -113,10 +119,27 @@ static void print_topic_usage(const struct help_topic *topic)
 {
 	printf("\n%s, see dfwctl-%s(8):\n", topic->title, topic->name);
 	for (size_t i = 0; topic->commands[i]; i++)
-		printf("  %-16s %s\n", topic->commands[i]->name, command_help(topic->commands[i]));
+		if (!command_is_folded(topic->commands[i]))
+			printf("  %-16s %s\n", topic->commands[i]->name,
+			       command_help(topic->commands[i]));
 }
 
-static void print_general_usage(void)
+/* Prints the daily commands, on a screen of 24 lines and 80 columns. */
+static void print_short_usage(void)
+{
+	static const char *const daily[] = {
+		"status",	"doctor",	   "vport adopt",    "vport add",   "vport set",
+		"vport list",	"vport readiness", "policy suggest", "policy lint", "policy test",
+		"policy apply", "policy rollback", "rule add",	     "flow list",   "drops",
+		"trace",	"block",	   "quarantine"};
+
+	puts("dfwctl [--json] [--server URL] COMMAND ..\n");
+	for (size_t i = 0; i < ARRAY_SIZE(daily); i++)
+		printf("  %-16s %s\n", daily[i], command_help(command_find(daily[i])));
+	puts("\n`dfwctl help COMMAND` explains a command. `dfwctl help --all` lists them all.");
+}
+
+static void print_full_usage(void)
 {
 	puts("dfwctl [OPTION ..] COMMAND ..");
 	for (size_t i = 0; i < nr_help_topics; i++)
@@ -136,7 +159,7 @@ enum exit_status print_usage(const struct invocation *call)
 	else if (call->group)
 		print_group_usage(call->group);
 	else
-		print_general_usage();
+		print_short_usage();
 	return EXIT_DONE;
 }
 
@@ -147,6 +170,10 @@ enum exit_status run_help(const struct invocation *call)
 	struct invocation about;
 	enum exit_status status;
 
+	if (given(call, "--all") && !call->nr_arguments) {
+		print_full_usage();
+		return EXIT_DONE;
+	}
 	words[0] = "dfwctl";
 	words[1] = "--help";
 	memcpy(words + 2, call->arguments, call->nr_arguments * sizeof(*words));

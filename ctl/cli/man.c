@@ -164,7 +164,8 @@ static void print_argument(const struct argument_spec *argument)
 
 static void print_command(const struct command *command)
 {
-	printf(".SS \"dfwctl %s", command->name);
+	printf(".SS \"dfwctl ");
+	print_man_text(command_spelling(command));
 	man_argument_synopsis(&command->argument);
 	man_argument_synopsis(&command->more);
 	for (size_t i = 0; i < command->nr_options; i++)
@@ -274,7 +275,8 @@ static void print_topic_page(const struct help_topic *topic)
 	printf(".SH NAME\n%s \\- %s in the dfw firewall\n", name, topic->title);
 	puts(".SH SYNOPSIS\n.nf");
 	for (size_t i = 0; topic->commands[i]; i++)
-		printf("\\fBdfwctl %s\\fR ..\n", topic->commands[i]->name);
+		if (!command_is_folded(topic->commands[i]))
+			printf("\\fBdfwctl %s\\fR ..\n", topic->commands[i]->name);
 	puts(".fi\n.SH COMMANDS");
 	for (size_t i = 0; topic->commands[i]; i++)
 		print_command(topic->commands[i]);
@@ -295,8 +297,11 @@ static void print_topic_page(const struct help_topic *topic)
 static void print_topic_summary(const struct help_topic *topic)
 {
 	printf(".TP\n.BR dfwctl\\-%s (8)\n%s:\n", topic->name, topic->title);
-	for (size_t i = 0; topic->commands[i]; i++)
-		printf("%s%c\n", topic->commands[i]->name, topic->commands[i + 1] ? ',' : '.');
+	fputs(topic->commands[0]->name, stdout);
+	for (size_t i = 1; topic->commands[i]; i++)
+		if (!command_is_folded(topic->commands[i]))
+			printf(",\n%s", topic->commands[i]->name);
+	puts(".");
 	for (size_t i = 0; i < ARRAY_SIZE(sections); i++)
 		if (streq(sections[i].topic, topic->name))
 			printf("See there for %s.\n", sections[i].heading);

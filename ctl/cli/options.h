@@ -39,7 +39,8 @@ static const struct option_spec host_options[] = {HOST_OPTION};
 #define SINCE_OPTION                                                                              \
 	VALUE_OPTION("--since", "TIME", check_time, "only since then: 10m, 7d, 2026-12-24T18:30", \
 		     .key = "ago_ms")
-#define BEFORE_OPTION VALUE_OPTION("--before", "TIME", check_time, "only before this age or time")
+#define BEFORE_OPTION \
+	VALUE_OPTION("--until", "TIME", check_time, "only before this age or time", .key = "before")
 
 /* The options of the commands that select flows, drops and events. */
 /* clang-format off */
@@ -93,7 +94,9 @@ static const struct option_spec host_options[] = {HOST_OPTION};
 	TEXT_OPTION("--field", "NAME", "the JSON fields or the CSV column with the addresses"), \
 		TEXT_OPTION("--where", "FILTER", "only these entries: service=S3,region=eu-*")
 
-#define REASON_OPTION TEXT_OPTION("--reason", "TEXT", "why, for the listings and the audit log")
+#define REASON_OPTION                                                                      \
+	TEXT_OPTION("--comment", "TEXT", "the reason, for the listings and the audit log", \
+		    .key = "reason")
 
 /* --force, for the checks that it waives even without a name, and for those that need their name.
  * The operation's handler must make the same distinction, see libdfw/model/checks.h. */

@@ -13,6 +13,7 @@ struct argv_parser {
 	char **argv;
 	int argc;
 	int next;
+	int selector;	    /* the index of the option that has selected a folded command, or 0 */
 	bool options_ended; /* "--" has been seen */
 	struct invocation *call;
 };
@@ -77,6 +78,8 @@ static enum exit_status unknown_command(const char *word, const char *group)
 		guess.word = text;
 	}
 	for (size_t i = 0; i < nr_commands; i++) {
+		if (command_is_folded(commands[i]))
+			continue;
 		if (!group[0])
 			guess_first_word(&guess, commands[i]->name);
 		else if (command_in_group(commands[i], group))
@@ -207,7 +210,10 @@ static enum exit_status take_long(struct argv_parser *parser, const char *word)
 	const char *equals = strchr(word, '=');
 	size_t len = strcspn(word, "=");
 	const struct option_spec *spec = known_option(parser, word, len, '\0');
+	const char *renamed = renamed_option(word, len);
 
+	if (!spec && renamed)
+		spec = known_option(parser, renamed, strlen(renamed), '\0');
 	if (!spec)
 		return unknown_option(parser, word);
 	if (equals && !spec->argument)
@@ -267,6 +273,34 @@ static enum exit_status take_argument(struct argv_parser *parser, const char *wo
 	return check_value(spec->name, spec->check, word);
 }
 
+/* Looks ahead for an option that selects a folded command, since that one has other options. */
+static void select_folded_command(struct argv_parser *parser)
+{
+	for (int i = parser->next; i < parser->argc && !streq(parser->argv[i], "--"); i++) {
+		const struct command *folded =
+			folded_command(parser->call->command, parser->argv[i]);
+
+		if (folded) {
+			parser->call->command = folded;
+			parser->selector = i;
+			return;
+		}
+	}
+}
+
+/* Takes a word after a command. It may complete a longer command, as in `block list`. */
+static enum exit_status take_later_word(struct argv_parser *parser, const char *word)
+{
+	struct invocation *call = parser->call;
+	char name[2 * WORD_LEN];
+
+	snprintf(name, sizeof(name), "%s %s", call->command->name, word);
+	if (call->nr_arguments || !command_find(name))
+		return take_argument(parser, word);
+	call->command = command_find(name);
+	return EXIT_DONE;
+}
+
 static enum exit_status take_word(struct argv_parser *parser, const char *word)
 {
 	struct invocation *call = parser->call;
@@ -274,7 +308,7 @@ static enum exit_status take_word(struct argv_parser *parser, const char *word)
 	char name[2 * WORD_LEN];
 
 	if (call->command)
-		return take_argument(parser, word);
+		return take_later_word(parser, word);
 	if (strlen(word) >= WORD_LEN)
 		return unknown_command(word, "");
 	if (group[0])
@@ -284,8 +318,10 @@ static enum exit_status take_word(struct argv_parser *parser, const char *word)
 	call->command = command_find(name);
 	if (!call->command && !is_command_group(name))
 		call->command = habit_command(group, word);
-	if (call->command)
+	if (call->command) {
+		select_folded_command(parser);
 		return EXIT_DONE;
+	}
 	if (group[0] || !is_command_group(word))
 		return unknown_command(word, group);
 	call->group = word;
@@ -299,6 +335,8 @@ static enum exit_status parse_words(struct argv_parser *parser)
 	while (status == EXIT_DONE && parser->next < parser->argc) {
 		const char *word = parser->argv[parser->next++];
 
+		if (parser->next - 1 == parser->selector)
+			continue;
 		if (parser->options_ended || word[0] != '-' || word[1] == '\0')
 			status = take_word(parser, word);
 		else if (strcmp(word, "--") == 0)
@@ -315,7 +353,7 @@ static enum exit_status incomplete_command_error(const char *group)
 {
 	fprintf(stderr, "dfwctl: %s: which command?", group);
 	for (size_t i = 0; i < nr_commands; i++)
-		if (command_in_group(commands[i], group))
+		if (command_in_group(commands[i], group) && !command_is_folded(commands[i]))
 			fputs(commands[i]->name + strlen(group), stderr);
 	fputc('\n', stderr);
 	return EXIT_INPUT;

@@ -118,7 +118,7 @@ static int take_capture_batch(json_t *json, void *data)
 
 static enum exit_status run_capture(const struct invocation *call)
 {
-	struct running_capture capture = {.call = call, .path = given_value(call, "--write")};
+	struct running_capture capture = {.call = call, .path = given_value(call, "--output")};
 	struct dfw_context context = context_of(call);
 	_cleanup_arena_ struct arena arena = {};
 	_cleanup_json_ json_t *reply = NULL;
@@ -132,8 +132,9 @@ static enum exit_status run_capture(const struct invocation *call)
 		status = compile_filter(call, &arena, &arguments.selection.filter);
 	if (status != EXIT_DONE)
 		return status;
-	if (given(call, "--size"))
-		size_parse(given_value(call, "--size"), CAPTURE_MAX_BYTES, &arguments.max_bytes);
+	if (given(call, "--max-size"))
+		size_parse(given_value(call, "--max-size"), CAPTURE_MAX_BYTES,
+			   &arguments.max_bytes);
 	catch_interrupts();
 	signal(SIGPIPE, SIG_IGN);
 	context.each = take_capture_batch;
@@ -166,11 +167,11 @@ static const struct option_spec capture_options[] = {
 	VALUE_OPTION("--vport", "V", check_vport, "the packets of this vport, on any host",
 		     .completion = COMPLETE_VPORT, .required = true, .unless = "--rule"),
 	TEXT_OPTION("--rule", "RULE", "the packets that this rule decides: \"tier/name\""),
-	VALUE_OPTION("--write", "FILE", check_file, "the pcapng file; -: standard output",
+	VALUE_OPTION("--output", "FILE", check_file, "the pcapng file; -: standard output",
 		     .letter = 'w', .completion = COMPLETE_FILE, .required = true,
 		     .unless = "--json"),
-	DURATION_OPTION("--duration", "TIME", "end after this time (10m)", .key = "ms"),
-	VALUE_OPTION("--size", "SIZE", check_capture_size, "end after this much data (100M)"),
+	DURATION_OPTION("--for", "DURATION", "end after this time (10m)", .key = "ms"),
+	VALUE_OPTION("--max-size", "SIZE", check_capture_size, "end after this much data (100M)"),
 	COUNT_OPTION("--count", "end after N packets", .letter = 'c', .key = "max_packets"),
 	COUNT_OPTION("--snaplen", "keep only the first N bytes of each packet", .letter = 's'),
 	HOST_OPTION,

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Lists all of dfwctl's commands, for the parser, the help, the completion and the man page. */
+#include "ctl/cli/options.h"
 #include "ctl/cli/topic.h"
 
 /* The commands of each topic, in the order of the help. Each NAME_command is defined in the file
@@ -41,8 +42,10 @@
 	X(group_add)      \
 	X(group_del)      \
 	X(block)          \
+	X(block_list)     \
 	X(unblock)        \
 	X(feed_add)       \
+	X(feed_list)      \
 	X(feed_update)    \
 	X(feed_del)       \
 	X(quarantine)     \
@@ -92,6 +95,7 @@
 	X(token_list)   \
 	X(token_revoke) \
 	X(api_start)    \
+	X(api_stop)     \
 	X(api_certificate)
 
 #define CLUSTER_COMMANDS(X) \
@@ -157,10 +161,14 @@ const struct command version_command = {
 	.run = run_version,
 };
 
+static const struct option_spec help_options[] = {
+	{.name = "--all", .help = "list all commands, and the options that they share"}};
+
 const struct command help_command = {
 	.name = "help",
+	OPTIONS(help_options),
 	.argument = {.name = "COMMAND",
-		     .help = "the command (all)",
+		     .help = "the command (a list of the daily ones)",
 		     .completion = COMPLETE_COMMAND,
 		     .optional = true,
 		     .repeats = true},

@@ -138,12 +138,12 @@ static enum exit_status save_drops(const char *path, const char *vport,
 	return capture_file_close(&file);
 }
 
-/* Prints the drops in `result`, or saves them with --pcap. `reply` has the counts of further drops
+/* Prints the drops in `result`, or saves them with --output. `reply` counts the further drops
  * that are not listed. */
 static enum exit_status show_drops(const struct invocation *call, struct arena *arena,
 				   const json_t *reply, json_t *result)
 {
-	const char *pcap = given_value(call, "--pcap");
+	const char *pcap = given_value(call, "--output");
 	const bool text = !pcap && !call->json;
 	struct logged_drop_list drops;
 	struct drop_counts unlisted;
@@ -183,7 +183,7 @@ static enum exit_status run_drops(const struct invocation *call)
 
 	if (status != EXIT_DONE)
 		return status;
-	if (!given(call, "--last") && !given(call, "--since") && !given(call, "--pcap"))
+	if (!given(call, "--last") && !given(call, "--since") && !given(call, "--output"))
 		arguments.last = USUAL_LAST;
 	arguments.hides = !given(call, "--all") && !arguments.reason;
 	ctl_call(&context, "drops", operation_encode_arguments(&operation_drops, &arguments),
@@ -212,7 +212,8 @@ static const struct option_spec drops_options[] = {
 	 .letter = 'v',
 	 .help = "explain each reason, and give advice",
 	 .key = "advice"},
-	FILE_OPTION("--pcap", "write the start of each packet to a file for Wireshark and tcpdump"),
+	FILE_OPTION("--output",
+		    "write the start of each packet to a file for Wireshark and tcpdump"),
 };
 
 const struct command drops_command = {

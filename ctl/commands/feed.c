@@ -7,12 +7,15 @@
 
 #include "common/base/addr.h"
 #include "ctl/cli/client.h"
+#include "ctl/cli/columns.h"
 #include "ctl/cli/options.h"
+#include "ctl/cli/output.h"
 #include "common/base/file.h"
 #include "common/encoding/list_file.h"
 #include "libdfw/groups/feeds.h"
 #include "libdfw/groups/group_records.h"
 #include "libdfw/rpc/instance.h"
+#include "libdfw/status/status_records.h"
 #include "common/system/http_client.h"
 #include "common/system/privsep.h"
 #include "policy/quota.h"
@@ -251,7 +254,7 @@ static enum exit_status with_feed(const struct invocation *call, const char *nam
 	if (r == 0 || work == add_feed)
 		r = work(&job);
 	else if (r == -ENOENT)
-		return input_error("this host has no feed %s; `dfwctl status` lists all", name);
+		return input_error("this host has no feed %s; see `dfwctl feed list`", name);
 	if (r < 0)
 		return command_error("feed %s: %s", name, failure_text(r));
 	return EXIT_DONE;
@@ -285,6 +288,38 @@ static enum exit_status run_feed_del(const struct invocation *call)
 	return with_feed(call, given_argument(call), delete_feed);
 }
 
+static struct signature signature_of_feed_list(void)
+{
+	return (struct signature){&type_empty, &type_feed_status_list};
+}
+
+static enum exit_status run_feed_list(const struct invocation *call)
+{
+	static const struct column columns[] = {COLUMN("NAME"),	 COLUMN("HOST"),
+						COLUMN("GROUP"), NUMBERS("ENTRIES"),
+						NUMBERS("AGE"),	 COLUMN("ERROR")};
+	const struct host_status_arguments arguments = {.skip_assertions = true};
+	_cleanup_table_ struct table *table = table_new(columns, ARRAY_SIZE(columns), call->color);
+	_cleanup_arena_ struct arena arena = {};
+	struct host_status host;
+	const enum exit_status status =
+		command_invoke(host_status, call, &arena, &arguments, &host);
+
+	if (status != EXIT_DONE)
+		return status;
+	if (call->json)
+		return print_json(record_encode(feed_status_list, &host.dfwd.feeds));
+	list_for_each (feed, &host.dfwd.feeds) {
+		table_cell(table, COLOR_BOLD, "%s", feed->name);
+		text_cell(table, string_or(feed->host, "(this)"));
+		text_cell(table, feed->group);
+		quantity_cell(table, feed->entries);
+		duration_cell(table, feed->age_s * 1000LL);
+		text_cell(table, feed->error);
+	}
+	return finish_table(table);
+}
+
 static const struct option_spec feed_add_options[] = {
 	{.name = "--block", .help = "block the listed addresses"},
 	VALUE_OPTION("--group", "GROUP", check_group, "add them to this group of the policy"),
@@ -309,6 +344,15 @@ const struct command feed_add_command = {
 	.help = "let a group or a block follow a URL",
 	.audited = true,
 	.run = run_feed_add,
+};
+
+const struct command feed_list_command = {
+	.name = "feed list",
+	.help = "the feeds of all live hosts, with their size and age",
+	.details = "The URLs are not shown, since they may contain secrets.",
+	.signature = signature_of_feed_list,
+	.anywhere = true,
+	.run = run_feed_list,
 };
 
 const struct command feed_update_command = {

@@ -252,7 +252,7 @@ static enum exit_status send_sorted_members(const struct invocation *call,
 	struct group_add_arguments arguments = {
 		.common.change.name = members_name(call, &arena),
 		.common.change.members = encode_prefixes(&arena, list),
-		.common.change.reason = given_value(call, "--reason"),
+		.common.change.reason = given_value(call, "--comment"),
 		.common.change.force = given_force(call),
 		.common.everywhere = given(call, "--everywhere"),
 		.common.dry_run = given(call, "--dry-run"),
@@ -502,8 +502,8 @@ const struct command block_command = {
 	.details = "A block takes precedence over all rules, persists across policy changes, and "
 		   "also terminates active flows. A block of a VM's own address stops that address "
 		   "at the VM's vport; `quarantine` isolates a VM with all its addresses. "
-		   "Addresses in `management` of dfwd's configuration still reach vports. `group "
-		   "show dfw-blocked` lists the blocked addresses. For fail2ban there is an action "
+		   "Addresses in `management` of dfwd's configuration still reach vports. `block "
+		   "list` lists the blocked addresses. For fail2ban there is an action "
 		   "in /usr/share/dfw/fail2ban.\n"
 		   "A new block that covers an address of a vport on any host names the vport, and "
 		   "needs --force=covered-vport. Published lists often contain the private ranges: "
@@ -520,6 +520,22 @@ const struct command block_command = {
 	.if_open = IF_OPEN_WARNS,
 	.operation = "group-add",
 	.run = run_group_change,
+};
+
+static enum exit_status run_block_list(const struct invocation *call)
+{
+	struct invocation show = *call;
+
+	show.arguments = (const char *[]){POLICY_BLOCKED};
+	show.nr_arguments = 1;
+	return run_operation(call, given_arguments(&show, "group-show"), print_group_stub);
+}
+
+const struct command block_list_command = {
+	.name = "block list",
+	.help = "the blocked addresses, with their reasons and feeds",
+	.operation = "group-show",
+	.run = run_block_list,
 };
 
 const struct command unblock_command = {

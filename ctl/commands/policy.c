@@ -530,8 +530,7 @@ static const struct option_spec policy_new_options[] = {
 static const struct option_spec policy_check_options[] = {FORCE_OPTION(CHECK_EMPTY_POLICY, 0)};
 
 static const struct option_spec policy_show_options[] = {
-	{.name = "--json-model", .help = "the JSON form of the policy, as -j"},
-	{.name = "--staged", .help = "the policy of `policy stage`"},
+	{.name = "--json-model", .help = "the JSON form of the policy, as -j", .rare = true},
 	{.name = "--file",
 	 .argument = "NAME",
 	 .help = "only this file of the policy, as it was written"},
@@ -600,7 +599,8 @@ const struct command policy_stage_command = {
 
 const struct command stage_show_command = {
 	.name = "stage show",
-	.help = "the text of the staged policy, as `policy show --staged`",
+	OPTIONS(policy_show_options),
+	.help = "the policy of `policy stage`",
 	.operation = "policy-show",
 	.run = run_policy_show,
 };

@@ -425,6 +425,7 @@ static const struct option_spec readiness_options[] = {
 const struct command vport_readiness_command = {
 	.name = "vport readiness",
 	OPTIONS(readiness_options),
+	.help = "which applications can leave monitor mode",
 	.details =
 		"Groups the vports in monitor mode as `policy suggest` does, and judges their "
 		"active flows, flow log and drops by the active policy and their present settings. "

@@ -119,7 +119,8 @@ static const struct option_spec watch_options[] = {
 	FILTER_OPTIONS,
 	TEXT_OPTION("--host", "HOST", "only the events of that host"),
 	COUNT_OPTION("--count", "end after N events"),
-	SECONDS_OPTION("--seconds", "N", "end after N seconds", .key = "ms"),
+	DURATION_OPTION("--for", "DURATION", "end after this time", .key = "ms"),
+	SECONDS_OPTION("--seconds", "N", "like --for, with fractions", .key = "ms", .rare = true),
 };
 
 const struct command watch_command = {

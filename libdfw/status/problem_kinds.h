@@ -69,7 +69,7 @@
 	X(NOT_STEERED, "not-steered", false, \
 	  "let the rules with `mirror` or `inspect` apply to fewer vports; see dfw-policy(5)") \
 	X(UNGUARDED, "unguarded", false, \
-	  "add a vport, or block such devices with `dfwctl bridge guard` or `routed guard`") \
+	  "add a vport, or block such devices with `dfwctl bridge guard`") \
 	X(GUARD, "guard", false, \
 	  "correct the guard or its --trust: see dfwctl-guard(8)") \
 	X(DISK_FULL, "disk-full", true, \

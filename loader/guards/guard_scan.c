@@ -325,7 +325,7 @@ static void check_subject(struct guard_scan *scan, const struct link_event *link
 		guard_note_fault(
 			scan, link->name,
 			"%s is neither a Linux bridge nor a bridge of Open vSwitch's kernel "
-			"datapath; `routed guard` is for devices without a switch",
+			"datapath; --routed is for devices without a switch",
 			link->name);
 	snprintf(text, sizeof(text), CONFIG_ROUTED "%s", link->name);
 	if (json_object_get(scan->guards, text) && !is_routed(link))

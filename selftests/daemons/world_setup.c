@@ -79,13 +79,28 @@ static bool file_shows(const char *file, const char *wanted)
 
 /* ---- The commands ---------------------------------------------------------------------------- */
 
+static bool fits_screen(const char *text)
+{
+	int nr_lines = 0;
+
+	for (const char *end; (end = strchr(text, '\n')); text = end + 1)
+		if (end - text > 80 || ++nr_lines >= 24)
+			return false;
+	return true;
+}
+
 static void test_help(void)
 {
 	TEST("the help lists the commands, the commands of a group, and a command's options")
 	{
-		CHECK(shows("--help", "status *vport add *--json*Exit status: 0 done"));
-		CHECK(shows("--help", "Vports, see*vport add *Uplinks, see*uplink add "));
-		CHECK(shows("help uplink", "uplink add IF [--mode MODE]*uplink stats [IF]"));
+		CHECK(shows("--help", "status *vport add *help --all") && fits_screen(printed));
+		CHECK(shows("help --all", "status *vport add *--json*Exit status: 0 done"));
+		CHECK(!strstr(printed, "flow find"));
+		CHECK(shows("flow find --help", "flow list --pairs"));
+		CHECK(shows("bridge guard --help x --routed", "bridge guard --routed IF"));
+		CHECK(!strstr(printed, "bridge guard BR"));
+		CHECK(shows("help --all", "Vports, see*vport add *Uplinks, see*uplink add "));
+		CHECK(shows("help uplink", "uplink add IF [--mode MODE]*list --counters [IF]"));
 		CHECK(!strstr(printed, "dfwctl vport"));
 		CHECK(shows("vport add --help", "vport add NAME [--dev IF] --mac MAC [--mac ..] "
 						"[--ip ADDR ..]*--adopt SECONDS*-j, --json"));
@@ -231,6 +246,10 @@ static void test_api_unit(void)
 		CHECK(fails("api start :2 --cert /etc/passwd", 1, "keeps the previous ones"));
 		CHECK(file_shows(API_OPTIONS, "OPTIONS=[::1]:8443"));
 		api_is_mute = false;
+	}
+	TEST("`api stop` stops the unit, also for the next boot")
+	{
+		CHECK(does("api stop") && has_words(systemctl_calls, "disable --now dfw-api@t"));
 	}
 }
 

@@ -171,7 +171,7 @@ wrong_key() {
 }
 it "a start with a wrong key fails, and the server goes on as before" wrong_key
 stops() {
-    saying on sh -c "$(grep -o 'systemctl disable [^`]*' "$GUIDE")" && not ann "dfwctl vport list"
+    saying on sh -c "$(grep -o -m 1 'dfwctl api stop' "$GUIDE")" && not ann "dfwctl vport list"
 }
 it "the guide's command stops the server" stops
 leaves() {

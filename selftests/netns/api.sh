@@ -195,3 +195,8 @@ no_proxy() {
         jq -e '.status == 401' >/dev/null
 }
 it "without --proxy-header, no header names a user" no_proxy
+stops() {
+    [[ $(ctl api stop) == *"are stopped" ]] &&
+        until_true 30 not in_host curl -sko /dev/null "$API_URL/"
+}
+it "api stop ends a server in the foreground" stops

@@ -86,7 +86,7 @@ scenario() {
     changes group add guests 192.0.2.0/28
     changes group add nosuch 192.0.2.3
     reads group list
-    reads group show dfw-blocked
+    reads block list
     changes group del guests 192.0.2.0/28
     changes unblock 192.0.2.1 192.0.2.2 192.0.2.3
 
@@ -166,7 +166,7 @@ answer() {
     status=$?
     if [[ $JSON && $status == 0 && -s out ]]; then
         json=$(<out) name=$1-${2:-}
-        [[ ${KNOWN[$1]:-} ]] && name=$1
+        [[ ${KNOWN[$1]:-} && ! ${KNOWN[$1 ${2:-}]:-} ]] && name=$1
         [[ $* == "policy apply --dry-run"* ]] && name=policy-diff
         printf '{"operation": "%s", "result": %s}\n' "${OPERATION[$name]:-$name}" \
             "${json//$'\n'/}" >>calls
@@ -175,11 +175,12 @@ answer() {
     [[ ! -s err ]] || plain_text <err
     echo "exit status $status"
 }
-declare -A OPERATION=([block]=group-add [unblock]=group-del [stage-show]=policy-show)
+declare -A OPERATION=([block]=group-add [unblock]=group-del [stage-show]=policy-show
+    [block-list]=group-show)
 declare -A KNOWN=() RUN=()
 while read -r name; do
     KNOWN[$name]=1
-done < <("$DFWCTL" help | sed -nE '/^Options/q; s/^  ([a-z]+( [a-z]+)?) .*/\1/p')
+done < <("$DFWCTL" help --all | sed -nE '/^Options/q; s/^  ([a-z]+( [a-z]+)?) .*/\1/p')
 CLUSTER=(a b c) CTL=ctl_on
 
 # The lone host's answers are the expected ones. Other hosts hear of a change a moment later.

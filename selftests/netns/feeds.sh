@@ -101,7 +101,8 @@ it "https needs a trusted certificate of that name, also after a redirect" over_
 
 of_group() {
     echo '[{"net":"10.0.0.0/8","region":"eu"}, {"net":"192.0.2.0/24","region":"us"}]' >cloud
-    does feed add cloud "$URL/cloud" --group cloud --where region=us && passes &&
+    does feed add cloud "$URL/cloud" --group cloud --field net --where region=us && passes &&
+        shows a "cloud .* cloud +1 " feed list &&
         refuses 1 "covers vport vm1" ctl_on a feed add cloud "$URL/cloud" --group cloud &&
         does feed update cloud &&
         does feed add cloud "$URL/cloud" --group cloud --except "${VM_IP[1]}" && stopped &&

@@ -52,7 +52,7 @@ before() {
     *"vport add web1"*) must "the hosts see each other" cluster_whole ;;
     *"migrate prepare"*) must "the VMs start, and web1 talks to db1" vms_start ;;
     *"migrate start"*) ip -n "${VM[2]}" link del eth0 ;;
-    *"flow find"*) must "db1 runs on b, and the connection goes on" arrives ;;
+    *"flow list --pairs"*) must "db1 runs on b, and the connection goes on" arrives ;;
     *"dfwctl drops"*) must "forbidden connections are dropped" knocks ;;
     esac
 }

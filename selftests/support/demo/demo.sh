@@ -156,7 +156,7 @@ on_host a stats dev2
 
 step "Any host lists the connections, and the rule that allowed each"
 talk session "$WEB1" 10.77.0.3 5432 && talks session || end_demo
-on_host c flow find --port 5432
+on_host c flow list --pairs --port 5432
 on_host b rules db1
 words "" "A vport is a folder of pinned maps, which any tool can read:"
 run "b\$ ls $PINS""b/vports/db1" ls -x -T 0 -w 100 "${PINS}b/vports/db1"
@@ -170,7 +170,7 @@ words "The VM runs on host c and announces itself, as QEMU does:"
 vm_cable c 3
 in_vm 3 /usr/bin/python3 "$HERE/netns/peer.py" announce eth0
 expect YES "the open connection of web1 to db1" talks session
-on_host a flow find --port 5432
+on_host a flow list --pairs --port 5432
 expect YES "web2 opens a new connection to db1, where it is now" reach "$WEB2" 10.77.0.3 5432
 expect NO "dev1, now on the same host as db1, opens it" reach "$DEV1" 10.77.0.3 5432
 
