@@ -88,6 +88,26 @@ static const struct {
 	{"`assert` is still a name",
 	 "group assert { vport db1 }\nassert: drop to assert\nassert drop\n to assert", 0, "holds",
 	 ""},
+	{"the internet has the public addresses",
+	 "allow out to internet\nassert allow to 8.8.8.0/24", 0, "holds", ""},
+	{"but neither the private ones nor those of vports",
+	 "allow out to internet\nassert drop out to 192.168.0.0/16, 8.8.8.8", 0, "holds",
+	 "x --mac 02:00:00:00:00:0e --ip 8.8.8.8"},
+	{"a policy's own group of that name comes first",
+	 "group internet { 9.9.9.9 }\nallow out to internet\nassert drop to 8.8.8.8", 0, "holds",
+	 ""},
+	{"`not any-vport` is all other addresses",
+	 "allow out to not any-vport\nassert allow to 10.9.0.1\nassert drop out to 10.0.0.1", 0,
+	 "holds*holds", ""},
+	{"`only tag` intersects",
+	 "group only { vport \"*1\", only tag app=web }\nallow from only\n"
+	 "assert allow from vport web1 to 8.8.8.8\nassert drop from vport web2, vport db1",
+	 0, "holds*holds", ""},
+	{"rules need no name, however they are indented",
+	 "tier t { drop\n\t\t\t\t\t\t\t\t\t\t\tservice ssh\na: drop service udp\n  allow\n    "
+	 "service tcp }\n"
+	 "assert drop service ssh\nassert drop service http",
+	 1, "holds*by t/allow-", ""},
 	{"a rule's options are refused", "assert drop log", 2, "1:1: an assertion takes only", ""},
 	{"so are other actions", "assert pass", 2, "1:1: an assertion is", ""},
 	{"and host names", "assert drop to fqdn a.org", 2, "cannot have host names", ""},
@@ -224,6 +244,12 @@ static void test_changes(void)
 		CHECK(adds_vport(1, "--tag app=web") && adds_vport(2, "--tag app=db") &&
 		      adds_vport(3, "--tag env=test"));
 		CHECK(does("policy test") && does("status"));
+	}
+	TEST("the dry run of a tag names the assertion that it would break")
+	{
+		CHECK(shows("vport set vm3 --tag +app=web --dry-run", "env=test to db` is broken"));
+		CHECK(shows("vport set vm3 --tag a=b --dry-run", "describes no packet"));
+		CHECK(does("vport set vm3 --tag +a=b --dry-run") && !strstr(printed, "assert"));
 	}
 	TEST("the outputs of -j can be tested")
 	{
@@ -505,6 +531,78 @@ static bool agrees_with_packets(void)
 	return true;
 }
 
+static bool lint_says(const char *policy, const char *wanted)
+{
+	return writes(POLICY_FILE, policy) && shows("policy lint " OFFLINE, wanted);
+}
+
+static void test_analysis_of_files(void)
+{
+	TEST("lint and diff need no daemon, and do not take a feed's group for empty")
+	{
+		CHECK(writes(VPORTS, FLEET) && writes("/etc/dfw/old", SITE));
+		CHECK(lint_says(SITE "b: allow from web to db service postgres", "shadowed"));
+		CHECK(lint_says(SITE FEED "f: allow in from feed, vport web1 to db service ssh",
+				"nothing found"));
+		CHECK(shows("policy diff /etc/dfw/old " OFFLINE,
+			    "db1, to the VM*web1*group feed*by default/f"));
+		CHECK(fails("policy lint " POLICY_FILE, 3, "with --vports"));
+	}
+	TEST("lint names the multicast addresses that a rule lacks")
+	{
+		CHECK(lint_says("allow service ptp", "PTP: add 224.0.1.129, ff0e::181 to"));
+		CHECK(lint_says("allow to 224.0.0.5 service protocol 89",
+				"OSPF: add 224.0.0.6, ff02::5"));
+		CHECK(lint_says("allow to any, 224.0.0.0/4 service ospf, mdns", "nothing found"));
+		CHECK(lint_says("allow service vrrp comment \"unicast\"", "nothing found"));
+		CHECK(lint_says("allow service udp 1-9999", "nothing found"));
+	}
+}
+
+/* Returns the rule that `trace` advises, or "". */
+static const char *rule_from_trace(const char *packet)
+{
+	const char *rule;
+
+	dfwctl(text("trace %s", packet));
+	rule = string_or(strstr(printed, "`allow"), "`") + 1;
+	return text("%.*s", (int)strcspn(rule, "`"), rule);
+}
+
+static void test_advice(void)
+{
+	TEST("an advised rule is valid in a file, and opens both ends")
+	{
+		CHECK(enforces("default drop"));
+		CHECK(enforces(rule_from_trace("--from vm1 --to vm2 udp 53")));
+		CHECK(arrives(1, "10.77.0.1", 2, "10.77.0.2", "udp 53"));
+		CHECK(!arrives(3, "10.77.0.3", 2, "10.77.0.2", "udp 53"));
+		CHECK(enforces(rule_from_trace("--from vm1 --to 224.0.0.251 udp 5353")));
+		CHECK(arrives(1, "10.77.0.1", 2, "224.0.0.251", "udp 5353"));
+		CHECK(strstr(rule_from_trace("--from vm1 --to vm2 icmp-echo"), "service icmp 8"));
+	}
+	TEST("the datapath knows the internet, which takes no members")
+	{
+		CHECK(enforces("allow out to internet") &&
+		      fails("group add internet 10.9.9.9", 2, "internet"));
+		CHECK(does("trace --exit-code --from vm1 --to 8.8.8.8 https"));
+		CHECK(fails("trace --exit-code --from vm1 --to 10.9.9.9 https", 1, "dropped"));
+	}
+	TEST("both nodes of a ucarp pair can have its MAC, but no ordinary one")
+	{
+		CHECK(does("vport set vm1 --mac +00:00:5e:00:00:07 --mac +00:00:5e:00:03:07"));
+		CHECK(does("vport set vm2 --mac +00:00:5e:00:00:07"));
+		CHECK(fails("vport set vm2 --mac +00:00:5e:00:03:07", 2, "belongs to"));
+	}
+	TEST("blocks are listed, with a reason in either spelling")
+	{
+		CHECK(does("block 192.0.2.1 --reason one") &&
+		      does("block 192.0.2.2 --comment two"));
+		CHECK(shows("block list", "192.0.2.1*one*192.0.2.2*two"));
+		CHECK(does("unblock 192.0.2.1 192.0.2.2"));
+	}
+}
+
 int main(int argc, char **argv)
 {
 	int first = 1, seeds = 40;
@@ -517,7 +615,9 @@ int main(int argc, char **argv)
 	host_begin();
 	test_without_daemon();
 	test_doubts();
+	test_analysis_of_files();
 	test_changes();
+	test_advice();
 	TEST("a denial covers every address at its vport, and an allowance only the listed ones")
 	{
 		static const char *const others[] = {"10.88.0.1", "10.77.0.255", "255.255.255.255",
