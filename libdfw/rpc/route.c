@@ -366,8 +366,17 @@ static int answer_at_owner(struct routing *call, const char *vport)
 	struct vport_location location;
 	int r;
 
-	if (!vport || vport_is_here(call->context->instance, vport))
+	if (!vport)
 		return answer_here(call);
+	if (vport_is_here(call->context->instance, vport)) {
+		r = answer_here(call);
+		/* It may have migrated away before dfwd got the request. */
+		if (r != -EINVAL || vport_is_here(call->context->instance, vport))
+			return r;
+		failure_forget();
+		json_object_del(call->context->reply, "daemon");
+		json_object_del(call->context->reply, "errors");
+	}
 	r = operation_invoke(locate, call->context, call->arena, &(struct locate_arguments){vport},
 			     &location);
 	if (r == -ECONNREFUSED)
