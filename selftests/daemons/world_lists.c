@@ -364,8 +364,9 @@ static void test_list(void)
 	TEST("the kernel's list is freed with its last address")
 	{
 		/* New groups end the members that are kept for a rollback under their names. */
-		CHECK(enforces("group a { }\ngroup b { }\ngroup c { }\ngroup h { }\n"
-			       "group g { }\nr: allow in from g service tcp 80\n"));
+		CHECK(writes(POLICY_FILE, "group a { }\ngroup b { }\ngroup c { }\ngroup h { }\n"
+					  "group g { }\nr: allow in from g service tcp 80\n"));
+		CHECK(does("policy apply --force=lost-denial " POLICY_FILE));
 		CHECK(does("group del g 10.77.0.23 10.77.0.24") && exact_id(DFW_LISTED));
 		CHECK(does("block --replace 10.77.0.20/30"));
 		poll(NULL, 0, 2000);
