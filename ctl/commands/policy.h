@@ -51,9 +51,6 @@ enum exit_status choose_policy(struct arena *arena, const char *name, struct pol
 /* Reads the file of --vports, if that is given. Prints any error. */
 enum exit_status read_given_vports(const struct invocation *call, struct arena *arena,
 				   struct vport_document_list **vports);
-/* Warns of the assertions that would fail if the command's vport had its tags changed. `changes`
- * maps each key to its new value, or to null. */
-void warn_of_retagging(const struct invocation *call, json_t *changes);
 /* Runs `trace --policy` for a service in the policy language. */
 enum exit_status trace_by_policy(const struct invocation *call, const char *service);
 

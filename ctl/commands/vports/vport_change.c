@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The commands that change vports: vport add, set, confirm, del and grant. */
 #include "ctl/cli/client.h"
-#include "ctl/commands/policy.h"
+#include "libdfw/policy/assertions.h"
 #include "ctl/cli/input.h"
 #include "common/base/json.h"
 #include "libdfw/policy/readiness.h"
@@ -202,6 +202,44 @@ static void note_removed_tags(json_t *before, const struct string_map *after)
 			fprintf(stderr,
 				"note: removed the tag %s=%s; `--tag +K=V` keeps the others\n", key,
 				string_or(json_string_value(value), ""));
+}
+
+/* Tests the active policy, and takes the reference of `arguments`. A tenant gets no results. */
+static struct assertion_result_list test_quietly(const struct invocation *call, struct arena *arena,
+						 json_t *arguments)
+{
+	const struct dfw_context context = {.instance = call->instance};
+	struct assertion_result_list results = {};
+	json_t *reply = NULL, *result;
+
+	ctl_call(&context, "policy-test", arguments, &reply);
+	result = json_object_get(arena_take_json(arena, reply), "result");
+	if (result)
+		decode_result(&type_assertion_result_list, result, arena, &results);
+	return results;
+}
+
+/* Warns of the assertions that would fail if the command's vport had its tags changed. `changes`
+ * maps each key to its new value, or to null. */
+static void warn_of_retagging(const struct invocation *call, json_t *changes)
+{
+	_cleanup_arena_ struct arena arena = {};
+	const struct assertion_result_list before = test_quietly(call, &arena, json_object());
+	struct assertion_result_list after;
+
+	if (!before.nr)
+		return;
+	after = test_quietly(
+		call, &arena,
+		json_pack("{s:[s],s:O}", "retagged", given_argument(call), "tag_changes", changes));
+	for (size_t i = 0; i < MIN(before.nr, after.nr); i++) {
+		const struct assertion_result *result = &after.items[i];
+
+		if (result->outcome != ASSERTION_HOLDS &&
+		    result->outcome != before.items[i].outcome)
+			print_error("warning: with these tags, %s",
+				    assertion_result_text(&arena, result));
+	}
 }
 
 /* For a dry run: tests the assertions with the new tags. They replace `previous`, unless that is
