@@ -344,8 +344,9 @@ static void test_users(void)
 		CHECK(shows("policy suggest", "group web { tag app=web }"));
 		text = suggested_text("");
 		CHECK(or_show(
-			has_words(text, "# 4 flows*from web to db service postgresql, tcp 9008") &&
-				has_words(text, "allow in from office to db service rsync") &&
+			has_words(text,
+				  "# 4 flows*from web to backend service postgresql, tcp 9008") &&
+				has_words(text, "allow in from office to backend service rsync") &&
 				has_words(text, "group office { 10.77.0.16/28 }") &&
 				has_words(
 					text,
@@ -823,7 +824,8 @@ static void test_features(void)
 		CHECK(has_rows("--port 7009 --since 1h",
 			       "{'verdict':'monitored','flows':1,'rules':['default/closed']}"));
 		CHECK(has_rows("--port 9401", "{'verdict':'allowed'}"));
-		CHECK(shows("policy suggest --since 1h", "from office to db service tcp 7009"));
+		CHECK(shows("policy suggest --since 1h",
+			    "from office to backend service tcp 7009"));
 		CHECK(does("vport set vm2 --mode enforce"));
 	}
 	TEST("a stopped VM that runs for a moment between two scans has its flows remembered")
