@@ -108,7 +108,8 @@ def figures(out):
     for one in out.get("vm_to_vm", []):
         name, added = f"{one['setup']}, {one['load']}", one["added_us"]
         if one["aim"]:
-            yield f"{name} / nft", one["share"]["dfw"], one["aim"], True
+            bound = round(1.2 * one["floor"], 2)  # each firewall's figure varies by a tenth
+            yield f"{name} / nft", one["share"]["dfw"], one["aim"], True, one["floor"], bound
         yield f"{name} / {RELEASE}", added["dfw"] / added[RELEASE], SLOWER_LIMIT, True
     for row in out["rows"]:
         missed = row.get("missed", {}).values()

@@ -28,6 +28,9 @@ SETUPS = {
     "routed, one VM here": (Setup(routed=True, remote=True), (0.8,) * len(LOADS)),
     "routed, both VMs here": (Setup(routed=True), (None,) * len(LOADS)),
 }
+# The shares that were measured instead; docs/performance.md has their profile.
+FLOORS = {"bridged, both VMs here": dict(zip(LOADS, (0.78, 0.96, 1.25, 0.73))),
+          "routed, one VM here": dict(zip(LOADS, (0.98, 1.01, 1.10, 1.09)))}
 
 
 class VmHost(Host):
@@ -127,6 +130,7 @@ def vm_to_vm(options):
             clear_away()
             results.append({
                 "setup": name, "load": LOADS[load], "aim": aim, "bare_us": bare, "added_us": added,
+                "floor": FLOORS.get(name, {}).get(load),
                 "share": {one: added[one] / added[NFT] for one in (RELEASE, DFW)},
                 "per_second": {one: 1e6 / (bare + us) for one, us in ({BARE: 0} | added).items()}})
     return {"vm_to_vm": results}
