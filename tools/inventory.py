@@ -1,11 +1,11 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: GPL-2.0
-"""Prints each BPF map and SQL table that the list in docs/limits.md lacks, or has in excess."""
+"""Prints each BPF map and SQL table that the manual's list lacks, or has in excess."""
 import pathlib
 import re
 import sys
 
-DOCUMENT = "docs/limits.md"
+DOCUMENT = "docs/reference/shared-resources.md"
 MAP = r'\b(?!name\b)(\w+)\s+SEC\("\.maps"\)|^DFW_OUTER\((\w+),'
 TABLE = r"CREATE (?:VIRTUAL )?TABLE (?:IF NOT EXISTS )?(\w+)"
 DATABASES = {"libdfw/store/sync_db.c": "sync.db", "loader/flowlog/database.c": "flows.db"}

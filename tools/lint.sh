@@ -67,7 +67,7 @@ check_prose() {
         xargs tools/prose.py comments
 }
 
-# docs/limits.md says for each BPF map and each SQL table who pays for it, and what sweeps it.
+# The manual says for each BPF map and each SQL table who pays for it, and what sweeps it.
 check_inventory() {
     tools/inventory.py
 }

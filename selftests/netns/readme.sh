@@ -1,11 +1,12 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# Types the README's commands on two hosts, and compares the output with the README's. Numbers and
+# Types the tour's commands with the README's policy, and compares their output. Numbers and
 # the widths of columns may differ. With DFW_TRANSCRIPT=FILE it writes the real output there.
 # shellcheck source=selftests/support/cluster_lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../support/cluster_lib.sh"
 need_root
 README=$(realpath "$HERE/../README.md")
+TOUR=$(realpath "$HERE/../docs/tutorial/tour.md")
 TRANSCRIPT=${DFW_TRANSCRIPT:-/dev/null}
 
 hosts() {
@@ -23,7 +24,7 @@ awk '/`site.dfw`:$/ { getline; here = 1; next }
 shape() { sed -E 's/[0-9]+(\.[0-9]+)?(ms|s)?/N/g; s/ +/ /g; s/^ //; s/ $//; /^$/d' | uniq; }
 shown() {
     awk -v line="    $1" '$0 == line { here = 1; next }
-        here { if (/^[^ ]/ || /^    [ab]# /) exit; print substr($0, 5) }' "$README"
+        here { if (/^[^ ]/ || /^    [ab]# /) exit; print substr($0, 5) }' "$TOUR"
 }
 says() {
     local arguments
@@ -46,7 +47,7 @@ vms_start() {
 arrives() {
     vm_cable b 2 && in_vm 2 /usr/bin/python3 "$HERE/netns/peer.py" announce eth0 && talks session
 }
-# The events that the README's text tells of between its commands.
+# The events that the tour's text tells of between its commands.
 before() {
     case $1 in
     *"vport add web1"*) must "the hosts see each other" cluster_whole ;;
@@ -57,9 +58,21 @@ before() {
     esac
 }
 
-mapfile -t COMMANDS < <(sed -n 's/^    \([ab]# dfwctl .*\)/\1/p' "$README")
-must "the README has its commands" test "${#COMMANDS[@]}" -ge 10
+mapfile -t COMMANDS < <(sed -n 's/^    \([ab]# dfwctl .*\)/\1/p' "$TOUR")
+must "the tour has its commands" test "${#COMMANDS[@]}" -ge 10
 for command in "${COMMANDS[@]}"; do
     before "$command"
     it "${command/\#/:}" says "$command"
 done
+
+is_proved_without_root() {
+    local command
+    read -r -a command < <(sed -n 's/^    dfwctl //p' "$README")
+    mkdir -m 755 public && cp "$DFWCTL" site.dfw public &&
+        printf '%s\n' 'web1 --mac 02:00:00:00:77:01 --ip 10.77.0.1 --tag app=web' \
+            'db1 --mac 02:00:00:00:77:02 --ip 10.77.0.2 --tag app=db' >public/site.vports &&
+        chmod a+r public/* || return 1
+    env -C public setpriv --reuid=65534 --regid=65534 --clear-groups ./dfwctl "${command[@]}" \
+        >said 2>&1 && grep -q holds said || because "$(cat said)"
+}
+it "the README's assertion is proved without root" is_proved_without_root

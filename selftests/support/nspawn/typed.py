@@ -38,6 +38,7 @@ PROMPT = re.compile(r"(\w*)[#$] (.*)")
 DATA = re.compile(r"(group|tier|default|server) |service \S+ \{|[\w-]+: |\[\w|\{\"|[A-Z]{4,} ")
 # These pages describe the implementation, and their blocks are diagrams and formats.
 INTERNALS = ("ARCHITECTURE.md", "design.md", "sync-design.md")
+TOUR = "tour.md"  # netns/readme.sh types all its commands
 # Optional features: a word in the block, and the program that the block then needs.
 NEEDS = {"libvirt": "virsh", "virsh": "virsh", "fail2ban": "fail2ban-client", "bpftool": "bpftool"}
 
@@ -96,7 +97,7 @@ def untested(journal):
     """Returns a message for each command that has not run, and for each outdated exception."""
     commands = set()
     for page in DOCS.rglob("*.md"):
-        if page.name in INTERNALS:
+        if page.name in (*INTERNALS, TOUR):
             continue
         for _, lines in section(page, ""):
             if not DATA.match(lines[0]):
