@@ -8,19 +8,10 @@
 #define NOW_NS	 5000000000000ULL
 #define MS_NS	 1000000ULL
 #define OTHER_NS 17000000ULL /* the other host was started a moment ago */
-#define VM_LOCAL                                            \
-	{                                                   \
-		.bytes = { [10] = 0xff, 0xff, 10, 0, 0, 2 } \
-	}
-#define OUTSIDE                                             \
-	{                                                   \
-		.bytes = { [10] = 0xff, 0xff, 10, 1, 0, 1 } \
-	}
-#define TCP_KEY                                                                             \
-	{                                                                                   \
-		.local = VM_LOCAL, .remote = OUTSIDE, .local_port = 80, .remote_port = 999, \
-		.protocol = 6                                                               \
-	}
+#define VM_LOCAL {.bytes = {[10] = 0xff, 0xff, 10, 0, 0, 2}}
+#define OUTSIDE	 {.bytes = {[10] = 0xff, 0xff, 10, 1, 0, 1}}
+#define TCP_KEY \
+	{.local = VM_LOCAL, .remote = OUTSIDE, .local_port = 80, .remote_port = 999, .protocol = 6}
 
 static const struct dfw_flow_key key = TCP_KEY;
 
