@@ -83,7 +83,7 @@ bootstrap() {
     # The tree gets its final name only when complete. An old snapshot of a suite is good enough.
     # The files need not survive a power failure. mmdebstrap mounts /proc and /sys in the tree, and
     # could not unmount them while another process reads there. So no other process sees them.
-    if unshare --mount mmdebstrap --quiet --variant=minbase --include=$INCLUDE \
+    if unshare --mount mmdebstrap --verbose --variant=minbase --include=$INCLUDE \
         --aptopt='Acquire::Check-Valid-Until "false"' \
         --dpkgopt=force-unsafe-io --dpkgopt='path-exclude=/usr/share/locale/*' \
         "$suite" "$work/root" "$from" >"$work/log" 2>&1 &&
@@ -91,7 +91,7 @@ bootstrap() {
         "${TAR[@]}" -C "$work/root" -cf "$work/tar" . && mv "$work/tar" "$(archive "$suite")"; then
         rm -rf "$work"
     else
-        echo "cannot make a machine of $suite: $(tail -n 8 "$work/log" | tr '\n' ' ')"
+        echo "cannot make a machine of $suite: $(grep -m 4 '^E: ' "$work/log" | tr '\n' ' ')"
         rm -rf "$work"
         exit 77
     fi
