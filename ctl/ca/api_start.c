@@ -368,6 +368,9 @@ static int stop_foreground_api(const char *instance)
 		return -ESRCH;
 	pid = (pid_t)strtol(text, NULL, 10);
 	process = pidfd_open(pid, 0);
+	/* The id may be a thread's by now, which Linux answers with EINVAL or ENOENT. */
+	if (process < 0)
+		return errno == EINVAL || errno == ENOENT ? -ESRCH : -errno;
 	if (!is_api_server(pid, instance))
 		return -ESRCH;
 	if (pidfd_send_signal(process, SIGTERM, NULL, 0) < 0)

@@ -635,8 +635,8 @@ static void seal_cluster_log(struct authority *authority)
 	if (!name[0] && authority->revoking)
 		print_error(
 			"note: dfwsyncd cannot name the host's last valid decisions, so a host "
-			"that "
-			"is away may hand on later ones; run `cluster renew` when dfwsyncd runs");
+			"that is away may hand on later ones; run `cluster renew` when dfwsyncd "
+			"runs");
 }
 
 enum exit_status authority_sign_trust_bundle(struct authority *authority)

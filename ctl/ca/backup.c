@@ -482,9 +482,8 @@ const struct command restore_command = {
 		"restore needs --force=lockout: they may no longer admit you.\n"
 		"The host waits for one host that was not restored, or else for all hosts. "
 		"--report waits up to 30 seconds for that. --force=lost-hosts, without FILE, ends "
-		"the wait: the "
-		"vports "
-		"then replace what the absent hosts know of them, even a quarantine.",
+		"the wait: the vports then replace what the absent hosts know of them, even a "
+		"quarantine.",
 	.signature = signature_of_restore_result,
 	.run = run_restore,
 };

@@ -429,13 +429,11 @@ const struct command vport_readiness_command = {
 	.details =
 		"Groups the vports in monitor mode as `policy suggest` does, and judges their "
 		"active flows, flow log and drops by the active policy and their present settings. "
-		"An "
-		"application is \"not ready\" if a rule or a guard would drop some of that "
-		"traffic. "
-		"\"check\": it would drop multicast that no vport accepts, has reached a limit, or "
-		"has had invalid packets in the last hour. \"unknown\": a host, one of its logs or "
-		"some rows are missing, or a VM has just migrated. "
-		"Otherwise it is \"ready\".",
+		"An application is \"not ready\" if a rule or a guard would drop some of that "
+		"traffic. \"check\": it would drop multicast that no vport accepts, has reached a "
+		"limit, or has had invalid packets in the last hour. \"unknown\": a host, one of "
+		"its logs or some rows are missing, or a VM has just migrated. Otherwise it is "
+		"\"ready\".",
 	.operation = "vport-readiness",
 	.print = print_readiness_stub,
 };
@@ -511,11 +509,10 @@ const struct command policy_lint_command = {
 		"resolver: it has host names, but no rule names a resolver for a vport.\n"
 		"tenant: a rule or a tier rests on a tag, a label, a name or a DNS answer that a "
 		"tenant of Proxmox VE or Kubernetes controls. no-address: a drop or reject rule "
-		"selects a peer that has no known address; each such vport is named once. "
-		"bypass: a later rule allows, uninspected, the traffic of an `inspect` rule to "
-		"addresses that a VM's vport does not list. multicast: it allows a protocol such "
-		"as "
-		"OSPF, VRRP, PTP or mDNS, but no rule allows that protocol's multicast addresses.\n"
+		"selects a peer that has no known address; each such vport is named once. bypass: "
+		"a later rule allows, uninspected, the traffic of an `inspect` rule to addresses "
+		"that a VM's vport does not list. multicast: it allows a protocol such as OSPF, "
+		"VRRP, PTP or mDNS, but no rule allows that protocol's multicast addresses.\n"
 		"Blocks and quarantines are left out. "
 		"A stopped VM counts as running, but a rule is not called never, shadowed or "
 		"redundant if it matters while that VM's addresses are ambiguous.",

@@ -6,8 +6,8 @@
 #include "follow/core/loop.h"
 #include "common/system/sandbox.h"
 
+#define ERROR_AFTER_NS (10 * SECOND_NS) /* until then, an object's error counts as a warning */
 /* per object, so that one object cannot crowd out the others' warnings */
-#define ERROR_AFTER_NS	    (10 * SECOND_NS)
 #define MAX_OBJECT_WARNINGS 10
 #define SANDBOX_ATTEMPTS    3
 

@@ -3,6 +3,7 @@
 #include <limits.h>
 
 #include "common/base/file.h"
+#include "common/base/log.h"
 #include "follow/kubernetes/notices.h"
 #include "libdfw/control/request.h"
 #include "libdfw/rpc/instance.h"
@@ -23,12 +24,16 @@ static const struct {
 void kube_notice_set(const struct follow *follow, enum kube_notice notice, const char *text)
 {
 	char path[PATH_MAX];
+	int r = 0;
 
 	run_path(follow_instance(follow), notices[notice].file, path);
 	if (text)
-		file_replace(path, text, strnlen(text, BUFSIZ - 1));
+		r = file_replace(path, text, strnlen(text, BUFSIZ - 1));
 	else
 		unlink(path);
+	if (r < 0)
+		log_error("%s: %s; the status does not show this: %s: %s", path, strerror(-r),
+			  notices[notice].preamble, text);
 }
 
 void kube_notices_put(struct follow *follow)

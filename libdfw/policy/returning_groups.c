@@ -8,18 +8,16 @@
 #include "libdfw/store/policies.h"
 #include "policy/language/model.h"
 
-/* Returns the names under which this host has members, apart from blocks and feeds. */
-static struct string_list groups_with_members(const char *instance, struct arena *arena)
+/* Lists the names under which this host has members, apart from blocks and feeds. */
+static int groups_with_members(const char *instance, struct arena *arena, struct string_list *names)
 {
-	struct string_list all = {}, names = {};
-	_cleanup_db_ struct db *db = NULL;
+	struct string_list all = {};
+	const int r = saved_members_names(instance, arena, &all);
 
-	if (state_db_read(instance, &db) == 0)
-		all = saved_members_names(db, arena);
 	list_for_each (name, &all)
 		if (!policy_members_are_blocks(*name) && !strchr(*name, MEMBERS_FEED))
-			*list_push(arena, &names) = *name;
-	return names;
+			*list_push(arena, names) = *name;
+	return r;
 }
 
 /* Returns NULL if the texts have errors. */
@@ -108,14 +106,20 @@ static bool only_allows(struct arena *arena, const struct policy *policy, const 
 			 arena_alloc(arena, policy->groups.nr * sizeof(bool[2])));
 }
 
-/* Returns the last generation with the group if its members were denied something there, or 0. */
-static uint32_t last_denied_in(const char *instance, uint32_t active, const char *name)
+/* Refuses to remove members that the last generation with their group denies, since a rollback
+ * would bring that denial back. A tenant cannot force a change, and frees its quota in this way. */
+static int check_removal(const struct dfw_context *context, const struct policy_change *change,
+			 const char *name)
 {
 	_cleanup_db_ struct db *db = NULL;
+	int r;
 
-	if (state_db_read(instance, &db) < 0)
+	if (context->view || is_waived_by_name(change->force, CHECK_LOST_DENIAL))
 		return 0;
-	for (uint32_t at = saved_generation_below(db, active + 1); at;
+	r = state_db_read(context->instance, &db);
+	if (r < 0)
+		return r;
+	for (uint32_t at = saved_generation_below(db, change->base.policy.generation + 1); at;
 	     at = saved_generation_below(db, at)) {
 		_cleanup_policy_ struct policy *policy = NULL;
 		_cleanup_arena_ struct arena arena = {};
@@ -124,29 +128,24 @@ static uint32_t last_denied_in(const char *instance, uint32_t active, const char
 
 		if (saved_policy_read(db, at, &arena, &saved) == 0)
 			policy = parse_quietly(&saved.policy.bundle);
+		if (!policy)
+			return fail_invalid(
+				"this policy would delete the members of group %s, and generation "
+				"%u, which may deny them, cannot be read: add a rule that denies "
+				"them, or give --force=lost-denial",
+				name, at);
 		group = policy_members_target(policy, name, NULL);
-		if (group)
-			return only_allows(&arena, policy, group) ? 0 : at;
+		if (!group)
+			continue;
+		if (only_allows(&arena, policy, group))
+			return 0;
+		return fail_invalid(
+			"generation %u denies the members of group %s, and this policy would "
+			"delete them, since it does not: add that rule again, or give "
+			"--force=lost-denial",
+			at, name);
 	}
 	return 0;
-}
-
-/* Refuses to remove members whose denial a rollback would bring back. A tenant cannot force a
- * change, and frees its quota in this way. */
-static int check_removal(const struct dfw_context *context, const struct policy_change *change,
-			 const char *name)
-{
-	uint32_t generation;
-
-	if (context->view || is_waived_by_name(change->force, CHECK_LOST_DENIAL))
-		return 0;
-	generation = last_denied_in(context->instance, change->base.policy.generation, name);
-	if (!generation)
-		return 0;
-	return fail_invalid(
-		"generation %u denies the members of group %s, and this policy would delete them, "
-		"since it does not: add that rule again, or give --force=lost-denial",
-		generation, name);
 }
 
 static int remove_members(const struct dfw_context *context, struct arena *arena, const char *name)
@@ -166,12 +165,12 @@ static int remove_members(const struct dfw_context *context, struct arena *arena
 int returning_groups_clear(const struct dfw_context *context, struct arena *arena,
 			   const struct policy_change *change)
 {
-	struct string_list names = groups_with_members(context->instance, arena);
+	struct string_list names = {};
 	_cleanup_policy_ struct policy *policy = NULL;
-	int r = 0;
+	int r = groups_with_members(context->instance, arena, &names);
 
-	if (!names.nr || generation_unconfirmed(&change->base))
-		return 0;
+	if (r < 0 || !names.nr || generation_unconfirmed(&change->base))
+		return r;
 	names = defined_anew(arena, change, &names);
 	if (names.nr)
 		policy = parse_quietly(&change->whole);

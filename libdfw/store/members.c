@@ -87,14 +87,25 @@ int saved_members_read(struct db *db, struct group_members *members)
 	return query.error;
 }
 
-struct string_list saved_members_names(struct db *db, struct arena *arena)
+static int read_names(struct db *db, struct arena *arena, struct string_list *names)
 {
 	_cleanup_query_ struct db_query query = db_query(db, "SELECT DISTINCT name" ALL_CHUNKS);
-	struct string_list names = {};
 
 	while (db_next(&query))
-		*list_push(arena, &names) = arena_strdup(arena, db_text(&query, 0));
-	return names;
+		*list_push(arena, names) = arena_strdup(arena, db_text(&query, 0));
+	return query.error;
+}
+
+int saved_members_names(const char *instance, struct arena *arena, struct string_list *names)
+{
+	_cleanup_db_ struct db *db = NULL;
+	const int r = state_db_read(instance, &db);
+
+	if (r == -ENOENT)
+		return 0;
+	if (r < 0)
+		return r;
+	return read_names(db, arena, names);
 }
 
 int saved_members_of(const char *instance, struct group_members *members)

@@ -12,8 +12,8 @@
 int saved_members_read(struct db *db, struct group_members *members);
 /* Likewise, from the database of an instance. One that has never run has no members. */
 int saved_members_of(const char *instance, struct group_members *members);
-/* Returns the names of the groups that have members. */
-struct string_list saved_members_names(struct db *db, struct arena *arena);
+/* Appends the names under which an instance has members. Returns 0 or fail(). */
+int saved_members_names(const char *instance, struct arena *arena, struct string_list *names);
 
 /* Adds (`in`) or removes the members of a sorted list, in one transaction of the enum db_mode
  * `mode`. An existing member gets the new expiry. The cost depends on the list, not on the

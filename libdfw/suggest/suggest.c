@@ -11,6 +11,7 @@
 #include "policy/language/model.h"
 #include "policy/language/words.h"
 #include "libdfw/policy/revisions.h"
+#include "libdfw/store/members.h"
 #include "libdfw/suggest/suggest_text.h"
 #include "policy/followed.h"
 #include "libdfw/vports/vport_view.h"
@@ -406,6 +407,9 @@ static int suggest_policy(const struct dfw_context *context, struct arena *arena
 	if (r < 0)
 		return r;
 	r = merge_plan_make(&generation_in_force(&active)->bundle, !selects, &plan);
+	if (r < 0)
+		return r;
+	r = saved_members_names(context->instance, arena, &plan.with_members);
 	if (r < 0)
 		return r;
 	add_known_vports(context, &request, &inventory->unresolved);

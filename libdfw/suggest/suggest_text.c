@@ -9,6 +9,7 @@
 #include "policy/language/text_write.h"
 #include "policy/language/words.h"
 #include "libdfw/suggest/suggest_text.h"
+#include "libdfw/model/policy/policy_members.h"
 
 #define MAX_INLINE 4   /* members of a rule's source or destination; more become a group */
 #define MAX_LISTED 100 /* scanners or vports that a comment lists */
@@ -192,18 +193,29 @@ static const char *members_key(struct arena *arena, const struct string_list *me
 	list_for_each (member, members) {
 		const char *text = *member;
 
-		if (strncmp(text, "vport ", 6) == 0 && name_valid(text + 6))
-			text = vport_selector(arena, text + 6);
-		else if (begins_with(text, "only tag ") && strchr(text + 9, ' '))
-			text = arena_printf(arena, "not tag not (%s)", text + 9);
-		else if (begins_with(text, "only tag "))
-			text = arena_printf(arena, "not tag not %s", text + 9);
+		if (begins_with(text, "vport ") && name_valid(text + strlen("vport "))) {
+			text = vport_selector(arena, text + strlen("vport "));
+		} else if (begins_with(text, "only tag ")) {
+			const char *tags = text + strlen("only tag ");
+
+			text = arena_printf(
+				arena, strchr(tags, ' ') ? "not tag not (%s)" : "not tag not %s",
+				tags);
+		}
 		*list_push(arena, &texts) = text;
 	}
 	return strings_joined(arena, &texts, "\n");
 }
 
-/* Notes the groups that new rules can use: those that neither a tenant nor a follower controls. */
+static bool has_runtime_members(const struct draft *made, const struct group *group)
+{
+	list_for_each (name, &made->plan->with_members)
+		if (policy_members_target(made->active, *name, NULL) == group)
+			return true;
+	return false;
+}
+
+/* Notes the groups that new rules can use: those whose members are all in the operator's text. */
 static void take_active_groups(struct draft *made)
 {
 	list_for_each (item, &made->active->groups) {
@@ -212,7 +224,8 @@ static void take_active_groups(struct draft *made)
 
 		if (group->built_in || begins_with(group->name, OWN_PREFIX) ||
 		    file_is_followed(group->place.file) ||
-		    policy_tier_of_name(made->active, group->name))
+		    policy_tier_of_name(made->active, group->name) ||
+		    has_runtime_members(made, group))
 			continue;
 		for (size_t i = 0; i < group_size(group); i++)
 			*list_push(made->arena, &members) =

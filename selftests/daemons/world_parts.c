@@ -564,6 +564,22 @@ static void test_kept_members(void)
 		      does("policy apply --force=lost-denial " POLICY_FILE));
 		CHECK(enforces(bans) && all_open(1, 1, 1) && enforces(site(1)));
 	}
+	TEST("nor does it if the generation with that rule cannot be read")
+	{
+		const char *unused = text("group listed { }\n%s", site(1));
+		const char *previous = "generation = (SELECT max(generation) - 1 FROM revisions)";
+
+		CHECK(resets(text("tier t { b: drop in from listed }\n%s", unused)));
+		CHECK(does("group add listed 10.77.0.20") && enforces(site(1)));
+		CHECK(host_sql(STATE_DB,
+			       "UPDATE revisions SET description = '{' || description WHERE %s",
+			       previous));
+		CHECK(is_void("policy apply", unused, "cannot be read*--force=lost-denial"));
+		CHECK(host_sql(STATE_DB,
+			       "UPDATE revisions SET description = substr(description, 2) WHERE %s",
+			       previous));
+		CHECK(does("policy rollback") && all_open(0, 0, 0) && enforces(site(1)));
+	}
 }
 
 static bool other_follower_writes(const char *part)

@@ -575,6 +575,14 @@ int main(int argc, char **argv)
 		CHECK(records(&(struct connection){3, 2, 702}) && shows("policy suggest", "702"));
 		CHECK(or_show(!strstr(printed, "host-10.77.0.3-"), "the suggestion"));
 	}
+	TEST("a group of the policy is used only if it has no further members at run time")
+	{
+		CHECK(does("vport set vm2 --tag app=db") &&
+		      enforces("group stores { tag app=db }\ndefault allow\n"));
+		CHECK(shows("policy suggest --by tag:app", " to stores "));
+		CHECK(does("group add stores 192.0.2.0/24") && does("policy suggest --by tag:app"));
+		CHECK(or_show(!strstr(printed, " to stores "), "the suggestion"));
+	}
 	host_remove();
 	return check_done();
 }

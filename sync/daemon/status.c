@@ -330,19 +330,27 @@ struct certificate_list {
 	struct cluster_certificates *result;
 };
 
+/* Release 0.5 would admit the hosts of a range again, and an absent member may still run it. */
+static bool may_misread_ranges(const struct syncd *d, const struct member_record *member)
+{
+	if (member->host == d->cluster.host || member->state == MEMBER_LEFT ||
+	    cluster_bans(d, member->host))
+		return false;
+	return !channels_is_after_0_5(d->cluster.channels, member->host);
+}
+
 static void add_member_certificate(void *data, const struct member_record *member)
 {
 	char text[sodium_base64_ENCODED_LEN(CERTIFICATE_MAX, sodium_base64_VARIANT_ORIGINAL)];
 	const struct certificate_list *list = data;
 	const struct certificate *certificate = signatures_certificate(list->d, member->host);
 
+	if (may_misread_ranges(list->d, member))
+		list->result->reads_ranges = false;
 	if (!certificate)
 		return;
 	sodium_bin2base64(text, sizeof(text), certificate->bytes, certificate->nr,
 			  sodium_base64_VARIANT_ORIGINAL);
-	if (member->state != MEMBER_LEFT && !cluster_bans(list->d, member->host) &&
-	    channels_is_of_0_5(list->d->cluster.channels, member->host))
-		list->result->reads_ranges = false;
 	*list_push(list->arena, &list->result->hosts) = (struct certified_host){
 		.certificate = arena_strdup(list->arena, text),
 		.alive = member->state < MEMBER_DEAD,

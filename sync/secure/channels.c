@@ -2311,11 +2311,11 @@ uint32_t channels_host(const struct channels *channels)
 	return channels->identity.certificate.host;
 }
 
-bool channels_is_of_0_5(const struct channels *channels, uint32_t host)
+bool channels_is_after_0_5(const struct channels *channels, uint32_t host)
 {
 	const struct channel *channel = hostmap_find(&channels->map, host);
 
-	return channel && channel->certificate && !channel->trust_hash;
+	return channel && channel->trust_hash;
 }
 
 const struct certificate *channels_certificate(const struct channels *channels, uint32_t host)

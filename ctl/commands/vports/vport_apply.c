@@ -170,16 +170,14 @@ const struct command vport_apply_command = {
 	.help = "make the vports match a file",
 	.details =
 		"Each line describes one vport, written as for `vport add`: \"web1 --dev tap1 "
-		"--mac 52:54:00:12:34:56 --ip 10.0.0.11 --tag app=web\". Omitted options get "
-		"their defaults. A # begins a comment. The array that `vport list -j` prints "
-		"is accepted, too. The whole file is checked before anything changes. Vports "
-		"that [vports] sections make are left alone. Those of dfw-follow are not pruned, "
-		"and keep its tags.\nIn a cluster an existing vport is "
-		"changed on its host. On another host, only --force=running-vm gives the vport of "
-		"a running "
-		"VM another device or replaces all its MACs. "
-		"A new one is added on the host that its line or object names, else on this one. "
-		"--prune deletes on one host only.",
+		"--mac 52:54:00:12:34:56 --ip 10.0.0.11 --tag app=web\". Omitted options get their "
+		"defaults. A # begins a comment. The array that `vport list -j` prints is "
+		"accepted, too. The whole file is checked before anything changes. Vports that "
+		"[vports] sections make are left alone. Those of dfw-follow are not pruned, and "
+		"keep its tags.\nIn a cluster an existing vport is changed on its host. On another "
+		"host, only --force=running-vm gives the vport of a running VM another device or "
+		"replaces all its MACs. A new one is added on the host that its line or object "
+		"names, else on this one. --prune deletes on one host only.",
 	.if_open = IF_OPEN_FAILS,
 	.operation = "vport-apply",
 	.run = run_vport_apply,

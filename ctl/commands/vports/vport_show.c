@@ -261,8 +261,7 @@ const struct command vport_list_command = {
 		"for 4 s, or two running VMs have it, the address gets no group's allowance and "
 		"every group's denial.\n"
 		"VLAN-TAG is the outer tag of the vport's mirrored and inspected packets. Each "
-		"host "
-		"gives its own tags, and logs them.",
+		"host gives its own tags, and logs them.",
 	.operation = "vport-list",
 	.run = run_print_vports,
 };

@@ -23,6 +23,7 @@
 /* The active policy, and the position of the suggested rules in it. */
 struct merge_plan {
 	struct policy_draft draft;
+	struct string_list with_members; /* saved_members_names(); set by the caller */
 	bool all_vports;
 	/* the policy uses host names, so the new rules need a tier with `applied-to`: a DNS rule
 	 * there does not make its server a trusted resolver */
