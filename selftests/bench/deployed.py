@@ -11,11 +11,10 @@ import place
 from changes import release_build
 from fleet import LIVE, Fleet, cpu_ms
 from frames import progress
-from place import STREAM, TALK, TOOLS, Dfw, RealHost, inside, nft_set, rules_of
-from real import CONNECT_SECONDS, Real, in_turns
+from place import TALK, TOOLS, Dfw, RealHost, inside, nft_set
+from real import CONNECT_SECONDS, RULES, Real, in_turns
 from report import COMMAND_LIMIT, SLOWER_LIMIT, release_row
 
-RULES = rules_of(999, "tcp", TALK) + [(None, "tcp", STREAM)]
 LONG_CONNECTIONS = 10000
 NFT, LONE, MEMBER = "nftables, a set", "dfw, lone host", "dfw, cluster"
 FLOOR = "tc, only counting"
@@ -52,8 +51,7 @@ def rate_rows(what, rates):
 
 def stream_rows(hosts, rounds):
     hosts = {name: host for name, host in hosts.items() if name != FLOOR}
-    return rate_rows("stream", in_turns("streams", hosts, rounds,
-                                        lambda host: Real.stream(host, "500M")))
+    return rate_rows("stream", in_turns("streams", hosts, rounds, Real.stream))
 
 
 def connection_rows(hosts, rounds):

@@ -3,7 +3,7 @@
 import statistics
 import subprocess
 import sys
-from place import CLONES, Dfw, Host, nft, rules_of, sh
+from place import CLONES, Dfw, Host, nft_set, rules_of, sh
 
 FLOWS = {"1": 1, "1k": 1 << 10, "100k": 1 << 17, "1M": 1 << 20}   # powers of two: see inject.bpf.c
 RULES = {"1": 1, "10": 10, "100": 100, "1k": 1000, "10k": 10000}
@@ -91,9 +91,9 @@ class Frames:
             except RuntimeError as error:
                 self.skipped.append((f"dfw {name}", str(error)))
         try:
-            self.guarded()
+            self.unguarded()
         except RuntimeError as error:
-            self.skipped.append(("dfw, guarded bridge", str(error)))
+            self.skipped.append(("dfw, unguarded bridge", str(error)))
         self.rows = [
             row
             for row in self.rows
@@ -159,13 +159,13 @@ class Frames:
                                      f"net.netfilter.nf_conntrack_max is only {most}"))
                 continue
             host = Host("ne" + label, ["a"])
-            nft(host, rules_of(1))
+            nft_set(host, rules_of(1))
             progress(f"nft, {count} flows")
             host.inject("establish", "a", flows=count)
             self.add(f"nft, established, {label} flows", host, "a", "nft", "in", label, flows=count)
         for label, count in self.rules.items():
             host = Host("nn" + label, ["a"])
-            nft(host, rules_of(count))
+            nft_set(host, rules_of(count))
             self.add(
                 f"nft, new flows, {label} rules",
                 host,
@@ -173,13 +173,13 @@ class Frames:
                 "nft",
                 "new",
                 label,
-                frames=min(1.0, 200 / count, most / self.options.frames) / 2,
+                frames=min(1.0, most / self.options.frames) / 2,
                 after=lambda host=host: sh(f"ip netns exec {host.space} conntrack -F", check=False),
                 flows=0,
                 from_=NEW_SOURCE,
             )
         host = Host("nd", ["a"])
-        nft(host, rules_of(100))
+        nft_set(host, rules_of(100))
         self.add("nft, denied flood", host, "a", "nft", "denied", frames=.2, syns=True, udp=DENIED,
                  after=lambda: sh(f"ip netns exec {host.space} conntrack -F", check=False))
 
@@ -195,6 +195,7 @@ class Frames:
             {"n" + label: rules_of(count) for label, count in self.rules.items()} if new else {}
         )
         daemon = Dfw(host, rules, deep | {"b": FLOWS["1k"]})
+        daemon.guard()
         if mode:
             daemon.ctl("uplink", "add", "up0", "--mode", mode)
         others = [self.draw(f"{way}{i}") for i in range(1, DRAWS)] if way == "tc" else []
@@ -269,21 +270,20 @@ class Frames:
         """One more host with dfw, in tc."""
         deep = {"e" + label: FLOWS[label] for label in SEVERAL}
         host = Host(name, [*deep, "b"])
-        Dfw(host, {vport: rules_of(1) for vport in host.vports}, deep)
+        Dfw(host, {vport: rules_of(1) for vport in host.vports}, deep).guard()
         for vport, count in deep.items():
             host.inject("establish", vport, flows=count)
         return host
 
-    def guarded(self):
-        """dfw in tc on a guarded bridge. The guard costs the difference from the row without it."""
+    def unguarded(self):
+        """dfw in tc without its guard, which costs the difference from the row with it."""
         many = FLOWS["1k"]
         hosts = [Host(f"gd{i}", ["a"]) for i in range(DRAWS)]
         for host in hosts:
-            daemon = Dfw(host, {"a": rules_of(1)}, {"a": many})
-            daemon.ctl("bridge", "guard", "br0", "--trust", "up0")
+            Dfw(host, {"a": rules_of(1)}, {"a": many})
             host.inject("establish", "a", flows=many)
-        name = "dfw, guarded bridge, established, 1k flows"
-        self.add(name, hosts, "a", "dfw-guarded", "in", "1k", flows=many)
+        name = "dfw, unguarded bridge, established, 1k flows"
+        self.add(name, hosts, "a", "dfw-unguarded", "in", "1k", flows=many)
 
     # ---- all of them ----
 

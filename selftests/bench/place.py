@@ -215,30 +215,16 @@ def rules_of(nr, proto="udp", port=UDP):
     return rules + [(None, proto, port)]
 
 
-def nft(host, rules):
-    """nftables, stateful, on the bridge."""
-    lines = "\n".join(
-        f"  {f'ip saddr {source} ' if source else ''}{proto} dport {port} accept"
-        for source, proto, port in rules
-    )
-    nft_forward(host, "  ct state invalid drop\n  ct state established,related accept\n" + lines)
-
-
 def nft_set(host, rules):
-    """The same rules as one set, so that their number hardly matters."""
+    """Stateful nftables at its best: the rules are one set, so that their number matters little."""
     members = ", ".join(f"{source or '0.0.0.0/0'} . {proto} . {port}"
                         for source, proto, port in rules)
-    nft_forward(host, "  ct state vmap { established : accept, related : accept, invalid : drop }\n"
-                f"  ip saddr . ip protocol . th dport {{ {members} }} accept")
-
-
-def nft_forward(host, lines):
-    """Filters the bridge's packets with a chain of these lines."""
     sh(f"ip netns exec {host.space} sysctl -qw net.bridge.bridge-nf-call-iptables=1")
     sh(f"ip netns exec {host.space} nft -f -", f"""
 table inet fw {{
  chain forward {{ type filter hook forward priority 0; policy drop;
-{lines}
+  ct state vmap {{ established : accept, related : accept, invalid : drop }}
+  ip saddr . ip protocol . th dport {{ {members} }} accept
  }}
 }}
 """)
@@ -275,6 +261,10 @@ class Dfw:
                 stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
             ready.recv(4096)
         os.unlink(self.work + "/ready")
+
+    def guard(self):
+        """Guards the bridge, as on a deployed host."""
+        self.ctl("bridge", "guard", "br0", "--trust", "up0")
 
     def pids(self):
         """dfwd and its sandboxes."""

@@ -4,10 +4,10 @@ import json
 import statistics
 import subprocess
 from frames import progress
-from place import Dfw, RealHost, nft, rules_of, sh, inside, STREAM, TALK, TOOLS
+from place import Dfw, RealHost, nft_set, rules_of, sh, inside, STREAM, TALK, TOOLS
 
-STREAM_HOSTS = ["bridge", "bridge, once more", "tc, only counting", "nft, 1 rules", "dfw, 1 rules"]
-STREAM_ROUNDS, STREAM_BYTES = 30, "2G"
+RULES = rules_of(999, "tcp", TALK) + [(None, "tcp", STREAM)]
+STREAM_ROUNDS, STREAM_BYTES = 30, "500M"
 CONNECT_ROUNDS, CONNECT_SECONDS = 60, 0.1
 
 
@@ -40,15 +40,13 @@ class Real:
 
     def __init__(self, options):
         self.options, self.hosts = options, {}
-        rules = [1, 1000] if options.quick else [1, 100, 1000]
         self.hosts["bridge"], self.hosts["bridge, once more"] = RealHost("sb"), RealHost("sa")
         host = self.hosts["tc, only counting"] = RealHost("st")
         inside(host.space, TOOLS + "/inject", TOOLS + "/inject.bpf.o", "tally", "--dev", "taps")
-        for nr in rules:
-            host = self.hosts[f"nft, {nr} rules"] = RealHost(f"sn{nr}")
-            nft(host, rules_of(nr, "tcp", TALK) + [(None, "tcp", STREAM)])
-            host = self.hosts[f"dfw, {nr} rules"] = RealHost(f"sd{nr}")
-            Dfw(host, {"s": rules_of(nr, "tcp", TALK) + [(None, "tcp", STREAM)]})
+        host = self.hosts["nft, 1000 rules"] = RealHost("sn")
+        nft_set(host, RULES)
+        host = self.hosts["dfw, 1000 rules"] = RealHost("sd")
+        Dfw(host, {"s": RULES}).guard()
         for host in self.hosts.values():
             host.serve(TOOLS + "/talk", "serve", str(TALK))
 
@@ -110,10 +108,9 @@ class Real:
         }
 
     def run(self):
-        streaming = {name: self.hosts[name] for name in STREAM_HOSTS}
         # Connections come last, so that the other rows find empty tables.
         return {
-            "stream": in_turns("streams", streaming, STREAM_ROUNDS, self.stream),
+            "stream": in_turns("streams", self.hosts, STREAM_ROUNDS, self.stream),
             "latency": self.latency(),
             "connections": self.connections(),
         }
