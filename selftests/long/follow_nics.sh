@@ -27,7 +27,7 @@ vports_are() { ctl -j vport list | jq -e "length == $1" >/dev/null; }
 begin() {
     local mac
     host_up && mkdir -p "$PVE"/nodes/n{1,2}/qemu-server "$PVE/firewall" && dfwd_start &&
-        many_profile | apply &&
+        { many_profile && echo 'default in drop'; } | apply &&
         printf '[OPTIONS]\nenable: 1\n' >"$PVE/firewall/cluster.fw" && follow n2 || return 1
     for ((id = 1000; id < 1000 + NICS; id++)); do
         mac=02:00:00:01:${id:0:2}:${id:2}
