@@ -33,6 +33,8 @@ host-mode: sniffer-only
 flow.memcap: 1gb
 flow.hash-size: 262144
 stream.memcap: 1gb
+# A connection with data takes about 4 kB more, until a minute after its end. With the default
+# max-flows, one vport has at most 250,000 of those, which is half of this limit.
 stream.reassembly.memcap: 2gb
 
 # Otherwise open connections hang after a migration, and after a restart of Suricata.

@@ -3,6 +3,7 @@
 #include <arpa/inet.h>
 #include <errno.h>
 #include <linux/if_packet.h>
+#include <netinet/ip.h>
 #include <netinet/tcp.h>
 #include <string.h>
 #include <sys/socket.h>
@@ -34,6 +35,7 @@
 #define INSPECTOR_PROBE_BYTES (14 + 8 + 1500)
 #define MIDSTREAM_PORT	      49152
 #define SYN_PORTS	      16000
+#define TCP_OPTION_FAST_OPEN  34
 
 struct probe_frame {
 	uint8_t bytes[INSPECTOR_PROBE_BYTES];
@@ -348,32 +350,56 @@ static int send_probe(uint32_t ifindex, enum dfw_probe_kind kind)
 	return send_marked(&(struct address_probe){.ifindex = ifindex}, &frame, 0);
 }
 
-/* Sends a SYN or an ACK from this port of 192.0.2.1 to 192.0.2.2:9 (RFC 5737). */
+/*
+ * Sends a SYN or an ACK from this port of 192.0.2.1 to 192.0.2.2:9 (RFC 5737). The SYN has data,
+ * as with TCP Fast Open (RFC 7413), so that it needs memory for reassembly as well as a session.
+ */
 static int send_segment(uint32_t ifindex, enum dfw_probe_kind kind, uint16_t port)
 {
-	static const uint16_t ip[] = {0x4500, 40,     0,      0x4000, 0x4006,
-				      0xb6cc, 0xc000, 0x0201, 0xc000, 0x0202};
-	const uint32_t pseudo_header =
-		ip[6] + ip[7] + ip[8] + ip[9] + IPPROTO_TCP + sizeof(struct tcphdr);
+	static const uint8_t cookie[8] = {TCP_OPTION_FAST_OPEN, sizeof(cookie), 1, 2, 3, 4, 5, 6};
+	static const char data[] = "dfw probe";
+	struct iphdr ip = {
+		.version = 4,
+		.ihl = sizeof(ip) / 4,
+		.frag_off = htons(IP_DF),
+		.ttl = IPDEFTTL,
+		.protocol = IPPROTO_TCP,
+		.saddr = htonl(0xc0000201),
+		.daddr = htonl(0xc0000202),
+	};
 	struct tcphdr tcp = {
 		.th_sport = htons(port),
 		.th_dport = htons(9),
 		.th_seq = htonl(1),
 		.th_off = sizeof(tcp) / 4,
-		.th_flags = TH_SYN,
 		.th_win = UINT16_MAX,
 	};
+	const size_t address_bytes = sizeof(ip.saddr) + sizeof(ip.daddr);
+	uint16_t tcp_bytes = sizeof(tcp), sum;
 	struct probe_frame frame = {};
+	uint8_t *segment;
 
-	if (kind == DFW_PROBE_MIDSTREAM) {
+	if (kind == DFW_PROBE_SYN) {
+		tcp.th_flags = TH_SYN;
+		tcp.th_off += sizeof(cookie) / 4;
+		tcp_bytes += sizeof(cookie) + sizeof(data);
+	} else {
 		tcp.th_flags = TH_ACK;
 		tcp.th_ack = htonl(1);
 	}
-	tcp.th_sum = htons(internet_checksum((const uint8_t *)&tcp, sizeof(tcp), pseudo_header));
+	ip.tot_len = htons(sizeof(ip) + tcp_bytes);
+	ip.check = htons(internet_checksum((const uint8_t *)&ip, sizeof(ip), 0));
 	put_inspector_header(&frame, kind, ETHERTYPE_IP4);
-	for (size_t i = 0; i < ARRAY_SIZE(ip); i++)
-		append16(&frame, ip[i]);
+	frame_append(&frame, &ip, sizeof(ip));
+	segment = frame.bytes + frame.nr;
 	frame_append(&frame, &tcp, sizeof(tcp));
+	if (kind == DFW_PROBE_SYN) {
+		frame_append(&frame, cookie, sizeof(cookie));
+		frame_append(&frame, data, sizeof(data));
+	}
+	sum = htons(internet_checksum(segment - address_bytes, address_bytes + tcp_bytes,
+				      IPPROTO_TCP + tcp_bytes));
+	memcpy(segment + offsetof(struct tcphdr, th_sum), &sum, sizeof(sum));
 	return send_marked(&(struct address_probe){.ifindex = ifindex}, &frame, 0);
 }
 

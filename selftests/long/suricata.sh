@@ -85,11 +85,19 @@ floods() {
 }
 listen "$WIRE" 7000
 it "300,000 calls of one VM leave room for its neighbour" floods
+is_down() {
+    holds 'any(.problems[]; .name == "inspector-down" and (.text | test("no new flows")))'
+}
+visits() { in_vm 1 /usr/bin/python3 "$HERE/netns/inspector.py" visits "$WIRE_IP" 7000 "$1"; }
+cannot_reassemble() {
+    suricata_in "${HOST_SPACE[a]}" inline --set stream.reassembly.memcap=4mb && is_ready &&
+        visits 100 && is_ready && ! visits 5000 2>/dev/null && is_down
+}
+it "a Suricata without memory for reassembly is down" cannot_reassemble
 is_full() {
     suricata_in "${HOST_SPACE[a]}" inline --set stream.memcap=2mb &&
         apply_on a <<<"all: allow limit 100000/second inspect ips" && is_ready &&
-        talk old "${VM[2]}" "$WIRE_IP" 7000 && calls 20000 &&
-        holds 'any(.problems[]; .name == "inspector-down" and (.text | test("no new flows")))' &&
+        talk old "${VM[2]}" "$WIRE_IP" 7000 && calls 20000 && is_down &&
         closed "${VM[2]}" "$WIRE_IP" 7000 && (($(dropped vm2 inspector-down) > 0)) && talks old
 }
 it "a Suricata whose memory is full is down, but keeps its connections" is_full

@@ -8,6 +8,7 @@ inspector.py pass A B [HABIT]     passes frames between two devices, unless they
                                   as Suricata does by default; "slow" pauses after each frame
 inspector.py says ADDRESS PORT T  sends the text by UDP, and prints the answer or "silence"
 inspector.py calls DEVICE NUMBER  sends SYNs from VM 1 to so many addresses that do not exist
+inspector.py visits ADDRESS PORT NUMBER  makes so many connections, each with one request of 1 kB
 """
 import select
 import socket
@@ -111,4 +112,12 @@ def calls(name, number):
             time.sleep(0.002)
 
 
-{"listen": listen, "pass": pass_frames, "says": says, "calls": calls}[sys.argv[1]](*sys.argv[2:])
+def visits(address, port, number):
+    for _ in range(int(number)):
+        with socket.create_connection((address, int(port)), 3) as client:
+            client.sendall(b"." * 1000)
+            client.recv(1000)
+
+
+{"listen": listen, "pass": pass_frames, "says": says, "calls": calls,
+ "visits": visits}[sys.argv[1]](*sys.argv[2:])
