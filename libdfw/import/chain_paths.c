@@ -413,6 +413,20 @@ static void turn_answers(struct firewall *firewall, struct decisions *list)
 	list->nr = nr;
 }
 
+/* Marks each condition on the DSCP as unsupported. dfw checks it only in a flow's first packet. */
+static void give_up_dscp(struct firewall *firewall, struct lists *lists)
+{
+	list_for_each (list, lists)
+		list_for_each (decision, list) {
+			struct import_match *match = &decision->match;
+
+			if (match->fields[MATCH_DSCP] && !match->unsupported)
+				match->unsupported = caveat_new(firewall, decision->rule->place,
+								"the DSCP of later packets");
+			match->fields[MATCH_DSCP] = NULL;
+		}
+}
+
 static bool is_closed(const struct lists *lists)
 {
 	for (size_t i = 0; i < lists->nr; i++)
@@ -890,6 +904,8 @@ static void finish_path(struct firewall *firewall, struct chain_path *path, uint
 		turn_answers(firewall, &path->answers.items[i]);
 	if (path->stateless)
 		path->later.nr = path->answers.nr = 0;
+	give_up_dscp(firewall, &path->later);
+	give_up_dscp(firewall, &path->answers);
 	diagnose_exempt(firewall, &path->first, PACKET_FIRST | hooks);
 	diagnose_exempt(firewall, &path->later, PACKET_LATER);
 	judge_losses(firewall, path, false);

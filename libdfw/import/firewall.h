@@ -66,6 +66,8 @@ enum match_field {
 	MATCH_SOURCE_PORT,
 	MATCH_ICMP, /* type * 256 + code */
 	MATCH_ICMP6,
+	MATCH_DSCP,
+	MATCH_MINUTE, /* see schedule.h */
 	MATCH_FIELDS,
 };
 
@@ -296,7 +298,7 @@ struct firewall {
 	const char *vport;
 	const char *inspector; /* from --inspector; NULL: not given */
 	uint8_t family;	       /* from --family, for files that do not state theirs; 0: not given */
-	bool lenient;	       /* drops and limits that cannot be expressed are left out */
+	bool lenient;	       /* drops and limits that are not translated are left out */
 	uint8_t families;      /* the address families that the files cover */
 	bool names_bridge_ports; /* some rule has -m physdev */
 	uint8_t unplaced;	 /* address families in which some --interface has no prefix */
@@ -488,6 +490,8 @@ int plain_number(const char *text, uint64_t highest, uint64_t *value);
 int protocol_number(const char *text, unsigned int *protocol);
 int icmp_parse(const char *text, bool v6, struct number_range *range);
 int port_number(const char *text, unsigned int *port);
+/* Parses a DSCP such as "46", "0x2e" or "EF". Returns 0 or -EINVAL. */
+int dscp_number(const char *text, unsigned int *dscp);
 /* Parses "80", "80,443", "1000:2000" or ":1023". NULL: the text is none of these. */
 const struct ranges *ports_parse(struct arena *arena, const char *text);
 

@@ -3,8 +3,10 @@
 #include <ctype.h>
 #include <string.h>
 #include <sys/param.h>
+#include <time.h>
 
 #include "libdfw/import/iptables.h"
+#include "libdfw/import/schedule.h"
 #include "policy/language/words.h"
 #include "common/base/util.h"
 
@@ -32,6 +34,8 @@ struct option_reader {
 	struct module module;
 	const char *modules; /* the match modules that the rule has loaded so far */
 	const char *target;
+	struct weekly_hours hours; /* of `-m time` */
+	bool has_unsupported_option;
 	/* The current option: */
 	const char *option;
 	const char *values[2];
@@ -42,6 +46,7 @@ static void unsupported_option(struct option_reader *reader)
 {
 	const char *text = reader->option;
 
+	reader->has_unsupported_option = true;
 	if (reader->negated)
 		text = import_text(reader->firewall, "! %s", text);
 	for (size_t i = 0; i < ARRAY_SIZE(reader->values); i++)
@@ -318,6 +323,53 @@ static void take_route(struct option_reader *reader)
 		rule_source_route(reader->firewall, reader->rule);
 }
 
+static void take_dscp(struct option_reader *reader)
+{
+	unsigned int dscp;
+
+	if (dscp_number(reader->values[0], &dscp) < 0)
+		unsupported_option(reader);
+	else
+		rule_range(reader->firewall, reader->rule, MATCH_DSCP, dscp, dscp, reader->negated);
+}
+
+/* A schedule has whole minutes. iptables includes the second of --timestop. */
+static void take_time_of_day(struct option_reader *reader)
+{
+	const bool stops = option_has(reader, "stop");
+	struct tm time = {};
+	const char *seconds = strptime(reader->values[0], "%H:%M", &time);
+	const int minute = time.tm_hour * 60 + time.tm_min;
+
+	if (stops && streq(seconds, ":59"))
+		reader->hours.stop = minute + 1;
+	else if (!streq(seconds, "") && !streq(seconds, ":00"))
+		unsupported_option(reader);
+	else if (stops)
+		reader->hours.stop = minute;
+	else
+		reader->hours.start = minute;
+}
+
+static void take_weekdays(struct option_reader *reader)
+{
+	static const struct word days[] = {{"Mon", 1},	{"Tue", 2},  {"Wed", 4},  {"Thu", 8},
+					   {"Fri", 16}, {"Sat", 32}, {"Sun", 64}, {NULL, 0}};
+	const int mask = mask_of_list(reader, reader->values[0], days);
+
+	if (mask < 0)
+		unsupported_option(reader);
+	else
+		reader->hours.days = (uint8_t)(reader->negated ? ~mask : mask);
+}
+
+/* iptables-save writes this date for a rule without an end. */
+static void take_last_date(struct option_reader *reader)
+{
+	if (!streq(reader->values[0], "2038-01-19T03:14:07"))
+		unsupported_option(reader);
+}
+
 static void take_comment(struct option_reader *reader)
 {
 	if (*reader->values[0])
@@ -476,12 +528,14 @@ static void take_module(struct option_reader *reader)
 	static const char plain[] =
 		"tcp udp sctp dccp udplite icmp icmp6 icmpv6 ipv6-icmp multiport "
 		"iprange state conntrack comment set addrtype pkttype physdev rt "
-		"limit hashlimit connlimit recent rpfilter helper";
+		"limit hashlimit connlimit recent rpfilter helper dscp time";
 	const char *name = reader->values[0];
 	const bool is_icmp6 = strcmp(name, "icmpv6") == 0 || strcmp(name, "ipv6-icmp") == 0;
 	struct module *module = &reader->module;
 
 	finish_module(reader);
+	if (streq(name, "time") && word_listed(reader->modules, "time"))
+		unsupported_option(reader);
 	load_module(reader, is_icmp6 ? "icmp6" : name);
 	module->name = name;
 	module->counts = word_listed("limit hashlimit connlimit", name);
@@ -629,6 +683,11 @@ static const struct iptables_option {
 	{"addrtype", "--src-type --dst-type", 1, take_address_kinds, NEGATES},
 	{"pkttype", "--pkt-type", 1, take_frame_kind, NEGATES},
 	{"rt", "--rt-type", 1, take_route, false},
+	{"dscp", "--dscp --dscp-class", 1, take_dscp, NEGATES},
+	{"time", "--timestart --timestop", 1, take_time_of_day, false},
+	{"time", "--weekdays", 1, take_weekdays, NEGATES},
+	{"time", "--datestop", 1, take_last_date, false},
+	{"time", "--utc", 0, NULL, false},
 	{"comment", "--comment", 1, take_comment, false},
 	{"limit", "--limit", 1, take_rate, false},
 	{"limit", "--limit-burst", 1, take_burst, false},
@@ -731,13 +790,20 @@ static void take_iptables_option(struct option_reader *reader, struct line_words
 void read_iptables_options(struct firewall *firewall, struct import_rule *rule, uint8_t family,
 			   struct line_words *words)
 {
-	struct option_reader reader = {
-		.firewall = firewall, .rule = rule, .v6 = family == FAMILY_V6, .modules = "-"};
+	struct option_reader reader = {.firewall = firewall,
+				       .rule = rule,
+				       .v6 = family == FAMILY_V6,
+				       .modules = "-",
+				       .hours = {.days = EVERY_DAY, .stop = MINUTES_IN_DAY}};
 
 	rule_family(firewall, rule, family);
 	while (words->next < words->nr)
 		take_iptables_option(&reader, words);
 	finish_module(&reader);
+	/* An option such as --kerneltz changes the meaning of the hours. */
+	if (word_listed(reader.modules, "time") && !reader.has_unsupported_option)
+		rule_field(firewall, rule, MATCH_MINUTE,
+			   schedule_minutes(&firewall->arena, reader.hours), false);
 	/* Even without an option, this module matches only some packets. */
 	if (word_listed(reader.modules, "rt"))
 		rule_unsupported(firewall, rule, "-m rt");

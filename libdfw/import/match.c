@@ -4,6 +4,7 @@
 #include <netinet/in.h>
 
 #include "libdfw/import/firewall.h"
+#include "libdfw/import/schedule.h"
 #include "common/base/util.h"
 
 static const uint32_t circumstances[] = {STATES, PACKETS, HOOKS, NATS};
@@ -25,6 +26,10 @@ number field_highest(enum match_field field)
 		return ~(number)0;
 	if (field == MATCH_PROTOCOL)
 		return UINT8_MAX;
+	if (field == MATCH_DSCP)
+		return 63;
+	if (field == MATCH_MINUTE)
+		return DAYS_IN_WEEK * MINUTES_IN_DAY - 1;
 	return UINT16_MAX;
 }
 

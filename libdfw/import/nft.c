@@ -118,6 +118,7 @@ enum value {
 	VALUE_ADDRESS6,
 	VALUE_PROTOCOL,
 	VALUE_PORT,
+	VALUE_DSCP,
 	VALUE_ICMP,
 	VALUE_ICMP6,
 };
@@ -148,6 +149,8 @@ static int one_value(const json_t *json, enum value kind, struct number_range *r
 		return icmp_parse(text, kind == VALUE_ICMP6, range);
 	if (kind == VALUE_PORT)
 		r = port_number(text, &value);
+	else if (kind == VALUE_DSCP)
+		r = dscp_number(text, &value);
 	else
 		r = protocol_number(text, &value);
 	*range = (struct number_range){value, value};
@@ -375,6 +378,8 @@ static void apply_payload(struct nft_reader *reader, const json_t *left, const c
 		else
 			apply_values(reader, left, op, right, address_field(*field == 'd', v6),
 				     VALUE_ADDRESS + v6);
+	} else if (word_listed("ip ip6", protocol) && is(field, "dscp")) {
+		apply_values(reader, left, op, right, MATCH_DSCP, VALUE_DSCP);
 	} else if (is(protocol, "ip") && is(field, "protocol")) {
 		apply_values(reader, left, op, right, MATCH_PROTOCOL, VALUE_PROTOCOL);
 	} else if (is(protocol, "ip6") && is(field, "nexthdr")) {

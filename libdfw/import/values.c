@@ -5,6 +5,8 @@
 #include <netinet/in.h>
 #include <string.h>
 
+#include <dfw/fields.h>
+
 #include "common/base/addr.h"
 #include "libdfw/import/firewall.h"
 #include "policy/language/words.h"
@@ -144,6 +146,23 @@ int protocol_number(const char *text, unsigned int *protocol)
 	*protocol = (unsigned int)value;
 	if (value < 0)
 		return -EINVAL;
+	return 0;
+}
+
+int dscp_number(const char *text, unsigned int *dscp)
+{
+	static const struct word names[] = {{"be", 0}, {"lephb", 1}, DFW_DSCP_NAMES};
+	char *end;
+	const unsigned long value = strtoul(text, &end, 0);
+
+	for (size_t i = 0; i < ARRAY_SIZE(names); i++)
+		if (strcasecmp(names[i].name, text) == 0) {
+			*dscp = (unsigned int)names[i].value;
+			return 0;
+		}
+	if (end == text || *end || value > 63)
+		return -EINVAL;
+	*dscp = (unsigned int)value;
 	return 0;
 }
 

@@ -28,6 +28,7 @@
 #include "common/base/addr.h"
 #include "libdfw/trace/frame.h"
 #include "libdfw/import/document.h"
+#include "libdfw/model/policy/zones.h"
 #include "common/base/json.h"
 #include "common/base/log.h"
 #include "policy/analyse/lookup.h"
@@ -545,6 +546,7 @@ static const struct dfw_rule_info *deciding_rule(const struct verifier *verifier
 		packet.remote = spec->source;
 	}
 	packet.local_is_own = own;
+	packet.fields = dfw_fields_word(0);
 	return &ruleset->rules[compiled_lookup(compiled, ruleset, &packet)];
 }
 
@@ -587,8 +589,10 @@ static int compile_verified(struct verifier *verifier)
 			addresses[vport->nr_addresses++] =
 				address_of_number(verifier->own[v6][i], v6);
 	r = document_parse((const char *[2]){verifier->policy}, &policy, &errors);
-	if (r == 0)
+	if (r == 0) {
+		policy_set_time(policy, &host_zones, 0, time(NULL));
 		r = policy_compile(policy, vport, 1, &verifier->compiled, &errors);
+	}
 	policy_errors_print(&errors, stderr);
 	return r;
 }

@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "libdfw/import/document.h"
+#include "libdfw/import/schedule.h"
 #include "common/base/json.h"
 #include "policy/language/build.h"
 #include "common/base/util.h"
@@ -167,7 +168,7 @@ static bool side_operands(struct import_writer *writer, const struct import_matc
 
 /* ---- Services -------------------------------------------------------------------------------- */
 
-static json_t *ports_json(const struct ranges *set)
+static json_t *numbers_json(const struct ranges *set)
 {
 	json_t *ports = json_array();
 
@@ -270,11 +271,11 @@ static void add_service_items(struct firewall *firewall, const struct import_mat
 		return;
 	item = json_pack("{s:o}", "protocol", name ? json_string(name) : json_integer(protocol));
 	if (values && ported)
-		json_object_set_new(item, "ports", ports_json(values));
+		json_object_set_new(item, "ports", numbers_json(values));
 	else if (values)
 		json_object_set_new(item, "types", types_json(values));
 	if (sources)
-		json_object_set_new(item, "source_ports", ports_json(sources));
+		json_object_set_new(item, "source_ports", numbers_json(sources));
 	json_array_append_new(items, item);
 }
 
@@ -310,9 +311,9 @@ static json_t *helper_services_json(struct firewall *firewall, const struct deci
 						   decision->helper));
 	if (!item)
 		item = json_pack("{s:s, s:o, s:s}", "protocol", protocol, "ports",
-				 ports_json(ports), "helper", decision->helper);
+				 numbers_json(ports), "helper", decision->helper);
 	if (sources)
-		json_object_set_new(item, "source_ports", ports_json(sources));
+		json_object_set_new(item, "source_ports", numbers_json(sources));
 	return json_pack("[o]", item);
 }
 
@@ -561,6 +562,18 @@ static void set_sides(struct import_writer *writer, const struct decision *decis
 		json_object_set(json, "to", to);
 }
 
+static void set_schedule(struct import_writer *writer, const struct decision *decision,
+			 json_t *json)
+{
+	struct firewall *firewall = writer->firewall;
+	const char *text = schedule_clause(&firewall->arena, decision->match.fields[MATCH_MINUTE]);
+
+	json_object_set_new(json, "schedule", must_have(json_string(text)));
+	if (!writer->path->stateless)
+		diagnose(firewall, RANK_NARROWER, decision->rule->place,
+			 "a schedule also ends the connections that are open when it changes");
+}
+
 /* Returns the decision as a rule, or NULL if it has no packets. */
 static json_t *imported_rule(struct import_writer *writer, const struct decision *decision,
 			     bool last)
@@ -585,6 +598,10 @@ static json_t *imported_rule(struct import_writer *writer, const struct decision
 				   action(decision, last), "direction",
 				   words[writer->path->direction], "service", service));
 	set_sides(writer, decision, json);
+	if (decision->match.fields[MATCH_DSCP])
+		json_object_set_new(json, "dscp", numbers_json(decision->match.fields[MATCH_DSCP]));
+	if (decision->match.fields[MATCH_MINUTE])
+		set_schedule(writer, decision, json);
 	if (subject)
 		json_object_set_new(
 			json, "applied_to",

@@ -97,7 +97,7 @@ ipt exact 'icmp unreachable' '-A INPUT -p icmp --icmp-type 3 -j DROP'
 
 ipt exact 'later rules deny, too' '-A INPUT -p udp -m length --length 99 -j DROP'
 ipt exact 'later rules allow, too' '-A INPUT -p tcp --dport 443 -m mark --mark 1 -j ACCEPT'
-nft narrower 'express: ip ttl < 2' 'ip saddr 10.0.0.1 ip ttl < 2 drop'
+nft narrower 'translated: ip ttl < 2' 'ip saddr 10.0.0.1 ip ttl < 2 drop'
 nft approximate 'whole packets' 'ip frag-off & 0x3fff != 0 drop'
 nft exact 'type 0' 'rt type 0 drop'
 nft blocking 'whole service' 'udp dport 53 accept; exthdr hbh exists drop'
@@ -109,6 +109,18 @@ nft exact 'not 10.0.0.1' 'ip saddr . tcp dport != { 10.0.0.1 . 443 } drop'
 ipt narrower 'drops more' '-A INPUT -s 10.0.0.1 -m length --length 99 -j DROP'
 ipt blocking 'outbound IPv4' '-P OUTPUT DROP' '-A OUTPUT -m state --state ESTABLISHED -j ACCEPT' \
     '-A OUTPUT -m owner --uid-owner 0 -j ACCEPT'
+
+# ---- DSCP and times ----
+
+ipt exact 'udp 5004 dscp 46' '-A INPUT -p udp --dport 5004 -m dscp --dscp 0x2e -j ACCEPT'
+ipt exact 'drop in.*dscp' '-A INPUT -m dscp --dscp-class CS1 -j DROP'
+nft exact 'service ssh dscp 0-45, 47-63' 'tcp dport 22 ip6 dscp != ef accept'
+ipt narrower 'DSCP of later packets' '-I INPUT -s 10.0.0.1 -m dscp --dscp 8 -j DROP'
+TIMED='-A INPUT -s 10.0.0.1 -m time --timestart'
+ipt narrower 'mon-fri 08:00-18:00' "$TIMED 08:00 --timestop 17:59:59 ! --weekdays Sat,Sun -j ACCEPT"
+ipt narrower 'sun 00:00-06:00, sun 22:00-24:00' \
+    "$TIMED 22:00:00 --timestop 06:00:00 --weekdays Sun --datestop 2038-01-19T03:14:07 -j DROP"
+ipt narrower 'drop in from 10.0.0.1.n' "$TIMED 08:00 --kerneltz -j DROP"
 
 # ---- Statements with a condition of their own ----
 
