@@ -911,6 +911,9 @@ static const char *head_text(struct draft *made)
 		add_text(made, &out,
 			 "# The existing rules above take precedence, whether they deny or "
 			 "allow.\n");
+	if (made->plan->open_end)
+		add_text(made, &out,
+			 "# These rules override the platform's defaults, even those that deny.\n");
 	if (result->coverage.since)
 		add_text(made, &out, "# The flow history starts at %s.\n",
 			 time_text(result->coverage.since, since));
@@ -1012,6 +1015,11 @@ int write_suggestion(const struct segmentation *graph, const struct merge_plan *
 			 "%zu flow log rows are reported only by a host without those vports; "
 			 "their rules are commented out",
 			 made.nr_unconfirmed);
+	if (plan->hidden_by)
+		add_text(&made, &result->coverage.notes,
+			 "these rules have no effect on the platform's guests, since %s decides "
+			 "first; before it, they would bypass an inspection or a denial",
+			 plan->hidden_by);
 	result->coverage.complete = result->coverage.notes.nr == 0;
 
 	texts.last = unsegmented_text(&made);

@@ -87,6 +87,16 @@ static bool follows(const char *text)
 	return host_asks("follower-write", json_pack("{s:s, s:s}", "name", "f", "text", text));
 }
 
+/* Sets tiers like those for Proxmox VE. The rule that allows the rest gets these clauses. */
+static bool follows_proxmox(const char *clauses)
+{
+	return host_asks("follower-write",
+			 json_pack("{s:s, s:s, s:s++}", "name", "proxmox", "text",
+				   "tier proxmox { no: drop service tcp 21 }\n", "last_text",
+				   "tier proxmox-policy { rest: allow ", clauses,
+				   " }\ntier proxmox-unknown { all: drop }\n"));
+}
+
 /* Sets the tiers of a follower, mostly to none. */
 static bool follows_random_platform(void)
 {
@@ -497,6 +507,20 @@ int main(int argc, char **argv)
 		CHECK(enforces("default drop\n") && applies_suggestion("--by group"));
 		CHECK(enforces("default allow\n") &&
 		      host_asks("follower-write", json_pack("{s:s}", "name", "kubernetes")));
+	}
+	TEST("a suggestion overrides the defaults of Proxmox VE, or says why it cannot")
+	{
+		CHECK(follows_proxmox(""));
+		for (int only = 0; only < 2; only++) {
+			CHECK(enforces("default drop\n") && reaches(3, 2, UNUSED_PORT));
+			CHECK(applies_suggestion(only ? "--by tag:app --only db" : ""));
+			CHECK(reaches(1, 2, 5432) && !reaches(1, 2, 21) &&
+			      !reaches(3, 2, UNUSED_PORT));
+			CHECK(reaches(3, 1, UNUSED_PORT) == only);
+		}
+		CHECK(enforces("default allow\n") && follows_proxmox("inspect ips fail open"));
+		CHECK(shows("policy suggest", "proxmox.last\"*have no effect*tier seen"));
+		CHECK(host_asks("follower-write", json_pack("{s:s}", "name", "proxmox")));
 	}
 	TEST("applications are segmented one after the other")
 	{

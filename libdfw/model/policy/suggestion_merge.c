@@ -8,8 +8,6 @@
 #include "policy/language/text_write.h"
 #include "common/base/util.h"
 
-#define KUBERNETES_DEFAULT FOLLOWED_FOLDER KUBE_FOLLOWER FOLLOWED_LAST
-
 /* Explains by fail() why the draft of `what` could not be opened. */
 static int explain(const struct policy_draft *draft, int r, const char *what)
 {
@@ -120,6 +118,22 @@ static const struct syntax_node *find_include(const struct policy_draft *draft, 
 	return NULL;
 }
 
+/* Whether the tier has a platform's defaults, which decide all traffic of its vports. */
+static bool is_platform_default(const struct tier *tier)
+{
+	return file_is_followed(tier->place.file) &&
+	       streq(strrchr(tier->place.file, '.'), FOLLOWED_LAST);
+}
+
+/* Whether a rule in this file mirrors or inspects. */
+static bool file_steers(const struct policy *policy, const char *file)
+{
+	for (size_t i = 0; i < policy->nr_rules; i++)
+		if (rule_steers(policy->rules[i]) && streq(policy->rules[i]->place.file, file))
+			return true;
+	return false;
+}
+
 /* Sets the plan's position to just after the last denial or tier of another part. Returns the
  * number of rules after that position in the same tier. */
 static size_t find_last_denial(struct merge_plan *plan)
@@ -128,12 +142,17 @@ static size_t find_last_denial(struct merge_plan *plan)
 
 	for (size_t i = 0; i < plan->draft.policy->tiers.nr; i++) {
 		const struct tier *tier = plan->draft.policy->tiers.items[i];
-		bool is_foreign = file_is_followed(tier->place.file) || tier->has_part;
+		const bool is_foreign = file_is_followed(tier->place.file) || tier->has_part;
 		size_t kept = tier->rules.nr;
 
-		if (streq(tier->place.file, KUBERNETES_DEFAULT)) {
-			plan->open_end = find_include(&plan->draft, KUBERNETES_DEFAULT);
-			is_foreign = !plan->open_end;
+		if (is_platform_default(tier) &&
+		    !file_steers(plan->draft.policy, tier->place.file)) {
+			if (!plan->open_end)
+				plan->open_end = find_include(&plan->draft, tier->place.file);
+			if (plan->open_end) {
+				nr_rules += tier->rules.nr;
+				continue;
+			}
 		}
 		while (!is_foreign && kept && !rule_can_deny(tier->rules.items[kept - 1]))
 			kept--;
@@ -155,6 +174,9 @@ static void choose_position(struct merge_plan *plan)
 	const size_t rest_of_tier = find_last_denial(plan);
 	const bool replaces_all_rules = plan->all_vports && !plan->nr_rules_before;
 
+	for (size_t i = 0; i < plan->nr_tiers_before; i++)
+		if (is_platform_default(policy->tiers.items[i]))
+			plan->hidden_by = policy->tiers.items[i]->place.file;
 	if (policy->tiers.nr && tier_is_implicit(policy->tiers.items[0]) && !replaces_all_rules) {
 		plan->untiered = plan->joins_tier = true;
 		plan->nr_tiers_before = 1;

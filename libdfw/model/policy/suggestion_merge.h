@@ -8,7 +8,8 @@
  *   - All rules up to the last one that can deny a packet stay unchanged, and come before the
  *     suggested rules. So do the tiers of dfw-follow, which can get such a rule at any time. So a
  *     suggestion never opens what an explicit rule denies, whatever the vports and the time.
- *   - Kubernetes' last tier only allows the rest, so the suggestion goes before it.
+ *   - A follower's last file has the platform's defaults. The suggestion goes before it and takes
+ *     their place, unless they inspect traffic or a denial follows them.
  *   - No default allows. A vport that no rule covers is closed.
  *   - A suggestion for all vports replaces the remaining rules, which only allow or pass. A
  *     suggestion for a selection goes before them, and the other vports keep their verdicts.
@@ -30,10 +31,11 @@ struct merge_plan {
 	bool confined;
 	size_t nr_tiers_before; /* tiers that begin before the suggested rules */
 	size_t nr_rules_before;
-	/* the include of Kubernetes' last tier, if that comes after the suggested rules; or NULL */
+	/* the include of a platform's defaults, if they come after the suggested rules; or NULL */
 	const struct syntax_node *open_end;
-	bool joins_tier; /* the rules go into the last of those tiers, not into a new one */
-	bool untiered;	 /* that tier is the implicit one of rules outside any tier */
+	const char *hidden_by; /* the file of such defaults, if they come first; or NULL */
+	bool joins_tier;       /* the rules go into the last of those tiers, not into a new one */
+	bool untiered;	       /* that tier is the implicit one of rules outside any tier */
 };
 
 /* The parts of a suggestion, as whole lines of the policy language. */
