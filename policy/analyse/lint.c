@@ -1097,7 +1097,7 @@ static void lint_multicast(struct linter *linter)
 			    arena_printf(&linter->out->arena, "%s/%s", gap->rule->tier->name,
 					 gap->rule->name),
 			    "it does not pass the multicast of %s: add %s to its destinations, or "
-			    "`comment \"unicast\"` if it needs none",
+			    "exclude with `not` what it does not need",
 			    gap->protocol, gap->addresses);
 }
 

@@ -6,21 +6,21 @@
 #include "common/base/util.h"
 #include "policy/policy.h"
 
-enum { NR_IP_VERSIONS = 2, MAX_DESTINATIONS = 2 };
+enum { MAX_DESTINATIONS = 4 };
 
 static const struct multicast_protocol {
 	const char *name;
 	uint32_t value; /* as in struct traffic */
-	const char *destinations[NR_IP_VERSIONS][MAX_DESTINATIONS];
+	const char *destinations[MAX_DESTINATIONS];
 } multicast_protocols[] = {
-	{"mDNS", DFW_L4_UDP + 5353, {{"224.0.0.251"}, {"ff02::fb"}}},
-	{"LLMNR", DFW_L4_UDP + 5355, {{"224.0.0.252"}, {"ff02::1:3"}}},
-	{"PTP", DFW_L4_UDP + 319, {{"224.0.1.129"}, {"ff0e::181"}}},
-	{"RIP", DFW_L4_UDP + 520, {{"224.0.0.9"}}},
-	{"RIPng", DFW_L4_UDP + 521, {{NULL}, {"ff02::9"}}},
-	{"Babel", DFW_L4_UDP + 6696, {{"224.0.0.111"}, {"ff02::1:6"}}},
-	{"OSPF", DFW_L4_OTHER + 89, {{"224.0.0.5", "224.0.0.6"}, {"ff02::5", "ff02::6"}}},
-	{"VRRP", DFW_L4_OTHER + 112, {{"224.0.0.18"}, {"ff02::12"}}},
+	{"mDNS", DFW_L4_UDP + 5353, {"224.0.0.251", "ff02::fb"}},
+	{"LLMNR", DFW_L4_UDP + 5355, {"224.0.0.252", "ff02::1:3"}},
+	{"PTP", DFW_L4_UDP + 319, {"224.0.1.129", "ff0e::181"}},
+	{"RIP", DFW_L4_UDP + 520, {"224.0.0.9"}},
+	{"RIPng", DFW_L4_UDP + 521, {"ff02::9"}},
+	{"Babel", DFW_L4_UDP + 6696, {"224.0.0.111", "ff02::1:6"}},
+	{"OSPF", DFW_L4_OTHER + 89, {"224.0.0.5", "224.0.0.6", "ff02::5", "ff02::6"}},
+	{"VRRP", DFW_L4_OTHER + 112, {"224.0.0.18", "ff02::12"}},
 };
 
 static bool allows_inbound(const struct rule *rule)
@@ -31,8 +31,7 @@ static bool allows_inbound(const struct rule *rule)
 /* Whether the rule is written for the protocol, and does not merely have it in a wide range. */
 static bool is_rule_for(const struct rule *rule, const struct multicast_protocol *protocol)
 {
-	if (!allows_inbound(rule) || !rule->traffic ||
-	    strstr(string_or(rule->comment, ""), "unicast"))
+	if (!allows_inbound(rule) || !rule->traffic)
 		return false;
 	list_for_each (range, &rule->traffic->values)
 		if (range->low <= protocol->value && protocol->value <= range->high)
@@ -40,89 +39,108 @@ static bool is_rule_for(const struct rule *rule, const struct multicast_protocol
 	return false;
 }
 
-/* Whether the operands name the address literally. `groups` is from policy_groups_of(). */
-static bool lists_address(const struct operand_list *operands, const struct dfw_addr *address,
-			  const bool *groups)
-{
-	bool listed = false;
+enum mention { UNMENTIONED, LISTED, EXCLUDED };
 
-	list_for_each (operand, operands) {
+/* Says how a rule's destinations name the address. `groups` is from policy_groups_of(). */
+static enum mention mention_of(const struct rule *rule, const struct dfw_addr *address,
+			       const bool *groups)
+{
+	enum mention mention = UNMENTIONED;
+
+	list_for_each (operand, &rule->to) {
 		bool has = operand->kind == OPERAND_GROUP && groups[operand->group->index];
 		struct model_prefix prefix;
 
 		for (size_t n = 0; !has && operand_prefix(operand, n, &prefix); n++)
 			has = prefix_has(&prefix.address, prefix.bits, address);
 		if (has && operand->negated)
-			return false;
-		listed |= has;
+			return EXCLUDED;
+		if (has)
+			mention = LISTED;
 	}
-	return listed;
+	return mention;
 }
 
-static bool some_rule_admits(const struct policy *policy, uint32_t value, const char *destination)
+/* Whether the rule's sources are all addresses of another IP version than `address`. */
+static bool is_for_other_version(const struct rule *rule, const struct dfw_addr *address)
 {
-	struct policy_prefix host = {.bits = DFW_ADDR_BITS};
-	_cleanup_free_ bool *groups = NULL;
+	struct model_prefix prefix;
 
-	addr_parse(destination, &host.address);
-	groups = policy_groups_of(policy,
-				  &(struct group_query){.prefixes = &host, .nr_prefixes = 1});
-	for (size_t i = 0; i < policy->nr_rules; i++) {
+	list_for_each (operand, &rule->from)
+		if (operand->negated || !operand_prefix(operand, 0, &prefix) ||
+		    addr_is_v4(&prefix.address) == addr_is_v4(address))
+			return false;
+	return rule->from.nr > 0;
+}
+
+/* A multicast address of a protocol. */
+struct destination {
+	const char *text;
+	struct policy_prefix host;
+	bool *groups;  /* from policy_groups_of() */
+	bool admitted; /* some rule lets the protocol's packets to it in */
+};
+
+static struct destination destination_of(struct arena *arena, const struct policy *policy,
+					 uint32_t value, const char *text)
+{
+	struct destination to = {.text = text, .host.bits = DFW_ADDR_BITS};
+
+	addr_parse(text, &to.host.address);
+	to.groups = policy_groups_of(policy,
+				     &(struct group_query){.prefixes = &to.host, .nr_prefixes = 1});
+	arena_on_free(arena, free, to.groups);
+	for (size_t i = 0; i < policy->nr_rules && !to.admitted; i++) {
 		const struct rule *rule = policy->rules[i];
 		const struct traffic *traffic = rule->traffic;
 		const bool has_value =
 			!traffic || traffic->any || range_list_has(&traffic->values, value);
 
-		if (has_value && allows_inbound(rule) &&
-		    lists_address(&rule->to, &host.address, groups))
-			return true;
+		to.admitted = has_value && allows_inbound(rule) &&
+			      mention_of(rule, &to.host.address, to.groups) == LISTED;
 	}
-	return false;
+	return to;
 }
 
-/* Returns the destinations that no rule admits, or NULL if the protocol works in one IP version. */
-static const char *missing_destinations(struct arena *arena, const struct policy *policy,
-					const struct multicast_protocol *protocol)
+static bool lacks_destination(const struct rule *rule, const struct destination *to)
 {
-	const char *missing = NULL;
+	return !to->admitted && !is_for_other_version(rule, &to->host.address) &&
+	       mention_of(rule, &to->host.address, to->groups) != EXCLUDED;
+}
 
-	for (int version = 0; version < NR_IP_VERSIONS; version++) {
-		const char *const *destinations = protocol->destinations[version];
-		bool works = destinations[0] != NULL;
+static void add_gaps(struct arena *arena, const struct policy *policy,
+		     const struct multicast_protocol *protocol, struct multicast_gaps *gaps)
+{
+	struct destination all[MAX_DESTINATIONS] = {};
 
-		for (int i = 0; i < MAX_DESTINATIONS && destinations[i]; i++) {
-			if (some_rule_admits(policy, protocol->value, destinations[i]))
+	for (size_t i = 0; i < policy->nr_rules; i++) {
+		const struct rule *rule = policy->rules[i];
+		const char *missing = NULL;
+
+		if (!is_rule_for(rule, protocol))
+			continue;
+		for (int n = 0; n < MAX_DESTINATIONS && protocol->destinations[n]; n++) {
+			if (!all[n].text)
+				all[n] = destination_of(arena, policy, protocol->value,
+							protocol->destinations[n]);
+			if (!lacks_destination(rule, &all[n]))
 				continue;
-			works = false;
 			if (missing)
-				missing = arena_printf(arena, "%s, %s", missing, destinations[i]);
+				missing = arena_printf(arena, "%s, %s", missing, all[n].text);
 			else
-				missing = destinations[i];
+				missing = all[n].text;
 		}
-		if (works)
-			return NULL;
+		if (missing)
+			*list_push(arena, gaps) =
+				(struct multicast_gap){rule, protocol->name, missing};
 	}
-	return missing;
 }
 
 struct multicast_gaps multicast_gaps(struct arena *arena, const struct policy *policy)
 {
 	struct multicast_gaps gaps = {};
 
-	for (size_t k = 0; k < ARRAY_SIZE(multicast_protocols); k++) {
-		const struct multicast_protocol *protocol = &multicast_protocols[k];
-		const char *missing = NULL;
-
-		for (size_t i = 0; i < policy->nr_rules; i++) {
-			if (!is_rule_for(policy->rules[i], protocol))
-				continue;
-			if (!missing)
-				missing = missing_destinations(arena, policy, protocol);
-			if (!missing)
-				break;
-			*list_push(arena, &gaps) =
-				(struct multicast_gap){policy->rules[i], protocol->name, missing};
-		}
-	}
+	for (size_t i = 0; i < ARRAY_SIZE(multicast_protocols); i++)
+		add_gaps(arena, policy, &multicast_protocols[i], &gaps);
 	return gaps;
 }

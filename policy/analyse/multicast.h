@@ -15,7 +15,7 @@ struct multicast_gaps {
 	LIST_OF(struct multicast_gap);
 };
 
-/* Returns the policy's gaps, in the arena. A rule whose comment says "unicast" has none. */
+/* Returns the policy's gaps, in the arena. An address that a rule excludes is not a gap. */
 struct multicast_gaps multicast_gaps(struct arena *arena, const struct policy *policy);
 
 #endif
