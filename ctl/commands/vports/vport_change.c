@@ -180,58 +180,82 @@ static void print_changed_vport(const char *name, const char *done,
 			name);
 }
 
-/* Returns the vport's present tags as a new reference, or NULL if they cannot be read. */
-static json_t *present_tags(const struct invocation *call)
+/* Returns the vport's present tags. If they cannot be read, the change itself reports why. */
+static struct string_map present_tags(const struct invocation *call, struct arena *arena)
 {
+	const struct vport_show_arguments query = {.vport = given_argument(call)};
 	const struct dfw_context context = context_of(call);
 	_cleanup_json_ json_t *reply = NULL;
+	struct vport_details details = {};
 
-	ctl_call(&context, "vport-show", json_pack("{s:s}", "vport", given_argument(call)), &reply);
-	return json_incref(json_object_get(json_object_get(reply, "result"), "tags"));
+	ctl_call(&context, "vport-show", record_encode(vport_show_arguments, &query), &reply);
+	if (json_object_get(reply, "result"))
+		decode_result(&type_vport_details, json_object_get(reply, "result"), arena,
+			      &details);
+	return details.vport.status.settings.tags;
 }
 
 /* Prints a note for each tag that the change has removed. `--tag K=V` without a + replaces all
  * tags, which is easily overlooked, and a lost tag takes the VM out of its groups. */
-static void note_removed_tags(json_t *before, const struct string_map *after)
+static void note_removed_tags(const struct string_map *before, const struct string_map *after)
 {
-	const json_t *value;
-	const char *key;
-
-	json_object_foreach (before, key, value)
-		if (!string_map_get(after, key))
+	list_for_each (tag, before)
+		if (!string_map_get(after, tag->key))
 			fprintf(stderr,
-				"note: removed the tag %s=%s; `--tag +K=V` keeps the others\n", key,
-				string_or(json_string_value(value), ""));
+				"note: removed the tag %s=%s; `--tag +K=V` keeps the others\n",
+				tag->key, tag->value);
 }
 
-/* Tests the active policy, and takes the reference of `arguments`. A tenant gets no results. */
-static struct assertion_result_list test_quietly(const struct invocation *call, struct arena *arena,
-						 json_t *arguments)
+/* Tests the active policy, or warns that it cannot. A tenant may not see the assertions. */
+static struct assertion_result_list test_assertions(const struct invocation *call,
+						    struct arena *arena,
+						    const struct policy_test_arguments *query)
 {
 	const struct dfw_context context = {.instance = call->instance};
 	struct assertion_result_list results = {};
-	json_t *reply = NULL, *result;
+	_cleanup_json_ json_t *reply = NULL;
+	const enum dfw_status status = ctl_call(
+		&context, "policy-test", record_encode(policy_test_arguments, query), &reply);
+	const json_t *result = json_object_get(reply, "result");
 
-	ctl_call(&context, "policy-test", arguments, &reply);
-	result = json_object_get(arena_take_json(arena, reply), "result");
 	if (result)
 		decode_result(&type_assertion_result_list, result, arena, &results);
+	if (status != DFW_DONE && reply_code(reply) != ERROR_FORBIDDEN)
+		print_error("warning: not all assertions were tested: %s",
+			    json_text_or(reply, "error", "a host did not answer"));
 	return results;
 }
 
-/* Warns of the assertions that would fail if the command's vport had its tags changed. `changes`
- * maps each key to its new value, or to null. */
-static void warn_of_retagging(const struct invocation *call, json_t *changes)
+/* Returns the changes that the request's `arguments` make to the tags. `replaced` has the tags that
+ * go unless they are given again. */
+static struct string_map requested_tag_changes(struct arena *arena, const json_t *arguments,
+					       const struct string_map *replaced)
+{
+	const json_t *tags = json_object_get(arguments, "tags");
+	struct string_map changes = {};
+
+	if (!tags)
+		tags = json_object_get(arguments, "tag_changes");
+	decode_result(&type_tag_changes, tags, arena, &changes);
+	list_for_each (tag, replaced)
+		if (!begins_with(tag->key, "dfw-") && !string_map_get(&changes, tag->key))
+			*list_push(arena, &changes) = (struct string_entry){.key = tag->key};
+	return changes;
+}
+
+/* For a dry run: warns of the assertions that these changes of the vport's tags would break. */
+static void preview_tags(const struct invocation *call, struct string_map changes)
 {
 	_cleanup_arena_ struct arena arena = {};
-	const struct assertion_result_list before = test_quietly(call, &arena, json_object());
+	struct policy_test_arguments query = {};
+	const struct assertion_result_list before = test_assertions(call, &arena, &query);
 	struct assertion_result_list after;
 
 	if (!before.nr)
 		return;
-	after = test_quietly(
-		call, &arena,
-		json_pack("{s:[s],s:O}", "retagged", given_argument(call), "tag_changes", changes));
+	*list_push(&arena, &query.retagged) = given_argument(call);
+	query.tag_changes = changes;
+	after = test_assertions(call, &arena, &query);
 	for (size_t i = 0; i < MIN(before.nr, after.nr); i++) {
 		const struct assertion_result *result = &after.items[i];
 
@@ -242,24 +266,6 @@ static void warn_of_retagging(const struct invocation *call, json_t *changes)
 	}
 }
 
-/* For a dry run: tests the assertions with the new tags. They replace `previous`, unless that is
- * NULL. */
-static void preview_tags(const struct invocation *call, json_t *previous)
-{
-	_cleanup_json_ json_t *arguments = must_have(json_object());
-	_cleanup_json_ json_t *changes = must_have(json_object());
-	const json_t *value;
-	const char *key;
-
-	take_tags(call, arguments);
-	json_object_foreach (previous, key, value)
-		if (!begins_with(key, "dfw-"))
-			json_object_set_new(changes, key, json_null());
-	json_object_update(changes, json_object_get(arguments, "tags"));
-	json_object_update(changes, json_object_get(arguments, "tag_changes"));
-	warn_of_retagging(call, changes);
-}
-
 /* Runs `vport add` or `vport set`. Fails unless the vport's device is then filtered or absent. If
  * `results` is not NULL, it gets the JSON result, which is then not printed. */
 static enum exit_status change_vport(const struct invocation *call, const char *done,
@@ -267,16 +273,17 @@ static enum exit_status change_vport(const struct invocation *call, const char *
 {
 	const char *name = given_argument(call);
 	_cleanup_json_ json_t *arguments = must_have(json_object()), *json = NULL;
-	_cleanup_json_ json_t *previous_tags = NULL;
+	struct string_map previous_tags = {};
 	_cleanup_arena_ struct arena arena = {};
 	struct vport_edit_result result;
 	const struct vport_status *vport = &result.now.vport.status;
 	enum exit_status status = vport_arguments(call, arguments);
 
 	if (status == EXIT_DONE && streq(done, "changed") && json_object_get(arguments, "tags"))
-		previous_tags = present_tags(call);
+		previous_tags = present_tags(call, &arena);
 	if (status == EXIT_DONE)
-		status = call_operation(call, call->command->operation, TAKE_PTR(arguments), &json);
+		status = call_operation(call, call->command->operation, json_incref(arguments),
+					&json);
 	if (status == EXIT_DONE)
 		status = decode_result(&type_vport_edit_result, json, &arena, &result);
 	if (status != EXIT_DONE)
@@ -289,10 +296,10 @@ static enum exit_status change_vport(const struct invocation *call, const char *
 	else if (!call->json)
 		print_changed_vport(name, done, &result);
 	if (given(call, "--dry-run") && given(call, "--tag"))
-		preview_tags(call, previous_tags);
+		preview_tags(call, requested_tag_changes(&arena, arguments, &previous_tags));
 	if (given(call, "--dry-run"))
 		return status;
-	note_removed_tags(previous_tags, &vport->settings.tags);
+	note_removed_tags(&previous_tags, &vport->settings.tags);
 
 	if (vport->state == VPORT_STATE_OPEN) {
 		warn_of_open_vport(name, NULL, vport->open);
