@@ -216,7 +216,7 @@ static enum exit_status tell_api_url(const struct invocation *call, const char *
 		printf("clients need a copy of %s\n", ca);
 	if (given(call, "--oidc-issuer"))
 		printf("register %s/ as the redirect URI at the OpenID provider\n"
-		       "a group needs a role: `dfwctl token add NAME --group GROUP --role "
+		       "a group needs a role: `dfwctl token add NAME --oidc-group GROUP --role "
 		       "viewer`\n",
 		       url);
 	else

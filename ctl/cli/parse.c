@@ -67,16 +67,16 @@ static void guess_first_word(struct guess *guess, const char *name)
 
 static enum exit_status unknown_command(const char *word, const char *group)
 {
-	const char *advice = group[0] ? NULL : habit_advice(word);
 	char text[2 * WORD_LEN];
 	struct guess guess = {.word = word, .distance = SIZE_MAX};
 
-	if (advice)
-		return input_error("unknown command '%s': %s", word, advice);
 	if (group[0]) {
 		snprintf(text, sizeof(text), "%s %s", group, word);
 		guess.word = text;
 	}
+	if (habit_advice(guess.word))
+		return input_error("unknown command '%s': %s", guess.word,
+				   habit_advice(guess.word));
 	for (size_t i = 0; i < nr_commands; i++) {
 		if (command_is_folded(commands[i]))
 			continue;

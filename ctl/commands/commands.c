@@ -33,6 +33,7 @@
 #define GUARD_COMMANDS(X) \
 	X(bridge_guard)   \
 	X(bridge_open)    \
+	X(bridge_list)    \
 	X(routed_guard)   \
 	X(routed_open)
 

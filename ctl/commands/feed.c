@@ -118,7 +118,7 @@ static int check_size(const char *unit, uint64_t before, uint64_t now, uint64_t 
 	if (MAX(before, now) - low <= MAX(low, slack))
 		return 0;
 	return fail(-ERANGE,
-		    "the list has changed sharply, from %ju to %ju %s; --accept applies it",
+		    "the list has changed sharply, from %ju to %ju %s; --any-size applies it",
 		    (uintmax_t)before, (uintmax_t)now, unit);
 }
 
@@ -172,7 +172,7 @@ static int refresh_feed(struct feed_job *job)
 			new.ipv4 += 1ULL << (DFW_ADDR_BITS - prefix->bits);
 		else if (prefix->bits <= 48)
 			new.ipv6 += 1ULL << (48 - prefix->bits);
-	if (old->entries && !given(job->call, "--accept") &&
+	if (old->entries && !given(job->call, "--any-size") &&
 	    (check_size("entries", old->entries, new.entries, 4) < 0 ||
 	     check_size("IPv4 addresses", old->ipv4, new.ipv4, 65536) < 0 ||
 	     check_size("IPv6 /48 networks", old->ipv6, new.ipv6, 65536) < 0))
@@ -331,7 +331,7 @@ static const struct option_spec feed_add_options[] = {
 
 static const struct option_spec feed_update_options[] = {
 	{.name = "--due", .help = "only if it is time, as dfw-feeds@.timer does"},
-	{.name = "--accept", .help = "apply a list whose size has changed sharply"},
+	{.name = "--any-size", .help = "apply a list whose size has changed sharply"},
 	FORCE_OPTION(CHECK_COVERED_VPORT, CHECK_LOCKOUT),
 };
 static const struct option_spec feed_del_options[] = {LOCKOUT_OPTION};

@@ -317,7 +317,7 @@ static enum exit_status write_result(const struct invocation *call, struct firew
 	else if (refused)
 		print_error("no policy is written, since it would drop a whole service or most of "
 			    "the allowed traffic (%s); --accept blocking writes it anyway, and "
-			    "--lenient leaves out the drops that cannot be expressed",
+			    "--lenient leaves out the drops that are not translated",
 			    refused->place);
 	if (refused)
 		return EXIT_FAILED;
@@ -379,7 +379,7 @@ static const struct option_spec import_options[] = {
 	 .check = check_rank,
 	 .repeats = true},
 	{.name = "--lenient",
-	 .help = "leave out the drops and limits that cannot be expressed, instead of widening "
+	 .help = "leave out the drops and limits that are not translated, instead of widening "
 		 "them"},
 	FILE_OPTION("--add-to", "begin with this policy, which imports for other vports have made"),
 	{.name = "--output",
@@ -447,7 +447,9 @@ const struct command import_command = {
 		"host's own dfwd. Without root it looks them up in the compiled policy instead, "
 		"and says so. A flow that only the policy passes counts as wider. "
 		"Limits, the difference between drop and reject, and tables of the family bridge "
-		"are not compared. It needs ip, nft and the original's own programs.\n"
+		"are not compared. All packets have the DSCP 0, and schedules are tried only at "
+		"the "
+		"present time. It needs ip, nft and the original's own programs.\n"
 		"Read the policy, then try it: `dfwctl policy apply --dry-run`.",
 	.signature = signature_of_import_result,
 	.anywhere = true,

@@ -335,7 +335,7 @@ static void print_source_files(const struct bundle_file_list *files)
 static enum exit_status show_text(const struct invocation *call, struct arena *arena,
 				  const struct policy_show_arguments *arguments)
 {
-	const char *name = given_value(call, "--file");
+	const char *name = given_value(call, "--only-file");
 	struct policy_text_result result;
 	const struct bundle_file *file;
 	enum exit_status status = command_invoke(policy_text, call, arena, arguments, &result);
@@ -531,7 +531,7 @@ static const struct option_spec policy_check_options[] = {FORCE_OPTION(CHECK_EMP
 
 static const struct option_spec policy_show_options[] = {
 	{.name = "--json-model", .help = "the JSON form of the policy, as -j", .rare = true},
-	{.name = "--file",
+	{.name = "--only-file",
 	 .argument = "NAME",
 	 .help = "only this file of the policy, as it was written"},
 	VALUE_OPTION("--host", "HOST", check_vport, "with the followers' parts of that host"),
@@ -675,7 +675,8 @@ static const struct option_spec policy_suggest_options[] = {
 		    .repeats = true),
 	TEXT_OPTION("--enable", "RULE", "keep this rule despite weak evidence; can be repeated",
 		    .repeats = true),
-	TEXT_OPTION("--trust", "SOURCE", "this vport or address is not a scanner; can be repeated",
+	TEXT_OPTION("--not-scanner", "SOURCE",
+		    "this vport or address is not a scanner; can be repeated", .key = "trust",
 		    .repeats = true),
 	DURATION_OPTION("--for", "DURATION", "first wait this long to record more traffic"),
 	{.name = "--from-flows", .help = "has no effect", .rare = true},

@@ -51,6 +51,8 @@ enum exit_status choose_policy(struct arena *arena, const char *name, struct pol
 /* Reads the file of --vports, if that is given. Prints any error. */
 enum exit_status read_given_vports(const struct invocation *call, struct arena *arena,
 				   struct vport_document_list **vports);
+/* After an analysis of files has failed, says how to run it without dfwd. */
+void offer_offline_analysis(const struct invocation *call, enum exit_status status);
 /* Runs `trace --policy` for a service in the policy language. */
 enum exit_status trace_by_policy(const struct invocation *call, const char *service);
 

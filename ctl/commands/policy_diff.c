@@ -44,8 +44,7 @@ enum exit_status read_given_vports(const struct invocation *call, struct arena *
 	return EXIT_DONE;
 }
 
-/* After an analysis of files has failed, says how to run it without dfwd. */
-static void offer_offline_analysis(const struct invocation *call, enum exit_status status)
+void offer_offline_analysis(const struct invocation *call, enum exit_status status)
 {
 	const bool lacks_dfwd = status == EXIT_UNREACHABLE || (status == EXIT_FAILED && geteuid());
 

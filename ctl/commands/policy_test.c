@@ -23,7 +23,9 @@ static enum exit_status test_policy(const struct invocation *call, struct arena 
 		status = read_given_vports(call, arena, &arguments.vports);
 	if (status != EXIT_DONE)
 		return status;
-	return command_invoke(policy_test, call, arena, &arguments, results);
+	status = command_invoke(policy_test, call, arena, &arguments, results);
+	offer_offline_analysis(call, status);
+	return status;
 }
 
 static enum exit_status run_policy_test(const struct invocation *call)

@@ -202,11 +202,9 @@ static enum exit_status print_status(const struct invocation *call,
 		table_line(table, "dfwd", COLOR_YELLOW, "starting");
 	problem_lines(table, &status->problems, false);
 	table_line(table, "version", COLOR_NONE, "%s", dfwd->version);
-	number_line(table, "pid", dfwd->pid);
 	table_line(table, "up", COLOR_NONE, "%s", duration_text(dfwd->uptime_ms, time));
 	number_line(table, "policy generation", enforced);
 	policy_status_lines(table, dfwd->generation, dfwd->confirm_left_s, &status->policies);
-	number_line(table, "revision", dfwd->revision);
 	table_line(table, "active for", COLOR_NONE, "%s",
 		   duration_text(dfwd->active_since_ms, time));
 	number_line(table, "vports", dfwd->vports);
@@ -236,9 +234,6 @@ static enum exit_status print_status(const struct invocation *call,
 			table_line(table, "compiler failures", COLOR_NONE, "%" PRIu64 " %s",
 				   failure->value, failure->key);
 	number_line(table, "log lines left out", dfwd->log_suppressed);
-	number_line(table, "incremental changes", dfwd->changes_in_place);
-	number_line(table, "full rebuilds", dfwd->changes_staged);
-	number_line(table, "  for lack of space", dfwd->changes_no_space);
 	return finish_table(table);
 }
 

@@ -31,7 +31,8 @@ static const struct option_spec token_options[] = {
 			"it expires after this time (default: 90d, or 3650d for a group)"),
 	TEXT_OPTION("--certificate", "SHA256",
 		    "no secret: log in by the client certificate with this fingerprint"),
-	TEXT_OPTION("--group", "GROUP", "no secret: admit this group of the OpenID provider"),
+	TEXT_OPTION("--oidc-group", "GROUP", "no secret: admit this group of the OpenID provider",
+		    .key = "group"),
 	{.name = "--sso", .help = "no secret: log in by a proxy that names the user"},
 };
 
@@ -43,7 +44,7 @@ const struct command token_add_command = {
 		   "name may have several tokens.\n"
 		   "A viewer can read everything except tokens and packet contents. An operator "
 		   "can call every operation. A proxy only names users that have --sso.\n"
-		   "With --group, the members of that group get the role when they log in by "
+		   "With --oidc-group, the members of that group get the role when they log in by "
 		   "OpenID Connect, see dfw-api(8). A member of several groups gets the highest "
 		   "role, and as an editor the tiers and networks of all of them.\n"
 		   "An editor changes the rules of the named tiers, and of the tiers that are "

@@ -366,8 +366,7 @@ static enum exit_status run_top(const struct invocation *call)
 		return input_error(
 			"top: needs a terminal; `dfwctl -j stats` and `dfwctl -j flow list` give "
 			"programs the same data");
-	snprintf(top.filter, sizeof(top.filter), "%s",
-		 string_or(given_value(call, "--filter"), ""));
+	snprintf(top.filter, sizeof(top.filter), "%s", string_or(given_value(call, "--match"), ""));
 	status = begin_top(&top);
 	if (status != EXIT_DONE)
 		return status;
@@ -402,7 +401,7 @@ static const struct option_spec top_options[] = {
 	TEXT_OPTION("--host", "HOST", "only that host, or all"),
 	NUMERIC_OPTION,
 	FILTER_OPTIONS,
-	TEXT_OPTION("--filter", "TEXT", "only lines that contain this text"),
+	TEXT_OPTION("--match", "TEXT", "only lines that contain this text"),
 	SECONDS_OPTION("--interval", "S", "seconds between updates (2)"),
 };
 

@@ -362,7 +362,7 @@ int login_session_begin_for_person(const char *instance, const struct oidc_perso
 		return fail(
 			-EACCES,
 			"no group of %s has a role here: an operator gives one by `dfwctl token "
-			"add NAME --group GROUP --role ROLE`",
+			"add NAME --oidc-group GROUP --role ROLE`",
 			added.name);
 	return add_session(instance, &added, PERSON_SESSION_PREFIX, session);
 }

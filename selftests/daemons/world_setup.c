@@ -100,7 +100,7 @@ static void test_help(void)
 		CHECK(shows("bridge guard --help x --routed", "bridge guard --routed IF"));
 		CHECK(!strstr(printed, "bridge guard BR"));
 		CHECK(shows("help --all", "Vports, see*vport add *Uplinks, see*uplink add "));
-		CHECK(shows("help uplink", "uplink add IF [--mode MODE]*list --counters [IF]"));
+		CHECK(shows("help uplink", "uplink add IF [--hook HOOK]*list --counters [IF]"));
 		CHECK(!strstr(printed, "dfwctl vport"));
 		CHECK(shows("vport add --help", "vport add NAME [--dev IF] --mac MAC [--mac ..] "
 						"[--ip ADDR ..]*--adopt SECONDS*-j, --json"));
@@ -108,6 +108,21 @@ static void test_help(void)
 			    "import FORMAT FILE .. *Needs neither dfwd nor privileges*"
 			    "FILE a file of that firewall*-o, --output FILE"));
 		CHECK(fails("help nosuch", 2, "unknown command 'nosuch'"));
+		CHECK(fails("migrate stop x", 2, "migrate rollback NAME"));
+	}
+	TEST("an option's old name is accepted, but not listed")
+	{
+		static const char *const lines[][3] = {
+			{"feed update", "--accept", ""},  {"policy show", "--file", "x"},
+			{"top", "--filter", "x"},	  {"token add", "--group", "x"},
+			{"uplink add", "--mode", "auto"}, {"policy suggest", "--trust", "x"}};
+
+		for (size_t i = 0; i < ARRAY_SIZE(lines); i++) {
+			_cleanup_free_ char *line =
+				host_text("%s --help %s %s", lines[i][0], lines[i][1], lines[i][2]);
+
+			CHECK(does(line) && !strstr(printed, lines[i][1]));
+		}
 	}
 	TEST("bash completes commands, options, their values and files")
 	{
@@ -116,9 +131,9 @@ static void test_help(void)
 			". etc/dfw/completion\n"
 			"for line in vp '-j vport s' 'vport set x --de' 'policy rollback --wait "
 			"--n' "
-			"'uplink set x --mode g' 'vport set x --mode m' 'flow list --proto ud' "
+			"'uplink set x --hook g' 'vport set x --mode m' 'flow list --proto ud' "
 			"'drops --reason defa' 'import n' 'policy apply --wait 5 etc/dfw/compl' "
-			"'status --wait 1' '-i t uplink add x --mode = n' 'block --reason defa'; "
+			"'status --wait 1' '-i t uplink add x --hook = n' 'block --reason defa'; "
 			"do\n"
 			"  COMP_WORDS=(dfwctl $line) COMPREPLY=()\n"
 			"  COMP_CWORD=$((${#COMP_WORDS[@]} - 1))\n"

@@ -493,6 +493,7 @@ static void edit_vports(void)
 	command("trace --from 10.77.0.22 --to trunk 23 --vlan 8");
 	command("quarantine vm1");
 	command("bridge guard br0 --trust up0");
+	command("bridge list");
 	command("status");
 	command("bridge open br0");
 	command("unquarantine vm1");

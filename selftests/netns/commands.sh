@@ -394,6 +394,7 @@ status
 doctor
 audit
 vport on tap3
+bridge list
 cluster status
 sync status --host a
 sync counters --host a

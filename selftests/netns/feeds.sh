@@ -56,9 +56,9 @@ when_due() {
     local file=/var/lib/dfw/${HOST_INSTANCE[a]}/feeds/drop.json
     echo 192.0.2.1 >drop && rm uid && does feed update --due && [[ ! -e uid ]] &&
         sed -i 's/"tried": [0-9]*/"tried": 1/' "$file" && shows a overdue status &&
-        does feed update --due --accept && passes && [[ $(ctl_on b status) != *stale* ]]
+        does feed update --due --any-size && passes && [[ $(ctl_on b status) != *stale* ]]
 }
-it "a feed waits until it is due, and --accept applies a sharp change" when_due
+it "a feed waits until it is due, and --any-size applies a sharp change" when_due
 
 apart() {
     echo "$1" >same

@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
-/* The commands bridge guard, bridge open, routed guard and routed open. */
+/* The commands that begin, end and list the guards of bridges and routed devices. */
+#include "libdfw/status/status_records.h"
 #include "libdfw/vports/uplink_records.h"
 #include "ctl/cli/client.h"
 #include "common/base/json.h"
-#include "ctl/cli/output.h"
+#include "ctl/cli/columns.h"
 #include "ctl/cli/options.h"
 
 static void print_guarantee(const char *name, const struct guard_status *guard)
@@ -51,6 +52,34 @@ static enum exit_status print_guard_end(const struct invocation *call, const jso
 	return EXIT_DONE;
 }
 
+static struct signature signature_of_bridge_list(void)
+{
+	return (struct signature){&type_empty, &type_guard_status_list};
+}
+
+static enum exit_status run_bridge_list(const struct invocation *call)
+{
+	static const struct column columns[] = {COLUMN("NAME"), COLUMN("KIND"), COLUMN("TRUSTS"),
+						COLUMN("FOLLOWER"), COLUMN("FAULT")};
+	_cleanup_table_ struct table *table = table_new(columns, ARRAY_SIZE(columns), call->color);
+	_cleanup_arena_ struct arena arena = {};
+	struct dfwd_report report;
+	const enum exit_status status = command_invoke(status, call, &arena, NULL, &report);
+
+	if (status != EXIT_DONE)
+		return status;
+	if (call->json)
+		return print_json(record_encode(guard_status_list, &report.status.guards));
+	list_for_each (guard, &report.status.guards) {
+		table_cell(table, COLOR_BOLD, "%s", guard->name);
+		text_cell(table, enum_name(&type_guard_kind, guard->kind));
+		list_cell(table, &guard->trust);
+		text_cell(table, guard->follower);
+		text_cell(table, guard->fault);
+	}
+	return finish_table(table);
+}
+
 static const struct option_spec bridge_options[] = {
 	{.name = "--trust",
 	 .argument = "IF",
@@ -85,6 +114,14 @@ const struct command bridge_open_command = {
 	OPTIONS(host_options),
 	.operation = "bridge-open",
 	.print = print_guard_end,
+};
+
+const struct command bridge_list_command = {
+	.name = "bridge list",
+	.help = "this host's guards, with the devices that they trust",
+	.signature = signature_of_bridge_list,
+	.anywhere = true,
+	.run = run_bridge_list,
 };
 
 const struct command routed_guard_command = {

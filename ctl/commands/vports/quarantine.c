@@ -35,7 +35,7 @@ const struct command quarantine_command = {
 		"frames that the vport's profile passes without a rule, such as ARP and DHCP.\n"
 		"The vport gets the tag dfw-quarantine, which only `unquarantine` removes. The tag "
 		"persists across restarts, live migrations and `vport apply`, until the vport is "
-		"deleted. Its value includes the reason.",
+		"deleted. Its value includes the reason. `status` lists the quarantined vports.",
 	.if_open = IF_OPEN_WARNS,
 	OPTIONS(quarantine_options),
 	.operation = "quarantine",

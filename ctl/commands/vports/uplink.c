@@ -33,7 +33,7 @@ RESULT_PRINTER(uplink_del, print_deletion);
 
 static enum exit_status run_uplink_set(const struct invocation *call)
 {
-	if (given(call, "--mode"))
+	if (given(call, "--hook"))
 		return run_operation(call, given_arguments(call, "uplink-set"),
 				     print_uplink_change_stub);
 	return input_error("uplink set: nothing to set; see `dfwctl uplink set --help`");
@@ -114,8 +114,9 @@ static enum exit_status print_outcomes(const struct invocation *call,
 RESULT_PRINTER(uplink_stats, print_outcomes);
 
 static const struct option_spec uplink_options[] = {
-	{.name = "--mode",
-	 .argument = "MODE",
+	{.name = "--hook",
+	 .key = "mode",
+	 .argument = "HOOK",
 	 .help = "where XDP runs: at the driver (native), on skbs (generic), or at the driver if "
 		 "that costs nothing (auto, the default)",
 	 .check = check_uplink_mode,
