@@ -63,7 +63,7 @@ def networks(options):
         for vport in json.loads(daemon.ctl("-j", "stats", "n")):
             if vport["in"]["dropped"]["packets"]:
                 raise RuntimeError(f"new flows were dropped: {vport['in']}")
-    # With any network a decision has more lookups: docs/performance.md.
+    # With any network a decision has more lookups.
     return [one for row in rows for one in (
         {"name": f"1,000 networks, {row.name}", "unit": "ns", "limit": None,
          "figure": statistics.median(ns[row.name, "many"])},
