@@ -58,18 +58,19 @@ probe_all() (
 # that no vport lists.
 misdirect_all() (
     for pair in 1-2 1-3 2-1 2-3 3-1 3-2; do
-        from=${pair%-*} to=${pair#*-}
+        from=${pair%-*} to=${pair#*-} digit=${pair#*-}
         for address in "${VM_IP[6 - from - to]}" "10.77.0.10$to"; do
             in_vm "$from" ip neighbour replace "$address" dev eth0 lladdr "${VM_MAC[to]}"
             for port in "${PORTS[@]}"; do
-                in_vm "$from" nc -z -w 2 -p "$ROUND$to${port: -1}" "$address" "$port" 2>/dev/null &
+                in_vm "$from" nc -z -w 2 -p "$ROUND$digit${port: -1}" "$address" "$port" &
             done
+            digit=$((to + 3)) # two clients cannot bind the same port
         done
     done
     wait
     for n in 1 2 3; do in_vm $n ip neighbour flush dev eth0 nud all; done
 )
-was_misdirected() { grep -q "IP ${VM_IP[$1]}\.$ROUND$2${3: -1} > " "$TMP/seen$2"; }
+was_misdirected() { grep -q "IP ${VM_IP[$1]}\.${ROUND}[$2$(($2 + 3))]${3: -1} > " "$TMP/seen$2"; }
 packets_agree() {
     local from to port
     for from in ${MEMBERS[$FROM]}; do
