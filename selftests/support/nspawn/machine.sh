@@ -83,10 +83,11 @@ bootstrap() {
     # The tree gets its final name only when complete. An old snapshot of a suite is good enough.
     # The files need not survive a power failure. mmdebstrap mounts /proc and /sys in the tree, and
     # could not unmount them while another process reads there. So no other process sees them.
+    # It also fails if it inherits several open files, such as make's pipes and the lock.
     if unshare --mount mmdebstrap --verbose --variant=minbase --include=$INCLUDE \
         --aptopt='Acquire::Check-Valid-Until "false"' \
         --dpkgopt=force-unsafe-io --dpkgopt='path-exclude=/usr/share/locale/*' \
-        "$suite" "$work/root" "$from" >"$work/log" 2>&1 &&
+        "$suite" "$work/root" "$from" >"$work/log" 2>&1 3>&- 4>&- 5>&- 6>&- 7>&- 8>&- 9>&- &&
         rm -rf "$work"/root/var/lib/apt/lists/* &&
         "${TAR[@]}" -C "$work/root" -cf "$work/tar" . && mv "$work/tar" "$(archive "$suite")"; then
         rm -rf "$work"
