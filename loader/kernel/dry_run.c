@@ -9,6 +9,7 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/resource.h>
 #include <bpf/bpf.h>
 #include <bpf/btf.h>
 #include <bpf/libbpf.h>
@@ -407,6 +408,9 @@ static void *load_dry_run(void *data)
 {
 	struct dry_run *dry = data;
 
+	/* At dfwd's priority, the verifier would hold up the VMs and dfwd's own requests. On Linux,
+	 * this changes only the calling thread. */
+	setpriority(PRIO_PROCESS, 0, 0);
 	dry->error = load_twin(dry);
 	atomic_store(&dry->loaded, true);
 	return NULL;
