@@ -3,6 +3,7 @@
 # real_time.sh [ROUNDS CPUS]: verdicts and counters are right on a real-time kernel, whose threads
 # preempt each other in the midst of the datapath: support/qemu/real_time.guest says how. The kernel
 # is Linux 6.18, the first to let packets nest on a CPU, or the one that DFW_GUEST_KERNEL names.
+# With two CPUS it needs an idle machine: a packet waits only 50 ms for the other processor's lock.
 # shellcheck source=selftests/support/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../support/lib.sh"
 GUEST=$HERE/support/qemu/guest.sh
