@@ -38,7 +38,7 @@ namespace:
 {{ include "dfw.pod" $root }}
 serviceAccountName: dfw-{{ $task }}
 containers:
-  - {{- include "dfw.container" (list $root $task "CHOWN" "DAC_OVERRIDE" "FOWNER") | nindent 4 }}
+  - {{- include "dfw.container" (list $root $task "CHOWN" "DAC_OVERRIDE") | nindent 4 }}
     args:
       - dfw-follow
       - --{{ $task }}

@@ -23,7 +23,7 @@ spec:
       tolerations: [{operator: Exists}]
       automountServiceAccountToken: false
       containers:
-        - {{- include "dfw.container" (list $ "console" "BPF" "DAC_OVERRIDE" "KILL" "NET_ADMIN"
+        - {{- include "dfw.container" (list $ "console" "DAC_OVERRIDE" "NET_ADMIN"
                 "SETGID" "SETUID" "SYS_ADMIN") | nindent 10 }}
           args:
             - /usr/share/dfw/node.sh

@@ -37,9 +37,9 @@ spec:
             {{- include "dfw.cniMounts" . | nindent 12 }}
       # The programs' systemd units explain their capabilities.
       containers:
-        # The last three are for dfwctl, which works on the files of dfwsyncd's user.
+        # The last two are for dfwctl, which works on the files of dfwsyncd's user.
         - {{- include "dfw.container" (list $ "dfwd" "BPF" "NET_ADMIN" "NET_RAW" "PERFMON"
-                "SYS_ADMIN" "SYS_NICE" "CHOWN" "DAC_OVERRIDE" "FOWNER") | nindent 10 }}
+                "SYS_ADMIN" "SYS_NICE" "CHOWN" "DAC_OVERRIDE") | nindent 10 }}
           args: [dfwd]
           volumeMounts:
             {{- include "dfw.mounts" . | nindent 12 }}
@@ -95,7 +95,7 @@ spec:
             {{- end }}
 
         {{- if .Values.metrics.enabled }}
-        - {{- include "dfw.container" (list $ "metrics" "BPF" "DAC_READ_SEARCH" "NET_ADMIN"
+        - {{- include "dfw.container" (list $ "metrics" "DAC_READ_SEARCH" "NET_ADMIN"
                 "SETGID" "SETUID" "SYS_ADMIN") | nindent 10 }}
           args: [/usr/share/dfw/node.sh, serve, "{{ .Values.metrics.port }}", dfw-export, metrics]
           ports: [{name: metrics, containerPort: {{ .Values.metrics.port }}}]
