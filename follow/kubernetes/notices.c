@@ -19,6 +19,10 @@ static const struct {
 	[NOTICE_BYPASS] = {FOLLOWER_RUN_FOLDER "/bypass", "container runtime",
 			   "it does not call dfw-cni, so check cni.confDir and its first file",
 			   true},
+	[NOTICE_CA_WORKER] = {FOLLOWER_RUN_FOLDER "/ca-worker", "cluster.ca.nodeSelector",
+			      "dfw-ca runs on a node that this value does not name, and root there "
+			      "can change the firewall of all",
+			      false},
 };
 
 void kube_notice_set(const struct follow *follow, enum kube_notice notice, const char *text)

@@ -8,9 +8,10 @@
 #include "follow/core/follow.h"
 
 enum kube_notice {
-	NOTICE_UNJOINED, /* why this node is not a member */
-	NOTICE_POLICY,	 /* why the chart's policy is not applied */
-	NOTICE_BYPASS,	 /* the last pod that has started without dfw-cni */
+	NOTICE_UNJOINED,  /* why this node is not a member */
+	NOTICE_POLICY,	  /* why the chart's policy is not applied */
+	NOTICE_BYPASS,	  /* the last pod that has started without dfw-cni */
+	NOTICE_CA_WORKER, /* the node that has the CA although it is not selected */
 	KUBE_NOTICES
 };
 

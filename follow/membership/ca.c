@@ -55,6 +55,7 @@ struct ca {
 	uint64_t writer_seen_ns; /* the last turn in which the writer was not known to be lost */
 	uint64_t renew_ns;
 	uint64_t policy_ns; /* the next attempt after a refusal */
+	bool is_on_worker;  /* this node lacks the labels of an operator host */
 	size_t next_node;
 	char next_page[2048]; /* of the list of requests */
 
@@ -105,6 +106,8 @@ static int store_state(struct ca *ca)
 	/* No Node can have these keys. The first keeps a roster without nodes from looking new. */
 	roster = json_pack("{s:s, s:s*}", "CA", membership_entry(ca->m, cluster, 0),
 			   POLICY_ERROR_KEY, ca->state.policy_error);
+	if (ca->is_on_worker)
+		json_object_set_new(roster, CA_WORKER_KEY, json_string(ca->m->node));
 	list_for_each (node, &ca->state.nodes)
 		json_object_set_new(roster, node->key,
 				    json_string(membership_entry(ca->m, cluster, node->value.id)));
@@ -263,6 +266,8 @@ static int retire_deleted_nodes(struct ca *ca)
 
 		if (r < 0 && r != -ENOENT)
 			return r;
+		if (streq(node->key, ca->m->node))
+			ca->is_on_worker = !membership_selects(ca->m, "operators", object);
 		if (r == -ENOENT || !runs_dfw(ca->m, node->key, object) ||
 		    trust_bundle_forgets(&ca->invitation.trust_bundle, node->value.id))
 			retire_node(ca, node);

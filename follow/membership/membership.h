@@ -27,6 +27,7 @@
 #define PEM_BEGIN	 "\n-----BEGIN CERTIFICATE-----\n"
 #define TURN_S		 2
 #define POLICY_ERROR_KEY "POLICY" /* in the roster: why the chart's policy is not applied */
+#define CA_WORKER_KEY	 "WORKER" /* in the roster: the active CA's node, if it is not selected */
 
 struct membership {
 	struct follow *follow;
@@ -80,7 +81,7 @@ struct applicant {
 	bool is_operator;
 };
 
-/* Whether a Node's labels match the selector in that setting, such as "a=b,!c". */
+/* Whether a Node's labels match the selector in that setting, such as "a=b,c,!d". */
 bool membership_selects(struct membership *m, const char *setting, const json_t *node);
 /* Whether a Node is to be an operator host. This one is, since it has the CA's key. */
 bool membership_is_operator(struct membership *m, const json_t *node);

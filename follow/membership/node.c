@@ -167,6 +167,7 @@ static int join_turn(struct membership *m, void *data)
 
 	if (m->is_ending) {
 		kube_notice_set(m->follow, NOTICE_POLICY, NULL);
+		kube_notice_set(m->follow, NOTICE_CA_WORKER, NULL);
 		return report_unjoined(m, 0);
 	}
 	r = kube_get(m, kube_cluster_object(m, "api/v1", "configmaps"), &roster);
@@ -179,6 +180,8 @@ static int join_turn(struct membership *m, void *data)
 		return report_unjoined(m, r);
 	kube_notice_set(m->follow, NOTICE_POLICY,
 			json_text(JSON_AT(roster, "data"), POLICY_ERROR_KEY));
+	kube_notice_set(m->follow, NOTICE_CA_WORKER,
+			json_text(JSON_AT(roster, "data"), CA_WORKER_KEY));
 	if (streq(own_entry(m), TEXT_AT(roster, "data", m->node))) {
 		request_path[0] = '\0';
 		return report_unjoined(m, keep_address(m));

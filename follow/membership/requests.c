@@ -18,6 +18,16 @@ const char *membership_host_name(struct membership *m, const char *node)
 			    sodium_bin2hex(hex, sizeof(hex), hash, sizeof(hex) / 2));
 }
 
+/* Tests one term of a selector: "!key", "key=value", or "key" if `value` is NULL. */
+static bool meets_term(const json_t *labels, const char *key, const char *value)
+{
+	if (*key == '!')
+		return !json_text(labels, key + 1);
+	if (value)
+		return streq(json_text(labels, key), value);
+	return json_text(labels, key);
+}
+
 bool membership_selects(struct membership *m, const char *setting, const json_t *node)
 {
 	char *rest = arena_strdup(&m->arena, follow_setting(m->follow, setting, "")), *value;
@@ -26,12 +36,8 @@ bool membership_selects(struct membership *m, const char *setting, const json_t 
 	while ((value = strsep(&rest, ","))) {
 		const char *key = strsep(&value, "=");
 
-		if (*key == '!') {
-			if (json_text(labels, key + 1))
-				return false;
-		} else if (*key && !streq(json_text(labels, key), string_or(value, ""))) {
+		if (*key && !meets_term(labels, key, value))
 			return false;
-		}
 	}
 	return true;
 }

@@ -62,6 +62,13 @@ wrong_folder() {
         [[ -z $(kube get nodes -o 'jsonpath={..taints}') ]]
 }
 it "a wrong folder of plugins is refused by name, and changes nothing" wrong_folder
+it "it can be uninstalled after that" saying helm uninstall dfw --timeout 10m
+wrong_folders() {
+    upgrade --set cni.binDir=/opt/elsewhere,cni.confDir=/etc/elsewhere && rolls_out &&
+        soon has_error 'set cni.confDir'
+}
+it "with both folders wrong, status names the value" wrong_folders
+must "that is uninstalled, too" saying helm uninstall dfw --timeout 10m
 trial() { upgrade --set-json "nodeSelector={\"$PLANE\": \"\"}" --set-literal "policy=$1"; }
 invalid_policy() {
     trial 'profile default { monitr on }' && soon has_error 'policy:1:.*monitr' &&
@@ -134,13 +141,17 @@ dns_cache() {
 }
 it "an ipBlock opens the DNS Service only while the node answers there" dns_cache
 vpn() {
-    forwards() { inside stranger nc -z -w 2 -s 10.8.0.2 "$OPEN" 5432; }
-    inside stranger ip address add 10.8.0.2 dev lo &&
-        inside open ip route add 10.8.0.2 via "$(address pod/stranger)" && not forwards &&
+    forwards() { inside vpn nc -z -w 2 -s 10.8.0.2 "$OPEN" 5432; }
+    start_vpn() {
+        pod vpn node1 '' && are_ready vpn && inside vpn ip address add 10.8.0.2 dev lo &&
+            inside open ip route replace 10.8.0.2 via "$(address pod/vpn)"
+    }
+    start_vpn && connects vpn "$OPEN" && not forwards &&
         saying kube label namespace "$ID" dfw/profile=vpn && soon forwards &&
+        saying kube delete pod vpn && start_vpn && soon forwards &&
         saying kube label namespace "$ID" dfw/profile- && soon not forwards
 }
-it "a namespace's label lets its pods forward others' packets" vpn
+it "a namespace's label lets a pod forward others' packets, and its replacement" vpn
 # applies NODE TEXT
 applies() { nodes dfwctl "$1" policy apply - --wait <<<"$2"; }
 suggestion() {
@@ -196,10 +207,33 @@ must "the chart is uninstalled" saying helm uninstall dfw --timeout 10m
 render() { helm template dfw ./chart "$@"; }
 it "two renderings are equal" cmp <(render) <(render)
 rendered_runs() {
-    saying system apply -f - < <(render) && rolls_out && soon not connects stranger "$DB1" &&
-        soon is_green
+    saying kube label node node2 dfw/exclude- && saying system apply -f - < <(render) &&
+        rolls_out && soon not connects stranger "$DB1" &&
+        soon prints 'node2 .* alive' nodes dfwctl node1 cluster status && soon is_green
 }
 it "a rendering can be applied as it is" rendered_runs
+# trusts NODE: the pods of dfw-ca and dfw-taint run there, and nowhere else
+trusts() {
+    prints "^$1 $1$" system get pods -l 'app.kubernetes.io/component in (ca, taint)' \
+        -o 'jsonpath={..spec.nodeName}'
+}
+trusts_plane() { trusts node1 && soon is_worker && says_no nodeSelector nodes dfwctl node1 status; }
+it "it trusts only the control plane" trusts_plane
+keeps_ca() {
+    local before
+    before=$(ca_state) && saying system apply -f - < <(render) && [[ $(ca_state) == "$before" ]]
+}
+it "a second apply keeps the cluster" keeps_ca
+names_host() { soon prints "cluster.ca.nodeSelector.*: $1" nodes dfwctl node2 status; }
+managed() { saying kube label node node1 $PLANE- && names_host node1 && is_worker; }
+it "without a control plane, status names the only operator host" managed
+drained() {
+    saying kube drain node1 --pod-selector dfw/shared-node --delete-emptydir-data &&
+        soon trusts node2 && names_host node2 && soon saying applies node2 'default drop' &&
+        soon prints operator applies node1 'default drop'
+}
+it "the role moves on when that node is drained" drained
+kube uncordon node1 >/dev/null
 pruned() {
     saying system delete -f - < <(render) && not connects stranger "$DB1" &&
         saying system apply -f - < <(render --set uninstall=true) &&

@@ -114,6 +114,19 @@ static void test_admission(void)
 		CHECK(admit_nodes() == 0 && !is_in_roster());
 		follow.settings = (struct string_map){};
 	}
+	TEST("the roster names the CA's node until that has the label, with whatever value")
+	{
+		begin();
+		pod.node = "n1";
+		tags_add(&pod.arena, &follow.settings, "operators", "plane");
+		CHECK(granted_id() && admit_nodes() == 0);
+		CHECK_TEXT(TEXT_AT(api.objects, "configmaps", "data", CA_WORKER_KEY), "n1");
+		patch("{'nodes/n1': {'metadata': {'labels': {'plane': 'true'}}}}");
+		CHECK(admit_nodes() == 0);
+		CHECK(!JSON_AT(api.objects, "configmaps", "data", CA_WORKER_KEY));
+		follow.settings = (struct string_map){};
+		pod.node = "home";
+	}
 	TEST("a node that does not give up its role is forgotten")
 	{
 		begin();

@@ -371,7 +371,12 @@ stage_dfw() {
     cp -r "$TREE/contrib/kubernetes/chart" "$STATE/shared/"
     sed -i "s/^  tag: \"\"/  tag: $tag/" "$STATE/shared/chart/values.yaml"
 }
+# Tests give commands on any node. So all nodes are operator hosts, unless a test has chosen some.
 install_dfw() {
+    local plane
+    plane=$(kubectl get nodes -l node-role.kubernetes.io/control-plane -o name)
+    [[ $plane || $* == *cluster.ca.nodeSelector* ]] ||
+        set -- --set 'cluster.ca.nodeSelector.kubernetes\.io/os=linux' "$@"
     stage_dfw
     helm upgrade --install dfw ./chart --namespace dfw-system --create-namespace --reset-values \
         "$@" >/dev/null

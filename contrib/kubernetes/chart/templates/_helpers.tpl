@@ -56,6 +56,69 @@ nodeAffinity:
 {{- toJson $operators }}
 {{- end }}
 
+{{/*
+Root on the node of dfw-ca, dfw-taint or the console can change the firewall of all. If the operator
+hosts are unknown, these pods therefore share one node. This gives their common label, or nothing.
+Its value follows nodeSelector, so that old pods do not hold new ones to a node without dfw.
+*/}}
+{{- define "dfw.sharedNode" -}}
+{{- if eq (include "dfw.operators" .) "{}" -}}
+dfw/shared-node: {{ include "dfw.nodes" .Values.nodeSelector | sha256sum | trunc 8 | quote }}
+{{- end }}
+{{- end }}
+
+{{/* The labels of such a pod. The argument is: list $ COMPONENT */}}
+{{- define "dfw.trustedLabels" -}}
+{{- $shared := include "dfw.sharedNode" (first .) | fromYaml }}
+{{- include "dfw.labels" (last .) | fromYaml | merge $shared | toJson }}
+{{- end }}
+
+{{/* The first of them prefers the control plane or the oldest node, and the others follow it. */}}
+{{- define "dfw.trustedAffinity" -}}
+{{ include "dfw.nodeAffinity" . }}
+{{- with include "dfw.sharedNode" . }}
+  preferredDuringSchedulingIgnoredDuringExecution:
+    - weight: 100
+      preference:
+        {{- with include "dfw.oldestNode" $ }}
+        matchFields: [{key: metadata.name, operator: In, values: [{{ quote . }}]}]
+        {{- else }}
+        matchExpressions: [{key: node-role.kubernetes.io/control-plane, operator: Exists}]
+        {{- end }}
+podAffinity:
+  requiredDuringSchedulingIgnoredDuringExecution:
+    - topologyKey: kubernetes.io/hostname
+      labelSelector: {matchLabels: { {{- . -}} }}
+{{- end }}
+{{- end }}
+
+{{/*
+The argument is the pod's labels. A single replica needs this, too: without it, the scheduler takes
+five minutes to notice that the pod's predecessor has gone.
+*/}}
+{{- define "dfw.onePerNode" -}}
+podAntiAffinity:
+  requiredDuringSchedulingIgnoredDuringExecution:
+    - topologyKey: kubernetes.io/hostname
+      labelSelector: {matchLabels: {{ . }}}
+{{- end }}
+
+{{- define "dfw.trustedTolerations" -}}
+{{- $own := dict "key" .Values.taint.key "operator" "Exists" }}
+{{- append (.Values.cluster.ca.tolerations | default list) $own | toJson }}
+{{- end }}
+
+{{/* Is empty if Helm sees no nodes. */}}
+{{- define "dfw.oldestNode" -}}
+{{- $oldest := dict }}
+{{- range (lookup "v1" "Node" "" "").items }}
+  {{- if or (not $oldest) (lt .metadata.creationTimestamp $oldest.creationTimestamp) }}
+    {{- $oldest = .metadata }}
+  {{- end }}
+{{- end }}
+{{- get $oldest "name" }}
+{{- end }}
+
 {{/* Is empty unless the console runs. */}}
 {{- define "dfw.hasConsole" -}}
 {{- if and (dig "enabled" true .Values.console) (not .Values.uninstall) }}
@@ -93,14 +156,9 @@ securityContext:
 {{- $root := first . -}}
 {{ include "dfw.pod" $root }}
 priorityClassName: system-cluster-critical
-affinity: {{- include "dfw.nodeAffinity" $root | nindent 2 }}
 # Whoever has this pod's token can label any Node, and so attract the pods of dfw-ca.
 nodeSelector: {{ include "dfw.operators" $root }}
-tolerations:
-  {{- range $root.Values.cluster.ca.tolerations }}
-  - {{ toJson . }}
-  {{- end }}
-  - {operator: Exists, key: {{ $root.Values.taint.key }}}
+tolerations: {{ include "dfw.trustedTolerations" $root }}
 containers:
   - name: {{ last . }}
     {{- include "dfw.image" $root | nindent 4 }}

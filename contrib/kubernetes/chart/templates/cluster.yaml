@@ -52,7 +52,11 @@ containers:
       - pod=$(POD)
       {{- if eq $task "ca" }}
       - nodes={{ include "dfw.nodes" $root.Values.nodeSelector }}
-      - operators={{ include "dfw.operators" $root | fromJson | include "dfw.nodes" }}
+      {{- with include "dfw.operators" $root | fromJson }}
+      - operators={{ include "dfw.nodes" . }}
+      {{- else }}
+      - operators=node-role.kubernetes.io/control-plane
+      {{- end }}
       {{- end }}
     env:
       - {name: NODE, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
@@ -119,28 +123,27 @@ metadata:
   namespace: {{ .Release.Namespace }}
   labels: {{ include "dfw.labels" "ca" }}
 spec:
-  replicas: {{ .Values.cluster.ca.replicas }}
+  replicas: {{ if include "dfw.sharedNode" . }}1{{ else }}{{ .Values.cluster.ca.replicas }}{{ end }}
   selector:
     matchLabels: {{ include "dfw.labels" "ca" }}
-  # There may be no spare node for a new pod.
   strategy:
+    {{- if include "dfw.sharedNode" . }}
+    # Otherwise the pod would take the first node that an old one leaves, whichever it prefers.
+    type: Recreate
+    {{- else }}
+    # There may be no spare node for a new pod.
+    type: RollingUpdate
     rollingUpdate: {maxSurge: 0, maxUnavailable: 100%}
+    {{- end }}
   template:
     metadata:
-      labels: {{ include "dfw.labels" "ca" }}
+      labels: {{ include "dfw.trustedLabels" (list $ "ca") }}
     spec:
       {{- include "dfw.membershipPod" (list $ "ca") | nindent 6 }}
       priorityClassName: system-cluster-critical
       nodeSelector: {{ include "dfw.operators" . }}
-      tolerations:
-        - {operator: Exists, key: {{ .Values.taint.key }}}
-        {{- range .Values.cluster.ca.tolerations }}
-        - {{ toJson . }}
-        {{- end }}
+      tolerations: {{ include "dfw.trustedTolerations" . }}
       affinity:
-        {{- include "dfw.nodeAffinity" . | nindent 8 }}
-        podAntiAffinity:
-          requiredDuringSchedulingIgnoredDuringExecution:
-            - topologyKey: kubernetes.io/hostname
-              labelSelector: {matchLabels: {{ include "dfw.labels" "ca" }}}
+        {{- include "dfw.trustedAffinity" . | nindent 8 }}
+        {{- include "dfw.labels" "ca" | include "dfw.onePerNode" | nindent 8 }}
 {{- end }}

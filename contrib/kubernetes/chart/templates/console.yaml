@@ -3,9 +3,10 @@
 {{- fail "console.tlsSecret: the console needs a Secret with its certificate" }}
 {{- end }}
 {{- if include "dfw.hasConsole" . }}
+{{- $isSingle := include "dfw.sharedNode" . }}
 # It runs only on operator hosts, since root on its node sees the users' tokens.
 apiVersion: apps/v1
-kind: DaemonSet
+kind: {{ if $isSingle }}Deployment{{ else }}DaemonSet{{ end }}
 metadata:
   name: dfw-console
   namespace: {{ .Release.Namespace }}
@@ -13,14 +14,19 @@ metadata:
 spec:
   selector:
     matchLabels: {{ include "dfw.labels" "console" }}
+  {{- if $isSingle }}
+  strategy: {type: Recreate}
+  {{- end }}
   template:
     metadata:
-      labels: {{ include "dfw.labels" "console" }}
+      labels: {{ include "dfw.trustedLabels" (list $ "console") }}
     spec:
       {{- include "dfw.pod" . | nindent 6 }}
-      affinity: {{- include "dfw.nodeAffinity" . | nindent 8 }}
+      affinity:
+        {{- include "dfw.trustedAffinity" . | nindent 8 }}
+        {{- include "dfw.labels" "console" | include "dfw.onePerNode" | nindent 8 }}
       nodeSelector: {{ include "dfw.operators" . }}
-      tolerations: [{operator: Exists}]
+      tolerations: {{ include "dfw.trustedTolerations" . }}
       automountServiceAccountToken: false
       containers:
         - {{- include "dfw.container" (list $ "console" "DAC_OVERRIDE" "NET_ADMIN"

@@ -63,6 +63,7 @@ spec:
       labels: {app.kubernetes.io/name: dfw, dfw/uninstall: {{ $step }}}
     spec:
       {{- include "dfw.clusterStep" (list $ $step) | nindent 6 }}
+      affinity: {{- include "dfw.nodeAffinity" $ | nindent 8 }}
       serviceAccountName: dfw-uninstall
       restartPolicy: Never
 {{- end }}
