@@ -1,0 +1,77 @@
+#!/bin/bash
+# SPDX-License-Identifier: GPL-2.0
+# shellcheck source=selftests/support/lib.sh disable=SC2015,SC2317
+#
+# The chart of release 0.5.0 is upgraded to this tree's, under the monitor's traffic. No node is of
+# the control plane. DFW_RELEASE_BUILD names a build of that release, in its source tree.
+. "$(dirname "$0")/../support/lib.sh"
+# shellcheck source=selftests/support/kubernetes/nodes_lib.sh
+. "$HERE/support/kubernetes/nodes_lib.sh"
+
+OLD=${DFW_RELEASE_BUILD-}
+[[ $OLD || $(release 0.5.0) ]] || skip_all "needs the repository's history, or DFW_RELEASE_BUILD"
+
+system() { nodes kubectl --namespace dfw-system "$@"; }
+helm() { nodes helm --namespace dfw-system "$@"; }
+# writes NODE PORT
+writes() {
+    nodes dfwctl "$1" policy apply - --wait <<<"tier site { closed: drop in service tcp $2 }"
+}
+host_ids() { nodes dfwctl node1 -j cluster status | jq -c '[.hosts[] | [.id, .state]] | sort'; }
+
+# The old console's pages are never opened, so this tree's stand in for them.
+install_release() {
+    [[ $OLD ]] || OLD=$(build_of "$(release 0.5.0)" -O0) || return 1
+    CFLAGS=-O0 saying make -s -C "$OLD/.." WERROR= FORTIFY= build/dfw-{api,cni,export,follow} &&
+        cp -rn "$BUILD/console" "$OLD/" && saying helm uninstall dfw --ignore-not-found &&
+        DFW_BUILD=$OLD saying "$OLD/../selftests/support/kubernetes/nodes.sh" install_dfw
+}
+begin() {
+    pod a node1 'app: ring' && pod b node2 'app: ring' &&
+        network_policy ring "podSelector: {}, ingress: [$FROM_CONTROL,
+            {from: [{podSelector: {matchLabels: {app: ring}}}], ports: [{port: 5432}]}]" &&
+        are_ready a b && soon saying writes node2 23 && IDS=$(host_ids) && make_console_secret &&
+        saying nodes stage_dfw
+}
+nodes_up
+must "release 0.5.0 is installed" install_release
+must "pods run, and any node writes the policy" begin
+MONITORED=(a b)
+
+it "the old values are refused by name, since the console needs a certificate" \
+    prints console.tlsSecret helm upgrade dfw ./chart --reuse-values
+
+updates() { saying system patch daemonset dfw -p "spec: {updateStrategy: {type: $1}}"; }
+# In a large cluster the new dfw-ca and dfw-join work with the old daemons for a long time.
+begins() {
+    is_demoted() {
+        system get secret dfw-cluster -o json |
+            jq -e '.data[] | @base64d | fromjson.nodes.node2.is_worker' >/dev/null
+    }
+    updates OnDelete &&
+        saying helm upgrade dfw ./chart --set console.tlsSecret=console,metrics.enabled=true &&
+        soon is_demoted && soon prints operator writes node2 24
+}
+scenario "the worker loses its role while its daemons are still old" begins
+ends() {
+    updates RollingUpdate && saying system rollout status daemonset/dfw --timeout 600s &&
+        soon saying nodes dfwctl node1 status
+}
+scenario "the rollout loses no connection, and opens nothing" ends
+it "the nodes are the same hosts" test "$(host_ids)" = "$IDS"
+it "the policy has stayed" prints 'tcp 23' nodes dfwctl node2 policy show
+only_oldest_writes() { saying writes node1 25 && prints operator writes node2 26; }
+it "only the oldest node changes it" only_oldest_writes
+it "the other node's status names it" soon prints 'nodeSelector.*: node1' nodes dfwctl node2 status
+servers_answer() {
+    local token
+    saying system rollout status deployment/dfw-console --timeout 300s &&
+        token=$(system exec service/dfw-console -- dfwctl -j token add "$ID" --role viewer) &&
+        soon prints "$ID:b" nodes on control curl -ksS -d {} \
+            -H "Authorization: Bearer $(jq -r .token <<<"$token")" \
+            https://192.0.2.1:9443/api/v1/operations/vport-list &&
+        prints '^dfw_vport_enforced.* 1$' nodes on control curl -sS 192.0.2.2:9479/metrics
+}
+it "the console and the metrics answer" servers_answer
+pod_starts() { pod c node2 '' && are_ready c; }
+it "a new pod starts" pod_starts
