@@ -128,13 +128,13 @@ static __always_inline int tcp_pick_up(struct dfw_flow *flow, const struct tcp_s
 				       __u32 from)
 {
 	struct dfw_leg *s = &flow->legs[from & 1], *r = &flow->legs[!from];
-	const __u8 handshake = DFW_LEG_SYN | DFW_LEG_SYN_ACKED | DFW_LEG_SCALE;
+	const __u8 handshake = DFW_LEG_SYN | DFW_LEG_SYN_ACKED | DFW_LEG_SCALE | DFW_LEG_RESYNC;
 
 	if (segment->flags & (TCP_SYN | TCP_RST) || !(segment->flags & TCP_ACK))
 		return DFW_REASON_TCP_NO_FLOW;
 	flow->state = segment->flags & TCP_FIN ? DFW_FLOW_TCP_FIN_WAIT : DFW_FLOW_TCP_ESTABLISHED;
 	flow->leg_flags[from & 1] = handshake | (segment->flags & TCP_FIN ? DFW_LEG_FIN : 0);
-	flow->leg_flags[!from] = handshake | DFW_LEG_RESYNC;
+	flow->leg_flags[!from] = handshake;
 	/* Only the SYNs tell the window scales. Assume the largest, since too small a scale would
 	 * drop data that the receiver has asked for. */
 	flow->orig_scale = TCP_MAX_SCALE;
@@ -441,10 +441,8 @@ static __always_inline void tcp_advance(struct dfw_flow *flow, const struct tcp_
 	s->ack = seq_max(s->ack, segment->ack);
 	*r_flags |= DFW_LEG_SYN_ACKED;
 	r->max_end = seq_max(r->max_end, segment->ack + seq_max(window, 1));
-	/* After a migration, the state of both ends may be out of date, and a retransmission does
-	 * not show how far its sender had come. So both keep RESYNC until it times out. */
-	if (!(*r_flags & DFW_LEG_RESYNC))
-		*s_flags &= ~DFW_LEG_RESYNC;
+	/* A retransmission does not show how far its sender had come. So no segment ends RESYNC;
+	 * it times out. */
 	if (*r_flags & DFW_LEG_RESYNC || segment->shared)
 		r->end = seq_max(r->end, segment->ack);
 

@@ -127,11 +127,12 @@ static void see_flow(struct vport_scan *vport_scan, const struct dfw_flow_entry 
 	/* Flows that arrived with a migrating VM were logged by its previous host, and must not
 	 * count as new. Their creation time may have been reset just before the arrival. So they
 	 * are recognised by the flag DFW_LEG_RESYNC, or because the scan has already found as many
-	 * new flows as the datapath has counted. The first packet of a flow that resynchronises
-	 * both legs resets that time again. */
+	 * new flows as the datapath has counted. The first packet of such a flow resets that time
+	 * again. An adopted flow has the flag too, but both its scales are the largest. */
 	const uint64_t here_ns = vport->arrived_ns ?: vport->made_ns;
-	const bool restored =
-		flow->leg_flags[DFW_ORIG] & flow->leg_flags[DFW_REPLY] & DFW_LEG_RESYNC;
+	const bool adopted =
+		flow->orig_scale == TCP_MAX_WINSHIFT && flow->reply_scale == TCP_MAX_WINSHIFT;
+	const bool restored = flow->leg_flags[DFW_ORIG] & DFW_LEG_RESYNC && !adopted;
 	const bool brought = vport->arrived_ns && created_ns <= vport->arrived_ns &&
 			     (flow->leg_flags[DFW_ORIG] & DFW_LEG_RESYNC ||
 			      vport_scan->counted >= vport_scan->due);

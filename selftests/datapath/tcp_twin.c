@@ -49,7 +49,7 @@ enum { MAX_ACK_LAG = 66000, LOOSE_WINDOW = 16 << 20, MAX_SCALE = 14, NO_SCALE = 
 
 struct fact {
 	bool syn, syn_acked, fin, fin_acked;
-	bool unheard;	  /* picked up in the middle, and this end has not spoken yet */
+	bool unheard;	  /* picked up in the middle, so it may have sent more than is known */
 	bool challenged;  /* its next empty ACK is a challenge ACK (RFC 5961) */
 	bool asked_again; /* has sent a SYN since the last new answer */
 	bool went_on;	  /* has sent new data since the RST */
@@ -183,6 +183,7 @@ static enum verdict twin_begin(struct twin *t, const struct tcp_segment *segment
 	/* Asymmetric paths: the first segment is believed, within a bound. */
 	*a = (struct fact){.syn = true,
 			   .syn_acked = true,
+			   .unheard = true,
 			   .fin = segment->flags & TCP_FIN,
 			   .window = LOOSE_WINDOW};
 	*b = (struct fact){.syn = true, .syn_acked = true, .unheard = true, .window = LOOSE_WINDOW};
@@ -229,7 +230,6 @@ static void advance(struct twin *t, struct fact *s, struct fact *r,
 	s->high = largest(s->high, end);
 	s->window = largest(s->window, window);
 	s->got = largest(s->got, ack);
-	s->unheard = false;
 	r->syn_acked = true;
 	r->edge = largest(r->edge, ack + largest(window, 1));
 	if (r->unheard)
@@ -1100,16 +1100,16 @@ int main(int argc, char **argv)
 		beyond.ack = 9001;
 		CHECK(tcp_track(&f, &beyond, DFW_REPLY) == DFW_REASON_TCP_ACK);
 	}
-	TEST("a flow that was picked up: the end that had not spoken yet settles its window when "
-	     "it does")
+	TEST("so may it in a flow that was picked up by that retransmission")
 	{
+		const struct tcp_segment again = {
+			.seq = 1000, .ack = 1000, .window = 500, .bytes = 100, .flags = TCP_ACK};
 		const struct tcp_segment answer = {
-			.seq = 2000, .ack = 1000, .window = 65535, .bytes = 100, .flags = TCP_ACK};
-		struct dfw_flow f = handed_over();
+			.seq = 1000, .ack = 9000, .window = 500, .flags = TCP_ACK};
+		struct dfw_flow f = {};
 
-		f.leg_flags[DFW_ORIG] &= ~DFW_LEG_RESYNC;
+		CHECK(tcp_begin(&f, &again, false) == TCP_PASS);
 		CHECK(tcp_track(&f, &answer, DFW_REPLY) == TCP_PASS);
-		CHECK(!(f.leg_flags[DFW_REPLY] & DFW_LEG_RESYNC));
 	}
 	TEST("a flow that was picked up: each end may fill the scaled windows of the other")
 	{

@@ -64,16 +64,28 @@ cut() {
 it "with --adopt 0 each connection begins with a SYN" cut
 
 # The stream is several times as long as the window that a flow gets when it is picked up.
+# streams FUNCTION: the function adds the vport, and starts the stream
 streams() {
     local peer=(/usr/bin/python3 "$HERE/netns/peer.py")
     has_arrived() { (($(wc -l <"$TMP/sink") == 2)) && cmp "$TMP/sink" "$TMP/pour"; }
+    rm -f "$TMP"/{start,sink,pour}
     ctl vport del vm1 >/dev/null && background sink in_vm 1 "${peer[@]}" sink 2049 &&
         until_true 30 grep -q ready "$TMP/sink" &&
         background pour in_wire "${peer[@]}" pour "${VM_IP[1]}" 2049 64 "$TMP/start" &&
-        until_true 30 grep -q ready "$TMP/pour" && vport_add 1 && touch "$TMP/start" || return 1
+        until_true 30 grep -q ready "$TMP/pour" && "$1" || return 1
     until_true 30 has_arrived && (($(dropped vm1 tcp-window) == 0)) || because "$(ctl stats vm1)"
 }
-it "an adopted connection carries 64 MiB, and none of it is dropped as beyond the window" streams
+while_idle() { vport_add 1 && touch "$TMP/start"; }
+it "an adopted connection carries 64 MiB, and none of it is dropped as beyond the window" \
+    streams while_idle
+# The VM has more data than the first segment shows, since its acknowledgements were lost.
+after_a_loss() {
+    retransmits() { in_wire ss -tin dport = 2049 | grep backoff; }
+    in_wire nft 'table ip loss { chain in { type filter hook input priority 0;
+        tcp sport 2049 drop; }; }' && touch "$TMP/start" && until_true 30 retransmits &&
+        vport_add 1 && in_wire nft delete table ip loss
+}
+it "...also if it is adopted by a retransmission" streams after_a_loss
 
 # ---- A silent VM that learns ---------------------------------------------------------------------
 
