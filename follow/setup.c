@@ -272,9 +272,14 @@ static int retire_platform_firewall(struct setup *setup)
 		return 0;
 	}
 	r = await_proof(follow, check_dfw_filters);
-	list_for_each (unit, &setup->saved.firewall_units)
+	list_for_each (unit, &setup->saved.firewall_units) {
+		/* A masked unit has lost its ExecStop and KillMode. systemd would kill the commands
+		 * that remove its rules, so stop it first. */
+		if (r == 0)
+			r = systemctl("stop", "--quiet", *unit);
 		if (r == 0)
 			r = systemctl("mask", "--now", *unit);
+	}
 	if (r == 0)
 		puts("dfw filters, and has masked the platform's own firewall. Leave that enabled "
 		     "in the\nplatform's configuration, which dfw obeys.");

@@ -26,7 +26,9 @@ neither() {
 scenario "a node that neither firewall filters is an error in status" neither
 expires() {
     pve_declares_setup
+    pve_declares_undo
     saying on a dfw-follow proxmox --setup --confirm 1h && not pve_firewall_runs a &&
+        saying on a ls /run/pve-firewall-stopped && says_no PVEFW on a iptables-save &&
         on a kill "$(on a pgrep -f await-confirmation)" &&
         on a sed -Ei 's/("confirm_until":)[0-9]+/\11/' /var/lib/dfw/default/setup-proxmox.json &&
         on a systemctl start dfw-follow-confirm && holds a '.followers == []' status &&
@@ -85,6 +87,7 @@ comes_back() {
 }
 scenario "after --undo on all nodes, guests return to where they once ran" comes_back
 removed() {
+    pve_declares_undo
     pve_setup b && saying on b dpkg --purge dfw-api dfw-export dfw-sync dfw &&
         pve_firewall_runs b && host_install b && pve_declares_down b
 }

@@ -42,7 +42,7 @@ before_boot() {
 pve_install_firewall() {
     write_on "$1" /usr/sbin/pve-firewall <"$HERE/support/nspawn/pve-firewall" &&
         printf '%s\n' "[Service]" "ExecStart=bash /usr/sbin/pve-firewall" "KillMode=mixed" \
-            "[Install]" "WantedBy=multi-user.target" |
+            "ExecStop=touch /run/pve-firewall-stopped" "[Install]" "WantedBy=multi-user.target" |
         write_on "$1" /usr/lib/systemd/system/pve-firewall.service &&
         saying on "$1" systemctl enable --now pve-firewall
 }
@@ -57,8 +57,9 @@ pve_boot() { pve_members && host_boot "$1" && pve_firewall_has "$1" PVEFW-FORWAR
 # In a cluster, a new vport drops packets until dfwsyncd has found that no other host has it.
 pve_declares_setup() { declares '^delayed: '; }
 pve_setup() { pve_declares_setup && saying on "$1" dfw-follow proxmox --setup --confirm 0; }
-# pve-firewall drops a handshake that began before its start.
-pve_declares_undo() { declares '^delayed: '; }
+# pve-firewall drops a handshake that began before its start. A vport that is being removed, and
+# has lost its name, sees only one direction for a moment. TCP repeats what it drops then.
+pve_declares_undo() { declares '^delayed: ' '^dropped: .: null: '; }
 pve_undo() {
     pve_declares_undo
     saying on "$1" dfw-follow proxmox --undo && pve_firewall_runs "$1"
