@@ -8,6 +8,8 @@
 . "$HERE/support/nspawn/bed.sh"
 # shellcheck source=selftests/support/nspawn/jobs.sh
 . "$HERE/support/nspawn/jobs.sh"
+# A veth with XDP queues only 256 frames, and would lose SYNs behind larger bursts.
+SIZES=(--bulk 8192)
 bed_up
 
 declare -A UNITS=(

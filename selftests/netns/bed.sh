@@ -8,6 +8,7 @@
 . "$HERE/support/nspawn/bed.sh"
 # shellcheck source=selftests/support/nspawn/jobs.sh
 . "$HERE/support/nspawn/jobs.sh"
+check_quickly || SIZES=(--bulk $((4 << 20)) --crowd 50000)
 bed_up
 
 scenario "dfw-api answers a request, and serves the console" api_starts a

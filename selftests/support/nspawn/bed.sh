@@ -20,8 +20,7 @@ declare -A GUEST_NUMBER=() GUEST_DEVICE=() GUEST_HOST=()
 DEBS=("${DFW_PACKAGES:-$BUILD/deb}"/dfw{,-sync,-api,-export}_*.deb)
 PATIENCE=30 # seconds after which a silent connection is lost, and a status has to be right
 # The monitor's bulk streams, and the idle connections of the guest that CROWDED names.
-SIZES=(--bulk $((4 << 20)) --crowd 50000)
-! check_quickly || SIZES=(--crowd 400)
+SIZES=(--crowd 400)
 # The hosts run on this machine's kernel, which may lack an option that Debian's has.
 ALWAYS_DECLARED=('^warning: .*CONFIG_NFT_BRIDGE_META')
 PAGE=tutorial/cluster.md
