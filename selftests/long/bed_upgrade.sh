@@ -31,6 +31,8 @@ installs_old() {
     mkdir "$SHARED/old" && cp "${OLD_DEBS[@]}" "$SHARED/old/" && each_host dpkg_old
 }
 must "the packages of 0.5 install" installs_old
+# 0.5 has another name for one of the tutorial's options.
+ctl_on() { local words=("${@:2}") && on "$1" dfwctl "${words[@]/#--output/--out}"; }
 must "they make a cluster" bed_cluster
 must "two guests start" bed_guests
 
