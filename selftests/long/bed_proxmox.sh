@@ -28,7 +28,7 @@ expires() {
     pve_declares_setup
     pve_declares_undo
     saying on a dfw-follow proxmox --setup --confirm 1h && not pve_firewall_runs a &&
-        saying on a ls /run/pve-firewall-stopped && says_no PVEFW on a iptables-save &&
+        saying on a ls /run/pve-firewall-stopped && says_no PVEFW on a iptables -S &&
         on a kill "$(on a pgrep -f await-confirmation)" &&
         on a sed -Ei 's/("confirm_until":)[0-9]+/\11/' /var/lib/dfw/default/setup-proxmox.json &&
         on a systemctl start dfw-follow-confirm && holds a '.followers == []' status &&
