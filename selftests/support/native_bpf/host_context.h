@@ -273,9 +273,10 @@ static inline long bpf_skb_vlan_push(context_t *ctx, __be16 protocol, __u16 tci)
 /* Removes the stripped tag, and strips the frame's next one. */
 static inline long bpf_skb_vlan_pop(context_t *ctx)
 {
-	__be16 tag[2];
+	__be16 tag[2] = {};
 
-	memcpy(tag, ctx->bytes + 12, sizeof(tag));
+	if (ctx->len >= 12 + sizeof(tag))
+		memcpy(tag, ctx->bytes + 12, sizeof(tag));
 	ctx->vlan_present = tag[0] == bpf_htons(ETH_P_8021Q);
 	if (!ctx->vlan_present)
 		return 0;
