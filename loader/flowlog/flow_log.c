@@ -436,7 +436,7 @@ static void free_query(struct flow_log_query **query)
 
 static void reply_to_query(const struct flow_log_query *query)
 {
-	const char *why = query->done ? query->error : "the disk is too slow";
+	const char *why = query->done ? query->error : "the disk is too slow, or the host too busy";
 
 	if (query->done && query->answer)
 		control_result(host_flow_log, query->call, &(struct packed_report){query->answer});
