@@ -118,7 +118,7 @@ later_bridge() {
 }
 must "a later bridge is guarded" later_bridge
 renumbered() {
-    has_rule() { ctl policy show --file /dfw-follow/proxmox | grep -q "$1"; }
+    has_rule() { ctl policy show --only-file /dfw-follow/proxmox | grep -q "$1"; }
     background follower follow && FOLLOWER=$LAST &&
         echo '{"nodelist": {"n1": {"ip": "10.77.0.199"}}}' >"$PVE/.members" &&
         printf '[RULES]\nIN ACCEPT -p tcp -dport 4711\n' >"$PVE/nodes/n1/host.fw" &&
