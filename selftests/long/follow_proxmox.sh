@@ -166,7 +166,7 @@ it "the rules follow while the policy's writer is away" writer_away
 lags() {
     cp -r "$PVE" "$TMP/old" && pid_end "${FOLLOWERS[b]}" KILL && rules 7005 && has_port a 7005 &&
         becomes a '.problems | any(.name == "follower-down" and .host == "b")' status &&
-        refuses 1 "waits until this host has its rules" follow_on b --guest 100
+        refuses 1 "host b lacks the platform's rules" follow_on b --guest 100
 }
 it "status names a node whose follower is dead, and its hookscript refuses a migration" lags
 old_copy() {

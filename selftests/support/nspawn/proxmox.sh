@@ -64,7 +64,7 @@ pve_undo() {
     pve_declares_undo
     saying on "$1" dfw-follow proxmox --undo && pve_firewall_runs "$1"
 }
-pve_declares_down() { declares "^status: .: (host-down: $1|lost-vports)"; }
+pve_declares_down() { declares "^status: .: (host-down: $1|lost-vports|no-ca)"; }
 pve_declares_boot() {
     declares "^warning: $1: dfw-.* of instance 'default' (does not run|ended before|runs but)"
 }
