@@ -337,12 +337,13 @@ frr_daemon() {
     local folder=$TMP/frr-$1 libraries=lib/x86_64-linux-gnu
     mkdir -p "$folder/frr" && printf 'root:x:0:\nfrrvty:x:1:root\n' >"$folder/group" &&
         echo "$3" >"$folder/$2.conf" || return 1
+    # The paths are relative, because the tree may be below /var/tmp.
     # shellcheck disable=SC2016
-    background "$2-$1" exec ip netns exec "$1" sh -c 'mount -B "$0/group" /etc/group &&
-        mount -B "$0" /run && mount -B "$0" /var/tmp && exec "$@"' "$folder" \
-        "$FRR/$libraries/ld-linux-x86-64.so.2" \
-        --library-path "$FRR/$libraries:$FRR/usr/$libraries:$FRR/usr/$libraries/frr" \
-        "$FRR/usr/lib/frr/$2" -u root -g root -P 0 -f "/run/$2.conf"
+    background "$2-$1" exec ip netns exec "$1" env -C "$FRR" sh -c '
+        mount -B "$0/group" /etc/group && mount -B "$0" /run && mount -B "$0" /var/tmp &&
+        exec "$@"' "$folder" "$libraries/ld-linux-x86-64.so.2" \
+        --library-path "$libraries:usr/$libraries:usr/$libraries/frr" \
+        "usr/lib/frr/$2" -u root -g root -P 0 -f "/run/$2.conf"
     HELPERS+=("$LAST")
 }
 # speaks_evpn SPACE OWN PEER
