@@ -362,7 +362,7 @@ static void *play(void *data)
 			pthread_barrier_wait(&barrier);
 			take_turn(&player->hosts[order[i]]);
 		}
-		if (pthread_barrier_wait(&barrier) == PTHREAD_BARRIER_SERIAL_THREAD)
+		if (pthread_barrier_wait(&barrier) != 0) /* true in one thread */
 			print_round();
 	}
 	return NULL;

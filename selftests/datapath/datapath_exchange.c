@@ -426,7 +426,7 @@ static void check_note_layout(size_t type)
 	flow.kind = DFW_KIND_NONE; /* it is not replicated */
 	dfw_note_from_flow(key, &wanted, &back);
 	if (!CHECK(memcmp(&flow, &wanted, sizeof(flow)) == 0) ||
-	    !CHECK(memcmp(&back, &note, sizeof(note)) == 0))
+	    !CHECK(memcmp((const char *)&back, (const char *)&note, sizeof(note)) == 0))
 		printf("# the note in row %zu\n", type);
 }
 

@@ -344,7 +344,7 @@ static void test_guests_share(void)
 	host_put_vport(0, MAX_FLOWS, MAX_HALF_OPEN, 100);
 	TEST(in_family("guests behind SNAT or DNAT leave the host half of its flows"))
 	{
-		for (enum dfw_direction direction = DFW_IN; direction <= DFW_OUT; direction++) {
+		for (int direction = DFW_IN; direction <= DFW_OUT; direction++) {
 			begin_small();
 			for (int i = 0; i < 3 * MAX_FLOWS; i++)
 				CHECK(connects(direction, from_other_device));
@@ -358,7 +358,7 @@ static void test_guests_share(void)
 	{
 		begin_small();
 		CHECK_TEXT(datagram(DFW_OUT, 999, 123, plain), "goes on");
-		for (uint16_t port = 1000; port < 1000 + 10 * MAX_HALF_OPEN; port++) {
+		for (int port = 1000; port < 1000 + 10 * MAX_HALF_OPEN; port++) {
 			CHECK_TEXT(datagram(DFW_OUT, port, 123, from_other_device), EXEMPT);
 			CHECK_TEXT(datagram(DFW_OUT, port, 4789, plain), "goes on");
 			CHECK_TEXT(datagram(DFW_IN, port, 4789, plain), "goes on");

@@ -437,7 +437,7 @@ static bool finds_half_open(int flows, int queues, int count, uint16_t last)
 	bool seen[4] = {}, right;
 
 	right = flow_table_each_half_open(flows, queues, &state, count_entry, seen) == 0;
-	for (uint16_t port = 1; port < ARRAY_SIZE(seen); port++)
+	for (size_t port = 1; port < ARRAY_SIZE(seen); port++)
 		right &= seen[port] == (port <= last);
 	return right;
 }
