@@ -154,6 +154,7 @@ static void test_share_group(void)
 		early = answered_query(5009);
 		wait_seconds(1);
 		CHECK(does("vport set vm1 --share pair"));
+		wait_seconds(2); /* until the other host knows it */
 		plug_in(other);
 		CHECK(does("vport add twin --dev tap1 --share pair --ip 10.77.0.2 --shared-ip "
 			   "10.77.0.1 " MAC));
