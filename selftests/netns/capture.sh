@@ -189,7 +189,9 @@ sustained() {
         in_wire "${HELPER[@]}" flood 7002 4000
         ! is_child "${CAPTURES[long]}"
     }
-    starts long near --vport vm1 --size 40M udp && until_true 120 floods &&
+    # A dfwctl that waits for a processor behind the flood would lose its lease on the capture.
+    starts long near --vport vm1 --size 40M udp && saying renice -15 "${CAPTURES[long]}" &&
+        until_true 120 floods &&
         ends long 0 "size limit" && rm long
 }
 it "a capture fetches more than a host keeps of its answers" sustained
