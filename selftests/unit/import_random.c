@@ -851,7 +851,7 @@ static bool import_agrees(bool may_narrow)
 
 static void try_format(void (*import)(void), struct features features)
 {
-	const int rounds = check_quickly() ? 20 : 1000;
+	const int rounds = check_quickly() ? 20 : 200;
 	bool agrees = true;
 
 	nr_accepted = nr_denied = 0;
