@@ -1,12 +1,12 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
 # bare.sh [SUITE [demo|packages|check]]: types the README's commands on a terminal of a bare Debian,
-# by default trixie, that has only this tree, make and sudo. The last word says how far it goes:
+# by default trixie, that has only this tree, make and sudo. The last word says which:
 #
 #   demo       `make demo`. This is the default for this machine's own release of Debian, whose
 #              packages the other tests build and use
 #   packages   then the packages, their boot, and one test of `make check`
-#   check      the same, with all of `make check`
+#   check      only `make check`, so that it finds none of the demo's packages
 #
 # The terminal's output is kept in build/bare-SUITE.log.
 # shellcheck source=selftests/support/lib.sh disable=SC2015,SC2119,SC2317
@@ -58,6 +58,11 @@ bare() {
     types "systemctl enable fail2ban"
 }
 must "a bare machine of $SUITE" bare
+if [[ $UP_TO == check ]]; then
+    must "sudo make check" types "sudo make check"
+    echo "# $(tail -n 1 "$TRANSCRIPT")"
+    exit 0
+fi
 
 packages() { grep -c '^Status: install ok installed' "$M/root/var/lib/dpkg/status"; }
 before=$(packages)
@@ -84,10 +89,6 @@ it "the packages pass lintian of $SUITE" lintian
 DFW_READER="python3 libvirt-daemon-system libvirt-clients qemu-system-x86" \
     DFW_SUITE=$SUITE DFW_PACKAGES=$TREE/build/deb bash "$HERE/netns/boot.sh" || ((++FAILED))
 
-if [[ $UP_TO == check ]]; then
-    it "sudo make check" types "sudo make check"
-else
-    # With ARGS alone, make would also install the packages of the longer tests.
-    it "sudo make check, as far as one test" \
-        types "sudo make check ARGS='netns deny' LISTS='build deb check'"
-fi
+# With ARGS alone, make would also install the packages of the longer tests.
+it "sudo make check, as far as one test" \
+    types "sudo make check ARGS='netns deny' LISTS='build deb check'"
