@@ -59,6 +59,16 @@ COMMAND_RESULT_DECLARE(new_address, NEW_ADDRESS_FIELDS);
 	F(string_list, expired, OPERATOR, "the hosts whose certificate or invitation has expired")
 COMMAND_RESULT_DECLARE(renewal_result, RENEWAL_RESULT_FIELDS);
 
+#define PENDING_INVITATION_FIELDS(F)                                                        \
+	F(string, host, OPERATOR, "name of the invited host")                               \
+	F(boolean, is_operator, OPERATOR, "it becomes an operator host", .key = "operator") \
+	F(string, deadline, OPERATOR, "until when it can join, in UTC")
+RECORD_DECLARE(pending_invitation, PENDING_INVITATION_FIELDS);
+
+#define PENDING_RESULT_FIELDS(F) \
+	F(pending_invitation_list, invitations, OPERATOR, "those that are neither used nor revoked")
+COMMAND_RESULT_DECLARE(pending_result, PENDING_RESULT_FIELDS);
+
 #define STORE_SETTING_FIELDS(F) \
 	F(store_urls, store, OPERATOR, "\"local\", or an object with the array `etcd` of URLs")
 COMMAND_RESULT_DECLARE(store_setting, STORE_SETTING_FIELDS);

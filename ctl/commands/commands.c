@@ -102,6 +102,7 @@
 #define CLUSTER_COMMANDS(X) \
 	X(cluster_init)     \
 	X(cluster_invite)   \
+	X(cluster_pending)  \
 	X(cluster_request)  \
 	X(cluster_join)     \
 	X(cluster_revoke)   \

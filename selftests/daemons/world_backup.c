@@ -321,13 +321,16 @@ static void test_renewal(void)
 	TEST("certificates are renewed after 30 days, and an unused invitation is revoked")
 	{
 		on(0);
+		CHECK(shows("-j cluster pending", "{'invitations':[]}"));
 		CHECK(does("cluster invite unused --for 29d"));
+		CHECK(shows("cluster pending", "HOST *ROLE *DEADLINE*unused *member *Z"));
 		world->clock_offset_s = 28 * DAY;
 		CHECK(shows("cluster renew", "no certificate is due"));
 		world->clock_offset_s = 31 * DAY;
 		CHECK(changes("-j cluster renew",
 			      "{'renewed':['h0','h1','h2'],'expired':['unused']}", 2, "serial"));
 		CHECK(shows("cluster renew", "no certificate is due"));
+		CHECK(shows("-j cluster pending", "{'invitations':[]}"));
 		CHECK(changes("cluster renew h1", "host h1 gets a new certificate", 1, "serial"));
 		CHECK(fails("cluster renew nobody", 2, "there is no host nobody"));
 	}
@@ -456,6 +459,7 @@ static void test_lockout(void)
 	{
 		CHECK(fails("cluster revoke h1", 1, "may come from a backup"));
 		CHECK(fails("cluster renew", 3, "dfwsyncd does not answer"));
+		CHECK(fails("cluster pending", 3, "dfwsyncd does not answer"));
 	}
 }
 

@@ -195,6 +195,7 @@ static void test_recorded(void)
 		CHECK(json_dump_file(old, "/var/lib/dfw/t/ca/hosts.json", 0) == 0);
 		CHECK(does("cluster invite h4"));
 		CHECK(id_in_ca(3) == id && id_in_ca(4) > id);
+		CHECK(shows("cluster pending", "h3 *member*h4 *member"));
 	}
 	TEST("audit shows admissions and revocations while the CA's host is away, and its gap")
 	{

@@ -335,6 +335,7 @@ static void test_reserved(void)
 		CHECK(soon_shows("vport list", "vm2: *dfw-reserved"));
 		CHECK(fails("vport grant vm2", 2, "operator"));
 		CHECK(does_on(0, "vport grant vm2") && soon(is_web));
+		CHECK(soon_shows("vport list --json", "grant*vm2*web"));
 	}
 	TEST("the plain host may add a tag that is not reserved, but no other, and no address")
 	{

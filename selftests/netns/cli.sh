@@ -411,8 +411,8 @@ completes() {
 mkdir -p "$TMP/files" && touch "$TMP/files/base.dfw" "$TMP/files/other.dfw"
 words() {
     completes "dfwctl vp" vport && completes "dfwctl -j vport s" "set show" &&
-        completes "dfwctl cluster " "address adopt forget init invite join leave renew request $(
-        )revoke rotate status store takeover"
+        completes "dfwctl cluster " "address adopt forget init invite join leave pending renew $(
+        )request revoke rotate status store takeover"
 }
 it "completion: commands, all of a group" words
 files() {
@@ -446,9 +446,9 @@ values() {
         'group west { 10.1.0.0/16 }' 'group db { 10.2.0.1 }' |
         cat "$TMP/good.dfw" - >"$TMP/with.dfw"
     ctl policy apply "$TMP/with.dfw" >/dev/null || return 1
-    completes "dfwctl uplink set up0 --mode " "auto generic native" &&
+    completes "dfwctl uplink set up0 --hook " "auto generic native" &&
         completes "dfwctl vport set vm1 --mode " "enforce monitor" &&
-        completes "dfwctl uplink add up0 --mode=n" native &&
+        completes "dfwctl uplink add up0 --hook=n" native &&
         completes "dfwctl -i $ID group show we" "web west" &&
         completes "dfwctl -i$ID group add d" db &&
         completes "dfwctl -i $ID vport set vm1 --profile " "default vm" &&

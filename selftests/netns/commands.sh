@@ -470,7 +470,7 @@ it "shutdown ends dfwd" ends
 # These run until they are interrupted, need other software, or handle keys: other tests have them.
 complete() {
     local name others="top|watch|capture|api [a-z]+|vport (adopt|confirm)|version|help"
-    others+="|cluster (init|invite|request|join|revoke|rotate|store|leave)"
+    others+="|cluster (init|invite|pending|request|join|revoke|rotate|store|leave)"
     others+="|cluster (forget|renew|address|adopt)|backup|restore|login|logout|feed [a-z]+"
     ((${#KNOWN[@]} > 60)) || because "the help lists ${#KNOWN[@]} commands" || return 1
     for name in "${!KNOWN[@]}"; do

@@ -700,7 +700,8 @@ const struct command vport_grant_command = {
 		   "of a non-operator host. It grants the name, the tags and the addresses that "
 		   "the vport has now, and prints them. It replaces an earlier grant. An operator "
 		   "host grants its own vports by itself, and a grant follows a running VM to any "
-		   "host. The grant of a stopped VM stays on its host.",
+		   "host. The grant of a stopped VM stays on its host. `vport list --json` shows "
+		   "the grants that are in use.",
 	.operation = "vport-grant",
 	.print = print_grant,
 };
