@@ -25,6 +25,7 @@
 #define RING_AT_ONCE	8192 /* records per iteration of the event loop */
 #define COLLECT_AT_ONCE 4096
 #define SCAN_AT_ONCE	4    /* batches of FLOW_WALK_PART flows per iteration */
+#define SCAN_RETRY_MS	1000 /* the wait after a scan has failed */
 #define TOUCHED_MS	1000 /* delay for reporting traffic that changes no state */
 /* The reporting delay in a share group, whose TCP window checks tolerate little unreported
  * traffic. */
@@ -718,7 +719,8 @@ static bool is_worth_walking(const struct datapath_vport *vport)
 	return confirmed_count(&state) || state.queues[DFW_KIND_EXPECTED].count;
 }
 
-/* The notes come first, since the verdicts of flows depend on them. */
+/* The notes come first, since the verdicts of flows depend on them. Returns 1, or a negative
+ * errno. */
 static int scan_begin(struct syncd *d, struct datapath_vport *vport)
 {
 	int r = sync_scan_begin(d->cluster.sync, vport->id);
@@ -726,7 +728,7 @@ static int scan_begin(struct syncd *d, struct datapath_vport *vport)
 	if (r == 0)
 		r = flow_walk_begin(&vport->walk, vport->notes_map);
 	vport->scanning = r == 0;
-	return r;
+	return r < 0 ? r : 1;
 }
 
 /* Reports the next part of a scan. Returns 1 if more follows, 0 at the end, or a negative errno. */
@@ -756,8 +758,7 @@ void collect_scan(struct syncd *d, struct datapath_vport *vport)
 	if (!vport->scanning) {
 		vport->scan_wanted = vport->omits = false;
 		vport->refresh_ms = 0;
-		if (scan_begin(d, vport) < 0)
-			return;
+		r = scan_begin(d, vport);
 	}
 	for (int i = 0; i < SCAN_AT_ONCE && r > 0; i++)
 		r = scan_part(&report, vport);
@@ -770,6 +771,7 @@ void collect_scan(struct syncd *d, struct datapath_vport *vport)
 	if (r < 0 && r != -ENOENT) {
 		log_errno(r, "cannot read all flows of a vport");
 		vport->scan_wanted = true;
+		vport->scan_ms = d->loop.now_ms + SCAN_RETRY_MS;
 	}
 }
 
