@@ -7,6 +7,7 @@
 #include <signal.h>
 #include <sys/file.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <time.h>
 
 #include <nanomsg/nn.h>
@@ -375,6 +376,41 @@ static int send_request(const struct connection *to, const json_t *request)
 	return transfer(to, POLLOUT, head, sizeof(*head) + bytes, CLIENT_REPLY_MS);
 }
 
+static int exchange(const struct connection *to, const json_t *request, json_t **reply)
+{
+	const int r = send_request(to, request);
+
+	if (r < 0)
+		return r;
+	return receive_reply(to, reply);
+}
+
+/* Returns when the daemon wrote its lock file, in nanoseconds, or 0. Unlike the pid, this tells two
+ * starts in a container apart. */
+static int64_t daemon_start_ns(const char *instance, enum daemon_id daemon)
+{
+	char path[PATH_MAX];
+	_cleanup_close_ int fd = broker_open(run_path(instance, daemons[daemon].lock, path), 0);
+	struct stat file;
+
+	if (fd < 0 || fstat(fd, &file) < 0)
+		return 0;
+	return file.st_mtim.tv_sec * 1000000000LL + file.st_mtim.tv_nsec;
+}
+
+/* nanomsg drops a new connection, with its request, if the daemon stalls for a second between the
+ * two headers. It closes no other while it listens. So if the process that started at `start_ns`
+ * still accepts a connection, it has not seen the request, and may get it again. */
+static int exchange_again(const struct connection *lost, int64_t start_ns, const json_t *request,
+			  json_t **reply)
+{
+	_cleanup_close_ int fd = connect_once(lost->instance, lost->daemon);
+
+	if (fd < 0 || daemon_start_ns(lost->instance, lost->daemon) != start_ns)
+		return -ECONNRESET;
+	return exchange(&(struct connection){lost->instance, lost->daemon, fd}, request, reply);
+}
+
 int daemon_request_as(const struct acting_user *user, const char *instance, enum daemon_id daemon,
 		      const char *command, json_t *arguments, json_t **reply)
 {
@@ -384,13 +420,14 @@ int daemon_request_as(const struct acting_user *user, const char *instance, enum
 					     .by = audit_user(user),
 					     .user = user ? user->name : NULL};
 	_cleanup_json_ json_t *request = rpc_request_encode(&envelope);
+	const int64_t start_ns = daemon_start_ns(instance, daemon);
 	_cleanup_close_ int fd = connect_daemon(instance, daemon);
 	const struct connection to = {instance, daemon, fd};
-	int r = fd < 0 ? fd : send_request(&to, request);
+	const int r = fd < 0 ? fd : exchange(&to, request, reply);
 
-	if (r < 0)
-		return r;
-	return receive_reply(&to, reply);
+	if (r == -ECONNRESET && start_ns)
+		return exchange_again(&to, start_ns, request, reply);
+	return r;
 }
 
 int daemon_request(const char *instance, enum daemon_id daemon, const char *command,

@@ -7,10 +7,15 @@
 #undef CLIENT_REPLY_MS
 #define CLIENT_CONNECT_MS 1000
 #define CLIENT_REPLY_MS	  3000
+#include <sys/socket.h>
+static ssize_t send_after_stall(int fd, const void *data, size_t bytes, int flags);
+#define send send_after_stall
 #include "libdfw/control/request.c"
+#undef send
 
 #include <pthread.h>
 #include <sys/stat.h>
+#include <sys/wait.h>
 
 #include "selftests/unit/check.h"
 #include "ctl/cli/client.h"
@@ -95,13 +100,15 @@ static void *serve(void *data)
 
 static void server_start(struct server *server)
 {
-	char path[PATH_MAX], url[PATH_MAX + 8];
+	char bound[PATH_MAX], path[PATH_MAX], url[PATH_MAX + 8];
 
-	snprintf(url, sizeof(url), "ipc://%s", run_path(instance, "control.sock", path));
+	snprintf(url, sizeof(url), "ipc://%s", run_path(instance, "bound.sock", bound));
 	server->lock = lock_take(getpid());
 	server->nn = nn_socket(AF_SP, NN_REP);
 	nn_setsockopt(server->nn, NN_SOL_SOCKET, NN_RCVTIMEO, &(int){3000}, sizeof(int));
 	nn_bind(server->nn, url);
+	/* nn_close() removes the bound name, even if a later server has it. */
+	rename(bound, run_path(instance, "control.sock", path));
 	pthread_create(&server->thread, NULL, serve, server);
 }
 
@@ -210,6 +217,80 @@ static void test_silence(void)
 	      "a dfwd that ends meanwhile is exit 3, and soon");
 }
 
+static pid_t server_to_stall;
+
+/* Once the server has sent its header, stops it for longer than nanomsg waits for the client's. */
+static ssize_t send_after_stall(int fd, const void *data, size_t bytes, int flags)
+{
+	const pid_t server = server_to_stall;
+
+	server_to_stall = 0;
+	if (server) {
+		poll(&(struct pollfd){.fd = fd, .events = POLLIN}, 1, CLIENT_REPLY_MS);
+		sleep_ms(100);
+		kill(server, SIGSTOP);
+		waitpid(server, NULL, WUNTRACED);
+		if (fork() == 0) {
+			sleep_ms(1100);
+			_exit(kill(server, SIGCONT));
+		}
+	}
+	return send(fd, data, bytes, flags);
+}
+
+/* Forks, so it must run before nanomsg has started its thread. */
+static void test_stall(void)
+{
+	struct server good = {.reply = "{\"status\":0}"};
+	_cleanup_json_ json_t *reply = NULL;
+	const pid_t server = fork();
+
+	if (server < 0)
+		abort();
+	if (server == 0) {
+		server_start(&good);
+		raise(SIGSTOP);
+		pause();
+	}
+	waitpid(server, NULL, WUNTRACED);
+	kill(server, SIGCONT);
+	server_to_stall = server;
+	check(daemon_request(instance, DFWD, "status", NULL, &reply) == 0,
+	      "a dfwd that stalls while it accepts the connection still gets the request");
+	kill(server, SIGKILL);
+	while (wait(NULL) > 0)
+		;
+}
+
+/* The first of two servers takes a request, and ends only once the second one listens. */
+static void *replace_server(void *data)
+{
+	struct server *servers = data;
+
+	pthread_join(servers[0].thread, NULL);
+	sleep_ms(20); /* a tick of the file system's clock */
+	close(servers[0].lock);
+	server_start(&servers[1]);
+	nn_close(servers[0].nn);
+	return NULL;
+}
+
+static void test_restart(void)
+{
+	struct server servers[2] = {{}, {.reply = "{\"status\":0}"}};
+	_cleanup_json_ json_t *reply = NULL;
+	pthread_t thread;
+	int r;
+
+	server_start(&servers[0]);
+	pthread_create(&thread, NULL, replace_server, servers);
+	r = daemon_request(instance, DFWD, "status", NULL, &reply);
+	pthread_join(thread, NULL);
+	server_stop(&servers[1]);
+	check(r == -ECONNRESET && servers[0].request[0] && !servers[1].request[0],
+	      "a request is not repeated to the next dfwd, even if that has the same pid");
+}
+
 int main(void)
 {
 	char path[PATH_MAX];
@@ -222,6 +303,8 @@ int main(void)
 	}
 	test_absent();
 	test_no_socket();
+	test_stall();
+	test_restart();
 	test_replies();
 	test_silence();
 	unlink(run_path(instance, "dfwd.lock", path));
