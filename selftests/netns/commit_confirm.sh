@@ -32,8 +32,9 @@ of_active() {
     ctl -j policy history | jq -e ".[0] | $1" >/dev/null ||
         because "$(ctl -j policy history | jq -c '.[0]')"
 }
+# The kernel has the previous policy a moment before dfwd records that.
 told() {
-    of_active '.active and .went_back != null and .comment == "another port" and
+    until_true 30 of_active '.active and .went_back != null and .comment == "another port" and
         (.who | test(".@."))' &&
         ctl policy history | grep -q "not confirmed, went back to 1" &&
         ctl policy show | cmp -s - "$TMP/7000.dfw" &&

@@ -42,7 +42,8 @@ stalls_source() {
 stalled_source() {
     local status
     background stall stalls_source
-    refuses 1 "cannot migrate" hook refuse && lists "" --local
+    # The reason depends on whether the source has answered for the second vport.
+    refuses 1 "cannot migrate|migrating guest has not come" hook refuse && lists "" --local
     status=$?
     kill -CONT "${SYNCD_PIDS[a]}"
     ((status == 0)) && cluster_whole
