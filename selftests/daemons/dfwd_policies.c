@@ -152,6 +152,9 @@ static void check_guards(bool v6, bool on)
 		other = vm;
 		(v6 ? other.ip6 : other.ip4)[byte] ^= 0x40;
 		CHECK(sent_as(other, false, v6, 0, 53) == !on);
+		/* No guard takes a peer with so similar an address for the VM itself. */
+		other.mac[5] = 9;
+		CHECK(sent_as(other, true, v6, 0, 53));
 	}
 	CHECK(sent_as(vm, false, v6, v6 ? 547 : 67, 5000) == !on);
 	CHECK(sent_as(vm, false, v6, 0, v6 ? 546 : 68) == !on);
