@@ -172,7 +172,8 @@ static int join_turn(struct membership *m, void *data)
 	}
 	r = kube_get(m, kube_cluster_object(m, "api/v1", "configmaps"), &roster);
 	if (r == 0 && !json_object_size(JSON_AT(roster, "data")))
-		r = fail(-EAGAIN, "no pod of dfw-ca has created the cluster yet");
+		r = fail(-EAGAIN, "no pod of dfw-ca has created the cluster yet; if they stay "
+				  "pending, check the chart's value cluster.ca.nodeSelector");
 	/* A member stays one without the roster. */
 	if (r < 0 && in_cluster(m->follow->instance))
 		return r;

@@ -19,8 +19,12 @@ const char *membership_host_name(struct membership *m, const char *node)
 }
 
 /* Tests one term of a selector: "!key", "key=value", or "key" if `value` is NULL. */
-static bool meets_term(const json_t *labels, const char *key, const char *value)
+static bool meets_term(const json_t *node, const char *key, const char *value)
 {
+	const json_t *labels = JSON_AT(node, "metadata", "labels");
+
+	if (streq(key, "metadata.name"))
+		return streq(TEXT_AT(node, "metadata", "name"), value);
 	if (*key == '!')
 		return !json_text(labels, key + 1);
 	if (value)
@@ -31,12 +35,11 @@ static bool meets_term(const json_t *labels, const char *key, const char *value)
 bool membership_selects(struct membership *m, const char *setting, const json_t *node)
 {
 	char *rest = arena_strdup(&m->arena, follow_setting(m->follow, setting, "")), *value;
-	const json_t *labels = JSON_AT(node, "metadata", "labels");
 
 	while ((value = strsep(&rest, ","))) {
 		const char *key = strsep(&value, "=");
 
-		if (*key && !meets_term(labels, key, value))
+		if (*key && !meets_term(node, key, value))
 			return false;
 	}
 	return true;

@@ -55,6 +55,56 @@ refuses_values() {
         prints 'no node matches' helm install dfw ./chart --set nodeSelector.trail=yes
 }
 it "misspelt values are refused" refuses_values
+refuses_workers() {
+    prints 'cluster.ca.nodeSelector: no node' helm install dfw ./chart --create-namespace "$@" &&
+        not system get daemonset dfw 2>/dev/null
+}
+managed() { saying kube label node node1 $PLANE- && refuses_workers; }
+it "without a control plane, the operator hosts must be named" managed
+forged_lease() {
+    local status
+    saying nodes kubectl create -f - <<<'{"apiVersion": "coordination.k8s.io/v1", "kind": "Lease",
+        "metadata": {"namespace": "kube-system", "name": "another", "labels": {
+            "apiserver.kubernetes.io/identity": "kube-apiserver",
+            "kubernetes.io/hostname": "node2"}}}' && refuses_workers
+    status=$?
+    saying nodes kubectl --namespace kube-system delete lease another && return $status
+}
+it "...also if a second Lease calls a worker the API server" forged_lease
+unlabelled_plane() {
+    local status
+    saying kube create -f - <<<'{"apiVersion": "v1", "kind": "Node",
+        "metadata": {"name": "control"}}' &&
+        prints 'metadata.name.*"control"' helm template ./chart --dry-run=server \
+            --show-only templates/cluster.yaml
+    status=$?
+    saying kube delete node control && return $status
+}
+it "...but not if the API server runs on a node" unlabelled_plane
+# trusts NODE: the pods of dfw-ca and dfw-taint run there, and nowhere else
+trusts() {
+    local nodes
+    nodes=$(system get pods -l 'app.kubernetes.io/component in (ca, taint)' \
+        -o 'jsonpath={..spec.nodeName}') && [[ $(xargs -n 1 <<<"$nodes" | sort -u) == "$1" ]] ||
+        because "trusted: $nodes"
+}
+worker_trial() {
+    upgrade --set 'nodeSelector.kubernetes\.io/hostname=node2' --set-literal "policy=$MONITOR" &&
+        rolls_out && soon trusts node2 && is_unchained "$ROOT1"
+}
+it "...nor for a trial on one worker" worker_trial
+impostor() {
+    saying kube label --overwrite node node1 kubernetes.io/hostname=node2 &&
+        soon prints 'node2 .* alive' nodes dfwctl node1 cluster status && trusts node2 &&
+        prints operator nodes dfwctl node1 policy apply - <<<'default drop' &&
+        says_no nodeSelector nodes dfwctl node2 status
+}
+it "another node with that worker's label does not get its role" impostor
+ends_trial() {
+    saying helm uninstall dfw --timeout 10m &&
+        saying kube label --overwrite node node1 kubernetes.io/hostname=node1 $PLANE=
+}
+must "the trial ends, and node1 is of the control plane again" ends_trial
 wrong_folder() {
     upgrade --set cni.binDir=/opt/elsewhere &&
         soon prints 'elsewhere lacks the plugin' system logs daemonset/dfw -c install &&
@@ -207,16 +257,21 @@ must "the chart is uninstalled" saying helm uninstall dfw --timeout 10m
 render() { helm template dfw ./chart "$@"; }
 it "two renderings are equal" cmp <(render) <(render)
 rendered_runs() {
-    saying kube label node node2 dfw/exclude- && saying system apply -f - < <(render) &&
-        rolls_out && soon not connects stranger "$DB1" &&
-        soon prints 'node2 .* alive' nodes dfwctl node1 cluster status && soon is_green
+    saying kube label node node2 dfw/exclude- && saying kube label node node1 $PLANE- &&
+        saying system apply -f - < <(render) && rolls_out && soon not connects stranger "$DB1"
 }
 it "a rendering can be applied as it is" rendered_runs
-# trusts NODE: the pods of dfw-ca and dfw-taint run there, and nowhere else
-trusts() {
-    prints "^$1 $1$" system get pods -l 'app.kubernetes.io/component in (ca, taint)' \
-        -o 'jsonpath={..spec.nodeName}'
+trusts_nobody() {
+    soon prints 'Unschedulable' system get pods -l app.kubernetes.io/component=ca -o json &&
+        trusts ''
 }
+names_value() { trusts_nobody && soon prints cluster.ca.nodeSelector nodes dfwctl node2 status; }
+it "without a control plane it trusts no node, and status names the value" names_value
+rendered_joins() {
+    saying kube label node node1 $PLANE=true &&
+        soon prints 'node2 .* alive' nodes dfwctl node1 cluster status && soon is_green
+}
+it "with one, the nodes join" rendered_joins
 trusts_plane() { trusts node1 && soon is_worker && says_no nodeSelector nodes dfwctl node1 status; }
 it "it trusts only the control plane" trusts_plane
 keeps_ca() {
@@ -224,15 +279,16 @@ keeps_ca() {
     before=$(ca_state) && saying system apply -f - < <(render) && [[ $(ca_state) == "$before" ]]
 }
 it "a second apply keeps the cluster" keeps_ca
-names_host() { soon prints "cluster.ca.nodeSelector.*: $1" nodes dfwctl node2 status; }
-managed() { saying kube label node node1 $PLANE- && names_host node1 && is_worker; }
-it "without a control plane, status names the only operator host" managed
-drained() {
-    saying kube drain node1 --pod-selector dfw/shared-node --delete-emptydir-data &&
-        soon trusts node2 && names_host node2 && soon saying applies node2 'default drop' &&
-        soon prints operator applies node1 'default drop'
+unlabelled() {
+    saying kube label node node1 $PLANE- &&
+        soon prints "cluster.ca.nodeSelector.*: node1" nodes dfwctl node2 status
 }
-it "the role moves on when that node is drained" drained
+it "status names a node that keeps dfw-ca after it has lost the label" unlabelled
+drained() {
+    saying kube drain node1 --pod-selector 'app.kubernetes.io/component in (ca, taint)' \
+        --delete-emptydir-data && trusts_nobody && is_worker
+}
+it "the worker does not get the role when that node is drained" drained
 kube uncordon node1 >/dev/null
 pruned() {
     saying system delete -f - < <(render) && not connects stranger "$DB1" &&

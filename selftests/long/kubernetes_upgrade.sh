@@ -2,12 +2,13 @@
 # SPDX-License-Identifier: GPL-2.0
 # shellcheck source=selftests/support/lib.sh disable=SC2015,SC2317
 #
-# The chart of release 0.5.0 is upgraded to this tree's, under the monitor's traffic. No node is of
-# the control plane. DFW_RELEASE_BUILD names a build of that release, in its source tree.
+# The chart of release 0.5.0 is upgraded to this tree's, under the monitor's traffic.
+# DFW_RELEASE_BUILD names a build of that release, in its source tree.
 . "$(dirname "$0")/../support/lib.sh"
 # shellcheck source=selftests/support/kubernetes/nodes_lib.sh
 . "$HERE/support/kubernetes/nodes_lib.sh"
 
+PLANE=node-role.kubernetes.io/control-plane
 OLD=${DFW_RELEASE_BUILD-}
 [[ $OLD || $(release 0.5.0) ]] || skip_all "needs the repository's history, or DFW_RELEASE_BUILD"
 
@@ -38,6 +39,9 @@ must "release 0.5.0 is installed" install_release
 must "pods run, and any node writes the policy" begin
 MONITORED=(a b)
 
+it "the upgrade is refused until there is an operator host" \
+    prints cluster.ca.nodeSelector helm upgrade dfw ./chart
+must "node1 is of the control plane" saying kube label node node1 $PLANE=
 it "the old values are refused by name, since the console needs a certificate" \
     prints console.tlsSecret helm upgrade dfw ./chart --reuse-values
 
@@ -60,12 +64,11 @@ ends() {
 scenario "the rollout loses no connection, and opens nothing" ends
 it "the nodes are the same hosts" test "$(host_ids)" = "$IDS"
 it "the policy has stayed" prints 'tcp 23' nodes dfwctl node2 policy show
-only_oldest_writes() { saying writes node1 25 && prints operator writes node2 26; }
-it "only the oldest node changes it" only_oldest_writes
-it "the other node's status names it" soon prints 'nodeSelector.*: node1' nodes dfwctl node2 status
+only_plane_writes() { saying writes node1 25 && prints operator writes node2 26; }
+it "only the control plane changes it" only_plane_writes
 servers_answer() {
     local token
-    saying system rollout status deployment/dfw-console --timeout 300s &&
+    saying system rollout status daemonset/dfw-console --timeout 300s &&
         token=$(system exec service/dfw-console -- dfwctl -j token add "$ID" --role viewer) &&
         soon prints "$ID:b" nodes on control curl -ksS -d {} \
             -H "Authorization: Bearer $(jq -r .token <<<"$token")" \
@@ -75,3 +78,4 @@ servers_answer() {
 it "the console and the metrics answer" servers_answer
 pod_starts() { pod c node2 '' && are_ready c; }
 it "a new pod starts" pod_starts
+kube label node node1 $PLANE- &>/dev/null

@@ -37,8 +37,8 @@ cluster:
   ca:
     replicas: 2
     # The operator hosts: root there can change the firewall of all nodes, and read the CA's key.
-    # By default they are the nodes of the control plane, or else a single worker. If Helm sees no
-    # control plane, as in `helm template`, there is only one replica until you set this.
+    # By default they are the nodes of the control plane, so a managed cluster needs this value.
+    # With `helm template`, there is only one replica until you set it.
     nodeSelector: {}
     tolerations:
       - {key: node-role.kubernetes.io/control-plane, operator: Exists}

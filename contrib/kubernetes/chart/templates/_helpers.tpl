@@ -12,7 +12,7 @@ enableServiceLinks: false
 imagePullSecrets: {{ toJson .Values.image.pullSecrets }}
 {{- end }}
 
-{{/* The nodes that run dfw. "dfw.nodes" and "dfw.operators" test the same labels. */}}
+{{/* The nodes that run dfw. "dfw.nodes" and "dfw.operatorNode" test the same labels. */}}
 {{- define "dfw.nodeAffinity" -}}
 nodeAffinity:
   requiredDuringSchedulingIgnoredDuringExecution:
@@ -30,13 +30,22 @@ nodeAffinity:
 !dfw/exclude{{ range $key, $value := . }},{{ $key }}={{ $value }}{{ end }}
 {{- end }}
 
-{{/* The labels of the operator hosts, in JSON. Fails if Helm sees nodes, and none has them. */}}
+{{/* The labels of the operator hosts, in JSON. Without any, those are the control plane. */}}
 {{- define "dfw.operators" -}}
-{{- $role := "node-role.kubernetes.io/control-plane" }}
-{{- $given := .Values.cluster.ca.nodeSelector | default dict }}
-{{- $operators := $given }}
+{{- .Values.cluster.ca.nodeSelector | default dict | toJson }}
+{{- end }}
+
+{{/*
+Is empty if labels select the operator hosts, and fails if Helm sees none. Otherwise it gives the
+name of the only one: the node of a trial, beside which no node has a firewall, or that of an API
+server without the usual label. A kubelet can change its label "hostname", but not its name.
+*/}}
+{{- define "dfw.operatorNode" -}}
+{{- $given := .Values.cluster.ca.nodeSelector }}
+{{- $trial := get (.Values.nodeSelector | default dict) "kubernetes.io/hostname" }}
 {{- $nodes := (lookup "v1" "Node" "" "").items }}
-{{- $hasAny := not $nodes }}
+{{- $selected := list }}
+{{- $isLabelled := false }}
 {{- range $node := $nodes }}
   {{- $labels := $node.metadata.labels | default dict }}
   {{- $matches := not (hasKey $labels "dfw/exclude") }}
@@ -45,78 +54,52 @@ nodeAffinity:
       {{- $matches = and $matches (hasKey $labels $key) (eq (get $labels $key) $value) }}
     {{- end }}
   {{- end }}
-  {{- $hasAny = or $hasAny $matches }}
-  {{- if and $matches (not $operators) }}
-    {{- $operators = pick $labels $role }}
+  {{- if $matches }}
+    {{- $selected = append $selected $node.metadata.name }}
+    {{- $isLabelled = or $isLabelled (hasKey $labels "node-role.kubernetes.io/control-plane") }}
   {{- end }}
 {{- end }}
-{{- if not $hasAny }}
+{{- if and $nodes (not $selected) }}
   {{- fail "no node matches both nodeSelector and cluster.ca.nodeSelector" }}
 {{- end }}
-{{- toJson $operators }}
+{{- if or $given $isLabelled }}
+{{- else if not $nodes }}
+  {{- $trial }}
+{{- else if and $trial (eq (len $selected) 1) }}
+  {{- first $selected }}
+{{- else }}
+  {{- $servers := list }}
+  {{- range (lookup "coordination.k8s.io/v1" "Lease" "kube-system" "").items }}
+    {{- if dig "labels" "apiserver.kubernetes.io/identity" "" .metadata }}
+      {{- $servers = append $servers (get .metadata.labels "kubernetes.io/hostname") }}
+    {{- end }}
+  {{- end }}
+  {{- /* Other programs write Leases there, too, so a second one is not believed. */}}
+  {{- if or (ne (len $servers) 1) (not (has (first $servers) $selected)) }}
+    {{- fail (cat "cluster.ca.nodeSelector: no node that would run dfw is labelled as the control"
+          "plane. Set this value to the labels of the nodes that may change the firewall of all") }}
+  {{- end }}
+  {{- first $servers }}
+{{- end }}
 {{- end }}
 
 {{/*
-Root on the node of dfw-ca, dfw-taint or the console can change the firewall of all. If the operator
-hosts are unknown, these pods therefore share one node. This gives their common label, or nothing.
-Its value follows nodeSelector, so that old pods do not hold new ones to a node without dfw.
+Keeps a pod on the operator hosts, together with "dfw.operators" as its nodeSelector. Root on the
+node of dfw-ca, dfw-taint or the console can change the firewall of all.
 */}}
-{{- define "dfw.sharedNode" -}}
-{{- if eq (include "dfw.operators" .) "{}" -}}
-dfw/shared-node: {{ include "dfw.nodes" .Values.nodeSelector | sha256sum | trunc 8 | quote }}
-{{- end }}
-{{- end }}
-
-{{/* The labels of such a pod. The argument is: list $ COMPONENT */}}
-{{- define "dfw.trustedLabels" -}}
-{{- $shared := include "dfw.sharedNode" (first .) | fromYaml }}
-{{- include "dfw.labels" (last .) | fromYaml | merge $shared | toJson }}
-{{- end }}
-
-{{/* The first of them prefers the control plane or the oldest node, and the others follow it. */}}
 {{- define "dfw.trustedAffinity" -}}
+{{- $node := include "dfw.operatorNode" . -}}
 {{ include "dfw.nodeAffinity" . }}
-{{- with include "dfw.sharedNode" . }}
-  preferredDuringSchedulingIgnoredDuringExecution:
-    - weight: 100
-      preference:
-        {{- with include "dfw.oldestNode" $ }}
-        matchFields: [{key: metadata.name, operator: In, values: [{{ quote . }}]}]
-        {{- else }}
-        matchExpressions: [{key: node-role.kubernetes.io/control-plane, operator: Exists}]
+        {{- if $node }}
+        matchFields: [{key: metadata.name, operator: In, values: [{{ quote $node }}]}]
+        {{- else if eq (include "dfw.operators" .) "{}" }}
+          - {key: node-role.kubernetes.io/control-plane, operator: Exists}
         {{- end }}
-podAffinity:
-  requiredDuringSchedulingIgnoredDuringExecution:
-    - topologyKey: kubernetes.io/hostname
-      labelSelector: {matchLabels: { {{- . -}} }}
-{{- end }}
-{{- end }}
-
-{{/*
-The argument is the pod's labels. A single replica needs this, too: without it, the scheduler takes
-five minutes to notice that the pod's predecessor has gone.
-*/}}
-{{- define "dfw.onePerNode" -}}
-podAntiAffinity:
-  requiredDuringSchedulingIgnoredDuringExecution:
-    - topologyKey: kubernetes.io/hostname
-      labelSelector: {matchLabels: {{ . }}}
 {{- end }}
 
 {{- define "dfw.trustedTolerations" -}}
 {{- $own := dict "key" .Values.taint.key "operator" "Exists" }}
 {{- append (.Values.cluster.ca.tolerations | default list) $own | toJson }}
-{{- end }}
-
-{{/* Is empty if Helm sees no nodes. */}}
-{{- define "dfw.oldestNode" -}}
-{{- $oldest := dict }}
-{{- range (lookup "v1" "Node" "" "").items }}
-  {{- if or (not $oldest) (lt .metadata.creationTimestamp $oldest.creationTimestamp) }}
-    {{- $oldest = .metadata }}
-  {{- end }}
-{{- end }}
-{{- get $oldest "name" }}
 {{- end }}
 
 {{/* Is empty unless the console runs. */}}

@@ -55,7 +55,11 @@ containers:
       {{- with include "dfw.operators" $root | fromJson }}
       - operators={{ include "dfw.nodes" . }}
       {{- else }}
+      {{- with include "dfw.operatorNode" $root }}
+      - operators=metadata.name={{ . }}
+      {{- else }}
       - operators=node-role.kubernetes.io/control-plane
+      {{- end }}
       {{- end }}
       {{- end }}
     env:
@@ -123,21 +127,19 @@ metadata:
   namespace: {{ .Release.Namespace }}
   labels: {{ include "dfw.labels" "ca" }}
 spec:
-  replicas: {{ if include "dfw.sharedNode" . }}1{{ else }}{{ .Values.cluster.ca.replicas }}{{ end }}
+  {{- /* By default, a second replica is asked for only where Helm sees a control plane. */}}
+  {{- $isSingle := or (include "dfw.operatorNode" .) (not (lookup "v1" "Node" "" "")) }}
+  {{- $ca := .Values.cluster.ca }}
+  replicas: {{ if and $isSingle (not $ca.nodeSelector) }}1{{ else }}{{ $ca.replicas }}{{ end }}
   selector:
     matchLabels: {{ include "dfw.labels" "ca" }}
   strategy:
-    {{- if include "dfw.sharedNode" . }}
-    # Otherwise the pod would take the first node that an old one leaves, whichever it prefers.
-    type: Recreate
-    {{- else }}
     # There may be no spare node for a new pod.
     type: RollingUpdate
     rollingUpdate: {maxSurge: 0, maxUnavailable: 100%}
-    {{- end }}
   template:
     metadata:
-      labels: {{ include "dfw.trustedLabels" (list $ "ca") }}
+      labels: {{ include "dfw.labels" "ca" }}
     spec:
       {{- include "dfw.membershipPod" (list $ "ca") | nindent 6 }}
       priorityClassName: system-cluster-critical
@@ -145,5 +147,8 @@ spec:
       tolerations: {{ include "dfw.trustedTolerations" . }}
       affinity:
         {{- include "dfw.trustedAffinity" . | nindent 8 }}
-        {{- include "dfw.labels" "ca" | include "dfw.onePerNode" | nindent 8 }}
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector: {matchLabels: {{ include "dfw.labels" "ca" }}}
 {{- end }}

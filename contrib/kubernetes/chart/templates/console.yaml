@@ -3,10 +3,9 @@
 {{- fail "console.tlsSecret: the console needs a Secret with its certificate" }}
 {{- end }}
 {{- if include "dfw.hasConsole" . }}
-{{- $isSingle := include "dfw.sharedNode" . }}
 # It runs only on operator hosts, since root on its node sees the users' tokens.
 apiVersion: apps/v1
-kind: {{ if $isSingle }}Deployment{{ else }}DaemonSet{{ end }}
+kind: DaemonSet
 metadata:
   name: dfw-console
   namespace: {{ .Release.Namespace }}
@@ -14,17 +13,12 @@ metadata:
 spec:
   selector:
     matchLabels: {{ include "dfw.labels" "console" }}
-  {{- if $isSingle }}
-  strategy: {type: Recreate}
-  {{- end }}
   template:
     metadata:
-      labels: {{ include "dfw.trustedLabels" (list $ "console") }}
+      labels: {{ include "dfw.labels" "console" }}
     spec:
       {{- include "dfw.pod" . | nindent 6 }}
-      affinity:
-        {{- include "dfw.trustedAffinity" . | nindent 8 }}
-        {{- include "dfw.labels" "console" | include "dfw.onePerNode" | nindent 8 }}
+      affinity: {{- include "dfw.trustedAffinity" . | nindent 8 }}
       nodeSelector: {{ include "dfw.operators" . }}
       tolerations: {{ include "dfw.trustedTolerations" . }}
       automountServiceAccountToken: false

@@ -18,21 +18,17 @@ metadata:
   namespace: {{ .Release.Namespace }}
   labels: {{ include "dfw.labels" "taint" }}
 spec:
-  replicas: {{ if include "dfw.sharedNode" . }}1{{ else }}2{{ end }}
+  replicas: 2
   selector:
     matchLabels: {{ include "dfw.labels" "taint" }}
   strategy:
     rollingUpdate: {maxSurge: 0, maxUnavailable: 1}
   template:
     metadata:
-      labels: {{ include "dfw.trustedLabels" (list $ "taint") }}
+      labels: {{ include "dfw.labels" "taint" }}
     spec:
       {{- include "dfw.clusterStep" (list $ "taint") | nindent 6 }}
-      affinity:
-        {{- include "dfw.trustedAffinity" . | nindent 8 }}
-        {{- if include "dfw.sharedNode" . }}
-        {{- include "dfw.trustedLabels" (list $ "taint") | include "dfw.onePerNode" | nindent 8 }}
-        {{- end }}
+      affinity: {{- include "dfw.trustedAffinity" . | nindent 8 }}
       serviceAccountName: dfw-taint
       topologySpreadConstraints:
         - maxSkew: 1

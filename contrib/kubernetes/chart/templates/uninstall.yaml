@@ -63,7 +63,12 @@ spec:
       labels: {app.kubernetes.io/name: dfw, dfw/uninstall: {{ $step }}}
     spec:
       {{- include "dfw.clusterStep" (list $ $step) | nindent 6 }}
+      {{- if lookup "v1" "Namespace" "" "kube-system" }}
+      affinity: {{- include "dfw.trustedAffinity" $ | nindent 8 }}
+      {{- else }}
+      # A rendering must be removable even if it has never had an operator host.
       affinity: {{- include "dfw.nodeAffinity" $ | nindent 8 }}
+      {{- end }}
       serviceAccountName: dfw-uninstall
       restartPolicy: Never
 {{- end }}
