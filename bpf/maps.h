@@ -337,6 +337,14 @@ struct {
 } inspection_windows SEC(".maps");
 
 struct {
+	__uint(type, BPF_MAP_TYPE_HASH);
+	__uint(max_entries, DFW_MAX_INSPECTED_SESSIONS);
+	__uint(map_flags, BPF_F_NO_PREALLOC);
+	__type(key, struct dfw_session_key);
+	__type(value, struct dfw_session);
+} inspected_sessions SEC(".maps");
+
+struct {
 	__uint(type, BPF_MAP_TYPE_LRU_HASH);
 	__uint(max_entries, DFW_MAX_INSPECTED_SEGMENTS);
 	__type(key, struct dfw_segment_key);

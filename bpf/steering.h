@@ -5,6 +5,7 @@
 #include "bpf/track/reopen.h"
 #include "bpf/track/siblings.h"
 #include "bpf/fast_path.h"
+#include "bpf/inspector_quota.h"
 #include "bpf/reject.h"
 
 /*
@@ -21,7 +22,7 @@
  *   - A frame finds its way back only from the inspector to which its vport has just sent packets.
  *     A reset must match such a packet.
  *   - Only `fail open` lets a packet skip its inspector, and only while that is silent or full. A
- *     vport that fills its window loses packets instead.
+ *     vport that fills its window or its quota loses packets instead.
  *   - A copy is not copied again, and neither is a packet of a mirror's tunnel.
  *   - Only bytes that have come back count towards `first`, so a blocked flow stays inspected.
  *   - Sending a copy can run these programs again, so no per-CPU data is used after it.
@@ -93,13 +94,19 @@ static __always_inline bool inspector_is_full(const struct dfw_steered_device *d
 	       (other && dfw_inspector_is_full(other, now_ns));
 }
 
+static __always_inline bool is_tcp_segment(const struct packet *p)
+{
+	return p->key.protocol == PROTOCOL_TCP &&
+	       !(p->flags & (PACKET_ERROR | PACKET_FRAGMENT_LATER));
+}
+
 /* Remembers a TCP segment that goes to an inspector, for address_reset(). */
 static __always_inline void note_segment(context_t *ctx, struct packet *p)
 {
 	struct dfw_segment_origin origin;
 	struct dfw_segment_key key;
 
-	if (p->key.protocol != PROTOCOL_TCP || p->flags & (PACKET_ERROR | PACKET_FRAGMENT_LATER))
+	if (!is_tcp_segment(p))
 		return;
 	key.source = *packet_source(p);
 	key.destination = *packet_destination(p);
@@ -122,6 +129,24 @@ static __always_inline bool probe_is_due(const struct packet *p, const struct df
 		return false;
 	return window->sent - window->probed >= PROBE_AFTER ||
 	       (__s64)(p->now_ns - window->probed_ns) >= (__s64)DFW_PROBE_INTERVAL_NS;
+}
+
+/* Whether the inspector may keep this packet, too, for its vport. `ifindex` is the device for
+ * packets to the VM. */
+static __always_inline bool is_within_quota(const struct packet *p, const struct dfw_flow *flow,
+					    __u32 ifindex)
+{
+	const struct dfw_steered_device *device = steered_device(ifindex);
+	struct dfw_window *window = window_at(ifindex, p->scratch.steering.tag);
+
+	if (!device || !window)
+		return false;
+	if (p->flags & (PACKET_FRAGMENT_FIRST | PACKET_FRAGMENT_LATER) &&
+	    !bucket_take(&window->fragments_ns, p->now_ns, DFW_INSPECTED_PER_SECOND,
+			 DFW_INSPECTED_BURST))
+		return false;
+	return !flow || !is_tcp_segment(p) ||
+	       quota_charge(p, flow, window, ifindex, device->outages);
 }
 
 /* Plans the packet's way through the inspector. Returns PASS or a reason to drop. */
@@ -163,6 +188,9 @@ static __always_inline int plan_inspection(context_t *ctx, struct packet *p,
 	if ((fails_open || p->decision.new_flows) && inspector_is_full(device, p->now_ns))
 		return without_inspector;
 	if (window->sent - window->answered + p->headers.segments > DFW_INSPECTION_WINDOW)
+		return DFW_REASON_INSPECTOR_BUSY;
+	if (!(rule->flags & DFW_STEERING_NO_QUOTA) &&
+	    !is_within_quota(p, flow, rule->inspector[DFW_IN]))
 		return DFW_REASON_INSPECTOR_BUSY;
 	__sync_fetch_and_add(&window->sent, p->headers.segments);
 	__sync_fetch_and_add(&device->sent, p->headers.segments);
@@ -326,8 +354,12 @@ static __always_inline bool probe_read(context_t *ctx, struct dfw_inspector_prob
 static __always_inline int inspector_transmit(context_t *ctx)
 {
 	struct dfw_steered_device *device = steered_device(ctx->ifindex);
+	struct dfw_steered_device *all = steered_device(0);
 	struct dfw_inspector_probe probe;
 
+	/* A vport without any quota left still sends probes, so this needs no dfwd. */
+	if (all)
+		quota_sweep(&all->swept_s);
 	if (ctx->mark == DFW_MARK_PROBE && !probe_write(ctx))
 		return TC_ACT_SHOT;
 	if (device && !device->unanswered_since_ns && probe_read(ctx, &probe))
@@ -387,22 +419,17 @@ static __always_inline void probe_answered(const struct dfw_inspector_probe *pro
 		window->answered = probe->sent;
 }
 
-/* Adds the payload of a plain TCP or UDP packet to its flow. */
-static __always_inline void count_inspected(context_t *ctx, struct packet *p,
-					    const struct dfw_vport_config *config)
+/* Adds the payload of a TCP or UDP packet to its flow. */
+static __always_inline void count_inspected(struct packet *p, const struct dfw_vport_config *config)
 {
+	const bool is_tcp = p->key.protocol == PROTOCOL_TCP;
+	const __u32 header_bytes = is_tcp ? p->headers.tcp_header_bytes : sizeof(struct udp);
 	struct dfw_flow *flow;
-	struct fast_path fast;
-	__u32 header_bytes;
 
-	if (!fast_parse(ctx, &fast, p, config, p->direction))
-		return;
-	header_bytes =
-		fast.protocol == PROTOCOL_TCP ? p->headers.tcp_header_bytes : sizeof(struct udp);
 	if (p->headers.l4_bytes <= header_bytes)
 		return;
 	/* A SYN may have had the tag of another flow, which the inspector has not blocked. */
-	if (fast.protocol == PROTOCOL_TCP && p->headers.tcp_flags & TCP_SYN)
+	if (is_tcp && p->headers.tcp_flags & TCP_SYN)
 		return;
 	flow = flow_find(config->next_sibling ? slot_with_flow(p, config) : p->slot, &p->key);
 	if (!flow || flow_hold(p, flow) != LOCK_TAKEN)
@@ -423,12 +450,14 @@ static __always_inline const struct dfw_window *recent_window(const struct dfw_w
 }
 
 /* Returns a frame to the vport of a window: in the direction of the window's packets, or with
- * `to_sender` against it. */
+ * `to_sender` against it. `flow_tag` is 0 for a frame that the inspector has made. */
 static __always_inline bool return_to_vport(context_t *ctx, const struct dfw_window_key key,
-					    bool to_sender)
+					    __u32 flow_tag, bool to_sender)
 {
 	const struct dfw_window *window = recent_window(&key);
 	const struct dfw_vport_config *config = NULL;
+	const __u32 came_back_on = ctx->ifindex;
+	struct fast_path fast;
 	struct packet *p;
 	__u32 direction;
 
@@ -442,8 +471,14 @@ static __always_inline bool return_to_vport(context_t *ctx, const struct dfw_win
 	p = packet_enter(PACKET_INDEX_TRAFFIC, direction, window->slot);
 	if (p)
 		config = vport_config(p->slot, p->bank);
-	if (config && config->steering_tag == key.tag)
-		count_inspected(ctx, p, config);
+	if (config && config->steering_tag == key.tag &&
+	    fast_parse(ctx, &fast, p, config, direction)) {
+		const __u32 to_vm = direction == DFW_IN ? key.ifindex : came_back_on;
+
+		if (fast.protocol == PROTOCOL_TCP)
+			quota_refund(ctx, p, to_vm, key.tag, flow_tag);
+		count_inspected(p, config);
+	}
 	preemption_enable();
 	if (!config || config->steering_tag != key.tag)
 		return false;
@@ -532,6 +567,7 @@ DFW_STEP int address_reset(context_t *ctx, __u32 direction, struct dfw_window_ke
 static __always_inline bool return_frame(context_t *ctx, __u32 ifindex)
 {
 	struct dfw_window_key key = {ifindex, tag_pop(ctx)};
+	const __u32 flow_tag = key.tag ? tag_pop(ctx) : 0;
 	bool to_sender = false;
 
 	if (!key.tag) {
@@ -544,10 +580,10 @@ static __always_inline bool return_frame(context_t *ctx, __u32 ifindex)
 		if (target == RESETS_NOBODY)
 			return false;
 		to_sender = target == RESETS_SENDER;
-	} else if (!tag_pop(ctx)) {
+	} else if (!flow_tag) {
 		return false;
 	}
-	return return_to_vport(ctx, key, to_sender);
+	return return_to_vport(ctx, key, flow_tag, to_sender);
 }
 
 static __always_inline int inspector_receive(context_t *ctx)

@@ -33,9 +33,24 @@ host-mode: sniffer-only
 flow.memcap: 1gb
 flow.hash-size: 262144
 stream.memcap: 1gb
-# A connection with data takes about 4 kB more, until a minute after its end. With the default
-# max-flows, one vport has at most 250,000 of those, which is half of this limit.
-stream.reassembly.memcap: 2gb
+# A vport may send as many fragments, which are kept for a minute.
+defrag.max-frags: 500000
+defrag.memcap: 128mb
+
+# dfw lets Suricata hold 2 GiB of one vport's TCP data. A connection between two VMs of a host is
+# held twice.
+stream.reassembly.memcap: 5gb
+# dfw's accounting depends on these four, so do not raise them. Suricata frees a stream's buffer at
+# this depth, which a download under `first 1M` must reach although its request counts, too.
+stream.reassembly.depth: 1000kb
+app-layer.protocols.smb.stream-depth: 1000kb
+flow-timeouts.tcp.established: 600
+flow-timeouts.tcp.closed: 10
+# dfw cannot count the connections inside a guest's tunnel, and they lack the tags that keep tenants
+# apart. Signatures still match the tunnel's payload.
+decoder.vxlan.enabled: false
+decoder.geneve.enabled: false
+decoder.teredo.enabled: false
 
 # Otherwise open connections hang after a migration, and after a restart of Suricata.
 stream.midstream: true

@@ -47,7 +47,7 @@
  *   path_state        ARRAY struct dfw_xdp_lease
  *   uplink_list       ARRAY struct dfw_uplink
  *   path_outcomes     PERCPU_ARRAY struct dfw_outcome_counters
- *   steered_rules, steered_devices, mirror_tunnels
+ *   steered_rules, steered_devices, mirror_tunnels, inspected_sessions
  *                     HASH, see <dfw/steering.h>
  *   inspection_windows, inspected_segments
  *                     LRU_HASH, likewise
@@ -77,7 +77,7 @@
 /* Raise this when a map changes its shape or meaning. A new member in `reserved` (see
  * <dfw/types.h>) needs no new version. */
 #ifndef DFW_LAYOUT_VERSION /* the upgrade test builds a later version */
-#define DFW_LAYOUT_VERSION 26
+#define DFW_LAYOUT_VERSION 27
 #endif
 /* The oldest layout version with the present format of flows. An upgrade can keep the flows only if
  * the previous build has this number, or that of release 0.5; dfwd refuses other pins. */

@@ -194,9 +194,10 @@
 	  "the rule's inspector is missing, silent or full, and the rule fails closed",            \
 	  "start the inspector; `dfwctl status` on the vport's host shows its state")              \
 	X(INSPECTOR_BUSY, inspector_busy, "inspector-busy",                                        \
-	  "the vport has too many packets waiting for the inspector, or too many new flows",       \
-	  "no action is needed if this is rare: the sender slows down; `first` in the rule "       \
-	  "relieves the inspector, and `limit` sets another rate of new flows")                    \
+	  "the vport has too many packets, new flows or fragments at the inspector, or too much "  \
+	  "data in its memory",                                                                    \
+	  "no action is needed if this is rare: the sender slows down; `first 1M` in the rule "    \
+	  "relieves the inspector, and a `limit` above 2000/second lifts the vport's quota")       \
 	X(FOR_OTHERS, for_others, "for-others",                                                    \
 	  "a neighbour's DHCP, IGMP, MLD, ND or RARP message that is meant for other machines",    \
 	  "no action is needed, unless the VM is a DHCP server, which needs `guard-dhcp off`, "    \

@@ -2,7 +2,7 @@
 #ifndef DFW_STEERING_H
 #define DFW_STEERING_H
 
-#include <dfw/types.h>
+#include <dfw/flow.h>
 
 /*
  * Steering hands the flows of a rule to other software: `mirror` copies their packets to a device,
@@ -26,6 +26,7 @@ enum dfw_steering_flag {
 	DFW_STEERING_MIRRORS = 1 << 0,
 	DFW_STEERING_INSPECTS = 1 << 1,
 	DFW_STEERING_FAILS_OPEN = 1 << 2,
+	DFW_STEERING_NO_QUOTA = 1 << 3, /* its `limit` is above DFW_INSPECTED_PER_SECOND */
 };
 
 /* The value of the map `steered_rules`, by rule id. A missing device has the ifindex 0. */
@@ -50,7 +51,7 @@ struct dfw_steered_device {
 	__u32 outages;
 	__u32 other;	    /* the ifindex of the inspector's other device; 0 for a mirror */
 	__u32 refused_syns; /* how many of dfwd's SYNs in a row it has read, but not passed */
-	__u32 reserved;
+	__u32 swept_s;	    /* in the element 0: when `inspected_sessions` was last swept */
 };
 DFW_ASSERT_SIZE(struct dfw_steered_device, 64);
 
@@ -113,9 +114,17 @@ DFW_ASSERT_SIZE(struct dfw_tunnel_end, 24);
 
 /* How many flows one vport may begin at an inspector, unless their rule has its own limit. An
  * inspector remembers a flow for minutes after dfw, so `max-flows` alone does not bound its memory.
- * contrib/suricata/inline.yaml is sized for these numbers. */
+ * Fragments have the same limit. contrib/suricata/inline.yaml is sized for these numbers. */
 #define DFW_INSPECTED_PER_SECOND 2000
 #define DFW_INSPECTED_BURST	 65536
+
+/* The bytes that an inspector may hold for one vport's TCP connections. It may keep the first DEPTH
+ * bytes of each direction: until that direction has sent more, the connection has been idle for
+ * IDLE_S seconds, or it has been closed for CLOSED_S. inline.yaml has the same three numbers. */
+#define DFW_INSPECTED_QUOTA    (2LL << 30)
+#define DFW_INSPECTOR_DEPTH    (1000 * 1024)
+#define DFW_INSPECTOR_IDLE_S   600
+#define DFW_INSPECTOR_CLOSED_S 10
 
 /* How many packets of one vport may wait at one device of an inspector. An inspector whose queue
  * holds several such windows still has room for the neighbours of a vport that floods it. */
@@ -132,7 +141,10 @@ DFW_ASSERT_SIZE(struct dfw_window_key, 8);
 struct dfw_window {
 	__u64 sent_ns;	 /* when the last packet left */
 	__u64 probed_ns; /* when the last probe left */
-	__u64 bucket_ns; /* token bucket of new flows, at the device for packets to the VM */
+	/* These three count both directions, at the device for packets to the VM. */
+	__u64 bucket_ns;    /* token bucket of new flows */
+	__u64 fragments_ns; /* token bucket of fragments */
+	__s64 charged;	    /* bytes of DFW_INSPECTED_QUOTA */
 	__u32 sent;
 	__u32 probed;	/* `sent` at the last probe */
 	__u32 answered; /* `sent` at the last probe that has come back */
@@ -140,9 +152,41 @@ struct dfw_window {
 	__u32 ifindex;	 /* the vport's device */
 	__u32 direction; /* enum dfw_direction */
 };
-DFW_ASSERT_SIZE(struct dfw_window, 48);
+DFW_ASSERT_SIZE(struct dfw_window, 64);
 
 #define DFW_MAX_WINDOWS 8192
+
+/* The key of the map `inspected_sessions`: a TCP connection, as its inspector knows it. */
+struct dfw_session_key {
+	struct dfw_flow_key flow;
+	__u32 ifindex; /* the inspector's device for packets to the VM */
+	__u16 tag;
+	__u16 flow_tag;
+};
+DFW_ASSERT_SIZE(struct dfw_session_key, 48);
+
+/* One direction of a session. */
+struct dfw_session_half {
+	__u32 start;   /* the sequence number at which reassembly began, in host byte order */
+	__u32 end;     /* the one behind the highest payload */
+	__u32 charged; /* bytes */
+	__u8 is_past_depth;
+	__u8 has_ended; /* the inspector has passed its FIN, or either end's RST */
+	__u16 reserved;
+};
+DFW_ASSERT_SIZE(struct dfw_session_half, 16);
+
+/* Times are seconds of CLOCK_MONOTONIC. */
+struct dfw_session {
+	__u32 lock;	/* as in struct dfw_flow */
+	__u32 sent_s;	/* when a segment last went to the inspector */
+	__u32 passed_s; /* when one last came back */
+	__u32 outages;	/* the device's, when reassembly began */
+	struct dfw_session_half halves[DFW_DIRECTIONS];
+};
+DFW_ASSERT_SIZE(struct dfw_session, 48);
+
+#define DFW_MAX_INSPECTED_SESSIONS 524288
 
 /* The key of the map `inspected_segments`: what a reset tells about the TCP segment that has caused
  * it, in host byte order. The acknowledgement keeps tenants with equal addresses apart. */

@@ -115,6 +115,7 @@ static int shrink_maps(const struct dry_run *dry)
 		{"steered_rules", 1},
 		{"inspection_windows", 128},
 		{"inspected_segments", 128},
+		{"inspected_sessions", 1},
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(small); i++) {

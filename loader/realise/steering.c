@@ -101,6 +101,8 @@ static int set_up_device(const struct steering *steering, const struct link_even
 		return 0;
 	r = enter_device(steering, link->ifindex, other);
 	if (r == 0)
+		r = enter_device(steering, 0, 0); /* for its `swept_s` */
+	if (r == 0)
 		r = inspector_end_offloads(link->name);
 	if (r == 0 && !(known && inspector_is_attached(link->ifindex)))
 		r = inspector_attach(steering->vports->hooks, link->ifindex);
@@ -213,6 +215,9 @@ static uint32_t clauses_of(const struct rule *rule)
 		clauses |= DFW_STEERING_INSPECTS;
 	if (rule->fail_open)
 		clauses |= DFW_STEERING_FAILS_OPEN;
+	if (rule->inspector && !rule->limit_per_source &&
+	    rule->limit > (uint64_t)DFW_INSPECTED_PER_SECOND * rule->limit_seconds)
+		clauses |= DFW_STEERING_NO_QUOTA;
 	return clauses;
 }
 
@@ -290,6 +295,8 @@ static int remove_stale_devices(const struct steering *steering)
 	for (size_t i = 0; i < devices.nr && r == 0; i++) {
 		const uint32_t ifindex = devices.items[i];
 
+		if (ifindex == 0 && dict_size(&steering->inspectors))
+			continue;
 		if (has_device(&steering->mirrors, ifindex) ||
 		    has_device(&steering->inspectors, ifindex))
 			continue;

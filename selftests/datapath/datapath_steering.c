@@ -157,7 +157,8 @@ static void begin(struct dfw_steering steering)
 	config()->flags |= DFW_VPORT_STEERED;
 	config()->steering_tag = TAG;
 	host_map_clear(*(struct host_map **)&inspection_windows);
-	for (uint32_t ifindex = MIRROR; ifindex <= FROM_VM; ifindex++) {
+	host_map_clear(&inspected_sessions);
+	for (uint32_t ifindex = 0; ifindex <= FROM_VM; ifindex++) {
 		const uint32_t others[] = {[TO_VM] = FROM_VM, [FROM_VM] = TO_VM};
 
 		host_map_update(&steered_devices, &ifindex,
@@ -730,6 +731,184 @@ static void test_new_flows(void)
 	}
 }
 
+static struct dfw_window *account(void)
+{
+	return host_map_lookup(&inspection_windows, &(struct dfw_window_key){TO_VM, TAG});
+}
+
+#define SESSION_BYTES 8192
+#define SEGMENT_BYTES 64
+#define QUOTA_FOR_NEW (1536 << 20)
+/* The charge for a segment of 1,000 bytes. */
+#define KB (1000 + SEGMENT_BYTES)
+
+/* Sends so many segments of 1,000 bytes, which the VM acknowledges. Returns the next `seq`. */
+static uint32_t upload(uint32_t seq, unsigned int segments, enum inspector inspector)
+{
+	for (unsigned int i = 0; i < segments; i++, seq += 1000) {
+		CHECK_TEXT(segment(DFW_IN, TH_ACK, seq, 1, 1000), "inspected");
+		CHECK_TEXT(segment(DFW_OUT, TH_ACK, 1, seq + 1000, 0), "inspected");
+		inspect(inspector);
+	}
+	return seq;
+}
+
+static uint32_t begin_upload(uint32_t flags, unsigned int segments)
+{
+	const uint32_t near_wrap = UINT32_MAX - 5000;
+
+	begin((struct dfw_steering){.flags = flags});
+	connects(near_wrap);
+	return upload(near_wrap + 1, segments, PASSES);
+}
+
+static int64_t charged_after(unsigned int seconds)
+{
+	host_now_ns += seconds * NS_PER_SECOND;
+	ask(80, 10);
+	inspect(PASSES);
+	return account()->charged;
+}
+
+static void test_charges(void)
+{
+	uint32_t seq;
+
+	TEST("a vport is charged for the data of both directions, and for what is missing in it")
+	{
+		seq = begin_upload(INSPECTS, 10);
+		segment(DFW_OUT, TH_ACK, 1, seq, 1000);
+		CHECK(account()->charged == SESSION_BYTES + 11 * KB);
+		segment(DFW_IN, TH_ACK, seq + 3000, 1, 1000);
+		CHECK(account()->charged == SESSION_BYTES + 12 * KB + 3000 + SEGMENT_BYTES);
+	}
+	TEST("...until the connection has been idle for ten minutes")
+	{
+		CHECK(charged_after(610) > 0 && charged_after(10) == 0);
+		CHECK(host_map_count(&inspected_sessions) == 0);
+		seq = begin_upload(INSPECTS, 1);
+		charged_after(500);
+		upload(seq, 1, BLOCKS);
+		CHECK(charged_after(500) == SESSION_BYTES + 2 * KB);
+	}
+	TEST("a handshake that is not completed costs nothing")
+	{
+		begin((struct dfw_steering){.flags = INSPECTS});
+		CHECK_TEXT(segment(DFW_IN, TH_SYN, 100, 0, 0), "inspected");
+		CHECK_TEXT(segment(DFW_OUT, TH_SYN | TH_ACK, 0, 101, 0), "inspected");
+		CHECK_TEXT(segment(DFW_IN, TH_RST, 101, 0, 0), "inspected");
+		CHECK(account()->charged == 0);
+		CHECK_TEXT(segment(DFW_IN, TH_SYN, 9000, 0, 2049), "inspector-busy");
+	}
+	TEST("a repeated segment of a forgotten connection costs a whole buffer")
+	{
+		seq = begin_upload(INSPECTS, 3);
+		CHECK(charged_after(700) == 0);
+		CHECK_TEXT(segment(DFW_IN, TH_ACK, seq - 2000, 1, 1000), "inspected");
+		CHECK(account()->charged > DFW_INSPECTOR_DEPTH);
+	}
+	TEST("a long connection is charged again if its inspector may have forgotten it")
+	{
+		seq = begin_upload(INSPECTS, 1030);
+		for (int i = 0; i < 3; i++) {
+			CHECK(charged_after(590) == SESSION_BYTES);
+			seq = upload(seq, 1, PASSES);
+		}
+		charged_after(600);
+		seq = upload(seq, 2, PASSES);
+		CHECK(account()->charged == SESSION_BYTES + 2 * KB);
+		seq = upload(seq, 1030, PASSES);
+		device(TO_VM)->outages++;
+		upload(seq, 3, PASSES);
+		CHECK(account()->charged == SESSION_BYTES + 3 * KB);
+	}
+}
+
+static void test_refunds(void)
+{
+	uint32_t seq;
+
+	TEST("the charge for a direction ends when the inspector has passed data beyond its depth")
+	{
+		seq = upload(begin_upload(INSPECTS, 1020), 10, BLOCKS);
+		segment(DFW_IN, TH_ACK, seq, 1, 0);
+		CHECK(charged_after(0) >= 1030 * KB);
+		upload(seq, 5, PASSES);
+		CHECK(account()->charged == SESSION_BYTES);
+	}
+	TEST("a damaged RST does not end it, and neither does an old one")
+	{
+		segment(DFW_IN, TH_RST, begin_upload(INSPECTS, 1), 0, 0);
+		queue.list[queue.nr - 1].frame.bytes[last_sent()->frame.len - 1] ^= 1;
+		CHECK(inspect(PASSES) == 1 && charged_after(30) > 0);
+		seq = begin_upload(INSPECTS, 1);
+		segment(DFW_IN, TH_ACK, seq, 1, 1000);
+		segment(DFW_IN, TH_RST, seq, 0, 0);
+		CHECK(inspect(PASSES) == 2 && charged_after(30) > 0);
+	}
+	TEST("a late ACK does not reopen a closed connection, but late data does")
+	{
+		for (size_t bytes = 0; bytes <= 1; bytes++) {
+			seq = begin_upload(INSPECTS, 1);
+			segment(DFW_IN, TH_RST, seq, 0, 0);
+			CHECK(inspect(PASSES) == 1 && charged_after(15) > 0);
+			segment(DFW_OUT, TH_ACK, 1, seq, 0);
+			inspect(PASSES);
+			CHECK_TEXT(segment(DFW_OUT, TH_ACK, 1, seq, bytes), "inspected");
+			CHECK(inspect(PASSES) == 1 && (charged_after(30) > 0) == (bytes > 0));
+		}
+	}
+	TEST("a connection's charge ends soon after the inspector has passed both FINs, or a RST")
+	{
+		for (enum inspector inspector = PASSES; inspector <= BLOCKS; inspector++) {
+			const int64_t left = inspector == PASSES ? 0 : SESSION_BYTES + KB;
+
+			seq = begin_upload(INSPECTS, 1);
+			segment(DFW_IN, TH_FIN | TH_ACK, seq, 1, 0);
+			CHECK(inspect(PASSES) == 1 && charged_after(40) > 0);
+			segment(DFW_OUT, TH_FIN | TH_ACK, 1, seq + 1, 0);
+			inspect(inspector);
+			CHECK(charged_after(20) > 0 && charged_after(10) == left);
+			segment(DFW_IN, TH_RST, begin_upload(INSPECTS, 1), 0, 0);
+			inspect(inspector);
+			CHECK(charged_after(30) == left);
+		}
+	}
+}
+
+static void test_quota(void)
+{
+	const struct frame whole = udp(DFW_IN, 80, 200);
+	uint32_t seq;
+
+	TEST("near its quota a vport loses new connections, then data, also with fail open")
+	{
+		seq = begin_upload(FAILS_OPEN, 1);
+		account()->charged = QUOTA_FOR_NEW - 1;
+		CHECK_TEXT(segment(DFW_IN, TH_SYN, 900000, 0, 0), "inspected");
+		seq = upload(seq, 2, PASSES);
+		CHECK_TEXT(segment(DFW_IN, TH_SYN, 900000, 0, 0), "inspector-busy");
+		account()->charged = DFW_INSPECTED_QUOTA - KB;
+		seq = upload(seq, 1, PASSES);
+		CHECK_TEXT(segment(DFW_IN, TH_ACK, seq, 1, 1), "inspector-busy");
+		CHECK_TEXT(segment(DFW_OUT, TH_FIN | TH_ACK, 1, seq, 0), "inspected");
+		CHECK_TEXT(ask(80, 10), "inspected");
+		steer("web", (struct dfw_steering){.flags = INSPECTS | DFW_STEERING_NO_QUOTA});
+		CHECK_TEXT(segment(DFW_IN, TH_ACK, seq, 1, 1), "inspected");
+	}
+	TEST("its fragments have a rate limit")
+	{
+		begin_upload(INSPECTS, 0);
+		CHECK_TEXT(send_frame(DFW_IN, frame_fragment(&whole, 0, 104, true, 5)),
+			   "inspected");
+		account()->fragments_ns +=
+			DFW_INSPECTED_BURST * (NS_PER_SECOND / DFW_INSPECTED_PER_SECOND);
+		CHECK_TEXT(send_frame(DFW_IN, frame_fragment(&whole, 104, 104, false, 5)),
+			   "inspector-busy");
+		CHECK_TEXT(ask(80, 10), "inspected");
+	}
+}
+
 /* Returns whether this untagged segment of the inspector reaches the VM's peer in VLAN 7. */
 static bool injects(uint8_t flags, uint32_t seq)
 {
@@ -779,6 +958,9 @@ int main(void)
 	test_inner_tags();
 	test_copies();
 	test_new_flows();
+	test_charges();
+	test_refunds();
+	test_quota();
 	test_resets();
 	compiled_free(current.compiled);
 	policy_free(current.policy);

@@ -1,7 +1,8 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
 # Debian 13's Suricata with the shipped settings and devices: signatures with `reject`, a VM that
-# floods it with connections, and a sensor that is a VM. bed_suricata.sh has the manual's steps.
+# floods it with connections or data, and a sensor that is a VM. bed_suricata.sh has the manual's
+# steps.
 # shellcheck source=selftests/support/cluster_lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../support/cluster_lib.sh"
 need_root
@@ -18,7 +19,7 @@ unit() { sed -n "s/%i/$3/g; s/^Exec$1=-\?//p" "$ROOT/loader/dfw-$2@.service.in" 
 suricata_in() {
     local etc=$DEBIAN/../etc/suricata
     [[ -z ${SURICATA-} ]] || pid_end "$SURICATA" KILL
-    rm -f "$TMP/fast.log"
+    rm -f "$TMP"/{fast,stats}.log
     sed "s|/etc/suricata|$etc|; \$a include: $ROOT/contrib/suricata/$2.yaml" "$etc/suricata.yaml" \
         >"$TMP/yaml"
     background suricata in_space "$1" "$DEBIAN/suricata" --af-packet -c "$TMP/yaml" -l "$TMP" \
@@ -76,14 +77,73 @@ for address in "${VM_IP[2]}" "${VM_IP6[2]}"; do
     it "...and nothing leaves by the host's routes" none_routed
 done
 
+# uploads NUMBER BYTES: VM 1 keeps these connections open. UPLOADED tells how many it has got.
+uploads() {
+    background uploads exec ip netns exec "${VM[1]}" /usr/bin/python3 "$HERE/netns/inspector.py" \
+        uploads "$WIRE_IP" 7001 "$@"
+    UPLOADER=$LAST
+    until_true 900 grep -q . "$TMP/uploads" &&
+        UPLOADED=$(grep -oP '^uploaded \K\d+' "$TMP/uploads") || because "$(cat "$TMP/uploads")"
+}
+reassembly_figures() { awk '$1 == "tcp.reassembly_memuse" { print $NF }' "$TMP/stats.log"; }
+has_figures() { (($(reassembly_figures | wc -l) >= $1)); }
+# keeps LEAST MOST: Suricata's next statistics show so many MiB for reassembly
+keeps() {
+    local mib
+    until_true 60 has_figures $(($(reassembly_figures | wc -l) + 2)) || return 1
+    mib=$(($(reassembly_figures | tail -n 1) >> 20))
+    echo "# after $UPLOADED uploads, Suricata keeps $mib MiB"
+    ((mib >= $1 && mib <= $2))
+}
+long_uploads() {
+    background stores exec ip netns exec "$WIRE" /usr/bin/python3 "$HERE/netns/inspector.py" \
+        stores 7001
+    until_true 30 grep -q ready "$TMP/stores" && apply_on a <<<"all: allow inspect ips first 1M" &&
+        uploads 200 2000000 && ((UPLOADED == 200)) && keeps 0 3
+}
+listen "$WIRE" 7000
+it "Suricata keeps no data of a stream that has passed 'first 1M'" long_uploads
+pid_end "$UPLOADER" KILL
+# Three quarters of the quota hold 12,000 of these, and 10,400 if the 200 above were still charged.
+hoards() {
+    uploads 19000 120000 && keeps 500 1536 && ((UPLOADED > 11000 && UPLOADED < 13000)) &&
+        closed "${VM[1]}" "$WIRE_IP" 7000 && (($(dropped vm1 inspector-busy) > 0)) ||
+        because "$(ctl status; ctl stats)"
+}
+it "a VM's open connections take no more of its memory than the quota" hoards
+serves_neighbour() {
+    gets echoed "${VM[2]}" tcp "$WIRE_IP" "30 0 apple" &&
+        gets Reset "${VM[2]}" tcp "$WIRE_IP" "9 0 cherry" && is_ready
+}
+it "...and the neighbour's are still inspected" serves_neighbour
+lifts() {
+    apply_on a <<<"all: allow limit 2001/second inspect ips" && opens "${VM[1]}" "$WIRE_IP" 7000 &&
+        apply_on a <<<"all: allow limit 9000/minute inspect ips" &&
+        closed "${VM[1]}" "$WIRE_IP" 7000
+}
+it "only a limit above the default rate lifts the quota" lifts
+# The charges end over several sweeps, since not all FINs fit into the vport's window at once.
+has_few_sessions() {
+    local map=/sys/fs/bpf/dfw/${ID}a/inspected_sessions
+    sleep 3 # a dump takes a second
+    (($(bpftool -j map dump pinned "$map" | jq length) < 500))
+}
+frees() {
+    apply_on a <<<"all: allow inspect ips" && pid_end "$UPLOADER" KILL &&
+        until_true 120 has_few_sessions && keeps 0 50 && uploads 1000 120000 && ((UPLOADED == 1000))
+}
+it "the VM has room again after it has closed them" frees
+pid_end "$UPLOADER" KILL
+
 # calls NUMBER: VM 1 sends so many SYNs, which nobody answers
 calls() { in_vm 1 /usr/bin/python3 "$HERE/netns/inspector.py" calls eth0 "$1"; }
 floods() {
+    local busy
+    busy=$(dropped vm1 inspector-busy)
     calls 300000 && gets echoed "${VM[2]}" tcp "$WIRE_IP" "30 0 apple" && is_ready &&
-        (($(counted sent) - $(counted returned) < 100 && $(dropped vm1 inspector-busy) > 0)) ||
+        (($(counted sent) - $(counted returned) < 100 && $(dropped vm1 inspector-busy) > busy)) ||
         because "$(ctl status; ctl stats)"
 }
-listen "$WIRE" 7000
 it "300,000 calls of one VM leave room for its neighbour" floods
 is_down() {
     holds 'any(.problems[]; .name == "inspector-down" and (.text | test("no new flows")))'

@@ -9,8 +9,14 @@ inspector.py pass A B [HABIT]     passes frames between two devices, unless they
 inspector.py says ADDRESS PORT T  sends the text by UDP, and prints the answer or "silence"
 inspector.py calls DEVICE NUMBER  sends SYNs from VM 1 to so many addresses that do not exist
 inspector.py visits ADDRESS PORT NUMBER  makes so many connections, each with one request of 1 kB
+inspector.py uploads ADDRESS PORT NUMBER BYTES  uploads so much over each of so many connections,
+                                  prints how many have succeeded, and keeps them open
+inspector.py stores PORT          the server for that
 """
+import contextlib
+import resource
 import select
+import signal
 import socket
 import struct
 import sys
@@ -119,5 +125,39 @@ def visits(address, port, number):
             client.recv(1000)
 
 
-{"listen": listen, "pass": pass_frames, "says": says, "calls": calls,
- "visits": visits}[sys.argv[1]](*sys.argv[2:])
+def allow_all_files():
+    resource.setrlimit(resource.RLIMIT_NOFILE, [resource.getrlimit(resource.RLIMIT_NOFILE)[1]] * 2)
+
+
+def uploads(address, port, number, size):
+    allow_all_files()
+    clients = []
+    with contextlib.suppress(TimeoutError):
+        while len(clients) < int(number):
+            client = socket.create_connection((address, int(port)), 10)
+            client.sendall(b"." * int(size) + b"!")
+            client.recv(1)
+            clients.append(client)
+    print("uploaded", len(clients), flush=True)
+    signal.pause()
+
+
+def stores(port):
+    allow_all_files()
+    server, poll, clients = socket.create_server(("", int(port))), select.epoll(), {}
+    poll.register(server, select.EPOLLIN)
+    print("ready", flush=True)
+    while True:
+        for ready, _ in poll.poll():
+            if ready == server.fileno():
+                client = server.accept()[0]
+                clients[client.fileno()] = client
+                poll.register(client, select.EPOLLIN)
+            elif not (data := clients[ready].recv(65536)):
+                clients.pop(ready).close()
+            elif data.endswith(b"!"):
+                clients[ready].send(b"!")
+
+
+{"listen": listen, "pass": pass_frames, "says": says, "calls": calls, "visits": visits,
+ "uploads": uploads, "stores": stores}[sys.argv[1]](*sys.argv[2:])

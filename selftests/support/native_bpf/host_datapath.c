@@ -54,6 +54,7 @@ void host_begin(void)
 	HOST_MAP(steered_devices);
 	HOST_MAP(inspection_windows);
 	HOST_MAP(inspected_segments);
+	HOST_MAP(inspected_sessions);
 	HOST_MAP(mirror_tunnels);
 	HOST_MAP(scratches);
 	HOST_MAP(packets);
