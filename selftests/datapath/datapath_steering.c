@@ -800,6 +800,22 @@ static void test_charges(void)
 		CHECK(account()->charged == 0);
 		CHECK_TEXT(segment(DFW_IN, TH_SYN, 9000, 0, 2049), "inspector-busy");
 	}
+	TEST("a gap costs no more than the rest of the depth")
+	{
+		segment(DFW_IN, TH_ACK, begin_upload(INSPECTS, 950) + 50000, 1, 1000);
+		CHECK(account()->charged ==
+		      SESSION_BYTES + DFW_INSPECTOR_DEPTH + KB + SEGMENT_BYTES);
+	}
+	TEST("a first fragment costs as much as the largest segment")
+	{
+		struct frame f = frame_ip(&peer, &vm, true, PROTOCOL_TCP);
+
+		seq = begin_upload(INSPECTS, 0);
+		frame_tcp(&f, &(struct tcp_fields){40000, 80, seq, 1, TH_ACK, 60000, .bytes = 500});
+		frame_done(&f);
+		CHECK_TEXT(send_frame(DFW_IN, frame_fragment(&f, 0, 104, true, 5)), "inspected");
+		CHECK(account()->charged > 65535);
+	}
 	TEST("a repeated segment of a forgotten connection costs a whole buffer")
 	{
 		seq = begin_upload(INSPECTS, 3);
@@ -846,6 +862,16 @@ static void test_refunds(void)
 		segment(DFW_IN, TH_RST, seq, 0, 0);
 		CHECK(inspect(PASSES) == 2 && charged_after(30) > 0);
 	}
+	TEST("...nor one with data, nor a FIN that data has overtaken")
+	{
+		segment(DFW_IN, TH_RST, begin_upload(INSPECTS, 1), 0, 10);
+		CHECK(inspect(PASSES) == 1 && charged_after(30) > 0);
+		seq = begin_upload(INSPECTS, 1);
+		segment(DFW_IN, TH_ACK, seq, 1, 1000);
+		segment(DFW_IN, TH_FIN | TH_ACK, seq, 1, 0);
+		segment(DFW_OUT, TH_FIN | TH_ACK, 1, seq, 0);
+		CHECK(inspect(PASSES) == 3 && charged_after(30) > 0);
+	}
 	TEST("a late ACK does not reopen a closed connection, but late data does")
 	{
 		for (size_t bytes = 0; bytes <= 1; bytes++) {
@@ -876,6 +902,11 @@ static void test_refunds(void)
 	}
 }
 
+static bool always(void)
+{
+	return true;
+}
+
 static void test_quota(void)
 {
 	const struct frame whole = udp(DFW_IN, 80, 200);
@@ -896,7 +927,24 @@ static void test_quota(void)
 		steer("web", (struct dfw_steering){.flags = INSPECTS | DFW_STEERING_NO_QUOTA});
 		CHECK_TEXT(segment(DFW_IN, TH_ACK, seq, 1, 1), "inspected");
 	}
-	TEST("its fragments have a rate limit")
+	TEST("refused data does not prolong its connection's charge")
+	{
+		seq = begin_upload(INSPECTS, 1);
+		account()->charged = DFW_INSPECTED_QUOTA;
+		charged_after(500);
+		CHECK_TEXT(segment(DFW_IN, TH_ACK, seq, 1, 1), "inspector-busy");
+		CHECK(charged_after(200) < DFW_INSPECTED_QUOTA);
+	}
+	TEST("a connection for which the map has no room is still inspected")
+	{
+		seq = begin_upload(INSPECTS, 1);
+		charged_after(700);
+		host_insert_fails = always;
+		upload(seq, 1, PASSES);
+		host_insert_fails = NULL;
+		CHECK(account()->charged == 0);
+	}
+	TEST("a vport's fragments have a rate limit")
 	{
 		begin_upload(INSPECTS, 0);
 		CHECK_TEXT(send_frame(DFW_IN, frame_fragment(&whole, 0, 104, true, 5)),
