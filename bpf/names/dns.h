@@ -506,7 +506,8 @@ static __always_inline __u64 dns_until(const struct packet *p, __u32 ttl)
 /* Refuses an AAAA record within the range of pseudo-addresses that represent names. */
 static __always_inline bool dns_is_address(const struct dfw_addr *address)
 {
-	return (addr_half(address, 0) || addr_half(address, 1)) && !dfw_address_is_name(address);
+	/* One test for both halves, since Linux 6.1 verifies each branch for each address. */
+	return (addr_half(address, 0) | addr_half(address, 1)) && !dfw_address_is_name(address);
 }
 
 /* Fills name->entry with the route by which this answer came, so that dfwd can query the name
