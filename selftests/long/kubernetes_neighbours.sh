@@ -56,7 +56,7 @@ refuses_values() {
 }
 it "misspelt values are refused" refuses_values
 refuses_workers() {
-    prints 'cluster.ca.nodeSelector: no node' helm install dfw ./chart --create-namespace "$@" &&
+    prints 'cluster.ca.nodeSelector: no node' helm install dfw ./chart --create-namespace &&
         not system get daemonset dfw 2>/dev/null
 }
 managed() { saying kube label node node1 $PLANE- && refuses_workers; }

@@ -77,6 +77,16 @@ for address in "${VM_IP[2]}" "${VM_IP6[2]}"; do
     it "...and nothing leaves by the host's routes" none_routed
 done
 
+# calls NUMBER: VM 1 sends so many SYNs, which nobody answers
+calls() { in_vm 1 /usr/bin/python3 "$HERE/netns/inspector.py" calls eth0 "$1"; }
+floods() {
+    calls 300000 && gets echoed "${VM[2]}" tcp "$WIRE_IP" "30 0 apple" && is_ready &&
+        (($(counted sent) - $(counted returned) < 100 && $(dropped vm1 inspector-busy) > 0)) ||
+        because "$(ctl status; ctl stats)"
+}
+listen "$WIRE" 7000
+it "300,000 calls of one VM leave room for its neighbour" floods
+
 # uploads NUMBER BYTES: VM 1 keeps these connections open. UPLOADED tells how many it has got.
 uploads() {
     background uploads exec ip netns exec "${VM[1]}" /usr/bin/python3 "$HERE/netns/inspector.py" \
@@ -101,13 +111,14 @@ long_uploads() {
     until_true 30 grep -q ready "$TMP/stores" && apply_on a <<<"all: allow inspect ips first 1M" &&
         uploads 200 2000000 && ((UPLOADED == 200)) && keeps 0 3
 }
-listen "$WIRE" 7000
 it "Suricata keeps no data of a stream that has passed 'first 1M'" long_uploads
 pid_end "$UPLOADER" KILL
 # Three quarters of the quota hold 12,000 of these, and 10,400 if the 200 above were still charged.
 hoards() {
+    local busy
+    busy=$(dropped vm1 inspector-busy)
     uploads 19000 120000 && keeps 500 1536 && ((UPLOADED > 11000 && UPLOADED < 13000)) &&
-        closed "${VM[1]}" "$WIRE_IP" 7000 && (($(dropped vm1 inspector-busy) > 0)) ||
+        closed "${VM[1]}" "$WIRE_IP" 7000 && (($(dropped vm1 inspector-busy) > busy)) ||
         because "$(ctl status; ctl stats)"
 }
 it "a VM's open connections take no more of its memory than the quota" hoards
@@ -135,16 +146,6 @@ frees() {
 it "the VM has room again after it has closed them" frees
 pid_end "$UPLOADER" KILL
 
-# calls NUMBER: VM 1 sends so many SYNs, which nobody answers
-calls() { in_vm 1 /usr/bin/python3 "$HERE/netns/inspector.py" calls eth0 "$1"; }
-floods() {
-    local busy
-    busy=$(dropped vm1 inspector-busy)
-    calls 300000 && gets echoed "${VM[2]}" tcp "$WIRE_IP" "30 0 apple" && is_ready &&
-        (($(counted sent) - $(counted returned) < 100 && $(dropped vm1 inspector-busy) > busy)) ||
-        because "$(ctl status; ctl stats)"
-}
-it "300,000 calls of one VM leave room for its neighbour" floods
 is_down() {
     holds 'any(.problems[]; .name == "inspector-down" and (.text | test("no new flows")))'
 }
