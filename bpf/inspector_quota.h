@@ -94,8 +94,10 @@ static __always_inline void session_start(const struct packet *p, const struct d
 					  struct dfw_session *session)
 {
 	const __u32 from = p->direction == flow->initiator ? DFW_ORIG : DFW_REPLY;
-	const __u32 length = segment_payload(p) + !!(p->headers.tcp_flags & TCP_FIN);
+	__u32 length = segment_payload(p);
 
+	if (p->headers.tcp_flags & TCP_FIN)
+		length++;
 	half_start(&session->halves[p->direction & 1], flow->legs[from & 1].end - length);
 	half_start(&session->halves[~p->direction & 1], flow->legs[!from].end);
 }

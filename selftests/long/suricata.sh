@@ -179,7 +179,8 @@ only_alerts() {
         none_routed
 }
 it "neither do the rejects of an IDS leave by the host's routes" only_alerts
-stops() { unit Stop mirror ids && says_no oif on a ip -6 rule; }
+# Until dfwd misses the device, the next test would read this one's counters.
+stops() { unit Stop mirror ids && says_no oif on a ip -6 rule && holds '.steering[0].fault'; }
 it "the units leave no routing rule behind" stops
 
 # copies NUMBER BYTES: a datagram of this size and its echo make so many. A harmless datagram of the
