@@ -101,8 +101,8 @@ obj = $(patsubst %.c,$(B)/obj/%.o,$(1))
 GENERATED := $(patsubst %.y,$(B)/%.tab.c,$(wildcard policy/*/*.y)) \
 	$(patsubst %.l,$(B)/%.lex.c,$(wildcard policy/*/*.l))
 GENERATED_HEADERS := $(GENERATED:.c=.h)
-IMPORT := $(call sources,libdfw/import)
-LIBRARY := $(filter-out $(IMPORT),$(call sources,common libdfw policy)) $(GENERATED)
+IMPORT := $(call sources,import)
+LIBRARY := $(call sources,common libdfw ops policy server/access) $(GENERATED)
 SYNC := $(wildcard sync/*.c) $(call sources,sync/secure sync/etcd)
 SOURCES_dfwd := $(call sources,loader)
 SOURCES_dfwsyncd := $(call sources,sync/daemon)
@@ -110,7 +110,7 @@ SOURCES_dfwctl := $(call sources,ctl) $(IMPORT)
 SOURCES_dfw-export := $(call sources,export)
 SOURCES_dfw-follow := $(filter-out follow/cni/%,$(call sources,follow))
 SOURCES_dfw-cni := $(call sources,follow/cni)
-SOURCES_dfw-api := $(call sources,server)
+SOURCES_dfw-api := $(filter-out $(LIBRARY),$(call sources,server))
 PROGRAMS := dfwd dfwsyncd dfwctl dfw-api dfw-export dfw-follow dfw-cni
 HOOKS := $(addprefix contrib/hooks/,libvirt proxmox lxc)
 UNITS := $(wildcard loader/*.service.in sync/*.service.in sync/*.timer.in export/*.service.in)
@@ -166,8 +166,8 @@ $(B)/dfw-follow: $(B)/obj/import.a
 # sandbox.
 %/dfwsyncd %/dfw-follow: private LDLIBS += -Wl,--push-state,--no-as-needed -lcurl -Wl,--pop-state
 
-VERSIONED := $(shell grep -rl --include='*.c' DFW_VERSION common ctl export follow libdfw loader \
-	selftests server sync)
+VERSIONED := $(shell grep -rl --include='*.c' DFW_VERSION common ctl export follow import libdfw \
+	loader ops selftests server sync)
 $(call obj,$(VERSIONED)): $(CHANGELOG)
 $(call obj,$(LIBRARY)): | $(GENERATED_HEADERS)
 $(call obj,$(SOURCES_dfwd)): | $(SKELETONS)

@@ -7,8 +7,8 @@
 
 #include "common/base/clock.h"
 #include "libdfw/control/audit_log.h"
-#include "libdfw/audit/audit.h"
-#include "libdfw/rpc/instance.h"
+#include "ops/audit/audit.h"
+#include "ops/rpc/instance.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/command.h"
 #include "ctl/cli/error_output.h"

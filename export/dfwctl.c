@@ -6,7 +6,7 @@
 
 #include "common/base/clock.h"
 #include "export/dfwctl.h"
-#include "libdfw/policy/revisions.h"
+#include "ops/policy/revisions.h"
 #include "common/system/tool.h"
 
 /* a result is cached for this multiple of the time that it took to measure */

@@ -2,8 +2,8 @@
 #ifndef DFW_EXPORT_DFWCTL_H
 #define DFW_EXPORT_DFWCTL_H
 
-#include "libdfw/policy/quota.h"
-#include "libdfw/status/problems.h"
+#include "ops/policy/quota.h"
+#include "ops/status/problems.h"
 
 /* Returns the rows of `dfwctl quota`. After an error, which is logged, there are none. */
 struct quota_use_list dfwctl_quotas(struct arena *arena, const char *instance);

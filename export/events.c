@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Passes dfwd's events from an exporter's privileged process to its unprivileged worker. */
-#include "libdfw/rpc/subscription.h"
+#include "ops/rpc/subscription.h"
 #include "libdfw/control/request.h"
 #include "export/events.h"
 #include "libdfw/pins/event_text.h"

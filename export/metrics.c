@@ -7,7 +7,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "libdfw/rpc/operation.h"
+#include "ops/rpc/operation.h"
 #include "libdfw/control/request.h"
 #include "common/system/endpoint.h"
 #include "export/exporter.h"
@@ -17,9 +17,9 @@
 #include "common/base/log.h"
 #include "common/base/util.h"
 #include "libdfw/pins/view_pins.h"
-#include "libdfw/status/problems.h"
+#include "ops/status/problems.h"
 #include "export/dfwctl.h"
-#include "libdfw/vports/vport_view.h"
+#include "ops/vports/vport_view.h"
 
 #define KEEP_NS 1000000000ULL /* the text is cached this long */
 

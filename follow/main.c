@@ -11,7 +11,7 @@
 #include "libdfw/model/vports/links.h"
 #include "libdfw/model/valid_names.h"
 #include "common/base/clock.h"
-#include "libdfw/import/firewall.h"
+#include "import/firewall.h"
 #include "common/base/file.h"
 #include "follow/core/loop.h"
 #include "follow/membership/membership.h"

@@ -14,8 +14,8 @@
 
 #include "libdfw/control/control.h"
 #include "libdfw/control/follower_socket.h"
-#include "libdfw/status/followers.h"
-#include "libdfw/rpc/instance.h"
+#include "ops/status/followers.h"
+#include "ops/rpc/instance.h"
 #include "common/system/broker.h"
 #include "common/system/capabilities.h"
 #include "common/base/file.h"

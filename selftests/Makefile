@@ -103,9 +103,8 @@ $(call san,$(UNOPTIMISED)): private SANITIZE += $(COMPILE_FAST)
 $(call obj,$(UNOPTIMISED)): private CFLAGS += -O0
 $(call obj,$(UNOPTIMISED)): private FORTIFY := -U_FORTIFY_SOURCE
 # The same holds for the code in which tests with sanitizers spend little time.
-OPERATIONS := access audit cluster flows groups policy rpc status suggest trace vports
-SELDOM_RUN := $(call sources,$(addprefix libdfw/,$(OPERATIONS) control store) common/system \
-	ctl follow policy/edit libdfw/import server sync/etcd sync/secure selftests/fuzz)
+SELDOM_RUN := $(call sources,ops libdfw/control libdfw/store common/system \
+	ctl follow policy/edit import server sync/etcd sync/secure selftests/fuzz)
 $(call san,$(filter-out $(KUBERNETES),$(SELDOM_RUN))): private SANITIZE += $(COMPILE_FAST)
 
 ARCHIVES += $(B)/obj/tested.a
@@ -209,7 +208,7 @@ $(S)/year: $(call obj,selftests/daemons/world_year.c selftests/long/year_ground.
 		| $(S)/kernel.so
 
 # A stand-in for the next release: this tree with a higher layout version for its maps.
-LATER := $(shell grep -l DFW_LAYOUT_VERSION $(call sources,ctl libdfw loader sync))
+LATER := $(shell grep -l DFW_LAYOUT_VERSION $(call sources,ctl libdfw loader ops sync))
 later = $(call obj,$(filter-out $(LATER),$(1))) \
 	$(patsubst %.c,$(S)/later/%.o,$(filter $(LATER),$(1)))
 $(S)/later/%.o: %.c | $(SKELETONS) $(GENERATED_HEADERS)

@@ -8,7 +8,7 @@
 
 #include "libdfw/model/errors.h"
 #include "libdfw/model/etag.h"
-#include "libdfw/rpc/operation.h"
+#include "ops/rpc/operation.h"
 #include "common/system/http.h"
 #include "server/monitor.h"
 

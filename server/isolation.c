@@ -22,7 +22,7 @@
 #include <sys/vfs.h>
 
 #include "libdfw/model/state_file.h"
-#include "libdfw/rpc/instance.h"
+#include "ops/rpc/instance.h"
 #include "common/system/capabilities.h"
 #include "common/base/arena.h"
 #include "common/base/file.h"

@@ -19,8 +19,8 @@
 #include <gnutls/x509.h>
 
 #include "common/base/clock.h"
-#include "libdfw/rpc/instance.h"
-#include "libdfw/status/problems.h"
+#include "ops/rpc/instance.h"
+#include "ops/status/problems.h"
 #include "libdfw/pins/view.h"
 #include "common/system/endpoint.h"
 #include "common/base/file.h"

@@ -5,7 +5,7 @@
 #include <malloc.h>
 #include <sodium.h>
 
-#include "libdfw/access/access.h"
+#include "server/access/access.h"
 #include "libdfw/model/errors.h"
 #include "common/base/clock.h"
 #include "common/system/heap_limit.h"

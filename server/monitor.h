@@ -15,7 +15,7 @@
  * operation's reply. With "each", it first streams the result's elements, one per message.
  */
 
-#include "libdfw/access/access.h"
+#include "server/access/access.h"
 #include "server/oidc/oidc.h"
 #include "server/share.h"
 

@@ -2,7 +2,7 @@
 #ifndef DFW_SERVER_ROUTE_H
 #define DFW_SERVER_ROUTE_H
 
-#include "libdfw/access/scope.h"
+#include "server/access/scope.h"
 #include "server/exchange.h"
 
 enum route_flag {

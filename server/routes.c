@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The paths of the API, and the checks that every request passes. */
-#include "libdfw/flows/watch.h"
+#include "ops/flows/watch.h"
 #include "server/calls.h"
 #include "server/files.h"
 #include "server/objects.h"

@@ -8,8 +8,8 @@
  * each operation that a request calls. */
 
 #include "libdfw/model/errors.h"
-#include "libdfw/policy/policy_records.h"
-#include "libdfw/vports/vport_records.h"
+#include "ops/policy/policy_records.h"
+#include "ops/vports/vport_records.h"
 
 enum object_kind {
 	OBJECT_RULE,

@@ -13,7 +13,7 @@ CODECS = [
     ("policy/policy.h", "policy_errors?", "policy/language/model_codec.c"),
     ("policy/policy.h", "policy_(?:vport|member|tag)|compiled(?:_ruleset|_vport|_changes)?"
      "|(?:row|address|v4)_change", "policy/compile/tables_codec.c"),
-    ("libdfw/import/proxmox.h", "proxmox_files|proxmox_nic", "follow/proxmox/guests.c"),
+    ("import/proxmox.h", "proxmox_files|proxmox_nic", "follow/proxmox/guests.c"),
 ]
 
 

@@ -16,7 +16,8 @@ from collections import Counter
 
 OBJECTS = "build/obj"
 TABLE = "docs/ARCHITECTURE.md"
-PROGRAMS = ["common", "ctl", "export", "follow", "libdfw", "loader", "policy", "server", "sync"]
+PROGRAMS = ["common", "ctl", "export", "follow", "import", "libdfw", "loader", "ops", "policy",
+            "server", "sync"]
 PRODUCT = PROGRAMS + ["bpf", "include"]
 MAX_FILES = 40
 # Every layer may use these: they know no firewall.

@@ -61,9 +61,9 @@ check_columns() {
     tools/prose.py columns "${FILES[@]}"
 }
 
-# Each function in a header of libdfw/ has its comment, except in its importers.
+# Each function in a header of libdfw/, ops/ and server/access/ has its comment.
 check_prose() {
-    named 'libdfw/*.h' include/dfw/api.h | grep -v '^libdfw/import/' |
+    named 'libdfw/*.h' 'ops/*.h' 'server/access/*.h' include/dfw/api.h |
         xargs tools/prose.py comments
 }
 
@@ -88,6 +88,7 @@ check_tidy() {
     # -DDFW_HOST is for the tests that run the datapath on the host, see
     # selftests/support/native_bpf/host_context.h.
     named 'common/*.c' 'libdfw/*.c' 'ctl/*.c' 'export/*.c' 'follow/*.c' 'loader/*.c' \
+        'import/*.c' 'ops/*.c' \
         'policy/*.c' 'server/*.c' 'sync/*.c' "$TIDY_TESTS" 'selftests/support/classifier/*.c' \
         'selftests/support/sync_sim/*.c' 'selftests/bench/*.c' 'selftests/support/native_bpf/*.c' |
         grep -v '\.bpf\.c$' |
@@ -114,7 +115,7 @@ tidy() {
 check_sparse() {
     local found
     found=$(named 'libdfw/*.c' 'loader/*.c' 'ctl/*.c' 'export/*.c' 'follow/*.c' \
-        'common/*.c' 'server/*.c' |
+        'common/*.c' 'import/*.c' 'ops/*.c' 'server/*.c' |
         xargs -P "$JOBS" -n 1 sparse -D__CHECK_ENDIAN__ -Dmax_align_t=long -Wno-decl \
         "${INCLUDES[@]/-isystem/-I}" \
         '-D_Static_assert(...)=_Static_assert(1, "")' "${DEFINES[@]}" 2>&1 |

@@ -11,7 +11,7 @@
 #include <sys/stat.h>
 
 #include "libdfw/control/request.h"
-#include "libdfw/rpc/instance.h"
+#include "ops/rpc/instance.h"
 #include "common/base/clock.h"
 #include "ctl/cli/api_probe.h"
 #include "ctl/cli/options.h"

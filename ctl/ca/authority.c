@@ -19,7 +19,7 @@
 #include "ctl/ca/cluster_folder.h"
 #include "libdfw/control/audit_log.h"
 #include "common/base/file.h"
-#include "libdfw/rpc/instance.h"
+#include "ops/rpc/instance.h"
 #include "common/encoding/record_file.h"
 
 #define KEY_FILE   "ca.key"

@@ -2,7 +2,7 @@
 #ifndef DFWCTL_AUTHORITY_H
 #define DFWCTL_AUTHORITY_H
 
-#include "libdfw/cluster/cluster_log_records.h"
+#include "ops/cluster/cluster_log_records.h"
 #include "ctl/ca/authority_records.h"
 #include "ctl/cli/command.h"
 #include "common/base/dict.h"

@@ -14,7 +14,7 @@
 #include "libdfw/control/control.h"
 #include "libdfw/control/request.h"
 #include "libdfw/model/state_format.h"
-#include "libdfw/rpc/instance.h"
+#include "ops/rpc/instance.h"
 #include "libdfw/store/recovery.h"
 #include "libdfw/store/sync_db.h"
 #include "ctl/ca/cluster_folder.h"

@@ -10,13 +10,13 @@
 #include <sys/stat.h>
 #include <time.h>
 
-#include "libdfw/cluster/cluster_records.h"
-#include "libdfw/cluster/tokens.h"
+#include "ops/cluster/cluster_records.h"
+#include "ops/cluster/tokens.h"
 #include "ctl/ca/authority.h"
 #include "ctl/cli/client.h"
 #include "ctl/ca/cluster_config.h"
 #include "ctl/ca/cluster_folder.h"
-#include "libdfw/rpc/instance.h"
+#include "ops/rpc/instance.h"
 #include "ctl/cli/input.h"
 #include "ctl/cli/output.h"
 #include "sync/secure/invitation.h"

@@ -2,7 +2,7 @@
 #ifndef DFWCTL_CLUSTER_CONFIG_H
 #define DFWCTL_CLUSTER_CONFIG_H
 
-#include "libdfw/cluster/membership_check.h"
+#include "ops/cluster/membership_check.h"
 #include "ctl/cli/command.h"
 #include "sync/secure/invitation.h"
 

@@ -6,7 +6,7 @@
  * cluster's signed log. The functions print their errors. */
 
 #include "libdfw/model/policy/generation.h"
-#include "libdfw/groups/changes.h"
+#include "ops/groups/changes.h"
 #include "ctl/cli/command.h"
 
 struct founding_records {

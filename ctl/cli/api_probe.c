@@ -3,7 +3,7 @@
 #include <fcntl.h>
 #include <sched.h>
 
-#include "libdfw/status/problems.h"
+#include "ops/status/problems.h"
 #include "ctl/cli/api_probe.h"
 #include "common/system/http_client.h"
 

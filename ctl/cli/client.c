@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Turns a command line into a call of libdfw, and prints the errors of the reply. */
 #include "ctl/cli/client.h"
-#include "libdfw/rpc/operation.h"
+#include "ops/rpc/operation.h"
 #include "common/base/dict.h"
 #include "ctl/cli/error_output.h"
 #include "ctl/cli/output.h"

@@ -9,7 +9,7 @@
 
 #include <dfw/api.h>
 
-#include "libdfw/rpc/operation.h"
+#include "ops/rpc/operation.h"
 #include "ctl/cli/command.h"
 #include "ctl/cli/remote.h"
 

@@ -2,7 +2,7 @@
 /* Prints the elements of a result as the rows of a table. */
 #include "ctl/cli/columns.h"
 #include "common/base/decimal.h"
-#include "libdfw/rpc/operation.h"
+#include "ops/rpc/operation.h"
 
 #define NAMES_WIDTH 255
 

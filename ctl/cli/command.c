@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Finds commands in their table, and reads the options that a command line has given. */
-#include "libdfw/rpc/operation.h"
+#include "ops/rpc/operation.h"
 #include "ctl/cli/options.h"
 #include "ctl/cli/topic.h"
 

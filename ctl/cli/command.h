@@ -10,7 +10,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#include "libdfw/rpc/operation.h"
+#include "ops/rpc/operation.h"
 #include "common/system/device_name.h"
 
 enum exit_status {

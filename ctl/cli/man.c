@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The man pages and the JSON schema, from the command table and the sections in man_text.c. */
-#include "libdfw/status/problems.h"
+#include "ops/status/problems.h"
 #include "ctl/cli/command.h"
 #include "ctl/cli/man_text.h"
 #include "ctl/cli/output.h"

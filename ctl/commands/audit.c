@@ -2,7 +2,7 @@
 /* The command `audit`: lists the changes that were made on all hosts. */
 #include <inttypes.h>
 
-#include "libdfw/audit/audit.h"
+#include "ops/audit/audit.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/columns.h"
 #include "ctl/cli/options.h"

@@ -5,7 +5,7 @@
 #include <stdio.h>
 
 #include "common/base/hash_table.h"
-#include "libdfw/flows/capture.h"
+#include "ops/flows/capture.h"
 
 #include "ctl/cli/command.h"
 

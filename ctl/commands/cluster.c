@@ -3,8 +3,8 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "libdfw/cluster/cluster_contact.h"
-#include "libdfw/policy/preflight.h"
+#include "ops/cluster/cluster_contact.h"
+#include "ops/policy/preflight.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/columns.h"
 #include "ctl/commands/policy.h"

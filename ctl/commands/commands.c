@@ -154,7 +154,7 @@ TOPICS(DECLARE_TOPIC)
 #define CALLER(name)
 #define DFWD(name)
 #define DFWSYNCD(name)
-#include "libdfw/rpc/list.h"
+#include "ops/rpc/list.h"
 
 const struct command version_command = {
 	.name = "version",

@@ -2,7 +2,7 @@
 /* sync counters: the counters of dfwsyncd. */
 #include <inttypes.h>
 
-#include "libdfw/cluster/cluster_records.h"
+#include "ops/cluster/cluster_records.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/output.h"
 #include "sync/daemon_counters.h"

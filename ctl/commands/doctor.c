@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* doctor: the problems of this host and of the cluster. */
-#include "libdfw/rpc/instance.h"
-#include "libdfw/status/problems.h"
+#include "ops/rpc/instance.h"
+#include "ops/status/problems.h"
 #include "ctl/cli/api_probe.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/options.h"

@@ -2,7 +2,7 @@
 #ifndef DFWCTL_DOCTOR_H
 #define DFWCTL_DOCTOR_H
 
-#include "libdfw/status/status_records.h"
+#include "ops/status/status_records.h"
 #include "ctl/cli/columns.h"
 
 /* Adds a line for each of the problems, and the advice for each kind, to a table of two columns.

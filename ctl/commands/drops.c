@@ -3,7 +3,7 @@
 #include <time.h>
 
 #include "libdfw/model/reasons.h"
-#include "libdfw/flows/drops.h"
+#include "ops/flows/drops.h"
 #include "ctl/commands/capture_file.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/columns.h"

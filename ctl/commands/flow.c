@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The commands on active flows: `flow list`, `flow find` and `flow kill`. */
-#include "libdfw/flows/flows.h"
+#include "ops/flows/flows.h"
 #include "common/base/decimal.h"
-#include "libdfw/rpc/stream.h"
+#include "ops/rpc/stream.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/columns.h"
 #include "ctl/cli/options.h"

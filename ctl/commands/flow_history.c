@@ -3,7 +3,7 @@
 #include <time.h>
 
 #include "libdfw/model/policy/bundle.h"
-#include "libdfw/flows/flow_log.h"
+#include "ops/flows/flow_log.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/columns.h"
 #include "ctl/cli/options.h"

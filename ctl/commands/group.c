@@ -9,7 +9,7 @@
 
 #include "libdfw/model/vports/networks.h"
 #include "libdfw/model/policy/policy_members.h"
-#include "libdfw/groups/group_records.h"
+#include "ops/groups/group_records.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/columns.h"
 #include "common/base/file.h"

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* dfwctl import: translates another firewall's rules by the readers in libdfw/import/.
+/* dfwctl import: translates another firewall's rules by the readers in import/.
  *
  * A diagnostic reports a rule that could not be translated exactly. Its rank is its severity. */
 #include <ctype.h>
@@ -10,7 +10,7 @@
 #include "ctl/cli/options.h"
 #include "ctl/cli/output.h"
 #include "common/base/file.h"
-#include "libdfw/import/netns.h"
+#include "import/netns.h"
 #include "common/base/json.h"
 #include "common/base/log.h"
 #include "policy/language/build.h"

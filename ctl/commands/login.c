@@ -4,7 +4,7 @@
 #include <libgen.h>
 #include <sys/param.h>
 
-#include "libdfw/access/oidc_records.h"
+#include "server/access/oidc_records.h"
 #include "libdfw/control/request.h"
 #include "ctl/cli/output.h"
 #include "ctl/cli/remote.h"

@@ -7,10 +7,10 @@
 #include <poll.h>
 
 #include "libdfw/model/policy/followed_files.h"
-#include "libdfw/suggest/suggest.h"
-#include "libdfw/policy/policy.h"
-#include "libdfw/policy/policy_model.h"
-#include "libdfw/policy/stage.h"
+#include "ops/suggest/suggest.h"
+#include "ops/policy/policy.h"
+#include "ops/policy/policy_model.h"
+#include "ops/policy/stage.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/output.h"
 #include "ctl/cli/user_names.h"

@@ -4,8 +4,8 @@
 
 /* Helpers and options that the policy commands share. */
 
-#include "libdfw/cluster/cluster_records.h"
-#include "libdfw/policy/policy_records.h"
+#include "ops/cluster/cluster_records.h"
+#include "ops/policy/policy_records.h"
 #include "libdfw/model/policy/bundle.h"
 #include "ctl/cli/table.h"
 #include "common/base/json.h"

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The commands `policy diff`, `policy apply --dry-run`, `policy lint` and `stage report`. */
 #include "libdfw/model/reasons.h"
-#include "libdfw/policy/readiness.h"
-#include "libdfw/policy/stage.h"
+#include "ops/policy/readiness.h"
+#include "ops/policy/stage.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/columns.h"
 #include "ctl/cli/output.h"

@@ -4,7 +4,7 @@
 
 #include "ctl/cli/value.h"
 #include "libdfw/model/policy/zones.h"
-#include "libdfw/policy/policy.h"
+#include "ops/policy/policy.h"
 #include "ctl/cli/error_output.h"
 #include "ctl/cli/output.h"
 #include "common/base/file.h"

@@ -7,7 +7,7 @@
 #include "ctl/cli/input.h"
 #include "ctl/cli/output.h"
 #include "common/base/file.h"
-#include "libdfw/policy/assertions.h"
+#include "ops/policy/assertions.h"
 #include "ctl/commands/policy.h"
 #include "policy/edit/format.h"
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The command `rules`: a table of the active rules and their hits. */
-#include "libdfw/policy/rules.h"
+#include "ops/policy/rules.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/columns.h"
 #include "ctl/cli/options.h"

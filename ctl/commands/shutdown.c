@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The command shutdown, which ends dfwd. */
-#include "libdfw/status/status_records.h"
+#include "ops/status/status_records.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/options.h"
 

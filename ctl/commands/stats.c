@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The command `stats`: a table of each vport's passed packets, and of its drops by reason. */
-#include "libdfw/status/stats.h"
+#include "ops/status/stats.h"
 #include "libdfw/model/reasons.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/options.h"

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The commands that add, list and revoke the tokens of the API. */
-#include "libdfw/cluster/tokens.h"
+#include "ops/cluster/tokens.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/columns.h"
 #include "ctl/cli/options.h"

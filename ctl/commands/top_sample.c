@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Reads the counters that `top` shows, computes their rates, and sorts the rows. */
 #include "libdfw/model/reasons.h"
-#include "libdfw/policy/rules.h"
-#include "libdfw/status/stats.h"
+#include "ops/policy/rules.h"
+#include "ops/status/stats.h"
 #include "common/base/clock.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/columns.h"

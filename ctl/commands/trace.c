@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* dfwctl trace: shows how a packet, or each packet of a capture, would be decided. */
-#include "libdfw/trace/frame.h"
-#include "libdfw/trace/trace.h"
+#include "ops/trace/frame.h"
+#include "ops/trace/trace.h"
 #include "ctl/commands/capture_file.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/columns.h"

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The command `watch`: prints each event on a line, as it comes. */
-#include "libdfw/flows/watch.h"
+#include "ops/flows/watch.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/columns.h"
 #include "ctl/cli/options.h"

@@ -5,7 +5,7 @@
  * migration of another. */
 #include <poll.h>
 
-#include "libdfw/cluster/migration_records.h"
+#include "ops/cluster/migration_records.h"
 #include "common/base/clock.h"
 #include "follow/core/vports.h"
 

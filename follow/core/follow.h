@@ -14,7 +14,7 @@
  */
 
 #include "libdfw/model/host_records.h"
-#include "libdfw/vports/vport_records.h"
+#include "ops/vports/vport_records.h"
 #include "common/base/log.h"
 #include "policy/followed.h"
 #include "follow/core/values.h"

@@ -4,7 +4,7 @@
  * The objects are the guests, namespaces and the like that it reads from the platform. A guard
  * applies to one bridge, or to all bridges ("*"). */
 #include "libdfw/model/vports/link_table.h"
-#include "libdfw/vports/uplink_records.h"
+#include "ops/vports/uplink_records.h"
 #include "follow/core/loop.h"
 
 void follow_infer_guards(struct follow *follow)

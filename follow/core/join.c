@@ -4,10 +4,10 @@
 #include <libgen.h>
 #include <sys/mman.h>
 
-#include "libdfw/cluster/cluster_contact.h"
+#include "ops/cluster/cluster_contact.h"
 #include "libdfw/control/request.h"
-#include "libdfw/policy/revisions.h"
-#include "libdfw/rpc/instance.h"
+#include "ops/policy/revisions.h"
+#include "ops/rpc/instance.h"
 #include "common/system/tool.h"
 #include "common/base/clock.h"
 #include "common/base/file.h"

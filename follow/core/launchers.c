@@ -8,7 +8,7 @@
  *	target pod	standby		the VM's, held	the VM's	standby
  *
  * This file exchanges the two, so that nic.c and dfwsyncd see a device that comes or goes. */
-#include "libdfw/cluster/migration_records.h"
+#include "ops/cluster/migration_records.h"
 #include "common/base/clock.h"
 #include "follow/core/vports.h"
 

@@ -13,7 +13,7 @@
 #include <time.h>
 
 #include "libdfw/model/policy/followed_files.h"
-#include "libdfw/policy/quota.h"
+#include "ops/policy/quota.h"
 #include "follow/core/follow.h"
 
 /* ---- Objects --------------------------------------------------------------------------------- */

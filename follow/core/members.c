@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Keeps the dynamic members of dfwd's address groups in sync with the followed platform. */
-#include "libdfw/policy/policy_follow.h"
+#include "ops/policy/policy_follow.h"
 #include "follow/core/loop.h"
 
 static size_t count_distinct(const struct string_list *list)

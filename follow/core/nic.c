@@ -7,7 +7,7 @@
 #include "common/base/addr.h"
 #include "libdfw/model/vports/links.h"
 #include "libdfw/model/valid_names.h"
-#include "libdfw/cluster/migration_records.h"
+#include "ops/cluster/migration_records.h"
 #include "follow/core/vports.h"
 
 #define RENEW_SECONDS 60

@@ -8,9 +8,9 @@
 #include <sys/stat.h>
 
 #include "libdfw/control/follower_socket.h"
-#include "libdfw/status/followers.h"
-#include "libdfw/policy/policy_follow.h"
-#include "libdfw/rpc/instance.h"
+#include "ops/status/followers.h"
+#include "ops/policy/policy_follow.h"
+#include "ops/rpc/instance.h"
 #include "common/system/broker.h"
 #include "common/base/clock.h"
 #include "common/base/file.h"

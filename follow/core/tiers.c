@@ -6,7 +6,7 @@
 #include <dfw/ruleset.h>
 
 #include "libdfw/model/policy/followed_files.h"
-#include "libdfw/policy/policy_follow.h"
+#include "ops/policy/policy_follow.h"
 #include "common/base/hash_table.h"
 #include "follow/core/loop.h"
 #include "policy/language/syntax.h"

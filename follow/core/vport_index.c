@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Reads the vports that exist, and finds them by name, MAC, id and guest. */
-#include "libdfw/cluster/migration_records.h"
+#include "ops/cluster/migration_records.h"
 #include "follow/core/vports.h"
 
 const char *existing_tag(const struct vport_info *vport, const char *key)

@@ -4,8 +4,8 @@
  * hosts change the same vport. */
 #include <fcntl.h>
 
-#include "libdfw/status/followers.h"
-#include "libdfw/rpc/instance.h"
+#include "ops/status/followers.h"
+#include "ops/rpc/instance.h"
 #include "follow/core/vports.h"
 
 /* ---- The NICs of all objects ----------------------------------------------------------------- */

@@ -6,7 +6,7 @@
 #include "common/base/log.h"
 #include "follow/kubernetes/notices.h"
 #include "libdfw/control/request.h"
-#include "libdfw/rpc/instance.h"
+#include "ops/rpc/instance.h"
 
 static const struct {
 	const char *file, *object, *preamble;

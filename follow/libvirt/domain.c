@@ -2,7 +2,7 @@
 /* Derives the vports of a libvirt domain from its interfaces, and from dfw's part of its
  * metadata. */
 #include "common/system/device_name.h"
-#include "libdfw/import/firewall.h"
+#include "import/firewall.h"
 #include "follow/libvirt/libvirt.h"
 #include "follow/libvirt/xml.h"
 

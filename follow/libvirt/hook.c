@@ -4,7 +4,7 @@
 
 #include <dfw/maps.h>
 
-#include "libdfw/vports/hook_scripts.h"
+#include "ops/vports/hook_scripts.h"
 #include "common/base/file.h"
 #include "follow/libvirt/hook.h"
 

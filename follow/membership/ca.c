@@ -7,11 +7,11 @@
 #include <sodium.h>
 #include <sys/vfs.h>
 
-#include "libdfw/cluster/cluster_log_records.h"
+#include "ops/cluster/cluster_log_records.h"
 #include "libdfw/model/policy/bundle.h"
-#include "libdfw/policy/policy_records.h"
-#include "libdfw/policy/revisions.h"
-#include "libdfw/rpc/instance.h"
+#include "ops/policy/policy_records.h"
+#include "ops/policy/revisions.h"
+#include "ops/rpc/instance.h"
 #include "common/base/clock.h"
 #include "common/base/file.h"
 #include "follow/core/join.h"

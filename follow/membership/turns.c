@@ -3,7 +3,7 @@
 #include <signal.h>
 #include <sodium.h>
 
-#include "libdfw/rpc/instance.h"
+#include "ops/rpc/instance.h"
 #include "follow/membership/membership.h"
 
 #define CALL_MS 10000

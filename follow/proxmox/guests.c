@@ -4,7 +4,7 @@
 
 #include "common/base/addr.h"
 #include "follow/proxmox/pve.h"
-#include "libdfw/import/netdb_names.h"
+#include "import/netdb_names.h"
 #include "policy/analyse/tenant_values.h"
 #include "common/system/device_name.h"
 #include "common/system/sandbox.h"

@@ -5,7 +5,7 @@
 #include <glob.h>
 
 #include "libdfw/model/vports/link_table.h"
-#include "libdfw/status/proxmox_node.h"
+#include "ops/status/proxmox_node.h"
 #include "common/base/file.h"
 #include "common/system/tool.h"
 #include "follow/proxmox/pve.h"

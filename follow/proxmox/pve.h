@@ -4,10 +4,10 @@
 
 /* Follows Proxmox VE. reader.c watches /etc/pve. guests.c and nodes.c turn the files' texts into
  * objects (struct follow_object), each with the vports and rules of one guest or node. The importer
- * (libdfw/import/proxmox.c) parses the firewall files, and rules.c sorts its rules into policy
+ * (import/proxmox.c) parses the firewall files, and rules.c sorts its rules into policy
  * tiers. */
 
-#include "libdfw/import/proxmox.h"
+#include "import/proxmox.h"
 #include "follow/core/files.h"
 #include "follow/core/join.h"
 

@@ -6,8 +6,8 @@
 
 #include <dfw/maps.h>
 
-#include "libdfw/policy/policy_follow.h"
-#include "libdfw/status/proxmox_node.h"
+#include "ops/policy/policy_follow.h"
+#include "ops/status/proxmox_node.h"
 #include "common/base/clock.h"
 #include "policy/language/build.h"
 #include "follow/proxmox/pve.h"

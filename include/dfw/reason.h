@@ -5,7 +5,7 @@
 #include <dfw/types.h>
 
 /* Every verdict of the datapath: X(enumerator, counter field as bpftool shows it, name on the
- * command line and in JSON, meaning, advice for the operator). Within `..`, libdfw/trace/advice.c
+ * command line and in JSON, meaning, advice for the operator). Within `..`, ops/trace/advice.c
  * replaces VPORT, MAC, ADDR, VLAN, TYPE (the EtherType) and RULE (one that would allow the packet)
  * by a packet's values. `passed` is first; all others are drops. Append only: the order is the
  * layout of the counters' map. */

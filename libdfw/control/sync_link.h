@@ -6,7 +6,7 @@
  * The link between dfwd and dfwsyncd of one instance: a SOCK_SEQPACKET socket in the run directory.
  * dfwsyncd listens, dfwd connects and retries each second; dfwd works without the link.
  *
- * A packet is one request or reply of envelope.h, and libdfw/rpc/link.h has the operations.
+ * A packet is one request or reply of envelope.h, and ops/rpc/link.h has the operations.
  * SCM_RIGHTS carries the descriptors of maps. A long message is put into a sealed memfd, which goes
  * as the last descriptor of a packet that has only the text "+".
  */

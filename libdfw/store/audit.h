@@ -26,7 +26,7 @@ ENUM_DECLARE(audit_outcome);
 	F(optional_string, after, TENANT, "the new value, likewise")
 RECORD_DECLARE(audit_change, AUDIT_CHANGE_FIELDS);
 
-/* A tenant gets only the entries that its own token has made; libdfw/access/ selects them. */
+/* A tenant gets only the entries that its own token has made; server/access/ selects them. */
 #define AUDIT_ENTRY_FIELDS(F)                                                                    \
 	F(string, time, TENANT, "time of the request by the clock of its host, RFC 3339, UTC",   \
 	  .required = true)                                                                      \

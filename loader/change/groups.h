@@ -5,7 +5,7 @@
 #include <stddef.h>
 
 #include "libdfw/model/policy/group_members.h"
-#include "libdfw/groups/changes.h"
+#include "ops/groups/changes.h"
 #include "policy/policy.h"
 
 struct realised;

@@ -17,7 +17,7 @@
 #include <bpf/bpf.h>
 
 #include "libdfw/control/control.h"
-#include "libdfw/flows/flow_log_gaps.h"
+#include "ops/flows/flow_log_gaps.h"
 #include "libdfw/model/vports/claims.h"
 #include "loader/change/adoption.h"
 #include "loader/change/enforce.h"

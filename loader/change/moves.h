@@ -3,14 +3,14 @@
 #define DFW_LOADER_MOVES_H
 
 #include "libdfw/model/host_records.h"
-#include "libdfw/rpc/link.h"
-#include "libdfw/rpc/server.h"
+#include "ops/rpc/link.h"
+#include "ops/rpc/server.h"
 #include "loader/change/vport_editor.h"
 
 /* Migration of vports between hosts. A held vport drops all traffic, since another host may own it.
  *
  * The run_*() functions serve dfwsyncd's requests to move a vport or to copy its flows.
- * libdfw/rpc/link.h describes them. */
+ * ops/rpc/link.h describes them. */
 
 void run_vports_prepare(struct vport_editor *editor, struct arena *arena,
 			const struct vport_arrival_list *requests,

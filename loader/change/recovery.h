@@ -2,7 +2,7 @@
 #ifndef DFW_LOADER_RECOVERY_H
 #define DFW_LOADER_RECOVERY_H
 
-#include "libdfw/rpc/link.h"
+#include "ops/rpc/link.h"
 #include "loader/change/vport_editor.h"
 
 /* Blocks all VMs' vports if the host was restored from a backup and has not caught up with its

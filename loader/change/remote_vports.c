@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "libdfw/rpc/link.h"
+#include "ops/rpc/link.h"
 #include "libdfw/model/vports/claims.h"
 #include "libdfw/store/vports.h"
 #include "libdfw/model/state_file.h"

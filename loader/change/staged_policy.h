@@ -2,7 +2,7 @@
 #ifndef DFW_LOADER_STAGED_POLICY_H
 #define DFW_LOADER_STAGED_POLICY_H
 
-#include "libdfw/policy/stage.h"
+#include "ops/policy/stage.h"
 #include "loader/state/listener.h"
 #include "policy/policy.h"
 

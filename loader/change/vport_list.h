@@ -4,7 +4,7 @@
 
 #include <stdbool.h>
 
-#include "libdfw/vports/vport_records.h"
+#include "ops/vports/vport_records.h"
 #include "policy/policy.h"
 #include "loader/change/vport_editor.h"
 

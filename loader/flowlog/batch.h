@@ -6,7 +6,7 @@
  * Functions that add to it must run within arena_try(). */
 
 #include "common/base/addr.h"
-#include "libdfw/flows/flow_log_records.h"
+#include "ops/flows/flow_log_records.h"
 #include "common/base/hash_table.h"
 #include "loader/realise/realised.h"
 

@@ -8,8 +8,8 @@
 #include <pthread.h>
 #include <sys/resource.h>
 
-#include "libdfw/flows/flow_log.h"
-#include "libdfw/rpc/server.h"
+#include "ops/flows/flow_log.h"
+#include "ops/rpc/server.h"
 #include "common/base/clock.h"
 #include "common/base/hash.h"
 #include "common/base/log.h"

@@ -6,11 +6,11 @@
  * sample is the first packet of one of them, which a dry run replays to test a new policy. */
 #include <netinet/in.h>
 
-#include "libdfw/flows/filter.h"
+#include "ops/flows/filter.h"
 #include "libdfw/model/policy/bundle.h"
 #include "libdfw/model/policy/policy_members.h"
 #include "libdfw/model/vports/tag_label.h"
-#include "libdfw/rpc/instance.h"
+#include "ops/rpc/instance.h"
 #include "libdfw/pins/drop_log.h"
 #include "libdfw/pins/view.h"
 #include "libdfw/store/followed.h"

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "libdfw/rpc/link.h"
+#include "ops/rpc/link.h"
 #include "common/base/addr.h"
 #include "loader/host/cluster_endpoints.h"
 

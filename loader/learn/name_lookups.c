@@ -17,7 +17,7 @@
 #include <dfw/reason.h>
 
 #include "common/base/addr.h"
-#include "libdfw/trace/frame.h"
+#include "ops/trace/frame.h"
 #include "libdfw/pins/resolved.h"
 #include "libdfw/pins/view.h"
 #include "common/base/clock.h"

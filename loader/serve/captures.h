@@ -4,7 +4,7 @@
 
 #include <dfw/capture.h>
 
-#include "libdfw/flows/capture.h"
+#include "ops/flows/capture.h"
 #include "loader/realise/realised.h"
 
 /* This host's part of each packet capture in the cluster. A capture has its ring even while it

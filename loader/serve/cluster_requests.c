@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Serves the operations that dfwsyncd asks of dfwd on their link; see libdfw/rpc/link.h. */
-#include "libdfw/rpc/link.h"
+/* Serves the operations that dfwsyncd asks of dfwd on their link; see ops/rpc/link.h. */
+#include "ops/rpc/link.h"
 #include "common/base/clock.h"
 #include "loader/serve/dfwd.h"
 #include "loader/serve/flows.h"

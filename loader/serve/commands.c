@@ -3,12 +3,12 @@
 #include <errno.h>
 #include <stdio.h>
 
-#include "libdfw/rpc/link.h"
-#include "libdfw/cluster/membership_check.h"
-#include "libdfw/audit/audit.h"
-#include "libdfw/cluster/tokens.h"
-#include "libdfw/status/status_records.h"
-#include "libdfw/rpc/operation.h"
+#include "ops/rpc/link.h"
+#include "ops/cluster/membership_check.h"
+#include "ops/audit/audit.h"
+#include "ops/cluster/tokens.h"
+#include "ops/status/status_records.h"
+#include "ops/rpc/operation.h"
 #include "libdfw/store/tokens.h"
 #include "loader/serve/commands.h"
 #include "libdfw/control/audit_log.h"
@@ -174,14 +174,14 @@ DFWD_SERVES(dfwd_exit, begin_exit);
 #define CALLER(name)
 #define DFWD(name) int serve_##name(struct dfwd *d, const json_t *arguments, struct reply *reply);
 #define DFWSYNCD   CALLER
-#include "libdfw/rpc/list.h"
+#include "ops/rpc/list.h"
 
 /* The function for each of `operations`; NULL: dfwd does not run it. */
 static int (*const served[])(struct dfwd *d, const json_t *arguments, struct reply *reply) = {
 #define CALLER(name) NULL,
 #define DFWD(name)   serve_##name,
 #define DFWSYNCD     CALLER
-#include "libdfw/rpc/list.h"
+#include "ops/rpc/list.h"
 };
 
 static void reply_with_failure(int r, const struct reply *reply)

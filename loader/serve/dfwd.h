@@ -2,7 +2,7 @@
 #ifndef DFW_LOADER_DFWD_H
 #define DFW_LOADER_DFWD_H
 
-#include "libdfw/rpc/server.h"
+#include "ops/rpc/server.h"
 #include "loader/serve/time_budget.h"
 #include "loader/serve/captures.h"
 #include "loader/serve/cluster_link.h"

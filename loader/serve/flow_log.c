@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Serves the queries of the flow log. Also tells on which host a vport has always run, so that
  * other hosts' reports about it can be checked. */
-#include "libdfw/flows/flow_log.h"
+#include "ops/flows/flow_log.h"
 #include "loader/serve/dfwd.h"
 #include "loader/serve/request.h"
 

@@ -5,8 +5,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "libdfw/flows/rule_names.h"
-#include "libdfw/flows/watch.h"
+#include "ops/flows/rule_names.h"
+#include "ops/flows/watch.h"
 #include "loader/serve/dfwd.h"
 #include "loader/serve/request.h"
 #include "loader/serve/flows.h"

@@ -2,7 +2,7 @@
 #ifndef DFW_LOADER_FLOWS_H
 #define DFW_LOADER_FLOWS_H
 
-#include "libdfw/flows/flows.h"
+#include "ops/flows/flows.h"
 
 struct vports;
 

@@ -2,7 +2,7 @@
 #ifndef DFWD_FOLLOWER_SOCKET_H
 #define DFWD_FOLLOWER_SOCKET_H
 
-#include "libdfw/rpc/server.h"
+#include "ops/rpc/server.h"
 
 /* Decides whether a request on the followers' socket may run. This is the `admit` callback of
  * struct rpc_service. */

@@ -3,8 +3,8 @@
  * addresses. */
 #include "libdfw/model/policy/policy_members.h"
 #include "libdfw/model/vports/networks.h"
-#include "libdfw/groups/group_records.h"
-#include "libdfw/rpc/link.h"
+#include "ops/groups/group_records.h"
+#include "ops/rpc/link.h"
 #include "libdfw/store/tokens.h"
 #include "loader/serve/commands.h"
 #include "loader/change/covered_vports.h"

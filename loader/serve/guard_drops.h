@@ -2,7 +2,7 @@
 #ifndef DFW_GUARD_DROPS_H
 #define DFW_GUARD_DROPS_H
 
-#include "libdfw/policy/readiness.h"
+#include "ops/policy/readiness.h"
 #include "loader/state/vports.h"
 
 /* Fills in `drops` and `knows_drops` of the listed vports from the drop log, with memory from the

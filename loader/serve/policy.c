@@ -2,10 +2,10 @@
 /* Serves dfwd's part of the operations that apply, try or stage a policy. */
 #include <limits.h>
 
-#include "libdfw/cluster/ca_holders.h"
+#include "ops/cluster/ca_holders.h"
 #include "libdfw/control/control.h"
 #include "libdfw/model/policy/bundle.h"
-#include "libdfw/policy/preflight.h"
+#include "ops/policy/preflight.h"
 #include "libdfw/pins/event_text.h"
 #include "libdfw/pins/view_pins.h"
 #include "common/base/file.h"

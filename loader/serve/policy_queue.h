@@ -11,7 +11,7 @@
  * several times, these changes are deferred until the request has ended. Quarantines, blocked
  * addresses, rollbacks and migrations are never deferred. */
 
-#include "libdfw/rpc/server.h"
+#include "ops/rpc/server.h"
 #include "common/system/loop.h"
 #include "common/system/sandbox.h"
 

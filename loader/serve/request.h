@@ -4,7 +4,7 @@
 
 /* What the handler of an operation in dfwd knows about its request. */
 
-#include "libdfw/rpc/server.h"
+#include "ops/rpc/server.h"
 #include "policy/policy.h"
 
 struct dfwd;

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Finds this host's problems for `status`, within a budget of time. */
 #include "loader/serve/self_check.h"
-#include "libdfw/status/problems.h"
-#include "libdfw/vports/vport_view.h"
+#include "ops/status/problems.h"
+#include "ops/vports/vport_view.h"
 #include "common/base/clock.h"
 #include "loader/realise/realised.h"
 #include "loader/state/vports.h"

@@ -4,7 +4,7 @@
 
 #include <stdbool.h>
 
-#include "libdfw/status/status_records.h"
+#include "ops/status/status_records.h"
 #include "loader/serve/time_budget.h"
 #include "loader/realise/drift.h"
 

@@ -2,9 +2,9 @@
 /* Serves dfwd's part of `dfwctl status` and `doctor`: its state, its problems, and differences
  * between the kernel's tables and the policy (drift). */
 #include "libdfw/pins/flow_table.h"
-#include "libdfw/status/followers.h"
-#include "libdfw/status/problems.h"
-#include "libdfw/status/proxmox_node.h"
+#include "ops/status/followers.h"
+#include "ops/status/problems.h"
+#include "ops/status/proxmox_node.h"
 #include "common/base/clock.h"
 #include "loader/serve/dfwd.h"
 #include "common/base/file.h"
@@ -17,7 +17,7 @@
 #include "policy/analyse/unaddressed.h"
 #include "policy/language/model.h"
 #include "loader/serve/request.h"
-#include "libdfw/rpc/sandbox_report.h"
+#include "ops/rpc/sandbox_report.h"
 
 /* Returns the time since a reading of CLOCK_MONOTONIC, or 0 if there was none. */
 static int64_t ago_ms(uint64_t then_ns)

@@ -7,7 +7,7 @@
 
 #include "common/base/addr.h"
 #include "libdfw/model/policy/policy_members.h"
-#include "libdfw/trace/trace.h"
+#include "ops/trace/trace.h"
 #include "loader/change/policies.h"
 #include "loader/kernel/dry_run.h"
 #include "loader/realise/realised.h"

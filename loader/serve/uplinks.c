@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Serves the operations that change this host's uplinks, and its guards, which block devices that
  * have no vport. */
-#include "libdfw/vports/uplink_records.h"
+#include "ops/vports/uplink_records.h"
 #include "loader/serve/dfwd.h"
 #include "loader/guards/bridge_guard.h"
 #include "loader/change/uplinks.h"

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Serves the operations that add, change, quarantine and delete the vports of this host. */
 #include "common/base/addr.h"
-#include "libdfw/groups/group_records.h"
+#include "ops/groups/group_records.h"
 #include "policy/followed.h"
 #include "libdfw/model/etag.h"
 #include "libdfw/model/vports/packed_tags.h"
-#include "libdfw/vports/vport_records.h"
-#include "libdfw/policy/readiness.h"
+#include "ops/vports/vport_records.h"
+#include "ops/policy/readiness.h"
 #include "loader/serve/commands.h"
 #include "loader/change/adoption.h"
 #include "loader/guards/bridge_guard.h"

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
-/* The parts of libdfw/access/ that need real processes: sandboxes, and the lock on the sessions. */
+/* The parts of server/access/ that need real processes: sandboxes, and the lock on the sessions. */
 #include <sys/file.h>
 #include <sys/time.h>
 
-#include "libdfw/access/access.h"
+#include "server/access/access.h"
 #include "libdfw/control/request.h"
 #include "selftests/daemons/dfwd_ctl.h"
 #include "common/system/sandbox.h"

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* An operator's day with the real dfwctl: each command of one host, on known packets. */
-#include "libdfw/flows/naming.h"
+#include "ops/flows/naming.h"
 #include "selftests/daemons/dfwd_ctl.h"
 #include "selftests/daemons/dfwd_xdp.h"
 

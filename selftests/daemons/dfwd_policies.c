@@ -3,7 +3,7 @@
 #include <dfw/maps.h>
 
 #include "libdfw/control/control.h"
-#include "libdfw/flows/naming.h"
+#include "ops/flows/naming.h"
 #include "selftests/daemons/dfwd_ctl.h"
 #include "libdfw/pins/view.h"
 

@@ -4,7 +4,7 @@
 #include "selftests/daemons/dfwd_cluster.h"
 #include "selftests/daemons/dfwd_ctl.h"
 #include "follow/core/loop.h"
-#include "libdfw/cluster/migration_records.h"
+#include "ops/cluster/migration_records.h"
 #include "selftests/support/world/world.h"
 #include "selftests/unit/simulated_http.h"
 

@@ -27,12 +27,12 @@
 
 #include <dfw/cni.h>
 
-#include "libdfw/access/access.h"
-#include "libdfw/access/rights.h"
+#include "server/access/access.h"
+#include "server/access/rights.h"
 #include "libdfw/model/policy/bundle.h"
-#include "libdfw/policy/policy_diff.h"
-#include "libdfw/policy/policy_records.h"
-#include "libdfw/trace/trace.h"
+#include "ops/policy/policy_diff.h"
+#include "ops/policy/policy_records.h"
+#include "ops/trace/trace.h"
 #include "selftests/unit/bundles.h"
 #include "selftests/daemons/dfwd_cluster.h"
 #include "selftests/daemons/dfwd_ctl.h"

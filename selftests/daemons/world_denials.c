@@ -17,7 +17,7 @@
  * Usage: world_denials [SEED [SEEDS [STEPS]]]. A single seed prints its steps.
  */
 #define PER_PROCESS _Thread_local
-#include "libdfw/access/access.h"
+#include "server/access/access.h"
 #include "selftests/unit/bundles.h"
 #include "selftests/daemons/dfwd_cluster.h"
 #include "selftests/daemons/dfwd_ctl.h"

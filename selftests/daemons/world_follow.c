@@ -9,7 +9,7 @@
 #include "common/base/arena.h"
 #include "selftests/daemons/dfwd_cluster.h"
 #include "selftests/daemons/dfwd_ctl.h"
-#include "libdfw/vports/hook_scripts.h"
+#include "ops/vports/hook_scripts.h"
 #include "policy/followed.h"
 #include "selftests/support/world/world.h"
 

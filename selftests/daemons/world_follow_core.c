@@ -4,7 +4,7 @@
  * tiers and members come, change, break and go, while an operator interferes. The verdicts, the
  * warnings and the sharing of dfw's limits must be those of a plain twin.
  */
-#include "libdfw/access/scope.h"
+#include "server/access/scope.h"
 #include "libdfw/control/request.h"
 #include "libdfw/model/policy/group_members.h"
 #include "selftests/daemons/dfwd_ctl.h"

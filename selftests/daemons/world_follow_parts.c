@@ -5,7 +5,7 @@
  */
 #include <dfw/migrate.h>
 
-#include "libdfw/access/access.h"
+#include "server/access/access.h"
 #include "common/base/arena.h"
 #include "selftests/daemons/dfwd_cluster.h"
 #include "selftests/daemons/dfwd_ctl.h"

@@ -5,7 +5,7 @@
 #include <ifaddrs.h>
 #include <netdb.h>
 
-#include "libdfw/status/followers.h"
+#include "ops/status/followers.h"
 #include "common/base/arena.h"
 #include "selftests/daemons/dfwd_ctl.h"
 #include "selftests/support/world/world.h"

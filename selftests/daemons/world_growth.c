@@ -9,7 +9,7 @@
 #include <malloc.h>
 #include <sys/param.h>
 
-#include "libdfw/rpc/operation.h"
+#include "ops/rpc/operation.h"
 #include "selftests/daemons/dfwd_cluster.h"
 #include "selftests/daemons/dfwd_ctl.h"
 

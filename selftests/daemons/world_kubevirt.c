@@ -6,7 +6,7 @@
 #include "selftests/daemons/dfwd_cluster.h"
 #include "selftests/daemons/dfwd_dns.h"
 #include "follow/core/loop.h"
-#include "libdfw/cluster/migration_records.h"
+#include "ops/cluster/migration_records.h"
 #include "selftests/unit/simulated_http.h"
 
 #define NODES 2

@@ -4,7 +4,7 @@
  * packets show that the hosts reach each other and that the operator reaches them. Each operation
  * that writes must have examples here. Usage: world_lockout [SEED]
  */
-#include "libdfw/rpc/operation.h"
+#include "ops/rpc/operation.h"
 #include "selftests/daemons/dfwd_cluster.h"
 #include "selftests/daemons/dfwd_ctl.h"
 #include "selftests/support/classifier/random.h"

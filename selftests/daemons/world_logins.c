@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The sessions of people whom an OpenID provider has identified, and what an editor may do in such
- * a session. The test calls libdfw/access/ on a lone host, as dfw-api does. */
+ * a session. The test calls server/access/ on a lone host, as dfw-api does. */
 #define PER_PROCESS _Thread_local
-#include "libdfw/access/access.h"
-#include "libdfw/access/redact.h"
+#include "server/access/access.h"
+#include "server/access/redact.h"
 #include "libdfw/control/request.h"
 #include "libdfw/model/tokens.h"
-#include "libdfw/flows/flow_log_records.h"
+#include "ops/flows/flow_log_records.h"
 #include "libdfw/pins/event_records.h"
 #include "selftests/unit/bundles.h"
 #include "selftests/daemons/dfwd_ctl.h"

@@ -10,9 +10,9 @@
  */
 #define PER_PROCESS _Thread_local
 #define SPARES	    1
-#include "libdfw/access/access.h"
+#include "server/access/access.h"
 #include "libdfw/model/state_file.h"
-#include "libdfw/policy/revisions.h"
+#include "ops/policy/revisions.h"
 #include "policy/language/parse_job.h"
 #include "selftests/unit/bundles.h"
 #include "selftests/daemons/dfwd_cluster.h"

@@ -26,9 +26,9 @@
 #include <ifaddrs.h>
 
 #include "common/base/addr.h"
-#include "libdfw/status/followers.h"
-#include "libdfw/vports/uplink_records.h"
-#include "libdfw/policy/policy_follow.h"
+#include "ops/status/followers.h"
+#include "ops/vports/uplink_records.h"
+#include "ops/policy/policy_follow.h"
 #include "common/system/broker.h"
 #include "selftests/daemons/dfwd_ctl.h"
 #include "follow/core/platform_json.h"

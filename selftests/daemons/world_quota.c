@@ -3,10 +3,10 @@
  * build, concerns no other. VM 1 is acme's, and VM 2 is bolt's. */
 #include <dfw/maps.h>
 
-#include "libdfw/access/access.h"
+#include "server/access/access.h"
 #include "libdfw/model/policy/bundle.h"
 #include "libdfw/model/state_file.h"
-#include "libdfw/policy/revisions.h"
+#include "ops/policy/revisions.h"
 #include "libdfw/pins/view_pins.h"
 #include "selftests/unit/bundles.h"
 #include "selftests/daemons/dfwd_ctl.h"

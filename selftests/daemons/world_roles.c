@@ -1,16 +1,16 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Checks users' logins and roles, on a lone host and then in a cluster whose only operator is h0.
- * The test calls libdfw/access/ as dfw-api does. */
+ * The test calls server/access/ as dfw-api does. */
 #define PER_PROCESS _Thread_local
 #include "libdfw/control/request.h"
 #include "selftests/unit/bundles.h"
 #include "policy/edit/part_text.h"
 #include "common/base/word_list.h"
-#include "libdfw/audit/audit.h"
-#include "libdfw/policy/policy_records.h"
-#include "libdfw/access/access.h"
-#include "libdfw/access/redact.h"
-#include "libdfw/access/rights.h"
+#include "ops/audit/audit.h"
+#include "ops/policy/policy_records.h"
+#include "server/access/access.h"
+#include "server/access/redact.h"
+#include "server/access/rights.h"
 #include "libdfw/model/tokens.h"
 #include "libdfw/pins/event_records.h"
 #include "selftests/daemons/dfwd_forge.h"

@@ -3,11 +3,11 @@
  * narrowing of a request, and the redaction of a result. They back each other up, so a test through
  * the API passes as long as one of them works. The editor has the tier "a". */
 #define PER_PROCESS _Thread_local
-#include "libdfw/access/admission.h"
-#include "libdfw/access/confine.h"
-#include "libdfw/access/redact.h"
-#include "libdfw/flows/flow_log_records.h"
-#include "libdfw/policy/policy_records.h"
+#include "server/access/admission.h"
+#include "server/access/confine.h"
+#include "server/access/redact.h"
+#include "ops/flows/flow_log_records.h"
+#include "ops/policy/policy_records.h"
 #include "selftests/unit/bundles.h"
 #include "selftests/daemons/dfwd_ctl.h"
 #include "policy/edit/part_text.h"

@@ -3,7 +3,7 @@
 #define PER_PROCESS _Thread_local
 #include <sqlite3.h>
 
-#include "libdfw/access/access.h"
+#include "server/access/access.h"
 #include "libdfw/store/vports.h"
 #include "selftests/daemons/dfwd_cluster.h"
 #include "selftests/daemons/dfwd_ctl.h"

@@ -7,7 +7,7 @@
  */
 #include "common/base/addr.h"
 #include "libdfw/model/policy/followed_files.h"
-#include "libdfw/policy/revisions.h"
+#include "ops/policy/revisions.h"
 #include "selftests/unit/bundles.h"
 #include "selftests/daemons/dfwd_ctl.h"
 #include "policy/analyse/lookup.h"

@@ -8,7 +8,7 @@
  * Usage: world_tenants [SEED [ROUNDS]]
  */
 #define PER_PROCESS _Thread_local
-#include "libdfw/access/redact.h"
+#include "server/access/redact.h"
 #include "selftests/unit/bundles.h"
 #include "selftests/daemons/dfwd_cluster.h"
 #include "selftests/daemons/dfwd_ctl.h"

@@ -11,7 +11,7 @@
 #define PER_PROCESS _Thread_local
 #include <regex.h>
 
-#include "libdfw/access/access.h"
+#include "server/access/access.h"
 #include "selftests/daemons/dfwd_cluster.h"
 #include "selftests/daemons/dfwd_ctl.h"
 #include "selftests/support/world/terminal.h"

@@ -8,7 +8,7 @@
 #include <stdlib.h>
 
 #include "libdfw/control/audit_log.h"
-#include "libdfw/audit/audit.h"
+#include "ops/audit/audit.h"
 #include "common/base/json.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

@@ -7,7 +7,7 @@
 #include <stdint.h>
 #include <stdlib.h>
 
-#include "libdfw/access/scope.h"
+#include "server/access/scope.h"
 #include "selftests/fuzz/budget.h"
 #include "selftests/unit/bundles.h"
 

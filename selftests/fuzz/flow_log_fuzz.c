@@ -3,7 +3,7 @@
 #include <stdint.h>
 #include <stdlib.h>
 
-#include "libdfw/flows/flow_log.h"
+#include "ops/flows/flow_log.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -19,7 +19,7 @@
 #include "follow/core/join.h"
 #include "follow/core/loop.h"
 #include "follow/proxmox/pve.h"
-#include "libdfw/status/proxmox_node.h"
+#include "ops/status/proxmox_node.h"
 #include "common/system/websocket.h"
 
 #define FILES 7

@@ -9,7 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "libdfw/import/firewall.h"
+#include "import/firewall.h"
 #include "common/base/json.h"
 
 static void read_machine(struct firewall *firewall, char *text)

@@ -7,7 +7,7 @@
  * dfwd must survive, both processes must keep to the budget of time and memory, a viewer must not
  * write, and no reply to the editor may have a name of the other tenant.
  */
-#include "libdfw/access/access.h"
+#include "server/access/access.h"
 #include "libdfw/control/request.h"
 #include "libdfw/model/policy/bundle.h"
 #include "selftests/fuzz/budget.h"

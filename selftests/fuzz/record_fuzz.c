@@ -5,7 +5,7 @@
  * accepted must survive a copy, and must be accepted again once it has been encoded.
  * Bytes that are no JSON are decoded as the binary form of the result.
  */
-#include "libdfw/rpc/operation.h"
+#include "ops/rpc/operation.h"
 #include "common/encoding/codec.h"
 
 static bool sees_short_names(const void *data, int kind, const char *name)

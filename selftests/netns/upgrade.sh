@@ -15,12 +15,12 @@ reason_build() (
     local line='X(ONE_MORE, one_more, "one-more", "a test", "nothing")'
     mkdir -p "$TMP/tree/build" && cd "$TMP/tree" &&
         cp -a "$ROOT"/{Makefile,bpf,common,ctl,include,libdfw,loader,packaging,policy,sync} . &&
-        cp -a "$ROOT"/{export,follow,server} . &&
+        cp -a "$ROOT"/{export,follow,import,ops,server} . &&
         cp -a "$ROOT/selftests" . &&
         cp -a "$ROOT"/build/{bpf,obj,policy} build/ &&
         sed -i "/^#define DFW_REASONS/,/[^\\]\$/ s/[^\\]\$/& $line/" include/dfw/reason.h &&
         touch -r "$ROOT/include/dfw/reason.h" include/dfw/reason.h &&
-        grep -rlE 'DFW_REASONS|DFW_REASON_COUNT' bpf ctl libdfw loader | xargs touch &&
+        grep -rlE 'DFW_REASONS|DFW_REASON_COUNT' bpf ctl libdfw loader ops | xargs touch &&
         sed -i 's/DFW_REASON_DEFAULT/DFW_REASON_ONE_MORE/' bpf/*.[ch] bpf/*/*.h || return 1
     make -s -j 2 build/dfwd build/dfwctl >"$TMP/make" 2>&1 ||
         { tail -n 5 "$TMP/make" >&2; return 1; }

@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Checks the table of operations, and the check of arguments. */
-#include "libdfw/policy/policy_model.h"
+#include "ops/policy/policy_model.h"
 #include "selftests/unit/check.h"
 
 static const enum runner listed[] = {
 #define CALLER(name)   IN_CALLER,
 #define DFWD(name)     IN_DFWD,
 #define DFWSYNCD(name) IN_DFWSYNCD,
-#include "libdfw/rpc/list.h"
+#include "ops/rpc/list.h"
 };
 
 /* Names each row for which `condition` is false. */

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Which events the filters of `watch` select, in both directions. */
-#include "libdfw/flows/filter.h"
+#include "ops/flows/filter.h"
 #include "selftests/unit/check.h"
 #include "common/base/json.h"
 

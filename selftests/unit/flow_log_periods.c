@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The periods of the console's charts must add up to the rows of `flow history`. */
-#include "libdfw/flows/flow_log.h"
+#include "ops/flows/flow_log.h"
 #include "selftests/unit/check.h"
 
 #define STEP_S 300

@@ -4,8 +4,8 @@
 #include <errno.h>
 #include <time.h>
 
-#include "libdfw/status/status_records.h"
-#include "libdfw/rpc/operation.h"
+#include "ops/status/status_records.h"
+#include "ops/rpc/operation.h"
 #include "selftests/unit/check.h"
 #include "common/base/json.h"
 #include "sync/entries.h"

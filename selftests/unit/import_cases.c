@@ -17,8 +17,8 @@
 #include <sys/prctl.h>
 
 #include "selftests/unit/check.h"
-#include "libdfw/import/proxmox.h"
-#include "libdfw/import/netns.h"
+#include "import/proxmox.h"
+#include "import/netns.h"
 #include "common/base/json.h"
 #include "common/base/log.h"
 #include "selftests/unit/recorded.h"

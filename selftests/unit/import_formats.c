@@ -2,7 +2,7 @@
 /* Tests how `dfwctl import` translates the rules of other firewalls. Packets are sent by
  * selftests/netns/import.sh. */
 #include "selftests/unit/check.h"
-#include "libdfw/import/firewall.h"
+#include "import/firewall.h"
 #include "common/base/json.h"
 
 static struct firewall firewall;

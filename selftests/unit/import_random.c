@@ -12,7 +12,7 @@
 
 #include "common/base/addr.h"
 #include "selftests/unit/check.h"
-#include "libdfw/import/document.h"
+#include "import/document.h"
 #include "policy/analyse/lookup.h"
 #include "selftests/support/classifier/random.h"
 

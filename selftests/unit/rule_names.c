@@ -2,7 +2,7 @@
 /* Tests the rule names that `flow list` shows: their generation, and how often policy texts are
  * read for them. */
 #define policy_enforced counted_policy
-#include "libdfw/flows/rule_names.c"
+#include "ops/flows/rule_names.c"
 
 #include <errno.h>
 

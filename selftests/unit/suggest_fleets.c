@@ -11,7 +11,7 @@
 
 #include "common/base/addr.h"
 #include "libdfw/model/policy/bundle.h"
-#include "libdfw/suggest/suggest_text.h"
+#include "ops/suggest/suggest_text.h"
 #include "selftests/unit/bundles.h"
 #include "selftests/unit/check.h"
 #include "policy/analyse/lookup.h"

@@ -11,10 +11,10 @@
 #include <netinet/in.h>
 
 #include "common/base/addr.h"
-#include "libdfw/flows/naming.h"
+#include "ops/flows/naming.h"
 #include "libdfw/model/policy/bundle.h"
 #include "libdfw/pins/view.h"
-#include "libdfw/suggest/suggest_text.h"
+#include "ops/suggest/suggest_text.h"
 #include "selftests/unit/bundles.h"
 #include "selftests/unit/check.h"
 #include "policy/analyse/lookup.h"

@@ -17,7 +17,7 @@
 #include <bpf/libbpf.h>
 
 #include "common/base/addr.h"
-#include "libdfw/flows/filter.h"
+#include "ops/flows/filter.h"
 #include "selftests/unit/check.h"
 #include "libdfw/pins/flow_table.h"
 #include "common/base/util.h"

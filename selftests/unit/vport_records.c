@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Checks how a vport's state is derived, and what tenants see and set of vports and groups. */
-#include "libdfw/vports/vport_records.h"
-#include "libdfw/groups/group_records.h"
+#include "ops/vports/vport_records.h"
+#include "ops/groups/group_records.h"
 #include "selftests/unit/check.h"
 
 static struct arena arena;

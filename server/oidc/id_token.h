@@ -2,7 +2,7 @@
 #ifndef DFW_OIDC_ID_TOKEN_H
 #define DFW_OIDC_ID_TOKEN_H
 
-#include "libdfw/access/access.h"
+#include "server/access/access.h"
 
 /* What an ID token must say. */
 struct id_token_terms {

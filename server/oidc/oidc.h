@@ -4,7 +4,7 @@
 
 /* Logins by OpenID Connect, as the privileged process of a connection sees them. */
 
-#include "libdfw/access/oidc_records.h"
+#include "server/access/oidc_records.h"
 
 /* The options --oidc-* of dfw-api(8). Those that were not given are NULL. */
 struct oidc_config {

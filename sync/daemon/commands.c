@@ -3,9 +3,9 @@
 #include <errno.h>
 
 #include "libdfw/control/follower_socket.h"
-#include "libdfw/cluster/cluster_contact.h"
-#include "libdfw/status/problems.h"
-#include "libdfw/vports/vport_view.h"
+#include "ops/cluster/cluster_contact.h"
+#include "ops/status/problems.h"
+#include "ops/vports/vport_view.h"
 #include "libdfw/pins/event_text.h"
 #include "common/base/clock.h"
 #include "common/base/file.h"
@@ -210,14 +210,14 @@ typedef int syncd_function(struct syncd *d, struct control_call *call, const jso
 #define CALLER(name)
 #define DFWD	       CALLER
 #define DFWSYNCD(name) syncd_function syncd_##name;
-#include "libdfw/rpc/list.h"
+#include "ops/rpc/list.h"
 
 /* The function for each of `operations`; NULL: dfwsyncd does not run it. */
 static syncd_function *const functions[] = {
 #define CALLER(name)   NULL,
 #define DFWD	       CALLER
 #define DFWSYNCD(name) syncd_##name,
-#include "libdfw/rpc/list.h"
+#include "ops/rpc/list.h"
 };
 
 /* Whether the operation also works while this host is in no cluster. */

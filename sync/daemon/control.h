@@ -2,9 +2,9 @@
 #ifndef SYNC_DAEMON_CONTROL_H
 #define SYNC_DAEMON_CONTROL_H
 
-/* How dfwsyncd's handlers of operations are defined. libdfw/rpc/server.h says how a call ends. */
+/* How dfwsyncd's handlers of operations are defined. ops/rpc/server.h says how a call ends. */
 
-#include "libdfw/rpc/server.h"
+#include "ops/rpc/server.h"
 
 struct syncd;
 

@@ -5,8 +5,8 @@
 #include <sys/queue.h>
 
 #include "libdfw/control/sync_link.h"
-#include "libdfw/rpc/link.h"
-#include "libdfw/rpc/server.h"
+#include "ops/rpc/link.h"
+#include "ops/rpc/server.h"
 
 struct syncd;
 
@@ -51,7 +51,7 @@ bool dfwd_connected(const struct syncd *d);
 /* Whether dfwd is connected, but has answered nothing for about five seconds. */
 bool dfwd_is_silent(const struct syncd *d);
 
-/* Asks for an operation of libdfw/rpc/link.h. Unless this returns an error, `answer` (may be NULL)
+/* Asks for an operation of ops/rpc/link.h. Unless this returns an error, `answer` (may be NULL)
  * is called once, later. -ENOTCONN: dfwd is not connected. */
 #define dfwd_call(d, name, arguments, answer, data) \
 	dfwd_call_row(d, &operation_##name, (const arguments_of_##name *){arguments}, answer, data)

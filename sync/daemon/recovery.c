@@ -8,7 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "libdfw/cluster/cluster_log_records.h"
+#include "ops/cluster/cluster_log_records.h"
 #include "common/base/dict.h"
 #include "common/base/log.h"
 #include "sync/daemon/control.h"

@@ -5,9 +5,9 @@
 
 #include <sodium.h>
 
-#include "libdfw/cluster/cluster_log_records.h"
-#include "libdfw/cluster/cluster_records.h"
-#include "libdfw/policy/preflight.h"
+#include "ops/cluster/cluster_log_records.h"
+#include "ops/cluster/cluster_records.h"
+#include "ops/policy/preflight.h"
 #include "sync/daemon/control.h"
 #include "sync/daemon/daemon.h"
 #include "sync/daemon/log/tokens.h"

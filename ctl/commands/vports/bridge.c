@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The commands that begin, end and list the guards of bridges and routed devices. */
-#include "libdfw/status/status_records.h"
-#include "libdfw/vports/uplink_records.h"
+#include "ops/status/status_records.h"
+#include "ops/vports/uplink_records.h"
 #include "ctl/cli/client.h"
 #include "common/base/json.h"
 #include "ctl/cli/columns.h"

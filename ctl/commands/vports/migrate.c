@@ -2,7 +2,7 @@
 /* migrate and sync status: move a vport, and show which hosts have its flows. */
 #include <inttypes.h>
 
-#include "libdfw/cluster/migration_records.h"
+#include "ops/cluster/migration_records.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/columns.h"
 #include "ctl/commands/vports/vport.h"

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The commands `uplink add`, `set`, `del`, `list` and `stats`. */
-#include "libdfw/vports/uplink_records.h"
+#include "ops/vports/uplink_records.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/columns.h"
 #include "ctl/cli/options.h"

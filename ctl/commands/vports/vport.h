@@ -8,7 +8,7 @@
 
 #include "ctl/cli/command.h"
 #include "ctl/cli/table.h"
-#include "libdfw/vports/vport_view.h"
+#include "ops/vports/vport_view.h"
 
 /* Builds the arguments of vport-add from the options of `vport add`. Prints any error. */
 enum exit_status vport_arguments(const struct invocation *call, json_t *arguments);

@@ -4,7 +4,7 @@
 #include <limits.h>
 #include <sys/wait.h>
 
-#include "libdfw/vports/hook_scripts.h"
+#include "ops/vports/hook_scripts.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/input.h"
 #include "common/base/file.h"

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The commands that change vports: vport add, set, confirm, del and grant. */
 #include "ctl/cli/client.h"
-#include "libdfw/policy/assertions.h"
+#include "ops/policy/assertions.h"
 #include "ctl/cli/input.h"
 #include "common/base/json.h"
-#include "libdfw/policy/readiness.h"
+#include "ops/policy/readiness.h"
 #include "libdfw/model/vports/vport.h"
 #include "ctl/cli/output.h"
 #include "ctl/cli/value.h"

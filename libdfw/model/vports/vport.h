@@ -22,7 +22,7 @@
  *
  * One row of VPORT_FIELDS gives the member of struct vport_spec, its place in state.db, its form
  * on the wire (sync/daemon/vports/vport_text.c), the argument of vport-add and vport-set, the
- * member of their results with its visibility (libdfw/vports/vport_records.h), and dfwctl's option
+ * member of their results with its visibility (ops/vports/vport_records.h), and dfwctl's option
  * and output.
  */
 

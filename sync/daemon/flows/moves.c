@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "libdfw/cluster/migration_records.h"
+#include "ops/cluster/migration_records.h"
 #include "common/base/json.h"
 #include "common/base/log.h"
 #include "sync/daemon/counters.h"

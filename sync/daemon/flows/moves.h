@@ -2,7 +2,7 @@
 #ifndef SYNC_DAEMON_MOVES_H
 #define SYNC_DAEMON_MOVES_H
 
-#include "libdfw/cluster/cluster_records.h"
+#include "ops/cluster/cluster_records.h"
 #include "sync/daemon/control.h"
 #include "sync/env.h"
 

@@ -3,7 +3,7 @@
  * command wait until this host has applied such a change. */
 #include <time.h>
 
-#include "libdfw/groups/changes.h"
+#include "ops/groups/changes.h"
 #include "sync/daemon/control.h"
 #include "sync/daemon/daemon.h"
 

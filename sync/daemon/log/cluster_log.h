@@ -2,7 +2,7 @@
 #ifndef SYNC_DAEMON_CLUSTER_LOG_H
 #define SYNC_DAEMON_CLUSTER_LOG_H
 
-#include "libdfw/cluster/cluster_log_records.h"
+#include "ops/cluster/cluster_log_records.h"
 #include "sync/sync.h"
 
 struct control_call;

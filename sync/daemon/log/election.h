@@ -2,7 +2,7 @@
 #ifndef SYNC_DAEMON_ELECTION_H
 #define SYNC_DAEMON_ELECTION_H
 
-#include "libdfw/cluster/cluster_records.h"
+#include "ops/cluster/cluster_records.h"
 
 struct syncd;
 

@@ -2,7 +2,7 @@
 #ifndef SYNC_DAEMON_FOLLOWERS_H
 #define SYNC_DAEMON_FOLLOWERS_H
 
-#include "libdfw/rpc/server.h"
+#include "ops/rpc/server.h"
 
 /* Checks whether a request is allowed on the socket for dfw-follow, the daemon that keeps dfw in
  * sync with a platform such as Kubernetes. Returns 0 or -EACCES. */

@@ -8,7 +8,7 @@
 #include <time.h>
 
 #include "libdfw/model/policy/bundle.h"
-#include "libdfw/policy/policy_records.h"
+#include "ops/policy/policy_records.h"
 #include "common/base/json.h"
 #include "common/base/log.h"
 #include "sync/daemon/control.h"

@@ -5,9 +5,9 @@
 #include <time.h>
 
 #include "common/base/addr.h"
-#include "libdfw/groups/group_records.h"
+#include "ops/groups/group_records.h"
 #include "libdfw/model/policy/policy_members.h"
-#include "libdfw/rpc/link.h"
+#include "ops/rpc/link.h"
 #include "common/base/log.h"
 #include "sync/daemon/control.h"
 #include "sync/daemon/daemon.h"

@@ -5,7 +5,7 @@
 /* Records blocked addresses and the run-time members of address groups in the cluster log, and
  * passes them on to dfwd. See "Blocks and members of groups" in docs/sync-design.md. */
 
-#include "libdfw/groups/changes.h"
+#include "ops/groups/changes.h"
 #include "sync/entries.h"
 
 struct syncd;

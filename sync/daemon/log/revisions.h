@@ -5,7 +5,7 @@
 #include <jansson.h>
 
 #include "libdfw/model/policy/generation.h"
-#include "libdfw/cluster/cluster_records.h"
+#include "ops/cluster/cluster_records.h"
 #include "common/base/dict.h"
 #include "sync/messages.h"
 

@@ -2,8 +2,8 @@
 /* Keeps the API's tokens in the cluster log, passes them to dfwd, and reports which are valid. */
 #include <errno.h>
 
-#include "libdfw/rpc/link.h"
-#include "libdfw/cluster/tokens.h"
+#include "ops/rpc/link.h"
+#include "ops/cluster/tokens.h"
 #include "common/base/hash.h"
 #include "common/base/log.h"
 #include "sync/daemon/control.h"

@@ -8,7 +8,7 @@
 
 #include <dfw/api.h>
 
-#include "libdfw/cluster/cluster_records.h"
+#include "ops/cluster/cluster_records.h"
 #include "common/base/json.h"
 #include "sync/daemon/daemon.h"
 #include "libdfw/pins/view_pins.h"

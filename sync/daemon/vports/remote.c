@@ -9,7 +9,7 @@
 
 #include "libdfw/model/vports/claims.h"
 #include "libdfw/model/state_file.h"
-#include "libdfw/vports/vport_view.h"
+#include "ops/vports/vport_view.h"
 #include "common/base/json.h"
 #include "common/base/log.h"
 #include "common/base/sorted.h"

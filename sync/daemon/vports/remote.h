@@ -6,7 +6,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "libdfw/cluster/cluster_records.h"
+#include "ops/cluster/cluster_records.h"
 #include "sync/hostmap.h"
 #include "sync/sync.h"
 

@@ -3,7 +3,7 @@
 #include <errno.h>
 #include <string.h>
 
-#include "libdfw/vports/vport_records.h"
+#include "ops/vports/vport_records.h"
 #include "libdfw/model/policy/bundle.h"
 #include "libdfw/model/vports/claims.h"
 #include "common/base/json.h"

@@ -11,7 +11,7 @@
 #include "common/base/json.h"
 #include "libdfw/model/vports/open_reason.h"
 #include "libdfw/model/vports/packed_tags.h"
-#include "libdfw/vports/vport_records.h"
+#include "ops/vports/vport_records.h"
 #include "sync/daemon/vports/vport_text.h"
 #include "common/base/uuid.h"
 #include "libdfw/model/vports/vport.h"

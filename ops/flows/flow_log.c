@@ -1,0 +1,412 @@
+// SPDX-License-Identifier: GPL-2.0
+/* The operation flow-history: queries the flow log of each host (see loader/flowlog/), and checks
+ * the reports, since a compromised host could invent traffic to get rules suggested.
+ *
+ * A report consists of rows, each the sum of the flows between two endpoints ("ends") for one
+ * service. */
+#include "ops/flows/flow_log.h"
+
+#include "common/base/addr.h"
+#include "libdfw/model/vports/tag_label.h"
+#include "libdfw/pins/view.h"
+#include "common/base/dict.h"
+#include "ops/flows/filter.h"
+#include "common/base/hash_table.h"
+#include "ops/rpc/instance.h"
+
+#define DEFAULT_RETENTION_S (30 * 86400LL) /* the default of dfwd's setting history-days */
+#define DEFAULT_ROWS	    10000
+#define SHORTEST_PERIOD_S   300
+#define HOST_TIMEOUT_MS	    15000
+
+/* ---- The hosts' reports ---------------------------------------------------------------------- */
+
+/* Returns the end at which the reporting host has seen the traffic. */
+static const struct traffic_end *reporting_end(const struct reported_row *row)
+{
+	return row->side == DFW_IN ? &row->path.to : &row->path.from;
+}
+
+static bool sums_by_tag_key(const char *sum_by)
+{
+	return strncmp(sum_by, "tag:", 4) == 0 && sum_by[4];
+}
+
+static bool is_possible_end(const struct traffic_end *end, const char *sum_by)
+{
+	switch (end->kind) {
+	case END_KIND_VPORT:
+		return end->inside;
+	case END_KIND_TAG:
+		return end->inside && sums_by_tag_key(sum_by);
+	case END_KIND_GROUP:
+		return !end->inside || streq(sum_by, "group");
+	default:
+		return !end->inside;
+	}
+}
+
+static bool is_possible_destination(const struct traffic_path *path)
+{
+	struct dfw_addr address;
+
+	if (!path->dst)
+		return !path->multicast;
+	if (addr_parse(path->dst, &address) < 0)
+		return false;
+	return !path->multicast || is_multicast_address(&address) ||
+	       may_be_broadcast(&address, protocol_parse(path->proto));
+}
+
+/* Whether the row is consistent enough to come from a correctly working host. */
+static bool is_possible_row(const struct reported_row *row, const char *sum_by)
+{
+	if (row->flows < 0 || row->bytes < 0 || row->first < 0 || row->last < 0)
+		return false;
+	if (protocol_parse(row->path.proto) < 0 || !reporting_end(row)->inside)
+		return false;
+	if (!is_possible_destination(&row->path))
+		return false;
+	return is_possible_end(&row->path.from, sum_by) && is_possible_end(&row->path.to, sum_by);
+}
+
+/* Adds the rows of one host's report, and counts those that it refuses. */
+static void add_reported_rows(struct arena *arena, struct gathered_log *log,
+			      struct host_report *reporter, const json_t *rows)
+{
+	const json_t *json;
+	size_t i;
+
+	json_array_foreach (rows, i, json) {
+		struct reported_row row;
+
+		if (record_decode(reported_row, json, arena, &row) < 0 ||
+		    !is_possible_row(&row, log->sum_by)) {
+			reporter->refused++;
+			continue;
+		}
+		/* dfwd does not know the name of its own host, and writes "". */
+		if (streq(row.path.from.host, ""))
+			row.path.from.host = reporter->host;
+		if (streq(row.path.to.host, ""))
+			row.path.to.host = reporter->host;
+		*list_push(arena, &log->rows) =
+			(struct gathered_row){.row = row, .reporter = reporter};
+	}
+}
+
+struct parsed_report {
+	struct host_report *reporter;
+	const json_t *rows;
+};
+
+struct gathered_log unpack_reports(const struct dfw_context *context, struct arena *arena,
+				   const char *sum_by, const struct host_flow_log_answers *answers)
+{
+	_cleanup_free_ char *own = own_host_name(context->instance);
+	_cleanup_arena_ struct arena scratch = {};
+	LIST_OF(struct parsed_report) parsed = {};
+	struct gathered_log log = {.sum_by = sum_by};
+	const char *chosen = NULL;
+
+	list_for_each (answer, answers) {
+		const json_t *json =
+			arena_take_json(&scratch, json_loads(answer->result->text, 0, NULL));
+		struct host_report *reporter = arena_new(arena, struct host_report, 1);
+
+		reporter->host = answer->origin.host;
+		if (record_decode(flow_log_report, json, arena, &reporter->report) < 0) {
+			reply_lacks(context, reporter->host, "its answer is not understood");
+			continue;
+		}
+		*list_push(&scratch, &parsed) =
+			(struct parsed_report){reporter, json_object_get(json, "rows")};
+		/* For sum_by "tag", each host picks the tag key by which it groups vports. Prefer
+		 * this host's key, or one faulty host could make the reports of all others
+		 * unusable. */
+		if (!chosen || streq(reporter->host, own))
+			chosen = reporter->report.sum_by;
+	}
+	if (streq(sum_by, "tag"))
+		log.sum_by = string_or(chosen, "vport");
+	list_for_each (one, &parsed) {
+		const struct flow_log_report *report = &one->reporter->report;
+
+		if (!streq(report->sum_by, log.sum_by)) {
+			reply_lacks(context, one->reporter->host,
+				    "knows other tags, and has chosen another key: try again");
+			continue;
+		}
+		if (report->keys.nr)
+			log.keys = report->keys;
+		log.more += report->more;
+		*list_push(arena, &log.hosts) = one->reporter;
+		add_reported_rows(arena, &log, one->reporter, one->rows);
+	}
+	failure_forget();
+	return log;
+}
+
+/* ---- Rows about the vports of other hosts ---------------------------------------------------- */
+
+/* Returns the vport at which another host claims to have seen the row. Returns NULL if that cannot
+ * be checked, as for a tag or a deleted vport, or if the row is from the host `own`. */
+static const char *vport_to_check(const struct gathered_row *gathered, const char *own)
+{
+	const struct traffic_end *end = reporting_end(&gathered->row);
+
+	if (streq(gathered->reporter->host, own))
+		return NULL;
+	if (end->kind != END_KIND_VPORT || end->gone || gathered->row.recreated)
+		return NULL;
+	return end->name;
+}
+
+/* Asks this host's dfwd on which hosts the rows' vports have been. Returns a table of struct
+ * vport_origin_list by vport name. If dfwd is down, the lists are empty; the reply then already
+ * reports this host as missing. */
+static struct hash_table find_origins(const char *instance, struct arena *arena,
+				      const struct gathered_rows *rows, const char *own)
+{
+	const struct dfw_context context = {.instance = instance,
+					    .reply = arena_take_json(arena, json_object())};
+	struct vport_origin_arguments asked = {};
+	struct vport_origin_list origins = {};
+	struct hash_table by_vport = {};
+
+	list_for_each (row, rows) {
+		const char *vport = vport_to_check(row, own);
+
+		if (!vport || hash_table_find_name(&by_vport, vport))
+			continue;
+		hash_table_add_name(arena, &by_vport, vport,
+				    arena_new(arena, struct vport_origin_list, 1));
+		*list_push(arena, &asked.vports) = vport;
+	}
+	if (asked.vports.nr && operation_invoke(first_hosts, &context, arena, &asked, &origins) < 0)
+		failure_forget();
+	list_for_each (origin, &origins) {
+		struct vport_origin_list *list = hash_table_find_name(&by_vport, origin->vport);
+
+		if (list)
+			*list_push(arena, list) = *origin;
+	}
+	return by_vport;
+}
+
+static bool may_have_been_on(const struct vport_origin_list *origins, const char *host)
+{
+	list_for_each (origin, origins)
+		if (!origin->host || streq(origin->host, host))
+			return true;
+	return origins->nr == 0;
+}
+
+/* Removes and counts the rows that a host reports about a vport that it has never had. */
+static void refuse_foreign_rows(const char *instance, struct gathered_rows *rows)
+{
+	_cleanup_free_ char *own = own_host_name(instance);
+	_cleanup_arena_ struct arena scratch = {};
+	const struct hash_table origins = find_origins(instance, &scratch, rows, own);
+	size_t kept = 0;
+
+	list_for_each (row, rows) {
+		const char *vport = vport_to_check(row, own);
+
+		if (!vport ||
+		    may_have_been_on(hash_table_find_name(&origins, vport), row->reporter->host))
+			rows->items[kept++] = *row;
+		else
+			row->reporter->refused++;
+	}
+	rows->nr = kept;
+}
+
+/* ---- The operations -------------------------------------------------------------------------- */
+
+static size_t count_keys(const char *sum_by)
+{
+	size_t nr = 1;
+
+	for (const char *c = sum_by; *c; c++)
+		if (*c == ',')
+			nr++;
+	return nr;
+}
+
+/* Returns 0, or -EINVAL by fail() for a wrong value. */
+static int check_query(const struct flow_log_arguments *query)
+{
+	const char *sum_by = string_or(query->selection.sum_by, "vport");
+	const char *const ends[] = {query->addr, query->from, query->to};
+	struct dfw_addr address;
+	uint32_t bits;
+
+	if (!streq(sum_by, "vport") && !streq(sum_by, "tag") && !streq(sum_by, "group") &&
+	    !sums_by_tag_key(sum_by))
+		return fail_invalid("\"%s\" is not one of vport, tag, tag:KEY and group", sum_by);
+	if (count_keys(sum_by) > MAX_LABEL_KEYS)
+		return fail_invalid("at most %d tag keys can be combined", MAX_LABEL_KEYS);
+	for (size_t i = 0; i < ARRAY_SIZE(ends); i++)
+		if (ends[i] && !vport_name_valid(ends[i]) &&
+		    prefix_parse(ends[i], &address, &bits) < 0)
+			return fail_invalid("\"%s\" is not a vport, address or prefix", ends[i]);
+	if (query->proto && protocol_parse(query->proto) < 0)
+		return fail_invalid("\"%s\" is not a protocol", query->proto);
+	if (query->step_s % SHORTEST_PERIOD_S)
+		return fail_invalid("step_s must be a multiple of %d", SHORTEST_PERIOD_S);
+	return 0;
+}
+
+int gather_flow_log(const struct dfw_context *context, struct arena *arena,
+		    const struct flow_log_request *request, int64_t least_s,
+		    struct gathered_log *log)
+{
+	const struct flow_log_selection *selection = &request->query.selection;
+	struct host_flow_log_answers answers;
+	int64_t removed_s = DEFAULT_RETENTION_S;
+	int r;
+
+	*log = (struct gathered_log){};
+	r = check_query(&request->query);
+	if (r < 0)
+		return r;
+	r = operation_gather(host_flow_log, context, arena, request, &answers);
+	if (r < 0)
+		return r;
+	*log = unpack_reports(context, arena, string_or(selection->sum_by, "vport"), &answers);
+	refuse_foreign_rows(context->instance, &log->rows);
+
+	if (selection->ago_ms)
+		least_s = removed_s = (int64_t)(selection->ago_ms / 1000);
+	describe_coverage(context, arena, log, least_s);
+	if (!context->local && !context->host)
+		describe_removed_hosts(context->instance, arena, &log->coverage, removed_s);
+	return 0;
+}
+
+/* Whether the end is one of these vports. A deleted vport never is, since its name may now belong
+ * to a different vport. */
+static bool is_among(const struct string_set *vports, const struct traffic_end *end)
+{
+	return end->kind == END_KIND_VPORT && !end->gone && dict_has(vports, end->name);
+}
+
+void keep_rows_at(const struct string_list *names, struct gathered_rows *rows)
+{
+	_cleanup_dict_ struct string_set vports = {};
+	size_t kept = 0;
+
+	list_for_each (name, names)
+		string_set_add(&vports, *name);
+	list_for_each (gathered, rows) {
+		struct traffic_path *path = &gathered->row.path;
+		struct traffic_end *peer = gathered->row.side == DFW_IN ? &path->from : &path->to;
+
+		if (!is_among(&vports, reporting_end(&gathered->row)))
+			continue;
+		if (peer->inside && !is_among(&vports, peer))
+			*peer = OTHER_VPORTS;
+		if (!path->to.inside && !path->multicast)
+			path->dst = NULL;
+		rows->items[kept++] = *gathered;
+	}
+	rows->nr = kept;
+}
+
+/* Keeps the rows to a service of naming_service(), or all if that is NULL. */
+static void keep_rows_to(const struct policy *service, struct gathered_rows *rows)
+{
+	size_t kept = 0;
+
+	list_for_each (gathered, rows) {
+		const struct traffic_path *path = &gathered->row.path;
+		const struct policy_packet packet = {.protocol =
+							     (uint8_t)protocol_parse(path->proto),
+						     .destination_port = path->dport,
+						     .icmp_type = (uint8_t)path->icmp_type.value};
+
+		if (!service || policy_rule_serves(service, SERVICE_RULE, &packet))
+			rows->items[kept++] = *gathered;
+	}
+	rows->nr = kept;
+}
+
+int read_flow_log(const struct dfw_context *context, struct arena *arena,
+		  const struct flow_log_arguments *arguments, int64_t least_s,
+		  struct flow_log_result *result)
+{
+	struct flow_log_request request = {.query = *arguments};
+	const size_t limit = arguments->limit ? arguments->limit : DEFAULT_ROWS;
+	const struct filter_arguments asked = {.port = arguments->port,
+					       .service = arguments->service};
+	_cleanup_filter_ struct filter services = {};
+	struct gathered_log log;
+	int r = filter_read(context->instance, &asked, &services);
+
+	if (r < 0)
+		return r;
+	request.query.at = NULL; /* the hosts do not need this list, which may be long */
+	r = gather_flow_log(context, arena, &request, least_s, &log);
+	if (r < 0)
+		return r;
+	keep_rows_to(services.port, &log.rows);
+	keep_rows_to(services.service, &log.rows);
+	if (arguments->at)
+		keep_rows_at(arguments->at, &log.rows);
+	*result = (struct flow_log_result){
+		.sum_by = log.sum_by,
+		.keys = log.keys,
+		.more = log.more,
+		.coverage = log.coverage,
+	};
+	if (arguments->step_s)
+		result->periods = count_periods(arena, &log.rows, arguments);
+	else
+		result->rows = join_flow_log(context->instance, arena, &log.rows,
+					     arguments->verdict, limit, &result->more);
+	result->coverage.complete = !result->more && !result->coverage.notes.nr;
+	return 0;
+}
+
+static int list_flow_history(const struct dfw_context *context, struct arena *arena,
+			     const struct flow_log_arguments *arguments,
+			     struct flow_log_result *result)
+{
+	const struct filter_arguments ends = {.vport = arguments->vport,
+					      .addr = arguments->addr,
+					      .from = arguments->from,
+					      .to = arguments->to};
+	const int r = read_flow_log(context, arena, arguments, 0, result);
+
+	/* A deleted vport has a history, so a name is wrong only if nothing was found. */
+	if (r < 0 || result->rows.nr || result->periods.nr)
+		return r;
+	return filter_check_names(context->instance, &ends);
+}
+OPERATION_RUNS(flow_history, list_flow_history);
+
+/* All hosts are asked even for one vport, since its logged flows stay on the old host when it
+ * migrates. */
+const struct operation operation_host_flow_log = {
+	.name = "host-flow-log",
+	.signature = signature_of_host_flow_log,
+	.costly = true,
+	.route = ROUTE_ALL,
+	.allowed_hosts = ANY_HOST,
+	.runner = IN_DFWD,
+	.timeout_ms = HOST_TIMEOUT_MS,
+};
+
+const struct operation operation_first_hosts = {
+	.name = "first-hosts",
+	.signature = signature_of_first_hosts,
+	.runner = IN_DFWD,
+};
+
+const struct operation operation_flow_history = {
+	.name = "flow-history",
+	.help = "past and present traffic of all hosts, aggregated by endpoints and service",
+	.signature = signature_of_flow_history,
+	.run = stub_flow_history,
+};

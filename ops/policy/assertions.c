@@ -1,0 +1,102 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Holds a policy to its assertions: before it is written, and while it is active. */
+#include "ops/policy/assertions.h"
+#include "policy/language/text_write.h"
+
+const char *assertion_result_text(struct arena *arena, const struct assertion_result *result)
+{
+	static const char *const phrases[] = {[ASSERTION_EMPTY] = "describes no packet",
+					      [ASSERTION_HOLDS] = "holds",
+					      [ASSERTION_UNPROVEN] = "is unproven",
+					      [ASSERTION_UNKNOWN] = "cannot be checked",
+					      [ASSERTION_BROKEN] = "is broken"};
+	const char *text = arena_printf(arena, "%s:%u: `assert %s` %s", result->file, result->line,
+					result->assertion, phrases[result->outcome]);
+
+	if (!result->text)
+		return text;
+	return arena_printf(arena, "%s: %s", text, result->text);
+}
+
+/* Costs nothing without assertions. An invalid policy has no results: dfwd reports its errors. */
+static struct assertion_result_list test_on_hosts(const char *instance, struct arena *arena,
+						  const struct dated_policy *texts)
+{
+	_cleanup_json_ json_t *reply = json_object();
+	const struct dfw_context context = {.instance = instance, .reply = reply};
+	const struct policy_bundle own = bundle_of_operator(arena, &texts->bundle);
+	_cleanup_(policy_errors_free) struct policy_errors errors = {};
+	struct assertion_result_list results = {}, unknown = {};
+	_cleanup_policy_ struct policy *policy = NULL;
+	bool has_keyword = false;
+	const char *why;
+	int r;
+
+	list_for_each (file, &own.files)
+		has_keyword |= strstr(file->text, "assert") != NULL;
+	if (!has_keyword || bundle_parse(&own, &policy, &errors) < 0 || !policy->assertions.nr)
+		return results;
+	r = policy_test_texts(&context, arena, texts, &(struct policy_test_arguments){},
+			      TEST_IN_PASSING, &results);
+	if (r == 0)
+		return results;
+	why = json_string_value(json_array_get(json_object_get(reply, "errors"), 0));
+	why = arena_strdup(arena, string_or(why, failure_text(r)));
+	failure_forget();
+	list_for_each (one, &policy->assertions)
+		*list_push(arena, &unknown) =
+			(struct assertion_result){arena_strdup(arena, (*one)->place.file),
+						  (*one)->place.line,
+						  model_rule_text(arena, *one),
+						  ASSERTION_UNKNOWN,
+						  why,
+						  NULL};
+	return unknown;
+}
+
+struct assertion_result_list assertions_of_active(const char *instance, struct arena *arena)
+{
+	struct policy_generation active;
+
+	if (revisions_read(instance, 0, arena, &active) == 0)
+		return test_on_hosts(instance, arena, generation_in_force(&active));
+	failure_forget();
+	return (struct assertion_result_list){};
+}
+
+/* Whether the assertion has fared as badly, or worse, among the earlier results. */
+static bool has_failed_before(const struct assertion_result_list *before,
+			      const struct assertion_result *now)
+{
+	list_for_each (result, before)
+		if (result->outcome >= now->outcome && streq(result->assertion, now->assertion))
+			return true;
+	return false;
+}
+
+int assertions_check_change(const char *instance, struct arena *arena, struct policy_change *change)
+{
+	const struct assertion_result_list results =
+		test_on_hosts(instance, arena, &(struct dated_policy){.bundle = change->whole});
+	const bool only_warns =
+		is_waived_by_name(change->force, CHECK_ASSERTION) || change->options->dry_run;
+	struct assertion_result_list before = {};
+
+	list_for_each (result, &results) {
+		const char *text = assertion_result_text(arena, result);
+
+		if (result->outcome != ASSERTION_HOLDS)
+			*list_push(arena, &change->warnings) = text;
+		if (only_warns || result->outcome < ASSERTION_UNKNOWN)
+			continue;
+		/* Neither what others have broken nor a silent host may hold up a change. */
+		if (!before.nr)
+			before = assertions_of_active(instance, arena);
+		if (!has_failed_before(&before, result) &&
+		    !force_spend(&change->force, CHECK_ASSERTION))
+			return fail_invalid(
+				"%s\nnothing was changed; give --force=assertion if that is meant",
+				text);
+	}
+	return 0;
+}

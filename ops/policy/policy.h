@@ -1,0 +1,28 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_OPS_POLICY_H
+#define DFW_OPS_POLICY_H
+
+/* Helpers for the operations that change the policy. */
+
+#include "libdfw/model/policy/bundle.h"
+#include "libdfw/model/etag.h"
+#include "ops/policy/policy_change.h"
+#include "ops/policy/policy_records.h"
+
+/* Writes the change, or with the option `dry_run` compares it with the active policy. */
+int policy_change_write(const struct dfw_context *context, struct arena *arena,
+			struct policy_change *change, struct policy_apply_result *result);
+
+/* Writes a generation in which the tiers of a new editor's token are parts, unless they are so
+ * already. Returns 0 or fail(); -ESTALE if another change has come first. */
+int policy_delegate(const struct dfw_context *context, struct arena *arena,
+		    const struct stored_token *token);
+
+/* Whether a host of the cluster is known to lack the written generation. */
+bool rollout_is_incomplete(const struct policy_rollout *rollout);
+
+/* Converts parser errors to a result of policy-check. Its `notes` (warnings) stay unset. */
+struct policy_check_result describe_policy_errors(struct arena *arena,
+						  const struct policy_errors *errors);
+
+#endif

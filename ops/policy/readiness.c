@@ -1,0 +1,208 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Tells what the vports in monitor mode would lose if they enforced. A diff judges them as if they
+ * did, so this compares the active policy with itself, and sums the losses by application. */
+#include "ops/policy/readiness.h"
+
+#include "common/base/dict.h"
+#include "ops/flows/flow_log.h"
+#include "libdfw/pins/view.h"
+#include "ops/suggest/suggest.h"
+
+RECORD_DEFINE(readiness_query, READINESS_QUERY_FIELDS);
+ENUM_DEFINE(readiness, [READINESS_READY] = "ready", [READINESS_CHECK] = "check",
+	    [READINESS_NOT_READY] = "not ready", [READINESS_UNKNOWN] = "unknown");
+RECORD_DEFINE(application, APPLICATION_FIELDS);
+RECORD_DEFINE(readiness_report, READINESS_REPORT_FIELDS);
+
+struct application_dict {
+	DICT_OF(struct application);
+};
+
+static void worsen(struct application *application, enum readiness state)
+{
+	if (application->state == READINESS_NOT_READY)
+		return;
+	if (application->state != READINESS_UNKNOWN || state == READINESS_NOT_READY)
+		application->state = state;
+}
+
+/* The flow log has a DHCP server's replies only once its guard is off. Until then, the replay
+ * cannot tell whether the rules allow them. */
+static bool has_logged_dhcp(const struct dfw_context *context, struct arena *arena,
+			    const char *vport)
+{
+	struct string_list server = {.items = &vport, .nr = 1};
+	const struct flow_log_arguments query = {
+		.at = &server, .from = vport, .service = "udp 67-68, udp 546-547"};
+	struct flow_log_result log = {};
+
+	if (read_flow_log(context, arena, &query, 0, &log) < 0)
+		failure_forget();
+	return log.rows.nr > 0;
+}
+
+static void add_vport(const struct dfw_context *context, struct arena *arena,
+		      struct application *application, const struct monitored_vport *vport,
+		      uint64_t ago_ms, struct readiness_report *report)
+{
+	*list_push(arena, &application->vports) = vport->vport;
+	/* It enforces meanwhile, and the replay skips what was really dropped. */
+	if (vport->confirm_left_s)
+		worsen(application, READINESS_CHECK);
+	if (!vport->knows_drops)
+		worsen(application, READINESS_UNKNOWN);
+	list_for_each (drop, &vport->drops) {
+		if (ago_ms && drop->ago_s > ago_ms / 1000)
+			continue;
+		if (drop->reason == DFW_REASON_DHCP_SERVER && !drop->certain &&
+		    has_logged_dhcp(context, arena, vport->vport))
+			continue;
+		*list_push(arena, &report->drops) = *drop;
+		string_list_add(arena, &application->reasons, reason_name(drop->reason));
+		worsen(application, drop->certain ? READINESS_NOT_READY : READINESS_CHECK);
+	}
+}
+
+/* Groups the monitored vports of the query as `policy suggest` does. Returns 0 or fail(). */
+static int find_applications(const struct dfw_context *context, struct arena *arena,
+			     const struct readiness_query *query, struct application_dict *by_name,
+			     struct application_dict *by_vport, struct readiness_report *report)
+{
+	const struct suggest_arguments grouping = {.sum_by = query->sum_by, .groups_only = true};
+	_cleanup_dict_ struct {
+		DICT_OF(struct vport_group);
+	} groups = {};
+	struct monitored_vport_list monitored;
+	struct policy_suggestion suggestion;
+	int r = operation_invoke(policy_suggest, context, arena, &grouping, &suggestion);
+
+	if (r == 0)
+		r = operation_invoke(monitored_vports, context, arena, NULL, &monitored);
+	if (r < 0)
+		return r;
+	list_for_each (group, &suggestion.groups)
+		list_for_each (vport, &group->vports)
+			dict_put(&groups, *vport, group);
+	for (size_t i = 0; query->vports && i < query->vports->nr; i++)
+		if (!dict_has(&groups, query->vports->items[i]))
+			return fail_with(CODED(NO_VPORT, .vport = query->vports->items[i]));
+	list_for_each (one, &monitored) {
+		const struct vport_group *group = dict_get(&groups, one->vport);
+		const char *name = group ? group->name : one->vport;
+		struct application *application;
+
+		if (query->vports && !string_list_has(query->vports, one->vport))
+			continue;
+		application = dict_ensure(by_name, name, free);
+		application->name = name;
+		add_vport(context, arena, application, one, query->ago_ms, report);
+		dict_put(by_vport, one->vport, application);
+	}
+	return 0;
+}
+
+static bool is_dhcp_request(const struct traffic_path *path)
+{
+	return streq(path->proto, "udp") && streq(path->from.name, "0.0.0.0");
+}
+
+/* Counts the row once for each application that would block it. Returns whether there is one. */
+static bool count_past_row(const struct application_dict *by_vport, const struct flow_log_row *row)
+{
+	_cleanup_dict_ struct string_set counted = {};
+
+	list_for_each (vport, &row->blocked_at) {
+		struct application *application = dict_get(by_vport, *vport);
+		bool is_first;
+
+		if (!application)
+			continue;
+		is_first = string_set_add(&counted, application->name);
+		/* Multicast arrives at all vports of a network, whether they want it or not. But
+		 * a DHCP request without a source is logged only at servers. */
+		if (row->path.multicast && !is_dhcp_request(&row->path)
+			    ? streq(*vport, row->path.from.name)
+			    : is_first)
+			application->past++;
+		else if (is_first && !row->passes_elsewhere)
+			application->multicast++;
+	}
+	return dict_size(&counted) > 0;
+}
+
+static void take_losses(struct arena *arena, const struct application_dict *by_vport,
+			const struct policy_diff_result *diff, uint64_t ago_ms,
+			struct readiness_report *report)
+{
+	list_for_each (ending, diff->flows) {
+		struct application *application = dict_get(by_vport, ending->flow.vport);
+
+		if (application)
+			*list_push(arena, &report->ending.flows) = *ending;
+		if (application && ending->flow.packets.reply)
+			application->flows++;
+	}
+	report->ending.ends = report->ending.flows.nr;
+	report->flows_complete = diff->flows_complete;
+	report->past = diff->past;
+	report->past.rows = (struct flow_log_row_list){};
+	list_for_each (row, &diff->past.rows) {
+		const bool is_old = ago_ms && time(NULL) - row->last > (int64_t)(ago_ms / 1000);
+
+		if (!is_old && count_past_row(by_vport, row))
+			*list_push(arena, &report->past.rows) = *row;
+	}
+}
+
+static enum readiness readiness_of(const struct application *application,
+				   const struct readiness_report *report)
+{
+	if (application->flows || application->past || application->state == READINESS_NOT_READY)
+		return READINESS_NOT_READY;
+	if (!report->flows_complete || report->past.more || !report->past.hosts.nr)
+		return READINESS_UNKNOWN;
+	list_for_each (host, &report->past.hosts)
+		list_for_each (gap, &host->gaps)
+			if (gap->reason == LOSS_OFF || gap->reason == LOSS_SILENT)
+				return READINESS_UNKNOWN;
+	if (application->state == READINESS_READY && application->multicast)
+		return READINESS_CHECK;
+	return application->state;
+}
+
+static int report_readiness(const struct dfw_context *context, struct arena *arena,
+			    const struct readiness_query *query, struct readiness_report *report)
+{
+	_cleanup_dict_ struct application_dict by_name = {}, by_vport = {};
+	struct policy_diff_result diff;
+	struct string_list names;
+	int r;
+
+	r = find_applications(context, arena, query, &by_name, &by_vport, report);
+	report->flows_complete = !json_object_get(context->reply, "missing");
+	report->past.complete = report->flows_complete;
+	if (r < 0 || !dict_size(&by_name))
+		return r;
+	r = operation_invoke(policy_diff, context, arena, &(struct policy_diff_arguments){}, &diff);
+	if (r < 0)
+		return r;
+
+	take_losses(arena, &by_vport, &diff, query->ago_ms, report);
+	report->flows_complete &= diff.complete;
+	names = dict_sorted_keys(arena, &by_name);
+	list_for_each (name, &names) {
+		struct application *application = dict_get(&by_name, *name);
+
+		application->state = readiness_of(application, report);
+		*list_push(arena, &report->applications) = *application;
+	}
+	return 0;
+}
+OPERATION_RUNS(vport_readiness, report_readiness);
+
+const struct operation operation_vport_readiness = {
+	.name = "vport-readiness",
+	.help = "which applications can leave monitor mode, and what they would lose",
+	.signature = signature_of_vport_readiness,
+	.run = stub_vport_readiness,
+};

@@ -1,0 +1,59 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_OPS_READINESS_H
+#define DFW_OPS_READINESS_H
+
+/* The records of the operations that tell what the end of monitor mode would do. */
+
+#include "ops/policy/policy_diff.h"
+
+#define MONITORED_QUERY_FIELDS(F) F(boolean, unconfirmed, VIEWER, "only those in a commit-confirm")
+RECORD_DECLARE(monitored_query, MONITORED_QUERY_FIELDS);
+
+/* Packets that a guard or a limit would drop, whatever the rules say. */
+#define GUARD_DROP_FIELDS(F)                                                                   \
+	F(string, vport, VIEWER, "name of the vport")                                          \
+	F(dfw_reason, reason, VIEWER, "the drop reason")                                       \
+	F(string, subject, VIEWER, "the address, MAC, VLAN or EtherType that the vport lacks", \
+	  .omit_empty = true)                                                                  \
+	F(boolean, certain, VIEWER, "true: the present settings would drop them, too")         \
+	F(u64, ago_s, VIEWER, "seconds since the last one")
+RECORD_DECLARE(guard_drop, GUARD_DROP_FIELDS);
+
+#define MONITORED_VPORT_FIELDS(F)                                                             \
+	F(string, vport, VIEWER, "name of the vport")                                         \
+	F(string, host, VIEWER, "its host, in a cluster", .omit_empty = true)                 \
+	F(guard_drop_list, drops, VIEWER, "what its guards would drop", .omit_empty = true)   \
+	F(boolean, knows_drops, VIEWER, "only if its host has read them", .omit_empty = true) \
+	F(u32, confirm_left_s, VIEWER, "seconds until it returns to monitor mode; 0: it monitors")
+RECORD_DECLARE(monitored_vport, MONITORED_VPORT_FIELDS);
+OPERATION_DECLARE(monitored_vports, monitored_query, monitored_vport_list);
+
+#define READINESS_QUERY_FIELDS(F)                                                           \
+	F(optional_string_list, vports, VIEWER, "only the vports with these names")         \
+	F(optional_string, sum_by, VIEWER, "how vports are grouped, as for policy-suggest") \
+	F(u64, ago_ms, VIEWER, "only past traffic that is not older than this")
+RECORD_DECLARE(readiness_query, READINESS_QUERY_FIELDS);
+
+enum readiness { READINESS_READY, READINESS_CHECK, READINESS_NOT_READY, READINESS_UNKNOWN };
+ENUM_DECLARE(readiness);
+
+#define APPLICATION_FIELDS(F)                                                               \
+	F(string, name, VIEWER, "name of the group, as `policy suggest` forms it")          \
+	F(readiness, state, VIEWER, "whether it can enforce without a loss")                \
+	F(string_list, vports, VIEWER, "its vports in monitor mode or in a commit-confirm") \
+	F(u64, flows, VIEWER, "their answered flows that would end")                        \
+	F(u64, past, VIEWER, "rows of past traffic that they would have blocked")           \
+	F(u64, multicast, VIEWER, "further rows: incoming multicast that no vport accepts") \
+	F(string_list, reasons, VIEWER, "their reasons to drop other than rules")
+RECORD_DECLARE(application, APPLICATION_FIELDS);
+
+#define READINESS_REPORT_FIELDS(F)                                                                 \
+	F(application_list, applications, VIEWER, "those with such vports, sorted by name")        \
+	F(guard_drop_list, drops, VIEWER, "what guards and limits would drop", .omit_empty = true) \
+	F(ending_flows, ending, VIEWER, "", .embedded = true)                                      \
+	F(boolean, flows_complete, VIEWER, "false: more flows may end, or a host is missing")      \
+	F(past_traffic, past, VIEWER, "", .embedded = true)
+RECORD_DECLARE(readiness_report, READINESS_REPORT_FIELDS);
+OPERATION_DECLARE(vport_readiness, readiness_query, readiness_report);
+
+#endif

@@ -1,0 +1,16 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_POLICY_RETURNING_GROUPS_H
+#define DFW_POLICY_RETURNING_GROUPS_H
+
+#include "ops/policy/policy_change.h"
+
+/* The members of a removed group are kept for a rollback. A new text that defines the group again
+ * may correct a mistake, or mean another group. So the members return if that may deny something,
+ * but not if it can only allow.
+ *
+ * Removes the members that must not return with this change, or refuses an operator's change if
+ * they were denied something before. Returns 0 or fail(). */
+int returning_groups_clear(const struct dfw_context *context, struct arena *arena,
+			   const struct policy_change *change);
+
+#endif

@@ -1,0 +1,133 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Subscribes to dfwd's events. Events that were dropped because the socket was full are fetched
+ * from dfwd's backlog of recent events. */
+#include <nanomsg/nn.h>
+#include <nanomsg/pubsub.h>
+
+#include "libdfw/control/request.h"
+#include "ops/rpc/subscription.h"
+#include "ops/flows/watch.h"
+
+#define RECEIVE_BYTES (16 << 20)
+#define SHORT_BURST   16 /* a burst of up to this many events cannot have overflowed the socket */
+
+int subscription_open(struct subscription *subscription)
+{
+	const char *file = subscription->exports ? "exports.sock" : "events.sock";
+	const int nn = daemon_socket(subscription->instance, DFWD, NN_SUB, file);
+	const int bytes = RECEIVE_BYTES;
+
+	if (nn < 0)
+		return nn;
+	/* Gaps in the sequence numbers show losses only if all topics are subscribed. */
+	if (nn_setsockopt(nn, NN_SOL_SOCKET, NN_RCVBUF, &bytes, sizeof(bytes)) < 0 ||
+	    nn_setsockopt(nn, NN_SUB, NN_SUB_SUBSCRIBE, "", 0) < 0) {
+		const int r = -nn_errno();
+
+		nn_close(nn);
+		return r;
+	}
+	subscription->nn = nn;
+	return 0;
+}
+
+void subscription_close(struct subscription *subscription)
+{
+	if (subscription->nn >= 0)
+		nn_close(subscription->nn);
+	subscription->nn = -1;
+}
+
+/* Asks dfwd for all events after the last delivered one. Returns false if it has none. */
+static bool fetch_backlog(struct subscription *subscription, struct arena *arena,
+			  struct received_events *events)
+{
+	const struct dfw_context context = {.instance = subscription->instance, .local = true};
+	const struct event_poll poll = {
+		.topics = "", .since = subscription->delivered, .exports = subscription->exports};
+	struct event_backlog backlog;
+
+	if (operation_invoke(events, &context, arena, &poll, &backlog) < 0) {
+		failure_forget();
+		return false;
+	}
+	if (backlog.last <= subscription->delivered)
+		return false;
+	subscription->delivered = backlog.last;
+	*events = (struct received_events){backlog.events, backlog.missed};
+	return true;
+}
+
+/* Returns an event's sequence number without parsing its JSON, or 0. The search cannot match inside
+ * a string value, where the quotes would be escaped. */
+static uint64_t sequence_of_message(const char *message)
+{
+	static const char key[] = "\"seq\":";
+	const char *found = strstr(message, key);
+
+	if (!found)
+		return 0;
+	return strtoull(found + strlen(key), NULL, 10);
+}
+
+static void take_published(struct subscription *subscription, struct arena *arena,
+			   const char *message, struct received_events *events)
+{
+	const uint64_t sequence = sequence_of_message(message);
+	const bool dfwd_has_restarted = sequence <= subscription->received;
+
+	subscription->received = sequence;
+	subscription->nr_in_burst++;
+	if (subscription->delivered && !dfwd_has_restarted) {
+		if (sequence <= subscription->delivered)
+			return;
+		events->missed = sequence - subscription->delivered - 1;
+		if (events->missed && fetch_backlog(subscription, arena, events))
+			return;
+	}
+	subscription->delivered = sequence;
+	*list_push(arena, &events->messages) = message;
+}
+
+/* Asks dfwd for missed events after a long burst. If the socket has dropped the last events of the
+ * burst, no later sequence number would reveal the loss. */
+static void end_burst(struct subscription *subscription, struct arena *arena,
+		      struct received_events *events)
+{
+	subscription->received = subscription->delivered;
+	if (subscription->nr_in_burst > SHORT_BURST && subscription->delivered)
+		fetch_backlog(subscription, arena, events);
+	subscription->nr_in_burst = 0;
+}
+
+int subscription_receive(struct subscription *subscription, struct arena *arena, bool wait,
+			 struct received_events *events)
+{
+	*events = (struct received_events){};
+	while (events->messages.nr == 0) {
+		char *message = NULL;
+		const int bytes =
+			nn_recv(subscription->nn, &message, NN_MSG, wait ? 0 : NN_DONTWAIT);
+
+		if (bytes < 0 && (nn_errno() == EAGAIN || nn_errno() == EINTR))
+			return 0;
+		if (bytes < 0 && nn_errno() == ETIMEDOUT) {
+			end_burst(subscription, arena, events);
+			return 0;
+		}
+		if (bytes < 0)
+			return -nn_errno();
+		take_published(subscription, arena, arena_copy(arena, message, (size_t)bytes),
+			       events);
+		nn_freemsg(message);
+	}
+	return 0;
+}
+
+const struct operation operation_events = {
+	.name = "host-events",
+	.signature = signature_of_events,
+	.route = ROUTE_ALL,
+	.allowed_hosts = ANY_HOST,
+	.runner = IN_DFWD,
+};

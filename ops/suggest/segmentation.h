@@ -1,0 +1,199 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_OPS_SEGMENTATION_H
+#define DFW_OPS_SEGMENTATION_H
+
+/*
+ * Derives groups and rules from vports and their logged traffic, for `policy suggest`. These
+ * functions read nothing but their arguments, and take O(n log n) time in vports and rows.
+ *
+ * The traffic is a graph. A node is a vport or an outside peer, and an edge is a row of the flow
+ * log. The result has these properties:
+ *
+ *   - Each existing vport is in exactly one group.
+ *   - Each answered edge of a selected vport is covered by a rule, unless it is part of a scan.
+ *   - A rule connects two groups on a service only if an edge does, or if they are unidentified
+ *     and appear to be replicas of groups that an edge connects. A vport that shares an address
+ *     gets copies of its partners' edges, since it will take over from them. A lone vport that
+ *     serves all other groups also serves its own.
+ */
+
+#include "ops/flows/flow_log_records.h"
+#include "common/base/hash_table.h"
+#include "policy/language/services.h"
+#include "policy/policy.h"
+
+#define FIRST_HIGH_PORT 1024
+/* the most addresses to list from one subnet; more are summarised as the subnet */
+#define MAX_ADDRESSES 16
+
+enum { DHCP_SERVER = 67, DHCP_CLIENT = 68, DHCP6_CLIENT = 546, DHCP6_SERVER = 547 };
+
+struct node_list {
+	LIST_OF(struct traffic_node *);
+};
+
+struct edge_list {
+	LIST_OF(struct traffic_edge *);
+};
+
+struct traffic_node {
+	struct traffic_end end;	  /* for a vport, with its tags and its host */
+	bool has_moved;		  /* it has migrated, so any host may have seen its traffic */
+	bool selected;		  /* rules are wanted for this vport */
+	const char *policy_group; /* for GROUP_BY_POLICY: the first group that contains it */
+
+	uint32_t id;
+	struct edge_list edges;
+	struct node_group *group; /* NULL for a deleted vport that fits no group */
+	bool active;		  /* it has answered traffic */
+	bool scans;
+	const char *tag_problem;       /* describes its missing or odd tags, or is NULL */
+	struct string_map wanted_tags; /* setting these would solve that problem */
+	struct node_list partners;     /* the vports with which it shares an address */
+};
+
+struct node_group {
+	uint32_t id;
+	const char *name; /* a proposal, which may be neither valid nor unique */
+	struct node_list members;
+	size_t nr_active;
+	bool unidentified; /* its members have neither a grouping tag nor a meaningful name */
+	/* The selecting tags in each spelling; a NULL value demands that the tag is absent. */
+	LIST_OF(struct string_map) tags;
+	struct string_list patterns; /* if there are any, the name must match one of them, too */
+	struct node_list listed;     /* the members that are not selected in this way */
+	struct node_list excepted;   /* the vports of other groups that are */
+};
+
+enum edge_kind {
+	EDGE_ANSWERED,
+	EDGE_ONE_WAY,	/* datagrams that got no reply, as is normal for syslog */
+	EDGE_MULTICAST, /* or broadcast */
+	EDGE_DHCP,	/* both ends are a vport that has acted as a DHCP server or relay */
+	EDGE_IMPLIED,	/* a helper, the profile or the rules of other edges take care of it */
+	EDGE_UNANSWERED,
+	EDGE_DENIED,
+	EDGE_SCAN_HIT, /* a scanner has found an open port */
+};
+
+struct traffic_edge {
+	const struct flow_log_row *row;
+	struct traffic_node *from, *to;
+	uint32_t service; /* equal for edges with the same protocol and port, or port range */
+	const struct dynamic_service *dynamic; /* the service that allows its changing ports */
+	bool in_range;			       /* its port is one of an unknown range */
+	const char *address; /* the destination, if the rule must name it by its address */
+	const struct traffic_edge *original; /* for a copy: the edge of the vport's partner */
+	enum edge_kind kind;
+	/* On this service: the number of vports that the source sends to, and the number of vports
+	 * that send to the destination. */
+	uint32_t fan_out, fan_in;
+};
+
+/* The source or destination of a rule. */
+struct rule_side {
+	LIST_OF(struct node_group *) groups;
+	struct node_list nodes; /* outside peers, and vports without the rest of their group */
+	/* These stand for the nodes that are addresses. If `inside`, they stand for all nodes. */
+	struct string_list addresses;
+	bool inside;
+	bool internet; /* all public addresses */
+};
+
+struct derived_rule {
+	struct rule_side from, to;
+	struct string_list services; /* in the policy language */
+	struct edge_list edges;
+	enum edge_kind kind;	/* for EDGE_DHCP, both sides are the servers */
+	bool private_addresses; /* a public host name has resolved to a private address */
+	/* the host that alone reports this traffic, although it does not have the vports concerned
+	 * and so may have invented it; otherwise NULL */
+	const char *sole_reporter;
+	bool vague;	  /* the flow log lacks its peers or ports */
+	bool recommended; /* false: the evidence is weak */
+	/* Pairs of source and destination, counted once for each service. */
+	uint64_t pairs, seen_pairs;
+};
+
+enum grouping {
+	GROUP_AUTOMATICALLY,
+	GROUP_BY_TAGS,
+	GROUP_BY_NAME,
+	GROUP_BY_VPORT,
+	GROUP_BY_POLICY
+};
+
+struct segmentation {
+	struct arena *arena;
+	enum grouping grouping;
+	/* the tag keys to group by: given by the user for GROUP_BY_TAGS, otherwise chosen
+	 * automatically */
+	struct string_list keys;
+	struct string_list trusted; /* sources that are never taken for scanners */
+	bool without_helpers;	    /* their data connections would bypass existing denials */
+
+	struct node_list vports; /* those that exist */
+	struct node_list nodes;
+	struct hash_table nodes_by_name;
+	struct hash_table addresses; /* of the vports */
+	LIST_OF(struct address_use *) shared;
+	struct hash_table services;
+	struct edge_list edges;
+	struct string_list all_keys; /* the tag keys in use, the most common first */
+	LIST_OF(struct node_group *) groups;
+	uint32_t last_id;
+	LIST_OF(struct derived_rule) rules;
+	size_t nr_gone; /* edges without a rule because their vport was deleted */
+};
+
+/* Call these in this order. They keep pointers to their arguments. */
+
+/* Adds an existing vport, which is selected at first. */
+struct traffic_node *segmentation_add_vport(struct segmentation *graph, const char *name,
+					    struct string_map tags);
+/* Adds the addresses of that vport. */
+void segmentation_add_addresses(struct segmentation *graph, struct traffic_node *node,
+				const struct policy_vport *vport);
+/* Adds the rows of a flow log that is summed by vport, and finds the scanners. */
+void segmentation_add_traffic(struct segmentation *graph, const struct flow_log_row_list *rows);
+/* Groups the vports. Returns 0, or -EINVAL by fail() if no vport has one of the given keys. */
+int segmentation_find_groups(struct segmentation *graph);
+/* Derives the rules of the selected vports. */
+void segmentation_find_rules(struct segmentation *graph);
+
+/* ---- Shared by these steps ------------------------------------------------------------------- */
+
+/* Returns the counter with the key (a, b, c) in the hash table. A new counter starts at 0. */
+uint32_t *counter_of(struct arena *arena, struct hash_table *table, uint32_t a, uint32_t b,
+		     uint32_t c);
+/* Whether a node with so many peers serves much of the fleet, as a resolver or a monitor does. */
+bool is_shared_service(const struct segmentation *graph, uint32_t nr_peers);
+/* Returns a new group with these members, and makes it theirs. */
+struct node_group *node_group_new(struct segmentation *graph, struct node_list members);
+/* Returns the /24, or the IPv6 prefix of `v6_bits`, around an address or prefix; NULL if the text
+ * is neither. */
+const char *subnet_around(struct arena *arena, const char *address, uint32_t v6_bits);
+/* Whether the text is an address or a prefix of the internet. It may be NULL. */
+bool is_public_address(const char *text);
+/* Whether this traffic works without an answer. */
+bool needs_no_answer(const struct traffic_path *path);
+/* Whether the edge gets a rule, if only as a comment. */
+bool edge_needs_rule(const struct traffic_edge *edge);
+/* Returns a number that is equal for equal texts. */
+uint32_t number_of_text(struct arena *arena, struct hash_table *numbers, const char *text);
+
+struct port_span {
+	uint32_t low, high;
+	uint32_t nr; /* the ports that were seen */
+};
+
+/* Whether the edge is unicast traffic that has passed. */
+bool is_unicast_use(const struct traffic_edge *edge);
+/* Finds the data connections of the services that have a helper. */
+void find_related_edges(struct segmentation *graph);
+/* Gives the edges whose ports belong to one range the same `service`. */
+void find_port_ranges(struct segmentation *graph);
+/* Estimates the range from which the ports of such edges were drawn. */
+struct port_span presumed_range(struct port_span seen);
+
+#endif

@@ -1,0 +1,438 @@
+// SPDX-License-Identifier: GPL-2.0
+/* The operation policy-suggest: reads the vports and the flow log of all hosts, and selects the
+ * vports for which rules are wanted. segmentation.h derives the groups and rules, suggest_text.h
+ * writes them, and libdfw/model/policy/suggestion_merge.h decides their position in the active
+ * policy. */
+#include "common/base/addr.h"
+#include "libdfw/model/vports/claims.h"
+#include "libdfw/model/vports/tag_label.h"
+#include "ops/flows/flow_log.h"
+#include "ops/rpc/instance.h"
+#include "policy/language/model.h"
+#include "policy/language/words.h"
+#include "ops/policy/revisions.h"
+#include "libdfw/store/members.h"
+#include "ops/suggest/suggest_text.h"
+#include "policy/followed.h"
+#include "ops/vports/vport_view.h"
+
+RECORD_DEFINE(suggest_arguments, SUGGEST_ARGUMENTS_FIELDS);
+RECORD_DEFINE(suggested_rule, SUGGESTED_RULE_FIELDS);
+RECORD_DEFINE(probing_source, PROBING_SOURCE_FIELDS);
+RECORD_DEFINE(vport_group, VPORT_GROUP_FIELDS);
+RECORD_DEFINE(odd_vport, ODD_VPORT_FIELDS);
+RECORD_DEFINE(policy_suggestion, POLICY_SUGGESTION_FIELDS);
+
+struct hosted_vport {
+	const struct policy_vport *model;
+	const char *host; /* NULL outside a cluster */
+	bool has_moved;
+};
+
+struct known_vport {
+	struct traffic_node *node;
+	/* the groups of the active policy that contain the vport; filled only if needed */
+	struct string_list groups;
+	/* its name in a flow history that is aggregated by the tags `ends_keys`, such as
+	 * "crm/prod" */
+	const char *label;
+	bool has_address; /* it has an address within the prefix of the argument `addr` */
+};
+
+struct suggest_request {
+	struct arena *arena;
+	const struct suggest_arguments *arguments;
+	const struct merge_plan *plan;
+	struct segmentation graph;
+	LIST_OF(struct known_vport) vports;
+	struct string_entry tag; /* the argument `tag`; a NULL value matches any */
+	struct dfw_addr prefix;	 /* the argument `addr` */
+	uint32_t prefix_bits;
+	/* How the names in the argument `ends` select vports: as groups of the policy, or as values
+	 * of the tags in `ends_keys`. */
+	enum grouping ends_by;
+	struct string_list ends_keys;
+};
+
+/* ---- Arguments ------------------------------------------------------------------------------- */
+
+static int parse_grouping(struct arena *arena, const char *text, enum grouping *grouping,
+			  struct string_list *keys)
+{
+	if (!text || streq(text, "auto") || streq(text, "tag")) {
+		*grouping = GROUP_AUTOMATICALLY;
+	} else if (streq(text, "name")) {
+		*grouping = GROUP_BY_NAME;
+	} else if (streq(text, "vport")) {
+		*grouping = GROUP_BY_VPORT;
+	} else if (streq(text, "group")) {
+		*grouping = GROUP_BY_POLICY;
+	} else if (strncmp(text, "tag:", 4) == 0) {
+		*grouping = GROUP_BY_TAGS;
+		for (char *rest = arena_strdup(arena, text + 4); rest;)
+			*list_push(arena, keys) = strsep(&rest, ",");
+	} else {
+		return fail_invalid(
+			"\"%s\" is not one of auto, tag:KEY,KEY..., name, group and vport", text);
+	}
+	return 0;
+}
+
+static int parse_suggest_arguments(struct suggest_request *request)
+{
+	const struct suggest_arguments *arguments = request->arguments;
+	int r = parse_grouping(request->arena, arguments->sum_by, &request->graph.grouping,
+			       &request->graph.keys);
+
+	if (r < 0)
+		return r;
+	if (arguments->addr &&
+	    prefix_parse(arguments->addr, &request->prefix, &request->prefix_bits) < 0)
+		return fail_invalid("\"%s\" is not an address or a prefix", arguments->addr);
+	if (arguments->tag) {
+		char *value = arena_strdup(request->arena, arguments->tag);
+
+		request->tag.key = strsep(&value, "=");
+		request->tag.value = value;
+	}
+	return parse_grouping(request->arena, string_or(arguments->ends_by, arguments->sum_by),
+			      &request->ends_by, &request->ends_keys);
+}
+
+/* ---- Vports and traffic ---------------------------------------------------------------------- */
+
+/* Fills in the vport's `groups` and `has_address`. */
+static void examine_vport(struct suggest_request *request, const struct policy_vport *model,
+			  struct known_vport *vport)
+{
+	const struct policy *active = request->plan->draft.policy;
+	_cleanup_free_ bool *holds =
+		policy_groups_of(active, &(struct group_query){.vport = model});
+
+	for (size_t i = 0; i < model->nr_addresses; i++)
+		if (prefix_has(&request->prefix, request->prefix_bits, &model->addresses[i]))
+			vport->has_address = true;
+	for (size_t i = 0; policy_nth_group(active, i); i++)
+		if (holds[i])
+			*list_push(request->arena, &vport->groups) =
+				group_name(policy_nth_group(active, i));
+}
+
+/* The operator's rules cannot use a follower's groups. Returns NULL if there is no other. */
+static const char *first_own_group(const struct suggest_request *request,
+				   const struct string_list *names)
+{
+	list_for_each (name, names)
+		if (!file_is_followed(policy_group(request->plan->draft.policy, *name)->place.file))
+			return *name;
+	return NULL;
+}
+
+static void add_known_vport(struct suggest_request *request, const struct hosted_vport *hosted)
+{
+	const bool by_policy = request->graph.grouping == GROUP_BY_POLICY;
+	const struct policy_vport *model = hosted->model;
+	struct arena *arena = request->arena;
+	struct known_vport *vport = list_push(arena, &request->vports);
+	struct string_map tags = {};
+
+	for (size_t i = 0; i < model->nr_tags; i++)
+		*list_push(arena, &tags) =
+			(struct string_entry){model->tags[i].key, model->tags[i].value};
+	vport->node = segmentation_add_vport(&request->graph, model->name, tags);
+	segmentation_add_addresses(&request->graph, vport->node, model);
+	vport->node->end.host = hosted->host;
+	if (hosted->has_moved)
+		vport->node->has_moved = true;
+	if (by_policy || request->ends_by == GROUP_BY_POLICY || request->arguments->addr)
+		examine_vport(request, model, vport);
+	if (request->ends_keys.nr)
+		vport->label =
+			tag_label(arena, model, strings_joined(arena, &request->ends_keys, ","));
+	if (by_policy)
+		vport->node->policy_group = first_own_group(request, &vport->groups);
+}
+
+static int compare_hosted_vports(const void *a, const void *b)
+{
+	const struct hosted_vport *left = a, *right = b;
+	const int order = strcmp(left->model->name, right->model->name);
+
+	if (order)
+		return order;
+	return strcmp(string_or(left->host, ""), string_or(right->host, ""));
+}
+
+/* Adds the vports of the hosts that the context asks. They are sorted, so that every host makes the
+ * same suggestion. */
+static void add_known_vports(const struct dfw_context *context, struct suggest_request *request,
+			     const struct listing *listing)
+{
+	_cleanup_free_ char *name = own_host_name(context->instance);
+	const char *own_host = name ? arena_strdup(request->arena, name) : NULL;
+	LIST_OF(struct hosted_vport) vports = {};
+
+	for (size_t i = 0; i < listing->nr; i++) {
+		const struct candidate *candidate = &listing->candidates[i];
+		const char *host = candidate->entry ? candidate->entry->host : own_host;
+
+		if (context->local && candidate->remote)
+			continue;
+		if (context->host && !streq(host, context->host))
+			continue;
+		*list_push(request->arena, &vports) = (struct hosted_vport){
+			&listing->vports[i], host, EPOCH_HAS_MOVED(candidate->epoch)};
+	}
+	list_sort(&vports, compare_hosted_vports);
+	list_for_each (vport, &vports)
+		add_known_vport(request, vport);
+}
+
+/* Whether the named service, the policy's own or a built-in one, has a connection tracking helper,
+ * as FTP does. */
+static bool has_helper(const struct policy *policy, const char *name)
+{
+	for (size_t i = 0; i < policy->services.nr; i++)
+		if (strcmp(policy->services.items[i]->name, name) == 0)
+			return policy->services.items[i]->traffic.helpers[0].kind != 0;
+	for (size_t i = 0; built_in_services[i].name; i++)
+		if (strcmp(built_in_services[i].name, name) == 0)
+			return strstr(built_in_services[i].text, " helper ") != NULL;
+	return false;
+}
+
+/* Whether a rule can name this end, which another host may have made up. */
+static bool is_usable_end(const struct policy *active, const struct traffic_end *end)
+{
+	struct dfw_addr address;
+	uint32_t bits;
+
+	if (end->kind == END_KIND_ADDRESS)
+		return prefix_parse(end->name, &address, &bits) == 0;
+	if (end->kind == END_KIND_GROUP)
+		return policy_group(active, end->name);
+	return end->kind != END_KIND_NAME || policy_name_valid(end->name);
+}
+
+/* Reads the traffic of all vports, even if rules are wanted for only some of them. The grouping and
+ * the detection of port scanners must not depend on that selection. */
+static int read_traffic(const struct dfw_context *context, struct suggest_request *request,
+			struct flow_log_coverage *coverage)
+{
+	const struct policy *active = request->plan->draft.policy;
+	const struct flow_log_arguments query = {
+		.selection.ago_ms = request->arguments->ago_ms,
+		.selection.before_ms = request->arguments->before_ms,
+		.selection.network = request->arguments->network,
+		.outside = OUTSIDE_BY_NAME,
+		.limit = INT32_MAX,
+	};
+	struct arena *arena = request->arena;
+	struct flow_log_result log;
+	size_t nr_usable = 0;
+	int r = read_flow_log(context, arena, &query, WEEK_S, &log);
+
+	if (r < 0)
+		return r;
+	request->graph.without_helpers = request->plan->nr_rules_before > 0;
+	list_for_each (row, &log.rows) {
+		if (row->service && request->graph.without_helpers &&
+		    has_helper(active, row->service))
+			row->service = NULL;
+		if (is_usable_end(active, &row->path.from) && is_usable_end(active, &row->path.to))
+			log.rows.items[nr_usable++] = *row;
+		else
+			request->graph.nr_gone++;
+	}
+	log.rows.nr = nr_usable;
+	segmentation_add_traffic(&request->graph, &log.rows);
+	*coverage = log.coverage;
+	note_stateless_rules(context, arena, active, NULL, &coverage->notes);
+	if (log.more)
+		*list_push(arena, &coverage->notes) =
+			arena_printf(arena, "%llu rows of the flow log exceeded the limit",
+				     (unsigned long long)log.more);
+	return 0;
+}
+
+/* ---- The selection --------------------------------------------------------------------------- */
+
+/* Returns the key among `ends_keys` for which the vport's tag has the value `name`, or NULL. */
+static const char *key_with_value(const struct suggest_request *request,
+				  const struct known_vport *vport, const char *name)
+{
+	list_for_each (key, &request->ends_keys)
+		if (streq(string_map_get(&vport->node->end.tags, *key), name))
+			return *key;
+	return NULL;
+}
+
+static bool is_in_named_group(const struct suggest_request *request,
+			      const struct known_vport *vport, const char *name)
+{
+	return request->ends_by == GROUP_BY_POLICY && string_list_has(&vport->groups, name);
+}
+
+static bool name_selects(const struct suggest_request *request, const struct known_vport *vport,
+			 const char *name)
+{
+	if (!request->arguments->ends_by && streq(vport->node->group->name, name))
+		return true;
+	if (streq(vport->label, name))
+		return true;
+	return streq(vport->node->end.name, name) || key_with_value(request, vport, name) ||
+	       is_in_named_group(request, vport, name);
+}
+
+/* Adds the tags by which `name` selects the vport. Returns false if no tags describe that. */
+static bool add_selecting_tags(const struct suggest_request *request,
+			       const struct known_vport *vport, const char *name,
+			       struct string_map *tags)
+{
+	const char *single_key = key_with_value(request, vport, name);
+
+	if (single_key) {
+		*list_push(request->arena, tags) = (struct string_entry){single_key, name};
+		return true;
+	}
+	if (!streq(vport->label, name))
+		return false;
+	list_for_each (key, &request->ends_keys) {
+		const char *value = string_map_get(&vport->node->end.tags, *key);
+
+		if (!value)
+			return false;
+		*list_push(request->arena, tags) = (struct string_entry){*key, value};
+	}
+	return true;
+}
+
+/* Returns the member of `applied-to` that covers the vport, or NULL if it is not selected. Tags and
+ * groups are preferred, since they also cover future vports. */
+static const char *selector_of(const struct suggest_request *request,
+			       const struct known_vport *vport)
+{
+	const struct suggest_arguments *arguments = request->arguments;
+	struct arena *arena = request->arena;
+	struct string_map tags = {};
+	const char *name = NULL;
+
+	list_for_each (end, &arguments->ends)
+		if (!name && name_selects(request, vport, *end))
+			name = *end;
+	if ((arguments->ends.nr && !name) || (arguments->addr && !vport->has_address))
+		return NULL;
+	if (arguments->filter && !name_selects(request, vport, arguments->filter))
+		return NULL;
+	if (request->tag.key) {
+		const char *value = string_map_get(&vport->node->end.tags, request->tag.key);
+
+		if (!value || (request->tag.value && !streq(value, request->tag.value)))
+			return NULL;
+		*list_push(arena, &tags) = (struct string_entry){request->tag.key, value};
+	}
+
+	if (arguments->addr || (arguments->filter && !streq(arguments->filter, name)))
+		return vport_selector(arena, vport->node->end.name);
+	if (!name)
+		return tags_selector(arena, &tags);
+	if (!tags.nr && is_in_named_group(request, vport, name))
+		return quoted_if_needed(arena, name);
+	if (!add_selecting_tags(request, vport, name, &tags))
+		return vport_selector(arena, vport->node->end.name);
+	return tags_selector(arena, &tags);
+}
+
+/* Marks the selected vports, and lists the members of `applied-to`. Returns 0, or -EINVAL by fail()
+ * if there is none. */
+static int select_vports(struct suggest_request *request, struct string_list *selection)
+{
+	bool *selected_groups = arena_new(request->arena, bool, request->graph.last_id + 1);
+	struct hash_table listed = {};
+
+	if (request->ends_by == GROUP_AUTOMATICALLY)
+		request->ends_keys = request->graph.keys;
+	list_for_each (vport, &request->vports) {
+		const char *selector = selector_of(request, vport);
+		uint32_t number;
+
+		vport->node->selected = selector != NULL;
+		if (!selector)
+			continue;
+		selected_groups[vport->node->group->id] = true;
+		if (hash_table_number(request->arena, &listed, selector, strlen(selector), &number))
+			*list_push(request->arena, selection) = selector;
+	}
+	list_for_each (node, &request->graph.nodes)
+		if ((*node)->end.gone)
+			(*node)->selected = (*node)->group && selected_groups[(*node)->group->id];
+	if (!selection->nr)
+		return fail(-EINVAL, "the selection has no vport: select by the name, tag, group "
+				     "or address of one");
+	return 0;
+}
+
+static void release_inventory(void *inventory)
+{
+	inventory_free(inventory);
+}
+
+static int suggest_policy(const struct dfw_context *context, struct arena *arena,
+			  const struct suggest_arguments *arguments,
+			  struct policy_suggestion *result)
+{
+	const bool selects =
+		arguments->ends.nr || arguments->filter || arguments->tag || arguments->addr;
+	_cleanup_(merge_plan_free) struct merge_plan plan = {};
+	struct suggest_request request = {
+		.arena = arena,
+		.arguments = arguments,
+		.plan = &plan,
+		.graph = {.arena = arena, .trusted = arguments->trust},
+	};
+	struct inventory *inventory = arena_new(arena, struct inventory, 1);
+	struct policy_generation active;
+	struct string_list selection = {};
+	int r = parse_suggest_arguments(&request);
+
+	if (r < 0)
+		return r;
+	/* Keep the inventory as long as the arena, since the result points to its vports' names and
+	 * tags. */
+	arena_on_free(arena, release_inventory, inventory);
+	r = inventory_ask(context, inventory);
+	if (r < 0)
+		return r;
+	r = revisions_base(context->instance, arena, &active);
+	if (r < 0)
+		return r;
+	r = merge_plan_make(&generation_in_force(&active)->bundle, !selects, &plan);
+	if (r < 0)
+		return r;
+	r = saved_members_names(context->instance, arena, &plan.with_members);
+	if (r < 0)
+		return r;
+	add_known_vports(context, &request, &inventory->unresolved);
+	r = read_traffic(context, &request, &result->coverage);
+	if (r < 0)
+		return r;
+	r = segmentation_find_groups(&request.graph);
+	if (r == 0 && selects)
+		r = select_vports(&request, &selection);
+	if (r < 0)
+		return r;
+	if (arguments->groups_only) {
+		write_vport_groups(&request.graph, result);
+		return 0;
+	}
+	segmentation_find_rules(&request.graph);
+	return write_suggestion(&request.graph, &plan, arguments, &selection, result);
+}
+OPERATION_RUNS(policy_suggest, suggest_policy);
+
+const struct operation operation_policy_suggest = {
+	.name = "policy-suggest",
+	.help = "a policy that allows the recorded traffic",
+	.signature = signature_of_policy_suggest,
+	.run = stub_policy_suggest,
+};

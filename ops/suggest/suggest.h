@@ -1,0 +1,82 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_OPS_SUGGEST_H
+#define DFW_OPS_SUGGEST_H
+
+/* The arguments and the result of the operation policy-suggest. */
+
+#include "ops/policy/policy_records.h"
+
+#define SUGGEST_ARGUMENTS_FIELDS(F)                                                                \
+	F(u64, ago_ms, VIEWER, "only traffic that is not older than this")                         \
+	F(u64, before_ms, VIEWER, "only traffic that is older than this")                          \
+	F(optional_string, network, VIEWER,                                                        \
+	  "only in this network, or in the networks of this space")                                \
+	F(optional_string, sum_by, VIEWER,                                                         \
+	  "how vports are grouped: \"auto\" (default), \"tag:KEY,KEY...\", \"name\", "             \
+	  "\"group\" or \"vport\"")                                                                \
+	F(string_list, ends, VIEWER, "only for these vports, groups, or values of a grouping tag") \
+	F(optional_string, ends_by, VIEWER,                                                        \
+	  "the sum_by of the flow history from which `ends` and `filter` are taken")               \
+	F(optional_string, filter, VIEWER,                                                         \
+	  "a name like those of `ends`, which must match as well")                                 \
+	F(optional_string, tag, VIEWER, "only for the vports with this tag: K=V")                  \
+	F(optional_string, addr, VIEWER, "only for the vports with an address in this prefix")     \
+	F(string_list, disable, VIEWER, "names of suggested rules to comment out")                 \
+	F(string_list, enable, VIEWER, "names of suggested rules to keep despite weak evidence")   \
+	F(string_list, trust, VIEWER, "vports and addresses that are not scanners")                \
+	F(boolean, groups_only, VIEWER, "only group the vports, and suggest no rules")
+RECORD_DECLARE(suggest_arguments, SUGGEST_ARGUMENTS_FIELDS);
+
+#define SUGGESTED_RULE_FIELDS(F)                                                  \
+	F(string, name, VIEWER, "name of the rule")                               \
+	F(string, from, VIEWER, "its sources, in the policy language")            \
+	F(string, to, VIEWER, "its destinations")                                 \
+	F(string, service, VIEWER, "its services")                                \
+	F(boolean, enabled, VIEWER, "false: it is commented out")                 \
+	F(u64, flows, VIEWER, "number of logged flows")                           \
+	F(u64, pairs, VIEWER,                                                     \
+	  "pairs of a source and a destination that it opens, for each service; " \
+	  "outside peers count as they were logged")                              \
+	F(u64, seen_pairs, VIEWER, "those of them that had traffic")              \
+	F(string_list, warnings, VIEWER, "reasons to check the rule")
+RECORD_DECLARE(suggested_rule, SUGGESTED_RULE_FIELDS);
+
+#define PROBING_SOURCE_FIELDS(F)                                                           \
+	F(string, source, VIEWER, "a vport, or an outside peer")                           \
+	F(u32, targets, VIEWER, "number of destinations that it has tried")                \
+	F(u32, ports, VIEWER, "number of ports that it has tried")                         \
+	F(u32, answered, VIEWER, "open ports that it has found, which get no rule either") \
+	F(string, example, VIEWER, "one of the destinations, with its port")
+RECORD_DECLARE(probing_source, PROBING_SOURCE_FIELDS);
+
+#define ODD_VPORT_FIELDS(F)                                                           \
+	F(string, name, VIEWER, "name of the vport")                                  \
+	F(string, problem, VIEWER, "which tags are missing or look misspelt")         \
+	F(optional_string, command, VIEWER,                                           \
+	  "sets the tags that it should have, if they are known", .omit_empty = true) \
+	F(optional_string, group, VIEWER, "its group; null if no rule uses that")
+RECORD_DECLARE(odd_vport, ODD_VPORT_FIELDS);
+
+#define VPORT_GROUP_FIELDS(F)                        \
+	F(string, name, VIEWER, "name of the group") \
+	F(string_list, vports, VIEWER, "its members")
+RECORD_DECLARE(vport_group, VPORT_GROUP_FIELDS);
+
+#define POLICY_SUGGESTION_FIELDS(F)                                                              \
+	F(policy_bundle, bundle, VIEWER, "", .embedded = true)                                   \
+	F(string, text, VIEWER, "the active policy with the suggested rules, as a single file")  \
+	F(u64, flows, VIEWER, "number of answered flows; one between two vports counts once")    \
+	F(string, sum_by, VIEWER, "how the vports were grouped, with the tags that were chosen") \
+	F(string_list, keys, VIEWER, "the tag keys in use, the most common first")               \
+	F(u32, vports, VIEWER, "number of vports that the rules apply to")                       \
+	F(vport_group_list, groups, VIEWER, "with groups_only: the groups", .omit_empty = true)  \
+	F(suggested_rule_list, rules, VIEWER, "the suggested rules")                             \
+	F(probing_source_list, scanners, VIEWER, "the sources of port scans, which get no rule") \
+	F(probing_source_list, unanswered, VIEWER, "other sources of unanswered probes")         \
+	F(odd_vport_list, odd_vports, VIEWER, "the vports with missing or odd tags")             \
+	F(flow_log_coverage, coverage, VIEWER, "", .embedded = true)
+RECORD_DECLARE(policy_suggestion, POLICY_SUGGESTION_FIELDS);
+
+OPERATION_DECLARE(policy_suggest, suggest_arguments, policy_suggestion);
+
+#endif
