@@ -19,6 +19,7 @@
 #include <net/if.h>
 #include <sys/mman.h>
 #include <sys/socket.h>
+#include <sys/statvfs.h>
 #include <sys/un.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -162,6 +163,18 @@ static inline bool host_damages_db(const char *path)
 	return host_sql(path, "PRAGMA wal_checkpoint(TRUNCATE)") && ftruncate(fd, 6000) == 0;
 }
 
+/* The simulated kernel keeps its maps in files, and a full file system ends it with SIGBUS. A
+ * container's /dev/shm usually has only 64 MB. */
+static inline const char *host_parent_folder(void)
+{
+	const uint64_t needed_bytes = UINT64_C(4) << 30;
+	struct statvfs room;
+
+	if (access("/dev/shm", W_OK) < 0 || statvfs("/dev/shm", &room) < 0)
+		return "/tmp";
+	return (uint64_t)room.f_bavail * room.f_frsize >= needed_bytes ? "/dev/shm" : "/tmp";
+}
+
 static inline void host_begin(void)
 {
 	char name[16];
@@ -171,8 +184,7 @@ static inline void host_begin(void)
 	host->real = host->instance;
 	if (!host->real)
 		host->instance = "t";
-	host->folder = host_text("%s/dfw-host.XXXXXX",
-				 access("/dev/shm", W_OK) == 0 ? "/dev/shm" : "/tmp");
+	host->folder = host_text("%s/dfw-host.XXXXXX", host_parent_folder());
 	if (!mkdtemp(host->folder))
 		host_fail(host->folder);
 	if (host == hosts)
