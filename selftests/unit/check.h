@@ -9,6 +9,7 @@
  *	{
  *		TEST("an empty list has no first item") {
  *			CHECK(list_first(&list) == NULL);
+ *			CHECK_EQ(list.nr, 0);
  *		}
  *		return check_done();
  *	}
@@ -19,6 +20,7 @@
  */
 
 #include <stdbool.h>
+#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -77,6 +79,14 @@ static inline bool check_that(bool holds, const char *file, int line, const char
 	return holds;
 }
 
+static inline bool check_numbers(bool holds, intmax_t left, intmax_t right, const char *file,
+				 int line, const char *comparison)
+{
+	if (!check_that(holds, file, line, comparison) && !check_state.finished)
+		printf("#   left:  %jd\n#   right: %jd\n", left, right);
+	return holds;
+}
+
 /*
  * Whether the test runs in the tier check of selftests/table, as it does when started by hand. A
  * slow test then runs fewer rounds, or leaves out its large cases.
@@ -113,5 +123,21 @@ static inline int check_done(void)
 #define CHECK_TEXT(text, wanted)                 \
 	(CHECK(strcmp((text), (wanted)) == 0) || \
 	 (printf("#   is:     %s\n#   wanted: %s\n", (text), (wanted)), false))
+
+/* These compare two integers, as signed ones of 64 bits. A failure prints both values. */
+#define CHECK_EQ(left, right) CHECK_NUMBERS(left, ==, right, #left " == " #right)
+#define CHECK_NE(left, right) CHECK_NUMBERS(left, !=, right, #left " != " #right)
+#define CHECK_LT(left, right) CHECK_NUMBERS(left, <, right, #left " < " #right)
+#define CHECK_LE(left, right) CHECK_NUMBERS(left, <=, right, #left " <= " #right)
+#define CHECK_GT(left, right) CHECK_NUMBERS(left, >, right, #left " > " #right)
+#define CHECK_GE(left, right) CHECK_NUMBERS(left, >=, right, #left " >= " #right)
+#define CHECK_NUMBERS(left, relation, right, text)                                                \
+	({                                                                                        \
+		intmax_t check_left = (left);                                                     \
+		intmax_t check_right = (right);                                                   \
+                                                                                                  \
+		check_numbers(check_left relation check_right, check_left, check_right, __FILE__, \
+			      __LINE__, text);                                                    \
+	})
 
 #endif
