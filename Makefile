@@ -41,8 +41,6 @@ VERSION := $(shell sed -n '1s/.*(\(.*\)).*/\1/p' $(CHANGELOG))
 PREFIX ?= /usr/local
 DESTDIR ?=
 SBINDIR := $(PREFIX)/sbin
-LIBDIR := $(PREFIX)/lib
-INCLUDEDIR := $(PREFIX)/include
 MANDIR := $(PREFIX)/share/man
 DATADIR := $(PREFIX)/share/dfw
 COMPLETIONDIR := $(PREFIX)/share/bash-completion/completions
@@ -201,8 +199,6 @@ $(B)/policy/%.lex.c $(B)/policy/%.lex.h: policy/%.l
 
 install: all ## install binaries, man pages, completion and units (DESTDIR, PREFIX)
 	install -D -m 0755 -t $(DESTDIR)$(SBINDIR) $(addprefix $(B)/,$(PROGRAMS))
-	install -D -m 0644 -t $(DESTDIR)$(LIBDIR) $(B)/libdfw.a
-	install -D -m 0644 -t $(DESTDIR)$(INCLUDEDIR)/dfw include/dfw/api.h include/dfw/migrate.h
 	install -D -m 0644 -t $(DESTDIR)$(MANDIR)/man5 docs/man/*.5
 	install -D -m 0644 -t $(DESTDIR)$(MANDIR)/man7 docs/man/*.7
 	install -D -m 0644 -t $(DESTDIR)$(MANDIR)/man8 docs/man/*.8
@@ -230,7 +226,6 @@ install: all ## install binaries, man pages, completion and units (DESTDIR, PREF
 
 uninstall: ## remove the installed files
 	rm -f $(addprefix $(DESTDIR)$(SBINDIR)/,$(PROGRAMS)) $(DESTDIR)$(COMPLETIONDIR)/dfwctl
-	rm -f $(DESTDIR)$(LIBDIR)/libdfw.a $(addprefix $(DESTDIR)$(INCLUDEDIR)/dfw/,api.h migrate.h)
 	rm -f $(addprefix $(DESTDIR)$(MANDIR)/man5/,$(notdir $(wildcard docs/man/*.5)))
 	rm -f $(addprefix $(DESTDIR)$(MANDIR)/man7/,$(notdir $(wildcard docs/man/*.7)))
 	rm -rf $(addprefix $(DESTDIR)$(DATADIR)/,hooks fail2ban dfw-migrate monitoring console)
@@ -283,10 +278,10 @@ $(LINKED):
 	$(Q)$(LINKER) $(LDFLAGS) -o $@ $(filter %.o,$^) -Wl,--as-needed \
 		-Wl,--start-group $(filter %.a,$^) -Wl,--end-group $(LDLIBS)
 
-# Only libdfw.a is installed. The other archives are thin: they only name their objects.
+# The archives are thin: they only name their objects.
 $(ARCHIVES):
 	$(call say,AR,$@)
-	$(Q)rm -f $@ && $(AR) qcs$(if $(filter $(B)/libdfw.a,$@),,T) $@ $^
+	$(Q)rm -f $@ && $(AR) qcsT $@ $^
 
 ##@ Other
 .PHONY: clean help

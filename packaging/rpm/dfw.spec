@@ -49,14 +49,6 @@ Requires: dfw = %{version}-%{release}
 %description api
 The program dfw-api, which serves the firewall's API and console over HTTPS.
 
-%package devel
-Summary:  Stateful firewall for virtual machines: library for C
-Requires: jansson-devel, libbpf-devel, libmnl-devel, libsodium-devel, nanomsg-devel, sqlite-devel
-Requires: libcap-ng-devel, libseccomp-devel
-%description devel
-A static library and its headers. With them a program calls each operation of
-dfwctl, or moves a virtual machine with its connections.
-
 %package doc
 Summary:   Stateful firewall for virtual machines: documentation
 BuildArch: noarch
@@ -77,7 +69,7 @@ for package in dfw dfw-sync dfw-export dfw-api; do
     install -D -m 0644 %{lists}/$package.sysusers %{buildroot}/usr/lib/sysusers.d/$package.conf
 done
 # Manuals are compressed later.
-for package in dfw dfw-sync dfw-export dfw-api libdfw-dev; do
+for package in dfw dfw-sync dfw-export dfw-api; do
     sed 's|^${env:UNITDIR}|%{_unitdir}|; s|^usr|/usr|; /share.man/s|$|*|' \
         %{lists}/$package.install >$package.files
 done
@@ -143,8 +135,6 @@ systemctl try-restart 'dfw-api@*.service' || :
 
 %files api -f dfw-api.files
 /usr/lib/sysusers.d/dfw-api.conf
-
-%files devel -f libdfw-dev.files
 
 %files doc
 %{_docdir}/dfw-doc

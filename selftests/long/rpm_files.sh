@@ -21,7 +21,7 @@ files() {
 same() {
     local rpm deb
     for rpm in "$BUILD"/rpm/*.rpm; do
-        deb=$(rpm -qp --qf '%{NAME}' "$rpm" | sed 's/^dfw-devel$/libdfw-dev/')
+        deb=$(rpm -qp --qf '%{NAME}' "$rpm")
         # Compare the RPM's files, not its folders.
         rpm -qp --qf '[%{FILEMODES:perms} %{FILENAMES}\n]' "$rpm" | sed -n 's/^[-l][^ ]* //p' |
             files >"$TMP/rpm"

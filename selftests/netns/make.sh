@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# The build: root leaves nothing in a user's tree, and each program has only the code that it uses.
+# The build: root leaves nothing in a user's tree, and the console's libraries are verified.
 # shellcheck source=selftests/support/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../support/lib.sh"
 need_root
@@ -54,16 +54,3 @@ builds_offline() {
         [[ -s $TREE/build/console/main.js ]] || because "$(tail -n 3 "$TMP/out")"
 }
 it "...and needs no network once it has them" builds_offline
-
-# links HEADER CONDITION: the header names the libraries that a program needs.
-links() {
-    local libraries
-    read -r -a libraries < <(grep -o -- '-ldfw[ a-z0-9-]*' "$ROOT/include/dfw/$1")
-    printf '#include <dfw/%s>\nint main(void) { return !(%s); }\n' "$@" >"$TMP/calls.c"
-    cc -I"$ROOT/include" -o "$TMP/calls" "$TMP/calls.c" -L"$BUILD" "${libraries[@]}" \
-        2>"$TMP/out" && "$TMP/calls" || because "$(head -n 3 "$TMP/out")"
-}
-it "a program that only moves VMs links as its header says" \
-    links migrate.h 'dfw_move_status("none", "vm", 0) < 0'
-it "...and so does one that calls an operation" links api.h \
-    'dfw_call(&(struct dfw_context){"none"}, "status", 0, &(json_t *){0}) == DFW_UNREACHABLE'
