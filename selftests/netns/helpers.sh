@@ -35,3 +35,15 @@ unknown() {
     (($? == 1)) && grep -q "no_such_command: command not found" "$TMP/out"
 }
 it "an unknown command fails its step, also in a subshell" unknown
+
+# reports COMMAND TEXT: the report of a step that fails by this command, in line 4, has the text.
+reports() {
+    printf '%s\n' ". $HERE/support/lib.sh" 'flows() { echo "$((40 + 2)) flows"; false; }' \
+        'step() { true &&' "$1 &&" 'true || return 1; }' 'it step step' >"$TMP/red.sh"
+    not bash "$TMP/red.sh" >"$TMP/out" || return 1
+    grep -qF "$2" "$TMP/out" || because "$(tr '\n' ' ' <"$TMP/out")"
+}
+it "a red step names its own line" reports false "the step of red.sh:6"
+it "...and the line and the command that failed" reports "test -e none" "red.sh:4: test -e none"
+it "...not those within a helper" reports flows "red.sh:4: flows"
+it "a wait in vain shows what it saw last" reports "until_true 0 flows" "last seen: 42 flows"

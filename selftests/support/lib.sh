@@ -34,16 +34,22 @@ EXEC=
 # ---- telling -------------------------------------------------------------------------------------
 
 # it NAME command...: runs the command and prints one line. The command explains a failure with
-# `because`.
+# `because`. The report also names the line that ran last, and what `until_true` has seen.
 it() {
-    local name=$1
+    local name=$1 STEP_LINE=
     shift
     FAIL_REASON=
-    if "$@" && all_commands_known; then
+    [[ ! -s $TMP/timed-out ]] || : >"$TMP/timed-out"
+    if run_step "$@" && all_commands_known; then
         echo "ok - $name"
     else
         echo "not ok - $name"
         echo "# ${FAIL_REASON:-$* failed}"
+        local frame=0 line file
+        [[ ${FUNCNAME[1]-} != must ]] || frame=1
+        read -r line _ file < <(caller "$frame")
+        echo "# the step of ${file##*/}:$line${STEP_LINE:+ ended at $STEP_LINE}"
+        [[ ! -s $TMP/timed-out ]] || sed 's/^/# /' "$TMP/timed-out"
         FAILED=$((FAILED + 1))
         local log
         for log in "$LOG" "$TMP"/dfw{d,syncd}-?.log; do
@@ -51,6 +57,21 @@ it() {
         done
     fi
     return 0
+}
+
+# Only a function with the trace attribute inherits the DEBUG trap, so the helpers that a step calls
+# neither hide its line nor become slower.
+run_step() {
+    local STEP_STATUS=0
+    ! declare -F -- "$1" >/dev/null || declare -ft -- "$1"
+    trap 'note_step_line "$LINENO"' DEBUG
+    "$@" || STEP_STATUS=$?
+    trap - DEBUG
+    return "$STEP_STATUS"
+}
+note_step_line() {
+    [[ ${FUNCNAME[2]-} != run_step || $BASH_COMMAND == @(because|return)?( *) ]] ||
+        STEP_LINE="${BASH_SOURCE[1]##*/}:$1: ${BASH_COMMAND%%$'\n'*}"
 }
 
 # An unknown command fails the step, or else the script, even if its status and its output are lost.
@@ -112,13 +133,22 @@ nap() { sleep "$1"; }
 # hangs; it measures nothing. It is tripled while the machine is overloaded. Each try starts
 # processes, so the pause grows after the first tries.
 until_true() {
-    local since=$SECONDS limit=$1 asked=0
+    local since=$SECONDS limit=$1 asked=0 TRY_OUTPUT=$TMP/.try-$BASHPID-${#FUNCNAME[@]}
     shift
-    while ! "$@" >/dev/null 2>&1; do
+    [[ -w $TMP ]] || TRY_OUTPUT=/dev/null
+    while ! "$@" >"$TRY_OUTPUT" 2>&1; do
         ((SECONDS - since < limit)) || { ((SECONDS - since < 3 * limit)) && overloaded; } ||
-            return 1
+            { note_timeout "$TRY_OUTPUT" "$@"; return 1; }
         if ((++asked < 10)); then nap 0.05; else nap 0.2; fi
     done
+}
+# note_timeout FILE command...: keeps the output of the last try, for the step's report
+note_timeout() {
+    [[ -f $1 ]] || return 0
+    {
+        echo "timed out: ${*:2}"
+        tail -n 5 "$1" | cut -c 1-500 | sed 's/^/last seen: /'
+    } >"$TMP/timed-out"
 }
 PROCESSORS=$(nproc)
 overloaded() {
