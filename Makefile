@@ -27,6 +27,8 @@ PARALLEL = $(if $(filter -j% clean,$(MAKEFLAGS) $(MAKECMDGOALS)),,-j$(shell npro
 .PHONY: first-make $(MAKECMDGOALS)
 first-make:
 	@$(if $(filter demo,$(MAKECMDGOALS)),selftests/support/demo/plan.sh $(LISTS))
+	@$(if $(filter check,$(MAKECMDGOALS)),reason=$$(tools/privileges.sh) || \
+		echo "The tests that need namespaces and BPF will be left out: $$reason.")
 	@$(if $(LISTS),tools/deps.sh $(LISTS))
 	@$(if $(OWNER),trap '[ ! -d $(B) ] || chown -R $(OWNER) $(B)' EXIT; \
 		trap exit HUP INT TERM;) \

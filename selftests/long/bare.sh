@@ -8,7 +8,10 @@
 #   packages   then the packages, their boot, and one test of `make check`
 #   check      only `make check`, so that it finds none of the demo's packages
 #
-# The terminal's output is kept in build/bare-SUITE.log.
+# With DFW_CONTAINER=1 the machine is like an ordinary container: it has Docker's capabilities,
+# 64 MB in /dev/shm, and no sudo.
+#
+# The terminal's output is kept in build/bare-*.log.
 # shellcheck source=selftests/support/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../support/lib.sh"
 need_root
@@ -23,8 +26,14 @@ reason=$("$HERE/support/nspawn/machine.sh" need "$SUITE") || skip_all "$reason"
 . "$HERE/support/demo_lib.sh"
 
 TREE=$M/root/root/dfw
-TERMINAL=("$MACHINE" terminal "$M" --chdir=/root/dfw "--setenv=DFW_CONSOLE=$DFW_CONSOLE" sh -c)
-TRANSCRIPT=$BUILD/bare-$SUITE.log
+TERMINAL=("$MACHINE" terminal "$M" --chdir=/root/dfw "--setenv=DFW_CONSOLE=$DFW_CONSOLE")
+SUDO="sudo "
+if [[ ${DFW_CONTAINER:-} ]]; then
+    SUDO=
+    TERMINAL+=("--tmpfs=/dev/shm:size=64m,mode=1777" "${AS_IN_CONTAINER[@]}")
+fi
+TERMINAL+=(sh -c)
+TRANSCRIPT=$BUILD/bare-$SUITE-$UP_TO${DFW_CONTAINER:+-container}.log
 : >"$TRANSCRIPT"
 
 # systemd-nspawn writes from the start of a file, so each command gets an empty one.
@@ -50,26 +59,35 @@ share_registry() {
 bare() {
     saying "$MACHINE" new "$M" "$SUITE" && mkdir "$TREE" &&
         tar c -C "$ROOT" --exclude=./build --exclude=./.git . | tar x -C "$TREE" &&
-        share_registry && types "apt-get update -qq" && installs make sudo || return 1
-    printf 'Defaults %s\n' 'env_keep += "APT_CONFIG DFW_CONSOLE"' '!fqdn' \
+        share_registry && types "apt-get update -qq" && installs make "$SUDO" || return 1
+    [[ -z $SUDO ]] || printf 'Defaults %s\n' 'env_keep += "APT_CONFIG DFW_CONSOLE"' '!fqdn' \
         >"$M/root/etc/sudoers.d/test"
     printf '[Service]\nExecStart=true\n[Install]\nWantedBy=multi-user.target\n' \
         >"$M/root/etc/systemd/system/fail2ban.service"
     types "systemctl enable fail2ban"
 }
 must "a bare machine of $SUITE" bare
+if [[ ${DFW_CONTAINER:-} ]]; then
+    must "...without privileges" types "! tools/privileges.sh"
+    must "...and with 64 MB in /dev/shm" types "df -m --output=size /dev/shm | grep -w 64"
+fi
 if [[ $UP_TO == check ]]; then
-    must "sudo make check" types "sudo make check"
+    must "${SUDO}make check" types "${SUDO}make check"
     echo "# $(tail -n 1 "$TRANSCRIPT")"
     exit 0
 fi
 
 packages() { grep -c '^Status: install ok installed' "$M/root/var/lib/dpkg/status"; }
 before=$(packages)
-must "sudo make demo reaches the console" demo_pauses "${TERMINAL[@]}" "sudo make demo"
-it "...on this kernel" demo_says "This kernel lets the demo run"
+must "${SUDO}make demo reaches the console" demo_pauses "${TERMINAL[@]}" "${SUDO}make demo"
+if [[ ${DFW_CONTAINER:-} ]]; then
+    it "...in a guest" demo_says "Starting a QEMU guest"
+else
+    it "...on this kernel" demo_says "This kernel lets the demo run"
+fi
 it "its link works" demo_link_works
 must "Enter ends it, and all its checks have passed" demo_ends_by_key
+it "its console is gone" not nc -z "${DFW_CONSOLE%:*}" "${DFW_CONSOLE##*:}"
 cat "$TMP/demo" >>"$TRANSCRIPT"
 added=$(($(packages) - before))
 echo "# $added packages"

@@ -1,7 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# What the demo says before it begins, and when it cannot run. long/bare.sh and long/demo_guest.sh
-# run all of it.
+# What the demo says before it begins, and when it cannot run. long/bare.sh runs all of it.
 # shellcheck source=selftests/support/cluster_lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../support/cluster_lib.sh"
 need_root

@@ -68,11 +68,11 @@ done
 is_proved_without_root() {
     local command
     read -r -a command < <(sed -n 's/^    dfwctl //p' "$README")
-    mkdir -m 755 public && cp "$DFWCTL" site.dfw public &&
-        printf '%s\n' 'web1 --mac 02:00:00:00:77:01 --ip 10.77.0.1 --tag app=web' \
-            'db1 --mac 02:00:00:00:77:02 --ip 10.77.0.2 --tag app=db' >public/site.vports &&
-        chmod a+r public/* || return 1
+    mkdir -p public/contrib && cp "$DFWCTL" public &&
+        cp -r "$ROOT/contrib/example" public/contrib && chmod -R a+rX public || return 1
     env -C public setpriv --reuid=65534 --regid=65534 --clear-groups ./dfwctl "${command[@]}" \
         >said 2>&1 && grep -q holds said || because "$(cat said)"
 }
 it "the README's assertion is proved without root" is_proved_without_root
+it "the shipped policy is the one that the README shows" \
+    saying diff -B -I '^#' site.dfw "$ROOT/contrib/example/site.dfw"

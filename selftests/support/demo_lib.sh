@@ -22,7 +22,7 @@ demo_pauses() {
     "$@" <&"$KEYS" >"$TMP/demo" 2>&1 &
     DEMO=$!
     PIDS+=("$DEMO")
-    until_true 1800 demo_pauses_or_ends
+    until_true 3600 demo_pauses_or_ends
     demo_says "Press Enter"
 }
 

@@ -41,10 +41,15 @@ make_image() {
         "${options[@]}"
 }
 
+# Without KVM, the guest's clock counts its instructions, 2 ns each, and follows the real time only
+# while the guest is idle. So all timeouts, also those within dfw, grow on a slow or busy machine.
+PROCESSOR=(-icount shift=1)
+[[ $("$GUEST" accel) != kvm ]] || PROCESSOR=(-smp 2)
+
 echo "Starting a QEMU guest for the demo ..."
 "$GUEST" need && make_image || exit 1
 mkfifo "$TMP"/{keys,screen} && exec {keys}<>"$TMP/keys" || exit 1
-"$GUEST" boot "$TMP/image" -m 1536 -smp 2 -device virtio-net-pci,netdev=net,romfile= \
+"$GUEST" boot "$TMP/image" -m 1536 "${PROCESSOR[@]}" -device virtio-net-pci,netdev=net,romfile= \
     -netdev "user,id=net,restrict=on,hostfwd=tcp:$CONSOLE-:$RELAY_PORT" <&"$keys" >"$TMP/screen" &
 PIDS+=($!)
 

@@ -168,7 +168,7 @@ accel() {
     if [[ $(uname -m) == x86_64 && -c /dev/kvm ]] && true 2>/dev/null <>/dev/kvm; then
         echo kvm
     else
-        echo tcg,thread=multi
+        echo tcg
     fi
 }
 
