@@ -856,7 +856,7 @@ static bool is_behind(const struct sync *sync, const struct core_vport *vport)
 {
 	if (!vport->move.peer)
 		return false; /* new in the cluster: it has no flows */
-	return (vport->move.unannounced && !has_owners_word(vport)) ||
+	return vport->aborted || (vport->move.unannounced && !has_owners_word(vport)) ||
 	       env_of(sync)->vport_missed_packets(env_of(sync)->data, vport->id);
 }
 
