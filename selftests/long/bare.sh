@@ -30,7 +30,11 @@ TERMINAL=("$MACHINE" terminal "$M" --chdir=/root/dfw "--setenv=DFW_CONSOLE=$DFW_
 SUDO="sudo "
 if [[ ${DFW_CONTAINER:-} ]]; then
     SUDO=
-    TERMINAL+=("--tmpfs=/dev/shm:size=64m,mode=1777" "${AS_IN_CONTAINER[@]}")
+    TERMINAL+=("--tmpfs=/dev/shm:size=64m,mode=1777")
+    # apt.conf needs privileges. Without them, and with read-only sysctls, no package can change
+    # this machine's network.
+    TERMINAL+=(sh -c 'mount -o bind,ro /proc/sys/net /proc/sys/net && exec "$@"' sh)
+    TERMINAL+=(env -u APT_CONFIG "${AS_IN_CONTAINER[@]}")
 fi
 TERMINAL+=(sh -c)
 TRANSCRIPT=$BUILD/bare-$SUITE-$UP_TO${DFW_CONTAINER:+-container}.log
