@@ -46,6 +46,9 @@ SBINDIR := $(PREFIX)/sbin
 MANDIR := $(PREFIX)/share/man
 DATADIR := $(PREFIX)/share/dfw
 COMPLETIONDIR := $(PREFIX)/share/bash-completion/completions
+ZSHDIR ?= $(PREFIX)/share/zsh/site-functions
+FISHDIR := $(PREFIX)/share/fish/vendor_completions.d
+VIMDIR := $(PREFIX)/share/vim/vimfiles
 UNITDIR ?= $(PREFIX)/lib/systemd/system
 OVS_WANTS := $(UNITDIR)/ovs-vswitchd.service.wants
 
@@ -212,8 +215,15 @@ install: all ## install binaries, man pages, completion and units (DESTDIR, PREF
 	install -D -m 0644 -t $(DESTDIR)$(DATADIR)/monitoring contrib/monitoring/*
 	install -D -m 0644 -t $(DESTDIR)$(DATADIR)/fail2ban contrib/fail2ban/dfw.conf
 	install -D -m 0644 -t $(DESTDIR)$(DATADIR)/suricata contrib/suricata/*
-	install -d $(DESTDIR)$(COMPLETIONDIR) $(DESTDIR)$(UNITDIR)
+	install -D -m 0644 -t $(DESTDIR)$(VIMDIR)/ftdetect contrib/editors/dfw.vim
+	install -D -m 0644 -t $(DESTDIR)$(DATADIR)/vscode contrib/editors/package.json
+	install -d $(addprefix $(DESTDIR),$(COMPLETIONDIR) $(ZSHDIR) $(FISHDIR) $(VIMDIR)/syntax)
+	install -d $(DESTDIR)$(UNITDIR)
 	$(B)/dfwctl --bash-completion > $(DESTDIR)$(COMPLETIONDIR)/dfwctl
+	$(B)/dfwctl --zsh-completion > $(DESTDIR)$(ZSHDIR)/_dfwctl
+	$(B)/dfwctl --fish-completion > $(DESTDIR)$(FISHDIR)/dfwctl.fish
+	$(B)/dfwctl --syntax vim > $(DESTDIR)$(VIMDIR)/syntax/dfw.vim
+	$(B)/dfwctl --syntax textmate > $(DESTDIR)$(DATADIR)/vscode/dfw.tmLanguage.json
 	$(B)/dfwctl --schema > $(DESTDIR)$(DATADIR)/api.schema.json
 	for unit in $(UNITS); do \
 		sed 's|@SBINDIR@|$(SBINDIR)|g' $$unit \
@@ -231,7 +241,9 @@ uninstall: ## remove the installed files
 	rm -f $(addprefix $(DESTDIR)$(MANDIR)/man5/,$(notdir $(wildcard docs/man/*.5)))
 	rm -f $(addprefix $(DESTDIR)$(MANDIR)/man7/,$(notdir $(wildcard docs/man/*.7)))
 	rm -rf $(addprefix $(DESTDIR)$(DATADIR)/,hooks fail2ban dfw-migrate monitoring console)
-	rm -rf $(addprefix $(DESTDIR)$(DATADIR)/,api.schema.json dfw.jq suricata)
+	rm -rf $(addprefix $(DESTDIR)$(DATADIR)/,api.schema.json dfw.jq suricata vscode)
+	rm -f $(DESTDIR)$(ZSHDIR)/_dfwctl $(DESTDIR)$(FISHDIR)/dfwctl.fish
+	rm -f $(addprefix $(DESTDIR)$(VIMDIR)/,ftdetect/dfw.vim syntax/dfw.vim)
 	rm -f $(addprefix $(DESTDIR)$(MANDIR)/man8/,$(notdir $(wildcard docs/man/*.8)))
 	rm -f $(addprefix $(DESTDIR)$(UNITDIR)/,$(notdir $(patsubst %.in,%,$(UNITS))))
 	rm -f $(DESTDIR)$(UNITDIR)/dfw-*@proxmox.service.d/log.conf

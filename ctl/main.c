@@ -74,8 +74,12 @@ static int run_invocation(void *data)
 			return print_man_page();
 		if (strcmp(name, "--schema") == 0)
 			return print_schema();
-		if (strcmp(name, "--bash-completion") == 0)
-			return print_bash_completion();
+		if (strcmp(name, "--syntax") == 0)
+			return print_syntax(call->options[i].value);
+	}
+	if (completion_script(call)) {
+		fputs(completion_script(call), stdout);
+		return EXIT_DONE;
 	}
 	if (given(call, "--csv") && call->json)
 		return input_error("--csv and --json are mutually exclusive");
@@ -125,8 +129,10 @@ int main(int argc, char **argv)
 	clock_init();
 	sandbox_bypass(true);
 	commands_register();
-	status = parse_command_line(argc, argv, &call);
 	libbpf_set_print(NULL); /* dfwctl reports errors of pins and maps itself */
+	if (argc > 1 && getenv("DFWCTL_COMPLETE") && sodium_init() >= 0)
+		return flush_output(print_completions(argc, argv));
+	status = parse_command_line(argc, argv, &call);
 	if (sodium_init() < 0)
 		status = command_error("libsodium does not work on this machine");
 	if (status == EXIT_DONE)

@@ -32,6 +32,12 @@ const struct option_spec global_options[] = {
 	 .help = "print the JSON schema of all operations and of -j",
 	 .rare = true},
 	{.name = "--bash-completion", .help = "print the completion script of bash", .rare = true},
+	{.name = "--zsh-completion", .help = "print the completion script of zsh", .rare = true},
+	{.name = "--fish-completion", .help = "print the completion script of fish", .rare = true},
+	{.name = "--syntax",
+	 .argument = "FORMAT",
+	 .help = "print the syntax highlighting of policies: vim, or textmate for VS Code",
+	 .rare = true},
 };
 const size_t nr_global_options = ARRAY_SIZE(global_options);
 

@@ -3,7 +3,7 @@
 #define DFWCTL_COMMAND_H
 
 /*
- * Commands are tables: the parser, the usage texts, the bash completion and the man page all come
+ * Commands are tables: the parser, the usage texts, the completion and the man page all come
  * from `commands`.
  */
 
@@ -21,7 +21,7 @@ enum exit_status {
 	EXIT_INCOMPLETE = 4,  /* at least one host did not answer */
 };
 
-/* The kind of word that the bash completion offers for a value. */
+/* The kind of word that the shells' completion offers for a value. */
 enum completion {
 	COMPLETE_NOTHING,
 	COMPLETE_FILE,
@@ -34,6 +34,7 @@ enum completion {
 	COMPLETE_GROUP,
 	COMPLETE_PROFILE,
 	COMPLETE_MODE,
+	COMPLETE_HOOK,
 	COMPLETE_FORMAT,
 };
 
@@ -148,6 +149,18 @@ struct invocation {
 enum exit_status parse_command_line(int argc, char **argv, struct invocation *call);
 void invocation_free(struct invocation *call);
 
+/* A command line whose last word is still being typed. */
+struct unfinished_line {
+	struct invocation call;		  /* the words before the last */
+	const char *word;		  /* the last */
+	const struct option_spec *option; /* the option whose value is being typed, or NULL */
+	const char *value; /* the end of `word`, without the option in "--name=VALUE" */
+};
+/* Parses argv, of at least two words, and skips what is wrong. The caller frees line->call. */
+void parse_unfinished_line(int argc, char **argv, struct unfinished_line *line);
+/* Returns what the command's next argument would be, or NULL if it takes no more. */
+const struct argument_spec *next_argument(const struct invocation *call);
+
 /* The first argument, or NULL. */
 const char *given_argument(const struct invocation *call);
 bool given(const struct invocation *call, const char *option);
@@ -198,7 +211,13 @@ void print_error(const char *format, ...) __attribute__((format(printf, 1, 2)));
 enum exit_status print_usage(const struct invocation *call);
 enum exit_status print_man_page(void);
 enum exit_status print_schema(void);
-enum exit_status print_bash_completion(void);
+/* Prints the highlighting of policies in the format "vim" or "textmate". */
+enum exit_status print_syntax(const char *format);
+/* Returns the shell script for which an option of `call` asks, or NULL. */
+const char *completion_script(const struct invocation *call);
+/* Prints a line for each way to finish the last word of argv: the word, and optionally a tab and
+ * its help. */
+enum exit_status print_completions(int argc, char **argv);
 
 enum exit_status run_version(const struct invocation *call);
 enum exit_status run_help(const struct invocation *call);

@@ -15,6 +15,7 @@ struct argv_parser {
 	int next;
 	int selector;	    /* the index of the option that has selected a folded command, or 0 */
 	bool options_ended; /* "--" has been seen */
+	const struct option_spec *lacks_value; /* the last word, if a value must follow it */
 	struct invocation *call;
 };
 
@@ -191,9 +192,11 @@ static enum exit_status take_option(struct argv_parser *parser, const struct opt
 			value = spec->open;
 		else if (next)
 			value = parser->argv[parser->next++];
-		else
+		if (!value) {
+			parser->lacks_value = spec;
 			return input_error("%s needs a value: %s %s", spec->name, spec->name,
 					   spec->argument);
+		}
 	}
 	if (!spec->repeats && given(call, spec->name))
 		return input_error("%s is given twice", spec->name);
@@ -256,9 +259,8 @@ static enum exit_status unexpected_argument(const struct command *command, const
 	return input_error("%s: unexpected argument '%s'", command->name, word);
 }
 
-static enum exit_status take_argument(struct argv_parser *parser, const char *word)
+const struct argument_spec *next_argument(const struct invocation *call)
 {
-	struct invocation *call = parser->call;
 	const struct argument_spec *spec = &call->command->argument;
 	size_t before = call->nr_arguments;
 
@@ -267,6 +269,16 @@ static enum exit_status take_argument(struct argv_parser *parser, const char *wo
 		before--;
 	}
 	if (!spec->name || (before && !spec->repeats))
+		return NULL;
+	return spec;
+}
+
+static enum exit_status take_argument(struct argv_parser *parser, const char *word)
+{
+	struct invocation *call = parser->call;
+	const struct argument_spec *spec = next_argument(call);
+
+	if (!spec)
 		return unexpected_argument(call->command, word);
 	word = spell_word(parser, spec->completion, word);
 	call->arguments[call->nr_arguments++] = word;
@@ -396,7 +408,9 @@ static bool want_color(const struct invocation *call)
 static bool wants_no_command(const struct invocation *call)
 {
 	return given(call, "--help") || given(call, "--version") || given(call, "--man") ||
-	       given(call, "--schema") || given(call, "--bash-completion");
+	       given(call, "--schema") || given(call, "--syntax") ||
+	       given(call, "--bash-completion") || given(call, "--zsh-completion") ||
+	       given(call, "--fish-completion");
 }
 
 /* Whether -j follows the word that has an error. The error is then printed as JSON, too. */
@@ -408,11 +422,9 @@ static bool json_follows(const struct argv_parser *parser)
 	return false;
 }
 
-enum exit_status parse_command_line(int argc, char **argv, struct invocation *call)
+static void invocation_init(struct invocation *call, int argc, char **argv)
 {
-	struct argv_parser parser = {.argv = argv, .argc = argc, .next = 1, .call = call};
 	size_t max_options = 0;
-	enum exit_status status;
 
 	/* Allow for one option per character, since short options can be combined, as in -jn. */
 	for (int i = 1; i < argc; i++)
@@ -422,6 +434,14 @@ enum exit_status parse_command_line(int argc, char **argv, struct invocation *ca
 		.arguments = must_have(calloc((size_t)argc + 1, sizeof(*call->arguments))),
 		.device_names = must_have(calloc((size_t)argc, sizeof(*call->device_names))),
 	};
+}
+
+enum exit_status parse_command_line(int argc, char **argv, struct invocation *call)
+{
+	struct argv_parser parser = {.argv = argv, .argc = argc, .next = 1, .call = call};
+	enum exit_status status;
+
+	invocation_init(call, argc, argv);
 	status = parse_words(&parser);
 	call->instance = string_or(given_value(call, "--instance"), DFW_DEFAULT_INSTANCE);
 	call->json = given(call, "--json") || (status != EXIT_DONE && json_follows(&parser));
@@ -429,4 +449,46 @@ enum exit_status parse_command_line(int argc, char **argv, struct invocation *ca
 	if (status == EXIT_DONE && !wants_no_command(call))
 		status = check_complete(call);
 	return status;
+}
+
+/* Finds the option and its value in a last word such as "--name=VALUE" or "-jiVALUE". */
+static void split_last_word(const struct argv_parser *parser, struct unfinished_line *line)
+{
+	const char *word = line->word;
+
+	if (word[1] == '-') {
+		const size_t length = strcspn(word, "=");
+
+		if (word[length])
+			line->option = known_option(parser, word, length, '\0');
+		if (line->option)
+			line->value = word + length + 1;
+		return;
+	}
+	for (const char *letter = word + 1; *letter; letter++) {
+		const struct option_spec *spec = known_option(parser, NULL, 0, *letter);
+
+		if (spec && spec->argument) {
+			line->option = spec;
+			line->value = letter + 1;
+			return;
+		}
+	}
+}
+
+void parse_unfinished_line(int argc, char **argv, struct unfinished_line *line)
+{
+	struct invocation *call = &line->call;
+	struct argv_parser parser = {.argv = argv, .argc = argc - 1, .next = 1, .call = call};
+
+	*line = (struct unfinished_line){.word = argv[argc - 1], .value = argv[argc - 1]};
+	invocation_init(call, argc, argv);
+	while (parser.next < parser.argc)
+		parse_words(&parser);
+	call->instance = given_value(call, "--instance");
+	if (!call->instance || check_instance(call->instance))
+		call->instance = DFW_DEFAULT_INSTANCE;
+	line->option = parser.lacks_value;
+	if (!line->option && line->word[0] == '-')
+		split_last_word(&parser, line);
 }

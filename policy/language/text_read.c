@@ -52,6 +52,7 @@ static const struct word keywords[] = {
 	{"to", T_TO},
 	{"udp", T_UDP},
 	{"vport", T_VPORT},
+	{NULL, 0},
 };
 
 /* These are keywords only where no name is expected, since policies have groups of these names. */
@@ -71,6 +72,15 @@ static const struct word steering_words[] = {
 	{NULL, 0},
 };
 
+/* Each of these is a keyword in only one place, where the code compares it. */
+static const struct word lone_words[] = {
+	{"assert", 0}, {"delegated", 0}, {"ethertype", 0}, {"helper", 0}, {"network", 0},
+	{"only", 0},   {"resync", 0},	 {"source", 0},	   {NULL, 0},
+};
+
+const struct word *const keyword_tables[] = {keywords, clause_words, steering_words, lone_words,
+					     NULL};
+
 static int compare_keyword(const void *word, const void *keyword)
 {
 	return strcmp(word, ((const struct word *)keyword)->name);
@@ -78,7 +88,8 @@ static int compare_keyword(const void *word, const void *keyword)
 
 const struct word *source_keyword(const char *word)
 {
-	return bsearch(word, keywords, ARRAY_SIZE(keywords), sizeof(keywords[0]), compare_keyword);
+	return bsearch(word, keywords, ARRAY_SIZE(keywords) - 1, sizeof(keywords[0]),
+		       compare_keyword);
 }
 
 bool name_plain(const char *name)

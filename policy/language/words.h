@@ -32,6 +32,9 @@ extern const struct word fail_words[];	     /* value: whether it fails open */
 extern const struct word limit_unit_words[]; /* value: seconds */
 extern const struct word helper_words[];     /* value: enum dfw_helper */
 
+/* The tables of the grammar's keywords, for syntax highlighting. NULL follows the last. */
+extern const struct word *const keyword_tables[];
+
 /* Returns the value, or -1. */
 int word_value(const struct word *words, const char *name);
 /* Returns the name, or NULL. */

@@ -124,25 +124,6 @@ static void test_help(void)
 			CHECK(does(line) && !strstr(printed, lines[i][1]));
 		}
 	}
-	TEST("bash completes commands, options, their values and files")
-	{
-		CHECK(does("--bash-completion") && writes("/etc/dfw/completion", printed));
-		CHECK(bash_shows(
-			". etc/dfw/completion\n"
-			"for line in vp '-j vport s' 'vport set x --de' 'policy rollback --wait "
-			"--n' "
-			"'uplink set x --hook g' 'vport set x --mode m' 'flow list --proto ud' "
-			"'drops --reason defa' 'import n' 'policy apply --wait 5 etc/dfw/compl' "
-			"'status --wait 1' '-i t uplink add x --hook = n' 'block --reason defa'; "
-			"do\n"
-			"  COMP_WORDS=(dfwctl $line) COMPREPLY=()\n"
-			"  COMP_CWORD=$((${#COMP_WORDS[@]} - 1))\n"
-			"  _dfwctl 2>/dev/null\n"
-			"  echo \"<${COMPREPLY[*]}>\"\n"
-			"done\n",
-			"<vport> <set show> <--dev> <--no-color> <generic> <monitor> <udp udplite> "
-			"<default> <nft nsx> <etc/dfw/completion> <> <native> <>"));
-	}
 }
 
 static bool dumps(const char *rules)

@@ -13,10 +13,11 @@ makes() {
 }
 must "rpmbuild makes the packages" makes
 # The two formats differ in the compression of manuals, and in their own documents. Only Debian
-# keeps /usr/sbin from a plain user's PATH, and so needs a link to dfwctl.
+# keeps /usr/sbin from a plain user's PATH, and so needs a link to dfwctl. It also has its own
+# folder for zsh's completions.
 files() {
     sed 's|^\.||; s|^/lib/|/usr/lib/|; s|\.gz$||' | grep -v '/$\|/doc/\|/doc-base/\|/lintian/' |
-        grep -vx /usr/bin/dfwctl | sort
+        sed 's|/zsh/[a-z-]*/|/zsh/|' | grep -vx /usr/bin/dfwctl | sort
 }
 same() {
     local rpm deb

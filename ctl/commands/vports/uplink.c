@@ -120,7 +120,7 @@ static const struct option_spec uplink_options[] = {
 	 .help = "where XDP runs: at the driver (native), on skbs (generic), or at the driver if "
 		 "that costs nothing (auto, the default)",
 	 .check = check_uplink_mode,
-	 .completion = COMPLETE_MODE},
+	 .completion = COMPLETE_HOOK},
 	HOST_OPTION,
 };
 
