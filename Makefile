@@ -7,6 +7,7 @@ LISTS_deb := build deb
 LISTS_repo := build deb repo
 LISTS_image := build image
 LISTS_site := site
+LISTS_release := build deb repo image site
 LISTS_demo = build demo $(if $(shell tools/privileges.sh),guest)
 LISTS_lint := build deb lint
 # ARGS may name a test of another tier.
@@ -270,6 +271,13 @@ repo: deb ## make a signed apt repository in build/repo (REPO_KEY)
 site: ## build the manual as a searchable site in build/site
 	$(Q)PYTHONDONTWRITEBYTECODE=1 mkdocs build --site-dir $(B)/site
 	@echo "To read and search it: python3 -m http.server -b 127.0.0.1 -d $(B)/site"
+
+.PHONY: release publish
+release: deb image site ## gather a release in build/release (TAG, SIGNING_KEY; needs helm)
+	$(Q)tools/release.sh gather $(B) $(VERSION)
+
+publish: ## push build/release to the branch gh-pages of PUBLISH_TO
+	$(Q)tools/release.sh publish $(B) $(VERSION)
 
 RPM := $(CURDIR)/$(B)/rpm
 SPEC := packaging/rpm/dfw.spec

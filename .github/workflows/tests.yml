@@ -1,12 +1,10 @@
 # SPDX-License-Identifier: GPL-2.0
-# `make check` and the packages for each change. `make check-long` each night, for the tag of a
-# release, and on request.
+# `make check` and the packages for each change. `make check-long` each night and on request.
 name: tests
 
 on:
   push:
     branches: [main]
-    tags: ["v*"]
   pull_request:
   schedule:
     - cron: "17 2 * * *"
@@ -23,9 +21,7 @@ jobs:
       shards: "[1, 2]"
 
   check-long:
-    if: >-
-      github.ref_type == 'tag' || github.event_name == 'schedule' ||
-      github.event_name == 'workflow_dispatch'
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
     uses: ./.github/workflows/shards.yml
     with:
       goal: check-long
