@@ -11,6 +11,7 @@
 #include <spawn.h>
 #include <sys/file.h>
 
+#include "ops/vports/quarantine.h"
 #include "libdfw/control/request.h"
 #include "ops/cluster/cluster_contact.h"
 #include "ops/status/followers.h"

@@ -13,6 +13,7 @@
       dfw.firewall.vport:
         name: web1
         host: "{{ hypervisor | default(omit) }}"
+        dev: tap1
         macs: ["02:00:00:00:77:01"]
         ips: [10.77.0.1]
         tags: {app: web}

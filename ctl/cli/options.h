@@ -90,6 +90,9 @@ static const struct option_spec host_options[] = {HOST_OPTION};
 #define VPORT_ARGUMENT(described) \
 	{.name = "NAME", .help = described, .check = check_vport, .completion = COMPLETE_VPORT}
 
+#define NIC_OPTION \
+	{.name = "--nic", .help = "only the vport NAME, even if its VM has that name, too"}
+
 #define LIST_OPTIONS                                                                            \
 	TEXT_OPTION("--field", "NAME", "the JSON fields or the CSV column with the addresses"), \
 		TEXT_OPTION("--where", "FILTER", "only these entries: service=S3,region=eu-*")

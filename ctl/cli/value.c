@@ -4,6 +4,7 @@
 
 #include <dfw/mac.h>
 
+#include "libdfw/model/vports/vm.h"
 #include "common/base/addr.h"
 #include "libdfw/model/vports/vport.h"
 #include "libdfw/model/reasons.h"
@@ -177,6 +178,27 @@ const char *check_share(const char *value)
 	if (!value[0] || vport_name_valid(value))
 		return NULL;
 	return "is not a valid share group name: letters, digits, '_', '-' and ':', at most 63";
+}
+
+const char *check_vm(const char *value)
+{
+	if (!value[0] || vport_name_valid(value))
+		return NULL;
+	return "is not a valid VM name: letters, digits, '_', '-' and ':', at most 63";
+}
+
+const char *check_vm_id(const char *value)
+{
+	if (value[0] && !vm_id_valid(value))
+		return "is not of the form PLATFORM/ID";
+	return check_text(value);
+}
+
+const char *check_vm_or_nic(const char *value)
+{
+	if (vm_id_valid(value))
+		return NULL;
+	return check_vport(value);
 }
 
 const char *check_mode(const char *value)

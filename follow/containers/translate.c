@@ -117,6 +117,7 @@ static void add_vport(struct container_draft *draft, const struct container_nic 
 		.place = draft->container->is_elsewhere ? GUEST_ELSEWHERE : GUEST_RUNS_HERE,
 		.fault = draft->fault,
 		.ifindex = nic->migrates ? 0 : device->ifindex,
+		.settings.vm = nic_vport_name(arena, draft->container->name, 0),
 		.settings.dev = device->name,
 		.settings.macs = strings_of(arena, nic->mac),
 		.settings.ips = strings_new(arena),

@@ -79,18 +79,23 @@ static int fail_by_reply(enum dfw_status status, const json_t *reply)
 }
 
 /* A platform that writes the host's own rules also decides who reaches the host. So no vport waits
- * for the lockout check, not even that of a guest from which operators log in. */
+ * for the lockout check, not even that of a guest from which operators log in. The platform
+ * also knows which device a NIC has. */
 static json_t *encode_request(const struct follow *follow, const struct operation *operation,
 			      const void *arguments)
 {
 	const struct platform_firewall *firewall = follow->reader->firewall;
-	const struct force force = {CHECK_LOCKOUT};
+	struct force force = {};
 	json_t *request;
 
 	if (!arguments)
 		return NULL;
 	request = value_encode_request(operation->signature().arguments, arguments);
-	if (firewall && firewall->is_replaced(follow) && operation_argument(operation, "force"))
+	if (operation == OPERATION(vport_set) && json_object_get(request, "dev"))
+		force.checks |= CHECK_RUNNING_VM;
+	if (firewall && firewall->is_replaced(follow))
+		force.checks |= CHECK_LOCKOUT;
+	if (force.checks && operation_argument(operation, "force"))
 		json_object_set_new(request, "force", record_encode(force, &force));
 	return request;
 }

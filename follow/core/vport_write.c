@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Gives a vport the settings that the followed platform wants, or quarantines it if dfwd refuses
  * them. The follower lifts only the quarantines that it has imposed itself, never an operator's. */
+#include "ops/vports/quarantine.h"
+#include "libdfw/model/vports/vm.h"
 #include "common/base/hash.h"
 #include "follow/core/vports.h"
 
@@ -57,6 +59,10 @@ static int normalise(const struct vport_task *task, const struct vport_update *g
 	if (task->nic->wanted.ifindex)
 		set_tag(task->arena, out->tags, FOLLOW_IFINDEX_TAG,
 			arena_printf(task->arena, "%u", (unsigned int)task->nic->wanted.ifindex));
+	vm_id_of_nic(task->pass->follow->reader->name, task->nic->wanted.id, launcher_vm(task),
+		     spec->vm_id);
+	out->vm_id = arena_strdup(task->arena, spec->vm_id);
+	out->vm = task->nic->wanted.settings.vm;
 	if (first_mac(out) && out->dev && device_is_found_by_mac(out->dev))
 		out->dev = "";
 	return 0;
@@ -132,6 +138,8 @@ static struct vport_update difference(const struct vport_update *wanted,
 		.tags = changed_tags(wanted->tags, &current->tags),
 		.profile = changed_text(wanted->profile, current->profile),
 		.type = changed_text(wanted->type, current->type),
+		.vm = changed_text(wanted->vm, current->vm),
+		.vm_id = changed_text(wanted->vm_id, current->vm_id),
 	};
 }
 

@@ -6,6 +6,22 @@
 #define LEARNING_PROFILE "k8s-learns" /* learns the addresses of a NIC without IPAM */
 #define NODE_GROUP	 "k8s-node"
 
+static const char *make_valid(char *name)
+{
+	for (char *at = name; *at; at++)
+		if (!strchr("abcdefghijklmnopqrstuvwxyz0123456789:-", *at))
+			*at = '_';
+	return name;
+}
+
+/* A VM of KubeVirt keeps its name from one launcher pod to the next. */
+static const char *name_of_vm(struct arena *arena, const struct kube_nic *nic)
+{
+	const char *name = string_or(nic->launcher.vm, nic->pod);
+
+	return make_valid(arena_printf(arena, "%.16s:%.46s", nic->namespace, name));
+}
+
 /* Derives a vport name from the pod's name. A suffix is added later if the name is taken. */
 static const char *name_of_nic(struct arena *arena, const struct kube_nic *nic)
 {
@@ -13,10 +29,7 @@ static const char *name_of_nic(struct arena *arena, const struct kube_nic *nic)
 
 	if (!streq(nic->network, POD_NETWORK))
 		name = arena_printf(arena, "%s:%.15s", name, nic->interface);
-	for (char *at = name; *at; at++)
-		if (!strchr("abcdefghijklmnopqrstuvwxyz0123456789:-", *at))
-			*at = '_';
-	return name;
+	return make_valid(name);
 }
 
 static const char *profile_of_nic(const struct kube_nic *nic)
@@ -73,6 +86,7 @@ static void add_vport(struct translation *t, const char *id, const struct kube_n
 		.name = name_of_nic(arena, nic),
 		.place = GUEST_RUNS_HERE,
 		.adopt = SOME_I64(0),
+		.settings.vm = name_of_vm(arena, nic),
 		.settings.dev = nic->dev,
 		.settings.macs = strings_new(arena),
 		.settings.ips = strings_new(arena),

@@ -239,17 +239,20 @@ static void read_interface(struct domain_reader *reader, const struct xml_elemen
 			    arena_printf(arena, "%s has a NIC of type %s, which dfw cannot filter",
 					 reader->name, type));
 	} else if (mac) {
+		struct vport_update settings = read_settings(reader, interface, mac);
+
 		if (!is_guarded && !reader->host->has_hook)
 			strings_add(arena, &reader->object->warnings,
 				    arena_printf(arena,
 						 "no guard can block its NIC %s until that has a "
 						 "vport: install the hook",
 						 mac));
+		settings.vm = nic_vport_name(arena, reader->name, 0);
 		*list_push(arena, &reader->object->vports) = (struct wanted_vport){
 			.id = id,
 			.name = nic_vport_name(arena, reader->name, nic),
 			.place = reader->place,
-			.settings = read_settings(reader, interface, mac),
+			.settings = settings,
 			.overridable = !reader->metadata,
 			.limited =
 				xml_child(actual_child(interface, "bandwidth"), "outbound") != NULL,

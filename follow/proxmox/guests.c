@@ -400,6 +400,7 @@ static void add_nic(const struct guest_reader *reader, unsigned int nic, const c
 		.settings.networks =
 			strings_of(arena, pve_vnet_network(arena, cluster->sdn, bridge)),
 		.settings.tags = tags.tags,
+		.settings.vm = nic_vport_name(arena, name, 0),
 		.settings.profile = cluster->profile,
 	};
 	if (cluster->only_ipam)

@@ -22,8 +22,8 @@
 	  "Another host cannot read the policy, or cannot build it with its followers' parts.")    \
 	C(COVERED_VPORT, "covered-vport", "A block or a feed covers an address of a vport.")       \
 	C(WRONG_DEVICE, "wrong-device", "The device or the MAC seems not to be that of the VM.")   \
-	C(RUNNING_VM, "running-vm", "A list takes the vport from a running VM of another host.")   \
-	C(QUARANTINE, "quarantine", "The vport of a lost host is in quarantine.")                  \
+	C(RUNNING_VM, "running-vm", "The change takes a vport from the device of a running VM.")   \
+	C(QUARANTINE, "quarantine", "The vport of a quarantined VM would be removed.")             \
 	C(ALL_FLOWS, "all-flows", "Every connection of every VM would end.")                       \
 	C(NEWER_POLICY, "newer-policy", "The cluster's newest generation cannot be fetched.")      \
 	C(LOST_HOSTS, "lost-hosts", "A restored host has not yet caught up with all other hosts.") \

@@ -15,6 +15,7 @@
 #define KEY_TAG	     "t"
 #define KEY_NETWORK  "w"
 #define KEY_PREFIXES "p"
+#define KEY_VM	     "v" /* its name or id */
 #define KEY_END	     "\n"
 
 static __attribute__((format(printf, 2, 3))) void add_key(struct string_set *keys,
@@ -68,17 +69,29 @@ static void list_keys(const struct policy_vport *vport, struct string_set *keys)
 		add_key(keys, KEY_NETWORK POLICY_DEFAULT_NETWORK KEY_END);
 }
 
+static void list_vm_keys(const json_t *vport, struct string_set *keys)
+{
+	const char *name = json_text_or(vport, "vm", ""), *id = json_text_or(vport, "vm_id", "");
+
+	if (name[0])
+		add_key(keys, KEY_VM "%s" KEY_END, name);
+	if (id[0])
+		add_key(keys, KEY_VM "%s" KEY_END, id);
+}
+
 /* ---- Writing --------------------------------------------------------------------------------- */
 
 /* Updates the vport's keys in the search index. Unchanged keys are not rewritten, since each would
  * cost a page of the write-ahead log. */
-static void update_keys(struct db *db, int64_t id, const struct policy_vport *vport)
+static void update_keys(struct db *db, int64_t id, const struct policy_vport *vport,
+			const json_t *json)
 {
 	_cleanup_query_ struct db_query stored =
 		db_query(db, "SELECT key FROM vport_keys WHERE vport = ?", DB_INT(id));
 	_cleanup_dict_ struct string_set missing = {}, outdated = {};
 
 	list_keys(vport, &missing);
+	list_vm_keys(json, &missing);
 	while (db_next(&stored))
 		if (!dict_remove(&missing, db_text(&stored, 0)))
 			string_set_add(&outdated, db_text(&stored, 0));
@@ -101,7 +114,7 @@ static void put_row(struct db *db, const char *handle, const char *host, json_t 
 	       DB_INT(remote), DB_TEXT(handle), DB_TEXT(host), DB_RECORD(json, &json));
 	db_get_int(db, &id, "SELECT id FROM vports WHERE remote = ? AND handle = ?", DB_INT(remote),
 		   DB_TEXT(handle));
-	update_keys(db, id, vport);
+	update_keys(db, id, vport, json);
 }
 
 void store_put_vport(struct db *db, const struct vport_spec *spec)
@@ -351,6 +364,45 @@ struct vport_cursor store_select_vports(struct db *db, const struct vport_select
 		cursor.query = db_query(db, SELECT_AMONG(ALL_MATCHES),
 					DB_RECORD(string_list, &prefixes), DB_INT(with_remote));
 	return cursor;
+}
+
+static void select_by_vm(struct vport_selection *selection, const char *name_or_id)
+{
+	add_key(&selection->key_prefixes, KEY_VM "%s" KEY_END, name_or_id);
+	if (begins_with(name_or_id, VM_MANUAL))
+		select_by_vm(selection, name_or_id + strlen(VM_MANUAL));
+	else
+		select_by_name(selection, name_or_id);
+}
+
+static struct vm_nics read_nics(struct db *db, struct arena *arena,
+				const struct vport_selection *selection)
+{
+	_cleanup_cursor_ struct vport_cursor cursor = store_select_vports(db, selection);
+	struct vm_nics nics = {};
+
+	while (vport_cursor_next(&cursor)) {
+		struct vm_nic nic = vm_nic_of_spec(arena, cursor.spec);
+
+		if (cursor.host)
+			nic.host = arena_strdup(arena, cursor.host);
+		*list_push(arena, &nics) = nic;
+	}
+	return nics;
+}
+
+struct vm_nics store_nics_named(struct db *db, struct arena *arena, const char *name)
+{
+	_cleanup_selection_ struct vport_selection selection = {};
+	struct vm_nics named = {};
+
+	if (!db || strlen(name) >= SPEC_TAG_BYTES)
+		return named;
+	select_by_vm(&selection, name);
+	named = read_nics(db, arena, &selection);
+	list_for_each (nic, &named)
+		select_by_vm(&selection, nic->vm_id);
+	return read_nics(db, arena, &selection);
 }
 
 struct vport_cursor store_own_vports(struct db *db)

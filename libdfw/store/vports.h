@@ -12,6 +12,7 @@
  * Functions return 0 or an error of <db.h>. Those that read take a NULL database as an empty one.
  */
 
+#include "libdfw/model/vports/vm.h"
 #include "libdfw/model/vports/claims.h"
 #include "libdfw/model/vports/vport.h"
 #include "libdfw/store/state_db.h"
@@ -98,6 +99,9 @@ void vport_cursor_close(struct vport_cursor *cursor);
 
 /* Reads one vport of this host. *spec is NULL if there is none; otherwise the caller frees it. */
 int store_get_vport(struct db *db, const char *name, struct vport_spec **spec);
+/* Returns the candidates for vm_select(): all NICs of the VMs that have this name or id, or a vport
+ * of this name. Those of this host come first. An error, or a NULL `db`, leaves some out. */
+struct vm_nics store_nics_named(struct db *db, struct arena *arena, const char *name);
 /* Lists the names of this host's vports, sorted. */
 int store_vport_names(struct db *db, struct arena *arena, struct string_list *names);
 /* Returns the host that has a vport of this name: "" for this host, which comes first; or NULL. */

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Links siblings in rings, which bpf/track/siblings.h searches for a packet's flow. */
+#include "libdfw/model/vports/vm.h"
 #include "common/base/arena.h"
 #include "policy/followed.h"
 #include "loader/change/siblings.h"
@@ -9,15 +10,20 @@ struct sibling {
 	struct vport *vport;
 };
 
-/* Returns NULL for a vport without a device, since any host of the cluster can send one here, with
- * tags and flows of its choice. */
-static const char *guest_of_vport(const struct vport *vport)
+/* Returns a text that is equal for siblings: the NICs of a VM in one address space, or the vports
+ * that a tag links. Returns NULL for a vport without a device, since any host of the cluster can
+ * send one here, with tags and flows of its choice. */
+static const char *guest_of_vport(struct arena *arena, const struct vport *vport)
 {
 	const struct vport_spec *spec = vport->spec;
+	const char *tag = tags_get(spec->tags, spec->nr_tags, SIBLINGS_TAG);
 
 	if (!vport->ifindex || spec_is_host(spec))
 		return NULL;
-	return tags_get(spec->tags, spec->nr_tags, SIBLINGS_TAG);
+	if (tag)
+		return arena_printf(arena, "tag %s", tag);
+	return arena_printf(arena, "%llx %s", (unsigned long long)spec->spaces[0],
+			    vm_nic_of_spec(arena, spec).vm_id);
 }
 
 static int by_guest(const void *left, const void *right)
@@ -50,7 +56,7 @@ void siblings_link(struct vports *vports)
 	vports->linked_changes = vports->changes;
 	for (size_t i = 0; i < vports->nr; i++) {
 		struct vport *vport = vports->list[i];
-		const char *guest = guest_of_vport(vport);
+		const char *guest = guest_of_vport(&arena, vport);
 
 		if (guest)
 			*list_push(&arena, &all) = (struct sibling){guest, vport};

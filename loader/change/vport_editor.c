@@ -665,6 +665,28 @@ int vport_may_change(const struct vport *vport, const struct vport_spec *spec)
 			      spec->name));
 }
 
+int vport_check_release(const struct vport *vport, const struct vport_spec *spec,
+			struct force force)
+{
+	const struct vport_spec *present = vport->spec;
+	struct link_event link = {};
+
+	if (!vport->ifindex || spec_is_host(present) || is_waived_by_name(force, CHECK_RUNNING_VM))
+		return 0;
+	if (streq(spec->dev, present->dev) &&
+	    !memcmp(spec->macs, present->macs, sizeof(spec->macs)))
+		return 0;
+	if (links_get(vport->ifindex, &link) == -ENODEV)
+		return 0;
+	if (streq(spec->dev, present->dev) &&
+	    (spec_is_named(spec, &link) || spec_is_tap(spec, &link)))
+		return 0;
+	return fail_invalid(
+		"vport %s filters a running VM on %s, and the change would release that "
+		"device: keep its device and MAC, or give --force=running-vm",
+		present->name, present->dev);
+}
+
 bool vport_has_operators_quarantine(const struct vport *vport)
 {
 	const char *tag = spec_quarantine_tag(vport->spec);

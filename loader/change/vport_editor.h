@@ -2,6 +2,7 @@
 #ifndef DFW_LOADER_VPORT_EDITOR_H
 #define DFW_LOADER_VPORT_EDITOR_H
 
+#include "libdfw/model/checks.h"
 #include "loader/host/cluster_endpoints.h"
 #include "loader/realise/realised.h"
 #include "policy/policy.h"
@@ -74,6 +75,10 @@ void vport_guard_by_pattern(struct vport_editor *editor, const char *device);
 /* Returns -EBUSY (logged) if the vport is handed over to another host, and `spec` changes more than
  * its device. That host would not get the change. */
 int vport_may_change(const struct vport *vport, const struct vport_spec *spec);
+/* Returns -EINVAL (logged) if `spec` takes the vport from the device of a running VM, unless the
+ * operator has forced that. */
+int vport_check_release(const struct vport *vport, const struct vport_spec *spec,
+			struct force force);
 /* Whether this host keeps the vport in a quarantine that only `unquarantine` may end. */
 bool vport_has_operators_quarantine(const struct vport *vport);
 /* Returns -EINVAL (logged) if giving the vport `spec`, or with NULL removing it, would release a VM

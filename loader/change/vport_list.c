@@ -79,13 +79,15 @@ const struct vport *vport_equal(const struct vports *vports, const struct vport_
 }
 
 /* Keeps the tags that dfw-follow has set, so that a list cannot remove a vport from the tiers that
- * select it by them. spec_read() preserves these tags. */
+ * select it by them. spec_read() preserves these tags. The vport also stays with its VM. */
 static int copy_follower_tags(struct vport_spec *spec, const struct vport *old)
 {
 	int r = 0;
 
 	if (!old || !spec_follower(old->spec))
 		return 0;
+	strcpy(spec->vm, old->spec->vm);
+	strcpy(spec->vm_id, old->spec->vm_id);
 	for (size_t i = 0; i < old->spec->nr_tags && r == 0; i++)
 		if (strncmp(old->spec->tags[i].key, "dfw-", 4) == 0)
 			r = spec_add_tag(spec, old->spec->tags[i].key, old->spec->tags[i].value);
@@ -151,6 +153,8 @@ static int check_entry(struct realised *realised, const struct vport_list *list,
 	if (r == 0 && !is_waived(list->request->force, CHECK_WRONG_DEVICE) &&
 	    !spec_is_host(plan->spec))
 		r = device_check_guest(realised->vports, plan->spec->dev);
+	if (r == 0 && plan->vport)
+		r = vport_check_release(plan->vport, plan->spec, list->request->force);
 	return r;
 }
 

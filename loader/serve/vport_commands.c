@@ -5,7 +5,7 @@
 #include "policy/followed.h"
 #include "libdfw/model/etag.h"
 #include "libdfw/model/vports/packed_tags.h"
-#include "ops/vports/vport_records.h"
+#include "ops/vports/quarantine.h"
 #include "ops/policy/readiness.h"
 #include "loader/serve/commands.h"
 #include "loader/change/adoption.h"
@@ -246,6 +246,17 @@ static int forget_learned(struct vport_spec *spec, const struct string_list *add
 	return 0;
 }
 
+/* A bare --force releases a running VM's device only if it need not waive another check. */
+static int check_release(const struct edit *edit, const struct vport *vport,
+			 const struct vport_spec *spec)
+{
+	struct force force = edit->arguments->target.force;
+
+	if (force.checks == CHECKS_UNNAMED && device_check_guest(&edit->d->vports, spec->dev) == 0)
+		force.checks = CHECK_RUNNING_VM;
+	return vport_check_release(vport, spec, force);
+}
+
 /* Checks a change against the host and the cluster, and makes it unless this is a dry run. */
 static int set_checked_vport(const struct edit *edit, struct vport *vport, struct vport_spec **spec)
 {
@@ -261,6 +272,8 @@ static int set_checked_vport(const struct edit *edit, struct vport *vport, struc
 		r = remote_vports_conflict(&d->realised.remote, *spec, vport->spec);
 	if (r == 0 && !is_waived_by_name(edit->arguments->target.force, CHECK_LOCKOUT))
 		r = lockout_check_vport(&d->editor, vport->spec, *spec);
+	if (r == 0)
+		r = check_release(edit, vport, *spec);
 	if (r < 0)
 		return r;
 	if (edit->arguments->target.dry_run)

@@ -6,6 +6,7 @@
 #include "common/base/dict.h"
 #include "ops/flows/flow_log.h"
 #include "libdfw/pins/view.h"
+#include "libdfw/store/vports.h"
 #include "ops/suggest/suggest.h"
 
 RECORD_DEFINE(readiness_query, READINESS_QUERY_FIELDS);
@@ -170,15 +171,46 @@ static enum readiness readiness_of(const struct application *application,
 	return application->state;
 }
 
+/* Adds the NICs of the query's VMs to its vports. Returns 0 or fail(). */
+static int add_nics(const char *instance, struct arena *arena, struct readiness_query *query)
+{
+	_cleanup_db_ struct db *db = NULL;
+	int r;
+
+	if (!query->vms)
+		return 0;
+	r = store_open_vports(instance, &db);
+	if (r < 0)
+		return r;
+	if (!query->vports)
+		query->vports = arena_new(arena, struct string_list, 1);
+	list_for_each (name, query->vms) {
+		const struct vm_nics known = store_nics_named(db, arena, *name);
+		struct vm_selection vm;
+
+		r = vm_select(arena, &known, *name, false, &vm);
+		if (r < 0)
+			return r;
+		if (!vm.nics.nr)
+			return fail_with(CODED(NO_VPORT, .vport = *name));
+		list_for_each (nic, &vm.nics)
+			*list_push(arena, query->vports) = nic->vport;
+	}
+	return 0;
+}
+
 static int report_readiness(const struct dfw_context *context, struct arena *arena,
 			    const struct readiness_query *query, struct readiness_report *report)
 {
 	_cleanup_dict_ struct application_dict by_name = {}, by_vport = {};
 	struct policy_diff_result diff;
 	struct string_list names;
-	int r;
+	struct readiness_query of_vports = *query;
+	int r = add_nics(context->instance, arena, &of_vports);
 
-	r = find_applications(context, arena, query, &by_name, &by_vport, report);
+	if (r < 0)
+		return r;
+	r = find_applications(context, arena, &of_vports, &by_name, &by_vport, report);
 	report->flows_complete = !json_object_get(context->reply, "missing");
 	report->past.complete = report->flows_complete;
 	if (r < 0 || !dict_size(&by_name))

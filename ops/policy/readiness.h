@@ -28,9 +28,11 @@ RECORD_DECLARE(guard_drop, GUARD_DROP_FIELDS);
 RECORD_DECLARE(monitored_vport, MONITORED_VPORT_FIELDS);
 OPERATION_DECLARE(monitored_vports, monitored_query, monitored_vport_list);
 
-#define READINESS_QUERY_FIELDS(F)                                                           \
-	F(optional_string_list, vports, VIEWER, "only the vports with these names")         \
-	F(optional_string, sum_by, VIEWER, "how vports are grouped, as for policy-suggest") \
+#define READINESS_QUERY_FIELDS(F)                                                               \
+	F(optional_string_list, vports, VIEWER, "only the vports with these names")             \
+	F(optional_string_list, vms, VIEWER, "and the NICs of the VMs with these names or ids", \
+	  .omit_empty = true)                                                                   \
+	F(optional_string, sum_by, VIEWER, "how vports are grouped, as for policy-suggest")     \
 	F(u64, ago_ms, VIEWER, "only past traffic that is not older than this")
 RECORD_DECLARE(readiness_query, READINESS_QUERY_FIELDS);
 

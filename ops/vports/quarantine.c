@@ -1,7 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The operations that isolate a VM and end its isolation. A quarantine is stored as the vport's tag
  * POLICY_QUARANTINE, so it persists and migrates with the vport. */
-#include "ops/vports/vport_records.h"
+#include "ops/vports/quarantine.h"
+
+RECORD_DEFINE(quarantine_arguments, QUARANTINE_ARGUMENTS_FIELDS);
+RECORD_DEFINE(quarantine_result, QUARANTINE_RESULT_FIELDS);
 
 const struct operation operation_quarantine = {
 	.name = "quarantine",

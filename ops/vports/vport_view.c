@@ -313,6 +313,8 @@ static bool vport_matches(const struct vport_info *vport, const char *text)
 	list_for_each (tag, &settings->tags)
 		if (strstr(tag->value, text))
 			return true;
+	if (strstr(string_or(settings->vm, ""), text) || streq(settings->vm_id, text))
+		return true;
 	return strstr(vport->name, text) || any_contains(&settings->macs, text) ||
 	       any_contains(&settings->ips, text) || any_contains(&settings->shared_ips, text) ||
 	       any_contains(&vport->status.local.learned_ips, text) ||

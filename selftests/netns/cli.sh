@@ -232,7 +232,7 @@ rolls_back() {
 it "a second rollback goes further back; the text of an earlier generation can be read" rolls_back
 opened() {
     local vm1=(vport add vm1 --dev tap1 --mac "${VM_MAC[1]}" --ip "${VM_IP[1]}")
-    [[ $(ctl vport set vm1 --dev tap9) == *"nothing filters tap1 any more"* ]] &&
+    [[ $(ctl vport set vm1 --dev tap9 --force) == *"nothing filters tap1 any more"* ]] &&
         ctl vport set vm1 --dev tap1 >/dev/null &&
         [[ $(ctl vport del vm1) == \
             "vport vm1 deleted: its VM is open now, nothing filters tap1" ]] &&

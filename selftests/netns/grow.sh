@@ -73,7 +73,7 @@ it "an upgrade into new maps keeps them all" upgraded
 capacity() { bpftool -j map show pinned "$PINS/vports/vm1/flows" | jq .max_entries; }
 # resize SETTINGS
 resize() {
-    ctl vport set vm1 --dev nowhere >/dev/null && policy "$1" &&
+    ctl vport set vm1 --dev nowhere --force=running-vm >/dev/null && policy "$1" &&
         ctl vport set vm1 --dev tap1 >/dev/null
 }
 too_small() {

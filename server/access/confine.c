@@ -16,7 +16,7 @@
 #include "ops/flows/naming.h"
 #include "ops/policy/quota.h"
 #include "ops/trace/trace.h"
-#include "ops/vports/vport_records.h"
+#include "ops/vports/quarantine.h"
 #include "policy/language/model.h"
 #include "server/access/rights.h"
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The commands quarantine and unquarantine, which isolate a VM and end its isolation. */
 #include "ctl/cli/client.h"
-#include "ops/vports/vport_records.h"
+#include "ops/vports/quarantine.h"
 #include "ctl/cli/options.h"
 
 static enum exit_status print_quarantine(const struct invocation *call,

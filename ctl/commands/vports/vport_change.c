@@ -5,7 +5,7 @@
 #include "ctl/cli/input.h"
 #include "common/base/json.h"
 #include "ops/policy/readiness.h"
-#include "libdfw/model/vports/vport.h"
+#include "libdfw/model/vports/vm.h"
 #include "ctl/cli/output.h"
 #include "ctl/cli/value.h"
 #include "ctl/commands/vports/vport.h"
@@ -357,7 +357,7 @@ static const char *check_selection(const char *value)
 {
 	if (strchr(value, '='))
 		return check_tag(value);
-	return check_vport(value);
+	return check_vm_or_nic(value);
 }
 
 static bool selects_many(const struct invocation *call)
@@ -365,9 +365,49 @@ static bool selects_many(const struct invocation *call)
 	return call->nr_arguments > 1 || strchr(given_argument(call), '=');
 }
 
-/* Resolves the arguments, which are names and tags, to sorted names. */
+/* Returns the candidates for vm_select(). If they cannot be listed, the change itself tells why. */
+static struct vm_nics list_nics(const struct invocation *call, struct arena *arena,
+				const char *name)
+{
+	const struct dfw_context context = context_of(call);
+	struct vport_list_arguments query = {.match = name};
+	_cleanup_json_ json_t *reply = NULL;
+	struct vm_nics nics = {};
+	const json_t *vport;
+	size_t i;
+
+	if (begins_with(name, VM_MANUAL))
+		query.match += strlen(VM_MANUAL);
+	ctl_call(&context, "vport-list", value_encode_request(&type_vport_list_arguments, &query),
+		 &reply);
+	json_array_foreach (json_object_get(reply, "result"), i, vport)
+		*list_push(arena, &nics) = vm_nic_of_json(arena, vport);
+	return nics;
+}
+
+/* Adds the vports that the name of a VM or of a NIC stands for. */
+static enum exit_status select_vm(const struct invocation *call, struct arena *arena,
+				  const char *name, struct string_set *selected)
+{
+	const struct vm_nics known = list_nics(call, arena, name);
+	struct vm_selection vm;
+	int r;
+
+	log_set_level(LOG_CRIT); /* keep fail() from printing the error */
+	r = vm_select(arena, &known, name, false, &vm);
+	log_set_level(LOG_INFO);
+	if (r < 0)
+		return input_error("%s", failure_text(r));
+	if (!vm.nics.nr)
+		string_set_add(selected, name);
+	list_for_each (nic, &vm.nics)
+		string_set_add(selected, nic->vport);
+	return EXIT_DONE;
+}
+
+/* Resolves the arguments, which are names and tags, to the sorted names of vports. */
 static enum exit_status select_vports(const struct invocation *call, struct arena *arena,
-				      struct string_list *names)
+				      bool takes_vms, struct string_list *names)
 {
 	_cleanup_dict_ struct string_set selected = {};
 
@@ -376,6 +416,12 @@ static enum exit_status select_vports(const struct invocation *call, struct aren
 		struct vport_info_list vports;
 		enum exit_status status;
 
+		if (!strchr(query.match, '=') && takes_vms) {
+			status = select_vm(call, arena, query.match, &selected);
+			if (status != EXIT_DONE)
+				return status;
+			continue;
+		}
 		if (!strchr(query.match, '=')) {
 			string_set_add(&selected, query.match);
 			continue;
@@ -402,6 +448,7 @@ static enum exit_status for_each_vport(const struct invocation *call,
 {
 	_cleanup_json_ json_t *results = must_have(json_array());
 	enum exit_status worst = EXIT_DONE;
+	const bool are_many = selects_many(call) || names->nr > 1;
 	struct invocation one = *call;
 
 	one.nr_arguments = 1;
@@ -410,14 +457,13 @@ static enum exit_status for_each_vport(const struct invocation *call,
 
 		one.arguments = name;
 		status = step(&one, results);
-		if (status != EXIT_DONE && selects_many(call))
+		if (status != EXIT_DONE && are_many)
 			print_error("%s has failed for %s", call->command->name, *name);
 		worst = MAX(worst, status);
 	}
 	if (!json_array_size(results))
 		return worst;
-	if (call->json &&
-	    print_json(json_incref(selects_many(call) ? results : json_array_get(results, 0))))
+	if (call->json && print_json(json_incref(are_many ? results : json_array_get(results, 0))))
 		return EXIT_FAILED;
 	/* Any other status would say that nothing has changed. */
 	return MIN(worst, EXIT_FAILED);
@@ -456,17 +502,22 @@ static enum exit_status run_vport_set(const struct invocation *call)
 	_cleanup_arena_ struct arena arena = {};
 	struct string_list names;
 	enum exit_status status;
+	const bool takes_vms =
+		!given(call, "--nic") && (given(call, "--tag") || given(call, "--mode"));
+	const char *nic_option = NULL;
 	bool sets_any = false;
 
 	for (size_t i = 0; i < call->command->nr_options; i++) {
 		const char *option = call->command->options[i].name;
 
-		if (!given(call, option) || streq(option, "--dry-run"))
+		if (!given(call, option) || streq(option, "--dry-run") || streq(option, "--nic"))
 			continue;
 		sets_any = true;
 		if (streq(option, "--mode") || streq(option, "--confirm") ||
 		    streq(option, "--force"))
 			continue;
+		if (!streq(option, "--tag") && !streq(option, "--profile"))
+			nic_option = option;
 		if (selects_many(call))
 			return input_error("vport set: %s takes the name of one vport", option);
 		if (previews)
@@ -475,8 +526,13 @@ static enum exit_status run_vport_set(const struct invocation *call)
 	}
 	if (!sets_any)
 		return input_error("vport set: nothing to set; see `dfwctl vport set --help`");
-	status = select_vports(call, &arena, &names);
-	if (status == EXIT_DONE && (previews || selects_many(call)))
+	status = select_vports(call, &arena, takes_vms, &names);
+	if (status == EXIT_DONE && nic_option && names.nr > 1)
+		return input_error(
+			"vport set: %s is for one NIC, but VM %s has %zu: use two commands, "
+			"or --nic",
+			nic_option, given_argument(call), names.nr);
+	if (status == EXIT_DONE && (previews || selects_many(call) || names.nr > 1))
 		status = for_each_vport(call, &names, check_one);
 	if (status != EXIT_DONE)
 		return status;
@@ -526,7 +582,7 @@ RESULT_PRINTER(vport_del, print_deleted_vport);
 
 #define VPORTS_ARGUMENT                                           \
 	{.name = "NAME",                                          \
-	 .help = "name of a vport, or K=V for all with this tag", \
+	 .help = "a VM or a vport, or K=V for all with this tag", \
 	 .check = check_selection,                                \
 	 .completion = COMPLETE_VPORT,                            \
 	 .repeats = true}
@@ -561,7 +617,8 @@ static const struct option_spec vport_set_options[] = {
 	{.name = "--dry-run",
 	 .help = "only check the change; with --mode, list what enforcing would block"},
 	CONFIRM_OPTION,
-	FORCE_OPTION(CHECK_WRONG_DEVICE, CHECK_LOCKOUT)};
+	NIC_OPTION,
+	FORCE_OPTION(CHECK_WRONG_DEVICE | CHECK_RUNNING_VM, CHECK_LOCKOUT)};
 
 const struct command vport_add_command = {
 	.name = "vport add",
@@ -571,6 +628,7 @@ const struct command vport_add_command = {
 		"Without --dev, the vport finds the tap that libvirt creates for the VM by its MAC "
 		"address, which is the VM's with fe as the first byte. The tap's name, such as "
 		"vnet3, may therefore change whenever the VM starts. Other devices need --dev.\n"
+		"The vport is a VM with one NIC, unless --vm names the VM to which it belongs.\n"
 		"The device need not exist yet: dfwd filters it as soon as it appears. Without a "
 		"policy, all traffic is dropped; at a terminal, dfwctl asks before it cuts off a "
 		"running VM. A vport with an IPv6 address also owns the link-local address derived "
@@ -602,6 +660,9 @@ const struct command vport_set_command = {
 		"Only the given options change. --mac, --ip, --shared-ip, --vlan and --tag K=V "
 		"replace all values of their kind. With a + before the value they add one, and "
 		"with a - they remove one: --ip +10.0.0.7, --tag +K=V, --tag -K. The others stay.\n"
+		"With --tag or --mode, the name or id of a VM means all its NICs, and a name that "
+		"several VMs have is refused. The other options take the name of a vport. A change "
+		"that would release the device of a running VM needs --force=running-vm.\n"
 		"In a cluster the command goes to the vport's host, which accepts changes only "
 		"locally and from operator hosts.\n"
 		"--adopt is for a VM that arrives from a host without dfw. As with `vport add`, "
@@ -610,7 +671,7 @@ const struct command vport_set_command = {
 		"and rejects none, not even forged ones or those of a blocked address. `drops`, "
 		"`stats` and `flow list` say \"would drop\". A denied connection is recorded once, "
 		"and ends when the vport enforces. A quarantine suspends monitor mode.\n"
-		"Only --mode can change on several vports at once. All are checked before the "
+		"Only --mode can change on several VMs at once. All are checked before the "
 		"first one changes, and -j prints an array. A dry run of the end of monitor mode "
 		"prints what `vport readiness` does, for these vports.",
 	.operation = "vport-set",
@@ -641,7 +702,7 @@ static enum exit_status run_vport_confirm(const struct invocation *call)
 {
 	_cleanup_arena_ struct arena arena = {};
 	struct string_list names;
-	const enum exit_status status = select_vports(call, &arena, &names);
+	const enum exit_status status = select_vports(call, &arena, true, &names);
 
 	if (status != EXIT_DONE)
 		return status;

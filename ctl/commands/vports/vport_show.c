@@ -68,6 +68,7 @@ static enum color state_color(enum vport_state state)
 struct optional_columns {
 	bool host;
 	bool network;
+	bool vm;
 	bool steering_tag;
 	bool flows;
 };
@@ -83,6 +84,8 @@ static size_t list_headers(const struct optional_columns *with, struct column co
 		columns[nr++] = (struct column)COLUMN("HOST");
 	for (size_t i = 0; i < ARRAY_SIZE(always); i++)
 		columns[nr++] = (struct column)COLUMN(always[i]);
+	if (with->vm)
+		columns[nr++] = (struct column)COLUMN("VM");
 	if (with->network)
 		columns[nr++] = (struct column)COLUMN("NETWORK");
 	if (with->steering_tag)
@@ -90,6 +93,15 @@ static size_t list_headers(const struct optional_columns *with, struct column co
 	if (with->flows)
 		columns[nr++] = (struct column)NUMBERS("FLOWS");
 	return nr;
+}
+
+static const char *vm_of_vport(const struct vport_info *vport)
+{
+	const char *vm = vport->status.settings.vm;
+
+	if (vm && vm[0])
+		return vm;
+	return vport->name;
 }
 
 static void list_row(struct table *table, const struct optional_columns *with,
@@ -114,6 +126,8 @@ static void list_row(struct table *table, const struct optional_columns *with,
 	tags_cell(table, &status->settings.tags);
 	text_cell(table, status->settings.profile);
 	text_cell(table, status->settings.share);
+	if (with->vm)
+		text_cell(table, vm_of_vport(vport));
 	if (with->network)
 		list_cell(table, &status->settings.networks);
 	if (with->steering_tag)
@@ -137,6 +151,8 @@ static enum exit_status print_vports(const struct invocation *call,
 
 		if (status->host)
 			with.host = true;
+		if (!streq(vm_of_vport(vport), vport->name))
+			with.vm = true;
 		if (status->settings.networks.nr)
 			with.network = true;
 		if (status->steering_tag)

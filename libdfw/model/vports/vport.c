@@ -12,7 +12,7 @@
 #include "policy/followed.h"
 #include "common/base/uuid.h"
 #include "libdfw/model/valid_names.h"
-#include "libdfw/model/vports/vport.h"
+#include "libdfw/model/vports/vm.h"
 
 /* Removes all tags. */
 static void free_tags(struct vport_spec *spec)
@@ -162,6 +162,30 @@ static int read_share(const json_t *json, void *cell)
 			string_or(share, ""), DFW_VPORT_NAME_LEN - 1);
 	strcpy(cell, share);
 	return 0;
+}
+
+/* Reads a VM's name, which may be empty. */
+static int read_vm_name(const json_t *json, void *cell)
+{
+	const char *name = json_string_value(json);
+
+	if (!name || (name[0] && !vport_name_valid(name)))
+		return fail_invalid(
+			"vm \"%.80s\": a VM's name has 1 to %d letters, digits, '_', '-' and ':'",
+			string_or(name, ""), DFW_VPORT_NAME_LEN - 1);
+	strcpy(cell, name);
+	return 0;
+}
+
+/* Reads a VM's id, which may be empty. */
+static int read_vm_id(const json_t *json, void *cell)
+{
+	const char *id = json_string_value(json);
+
+	if (id && id[0] && !vm_id_valid(id))
+		return fail_invalid("vm_id \"%.80s\": must be PLATFORM/ID, without blanks and '='",
+				    id);
+	return read_short_text(json, cell);
 }
 
 /* Reads a vport's mode, which may be empty. */
@@ -318,6 +342,8 @@ static const struct vport_kind kind_text
 static const struct vport_kind kind_device = {.read = read_device, .json = text_json};
 static const struct vport_kind kind_profile = {.read = read_spec_profile, .json = text_json};
 static const struct vport_kind kind_share = {.read = read_share, .json = text_json};
+static const struct vport_kind kind_vm = {.read = read_vm_name, .json = text_json};
+static const struct vport_kind kind_vm_id = {.read = read_vm_id, .json = text_json};
 static const struct vport_kind kind_mode = {.read = read_spec_mode, .json = text_json};
 static const struct vport_kind kind_type = {.read = read_spec_type, .json = text_json};
 static const struct vport_kind kind_mac = {
@@ -911,6 +937,11 @@ int spec_read(struct vport_spec *spec, const json_t *json)
 	/* Replacing the tags must neither end a quarantine nor change its owner or reason. */
 	if (r == 0 && quarantined)
 		r = spec_tag_quarantine(spec, quarantine);
+	/* The followers of release 0.6 have left only tags. */
+	if (!spec->vm_id[0])
+		vm_id_of_nic(spec_follower(spec),
+			     tags_get(spec->tags, spec->nr_tags, FOLLOW_ID_TAG),
+			     tags_get(spec->tags, spec->nr_tags, FOLLOW_VM_TAG), spec->vm_id);
 	if (r == 0 && spec->nr_macs && !has_own_mac(spec))
 		r = fail_invalid(
 			"macs: a cluster's multicast MAC needs the VM's own MAC beside it");

@@ -74,7 +74,14 @@
 	ROW(F, TEXT, mode, mode, TENANT, 12, NULL, "--mode", "MODE", MODE, false,                 \
 	    "monitor: record drops, but drop nothing; enforce; '': as the profile says")          \
 	ROW(F, TEXT, type, type, TENANT, 13, NULL, "--type", "TYPE", NOTHING, false,              \
-	    "host: filter the host's own packets, on --dev or else on all devices")
+	    "host: filter the host's own packets, on --dev or else on all devices")               \
+	ROW(F, TEXT, vm, vm, TENANT, VPORT_WIRE_VM, "VM", "--vm", "NAME", VPORT, false,           \
+	    "the VM that has this NIC; '': a VM with the vport's name")                           \
+	ROW(F, TEXT, vm_id, vm_id, TENANT, VPORT_WIRE_VM_ID, "VM id", "--vm-id", "ID", NOTHING,   \
+	    false, "its id on a platform, such as proxmox/101; '': its name identifies it")
+
+#define VPORT_WIRE_VM	 17
+#define VPORT_WIRE_VM_ID 18
 
 /* The field number under which learned addresses are sent to other hosts. */
 #define VPORT_WIRE_LEARNED 9
@@ -91,6 +98,8 @@ typedef char vport_text_storage[SPEC_TEXT_LEN];
 typedef char vport_device_storage[DEVICE_NAME_LEN];
 typedef char vport_profile_storage[SPEC_PROFILE_LEN];
 typedef char vport_share_storage[DFW_VPORT_NAME_LEN];
+typedef char vport_vm_storage[DFW_VPORT_NAME_LEN];
+typedef char vport_vm_id_storage[SPEC_TEXT_LEN];
 typedef char vport_mode_storage[sizeof(MODE_MONITOR)]; /* MODE_MONITOR, MODE_ENFORCE or "" */
 typedef char vport_type_storage[sizeof(TYPE_HOST)];    /* TYPE_HOST or "" */
 typedef struct dfw_vport_mac vport_mac_storage[DFW_VPORT_MACS];

@@ -8,13 +8,15 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "libdfw/model/valid_names.h"
 #include "common/base/json.h"
 #include "libdfw/model/vports/open_reason.h"
 #include "libdfw/model/vports/packed_tags.h"
 #include "ops/vports/vport_records.h"
 #include "sync/daemon/vports/vport_text.h"
 #include "common/base/uuid.h"
-#include "libdfw/model/vports/vport.h"
+#include "libdfw/model/vports/vm.h"
+#include "policy/followed.h"
 
 static const struct {
 	const char *key;
@@ -327,6 +329,16 @@ static int list_vlans(const struct dfw_vlans *vlans, struct arena *arena,
 	return record_decode(vlan_item_list, json, arena, list);
 }
 
+/* A host of release 0.6 sends only its follower's tags. */
+static const char *vm_id_from_tags(struct arena *arena, const struct string_map *tags)
+{
+	vport_vm_id_storage id = "";
+
+	vm_id_of_nic(string_map_get(tags, FOLLOW_TAG), string_map_get(tags, FOLLOW_ID_TAG),
+		     string_map_get(tags, FOLLOW_VM_TAG), id);
+	return arena_strdup(arena, id);
+}
+
 int vport_to_info(struct uuid vport, uint64_t epoch, struct slice slice, struct arena *arena,
 		  struct vport_info *info)
 {
@@ -373,6 +385,10 @@ int vport_to_info(struct uuid vport, uint64_t epoch, struct slice slice, struct 
 		r = get_packed_tags(&chunks, packed, arena, &status->settings.tags);
 	if (r < 0)
 		return r;
+	if (!vport_name_valid(status->settings.vm))
+		status->settings.vm = "";
+	if (!vm_id_valid(status->settings.vm_id))
+		status->settings.vm_id = vm_id_from_tags(arena, &status->settings.tags);
 	/* An empty text means the same as none, as in put_text_field(). */
 	if (!status->settings.profile[0])
 		status->settings.profile = DEFAULT_PROFILE;

@@ -7,6 +7,8 @@ module: vport
 short_description: The vport of a VM in dfw
 description:
   - Makes a vport match the options. An option that is left out is removed from the vport.
+  - The task fails if that would take the vport from the device of a running VM, as when C(dev) is
+    left out, unless C(force) names C(running-vm).
   - The options are those of C(dfwctl vport add), see dfwctl-vport(8).
 author: The dfw authors
 extends_documentation_fragment: dfw.firewall.api
@@ -30,6 +32,9 @@ options:
   profile: {description: Its profile in the policy., type: str}
   share: {description: Its share group., type: str}
   mode: {description: Overrules the profile., choices: [monitor, enforce], type: str}
+  vm: {description: "The VM that has this NIC, if it has several.", type: str}
+  vm_id: {description: The id of that VM on its platform., type: str}
+  force: {description: "The checks to waive, as a refusal names them.", type: list, elements: str}
 """
 
 EXAMPLES = """
@@ -44,11 +49,12 @@ EXAMPLES = """
 TEXT, TEXTS = dict(type="str"), dict(type="list", elements="str")
 FIELDS = dict(name=dict(TEXT, required=True), dev=TEXT, macs=TEXTS, ips=TEXTS, shared_ips=TEXTS,
               vlans=dict(TEXTS, elements="raw"), networks=TEXTS, tags=dict(type="dict"),
-              profile=TEXT, share=TEXT, mode=dict(TEXT, choices=["monitor", "enforce"]))
+              profile=TEXT, share=TEXT, mode=dict(TEXT, choices=["monitor", "enforce"]),
+              vm=TEXT, vm_id=TEXT)
 
 
 def main():
-    module = api_module(dict(FIELDS, state=STATE, host=TEXT),
+    module = api_module(dict(FIELDS, state=STATE, host=TEXT, force=TEXTS),
                         required_if=[("state", "present", ["macs", "dev"], True)])
     wanted = {key: module.params[key] for key in FIELDS if module.params[key]}
     # The server takes only the spelling that it gives back.
@@ -58,7 +64,8 @@ def main():
         wanted["tags"] = {str(key): str(value) for key, value in wanted["tags"].items()}
     if wanted.get("profile") == "default":
         del wanted["profile"]
-    ensure(module, "vports", wanted, dict(host=module.params["host"]))
+    force = ",".join(module.params["force"] or []) or None
+    ensure(module, "vports", wanted, dict(host=module.params["host"], force=force))
 
 
 if __name__ == "__main__":

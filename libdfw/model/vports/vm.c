@@ -1,0 +1,152 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Makes the ids of VMs, and finds the NICs that a name stands for. */
+#include <ctype.h>
+
+#include <sodium.h>
+
+#include "common/base/dict.h"
+#include "common/base/json.h"
+#include "common/base/log.h"
+#include "libdfw/model/errors.h"
+#include "libdfw/model/vports/vm.h"
+#include "policy/followed.h"
+
+#define ID_HASH_BYTES 12
+#define NAMED_MAX     8
+
+static bool fits_id(char letter)
+{
+	return letter > ' ' && letter <= '~' && letter != '=';
+}
+
+bool vm_id_valid(const char *id)
+{
+	const char *slash = strchr(id, '/');
+
+	for (const char *at = id; *at; at++)
+		if (!fits_id(*at))
+			return false;
+	return slash && slash != id && slash[1];
+}
+
+void vm_id_make(const char *platform, const char *guest, vport_vm_id_storage id)
+{
+	const size_t size = sizeof(vport_vm_id_storage);
+	const size_t length = (size_t)snprintf(id, size, "%.16s/%s", platform, guest);
+	const size_t kept = MIN(length, size - 2 * ID_HASH_BYTES - 2);
+	uint8_t hash[crypto_hash_sha256_BYTES];
+
+	if (length < size && vm_id_valid(id))
+		return;
+	for (size_t i = 0; i < kept; i++)
+		if (!fits_id(id[i]))
+			id[i] = '_';
+	/* A tenant may choose a part of its guest's id, and must not arrive at another's. */
+	crypto_hash_sha256(hash, (const uint8_t *)guest, strlen(guest));
+	id[kept] = '~';
+	sodium_bin2hex(id + kept + 1, size - kept - 1, hash, ID_HASH_BYTES);
+}
+
+void vm_id_of_nic(const char *follower, const char *nic_id, const char *lasting_id,
+		  vport_vm_id_storage id)
+{
+	char guest[SPEC_TAG_BYTES];
+
+	if (!follower || !isalpha((unsigned char)follower[0]) || !nic_id)
+		return;
+	snprintf(guest, sizeof(guest), "%.*s", (int)followed_guest_length(nic_id), nic_id);
+	vm_id_make(follower, string_or(lasting_id, guest), id);
+}
+
+static const char *copy_or(struct arena *arena, const char *text, const char *otherwise)
+{
+	if (text && text[0])
+		return arena_strdup(arena, text);
+	return otherwise;
+}
+
+struct vm_nic vm_nic_complete(struct arena *arena, struct vm_nic nic)
+{
+	nic.vport = copy_or(arena, nic.vport, "");
+	if (nic.id)
+		nic.id += followed_guest_length(nic.id);
+	if (nic.id && nic.id[0])
+		nic.id++;
+	nic.id = copy_or(arena, nic.id, nic.vport);
+	nic.vm = copy_or(arena, nic.vm, nic.vport);
+	nic.vm_id = copy_or(arena, nic.vm_id, NULL);
+	nic.host = copy_or(arena, nic.host, NULL);
+	if (!nic.vm_id)
+		nic.vm_id = arena_printf(arena, VM_MANUAL "%s", nic.vm);
+	return nic;
+}
+
+struct vm_nic vm_nic_of_spec(struct arena *arena, const struct vport_spec *spec)
+{
+	const struct vm_nic nic = {
+		.vport = spec->name,
+		.id = tags_get(spec->tags, spec->nr_tags, FOLLOW_ID_TAG),
+		.vm = spec->vm,
+		.vm_id = spec->vm_id,
+		.quarantined = spec_is_quarantined(spec),
+	};
+
+	return vm_nic_complete(arena, nic);
+}
+
+struct vm_nic vm_nic_of_json(struct arena *arena, const json_t *vport)
+{
+	const json_t *tags = json_object_get(vport, "tags");
+	const struct vm_nic nic = {
+		.vport = json_text(vport, "name"),
+		.id = json_text(tags, FOLLOW_ID_TAG),
+		.vm = json_text(vport, "vm"),
+		.vm_id = json_text(vport, "vm_id"),
+		.host = json_text(vport, "host"),
+		.quarantined = json_text(tags, POLICY_QUARANTINE) != NULL,
+	};
+
+	return vm_nic_complete(arena, nic);
+}
+
+static int fail_ambiguous(struct arena *arena, const char *name, const struct string_set *ids)
+{
+	const struct string_list sorted = dict_sorted_keys(arena, ids);
+	const char *list = sorted.items[0];
+
+	for (size_t i = 1; i < MIN(sorted.nr, NAMED_MAX); i++)
+		list = arena_printf(arena, "%s, %s", list, sorted.items[i]);
+	return fail(-EINVAL, "the name %s is ambiguous: give the id of one of its %zu VMs (%s)",
+		    name, sorted.nr, list);
+}
+
+int vm_select(struct arena *arena, const struct vm_nics *known, const char *name, bool only_nic,
+	      struct vm_selection *selection)
+{
+	_cleanup_dict_ struct string_set ids = {};
+	bool names_vm = false, has_other_nics = false;
+
+	*selection = (struct vm_selection){};
+	list_for_each (nic, known) {
+		const bool is_vm = !only_nic && (streq(nic->vm, name) || streq(nic->vm_id, name));
+
+		if (streq(nic->vport, name))
+			*list_push(arena, &selection->nics) = *nic;
+		if (is_vm || streq(nic->vport, name))
+			string_set_add(&ids, nic->vm_id);
+		names_vm |= is_vm;
+	}
+	if (only_nic)
+		return 0;
+	if (dict_size(&ids) > 1)
+		return fail_ambiguous(arena, name, &ids);
+	list_for_each (nic, known) {
+		if (!dict_has(&ids, nic->vm_id) || streq(nic->vport, name))
+			continue;
+		has_other_nics = true;
+		if (names_vm)
+			*list_push(arena, &selection->nics) = *nic;
+	}
+	selection->is_whole = names_vm || !has_other_nics;
+	return 0;
+}
