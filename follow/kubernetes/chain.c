@@ -291,9 +291,23 @@ static int keep_copies(struct arena *arena, const struct cni_chain *chain, const
 	return r;
 }
 
+/* Fails if save_list() would rename the file at `kept_path`, after which Multus would start no pod.
+ * Multus may see the folder under another name. */
+static int check_kept_path(struct arena *arena, const char *path, const char *kept_path)
+{
+	if (streq(strrchr(path, '.'), LIST_SUFFIX) ||
+	    !streq(strrchr(path, '/'), strrchr(kept_path, '/')))
+		return 0;
+	return fail(-EINVAL,
+		    "Multus's thick plugin names %s, which cannot hold a list of plugins: let the "
+		    "pod network write %s instead, and restart Multus",
+		    path, with_suffix(arena, path, LIST_SUFFIX));
+}
+
 /* Container runtimes use the first file by name, and Multus takes the pod network from the next. */
 int cni_chain_keep(struct cni_chain *chain)
 {
+	const char *kept_path = "";
 	_cleanup_arena_ struct arena arena = {};
 	struct string_list paths;
 	int r = list_configurations(&arena, chain->folder, &paths);
@@ -306,6 +320,8 @@ int cni_chain_keep(struct cni_chain *chain)
 		json_t *list;
 
 		r = read_configuration(&arena, *path, &file);
+		if (r == 0)
+			r = check_kept_path(&arena, *path, kept_path);
 		if (r < 0)
 			return r;
 		list = list_in(&arena, &file);
@@ -315,6 +331,7 @@ int cni_chain_keep(struct cni_chain *chain)
 			return r;
 		if (!is_multus(file.json))
 			return keep_copies(&arena, chain, *path, list);
+		kept_path = json_text_or(first_plugin(file.json), "clusterNetwork", kept_path);
 	}
 	remove_copies(&arena, chain, NULL);
 	return 0;

@@ -304,6 +304,17 @@ static void test_neighbours(void)
 		CHECK(installs("05.conflist", plain) && cni_chain_keep(&chain) == 0);
 		CHECK(cni_chain_leave(&chain) == 0 && file_has("05+dfw.conflist", plain));
 	}
+	TEST("a single plugin's file that Multus names is refused, and keeps its name")
+	{
+		CHECK(installs("00.conf",
+			       "{'type': 'multus-shim', 'clusterNetwork': '/host/03.conf'}"));
+		CHECK(installs("03.conf", "{'type': 'ptp'}"));
+		failure_forget();
+		CHECK_EQ(cni_chain_keep(&chain), -EINVAL);
+		CHECK(strstr(failure_text(-EINVAL), "Multus's thick plugin names"));
+		CHECK(file_has("03.conf", "{'type': 'ptp'}"));
+		CHECK(installs("00.conf", "{'type': 'multus-shim'}"));
+	}
 	TEST("a network in which dfw-cni would refuse every pod stays as it is")
 	{
 		CHECK(installs("03.conf", "{'type': 'macvlan'}") && cni_chain_keep(&chain) < 0);
