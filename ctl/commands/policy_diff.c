@@ -518,7 +518,9 @@ const struct command policy_lint_command = {
 		"selects a peer that has no known address; each such vport is named once. bypass: "
 		"a later rule allows, uninspected, the traffic of an `inspect` rule to addresses "
 		"that a VM's vport does not list. multicast: it allows a protocol such as OSPF, "
-		"VRRP, PTP or mDNS, but no rule allows that protocol's multicast addresses.\n"
+		"VRRP, PTP or mDNS, but no rule allows that protocol's multicast addresses. "
+		"nat: its ends lie on both sides of a host's NAT, as Docker's containers on two "
+		"hosts do, where no tag or name identifies the peer.\n"
 		"Blocks and quarantines are left out. "
 		"A stopped VM counts as running, but a rule is not called never, shadowed or "
 		"redundant if it matters while that VM's addresses are ambiguous.",

@@ -18,6 +18,7 @@
 #include "policy/analyse/multicast.h"
 #include "policy/analyse/queries.h"
 #include "common/base/sorted.h"
+#include "policy/analyse/local_peers.h"
 #include "policy/analyse/tenant_values.h"
 #include "policy/analyse/unaddressed.h"
 #include "common/base/util.h"
@@ -42,6 +43,7 @@ const char *const lint_kind_names[LINT_KINDS] = {
 	[LINT_NO_ADDRESS] = "no-address",
 	[LINT_BYPASS] = "bypass",
 	[LINT_MULTICAST] = "multicast",
+	[LINT_NAT] = "nat",
 };
 
 /* The results for one rule, over all vports. */
@@ -1101,6 +1103,22 @@ static void lint_multicast(struct linter *linter)
 			    gap->protocol, gap->addresses);
 }
 
+static void lint_local_peers(struct linter *linter)
+{
+	const struct local_peers pairs =
+		local_peers(&linter->arena, linter->policy, linter->vports, linter->nr_vports);
+
+	list_for_each (pair, &pairs.list)
+		add_finding(
+			linter, LINT_NAT, &pair->rule->place,
+			arena_printf(&linter->out->arena, "%s/%s", pair->rule->tier->name,
+				     pair->rule->name),
+			"it does not match between %s and %s: behind NAT, as with Docker, labels "
+			"and tags count only within one bridge of one host; select the "
+			"hosts' addresses",
+			pair->local, pair->other);
+}
+
 /* Whether a tier that tenants write, directly or through a platform, comes after this one. */
 static bool precedes_tenant(const struct policy *policy, const struct tier *tier)
 {
@@ -1224,6 +1242,7 @@ static int lint_policy(void *data)
 	}
 	lint_groups(linter);
 	lint_unaddressed(linter);
+	lint_local_peers(linter);
 	lint_multicast(linter);
 	lint_resolvers(linter);
 	lint_tenant_values(linter);

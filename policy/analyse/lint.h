@@ -30,6 +30,7 @@ enum lint_kind {
 	LINT_NO_ADDRESS, /* a denial selects a peer that has no known address */
 	LINT_BYPASS,	 /* a later rule lets traffic get around an `inspect` rule */
 	LINT_MULTICAST,	 /* a rule for a multicast protocol lacks its addresses */
+	LINT_NAT,	 /* a rule's ends meet only through a host's NAT */
 	LINT_KINDS,
 };
 
