@@ -32,6 +32,7 @@ enum task_kind {
 	FOLLOW,
 	ONCE,
 	PRINT,
+	PROPOSE,
 	CHECK,
 	HOOK,
 	SETUP,
@@ -191,6 +192,10 @@ static int run_task(struct follow *follow, enum task_kind task, const char *gues
 		return run_as_daemon(follow);
 	if (task == PRINT)
 		return print_objects(follow);
+	if (task == PROPOSE && !follow->reader->guest)
+		return fail(-EINVAL, "--propose: %s needs --setup", follow->reader->name);
+	if (task == PROPOSE)
+		return follow_propose(follow);
 	if (task == CHECK)
 		return setup_check(follow);
 	if (task == HOOK)
@@ -222,6 +227,7 @@ static int follow_usage(FILE *out, int status)
 	      "      --undo           give the host back as it was before --setup\n"
 	      "      --once           follow once, and end\n"
 	      "      --print          only print the objects, as JSON\n"
+	      "      --propose        only print the missing vports, for `dfwctl vport adopt`\n"
 	      "      --guest GUEST    for hooks: only this guest, which starts here\n"
 	      "      --take-over      also follow other vports that have a guest's MAC\n"
 	      "      --confined       for the service: drop the privileges that are not needed\n"
@@ -361,6 +367,7 @@ int main(int argc, char **argv)
 						{"version", 0, NULL, 'V'},
 						{"once", 0, NULL, ONCE},
 						{"print", 0, NULL, PRINT},
+						{"propose", 0, NULL, PROPOSE},
 						{"setup", 0, NULL, SETUP},
 						{"hook", 0, NULL, HOOK},
 						{"check", 0, NULL, CHECK},

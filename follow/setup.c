@@ -369,6 +369,8 @@ int setup_check(struct follow *follow)
 	struct wanted_vport_list vports = {};
 	int r = follow_complete(follow, follow_read);
 
+	if (r == 0)
+		r = follow_check_refusals(follow);
 	if (r < 0)
 		return r;
 	dict_for_each (object, &follow->objects)
@@ -508,6 +510,8 @@ int setup_run(struct follow *follow, struct optional_i64 confirm_s)
 	_cleanup_setup_ struct setup setup = {.lock = -1};
 	int r = follow_complete(follow, follow_read);
 
+	if (r == 0)
+		r = follow_check_refusals(follow);
 	if (r == 0)
 		r = setup_open(&setup, follow);
 	if (r == 0)

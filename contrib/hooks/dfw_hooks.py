@@ -27,7 +27,6 @@ import logging.handlers
 import os
 import pathlib
 import re
-import shlex
 import socket
 import subprocess
 import sys
@@ -131,7 +130,7 @@ class NIC:
     def __init__(self, machine, number, mac, device="", ips=(), tags=(), profile="", vlans=()):
         name = re.sub(r"[^A-Za-z0-9_:-]", "_", machine)
         self.name = name[:NAME_LENGTH] if number == 0 else f"{name[:NAME_LENGTH - 4]}:{number}"
-        self.machine, self.mac, self.device = machine, mac.lower(), spelled(device)
+        self.vm, self.mac, self.device = name[:NAME_LENGTH], mac.lower(), spelled(device)
         self.ips, self.tags = [ip.partition("/")[0] for ip in ips], list(tags)
         self.profile, self.vlans = profile or SETTINGS["PROFILE"], [str(vlan) for vlan in vlans]
         self.no_trunk = False  # the manager knows of trunks, and this NIC is none
@@ -139,7 +138,7 @@ class NIC:
 
     def json(self):
         return {"macs": [self.mac], "ips": self.ips, "tags": self.tags, "profile": self.profile,
-                "vlans": self.vlans}
+                "vlans": self.vlans, "vm": self.vm}
 
 
 class Platform:
@@ -152,44 +151,29 @@ class Platform:
         return os.path.exists(f"/var/lib/dfw/{SETTINGS['INSTANCE']}/follow/{self.name}.json")
 
     def nics(self, *words, given="", warn=False):
-        """The NICs of the guest that `--guest` names, or else of all guests on this host."""
+        """The NICs of the guest that `--guest` names."""
         found = []
         printed = dfwctl("--print", *self.words, *words, program="dfw-follow", given=given)
         for guest in json.loads(printed).values():
             for warning in guest.get("warnings", []) if warn else []:
                 tell(warning)
             for vport in guest.get("vports", []):
-                if vport["macs"] and ("place" in vport or "--guest" in words):
+                if vport["macs"]:
                     tags = [f"{key}={value}" for key, value in vport["tags"].items()]
                     profile = vport["profile"] if vport["profile"] != "default" else ""
                     found.append(NIC(vport["name"], 0, vport["macs"][0], vport["dev"],
                                       vport["ips"], tags, profile, vport["vlans"]))
-                    found[-1].limited = vport["limited"]
+                    found[-1].limited, found[-1].vm = vport["limited"], vport["vm"]
         return found
+
+    def propose(self):
+        """Prints a line of `dfwctl vport apply` for each NIC without a vport."""
+        print(dfwctl("--propose", *self.words, program="dfw-follow"), end="")
 
     def admit(self, guest, given=""):
         """Lets the follower make the vports of a guest that starts."""
         if self.is_followed() or SETTINGS["ADOPT"] == "yes":
             dfwctl("--guest", guest, *self.words, program="dfw-follow", given=given)
-
-
-def heard_addresses(mac):
-    """The addresses that this host's ARP table has for a MAC."""
-    with open("/proc/net/arp", encoding="ascii", errors="replace") as file:
-        return [words[0] for words in map(str.split, file) if words[3].lower() == mac]
-
-
-def print_missing(nics):
-    """A line for each NIC without a vport, as `dfwctl vport apply` takes them."""
-    known = {
-        mac.lower()
-        for vport in json.loads(dfwctl("-j", "vport", "list"))
-        for mac in vport.get("macs") or []
-    }
-    for nic in nics:
-        nic.ips = nic.ips or heard_addresses(nic.mac)
-        if nic.mac not in known:
-            print(shlex.join([nic.name, *options(nic.json(), nic.device)]))
 
 
 def found_by_mac(device):
@@ -203,7 +187,8 @@ def options(vport, device):
     pairs = [("--mac", vport["macs"]), ("--ip", vport["ips"]), ("--tag", vport["tags"]),
              ("--vlan", [vlans] if vlans else []),
              ("--profile", [vport["profile"]] if vport.get("profile") else []),
-             ("--dev", [device] if device and not found_by_mac(device) else [])]
+             ("--dev", [device] if device and not found_by_mac(device) else []),
+             ("--vm", [vport["vm"]] if "vm" in vport else [])]
     return [word for option, values in pairs for value in values for word in (option, value)]
 
 

@@ -29,6 +29,7 @@ struct container_nic {
 	const char *chosen_dev; /* the name that an operator has configured for it, or NULL */
 	const char *mac;
 	struct string_list ips;
+	struct string_list routes;
 	struct string_list vlans;
 	bool learns; /* it may get further addresses by DHCP or SLAAC */
 	/* It can migrate live, and no other device of the cluster has its device's name. */
@@ -62,18 +63,30 @@ struct engine_project {
 	struct string_map tags;
 };
 
+/* The endpoints of the network in which the engine builds images. */
+struct engine_builds {
+	const char *network; /* NULL: the engine does not tell */
+	size_t nr_steps;
+	struct string_list ips;	       /* of all steps */
+	struct string_list other_nics; /* the ids of the containers' NICs in that network */
+};
+
 /* All that is known of an engine, except for the details of its containers. */
 struct engine_overview {
 	const char *member; /* this host's name in a cluster of Incus; NULL: there is no cluster */
 	LIST_OF(struct engine_network) networks;
 	LIST_OF(struct engine_project) projects;
 	struct string_list containers; /* their paths in the API */
+	struct engine_builds builds;
+	const char *refusal; /* why dfw cannot follow this engine, or NULL */
+	uint64_t serial;     /* counts the overviews in the order of their requests, from 1 */
 };
 
 struct engine_request {
 	const char *path;
 	/* Adds an answer to the overview, which may point into it. False: it is not valid. */
 	bool (*decode)(struct arena *arena, const json_t *answer, struct engine_overview *overview);
+	bool is_optional; /* the engine may answer "not found" */
 };
 
 /* What must be read again after an event. */

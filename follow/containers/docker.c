@@ -4,6 +4,9 @@
 #include "common/base/word_list.h"
 
 #define ID_DIGITS 64
+#define SWARM_REFUSAL                                                                         \
+	"this host is a node of a Docker Swarm, whose tasks dfw cannot filter and its guard " \
+	"cuts off: leave the Swarm, or do without the follower (--undo)"
 /* The actions of the events after which a container is read again. Other actions, such as the
  * frequent ones of health checks, change nothing that dfw reads. */
 #define CONTAINER_ACTIONS \
@@ -62,6 +65,8 @@ static bool decode_docker_networks(struct arena *arena, const json_t *answer,
 				       "false"),
 		};
 
+		if (streq(TEXT_AT(json, "Scope"), "swarm"))
+			overview->refusal = SWARM_REFUSAL;
 		if (!*bridge)
 			bridge = arena_printf(arena, "br-%.12s", TEXT_AT(json, "Id"));
 		if (streq(network.type, "bridge"))
@@ -70,6 +75,38 @@ static bool decode_docker_networks(struct arena *arena, const json_t *answer,
 	}
 	keyed_sort(&overview->networks);
 	return json_is_array(answer);
+}
+
+/* `text` is "ADDRESS/BITS" or "". */
+static void add_step_address(struct arena *arena, struct engine_builds *builds, const char *text)
+{
+	if (*text)
+		strings_add(arena, &builds->ips, arena_copy(arena, text, strcspn(text, "/")));
+}
+
+/* An endpoint's key is the id of its container, or BuildKit's shorter id of a step. It is "ep-ID"
+ * while the endpoint is in no namespace. */
+static bool decode_endpoints(struct arena *arena, const json_t *answer,
+			     struct engine_overview *overview)
+{
+	struct engine_builds *builds = &overview->builds;
+
+	builds->network = json_text(answer, "Name");
+	if (!builds->network)
+		return false;
+	EACH_MEMBER (endpoint, JSON_AT(answer, "Containers")) {
+		const char *key = KEY_OF(endpoint);
+
+		if (is_container_id(key)) {
+			strings_add(arena, &builds->other_nics,
+				    arena_printf(arena, "%s/%s", key, builds->network));
+		} else if (!strchr(key, '-')) {
+			builds->nr_steps++;
+			add_step_address(arena, builds, TEXT_AT(endpoint, "IPv4Address"));
+			add_step_address(arena, builds, TEXT_AT(endpoint, "IPv6Address"));
+		}
+	}
+	return true;
 }
 
 static bool decode_podman_networks(struct arena *arena, const json_t *answer,
@@ -175,9 +212,12 @@ const struct engine docker_engine = {
 	.name = "Docker",
 	.socket = "/run/docker.sock",
 	.events_path = "/events",
-	.requests = (const struct engine_request[]){{"/networks", decode_docker_networks},
-						    {"/containers/json?all=1", decode_list},
-						    {}},
+	.requests =
+		(const struct engine_request[]){
+			{"/networks", .decode = decode_docker_networks},
+			{"/networks/bridge", .decode = decode_endpoints, .is_optional = true},
+			{"/containers/json?all=1", .decode = decode_list},
+			{}},
 	.guards = (const struct port_guard[]){{.bridge = "*", .ports = "veth???????"}, {}},
 	.rootless_files = "/run/user/*/docker.pid",
 	.decode_event = decode_event,
@@ -188,10 +228,11 @@ const struct engine podman_engine = {
 	.name = "Podman",
 	.socket = "/run/podman/podman.sock",
 	.events_path = "/events",
-	.requests = (const struct engine_request[]){{"/v4.0.0/libpod/networks/json",
-						     decode_podman_networks},
-						    {"/containers/json?all=1", decode_list},
-						    {}},
+	.requests =
+		(const struct engine_request[]){
+			{"/v4.0.0/libpod/networks/json", .decode = decode_podman_networks},
+			{"/containers/json?all=1", .decode = decode_list},
+			{}},
 	/* netavark lets the kernel number its veths. */
 	.guards = (const struct port_guard[]){{.bridge = "*", .ports = "veth[0-9]"},
 					      {.bridge = "*", .ports = "veth[1-9]?"},

@@ -8,11 +8,10 @@
 #include "follow/containers/containers.h"
 #include "common/base/word_list.h"
 
-#define INSTANCES   "/1.0/instances/"
-#define PROJECT_TAG "project:"
-#define TAP_NAMES   "tap????????"
-#define USER_KEY    "user."
-#define DFW_KEY	    "user.dfw."
+#define INSTANCES "/1.0/instances/"
+#define TAP_NAMES "tap????????"
+#define USER_KEY  "user."
+#define DFW_KEY	  "user.dfw."
 #define INSTANCE_ACTIONS \
 	"created started restarted restored resumed migrated updated stopped shutdown deleted"
 
@@ -139,6 +138,8 @@ static struct container_nic decode_nic(struct arena *arena, const json_t *config
 				       const json_t *device)
 {
 	static const char *const address_keys[] = {"ipv4.address", "ipv6.address"};
+	static const char *const route_keys[] = {"ipv4.routes", "ipv6.routes",
+						 "ipv4.routes.external", "ipv6.routes.external"};
 	struct container_nic nic = {
 		.key = key,
 		.network = json_text_or(device, "network", TEXT_AT(device, "parent")),
@@ -157,6 +158,9 @@ static struct container_nic decode_nic(struct arena *arena, const json_t *config
 		else if (!streq(addresses, "none"))
 			strings_extend(arena, &nic.ips, strings_split(arena, addresses));
 	}
+	for (size_t i = 0; i < ARRAY_SIZE(route_keys); i++)
+		strings_extend(arena, &nic.routes,
+			       strings_split(arena, json_text(device, route_keys[i])));
 	return nic;
 }
 
@@ -200,6 +204,7 @@ static void decode_dfw_keys(struct arena *arena, const json_t *config, bool is_t
 {
 	const char *ips = json_text(config, DFW_KEY "ip");
 	const char *profile = json_text(config, DFW_KEY "profile");
+	struct string_list *given = strings_split(arena, ips);
 
 	decode_tags(arena, config, is_tenant, container);
 	if (is_tenant && (ips || profile))
@@ -208,9 +213,10 @@ static void decode_dfw_keys(struct arena *arena, const json_t *config, bool is_t
 	if (is_tenant)
 		return;
 	container->profile = profile;
-	if (ips && container->nics.nr > 0) {
-		container->nics.items[0].ips = *strings_split(arena, ips);
-		container->nics.items[0].learns = false;
+	list_for_each (nic, &container->nics) {
+		if (given->nr > 0)
+			nic->learns = false;
+		nic->ips = *follow_nic_addresses(arena, given, &nic->ips);
 	}
 }
 
@@ -259,6 +265,10 @@ static bool decode_container(struct arena *arena, const struct engine_overview *
 	if (project->is_restricted || !is_here)
 		list_for_each (nic, &container->nics)
 			nic->chosen_dev = NULL;
+	/* With a route of its choice, a tenant could send from any address. */
+	if (project->is_restricted)
+		list_for_each (nic, &container->nics)
+			nic->routes.nr = 0;
 	record_copy(string_map, arena, &container->tags, &project->tags);
 	add_user_keys(arena, &container->tags, LABEL_TAG, config);
 	container_add_tag(arena, &container->tags, CONTAINER_TAG, "name", name);
@@ -273,11 +283,12 @@ const struct engine incus_engine = {
 	.uses_websocket = true,
 	.events_path = "/1.0/events?type=lifecycle&all-projects=true",
 	.requests =
-		(const struct engine_request[]){{"/1.0", decode_server},
-						{"/1.0/instances?all-projects=true", decode_list},
-						{"/1.0/projects?recursion=1", decode_projects},
-						{"/1.0/networks?recursion=1", decode_networks},
-						{}},
+		(const struct engine_request[]){
+			{"/1.0", .decode = decode_server},
+			{"/1.0/instances?all-projects=true", .decode = decode_list},
+			{"/1.0/projects?recursion=1", .decode = decode_projects},
+			{"/1.0/networks?recursion=1", .decode = decode_networks},
+			{}},
 	.guards = (const struct port_guard[]){{.bridge = "*", .ports = "veth????????"},
 					      {.bridge = "*", .ports = TAP_NAMES},
 					      {.bridge = "", .ports = "veth????????"},

@@ -49,6 +49,8 @@ static bool guards_name(const struct engine *engine, const char *device)
 
 /* ---- Containers ------------------------------------------------------------------------------ */
 
+static const struct engine_network unknown_network = {.type = "bridge"};
+
 struct container_draft {
 	struct arena *arena;
 	const struct container_host *host;
@@ -106,16 +108,23 @@ static const char *name_of_nic(const struct container_draft *draft, const struct
 	return nic_vport_name(draft->arena, name, 0);
 }
 
+static const char *id_of_nic(const struct container_draft *draft, const struct container_nic *nic)
+{
+	const char *id = arena_printf(draft->arena, "%s/%s", draft->container->id, nic->key);
+
+	return tag_text(draft->arena, "", id, '\0');
+}
+
 static void add_vport(struct container_draft *draft, const struct container_nic *nic,
 		      const struct engine_network *network, const struct link_event *device)
 {
 	struct arena *arena = draft->arena;
-	const char *id = arena_printf(arena, "%s/%s", draft->container->id, nic->key);
 	struct wanted_vport vport = {
-		.id = tag_text(arena, "", id, '\0'),
+		.id = id_of_nic(draft, nic),
 		.name = name_of_nic(draft, nic),
 		.place = draft->container->is_elsewhere ? GUEST_ELSEWHERE : GUEST_RUNS_HERE,
 		.fault = draft->fault,
+		.routes = nic->routes,
 		.ifindex = nic->migrates ? 0 : device->ifindex,
 		.settings.vm = nic_vport_name(arena, draft->container->name, 0),
 		.settings.dev = device->name,
@@ -165,7 +174,6 @@ static bool has_own_guard(const struct container_draft *draft, const char *devic
 
 static void add_nic(struct container_draft *draft, const struct container_nic *nic)
 {
-	static const struct engine_network unknown = {.type = "bridge"};
 	const struct engine_network *network =
 		keyed_find(&draft->host->overview->networks, nic->network);
 	const struct engine *engine = draft->host->engine;
@@ -173,7 +181,7 @@ static void add_nic(struct container_draft *draft, const struct container_nic *n
 	const char *type;
 
 	if (!network)
-		network = &unknown;
+		network = &unknown_network;
 	type = string_or(nic->type, network->type);
 	if (word_listed(TYPES_WITHOUT_TRAFFIC, type))
 		return;
@@ -215,6 +223,10 @@ struct follow_object container_object(struct arena *arena, const struct containe
 
 	list_for_each (nic, &container->nics) {
 		guard_nic(&draft, nic);
+		/* Between the end of its process on the source and the change of its location, a
+		 * migrating VM may count as stopped. Only a stopped one has no tap anywhere. */
+		if (nic->migrates && !find_device(&draft, nic, &unknown_network))
+			strings_add(arena, &draft.object.departed, id_of_nic(&draft, nic));
 		if (container->is_elsewhere && nic->migrates)
 			add_nic(&draft, nic);
 	}
@@ -232,7 +244,7 @@ struct follow_object container_object(struct arena *arena, const struct containe
 
 struct follow_object engine_object(struct arena *arena, const struct container_host *host)
 {
-	struct follow_object object = {};
+	struct follow_object object = {.refusal = host->overview->refusal};
 
 	for (const struct port_guard *guard = host->engine->guards; guard->ports; guard++)
 		*list_push(arena, &object.guards) = *guard;

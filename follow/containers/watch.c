@@ -44,6 +44,12 @@ static void break_watch(struct engine_watch *watch, const char *why)
 void engine_watch_refresh(struct engine_watch *watch)
 {
 	watch->overview_due_ms = 0;
+	watch->refresh_due_ms = 0;
+}
+
+void engine_watch_refresh_overview(struct engine_watch *watch, int64_t ms)
+{
+	watch->overview_due_ms = MIN(watch->overview_due_ms, monotonic_ms() + ms);
 }
 
 /* ---- Containers ------------------------------------------------------------------------------ */
@@ -142,15 +148,25 @@ static int request_containers(struct engine_watch *watch)
 
 /* ---- The overview ---------------------------------------------------------------------------- */
 
+static bool decode_overview(struct engine_watch *watch, const struct http_result *result)
+{
+	struct arena *arena = counted_arena(watch->next_overview);
+
+	if (result->error)
+		return false;
+	if (result->status != 200)
+		return result->status == 404 && watch->request->is_optional;
+	return watch->request->decode(arena, parse_into(arena, result->body, result->nr),
+				      watch->next_overview);
+}
+
 static void on_overview(void *data, const struct http_result *result)
 {
 	struct engine_watch *watch = data;
-	struct engine_overview *overview = watch->next_overview;
-	struct arena *arena = counted_arena(overview);
+	const struct engine_overview *overview = watch->next_overview;
 
 	watch->overview_call = NULL;
-	if (result->error || result->status != 200 ||
-	    !watch->request->decode(arena, parse_into(arena, result->body, result->nr), overview)) {
+	if (!decode_overview(watch, result)) {
 		describe_failure(result, watch->why, sizeof(watch->why));
 		watch->is_broken = true;
 		return;
@@ -161,6 +177,8 @@ static void on_overview(void *data, const struct http_result *result)
 	counted_unref(watch->overview);
 	watch->overview = TAKE_PTR(watch->next_overview);
 	watch->changed = true;
+	if (!watch->refreshes)
+		return;
 	/* Read all known containers again, even those missing from the list, which may be newer
 	 * than it. A container counts as deleted only when its own request returns 404. */
 	dict_for_each (watched, &watch->containers)
@@ -174,7 +192,11 @@ static int request_overview(struct engine_watch *watch)
 	if (!watch->next_overview) {
 		watch->next_overview = counted_new(struct engine_overview);
 		watch->request = watch->engine->requests;
-		watch->overview_due_ms = monotonic_ms() + REFRESH_MS;
+		watch->next_overview->serial = ++watch->nr_overviews;
+		watch->refreshes = watch->refresh_due_ms <= monotonic_ms();
+		if (watch->refreshes)
+			watch->refresh_due_ms = monotonic_ms() + REFRESH_MS;
+		watch->overview_due_ms = watch->refresh_due_ms;
 	}
 	if (watch->overview_call)
 		return 0;
@@ -243,7 +265,7 @@ static void cancel_all(struct engine_watch *watch)
 	}
 	watch->is_broken = false;
 	watch->is_whole = false;
-	watch->overview_due_ms = 0;
+	engine_watch_refresh(watch);
 	watch->connect_ms = monotonic_ms() + RETRY_MS;
 }
 
@@ -257,7 +279,7 @@ static int start_requests(struct engine_watch *watch)
 		r = request_containers(watch);
 	if (r < 0)
 		return r;
-	/* Each new overview causes all containers to be read again. Start one only when a
+	/* A new overview may cause all containers to be read again. Start one only when a
 	 * connection is free, so that the containers still waiting from the last overview are read
 	 * first. */
 	if (watch->next_overview ||
@@ -336,5 +358,6 @@ void engine_watch_close(struct engine_watch *watch)
 {
 	cancel_all(watch);
 	dict_clear(&watch->containers);
+	dict_clear(&watch->unlisted);
 	http_close(watch->http);
 }

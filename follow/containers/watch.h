@@ -38,6 +38,11 @@ struct engine_watch {
 	const struct engine_request *request; /* the next one for `next_overview` */
 	struct http_call *overview_call;
 	int64_t overview_due_ms;
+	int64_t refresh_due_ms; /* an overview from then on has all containers read again */
+	bool refreshes;		/* `next_overview` is such a one */
+	uint64_t nr_overviews;	/* that have been requested */
+
+	DICT_OF(struct unlisted_device) unlisted; /* by name; see builds.c */
 
 	DICT_OF(struct watched_container) containers; /* by their paths in the API */
 	bool changed;				      /* the caller resets this */
@@ -52,5 +57,21 @@ void engine_watch_close(struct engine_watch *watch);
 int engine_watch_serve(struct engine_watch *watch, long *wait_ms);
 /* Asks for everything to be read again. */
 void engine_watch_refresh(struct engine_watch *watch);
+/* Asks for the overview alone to be read again, within so many milliseconds. */
+void engine_watch_refresh_overview(struct engine_watch *watch, int64_t ms);
+
+/* ---- builds.c -------------------------------------------------------------------------------- */
+
+/* The containers' NICs that have a device on this host. */
+struct listed_nics {
+	struct string_set ids;
+	struct string_set devices;
+};
+
+/* Returns the vports for the running steps of image builds. Asks for a new overview if it cannot
+ * tell yet what a device belongs to. */
+struct follow_object builds_object(struct arena *arena, struct engine_watch *watch,
+				   const struct container_host *host,
+				   const struct listed_nics *listed);
 
 #endif

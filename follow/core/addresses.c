@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Keeps a guest's owner from claiming the address of another vport, on a platform where owners
+/* Decides which addresses a NIC has.
+ *
+ * A guest's owner must not claim the address of another vport, on a platform where owners
  * choose addresses. Rules that select by tag match the addresses of the vports with that tag, so a
  * false claim would change the verdicts for another guest's traffic.
  *
@@ -8,6 +10,16 @@
  * operator gives it to the second vport. Equal tags alone prove nothing, since an owner can copy
  * them. */
 #include "follow/core/vports.h"
+
+struct string_list *follow_nic_addresses(struct arena *arena, struct string_list *given,
+					 const struct string_list *assigned)
+{
+	struct string_list *ips = strings_new(arena);
+
+	strings_extend(arena, ips, given->nr > 0 ? given : assigned);
+	given->nr = 0;
+	return ips;
+}
 
 struct address_claim {
 	const struct vport_task *task;

@@ -10,6 +10,9 @@
  *
  *	platform -> reader -> follow_put() -> objects.c -> tiers.c, vports.c -> dfwd
  *
+ * A reader reports what its platform says. The core decides which addresses a vport gets
+ * (addresses.c), which labels (labels.c), and when it goes (vports.c).
+ *
  * When no object lists one of its vports, that vport is deleted as soon as it has no device.
  */
 
@@ -47,6 +50,8 @@ ENUM_DECLARE(guest_place);
 	F(boolean, limited, VIEWER, "the platform limits the rate at which the guest sends")      \
 	F(boolean, ips_optional, VIEWER, "if dfwd refuses the vport, try it without ips",         \
 	  .omit_empty = true)                                                                     \
+	F(string_list, routes, VIEWER, "prefixes that the platform routes to the guest",          \
+	  .omit_empty = true)                                                                     \
 	F(optional_string, owners, VIEWER, "only NICs with equal owners share an address",        \
 	  .omit_empty = true)                                                                     \
 	F(optional_i64, adopt, VIEWER, "seconds in which a new vport adopts connections",         \
@@ -63,6 +68,14 @@ ENUM_DECLARE(guest_place);
 	F(optional_string, fault, VIEWER, "why it must be in quarantine", .omit_empty = true)
 RECORD_DECLARE(wanted_vport, WANTED_VPORT_FIELDS);
 
+/* The prefix of the tags that come from the labels of a guest's project. */
+#define PROJECT_TAG "project:"
+
+/* Returns the addresses of a guest's next NIC. Those that an operator has `given` for the guest go
+ * to its first NIC alone, so the call empties that list. Without them, the NIC has those that the
+ * platform has `assigned`, if any. */
+struct string_list *follow_nic_addresses(struct arena *arena, struct string_list *given,
+					 const struct string_list *assigned);
 /* Makes the setting `vlans` from texts such as "10" and "20-29". */
 struct vlan_item_list *follow_vlans(struct arena *arena, const struct string_list *texts);
 /* Returns the network of a bridge whose addresses have a meaning only on this host. */
@@ -94,6 +107,8 @@ MAP_DECLARE(followed_addresses);
  * bridges   Those that the guests' devices join. The guards for all bridges ("*") cover a bridge
  *           of Open vSwitch only if it is listed here.
  * inspector The inspector that `policy` names. --check and --setup tell the operator to start it.
+ * refusal   Says why following this host would break it. The follower then does not begin. One that
+ *           has its guards already goes on, and reports an error.
  * errors    Say that traffic is not filtered as the platform wants. A platform reports a guest's
  *           start and end with a delay, so for ten seconds they count as warnings.
  */
@@ -109,6 +124,7 @@ MAP_DECLARE(followed_addresses);
 	F(port_guard_list, guards, VIEWER, "devices that wait for a vport", .omit_empty = true)   \
 	F(string_list, bridges, VIEWER, "bridges for guests", .omit_empty = true)                 \
 	F(optional_string, inspector, VIEWER, "the inspector that it needs", .omit_empty = true)  \
+	F(optional_string, refusal, VIEWER, "why the host is not supported", .omit_empty = true)  \
 	F(string_list, errors, VIEWER, "they make `dfwctl status` fail", .omit_empty = true)      \
 	F(string_list, warnings, VIEWER, "texts for `dfwctl status`")
 RECORD_DECLARE(follow_object, FOLLOW_OBJECT_FIELDS);

@@ -141,6 +141,7 @@ struct vports_state {
 	ruled_macs; /* By NIC id: the MAC that the NIC had when its active rules were generated. */
 	struct vport_index *cached; /* this host's vports, if the next round may use them again */
 	bool awaits_other_host;	    /* that raises no event, so the next round looks again */
+	bool omits_labels;	    /* a vport has lacked labels, which a new policy may test */
 	bool awaits_guest;	    /* a guest migrates to this host, and may resume at any time */
 	/* By name of a vport that its source prepares here: when to ask whether it still does. */
 	DICT_OF(uint64_t) expected;
@@ -231,6 +232,8 @@ bool follow_dfwd_runs(const struct follow *follow);
 void follow_retry_objects(struct follow *follow);
 /* Returns fail() if a failure of the sandbox would deny the host's own traffic, and otherwise 0. */
 int follow_check_host_rules(const struct follow *follow);
+/* Returns fail() with the first object's refusal, or 0 if none has one. */
+int follow_check_refusals(const struct follow *follow);
 /* Returns the errors and then the warnings of all vports and objects. The texts are not copied. */
 struct object_warning_list follow_warnings(const struct follow *follow, struct arena *arena);
 
@@ -264,6 +267,8 @@ bool follow_members_are_scarce(const struct follow *follow);
 int follow_tiers(struct follow *follow, bool policy_changed);
 int follow_vports(struct follow *follow);
 int follow_guards(struct follow *follow);
+/* Prints a line of `dfwctl vport apply` for each NIC that has no vport. Returns 0 or fail(). */
+int follow_propose(struct follow *follow);
 /* Like follow_guards(), but does nothing if the follower has no guards yet. A guard blocks devices
  * without a vport, so the first ones would cut off running guests that are about to get their
  * vports. */

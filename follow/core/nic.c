@@ -95,8 +95,7 @@ static bool name_is_taken(struct vport_pass *pass, const char *name)
 	       dict_has(&vports_elsewhere(pass)->by_name, name);
 }
 
-/* Returns the requested name if it is free, or else the first free one with a suffix. */
-static const char *choose_name(const struct vport_task *task)
+const char *vport_task_choose_name(const struct vport_task *task)
 {
 	const char *requested = task->nic->wanted.name;
 	char name[DFW_VPORT_NAME_LEN];
@@ -438,6 +437,19 @@ static int fetch_vport(struct vport_task *task, const struct vport_info *remote)
 	return follow_command(task->pass->follow, vport_add, &task->base);
 }
 
+/* Whether the platform still reports a guest here whose device is gone. The guest may have
+ * migrated, and its vport must not be pulled back. */
+static bool has_left(const struct vport_task *task)
+{
+	const struct wanted_vport *wanted = &task->nic->wanted;
+	const struct follow *follow = task->pass->follow;
+
+	if (!follow->host || follow->one_guest || filters_host(&wanted->settings))
+		return false;
+	return wanted->place == GUEST_RUNS_HERE && has_text(wanted->settings.dev) &&
+	       !if_nametoindex(wanted->settings.dev);
+}
+
 static int provide_vport(struct vport_task *task)
 {
 	struct follow *follow = task->pass->follow;
@@ -447,6 +459,8 @@ static int provide_vport(struct vport_task *task)
 	bool migrates_live;
 
 	if (!task->runs && wanted->place == GUEST_ELSEWHERE)
+		return VPORT_NOT_NEEDED;
+	if (has_left(task))
 		return VPORT_NOT_NEEDED;
 	/* Filter the host's own traffic only once its rules are active, to avoid a lockout. */
 	if (is_host && !follow->tiers.equal)
@@ -482,7 +496,9 @@ static int provide_vport(struct vport_task *task)
 		return fetch_vport(task, remote);
 	if (nic_arrives(task) && wanted->in_launcher)
 		launcher_note_loss(task);
-	task->base.target.name = choose_name(task);
+	task->base.target.name = vport_task_choose_name(task);
+	if (!is_host && !task->former)
+		operator_settings_inherit(task);
 	if (!is_host)
 		task->inherited_quarantine = quarantine_of_guest(task);
 	return check_and_write(task, NULL);

@@ -145,6 +145,14 @@ int follow_check_host_rules(const struct follow *follow)
 	return 0;
 }
 
+int follow_check_refusals(const struct follow *follow)
+{
+	dict_for_each (object, &follow->objects)
+		if (object->given.refusal)
+			return fail(-EOPNOTSUPP, "%s", object->given.refusal);
+	return 0;
+}
+
 /* ---- Objects --------------------------------------------------------------------------------- */
 
 static void free_object(void *data)
@@ -218,6 +226,8 @@ void follow_put(struct follow *follow, const char *name, const struct follow_obj
 		return;
 	if (!record_equal(wanted_vport_list, &before->vports, &given->vports))
 		note_changed_vports(follow, object);
+	if (!strings_equal(&before->departed, &given->departed))
+		follow->vports.stale = true;
 	if (!record_equal(port_guard_list, &before->guards, &given->guards) ||
 	    !strings_equal(&before->bridges, &given->bridges))
 		follow->guards.stale = true;
@@ -306,6 +316,9 @@ static void add_object_errors(struct warning_collector *collector, const char *n
 {
 	const struct string_list *errors = &object->given.errors;
 
+	if (object->given.refusal)
+		*list_push(collector->arena, &collector->list) = (struct object_warning){
+			.object = name, .text = object->given.refusal, .is_error = true};
 	for (size_t i = 0; i < MIN(errors->nr, MAX_OBJECT_WARNINGS); i++)
 		*list_push(collector->arena, &collector->list) = (struct object_warning){
 			.object = name,

@@ -3,11 +3,17 @@
  * when a cloud writes libvirt's domains. The platform's values are then only defaults.
  *
  * The tag DEFAULTS_TAG has a hash of each default, so a setting that differs is the operator's. The
- * tag is saved and migrates with the vport. An empty list always gets the default. */
+ * tag is saved and migrates with the vport. An empty list always gets the default.
+ *
+ * Where the platform does describe the guest, a vport that is taken over still keeps what the
+ * operator has added to that description. The tag KEPT_TAG lists these additions. Each stays until
+ * the operator removes it, or the vport goes to another guest. */
 #include "common/base/hash.h"
+#include "common/base/word_list.h"
 #include "follow/core/vports.h"
 
 #define DEFAULTS_TAG	"dfw-defaults"
+#define KEPT_TAG	"dfw-kept"
 #define DEFAULTS_FORMAT "%x-%x-%x-%x"
 
 /* The hash of an empty setting is 0. Later releases must compute the same ones. */
@@ -108,7 +114,7 @@ static void hash_given(const struct vport_update *given, struct setting_hashes *
 		hashes->profile = hash_setting(given->profile);
 }
 
-void operator_settings_apply(const struct vport_task *task, struct vport_update *settings)
+static void apply_overrides(const struct vport_task *task, struct vport_update *settings)
 {
 	const struct vport_info *vport = task->vport ? task->vport : task->former;
 	const bool keeps = vport && may_have_overrides(task, vport);
@@ -125,6 +131,159 @@ void operator_settings_apply(const struct vport_task *task, struct vport_update 
 			      defaults.vlans, defaults.profile));
 	if (keeps)
 		copy_overrides(task->arena, vport, settings);
+}
+
+/* The operator's additions to one vport, while they are copied to its next settings. */
+struct additions {
+	struct arena *arena;
+	const struct vport_info *vport;
+	const char *words; /* the next value of KEPT_TAG, after a blank */
+};
+
+/* A key or an address is listed by its hash, since it may be long or have blanks. */
+static const char *addition_word(struct arena *arena, const char *item)
+{
+	return arena_printf(arena, "%x", hash_setting(item));
+}
+
+static bool lists_addition(struct arena *arena, const struct vport_info *vport, const char *item)
+{
+	return word_listed(string_or(existing_tag(vport, KEPT_TAG), ""),
+			   addition_word(arena, item));
+}
+
+static void note_addition(struct additions *kept, const char *item)
+{
+	kept->words =
+		arena_printf(kept->arena, "%s %s", kept->words, addition_word(kept->arena, item));
+}
+
+/* Returns whether an item of the vport is an addition, and notes it if so. */
+static bool keep_addition(struct additions *kept, const char *item, bool platform_has_it)
+{
+	bool is_addition = !platform_has_it;
+
+	if (existing_tag(kept->vport, FOLLOW_TAG))
+		is_addition = lists_addition(kept->arena, kept->vport, item);
+	if (is_addition)
+		note_addition(kept, item);
+	return is_addition;
+}
+
+static bool has_address(const struct vport_update *settings, const char *ip)
+{
+	return (settings->ips && string_list_has(settings->ips, ip)) ||
+	       (settings->shared_ips && string_list_has(settings->shared_ips, ip));
+}
+
+/* A guest's owner must not replace the operator's tag by one of the same key. The other settings
+ * yield once the platform has a value. A quarantine gives no profile, and gets no address. */
+static void copy_additions(struct additions *kept, struct vport_update *settings)
+{
+	struct vport_settings *now =
+		arena_copy(kept->arena, &kept->vport->status.settings, sizeof(*now));
+	const bool has_profile = settings->profile && !streq(settings->profile, DEFAULT_PROFILE);
+	const bool has_vlans = settings->vlans && settings->vlans->nr > 0;
+
+	list_for_each (tag, &now->tags)
+		if (is_operators_tag(tag->key) &&
+		    keep_addition(kept, tag->key, string_map_get(settings->tags, tag->key)))
+			tags_add(kept->arena, settings->tags, tag->key, tag->value);
+	list_for_each (ip, &now->ips)
+		if (!has_address(settings, *ip) && keep_addition(kept, *ip, false) &&
+		    settings->ips && settings->profile)
+			strings_add(kept->arena, settings->ips, *ip);
+	if (!has_profile && !streq(now->profile, DEFAULT_PROFILE) &&
+	    keep_addition(kept, "=profile", false))
+		settings->profile = now->profile;
+	if (!strings_size(settings->networks) && now->networks.nr &&
+	    keep_addition(kept, "=networks", false))
+		settings->networks = &now->networks;
+	if (!has_vlans && now->vlans.nr && keep_addition(kept, "=vlans", false))
+		settings->vlans = &now->vlans;
+}
+
+/* A platform may give a deleted guest's id to the next one, but not its MAC. */
+static bool is_vport_of(const struct vport_info *vport, const struct nic *nic)
+{
+	const char *id = existing_tag(vport, FOLLOW_ID_TAG);
+	const char *mac = first_mac(&nic->wanted.settings);
+
+	if (id && !streq(id, nic->wanted.id))
+		return false;
+	return !mac || !existing_mac(vport) || string_list_has(&vport->status.settings.macs, mac);
+}
+
+void operator_settings_apply(const struct vport_task *task, struct vport_update *settings)
+{
+	struct additions kept = {task->arena, task->vport ? task->vport : task->former, ""};
+
+	list_for_each (tag, &task->guests_tags) {
+		tags_add(task->arena, settings->tags, tag->key, tag->value);
+		note_addition(&kept, tag->key);
+	}
+	if (task->nic->wanted.overridable) {
+		apply_overrides(task, settings);
+		return;
+	}
+	if (kept.vport && is_vport_of(kept.vport, task->nic))
+		copy_additions(&kept, settings);
+	if (!*kept.words)
+		return;
+	tags_add(task->arena, settings->tags, KEPT_TAG, kept.words + 1);
+	keyed_sort(settings->tags);
+}
+
+/* Whether the vport is that of another NIC of the task's guest. A vport with overrides outlasts its
+ * NIC. */
+static bool is_of_same_guest(const struct vport_task *task, const struct vport_info *vport,
+			     const char *id)
+{
+	const struct wanted_vport *wanted = &task->nic->wanted;
+	const struct nic *nic;
+
+	if (strncmp(id, wanted->id, followed_guest_length(wanted->id) + 1) != 0)
+		return false;
+	nic = dict_get(&task->pass->nics, id);
+	if (!nic)
+		return wanted->overridable;
+	return is_vport_of(vport, nic);
+}
+
+static bool operator_has_set(const struct vport_task *task, const struct vport_info *vport,
+			     const struct string_entry *tag)
+{
+	if (!is_operators_tag(tag->key) || !streq(existing_tag(vport, tag->key), tag->value))
+		return false;
+	if (task->nic->wanted.overridable)
+		return existing_tag(vport, DEFAULTS_TAG) != NULL;
+	return lists_addition(task->arena, vport, tag->key);
+}
+
+void operator_settings_inherit(struct vport_task *task)
+{
+	const struct string_map *candidates = NULL;
+	const char *mode = NULL;
+
+	dict_for_each (vport, &task->pass->here->by_id) {
+		struct string_map common = {};
+
+		if (!is_of_same_guest(task, vport, dict_key(vport)))
+			continue;
+		if (!candidates) {
+			candidates = &vport->status.settings.tags;
+			mode = vport->status.settings.mode;
+		}
+		if (!streq(mode, vport->status.settings.mode))
+			mode = NULL;
+		list_for_each (tag, candidates)
+			if (operator_has_set(task, vport, tag))
+				tags_add(task->arena, &common, tag->key, tag->value);
+		task->guests_tags = common;
+		candidates = &task->guests_tags;
+	}
+	if (has_text(mode))
+		task->base.update.mode = mode;
 }
 
 bool operator_settings_exist(const struct vport_info *vport)

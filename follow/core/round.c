@@ -11,6 +11,7 @@
 #include "ops/status/followers.h"
 #include "ops/policy/policy_follow.h"
 #include "ops/rpc/instance.h"
+#include "ops/vports/uplink_records.h"
 #include "common/system/broker.h"
 #include "common/base/clock.h"
 #include "common/base/file.h"
@@ -191,7 +192,8 @@ static char *reconcile_policy(struct follow *follow, bool checks_members)
 			why = must_have(strdup(failure_text(r)));
 		if (changed_by_others || !was_equal || r < 0 || follow->tiers.redefined)
 			checks_members = true;
-		if (follow->tiers.equal != was_equal || follow_has_vport_warnings(follow))
+		if (follow->tiers.equal != was_equal || follow_has_vport_warnings(follow) ||
+		    follow->vports.omits_labels)
 			follow->vports.stale = true;
 	}
 	/* Update group members even if the policy update failed, since the active rules use
@@ -202,6 +204,24 @@ static char *reconcile_policy(struct follow *follow, bool checks_members)
 	return why;
 }
 
+/* A follower that has begun goes on despite a refusal, since its guards would block every new guest
+ * otherwise. */
+static int check_may_follow(const struct follow *follow)
+{
+	const struct follower_guards follower = {.name = follow->reader->name};
+	_cleanup_arena_ struct arena arena = {};
+	struct port_guard_list guards;
+	int r;
+
+	if (follow_check_refusals(follow) == 0)
+		return 0;
+	failure_forget();
+	r = follow_query(follow, followed_guards, &arena, &follower, &guards);
+	if (r < 0 || guards.nr > 0)
+		return r;
+	return follow_check_refusals(follow);
+}
+
 /* Brings dfw in line with the platform's objects, after a change on either side. Returns 0 or
  * fail(). */
 static int reconcile(struct follow *follow)
@@ -210,10 +230,13 @@ static int reconcile(struct follow *follow)
 	_cleanup_free_ char *why = NULL;
 	_cleanup_close_ int lock = -1;
 	char path[PATH_MAX];
-	int r = 0;
+	int r;
 
 	if (!follow_dfwd_runs(follow))
 		return fail(-ECONNREFUSED, "dfwd of instance '%s' does not run", follow->instance);
+	r = check_may_follow(follow);
+	if (r < 0)
+		return r;
 	/* Keep a guest's start hook and the daemon from creating vports at the same time. */
 	lock = broker_open(run_path(follow->instance, FOLLOWER_VPORTS_LOCK, path), O_CREAT);
 	if (lock < 0)

@@ -31,10 +31,8 @@ static void set_tag(struct arena *arena, struct string_map *tags, const char *ke
 	tags_add(arena, tags, key, value);
 }
 
-/* Sets *out to the given settings in the canonical form that dfwd reports, and adds the tags that
- * mark the vport as the follower's. Returns 0, or fail() for an invalid value. */
-static int normalise(const struct vport_task *task, const struct vport_update *given,
-		     struct vport_update *out)
+int vport_task_normalise(const struct vport_task *task, const struct vport_update *given,
+			 struct vport_update *out)
 {
 	_cleanup_spec_ struct vport_spec *spec = must_have(spec_new());
 	_cleanup_json_ json_t *json = record_encode(vport_update, given), *printed = NULL;
@@ -232,12 +230,11 @@ static int write_settings(const struct vport_task *task, const struct vport_upda
 {
 	enum quarantine_owner quarantine = NO_QUARANTINE;
 	struct vport_update settings, changes;
-	const int r = normalise(task, given, &settings);
+	const int r = vport_task_normalise(task, given, &settings);
 
 	if (r < 0)
 		return r;
-	if (task->nic->wanted.overridable)
-		operator_settings_apply(task, &settings);
+	operator_settings_apply(task, &settings);
 	if (task->vport)
 		quarantine = existing_quarantine(task->vport);
 	if (task->inherited_quarantine)
@@ -257,9 +254,12 @@ static int write_settings(const struct vport_task *task, const struct vport_upda
 /* Writes these settings, and then ends the follower's own quarantine if the vport is in it. */
 static int write_and_release(const struct vport_task *task, const struct vport_update *given)
 {
+	struct vport_update settings = *given;
 	struct vport_info *vport;
-	int r = write_settings(task, given, false);
+	int r = labels_fit(task, &settings);
 
+	if (r == 0)
+		r = write_settings(task, &settings, false);
 	if (r < 0)
 		return r;
 	vport = dict_get(&task->pass->here->by_name, task->base.target.name);
@@ -345,15 +345,37 @@ int vport_release_addresses(const struct vport_task *task, struct vport_info *vp
 	return write_settings(&other, &settings, true);
 }
 
+/* A guest works without its routes, so they are no reason for a quarantine. Sets *warning if dfwd
+ * has refused them. */
+static int write_with_routes(const struct vport_task *task, const struct wanted_vport *wanted,
+			     const char **warning)
+{
+	if (wanted->routes.nr > 0) {
+		struct vport_update routed = wanted->settings;
+		int r;
+
+		routed.ips = strings_new(task->arena);
+		strings_extend(task->arena, routed.ips, wanted->settings.ips);
+		strings_extend(task->arena, routed.ips, &wanted->routes);
+		r = write_and_release(task, &routed);
+		if (!is_refusal(r))
+			return r;
+		*warning = arena_strdup(task->arena, failure_text(r));
+	}
+	return write_and_release(task, &wanted->settings);
+}
+
 int vport_task_write(const struct vport_task *task, const struct wanted_vport *wanted)
 {
-	const char *why;
+	const char *why = NULL;
 	int r;
 
 	if (wanted->fault)
 		r = fail(-EINVAL, "%s", wanted->fault);
 	else
-		r = write_and_release(task, &wanted->settings);
+		r = write_with_routes(task, wanted, &why);
+	if (r == 0 && why)
+		return fail(-ECANCELED, "%s; its vport does without its routes", why);
 	if (!is_refusal(r) || filters_host(&wanted->settings))
 		return r;
 

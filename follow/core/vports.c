@@ -220,7 +220,8 @@ static int by_rank(const void *left, const void *right)
 	return COMPARE(a->rank, b->rank);
 }
 
-static int reconcile_all(struct vport_pass *pass)
+static int visit_nics(struct vport_pass *pass,
+		      int (*visit)(struct vport_pass *pass, const struct nic *nic))
 {
 	LIST_OF(struct queued_nic) queue = {};
 
@@ -233,7 +234,7 @@ static int reconcile_all(struct vport_pass *pass)
 	}
 	list_sort(&queue, by_rank);
 	list_for_each (queued, &queue) {
-		const int r = reconcile_one(pass, queued->nic);
+		const int r = visit(pass, queued->nic);
 
 		if (r < 0)
 			return r;
@@ -264,7 +265,7 @@ static int reconcile_from_cache(struct vport_pass *pass)
 	pass->here = TAKE_PTR(state->cached);
 	pass->previous = state->outcomes;
 	state->outcomes = (struct vport_outcomes){};
-	return reconcile_all(pass);
+	return visit_nics(pass, reconcile_one);
 }
 
 static int reconcile_from_list(struct vport_pass *pass)
@@ -292,7 +293,7 @@ static int reconcile_from_list(struct vport_pass *pass)
 	/* Deletions come first, since other vports may need the addresses. */
 	if (!follow->one_guest)
 		deleted = delete_unwanted(pass);
-	r = reconcile_all(pass);
+	r = visit_nics(pass, reconcile_one);
 	if (r < 0)
 		return r;
 	return deleted;
@@ -308,6 +309,7 @@ static void end_pass(struct vport_pass *pass)
 	dict_clear(&pass->previous);
 	dict_clear(&pass->unprepared);
 	dict_clear(&pass->silent_hosts);
+	dict_clear(&pass->tested_tags);
 	arena_free(&pass->arena);
 }
 
@@ -333,6 +335,22 @@ int follow_vports(struct follow *follow)
 		follow->vports.cached = TAKE_PTR(pass.here);
 	follow->vports.stale = r < 0 || pass.must_repeat;
 	return r;
+}
+
+int follow_propose(struct follow *follow)
+{
+	_cleanup_(end_pass) struct vport_pass pass = {.follow = follow};
+	int r = follow_complete(follow, follow_read);
+
+	if (r < 0)
+		return r;
+	follow->host = own_host_name(follow->instance);
+	list_nics(&pass);
+	pass.here = vport_index_new(follow);
+	r = vport_index_read_local(follow, pass.here);
+	if (r < 0)
+		return r;
+	return visit_nics(&pass, nic_propose);
 }
 
 /* ---- Questions about the outcome ------------------------------------------------------------- */

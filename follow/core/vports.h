@@ -56,6 +56,8 @@ struct vport_pass {
 	struct vport_outcomes previous; /* outcomes of the last pass that are still valid */
 	DICT_OF(const char) unprepared; /* by name of a vport: why its migration has failed */
 	struct string_set silent_hosts; /* they have not answered a request of this pass */
+	struct string_set tested_tags;	/* the keys that the policy tests */
+	bool knows_tested_tags;
 	/* dfwd was still adding or removing a vport, so another pass is needed */
 	bool must_repeat;
 };
@@ -72,6 +74,7 @@ struct vport_task {
 	const struct vport_info *former;
 	/* Arguments for adding the vport that do not come from the platform's settings. */
 	struct vport_edit_arguments base;
+	struct string_map guests_tags; /* see operator_settings_inherit() */
 	/* a running container was renamed, so its vport is replaced by one with the new name */
 	bool is_renamed;
 	/* the tag of another NIC of the guest that an operator has quarantined, or NULL */
@@ -139,10 +142,25 @@ static inline bool filters_host(const struct vport_update *settings)
 const char *remove_taken_addresses(const struct vport_task *task, const struct vport_info *own,
 				   struct vport_update *settings);
 
+/* ---- labels.c -------------------------------------------------------------------------------- */
+
+/* Leaves out labels that the policy does not test, if the vport would be too large with them.
+ * Returns 0, or fail() if dfwd does not answer. */
+int labels_fit(const struct vport_task *task, struct vport_update *settings);
+
+/* ---- proposals.c ----------------------------------------------------------------------------- */
+
+/* Prints the vport that the NIC should get, unless it has one. Returns 0. */
+int nic_propose(struct vport_pass *pass, const struct nic *nic);
+
 /* ---- vport_write.c --------------------------------------------------------------------------- */
 
 /* Whether dfwd ignores this name, and finds the device by its MAC, as with libvirt's "vnet0". */
 bool device_is_found_by_mac(const char *dev);
+/* Sets *out to the given settings in the canonical form that dfwd reports, and adds the tags that
+ * mark the vport as the follower's. Returns 0, or fail() for an invalid value. */
+int vport_task_normalise(const struct vport_task *task, const struct vport_update *given,
+			 struct vport_update *out);
 /* Adds or changes the task's vport. If dfwd refuses, retries without optional addresses, and
  * finally quarantines the vport. Returns 0, or fail() with dfwd's first error. -ECANCELED means
  * that the vport works, but without its addresses. */
@@ -154,7 +172,10 @@ int vport_release_addresses(const struct vport_task *task, struct vport_info *vp
 
 /* ---- operator_settings.c --------------------------------------------------------------------- */
 
-/* Replaces the normalised settings of an overridable NIC by those that an operator has given. */
+/* Gives a NIC without a vport the mode and the tags that an operator has set on all other NICs of
+ * its guest. */
+void operator_settings_inherit(struct vport_task *task);
+/* Adds what an operator has given to the normalised settings of a NIC. */
 void operator_settings_apply(const struct vport_task *task, struct vport_update *settings);
 /* Whether an operator has overridden any setting of the vport, or its addresses. */
 bool operator_settings_exist(const struct vport_info *vport);
@@ -176,6 +197,8 @@ int vport_task_stalls(const struct vport_task *task, int r);
 #define VPORT_NOT_NEEDED 1
 
 bool nic_runs_here(const struct nic *nic);
+/* Returns the requested name if it is free, or else the first free one with a suffix. */
+const char *vport_task_choose_name(const struct vport_task *task);
 /* Returns 0 if this host now has the vport as wanted, VPORT_NOT_NEEDED, or fail(). */
 int nic_reconcile(struct vport_pass *pass, const struct nic *nic);
 /* Notes that the vport has no device. If it had one, a migration to this host is rolled back. */

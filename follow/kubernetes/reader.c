@@ -494,7 +494,7 @@ static void keep_operators_tags(struct follow *follow, struct kubernetes *kube)
 
 	if (follow_query(follow, follower_changes, &arena, NULL, &active) < 0)
 		failure_forget();
-	else if (kube_keep_tags(kube->translation, &active.pod_tags))
+	else if (kube_keep_tags(kube->translation, &active.tested_tags))
 		kube_translate(kube->translation, hand_over, follow);
 }
 

@@ -96,14 +96,14 @@ static struct string_list *read_vlans(struct arena *arena, const struct xml_elem
 }
 
 static struct string_list *read_addresses(struct arena *arena, const struct xml_element *interface,
-					  const char *requested)
+					  struct string_list *given)
 {
-	struct string_list *ips = strings_split(arena, requested);
+	struct string_list assigned = {}, *ips;
 
-	if (ips->nr == 0)
-		xml_for_each_child (parameter, xml_child(interface, "filterref"))
-			if (streq(xml_attribute(parameter, "name"), "IP"))
-				strings_add(arena, ips, xml_attribute(parameter, "value"));
+	xml_for_each_child (parameter, xml_child(interface, "filterref"))
+		if (streq(xml_attribute(parameter, "name"), "IP"))
+			strings_add(arena, &assigned, xml_attribute(parameter, "value"));
+	ips = follow_nic_addresses(arena, given, &assigned);
 	/* Cut off any prefix length: "10.0.0.11/24" means one address, not the whole subnet. */
 	list_for_each (ip, ips)
 		*ip = arena_copy(arena, *ip, strcspn(*ip, "/"));
@@ -131,7 +131,8 @@ struct domain_reader {
 	const struct libvirt_host *host;
 	struct follow_object *object;
 	enum guest_place place;
-	struct string_set ids; /* ids of the NICs read so far */
+	struct string_set ids;	 /* ids of the NICs read so far */
+	struct string_list *ips; /* those of the whole guest, until a NIC has them */
 
 	/* The following describe the XML document that is being read. */
 	const char *name;
@@ -161,11 +162,14 @@ static struct vport_update read_settings(const struct domain_reader *reader,
 	const struct xml_element *own = metadata_of(reader, mac);
 	const char *profile = inherited(reader, own, "profile");
 	struct arena *arena = reader->arena;
+	struct string_list *ips = reader->ips;
 
+	if (own != reader->metadata)
+		ips = strings_split(arena, xml_attribute(own, "ip"));
 	return (struct vport_update){
 		.dev = string_or(xml_attribute(xml_child(interface, "target"), "dev"), ""),
 		.macs = strings_of(arena, mac),
-		.ips = read_addresses(arena, interface, xml_attribute(own, "ip")),
+		.ips = read_addresses(arena, interface, ips),
 		.vlans = follow_vlans(arena,
 				      read_vlans(arena, interface, inherited(reader, own, "vlan"))),
 		.networks = read_networks(arena, reader->host, interface,
@@ -299,6 +303,8 @@ static void read_domain(struct domain_reader *reader, const struct xml_element *
 	reader->name = string_or(xml_child_text(reader->arena, domain, "name"), "");
 	reader->uuid = string_or(uuid, reader->name);
 	reader->metadata = domain_metadata(domain);
+	if (reader->object->vports.nr == 0)
+		reader->ips = strings_split(reader->arena, xml_attribute(reader->metadata, "ip"));
 	if (is_exempt(domain))
 		return;
 	xml_for_each_child (device, xml_child(domain, "devices"))

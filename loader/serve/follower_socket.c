@@ -138,7 +138,7 @@ int follower_socket_open(struct rpc_socket *socket, const char *run_dir)
 
 static void note_tested_keys(struct string_set *keys, const struct tag_expr *tag)
 {
-	if (tag->key && strncmp(tag->key, "pod:", 4) == 0)
+	if (tag->key)
 		string_set_add(keys, tag->key);
 	list_for_each (child, &tag->children)
 		note_tested_keys(keys, *child);
@@ -151,8 +151,8 @@ static void note_operand_keys(struct string_set *keys, const struct operand_list
 			note_tested_keys(keys, operand->tag);
 }
 
-/* The follower of Kubernetes must not leave these labels out, however many a pod has. */
-static struct string_list operators_pod_tags(struct arena *arena, const struct policy *policy)
+/* A follower must not leave these labels out, however many a guest has. */
+static struct string_list operators_tested_tags(struct arena *arena, const struct policy *policy)
 {
 	_cleanup_dict_ struct string_set keys = {};
 
@@ -171,6 +171,10 @@ static struct string_list operators_pod_tags(struct arena *arena, const struct p
 			note_operand_keys(&keys, &(*rule)->to);
 			note_operand_keys(&keys, &(*rule)->applied_to);
 		}
+	}
+	list_for_each (assertion, &policy->assertions) {
+		note_operand_keys(&keys, &(*assertion)->from);
+		note_operand_keys(&keys, &(*assertion)->to);
 	}
 	return dict_sorted_keys(arena, &keys);
 }
@@ -205,7 +209,7 @@ static int count_changes(const struct dfwd_request *request, struct arena *arena
 	if (host)
 		result->host = arena_strdup(arena, host);
 	if (request->d->realised.policy)
-		result->pod_tags = operators_pod_tags(arena, request->d->realised.policy);
+		result->tested_tags = operators_tested_tags(arena, request->d->realised.policy);
 	result->scoped_groups = scoped_groups(arena, &request->d->realised.members);
 	saved_generations_read(db, &saved);
 	result->generation = saved.active;

@@ -10,7 +10,7 @@
 
 #define CHANGE_COUNTERS_FIELDS(F)                                                                 \
 	F(optional_string, host, VIEWER, "this host's name in its cluster", .omit_empty = true)   \
-	F(string_list, pod_tags, VIEWER, "the keys pod:* that the operator's policy tests",       \
+	F(string_list, tested_tags, VIEWER, "the tag keys that the operator's policy tests",      \
 	  .omit_empty = true)                                                                     \
 	F(string_map, scoped_groups, VIEWER, "by address space: a group with members only there", \
 	  .omit_empty = true)                                                                     \

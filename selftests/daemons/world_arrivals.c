@@ -94,7 +94,7 @@ static void test_siblings(void)
 /* ---- Incus ----------------------------------------------------------------------------------- */
 
 static struct follow follow = FOLLOW_INIT;
-static const char *location, *tap_name;
+static const char *location, *tap_name, *run_state = "Running";
 
 static const char *metadata_of(const char *path)
 {
@@ -108,10 +108,10 @@ static const char *metadata_of(const char *path)
 	if (strstr(path, "/instances?"))
 		return "['/1.0/instances/web']";
 	return text("{'name': 'web', 'type': 'virtual-machine', 'project': 'default', 'status': "
-		    "'Running', 'location': '%s', 'expanded_config': {'volatile.eth0.host_name': "
+		    "'%s', 'location': '%s', 'expanded_config': {'volatile.eth0.host_name': "
 		    "'%s'}, 'expanded_devices': {'eth0': {'type': 'nic', 'nictype': 'p2p', "
 		    "'hwaddr': '02:00:00:00:77:03', 'ipv4.address': '10.77.0.3'}}}",
-		    location, tap_name);
+		    run_state, location, tap_name);
 }
 
 static void serve_call(struct http_call *call)
@@ -259,6 +259,71 @@ static void test_late_vport(void)
 		unplug_on(2, INCUS_VM);
 		on(0);
 		CHECK(soon_shows("-j cluster status", "{'duplicates': []}") && goes_on(&c));
+	}
+}
+
+/* The VM moves to h1, to h2, and back to h0. */
+static void test_quick_migration(void)
+{
+	struct conversation c = {.vm = INCUS_VM, .vm_port = OPEN_PORT};
+
+	TEST("a VM that arrives before the target has noticed it keeps its vport and its flows")
+	{
+		on(0);
+		CHECK(follows(5) && shows("-j migrate status web", "{'role': 'active'}"));
+		CHECK(handshake(&c));
+		on(1);
+		tap_name = "tap0000000a";
+		host->taps[INCUS_VM] = kernel_add_device_of(tap_name, "tun", 0);
+		kernel_device(tap_name)->received = 5;
+		unplug_on(0, INCUS_VM);
+		run_state = "Stopped";
+		CHECK(follows_on(0));
+		run_state = "Running";
+		location = "h1";
+		CHECK(follows_on(0));
+		CHECK(does("vport show web --local"));
+		CHECK(follows_on(1) && follows(5));
+		CHECK(does("flow list --vport web") && strstr(printed, text(":%u ", c.peer_port)));
+		CHECK(goes_on(&c));
+	}
+	TEST("a source that has not heard of a migration yet does not ask for the vport again")
+	{
+		const uint32_t tap = host->taps[INCUS_VM];
+
+		CHECK(does("migrate prepare web --to h2"));
+		on(2);
+		host->taps[INCUS_VM] = kernel_add_device_of(tap_name, "tun", 0);
+		on(1);
+		CHECK(does("migrate start web"));
+		kernel_remove_device(tap);
+		on(2);
+		CHECK(does("migrate activate web"));
+		poll(NULL, 0, 3000);
+		on(1);
+		CHECK(follows(1));
+		CHECK_NE(dfwctl("vport show web --local"), 0);
+	}
+	TEST("the target looks a new tap up at once, and again if Incus has not recorded it yet")
+	{
+		const char *former_tap = tap_name;
+
+		location = "h2";
+		CHECK(follows_on(0));
+		plug(0);
+		tap_name = former_tap;
+		for (int round = 0; round < 40; round++) {
+			if (round == 10)
+				tap_name = "tap00000000";
+			follow_round(&follow);
+			poll(NULL, 0, 20);
+		}
+		poll(NULL, 0, 1000);
+		CHECK(shows("-j migrate status web", "{'role': 'prepared'}"));
+		unplug_on(2, INCUS_VM);
+		location = "h0";
+		CHECK(follows_on(0) && follows(5));
+		CHECK(goes_on(&c));
 	}
 }
 
@@ -504,6 +569,7 @@ int main(void)
 	test_siblings();
 	test_incus();
 	test_late_vport();
+	test_quick_migration();
 	test_unanswered_pull();
 	test_leftovers();
 	test_operators_vport();

@@ -609,6 +609,34 @@ static void test_conflicts(void)
 		CHECK(follows(0, "") && vport_has(1, "{'mode': ''}"));
 		leave_platform();
 	}
+	TEST("what an operator has added outlasts --take-over, and a later NIC gets the tags and "
+	     "the mode")
+	{
+		const char *one_nic = text("net0: virtio=" MAC ",bridge=br0\n", 1);
+
+		begin_platform(PROXMOX);
+		settings = "rules=none";
+		on(0);
+		CHECK(does(text("vport add 101 --dev tap101i0 --tag env=test --ip 10.77.0.99 "
+				"--network blue --mode monitor --mac " MAC,
+				1)));
+		put_file(pve_path(1, 0), one_nic);
+		CHECK(follower_ends(0, "--once --take-over", 0, ""));
+		CHECK(does("vport set 101 --tag env=lab"));
+		put_file(pve_path(1, 0),
+			 text("%snet1: virtio=" MAC ",bridge=br0\ntags: env-prod\n", one_nic, 3));
+		CHECK(follows(0, ""));
+		CHECK(vport_has(
+			1,
+			"{'tags': {'env': 'lab'}, 'ips': ['10.77.0.99'], 'networks': ['blue']}"));
+		CHECK(shows("-j vport show 101:1",
+			    "{'tags': {'env': 'lab'}, 'mode': 'monitor', 'ips': []}"));
+		put_file(pve_path(1, 0),
+			 text("net0: virtio=" MAC ",bridge=br0\ntags: env-prod\n", 2));
+		CHECK(follows(0, ""));
+		CHECK(vport_has(1, "{'tags': {'env': 'prod'}, 'ips': [], 'networks': []}"));
+		leave_platform();
+	}
 	TEST("a vport outlasts its configuration while it runs or is in quarantine")
 	{
 		begin_platform(PROXMOX);

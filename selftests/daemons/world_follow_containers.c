@@ -6,8 +6,14 @@
 #include "follow/core/loop.h"
 #include "selftests/unit/simulated_http.h"
 
-#define WEB_PORT 80
-#define DB_PORT	 5432
+#define WEB_PORT   80
+#define DB_PORT	   5432
+#define BUILD_PORT 81
+#define RULES                                                      \
+	"default in drop\n"                                        \
+	"web: allow in to tag \"label:role\"=web service tcp 80\n" \
+	"db: allow in to tag \"label:role\"=db service tcp 5432\n" \
+	"build: allow in service tcp 81 applied-to tag \"container:build\"\n"
 
 static struct follow follow;
 static struct played_container *const first = engine.containers, *const second = first + 1;
@@ -268,6 +274,78 @@ static void test_modes(void)
 	}
 }
 
+static void test_many_labels(void)
+{
+	const char *labels = "web";
+
+	for (int i = 0; i < 300; i++)
+		labels = engine_text("%s', 'k%d': '%08x", labels, i, world_below(UINT32_MAX));
+	TEST("labels that no rule tests are left out if they do not fit, until a rule tests them")
+	{
+		starts_anew(first, "a", labels);
+		CHECK(follows(1) && !warns(""));
+		CHECK(is_open(first, WEB_PORT));
+		CHECK(!is_open(first, DB_PORT));
+		CHECK(enforces(RULES "k: allow in to tag \"label:k7\"\n"));
+		CHECK(follows(1));
+		CHECK(is_open(first, DB_PORT));
+		CHECK(enforces(RULES));
+	}
+	TEST("the long ones go first")
+	{
+		labels = "web', 'short': 'x";
+		for (int i = 0; i < 20; i++)
+			labels = engine_text("%s', 'k%d': '%0300d", labels, i, 0);
+		starts_anew(first, "a", labels);
+		CHECK(follows(1));
+		CHECK(has_tags("a", "'label:short': 'x', 'dfw-labels': 'selected'"));
+	}
+}
+
+static void begin_build_step(void)
+{
+	const uint32_t pid = ++engine.serial;
+
+	engine.build_step =
+		kernel_add_veth(engine_text("veth%07x", pid), if_nametoindex("br0"), pid);
+}
+
+static bool build_step_is_open(uint16_t port)
+{
+	return is_open(&(struct played_container){.slot = 9, .ifindex = engine.build_step}, port);
+}
+
+/* Starts a container whose event is still to come. */
+static void starts_silently(struct played_container *c)
+{
+	engine_creates(c, "b", "web");
+	engine_starts(c);
+	engine.events.nr--;
+}
+
+static void test_builds(void)
+{
+	TEST("a step of an image build has a vport without labels")
+	{
+		begin_build_step();
+		CHECK(follows(2));
+		CHECK(build_step_is_open(BUILD_PORT));
+		CHECK(!build_step_is_open(WEB_PORT));
+	}
+	TEST("a container that starts as a step ends is not taken for one")
+	{
+		CHECK(follows(5));
+		kernel_remove_device(engine.build_step);
+		starts_silently(second);
+		/* Docker lists the step's endpoint for a little longer. */
+		CHECK(follows(2));
+		CHECK(!kernel_lets_speak(second->ifindex));
+		engine.build_step = 0;
+		CHECK(follows(3));
+		CHECK(is_open(second, WEB_PORT));
+	}
+}
+
 static void configure(struct played_container *c, const char *settings)
 {
 	c->extra = settings;
@@ -506,6 +584,8 @@ static void test_engine(enum engine_kind kind)
 	}
 	if (kind == DOCKER) {
 		test_modes();
+		test_many_labels();
+		test_builds();
 	} else if (kind == PODMAN) {
 		test_reuse();
 		test_outages();
@@ -521,9 +601,7 @@ static void test_engine(enum engine_kind kind)
 int main(void)
 {
 	host_begin();
-	if (!dfwd_start() || !enforces("default in drop\n"
-				       "web: allow in to tag \"label:role\"=web service tcp 80\n"
-				       "db: allow in to tag \"label:role\"=db service tcp 5432\n"))
+	if (!dfwd_start() || !enforces(RULES))
 		host_fail("no dfwd");
 	world_is_sleepy = true;
 	log_set_level(LOG_CRIT);

@@ -88,6 +88,45 @@ engine_restarts() {
 }
 it "the engine restarts" engine_restarts
 
+many_labels() {
+    local n labels=()
+    for n in {1..300}; do labels+=(--label "org.example.k$n=$SRANDOM"); done
+    runs wordy web --network lan --ip 10.80.0.14 "${labels[@]}" && allows_only 10.80.0.14 7000 &&
+        engine rm -f wordy
+}
+it "labels that no rule uses do no harm, however many they are" many_labels
+
+behind_nat() {
+    lints_nat() { [[ $(ctl -j policy lint | jq 'any(.findings[]; .kind == "nat")') == true ]]; }
+    not lints_nat && apply <<<"$ROLES
+apart: drop from tag \"label:role\"=web to tag \"label:role\"=db" && lints_nat
+}
+it "lint names a rule between labels that NAT separates" behind_nat
+
+# builds PORT: BuildKit builds two stages at once, each of which must reach that port of the wire
+builds() {
+    mkdir -p "$INSIDE/root/context" && cat >"$INSIDE/root/context/Dockerfile" <<END
+FROM tiny AS other
+RUN echo one | nc -w 8 $WIRE_IP $1 | grep one
+FROM tiny
+RUN echo two | nc -w 8 $WIRE_IP $1 | grep two
+COPY --from=other /sbin/init /copy
+END
+    engine buildx build --no-cache /root/context
+}
+image_build() {
+    local buildx port
+    buildx=$("$HERE/support/qemu/debian.sh" root trixie docker-buildx) &&
+        cp -a "$buildx/usr/libexec/docker" "$INSIDE/usr/libexec/" || because "$buildx" || return 1
+    for port in 7100 7101; do
+        background "echo$port" in_wire "$ENGINE_TREE/usr/bin/busybox" nc -ll -p $port -e cat
+    done
+    builds 7101 && apply <<<"${ROLES/out allow/out reject}
+mirror-site: allow out service tcp 7100 applied-to tag \"container:build\"" && builds 7100 &&
+        not builds 7101 && apply <<<"$ROLES"
+}
+[[ $ENGINE != docker ]] || it "an image build has its network, under the policy" image_build
+
 pod() {
     engine pod create --name pod1 --label role=db --network lan --ip 10.80.0.13 &&
         runs member web --pod pod1 && allows_only 10.80.0.13 7001 && engine pod rm -f -t 0 pod1
@@ -120,3 +159,16 @@ it "vports and warnings go with their containers" deleted
 
 leaves() { follower_stop && follow --leave >/dev/null && soon answers $WEB 7001; }
 it "--leave opens the containers again" leaves
+
+swarm() {
+    local task
+    engine rm -f shop && engine_stop && DOCKER_LIVE_RESTORE=false engine_start &&
+        engine swarm init --advertise-addr "$HOST_IP" || return 1
+    for task in --check --setup --once; do
+        not follow $task >"$TMP/out" 2>&1 && grep -q "node of a Docker Swarm" "$TMP/out" ||
+            because "$task: $(cat "$TMP/out")" || return 1
+    done
+    [[ $(ctl -j status | jq -c .guards) == "[]" ]] && ctl status >/dev/null &&
+        engine swarm leave --force && soon follow --setup
+}
+[[ $ENGINE != docker ]] || it "a node of a Swarm is refused, and nothing changes" swarm

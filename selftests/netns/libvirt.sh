@@ -27,11 +27,11 @@ first() {
 }
 it "a guest that starts gets a vport, with the settings in its XML" first
 proposed() {
-    local dir=$TMP/libvirt-a
+    local dir=$TMP/libvirt-a options="--mac 52:54:00:00:77:01 --ip 10.77.0.1 --tag app=web"
     ctl_on a vport del web >/dev/null &&
         nsenter --mount --net --target "${LIBVIRTD[a]}" env DFW_HOOK_SETTINGS="$dir/settings" \
             "$ROOT/contrib/hooks/libvirt" list >"$TMP/vports" &&
-        [[ $(cat "$TMP/vports") == "web --mac 52:54:00:00:77:01 --ip 10.77.0.1 --tag app=web" ]] &&
+        [[ $(cat "$TMP/vports") == "web $options --vm web --vm-id libvirt/"* ]] &&
         ctl_on a vport apply "$TMP/vports" >/dev/null && guarded a web ||
         because "${FAIL_REASON:-$(cat "$TMP/vports")}"
 }

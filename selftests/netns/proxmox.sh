@@ -50,6 +50,13 @@ proposed() {
         because "$(cat "$TMP/out")"
 }
 it "vports are proposed for the machines that have none, as a file" proposed
+twins() {
+    sed s/77:02/77:03/ "$TMP/pve/lxc/101.conf" >"$TMP/pve/lxc/109.conf" && hook list &&
+        rm "$TMP/pve/lxc/109.conf" && grep -q '^# .*10.77.0.2 belongs to vport db1' "$TMP/out" &&
+        grep -qx 'db1-2 --mac [^ ]*:03 --dev veth109i0 --vm db1 --vm-id proxmox/109' "$TMP/out" ||
+        because "$(cat "$TMP/out")"
+}
+it "a clone is proposed under another name, and without its original's address" twins
 TAGS='{"app": "web", "app-web": "yes", "dfw-siblings": "100", "prod": "yes"}'
 vm() {
     hook 100 pre-start || because "$(cat "$TMP/out")" || return 1

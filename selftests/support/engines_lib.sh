@@ -112,7 +112,8 @@ engine_start() {
     case $ENGINE in
     docker)
         SOCKET=$INSIDE/run/docker.sock
-        background engine exec_inside dockerd --live-restore --storage-driver vfs
+        background engine exec_inside dockerd --storage-driver vfs \
+            --live-restore="${DOCKER_LIVE_RESTORE:-true}"
         ;;
     podman)
         SOCKET=$INSIDE/run/podman.sock

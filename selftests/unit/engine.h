@@ -18,6 +18,7 @@ static struct {
 	struct arena arena;
 	struct string_list events;
 	uint32_t serial;
+	uint32_t build_step; /* the ifindex of a step of `docker build` on host_side(9), or 0 */
 	struct played_container {
 		uint32_t id; /* 0: it does not exist */
 		const char *name;
@@ -169,6 +170,18 @@ static inline const char *engine_list(void)
 	return list;
 }
 
+static inline const char *engine_endpoints(void)
+{
+	const char *list = "'ep-1': {}";
+
+	if (engine.build_step)
+		list = "'x2kq': {'IPv4Address': '10.77.0.9/24', 'IPv6Address': ''}";
+	EACH_CONTAINER(c)
+	if (c->ifindex)
+		list = engine_text("%s, '%064x': {}", list, c->id);
+	return engine_text("{'Name': 'lan', 'Containers': {%s}}", list);
+}
+
 /* Returns the answer to a GET, or NULL for the status 404. */
 static inline const char *engine_answer(const char *path)
 {
@@ -191,6 +204,8 @@ static inline const char *engine_answer(const char *path)
 	for (size_t i = 0; i < ARRAY_SIZE(fixed); i++)
 		if (streq(path, fixed[i].key))
 			return engine_text("%s", fixed[i].value);
+	if (streq(path, "/networks/bridge"))
+		return engine_endpoints();
 	if (streq(path, "/containers/json?all=1"))
 		return engine_text("[%s]", engine_list());
 	if (streq(path, "/1.0/instances?all-projects=true"))

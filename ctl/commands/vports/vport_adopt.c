@@ -47,16 +47,24 @@ static char *ask_manager(const char *folder, const char *manager)
 	return NULL;
 }
 
-/* Returns the lines of `text`, each with the option at its end. Modifies `text`. */
+/* Returns the lines of `text`, each with the option at its end. If a line ends with that option
+ * already, it is replaced. Modifies `text`. */
 static char *with_option(struct arena *arena, char *text, const char *option, const char *value)
 {
 	struct memory_stream stream;
 	FILE *out = memory_stream_open(&stream);
 	char *line;
 
-	while ((line = strsep(&text, "\n")))
-		if (line[0])
+	while ((line = strsep(&text, "\n"))) {
+		char *former = strstr(line, arena_printf(arena, " %s ", option));
+
+		if (former)
+			*former = '\0';
+		if (line[0] == '#')
+			fprintf(out, "%s\n", line);
+		else if (line[0])
 			fprintf(out, "%s %s %s\n", line, option, value);
+	}
 	return memory_stream_close(&stream, arena);
 }
 
@@ -153,7 +161,8 @@ static enum exit_status run_vport_adopt(const struct invocation *call)
 	lines = memory_stream_close(&stream, &arena);
 	nr = json_array_size(vports);
 	if (!call->json)
-		fputs(nr || asked != EXIT_DONE ? lines : "# each running machine has a vport\n",
+		fputs(lines[0] || asked != EXIT_DONE ? lines
+						     : "# each running machine has a vport\n",
 		      stdout);
 	if (nr && wanted(call, nr))
 		status = add_adopted_vports(call, vports, &result);
@@ -187,8 +196,8 @@ const struct command vport_adopt_command = {
 	OPTIONS(vport_adopt_options),
 	.help = "add vports for running VMs and containers that have none",
 	.details = "Asks libvirt, Proxmox VE and LXC, if they are installed. Names, tags and "
-		   "addresses come from the machine's configuration. A missing address is taken "
-		   "from this host's neighbour table. On a terminal the command shows the vports "
+		   "addresses come from the machine's configuration. A vport without an address "
+		   "learns it. On a terminal the command shows the vports "
 		   "and asks. Elsewhere, without --yes, it only prints them, as a file for `vport "
 		   "apply`. Existing connections are preserved, see `vport add --adopt`.",
 	.signature = signature_of_adoption_result,
