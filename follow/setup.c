@@ -664,7 +664,8 @@ static int restore_vport(struct setup *setup, const struct earlier_vport *earlie
 	r = follow_command(follow, vport_set, &edit);
 	if (r < 0 || existing_quarantine(now) != FOLLOWERS_QUARANTINE)
 		return r;
-	return follow_command(follow, unquarantine, &current);
+	return follow_command(follow, unquarantine,
+			      (&(struct vm_target){.target = current, .nic = true}));
 }
 
 /* Restores the vports that the follower has taken over. One that fails keeps its present settings,

@@ -13,6 +13,7 @@
 #include "common/base/file.h"
 #include "loader/change/adoption.h"
 #include "loader/change/siblings.h"
+#include "loader/change/vms.h"
 #include "loader/guards/bridge_guard.h"
 #include "loader/change/devices.h"
 #include "loader/change/enforce.h"
@@ -271,6 +272,8 @@ static int start_policy(struct dfwd *d)
 	limit_recompiles(&d->instance.config);
 	policies_restore(&d->policies);
 	r = remote_vports_open(&d->realised);
+	if (r == 0)
+		r = vms_open(&d->editor);
 	if (r < 0)
 		return r;
 	return groups_restore(&d->realised);
@@ -564,6 +567,7 @@ static void handle_tick(struct dfwd *d)
 	adoption_tick(&d->vports);
 	recovery_tick(&d->vports);
 	remote_vports_tick(&d->editor);
+	quarantines_save(&d->editor.quarantines, d->instance.db);
 	own_host_tick(&d->own_host, &d->editor);
 	if (!policy_queue_defers_changes(&d->policy_queue))
 		groups_tick(&d->realised);
@@ -629,6 +633,7 @@ static void dfwd_turn(void *data)
 		policy_queue_turn(&d->policy_queue);
 		early_block_update(&d->early_block);
 		siblings_link(&d->vports);
+		vms_turn(&d->editor);
 		cluster_link_turn(d);
 		captures_turn(&d->captures);
 		if (name_lookups_turn(&d->name_lookups))
@@ -676,6 +681,7 @@ void daemon_stop(struct dfwd *d)
 	early_block_end(&d->early_block);
 	control_close(d);
 	cluster_link_close(d);
+	arena_free(&d->editor.quarantines.arena);
 	captures_close(&d->captures);
 	rule_stats_close(&d->vports, d->realised.policy);
 	long_flows_close();

@@ -437,8 +437,10 @@ static enum exit_status end_membership(const struct invocation *call, bool forge
 	status = authority_sign_trust_bundle(authority);
 	if (status != EXIT_DONE)
 		return status;
-	if (forget)
+	if (forget) {
+		membership_warn_of_feeds(call, name);
 		return print_trust_bundle(call, authority, "host forgotten");
+	}
 	if (old)
 		return print_trust_bundle(call, authority, "previous certificates revoked");
 	return print_trust_bundle(call, authority,

@@ -5,6 +5,10 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/base/dict.h"
+#include "libdfw/store/state_db.h"
+#include "libdfw/store/members.h"
+#include "ops/cluster/cluster_log_records.h"
 #include "common/base/addr.h"
 #include "libdfw/model/errors.h"
 #include "ctl/ca/cluster_config.h"
@@ -155,6 +159,41 @@ bool membership_is_refused(const struct invocation *call, const struct membershi
 			    "--force=lost-denial forgets it anyway",
 			    change->revoked);
 	return true;
+}
+
+void membership_warn_of_feeds(const struct invocation *call, const char *host)
+{
+	const struct dfw_context context = {.instance = call->instance, .local = true};
+	const struct log_list_arguments query = {.kind = "members"};
+	_cleanup_dict_ struct string_set lists = {};
+	_cleanup_arena_ struct arena arena = {};
+	_cleanup_json_ json_t *reply = NULL;
+	_cleanup_db_ struct db *db = NULL;
+	struct listed_decision_list entries;
+
+	operation_call_typed(&context, OPERATION(cluster_log_list), &arena, &query, &entries,
+			     &reply);
+	/* A feed's list has the name GROUP@FEED, and its host has made the newest entry. */
+	list_for_each (entry, &entries) {
+		const char *list = json_text_or(entry->content, "group", "");
+
+		if (strchr(list, '@') && streq(entry->where, host))
+			string_set_add(&lists, list);
+		else
+			dict_remove(&lists, list);
+	}
+	if (!dict_size(&lists) || state_db_read(call->instance, &db) < 0)
+		return;
+	dict_for_each_key (list, &lists) {
+		const char *feed = strchr(list, '@') + 1;
+
+		if (saved_members_exist(db, list))
+			print_error(
+				"warning: nobody updates the feed %s of host %s any more, and its "
+				"last list stays in group %.*s; `dfwctl feed add %s URL` on "
+				"another host continues it",
+				feed, host, (int)strcspn(list, "@"), list, feed);
+	}
 }
 
 /* ---- cluster address ------------------------------------------------------------------------- */

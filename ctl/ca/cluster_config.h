@@ -33,5 +33,7 @@ void cluster_config_add_seed(struct invitation *invitation, const char *address)
 /* Asks dfwd whether the change could cut off access to a host or would lift a denial, unless
  * --force waives that. Prints the reason if so. Without dfwd, only a `forget` is refused. */
 bool membership_is_refused(const struct invocation *call, const struct membership_change *change);
+/* Names the feeds that a forgotten host has downloaded, as far as the cluster log tells. */
+void membership_warn_of_feeds(const struct invocation *call, const char *host);
 
 #endif

@@ -8,6 +8,7 @@
  */
 #include <sodium.h>
 
+#include "libdfw/model/vports/quarantine.h"
 #include "libdfw/store/followed.h"
 #include "libdfw/store/devices.h"
 #include "libdfw/store/members.h"
@@ -323,6 +324,15 @@ static void merge_tokens(struct merge *merge)
 				     "revocations is lost; `dfwctl token add` makes new ones");
 }
 
+static void keep_quarantines(struct merge *merge)
+{
+	struct quarantine_list list;
+
+	if (state_get(merge->present.db, SETTING_QUARANTINES, quarantine_list, &merge->arena,
+		      &list) == 0)
+		state_set(merge->restored.db, SETTING_QUARANTINES, quarantine_list, &list);
+}
+
 /* Keeps the present audit log. Only a host that has none gets the backup's. */
 static void merge_audit_log(struct merge *merge)
 {
@@ -361,6 +371,8 @@ static int merge_state_db(struct merge *merge)
 		return r;
 	if (merge->keeps_vports)
 		store_copy_vports(db, merge->present.db);
+	if (merge->keeps_vports || merge->continues)
+		keep_quarantines(merge);
 	if (has_intact_table(&merge->present, "migrated_vports"))
 		store_merge_migrated(db, merge->present.db);
 	if (merge->continues) {

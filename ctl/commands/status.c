@@ -34,6 +34,27 @@ static void held_lines(struct table *table, const struct dfwd_status *dfwd)
 			   *vport);
 }
 
+static void quarantine_line(struct table *table, const struct quarantined_vm *vm)
+{
+	_cleanup_arena_ struct arena arena = {};
+	const char *text = arena_printf(&arena, "VM %s (%s)", vm->vm, vm->vm_id);
+
+	if (vm->nic)
+		text = arena_printf(&arena, "NIC %s of %s", vm->nic, text);
+	if (vm->reason)
+		text = arena_printf(&arena, "%s: %s", text, vm->reason);
+	if (vm->new_name)
+		text = arena_printf(&arena, "%s; %s has this id now, and stays quarantined", text,
+				    vm->new_name);
+	else if (!vm->vports.nr)
+		text = arena_printf(&arena,
+				    "%s; no vport, but a VM that reuses the id stays quarantined",
+				    text);
+	if (vm->local)
+		text = arena_printf(&arena, "%s; not in the cluster log yet", text);
+	table_line(table, "quarantined", COLOR_RED, "%s", text);
+}
+
 static void open_lines(struct table *table, const struct host_status *status)
 {
 	list_for_each (vport, &status->open) {
@@ -85,6 +106,8 @@ static void open_lines(struct table *table, const struct host_status *status)
 	list_for_each (vport, &status->quarantined) {
 		table_line(table, "quarantined", COLOR_RED, "vport %s", *vport);
 	}
+	list_for_each (vm, &status->dfwd.quarantines)
+		quarantine_line(table, vm);
 }
 
 static void guard_lines(struct table *table, const struct dfwd_status *dfwd)

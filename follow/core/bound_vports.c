@@ -22,21 +22,6 @@ static bool has_lost_device(const struct vport_pass *pass, const struct vport_in
 	return false;
 }
 
-static int release_vport(struct vport_pass *pass, const struct vport_info *vport, const char *id)
-{
-	struct string_list none = {};
-	const struct vport_edit_arguments strip = {.update = {.macs = &none, .ips = &none},
-						   .forget = strings_of(&pass->arena, "all")};
-
-	if (!has_lost_device(pass, vport, id))
-		return 0;
-	if (existing_quarantine(vport) != OPERATORS_QUARANTINE)
-		return existing_delete(pass, vport);
-	/* A quarantine that an operator has imposed must outlast a restart of the container. So
-	 * keep the vport, but give it a placeholder for its device's name. */
-	return existing_detach(pass, vport, strip);
-}
-
 int bound_vports_release(struct vport_pass *pass)
 {
 	int r = 0;
@@ -44,8 +29,9 @@ int bound_vports_release(struct vport_pass *pass)
 	dict_for_each (vport, &pass->here->by_name) {
 		const char *id = existing_id(pass->here, vport);
 
-		if (r == 0 && id && existing_tag(vport, FOLLOW_IFINDEX_TAG))
-			r = release_vport(pass, vport, id);
+		if (r == 0 && id && existing_tag(vport, FOLLOW_IFINDEX_TAG) &&
+		    has_lost_device(pass, vport, id))
+			r = existing_delete(pass, vport);
 	}
 	return r;
 }

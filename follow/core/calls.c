@@ -93,6 +93,9 @@ static json_t *encode_request(const struct follow *follow, const struct operatio
 	request = value_encode_request(operation->signature().arguments, arguments);
 	if (operation == OPERATION(vport_set) && json_object_get(request, "dev"))
 		force.checks |= CHECK_RUNNING_VM;
+	/* Unless it leaves, a follower blocks a device before it deletes the vport. */
+	if (operation == OPERATION(vport_del) && !follow->leaves)
+		force.checks |= CHECK_QUARANTINE;
 	if (firewall && firewall->is_replaced(follow))
 		force.checks |= CHECK_LOCKOUT;
 	if (force.checks && operation_argument(operation, "force"))

@@ -88,8 +88,7 @@ MAP_DECLARE(followed_addresses);
 /*
  * The fields of an object:
  *
- * guest     Identifies the guest. If an operator has quarantined one of its vports, its next NIC
- *           inherits the quarantine.
+ * guest     Identifies the guest.
  * tenant    Objects with the same tenant count together when capacity runs out.
  * departed  The ids of NICs that migrate away. Their vports stay until another host takes them.
  * policy    "groups", "services", "profiles" and "tiers" in the JSON form of dfw-policy(5). It must

@@ -30,46 +30,6 @@ const char *launcher_vm(const struct vport_task *task)
 	return tags ? string_map_get(tags, FOLLOW_VM_TAG) : NULL;
 }
 
-/* Whether an operator has quarantined the vport, and an earlier instance of the NIC's VM has had
- * it. That matters only until the NIC of the present instance has a vport. */
-static bool is_former_vport(const struct vport_task *task, const struct vport_info *vport)
-{
-	const struct wanted_vport *wanted = &task->nic->wanted;
-	const char *id = string_or(wanted->standby_for, wanted->id);
-	char guest[SPEC_TAG_BYTES], owner[SPEC_TAG_BYTES];
-
-	if (existing_quarantine(vport) != OPERATORS_QUARANTINE || !launcher_vm(task) ||
-	    !streq(existing_tag(vport, FOLLOW_VM_TAG), launcher_vm(task)))
-		return false;
-	guest_of_id(existing_tag(vport, FOLLOW_ID_TAG), owner);
-	return !streq(owner, guest_of_id(id, guest)) && !find_anywhere(task->pass, id);
-}
-
-const struct vport_info *launcher_former_vport(const struct vport_task *task)
-{
-	if (!launcher_vm(task))
-		return NULL;
-	dict_for_each (vport, &task->pass->here->by_id)
-		if (is_former_vport(task, vport))
-			return vport;
-	dict_for_each (vport, &vports_elsewhere(task->pass)->by_id)
-		if (is_former_vport(task, vport))
-			return vport;
-	return NULL;
-}
-
-struct vport_info *launcher_unused_vport(const struct vport_task *task,
-					 const struct vport_index *index)
-{
-	if (!task->nic->wanted.in_launcher || task->nic->wanted.place == GUEST_ELSEWHERE)
-		return NULL;
-	dict_for_each (vport, &index->by_id)
-		if (!vport->status.attached && !vport->status.held &&
-		    !dict_has(&task->pass->nics, dict_key(vport)) && is_former_vport(task, vport))
-			return vport;
-	return NULL;
-}
-
 /* ---- Exchanging the vports ------------------------------------------------------------------- */
 
 /* Returns the vport of another id that has the NIC's device, or NULL. */
@@ -84,9 +44,11 @@ static struct vport_info *find_occupant(const struct vport_task *task)
 
 static int remove_standby(const struct vport_task *task, const struct vport_info *standby)
 {
+	const struct vport_info *vm = find_anywhere(task->pass, task->nic->wanted.id);
+	const bool vm_is_closed = vm && existing_quarantine(vm) == OPERATORS_QUARANTINE;
 	int r;
 
-	if (existing_quarantine(standby) == OPERATORS_QUARANTINE)
+	if (existing_quarantine(standby) == OPERATORS_QUARANTINE && !vm_is_closed)
 		return fail(-EBUSY, "its VM cannot arrive while vport %s is in quarantine",
 			    standby->name);
 	r = follow_block_device(task->pass->follow, standby->status.settings.dev);
@@ -103,7 +65,7 @@ static int detach_vm(const struct vport_task *task, const struct vport_info *vpo
 
 	if (r < 0)
 		return r;
-	r = existing_detach(task->pass, vport, (struct vport_edit_arguments){});
+	r = existing_detach(task->pass, vport);
 	if (r == 0)
 		return 0;
 	why = arena_strdup(task->arena, failure_text(r));
@@ -112,15 +74,6 @@ static int detach_vm(const struct vport_task *task, const struct vport_info *vpo
 	/* The target may take the vport so soon that it cannot be read back. */
 	task->pass->must_repeat = true;
 	return VPORT_NOT_NEEDED;
-}
-
-/* At a VM's start the standby vport itself becomes the VM's, see find_predecessor(), unless it
- * lacks the VM's quarantine. */
-static bool standby_becomes_vms(const struct vport_task *task, const struct vport_info *standby)
-{
-	if (find_anywhere(task->pass, task->nic->wanted.id))
-		return false;
-	return existing_quarantine(standby) == OPERATORS_QUARANTINE || !launcher_former_vport(task);
 }
 
 static int free_device_for_vm(const struct vport_task *task, const struct vport_info *standby)
@@ -135,7 +88,8 @@ static int free_device_for_vm(const struct vport_task *task, const struct vport_
 	if (!task->vport && (arrives || standby) && follow->host &&
 	    follow_command(follow, registry_list, &any) < 0)
 		return fail(-EBUSY, "its VM's vport cannot be found: dfwsyncd does not answer");
-	if (!standby || (!arrives && standby_becomes_vms(task, standby)))
+	/* At a VM's start the standby vport itself becomes the VM's, see find_predecessor(). */
+	if (!standby || (!arrives && !find_anywhere(task->pass, wanted->id)))
 		return 0;
 	if (task->vport && task->vport->status.attached)
 		r = detach_vm(task, task->vport);
@@ -175,7 +129,7 @@ bool launcher_must_be_closed(const struct vport_task *task)
 	const struct vport_info *vm = find_anywhere(task->pass, wanted->standby_for);
 
 	if (!vm)
-		return launcher_former_vport(task) != NULL;
+		return false;
 	return existing_quarantine(vm) == OPERATORS_QUARANTINE ||
 	       lists_overlap(wanted->settings.macs, &vm->status.settings.macs) ||
 	       lists_overlap(wanted->settings.ips, &vm->status.settings.ips);

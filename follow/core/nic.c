@@ -49,8 +49,6 @@ static struct vport_info *find_vport(const struct vport_task *task, const struct
 	const struct follow *follow = task->pass->follow;
 	struct vport_info *vport = dict_get(&index->by_id, wanted->id);
 
-	if (!vport)
-		vport = launcher_unused_vport(task, index);
 	if (vport)
 		return vport;
 	vport = dict_get(&index->by_mac, first_mac(&wanted->settings));
@@ -404,22 +402,6 @@ static int finish_arrival(const struct vport_task *task)
 
 /* ---- A vport that this host lacks ------------------------------------------------------------ */
 
-static const char *quarantine_of_guest(const struct vport_task *task)
-{
-	const struct vport_info *vport;
-	char guest[SPEC_TAG_BYTES];
-
-	guest_of_id(task->nic->wanted.id, guest);
-	vport = dict_get(&task->pass->here->quarantined, guest);
-	if (!vport)
-		vport = dict_get(&vports_elsewhere(task->pass)->quarantined, guest);
-	if (!vport && task->nic->wanted.in_launcher)
-		vport = launcher_former_vport(task);
-	if (!vport)
-		return NULL;
-	return arena_strdup(task->arena, string_or(existing_tag(vport, POLICY_QUARANTINE), "yes"));
-}
-
 /* Takes over the vport of another host, without its flows. */
 static int fetch_vport(struct vport_task *task, const struct vport_info *remote)
 {
@@ -499,8 +481,6 @@ static int provide_vport(struct vport_task *task)
 	task->base.target.name = vport_task_choose_name(task);
 	if (!is_host && !task->former)
 		operator_settings_inherit(task);
-	if (!is_host)
-		task->inherited_quarantine = quarantine_of_guest(task);
 	return check_and_write(task, NULL);
 }
 
@@ -531,8 +511,6 @@ static bool is_obsolete(const struct vport_task *task)
 {
 	const struct vport_info *vport = task->vport, *duplicate = NULL;
 
-	if (existing_quarantine(vport) == OPERATORS_QUARANTINE)
-		return false;
 	/* The vport is identified only by the name of a deleted tap, which another guest may
 	 * get. */
 	if (!existing_mac(vport) && !has_text(task->nic->wanted.settings.dev))

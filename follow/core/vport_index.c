@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Reads the vports that exist, and finds them by name, MAC, id and guest. */
+/* Reads the vports that exist, and finds them by name, MAC and id. */
 #include "ops/cluster/migration_records.h"
 #include "follow/core/vports.h"
 
@@ -50,7 +50,6 @@ void vport_index_free(struct vport_index *index)
 	dict_clear(&index->by_mac);
 	dict_clear(&index->by_id);
 	dict_clear(&index->with_rules);
-	dict_clear(&index->quarantined);
 	arena_free(&index->arena);
 	free(index);
 }
@@ -58,7 +57,6 @@ void vport_index_free(struct vport_index *index)
 static void remove_from_index(struct vport_index *index, const struct vport_info *vport)
 {
 	const char *id = existing_id(index, vport);
-	char guest[SPEC_TAG_BYTES];
 
 	dict_remove(&index->by_name, vport->name);
 	list_for_each (mac, &vport->status.settings.macs)
@@ -67,8 +65,6 @@ static void remove_from_index(struct vport_index *index, const struct vport_info
 		return;
 	dict_remove(&index->by_id, id);
 	dict_remove(&index->with_rules, id);
-	if (existing_quarantine(vport) == OPERATORS_QUARANTINE)
-		dict_remove(&index->quarantined, guest_of_id(id, guest));
 }
 
 void vport_index_add(struct vport_index *index, struct vport_info *vport)
@@ -76,7 +72,6 @@ void vport_index_add(struct vport_index *index, struct vport_info *vport)
 	const enum quarantine_owner quarantine = existing_quarantine(vport);
 	const char *id = existing_id(index, vport);
 	const struct vport_info *before = dict_get(&index->by_name, vport->name);
-	char guest[SPEC_TAG_BYTES];
 
 	if (before && streq(before->status.host, vport->status.host))
 		remove_from_index(index, before);
@@ -86,8 +81,6 @@ void vport_index_add(struct vport_index *index, struct vport_info *vport)
 	if (!id)
 		return;
 	dict_put(&index->by_id, id, vport);
-	if (quarantine == OPERATORS_QUARANTINE)
-		dict_put(&index->quarantined, guest_of_id(id, guest), vport);
 	if (quarantine == NO_QUARANTINE && !existing_filters_host(vport))
 		dict_put(&index->with_rules, id, vport);
 	else
@@ -187,10 +180,10 @@ int existing_change(struct vport_pass *pass, const struct vport_edit_arguments *
 	return r;
 }
 
-int existing_detach(struct vport_pass *pass, const struct vport_info *vport,
-		    struct vport_edit_arguments edit)
+int existing_detach(struct vport_pass *pass, const struct vport_info *vport)
 {
-	edit.target.name = vport->name;
+	struct vport_edit_arguments edit = {.target.name = vport->name};
+
 	edit.update.dev =
 		arena_printf(&pass->arena, "none-%.8s", string_or(vport->status.uuid, ""));
 	if (streq(vport->status.settings.dev, edit.update.dev))

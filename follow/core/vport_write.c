@@ -237,9 +237,7 @@ static int write_settings(const struct vport_task *task, const struct vport_upda
 	operator_settings_apply(task, &settings);
 	if (task->vport)
 		quarantine = existing_quarantine(task->vport);
-	if (task->inherited_quarantine)
-		tags_add(task->arena, settings.tags, POLICY_QUARANTINE, task->inherited_quarantine);
-	else if (is_faulty && quarantine == NO_QUARANTINE)
+	if (is_faulty && quarantine == NO_QUARANTINE)
 		tags_add(task->arena, settings.tags, POLICY_QUARANTINE, FOLLOW_FAULT);
 	if (!task->vport)
 		return add_vport(task, &settings);
@@ -266,7 +264,7 @@ static int write_and_release(const struct vport_task *task, const struct vport_u
 	if (!vport || existing_quarantine(vport) != FOLLOWERS_QUARANTINE)
 		return 0;
 	r = follow_command(task->pass->follow, unquarantine,
-			   &(struct vport_target){.name = vport->name});
+			   (&(struct vm_target){.target.name = vport->name, .nic = true}));
 	if (r < 0)
 		return r;
 	remove_tag(&vport->status.settings.tags, POLICY_QUARANTINE);

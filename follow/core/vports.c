@@ -109,21 +109,23 @@ static bool may_delete(struct vport_pass *pass, const struct vport_info *vport, 
 	if (vport->status.held && !vport->status.attached && pass->follow->reader->knows_devices &&
 	    existing_is_pulled(pass->follow, vport))
 		return true;
-	/* The guest may return, or get another NIC, which inherits the quarantine. */
-	if (existing_quarantine(vport) == OPERATORS_QUARANTINE || awaits_its_guest(pass, vport, id))
+	/* Once the follower has left, nothing would give the guest another vport. */
+	if (pass->follow->leaves && existing_quarantine(vport) == OPERATORS_QUARANTINE)
+		return false;
+	if (awaits_its_guest(pass, vport, id))
 		return false;
 	return pass->follow->leaves || existing_filters_host(vport) ||
 	       existing_is_idle(pass->follow, vport);
 }
 
-/* Whether the vport is kept only for its quarantine or an operator's settings, but has addresses
+/* Whether the vport is kept only for an operator's settings, but has addresses
  * that the platform may give to another guest. */
 static bool hoards_addresses(const struct vport_pass *pass, const struct vport_info *vport,
 			     const char *id)
 {
 	char guest[SPEC_TAG_BYTES];
 
-	if (existing_quarantine(vport) != OPERATORS_QUARANTINE && !operator_settings_exist(vport))
+	if (!operator_settings_exist(vport))
 		return false;
 	if (!vport->status.settings.ips.nr || operator_settings_have_ips(vport))
 		return false;

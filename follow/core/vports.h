@@ -27,8 +27,7 @@ struct vport_index {
 	struct vport_dict by_mac;
 	/* The remaining indexes cover only the vports that this follower manages. */
 	struct vport_dict by_id;
-	struct vport_dict with_rules;  /* by id: the guests' vports that are not quarantined */
-	struct vport_dict quarantined; /* by guest: a vport that an operator has quarantined */
+	struct vport_dict with_rules; /* by id: the guests' vports that are not quarantined */
 };
 
 /* ---- A pass ---------------------------------------------------------------------------------- */
@@ -77,8 +76,6 @@ struct vport_task {
 	struct string_map guests_tags; /* see operator_settings_inherit() */
 	/* a running container was renamed, so its vport is replaced by one with the new name */
 	bool is_renamed;
-	/* the tag of another NIC of the guest that an operator has quarantined, or NULL */
-	const char *inherited_quarantine;
 };
 
 /* ---- vport_index.c --------------------------------------------------------------------------- */
@@ -108,10 +105,8 @@ bool existing_is_pulled(const struct follow *follow, const struct vport_info *vp
 int existing_delete(struct vport_pass *pass, const struct vport_info *vport);
 /* Changes a vport, and updates the index. Returns 0 or fail(). */
 int existing_change(struct vport_pass *pass, const struct vport_edit_arguments *edit);
-/* Replaces the name of the vport's device by a placeholder, along with the changes in `edit`.
- * Returns 0 or fail(). */
-int existing_detach(struct vport_pass *pass, const struct vport_info *vport,
-		    struct vport_edit_arguments edit);
+/* Replaces the name of the vport's device by a placeholder. Returns 0 or fail(). */
+int existing_detach(struct vport_pass *pass, const struct vport_info *vport);
 /* Copies the part of an id that names the guest, and returns `guest`. */
 const char *guest_of_id(const char *id, char guest[SPEC_TAG_BYTES]);
 
@@ -208,11 +203,6 @@ void note_device_absent(struct follow *follow, const struct vport_info *vport);
 
 /* Returns the name of the VM whose pod has the NIC, or NULL. */
 const char *launcher_vm(const struct vport_task *task);
-/* If the NIC's VM has restarted, returns a vport in quarantine that it had before, or else NULL. */
-const struct vport_info *launcher_former_vport(const struct vport_task *task);
-/* Likewise for a vport of this index that the NIC can take over. */
-struct vport_info *launcher_unused_vport(const struct vport_task *task,
-					 const struct vport_index *index);
 /* Takes the NIC's device from a standby vport if a VM arrives, or from a VM's vport if it has left.
  * The device is blocked until it has its next vport. Returns 0, or else VPORT_NOT_NEEDED or fail()
  * if the NIC must wait. */

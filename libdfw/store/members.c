@@ -248,3 +248,10 @@ int saved_members_replace(struct db *db, const struct group_members *members)
 	state_db_count_change(db);
 	return db_commit(&transaction);
 }
+
+bool saved_members_exist(struct db *db, const char *name)
+{
+	int64_t found;
+
+	return db_get_int(db, &found, "SELECT 1 FROM members WHERE name = ?", DB_TEXT(name)) == 0;
+}

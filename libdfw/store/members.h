@@ -31,5 +31,7 @@ const char *saved_reason_of(struct db *db, struct arena *arena, const char *grou
 /* Gives the members of a sorted list this reason, or with NULL none. It does not sync. */
 int saved_reasons_set(struct db *db, const char *group, const struct prefix_list *list,
 		      const char *reason);
+/* Whether any member is saved under this name. */
+bool saved_members_exist(struct db *db, const char *name);
 
 #endif

@@ -18,14 +18,11 @@
 #include "loader/change/vport_editor.h"
 
 /* Whether the vport is deleted when its device disappears. That applies to one that has migrated
- * away, and to one created by a device pattern, unless it is in quarantine or awaits an incoming
- * migration. */
+ * away, and to one created by a device pattern, unless it awaits an incoming migration. */
 static bool ends_with_device(const struct vport *vport)
 {
 	const struct vport_spec *spec = vport->spec;
 
-	if (vport_has_operators_quarantine(vport))
-		return false;
 	return spec->released || (spec->pattern[0] && !spec->arriving);
 }
 

@@ -283,6 +283,8 @@ int vports_add(struct vport_editor *editor, struct vport_spec **specs, size_t nr
 		r = host_spec_prepare(editor, NULL, specs[i]);
 		if (r == 0)
 			r = check_new(editor->realised, specs[i]);
+		if (r == 0)
+			r = quarantines_cover(&editor->quarantines, specs[i]);
 	}
 	for (size_t i = 0; i < nr && r == 0; i++)
 		r = displace_returned(editor, specs[i], errors);
@@ -396,6 +398,8 @@ int vport_set(struct vport_editor *editor, struct vport *vport, struct vport_spe
 	int r = host_spec_prepare(editor, vport->spec, *spec);
 
 	forget_unguarded(editor->realised->policy, vport, *spec);
+	if (r == 0)
+		r = quarantines_cover(&editor->quarantines, *spec);
 	if (r == 0)
 		r = vports_conflict(editor->vports, *spec, vport);
 	if (r == 0 && moves)
@@ -565,6 +569,8 @@ int vport_add_by_pattern(struct vport_editor *editor, const char *device)
 	_cleanup_(policy_errors_free) struct policy_errors errors = {};
 	int r = spec_by_pattern(editor->vports, device, &spec);
 
+	if (r == 0 && spec)
+		r = quarantines_cover(&editor->quarantines, spec);
 	if (r < 0 || !spec)
 		return r;
 	r = editor->realised->policy ? vport_add(editor, &spec, &errors) : 0;
@@ -694,21 +700,22 @@ bool vport_has_operators_quarantine(const struct vport *vport)
 	/* The copy that a migration leaves or prepares has the quarantine of another host. */
 	if (vport->spec->arriving || vport->spec->released)
 		return false;
-	return tag && !streq(tag, FOLLOW_FAULT);
+	return quarantine_tag_lasts(tag);
 }
 
 int vport_check_quarantine(const struct vport *vport, const struct vport_spec *spec)
 {
 	const char *name = vport->spec->name;
 
-	if (!vport_has_operators_quarantine(vport))
+	if (!vport_has_operators_quarantine(vport) || !vport->ifindex)
 		return 0;
 	if (!spec)
-		return fail_invalid("vport %s is in quarantine, which its removal would end: run "
-				    "`dfwctl unquarantine %s` first",
-				    name, name);
+		return fail_invalid(
+			"vport %s is in quarantine, and its removal would open its VM: run "
+			"`dfwctl unquarantine %s` first",
+			name, name);
 	/* A follower blocks a device before it takes the vport away. */
-	if (!vport->ifindex || streq(spec->dev, vport->spec->dev) || spec_follower(vport->spec))
+	if (streq(spec->dev, vport->spec->dev) || spec_follower(vport->spec))
 		return 0;
 	return fail_invalid("vport %s is in quarantine, and another device would release %s: run "
 			    "`dfwctl unquarantine %s` first",

@@ -5,6 +5,7 @@
 #include "libdfw/model/checks.h"
 #include "loader/host/cluster_endpoints.h"
 #include "loader/realise/realised.h"
+#include "loader/state/quarantines.h"
 #include "policy/policy.h"
 
 /* Changes to the list of vports. Each is all or nothing in the kernel, in the list and on disk.
@@ -31,6 +32,7 @@ struct vport_editor {
 	/* addresses of cluster members and etcd, from dfwsyncd */
 	struct cluster_endpoints endpoints;
 
+	struct quarantines quarantines;
 	bool cluster_member; /* dfwsyncd says that this host is in a cluster */
 };
 
@@ -56,7 +58,7 @@ int vport_set(struct vport_editor *editor, struct vport *vport, struct vport_spe
  * It compiles no rules. Returns 0 or fail(). */
 int vport_try(const struct vport_editor *editor, const struct vport *vport,
 	      const struct vport_spec *spec);
-/* Sets the quarantine tag, or ends the quarantine for NULL. Errors are those of vport_set(). */
+/* Sets the quarantine tag, or removes it for NULL. Errors are those of vport_set(). */
 int vport_quarantine(struct vport_editor *editor, struct vport *vport, const char *tag,
 		     struct policy_errors *errors);
 int vport_del(struct vport_editor *editor, struct vport *vport, struct policy_errors *errors);
@@ -81,8 +83,8 @@ int vport_check_release(const struct vport *vport, const struct vport_spec *spec
 			struct force force);
 /* Whether this host keeps the vport in a quarantine that only `unquarantine` may end. */
 bool vport_has_operators_quarantine(const struct vport *vport);
-/* Returns -EINVAL (logged) if giving the vport `spec`, or with NULL removing it, would release a VM
- * from such a quarantine. */
+/* Returns -EINVAL (logged) if giving the vport `spec`, or with NULL removing it, would release a
+ * running VM from such a quarantine. */
 int vport_check_quarantine(const struct vport *vport, const struct vport_spec *spec);
 /* Returns -EINVAL (logged) if a pattern of the configuration owns the vport and its device
  * exists. */

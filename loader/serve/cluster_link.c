@@ -2,6 +2,7 @@
 /* dfwd's end of the socket to dfwsyncd: connects, reports changes, and takes requests. */
 #include <errno.h>
 
+#include "ops/vports/quarantine.h"
 #include "loader/serve/cluster_link.h"
 #include "loader/serve/commands.h"
 #include "loader/serve/dfwd.h"
@@ -206,6 +207,9 @@ void cluster_link_turn(struct dfwd *d)
 	if (d->cluster.link.fd >= 0 &&
 	    (vports->news.all || vports->news.unsent.nr || vports->news.gone))
 		tell_vports(d);
+	if (d->cluster.link.fd >= 0 && d->editor.quarantines.untold)
+		send_notice(d, &operation_link_quarantined, &(struct empty){}, NULL, 0);
+	d->editor.quarantines.untold = false;
 	if (d->cluster.link.fd >= 0 && d->cluster.audited.batch.entries.nr)
 		tell_audited(d);
 	slot_set_foreach (&vports->news.unsent, slot)

@@ -11,6 +11,7 @@
 #include "loader/change/covered_vports.h"
 #include "loader/host/lockout.h"
 #include "loader/change/moves.h"
+#include "loader/change/vms.h"
 #include "loader/kernel/maps.h"
 #include "loader/realise/save.h"
 #include "loader/state/commit_confirm.h"
@@ -44,7 +45,7 @@ static struct string_list list_unsaved(const struct dfwd *d, struct arena *arena
 {
 	struct string_list list = {};
 
-	if (vports_failed_to_save(&d->vports))
+	if (vports_failed_to_save(&d->vports) || d->editor.quarantines.unsaved)
 		*list_push(arena, &list) = "a quarantine or another change of its vports";
 	if (remote_vports_failed_to_save(&d->realised))
 		*list_push(arena, &list) = "the tags and addresses of other hosts' vports";
@@ -140,6 +141,7 @@ static int read_status(struct dfwd *d, struct arena *arena, struct dfwd_status *
 		.held = moves_held(&d->vports, arena),
 		.stranded = moves_stranded(&d->vports, arena),
 		.without_flows = moves_without_flows(&d->vports, arena),
+		.quarantines = vms_quarantined(&d->editor, arena),
 		.covered = covered_vports_now(&d->editor, arena),
 		.blocked_hosts = lockout_blocked_hosts(&d->editor, arena),
 		.without_address = list_without_address(d, arena),

@@ -1,11 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Serves the operations that add, change, quarantine and delete the vports of this host. */
+/* Serves the operations that add, change and delete the vports of this host. */
 #include "common/base/addr.h"
-#include "ops/groups/group_records.h"
 #include "policy/followed.h"
 #include "libdfw/model/etag.h"
 #include "libdfw/model/vports/packed_tags.h"
-#include "ops/vports/quarantine.h"
+#include "ops/vports/vport_records.h"
 #include "ops/policy/readiness.h"
 #include "loader/serve/commands.h"
 #include "loader/change/adoption.h"
@@ -22,6 +21,7 @@
 #include "loader/realise/save.h"
 #include "loader/serve/guard_drops.h"
 #include "loader/serve/request.h"
+#include "loader/serve/vport_commands.h"
 
 #define CONFIRM_SECONDS_MAX 86400
 
@@ -38,8 +38,7 @@ static json_t *settings_of_vport(const struct vport *vport)
 	return must_have(vport_object(stored));
 }
 
-/* Checks the condition of a write (If-Match, RFC 9110 13.1.1), which may be NULL. */
-static int check_etag(const struct dfwd *d, const struct vport_target *target)
+int vport_check_etag(const struct dfwd *d, const struct vport_target *target)
 {
 	_cleanup_json_ json_t *present = NULL;
 	const struct vport *vport = vports_find(&d->vports, target->name);
@@ -181,6 +180,52 @@ static bool is_added_already(const struct dfwd *d, const struct vport_spec *spec
 	return same && !(same->returned && same->spec->released);
 }
 
+/* Gives a new NIC that is added by hand the tags and the mode on which the VM's other NICs agree,
+ * unless the request has its own. Any host can send a vport here, but none with a device. */
+static int inherit_from_vm(const struct edit *edit, struct vport_spec *spec)
+{
+	const struct vport_update *given = &edit->arguments->update;
+	const char *vm_id = vm_nic_of_spec(edit->arena, spec).vm_id;
+	const struct vports *vports = &edit->d->vports;
+	LIST_OF(const struct vport_spec *) others = {};
+	const struct vport_spec *first;
+	bool takes_mode = !given->mode;
+	int r = 0;
+
+	if (!spec->vm[0] || spec_follower(spec) || edit->arguments->moved)
+		return 0;
+	for (size_t i = 0; i < vports->nr; i++) {
+		const struct vport_spec *other = vports->list[i]->spec;
+
+		if (vports->list[i]->ifindex && !spec_is_host(other) &&
+		    !streq(other->name, spec->name) &&
+		    streq(vm_nic_of_spec(edit->arena, other).vm_id, vm_id))
+			*list_push(edit->arena, &others) = other;
+	}
+	if (!others.nr)
+		return 0;
+	first = others.items[0];
+	list_for_each (other, &others)
+		takes_mode &= streq((*other)->mode, first->mode);
+	if (takes_mode)
+		strcpy(spec->mode, first->mode);
+	if (given->tags || spec->nr_tags)
+		return 0;
+	for (size_t i = 0; i < first->nr_tags && r == 0; i++) {
+		const struct policy_tag *tag = &first->tags[i];
+		bool is_common = !begins_with(tag->key, "dfw-");
+
+		list_for_each (other, &others)
+			is_common &= streq(tags_get((*other)->tags, (*other)->nr_tags, tag->key),
+					   tag->value);
+		if (is_common)
+			r = spec_add_tag(spec, tag->key, tag->value);
+	}
+	if (r == 0 && edit->d->editor.cluster_member)
+		r = spec_check_entry(spec, NULL);
+	return r;
+}
+
 static int add_vport(struct edit *edit)
 {
 	const struct vport_edit_arguments *arguments = edit->arguments;
@@ -204,6 +249,8 @@ static int add_vport(struct edit *edit)
 	r = read_request(edit, spec, NULL);
 	if (r == 0)
 		r = device_find(&d->enforcer, spec);
+	if (r == 0 && !is_added_already(d, spec))
+		r = inherit_from_vm(edit, spec);
 	if (r < 0)
 		return r;
 	if (arguments->adopt.set)
@@ -340,7 +387,7 @@ static int serve_edit(struct dfwd *d, const json_t *json, struct reply *reply,
 	if (r == 0 && (arguments.adopt.value < 0 || arguments.adopt.value > INT32_MAX))
 		return fail(-EINVAL, "adopt: must be between 0 and %d seconds", INT32_MAX);
 	if (r == 0)
-		r = check_etag(d, &arguments.target);
+		r = vport_check_etag(d, &arguments.target);
 	if (r == 0)
 		r = handler(&edit);
 	if (r >= 0)
@@ -357,99 +404,6 @@ int serve_vport_set(struct dfwd *d, const json_t *arguments, struct reply *reply
 {
 	return serve_edit(d, arguments, reply, set_vport);
 }
-
-/* ---- quarantine and unquarantine ------------------------------------------------------------- */
-
-/* Refuses a quarantine that would lock out operators who log in to the hosts from this VM. */
-static int check_quarantine(const struct dfwd *d, const struct vport *vport, bool on)
-{
-	_cleanup_spec_ struct vport_spec *spec = spec_copy(vport->spec);
-	int r = spec_quarantine(spec, on);
-
-	if (r < 0)
-		return r;
-	return lockout_check_vport(&d->editor, vport->spec, spec);
-}
-
-/* Returns the quarantine tag's new value. A reason must not hold the quarantine up, so it is left
- * out if the vport's tags have no room for it. */
-static const char *quarantine_tag(struct arena *arena, const struct vport_spec *spec,
-				  const char *reason, struct quarantine_result *result)
-{
-	const char *present = string_or(spec_quarantine_tag(spec), "yes");
-
-	if (reason) {
-		_cleanup_spec_ struct vport_spec *next = spec_copy(spec);
-		const char *tag = arena_printf(arena, "yes: %s", reason);
-
-		if (spec_tag_quarantine(next, tag) == 0 && spec_check_entry(next, spec) == 0) {
-			result->changed |= !streq(tag, present);
-			return tag;
-		}
-		failure_forget();
-		result->reason_lost = true;
-	}
-	return streq(present, FOLLOW_FAULT) ? "yes" : arena_strdup(arena, present);
-}
-
-static int set_quarantine(const struct dfwd_request *request, struct arena *arena,
-			  const struct vport_target *target, bool on, const char *reason,
-			  struct quarantine_result *result)
-{
-	const char *tag = NULL;
-	struct dfwd *d = request->d;
-	struct vport *vport = vports_find(&d->vports, target->name);
-	int r = check_etag(d, target);
-
-	if (r < 0)
-		return r;
-	if (!vport)
-		return no_such_vport(target->name);
-	if (vport->config.flags & DFW_VPORT_HELD && (!d->vports.restored || vport->spec->arriving))
-		return with_code(
-			CODED(VPORT_MOVING, .vport = target->name),
-			fail(-EBUSY,
-			     "vport %s is held here, as in a live migration: name its owner with "
-			     "--host, or try again",
-			     target->name));
-
-	result->name = target->name;
-	result->quarantined = on;
-	result->changed = spec_is_quarantined(vport->spec) != on;
-	if (result->changed && !is_waived(target->force, CHECK_LOCKOUT))
-		r = check_quarantine(d, vport, on);
-	if (r < 0 || target->dry_run)
-		return r;
-	if (on)
-		tag = quarantine_tag(arena, vport->spec, reason, result);
-	r = vport_quarantine(&d->editor, vport, tag, &request->reply->errors);
-	result->unsaved = vports_failed_to_save(&d->vports);
-	return r;
-}
-
-static int begin_quarantine(const struct dfwd_request *request, struct arena *arena,
-			    const struct quarantine_arguments *arguments,
-			    struct quarantine_result *result)
-{
-	const struct vport *vport = vports_find(&request->d->vports, arguments->target.name);
-
-	if (given_reason_check(arguments->reason) < 0)
-		return -EINVAL;
-	/* The present quarantine may be an operator's, of which other hosts have not heard yet. */
-	if (arguments->keeps_reason && arguments->reason && vport &&
-	    spec_quarantine_tag(vport->spec))
-		return fail_detail(ERROR_FORBIDDEN,
-				   "an editor cannot change the reason of an existing quarantine");
-	return set_quarantine(request, arena, &arguments->target, true, arguments->reason, result);
-}
-DFWD_SERVES(quarantine, begin_quarantine);
-
-static int end_quarantine(const struct dfwd_request *request, struct arena *arena,
-			  const struct vport_target *target, struct quarantine_result *result)
-{
-	return set_quarantine(request, arena, target, false, NULL, result);
-}
-DFWD_SERVES(unquarantine, end_quarantine);
 
 /* ---- vport-confirm, vport-del and vport-open ------------------------------------------------- */
 
@@ -495,7 +449,7 @@ static int delete_checked_vport(const struct dfwd_request *request,
 	struct dfwd *d = request->d;
 	int r = vport_must_be_ours(&d->instance, vport);
 
-	if (r == 0)
+	if (r == 0 && !is_waived_by_name(target->force, CHECK_QUARANTINE))
 		r = vport_check_quarantine(vport, NULL);
 	if (r == 0 && !is_waived(target->force, CHECK_LOCKOUT))
 		r = lockout_check_vport(&d->editor, vport->spec, NULL);
@@ -511,7 +465,7 @@ static int delete_vport(const struct dfwd_request *request, struct arena *arena,
 {
 	struct dfwd *d = request->d;
 	struct vport *vport = vports_find(&d->vports, target->name);
-	int r = check_etag(d, target);
+	int r = vport_check_etag(d, target);
 
 	if (r < 0)
 		return r;
@@ -566,9 +520,9 @@ static int apply_list(const struct dfwd_request *request, struct arena *arena,
 		if (vports->nr != 1 || !vports->items[0].name)
 			return fail(-EINVAL,
 				    "an ETag belongs to one vport, so the list must have just one");
-		r = check_etag(request->d,
-			       &(struct vport_target){.name = vports->items[0].name,
-						      .if_match = list->request->if_match});
+		r = vport_check_etag(request->d,
+				     &(struct vport_target){.name = vports->items[0].name,
+							    .if_match = list->request->if_match});
 		if (r < 0)
 			return r;
 	}

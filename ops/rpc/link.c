@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Defines the operations on the link between dfwd and dfwsyncd. */
+#include "ops/vports/quarantine.h"
 #include "ops/rpc/link.h"
 
 RECORD_DEFINE(dfwd_hello, DFWD_HELLO_FIELDS);
@@ -43,6 +44,8 @@ LINK_OPERATION(link_policy_prepare, "link-policy-prepare", IN_DFWD);
 LINK_OPERATION(link_policy_flip, "link-policy-flip", IN_DFWD);
 LINK_OPERATION(link_policy_save, "link-policy-save", IN_DFWD);
 LINK_OPERATION(link_change, "link-change", IN_DFWD);
+LINK_OPERATION(link_quarantines, "link-quarantines", IN_DFWD);
+LINK_OPERATION(link_quarantined, "link-quarantined", IN_DFWSYNCD);
 LINK_OPERATION(link_remote_vports, "link-remote-vports", IN_DFWD);
 LINK_OPERATION(link_vport_watch, "link-vport-watch", IN_DFWD);
 LINK_OPERATION(link_vport_maps, "link-vport-maps", IN_DFWD);

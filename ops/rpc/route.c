@@ -4,6 +4,7 @@
 #include "libdfw/model/errors.h"
 #include "libdfw/control/request.h"
 #include "libdfw/pins/view_pins.h"
+#include "libdfw/store/vports.h"
 #include "ops/cluster/cluster_records.h"
 #include "ops/rpc/instance.h"
 #include "ops/rpc/operation.h"
@@ -391,6 +392,53 @@ static int answer_at_owner(struct routing *call, const char *vport)
 	return answer_here(call);
 }
 
+/* Returns a vport of the VM with this name or id, or else the name itself. */
+static const char *vport_of_vm(const struct routing *call, const char *name)
+{
+	const bool only_nic = json_is_true(json_object_get(call->arguments, "nic"));
+	_cleanup_db_ struct db *db = NULL;
+	struct vm_selection vm;
+	struct vm_nics known;
+
+	store_open_vports(call->context->instance, &db);
+	known = store_nics_named(db, call->arena, name);
+	if (vm_select(call->arena, &known, name, only_nic, &vm) == 0 && vm.nics.nr)
+		name = vm.nics.items[0].vport;
+	failure_forget();
+	return name;
+}
+
+/* If the error `r` comes from a copy that a migration has left or prepared here, asks the owner. */
+static int answer_past_copy(struct routing *call, const char *vport, int r)
+{
+	const struct saved_failure refusal = failure_save(call->arena, r);
+	struct vport_location location;
+
+	if (refusal.error.code != ERROR_VPORT_MOVING)
+		return failure_restore(&refusal);
+	r = operation_invoke(locate, call->context, call->arena, &(struct locate_arguments){vport},
+			     &location);
+	if (r < 0 || !location.host)
+		return failure_restore(&refusal);
+	failure_forget();
+	return answer_there(call, location.host);
+}
+
+/* Adds the answer of a VM's host. If that gives none, this host decides for the cluster, and the
+ * reply names the other as missing. */
+static int answer_for_vm(struct routing *call, const char *name)
+{
+	const char *vport = vport_of_vm(call, name);
+	int r = answer_at_owner(call, vport);
+
+	if (r < 0)
+		r = answer_past_copy(call, vport, r);
+	if (r != -EHOSTUNREACH || json_text(call->arguments, "if_match"))
+		return r;
+	json_object_set_new(call->arguments, "without_host", json_true());
+	return answer_here(call);
+}
+
 /* Collects the answers of the hosts that the context and the operation's route select. */
 static int collect_answers(struct routing *call)
 {
@@ -420,6 +468,8 @@ static int collect_answers(struct routing *call)
 		return answer_here(call);
 	if (operation->route == ROUTE_ALL && !vport)
 		return answer_everywhere(call);
+	if (vport && operation_argument(operation, "without_host"))
+		return answer_for_vm(call, vport);
 	return answer_at_owner(call, vport);
 }
 

@@ -57,6 +57,17 @@ OPERATION_DECLARE(drift, empty, host_drift_list);
 	F(boolean, drift, VIEWER, "add \"drifted\", as in the result of drift")
 RECORD_DECLARE(dfwd_status_arguments, DFWD_STATUS_ARGUMENTS_FIELDS);
 
+#define QUARANTINED_VM_FIELDS(F)                                                              \
+	F(string, vm, VIEWER, "the VM's name when its quarantine began")                      \
+	F(string, vm_id, VIEWER, "its id; any VM that gets this id is in quarantine")         \
+	F(optional_string, new_name, VIEWER, "the name of the VM that has the id now",        \
+	  .omit_empty = true)                                                                 \
+	F(optional_string, nic, VIEWER, "only this NIC is in quarantine", .omit_empty = true) \
+	F(optional_string, reason, VIEWER, "why")                                             \
+	F(string_list, vports, VIEWER, "its vports on all hosts")                             \
+	F(boolean, local, VIEWER, "true: the cluster log does not have it yet", .omit_empty = true)
+RECORD_DECLARE(quarantined_vm, QUARANTINED_VM_FIELDS);
+
 #define DFWD_STATUS_FIELDS(F)                                                                    \
 	F(string, instance, VIEWER, "name of the instance")                                      \
 	F(string, version, VIEWER, "version of dfwd")                                            \
@@ -95,6 +106,8 @@ RECORD_DECLARE(dfwd_status_arguments, DFWD_STATUS_ARGUMENTS_FIELDS);
 	  "the guests' devices that have no vport and are not trusted")                          \
 	F(blocked_host_list, blocked_hosts, VIEWER,                                              \
 	  "the members and protected hosts that this host blocks")                               \
+	F(quarantined_vm_list, quarantines, VIEWER, "the quarantined VMs of all hosts",          \
+	  .omit_empty = true)                                                                    \
 	F(covered_vport_list, covered, VIEWER, "the guests whose own addresses are blocked",     \
 	  .omit_empty = true)                                                                    \
 	F(string_map, without_address, VIEWER,                                                   \

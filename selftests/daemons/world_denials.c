@@ -6,6 +6,7 @@
  *
  *   - Whatever the model denies is dropped on each of these hosts. The only excuse is a fork of the
  *     denial's own part of the policy, which `status` must report.
+ *   - A quarantine closes its VM and any new NIC of it, and an ended one does not return.
  *   - No packet passes that the assertion describes, if `policy test` says that it holds.
  *
  * Some steps also judge an exit status: an incident stops no change, `unblock` does not succeed in
@@ -92,7 +93,8 @@ static struct {
 	int host;
 	uint32_t device; /* 0: it is stopped */
 	bool is_quarantined;
-	bool is_forgotten; /* an operator has accepted that other hosts no longer know it */
+	unsigned int informed; /* the hosts that must know whether it is */
+	bool is_forgotten;     /* an operator has accepted that other hosts no longer know it */
 } vms[VMS + 1];
 
 static int away = -1;		    /* the host that is cut off */
@@ -145,6 +147,10 @@ static void spread(int ms)
 	EACH_HOST (h)
 		if (denial->hosts & members & BIT(h))
 			denial->hosts |= side_of(h);
+	for (int vm = TEST_VM; vm <= VMS; vm++)
+		EACH_HOST (h)
+			if (vms[vm].informed & members & BIT(h))
+				vms[vm].informed |= side_of(h) & members;
 }
 
 /* ---- Packets --------------------------------------------------------------------------------- */
@@ -303,6 +309,9 @@ static void check_all(void)
 	for (int vm = TEST_VM; vm <= VMS; vm++)
 		if (vms[vm].is_quarantined)
 			expect(!is_reached(vm, STRANGER, OPEN_PORT), "vm%d is out of quarantine",
+			       vm);
+		else if (vms[vm].informed && vms[vm].device && members & BIT(vms[vm].host))
+			expect(is_reached(vm, STRANGER, OPEN_PORT), "vm%d is back in quarantine",
 			       vm);
 	check_assertion();
 }
@@ -737,7 +746,37 @@ static bool quarantine(int h)
 		return false;
 	must_run(h, "%s vm%d", ends ? "unquarantine" : "quarantine", vm);
 	vms[vm].is_quarantined = !ends;
+	vms[vm].informed = BIT(h) | BIT(vms[vm].host);
 	return true;
+}
+
+/* Each VM of whose quarantine the host has heard gets a NIC there for a moment, as by a hot plug or
+ * by a start after the loss of its own host. */
+static bool plug_nics(int h)
+{
+	const struct frame frame = probe(dual_side(STRANGER), dual_side(9), false, OPEN_PORT);
+	bool any = false;
+
+	for (int vm = TEST_VM; vm <= VMS; vm++) {
+		uint32_t device;
+
+		if (!(vms[vm].informed & BIT(h)))
+			continue;
+		any = true;
+		on(h);
+		device = kernel_add_device("vnet9t");
+		must_run(h,
+			 "vport add spare --dev vnet9t --mac 02:00:00:00:77:09 --ip 10.77.0.9 --vm "
+			 "vm%d%s",
+			 vm, vm == DOMAIN_VM ? " --vm-id libvirt/6" : "");
+		poll(NULL, 0, 4000);
+		expect(device_passes(device, true, &frame) != vms[vm].is_quarantined,
+		       "h%d errs about the quarantine of a new NIC of vm%d", h, vm);
+		kernel_remove_device(device);
+		poll(NULL, 0, 100);
+		must_run(h, "vport del spare");
+	}
+	return any;
 }
 
 static bool restart_vm(int h)
@@ -749,6 +788,10 @@ static bool restart_vm(int h)
 	unplug_vm(vm);
 	poll(NULL, 0, 6000);
 	check_all();
+	if (one_in(2)) {
+		must_run(vms[vm].host, "vport del vm%d", vm);
+		must_run(vms[vm].host, "vport add %s", vport_of(vm));
+	}
 	plug_vm(vm, vms[vm].host);
 	return true;
 }
@@ -1114,6 +1157,9 @@ static bool revoke_suspect(int h)
 	if (!(members & BIT(SUSPECT)) || !gets_ca(h) || !runs(h, "cluster revoke h2"))
 		return false;
 	members &= ~BIT(SUSPECT);
+	for (int vm = TEST_VM; vm <= VMS; vm++)
+		if (!(vms[vm].informed & BIT(h)))
+			vms[vm].informed = 0;
 	EACH_DENIAL(denial)
 	if (denial->made_on == SUSPECT && !(denial->hosts & BIT(h)))
 		denial->hosts = 0;
@@ -1175,6 +1221,7 @@ static void rejoin(int h, int ca)
 	CHECK(or_show(parts_host(ca, h, text("cluster forget h%d", h)), "forget"));
 	spread(SPREAD_MS);
 	check_all();
+	plug_nics(ca);
 	if (one_in(3)) {
 		must_run(h, "%s " REUSABLE " --name h%d --number %u --via %s", join, h, ++numbers,
 			 address(ca));
@@ -1255,7 +1302,8 @@ static const struct step {
 	STEP(unblock_beside_feed, BIT(ANSWERS), "group-del"),
 	STEP(force_changes, BIT(ANSWERS), "policy-apply"),
 	STEP(visit_from_zones, BIT(ANSWERS), ""),
-	STEP(quarantine, BIT(GUESTS), "quarantine unquarantine"),
+	STEP(quarantine, BIT(GUESTS) | BIT(TRUST), "quarantine unquarantine"),
+	STEP(plug_nics, BIT(GUESTS) | BIT(TRUST), "vport-add vport-del"),
 	STEP(restart_vm, 0, ""),
 	STEP(migrate, BIT(GUESTS),
 	     "migrate-prepare migrate-start migrate-activate migrate-rollback"),

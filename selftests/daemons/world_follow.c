@@ -333,22 +333,23 @@ static void act_as_operator(int n)
 		return;
 	if (guest->isolated || coin()) {
 		guest->isolated = !guest->isolated;
-		CHECK(does(text("%squarantine %s", when(!guest->isolated, "un"), name)));
+		CHECK(does(text("%squarantine %s", when(!guest->isolated, "un"),
+				json_text(vport_of(n), "vm_id"))));
 	} else {
 		/* The VLAN is the platform's to decide, and the mode is not. */
 		guest->enforced = true;
-		CHECK(does(text("vport set %s --mode enforce --vlan 77", name)));
+		CHECK(does(text("vport set %s --nic --mode enforce --vlan 77", name)));
 	}
 }
 
-/* A follower keeps a vport that is in quarantine, even without its guest. */
+/* A quarantine would pass to the next guest with this id. */
 static void release_guest(int n)
 {
 	if (!guests[n].exists || !guests[n].isolated)
 		return;
 	guests[n].isolated = false;
 	on(guests[n].node);
-	CHECK(does(text("unquarantine %s", json_text(vport_of(n), "name"))));
+	CHECK(does(text("unquarantine %s", json_text(vport_of(n), "vm_id"))));
 }
 
 static void change_guest(int n)
@@ -637,7 +638,7 @@ static void test_conflicts(void)
 		CHECK(vport_has(1, "{'tags': {'env': 'prod'}, 'ips': [], 'networks': []}"));
 		leave_platform();
 	}
-	TEST("a vport outlasts its configuration while it runs or is in quarantine")
+	TEST("a vport outlasts its configuration while it runs, and a quarantine always")
 	{
 		begin_platform(PROXMOX);
 		settings = "rules=none";
@@ -647,13 +648,11 @@ static void test_conflicts(void)
 		CHECK(follows(0, "") && does("quarantine 102"));
 		put_file(pve_path(1, 0), NULL);
 		put_file(pve_path(2, 0), text("net1: virtio=" MAC ",bridge=br0\n", 3));
-		CHECK(follows(0, "") && json_array_size(vports) == 3);
+		CHECK(follows(0, "") && json_array_size(vports) == 2);
 		CHECK(shows("-j vport show 102:1", "{'tags': {'dfw-quarantine': 'yes'}}"));
 		put_file(pve_path(2, 0), NULL);
-		CHECK(follows(0, "") && json_array_size(vports) == 3);
-		CHECK(fails("vport del 102", 2, "unquarantine 102"));
-		CHECK(does("unquarantine 102") && does("unquarantine 102:1"));
 		CHECK(follows(0, "") && json_array_size(vports) == 1);
+		CHECK(shows("unquarantine 102", "VM 102: released"));
 		leave_platform();
 	}
 	TEST("on a full host, running guests displace stopped ones, and then get a quarantine")
@@ -902,7 +901,6 @@ static void test_operators_settings(void)
 		put_file(pve_path(1, 1), text("net1: virtio=" MAC ",bridge=br0\n", 3));
 		CHECK(follows(1, ""));
 		CHECK(shows("-j vport show 101:1", "{'tags': {'dfw-quarantine': 'yes'}}"));
-		CHECK(does("unquarantine 101:1"));
 		on(0);
 		CHECK(does("unquarantine 101"));
 		leave_platform();

@@ -645,7 +645,7 @@ static void restart_vm(int node)
 
 static void test_restarts(void)
 {
-	TEST("a VM that restarts on any node keeps its vport in quarantine, from its first packet")
+	TEST("a VM that restarts on any node stays in quarantine, from its first packet")
 	{
 		start_vm("jailed", true, GUEST);
 		operate("quarantine", "");
@@ -654,6 +654,7 @@ static void test_restarts(void)
 			CHECK(guest_is_cut_off());
 			put_vm(text("h%d", source.node), "");
 			CHECK(guest_is_cut_off());
+			vm.vport = text("x:%s", source.name);
 			check_owner(&source);
 			CHECK(shows("-j vport list", "[{'state':'quarantined'}]"));
 		}

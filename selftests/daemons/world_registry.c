@@ -440,7 +440,7 @@ static void test_restarts(void)
 		syncd(0, true);
 		CHECK(soon(is_web) && reaches(20, VM, GUEST_DENIED));
 	}
-	TEST("a lost host's vport that is in quarantine is removed only with --force=quarantine")
+	TEST("a quarantine outlives the removal of a lost host's vport")
 	{
 		syncd(2, true);
 		CHECK(does("quarantine vm2"));
@@ -448,9 +448,8 @@ static void test_restarts(void)
 		syncd(2, false);
 		on(0);
 		CHECK(soon_shows("cluster status", "h2*dead"));
-		CHECK(fails("vport del vm2", 2, "in quarantine*--force=quarantine"));
-		CHECK(fails("vport del vm2 --force", 2, "--force=quarantine"));
-		CHECK(shows("vport del vm2 --force=quarantine", "h2 is dead"));
+		CHECK(shows("vport del vm2", "h2 is dead"));
+		CHECK(soon_shows("--local status", "quarantined*VM vm2"));
 		CHECK(soon_shows("-j vport list", "[{'name':'vm1'}]"));
 
 		syncd(2, true);

@@ -192,8 +192,25 @@ renews() { runs a cluster renew c && meet a b c && is_green c && enforces; }
 it "it renews the certificate of the old host" renews
 must "the VM leaves the last old host" moves c a
 
+logs_tag() {
+    runs c quarantine vm5 && soon_prints "VM vm5" b status && runs c unquarantine vm5 &&
+        until_true 60 not prints "VM vm5" b status && both_open 7001
+}
+it "the cluster log follows a quarantine that the old host begins and ends" logs_tag
+sets_tag() {
+    runs b vport add gone --dev gone0 --mac 02:00:00:00:78:01 && runs b quarantine gone &&
+        runs b vport del gone && until_true 60 not prints gone c vport list &&
+        runs c vport add gone --dev gone0 --mac 02:00:00:00:78:01 &&
+        soon_prints dfw-quarantine c vport show gone && runs b unquarantine gone &&
+        runs c vport del gone
+}
+it "a quarantined VM's next vport on the old host is quarantined" sets_tag
+must "the old host quarantines a VM" runs c quarantine vm5
+
 last() { upgrades c && is_green a && is_green b && is_green c; }
 must "that is upgraded, and the cluster is green" last
+releases() { closed "$WIRE" "${VM_IP[5]}" 7001 && runs a unquarantine vm5 && both_open 7001; }
+it "the quarantine has lasted, until it is ended" releases
 all_answer() { (($(sort -u "$TMP/leaks" | wc -l) == 3)); }
 never_open() {
     [[ ! -s $TMP/leaks ]] || because "reached: $(sort -u "$TMP/leaks")" || return 1

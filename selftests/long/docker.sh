@@ -75,7 +75,7 @@ plugged() {
 it "a NIC that is plugged in later has a vport until it is unplugged" plugged
 
 quarantined() {
-    ctl quarantine db1 >/dev/null && engine stop db1 && soon vport_is db1 '.ips == []' &&
+    ctl quarantine db1 >/dev/null && engine stop db1 && soon not ctl vport show db1 &&
         engine start db1 && soon vport_is db1 .attached && is_blocked db1 10.80.0.12 &&
         ctl unquarantine db1 >/dev/null && allows_only 10.80.0.12 7000
 }

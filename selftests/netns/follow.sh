@@ -199,7 +199,6 @@ new_nic() {
     local status=$?
     rm "$PVE/nodes/n1/qemu-server/99.conf" && guest 1 shop "app-shop;gone" &&
         becomes '.tags.gone' vport show web && saying ctl unquarantine squat &&
-        saying ctl unquarantine squat:1 &&
         becomes 'all(.name | test("^squat") | not)' vport list && return $status
 }
 it "a guest's next NIC is in its quarantine, which outlasts the guest" new_nic

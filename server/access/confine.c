@@ -6,6 +6,7 @@
 #include "server/access/confine.h"
 #include "common/base/addr.h"
 #include "server/access/admission.h"
+#include "libdfw/store/vports.h"
 #include "ops/audit/audit.h"
 #include "ops/flows/capture.h"
 #include "ops/flows/drops.h"
@@ -331,6 +332,53 @@ static int narrow_arguments(const struct scope *scope, const struct operation *r
 	return r;
 }
 
+/* Selects among the editor's NICs what a quarantine names. Returns 0 or fail(). */
+static int select_own_vm(const struct scope *scope, struct arena *arena,
+			 const struct vm_nics *known, const json_t *arguments,
+			 struct vm_selection *vm)
+{
+	struct vm_nics own = {};
+
+	list_for_each (nic, known)
+		if (scope_has_vport(scope, nic->vport))
+			*list_push(arena, &own) = *nic;
+	return as_invalid(vm_select(arena, &own, json_text_or(arguments, "name", ""),
+				    json_is_true(json_object_get(arguments, "nic")), vm));
+}
+
+/* An editor quarantines a VM only if all its NICs are the editor's, and otherwise one NIC. Other
+ * tenants' VMs do not make a name ambiguous. */
+static int confine_quarantine(const struct scope *scope, json_t *arguments)
+{
+	_cleanup_arena_ struct arena arena = {};
+	const char *name = arena_strdup(&arena, json_text_or(arguments, "name", ""));
+	const struct vm_nics known = store_nics_named(scope->db, &arena, name);
+	struct vm_selection vm;
+	int r = select_own_vm(scope, &arena, &known, arguments, &vm);
+
+	if (r < 0)
+		return r;
+	if (vm.nics.nr)
+		json_object_set_new(arguments, "name", json_string(vm.nics.items[0].vport));
+	r = check_each_argument(scope, OPERATION(quarantine), arguments);
+	if (r < 0)
+		return r;
+	for (size_t i = 0; vm.nics.nr && i < known.nr; i++) {
+		if (!streq(known.items[i].vm_id, vm.nics.items[0].vm_id))
+			name = vm.nics.items[0].vm_id;
+		else if (!scope_has_vport(scope, known.items[i].vport))
+			vm.is_whole = false;
+	}
+	if (vm.nics.nr > 1 && !vm.is_whole)
+		return forbid(
+			"not all NICs of this VM are yours: name each of yours, with \"nic\"");
+	if (vm.nics.nr && vm.is_whole)
+		json_object_set_new(arguments, "name", json_string(name));
+	else
+		json_object_set_new(arguments, "nic", json_true());
+	return 0;
+}
+
 int confine_arguments(const struct scope *scope, const struct operation *row, json_t *arguments)
 {
 	const struct right *right = right_find(row->name);
@@ -342,7 +390,10 @@ int confine_arguments(const struct scope *scope, const struct operation *row, js
 		return forbid("tier %s also decides at a host, or at a trunk with other networks: "
 			      "an operator must except that vport from the tier",
 			      scope->overlapping_tier->name);
-	r = check_each_argument(scope, row, arguments);
+	if (row == OPERATION(quarantine))
+		r = confine_quarantine(scope, arguments);
+	else
+		r = check_each_argument(scope, row, arguments);
 	if (r < 0)
 		return r;
 	if (right->needed && !names_own_vport(scope, right->needed, arguments))

@@ -33,8 +33,23 @@ import {addresses, count, number, some} from './words.js';
 const QUARANTINE = 'dfw-quarantine'; // the tag of a VM in quarantine
 
 const tagsOf = vport => Object.entries(vport.tags ?? {}).filter(([key]) => key !== QUARANTINE);
+const tagTexts = vport => tagsOf(vport).map(([key, value]) => `${key}=${value}`);
 
-const selected = new Set(); // names of VMs
+const vmName = vport => vport.vm || vport.name;
+const vmId = vport => vport.vm_id || `manual/${vmName(vport)}`;
+const distinct = (nics, valuesOf) => [...new Set(nics.flatMap(valuesOf))];
+
+const groupByVm = vports =>
+  [...Map.groupBy(vports, vmId)].map(([id, nics]) => ({id, name: vmName(nics[0]), nics}));
+
+// Calls show() with all NICs of these VMs, of which a filtered list may have only some.
+function withNics(vms, show) {
+  const ids = new Set(vms.map(vm => vm.id));
+  const listing = query('vport-list', {match: vms.length === 1 ? vms[0].name : null});
+  return answer(listing, vports => show(vports.filter(vport => ids.has(vmId(vport)))));
+}
+
+const selected = new Set(); // ids of VMs
 const typed = {tag: '', reason: ''};
 let proposal = null; // a change of tags that waits for approval: {names, key, value}
 
@@ -152,9 +167,13 @@ function modeButtons(vports) {
   );
 }
 
-function quarantine({name, tags}) {
+function quarantine(vport, nics) {
+  const name = vmName(vport);
+  // Only the id is unambiguous, but a host of release 0.6 takes only the name of a vport.
+  const target = vport.vm ? vmId(vport) : vport.name;
+  const isClosed = nic => QUARANTINE in (nic.tags ?? {});
   const run = (operation, text, values) => async () => {
-    await call(operation, {name, ...values});
+    await call(operation, {name: target, ...values});
     typed.reason = '';
     return text;
   };
@@ -163,21 +182,22 @@ function quarantine({name, tags}) {
     may('quarantine') && [
       h('h3', 'Quarantine'),
       h('p.dim', 'Quarantine isolates a VM immediately. The VM keeps running.'),
-      QUARANTINE in (tags ?? {})
-        ? action(
-            '',
-            'Release',
-            run('unquarantine', `${name} is out of quarantine.`),
-            !may('unquarantine'),
-          )
-        : form(
-            () => confirm(`Isolate ${name}?`) && begin(),
-            h(
-              'div.inline',
-              textInput(typed, 'reason', 'Reason', {maxLength: 200}),
-              h('button.danger', 'Quarantine'),
-            ),
+      nics.some(isClosed) &&
+        action(
+          '',
+          'Release',
+          run('unquarantine', `${name} is out of quarantine.`),
+          !may('unquarantine'),
+        ),
+      !nics.every(isClosed) &&
+        form(
+          () => confirm(`Isolate ${name}?`) && begin(),
+          h(
+            'div.inline',
+            textInput(typed, 'reason', 'Reason', {maxLength: 200}),
+            h('button.danger', 'Quarantine'),
           ),
+        ),
     ]
   );
 }
@@ -222,6 +242,21 @@ function leaveVm() {
   change({vm: null, tab: null});
 }
 
+function vmControls(vport, listed) {
+  const others = listed.filter(nic => nic.name !== vport.name);
+  const nics = [vport, ...others];
+  return [
+    others.length > 0 && [
+      h('h3', `Other NICs of ${vmName(vport)}`),
+      others.map(nic => h('p', to({view: 'vms', vm: nic.name}, nic.name), ' ', badge(nic.state))),
+      h('p.dim', 'Tags, mode and quarantine apply to all NICs.'),
+    ],
+    tagEditor(nics),
+    modeButtons(nics),
+    quarantine(vport, nics),
+  ];
+}
+
 const vmPanel = name =>
   panel(
     'Settings',
@@ -231,6 +266,7 @@ const vmPanel = name =>
         State: badge(vport.state),
         Reason: vport.tags?.[QUARANTINE]?.match(/^yes: (.*)/)?.[1],
         Problem: vport.open ?? vport.held_why ?? vport.conflict_text,
+        'VM id': vport.vm_id,
         Host: vport.host,
         Device: vport.dev,
         Addresses: addresses(vport).join(', '),
@@ -239,9 +275,7 @@ const vmPanel = name =>
         Profile: vport.profile,
         Flows: vport.max_flows && `${number(vport.flows)} (limit ${number(vport.max_flows)})`,
       }),
-      tagEditor([vport]),
-      modeButtons([vport]),
-      quarantine(vport),
+      withNics(groupByVm([vport]), nics => vmControls(vport, nics)),
       captureButton(vport),
     ]),
   );
@@ -265,10 +299,10 @@ const vmPage = values => [
 
 // ---- The list -----------------------------------------------------------------------------------
 
-function select(vports, on) {
-  for (const {name} of vports) {
-    if (on) selected.add(name);
-    else selected.delete(name);
+function select(vms, on) {
+  for (const {id} of vms) {
+    if (on) selected.add(id);
+    else selected.delete(id);
   }
   propose(null);
 }
@@ -279,37 +313,43 @@ export function vmsView(values) {
   if (values.tab === 'readiness') return h('div.content', title, readinessTab(values));
   const first = isEditor() ? null : most(); // it would count the others' vports
   const listing = query('vport-list', {match: values.find, on: values.host, most: first});
-  const shown = (listing.result ?? []).slice(0, most());
-  const chosen = shown.filter(vport => selected.has(vport.name));
-  const open = vport => {
+  const shown = groupByVm(listing.result ?? []).slice(0, most());
+  const chosen = shown.filter(vm => selected.has(vm.id));
+  const isPartial = values.find || values.host || listing.result?.length >= most();
+  const controls = nics => [tagEditor(nics), modeButtons(nics)];
+  const open = vm => {
     deselect();
-    change({vm: vport.name});
+    change({vm: vm.nics[0].name});
   };
   const list = vports => [
     table(
-      vports,
+      groupByVm(vports),
       {
-        VM: vport => [
+        VM: vm => [
           may('vport-set') &&
             h('input', {
               type: 'checkbox',
-              'aria-label': `Select ${vport.name}`,
-              checked: selected.has(vport.name),
-              onChange: event => select([vport], event.target.checked),
+              'aria-label': `Select ${vm.name}`,
+              checked: selected.has(vm.id),
+              onChange: event => select([vm], event.target.checked),
             }),
-          h('b', vport.name),
+          h('b', vm.name),
+          vm.nics.length > 1 && h('span.dim', ` ${count(vm.nics.length, 'NIC')}`),
         ],
-        State: vport => [badge(vport.state), vport.lost && [' ', badge('host down', 'bad')]],
-        Host: vport => vport.host,
-        Addresses: vport => some(addresses(vport), 2),
-        Tags: vport => tagsOf(vport).map(([key, value]) => h('span.tag', `${key}=${value}`)),
+        State: ({nics}) => [
+          distinct(nics, nic => nic.state).map((state, i) => [i > 0 && ' ', badge(state)]),
+          nics.some(nic => nic.lost) && [' ', badge('host down', 'bad')],
+        ],
+        Host: ({nics}) => distinct(nics, nic => nic.host).join(', '),
+        Addresses: ({nics}) => some(distinct(nics, addresses), 2),
+        Tags: ({nics}) => distinct(nics, tagTexts).map(text => h('span.tag', text)),
       },
       {
         empty: 'No matching VMs.',
         open,
-        chosen: vport => selected.has(vport.name),
+        chosen: vm => selected.has(vm.id),
         limit: most(),
-        rest: first && restOf(listing, 'most'),
+        rest: first && restOf(listing, 'most', groupByVm),
       },
     ),
     more(vports.length, 'first by name'),
@@ -332,8 +372,7 @@ export function vmsView(values) {
       panel(
         `${count(chosen.length, 'VM')} selected`,
         deselect,
-        tagEditor(chosen),
-        modeButtons(chosen),
+        isPartial ? withNics(chosen, controls) : controls(chosen.flatMap(vm => vm.nics)),
       ),
   ];
 }

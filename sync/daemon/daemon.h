@@ -24,6 +24,7 @@
 #include "sync/daemon/recovery.h"
 #include "sync/daemon/vports/saved_registry.h"
 #include "sync/daemon/vports/remote.h"
+#include "sync/daemon/log/quarantines.h"
 #include "sync/daemon/log/revisions.h"
 #include "sync/daemon/vports/signatures.h"
 #include "sync/daemon/log/tokens.h"
@@ -57,6 +58,7 @@ struct syncd {
 	struct revisions revisions;
 	struct group_changes group_changes;
 	struct token_delivery tokens;
+	struct quarantine_log quarantines;
 	struct change_waiter *change_waiters;
 	struct queries queries;
 	struct audit_queue audit;

@@ -8,11 +8,21 @@ static enum exit_status print_quarantine(const struct invocation *call,
 					 const struct quarantine_result *result)
 {
 	const char *state = result->changed ? "released from quarantine" : "not quarantined";
+	const char *unchanged = result->changed ? "" : ", unchanged";
 
-	printf("vport %s: %s", given_argument(call), result->quarantined ? "quarantined" : state);
-	if (!result->changed)
-		printf(", unchanged");
-	putchar('\n');
+	if (result->quarantined)
+		state = "quarantined";
+	list_for_each (vport, &result->vports)
+		printf("vport %s: %s%s\n", *vport, state, unchanged);
+	if (!result->vports.nr)
+		printf("%s %s: %s%s\n", result->vm ? "VM" : "vport", given_argument(call), state,
+		       unchanged);
+	list_for_each (vport, &result->other_nics)
+		print_error("warning: vport %s of the same VM, %s, stays open", *vport,
+			    string_or(result->vm, "?"));
+	if (result->local)
+		print_error("warning: this holds only while the VM stays on its host; repeat the "
+			    "command on an operator host");
 	if (result->reason_lost)
 		print_error("warning: the vport's tags leave no room for the reason; see `audit`");
 	if (result->unsaved)
@@ -22,20 +32,30 @@ static enum exit_status print_quarantine(const struct invocation *call,
 }
 RESULT_PRINTER(quarantine, print_quarantine);
 
-static const struct option_spec quarantine_options[] = {LOCKOUT_OPTION, REASON_OPTION};
-static const struct option_spec unquarantine_options[] = {LOCKOUT_OPTION};
+#define VM_ARGUMENT                                             \
+	{.name = "NAME",                                        \
+	 .help = "name or id of a VM, or the vport of one NIC", \
+	 .check = check_vm_or_nic,                              \
+	 .completion = COMPLETE_VPORT}
+
+static const struct option_spec quarantine_options[] = {LOCKOUT_OPTION, REASON_OPTION, NIC_OPTION};
+static const struct option_spec unquarantine_options[] = {LOCKOUT_OPTION, NIC_OPTION};
 
 const struct command quarantine_command = {
 	.name = "quarantine",
-	.argument = VPORT_ARGUMENT("name of the vport"),
+	.argument = VM_ARGUMENT,
 	.help = "isolate a VM: drop its traffic, regardless of the policy",
 	.details =
 		"A quarantine applies to all addresses and both directions, and terminates active "
 		"flows. Only connections from `management` of dfwd's configuration pass, and the "
 		"frames that the vport's profile passes without a rule, such as ARP and DHCP.\n"
-		"The vport gets the tag dfw-quarantine, which only `unquarantine` removes. The tag "
-		"persists across restarts, live migrations and `vport apply`, until the vport is "
-		"deleted. Its value includes the reason. `status` lists the quarantined vports.",
+		"The quarantine belongs to the VM, and only `unquarantine` ends it. It covers all "
+		"NICs, also later ones, and outlives the VM's vports and hosts. A VM that reuses "
+		"the "
+		"id is in quarantine, too. Each vport gets the tag dfw-quarantine, whose value "
+		"includes the reason. `status` lists the quarantines.\n"
+		"If the VM's host does not answer, an operator host records the change for it, and "
+		"the exit status is 4.",
 	.if_open = IF_OPEN_WARNS,
 	OPTIONS(quarantine_options),
 	.operation = "quarantine",
@@ -44,7 +64,7 @@ const struct command quarantine_command = {
 
 const struct command unquarantine_command = {
 	.name = "unquarantine",
-	.argument = VPORT_ARGUMENT("name of the vport"),
+	.argument = VM_ARGUMENT,
 	OPTIONS(unquarantine_options),
 	.operation = "unquarantine",
 	.print = print_quarantine_stub,

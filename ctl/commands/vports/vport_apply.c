@@ -174,8 +174,9 @@ const struct command vport_apply_command = {
 		"defaults. A # begins a comment. The array that `vport list -j` prints is "
 		"accepted, too. The whole file is checked before anything changes. Vports that "
 		"[vports] sections make are left alone. Those of dfw-follow are not pruned, and "
-		"keep its tags.\nIn a cluster an existing vport is changed on its host. On another "
-		"host, only --force=running-vm gives the vport of a running VM another device or "
+		"keep its tags.\nIn a cluster an existing vport is changed on its host. Only "
+		"--force=running-vm gives the vport of a running VM another device, or on another "
+		"host "
 		"replaces all its MACs. A new one is added on the host that its line or object "
 		"names, else on this one. --prune deletes on one host only.",
 	.if_open = IF_OPEN_FAILS,

@@ -125,6 +125,7 @@ void changes_turn(struct syncd *d)
 
 	if (!d->cluster.sync)
 		return;
+	quarantine_log_turn(d);
 	tokens_turn(d);
 	while (*link) {
 		const int r = check_progress(d, *link);
@@ -144,5 +145,6 @@ void changes_stop(struct syncd *d)
 	while (d->change_waiters)
 		end_waiter(&d->change_waiters, fail(-EIO, "its dfwsyncd is stopping"));
 	group_changes_stop(d);
+	quarantine_log_stop(d);
 	d->tokens = (struct token_delivery){};
 }

@@ -8,7 +8,6 @@
 #include "libdfw/model/vports/claims.h"
 #include "common/base/json.h"
 #include "common/base/log.h"
-#include "policy/followed.h"
 #include "sync/daemon/control.h"
 #include "sync/daemon/daemon.h"
 #include "sync/daemon/vports/vport_text.h"
@@ -23,17 +22,6 @@ static int find_decided(struct syncd *d, const char *name, struct sync_vport *vp
 	if (!signatures_operator(d, d->cluster.host))
 		return fail(-EPERM, "vport %s: only an operator host may decide that", name);
 	return 0;
-}
-
-static bool is_in_quarantine(const struct sync_vport *vport)
-{
-	_cleanup_json_ json_t *json = NULL;
-	const char *tag;
-
-	if (vport_to_json(vport->vport, vport->epoch, vport->description, &json) < 0)
-		return false;
-	tag = json_text(json_object_get(json, "tags"), POLICY_QUARANTINE);
-	return tag && !streq(tag, FOLLOW_FAULT);
 }
 
 static int remove_lost_vport(struct syncd *d, struct control_call *call, struct arena *arena,
@@ -55,11 +43,6 @@ static int remove_lost_vport(struct syncd *d, struct control_call *call, struct 
 	if (arguments->if_match)
 		return fail(-EBUSY,
 			    "vport %s: host %s is lost, and only that host could check an ETag",
-			    name, host);
-	if (is_in_quarantine(&vport) && !is_waived_by_name(arguments->force, CHECK_QUARANTINE))
-		return fail(-EINVAL,
-			    "vport %s of the lost host %s is in quarantine, and its VM could start "
-			    "elsewhere without it; give --force=quarantine if that is meant",
 			    name, host);
 	if (!arguments->dry_run)
 		r = cluster_log_append(d, RECORD_REMOVAL, uuid_format(vport.vport.bytes, uuid),

@@ -141,6 +141,9 @@ static int put_field(struct writer *writer, const struct vport_field *field, jso
 		return put_vlans(writer, field, value);
 	if (field->max)
 		return put_list(writer, field, value);
+	/* Even if it is empty, this field tells that the host knows VMs. */
+	if (field->wire == VPORT_WIRE_VM && streq(json_string_value(value), ""))
+		put_text_value(writer, field->wire, "");
 	return put_text_field(writer, field->wire, json_string_value(value));
 }
 

@@ -1,0 +1,78 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Makes and checks quarantines, and tells which NICs they cover. */
+#include <sys/random.h>
+#include <time.h>
+
+#include "common/base/utf8.h"
+#include "common/base/uuid.h"
+#include "libdfw/model/valid_names.h"
+#include "libdfw/model/vports/quarantine.h"
+#include "policy/followed.h"
+
+RECORD_DEFINE(quarantine, QUARANTINE_FIELDS);
+
+struct quarantine quarantine_new(struct arena *arena, const struct vm_nic *nic)
+{
+	uint8_t uuid[16];
+
+	/* For so few bytes it only waits, and never fails. */
+	if (TEMP_FAILURE_RETRY(getrandom(uuid, sizeof(uuid), 0)) != sizeof(uuid))
+		abort();
+	return (struct quarantine){
+		.id = uuid_format(uuid, arena_alloc(arena, UUID_TEXT_LEN)),
+		.vport = nic->vport,
+		.vm = nic->vm,
+		.vm_id = nic->vm_id,
+		/* A VM that was described by hand may get its next vport from a follower. */
+		.by_name = begins_with(nic->vm_id, VM_MANUAL),
+		.host = nic->host,
+		.began = (uint32_t)time(NULL),
+	};
+}
+
+static bool is_short_text(const char *text)
+{
+	return !text || (strlen(text) < SPEC_TAG_BYTES && !has_control(text));
+}
+
+bool quarantine_valid(const struct quarantine *quarantine)
+{
+	uint8_t uuid[16];
+
+	if (uuid_parse(quarantine->id, uuid) < 0 || !vport_name_valid(quarantine->vm))
+		return false;
+	return vm_id_valid(quarantine->vm_id) && is_short_text(quarantine->vm_id) &&
+	       is_short_text(quarantine->nic) && is_short_text(quarantine->reason) &&
+	       is_short_text(quarantine->editor) && is_short_text(quarantine->vport);
+}
+
+bool quarantine_covers(const struct quarantine *quarantine, const struct vm_nic *nic)
+{
+	if (quarantine->ended || (quarantine->nic && !streq(quarantine->nic, nic->id)))
+		return false;
+	if (quarantine->by_name && streq(quarantine->vm, nic->vm))
+		return true;
+	return streq(quarantine->vm_id, nic->vm_id);
+}
+
+struct quarantine *quarantine_find(const struct quarantine_list *list, const struct vm_nic *nic)
+{
+	struct quarantine *newest = NULL;
+
+	list_for_each (one, list)
+		if (quarantine_covers(one, nic) && (!newest || one->began >= newest->began))
+			newest = one;
+	return newest;
+}
+
+bool quarantine_tag_lasts(const char *tag)
+{
+	return tag && !streq(tag, FOLLOW_FAULT);
+}
+
+const char *quarantine_tag_reason(const char *tag)
+{
+	if (!begins_with(tag, "yes: "))
+		return NULL;
+	return tag + strlen("yes: ");
+}

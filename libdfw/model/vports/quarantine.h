@@ -1,0 +1,49 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_MODEL_QUARANTINE_H
+#define DFW_MODEL_QUARANTINE_H
+
+/* The quarantine of a VM, as dfwd and the cluster log keep it. See "Quarantines" in
+ * docs/sync-design.md. */
+
+#include "common/encoding/record.h"
+#include "libdfw/model/vports/vm.h"
+
+#define QUARANTINES_MAX 8192
+/* Editors and hosts without the operator role leave the other half to operators. */
+#define QUARANTINES_SHARED (QUARANTINES_MAX / 2)
+#define QUARANTINES_EACH   512 /* of one such editor or host */
+
+#define SETTING_QUARANTINES "quarantines" /* in state.db: a quarantine_list */
+
+#define QUARANTINE_FIELDS(F)                                                                 \
+	F(string, id, OPERATOR, "a random uuid", .required = true)                           \
+	F(string, vm, OPERATOR, "the VM's name when it began", .required = true)             \
+	F(string, vm_id, OPERATOR, "the VM's id", .required = true)                          \
+	F(string, vport, OPERATOR, "the vport by which it was named")                        \
+	F(boolean, by_name, OPERATOR, "it covers any VM of that name", .omit_empty = true)   \
+	F(optional_string, nic, OPERATOR, "the id of the only NIC that it covers",           \
+	  .omit_empty = true)                                                                \
+	F(optional_string, reason, OPERATOR, "why it began", .omit_empty = true)             \
+	F(optional_string, editor, OPERATOR, "the editor who began it", .omit_empty = true)  \
+	F(optional_string, host, OPERATOR, "the VM's host at that time", .omit_empty = true) \
+	F(u32, began, OPERATOR, "in seconds since 1970")                                     \
+	F(u32, ended, OPERATOR, "only in dfwd, until the cluster log has its end",           \
+	  .omit_empty = true)                                                                \
+	F(boolean, logged, OPERATOR, "only in dfwd: the cluster log has it", .omit_empty = true)
+RECORD_DECLARE(quarantine, QUARANTINE_FIELDS);
+
+/* Returns a new quarantine of the NIC's VM. It points into `nic` and the arena. */
+struct quarantine quarantine_new(struct arena *arena, const struct vm_nic *nic);
+/* Checks the texts of a quarantine that another host has sent. */
+bool quarantine_valid(const struct quarantine *quarantine);
+/* Whether the quarantine is in force for this NIC. */
+bool quarantine_covers(const struct quarantine *quarantine, const struct vm_nic *nic);
+/* Returns the newest quarantine that covers the NIC, or NULL. */
+struct quarantine *quarantine_find(const struct quarantine_list *list, const struct vm_nic *nic);
+
+/* Whether a value of the tag POLICY_QUARANTINE, or NULL, is one that only `unquarantine` ends. */
+bool quarantine_tag_lasts(const char *tag);
+/* Returns the reason within a value of that tag, or NULL. */
+const char *quarantine_tag_reason(const char *tag);
+
+#endif

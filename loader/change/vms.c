@@ -1,0 +1,307 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Keeps the quarantines of VMs, the tags of their vports and the cluster log in agreement. */
+#include <time.h>
+
+#include "common/base/log.h"
+#include "libdfw/store/state_db.h"
+#include "loader/change/vms.h"
+#include "loader/state/vports.h"
+#include "ops/rpc/instance.h"
+
+/* For so long, the end of a quarantine waits for a beginning that may be on its way to the log. */
+#define END_KEPT_S 3600
+
+struct quarantine_dict {
+	DICT_OF(struct quarantine);
+};
+
+struct vm_nics vms_list_nics(const struct vport_editor *editor, struct arena *arena,
+			     bool with_revoked)
+{
+	const struct remote_vports *remote = &editor->realised->remote;
+	const struct vports *own = editor->vports;
+	struct vm_nics nics = {};
+
+	for (size_t i = 0; i < own->nr; i++)
+		if (!spec_is_host(own->list[i]->spec))
+			*list_push(arena, &nics) = vm_nic_of_spec(arena, own->list[i]->spec);
+	for (size_t i = 0; i < remote->nr; i++) {
+		const struct remote_vport *vport = remote->list[i];
+
+		if (vport->is_host || vports_find_uuid(own, vport->uuid))
+			continue;
+		if (with_revoked || !vport->revoked)
+			*list_push(arena, &nics) = vm_nic_of_json(arena, vport->json);
+	}
+	return nics;
+}
+
+struct quarantine vms_new_quarantine(struct arena *arena, const struct vm_nics *known,
+				     const struct vm_nic *nic)
+{
+	struct quarantine quarantine = quarantine_new(arena, nic);
+
+	list_for_each (other, known)
+		if (streq(other->vm, nic->vm) && !streq(other->vm_id, nic->vm_id))
+			quarantine.by_name = false;
+	return quarantine;
+}
+
+/* ---- From quarantines to tags ---------------------------------------------------------------- */
+
+static void put_quarantine(struct quarantines *quarantines, const struct quarantine *quarantine)
+{
+	struct quarantine *place = NULL;
+
+	list_for_each (one, &quarantines->list)
+		if (streq(one->id, quarantine->id))
+			place = one;
+	if (!place)
+		place = list_push(&quarantines->arena, &quarantines->list);
+	record_copy(quarantine, &quarantines->arena, place, quarantine);
+}
+
+static int release_uncovered(struct vport_editor *editor, struct arena *arena,
+			     const struct quarantine_list *before, struct policy_errors *errors)
+{
+	int worst = 0;
+
+	for (size_t i = 0; i < editor->vports->nr; i++) {
+		struct vport *vport = editor->vports->list[i];
+		const struct vm_nic nic = vm_nic_of_spec(arena, vport->spec);
+		const struct quarantine *ended = quarantine_find(before, &nic);
+		int r;
+
+		if (!ended || quarantine_find(&editor->quarantines.list, &nic))
+			continue;
+		r = vport_quarantine(editor, vport, NULL, errors);
+		if (spec_is_quarantined(vport->spec))
+			put_quarantine(&editor->quarantines, ended);
+		worst = MIN(worst, r);
+	}
+	return worst;
+}
+
+static int tag_covered(struct vport_editor *editor, struct arena *arena,
+		       struct policy_errors *errors)
+{
+	int worst = 0;
+
+	for (size_t i = 0; editor->quarantines.list.nr && i < editor->vports->nr; i++) {
+		struct vport *vport = editor->vports->list[i];
+		const char *tag = quarantines_tag(&editor->quarantines, arena, vport->spec);
+		int r = 0;
+
+		if (tag)
+			r = vport_quarantine(editor, vport, tag, errors);
+		worst = MIN(worst, r);
+	}
+	return worst;
+}
+
+/* The list is saved last. After a crash in between, a tag or the list keeps the VM closed. */
+int vms_set_quarantines(struct vport_editor *editor, const struct quarantine_list *next,
+			struct policy_errors *errors)
+{
+	struct quarantines *quarantines = &editor->quarantines;
+	_cleanup_arena_ struct arena arena = {};
+	struct saved_failure failure;
+	struct quarantine_list before;
+	int released = 0, r;
+
+	if (!record_equal(quarantine_list, next, &quarantines->list)) {
+		record_copy(quarantine_list, &arena, &before, &quarantines->list);
+		quarantines_replace(quarantines, next);
+		released = release_uncovered(editor, &arena, &before, errors);
+	}
+	failure = failure_save(&arena, released);
+	r = tag_covered(editor, &arena, errors);
+	quarantines_save(quarantines, editor->instance->db);
+	if (released < 0)
+		return failure_restore(&failure);
+	return r;
+}
+
+/* ---- From tags to quarantines ---------------------------------------------------------------- */
+
+static bool covers_open_nic(const struct quarantine *quarantine, const struct vm_nics *known)
+{
+	list_for_each (nic, known)
+		if (!nic->quarantined && quarantine_covers(quarantine, nic))
+			return true;
+	return false;
+}
+
+/* Any host can send a vport here, with the tag and the id of another's VM. So unless the tag
+ * `is_trusted`, its quarantine closes no NIC that is open now. */
+static void keep_tag(struct vport_editor *editor, const struct vport *vport, bool is_trusted)
+{
+	struct quarantines *quarantines = &editor->quarantines;
+	const size_t max = is_trusted ? QUARANTINES_MAX : QUARANTINES_SHARED;
+	_cleanup_arena_ struct arena arena = {};
+	struct quarantine quarantine;
+	struct vm_nics known;
+	struct vm_nic nic;
+
+	if (!vport_has_operators_quarantine(vport) || editor->vports->restored)
+		return;
+	nic = vm_nic_of_spec(&arena, vport->spec);
+	if (quarantine_find(&quarantines->list, &nic) || quarantines->list.nr >= max)
+		return;
+	known = vms_list_nics(editor, &arena, false);
+	quarantine = vms_new_quarantine(&arena, &known, &nic);
+	quarantine.reason = quarantine_tag_reason(spec_quarantine_tag(vport->spec));
+	if (!is_trusted && covers_open_nic(&quarantine, &known)) {
+		quarantine.nic = nic.id;
+		if (covers_open_nic(&quarantine, &known))
+			return;
+	}
+	log_notice("vport %s: its quarantine now belongs to VM %s", nic.vport, nic.vm_id);
+	put_quarantine(quarantines, &quarantine);
+	quarantines->unsaved = true;
+	quarantines->untold = true;
+}
+
+int vms_open(struct vport_editor *editor)
+{
+	struct quarantines *quarantines = &editor->quarantines;
+	struct vports *vports = editor->vports;
+	int r = state_get(editor->instance->db, SETTING_QUARANTINES, quarantine_list,
+			  &quarantines->arena, &quarantines->list);
+	/* Release 0.6 had no list, and its command has tagged one NIC to isolate a VM. */
+	const bool has_only_tags = r == -ENOENT;
+
+	if (r < 0 && !has_only_tags)
+		return fail_errno(r, "cannot read the quarantines");
+	for (size_t i = 0; i < vports->nr; i++)
+		keep_tag(editor, vports->list[i], has_only_tags);
+	for (size_t i = 0; i < vports->nr; i++) {
+		struct vport *vport = vports->list[i];
+
+		if (quarantine_tag_lasts(spec_quarantine_tag(vport->spec)))
+			continue;
+		r = quarantines_cover(quarantines, vport->spec);
+		if (r < 0)
+			return r;
+		if (quarantine_tag_lasts(spec_quarantine_tag(vport->spec))) {
+			log_warning("vport %s: its VM is in quarantine, so it is too",
+				    vport->spec->name);
+			vport->lookups.spec_changed = true;
+			vports_touch(vports, vport, true);
+		}
+	}
+	quarantines_save(quarantines, editor->instance->db);
+	/* From now on, tags are not trusted. */
+	if (has_only_tags && !quarantines->list.nr)
+		state_set(editor->instance->db, SETTING_QUARANTINES, quarantine_list,
+			  &quarantines->list);
+	return 0;
+}
+
+void vms_turn(struct vport_editor *editor)
+{
+	const struct vports *vports = editor->vports;
+
+	slot_set_foreach (&vports->news.unsent, slot)
+		if (!(vports->slots[slot]->config.flags & DFW_VPORT_HELD))
+			keep_tag(editor, vports->slots[slot], false);
+	if (editor->quarantines.untold)
+		quarantines_save(&editor->quarantines, editor->instance->db);
+}
+
+/* ---- The cluster log ------------------------------------------------------------------------- */
+
+static bool covers_own_vport(const struct vports *vports, const struct quarantine *quarantine)
+{
+	_cleanup_arena_ struct arena arena = {};
+
+	for (size_t i = 0; i < vports->nr; i++) {
+		const struct vm_nic nic = vm_nic_of_spec(&arena, vports->list[i]->spec);
+
+		if (quarantine_covers(quarantine, &nic))
+			return true;
+	}
+	return false;
+}
+
+/* Decides on a quarantine of which the log has neither the beginning nor the end. If the log once
+ * had it, its entry is void or lost. The VM's host then submits it again. */
+static bool stays_unlogged(const struct vport_editor *editor, struct quarantine *quarantine,
+			   const struct logged_quarantines *log)
+{
+	if (!log->complete)
+		return true;
+	if (quarantine->ended)
+		return time(NULL) - quarantine->ended < END_KEPT_S;
+	if (quarantine->logged && !covers_own_vport(editor->vports, quarantine))
+		return false;
+	quarantine->logged = false;
+	return true;
+}
+
+struct quarantine_changes vms_follow_log(struct vport_editor *editor, struct arena *arena,
+					 const struct logged_quarantines *log)
+{
+	_cleanup_(policy_errors_free) struct policy_errors errors = {};
+	_cleanup_dict_ struct quarantine_dict active = {};
+	_cleanup_dict_ struct string_set ended = {};
+	struct quarantine_changes lacking = {};
+	struct quarantine_list own, next = {};
+
+	editor->quarantines.plain = log->plain;
+	list_for_each (id, &log->ended)
+		string_set_add(&ended, *id);
+	list_for_each (one, &log->active) {
+		one->logged = true;
+		*list_push(arena, &next) = *one;
+	}
+	list_for_each (one, &next)
+		dict_put(&active, one->id, one);
+	record_copy(quarantine_list, arena, &own, &editor->quarantines.list);
+	list_for_each (one, &own)
+		if (dict_has(&active, one->id))
+			dict_get(&active, one->id)->ended = one->ended;
+	list_for_each (one, &own)
+		if (!dict_has(&active, one->id) && !dict_has(&ended, one->id) &&
+		    stays_unlogged(editor, one, log))
+			*list_push(arena, &next) = *one;
+
+	lacking.lags = vms_set_quarantines(editor, &next, &errors) < 0;
+	list_for_each (one, &next)
+		if (one->ended || !one->logged)
+			*list_push(arena, &lacking.changes) = *one;
+	return lacking;
+}
+
+/* ---- Status ---------------------------------------------------------------------------------- */
+
+struct quarantined_vm_list vms_quarantined(const struct vport_editor *editor, struct arena *arena)
+{
+	struct quarantined_vm_list list = {};
+	struct vm_nics known;
+	bool has_log;
+
+	if (!editor->quarantines.list.nr)
+		return list;
+	known = vms_list_nics(editor, arena, false);
+	has_log = in_cluster(editor->instance->name);
+	list_for_each (one, &editor->quarantines.list) {
+		struct quarantined_vm vm = {.vm = one->vm,
+					    .vm_id = one->vm_id,
+					    .nic = one->nic,
+					    .reason = one->reason,
+					    .local = has_log && !one->logged};
+
+		if (one->ended)
+			continue;
+		list_for_each (nic, &known) {
+			if (!quarantine_covers(one, nic))
+				continue;
+			*list_push(arena, &vm.vports) = nic->vport;
+			if (!streq(nic->vm, one->vm))
+				vm.new_name = nic->vm;
+		}
+		record_copy(quarantined_vm, arena, list_push(arena, &list), &vm);
+	}
+	return list;
+}

@@ -1,0 +1,32 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_LOADER_VMS_H
+#define DFW_LOADER_VMS_H
+
+/* The VMs that this host knows, and the changes of their quarantines. */
+
+#include "loader/change/vport_editor.h"
+#include "ops/status/status_records.h"
+#include "ops/vports/quarantine.h"
+
+/* Lists the NICs of all VMs, those of this host first. */
+struct vm_nics vms_list_nics(const struct vport_editor *editor, struct arena *arena,
+			     bool with_revoked);
+/* Returns a new quarantine of the NIC's VM, which spares the other VMs of its name in `known`. */
+struct quarantine vms_new_quarantine(struct arena *arena, const struct vm_nics *known,
+				     const struct vm_nic *nic);
+/* Makes `next` the list of quarantines, brings the vports' tags in line, and saves it. A quarantine
+ * whose vport cannot be released stays. Errors are those of vport_quarantine(). */
+int vms_set_quarantines(struct vport_editor *editor, const struct quarantine_list *next,
+			struct policy_errors *errors);
+/* Takes over the quarantines of the cluster log, and returns what the log lacks. */
+struct quarantine_changes vms_follow_log(struct vport_editor *editor, struct arena *arena,
+					 const struct logged_quarantines *log);
+/* Reads the quarantines at the start, before the policy is compiled. Returns 0 or fail(). */
+int vms_open(struct vport_editor *editor);
+/* Begins a quarantine for each changed vport that has the tag without one, as after a migration.
+ * Call it in each turn of the loop, before cluster_link_turn(). */
+void vms_turn(struct vport_editor *editor);
+/* Describes the quarantines for `status`. */
+struct quarantined_vm_list vms_quarantined(const struct vport_editor *editor, struct arena *arena);
+
+#endif

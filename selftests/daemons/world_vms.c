@@ -1,0 +1,271 @@
+// SPDX-License-Identifier: GPL-2.0
+/* What is said of a VM holds for all its NICs, and for no other VM. Only h0 is an operator host. */
+#define PER_PROCESS _Thread_local
+#include "server/access/access.h"
+#include "selftests/daemons/dfwd_cluster.h"
+#include "selftests/daemons/dfwd_ctl.h"
+
+#define text(...) arena_printf(&arena, __VA_ARGS__)
+#define SPREAD_MS 3000
+#define STRANGER  200
+
+static struct arena arena;
+
+struct nic {
+	const char *name;
+	int number, host;
+	uint32_t device;
+};
+
+/* Runs a command, and lets all hosts hear of it. */
+static bool runs(int h, const char *command)
+{
+	bool is_done;
+
+	on(h);
+	is_done = does(command);
+	poll(NULL, 0, SPREAD_MS);
+	return is_done;
+}
+
+static struct nic plug(int h, const char *name, const char *options)
+{
+	static int last = 10;
+	struct nic nic = {.name = name, .number = ++last, .host = h};
+
+	on(h);
+	nic.device = kernel_add_device(text("nic%d", last));
+	CHECK(runs(h, text("vport add %1$s --dev nic%2$d --mac 02:00:00:00:77:%2$02x --ip "
+			   "10.77.0.%2$d %3$s",
+			   name, last, options)));
+	return nic;
+}
+
+static void remove_nic(struct nic nic)
+{
+	on(nic.host);
+	kernel_remove_device(nic.device);
+	poll(NULL, 0, 100);
+	CHECK(runs(nic.host, text("vport del %s", nic.name)));
+}
+
+static bool passes_on(struct nic nic, uint16_t port)
+{
+	const struct side from = dual_side(STRANGER), to = dual_side(nic.number);
+	const struct tcp_fields syn = new_syn(port);
+	struct frame frame = frame_ip(&from, &to, false, IPPROTO_TCP);
+
+	frame_tcp(&frame, &syn);
+	frame_done(&frame);
+	on(nic.host);
+	return device_passes(nic.device, true, &frame);
+}
+
+static bool is_open(struct nic nic)
+{
+	return passes_on(nic, 7000);
+}
+
+static bool editor_quarantines(const char *name)
+{
+	const char *tier = "acme";
+	const struct api_user user = {
+		.name = tier, .role = USER_EDITOR, .tiers = {.items = &tier, .nr = 1}, .id = tier};
+	_cleanup_json_ json_t *reply = NULL;
+
+	on(0);
+	access_call(&(struct dfw_context){.instance = "t"}, &user, "quarantine",
+		    json_pack("{s:s}", "name", name), &reply);
+	poll(NULL, 0, SPREAD_MS);
+	return json_object_get(reply, "result");
+}
+
+static void test_names(void)
+{
+	TEST("tags, mode and readiness take the name of a VM, or of one NIC")
+	{
+		const struct nic first = plug(1, "web", ""), second = plug(1, "web:1", "--vm web");
+
+		CHECK(runs(0, "vport set web --tag +role=web"));
+		CHECK(passes_on(first, 80));
+		CHECK(passes_on(second, 80));
+		CHECK(runs(0, "vport set web --nic --tag -role"));
+		CHECK(!passes_on(first, 80));
+		CHECK(passes_on(second, 80));
+		CHECK(runs(0, "vport set web --mode monitor"));
+		CHECK(shows("-j vport readiness web", "web:1"));
+		CHECK(runs(0, "vport set web:1 --mode enforce"));
+		CHECK(passes_on(first, 22));
+		CHECK(!passes_on(second, 22));
+		CHECK(fails("vport set web --tag a=b --ip 10.77.0.99", 2, "one NIC"));
+	}
+	TEST("a new NIC gets the tags and the mode of its VM, unless it has its own")
+	{
+		plug(1, "app", "--tag role=web");
+		CHECK(passes_on(plug(1, "app:1", "--vm app"), 80));
+		CHECK(!passes_on(plug(1, "app:2", "--vm app --tag role=db"), 80));
+		CHECK(runs(0, "vport set app --mode monitor"));
+		CHECK(passes_on(plug(1, "app:3", "--vm app"), 22));
+	}
+	TEST("an ambiguous name is refused, and an id decides")
+	{
+		const struct nic one = plug(0, "twin", "--vm-id pve/1");
+		const struct nic other = plug(1, "twin-2", "--vm twin --vm-id pve/2");
+
+		on(0);
+		CHECK(fails("quarantine twin", 2, "ambiguous*pve/1, pve/2"));
+		CHECK(fails("vport set twin --mode monitor", 2, "ambiguous"));
+		CHECK(fails("vport readiness twin", 2, "ambiguous"));
+		CHECK(runs(0, "quarantine pve/2"));
+		CHECK(is_open(one));
+		CHECK(!is_open(other));
+	}
+	TEST("only --force takes a vport from the device of a running VM")
+	{
+		const struct nic nic = plug(0, "busy", "");
+
+		CHECK(writes(POLICY_FILE, text("busy --mac 02:00:00:00:77:%02x", nic.number)));
+		CHECK(fails("vport apply " POLICY_FILE, 2, "--force=running-vm"));
+		CHECK(fails("vport set busy --dev other0", 2, "--force=running-vm"));
+		CHECK(!passes_on(nic, 22));
+		CHECK(runs(0, "vport apply --force=running-vm " POLICY_FILE));
+		CHECK(passes_on(nic, 22));
+	}
+}
+
+static void test_quarantines(void)
+{
+	TEST("a quarantine closes one NIC, or all and the later ones")
+	{
+		const struct nic first = plug(1, "db-a", "--vm db"),
+				 second = plug(1, "db-b", "--vm db");
+
+		CHECK(shows("quarantine db-b", "db-a of the same VM"));
+		CHECK(is_open(first));
+		CHECK(!is_open(second));
+		CHECK(runs(0, "quarantine db"));
+		CHECK(!is_open(first));
+		CHECK(!is_open(plug(1, "db-c", "--vm db")));
+		CHECK(fails("unquarantine db-b", 2, "whole VM"));
+		CHECK(runs(1, "unquarantine db"));
+		CHECK(is_open(second));
+		CHECK(is_open(plug(0, "db-d", "--vm db")));
+	}
+	TEST("a plain host's quarantine needs no dfwsyncd, outlives the vport, and meets a reused "
+	     "id")
+	{
+		struct nic nic = plug(1, "old", "--vm-id pve/3");
+
+		syncd_end(1, SIGKILL);
+		CHECK(does("quarantine old"));
+		CHECK(!is_open(nic));
+		remove_nic(nic);
+		CHECK(dfwd_restarts());
+		syncd_start(1);
+		on(2);
+		CHECK(soon_shows("status", "VM old (pve/3); no vport"));
+		nic = plug(2, "new", "--vm-id pve/3");
+		CHECK(!is_open(nic));
+		CHECK(shows("status", "new has this id now"));
+		remove_nic(nic);
+		CHECK(fails("unquarantine old", 1, "operator host"));
+		CHECK(runs(0, "unquarantine old"));
+		CHECK(is_open(plug(2, "newer", "--vm-id pve/3")));
+	}
+	TEST("the command reaches the VM from a host that has only a copy of its vport")
+	{
+		const struct nic nic = plug(1, "mover", "");
+
+		CHECK(runs(1, "migrate prepare mover --to h0 --wait 20"));
+		on(0);
+		CHECK(does("quarantine mover"));
+		CHECK(!is_open(nic));
+		CHECK(runs(0, "unquarantine mover"));
+		CHECK(is_open(nic));
+		CHECK(runs(1, "migrate rollback mover"));
+	}
+	TEST("a VM is quarantined and released while its host is away")
+	{
+		const struct nic nic = plug(1, "far", "");
+
+		syncd_end(1, SIGKILL);
+		on(0);
+		CHECK(fails("quarantine far", 4, "h1"));
+		on(1);
+		syncd_start(1);
+		CHECK(soon_shows("vport show far", "quarantined"));
+		CHECK(!is_open(nic));
+		syncd_end(1, SIGKILL);
+		on(0);
+		CHECK(fails("unquarantine far", 4, "h1"));
+		on(1);
+		syncd_start(1);
+		CHECK(soon_shows("vport show far", "enforcing"));
+		CHECK(is_open(nic));
+	}
+}
+
+static void test_rights(void)
+{
+	TEST("a plain host neither quarantines nor releases another's VM by claiming its id")
+	{
+		const struct nic victim = plug(1, "victim", "--vm-id pve/4");
+
+		plug(2, "forged", "--vm-id pve/4");
+		CHECK(runs(2, "quarantine forged"));
+		CHECK(is_open(victim));
+		CHECK(runs(0, "quarantine victim"));
+		CHECK(runs(2, "unquarantine forged"));
+		CHECK(!is_open(victim));
+		remove_nic(victim);
+		poll(NULL, 0, 10000);
+		CHECK(!is_open(plug(0, "victim", "--vm-id pve/4")));
+	}
+	TEST("a vport that migrates in with the tag closes no other")
+	{
+		const struct nic victim = plug(0, "target", "--vm-id pve/5");
+		const struct nic sent = plug(2, "sent", "--vm-id pve/5 --tag dfw-quarantine=yes");
+
+		CHECK(runs(2, "migrate prepare sent --to h0 --wait 20"));
+		CHECK(does("migrate start sent"));
+		kernel_remove_device(sent.device);
+		on(0);
+		kernel_add_device(text("nic%d", sent.number));
+		CHECK(runs(0, "migrate activate sent"));
+		CHECK(shows("vport show sent", "quarantined"));
+		CHECK(is_open(victim));
+	}
+	TEST("an editor quarantines its own NICs only")
+	{
+		const struct nic own = plug(1, "shop-a", "--vm shop --vm-id pve/6 --tag app=acme");
+		const struct nic namesake = plug(1, "shop", "--vm-id pve/7");
+		const struct nic inside = plug(1, "router", "--tag app=acme");
+		const struct nic outside = plug(1, "router:1", "--vm router --tag app=other");
+
+		CHECK(!editor_quarantines("pve/7"));
+		CHECK(editor_quarantines("shop"));
+		CHECK(!is_open(own));
+		CHECK(is_open(namesake));
+		CHECK(editor_quarantines("router"));
+		CHECK(!is_open(inside));
+		CHECK(is_open(outside));
+	}
+}
+
+int main(void)
+{
+	world_is_sleepy = true;
+	TEST("three hosts make a cluster")
+	{
+		CHECK(say(make_cluster()));
+		CHECK(writes(POLICY_FILE,
+			     "default drop\ntier base {\nall: allow in service tcp 7000\n"
+			     "web: allow in to tag role=web service tcp 80\n}\n"
+			     "tier acme applied-to tag app=acme { }\n"));
+		CHECK(runs(0, "policy apply " POLICY_FILE));
+	}
+	test_names();
+	test_quarantines();
+	test_rights();
+	return cluster_end();
+}

@@ -1,0 +1,309 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Keeps the quarantines of VMs in the cluster log, and exchanges them with dfwd. */
+#include "common/base/hash.h"
+#include "common/base/log.h"
+#include "sync/daemon/control.h"
+#include "sync/daemon/daemon.h"
+#include "sync/daemon/vports/vport_text.h"
+
+#define QUARANTINE_KIND "quarantine"
+#define SUBMITTED_MAX	12  /* in one request, which must fit QUERY_BYTES */
+#define SUBMIT_MS	250 /* the least time between two such requests of a host */
+#define RETRY_MS	5000
+
+void quarantine_log_read(struct syncd *d)
+{
+	const struct entry_dict *records = cluster_log_records(d, QUARANTINE_KIND);
+	struct quarantine_log *log = &d->quarantines;
+	uint64_t hash = 0;
+
+	if (log->read_at == d->log.set->record_changes)
+		return;
+	log->read_at = d->log.set->record_changes;
+	dict_for_each (entry, records)
+		hash = hash_bytes(hash, &entry->name, sizeof(entry->name));
+	if (hash == log->hash)
+		return;
+	log->hash = hash;
+	log->is_told = false;
+	log->knows_tags = false;
+	log->tell_ms = 0;
+	arena_free(&log->arena);
+	log->logged = (struct logged_quarantines){};
+	dict_for_each (entry, records) {
+		struct quarantine one;
+
+		if (!entry->content)
+			*list_push(&log->arena, &log->logged.ended) =
+				arena_strdup(&log->arena, entry->key);
+		else if (record_decode(quarantine, entry->content, &log->arena, &one) == 0 &&
+			 quarantine_valid(&one) && streq(one.id, entry->key))
+			*list_push(&log->arena, &log->logged.active) = one;
+	}
+}
+
+/* ---- Appending ------------------------------------------------------------------------------- */
+
+struct rival_search {
+	struct syncd *d;
+	uint32_t host;
+	struct quarantine quarantine;
+	bool found;
+};
+
+static void note_rival(void *data, const struct sync_vport *vport)
+{
+	char name[WIRE_TEXT_LEN] = "", vm[WIRE_TEXT_LEN] = "", vm_id[WIRE_TEXT_LEN] = "";
+	struct vm_nic nic = {.vport = name, .vm = vm, .vm_id = vm_id};
+	_cleanup_arena_ struct arena arena = {};
+	struct rival_search *search = data;
+	struct vport_info info;
+
+	if (vport->host == search->host && !vport->contested)
+		return;
+	vport_text(vport->description, VPORT_NAME, name);
+	vport_text(vport->description, VPORT_WIRE_VM, vm);
+	vport_text(vport->description, VPORT_WIRE_VM_ID, vm_id);
+	if (quarantine_tags_only(vport) &&
+	    vport_to_info(vport->vport, vport->epoch, vport->description, &arena, &info) == 0)
+		nic.vm_id = info.status.settings.vm_id;
+	nic = vm_nic_complete(&arena, nic);
+	if (quarantine_covers(&search->quarantine, &nic) && !vport->ended &&
+	    !signatures_revoked(search->d, vport->host) && !vport_is_removed(search->d, vport))
+		search->found = true;
+}
+
+/* Whether it is certain that no other host has a vport of the quarantine's VM. */
+static bool has_vm_alone(struct syncd *d, uint32_t host, const struct quarantine *quarantine)
+{
+	struct rival_search search = {.d = d, .host = host, .quarantine = *quarantine};
+
+	if (!d->saved_registry.whole || !sync_in_step(d->cluster.sync))
+		return false;
+	search.quarantine.nic = NULL;
+	sync_each_vport(d->cluster.sync, note_rival, &search);
+	return !search.found;
+}
+
+/* Whether a host without the operator role may make this change. */
+static bool plain_host_may(struct syncd *d, uint32_t host, const struct quarantine *change)
+{
+	const struct quarantine_list *active = &d->quarantines.logged.active;
+	char name[WIRE_TEXT_LEN];
+	size_t nr = 0;
+
+	cluster_host_name(d, host, name);
+	list_for_each (one, active) {
+		if (!streq(one->host, name))
+			continue;
+		if (change->ended && streq(one->id, change->id))
+			return has_vm_alone(d, host, one);
+		nr++;
+	}
+	if (change->ended || nr >= QUARANTINES_EACH || active->nr >= QUARANTINES_SHARED)
+		return false;
+	return has_vm_alone(d, host, change);
+}
+
+bool quarantine_log_append(struct syncd *d, uint32_t host, const struct quarantine *change)
+{
+	const struct log_entry *entry =
+		dict_get(cluster_log_records(d, QUARANTINE_KIND), change->id);
+	const bool is_operator = signatures_operator(d, host);
+	struct quarantine logged = *change;
+	char name[WIRE_TEXT_LEN];
+	json_t *content = NULL;
+
+	if (entry && (!entry->content || !change->ended))
+		return true;
+	if (!quarantine_valid(change) || !cluster_log_may_record(d))
+		return false;
+	if (!is_operator && !plain_host_may(d, host, change))
+		return false;
+	if (!is_operator || !logged.host)
+		logged.host = cluster_host_name(d, host, name);
+	logged.logged = false;
+	if (!change->ended)
+		content = record_encode(quarantine, &logged);
+	return cluster_log_append(d, QUARANTINE_KIND, change->id, NULL, content) == 0;
+}
+
+/* Beginnings come first. A new reason is a beginning and an end, and must leave no gap. */
+static void append_changes(struct syncd *d, uint32_t host, const struct quarantine_list *changes)
+{
+	_cleanup_dict_ struct string_set refused = {};
+
+	list_for_each (change, changes)
+		if (!change->ended && !quarantine_log_append(d, host, change))
+			string_set_add(&refused, change->vm_id);
+	list_for_each (change, changes)
+		if (change->ended && !dict_has(&refused, change->vm_id))
+			quarantine_log_append(d, host, change);
+}
+
+static int take_submission(struct syncd *d, struct control_call *call, struct arena *arena,
+			   const struct quarantine_changes *submitted)
+{
+	int64_t *quiet_until_ms;
+
+	(void)arena;
+	if (!call->request->from || call->service == d->control.service ||
+	    submitted->changes.nr > SUBMITTED_MAX)
+		return fail_invalid("only another host submits quarantines, at most %d at once",
+				    SUBMITTED_MAX);
+	quiet_until_ms = dict_ensure(&d->quarantines.quiet_until_ms, call->request->from, free);
+	if (d->loop.now_ms >= *quiet_until_ms) {
+		*quiet_until_ms = d->loop.now_ms + SUBMIT_MS;
+		quarantine_log_read(d);
+		append_changes(d, peer_request_sender(call->sender), &submitted->changes);
+	}
+	control_done(call, NULL);
+	return 0;
+}
+SYNCD_SERVES(quarantine_submit, take_submission);
+
+/* ---- Submitting ------------------------------------------------------------------------------ */
+
+struct operator_hosts {
+	struct syncd *d;
+	struct arena *arena;
+	LIST_OF(uint32_t);
+};
+
+static void note_operator(void *data, const struct member_record *member)
+{
+	struct operator_hosts *hosts = data;
+
+	if (member->state < MEMBER_DEAD && signatures_operator(hosts->d, member->host))
+		*list_push(hosts->arena, hosts) = member->host;
+}
+
+static void on_submitted(void *data, const struct query *query, json_t *answer)
+{
+	struct syncd *d = data;
+
+	if (answer && d->cluster.sync)
+		sync_log_expect(d->cluster.sync, query_host(query));
+}
+
+/* Whether the end of a quarantine must wait until the log has the one that replaces it. */
+static bool awaits_successor(const struct quarantine_list *lacking, const struct quarantine *change)
+{
+	list_for_each (other, lacking)
+		if (change->ended && !other->ended && streq(other->vm_id, change->vm_id))
+			return true;
+	return false;
+}
+
+/* The operator hosts take turns, and so do the changes: either may be refused for good. */
+static void submit_changes(struct syncd *d)
+{
+	const struct quarantine_log *log = &d->quarantines;
+	_cleanup_arena_ struct arena arena = {};
+	struct operator_hosts hosts = {.d = d, .arena = &arena};
+	struct quarantine_changes request = {};
+	size_t first;
+
+	sync_each_member(d->cluster.sync, note_operator, &hosts);
+	if (!hosts.nr)
+		return;
+	first = log->attempts / hosts.nr * SUBMITTED_MAX;
+	for (size_t i = 0; i < log->lacking.nr && request.changes.nr < SUBMITTED_MAX; i++) {
+		const struct quarantine *change =
+			&log->lacking.items[(first + i) % log->lacking.nr];
+
+		if ((!change->ended || change->logged) && !awaits_successor(&log->lacking, change))
+			*list_push(&arena, &request.changes) = *change;
+	}
+	if (request.changes.nr)
+		query_ask(d, hosts.items[log->attempts % hosts.nr],
+			  query_request(operation_quarantine_submit.name,
+					record_encode(quarantine_changes, &request)),
+			  RETRY_MS, on_submitted, d);
+}
+
+static void log_lacking(struct syncd *d)
+{
+	struct quarantine_log *log = &d->quarantines;
+
+	if (d->loop.now_ms >= log->submit_ms) {
+		if (log->logged.plain)
+			submit_changes(d);
+		else
+			append_changes(d, d->cluster.host, &log->lacking);
+		log->attempts++;
+		log->submit_ms = d->loop.now_ms + MIN((int64_t)log->attempts * SUBMIT_MS, RETRY_MS);
+	}
+	loop_wake(&d->loop, log->submit_ms);
+}
+
+/* ---- dfwd ------------------------------------------------------------------------------------ */
+
+static void on_told(void *data, int status, const struct dfwd_reply *reply)
+{
+	struct syncd *d = data;
+	struct quarantine_log *log = &d->quarantines;
+
+	log->is_telling = false;
+	if (!d->cluster.sync)
+		return;
+	if (log->is_told && reply && (status < 0 || dfwd_result(link_quarantines, reply)->lags)) {
+		log->is_told = false;
+		log->tell_ms = d->loop.now_ms + RETRY_MS;
+	}
+	if (status < 0)
+		return;
+	arena_free(&log->lacking_arena);
+	record_copy(quarantine_list, &log->lacking_arena, &log->lacking,
+		    &dfwd_result(link_quarantines, reply)->changes);
+	log->attempts = 0;
+	log->submit_ms = 0;
+}
+
+static int note_change(struct syncd *d, struct control_call *call, struct arena *arena,
+		       const struct empty *arguments)
+{
+	(void)arena, (void)arguments;
+	d->quarantines.is_told = false;
+	d->quarantines.tell_ms = 0;
+	control_done(call, NULL);
+	return 0;
+}
+SYNCD_SERVES(link_quarantined, note_change);
+
+void quarantine_log_turn(struct syncd *d)
+{
+	struct quarantine_log *log = &d->quarantines;
+	const bool plain = !signatures_operator(d, d->cluster.host);
+
+	quarantine_log_read(d);
+	if (!log->logged.complete && !d->recovery.pending && cluster_log_caught_up(d) &&
+	    sync_log_status(d->cluster.sync).informed) {
+		log->logged.complete = true;
+		log->is_told = false;
+	}
+	if (log->logged.plain != plain)
+		log->is_told = false;
+	log->logged.plain = plain;
+	if (!log->is_told && !log->is_telling && d->loop.now_ms >= log->tell_ms &&
+	    dfwd_connected(d)) {
+		log->is_telling = dfwd_call(d, link_quarantines, &log->logged, on_told, d) == 0;
+		log->is_told = log->is_telling;
+	}
+	/* A backup may have a beginning whose end the log has yet to fetch. */
+	if (log->lacking.nr && !d->recovery.pending)
+		log_lacking(d);
+	quarantine_tags_turn(d);
+}
+
+void quarantine_log_stop(struct syncd *d)
+{
+	struct quarantine_log *log = &d->quarantines;
+
+	arena_free(&log->arena);
+	arena_free(&log->lacking_arena);
+	dict_clear(&log->quiet_until_ms);
+	dict_clear(&log->tagged);
+	dict_clear(&log->due);
+	*log = (struct quarantine_log){};
+}
