@@ -68,6 +68,8 @@ DFW_STEP int apply_rule(struct packet *p, const struct dfw_vport_config *config)
 	default:
 		return info->flags & DFW_RULE_DEFAULT ? DFW_REASON_DEFAULT : DFW_REASON_RULE;
 	}
+	if (claim_is_pending(p, config))
+		return DFW_REASON_ADDRESS_PENDING;
 	if (unlikely(dfw_rule_has_server_name(info))) {
 		reason = await_hello(p);
 		if (reason)
@@ -173,7 +175,8 @@ static __always_inline int begin_if_allowed(context_t *ctx, struct packet *p,
 		count_new_flow(p);
 	if (unlikely(p->decision.adopted))
 		packet_restore_view(p);
-	if (verdict > VERDICT_PASS && vport_learns(config))
+	/* Not for a DHCP reply: its client would take the question for a conflict. */
+	if (vport_learns(config) && (verdict > VERDICT_PASS || p->decision.new_flows))
 		claim_called(p);
 	return verdict;
 }

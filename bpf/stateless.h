@@ -43,7 +43,7 @@ DFW_STEP bool stateless_allows(struct packet *p)
 	if (!p)
 		return false;
 	config = vport_config(p->slot, p->bank);
-	if (!config)
+	if (!config || claim_is_pending(p, config))
 		return false;
 	info = rule_of_packet(p, config, &slot);
 	if (!info || info->action != DFW_ACTION_ALLOW || !(info->flags & DFW_RULE_STATELESS))

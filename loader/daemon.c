@@ -167,6 +167,7 @@ static void connect_parts(struct dfwd *d)
 	d->learn.object = &d->object;
 	d->learn.vports = &d->vports;
 	d->learn.realised = &d->realised;
+	d->learn.cluster_member = &d->editor.cluster_member;
 	d->name_lookups.realised = &d->realised;
 	d->editor.instance = &d->instance;
 	d->editor.object = &d->object;

@@ -319,11 +319,13 @@ struct policy_vport {
 	size_t nr_tags;
 	const struct dfw_addr *addresses; /* the addresses that this vport owns exclusively */
 	size_t nr_addresses;
+	size_t nr_learned; /* the last ones of them were learned */
 	const struct policy_prefix *prefixes;
 	size_t nr_prefixes;
-	const char *profile; /* the name of its profile; NULL means "default" */
-	bool here;	     /* the vport is on this host, so rule sets are compiled for it */
-	bool only_learned;   /* it has no configured address or prefix */
+	const char *profile;	/* the name of its profile; NULL means "default" */
+	bool here;		/* the vport is on this host, so rule sets are compiled for it */
+	bool only_learned;	/* it has no configured address or prefix */
+	bool learns_by_default; /* it learns addresses, unless its profile says otherwise */
 	/* Set if it is uncertain which vport owns these addresses. They are then in no group, match
 	 * every denying rule that names vports, and match no allowing rule that excludes vports.
 	 * Like `lost_addresses`, this affects only how the rules of other vports see the
@@ -416,6 +418,8 @@ bool *policy_groups_of(const struct policy *policy, const struct group_query *qu
 /* Like policy_groups_of(), for one group and without the members at run time. */
 bool policy_group_holds(const struct policy *policy, const struct group *group,
 			const struct group_query *query);
+/* Whether the group POLICY_RESERVED has the address, whichever vport uses it. */
+bool policy_reserves_address(const struct policy *policy, const struct dfw_addr *address);
 /* Whether the rule's local end (`to` inbound, `from` outbound) includes the query's vport or
  * overlaps its prefixes. `groups` is from policy_groups_of(). True for a default rule. */
 bool policy_rule_concerns(const struct policy *policy, uint32_t id, enum dfw_direction direction,

@@ -345,7 +345,8 @@ enum vport_number {
 	VPORT_VM_STOPPED = 20,
 	/* a flag: the vport protects a host that has management addresses configured */
 	VPORT_MANAGED = 29,
-	VPORT_SUCCESSOR = 40,	 /* u32: the host that the vport was handed over to */
+	VPORT_LEARNS_BY_DEFAULT = 30, /* a flag, see spec_learns_by_default() */
+	VPORT_SUCCESSOR = 40,	      /* u32: the host that the vport was handed over to */
 	VPORT_STEERING_TAG = 41, /* u16: the VLAN that names it in mirrored and inspected packets */
 };
 

@@ -134,8 +134,26 @@ DFW_STEP bool claim(struct packet *p, const struct dfw_addr *addr, __u32 as)
 	return is_free;
 }
 
-/* Handles a dropped packet to the VM. Its destination may be an address that the vport has not
- * learned yet, so dfwd asks the VM. */
+/* Must a packet without a flow wait, since its peer may not know whose the local address is? */
+static __always_inline bool claim_is_pending(const struct packet *p,
+					     const struct dfw_vport_config *config)
+{
+	int owned;
+
+	if (likely(!(config->flags & DFW_VPORT_LEARNS_FIRST)) ||
+	    dfw_vport_monitors(config, p->now_ns))
+		return false;
+	owned = vport_owned(config, &p->key.local);
+	if (owned & OWNED)
+		return (owned & (OWNED_PENDING | OWNED_WITHIN)) == OWNED_PENDING;
+	if (p->direction == DFW_OUT)
+		return p->flags & PACKET_CLAIMS;
+	return config->flags & DFW_VPORT_ONLY_LEARNED && !(p->flags & PACKET_LINK_CAST) &&
+	       !addr_multicast(&p->key.local) && !addr_broadcast(&p->key.local);
+}
+
+/* Handles a packet without a flow to the VM. Its destination may be an address that the vport has
+ * not learned yet, so dfwd asks the VM. */
 static __always_inline int claim_called(struct packet *p)
 {
 	const struct dfw_vport_config *config = vport_config(p->slot, p->bank);

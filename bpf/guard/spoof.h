@@ -342,7 +342,12 @@ DFW_STEP int spoof_arp(context_t *ctx, struct packet *p)
 			probe_ask(p, &target);
 			return VERDICT_PASS;
 		}
-		return spoof_use(p, config, &sender) ? VERDICT_PASS : DFW_REASON_ARP_SPOOF;
+		if (spoof_use(p, config, &sender))
+			return VERDICT_PASS;
+		/* All NICs of a VM may reply for an address. A request shows which one uses it. */
+		if (config->next_sibling && arp.operation == bpf_htons(ARP_REQUEST))
+			claim(p, &sender, DFW_CLAIM_SENT);
+		return DFW_REASON_ARP_SPOOF;
 	}
 	if (vport_learns(config)) {
 		__builtin_memcpy(p->headers.source_mac, arp.sender_mac,

@@ -442,6 +442,7 @@ enum owned {
 	OWNED_TOO = 1 << 1,	  /* learned or shared: others may have it as well */
 	OWNED_WITHIN = 1 << 2,	  /* in a prefix of the vport */
 	OWNED_ONCE_USED = 1 << 3, /* in a shared prefix: belongs to the vport that uses it */
+	OWNED_PENDING = 1 << 4,	  /* beside OWNED_TOO, see DFW_ADDRESS_PENDING */
 	OWNED = OWNED_ALONE | OWNED_TOO | OWNED_WITHIN,
 };
 
@@ -466,6 +467,8 @@ DFW_STEP int vport_owns_at(const struct dfw_vport_config *config, const struct d
 	if (bits && bits < DFW_ADDR_BITS)
 		return config->address_flags[i] & DFW_ADDRESS_ONCE_USED ? OWNED_ONCE_USED
 									: OWNED_WITHIN;
+	if (config->address_flags[i] & DFW_ADDRESS_PENDING)
+		return OWNED_TOO | OWNED_PENDING;
 	return bits || config->address_flags[i] ? OWNED_TOO : OWNED_ALONE;
 }
 

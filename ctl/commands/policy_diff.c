@@ -384,7 +384,8 @@ static enum exit_status print_guard_drops(const struct invocation *call,
 		if (drop->reason == DFW_REASON_DHCP_SERVER && !drop->certain)
 			text_cell(table, "the guard is off; wait until a client has got a lease");
 		else
-			text_cell(table, reason_texts[drop->reason].advice);
+			text_cell(table,
+				  string_or(drop->advice, reason_texts[drop->reason].advice));
 	}
 	return finish_table(table);
 }

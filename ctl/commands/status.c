@@ -98,6 +98,13 @@ static void open_lines(struct table *table, const struct host_status *status)
 		table_line(table, "rule gap", COLOR_YELLOW, "vport %s: %s", vport->vport,
 			   vport->text);
 	}
+	list_for_each (vport, &status->dfwd.not_learning) {
+		table_line(
+			table, "warning", COLOR_YELLOW,
+			"vport %s: release 0.6 has made it without an address, so it learns none "
+			"until `dfwctl vport set %s --learn`",
+			*vport, *vport);
+	}
 	list_for_each (vport, &status->dfwd.without_address) {
 		table_line(table, "warning", COLOR_YELLOW,
 			   "vport %s has no known address, so rule %s does not match it as a peer",

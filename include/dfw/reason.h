@@ -4,6 +4,10 @@
 
 #include <dfw/types.h>
 
+#define DFW_ADDRESS_ADVICE                                                                         \
+	"if the vport does not learn, and the guest may use the address: `dfwctl vport set VPORT " \
+	"--ip +ADDR`, or --shared-ip at each VM if it fails over"
+
 /* Every verdict of the datapath: X(enumerator, counter field as bpftool shows it, name on the
  * command line and in JSON, meaning, advice for the operator). Within `..`, ops/trace/advice.c
  * replaces VPORT, MAC, ADDR, VLAN, TYPE (the EtherType) and RULE (one that would allow the packet)
@@ -49,7 +53,7 @@
 	  "port in hairpin mode returns the VM's own broadcasts, which is harmless")               \
 	X(SOURCE_ADDRESS, source_address, "source-address",                                        \
 	  "the VM sends from an address that is not its own",                                      \
-	  "if the guest may use the address: `dfwctl vport set VPORT --ip +ADDR`")                 \
+	  "a router needs a profile with guard-address off; " DFW_ADDRESS_ADVICE)                  \
 	X(OWN_ADDRESS, own_address, "own-address", "another machine sends from the VM's address",  \
 	  "look for a second machine with the address `ADDR`; its MAC is `MAC`")                   \
 	X(MARTIAN, martian, "martian",                                                             \
@@ -60,12 +64,12 @@
 	X(ARP, arp, "arp", "malformed ARP or RARP, or of a kind that is not allowed",              \
 	  "look at the sender: no working stack sends this")                                       \
 	X(ARP_SPOOF, arp_spoof, "arp-spoof", "ARP that claims another machine's address or MAC",   \
-	  "if the guest may use the address: `dfwctl vport set VPORT --ip +ADDR`")                 \
+	  DFW_ADDRESS_ADVICE)                                                                      \
 	X(ND, nd, "nd", "neighbour discovery: malformed, or not allowed",                          \
 	  "look at the sender: the message may come from another link")                            \
 	X(ND_SPOOF, nd_spoof, "nd-spoof",                                                          \
 	  "neighbour discovery with an address or MAC that its sender may not use",                \
-	  "if the guest may use the address: `dfwctl vport set VPORT --ip +ADDR`")                 \
+	  DFW_ADDRESS_ADVICE)                                                                      \
 	X(ROUTER_ADVERTISEMENT, router_advertisement, "router-advertisement",                      \
 	  "a router's message from a VM",                                                          \
 	  "use a profile with `guard-ra off` if this guest is a router")                           \
@@ -201,7 +205,11 @@
 	X(FOR_OTHERS, for_others, "for-others",                                                    \
 	  "a neighbour's DHCP, IGMP, MLD, ND or RARP message that is meant for other machines",    \
 	  "no action is needed, unless the VM is a DHCP server, which needs `guard-dhcp off`, "    \
-	  "or a router, which needs `guard-ra off`")
+	  "or a router, which needs `guard-ra off`")                                               \
+	X(ADDRESS_PENDING, address_pending, "address-pending",                                     \
+	  "the VM's address is still being learned, so a denial by its tags could miss it",        \
+	  "no action is needed if this ends within seconds; a router needs a profile with "        \
+	  "`guard-address off`")
 
 enum dfw_reason {
 #define DFW_REASON_ENUM(symbol, field, name, help, advice) DFW_REASON_##symbol,

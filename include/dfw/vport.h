@@ -84,7 +84,7 @@ DFW_ASSERT_SIZE(struct dfw_profile, 64 + 8 * DFW_FLOW_STATE_CAPACITY);
 #define DFW_DEFAULT_MAX_HALF_OPEN     4096
 #define DFW_DEFAULT_REJECT_PER_SECOND 100
 #define DFW_DEFAULT_MAX_FRAGMENTS     1024
-#define DFW_DEFAULT_MAX_LEARNED	      16
+#define DFW_DEFAULT_MAX_LEARNED	      32
 #define DFW_DEFAULT_LEARNED_SECONDS   1800
 #define DFW_DEFAULT_RESYNC_SECONDS    30
 
@@ -125,6 +125,9 @@ enum dfw_vport_flag {
 	DFW_VPORT_CAPTURED = 1 << 25,  /* `captures` is not 0, so all packets take the slow path */
 	DFW_VPORT_STEERED = 1 << 26,   /* a rule has `mirror` or `inspect` */
 	DFW_VPORT_INSPECTED = 1 << 27, /* a rule has `inspect` */
+	/* It learns with guard-address, and a rule may deny its traffic only where its address is
+	 * known. So an address begins no flow until it is learned and no longer pending. */
+	DFW_VPORT_LEARNS_FIRST = 1 << 28,
 };
 #define DFW_VPORT_UPGRADING (DFW_VPORT_JOINING | DFW_VPORT_LEADING)
 
@@ -155,6 +158,7 @@ enum dfw_address_flag {
 	/* Other vports have the prefix, too. Each address belongs to the vport that uses
 		 * it. */
 	DFW_ADDRESS_ONCE_USED = 1 << 1,
+	DFW_ADDRESS_PENDING = 1 << 2, /* just learned: other hosts may not know it yet */
 };
 
 struct dfw_vport_mac {

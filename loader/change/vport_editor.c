@@ -21,6 +21,7 @@
 #include "policy/followed.h"
 #include "policy/language/model.h"
 #include "loader/change/vport_editor.h"
+#include "common/base/addr.h"
 
 /* An address that the operator assigns overrides one learned from a VM. */
 static int unlearn(const struct vports *vports, struct wanted *wanted,
@@ -377,14 +378,30 @@ static void forget_unguarded(const struct policy *policy, const struct vport *vp
 			     struct vport_spec *spec)
 {
 	const uint32_t both = DFW_PROFILE_LEARN | DFW_PROFILE_GUARD_ADDRESS;
+	const struct policy_vport changed = vport_of_spec(spec);
 	struct dfw_profile next;
 
 	if ((vport->config.profile.flags & both) != DFW_PROFILE_LEARN || !policy ||
-	    profile_complete(policy, spec->profile, &next) < 0 ||
+	    profile_of_vport(policy, &changed, &next) < 0 ||
 	    (next.flags & both) != DFW_PROFILE_GUARD_ADDRESS)
 		return;
 	while (spec->nr_learned > 0)
 		spec_forget(spec, &spec->learned[spec->nr_learned - 1]);
+}
+
+/* A vport's first given addresses replace those that it has learned for want of any. */
+static void forget_replaced(const struct policy *policy, const struct vport *vport,
+			    struct vport_spec *spec)
+{
+	if (!spec_learns_by_default(vport->spec) || !spec->nr_ips || spec_learns(spec, policy))
+		return;
+	for (size_t i = spec->nr_learned; i > 0; i--) {
+		const struct dfw_addr address = spec->learned[i - 1];
+
+		if (!spec_has_within(spec, &address) &&
+		    !(spec_takes_link_local(spec) && addr_is_link_local6(&address)))
+			spec_forget(spec, &address);
+	}
 }
 
 int vport_set(struct vport_editor *editor, struct vport *vport, struct vport_spec **spec,
@@ -398,6 +415,7 @@ int vport_set(struct vport_editor *editor, struct vport *vport, struct vport_spe
 	int r = host_spec_prepare(editor, vport->spec, *spec);
 
 	forget_unguarded(editor->realised->policy, vport, *spec);
+	forget_replaced(editor->realised->policy, vport, *spec);
 	if (r == 0)
 		r = quarantines_cover(&editor->quarantines, *spec);
 	if (r == 0)

@@ -57,6 +57,8 @@ static int inherit(struct vport_spec *spec, const struct vport_spec *from)
 	}
 	memcpy(spec->learned, from->learned, sizeof(spec->learned));
 	spec->nr_learned = spec_enters_space(spec, from) ? 0 : from->nr_learned;
+	spec->pending = from->pending;
+	spec->predates_learning = from->predates_learning;
 	spec_derive_addresses(spec);
 	spec->host = from->host;
 	if (spec_is_host(from) && spec_host_tag(from))

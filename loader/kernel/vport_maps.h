@@ -17,8 +17,9 @@
  * discovery whether it still has the address. Times are CLOCK_MONOTONIC. */
 struct kept_address {
 	struct dfw_addr address;
-	uint64_t kept_ns;  /* when the VM last confirmed the address */
-	uint64_t asked_ns; /* when the VM was last asked */
+	uint64_t learned_ns; /* when the vport has got it; 0: unknown */
+	uint64_t kept_ns;    /* when the VM last confirmed the address */
+	uint64_t asked_ns;   /* when the VM was last asked */
 	/* Since when the address is in doubt. Unless the VM answers soon, it loses the address. 0:
 	 * no doubt. */
 	uint64_t unconfirmed_ns;

@@ -11,6 +11,7 @@
 #include "loader/realise/save.h"
 #include "common/base/addr.h"
 #include "libdfw/model/vports/claims.h"
+#include "libdfw/model/vports/packed_tags.h"
 #include "libdfw/pins/view_pins.h"
 #include "loader/learn/learn.h"
 #include "loader/kernel/ask.h"
@@ -27,6 +28,13 @@
 #define PROBING_NS (15 * SECOND_NS)
 /* Time that a VM gets to confirm that it still uses a learned address. */
 #define UNCONFIRMED_NS (2 * SECOND_NS)
+/* The same if another host's vport has learned it, too: until then no allowance matches it. */
+#define FAILOVER_NS (SECOND_NS * 6 / 10)
+#define REVIEW_NS   (SECOND_NS / 5) /* the interval of reviews while an address is unsettled */
+#define PENDING_NS  SECOND_NS	    /* time for a learned address to reach the other hosts */
+#define RETRY_NS    (SECOND_NS / 2) /* time for the previous master to give an address up */
+/* When an IPv6 address is ready after its probe: one second (RFC 4862 5.4), and a margin. */
+#define TENTATIVE_NS (SECOND_NS * 5 / 4)
 /* How long a VM may be silent about an address that another host's vport has, too. */
 #define CONTESTED_NS (8 * SECOND_NS)
 #define MOVES_MAX    5 /* moves of an address per MOVES_NS, as for MACs in RFC 7432 15.1 */
@@ -37,6 +45,7 @@
 struct claim_decision {
 	enum claim_outcome outcome;
 	char owner[DFW_VPORT_NAME_LEN]; /* the other vport that has or had the address */
+	bool is_reserved;
 };
 
 static bool same_address(const struct dfw_addr *a, const struct dfw_addr *b)
@@ -152,17 +161,20 @@ void learn_ask(struct learn *learn, const struct vport *vport, const struct dfw_
 
 /* ---- Learned addresses ----------------------------------------------------------------------- */
 
-/* Finds or creates the state of a learned address. */
+/* Finds or creates the state of a learned address. Those of former addresses stay for as long as
+ * possible, since they tell `vport readiness` that the VM was entitled to them. */
 static struct kept_address *find_kept_address(struct vport *vport, const struct dfw_addr *address)
 {
 	struct kept_address *unused = NULL;
 
+	for (size_t i = 0; i < ARRAY_SIZE(vport->kept); i++)
+		if (same_address(&vport->kept[i].address, address))
+			return &vport->kept[i];
 	for (size_t i = 0; i < ARRAY_SIZE(vport->kept); i++) {
 		struct kept_address *kept = &vport->kept[i];
 
-		if (same_address(&kept->address, address))
-			return kept;
-		if (!unused && !spec_has_learned(vport->spec, &kept->address))
+		if (!spec_has_learned(vport->spec, &kept->address) &&
+		    (!unused || kept->kept_ns < unused->kept_ns))
 			unused = kept;
 	}
 	/* A free entry exists: the array is as large as the limit of learned addresses. */
@@ -231,7 +243,7 @@ static bool find_remote_claims(const struct realised *realised, const struct vpo
 		if (memcmp(other->uuid, vport->spec->uuid, sizeof(other->uuid)) == 0)
 			continue;
 		for (size_t i = 0; i < other->vport.nr_addresses; i++) {
-			const bool given = i < other->vport.nr_addresses - other->nr_learned;
+			const bool given = i < other->vport.nr_addresses - other->vport.nr_learned;
 
 			if (!same_address(&other->vport.addresses[i], &kept->address))
 				continue;
@@ -306,7 +318,9 @@ static void ask_learner(struct learn *learn, struct vport *learner, struct claim
 	const struct kept_address *kept = find_kept_address(learner, &claim->address);
 	const bool searched = !learner->config.nr_vlans || kept->searches == SEARCHES;
 
-	claim->kept |= is_probing(kept);
+	claim->has_learner = true;
+	claim->leased |= is_probing(kept);
+	claim->kept |= claim->leased;
 	if (!claim->kept)
 		ask_vport(learn, learner, &claim->address, searched ? kept->vlan : claim->vlan);
 }
@@ -350,7 +364,9 @@ static void note_claim(struct learn *learn, const struct vport *vport,
 	const struct recent_address *asked;
 	uint64_t now = monotonic_ns();
 
-	if (claim) {
+	if (claim && claim->what == DFW_CLAIM_SENT) {
+		*claim = learn->claims[--learn->nr];
+	} else if (claim) {
 		/* The VM had only probed for the address, and now uses it. */
 		if (claim->what == DFW_CLAIM_ASKED)
 			claim->what = event->reason;
@@ -389,6 +405,36 @@ static bool is_from_rival(const struct vport *vport, const struct dfw_event *eve
 	return spec_has_learned(vport->spec, &event->key.local);
 }
 
+/* Whether the MAC is that of another NIC of the vport's VM. Linux answers ARP for each of its
+ * addresses on all NICs, so such an answer does not come from another owner. */
+static bool is_sibling_mac(const struct learn *learn, const struct vport *vport,
+			   const uint8_t mac[6])
+{
+	const struct vport *other = vport;
+
+	for (int i = 0; i < DFW_MAX_SIBLINGS && other->config.next_sibling; i++) {
+		other = learn->vports->slots[other->config.next_sibling - 1];
+		if (!other || other == vport)
+			return false;
+		if (other->spec->nr_macs && spec_takes_mac(other->spec, mac))
+			return true;
+	}
+	return false;
+}
+
+static void note_sent(struct learn *learn, const struct vport *vport, const struct dfw_event *event)
+{
+	struct recent_address *recent =
+		recent_address(learn, address_on(vport, event->key.vlan, &event->key.local));
+
+	if (event->direction == DFW_OUT) {
+		recent->sent_ns = monotonic_ns();
+		recent->sent_slot = vport->slot;
+	}
+	/* Ask before learning: a router sends from many addresses, but answers only for its own. */
+	ask_vport(learn, vport, &event->key.local, event->key.vlan);
+}
+
 static void note_probe_answer(struct learn *learn, struct vport *vport,
 			      const struct dfw_event *event)
 {
@@ -396,6 +442,11 @@ static void note_probe_answer(struct learn *learn, struct vport *vport,
 	struct recent_address *asked =
 		recent_address(learn, address_on(vport, event->key.vlan, &event->key.local));
 
+	if (event->reason == DFW_CLAIM_ANSWERED && is_sibling_mac(learn, vport, event->mac)) {
+		if (claim)
+			claim->sibling_answered = true;
+		return;
+	}
 	if (claim && event->reason == DFW_CLAIM_TAKEN) {
 		claim->taken = true;
 		memcpy(claim->stations[0], event->mac, sizeof(event->mac));
@@ -421,9 +472,7 @@ void learn_note(struct learn *learn, const struct dfw_event *event)
 		note_kept(learn, vport, &event->key.local, event->key.vlan);
 		break;
 	case DFW_CLAIM_SENT:
-		/* Ask before learning: a router sends from many addresses, but answers only for its
-		 * own. */
-		ask_vport(learn, vport, &event->key.local, event->key.vlan);
+		note_sent(learn, vport, event);
 		break;
 	case DFW_CLAIM_ANSWERED:
 	case DFW_CLAIM_TAKEN:
@@ -530,6 +579,24 @@ static bool may_learn(const struct vport *vport, const struct dfw_addr *address)
 	       spec_has_within(vport->spec, address);
 }
 
+/* Whether the owner of a learned address keeps it against the claim. Of one VM's NICs, which may
+ * all answer for it, it goes to the one that has its lease or sends from it. */
+static bool owner_keeps(struct learn *learn, const struct claim *claim,
+			const struct vport_spec *owner)
+{
+	const struct vport *vport = learn->vports->slots[claim->slot];
+	const struct recent_address *recent =
+		recent_address(learn, address_on(vport, claim->vlan, &claim->address));
+	const bool has_sent =
+		recent->sent_slot == claim->slot && monotonic_ns() - recent->sent_ns < SECOND_NS;
+
+	if (owner->nr_macs && is_sibling_mac(learn, vport, owner->macs[0].bytes) &&
+	    (has_sent || claim->what == DFW_CLAIM_GIVEN))
+		return false;
+	/* An owner that has come since the claim was made has not been asked. */
+	return claim->kept || (!claim->has_learner && claim->what != DFW_CLAIM_FREE);
+}
+
 /* Decides whether the claiming vport takes the address from `owner`, and from vports that have
  * learned it in a trunk's other address spaces. `taken`: some machine has answered for it. */
 static void take_over(struct learn *learn, const struct wanted *wanted, const struct claim *claim,
@@ -539,7 +606,8 @@ static void take_over(struct learn *learn, const struct wanted *wanted, const st
 
 	strcpy(decision->owner, owner->spec->name);
 	decision->outcome = OUTCOME_TAKEN;
-	if (taken || claim->kept || !spec_has_learned(owner->spec, &claim->address))
+	if (taken || !spec_has_learned(owner->spec, &claim->address) ||
+	    owner_keeps(learn, claim, owner->spec))
 		return;
 	decision->outcome = OUTCOME_UNSTEADY;
 	if (moves_too_often(learn, address_on(candidate, claim->vlan, &claim->address)))
@@ -566,9 +634,13 @@ static bool is_answered_for(const struct learn *learn, const struct claim *claim
 {
 	const uint64_t state = read_probe(learn->object, claim);
 
-	return claim->taken ||
-	       (claim->checking ? state != DFW_PROBE_CHECKING
-				: state == DFW_PROBE_TAKEN || state == DFW_PROBE_ANSWERED);
+	if (claim->taken)
+		return true;
+	if (claim->checking)
+		return state != DFW_PROBE_CHECKING;
+	/* An answer of any other station would have been checked. */
+	return state == DFW_PROBE_TAKEN ||
+	       (state == DFW_PROBE_ANSWERED && !claim->sibling_answered);
 }
 
 /* Returns another host's vport that has the claimed address while its VM runs, or NULL. */
@@ -588,6 +660,61 @@ static const struct remote_vport *find_running_holder(const struct realised *rea
 	return NULL;
 }
 
+/* Whether no other vport has an address within this prefix of another host's vport. */
+static bool has_prefix_alone(const struct realised *realised, const struct claim_key *prefix)
+{
+	struct claim_search search = {
+		.key = claim_of_prefix(prefix->space, &prefix->value, prefix->bits)};
+	const struct remote_vport *other;
+
+	while ((other = claim_index_next(&realised->remote.index, &search)))
+		if (other != prefix->owner)
+			return false;
+	return true;
+}
+
+/* Returns another host's vport that was given the claimed address, or a prefix with it; or NULL. */
+static const struct remote_vport *find_remote_owner(const struct realised *realised,
+						    const struct vport *vport,
+						    const struct claim *claim)
+{
+	const uint64_t space = dfw_space_of(&vport->config.spaces, claim->vlan);
+	struct claim_search search = {
+		.key = claim_of_prefix(space, &claim->address, DFW_ADDR_BITS)};
+	const struct remote_vport *other =
+		remote_vports_owner(&realised->remote, &claim->address, vport->spec);
+
+	if (other || spec_has_within(vport->spec, &claim->address))
+		return other;
+	while ((other = claim_index_next(&realised->remote.index, &search))) {
+		const struct claim_key *found = search.found;
+
+		if (found->bits < DFW_ADDR_BITS && other->liveness != LIVENESS_ENDED &&
+		    prefix_has(&found->value, found->bits, &claim->address) &&
+		    remote_overrules(other, realised->policy) && has_prefix_alone(realised, found))
+			return other;
+	}
+	return NULL;
+}
+
+/* Whether only an operator can assign the address, and has not done so by a prefix of the vport. */
+static bool is_reserved(const struct policy *policy, const struct vport *vport,
+			const struct dfw_addr *address)
+{
+	return policy && policy_reserves_address(policy, address) &&
+	       !spec_has_within(vport->spec, address);
+}
+
+/* In a cluster the address must also fit what other hosts are told, or denials would miss it. */
+static bool has_space(const struct learn *learn, const struct vport *vport,
+		      const struct vport_spec *spec)
+{
+	if (spec->nr_learned >= vport->config.profile.max_learned ||
+	    spec->nr_addresses + spec->nr_prefixes >= DFW_VPORT_ADDRESSES)
+		return false;
+	return !*learn->cluster_member || spec_entry_takes_address(spec);
+}
+
 static void decide(struct learn *learn, const struct wanted *wanted, const struct claim *claim,
 		   struct claim_decision *decision)
 {
@@ -601,6 +728,11 @@ static void decide(struct learn *learn, const struct wanted *wanted, const struc
 	if (!candidate || spec_has(candidate->spec, &claim->address) ||
 	    !may_learn(vport, &claim->address))
 		return;
+	if (is_reserved(learn->realised->policy, vport, &claim->address)) {
+		decision->outcome = OUTCOME_TAKEN;
+		decision->is_reserved = true;
+		return;
+	}
 	taken = is_answered_for(learn, claim);
 	owner = find_address_owner(wanted, candidate, &claim->address);
 	if (owner && spec_is_host(owner->spec)) {
@@ -612,7 +744,7 @@ static void decide(struct learn *learn, const struct wanted *wanted, const struc
 		decision->outcome = OUTCOME_IN_USE;
 		return;
 	}
-	elsewhere = remote_vports_owner(&learn->realised->remote, &claim->address, candidate->spec);
+	elsewhere = find_remote_owner(learn->realised, vport, claim);
 	/* A VM that works without the address is not worth a conflict, which would last if both
 	 * VMs use it on separate bridges. */
 	if (!elsewhere && !guards_addresses(vport))
@@ -622,15 +754,11 @@ static void decide(struct learn *learn, const struct wanted *wanted, const struc
 		decision->outcome = OUTCOME_TAKEN;
 		return;
 	}
-	if (candidate->spec->nr_learned >= vport->config.profile.max_learned) {
-		decision->outcome = OUTCOME_LIMIT;
-		unconfirm_all(vport);
-		return;
-	}
 	/* Check for space before taking the address from its present owner, which would otherwise
 	 * lose it for nothing. */
-	if (candidate->spec->nr_addresses + candidate->spec->nr_prefixes >= DFW_VPORT_ADDRESSES) {
+	if (!has_space(learn, vport, candidate->spec)) {
 		decision->outcome = OUTCOME_LIMIT;
+		unconfirm_all(vport);
 		return;
 	}
 	if (owner) {
@@ -638,8 +766,15 @@ static void decide(struct learn *learn, const struct wanted *wanted, const struc
 		if (decision->outcome != OUTCOME_MOVED)
 			return;
 	}
-	if (spec_learn(wanted_change(candidate), &claim->address) == 0 && !owner)
+	if (spec_learn(wanted_change(candidate), &claim->address) < 0)
+		return;
+	if (!owner)
 		decision->outcome = OUTCOME_LEARNED;
+	if (*learn->cluster_member && vport->config.flags & DFW_VPORT_LEARNS_FIRST)
+		wanted_change(candidate)->pending |= 1U << (candidate->spec->nr_learned - 1);
+	/* Make room in time, so that the next temporary address need not wait for it. */
+	if (!has_space(learn, vport, candidate->spec))
+		unconfirm_all(vport);
 }
 
 /* ---- Reporting ------------------------------------------------------------------------------- */
@@ -670,6 +805,10 @@ static void tell_refusal(struct vport *vport, const struct claim *claim,
 {
 	char why[DFW_VPORT_NAME_LEN + 96];
 
+	if (decision->is_reserved) {
+		log_refusal(vport, event->address, "it is in the group " POLICY_RESERVED);
+		return;
+	}
 	switch (decision->outcome) {
 	case OUTCOME_LIMIT:
 		snprintf(why, sizeof(why), "it has %zu learned ones and %zu in all",
@@ -768,7 +907,8 @@ static void set_free(struct realised *realised, const struct claim *claim)
 		      !spec_has_learned(other->spec, &claim->address))))
 			return;
 	}
-	if (remote_vports_owner(&realised->remote, &claim->address, vport->spec))
+	if (find_remote_owner(realised, vport, claim) ||
+	    is_reserved(realised->policy, vport, &claim->address))
 		return;
 	set_probe(realised->object, claim->slot, &claim->address, DFW_PROBE_OF_VM, DFW_PROBE_FREE);
 }
@@ -789,6 +929,7 @@ static void settle_claim(const struct vports *vports, const struct claim *claim,
 	}
 	*find_kept_address(vport, &claim->address) = (struct kept_address){
 		.address = claim->address,
+		.learned_ns = monotonic_ns(),
 		.kept_ns = monotonic_ns(),
 		.given_ns = claim->what == DFW_CLAIM_GIVEN ? monotonic_ns() : 0,
 		.vlan = claim->vlan,
@@ -836,6 +977,37 @@ static bool check_stations(struct learn *learn, struct claim *claim)
 	return true;
 }
 
+/* Returns a claim that only asks the VM for the address, after the delay. */
+static struct claim question_after(const struct claim *claim, uint64_t delay_ns)
+{
+	return (struct claim){.slot = claim->slot,
+			      .vlan = claim->vlan,
+			      .address = claim->address,
+			      .what = DFW_CLAIM_SENT,
+			      .due_ns = monotonic_ns() + delay_ns};
+}
+
+/* A new master of VRRP announces its address while the previous one may still answer for it, and
+ * repeats that only after seconds. So a claim to another VM's address gets a second try. */
+static void retry_claim(struct learn *learn, const struct claim *claim,
+			const struct claim_decision *decision)
+{
+	const struct vport *vport = learn->vports->slots[claim->slot];
+	const uint64_t now = monotonic_ns();
+	struct recent_address *recent;
+
+	if (decision->outcome != OUTCOME_TAKEN && decision->outcome != OUTCOME_IN_USE)
+		return;
+	if (claim->leased || (!claim->kept && !find_running_holder(learn->realised, vport, claim)))
+		return;
+	recent = recent_address(learn, address_on(vport, claim->vlan, &claim->address));
+	if (learn->nr == LEARN_CLAIMS ||
+	    (recent->retried_ns && now - recent->retried_ns < PROBING_NS))
+		return;
+	recent->retried_ns = now;
+	learn->claims[learn->nr++] = question_after(claim, RETRY_NS);
+}
+
 /* Moves the address claims whose waiting time is over to `due`. */
 static size_t take_due(struct learn *learn, struct claim *due)
 {
@@ -844,14 +1016,26 @@ static size_t take_due(struct learn *learn, struct claim *due)
 
 	for (size_t i = 0; i < learn->nr; i++) {
 		struct claim *claim = &learn->claims[i];
+		const struct vport *vport = learn->vports->slots[claim->slot];
 
-		if (claim->due_ns > now ||
-		    (claim->what != DFW_CLAIM_ASKED && check_stations(learn, claim)))
+		if (!vport)
+			continue;
+		if (claim->due_ns > now) {
 			learn->claims[kept++] = *claim;
-		else if (claim->what == DFW_CLAIM_ASKED)
+		} else if (claim->what == DFW_CLAIM_SENT) {
+			ask_vport(learn, vport, &claim->address, claim->vlan);
+		} else if (claim->what == DFW_CLAIM_ASKED) {
 			set_free(learn->realised, claim);
-		else
+			/* Learn it before its first connection, which would have to wait. */
+			if (vport->config.flags & DFW_VPORT_LEARNS_FIRST &&
+			    !addr_is_v4(&claim->address))
+				learn->claims[kept++] =
+					question_after(claim, TENTATIVE_NS - ANSWER_NS);
+		} else if (check_stations(learn, claim)) {
+			learn->claims[kept++] = *claim;
+		} else {
 			due[nr++] = *claim;
+		}
 	}
 	learn->nr = kept;
 	return nr;
@@ -871,6 +1055,7 @@ static void decide_due(struct learn *learn)
 	wait_after(learn, r);
 	for (size_t i = 0; i < nr && r == 0; i++) {
 		settle_claim(learn->vports, &due[i], &decisions[i]);
+		retry_claim(learn, &due[i], &decisions[i]);
 		report_claim(learn->realised->events, &due[i], &decisions[i]);
 	}
 }
@@ -899,7 +1084,7 @@ static bool has_ended(struct learn *learn, struct vport *vport, const struct dfw
 		return false;
 	}
 	if (kept->unconfirmed_ns) {
-		if (now - kept->unconfirmed_ns >= UNCONFIRMED_NS)
+		if (now - kept->unconfirmed_ns >= (kept->contested ? FAILOVER_NS : UNCONFIRMED_NS))
 			return true;
 	} else if (!lifetime || silent < lifetime / 4 || now - kept->asked_ns < lifetime / 16) {
 		return false;
@@ -925,10 +1110,25 @@ static void tell_end(struct events *events, const struct vport *vport,
 					     .outcome = OUTCOME_ENDED});
 }
 
-/* Marks the vport's addresses that have ended, and asks about the others when due. */
-static bool any_ended(struct learn *learn, struct vport *vport)
+/* Returns the bits of spec->pending whose time is over. */
+static uint32_t find_matured(struct vport *vport)
 {
-	bool any = false;
+	const struct vport_spec *spec = vport->spec;
+	uint32_t matured = 0;
+
+	for (size_t i = 0; i < spec->nr_learned; i++)
+		if (spec->pending & 1U << i &&
+		    monotonic_ns() - find_kept_address(vport, &spec->learned[i])->learned_ns >=
+			    PENDING_NS)
+			matured |= 1U << i;
+	return matured;
+}
+
+/* Marks the vport's addresses that have ended, and asks about the others when due. Unless `all`,
+ * it does so only for contested ones. Returns whether the vport must change. */
+static bool review_vport(struct learn *learn, struct vport *vport, bool all)
+{
+	bool changes = find_matured(vport) != 0;
 
 	if (spec_is_host(vport->spec))
 		return false;
@@ -937,18 +1137,23 @@ static bool any_ended(struct learn *learn, struct vport *vport)
 		struct kept_address *kept = find_kept_address(vport, address);
 
 		compare_with_remote(learn->realised, vport, kept);
-		kept->ended = has_ended(learn, vport, address);
-		any |= kept->ended;
+		kept->ended = (all || kept->contested) && has_ended(learn, vport, address);
+		changes |= kept->ended;
+		learn->is_unsettled |= kept->contested && kept->unconfirmed_ns;
 	}
-	return any;
+	learn->is_unsettled |= vport->spec->pending != 0;
+	return changes;
 }
 
-static void forget_ended(struct events *events, struct wanted_vport *wanted)
+static void apply_review(struct events *events, struct wanted_vport *wanted)
 {
 	struct vport *vport = wanted->vport;
+	const uint32_t matured = find_matured(vport);
 
 	if (spec_is_host(vport->spec))
 		return;
+	if (matured)
+		wanted_change(wanted)->pending &= ~matured;
 	for (size_t i = 0; i < vport->spec->nr_learned; i++) {
 		const struct dfw_addr *address = &vport->spec->learned[i];
 
@@ -959,20 +1164,21 @@ static void forget_ended(struct events *events, struct wanted_vport *wanted)
 	}
 }
 
-static void end_silent(struct learn *learn)
+static void review_addresses(struct learn *learn, bool all)
 {
 	_cleanup_wanted_ struct wanted wanted = {};
 	bool any = false;
 	int r;
 
+	learn->review_ns = monotonic_ns();
+	learn->is_unsettled = false;
 	for (size_t i = 0; i < learn->vports->nr; i++)
-		any |= learn->vports->list[i]->spec->nr_learned &&
-		       any_ended(learn, learn->vports->list[i]);
+		any |= review_vport(learn, learn->vports->list[i], all);
 	if (!any)
 		return;
 	r = wanted_extend(&wanted, learn->vports, NULL);
 	for (size_t i = 0; i < wanted.nr && r == 0; i++)
-		forget_ended(learn->realised->events, &wanted.list[i]);
+		apply_review(learn->realised->events, &wanted.list[i]);
 	if (r == 0)
 		r = realise_learned(learn->realised, &wanted);
 	wait_after(learn, r);
@@ -983,10 +1189,18 @@ bool learn_tick(struct learn *learn)
 	uint64_t now = monotonic_ns();
 
 	decide_due(learn);
-	if (now < learn->tick_ns || now < learn->wait_ns)
+	if (now < learn->wait_ns)
 		return false;
+	/* Another host's vport may have learned one of the addresses. */
+	learn->is_unsettled |= learn->revision != learn->realised->revision.revision;
+	learn->revision = learn->realised->revision.revision;
+	if (now < learn->tick_ns) {
+		if (learn->is_unsettled && now - learn->review_ns >= REVIEW_NS)
+			review_addresses(learn, false);
+		return false;
+	}
 	learn->tick_ns = now + SECOND_NS;
 	sweep_recent_addresses(learn);
-	end_silent(learn);
+	review_addresses(learn, true);
 	return true;
 }

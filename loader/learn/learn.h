@@ -27,10 +27,15 @@ struct claim {
 	uint16_t vlan;
 	uint8_t mac[6]; /* the VM's MAC */
 	struct dfw_addr address;
-	uint8_t what;  /* how the VM has claimed the address: enum dfw_claim */
-	bool kept;     /* another vport has learned the address, and still answers for it */
-	bool checking; /* the MACs in the replies are being verified by unicast */
-	bool taken;    /* another machine has the address, or too many have replied */
+	/* How the VM has claimed the address: enum dfw_claim. DFW_CLAIM_SENT: it has not, and is
+	 * asked for it when the claim is due. */
+	uint8_t what;
+	bool kept;	       /* another vport has learned the address, and still answers for it */
+	bool leased;	       /* that vport has just got it by DHCP, and was not asked */
+	bool has_learner;      /* another vport had learned it when the claim was made */
+	bool sibling_answered; /* an answer has come from another NIC of the same VM */
+	bool checking;	       /* the MACs in the replies are being verified by unicast */
+	bool taken;	       /* another machine has the address, or too many have replied */
 	uint8_t nr_stations;
 	uint8_t stations[LEARN_STATIONS][6]; /* MACs from replies; a verified owner is first */
 	uint64_t due_ns;
@@ -41,6 +46,9 @@ struct recent_address {
 	uint64_t probed_ns;   /* when a probe was last sent */
 	uint64_t answered_ns; /* when an answer last named `station` */
 	uint8_t station[6];
+	uint64_t retried_ns; /* when a refused claim last got a second try */
+	uint64_t sent_ns;    /* when the VM in `sent_slot` last sent from it unasked */
+	uint32_t sent_slot;
 	uint64_t first_move_ns;
 	uint32_t nr_moves; /* moves between vports since `first_move_ns` */
 };
@@ -49,6 +57,7 @@ struct learn {
 	const struct object *object;
 	struct vports *vports;
 	struct realised *realised;
+	const bool *cluster_member; /* this host is in a cluster */
 
 	/* By address space and address. No vport displaces another's entry: the datapath limits the
 	 * rate of each one's claims, and entries expire. */
@@ -57,6 +66,9 @@ struct learn {
 	size_t nr;
 	uint64_t wait_ns; /* after a failed table update, learning pauses until this time */
 	uint64_t tick_ns;
+	uint64_t review_ns; /* when the learned addresses were last reviewed */
+	bool is_unsettled;  /* one of them is pending or in doubt */
+	uint32_t revision;  /* the active one at the last tick */
 };
 
 /* Records a DFW_EVENT_ADDRESS. Drops it if there are too many claims; the VM will repeat it. */

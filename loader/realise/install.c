@@ -9,6 +9,7 @@
 
 #include "libdfw/model/errors.h"
 #include "common/base/hash.h"
+#include "policy/compile/evaluate.h"
 #include "loader/realise/live.h"
 #include "loader/kernel/limit_map.h"
 #include "loader/kernel/maps.h"
@@ -355,6 +356,23 @@ static void fill_steering(struct revision *revision, const struct vport_spec *sp
 		config->steering_tag = steering_take_tag(steering, &revision->tags, spec->name);
 }
 
+static void fill_learning(struct revision *revision, const struct vport_spec *spec,
+			  struct dfw_vport_config *config)
+{
+	const uint32_t both = DFW_PROFILE_LEARN | DFW_PROFILE_GUARD_ADDRESS;
+	const size_t first = spec->nr_addresses - spec->nr_learned;
+
+	if ((config->profile.flags & both) != both)
+		return;
+	if (!revision->restricts_peers.set)
+		revision->restricts_peers = SOME_BOOLEAN(evaluate_may_restrict(revision->policy));
+	if (revision->restricts_peers.value)
+		config->flags |= DFW_VPORT_LEARNS_FIRST;
+	for (size_t i = 0; i < spec->nr_learned; i++)
+		if (spec->pending & 1U << i)
+			config->address_flags[first + i] |= DFW_ADDRESS_PENDING;
+}
+
 /* Computes the config of wanted.list[i]. It keeps the slot and the run-time flags of `active`. */
 static int fill_config(struct revision *revision, size_t i, const struct dfw_vport_config *active,
 		       struct installed_vport *installed)
@@ -373,6 +391,7 @@ static int fill_config(struct revision *revision, size_t i, const struct dfw_vpo
 	spec_take_profile(spec, revision_profile(revision, i), config);
 	fill_identity(config, spec);
 	fill_vport_prefixes(revision, i, config);
+	fill_learning(revision, spec, config);
 	if (revision->of_vport[i])
 		r = stage_fill_rules(revision_tables(revision),
 				     revision->in_place ? revision->realised->live.rulesets

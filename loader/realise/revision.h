@@ -33,6 +33,7 @@ struct revision {
 	/* The vports' names and addresses once conflicts are resolved; empty without a policy. */
 	struct resolution resolution;
 	bool keeps_vports; /* that is the same outcome as in the active tables */
+	struct optional_boolean restricts_peers; /* caches evaluate_may_restrict() */
 
 	bool in_place;		    /* the active tables can be changed in place */
 	struct compiled *compiled;  /* the new tables; NULL without a policy, or if `in_place` */

@@ -5,6 +5,7 @@
 
 #include <limits.h>
 #include <netinet/icmp6.h>
+#include <netinet/tcp.h>
 
 #include "common/base/addr.h"
 #include "common/base/clock.h"
@@ -13,8 +14,11 @@
 #include "libdfw/pins/wire.h"
 #include "loader/state/instance.h"
 
-#define MAX_DROPS 8 /* of each vport */
-#define RECENT_S  3600
+#define MAX_DROPS  8 /* of each vport */
+#define RECENT_S   3600
+#define LEARNING_S 2 /* by then an address is learned, if the VM answers for it */
+
+#define ROUTER_ADVICE "a router needs a profile with `guard-address off`"
 
 enum harm {
 	HARM_NONE,
@@ -24,9 +28,12 @@ enum harm {
 };
 
 struct judged_drop {
+	const struct vports *vports;
 	const struct vport *vport;
 	const struct dfw_packet_event *packet;
 	char subject[ADDR_TEXT_LEN];
+	uint64_t ago_s;
+	const char *advice; /* NULL: that of the reason */
 };
 
 static bool profile_has(const struct judged_drop *drop, uint32_t flag)
@@ -47,6 +54,48 @@ static enum harm harm_of_mac(struct judged_drop *drop, const uint8_t *mac)
 	return HARM_CERTAIN;
 }
 
+/* Whether the vport has learned the address after the drop, even if it has ended or moved since. */
+static bool was_learned_since(const struct judged_drop *drop, const struct dfw_addr *address)
+{
+	for (size_t i = 0; i < ARRAY_SIZE(drop->vport->kept); i++) {
+		const struct kept_address *kept = &drop->vport->kept[i];
+
+		if (memcmp(&kept->address, address, sizeof(*address)) == 0)
+			return kept->kept_ns >= drop->packet->event.time_ns;
+	}
+	return false;
+}
+
+/* Whether another NIC of the VM has the address. Linux answers ARP for it on all of them. */
+static bool is_of_sibling(const struct judged_drop *drop, const struct dfw_addr *address)
+{
+	const struct vport *other = drop->vport;
+
+	for (int i = 0; i < DFW_MAX_SIBLINGS && other && other->config.next_sibling; i++) {
+		other = drop->vports->slots[other->config.next_sibling - 1];
+		if (other && spec_has(other->spec, address))
+			return true;
+	}
+	return false;
+}
+
+static enum harm harm_of_unlearned(struct judged_drop *drop, const struct dfw_addr *address)
+{
+	if (was_learned_since(drop, address))
+		return HARM_NONE;
+	if (drop->packet->event.reason == DFW_REASON_ARP_SPOOF && is_of_sibling(drop, address))
+		return HARM_NONE;
+	if (drop->packet->event.reason != DFW_REASON_SOURCE_ADDRESS) {
+		drop->advice = "the address was not learned, and dfwd's log says why; VMs that use "
+			       "it at the same time each need it as --shared-ip";
+		return HARM_IF_RECENT;
+	}
+	drop->advice = "the VM sends from an address that it cannot learn: " ROUTER_ADVICE;
+	if (drop->ago_s < LEARNING_S || drop->ago_s > RECENT_S)
+		return HARM_POSSIBLE;
+	return HARM_CERTAIN;
+}
+
 /* A probe for duplicate addresses has no source, and its loss does not stop the VM. */
 static enum harm harm_of_address(struct judged_drop *drop, const struct dfw_addr *address)
 {
@@ -59,7 +108,11 @@ static enum harm harm_of_address(struct judged_drop *drop, const struct dfw_addr
 		return HARM_NONE;
 	addr_format(address, drop->subject);
 	if (profile_has(drop, DFW_PROFILE_LEARN))
-		return HARM_IF_RECENT;
+		return harm_of_unlearned(drop, address);
+	/* Only the operator knows whether the address is fixed, and a standby shows no drops. */
+	drop->advice =
+		"add a fixed address by `--ip +ADDR`; if it changes or fails over, set "
+		"`--learn` or `--shared-ip +ADDR` at each VM that may get it; " ROUTER_ADVICE;
 	return drop->vport->config.nr_addresses ? HARM_CERTAIN : HARM_NONE;
 }
 
@@ -75,6 +128,9 @@ static enum harm harm_of_spoofing(struct judged_drop *drop)
 		memcpy(claimed.bytes + 12, wire.arp_sender, 4);
 		return harm_of_address(drop, &claimed);
 	}
+	/* A guest's NAT lets these out untranslated once it has forgotten their connection. */
+	if (wire.ip.tcp_flags > 0 && wire.ip.tcp_flags & (TH_FIN | TH_RST))
+		return HARM_NONE;
 	harm = harm_of_address(drop, &wire.ip.source);
 	if (harm != HARM_NONE || !wire.nd_target || wire.ip.icmp_type != ND_NEIGHBOR_ADVERT)
 		return harm;
@@ -151,6 +207,7 @@ static enum harm harm_of(struct judged_drop *drop)
 	case DFW_REASON_SYN_PROVEN:
 	case DFW_REASON_FLOW_KILLED:
 	case DFW_REASON_MOVING:
+	case DFW_REASON_ADDRESS_PENDING:
 		return HARM_NONE;
 	default:
 		return event->direction == DFW_IN && is_multicast ? HARM_NONE : HARM_IF_RECENT;
@@ -182,19 +239,21 @@ static int judge_record(const struct drop_record *record, void *data)
 	const struct drop_search *search = data;
 	const struct dfw_event *event = &record->packet.event;
 	struct monitored_vport *monitored = hash_table_find_name(&search->monitored, record->vport);
-	struct judged_drop judged = {.packet = &record->packet};
+	struct judged_drop judged = {.vports = search->vports, .packet = &record->packet};
 	struct guard_drop drop = {.reason = event->reason}, *entry;
 	enum harm harm;
 
 	if (!monitored)
 		return 0;
 	judged.vport = vports_find(search->vports, record->vport);
-	harm = harm_of(&judged);
 	drop.ago_s = (search->now_ns - MIN(event->time_ns, search->now_ns)) / SECOND_NS;
+	judged.ago_s = drop.ago_s;
+	harm = harm_of(&judged);
 	if (harm == HARM_NONE || (harm == HARM_IF_RECENT && drop.ago_s > RECENT_S))
 		return 0;
 	drop.vport = monitored->vport;
 	drop.subject = arena_strdup(search->arena, judged.subject);
+	drop.advice = judged.advice;
 	drop.certain = harm == HARM_CERTAIN;
 	entry = entry_for(search->arena, &monitored->drops, &drop);
 	if (entry)

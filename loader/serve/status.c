@@ -89,6 +89,25 @@ static struct string_map list_without_address(const struct dfwd *d, struct arena
 	return rules;
 }
 
+/* Lists the vports that would learn addresses if they were made today, and do not. */
+static struct string_list list_not_learning(const struct dfwd *d, struct arena *arena)
+{
+	struct string_list names = {};
+
+	for (size_t i = 0; i < d->vports.nr; i++) {
+		const struct vport_spec *spec = d->vports.list[i]->spec;
+		struct vport_spec anew;
+
+		if (!spec->predates_learning || spec_learns(spec, d->realised.policy))
+			continue;
+		anew = *spec;
+		anew.predates_learning = false;
+		if (spec_learns(&anew, d->realised.policy))
+			*list_push(arena, &names) = arena_strdup(arena, spec->name);
+	}
+	return names;
+}
+
 static bool filters_own_host(const struct vports *vports)
 {
 	for (size_t i = 0; i < vports->nr; i++)
@@ -145,6 +164,7 @@ static int read_status(struct dfwd *d, struct arena *arena, struct dfwd_status *
 		.covered = covered_vports_now(&d->editor, arena),
 		.blocked_hosts = lockout_blocked_hosts(&d->editor, arena),
 		.without_address = list_without_address(d, arena),
+		.not_learning = list_not_learning(d, arena),
 		.unsaved = list_unsaved(d, arena).nr > 0,
 		.unsaved_parts = list_unsaved(d, arena),
 		.offload_unchecked = d->object.offload_unchecked,

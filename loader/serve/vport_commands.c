@@ -304,6 +304,56 @@ static int check_release(const struct edit *edit, const struct vport *vport,
 	return vport_check_release(vport, spec, force);
 }
 
+/* Serves `--learn`. The VM keeps its addresses for as long as it answers for them. */
+static int unpin_addresses(const struct policy *policy, struct vport_spec *spec)
+{
+	_cleanup_spec_ struct vport_spec *given = spec_copy(spec);
+
+	for (size_t i = 0; i < spec->nr_ips; i++)
+		if (spec->ips[i].bits)
+			return fail(-EINVAL,
+				    "learn: vport %s has a prefix, which cannot be learned; remove "
+				    "it, or give it by --shared-ip",
+				    spec->name);
+	spec->nr_ips = 0;
+	spec->predates_learning = false;
+	spec_derive_addresses(spec);
+	if (policy && !spec_learns(spec, policy))
+		return fail(-EINVAL, "learn: the profile of vport %s has `learn-addresses off`",
+			    spec->name);
+	for (size_t i = 0; i < given->nr_addresses - given->nr_learned; i++)
+		spec_learn(spec, &given->addresses[i]);
+	return 0;
+}
+
+/* Turns learned addresses into given ones, or the reverse, as the request says. */
+static int convert_addresses(const struct edit *edit, struct vport_spec *spec,
+			     const struct vport_spec *previous)
+{
+	const struct vport_edit_arguments *arguments = edit->arguments;
+	const struct string_list *ips = arguments->update.ips;
+	const struct policy *policy = edit->d->realised.policy;
+	const bool adds_address = ips && ips->nr && ips->items[0][0] == '+';
+	const bool ends_learning = spec_learns(previous, policy) && !spec_learns(spec, policy);
+
+	if (arguments->pin && arguments->learn)
+		return fail(-EINVAL, "pin and learn are opposites: use one of the two");
+	if ((arguments->pin || arguments->learn) && spec_is_host(spec))
+		return fail(-EINVAL, "vport %s is a host's own, and follows its devices' addresses",
+			    spec->name);
+	if (arguments->learn)
+		return unpin_addresses(policy, spec);
+	if (arguments->pin && !spec->nr_learned && !spec->nr_ips)
+		return fail(-EINVAL, "pin: vport %s has not learned an address yet", spec->name);
+	/* Adding one address must not take the others away. */
+	if (!arguments->pin && !(adds_address && ends_learning))
+		return 0;
+	spec_pin(spec);
+	if (edit->d->editor.cluster_member)
+		return spec_check_entry(spec, previous);
+	return 0;
+}
+
 /* Checks a change against the host and the cluster, and makes it unless this is a dry run. */
 static int set_checked_vport(const struct edit *edit, struct vport *vport, struct vport_spec **spec)
 {
@@ -350,11 +400,14 @@ static int set_vport(struct edit *edit)
 		r = device_find(&d->enforcer, spec);
 	if (r == 0 && arguments->forget)
 		r = forget_learned(spec, arguments->forget);
+	if (r == 0)
+		r = convert_addresses(edit, spec, vport->spec);
 	if (r < 0)
 		return r;
 
-	edit->answer.changed =
-		arguments->forget || spec->host.asked || !vport_equal(&d->vports, spec);
+	edit->answer.changed = arguments->forget || spec->host.asked ||
+			       !vport_equal(&d->vports, spec) ||
+			       spec->predates_learning != vport->spec->predates_learning;
 	if (edit->answer.changed)
 		r = set_checked_vport(edit, vport, &spec);
 	if (r == 0 && arguments->adopt.set && !arguments->target.dry_run)

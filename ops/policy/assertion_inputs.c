@@ -30,6 +30,9 @@ static int read_given_vport(const struct vport_document *vport, struct vport_spe
 		if (addr_parse(string_or(json_string_value(json_array_get(learned, i)), ""),
 			       &address) == 0)
 			spec_learn(spec, &address);
+	/* Only the listing of an existing vport has a uuid. */
+	spec->predates_learning = json_object_get(vport->json, "uuid") &&
+				  !json_is_true(json_object_get(vport->json, "learns_by_default"));
 	spec_derive_addresses(spec);
 	spec_derive_spaces(spec, vport->host);
 	return r;

@@ -16,6 +16,8 @@ RECORD_DECLARE(monitored_query, MONITORED_QUERY_FIELDS);
 	F(string, subject, VIEWER, "the address, MAC, VLAN or EtherType that the vport lacks", \
 	  .omit_empty = true)                                                                  \
 	F(boolean, certain, VIEWER, "true: the present settings would drop them, too")         \
+	F(optional_string, advice, VIEWER, "the remedy, if it is not that of the reason",      \
+	  .omit_empty = true)                                                                  \
 	F(u64, ago_s, VIEWER, "seconds since the last one")
 RECORD_DECLARE(guard_drop, GUARD_DROP_FIELDS);
 

@@ -59,6 +59,9 @@
 	X(NO_ADDRESS, "no-address", false, \
 	  "configure its address on its platform or by `dfwctl vport set VPORT --ip ADDRESS`; " \
 	  "with learn-addresses, it is enough that the VM uses it") \
+	X(NOT_LEARNING, "not-learning", false, \
+	  "run `dfwctl vport set VPORT --learn`; to keep it as it is, give it a profile with " \
+	  "`learn-addresses off`") \
 	X(INSPECTOR_DOWN, "inspector-down", true, \
 	  "start dfw-inspector@NAME and the IPS; until then its flows are dropped, or with `fail " \
 	  "open` pass uninspected") \

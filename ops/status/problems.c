@@ -226,6 +226,11 @@ void judge_devices(struct findings at, const struct host_status *status)
 		add_problem(about(at, one->key), PROBLEM_NO_ADDRESS,
 			    "it has no known address, so rule %s does not match it as a peer",
 			    one->value);
+	list_for_each (name, &dfwd->not_learning)
+		add_problem(
+			about(at, *name), PROBLEM_NOT_LEARNING,
+			"release 0.6 has made it without an address, so it learns none; once it "
+			"is made anew, it will, and its VM may use only those");
 	list_for_each (one, &dfwd->steering)
 		judge_steering(about(at, one->name), one);
 	list_for_each (one, &dfwd->not_steered)

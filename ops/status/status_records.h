@@ -110,6 +110,9 @@ RECORD_DECLARE(quarantined_vm, QUARANTINED_VM_FIELDS);
 	  .omit_empty = true)                                                                    \
 	F(covered_vport_list, covered, VIEWER, "the guests whose own addresses are blocked",     \
 	  .omit_empty = true)                                                                    \
+	F(string_list, not_learning, VIEWER,                                                     \
+	  "vports without an address that release 0.6 has made, and that do not learn",          \
+	  .omit_empty = true)                                                                    \
 	F(string_map, without_address, VIEWER,                                                   \
 	  "by running vport without a known address: a denial that selects it as a peer",        \
 	  .omit_empty = true)                                                                    \

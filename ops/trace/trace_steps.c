@@ -37,6 +37,7 @@ static enum datapath_step step_of_reason(uint32_t reason)
 	case DFW_REASON_OWN_ADDRESS:
 	case DFW_REASON_MARTIAN:
 	case DFW_REASON_FOR_OTHERS:
+	case DFW_REASON_ADDRESS_PENDING:
 	case DFW_REASON_LAND:
 	case DFW_REASON_ARP_SPOOF:
 	case DFW_REASON_ND_SPOOF:

@@ -83,8 +83,6 @@ RECORD_DECLARE(vport_grant, VPORT_GRANT_FIELDS);
 	  "add`")                                                                                  \
 	F(string_list, derived_ips, TENANT,                                                        \
 	  "the link-local addresses derived from its MAC addresses")                               \
-	F(string_list, learned_ips, TENANT,                                                        \
-	  "the addresses that it has learned, see learn-addresses in dfw-policy(5)")               \
 	F(i64, confirm_left_s, TENANT,                                                             \
 	  "only during a commit-confirm: seconds until it returns to monitor mode",                \
 	  .omit_empty = true)                                                                      \
@@ -119,9 +117,7 @@ RECORD_DECLARE(vport_local_status, VPORT_LOCAL_STATUS_FIELDS);
 	  .omit_empty = true)                                                                      \
 	F(boolean, over_quota, TENANT,                                                             \
 	  "true: its host has more duplicate claims than the cluster records", .omit_empty = true) \
-	F(optional_string_list, learned, TENANT,                                                   \
-	  "in a cluster's list: the addresses that it has learned", .omit_empty = true)            \
-	F(boolean, learned_stale, TENANT, "true: nobody confirms those, since its host is dead",   \
+	F(boolean, learned_stale, TENANT, "true: its host does not confirm its learned addresses", \
 	  .omit_empty = true)                                                                      \
 	F(optional_boolean, by_pattern, TENANT,                                                    \
 	  "in a cluster's list: whether a pattern of dfwd's configuration made it",                \
@@ -142,6 +138,10 @@ RECORD_DECLARE(vport_cluster_status, VPORT_CLUSTER_STATUS_FIELDS);
 #define VPORT_STATUS_FIELDS(F)                                                                     \
 	F(optional_string, host, TENANT, "its host, in a cluster", .omit_empty = true)             \
 	F(vport_settings, settings, TENANT, "", .embedded = true)                                  \
+	F(string_list, learned_ips, TENANT,                                                        \
+	  "the addresses that it has learned, see learn-addresses in dfw-policy(5)")               \
+	F(boolean, learns_by_default, TENANT,                                                      \
+	  "only if it learns addresses unless its profile says otherwise", .omit_empty = true)     \
 	F(optional_string, uuid, TENANT, "its id on all hosts")                                    \
 	F(i64, epoch, TENANT, "counts the vport's owners; each migration increments it")           \
 	F(vport_state, state, TENANT, "its state, see `vport list`")                               \
@@ -273,6 +273,10 @@ TYPE_DECLARE(tag_changes, struct string_map);
 	F(tag_changes, tag_changes, TENANT, "sets single tags; null removes one")                \
 	F(optional_string_list, forget, OPERATOR,                                                \
 	  "vport-set: learned addresses to forget, or [\"all\"]")                                \
+	F(boolean, pin, OPERATOR, "vport-set: make the learned addresses given ones",            \
+	  .omit_empty = true)                                                                    \
+	F(boolean, learn, OPERATOR, "vport-set: make the given addresses learned ones",          \
+	  .omit_empty = true)                                                                    \
 	F(boolean, moved, OPERATOR,                                                              \
 	  "vport-add: the VM has come from the host that still has the vport")                   \
 	F(optional_i64, adopt, OPERATOR, "seconds for which existing connections are picked up") \

@@ -171,7 +171,7 @@ static void describe_addresses(const struct dfw_vport_config *config, struct are
 
 	status->settings.ips = (struct string_list){};
 	status->settings.shared_ips = (struct string_list){};
-	status->local.learned_ips = (struct string_list){};
+	status->learned_ips = (struct string_list){};
 	for (uint32_t i = 0; i < config->nr_addresses && i < DFW_VPORT_ADDRESSES; i++) {
 		const struct dfw_addr *address = &config->addresses[i];
 		struct string_list *list = &status->settings.ips;
@@ -184,8 +184,8 @@ static void describe_addresses(const struct dfw_vport_config *config, struct are
 		if (!string_list_has(&stored.settings.ips, text)) {
 			if (string_list_has(&stored.settings.shared_ips, text))
 				list = &status->settings.shared_ips;
-			else if (string_list_has(&stored.local.learned_ips, text))
-				list = &status->local.learned_ips;
+			else if (string_list_has(&stored.learned_ips, text))
+				list = &status->learned_ips;
 			else if (is_derived_from_mac(config, address))
 				list = &status->local.derived_ips;
 		}
@@ -241,10 +241,11 @@ static void describe_spec(const struct vport_spec *spec, struct arena *arena,
 	status->uuid = arena_strdup(arena, uuid_format(spec->uuid, uuid));
 	status->epoch = (int64_t)spec->epoch;
 	status->vm_stopped = spec->vm_stopped;
+	status->learns_by_default = spec_learns_by_default(spec);
 	status->local.found = spec->found;
 	status->local.pattern = arena_strdup(arena, spec->pattern);
 	for (size_t i = 0; i < spec->nr_learned; i++)
-		*list_push(arena, &status->local.learned_ips) =
+		*list_push(arena, &status->learned_ips) =
 			arena_strdup(arena, addr_format(&spec->learned[i], address));
 }
 
@@ -317,8 +318,7 @@ static bool vport_matches(const struct vport_info *vport, const char *text)
 		return true;
 	return strstr(vport->name, text) || any_contains(&settings->macs, text) ||
 	       any_contains(&settings->ips, text) || any_contains(&settings->shared_ips, text) ||
-	       any_contains(&vport->status.local.learned_ips, text) ||
-	       any_contains(vport->status.cluster.learned, text);
+	       any_contains(&vport->status.learned_ips, text);
 }
 
 struct vport_page vport_page_begin(const struct vport_list_arguments *arguments)

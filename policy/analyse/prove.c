@@ -13,6 +13,7 @@
 #include "common/base/addr.h"
 #include "policy/analyse/boxes.h"
 #include "policy/analyse/counterexample.h"
+#include "policy/analyse/learning.h"
 #include "policy/analyse/lookup.h"
 #include "policy/compile/compile.h"
 #include "policy/language/build.h"
@@ -20,6 +21,7 @@
 #include "common/base/util.h"
 
 #define MAX_WORK      400000000 /* steps for all assertions: a few seconds */
+#define LEARNING_WORK 200000000 /* likewise for what may be learned */
 #define STEPS_PER_END 16
 #define ROW_WORDS     (DFW_MAX_RULES / 64 + 1)
 #define ANY_VPORT_ID  1 /* the first selector; the two of each assertion follow */
@@ -69,7 +71,7 @@ struct path_ends {
 	struct hash_table by_kind;
 	struct hash_table by_foreign_kind;
 	/* one of the selected vports with each cause for doubt, or NULL */
-	const struct policy_vport *monitored, *learning, *hiding_flows;
+	const struct policy_vport *monitored, *hiding_flows;
 };
 
 /* A group is open if it has no members in the text, and those of run time are unknown. These are
@@ -98,8 +100,11 @@ struct prover {
 		struct hash_table by_classes;
 		LIST_OF(struct address_kind) kinds;
 		LIST_OF(struct dfw_addr) inside; /* all samples that vports have */
+		struct equivalence classes;
 	} space;
 	struct counterexample search;
+	struct vport_origin *origins;	 /* indexed like `vports` */
+	int64_t learning_work;		 /* the steps that are left of LEARNING_WORK */
 	struct hash_table rules_by_name; /* a vport's name -> its struct vport_rules */
 	const char **doubts;		 /* for each assertion: why it is unproven, or NULL */
 	struct openness *openness;	 /* by group; NULL if none is open */
@@ -269,6 +274,8 @@ static void sample_space(struct prover *prover, uint64_t id)
 				   prover);
 		address_space_each(&(*tables)->compiler->addresses, id, sample_prefix, prover);
 	}
+	prover->space.classes =
+		equivalence_find(&prover->space.arena, prover->variants, prover->origins, id);
 }
 
 /* ---- Senders and receivers ------------------------------------------------------------------- */
@@ -377,18 +384,16 @@ static void add_foreign_ends(struct prover *prover, struct path_ends *ends,
 	}
 }
 
-/* Whether the end may come to include an address that the vport learns. A sender that takes an
- * outside address gets the allowances of its tags for it. */
-static bool may_learn_into(const struct prover *prover, const struct path_ends *ends,
-			   const struct compiled_vport *selecting, bool has_outside)
+/* A vport that has yet to learn its first address is no end, but may be a cause for doubt. */
+static void note_monitored_learner(const struct prover *prover, struct path_ends *ends,
+				   const struct compiled_vport *selecting)
 {
-	const struct compiled_vport *compiled = prover->rules[selecting->vport].compiled;
+	const struct vport_rules *rules = &prover->rules[selecting->vport];
 
-	if (!compiled || !(compiled->profile.flags & DFW_PROFILE_LEARN))
-		return false;
-	if (has_outside && ends->direction == DFW_OUT && rule_denies(prover->search.assertion))
-		return true;
-	return is_selected(prover, ends->selector, selecting, 0);
+	if (!ends->monitored && rules->is_monitored && rules->compiled &&
+	    rules->compiled->profile.flags & DFW_PROFILE_LEARN &&
+	    is_selected(prover, ends->selector, selecting, 0))
+		ends->monitored = &prover->vports[selecting->vport];
 }
 
 static void list_path_ends(struct prover *prover, struct path_ends *ends)
@@ -419,8 +424,7 @@ static void list_path_ends(struct prover *prover, struct path_ends *ends)
 		}
 		add_forged_ends(prover, ends, selecting);
 		add_foreign_ends(prover, ends, selecting);
-		if (!ends->learning && may_learn_into(prover, ends, selecting, outside.nr > 0))
-			ends->learning = vport;
+		note_monitored_learner(prover, ends, selecting);
 	}
 	list_for_each (end, &outside)
 		*list_push(&prover->search.arena, &ends->list) = *end;
@@ -722,6 +726,24 @@ static void prove_forgeries(struct prover *prover, const struct path_ends *sende
 			prove_sender(prover, from, receivers, true, result);
 }
 
+/* Implements learning_proof.assume, with the same assumptions as add_path_rules(). */
+static bool assume_worst(void *data, const struct rule *rule, enum dfw_direction direction,
+			 const struct dfw_addr *peer, bool matches)
+{
+	struct prover *prover = data;
+	const bool is_source = (direction == DFW_IN) == (peer != NULL);
+
+	if (peer && rule->server_name)
+		matches = false;
+	if (prover->fills_groups)
+		matches = matches_at_worst(prover, rule, is_source ? &rule->from : &rule->to,
+					   matches);
+	if (matches || !peer || !rule->names)
+		return matches;
+	return rule_denies(rule) != rule_denies(prover->search.assertion) &&
+	       may_match_by_name(rule, direction, peer);
+}
+
 /* ---- Doubts ---------------------------------------------------------------------------------- */
 
 /* Each function here returns why an assertion is unproven, or NULL. */
@@ -736,12 +758,33 @@ static const char *doubt_of_group(struct prover *prover, const struct group *gro
 		group->name);
 }
 
+/* It has its own limit of work, since it must not keep other assertions from being tested. */
+static const char *doubt_learning(struct prover *prover)
+{
+	const struct learning_proof proof = {
+		.classes = prover->space.classes,
+		.tables = prover->tables.items + 1,
+		.nr_variants = prover->variants->nr,
+		.assume = assume_worst,
+		.data = prover,
+	};
+	const int64_t work = prover->search.work;
+	const char *doubt;
+
+	prover->search.work = prover->learning_work;
+	doubt = learning_find_doubt(&proof, &prover->search, prover->out);
+	prover->learning_work = prover->search.work;
+	prover->search.work = work;
+	return doubt;
+}
+
 static const char *doubt_open_groups(struct prover *prover, const struct path_ends *senders,
 				     const struct path_ends *receivers)
 {
 	const struct rule *assertion = prover->search.assertion;
 	struct assertion_result worst = {};
 	struct openness named = {};
+	bool may_break;
 
 	if (!prover->openness)
 		return NULL;
@@ -754,6 +797,7 @@ static const char *doubt_open_groups(struct prover *prover, const struct path_en
 	prover->filled = NULL;
 	prove_pairs(prover, senders, receivers, &worst);
 	prove_forgeries(prover, senders, receivers, &worst);
+	may_break = worst.packet || doubt_learning(prover);
 	prover->fills_groups = false;
 	for (int i = 0; worst.packet && i < DFW_DIRECTIONS; i++) {
 		const struct path_rule *deciding = prover->search.deciding[i];
@@ -765,22 +809,9 @@ static const char *doubt_open_groups(struct prover *prover, const struct path_en
 	}
 	if (named.adds)
 		return doubt_of_group(prover, named.adds);
-	if (worst.packet || prover->pass_is_open)
+	if (may_break || prover->pass_is_open)
 		return doubt_of_group(prover, prover->filled);
 	return NULL;
-}
-
-static const char *doubt_learning(struct prover *prover, const struct path_ends *senders,
-				  const struct path_ends *receivers)
-{
-	const struct policy_vport *vport = senders->learning;
-
-	if (!vport)
-		vport = receivers->learning;
-	if (!vport || (!senders->list.nr && !senders->learning) ||
-	    (!receivers->list.nr && !receivers->learning))
-		return NULL;
-	return arena_printf(prover->out, "%s may still learn an address", vport->name);
 }
 
 static const char *doubt_forgery(struct prover *prover, const struct path_ends *senders,
@@ -936,6 +967,7 @@ static void prove_assertion(struct prover *prover, uint32_t n)
 	struct assertion_result *result = &prover->results->items[n];
 	struct counterexample *search = &prover->search;
 	const char **doubt = &prover->doubts[n];
+	const char *of_learning = NULL;
 
 	arena_free(&search->arena);
 	*search = (struct counterexample){
@@ -945,12 +977,15 @@ static void prove_assertion(struct prover *prover, uint32_t n)
 	list_path_ends(prover, &senders);
 	list_path_ends(prover, &receivers);
 	prove_pairs(prover, &senders, &receivers, result);
+	/* This comes first, since it tells whether there may be packets at all. */
+	if (!result->packet && !*doubt)
+		of_learning = doubt_learning(prover);
 	if (!result->packet && !*doubt)
 		*doubt = doubt_enforcement(prover, &senders, &receivers);
 	if (!result->packet && !*doubt)
-		*doubt = doubt_learning(prover, &senders, &receivers);
-	if (!result->packet && !*doubt)
 		*doubt = doubt_forgery(prover, &senders, &receivers);
+	if (!*doubt)
+		*doubt = of_learning;
 	if (!result->packet && !*doubt)
 		*doubt = doubt_open_groups(prover, &senders, &receivers);
 	if (!result->packet && (search->work < 0 || prover->timeline.cut)) {
@@ -999,6 +1034,10 @@ static void index_vports(struct prover *prover)
 		hash_table_add_name(&prover->arena, &prover->rules_by_name,
 				    prover->vports[vport].name, &prover->rules[vport]);
 	}
+	for (size_t i = 0; i < prover->variants->items[0].nr_vports; i++)
+		if (prover->rules[i].compiled)
+			prover->origins[i] = (struct vport_origin){prover->rules[i].tables - 1,
+								   prover->rules[i].compiled};
 	list_for_each (mode, &prover->facts->modes) {
 		rules = hash_table_find_name(&prover->rules_by_name, mode->key);
 		if (rules)
@@ -1025,6 +1064,8 @@ static int prove_all(void *data)
 	prover->key = arena_new(&prover->arena, uint32_t, prover->tables.nr + 2);
 	prover->rules = arena_new(&prover->arena, struct vport_rules, first->nr_vports);
 	prover->doubts = arena_new(&prover->arena, const char *, first->policy->assertions.nr);
+	prover->origins = arena_new(&prover->arena, struct vport_origin, first->nr_vports);
+	prover->learning_work = LEARNING_WORK;
 	index_vports(prover);
 	list_for_each (assertion, &first->policy->assertions)
 		*list_push(prover->out, prover->results) = (struct assertion_result){

@@ -27,6 +27,15 @@ static bool lacks_address(const struct policy_vport *vport)
 	return true;
 }
 
+/* Such a VM cannot use an address before its vport has it. */
+static bool learns_before_use(const struct policy *policy, const struct policy_vport *vport)
+{
+	const uint32_t both = DFW_PROFILE_LEARN | DFW_PROFILE_GUARD_ADDRESS;
+	struct dfw_profile profile;
+
+	return profile_of_vport(policy, vport, &profile) == 0 && (profile.flags & both) == both;
+}
+
 static void search_peers(struct peer_search *search, const struct rule *rule,
 			 const struct operand_list *peers)
 {
@@ -77,7 +86,7 @@ struct unaddressed_peers unaddressed_peers(struct arena *arena, const struct pol
 	LIST_OF(struct policy_vport) lacking = {};
 
 	for (size_t i = 0; i < nr; i++)
-		if (lacks_address(&vports[i]))
+		if (lacks_address(&vports[i]) && !learns_before_use(policy, &vports[i]))
 			*list_push(arena, &lacking) = vports[i];
 	if (lacking.nr == 0)
 		return search.found;

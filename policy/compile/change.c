@@ -256,7 +256,7 @@ static int fit_vport(const struct compiled *compiled, const struct policy_vport 
 	const struct vport_query query = {.vport = vport, .known = known};
 	int r = known ? 0 : -ENOMEM;
 
-	if (profile_complete(compiler->policy, vport->profile, &fit->profile) < 0 ||
+	if (profile_of_vport(compiler->policy, vport, &fit->profile) < 0 ||
 	    (vport_needs_spaces(vport) && !compiled->spaces))
 		return -ENOTSUP;
 	for (int direction = 0; direction < DFW_DIRECTIONS && r == 0; direction++)

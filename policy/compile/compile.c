@@ -76,7 +76,7 @@ static void list_vports(struct compiler *compiler)
 		out->nr_vports++;
 		out->spaces |= vport_needs_spaces(vport);
 		if (!compiler->measures &&
-		    profile_complete(compiler->policy, vport->profile, &compiled->profile) < 0)
+		    profile_of_vport(compiler->policy, vport, &compiled->profile) < 0)
 			vport_error(compiler, vport->name,
 				    "unknown profile '%s', the policy must define it",
 				    vport->profile);

@@ -16,13 +16,13 @@ struct cached_group {
 	bool matches[2];
 };
 
-/* An address or a vport that is compared with operands. */
 struct subject {
 	struct evaluator *evaluator;
 	const struct dfw_addr *address; /* NULL for `applied-to`, which selects only vports */
 	const struct policy_vport *vport;
 	bool ambiguous;		     /* it is not known which vport has the address */
 	struct cached_group *groups; /* the cached result for each group */
+	LIST_OF(const struct policy_vport *) sharers; /* further vports that have the address */
 };
 
 struct subjects {
@@ -43,11 +43,33 @@ static void subjects_init(struct subjects *subjects, struct evaluator *evaluator
 	struct cached_group *cache = must_have(calloc(3 * nr, sizeof(*cache)));
 
 	*subjects = (struct subjects){
-		.vport = {evaluator, NULL, local->vport, false, cache},
-		.local = {evaluator, local->address, local->vport, false, cache + nr},
-		.remote = {evaluator, remote->address, remote->vport, ambiguous, cache + 2 * nr},
+		.vport = {evaluator, NULL, local->vport, false, .groups = cache},
+		.local = {evaluator, local->address, local->vport, false, .groups = cache + nr},
+		.remote = {evaluator, remote->address, remote->vport, ambiguous,
+			   .groups = cache + 2 * nr},
 		.cache = cache,
 	};
+}
+
+struct subject *evaluate_subject(struct arena *arena, struct evaluator *evaluator,
+				 const struct dfw_addr *address)
+{
+	struct subject *subject = arena_new(arena, struct subject, 1);
+
+	subject->evaluator = evaluator;
+	subject->address = address;
+	subject->groups = arena_new(arena, struct cached_group, evaluator->policy->groups.nr);
+	return subject;
+}
+
+void evaluate_add_owner(struct arena *arena, struct subject *subject,
+			const struct policy_vport *vport)
+{
+	subject->ambiguous |= vport->ambiguous;
+	if (subject->vport)
+		*list_push(arena, &subject->sharers) = vport;
+	else
+		subject->vport = vport;
 }
 
 static bool group_matches(const struct subject *subject, const struct group *group, bool in_denial);
@@ -73,6 +95,9 @@ static bool operand_matches(const struct subject *subject, const struct operand 
 	default:
 		if (subject->ambiguous)
 			return in_denial;
+		list_for_each (sharer, &subject->sharers)
+			if (vport_meant(&(struct vport_query){.vport = *sharer}, operand))
+				return true;
 		return subject->vport &&
 		       vport_meant(&(struct vport_query){.vport = subject->vport}, operand);
 	}
@@ -107,8 +132,8 @@ static bool group_matches(const struct subject *subject, const struct group *gro
 }
 
 /* A list that is empty, or has only negated operands, starts from `any`. */
-static bool list_matches(const struct subject *subject, const struct operand_list *list,
-			 bool in_denial)
+bool evaluate_operands(const struct subject *subject, const struct operand_list *list,
+		       bool in_denial)
 {
 	bool included = true;
 
@@ -166,9 +191,9 @@ static bool local_end_matches(const struct subjects *subjects, const struct rule
 {
 	const struct operand_list *local = direction == DFW_IN ? &rule->to : &rule->from;
 
-	return list_matches(&subjects->vport, &rule->tier->applied_to, false) &&
-	       list_matches(&subjects->vport, &rule->applied_to, false) &&
-	       list_matches(&subjects->local, local, false);
+	return evaluate_operands(&subjects->vport, &rule->tier->applied_to, false) &&
+	       evaluate_operands(&subjects->vport, &rule->applied_to, false) &&
+	       evaluate_operands(&subjects->local, local, false);
 }
 
 /* Returns the rule of the tier that decides, or NULL if the packet goes on to the next tier. */
@@ -188,7 +213,7 @@ static const struct rule *match_tier(const struct subjects *subjects, const stru
 		    !rule_covers_source_port(rule, l4_value(evaluator, source_port)))
 			continue;
 		if (local_end_matches(subjects, rule, direction) &&
-		    list_matches(&subjects->remote, remote, rule_denies(rule))) {
+		    evaluate_operands(&subjects->remote, remote, rule_denies(rule))) {
 			if (rule->action == DFW_ACTION_PASS)
 				return NULL;
 			return rule;
@@ -244,8 +269,8 @@ int evaluate_incoming_rules(struct evaluator *evaluator, const struct policy_vpo
 			i < nr_first ? policy->first->rules.items[i] : policy->rules[i - nr_first];
 
 		if (rule->direction != RULE_OUT && rule_is_active(evaluator, rule) &&
-		    list_matches(&subjects.vport, &rule->tier->applied_to, false) &&
-		    list_matches(&subjects.vport, &rule->applied_to, false))
+		    evaluate_operands(&subjects.vport, &rule->tier->applied_to, false) &&
+		    evaluate_operands(&subjects.vport, &rule->applied_to, false))
 			rules[nr++] = rule;
 	}
 	return nr;
@@ -257,8 +282,8 @@ static bool is_stricter(const struct rule *rule, const struct operand_list *end,
 {
 	const bool denies = rule_denies(rule);
 
-	return list_matches(owned, end, denies) == denies &&
-	       list_matches(unowned, end, denies) != denies;
+	return evaluate_operands(owned, end, denies) == denies &&
+	       evaluate_operands(unowned, end, denies) != denies;
 }
 
 const struct rule *evaluate_restriction(struct evaluator *evaluator,
@@ -283,4 +308,38 @@ const struct rule *evaluate_restriction(struct evaluator *evaluator,
 			return rule;
 	}
 	return NULL;
+}
+
+/* Like is_stricter(), for any vport. A `pass` may lead to a denial, or exempt from one. */
+static bool may_be_stricter(const struct rule *rule, const struct operand_list *end)
+{
+	list_for_each (operand, end) {
+		bool has_vports =
+			operand_is_selector(operand) || operand->kind == OPERAND_ANY_VPORT;
+
+		if (operand->kind == OPERAND_GROUP) {
+			if (operand->group->excepts_vports)
+				return true;
+			has_vports = operand->group->has_vports;
+		}
+		if (has_vports &&
+		    (rule->action == DFW_ACTION_PASS || operand->negated != rule_denies(rule)))
+			return true;
+	}
+	return false;
+}
+
+bool evaluate_may_restrict(const struct policy *policy)
+{
+	for (size_t i = 0; i < policy->nr_rules; i++) {
+		const struct rule *rule = policy->rules[i];
+
+		if (rule->disabled)
+			continue;
+		if (rule->direction != RULE_OUT && may_be_stricter(rule, &rule->from))
+			return true;
+		if (rule->direction != RULE_IN && may_be_stricter(rule, &rule->to))
+			return true;
+	}
+	return false;
 }

@@ -57,6 +57,24 @@ int evaluate_incoming_rules(struct evaluator *evaluator, const struct policy_vpo
 const struct rule *evaluate_restriction(struct evaluator *evaluator,
 					const struct connection_end *remote);
 
+/* An address or a vport that is compared with operands of the evaluator's policy. */
+struct subject;
+struct arena;
+struct operand_list;
+
+/* Returns a subject in the arena. `address` is NULL to ask about a vport alone. */
+struct subject *evaluate_subject(struct arena *arena, struct evaluator *evaluator,
+				 const struct dfw_addr *address);
+/* Adds a vport that has the address, before the subject's first use. */
+void evaluate_add_owner(struct arena *arena, struct subject *subject,
+			const struct policy_vport *vport);
+/* Whether the operands match. `in_denial`: they are the remote end of a rule that denies. */
+bool evaluate_operands(const struct subject *subject, const struct operand_list *list,
+		       bool in_denial);
+
+/* Whether evaluate_restriction() may find a rule for any vport, other than a built-in one. */
+bool evaluate_may_restrict(const struct policy *policy);
+
 /* Whether the rule matches incoming packets for this TCP port at some vport. */
 bool rule_covers_incoming_port(const struct rule *rule, uint16_t port);
 

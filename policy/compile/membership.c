@@ -118,6 +118,15 @@ bool policy_group_holds(const struct policy *policy, const struct group *group,
 	return holds;
 }
 
+bool policy_reserves_address(const struct policy *policy, const struct dfw_addr *address)
+{
+	const struct group *group = policy_group(policy, POLICY_RESERVED);
+	const struct policy_prefix prefix = {.address = *address, .bits = DFW_ADDR_BITS};
+	const struct group_query query = {.prefixes = &prefix, .nr_prefixes = 1};
+
+	return group && policy_group_holds(policy, group, &query);
+}
+
 static bool operand_has(const struct group_query *query, const struct operand *operand,
 			const bool *groups)
 {

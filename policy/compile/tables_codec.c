@@ -24,10 +24,12 @@ static void code_vport(struct codec *codec, struct policy_vport *vport)
 		codec_optional_string(codec, &tag->value);
 	}
 	codec_plain_array(codec, vport->addresses, vport->nr_addresses);
+	codec_number(codec, vport->nr_learned, vport->nr_addresses);
 	codec_plain_array(codec, vport->prefixes, vport->nr_prefixes);
 	codec_optional_string(codec, &vport->profile);
 	codec_bool(codec, vport->here);
 	codec_bool(codec, vport->only_learned);
+	codec_bool(codec, vport->learns_by_default);
 	codec_bool(codec, vport->ambiguous);
 	codec_number(codec, vport->lost_addresses, UINT32_MAX);
 	codec_plain_array(codec, vport->networks, vport->nr_networks);
@@ -200,7 +202,7 @@ void codec_vport_fit(struct codec *codec, const struct compiled *tables,
 	for (int direction = 0; direction < DFW_DIRECTIONS; direction++)
 		codec_index(codec, fit->ruleset[direction], tables->nr_rulesets);
 	codec_plain(codec, fit->tier_blocks);
-	if (codec->decoding && profile_complete(policy, vport->profile, &fit->profile) < 0)
+	if (codec->decoding && profile_of_vport(policy, vport, &fit->profile) < 0)
 		codec_reject(codec);
 }
 

@@ -520,6 +520,10 @@ const char *utc_text(int64_t time, char text[UTC_TEXT_LEN]);
 /* Fills *complete with the named profile (NULL: "default") and its defaults. Returns 0 or
  * -ENOENT. */
 int profile_complete(const struct policy *policy, const char *name, struct dfw_profile *complete);
+struct policy_vport;
+/* The same for a vport's profile. The default of `learn-addresses` depends on the vport. */
+int profile_of_vport(const struct policy *policy, const struct policy_vport *vport,
+		     struct dfw_profile *complete);
 
 /* Returns the first wildcard within a host name, apart from a leading "*.", or NULL. */
 const char *fqdn_inner_wildcard(const char *fqdn);

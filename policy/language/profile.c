@@ -5,6 +5,7 @@
 
 #include "policy/language/model.h"
 #include "policy/followed.h"
+#include "policy/policy.h"
 
 #define NS_PER_SECOND 1000000000ULL
 
@@ -63,12 +64,12 @@ static bool has_closed_follower(const struct policy *policy)
 	return false;
 }
 
-/* A missing setting comes from the policy's profile "default", or else from <dfw/vport.h>. */
-int profile_complete(const struct policy *policy, const char *name, struct dfw_profile *complete)
+/* Applies the policy's profile "default", and then the named one. */
+static int overlay_named(const struct policy *policy, const char *name,
+			 struct dfw_profile *complete)
 {
 	const struct profile *base = find_profile(policy, "default"), *profile;
 
-	*complete = built_in;
 	if (base)
 		overlay(complete, base);
 	if (!name || strcmp(name, "default") == 0)
@@ -81,4 +82,19 @@ int profile_complete(const struct policy *policy, const char *name, struct dfw_p
 		return -ENOENT;
 	overlay(complete, profile);
 	return 0;
+}
+
+int profile_complete(const struct policy *policy, const char *name, struct dfw_profile *complete)
+{
+	*complete = built_in;
+	return overlay_named(policy, name, complete);
+}
+
+int profile_of_vport(const struct policy *policy, const struct policy_vport *vport,
+		     struct dfw_profile *complete)
+{
+	*complete = built_in;
+	if (vport->learns_by_default)
+		complete->flags |= DFW_PROFILE_LEARN;
+	return overlay_named(policy, vport->profile, complete);
 }

@@ -125,6 +125,7 @@ static bool learns(int vm)
 	PATIENTLY ()
 		if (device_passes(host->taps[vm], false, &f))
 			break;
+	poll(NULL, 0, 1500); /* the address may be pending for a second */
 	vms[vm].own[4] = LEARNED;
 	return all_hear(vm, LEARNED);
 }

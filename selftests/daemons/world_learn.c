@@ -4,6 +4,8 @@
  * dfwd's ARP and ND queries through the datapath. vm1 and vm2 learn addresses, and vm3 does not.
  * An address is written as its last byte, and is 10.77.0.N or fd77::N.
  */
+#include <sqlite3.h>
+
 #include "selftests/daemons/dfwd_ctl.h"
 #include "selftests/support/world/world.h"
 
@@ -436,12 +438,170 @@ static void test_sources(void)
 	}
 }
 
+/* ---- The default ----------------------------------------------------------------------------- */
+
+/* Begins with a vm1 of which only the MAC is known. */
+static void begin_plain(const char *policy)
+{
+	begin("", "");
+	CHECK(does("vport del vm1"));
+	CHECK(does("vport del vm2"));
+	CHECK(applies(policy));
+	CHECK(does("vport add vm1 --dev tap1 --mac 02:00:00:00:77:01 --tag env=test"));
+}
+
+/* Restarts dfwd with its vports as release 0.6 has stored them. */
+static void upgrade(void)
+{
+	_cleanup_free_ char *path = host_text("/var/lib/dfw/%s/state.db", host->instance);
+	sqlite3 *db;
+
+	dfwd_end(SIGTERM);
+	CHECK_EQ(sqlite3_open(path, &db), SQLITE_OK);
+	CHECK_EQ(sqlite3_exec(db,
+			      "UPDATE vports SET entry = json_remove(entry, '$.learns_by_default')",
+			      NULL, NULL, NULL),
+		 SQLITE_OK);
+	sqlite3_close(db);
+	CHECK(dfwd_start());
+}
+
+static void test_default(void)
+{
+	TEST("a vport without an address learns, with its guard, also after a restart")
+	{
+		begin_plain("default allow");
+		CHECK(dfwd_restarts());
+		CHECK(!sends(1, 140));
+		CHECK(takes(1, 140));
+		CHECK(shows("-j vport list", "[{'name':'vm1','learned_ips':['10.77.0.140']},{}]"));
+	}
+	TEST("`learn-addresses off` lets it use any address")
+	{
+		begin_plain("profile default { learn-addresses off }\ndefault allow");
+		CHECK(sends(1, 140));
+		CHECK(!takes(1, 140));
+		CHECK(fails("vport set vm1 --learn", 2, "learn-addresses off"));
+	}
+	TEST("a vport of release 0.6 stays as it was, with a warning, until it is told to learn")
+	{
+		begin_plain("default allow");
+		upgrade();
+		CHECK(does("vport set vm1 --tag +a=b"));
+		CHECK(sends(1, 141));
+		CHECK(shows("status", "release 0.6 has made it without an address"));
+		CHECK(does("vport set vm1 --learn"));
+		CHECK(!sends(1, 141));
+		CHECK(takes(1, 141));
+	}
+	TEST("a reserved address is not learned, even after a probe")
+	{
+		begin_plain("group dfw-reserved { 10.77.0.142, tag env=test }\ndefault allow");
+		CHECK(passes(1, false, probe(1, 142)));
+		live(1000);
+		CHECK(!sends(1, 142));
+		CHECK(!takes(1, 142));
+		CHECK(has_logged("it is in the group dfw-reserved"));
+		CHECK(takes(1, 143));
+	}
+	TEST("beside a denial by tag, an address begins no flow before it is learned")
+	{
+		begin_plain("drop from tag env=test to vport vm3\ndefault allow");
+		has[1][144] = has[1][145] = true;
+		CHECK(passes(1, false, probe(1, 144)));
+		live(1000);
+		CHECK(!sends(1, 144));
+		CHECK(!passes_between(1, 145, true));
+		live(1000);
+		CHECK(sends(1, 144));
+		CHECK(passes_between(1, 145, true));
+		CHECK(shows("drops", "address-pending"));
+	}
+	TEST("a new address never waits for room, although the VM keeps its last twenty")
+	{
+		v6 = true;
+		begin_plain("default allow");
+		for (int day = 0; day < 50; day++) {
+			has[1][20 + day] = false;
+			CHECK(takes(1, 40 + day));
+			live(3000);
+		}
+		CHECK(sends(1, 70));
+		v6 = false;
+	}
+	TEST("an address fails over although its previous VM gives it up a moment late")
+	{
+		begin("", "");
+		CHECK(takes(1, 146));
+		has[2][146] = true;
+		passes(2, false, reply(using(2, 146), everyone));
+		live(200);
+		has[1][146] = false;
+		live(2000);
+		CHECK(owns(2, 146));
+	}
+}
+
+static void test_pinning(void)
+{
+	TEST("--pin makes the learned addresses given ones, and --learn undoes that")
+	{
+		begin_plain("default allow");
+		CHECK(fails("vport set vm1 --pin", 2, "has not learned an address yet"));
+		CHECK(takes(1, 150));
+		CHECK(shows("vport set vm1 --pin", "learns no other address"));
+		CHECK(shows("-j vport show vm1", "{'ips':['10.77.0.150'],'learned_ips':[]}"));
+		CHECK(!takes(1, 151));
+		CHECK(does("vport set vm1 --learn"));
+		CHECK(sends(1, 150));
+		CHECK(takes(1, 151));
+	}
+	TEST("the first --ip replaces the learned addresses, and --ip + keeps them")
+	{
+		begin_plain("default allow");
+		CHECK(takes(1, 152));
+		CHECK(does("vport set vm1 --ip +10.77.0.153"));
+		CHECK(sends(1, 152));
+		CHECK(does("vport set vm1 --learn"));
+		CHECK(does("vport set vm1 --ip 10.77.0.153"));
+		CHECK(!sends(1, 152));
+	}
+}
+
+static void test_readiness(void)
+{
+	TEST("readiness names a router, but neither a late FIN nor an address that has ended")
+	{
+		const struct side inner = using(1, 161), server = dual_side(WIRE);
+		struct frame frame = frame_ip(&inner, &server, false, IPPROTO_TCP);
+		struct tcp_fields fin = new_syn(80);
+
+		begin_plain("default allow");
+		CHECK(does("vport set vm1 --mode monitor"));
+		CHECK(takes(1, 160));
+		CHECK(does("vport set vm1 --forget all"));
+		fin.flags = 0x11;
+		frame_tcp(&frame, &fin);
+		CHECK(passes(1, false, frame));
+		CHECK(sends(1, 162));
+		live(3000);
+		CHECK(shows("vport readiness",
+			    "not ready*10.77.0.162*a router needs*guard-address off"));
+		CHECK(!has_words(printed, "source-address  10.77.0.161"));
+		CHECK(!has_words(printed, "arp-spoof"));
+		CHECK(shows("drops --verbose", "a router needs"));
+	}
+}
+
 int main(void)
 {
 	world_sends_frame = note_frame;
 	host_begin();
 	if (!dfwd_start() || !adds_vport(3, "--ip 10.77.0.192/28 --ip fd77::c0/124"))
 		host_fail("no dfwd");
+	test_readiness();
+	test_default();
+	test_pinning();
 	v6 = true;
 	test_new_addresses();
 	test_without_guard();

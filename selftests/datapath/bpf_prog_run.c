@@ -1352,14 +1352,14 @@ int main(int argc, char **argv)
 	test_dns_guard();
 	test_server_names();
 	/* BPF_PROG_RUN cannot request offloads. netns/offload.sh does that on a tap, and
-	 * netns/steering.sh has the devices of an inspector. */
+	 * netns/steering.sh has the devices of an inspector. world_learn has pending addresses. */
 	TEST("every reason that a frame can cause was seen by its name")
 	{
 		for (size_t i = 0; i < DFW_REASON_COUNT; i++)
 			if (!seen[i] && i != DFW_REASON_NO_VPORT && i != DFW_REASON_FLOW_MEMORY &&
 			    i != DFW_REASON_FLOW_BUSY && i != DFW_REASON_INTERNAL &&
 			    i != DFW_REASON_OFFLOAD && i != DFW_REASON_INSPECTOR_DOWN &&
-			    i != DFW_REASON_INSPECTOR_BUSY) {
+			    i != DFW_REASON_INSPECTOR_BUSY && i != DFW_REASON_ADDRESS_PENDING) {
 				CHECK(seen[i]);
 				printf("# %s\n", names[i]);
 			}

@@ -30,9 +30,9 @@ END
 
 # `vport list` asks no other host, so it lacks the owner's counters. It has the cluster's conflicts.
 OF_OWNER='.flows, .max_flows, .flows_unreported, .tombstones_lost, .adopts, .derived_ips,
-    .learned_ips, .names_evicted, .dns_unread'
+    .names_evicted, .dns_unread'
 OF_OWNER+=', .pattern'
-OF_CLUSTER='.conflict, .ended, .learned, .by_pattern, .plain, .vm_stopped'
+OF_CLUSTER='.conflict, .ended, .by_pattern, .plain, .vm_stopped'
 echo -e '*filter\n:INPUT DROP [0:0]\n-A INPUT -p tcp --dport 22 -j ACCEPT\nCOMMIT' >rules.v4
 
 # "@N" stands for the option --host with the host of VM N. The scenario ends as it began, but for

@@ -79,6 +79,7 @@ function showReport(report, {enforce, last}) {
         VM: drop => to({view: 'vms', vm: drop.vport}, drop.vport),
         Reason: drop => badge(drop.reason, drop.certain ? 'bad' : 'warn'),
         Uses: drop => drop.subject,
+        Advice: drop => drop.advice,
       }),
     ],
     activeLosses(report),

@@ -257,6 +257,22 @@ function vmControls(vport, listed) {
   ];
 }
 
+function pinButton({name, type, learned_ips: learned}) {
+  const pin = () =>
+    confirm(`Pin ${some(learned, 4)}? By default, ${name} then learns no other address.`) &&
+    setVports([name], {pin: true});
+  return (
+    may('vport-set') &&
+    !isEditor() &&
+    !type &&
+    learned?.length > 0 && [
+      h('h3', 'Learned addresses'),
+      h('p.dim', `${learned.join(', ')}. No other VM can take a pinned address.`),
+      h('div.buttons', action('', 'Pin addresses', pin)),
+    ]
+  );
+}
+
 const vmPanel = name =>
   panel(
     'Settings',
@@ -275,6 +291,7 @@ const vmPanel = name =>
         Profile: vport.profile,
         Flows: vport.max_flows && `${number(vport.flows)} (limit ${number(vport.max_flows)})`,
       }),
+      pinButton(vport),
       withNics(groupByVm([vport]), nics => vmControls(vport, nics)),
       captureButton(vport),
     ]),

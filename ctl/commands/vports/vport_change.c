@@ -126,14 +126,6 @@ enum exit_status vport_arguments(const struct invocation *call, json_t *argument
 	return status;
 }
 
-/* Whether the kernel has the vport, but no address for it. */
-static bool has_no_address(const struct vport_status *status)
-{
-	return status->local.slot.set && !status->settings.ips.nr &&
-	       !status->settings.shared_ips.nr && !status->local.derived_ips.nr &&
-	       !status->local.learned_ips.nr;
-}
-
 /* Returns the state of a changed vport, in words that say what happens next. */
 static const char *outlook(const struct vport_edit_result *result)
 {
@@ -173,15 +165,15 @@ static void print_changed_vport(const char *name, const char *done,
 	if (result->opened)
 		printf("nothing filters %s any more, the vport's previous device\n",
 		       result->opened);
-	if (has_no_address(status))
+	if (streq(done, "added") && status->learns_by_default)
 		fprintf(stderr,
-			"note: %s has no IP address, so it may send from any, unless its profile "
-			"has learn-addresses on\n",
+			"note: %s has no IP address, so it learns those that its VM uses, unless "
+			"its profile has learn-addresses off\n",
 			name);
 }
 
-/* Returns the vport's present tags. If they cannot be read, the change itself reports why. */
-static struct string_map present_tags(const struct invocation *call, struct arena *arena)
+/* Returns the vport's present status. If it cannot be read, the change itself reports why. */
+static struct vport_status present_status(const struct invocation *call, struct arena *arena)
 {
 	const struct vport_show_arguments query = {.vport = given_argument(call)};
 	const struct dfw_context context = context_of(call);
@@ -192,7 +184,16 @@ static struct string_map present_tags(const struct invocation *call, struct aren
 	if (json_object_get(reply, "result"))
 		decode_result(&type_vport_details, json_object_get(reply, "result"), arena,
 			      &details);
-	return details.vport.status.settings.tags;
+	return details.vport.status;
+}
+
+/* Says that the vport has got its first given address, since a new lease then needs a change. */
+static void note_end_of_learning(struct arena *arena, const struct vport_info *vport)
+{
+	fprintf(stderr,
+		"note: %s was given %s, and learns no other address unless its profile has "
+		"learn-addresses on; `--learn` undoes that\n",
+		vport->name, strings_joined(arena, &vport->status.settings.ips, ", "));
 }
 
 /* Prints a note for each tag that the change has removed. `--tag K=V` without a + replaces all
@@ -274,13 +275,17 @@ static enum exit_status change_vport(const struct invocation *call, const char *
 	const char *name = given_argument(call);
 	_cleanup_json_ json_t *arguments = must_have(json_object()), *json = NULL;
 	struct string_map previous_tags = {};
+	const bool gives_addresses = given(call, "--ip") || given(call, "--pin");
+	bool was_learning = false;
 	_cleanup_arena_ struct arena arena = {};
 	struct vport_edit_result result;
 	const struct vport_status *vport = &result.now.vport.status;
 	enum exit_status status = vport_arguments(call, arguments);
 
 	if (status == EXIT_DONE && streq(done, "changed") && json_object_get(arguments, "tags"))
-		previous_tags = present_tags(call, &arena);
+		previous_tags = present_status(call, &arena).settings.tags;
+	if (status == EXIT_DONE && streq(done, "changed") && gives_addresses)
+		was_learning = present_status(call, &arena).learns_by_default;
 	if (status == EXIT_DONE)
 		status = call_operation(call, call->command->operation, json_incref(arguments),
 					&json);
@@ -300,6 +305,8 @@ static enum exit_status change_vport(const struct invocation *call, const char *
 	if (given(call, "--dry-run"))
 		return status;
 	note_removed_tags(&previous_tags, &vport->settings.tags);
+	if (was_learning && !vport->learns_by_default)
+		note_end_of_learning(&arena, &result.now.vport);
 
 	if (vport->state == VPORT_STATE_OPEN) {
 		warn_of_open_vport(name, NULL, vport->open);
@@ -516,6 +523,8 @@ static enum exit_status run_vport_set(const struct invocation *call)
 		if (streq(option, "--mode") || streq(option, "--confirm") ||
 		    streq(option, "--force"))
 			continue;
+		if (!previews && (streq(option, "--pin") || streq(option, "--learn")))
+			continue;
 		if (!streq(option, "--tag") && !streq(option, "--profile"))
 			nic_option = option;
 		if (selects_many(call))
@@ -612,6 +621,9 @@ static const struct option_spec vport_set_options[] = {
 		.help = "forget a learned address, or \"all\"; an address in use is learned again",
 		.check = check_forgotten,
 		.repeats = true},
+	{.name = "--pin", .help = "make the learned addresses given ones"},
+	{.name = "--learn",
+	 .help = "make the given addresses learned ones, and learn further ones"},
 	SECONDS_OPTION("--adopt", "SECONDS",
 		       "how long to pick up existing connections that the policy allows; 0: stop"),
 	{.name = "--dry-run",
@@ -673,7 +685,10 @@ const struct command vport_set_command = {
 		"and rejects none, not even forged ones or those of a blocked address. `drops`, "
 		"`stats` and `flow list` say \"would drop\". A denied connection is recorded once, "
 		"and ends when the vport enforces. A quarantine suspends monitor mode.\n"
-		"Only --mode can change on several VMs at once. All are checked before the "
+		"A vport learns by default only while it has no --ip. So do not pin a VM whose "
+		"addresses change: by new leases, by a failover, or as temporary ones of IPv6. The "
+		"first --ip ADDR replaces the learned addresses, and --ip +ADDR pins them.\n"
+		"Only --mode, --pin and --learn take several VMs. All are checked before the "
 		"first one changes, and -j prints an array. A dry run of the end of monitor mode "
 		"prints what `vport readiness` does, for these vports.",
 	.operation = "vport-set",

@@ -109,12 +109,11 @@ static void list_row(struct table *table, const struct optional_columns *with,
 {
 	const struct vport_status *status = &vport->status;
 	_cleanup_arena_ struct arena arena = {};
-	const struct string_list *learned = status->cluster.learned ?: &status->local.learned_ips;
 	struct string_list ips = {};
 
 	list_for_each (ip, &status->settings.ips)
 		*list_push(&arena, &ips) = *ip;
-	list_for_each (ip, learned)
+	list_for_each (ip, &status->learned_ips)
 		*list_push(&arena, &ips) = *ip;
 	table_cell(table, COLOR_BOLD, "%s", vport->name);
 	if (with->host)
@@ -224,7 +223,7 @@ static void setting_lines(struct table *table, const struct vport_status *status
 			text_cell(table, "of its MAC");
 			list_cell(table, &status->local.derived_ips);
 			text_cell(table, "learned");
-			list_cell(table, &status->local.learned_ips);
+			list_cell(table, &status->learned_ips);
 		}
 	}
 }

@@ -171,7 +171,7 @@ static int list_candidates(struct listing *listing, const struct vport_spec *con
 						      .uuid = vport->uuid,
 						      .share = vport->share,
 						      .epoch = vport->epoch,
-						      .nr_learned = vport->nr_learned,
+						      .nr_learned = vport->vport.nr_learned,
 						      .liveness = vport->liveness};
 	}
 	listing->nr = listing->nr_candidates = nr;

@@ -12,6 +12,7 @@
 #include "common/base/utf8.h"
 #include "libdfw/model/vports/vport.h"
 
+#define LEARNED_BYTES 18
 #define LEARNED_KEPT  4 /* learned addresses for which an entry must have space */
 #define PACKING_SLACK 8 /* spare bytes, since the compressed size depends on the tags' order */
 /* A window of 8 KiB holds the dictionary and all tags. The sign selects a stream without header and
@@ -128,7 +129,7 @@ static size_t untagged_entry_bytes(const struct vport_spec *spec)
 {
 	const size_t unused = DFW_VPORT_ADDRESSES - spec->nr_ips - spec->nr_shared_ips;
 	const size_t name_bytes = 3 + strlen(spec->name);
-	const size_t learned_bytes = 18 * MIN(unused, (size_t)LEARNED_KEPT);
+	const size_t learned_bytes = LEARNED_BYTES * MIN(unused, (size_t)LEARNED_KEPT);
 	const size_t state_bytes = 8; /* what the host adds about the vport's current state */
 	size_t bytes = name_bytes + state_bytes + learned_bytes;
 
@@ -161,6 +162,12 @@ static bool spec_has_control(const struct vport_spec *spec)
 	return found;
 }
 
+/* The tags take up to three attributes, each with a header of two bytes. */
+static bool entry_fits(size_t untagged_bytes, size_t packed_bytes)
+{
+	return untagged_bytes + packed_bytes + PACKING_SLACK + 6 <= VPORT_ENTRY_MAX;
+}
+
 int spec_check_entry(const struct vport_spec *spec, const struct vport_spec *before)
 {
 	_cleanup_json_ json_t *tags = tags_with_built_in(spec);
@@ -185,11 +192,25 @@ int spec_check_entry(const struct vport_spec *spec, const struct vport_spec *bef
 			"bytes, and %d when compressed; leave out those that the policy does not "
 			"need",
 			spec->name, TAGS_UNPACKED_MAX, TAGS_PACKED_MAX);
-	/* The tags take up to three attributes, each with a header of two bytes. */
-	if (bytes + (size_t)r + PACKING_SLACK + 6 > VPORT_ENTRY_MAX)
+	if (!entry_fits(bytes, (size_t)r))
 		return fail(-EINVAL,
 			    "vport %s: its addresses, VLANs and tags together are too large for a "
 			    "cluster, which has %d bytes for them; give it fewer",
 			    spec->name, VPORT_ENTRY_MAX);
 	return 0;
+}
+
+bool spec_entry_takes_address(const struct vport_spec *spec)
+{
+	_cleanup_json_ json_t *tags = NULL;
+	uint8_t packed[TAGS_PACKED_MAX];
+	size_t bytes;
+	int r;
+
+	if (spec->nr_learned < LEARNED_KEPT)
+		return true;
+	bytes = untagged_entry_bytes(spec) + LEARNED_BYTES * (spec->nr_learned + 1 - LEARNED_KEPT);
+	tags = tags_with_built_in(spec);
+	r = tags_pack(tags, packed);
+	return r >= 0 && entry_fits(bytes, (size_t)r);
 }

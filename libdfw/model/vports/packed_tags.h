@@ -7,6 +7,7 @@
  * a preset dictionary). */
 
 #include <jansson.h>
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -25,5 +26,7 @@ struct vport_spec;
  * addresses, and has no control character. The size is not checked if the entry has not grown since
  * `before`, which may be NULL. Returns 0 or fail(). */
 int spec_check_entry(const struct vport_spec *spec, const struct vport_spec *before);
+/* Whether the entry has space for one more learned address. */
+bool spec_entry_takes_address(const struct vport_spec *spec);
 
 #endif

@@ -93,11 +93,12 @@ static struct remote_vport *remote_vport_new(json_t *json, const struct vport_sp
 		.learned_stale = json_is_true(json_object_get(json, "learned_stale")),
 		.duplicate_claim = json_is_true(json_object_get(json, "duplicate_claim")),
 		.over_quota = json_is_true(json_object_get(json, "over_quota")),
-		.nr_learned = spec->nr_learned,
 		.vport = {.tags = tag,
 			  .addresses = memcpy(addresses, spec->addresses, address_bytes),
 			  .nr_addresses = spec->nr_addresses,
+			  .nr_learned = spec->nr_learned,
 			  .only_learned = vport_of_spec(spec).only_learned,
+			  .learns_by_default = spec_learns_by_default(spec),
 			  .prefixes =
 				  memcpy(addresses + address_bytes, spec->prefixes, prefix_bytes),
 			  .nr_prefixes = spec->nr_prefixes,
@@ -125,8 +126,8 @@ static struct remote_vport *remote_vport_new(json_t *json, const struct vport_sp
 /* Whether the address is one of the vport's configured, unshared addresses. */
 static bool has_given(const struct remote_vport *remote, const struct dfw_addr *address)
 {
-	return addr_listed(remote->vport.addresses, remote->vport.nr_addresses - remote->nr_learned,
-			   address);
+	return addr_listed(remote->vport.addresses,
+			   remote->vport.nr_addresses - remote->vport.nr_learned, address);
 }
 
 /* Whether `new` has a name, a share group (vports that share their flows), an address space or a
@@ -138,7 +139,7 @@ static bool claims_more(const struct remote_vport *new, const struct remote_vpor
 		strcmp(vport->name, old->vport.name) != 0 || strcmp(new->share, old->share) != 0;
 
 	more |= vport_enters_space(vport, &old->vport);
-	for (size_t i = 0; i < vport->nr_addresses - new->nr_learned; i++)
+	for (size_t i = 0; i < vport->nr_addresses - vport->nr_learned; i++)
 		more |= !has_given(old, &vport->addresses[i]);
 	for (size_t i = 0; i < vport->nr_prefixes; i++)
 		more |= vport->prefixes[i].bits == DFW_ADDR_BITS &&

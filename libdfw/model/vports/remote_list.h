@@ -59,9 +59,8 @@ struct remote_vport {
 	 * new */
 	uint64_t fresh_ns;
 
-	/* The compiler's input. The last `nr_learned` of its addresses are learned ones. */
+	/* The compiler's input. */
 	struct policy_vport vport;
-	size_t nr_learned;
 	/* its name for the compiler, if another vport has its real name */
 	char alias[DFW_VPORT_NAME_LEN + UUID_TEXT_LEN];
 	struct claim_key keys[]; /* its nr_claims() keys in the list's index */

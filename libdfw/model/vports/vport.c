@@ -10,6 +10,7 @@
 #include "libdfw/model/vports/links.h"
 #include "common/base/log.h"
 #include "policy/followed.h"
+#include "policy/language/model.h"
 #include "common/base/uuid.h"
 #include "libdfw/model/valid_names.h"
 #include "libdfw/model/vports/vm.h"
@@ -542,10 +543,21 @@ bool spec_takes_link_local(const struct vport_spec *spec)
 	return v6;
 }
 
+_Static_assert(DFW_VPORT_ADDRESSES <= 32, "`pending` has a bit for each learned address");
+
+/* Removes learned[index]. The caller then derives the addresses. */
+static void remove_learned(struct vport_spec *spec, size_t index)
+{
+	const uint32_t before = (1U << index) - 1;
+
+	spec->nr_learned--;
+	memmove(&spec->learned[index], &spec->learned[index + 1],
+		(spec->nr_learned - index) * sizeof(spec->learned[0]));
+	spec->pending = (spec->pending & before) | (spec->pending >> 1 & ~before);
+}
+
 void spec_derive_addresses(struct vport_spec *spec)
 {
-	size_t kept = 0;
-
 	spec_derive_spaces(spec, NULL);
 	spec->nr_addresses = 0;
 	spec->nr_prefixes = 0;
@@ -563,10 +575,39 @@ void spec_derive_addresses(struct vport_spec *spec)
 		if (!mac_shared(spec->macs[i].bytes))
 			add_spec_address(spec, &derived);
 	}
-	for (size_t i = 0; i < spec->nr_learned; i++)
+	for (size_t i = 0; i < spec->nr_learned;) {
 		if (add_spec_address(spec, &spec->learned[i]))
-			spec->learned[kept++] = spec->learned[i];
-	spec->nr_learned = kept;
+			i++;
+		else
+			remove_learned(spec, i);
+	}
+	spec->pending &= (uint32_t)((1ULL << spec->nr_learned) - 1);
+	if (spec->nr_ips)
+		spec->predates_learning = false;
+}
+
+bool spec_learns_by_default(const struct vport_spec *spec)
+{
+	return !spec->nr_ips && !spec->predates_learning && !spec_is_host(spec);
+}
+
+bool spec_learns(const struct vport_spec *spec, const struct policy *policy)
+{
+	const struct policy_vport vport = vport_of_spec(spec);
+	struct dfw_profile profile;
+
+	if (!policy || spec_is_host(spec) || profile_of_vport(policy, &vport, &profile) < 0)
+		return false;
+	return profile.flags & DFW_PROFILE_LEARN;
+}
+
+/* They fit, since given and learned addresses share one limit. */
+void spec_pin(struct vport_spec *spec)
+{
+	for (size_t i = 0; i < spec->nr_learned; i++)
+		spec->ips[spec->nr_ips++] = (struct vport_address){.address = spec->learned[i]};
+	spec->nr_learned = 0;
+	spec_derive_addresses(spec);
 }
 
 int spec_learn(struct vport_spec *spec, const struct dfw_addr *addr)
@@ -586,12 +627,9 @@ bool spec_has_learned(const struct vport_spec *spec, const struct dfw_addr *addr
 
 void spec_forget(struct vport_spec *spec, const struct dfw_addr *addr)
 {
-	size_t kept = 0;
-
-	for (size_t i = 0; i < spec->nr_learned; i++)
-		if (memcmp(&spec->learned[i], addr, sizeof(*addr)) != 0)
-			spec->learned[kept++] = spec->learned[i];
-	spec->nr_learned = kept;
+	for (size_t i = spec->nr_learned; i > 0; i--)
+		if (memcmp(&spec->learned[i - 1], addr, sizeof(*addr)) == 0)
+			remove_learned(spec, i - 1);
 	spec_derive_addresses(spec);
 }
 
@@ -605,14 +643,11 @@ bool spec_must_unlearn(const struct vport_spec *spec, const struct vport_spec *o
 
 void spec_unlearn(struct vport_spec *spec, const struct vport_spec *other)
 {
-	size_t kept = 0;
-
 	if (!specs_meet(spec, other))
 		return;
-	for (size_t i = 0; i < spec->nr_learned; i++)
-		if (!addr_listed(other->addresses, nr_claimed(other), &spec->learned[i]))
-			spec->learned[kept++] = spec->learned[i];
-	spec->nr_learned = kept;
+	for (size_t i = spec->nr_learned; i > 0; i--)
+		if (addr_listed(other->addresses, nr_claimed(other), &spec->learned[i - 1]))
+			remove_learned(spec, i - 1);
 	spec_derive_addresses(spec);
 }
 
@@ -1025,6 +1060,8 @@ json_t *spec_to_json(const struct vport_spec *spec)
 		r |= json_object_set_new(json, "released", json_true());
 	if (spec->host.confirmed)
 		r |= json_object_set_new(json, "confirmed", json_true());
+	if (spec_learns_by_default(spec))
+		r |= json_object_set_new(json, "learns_by_default", json_true());
 	if (spec->vm_stopped)
 		r |= json_object_set_new(json, "vm_stopped", json_true());
 	if (r < 0)
@@ -1064,6 +1101,11 @@ int spec_follow(struct vport_spec *spec, const json_t *before, const json_t *now
 		r = spec_read(spec, changes);
 	if (r < 0)
 		return r;
+	/* A host of release 0.6 omits this member, which is no change to a vport that is known. */
+	if (json_is_true(json_object_get(now, "learns_by_default")))
+		spec->predates_learning = false;
+	else if (!before)
+		spec->predates_learning = true;
 	return read_learned(spec, json_object_get(changes, "learned"));
 }
 
@@ -1075,11 +1117,13 @@ struct policy_vport vport_of_spec(const struct vport_spec *spec)
 		.nr_tags = spec->nr_tags,
 		.addresses = spec->addresses,
 		.nr_addresses = spec->nr_addresses,
+		.nr_learned = spec->nr_learned,
 		.prefixes = spec->prefixes,
 		.nr_prefixes = spec->nr_prefixes,
 		.profile = spec->profile,
 		.here = true,
 		.only_learned = spec->nr_addresses == spec->nr_learned && spec->nr_prefixes == 0,
+		.learns_by_default = spec_learns_by_default(spec),
 		.ambiguous = spec->vm_stopped,
 		.networks = spec->networks,
 		.nr_networks = spec->nr_networks,
@@ -1101,6 +1145,7 @@ int spec_from_json(const json_t *json, struct vport_spec **spec)
 	const char *pattern = json_text(json, "pattern");
 	int r = spec_set_name(read, json_text(json, "name"));
 
+	read->predates_learning = !json_is_true(json_object_get(json, "learns_by_default"));
 	if (r == 0)
 		r = spec_read(read, json);
 	if (r == 0)

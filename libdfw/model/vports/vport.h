@@ -121,6 +121,11 @@ struct vport_spec {
 	VPORT_FIELDS(SPEC_MEMBER, )
 	struct dfw_addr learned[DFW_VPORT_ADDRESSES]; /* learned addresses, the oldest first */
 	size_t nr_learned;
+	/* Bit i: other hosts may not know learned[i] yet, see DFW_ADDRESS_PENDING. Not in JSON. */
+	uint32_t pending;
+	/* Release 0.6 has made the vport without an address, so that its VM may use any. It does
+	 * not learn by default until an operator says so. */
+	bool predates_learning;
 	/* The addresses that belong to this vport alone: the single addresses of `ips`, link-local
 	 * addresses derived from its MACs, and `learned`. */
 	struct dfw_addr addresses[DFW_VPORT_ADDRESSES];
@@ -262,6 +267,12 @@ bool spec_has(const struct vport_spec *spec, const struct dfw_addr *addr);
 /* Is the address shared, or in one of the vport's prefixes? */
 bool spec_has_within(const struct vport_spec *spec, const struct dfw_addr *addr);
 
+/* Whether the vport learns addresses if no profile has the setting `learn-addresses`. */
+bool spec_learns_by_default(const struct vport_spec *spec);
+/* Whether the vport learns addresses under this policy, which may be NULL. */
+bool spec_learns(const struct vport_spec *spec, const struct policy *policy);
+/* Makes all learned addresses given ones. */
+void spec_pin(struct vport_spec *spec);
 /* Has the vport learned the address? */
 bool spec_has_learned(const struct vport_spec *spec, const struct dfw_addr *addr);
 /* Removes a learned address, if the vport has it. */

@@ -123,6 +123,7 @@ struct host_view {
 	bool over_quota; /* it has too many duplicate vports */
 	bool dead;
 	bool unheard; /* `dead` only because this daemon has just started */
+	bool suspect;
 	bool left;
 };
 
@@ -171,6 +172,7 @@ static void look_at_host(const struct syncd *d, uint32_t host, struct host_view 
 	view->dead =
 		sync_member(d->cluster.sync, host, &member) == 0 && member.state == MEMBER_DEAD;
 	view->unheard = view->dead && !remote_host_lost(d, host);
+	view->suspect = member.state == MEMBER_SUSPECT;
 	view->left = member.state == MEMBER_LEFT;
 }
 
@@ -225,15 +227,21 @@ static int by_vport_id(const void *a, const void *b)
 	return memcmp(a, b, sizeof(struct uuid));
 }
 
+/* A suspicion counts, since VRRP fails over sooner than a host is declared dead. */
+static bool is_silent(const struct host_view *host)
+{
+	return host->suspect || (host->dead && !host->unheard);
+}
+
 /* Sets "learned_stale" if the vport has addresses that were learned from its traffic. It is true if
- * the vport's host is dead, so that these addresses lose against a live host's claim (invariant A10
+ * the vport's host is silent, so that these addresses lose to a live host's claim (invariant A10
  * in docs/sync-design.md). It is null just after this daemon or that host's has restarted, and dfwd
  * then keeps its previous value. */
 static void mark_stale_addresses(json_t *vport, const struct found_vport *found)
 {
 	if (!json_array_size(json_object_get(vport, "learned")))
 		return;
-	if (found->host->dead && !found->host->unheard)
+	if (is_silent(found->host))
 		json_object_set_new(vport, "learned_stale", json_true());
 	else if (found->host->unheard || found->previous_start)
 		json_object_set_new(vport, "learned_stale", json_null());
@@ -351,7 +359,6 @@ static void add_cluster_status(const struct syncd *d, const struct found_vport *
 						      arena_alloc(arena, WIRE_TEXT_LEN));
 	status->duplicate_claim = found->duplicate_claim;
 	status->over_quota = host->over_quota;
-	status->learned_stale = status->learned->nr && host->dead && !host->unheard;
 	status->lost = host->dead;
 	status->plain = host->plain;
 	status->removed = found->removed;
@@ -375,6 +382,7 @@ static void offer_vport(const struct syncd *d, const struct found_vport *found,
 		return;
 	info.status.host = found->host->name;
 	add_cluster_status(d, found, &arena, &info.status.cluster);
+	info.status.cluster.learned_stale = info.status.learned_ips.nr && is_silent(found->host);
 	packed = record_encode(packed_vport_info, &info);
 	share->bytes += json_string_length(packed);
 	if (vport_page_takes(page, &info) && json_array_append(list, packed) < 0)
@@ -547,7 +555,7 @@ static uint64_t hash_of_found(const struct found_vport *found)
 	 * addresses. If the vport has none, keep the restart out of the hash, so that the vport is
 	 * not sent to dfwd again. */
 	if (!has_learned)
-		host.unheard = false;
+		host.unheard = host.suspect = false;
 	hash = sync_hash_bytes(
 		&host, sizeof(host),
 		sync_hash_mix(entry->epoch) ^

@@ -40,6 +40,7 @@ __attribute__((unused)) static void wire_numbers_must_differ(uint8_t number)
 	case VPORT_MONITORING:
 	case VPORT_VM_STOPPED:
 	case VPORT_MANAGED:
+	case VPORT_LEARNS_BY_DEFAULT:
 	case VPORT_SUCCESSOR:
 	case VPORT_STEERING_TAG:
 	case VPORT_WIRE_LEARNED:
@@ -170,6 +171,8 @@ int vport_from_json(const json_t *json, uint8_t value[ENTRY_VALUE_MAX], uint16_t
 		put_value(&writer, VPORT_MANAGED, NULL, 0);
 	if (json_is_true(json_object_get(json, "vm_stopped")))
 		put_value(&writer, VPORT_VM_STOPPED, NULL, 0);
+	if (json_is_true(json_object_get(json, "learns_by_default")))
+		put_value(&writer, VPORT_LEARNS_BY_DEFAULT, NULL, 0);
 	if (tag)
 		put_value(&writer, VPORT_STEERING_TAG, &tag, sizeof(tag));
 	for (size_t i = 0; i < nr_vport_fields && r == 0; i++) {
@@ -202,7 +205,7 @@ static void *member_of_field(struct vport_status *status, const struct vport_fie
 	switch (field->wire) {
 		VPORT_FIELDS(RETURN_SETTING, )
 	}
-	return status->cluster.learned;
+	return &status->learned_ips;
 }
 
 static int get_text_field(struct reader *value, struct arena *arena, const char **member)
@@ -308,7 +311,6 @@ static void init_info(struct uuid vport, uint64_t epoch, struct arena *arena,
 		.name = "",
 		.status.uuid = uuid_format(vport.bytes, arena_alloc(arena, UUID_TEXT_LEN)),
 		.status.epoch = (int64_t)epoch,
-		.status.cluster.learned = arena_new(arena, struct string_list, 1),
 		.status.cluster.by_pattern = SOME_BOOLEAN(false),
 	};
 	for (size_t i = 0; i < nr_vport_fields; i++) {
@@ -375,6 +377,8 @@ int vport_to_info(struct uuid vport, uint64_t epoch, struct slice slice, struct 
 			status->cluster.managed = true;
 		else if (number == VPORT_VM_STOPPED)
 			status->vm_stopped = true;
+		else if (number == VPORT_LEARNS_BY_DEFAULT)
+			status->learns_by_default = true;
 		else if (number == VPORT_MONITORING)
 			status->monitoring = true;
 		else if (number == VPORT_STEERING_TAG)
@@ -410,5 +414,9 @@ int vport_to_json(struct uuid vport, uint64_t epoch, struct slice slice, json_t 
 	/* The registry has neither of these. */
 	json_object_del(*json, "state");
 	json_object_del(*json, "conflict");
+	/* The daemons use the name of the stored form. */
+	if (json_object_set(*json, "learned", json_object_get(*json, "learned_ips")) < 0)
+		out_of_memory();
+	json_object_del(*json, "learned_ips");
 	return 0;
 }

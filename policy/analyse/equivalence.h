@@ -1,0 +1,42 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef POLICY_EQUIVALENCE_H
+#define POLICY_EQUIVALENCE_H
+
+/* The classes of vports and of addresses that no rule or assertion tells apart, whichever vport
+ * learns whichever address. Those of the compiled tables hold only for the present addresses. */
+
+#include "policy/analyse/prove.h"
+#include "policy/compile/evaluate.h"
+
+/* Where a vport's rules are. */
+struct vport_origin {
+	size_t variant;
+	const struct compiled_vport *compiled; /* NULL: they are unknown */
+};
+
+struct equivalent_vports {
+	const struct policy_vport *example;
+	struct vport_origin origin;
+	size_t nr_vports;
+	bool learns;
+};
+
+struct equivalent_addresses {
+	struct dfw_addr example;
+	bool is_single;	   /* it has no other address */
+	bool is_learnable; /* it is unicast, and neither given nor reserved */
+	LIST_OF(const struct equivalent_vports *) owners; /* the vports that were given it */
+	LIST_OF(const struct group *) groups;		  /* those that it has joined at run time */
+};
+
+struct equivalence {
+	LIST_OF(struct equivalent_vports *) vports;
+	LIST_OF(struct equivalent_addresses) addresses;
+};
+
+/* Returns the classes of one address space, in the arena. They are empty if no vport learns there.
+ * `origins` is indexed like the variants' vports. */
+struct equivalence equivalence_find(struct arena *arena, const struct compile_inputs *variants,
+				    const struct vport_origin *origins, uint64_t space);
+
+#endif

@@ -1,0 +1,595 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Searches for a counterexample among the addresses that vports may come to have. No tables exist
+ * for these, so the rules are read directly.
+ *
+ * A verdict depends only on the packet's two ends. An end is a class of vports with a class of
+ * addresses, and comes down to two sets of rules: those that match it as their local end, and
+ * those of the other side that match it as their peer. Ends with equal sets are merged. */
+#include "policy/analyse/learning.h"
+#include "common/base/addr.h"
+#include "policy/compile/compile.h"
+
+#define PIN_ADVICE "`dfwctl vport set VPORT --pin`"
+
+/* Ascending indices into learning_search.rules. Equal sets have equal pointers. */
+struct rule_set {
+	LIST_OF(uint32_t);
+};
+
+struct indexed_rule {
+	const struct rule *rule;
+	size_t variant;
+	struct dfw_rule_info *info; /* made when first needed */
+};
+
+struct possible_end {
+	const struct equivalent_vports *vport; /* NULL for a machine outside */
+	const struct equivalent_addresses *address;
+	const struct equivalent_vports
+		*learner; /* the vport that has learned the address, or NULL */
+	bool is_unlisted; /* the vport does not have the address, so another may have learned it */
+	const struct rule_set *local; /* NULL if no rules are asked at this end */
+	const struct rule_set *as_peer;
+	/* A packet needs two vports and two addresses. These say that the end stands for one. */
+	bool has_one_vport, has_one_address;
+};
+
+struct possible_ends {
+	LIST_OF(struct possible_end);
+	struct hash_table by_key;
+};
+
+/* The senders or the receivers. */
+struct packet_side {
+	enum dfw_direction direction;
+	struct possible_ends ends;
+	bool *local_rules; /* by rule: some end has it in `local` */
+	bool *peer_rules;  /* likewise in `as_peer` */
+};
+
+struct learning_search {
+	const struct learning_proof *proof;
+	struct counterexample *search;
+	struct arena *arena;
+	LIST_OF(struct indexed_rule) rules; /* those of all variants */
+	struct hash_table sets;
+	struct rule_set next;		    /* the set that is being made */
+	const struct policy_vport *unknown; /* a selected vport whose rules are unknown */
+};
+
+/* Returns the set that was made in learning->next, and empties that. */
+static const struct rule_set *finish_set(struct learning_search *learning)
+{
+	static const struct rule_set empty;
+	const size_t nr = learning->next.nr, bytes = nr * sizeof(uint32_t);
+	struct rule_set *set;
+
+	if (!nr)
+		return &empty;
+	learning->next.nr = 0;
+	set = hash_table_find(&learning->sets, learning->next.items, bytes);
+	if (set)
+		return set;
+	learning->search->work -= (int64_t)bytes;
+	set = arena_new(learning->arena, struct rule_set, 1);
+	set->items = arena_copy(learning->arena, learning->next.items, bytes);
+	set->nr = nr;
+	return hash_table_add(learning->arena, &learning->sets, set->items, bytes, set);
+}
+
+/* ---- Matching -------------------------------------------------------------------------------- */
+
+/* An address with its owners, or a vport alone, to be compared with the rules of any variant. */
+struct matcher {
+	struct learning_search *learning;
+	const struct equivalent_addresses *address;
+	const struct equivalent_vports *const *owners;
+	size_t nr_owners;
+	struct arena arena;
+	struct evaluator evaluator;
+	struct subject *subject;
+};
+
+static void matcher_end(struct matcher *matcher)
+{
+	matcher->learning->search->work -= (int64_t)matcher->evaluator.steps;
+	arena_free(&matcher->arena);
+}
+#define _cleanup_matcher_ _cleanup_(matcher_end)
+
+/* Each variant has its own groups, so they are compared by name. */
+static bool has_joined(const void *data, const struct group *group, const struct dfw_addr *address)
+{
+	const struct equivalent_addresses *class = data;
+
+	(void)address;
+	list_for_each (joined, &class->groups)
+		if (streq((*joined)->name, group->name))
+			return true;
+	return false;
+}
+
+static bool matcher_accepts(struct matcher *matcher, size_t variant,
+			    const struct operand_list *list, bool in_denial)
+{
+	const struct policy *policy = matcher->learning->proof->tables[variant]->compiler->policy;
+	struct evaluator *evaluator = &matcher->evaluator;
+
+	if (evaluator->policy != policy) {
+		evaluator->policy = policy;
+		evaluator->has_member = has_joined;
+		evaluator->data = matcher->address;
+		evaluator->steps += 16 + policy->groups.nr / 16;
+		matcher->subject =
+			evaluate_subject(&matcher->arena, evaluator,
+					 matcher->address ? &matcher->address->example : NULL);
+		for (size_t i = 0; i < matcher->nr_owners; i++)
+			evaluate_add_owner(&matcher->arena, matcher->subject,
+					   matcher->owners[i]->example);
+	}
+	evaluator->steps++;
+	return evaluate_operands(matcher->subject, list, in_denial);
+}
+
+/* Returns the operands that describe the senders for DFW_OUT, and else the receivers. */
+static const struct operand_list *side_of_rule(const struct rule *rule,
+					       enum dfw_direction direction)
+{
+	return operands_of(rule, direction == DFW_OUT ? END_FROM : END_TO);
+}
+
+static bool has_direction(const struct rule *rule, enum dfw_direction direction)
+{
+	return rule->direction != (direction == DFW_OUT ? RULE_IN : RULE_OUT);
+}
+
+static bool depends_on_address(const struct learning_search *learning, size_t variant,
+			       const struct operand_list *list)
+{
+	const struct compiler *compiler = learning->proof->tables[variant]->compiler;
+
+	list_for_each (operand, list)
+		if (operand_has_addresses(compiler, operand) || operand_has_exceptions(operand))
+			return true;
+	return false;
+}
+
+/* Returns the vport's rules whose local end may match at some address. */
+static const struct rule_set *rules_of_vport(struct learning_search *learning,
+					     const struct equivalent_vports *vport,
+					     enum dfw_direction direction)
+{
+	_cleanup_matcher_ struct matcher matcher = {learning, .owners = &vport, .nr_owners = 1};
+	const size_t variant = vport->origin.variant;
+
+	for (uint32_t i = 0; i < learning->rules.nr; i++) {
+		const struct rule *rule = learning->rules.items[i].rule;
+		const struct operand_list *local = side_of_rule(rule, direction);
+
+		if (learning->rules.items[i].variant != variant ||
+		    !has_direction(rule, direction) ||
+		    !matcher_accepts(&matcher, variant, &rule->tier->applied_to, false) ||
+		    !matcher_accepts(&matcher, variant, &rule->applied_to, false))
+			continue;
+		if (depends_on_address(learning, variant, local) ||
+		    matcher_accepts(&matcher, variant, local, false))
+			*list_push(learning->arena, &learning->next) = i;
+	}
+	return finish_set(learning);
+}
+
+/* Returns those of the vport's rules that match the end's address, as an own or a foreign one. */
+static const struct rule_set *match_as_local(struct learning_search *learning,
+					     const struct rule_set *rules,
+					     const struct possible_end *end,
+					     enum dfw_direction direction, bool is_own)
+{
+	_cleanup_matcher_ struct matcher own = {learning, end->address, &end->vport,
+						.nr_owners = 1};
+	_cleanup_matcher_ struct matcher foreign = {learning, .address = end->address};
+	const struct learning_proof *proof = learning->proof;
+	const size_t variant = end->vport->origin.variant;
+
+	list_for_each (index, rules) {
+		const struct rule *rule = learning->rules.items[*index].rule;
+		const struct operand_list *local = side_of_rule(rule, direction);
+		bool matches = !is_own && matcher_accepts(&foreign, variant, local, false);
+
+		if (is_own || rule_covers_foreign(rule, direction))
+			matches |= matcher_accepts(&own, variant, local, false);
+		if (proof->assume(proof->data, rule, direction, NULL, matches))
+			*list_push(learning->arena, &learning->next) = *index;
+	}
+	return finish_set(learning);
+}
+
+/* Returns those of the other side's rules that match the end as their peer. */
+static const struct rule_set *match_as_peer(struct learning_search *learning,
+					    const struct rule_set *rules,
+					    const struct possible_end *end,
+					    enum dfw_direction direction)
+{
+	const struct equivalent_addresses *address = end->address;
+	_cleanup_matcher_ struct matcher matcher = {learning, address, address->owners.items,
+						    .nr_owners = address->owners.nr};
+	const struct learning_proof *proof = learning->proof;
+
+	if (end->learner) {
+		matcher.owners = &end->learner;
+		matcher.nr_owners = 1;
+	}
+	list_for_each (index, rules) {
+		const struct indexed_rule *one = &learning->rules.items[*index];
+		const bool matches =
+			matcher_accepts(&matcher, one->variant, side_of_rule(one->rule, direction),
+					rule_denies(one->rule));
+
+		if (proof->assume(proof->data, one->rule, !direction, &address->example, matches))
+			*list_push(learning->arena, &learning->next) = *index;
+	}
+	return finish_set(learning);
+}
+
+/* ---- Ends ------------------------------------------------------------------------------------ */
+
+/* Adds the end, or merges it with one that has the same rules. Until `as_peer` is known, they must
+ * also agree in all that it depends on. */
+static void add_possible_end(struct learning_search *learning, struct possible_ends *ends,
+			     const struct possible_end *end)
+{
+	uintptr_t key[5] = {(uintptr_t)end->local, (uintptr_t)end->as_peer};
+	struct possible_end *known;
+	uint32_t id;
+
+	if (end->as_peer) {
+		key[2] = addr_is_v4(&end->address->example);
+		key[3] = end->vport != NULL;
+	} else {
+		key[2] = (uintptr_t)end->address;
+		key[3] = (uintptr_t)end->learner;
+		key[4] = end->is_unlisted;
+	}
+	learning->search->work -= 8;
+	if (hash_table_number(learning->arena, &ends->by_key, key, sizeof(key), &id)) {
+		learning->search->work -= (int64_t)(sizeof(key) + sizeof(*end));
+		*list_push(learning->arena, ends) = *end;
+	}
+	known = &ends->items[id];
+	known->has_one_vport &= end->has_one_vport && known->vport == end->vport;
+	known->has_one_address &= end->has_one_address && known->address == end->address;
+}
+
+/* Whether the assertion means the vport with this address. Either may be NULL. */
+static bool is_asserted(struct learning_search *learning, const struct packet_side *side,
+			const struct equivalent_vports *vport,
+			const struct equivalent_addresses *address)
+{
+	_cleanup_matcher_ struct matcher matcher = {learning, address, &vport,
+						    .nr_owners = vport ? 1 : 0};
+
+	return matcher_accepts(&matcher, 0,
+			       side_of_rule(learning->search->assertion, side->direction), false);
+}
+
+static bool was_given(const struct equivalent_vports *vport,
+		      const struct equivalent_addresses *address)
+{
+	list_for_each (owner, &address->owners)
+		if (*owner == vport)
+			return true;
+	return false;
+}
+
+/* How a vport can be an end of the assertion's packets with an address that it does not have. */
+struct unlisted_use {
+	bool as_own, as_foreign;
+	bool only_outside; /* no other vport has the address either */
+};
+
+/* The counterpart of add_forged_ends() and add_foreign_ends() in prove.c. */
+static struct unlisted_use find_unlisted_use(const struct rule *assertion,
+					     const struct equivalent_vports *vport,
+					     enum dfw_direction direction)
+{
+	const struct compiled_vport *compiled = vport->origin.compiled;
+	const bool is_guarded =
+		vport->learns && compiled->profile.flags & DFW_PROFILE_GUARD_ADDRESS;
+	const bool owns_all =
+		!is_guarded && owns_every_address(vport->example, compiled, direction);
+
+	if (!rule_denies(assertion))
+		return (struct unlisted_use){.as_own = !vport->learns &&
+						       !vport_has_addresses(vport->example),
+					     .only_outside = true};
+	if (direction == DFW_OUT)
+		return (struct unlisted_use){.as_own = owns_all};
+	if (assertion->direction == RULE_OUT)
+		return (struct unlisted_use){.as_own = owns_all, .only_outside = true};
+	/* While a vport has no address at all, its rules take each destination for its own. */
+	return (struct unlisted_use){.as_own = owns_all ||
+					       (vport->learns && vport->example->only_learned),
+				     .as_foreign = !owns_all};
+}
+
+static void add_vport_ends(struct learning_search *learning, struct packet_side *side,
+			   const struct equivalent_vports *vport)
+{
+	const struct rule *assertion = learning->search->assertion;
+	const enum dfw_direction direction = side->direction;
+	const bool is_named = is_asserted(learning, side, vport, NULL);
+	const struct rule_set *rules = NULL;
+	struct unlisted_use use = {};
+
+	if (!is_named && !depends_on_address(learning, 0, side_of_rule(assertion, direction)))
+		return;
+	if (is_named && vport->origin.compiled)
+		use = find_unlisted_use(assertion, vport, direction);
+	if (has_direction(assertion, direction))
+		rules = rules_of_vport(learning, vport, direction);
+	list_for_each (address, &learning->proof->classes.addresses) {
+		const bool is_given = was_given(vport, address);
+		const bool may_learn = vport->learns && address->is_learnable;
+		struct possible_end end = {vport, address, .has_one_vport = vport->nr_vports == 1,
+					   .has_one_address = address->is_single};
+
+		if (learning->search->work-- < 0)
+			return;
+		if (!(is_given || may_learn || use.as_own || use.as_foreign) ||
+		    !is_asserted(learning, side, vport, address))
+			continue;
+		if (rules && !vport->origin.compiled) {
+			learning->unknown = vport->example;
+			return;
+		}
+		if (rules)
+			end.local = match_as_local(learning, rules, &end, direction, true);
+		end.learner = may_learn ? vport : NULL;
+		if (is_given || may_learn)
+			add_possible_end(learning, &side->ends, &end);
+		if ((is_given && end.has_one_vport) || (use.only_outside && address->owners.nr))
+			continue;
+		end.learner = NULL;
+		end.is_unlisted = !use.only_outside;
+		if (use.as_own)
+			add_possible_end(learning, &side->ends, &end);
+		if (use.as_foreign && rules) {
+			end.local = match_as_local(learning, rules, &end, direction, false);
+			add_possible_end(learning, &side->ends, &end);
+		}
+	}
+}
+
+static void flag_rules(bool *marks, const struct rule_set *rules)
+{
+	for (size_t i = 0; rules && i < rules->nr; i++)
+		marks[rules->items[i]] = true;
+}
+
+/* Lists the side's ends with their local rules. */
+static void list_possible_ends(struct learning_search *learning, struct packet_side *side)
+{
+	const struct equivalence *classes = &learning->proof->classes;
+
+	list_for_each (vport, &classes->vports)
+		if (!(*vport)->example->ambiguous && learning->search->work >= 0)
+			add_vport_ends(learning, side, *vport);
+	list_for_each (address, &classes->addresses) {
+		const struct possible_end outside = {.address = address,
+						     .has_one_address = address->is_single};
+
+		if (!address->owners.nr && is_asserted(learning, side, NULL, address))
+			add_possible_end(learning, &side->ends, &outside);
+	}
+	side->local_rules = arena_new(learning->arena, bool, learning->rules.nr + 1);
+	list_for_each (end, &side->ends)
+		flag_rules(side->local_rules, end->local);
+}
+
+/* Returns an end for each way in which the rules may see the address once it is learned. */
+static struct possible_ends *list_learners(struct learning_search *learning,
+					   const struct rule_set *rules,
+					   const struct equivalent_addresses *address,
+					   enum dfw_direction direction)
+{
+	struct possible_ends *learners = arena_new(learning->arena, struct possible_ends, 1);
+
+	list_for_each (vport, &learning->proof->classes.vports) {
+		struct possible_end end = {.address = address, .learner = *vport};
+
+		if (!(*vport)->learns || learning->search->work < 0)
+			continue;
+		end.as_peer = match_as_peer(learning, rules, &end, direction);
+		add_possible_end(learning, learners, &end);
+	}
+	return learners;
+}
+
+/* Gives the side's ends their `as_peer`. An unlisted address gets one for each possible owner. */
+static void add_peer_rules(struct learning_search *learning, struct packet_side *side,
+			   const struct packet_side *other)
+{
+	const struct equivalence *classes = &learning->proof->classes;
+	struct possible_ends **learners =
+		arena_new(learning->arena, struct possible_ends *, classes->addresses.nr);
+	struct possible_ends complete = {};
+	const struct rule_set *rules;
+
+	for (uint32_t i = 0; i < learning->rules.nr; i++)
+		if (other->local_rules[i])
+			*list_push(learning->arena, &learning->next) = i;
+	rules = finish_set(learning);
+	for (size_t i = 0; i < side->ends.nr && learning->search->work >= 0; i++) {
+		struct possible_end end = side->ends.items[i];
+		struct possible_ends **of_address =
+			&learners[end.address - classes->addresses.items];
+
+		end.as_peer = match_as_peer(learning, rules, &end, side->direction);
+		add_possible_end(learning, &complete, &end);
+		if (!end.is_unlisted || !end.address->is_learnable)
+			continue;
+		if (!*of_address)
+			*of_address = list_learners(learning, rules, end.address, side->direction);
+		list_for_each (learned, *of_address) {
+			end.learner = learned->learner;
+			end.as_peer = learned->as_peer;
+			add_possible_end(learning, &complete, &end);
+		}
+	}
+	side->ends = complete;
+	side->peer_rules = arena_new(learning->arena, bool, learning->rules.nr + 1);
+	list_for_each (end, &side->ends)
+		flag_rules(side->peer_rules, end->as_peer);
+}
+
+static bool has_allowance(const struct learning_search *learning, const struct possible_end *end,
+			  enum dfw_direction direction)
+{
+	const struct policy *policy = learning->proof->tables[0]->compiler->policy;
+
+	if (!end->local || policy->defaults[direction].action == DFW_ACTION_ALLOW)
+		return true;
+	list_for_each (index, end->local)
+		if (learning->rules.items[*index].rule->action == DFW_ACTION_ALLOW)
+			return true;
+	return false;
+}
+
+/* Removes the local rules that match no end of the other side, so that more ends merge. */
+static void remove_idle_rules(struct learning_search *learning, struct packet_side *side,
+			      const struct packet_side *other)
+{
+	struct possible_ends merged = {};
+
+	list_for_each (end, &side->ends) {
+		if (end->local) {
+			list_for_each (index, end->local)
+				if (other->peer_rules[*index])
+					*list_push(learning->arena, &learning->next) = *index;
+			end->local = finish_set(learning);
+		}
+		if (rule_denies(learning->search->assertion) &&
+		    !has_allowance(learning, end, side->direction))
+			end->local = end->as_peer = finish_set(learning); /* it denies all alike */
+		add_possible_end(learning, &merged, end);
+	}
+	side->ends = merged;
+}
+
+/* ---- Pairs ----------------------------------------------------------------------------------- */
+
+static const struct dfw_rule_info *info_of_rule(struct arena *arena, struct indexed_rule *one)
+{
+	if (one->info)
+		return one->info;
+	one->info = arena_new(arena, struct dfw_rule_info, 1);
+	one->info->id = one->rule->id;
+	one->info->action = one->rule->action;
+	snprintf(one->info->name, sizeof(one->info->name), "%s/%s", one->rule->tier->name,
+		 one->rule->name);
+	return one->info;
+}
+
+/* Hands the search the rules of one end that match the other, and its default. */
+static void add_common_rules(struct learning_search *learning, enum dfw_direction direction,
+			     const struct possible_end *local, const struct rule_set *of_peer)
+{
+	const struct vport_origin *origin = &local->vport->origin;
+	const struct compiled_ruleset *ruleset =
+		&learning->proof->tables[origin->variant]
+			 ->rulesets[origin->compiled->ruleset[direction]];
+	struct counterexample *search = learning->search;
+	size_t at = 0;
+
+	search->work -= (int64_t)(local->local->nr + of_peer->nr);
+	list_for_each (index, local->local) {
+		struct indexed_rule *one = &learning->rules.items[*index];
+
+		while (at < of_peer->nr && of_peer->items[at] < *index)
+			at++;
+		if (at < of_peer->nr && of_peer->items[at] == *index)
+			*list_push(&search->arena, &search->rules[0]) =
+				(struct path_rule){info_of_rule(&search->arena, one), one->rule,
+						   .direction = direction};
+	}
+	*list_push(&search->arena, &search->rules[0]) = (struct path_rule){
+		&ruleset->rules[ruleset->header.nr_rules], .direction = direction};
+}
+
+static bool breaks_assertion(struct learning_search *learning, const struct possible_end *from,
+			     const struct possible_end *to)
+{
+	struct counterexample *search = learning->search;
+
+	search->is_v4 = addr_is_v4(&from->address->example);
+	if (search->is_v4 != addr_is_v4(&to->address->example) ||
+	    (from->vport == to->vport && from->has_one_vport && to->has_one_vport) ||
+	    (from->address == to->address && from->has_one_address && to->has_one_address))
+		return false;
+	search->rules[0].nr = 0;
+	if (from->local)
+		add_common_rules(learning, DFW_OUT, from, to->as_peer);
+	if (to->local)
+		add_common_rules(learning, DFW_IN, to, from->as_peer);
+	return search->rules[0].nr && counterexample_find(search);
+}
+
+static struct example_end describe_possible_end(struct arena *out, const struct possible_end *end)
+{
+	return (struct example_end){
+		.vport = end->vport ? end->vport->example->name : NULL,
+		.address = addr_format(&end->address->example, arena_alloc(out, ADDR_TEXT_LEN)),
+	};
+}
+
+static const char *describe_doubt(const struct counterexample *search,
+				  const struct possible_end *from, const struct possible_end *to,
+				  struct arena *out)
+{
+	struct example_packet packet = {.from = describe_possible_end(out, from),
+					.to = describe_possible_end(out, to)};
+	struct assertion_result result = {.packet = &packet};
+
+	counterexample_describe(search, out, &result);
+	return arena_printf(
+		out,
+		"learning may break it: %s. Change that rule, put the addresses that it "
+		"names into the group " POLICY_RESERVED ", or end the learning by " PIN_ADVICE,
+		result.text);
+}
+
+const char *learning_find_doubt(const struct learning_proof *proof, struct counterexample *search,
+				struct arena *out)
+{
+	_cleanup_arena_ struct arena arena = {};
+	struct learning_search learning = {proof, search, .arena = &arena};
+	struct packet_side senders = {.direction = DFW_OUT}, receivers = {.direction = DFW_IN};
+
+	if (!proof->classes.vports.nr)
+		return NULL;
+	for (size_t variant = 0; variant < proof->nr_variants; variant++) {
+		const struct compiler *compiler = proof->tables[variant]->compiler;
+
+		for (size_t i = 0; i < compiler->nr_rules; i++)
+			*list_push(&arena, &learning.rules) =
+				(struct indexed_rule){compiler->rules[i], .variant = variant};
+	}
+	list_possible_ends(&learning, &senders);
+	list_possible_ends(&learning, &receivers);
+	if (learning.unknown)
+		return arena_printf(out, "the host of %s has not sent its followers' rules",
+				    learning.unknown->name);
+	add_peer_rules(&learning, &senders, &receivers);
+	add_peer_rules(&learning, &receivers, &senders);
+	remove_idle_rules(&learning, &senders, &receivers);
+	remove_idle_rules(&learning, &receivers, &senders);
+	list_for_each (from, &senders.ends)
+		for (size_t i = 0; i < receivers.ends.nr && search->work-- >= 0; i++)
+			if (breaks_assertion(&learning, from, &receivers.ends.items[i]))
+				return describe_doubt(search, from, &receivers.ends.items[i], out);
+	if (search->work < 0)
+		return "there are too many cases of learning to check; put the addresses that "
+		       "rules "
+		       "name into the group " POLICY_RESERVED
+		       ", or end the learning by " PIN_ADVICE;
+	return NULL;
+}
