@@ -36,6 +36,25 @@ struct vm_nics vms_list_nics(const struct vport_editor *editor, struct arena *ar
 	return nics;
 }
 
+void vms_find_id(const struct vports *vports, struct vport_spec *spec)
+{
+	const char *id = NULL;
+
+	if (!spec->vm[0] || spec->vm_id[0])
+		return;
+	for (size_t i = 0; i < vports->nr; i++) {
+		const struct vport_spec *other = vports->list[i]->spec;
+
+		if (other->arriving || !streq(other->vm[0] ? other->vm : other->name, spec->vm))
+			continue;
+		if (id && !streq(id, other->vm_id))
+			return;
+		id = other->vm_id;
+	}
+	if (id)
+		strcpy(spec->vm_id, id);
+}
+
 struct quarantine vms_new_quarantine(struct arena *arena, const struct vm_nics *known,
 				     const struct vm_nic *nic)
 {

@@ -13,7 +13,7 @@
 #include "common/base/log.h"
 #include "loader/change/remote_vports.h"
 #include "loader/change/vport_list.h"
-#include "loader/change/vport_editor.h"
+#include "loader/change/vms.h"
 
 /* The planned change of one vport. */
 struct plan {
@@ -112,6 +112,7 @@ static int read_vport_entry(const struct vports *vports, const struct vport_docu
 		return fail(-EINVAL,
 			    "vport %s: a vport needs the MAC of its VM, or the name of its device",
 			    read->name);
+	vms_find_id(vports, read);
 	*spec = TAKE_PTR(read);
 	return 0;
 }

@@ -215,7 +215,11 @@ static int begin(struct quarantine_job *job, const struct quarantine_arguments *
 		new.nic = job->vm.nics.items[0].id;
 	if (arguments->keeps_reason)
 		new.editor = arena_copy(job->arena, user, strcspn(user, "@"));
-	if (is_unused_id(&job->next, id))
+	/* If several hosts claim the VM, the one that has answered may be a thief. */
+	list_for_each (nic, &job->vm.nics)
+		if (new.host && !streq(nic->host, new.host))
+			new.host = NULL;
+	if (new.host && is_unused_id(&job->next, id))
 		new.id = id;
 	r = add_quarantine(job, &new);
 	if (r < 0)

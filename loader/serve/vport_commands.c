@@ -15,7 +15,7 @@
 #include "loader/host/lockout.h"
 #include "loader/change/moves.h"
 #include "loader/change/remote_vports.h"
-#include "loader/change/vport_editor.h"
+#include "loader/change/vms.h"
 #include "loader/change/vport_list.h"
 #include "loader/state/vports.h"
 #include "loader/realise/save.h"
@@ -116,6 +116,8 @@ static int read_request(const struct edit *edit, struct vport_spec *spec,
 {
 	int r = spec_read(spec, edit->json);
 
+	if (edit->arguments->update.vm && !edit->arguments->update.vm_id)
+		vms_find_id(&edit->d->vports, spec);
 	if (r == 0)
 		r = read_confirm_time(spec, !previous, edit->arguments);
 	if (r == 0 && edit->d->editor.cluster_member)

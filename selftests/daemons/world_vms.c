@@ -119,6 +119,7 @@ static void test_names(void)
 		CHECK(runs(0, "quarantine pve/2"));
 		CHECK(is_open(one));
 		CHECK(!is_open(other));
+		CHECK(!is_open(plug(1, "twin-2:1", "--vm twin")));
 	}
 	TEST("only --force takes a vport from the device of a running VM")
 	{

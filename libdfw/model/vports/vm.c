@@ -88,7 +88,7 @@ struct vm_nic vm_nic_of_spec(struct arena *arena, const struct vport_spec *spec)
 		.id = tags_get(spec->tags, spec->nr_tags, FOLLOW_ID_TAG),
 		.vm = spec->vm,
 		.vm_id = spec->vm_id,
-		.quarantined = spec_is_quarantined(spec),
+		.quarantined = tags_get(spec->tags, spec->nr_tags, POLICY_QUARANTINE) != NULL,
 	};
 
 	return vm_nic_complete(arena, nic);

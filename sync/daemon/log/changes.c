@@ -126,6 +126,7 @@ void changes_turn(struct syncd *d)
 	if (!d->cluster.sync)
 		return;
 	quarantine_log_turn(d);
+	quarantine_tags_turn(d);
 	tokens_turn(d);
 	while (*link) {
 		const int r = check_progress(d, *link);

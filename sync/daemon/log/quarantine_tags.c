@@ -11,11 +11,6 @@
 #define AGAIN_MS  1000
 #define LINGER_MS 5000 /* the end of a quarantine may arrive so long before that of its tag */
 
-bool quarantine_tags_only(const struct sync_vport *vport)
-{
-	return vport_attribute(vport->description, VPORT_WIRE_VM).bad;
-}
-
 /* Returns the vport's lasting quarantine tag, or NULL. *nic has no name if the vport is no VM's. */
 static const char *read_nic(struct arena *arena, const struct sync_vport *vport, struct vm_nic *nic)
 {

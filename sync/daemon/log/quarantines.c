@@ -11,6 +11,11 @@
 #define SUBMIT_MS	250 /* the least time between two such requests of a host */
 #define RETRY_MS	5000
 
+bool quarantine_tags_only(const struct sync_vport *vport)
+{
+	return vport_attribute(vport->description, VPORT_WIRE_VM).bad;
+}
+
 void quarantine_log_read(struct syncd *d)
 {
 	const struct entry_dict *records = cluster_log_records(d, QUARANTINE_KIND);
@@ -293,7 +298,6 @@ void quarantine_log_turn(struct syncd *d)
 	/* A backup may have a beginning whose end the log has yet to fetch. */
 	if (log->lacking.nr && !d->recovery.pending)
 		log_lacking(d);
-	quarantine_tags_turn(d);
 }
 
 void quarantine_log_stop(struct syncd *d)

@@ -39,6 +39,8 @@ struct quarantine_log {
 	int64_t due_ms;
 };
 
+/* Whether the vport's host is of release 0.6, and so knows a quarantine only as a vport's tag. */
+bool quarantine_tags_only(const struct sync_vport *vport);
 /* Logs the beginning or end of a quarantine for `host`, if that has the right. Returns whether the
  * log has it now. This must be an operator host. */
 bool quarantine_log_append(struct syncd *d, uint32_t host, const struct quarantine *change);
@@ -50,8 +52,6 @@ void quarantine_log_stop(struct syncd *d);
 
 /* ---- quarantine_tags.c ----------------------------------------------------------------------- */
 
-/* Whether the vport's host is of release 0.6, and so knows a quarantine only as a vport's tag. */
-bool quarantine_tags_only(const struct sync_vport *vport);
 /* Notes that a vport has changed in the registry. */
 void quarantine_tags_changed(struct syncd *d, struct uuid id);
 /* Called once per event loop iteration. */
