@@ -172,7 +172,22 @@ moves() {
 
 # ---- the upgrade ---------------------------------------------------------------------------------
 
+closes_one_nic() {
+    local n
+    for n in 0 1; do
+        runs b vport add "two:$n" --dev "two$n" --mac "02:00:00:00:79:0$n" \
+            --tag "dfw-follow=proxmox,dfw-id=200.net$n" || return 1
+    done
+    runs b quarantine two:0 && not prints dfw-quarantine b vport show two:1
+}
+must "the old release quarantines one of a guest's two NICs" closes_one_nic
 must "a first host is upgraded, and stays in the cluster" upgrades b
+closes_both() {
+    soon_prints dfw-quarantine b vport show two:1 && runs b unquarantine proxmox/200 &&
+        not prints dfw-quarantine b vport list --local && runs b vport del two:0 &&
+        runs b vport del two:1
+}
+it "that quarantine now covers the whole guest" closes_both
 restores() {
     stops b && rm -r "${HOST_STATE[b]}" && runs b restore "$TMP/backup-b" && rises b &&
         meet a b c && enforces

@@ -195,7 +195,7 @@ new_nic() {
     put "$PVE/nodes/n1/qemu-server/99.conf" "name: squat" && guest 1 shop "app-shop;last" &&
         becomes '.tags.last' vport show web &&
         echo "net1: virtio=${VM_MAC[8]},bridge=vmbr0" >>"$PVE/nodes/n1/qemu-server/99.conf" &&
-        becomes '.quarantined | sort == ["squat", "squat:1"]' status
+        becomes '.quarantined == ["squat:1"]' status
     local status=$?
     rm "$PVE/nodes/n1/qemu-server/99.conf" && guest 1 shop "app-shop;gone" &&
         becomes '.tags.gone' vport show web && saying ctl unquarantine squat &&
