@@ -1458,6 +1458,12 @@ static int run_seed(long seed, int nr_steps, bool tells)
 		check_controls();
 		if (one_in(2))
 			acme_begins(0);
+		if (seed % THEMES == TRUST) {
+			must_run(SUSPECT, "quarantine vm%d", TEST_VM);
+			vms[TEST_VM].is_quarantined = true;
+			vms[TEST_VM].informed = BIT(SUSPECT);
+			spread(SPREAD_MS);
+		}
 		/* These steps need no history, so their theme takes each at least once. */
 		for (size_t i = 0; seed % THEMES == ANSWERS && i < ARRAY_SIZE(steps); i++)
 			if (steps[i].themes == BIT(ANSWERS) && happens(&steps[i], 0))
@@ -1467,6 +1473,8 @@ static int run_seed(long seed, int nr_steps, bool tells)
 				nr++;
 		if (check_state.ok && heal(0))
 			check_all();
+		if (check_state.ok && members & BIT(0))
+			plug_nics(0);
 		if (tells || !check_state.ok)
 			fputs(story, stdout);
 		end_follower(follower);
