@@ -181,6 +181,7 @@ static void check_conflict_moves(const char *from, const char *to)
 
 	CHECK(conflicts(from) && !conflicts(to));
 	json_object_set_new(change, "name", json_string("vm1"));
+	json_object_set_new(change, "force", json_pack("[s]", "running-vm"));
 	CHECK(host_asks("vport-set", change));
 	CHECK(!conflicts(from) && conflicts(to));
 }
