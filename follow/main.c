@@ -109,6 +109,19 @@ static int print_objects(struct follow *follow)
 	return 0;
 }
 
+/* Only the platforms with a hook have vports that work without the follower. */
+static int propose_vports(struct follow *follow)
+{
+	int r;
+
+	if (!follow->reader->guest)
+		return fail(-EINVAL, "--propose: %s needs --setup", follow->reader->name);
+	r = follow_complete(follow, follow_read);
+	if (r < 0)
+		return r;
+	return follow_propose(follow);
+}
+
 /* A hook fails if a NIC of its guest lacks a usable vport, or its flows in a migration. */
 static int check_guest(struct follow *follow)
 {
@@ -192,10 +205,8 @@ static int run_task(struct follow *follow, enum task_kind task, const char *gues
 		return run_as_daemon(follow);
 	if (task == PRINT)
 		return print_objects(follow);
-	if (task == PROPOSE && !follow->reader->guest)
-		return fail(-EINVAL, "--propose: %s needs --setup", follow->reader->name);
 	if (task == PROPOSE)
-		return follow_propose(follow);
+		return propose_vports(follow);
 	if (task == CHECK)
 		return setup_check(follow);
 	if (task == HOOK)

@@ -85,15 +85,12 @@ static const struct link_event *find_device(const struct container_draft *draft,
 	return NULL;
 }
 
-static const char *profile_of(const struct container_draft *draft, const struct container_nic *nic)
+/* Returns NULL unless the operator has chosen one. */
+static const char *chosen_profile(const struct container_draft *draft)
 {
 	if (has_text(draft->container->profile))
 		return draft->container->profile;
-	if (draft->host->profile)
-		return draft->host->profile;
-	if (nic->learns)
-		return LEARNING_PROFILE;
-	return DEFAULT_PROFILE;
+	return draft->host->profile;
 }
 
 /* Returns the name of a NIC's vport: the container's name for the first NIC, and "CONTAINER:KEY"
@@ -133,9 +130,11 @@ static void add_vport(struct container_draft *draft, const struct container_nic 
 		.settings.vlans = follow_vlans(arena, &nic->vlans),
 		.settings.networks = strings_new(arena),
 		.settings.tags = arena_new(arena, struct string_map, 1),
-		.settings.profile = profile_of(draft, nic),
+		.settings.profile = string_or(chosen_profile(draft), DEFAULT_PROFILE),
 	};
 
+	if (nic->learns && !chosen_profile(draft))
+		vport.learning_profile = LEARNING_PROFILE;
 	strings_extend(arena, vport.settings.ips, &nic->ips);
 	if (network->is_local && network->bridge)
 		strings_add(arena, vport.settings.networks,

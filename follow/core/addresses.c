@@ -21,6 +21,20 @@ struct string_list *follow_nic_addresses(struct arena *arena, struct string_list
 	return ips;
 }
 
+/* A vport without addresses learns under the default profile. One that has the learning profile
+ * keeps it, since the default may treat a running guest differently. */
+const char *profile_for_addresses(const struct vport_task *task, const struct vport_info *own)
+{
+	const struct wanted_vport *wanted = &task->nic->wanted;
+	const bool has_addresses = strings_size(wanted->settings.ips) > 0 || wanted->routes.nr > 0;
+	const bool has_profile =
+		own && streq(own->status.settings.profile, wanted->learning_profile);
+
+	if (wanted->learning_profile && (has_addresses || has_profile))
+		return wanted->learning_profile;
+	return wanted->settings.profile;
+}
+
 struct address_claim {
 	const struct vport_task *task;
 	const struct vport_update *settings;
@@ -77,7 +91,8 @@ static bool opposes_claim(const struct vport_info *holder, const struct address_
 	if (nic == claim->task->nic || streq(existing_mac(holder), first_mac(claim->settings)))
 		return false;
 	if (nic && !lists_address(nic->wanted.settings.ips, claim) &&
-	    !lists_address(nic->wanted.settings.shared_ips, claim))
+	    !lists_address(nic->wanted.settings.shared_ips, claim) &&
+	    !operator_has_added(claim->task->arena, holder, claim->address))
 		return false;
 	if (!claim->is_shared || lists_address(&held->ips, claim))
 		return true;

@@ -52,6 +52,8 @@ ENUM_DECLARE(guest_place);
 	  .omit_empty = true)                                                                     \
 	F(string_list, routes, VIEWER, "prefixes that the platform routes to the guest",          \
 	  .omit_empty = true)                                                                     \
+	F(optional_string, learning_profile, VIEWER, "lets it learn beside its known addresses",  \
+	  .omit_empty = true)                                                                     \
 	F(optional_string, owners, VIEWER, "only NICs with equal owners share an address",        \
 	  .omit_empty = true)                                                                     \
 	F(optional_i64, adopt, VIEWER, "seconds in which a new vport adopts connections",         \

@@ -2,7 +2,6 @@
 /* Decides which of a guest's labels become tags. Images and tools add labels freely, while a
  * vport's description must fit into one datagram. So labels that the policy does not test are left
  * out as needed, the longest first. */
-#include "libdfw/model/vports/packed_tags.h"
 #include "ops/policy/policy_follow.h"
 #include "follow/core/vports.h"
 
@@ -46,21 +45,6 @@ static bool omission_applies(const struct omission *omission, const struct strin
 	return false;
 }
 
-/* Leaves room for any name and mode, so that the result is the same on every host. */
-static bool entry_fits(const struct vport_task *task, const struct vport_update *given)
-{
-	_cleanup_spec_ struct vport_spec *spec = must_have(spec_new());
-	_cleanup_json_ json_t *json = NULL;
-	struct vport_update settings;
-
-	if (vport_task_normalise(task, given, &settings) < 0)
-		return false;
-	settings.mode = MODE_MONITOR;
-	json = record_encode(vport_update, &settings);
-	memset(spec->name, 'x', sizeof(spec->name) - 1);
-	return spec_read(spec, json) == 0 && spec_check_entry(spec, NULL) == 0;
-}
-
 static struct string_map *omit_labels(const struct vport_task *task,
 				      const struct omission *omission,
 				      const struct string_map *tags)
@@ -75,14 +59,14 @@ static struct string_map *omit_labels(const struct vport_task *task,
 	return kept;
 }
 
-int labels_fit(const struct vport_task *task, struct vport_update *settings)
+int labels_fit(const struct vport_task *task, struct vport_update *settings, vport_size_check fits)
 {
 	for (size_t i = 0; settings->tags && i < ARRAY_SIZE(omissions); i++) {
 		int r;
 
 		if (!omission_applies(&omissions[i], settings->tags))
 			continue;
-		if (entry_fits(task, settings))
+		if (fits(task, settings))
 			break;
 		failure_forget();
 		r = read_tested_tags(task->pass);

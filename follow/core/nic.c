@@ -256,6 +256,7 @@ static int check_and_write(const struct vport_task *task, const struct vport_inf
 
 	if (wanted.standby_for && launcher_must_be_closed(task))
 		return vport_task_close(task);
+	wanted.settings.profile = profile_for_addresses(task, own);
 	if (wanted.keeps_ips && own && streq(existing_tag(own, FOLLOW_ID_TAG), wanted.id))
 		wanted.settings.ips = launcher_ips(task, own);
 	if (!fault)

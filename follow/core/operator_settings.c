@@ -7,13 +7,13 @@
  *
  * Where the platform does describe the guest, a vport that is taken over still keeps what the
  * operator has added to that description. The tag KEPT_TAG lists these additions. Each stays until
- * the operator removes it, or the vport goes to another guest. */
+ * the operator removes it, or the vport goes to another guest. Pinned addresses count, too. */
 #include "common/base/hash.h"
 #include "common/base/word_list.h"
+#include "libdfw/model/vports/kept_settings.h"
 #include "follow/core/vports.h"
 
 #define DEFAULTS_TAG	"dfw-defaults"
-#define KEPT_TAG	"dfw-kept"
 #define DEFAULTS_FORMAT "%x-%x-%x-%x"
 
 /* The hash of an empty setting is 0. Later releases must compute the same ones. */
@@ -140,22 +140,14 @@ struct additions {
 	const char *words; /* the next value of KEPT_TAG, after a blank */
 };
 
-/* A key or an address is listed by its hash, since it may be long or have blanks. */
-static const char *addition_word(struct arena *arena, const char *item)
+bool operator_has_added(struct arena *arena, const struct vport_info *vport, const char *item)
 {
-	return arena_printf(arena, "%x", hash_setting(item));
-}
-
-static bool lists_addition(struct arena *arena, const struct vport_info *vport, const char *item)
-{
-	return word_listed(string_or(existing_tag(vport, KEPT_TAG), ""),
-			   addition_word(arena, item));
+	return word_listed(string_or(existing_tag(vport, KEPT_TAG), ""), kept_word(arena, item));
 }
 
 static void note_addition(struct additions *kept, const char *item)
 {
-	kept->words =
-		arena_printf(kept->arena, "%s %s", kept->words, addition_word(kept->arena, item));
+	kept->words = arena_printf(kept->arena, "%s %s", kept->words, kept_word(kept->arena, item));
 }
 
 /* Returns whether an item of the vport is an addition, and notes it if so. */
@@ -164,7 +156,7 @@ static bool keep_addition(struct additions *kept, const char *item, bool platfor
 	bool is_addition = !platform_has_it;
 
 	if (existing_tag(kept->vport, FOLLOW_TAG))
-		is_addition = lists_addition(kept->arena, kept->vport, item);
+		is_addition = operator_has_added(kept->arena, kept->vport, item);
 	if (is_addition)
 		note_addition(kept, item);
 	return is_addition;
@@ -257,7 +249,7 @@ static bool operator_has_set(const struct vport_task *task, const struct vport_i
 		return false;
 	if (task->nic->wanted.overridable)
 		return existing_tag(vport, DEFAULTS_TAG) != NULL;
-	return lists_addition(task->arena, vport, tag->key);
+	return operator_has_added(task->arena, vport, tag->key);
 }
 
 void operator_settings_inherit(struct vport_task *task)

@@ -4,6 +4,7 @@
 #include "ops/vports/quarantine.h"
 #include "libdfw/model/vports/vm.h"
 #include "common/base/hash.h"
+#include "libdfw/model/vports/packed_tags.h"
 #include "follow/core/vports.h"
 
 bool device_is_found_by_mac(const char *dev)
@@ -31,8 +32,10 @@ static void set_tag(struct arena *arena, struct string_map *tags, const char *ke
 	tags_add(arena, tags, key, value);
 }
 
-int vport_task_normalise(const struct vport_task *task, const struct vport_update *given,
-			 struct vport_update *out)
+/* Sets *out to the given settings in the canonical form that dfwd reports, and adds the tags that
+ * mark the vport as the follower's. Returns 0, or fail() for an invalid value. */
+static int normalise(const struct vport_task *task, const struct vport_update *given,
+		     struct vport_update *out)
 {
 	_cleanup_spec_ struct vport_spec *spec = must_have(spec_new());
 	_cleanup_json_ json_t *json = record_encode(vport_update, given), *printed = NULL;
@@ -64,6 +67,21 @@ int vport_task_normalise(const struct vport_task *task, const struct vport_updat
 	if (first_mac(out) && out->dev && device_is_found_by_mac(out->dev))
 		out->dev = "";
 	return 0;
+}
+
+/* Leaves room for any name and mode, so that the result is the same on every host. */
+static bool entry_fits(const struct vport_task *task, const struct vport_update *given)
+{
+	_cleanup_spec_ struct vport_spec *spec = must_have(spec_new());
+	_cleanup_json_ json_t *json = NULL;
+	struct vport_update settings;
+
+	if (normalise(task, given, &settings) < 0)
+		return false;
+	settings.mode = MODE_MONITOR;
+	json = record_encode(vport_update, &settings);
+	memset(spec->name, 'x', sizeof(spec->name) - 1);
+	return spec_read(spec, json) == 0 && spec_check_entry(spec, NULL) == 0;
 }
 
 /* ---- The difference: each of these returns `wanted`, or NULL if nothing must change ---------- */
@@ -230,7 +248,7 @@ static int write_settings(const struct vport_task *task, const struct vport_upda
 {
 	enum quarantine_owner quarantine = NO_QUARANTINE;
 	struct vport_update settings, changes;
-	const int r = vport_task_normalise(task, given, &settings);
+	const int r = normalise(task, given, &settings);
 
 	if (r < 0)
 		return r;
@@ -254,7 +272,7 @@ static int write_and_release(const struct vport_task *task, const struct vport_u
 {
 	struct vport_update settings = *given;
 	struct vport_info *vport;
-	int r = labels_fit(task, &settings);
+	int r = labels_fit(task, &settings, entry_fits);
 
 	if (r == 0)
 		r = write_settings(task, &settings, false);

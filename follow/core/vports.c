@@ -342,10 +342,8 @@ int follow_vports(struct follow *follow)
 int follow_propose(struct follow *follow)
 {
 	_cleanup_(end_pass) struct vport_pass pass = {.follow = follow};
-	int r = follow_complete(follow, follow_read);
+	int r;
 
-	if (r < 0)
-		return r;
 	follow->host = own_host_name(follow->instance);
 	list_nics(&pass);
 	pass.here = vport_index_new(follow);

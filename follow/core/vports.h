@@ -132,6 +132,8 @@ static inline bool filters_host(const struct vport_update *settings)
 
 /* ---- addresses.c ----------------------------------------------------------------------------- */
 
+/* Returns the profile for the task's NIC. `own` is its vport on any host, or NULL. */
+const char *profile_for_addresses(const struct vport_task *task, const struct vport_info *own);
 /* Removes the addresses that belong to others from the settings of the task's NIC. `own` is its
  * vport on any host, or NULL. Returns a warning, or NULL if the NIC keeps all its addresses. */
 const char *remove_taken_addresses(const struct vport_task *task, const struct vport_info *own,
@@ -139,9 +141,11 @@ const char *remove_taken_addresses(const struct vport_task *task, const struct v
 
 /* ---- labels.c -------------------------------------------------------------------------------- */
 
+typedef bool (*vport_size_check)(const struct vport_task *task, const struct vport_update *given);
+
 /* Leaves out labels that the policy does not test, if the vport would be too large with them.
  * Returns 0, or fail() if dfwd does not answer. */
-int labels_fit(const struct vport_task *task, struct vport_update *settings);
+int labels_fit(const struct vport_task *task, struct vport_update *settings, vport_size_check fits);
 
 /* ---- proposals.c ----------------------------------------------------------------------------- */
 
@@ -152,10 +156,6 @@ int nic_propose(struct vport_pass *pass, const struct nic *nic);
 
 /* Whether dfwd ignores this name, and finds the device by its MAC, as with libvirt's "vnet0". */
 bool device_is_found_by_mac(const char *dev);
-/* Sets *out to the given settings in the canonical form that dfwd reports, and adds the tags that
- * mark the vport as the follower's. Returns 0, or fail() for an invalid value. */
-int vport_task_normalise(const struct vport_task *task, const struct vport_update *given,
-			 struct vport_update *out);
 /* Adds or changes the task's vport. If dfwd refuses, retries without optional addresses, and
  * finally quarantines the vport. Returns 0, or fail() with dfwd's first error. -ECANCELED means
  * that the vport works, but without its addresses. */
@@ -172,6 +172,8 @@ int vport_release_addresses(const struct vport_task *task, struct vport_info *vp
 void operator_settings_inherit(struct vport_task *task);
 /* Adds what an operator has given to the normalised settings of a NIC. */
 void operator_settings_apply(const struct vport_task *task, struct vport_update *settings);
+/* Whether a tag's key or an address is listed among the operator's additions to the vport. */
+bool operator_has_added(struct arena *arena, const struct vport_info *vport, const char *item);
 /* Whether an operator has overridden any setting of the vport, or its addresses. */
 bool operator_settings_exist(const struct vport_info *vport);
 bool operator_settings_have_ips(const struct vport_info *vport);

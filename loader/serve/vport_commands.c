@@ -2,6 +2,7 @@
 /* Serves the operations that add, change and delete the vports of this host. */
 #include "common/base/addr.h"
 #include "policy/followed.h"
+#include "libdfw/model/vports/kept_settings.h"
 #include "libdfw/model/etag.h"
 #include "libdfw/model/vports/packed_tags.h"
 #include "ops/vports/vport_records.h"
@@ -350,6 +351,8 @@ static int convert_addresses(const struct edit *edit, struct vport_spec *spec,
 	/* Adding one address must not take the others away. */
 	if (!arguments->pin && !(adds_address && ends_learning))
 		return 0;
+	if (arguments->pin && spec_keep_learned(spec) < 0)
+		return -EINVAL;
 	spec_pin(spec);
 	if (edit->d->editor.cluster_member)
 		return spec_check_entry(spec, previous);

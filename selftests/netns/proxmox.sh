@@ -123,3 +123,23 @@ same_number() {
         not ctl vport show app-2 2>/dev/null
 }
 it "a new VM may have the number of a destroyed one" same_number
+
+follows() {
+    in_host "$BUILD/dfw-follow" -i "$ID" --once proxmox "folder=$TMP/pve" node=n1 rules=none
+}
+pins() {
+    ip netns exec "${ID}g" ping -c 1 -W 0.2 10.78.0.1
+    [[ $(ctl vport show iso) == *10.78.0.20* ]] && ctl vport set iso --pin
+}
+pinned() {
+    local mac=bc:24:11:00:78:20
+    printf 'name: iso\nnet0: virtio=%s,bridge=vmbr0\n' $mac >"$TMP/pve/qemu-server/110.conf" &&
+        space_add "${ID}g" && apply <<<"default allow" &&
+        ip -n "$HOST" link add tap110i0 up type veth peer eth0 address $mac netns "${ID}g" &&
+        ip -n "${ID}g" address add 10.78.0.20/24 dev eth0 &&
+        ip -n "${ID}g" link set eth0 up &&
+        follows && until_true 20 pins && follows &&
+        [[ $(ctl -j vport show iso | jq -c .ips) == *'"10.78.0.20"'* ]] ||
+        because "$(ctl vport show iso)"
+}
+it "the follower keeps an address that the operator has pinned" pinned
