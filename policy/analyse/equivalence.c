@@ -145,6 +145,7 @@ static void classify_vports(struct class_search *search, const struct vport_orig
 					compiled ? compiled->profile.flags : UINT64_MAX,
 					vport->ambiguous,
 					vport->only_learned,
+					vport->learns_by_default,
 					vport_has_addresses(vport)};
 		uint32_t id;
 

@@ -23,6 +23,7 @@ struct equivalent_vports {
 
 struct equivalent_addresses {
 	struct dfw_addr example;
+	bool is_wildcard;  /* it stands for all addresses of its family that are not given */
 	bool is_single;	   /* it has no other address */
 	bool is_learnable; /* it is unicast, and neither given nor reserved */
 	LIST_OF(const struct equivalent_vports *) owners; /* the vports that were given it */

@@ -4,7 +4,10 @@
  *
  * A verdict depends only on the packet's two ends. An end is a class of vports with a class of
  * addresses, and comes down to two sets of rules: those that match it as their local end, and
- * those of the other side that match it as their peer. Ends with equal sets are merged. */
+ * those of the other side that match it as their peer. Ends with equal sets are merged.
+ *
+ * In a large fleet these are too many. So a first search has only a wildcard for the addresses that
+ * are not given, which matches whatever is worst for the assertion. As a rule that proves it. */
 #include "policy/analyse/learning.h"
 #include "common/base/addr.h"
 #include "policy/compile/compile.h"
@@ -55,6 +58,7 @@ struct learning_search {
 	struct hash_table sets;
 	struct rule_set next;		    /* the set that is being made */
 	const struct policy_vport *unknown; /* a selected vport whose rules are unknown */
+	bool needs_addresses; /* a wildcard has met a `pass`, which has no worst case */
 };
 
 /* Returns the set that was made in learning->next, and empties that. */
@@ -154,6 +158,19 @@ static bool depends_on_address(const struct learning_search *learning, size_t va
 	return false;
 }
 
+/* Returns `matches`, or for a wildcard the worst that this side of the rule can do. */
+static bool match_wildcard(struct learning_search *learning, const struct possible_end *end,
+			   uint32_t index, enum dfw_direction direction, bool matches)
+{
+	const struct indexed_rule *one = &learning->rules.items[index];
+
+	if (!end->address->is_wildcard ||
+	    !depends_on_address(learning, one->variant, side_of_rule(one->rule, direction)))
+		return matches;
+	learning->needs_addresses |= one->rule->action == DFW_ACTION_PASS;
+	return rule_denies(one->rule) != rule_denies(learning->search->assertion);
+}
+
 /* Returns the vport's rules whose local end may match at some address. */
 static const struct rule_set *rules_of_vport(struct learning_search *learning,
 					     const struct equivalent_vports *vport,
@@ -197,6 +214,7 @@ static const struct rule_set *match_as_local(struct learning_search *learning,
 
 		if (is_own || rule_covers_foreign(rule, direction))
 			matches |= matcher_accepts(&own, variant, local, false);
+		matches = match_wildcard(learning, end, *index, direction, matches);
 		if (proof->assume(proof->data, rule, direction, NULL, matches))
 			*list_push(learning->arena, &learning->next) = *index;
 	}
@@ -220,10 +238,11 @@ static const struct rule_set *match_as_peer(struct learning_search *learning,
 	}
 	list_for_each (index, rules) {
 		const struct indexed_rule *one = &learning->rules.items[*index];
-		const bool matches =
+		bool matches =
 			matcher_accepts(&matcher, one->variant, side_of_rule(one->rule, direction),
 					rule_denies(one->rule));
 
+		matches = match_wildcard(learning, end, *index, direction, matches);
 		if (proof->assume(proof->data, one->rule, !direction, &address->example, matches))
 			*list_push(learning->arena, &learning->next) = *index;
 	}
@@ -266,9 +285,12 @@ static bool is_asserted(struct learning_search *learning, const struct packet_si
 {
 	_cleanup_matcher_ struct matcher matcher = {learning, address, &vport,
 						    .nr_owners = vport ? 1 : 0};
+	const struct operand_list *asserted =
+		side_of_rule(learning->search->assertion, side->direction);
 
-	return matcher_accepts(&matcher, 0,
-			       side_of_rule(learning->search->assertion, side->direction), false);
+	if (address && address->is_wildcard && depends_on_address(learning, 0, asserted))
+		return true;
+	return matcher_accepts(&matcher, 0, asserted, false);
 }
 
 static bool was_given(const struct equivalent_vports *vport,
@@ -305,10 +327,10 @@ static struct unlisted_use find_unlisted_use(const struct rule *assertion,
 		return (struct unlisted_use){.as_own = owns_all};
 	if (assertion->direction == RULE_OUT)
 		return (struct unlisted_use){.as_own = owns_all, .only_outside = true};
-	/* While a vport has no address at all, its rules take each destination for its own. */
-	return (struct unlisted_use){.as_own = owns_all ||
-					       (vport->learns && vport->example->only_learned),
-				     .as_foreign = !owns_all};
+	/* Such a vport takes each destination for its own while it has no address. */
+	if (vport->learns && vport->example->only_learned && !vport->example->learns_by_default)
+		return (struct unlisted_use){.as_own = true, .as_foreign = !owns_all};
+	return (struct unlisted_use){.as_own = owns_all, .as_foreign = !owns_all};
 }
 
 static void add_vport_ends(struct learning_search *learning, struct packet_side *side,
@@ -557,15 +579,13 @@ static const char *describe_doubt(const struct counterexample *search,
 		result.text);
 }
 
-const char *learning_find_doubt(const struct learning_proof *proof, struct counterexample *search,
-				struct arena *out)
+static const char *search_classes(const struct learning_proof *proof, struct counterexample *search,
+				  struct arena *out)
 {
 	_cleanup_arena_ struct arena arena = {};
 	struct learning_search learning = {proof, search, .arena = &arena};
 	struct packet_side senders = {.direction = DFW_OUT}, receivers = {.direction = DFW_IN};
 
-	if (!proof->classes.vports.nr)
-		return NULL;
 	for (size_t variant = 0; variant < proof->nr_variants; variant++) {
 		const struct compiler *compiler = proof->tables[variant]->compiler;
 
@@ -586,10 +606,41 @@ const char *learning_find_doubt(const struct learning_proof *proof, struct count
 		for (size_t i = 0; i < receivers.ends.nr && search->work-- >= 0; i++)
 			if (breaks_assertion(&learning, from, &receivers.ends.items[i]))
 				return describe_doubt(search, from, &receivers.ends.items[i], out);
-	if (search->work < 0)
+	if (search->work < 0 || learning.needs_addresses)
 		return "there are too many cases of learning to check; put the addresses that "
 		       "rules "
 		       "name into the group " POLICY_RESERVED
 		       ", or end the learning by " PIN_ADVICE;
 	return NULL;
+}
+
+/* Replaces the addresses that are not given by a wildcard for each family. Their examples are
+ * public, since more host names may resolve to those. */
+static struct equivalence with_wildcards(struct arena *arena, const struct equivalence *classes)
+{
+	static const struct dfw_addr examples[] = {{{[10] = 0xff, 0xff, 1, 0, 0, 1}},
+						   {{0x20, [15] = 1}}};
+	struct equivalence coarse = {.vports = classes->vports};
+
+	list_for_each (address, &classes->addresses)
+		if (address->owners.nr)
+			*list_push(arena, &coarse.addresses) = *address;
+	for (size_t i = 0; i < ARRAY_SIZE(examples); i++)
+		*list_push(arena, &coarse.addresses) = (struct equivalent_addresses){
+			.example = examples[i], .is_wildcard = true, .is_learnable = true};
+	return coarse;
+}
+
+const char *learning_find_doubt(const struct learning_proof *proof, struct counterexample *search,
+				struct arena *out)
+{
+	_cleanup_arena_ struct arena arena = {};
+	struct learning_proof coarse = *proof;
+
+	if (!proof->classes.vports.nr)
+		return NULL;
+	coarse.classes = with_wildcards(&arena, &proof->classes);
+	if (!search_classes(&coarse, search, &arena))
+		return NULL;
+	return search_classes(proof, search, out);
 }

@@ -21,7 +21,7 @@
 #include "common/base/util.h"
 
 #define MAX_WORK      400000000 /* steps for all assertions: a few seconds */
-#define LEARNING_WORK 200000000 /* likewise for what may be learned */
+#define LEARNING_WORK 400000000 /* likewise for what may be learned */
 #define STEPS_PER_END 16
 #define ROW_WORDS     (DFW_MAX_RULES / 64 + 1)
 #define ANY_VPORT_ID  1 /* the first selector; the two of each assertion follow */

@@ -189,7 +189,7 @@ static bool rule_entry(const struct compiler *compiler, const struct vport_query
 {
 	const struct operand_list *local =
 		operands_of(rule, direction == DFW_IN ? END_TO : END_FROM);
-	bool has_addresses = vport_has_addresses(query->vport);
+	bool has_addresses = vport_has_foreign_addresses(query->vport);
 	struct vport_match match;
 
 	if (rule->direction == (direction == DFW_IN ? RULE_OUT : RULE_IN))

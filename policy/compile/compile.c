@@ -212,7 +212,7 @@ static void add_entries(struct lists_builder *builder, size_t index, const struc
 		const size_t i = builder->positions[vport];
 		bool in = mixed || bitmap_test(builder->local.in, vport);
 		bool excluded = !mixed && bitmap_test(builder->local.out, vport);
-		bool has_addresses = vport_has_addresses(&compiler->vports[vport]);
+		bool has_addresses = vport_has_foreign_addresses(&compiler->vports[vport]);
 
 		/* An address that a rule names may be local on any vport: it may be multicast, or
 		 * behind a router. If a vport has no addresses, every local address counts as its
@@ -234,7 +234,7 @@ struct rule_list *find_list(const struct compiler *compiler, uint32_t *entries, 
 	/* Equal entries are not enough to share a list. So extend the hash key by the direction,
 	 * whether the vport has addresses, and which selectors from note_telling() match it. */
 	memset(&entries[nr], 0, words * sizeof(*entries));
-	entries[nr] = (uint32_t)direction << 1 | !vport_has_addresses(query->vport);
+	entries[nr] = (uint32_t)direction << 1 | !vport_has_foreign_addresses(query->vport);
 	for (size_t i = 0; i < compiler->telling.nr; i++)
 		entries[nr + 1 + i / 32] |= (uint32_t)vport_meant(query, compiler->telling.items[i])
 					    << i % 32;
@@ -270,7 +270,7 @@ static void assign_list(struct compiler *compiler, struct compiled_vport *vport,
 		list = arena_alloc(&compiler->arena, sizeof(*list));
 		*list = (struct rule_list){
 			.direction = direction,
-			.no_addresses = !vport_has_addresses(query.vport),
+			.no_addresses = !vport_has_foreign_addresses(query.vport),
 			.vport = query.vport,
 			.entries = arena_copy(&compiler->arena, entries->items, bytes),
 			.nr = nr,

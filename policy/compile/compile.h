@@ -179,6 +179,13 @@ static inline bool vport_has_addresses(const struct policy_vport *vport)
 	return vport->nr_addresses + vport->nr_prefixes > 0;
 }
 
+/* Do its rule sets tell own addresses from foreign ones? Those of a learning vport do so from the
+ * start, so that they stay the same when its first address comes. */
+static inline bool vport_has_foreign_addresses(const struct policy_vport *vport)
+{
+	return vport_has_addresses(vport) || vport->learns_by_default;
+}
+
 struct compiler {
 	const struct policy *policy;
 	const struct policy_vport *vports;

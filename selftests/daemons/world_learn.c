@@ -476,6 +476,13 @@ static void test_default(void)
 		CHECK(takes(1, 140));
 		CHECK(shows("-j vport list", "[{'name':'vm1','learned_ips':['10.77.0.140']},{}]"));
 	}
+	TEST("an allowance for its tag opens only the addresses that it has learned")
+	{
+		begin_plain("allow in to tag env=test\ndefault in drop\ndefault out allow");
+		CHECK(!passes_between(1, 140, true));
+		CHECK(takes(1, 140));
+		CHECK(passes_between(1, 140, true));
+	}
 	TEST("`learn-addresses off` lets it use any address")
 	{
 		begin_plain("profile default { learn-addresses off }\ndefault allow");

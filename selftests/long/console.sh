@@ -316,6 +316,13 @@ tags() {
         shows "tag owner: ops → (none)" td
 }
 it "a tag is set and removed on another host, and the audit log has its old value" tags
+pins() {
+    ctl_on a vport set web1 --learn >/dev/null && view "vms?vm=web1" &&
+        shows "Learned addresses" .panel && press "Pin addresses" &&
+        holds "!the('button', 'Pin addresses')" &&
+        ctl_on a -j vport show web1 | jq -e '.ips != [] and .learned_ips == []' >/dev/null
+}
+it "a button pins a VM's learned addresses" pins
 many_vms() {
     view "vms?find=app=web" && press "Select these 2" && fill tag app=app &&
         shows postgres .effects.bad && picture tag-preview && press Cancel && barred "$WEB1" &&

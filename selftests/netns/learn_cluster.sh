@@ -59,13 +59,16 @@ it "IPv6 opens as well" until_true 30 reaches 3 "${VM_IP6[2]}"
 it "...and is denied as well" is_denied_throughout fd77::104/64 "${VM_IP6[2]}" "$WIRE_IP6"
 
 is_master() { [[ -n $(ip -n "${VM[$1]}" -4 -o addr show to $VIRTUAL) ]]; }
-serves() {
+serves_client() {
     local since
     until_true 30 is_master "$1" || return 1
     since=$(date +%s%3N)
     until_true 30 not is_master $((3 - $1)) && until_true 30 reaches 3 $VIRTUAL || return 1
     echo "# vm$1 served after $(($(date +%s%3N) - since)) ms"
-    until_true 30 has_learned "$1" $VIRTUAL && until_true 30 not has_learned $((3 - $1)) $VIRTUAL
+}
+serves() {
+    serves_client "$1" && until_true 30 has_learned "$1" $VIRTUAL &&
+        until_true 30 not has_learned $((3 - $1)) $VIRTUAL
 }
 starts() { keepalived_on 1 150 && serves 1; }
 fails_over() { keepalived_on 2 100 && keepalived_end 1 && serves 2; }
@@ -99,3 +102,9 @@ works_on() {
 must "a VM gets a second NIC on the same bridge" second_nic
 it "...and can use a new address of the first" works_on eth0 10.77.0.105
 it "...and one of the second" works_on eth1 10.77.0.106
+
+host_fails() {
+    keepalived_end 1 && serves 2 && ip -n "${HOST_SPACE[b]}" link set tap2 down && host_die b &&
+        keepalived_end 2 && keepalived_on 1 150 && serves_client 1
+}
+it "the address fails over from a host that has died" host_fails
