@@ -794,7 +794,6 @@ void remote_vport_changed(struct syncd *d, struct uuid id)
 {
 	struct remote *remote = &d->remote;
 
-	quarantine_tags_changed(d, id);
 	remote->changed = true;
 	/* Fall back to comparing all vports if the queue grows too long, as it would while dfwd is
 	 * down. */
