@@ -719,13 +719,14 @@ static void diagnose_exempt(struct firewall *firewall, const struct lists *lists
 		for (size_t i = 0; i < list->nr; i++) {
 			const struct decision *drop = &list->items[i];
 			struct import_match exempt;
-			const char *text;
+			const struct diagnostic *passes;
 
 			if (drop->verdict == VERDICT_ACCEPT)
 				continue;
-			text = match_exempt(firewall, &drop->match, now, &exempt);
-			if (text && !taken_before(list, i, &exempt, true, &pairs))
-				diagnose(firewall, RANK_WIDER, drop->rule->place, "%s", text);
+			passes = match_exempt(firewall, &drop->match, now, &exempt);
+			if (passes && !taken_before(list, i, &exempt, true, &pairs))
+				diagnose(firewall, passes->rank, drop->rule->place, "%s",
+					 passes->text);
 		}
 }
 
@@ -1122,6 +1123,50 @@ int paths_collect(struct firewall *firewall, const struct subject *subject,
 	}
 	diagnose_families(&collector);
 	return nr;
+}
+
+static bool may_drop_some(struct firewall *firewall, const struct decisions *list,
+			  const struct import_match *flows)
+{
+	size_t pairs = 0;
+
+	for (size_t i = 0; i < list->nr; i++) {
+		struct import_match dropped;
+
+		if (list->items[i].verdict != VERDICT_ACCEPT &&
+		    match_both(firewall, &list->items[i].match, flows, &dropped) &&
+		    !taken_before(list, i, &dropped, true, &pairs))
+			return true;
+	}
+	return false;
+}
+
+bool path_drops_within(struct firewall *firewall, const struct chain_path *path,
+		       const struct import_group *network)
+{
+	for (size_t v6 = 0; v6 < 2; v6++) {
+		const struct ranges *addresses = &network->addresses[v6];
+		struct import_match flows = {.families = family_bit(v6) & firewall->families};
+
+		if (!flows.families || !addresses->nr)
+			continue;
+		flows.fields[address_field(false, v6)] = addresses;
+		flows.fields[address_field(true, v6)] = addresses;
+		list_for_each (list, &path->first)
+			if (may_drop_some(firewall, list, &flows))
+				return true;
+	}
+	return false;
+}
+
+bool path_drops_by_default(const struct firewall *firewall, const struct chain_path *path)
+{
+	list_for_each (list, &path->first)
+		list_for_each (decision, list)
+			if (decision->verdict != VERDICT_ACCEPT && decision_for_all(decision) &&
+			    (decision->match.families & firewall->families))
+				return true;
+	return false;
 }
 
 /* ---- The account ----------------------------------------------------------------------------- */

@@ -194,15 +194,18 @@ void rule_tcp_flags(struct firewall *firewall, struct import_rule *rule, const b
 				(flags & ~kinds[i].free) == kinds[i].plain && holds[flags] != plain;
 		if (mixed || resets) {
 			const char *text = "segments with FIN, PSH, URG, ECE or CWR";
+			struct caveat *caveat;
 
 			if (resets)
 				text = "the valid resets of allowed connections";
 			choices[nr] = (struct import_match){.families = FAMILIES,
 							    .barred = PACKETS & ~kinds[i].packets};
+			caveat = caveat_new(firewall, rule->place, text);
+			caveat->is_harmless = !plain && (kinds[i].plain & SYN);
 			if (plain)
-				choices[nr].lacks = caveat_new(firewall, rule->place, text);
+				choices[nr].lacks = caveat;
 			else
-				choices[nr].only = caveat_new(firewall, rule->place, text);
+				choices[nr].only = caveat;
 			nr++;
 		} else if (plain) {
 			choices[0].barred &= ~kinds[i].packets;
@@ -226,19 +229,23 @@ static bool name_fits(const char *pattern, const char *name)
 	return strcmp(pattern, name) == 0;
 }
 
+bool interface_has_default_route(const struct import_interface *interface, bool v6)
+{
+	const number highest = field_highest(address_field(false, v6));
+
+	list_for_each (entry, &interface->addresses->entries)
+		if (entry->family == family_bit(v6) && !entry->range.low &&
+		    entry->range.high == highest)
+			return true;
+	return false;
+}
+
 /* Whether some --interface was declared with the /0 prefix of this family. */
 static bool has_default_route(const struct firewall *firewall, bool v6)
 {
-	for (size_t i = 0; i < firewall->interfaces.nr; i++) {
-		const struct import_group *group = firewall->interfaces.items[i].addresses;
-
-		for (size_t j = 0; j < group->entries.nr; j++)
-			if (group->entries.items[j].family == family_bit(v6) &&
-			    !group->entries.items[j].range.low &&
-			    group->entries.items[j].range.high ==
-				    field_highest(address_field(0, v6)))
-				return true;
-	}
+	list_for_each (interface, &firewall->interfaces)
+		if (interface_has_default_route(interface, v6))
+			return true;
 	return false;
 }
 
@@ -334,11 +341,9 @@ void rule_interface(struct firewall *firewall, struct import_rule *rule, bool ou
 			diagnose(firewall, RANK_NOTE, "--interface",
 				 "%s is not declared, so no packet of the vport uses it", name);
 		else if (choices.nr && !own)
-			diagnose(
-				firewall, RANK_APPROXIMATE, "--interface",
-				"an interface stands for its addresses: no rule tells a forged "
-				"source "
-				"from a true one, and flows within one network get the rules, too");
+			diagnose(firewall, RANK_APPROXIMATE, "--interface",
+				 "an interface stands for its addresses: no rule tells a forged "
+				 "source from a true one");
 		if (loopback)
 			choices.nr = 0;
 		rule_one_of(firewall, rule, choices.items, choices.nr, negated);

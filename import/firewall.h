@@ -163,6 +163,8 @@ struct caveat {
 	/* If set, declaring this interface with --interface would make the condition
 	 * expressible. */
 	const char *interface;
+	/* It concerns only optional flags of a TCP handshake, which a sender could as well omit. */
+	bool is_harmless;
 };
 
 #define SIDE_EXCLUSIONS 4
@@ -368,6 +370,8 @@ void firewall_group_enter(struct firewall *firewall, struct import_group *group,
 			  const char *addresses, bool excluded);
 /* Computes a group's address ranges from its entries, after the last firewall_group_enter(). */
 void firewall_group_settle(struct arena *arena, struct import_group *group);
+/* Whether the interface was declared with the /0 prefix of this family. */
+bool interface_has_default_route(const struct import_interface *interface, bool v6);
 /* Takes the values of --interface. Returns 0, or -EINVAL by fail(). */
 int interfaces_declare(struct firewall *firewall, const char *const *values, size_t nr);
 
@@ -397,10 +401,10 @@ bool match_back(struct firewall *firewall, struct import_match *match, bool to_a
  * profile handles these, not its rules. */
 bool match_is_neighbour(const struct import_match *match);
 /* Checks whether a drop rule targets packets that dfw passes without a rule, such as DHCP. If so,
- * it sets *exempt to these packets and returns a text for the diagnostic, else NULL. `now` has the
- * PACKET_* and HOOK_* bits at which the rule applies. */
-const char *match_exempt(struct firewall *firewall, const struct import_match *drop, uint32_t now,
-			 struct import_match *exempt);
+ * it sets *exempt to these packets and returns a diagnostic without a place, else NULL. `now` has
+ * the PACKET_* and HOOK_* bits at which the rule applies. */
+const struct diagnostic *match_exempt(struct firewall *firewall, const struct import_match *drop,
+				      uint32_t now, struct import_match *exempt);
 /* Returns the match for packets to an address of the VM. */
 struct import_match match_own(struct firewall *firewall);
 
@@ -552,6 +556,11 @@ struct chain_path {
  * -E2BIG. */
 int paths_collect(struct firewall *firewall, const struct subject *subject,
 		  struct chain_path paths[2]);
+/* Whether the path may drop the first packet of a flow between two of these addresses. */
+bool path_drops_within(struct firewall *firewall, const struct chain_path *path,
+		       const struct import_group *network);
+/* Whether the path drops all new flows of a family that no rule allows. */
+bool path_drops_by_default(const struct firewall *firewall, const struct chain_path *path);
 /* Reports each rule that has no effect on the policy, and each limit that was not kept. */
 void rules_account(struct firewall *firewall);
 

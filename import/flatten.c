@@ -198,7 +198,7 @@ static const struct import_rule *accepts_after(struct chain_walk *walk,
  * that it may pass some that the original drops. */
 static void diagnose_unusual(struct firewall *firewall, const struct caveat *caveat, bool wider)
 {
-	if (wider)
+	if (wider && !caveat->is_harmless)
 		diagnose(firewall, RANK_WIDER, caveat->place,
 			 "may allow more than before: a policy cannot tell apart %s", caveat->text);
 	else

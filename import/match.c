@@ -331,9 +331,17 @@ bool match_is_neighbour(const struct import_match *match)
 	return types;
 }
 
-#define ARP_ND "these packets pass unless the vport's profile has `arp-nd off`"
-#define DHCP   "the VM's DHCP client passes unless the vport's profile has `dhcp off`"
-#define ERRORS "an ICMP error about an allowed flow always passes"
+/* IGMP's queries and reports never leave their link, and reach no service. */
+static const struct diagnostic igmp_passes = {
+	.rank = RANK_APPROXIMATE,
+	.text = "IGMP's queries and reports pass unless the vport's profile has `arp-nd off`"};
+static const struct diagnostic nd_passes = {
+	.rank = RANK_WIDER, .text = "ND and MLD pass unless the vport's profile has `arp-nd off`"};
+static const struct diagnostic dhcp_passes = {
+	.rank = RANK_WIDER,
+	.text = "the VM's DHCP client passes unless the vport's profile has `dhcp off`"};
+static const struct diagnostic errors_pass = {
+	.rank = RANK_WIDER, .text = "an ICMP error about an allowed flow always passes"};
 
 /* The packets that dfw passes without a rule. */
 static const struct exemption {
@@ -344,17 +352,21 @@ static const struct exemption {
 	/* A drop rule counts as targeting these packets if all its ICMP types or ports are in this
 	 * list. */
 	const char *aim;
-	const char *text;
+	const struct diagnostic *diagnostic;
 } exemptions[] = {
-	{FAMILY_V4, IPPROTO_IGMP, PACKET_FIRST, 0, NULL, NULL, NULL, ARP_ND},
+	{FAMILY_V4, IPPROTO_IGMP, PACKET_FIRST, 0, NULL, NULL, NULL, &igmp_passes},
 	{FAMILY_V6, IPPROTO_ICMPV6, PACKET_FIRST, 0, "130:136,143", NULL, "130:137,141:153",
-	 ARP_ND},
-	{FAMILY_V4, IPPROTO_UDP, PACKET_FIRST, HOOK_INPUT, "68", "67", "67:68,546:547", DHCP},
-	{FAMILY_V4, IPPROTO_UDP, PACKET_FIRST, HOOK_OUTPUT, "67", "68", "67:68,546:547", DHCP},
-	{FAMILY_V6, IPPROTO_UDP, PACKET_FIRST, HOOK_INPUT, "546", "547", "67:68,546:547", DHCP},
-	{FAMILY_V6, IPPROTO_UDP, PACKET_FIRST, HOOK_OUTPUT, "547", "546", "67:68,546:547", DHCP},
-	{FAMILY_V4, IPPROTO_ICMP, PACKET_LATER, 0, "3,11:12", NULL, "3:5,11:12", ERRORS},
-	{FAMILY_V6, IPPROTO_ICMPV6, PACKET_LATER, 0, "1:4", NULL, "1:127", ERRORS},
+	 &nd_passes},
+	{FAMILY_V4, IPPROTO_UDP, PACKET_FIRST, HOOK_INPUT, "68", "67", "67:68,546:547",
+	 &dhcp_passes},
+	{FAMILY_V4, IPPROTO_UDP, PACKET_FIRST, HOOK_OUTPUT, "67", "68", "67:68,546:547",
+	 &dhcp_passes},
+	{FAMILY_V6, IPPROTO_UDP, PACKET_FIRST, HOOK_INPUT, "546", "547", "67:68,546:547",
+	 &dhcp_passes},
+	{FAMILY_V6, IPPROTO_UDP, PACKET_FIRST, HOOK_OUTPUT, "547", "546", "67:68,546:547",
+	 &dhcp_passes},
+	{FAMILY_V4, IPPROTO_ICMP, PACKET_LATER, 0, "3,11:12", NULL, "3:5,11:12", &errors_pass},
+	{FAMILY_V6, IPPROTO_ICMPV6, PACKET_LATER, 0, "1:4", NULL, "1:127", &errors_pass},
 };
 
 static const struct ranges *exempt_values(struct arena *arena, enum match_field field,
@@ -386,8 +398,8 @@ static bool is_aimed_at(struct arena *arena, const struct import_match *drop,
 	return named && ranges_within(named, exempt_values(arena, field, exemption->aim));
 }
 
-const char *match_exempt(struct firewall *firewall, const struct import_match *drop, uint32_t now,
-			 struct import_match *exempt)
+const struct diagnostic *match_exempt(struct firewall *firewall, const struct import_match *drop,
+				      uint32_t now, struct import_match *exempt)
 {
 	const struct ranges *protocols = drop->fields[MATCH_PROTOCOL];
 	struct arena *arena = &firewall->arena;
@@ -411,7 +423,7 @@ const char *match_exempt(struct firewall *firewall, const struct import_match *d
 				ranges_of(arena, (number)0xfe80 << 112,
 					  ((number)0xfe80 << 112) + UINT64_MAX);
 		if (match_both(firewall, drop, &packets, exempt))
-			return one->text;
+			return one->diagnostic;
 	}
 	return NULL;
 }

@@ -51,7 +51,7 @@ struct nsx_object {
 	const char *unsupported; /* why it cannot be translated, or NULL */
 	/* For a service that dfw passes regardless of rules, such as DHCP: the warning to give if a
 	 * rule drops it. */
-	const char *exempt;
+	const struct diagnostic *exempt;
 	bool open;     /* translation has begun; detects cycles */
 	bool machines; /* the group selects VMs, and not only IP addresses */
 	uint8_t differs;
@@ -726,12 +726,12 @@ struct nsx_traffic {
 	json_t *items;
 	json_t *apart;
 	const char *unsupported;
-	const char *exempt;
+	const struct diagnostic *exempt;
 };
 
 /* If dfw passes this service regardless of rules, as it does DHCP, returns the warning for a rule
  * that drops it. Otherwise returns NULL. */
-static const char *exempt_item(struct firewall *firewall, const json_t *item)
+static const struct diagnostic *exempt_item(struct firewall *firewall, const json_t *item)
 {
 	const json_t *protocol = json_object_get(item, "protocol"),
 		     *ports = json_object_get(item, "ports");
@@ -764,6 +764,13 @@ static const char *exempt_item(struct firewall *firewall, const json_t *item)
 	return match_exempt(firewall, &match, PACKET_FIRST | HOOK_FORWARD, &match);
 }
 
+/* Keeps the most severe warning. `exempt` may be NULL. */
+static void note_exempt(struct nsx_traffic *traffic, const struct diagnostic *exempt)
+{
+	if (exempt && (!traffic->exempt || exempt->rank < traffic->exempt->rank))
+		traffic->exempt = exempt;
+}
+
 static void add_nsx_service(struct nsx_writer *writer, const char *path,
 			    struct nsx_traffic *traffic);
 
@@ -783,8 +790,7 @@ static void add_nsx_entries(struct nsx_writer *writer, const json_t *owner, cons
 			add_once(json_object_get(item, "source_ports") ? traffic->apart
 								       : traffic->items,
 				 json_incref(item));
-			if (!traffic->exempt)
-				traffic->exempt = exempt_item(writer->firewall, item);
+			note_exempt(traffic, exempt_item(writer->firewall, item));
 		} else {
 			traffic->unsupported =
 				import_text(writer->firewall, "an entry of %s: %s", place,
@@ -834,8 +840,7 @@ static void add_nsx_service(struct nsx_writer *writer, const char *path,
 			json_array_extend(traffic->items, own.items);
 		json_decref(own.items);
 	}
-	if (!traffic->exempt)
-		traffic->exempt = service->exempt;
+	note_exempt(traffic, service->exempt);
 	if (service->name)
 		add_once(traffic->items, json_pack("{s:s}", "service", service->name));
 }
@@ -1071,7 +1076,7 @@ static void add_nsx_rule(struct nsx_writer *writer, const json_t *policy, const 
 			 "a tag without a scope also means that tag in each scope, and these are "
 			 "not known: give the list of VMs as a file, too");
 	if (traffic.exempt && word_listed("drop reject", action))
-		diagnose(firewall, RANK_WIDER, place, "%s", traffic.exempt);
+		diagnose(firewall, traffic.exempt->rank, place, "%s", traffic.exempt->text);
 	/* JUMP_TO_APPLICATION with an unsupported condition becomes a drop, since either taking or
 	 * omitting the jump could bypass a drop rule. */
 	if (unsupported && *action == 'p')

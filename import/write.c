@@ -33,16 +33,10 @@ struct import_writer {
 
 /* ---- Addresses ------------------------------------------------------------------------------- */
 
-static json_t *imported_group(struct import_writer *writer, struct import_group *group,
-			      bool negated)
+static void define_group(struct import_writer *writer, struct import_group *group)
 {
 	struct document *document = &writer->document;
 
-	if (group == &writer->firewall->own) {
-		if (negated)
-			return operand_json("vport", "*", true);
-		return json_pack("{s:b}", "any_vport", true);
-	}
 	if (!group->written && group->tag)
 		group->written =
 			document_group(document, group->name,
@@ -50,6 +44,17 @@ static json_t *imported_group(struct import_writer *writer, struct import_group 
 	if (!group->written)
 		group->written = document_addresses(document, group->name, group->addresses,
 						    !group->changes && !group->filled_at);
+}
+
+static json_t *imported_group(struct import_writer *writer, struct import_group *group,
+			      bool negated)
+{
+	if (group == &writer->firewall->own) {
+		if (negated)
+			return operand_json("vport", "*", true);
+		return json_pack("{s:b}", "any_vport", true);
+	}
+	define_group(writer, group);
 	diagnose(writer->firewall, RANK_APPROXIMATE, group->expires_at,
 		 "the members of %s do not expire", group->name);
 	return operand_json("group", group->written, negated);
@@ -868,6 +873,47 @@ static void write_path(struct import_writer *writer, const struct chain_path *pa
 	writer->path = NULL;
 }
 
+/* Whether the interface leads to a network, and neither to one guest nor to the default route. */
+static bool is_guest_network(const struct import_interface *interface)
+{
+	if (interface_has_default_route(interface, false) ||
+	    interface_has_default_route(interface, true))
+		return false;
+	list_for_each (entry, &interface->addresses->entries)
+		if (entry->range.low != entry->range.high)
+			return true;
+	return false;
+}
+
+/* A vport also sees the traffic with its host and within its bridge. The forward hook never sees
+ * the first, and the second only with br_netfilter. */
+static void diagnose_unforwarded(struct import_writer *writer, const struct chain_path *path)
+{
+	struct firewall *firewall = writer->firewall;
+	bool has_networks = false;
+
+	list_for_each (interface, &firewall->interfaces) {
+		struct import_group *network = interface->addresses;
+
+		if (!is_guest_network(interface))
+			continue;
+		has_networks = true;
+		if (!path_drops_within(firewall, path, network))
+			continue;
+		define_group(writer, network);
+		diagnose(firewall, RANK_NARROWER, "--interface",
+			 "the forwarding rules now also drop flows between a VM on %s and its host "
+			 "or its neighbours; to keep those, put this into a first tier: allow from "
+			 "%s to %s",
+			 interface->name, network->written, network->written);
+	}
+	if (!has_networks && path_drops_by_default(firewall, path))
+		diagnose(firewall, RANK_NARROWER, "--interface",
+			 "the forwarding rules now also judge flows between a VM and its host or "
+			 "its neighbours; declare each bridge as NAME=PREFIX to see which they "
+			 "drop");
+}
+
 /* Writes the tiers for one guest or security group, or for the whole firewall if `subject` is NULL.
  * Returns whether any chain filters it. */
 static bool write_paths(struct import_writer *writer, const struct subject *subject)
@@ -877,6 +923,8 @@ static bool write_paths(struct import_writer *writer, const struct subject *subj
 
 	for (int i = 0; i < nr; i++)
 		write_path(writer, &paths[i]);
+	if (nr > 0 && paths[0].direction == BOTH_DIRECTIONS)
+		diagnose_unforwarded(writer, &paths[0]);
 	return nr;
 }
 

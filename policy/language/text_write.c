@@ -333,6 +333,32 @@ static void write_groups(FILE *out, const struct policy *policy)
 	}
 }
 
+static bool is_whole_protocol(const struct service_item *item)
+{
+	return item->kind == ITEM_PROTOCOL && !item->destinations.nr && !item->sources.nr;
+}
+
+/* Each item has a line, but whole protocols share lines: "all but TCP" is a list of 255. */
+static void write_service_lines(FILE *out, const struct item_list *list)
+{
+	const size_t max_in_line = 6;
+	size_t in_line = 0;
+
+	for (size_t i = 0; i < list->nr; i++) {
+		const struct service_item *item = &list->items[i];
+		const bool continues =
+			i + 1 < list->nr && is_whole_protocol(item) && is_whole_protocol(item + 1);
+
+		fputs(in_line ? ", " : "\t", out);
+		write_item(out, item);
+		in_line++;
+		if (!continues || in_line == max_in_line) {
+			fputc('\n', out);
+			in_line = 0;
+		}
+	}
+}
+
 static void write_services(FILE *out, const struct policy *policy)
 {
 	for (size_t i = 0; i < policy->services.nr; i++) {
@@ -341,11 +367,7 @@ static void write_services(FILE *out, const struct policy *policy)
 		if (service->built_in)
 			continue;
 		write_head(out, "service", service->name, NULL);
-		for (size_t j = 0; j < service->items.nr; j++) {
-			fputc('\t', out);
-			write_item(out, &service->items.items[j]);
-			fputc('\n', out);
-		}
+		write_service_lines(out, &service->items);
 		fputs("}\n\n", out);
 	}
 }

@@ -67,13 +67,14 @@ nft narrower 'iif == 2' 'iif 2 accept; iif eth0 tcp dport 22 accept'
 
 # ---- Packets that no policy tells apart ----
 
-ipt wider URG '-A INPUT -p tcp --tcp-flags URG URG -j DROP'
+ipt wider URG '-I INPUT -p tcp --tcp-flags URG URG -j DROP'
+ipt approximate PSH '-I INPUT -p tcp --tcp-flags PSH,ACK PSH -j DROP'
 ipt wider URG '-A INPUT -p tcp --dport 22 --tcp-flags ALL SYN -j ACCEPT'
 ipt approximate URG '-A INPUT -p tcp --dport 22 --tcp-flags URG URG -j ACCEPT'
 ipt exact 'matches no packet' '-A INPUT -p tcp --tcp-flags ALL NONE -j DROP' \
     '-A INPUT -p tcp --tcp-flags SYN,FIN SYN,FIN -j DROP' \
     '-A INPUT -p tcp --tcp-flags FIN FIN -j DROP'
-nft wider ECE 'tcp flags & (ecn|cwr) != 0 drop'
+nft approximate ECE 'tcp flags & (ecn|cwr) != 0 drop'
 nft wider ECE 'tcp flags == syn tcp dport 22 accept'
 nft approximate nexthdr 'ip6 nexthdr udp accept'
 nft wider nexthdr 'ip6 nexthdr != tcp drop'
@@ -86,7 +87,7 @@ ipt wider 'dhcp off' '-A INPUT -p udp --dport 67:68 -j c' '-A c -j DROP'
 ipt exact 'udp 67' '-A INPUT -p udp --dport 67 -j DROP'
 ipt exact 'udp 68' '-A INPUT -p udp --sport 67 -j ACCEPT' '-A INPUT -p udp --dport 68 -j DROP'
 ipt narrower guard-dhcp '-A INPUT -p udp --dport 67 -j ACCEPT'
-ipt wider 'arp-nd off' '-A INPUT -p igmp -j DROP'
+ipt approximate 'arp-nd off' '-A INPUT -p igmp -j DROP'
 nft wider 'arp-nd off' 'icmpv6 type nd-router-advert jump c' 'chain c { drop; }'
 ipt wider resets '-I INPUT -p tcp --tcp-flags RST RST -j DROP'
 ipt exact 'matches no packet' '-A INPUT -p tcp --tcp-flags RST RST -m state --state NEW -j DROP'
