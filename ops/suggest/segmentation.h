@@ -38,12 +38,14 @@ struct edge_list {
 
 struct traffic_node {
 	struct traffic_end end;	  /* for a vport, with its tags and its host */
+	const char *vm;		  /* its VM's name; NULL or empty: that of the vport */
 	bool has_moved;		  /* it has migrated, so any host may have seen its traffic */
 	bool selected;		  /* rules are wanted for this vport */
 	const char *policy_group; /* for GROUP_BY_POLICY: the first group that contains it */
 
 	uint32_t id;
 	struct edge_list edges;
+	struct node_list nics; /* its VM's vports with the same grouping tags, including itself */
 	struct node_group *group; /* NULL for a deleted vport that fits no group */
 	bool active;		  /* it has answered traffic */
 	bool scans;
@@ -56,7 +58,7 @@ struct node_group {
 	uint32_t id;
 	const char *name; /* a proposal, which may be neither valid nor unique */
 	struct node_list members;
-	size_t nr_active;
+	size_t nr_active;  /* its VMs with answered traffic */
 	bool unidentified; /* its members have neither a grouping tag nor a meaningful name */
 	/* The selecting tags in each spelling; a NULL value demands that the tag is absent. */
 	LIST_OF(struct string_map) tags;

@@ -4,7 +4,7 @@
  *
  * Vports are compared by their traffic profile: the set of (peer, service, direction) of their
  * answered flows. In doubt a group is split, since that costs a longer rule, while a wrong merger
- * opens traffic.
+ * opens traffic. The NICs of a VM are compared as one, unless their tags differ.
  *
  * A stem is a vport's name without the part that tells replicas apart: "crm-web" for "crm-web2". A
  * vport is untidy if one of its grouping tags is missing or misspelt. */
@@ -106,9 +106,10 @@ static struct i64_list profile_of(const struct grouper *grouper, struct arena *a
 	return profile;
 }
 
-static struct node_list only_node(struct traffic_node **node)
+/* Returns a text that is equal for all of vport->nics. */
+static const char *vm_mark(const struct traffic_node *vport)
 {
-	return (struct node_list){.items = node, .nr = 1};
+	return vport->nics.items[0]->end.name;
 }
 
 static const char *profile_text(struct arena *arena, struct i64_list profile)
@@ -451,7 +452,7 @@ static struct node_list adopt_untidy(struct grouper *grouper, struct partition *
 		index_group(grouper, &index, *group);
 	list_for_each (vport, &untidy) {
 		const struct i64_list profile =
-			profile_of(grouper, grouper->arena, only_node(vport), PEER_TIDY_GROUPS);
+			profile_of(grouper, grouper->arena, (*vport)->nics, PEER_TIDY_GROUPS);
 		struct node_group *group = presumed_group(grouper, &index, *vport, profile);
 
 		if (group && profile.nr) {
@@ -515,7 +516,7 @@ static bool mixes_roles(struct grouper *grouper, struct node_list members)
 	if (grouper->untidy[first] && !stem_is_telling(grouper->stems[first]))
 		return true;
 	list_for_each (member, &members)
-		grouper->marks[(*member)->id] = (*member)->end.name;
+		grouper->marks[(*member)->id] = vm_mark(*member);
 	add_overlap(grouper, members, PEER_GROUPS, &overlap);
 	if (!grouper->untidy[first] && overlap.nr_parts < 3)
 		return false;
@@ -537,9 +538,9 @@ static struct partition split_by_traffic(struct grouper *grouper, const struct p
 	list_for_each (group, &mixed) {
 		list_for_each (member, group) {
 			const struct i64_list profile =
-				profile_of(grouper, arena, only_node(member), PEER_NODES);
+				profile_of(grouper, arena, (*member)->nics, PEER_NODES);
 
-			grouper->marks[(*member)->id] = (*member)->end.name;
+			grouper->marks[(*member)->id] = vm_mark(*member);
 			if (profile.nr)
 				grouper->marks[(*member)->id] = profile_text(arena, profile);
 		}
@@ -802,6 +803,28 @@ static const char *fallback_mark(const struct grouper *grouper, const struct tra
 	return arena_printf(grouper->arena, "%s\n%s", tags_text(grouper, vport, false), stem);
 }
 
+/* Sets each vport's `nics`, and gives the NICs of a VM the stem of its first. */
+static void find_nics(struct grouper *grouper)
+{
+	const struct node_list vports = grouper->graph->vports;
+	struct partition vms;
+
+	list_for_each (vport, &vports) {
+		const char *vm = (*vport)->vm;
+
+		if (!vm || !vm[0] || grouper->graph->grouping == GROUP_BY_VPORT)
+			vm = (*vport)->end.name;
+		grouper->marks[(*vport)->id] = arena_printf(grouper->arena, "%s\n%s", vm,
+							    tags_text(grouper, *vport, false));
+	}
+	vms = split_by_marks(grouper, grouper->arena, vports);
+	list_for_each (nics, &vms)
+		list_for_each (nic, nics) {
+			(*nic)->nics = *nics;
+			grouper->stems[(*nic)->id] = grouper->stems[nics->items[0]->id];
+		}
+}
+
 int segmentation_find_groups(struct segmentation *graph)
 {
 	struct arena *arena = graph->arena;
@@ -818,6 +841,7 @@ int segmentation_find_groups(struct segmentation *graph)
 
 	if (r < 0)
 		return r;
+	find_nics(&grouper);
 	list_for_each (vport, &graph->vports) {
 		grouper.marks[(*vport)->id] = tags_text(&grouper, *vport, false);
 		grouper.untidy[(*vport)->id] = has_untidy_tags(&grouper, *vport);

@@ -809,6 +809,14 @@ static int compare_derived_rules(const void *a, const void *b)
 	return order;
 }
 
+static const struct traffic_node *first_active(const struct node_list *vports)
+{
+	list_for_each (vport, vports)
+		if ((*vport)->active)
+			return *vport;
+	return NULL;
+}
+
 void segmentation_find_rules(struct segmentation *graph)
 {
 	struct arena *arena = graph->arena;
@@ -817,7 +825,7 @@ void segmentation_find_rules(struct segmentation *graph)
 	double density = 0;
 
 	list_for_each (vport, &graph->vports)
-		if ((*vport)->active)
+		if (*vport == first_active(&(*vport)->nics))
 			(*vport)->group->nr_active++;
 	keep_regular_traffic(graph);
 	edges = wanted_edges(graph);

@@ -26,6 +26,7 @@ RECORD_DEFINE(policy_suggestion, POLICY_SUGGESTION_FIELDS);
 struct hosted_vport {
 	const struct policy_vport *model;
 	const char *host; /* NULL outside a cluster */
+	const char *vm;
 	bool has_moved;
 };
 
@@ -142,6 +143,7 @@ static void add_known_vport(struct suggest_request *request, const struct hosted
 	vport->node = segmentation_add_vport(&request->graph, model->name, tags);
 	segmentation_add_addresses(&request->graph, vport->node, model);
 	vport->node->end.host = hosted->host;
+	vport->node->vm = hosted->vm;
 	if (hosted->has_moved)
 		vport->node->has_moved = true;
 	if (by_policy || request->ends_by == GROUP_BY_POLICY || request->arguments->addr)
@@ -180,8 +182,9 @@ static void add_known_vports(const struct dfw_context *context, struct suggest_r
 			continue;
 		if (context->host && !streq(host, context->host))
 			continue;
-		*list_push(request->arena, &vports) = (struct hosted_vport){
-			&listing->vports[i], host, EPOCH_HAS_MOVED(candidate->epoch)};
+		*list_push(request->arena, &vports) =
+			(struct hosted_vport){&listing->vports[i], host, candidate->vm,
+					      EPOCH_HAS_MOVED(candidate->epoch)};
 	}
 	list_sort(&vports, compare_hosted_vports);
 	list_for_each (vport, &vports)

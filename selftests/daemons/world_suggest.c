@@ -607,6 +607,22 @@ int main(int argc, char **argv)
 		CHECK(does("group add stores 192.0.2.0/24") && does("policy suggest --by tag:app"));
 		CHECK(or_show(!strstr(printed, " to stores "), "the suggestion"));
 	}
+	TEST("a VM's NICs share a group and its rules, although their traffic differs")
+	{
+		CHECK(enforces("default allow\n"));
+		for (int nic = 6; nic <= 9; nic++) {
+			struct conversation call = {.vm = 2, .peer = nic, .vm_port = 100 * nic};
+
+			CHECK(adds_vport(nic, "--vm shop --tag app=shop,env=prod"));
+			CHECK(handshake(&call));
+		}
+		CHECK(shows("policy suggest", "group shop-prod { tag app=shop and env=prod }"));
+		CHECK(shows("policy suggest", "allow from shop-prod to "));
+		CHECK(does("vport set vm7 --vm other"));
+		CHECK(does("vport set vm8 --vm third"));
+		CHECK(shows("policy suggest",
+			    "vm7 (vports with other traffic have the same tags)"));
+	}
 	host_remove();
 	return check_done();
 }

@@ -128,6 +128,7 @@ static struct candidate local_candidate(const struct vport_spec *spec, struct re
 	struct candidate candidate = {.entry = twin,
 				      .uuid = spec->uuid,
 				      .share = spec->share,
+				      .vm = spec->vm,
 				      .epoch = twin ? twin->epoch : spec->epoch,
 				      .nr_learned = spec->nr_learned,
 				      .liveness = spec->vm_stopped ? LIVENESS_VM_STOPPED
@@ -170,6 +171,7 @@ static int list_candidates(struct listing *listing, const struct vport_spec *con
 						      .entry = vport,
 						      .uuid = vport->uuid,
 						      .share = vport->share,
+						      .vm = json_text(vport->json, "vm"),
 						      .epoch = vport->epoch,
 						      .nr_learned = vport->vport.nr_learned,
 						      .liveness = vport->liveness};
@@ -310,6 +312,7 @@ static void code_candidate(struct codec *codec, struct candidate *candidate,
 	codec_new(codec, candidate->uuid, sizeof(candidate->entry->uuid));
 	codec_bytes(codec, candidate->uuid, sizeof(candidate->entry->uuid));
 	codec_string(codec, &candidate->share);
+	codec_optional_string(codec, &candidate->vm);
 	codec_number(codec, candidate->epoch, UINT64_MAX);
 	codec_number(codec, candidate->nr_learned, vport->nr_addresses);
 	codec_number(codec, candidate->liveness, LIVENESS_DEVICE);
