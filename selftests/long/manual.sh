@@ -91,6 +91,9 @@ for script in long/manual_cluster long/bed_{proxmox_tutorial,suricata} netns/{re
     long/repo; do
     bash "$HERE/$script.sh" || ((++FAILED))
 done
+for platform in libvirt proxmox; do
+    DFW_PLATFORM=$platform bash "$HERE/long/bed_segment.sh" || ((++FAILED))
+done
 
 untested() { /usr/bin/python3 "$HERE/support/nspawn/typed.py" --untested "$1"; }
 complete() { untested "$DFW_TYPED" 2>"$TMP/out" || because "$(cat "$TMP/out")"; }

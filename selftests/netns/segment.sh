@@ -1,7 +1,8 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
 # Types the tutorial "From running VMs to an enforced policy", under the traffic of the test bed's
-# monitor and the noise of real guests. `vport adopt` finds them in the files of Proxmox VE.
+# monitor and the noise of real guests. `vport adopt` finds them in the files of Proxmox VE, with
+# their addresses. long/bed_segment.sh has guests without any, and the last step.
 # shellcheck source=selftests/support/lib.sh disable=SC2015,SC2016,SC2119,SC2317
 . "$(dirname "$0")/../support/lib.sh"
 need_root
@@ -9,7 +10,7 @@ for program in dnsmasq busybox; do
     command -v $program >/dev/null || skip_all "no $program"
 done
 PAGE=tutorial/segment.md
-NAMES=("" web1 db1 dhcp1 lab1)
+NAMES=("" web1 db1 dhcp1 lab1 db2)
 SECOND=10.77.0.99
 export DFW_HOOK_PVE=$TMP/pve
 host_up
@@ -44,7 +45,7 @@ gets_lease() { saying "$@" -fnq -t 10 -T 2 -s /bin/true; }
 daily_work() {
     local n change
     for change in add del; do
-        for n in 1 2 3 4; do
+        for n in 1 2 3 4 5; do
             ip -n "${VM[n]}" address $change 239.1.1.1/32 dev eth0 autojoin &&
                 ip -n "${VM[n]}" address $change ff05::9/128 dev eth0 autojoin || return 1
         done
@@ -57,8 +58,8 @@ node() { echo "${NAMES[$1]},${VM[$1]},${VM_IP[$1]},${VM_IP6[$1]}"; }
 site() {
     local node=nodes/${HOSTNAME%%.*}
     mkdir -p "pve/$node/lxc" && ln -s "$node" pve/local && guest 1 && guest 2 && guest 3 &&
-        guest 4 && ip -n "${VM[2]}" address add $SECOND/24 dev eth0 && listen "${VM[2]}" 1433 &&
-        listen "${VM[4]}" 443 && dfwd_start || return 1
+        guest 4 && guest 5 && ip -n "${VM[2]}" address add $SECOND/24 dev eth0 &&
+        listen "${VM[2]}" 1433 && listen "${VM[4]}" 443 && dfwd_start || return 1
     background dnsmasq in_vm 3 dnsmasq -d -C /dev/null -p 0 --no-ping \
         --dhcp-host="${VM_MAC[4]},${VM_IP[4]}" \
         --dhcp-range=10.77.0.100,10.77.0.150,1h --dhcp-leasefile="$TMP/leases"
@@ -68,7 +69,7 @@ site() {
     MONITOR=$LAST
     until_true 60 grep -qx ready monitor
 }
-must "four guests run without dfw" site
+must "five guests run without dfw" site
 
 adopts() { types 1 && daily_work; }
 must "they are adopted, and keep working" adopts
@@ -79,7 +80,8 @@ looks() {
 }
 it "only the second address and the DHCP server are not ready" looks
 mends() {
-    types 2 '3,$' && states "db-prod ready, dhcp-prod check, web-prod ready, web-test ready"
+    saying ctl vport set db1 --ip +$SECOND && types 2 '3,$' &&
+        states "db-prod ready, dhcp-prod check, web-prod ready, web-test ready"
 }
 must "once they are declared, only the server's next lease is awaited" mends
 # The wire must be allowed to the monitor's forbidden port, as the control of its probes.

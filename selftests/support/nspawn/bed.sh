@@ -258,7 +258,7 @@ bed_hosts() {
     } | sed 's/ ([^)]*)//g; s/, /\n/g' | grep -vx dfw | LC_ALL=C sort -u | paste -sd,)
     reason=$("$MACHINE" need trixie "$packages")
     case $? in
-    0) must "three hosts of Debian 13 boot" boot_hosts "$packages" ;;
+    0) must "the hosts boot Debian 13" boot_hosts "$packages" ;;
     77) skip_all "$reason" ;;
     *) must "Debian 13 has what the packages depend on" because "$reason" ;;
     esac
