@@ -169,6 +169,11 @@ $(call tests,world_certificates world_history world_member world_roles world_the
 		$(B)/obj/sync.a
 $(call tests,world_denials world_follow world_follow_parts world_follow_setup): \
 	$(S)/world/follow.o
+# dfw-follow for a test that supplies the HTTP client.
+$(S)/world/follow_without_http.o: $(S)/world/follow.o
+	$(Q)$(OBJCOPY) -w --globalize-symbol='http_*' $< $@
+	$(Q)$(OBJCOPY) -w --weaken-symbol='http_*' $@
+$(call tests,world_move_faults): $(S)/world/follow_without_http.o
 $(call tests,world_follow_setup): private LDLIBS += \
 	-Wl,--wrap=getifaddrs,--wrap=freeifaddrs,--wrap=popen,--wrap=posix_spawnp
 $(call tests,world_parts): private LDLIBS += -Wl,--wrap=parse_job_run

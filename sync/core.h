@@ -82,21 +82,23 @@ struct stream_reading {
 	int64_t heard_ms;
 };
 
+/* The rows of the table in move.c. */
 enum move_state {
 	MOVE_IDLE = 0,
-	/* source: asks the destination to prepare */
-	MOVE_PREPARING,
-	MOVE_PRECOPY,
-	MOVE_PAUSING, /* the datapath is blocking traffic and reporting the last changes */
-	/* FINAL, the offer of the vport, has been sent by its owner or by a replica host */
-	MOVE_OFFERED,
-	MOVE_ROLLING, /* withdraws the offer, to keep the vport or to give it to a third host */
-	/* destination: role PREPARED, COMPLETE or PULLING */
-	MOVE_ARRIVING,
-	/* has taken ownership, but tells no other host until the datapath confirms the
-	 * activation */
-	MOVE_CLAIMING,
-	MOVE_ANNOUNCING, /* has claimed the vport, and is notifying the source */
+	/* source */
+	MOVE_PREPARING,	  /* asks the destination to make the vport */
+	MOVE_COPYING,	  /* streams the flows while the VM runs */
+	MOVE_PAUSING,	  /* holds the vport, and collects the last changes */
+	MOVE_OFFERING,	  /* has sent FINAL, and awaits the claim */
+	MOVE_WITHDRAWING, /* takes the offer back, to keep the vport or for a third host */
+	/* replica host */
+	MOVE_SERVING, /* sends its copy to the VM's new host */
+	/* destination */
+	MOVE_EXPECTING,	 /* receives flows until the VM comes */
+	MOVE_FETCHING,	 /* the VM is here: asks for the vport */
+	MOVE_CLAIMING,	 /* tells no host of its claim until the datapath has recorded it */
+	MOVE_ANNOUNCING, /* tells the source of the claim */
+	MOVE_STATES
 };
 
 enum move_step {
@@ -110,32 +112,49 @@ enum move_step {
 #define PULL_CANDIDATES 5
 
 struct move {
-	uint8_t state;	  /* enum move_state */
-	uint8_t reported; /* last enum move_result that was reported, plus 1; 0: none */
-	bool strict;
-	bool wanted; /* destination: the VM is here */
-	bool unannounced;
-	bool lacks_flows; /* destination: it has stopped waiting for the flows */
-	bool ready;	  /* source: the destination has confirmed that it has all flows */
-	bool have_final;
-	bool refused; /* unannounced move: the owner says that the VM is still there */
-	bool pulled;  /* source: the destination has requested the vport without a prior PREPARE */
-	/* source: PREPARE waits until the destination has the policy */
-	bool awaits_policy;
-	uint32_t peer;
-	uint32_t attempts;
+	enum move_state state;
 	uint64_t id;
-	uint64_t claimed; /* the epoch that was claimed */
-	/* MOVE_ROLLING: the host that is offered the vport next; 0: this host keeps it */
-	uint32_t heir;
+	uint32_t peer;
+	bool strict;
+	uint8_t reported;    /* last enum move_result that was reported, plus 1; 0: none */
+	uint32_t attempts;   /* copies whose count or hash has differed */
+	int64_t entered_ms;  /* when the state began */
+	int64_t heard_ms;    /* when the peer last spoke of this move */
+	int64_t send_ms;     /* when to repeat the state's message */
+	int64_t deadline_ms; /* the state's timeout */
+
+	/* Source. */
+	bool has_begun;	    /* see struct move_options */
+	bool awaits_policy; /* PREPARE waits until the destination has the policy */
+	bool unannounced;   /* the destination has pulled without a PREPARE */
+	bool ready;	    /* the destination has confirmed that it has all flows */
+	bool is_cancelled;  /* WITHDRAWING: the VM stays here */
+	uint32_t heir;	    /* WITHDRAWING: the host that is offered the vport next, or 0 */
 	uint64_t heir_move;
+
+	/* Destination. */
+	bool have_final;
 	struct move_final final;
-	int64_t send_ms;
-	int64_t deadline_ms;
-	uint32_t candidates[PULL_CANDIDATES];
+	bool refused;			      /* the owner still has the VM's device */
+	int64_t current_until_ms;	      /* so long the copy of the flows counts as current */
+	bool lacks_flows;		      /* it has stopped waiting for the flows */
+	uint64_t claimed;		      /* the epoch that was claimed */
+	uint32_t candidates[PULL_CANDIDATES]; /* the owner, and its likely replica hosts */
 	uint32_t nr_candidates;
-	uint32_t candidate;
+	uint32_t candidate; /* the index of `peer` */
 };
+
+/* Whether this host is the source of a move, and has not paused yet. */
+static inline bool move_is_copying(const struct move *move)
+{
+	return move->state == MOVE_PREPARING || move->state == MOVE_COPYING;
+}
+
+/* Whether this host is the destination of a move, and has not claimed yet. */
+static inline bool move_is_arriving(const struct move *move)
+{
+	return move->state == MOVE_EXPECTING || move->state == MOVE_FETCHING;
+}
 
 struct core_vport {
 	struct uuid id;
@@ -161,16 +180,18 @@ struct core_vport {
 	uint32_t renew;
 	int64_t prune_ms;
 	struct peer peers[PEERS_MAX];
-	/* The peer whose pull was refused, and that gets all flows until `puller_ms`; 0: none. */
+	/* A host that has a device for the VM, but has not announced a move; 0: none. Until
+	 * `puller_ms` it gets all flows, and the vport counts as leaving. */
 	uint32_t puller;
 	int64_t puller_ms;
 	size_t nr_peers;
 	bool chooses; /* its replica hosts are chosen at its next tick */
 	struct stream_reading reading;
 	struct move move;
+	char *refusal;	      /* the reason in the last answer of a move's peer, or NULL */
 	struct ledger disk;   /* its record in the ledger */
 	bool owes;	      /* the ledger record must be rewritten once no VM is paused */
-	int64_t owes_ms;      /* when that write became pending */
+	int64_t owes_ms;      /* when that write is due */
 	int64_t still_ms;     /* when the VM was paused, if it is */
 	bool offer_uncertain; /* restarted during a handover: the offer may never have been sent */
 	uint64_t aborted;     /* id of a move that was aborted and must not begin again */
@@ -181,7 +202,9 @@ struct core_vport {
 	 * vport */
 	int64_t repeats_ms;
 	/* Destination. These outlast `move`, which a new request for the vport replaces. */
-	bool insists;	    /* the platform says that the VM runs here */
+	bool insists; /* the platform says that the VM runs here */
+	int64_t insisted_ms;
+	int64_t abandon_ms; /* when to give up a prepared vport that has no device */
 	int64_t give_up_ms; /* when to claim the vport without its flows; 0: not yet known */
 	bool scanning;
 	int64_t expires_ms;  /* when to forget the vport, once this host has no role for it */
@@ -389,6 +412,8 @@ void replication_choose(struct sync *sync);
 int replication_on_flows(struct sync *sync, uint32_t from, struct reader reader,
 			 struct core_vport **applied);
 void replication_on_ack(struct sync *sync, uint32_t from, const struct flows_ack *ack);
+/* Asks the sender of the vport's flows for a new stream, if it still sends the last one. */
+void replication_ask_anew(struct sync *sync, const struct core_vport *vport);
 void replication_on_drop(struct sync *sync, uint32_t from, const struct flows_drop *drop);
 
 /* share.c */
@@ -422,7 +447,7 @@ bool share_report(struct sync *sync, struct core_vport *vport, const struct flow
 		  struct flow_record *record);
 void share_tick(struct sync *sync, struct core_vport *vport);
 
-/* move.c */
+/* move.c, move_source.c, move_target.c, ownership.c */
 void become_owner(struct sync *sync, struct core_vport *vport, uint64_t epoch, bool resync);
 void move_tick(struct sync *sync, struct core_vport *vport);
 /* After a restart, works out how a migration ended that the ledger records as begun. */
@@ -433,6 +458,8 @@ void move_pull(struct sync *sync, struct core_vport *vport, bool strict);
 /* Called after received flow changes have been applied. */
 void move_progress(struct sync *sync, struct core_vport *vport);
 void move_higher_epoch(struct sync *sync, struct core_vport *vport, uint64_t epoch, uint32_t host);
+/* Destination: the vport has a newer epoch than the one that was arriving. */
+void move_fenced(struct sync *sync, struct core_vport *vport);
 void move_on_prepare(struct sync *sync, uint32_t from, const struct move_prepare *message);
 void move_on_answer(struct sync *sync, uint32_t from, const struct move_answer *message);
 void move_on_final(struct sync *sync, uint32_t from, const struct move_final *message);

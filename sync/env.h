@@ -87,8 +87,11 @@ enum move_result {
 	/* The destination lacks the policy. The source detects this itself, so it is never sent. */
 	MOVE_NO_POLICY = 13,
 	MOVE_NO_INSPECTOR = 14, /* the vport's rules need an inspector that does not work */
+	MOVE_VM_STAYS = 15,	/* the owner has refused a pull; never sent */
 	MOVE_RESULTS
 };
+
+#define MOVE_REASON_MAX 600 /* bytes of the text that explains a refusal */
 
 /* How the datapath imports a flow from another member of a share group. */
 enum share_how {
@@ -150,6 +153,8 @@ struct sync_env {
 	 * -EINPROGRESS: the core must ask again. */
 	int (*vport_prepare)(void *data, struct uuid vport, struct slice description,
 			     uint64_t flows);
+	/* Destination, optional: why vport_prepare has failed, and what cures that; or NULL. */
+	const char *(*vport_refusal)(void *data, struct uuid vport);
 	/* Destination, optional: passes the vport's configuration as of the handover, which
 	 * vport_activate must apply. An empty description cancels it. */
 	void (*vport_final)(void *data, struct uuid vport, struct slice description);
@@ -177,6 +182,12 @@ struct sync_env {
 	bool (*vport_active)(void *data, struct uuid vport);
 	/* Has the VM left this host? Decides whether the vport is given up. */
 	bool (*vport_gone)(void *data, struct uuid vport);
+	/* Destination: has the VM sent on the held vport, even if that is not reported yet? */
+	bool (*vport_seen)(void *data, struct uuid vport);
+	/* Destination: does the vport await a live migration, even one unknown to the core? */
+	bool (*vport_expected)(void *data, struct uuid vport);
+	/* Source: do changes of its flows go unreported at present? */
+	bool (*vport_unwatched)(void *data, struct uuid vport);
 	/* Adds, changes or removes (FLOW_GONE) one flow of a prepared or pulled vport. */
 	void (*flow_apply)(void *data, struct uuid vport, const struct flow_record *record);
 	/* Imports another member's news of a flow into an active vport of a share group.

@@ -14,6 +14,19 @@ static void get_digest(struct reader *reader, struct digest *digest)
 	get_bytes(reader, digest, sizeof(*digest));
 }
 
+static void put_tail(struct writer *writer, struct slice tail)
+{
+	if (tail.nr)
+		put_slice(writer, tail);
+}
+
+static void get_tail(struct reader *reader, struct slice *tail)
+{
+	*tail = (struct slice){};
+	if (reader_left(reader))
+		get_slice(reader, tail);
+}
+
 /* Adapters for the generated decoders. The get_ functions need a field's address, whereas the put_
  * functions take its value. A text field is an array, and so is a pointer in both cases. */
 #define GET_u8(reader, field)	  get_u8(reader, &(field))
@@ -22,6 +35,7 @@ static void get_digest(struct reader *reader, struct digest *digest)
 #define GET_uuid(reader, field)	  get_uuid(reader, &(field))
 #define GET_digest(reader, field) get_digest(reader, &(field))
 #define GET_slice(reader, field)  get_slice(reader, &(field))
+#define GET_tail(reader, field)	  get_tail(reader, &(field))
 #define GET_text(reader, field)	  get_text(reader, field)
 
 #define FIELD_PUT(kind, field) put_##kind(writer, message->field);

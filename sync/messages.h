@@ -70,13 +70,14 @@ static inline bool digest_is_zero(const struct digest *digest)
 	F(u64, flows)          \
 	F(u8, flags)           \
 	F(slice, description)
-#define FIELDS_MOVE_ANSWER(F)                               \
-	F(uuid, vport)                                      \
-	F(u64, move)                                        \
-	F(u8, step)   /* enum move_step that is answered */ \
-	F(u8, result) /* enum move_result */                \
-	F(u64, position)                                    \
-	F(u64, count)
+#define FIELDS_MOVE_ANSWER(F)                                  \
+	F(uuid, vport)                                         \
+	F(u64, move)                                           \
+	F(u8, step)	 /* enum move_step that is answered */ \
+	F(u8, result)	 /* enum move_result */                \
+	F(u64, position) /* unused */                          \
+	F(u64, count)	 /* unused */                          \
+	F(tail, reason)	 /* of a refusal, for the operator */
 #define FIELDS_MOVE_FINAL(F) \
 	F(uuid, vport)       \
 	F(u64, move)         \
@@ -165,6 +166,7 @@ enum message_type {
 #define FIELD_uuid(field)	   struct uuid field;
 #define FIELD_digest(field)	   struct digest field;
 #define FIELD_slice(field)	   struct slice field;
+#define FIELD_tail(field)	   struct slice field; /* a last slice that is left out if empty */
 #define FIELD_text(field)	   char field[WIRE_TEXT_LEN];
 #define FIELD_DECLARE(kind, field) FIELD_##kind(field)
 

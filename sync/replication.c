@@ -606,7 +606,7 @@ static void send_flow_ack(struct sync *sync, const struct core_vport *vport, uin
 	sync->env->send(sync->env->data, to, bytes, writer_used(&packet));
 }
 
-static void ask_anew(struct sync *sync, const struct core_vport *vport)
+void replication_ask_anew(struct sync *sync, const struct core_vport *vport)
 {
 	uint8_t bytes[WIRE_DATAGRAM];
 	struct writer packet = datagram_begin(bytes);
@@ -650,8 +650,10 @@ static bool may_write_flows(struct sync *sync, struct core_vport *vport, uint32_
 		return false;
 	case VPORT_PREPARED:
 	case VPORT_COMPLETE:
-		if (head->epoch > vport->epoch)
-			vport_leave(sync, vport);
+		if (head->epoch > vport->epoch) {
+			vport->fence = head->epoch;
+			move_fenced(sync, vport);
+		}
 		/* Once the flows match the source's final offer, they must not change any more. */
 		return vport->role != VPORT_COMPLETE;
 	}
@@ -817,7 +819,7 @@ void replication_on_drop(struct sync *sync, uint32_t from, const struct flows_dr
 	    vport->epoch != drop->epoch)
 		return;
 	/* A new stream may have overtaken this message. Its owner must learn of the loss. */
-	ask_anew(sync, vport);
+	replication_ask_anew(sync, vport);
 	replica_drop(sync, vport);
 }
 
@@ -857,7 +859,7 @@ static void renew(struct sync *sync, struct core_vport *vport)
 		vport->renew = 0;
 		return;
 	}
-	ask_anew(sync, vport);
+	replication_ask_anew(sync, vport);
 	vport_wake(sync, vport, sync->now + RENEW_MS);
 }
 
@@ -874,12 +876,6 @@ void replication_tick(struct sync *sync, struct core_vport *vport)
 		vport_wake(sync, vport, replica_look_ms(sync));
 	}
 	renew(sync, vport);
-	if (vport->puller && sync->now >= vport->puller_ms) {
-		vport->puller = 0;
-		sync->members_changed = true;
-	} else if (vport->puller) {
-		vport_wake(sync, vport, vport->puller_ms);
-	}
 	/* Choose the vport's peers. On a host with share groups, replication_choose() does that
 	 * instead. */
 	if (vport->chooses && !sync->shares && has_replicas(vport))

@@ -162,8 +162,8 @@ bool sync_vport_followed(const struct sync *sync, struct uuid id)
 
 	if (!vport || vport->role != VPORT_ACTIVE)
 		return false;
-	return vport->nr_peers > 0 ||
-	       (vport->move.state >= MOVE_PREPARING && vport->move.state <= MOVE_PAUSING);
+	return vport->nr_peers > 0 || move_is_copying(&vport->move) ||
+	       vport->move.state == MOVE_PAUSING;
 }
 
 /* Whether to accept flow changes from the datapath. That ends when the vport is offered to a
@@ -647,7 +647,8 @@ static bool env_is_complete(const struct sync_env *env)
 			   env->vport_release && env->move_event;
 	const bool vport_state = env->vport_flows && env->vport_missed_packets &&
 				 env->vport_stranded && env->vport_epoch && env->vport_active &&
-				 env->vport_gone;
+				 env->vport_gone && env->vport_seen && env->vport_expected &&
+				 env->vport_unwatched;
 	const bool flows = env->flow_apply && env->flow_share && env->flows_held;
 	const bool policy =
 		env->object_get && env->object_put && env->policy_prepare && env->policy_flip;

@@ -279,9 +279,18 @@ void sync_bulk_ready(struct sync *sync, int64_t now_ms, uint32_t host);
 
 /* ---- Moves ----------------------------------------------------------------------------------- */
 
-/* Source: begins a move. -ENOENT: not active here. -EALREADY: a move is under way. -EHOSTUNREACH:
- * `to` is not alive. Other errors come from writing the intent to the ledger. */
-int sync_move_begin(struct sync *sync, struct uuid vport, uint32_t to, bool strict);
+/* A destination refuses a move if the platform makes no device for the VM in this time. */
+#define MOVE_NO_DEVICE_MS 120000
+
+struct move_options {
+	bool strict;
+	/* The platform migrates the VM whatever dfw answers, so no timeout may refuse the move. */
+	bool has_begun;
+};
+/* Source: begins a move. It replaces one to the same host, or to a host that has failed. -ENOENT:
+ * not active here. -EALREADY: another move is under way. -EHOSTUNREACH: `to` is not alive. Other
+ * errors come from writing the intent to the ledger. */
+int sync_move_begin(struct sync *sync, struct uuid vport, uint32_t to, struct move_options options);
 /* Source: call it once the VM is paused. Blocks the vport's traffic, collects the last changes and
  * offers the vport. -EAGAIN: the destination is not prepared yet. After an error of the datapath
  * nothing has changed. After 0 the datapath may still fail to pause: then the vport continues here,
@@ -325,9 +334,10 @@ enum move_phase {
 
 struct sync_move {
 	enum move_phase phase;
-	uint32_t peer; /* the other host, 0: none, or not known */
+	uint32_t peer;	     /* the other host, 0: none, or not known */
+	uint32_t silent;     /* the host whose silence holds the move up, or 0 */
+	const char *refusal; /* the other host's reason, or NULL; valid until the next message */
 	bool strict;
-	bool wanted;	  /* destination: the VM is here already */
 	bool insists;	  /* destination: see sync_move_insist() */
 	bool lacks_flows; /* destination: has claimed the vport without all its flows */
 	bool copied;	  /* destination: has all flows of the source, as they were a moment ago */

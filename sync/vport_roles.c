@@ -141,6 +141,7 @@ void vport_forget(struct sync *sync, struct core_vport *vport)
 		timer_sift(sync, sync->timers[sync->nr_vports], vport->timer);
 	vport_clear_flows(sync, vport);
 	free(vport->description);
+	free(vport->refusal);
 	free(vport);
 }
 

@@ -70,37 +70,47 @@ int arrival_begin(const struct vport_task *task, const struct vport_info *source
 		task->pass->must_repeat = true;
 		return fail(-ESTALE, "its migration waits until this host has its rules");
 	}
+	/* The caller would fetch the vport, and so take it from a source that is only silent. That
+	 * can wait until the guest has come, if its device is blocked meanwhile. */
+	if (!dict_has(&task->pass->unprepared, source->name) &&
+	    (task->vport || device_is_guarded(follow, task->nic->wanted.settings.dev))) {
+		task->pass->must_repeat = true;
+		return vport_task_stalls(task, r);
+	}
 	return r;
 }
 
-/* Returns why the source has stopped preparing the vport, or NULL if it goes on. */
-static const char *why_unprepared(struct vport_pass *pass, const char *name)
+/* Whether the source is still preparing the vport. If it has given up or is overdue, this notes
+ * why. A source that does not answer is asked to prepare again, except by a hook. */
+static bool is_being_prepared(struct vport_pass *pass, const char *name)
 {
 	struct vport_replication status;
 	const int r = follow_query(pass->follow, migrate_status, &pass->arena,
 				   &(struct migrate_arguments){name}, &status);
 
+	if (r < 0 && pass->follow->one_guest)
+		dict_put(&pass->unprepared, name, arena_strdup(&pass->arena, failure_text(r)));
 	if (r < 0)
-		return arena_strdup(&pass->arena, failure_text(r));
-	if (status.state.phase != MIGRATION_PHASE_NONE)
-		return NULL;
-	return string_or(status.result, "the migration has ended");
+		return false;
+	if (status.state.phase != MIGRATION_PHASE_NONE && !status.result)
+		return true;
+	dict_put(&pass->unprepared, name, string_or(status.result, "the migration has ended"));
+	return false;
 }
 
 static void await_vport(struct vport_pass *pass, const char *name, uint64_t *ask_ns)
 {
-	const char *why = NULL;
-
 	if (monotonic_ns() >= *ask_ns) {
-		why = why_unprepared(pass, name);
+		if (!is_being_prepared(pass, name)) {
+			/* A hook must still cancel the migration. */
+			if (pass->follow->one_guest)
+				string_set_add(&pass->follow->vports.prepared, name);
+			dict_remove(&pass->follow->vports.expected, name);
+			return;
+		}
 		*ask_ns = monotonic_ns() + ASK_NS;
 	}
-	if (!why) {
-		pass_again_soon(pass);
-		return;
-	}
-	dict_put(&pass->unprepared, name, why);
-	dict_remove(&pass->follow->vports.expected, name);
+	pass_again_soon(pass);
 }
 
 void arrivals_update(struct vport_pass *pass)

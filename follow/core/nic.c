@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Decides what one NIC of the followed platform needs on this host: nothing, a new or changed
- * vport, the takeover of another host's vport, or a quarantine. An operator's vport is one that was
+ * vport, the vport that another host has, or a quarantine. An operator's vport is one that was
  * created by hand rather than by dfw-follow. */
 #include <net/if.h>
 
@@ -154,6 +154,13 @@ static const char *mac_fault(const struct vport_task *task, const struct vport_i
 		return NULL;
 	if (!holder->status.attached && (has_mac_already || task->runs))
 		return NULL;
+	/* A host that is down may only be cut off, with the guest still running. */
+	if (holder->status.cluster.lost || holder->status.state == VPORT_STATE_UNKNOWN)
+		return arena_printf(
+			task->arena,
+			"mac %s belongs to vport %s of host %s already; that host is "
+			"down, and if its guest is gone for good, run `dfwctl vport del %s`",
+			mac, holder->name, holder->status.host, holder->name);
 	return arena_printf(task->arena, "mac %s belongs to vport %s of host %s already", mac,
 			    holder->name, holder->status.host);
 }
@@ -346,6 +353,14 @@ static int begin_arrival(const struct vport_task *task)
 		return 0;
 	}
 	r = arrival_begin(task, source);
+	/* If the source stays silent, the guest will find only an old copy of its flows. */
+	if (r == -EBUSY && !follow->one_guest && source->status.cluster.lost &&
+	    !vport->status.local.adopts) {
+		const char *why = arena_strdup(task->arena, failure_text(r));
+
+		adopt_connections(task);
+		return fail(r, "%s", why);
+	}
 	/* After other failures, the vport is pulled when its guest has arrived. */
 	if (r == -ESTALE || r == -EBUSY)
 		return r;
@@ -403,7 +418,7 @@ static int finish_arrival(const struct vport_task *task)
 
 /* ---- A vport that this host lacks ------------------------------------------------------------ */
 
-/* Takes over the vport of another host, without its flows. */
+/* Fetches the vport of another host, without its flows. */
 static int fetch_vport(struct vport_task *task, const struct vport_info *remote)
 {
 	const char *dev = task->nic->wanted.settings.dev;
@@ -431,6 +446,17 @@ static bool has_left(const struct vport_task *task)
 		return false;
 	return wanted->place == GUEST_RUNS_HERE && has_text(wanted->settings.dev) &&
 	       !if_nametoindex(wanted->settings.dev);
+}
+
+/* Whether the guest already sends here, while its vport's host has last said that it runs there. If
+ * that host is silent, only an old copy of the flows may come. */
+static bool has_overtaken(const struct vport_task *task, const struct vport_info *remote)
+{
+	const char *dev = task->nic->wanted.settings.dev;
+	struct link_event link;
+
+	return remote && remote->status.attached && has_text(dev) && links_find(dev, &link) == 0 &&
+	       link.received > 0;
 }
 
 static int provide_vport(struct vport_task *task)
@@ -471,7 +497,7 @@ static int provide_vport(struct vport_task *task)
 	 * connections to pick up midstream. */
 	if (wanted->ifindex && !follow->guards.stale && !task->is_renamed)
 		task->base.adopt = SOME_I64(0);
-	if (nic_arrives(task) && !wanted->never_adopts)
+	if ((nic_arrives(task) || has_overtaken(task, remote)) && !wanted->never_adopts)
 		task->base.adopt = SOME_I64(ADOPT_SECONDS);
 	if (is_host)
 		task->base.confirm = SOME_I64(0);

@@ -158,7 +158,8 @@ bool existing_is_expected(const struct follow *follow, const struct vport_info *
 
 	if (!read_migration(follow, vport, &migration))
 		return false;
-	return migration.role == MIGRATION_ROLE_PREPARED || migration.role == MIGRATION_ROLE_STAGED;
+	return migration.role == MIGRATION_ROLE_PREPARED ||
+	       migration.role == MIGRATION_ROLE_COMPLETE;
 }
 
 bool existing_is_pulled(const struct follow *follow, const struct vport_info *vport)

@@ -291,6 +291,8 @@ static int reconcile_from_list(struct vport_pass *pass)
 			dict_remove(&follow->vports.losses, id);
 	follow->vports.awaits_other_host = false;
 	follow->vports.awaits_guest = false;
+	if (stops_report(pass) < 0)
+		failure_forget();
 	arrivals_update(pass);
 	/* Deletions come first, since other vports may need the addresses. */
 	if (!follow->one_guest)

@@ -178,6 +178,11 @@ bool operator_has_added(struct arena *arena, const struct vport_info *vport, con
 bool operator_settings_exist(const struct vport_info *vport);
 bool operator_settings_have_ips(const struct vport_info *vport);
 
+/* ---- stops.c --------------------------------------------------------------------------------- */
+
+/* Tells dfwd which vports without a device belong to stopped guests. Returns 0 or fail(). */
+int stops_report(struct vport_pass *pass);
+
 /* ---- arrivals.c ------------------------------------------------------------------------------ */
 
 /* Begins the live migration of another host's vport to this one, which a later pass finds. Returns

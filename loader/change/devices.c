@@ -18,12 +18,12 @@
 #include "loader/change/vport_editor.h"
 
 /* Whether the vport is deleted when its device disappears. That applies to one that has migrated
- * away, and to one created by a device pattern, unless it awaits an incoming migration. */
+ * away, and to one created by a device pattern, unless its VM migrates. */
 static bool ends_with_device(const struct vport *vport)
 {
 	const struct vport_spec *spec = vport->spec;
 
-	return spec->released || (spec->pattern[0] && !spec->arriving);
+	return spec->released || (spec->pattern[0] && !spec->arriving && !spec->leaving);
 }
 
 static void end_with_device(struct vport_editor *editor, struct vport *vport)

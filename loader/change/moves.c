@@ -387,6 +387,9 @@ int run_vport_activate(struct vport_editor *editor, const struct vport_activatio
 		return r;
 	next = vport->config;
 	held = next.flags & DFW_VPORT_HELD;
+	/* Flows that the VM could use already were merged, which drops their mark RESYNC. */
+	if (request->resync && next.flags & DFW_VPORT_COPIED)
+		next.led_since_cs = MAX((uint32_t)(monotonic_ns() / DFW_NS_PER_CS), 1U);
 	next.flags &= ~(uint32_t)(DFW_VPORT_HELD | DFW_VPORT_COPIED);
 	next.epoch = epoch;
 	arrives = vport->spec->arriving || vport->pulled;
@@ -429,9 +432,11 @@ int run_vport_watch(struct vport_editor *editor, const struct vport_watch *reque
 	if (r < 0)
 		return r;
 	/* The drops that are still unread belong to the migration. */
-	if (vport->leaves)
+	if (vport->spec->leaving)
 		events_consume(editor->events);
-	vport->leaves = request->leaves;
+	if (vport->spec->leaving != request->leaves)
+		vports_touch(editor->vports, vport, true);
+	vport->spec->leaving = request->leaves;
 	return switches_set(editor->object, vport, on ? DFW_VPORT_WATCHED : 0,
 			    on ? 0 : DFW_VPORT_WATCHED);
 }
@@ -446,7 +451,7 @@ static int check_capacity(const struct vport *vport, uint64_t flows)
 		return 0;
 	return fail(-ENOSPC,
 		    "vport %s: its profile has space for %u flows here, but it has "
-		    "%" PRIu64,
+		    "%" PRIu64 "; raise its max-flows with `dfwctl policy edit`",
 		    vport->spec->name, capacity, flows);
 }
 
@@ -499,6 +504,7 @@ int moves_release(struct vport_editor *editor, struct vport *vport, const char *
 	/* Hold the vport first, so that it denies even if its removal fails. */
 	int r = switches_set(editor->object, vport, DFW_VPORT_HELD, DFW_VPORT_COPIED);
 
+	vport->spec->leaving = false;
 	/* A vport from a device pattern needs no record, since the pattern creates it again. */
 	if (r == 0 && !vport->spec->arriving && !vport->spec->pattern[0]) {
 		migrated_add(&editor->vports->migrated, vport->spec);
@@ -586,6 +592,24 @@ static void note_refusal(struct arena *arena, struct prepared_vport *result, int
 	failure_forget();
 }
 
+/* Returns what to do about a vport that is in the way of `spec`, or "". */
+static const char *advise_on_conflict(const struct vports *vports, struct arena *arena,
+				      const struct vport_spec *spec)
+{
+	for (size_t i = 0; i < vports->nr; i++) {
+		const struct vport_spec *other = vports->list[i]->spec;
+
+		if (spec_conflict(spec, other) == 0)
+			continue;
+		failure_forget();
+		return arena_printf(arena,
+				    "; change or remove the guest of %s on its platform, and run "
+				    "`dfwctl vport del %s` if its vport stays",
+				    other->name, other->name);
+	}
+	return "";
+}
+
 void run_vports_prepare(struct vport_editor *editor, struct arena *arena,
 			const struct vport_arrival_list *requests,
 			struct prepared_vport_list *results)
@@ -605,7 +629,8 @@ void run_vports_prepare(struct vport_editor *editor, struct arena *arena,
 		int r = new[i].error;
 
 		if (r < 0)
-			fail(r, "vport %s: %s", spec->name, new[i].why);
+			fail(r, "vport %s: %s%s", spec->name, new[i].why,
+			     advise_on_conflict(editor->vports, arena, spec));
 		else if (spec)
 			r = expect_vm(editor, vports_find(editor->vports, spec->name), true,
 				      &requests->items[i], result);
@@ -673,7 +698,6 @@ static struct vport_spec *returning_spec(struct vport_editor *editor, const char
 {
 	_cleanup_json_ json_t *json = json_loads(migrated, 0, NULL);
 	_cleanup_spec_ struct vport_spec *spec = NULL;
-	char path[PATH_MAX];
 	int r = json ? spec_from_json(json, &spec) : -ENOMEM;
 
 	if (r < 0) {
@@ -682,8 +706,7 @@ static struct vport_spec *returning_spec(struct vport_editor *editor, const char
 	}
 	/* In a cluster, hold the vport until its VM sends: the device may await a live
 	 * migration. */
-	spec->arriving = spec->released =
-		access(state_dir_path(editor->instance, CONTROL_CLUSTER_FILE, path), F_OK) == 0;
+	spec->arriving = spec->released = remote_vports_have_cluster(editor->instance);
 	spec->vm_stopped = false;
 	spec->epoch = 1;
 	take_successor(editor, spec);
@@ -807,6 +830,10 @@ void moves_tick(struct vports *vports)
 	for (size_t i = 0; i < vports->nr; i++) {
 		struct vport *vport = vports->list[i];
 
+		if (vport->spec->leaving && !remote_vports_have_cluster(vports->instance)) {
+			vport->spec->leaving = false;
+			vports_touch(vports, vport, true);
+		}
 		if (vport->answer_ns && vport->answer_ns <= now)
 			give_up_vport(vports, vport);
 		announce_on_next_vlans(vport);
@@ -820,7 +847,6 @@ void moves_link_lost(struct vport_editor *editor)
 		struct vport *vport = editor->vports->list[i];
 
 		switches_set(editor->object, vport, 0, DFW_VPORT_WATCHED);
-		vport->leaves = false;
 		if (vport->answer_ns)
 			give_up_vport(editor->vports, vport);
 	}

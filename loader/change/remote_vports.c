@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "ops/rpc/link.h"
+#include "ops/status/followers.h"
 #include "libdfw/model/vports/claims.h"
 #include "libdfw/store/vports.h"
 #include "libdfw/model/state_file.h"
@@ -20,7 +21,15 @@
 
 /* The waiting period of a new remote vport. It gives a host with the operator role time to record
  * that the vport duplicates an older one's name or address (A7 in docs/sync-design.md). */
-#define FRESH_NS 3000000000ULL
+#define FRESH_NS     3000000000ULL
+#define UNCLAIMED_NS (30 * SECOND_NS) /* a VM that is nowhere for so long is a problem */
+
+bool remote_vports_have_cluster(const struct instance *instance)
+{
+	char path[PATH_MAX];
+
+	return access(state_dir_path(instance, CONTROL_CLUSTER_FILE, path), F_OK) == 0;
+}
 
 /* ---- From dfwsyncd --------------------------------------------------------------------------- */
 
@@ -60,12 +69,54 @@ static void take_remote_changes(struct remote_vports *remote, const struct vport
 	}
 }
 
-/* Records that the vport's VM has stopped, unless the vport has got a device meanwhile, or is
- * blocked for a migration. */
+/* A hypervisor may have moved the VM before dfw has heard of that. So in a cluster, the VM of a
+ * follower has stopped only once the follower says so (invariant V16 in docs/sync-design.md). */
+static bool awaits_follower(const struct vports *vports, const struct vport *vport)
+{
+	const char *follower = spec_follower(vport->spec);
+	char report[NAME_MAX], path[PATH_MAX];
+
+	if (!follower || !vport->device_lost_ns || vport->stop_is_confirmed ||
+	    spec_is_host(vport->spec) || !remote_vports_have_cluster(vports->instance))
+		return false;
+	/* A hook makes such vports, too, on a host where the follower was never started. */
+	snprintf(report, sizeof(report), FOLLOWERS_FOLDER "/%.64s.json", follower);
+	return access(state_dir_path(vports->instance, report, path), F_OK) == 0;
+}
+
+struct string_map remote_vports_unclaimed(const struct vports *vports, struct arena *arena)
+{
+	struct string_map unclaimed = {};
+
+	for (size_t i = 0; i < vports->nr; i++) {
+		const struct vport *vport = vports->list[i];
+		const char *why = NULL;
+
+		if (!vport->device_lost_ns || vport->spec->vm_stopped || vport->spec->arriving ||
+		    monotonic_ns() < vport->device_lost_ns + UNCLAIMED_NS)
+			continue;
+		if (vport->spec->leaving)
+			why = "the destination of its migration has not claimed it";
+		else if (awaits_follower(vports, vport))
+			why = "its follower has not seen it stop, and no other host has claimed "
+			      "it; "
+			      "if it runs on no host of the cluster, start it or run `dfwctl vport "
+			      "del`";
+		if (why)
+			*list_push(arena, &unclaimed) =
+				(struct string_entry){vport->spec->name, why};
+	}
+	return unclaimed;
+}
+
+/* Records that the vport's VM has stopped, unless the vport has got a device meanwhile, or the VM
+ * may have migrated. */
 static void mark_vm_stopped(struct vports *vports, struct vport *vport)
 {
 	if (!vport || vport_has_device(vport) || vport->config.flags & DFW_VPORT_HELD ||
 	    vport->spec->vm_stopped)
+		return;
+	if (vport->spec->leaving || awaits_follower(vports, vport))
 		return;
 	/* A vport that protects the host does not count as stopped just after losing its addresses.
 	 * Reloading the network configuration may remove its bridge or bond for a moment. */
@@ -97,8 +148,14 @@ void remote_vports_note_devices(struct vports *vports)
 		struct vport_spec *spec = vport->spec;
 		const bool attached = vport_has_device(vport);
 
-		if (spec->attached && !attached)
-			vport->vm_stopped_ns = monotonic_ns() + VPORT_LINGER_MS * 1000000ULL;
+		if (spec->attached && !attached) {
+			vport->device_lost_ns = monotonic_ns();
+			vport->vm_stopped_ns = vport->device_lost_ns + VPORT_LINGER_MS * 1000000ULL;
+		}
+		if (attached) {
+			vport->device_lost_ns = 0;
+			vport->stop_is_confirmed = false;
+		}
 		if (spec->attached != attached || (attached && spec->vm_stopped))
 			vports_touch(vports, vport, attached && spec->vm_stopped);
 		spec->attached = attached;
@@ -155,13 +212,12 @@ void remote_vports_tick(struct vport_editor *editor)
 int remote_vports_open(struct realised *realised)
 {
 	struct remote_vports *remote = &realised->remote;
-	char path[PATH_MAX];
 	const int r = store_get_remote_vports(realised->instance->db, remote);
 
 	if (r < 0 || !remote->unknown)
 		return r;
 	/* Outside a cluster, no dfwsyncd would send the list. */
-	if (access(state_dir_path(realised->instance, CONTROL_CLUSTER_FILE, path), F_OK) < 0) {
+	if (!remote_vports_have_cluster(realised->instance)) {
 		remote->unknown = false;
 		remote->all_unsaved = true;
 		return 0;

@@ -13,6 +13,7 @@
 struct policy_errors;
 struct realised;
 struct remote_news;
+struct instance;
 struct vport;
 struct vport_editor;
 struct vports;
@@ -44,5 +45,10 @@ int remote_vports_give(struct vport_editor *editor, struct vport *vport, const c
  * removed too, to free the name. Returns as vport_del does. */
 int remote_vports_end(struct vport_editor *editor, struct vport *vport,
 		      struct policy_errors *errors);
+
+/* Whether this host belongs to a cluster, even if dfwsyncd does not run. */
+bool remote_vports_have_cluster(const struct instance *instance);
+/* Returns, by vport, why a VM that has long been without its device does not count as stopped. */
+struct string_map remote_vports_unclaimed(const struct vports *vports, struct arena *arena);
 
 #endif

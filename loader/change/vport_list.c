@@ -47,6 +47,7 @@ static int inherit(struct vport_spec *spec, const struct vport_spec *from)
 	spec->epoch = from->epoch;
 	spec->arriving = from->arriving;
 	spec->released = from->released;
+	spec->leaving = from->leaving;
 	spec->vm_stopped = from->vm_stopped;
 	spec->attached = from->attached;
 	/* Keep the name of a tap that was found by its MAC. The tap may be gone for now, so that a

@@ -70,7 +70,6 @@ struct vport {
 	uint64_t seen_ns; /* when that was */
 	/* its VM sent packets before dfw attached, and it has not been active since */
 	bool late;
-	bool leaves;   /* its VM migrates, and may run on another host already */
 	bool returned; /* it had migrated away, and its VM is on this host again */
 	/* it was created automatically for a device name pattern, but the policy cannot be applied
 	 * to it; it drops everything until the next policy */
@@ -98,6 +97,8 @@ struct vport {
 	uint16_t next_announced; /* the next VLAN on which to announce its VM; 0: none */
 	/* without a device, its VM counts as stopped from this time; 0: the vport is new */
 	uint64_t vm_stopped_ns;
+	uint64_t device_lost_ns; /* when its device has gone; 0: it has one, or has never had one */
+	bool stop_is_confirmed; /* since then, its follower has said that the VM is not elsewhere */
 	/* Held until dfwsyncd names the owner, at most until this CLOCK_MONOTONIC time; or 0. */
 	uint64_t answer_ns;
 	/* since when it is held, CLOCK_MONOTONIC; 0: not held, or since before dfwd started */

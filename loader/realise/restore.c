@@ -257,6 +257,8 @@ static int restore_existing(struct realised *realised, struct found *found,
 		r = restore_vport(realised, found, *vport);
 	if (r == 0)
 		r = attach_find(realised->vports->hooks, &found->devices, *vport);
+	if (r == 0 && !vport_has_device(*vport))
+		(*vport)->device_lost_ns = monotonic_ns();
 	/* The vport is blocked for a migration. Check again whether packets may have passed before
 	 * it was attached, since the restart has lost that information. */
 	if (r == 0 && (*vport)->ifindex && (*vport)->config.flags & DFW_VPORT_HELD) {

@@ -67,6 +67,7 @@ static const struct {
 	{"follower-changes", NULL},
 	{"follower-groups", NULL},
 	{"follower-parts", NULL},
+	{"follower-stops", NULL},
 	{"follower-write", NULL},
 	{"guards-follow", NULL},
 	{"members-add", check_followed_group},
@@ -218,6 +219,27 @@ static int count_changes(const struct dfwd_request *request, struct arena *arena
 	return 0;
 }
 DFWD_SERVES(follower_changes, count_changes);
+
+static void confirm_stops(const struct vports *vports, const struct string_list *names,
+			  bool stopped)
+{
+	list_for_each (name, names) {
+		struct vport *vport = vports_find(vports, *name);
+
+		if (vport && !vport_has_device(vport))
+			vport->stop_is_confirmed = stopped;
+	}
+}
+
+static int note_stops(const struct dfwd_request *request, struct arena *arena,
+		      const struct guest_stops *arguments, struct empty *result)
+{
+	(void)arena, (void)result;
+	confirm_stops(&request->d->vports, &arguments->stopped, true);
+	confirm_stops(&request->d->vports, &arguments->departed, false);
+	return 0;
+}
+DFWD_SERVES(follower_stops, note_stops);
 
 static int find_blocked(const struct dfwd_request *request, struct arena *arena,
 			const struct block_query *query, struct string_list *result)

@@ -12,6 +12,7 @@
 #include "loader/host/lockout.h"
 #include "loader/change/moves.h"
 #include "loader/change/vms.h"
+#include "loader/change/remote_vports.h"
 #include "loader/kernel/maps.h"
 #include "loader/realise/save.h"
 #include "loader/state/commit_confirm.h"
@@ -158,6 +159,7 @@ static int read_status(struct dfwd *d, struct arena *arena, struct dfwd_status *
 		.not_steered = steering_exceptions(&realised->steering, realised->policy, arena),
 		.node_open = node_is_open(d, arena),
 		.held = moves_held(&d->vports, arena),
+		.unclaimed = remote_vports_unclaimed(&d->vports, arena),
 		.stranded = moves_stranded(&d->vports, arena),
 		.without_flows = moves_without_flows(&d->vports, arena),
 		.quarantines = vms_quarantined(&d->editor, arena),

@@ -188,7 +188,7 @@ static bool is_harmless(const struct drop_recorder *watchdog, const struct dfw_p
 	    packet->event.reason == DFW_REASON_DESTINATION_MAC || is_announcement(packet))
 		return true;
 	/* The VM's broadcasts from its new host reach the device that it leaves behind. */
-	if (vport && vport->leaves && packet->event.reason == DFW_REASON_OWN_MAC)
+	if (vport && vport->spec->leaving && packet->event.reason == DFW_REASON_OWN_MAC)
 		return true;
 	if (!vport || !is_ipv6_start_up(packet, vport->spec, &used))
 		return false;

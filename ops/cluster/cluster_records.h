@@ -54,6 +54,8 @@ OPERATION_DECLARE(locate, locate_arguments, vport_location);
 	F(boolean, dfwd_silent, VIEWER, "true: its dfwd is running, but does not answer")          \
 	F(string_list, secrets, VIEWER, "a sentence for each of its secrets that others can read") \
 	F(i64, free_bytes, VIEWER, "the space on its disk")                                        \
+	F(string_map, stalled_moves, VIEWER, "by vport: the host for which its migration waits",   \
+	  .omit_empty = true)                                                                      \
 	F(string_map, stuck_copies, VIEWER, "by vport: why a copy of its flows does not complete", \
 	  .omit_empty = true)                                                                      \
 	F(string_list, unsaved, VIEWER, "what its dfwsyncd has failed to save", .omit_empty = true)

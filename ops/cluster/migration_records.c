@@ -5,7 +5,7 @@
 ENUM_DEFINE(migration_role, [MIGRATION_ROLE_NONE] = "none", [MIGRATION_ROLE_ACTIVE] = "active",
 	    [MIGRATION_ROLE_HANDOVER] = "handover", [MIGRATION_ROLE_RELEASED] = "released",
 	    [MIGRATION_ROLE_REPLICA] = "replica", [MIGRATION_ROLE_PREPARED] = "prepared",
-	    [MIGRATION_ROLE_STAGED] = "staged", [MIGRATION_ROLE_PULLING] = "pulling",
+	    [MIGRATION_ROLE_COMPLETE] = "staged", [MIGRATION_ROLE_PULLING] = "pulling",
 	    [MIGRATION_ROLE_OFFERING] = "offering");
 ENUM_DEFINE(
 	migration_phase, [MIGRATION_PHASE_NONE] = "none", [MIGRATION_PHASE_PREPARING] = "preparing",

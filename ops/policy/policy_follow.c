@@ -5,6 +5,7 @@
 
 #define MAX_ASKED 8 /* hosts, for the parts that this host lacks */
 
+RECORD_DEFINE(guest_stops, GUEST_STOPS_FIELDS);
 RECORD_DEFINE(block_query, BLOCK_QUERY_FIELDS);
 RECORD_DEFINE(change_counters, CHANGE_COUNTERS_FIELDS);
 RECORD_DEFINE(followed_members, FOLLOWED_MEMBERS_FIELDS);
@@ -146,6 +147,12 @@ const struct operation operation_follower_blocks = {
 const struct operation operation_follower_changes = {
 	.name = "follower-changes",
 	.signature = signature_of_follower_changes,
+	.runner = IN_DFWD,
+};
+
+const struct operation operation_follower_stops = {
+	.name = "follower-stops",
+	.signature = signature_of_follower_stops,
 	.runner = IN_DFWD,
 };
 

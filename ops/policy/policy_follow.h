@@ -25,6 +25,13 @@ OPERATION_DECLARE(follower_changes, empty, change_counters);
 RECORD_DECLARE(block_query, BLOCK_QUERY_FIELDS);
 OPERATION_DECLARE(follower_blocks, block_query, string_list);
 
+/* Tells dfwd what has become of the guests whose vports have lost their devices. */
+#define GUEST_STOPS_FIELDS(F)                                                                \
+	F(string_list, stopped, OPERATOR, "the vports whose guest has stopped on this host") \
+	F(string_list, departed, OPERATOR, "those whose guest runs on another host after all")
+RECORD_DECLARE(guest_stops, GUEST_STOPS_FIELDS);
+OPERATION_DECLARE(follower_stops, guest_stops, empty);
+
 /* Replaces a follower's part on this host. */
 OPERATION_DECLARE(follower_write, followed_part, change_counters);
 

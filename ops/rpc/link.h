@@ -137,6 +137,7 @@ RECORD_DECLARE(vport_copied, VPORT_COPIED_FIELDS);
 	F(u64, epoch, OPERATOR, "its new epoch", .required = true)                                \
 	F(boolean, runs, OPERATOR, "the platform says that the VM runs here", .omit_empty = true) \
 	F(boolean, lacks_flows, OPERATOR, "its flows have not come", .omit_empty = true)          \
+	F(boolean, resync, OPERATOR, "its flows may have missed packets", .omit_empty = true)     \
 	F(json, vport, OPERATOR, "the last description by its previous owner, after a handover")
 RECORD_DECLARE(vport_activation, VPORT_ACTIVATION_FIELDS);
 

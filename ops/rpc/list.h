@@ -102,6 +102,7 @@ DFWD(sandbox_failed)
 /* Followers */
 DFWD(follower_blocks)
 DFWD(follower_changes)
+DFWD(follower_stops)
 DFWD(follower_parts)
 DFWD(follower_groups)
 DFWD(follower_write)

@@ -445,8 +445,7 @@ static int collect_answers(struct routing *call)
 	const struct dfw_context *context = call->context;
 	const struct operation *operation = call->operation;
 	const char *vport = operation->vport ? json_text(call->arguments, operation->vport) : NULL;
-	/* dfwsyncd forwards these requests to the right host itself, since the dfw_move_*()
-	 * functions call it without this routing. */
+	/* dfwsyncd forwards these requests to the right host itself. */
 	const bool passed_on =
 		operation->route == ROUTE_WRITER ||
 		(operation->route == ROUTE_OWNER && operation->runner == IN_DFWSYNCD);

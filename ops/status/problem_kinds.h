@@ -41,6 +41,10 @@
 	X(VM_STRANDED, "vm-stranded", true, \
 	  "if the VM belongs on this host, run `dfwctl migrate activate VPORT`, or on the source " \
 	  "of its migration `dfwctl migrate rollback VPORT`; otherwise stop it") \
+	X(MOVE_STALLED, "move-stalled", true, \
+	  "check dfw's daemons and ports on both hosts; if the migration is over, run " \
+	  "`dfwctl migrate activate VPORT` where the VM has arrived, or `dfwctl migrate " \
+	  "rollback VPORT` if it was cancelled") \
 	X(FLOWS_LOST, "flows-lost", false, \
 	  "check its previous host; connections that the rules allow are adopted for 10 minutes, " \
 	  "except in the pod network of Kubernetes") \

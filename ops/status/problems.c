@@ -202,6 +202,9 @@ void judge_devices(struct findings at, const struct host_status *status)
 	list_for_each (one, &dfwd->stranded)
 		add_problem(about(at, one->key), PROBLEM_VM_STRANDED,
 			    "its VM runs here, but is cut off: %s", one->value);
+	list_for_each (one, &dfwd->unclaimed)
+		add_problem(about(at, one->key), PROBLEM_MOVE_STALLED,
+			    "its device has gone, but it keeps its rights: %s", one->value);
 	list_for_each (one, &dfwd->without_flows)
 		add_problem(
 			about(at, *one), PROBLEM_FLOWS_LOST,
@@ -319,6 +322,9 @@ static void judge_living_host(struct findings at, const struct member_status *ho
 	if (llabs(offset_ms) > CLOCK_DIFFERS_MS)
 		add_problem(at, PROBLEM_CLOCK, "its clock is %lld s %s the other hosts'",
 			    (llabs(offset_ms) + 500) / 1000, offset_ms > 0 ? "ahead of" : "behind");
+	list_for_each (move, &host->health.stalled_moves)
+		add_problem(about(at, move->key), PROBLEM_MOVE_STALLED,
+			    "its migration waits for host %s", move->value);
 	list_for_each (copy, &host->health.stuck_copies)
 		add_problem(about(at, copy->key), PROBLEM_COPY_STUCK, "%s", copy->value);
 	judge_unsaved(at, &host->health.unsaved);

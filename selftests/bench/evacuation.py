@@ -207,7 +207,11 @@ class Proxmox:
             time.sleep(max(0, min(PROBE, end - time.monotonic())))
 
     def migrate(self, guests, copy_seconds):
-        """Returns the longest gap in ms, the guests that are cut off, and the lost connections."""
+        self.switch_over(guests, copy_seconds)
+        return self.judge(guests)
+
+    def switch_over(self, guests, copy_seconds):
+        """Returns when the guests have resumed, once their old taps have gone."""
         source = self.hosts[guests[0]]
         target = self.site.hosts[1 - source.number]
         self.plug(guests, target)
@@ -230,11 +234,15 @@ class Proxmox:
         self.probe(guests, resumed + LINGER)
         unplugged = self.unplug(guests, source)
         self.probe(guests, resumed + CUT_OFF, lambda: unplugged.poll() is not None)
-        settled = time.monotonic() + LINGER
-        self.probe(guests, settled + CUT_OFF, lambda: all(one.heard > settled for one in guests))
         finish(unplugged)
         for guest in guests:
             os.close(source.taps.pop(guest.device))
+        return resumed
+
+    def judge(self, guests):
+        """Returns the longest gap in ms, the guests that are cut off, and the lost connections."""
+        settled = time.monotonic() + LINGER
+        self.probe(guests, settled + CUT_OFF, lambda: all(one.heard > settled for one in guests))
         gap = max(max(one.gap, time.monotonic() - one.heard) if one.heard < settled else one.gap
                   for one in guests)
         return (1000 * gap, sum(guest.heard < settled for guest in guests),

@@ -28,9 +28,9 @@ def checksum(data):
     return -int.from_bytes(data, "big") % 0xFFFF
 
 
-def segment(macs, addresses, ports, seq, flags, payload=b""):
+def segment(macs, addresses, ports, seq, flags, payload=b"", ack=1):
     """Both ends begin with sequence number 0, and only the peer sends data."""
-    tcp = struct.pack("!HHIIBBH", *ports, seq, 1 if flags & ACK else 0, 0x50, flags, 65535)
+    tcp = struct.pack("!HHIIBBH", *ports, seq, ack if flags & ACK else 0, 0x50, flags, 65535)
     size = len(tcp) + 4 + len(payload)
     tcp += struct.pack("!H2x", checksum(addresses + struct.pack("!HH", 6, size) + tcp + payload))
     head = struct.pack("!BBHIBB", 0x45, 0, 20 + size, 0, 64, 6)

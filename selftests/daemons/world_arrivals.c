@@ -425,7 +425,8 @@ static void test_operators_vport(void)
 	{
 		on(1);
 		CHECK(does("vport del web"));
-		CHECK(does(text("vport add own --dev %s --mac 02:00:00:00:77:03", tap_name)));
+		CHECK(does(text("vport add own --dev %s --mac 02:00:00:00:77:03 --ip 10.77.0.3",
+				tap_name)));
 		poll(NULL, 0, 3000);
 		on(2);
 		host->taps[INCUS_VM] = kernel_add_device_of(tap_name, "tun", 0);

@@ -489,7 +489,7 @@ static void test_socket(void)
 			const char *name = operations[i]->name;
 			const bool is_needed = word_listed(
 				"follower-changes follower-groups follower-parts follower-write "
-				"follower-blocks followed-guards guards-follow "
+				"follower-blocks follower-stops followed-guards guards-follow "
 				"vport-add vport-del vport-list vport-read-back vport-set "
 				"unquarantine",
 				name);

@@ -3,7 +3,6 @@
  * A follower's part of the policy is local to its host. In this cluster h0 is the writer, and has
  * no follower. h1 and h2 follow Proxmox VE, and are no operator hosts.
  */
-#include <dfw/migrate.h>
 
 #include "server/access/access.h"
 #include "common/base/arena.h"
@@ -204,7 +203,6 @@ static void test_views(void)
 		on(0);
 		CHECK(fails("migrate prepare g1 --to h2 --wait 2", 1,
 			    "h2 lacks the platform's rules"));
-		CHECK(dfw_move_prepare("t", "g1", "h2", 0, 2000, NULL) == -ESTALE);
 		CHECK(api_says_policy_lags());
 		CHECK(does("migrate prepare g2 --to h1") && does("migrate rollback g2"));
 		start_follower(2);

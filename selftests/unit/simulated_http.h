@@ -16,7 +16,8 @@
 static struct arena arena;
 static const char *authorization;
 
-static struct http_call {
+/* Each process of the world has its own calls. */
+static _Thread_local struct http_call {
 	const char *path; /* NULL: this slot is free */
 	size_t version;
 	http_line *line;
@@ -92,7 +93,7 @@ void http_close(struct http *http UNUSED)
 
 int http_fd(const struct http *http UNUSED)
 {
-	static int never_readable;
+	static _Thread_local int never_readable;
 
 	if (!never_readable)
 		never_readable = eventfd(0, EFD_CLOEXEC);

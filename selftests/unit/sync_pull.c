@@ -391,7 +391,7 @@ static bool begins_to_pause(void)
 {
 	struct core_vport *vport = vport_find(core, id);
 
-	vport->move = (struct move){.state = MOVE_PRECOPY, .id = 9, .peer = REPLICA_HOST};
+	vport->move = (struct move){.state = MOVE_COPYING, .id = 9, .peer = REPLICA_HOST};
 	peer_add(core, vport, REPLICA_HOST, true);
 	peer_find(vport, REPLICA_HOST)->answered = true;
 	return sync_move_pause(core, id) == 0 && !active;

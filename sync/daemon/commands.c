@@ -61,6 +61,7 @@ static int report_host(struct syncd *d, struct control_call *call, struct arena 
 		.dfwd_silent = dfwd_is_silent(d),
 		.secrets = secrets_readable(d->instance, arena),
 		.free_bytes = file_system_free(d->disk.dir),
+		.stalled_moves = moves_stalled(d, arena),
 		.stuck_copies = moves_stuck_copies(d, arena),
 		.unsaved = list_unsaved(d, arena),
 	};

@@ -1062,6 +1062,8 @@ json_t *spec_to_json(const struct vport_spec *spec)
 		r |= json_object_set_new(json, "confirmed", json_true());
 	if (spec_learns_by_default(spec))
 		r |= json_object_set_new(json, "learns_by_default", json_true());
+	if (spec->leaving)
+		r |= json_object_set_new(json, "leaving", json_true());
 	if (spec->vm_stopped)
 		r |= json_object_set_new(json, "vm_stopped", json_true());
 	if (r < 0)
@@ -1162,6 +1164,7 @@ int spec_from_json(const json_t *json, struct vport_spec **spec)
 	read->arriving = json_is_true(json_object_get(json, "arriving"));
 	read->released = json_is_true(json_object_get(json, "released"));
 	read->host.confirmed = json_is_true(json_object_get(json, "confirmed"));
+	read->leaving = json_is_true(json_object_get(json, "leaving"));
 	read->vm_stopped = json_is_true(json_object_get(json, "vm_stopped"));
 	read->attached = json_is_true(json_object_get(json, "attached"));
 	read->found = json_is_true(json_object_get(json, "found"));

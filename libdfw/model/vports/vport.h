@@ -162,6 +162,7 @@ struct vport_spec {
 	 * stays `arriving`, and so denies all traffic, until it is deleted with that device. */
 	bool released;
 	bool found;	 /* the device was found by the VM's MAC; `dev` is only its latest name */
+	bool leaving;	 /* its VM migrates, and may run on another host already */
 	bool vm_stopped; /* its VM has stopped, so its addresses lose the rights of its groups */
 	bool attached;	 /* its device exists, as far as the policy knows. Not in JSON. */
 	/* How long a new vport picks up connections that were open before it existed, or

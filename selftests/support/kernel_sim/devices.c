@@ -460,6 +460,31 @@ ssize_t mnl_socket_sendto(const struct mnl_socket *mnl, const void *request, siz
 	return (ssize_t)bytes;
 }
 
+/* The file that says that a watcher's socket has overflowed. */
+static const char *overflow_mark(const struct sockaddr_un *watcher, char path[PATH_MAX])
+{
+	snprintf(path, PATH_MAX, "%s.lost", watcher->sun_path);
+	return path;
+}
+
+static bool has_overflowed(int fd)
+{
+	struct sockaddr_un address = {};
+	char path[PATH_MAX];
+
+	getsockname(fd, (struct sockaddr *)&address, &(socklen_t){sizeof(address)});
+	return strstr(address.sun_path, "/watch-") && unlink(overflow_mark(&address, path)) == 0;
+}
+
+ssize_t recv(int fd, void *buffer, size_t bytes, int flags)
+{
+	const ssize_t got = NEXT(recv)(fd, buffer, bytes, flags);
+
+	if (world && got < 0 && errno == EAGAIN)
+		errno = has_overflowed(fd) ? ENOBUFS : EAGAIN;
+	return got;
+}
+
 ssize_t mnl_socket_recvfrom(const struct mnl_socket *mnl, void *buffer, size_t bytes)
 {
 	if (!world)
@@ -513,6 +538,15 @@ int epoll_ctl(int epoll, int op, int fd, struct epoll_event *event)
 
 /* ---- For tests ------------------------------------------------------------------------------- */
 
+static bool send_overflows(int fd, const struct sockaddr_un *watcher,
+			   const struct nlmsghdr *message)
+{
+	return NEXT(sendto)(fd, message, message->nlmsg_len, MSG_DONTWAIT,
+			    (const struct sockaddr *)watcher, sizeof(*watcher)) < 0 &&
+	       errno == EAGAIN;
+}
+
+/* Like the real kernel, this does not wait for a watcher that has stalled. */
 static void kernel_announce(const struct nlmsghdr *message)
 {
 	int fd = NEXT(socket)(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
@@ -522,13 +556,17 @@ static void kernel_announce(const struct nlmsghdr *message)
 
 	while (dir && (entry = readdir(dir))) {
 		struct sockaddr_un address = {.sun_family = AF_UNIX};
+		char path[PATH_MAX];
 
 		if (strncmp(entry->d_name, "watch-", 6) != 0)
 			continue;
 		snprintf(address.sun_path, sizeof(address.sun_path), "%s/%.40s", folder,
 			 entry->d_name);
-		NEXT(sendto)(fd, message, message->nlmsg_len, 0, (struct sockaddr *)&address,
-			     sizeof(address));
+		if (!send_overflows(fd, &address, message))
+			continue;
+		close(open(overflow_mark(&address, path), O_WRONLY | O_CREAT | O_CLOEXEC, 0600));
+		/* The watcher may have emptied its socket before the mark was there. */
+		send_overflows(fd, &address, message);
 	}
 	if (dir)
 		closedir(dir);

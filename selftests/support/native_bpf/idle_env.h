@@ -207,6 +207,9 @@ IDLE const struct sync_env *with_idle_callbacks(struct sync_env *env)
 	env->vport_stranded = env->vport_stranded ?: idle_no;
 	env->vport_epoch = env->vport_epoch ?: idle_none;
 	env->vport_active = env->vport_active ?: idle_no;
+	env->vport_seen = env->vport_seen ?: idle_no;
+	env->vport_expected = env->vport_expected ?: idle_no;
+	env->vport_unwatched = env->vport_unwatched ?: idle_no;
 	env->vport_gone = env->vport_gone ?: idle_no;
 	env->flow_apply = env->flow_apply ?: idle_flow_apply;
 	env->flow_share = env->flow_share ?: idle_flow_share;

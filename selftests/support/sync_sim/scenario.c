@@ -113,10 +113,13 @@ static void begin_move(struct world *world)
 	struct sim_vport *vport = &world->vports[index];
 	struct sim_host *source = world_host(world, vport->vm);
 	uint32_t to = (uint32_t)world_below(world, world->nr_hosts) + 1;
+	struct move_options options;
 
 	if (vport->state != VM_RUNNING || to == vport->vm || !usable(world, source))
 		return;
-	if (sync_move_begin(source->sync, vport->id, to, world_chance(world, 0.5)))
+	options.strict = world_chance(world, 0.5);
+	options.has_begun = world_chance(world, 0.5);
+	if (sync_move_begin(source->sync, vport->id, to, options))
 		return;
 	world_log(world, "vport %u begins to move from host %u to %u", index, vport->vm, to);
 	world->forgetful = true;
@@ -589,6 +592,20 @@ static uint64_t count_refusals(const struct world *world)
 	return nr;
 }
 
+/* A source that has crashed before it could record a cancellation resumes that move. */
+static bool has_resumed_move(struct world *world)
+{
+	for (uint32_t i = 0; i < world->nr_vports; i++) {
+		const struct sim_host *host = world_host(world, world->vports[i].vm);
+		struct sync_move move;
+
+		sync_move_status(host->sync, world->vports[i].id, &move);
+		if (move.phase == PHASE_PRECOPY && host->incarnation > 1)
+			return true;
+	}
+	return false;
+}
+
 /* Invariant F14: once nothing changes, no move goes on, and no flow is sent. Only a copy that finds
  * no space is tried again. */
 static void check_rest(struct world *world)
@@ -614,6 +631,7 @@ static void check_rest(struct world *world)
 void scenario_run(struct world *world, enum scenario scenario)
 {
 	struct trouble trouble = {.act_ms = 1};
+	int64_t deadline = TROUBLE_MS + TIMEOUT_MS;
 	char text[128];
 
 	if (scenario == SCENARIO_SHARE || (scenario == SCENARIO_ALL && world_chance(world, 0.5)))
@@ -643,13 +661,17 @@ void scenario_run(struct world *world, enum scenario scenario)
 	world_log(world, "all faults have ended");
 	world->trap_type = 0;
 	world->refuse_capacity = false;
-	while (!world->failure[0] && world->now < TROUBLE_MS + TIMEOUT_MS) {
+	while (!world->failure[0] && world->now < deadline) {
 		heal(world, &trouble, true);
 		run_until(world, world->now + HOOK_MS);
 		if (world->failure[0])
 			return;
 		for (uint32_t i = 0; i < world->nr_vports; i++)
 			hook(world, i);
+		if (has_resumed_move(world) && world->now < deadline - 1000) {
+			deadline = TROUBLE_MS + TIMEOUT_MS + MOVE_NO_DEVICE_MS;
+			continue;
+		}
 		if (world->now % 500 < HOOK_MS && !world_unsettled(world, text)) {
 			check_rest(world);
 			if (scenario == SCENARIO_UNANNOUNCED)

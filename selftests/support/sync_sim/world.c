@@ -857,6 +857,13 @@ static bool env_vport_active(void *data, struct uuid id)
 	return host_twin(host, sim_vport_index(host->world, id))->active;
 }
 
+/* The twin reports everything at once, and a restart forgets its prepared vports. */
+static bool env_never(void *data, struct uuid id)
+{
+	(void)data, (void)id;
+	return false;
+}
+
 static bool env_vport_gone(void *data, struct uuid id)
 {
 	const struct sim_host *host = data;
@@ -987,6 +994,9 @@ static const struct sync_env env_template = {
 	.vport_stranded = env_vport_stranded,
 	.vport_epoch = env_vport_epoch,
 	.vport_active = env_vport_active,
+	.vport_seen = env_never,
+	.vport_expected = env_never,
+	.vport_unwatched = env_never,
 	.vport_gone = env_vport_gone,
 	.flow_apply = env_flow_apply,
 	.flow_share = env_flow_share,

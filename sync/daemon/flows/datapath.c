@@ -129,6 +129,7 @@ static void clear_failures(struct datapath_vport *vport)
 {
 	vport->full = vport->refused = vport->failed = 0;
 	json_decref(TAKE_PTR(vport->first));
+	free(TAKE_PTR(vport->refusal));
 	free(TAKE_PTR(vport->foreign));
 	vport->nr_foreign = vport->foreign_capacity = 0;
 }
@@ -309,9 +310,9 @@ static void follow_watch(struct syncd *d, struct datapath_vport *vport)
 	if (!dfwd_connected(d))
 		return;
 	sync_move_status(d->cluster.sync, vport->id, &move);
-	if (vport->watch != WATCH_OFF && vport->leaves != move.leaves)
-		ask_about_vport(d, vport, link_vport_watch, ignore_answer, .on = true,
-				.leaves = move.leaves);
+	if (vport->here && vport->leaves != move.leaves)
+		ask_about_vport(d, vport, link_vport_watch, ignore_answer,
+				.on = vport->watch != WATCH_OFF, .leaves = move.leaves);
 	vport->leaves = move.leaves;
 	if (wanted)
 		want_maps(d, vport);
@@ -320,7 +321,8 @@ static void follow_watch(struct syncd *d, struct datapath_vport *vport)
 			    .leaves = move.leaves) == 0)
 		vport->watch = WATCH_ASKED;
 	if (!wanted && vport->watch == WATCH_ON) {
-		ask_about_vport(d, vport, link_vport_watch, ignore_answer, .on = false);
+		ask_about_vport(d, vport, link_vport_watch, ignore_answer, .on = false,
+				.leaves = move.leaves);
 		vport->watch = WATCH_OFF;
 		collect_forget(d, vport);
 	}
@@ -494,7 +496,7 @@ static void follow_activate(struct syncd *d, struct datapath_vport *vport)
 	vport->activate_asked =
 		ask_about_vport(d, vport, link_vport_activate, on_activated, .epoch = vport->epoch,
 				.vport = vport->final, .runs = vport->runs,
-				.lacks_flows = vport->lacks_flows) == 0;
+				.lacks_flows = vport->lacks_flows, .resync = vport->resync) == 0;
 }
 
 void datapath_final(void *data, struct uuid id, struct slice description)
@@ -514,6 +516,7 @@ int datapath_activate(void *data, struct uuid id, uint64_t epoch, bool resync)
 	struct sync_move move = {};
 
 	sync_move_status(d->cluster.sync, id, &move);
+	vport->resync = resync;
 	vport->runs = move.insists;
 	vport->lacks_flows = move.lacks_flows;
 	vport->pause = PAUSE_NONE;
@@ -605,11 +608,13 @@ static void note_prepared(struct syncd *d, struct uuid id, const struct prepared
 	vport->prepare = PREPARE_DONE;
 	vport->prepared = -(int)result->error_number;
 	vport->prepared_ms = d->loop.now_ms;
-	if (vport->prepared == 0)
+	if (vport->prepared == 0) {
 		take_slot(d, vport, result->slot);
-	else
-		log_error("vport %s: dfwd cannot prepare it: %s", name_of_vport(d, id),
-			  string_or(result->error, strerror(-vport->prepared)));
+		return;
+	}
+	free(vport->refusal);
+	vport->refusal = must_have(strdup(string_or(result->error, strerror(-vport->prepared))));
+	log_error("vport %s: dfwd cannot prepare it: %s", name_of_vport(d, id), vport->refusal);
 }
 
 static void on_prepared(void *data, int status, const struct dfwd_reply *reply)
@@ -622,6 +627,9 @@ static void on_prepared(void *data, int status, const struct dfwd_reply *reply)
 	for (size_t i = 0; i < datapath->nr_preparing; i++) {
 		struct prepared_vport result = {.error_number = EBADMSG};
 
+		if (status == -ENOTCONN || status == -ECONNRESET)
+			result.error =
+				"its dfwd does not run: start it with `systemctl start dfwd`";
 		if (status < 0)
 			result.error_number = (uint32_t)-status;
 		else if (i < results->nr)
@@ -679,9 +687,10 @@ int datapath_prepare(void *data, struct uuid id, struct slice description, uint6
 
 	/* The vport is new to the cluster, but dfwd already has it, and blocks its traffic if it
 	 * was just added. */
-	if (vport->here && !vport->release_wanted && vport->prepare == PREPARE_NONE &&
-	    (!vport->arriving || d->datapath.adding)) {
+	if (vport->here && !vport->release_wanted &&
+	    (d->datapath.adding || (!vport->arriving && vport->prepare == PREPARE_NONE))) {
 		clear_failures(vport);
+		vport->prepare = PREPARE_NONE;
 		vport->left_over_ms = 0;
 		/* Block the vport's traffic until its owner is known. After a reboot it starts out
 		 * active. */
@@ -704,7 +713,7 @@ int datapath_prepare(void *data, struct uuid id, struct slice description, uint6
 	return vport->prepared;
 }
 
-/* Removes a prepared vport whose source has given up. */
+/* Removes a prepared vport of which the source speaks no more, unless it has its VM's device. */
 static void follow_prepare(struct syncd *d, struct datapath_vport *vport)
 {
 	enum vport_role role = sync_vport_role(d->cluster.sync, vport->id, NULL);
@@ -714,15 +723,17 @@ static void follow_prepare(struct syncd *d, struct datapath_vport *vport)
 		bool made = vport->prepared == 0;
 
 		vport->prepare = PREPARE_NONE;
-		vport->release_wanted |= made && role != VPORT_ACTIVE && role != VPORT_HANDOVER;
+		if (made && (role == VPORT_NONE || role == VPORT_RELEASED || role == VPORT_REPLICA))
+			vport->left_over_ms = now;
 	}
 	/* Cancel the timeout once the vport no longer awaits a migration. An outdated report, which
 	 * dfwd sent just before the activation, may have started the timer. */
 	if (!vport->arriving)
 		vport->left_over_ms = 0;
+	if (vport->left_over_ms && vport->attached)
+		vport->left_over_ms = now + PREPARED_MS;
 	if (vport->left_over_ms && now >= vport->left_over_ms) {
-		log_notice("vport %s: released; it belongs to a migration that was abandoned "
-			   "before this dfwsyncd started",
+		log_notice("vport %s: released, since its VM has not come",
 			   name_of_vport(d, vport->id));
 		vport->left_over_ms = 0;
 		vport->release_wanted = true;
@@ -1002,6 +1013,40 @@ bool datapath_gone(void *data, struct uuid id)
 	return !vport || !vport->here || !vport->attached;
 }
 
+bool datapath_seen(void *data, struct uuid id)
+{
+	const struct datapath_vport *vport = datapath_find(data, id);
+	struct dfw_vport_state state;
+
+	if (datapath_gone(data, id))
+		return false;
+	/* If the vport has been active here, the kernel's mark may be from an earlier stay. */
+	if (vport->seen || vport->was_active > 1)
+		return vport->seen;
+	return datapath_read_state(vport, &state) == 0 && state.seen_ns;
+}
+
+bool datapath_expected(void *data, struct uuid id)
+{
+	const struct datapath_vport *vport = datapath_find(data, id);
+
+	return vport && vport->arriving && (!vport->released || vport->migrates_live);
+}
+
+bool datapath_unwatched(void *data, struct uuid id)
+{
+	const struct datapath_vport *vport = datapath_find(data, id);
+
+	return !vport || vport->watch != WATCH_ON;
+}
+
+const char *datapath_refusal(void *data, struct uuid id)
+{
+	const struct datapath_vport *vport = datapath_find(data, id);
+
+	return vport ? vport->refusal : NULL;
+}
+
 /* ---- dfwd's notices -------------------------------------------------------------------------- */
 
 static void on_ring(void *data, uint32_t events)
@@ -1087,6 +1132,13 @@ static void begin_anew(struct syncd *d, struct datapath_vport *vport)
 	vport->copied = false;
 }
 
+static bool is_followed(const struct local_vport *local)
+{
+	_cleanup_spec_ struct vport_spec *spec = NULL;
+
+	return spec_from_json(local->json, &spec) == 0 && spec_follower(spec);
+}
+
 void datapath_on_vport(struct syncd *d, const struct local_vport *local)
 {
 	struct datapath_vport *vport = get(d, local->id);
@@ -1101,6 +1153,11 @@ void datapath_on_vport(struct syncd *d, const struct local_vport *local)
 	vport->arriving = json_is_true(json_object_get(local->json, "arriving"));
 	vport->released = json_is_true(json_object_get(local->json, "released"));
 	vport->returned = json_is_true(json_object_get(local->json, "returned"));
+	if (!vport->returned || !vport->held)
+		vport->migrates_live = false;
+	else if (d->cluster.sync && remote_has_vm(d, local->name))
+		vport->migrates_live = is_followed(local);
+	vport->leaves = json_is_true(json_object_get(local->json, "leaving"));
 	vport->was_active = (uint64_t)json_number(local->json, "epoch");
 	if (vport->maps != maps)
 		begin_anew(d, vport);

@@ -94,14 +94,16 @@ struct datapath_vport {
 	/* this host has given it up, but keeps it held while its device exists */
 	bool released;
 	bool returned; /* the vport had migrated away, and its VM is back */
-	bool copied;   /* dfwd was told that all its flows are here */
+	/* a follower's guest has got this device while it still ran on a live host */
+	bool migrates_live;
+	bool copied; /* dfwd was told that all its flows are here */
 
 	uint64_t was_active; /* last active epoch, according to dfwd; 1: none */
 
 	/* The epoch of an activation that dfwd has not confirmed yet; 0: none. */
 	uint64_t epoch;
 	bool activate_asked;
-	bool runs, lacks_flows; /* as in link-vport-activate */
+	bool runs, lacks_flows, resync; /* as in link-vport-activate */
 	json_t *final; /* the vport's configuration from the source of its migration, or NULL */
 	json_t *first; /* likewise, from the start of the migration */
 	bool release_wanted, release_asked;
@@ -109,12 +111,13 @@ struct datapath_vport {
 	uint8_t prepare; /* enum prepare_state */
 	uint64_t expected_flows;
 	int prepared;
+	char *refusal; /* dfwd's reason if `prepared` is an error, or NULL */
 	int64_t prepared_ms;
 	int64_t left_over_ms; /* when to release it as left over from a move; 0: never */
 
 	uint8_t pause; /* enum pause_state */
 	uint8_t watch; /* enum watch_state */
-	bool leaves;   /* as dfwd was told with the watch */
+	bool leaves;   /* as dfwd has reported it, or was told since */
 	bool compared; /* the kernel's flow count differed, and a scan was requested */
 	bool maps_asked;
 	/* read-only descriptors; -1: not open */
@@ -263,6 +266,10 @@ bool datapath_stranded(void *data, struct uuid vport);
 uint64_t datapath_epoch(void *data, struct uuid vport);
 bool datapath_active(void *data, struct uuid vport);
 bool datapath_gone(void *data, struct uuid vport);
+bool datapath_seen(void *data, struct uuid vport);
+bool datapath_expected(void *data, struct uuid vport);
+bool datapath_unwatched(void *data, struct uuid vport);
+const char *datapath_refusal(void *data, struct uuid vport);
 void datapath_flow_apply(void *data, struct uuid vport, const struct flow_record *record);
 void datapath_flow_share(void *data, struct uuid vport, const struct flow_record *record,
 			 enum share_how how);

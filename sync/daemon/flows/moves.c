@@ -26,20 +26,22 @@ static const char *const result_texts[MOVE_RESULTS] = {
 	[MOVE_OK] = "done",
 	[MOVE_NOT_YET] = "not yet",
 	[MOVE_NO_SPACE] = "the destination has no space for its flows",
-	[MOVE_REFUSED] = "refused: the datapath failed, or the VM is still there",
+	[MOVE_REFUSED] = "a datapath has refused it: see `journalctl -u dfwd` on both hosts",
 	[MOVE_UNKNOWN] = "the destination no longer knows of this migration",
-	[MOVE_FENCED] = "another host has taken the vport over",
+	[MOVE_FENCED] = "another host has claimed the vport",
 	[MOVE_MISMATCH] = "the destination's flows differ from the source's",
 	[MOVE_CLAIMED] = "too late: the destination has the vport",
-	[MOVE_DISK] = "the ledger on disk could not be written",
-	[MOVE_TIMEOUT] = "the other host did not answer in time",
-	[MOVE_PEER_DEAD] = "the other host is not alive",
+	[MOVE_DISK] = "the ledger on disk could not be written: `dfwctl status` names the host "
+		      "that needs space",
+	[MOVE_TIMEOUT] = "the other host did not answer in time: see `dfwctl cluster status`",
+	[MOVE_PEER_DEAD] = "the other host is not alive: see `dfwctl cluster status`",
 	[MOVE_NO_STATE] = "no host has supplied the flows",
 	[MOVE_ABORTED] = "taken back",
 	[MOVE_NO_POLICY] =
 		"the destination lacks the cluster's policy: see `dfwctl cluster status`",
 	[MOVE_NO_INSPECTOR] =
 		"an inspector of its rules is not ready on the destination: see `dfwctl doctor`",
+	[MOVE_VM_STAYS] = "refused: the VM is still there, on its previous host",
 };
 
 static const enum migration_phase reported_phases[] = {
@@ -52,9 +54,23 @@ static const enum migration_role reported_roles[] = {
 	[VPORT_NONE] = MIGRATION_ROLE_NONE,	    [VPORT_ACTIVE] = MIGRATION_ROLE_ACTIVE,
 	[VPORT_HANDOVER] = MIGRATION_ROLE_HANDOVER, [VPORT_RELEASED] = MIGRATION_ROLE_RELEASED,
 	[VPORT_REPLICA] = MIGRATION_ROLE_REPLICA,   [VPORT_PREPARED] = MIGRATION_ROLE_PREPARED,
-	[VPORT_COMPLETE] = MIGRATION_ROLE_STAGED,   [VPORT_PULLING] = MIGRATION_ROLE_PULLING,
+	[VPORT_COMPLETE] = MIGRATION_ROLE_COMPLETE, [VPORT_PULLING] = MIGRATION_ROLE_PULLING,
 	[VPORT_OFFERING] = MIGRATION_ROLE_OFFERING,
 };
+
+/* Returns the text of a move's result, with the other host's own reason if it has given one. */
+static const char *explain(const struct syncd *d, struct arena *arena, struct uuid id,
+			   enum move_result result)
+{
+	struct sync_move move = {};
+
+	sync_move_status(d->cluster.sync, id, &move);
+	if (move.refusal && result == MOVE_REFUSED)
+		return arena_printf(arena, "refused by the destination: %s", move.refusal);
+	if (move.refusal && result == MOVE_NO_SPACE)
+		return arena_printf(arena, "%s: %s", result_texts[result], move.refusal);
+	return result_texts[result];
+}
 
 /* ---- Status of replication ------------------------------------------------------------------- */
 
@@ -138,7 +154,7 @@ static struct vport_replication replication_of(const struct syncd *d, struct are
 	status.strict = move.strict;
 	add_peers(d, arena, id, &move, &status);
 	if (vport && vport->result >= 0)
-		status.result = result_texts[vport->result];
+		status.result = explain(d, arena, id, (enum move_result)vport->result);
 	return status;
 }
 
@@ -174,6 +190,24 @@ struct string_map moves_stuck_copies(const struct syncd *d, struct arena *arena)
 			*list_push(arena, &stuck) = (struct string_entry){vport->name, why};
 	}
 	return stuck;
+}
+
+struct string_map moves_stalled(const struct syncd *d, struct arena *arena)
+{
+	struct string_map stalled = {};
+
+	for (size_t i = 0; d->cluster.sync && i < d->vports.nr && stalled.nr < STUCK_MAX; i++) {
+		const struct local_vport *vport = d->vports.list[i];
+		char *name;
+		struct sync_move move;
+
+		if (sync_move_status(d->cluster.sync, vport->id, &move) < 0 || !move.silent)
+			continue;
+		name = arena_alloc(arena, WIRE_TEXT_LEN);
+		*list_push(arena, &stalled) =
+			(struct string_entry){vport->name, cluster_host_name(d, move.silent, name)};
+	}
+	return stalled;
 }
 
 /* ---- Calls that wait ------------------------------------------------------------------------- */
@@ -220,6 +254,7 @@ void moves_on_event(struct syncd *d, struct uuid id, enum move_result result)
 {
 	struct datapath_vport *vport = datapath_find(d, id);
 	const struct local_vport *local = find_local_vport(d, id);
+	_cleanup_arena_ struct arena arena = {};
 
 	if (result >= MOVE_RESULTS)
 		return;
@@ -228,7 +263,8 @@ void moves_on_event(struct syncd *d, struct uuid id, enum move_result result)
 	if (local && result == MOVE_OK)
 		log_info("vport %s: its migration is complete", local->name);
 	else if (local)
-		log_notice("vport %s: its migration: %s", local->name, result_texts[result]);
+		log_notice("vport %s: its migration: %s", local->name,
+			   explain(d, &arena, id, result));
 	for (struct move_call *call = d->moves.waiting; call; call = call->next)
 		if (memcmp(&call->id, &id, sizeof(id)) == 0)
 			call->result = (int)result;
@@ -249,7 +285,7 @@ static int arrived(struct syncd *d, const struct move_call *call)
 	case WAIT_SAFE:
 		if (move.phase == PHASE_PRECOPY)
 			return is_safe(d, call->id, move.peer);
-		if (move.phase != PHASE_PREPARING)
+		if (move.phase != PHASE_PREPARING || failed)
 			return -1;
 		return 0;
 	case WAIT_HANDED_OVER:
@@ -287,7 +323,7 @@ static void complete(struct syncd *d, const struct move_call *call)
 	control_done(call->call, record_encode(migration_step, &step));
 }
 
-static void give_up_call(const struct move_call *call, bool overdue)
+static void give_up_call(const struct syncd *d, const struct move_call *call, bool overdue)
 {
 	static const char *const wanted[] = {
 		[WAIT_SAFE] = "is not ready to migrate",
@@ -296,11 +332,12 @@ static void give_up_call(const struct move_call *call, bool overdue)
 		[WAIT_BACK] = "could not be taken back",
 	};
 	const char *why = "the migration has ended";
-	char text[256];
+	_cleanup_arena_ struct arena arena = {};
+	char text[MOVE_REASON_MAX + 256];
 	struct rpc_reply reply = {.status = DFW_FAILED, .error = text};
 
 	if (call->result >= 0)
-		why = result_texts[call->result];
+		why = explain(d, &arena, call->id, (enum move_result)call->result);
 	else if (overdue)
 		why = "it is taking too long, but continues";
 	snprintf(text, sizeof(text), "vport %s %s: %s%s", call->name, wanted[call->wait], why,
@@ -331,7 +368,7 @@ void moves_turn(struct syncd *d)
 		if (r > 0 || (r == 0 && call->wait == WAIT_SAFE))
 			complete(d, call);
 		else
-			give_up_call(call, overdue);
+			give_up_call(d, call, overdue);
 		free(call);
 	}
 }
@@ -388,6 +425,9 @@ static int begin_migration(struct syncd *d, struct control_call *call, struct ar
 			   const struct migrate_prepare_arguments *arguments)
 {
 	const struct local_vport *vport;
+	/* A caller that does not wait for the outcome cannot stop the platform either. */
+	const struct move_options options = {.strict = arguments->strict,
+					     .has_begun = arguments->wait_ms.value <= 0};
 	uint32_t host = 0;
 	int r = find_moved_vport(d, arguments->vport, &vport);
 
@@ -398,18 +438,19 @@ static int begin_migration(struct syncd *d, struct control_call *call, struct ar
 		return r;
 	if (json_text_or(vport->json, "type", "")[0])
 		return fail(-EINVAL, "vport %s is a host's own, and cannot migrate", vport->name);
+	r = sync_move_begin(d->cluster.sync, vport->id, host, options);
 	forget_result(d, vport->id);
-	r = sync_move_begin(d->cluster.sync, vport->id, host, arguments->strict);
 	if (r == -ENOENT)
 		return fail(-EINVAL, "vport %s is not active on this host", vport->name);
 	if (r == -EALREADY)
 		return fail(-EINVAL,
-			    "vport %s: a migration is in progress: `migrate rollback` aborts it",
-			    vport->name);
+			    "vport %s: a migration is in progress: `dfwctl migrate rollback %s` "
+			    "aborts it",
+			    vport->name, vport->name);
 	if (r == -EHOSTUNREACH)
-		fail(r, "host %s is not alive", arguments->to);
+		return fail(r, "host %s is not alive: see `dfwctl cluster status`", arguments->to);
 	if (r < 0)
-		return r;
+		return fail_errno(r, "vport %s: %s", vport->name, result_texts[MOVE_DISK]);
 	return wait_for_move(d, call, vport, WAIT_SAFE, limit_wait(arguments->wait_ms.value));
 }
 SYNCD_SERVES(migrate_begin, begin_migration);

@@ -30,6 +30,8 @@ void moves_on_event(struct syncd *d, struct uuid vport, enum move_result result)
 
 /* Returns, by the name of a local vport, why a copy of its flows does not complete. */
 struct string_map moves_stuck_copies(const struct syncd *d, struct arena *arena);
+/* Returns, by the name of a local vport, the host whose silence holds its migration up. */
+struct string_map moves_stalled(const struct syncd *d, struct arena *arena);
 /* Lists the VMs that run on two hosts at once. */
 struct duplicate_vm_list moves_duplicates(const struct syncd *d, struct arena *arena);
 
