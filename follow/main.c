@@ -38,6 +38,7 @@ enum task_kind {
 	SETUP,
 	CONFIRM,
 	AWAIT_CONFIRMATION,
+	END_BRIDGES,
 	UNDO,
 	LEAVE,
 	UNCHAIN,
@@ -171,7 +172,7 @@ static int unchain(struct follow *follow)
 }
 
 static int run_task(struct follow *follow, enum task_kind task, const char *guest,
-		    struct optional_i64 confirm_s)
+		    struct optional_i64 confirm_s, bool agreed)
 {
 	int r = 0;
 
@@ -191,12 +192,16 @@ static int run_task(struct follow *follow, enum task_kind task, const char *gues
 		return setup_undo(follow);
 	if (task == CONFIRM)
 		return setup_confirm(follow);
+	if (task == END_BRIDGES)
+		return setup_end_bridges(follow, agreed);
 	if (task == AWAIT_CONFIRMATION)
 		return setup_await_confirmation(follow);
 	if (task == FOLLOW)
 		r = follow_lock(follow);
 	if (r == 0)
 		r = open_reader(follow, guest);
+	if (r == 0 && task == FOLLOW)
+		r = setup_apply_bridges(follow);
 	if (r == 0 && follow->drops_privileges)
 		r = follow_drop_privileges(follow);
 	if (r < 0)
@@ -235,6 +240,9 @@ static int follow_usage(FILE *out, int status)
 	      "      --setup          follow once, and start the service\n"
 	      "      --confirm TIME   with --setup: undo it unless confirmed in time; 0: never\n"
 	      "      --confirm        keep the setup\n"
+	      "      --end-firewall-bridges\n"
+	      "                       Proxmox VE: plug guests directly; only explains without "
+	      "--yes\n"
 	      "      --undo           give the host back as it was before --setup\n"
 	      "      --once           follow once, and end\n"
 	      "      --print          only print the objects, as JSON\n"
@@ -384,6 +392,8 @@ int main(int argc, char **argv)
 						{"check", 0, NULL, CHECK},
 						{"confirm", 2, NULL, 'c'},
 						{"await-confirmation", 0, NULL, AWAIT_CONFIRMATION},
+						{"end-firewall-bridges", 0, NULL, END_BRIDGES},
+						{"yes", 0, NULL, 'y'},
 						{"undo", 0, NULL, UNDO},
 						{"leave", 0, NULL, LEAVE},
 						{"unchain", 0, NULL, UNCHAIN},
@@ -397,6 +407,7 @@ int main(int argc, char **argv)
 	enum task_kind task = FOLLOW;
 	const char *guest = NULL, *confirm = NULL;
 	struct optional_i64 confirm_s = {};
+	bool agreed = false;
 	int option, r;
 
 	sandbox_init(argv);
@@ -411,6 +422,8 @@ int main(int argc, char **argv)
 			guest = optarg;
 		else if (option == 'c')
 			confirm = optional_time(argv);
+		else if (option == 'y')
+			agreed = true;
 		else if (option == 't')
 			follow.take_over = true;
 		else if (option == 'd')
@@ -428,7 +441,7 @@ int main(int argc, char **argv)
 		task = CONFIRM;
 	else if (confirm && task != SETUP)
 		return follow_usage(stderr, EXIT_USAGE);
-	if (optind == argc || (guest && task > PRINT))
+	if (optind == argc || (guest && task > PRINT) || (agreed && task != END_BRIDGES))
 		return follow_usage(stderr, EXIT_USAGE);
 	if (follow.drops_privileges && (task != FOLLOW || guest || follow.take_over))
 		return follow_usage(stderr, EXIT_USAGE);
@@ -442,7 +455,7 @@ int main(int argc, char **argv)
 		return log_failure(r, EXIT_USAGE);
 	if (guest && task == FOLLOW)
 		task = ONCE;
-	r = run_task(&follow, task, guest, confirm_s);
+	r = run_task(&follow, task, guest, confirm_s, agreed);
 	if (r < 0)
 		return log_failure(r, EXIT_FAILURE);
 	return EXIT_SUCCESS;

@@ -23,6 +23,7 @@
 #include "common/system/tool.h"
 #include "common/base/clock.h"
 #include "common/base/file.h"
+#include "follow/bridge_netfilter.h"
 #include "follow/core/vports.h"
 #include "common/encoding/record_file.h"
 #include "follow/setup.h"
@@ -46,6 +47,8 @@ RECORD_DEFINE(earlier_vport, EARLIER_VPORT_FIELDS);
 	F(string_map, settings, VIEWER, "the follower's settings")                              \
 	F(string_list, firewall_units, VIEWER, "the units of the platform's firewall that ran") \
 	F(boolean, firewall_was_idle, VIEWER, "it ran, but had no rules in the kernel")         \
+	F(string_list, cleared, VIEWER, "the settings of br_netfilter that were turned off")    \
+	F(boolean, without_bridges, VIEWER, "guests get no firewall bridges")                   \
 	F(earlier_vport_list, vports, VIEWER, "the vports that an operator or a hook had made")
 RECORD_DECLARE(saved_setup, SAVED_SETUP_FIELDS);
 RECORD_DEFINE(saved_setup, SAVED_SETUP_FIELDS);
@@ -287,6 +290,63 @@ static int retire_platform_firewall(struct setup *setup)
 	return r;
 }
 
+/* Turns br_netfilter off if no rule may need it. The settings are saved first, for --undo. */
+static int retire_bridge_netfilter(struct setup *setup)
+{
+	const struct follow *follow = setup->follow;
+	const struct platform_firewall *firewall = follow->reader->firewall;
+	const struct string_list settings = bridge_netfilter_settings(&setup->arena);
+	const char *user;
+	int r;
+
+	if (!firewall || !firewall->is_replaced(follow) || settings.nr == 0)
+		return 0;
+	user = bridge_netfilter_user(&setup->arena, follow->instance);
+	if (user) {
+		printf("The bridge-nf-call settings stay on, since other rules may need them:\n"
+		       "  %s\n`dfwctl doctor` says what that costs.\n",
+		       user);
+		return 0;
+	}
+	list_for_each (name, &settings)
+		if (!string_list_has(&setup->saved.cleared, *name))
+			strings_add(&setup->arena, &setup->saved.cleared, *name);
+	r = setup_save(setup);
+	if (r < 0)
+		return r;
+	r = bridge_netfilter_clear(&settings);
+	if (r < 0)
+		printf("Warning: the bridge-nf-call settings stay on: %s.\n", failure_text(r));
+	else
+		puts("The bridge-nf-call settings are cleared, since no other rule filters "
+		     "forwarded traffic\nor does NAT. --undo restores them.");
+	failure_forget();
+	return 0;
+}
+
+/* Brings back what the platform's firewall needs to see guests: br_netfilter, and firewall bridges
+ * for those that start from now on. */
+static int restore_wiring(struct setup *setup)
+{
+	struct saved_setup *saved = &setup->saved;
+	int r = bridge_netfilter_restore(&saved->cleared);
+
+	if (r == 0 && saved->cleared.nr > 0)
+		puts("The bridge-nf-call settings are restored.");
+	if (r < 0 || !saved->without_bridges)
+		return r;
+	saved->without_bridges = false;
+	r = setup_save(setup);
+	if (r < 0)
+		return r;
+	return setup->follow->reader->firewall->set_bridges(setup->follow, true);
+}
+
+static const char *main_firewall_unit(struct setup *setup)
+{
+	return strings_first(strings_split(&setup->arena, setup->follow->reader->firewall->units));
+}
+
 static int start_platform_firewall(const struct setup *setup)
 {
 	int r = 0;
@@ -305,10 +365,11 @@ static int restore_platform_firewall(struct setup *setup)
 {
 	struct follow *follow = setup->follow;
 	struct saved_setup *saved = &setup->saved;
-	const char *main_unit =
-		strings_first(strings_split(&setup->arena, follow->reader->firewall->units));
-	int r;
+	const char *main_unit = main_firewall_unit(setup);
+	int r = restore_wiring(setup);
 
+	if (r < 0)
+		return r;
 	/* The operator has masked it for a follower that began without a setup. */
 	if (!saved->firewall_units.nr && !saved->confirm_until && service_is_masked(main_unit))
 		strings_add(&setup->arena, &saved->firewall_units, main_unit);
@@ -437,6 +498,9 @@ static int prepare_setup(struct setup *setup, struct optional_i64 confirm_s)
 	char path[PATH_MAX];
 	int r = 0;
 
+	if (setup->saved.without_bridges && confirm_s.value > 0)
+		return fail(-EINVAL,
+			    "--confirm: without firewall bridges, no timer can undo a setup");
 	if (!setup->exists)
 		r = note_earlier_state(setup, &is_followed);
 	if (r < 0)
@@ -521,6 +585,8 @@ int setup_run(struct follow *follow, struct optional_i64 confirm_s)
 	r = start_following(&setup);
 	if (r == 0)
 		r = retire_platform_firewall(&setup);
+	if (r == 0)
+		r = retire_bridge_netfilter(&setup);
 	if (r == 0) {
 		setup.saved.unfinished = false;
 		r = setup_save(&setup);
@@ -554,6 +620,65 @@ int setup_confirm(struct follow *follow)
 	if (r == 0)
 		puts("The setup is confirmed.");
 	return r;
+}
+
+/* ---- --end-firewall-bridges ------------------------------------------------------------------ */
+
+int setup_end_bridges(struct follow *follow, bool agreed)
+{
+	_cleanup_setup_ struct setup setup = {.lock = -1};
+	struct saved_setup *saved = &setup.saved;
+	const char *unit;
+	int r;
+
+	if (!follow->reader->firewall)
+		return fail(-EINVAL, "%s has no firewall bridges", follow->reader->name);
+	r = setup_open(&setup, follow);
+	if (r < 0)
+		return r;
+	if (!setup.exists || saved->unfinished || saved->confirm_until)
+		return fail(-EINVAL, "run --setup and --confirm first");
+	unit = main_firewall_unit(&setup);
+	if (!saved->has_service || !service_is_masked(unit) || unit_is_active(unit))
+		return fail(-EINVAL, "%s needs the firewall bridges until --setup has masked it",
+			    unit);
+	printf("After this step, a guest that starts on this node or migrates to it gets no "
+	       "firewall bridge,\nwhich saves processor time for each packet. Running guests "
+	       "keep theirs until then.\n\n"
+	       "The way back gets longer, since %s cannot filter a guest without that bridge.\n"
+	       "--undo and the removal of dfw then fail, and dfw keeps filtering, until you have "
+	       "migrated each\nsuch guest, or stopped and started it. Rules of your own for the "
+	       "devices fwbr*, fwln* and\nfwpr* no longer see these guests.\n\n",
+	       unit);
+	if (!agreed) {
+		puts("Nothing has been changed. To go ahead, repeat the command with --yes.");
+		return 0;
+	}
+	saved->without_bridges = true;
+	if (!string_list_has(&saved->firewall_units, unit))
+		strings_add(&setup.arena, &saved->firewall_units, unit);
+	r = setup_save(&setup);
+	if (r == 0)
+		r = follow->reader->firewall->set_bridges(follow, false);
+	if (r == 0)
+		puts("Guests get no firewall bridges on this node from now on.");
+	return r;
+}
+
+/* This takes no lock, since --setup holds it while it waits for the daemon's start. */
+int setup_apply_bridges(const struct follow *follow)
+{
+	_cleanup_arena_ struct arena arena = {};
+	struct saved_setup saved = {};
+	char path[PATH_MAX];
+	bool wanted = true;
+
+	if (!follow->reader->firewall)
+		return 0;
+	if (record_load(saved_setup, setup_path(follow, path), &arena, &saved) >= 0)
+		wanted = !saved.without_bridges;
+	failure_forget();
+	return follow->reader->firewall->set_bridges(follow, wanted);
 }
 
 /* ---- --leave and --undo ---------------------------------------------------------------------- */
@@ -598,6 +723,11 @@ int setup_leave(struct follow *follow)
 		r = setup_open(&setup, follow);
 	if (r < 0)
 		return r;
+	if (setup.saved.without_bridges)
+		return fail(-EINVAL, "guests without a firewall bridge would be open: use --undo");
+	if (restore_wiring(&setup) < 0)
+		printf("Warning: %s.\n", failure_text(-EIO));
+	failure_forget();
 	if (start_platform_firewall(&setup) < 0)
 		printf("Warning: %s.\n", failure_text(-EIO));
 	failure_forget();

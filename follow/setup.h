@@ -17,6 +17,11 @@ int setup_check(struct follow *follow);
 int setup_run(struct follow *follow, struct optional_i64 confirm_s);
 /* --confirm: cancels the deadline. */
 int setup_confirm(struct follow *follow);
+/* --end-firewall-bridges: says what that means for --undo. If the operator has `agreed`, guests
+ * that start or arrive from now on get no firewall bridge. */
+int setup_end_bridges(struct follow *follow, bool agreed);
+/* For the daemon's start: tells the platform whether guests get firewall bridges. */
+int setup_apply_bridges(const struct follow *follow);
 /* --await-confirmation: returns when the setup is confirmed, or after undoing it at its
  * deadline. */
 int setup_await_confirmation(struct follow *follow);

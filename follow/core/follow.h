@@ -151,6 +151,9 @@ struct platform_firewall {
 	/* Reads back from the kernel that it filters all that it should. The reader need not be
 	 * open. Returns 0, or fail() with what it leaves open; -ENODATA: it has no rules at all. */
 	int (*verify)(const struct follow *follow);
+	/* While it is masked: decides whether a NIC that is plugged from now on gets the firewall
+	 * bridge that it would need. That lasts until the next boot. Returns 0 or fail(). */
+	int (*set_bridges)(const struct follow *follow, bool wanted);
 };
 
 struct follow_reader {

@@ -164,6 +164,7 @@ void pve_print_differences(struct firewall *scratch, const struct pve_cluster *c
 	       DFW_DEFAULT_MAX_FLOWS);
 	puts("  A filtered NIC does not pick up a TCP connection again after it has expired.\n"
 	     "  A filtered NIC drops TCP in multicast frames, which Windows NLB can use.\n"
-	     "  Nothing sets bridge-nf-call-iptables, which your own rules for bridges may need.\n"
+	     "  The setup clears bridge-nf-call-iptables, unless another rule may need it.\n"
+	     "  Nothing sets bridge-nf-call-iptables at boot; your rules for bridges may need it.\n"
 	     "  The tab \"Firewall, Log\" needs the package dfw-export; all lines have level 6.");
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Reads back from the kernel what Proxmox VE's own firewall filters, and keeps the guests wired so
- * that it can take over again. It needs neither a quorum nor a running follower. */
+/* Reads back from the kernel what Proxmox VE's own firewall filters, and decides whether guests
+ * stay wired for it. It needs neither a quorum nor a running follower. */
 #include <fcntl.h>
 #include <glob.h>
 
@@ -19,12 +19,20 @@ struct kernel_rules {
 	bool uses_iptables, sees_bridges;
 };
 
-int pve_keep_firewall_bridges(const char *folder)
+static bool node_uses_nftables(const char *folder)
+{
+	return proxmox_switch(folder, "local/host.fw", "nftables", false);
+}
+
+int pve_set_firewall_bridges(const char *folder, bool wanted)
 {
 	_cleanup_close_ int fd = -1;
 
-	if (!service_is_masked("pve-firewall") ||
-	    proxmox_switch(folder, "local/host.fw", "nftables", false))
+	if (!service_is_masked("pve-firewall"))
+		return 0;
+	if (!wanted && unlink(IPTABLES_FLAG) < 0 && errno != ENOENT)
+		return fail_errno(-errno, IPTABLES_FLAG);
+	if (!wanted || node_uses_nftables(folder))
 		return 0;
 	fd = open(IPTABLES_FLAG, O_RDONLY | O_CREAT | O_CLOEXEC, 0644);
 	if (fd < 0)
@@ -32,7 +40,8 @@ int pve_keep_firewall_bridges(const char *folder)
 	return 0;
 }
 
-static bool must_be_filtered(const char *folder, const char *id, const char *nic)
+/* Returns `otherwise` if the guest has no configuration. */
+static bool nic_has_firewall(const char *folder, const char *id, const char *nic, bool otherwise)
 {
 	_cleanup_(firewall_free) struct firewall scratch = {};
 	_cleanup_(globfree) glob_t found = {};
@@ -40,12 +49,10 @@ static bool must_be_filtered(const char *folder, const char *id, const char *nic
 	const char *net;
 	size_t bytes;
 
-	if (!proxmox_switch(folder, import_text(&scratch, "firewall/%s.fw", id), "enable", false))
-		return false;
 	glob(import_text(&scratch, "%s/nodes/*/*/%s.conf", folder, id), 0, NULL, &found);
 	/* The configuration may be on its way to another node's folder. */
 	if (!found.gl_pathc || file_read(found.gl_pathv[0], PLATFORM_FILE_BYTES, &text, &bytes) < 0)
-		return true;
+		return otherwise;
 	net = proxmox_setting(&scratch, text, import_text(&scratch, "net%s", nic));
 	return net && proxmox_nic_has_firewall(&scratch, net);
 }
@@ -69,14 +76,14 @@ int pve_check_own_firewall(const char *folder)
 	_cleanup_link_table_ struct link_table table = {};
 	struct kernel_rules rules;
 	const char *open = "", *unbridged = "";
+	bool is_enabled, needs_bridges;
 	int r = link_table_read(&table);
 
 	if (r < 0)
 		return fail_errno(r, "cannot list the devices");
 	if (access(arena_printf(&arena, "%s/nodes", folder), F_OK) < 0)
 		return fail(-ENOENT, "%s/nodes is not there: does pve-cluster run?", folder);
-	if (!proxmox_switch(folder, "firewall/cluster.fw", "enable", false))
-		return 0;
+	is_enabled = proxmox_switch(folder, "firewall/cluster.fw", "enable", false);
 	rules.ipv4 = tool_output(&arena, "iptables-save");
 	rules.ipv6 = tool_output(&arena, "ip6tables-save");
 	rules.nftables =
@@ -84,29 +91,39 @@ int pve_check_own_firewall(const char *folder)
 	rules.uses_iptables = strstr(rules.ipv4, "fwln+");
 	rules.sees_bridges =
 		*tool_output(&arena, "cat /proc/sys/net/bridge/bridge-nf-call-iptables") != '0';
+	needs_bridges = rules.uses_iptables ||
+			(access(IPTABLES_FLAG, F_OK) == 0 && !node_uses_nftables(folder));
 	for (size_t i = 0; i < table.nr; i++) {
 		const struct link_event *link = &table.links[i];
 		const struct link_event *bridge = link_table_find(&table, link->bridge);
+		const bool has_bridge = bridge && device_name_matches("fwbr*", bridge->name);
 		char kind[8], id[16], nic[4];
+		const char *file;
+		bool is_filtered;
 
 		if (sscanf(link->name, "%7[a-z]%15[0-9]i%3[0-9]", kind, id, nic) != 3 ||
-		    !word_listed("tap veth", kind) || !must_be_filtered(folder, id, nic))
+		    !word_listed("tap veth", kind))
 			continue;
-		if (rules.uses_iptables && !(bridge && device_name_matches("fwbr*", bridge->name)))
+		file = arena_printf(&arena, "firewall/%s.fw", id);
+		is_filtered = is_enabled && proxmox_switch(folder, file, "enable", false);
+		if (!nic_has_firewall(folder, id, nic, is_filtered))
+			continue;
+		/* Enabling a firewall plugs no NIC anew, so one that is off needs a bridge too. */
+		if (needs_bridges && !has_bridge && (is_filtered || bridge))
 			unbridged = arena_printf(&arena, "%s %s", unbridged, id);
-		else if (!has_rules(&arena, &rules, link->name))
+		else if (is_filtered && !has_rules(&arena, &rules, link->name))
 			open = arena_printf(&arena, "%s %s", open, id);
 	}
-	if (!rules.uses_iptables &&
-	    !strstr(tool_output(&arena, "nft list tables"), "proxmox-firewall"))
-		return fail(-ENODATA,
-			    "Proxmox VE's firewall has no rules for this node and its guests%s",
-			    open);
 	if (*unbridged)
 		return fail(-EAGAIN,
 			    "Proxmox VE's firewall sees no guest without a firewall bridge. "
 			    "Migrate these, or stop and start them:%s",
 			    unbridged);
+	if (is_enabled && !rules.uses_iptables &&
+	    !strstr(tool_output(&arena, "nft list tables"), "proxmox-firewall"))
+		return fail(-ENODATA,
+			    "Proxmox VE's firewall has no rules for this node and its guests%s",
+			    open);
 	if (*open)
 		return fail(-EAGAIN, "Proxmox VE's firewall does not filter these guests:%s", open);
 	return 0;

@@ -173,9 +173,8 @@ int pve_print_check(const struct wanted_vport_list *vports, const struct pve_clu
 
 /* ---- own_firewall.c and store.c -------------------------------------------------------------- */
 
-/* Lets guests get their firewall bridges while pve-firewall is masked. Returns 0 or fail(). */
-int pve_keep_firewall_bridges(const char *folder);
-/* See `verify` of struct platform_firewall. */
+/* See `set_bridges` and `verify` of struct platform_firewall. */
+int pve_set_firewall_bridges(const char *folder, bool wanted);
 int pve_check_own_firewall(const char *folder);
 /* The result lasts as long as `scratch`. Its address is NULL if pmxcfs knows none for this node. */
 struct join_store pve_join_store(struct firewall *scratch, const struct pve_cluster *cluster,

@@ -120,8 +120,6 @@ static int pve_open(struct follow *follow, void **state)
 	for (i = 0; i < ARRAY_SIZE(pve_patterns); i++)
 		pve->patterns[i] = arena_printf(&pve->arena, "%s/%s", pve->folder, pve_patterns[i]);
 	pve->patterns[i] = PVE_HOSTS;
-	if (follow_is_daemon(follow))
-		return pve_keep_firewall_bridges(pve->folder);
 	return 0;
 }
 
@@ -724,11 +722,17 @@ static int verify_own_firewall(const struct follow *follow)
 	return pve_check_own_firewall(follow_setting(follow, "folder", "/etc/pve"));
 }
 
+static int set_firewall_bridges(const struct follow *follow, bool wanted)
+{
+	return pve_set_firewall_bridges(follow_setting(follow, "folder", "/etc/pve"), wanted);
+}
+
 static const struct platform_firewall own_firewall = {
 	.units = "pve-firewall, proxmox-firewall",
 	.is_replaced = replaces_own_firewall,
 	.open_profile = "pve-open",
 	.verify = verify_own_firewall,
+	.set_bridges = set_firewall_bridges,
 };
 
 const struct follow_reader proxmox_follower = {

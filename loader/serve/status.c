@@ -158,6 +158,8 @@ static int read_status(struct dfwd *d, struct arena *arena, struct dfwd_status *
 		.steering = steering_status(&realised->steering, arena),
 		.not_steered = steering_exceptions(&realised->steering, realised->policy, arena),
 		.node_open = node_is_open(d, arena),
+		.br_netfilter = proxmox_left_br_netfilter() &&
+				follower_has_all_rules(d->instance.name, arena, PVE_FOLLOWER),
 		.held = moves_held(&d->vports, arena),
 		.unclaimed = remote_vports_unclaimed(&d->vports, arena),
 		.stranded = moves_stranded(&d->vports, arena),

@@ -42,12 +42,26 @@ json_t *follower_load_report(const char *path)
 	return json_loadb(text, bytes, 0, NULL);
 }
 
-/* Returns the Unix time at which the follower's setup is undone, or 0 if it is confirmed. */
-static int64_t setup_deadline(const char *instance, struct arena *arena, const char *name)
+static json_t *load_setup(const char *instance, struct arena *arena, const char *name)
 {
 	const char *file = arena_printf(arena, FOLLOWER_SETUP_FILE, name);
 	char path[PATH_MAX];
-	_cleanup_json_ json_t *setup = json_load_file(state_path(instance, file, path), 0, NULL);
+
+	return json_load_file(state_path(instance, file, path), 0, NULL);
+}
+
+bool follower_has_all_rules(const char *instance, struct arena *arena, const char *name)
+{
+	_cleanup_json_ json_t *setup = load_setup(instance, arena, name);
+	const char *rules = json_text(json_object_get(setup, "settings"), "rules");
+
+	return setup && (!rules || streq(rules, "all"));
+}
+
+/* Returns the Unix time at which the follower's setup is undone, or 0 if it is confirmed. */
+static int64_t setup_deadline(const char *instance, struct arena *arena, const char *name)
+{
+	_cleanup_json_ json_t *setup = load_setup(instance, arena, name);
 
 	return json_number(setup, "confirm_until");
 }

@@ -8,7 +8,11 @@
  * after a reboot. It locks FOLLOWER_LOCK in the run directory, and touches that file every second
  * as a heartbeat. */
 
+#include <stdbool.h>
+
 #include <jansson.h>
+
+#include "common/base/arena.h"
 
 #define FOLLOWERS_FOLDER "follow"
 #define FOLLOWER_LOCK	 "follow-%s" /* name of the lock; %s is the follower's name */
@@ -19,5 +23,7 @@
 /* Reads a follower's status file, which is not trusted. Returns NULL if it is damaged, too large or
  * not a regular file. */
 json_t *follower_load_report(const char *path);
+/* Whether the follower of this name is set up with rules=all, which is the default. */
+bool follower_has_all_rules(const char *instance, struct arena *arena, const char *name);
 
 #endif

@@ -149,6 +149,9 @@
 	X(NODE_OPEN, "node-open", true, \
 	  "run `dfw-follow proxmox --setup`, or unmask and start Proxmox VE's firewall; if that " \
 	  "runs, its journal says why it loads no rules") \
+	X(BR_NETFILTER, "br-netfilter", false, \
+	  "`dfw-follow proxmox --setup` turns it off, or names a rule that may need it; if that " \
+	  "rule need not see bridged frames, set net.bridge.bridge-nf-call-* to 0 with sysctl") \
 	X(FOLLOWER_DOWN, "follower-down", true, \
 	  "start it: `systemctl start dfw-follow@PLATFORM`; or end it for good with `dfw-follow " \
 	  "PLATFORM --undo`") \

@@ -250,6 +250,11 @@ void judge_devices(struct findings at, const struct host_status *status)
 		add_problem(at, PROBLEM_NODE_OPEN,
 			    "the firewall is enabled in Proxmox VE, but neither pve-firewall nor "
 			    "dfw filters this node");
+	if (dfwd->br_netfilter)
+		add_problem(
+			about(at, "bridge-nf-call"), PROBLEM_BR_NETFILTER,
+			"br_netfilter is on, which dfw does not need; with firewall bridges, it "
+			"costs a packet about as much processor time as dfw's filtering");
 	list_for_each (platform, &status->followers)
 		judge_follower(about(at, platform->name), platform);
 	list_for_each (feed, &dfwd->feeds)

@@ -11,6 +11,7 @@
 
 #define PVE_FOLDER     "/etc/pve"
 #define PVE_FILE_BYTES (4 << 20)
+#define SETTING_BYTES  4096
 
 bool proxmox_switch(const char *folder, const char *file, const char *name, bool otherwise)
 {
@@ -90,4 +91,23 @@ bool proxmox_rules_are_missing(bool only_node)
 	if (iptables_filters_node(&arena, "iptables-save"))
 		return has_ipv6 && !iptables_filters_node(&arena, "ip6tables-save");
 	return !nftables_filters_node(&arena);
+}
+
+bool bridge_setting_is_on(const char *name)
+{
+	_cleanup_free_ char *text = NULL;
+	char path[PATH_MAX];
+	size_t bytes;
+
+	if (file_read(path_in(BRIDGE_SETTINGS, name, path), SETTING_BYTES, &text, &bytes) < 0)
+		return false;
+	return text[0] != '0';
+}
+
+bool proxmox_left_br_netfilter(void)
+{
+	if (!bridge_setting_is_on("bridge-nf-call-iptables") &&
+	    !bridge_setting_is_on("bridge-nf-call-ip6tables"))
+		return false;
+	return service_is_masked("pve-firewall") || !proxmox_firewall_is_enabled();
 }

@@ -17,4 +17,11 @@ bool proxmox_firewall_is_enabled(void);
  * CAP_NET_RAW. */
 bool proxmox_rules_are_missing(bool only_node);
 
+#define BRIDGE_SETTINGS "/proc/sys/net/bridge"
+
+/* Whether the file of this name in BRIDGE_SETTINGS exists, and is not 0. */
+bool bridge_setting_is_on(const char *name);
+/* Whether bridged packets pass br_netfilter although Proxmox VE's firewall is off. */
+bool proxmox_left_br_netfilter(void);
+
 #endif

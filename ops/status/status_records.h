@@ -138,6 +138,8 @@ RECORD_DECLARE(quarantined_vm, QUARANTINED_VM_FIELDS);
 	F(feed_status_list, feeds, VIEWER, "the address feeds", .omit_empty = true)               \
 	F(boolean, node_open, VIEWER, "only on a node of Proxmox VE that no firewall filters",    \
 	  .omit_empty = true)                                                                     \
+	F(boolean, br_netfilter, VIEWER, "only on a node of Proxmox VE where that is left on",    \
+	  .omit_empty = true)                                                                     \
 	F(flow_log_status, flow_log, VIEWER, "the state of the flow log")                         \
 	F(optional_i64, free_bytes, VIEWER, "the space on the disk of the state directory")
 RECORD_DECLARE(dfwd_status, DFWD_STATUS_FIELDS);

@@ -123,6 +123,8 @@ qm_unplug() {
         beside "$2" conntrack -D "$filter" &>/dev/null || :
     done
 }
+# qm_is_on NAME BRIDGE
+qm_is_on() { says " master $2 " beside "${GUEST_HOST[$1]}" ip link show "${GUEST_DEVICE[$1]}"; }
 qm_answers() {
     until_true 60 pings "$WIRE" "${VM_IP[${GUEST_NUMBER[$1]}]}" || because "$1 has no network"
 }
