@@ -67,6 +67,7 @@ add test libclang-rt-19-dev llvm-19 # fuzzers, and the names in their stack trac
 add test bc dpkg-dev pahole # kernel modules that Debian has dropped
 
 add long ansible-core default-jdk-headless firefox-esr git npm rpm
+add long libvirt-daemon-config-nwfilter
 add long fish vim zsh
 add long ipxe ovmf qemu-block-extra qemu-system-arm qemu-utils
 add long corosync frr ngtcp2-client ngtcp2-server wireguard-tools

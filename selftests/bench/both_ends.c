@@ -28,7 +28,7 @@
 #include <unistd.h>
 
 #define HOSTS_MAX	 8
-#define PAIRS_MAX	 16
+#define PAIRS_MAX	 24
 #define THREADS_MAX	 2
 #define CLIENT_NET	 97
 #define SERVER_NET	 98

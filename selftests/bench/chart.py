@@ -8,8 +8,8 @@ WIDTH, HEIGHT = 480, 250  # of a panel
 LEFT, RIGHT, TOP, BOTTOM = 10, 30, 56, 44
 LEGEND_HEIGHT = 30
 BAR_WIDTH = 36
-BARE, NFT, DFW = "no firewall", "nftables", "dfw"
-COLORS = {BARE: "#8c959f", NFT: "#d1742f", DFW: "#2f81f7"}
+BARE, NFT, NWFILTER, DFW = "no firewall", "nftables", "nwfilter", "dfw"
+COLORS = {BARE: "#8c959f", NWFILTER: "#a371f7", NFT: "#d1742f", DFW: "#2f81f7"}
 ENGINES = {"nft": NFT, "dfw": DFW}
 
 
@@ -36,8 +36,14 @@ def real_rates(out, kind, divisor):
 
 def vm_rates(out, setup):
     return {one["load"].removeprefix("connection, ").removesuffix(" among 1,024"):
-            {name: one["per_second"][name] / 1000 for name in COLORS}
+            {name: one["per_second"][name] / 1000 for name in (BARE, NFT, DFW)}
             for one in out.get("vm_to_vm", []) if one["setup"].startswith(setup)}
+
+
+def rival_rates(out, vms):
+    return {one["load"]: {name: 1000 / (one["bare_us"] + one["added_us"].get(name, 0))
+                          for name in COLORS}
+            for one in reversed(out.get("rivals", [])) if one["vms"] == vms}
 
 
 def gaps(out):
@@ -63,7 +69,7 @@ def panel(title, groups):
     base = HEIGHT - BOTTOM
     largest = max(max(group.values()) for group in groups.values())
     room = (WIDTH - LEFT - RIGHT) / len(groups)
-    width = min(BAR_WIDTH, room / (len(COLORS) + 0.5))
+    width = min(BAR_WIDTH, room / (max(map(len, groups.values())) + 0.5))
     yield text(LEFT, 22, title, 'class="title"')
     for number, (label, group) in enumerate(groups.items()):
         middle = LEFT + (number + 0.5) * room
@@ -77,6 +83,8 @@ def panel(title, groups):
 
 def svg(out):
     panels = {
+        "48 VMs, anti-spoofing: 1,000 exchanges a second": rival_rates(out, 48),
+        "2 VMs, anti-spoofing: 1,000 exchanges a second": rival_rates(out, 2),
         "Established flows: 1,000 packets a second": frame_rates(out, "in", "flows"),
         "New flows: 1,000 first packets a second": frame_rates(out, "new", "rules"),
         "One TCP stream: Gbit/s": real_rates(out, "stream", 1),

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0
 """Holds this build against the release, where the part vm-to-vm does not: nothing may get more than
-a tenth slower."""
+a twentieth slower."""
 import time
 import changes
 import flows

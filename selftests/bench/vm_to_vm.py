@@ -75,11 +75,11 @@ class VmHost(Host):
         nft_set(self, RULES)
         return self
 
-    def with_dfw(self, build):
+    def with_dfw(self, build, rules=RULES):
         daemon = Dfw(self, {}, build=build)
         with open(daemon.work + "/loads.dfw", "w", encoding="ascii") as file:
             file.write("default in drop\ndefault out allow\n")
-            for i, (source, protocol, port) in enumerate(RULES):
+            for i, (source, protocol, port) in enumerate(rules):
                 if source and self.setup.ipv6:
                     source = f"fd00:1:{i:x}::/48"
                 file.write(f"r{i}: allow in from {source or 'any'} service {protocol} {port}\n")

@@ -41,6 +41,8 @@ it "the bench measures a member of a cluster" has_rows "deployed --shrink 20" \
     "deployed, sent for 500 long connections"
 it "the bench measures traffic from VM to VM" has_rows vm-to-vm \
     "  connection, "{rising,scattered}" ports" "  UDP query" "  request among 1,024"
+it "the bench measures other firewalls, and a node of Proxmox VE" has_rows "rivals --shrink 12" \
+    {2,4}" VMs, connection, "{nwfilter,nftables,dfw} "4 VMs, UDP query, on Proxmox VE"
 it "the bench measures UDP queries in a cluster" has_rows "udp --shrink 10 --only queries" \
     "UDP, a query: both daemons" "UDP, a query: bytes"
 it "the bench measures an evacuation" has_rows "evacuation --shrink 25" \
