@@ -28,8 +28,6 @@ back() {
     types "Go back" && each_host pve_firewall_runs && holds a '. == []' vport list
 }
 scenario "all nodes go back" back
-stay() {
-    each_host pve_setup && types "Or stay" && qm_migrate web1 c && qm_is_on web1 br0 &&
-        is_enforced web1 c
-}
+scenario "they are set up again" each_host pve_setup
+stay() { types "Or stay" && qm_migrate web1 c && qm_is_on web1 br0 && is_enforced web1 c; }
 scenario "nodes that stay end their firewall bridges" stay
