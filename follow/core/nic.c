@@ -448,17 +448,6 @@ static bool has_left(const struct vport_task *task)
 	       !if_nametoindex(wanted->settings.dev);
 }
 
-/* Whether the guest already sends here, while its vport's host has last said that it runs there. If
- * that host is silent, only an old copy of the flows may come. */
-static bool has_overtaken(const struct vport_task *task, const struct vport_info *remote)
-{
-	const char *dev = task->nic->wanted.settings.dev;
-	struct link_event link;
-
-	return remote && remote->status.attached && has_text(dev) && links_find(dev, &link) == 0 &&
-	       link.received > 0;
-}
-
 static int provide_vport(struct vport_task *task)
 {
 	struct follow *follow = task->pass->follow;
@@ -497,7 +486,7 @@ static int provide_vport(struct vport_task *task)
 	 * connections to pick up midstream. */
 	if (wanted->ifindex && !follow->guards.stale && !task->is_renamed)
 		task->base.adopt = SOME_I64(0);
-	if ((nic_arrives(task) || has_overtaken(task, remote)) && !wanted->never_adopts)
+	if (nic_arrives(task) && !wanted->never_adopts)
 		task->base.adopt = SOME_I64(ADOPT_SECONDS);
 	if (is_host)
 		task->base.confirm = SOME_I64(0);

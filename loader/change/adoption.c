@@ -18,6 +18,17 @@ int adoption_begin(const struct vports *vports, struct vport *vport, uint32_t se
 	return 0;
 }
 
+void adoption_include_restored(const struct vports *vports, struct vport *vport)
+{
+	const uint64_t now = monotonic_ns();
+	struct dfw_vport_state state;
+
+	if (map_get(vport->state, ONLY_KEY, &state) < 0 || now + SECOND_NS > state.adopts_until_ns)
+		return;
+	if (adoption_begin(vports, vport, (state.adopts_until_ns - now) / SECOND_NS) < 0)
+		failure_forget();
+}
+
 static void await_vm(const struct vports *vports, struct vport *vport)
 {
 	struct dfw_vport_state state;

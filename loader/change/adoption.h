@@ -9,5 +9,8 @@
 int adoption_begin(const struct vports *vports, struct vport *vport, uint32_t seconds);
 /* Postpones the end of each adoption whose VM has not sent yet. Call it once a second. */
 void adoption_tick(const struct vports *vports);
+/* Adoption replaces only flows that have been silent since it began. If the vport adopts, this
+ * begins that anew with the same end, to cover flows that were just restored from an old copy. */
+void adoption_include_restored(const struct vports *vports, struct vport *vport);
 
 #endif

@@ -395,6 +395,8 @@ int run_vport_activate(struct vport_editor *editor, const struct vport_activatio
 	arrives = vport->spec->arriving || vport->pulled;
 	if (held && request->lacks_flows && vport->ifindex)
 		do_without_flows(editor->vports, vport);
+	else if (held && request->resync)
+		adoption_include_restored(editor->vports, vport);
 	if (arrives)
 		next.rules_due_s = (uint32_t)(monotonic_ns() / 1000000000) + RULES_WAIT_S;
 	r = switches_write(editor->object, vport, &next);
