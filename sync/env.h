@@ -186,6 +186,8 @@ struct sync_env {
 	bool (*vport_seen)(void *data, struct uuid vport);
 	/* Destination: does the vport await a live migration, even one unknown to the core? */
 	bool (*vport_expected)(void *data, struct uuid vport);
+	/* Optional: does the datapath not answer, so that vport_gone may be out of date? */
+	bool (*datapath_silent)(void *data);
 	/* Source: do changes of its flows go unreported at present? */
 	bool (*vport_unwatched)(void *data, struct uuid vport);
 	/* Adds, changes or removes (FLOW_GONE) one flow of a prepared or pulled vport. */

@@ -410,6 +410,8 @@ static bool ends_without_device(struct sync *sync, struct core_vport *vport)
 {
 	if (has_device(sync, vport))
 		vport->abandon_ms = sync->now + DEVICE_GONE_MS;
+	else if (sync->env->datapath_silent && sync->env->datapath_silent(sync->env->data))
+		vport->abandon_ms = higher_ms(vport->abandon_ms, sync->now + DEVICE_GONE_MS);
 	if (sync->now < vport->abandon_ms || !is_prepared(sync, vport))
 		return false;
 	move_report(sync, vport, MOVE_ABORTED);

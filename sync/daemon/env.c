@@ -184,6 +184,7 @@ const struct sync_env cluster_env = {
 	.vport_epoch = datapath_epoch,
 	.vport_active = datapath_active,
 	.vport_gone = datapath_gone,
+	.datapath_silent = datapath_silent,
 	.vport_seen = datapath_seen,
 	.vport_expected = datapath_expected,
 	.vport_unwatched = datapath_unwatched,

@@ -730,7 +730,7 @@ static void follow_prepare(struct syncd *d, struct datapath_vport *vport)
 	 * dfwd sent just before the activation, may have started the timer. */
 	if (!vport->arriving)
 		vport->left_over_ms = 0;
-	if (vport->left_over_ms && vport->attached)
+	if (vport->left_over_ms && (vport->attached || datapath_silent(d)))
 		vport->left_over_ms = now + PREPARED_MS;
 	if (vport->left_over_ms && now >= vport->left_over_ms) {
 		log_notice("vport %s: released, since its VM has not come",
@@ -1011,6 +1011,11 @@ bool datapath_gone(void *data, struct uuid id)
 	const struct datapath_vport *vport = datapath_find(d, id);
 
 	return !vport || !vport->here || !vport->attached;
+}
+
+bool datapath_silent(void *data)
+{
+	return !dfwd_connected(data) || dfwd_is_silent(data);
 }
 
 bool datapath_seen(void *data, struct uuid id)

@@ -266,6 +266,7 @@ bool datapath_stranded(void *data, struct uuid vport);
 uint64_t datapath_epoch(void *data, struct uuid vport);
 bool datapath_active(void *data, struct uuid vport);
 bool datapath_gone(void *data, struct uuid vport);
+bool datapath_silent(void *data);
 bool datapath_seen(void *data, struct uuid vport);
 bool datapath_expected(void *data, struct uuid vport);
 bool datapath_unwatched(void *data, struct uuid vport);
