@@ -1,26 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The command `audit`: lists the changes that were made on all hosts. */
-#include <inttypes.h>
-
 #include "ops/audit/audit.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/columns.h"
 #include "ctl/cli/options.h"
 #include "ctl/cli/user_names.h"
-#include "common/base/word_list.h"
 
-#define USUAL_ACTIONS	 50
-#define MAX_HOSTS_NAMED	 4
-#define MAX_VPORTS_NAMED 10
-
-/* Returns `text` with another part after the separator. */
-static const char *appended(struct arena *arena, const char *text, const char *separator,
-			    const char *part)
-{
-	if (!text[0])
-		return part;
-	return arena_printf(arena, "%s%s%s", text, separator, part);
-}
+#define USUAL_ACTIONS	50
+#define MAX_HOSTS_NAMED 4
+#define MAX_DIFF_LINES	2 /* in a table; CSV has all */
 
 static const char *hosts_text(struct arena *arena, const struct audit_action *action)
 {
@@ -34,63 +22,27 @@ static const char *hosts_text(struct arena *arena, const struct audit_action *ac
 	return strings_joined(arena, &hosts, ",");
 }
 
-/* Returns the vport's name, and the old and the new value of each setting that has changed. */
-static const char *changes_text(struct arena *arena, const struct audit_entry *entry)
+static const char *details_text(struct arena *arena, const struct audit_action *action, bool whole)
 {
-	const char *text = "";
+	char *rest = arena_strdup(arena, audit_diff_text(arena, &action->entry));
+	struct string_list parts = {};
+	size_t nr_more = 0;
 
-	list_for_each (change, &entry->changes)
-		text = appended(arena, text, ", ",
-				arena_printf(arena, "%s %s -> %s", change->setting,
-					     string_or(change->before, "(none)"),
-					     string_or(change->after, "(none)")));
-	return arena_printf(arena, "%s: %s", json_text_or(entry->arguments, "name", "?"), text);
-}
+	*list_push(arena, &parts) = audit_action_text(arena, action);
+	while (rest && *rest) {
+		const char *line = strsep(&rest, "\n");
 
-/* Whether an argument tells the reader something. Most arguments of a change of the policy are
- * internal to the protocol between the hosts. */
-static bool is_shown(const struct audit_entry *entry, const char *key, const json_t *value)
-{
-	if (word_listed("policy-apply stage-prepare stage-finish", entry->operation))
-		return word_listed("cause comment confirm", key);
-	return !json_is_false(value);
-}
-
-static const char *entry_text(struct arena *arena, const struct audit_entry *entry)
-{
-	const char *text = "", *key;
-	json_t *value;
-
-	if (entry->changes.nr)
-		return changes_text(arena, entry);
-	if (entry->generation)
-		text = arena_printf(arena, "generation %" PRIu64, entry->generation);
-	json_object_foreach (entry->arguments, key, value) {
-		_cleanup_free_ char *json = must_have(json_dumps(value, JSON_ENCODE_ANY));
-
-		if (is_shown(entry, key, value))
-			text = appended(arena, text, ", ", arena_printf(arena, "%s %s", key, json));
+		if (!whole && line[0] == '@')
+			continue;
+		if (!whole && parts.nr > MAX_DIFF_LINES)
+			nr_more++;
+		else
+			*list_push(arena, &parts) = arena_printf(
+				arena, "%c %s", line[0], line + 1 + strspn(line + 1, " \t"));
 	}
-	if (entry->error[0])
-		text = appended(arena, text, ": ", entry->error);
-	return text;
-}
-
-static void add_details_cell(struct table *table, const struct audit_action *action)
-{
-	_cleanup_arena_ struct arena arena = {};
-	const char *text = entry_text(&arena, &action->entry);
-	const size_t nr_shown = MIN(action->steps.nr, MAX_VPORTS_NAMED - 1);
-
-	if (streq(action->name, "vport-set")) {
-		for (size_t i = 0; i < nr_shown; i++)
-			text = appended(&arena, text, "; ",
-					entry_text(&arena, &action->steps.items[i]));
-		if (action->steps.nr > nr_shown)
-			text = arena_printf(&arena, "%s; and %zu more", text,
-					    action->steps.nr - nr_shown);
-	}
-	text_cell(table, text);
+	if (nr_more)
+		*list_push(arena, &parts) = arena_printf(arena, "and %zu more", nr_more);
+	return strings_joined(arena, &parts, " | ");
 }
 
 static enum exit_status print_audit(const struct invocation *call,
@@ -118,7 +70,7 @@ static enum exit_status print_audit(const struct invocation *call,
 		text_cell(table, action->entry.from);
 		text_cell(table, action->name);
 		text_cell(table, enum_name(&type_audit_outcome, action->entry.outcome));
-		add_details_cell(table, action);
+		text_cell(table, details_text(&arena, action, given(call, "--csv")));
 	}
 	return finish_table(table);
 }
@@ -152,8 +104,9 @@ const struct command audit_command = {
 	.details = "Each host logs the changes that it carries out or refuses, except dry runs and "
 		   "requests that change nothing. This command merges the logs into one row for "
 		   "each action of a user; -j also shows the underlying entries. A change of a "
-		   "vport shows the old and new values, and `policy history GENERATION` shows a "
-		   "change of the policy. FROM is authenticated by the host's certificate; USER is "
+		   "vport shows the old and new values. A change of the policy shows the start "
+		   "of its diff, of which --csv and -j have up to 24 KiB. "
+		   "FROM is authenticated by the host's certificate; USER is "
 		   "as reported by that host. A user of the API is shown by name, followed by the "
 		   "token's ID if the table has several users of that name; -j always shows "
 		   "NAME@HOST/TOKEN.\n"

@@ -20,10 +20,11 @@
 enum audit_outcome { AUDIT_DONE, AUDIT_REFUSED, AUDIT_FAILED };
 ENUM_DECLARE(audit_outcome);
 
-#define AUDIT_CHANGE_FIELDS(F)                                                           \
-	F(string, setting, TENANT, "such as \"mode\", or \"tags.app\" for the tag app")  \
-	F(optional_string, before, TENANT, "the old value, cut to 1 KiB; null: not set") \
-	F(optional_string, after, TENANT, "the new value, likewise")
+#define AUDIT_CHANGE_FIELDS(F)                                                                 \
+	F(string, setting, TENANT, "such as \"mode\" or \"tags.app\"; in a policy, FILE:LINE") \
+	F(optional_string, before, TENANT,                                                     \
+	  "the old value, cut to 1 KiB, or the removed lines; null: none")                     \
+	F(optional_string, after, TENANT, "the new value, or the added lines")
 RECORD_DECLARE(audit_change, AUDIT_CHANGE_FIELDS);
 
 /* A tenant gets only the entries that its own token has made; server/access/ selects them. */
@@ -40,7 +41,8 @@ RECORD_DECLARE(audit_change, AUDIT_CHANGE_FIELDS);
 	F(json, arguments, TENANT,                                                               \
 	  "its arguments, each cut to 1 KiB, without the texts of a policy")                     \
 	F(audit_change_list, changes, TENANT,                                                    \
-	  "vport-set: the first 32 settings that have changed", .omit_empty = true)              \
+	  "the first 32 changed settings of a vport, or the diff of a policy up to 24 KiB",      \
+	  .omit_empty = true)                                                                    \
 	F(audit_outcome, outcome, TENANT, "how the request has ended")                           \
 	F(string, error, TENANT, "unless it was done: the reason", .omit_empty = true)           \
 	F(coded_error, coded, TENANT, "", .embedded = true)                                      \

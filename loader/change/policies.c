@@ -8,7 +8,7 @@
 #include <errno.h>
 #include <string.h>
 
-#include "libdfw/control/audit_log.h"
+#include "libdfw/control/audit_diff.h"
 #include "libdfw/model/policy/bundle.h"
 #include "libdfw/model/policy/policy_members.h"
 #include "libdfw/store/followed.h"
@@ -592,11 +592,14 @@ int policies_flip(struct policies *policies, uint32_t generation, struct applied
 
 /* ---- Unconfirmed ----------------------------------------------------------------------------- */
 
-static void audit_revert(const struct policies *policies)
+static void audit_revert(struct policies *policies)
 {
 	_cleanup_audit_ struct audited_request audited =
 		audit_begin("policy-revert", &(struct rpc_request){});
+	const struct policy_generation latest = store_latest(&policies->store, &audited.arena);
 
+	if (latest.confirm)
+		audit_add_diff(&audited, NULL, &latest.policy, &latest.confirm->previous.bundle);
 	audited.entry.outcome = AUDIT_DONE;
 	audited.entry.generation = policies->store.active;
 	audit_append(policies->instance->db, &audited.entry);

@@ -3,6 +3,7 @@
 #include <limits.h>
 
 #include "ops/cluster/ca_holders.h"
+#include "libdfw/control/audit_diff.h"
 #include "libdfw/control/control.h"
 #include "libdfw/model/policy/bundle.h"
 #include "ops/policy/preflight.h"
@@ -105,6 +106,8 @@ static int apply_policy(const struct dfwd_request *request, struct arena *arena,
 				   &request->reply->errors);
 	if (r < 0)
 		return r;
+	audit_add_diff(&request->reply->call->audited, update, generation_in_force(latest),
+		       &next.policy.bundle);
 	written->generation = applied.generation;
 	written->changed = SOME_BOOLEAN(true);
 	written->took_us = arena_new(arena, struct apply_times, 1);

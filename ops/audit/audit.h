@@ -7,6 +7,9 @@
 #include "libdfw/store/audit.h"
 #include "ops/rpc/operation.h"
 
+/* limit for the entries that an editor reads from one audit log; decoded, they are much larger */
+#define AUDIT_SEARCH_BYTES (1 << 20)
+
 #define AUDIT_ARGUMENTS_FIELDS(F)                                               \
 	F(u64, last, TENANT, "only this many of the most recent actions")       \
 	F(i64, ago_ms, TENANT, "only entries that are not older than this")     \
@@ -55,6 +58,11 @@ bool audit_is_pause(const struct audit_entry *before, const struct audit_entry *
 /* Groups entries, which must be sorted by time, into actions. Both lists have the oldest first. */
 struct audit_action_list audit_actions_of(struct arena *arena,
 					  const struct audit_entry_list *entries);
+
+/* Describes in one line what an action has done, apart from its diff. */
+const char *audit_action_text(struct arena *arena, const struct audit_action *action);
+/* Returns the entry's diff of the policy, or "". Each line begins with "@", "-" or "+". */
+const char *audit_diff_text(struct arena *arena, const struct audit_entry *entry);
 
 /* An entry as JSON text, which takes a fraction of the memory of a decoded one. */
 struct audit_line {

@@ -21,9 +21,6 @@
 #include "policy/language/model.h"
 #include "server/access/rights.h"
 
-/* limit for the entries that an editor reads from one audit log; decoded, they are much larger */
-#define AUDIT_SEARCH_BYTES (1 << 20)
-
 /* limit for a policy revision's comment, which every host stores */
 #define COMMENT_BYTES 1024
 

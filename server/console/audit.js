@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 // The audit log, with one row for each action. A row's details list the log entries of all hosts.
 import {query} from './api.js';
-import {textDiff} from './lines.js';
+import {storedDiff} from './lines.js';
 import {change, h} from './page.js';
 import {
   answer,
@@ -78,21 +78,7 @@ function objectOf(action) {
   return some([...new Set(names.map(asText))], 3);
 }
 
-const changesPolicy = ([{operation, generation, arguments: values}]) =>
-  operation === 'policy-apply' && generation > 0 && !values.confirms && !isEditor();
-
-function policyDiff(generation) {
-  const textOf = number => query('policy-text', {generation: number}, {live: false, late: true});
-  return answer(query('policy-history', {}, {late: true}), history => {
-    const find = number => history.find(row => row.generation === number);
-    const previous = find(generation)?.previous;
-    if (!find(generation) || (generation > 1 && !find(previous)))
-      return h('span.dim', 'The policy history no longer has these texts.');
-    const before = previous ? textOf(previous) : {result: {files: []}};
-    const after = textOf(generation);
-    return answer(before, old => answer(after, now => textDiff(old.files, now.files)));
-  });
-}
+const changesPolicy = ([{generation, changes}]) => generation > 0 && changes;
 
 function settingChanges(action) {
   const changes = action.flatMap(entry =>
@@ -120,13 +106,13 @@ function settingChanges(action) {
 }
 
 function changeOf(action, withDiff) {
-  const [{operation, generation, changes, arguments: values}] = action;
-  if (changes) return settingChanges(action);
+  const [{operation, changes, arguments: values}] = action;
   if (changesPolicy(action))
     return [
       values.comment && h('div', values.comment),
-      withDiff ? policyDiff(generation) : !full && h('span.dim', 'Open the row for the diff.'),
+      withDiff || full ? storedDiff(changes) : h('span.dim', 'Open the row for the diff.'),
     ];
+  if (changes) return settingChanges(action);
   if (/^(policy|stage)-/.test(operation)) return values.comment;
   if (values.token?.role) return `role ${values.token.role}, id ${values.id}`;
   if (values.members)

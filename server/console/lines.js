@@ -102,3 +102,18 @@ export function textDiff(before, after) {
     ]),
   );
 }
+
+// Shows the `changes` of an audit log entry that has made a generation.
+export function storedDiff(changes) {
+  const marked = (sign, text) =>
+    (text ? text.replace(/\n$/, '').split('\n') : []).map(line => h(LINE_TAGS[sign], sign + line));
+  return h(
+    'div.diff',
+    {tabIndex: 0},
+    changes.map(({setting, before, after}) => [
+      h('span.dim', setting),
+      marked('-', before),
+      marked('+', after),
+    ]),
+  );
+}

@@ -7,6 +7,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "libdfw/control/audit_diff.h"
 #include "libdfw/model/policy/bundle.h"
 #include "ops/policy/policy_records.h"
 #include "common/base/json.h"
@@ -738,6 +739,9 @@ static int merge_and_write(struct apply *apply)
 		r = write_generation(apply, &arena, latest, &next);
 	if (r < 0)
 		return r;
+	if (apply->call)
+		audit_add_diff(&apply->call->audited, &apply->update, generation_in_force(latest),
+			       &next.policy.bundle);
 	d->generations.written = apply->next;
 	log_notice("policy generation %u is in the cluster log", apply->next.number);
 	apply_end(apply, apply->next.number, WRITE_DONE);
