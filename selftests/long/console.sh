@@ -206,7 +206,9 @@ allows() {
 it "a drop leads to its trace, and to a rule that allows no more" allows
 rolls_back() {
     view "policy?tab=history" && shows "promote, confirmed by ann" td &&
-        press "Segment the shop" td && shows "newly blocked" .panel &&
+        press "Segment the shop" td && shows "What it changed" .panel &&
+        holds "the('.panel ins', 'postgres')" && press "Review a rollback" &&
+        shows "newly blocked" .panel &&
         picture rollback && press "Roll back to generation" && shows "on 3 hosts" &&
         [[ $(ctl_on b -j status | jq .confirm_left_s) == 0 ]] && segmented
 }
@@ -500,7 +502,8 @@ gaps() {
 it "the map and the review show a gap of the history, also to an editor" gaps
 rolls_part_back() {
     ctl_on a rule add --tier front allow in service tcp 7004 --wait 60 >"$TMP/out" 2>&1 &&
-        view "policy?tab=history" && press "eve in front" td && shows "newly blocked" .panel &&
+        view "policy?tab=history" && press "eve in front" td &&
+        press "Review a rollback" && shows "newly blocked" .panel &&
         press "Roll back to generation" && shows "on 3 hosts" &&
         ctl_on a policy show --file front >"$TMP/out" && grep -q 7003 "$TMP/out" &&
         not grep -q 7004 "$TMP/out"

@@ -15,6 +15,8 @@ const PHONE_CARDS = 6;
 const FAR = 2; // steps from the seeds; a longer chain would make the cards too small
 const HUB = 8; // a card with more lines leads everywhere
 const COMMON = /^(udp (53|67|123|161|514|547)|tcp (53|9100))$/; // DNS, time, logs, metrics
+const LOGIN = /^tcp (22|3389|598[56])$/; // ssh, RDP and WinRM count as one service
+const FEW_ADDRESSES = 3; // more clients on the internet are the public, and not an administrator
 const ATTEMPTS = 4; // to draw a part of the map without crossings
 const KEPT_LAYOUTS = 8;
 const MARGIN = 24;
@@ -77,17 +79,26 @@ export function graphOf(rows, by, vports = [], idle = false, groups = new Map())
   return {nodes, edges: [...edges.values()]};
 }
 
-// Traffic is infrastructure by its port, or if one application has it with most others, on one
-// service. Drops and traffic with the outside never are: these must not be hidden.
+// Traffic is infrastructure by its port, or if one card has it with most applications, on one
+// service. Drops, traffic to the outside, scanners and the public never are, so that they stay
+// in sight.
 function markInfrastructure(rows, applications) {
-  const allowed = rows.filter(row => row.verdict === 'allowed' && row.from.inside && row.to.inside);
-  const keys = row => [`from ${row.from.id} ${service(row)}`, `to ${row.to.id} ${service(row)}`];
-  const peers = new Map();
-  for (const key of allowed.flatMap(keys)) peers.set(key, (peers.get(key) ?? 0) + 1);
-  for (const row of allowed)
-    row.common =
-      COMMON.test(`${row.proto} ${row.dport}`) ||
-      keys(row).some(key => peers.get(key) >= Math.max(5, 0.6 * applications));
+  const isPublic = ({scans, isInternet, addresses, kind}) =>
+    scans || (isInternet && addresses.size > FEW_ADDRESSES) || (kind === 'outside' && !addresses);
+  const allowed = rows.filter(
+    row => row.verdict === 'allowed' && row.to.inside && !isPublic(row.from),
+  );
+  const portOf = row => `${row.proto} ${row.dport}`;
+  const outward = row => `${row.from.id} ${LOGIN.test(portOf(row)) ? 'login' : service(row)}`;
+  const inward = row => `${row.to.id} ${service(row)}`;
+  const isMost = peers => new Set(peers).size >= Math.max(5, 0.6 * applications);
+  const internal = allowed.filter(row => row.from.inside);
+  const common = [
+    internal.filter(row => COMMON.test(portOf(row))),
+    ...[...Map.groupBy(allowed, outward).values()].filter(own => isMost(own.map(row => row.to))),
+    ...[...Map.groupBy(internal, inward).values()].filter(own => isMost(own.map(row => row.from))),
+  ];
+  for (const row of common.flat()) row.common = true;
 }
 
 export const fitsWhole = (nodes, upright) => !upright && nodes.size <= WHOLE_CARDS;

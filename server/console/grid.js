@@ -6,6 +6,7 @@ const TRACK = 8; // the distance between parallel lines
 const ROW = 12 * TRACK;
 const GUTTER = 8 * TRACK;
 const SHUFFLES = 12000;
+const LABELLED_CARDS = 20; // of VMs: on a map with more, a line makes no detour for its label
 
 export const collide = (a, b, gap = 4) =>
   Math.abs(a.x - b.x) < (a.width + b.width) / 2 + gap &&
@@ -148,7 +149,8 @@ function drawn(points) {
 }
 
 // Routes `lines` around the cards, the frames' titles and the labels of the other lines. Lines of
-// one style to one card may join. A line gets its label where nothing else is, or else is `bare`.
+// one style to one card may join. A line gets its label where nothing else is. Without such a
+// place it makes a detour to one, or on a large map stays `bare`.
 export function routeAround(places, lines) {
   const across = Math.ceil(places.width / TRACK) + 1;
   const size = across * Math.ceil(places.height / TRACK);
@@ -181,30 +183,72 @@ export function routeAround(places, lines) {
 
   const span = ({from, to}) =>
     Math.hypot(cardOf(from).x - cardOf(to).x, cardOf(from).y - cardOf(to).y);
+  const ownerOf = line =>
+    1 + lines.findIndex(other => other.to === line.to && other.style === line.style);
+  const placeOf = point => ({x: (point % across) * TRACK, y: Math.floor(point / across) * TRACK});
+  const leg = (line, starts, ends) => cheapestWay(grid, starts, new Set(ends), ownerOf(line));
   const ways = new Map();
-  for (const line of lines.toSorted((a, b) => span(a) - span(b))) {
-    const [from, to] = [cardOf(line.from), cardOf(line.to)];
-    const owner = 1 + lines.findIndex(other => other.to === line.to && other.style === line.style);
-    const states = cheapestWay(grid, docks(from), new Set(docks(to)), owner);
-    const way = states.map(state => ({
-      x: ((state >> 1) % across) * TRACK,
-      y: Math.floor((state >> 1) / across) * TRACK,
-    }));
+  const follow = (line, states) => {
+    const way = states.map(state => placeOf(state >> 1));
     const isCorner = (_, i) => !i || i === way.length - 1 || (states[i] ^ states[i + 1]) & 1;
-    for (const state of states) grid.owners[state] ||= owner;
-    line.points = way.length > 1 ? way.filter(isCorner) : [from, to].map(({x, y}) => ({x, y}));
+    const straight = [line.from, line.to].map(cardOf).map(({x, y}) => ({x, y}));
+    for (const state of states) grid.owners[state] ||= ownerOf(line);
+    line.points = way.length > 1 ? way.filter(isCorner) : straight;
     Object.assign(line, drawn(line.points), {stops: null});
     ways.set(line, way);
-  }
-  for (const [line, way] of ways) {
-    const lanes = places.lines.filter(other => other !== line).flatMap(lanesOf);
+  };
+  // Returns a test of whether the line's label has room at a place.
+  const roomFor = line => {
+    const lanes = [...others, ...ways.keys()].filter(other => other !== line).flatMap(lanesOf);
     const fits = box =>
       Math.abs(2 * box.x - places.width) + box.width < places.width &&
       Math.abs(2 * box.y - places.height) + box.height < places.height &&
       !boxes.some(other => collide(box, other, 7)) &&
       !lanes.some(lane => collide(box, lane, 3));
-    const spots = way.filter(({x, y}) => fits({x, y, width: line.width, height: line.height}));
-    Object.assign(line, spots[spots.length >> 1], {bare: !spots.length});
-    if (!line.bare) boxes.push(line);
+    return ({x, y}) => fits({x, y, width: line.width, height: line.height});
+  };
+  const label = (line, spot) => {
+    Object.assign(line, spot, {bare: !spot});
+    if (!spot) return;
+    boxes.push(line);
+    for (const point of pointsOf({...line, height: line.height + 2})) grid.blocked[point] = 1;
+  };
+  const middleSpot = (line, way) => {
+    const spots = way.filter(roomFor(line));
+    return spots[spots.length >> 1];
+  };
+  const direct = line => leg(line, docks(cardOf(line.from)), docks(cardOf(line.to)));
+  // Returns the way through the nearest place that has room for the label.
+  const detour = line => {
+    const [from, to] = [cardOf(line.from), cardOf(line.to)];
+    const length = ({x, y}) => Math.hypot(x - from.x, y - from.y) + Math.hypot(x - to.x, y - to.y);
+    const spot = Array.from({length: size}, (_, point) => placeOf(point))
+      .map(at => ({...at, far: length(at)}))
+      .sort((a, b) => a.far - b.far)
+      .find(roomFor(line));
+    if (!spot) return null;
+    const via = pointsOf({...spot, width: 0, height: 0});
+    const there = leg(line, docks(from), via);
+    // The second leg must not run back along the first.
+    const walked = there.slice(1, -1).map(state => state >> 1);
+    for (const point of walked) grid.blocked[point] = 1;
+    const onward = leg(line, via, docks(to));
+    for (const point of walked) grid.blocked[point] = 0;
+    return there.length && onward.length ? [...there, ...onward.slice(1)] : null;
+  };
+
+  // On a small map each label is placed at once, so that the later lines go around it.
+  const isSmall = places.cards.filter(card => card.inside).length <= LABELLED_CARDS;
+  for (const line of lines.toSorted((a, b) => span(a) - span(b))) {
+    const states = direct(line);
+    const lacksRoom =
+      isSmall &&
+      !middleSpot(
+        line,
+        states.map(state => placeOf(state >> 1)),
+      );
+    follow(line, (lacksRoom && detour(line)) || states);
+    if (isSmall) label(line, middleSpot(line, ways.get(line)));
   }
+  if (!isSmall) for (const [line, way] of ways) label(line, middleSpot(line, way));
 }

@@ -512,8 +512,8 @@ export function mapView(values) {
     applications.every(node => node.gone || chosen.includes(node));
 
   const draw = result => {
-    // A card with nothing but infrastructure shows that when it is chosen.
-    const hub = node => lit.has(node) && node.rows.every(row => row.common);
+    // An external card, or one with nothing but infrastructure, shows that when it is chosen.
+    const hub = node => lit.has(node) && (!node.inside || node.rows.every(row => row.common));
     const open = edge =>
       !edge.common ||
       values.infrastructure ||

@@ -48,7 +48,13 @@ export function classifyOutside(rows) {
     if (end.kind !== 'address') return end;
     const name = nameOf(end.name, role);
     if (!classes.has(name))
-      classes.set(name, {kind: 'outside', name, scans: name === 'Scanners', addresses: new Set()});
+      classes.set(name, {
+        kind: 'outside',
+        name,
+        scans: name === 'Scanners',
+        isInternet: name.startsWith('Internet'),
+        addresses: new Set(),
+      });
     classes.get(name).addresses.add(end.name);
     return classes.get(name);
   };

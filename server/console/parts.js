@@ -125,10 +125,11 @@ function enterPanel(row) {
 // columns: {Heading: row => cell}. A heading that begins with # is a column of numbers.
 // `open` is called for a click on a row, or for Enter. attributes(row) returns further attributes.
 // Only `limit` rows are shown, but the CSV has all. It gets them from `rest`, if that is set.
+// `csv` has the columns of the file, if they differ.
 export function table(
   rows,
   columns,
-  {empty = 'Nothing to show.', open, chosen, attributes, limit, rest} = {},
+  {empty = 'Nothing to show.', open, chosen, attributes, limit, rest, csv = columns} = {},
 ) {
   const cells = cellsOf(columns);
   const opens = row =>
@@ -170,8 +171,8 @@ export function table(
       ),
     ),
     rest
-      ? action('quiet csv', 'Download CSV (all rows)', () => saveRest(rest, cells))
-      : csvButton(`Download CSV (${count(rows.length, 'row')})`, rows, columns),
+      ? action('quiet csv', 'Download CSV (all rows)', () => saveRest(rest, cellsOf(csv)))
+      : csvButton(`Download CSV (${count(rows.length, 'row')})`, rows, csv),
   ];
 }
 

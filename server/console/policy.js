@@ -2,6 +2,8 @@
 // The frame around the tabs of the policy, and its history.
 import {blocksTab} from './access.js';
 import {query} from './api.js';
+import {effects} from './effects.js';
+import {textDiff} from './lines.js';
 import {close, groupsTab, objectPanel, servicesTab} from './objects.js';
 import {outlineOf} from './outline.js';
 import {change, h} from './page.js';
@@ -62,7 +64,9 @@ const historyTab = values =>
         Comment: row => row.comment,
       },
       {
-        open: !isEditor() && (row => change({generation: row.generation, part: row.parts?.[0]})),
+        open:
+          !isEditor() &&
+          (row => change({generation: row.generation, part: row.parts?.[0], back: null})),
         chosen: row => String(row.generation) === values.generation,
       },
     );
@@ -78,7 +82,33 @@ function withPart(active, earlier, part) {
   };
 }
 
-function generationPanel(generation, part, status) {
+// Shows what a generation has changed, compared with the policy that was active before it.
+function changeOf(generation, policy) {
+  return answer(query('policy-history'), rows => {
+    const row = joinConfirmations(rows).find(other => other.generation === generation);
+    if (row && !row.previous) return textDiff([], policy.files);
+    if (!rows.some(other => other.generation === row?.previous))
+      return h(
+        'p.dim',
+        'The history no longer has the policy before this one. See the ',
+        to({view: 'audit', operation: 'policy'}, 'audit log'),
+        '.',
+      );
+    const sides = {before: row.previous, after: row.appliedAs ?? generation};
+    const diff = query('policy-diff', sides, {live: false});
+    return answer(query('policy-text', {generation: row.previous}, {live: false}), earlier => {
+      const [before, after] = [outlineOf(earlier), outlineOf(policy)];
+      const loading = diff.loading || before.loading || after.loading;
+      return [
+        answer({...diff, loading}, result => effects(result, before.result, after.result)),
+        textDiff(earlier.files, policy.files),
+      ];
+    });
+  });
+}
+
+function generationPanel({generation: number, part, back}, status) {
+  const generation = Number(number);
   // A rollback has no countdown, whose expiry would bring the unwanted policy back.
   const rollBack = () =>
     applyForm(
@@ -87,15 +117,21 @@ function generationPanel(generation, part, status) {
       {generation, part},
       {countdown: false},
     );
+  const mayReturn = generation !== inForce(status) && may('policy-rollback');
   return panel(
-    `Generation ${generation}`,
-    () => change({generation: null, part: null}),
+    `${back && mayReturn ? 'Rollback to generation' : 'Generation'} ${generation}`,
+    () => change({generation: null, part: null, back: null}),
     answer(query('policy-text', {generation}, {live: false}), policy => [
-      generation !== inForce(status) &&
-        may('policy-rollback') &&
-        answer(activePolicy(), active =>
-          review(withPart(active, policy, part), rollBack, {generation, part}),
-        ),
+      back && mayReturn
+        ? answer(activePolicy(), active =>
+            review(withPart(active, policy, part), rollBack, {generation, part}),
+          )
+        : [
+            h('h2', 'What it changed'),
+            changeOf(generation, policy),
+            mayReturn &&
+              h('p', h('button', {onClick: () => change({back: 1})}, 'Review a rollback to it')),
+          ],
       h('h2', 'Policy text'),
       h('pre', policy.text),
     ]),
@@ -155,6 +191,6 @@ export function policyView(values, status) {
       ),
       h('div.tab', {key: values.tab}, content),
     ),
-    values.generation ? generationPanel(Number(values.generation), values.part, status) : details,
+    values.generation ? generationPanel(values, status) : details,
   ];
 }

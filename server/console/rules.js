@@ -19,7 +19,7 @@ import {
 } from './parts.js';
 import {changeDraft, hasDraft} from './review.js';
 import {searchRules} from './search.js';
-import {count, duration, full, number, some} from './words.js';
+import {count, duration, full, number, some, time} from './words.js';
 
 // Returns a Map by rule name. The kernel has a rule once for each direction, and a connection
 // between two VMs hits both.
@@ -147,14 +147,22 @@ function hitsCell({hits}) {
   ];
 }
 
-const COLUMNS = {
+const MATCH_COLUMNS = {
   Rule: nameCell,
   Source: row => chips(row.from),
   Destination: row => chips(row.to),
   Service: row => chips(row.service),
   Action: row => [badge(row.action), h('span.dim', ' ', row.direction, row.log && ' log')],
-  '#Hits': hitsCell,
 };
+const COLUMNS = {...MATCH_COLUMNS, '#Hits': hitsCell};
+
+// A spreadsheet needs plain numbers and times.
+const HIT_COLUMNS = {
+  Flows: ({hits}) => hits?.flows,
+  Packets: ({hits}) => hits?.packets,
+  'Last hit': ({hits}) => hits?.idle < Infinity && time(Date.now() - hits.idle),
+};
+const CSV_COLUMNS = {On: row => String(!row.disabled), ...MATCH_COLUMNS, ...HIT_COLUMNS};
 
 function tierSection(policy, tier, rows, limit) {
   const editable = may('policy-edit') && !tier.followed;
@@ -182,6 +190,7 @@ function tierSection(policy, tier, rows, limit) {
       {On: row => enableSwitch(policy, row), ...COLUMNS},
       {
         limit,
+        csv: CSV_COLUMNS,
         empty: 'This tier has no rules.',
         open: row => openObject('rule', row),
         chosen: row => isOpen('rule', row.name, row.tier),
@@ -196,17 +205,23 @@ function tierSection(policy, tier, rows, limit) {
   );
 }
 
-function defaultsSection(outline, hits) {
-  const rows = ['in', 'out'].map(direction => ({
+const defaultRows = (outline, hits) =>
+  ['in', 'out'].map(direction => ({
     name: `default ${direction}`,
     direction,
     action: outline[`default_${direction}`],
     hits: hits.get(`default ${direction}`),
   }));
-  return h('section.tier', h('h2', 'Defaults'), table(rows, {On: () => null, ...COLUMNS}));
-}
+
+const defaultsSection = rows =>
+  h(
+    'section.tier',
+    h('h2', 'Defaults'),
+    table(rows, {On: () => null, ...COLUMNS}, {csv: CSV_COLUMNS}),
+  );
 
 function builtInSection(hits, find) {
+  const columns = {Rule: row => h('b', row.name), Text: row => row.text};
   const rows = [...hits.values()].filter(
     ({name, packets}) => name.startsWith('dfw/') && name.includes(find) && (packets || find),
   );
@@ -215,11 +230,11 @@ function builtInSection(hits, find) {
     h(
       'section',
       h('h2', 'Built-in rules'),
-      table(rows, {
-        Rule: row => h('b', row.name),
-        Text: row => row.text,
-        '#Hits': row => hitsCell({hits: row}),
-      }),
+      table(
+        rows.map(row => ({...row, hits: row})),
+        {...columns, '#Hits': hitsCell},
+        {csv: {...columns, ...HIT_COLUMNS}},
+      ),
     )
   );
 }
@@ -283,6 +298,7 @@ export function rulesTab({find = '', unused}, {policy, outline}) {
     row => search.matches(row) && (!unused || isUnusedFor(row.hits, Number(unused))),
   );
   const byTier = Map.groupBy(rows.slice(0, most()), row => row.tier);
+  const defaults = isEditor() ? [] : defaultRows(outline, hits);
   const isShown = tier => byTier.has(tier.name) || !(tier.rules.length || find || unused);
   return [
     h(
@@ -324,12 +340,11 @@ export function rulesTab({find = '', unused}, {policy, outline}) {
     ),
     !rows.length && h('p.empty', 'No matching rules.'),
     more(rows.length - 1, `first of ${number(rows.length)} rules`),
-    !isEditor() && defaultsSection(outline, hits),
+    !isEditor() && defaultsSection(defaults),
     rows.length > 0 &&
-      csvButton('Download all tiers as CSV', rows, {
+      csvButton('Download all tiers as CSV', [...rows, ...defaults], {
         Tier: row => row.tier,
-        On: row => String(!row.disabled),
-        ...COLUMNS,
+        ...CSV_COLUMNS,
       }),
   ];
 }
