@@ -8,7 +8,8 @@
 #define STATUS_COMMANDS(X) \
 	X(status)          \
 	X(doctor)          \
-	X(audit)
+	X(audit)           \
+	X(report)
 
 #define VPORT_COMMANDS(X)  \
 	X(vport_add)       \

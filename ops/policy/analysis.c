@@ -257,6 +257,7 @@ struct analysis_job {
 	struct policy_diff_result *diff;
 	struct policy_lint_result *lint;
 	struct assertion_result_list *test;
+	struct matrix_cell_list *matrix;
 };
 
 static struct analysis sandboxed_analysis;
@@ -268,7 +269,7 @@ const struct analysis *analysis_of_sandbox(void)
 
 static int first_side(const struct analysis_job *job)
 {
-	if (job->test)
+	if (job->test || job->matrix)
 		return SIDES;
 	return job->diff ? SIDE_BEFORE : SIDE_AFTER;
 }
@@ -293,6 +294,9 @@ static int analyse_in_this_process(const struct analysis_job *job, struct arena 
 	if (job->test)
 		return policy_prove(&analysis->variants, &analysis->facts, arena, job->test,
 				    &analysis->errors);
+	if (job->matrix)
+		return policy_matrix(&analysis->variants, &analysis->facts, &analysis->question,
+				     arena, job->matrix, &analysis->errors);
 	if (job->lint)
 		return lint_side(analysis, arena, job->lint);
 	return compare_sides(analysis, arena, job->diff);
@@ -336,14 +340,27 @@ static void code_analysis_request(struct codec *codec, void *data)
 	codec_optional(codec, job->diff);
 	codec_optional(codec, job->lint);
 	codec_optional(codec, job->test);
+	codec_optional(codec, job->matrix);
 	codec_bool(codec, analysis->refuses_closing);
 	codec_vports(codec, &analysis->vports, &analysis->nr_vports);
 	for (int side = first_side(job); side < SIDES; side++)
 		code_side(codec, analysis, &analysis->inputs[side]);
 	codec_record(codec, &type_proof_facts, &analysis->facts);
+	codec_record(codec, &type_matrix_question, &analysis->question);
 	codec_list(codec, &analysis->variants);
 	list_for_each (variant, &analysis->variants)
 		code_side(codec, analysis, variant);
+}
+
+/* The parent uses the zones as indices, so it checks them. */
+static void code_matrix(struct codec *codec, size_t nr_zones, struct matrix_cell_list *cells)
+{
+	codec_record(codec, &type_matrix_cell_list, cells);
+	codec_require(codec, nr_zones > MATRIX_WHOLE_ZONES || cells->nr == nr_zones * nr_zones);
+	list_for_each (cell, cells) {
+		codec_require(codec, cell->from < nr_zones);
+		codec_require(codec, cell->to < nr_zones || cell->to == MATRIX_OTHER_ZONES);
+	}
 }
 
 static void code_analysis_reply(struct codec *codec, void *data)
@@ -356,6 +373,8 @@ static void code_analysis_reply(struct codec *codec, void *data)
 		codec_record(codec, &type_policy_diff_result, job->diff);
 	else if (job->test)
 		codec_record(codec, &type_assertion_result_list, job->test);
+	else if (job->matrix)
+		code_matrix(codec, job->analysis->question.nr_zones, job->matrix);
 	else
 		codec_record(codec, &type_policy_lint_result, job->lint);
 }
@@ -404,6 +423,14 @@ int analysis_diff(struct analysis *analysis, struct arena *arena, struct policy_
 int analysis_lint(struct analysis *analysis, struct arena *arena, struct policy_lint_result *result)
 {
 	return run_analysis(&(struct analysis_job){analysis, .lint = result}, arena);
+}
+
+int analysis_matrix(struct analysis *analysis, struct arena *arena, struct matrix_cell_list *cells)
+{
+	const int r = run_analysis(&(struct analysis_job){analysis, .matrix = cells}, arena);
+
+	sandbox_release(TAKE_PTR(analysis->sandbox));
+	return r;
 }
 
 int analysis_test(struct analysis *analysis, struct arena *arena,

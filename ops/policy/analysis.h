@@ -6,7 +6,9 @@
  * enabled sandboxes (common/system/sandbox.h), the tables exist only there. */
 
 #include "ops/policy/assertions.h"
+#include "libdfw/model/policy/inventory.h"
 #include "ops/flows/naming.h"
+#include "policy/analyse/matrix.h"
 #include "policy/compile/tables_codec.h"
 #include "ops/policy/policy_diff.h"
 #include "common/system/sandbox.h"
@@ -19,6 +21,7 @@ struct analysis {
 	struct compile_input inputs[SIDES];
 	struct compile_inputs variants;	   /* for a test, in place of `inputs` */
 	struct proof_facts facts;	   /* for a test */
+	struct matrix_question question;   /* for a matrix, with the two above */
 	const struct policy_vport *vports; /* the vports of all hosts */
 	size_t nr_vports;
 	struct naming naming;
@@ -46,11 +49,36 @@ int analysis_lint(struct analysis *analysis, struct arena *arena,
 /* Tests the assertions. Returns as analysis_diff(). */
 int analysis_test(struct analysis *analysis, struct arena *arena,
 		  struct assertion_result_list *results);
+/* Fills the reachability matrix. Returns as analysis_diff(). */
+int analysis_matrix(struct analysis *analysis, struct arena *arena, struct matrix_cell_list *cells);
 
 /* In a sandbox that has made a diff: returns its analysis, for further jobs. */
 const struct analysis *analysis_of_sandbox(void);
 /* In the parent: answers a sandbox's query for the name of an address or a port, or for a local
  * time, which the sandbox cannot look up itself. */
 void analysis_answer(struct analysis *analysis, struct codec *question, struct codec *answer);
+
+/* ---- policy_diff.c --------------------------------------------------------------------------- */
+
+/* An analysis that is ready for the prover, with the memory that it points to. */
+struct proof_inputs {
+	struct inventory inventory;
+	struct arena arena;
+	struct analysis analysis;
+};
+
+/* Fills the zeroed *inputs, with arguments as for policy_test_texts(). Returns as dfw_run(). */
+int proof_inputs_read(const struct dfw_context *context, const struct dated_policy *shared,
+		      const struct policy_test_arguments *given, enum test_purpose purpose,
+		      struct proof_inputs *inputs);
+/* Frees the contents, also after a failure. */
+void proof_inputs_free(struct proof_inputs *inputs);
+/* Reads the chosen policy. Unless `offline`, given texts get the other parts of the active one. If
+ * there is no policy yet, an empty one is used, which drops everything too. */
+int policy_find_texts(const struct dfw_context *context, struct arena *arena,
+		      const struct policy_choice *choice, bool offline, struct dated_policy *texts);
+/* Puts the policy's errors into the context's reply, and fails. Returns `r` if there are none. */
+int analysis_report_errors(const struct dfw_context *context, int r,
+			   const struct policy_errors *errors);
 
 #endif

@@ -32,6 +32,8 @@ enum test_purpose {
 	TEST_IN_PASSING,
 	/* For `trace`, which asks the rules as they are now, with blocks and quarantines. */
 	TEST_FOR_TRACE,
+	/* As on request, even if the policy asserts nothing. */
+	TEST_FOR_REPORT,
 };
 
 /* Tests the texts with the vports and tags of `given`. Returns as dfw_run(). */

@@ -111,9 +111,7 @@ static void forget_errors(const struct dfw_context *context)
 	failure_forget();
 }
 
-/* Reads the chosen policy. Unless `offline`, given texts get the other parts of the active one. If
- * there is no policy yet, an empty one is used, which drops everything too. */
-static int find_texts(const struct dfw_context *context, struct arena *arena,
+int policy_find_texts(const struct dfw_context *context, struct arena *arena,
 		      const struct policy_choice *choice, bool offline, struct dated_policy *texts)
 {
 	struct policy_change change = {};
@@ -138,9 +136,8 @@ static int find_texts(const struct dfw_context *context, struct arena *arena,
 	return r == -ENOENT ? 0 : r;
 }
 
-/* Puts the policy's errors into the context's reply, and fails. Returns `r` if there are none. */
-static int report_errors(const struct dfw_context *context, int r,
-			 const struct policy_errors *errors)
+int analysis_report_errors(const struct dfw_context *context, int r,
+			   const struct policy_errors *errors)
 {
 	struct coded_error coded;
 
@@ -161,7 +158,7 @@ static int read_side(const struct dfw_context *context, const struct inventory *
 	int r = dated_policy_parse(texts, &pair->policies[side], &errors);
 
 	if (r < 0)
-		return report_errors(context, r, &errors);
+		return analysis_report_errors(context, r, &errors);
 	if (side == SIDE_AFTER)
 		policy_inherit_starts(pair->policies[side], pair->policies[SIDE_BEFORE], 0);
 	input->policy = pair->policies[side];
@@ -384,7 +381,7 @@ static int read_and_compare(const struct dfw_context *context, struct arena *are
 		hide_foreign_conditions(context->view, arena, &pair->analysis.inputs[side]);
 	pair->analysis.refuses_closing = !texts[SIDE_AFTER].generation;
 	r = analysis_diff(&pair->analysis, arena, result);
-	return report_errors(context, r, &pair->analysis.errors);
+	return analysis_report_errors(context, r, &pair->analysis.errors);
 }
 
 static bool same_rule(const struct deciding_rule *a, const struct deciding_rule *b)
@@ -511,8 +508,8 @@ static int diff_texts(const struct dfw_context *context, struct arena *arena,
 	int r = read_inventory(context, arena, arguments->vports, &inventory, &variants);
 
 	if (r == 0)
-		r = find_texts(context, arena, &arguments->before, inventory.is_offline,
-			       &texts[SIDE_BEFORE]);
+		r = policy_find_texts(context, arena, &arguments->before, inventory.is_offline,
+				      &texts[SIDE_BEFORE]);
 	if (r == 0)
 		r = select_variant(context, &variants, variants.list.items[0], &inventory);
 	if (r == 0)
@@ -550,8 +547,8 @@ int policy_diff_without_flows(const struct dfw_context *context, struct arena *a
 			      struct policy_bundle *after, struct policy_diff_result *result)
 {
 	struct dated_policy texts;
-	const int r =
-		find_texts(context, arena, &(struct policy_choice){.bundle = after}, false, &texts);
+	const int r = policy_find_texts(context, arena, &(struct policy_choice){.bundle = after},
+					false, &texts);
 
 	if (r < 0)
 		return r;
@@ -563,8 +560,8 @@ static int run_diff(const struct dfw_context *context, struct arena *arena,
 		    struct policy_diff_result *result)
 {
 	struct dated_policy after;
-	const int r =
-		find_texts(context, arena, &arguments->after, arguments->vports != NULL, &after);
+	const int r = policy_find_texts(context, arena, &arguments->after,
+					arguments->vports != NULL, &after);
 
 	if (r < 0)
 		return r;
@@ -602,7 +599,7 @@ static int lint_inventory(const struct dfw_context *context, struct arena *arena
 	forget_incidents(arena, &pair.analysis.inputs[SIDE_AFTER]);
 	pair.analysis.vports = pair.analysis.inputs[SIDE_AFTER].vports;
 	r = analysis_lint(&pair.analysis, arena, result);
-	return report_errors(context, r, &pair.analysis.errors);
+	return analysis_report_errors(context, r, &pair.analysis.errors);
 }
 
 /* Whether the finding says that a rule can be removed. */
@@ -675,7 +672,8 @@ static int run_lint(const struct dfw_context *context, struct arena *arena,
 	int r = read_inventory(context, arena, arguments->vports, &inventory, &variants);
 
 	if (r == 0)
-		r = find_texts(context, arena, &arguments->policy, inventory.is_offline, &texts);
+		r = policy_find_texts(context, arena, &arguments->policy, inventory.is_offline,
+				      &texts);
 	if (r == 0)
 		r = lint_variant(context, arena, texts, &variants, 0, &inventory, result);
 	for (size_t i = 1; r == 0 && i < variants.list.nr; i++) {
@@ -718,46 +716,65 @@ static bool asserts_denial(const struct policy *policy)
 
 /* A packet's ends may be on hosts with different followers' parts, so all variants are analysed
  * together. */
+int proof_inputs_read(const struct dfw_context *context, const struct dated_policy *shared,
+		      const struct policy_test_arguments *given, enum test_purpose purpose,
+		      struct proof_inputs *inputs)
+{
+	struct inventory *inventory = &inputs->inventory;
+	struct analysis *analysis = &inputs->analysis;
+	struct arena *scratch = &inputs->arena;
+	struct parts_variants variants = {};
+	int r = read_inventory(context, scratch, given->vports, inventory, &variants);
+
+	for (size_t i = 0; r == 0 && i < variants.list.nr; i++) {
+		const struct host_parts *variant = variants.list.items[i];
+		struct policy_pair *pair = arena_new(scratch, struct policy_pair, 1);
+		struct dated_policy texts = *shared;
+
+		*pair = pair_for(context, inventory);
+		arena_on_free(scratch, release_pair, pair);
+		texts.bundle = bundle_with_followed(scratch, &shared->bundle, &variant->parts);
+		r = select_variant(context, &variants, variant, inventory);
+		if (!inventory->is_offline && !texts.generation && i == 0)
+			pair->policies[SIDE_BEFORE] = policy_enforced(context->instance, 0);
+		if (r == 0)
+			r = read_side(context, inventory, &texts, pair, SIDE_AFTER);
+		if (r == 0)
+			r = retag_vports(scratch, &given->retagged, &given->tag_changes,
+					 &pair->analysis);
+		if (r == 0 && purpose != TEST_FOR_TRACE)
+			forget_incidents(scratch, &pair->analysis.inputs[SIDE_AFTER]);
+		*list_push(scratch, &analysis->variants) = pair->analysis.inputs[SIDE_AFTER];
+	}
+	if (r < 0)
+		return r;
+	analysis->facts = (struct proof_facts){.is_offline = inventory->is_offline,
+					       .modes = inventory->modes};
+	if (!inventory->is_offline && purpose != TEST_FOR_TRACE &&
+	    (purpose == TEST_FOR_REPORT || asserts_denial(analysis->variants.items[0].policy)))
+		assertions_find_kept_flows(context->instance, scratch, inventory,
+					   purpose != TEST_IN_PASSING, &analysis->facts);
+	return 0;
+}
+
+void proof_inputs_free(struct proof_inputs *inputs)
+{
+	analysis_free(&inputs->analysis);
+	arena_free(&inputs->arena);
+	inventory_free(&inputs->inventory);
+}
+
 int policy_test_texts(const struct dfw_context *context, struct arena *arena,
 		      const struct dated_policy *shared, const struct policy_test_arguments *given,
 		      enum test_purpose purpose, struct assertion_result_list *results)
 {
-	_cleanup_inventory_ struct inventory inventory = {};
-	_cleanup_arena_ struct arena scratch = {};
-	_cleanup_(analysis_free) struct analysis analysis = {};
-	struct parts_variants variants = {};
-	int r = read_inventory(context, &scratch, given->vports, &inventory, &variants);
+	_cleanup_(proof_inputs_free) struct proof_inputs inputs = {};
+	int r = proof_inputs_read(context, shared, given, purpose, &inputs);
 
-	for (size_t i = 0; r == 0 && i < variants.list.nr; i++) {
-		const struct host_parts *variant = variants.list.items[i];
-		struct policy_pair *pair = arena_new(&scratch, struct policy_pair, 1);
-		struct dated_policy texts = *shared;
-
-		*pair = pair_for(context, &inventory);
-		arena_on_free(&scratch, release_pair, pair);
-		texts.bundle = bundle_with_followed(&scratch, &shared->bundle, &variant->parts);
-		r = select_variant(context, &variants, variant, &inventory);
-		if (!inventory.is_offline && !texts.generation && i == 0)
-			pair->policies[SIDE_BEFORE] = policy_enforced(context->instance, 0);
-		if (r == 0)
-			r = read_side(context, &inventory, &texts, pair, SIDE_AFTER);
-		if (r == 0)
-			r = retag_vports(&scratch, &given->retagged, &given->tag_changes,
-					 &pair->analysis);
-		if (r == 0 && purpose != TEST_FOR_TRACE)
-			forget_incidents(&scratch, &pair->analysis.inputs[SIDE_AFTER]);
-		*list_push(&scratch, &analysis.variants) = pair->analysis.inputs[SIDE_AFTER];
-	}
 	if (r < 0)
 		return r;
-	analysis.facts =
-		(struct proof_facts){.is_offline = inventory.is_offline, .modes = inventory.modes};
-	if (!inventory.is_offline && purpose != TEST_FOR_TRACE &&
-	    asserts_denial(analysis.variants.items[0].policy))
-		assertions_find_kept_flows(context->instance, &scratch, &inventory,
-					   purpose == TEST_ON_REQUEST, &analysis.facts);
-	r = analysis_test(&analysis, arena, results);
-	return report_errors(context, r, &analysis.errors);
+	r = analysis_test(&inputs.analysis, arena, results);
+	return analysis_report_errors(context, r, &inputs.analysis.errors);
 }
 
 static int run_test(const struct dfw_context *context, struct arena *arena,
@@ -766,8 +783,8 @@ static int run_test(const struct dfw_context *context, struct arena *arena,
 {
 	const enum test_purpose purpose = arguments->traffic ? TEST_FOR_TRACE : TEST_ON_REQUEST;
 	struct dated_policy texts = {};
-	const int r =
-		find_texts(context, arena, &arguments->policy, arguments->vports != NULL, &texts);
+	const int r = policy_find_texts(context, arena, &arguments->policy,
+					arguments->vports != NULL, &texts);
 
 	if (r < 0)
 		return r;

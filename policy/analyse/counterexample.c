@@ -198,6 +198,13 @@ bool counterexample_find(struct counterexample *search)
 	return search_level(search, SEARCH_SERVICE);
 }
 
+bool counterexample_find_in(struct counterexample *search, struct range services)
+{
+	if (services.low == services.high)
+		return try_value(search, SEARCH_SERVICE, services.low);
+	return try_border(search, SEARCH_SERVICE, services.low);
+}
+
 /* ---- In words -------------------------------------------------------------------------------- */
 
 static const char *example_service(const struct counterexample *search, struct arena *arena)

@@ -46,6 +46,8 @@ struct counterexample {
 
 /* Whether a packet breaks the assertion. Calls for the same assertion share their work. */
 bool counterexample_find(struct counterexample *search);
+/* Likewise for a range of services, as indices of the map l4_classes, that no rule tells apart. */
+bool counterexample_find_in(struct counterexample *search, struct range services);
 /* Describes the packet that was found. The vports and addresses of result->packet must be set. */
 void counterexample_describe(const struct counterexample *search, struct arena *arena,
 			     struct assertion_result *result);

@@ -154,6 +154,7 @@ static void classify_vports(struct class_search *search, const struct vport_orig
 		if (hash_table_number(search->scratch, &by_key, key, sizeof(key), &id))
 			*list_push(search->out, &search->found.vports) =
 				arena_copy(search->out, &class, sizeof(class));
+		search->found.of_vport[i] = id;
 		search->found.vports.items[id]->nr_vports++;
 		add_given_addresses(search, vport, search->found.vports.items[id]);
 	}
@@ -165,10 +166,10 @@ static void classify_vports(struct class_search *search, const struct vport_orig
 static void add_borders(struct class_search *search)
 {
 	static const char *const borders[] = {
-		"::/0",		  "::/8",	 "fc00::/7",	      "fe80::/9",
-		"ff00::/8",	  "0.0.0.0/0",	 "0.0.0.0/8",	      "10.0.0.0/8",
-		"100.64.0.0/10",  "127.0.0.0/8", "169.254.0.0/16",    "172.16.0.0/12",
-		"192.168.0.0/16", "224.0.0.0/4", "255.255.255.255/32"};
+		"::/0",		  "::/8",	 "fc00::/7",	       "fe80::/9",
+		"ff00::/8",	  "0.0.0.0/0",	 "0.0.0.0/8",	       "10.0.0.0/8",
+		"100.64.0.0/10",  "127.0.0.0/8", "169.254.0.0/16",     "172.16.0.0/12",
+		"192.168.0.0/16", "224.0.0.0/4", "255.255.255.255/32", "2000::/3"};
 	struct dfw_addr address;
 	uint32_t bits;
 
@@ -225,7 +226,7 @@ static void classify_until(struct class_search *search, unsigned __int128 last)
 	}
 	key[1] = addr_is_v4(&example);
 	key[2] = addr_is_unicast(&example);
-	key[3] = dfw_address_is_private(&example);
+	key[3] = dfw_address_is_private(&example) | address_is_internet(&example) << 1;
 	if (hash_table_number(search->scratch, &search->by_signature, key, sizeof(key), &id))
 		add_address_class(search, &example, is_single);
 	else
@@ -272,6 +273,19 @@ static void classify_addresses(struct class_search *search, uint64_t space)
 	classify_until(search, highest);
 }
 
+/* Each variant has its own groups, so they are compared by name. */
+bool equivalence_has_member(const void *data, const struct group *group,
+			    const struct dfw_addr *address)
+{
+	const struct equivalent_addresses *class = data;
+
+	(void)address;
+	list_for_each (joined, &class->groups)
+		if (streq((*joined)->name, group->name))
+			return true;
+	return false;
+}
+
 struct equivalence equivalence_find(struct arena *arena, const struct compile_inputs *variants,
 				    const struct vport_origin *origins, uint64_t space)
 {
@@ -285,6 +299,7 @@ struct equivalence equivalence_find(struct arena *arena, const struct compile_in
 			      is_learner(&input->vports[i], &origins[i]);
 	if (!any_learns)
 		return search.found;
+	search.found.of_vport = arena_new(arena, uint32_t, input->nr_vports);
 	search.signatures = arena_new(&scratch, uint64_t, input->nr_vports);
 	list_for_each (variant, variants)
 		read_variant(&search, variant->policy);

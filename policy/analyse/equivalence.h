@@ -33,11 +33,15 @@ struct equivalent_addresses {
 struct equivalence {
 	LIST_OF(struct equivalent_vports *) vports;
 	LIST_OF(struct equivalent_addresses) addresses;
+	uint32_t *of_vport; /* for each vport of the space, an index in `vports` */
 };
 
 /* Returns the classes of one address space, in the arena. They are empty if no vport learns there.
  * `origins` is indexed like the variants' vports. */
 struct equivalence equivalence_find(struct arena *arena, const struct compile_inputs *variants,
 				    const struct vport_origin *origins, uint64_t space);
+/* Implements evaluator.has_member. `data` is the struct equivalent_addresses of the address. */
+bool equivalence_has_member(const void *data, const struct group *group,
+			    const struct dfw_addr *address);
 
 #endif

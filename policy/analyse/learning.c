@@ -101,18 +101,6 @@ static void matcher_end(struct matcher *matcher)
 }
 #define _cleanup_matcher_ _cleanup_(matcher_end)
 
-/* Each variant has its own groups, so they are compared by name. */
-static bool has_joined(const void *data, const struct group *group, const struct dfw_addr *address)
-{
-	const struct equivalent_addresses *class = data;
-
-	(void)address;
-	list_for_each (joined, &class->groups)
-		if (streq((*joined)->name, group->name))
-			return true;
-	return false;
-}
-
 static bool matcher_accepts(struct matcher *matcher, size_t variant,
 			    const struct operand_list *list, bool in_denial)
 {
@@ -121,7 +109,7 @@ static bool matcher_accepts(struct matcher *matcher, size_t variant,
 
 	if (evaluator->policy != policy) {
 		evaluator->policy = policy;
-		evaluator->has_member = has_joined;
+		evaluator->has_member = equivalence_has_member;
 		evaluator->data = matcher->address;
 		evaluator->steps += 16 + policy->groups.nr / 16;
 		matcher->subject =
@@ -210,7 +198,8 @@ static const struct rule_set *match_as_local(struct learning_search *learning,
 	list_for_each (index, rules) {
 		const struct rule *rule = learning->rules.items[*index].rule;
 		const struct operand_list *local = side_of_rule(rule, direction);
-		bool matches = !is_own && matcher_accepts(&foreign, variant, local, false);
+		bool matches = !is_own && depends_on_address(learning, variant, local) &&
+			       matcher_accepts(&foreign, variant, local, false);
 
 		if (is_own || rule_covers_foreign(rule, direction))
 			matches |= matcher_accepts(&own, variant, local, false);

@@ -15,6 +15,7 @@
 #include "policy/analyse/counterexample.h"
 #include "policy/analyse/learning.h"
 #include "policy/analyse/lookup.h"
+#include "policy/analyse/prover.h"
 #include "policy/compile/compile.h"
 #include "policy/language/build.h"
 #include "policy/language/text_write.h"
@@ -23,7 +24,6 @@
 #define MAX_WORK      400000000 /* steps for all assertions: a few seconds */
 #define LEARNING_WORK 400000000 /* likewise for what may be learned */
 #define STEPS_PER_END 16
-#define ROW_WORDS     (DFW_MAX_RULES / 64 + 1)
 #define ANY_VPORT_ID  1 /* the first selector; the two of each assertion follow */
 
 ENUM_DEFINE(assertion_outcome, [ASSERTION_EMPTY] = "empty", [ASSERTION_HOLDS] = "holds",
@@ -38,21 +38,6 @@ RECORD_DEFINE(proof_facts, PROOF_FACTS_FIELDS);
 /* The compiler leaves out a rule that cannot match yet. So each open group gets this member, ::1,
  * which no packet has. */
 static const struct dfw_addr stand_in = {.bytes[15] = 1};
-
-struct address_kind {
-	struct dfw_addr example;
-	bool is_outside;   /* no vport has it */
-	uint32_t *classes; /* in each of prover.tables */
-};
-
-/* A vport's rules. They are unknown if its host has not told its followers' parts. */
-struct vport_rules {
-	const struct compiled_vport *compiled;
-	size_t tables;				/* index in prover.tables */
-	const struct compiled_vport *selecting; /* the vport in the tables of the selectors */
-	bool is_monitored;
-	bool hides_flows; /* its kept flows are unknown */
-};
 
 struct path_end {
 	const struct policy_vport *vport; /* NULL for an outside address */
@@ -72,45 +57,6 @@ struct path_ends {
 	struct hash_table by_foreign_kind;
 	/* one of the selected vports with each cause for doubt, or NULL */
 	const struct policy_vport *monitored, *hiding_flows;
-};
-
-/* A group is open if it has no members in the text, and those of run time are unknown. These are
- * open groups whose members would add addresses to a list of operands, or take some away. */
-struct openness {
-	bool is_known;
-	const struct group *adds, *removes;
-};
-
-struct prover {
-	const struct compile_inputs *variants;
-	const struct proof_facts *facts;
-	struct arena *out;
-	struct assertion_result_list *results;
-	struct policy_errors *errors;
-	struct arena arena;
-	struct policy selectors;
-	LIST_OF(struct compiled *) tables; /* of the selectors, and then of each variant */
-	struct policy_vport *vports;
-	struct vport_rules *rules; /* indexed like `vports` */
-	uint32_t *key;		   /* scratch for kind_of_address() */
-	struct timeline timeline;
-	struct space_samples {
-		uint64_t id;
-		struct arena arena;
-		struct hash_table by_classes;
-		LIST_OF(struct address_kind) kinds;
-		LIST_OF(struct dfw_addr) inside; /* all samples that vports have */
-		struct equivalence classes;
-	} space;
-	struct counterexample search;
-	struct vport_origin *origins;	 /* indexed like `vports` */
-	int64_t learning_work;		 /* the steps that are left of LEARNING_WORK */
-	struct hash_table rules_by_name; /* a vport's name -> its struct vport_rules */
-	const char **doubts;		 /* for each assertion: why it is unproven, or NULL */
-	struct openness *openness;	 /* by group; NULL if none is open */
-	bool fills_groups;		 /* assume the worst members for the open groups */
-	const struct group *filled;	 /* an open group on which the last pair's rules depend */
-	bool pass_is_open;		 /* a `pass` rule depends on one */
 };
 
 /* ---- Compiling ------------------------------------------------------------------------------- */
@@ -209,7 +155,16 @@ static bool is_selected(const struct prover *prover, uint32_t selector,
 
 /* ---- Addresses ------------------------------------------------------------------------------- */
 
-static struct address_kind kind_of_address(struct prover *prover, const struct dfw_addr *address)
+bool address_is_internet(const struct dfw_addr *address)
+{
+	if (dfw_address_is_private(address))
+		return false;
+	if (addr_is_v4(address))
+		return address->bytes[12] >= 1 && address->bytes[12] <= 223;
+	return (address->bytes[0] & 0xe0) == 0x20;
+}
+
+struct address_kind prover_address_kind(struct prover *prover, const struct dfw_addr *address)
 {
 	const size_t nr = prover->tables.nr, bytes = (nr + 2) * sizeof(uint32_t);
 	struct space_samples *space = &prover->space;
@@ -218,7 +173,7 @@ static struct address_kind kind_of_address(struct prover *prover, const struct d
 	for (size_t i = 0; i < nr; i++)
 		key[i] = lookup_address(prover->tables.items[i], space->id, address);
 	key[nr] = addr_is_v4(address);
-	key[nr + 1] = dfw_address_is_private(address);
+	key[nr + 1] = dfw_address_is_private(address) | address_is_internet(address) << 1;
 	prover->search.work -= (int64_t)nr;
 	if (hash_table_number(&space->arena, &space->by_classes, key, bytes, &id))
 		*list_push(&space->arena, &space->kinds) = (struct address_kind){
@@ -237,7 +192,7 @@ static void add_sample(struct prover *prover, struct dfw_addr address, uint32_t 
 	}
 	if (dfw_address_is_name(&address) || memcmp(&address, &stand_in, sizeof(address)) == 0)
 		return;
-	if (!kind_of_address(prover, &address).is_outside)
+	if (!prover_address_kind(prover, &address).is_outside)
 		*list_push(&prover->space.arena, &prover->space.inside) = address;
 }
 
@@ -257,7 +212,7 @@ static int sample_prefix(void *data, const struct dfw_addr *address, uint32_t bi
 	return prover->search.work < 0 ? -E2BIG : 0;
 }
 
-static void sample_space(struct prover *prover, uint64_t id)
+void prover_sample_space(struct prover *prover, uint64_t id)
 {
 	static const char *const prefixes[] = {"203.0.113.0/24", "2001:db8::/32", "0.0.0.0/0",
 					       "::/0"};
@@ -287,7 +242,7 @@ static void add_vport_end(struct prover *prover, struct path_ends *ends,
 {
 	const struct vport_rules *rules = &prover->rules[vport->vport];
 	const struct path_end end = {&prover->vports[vport->vport], address,
-				     kind_of_address(prover, &address).classes,
+				     prover_address_kind(prover, &address).classes,
 				     .is_forged = is_forged};
 	uint64_t key[] = {0, (uintptr_t)end.classes, rules->tables, is_forged, 0};
 	uint32_t id;
@@ -472,6 +427,15 @@ static struct openness openness_of_list(struct prover *prover, const struct oper
 	return sum;
 }
 
+bool prover_is_open(struct prover *prover, const struct operand_list *list)
+{
+	struct openness openness = {};
+
+	if (prover->openness)
+		openness = openness_of_list(prover, list);
+	return openness.adds || openness.removes;
+}
+
 /* Returns whether one end of a rule matches if the open groups have those members that are worst
  * for the assertion. `matches` is the answer while they are empty. */
 static bool matches_at_worst(struct prover *prover, const struct rule *rule,
@@ -495,10 +459,9 @@ static bool matches_at_worst(struct prover *prover, const struct rule *rule,
 
 /* ---- Pairs ----------------------------------------------------------------------------------- */
 
-/* Whether the rule matches the peer if DNS gives its address for one of the rule's host names. A
- * denied public name is taken to have public addresses, or it would break every `assert allow`. */
-static bool may_match_by_name(const struct rule *rule, enum dfw_direction direction,
-			      const struct dfw_addr *peer)
+/* A denied public name is taken to have public addresses, or it would break each `assert allow`. */
+bool rule_may_match_by_name(const struct rule *rule, enum dfw_direction direction,
+			    const struct dfw_addr *peer)
 {
 	const bool needs_internal_name =
 		(rule->public_only || rule_denies(rule)) && dfw_address_is_private(peer);
@@ -555,7 +518,7 @@ static bool add_path_rules(struct prover *prover, enum dfw_direction direction,
 			continue;
 		rule = i < nr ? policy_rule_by_id(tables->compiler->policy, info->id) : NULL;
 		if (by_address || (rule_denies(rule) != rule_denies(search->assertion) &&
-				   may_match_by_name(rule, direction, &remote->address)))
+				   rule_may_match_by_name(rule, direction, &remote->address)))
 			*list_push(&search->arena, &search->rules[0]) =
 				(struct path_rule){info, rule, direction, !by_address};
 	}
@@ -741,7 +704,7 @@ static bool assume_worst(void *data, const struct rule *rule, enum dfw_direction
 	if (matches || !peer || !rule->names)
 		return matches;
 	return rule_denies(rule) != rule_denies(prover->search.assertion) &&
-	       may_match_by_name(rule, direction, peer);
+	       rule_may_match_by_name(rule, direction, peer);
 }
 
 /* ---- Doubts ---------------------------------------------------------------------------------- */
@@ -828,7 +791,7 @@ static const char *doubt_forgery(struct prover *prover, const struct path_ends *
 		forged.packet->from.vport, forged.packet->to.vport);
 }
 
-static bool covers_service(const struct rule *assertion, const struct kept_flow *flow)
+struct range kept_flow_values(const struct kept_flow *flow)
 {
 	struct range values = {DFW_L4_OTHER + flow->protocol, DFW_L4_OTHER + flow->protocol};
 
@@ -842,6 +805,13 @@ static bool covers_service(const struct rule *assertion, const struct kept_flow 
 		values = (struct range){DFW_L4_ICMP, DFW_L4_ICMP + UINT16_MAX};
 	else if (flow->protocol == IPPROTO_ICMPV6)
 		values = (struct range){DFW_L4_ICMP6, DFW_L4_ICMP6 + UINT16_MAX};
+	return values;
+}
+
+static bool covers_service(const struct rule *assertion, const struct kept_flow *flow)
+{
+	const struct range values = kept_flow_values(flow);
+
 	list_for_each (range, &assertion->traffic->values)
 		if (range->low <= values.high && values.low <= range->high)
 			return true;
@@ -1050,11 +1020,9 @@ static void index_vports(struct prover *prover)
 	}
 }
 
-static int prove_all(void *data)
+int prover_compile(struct prover *prover)
 {
-	struct prover *prover = data;
 	const struct compile_input *first = &prover->variants->items[0];
-	uint64_t space = DFW_SPACE_ALL;
 	int r = compile_selectors(prover, *first);
 
 	for (size_t i = 0; r == 0 && i < prover->variants->nr; i++)
@@ -1067,14 +1035,36 @@ static int prove_all(void *data)
 	prover->origins = arena_new(&prover->arena, struct vport_origin, first->nr_vports);
 	prover->learning_work = LEARNING_WORK;
 	index_vports(prover);
+	timeline_init(&prover->timeline, first->policy, NULL);
+	return 0;
+}
+
+void prover_free(struct prover *prover)
+{
+	list_for_each (tables, &prover->tables)
+		compiled_free(*tables);
+	arena_free(&prover->search.arena);
+	arena_free(&prover->space.arena);
+	arena_free(&prover->timeline.arena);
+	arena_free(&prover->arena);
+}
+
+static int prove_all(void *data)
+{
+	struct prover *prover = data;
+	const struct compile_input *first = &prover->variants->items[0];
+	uint64_t space = DFW_SPACE_ALL;
+	const int r = prover_compile(prover);
+
+	if (r < 0)
+		return r;
 	list_for_each (assertion, &first->policy->assertions)
 		*list_push(prover->out, prover->results) = (struct assertion_result){
 			.file = arena_strdup(prover->out, (*assertion)->place.file),
 			.line = (*assertion)->place.line,
 			.assertion = model_rule_text(prover->out, *assertion)};
-	timeline_init(&prover->timeline, first->policy, NULL);
 	while ((space = regions_space_after(prover->tables.items[0], prover->vports, space))) {
-		sample_space(prover, space);
+		prover_sample_space(prover, space);
 		for (uint32_t n = 0; n < prover->results->nr; n++)
 			prove_assertion(prover, n);
 	}
@@ -1090,11 +1080,6 @@ int policy_prove(const struct compile_inputs *variants, const struct proof_facts
 	struct prover prover = {variants, facts, arena, results, errors, .search.work = MAX_WORK};
 	const int r = arena_try(prove_all, &prover);
 
-	list_for_each (tables, &prover.tables)
-		compiled_free(*tables);
-	arena_free(&prover.search.arena);
-	arena_free(&prover.space.arena);
-	arena_free(&prover.timeline.arena);
-	arena_free(&prover.arena);
+	prover_free(&prover);
 	return r;
 }

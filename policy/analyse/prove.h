@@ -6,6 +6,7 @@
 
 #include "common/encoding/record.h"
 #include "policy/compile/tables_codec.h"
+#include "policy/language/model.h"
 
 enum assertion_outcome {
 	ASSERTION_EMPTY, /* it describes no packet */
@@ -55,6 +56,9 @@ struct compile_inputs {
 	F(u16, port, VIEWER, "its destination port, if the protocol has ports")
 RECORD_DECLARE(kept_flow, KEPT_FLOW_FIELDS);
 
+/* Returns the values of the map l4_classes that the flow's service may have. */
+struct range kept_flow_values(const struct kept_flow *flow);
+
 /* What decides packets beside the rules. */
 #define PROOF_FACTS_FIELDS(F)                                                                      \
 	F(boolean, is_offline, VIEWER, "the members that groups get at run time are unknown")      \
@@ -62,6 +66,9 @@ RECORD_DECLARE(kept_flow, KEPT_FLOW_FIELDS);
 	F(kept_flow_list, kept, VIEWER, "the flows that outlive their rules")                      \
 	F(string_list, unlisted, VIEWER, "the vports whose kept flows are unknown")
 RECORD_DECLARE(proof_facts, PROOF_FACTS_FIELDS);
+
+/* Whether the built-in group `internet` has the address, provided that no vport has it. */
+bool address_is_internet(const struct dfw_addr *address);
 
 /* Gives each assertion a result in the arena. Returns as policy_compile_beside(). */
 int policy_prove(const struct compile_inputs *variants, const struct proof_facts *facts,

@@ -16,7 +16,7 @@ struct peer_search {
 };
 
 /* A link-local address does not count, since a VM has one whatever else it uses. */
-static bool lacks_address(const struct policy_vport *vport)
+bool vport_lacks_address(const struct policy_vport *vport)
 {
 	for (size_t i = 0; i < vport->nr_addresses; i++)
 		if (!addr_is_link_local6(&vport->addresses[i]))
@@ -86,7 +86,7 @@ struct unaddressed_peers unaddressed_peers(struct arena *arena, const struct pol
 	LIST_OF(struct policy_vport) lacking = {};
 
 	for (size_t i = 0; i < nr; i++)
-		if (lacks_address(&vports[i]) && !learns_before_use(policy, &vports[i]))
+		if (vport_lacks_address(&vports[i]) && !learns_before_use(policy, &vports[i]))
 			*list_push(arena, &lacking) = vports[i];
 	if (lacking.nr == 0)
 		return search.found;

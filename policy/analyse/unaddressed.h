@@ -16,6 +16,9 @@ struct unaddressed_peers {
 	bool incomplete; /* the policy has too many patterns to check all rules */
 };
 
+/* Whether the vport has no address or prefix, other than link-local ones. */
+bool vport_lacks_address(const struct policy_vport *vport);
+
 /* The result is allocated from `arena`, and points into the policy and the vports. */
 struct unaddressed_peers unaddressed_peers(struct arena *arena, const struct policy *policy,
 					   const struct policy_vport *vports, size_t nr);

@@ -505,6 +505,9 @@ static void change_policy(int t)
 	call(t, true, "policy-rollback", "{'dry_run':true}");
 	call(t, true, "audit", "{}");
 	CHECK(or_show(strstr(printed, tier), "audit"));
+	call(t, true, "report", "{'sum_by':'vport','page':true}");
+	CHECK(or_show(strstr(json_text_or(result, "html", ""), "old: drop service tcp 9"),
+		      "report"));
 }
 
 static void use_group(int t, int g)

@@ -83,11 +83,24 @@ packets_agree() {
         done
     done
 }
+# The ports that the report shows open between two VMs are exactly those that connect.
+report_agrees() {
+    local shown
+    saying ctl -j report --by vport || return 1
+    shown=$(jq -r 'def names($port): [scan("tcp ([0-9]+)-?([0-9]*)") | map(tonumber?)] |
+            any(first <= $port and $port <= last);
+        def opens($port): startswith("any") != names($port);
+        .cells[] | select(.from + .to | test("^vm.vm")) | (81, 82, 83) as $port |
+        select(any(.services[].ports; opens($port))) |
+        "verdict-\(.from[2:])-\(.to[2:])-\($port)"' "$TMP/out")
+    [[ $shown == "$(cd "$TMP" && grep -l allow verdict-*)" ]] ||
+        because "the report opens $shown under $(cat "$TMP/rules")"
+}
 round() {
     local verdict wanted
     ROUND=$((ROUND + 1))
     draw_policy >"$TMP/rules" && saying ctl policy apply "$TMP/rules" && probe_all &&
-        misdirect_all || return 1
+        misdirect_all && report_agrees || return 1
     for verdict in {allow,drop}{,,,,}; do
         draw_match
         cat "$TMP/rules" - <<<"assert $verdict $MATCH" >"$TMP/asserted"
@@ -98,6 +111,6 @@ round() {
         (($? == wanted)) || because "$(cat "$TMP/asserted" "$TMP/out")" || return 1
     done
 }
-for n in {1..15}; do it "ten assertions about policy $n agree with its packets" round; done
+for n in {1..15}; do it "the report and ten assertions agree with policy $n" round; done
 it "both outcomes are common: $NR_HELD held, $NR_BROKEN were broken" \
     test $((NR_HELD > 20 && NR_BROKEN > 20)) = 1

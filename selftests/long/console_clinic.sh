@@ -122,6 +122,12 @@ each_vm() {
     view "map?by=vport" && holds "all('.node.inside').length == 40" && picture clinic-vms && legible
 }
 it "the map can show each of the 40 VMs" each_vm
+labels_all() {
+    view "map?hosts=1&filter=app=pacs" && picture clinic-labels &&
+        holds "all('.edge').length > 15 && all('.edge text').length == all('.edge').length" &&
+        holds "!overlaps() && !piercings()"
+}
+it "on a small map of VMs each line has its label" labels_all
 on_phone() {
     browse size 390 800 && view "map?filter=app=ceph" && calls backup:cephmon:7010 &&
         shows 7010 .edge && holds "!overlaps() && !piercings()" && picture clinic-phone &&
@@ -173,6 +179,11 @@ charts() {
         holds "the('.chart span').textContent == '1 dropped'" && picture chart-drops
 }
 it "the charts count each connection once, and follow the filters" charts
+folds_administrator() {
+    calls admins:all:22 && view map && shows admins .folded &&
+        holds "all('.edge').filter(edge => edge.textContent.startsWith('admins')).length == 1"
+}
+it "an administrator's ssh to all VMs is folded, but not its other traffic" folds_administrator
 dates() {
     local name day
     day=$(date -d yesterday +%FT%R)
@@ -232,4 +243,24 @@ one_grouping() {
         holds "$names.length == 2 && $names.every(card)"
 }
 it "the map and the readiness have the same groups, with a test VM apart" one_grouping
+rules_csv() {
+    view policy && downloads '^"","true","default in",.*,"[0-9]*","[0-9]*","20.*Z"' "Download all"
+}
+it "the rules' CSV has the defaults, and the hits as numbers and a time" rules_csv
+past_change() {
+    ctl_on a rule add 'vendor: drop service tcp 3390' --comment TICKET-7 --wait 60 >/dev/null &&
+        ctl_on a rule del vendor --wait 60 >/dev/null && view "policy?tab=history" &&
+        press TICKET-7 td && shows "newly blocked" .panel && shows vendor ".panel ins" &&
+        click "the('tbody td')" && shows "newly allowed" .panel && shows vendor ".panel del" &&
+        picture history-change && press TICKET-7 td && press "Review a rollback" &&
+        shows "Roll back to generation" .panel && view audit && downloads 'TICKET-7.*+.*vendor'
+}
+it "the history shows what each change did, and the audit log's CSV has its diff" past_change
+reports() {
+    view report && holds "window.page = the('.report').shadowRoot" && picture report &&
+        holds "page.querySelector('[title^=\"vdi → ehr\"]').textContent.includes('?')" &&
+        holds "getComputedStyle(page.querySelector('.totals')).display == 'flex'" &&
+        downloads '<h1>Segmentation report' Download
+}
+it "the report is shown with its style, and can be saved" reports
 it "no script has failed" no_errors

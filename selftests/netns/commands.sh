@@ -393,6 +393,7 @@ of_cluster() {
 status
 doctor
 audit
+report
 vport on tap3
 bridge list
 cluster status

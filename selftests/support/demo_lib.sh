@@ -37,6 +37,6 @@ demo_link_works() {
 demo_ends_by_key() {
     printf '\r' >&"$KEYS"
     until_true 600 not is_child "$DEMO" || because "it goes on" || return 1
-    demo_says "All checks passed" || return 1
+    demo_says "Open or print /.*/report.html" && demo_says "All checks passed" || return 1
     wait "$DEMO" || because "exit status $?"
 }

@@ -5,6 +5,7 @@
 #include "ops/audit/audit.h"
 #include "ops/flows/flow_log.h"
 #include "ops/policy/policy_records.h"
+#include "ops/report/report.h"
 #include "ops/trace/trace.h"
 #include "libdfw/pins/event_records.h"
 #include "server/access/redact.h"
@@ -184,6 +185,19 @@ static void rewrite_steps(const struct scope *scope, struct arena *arena, struct
 		trace_explain(arena, hop, frame);
 }
 
+/* Writes a report's page, if one was asked for, from the fields that the tenant may see. */
+static void rewrite_page(const struct scope *scope, struct arena *arena,
+			 struct segmentation_report *report)
+{
+	_cleanup_json_ json_t *visible = NULL;
+
+	if (!report->html)
+		return;
+	visible = encode_for_tenant(scope, &type_segmentation_report, report);
+	if (record_decode(segmentation_report, visible, arena, report) == 0)
+		report->html = report_page(arena, report);
+}
+
 /* Removes the name of the policy's main file from an audit log entry. */
 static void hide_main_file(struct audit_entry *entry)
 {
@@ -242,6 +256,8 @@ static void rewrite_for_tenant(const struct scope *scope, const struct value_typ
 		rewrite_steps(scope, arena, value);
 	else if (type == &type_audit_entry)
 		hide_main_file(value);
+	else if (type == &type_segmentation_report)
+		rewrite_page(scope, arena, value);
 	else if (type == &type_revision_origin)
 		hide_other_author(scope, value);
 }

@@ -14,6 +14,7 @@ static const struct right rights[] = {
 	{.operation = "service-list", .editor = true},
 	{.operation = "quota", .editor = true},
 	{.operation = "audit", .editor = true},
+	{.operation = "report", .editor = true},
 	{.operation = "status"},
 	{.operation = "drift"},
 	{.operation = "doctor"},

@@ -14,6 +14,7 @@ import {mapView} from './map.js';
 import {address, h, link, mount, redraw} from './page.js';
 import {action, may, note, timer} from './parts.js';
 import {policyView} from './policy.js';
+import {reportView} from './report.js';
 import {WAIT_MS, applied} from './review.js';
 import {vmsView} from './vms.js';
 import {count} from './words.js';
@@ -28,6 +29,7 @@ const VIEWS = new Map(
     vms: ['VMs', vmsView, 'vport-list'],
     hosts: ['Hosts', hostsView, 'status'],
     audit: ['Audit', auditView, 'audit'],
+    report: ['Report', reportView, 'report'],
     tokens: ['Tokens', tokensView, 'token-list'],
   }),
 );

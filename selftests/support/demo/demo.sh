@@ -2,9 +2,9 @@
 # SPDX-License-Identifier: GPL-2.0
 # Shows the firewall at work, in plain words and with real output: three hosts, six VMs (all
 # namespaces), one policy, a VM that moves with its connections, a host that dies. Then a shop of
-# twelve VMs gets its policy from its own traffic. The demo ends with the console open on that shop.
-# On a terminal, it stays open until the user presses Enter. Where namespaces or BPF are refused,
-# this script runs in a QEMU guest.
+# twelve VMs gets its policy from its own traffic. The demo ends with a report and the console for
+# that shop. On a terminal, the console stays open until the user presses Enter. Where namespaces or
+# BPF are refused, this script runs in a QEMU guest.
 # shellcheck source=selftests/support/shop_lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../shop_lib.sh"
 PATH=$PATH:/usr/sbin:/sbin
@@ -224,8 +224,23 @@ flawless() { until_true 60 sells && (($(shop_failures) == 0)); }
 expect YES "every request of the clients, before and after" flawless
 expect NO "web1 opens the database db1, past the application" reach "${VM[21]}" "${VM_IP[41]}" 5432
 
+step "A report for the auditor: who can reach whom, proved from the rules"
+tee -a "$TMP/shop.dfw" <<'EOP' | sed 's/^/     | /'
+assert drop from tag app=web to tag app=db service postgres
+assert allow from tag app=app to tag app=db service postgres
+EOP
+run "a\$ dfwctl policy apply shop.dfw --wait" ctl_on a policy apply "$TMP/shop.dfw" --wait 20
+shop_guards || end_demo
+words "${DIM}a\$ dfwctl report --since $(since) > report.html$NORMAL"
+FAIL_REASON="the report was not written"
+ctl_on a report --since "$(since)" >"$BUILD/report.html" || end_demo
+if [[ ${DFW_IN_GUEST:-} ]]; then
+    python3 -m base64 "$BUILD/report.html" | sed 's/^/guest: report /'
+fi
+words "Open or print ${DFW_REPORT:-$BUILD/report.html}, which stays after the demo."
+
 step "Explore the shop in the console"
-shop_guards && shop_console "$CONSOLE" || end_demo
+shop_console "$CONSOLE" || end_demo
 if [[ -t 0 && -t 1 ]]; then
     words "Press Enter to end the demo and clean up."
     read -r

@@ -7,6 +7,7 @@
 CONSOLE=$1
 GUEST=$HERE/support/qemu/guest.sh
 export DFW_GUEST_KERNEL=6.1
+export DFW_REPORT=$BUILD/report.html
 RELAY_PORT=1
 TERMINAL=
 [[ -t 0 && -t 1 ]] && TERMINAL=1
@@ -26,7 +27,7 @@ python_files() {
 
 make_image() {
     local postgres=${POSTGRES%/bin} name options=()
-    declare -p CONSOLE RELAY_PORT TERMINAL >"$TMP/settings"
+    declare -p CONSOLE DFW_REPORT RELAY_PORT TERMINAL >"$TMP/settings"
     for name in dfwd dfwctl dfwsyncd dfw-api; do options+=(-p "$BUILD/$name"); done
     for name in tools/privileges.sh selftests/netns/peer.py \
         selftests/support/{demo,lib.sh,cluster_lib.sh,shop_lib.sh}; do
@@ -53,9 +54,14 @@ mkfifo "$TMP"/{keys,screen} && exec {keys}<>"$TMP/keys" || exit 1
     -netdev "user,id=net,restrict=on,hostfwd=tcp:$CONSOLE-:$RELAY_PORT" <&"$keys" >"$TMP/screen" &
 PIDS+=($!)
 
+: >"$DFW_REPORT"
 # QEMU does not get the terminal, since it would leave it in raw mode if it were killed.
 while IFS= read -r -u 3 line; do
     [[ $line != "guest: exit "* ]] || exit "${line##* }"
+    if [[ $line == "guest: report "* ]]; then
+        base64 -di <<<"${line##* }" >>"$DFW_REPORT"
+        continue
+    fi
     echo "$line"
     if [[ $line == *"Press Enter"* ]]; then
         read -r

@@ -1,0 +1,77 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef POLICY_MATRIX_H
+#define POLICY_MATRIX_H
+
+/*
+ * The reachability matrix: for each pair of zones, the services that the rules open between them.
+ * A zone is a set of vports, or of outside addresses.
+ *
+ * A cell is closed only if `assert drop` between its zones would hold. The reverse is not promised:
+ * where an address is uncertain, each rule is taken to do what is worst.
+ */
+
+#include "policy/analyse/prove.h"
+#include "policy/language/model.h"
+
+/* The zones of vports follow these two. */
+enum { ZONE_INTERNET, ZONE_OUTSIDE, ZONE_FIRST_INSIDE };
+
+/* With more zones, the most common cell of each row is listed only once. */
+#define MATRIX_WHOLE_ZONES 64
+#define MATRIX_OTHER_ZONES UINT32_MAX
+
+enum cell_state {
+	CELL_UNPROVEN,
+	CELL_OPEN,
+	CELL_CLOSED,
+	CELL_EMPTY, /* no vport filters between its zones, or they are the same single vport */
+};
+ENUM_DECLARE(cell_state);
+
+/* Why more may pass than the rules open. Of several reasons, the last one here is given. */
+enum cell_doubt {
+	DOUBT_NONE,
+	DOUBT_MEMBERS,
+	DOUBT_UNLISTED,
+	DOUBT_LEARNING,
+	DOUBT_FORGERY,
+	DOUBT_SPACES,
+	DOUBT_KEPT_FLOW,
+	DOUBT_SILENT_HOST,
+	DOUBT_MONITOR,
+	DOUBT_NOT_ENFORCED,
+	DOUBT_UNCHECKED,
+};
+ENUM_DECLARE(cell_doubt);
+
+#define MATRIX_QUESTION_FIELDS(F)                                                                \
+	F(u32, nr_zones, VIEWER, "the number of zones")                                          \
+	F(u32_list, zones, VIEWER, "each vport's zone; in ZONE_OUTSIDE its rules are not asked") \
+	F(string_list, unenforced, VIEWER, "the vports that may not enforce the policy")
+RECORD_DECLARE(matrix_question, MATRIX_QUESTION_FIELDS);
+
+#define OPENING_FIELDS(F)                                                         \
+	F(u32, low, VIEWER, "the first value, as an index of the map l4_classes") \
+	F(u32, high, VIEWER, "the last value, which has the same protocol")       \
+	F(optional_string, out, VIEWER, "the sender's rule; null: none is asked") \
+	F(optional_string, in, VIEWER, "the receiver's rule, likewise")
+RECORD_DECLARE(opening, OPENING_FIELDS);
+
+#define MATRIX_CELL_FIELDS(F)                                                        \
+	F(u32, from, VIEWER, "the senders' zone")                                    \
+	F(u32, to, VIEWER, "the receivers' zone, or MATRIX_OTHER_ZONES")             \
+	F(cell_state, state, VIEWER, "its state")                                    \
+	F(cell_doubt, doubt, VIEWER, "why more may pass")                            \
+	F(opening_list, open, VIEWER, "what passes between their present addresses") \
+	F(opening_list, possible, VIEWER, "what else may pass, if the doubt is about rules")
+RECORD_DECLARE(matrix_cell, MATRIX_CELL_FIELDS);
+
+/* Lists the cells row by row, in the arena. Returns as policy_prove(). */
+int policy_matrix(const struct compile_inputs *variants, const struct proof_facts *facts,
+		  const struct matrix_question *question, struct arena *arena,
+		  struct matrix_cell_list *cells, struct policy_errors *errors);
+
+/* Returns the values of the openings as sorted, merged ranges. */
+struct range_list openings_values(struct arena *arena, const struct opening_list *openings);
+
+#endif

@@ -1,0 +1,456 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Lists the ends of the matrix, and reads from the compiled tables which rules match between two.
+ *
+ * The tables know only the present addresses. An end that stands for others may or may not match a
+ * rule. It is then taken to match if the rule allows, and to miss if the rule denies. */
+#include "policy/analyse/matrix_ends.h"
+#include "common/base/addr.h"
+#include "common/base/hash.h"
+#include "policy/analyse/boxes.h"
+#include "policy/compile/compile.h"
+
+#define STEPS_PER_LIST 64
+
+/* Followed by a vport's index. IANA has not assigned 5fff::/16, so hardly any rule names it. */
+static const uint8_t placeholder_prefix[12] = {0x5f, 0xff, 'd', 'f', 'w'};
+
+static bool is_placeholder(const struct dfw_addr *address)
+{
+	return memcmp(address->bytes, placeholder_prefix, sizeof(placeholder_prefix)) == 0;
+}
+
+static void add_placeholder(struct arena *arena, struct policy_vport *vport, uint32_t index)
+{
+	struct dfw_addr *addresses = arena_new(arena, struct dfw_addr, vport->nr_addresses + 1);
+	uint8_t *added = addresses[vport->nr_addresses].bytes;
+
+	for (size_t i = 0; i < vport->nr_addresses; i++)
+		addresses[i] = vport->addresses[i];
+	memcpy(added, placeholder_prefix, sizeof(placeholder_prefix));
+	memcpy(added + sizeof(placeholder_prefix), &index, sizeof(index));
+	vport->addresses = addresses;
+	vport->nr_addresses++;
+	vport->nr_learned++;
+}
+
+struct compile_input zone_ends_prepare(struct arena *arena, struct compile_input input)
+{
+	struct policy_vport *vports = arena_new(arena, struct policy_vport, input.nr_vports);
+	struct policy *policy = arena_copy(arena, input.policy, sizeof(*policy));
+	struct dfw_profile profile;
+
+	policy->assertions.nr = 0;
+	for (uint32_t i = 0; i < input.nr_vports; i++) {
+		vports[i] = input.vports[i];
+		if (!vports[i].ambiguous && profile_of_vport(policy, &vports[i], &profile) == 0 &&
+		    profile.flags & DFW_PROFILE_LEARN)
+			add_placeholder(arena, &vports[i], i);
+	}
+	input.policy = policy;
+	input.vports = vports;
+	return input;
+}
+
+static bool names_addresses(const struct compiler *compiler, const struct operand_list *list)
+{
+	list_for_each (operand, list)
+		if (operand_has_addresses(compiler, operand))
+			return true;
+	return false;
+}
+
+/* ---- Listing --------------------------------------------------------------------------------- */
+
+static void add_zone_end(struct zone_ends *ends, enum dfw_direction direction, struct zone_end end)
+{
+	struct prover *prover = ends->prover;
+	uint64_t key[2] = {};
+	uint64_t traits[] = {end.zone, end.address, end.is_private, end.vport != NULL, 0};
+	struct zone_end *known;
+	uint32_t id;
+
+	end.direction = direction;
+	end.has_one_vport = end.vport != NULL;
+	if (end.zone >= ZONE_FIRST_INSIDE) {
+		const struct vport_rules *rules = &prover->rules[end.vport - prover->vports];
+
+		end.tables = rules->tables;
+		end.ruleset = &prover->tables.items[end.tables]
+				       ->rulesets[rules->compiled->ruleset[direction]];
+	}
+	traits[4] = (uintptr_t)end.ruleset;
+	hash_bytes_both(key, traits, sizeof(traits));
+	hash_bytes_both(key, end.classes, prover->tables.nr * sizeof(*end.classes));
+	if (end.address == ADDRESS_LEARNED && end.vport && prover->space.classes.of_vport)
+		key[0] ^= prover->space.classes.of_vport[end.vport - prover->vports];
+	if (hash_table_number(ends->arena, &ends->by_key[direction], key, sizeof(key), &id))
+		*list_push(ends->arena, &ends->of[direction]) = end;
+	known = &ends->of[direction].items[id];
+	known->families |= end.families;
+	known->has_one_vport &= known->vport == end.vport;
+}
+
+static void add_both_ways(struct zone_ends *ends, struct zone_end end)
+{
+	add_zone_end(ends, DFW_OUT, end);
+	add_zone_end(ends, DFW_IN, end);
+}
+
+static void add_present_address(struct zone_ends *ends, struct zone_end end,
+				const struct dfw_addr *address)
+{
+	end.classes = prover_address_kind(ends->prover, address).classes;
+	end.families = addr_is_v4(address) ? FAMILY_V4 : FAMILY_V6;
+	end.is_private = dfw_address_is_private(address);
+	add_both_ways(ends, end);
+}
+
+/* A VM that has no IPv4 address yet counts as having one that no rule names. */
+static void add_learner(struct zone_ends *ends, struct zone_end end,
+			const struct dfw_addr *placeholder)
+{
+	bool has_v4 = false;
+
+	for (size_t i = 0; i < end.vport->nr_addresses; i++)
+		has_v4 |= addr_is_v4(&end.vport->addresses[i]);
+	end.classes = prover_address_kind(ends->prover, placeholder).classes;
+	end.is_private = true;
+	if (!has_v4 || !ends->has_address_rules)
+		add_both_ways(ends, end);
+	end.address = ADDRESS_LEARNED;
+	end.is_private = false;
+	if (ends->has_address_rules)
+		add_both_ways(ends, end);
+}
+
+/* Adds the vport with the addresses that it does not have. */
+static void add_unlisted(struct zone_ends *ends, struct zone_end end,
+			 const struct compiled_vport *compiled)
+{
+	const struct policy_vport *vport = end.vport;
+	/* Such a vport takes each destination for its own while it has no address. */
+	const bool may_own_all = compiled->profile.flags & DFW_PROFILE_LEARN &&
+				 vport->only_learned && !vport->learns_by_default;
+
+	if (!vport_has_addresses(vport))
+		add_both_ways(ends, end);
+	end.address = ADDRESS_ANY_OWN;
+	if (owns_every_address(vport, compiled, DFW_OUT))
+		add_zone_end(ends, DFW_OUT, end);
+	if (may_own_all || owns_every_address(vport, compiled, DFW_IN))
+		add_zone_end(ends, DFW_IN, end);
+	end.address = ADDRESS_ANY_FOREIGN;
+	if (!owns_every_address(vport, compiled, DFW_IN))
+		add_zone_end(ends, DFW_IN, end);
+}
+
+static void add_own_addresses(struct zone_ends *ends, struct zone_end end)
+{
+	const struct policy_vport *vport = end.vport;
+	struct prover *prover = ends->prover;
+
+	for (size_t i = 0; i < vport->nr_addresses; i++) {
+		if (is_placeholder(&vport->addresses[i]))
+			add_learner(ends, end, &vport->addresses[i]);
+		else
+			add_present_address(ends, end, &vport->addresses[i]);
+	}
+	for (size_t i = 0; i < vport->nr_prefixes && prover->search.work >= 0; i++) {
+		const struct policy_prefix *prefix = &vport->prefixes[i];
+
+		list_for_each (address, &prover->space.inside)
+			if (prefix_has(&prefix->address, prefix->bits, address))
+				add_present_address(ends, end, address);
+		add_present_address(ends, end, &prefix->address);
+		prover->search.work -= (int64_t)prover->space.inside.nr;
+	}
+}
+
+static uint32_t zone_of_outside(const struct dfw_addr *address)
+{
+	return address_is_internet(address) ? ZONE_INTERNET : ZONE_OUTSIDE;
+}
+
+static void add_outside(struct zone_ends *ends, struct zone_end end)
+{
+	/* Where the internet begins or ends, perhaps within a prefix of the policy. */
+	static const char *const borders[] = {
+		"1.0.0.0",    "10.0.0.0",    "11.0.0.0",    "100.64.0.0",  "100.128.0.0",
+		"127.0.0.0",  "128.0.0.0",   "169.254.0.0", "169.255.0.0", "172.16.0.0",
+		"172.32.0.0", "192.168.0.0", "192.169.0.0", "224.0.0.0",   "2000::",
+		"4000::",     "fc00::"};
+	struct space_samples *space = &ends->prover->space;
+	struct dfw_addr address;
+
+	for (size_t i = 0; i < ARRAY_SIZE(borders); i++)
+		if (addr_parse(borders[i], &address) == 0)
+			prover_address_kind(ends->prover, &address);
+	list_for_each (kind, &space->kinds) {
+		end.zone = zone_of_outside(&kind->example);
+		if (kind->is_outside)
+			add_present_address(ends, end, &kind->example);
+	}
+	if (!space->classes.vports.nr || !ends->has_address_rules)
+		return;
+	/* An address that a vport has learned may pass to a machine outside. */
+	end.address = ADDRESS_LEARNED;
+	for (end.zone = 0; end.zone < ZONE_FIRST_INSIDE; end.zone++) {
+		end.is_private = end.zone == ZONE_OUTSIDE;
+		add_both_ways(ends, end);
+	}
+}
+
+static void survey_rules(struct zone_ends *ends, const struct compiler *compiler)
+{
+	for (size_t i = 0; i < compiler->nr_rules; i++) {
+		const struct rule *rule = compiler->rules[i];
+
+		ends->has_uncertain_members |= rule->names || ends->prover->openness;
+		ends->has_address_rules |= rule->names || names_addresses(compiler, &rule->from) ||
+					   names_addresses(compiler, &rule->to);
+	}
+}
+
+void zone_ends_list(struct zone_ends *ends)
+{
+	struct prover *prover = ends->prover;
+	struct zone_end end = {.families = BOTH_FAMILIES,
+			       .classes = arena_new(ends->arena, uint32_t, prover->tables.nr)};
+
+	for (size_t i = 1; i < prover->tables.nr; i++)
+		survey_rules(ends, prover->tables.items[i]->compiler);
+	add_outside(ends, end);
+	for (size_t i = 0; i < ends->question->zones.nr; i++) {
+		const struct compiled_vport *compiled = prover->rules[i].compiled;
+		const bool is_asked = ends->question->zones.items[i] >= ZONE_FIRST_INSIDE;
+
+		end.vport = &prover->vports[i];
+		end.zone = ends->question->zones.items[i];
+		if (!vport_in_space(end.vport, prover->space.id) ||
+		    (end.vport->ambiguous && !is_asked) || (is_asked && !compiled))
+			continue;
+		add_own_addresses(ends, end);
+		if (is_asked)
+			add_unlisted(ends, end, compiled);
+	}
+}
+
+/* ---- Matching -------------------------------------------------------------------------------- */
+
+enum match { MATCH_NEVER = 1, MATCH_ALWAYS = 2, MATCH_MAYBE = MATCH_NEVER | MATCH_ALWAYS };
+
+/* One end of a rule. */
+struct rule_side {
+	const struct compiler *compiler;
+	const struct operand_list *list;
+	bool is_remote;
+	bool in_tables; /* they say that it matches the end's class */
+};
+
+static bool tells_vports_apart(const struct operand_list *list)
+{
+	list_for_each (operand, list) {
+		if (operand_is_selector(operand))
+			return true;
+		if (operand->kind == OPERAND_GROUP && !group_is_internet(operand->group) &&
+		    (operand->group->has_vports || operand->group->excepts_vports))
+			return true;
+	}
+	return false;
+}
+
+static bool may_come_to_have(const struct zone_end *end, const struct equivalent_addresses *address)
+{
+	if (end->vport)
+		return address->is_learnable;
+	return !address->owners.nr && (zone_of_outside(&address->example) == end->zone);
+}
+
+static enum match try_learned(struct prover *prover, const struct rule_side *side,
+			      const struct zone_end *end)
+{
+	struct evaluator evaluator = {side->compiler->policy, .has_member = equivalence_has_member};
+	_cleanup_arena_ struct arena arena = {};
+	enum match match = 0;
+
+	list_for_each (address, &prover->space.classes.addresses) {
+		struct subject *subject;
+
+		if (!may_come_to_have(end, address))
+			continue;
+		evaluator.data = address;
+		evaluator.steps += 16 + evaluator.policy->groups.nr / 16;
+		subject = evaluate_subject(&arena, &evaluator, &address->example);
+		if (end->vport)
+			evaluate_add_owner(&arena, subject, end->vport);
+		match |= evaluate_operands(subject, side->list, false) ? MATCH_ALWAYS : MATCH_NEVER;
+		if (match == MATCH_MAYBE)
+			break;
+	}
+	prover->search.work -= (int64_t)(evaluator.steps + prover->space.classes.addresses.nr);
+	return match ? match : MATCH_NEVER;
+}
+
+static enum match match_learned(struct zone_ends *ends, const struct rule_side *side,
+				const struct zone_end *end)
+{
+	uintptr_t key[] = {(uintptr_t)side->list, end->vport ? ZONE_FIRST_INSIDE : end->zone, 0};
+	enum match *match;
+
+	if (end->vport && tells_vports_apart(side->list)) {
+		key[2] = (uintptr_t)end->vport;
+		ends->depends_on_vport |= side->is_remote;
+	}
+	match = hash_table_find(&ends->learned_matches, key, sizeof(key));
+	if (match)
+		return *match;
+	match = arena_new(ends->arena, enum match, 1);
+	*match = try_learned(ends->prover, side, end);
+	hash_table_add(ends->arena, &ends->learned_matches,
+		       arena_copy(ends->arena, key, sizeof(key)), sizeof(key), match);
+	return *match;
+}
+
+static bool accepts_all(const struct operand_list *list)
+{
+	list_for_each (operand, list)
+		if (operand->kind != OPERAND_ANY || operand->negated)
+			return false;
+	return true;
+}
+
+static enum match match_side(struct zone_ends *ends, const struct rule_side *side,
+			     const struct zone_end *end, bool at_worst)
+{
+	const bool is_any = end->address >= ADDRESS_ANY_OWN;
+
+	if (at_worst && prover_is_open(ends->prover, side->list))
+		return MATCH_MAYBE;
+	if (is_any && side->is_remote && !accepts_all(side->list))
+		return MATCH_MAYBE;
+	if (end->address == ADDRESS_PRESENT || !names_addresses(side->compiler, side->list))
+		return side->in_tables ? MATCH_ALWAYS : MATCH_NEVER;
+	if (is_any)
+		return MATCH_MAYBE;
+	return match_learned(ends, side, end);
+}
+
+/* A host name counts as an outside address. That it leads to a vport is only a doubt, as is that a
+ * public name has an address that is neither private nor on the internet. */
+static bool may_be_named(const struct rule *rule, const struct zone_end *peer, bool at_worst)
+{
+	static const struct dfw_addr private_example = {{0xfd}}, public_example = {{0x20}};
+	const bool is_private = peer->is_private || (peer->zone == ZONE_OUTSIDE && !at_worst);
+
+	if (!rule->names || (peer->vport && !at_worst))
+		return false;
+	return rule_may_match_by_name(rule, !peer->direction,
+				      is_private ? &private_example : &public_example);
+}
+
+/* Fills ends->next. */
+static void list_matching(struct zone_ends *ends, const struct zone_end *local,
+			  const struct zone_end *peer, bool at_worst)
+{
+	const struct compiler *compiler = ends->prover->tables.items[local->tables]->compiler;
+	const struct compiled_ruleset *ruleset = local->ruleset;
+	const bool is_foreign = local->address == ADDRESS_ANY_FOREIGN;
+	const size_t nr = ruleset->header.nr_rules;
+	const bool in = local->direction == DFW_IN;
+	uint64_t of_local[ROW_WORDS] = {}, of_peer[ROW_WORDS] = {};
+	const struct tier *may_be_passed = NULL;
+
+	ruleset_add_row(ruleset, is_foreign ? DFW_DIM_LOCAL_FOREIGN : DFW_DIM_LOCAL_OWN,
+			local->classes[local->tables], of_local);
+	ruleset_add_row(ruleset, DFW_DIM_REMOTE, peer->classes[local->tables], of_peer);
+	ends->prover->search.work -= STEPS_PER_LIST + (int64_t)nr;
+	for (size_t i = 0; i < nr; i++) {
+		const struct dfw_rule_info *info = &ruleset->rules[i];
+		struct rule_side near = {compiler, .in_tables = bitmap_test(of_local, i)};
+		struct rule_side far = {compiler, .is_remote = true,
+					.in_tables = bitmap_test(of_peer, i)};
+		const struct rule *rule;
+		enum match here, there;
+		bool is_certain;
+
+		if (!far.in_tables && peer->address == ADDRESS_PRESENT &&
+		    !(info->flags & DFW_RULE_NAMES) && !ends->prover->openness)
+			continue;
+		rule = policy_rule_by_id(compiler->policy, info->id);
+		near.list = in ? &rule->to : &rule->from;
+		far.list = in ? &rule->from : &rule->to;
+		here = match_side(ends, &near, local, at_worst);
+		there = MATCH_NEVER;
+		if (!dfw_rule_has_server_name(info))
+			there = match_side(ends, &far, peer, at_worst);
+		if (may_be_named(rule, peer, at_worst))
+			there |= MATCH_ALWAYS;
+		if (here == MATCH_NEVER || there == MATCH_NEVER)
+			continue;
+		is_certain = here == MATCH_ALWAYS && there == MATCH_ALWAYS;
+		/* After an uncertain `pass`, the tier can still allow, but no longer denies. */
+		if (rule->action == DFW_ACTION_PASS && !is_certain)
+			may_be_passed = rule->tier;
+		if (rule->action == DFW_ACTION_ALLOW || (is_certain && rule->tier != may_be_passed))
+			*list_push(ends->arena, &ends->next) =
+				(struct path_rule){info, rule, local->direction, !is_certain};
+	}
+	*list_push(ends->arena, &ends->next) =
+		(struct path_rule){&ruleset->rules[nr], .direction = local->direction};
+}
+
+/* Returns the one list that equals ends->next. */
+static const struct matching_rules *share_matching(struct zone_ends *ends)
+{
+	struct matching_rules *rules;
+	uint64_t key[2] = {};
+
+	list_for_each (one, &ends->next) {
+		const uint64_t identity[] = {(uintptr_t)one->rule, one->direction, one->by_name};
+
+		hash_bytes_both(key, identity, sizeof(identity));
+	}
+	rules = hash_table_find(&ends->lists, key, sizeof(key));
+	if (rules)
+		return rules;
+	rules = arena_new(ends->arena, struct matching_rules, 1);
+	ends->prover->search.work -= (int64_t)(ends->next.nr * sizeof(struct path_rule));
+	list_for_each (one, &ends->next) {
+		*list_push(ends->arena, &rules->list) = *one;
+		rules->may_allow |= one->info->action == DFW_ACTION_ALLOW;
+	}
+	return hash_table_add(ends->arena, &ends->lists, arena_copy(ends->arena, key, sizeof(key)),
+			      sizeof(key), rules);
+}
+
+const struct matching_rules *zone_ends_match(struct zone_ends *ends, struct zone_end *local,
+					     const struct zone_end *peer, bool at_worst)
+{
+	static const struct matching_rules not_asked = {.may_allow = true};
+	const struct matching_rules *rules;
+	struct peer_key key;
+
+	if (!local->ruleset)
+		return &not_asked;
+	memset(&key, 0, sizeof(key));
+	key.row = ruleset_row_ref(local->ruleset, DFW_DIM_REMOTE, peer->classes[local->tables]);
+	key.traits = peer->address << 4 | peer->is_private << 3 | at_worst << 2 |
+		     (peer->vport ? ZONE_FIRST_INSIDE : peer->zone);
+	if (local->last_rules && memcmp(&key, &local->last_peer, sizeof(key)) == 0)
+		return local->last_rules;
+	rules = hash_table_find(&local->rules_by_peer, &key, sizeof(key));
+	if (!rules) {
+		ends->next.nr = 0;
+		ends->depends_on_vport = false;
+		list_matching(ends, local, peer, at_worst);
+		rules = share_matching(ends);
+		if (ends->depends_on_vport)
+			return rules;
+		hash_table_add(ends->arena, &local->rules_by_peer,
+			       arena_copy(ends->arena, &key, sizeof(key)), sizeof(key),
+			       (void *)rules);
+	}
+	local->last_peer = key;
+	local->last_rules = rules;
+	return rules;
+}
