@@ -713,10 +713,15 @@ void registry_retire(struct registry *registry)
 
 		if (entry->kind != ENTRY_VPORT)
 			continue;
-		if (registry_has_older(registry, entry->id, entry->epoch))
-			registry_put_tombstone(registry, entry->id, entry->epoch);
-		else
+		if (!registry_has_older(registry, entry->id, entry->epoch)) {
 			entry_remove(registry, entry);
+		} else if (!entry->deleted) {
+			/* The rebase writes the tombstone. A second write would leave a gap in the
+			 * versions, and nobody asks a host that has left to fill it. */
+			entry->deleted = true;
+			entry->nr = 0;
+			own->nr_deleted++;
+		}
 	}
 	registry_rebase(registry);
 }

@@ -1202,7 +1202,7 @@ static bool parts_host(int h, int lost, const char *command)
 	if (!advises("lost-denial"))
 		return false;
 	for (int vm = TEST_VM; vm < DOMAIN_VM; vm++) {
-		if (vms[vm].host != lost || vms[vm].is_forgotten)
+		if (vms[vm].host != lost)
 			continue;
 		expect(strstr(printed, text("vm%d", vm)), "the refusal omits vm%d", vm);
 		vms[vm].is_forgotten = true;
