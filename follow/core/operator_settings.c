@@ -11,6 +11,7 @@
 #include "common/base/hash.h"
 #include "common/base/word_list.h"
 #include "libdfw/model/vports/kept_settings.h"
+#include "libdfw/model/vports/vm.h"
 #include "follow/core/vports.h"
 
 #define DEFAULTS_TAG	"dfw-defaults"
@@ -226,15 +227,36 @@ void operator_settings_apply(const struct vport_task *task, struct vport_update 
 	keyed_sort(settings->tags);
 }
 
+static bool is_id_of_same_guest(const struct wanted_vport *wanted, const char *id)
+{
+	return strncmp(id, wanted->id, followed_guest_length(wanted->id) + 1) == 0;
+}
+
+/* Whether `vport adopt` has made the vport for a NIC that the task's guest still has. */
+static bool is_adopted_nic(const struct vport_task *task, const struct vport_info *vport,
+			   const char *vm_id)
+{
+	if (!streq(vport->status.settings.vm_id, vm_id))
+		return false;
+	dict_for_each (nic, &task->pass->nics)
+		if (is_id_of_same_guest(&task->nic->wanted, nic->wanted.id) &&
+		    is_vport_of(vport, nic))
+			return true;
+	return false;
+}
+
 /* Whether the vport is that of another NIC of the task's guest. A vport with overrides outlasts its
  * NIC. */
 static bool is_of_same_guest(const struct vport_task *task, const struct vport_info *vport,
-			     const char *id)
+			     const char *vm_id)
 {
 	const struct wanted_vport *wanted = &task->nic->wanted;
+	const char *id = existing_id(task->pass->here, vport);
 	const struct nic *nic;
 
-	if (strncmp(id, wanted->id, followed_guest_length(wanted->id) + 1) != 0)
+	if (!id)
+		return is_adopted_nic(task, vport, vm_id);
+	if (!is_id_of_same_guest(wanted, id))
 		return false;
 	nic = dict_get(&task->pass->nics, id);
 	if (!nic)
@@ -245,8 +267,12 @@ static bool is_of_same_guest(const struct vport_task *task, const struct vport_i
 static bool operator_has_set(const struct vport_task *task, const struct vport_info *vport,
 			     const struct string_entry *tag)
 {
+	const struct string_map *platforms = task->nic->wanted.settings.tags;
+
 	if (!is_operators_tag(tag->key) || !streq(existing_tag(vport, tag->key), tag->value))
 		return false;
+	if (!existing_tag(vport, FOLLOW_TAG))
+		return !platforms || !string_map_get(platforms, tag->key);
 	if (task->nic->wanted.overridable)
 		return existing_tag(vport, DEFAULTS_TAG) != NULL;
 	return operator_has_added(task->arena, vport, tag->key);
@@ -256,11 +282,13 @@ void operator_settings_inherit(struct vport_task *task)
 {
 	const struct string_map *candidates = NULL;
 	const char *mode = NULL;
+	vport_vm_id_storage vm_id;
 
-	dict_for_each (vport, &task->pass->here->by_id) {
+	vm_id_of_nic(task->pass->follow->reader->name, task->nic->wanted.id, NULL, vm_id);
+	dict_for_each (vport, &task->pass->here->by_name) {
 		struct string_map common = {};
 
-		if (!is_of_same_guest(task, vport, dict_key(vport)))
+		if (!is_of_same_guest(task, vport, vm_id))
 			continue;
 		if (!candidates) {
 			candidates = &vport->status.settings.tags;

@@ -69,7 +69,7 @@ static void warn_of_proposal(const struct nic *nic, const char *text)
 
 int nic_propose(struct vport_pass *pass, const struct nic *nic)
 {
-	const struct vport_task task = {.pass = pass, .arena = &pass->arena, .nic = nic};
+	struct vport_task task = {.pass = pass, .arena = &pass->arena, .nic = nic};
 	struct vport_update settings = nic->wanted.settings;
 	const char *mac = first_mac(&settings), *name;
 	vport_vm_id_storage vm_id;
@@ -85,6 +85,10 @@ int nic_propose(struct vport_pass *pass, const struct nic *nic)
 	name = vport_task_choose_name(&task);
 	vm_id_of_nic(pass->follow->reader->name, nic->wanted.id, NULL, vm_id);
 	settings.vm_id = vm_id;
+	operator_settings_inherit(&task);
+	list_for_each (tag, settings.tags)
+		tags_add(task.arena, &task.guests_tags, tag->key, tag->value);
+	settings.tags = &task.guests_tags;
 	print_proposal(task.arena, name, &settings);
 	reserve_proposal(pass->here, name, &settings);
 	return 0;

@@ -143,3 +143,18 @@ pinned() {
         because "$(ctl vport show iso)"
 }
 it "the follower keeps an address that the operator has pinned" pinned
+
+adds_nic() {
+    echo "net$1: virtio=bc:24:11:00:79:0$1,bridge=vmbr0" >>"$TMP/pve/qemu-server/111.conf"
+}
+adopts() { hook list && grep '^lab' "$TMP/out" | ctl vport apply - >/dev/null; }
+is_tagged() {
+    [[ $(ctl -j vport show "$1" | jq -r .tags.env) == test ]] || because "$(ctl vport list)"
+}
+adopted_later() {
+    echo "name: lab" >"$TMP/pve/qemu-server/111.conf" && adds_nic 0 && adopts &&
+        ctl vport set lab --tag +env=test &>/dev/null && adds_nic 1 && adopts && is_tagged lab:1
+}
+it "a NIC that is adopted later gets the tags of its VM" adopted_later
+hooked_later() { adds_nic 2 && hook 111 pre-start && is_tagged lab:2; }
+it "...and so does one that the hook adds" hooked_later
