@@ -141,6 +141,7 @@ bool follow_guard_device(struct arena *arena, struct follow_object *object, cons
 /* ---- Readers --------------------------------------------------------------------------------- */
 
 struct follow;
+struct string_set;
 
 /* A platform's own firewall, which --setup retires and --undo brings back. */
 struct platform_firewall {
@@ -175,6 +176,9 @@ struct follow_reader {
 	/* Optional, for a reader that needs no privilege but to read files: returns all patterns
 	 * that it gives to platform_files_scan(), with a NULL after the last. */
 	const char *const *(*files)(void *state);
+	/* Optional: adds the keys of the labels that the platform's own rules test. Given the tags
+	 * of a `guest`, it leaves out those by which other tenants merely allow that guest. */
+	void (*tested_labels)(void *state, const struct string_map *guest, struct string_set *keys);
 	/* Optional: called after each `read` and the resulting updates, whose outcome
 	 * follow_vport_fault() reports. */
 	void (*after_round)(struct follow *follow, void *state);
@@ -238,6 +242,8 @@ const char *follow_vport_unready(const struct follow *follow, const char *id);
 /* Discards the cached list of vports, so that the two functions above answer from fresh data after
  * the next update. The cache can be ten seconds old. */
 void follow_forget_vports(struct follow *follow);
+/* Says that the rules may test other labels now, which a vport may lack. */
+void follow_review_labels(struct follow *follow);
 
 const char *follow_instance(const struct follow *follow);
 /* Returns false for a command that ends by itself, such as --print. */

@@ -7,13 +7,22 @@
 
 #define OMISSION_TAG "dfw-labels"
 
-/* In this order until the vport fits. A project's labels go last, since its tenant must not be able
- * to crowd them out. */
+/* In this order until the vport fits. The labels of a project or a namespace go late, since its
+ * tenant must not be able to crowd them out. */
 static const struct omission {
 	const char *prefix;
-	size_t min_bytes; /* of key and value together */
+	size_t min_bytes;      /* of key and value together */
+	bool loses_allowances; /* also the labels by which only other tenants allow the guest */
 } omissions[] = {
-	{LABEL_TAG, 128}, {LABEL_TAG, 64}, {LABEL_TAG, 48}, {LABEL_TAG, 0}, {PROJECT_TAG, 0}};
+	{.prefix = LABEL_TAG, .min_bytes = 128},
+	{.prefix = LABEL_TAG, .min_bytes = 64},
+	{.prefix = LABEL_TAG, .min_bytes = 48},
+	{.prefix = LABEL_TAG},
+	{.prefix = "pod:"},
+	{.prefix = PROJECT_TAG},
+	{.prefix = "ns:"},
+	{.prefix = "pod:", .loses_allowances = true},
+};
 
 static int read_tested_tags(struct vport_pass *pass)
 {
@@ -50,16 +59,23 @@ static struct string_map *omit_labels(const struct vport_task *task,
 				      const struct string_map *tags)
 {
 	struct string_map *kept = arena_new(task->arena, struct string_map, 1);
+	const struct follow *follow = task->pass->follow;
+	_cleanup_dict_ struct string_set platforms = {};
 
+	if (follow->reader->tested_labels)
+		follow->reader->tested_labels(follow->state,
+					      omission->loses_allowances ? tags : NULL, &platforms);
 	list_for_each (tag, tags)
-		if (!omission_covers(omission, tag) || dict_has(&task->pass->tested_tags, tag->key))
+		if (!omission_covers(omission, tag) ||
+		    dict_has(&task->pass->tested_tags, tag->key) || dict_has(&platforms, tag->key))
 			tags_add(task->arena, kept, tag->key, tag->value);
 	if (!string_map_get(kept, OMISSION_TAG))
 		tags_add(task->arena, kept, OMISSION_TAG, "selected");
 	return kept;
 }
 
-int labels_fit(const struct vport_task *task, struct vport_update *settings, vport_size_check fits)
+int labels_fit(const struct vport_task *task, struct vport_update *settings, vport_size_check fits,
+	       const char **warning)
 {
 	for (size_t i = 0; settings->tags && i < ARRAY_SIZE(omissions); i++) {
 		int r;
@@ -74,6 +90,9 @@ int labels_fit(const struct vport_task *task, struct vport_update *settings, vpo
 			return r;
 		settings->tags = omit_labels(task, &omissions[i], settings->tags);
 		task->pass->follow->vports.omits_labels = true;
+		if (omissions[i].loses_allowances)
+			*warning = "policies select too many of its labels: other namespaces may "
+				   "not match them";
 	}
 	return 0;
 }

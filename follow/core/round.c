@@ -192,9 +192,9 @@ static char *reconcile_policy(struct follow *follow, bool checks_members)
 			why = must_have(strdup(failure_text(r)));
 		if (changed_by_others || !was_equal || r < 0 || follow->tiers.redefined)
 			checks_members = true;
-		if (follow->tiers.equal != was_equal || follow_has_vport_warnings(follow) ||
-		    follow->vports.omits_labels)
+		if (follow->tiers.equal != was_equal || follow_has_vport_warnings(follow))
 			follow->vports.stale = true;
+		follow_review_labels(follow);
 	}
 	/* Update group members even if the policy update failed, since the active rules use
 	 * them. */

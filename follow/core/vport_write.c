@@ -268,11 +268,12 @@ static int write_settings(const struct vport_task *task, const struct vport_upda
 }
 
 /* Writes these settings, and then ends the follower's own quarantine if the vport is in it. */
-static int write_and_release(const struct vport_task *task, const struct vport_update *given)
+static int write_and_release(const struct vport_task *task, const struct vport_update *given,
+			     const char **warning)
 {
 	struct vport_update settings = *given;
 	struct vport_info *vport;
-	int r = labels_fit(task, &settings, entry_fits);
+	int r = labels_fit(task, &settings, entry_fits, warning);
 
 	if (r == 0)
 		r = write_settings(task, &settings, false);
@@ -373,12 +374,13 @@ static int write_with_routes(const struct vport_task *task, const struct wanted_
 		routed.ips = strings_new(task->arena);
 		strings_extend(task->arena, routed.ips, wanted->settings.ips);
 		strings_extend(task->arena, routed.ips, &wanted->routes);
-		r = write_and_release(task, &routed);
+		r = write_and_release(task, &routed, warning);
 		if (!is_refusal(r))
 			return r;
-		*warning = arena_strdup(task->arena, failure_text(r));
+		*warning = arena_printf(task->arena, "%s; its vport does without its routes",
+					failure_text(r));
 	}
-	return write_and_release(task, &wanted->settings);
+	return write_and_release(task, &wanted->settings, warning);
 }
 
 int vport_task_write(const struct vport_task *task, const struct wanted_vport *wanted)
@@ -391,7 +393,7 @@ int vport_task_write(const struct vport_task *task, const struct wanted_vport *w
 	else
 		r = write_with_routes(task, wanted, &why);
 	if (r == 0 && why)
-		return fail(-ECANCELED, "%s; its vport does without its routes", why);
+		return fail(-ECANCELED, "%s", why);
 	if (!is_refusal(r) || filters_host(&wanted->settings))
 		return r;
 
@@ -400,7 +402,7 @@ int vport_task_write(const struct vport_task *task, const struct wanted_vport *w
 		struct vport_update without_ips = wanted->settings;
 
 		without_ips.ips = strings_new(task->arena);
-		r = write_and_release(task, &without_ips);
+		r = write_and_release(task, &without_ips, &why);
 		if (r == 0)
 			return fail(-ECANCELED, "%s; its vport does without", why);
 		if (!is_refusal(r))

@@ -250,6 +250,12 @@ void follow_forget_vports(struct follow *follow)
 	follow->vports.stale = true;
 }
 
+void follow_review_labels(struct follow *follow)
+{
+	if (follow->vports.omits_labels)
+		follow_forget_vports(follow);
+}
+
 /* The last pass's vport list stays valid while all its vports are filtering and still wanted. */
 static bool may_use_cache(const struct vport_pass *pass)
 {
@@ -291,6 +297,7 @@ static int reconcile_from_list(struct vport_pass *pass)
 			dict_remove(&follow->vports.losses, id);
 	follow->vports.awaits_other_host = false;
 	follow->vports.awaits_guest = false;
+	follow->vports.omits_labels = false;
 	if (stops_report(pass) < 0)
 		failure_forget();
 	arrivals_update(pass);

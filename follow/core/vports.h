@@ -144,8 +144,9 @@ const char *remove_taken_addresses(const struct vport_task *task, const struct v
 typedef bool (*vport_size_check)(const struct vport_task *task, const struct vport_update *given);
 
 /* Leaves out labels that the policy does not test, if the vport would be too large with them.
- * Returns 0, or fail() if dfwd does not answer. */
-int labels_fit(const struct vport_task *task, struct vport_update *settings, vport_size_check fits);
+ * Sets *warning if a rule may miss one. Returns 0, or fail() if dfwd does not answer. */
+int labels_fit(const struct vport_task *task, struct vport_update *settings, vport_size_check fits,
+	       const char **warning);
 
 /* ---- proposals.c ----------------------------------------------------------------------------- */
 

@@ -59,7 +59,6 @@ static void describe_pod(struct translation *t, const struct kube_pod *pod,
 	tags_add(arena, settings->tags, NETWORK_TAG, nic->network);
 	if (nic->class)
 		tags_add(arena, settings->tags, CLASS_TAG, nic->class);
-	kube_fit_tags(t, pod, settings->tags);
 }
 
 /* The pickup ignores a connection's direction, so a tenant could use it to bypass such a rule. */

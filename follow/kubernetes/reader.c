@@ -487,15 +487,12 @@ static void take_cached_nics(struct follow *follow, struct kubernetes *kube)
 	failure_forget();
 }
 
-static void keep_operators_tags(struct follow *follow, struct kubernetes *kube)
+static void list_tested_labels(void *state, const struct string_map *guest, struct string_set *keys)
 {
-	_cleanup_arena_ struct arena arena = {};
-	struct change_counters active;
+	const struct kubernetes *kube = state;
+	const char *namespace = guest ? string_map_get(guest, NAMESPACE_TAG) : NULL;
 
-	if (follow_query(follow, follower_changes, &arena, NULL, &active) < 0)
-		failure_forget();
-	else if (kube_keep_tags(kube->translation, &active.tested_tags))
-		kube_translate(kube->translation, hand_over, follow);
+	kube_tested_labels(kube->translation, namespace, keys);
 }
 
 /* Pauses between its runs, so that many endpoints do not slow each round down. */
@@ -593,7 +590,8 @@ static int read_kubernetes(struct follow *follow, void *state)
 	if (r < 0)
 		return r;
 	kube_translate(kube->translation, hand_over, follow);
-	keep_operators_tags(follow, kube);
+	if (kube_take_policy_change(kube->translation))
+		follow_review_labels(follow);
 	close_blocked_services(follow, kube);
 	for (size_t i = 0; i < kube->watch.nr_streams; i++)
 		warn_of_unknown_version(follow, &kube->watch.streams[i]);
@@ -689,6 +687,7 @@ const struct follow_reader kubernetes_follower = {
 	.knows_devices = true,
 	.open = open_kubernetes,
 	.read = read_kubernetes,
+	.tested_labels = list_tested_labels,
 	.after_round = answer_callers,
 	.close = close_kubernetes,
 	.leave = leave_kubernetes,

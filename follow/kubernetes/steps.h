@@ -44,7 +44,7 @@ enum kube_stage {
 enum kube_topic {
 	TOPIC_SEARCH,	/* per selector query: its groups and their size */
 	TOPIC_ADDRESS,	/* by address: the pod that has it in the pod network */
-	TOPIC_POLICIES, /* per namespace: its network policies; "": those of any */
+	TOPIC_POLICIES, /* per namespace: its network policies */
 	/* The remaining topics are global, and use the name "". */
 	TOPIC_CLUSTER_POLICIES,
 	TOPIC_NODES,
@@ -116,7 +116,7 @@ struct translation {
 	struct nic_dicts nics_of; /* by "NAMESPACE/POD", then by vport id */
 	/* source addresses of the node's connections to its pods */
 	struct string_set node_ips;
-	struct string_set operators_tags;	       /* see kube_keep_tags() */
+	bool policies_changed;			       /* see kube_take_policy_change() */
 	DICT_OF(const struct pod_addresses) addresses; /* by "NAMESPACE/POD" */
 	/* by "NETWORK ADDRESS": the pods that claim the address */
 	struct pod_dicts holders;
@@ -199,11 +199,6 @@ const struct kube_pod *kube_holder(struct translation *t, const char *address);
 void kube_index_nics(struct translation *t, struct string_set *keys);
 /* Updates the indexes after a change of a pod, or of its namespace, VM or NICs. */
 void kube_index_pod(struct translation *t, const char *key);
-
-/* ---- labels.c -------------------------------------------------------------------------------- */
-
-/* Removes labels from the tags of a pod's vport, if these are too large for a cluster. */
-void kube_fit_tags(struct translation *t, const struct kube_pod *pod, struct string_map *tags);
 
 /* ---- vms.c ----------------------------------------------------------------------------------- */
 

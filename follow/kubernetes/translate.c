@@ -56,6 +56,7 @@ static void note_changes(struct translation *t, enum kube_kind kind, const char 
 		break;
 	case KUBE_KIND_CLUSTER_POLICY:
 		kube_sort_cluster_policies(t);
+		t->policies_changed = true;
 		kube_invalidate(t, TOPIC_CLUSTER_POLICIES, "");
 		dict_for_each_key (name, names)
 			kube_schedule(t, STAGE_CLUSTER, name);
@@ -63,7 +64,7 @@ static void note_changes(struct translation *t, enum kube_kind kind, const char 
 	case KUBE_KIND_NETWORK_POLICY:
 	case KUBE_KIND_MULTI_POLICY:
 		kube_invalidate(t, TOPIC_POLICIES, namespace);
-		kube_invalidate(t, TOPIC_POLICIES, "");
+		t->policies_changed = true;
 		kube_schedule(t, STAGE_NAMESPACE, namespace);
 		break;
 	}
@@ -118,7 +119,6 @@ void kube_translation_free(struct translation *t)
 	dict_clear(&t->first_pods);
 	dict_clear(&t->nics_of);
 	dict_clear(&t->node_ips);
-	dict_clear(&t->operators_tags);
 	dict_clear(&t->addresses);
 	dict_clear(&t->holders);
 	dict_clear(&t->attached);

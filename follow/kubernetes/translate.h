@@ -27,8 +27,11 @@ const char *kube_class_of(const struct translation *t, const struct kube_nic *ni
 /* Updates `launcher` of the NICs in the store. Returns whether any has changed. */
 bool kube_note_launchers(struct translation *t);
 
-/* Names the tags that the operator's policy tests. Returns whether they have changed. */
-bool kube_keep_tags(struct translation *t, const struct string_list *keys);
+/* Adds the keys of the tags that the policies test. With the namespace `only`, it leaves out those
+ * by which other namespaces merely allow its pods. */
+void kube_tested_labels(const struct translation *t, const char *only, struct string_set *keys);
+/* Returns whether a policy has changed since the last call. */
+bool kube_take_policy_change(struct translation *t);
 
 /* Returns the addresses of the serving endpoints that are not pods. */
 struct string_list kube_outside_endpoints(const struct translation *t, struct arena *arena);

@@ -650,6 +650,15 @@ static void test_padded_labels(void)
 		CHECK(does("-j vport show x:p3") && strstr(printed, "pod:banned"));
 		CHECK(!reaches(ANCHOR, 3, PORT) && reaches(ANCHOR, 3, PORT + 1));
 	}
+	TEST("a namespace's labels that no rule tests quarantine no pod")
+	{
+		put(NAMESPACES, "x", text("'labels': {%s},", padding), "'spec': {}");
+		catch_up();
+		CHECK(reaches(ANCHOR, 3, PORT + 1));
+		CHECK(!reaches(ANCHOR, 3, PORT));
+		put(NAMESPACES, "x", "", "'spec': {}");
+		catch_up();
+	}
 }
 
 static void test_operators_denials(void)
