@@ -8,6 +8,7 @@
  */
 #include <sodium.h>
 
+#include "common/base/dict.h"
 #include "libdfw/model/vports/quarantine.h"
 #include "libdfw/store/followed.h"
 #include "libdfw/store/devices.h"
@@ -324,13 +325,27 @@ static void merge_tokens(struct merge *merge)
 				     "revocations is lost; `dfwctl token add` makes new ones");
 }
 
-static void keep_quarantines(struct merge *merge)
+/* The present quarantines stay. Those of the backup return, unless the present state descends from
+ * it, and so knows which of them have ended. */
+static void merge_quarantines(struct merge *merge)
 {
-	struct quarantine_list list;
+	_cleanup_dict_ struct string_set ids = {};
+	struct quarantine_list list, saved = {};
 
 	if (state_get(merge->present.db, SETTING_QUARANTINES, quarantine_list, &merge->arena,
-		      &list) == 0)
-		state_set(merge->restored.db, SETTING_QUARANTINES, quarantine_list, &list);
+		      &list) < 0)
+		return;
+	if (!merge->continues && !list.nr)
+		return;
+	if (!merge->continues)
+		state_get(merge->restored.db, SETTING_QUARANTINES, quarantine_list, &merge->arena,
+			  &saved);
+	list_for_each (one, &list)
+		string_set_add(&ids, one->id);
+	list_for_each (one, &saved)
+		if (!dict_has(&ids, one->id))
+			*list_push(&merge->arena, &list) = *one;
+	state_set(merge->restored.db, SETTING_QUARANTINES, quarantine_list, &list);
 }
 
 /* Keeps the present audit log. Only a host that has none gets the backup's. */
@@ -371,8 +386,8 @@ static int merge_state_db(struct merge *merge)
 		return r;
 	if (merge->keeps_vports)
 		store_copy_vports(db, merge->present.db);
-	if (merge->keeps_vports || merge->continues)
-		keep_quarantines(merge);
+	if (merge->present.db)
+		merge_quarantines(merge);
 	if (has_intact_table(&merge->present, "migrated_vports"))
 		store_merge_migrated(db, merge->present.db);
 	if (merge->continues) {

@@ -6,6 +6,7 @@
 #define PER_PROCESS _Thread_local
 #include <sys/stat.h>
 
+#include "common/base/arena.h"
 #include "selftests/daemons/dfwd_cluster.h"
 #include "selftests/daemons/dfwd_ctl.h"
 
@@ -188,6 +189,33 @@ static void test_lost_disk(void)
 	TEST("that includes a follower's part")
 	{
 		CHECK(reaches(20, 1, 90) && !reaches(20, 1, 91));
+	}
+}
+
+/* Quarantines a VM, and deletes its vport. */
+static bool quarantines_absent(const char *name)
+{
+	_cleanup_arena_ struct arena arena = {};
+
+	return does(arena_printf(&arena, "vport add %s --mac 02:00:00:00:78:01", name)) &&
+	       does(arena_printf(&arena, "quarantine %s", name)) &&
+	       does(arena_printf(&arena, "vport del %s", name));
+}
+
+static void test_quarantines(void)
+{
+	TEST("a reinstalled host keeps its own quarantines, and gets those of the backup")
+	{
+		CHECK(quarantines_absent("earlier"));
+		CHECK(does("backup " BACKUP));
+		replace_disk();
+		CHECK(dfwd_start());
+		CHECK(quarantines_absent("later"));
+		reboot_host();
+		CHECK(does("restore " BACKUP));
+		CHECK(dfwd_start());
+		CHECK(shows("unquarantine earlier", "released"));
+		CHECK(shows("unquarantine later", "released"));
 	}
 }
 
@@ -474,6 +502,7 @@ int main(void)
 	test_backup();
 	test_intact_disk();
 	test_lost_disk();
+	test_quarantines();
 	test_joining();
 	test_member();
 	test_renewal();
