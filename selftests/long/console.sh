@@ -325,6 +325,17 @@ pins() {
         ctl_on a -j vport show web1 | jq -e '.ips != [] and .learned_ips == []' >/dev/null
 }
 it "a button pins a VM's learned addresses" pins
+two_nics() {
+    ctl_on a vport add duo --mac 02:00:00:00:99:01 --ip 192.0.2.201 --tag app=duo &>/dev/null &&
+        ctl_on a vport add duo:1 --vm duo --mac 02:00:00:00:99:02 --ip 192.0.2.202 &>/dev/null &&
+        view "vms?find=duo" && shows "2 NICs" td && shows 192.0.2.202 td &&
+        holds "all('tbody tr').length == 1" && picture two-nics && press duo td &&
+        press Quarantine && holds "the('button', 'Release')" && picture two-nics-quarantined &&
+        [[ $(ctl_on a vport show duo:1) == *dfw-quarantine* ]] && press Release &&
+        shows "out of quarantine" && ctl_on a vport del duo:1 >/dev/null &&
+        ctl_on a vport del duo >/dev/null
+}
+it "a VM with two NICs has one row, and one button closes both" two_nics
 many_vms() {
     view "vms?find=app=web" && press "Select these 2" && fill tag app=app &&
         shows postgres .effects.bad && picture tag-preview && press Cancel && barred "$WEB1" &&

@@ -13,7 +13,7 @@ shows() { [[ $(ctl_on "$1" "${@:3}" 2>&1) =~ $2 ]] || because "$(ctl_on "$1" "${
 passes() { pings "$WIRE" "${VM_IP[1]}"; }
 stopped() { no_ping "$WIRE" "${VM_IP[1]}"; }
 begin() {
-    cluster_up a b && vm_on b 1 && apply_on a --wait <<END || return 1
+    INVITE=--operator cluster_up a b && vm_on b 1 && apply_on a --wait <<END || return 1
 group cloud { }
 default in allow
 default out allow
@@ -115,3 +115,12 @@ alone() {
         cluster_whole && does feed del drop && [[ $(ctl_on b group show dfw-blocked) != *feed* ]]
 }
 it "a feed stays until its removal is in the cluster log" alone
+forgotten() {
+    background other on b /usr/bin/python3 "$HERE/netns/feeds.py" "$TMP/www"
+    until_true 30 on b nc -z 127.0.0.1 8000 &&
+        ctl_on b feed add orphan "$URL/good" --block >/dev/null &&
+        does feed add ours "$URL/good" --block && ctl_on b cluster leave &>"$TMP/out" &&
+        does cluster forget b && grep -q "the feed orphan of host b" "$TMP/out" &&
+        not grep -q "feed ours" "$TMP/out" || because "$(cat "$TMP/out")"
+}
+it "cluster forget names the feeds of that host alone" forgotten

@@ -55,6 +55,9 @@ is_denied_throughout() {
 is_tentative() { [[ -n $(ip -n "${VM[4]}" addr show tentative) ]]; }
 it "a denial on the other host stops each packet of a new address" \
     is_denied_throughout 10.77.0.104/24 "${VM_IP[2]}" "$WIRE_IP"
+# The other host usually hears of the address between two packets, so that alone proves little.
+has_waited() { [[ $(ctl_on a stats vm4) == *address-pending* ]]; }
+it "...since its first packets have had to wait" has_waited
 it "IPv6 opens as well" until_true 30 reaches 3 "${VM_IP6[2]}"
 it "...and is denied as well" is_denied_throughout fd77::104/64 "${VM_IP6[2]}" "$WIRE_IP6"
 
@@ -108,3 +111,10 @@ host_fails() {
         keepalived_end 2 && keepalived_on 1 150 && serves_client 1
 }
 it "the address fails over from a host that has died" host_fails
+
+without_syncd() {
+    printf '%s\n' "drop from tag app=lab to tag app=lb" "default allow" | apply_on a --wait 60 &&
+        syncd_end_on a TERM && is_denied_throughout 10.77.0.107/24 "${VM_IP[2]}" "$WIRE_IP" &&
+        not ctl_on a status &>/dev/null
+}
+it "a denial at both ends holds for an address of which the other host never hears" without_syncd
