@@ -2,6 +2,7 @@
 /* Links siblings in rings, which bpf/track/siblings.h searches for a packet's flow. */
 #include "libdfw/model/vports/vm.h"
 #include "common/base/arena.h"
+#include "common/base/dict.h"
 #include "policy/followed.h"
 #include "loader/change/siblings.h"
 
@@ -10,20 +11,40 @@ struct sibling {
 	struct vport *vport;
 };
 
-/* Returns a text that is equal for siblings: the NICs of a VM in one address space, or the vports
- * that a tag links. Returns NULL for a vport without a device, since any host of the cluster can
- * send one here, with tags and flows of its choice. */
-static const char *guest_of_vport(struct arena *arena, const struct vport *vport)
+struct sibling_tags {
+	DICT_OF(char); /* by the result of vm_and_space() */
+};
+
+/* Returns NULL for a vport without a device, since any host of the cluster can send one here, with
+ * tags and flows of its choice. */
+static const char *vm_and_space(struct arena *arena, const struct vport *vport)
 {
 	const struct vport_spec *spec = vport->spec;
-	const char *tag = tags_get(spec->tags, spec->nr_tags, SIBLINGS_TAG);
 
 	if (!vport->ifindex || spec_is_host(spec))
 		return NULL;
-	if (tag)
-		return arena_printf(arena, "tag %s", tag);
 	return arena_printf(arena, "%llx %s", (unsigned long long)spec->spaces[0],
 			    vm_nic_of_spec(arena, spec).vm_id);
+}
+
+static const char *siblings_tag(const struct vport *vport)
+{
+	return tags_get(vport->spec->tags, vport->spec->nr_tags, SIBLINGS_TAG);
+}
+
+/* Returns NULL, or a text that is equal for siblings: the NICs of a VM in one address space, or the
+ * vports that a tag links. The tag of one such NIC counts for those that have none. */
+static const char *guest_of_vport(struct arena *arena, const struct sibling_tags *tags,
+				  const struct vport *vport)
+{
+	const char *vm = vm_and_space(arena, vport), *tag;
+
+	if (!vm)
+		return NULL;
+	tag = string_or(siblings_tag(vport), dict_get(tags, vm));
+	if (tag)
+		return arena_printf(arena, "tag %s", tag);
+	return vm;
 }
 
 static int by_guest(const void *left, const void *right)
@@ -49,14 +70,22 @@ static void link_to(struct vports *vports, struct vport *vport, const struct vpo
 void siblings_link(struct vports *vports)
 {
 	_cleanup_arena_ struct arena arena = {};
+	_cleanup_dict_ struct sibling_tags tags = {};
 	LIST_OF(struct sibling) all = {};
 
 	if (vports->linked_changes == vports->changes)
 		return;
 	vports->linked_changes = vports->changes;
 	for (size_t i = 0; i < vports->nr; i++) {
+		const char *tag = siblings_tag(vports->list[i]);
+		const char *vm = tag ? vm_and_space(&arena, vports->list[i]) : NULL;
+
+		if (vm)
+			dict_put(&tags, vm, arena_strdup(&arena, tag));
+	}
+	for (size_t i = 0; i < vports->nr; i++) {
 		struct vport *vport = vports->list[i];
-		const char *guest = guest_of_vport(&arena, vport);
+		const char *guest = guest_of_vport(&arena, &tags, vport);
 
 		if (guest)
 			*list_push(&arena, &all) = (struct sibling){guest, vport};

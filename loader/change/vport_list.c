@@ -97,6 +97,16 @@ static int copy_follower_tags(struct vport_spec *spec, const struct vport *old)
 	return r;
 }
 
+/* An entry that names no VM leaves the vport with the one that its platform has. Otherwise a
+ * quarantine or a tag of that VM would miss this NIC. */
+static void keep_platforms_vm(struct vport_spec *spec, const struct vport *old)
+{
+	if (!old || !old->spec->vm_id[0] || spec->vm[0] || spec->vm_id[0])
+		return;
+	strcpy(spec->vm, old->spec->vm);
+	strcpy(spec->vm_id, old->spec->vm_id);
+}
+
 static int read_vport_entry(const struct vports *vports, const struct vport_document *entry,
 			    struct vport_spec **spec)
 {
@@ -113,6 +123,7 @@ static int read_vport_entry(const struct vports *vports, const struct vport_docu
 		return fail(-EINVAL,
 			    "vport %s: a vport needs the MAC of its VM, or the name of its device",
 			    read->name);
+	keep_platforms_vm(read, vports_find(vports, read->name));
 	vms_find_id(vports, read);
 	*spec = TAKE_PTR(read);
 	return 0;
@@ -232,6 +243,11 @@ static int plan_removals(const struct vports *vports, const struct vport_list *l
 			continue;
 		if (vport_check_quarantine(vport, NULL) < 0)
 			return -EINVAL;
+		if (vport->ifindex && !is_waived(list->request->force, CHECK_RUNNING_VM))
+			return fail_invalid(
+				"vport %s filters a running VM on %s, and pruning would release "
+				"that device: list the vport, or give --force=running-vm",
+				vport->spec->name, vport->spec->dev);
 		plans->list[plans->nr++] = (struct plan){.vport = vport};
 	}
 	return 0;

@@ -46,6 +46,7 @@ struct claim_decision {
 	enum claim_outcome outcome;
 	char owner[DFW_VPORT_NAME_LEN]; /* the other vport that has or had the address */
 	bool is_reserved;
+	bool owner_is_sibling;
 };
 
 static bool same_address(const struct dfw_addr *a, const struct dfw_addr *b)
@@ -606,6 +607,8 @@ static void take_over(struct learn *learn, const struct wanted *wanted, const st
 
 	strcpy(decision->owner, owner->spec->name);
 	decision->outcome = OUTCOME_TAKEN;
+	decision->owner_is_sibling = owner->spec->nr_macs &&
+				     is_sibling_mac(learn, candidate, owner->spec->macs[0].bytes);
 	if (taken || !spec_has_learned(owner->spec, &claim->address) ||
 	    owner_keeps(learn, claim, owner->spec))
 		return;
@@ -839,6 +842,9 @@ static void report_claim(struct events *events, const struct claim *claim,
 	struct event_record event = {.outcome = decision->outcome};
 
 	if (decision->outcome == OUTCOME_NONE)
+		return;
+	/* Linux answers each ARP request on all its NICs, which is no conflict. */
+	if (decision->outcome == OUTCOME_TAKEN && decision->owner_is_sibling)
 		return;
 	event.head.vport = vport->spec->name;
 	event.address = addr_format(&claim->address, address);

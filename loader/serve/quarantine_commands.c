@@ -10,6 +10,7 @@
 #include "loader/serve/vport_commands.h"
 #include "ops/groups/group_records.h"
 #include "ops/rpc/instance.h"
+#include "policy/followed.h"
 
 /* The state of one request. */
 struct quarantine_job {
@@ -95,6 +96,24 @@ static int check_lockout(const struct quarantine_job *job, bool on)
 	return lockout_check(&job->d->editor, &change);
 }
 
+/* Also true for the vports that release 0.6 has adopted, which only their names or a tag link. */
+static bool seems_same_vm(const struct quarantine_job *job, const struct vm_nic *first,
+			  const struct vm_nic *nic)
+{
+	const struct vport *one = vports_find(&job->d->vports, first->vport);
+	const struct vport *other = vports_find(&job->d->vports, nic->vport);
+	const char *guest;
+
+	if (streq(nic->vm_id, first->vm_id))
+		return true;
+	if (!one || !other || other->spec->vm[0] || other->spec->vm_id[0])
+		return false;
+	guest = tags_get(one->spec->tags, one->spec->nr_tags, SIBLINGS_TAG);
+	if (guest && streq(guest, tags_get(other->spec->tags, other->spec->nr_tags, SIBLINGS_TAG)))
+		return true;
+	return begins_with(nic->vport, arena_printf(job->arena, "%s:", first->vport));
+}
+
 static void name_nics(const struct quarantine_job *job)
 {
 	const struct vm_nic *first = job->vm.nics.items;
@@ -108,7 +127,7 @@ static void name_nics(const struct quarantine_job *job)
 	list_for_each (nic, &job->vm.nics)
 		string_list_add(job->arena, &result->vports, nic->vport);
 	list_for_each (nic, &job->known)
-		if (result->quarantined && streq(nic->vm_id, first->vm_id) && !nic->quarantined &&
+		if (result->quarantined && seems_same_vm(job, first, nic) && !nic->quarantined &&
 		    !string_list_has(&result->vports, nic->vport))
 			*list_push(job->arena, &result->other_nics) = nic->vport;
 }
@@ -158,7 +177,8 @@ static int add_quarantine(struct quarantine_job *job, const struct quarantine *n
 	int r;
 
 	list_for_each (one, &job->next) {
-		if (!quarantine_covers(one, first) || (one->nic && !new->nic))
+		if (!streq(one->vm_id, new->vm_id) || !quarantine_covers(one, first) ||
+		    (one->nic && !new->nic))
 			continue;
 		if (!new->reason || streq(new->reason, one->reason)) {
 			job->result->id = one->id;
@@ -215,6 +235,9 @@ static int begin(struct quarantine_job *job, const struct quarantine_arguments *
 		new.nic = job->vm.nics.items[0].id;
 	if (arguments->keeps_reason)
 		new.editor = arena_copy(job->arena, user, strcspn(user, "@"));
+	/* A tenant chooses its guests' names, and must not close another's future VM. */
+	if (new.editor && !begins_with(new.vm_id, VM_MANUAL))
+		new.by_name = false;
 	/* If several hosts claim the VM, the one that has answered may be a thief. */
 	list_for_each (nic, &job->vm.nics)
 		if (new.host && !streq(nic->host, new.host))
@@ -279,6 +302,22 @@ static int end_one(struct quarantine_job *job, struct quarantine *quarantine)
 	return 0;
 }
 
+/* A quarantine may cover several VMs by their name. If the one for which it began has a vport, the
+ * release of another replaces it by a quarantine of that id alone. */
+static void keep_for_own_vm(struct quarantine_job *job, struct quarantine former)
+{
+	list_for_each (nic, &job->known) {
+		if (!streq(nic->vm_id, former.vm_id))
+			continue;
+		former.id = quarantine_new(job->arena, nic).id;
+		former.by_name = false;
+		former.logged = false;
+		former.ended = 0;
+		*list_push(job->arena, &job->next) = former;
+		return;
+	}
+}
+
 static int end_selected(struct quarantine_job *job, const struct vm_selection *vm)
 {
 	const struct vm_nic *first = vm->nics.items;
@@ -297,6 +336,8 @@ static int end_selected(struct quarantine_job *job, const struct vm_selection *v
 		r = end_one(job, one);
 		if (r < 0)
 			return r;
+		if (!is_of_vm)
+			keep_for_own_vm(job, *one);
 	}
 	return 0;
 }

@@ -183,8 +183,14 @@ static bool is_added_already(const struct dfwd *d, const struct vport_spec *spec
 	return same && !(same->returned && same->spec->released);
 }
 
+/* Any host can send a vport here, but none with a device. */
+static bool speaks_for_vm(const struct vport *vport)
+{
+	return vport->ifindex || (!vport->spec->arriving && !vport->arrived_ns);
+}
+
 /* Gives a new NIC that is added by hand the tags and the mode on which the VM's other NICs agree,
- * unless the request has its own. Any host can send a vport here, but none with a device. */
+ * unless the request has its own. */
 static int inherit_from_vm(const struct edit *edit, struct vport_spec *spec)
 {
 	const struct vport_update *given = &edit->arguments->update;
@@ -200,7 +206,7 @@ static int inherit_from_vm(const struct edit *edit, struct vport_spec *spec)
 	for (size_t i = 0; i < vports->nr; i++) {
 		const struct vport_spec *other = vports->list[i]->spec;
 
-		if (vports->list[i]->ifindex && !spec_is_host(other) &&
+		if (speaks_for_vm(vports->list[i]) && !spec_is_host(other) &&
 		    !streq(other->name, spec->name) &&
 		    streq(vm_nic_of_spec(edit->arena, other).vm_id, vm_id))
 			*list_push(edit->arena, &others) = other;
@@ -329,6 +335,15 @@ static int unpin_addresses(const struct policy *policy, struct vport_spec *spec)
 	return 0;
 }
 
+/* A guest has a link-local address long before the one that it works with. */
+static bool has_learned_beyond_link(const struct vport_spec *spec)
+{
+	for (size_t i = 0; i < spec->nr_learned; i++)
+		if (!addr_is_link_local6(&spec->learned[i]))
+			return true;
+	return false;
+}
+
 /* Turns learned addresses into given ones, or the reverse, as the request says. */
 static int convert_addresses(const struct edit *edit, struct vport_spec *spec,
 			     const struct vport_spec *previous)
@@ -346,8 +361,11 @@ static int convert_addresses(const struct edit *edit, struct vport_spec *spec,
 			    spec->name);
 	if (arguments->learn)
 		return unpin_addresses(policy, spec);
-	if (arguments->pin && !spec->nr_learned && !spec->nr_ips)
-		return fail(-EINVAL, "pin: vport %s has not learned an address yet", spec->name);
+	if (arguments->pin && !has_learned_beyond_link(spec) && !spec->nr_ips)
+		return fail(
+			-EINVAL,
+			"pin: vport %s has not learned an address yet, apart from link-local ones",
+			spec->name);
 	/* Adding one address must not take the others away. */
 	if (!arguments->pin && !(adds_address && ends_learning))
 		return 0;

@@ -85,7 +85,7 @@ static void test_vports(void)
 	TEST("`vport apply` makes the vports match a file, but not in a dry run")
 	{
 		CHECK(writes(OTHER, "vm3 --dev tap3 --mac 02:00:00:00:77:03 --ip 10.77.0.3\n"));
-		CHECK(shows("-j vport apply " OTHER " --prune --dry-run",
+		CHECK(shows("-j vport apply " OTHER " --prune --dry-run --force=running-vm",
 			    "{'added':['vm3'],'removed':['vm1','vm2']}"));
 		CHECK(reaches(20, 3, 81));
 		CHECK(shows("-j vport apply " OTHER, "{'added':['vm3'],'removed':[]}"));

@@ -76,6 +76,14 @@ static void test_siblings(void)
 		CHECK(!crosses_vm2(&c, true));
 		CHECK(dfwd_restarts() && crosses_vm2(&c, false));
 	}
+	TEST("the NICs of a VM are siblings, also if only one has the tag")
+	{
+		CHECK(does("vport set vm2 --tag -dfw-siblings"));
+		CHECK(!crosses_vm2(&c, false));
+		CHECK(does("vport set vm2 --vm vm1"));
+		CHECK(crosses_vm2(&c, false));
+		CHECK(does("vport set vm2 --vm= --tag dfw-siblings=a"));
+	}
 	TEST("a quarantine of either sibling stops the reply")
 	{
 		CHECK(does("quarantine vm2") && !crosses_vm2(&c, false));

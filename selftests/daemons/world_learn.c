@@ -563,6 +563,15 @@ static void test_pinning(void)
 		CHECK(sends(1, 150));
 		CHECK(takes(1, 151));
 	}
+	TEST("--pin takes a VM's name, and leaves out its unused NIC")
+	{
+		begin_plain("default allow");
+		CHECK(does("vport add vm2 --dev tap2 --mac 02:00:00:00:77:02 --vm vm1"));
+		CHECK(takes(2, 158));
+		CHECK(shows("vport set vm1 --pin", "vm1 has no address to pin"));
+		CHECK(shows("-j vport show vm2", "{'ips':['10.77.0.158']}"));
+		CHECK(takes(1, 159));
+	}
 	TEST("the first --ip replaces the learned addresses, and --ip + keeps them")
 	{
 		begin_plain("default allow");

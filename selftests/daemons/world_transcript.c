@@ -499,7 +499,7 @@ static void edit_vports(void)
 	command("unquarantine vm1");
 	CHECK(writes(VPORT_LIST, "[{\"name\": \"vm1\", \"dev\": \"tap1\", "
 				 "\"macs\": [\"02:00:00:00:77:01\"], \"ips\": [\"10.77.0.1\"]}]"));
-	command("vport apply " VPORT_LIST " --prune");
+	command("vport apply " VPORT_LIST " --prune --force=running-vm");
 	command("vport list --local");
 }
 

@@ -107,6 +107,28 @@ static void test_names(void)
 		CHECK(runs(0, "vport set app --mode monitor"));
 		CHECK(passes_on(plug(1, "app:3", "--vm app"), 22));
 	}
+	TEST("a NIC gets the tags of a VM that is stopped")
+	{
+		CHECK(runs(1, "vport add off --mac 02:00:00:00:78:01 --tag role=web"));
+		CHECK(passes_on(plug(1, "off:1", "--vm off"), 80));
+	}
+	TEST("a NIC stays with its VM if it has only the id, or if a list omits that")
+	{
+		struct nic nic;
+
+		plug(1, "mail", "--vm-id pve/10");
+		nic = plug(1, "spare", "--vm-id pve/10");
+		CHECK(runs(1, "vport set mail --tag role=web"));
+		CHECK(passes_on(nic, 80));
+		CHECK(writes(
+			POLICY_FILE,
+			text("spare --dev nic%1$d --mac 02:00:00:00:77:%1$02x --ip 10.77.0.%1$d",
+			     nic.number)));
+		CHECK(runs(1, "vport apply " POLICY_FILE));
+		CHECK(is_open(nic));
+		CHECK(runs(1, "quarantine mail"));
+		CHECK(!is_open(nic));
+	}
 	TEST("an ambiguous name is refused, and an id decides")
 	{
 		const struct nic one = plug(0, "twin", "--vm-id pve/1");
@@ -125,6 +147,8 @@ static void test_names(void)
 	{
 		const struct nic nic = plug(0, "busy", "");
 
+		CHECK(writes(POLICY_FILE, ""));
+		CHECK(fails("vport apply --prune " POLICY_FILE, 2, "--force=running-vm"));
 		CHECK(writes(POLICY_FILE, text("busy --mac 02:00:00:00:77:%02x", nic.number)));
 		CHECK(fails("vport apply " POLICY_FILE, 2, "--force=running-vm"));
 		CHECK(fails("vport set busy --dev other0", 2, "--force=running-vm"));
@@ -206,6 +230,59 @@ static void test_quarantines(void)
 	}
 }
 
+static void test_namesakes(void)
+{
+	TEST("a guest stays in quarantine if its next vport is added by hand")
+	{
+		struct nic nic = plug(1, "wiki", "--vm-id pve/11");
+
+		CHECK(runs(0, "quarantine wiki"));
+		remove_nic(nic);
+		nic = plug(2, "wiki", "");
+		CHECK(!is_open(nic));
+		CHECK(runs(0, "unquarantine wiki"));
+		CHECK(is_open(nic));
+	}
+	TEST("the release of a later VM of the same name leaves the first in quarantine")
+	{
+		const struct nic first = plug(1, "ftp", "");
+		struct nic later;
+
+		CHECK(runs(0, "quarantine ftp"));
+		later = plug(2, "ftp-2", "--vm ftp --vm-id pve/12");
+		CHECK(runs(0, "unquarantine pve/12"));
+		CHECK(is_open(later));
+		CHECK(!is_open(first));
+		CHECK(runs(0, "unquarantine manual/ftp"));
+		CHECK(is_open(first));
+	}
+	TEST("such a later VM gets a quarantine of its own")
+	{
+		const struct nic first = plug(1, "git", "");
+		struct nic later;
+
+		CHECK(runs(0, "quarantine git"));
+		later = plug(2, "git-2", "--vm git --vm-id pve/13");
+		CHECK(runs(0, "quarantine pve/13"));
+		CHECK(runs(0, "unquarantine manual/git"));
+		CHECK(is_open(first));
+		CHECK(!is_open(later));
+	}
+	TEST("an editor's quarantine spares another's later VM of that name")
+	{
+		plug(1, "bait", "--vm ldap --vm-id pve/14 --tag app=acme");
+		CHECK(editor_quarantines("ldap"));
+		CHECK(is_open(plug(2, "ldap", "")));
+	}
+	TEST("the NICs that only a name or the tag of siblings links are named")
+	{
+		plug(1, "erp", "--tag dfw-siblings=7");
+		plug(1, "erp:1", "");
+		plug(1, "storage", "--tag dfw-siblings=7");
+		CHECK(shows("quarantine erp", "erp:1 of the same VM*storage of the same VM"));
+	}
+}
+
 static void test_rights(void)
 {
 	TEST("a plain host neither quarantines nor releases another's VM by claiming its id")
@@ -267,6 +344,7 @@ int main(void)
 	}
 	test_names();
 	test_quarantines();
+	test_namesakes();
 	test_rights();
 	return cluster_end();
 }

@@ -83,6 +83,23 @@ by_device() {
     echo "[{hosts: localhost, gather_facts: false, tasks: [$task]}]" >"$TMP/pod.yml"
     PLAYBOOKS=$TMP plays 1 pod && PLAYBOOKS=$TMP plays 0 pod && runs a vport del pod
 }
+# plays_vport CHANGES OPTIONS
+plays_vport() {
+    echo "[{hosts: localhost, gather_facts: false, tasks: [dfw.firewall.vport: {$2}]}]" \
+        >"$TMP/one.yml"
+    PLAYBOOKS=$TMP plays "$1" one
+}
+names_vm() {
+    local second="name: second, dev: nic1"
+    plays_vport 1 "name: first, dev: nic0, vm: db, vm_id: pve/7" &&
+        plays_vport 1 "$second, vm: db" && plays_vport 0 "$second, vm: db" &&
+        plays_vport 1 "$second, tags: {app: db}" && runs a vport show second &&
+        grep -q pve/7 "$TMP/out"
+}
+forces() {
+    vm_on a 1 && FAILS=1 plays_vport 0 "name: vm1, dev: other0" && says running-vm &&
+        plays_vport 1 "name: vm1, dev: other0, force: [running-vm]"
+}
 reports_errors() {
     echo "tier x { r: allow from nosuch }" >"$TMP/policy.dfw"
     FAILS=1 plays 0 policy --check && says "policy.dfw:1:[0-9]+:.*nosuch" &&
@@ -103,6 +120,8 @@ if command -v ansible-playbook >/dev/null; then
     it "a change by hand shows in the diff, and is undone" repairs
     it "state=absent removes both" removes
     it "a vport may have a device in place of a MAC" by_device
+    it "a NIC joins a VM, and stays with it if a task omits that" names_vm
+    it "only force takes a vport from the device of a running VM" forces
     it "an error of the policy has its place, and a viewer changes nothing" reports_errors
     it "an editor's policy replaces only that part" edits
 else

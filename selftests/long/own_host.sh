@@ -173,7 +173,7 @@ it "the device's addresses are followed" new_address
 tools() {
     says "ssh" trace --from "$WIRE_IP" --to me tcp 22 &&
         refuses 1,2 "quarantine" ctl quarantine me && echo '[]' >"$TMP/none.json" &&
-        says_no '\bme\b' ctl vport apply --prune --dry-run "$TMP/none.json"
+        says_no '\bme\b' ctl vport apply --prune --dry-run --force=running-vm "$TMP/none.json"
 }
 it "trace knows the host; quarantine and --prune leave it alone" tools
 

@@ -370,7 +370,7 @@ long_lists() {
         printf 'many%d --mac 02:00:00:01:00:%02x --tag note=%0100d\n' "$n" "$n" "$n"
     done >many
     printf '%s\n' 10.1.{0..5}.{1..200} >addresses
-    ctl_on a -j vport apply many --host b --dry-run --prune |
+    ctl_on a -j vport apply many --host b --dry-run --prune --force=running-vm |
         jq -e '(.added | length) == 250 and .removed == ["vm2"]' >/dev/null &&
         [[ $(ctl_on a block --file addresses) == "1200 blocked, 1200 blocked in total" ]] &&
         works b unblock --file addresses && not blocked_on c

@@ -58,7 +58,8 @@ wrong() {
 it "a mistake is reported with its line, and nothing changes" wrong
 pruned() {
     ctl -j vport list >"$TMP/list.json" && line 2 | file
-    applied && became '.removed == []' && applied --prune && became '.removed == ["vm1"]' &&
+    applied && became '.removed == []' && applied --prune --force=running-vm &&
+        became '.removed == ["vm1"]' &&
         [[ $(ctl -j vport list | jq -r '.[].name') == vm2 ]]
 }
 it "vports that are not in the file go only with --prune" pruned
@@ -74,6 +75,7 @@ many() {
     done | file
     # shellcheck disable=SC2012
     applied && became '(.added | length) == 300' && [[ $(ctl -j vport list | jq length) == 302 ]] &&
-        line 2 | file && applied --prune && [[ $(ctl -j vport list | jq length) == 1 ]]
+        line 2 | file && applied --prune --force=running-vm &&
+        [[ $(ctl -j vport list | jq length) == 1 ]]
 }
 it "300 vports are added in one step, and removed again" many

@@ -171,14 +171,14 @@ const struct command vport_apply_command = {
 	.details =
 		"Each line describes one vport, written as for `vport add`: \"web1 --dev tap1 "
 		"--mac 52:54:00:12:34:56 --ip 10.0.0.11 --tag app=web\". Omitted options get their "
-		"defaults. A # begins a comment. The array that `vport list -j` prints is "
-		"accepted, too. The whole file is checked before anything changes. Vports that "
-		"[vports] sections make are left alone. Those of dfw-follow are not pruned, and "
-		"keep its tags.\nIn a cluster an existing vport is changed on its host. Only "
-		"--force=running-vm gives the vport of a running VM another device, or on another "
-		"host "
-		"replaces all its MACs. A new one is added on the host that its line or object "
-		"names, else on this one. --prune deletes on one host only.",
+		"defaults, but a vport with a --vm-id stays with its VM. A # begins a comment. The "
+		"array that `vport list -j` prints is accepted, too. The whole file is checked "
+		"before anything changes. Vports that [vports] sections make are left alone. Those "
+		"of dfw-follow are not pruned, and keep its tags.\n"
+		"In a cluster an existing vport is changed on its host. A new one is added on the "
+		"host that its line or object names, else on this one. --prune deletes on one host "
+		"only. It takes --force=running-vm to prune the vport of a running VM, to give it "
+		"another device, or to replace all its MACs on another host.",
 	.if_open = IF_OPEN_FAILS,
 	.operation = "vport-apply",
 	.run = run_vport_apply,

@@ -407,6 +407,10 @@ static enum exit_status select_vm(const struct invocation *call, struct arena *a
 		return input_error("%s", failure_text(r));
 	if (!vm.nics.nr)
 		string_set_add(selected, name);
+	/* A NIC may have the VM's id without its name. */
+	else if (vm.is_whole && streq(vm.nics.items[0].vm, name) &&
+		 !begins_with(vm.nics.items[0].vm_id, VM_MANUAL))
+		return select_vm(call, arena, vm.nics.items[0].vm_id, selected);
 	list_for_each (nic, &vm.nics)
 		string_set_add(selected, nic->vport);
 	return EXIT_DONE;
@@ -502,6 +506,39 @@ static enum exit_status preview_enforcing(const struct invocation *call, struct 
 			     preview.command->print);
 }
 
+static bool has_address_to_pin(const struct vport_status *vport)
+{
+	list_for_each (address, &vport->learned_ips)
+		if (!begins_with(*address, "fe80:"))
+			return true;
+	return vport->settings.ips.nr > 0;
+}
+
+/* An unused NIC must not keep the others of its VM from being pinned. */
+static void omit_unused_nics(const struct invocation *call, struct arena *arena,
+			     struct string_list *names)
+{
+	struct string_list used = {};
+
+	list_for_each (name, names) {
+		const struct vport_list_arguments query = {.match = *name};
+		struct vport_info_list vports = {};
+		bool is_used = true;
+
+		command_invoke(vport_list, call, arena, &query, &vports);
+		list_for_each (vport, &vports)
+			if (streq(vport->name, *name))
+				is_used = has_address_to_pin(&vport->status);
+		if (is_used)
+			*list_push(arena, &used) = *name;
+		else
+			print_error("note: vport %s has no address to pin, and goes on learning",
+				    *name);
+	}
+	if (used.nr)
+		*names = used;
+}
+
 static enum exit_status run_vport_set(const struct invocation *call)
 {
 	const bool previews = given(call, "--dry-run") && given(call, "--mode") &&
@@ -509,8 +546,11 @@ static enum exit_status run_vport_set(const struct invocation *call)
 	_cleanup_arena_ struct arena arena = {};
 	struct string_list names;
 	enum exit_status status;
-	const bool takes_vms =
-		!given(call, "--nic") && (given(call, "--tag") || given(call, "--mode"));
+	const bool sets_tags_or_mode = given(call, "--tag") || given(call, "--mode");
+	const bool converts = given(call, "--pin") || given(call, "--learn");
+	const bool takes_vms = !given(call, "--nic") && (sets_tags_or_mode || converts);
+	const bool only_pins =
+		given(call, "--pin") && !sets_tags_or_mode && !given(call, "--profile");
 	const char *nic_option = NULL;
 	bool sets_any = false;
 
@@ -541,6 +581,8 @@ static enum exit_status run_vport_set(const struct invocation *call)
 			"vport set: %s is for one NIC, but VM %s has %zu: use two commands, "
 			"or --nic",
 			nic_option, given_argument(call), names.nr);
+	if (status == EXIT_DONE && only_pins && !selects_many(call) && names.nr > 1)
+		omit_unused_nics(call, &arena, &names);
 	if (status == EXIT_DONE && (previews || selects_many(call) || names.nr > 1))
 		status = for_each_vport(call, &names, check_one);
 	if (status != EXIT_DONE)
@@ -674,9 +716,9 @@ const struct command vport_set_command = {
 		"Only the given options change. --mac, --ip, --shared-ip, --vlan and --tag K=V "
 		"replace all values of their kind. With a + before the value they add one, and "
 		"with a - they remove one: --ip +10.0.0.7, --tag +K=V, --tag -K. The others stay.\n"
-		"With --tag or --mode, the name or id of a VM means all its NICs, and a name that "
-		"several VMs have is refused. The other options take the name of a vport. A change "
-		"that would release the device of a running VM needs --force=running-vm.\n"
+		"With --tag, --mode, --pin or --learn, the name or id of a VM means all its NICs, "
+		"and a name that several VMs have is refused. The other options take the name of a "
+		"vport. Releasing the device of a running VM needs --force=running-vm.\n"
 		"In a cluster the command goes to the vport's host, which accepts changes only "
 		"locally and from operator hosts.\n"
 		"--adopt is for a VM that arrives from a host without dfw. As with `vport add`, "

@@ -23,8 +23,7 @@ struct quarantine quarantine_new(struct arena *arena, const struct vm_nic *nic)
 		.vport = nic->vport,
 		.vm = nic->vm,
 		.vm_id = nic->vm_id,
-		/* A VM that was described by hand may get its next vport from a follower. */
-		.by_name = begins_with(nic->vm_id, VM_MANUAL),
+		.by_name = true,
 		.host = nic->host,
 		.began = (uint32_t)time(NULL),
 	};
@@ -50,9 +49,12 @@ bool quarantine_covers(const struct quarantine *quarantine, const struct vm_nic 
 {
 	if (quarantine->ended || (quarantine->nic && !streq(quarantine->nic, nic->id)))
 		return false;
-	if (quarantine->by_name && streq(quarantine->vm, nic->vm))
+	if (streq(quarantine->vm_id, nic->vm_id))
 		return true;
-	return streq(quarantine->vm_id, nic->vm_id);
+	if (!quarantine->by_name || !streq(quarantine->vm, nic->vm))
+		return false;
+	/* A vport that is added by hand lacks the platform's id, so only the name can tell. */
+	return begins_with(quarantine->vm_id, VM_MANUAL) || begins_with(nic->vm_id, VM_MANUAL);
 }
 
 struct quarantine *quarantine_find(const struct quarantine_list *list, const struct vm_nic *nic)

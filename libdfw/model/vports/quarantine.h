@@ -15,20 +15,20 @@
 
 #define SETTING_QUARANTINES "quarantines" /* in state.db: a quarantine_list */
 
-#define QUARANTINE_FIELDS(F)                                                                 \
-	F(string, id, OPERATOR, "a random uuid", .required = true)                           \
-	F(string, vm, OPERATOR, "the VM's name when it began", .required = true)             \
-	F(string, vm_id, OPERATOR, "the VM's id", .required = true)                          \
-	F(string, vport, OPERATOR, "the vport by which it was named")                        \
-	F(boolean, by_name, OPERATOR, "it covers any VM of that name", .omit_empty = true)   \
-	F(optional_string, nic, OPERATOR, "the id of the only NIC that it covers",           \
-	  .omit_empty = true)                                                                \
-	F(optional_string, reason, OPERATOR, "why it began", .omit_empty = true)             \
-	F(optional_string, editor, OPERATOR, "the editor who began it", .omit_empty = true)  \
-	F(optional_string, host, OPERATOR, "the VM's host at that time", .omit_empty = true) \
-	F(u32, began, OPERATOR, "in seconds since 1970")                                     \
-	F(u32, ended, OPERATOR, "only in dfwd, until the cluster log has its end",           \
-	  .omit_empty = true)                                                                \
+#define QUARANTINE_FIELDS(F)                                                                    \
+	F(string, id, OPERATOR, "a random uuid", .required = true)                              \
+	F(string, vm, OPERATOR, "the VM's name when it began", .required = true)                \
+	F(string, vm_id, OPERATOR, "the VM's id", .required = true)                             \
+	F(string, vport, OPERATOR, "the vport by which it was named")                           \
+	F(boolean, by_name, OPERATOR, "the name counts if an id is manual", .omit_empty = true) \
+	F(optional_string, nic, OPERATOR, "the id of the only NIC that it covers",              \
+	  .omit_empty = true)                                                                   \
+	F(optional_string, reason, OPERATOR, "why it began", .omit_empty = true)                \
+	F(optional_string, editor, OPERATOR, "the editor who began it", .omit_empty = true)     \
+	F(optional_string, host, OPERATOR, "the VM's host at that time", .omit_empty = true)    \
+	F(u32, began, OPERATOR, "in seconds since 1970")                                        \
+	F(u32, ended, OPERATOR, "only in dfwd, until the cluster log has its end",              \
+	  .omit_empty = true)                                                                   \
 	F(boolean, logged, OPERATOR, "only in dfwd: the cluster log has it", .omit_empty = true)
 RECORD_DECLARE(quarantine, QUARANTINE_FIELDS);
 

@@ -70,11 +70,14 @@ def write(module, path, wanted, tag, query):
     return answer
 
 
-def ensure(module, collection, wanted, query):
-    """Ends the module, with the object as `wanted` or absent, as the option `state` says."""
+def ensure(module, collection, wanted, query, kept=lambda present: {}):
+    """Ends the module, with the object as `wanted` or absent, as the option `state` says. kept()
+    returns the members of the present object that stay."""
     path = collection + "/" + quote(module.params["name"], safe="")
     wanted = wanted if module.params["state"] == "present" else None
     _, present, tag = request(module, "GET", path)
+    if present and wanted:
+        wanted = {**kept(present), **wanted}
     if present != wanted:
         write(module, path, wanted, tag, query)
     module.exit_json(changed=present != wanted,

@@ -6,7 +6,8 @@ DOCUMENTATION = """
 module: vport
 short_description: The vport of a VM in dfw
 description:
-  - Makes a vport match the options. An option that is left out is removed from the vport.
+  - Makes a vport match the options. An option that is left out is removed from the vport,
+    except that a vport with a C(vm_id) stays with its VM.
   - The task fails if that would take the vport from the device of a running VM, as when C(dev) is
     left out, unless C(force) names C(running-vm).
   - The options are those of C(dfwctl vport add), see dfwctl-vport(8).
@@ -53,6 +54,14 @@ FIELDS = dict(name=dict(TEXT, required=True), dev=TEXT, macs=TEXTS, ips=TEXTS, s
               vm=TEXT, vm_id=TEXT)
 
 
+def platforms_vm(present, wanted):
+    """The server leaves a vport with its platform's VM, unless the task names another."""
+    same_name = wanted.get("vm") in (None, present.get("vm"))
+    if "vm_id" not in present or "vm_id" in wanted or not same_name:
+        return {}
+    return {key: present[key] for key in ("vm", "vm_id") if key in present}
+
+
 def main():
     module = api_module(dict(FIELDS, state=STATE, host=TEXT, force=TEXTS),
                         required_if=[("state", "present", ["macs", "dev"], True)])
@@ -65,7 +74,8 @@ def main():
     if wanted.get("profile") == "default":
         del wanted["profile"]
     force = ",".join(module.params["force"] or []) or None
-    ensure(module, "vports", wanted, dict(host=module.params["host"], force=force))
+    ensure(module, "vports", wanted, dict(host=module.params["host"], force=force),
+           lambda present: platforms_vm(present, wanted))
 
 
 if __name__ == "__main__":
