@@ -130,12 +130,18 @@ new_temporary_address() {
         until grep -q "^fd77.* 01  *eth0" /proc/net/if_inet6; do sleep 0.05; done' &&
         says_no "$old" ipv6_of web1 01
 }
+tags_next_vm() {
+    case $DFW_PLATFORM in
+    proxmox) qm_set web2 tags 'app-web;env-prod' ;;
+    *) step 7 /web2/ ;;
+    esac
+}
 next_vm() {
     local address
     starts web2 0 && has_lease web2 0 && address=$(address_of web2 0) || return 1
     # That it opens with its tags is the control.
     has_answered "$address"
-    closed "$WIRE" "$address" $WEB && cannot_call web2 $VIRTUAL $SQL && step 7 /web2/ &&
+    closed "$WIRE" "$address" $WEB && cannot_call web2 $VIRTUAL $SQL && tags_next_vm &&
         opens "$WIRE" "$address" $WEB && soon_calls web2 $VIRTUAL $SQL
 }
 # Without the follower, the new NIC gets no vport.
