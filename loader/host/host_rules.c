@@ -6,6 +6,7 @@
 #include "loader/guards/guard_tables.h"
 #include "common/base/addr.h"
 #include "loader/host/host_rules.h"
+#include "policy/compile/comparison.h"
 #include "policy/compile/evaluate.h"
 #include "policy/compile/vport_bitmaps.h"
 #include "common/base/ranges.h"
@@ -23,6 +24,7 @@ enum position {
 	IN_DESTINATION, /* any address of the host, if it selects the host's vport */
 	IN_PERMISSION,	/* the addresses of the selected vports */
 	IN_DENIAL,	/* those, and the addresses whose owner is uncertain */
+	WITHOUT_VPORTS, /* none */
 	POSITIONS,
 };
 
@@ -71,6 +73,18 @@ static void list_all_vports(struct translation *t)
 		out_of_memory();
 }
 
+static void add_peer_addresses(struct translation *t, struct ranges *set,
+			       const struct policy_vport *vport)
+{
+	if (!vports_meet(vport, &t->own))
+		return;
+	for (size_t i = 0; i < vport->nr_addresses; i++)
+		if (vport_keeps(vport, i))
+			add_address_prefix(t, set, &vport->addresses[i], DFW_ADDR_BITS);
+	for (size_t i = 0; i < vport->nr_prefixes; i++)
+		add_address_prefix(t, set, &vport->prefixes[i].address, vport->prefixes[i].bits);
+}
+
 static void add_selected_vports(struct translation *t, struct ranges *set,
 				const struct operand *selector, enum position position)
 {
@@ -82,14 +96,8 @@ static void add_selected_vports(struct translation *t, struct ranges *set,
 
 		if (!vport->ambiguous)
 			selected = vport_meant(&(struct vport_query){.vport = vport}, selector);
-		if (!selected || !vports_meet(vport, &t->own))
-			continue;
-		for (size_t k = 0; k < vport->nr_addresses; k++)
-			if (!(vport->lost_addresses & 1U << k))
-				add_address_prefix(t, set, &vport->addresses[k], DFW_ADDR_BITS);
-		for (size_t k = 0; k < vport->nr_prefixes; k++)
-			add_address_prefix(t, set, &vport->prefixes[k].address,
-					   vport->prefixes[k].bits);
+		if (selected)
+			add_peer_addresses(t, set, vport);
 	}
 }
 
@@ -108,7 +116,7 @@ static void add_run_time_members(struct translation *t, struct ranges *set,
 		if (space != DFW_SPACE_ALL && !vport_in_space(&t->own, space))
 			continue;
 		list_for_each (member, list)
-			if (!member->until || position == IN_DENIAL)
+			if (!member->until || position == IN_DENIAL || position == WITHOUT_VPORTS)
 				add_address_prefix(t, set, &member->address, member->bits);
 	}
 }
@@ -133,6 +141,8 @@ static void add_operand(struct translation *t, struct ranges *set, const struct 
 			add_address_prefix(t, set, &prefix.address, prefix.bits);
 		break;
 	default:
+		if (position == WITHOUT_VPORTS)
+			break;
 		if (position != IN_DESTINATION)
 			add_selected_vports(t, set, operand, position);
 		else if (vport_meant(&(struct vport_query){.vport = &t->own}, operand))
@@ -149,6 +159,7 @@ static const struct ranges *without_exceptions(struct translation *t, struct ran
 		[IN_DESTINATION] = IN_DESTINATION,
 		[IN_PERMISSION] = IN_DENIAL,
 		[IN_DENIAL] = IN_PERMISSION,
+		[WITHOUT_VPORTS] = WITHOUT_VPORTS,
 	};
 	struct ranges exceptions = {};
 
@@ -194,6 +205,32 @@ static const struct ranges *list_addresses(struct translation *t, const struct o
 	if (only_excludes)
 		ranges_add(t->arena, set, 0, LAST_ADDRESS);
 	return without_exceptions(t, set, list, position);
+}
+
+/* Returns the sources for which the rule's `same` and `different` hold. */
+static const struct ranges *compared_addresses(struct translation *t, const struct rule *rule)
+{
+	struct ranges *set = arena_new(t->arena, struct ranges, 1);
+	struct vport_query query = {.known = arena_alloc(t->arena, t->policy->groups.nr)};
+
+	if (!t->listing.vports)
+		list_all_vports(t);
+	for (size_t i = 0; i < t->listing.nr; i++) {
+		bool matches = rule_denies(rule);
+
+		query.vport = &t->listing.vports[i];
+		memset(query.known, 0, t->policy->groups.nr);
+		if (!query.vport->ambiguous)
+			matches = comparison_matches(rule, &t->own, query.vport) &&
+				  vport_meant_by_list(&query, &rule->from);
+		if (matches)
+			add_peer_addresses(t, set, query.vport);
+	}
+	list_for_each (operand, &rule->from)
+		if (rule_denies(rule) && !operand->negated)
+			add_operand(t, set, operand, WITHOUT_VPORTS);
+	ranges_tidy(set);
+	return set;
 }
 
 static void write_address(FILE *file, number address)
@@ -342,6 +379,8 @@ static void translate_rule(struct translation *t, const struct rule *rule)
 		if (rule->fields[i].nr && !values_from(t, &rule->fields[i], 0, 0).nr)
 			return;
 	from = list_addresses(t, &rule->from, denies ? IN_DENIAL : IN_PERMISSION);
+	if (rule_compares(rule))
+		from = ranges_both(t->arena, from, compared_addresses(t, rule));
 	write_family_rule(t, (struct family_rule){t->ip4, from, to, verdict}, rule->traffic);
 	write_family_rule(t, (struct family_rule){t->ip6, from, to, verdict}, rule->traffic);
 }

@@ -5,6 +5,7 @@
 
 #include "common/base/addr.h"
 #include "libdfw/model/policy/policy_members.h"
+#include "policy/compile/comparison.h"
 #include "policy/compile/vport_bitmaps.h"
 #include "loader/host/ssh_sources.h"
 
@@ -18,6 +19,9 @@ struct source_search {
 	bool *visited; /* for each group of the policy: whether it was expanded already */
 	enum source_origin origin;
 	bool from_anywhere;
+	const struct rule *comparing; /* the rule being read, if it has `same` or `different` */
+	const struct peer *hosts;
+	size_t nr_hosts;
 };
 
 void ssh_sources_free(struct ssh_sources *sources)
@@ -95,10 +99,23 @@ static void add_prefix_list(struct source_search *search, const struct prefix_li
 	add_source(search, &source);
 }
 
-static void sample_vport(struct ssh_source *source, const struct operand *selector,
-			 const struct policy_vport *vport)
+static bool compares_with_host(const struct source_search *search, const struct policy_vport *vport)
+{
+	for (size_t i = 0; i < search->nr_hosts; i++) {
+		const struct policy_vport host = proposed_peer_vport(&search->hosts[i]);
+
+		if (comparison_matches(search->comparing, &host, vport))
+			return true;
+	}
+	return false;
+}
+
+static void sample_vport(const struct source_search *search, struct ssh_source *source,
+			 const struct operand *selector, const struct policy_vport *vport)
 {
 	if (!vport_meant(&(struct vport_query){.vport = vport}, selector))
+		return;
+	if (search->comparing && !compares_with_host(search, vport))
 		return;
 	for (size_t i = 0; i < vport->nr_addresses; i++)
 		if (!addr_is_link_local6(&vport->addresses[i]))
@@ -117,11 +134,11 @@ static void add_vports(struct source_search *search, const struct operand *selec
 		const struct policy_vport vport = vport_of_spec(local->list[i]->spec);
 
 		if (vport_has_device(local->list[i]))
-			sample_vport(&source, selector, &vport);
+			sample_vport(search, &source, selector, &vport);
 	}
 	for (size_t i = 0; i < remote->nr && source.nr_samples < SOURCE_SAMPLES; i++)
 		if (remote->list[i]->liveness == LIVENESS_DEVICE && !remote->list[i]->lost)
-			sample_vport(&source, selector, &remote->list[i]->vport);
+			sample_vport(search, &source, selector, &remote->list[i]->vport);
 	snprintf(source.name, sizeof(source.name), "the vports that `%s` selects", owner);
 	add_source(search, &source);
 }
@@ -222,12 +239,27 @@ static bool only_excludes(const struct operand_list *operands)
 	return true;
 }
 
+/* Such a rule means only a part of its groups, so they count as visited for it alone. */
+static void add_compared_sources(struct source_search search, const struct rule *rule)
+{
+	const size_t nr_groups = search.state->evaluator.policy->groups.nr;
+	_cleanup_free_ bool *visited = must_have(calloc(nr_groups, sizeof(*visited)));
+
+	search.visited = visited;
+	search.comparing = rule;
+	add_operands(&search, &rule->from, rule->name);
+}
+
 void ssh_sources_find(struct ssh_sources *sources, struct proposed_state *state,
 		      const struct peer *hosts, size_t nr)
 {
 	const struct policy *policy = state->evaluator.policy;
 	_cleanup_free_ bool *visited = must_have(calloc(policy->groups.nr, sizeof(*visited)));
-	struct source_search search = {.state = state, .sources = sources, .visited = visited};
+	struct source_search search = {.state = state,
+				       .sources = sources,
+				       .visited = visited,
+				       .hosts = hosts,
+				       .nr_hosts = nr};
 
 	add_management(&search);
 	for (size_t i = 0; i < policy->nr_rules; i++) {
@@ -237,7 +269,10 @@ void ssh_sources_find(struct ssh_sources *sources, struct proposed_state *state,
 			continue;
 		if (only_excludes(&rule->from))
 			search.from_anywhere = true;
-		add_operands(&search, &rule->from, rule->name);
+		if (rule_compares(rule))
+			add_compared_sources(search, rule);
+		else
+			add_operands(&search, &rule->from, rule->name);
 	}
 	if (search.from_anywhere || policy->defaults[DFW_IN].action == DFW_ACTION_ALLOW)
 		add_anywhere(&search, hosts, nr);

@@ -27,6 +27,7 @@
 #include "loader/realise/realised.h"
 #include "common/base/log.h"
 #include "loader/learn/name_lookups.h"
+#include "policy/compile/comparison.h"
 #include "policy/language/model.h"
 
 #define SCAN_NS (SECOND_NS / 5)
@@ -392,9 +393,26 @@ static int note_resolver(const struct member_part *part, void *state)
 	return 0;
 }
 
-static void find_resolvers(struct realised *realised, const struct rule_peers *peers,
-			   struct vport_lookups *state)
+struct resolver_search {
+	const struct rule *rule;
+	struct policy_vport client;
+	struct vport_lookups *state;
+};
+
+static int note_matching_resolver(const struct member_part *part, void *data)
 {
+	const struct resolver_search *search = data;
+
+	if (!comparison_matches(search->rule, &search->client, part->vport))
+		return 0;
+	return note_resolver(part, search->state);
+}
+
+static void find_resolvers(struct realised *realised, const struct rule_peers *peers,
+			   struct vport *vport)
+{
+	struct vport_lookups *state = &vport->lookups;
+	struct resolver_search search = {.client = vport_of_spec(vport->spec), .state = state};
 	struct member_walk walk = {.each = note_resolver, .data = state};
 	_cleanup_free_ struct policy_vport *vports = NULL;
 
@@ -406,9 +424,11 @@ static void find_resolvers(struct realised *realised, const struct rule_peers *p
 	if (state->nr_resolvers || state->round > SEARCH_DOUBLINGS ||
 	    realised_vports(realised, realised->policy, &vports, &walk.nr_vports) < 0)
 		return;
-	walk.vports = vports;
-	list_for_each (rule, &peers->resolver_rules)
+	walk = (struct member_walk){vports, walk.nr_vports, note_matching_resolver, &search};
+	list_for_each (rule, &peers->resolver_rules) {
+		search.rule = *rule;
 		rule_walk_peers(realised->policy, *rule, DFW_OUT, &walk);
+	}
 }
 
 /* Returns an address of the vport from which it can reach `peer`, or NULL. */
@@ -483,7 +503,7 @@ static void probe_routes(struct realised *realised, struct vport *vport,
 {
 	struct vport_lookups *state = &vport->lookups;
 
-	find_resolvers(realised, peers, state);
+	find_resolvers(realised, peers, vport);
 	state->awaits_route = true;
 	state->answered = false;
 	for (size_t i = 0; i < state->nr_resolvers; i++) {

@@ -152,6 +152,15 @@ static void note_operand_keys(struct string_set *keys, const struct operand_list
 			note_tested_keys(keys, operand->tag);
 }
 
+static void note_rule_keys(struct string_set *keys, const struct rule *rule)
+{
+	note_operand_keys(keys, &rule->from);
+	note_operand_keys(keys, &rule->to);
+	note_operand_keys(keys, &rule->applied_to);
+	for (size_t i = 0; i < rule_nr_compared(rule); i++)
+		string_set_add(keys, rule_compared_key(rule, i));
+}
+
 /* A follower must not leave these labels out, however many a guest has. */
 static struct string_list operators_tested_tags(struct arena *arena, const struct policy *policy)
 {
@@ -167,16 +176,11 @@ static struct string_list operators_tested_tags(struct arena *arena, const struc
 		if (file_is_followed((*tier)->place.file))
 			continue;
 		note_operand_keys(&keys, &(*tier)->applied_to);
-		list_for_each (rule, &(*tier)->rules) {
-			note_operand_keys(&keys, &(*rule)->from);
-			note_operand_keys(&keys, &(*rule)->to);
-			note_operand_keys(&keys, &(*rule)->applied_to);
-		}
+		list_for_each (rule, &(*tier)->rules)
+			note_rule_keys(&keys, *rule);
 	}
-	list_for_each (assertion, &policy->assertions) {
-		note_operand_keys(&keys, &(*assertion)->from);
-		note_operand_keys(&keys, &(*assertion)->to);
-	}
+	list_for_each (assertion, &policy->assertions)
+		note_rule_keys(&keys, *assertion);
 	return dict_sorted_keys(arena, &keys);
 }
 

@@ -19,6 +19,7 @@
 #include "libdfw/pins/view_device.h"
 #include "libdfw/pins/view.h"
 #include "libdfw/pins/view_pins.h"
+#include "policy/compile/vport_bitmaps.h"
 
 #define MAX_FRAMES 200		   /* per request, so that dfwd stays responsive */
 #define IDLE_NS	   600000000000ULL /* how long unused programs stay loaded */
@@ -243,22 +244,60 @@ static struct string_list find_groups(struct arena *arena, const struct world *w
 	return groups;
 }
 
+#define TRACED_TAGS 16
+
+/* Returns the vport's value, or "", of each tag that a rule which selects it compares. */
+static struct string_map find_compared_tags(struct arena *arena, const struct policy *policy,
+					    const struct policy_vport *vport)
+{
+	_cleanup_free_ unsigned char *known = must_have(calloc(policy->groups.nr, 1));
+	const struct vport_query query = {vport, known};
+	struct string_map tags = {};
+
+	for (size_t i = 0; i < policy->nr_rules && tags.nr < TRACED_TAGS; i++) {
+		const struct rule *rule = policy->rules[i];
+
+		if (!rule_compares(rule) || rule->disabled)
+			continue;
+		if (tier_is_delegated(rule->tier) && !tier_selects_vport(rule->tier, vport))
+			continue;
+		if (!vport_meant_by_list(&query, &rule->from) &&
+		    !vport_meant_by_list(&query, &rule->to))
+			continue;
+		for (size_t n = 0; n < rule_nr_compared(rule); n++) {
+			const char *key = rule_compared_key(rule, n);
+			const char *value =
+				string_or(tags_get(vport->tags, vport->nr_tags, key), "");
+
+			if (!string_map_get(&tags, key))
+				*list_push(arena, &tags) =
+					(struct string_entry){key, arena_strdup(arena, value)};
+		}
+	}
+	return tags;
+}
+
 /* Describes an end of the packet. Only the `remote` one, the VM's peer, can have host names. */
 static struct traced_end *describe_end(struct arena *arena, const struct world *world,
 				       const struct dfw_addr *address, bool remote)
 {
 	struct named_address named = {.prefixes = {{*address, DFW_ADDR_BITS, {}}}, .nr = 1};
 	struct traced_end *end = arena_new(arena, struct traced_end, 1);
+	const struct policy_vport *owner = NULL;
 	char text[ADDR_TEXT_LEN];
 
 	end->address = arena_strdup(arena, addr_format(address, text));
-	for (size_t i = 0; i < world->nr && !end->vport; i++)
+	for (size_t i = 0; i < world->nr && !owner; i++)
 		if (owns(world, &world->vports[i], address))
-			end->vport = arena_strdup(arena, world->vports[i].name);
+			owner = &world->vports[i];
+	if (owner)
+		end->vport = arena_strdup(arena, owner->name);
 	if (!world->policy)
 		return end;
 	if (remote)
 		end->names = find_names(arena, world->policy, address, &named);
+	if (owner && !owner->ambiguous)
+		end->tags = find_compared_tags(arena, world->policy, owner);
 	end->groups = find_groups(arena, world, &named);
 	return end;
 }

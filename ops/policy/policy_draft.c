@@ -55,6 +55,8 @@ RECORD_DEFINE(policy_draft_arguments, POLICY_DRAFT_ARGUMENTS_FIELDS);
 	F(form_direction, direction, TENANT, "missing: both", .omit_empty = true)       \
 	F(string_list, from, TENANT, "the sources, in the policy language; empty: any") \
 	F(string_list, to, TENANT, "the destinations, likewise")                        \
+	F(string_list, same, TENANT, "the keys of its `same`, likewise")                \
+	F(string_list, different, TENANT, "those of its `different`")                   \
 	F(string_list, service, TENANT, "the services, likewise")                       \
 	F(string_list, applied_to, TENANT, "the vports that enforce it, likewise")      \
 	F(boolean, log, TENANT, "it logs its verdicts")                                 \
@@ -156,12 +158,19 @@ static const char *other_clauses(struct arena *arena, const struct rule *rule)
 
 	rest.direction = RULE_BOTH;
 	rest.from.nr = rest.to.nr = rest.services.nr = rest.applied_to.nr = 0;
+	rest.same.nr = rest.different.nr = 0;
 	rest.log = rest.disabled = false;
 	rest.comment = NULL;
 	after_action = strchr(model_rule_text(arena, &rest), ' ');
 	if (!after_action)
 		return "";
 	return after_action + 1;
+}
+
+/* A key needs quotes exactly if a group of that name does. */
+static const char *key_text(struct arena *arena, const char *key)
+{
+	return model_operand_text(arena, &(struct operand){.kind = OPERAND_GROUP, .name = key});
 }
 
 static struct drafted_rule outline_rule(struct arena *arena, const struct rule *rule)
@@ -179,6 +188,10 @@ static struct drafted_rule outline_rule(struct arena *arena, const struct rule *
 		.options = other_clauses(arena, rule),
 	};
 
+	list_for_each (key, &rule->same)
+		*list_push(arena, &row.same) = key_text(arena, *key);
+	list_for_each (key, &rule->different)
+		*list_push(arena, &row.different) = key_text(arena, *key);
 	list_for_each (item, &rule->services)
 		*list_push(arena, &row.service) = model_item_text(arena, item);
 	return row;

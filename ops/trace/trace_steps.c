@@ -107,6 +107,22 @@ static const char *describe_end(struct arena *arena, const struct traced_end *en
 	return arena_printf(arena, "%s (%s)", string_or(end->vport, end->address), groups);
 }
 
+/* Returns an end with the tags that rules compare: "web1 (app=shop, no env)". */
+static const char *describe_tags(struct arena *arena, const struct traced_end *end)
+{
+	struct string_list tags = {};
+
+	list_for_each (tag, &end->tags) {
+		if (*tag->value)
+			*list_push(arena, &tags) =
+				arena_printf(arena, "%s=%s", tag->key, tag->value);
+		else
+			*list_push(arena, &tags) = arena_printf(arena, "no %s", tag->key);
+	}
+	return arena_printf(arena, "%s (%s)", string_or(end->vport, end->address),
+			    strings_joined(arena, &tags, ", "));
+}
+
 /* Returns the deciding rule, with its position. */
 static const char *describe_rule(struct arena *arena, const struct traced_frame *frame)
 {
@@ -283,6 +299,11 @@ static void add_policy_steps(struct explanation *out, const struct trace_hop *ho
 		add_step(out, "groups",
 			 arena_printf(arena, "from %s to %s", describe_end(arena, frame->source),
 				      describe_end(arena, frame->destination)));
+	if (frame->source && frame->destination && frame->source->tags.nr &&
+	    frame->destination->tags.nr)
+		add_step(out, "tags",
+			 arena_printf(arena, "from %s to %s", describe_tags(arena, frame->source),
+				      describe_tags(arena, frame->destination)));
 	add_step(out, "rule", describe_rule(arena, frame));
 	add_private_step(out);
 	if (frame->server_name && frame->reason == DFW_REASON_PASSED)

@@ -74,6 +74,7 @@ static void read_rule_operands(struct class_search *search, const struct rule *r
 	read_operand_list(search, &rule->from);
 	read_operand_list(search, &rule->to);
 	read_operand_list(search, &rule->applied_to);
+	tag_relations_add_rule(search->found.relations, rule);
 }
 
 static void read_variant(struct class_search *search, const struct policy *policy)
@@ -139,7 +140,10 @@ static void classify_vports(struct class_search *search, const struct vport_orig
 		const struct equivalent_vports class = {vport, origins[i],
 							.learns = is_learner(vport, &origins[i])};
 		const struct compiled_vport *compiled = class.origin.compiled;
+		const struct tag_tuple *tuple = tag_relations_tuple(search->found.relations, vport);
 		const uint64_t key[] = {search->signatures[i],
+					tuple->keys_hash,
+					vport->nr_prefixes ? (uintptr_t)tuple->items : 0,
 					class.origin.variant,
 					class.learns,
 					compiled ? compiled->profile.flags : UINT64_MAX,
@@ -155,9 +159,12 @@ static void classify_vports(struct class_search *search, const struct vport_orig
 			*list_push(search->out, &search->found.vports) =
 				arena_copy(search->out, &class, sizeof(class));
 		search->found.of_vport[i] = id;
-		search->found.vports.items[id]->nr_vports++;
+		*list_push(search->out, &search->found.vports.items[id]->members) = vport;
 		add_given_addresses(search, vport, search->found.vports.items[id]);
 	}
+	list_for_each (class, &search->found.vports)
+		(*class)->values = tag_relations_set(search->found.relations,
+						     (*class)->members.items, (*class)->members.nr);
 }
 
 /* ---- Addresses ------------------------------------------------------------------------------- */
@@ -300,6 +307,8 @@ struct equivalence equivalence_find(struct arena *arena, const struct compile_in
 	if (!any_learns)
 		return search.found;
 	search.found.of_vport = arena_new(arena, uint32_t, input->nr_vports);
+	search.found.relations = arena_new(arena, struct tag_relations, 1);
+	search.found.relations->arena = arena;
 	search.signatures = arena_new(&scratch, uint64_t, input->nr_vports);
 	list_for_each (variant, variants)
 		read_variant(&search, variant->policy);

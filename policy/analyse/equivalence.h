@@ -6,6 +6,7 @@
  * learns whichever address. Those of the compiled tables hold only for the present addresses. */
 
 #include "policy/analyse/prove.h"
+#include "policy/analyse/tag_relations.h"
 #include "policy/compile/evaluate.h"
 
 /* Where a vport's rules are. */
@@ -17,7 +18,10 @@ struct vport_origin {
 struct equivalent_vports {
 	const struct policy_vport *example;
 	struct vport_origin origin;
-	size_t nr_vports;
+	LIST_OF(const struct policy_vport *) members;
+	/* They have the same compared tags, but any of these values. With prefixes, which others
+	 * may share, they also have the same values. */
+	const struct tag_tuples *values;
 	bool learns;
 };
 
@@ -31,6 +35,7 @@ struct equivalent_addresses {
 };
 
 struct equivalence {
+	struct tag_relations *relations;
 	LIST_OF(struct equivalent_vports *) vports;
 	LIST_OF(struct equivalent_addresses) addresses;
 	uint32_t *of_vport; /* for each vport of the space, an index in `vports` */

@@ -6,10 +6,15 @@
  * addresses, and comes down to two sets of rules: those that match it as their local end, and
  * those of the other side that match it as their peer. Ends with equal sets are merged.
  *
+ * The values that `same` and `different` compare do not split the classes. Instead each pair of
+ * ends is tried in every relation that their vports have, see tag_relations.h.
+ *
  * In a large fleet these are too many. So a first search has only a wildcard for the addresses that
  * are not given, which matches whatever is worst for the assertion. As a rule that proves it. */
 #include "policy/analyse/learning.h"
 #include "common/base/addr.h"
+#include "common/base/sorted.h"
+#include "policy/compile/comparison.h"
 #include "policy/compile/compile.h"
 
 #define PIN_ADVICE "`dfwctl vport set VPORT --pin`"
@@ -33,6 +38,10 @@ struct possible_end {
 	bool is_unlisted; /* the vport does not have the address, so another may have learned it */
 	const struct rule_set *local; /* NULL if no rules are asked at this end */
 	const struct rule_set *as_peer;
+	/* those of `as_peer` that match only if their comparison holds between the two vports */
+	const struct rule_set *comparing;
+	/* those that are `pass` rules and compare a third vport, so that they may match or not */
+	const struct rule_set *uncertain;
 	/* A packet needs two vports and two addresses. These say that the end stands for one. */
 	bool has_one_vport, has_one_address;
 };
@@ -58,6 +67,7 @@ struct learning_search {
 	struct hash_table sets;
 	struct rule_set next;		    /* the set that is being made */
 	const struct policy_vport *unknown; /* a selected vport whose rules are unknown */
+	struct tuple_pair breaking;	    /* the values of the counterexample's vports */
 	bool needs_addresses; /* a wildcard has met a `pass`, which has no worst case */
 };
 
@@ -146,14 +156,21 @@ static bool depends_on_address(const struct learning_search *learning, size_t va
 	return false;
 }
 
+/* Whether the end is a wildcard, and this side of the rule tells its addresses apart. */
+static bool is_left_open(const struct learning_search *learning, const struct possible_end *end,
+			 const struct indexed_rule *one, enum dfw_direction direction)
+{
+	return end->address->is_wildcard &&
+	       depends_on_address(learning, one->variant, side_of_rule(one->rule, direction));
+}
+
 /* Returns `matches`, or for a wildcard the worst that this side of the rule can do. */
 static bool match_wildcard(struct learning_search *learning, const struct possible_end *end,
 			   uint32_t index, enum dfw_direction direction, bool matches)
 {
 	const struct indexed_rule *one = &learning->rules.items[index];
 
-	if (!end->address->is_wildcard ||
-	    !depends_on_address(learning, one->variant, side_of_rule(one->rule, direction)))
+	if (!is_left_open(learning, end, one, direction))
 		return matches;
 	learning->needs_addresses |= one->rule->action == DFW_ACTION_PASS;
 	return rule_denies(one->rule) != rule_denies(learning->search->assertion);
@@ -210,16 +227,93 @@ static const struct rule_set *match_as_local(struct learning_search *learning,
 	return finish_set(learning);
 }
 
-/* Returns those of the other side's rules that match the end as their peer. */
-static const struct rule_set *match_as_peer(struct learning_search *learning,
-					    const struct rule_set *rules,
+static const struct tag_tuples *values_of_end(const struct possible_end *end)
+{
+	if (!end->vport)
+		return NULL;
+	return end->vport->values;
+}
+
+/* When a rule matches an address that its operands accept. One of these conditions suffices. */
+struct peer_condition {
+	bool always;
+	bool by_own_values;   /* if its comparison holds for the end's vport */
+	bool by_other_values; /* if it holds for another owner of the address */
+};
+
+static struct peer_condition find_condition(struct matcher *matcher, const struct indexed_rule *one,
 					    const struct possible_end *end,
 					    enum dfw_direction direction)
+{
+	const struct rule *rule = one->rule;
+	const struct operand_list *operands = side_of_rule(rule, direction);
+	struct peer_condition condition = {};
+
+	if (rule_denies(rule))
+		condition.always =
+			evaluate_is_member(&matcher->evaluator, &end->address->example, operands);
+	for (size_t i = 0; i < matcher->nr_owners; i++) {
+		const struct equivalent_vports *owner = matcher->owners[i];
+		_cleanup_matcher_ struct matcher alone = {matcher->learning, .owners = &owner,
+							  .nr_owners = 1};
+
+		if (!matcher_accepts(&alone, one->variant, operands, rule_denies(rule)))
+			continue;
+		if (owner->example->ambiguous ||
+		    !comparison_peer_values(rule, owner->example).is_complete)
+			condition.always |= rule_denies(rule);
+		else if (!end->is_unlisted && owner->values == values_of_end(end))
+			condition.by_own_values = true;
+		else
+			condition.by_other_values = true;
+	}
+	return condition;
+}
+
+/* The sets of a possible_end while they are made. */
+struct conditional_rules {
+	struct rule_set comparing, uncertain;
+};
+
+/* Whether a rule with `same` or `different` may match the end, whose address its operands accept.
+ * A third vport is taken to have the values that are worst for the assertion. */
+static bool match_comparison(struct matcher *matcher, uint32_t index,
+			     const struct possible_end *end, enum dfw_direction direction,
+			     struct conditional_rules *found)
+{
+	const struct learning_search *learning = matcher->learning;
+	const struct indexed_rule *one = &learning->rules.items[index];
+	const struct peer_condition condition = find_condition(matcher, one, end, direction);
+	const bool is_adverse = rule_denies(one->rule) != rule_denies(learning->search->assertion);
+
+	if (condition.by_other_values && one->rule->action == DFW_ACTION_PASS) {
+		*list_push(&matcher->arena, &found->uncertain) = index;
+		return true;
+	}
+	if (condition.always || (condition.by_other_values && is_adverse))
+		return true;
+	if (condition.by_own_values)
+		*list_push(&matcher->arena, &found->comparing) = index;
+	return condition.by_own_values;
+}
+
+static const struct rule_set *intern_set(struct learning_search *learning,
+					 const struct rule_set *set)
+{
+	list_for_each (index, set)
+		*list_push(learning->arena, &learning->next) = *index;
+	return finish_set(learning);
+}
+
+/* Gives the end those of the other side's rules that match it as their peer. */
+static void match_as_peer(struct learning_search *learning, const struct rule_set *rules,
+			  struct possible_end *end, enum dfw_direction direction)
 {
 	const struct equivalent_addresses *address = end->address;
 	_cleanup_matcher_ struct matcher matcher = {learning, address, address->owners.items,
 						    .nr_owners = address->owners.nr};
 	const struct learning_proof *proof = learning->proof;
+	struct conditional_rules conditional = {};
 
 	if (end->learner) {
 		matcher.owners = &end->learner;
@@ -231,11 +325,16 @@ static const struct rule_set *match_as_peer(struct learning_search *learning,
 			matcher_accepts(&matcher, one->variant, side_of_rule(one->rule, direction),
 					rule_denies(one->rule));
 
-		matches = match_wildcard(learning, end, *index, direction, matches);
+		if (is_left_open(learning, end, one, direction))
+			matches = match_wildcard(learning, end, *index, direction, matches);
+		else if (matches && rule_compares(one->rule))
+			matches = match_comparison(&matcher, *index, end, direction, &conditional);
 		if (proof->assume(proof->data, one->rule, !direction, &address->example, matches))
 			*list_push(learning->arena, &learning->next) = *index;
 	}
-	return finish_set(learning);
+	end->as_peer = finish_set(learning);
+	end->comparing = intern_set(learning, &conditional.comparing);
+	end->uncertain = intern_set(learning, &conditional.uncertain);
 }
 
 /* ---- Ends ------------------------------------------------------------------------------------ */
@@ -245,13 +344,15 @@ static const struct rule_set *match_as_peer(struct learning_search *learning,
 static void add_possible_end(struct learning_search *learning, struct possible_ends *ends,
 			     const struct possible_end *end)
 {
-	uintptr_t key[5] = {(uintptr_t)end->local, (uintptr_t)end->as_peer};
+	uintptr_t key[6] = {(uintptr_t)end->local,
+			    (uintptr_t)end->as_peer, [5] = (uintptr_t)values_of_end(end)};
 	struct possible_end *known;
 	uint32_t id;
 
 	if (end->as_peer) {
 		key[2] = addr_is_v4(&end->address->example);
-		key[3] = end->vport != NULL;
+		key[3] = (uintptr_t)end->comparing;
+		key[4] = (uintptr_t)end->uncertain;
 	} else {
 		key[2] = (uintptr_t)end->address;
 		key[3] = (uintptr_t)end->learner;
@@ -340,7 +441,7 @@ static void add_vport_ends(struct learning_search *learning, struct packet_side 
 	list_for_each (address, &learning->proof->classes.addresses) {
 		const bool is_given = was_given(vport, address);
 		const bool may_learn = vport->learns && address->is_learnable;
-		struct possible_end end = {vport, address, .has_one_vport = vport->nr_vports == 1,
+		struct possible_end end = {vport, address, .has_one_vport = vport->members.nr == 1,
 					   .has_one_address = address->is_single};
 
 		if (learning->search->work-- < 0)
@@ -409,7 +510,7 @@ static struct possible_ends *list_learners(struct learning_search *learning,
 
 		if (!(*vport)->learns || learning->search->work < 0)
 			continue;
-		end.as_peer = match_as_peer(learning, rules, &end, direction);
+		match_as_peer(learning, rules, &end, direction);
 		add_possible_end(learning, learners, &end);
 	}
 	return learners;
@@ -434,7 +535,7 @@ static void add_peer_rules(struct learning_search *learning, struct packet_side 
 		struct possible_ends **of_address =
 			&learners[end.address - classes->addresses.items];
 
-		end.as_peer = match_as_peer(learning, rules, &end, side->direction);
+		match_as_peer(learning, rules, &end, side->direction);
 		add_possible_end(learning, &complete, &end);
 		if (!end.is_unlisted || !end.address->is_learnable)
 			continue;
@@ -443,6 +544,7 @@ static void add_peer_rules(struct learning_search *learning, struct packet_side 
 		list_for_each (learned, *of_address) {
 			end.learner = learned->learner;
 			end.as_peer = learned->as_peer;
+			end.uncertain = learned->uncertain;
 			add_possible_end(learning, &complete, &end);
 		}
 	}
@@ -479,8 +581,10 @@ static void remove_idle_rules(struct learning_search *learning, struct packet_si
 			end->local = finish_set(learning);
 		}
 		if (rule_denies(learning->search->assertion) &&
-		    !has_allowance(learning, end, side->direction))
+		    !has_allowance(learning, end, side->direction)) {
 			end->local = end->as_peer = finish_set(learning); /* it denies all alike */
+			end->comparing = end->uncertain = end->as_peer;
+		}
 		add_possible_end(learning, &merged, end);
 	}
 	side->ends = merged;
@@ -500,10 +604,46 @@ static const struct dfw_rule_info *info_of_rule(struct arena *arena, struct inde
 	return one->info;
 }
 
+static bool set_has_rule(const struct rule_set *set, uint32_t index)
+{
+	const size_t at = LOWER_BOUND(i, 0, set->nr, set->items[i] < index);
+
+	return at < set->nr && set->items[at] == index;
+}
+
+/* One case of a pair of ends. */
+struct pair_case {
+	struct tuple_pair values;
+	uint32_t choices;    /* bit n: the n-th uncertain rule matches */
+	uint32_t nr_choices; /* how many such rules have been met */
+};
+
+#define MAX_CHOICES 30 /* the work runs out long before that many are tried */
+
+static bool holds_in_case(const struct rule *rule, const struct pair_case *one)
+{
+	const struct compared_values from = comparison_values(rule, one->values.from->example);
+	const struct compared_values to = comparison_values(rule, one->values.to->example);
+
+	return comparison_holds(rule, &from, &to);
+}
+
+static bool matches_in_case(const struct learning_search *learning, uint32_t index,
+			    const struct possible_end *peer, struct pair_case *one)
+{
+	if (set_has_rule(peer->comparing, index))
+		return holds_in_case(learning->rules.items[index].rule, one);
+	if (set_has_rule(peer->uncertain, index) && one->nr_choices < MAX_CHOICES)
+		return one->choices >> one->nr_choices++ & 1;
+	return true;
+}
+
 /* Hands the search the rules of one end that match the other, and its default. */
 static void add_common_rules(struct learning_search *learning, enum dfw_direction direction,
-			     const struct possible_end *local, const struct rule_set *of_peer)
+			     const struct possible_end *local, const struct possible_end *peer,
+			     struct pair_case *pair)
 {
+	const struct rule_set *of_peer = peer->as_peer;
 	const struct vport_origin *origin = &local->vport->origin;
 	const struct compiled_ruleset *ruleset =
 		&learning->proof->tables[origin->variant]
@@ -517,7 +657,8 @@ static void add_common_rules(struct learning_search *learning, enum dfw_directio
 
 		while (at < of_peer->nr && of_peer->items[at] < *index)
 			at++;
-		if (at < of_peer->nr && of_peer->items[at] == *index)
+		if (at < of_peer->nr && of_peer->items[at] == *index &&
+		    matches_in_case(learning, *index, peer, pair))
 			*list_push(&search->arena, &search->rules[0]) =
 				(struct path_rule){info_of_rule(&search->arena, one), one->rule,
 						   .direction = direction};
@@ -526,41 +667,83 @@ static void add_common_rules(struct learning_search *learning, enum dfw_directio
 		&ruleset->rules[ruleset->header.nr_rules], .direction = direction};
 }
 
+static bool breaks_with_values(struct learning_search *learning, const struct possible_end *from,
+			       const struct possible_end *to, struct tuple_pair values)
+{
+	struct counterexample *search = learning->search;
+	struct pair_case one = {.values = values};
+
+	if (rule_compares(search->assertion) && !holds_in_case(search->assertion, &one))
+		return false;
+	for (; one.choices < 1U << one.nr_choices && search->work-- >= 0; one.choices++) {
+		one.nr_choices = 0;
+		search->rules[0].nr = 0;
+		if (from->local)
+			add_common_rules(learning, DFW_OUT, from, to, &one);
+		if (to->local)
+			add_common_rules(learning, DFW_IN, to, from, &one);
+		if (search->rules[0].nr && counterexample_find(search))
+			return true;
+	}
+	return false;
+}
+
+/* Sets learning->breaking if it returns true. */
 static bool breaks_assertion(struct learning_search *learning, const struct possible_end *from,
 			     const struct possible_end *to)
 {
 	struct counterexample *search = learning->search;
+	const struct tuple_pairs *pairs;
 
 	search->is_v4 = addr_is_v4(&from->address->example);
 	if (search->is_v4 != addr_is_v4(&to->address->example) ||
 	    (from->vport == to->vport && from->has_one_vport && to->has_one_vport) ||
 	    (from->address == to->address && from->has_one_address && to->has_one_address))
 		return false;
-	search->rules[0].nr = 0;
-	if (from->local)
-		add_common_rules(learning, DFW_OUT, from, to->as_peer);
-	if (to->local)
-		add_common_rules(learning, DFW_IN, to, from->as_peer);
-	return search->rules[0].nr && counterexample_find(search);
+	pairs = tag_relations_between(learning->proof->classes.relations, values_of_end(from),
+				      values_of_end(to), &search->work);
+	list_for_each (values, pairs) {
+		learning->breaking = *values;
+		if (breaks_with_values(learning, from, to, *values))
+			return true;
+	}
+	return false;
 }
 
-static struct example_end describe_possible_end(struct arena *out, const struct possible_end *end)
+/* Names one of the end's vports. It has these values and is not `other`, if there is such a one. */
+static const char *name_vport(const struct learning_search *learning,
+			      const struct possible_end *end, const struct tag_tuple *values,
+			      const char *other)
+{
+	if (!end->vport)
+		return NULL;
+	list_for_each (vport, &end->vport->members)
+		if ((*vport)->name != other &&
+		    tag_relations_tuple(learning->proof->classes.relations, *vport) == values)
+			return (*vport)->name;
+	return end->vport->example->name;
+}
+
+static struct example_end describe_possible_end(struct arena *out, const struct possible_end *end,
+						const char *vport)
 {
 	return (struct example_end){
-		.vport = end->vport ? end->vport->example->name : NULL,
+		.vport = vport,
 		.address = addr_format(&end->address->example, arena_alloc(out, ADDR_TEXT_LEN)),
 	};
 }
 
-static const char *describe_doubt(const struct counterexample *search,
+static const char *describe_doubt(const struct learning_search *learning,
 				  const struct possible_end *from, const struct possible_end *to,
 				  struct arena *out)
 {
-	struct example_packet packet = {.from = describe_possible_end(out, from),
-					.to = describe_possible_end(out, to)};
+	const char *sender = name_vport(learning, from, learning->breaking.from, NULL);
+	const char *receiver = name_vport(learning, to, learning->breaking.to, sender);
+	struct example_packet packet = {.from = describe_possible_end(out, from, sender),
+					.to = describe_possible_end(out, to, receiver)};
 	struct assertion_result result = {.packet = &packet};
 
-	counterexample_describe(search, out, &result);
+	counterexample_describe(learning->search, out, &result);
 	return arena_printf(
 		out,
 		"learning may break it: %s. Change that rule, put the addresses that it "
@@ -594,7 +777,8 @@ static const char *search_classes(const struct learning_proof *proof, struct cou
 	list_for_each (from, &senders.ends)
 		for (size_t i = 0; i < receivers.ends.nr && search->work-- >= 0; i++)
 			if (breaks_assertion(&learning, from, &receivers.ends.items[i]))
-				return describe_doubt(search, from, &receivers.ends.items[i], out);
+				return describe_doubt(&learning, from, &receivers.ends.items[i],
+						      out);
 	if (search->work < 0 || learning.needs_addresses)
 		return "there are too many cases of learning to check; put the addresses that "
 		       "rules "
@@ -609,7 +793,7 @@ static struct equivalence with_wildcards(struct arena *arena, const struct equiv
 {
 	static const struct dfw_addr examples[] = {{{[10] = 0xff, 0xff, 1, 0, 0, 1}},
 						   {{0x20, [15] = 1}}};
-	struct equivalence coarse = {.vports = classes->vports};
+	struct equivalence coarse = {.relations = classes->relations, .vports = classes->vports};
 
 	list_for_each (address, &classes->addresses)
 		if (address->owners.nr)

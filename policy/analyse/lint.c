@@ -1141,6 +1141,12 @@ static const char *tenant_value_of_rule(const struct policy *policy, struct tena
 		if (text)
 			return text;
 	}
+	for (size_t i = 0; i < rule_nr_compared(rule); i++) {
+		const char *text = tenant_value_of_key(values, rule, i);
+
+		if (text)
+			return text;
+	}
 	if (rule->names && denies)
 		return "DNS answers, which a guest need not ask for: allow names, and deny the "
 		       "rest";

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Finds the rules between vports that meet only through a host's NAT, where no tag or name
  * identifies the peer. */
+#include "policy/compile/comparison.h"
 #include "policy/compile/vport_bitmaps.h"
 #include "policy/followed.h"
 #include "policy/analyse/local_peers.h"
@@ -48,23 +49,43 @@ static bool select_end(struct ends_search *search, const struct operand_list *op
 	return is_named;
 }
 
-/* It suffices to try the first local vport of each end: if neither finds a pair, then both ends lie
- * within one network. */
-static bool find_parted_pair(const struct vport_bitmaps *vports, const uint64_t *one,
+static bool find_parted_peer(const struct vport_bitmaps *vports, const struct policy_vport *local,
 			     const uint64_t *other, struct local_peer *pair)
 {
-	const struct policy_vport *local = NULL;
-	const size_t nr = vports->nr;
-
-	for (size_t i = 0; !local && (i = next_set_bit(one, i, nr)) < nr; i++)
-		if (is_in_local_network(&vports->items[i]))
-			local = &vports->items[i];
-	for (size_t i = 0; local && (i = next_set_bit(other, i, nr)) < nr; i++) {
-		if (shares_space(local, &vports->items[i]))
+	for (size_t i = 0; (i = next_set_bit(other, i, vports->nr)) < vports->nr; i++) {
+		if (shares_space(local, &vports->items[i]) ||
+		    !comparison_matches(pair->rule, local, &vports->items[i]))
 			continue;
 		pair->local = local->name;
 		pair->other = vports->items[i].name;
 		return true;
+	}
+	return false;
+}
+
+/* Of the local vports with equal values for `same` and `different`, it suffices to try the first of
+ * each end: if neither finds a pair, then both ends lie within one network. */
+static bool find_parted_pair(const struct vport_bitmaps *vports, const uint64_t *one,
+			     const uint64_t *other, struct local_peer *pair)
+{
+	_cleanup_arena_ struct arena arena = {};
+	struct hash_table tried = {};
+	const size_t nr = vports->nr;
+
+	for (size_t i = 0; (i = next_set_bit(one, i, nr)) < nr; i++) {
+		const struct policy_vport *local = &vports->items[i];
+		struct compared_values values;
+		const char *text;
+
+		if (!is_in_local_network(local))
+			continue;
+		values = comparison_values(pair->rule, local);
+		text = comparison_text(&arena, &values, rule_nr_compared(pair->rule));
+		if (hash_table_add_name(&arena, &tried, text, (void *)local) == local &&
+		    find_parted_peer(vports, local, other, pair))
+			return true;
+		if (!rule_compares(pair->rule))
+			break;
 	}
 	return false;
 }

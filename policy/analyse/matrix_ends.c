@@ -244,6 +244,7 @@ struct rule_side {
 	const struct compiler *compiler;
 	const struct operand_list *list;
 	bool is_remote;
+	bool compares;	/* it is the remote end of a rule with `same` or `different` */
 	bool in_tables; /* they say that it matches the end's class */
 };
 
@@ -330,7 +331,7 @@ static enum match match_side(struct zone_ends *ends, const struct rule_side *sid
 		return MATCH_MAYBE;
 	if (end->address == ADDRESS_PRESENT || !names_addresses(side->compiler, side->list))
 		return side->in_tables ? MATCH_ALWAYS : MATCH_NEVER;
-	if (is_any)
+	if (is_any || side->compares)
 		return MATCH_MAYBE;
 	return match_learned(ends, side, end);
 }
@@ -379,6 +380,7 @@ static void list_matching(struct zone_ends *ends, const struct zone_end *local,
 		rule = policy_rule_by_id(compiler->policy, info->id);
 		near.list = in ? &rule->to : &rule->from;
 		far.list = in ? &rule->from : &rule->to;
+		far.compares = rule_compares(rule);
 		here = match_side(ends, &near, local, at_worst);
 		there = MATCH_NEVER;
 		if (!dfw_rule_has_server_name(info))

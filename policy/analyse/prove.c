@@ -16,6 +16,7 @@
 #include "policy/analyse/learning.h"
 #include "policy/analyse/lookup.h"
 #include "policy/analyse/prover.h"
+#include "policy/compile/comparison.h"
 #include "policy/compile/compile.h"
 #include "policy/language/build.h"
 #include "policy/language/text_write.h"
@@ -47,6 +48,7 @@ struct path_end {
 	/* It stands for the addresses that the vport does not list, and that match the same of its
 	 * rules as this one. */
 	bool is_foreign;
+	uint32_t values; /* from number_values(), among the ends of its side */
 };
 
 struct path_ends {
@@ -55,6 +57,8 @@ struct path_ends {
 	LIST_OF(struct path_end) list;
 	struct hash_table by_kind;
 	struct hash_table by_foreign_kind;
+	struct hash_table by_values;
+	uint32_t values; /* from number_values(), for the vport that is being added */
 	/* one of the selected vports with each cause for doubt, or NULL */
 	const struct policy_vport *monitored, *hiding_flows;
 };
@@ -235,6 +239,23 @@ void prover_sample_space(struct prover *prover, uint64_t id)
 
 /* ---- Senders and receivers ------------------------------------------------------------------- */
 
+/* Returns a number that is equal for the vports which have equal values of the tags that the
+ * assertion compares. */
+static uint32_t number_values(struct arena *arena, struct hash_table *numbers,
+			      const struct rule *assertion, const struct policy_vport *vport)
+{
+	struct compared_values values;
+	const char *text;
+	uint32_t number;
+
+	if (!rule_compares(assertion))
+		return 0;
+	values = comparison_values(assertion, vport);
+	text = comparison_text(arena, &values, rule_nr_compared(assertion));
+	hash_table_number(arena, numbers, text, strlen(text) + 1, &number);
+	return number;
+}
+
 /* Keeps two vports of each kind, since a packet between them needs both. */
 static void add_vport_end(struct prover *prover, struct path_ends *ends,
 			  const struct compiled_vport *vport, struct dfw_addr address,
@@ -243,8 +264,8 @@ static void add_vport_end(struct prover *prover, struct path_ends *ends,
 	const struct vport_rules *rules = &prover->rules[vport->vport];
 	const struct path_end end = {&prover->vports[vport->vport], address,
 				     prover_address_kind(prover, &address).classes,
-				     .is_forged = is_forged};
-	uint64_t key[] = {0, (uintptr_t)end.classes, rules->tables, is_forged, 0};
+				     .is_forged = is_forged, .values = ends->values};
+	uint64_t key[] = {0, (uintptr_t)end.classes, rules->tables, is_forged, 0, ends->values};
 	uint32_t id;
 
 	prover->search.work -= STEPS_PER_END;
@@ -297,12 +318,22 @@ static struct dfw_row_ref foreign_row(const struct prover *prover, const struct 
 			       DFW_DIM_LOCAL_FOREIGN, classes[rules->tables]);
 }
 
+/* Whether the receiver's rules treat all foreign addresses alike, as they usually do. */
+static bool has_one_foreign_row(const struct prover *prover, const struct vport_rules *rules)
+{
+	const struct compiled *tables = prover->tables.items[rules->tables];
+	const struct dfw_ruleset *header =
+		&tables->rulesets[rules->compiled->ruleset[DFW_IN]].header;
+
+	return header->nr_classes[DFW_DIM_LOCAL_FOREIGN] <= 1;
+}
+
 /* Whether fewer than two receivers with the same rules and selectors have come before this one. */
 static bool is_new_receiver(struct prover *prover, struct path_ends *ends,
 			    const struct vport_rules *rules)
 {
 	uint64_t key[] = {0, rules->tables, rules->compiled->ruleset[DFW_IN],
-			  rules->selecting->ruleset[DFW_OUT]};
+			  rules->selecting->ruleset[DFW_OUT], ends->values};
 	uint32_t unused;
 
 	for (; key[0] < 2; key[0]++)
@@ -328,14 +359,17 @@ static void add_foreign_ends(struct prover *prover, struct path_ends *ends,
 	    !is_new_receiver(prover, ends, rules) ||
 	    !is_selected(prover, ends->selector, selecting, 0))
 		return;
-	prover->search.work -= (int64_t)prover->space.kinds.nr;
 	list_for_each (kind, &prover->space.kinds) {
 		const struct dfw_row_ref row = foreign_row(prover, rules, kind->classes);
 
+		if (seen[0].nr && seen[1].nr && has_one_foreign_row(prover, rules))
+			break;
+		prover->search.work--;
 		if (hash_table_number(&scratch, &seen[addr_is_v4(&kind->example)], &row,
 				      sizeof(row), &unused))
-			*list_push(&prover->search.arena, &ends->list) = (struct path_end){
-				vport, kind->example, kind->classes, .is_foreign = true};
+			*list_push(&prover->search.arena, &ends->list) =
+				(struct path_end){vport, kind->example, kind->classes,
+						  .is_foreign = true, .values = ends->values};
 	}
 }
 
@@ -354,18 +388,24 @@ static void note_monitored_learner(const struct prover *prover, struct path_ends
 static void list_path_ends(struct prover *prover, struct path_ends *ends)
 {
 	const struct compiled *selectors = prover->tables.items[0];
+	const uint32_t no_values = number_values(&prover->search.arena, &ends->by_values,
+						 prover->search.assertion, NULL);
 	LIST_OF(struct path_end) outside = {};
 
 	list_for_each (kind, &prover->space.kinds)
 		if (kind->is_outside && is_selected(prover, ends->selector, NULL, kind->classes[0]))
-			*list_push(&prover->search.arena, &outside) = (struct path_end){
-				.address = kind->example, .classes = kind->classes};
+			*list_push(&prover->search.arena, &outside) =
+				(struct path_end){.address = kind->example,
+						  .classes = kind->classes,
+						  .values = no_values};
 	for (size_t i = 0; i < selectors->nr_vports && prover->search.work-- >= 0; i++) {
 		const struct compiled_vport *selecting = &selectors->vports[i];
 		const struct policy_vport *vport = &prover->vports[selecting->vport];
 
 		if (!vport_in_space(vport, prover->space.id))
 			continue;
+		ends->values = number_values(&prover->search.arena, &ends->by_values,
+					     prover->search.assertion, vport);
 		for (size_t k = 0; k < vport->nr_addresses; k++)
 			add_vport_end(prover, ends, selecting, vport->addresses[k], false);
 		for (size_t k = 0; k < vport->nr_prefixes; k++) {
@@ -535,16 +575,30 @@ static struct example_end describe_path_end(struct arena *arena, const struct pa
 	return example;
 }
 
+/* Whether the assertion is about packets between these ends. */
+static bool is_asserted_pair(struct prover *prover, const struct path_end *from,
+			     const struct path_end *to)
+{
+	if (from->vport == to->vport || addr_is_v4(&from->address) != addr_is_v4(&to->address))
+		return false;
+	prover->search.work -= 2 * (int64_t)rule_nr_compared(prover->search.assertion);
+	return comparison_matches(prover->search.assertion, from->vport, to->vport);
+}
+
+static bool share_address(const struct path_end *from, const struct path_end *to)
+{
+	return memcmp(&from->address, &to->address, sizeof(to->address)) == 0 && !from->is_forged &&
+	       !to->is_forged;
+}
+
 static void prove_pair(struct prover *prover, const struct path_end *from,
 		       const struct path_end *to, struct assertion_result *result)
 {
-	const bool is_same_address = memcmp(&from->address, &to->address, sizeof(to->address)) == 0;
 	struct counterexample *search = &prover->search;
 	bool is_known = true;
 
 	search->is_v4 = addr_is_v4(&from->address);
-	if (from->vport == to->vport || search->is_v4 != addr_is_v4(&to->address) ||
-	    (is_same_address && !from->is_forged && !to->is_forged))
+	if (!is_asserted_pair(prover, from, to) || share_address(from, to))
 		return;
 	search->rules[0].nr = 0;
 	if (from->vport && search->assertion->direction != RULE_IN)
@@ -626,9 +680,8 @@ static void prove_foreign_pair(struct prover *prover, const struct path_ends *re
 	const struct vport_rules *rules = &prover->rules[to->vport - prover->vports];
 	const struct dfw_row_ref row = foreign_row(prover, rules, to->classes);
 
-	if (from->vport == to->vport || addr_is_v4(&from->address) != addr_is_v4(&to->address) ||
-	    (destinations->is_known && !destinations->list.nr) ||
-	    !passes_end(prover, DFW_IN, to, from))
+	if ((destinations->is_known && !destinations->list.nr) ||
+	    !is_asserted_pair(prover, from, to) || !passes_end(prover, DFW_IN, to, from))
 		return;
 	if (!destinations->is_known)
 		find_destinations(prover, from, arena, destinations);
@@ -668,15 +721,146 @@ static void prove_sender(struct prover *prover, const struct path_end *from,
 	}
 }
 
+/* The senders of one kind of address, whom a receiver's rules cannot tell apart. */
+struct sender_kind {
+	const uint32_t *classes;
+	bool is_private;
+	LIST_OF(const struct path_end *) senders;
+};
+
+struct sender_kinds {
+	LIST_OF(struct sender_kind);
+};
+
+static const struct path_end *find_asserted_sender(struct prover *prover,
+						   const struct sender_kind *kind,
+						   const struct path_end *to)
+{
+	list_for_each (from, &kind->senders)
+		if (is_asserted_pair(prover, *from, to) &&
+		    (to->is_foreign || !share_address(*from, to)))
+			return *from;
+	return NULL;
+}
+
+/* Whether the receiver's own rules deny all that the assertion describes. Most senders match the
+ * same of these rules as the one before, and need no search. */
+static bool denies_all_senders(struct prover *prover, const struct sender_kinds *kinds,
+			       const struct path_end *to)
+{
+	const struct vport_rules *rules = &prover->rules[to->vport - prover->vports];
+	const struct compiled_ruleset *ruleset;
+	const struct sender_kind *denied = NULL;
+	struct dfw_row_ref denied_row = {};
+
+	prover->search.work -= (int64_t)kinds->nr / 2;
+	if (!rules->compiled || prover->search.work < 0)
+		return false;
+	ruleset = &prover->tables.items[rules->tables]->rulesets[rules->compiled->ruleset[DFW_IN]];
+	list_for_each (kind, kinds) {
+		const struct dfw_row_ref row =
+			ruleset_row_ref(ruleset, DFW_DIM_REMOTE, kind->classes[rules->tables]);
+		const struct path_end *from;
+
+		if (denied && denied->is_private == kind->is_private &&
+		    memcmp(&row, &denied_row, sizeof(row)) == 0)
+			continue;
+		from = find_asserted_sender(prover, kind, to);
+		if (!from)
+			continue;
+		if (passes_end(prover, DFW_IN, to, from))
+			return false;
+		denied = kind;
+		denied_row = row;
+	}
+	return true;
+}
+
+/* Returns the receivers that may break the assertion. Where each application has its own rule sets,
+ * there would otherwise be too many pairs. */
+static struct path_ends exposed_receivers(struct prover *prover, const struct path_ends *senders,
+					  const struct path_ends *receivers)
+{
+	const struct rule *assertion = prover->search.assertion;
+	struct path_ends exposed = {DFW_IN, receivers->selector, .by_values = receivers->by_values};
+	struct arena *arena = &prover->search.arena;
+	struct sender_kinds of_family[2] = {};
+	struct hash_table numbers[2] = {};
+
+	if (!rule_denies(assertion) || assertion->direction == RULE_OUT)
+		return *receivers;
+	list_for_each (from, &senders->list) {
+		const bool is_v4 = addr_is_v4(&from->address);
+		uint32_t id;
+
+		if (from->vport && !prover->rules[from->vport - prover->vports].compiled)
+			return *receivers;
+		if (hash_table_number(arena, &numbers[is_v4], &from->classes, sizeof(from->classes),
+				      &id))
+			*list_push(arena, &of_family[is_v4]) = (struct sender_kind){
+				from->classes,
+				.is_private = dfw_address_is_private(&from->address)};
+		*list_push(arena, &of_family[is_v4].items[id].senders) = from;
+	}
+	list_for_each (to, &receivers->list)
+		if (!to->vport ||
+		    !denies_all_senders(prover, &of_family[addr_is_v4(&to->address)], to))
+			*list_push(arena, &exposed.list) = *to;
+	return exposed;
+}
+
 /* Foreign addresses come last, since a listed one makes the better example. */
-static void prove_pairs(struct prover *prover, const struct path_ends *senders,
-			const struct path_ends *receivers, struct assertion_result *result)
+static void prove_senders(struct prover *prover, const struct path_ends *senders,
+			  const struct path_ends *receivers, struct assertion_result *result)
 {
 	list_for_each (from, &senders->list)
 		prove_sender(prover, from, receivers, false, result);
 	list_for_each (from, &senders->list)
 		if (!from->is_forged)
 			prove_sender(prover, from, receivers, true, result);
+}
+
+/* Returns an array with the ends of each number from number_values(). */
+static struct path_ends *split_by_values(struct arena *arena, const struct path_ends *ends)
+{
+	struct path_ends *parts = arena_new(arena, struct path_ends, ends->by_values.nr);
+
+	list_for_each (end, &ends->list) {
+		parts[end->values].selector = ends->selector;
+		*list_push(arena, &parts[end->values].list) = *end;
+	}
+	return parts;
+}
+
+/* Tries only the senders and receivers whose values the assertion pairs. */
+static void prove_by_values(struct prover *prover, const struct path_ends *senders,
+			    const struct path_ends *receivers, struct assertion_result *result)
+{
+	struct counterexample *search = &prover->search;
+	const struct path_ends *from = split_by_values(&search->arena, senders);
+	const struct path_ends *to = split_by_values(&search->arena, receivers);
+
+	for (size_t i = 0; i < senders->by_values.nr && !result->packet; i++) {
+		for (size_t k = 0; k < receivers->by_values.nr && search->work >= 0; k++) {
+			if (!from[i].list.nr || !to[k].list.nr)
+				continue;
+			search->work -= 2 * (int64_t)rule_nr_compared(search->assertion);
+			if (comparison_matches(search->assertion, from[i].list.items->vport,
+					       to[k].list.items->vport))
+				prove_senders(prover, &from[i], &to[k], result);
+		}
+	}
+}
+
+static void prove_pairs(struct prover *prover, const struct path_ends *senders,
+			const struct path_ends *receivers, struct assertion_result *result)
+{
+	const struct path_ends exposed = exposed_receivers(prover, senders, receivers);
+
+	if (rule_compares(prover->search.assertion))
+		prove_by_values(prover, senders, &exposed, result);
+	else
+		prove_senders(prover, senders, &exposed, result);
 }
 
 /* A packet with a forged source for an unlisted destination names neither vport, so no rule between
@@ -818,6 +1002,26 @@ static bool covers_service(const struct rule *assertion, const struct kept_flow 
 	return assertion->traffic->any;
 }
 
+/* Whether the assertion's `same` and `different` hold with an owner of the address. */
+static bool compares_with_owner(struct prover *prover, const struct policy_vport *vport,
+				const struct dfw_addr *address)
+{
+	const size_t nr = prover->variants->items[0].nr_vports;
+	bool has_owner = false;
+
+	if (!rule_compares(prover->search.assertion))
+		return true;
+	prover->search.work -= (int64_t)nr;
+	for (const struct policy_vport *peer = prover->vports; peer < prover->vports + nr; peer++) {
+		if (!vport_lists(peer, address) || !vport_in_space(peer, prover->space.id))
+			continue;
+		if (peer->ambiguous || comparison_matches(prover->search.assertion, vport, peer))
+			return true;
+		has_owner = true;
+	}
+	return !has_owner;
+}
+
 static bool describes_flow(struct prover *prover, const struct path_ends *senders,
 			   const struct path_ends *receivers, const struct kept_flow *flow)
 {
@@ -833,7 +1037,8 @@ static bool describes_flow(struct prover *prover, const struct path_ends *sender
 	return is_selected(prover, near->selector, rules->selecting,
 			   lookup_address(selectors, space, &flow->local)) &&
 	       is_selected(prover, far->selector, NULL,
-			   lookup_address(selectors, space, &flow->remote));
+			   lookup_address(selectors, space, &flow->remote)) &&
+	       compares_with_owner(prover, &prover->vports[rules->selecting->vport], &flow->remote);
 }
 
 static const char *doubt_kept_flows(struct prover *prover, const struct path_ends *senders,
@@ -883,25 +1088,29 @@ struct vport_samples {
 	LIST_OF(const struct policy_vport *);
 };
 
-/* Lists one of the selected vports for each combination of address spaces. A selector that accepts
- * all outside addresses gives none, since these stand for the vports of other spaces. */
+/* Lists one of the selected vports for each combination of address spaces and compared values. A
+ * selector that accepts all outside addresses gives none, since these stand for the vports of other
+ * spaces. */
 static struct vport_samples sample_spaces(struct prover *prover, struct arena *arena,
-					  uint32_t selector)
+					  const struct rule *assertion, uint32_t selector)
 {
 	const struct compiled *selectors = prover->tables.items[0];
 	struct vport_samples samples = {};
-	struct hash_table seen = {};
+	struct hash_table seen = {}, by_spaces = {}, by_values = {};
 
 	if (is_selected(prover, selector, NULL, 0))
 		return samples;
 	for (size_t i = 0; i < selectors->nr_vports; i++) {
 		const struct policy_vport *vport = &prover->vports[selectors->vports[i].vport];
 		const uint64_t first = vport_space(vport, 0);
-		uint32_t unused;
+		uint32_t key[2], unused;
 
-		if (is_selected(prover, selector, &selectors->vports[i], 0) &&
-		    hash_table_number(arena, &seen, vport->nr_spaces ? vport->spaces : &first,
-				      vport_nr_spaces(vport) * sizeof(first), &unused))
+		if (!is_selected(prover, selector, &selectors->vports[i], 0))
+			continue;
+		hash_table_number(arena, &by_spaces, vport->nr_spaces ? vport->spaces : &first,
+				  vport_nr_spaces(vport) * sizeof(first), &key[0]);
+		key[1] = number_values(arena, &by_values, assertion, vport);
+		if (hash_table_number(arena, &seen, key, sizeof(key), &unused))
 			*list_push(arena, &samples) = vport;
 	}
 	return samples;
@@ -910,15 +1119,16 @@ static struct vport_samples sample_spaces(struct prover *prover, struct arena *a
 static const char *doubt_spaces(struct prover *prover, uint32_t n)
 {
 	_cleanup_arena_ struct arena arena = {};
+	const struct rule *assertion = prover->variants->items[0].policy->assertions.items[n];
 	struct vport_samples senders, receivers;
 
 	if (!prover->tables.items[0]->spaces)
 		return NULL;
-	senders = sample_spaces(prover, &arena, ANY_VPORT_ID + 2 * n + 1);
-	receivers = sample_spaces(prover, &arena, ANY_VPORT_ID + 2 * n + 2);
+	senders = sample_spaces(prover, &arena, assertion, ANY_VPORT_ID + 2 * n + 1);
+	receivers = sample_spaces(prover, &arena, assertion, ANY_VPORT_ID + 2 * n + 2);
 	list_for_each (from, &senders)
 		list_for_each (to, &receivers)
-			if (!vports_meet(*from, *to))
+			if (!vports_meet(*from, *to) && comparison_matches(assertion, *from, *to))
 				return arena_printf(
 					prover->out,
 					"%s and %s are in different address spaces, where no tag "

@@ -165,6 +165,14 @@ static const char *value_in_tags(const struct tenant_values *values, const struc
 	return NULL;
 }
 
+const char *tenant_value_of_key(const struct tenant_values *values, const struct rule *rule,
+				size_t n)
+{
+	const struct tag_expr tag = rule_compared_tag(rule, n);
+
+	return value_in_tags(values, &tag);
+}
+
 /* ---- Names and groups ------------------------------------------------------------------------ */
 
 static const char *value_in_name(const struct tenant_values *values, const char *pattern)

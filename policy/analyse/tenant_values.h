@@ -21,6 +21,10 @@ struct tenant_values *tenant_values_new(struct arena *arena, const struct policy
  * Returns NULL if there is none. */
 const char *tenant_value_in(struct tenant_values *values, const struct operand_list *operands);
 
+/* Likewise for the n-th tag of the rule's `same` and `different`. */
+const char *tenant_value_of_key(const struct tenant_values *values, const struct rule *rule,
+				size_t n);
+
 /* Whether the rule identifies a peer by its address, while some tenant can take any address. */
 bool tenant_can_forge_peer(const struct tenant_values *values, const struct rule *rule);
 

@@ -13,6 +13,7 @@
 
 #include "common/base/addr.h"
 #include "policy/compile/compile_job.h"
+#include "policy/compile/peer_sets.h"
 #include "common/base/util.h"
 
 void compiled_changes_free(struct compiled_changes *changes)
@@ -210,21 +211,18 @@ static bool rule_entry(const struct compiler *compiler, const struct vport_query
 }
 
 /* Finds the existing rule set with the vport's rules of one direction, or returns -ENOTSUP. */
-static int find_ruleset(const struct compiler *compiler, const struct vport_query *query,
+static int find_ruleset(struct compiler *compiler, const struct vport_query *query,
 			enum dfw_direction direction, size_t *ruleset)
 {
-	_cleanup_free_ uint32_t *entries =
-		calloc(compiler->nr_rules + list_key_words(compiler), sizeof(*entries));
-	uint32_t entry;
+	struct set_list entries = {};
 	const struct rule_list *list;
-	size_t nr = 0;
+	uint32_t entry;
 
-	if (!entries)
-		return -ENOMEM;
 	for (size_t i = 0; i < compiler->nr_rules; i++)
 		if (rule_entry(compiler, query, compiler->rules[i], direction, &entry))
-			entries[nr++] = (uint32_t)i << ENTRY_SHIFT | entry;
-	list = find_list(compiler, entries, nr, direction, query);
+			*list_push(&compiler->scratch, &entries) =
+				(uint32_t)i << ENTRY_SHIFT | entry;
+	list = find_list(compiler, &entries, direction, query);
 	if (!list)
 		return -ENOTSUP;
 	*ruleset = list->index;
@@ -233,31 +231,22 @@ static int find_ruleset(const struct compiler *compiler, const struct vport_quer
 
 struct vport_fit {
 	struct compiler *compiler;
-	const struct compiled_vport *vport;
+	const struct policy_vport *vport;
+	struct compiled_vport *fit;
 };
 
-/* Checks a vport that reuses two existing rule sets against the limits. Each rule set is within
- * them by itself, but the host names of both directions count together. */
-static int check_fit(void *data)
+static int fit_vport(void *data)
 {
-	const struct vport_fit *fit = data;
+	const struct vport_fit *job = data;
+	struct compiler *compiler = job->compiler;
+	struct compiled_vport *fit = job->fit;
+	const struct vport_query query = {
+		job->vport, arena_alloc(&compiler->scratch, compiler->policy->groups.nr)};
 	char text[QUOTA_TEXT_LEN];
+	int r = 0;
 
-	if (vport_excess(fit->compiler, fit->vport, NULL, text))
-		return -ENOTSUP;
-	return 0;
-}
-
-static int fit_vport(const struct compiled *compiled, const struct policy_vport *vport,
-		     struct compiled_vport *fit)
-{
-	const struct compiler *compiler = compiled->compiler;
-	_cleanup_free_ unsigned char *known = calloc(compiler->policy->groups.nr + 1, 1);
-	const struct vport_query query = {.vport = vport, .known = known};
-	int r = known ? 0 : -ENOMEM;
-
-	if (profile_of_vport(compiler->policy, vport, &fit->profile) < 0 ||
-	    (vport_needs_spaces(vport) && !compiled->spaces))
+	if (profile_of_vport(compiler->policy, job->vport, &fit->profile) < 0 ||
+	    (vport_needs_spaces(job->vport) && !compiler->out->spaces))
 		return -ENOTSUP;
 	for (int direction = 0; direction < DFW_DIRECTIONS && r == 0; direction++)
 		r = find_ruleset(compiler, &query, (enum dfw_direction)direction,
@@ -272,7 +261,11 @@ static int fit_vport(const struct compiled *compiled, const struct policy_vport 
 		if (tier_is_tenant(*tier) && match.in && !match.out)
 			note_tenant_tier(fit, *tier);
 	}
-	return arena_try(check_fit, &(struct vport_fit){compiled->compiler, fit});
+	/* Each rule set is within the limits by itself, but the host names of both directions count
+	 * together. */
+	if (vport_excess(compiler, fit, NULL, text))
+		return -ENOTSUP;
+	return 0;
 }
 
 int compiled_fit_vports(const struct compiled *compiled, const struct policy_vport *vports,
@@ -282,8 +275,11 @@ int compiled_fit_vports(const struct compiled *compiled, const struct policy_vpo
 
 	if (nr && compiled->remote)
 		return compiled->remote->fit_vports(compiled, vports, nr, fits);
-	for (size_t i = 0; i < nr && r == 0; i++)
-		r = fit_vport(compiled, &vports[i], &fits[i]);
+	for (size_t i = 0; i < nr && r == 0; i++) {
+		r = arena_try(fit_vport,
+			      &(struct vport_fit){compiled->compiler, &vports[i], &fits[i]});
+		arena_free(&compiled->compiler->scratch);
+	}
 	return r;
 }
 
@@ -301,38 +297,48 @@ struct memberships {
 	LIST_OF(struct membership);
 };
 
-/* Lists the set memberships of one vport's addresses in one address space; compare add_vports() in
- * compile.c. */
-static void list_in_layer(struct compiler *compiler, const struct policy_vport *vport,
-			  uint64_t layer, int times, struct memberships *list)
+/* Lists the memberships of one vport's addresses in these sets, in one address space. */
+static void list_in_layer(struct arena *scratch, const struct policy_vport *vport,
+			  const struct set_list *sets, uint64_t layer, int times,
+			  struct memberships *list)
 {
-	struct arena *scratch = &compiler->scratch;
-	const struct vport_query query = {vport, arena_alloc(scratch, compiler->policy->groups.nr)};
-
-	for (uint32_t id = 0; id < compiler->address_sets.nr; id++) {
-		const struct address_set *set = &compiler->address_sets.items[id];
-
-		if (!set->with_vports || set->ambiguous != vport->ambiguous ||
-		    !vport_meant(&query, set->operand))
-			continue;
+	list_for_each (id, sets) {
 		for (size_t i = 0; i < vport->nr_addresses; i++)
 			if (vport_keeps(vport, i))
 				*list_push(scratch, list) = (struct membership){
-					layer, {vport->addresses[i], DFW_ADDR_BITS, {}}, id, times};
+					layer,
+					{vport->addresses[i], DFW_ADDR_BITS, {}},
+					*id,
+					times};
 		for (size_t i = 0; i < vport->nr_prefixes; i++)
 			*list_push(scratch, list) =
-				(struct membership){layer, vport->prefixes[i], id, times};
+				(struct membership){layer, vport->prefixes[i], *id, times};
 	}
 }
 
-static void list_memberships(struct compiler *compiler, const struct policy_vport *vport, int times,
-			     struct memberships *list)
+/* Compare add_vports() in compile.c. Returns 0 or -ENOTSUP. */
+static int list_memberships(struct compiler *compiler, const struct policy_vport *vport, int times,
+			    struct memberships *list)
 {
+	struct arena *scratch = &compiler->scratch;
+	const struct vport_query query = {vport, arena_alloc(scratch, compiler->policy->groups.nr)};
+	struct set_list sets = {};
 	uint64_t layer;
+	const int r = peer_sets_of_vport(compiler, &query, &sets);
 
+	if (r < 0)
+		return r;
+	for (uint32_t id = 0; id < compiler->address_sets.nr; id++) {
+		const struct address_set *set = &compiler->address_sets.items[id];
+
+		if (set->with_vports && set->ambiguous == vport->ambiguous &&
+		    vport_meant(&query, set->operand))
+			*list_push(scratch, &sets) = id;
+	}
 	for (size_t i = 0; i < vport_nr_spaces(vport); i++)
 		if (layer_of_space(compiler->out, vport_space(vport, i), &layer))
-			list_in_layer(compiler, vport, layer, times, list);
+			list_in_layer(scratch, vport, &sets, layer, times, list);
+	return 0;
 }
 
 /* Sorts a prefix directly before the prefixes that it contains. */
@@ -395,10 +401,10 @@ static int change_vports(struct compiled *compiled, const struct vports_change *
 	 * retagging one of its vports may bring it within the limit, so compile again. */
 	if (closed_tier_has_vport(compiled, vports->before, vports->nr_before))
 		return -ENOTSUP;
-	for (size_t i = 0; i < vports->nr_before; i++)
-		list_memberships(compiler, &vports->before[i], -1, &list);
-	for (size_t i = 0; i < vports->nr_after; i++)
-		list_memberships(compiler, &vports->after[i], 1, &list);
+	for (size_t i = 0; i < vports->nr_before && r == 0; i++)
+		r = list_memberships(compiler, &vports->before[i], -1, &list);
+	for (size_t i = 0; i < vports->nr_after && r == 0; i++)
+		r = list_memberships(compiler, &vports->after[i], 1, &list);
 	if (list.nr)
 		qsort(list.items, list.nr, sizeof(*list.items), by_prefix_and_set);
 	for (size_t next = 0; next < list.nr && r == 0;) {

@@ -11,6 +11,7 @@
 
 #include "common/base/addr.h"
 #include "policy/compile/compile_job.h"
+#include "policy/compile/peer_sets.h"
 #include "policy/language/parser.h"
 #include "policy/language/traffic.h"
 #include "policy/compile/table_digest.h"
@@ -226,20 +227,25 @@ static void add_entries(struct lists_builder *builder, size_t index, const struc
 	}
 }
 
-struct rule_list *find_list(const struct compiler *compiler, uint32_t *entries, size_t nr,
+struct rule_list *find_list(struct compiler *compiler, struct set_list *entries,
 			    enum dfw_direction direction, const struct vport_query *query)
 {
-	const size_t words = list_key_words(compiler);
+	const size_t nr = entries->nr;
 
 	/* Equal entries are not enough to share a list. So extend the hash key by the direction,
-	 * whether the vport has addresses, and which selectors from note_telling() match it. */
-	memset(&entries[nr], 0, words * sizeof(*entries));
-	entries[nr] = (uint32_t)direction << 1 | !vport_has_foreign_addresses(query->vport);
-	for (size_t i = 0; i < compiler->telling.nr; i++)
-		entries[nr + 1 + i / 32] |= (uint32_t)vport_meant(query, compiler->telling.items[i])
-					    << i % 32;
-	return hash_table_find(&compiler->list_by_entries, entries,
-			       (nr + words) * sizeof(*entries));
+	 * whether the vport has addresses, which selectors from note_telling() match it, and the
+	 * tags that its rules compare. */
+	*list_push(&compiler->scratch, entries) =
+		(uint32_t)direction << 1 | !vport_has_foreign_addresses(query->vport);
+	for (size_t i = 0; i < compiler->telling.nr; i++) {
+		if (i % 32 == 0)
+			*list_push(&compiler->scratch, entries) = 0;
+		if (vport_meant(query, compiler->telling.items[i]))
+			entries->items[entries->nr - 1] |= 1U << i % 32;
+	}
+	peer_sets_extend_key(compiler, entries, nr, query->vport);
+	return hash_table_find(&compiler->list_by_entries, entries->items,
+			       entries->nr * sizeof(*entries->items));
 }
 
 /* Prepares to test operands against one vport. The result is valid until the next call. */
@@ -260,9 +266,9 @@ static void assign_list(struct compiler *compiler, struct compiled_vport *vport,
 
 	meter_raise(&compiler->meter, QUOTA_RULES, nr);
 	meter_add(&compiler->meter, QUOTA_COMPILE_STEPS, compiler->telling.nr);
-	for (size_t i = 0; i < list_key_words(compiler); i++)
-		list_push(&compiler->scratch, entries);
-	list = find_list(compiler, entries->items, nr, direction, &query);
+	if (compiler->compares)
+		meter_add(&compiler->meter, QUOTA_COMPILE_STEPS, nr * query.vport->nr_tags);
+	list = find_list(compiler, entries, direction, &query);
 	if (!list) {
 		const size_t bytes = entries->nr * sizeof(*entries->items);
 
@@ -454,10 +460,8 @@ struct set_role {
 	uint32_t ambiguous;
 };
 
-/* Finds the set with this key, or adds `set`. Records whether it is used for local or remote
- * addresses. */
-static uint32_t keyed_set(struct compiler *compiler, const void *key, size_t bytes,
-			  const struct address_set *set)
+uint32_t compile_keyed_set(struct compiler *compiler, const void *key, size_t bytes,
+			   const struct address_set *set)
 {
 	uint32_t id;
 
@@ -483,8 +487,8 @@ static uint32_t derived_set(struct compiler *compiler, struct derived_set formul
 		*list_push(&compiler->scratch, &key) =
 			i < formula.in.nr ? formula.in.items[i]
 					  : formula.out.items[i - formula.in.nr];
-	formula.set = keyed_set(compiler, key.items, key.nr * sizeof(*key.items),
-				&(struct address_set){});
+	formula.set = compile_keyed_set(compiler, key.items, key.nr * sizeof(*key.items),
+					&(struct address_set){});
 	if (formula.set == nr) {
 		formula.in.items = arena_copy(&compiler->arena, &key.items[2],
 					      (key.nr - 2) * sizeof(*key.items));
@@ -492,6 +496,16 @@ static uint32_t derived_set(struct compiler *compiler, struct derived_set formul
 		*list_push(&compiler->arena, &compiler->derived) = formula;
 	}
 	return formula.set;
+}
+
+/* Returns the set of the addresses whose owner is uncertain. */
+static uint32_t ambiguous_set(struct compiler *compiler)
+{
+	static const struct operand any_vport = {.kind = OPERAND_ANY_VPORT};
+	const struct address_set ambiguous = {
+		.operand = &any_vport, .with_vports = true, .ambiguous = true, .remote = true};
+
+	return compile_keyed_set(compiler, "?", 1, &ambiguous);
 }
 
 static uint32_t excepting_set(struct compiler *compiler, const struct group *group,
@@ -503,9 +517,6 @@ static void list_sets(struct compiler *compiler, const struct group *group,
 		      const struct operand_list *list, bool negated, struct set_role role,
 		      struct set_list *sets)
 {
-	static const struct operand any_vport = {.kind = OPERAND_ANY_VPORT};
-	const struct address_set ambiguous = {
-		.operand = &any_vport, .with_vports = true, .ambiguous = true, .remote = true};
 	const struct address_set direct = {
 		.direct = list, .group = group, .remote = role.remote, .local = !role.remote};
 	const struct vport_query own = {role.own ? role.own->vport : NULL, compiler->known};
@@ -517,7 +528,7 @@ static void list_sets(struct compiler *compiler, const struct group *group,
 		const struct address_set_key key = {.group = group, .kind = UINT16_MAX - negated};
 
 		*list_push(&compiler->scratch, sets) =
-			keyed_set(compiler, &key, sizeof(key), &direct);
+			compile_keyed_set(compiler, &key, sizeof(key), &direct);
 	}
 	list_for_each (operand, list) {
 		if (operand->negated != negated || operand->kind == OPERAND_ANY ||
@@ -540,7 +551,7 @@ static void list_sets(struct compiler *compiler, const struct group *group,
 		*list_push(&compiler->scratch, sets) = set;
 	}
 	if (names_vports && role.ambiguous)
-		*list_push(&compiler->scratch, sets) = keyed_set(compiler, "?", 1, &ambiguous);
+		*list_push(&compiler->scratch, sets) = ambiguous_set(compiler);
 }
 
 /* Returns the set of a group with exceptions. It is a formula over other sets, so the exceptions
@@ -596,6 +607,65 @@ static void match_remote(struct compiler *compiler, const struct rule *rule, enu
 
 	match_addresses(compiler, operands_of(rule, end),
 			(struct set_role){.remote = true, .ambiguous = denies}, match);
+}
+
+/* Whether the list matches exactly the addresses of the vports that it selects. */
+static bool is_union_of_vports(const struct compiler *compiler, const struct operand_list *list)
+{
+	list_for_each (operand, list)
+		if (operand->negated || operand_has_exceptions(operand) ||
+		    operand_has_addresses(compiler, operand))
+			return false;
+	return true;
+}
+
+/* Builds match->common[end]. An address has no values if its owner is uncertain, or if it has
+ * joined a group at run time, so a denial matches it. An address that the end excludes stays
+ * excluded, even if a matching peer shares it. */
+static void match_beside_peers(struct compiler *compiler, struct rule_match *match,
+			       enum rule_end end)
+{
+	const struct operand_list *operands = operands_of(match->rule, end);
+	struct address_match *common = &match->common[end], *whole = &match->remote[end];
+	struct derived_set others = {.any = true};
+
+	if (rule_denies(match->rule)) {
+		*list_push(&compiler->scratch, &common->in) = ambiguous_set(compiler);
+		list_sets(compiler, NULL, operands, false, (struct set_role){}, &common->in);
+	}
+	if (is_union_of_vports(compiler, operands))
+		return;
+	match_remote(compiler, match->rule, end, whole);
+	*list_push(&compiler->scratch, &others.out) =
+		derived_set(compiler, (struct derived_set){.in = whole->in, .out = whole->out});
+	*list_push(&compiler->scratch, &common->out) = derived_set(compiler, others);
+}
+
+/* Builds the sets of the remote end of the list's n-th rule, which has `same` or `different`. */
+static void match_peers(struct compiler *compiler, struct rule_list *list, size_t n,
+			enum rule_end end)
+{
+	struct rule_match *match = &compiler->matches[list->entries[n] >> ENTRY_SHIFT];
+	struct set_list peers, *in;
+
+	if (!match->partition[end]) {
+		match->partition[end] = peer_sets_partition(compiler, match->rule, end);
+		match_beside_peers(compiler, match, end);
+	}
+	if (!list->remote) {
+		meter_add(&compiler->meter, QUOTA_TABLE_BYTES, list->nr * sizeof(*list->remote));
+		list->remote = arena_new(&compiler->scratch, struct address_match, list->nr);
+	}
+	list->remote[n].out = match->common[end].out;
+	in = &list->remote[n].in;
+	peers = peer_sets_matching(compiler, match->partition[end], list->vport);
+	in->capacity = peers.nr + match->common[end].in.nr;
+	meter_add(&compiler->meter, QUOTA_TABLE_BYTES, in->capacity * sizeof(*in->items));
+	in->items = arena_new(&compiler->scratch, uint32_t, in->capacity);
+	list_for_each (set, &peers)
+		in->items[in->nr++] = *set;
+	list_for_each (set, &match->common[end].in)
+		in->items[in->nr++] = *set;
 }
 
 /* Returns the condition that an address meets if it matches as an own one, or as a foreign one. */
@@ -690,7 +760,10 @@ static void build_sets(struct compiler *compiler)
 			struct rule_match *match =
 				&compiler->matches[list->entries[j] >> ENTRY_SHIFT];
 
-			match_remote(compiler, match->rule, remote, &match->remote[remote]);
+			if (rule_compares(match->rule))
+				match_peers(compiler, list, j, remote);
+			else
+				match_remote(compiler, match->rule, remote, &match->remote[remote]);
 			match_local(compiler, list, j);
 			match_values(compiler, match);
 		}
@@ -777,21 +850,24 @@ static void add_vport_addresses(struct compiler *compiler, const struct policy_v
 					  vport->prefixes[i].bits, set);
 }
 
+static void add_vport_to_set(struct compiler *compiler, const struct policy_vport *vport,
+			     uint32_t set)
+{
+	uint64_t layer;
+
+	for (size_t i = 0; i < vport_nr_spaces(vport); i++)
+		if (layer_of_space(compiler->out, vport_space(vport, i), &layer))
+			add_vport_addresses(compiler, vport, layer, set);
+}
+
 static void add_vports(struct compiler *compiler, const struct operand *operand, uint32_t set)
 {
 	const uint64_t *vports = vport_bitmap_of(&compiler->vport_index, operand);
 	const size_t nr = compiler->nr_vports;
 
-	for (size_t i = next_set_bit(vports, 0, nr); i < nr; i = next_set_bit(vports, i + 1, nr)) {
-		const struct policy_vport *vport = &compiler->vports[i];
-		uint64_t layer;
-
-		if (vport->ambiguous != compiler->address_sets.items[set].ambiguous)
-			continue;
-		for (size_t k = 0; k < vport_nr_spaces(vport); k++)
-			if (layer_of_space(compiler->out, vport_space(vport, k), &layer))
-				add_vport_addresses(compiler, vport, layer, set);
-	}
+	for (size_t i = next_set_bit(vports, 0, nr); i < nr; i = next_set_bit(vports, i + 1, nr))
+		if (compiler->vports[i].ambiguous == compiler->address_sets.items[set].ambiguous)
+			add_vport_to_set(compiler, &compiler->vports[i], set);
 }
 
 /* Spare capacity for changes of membership. When it runs out, a full compile is needed. */
@@ -909,6 +985,8 @@ static void add_address_set(struct compiler *compiler, uint32_t id, uint32_t *vi
 	const struct operand *operand = set->operand;
 	const struct group *group = set->group;
 
+	for (size_t i = 0; set->peers && i < set->peers->nr; i++)
+		add_vport_to_set(compiler, &compiler->vports[set->peers->items[i]], id);
 	if (operand && operand->kind == OPERAND_GROUP)
 		group = operand->group;
 	/* When one tenant is measured, skip the groups that are not its own. The set of an
@@ -1055,6 +1133,10 @@ static bool begins_with_group(const struct operand_list *list)
 
 static void list_rule(struct compiler *compiler, const struct rule *rule)
 {
+	compiler->compares |= rule_compares(rule);
+	for (size_t i = 0; i < rule_nr_compared(rule); i++)
+		hash_table_add_name(&compiler->arena, &compiler->compared_keys,
+				    rule_compared_key(rule, i), compiler);
 	for (; rule; rule = rule->implies) {
 		compiler->rules[compiler->nr_rules] = rule;
 		compiler->matches[compiler->nr_rules++].rule = rule;
@@ -1175,6 +1257,7 @@ static void release_inputs(struct compiler *compiler)
 	compiler->matches = NULL;
 	compiler->address_set_by_key = (struct hash_table){};
 	compiler->derived_by_role = (struct hash_table){};
+	compiler->partition_by_key = (struct hash_table){};
 	compiler->known = NULL;
 	memset(compiler->values, 0, sizeof(compiler->values));
 	compiler->classes = (struct classes){};

@@ -51,6 +51,10 @@ struct rule_match {
 	struct address_match remote[RULE_ENDS]; /* used when this end is remote */
 	/* Used when this end is local. Addresses only: the ENTRY_* flags cover vports. */
 	struct address_match local[RULE_ENDS];
+	/* For a rule with `same` or `different`: the vports of the remote end, and what
+	 * rule_list.remote has in every list, whatever the vport's values. */
+	struct peer_partition *partition[RULE_ENDS];
+	struct address_match common[RULE_ENDS];
 	bool values_known;
 	/* for each dimension, the set of values that the rule matches, or ANY_SET */
 	uint32_t values[VALUE_DIMENSIONS];
@@ -70,13 +74,15 @@ struct rule_list {
 	const uint32_t *entries; /* index of the rule << ENTRY_SHIFT | ENTRY_* */
 	size_t nr;
 	size_t index; /* the index of this list's rule set in compiled.rulesets */
-	/* These two are used only while compiling, for rules for which end_is_mixed() is true. */
+	/* The rest is used only while compiling. */
 	const struct policy_vport *vport; /* one of the vports that share this list */
-	/* for each entry, the condition on the vport's own addresses; it replaces the ENTRY_*
-	 * flags */
+	/* for each entry for which end_is_mixed() is true, the condition on the vport's own
+	 * addresses; it replaces the ENTRY_* flags */
 	struct address_match *own;
 	/* likewise for its foreign addresses; set only where rule_covers_foreign() is true */
 	struct address_match *foreign;
+	/* for each entry with `same` or `different`, the condition on the remote address */
+	struct address_match *remote;
 };
 
 /* Whether the vports at the rule's local end stand for every address, not only for their own. A VM
@@ -152,7 +158,9 @@ int ruleset_add_class(struct compiled_ruleset *ruleset, uint32_t class, const st
 
 /* The set of addresses that one operand selects. */
 struct address_set {
-	const struct operand *operand; /* NULL for a derived set, or if `direct` is set */
+	const struct operand *operand; /* NULL for a derived set, or with `direct` or `peers` */
+	/* the indices of its vports, see peer_sets.h; valid only while compiling */
+	const struct set_list *peers;
 	/* If not NULL, the members or the exceptions of `group`. The set then has only the prefixes
 	 * written in that list, without nested groups and vports. Addresses added at run time count
 	 * as written among the members. */
@@ -215,6 +223,10 @@ struct compiler {
 	struct hash_table address_set_by_key;
 	struct derived_sets derived;
 	struct hash_table derived_by_role;
+	bool compares;			 /* an active rule has `same` or `different` */
+	struct hash_table compared_keys; /* the keys in those clauses */
+	LIST_OF(struct peer_partition *) partitions;
+	struct hash_table partition_by_key;
 	/* Vports share a rule list only if each of these operands selects all of them or none, see
 	 * end_is_mixed(). */
 	LIST_OF(const struct operand *) telling;
@@ -250,14 +262,14 @@ bool operand_has_addresses(const struct compiler *compiler, const struct operand
  * flags cannot express. So every vport gets such a rule, and each rule list has its own sets for
  * it. */
 bool end_is_mixed(const struct compiler *compiler, const struct operand_list *list);
-/* Returns how many spare words find_list() needs after the entries, to build its hash key. */
-static inline size_t list_key_words(const struct compiler *compiler)
-{
-	return 1 + (compiler->telling.nr + 31) / 32;
-}
-/* Returns the list with these entries that suits the vport, or NULL. */
-struct rule_list *find_list(const struct compiler *compiler, uint32_t *entries, size_t nr,
+/* Returns the list with these entries that suits the vport, or NULL. Extends `entries`, in the
+ * scratch arena, to the hash key of that list. */
+struct rule_list *find_list(struct compiler *compiler, struct set_list *entries,
 			    enum dfw_direction direction, const struct vport_query *query);
+/* Returns the number of the set with this key, and adds `set` if there is none. Records whether it
+ * is used for local or remote addresses. */
+uint32_t compile_keyed_set(struct compiler *compiler, const void *key, size_t bytes,
+			   const struct address_set *set);
 /* Records that a tenant's tier applies to the vport. Call it in the order of the tiers. */
 void note_tenant_tier(struct compiled_vport *vport, const struct tier *tier);
 /* Sets `listed` for the groups to which single addresses were added at run time. */

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "common/base/addr.h"
+#include "policy/compile/comparison.h"
 #include "policy/compile/evaluate.h"
 #include "common/base/util.h"
 #include "policy/compile/vport_bitmaps.h"
@@ -196,6 +197,39 @@ static bool local_end_matches(const struct subjects *subjects, const struct rule
 	       evaluate_operands(&subjects->local, local, false);
 }
 
+bool evaluate_is_member(struct evaluator *evaluator, const struct dfw_addr *address,
+			const struct operand_list *list)
+{
+	_cleanup_arena_ struct arena arena = {};
+
+	list_for_each (operand, list)
+		if (operand->kind == OPERAND_GROUP && !operand->negated &&
+		    group_matches(evaluate_subject(&arena, evaluator, address), operand->group,
+				  true))
+			return true;
+	return false;
+}
+
+static bool remote_end_matches(const struct subjects *subjects, const struct rule *rule,
+			       const struct operand_list *end)
+{
+	const struct subject *remote = &subjects->remote;
+	_cleanup_free_ unsigned char *known = NULL;
+
+	if (!evaluate_operands(remote, end, rule_denies(rule)))
+		return false;
+	if (!rule_compares(rule))
+		return true;
+	if (rule_denies(rule) &&
+	    (remote->ambiguous || evaluate_is_member(remote->evaluator, remote->address, end)))
+		return true;
+	if (!remote->vport || remote->ambiguous)
+		return false;
+	known = must_have(calloc(remote->evaluator->policy->groups.nr, 1));
+	return vport_meant_by_list(&(struct vport_query){remote->vport, known}, end) &&
+	       comparison_matches(rule, subjects->vport.vport, remote->vport);
+}
+
 /* Returns the rule of the tier that decides, or NULL if the packet goes on to the next tier. */
 static const struct rule *match_tier(const struct subjects *subjects, const struct tier *tier,
 				     enum dfw_direction direction, uint16_t source_port,
@@ -213,7 +247,7 @@ static const struct rule *match_tier(const struct subjects *subjects, const stru
 		    !rule_covers_source_port(rule, l4_value(evaluator, source_port)))
 			continue;
 		if (local_end_matches(subjects, rule, direction) &&
-		    evaluate_operands(&subjects->remote, remote, rule_denies(rule))) {
+		    remote_end_matches(subjects, rule, remote)) {
 			if (rule->action == DFW_ACTION_PASS)
 				return NULL;
 			return rule;

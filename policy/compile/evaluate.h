@@ -72,6 +72,11 @@ void evaluate_add_owner(struct arena *arena, struct subject *subject,
 bool evaluate_operands(const struct subject *subject, const struct operand_list *list,
 		       bool in_denial);
 
+/* Whether the address is in one of the list's groups, apart from exclusions in the list and
+ * whichever vport has it. `same` and `different` take such a member to have no tags. */
+bool evaluate_is_member(struct evaluator *evaluator, const struct dfw_addr *address,
+			const struct operand_list *list);
+
 /* Whether evaluate_restriction() may find a rule for any vport, other than a built-in one. */
 bool evaluate_may_restrict(const struct policy *policy);
 

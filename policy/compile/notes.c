@@ -156,6 +156,11 @@ static void look_at_rule(struct notes *notes, const struct rule *rule)
 		{"applied-to", &rule->applied_to},
 	};
 
+	for (size_t i = 0; i < rule_nr_compared(rule); i++) {
+		const struct tag_expr tag = rule_compared_tag(rule, i);
+
+		look_at_tag(notes, &rule->place, &tag);
+	}
 	if (rule->direction != RULE_OUT)
 		look_at_peers(notes, &rule->from);
 	if (rule->direction != RULE_IN)

@@ -127,6 +127,8 @@ static struct address_term address_term(const struct builder *builder, size_t ru
 	bool own = dimension == DFW_DIM_LOCAL_OWN || builder->list->no_addresses;
 	bool means_vport = entry & ENTRY_OWN && !(entry & ENTRY_NOT);
 
+	if (dimension == DFW_DIM_REMOTE && rule_compares(match->rule))
+		return (struct address_term){.match = &builder->list->remote[rule]};
 	if (dimension == DFW_DIM_REMOTE) {
 		const struct address_match *remote = &match->remote[in ? END_FROM : END_TO];
 

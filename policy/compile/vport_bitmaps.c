@@ -313,16 +313,12 @@ static const uint64_t *vports_of_group(struct vport_bitmaps *vports, const struc
 	return *bits;
 }
 
-static const uint64_t *vports_of_tier(struct vport_bitmaps *vports, const struct tier *tier)
+uint64_t *vport_bitmap_of_list(struct vport_bitmaps *vports, const struct operand_list *list)
 {
-	uint64_t *in = hash_table_find_name(&vports->tiers, tier->name), *out;
+	uint64_t *in = new_bitmap(vports), *out = new_bitmap(vports);
 	bool only_negated = true;
 
-	if (in)
-		return in;
-	in = new_bitmap(vports);
-	out = new_bitmap(vports);
-	list_for_each (operand, &tier->applied_to) {
+	list_for_each (operand, list) {
 		vport_bitmaps_add(vports, operand, operand->negated ? out : in);
 		only_negated &= operand->negated;
 	}
@@ -330,6 +326,16 @@ static const uint64_t *vports_of_tier(struct vport_bitmaps *vports, const struct
 		memset(in, 0xff, vports->words * sizeof(*in));
 	for (size_t word = 0; word < vports->words; word++)
 		in[word] &= ~out[word];
+	return in;
+}
+
+const uint64_t *vport_bitmap_of_tier(struct vport_bitmaps *vports, const struct tier *tier)
+{
+	uint64_t *in = hash_table_find_name(&vports->tiers, tier->name);
+
+	if (in)
+		return in;
+	in = vport_bitmap_of_list(vports, &tier->applied_to);
 	return hash_table_add_name(vports->arena, &vports->tiers, tier->name, in);
 }
 
@@ -362,7 +368,7 @@ const uint64_t *vport_bitmap_of(struct vport_bitmaps *vports, const struct opera
 
 	if (!operand->within)
 		return vports_of_operand(vports, operand, NULL);
-	own = vports_of_tier(vports, operand->within);
+	own = vport_bitmap_of_tier(vports, operand->within);
 	selected = vports_of_operand(vports, operand, own);
 	if (!vports->confined)
 		vports->confined = new_bitmap(vports);
@@ -486,4 +492,18 @@ bool vport_meant(const struct vport_query *query, const struct operand *operand)
 	if (operand->within && !tier_applies_to(query, operand->within))
 		return false;
 	return operand_selects(query, operand);
+}
+
+bool vport_meant_by_list(const struct vport_query *query, const struct operand_list *list)
+{
+	bool meant = false;
+
+	list_for_each (operand, list) {
+		if (!vport_meant(query, operand))
+			continue;
+		if (operand->negated)
+			return false;
+		meant = true;
+	}
+	return meant;
 }

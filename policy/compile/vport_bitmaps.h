@@ -43,6 +43,10 @@ const struct policy_vport *vport_bitmaps_init(struct vport_bitmaps *vports, stru
 /* Returns the bitmap of the vports that an operand selects, which is valid until the next call with
  * these `vports`. An IP prefix selects none. */
 const uint64_t *vport_bitmap_of(struct vport_bitmaps *vports, const struct operand *operand);
+/* Returns a new bitmap of the vports that a list selects, without those that it excludes. */
+uint64_t *vport_bitmap_of_list(struct vport_bitmaps *vports, const struct operand_list *list);
+/* Returns the bitmap of the vports that the tier applies to. */
+const uint64_t *vport_bitmap_of_tier(struct vport_bitmaps *vports, const struct tier *tier);
 /* Whether the operand selects at least one vport. */
 bool vport_bitmaps_any(struct vport_bitmaps *vports, const struct operand *operand);
 /* Adds the vports that the operand selects to `bits`. */
@@ -56,6 +60,8 @@ struct vport_query {
 };
 
 bool vport_meant(const struct vport_query *query, const struct operand *operand);
+/* Whether an operand of the list selects the vport, and none excludes it. */
+bool vport_meant_by_list(const struct vport_query *query, const struct operand_list *list);
 /* Whether the tier applies to the vport. It may call out_of_memory(). */
 bool tier_selects_vport(const struct tier *tier, const struct policy_vport *vport);
 

@@ -418,6 +418,29 @@ struct tag_expr *build_tag_join(struct parser *parser, const struct place *place
 	return expr;
 }
 
+bool rule_compares_key(const struct rule *rule, const char *key)
+{
+	for (size_t i = 0; i < rule_nr_compared(rule); i++)
+		if (strcmp(rule_compared_key(rule, i), key) == 0)
+			return true;
+	return false;
+}
+
+void build_compared_key(struct parser *parser, const struct place *place, const char *key,
+			const struct rule *rule, struct tag_keys *keys)
+{
+	if (!*key || strchr(key, '='))
+		parser_error(parser, place,
+			     "'same' and 'different' take the keys of tags, without values");
+	else if (rule_compares_key(rule, key))
+		parser_error(parser, place, "the tag '" SHORT_WORD "' is compared twice", key);
+	else if (keys->nr == RULE_MAX_COMPARED)
+		parser_error(parser, place, "'same' and 'different' take at most %d tags each",
+			     RULE_MAX_COMPARED);
+	else
+		*list_push(&parser->policy->arena, keys) = key;
+}
+
 bool build_number(struct parser *parser, const struct place *place, const char *what,
 		  const char *text, uint32_t lowest, uint32_t highest, uint32_t *number)
 {

@@ -43,6 +43,10 @@ struct tag_expr *build_tag_join(struct parser *parser, const struct place *place
 				enum tag_operator kind, struct tag_expr *left,
 				struct tag_expr *right);
 
+/* Adds a tag's key to `keys`, which is the rule's `same` or `different`. */
+void build_compared_key(struct parser *parser, const struct place *place, const char *key,
+			const struct rule *rule, struct tag_keys *keys);
+
 /* Parses a port or a range, such as "80" or "80-90". */
 void build_ports(struct parser *parser, const struct place *place, const char *text,
 		 struct range_list *ports);

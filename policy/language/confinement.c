@@ -31,7 +31,7 @@ const struct tier *policy_tier_of_name(const struct policy *policy, const char *
 /* Returns the tier if its selectors match only its own vports, or else NULL. */
 static const struct tier *if_delegated(const struct tier *tier)
 {
-	if (tier && tier->delegated && tier_is_tenant(tier))
+	if (tier_is_delegated(tier))
 		return tier;
 	return NULL;
 }

@@ -97,7 +97,7 @@ static void read_unit(struct source *source, const struct place *place, const ch
 %token IN "in" OUT "out" FROM "from" TO "to" APPLIED_TO "applied-to" LOG "log" STATELESS "stateless"
 %token ON_CHANGE "on-change" LIMIT "limit" BURST "burst" PER "per" MAX_FLOWS "max-flows"
 %token ANY "any" ANY_VPORT "any-vport" VPORT "vport" TAG "tag" FQDN "fqdn" NOT "not" ONLY "only"
-%token NETWORK "network"
+%token NETWORK "network" SAME "same" DIFFERENT "different"
 %token AND "and" OR "or"
 %token TCP "tcp" UDP "udp" SCTP "sctp" ICMP "icmp" ICMP6 "icmp6" PROTOCOL "protocol"
 %token FROM_PORT "from-port" HELPER "helper" SERVER_NAME "server-name"
@@ -608,6 +608,7 @@ clause:
 		source->rule->applied_to = $2;
 	}
 | field field_values
+| comparison keys
 | LOG
 	{
 		once(source, &@1, CLAUSE_LOG, "'log'");
@@ -683,6 +684,28 @@ clause:
 		once(source, &@1, CLAUSE_INSPECT, "'inspect'");
 		build_inspector(PARSER, &@2, $2, source->rule);
 	}
+;
+
+comparison:
+  SAME
+	{
+		once(source, &@1, CLAUSE_SAME, "'same'");
+		source->keys = &source->rule->same;
+	}
+| DIFFERENT
+	{
+		once(source, &@1, CLAUSE_DIFFERENT, "'different'");
+		source->keys = &source->rule->different;
+	}
+;
+
+keys:
+  key
+| keys ',' key
+;
+
+key:
+  reference		{ build_compared_key(PARSER, &@1, $1, source->rule, source->keys); }
 ;
 
 inspect_options:
@@ -887,12 +910,13 @@ static void end_assertion(struct source *source, const struct place *place)
 {
 	const unsigned int allowed = 1U << CLAUSE_DIRECTION | 1U << CLAUSE_FROM | 1U << CLAUSE_TO |
 				     1U << CLAUSE_SERVICE | 1U << CLAUSE_COMMENT |
+				     1U << CLAUSE_SAME | 1U << CLAUSE_DIFFERENT |
 				     ~0U << CLAUSE_FIELDS;
 
 	if (source->clauses & ~allowed)
 		parser_error(PARSER, place,
-			     "an assertion takes only a direction, 'from', 'to', 'service', match "
-			     "fields and 'comment'");
+			     "an assertion takes only a direction, 'from', 'to', 'same', "
+			     "'different', 'service', match fields and 'comment'");
 	ADD_NODE(SYNTAX_ASSERTION, *place);
 	build_assertion(PARSER, TAKE_PTR(source->rule));
 }
@@ -944,7 +968,7 @@ static void describe(yysymbol_kind_t kind, char *text, size_t capacity)
 	}
 }
 
-#define MAX_EXPECTED 27
+#define MAX_EXPECTED 29
 
 /* Advice for misplaced words, and for ports in another firewall's syntax. `found` and `expected`
  * are token names of the grammar. */
@@ -1015,6 +1039,8 @@ static int yyreport_syntax_error(const yypcontext_t *context, struct source *sou
 		snprintf(list, sizeof(list), ", the '{' of line %u is not closed",
 			 source->brace_line);
 	source_skip_statement(source);
+	if (found == YYSYMBOL_TAG_KEY && source->in_keys)
+		advice = "'same' and 'different' take the keys of tags, without values";
 	if (advice && (found != YYSYMBOL_WORD || !suggestion.best))
 		parser_error(PARSER, yypcontext_location(context), "unexpected %s: %s", what,
 			     advice);

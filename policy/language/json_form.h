@@ -82,6 +82,8 @@ TYPE_DECLARE(form_matches, struct form_matches);
 	F(form_direction, direction, TENANT, "missing: both", .omit_empty = true)                 \
 	F(form_operand_list, from, TENANT, "the sources; missing: any", .omit_empty = true)       \
 	F(form_operand_list, to, TENANT, "the destinations; missing: any", .omit_empty = true)    \
+	F(string_list, same, TENANT, "tags with equal values at both ends", .omit_empty = true)   \
+	F(string_list, different, TENANT, "tags of which one must differ", .omit_empty = true)    \
 	F(form_item_list, service, TENANT, "the services; missing: any", .omit_empty = true)      \
 	F(form_matches, matches, TENANT, "", .embedded = true)                                    \
 	F(form_operand_list, applied_to, TENANT, "the vports that it applies to",                 \
@@ -106,13 +108,15 @@ TYPE_DECLARE(form_matches, struct form_matches);
 	F(optional_string, comment, TENANT, "its comment", .omit_empty = true)
 RECORD_DECLARE(form_rule, FORM_RULE_FIELDS);
 
-#define FORM_ASSERTION_FIELDS(F)                                                               \
-	F(form_action, action, TENANT, "\"allow\" or \"drop\"")                                \
-	F(form_direction, direction, TENANT, "missing: from end to end", .omit_empty = true)   \
-	F(form_operand_list, from, TENANT, "the sources; missing: any", .omit_empty = true)    \
-	F(form_operand_list, to, TENANT, "the destinations; missing: any", .omit_empty = true) \
-	F(form_item_list, service, TENANT, "the services; missing: any", .omit_empty = true)   \
-	F(form_matches, matches, TENANT, "", .embedded = true)                                 \
+#define FORM_ASSERTION_FIELDS(F)                                                                \
+	F(form_action, action, TENANT, "\"allow\" or \"drop\"")                                 \
+	F(form_direction, direction, TENANT, "missing: from end to end", .omit_empty = true)    \
+	F(form_operand_list, from, TENANT, "the sources; missing: any", .omit_empty = true)     \
+	F(form_operand_list, to, TENANT, "the destinations; missing: any", .omit_empty = true)  \
+	F(string_list, same, TENANT, "tags with equal values at both ends", .omit_empty = true) \
+	F(string_list, different, TENANT, "tags of which one must differ", .omit_empty = true)  \
+	F(form_item_list, service, TENANT, "the services; missing: any", .omit_empty = true)    \
+	F(form_matches, matches, TENANT, "", .embedded = true)                                  \
 	F(optional_string, comment, TENANT, "its comment", .omit_empty = true)
 RECORD_DECLARE(form_assertion, FORM_ASSERTION_FIELDS);
 

@@ -482,6 +482,17 @@ static void read_inspect(struct value inspect, struct rule *rule)
 	rule->fail_open = word_at(inspect, "fail", fail_words, false);
 }
 
+static void read_compared_keys(struct value array, const struct rule *rule, struct tag_keys *keys)
+{
+	for (size_t i = 0, nr = list_size(array); i < nr; i++) {
+		const struct value value = element(array, i);
+		const char *key = string_of(value);
+
+		if (key)
+			build_compared_key(value.parser, &value.place, key, rule, keys);
+	}
+}
+
 #define FIELD_KEY(key, ...) #key,
 
 static void read_clauses(struct value object, struct rule *rule)
@@ -495,6 +506,8 @@ static void read_clauses(struct value object, struct rule *rule)
 	rule->on_change = word_at(object, "on_change", on_change_words, DFW_ON_CHANGE_REVALIDATE);
 	read_operands(member(object, "from"), false, &rule->from);
 	read_operands(member(object, "to"), false, &rule->to);
+	read_compared_keys(member(object, "same"), rule, &rule->same);
+	read_compared_keys(member(object, "different"), rule, &rule->different);
 	read_operands(member(object, "applied_to"), false, &rule->applied_to);
 	read_items(member(object, "service"), &rule->services);
 	for (int i = 0; i < DFW_FIELDS; i++)
@@ -521,7 +534,7 @@ static void read_assertion(struct value object)
 
 	if (!is_a(object, JSON_OBJECT))
 		return;
-	CHECK_KEYS(object, "action", "direction", "from", "to", "service",
+	CHECK_KEYS(object, "action", "direction", "from", "to", "same", "different", "service",
 		   DFW_MATCH_FIELDS(FIELD_KEY) "comment");
 	read_clauses(object, assertion);
 	build_assertion(object.parser, assertion);
@@ -533,10 +546,10 @@ static void read_rule(struct value object, struct tier *tier)
 
 	if (!is_a(object, JSON_OBJECT))
 		return;
-	CHECK_KEYS(object, "name", "action", "direction", "from", "to", "service", "applied_to",
-		   "log", "stateless", "disabled", "server_name", "private_addresses", "on_change",
-		   "limit", "max_flows", "mirror", "inspect", "until", "for", "schedule",
-		   DFW_MATCH_FIELDS(FIELD_KEY) "comment");
+	CHECK_KEYS(object, "name", "action", "direction", "from", "to", "same", "different",
+		   "service", "applied_to", "log", "stateless", "disabled", "server_name",
+		   "private_addresses", "on_change", "limit", "max_flows", "mirror", "inspect",
+		   "until", "for", "schedule", DFW_MATCH_FIELDS(FIELD_KEY) "comment");
 	rule->name = required_string(object, "name");
 	read_clauses(object, rule);
 	if (rule->name)

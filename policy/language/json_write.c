@@ -163,6 +163,10 @@ static struct form_rule rule_form(struct arena *arena, const struct rule *rule)
 
 	add_operands(arena, &form.from, &rule->from);
 	add_operands(arena, &form.to, &rule->to);
+	list_for_each (key, &rule->same)
+		*list_push(arena, &form.same) = *key;
+	list_for_each (key, &rule->different)
+		*list_push(arena, &form.different) = *key;
 	add_operands(arena, &form.applied_to, &rule->applied_to);
 	for (int i = 0; i < DFW_FIELDS; i++)
 		form.matches.values[i] = ranges_form(arena, &rule->fields[i]);
@@ -263,9 +267,9 @@ struct policy_model policy_json_form(struct arena *arena, const struct policy *p
 	list_for_each (assertion, &policy->assertions) {
 		const struct form_rule rule = rule_form(arena, *assertion);
 
-		*list_push(arena, &form.assertions) =
-			(struct form_assertion){rule.action,  rule.direction, rule.from,   rule.to,
-						rule.service, rule.matches,   rule.comment};
+		*list_push(arena, &form.assertions) = (struct form_assertion){
+			rule.action,	rule.direction, rule.from,    rule.to,	   rule.same,
+			rule.different, rule.service,	rule.matches, rule.comment};
 	}
 	return form;
 }

@@ -293,6 +293,12 @@ enum rule_direction {
 	RULE_OUT,
 };
 
+#define RULE_MAX_COMPARED 8 /* the most keys after `same`, and after `different` */
+
+struct tag_keys {
+	LIST_OF(const char *);
+};
+
 struct rule {
 	const char *name;
 	struct place place;
@@ -321,6 +327,8 @@ struct rule {
 	struct operand_list from; /* empty: any */
 	struct operand_list to;
 	struct operand_list applied_to;
+	struct tag_keys same;	   /* both ends have equal values of each of these tags */
+	struct tag_keys different; /* they differ in at least one of these */
 	struct item_list services; /* empty: any */
 	const struct traffic *traffic;
 	/* the accepted values of each header field, such as DSCP and VLAN; empty means any */
@@ -341,6 +349,36 @@ static inline bool rule_denies(const struct rule *rule)
 {
 	return rule->action == DFW_ACTION_DROP || rule->action == DFW_ACTION_REJECT;
 }
+
+static inline size_t rule_nr_compared(const struct rule *rule)
+{
+	return rule->same.nr + rule->different.nr;
+}
+
+/* Whether the rule has `same` or `different`. */
+static inline bool rule_compares(const struct rule *rule)
+{
+	return rule_nr_compared(rule) > 0;
+}
+
+/* Returns the n-th key, for n < rule_nr_compared(). Those of `different` follow those of `same`. */
+static inline const char *rule_compared_key(const struct rule *rule, size_t n)
+{
+	if (n < rule->same.nr)
+		return rule->same.items[n];
+	return rule->different.items[n - rule->same.nr];
+}
+
+/* Returns the selector `tag KEY` for the n-th key. */
+static inline struct tag_expr rule_compared_tag(const struct rule *rule, size_t n)
+{
+	const char *key = rule_compared_key(rule, n);
+
+	return (struct tag_expr){.kind = TAG_PRESENT, .depth = 1, .key = key, .text = key};
+}
+
+/* Whether the rule's `same` or `different` has this key. */
+bool rule_compares_key(const struct rule *rule, const char *key);
 
 /* Whether the rule has `mirror` or `inspect`. */
 static inline bool rule_steers(const struct rule *rule)
@@ -398,6 +436,12 @@ static inline const struct syntax_node *tier_rules_node(const struct tier *tier)
 static inline bool tier_is_tenant(const struct tier *tier)
 {
 	return tier->closing != NULL;
+}
+
+/* Whether the tier, which may be NULL, sees the names and tags of its own vports only. */
+static inline bool tier_is_delegated(const struct tier *tier)
+{
+	return tier && tier->delegated && tier_is_tenant(tier);
 }
 
 struct default_rule {

@@ -519,6 +519,14 @@ static void code_implied_rule(struct model_codec *model, const struct rule *rule
 	code_rule_services(model, implied);
 }
 
+static void code_compared_keys(struct codec *codec, struct tag_keys *keys)
+{
+	codec_list(codec, keys);
+	codec_require(codec, keys->nr <= RULE_MAX_COMPARED);
+	list_for_each (key, keys)
+		code_text(codec, key);
+}
+
 static void code_rule(struct model_codec *model, struct rule *rule)
 {
 	struct codec *codec = model->codec;
@@ -534,6 +542,8 @@ static void code_rule(struct model_codec *model, struct rule *rule)
 		codec_require(codec, steering_names_add(&model->scratch, &model->steering, rule));
 	code_operands(model, &rule->from, ANY_NESTING);
 	code_operands(model, &rule->to, ANY_NESTING);
+	code_compared_keys(codec, &rule->same);
+	code_compared_keys(codec, &rule->different);
 	code_operands(model, &rule->applied_to, ANY_NESTING);
 	code_rule_services(model, rule);
 	for (int i = 0; i < DFW_FIELDS; i++)

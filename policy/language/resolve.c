@@ -477,6 +477,46 @@ static void check_applied_to(struct resolver *resolver, const struct operand_lis
 	}
 }
 
+static bool may_name_addresses(const struct operand *operand)
+{
+	if (operand->kind == OPERAND_GROUP)
+		return operand->group &&
+		       (operand->group->has_addresses || operand->group->excepts_addresses);
+	return operand->kind == OPERAND_ANY || operand->kind == OPERAND_PREFIX;
+}
+
+static void check_compared_end(struct resolver *resolver, const struct rule *rule,
+			       const struct operand_list *list, const char *word)
+{
+	const char *clause = rule->same.nr ? "same" : "different";
+	bool selects = false;
+
+	list_for_each (operand, list) {
+		selects |= !operand->negated;
+		if (!may_name_addresses(operand))
+			continue;
+		parser_error(
+			resolver->parser, &operand->place,
+			"'%s' compares tags, so '%s' must select only vports: write any-vport, "
+			"a tag, or a group of vports without addresses",
+			clause, word);
+		return;
+	}
+	if (!selects)
+		parser_error(resolver->parser, &rule->place,
+			     "'%s' compares tags, so '%s' must select only vports: begin it with "
+			     "'%s any-vport'",
+			     clause, word, word);
+}
+
+static void check_comparison(struct resolver *resolver, const struct rule *rule)
+{
+	if (!rule_compares(rule))
+		return;
+	check_compared_end(resolver, rule, &rule->from, "from");
+	check_compared_end(resolver, rule, &rule->to, "to");
+}
+
 static void resolve_services(struct resolver *resolver, struct rule *rule)
 {
 	struct traffic *traffic;
@@ -604,6 +644,7 @@ static void resolve_rule(struct resolver *resolver, struct rule *rule)
 	check_names(resolver, rule, &rule->from);
 	check_names(resolver, rule, &rule->to);
 	check_applied_to(resolver, &rule->applied_to);
+	check_comparison(resolver, rule);
 	resolve_services(resolver, rule);
 	rule->resolver = !rule->disabled && names_resolver(rule);
 	if (rule->server_name)
@@ -628,6 +669,7 @@ static void resolve_assertion(struct resolver *resolver, struct rule *assertion)
 	resolve_operands(resolver, &assertion->to);
 	check_names(resolver, assertion, &assertion->from);
 	check_names(resolver, assertion, &assertion->to);
+	check_comparison(resolver, assertion);
 	resolve_services(resolver, assertion);
 	if (assertion->names)
 		parser_error(resolver->parser, &assertion->place,

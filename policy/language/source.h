@@ -42,6 +42,8 @@ struct source {
 	uint8_t icmp;
 	/* a bit for each enum clause that the current rule already has */
 	unsigned int clauses;
+	struct tag_keys *keys; /* the list of `same` or `different` that is being read */
+	bool in_keys;	       /* the last token belongs to such a clause */
 
 	struct syntax_file *syntax;   /* NULL: no syntax tree is recorded */
 	struct syntax_nodes children; /* the members or rules read so far in the current block */
@@ -54,6 +56,8 @@ enum clause {
 	CLAUSE_DIRECTION,
 	CLAUSE_FROM,
 	CLAUSE_TO,
+	CLAUSE_SAME,
+	CLAUSE_DIFFERENT,
 	CLAUSE_SERVICE,
 	CLAUSE_APPLIED_TO,
 	CLAUSE_LOG,

@@ -64,12 +64,9 @@ static const struct word clause_words[] = {
 };
 
 /* Like clause_words, but these are also names after `network`. */
-static const struct word steering_words[] = {
-	{"mirror", T_MIRROR},
-	{"inspect", T_INSPECT},
-	{"first", T_FIRST},
-	{"fail", T_FAIL},
-	{NULL, 0},
+static const struct word weak_clause_words[] = {
+	{"mirror", T_MIRROR}, {"inspect", T_INSPECT},	  {"first", T_FIRST}, {"fail", T_FAIL},
+	{"same", T_SAME},     {"different", T_DIFFERENT}, {NULL, 0},
 };
 
 /* Each of these is a keyword in only one place, where the code compares it. */
@@ -78,7 +75,7 @@ static const struct word lone_words[] = {
 	{"only", 0},   {"resync", 0},	 {"source", 0},	   {NULL, 0},
 };
 
-const struct word *const keyword_tables[] = {keywords, clause_words, steering_words, lone_words,
+const struct word *const keyword_tables[] = {keywords, clause_words, weak_clause_words, lone_words,
 					     NULL};
 
 static int compare_keyword(const void *word, const void *keyword)
@@ -212,7 +209,7 @@ static int clause_or_name(const struct source *source, const struct token *token
 			return token->kind;
 	kind = match_field_named(token->text) ? T_FIELD : word_value(clause_words, token->text);
 	if (kind < 0)
-		kind = word_value(steering_words, token->text);
+		kind = word_value(weak_clause_words, token->text);
 	if (kind < 0)
 		return token->kind;
 	return kind;
@@ -228,11 +225,20 @@ static bool begins_network(struct source *source, const struct token *token)
 	if (strcmp(token->text, "network") != 0)
 		return false;
 	next = peek_source(source);
-	if (next->kind == T_WORD && word_value(steering_words, next->text) >= 0)
+	if (next->kind == T_WORD && word_value(weak_clause_words, next->text) >= 0)
 		return true;
 	after.given = T_WORD;
 	return next->kind == T_STRING || next->kind == T_DEFAULT ||
 	       (next->kind == T_WORD && clause_or_name(&after, next) == T_WORD);
+}
+
+/* Whether a token of this kind is a key after `same` or `different`. Tags are often called like
+ * these keywords, none of which begins a clause. */
+static bool is_compared_key(const struct source *source, int kind)
+{
+	if (!source->in_keys || source->given == T_WORD || source->given == T_STRING)
+		return false;
+	return kind == T_WORD || kind == T_TIER || kind == T_GROUP || kind == T_PROFILE;
 }
 
 static int give_token(struct source *source, const struct token *token, int kind)
@@ -278,6 +284,8 @@ static int give_token(struct source *source, const struct token *token, int kind
 		source->parentheses = 0;
 		break;
 	}
+	if (kind != T_WORD && kind != T_STRING && kind != T_TAG_KEY && kind != ',')
+		source->in_keys = kind == T_SAME || kind == T_DIFFERENT;
 	source->given = kind;
 	source->token_text = token->text;
 	return kind;
@@ -320,7 +328,9 @@ int policy_yylex(union POLICY_YYSTYPE *value, struct place *place, struct source
 	/* `only` is also a valid name. */
 	if (kind == T_WORD && streq(token.text, "only") && peek_source(source)->kind == T_TAG)
 		kind = T_ONLY;
-	if (kind == T_WORD)
+	if (is_compared_key(source, kind))
+		kind = T_WORD;
+	else if (kind == T_WORD)
 		kind = begins_network(source, &token) ? T_NETWORK : clause_or_name(source, &token);
 
 	value->text = token.text;

@@ -238,6 +238,14 @@ static void write_steering(FILE *out, const struct rule *rule)
 		fputs(" fail open", out);
 }
 
+static void write_compared_keys(FILE *out, const char *clause, const struct tag_keys *keys)
+{
+	for (size_t i = 0; i < keys->nr; i++) {
+		fputs(i ? ", " : clause, out);
+		write_name(out, keys->items[i]);
+	}
+}
+
 static void write_rule(FILE *out, const struct rule *rule)
 {
 	fputs(word_name(action_words, rule->action), out);
@@ -245,6 +253,8 @@ static void write_rule(FILE *out, const struct rule *rule)
 		fputs(rule->direction == RULE_IN ? " in" : " out", out);
 	write_operands(out, "from", &rule->from);
 	write_operands(out, "to", &rule->to);
+	write_compared_keys(out, " same ", &rule->same);
+	write_compared_keys(out, " different ", &rule->different);
 	for (size_t i = 0; i < rule->services.nr; i++) {
 		fputs(i ? ", " : " service ", out);
 		write_item(out, &rule->services.items[i]);

@@ -653,6 +653,20 @@ int main(int argc, char **argv)
 		}
 		CHECK(does("vport set vm1 --tag app=web,env=test"));
 	}
+	TEST("a ring follows the tags without an apply, and trace names them")
+	{
+		CHECK(enforces("ring: allow from any-vport to any-vport same ring\n"));
+		CHECK(!arrives(1, "10.77.0.1", 2, "10.77.0.2", "udp 53"));
+		CHECK(does("vport set vm1 --tag +ring=a"));
+		CHECK(shows("trace --from vm1 --to vm2 80", "from vm1 (ring=a) to vm2 (no ring)"));
+		CHECK(does("vport set vm2 --tag +ring=a"));
+		CHECK(does("vport set vm3 --tag +ring=b"));
+		CHECK(arrives(1, "10.77.0.1", 2, "10.77.0.2", "udp 53"));
+		CHECK(!arrives(3, "10.77.0.3", 2, "10.77.0.2", "udp 53"));
+		CHECK(does("vport set vm2 --tag +ring=b"));
+		CHECK(!arrives(1, "10.77.0.1", 2, "10.77.0.2", "udp 53"));
+		CHECK(arrives(3, "10.77.0.3", 2, "10.77.0.2", "udp 53"));
+	}
 	TEST("random assertions agree with the datapath")
 	{
 		for (int seed = first; seed < first + seeds; seed++) {

@@ -392,6 +392,12 @@ static void test_editor(void)
 		CHECK(answers("vport-set", "{'name':'vm2','tag_changes':{'a-x':'1'}}",
 			      "{'code':'forbidden'}"));
 	}
+	TEST("an editor cannot set its own tag once an operator's rule compares it")
+	{
+		CHECK(resets(TIERS "tier c { r: allow from any-vport to any-vport same a-z }\n"));
+		CHECK(answers("vport-set", "{'name':'vm2','tags':{'t':'a','a-z':'1'}}",
+			      "{'code':'forbidden'}"));
+	}
 	TEST("a delegated tier's use of an editor's tag counts only at the editor's own vports")
 	{
 		static const char tier[] =

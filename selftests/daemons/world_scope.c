@@ -148,6 +148,8 @@ static void test_edits(void)
 		{OWN "{ }", OWN "{ }\n" OTHER "{ }", "refused: tier b is not yours"},
 		{OWN "{ }", OWN "{ r: drop from 10.0.0.1 }", OWN "{ r: drop"},
 		{OWN "{ }", OWN "{ r: drop from tag u }", "tier a delegated"},
+		{OWN "{ }", OWN "{ r: drop from any-vport to any-vport same u }",
+		 "tier a delegated"},
 		{OWN "{ }", OWN "{ r: drop to vport v }", "tier a delegated"},
 		{OWN "{ }", OWN "{ r: drop applied-to tag u }", "tier a delegated"},
 		{"tier a { }", "tier a { r: drop from tag u }", "tier a { r: drop"},

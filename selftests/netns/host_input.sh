@@ -36,3 +36,14 @@ boots() {
         in_host nft -f "$STATE/guard.nft" && filters "${VM[1]}" 10.78.0.1
 }
 it "the rules for the boot hold without dfwd" boots
+rings() {
+    dfwd_start && vm_up 2 && vport_add 2 --tag app=a && vm_up 3 && vport_add 3 --tag app=b &&
+        ctl vport set me --tag +app=a >/dev/null &&
+        apply <<<'default out allow
+            ssh: allow in service tcp 22
+            ring: allow in from any-vport to any-vport same app
+            rest: reject in' &&
+        dfwd_end TERM && in_host nft flush ruleset && in_host nft -f "$STATE/guard.nft" &&
+        opens "${VM[2]}" 10.77.0.100 23 && not grep -qFw "${VM_IP[3]}" "$STATE/guard.nft"
+}
+it "...and compare tags" rings

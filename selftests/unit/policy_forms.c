@@ -34,6 +34,7 @@ static const char everything[] =
 	"  b: allow from tag (a=1 or b) and c applied-to tag x, vport y, not vport z on-change "
 	"kill max-flows 7\n"
 	"  c: reject log\n"
+	"  ring: allow from any-vport to tag same same app, tier different \"k8s:node\"\n"
 	"  s1: allow from \"network\" mirror eth0.7 inspect ips first 1536K fail open\n"
 	"  s2: allow to network first service icmp mirror \"in\" inspect \"0\" first 1025\n"
 	"  s3: allow from first service tcp 80 inspect inspect first 1024G fail closed\n"

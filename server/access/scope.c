@@ -139,6 +139,22 @@ static void mark_services(struct scope *scope, enum mark mark, const struct item
 			mark_object(scope, mark, find_or_add(scope, SCOPE_SERVICE, item->name));
 }
 
+static void mark_rule(struct scope *scope, enum mark mark, const struct rule *rule)
+{
+	mark_operands(scope, mark, &rule->from);
+	mark_operands(scope, mark, &rule->to);
+	mark_operands(scope, mark, &rule->applied_to);
+	mark_services(scope, mark, &rule->services);
+	for (size_t i = 0; i < rule_nr_compared(rule); i++) {
+		const struct tag_expr tag = rule_compared_tag(rule, i);
+
+		if (mark == MARK_FOREIGN && tier_is_delegated(rule->tier))
+			note_borrowed_keys(scope, rule->tier, &tag);
+		else
+			mark_tag_keys(scope, mark, &tag);
+	}
+}
+
 /* Marks an object, and all that its declaration uses. */
 static void mark_object(struct scope *scope, enum mark mark, struct scope_object *object)
 {
@@ -156,12 +172,8 @@ static void mark_object(struct scope *scope, enum mark mark, struct scope_object
 	if (!object->tier)
 		return;
 	mark_operands(scope, mark, &object->tier->applied_to);
-	list_for_each (rule, &object->tier->rules) {
-		mark_operands(scope, mark, &(*rule)->from);
-		mark_operands(scope, mark, &(*rule)->to);
-		mark_operands(scope, mark, &(*rule)->applied_to);
-		mark_services(scope, mark, &(*rule)->services);
-	}
+	list_for_each (rule, &object->tier->rules)
+		mark_rule(scope, mark, *rule);
 }
 
 /* Marks a declared object and all that it uses. */
@@ -216,11 +228,8 @@ static void classify_objects(struct scope *scope)
 	nr_declared = scope->objects.nr;
 	for (size_t i = 0; i < nr_declared; i++)
 		mark_declaration(scope, scope->objects.items[i]);
-	list_for_each (assertion, &policy->assertions) {
-		mark_operands(scope, MARK_FOREIGN, &(*assertion)->from);
-		mark_operands(scope, MARK_FOREIGN, &(*assertion)->to);
-		mark_services(scope, MARK_FOREIGN, &(*assertion)->services);
-	}
+	list_for_each (assertion, &policy->assertions)
+		mark_rule(scope, MARK_FOREIGN, *assertion);
 }
 
 int scope_read(struct scope *scope, const struct policy_bundle *bundle)

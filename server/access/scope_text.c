@@ -205,7 +205,7 @@ static void add_open_selectors(struct arena *arena, struct string_list *texts,
 }
 
 /* Returns a canonical text for each selector in the editor's rules and groups that is open: it may
- * match the vports of others. */
+ * match the vports of others. A rule with `same` or `different` counts as a selector. */
 static struct string_list open_selectors(struct arena *arena, const struct scope *scope)
 {
 	struct string_list texts = {};
@@ -223,6 +223,8 @@ static struct string_list open_selectors(struct arena *arena, const struct scope
 			add_open_selectors(arena, &texts, &(*rule)->from);
 			add_open_selectors(arena, &texts, &(*rule)->to);
 			add_open_selectors(arena, &texts, &(*rule)->applied_to);
+			if (rule_compares(*rule) && !tier_is_delegated(object->tier))
+				*list_push(arena, &texts) = model_rule_text(arena, *rule);
 		}
 	}
 	return texts;

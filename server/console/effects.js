@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 // Presents the result of policy-diff: one entry for each rule that causes a change, in the names
 // that the rule uses. The exact addresses and ports are in the entry's details.
-import {chips, ruleText, rulesByName} from './outline.js';
+import {chips, comparisons, ruleText, rulesByName} from './outline.js';
 import {h} from './page.js';
 import {note} from './parts.js';
 import {count, some} from './words.js';
@@ -62,7 +62,8 @@ function changedEnds({rule, name, side}, rules, outlines) {
 function summary(changes, [from, to]) {
   const services = changes.map(({text, service}) => text?.split(', service ')[1] ?? service);
   const distinct = services.includes('any') ? [] : [...new Set(services)];
-  return [chips(from), ' → ', chips(to), ' on ', chips(distinct)];
+  const compared = comparisons(changes[0].cause.rule).map(text => ` (${text})`);
+  return [chips(from), ' → ', chips(to), compared, ' on ', chips(distinct)];
 }
 
 function entry(changes, vmNames, endsOf) {

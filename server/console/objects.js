@@ -43,6 +43,8 @@ export function addButton(kind, values) {
       action: 'allow',
       from: [],
       to: [],
+      same: [],
+      different: [],
       service: [],
       applied_to: [],
       members: [],
@@ -82,6 +84,8 @@ function controls(outline) {
   return [
     picker(opened, 'from', 'Source', endpoints),
     picker(opened, 'to', 'Destination', endpoints),
+    picker(opened, 'same', 'Tags with the same value at both ends', () => [], 'e.g. app'),
+    picker(opened, 'different', 'Tags of which one differs', () => [], 'e.g. env'),
     picker(opened, 'service', 'Service', services),
     appliedTo,
     h(
@@ -99,7 +103,8 @@ function controls(outline) {
 function contents() {
   if (opened.kind === 'tier') return {value: picked(opened, 'applied_to').join(', ') || null};
   if (opened.kind !== 'rule') return {members: picked(opened, 'members')};
-  const lists = ['from', 'to', 'service', 'applied_to'].map(name => [name, picked(opened, name)]);
+  const names = ['from', 'to', 'same', 'different', 'service', 'applied_to'];
+  const lists = names.map(name => [name, picked(opened, name)]);
   return {value: ruleText({...opened, ...Object.fromEntries(lists)})};
 }
 

@@ -29,6 +29,12 @@ export const rulesByName = outline =>
     ),
   );
 
+// Returns the rule's clauses `same` and `different`, as far as it has them.
+export const comparisons = rule =>
+  ['same', 'different']
+    .filter(keyword => rule[keyword]?.length)
+    .map(keyword => `${keyword} ${rule[keyword].join(', ')}`);
+
 // Returns a rule of the outline in the policy language, without its name.
 export function ruleText(rule) {
   const clause = (keyword, items) => items.length > 0 && `${keyword} ${items.join(', ')}`;
@@ -37,6 +43,7 @@ export function ruleText(rule) {
     rule.direction,
     clause('from', rule.from),
     clause('to', rule.to),
+    ...comparisons(rule),
     clause('service', rule.service),
     clause('applied-to', rule.applied_to),
     rule.log && 'log',

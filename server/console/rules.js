@@ -2,7 +2,7 @@
 // The rule table. It shows the draft if there is one, with the hits of the active policy.
 import {act, query} from './api.js';
 import {addButton, close, isOpen, openObject} from './objects.js';
-import {chips, outlineOf, ruleText, rulesByName} from './outline.js';
+import {chips, comparisons, outlineOf, ruleText, rulesByName} from './outline.js';
 import {h, redraw} from './page.js';
 import {
   badge,
@@ -150,7 +150,7 @@ function hitsCell({hits}) {
 const MATCH_COLUMNS = {
   Rule: nameCell,
   Source: row => chips(row.from),
-  Destination: row => chips(row.to),
+  Destination: row => [chips(row.to), comparisons(row).map(text => [' ', h('b', text)])],
   Service: row => chips(row.service),
   Action: row => [badge(row.action), h('span.dim', ' ', row.direction, row.log && ' log')],
 };
