@@ -58,6 +58,8 @@ static __always_inline int filter(context_t *ctx, struct packet *p,
 		p->verdict = DFW_REASON_FLOW_BUSY;
 	else if (p->verdict == VERDICT_PASS && unlikely(packet_reopens(p)))
 		ask_rules_again(ctx, p, config, flow);
+	if (unlikely(p->verdict == DFW_REASON_FLOW_LIMIT || p->verdict == DFW_REASON_FLOW_MEMORY))
+		vport_note_shortage(p, config);
 
 	/* Read what a passing packet announces or names, and give the verdict. */
 	if (p->verdict == VERDICT_PASS && unlikely(packet_announces(p)))

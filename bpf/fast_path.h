@@ -354,7 +354,7 @@ static __always_inline bool fast_pass(context_t *ctx, struct packet *p, struct d
 				      const struct dfw_vport_config *config, const __u32 direction)
 {
 	__u32 from, initiator, rule_slot, before;
-	bool is_unreported;
+	bool has_news;
 
 	if (p->key.protocol == PROTOCOL_TCP && unlikely(p->headers.tcp_flags & TCP_SYN))
 		p->headers.tcp_scale = fast_syn_scale(ctx, p);
@@ -370,8 +370,9 @@ static __always_inline bool fast_pass(context_t *ctx, struct packet *p, struct d
 	flow->last_seen_ns = p->now_ns;
 	dfw_leg_count(&flow->legs[from & 1], p->headers.segments, p->headers.bytes);
 	rule_slot = flow->rule_slot;
-	is_unreported = config->flags & DFW_VPORT_WATCHED && !(flow->flags & DFW_FLOW_TOUCHED);
-	if (likely(flow->state == before && flow->kind == DFW_KIND_LIVE && !is_unreported)) {
+	has_news = config->flags & (DFW_VPORT_WATCHED | DFW_VPORT_GROWING) &&
+		   (!(flow->flags & DFW_FLOW_TOUCHED) || vport_grows(config));
+	if (likely(flow->state == before && flow->kind == DFW_KIND_LIVE && !has_news)) {
 		flow_unlock(flow);
 	} else {
 		p->decision.masqueraded = false; /* only the slow path can tell */

@@ -168,7 +168,7 @@ const struct dfw_btf_types *dfw_btf_types;
 
 DFW_OUTER(configs, struct config_map, DFW_MAX_VPORTS *DFW_BANKS);
 DFW_OUTER(hits, struct hits_map, DFW_MAX_VPORTS *DFW_BANKS);
-DFW_OUTER(flows, struct flow_map, DFW_MAX_VPORTS);
+DFW_OUTER(flows, struct flow_map, 2 * DFW_MAX_VPORTS);
 DFW_OUTER(notes, struct note_map, DFW_MAX_VPORTS);
 DFW_OUTER(queues, struct queue_map, DFW_MAX_VPORTS);
 DFW_OUTER(fragments, struct fragment_map, DFW_MAX_VPORTS);

@@ -113,9 +113,9 @@ DFW_STEP int reject_write(context_t *ctx, struct packet *p)
 }
 
 /* Does the frame request a checksum for a tunneled packet? */
-DFW_STEP bool has_inner_checksum(context_t *ctx, const struct packet *p)
+static __always_inline bool has_inner_checksum(context_t *ctx, const struct packet *p)
 {
-	return p && !context_infers() && context_ip_summed(ctx) == CHECKSUM_PARTIAL &&
+	return !context_infers() && context_ip_summed(ctx) == CHECKSUM_PARTIAL &&
 	       context_checksum_request(ctx).start > p->headers.l4_offset;
 }
 

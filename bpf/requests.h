@@ -68,7 +68,8 @@ DFW_STEP bool vport_has_kinds(__u32 slot, __u32 first, __u32 last)
 }
 
 /* Returns how many flows it has removed. Even an empty table takes long to walk. */
-static __always_inline int remove_expired(struct packet *p, const struct dfw_vport_config *config)
+static __always_inline int remove_expired(struct packet *p, const struct dfw_vport_config *config,
+					  bool is_crowded)
 {
 	if (vport_has_kinds(p->slot, DFW_KIND_NAME, DFW_KINDS - 1)) {
 		names_sweep(p, config);
@@ -76,7 +77,48 @@ static __always_inline int remove_expired(struct packet *p, const struct dfw_vpo
 	}
 	if (!vport_has_kinds(p->slot, DFW_KIND_LIVE, DFW_KIND_EXPECTED))
 		return 0;
-	return sweep_flows(p, config, false);
+	return sweep_flows(p, config, is_crowded ? SWEEP_EXPIRED | SWEEP_ABANDONED : SWEEP_EXPIRED);
+}
+
+/* Gives a growing vport's next map the flow. Counts it in p->scratch.swept if it was missing. */
+DFW_STEP int copy_missing_flow(struct packet *p, const struct dfw_flow_key *found,
+			       struct dfw_flow *flow)
+{
+	struct dfw_flow_key key;
+
+	if (!p || !found || !flow)
+		return 0;
+	key = *found;
+	if (flow_find(dfw_next_flows(p->slot), &key) ||
+	    lock_take(&flow->lock, key_fingerprint(&key)) != LOCK_TAKEN)
+		return 0;
+	if (growth_copy(p->slot, &key, flow))
+		p->scratch.swept++;
+	flow_unlock(flow);
+	return 0;
+}
+
+static long copy_each_flow(void *map __attribute__((unused)), const void *found, void *flow,
+			   void *data)
+{
+	const struct sweep_walk *walk = data;
+	const struct dfw_flow_key key = *(const struct dfw_flow_key *)found;
+
+	preemption_disable();
+	copy_missing_flow(walk->packet, &key, flow);
+	preemption_enable();
+	return 0;
+}
+
+static __always_inline int copy_missing_flows(struct packet *p)
+{
+	struct sweep_walk walk = {.packet = p};
+	void *table = vport_map(&flows, p);
+
+	p->scratch.swept = 0;
+	if (table)
+		bpf_for_each_map_elem(table, copy_each_flow, &walk, 0);
+	return p->scratch.swept;
 }
 
 static long stop_at_flows(__u64 index, void *first_slot)
@@ -136,8 +178,10 @@ int dfw_sweep(struct __sk_buff *skb)
 	p->key = request.key;
 	p->hash = flow_hash(&p->key);
 	p->process_runs = true;
-	if (request.op == DFW_SWEEP_EXPIRED)
-		ended = remove_expired(p, config);
+	if (request.op == DFW_SWEEP_EXPIRED || request.op == DFW_SWEEP_CROWDED)
+		ended = remove_expired(p, config, request.op == DFW_SWEEP_CROWDED);
+	else if (request.op == DFW_SWEEP_COPY)
+		ended = copy_missing_flows(p);
 	else if (request.op == DFW_SWEEP_STALE)
 		ended = mark_all_stale(p);
 	else

@@ -167,7 +167,7 @@ static __always_inline int begin_if_allowed(context_t *ctx, struct packet *p,
 	}
 	if (verdict == VERDICT_UNDECIDED) {
 		verdict = flow_begin(p, config, old);
-		if (unlikely(verdict == DFW_REASON_FLOW_LIMIT) && sweep_for_room(p, config))
+		if (unlikely(verdict == DFW_REASON_FLOW_LIMIT) && sweep_for_room(p, config, true))
 			verdict = flow_begin(p, config, old);
 		p->decision.new_flows = verdict == VERDICT_PASS;
 	}

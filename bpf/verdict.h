@@ -219,8 +219,7 @@ static __always_inline void event_describe_flow(struct dfw_event *event,
 	event->rule = flow->rule;
 	event->would_drop = flow->on_change == DFW_ON_CHANGE_MONITORED;
 	event->server_name = dfw_flow_hello(flow);
-	event->created_cs = flow->created_cs;
-	event->last_seen_cs = flow->last_seen_ns / DFW_NS_PER_CS;
+	dfw_event_set_times(event, flow);
 	for (int leg = 0; leg < DFW_LEGS; leg++) {
 		event->packets[leg] = flow->legs[leg].packets;
 		event->bytes[leg] = flow->legs[leg].bytes;

@@ -475,8 +475,8 @@ static void take_inversion(struct option_reader *reader)
 }
 
 /* Translates `-m recent`. Its address list becomes a group with dynamic members. With --hitcount
- * and --seconds it becomes a rate limit instead: half of the permitted packets are the burst and
- * the rest the rate, so that no more pass than with `recent`. */
+ * and --seconds it becomes a rate limit instead: all the permitted packets may come at once, as
+ * with `recent`, and half as many follow in each period. */
 static void finish_recent(struct option_reader *reader, struct module *module)
 {
 	struct firewall *firewall = reader->firewall;
@@ -492,7 +492,7 @@ static void finish_recent(struct option_reader *reader, struct module *module)
 	} else if (module->check && !max && !module->coarse) {
 		rule_group(firewall, reader->rule, module->destination, group, module->negated);
 	} else if (module->check && max && module->limit.seconds) {
-		module->limit.burst = MAX(max / 2, 1);
+		module->limit.burst = max;
 		module->limit.rate = max - max / 2;
 		module->limit.over = !module->negated;
 		module->counts = true;

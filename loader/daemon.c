@@ -27,7 +27,7 @@
 #include "loader/services/service_flows.h"
 #include "loader/change/staged_policy.h"
 #include "loader/change/sweep.h"
-#include "loader/change/takeover.h"
+#include "loader/change/upgrade.h"
 #include "loader/change/uplinks.h"
 #include "loader/change/vport_editor.h"
 #include "loader/hooks/attach.h"
@@ -126,7 +126,7 @@ static void connect_parts(struct dfwd *d)
 	d->vports.instance = &d->instance;
 	d->vports.object = &d->object;
 	d->vports.hooks = &d->hooks;
-	d->vports.previous = &d->takeover.previous;
+	d->vports.previous = &d->upgrade.previous;
 	d->vports.uplinks = d->uplinks.list;
 	d->events.instance = &d->instance;
 	d->events.object = &d->object;
@@ -143,11 +143,11 @@ static void connect_parts(struct dfwd *d)
 	d->sweep.instance = &d->instance;
 	d->sweep.object = &d->object;
 	d->sweep.vports = &d->vports;
-	d->takeover.instance = &d->instance;
-	d->takeover.object = &d->object;
-	d->takeover.hooks = &d->hooks;
-	d->takeover.vports = &d->vports;
-	d->takeover.host_devices = &d->host_devices;
+	d->upgrade.instance = &d->instance;
+	d->upgrade.object = &d->object;
+	d->upgrade.hooks = &d->hooks;
+	d->upgrade.vports = &d->vports;
+	d->upgrade.host_devices = &d->host_devices;
 	d->host_devices.vports = &d->vports;
 	d->bridge_guard.host.devices = &d->host_devices;
 	d->bridge_guard.host.realised = &d->realised;
@@ -224,7 +224,7 @@ static int start_kernel(struct dfwd *d)
 		r = object_open(&d->object, d->instance.name, PINS_LOCK, vports_fit,
 				previous_finish);
 	if (r == 0)
-		r = takeover_begin(&d->takeover);
+		r = upgrade_begin(&d->upgrade);
 	if (r == 0)
 		r = realised_read(&d->realised);
 	if (r < 0)
@@ -243,7 +243,7 @@ static int start_vports(struct dfwd *d)
 	if (r < 0)
 		return r;
 	moves_find_returned(&d->vports);
-	r = takeover_hold(&d->takeover);
+	r = upgrade_hold(&d->upgrade);
 	if (r == 0)
 		r = recovery_hold_vports(&d->vports);
 	if (r < 0)
@@ -310,7 +310,7 @@ static int start_devices(struct dfwd *d)
 		r = realise_at_start(d);
 	}
 	if (r == 0)
-		r = takeover_finish(&d->takeover);
+		r = upgrade_finish(&d->upgrade);
 	if (r == 0)
 		r = repair_open(&d->repair);
 	if (r < 0)
@@ -718,7 +718,7 @@ void daemon_stop(struct dfwd *d)
 	remote_vports_free(&d->realised.remote);
 	conflicts_free(&d->realised.conflicts);
 	object_close(&d->object);
-	takeover_end(&d->takeover);
+	upgrade_end(&d->upgrade);
 	config_free(&d->instance.config);
 	db_close(&d->instance.db);
 	loop_close(&d->loop);

@@ -56,7 +56,7 @@ add test "${PACKAGES[check]}" "${PACKAGES[guest]}"
 add test e2fsprogs tmux valgrind xdp-tools
 add test etcd-client etcd-server
 add test lftp libusrsctp-dev vsftpd # FTP and SCTP
-add test bind9-dnsutils knot-resolver unbound # DNS
+add test bind9-dnsutils dnsperf knot-resolver unbound # DNS
 add test dhcpcd-base isc-dhcp-client # DHCP
 add test fail2ban ufw # other firewalls
 add test prometheus

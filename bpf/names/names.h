@@ -421,12 +421,14 @@ static __always_inline void name_text_write(const struct packet *p, struct host_
 DFW_STEP bool name_try_slot(const struct packet *p, struct host_name *name,
 			    const struct dfw_addr *address, __u32 slot)
 {
+	__u64 age_cs;
 	__u32 rank;
 
 	if (!p || !name || !known_load(p, address, 0, slot) ||
 	    addr_equal(&name->entry.note.resolved.asked, &name->whole))
 		return true;
-	rank = ((__u32)(p->now_ns / DFW_NS_PER_CS) - name->entry.note.created_cs) >> 1;
+	age_cs = dfw_centiseconds(p->now_ns) - name->entry.note.created_cs;
+	rank = age_cs >> 32 ? ~0U >> 1 : age_cs >> 1;
 	if (addr_equal(&name->entry.note.resolved.patterns[0], name_longest(name, 0)))
 		rank |= 1U << 31;
 	if (rank >= name->slot_rank) {

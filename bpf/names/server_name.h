@@ -406,8 +406,7 @@ DFW_STEP int hello_undecided(context_t *ctx, struct packet *p, struct dfw_flow *
 		return HELLO_REFUSED;
 	if (p->direction != DFW_OUT && dfw_flow_hello(flow) == DFW_HELLO_PARTLY)
 		return hello_incomplete(p, flow);
-	if (p->direction != DFW_OUT ||
-	    (__s32)flow_age_cs(flow, p->now_ns) > DFW_HELLO_SECONDS * 100)
+	if (p->direction != DFW_OUT || dfw_flow_age_cs(flow, p->now_ns) > DFW_HELLO_SECONDS * 100)
 		return HELLO_NAMELESS;
 	if (dfw_flow_hello(flow) == DFW_HELLO_AWAITED) {
 		hello->transcript.begin = flow->legs[DFW_REPLY].ack;
@@ -601,7 +600,7 @@ static __always_inline int hello_decide(context_t *ctx, struct packet *p,
 	if (stays) {
 		/* Report progress in the hello as a state change, so that other hosts get the flow
 		 * together with its saved transcript. */
-		track_done(p, flow,
+		track_done(p, config, flow,
 			   p->decision.server_name == before ? flow->state : DFW_FLOW_DEAD);
 		return reason;
 	}

@@ -153,7 +153,7 @@ struct packet_scratch {
 	};
 	/* a counter of the sweep; on the stack, it would make the verifier follow each value */
 	__u32 swept;
-	bool needs_room; /* the sweep is for a full vport */
+	__u8 sweeps; /* enum sweep_target */
 };
 
 /* The datapath's state for the current packet. It is stored in a per-CPU map, because a whole call
@@ -281,7 +281,7 @@ static __always_inline bool vport_is_behind(const struct dfw_vport_config *confi
 	if (likely(!config->led_since_cs))
 		return false;
 	barrier_var(now_ns); /* keeps the compiler from dividing for every packet */
-	return (__u32)(now_ns / DFW_NS_PER_CS) - config->led_since_cs <=
+	return dfw_centiseconds(now_ns) - config->led_since_cs <=
 	       config->profile.resync_seconds * 100;
 }
 

@@ -128,8 +128,9 @@ DFW_STEP enum dfw_exchange_result exchange_put_note(const struct dfw_vport_confi
 
 /* The functions from here on get the locked flow of the request's key, and unlock it. */
 
-static __always_inline enum dfw_exchange_result exchange_collect(struct dfw_exchange *one,
-								 struct dfw_flow *flow)
+static __always_inline enum dfw_exchange_result exchange_collect(
+	const struct dfw_vport_config *config, const struct exchange_copy *copy,
+	struct dfw_exchange *one, struct dfw_flow *flow)
 {
 	const bool is_wanted = flow->state != DFW_FLOW_DEAD &&
 			       !(one->known_only && flow->flags & DFW_FLOW_UNCOLLECTED);
@@ -139,7 +140,10 @@ static __always_inline enum dfw_exchange_result exchange_collect(struct dfw_exch
 		one->flow = *flow;
 		one->half_open = dfw_flow_is_half_open(flow);
 	}
-	flow_unlock(flow);
+	if (config)
+		flow_commit(config, &copy->entry.key, flow);
+	else
+		flow_unlock(flow);
 	return is_wanted ? DFW_EXCHANGE_DONE : DFW_EXCHANGE_NONE;
 }
 
@@ -166,7 +170,7 @@ static __always_inline enum dfw_exchange_result exchange_remove(
 		flow_unlock(flow);
 		return DFW_EXCHANGE_NONE;
 	}
-	flow_delete(config->slot, &copy->entry.key, flow);
+	flow_delete(config, &copy->entry.key, flow);
 	return DFW_EXCHANGE_DONE;
 }
 
@@ -227,7 +231,7 @@ DFW_STEP enum dfw_exchange_result exchange_merge(const struct dfw_vport_config *
 		flow_uncount(config->slot, here);
 		flow_enqueue(config, &copy->entry.key, here, DFW_KIND_ENDED);
 	}
-	flow_unlock(here);
+	flow_commit(config, &copy->entry.key, here);
 	return DFW_EXCHANGE_DONE;
 }
 
@@ -253,7 +257,7 @@ DFW_STEP enum dfw_exchange_result exchange_flow(__u32 slot, const struct dfw_vpo
 		return DFW_EXCHANGE_NONE;
 	}
 	if (copy->op == DFW_EXCHANGE_COLLECT || !config)
-		return exchange_collect(one, flow);
+		return exchange_collect(config, copy, one, flow);
 	if (copy->op == DFW_EXCHANGE_REMOVE)
 		return exchange_remove(config, copy, flow);
 	/* A SYN does not prove that a live connection is gone (reopen.h). Release 0.5 stores both

@@ -44,7 +44,7 @@ static __always_inline bool note_is_later(const struct dfw_note *note, const str
 	 * compare its progress. */
 	if (note->stamp == here->stamp && note->progress != here->progress)
 		return note->progress > here->progress;
-	return (__s32)(note->created_cs - here->created_cs) > 0;
+	return note->created_cs > here->created_cs;
 }
 
 /* Compares a note with this host's note of the same key, which gets the later of the two expiry

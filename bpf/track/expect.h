@@ -78,7 +78,7 @@ static __always_inline void expectation_end(const struct packet *p,
 	}
 	if (p->flags & PACKET_WATCHED)
 		change_tell(key, p->slot, kind, flow->incarnation);
-	flow_delete(p->slot, key, flow);
+	flow_delete(config, key, flow);
 }
 
 /* Expects the answer to a TFTP request from any port of the server. If the insert fails, the client

@@ -5,6 +5,7 @@
 #include "bpf/track/change.h"
 #include "bpf/track/tombstone.h"
 #include "bpf/guard/spoof.h"
+#include "bpf/track/growth.h"
 #include "bpf/track/limit.h"
 #include "bpf/track/queue.h"
 #include "bpf/track/sctp.h"
@@ -207,6 +208,15 @@ static __always_inline void flow_unlock(struct dfw_flow *flow)
 	lock_free(&flow->lock);
 }
 
+/* Unlocks a flow that was changed. */
+static __always_inline void flow_commit(const struct dfw_vport_config *config,
+					const struct dfw_flow_key *key, struct dfw_flow *flow)
+{
+	if (vport_grows(config))
+		growth_copy(config->slot, key, flow);
+	flow_unlock(flow);
+}
+
 /* ---- Removal --------------------------------------------------------------------------------- */
 
 /* Takes a locked flow out of all counts. */
@@ -217,13 +227,22 @@ static __always_inline void flow_uncount(__u32 slot, struct dfw_flow *flow)
 	flow->kind = DFW_KIND_NONE;
 }
 
-/* Deletes a locked flow. `key` is as for table_delete. */
-static __always_inline void flow_delete(__u32 slot, const struct dfw_flow_key *key,
-					struct dfw_flow *flow)
+/* Deletes a locked flow that is no longer counted. `key` is as for table_delete. */
+static __always_inline void flow_erase(const struct dfw_vport_config *config,
+				       const struct dfw_flow_key *key, struct dfw_flow *flow)
 {
-	flow_uncount(slot, flow);
 	flow->state = DFW_FLOW_DEAD;
-	table_delete(&flows, slot, key, &flow->lock);
+	if (vport_grows(config))
+		growth_delete(config->slot, key, flow);
+	table_delete(&flows, config->slot, key, &flow->lock);
+}
+
+/* Uncounts and deletes a locked flow. */
+static __always_inline void flow_delete(const struct dfw_vport_config *config,
+					const struct dfw_flow_key *key, struct dfw_flow *flow)
+{
+	flow_uncount(config->slot, flow);
+	flow_erase(config, key, flow);
 }
 
 /* Do other hosts have a copy of the locked flow, so that its end must be reported? Those of a
@@ -281,7 +300,7 @@ DFW_STEP int flow_end(struct packet *p, const struct dfw_vport_config *config,
 		change_tell(&p->key, p->slot, is_killed ? DFW_CHANGE_KILLED : DFW_CHANGE_STATE,
 			    flow->incarnation);
 	key = p->key;
-	flow_delete(p->slot, &key, flow);
+	flow_delete(config, &key, flow);
 	return 0;
 }
 
@@ -292,7 +311,7 @@ static __always_inline bool flow_has_cell(const struct dfw_flow *flow, __u32 kin
 	return flow->kind == kind && flow->queue_position == position;
 }
 
-/* May a locked flow that has lost its cell stay without one? An answered query may, while the vport
+/* May a locked flow that has lost its cell move to the pool? An answered query may, while the vport
  * has room: unlike a closed connection, it could still get further answers. */
 static __always_inline bool flow_outlives_cell(const struct dfw_vport_config *config,
 					       const struct dfw_flow *flow)
@@ -304,6 +323,13 @@ static __always_inline bool flow_outlives_cell(const struct dfw_vport_config *co
 	state = vport_state(config->slot);
 	return state &&
 	       dfw_vport_count(state, DFW_KIND_LIVE, DFW_KIND_ENDED) < config->profile.max_flows;
+}
+
+static __always_inline bool flow_to_pool(const struct dfw_vport_config *config,
+					 const struct dfw_flow_key *key, struct dfw_flow *flow)
+{
+	flow->queue_position = pool_take_cell(config->slot, key);
+	return flow->queue_position != DFW_NO_POSITION;
 }
 
 /* Tries the next cell of a kind's queue for the flow with this key, and evicts its occupant if that
@@ -335,14 +361,14 @@ DFW_STEP __u32 flow_take_cell(const struct dfw_vport_config *config, __u32 kind,
 		return DFW_NO_POSITION;
 	if (old && !flow_has_cell(old, kind, position)) {
 		flow_unlock(old);
-	} else if (old && flow_outlives_cell(config, old)) {
-		old->queue_position = DFW_NO_POSITION;
+	} else if (old && flow_outlives_cell(config, old) && flow_to_pool(config, &old_key, old)) {
+		if (vport_grows(config))
+			growth_copy_inline(config->slot, &old_key, old);
 		flow_unlock(old);
 	} else if (old) {
 		flow_report_end(config, &old_key, old, true);
 		old->kind = DFW_KIND_NONE;
-		old->state = DFW_FLOW_DEAD;
-		table_delete(&flows, config->slot, &old_key, &old->lock);
+		flow_erase(config, &old_key, old);
 		has_evicted = true;
 	}
 	cell->key = *key;
@@ -352,7 +378,7 @@ DFW_STEP __u32 flow_take_cell(const struct dfw_vport_config *config, __u32 kind,
 	return position;
 }
 
-/* Counts an uncounted flow as `kind`, and gives it a cell unless it is live. */
+/* Counts an uncounted flow as `kind`, and gives it a cell. */
 static __always_inline void flow_enqueue(const struct dfw_vport_config *config,
 					 const struct dfw_flow_key *key, struct dfw_flow *flow,
 					 enum dfw_kind kind)
@@ -364,8 +390,10 @@ static __always_inline void flow_enqueue(const struct dfw_vport_config *config,
 		for (int i = 0; i < QUEUE_TRIES && position == DFW_NO_POSITION; i++)
 			position = flow_take_cell(config, flow->kind, key);
 	flow->queue_position = position;
-	if (position == DFW_NO_POSITION)
-		queue_count(config->slot, flow->kind, 1);
+	if (position != DFW_NO_POSITION)
+		return;
+	queue_count(config->slot, flow->kind, 1);
+	flow_to_pool(config, key, flow);
 }
 
 /* Stores a flow as entry->flow.kind. If `old` is not NULL, it is the locked flow with that key, and
@@ -383,12 +411,14 @@ static __always_inline int flow_put(const struct dfw_vport_config *config,
 	barrier_var(old); /* Linux 6.1 must see the test of the pointer, not that of a saved flag */
 	if (old) {
 		COPY_BEHIND_LOCK(old, flow);
-		flow_unlock(old);
+		flow_commit(config, &entry->key, old);
 		return 0;
 	}
 	r = table_insert(&flows, config->slot, &entry->key, flow);
 	if (unlikely(r < 0))
 		queue_leave(config->slot, flow->kind, flow->queue_position);
+	else if (vport_grows(config))
+		table_insert(&flows, dfw_next_flows(config->slot), &entry->key, flow);
 	return r;
 }
 

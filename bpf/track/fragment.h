@@ -321,7 +321,7 @@ DFW_STEP int fragment_follow(struct packet *p)
 	}
 	flow->last_seen_ns = p->now_ns;
 	track_count(p, flow, from);
-	track_done(p, flow, before);
+	track_done(p, config, flow, before);
 	return VERDICT_PASS;
 }
 

@@ -96,6 +96,22 @@ static __always_inline bool vport_is_full(const struct dfw_vport_config *config)
 	return vport_has_flows(config, config->profile.max_flows);
 }
 
+/* Records when the vport has last had no room or no memory for a packet's flow. */
+static __always_inline void vport_note_shortage(const struct packet *p,
+						const struct dfw_vport_config *config)
+{
+	struct dfw_vport_state *state = vport_state(p->slot);
+
+	if (!state)
+		return;
+	if (p->verdict == DFW_REASON_FLOW_MEMORY) {
+		state->no_memory_ns = p->now_ns;
+	} else {
+		state->no_room_limit = config->profile.max_flows;
+		state->no_room_ns = p->now_ns;
+	}
+}
+
 #define VXLAN_PORT	 4789
 #define LINUX_VXLAN_PORT 8472
 #define GENEVE_PORT	 6081
@@ -120,7 +136,7 @@ static __always_inline __u64 rule_step_ns(const struct dfw_rule_info *info)
 }
 
 /* Checks the limits on new flows: per vport, per rule, and per rule and source. `step_ns` comes
- * from rule_step_ns. */
+ * from rule_step_ns. `burst` flows may start at once: the one that is due, and the others early. */
 DFW_STEP int flow_limits(struct packet *p, __u64 step_ns, __u32 burst, __u32 max_flows,
 			 bool per_source)
 {
@@ -143,7 +159,8 @@ DFW_STEP int flow_limits(struct packet *p, __u64 step_ns, __u32 burst, __u32 max
 		struct dfw_limit *limit = per_source
 						  ? source_limit(p)
 						  : limit_entry(p->slot, p->decision.rule, 0, true);
-		__u64 due = limit ? bucket_next(limit->bucket_ns, p->now_ns, step_ns, burst) : 0;
+		__u64 due =
+			limit ? bucket_next(limit->bucket_ns, p->now_ns, step_ns, burst - 1) : 0;
 
 		if (!due)
 			return per_source ? DFW_REASON_SOURCE_LIMIT : DFW_REASON_RULE_LIMIT;

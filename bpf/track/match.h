@@ -77,7 +77,7 @@ static __always_inline bool has_second_chance(struct packet *p,
 	    !repeats_handshake(p, flow) && reopen(p, config, flow))
 		return true;
 	if (p->verdict == DFW_REASON_FLOW_LIMIT)
-		return sweep_for_room(p, config);
+		return sweep_for_room(p, config, false);
 	return remove_outdated(p, config, flow);
 }
 

@@ -36,7 +36,7 @@ static __always_inline struct dfw_flow *reopening_flow(const struct packet *p,
 	/* The age of a restored flow restarts until it speaks, see bound_resync(). */
 	if (!flow || !live || flow_resyncs(live))
 		return flow;
-	return (__s32)(flow->created_cs - live->created_cs) < 0 ? NULL : flow;
+	return flow->created_cs < live->created_cs ? NULL : flow;
 }
 
 /* Is this SYN a retransmission of the one that has begun such a flow? */
@@ -61,7 +61,7 @@ static __always_inline bool repeats_handshake(const struct packet *p, const stru
 {
 	const struct dfw_leg *orig = &flow->legs[DFW_ORIG], *reply = &flow->legs[DFW_REPLY];
 
-	if (!(p->headers.tcp_flags & TCP_SYN) || (__s32)flow_age_cs(flow, p->now_ns) > TCP_MSL_CS)
+	if (!(p->headers.tcp_flags & TCP_SYN) || dfw_flow_age_cs(flow, p->now_ns) > TCP_MSL_CS)
 		return false;
 	return reply->end - p->headers.tcp_seq <= reply->bytes + orig->max_window &&
 	       orig->end - p->headers.tcp_ack <= orig->bytes + reply->max_window;
@@ -89,7 +89,7 @@ DFW_STEP bool reopening_take(const struct packet *p, const struct dfw_vport_conf
 		return false;
 	}
 	scratch->flow = *flow;
-	flow_delete(p->slot, &scratch->key, flow);
+	flow_delete(config, &scratch->key, flow);
 	flow_take_key(scratch, p);
 	return true;
 }

@@ -306,7 +306,7 @@ DFW_STEP int revalidate_end(struct packet *p, const struct dfw_vport_config *con
 		flow_set_rule(p, flow, info, requester == flow->initiator ? slot : NO_RULE_SLOT,
 			      helper, port);
 	flow_stamp(p, flow);
-	flow_unlock(flow);
+	flow_commit(config, &p->key, flow);
 	return VERDICT_PASS;
 }
 

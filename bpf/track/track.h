@@ -4,7 +4,7 @@
 
 #include "bpf/guard/challenge.h"
 #include "bpf/classify.h"
-#include "bpf/track/flow.h"
+#include "bpf/track/idle.h"
 
 /* Connection tracking: runs the protocol's tracker under the flow's lock, and begins flows. */
 
@@ -30,11 +30,6 @@ static __always_inline enum flow_match lock_missed(struct packet *p, enum lock_r
 /* An answered UDP flow that is older than this, in centiseconds, counts as a stream and gets a
  * longer timeout. */
 #define UDP_STREAM_CS 200
-
-static __always_inline __u32 flow_age_cs(const struct dfw_flow *flow, __u64 now_ns)
-{
-	return (__u32)(now_ns / DFW_NS_PER_CS) - flow->created_cs;
-}
 
 /* Could this datapath have missed other segments of the connection? */
 static __always_inline bool packet_has_unseen(const struct packet *p)
@@ -83,11 +78,12 @@ static __always_inline void track_answered(struct dfw_flow *flow, __u32 from, __
 
 static __always_inline void udp_track(struct dfw_flow *flow, __u32 from, __u64 now_ns)
 {
+	udp_follow_conntrack(flow, now_ns);
 	track_answered(flow, from, DFW_FLOW_UDP_NEW, DFW_FLOW_UDP_REPLIED);
 	if (flow->state != DFW_FLOW_UDP_REPLIED)
 		return;
 	barrier_var(now_ns); /* keeps the compiler from dividing for every packet */
-	if (flow_age_cs(flow, now_ns) > UDP_STREAM_CS)
+	if (dfw_flow_age_cs(flow, now_ns) > UDP_STREAM_CS)
 		flow->state = DFW_FLOW_UDP_STREAM;
 }
 
@@ -116,17 +112,9 @@ static __always_inline bool flow_confirmed(const struct dfw_flow *flow, __u32 fr
 }
 
 /* Has no packet of the flow passed since this time, in centiseconds? */
-static __always_inline bool flow_is_silent_since(const struct dfw_flow *flow, __u32 since_cs,
-						 __u64 now_ns)
+static __always_inline bool flow_is_silent_since(const struct dfw_flow *flow, __s64 since_cs)
 {
-	const __u32 elapsed_cs = (__u32)(now_ns / DFW_NS_PER_CS) - since_cs;
-
-	return (__s64)(now_ns - flow->last_seen_ns) > (__s64)((elapsed_cs + 1ULL) * DFW_NS_PER_CS);
-}
-
-static __always_inline bool flow_resyncs(const struct dfw_flow *flow)
-{
-	return (flow->leg_flags[DFW_ORIG] | flow->leg_flags[DFW_REPLY]) & DFW_LEG_RESYNC;
+	return (__s64)(flow->last_seen_ns - (since_cs - 1ULL) * DFW_NS_PER_CS) < 0;
 }
 
 /* A flow that was picked up in mid-stream, or restored from an older copy, learns its TCP windows
@@ -138,10 +126,9 @@ static __always_inline void bound_resync(const struct packet *p,
 {
 	if (likely(!flow_resyncs(flow)))
 		return;
-	if (flow_is_silent_since(flow, flow->created_cs, p->now_ns))
+	if (flow_is_silent_since(flow, flow->created_cs))
 		flow->created_cs = p->now_ns / DFW_NS_PER_CS;
-	/* The clock is coarse, so the age may be negative. */
-	if ((__s32)flow_age_cs(flow, p->now_ns) <= (__s32)config->profile.resync_seconds * 100)
+	if (dfw_flow_age_cs(flow, p->now_ns) <= config->profile.resync_seconds * 100)
 		return;
 	flow->leg_flags[DFW_ORIG] &= ~DFW_LEG_RESYNC;
 	flow->leg_flags[DFW_REPLY] &= ~DFW_LEG_RESYNC;
@@ -158,14 +145,15 @@ static __always_inline void track_count(struct packet *p, struct dfw_flow *flow,
 
 /* Unlocks the flow, and reports its change unless a report is pending. `before` is its previous
  * state. */
-static __always_inline void track_done(struct packet *p, struct dfw_flow *flow, __u32 before)
+static __always_inline void track_done(struct packet *p, const struct dfw_vport_config *config,
+				       struct dfw_flow *flow, __u32 before)
 {
 	__u32 kind = flow->state == before ? DFW_CHANGE_TOUCHED : DFW_CHANGE_STATE;
 	bool news = false;
 
 	if (p->flags & PACKET_WATCHED && (p->flags & PACKET_SHARED || !dfw_flow_is_half_open(flow)))
 		news = change_note(flow, kind);
-	flow_unlock(flow);
+	flow_commit(config, &p->key, flow);
 	if (news)
 		change_tell(&p->key, p->slot, kind, 0);
 }
@@ -181,7 +169,7 @@ static __always_inline void track_confirmed(struct packet *p, const struct dfw_v
 	event_flow(p, DFW_EVENT_FLOW_CONFIRMED, DFW_REASON_PASSED, flow);
 	if (p->key.protocol == PROTOCOL_TCP && flow->initiator == DFW_IN)
 		challenge_finished(p, config);
-	flow_unlock(flow);
+	flow_commit(config, &p->key, flow);
 }
 
 /* Is this a flow of the host's guests that has no place among its live flows yet? */
@@ -215,7 +203,7 @@ DFW_STEP bool track_finish(struct packet *p, const struct dfw_vport_config *conf
 		confirms = false;
 	}
 	if (kind == flow->kind) {
-		track_done(p, flow, before);
+		track_done(p, config, flow, before);
 		return true;
 	}
 	/* The peers must not believe in a connection that may be evicted. The tracker has seen the
@@ -223,7 +211,7 @@ DFW_STEP bool track_finish(struct packet *p, const struct dfw_vport_config *conf
 	if (kind == DFW_KIND_LIVE && unlikely(vport_is_full(config))) {
 		dfw_leg_count(&flow->legs[from & 1], -(__s64)p->headers.segments,
 			      -(__s64)p->headers.bytes);
-		flow_unlock(flow);
+		flow_commit(config, &p->key, flow);
 		return false;
 	}
 	flow_uncount(p->slot, flow);
@@ -239,7 +227,7 @@ DFW_STEP bool track_finish(struct packet *p, const struct dfw_vport_config *conf
 		change_tell(&p->key, p->slot,
 			    flow->kind == DFW_KIND_ENDED ? DFW_CHANGE_CLOSED : DFW_CHANGE_OPENED,
 			    0);
-	track_done(p, flow, before);
+	track_done(p, config, flow, before);
 	return true;
 }
 
@@ -266,7 +254,7 @@ static __always_inline void hello_set_nameless(struct dfw_flow *flow)
 static __always_inline bool hello_may_lag(const struct packet *p, const struct dfw_flow *flow)
 {
 	return p->flags & PACKET_SHARED &&
-	       (__s32)flow_age_cs(flow, p->now_ns) <= DFW_HELLO_SECONDS * 100;
+	       dfw_flow_age_cs(flow, p->now_ns) <= DFW_HELLO_SECONDS * 100;
 }
 
 /* Sets p->decision.hello if a packet of this locked flow must go through the server name check. */
@@ -428,7 +416,7 @@ DFW_STEP enum flow_match track(struct packet *p, const struct dfw_vport_config *
 	case PROTOCOL_TCP:
 		bound_resync(p, config, flow);
 		if (unlikely(config->led_since_cs) &&
-		    flow_is_silent_since(flow, config->led_since_cs, p->now_ns))
+		    flow_is_silent_since(flow, config->led_since_cs))
 			p->flags |= PACKET_BEHIND;
 		if (unlikely(p->decision.has_queries | flow->legs[DFW_ORIG].saved))
 			verdict = track_stream(p, flow);
@@ -459,7 +447,7 @@ DFW_STEP enum flow_match track(struct packet *p, const struct dfw_vport_config *
 	if (verdict == TCP_PASS_QUIET && p->flags & PACKET_FRAGMENT_FIRST)
 		verdict = DFW_REASON_FRAGMENT;
 	if (verdict > 0 || verdict == TCP_RESTART) {
-		flow_unlock(flow);
+		flow_commit(config, &p->key, flow);
 		return verdict > 0 ? decided(p, verdict) : MATCH_NONE;
 	}
 	if (verdict == TCP_PASS)

@@ -34,6 +34,21 @@ static void held_lines(struct table *table, const struct dfwd_status *dfwd)
 			   *vport);
 }
 
+static void flow_lines(struct table *table, const struct dfwd_status *dfwd)
+{
+	number_line(table, "flows", dfwd->flows);
+	if (dfwd->fullest)
+		table_line(table, "fullest vport", COLOR_NONE,
+			   "%" PRIu64 " of at most %" PRIu64 " flows", dfwd->fullest->live_flows,
+			   dfwd->fullest->max_flows);
+	list_for_each (one, &dfwd->crowded)
+		if (dfw_flows_near_limit(one->live_flows, one->max_flows))
+			table_line(table, "near-flow-limit", COLOR_YELLOW,
+				   "%s has %" PRIu64 " of at most %" PRIu64
+				   " flows: raise max-flows in its profile",
+				   one->vport, one->live_flows, one->max_flows);
+}
+
 static void quarantine_line(struct table *table, const struct quarantined_vm *vm)
 {
 	_cleanup_arena_ struct arena arena = {};
@@ -253,7 +268,7 @@ static enum exit_status print_status(const struct invocation *call,
 		if (feed->error)
 			table_line(table, "  stale", COLOR_YELLOW, "%s", feed->error);
 	}
-	number_line(table, "flows", dfwd->flows);
+	flow_lines(table, dfwd);
 	number_line(table, "events lost", dfwd->events_lost);
 	list_for_each (loss, &dfwd->flow_log.losses)
 		if (loss->value)

@@ -166,6 +166,12 @@ uint32_t pve_route_bits(const char *address);
 void pve_print_differences(struct firewall *scratch, const struct pve_cluster *cluster,
 			   const char *network, const char *rules);
 
+/* ---- busy_guests.c --------------------------------------------------------------------------- */
+
+/* Prints the guests and other addresses whose connections in this node's conntrack come near the
+ * default of `max-flows`. */
+void pve_print_busy_guests(struct arena *arena, const struct wanted_vport_list *vports);
+
 /* ---- check.c --------------------------------------------------------------------------------- */
 
 /* Prints how dfw would treat this node's devices and port forwards. Returns 0 or fail(). */

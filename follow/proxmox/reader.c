@@ -674,6 +674,8 @@ static int pve_check(struct follow *follow, void *state, const struct wanted_vpo
 	(void)follow;
 	if (r == 0)
 		r = pve_print_check(vports, &pass.cluster);
+	if (r == 0)
+		pve_print_busy_guests(&pass.scratch.arena, vports);
 	if (r == 0 && pass.cluster.rules)
 		pve_print_differences(
 			&pass.scratch, &pass.cluster,

@@ -58,14 +58,25 @@ struct dfw_event {
 	struct dfw_flow_key key;
 	__u64 packets[DFW_LEGS];
 	__u64 bytes[DFW_LEGS];
-	__u32 created_cs;	  /* the flow's start, in centiseconds of CLOCK_MONOTONIC */
-	__u32 last_seen_cs;	  /* the flow's last packet, by the same clock; 0: unknown */
+	__u32 age_cs;		  /* since the flow's start, in centiseconds: the lower 32 bits */
+	__u32 idle_cs;		  /* since the flow's last packet */
 	__u32 staged_policy_rule; /* DFW_EVENT_DIFFERS: stable id of the staged policy's rule */
 	/* enum dfw_hello: the state of the flow's TLS or HTTP server name check */
 	__u16 server_name;
-	__u16 reserved;
+	__u16 age_cs_high;
 };
 DFW_ASSERT_SIZE(struct dfw_event, 128);
+
+/* Sets the event's age and idle time. Its `time_ns` must be set. */
+DFW_INLINE void dfw_event_set_times(struct dfw_event *event, const struct dfw_flow *flow)
+{
+	const __s64 age_cs = dfw_flow_age_cs(flow, event->time_ns);
+	const __s64 idle_ns = (__s64)(event->time_ns - flow->last_seen_ns);
+
+	event->age_cs = (__u32)age_cs;
+	event->age_cs_high = (__u16)(age_cs >> 32);
+	event->idle_cs = idle_ns > 0 ? (__u32)dfw_centiseconds((__u64)idle_ns) : 0;
+}
 
 /* Space for Ethernet, a VLAN tag, IPv6 and a TCP header with all its options. */
 #define DFW_EVENT_FRAME_BYTES 120

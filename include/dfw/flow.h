@@ -97,7 +97,7 @@ enum DFW_BYTE dfw_kind {
 	DFW_KIND_NONE, /* not counted: it is about to be inserted, or has been removed */
 
 	/* Confirmed flows. */
-	DFW_KIND_LIVE,	/* counts towards `max-flows`, and is never evicted */
+	DFW_KIND_LIVE,	/* counts towards `max-flows`, and is not evicted while it is in use */
 	DFW_KIND_ENDED, /* its connection has ended; it stays for late packets */
 
 	/* Half-open flows, by protocol and initiator. */
@@ -229,10 +229,23 @@ enum dfw_leg_index {
 
 #define DFW_NS_PER_CS 10000000ULL
 
+/* Converts a reading of CLOCK_MONOTONIC to centiseconds. */
+DFW_INLINE __s64 dfw_centiseconds(__u64 time_ns)
+{
+	return (__s64)(time_ns / DFW_NS_PER_CS);
+}
+
 /* The lowest bit of `lock` is set while a CPU holds it, see bpf/track/lock.h. */
 #define DFW_LOCK_HELD 1U
 /* The `queue_position` of a flow or note that has no cell in a queue. */
 #define DFW_NO_POSITION 0xffffffffU
+/* In any other `queue_position`: the cell belongs to the pool, see <dfw/queue.h>. */
+#define DFW_POOLED 0x80000000U
+
+DFW_INLINE _Bool dfw_position_is_pooled(__u32 position)
+{
+	return position != DFW_NO_POSITION && position & DFW_POOLED;
+}
 
 /* The value of a vport's map `flows`. It changes only under `lock`. Times are CLOCK_MONOTONIC of
  * this host and never leave it. The members that each packet needs come first. */
@@ -256,18 +269,31 @@ struct dfw_flow {
 	/* tells an inspector the flow from earlier ones on its ports, see <dfw/steering.h> */
 	__u16 inspection_serial;
 	struct dfw_leg legs[DFW_LEGS];
-	__u32 rule;	  /* stable id of the rule that decided it */
-	__u32 created_cs; /* creation time in centiseconds; wraps after 497 days */
+	__u32 rule; /* stable id of the rule that decided it */
+	/* UDP whose ports are used again: how long it must go on until it counts as a stream at a
+	 * vport that is short of room, see bpf/track/idle.h */
+	__u32 assured_in_ns;
+	/* creation time in centiseconds; negative if it began before this host's boot */
+	__s64 created_cs;
 	/* tells successive flows with one key apart, among vports that share their flows */
 	__u32 incarnation;
-	__u32 queue_position;  /* its cell in the queue of its kind */
+	__u32 queue_position;  /* its cell in the queue of its kind, or in the pool */
 	__u64 inspected_bytes; /* the payload that has come back from an inspector */
 };
-DFW_ASSERT_SIZE(struct dfw_flow, 120);
+DFW_ASSERT_SIZE(struct dfw_flow, 128);
 
 DFW_INLINE _Bool dfw_flow_is_half_open(const struct dfw_flow *flow)
 {
 	return flow->kind > DFW_KIND_ENDED;
+}
+
+/* Returns the flow's age in centiseconds. The clock is coarse, so a flow may seem to begin after
+ * `now_ns`; its age is then 0. */
+DFW_INLINE __s64 dfw_flow_age_cs(const struct dfw_flow *flow, __u64 now_ns)
+{
+	const __s64 now_cs = dfw_centiseconds(now_ns);
+
+	return now_cs > flow->created_cs ? (__s64)((__u64)now_cs - flow->created_cs) : 0;
 }
 
 #define DFW_SUSPENDED_SLOT 0xfffe
@@ -308,6 +334,6 @@ struct dfw_flow_entry {
 	struct dfw_flow_key key;
 	struct dfw_flow flow;
 };
-DFW_ASSERT_SIZE(struct dfw_flow_entry, 160);
+DFW_ASSERT_SIZE(struct dfw_flow_entry, 168);
 
 #endif

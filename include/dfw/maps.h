@@ -18,7 +18,7 @@
  *   host_devices      HASH ifindex -> struct dfw_host_device
  *   configs, hits     ARRAY_OF_MAPS [slot * 2 + bank]
  *   flows, notes, queues, fragments, limits, counters, states
- *                     ARRAY_OF_MAPS [slot]
+ *                     ARRAY_OF_MAPS [slot]; flows also has [dfw_next_flows(slot)]
  *   rulesets          ARRAY[ruleset] struct dfw_ruleset
  *   rule_infos, row_refs, row_chunks
  *                     ARRAY_OF_MAPS [ruleset]
@@ -77,11 +77,11 @@
 /* Raise this when a map changes its shape or meaning. A new member in `reserved` (see
  * <dfw/types.h>) needs no new version. */
 #ifndef DFW_LAYOUT_VERSION /* the upgrade test builds a later version */
-#define DFW_LAYOUT_VERSION 27
+#define DFW_LAYOUT_VERSION 28
 #endif
 /* The oldest layout version with the present format of flows. An upgrade can keep the flows only if
- * the previous build has this number, or that of release 0.5; dfwd refuses other pins. */
-#define DFW_FLOWS_SINCE 26
+ * the previous build has this number, or that of 0.5 or 0.6; dfwd refuses other pins. */
+#define DFW_FLOWS_SINCE 28
 
 #define DFW_MAX_VPORTS	 10000
 #define DFW_NEAR_SLOTS	 65536
@@ -91,6 +91,12 @@
 /* index in addr_exact of the hash with the groups' run-time members */
 #define DFW_LISTED	 DFW_MAX_TABLES
 #define DFW_EVENTS_BYTES (2U << 20)
+
+/* Returns the index in `flows` of the larger map that a growing vport is about to get. */
+DFW_INLINE __u32 dfw_next_flows(__u32 slot)
+{
+	return DFW_MAX_VPORTS + slot;
+}
 
 struct dfw_layout {
 	__u32 version;	/* DFW_LAYOUT_VERSION */
@@ -124,6 +130,10 @@ enum dfw_sweep_op {
 	DFW_SWEEP_ADOPT = 7,
 	DFW_SWEEP_SUSPEND = 8, /* drop the packets of the confirmed flow `key`, but keep it */
 	DFW_SWEEP_RESUME = 9,
+	/* as DFW_SWEEP_EXPIRED, and also remove what conntrack would have forgotten */
+	DFW_SWEEP_CROWDED = 10,
+	/* copy the flows of a growing vport, and return how many its next map has lacked */
+	DFW_SWEEP_COPY = 11,
 };
 
 struct dfw_sweep_request {

@@ -71,12 +71,12 @@ struct dfw_note {
 	__u32 lock;	      /* as in struct dfw_flow */
 	__u32 queue_position; /* as in struct dfw_flow */
 	__u64 last_seen_ns;   /* its timeout begins then, which may be in the future */
-	__u32 created_cs;
+	__s64 created_cs;
 	__u32 stamp;		     /* the same in all parts of the same data */
 	__u32 progress;		     /* how far the data had been read when it was saved */
 	enum dfw_flow_state timeout; /* it has the timeout of flows in this state */
 	enum dfw_kind kind;
-	__u8 zero[2];
+	__u8 zero[6];
 	union {
 		struct dfw_resolved resolved;
 		struct dfw_name_text text;
@@ -86,7 +86,7 @@ struct dfw_note {
 		struct dfw_note_part part;
 	};
 };
-DFW_ASSERT_SIZE(struct dfw_note, 96);
+DFW_ASSERT_SIZE(struct dfw_note, 104);
 
 struct dfw_note_entry {
 	struct dfw_flow_key key;

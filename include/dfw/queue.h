@@ -5,20 +5,26 @@
 #include <dfw/flow.h>
 #include <dfw/types.h>
 
-/* The eviction queues of a vport. Each kind of flow or note has one, except for live flows, which
- * are never evicted. A queue is a ring of keys, see bpf/track/queue.h. */
+/* The eviction queues of a vport. Each kind of flow or note has one, which is a ring of keys
+ * (bpf/track/queue.h). Live flows have the pool instead, which evicts nothing. It also takes the
+ * flows of other kinds that their ring has no cell for. */
+#define DFW_POOL DFW_KIND_LIVE
 
 /* A queue's head, in the vport's `state`. */
 struct dfw_queue {
 	__s32 count; /* the flows or notes of this kind in the vport's maps */
-	__u32 hand;  /* modulo `size`, the next position to try */
+	__u32 hand;  /* modulo `size`, the next position to try; in the pool: the first new cell */
 	__u32 size;  /* dfwd sets it when it makes the maps, see dfw_queue_size() */
 };
 DFW_ASSERT_SIZE(struct dfw_queue, 12);
 
 struct dfw_queue_cell {
-	struct dfw_flow_key key;
-	__u64 used;
+	union {
+		struct dfw_flow_key key;
+		__u64 next_free; /* in a free cell of the pool: as the vport's `free_cells` */
+	};
+	__u32 used;
+	__u32 uses; /* in the pool: how often it has been freed */
 };
 
 #define DFW_QUEUE_PAGE_CELLS 64
@@ -52,17 +58,20 @@ DFW_INLINE __u32 dfw_queue_limit(__u32 size)
 	return size - size / 5;
 }
 
-/* Returns the number of cells in a kind's ring. */
+/* Returns the number of cells in a kind's ring, or in the pool. */
 DFW_INLINE __u32 dfw_queue_size(__u32 kind, __u32 max_flows, __u32 max_half_open)
 {
 	const __u32 most = max_flows > DFW_QUEUE_MIN ? max_flows : DFW_QUEUE_MIN;
 	const __u32 limit = max_half_open < most ? max_half_open : most;
+	const __u32 ended = max_flows / 4 + DFW_QUEUE_MIN;
 	__u32 size = limit + limit / 4;
 
-	if (kind == DFW_KIND_NONE || kind == DFW_KIND_LIVE)
+	if (kind == DFW_KIND_NONE)
 		return 0;
+	if (kind == DFW_POOL)
+		return max_flows + ended + DFW_REMOTE_KINDS * size;
 	if (kind == DFW_KIND_ENDED)
-		return max_flows / 4 + DFW_QUEUE_MIN;
+		return ended;
 	if (kind >= DFW_KIND_NAME && size < DFW_NOTES_MIN)
 		size = DFW_NOTES_MIN;
 	/* The three kinds of notes that are not names share the size of one queue. */
@@ -75,8 +84,7 @@ DFW_INLINE __u32 dfw_queue_size(__u32 kind, __u32 max_flows, __u32 max_half_open
  * answered queries that then give way. */
 DFW_INLINE __u32 dfw_flows_capacity(__u32 max_flows, __u32 max_half_open)
 {
-	return max_flows + dfw_queue_size(DFW_KIND_ENDED, max_flows, max_half_open) +
-	       DFW_REMOTE_KINDS * dfw_queue_size(DFW_KIND_TCP_IN, max_flows, max_half_open);
+	return dfw_queue_size(DFW_POOL, max_flows, max_half_open);
 }
 
 /* Returns the capacity of the map `notes`. */

@@ -143,7 +143,7 @@
 	  "look at the vport's flows for a scan; raise `max-flows` in its profile if the load is " \
 	  "wanted")                                                                                \
 	X(FLOW_MEMORY, flow_memory, "flow-memory", "the kernel had no memory for a flow",          \
-	  "check whether the host is short of memory")                                             \
+	  "check whether the host, or a cgroup that contains dfwd, is short of memory")            \
 	X(FLOW_BUSY, flow_busy, "flow-busy", "another CPU held the flow for too long",             \
 	  "report this if it happens often: the host's processors are overloaded")                 \
 	X(RATE_LIMIT, rate_limit, "rate-limit",                                                    \

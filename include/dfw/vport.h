@@ -88,6 +88,12 @@ DFW_ASSERT_SIZE(struct dfw_profile, 64 + 8 * DFW_FLOW_STATE_CAPACITY);
 #define DFW_DEFAULT_LEARNED_SECONDS   1800
 #define DFW_DEFAULT_RESYNC_SECONDS    30
 
+/* Are so many live flows 80 % of the limit or more, so that the operator should know? */
+DFW_INLINE _Bool dfw_flows_near_limit(__u64 live_flows, __u64 max_flows)
+{
+	return 5 * live_flows >= 4 * max_flows;
+}
+
 enum dfw_vport_flag {
 	DFW_VPORT_READY = 1 << 0, /* a policy is loaded; without one, traffic is dropped */
 	/* closed, since another host may own the vport; DFW_VPORT_COPIED is the exception */
@@ -128,6 +134,7 @@ enum dfw_vport_flag {
 	/* It learns with guard-address, and a rule may deny its traffic only where its address is
 	 * known. So an address begins no flow until it is learned and no longer pending. */
 	DFW_VPORT_LEARNS_FIRST = 1 << 28,
+	DFW_VPORT_GROWING = 1 << 29, /* it is getting a larger map, see bpf/track/growth.h */
 };
 #define DFW_VPORT_UPGRADING (DFW_VPORT_JOINING | DFW_VPORT_LEADING)
 
@@ -211,7 +218,7 @@ struct dfw_vport_config {
 	 * centiseconds of CLOCK_MONOTONIC; 0: never. They may have missed packets of older flows,
 	 * so TCP window checks are relaxed for the profile's `resync` time, and for each such
 	 * flow's next packet. */
-	__u32 led_since_cs;
+	__s64 led_since_cs;
 	/* For each of `addresses`: its prefix length if 1 to 127; 128 for a single address that
 	 * other vports may share; 0 for one that belongs to this vport alone. */
 	__u8 address_bits[DFW_VPORT_ADDRESSES];
@@ -235,7 +242,7 @@ struct dfw_vport_config {
 	/* With DFW_VPORT_STEERED: the VLAN that names it in steered packets; 0: none was free. */
 	__u32 steering_tag;
 	__u32 captures; /* a bit for each capture that selects it, see <dfw/capture.h> */
-	__u32 reserved[5];
+	__u32 reserved[4];
 	struct dfw_vlans vlans;
 	struct dfw_vport_spaces spaces;
 };
@@ -279,7 +286,7 @@ struct dfw_vport_state {
 	/* token bucket of new flows (GCRA, ITU-T I.371): when the next one conforms */
 	__u64 bucket_new_ns;
 	__u64 bucket_reject_ns; /* token bucket of rejects; both use CLOCK_MONOTONIC */
-	__u64 reclaimed_ns;	/* when a full table was last searched for expired flows */
+	__u64 bucket_sweep_ns;	/* token bucket of the searches for room that find none */
 	/* token bucket of inbound SYNs; when it is empty, senders are challenged */
 	__u64 bucket_syn_ns;
 	/* when the VM was last reported as sending on a held vport; 0: never */
@@ -302,8 +309,13 @@ struct dfw_vport_state {
 	__u64 bucket_tombstones_ns; /* token bucket of the vport's new entries in `tombstones` */
 	__u64 bucket_changes_ns; /* token bucket of flow changes while their ring is nearly full */
 	__u64 changes_lost;	 /* flow changes that found no space in that ring */
+	__u64 no_memory_ns;	 /* when a packet last got `flow-memory`; 0: never */
+	__u64 no_room_ns;	 /* likewise for `flow-limit` */
+	__u64 no_room_limit;	 /* `max-flows` at that time */
+	/* the top of the pool's stack of free cells: `uses` << 32 | (position + 1); 0: none */
+	__u64 free_cells;
 	struct dfw_queue queues[DFW_KINDS]; /* by enum dfw_kind */
-	__u32 zero;
+	__u32 sweep_turn; /* counts the cells that searches for room have looked at */
 	/* Private copies of the vport's latest entries in two host-wide caches, so that a flood at
 	 * another vport cannot evict them: senders that have answered a SYN challenge, and dropped
 	 * TCP segments without a flow. */
@@ -311,7 +323,7 @@ struct dfw_vport_state {
 	struct dfw_lost_segment lost_segments[DFW_OWN_LOST_SEGMENTS];
 };
 DFW_ASSERT_SIZE(struct dfw_vport_state,
-		156 + 12 * DFW_KINDS + 8 * DFW_OWN_PROVEN + 12 * DFW_OWN_LOST_SEGMENTS);
+		188 + 12 * DFW_KINDS + 8 * DFW_OWN_PROVEN + 12 * DFW_OWN_LOST_SEGMENTS);
 
 /* Returns how many flows or notes of the kinds from `first` to `last` the vport has. */
 DFW_INLINE __s64 dfw_vport_count(const struct dfw_vport_state *state, __u32 first, __u32 last)

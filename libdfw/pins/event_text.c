@@ -201,20 +201,13 @@ static void append_verdict(struct text_buffer *text, const struct event_view *vi
 		append_text(text, ",\"suppressed\":%u", event->suppressed);
 }
 
-/* Returns the milliseconds from `time_cs`, in centiseconds, to the event; at least 0. */
-static unsigned long long ms_before(const struct dfw_event *event, uint32_t time_cs)
-{
-	uint32_t ago_cs = (uint32_t)(event->time_ns / DFW_NS_PER_CS) - time_cs;
-
-	return (int32_t)ago_cs > 0 ? ago_cs * 10ULL : 0;
-}
-
 /* Appends a flow's state, times and counters. */
 static void append_flow(struct text_buffer *text, const struct dfw_event *event)
 {
+	const unsigned long long age_cs = (uint64_t)event->age_cs_high << 32 | event->age_cs;
+
 	append_text(text, ",\"state\":\"%s\",\"age_ms\":%llu,\"idle_ms\":%llu",
-		    flow_state_name(event->state), ms_before(event, event->created_cs),
-		    event->last_seen_cs ? ms_before(event, event->last_seen_cs) : 0);
+		    flow_state_name(event->state), age_cs * 10, event->idle_cs * 10ULL);
 	append_text(text, ",\"packets\":{\"orig\":%llu,\"reply\":%llu}",
 		    (unsigned long long)event->packets[DFW_ORIG],
 		    (unsigned long long)event->packets[DFW_REPLY]);

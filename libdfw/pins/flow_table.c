@@ -19,6 +19,11 @@ uint64_t confirmed_count(const struct dfw_vport_state *state)
 	return count_kinds(state, DFW_KIND_LIVE, DFW_KIND_ENDED);
 }
 
+uint64_t live_count(const struct dfw_vport_state *state)
+{
+	return count_kinds(state, DFW_KIND_LIVE, DFW_KIND_LIVE);
+}
+
 uint64_t half_open_count(const struct dfw_vport_state *state)
 {
 	return count_kinds(state, DFW_KIND_TCP_IN, DFW_KIND_ANSWERED);
@@ -116,9 +121,9 @@ int flow_table_each(int map, int (*each)(const struct dfw_flow_entry *entry, voi
 	return left;
 }
 
-/* ---- Half-open flows ------------------------------------------------------------------------- */
+/* ---- By cells -------------------------------------------------------------------------------- */
 
-struct half_open_walk {
+struct cell_walk {
 	int flows, queues;
 	int (*each)(const struct dfw_flow_entry *entry, void *data);
 	void *data;
@@ -127,7 +132,7 @@ struct half_open_walk {
 
 static int visit_half_open(const struct dfw_flow_entry *entry, void *data)
 {
-	const struct half_open_walk *walk = data;
+	const struct cell_walk *walk = data;
 
 	if (!is_visible(entry) || !dfw_flow_is_half_open(&entry->flow) ||
 	    dfw_key_is_auxiliary(&entry->key))
@@ -135,8 +140,8 @@ static int visit_half_open(const struct dfw_flow_entry *entry, void *data)
 	return walk->each(entry, walk->data);
 }
 
-/* Visits the flows in the page of the kind's queue that begins at the position `first`. */
-static int visit_queue_page(struct half_open_walk *walk, uint32_t kind, uint32_t first)
+/* Visits the kind's flows in the page of its queue that begins at the position `first`. */
+static int visit_queue_page(struct cell_walk *walk, uint32_t kind, uint32_t first)
 {
 	const uint32_t number = dfw_queue_page_number(kind, first);
 	struct dfw_queue_page page;
@@ -144,17 +149,38 @@ static int visit_queue_page(struct half_open_walk *walk, uint32_t kind, uint32_t
 
 	if (r == -ENOENT)
 		return 0;
+	if (kind == DFW_POOL)
+		first |= DFW_POOLED;
 	for (uint32_t i = 0; i < DFW_QUEUE_PAGE_CELLS && r == 0; i++) {
-		struct dfw_flow_entry entry = {.key = page.cells[i].key};
+		struct dfw_flow_entry entry;
 
-		if (!page.cells[i].used ||
-		    bpf_map_lookup_elem(walk->flows, &entry.key, &entry.flow) < 0)
+		if (!page.cells[i].used)
+			continue;
+		entry.key = page.cells[i].key;
+		if (bpf_map_lookup_elem(walk->flows, &entry.key, &entry.flow) < 0)
 			continue;
 		if (entry.flow.kind != kind || entry.flow.queue_position != first + i)
 			continue;
 		walk->missing--;
-		r = visit_half_open(&entry, walk);
+		if (is_visible(&entry))
+			r = walk->each(&entry, walk->data);
 	}
+	return r;
+}
+
+/* Visits the flows of a kind in at most `max_pages` of its queue, backwards from the hand, where
+ * the newest are. Leaves the number of the others in walk->missing. */
+static int visit_queue(struct cell_walk *walk, uint32_t kind, const struct dfw_queue *queue,
+		       uint32_t max_pages)
+{
+	const uint32_t nr_pages = queue->size / DFW_QUEUE_PAGE_CELLS + 1;
+	const uint32_t newest = queue->hand % MAX(queue->size, 1U) / DFW_QUEUE_PAGE_CELLS;
+	int r = 0;
+
+	walk->missing = queue->count;
+	for (uint32_t i = 0; i < MIN(nr_pages, max_pages) && walk->missing > 0 && r == 0; i++)
+		r = visit_queue_page(walk, kind,
+				     (newest + nr_pages - i) % nr_pages * DFW_QUEUE_PAGE_CELLS);
 	return r;
 }
 
@@ -162,21 +188,47 @@ int flow_table_each_half_open(int flows, int queues, const struct dfw_vport_stat
 			      int (*each)(const struct dfw_flow_entry *entry, void *data),
 			      void *data)
 {
-	struct half_open_walk walk = {.flows = flows, .queues = queues, .each = each, .data = data};
+	struct cell_walk walk = {.flows = flows, .queues = queues, .each = each, .data = data};
 
 	for (uint32_t kind = DFW_KIND_TCP_IN; kind <= DFW_KIND_ANSWERED; kind++) {
-		const struct dfw_queue *queue = &state->queues[kind];
+		const int r = visit_queue(&walk, kind, &state->queues[kind], UINT32_MAX);
 
-		walk.missing = queue->count;
-		for (uint32_t first = 0; first < queue->size && walk.missing > 0;
-		     first += DFW_QUEUE_PAGE_CELLS) {
-			const int r = visit_queue_page(&walk, kind, first);
-
-			if (r)
-				return r;
-		}
+		if (r)
+			return r;
 		if (walk.missing > 0)
 			return flow_table_each(flows, visit_half_open, &walk);
 	}
 	return 0;
+}
+
+#define BUCKETS_PER_LOOKUP 256 /* a walk passes about so many in the time of one system call */
+#define SPARSE_PAGES	   32
+
+static int add_to_part(const struct dfw_flow_entry *entry, void *data)
+{
+	struct flow_walk *walk = data;
+
+	if (walk->nr == FLOW_WALK_PART)
+		return -E2BIG;
+	walk->entries[walk->nr++] = *entry;
+	return 0;
+}
+
+bool flow_walk_sparse(struct flow_walk *walk, int queues, int state)
+{
+	struct cell_walk cells = {
+		.flows = walk->map, .queues = queues, .each = add_to_part, .data = walk};
+	struct dfw_vport_state before, after;
+	const uint32_t zero = 0;
+
+	if (bpf_map_lookup_elem(state, &zero, &before) < 0 ||
+	    count_kinds(&before, DFW_KIND_LIVE, DFW_KIND_EXPECTED) >
+		    MIN(before.queues[DFW_POOL].size / BUCKETS_PER_LOOKUP, FLOW_WALK_PART))
+		return false;
+	for (uint32_t kind = DFW_KIND_LIVE; kind <= DFW_KIND_EXPECTED; kind++)
+		if (visit_queue(&cells, kind, &before.queues[kind], SPARSE_PAGES) || cells.missing)
+			return false;
+	/* A flow that has changed its cell meanwhile was missed, or read twice. */
+	return bpf_map_lookup_elem(state, &zero, &after) == 0 &&
+	       memcmp(before.queues, after.queues, sizeof(after.queues)) == 0;
 }

@@ -18,6 +18,8 @@
 
 /* Returns how many confirmed flows the vport has, including those that have ended. */
 uint64_t confirmed_count(const struct dfw_vport_state *state);
+/* Returns how many of them count towards `max-flows`. */
+uint64_t live_count(const struct dfw_vport_state *state);
 /* Returns how many half-open flows it has, without expectations. */
 uint64_t half_open_count(const struct dfw_vport_state *state);
 /* Returns how many notes about DNS names it has. */
@@ -45,6 +47,10 @@ int flow_walk_begin(struct flow_walk *walk, int map);
 void flow_walk_end(struct flow_walk *walk);
 /* Reads the next part. Returns 1 if more follows, 0 for the last part, or a negative errno. */
 int flow_walk_next(struct flow_walk *walk);
+/* Tries to read all of a nearly empty map `flows` as one part, by the cells of its flows, which is
+ * quicker than a walk. `queues` and `state` are the vport's maps. Call it after flow_walk_begin().
+ * If it returns false, go on with flow_walk_next(). */
+bool flow_walk_sparse(struct flow_walk *walk, int queues, int state);
 
 /* Walks a whole map, and calls `each` for its flows. A result other than 0 ends the walk and is
  * returned. */

@@ -59,8 +59,7 @@ static int visit_flow(const struct dfw_flow_entry *entry, void *data)
 	/* An expired flow stays until the next sweep, but matches no packet. */
 	if (expires_ns <= walk->now_ns && !walk->filter->expired)
 		return 0;
-	flow.age_ms =
-		10 * (int64_t)((uint32_t)(walk->now_ns / DFW_NS_PER_CS) - flow.flow.created_cs);
+	flow.age_ms = 10 * dfw_flow_age_cs(&flow.flow, walk->now_ns);
 	/* The datapath may have updated the flow after we read the clock, so avoid a negative idle
 	 * time. */
 	if (flow.flow.last_seen_ns < walk->now_ns)

@@ -15,7 +15,7 @@
 #include "loader/state/events.h"
 #include "loader/state/vports.h"
 #include "common/base/log.h"
-#include "loader/change/takeover.h"
+#include "loader/change/upgrade.h"
 
 void device_tell(struct enforcer *enforcer, struct vport *vport, const char *change)
 {
@@ -47,7 +47,7 @@ static void resync_flows(const struct vports *vports, struct vport *vport)
 		return;
 	if (map_get(vport->state, ONLY_KEY, &state) == 0 && !state.queues[DFW_KIND_LIVE].count)
 		return;
-	next.led_since_cs = MAX((uint32_t)(monotonic_ns() / DFW_NS_PER_CS), 1U);
+	next.led_since_cs = dfw_centiseconds(monotonic_ns());
 	switches_write(vports->object, vport, &next);
 }
 
@@ -59,7 +59,7 @@ int device_attach(struct enforcer *enforcer, struct vport *vport, uint32_t ifind
 
 	if (holder == vport)
 		return 0;
-	r = takeover_meet(enforcer->vports, vport, ifindex);
+	r = upgrade_meet(enforcer->vports, vport, ifindex);
 	if (r == 0)
 		r = device_orient(enforcer->vports, vport, ifindex);
 	if (r == 0) {

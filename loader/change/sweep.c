@@ -18,6 +18,10 @@
 /* A vport without traffic is swept at least this often, since another host can change its flows. */
 #define MAX_REST_NS (600 * SECOND_NS)
 
+#define PAUSE_PER_VPORT_NS (SECOND_NS / 2)
+#define MAX_PAUSE_NS	   (120 * SECOND_NS)
+#define SWEEPS_PER_TIMEOUT 5
+
 /* Returns a number that differs when a packet has passed, or the flow counts or the timeouts have
  * changed. 0: the counters cannot be read. */
 static uint64_t read_activity(const struct object *object, const struct vport *vport,
@@ -58,20 +62,24 @@ static void find_expiry(const struct object *object, struct vport *vport)
 		vport->expires_ns = 0;
 }
 
+static bool has_notes(const struct dfw_vport_state *state)
+{
+	return dfw_vport_count(state, DFW_KIND_NAME, DFW_KINDS - 1);
+}
+
 /* A sweep visits each bucket of the vport's maps, however few flows they have. So a vport without
  * traffic is swept only when a flow is due. Notes always need the sweep, since it keeps those of
  * live flows from expiring, and finds the names that a new policy uses. */
-static bool needs_sweep(const struct object *object, struct vport *vport)
+static bool needs_sweep(const struct object *object, struct vport *vport,
+			const struct dfw_vport_state *state)
 {
 	const uint64_t last_activity = vport->activity;
-	struct dfw_vport_state state;
 
-	if (map_get(vport->state, ONLY_KEY, &state) < 0 ||
-	    dfw_vport_count(&state, DFW_KIND_NAME, DFW_KINDS - 1))
+	if (has_notes(state))
 		return true;
-	if (!dfw_vport_count(&state, DFW_KIND_LIVE, DFW_KIND_EXPECTED))
+	if (!dfw_vport_count(state, DFW_KIND_LIVE, DFW_KIND_EXPECTED))
 		return false;
-	vport->activity = read_activity(object, vport, &state);
+	vport->activity = read_activity(object, vport, state);
 	if (!vport->activity || vport->activity != last_activity) {
 		vport->expires_ns = 0;
 		return true;
@@ -84,15 +92,61 @@ static bool needs_sweep(const struct object *object, struct vport *vport)
 	return true;
 }
 
+/* Returns how long a vport that is not crowded may go without a sweep. The more vports the host
+ * has, the longer that is, unless a note could expire meanwhile. */
+static uint64_t longest_pause_ns(const struct sweep *sweep, const struct vport *vport,
+				 const struct dfw_vport_state *state)
+{
+	const __u64 *timeouts_ns = vport->config.profile.timeouts_ns;
+	uint64_t pause_ns = MIN(sweep->vports->nr * PAUSE_PER_VPORT_NS, MAX_PAUSE_NS);
+
+	if (!has_notes(state))
+		return pause_ns;
+	if (vport->swept_rules != vport->config.rules_hash ||
+	    vport->config.flags & DFW_VPORT_STAGED_POLICY)
+		return 0;
+	if (state->queues[DFW_KIND_STREAM].count)
+		pause_ns = MIN(pause_ns, timeouts_ns[DFW_FLOW_OTHER_NEW] / SWEEPS_PER_TIMEOUT);
+	return MIN(pause_ns, timeouts_ns[DFW_FLOW_OTHER_REPLIED] / SWEEPS_PER_TIMEOUT);
+}
+
+/* Is this the last turn within that pause? The slot spreads the vports over the rounds. */
+static bool pause_is_over(const struct sweep *sweep, struct vport *vport,
+			  const struct dfw_vport_state *state)
+{
+	const uint64_t turn_ns = sweep->instance->config.sweep_interval * SECOND_NS;
+	const uint64_t nr_turns = MAX(longest_pause_ns(sweep, vport, state) / turn_ns, 1U);
+	const uint64_t round = sweep->next / sweep->vports->nr;
+
+	vport->sweeps_skipped++;
+	if (vport->sweeps_skipped < nr_turns && (round + vport->slot) % nr_turns)
+		return false;
+	vport->sweeps_skipped = 0;
+	vport->swept_rules = vport->config.rules_hash;
+	return true;
+}
+
+/* This begins below the level at which `status` warns, so that only flows in use cause that. */
+static bool is_crowded(const struct vport *vport, const struct dfw_vport_state *state)
+{
+	if (vport->config.flags & DFW_VPORT_HELD) /* its flows may be in use on another host */
+		return false;
+	return 4 * live_count(state) >= 3ULL * vport->config.profile.max_flows;
+}
+
 static void sweep_vport(const struct sweep *sweep, struct vport *vport)
 {
+	struct dfw_vport_state state;
 	int r = limit_map_sweep(sweep->object, vport);
 
 	if (r < 0)
 		log_errno(r, "vport %s: cannot sweep its limits", vport->spec->name);
-	if (!needs_sweep(sweep->object, vport))
-		return;
-	r = object_sweep(sweep->object, vport->slot, DFW_SWEEP_EXPIRED);
+	r = map_get(vport->state, ONLY_KEY, &state);
+	if (r == 0 && is_crowded(vport, &state))
+		r = object_sweep(sweep->object, vport->slot, DFW_SWEEP_CROWDED);
+	else if (r == 0 && pause_is_over(sweep, vport, &state) &&
+		 needs_sweep(sweep->object, vport, &state))
+		r = object_sweep(sweep->object, vport->slot, DFW_SWEEP_EXPIRED);
 	if (r < 0)
 		log_errno(r, "vport %s: cannot sweep its flows", vport->spec->name);
 }

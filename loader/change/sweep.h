@@ -16,7 +16,7 @@ struct sweep {
 	uint64_t tombstones_ns;
 };
 
-/* Removes expired flows, from a few vports per call, so that each vport is swept once per
+/* Removes expired flows, from a few vports per call, so that each vport has a turn once per
  * config.sweep_interval. Expired flows match no packet anyway: the sweep frees their memory and
  * reports their end. */
 void sweep_some(struct sweep *sweep);

@@ -18,6 +18,7 @@
 
 #define SCAN_NS	      (2 * SECOND_NS)
 #define LONGEST_PAUSE (10 * SECOND_NS) /* the longest pause between two scans */
+#define SPARSE_NS     35000000LL       /* what each vport with few flows adds to that pause */
 #define STEP_NS	      3000000LL	       /* average scanning time per tick of dfwd's loop */
 #define CREDIT_MAX    (50 * STEP_NS)
 #define WRITE_NS      (60 * SECOND_NS)
@@ -329,7 +330,8 @@ static void step_scan(struct flow_log *log)
 	log->credit_ns -= sooner_of((int64_t)(now - began_ns), log->credit_ns);
 	if (!over)
 		return;
-	log->scan_ns += SCAN_NS + (uint64_t)sooner_of(3 * took_ns, LONGEST_PAUSE);
+	log->scan_ns += SCAN_NS + (uint64_t)sooner_of(3 * took_ns + log->scan.nr_sparse * SPARSE_NS,
+						      LONGEST_PAUSE);
 	log->scanning = false;
 }
 

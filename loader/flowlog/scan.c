@@ -120,9 +120,7 @@ static void see_flow(struct vport_scan *vport_scan, const struct dfw_flow_entry 
 {
 	const struct dfw_flow *flow = &entry->flow;
 	const struct vport *vport = vport_scan->scanned->vport;
-	const uint64_t now_cs = vport_scan->now_ns / DFW_NS_PER_CS;
-	const uint64_t created_ns =
-		(now_cs - (uint64_t)(int32_t)((uint32_t)now_cs - flow->created_cs)) * DFW_NS_PER_CS;
+	const uint64_t created_ns = (uint64_t)flow->created_cs * DFW_NS_PER_CS;
 	const int64_t since_ns = (int64_t)vport_scan->scanned->since_ns;
 	/* Flows that arrived with a migrating VM were logged by its previous host, and must not
 	 * count as new. Their creation time may have been reset just before the arrival. So they
@@ -304,14 +302,24 @@ static struct scanned_vport *scanned_of(struct scan *scan, uint32_t slot)
 	return scanned;
 }
 
-static int open_table(struct vport_scan *vport_scan)
+/* Opens the vport's table, and reads its first part. Returns as flow_walk_next(). */
+static int read_first_part(struct vport_scan *vport_scan)
 {
-	const int map = vport_open_map(vport_scan->scan->realised->object,
-				       vport_scan->scanned->vport, "flows");
+	const struct object *object = vport_scan->scan->realised->object;
+	const struct vport *vport = vport_scan->scanned->vport;
+	_cleanup_close_ int queues = vport_open_map(object, vport, "queues");
+	const int map = vport_open_map(object, vport, "flows");
+	int r;
 
 	if (map < 0)
 		return map;
-	return flow_walk_begin(&vport_scan->walk, map);
+	r = flow_walk_begin(&vport_scan->walk, map);
+	if (r < 0)
+		return r;
+	if (queues < 0 || !flow_walk_sparse(&vport_scan->walk, queues, vport->state))
+		return flow_walk_next(&vport_scan->walk);
+	vport_scan->scan->nr_sparse++;
+	return 0;
 }
 
 /* Reads the vport's counters. Returns the number of flows that have begun since the last call, or
@@ -387,8 +395,8 @@ static bool scan_part(struct vport_scan *vport_scan)
 	if (!vport_scan->has_flows)
 		return false;
 	if (!vport_scan->walk.entries)
-		r = open_table(vport_scan);
-	if (r == 0)
+		r = read_first_part(vport_scan);
+	else
 		r = flow_walk_next(&vport_scan->walk);
 	if (r >= 0 && arena_try(see_part, vport_scan) < 0)
 		r = -ENOMEM;
@@ -431,6 +439,7 @@ void scan_begin(struct scan *scan)
 {
 	scan->until_ns = (monotonic_ns() - CLOCK_LAG_NS) / DFW_NS_PER_CS * DFW_NS_PER_CS;
 	scan->slot = 0;
+	scan->nr_sparse = 0;
 }
 
 /* A vport without a device gets no packet. But a device may come and go between two scans. */

@@ -32,6 +32,7 @@ struct scan {
 	uint64_t until_ns; /* this scan counts the flows that began before this time */
 	struct vport_scan *vport_scan;
 	uint32_t slot;		  /* the current vport's slot; DFW_MAX_VPORTS: the scan is over */
+	uint32_t nr_sparse;	  /* the vports with traffic but few flows that it has read */
 	struct scan_marks *marks; /* where the previous dfwd stopped scanning, or NULL */
 	struct scanned_vport *vports[DFW_MAX_VPORTS];
 };

@@ -4,6 +4,7 @@
  * A vport has two arrays of pages there, `half_open` and `flows`. Both grow by pages in the hash
  * map `more_flows`. */
 #include "libdfw/pins/view_pins.h"
+#include "loader/kernel/narrow_flows.h"
 #include "loader/kernel/paged_flows.h"
 #include "common/base/util.h"
 
@@ -63,7 +64,7 @@ static int visit_paged_flow(const struct page_walk *walk, const struct paged_flo
 			 .kind = walk->half_open ? DFW_KIND_OTHER_IN : DFW_KIND_LIVE,
 			 .legs = {old->legs[DFW_ORIG], old->legs[DFW_REPLY]},
 			 .rule = old->rule,
-			 .created_cs = old->created_cs,
+			 .created_cs = narrow_time_widen(old->created_cs),
 			 .incarnation = old->incarnation},
 	};
 

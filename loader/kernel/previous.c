@@ -20,6 +20,7 @@
 #include "loader/kernel/previous.h"
 #include "common/base/log.h"
 #include "loader/kernel/maps.h"
+#include "loader/kernel/narrow_flows.h"
 #include "loader/kernel/paged_flows.h"
 #include "loader/kernel/pins_lock.h"
 #include "loader/hooks/uplink.h"
@@ -330,7 +331,7 @@ struct vport *previous_find_device(const struct previous *previous, uint32_t ifi
 
 /* ---- Flows ----------------------------------------------------------------------------------- */
 
-_Static_assert(DFW_FLOWS_SINCE == 26, "the flows of released layouts need a reader of their own");
+_Static_assert(DFW_FLOWS_SINCE == 28, "the flows of released layouts need a reader of their own");
 
 int previous_flows(const struct previous *previous, const struct vport *vport,
 		   int (*each)(const struct dfw_flow_entry *entry, void *data), void *data)
@@ -342,8 +343,10 @@ int previous_flows(const struct previous *previous, const struct vport *vport,
 		vport_map_open(instance, name, "notes", sizeof(struct dfw_note));
 	int r;
 
-	if (flows == -ESTALE)
+	if (flows == -ESTALE && notes == -ENOENT)
 		return paged_flows_each(instance, name, each, data);
+	if (flows == -ESTALE)
+		return narrow_flows_each(instance, name, each, data);
 	if (flows < 0)
 		return flows;
 	if (notes < 0)
@@ -398,12 +401,25 @@ int previous_retire(const struct object *object, struct previous *previous,
 
 /* ---- Another build's interrupted upgrade ----------------------------------------------------- */
 
+/* Writes the present time into a config's `led_since_cs`, which has 32 bits in release 0.6. */
+static void write_led_since(const struct element *config, char *since)
+{
+	const struct btf_member *member =
+		btf_find_member(config->btf, config->type, "led_since_cs");
+	const int64_t now_cs = dfw_centiseconds(monotonic_ns());
+	const uint32_t narrow_cs = (uint32_t)now_cs;
+
+	if (btf__resolve_size(config->btf, member->type) == sizeof(now_cs))
+		memcpy(since, &now_cs, sizeof(now_cs));
+	else
+		memcpy(since, &narrow_cs, sizeof(narrow_cs));
+}
+
 /* Advances a vport's upgrade. With `lead`, the new datapath starts to decide its packets. Otherwise
  * the vport is marked as fully upgraded. */
 static int switch_vport(struct previous *led, struct vport *vport, bool lead)
 {
 	_cleanup_element_ struct element element = {.map = -1};
-	const uint32_t now_cs = (uint32_t)(monotonic_ns() / DFW_NS_PER_CS);
 	int r = read_element(led, vport->spec->name, "config", 0, 1, &element);
 	struct dfw_vport_config is = {};
 	char *flags = r < 0 ? NULL : TAKE(0, is, flags);
@@ -422,7 +438,7 @@ static int switch_vport(struct previous *led, struct vport *vport, bool lead)
 		is.flags = is.flags & ~DFW_VPORT_UPGRADING;
 	memcpy(flags, &is.flags, sizeof(is.flags));
 	if (lead)
-		memcpy(since, &now_cs, sizeof(now_cs));
+		write_led_since(&element, since);
 	return map_put(element.map, ONLY_KEY, element.values);
 }
 

@@ -17,6 +17,7 @@
 
 #include "common/base/file.h"
 #include "loader/kernel/flow_copy.h"
+#include "loader/kernel/flow_growth.h"
 #include "loader/kernel/limit_map.h"
 #include "common/base/log.h"
 #include "loader/kernel/maps.h"
@@ -451,6 +452,8 @@ static int install_next_tables(const struct object *object, struct vport *vport)
 	_cleanup_outer_batch_ struct outer_batch batch = {};
 	int r = queue_next_tables(object, vport, &batch);
 
+	if (r == 0)
+		r = flow_growth_end(object, vport, &batch);
 	if (r < 0)
 		return r;
 	r = outer_batch_put(&batch);
@@ -679,6 +682,7 @@ enum map_size {
 	MAP_SIZE_FITS,
 	MAP_SIZE_RESIZABLE, /* it differs from the profile's, and can be changed now */
 	MAP_SIZE_IN_USE,    /* it differs, but packets are using the map */
+	MAP_SIZE_OUTGROWN,  /* likewise, but it is the map `flows` and too small, so it can grow */
 };
 
 /* Compares the map's size with the profile. Returns an enum map_size, or a negative errno. */
@@ -696,6 +700,8 @@ static int check_size(const struct object *object, const struct vport *vport, co
 		return MAP_SIZE_FITS;
 	if (!vport_has_device(vport) || !(vport->config.flags & DFW_VPORT_READY))
 		return MAP_SIZE_RESIZABLE;
+	if (streq(pin, "flows") && info.max_entries < wanted)
+		return MAP_SIZE_OUTGROWN;
 	log_notice(
 		"vport %s: its %s map keeps its %u entries (the profile says %u) while the device "
 		"is there: flows that change while they are copied would be lost",
@@ -735,6 +741,10 @@ int vport_resize(const struct object *object, struct vport *vport,
 		r = resize_fragments(object, vport, profile);
 	if (r == 0 && flows == MAP_SIZE_RESIZABLE)
 		r = resize_flows(object, vport, profile, batch);
+	if (r == 0 && flows == MAP_SIZE_OUTGROWN) {
+		vport->maps = ++last_maps;
+		r = flow_growth_begin(object, vport, flows_entries(profile), batch);
+	}
 	if (r == -E2BIG)
 		log_notice("vport %s: its flows map keeps its size: more flows than the profile "
 			   "allows are in use",

@@ -92,6 +92,8 @@ struct vport {
 	 * stays the same, no flow expires before `expires_ns` (CLOCK_MONOTONIC; 0: not known). */
 	uint64_t activity;
 	uint64_t expires_ns;
+	uint32_t sweeps_skipped; /* its turns since the last sweep */
+	uint32_t swept_rules;	 /* config.rules_hash at that sweep */
 	uint64_t arrived_ns;	 /* when a migration has brought it here; or 0 */
 	uint64_t flows_lost_ns;	 /* when it has arrived without its flows; or 0 */
 	uint16_t next_announced; /* the next VLAN on which to announce its VM; 0: none */
@@ -170,12 +172,12 @@ bool vport_is_listed(const char *instance, const char *name);
  * directory with its pins. The vport must already be detached from its device. */
 int vport_destroy(const struct object *object, const char *name, uint32_t slot);
 
-/* Resizes the vport's maps as the profile says, and keeps the flows. This is safe only while the
- * vport is detached or denies everything: flows that change during the copy would be lost or
- * outdated. In any other state, it logs a notice and changes nothing.
+/* Resizes the vport's maps as the profile says, and keeps the flows. While packets use them, only
+ * the map `flows` can change, and only grow; the others keep their sizes, with a notice in the log.
  *
  * New flow maps are only queued in `batch`, so that many vports share one grace period. Once that
- * is written, call vport_resize_end(). After an error, the next vport_resize() completes both. */
+ * is written, call vport_resize_end(). After an error, the next vport_resize() completes both. A
+ * vport that has DFW_VPORT_GROWING now needs the further steps of flow_growth.h. */
 int vport_resize(const struct object *object, struct vport *vport,
 		 const struct dfw_profile *profile, struct outer_batch *batch);
 int vport_resize_end(const struct object *object, struct vport *vport);

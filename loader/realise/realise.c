@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "loader/kernel/flow_growth.h"
 #include "loader/realise/hits.h"
 #include "loader/realise/live.h"
 #include "loader/kernel/maps.h"
@@ -563,7 +564,7 @@ static void take_specs(struct revision *revision)
 
 /* ---- Commit ---------------------------------------------------------------------------------- */
 
-static int resize_vports(struct revision *revision)
+static int replace_maps(struct revision *revision)
 {
 	const struct object *object = revision->realised->object;
 	_cleanup_outer_batch_ struct outer_batch batch = {};
@@ -585,6 +586,35 @@ static int resize_vports(struct revision *revision)
 	for (size_t i = 0; i < revision->wanted.nr && r == 0; i++)
 		r = vport_resize_end(object, revision->wanted.list[i].vport);
 	return r;
+}
+
+/* Runs a step of flow_growth.h for all vports, which share its grace period. */
+static int step_growth(const struct revision *revision,
+		       int (*step)(const struct object *, struct vport *, struct outer_batch *))
+{
+	_cleanup_outer_batch_ struct outer_batch batch = {};
+	int r = 0;
+
+	for (size_t i = 0; i < revision->wanted.nr && r == 0; i++)
+		r = step(revision->realised->object, revision->wanted.list[i].vport, &batch);
+	if (r < 0)
+		return r;
+	r = outer_batch_put(&batch);
+	if (r < 0)
+		return fail_errno(r, "cannot install the larger maps of vports");
+	return 0;
+}
+
+static int resize_vports(struct revision *revision)
+{
+	int r = replace_maps(revision), ended;
+
+	if (r == 0)
+		r = step_growth(revision, flow_growth_switch);
+	ended = step_growth(revision, flow_growth_end);
+	if (r < 0)
+		return r;
+	return ended;
 }
 
 /* Frees the installed tables. If that fails too, the next revision frees them. */

@@ -16,7 +16,7 @@
 #include "loader/change/policies.h"
 #include "loader/change/repair.h"
 #include "loader/change/sweep.h"
-#include "loader/change/takeover.h"
+#include "loader/change/upgrade.h"
 #include "loader/change/uplinks.h"
 #include "loader/change/vport_editor.h"
 #include "loader/flowlog/flow_log.h"
@@ -35,7 +35,7 @@ struct dfwd {
 	struct events events;
 	struct realised realised;
 	struct sweep sweep;
-	struct takeover takeover;
+	struct upgrade upgrade;
 	struct bridge_guard bridge_guard;
 	struct uplinks uplinks;
 	struct enforcer enforcer;

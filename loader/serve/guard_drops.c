@@ -12,11 +12,14 @@
 #include "common/base/hash_table.h"
 #include "libdfw/pins/drop_log.h"
 #include "libdfw/pins/wire.h"
+#include "loader/kernel/maps.h"
+#include "loader/serve/flow_usage.h"
 #include "loader/state/instance.h"
 
 #define MAX_DROPS  8 /* of each vport */
 #define RECENT_S   3600
-#define LEARNING_S 2 /* by then an address is learned, if the VM answers for it */
+#define PEAK_S	   86400 /* a load of the last day will come again */
+#define LEARNING_S 2	 /* by then an address is learned, if the VM answers for it */
 
 #define ROUTER_ADVICE "a router needs a profile with `guard-address off`"
 
@@ -180,6 +183,8 @@ static enum harm harm_of_setting(struct judged_drop *drop)
 		return profile_has(drop, DFW_PROFILE_GUARD_DHCP) ? HARM_CERTAIN : HARM_POSSIBLE;
 	case DFW_REASON_ROUTER_ADVERTISEMENT:
 		return profile_has(drop, DFW_PROFILE_GUARD_RA) ? HARM_CERTAIN : HARM_NONE;
+	case DFW_REASON_FLOW_LIMIT: /* see judge_room() */
+		return HARM_NONE;
 	default:
 		return HARM_POSSIBLE;
 	}
@@ -261,6 +266,31 @@ static int judge_record(const struct drop_record *record, void *data)
 	return 0;
 }
 
+/* Adds a drop if the vport has ever been at its present `max-flows`, or is near it. */
+static void judge_room(const struct vport *vport, struct arena *arena,
+		       struct monitored_vport *monitored)
+{
+	struct dfw_vport_state state;
+	struct flow_usage usage;
+
+	if (map_get(vport->state, ONLY_KEY, &state) < 0)
+		return;
+	usage = flow_usage_of(vport, &state, INT64_MAX);
+	if (!usage.no_room_ago_s.set && !dfw_flows_near_limit(usage.live_flows, usage.max_flows))
+		return;
+	*list_push(arena, &monitored->drops) = (struct guard_drop){
+		.vport = monitored->vport,
+		.reason = DFW_REASON_FLOW_LIMIT,
+		.subject = "",
+		.certain = usage.no_room_ago_s.set && usage.no_room_ago_s.value <= PEAK_S,
+		.ago_s = (uint64_t)usage.no_room_ago_s.value,
+		.advice = arena_printf(
+			arena, "it %s its limit of %u flows: raise `max-flows` in its profile",
+			usage.no_room_ago_s.set ? "has reached" : "is near",
+			vport->config.profile.max_flows),
+	};
+}
+
 void guard_drops_find(const struct vports *vports, struct arena *arena,
 		      struct monitored_vport_list *monitored)
 {
@@ -280,5 +310,6 @@ void guard_drops_find(const struct vports *vports, struct arena *arena,
 		const bool is_new = arrived_ns && search.now_ns - arrived_ns < RECENT_S * SECOND_NS;
 
 		one->knows_drops = r == 0 && !is_new;
+		judge_room(vports_find(vports, one->vport), arena, one);
 	}
 }

@@ -18,6 +18,7 @@
 #include "loader/state/commit_confirm.h"
 #include "policy/analyse/unaddressed.h"
 #include "policy/language/model.h"
+#include "loader/serve/flow_usage.h"
 #include "loader/serve/request.h"
 #include "ops/rpc/sandbox_report.h"
 
@@ -29,16 +30,40 @@ static int64_t ago_ms(uint64_t then_ns)
 	return (int64_t)(monotonic_ns() - then_ns) / 1000000;
 }
 
+#define RECENT_DROPS_S 300
+
+static void add_flow_usage(const struct vport *vport, const struct dfw_vport_state *state,
+			   struct arena *arena, struct dfwd_status *status)
+{
+	struct flow_usage usage = flow_usage_of(vport, state, RECENT_DROPS_S);
+	const struct flow_usage *fullest = status->fullest;
+
+	if (dfw_vport_monitors(&vport->config, monotonic_ns())) /* the packets have passed */
+		usage.no_room_ago_s = usage.no_memory_ago_s = (struct optional_i64){};
+	if (usage.no_room_ago_s.set || usage.no_memory_ago_s.set ||
+	    dfw_flows_near_limit(usage.live_flows, usage.max_flows))
+		*list_push(arena, &status->crowded) = usage;
+	if (!usage.live_flows)
+		return;
+	if (!fullest ||
+	    usage.live_flows * fullest->max_flows > fullest->live_flows * usage.max_flows)
+		status->fullest = arena_copy(arena, &usage, sizeof(usage));
+}
+
 /* Sums the attached devices and the flows of all vports. */
-static void count_vports(const struct vports *vports, struct dfwd_status *status)
+static void count_vports(const struct vports *vports, struct arena *arena,
+			 struct dfwd_status *status)
 {
 	for (size_t i = 0; i < vports->nr; i++) {
 		struct dfw_vport_state state;
 
 		if (vport_has_device(vports->list[i]))
 			status->attached++;
-		if (map_get(vports->list[i]->state, ONLY_KEY, &state) == 0)
-			status->flows += (int64_t)confirmed_count(&state);
+		if (map_get(vports->list[i]->state, ONLY_KEY, &state) < 0)
+			continue;
+		status->flows += (int64_t)confirmed_count(&state);
+		if (vport_has_device(vports->list[i]))
+			add_flow_usage(vports->list[i], &state, arena, status);
 	}
 }
 
@@ -175,7 +200,7 @@ static int read_status(struct dfwd *d, struct arena *arena, struct dfwd_status *
 		.flow_log = flow_log_status(&d->flow_log, arena),
 		.free_bytes = SOME_I64(file_system_free(d->instance.state_dir)),
 	};
-	count_vports(&d->vports, status);
+	count_vports(&d->vports, arena, status);
 	for (enum sandbox_failure i = 0; i < SANDBOX_FAILURES; i++)
 		*list_push(arena, &status->sandbox_failures) = (struct u64_entry){
 			enum_name(&type_sandbox_failure, i), sandbox_failures(i)};

@@ -92,17 +92,15 @@ static enum traced_verdict verdict_of(const struct dry_result *result)
 static struct traced_flow *describe_flow(struct arena *arena, const struct dry_flow *flow)
 {
 	struct traced_flow *traced;
-	uint32_t age_cs;
 
 	if (!flow->known)
 		return NULL;
-	age_cs = (uint32_t)(monotonic_ns() / DFW_NS_PER_CS - flow->flow.created_cs);
 	traced = arena_new(arena, struct traced_flow, 1);
 	*traced = (struct traced_flow){
 		.state = flow->flow.state,
 		.initiator = flow->flow.initiator,
 		.half_open = flow->half_open,
-		.age_ms = (int64_t)age_cs * 10,
+		.age_ms = dfw_flow_age_cs(&flow->flow, monotonic_ns()) * 10,
 		.packets = flow->flow.legs[0].packets + flow->flow.legs[1].packets,
 	};
 	return traced;

@@ -66,10 +66,9 @@ static void report_long_flow(struct events *events, const struct dfw_flow_entry 
 		.would_drop = flow->on_change == DFW_ON_CHANGE_MONITORED,
 		.key = entry->key,
 		.server_name = dfw_flow_hello(flow),
-		.created_cs = flow->created_cs,
-		.last_seen_cs = (uint32_t)(flow->last_seen_ns / DFW_NS_PER_CS),
 	};
 
+	dfw_event_set_times(&event, flow);
 	for (int leg = 0; leg < DFW_LEGS; leg++) {
 		event.packets[leg] = flow->legs[leg].packets;
 		event.bytes[leg] = flow->legs[leg].bytes;
@@ -79,14 +78,13 @@ static void report_long_flow(struct events *events, const struct dfw_flow_entry 
 
 static void tell_part(struct events *events)
 {
-	const uint32_t begin_cs = (uint32_t)(scan.begin_ns / DFW_NS_PER_CS);
-	const int32_t interval_cs =
-		(int32_t)(events->instance->config.flow_interval * (SECOND_NS / DFW_NS_PER_CS));
+	const int64_t interval_cs =
+		dfw_centiseconds(events->instance->config.flow_interval * SECOND_NS);
 
 	for (uint32_t i = 0; i < scan.walk.nr; i++) {
 		const struct dfw_flow_entry *entry = &scan.walk.entries[i];
 
-		if ((int32_t)(begin_cs - entry->flow.created_cs) >= interval_cs &&
+		if (dfw_flow_age_cs(&entry->flow, scan.begin_ns) >= interval_cs &&
 		    !dfw_flow_is_half_open(&entry->flow))
 			report_long_flow(events, entry);
 	}

@@ -48,6 +48,13 @@
 	X(FLOWS_LOST, "flows-lost", false, \
 	  "check its previous host; connections that the rules allow are adopted for 10 minutes, " \
 	  "except in the pod network of Kubernetes") \
+	X(FLOW_LIMIT, "flow-limit", true, \
+	  "raise `max-flows` in its profile, which takes effect at once; or look for a scan with " \
+	  "`dfwctl flow list --vport VPORT`") \
+	X(FLOW_MEMORY, "flow-memory", true, \
+	  "free memory on the host, or raise the memory limit of the cgroups that contain dfwd") \
+	X(NEAR_FLOW_LIMIT, "near-flow-limit", false, \
+	  "raise `max-flows` in its profile, which takes effect at once") \
 	X(VPORT_MONITORING, "vport-monitoring", false, \
 	  "check `dfwctl vport readiness`, and end monitor mode with `dfwctl vport set VPORT " \
 	  "--mode enforce --confirm 10m`") \

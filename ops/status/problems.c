@@ -162,6 +162,23 @@ static void judge_steering(struct findings at, const struct steering_status *one
 			    "migration or its restart would cut them");
 }
 
+static void judge_flow_usage(struct findings at, const struct flow_usage *usage)
+{
+	if (usage->no_memory_ago_s.set)
+		add_problem(at, PROBLEM_FLOW_MEMORY,
+			    "the kernel has recently had no memory for its new flows: "
+			    "check the host's memory, and the limits of dfwd's cgroups");
+	if (usage->no_room_ago_s.set)
+		add_problem(at, PROBLEM_FLOW_LIMIT,
+			    "it has recently refused new flows at its limit of %" PRIu64
+			    ": raise max-flows in its profile",
+			    usage->max_flows);
+	else if (dfw_flows_near_limit(usage->live_flows, usage->max_flows))
+		add_problem(at, PROBLEM_NEAR_FLOW_LIMIT,
+			    "it has %" PRIu64 " of at most %" PRIu64 " flows", usage->live_flows,
+			    usage->max_flows);
+}
+
 void judge_devices(struct findings at, const struct host_status *status)
 {
 	const struct dfwd_status *dfwd = &status->dfwd;
@@ -209,6 +226,8 @@ void judge_devices(struct findings at, const struct host_status *status)
 		add_problem(
 			about(at, *one), PROBLEM_FLOWS_LOST,
 			"it has arrived without its flows, and enforces its rules without them");
+	list_for_each (one, &dfwd->crowded)
+		judge_flow_usage(about(at, one->vport), one);
 	list_for_each (one, &status->monitoring)
 		add_problem(about(at, *one), PROBLEM_VPORT_MONITORING,
 			    "it is in monitor mode, and drops nothing");

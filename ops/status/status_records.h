@@ -68,79 +68,94 @@ RECORD_DECLARE(dfwd_status_arguments, DFWD_STATUS_ARGUMENTS_FIELDS);
 	F(boolean, local, VIEWER, "true: the cluster log does not have it yet", .omit_empty = true)
 RECORD_DECLARE(quarantined_vm, QUARANTINED_VM_FIELDS);
 
-#define DFWD_STATUS_FIELDS(F)                                                                     \
-	F(string, instance, VIEWER, "name of the instance")                                       \
-	F(string, version, VIEWER, "version of dfwd")                                             \
-	F(u32, pid, VIEWER, "its process id")                                                     \
-	F(boolean, ready, VIEWER, "true: dfwd has started, and its policy is active")             \
-	F(i64, uptime_ms, VIEWER, "time since dfwd started")                                      \
-	F(u32, generation, VIEWER, "the active policy generation, 0: none")                       \
-	F(i64, confirm_left_s, VIEWER,                                                            \
-	  "seconds until that policy is rolled back, unless it is confirmed; 0: it stays")        \
-	F(u32, revision, VIEWER,                                                                  \
-	  "number of changes that became active on this host: policies and vports")               \
-	F(i64, active_since_ms, VIEWER, "time since the last of these changes")                   \
-	F(u64, vports, VIEWER, "number of vports")                                                \
-	F(u64, attached, VIEWER, "number of vports whose device exists and is filtered")          \
-	F(i64, flows, VIEWER, "number of confirmed flows, of all vports")                         \
-	F(u64, events_lost, VIEWER, "number of events that did not fit into the ring buffer")     \
-	F(u64, log_suppressed, VIEWER, "number of log lines that the rate limit left out")        \
-	F(u64, changes_in_place, VIEWER,                                                          \
-	  "number of changes of groups and vports, since dfwd's start, that changed the active "  \
-	  "tables")                                                                               \
-	F(u64, changes_staged, VIEWER, "number of such changes that needed new tables")           \
-	F(u64, changes_no_space, VIEWER,                                                          \
-	  "number of those that did not fit into the active tables")                              \
-	F(u64, policies_queued, VIEWER, "number of requests that wait for the policy compiler")   \
-	F(u64_map, sandbox_failures, VIEWER,                                                      \
-	  "by reason: number of the compiler's sandboxes that have failed, in dfwd and dfw-api")  \
-	F(boolean, dfwsyncd, VIEWER, "true: dfwsyncd is running and connected")                   \
-	F(held_vport_list, held, VIEWER,                                                          \
-	  "the vports that deny everything until they have migrated")                             \
-	F(string_map, unclaimed, VIEWER, "by vport: why its absent VM does not count as stopped", \
-	  .omit_empty = true)                                                                     \
-	F(string_map, stranded, VIEWER, "by vport: why it stays held, although its VM sends",     \
-	  .omit_empty = true)                                                                     \
-	F(string_list, without_flows, VIEWER,                                                     \
-	  "the vports that have arrived without their flows in the last 10 minutes",              \
-	  .omit_empty = true)                                                                     \
-	F(unguarded_device_list, unguarded, VIEWER,                                               \
-	  "the guests' devices that have no vport and are not trusted")                           \
-	F(blocked_host_list, blocked_hosts, VIEWER,                                               \
-	  "the members and protected hosts that this host blocks")                                \
-	F(quarantined_vm_list, quarantines, VIEWER, "the quarantined VMs of all hosts",           \
-	  .omit_empty = true)                                                                     \
-	F(covered_vport_list, covered, VIEWER, "the guests whose own addresses are blocked",      \
-	  .omit_empty = true)                                                                     \
-	F(string_list, not_learning, VIEWER,                                                      \
-	  "vports without an address that release 0.6 has made, and that do not learn",           \
-	  .omit_empty = true)                                                                     \
-	F(string_map, without_address, VIEWER,                                                    \
-	  "by running vport without a known address: a denial that selects it as a peer",         \
-	  .omit_empty = true)                                                                     \
-	F(guard_status_list, guards, VIEWER, "the guards, see GUARDS")                            \
-	F(u64_map, guard_drops, VIEWER, "the packets that guards have dropped, by their kind")    \
-	F(optional_string, not_realised, VIEWER,                                                  \
-	  "why the kernel lacks the wanted policy, vports or members; null: it has them")         \
-	F(boolean, unsaved, VIEWER, "true: a change is enforced, but the disk has not taken it",  \
-	  .omit_empty = true)                                                                     \
-	F(string_map, closed_parts, VIEWER, "by tier: why its tenant's part does not build",      \
-	  .omit_empty = true)                                                                     \
-	F(string_list, unsaved_parts, VIEWER, "what the disk lacks", .omit_empty = true)          \
-	F(string_map, closed_tiers, VIEWER,                                                       \
-	  "by name: why a tenant's tier drops everything at its vports", .omit_empty = true)      \
-	F(boolean, offload_unchecked, VIEWER,                                                     \
-	  "true: the kernel hides the offload metadata of frames")                                \
-	F(steering_status_list, steering, VIEWER, "the policy's mirrors and inspectors",          \
-	  .omit_empty = true)                                                                     \
-	F(string_map, not_steered, VIEWER, "by vport: why `mirror` and `inspect` fail there",     \
-	  .omit_empty = true)                                                                     \
-	F(feed_status_list, feeds, VIEWER, "the address feeds", .omit_empty = true)               \
-	F(boolean, node_open, VIEWER, "only on a node of Proxmox VE that no firewall filters",    \
-	  .omit_empty = true)                                                                     \
-	F(boolean, br_netfilter, VIEWER, "only on a node of Proxmox VE where that is left on",    \
-	  .omit_empty = true)                                                                     \
-	F(flow_log_status, flow_log, VIEWER, "the state of the flow log")                         \
+#define FLOW_USAGE_FIELDS(F)                                                                   \
+	F(string, vport, VIEWER, "name of the vport")                                          \
+	F(u64, live_flows, VIEWER, "its flows that count towards the limit")                   \
+	F(u64, max_flows, VIEWER, "the limit in force")                                        \
+	F(optional_i64, no_room_ago_s, VIEWER, "seconds since a recent drop as flow-limit",    \
+	  .omit_empty = true)                                                                  \
+	F(optional_i64, no_memory_ago_s, VIEWER, "seconds since a recent drop as flow-memory", \
+	  .omit_empty = true)
+RECORD_DECLARE(flow_usage, FLOW_USAGE_FIELDS);
+
+#define DFWD_STATUS_FIELDS(F)                                                                      \
+	F(string, instance, VIEWER, "name of the instance")                                        \
+	F(string, version, VIEWER, "version of dfwd")                                              \
+	F(u32, pid, VIEWER, "its process id")                                                      \
+	F(boolean, ready, VIEWER, "true: dfwd has started, and its policy is active")              \
+	F(i64, uptime_ms, VIEWER, "time since dfwd started")                                       \
+	F(u32, generation, VIEWER, "the active policy generation, 0: none")                        \
+	F(i64, confirm_left_s, VIEWER,                                                             \
+	  "seconds until that policy is rolled back, unless it is confirmed; 0: it stays")         \
+	F(u32, revision, VIEWER,                                                                   \
+	  "number of changes that became active on this host: policies and vports")                \
+	F(i64, active_since_ms, VIEWER, "time since the last of these changes")                    \
+	F(u64, vports, VIEWER, "number of vports")                                                 \
+	F(u64, attached, VIEWER, "number of vports whose device exists and is filtered")           \
+	F(i64, flows, VIEWER, "number of confirmed flows, of all vports")                          \
+	F(optional_flow_usage, fullest, VIEWER, "the vport that is nearest to its limit of flows", \
+	  .omit_empty = true)                                                                      \
+	F(flow_usage_list, crowded, VIEWER,                                                        \
+	  "the vports at 80 percent of it, or with such drops in the last 5 minutes",              \
+	  .omit_empty = true)                                                                      \
+	F(u64, events_lost, VIEWER, "number of events that did not fit into the ring buffer")      \
+	F(u64, log_suppressed, VIEWER, "number of log lines that the rate limit left out")         \
+	F(u64, changes_in_place, VIEWER,                                                           \
+	  "number of changes of groups and vports, since dfwd's start, that changed the active "   \
+	  "tables")                                                                                \
+	F(u64, changes_staged, VIEWER, "number of such changes that needed new tables")            \
+	F(u64, changes_no_space, VIEWER,                                                           \
+	  "number of those that did not fit into the active tables")                               \
+	F(u64, policies_queued, VIEWER, "number of requests that wait for the policy compiler")    \
+	F(u64_map, sandbox_failures, VIEWER,                                                       \
+	  "by reason: number of the compiler's sandboxes that have failed, in dfwd and dfw-api")   \
+	F(boolean, dfwsyncd, VIEWER, "true: dfwsyncd is running and connected")                    \
+	F(held_vport_list, held, VIEWER,                                                           \
+	  "the vports that deny everything until they have migrated")                              \
+	F(string_map, unclaimed, VIEWER, "by vport: why its absent VM does not count as stopped",  \
+	  .omit_empty = true)                                                                      \
+	F(string_map, stranded, VIEWER, "by vport: why it stays held, although its VM sends",      \
+	  .omit_empty = true)                                                                      \
+	F(string_list, without_flows, VIEWER,                                                      \
+	  "the vports that have arrived without their flows in the last 10 minutes",               \
+	  .omit_empty = true)                                                                      \
+	F(unguarded_device_list, unguarded, VIEWER,                                                \
+	  "the guests' devices that have no vport and are not trusted")                            \
+	F(blocked_host_list, blocked_hosts, VIEWER,                                                \
+	  "the members and protected hosts that this host blocks")                                 \
+	F(quarantined_vm_list, quarantines, VIEWER, "the quarantined VMs of all hosts",            \
+	  .omit_empty = true)                                                                      \
+	F(covered_vport_list, covered, VIEWER, "the guests whose own addresses are blocked",       \
+	  .omit_empty = true)                                                                      \
+	F(string_list, not_learning, VIEWER,                                                       \
+	  "vports without an address that release 0.6 has made, and that do not learn",            \
+	  .omit_empty = true)                                                                      \
+	F(string_map, without_address, VIEWER,                                                     \
+	  "by running vport without a known address: a denial that selects it as a peer",          \
+	  .omit_empty = true)                                                                      \
+	F(guard_status_list, guards, VIEWER, "the guards, see GUARDS")                             \
+	F(u64_map, guard_drops, VIEWER, "the packets that guards have dropped, by their kind")     \
+	F(optional_string, not_realised, VIEWER,                                                   \
+	  "why the kernel lacks the wanted policy, vports or members; null: it has them")          \
+	F(boolean, unsaved, VIEWER, "true: a change is enforced, but the disk has not taken it",   \
+	  .omit_empty = true)                                                                      \
+	F(string_map, closed_parts, VIEWER, "by tier: why its tenant's part does not build",       \
+	  .omit_empty = true)                                                                      \
+	F(string_list, unsaved_parts, VIEWER, "what the disk lacks", .omit_empty = true)           \
+	F(string_map, closed_tiers, VIEWER,                                                        \
+	  "by name: why a tenant's tier drops everything at its vports", .omit_empty = true)       \
+	F(boolean, offload_unchecked, VIEWER,                                                      \
+	  "true: the kernel hides the offload metadata of frames")                                 \
+	F(steering_status_list, steering, VIEWER, "the policy's mirrors and inspectors",           \
+	  .omit_empty = true)                                                                      \
+	F(string_map, not_steered, VIEWER, "by vport: why `mirror` and `inspect` fail there",      \
+	  .omit_empty = true)                                                                      \
+	F(feed_status_list, feeds, VIEWER, "the address feeds", .omit_empty = true)                \
+	F(boolean, node_open, VIEWER, "only on a node of Proxmox VE that no firewall filters",     \
+	  .omit_empty = true)                                                                      \
+	F(boolean, br_netfilter, VIEWER, "only on a node of Proxmox VE where that is left on",     \
+	  .omit_empty = true)                                                                      \
+	F(flow_log_status, flow_log, VIEWER, "the state of the flow log")                          \
 	F(optional_i64, free_bytes, VIEWER, "the space on the disk of the state directory")
 RECORD_DECLARE(dfwd_status, DFWD_STATUS_FIELDS);
 

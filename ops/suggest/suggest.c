@@ -6,6 +6,7 @@
 #include "common/base/addr.h"
 #include "libdfw/model/vports/claims.h"
 #include "libdfw/model/vports/tag_label.h"
+#include "ops/policy/readiness.h"
 #include "ops/flows/flow_log.h"
 #include "ops/rpc/instance.h"
 #include "policy/language/model.h"
@@ -375,6 +376,21 @@ static int select_vports(struct suggest_request *request, struct string_list *se
 	return 0;
 }
 
+/* Notes the monitored vports that need a higher `max-flows`, which no rule can give them. */
+static void note_flow_limits(const struct dfw_context *context, struct arena *arena,
+			     struct string_list *notes)
+{
+	struct monitored_vport_list monitored = {};
+
+	if (operation_invoke(monitored_vports, context, arena, NULL, &monitored) < 0)
+		failure_forget();
+	list_for_each (vport, &monitored)
+		list_for_each (drop, &vport->drops)
+			if (drop->reason == DFW_REASON_FLOW_LIMIT && drop->advice)
+				*list_push(arena, notes) = arena_printf(arena, "vport %s: %s",
+									vport->vport, drop->advice);
+}
+
 static void release_inventory(void *inventory)
 {
 	inventory_free(inventory);
@@ -428,6 +444,7 @@ static int suggest_policy(const struct dfw_context *context, struct arena *arena
 		write_vport_groups(&request.graph, result);
 		return 0;
 	}
+	note_flow_limits(context, arena, &result->coverage.notes);
 	segmentation_find_rules(&request.graph);
 	return write_suggestion(&request.graph, &plan, arguments, &selection, result);
 }

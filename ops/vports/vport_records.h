@@ -91,7 +91,8 @@ RECORD_DECLARE(vport_grant, VPORT_GRANT_FIELDS);
 	F(optional_i64, slot, TENANT,                                                              \
 	  "its index in the kernel's maps; null: it is not in the kernel")                         \
 	F(optional_i64, flows, TENANT, "number of confirmed flows")                                \
-	F(optional_i64, max_flows, TENANT, "the limit of its flows")                               \
+	F(optional_i64, live_flows, TENANT, "those of them that have not ended")                   \
+	F(optional_i64, max_flows, TENANT, "the limit of its live flows")                          \
 	F(optional_i64, tombstones_lost, TENANT,                                                   \
 	  "number of ended flows that the kernel had no space to remember; if one was killed, "    \
 	  "`adopts` ends")                                                                         \

@@ -209,6 +209,7 @@ static void describe_kernel(const struct view_vport *view, struct arena *arena,
 
 	status->local.slot = SOME_I64(config->slot);
 	status->local.flows = SOME_I64((int64_t)confirmed_count(&view->state));
+	status->local.live_flows = SOME_I64((int64_t)live_count(&view->state));
 	status->local.max_flows = SOME_I64(config->profile.max_flows);
 	status->local.tombstones_lost = SOME_I64(view->state.tombstones_lost);
 	status->local.flows_unreported = SOME_I64(view->state.flows_unreported);

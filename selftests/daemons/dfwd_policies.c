@@ -109,7 +109,8 @@ static void test_matches(void)
 		CHECK(handshake(&one) && !reaches(20, 1, 2) && reaches(20, 2, 2));
 		for (int i = 0; i < 10; i++)
 			passed += reaches(20, 1, 3);
-		CHECK(passed >= 2 && passed <= 3 && reaches(21, 1, 3));
+		CHECK_EQ(passed, 2);
+		CHECK(reaches(21, 1, 3));
 	}
 	TEST("every one of many flows gets its answer, and no other port does")
 	{

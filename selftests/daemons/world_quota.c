@@ -371,7 +371,7 @@ static void test_limit_maps(void)
 
 		CHECK(editor_applies("acme", "", PER_SOURCE) &&
 		      editor_applies("bolt", "", PER_SOURCE));
-		CHECK(datagram_from(0, 2) && datagram_from(0, 2) && !datagram_from(0, 2));
+		CHECK(datagram_from(0, 2) && !datagram_from(0, 2));
 		for (int i = 0; i < nr && check_state.ok; i++)
 			CHECK(datagram_from(i, 1));
 		CHECK(!datagram_from(0, 2) && datagram_from(1, 2));

@@ -119,7 +119,7 @@ static void test_resync(void)
 		copy.flow.leg_flags[DFW_ORIG] |= DFW_LEG_RESYNC;
 		copy.flow.leg_flags[DFW_REPLY] |= DFW_LEG_RESYNC;
 		copy.flow.last_seen_ns = host_now_ns - NS_PER_SECOND / 10;
-		copy.flow.created_cs = (uint32_t)(host_now_ns / DFW_NS_PER_CS);
+		copy.flow.created_cs = (int64_t)(host_now_ns / DFW_NS_PER_CS);
 		CHECK(put(copy) == DONE);
 		set_flags(0);
 		host_now_ns += 3600 * NS_PER_SECOND;

@@ -1648,7 +1648,7 @@ static void test_confined_tiers(void)
 	{
 		struct connection c;
 
-		enforce_tenant("r: allow in service ftp, tcp 51210 limit 1/hour", CLIENT);
+		enforce_tenant("r: allow in service ftp, tcp 51210 limit 1/hour burst 2", CLIENT);
 		c = session(&vm, &peer, false);
 		CHECK(connects(&peer, 19, &vm, 51210, false));
 		CHECK(says(&c, 0, "PORT 10,0,0,2,200,10\r\n"));

@@ -1021,7 +1021,7 @@ static void web_connect(uint16_t port)
 	CHECK_TEXT(in(&ack), "passed");
 }
 
-static void test_takeover(void)
+static void test_upgrade(void)
 {
 	uint32_t zero = 0;
 	struct dfw_vport_config *config = host_map_lookup(host_inner(&configs, 0), &zero);
@@ -1050,7 +1050,7 @@ static void test_takeover(void)
 			struct frame f = web_frame(true, port, 1, 101, TH_ACK, 50);
 
 			web_connect(port);
-			config->led_since_cs = (uint32_t)(host_now_ns / DFW_NS_PER_CS);
+			config->led_since_cs = (int64_t)(host_now_ns / DFW_NS_PER_CS);
 			host_now_ns += (port == 5102 ? 29 : 31) * NS_PER_SECOND;
 			CHECK_TEXT(out(&f), port == 5102 ? "passed" : "tcp-ack");
 		}
@@ -1063,7 +1063,7 @@ static void test_takeover(void)
 
 		web_connect(5104);
 		host_now_ns += NS_PER_SECOND;
-		config->led_since_cs = (uint32_t)(host_now_ns / DFW_NS_PER_CS);
+		config->led_since_cs = (int64_t)(host_now_ns / DFW_NS_PER_CS);
 		host_now_ns += 3600 * NS_PER_SECOND;
 		CHECK_TEXT(out(&first), "passed");
 		CHECK_TEXT(out(&second), "tcp-ack");
@@ -1182,7 +1182,7 @@ int main(int argc, char **argv)
 	test_lost_connections();
 	test_classifier();
 	test_flows();
-	test_takeover();
+	test_upgrade();
 	host_skb_drop(&answer);
 	compiled_free(compiled);
 	policy_free(policy);

@@ -406,7 +406,8 @@ static void test_answered(void)
 
 			CHECK(connects(&key, 100));
 		}
-		CHECK(count_of(DFW_KIND_ENDED) == nr_cells && is_consistent());
+		CHECK_EQ(count_of(DFW_KIND_LIVE), ROOMY_FLOWS);
+		CHECK(is_consistent());
 	}
 }
 
@@ -579,6 +580,124 @@ static void test_full(void)
 	}
 }
 
+/* ---- What a full vport gives up -------------------------------------------------------------- */
+
+static void wait_seconds(uint64_t seconds)
+{
+	host_now_ns += seconds * NS_PER_SECOND;
+}
+
+/* Three questions with their answers, and three more after a pause. */
+static void converse(size_t kind, uint64_t pause_s)
+{
+	for (int i = 0; i < 6; i++) {
+		if (i == 3)
+			wait_seconds(pause_s);
+		CHECK(passes(&asked[kind], 999, false));
+		CHECK(passes(&asked[kind], 999, true));
+	}
+}
+
+/* The VM sends data, or a FIN. */
+static void connect_and_send(uint8_t flags, bool is_acknowledged)
+{
+	const struct dfw_flow_key key = connection(999, 80);
+	const struct tcp_fields tcp = {.source = 999,
+				       .destination = 80,
+				       .seq = 101,
+				       .ack = 7001,
+				       .flags = flags,
+				       .window = 1000};
+	struct frame f = frame_ip(&vm, &peer, false, 6);
+
+	CHECK(connects(&key, 100));
+	frame_tcp(&f, &tcp);
+	if (!(flags & TH_FIN))
+		frame_add(&f, "x", 1);
+	frame_done(&f);
+	CHECK_EQ(send_frame(&f, true), DFW_REASON_PASSED);
+	if (is_acknowledged)
+		CHECK_EQ(say(&key, false, TH_ACK, 7001, 102), DFW_REASON_PASSED);
+}
+
+/* Returns how many of these connections open. */
+static uint32_t connect_many(uint32_t first, uint32_t nr)
+{
+	uint32_t nr_open = 0;
+
+	for (uint32_t i = first; i < first + nr; i++) {
+		const struct dfw_flow_key key = nth(i);
+
+		if (connects(&key, 100))
+			nr_open++;
+	}
+	return nr_open;
+}
+
+/* Checks that the small vport's only flow gives way after so many idle seconds, and no sooner. */
+static void check_gives_way_after(uint64_t seconds)
+{
+	wait_seconds(seconds);
+	CHECK_EQ(connect_many(0, MAX_FLOWS), MAX_FLOWS - 1);
+	wait_seconds(1);
+	CHECK_EQ(connect_many(MAX_FLOWS, 2), 1);
+	CHECK(is_consistent());
+	begin(VPORT_SMALL);
+}
+
+static void test_giving_up(void)
+{
+	begin(VPORT_SMALL);
+	TEST("a full vport gives up a UDP stream when conntrack would")
+	{
+		converse(UDP_IN, 3);
+		check_gives_way_after(120);
+	}
+	TEST("...a brief exchange after a second, also on ports that are used again")
+	{
+		converse(UDP_OUT, 0);
+		check_gives_way_after(1);
+		converse(UDP_OUT, 31);
+		check_gives_way_after(1);
+		converse(DNS_OUT, 3);
+		check_gives_way_after(1);
+		converse(PING_OUT, 3);
+		check_gives_way_after(1);
+	}
+	TEST("...a connection with unacknowledged data after 300 s, and an idle one never")
+	{
+		connect_and_send(TH_ACK, false);
+		check_gives_way_after(300);
+		connect_and_send(TH_ACK, true);
+		check_gives_way_after(432000);
+	}
+	TEST("...and a half-closed one when conntrack would")
+	{
+		connect_and_send(TH_FIN | TH_ACK, false);
+		check_gives_way_after(120);
+		connect_and_send(TH_FIN | TH_ACK, true);
+		check_gives_way_after(60);
+	}
+	TEST("dfwd's sweep gives such flows up only at a crowded vport")
+	{
+		converse(UDP_OUT, 3);
+		wait_seconds(121);
+		CHECK_EQ(host_sweep(slot, DFW_SWEEP_EXPIRED, NULL), 0);
+		CHECK_EQ(host_sweep(slot, DFW_SWEEP_CROWDED, NULL), 1);
+	}
+	TEST("a client returns from the port of a connection of any age up to ten years")
+	{
+		const struct dfw_flow_key key = nth(0);
+
+		for (int64_t days = 50; days <= 3650; days += 100) {
+			begin(VPORT_SMALL);
+			CHECK(connects(&key, 100));
+			host_flow(slot, &key, false)->created_cs -= days * 8640000;
+			CHECK(connects(&key, 900000000));
+		}
+	}
+}
+
 /* ---- At random, against a list of the open connections --------------------------------------- */
 
 #define KEYS 150
@@ -658,6 +777,21 @@ static void test_at_random(void)
 	TEST("connections come and go at random, and exactly the open ones are found and counted")
 	{
 		come_and_go();
+	}
+	TEST("...and the next map of a growing vport follows each change")
+	{
+		const uint32_t next = dfw_next_flows(VPORT_SMALL);
+
+		host_replace(&flows, next,
+			     HOST_INNER(flow_map, dfw_flows_capacity(MAX_FLOWS, MAX_HALF_OPEN)));
+		vport_config(VPORT_SMALL, 0)->flags |= DFW_VPORT_GROWING;
+		come_and_go();
+		CHECK(host_map_equal(host_inner(&flows, slot), host_inner(&flows, next)));
+		host_map_clear(host_inner(&flows, next));
+		CHECK_GT(host_sweep(slot, DFW_SWEEP_COPY, NULL), 0);
+		CHECK_EQ(host_sweep(slot, DFW_SWEEP_COPY, NULL), 0);
+		CHECK(host_map_equal(host_inner(&flows, slot), host_inner(&flows, next)));
+		vport_config(VPORT_SMALL, 0)->flags &= ~DFW_VPORT_GROWING;
 	}
 	host_maps_reuse = true;
 	TEST("...also if inserts fail: the packet is dropped as flow-memory, and nothing leaks")
@@ -897,6 +1031,7 @@ int main(int argc, char **argv)
 	test_answered();
 	test_ended();
 	test_full();
+	test_giving_up();
 	test_at_random();
 	test_races();
 	test_full_tombstones();

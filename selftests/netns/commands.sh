@@ -29,7 +29,8 @@ vm2 --dev tap2 --mac ${VM_MAC[2]} --ip ${VM_IP[2]} --tag app=db --tag rack=1
 END
 
 # `vport list` asks no other host, so it lacks the owner's counters. It has the cluster's conflicts.
-OF_OWNER='.flows, .max_flows, .flows_unreported, .tombstones_lost, .adopts, .derived_ips,
+OF_OWNER='.flows, .live_flows, .max_flows,
+    .flows_unreported, .tombstones_lost, .adopts, .derived_ips,
     .names_evicted, .dns_unread'
 OF_OWNER+=', .pattern'
 OF_CLUSTER='.conflict, .ended, .by_pattern, .plain, .vm_stopped'

@@ -136,7 +136,7 @@ EOF
 it "a policy is made of limits of nftables" limits_of_nft
 it "limit rate: both admit about as many flows" limited 7004
 it "limit rate over: both admit about as many flows" limited 7005
-# ufw counts six in thirty seconds. No rate expresses that, so dfw lets fewer flows begin.
+# ufw counts six in thirty seconds. No rate expresses that, but both let five begin at once.
 limits_of_ufw() {
     echo "limit 7006/udp" >"$RULES"
     in_original nft delete table inet filter && ufw_imported

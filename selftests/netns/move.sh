@@ -12,6 +12,7 @@ IDLE=1000
 
 policy() {
     apply_on a --wait 60 <<EOP
+profile default { max-flows ${2:-65536} }
 profile tight { max-flows ${1:-65536} }
 group web { tag app=web }
 default in drop
@@ -145,7 +146,9 @@ back() {
     migrate a rollback vm1 && role_is a 1 active && talks tcp && until_true 30 phase_is a 1 none
 }
 it "rollback before the start: the vport goes on unchanged" back
-moved() { move a b 1 && all_alive_on b; }
+raised() { policy 65536 100000 && talk late "$WIRE" "${VM_IP[1]}" 7000 && talks late; }
+it "its table grows, and gets a further connection" raised
+moved() { move a b 1 && talks late && all_alive_on b; }
 it "moved from a to b: not one connection breaks" moved
 gone() {
     [[ $(ctl_on a -j vport list --local | jq length) == 0 ]] ||

@@ -54,7 +54,7 @@ must "without limits every flow passes" begin
 # let_through GOT SECONDS RATE BURST: GOT fits a token bucket of that rate and burst
 let_through() {
     local got=$1 seconds=$2 rate=$3 burst=$4
-    ((got >= burst && got <= burst + 1 + rate * seconds)) ||
+    ((got >= burst && got <= burst + rate * seconds)) ||
         because "$got in $seconds s, with $rate/second burst $burst"
 }
 rule_rate() {
@@ -138,7 +138,7 @@ new_per_second() {
     policy "" "any: allow in" && talk lives "$WIRE" "${VM_IP[1]}" 7001 || return 1
     before=$(dropped vm1 rate-limit)
     policy "new-per-second 10" "any: allow in" &&
-        read -r got seconds < <(burst 10.77.0.201 7001 60) && let_through "$got" "$seconds" 10 10 &&
+        read -r got seconds < <(burst 10.77.0.201 7001 60) && let_through "$got" "$seconds" 10 11 &&
         (($(dropped vm1 rate-limit) - before == 60 - got)) && talks lives ||
         because "${FAIL_REASON:-$got passed, $(dropped vm1 rate-limit) counted}"
 }

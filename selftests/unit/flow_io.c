@@ -30,7 +30,7 @@ static struct dfw_flow established(void)
 		.reply_scale = 3,
 		.leg_flags = {DFW_LEG_SYN | DFW_LEG_SYN_ACKED, DFW_LEG_SYN | DFW_LEG_SYN_ACKED},
 		.flags = DFW_FLOW_COUNTED | DFW_FLOW_TOUCHED,
-		.created_cs = (uint32_t)((NOW_NS - 60000 * MS_NS) / DFW_NS_PER_CS),
+		.created_cs = (int64_t)((NOW_NS - 60000 * MS_NS) / DFW_NS_PER_CS),
 		.rule_slot = 3,
 		.revision = 12,
 		.legs = {{.packets = 10,
@@ -67,7 +67,7 @@ static void test_there_and_back(void)
 	{
 		CHECK(flow_from_record(&record, OTHER_NS, &back) == 0);
 		CHECK(OTHER_NS - back.last_seen_ns == 1500 * MS_NS);
-		CHECK((uint32_t)(OTHER_NS / DFW_NS_PER_CS) - back.created_cs == 6000);
+		CHECK((int64_t)(OTHER_NS / DFW_NS_PER_CS) - back.created_cs == 6000);
 		CHECK(back.state == flow.state && back.initiator == flow.initiator);
 		CHECK(record.incarnation == 4 && back.incarnation == 4);
 		CHECK(back.orig_scale == 7 && back.reply_scale == 3 && back.rule == 99);

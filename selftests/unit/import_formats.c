@@ -121,7 +121,7 @@ static void test_limits(void)
 			       "-A INPUT -p tcp --dport 22 -m recent --update --seconds 30 "
 			       "--hitcount 6 -j stop\n"
 			       "-A INPUT -p tcp --dport 22 -j ACCEPT\n-A stop -j REJECT\n");
-		CHECK(gives("service ssh limit 6/minute burst 2 per source"));
+		CHECK(gives("service ssh limit 6/minute burst 5 per source"));
 	}
 	TEST("a chain that returns within a limit limits its callers' allow rules")
 	{

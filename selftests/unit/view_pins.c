@@ -193,7 +193,7 @@ static struct dfw_flow flow_of(uint8_t state, uint8_t initiator, uint64_t create
 		.kind = state == DFW_FLOW_TCP_SYN_SENT ? DFW_KIND_TCP_OUT : DFW_KIND_LIVE,
 		.initiator = initiator,
 		.rule = RULE_WEB,
-		.created_cs = (uint32_t)(created / DFW_NS_PER_CS),
+		.created_cs = (int64_t)(created / DFW_NS_PER_CS),
 		.last_seen_ns = seen,
 		.legs = {{.packets = 3, .bytes = 300}, {.packets = 2, .bytes = 200}},
 	};
@@ -447,9 +447,10 @@ static void test_half_open(void)
 {
 	const uint32_t number = dfw_queue_page_number(DFW_KIND_TCP_OUT, DFW_QUEUE_PAGE_CELLS);
 	struct dfw_flow flow = flow_of(DFW_FLOW_TCP_SYN_SENT, DFW_OUT, 0, 0);
-	struct dfw_queue_page page = {.cells = {{key_of("10.4.0.1", 6, 80, 3), true},
-						{key_of("10.4.0.1", 6, 80, 1), true},
-						{key_of("10.4.0.1", 6, 80, 2), false}}};
+	struct dfw_queue_page page = {
+		.cells = {{.key = key_of("10.4.0.1", 6, 80, 3), .used = true},
+			  {.key = key_of("10.4.0.1", 6, 80, 1), .used = true},
+			  {.key = key_of("10.4.0.1", 6, 80, 2), .used = false}}};
 	_cleanup_close_ int flows = make_flow_map(NULL);
 	_cleanup_close_ int queues = make(BPF_MAP_TYPE_HASH, NULL, 4, sizeof(page), 2, -1);
 

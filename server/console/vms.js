@@ -289,7 +289,9 @@ const vmPanel = name =>
         MAC: vport.macs?.join(', '),
         Networks: vport.networks?.join(', '),
         Profile: vport.profile,
-        Flows: vport.max_flows && `${number(vport.flows)} (limit ${number(vport.max_flows)})`,
+        Flows:
+          vport.max_flows &&
+          `${number(vport.live_flows ?? vport.flows)} (limit ${number(vport.max_flows)})`,
       }),
       pinButton(vport),
       withNics(groupByVm([vport]), nics => vmControls(vport, nics)),

@@ -67,9 +67,10 @@ maxUnavailable: 1
 # Replaces all objects by those that remove dfw from the nodes, for use without `helm uninstall`.
 uninstall: false
 
-# By container. The kernel charges the flows of all pods to dfwd, so it has no limit.
+# By container. The kernel charges the flows of all pods to dfwd, so it has no limit. It takes about
+# 50Mi, 2.5Mi more for each pod, and 320 bytes for each flow.
 resources:
-  dfwd: {requests: {cpu: 50m, memory: 128Mi}}
+  dfwd: {requests: {cpu: 50m, memory: 512Mi}}
   sync: {requests: {cpu: 20m, memory: 32Mi}}
   follow: {requests: {cpu: 20m, memory: 64Mi}, limits: {memory: 1Gi}}
   console: {requests: {cpu: 5m, memory: 16Mi}, limits: {memory: 2Gi}}

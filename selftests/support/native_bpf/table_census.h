@@ -23,7 +23,8 @@ struct table_census {
 	size_t nr_lost;
 	int32_t counts[DFW_KINDS];
 	size_t nr_queued; /* flows and notes with a position */
-	size_t nr_cells;  /* used cells */
+	size_t nr_pooled;
+	size_t nr_cells; /* used cells */
 	const char *fault;
 };
 
@@ -34,6 +35,11 @@ static inline const char *census_cell_fault(struct table_census *census,
 	struct dfw_queue_page page;
 	const struct dfw_queue_cell *cell = &page.cells[position % DFW_QUEUE_PAGE_CELLS];
 
+	if (dfw_position_is_pooled(position)) {
+		census->nr_pooled++;
+		kind = DFW_POOL;
+		position &= ~DFW_POOLED;
+	}
 	if (position >= census->state->queues[kind].size)
 		return "a position lies outside its queue";
 	if (!census->read_page(dfw_queue_page_number(kind, position), &page, census->data))
@@ -88,6 +94,27 @@ static inline void census_add_page(struct table_census *census, const struct dfw
 		census->nr_cells += page->cells[i].used != 0;
 }
 
+/* Is each cell that the pool has handed out either a flow's, or on the stack of free ones? */
+static inline bool census_pool_is_whole(const struct table_census *census)
+{
+	const uint32_t nr_cells = census->state->queues[DFW_POOL].hand;
+	uint64_t link = census->state->free_cells;
+	size_t nr = census->nr_pooled;
+
+	for (; link && nr < nr_cells; nr++) {
+		const uint32_t position = (uint32_t)link - 1;
+		struct dfw_queue_page page;
+		const struct dfw_queue_cell *cell = &page.cells[position % DFW_QUEUE_PAGE_CELLS];
+
+		if (!census->read_page(dfw_queue_page_number(DFW_POOL, position), &page,
+				       census->data) ||
+		    cell->used)
+			return false;
+		link = cell->next_free;
+	}
+	return !link && nr == nr_cells;
+}
+
 /* Returns the first disagreement, or NULL. */
 static inline const char *census_fault(const struct table_census *census)
 {
@@ -96,6 +123,8 @@ static inline const char *census_fault(const struct table_census *census)
 	for (uint32_t kind = 0; kind < DFW_KINDS; kind++)
 		if (census->state->queues[kind].count != census->counts[kind])
 			return "a count differs from the contents of the maps";
+	if (!census_pool_is_whole(census))
+		return "the pool has lost a cell, or has one twice";
 	if (census->cells_may_be_lost)
 		return NULL;
 	if (census->nr_lost)

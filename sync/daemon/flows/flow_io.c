@@ -23,6 +23,9 @@
 #define PROTOCOL_SCTP	  132
 #define PROTOCOL_RESERVED 255
 
+/* Another host may claim any age. A century still fits into nanoseconds. */
+#define MAX_AGE_MS (100 * 365 * 86400000ULL)
+
 #define MAX_SCALE 14
 #define LEG_FLAGS 0x7f
 
@@ -70,12 +73,11 @@ static uint64_t seconds_to_live(const struct dfw_flow *flow, uint64_t now_ns)
 void flow_to_record(const struct dfw_flow_key *key, const struct dfw_flow *flow, bool half_open,
 		    uint64_t now_ns, struct flow_record *record)
 {
-	uint32_t age_cs = (uint32_t)(now_ns / DFW_NS_PER_CS) - flow->created_cs;
 	bool control = is_control(key, flow);
 
 	record->key = *key;
 	record->idle_ms = idle_ms(flow, now_ns);
-	record->age_ms = (int32_t)age_cs > 0 ? (uint64_t)age_cs * MS_PER_CS : 0;
+	record->age_ms = (uint64_t)dfw_flow_age_cs(flow, now_ns) * MS_PER_CS;
 	record->rule = flow->rule;
 	record->generation = flow->generation;
 	record->state = flow->state;
@@ -135,7 +137,7 @@ static void mark_resync(struct dfw_flow *flow, uint64_t now_ns)
 		flow->legs[leg].max_end =
 			offered_end(&flow->legs[leg], &flow->legs[!leg]) + DFW_RESYNC_WINDOW;
 	}
-	flow->created_cs = (uint32_t)(now_ns / DFW_NS_PER_CS);
+	flow->created_cs = dfw_centiseconds(now_ns);
 	if (now_ns - flow->last_seen_ns < RESYNC_IDLE_NS)
 		flow->last_seen_ns = now_ns - RESYNC_IDLE_NS;
 }
@@ -156,8 +158,8 @@ int flow_from_record(const struct flow_record *record, uint64_t now_ns, struct d
 		.flags = record->flags & FLOW_HELPER,
 		.orig_scale = record->scale[DFW_ORIG],
 		.reply_scale = record->scale[DFW_REPLY],
-		.created_cs =
-			(uint32_t)(now_ns / DFW_NS_PER_CS) - (uint32_t)(record->age_ms / MS_PER_CS),
+		.created_cs = dfw_centiseconds(now_ns) -
+			      (int64_t)(MIN(record->age_ms, MAX_AGE_MS) / MS_PER_CS),
 	};
 	memcpy(flow->leg_flags, record->leg_flags, sizeof(flow->leg_flags));
 	memcpy(flow->legs, record->legs, sizeof(flow->legs));

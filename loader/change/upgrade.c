@@ -22,7 +22,7 @@
 #include "loader/state/vports.h"
 #include "common/base/log.h"
 #include "loader/host/host_devices.h"
-#include "loader/change/takeover.h"
+#include "loader/change/upgrade.h"
 #include "libdfw/pins/view.h"
 #include "libdfw/pins/view_pins.h"
 
@@ -50,10 +50,10 @@ static int copy_element(const void *key, const void *value, void *data)
 /* Copies the previous datapath's map that is pinned as `pin` into the map `to`. This serves for the
  * maps that remember ended flows, and senders that have passed a SYN challenge. If the format has
  * changed, the new map stays empty. */
-static void copy_memory(struct takeover *takeover, const char *pin, int to)
+static void copy_memory(struct upgrade *upgrade, const char *pin, int to)
 {
 	char path[PATH_MAX];
-	_cleanup_close_ int from = pin_open(pin_path(takeover->previous.instance, pin, path));
+	_cleanup_close_ int from = pin_open(pin_path(upgrade->previous.instance, pin, path));
 	struct copy copy = {.to = to};
 	struct bpf_map_info old, new;
 	int r = from < 0 ? from : map_info(from, &old);
@@ -70,42 +70,42 @@ static void copy_memory(struct takeover *takeover, const char *pin, int to)
 		log_errno(r, "%s is not taken over", path);
 }
 
-int takeover_begin(struct takeover *takeover)
+int upgrade_begin(struct upgrade *upgrade)
 {
-	int r = previous_open(&takeover->previous, takeover->hooks);
+	int r = previous_open(&upgrade->previous, upgrade->hooks);
 
 	if (r == -ENOENT)
 		return 0;
-	if (r < 0 || !takeover->object->joins)
+	if (r < 0 || !upgrade->object->joins)
 		return r;
 	/* The next start may choose another kind of hook. */
-	previous_choose_hook(&takeover->previous, takeover->hooks);
-	takeover->previous.hooks.hook = takeover->hooks->hook;
-	copy_memory(takeover, "tombstones", takeover->object->tombstones);
-	copy_memory(takeover, "proven", takeover->object->proven);
-	r = uplinks_end_all(takeover->previous.instance, takeover->hooks->run_dir);
+	previous_choose_hook(&upgrade->previous, upgrade->hooks);
+	upgrade->previous.hooks.hook = upgrade->hooks->hook;
+	copy_memory(upgrade, "tombstones", upgrade->object->tombstones);
+	copy_memory(upgrade, "proven", upgrade->object->proven);
+	r = uplinks_end_all(upgrade->previous.instance, upgrade->hooks->run_dir);
 	if (r < 0)
 		return r;
-	return object_packets_end(takeover->object);
+	return object_packets_end(upgrade->object);
 }
 
-int takeover_hold(struct takeover *takeover)
+int upgrade_hold(struct upgrade *upgrade)
 {
 	int r = 0;
 
-	for (size_t i = 0; takeover->object->joins && i < takeover->vports->nr && r == 0; i++) {
+	for (size_t i = 0; upgrade->object->joins && i < upgrade->vports->nr && r == 0; i++) {
 		const struct vport *theirs =
-			previous_find(&takeover->previous, takeover->vports->list[i]->spec->name);
+			previous_find(&upgrade->previous, upgrade->vports->list[i]->spec->name);
 
 		if (theirs && theirs->config.flags & DFW_VPORT_HELD)
-			r = switches_set(takeover->object, takeover->vports->list[i],
-					 DFW_VPORT_HELD, 0);
-		takeover->vports->list[i]->held_ns = 0;
+			r = switches_set(upgrade->object, upgrade->vports->list[i], DFW_VPORT_HELD,
+					 0);
+		upgrade->vports->list[i]->held_ns = 0;
 	}
 	return r;
 }
 
-int takeover_meet(const struct vports *vports, struct vport *vport, uint32_t ifindex)
+int upgrade_meet(const struct vports *vports, struct vport *vport, uint32_t ifindex)
 {
 	bool joins = vports->object->joins && previous_find_device(vports->previous, ifindex);
 
@@ -114,9 +114,9 @@ int takeover_meet(const struct vports *vports, struct vport *vport, uint32_t ifi
 }
 
 /* The time in the unit of struct dfw_flow's created_cs. */
-static uint32_t now_cs(void)
+static int64_t now_cs(void)
 {
-	return (uint32_t)(monotonic_ns() / DFW_NS_PER_CS);
+	return dfw_centiseconds(monotonic_ns());
 }
 
 /* ---- Flows ----------------------------------------------------------------------------------- */
@@ -132,7 +132,7 @@ struct flow_list {
 	struct known *flows;
 	size_t nr;
 	size_t capacity;
-	uint32_t before_cs; /* the new datapath has tracked all flows since this time */
+	int64_t before_cs; /* the new datapath has tracked all flows since this time */
 };
 
 /* A batch of flows in the map `exchange`, which a BPF program writes into a vport's flow table. */
@@ -158,11 +158,10 @@ static int list_previous_flow(const struct dfw_flow_entry *entry, void *data)
 	 * flow again. */
 	flow.lock = flow.generation = flow.rule_slot = flow.revision = 0;
 	flow.flags &= DFW_FLOW_HELPER;
-	list->flows[list->nr++] =
-		(struct known){.key = entry->key,
-			       .flow = flow,
-			       .half_open = dfw_flow_is_half_open(&flow),
-			       .ours = (int32_t)(flow.created_cs - list->before_cs) >= 0};
+	list->flows[list->nr++] = (struct known){.key = entry->key,
+						 .flow = flow,
+						 .half_open = dfw_flow_is_half_open(&flow),
+						 .ours = flow.created_cs >= list->before_cs};
 	return 0;
 }
 
@@ -291,7 +290,7 @@ static int carry_changes(struct carrying *carrying, const struct flow_list *old,
  * datapaths track each flow alike, and a second pass adds the updates that the first missed. The
  * passes end when one finds no new flow.
  */
-static int carry_passes(struct takeover *takeover, struct carrying *carrying,
+static int carry_passes(struct upgrade *upgrade, struct carrying *carrying,
 			const struct vport *theirs, struct flow_list *old, struct flow_list *new)
 {
 	size_t put = 1;
@@ -303,27 +302,27 @@ static int carry_passes(struct takeover *takeover, struct carrying *carrying,
 		*old = *new;
 		*new = swap;
 		new->nr = 0;
-		r = previous_flows(&takeover->previous, theirs, list_previous_flow, new);
+		r = previous_flows(&upgrade->previous, theirs, list_previous_flow, new);
 		sort_known(new);
 		if (r == 0)
 			r = carry_changes(carrying, old, new, &put);
 		if (r == 0)
-			r = object_packets_end(takeover->object);
+			r = object_packets_end(upgrade->object);
 		if (pass == 0)
 			put++;
 	}
 	return r;
 }
 
-static int carry_vport(struct takeover *takeover, struct carrying *carrying,
-		       const struct vport *vport, const struct vport *theirs, uint32_t before_cs)
+static int carry_vport(struct upgrade *upgrade, struct carrying *carrying,
+		       const struct vport *vport, const struct vport *theirs, int64_t before_cs)
 {
 	struct flow_list old = {.before_cs = before_cs}, new = old;
 	int r;
 
 	carrying->slot = vport->slot;
 	carrying->lost = 0;
-	r = carry_passes(takeover, carrying, theirs, &old, &new);
+	r = carry_passes(upgrade, carrying, theirs, &old, &new);
 	free(old.flows);
 	free(new.flows);
 	if (r < 0)
@@ -338,20 +337,20 @@ static int carry_vport(struct takeover *takeover, struct carrying *carrying,
 
 /* Adds the previous datapath's rule hits to the vport's rule_totals. Hits between now and the
  * switchover are lost. */
-static void carry_hits(struct takeover *takeover, const struct vport *vport,
+static void carry_hits(struct upgrade *upgrade, const struct vport *vport,
 		       const struct vport *theirs)
 {
-	const char *instance = takeover->previous.instance, *name = theirs->spec->name;
+	const char *instance = upgrade->previous.instance, *name = theirs->spec->name;
 	char path[PATH_MAX];
 	_cleanup_close_ int totals = pin_open(pin_vport_path(instance, name, "rule_totals", path));
 	_cleanup_close_ int hits = pin_open(pin_vport_path(instance, name, "hits", path));
 	_cleanup_free_ struct dfw_rule_total_key *rules = NULL;
-	int r = hits < 0 ? hits : previous_rules(&takeover->previous, theirs, &rules);
+	int r = hits < 0 ? hits : previous_rules(&upgrade->previous, theirs, &rules);
 
 	if (totals >= 0)
-		hits_fold_totals(takeover->object, vport, totals);
+		hits_fold_totals(upgrade->object, vport, totals);
 	if (r == 0)
-		hits_fold(takeover->object, vport, hits, rules, theirs->config.hits_count);
+		hits_fold(upgrade->object, vport, hits, rules, theirs->config.hits_count);
 	else if (theirs->config.hits_count)
 		log_errno(r, "vport %s: the hits of its rules start from 0 again", name);
 }
@@ -360,28 +359,28 @@ static void carry_hits(struct takeover *takeover, const struct vport *vport,
  * new datapath had their flow. */
 #define FRAGMENTS_UNDER_WAY_US 20000
 
-static int carry_all(struct takeover *takeover)
+static int carry_all(struct upgrade *upgrade)
 {
 	const size_t bytes = DFW_EXCHANGE_MAX * sizeof(struct dfw_exchange);
-	struct carrying carrying = {.object = takeover->object};
-	uint32_t before_cs;
-	int r = object_packets_end(takeover->object);
+	struct carrying carrying = {.object = upgrade->object};
+	int64_t before_cs;
+	int r = object_packets_end(upgrade->object);
 
 	if (r < 0)
 		return r;
 	before_cs = now_cs() + 1;
-	carrying.cells = map_mmap(takeover->object->exchange, bytes);
+	carrying.cells = map_mmap(upgrade->object->exchange, bytes);
 	if (!carrying.cells)
 		return fail_errno(-errno, "cannot map the tables of flows");
-	for (size_t i = 0; i < takeover->vports->nr && r == 0; i++) {
+	for (size_t i = 0; i < upgrade->vports->nr && r == 0; i++) {
 		const struct vport *theirs =
-			previous_find(&takeover->previous, takeover->vports->list[i]->spec->name);
+			previous_find(&upgrade->previous, upgrade->vports->list[i]->spec->name);
 
 		if (!theirs)
 			continue;
-		r = carry_vport(takeover, &carrying, takeover->vports->list[i], theirs, before_cs);
+		r = carry_vport(upgrade, &carrying, upgrade->vports->list[i], theirs, before_cs);
 		if (r == 0)
-			carry_hits(takeover, takeover->vports->list[i], theirs);
+			carry_hits(upgrade, upgrade->vports->list[i], theirs);
 	}
 	munmap(carrying.cells, bytes);
 	usleep(FRAGMENTS_UNDER_WAY_US);
@@ -391,17 +390,17 @@ static int carry_all(struct takeover *takeover)
 /* ---- Lead ------------------------------------------------------------------------------------ */
 
 /* The counters continue from the previous datapath's values. */
-static void take_counters(struct takeover *takeover, const struct vport *vport,
+static void take_counters(struct upgrade *upgrade, const struct vport *vport,
 			  const struct vport *theirs)
 {
 	const int cpus = libbpf_num_possible_cpus();
 	_cleanup_free_ struct dfw_direction_counters *counters =
 		cpus > 0 ? calloc((size_t)cpus, sizeof(*counters)) : NULL;
-	_cleanup_close_ int map = vport_open_map(takeover->object, vport, "counters");
+	_cleanup_close_ int map = vport_open_map(upgrade->object, vport, "counters");
 	int r = counters ? MIN(map, 0) : -ENOMEM;
 
 	for (uint32_t direction = 0; r == 0 && direction < DFW_DIRECTIONS; direction++) {
-		r = previous_counters(&takeover->previous, theirs, direction, counters, cpus);
+		r = previous_counters(&upgrade->previous, theirs, direction, counters, cpus);
 		if (r == 0)
 			r = map_put(map, &direction, counters);
 	}
@@ -425,40 +424,40 @@ static int unmark(const struct vports *vports)
 	return 0;
 }
 
-static int lead_vport(struct takeover *takeover, struct vport *vport)
+static int lead_vport(struct upgrade *upgrade, struct vport *vport)
 {
-	const struct vport *theirs = previous_find_device(&takeover->previous, vport->ifindex);
+	const struct vport *theirs = previous_find_device(&upgrade->previous, vport->ifindex);
 	struct dfw_vport_config next = vport->config;
 
 	if (!(vport->config.flags & DFW_VPORT_JOINING))
 		return 0;
 	if (theirs)
-		take_counters(takeover, vport, theirs);
+		take_counters(upgrade, vport, theirs);
 	next.flags = (next.flags | DFW_VPORT_LEADING) & ~DFW_VPORT_JOINING;
-	next.led_since_cs = now_cs() ?: 1;
-	return switches_write(takeover->object, vport, &next);
+	next.led_since_cs = now_cs();
+	return switches_write(upgrade->object, vport, &next);
 }
 
 /* Switches over the vport that protects the host on all its devices. Unlike other vports, it has
  * not run beside the previous datapath, and is attached only now. As on any new device, it picks up
  * in mid-stream the connections that have begun since the flows were copied. */
-static int lead_on_all_devices(struct takeover *takeover)
+static int lead_on_all_devices(struct upgrade *upgrade)
 {
-	struct vport *vport = host_vport_of_all(takeover->vports);
+	struct vport *vport = host_vport_of_all(upgrade->vports);
 	const struct vport *theirs;
 	struct dfw_vport_config next;
 	int r;
 
 	if (!vport)
 		return 0;
-	theirs = previous_find(&takeover->previous, vport->spec->name);
+	theirs = previous_find(&upgrade->previous, vport->spec->name);
 	if (theirs)
-		take_counters(takeover, vport, theirs);
+		take_counters(upgrade, vport, theirs);
 	next = vport->config;
-	next.led_since_cs = MAX(now_cs(), 1U);
-	r = switches_write(takeover->object, vport, &next);
+	next.led_since_cs = now_cs();
+	r = switches_write(upgrade->object, vport, &next);
 	if (r == 0)
-		host_devices_update(takeover->host_devices);
+		host_devices_update(upgrade->host_devices);
 	return r;
 }
 
@@ -468,48 +467,48 @@ static int run_alone(void *object, struct vport *vport)
 }
 
 /* Switches enforcement to the new datapath. The next start can repeat each step after a crash. */
-static int lead(struct takeover *takeover)
+static int lead(struct upgrade *upgrade)
 {
-	int r = unmark(takeover->vports);
+	int r = unmark(upgrade->vports);
 
 	if (r == 0)
-		r = previous_mark_led(takeover->instance->name);
+		r = previous_mark_led(upgrade->instance->name);
 	if (r < 0)
 		return r;
-	takeover->object->joins = false;
-	takeover->object->took_over = true;
-	for (size_t i = 0; i < takeover->vports->nr && r == 0; i++)
-		r = lead_vport(takeover, takeover->vports->list[i]);
+	upgrade->object->joins = false;
+	upgrade->object->took_over = true;
+	for (size_t i = 0; i < upgrade->vports->nr && r == 0; i++)
+		r = lead_vport(upgrade, upgrade->vports->list[i]);
 	if (r == 0)
-		r = lead_on_all_devices(takeover);
+		r = lead_on_all_devices(upgrade);
 	if (r < 0)
 		return r;
-	return previous_retire(takeover->object, &takeover->previous, takeover->hooks,
-			       takeover->vports->list, takeover->vports->nr, run_alone,
-			       takeover->object);
+	return previous_retire(upgrade->object, &upgrade->previous, upgrade->hooks,
+			       upgrade->vports->list, upgrade->vports->nr, run_alone,
+			       upgrade->object);
 }
 
-int takeover_finish(struct takeover *takeover)
+int upgrade_finish(struct upgrade *upgrade)
 {
 	uint64_t since = monotonic_ns();
 	int r = 0;
 
-	if (!takeover->previous.object.instance)
+	if (!upgrade->previous.object.instance)
 		return 0;
-	if (takeover->object->joins)
-		r = carry_all(takeover);
+	if (upgrade->object->joins)
+		r = carry_all(upgrade);
 	if (r == 0)
-		r = lead(takeover);
-	previous_close(&takeover->previous);
+		r = lead(upgrade);
+	previous_close(&upgrade->previous);
 	if (r == 0)
 		log_notice("the upgrade took %llu ms; its flows and vports are in the new maps",
 			   (unsigned long long)(monotonic_ns() - since) / 1000000);
 	return r;
 }
 
-void takeover_end(struct takeover *takeover)
+void upgrade_end(struct upgrade *upgrade)
 {
-	previous_close(&takeover->previous);
-	if (takeover->object->joins)
-		previous_recover(takeover->instance->name, takeover->instance->run_dir);
+	previous_close(&upgrade->previous);
+	if (upgrade->object->joins)
+		previous_recover(upgrade->instance->name, upgrade->instance->run_dir);
 }
