@@ -89,8 +89,12 @@ static const struct {
 	{"a VM that has learned nothing yet has its rules", "a: allow from lab to db service ssh",
 	 "", "lab", "db", "open; tcp 22 by default/a"},
 	{"rules between tags hold beside learning", "", "", "lab", "db", "closed"},
-	{"a rule for an address does not", "a: allow in from 10.9.0.1", "", "lab", "db",
-	 "unproven; learning"},
+	{"`same` opens a zone to itself", "a: allow from any-vport to any-vport same app", "",
+	 "web", "web", "open; any by default/a"},
+	{"and leaves the others closed", "a: allow from any-vport to any-vport same app", "", "lab",
+	 "web", "closed"},
+	{"a rule for an address does not hold beside learning", "a: allow in from 10.9.0.1", "",
+	 "lab", "db", "unproven; learning"},
 	{"unless that is reserved", "a: allow in from 10.9.0.1\ngroup dfw-reserved { 10.9.0.0/24 }",
 	 "", "lab", "db", "closed"},
 	{"monitor mode closes nothing", "", "--mode monitor", "db", "lab", "unproven; monitor"},
@@ -146,10 +150,15 @@ static const char *random_policy(void)
 	static const char *const ends[] = {
 		"any",	  "web",      "db",    "lab",	       "tag env=test", "any-vport",
 		"not db", "internet", "mixed", "10.77.0.2/31", "10.77.0.20",   "10.77.0.0/16"};
+	static const char *const comparisons[] = {"same app", "same env", "different env"};
 	static const char *const services[] = {"21", "22", "23", "21-22", "21-23", "21-23"};
 	const char *policy =
 		text(GROUPS "default in drop\ndefault out %s\ntier a {\n", actions[below(2)]);
 
+	for (int i = 0; i < 2; i++)
+		policy =
+			text("%sc%d: %s %s from any-vport to any-vport %s service tcp %s\n", policy,
+			     i, PICK(actions), PICK(ways), PICK(comparisons), PICK(services));
 	for (int i = 0; i < 10; i++)
 		policy = text("%sr%d: %s %s from %s to %s service tcp %s\n%s", policy, i,
 			      PICK(actions), PICK(ways), PICK(ends), PICK(ends), PICK(services),
