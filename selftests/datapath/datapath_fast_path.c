@@ -2,7 +2,10 @@
 /*
  * Compares the fast path (bpf/fast_path.h) with the slow path. Each frame of random conversations
  * goes through both, each at its own vport. After each frame both vports must hold the same flows,
- * fragments and counters. Usage: datapath_fast_path [SEED]
+ * fragments and counters. A fault in code that both paths share would not show there, so each
+ * change of a flow is also compared with its reports for replication.
+ *
+ * Usage: datapath_fast_path [SEED]
  */
 #include "selftests/unit/check.h"
 #include "selftests/support/native_bpf/host_datapath.h"
@@ -60,6 +63,106 @@ static const char *const policies[DFW_BANKS] = {
 	"5000\n",
 };
 
+/* ---- What a frame does to the flows ---------------------------------------------------------- */
+
+#define MAX_FLOWS 128
+
+struct snapshot {
+	struct dfw_flow_entry entries[MAX_FLOWS];
+	size_t nr;
+};
+
+static struct dfw_change reports[MAX_FLOWS];
+static size_t nr_reports;
+
+static void add_to_snapshot(const struct dfw_flow_key *key, struct dfw_flow *flow, void *data)
+{
+	struct snapshot *snapshot = data;
+
+	if (CHECK_LT(snapshot->nr, MAX_FLOWS))
+		snapshot->entries[snapshot->nr++] = (struct dfw_flow_entry){*key, *flow};
+}
+
+/* Copies the confirmed flows. */
+static void take_snapshot(uint32_t vport, struct snapshot *snapshot)
+{
+	snapshot->nr = 0;
+	host_flows_each(vport, false, add_to_snapshot, snapshot);
+}
+
+static const struct dfw_flow *flow_in(const struct snapshot *snapshot,
+				      const struct dfw_flow_key *key)
+{
+	for (size_t i = 0; i < snapshot->nr; i++)
+		if (flow_key_equal(&snapshot->entries[i].key, key))
+			return &snapshot->entries[i].flow;
+	return NULL;
+}
+
+/* Returns a bit for each enum dfw_change_kind that was reported of a flow. */
+static uint32_t reports_of(uint32_t vport, const struct dfw_flow_key *key)
+{
+	uint32_t kinds = 0;
+
+	for (size_t i = 0; i < nr_reports; i++)
+		if (reports[i].slot == vport && flow_key_equal(&reports[i].key, key))
+			kinds |= 1U << reports[i].kind;
+	return kinds;
+}
+
+/* Returns the reports that <dfw/change.h> promises. `old` is NULL for a newly confirmed flow. */
+static uint32_t due_reports(const struct dfw_flow *old, const struct dfw_flow *flow, bool is_shared)
+{
+	const uint32_t phase = flow->kind == DFW_KIND_ENDED ? DFW_CHANGE_CLOSED : DFW_CHANGE_OPENED;
+
+	if (!old)
+		return 1U << (is_shared ? DFW_CHANGE_STATE : phase);
+	if (old->flags & DFW_FLOW_UNCOLLECTED)
+		return old->kind == flow->kind ? 0 : 1U << phase;
+	if (old->state != flow->state)
+		return old->flags & DFW_FLOW_CHANGED ? 0 : 1U << DFW_CHANGE_STATE;
+	if (old->legs[0].bytes != flow->legs[0].bytes || old->legs[1].bytes != flow->legs[1].bytes)
+		return old->flags & DFW_FLOW_TOUCHED ? 0 : 1U << DFW_CHANGE_TOUCHED;
+	return 0;
+}
+
+static void check_reports(uint32_t vport, const struct snapshot *before)
+{
+	const uint32_t flags = vport_config(vport, 0)->flags;
+	struct snapshot after;
+
+	CHECK(!host_table_fault(vport));
+	if (!(flags & DFW_VPORT_WATCHED)) {
+		CHECK_EQ(nr_reports, 0);
+		return;
+	}
+	take_snapshot(vport, &after);
+	for (const struct dfw_flow_entry *one = before->entries; one < before->entries + before->nr;
+	     one++)
+		if (!flow_in(&after, &one->key) && !(one->flow.flags & DFW_FLOW_UNCOLLECTED))
+			CHECK_NE(reports_of(vport, &one->key), 0);
+	for (const struct dfw_flow_entry *one = after.entries; one < after.entries + after.nr;
+	     one++) {
+		const struct dfw_flow *old = flow_in(before, &one->key);
+		uint32_t due = 0;
+
+		/* A new connection has taken the place of the old one. */
+		if (old && old->inspection_serial != one->flow.inspection_serial) {
+			if (!(old->flags & DFW_FLOW_UNCOLLECTED))
+				due = 1U << DFW_CHANGE_STATE;
+			old = NULL;
+		}
+		due |= due_reports(old, &one->flow, flags & DFW_VPORT_SHARED);
+		/* A share group also hears of a SYN that begins a flow beside this one. */
+		if (flags & DFW_VPORT_SHARED && host_flow(vport, &one->key, true))
+			CHECK_EQ(reports_of(vport, &one->key) & due, due);
+		else
+			CHECK_EQ(reports_of(vport, &one->key), due);
+		if (due)
+			CHECK(one->flow.flags & DFW_FLOW_TOUCHED);
+	}
+}
+
 /* ---- Sending through both -------------------------------------------------------------------- */
 
 static const uint8_t untouched[6] = {0xde, 0xad, 0xbe, 0xef, 0xde, 0xad};
@@ -72,7 +175,8 @@ static char where[256];
 
 static void count_event(const void *record)
 {
-	(void)record;
+	if (host_ring_last == &changes && CHECK_LT(nr_reports, MAX_FLOWS))
+		reports[nr_reports++] = *(const struct dfw_change *)record;
 	nr_events++;
 }
 
@@ -97,6 +201,7 @@ static bool send_both(uint32_t vport, bool out, const struct frame *f, const con
 	struct packet *p = host_map_lookup(&packets, &index);
 	context_t one = *how, other = *how;
 	unsigned int events_of_one;
+	struct snapshot before;
 	const char *difference;
 	int action, wanted;
 	bool same;
@@ -108,7 +213,10 @@ static bool send_both(uint32_t vport, bool out, const struct frame *f, const con
 	memcpy(p->headers.source_mac, untouched,
 	       sizeof(untouched)); /* which only the slow path writes */
 	nr_events = 0;
+	nr_reports = 0;
+	take_snapshot(vport, &before);
 	action = host_run(vport, direction, &one);
+	check_reports(vport, &before);
 	events_of_one = nr_events;
 	frames++;
 	passed += action == TC_ACT_UNSPEC;
@@ -125,7 +233,7 @@ static bool send_both(uint32_t vport, bool out, const struct frame *f, const con
 	       memcmp(one.bytes, other.bytes, one.len) == 0;
 	host_skb_drop(&one);
 	host_skb_drop(&other);
-	if (!CHECK(same) || !CHECK(!difference)) {
+	if (!CHECK(same) || !CHECK(!difference) || !check_state.ok) {
 		tell_counters(vport, direction);
 		tell_counters(TWIN(vport), direction);
 		printf("# %s: action %d, not %d; %u events, not %u; they differ in %s\n", where,
@@ -349,12 +457,15 @@ static void forget_news(const struct dfw_flow_key *key, struct dfw_flow *flow, v
 {
 	(void)key;
 	(void)data;
-	flow->flags &= (uint8_t)~(DFW_FLOW_TOUCHED | DFW_FLOW_CHANGED);
+	flow->flags &= (uint8_t)~DFW_FLOW_DIRTY;
 }
 
 /* Simulates a reader of the vport's flow changes: it starts, collects, or stops. */
-static void watch(uint32_t vport, bool watched)
+static void watch(uint32_t vport)
 {
+	static const uint32_t modes[] = {0, DFW_VPORT_WATCHED, DFW_VPORT_WATCHED,
+					 DFW_VPORT_WATCHED | DFW_VPORT_SHARED};
+	const uint32_t mode = modes[below(ARRAY_SIZE(modes))];
 	const uint32_t slots[] = {vport, TWIN(vport)};
 
 	for (uint32_t i = 0; i < 2; i++) {
@@ -363,8 +474,8 @@ static void watch(uint32_t vport, bool watched)
 			struct dfw_vport_config *config = host_map_lookup(
 				host_inner(&configs, slots[i] * DFW_BANKS + bank), &zero);
 
-			config->flags &= ~(uint32_t)DFW_VPORT_WATCHED;
-			config->flags |= watched ? DFW_VPORT_WATCHED : 0;
+			config->flags &= ~(uint32_t)(DFW_VPORT_WATCHED | DFW_VPORT_SHARED);
+			config->flags |= mode;
 		}
 		host_flows_each(slots[i], false, forget_news, NULL);
 	}
@@ -383,12 +494,16 @@ static void happen(uint32_t vport)
 		bank = below(2);
 		host_flip(bank, 1 + below(2), ++revision);
 	}
-	if (one_in(30))
-		watch(vport, one_in(3));
-	if (one_in(80)) {
+	if (one_in(4))
+		watch(vport);
+	if (one_in(20)) {
 		enum dfw_sweep_op op = one_in(2) ? DFW_SWEEP_EXPIRED : DFW_SWEEP_STALE;
+		struct snapshot before;
 
+		nr_reports = 0;
+		take_snapshot(vport, &before);
 		host_sweep(vport, op, NULL);
+		check_reports(vport, &before);
 		host_sweep(TWIN(vport), op, NULL);
 	}
 }
@@ -450,7 +565,7 @@ int main(int argc, char **argv)
 
 	TEST("the fast path changes flows and counters exactly as the slow path does")
 	{
-		for (uint32_t i = 0; i < CONVERSATIONS / (check_quickly() ? 16 : 1); i++)
+		for (uint32_t i = 0; i < CONVERSATIONS / (check_quickly() ? 4 : 1); i++)
 			converse(i % NR_VPORTS);
 	}
 	TEST("the fast path handles a good part of the passed frames")

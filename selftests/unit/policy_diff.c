@@ -841,7 +841,7 @@ int main(int argc, char **argv)
 		return compare_large((const char *const *)argv + 1,
 				     argc > 3 ? strtoul(argv[3], NULL, 0) : 0);
 	test_random(argc > 1 ? strtoull(argv[1], NULL, 0) : 1, argc > 2 ? strtoull(argv[2], NULL, 0)
-							       : check_quickly() ? 2
+							       : check_quickly() ? 6
 										 : 15);
 	return check_done();
 }

@@ -17,6 +17,7 @@ void (*host_map_interrupt)(void);
 bool host_ring_full;
 uint64_t host_ring_used;
 unsigned int host_ring_held;
+const void *host_ring_last;
 void (*host_ring_seen)(const void *record);
 
 #define GAP 16 /* poisoned, between an array's values */
@@ -387,6 +388,7 @@ void *host_ring_reserve(void *declared, __u64 bytes)
 	if (host_ring_full)
 		return NULL;
 	host_ring_held++;
+	host_ring_last = declared;
 	return must_calloc(1, bytes);
 }
 

@@ -83,6 +83,7 @@ extern bool host_ring_full;	/* reserve finds no space */
 extern uint64_t host_ring_used; /* the bytes that each ring reports as unread */
 /* records reserved and not submitted: 0 between packets */
 extern unsigned int host_ring_held;
+extern const void *host_ring_last; /* the ring of the latest record */
 extern void (*host_ring_seen)(const void *record);
 
 #endif

@@ -367,6 +367,7 @@ bool policy_apply(struct sim_host *host, bool is_rollback)
 	const uint32_t serial = world->nr_policies + 1;
 	struct policy_content policy = {.generation.number = ancestry->highest + 1};
 	char applied_at[16];
+	int r;
 
 	if (serial == WORLD_POLICIES)
 		return false;
@@ -376,7 +377,13 @@ bool policy_apply(struct sim_host *host, bool is_rollback)
 	world->policies[serial] = (struct sim_policy){.term = MAX(ancestry->manifest.term, 1U),
 						      .number = policy.generation.number};
 	host->objects[serial] = true;
-	host->objects[serial] = sync_policy_propose(host->sync, policy, NULL, is_rollback) == 0;
+	r = sync_policy_propose(host->sync, policy, NULL, is_rollback);
+	if (is_rollback && r == -EAGAIN)
+		world_fail(world, "host %u lets a rollback wait", host->id);
+	if (!is_rollback && world->policies[serial].activated)
+		world_fail(world, "host %u activated policy %u before any host could prepare it",
+			   host->id, serial);
+	host->objects[serial] = r == 0;
 	host_schedule(world, host);
 	if (!host->objects[serial])
 		return false;

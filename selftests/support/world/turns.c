@@ -20,6 +20,7 @@
 #define SLEEPY_FROM_MS	25
 #define SLEEPY_SYNCD_MS 200
 #define SLEEPY_DFWD_MS	1000
+#define MAX_BUSY_TURNS	20000 /* about five seconds */
 
 int64_t world_ns = 1000 * SECOND;
 bool world_is_sleepy;
@@ -162,6 +163,7 @@ struct events {
 	int epoll;
 	struct epoll_event *list;
 	int capacity, nr;
+	bool was_empty;
 };
 
 static bool has_events(void *data)
@@ -169,13 +171,15 @@ static bool has_events(void *data)
 	struct events *events = data;
 
 	events->nr = REAL(epoll_wait)(events->epoll, events->list, events->capacity, 0);
+	events->was_empty |= events->nr == 0;
 	return events->nr != 0;
 }
 
 /* Only a daemon's main loop waits here, so its descriptor stays announced until it is closed. */
 REPLACE(epoll_wait, int, int epoll, struct epoll_event *list, int capacity, int ms)
 {
-	struct events events = {epoll, list, capacity, 0};
+	static _Thread_local unsigned int busy_turns;
+	struct events events = {epoll, list, capacity, 0, false};
 
 	if (ms && self->loop_fd != epoll) {
 		announce(EPOLL_CTL_ADD, epoll, EPOLLIN);
@@ -184,6 +188,10 @@ REPLACE(epoll_wait, int, int epoll, struct epoll_event *list, int capacity, int 
 	if (world_is_sleepy && ms >= SLEEPY_FROM_MS)
 		ms = MAX(ms, strstr(self->name, "dfwsyncd") ? SLEEPY_SYNCD_MS : SLEEPY_DFWD_MS);
 	turn_wait(has_events, &events, deadline_in(ms));
+	if (ms && events.was_empty)
+		busy_turns = 0;
+	else if (++busy_turns > MAX_BUSY_TURNS)
+		world_fail("a daemon spins: its main loop never waits");
 	return events.nr;
 }
 
