@@ -599,6 +599,8 @@ static bool has_resumed_move(struct world *world)
 		const struct sim_host *host = world_host(world, world->vports[i].vm);
 		struct sync_move move;
 
+		if (!host->sync)
+			continue;
 		sync_move_status(host->sync, world->vports[i].id, &move);
 		if (move.phase == PHASE_PRECOPY && host->incarnation > 1)
 			return true;
