@@ -364,7 +364,7 @@ CFLAGS += $(if $(filter $(KERNEL) $(WORLD),$<),-O2,$(COVERAGE))
 endif
 
 .PHONY: mutants
-mutants: ## plant faults in a copy of the tree; `make test` must find 9 in 10 (ARGS=NAME..)
+mutants: ## plant faults in a copy of the tree; `make test` must find 9 in 10 (ARGS=--help)
 	+@tools/mutants/run $(ARGS)
 
 kernels: all $(B)/selftests/verifier ## run the verifiers of other kernels (ARGS="-k 7.0 -c 19")
