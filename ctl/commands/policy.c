@@ -678,6 +678,7 @@ static const struct option_spec policy_suggest_options[] = {
 	TEXT_OPTION("--not-scanner", "SOURCE",
 		    "this vport or address is not a scanner; can be repeated", .key = "trust",
 		    .repeats = true),
+	{.name = "--ring-fence", .help = "allow all ports within each application, by one rule"},
 	DURATION_OPTION("--for", "DURATION", "first wait this long to record more traffic"),
 	{.name = "--from-flows", .help = "has no effect", .rare = true},
 };

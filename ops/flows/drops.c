@@ -197,7 +197,7 @@ static int list_drops(const struct dfw_context *context, struct arena *arena,
 		if (!arguments->numeric)
 			record_copy(flow_names, arena, &drop->packet.names, &named.packet.names);
 		if (arguments->advice)
-			drop->advice = drop_advice(arena, &named, NULL);
+			drop->advice = drop_advice(arena, &naming, &named, NULL);
 	}
 	return 0;
 }

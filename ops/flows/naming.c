@@ -16,7 +16,15 @@
 void naming_close(struct naming *naming)
 {
 	db_close(&naming->db);
+	policy_free(TAKE_PTR(naming->policy));
 	arena_free(&naming->arena);
+}
+
+const struct policy *naming_policy(struct naming *naming)
+{
+	if (!naming->policy && !naming->is_offline)
+		naming->policy = policy_enforced(naming->instance, 0);
+	return naming->policy;
 }
 
 /* ---- Vports ---------------------------------------------------------------------------------- */

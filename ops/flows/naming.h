@@ -22,6 +22,7 @@ struct naming {
 	struct hash_table services; /* maps a key such as "443 tcp" to a service name */
 	struct hash_table searched; /* the names and addresses whose vports have been read */
 	struct db *db;
+	struct policy *policy; /* see naming_policy() */
 	bool is_offline; /* only the names of naming_add_owner() and the built-in services count */
 };
 
@@ -44,6 +45,9 @@ const char *naming_address(struct naming *naming, const char *address);
  * The policy's services take precedence over the built-in ones. Services that belong to a tenant's
  * tier are ignored. */
 const char *naming_port(struct naming *naming, const char *protocol, json_int_t port);
+
+/* Returns the active policy, which lasts until naming_close(), or NULL. */
+const struct policy *naming_policy(struct naming *naming);
 
 /* Returns the names for the tuple of a packet at `vport`, on a VLAN. Without a vport (NULL), the
  * addresses are those of the default space. The strings last until naming_close(). */

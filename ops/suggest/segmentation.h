@@ -10,7 +10,8 @@
  * log. The result has these properties:
  *
  *   - Each existing vport is in exactly one group.
- *   - Each answered edge of a selected vport is covered by a rule, unless it is part of a scan.
+ *   - Each answered edge of a selected vport is covered by a rule, unless it is part of a scan,
+ *     or within an application under `ring_fence`.
  *   - A rule connects two groups on a service only if an edge does, or if they are unidentified
  *     and appear to be replicas of groups that an edge connects. A vport that shares an address
  *     gets copies of its partners' edges, since it will take over from them. A lone vport that
@@ -84,7 +85,8 @@ struct traffic_edge {
 	uint32_t service; /* equal for edges with the same protocol and port, or port range */
 	const struct dynamic_service *dynamic; /* the service that allows its changing ports */
 	bool in_range;			       /* its port is one of an unknown range */
-	const char *address; /* the destination, if the rule must name it by its address */
+	bool in_whole_service; /* its rule names a built-in service with further ports */
+	const char *address;   /* the destination, if the rule must name it by its address */
 	const struct traffic_edge *original; /* for a copy: the edge of the vport's partner */
 	enum edge_kind kind;
 	/* On this service: the number of vports that the source sends to, and the number of vports
@@ -132,7 +134,10 @@ struct segmentation {
 	 * automatically */
 	struct string_list keys;
 	struct string_list trusted; /* sources that are never taken for scanners */
-	bool without_helpers;	    /* their data connections would bypass existing denials */
+	/* the services that the active policy defines, and which hide the built-in ones */
+	struct string_list own_services;
+	bool ring_fence;      /* the edges within an application get no rule of their own */
+	bool without_helpers; /* their data connections would bypass existing denials */
 
 	struct node_list vports; /* those that exist */
 	struct node_list nodes;
@@ -142,6 +147,8 @@ struct segmentation {
 	struct hash_table services;
 	struct edge_list edges;
 	struct string_list all_keys; /* the tag keys in use, the most common first */
+	/* the keys whose values tell applications apart, such as "app" and "env"; may be empty */
+	struct string_list application_keys;
 	LIST_OF(struct node_group *) groups;
 	uint32_t last_id;
 	LIST_OF(struct derived_rule) rules;

@@ -32,8 +32,8 @@ struct partition {
 struct grouper {
 	struct segmentation *graph;
 	struct arena *arena;
-	struct tag_keys keys; /* the tag keys by which the vports are grouped */
-	struct tag_keys other_role_keys;
+	struct fleet_keys keys; /* the tag keys by which the vports are grouped */
+	struct fleet_keys other_role_keys;
 	struct hash_table tagged; /* maps "KEY=VALUE" to a struct node_list */
 	/* These are indexed by a node's id. */
 	const char **stems;
@@ -271,7 +271,8 @@ static bool identifies_vports(const struct segmentation *graph, const struct tag
 }
 
 /* Returns the key that best separates different roles within the present groups, or NULL. */
-static struct tag_key *most_telling_key(struct grouper *grouper, const struct tag_keys *candidates)
+static struct tag_key *most_telling_key(struct grouper *grouper,
+					const struct fleet_keys *candidates)
 {
 	const struct partition groups = group_by_keys(grouper);
 	double least = OVERLAP_OF_TAGS;
@@ -288,9 +289,9 @@ static struct tag_key *most_telling_key(struct grouper *grouper, const struct ta
 	return best;
 }
 
-static void choose_keys(struct grouper *grouper, const struct tag_keys *all)
+static void choose_keys(struct grouper *grouper, const struct fleet_keys *all)
 {
-	struct tag_keys candidates = {};
+	struct fleet_keys candidates = {};
 
 	list_for_each (key, all) {
 		if ((*key)->conventional)
@@ -327,7 +328,7 @@ static int compare_key_texts(const void *a, const void *b)
 static int take_keys(struct grouper *grouper)
 {
 	struct segmentation *graph = grouper->graph;
-	const struct tag_keys all = collect_tag_keys(graph);
+	const struct fleet_keys all = collect_tag_keys(graph);
 
 	list_for_each (key, &all)
 		*list_push(grouper->arena, &graph->all_keys) = (*key)->label.text;
@@ -623,7 +624,7 @@ static struct node_list strangers_with_tags(struct grouper *grouper, const struc
 /* Sets the group's tags to those of its first member: in their usual spelling, and as other members
  * spell them. Sets none if they are incomplete, and do not say what the vport does. */
 static void take_tags(struct grouper *grouper, struct node_group *group,
-		      const struct tag_keys *keys)
+		      const struct fleet_keys *keys)
 {
 	const uint32_t first = group->members.items[0]->id;
 	bool telling = !grouper->untidy[first];
@@ -692,7 +693,7 @@ static void take_patterns(const struct grouper *grouper, struct node_group *grou
 static bool choose_selectors(struct grouper *grouper, struct node_group *group)
 {
 	const uint32_t first = group->members.items[0]->id;
-	struct tag_keys keys = {};
+	struct fleet_keys keys = {};
 	struct node_list strangers;
 	bool has_role = false;
 

@@ -108,11 +108,11 @@ static void collect_values(const struct segmentation *graph, struct tag_key *key
 	}
 }
 
-struct tag_keys collect_tag_keys(const struct segmentation *graph)
+struct fleet_keys collect_tag_keys(const struct segmentation *graph)
 {
 	struct arena *arena = graph->arena;
 	struct hash_table by_name = {}, spellings = {};
-	struct tag_keys all = {}, kept = {};
+	struct fleet_keys all = {}, kept = {};
 
 	list_for_each (vport, &graph->vports) {
 		list_for_each (tag, &(*vport)->end.tags) {
@@ -143,7 +143,62 @@ struct tag_keys collect_tag_keys(const struct segmentation *graph)
 	return kept;
 }
 
-struct tag_key *find_tag_key(struct arena *arena, const struct tag_keys *keys, const char *text)
+static bool all_vports_have(const struct segmentation *graph, const char *key)
+{
+	list_for_each (vport, &graph->vports)
+		if (!string_map_get(&(*vport)->end.tags, key))
+			return false;
+	return true;
+}
+
+struct string_list find_application_keys(const struct segmentation *graph)
+{
+	struct string_list keys = {}, scopes = {};
+	struct arena *arena = graph->arena;
+
+	list_for_each (key, &graph->all_keys) {
+		const char *normal = normal_key(arena, *key);
+		const bool is_scope = word_listed(SCOPE_KEYS, normal);
+		/* A tag with one value groups nothing today, but the next VM may have another. */
+		const bool is_implied =
+			(is_scope || streq(normal, "app")) && all_vports_have(graph, *key);
+
+		if (!is_implied && !string_list_has(&graph->keys, *key))
+			continue;
+		if (is_scope)
+			*list_push(arena, &scopes) = *key;
+		else if (!word_listed(ROLE_KEYS, normal))
+			*list_push(arena, &keys) = *key;
+	}
+	if (!keys.nr)
+		return keys;
+	list_for_each (key, &scopes)
+		*list_push(arena, &keys) = *key;
+	return keys;
+}
+
+struct string_map tags_of_replicas(struct arena *arena, const struct policy_vport *vport)
+{
+	struct string_map tags = {};
+	bool names_job = false;
+
+	for (size_t i = 0; i < vport->nr_tags; i++) {
+		const struct policy_tag *tag = &vport->tags[i];
+		const char *normal = normal_key(arena, tag->key);
+		const bool is_job = word_listed("app " ROLE_KEYS, normal);
+
+		if (is_job || word_listed(SCOPE_KEYS, normal))
+			*list_push(arena, &tags) = (struct string_entry){
+				arena_strdup(arena, tag->key), arena_strdup(arena, tag->value)};
+		if (is_job)
+			names_job = true;
+	}
+	if (!names_job)
+		tags.nr = 0;
+	return tags;
+}
+
+struct tag_key *find_tag_key(struct arena *arena, const struct fleet_keys *keys, const char *text)
 {
 	list_for_each (key, keys)
 		if (streq(normal_key(arena, (*key)->label.text), normal_key(arena, text)))

@@ -23,14 +23,18 @@ struct tag_key {
 	struct tag_label **values; /* indexed by a node's id; NULL where the tag is missing */
 };
 
-struct tag_keys {
+struct fleet_keys {
 	LIST_OF(struct tag_key *);
 };
 
 /* Returns the keys of graph->keys and the most common other ones, ordered by their use. */
-struct tag_keys collect_tag_keys(const struct segmentation *graph);
+struct fleet_keys collect_tag_keys(const struct segmentation *graph);
+/* Returns the keys that name an application and its scope, or none if no key names one. */
+struct string_list find_application_keys(const struct segmentation *graph);
+/* Returns the vport's tags that its replicas have too, or none unless they say what it does. */
+struct string_map tags_of_replicas(struct arena *arena, const struct policy_vport *vport);
 /* Returns the key with this text or another spelling of it, or NULL. */
-struct tag_key *find_tag_key(struct arena *arena, const struct tag_keys *keys, const char *text);
+struct tag_key *find_tag_key(struct arena *arena, const struct fleet_keys *keys, const char *text);
 /* Returns the node's tag with any spelling of this key. The value is NULL if there is none. */
 struct string_entry tag_as_written(struct arena *arena, const struct traffic_node *node,
 				   const char *key);

@@ -3,14 +3,16 @@
  *
  * It begins with a rule for each source group, destination group and service that have an edge.
  * Rules that differ in only one of the three are then merged, which opens nothing more.
- * Rules are widened only to port ranges, and by cover_outside_peers(), include_own_group() and
- * merge_client_samples(). */
+ * Rules are widened only to port ranges and whole services, and by cover_outside_peers(),
+ * include_own_group() and merge_client_samples(). */
 #include <netinet/in.h>
 
 #include "common/base/addr.h"
 #include "libdfw/pins/view.h"
 #include "policy/policy.h"
-#include "ops/suggest/segmentation.h"
+#include "ops/flows/naming.h"
+#include "ops/suggest/segmentation_labels.h"
+#include "policy/language/model.h"
 #include "common/base/util.h"
 #include "common/base/sorted.h"
 #include "common/base/word_list.h"
@@ -186,6 +188,20 @@ static uint32_t group_or_node_id(const struct traffic_node *node)
 	return node->group ? node->group->id : node->id;
 }
 
+/* Whether a rule with `same` and the application's keys covers the edge. */
+static bool is_within_application(const struct segmentation *graph, const struct traffic_edge *edge)
+{
+	if (!is_unicast_use(edge) || !edge->from->end.inside || !edge->to->end.inside)
+		return false;
+	list_for_each (key, &graph->application_keys) {
+		const char *value = string_map_get(&edge->from->end.tags, *key);
+
+		if (!value || !*value || !streq(string_map_get(&edge->to->end.tags, *key), value))
+			return false;
+	}
+	return true;
+}
+
 /* Returns the edges that get a rule. */
 static struct rule_edges wanted_edges(struct segmentation *graph)
 {
@@ -203,6 +219,8 @@ static struct rule_edges wanted_edges(struct segmentation *graph)
 					 .at = {group_or_node_id(from), group_or_node_id(to)}};
 
 		if (!edge_needs_rule(edge) || !concerns_selection(edge, &selected))
+			continue;
+		if (graph->ring_fence && is_within_application(graph, edge))
 			continue;
 		if ((from->end.inside && !from->group) || (to->end.inside && !to->group)) {
 			graph->nr_gone++;
@@ -225,9 +243,87 @@ static struct port_span *ports_seen(struct arena *arena, struct hash_table *span
 	return hash_table_add_name(arena, spans, key, arena_copy(arena, &none, sizeof(none)));
 }
 
-static void name_services(struct arena *arena, const struct rule_edges *edges)
+/* A built-in service whose chief port was seen. */
+struct whole_service {
+	const char *name;
+	struct policy *parsed;	 /* as from naming_service_in() */
+	struct hash_table users; /* counts that port's edges, by their source and destination */
+};
+
+struct whole_services {
+	LIST_OF(struct whole_service);
+};
+
+static void release_policy(void *policy)
 {
+	policy_free(policy);
+}
+
+static struct whole_service *whole_service_named(struct arena *arena, struct whole_services *all,
+						 const char *name)
+{
+	struct whole_service *added;
+
+	list_for_each (service, all)
+		if (streq(service->name, name))
+			return service;
+	added = list_push(arena, all);
+	added->name = name;
+	if (naming_service_in(NULL, name, &added->parsed) < 0)
+		out_of_memory();
+	arena_on_free(arena, release_policy, added->parsed);
+	return added;
+}
+
+static struct whole_services find_whole_services(const struct segmentation *graph,
+						 const struct rule_edges *edges)
+{
+	struct whole_services all = {};
+
+	list_for_each (each, edges) {
+		const struct rule_edge *item = *each;
+		const struct flow_log_row *row = item->edge->row;
+		const char *name = service_of_chief_port(row->path.proto, row->path.dport);
+		struct whole_service *service;
+
+		if (!name || !is_recommended(item) || item->edge->in_range)
+			continue;
+		/* The operator's own definitions say better what the port is. */
+		if (string_list_has(&graph->own_services, name) ||
+		    (row->service && string_list_has(&graph->own_services, row->service)))
+			continue;
+		service = whole_service_named(graph->arena, &all, name);
+		++*counter_of(graph->arena, &service->users, item->at[SOURCES],
+			      item->at[DESTINATIONS], 0);
+	}
+	return all;
+}
+
+/* Returns the service with the edge's port whose chief port the same groups use, or NULL. */
+static const char *whole_service_of(struct arena *arena, const struct whole_services *all,
+				    const struct rule_edge *item)
+{
+	const struct traffic_path *path = &item->edge->row->path;
+	const uint32_t base = streq(path->proto, "tcp") ? DFW_L4_TCP : DFW_L4_UDP;
+
+	if (!word_listed("tcp udp", path->proto))
+		return NULL;
+	list_for_each (service, all) {
+		const struct rule *rule = service->parsed->rules[service->parsed->nr_rules - 1];
+
+		if (range_list_has(&rule->traffic->values, base + path->dport) &&
+		    *counter_of(arena, &service->users, item->at[SOURCES], item->at[DESTINATIONS],
+				0))
+			return service->name;
+	}
+	return NULL;
+}
+
+static void name_services(const struct segmentation *graph, const struct rule_edges *edges)
+{
+	const struct whole_services wholes = find_whole_services(graph, edges);
 	struct hash_table spans = {}, counted = {}, services = {};
+	struct arena *arena = graph->arena;
 
 	list_for_each (item, edges) {
 		const struct traffic_edge *edge = (*item)->edge;
@@ -244,8 +340,12 @@ static void name_services(struct arena *arena, const struct rule_edges *edges)
 	list_for_each (each, edges) {
 		struct rule_edge *item = *each;
 		const struct flow_log_row *row = item->edge->row;
+		const char *whole = whole_service_of(arena, &wholes, item);
 
-		if (item->edge->in_range) {
+		if (whole) {
+			item->service = whole;
+			item->edge->in_whole_service = true;
+		} else if (item->edge->in_range) {
 			const struct port_span range =
 				presumed_range(*ports_seen(arena, &spans, item));
 
@@ -827,9 +927,10 @@ void segmentation_find_rules(struct segmentation *graph)
 	list_for_each (vport, &graph->vports)
 		if (*vport == first_active(&(*vport)->nics))
 			(*vport)->group->nr_active++;
+	graph->application_keys = find_application_keys(graph);
 	keep_regular_traffic(graph);
 	edges = wanted_edges(graph);
-	name_services(arena, &edges);
+	name_services(graph, &edges);
 	cover_outside_peers(arena, &edges);
 	number_edges(graph, &edges);
 	list_for_each (item, &edges)

@@ -238,6 +238,9 @@ static int read_traffic(const struct dfw_context *context, struct suggest_reques
 
 	if (r < 0)
 		return r;
+	list_for_each (service, &active->services)
+		if (!(*service)->built_in)
+			*list_push(arena, &request->graph.own_services) = (*service)->name;
 	request->graph.without_helpers = request->plan->nr_rules_before > 0;
 	list_for_each (row, &log.rows) {
 		if (row->service && request->graph.without_helpers &&
@@ -407,7 +410,9 @@ static int suggest_policy(const struct dfw_context *context, struct arena *arena
 		.arena = arena,
 		.arguments = arguments,
 		.plan = &plan,
-		.graph = {.arena = arena, .trusted = arguments->trust},
+		.graph = {.arena = arena,
+			  .trusted = arguments->trust,
+			  .ring_fence = arguments->ring_fence},
 	};
 	struct inventory *inventory = arena_new(arena, struct inventory, 1);
 	struct policy_generation active;
@@ -446,6 +451,9 @@ static int suggest_policy(const struct dfw_context *context, struct arena *arena
 	}
 	note_flow_limits(context, arena, &result->coverage.notes);
 	segmentation_find_rules(&request.graph);
+	if (arguments->ring_fence && !request.graph.application_keys.nr)
+		return fail(-EINVAL, "a ring fence needs a tag that names each application: set "
+				     "the tag app, or name another by --by tag:KEY");
 	return write_suggestion(&request.graph, &plan, arguments, &selection, result);
 }
 OPERATION_RUNS(policy_suggest, suggest_policy);

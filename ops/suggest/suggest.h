@@ -24,6 +24,8 @@
 	F(string_list, disable, VIEWER, "names of suggested rules to comment out")                 \
 	F(string_list, enable, VIEWER, "names of suggested rules to keep despite weak evidence")   \
 	F(string_list, trust, VIEWER, "vports and addresses that are not scanners")                \
+	F(boolean, ring_fence, VIEWER, "allow all ports within each application, by one rule",     \
+	  .omit_empty = true)                                                                      \
 	F(boolean, groups_only, VIEWER, "only group the vports, and suggest no rules")
 RECORD_DECLARE(suggest_arguments, SUGGEST_ARGUMENTS_FIELDS);
 

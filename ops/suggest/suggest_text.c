@@ -117,21 +117,32 @@ const char *vport_selector(struct arena *arena, const char *name)
 	return arena_printf(arena, "vport %s", in_quotes(arena, name));
 }
 
+/* Returns the test KEY=VALUE, or `not KEY` for a NULL value. */
+static struct tag_expr *tag_test(struct arena *arena, const struct string_entry *tag)
+{
+	struct tag_expr *test = arena_new(arena, struct tag_expr, 1);
+	struct tag_expr *negation;
+
+	test->key = on_one_line(arena, tag->key);
+	if (tag->value) {
+		test->kind = TAG_EQUALS;
+		test->value = on_one_line(arena, tag->value);
+		return test;
+	}
+	test->kind = TAG_PRESENT;
+	negation = arena_new(arena, struct tag_expr, 1);
+	negation->kind = TAG_NOT;
+	*list_push(arena, &negation->children) = test;
+	return negation;
+}
+
 const char *tags_selector(struct arena *arena, const struct string_map *tags)
 {
-	struct string_list tests = {};
+	struct tag_expr all = {.kind = TAG_AND};
 
-	list_for_each (tag, tags) {
-		const char *key = quoted_if_needed(arena, tag->key), *value = tag->value;
-
-		if (value && !(name_valid(value) && name_plain(tag->key)))
-			value = in_quotes(arena, value);
-		if (value)
-			*list_push(arena, &tests) = arena_printf(arena, "%s=%s", key, value);
-		else
-			*list_push(arena, &tests) = arena_printf(arena, "not %s", key);
-	}
-	return arena_printf(arena, "tag %s", strings_joined(arena, &tests, " and "));
+	list_for_each (tag, tags)
+		*list_push(arena, &all.children) = tag_test(arena, tag);
+	return model_operand_text(arena, &(struct operand){.kind = OPERAND_TAG, .tag = &all});
 }
 
 /* Keeps new_name() from giving this name. Returns how often it has been asked for. */
@@ -621,6 +632,9 @@ static struct suggested_rule describe_rule(struct draft *made, const struct deri
 		if (strstr(*text, "-65535") || strstr(*text, "protocol icmp"))
 			wide = true;
 	}
+	list_for_each (edge, &rule->edges)
+		if ((*edge)->in_whole_service)
+			wide = true;
 	described.service = strings_joined(arena, &services, ", ");
 	explain_dynamic_ports(made, rule, &described.warnings);
 	if (rule->vague)
@@ -698,6 +712,26 @@ static void write_dhcp_rules(struct draft *made, struct string_list *out,
 	write_suggested_rule(made, out, rule, replies, " out");
 }
 
+/* Writes the rule that allows all ports within each application: as a comment, unless it was asked
+ * for. */
+static void write_ring_fence(struct draft *made, struct string_list *out)
+{
+	const bool is_wanted = made->graph->ring_fence;
+	struct string_list keys = {};
+
+	list_for_each (key, &made->graph->application_keys)
+		*list_push(made->arena, &keys) = quoted_if_needed(made->arena, *key);
+	if (!keys.nr)
+		return;
+	add_text(made, out,
+		 "\t# All ports within each application, also those that only a restart uses%s\n",
+		 is_wanted ? "" : "; see --ring-fence");
+	add_text(made, out, "\t%s%s: allow from any-vport to any-vport same %s",
+		 is_wanted ? "" : "# ", new_name(made, "rule", "ring"),
+		 strings_joined(made->arena, &keys, ", "));
+	add_text(made, out, "%s\n", made->plan->joins_tier ? made->selection : "");
+}
+
 /* Returns the rules, in a new tier unless they join an existing one. */
 static const char *tier_text(struct draft *made)
 {
@@ -713,6 +747,7 @@ static const char *tier_text(struct draft *made)
 		else
 			write_suggested_rule(made, &out, rule, describe_rule(made, rule),
 					     direction_of(rule));
+	write_ring_fence(made, &out);
 	if (!made->plan->all_vports || made->plan->open_end)
 		add_text(made, &out,
 			 "\t%s: drop from " ALL_ADDRESSES " to " ALL_ADDRESSES " log%s\n",

@@ -7,7 +7,9 @@
 #include "ops/trace/advice.h"
 #include "libdfw/model/reasons.h"
 #include "ops/suggest/suggest_text.h"
-#include "policy/policy.h"
+#include "ops/suggest/segmentation_labels.h"
+#include "policy/followed.h"
+#include "policy/language/model.h"
 #include "common/base/word_list.h"
 
 #define HEAD_BYTES		80 /* enough for a VLAN-tagged IPv6 neighbour discovery message */
@@ -74,15 +76,79 @@ static const char *advised_service(struct arena *arena, const struct flow_tuple 
 	return arena_printf(arena, "protocol %s", flow->proto);
 }
 
-/* Returns an end of a rule: the vport if there is one, or else the address. */
-static const char *advised_end(struct arena *arena, const char *vport, const char *address)
+struct replica_search {
+	struct arena *arena;
+	struct string_map tags;
+};
+
+static int take_replica_tags(const struct vport_spec *spec, void *data)
 {
+	const struct policy_vport vport = vport_of_spec(spec);
+	struct replica_search *search = data;
+
+	search->tags = tags_of_replicas(search->arena, &vport);
+	return 1;
+}
+
+static bool is_test_of(const struct tag_expr *test, const struct string_map *tags)
+{
+	return test->kind == TAG_EQUALS && !test->pattern &&
+	       streq(string_map_get(tags, test->key), test->value);
+}
+
+/* Whether this is a group of the operator that tests exactly these tags, in any order. */
+static bool is_group_of(const struct group *group, const struct string_map *tags)
+{
+	const struct tag_expr *all;
+
+	if (group->built_in || group->owner || file_is_followed(group->place.file))
+		return false;
+	if (group->members.nr != 1 || group->exceptions.nr ||
+	    group->members.items[0].kind != OPERAND_TAG)
+		return false;
+	all = group->members.items[0].tag;
+	if (all->kind != TAG_AND)
+		return tags->nr == 1 && is_test_of(all, tags);
+	list_for_each (test, &all->children)
+		if (!is_test_of(*test, tags))
+			return false;
+	return all->children.nr == tags->nr;
+}
+
+/* Returns the group or else the tags of a vport and its replicas. NULL: its tags do not tell. */
+static const char *replicas_of(struct arena *arena, struct naming *naming, const char *vport)
+{
+	_cleanup_selection_ struct vport_selection selection = {};
+	struct replica_search search = {.arena = arena};
+	const struct policy *policy = naming_policy(naming);
+
+	select_by_name(&selection, vport);
+	naming_each_selected(naming->instance, &selection, take_replica_tags, &search);
+	if (!policy || !search.tags.nr)
+		return NULL;
+	list_for_each (group, &policy->groups)
+		if (is_group_of(*group, &search.tags))
+			return quoted_if_needed(arena, (*group)->name);
+	return tags_selector(arena, &search.tags);
+}
+
+/* Returns an end of a rule: the vport with its replicas if there is one, or else the address. */
+static const char *advised_end(struct arena *arena, struct naming *naming, const char *vport,
+			       const char *address)
+{
+	const char *replicas = NULL;
+
 	if (!vport)
 		return address;
+	if (naming)
+		replicas = replicas_of(arena, naming, vport);
+	if (replicas)
+		return replicas;
 	return arena_printf(arena, "vport %s", quoted_if_needed(arena, vport));
 }
 
-const char *advised_rule(struct arena *arena, const struct logged_drop *drop, const char *host_name)
+const char *advised_rule(struct arena *arena, struct naming *naming, const struct logged_drop *drop,
+			 const char *host_name)
 {
 	const bool inbound = event_packet_goes(&drop->packet, DFW_IN);
 	struct flow_names names = drop->packet.names;
@@ -95,15 +161,15 @@ const char *advised_rule(struct arena *arena, const struct logged_drop *drop, co
 	/* `vport` does not match a multicast, broadcast or routed address. */
 	if (!streq(*local, drop->head.vport))
 		*local = NULL;
-	from = advised_end(arena, names.src_name, flow.src);
-	to = advised_end(arena, names.dst_name, flow.dst);
+	from = advised_end(arena, naming, names.src_name, flow.src);
+	to = advised_end(arena, naming, names.dst_name, flow.dst);
 	/* A rule without a direction opens both ends. Even a bare address may lead to a vport: it
 	 * can be shared, routed or multicast. */
 	if (inbound && !names.src_name) {
 		direction = " in";
 		if (!names.dst_name && !drop->also_at.nr)
 			scope = arena_printf(arena, " applied-to %s",
-					     advised_end(arena, drop->head.vport, NULL));
+					     advised_end(arena, naming, drop->head.vport, NULL));
 	} else if (!inbound && !names.dst_name && host_name) {
 		direction = " out";
 		to = arena_printf(arena, "fqdn %s", quoted_if_needed(arena, host_name));
@@ -183,7 +249,8 @@ static const char *fill_in(struct arena *arena, const char *advice, const struct
 	return memory_stream_close(&stream, arena);
 }
 
-const char *drop_advice(struct arena *arena, const struct logged_drop *drop, const char *host_name)
+const char *drop_advice(struct arena *arena, struct naming *naming, const struct logged_drop *drop,
+			const char *host_name)
 {
 	const struct flow_tuple *tuple = &drop->packet.tuple;
 	const char *rule = string_or(drop->packet.rule, "");
@@ -191,7 +258,7 @@ const char *drop_advice(struct arena *arena, const struct logged_drop *drop, con
 	const uint32_t reason = examine_drop(arena, drop, &seen);
 	const char *advice = reason_texts[reason].advice;
 
-	seen.rule = advised_rule(arena, drop, host_name);
+	seen.rule = advised_rule(arena, naming, drop, host_name);
 	if (reason == DFW_REASON_DEFAULT && continues_flow(&drop->packet))
 		advice = "no rule allows the packet's connection: open it again, and follow the "
 			 "advice for its first packet";

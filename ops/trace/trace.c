@@ -447,7 +447,7 @@ static void explain_hops(const char *instance, struct arena *arena, struct trace
 		list_for_each (frame, &hop->frames) {
 			const char *service = NULL;
 
-			trace_explain(arena, hop, frame);
+			trace_explain(arena, &naming, hop, frame);
 			if (frame->destination && frame->proto)
 				service = naming_port(&naming, frame->proto,
 						      frame->destination->port);

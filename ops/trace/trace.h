@@ -106,9 +106,11 @@ RECORD_DECLARE(trace_hop, TRACE_HOP_FIELDS);
 
 OPERATION_DECLARE(trace_packet, trace_arguments, trace_hop_list);
 
+struct naming;
 /* Puts the decision about a frame into words, in the order in which the datapath takes its
- * steps. Sets the frame's `steps` and `advised_rule`. */
-void trace_explain(struct arena *arena, const struct trace_hop *hop, struct traced_frame *frame);
+ * steps. Sets the frame's `steps` and `advised_rule`. `naming` is as for drop_advice(). */
+void trace_explain(struct arena *arena, struct naming *naming, const struct trace_hop *hop,
+		   struct traced_frame *frame);
 
 /* ---- At one vport's host --------------------------------------------------------------------- */
 

@@ -178,7 +178,7 @@ static bool is_denied_by_policy(const struct traced_frame *frame)
 }
 
 /* Returns the remedy for a dropped frame, and sets its `advised_rule`. */
-static const char *advise(struct arena *arena, const struct trace_hop *hop,
+static const char *advise(struct arena *arena, struct naming *naming, const struct trace_hop *hop,
 			  struct traced_frame *frame)
 {
 	const char *host_name = allowing_name(frame->destination);
@@ -200,8 +200,8 @@ static const char *advise(struct arena *arena, const struct trace_hop *hop,
 	}
 	drop.packet.tuple.icmp_type = frame->icmp_type;
 	if (is_denied_by_policy(frame))
-		frame->advised_rule = advised_rule(arena, &drop, host_name);
-	return drop_advice(arena, &drop, host_name);
+		frame->advised_rule = advised_rule(arena, naming, &drop, host_name);
+	return drop_advice(arena, naming, &drop, host_name);
 }
 
 /* Says how a host name got its address. */
@@ -312,7 +312,8 @@ static void add_policy_steps(struct explanation *out, const struct trace_hop *ho
 			 "name that the rule allows, and that resolved to this address");
 }
 
-void trace_explain(struct arena *arena, const struct trace_hop *hop, struct traced_frame *frame)
+void trace_explain(struct arena *arena, struct naming *naming, const struct trace_hop *hop,
+		   struct traced_frame *frame)
 {
 	struct explanation out = {.arena = arena, .frame = frame};
 
@@ -326,7 +327,7 @@ void trace_explain(struct arena *arena, const struct trace_hop *hop, struct trac
 	add_check(&out, TRACE_STATE, "state", describe_state(arena, frame));
 	add_step(&out, "verdict", describe_verdict(arena, frame));
 	if (frame->reason != DFW_REASON_PASSED)
-		add_step(&out, "advice", advise(arena, hop, frame));
+		add_step(&out, "advice", advise(arena, naming, hop, frame));
 	if (hop->open)
 		add_step(&out, "open",
 			 arena_printf(arena,

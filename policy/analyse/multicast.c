@@ -108,6 +108,22 @@ static bool lacks_destination(const struct rule *rule, const struct destination 
 	       mention_of(rule, &to->host.address, to->groups) != EXCLUDED;
 }
 
+/* Whether the policy admits the protocol's multicast, but not in the IP version of `to`. */
+static bool uses_only_other_version(const struct destination all[MAX_DESTINATIONS],
+				    const struct destination *to)
+{
+	bool uses_other = false;
+
+	for (int n = 0; n < MAX_DESTINATIONS; n++) {
+		if (!all[n].admitted)
+			continue;
+		if (addr_is_v4(&all[n].host.address) == addr_is_v4(&to->host.address))
+			return false;
+		uses_other = true;
+	}
+	return uses_other;
+}
+
 static void add_gaps(struct arena *arena, const struct policy *policy,
 		     const struct multicast_protocol *protocol, struct multicast_gaps *gaps)
 {
@@ -119,10 +135,13 @@ static void add_gaps(struct arena *arena, const struct policy *policy,
 
 		if (!is_rule_for(rule, protocol))
 			continue;
-		for (int n = 0; n < MAX_DESTINATIONS && protocol->destinations[n]; n++) {
+		for (int n = 0; n < MAX_DESTINATIONS && protocol->destinations[n]; n++)
 			if (!all[n].text)
 				all[n] = destination_of(arena, policy, protocol->value,
 							protocol->destinations[n]);
+		for (int n = 0; n < MAX_DESTINATIONS && all[n].text; n++) {
+			if (uses_only_other_version(all, &all[n]))
+				continue;
 			if (!lacks_destination(rule, &all[n]))
 				continue;
 			if (missing)

@@ -91,7 +91,7 @@ const struct built_in_service built_in_services[] = {
 	{"ftps", "tcp 990"},
 	{"sftp", "tcp 22"},
 	{"nfs", "tcp 2049, udp 2049"},
-	{"nfs3", "tcp 111, 2049, 20048; udp 111, 2049, 20048"},
+	{"nfs3", "tcp 111, 2049, 20048, 32768-60999; udp 111, 2049, 20048, 32768-60999"},
 	{"rpcbind", "tcp 111, udp 111"},
 	{"mountd", "tcp 20048, udp 20048"},
 	{"smb", "tcp 445"},
@@ -105,7 +105,7 @@ const struct built_in_service built_in_services[] = {
 	{"isns", "tcp 3205, udp 3205"},
 	{"nbd", "tcp 10809"},
 	{"nvme-tcp", "tcp 4420, 8009"},
-	{"glusterfs", "tcp 24007, 24008, 49152-49251"},
+	{"glusterfs", "tcp 24007, 24008, 49152-60999"},
 	{"ceph-mon", "tcp 3300, 6789"},
 	{"ceph-osd", "tcp 6800-7568"},
 	{"ceph", "tcp 3300, 6789, 6800-7568"},
@@ -247,7 +247,7 @@ const struct built_in_service built_in_services[] = {
 	{"consul", "tcp 8300-8302, 8500-8503, 8600; udp 8301, 8302, 8600"},
 	{"nomad", "tcp 4646-4648, udp 4648"},
 	{"vault", "tcp 8200, 8201"},
-	{"corosync", "udp 5404, 5405"},
+	{"corosync", "udp 5404-5412"},
 	{"pacemaker-remote", "tcp 3121"},
 	{"pcsd", "tcp 2224"},
 	{"proxmox", "tcp 8006"},
@@ -318,6 +318,29 @@ const struct dynamic_service dynamic_services[] = {
 	{"Mosh", "mosh", {22}, IPPROTO_UDP, 60000, 61000, false}, /* mosh(1) */
 	{},
 };
+
+const char *service_of_chief_port(const char *protocol, uint16_t port)
+{
+	static const struct {
+		const char *service, *protocol;
+		uint16_t port;
+	} chief_ports[] = {
+		{"ceph-mon", "tcp", 3300},     {"consul", "tcp", 8300},
+		{"corosync", "udp", 5405},     {"couchbase", "tcp", 11210},
+		{"docker-swarm", "tcp", 2377}, {"drbd", "tcp", 7788},
+		{"drbd", "tcp", 7789},	       {"galera", "tcp", 4567},
+		{"glusterfs", "tcp", 24007},   {"hdfs", "tcp", 8020},
+		{"ike", "udp", 500},	       {"ike", "udp", 4500},
+		{"nomad", "tcp", 4647},	       {"nvme-tcp", "tcp", 4420},
+		{"radius", "udp", 1812},       {"redis-cluster", "tcp", 16379},
+		{"saltstack", "tcp", 4505},    {"vault", "tcp", 8201},
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(chief_ports); i++)
+		if (chief_ports[i].port == port && streq(chief_ports[i].protocol, protocol))
+			return chief_ports[i].service;
+	return NULL;
+}
 
 bool service_is_one_way(uint16_t port)
 {

@@ -19,6 +19,9 @@ struct dynamic_service {
 /* The last entry has no title. */
 extern const struct dynamic_service dynamic_services[];
 
+/* Returns the built-in service that is in use if this port of "tcp" or "udp" is, or NULL. Its other
+ * ports may be needed only rarely, as when a member joins its cluster. */
+const char *service_of_chief_port(const char *protocol, uint16_t port);
 /* Whether datagrams to this UDP port normally get no reply on the same ports. */
 bool service_is_one_way(uint16_t port);
 /* Whether a built-in service's port has so many other uses that the name would often be wrong. */

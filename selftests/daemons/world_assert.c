@@ -564,8 +564,8 @@ static void test_analysis_of_files(void)
 	{
 		CHECK(lint_says("allow service ptp", "PTP: add 224.0.1.129, ff0e::181 to"));
 		CHECK(lint_says("allow to 224.0.0.5 service protocol 89",
-				"OSPF: add 224.0.0.6, ff02::5"));
-		CHECK(lint_says("allow to 224.0.0.18 service vrrp", "VRRP: add ff02::12 to"));
+				"OSPF: add 224.0.0.6 to"));
+		CHECK(lint_says("allow to 224.0.0.18 service vrrp", "nothing found"));
 		CHECK(lint_says("allow to any, 224.0.0.0/4, ff00::/8 service ospf, mdns",
 				"nothing found"));
 		CHECK(lint_says("allow from 10.0.0.0/8 to 224.0.0.18 service vrrp",

@@ -372,6 +372,87 @@ static bool applies_suggestion(const char *options)
 	return result && enforces(json_text(result, "text"));
 }
 
+/* vm1 and vm2 are the databases of one application, and vm3 belongs to another. */
+static void tag_applications(void)
+{
+	CHECK(does("vport set vm1 --tag app=ehr,env=prod,tier=db"));
+	CHECK(does("vport set vm2 --tag app=ehr,env=prod,tier=db"));
+	CHECK(does("vport set vm3 --tag app=crm,env=prod,tier=web"));
+	CHECK(enforces("default allow\n"));
+}
+
+static bool admits(int from, int to, uint16_t port)
+{
+	static uint16_t client_port = 50000;
+	struct conversation syn = {
+		.vm = to, .peer = from, .vm_port = port, .peer_port = client_port++};
+
+	return segment(&syn, true, TH_SYN, 0);
+}
+
+static void test_restarts(void)
+{
+	CHECK(adds_vport(1, ""));
+	TEST("a service's chief port opens its other ports, between the same groups only")
+	{
+		tag_applications();
+		CHECK(records(&(struct connection){1, 2, 4567}));
+		CHECK(records(&(struct connection){3, 2, 4444}));
+		CHECK(applies_suggestion("--by tag:app,env,tier"));
+		CHECK(admits(2, 1, 4568));
+		CHECK(!admits(2, 1, 4569));
+		CHECK(admits(3, 2, 4444));
+		CHECK(!admits(3, 2, 4568));
+	}
+	TEST("a service that the policy has redefined is not taken for the built-in one")
+	{
+		tag_applications();
+		CHECK(records(&(struct connection){1, 2, 4567}));
+		CHECK(enforces("service galera { tcp 9 }\ndefault allow\n"));
+		CHECK(applies_suggestion("--by tag:app,env,tier"));
+		CHECK(admits(1, 2, 4567));
+		CHECK(!admits(1, 2, 9));
+	}
+	TEST("a second suggestion reuses its groups, also if a tag is called tier")
+	{
+		tag_applications();
+		CHECK(applies_suggestion("--by tag:app,env,tier"));
+		CHECK(does("group list"));
+		_cleanup_free_ char *first = strdup(printed);
+
+		CHECK(applies_suggestion("--by tag:app,env,tier"));
+		CHECK(does("group list"));
+		CHECK_TEXT(printed, first);
+	}
+	TEST("a ring fence is only offered, unless it is asked for")
+	{
+		tag_applications();
+		CHECK(records(&(struct connection){3, 2, 4444}));
+		CHECK(applies_suggestion("--by tag:app,env,tier"));
+		CHECK(shows("policy show",
+			    "# ring: allow from any-vport to any-vport same app, env"));
+		CHECK(!admits(1, 2, 7777));
+		CHECK(enforces("default allow\n"));
+		CHECK(applies_suggestion("--by tag:app,env,tier --ring-fence"));
+		CHECK(admits(1, 2, 7777));
+		CHECK(!admits(3, 2, 7777));
+		CHECK(admits(3, 2, 4444));
+		CHECK(does("policy lint --exit-code"));
+		CHECK(ends_with("policy suggest --by vport --ring-fence", 2, "needs a tag"));
+	}
+	TEST("an advised rule names the group of a vport's replicas, or else their tags")
+	{
+		tag_applications();
+		CHECK(enforces(
+			"group all { tag env=prod }\n"
+			"group stores { tag tier=db and app=ehr and env=prod }\ndefault drop\n"));
+		CHECK(!admits(3, 2, 7777));
+		CHECK(soon_shows(
+			"drops --verbose --port 7777",
+			"allow from tag app=crm and env=prod and tier=web to stores service"));
+	}
+}
+
 int main(int argc, char **argv)
 {
 	const int usual = check_quickly() ? 20 : 500;
@@ -623,6 +704,7 @@ int main(int argc, char **argv)
 		CHECK(shows("policy suggest",
 			    "vm7 (vports with other traffic have the same tags)"));
 	}
+	test_restarts();
 	host_remove();
 	return check_done();
 }

@@ -198,12 +198,12 @@ no_mouse() {
 it "the keyboard alone goes from a drop to a draft, and through the editor" no_mouse
 allows() {
     view "drops?from=web1&to=db1" && press postgres td && shows web1 .hop &&
-        shows 'allow from vport web1 to vport db1 service tcp 5432' .remedy && picture drop &&
+        shows 'allow from web to db service tcp 5432' .remedy && picture drop &&
         press "Add it to a draft" && shows "newly allowed" && press Apply "button.primary" &&
         shows "on 3 hosts" && press Confirm && holds "!the('[role=timer]')" &&
-        queries "$WEB1" && barred "$WEB2"
+        queries "$WEB1" && queries "$WEB2"
 }
-it "a drop leads to its trace, and to a rule that allows no more" allows
+it "a drop leads to its trace, and to a rule that also serves the replica" allows
 rolls_back() {
     view "policy?tab=history" && shows "promote, confirmed by ann" td &&
         press "Segment the shop" td && shows "What it changed" .panel &&

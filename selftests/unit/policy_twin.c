@@ -565,7 +565,8 @@ static void try_tenant_value(void)
 static void try_multicast_rule(void)
 {
 	enum { V4 = 1, V6 = 2, BOTH = 3 };
-	/* Each clause, with the versions whose address the rule may then lack. */
+	/* Each clause, with the versions whose address the rule may then lack. A rule that admits one
+	 * version needs no other. */
 	static const struct {
 		const char *text;
 		uint32_t versions;
@@ -580,8 +581,8 @@ static void try_multicast_rule(void)
 			 {"from not fd00::/8", BOTH},
 			 {"from any-vport", BOTH}},
 			{{"", BOTH},
-			 {"to 224.0.0.0/24", V6},
-			 {"to six", V4},
+			 {"to 224.0.0.0/24", 0},
+			 {"to six", 0},
 			 {"to six, 224.0.0.251", 0},
 			 {"to any, not 224.0.0.251", V6}},
 			{{"service udp 5353", BOTH},

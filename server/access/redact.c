@@ -182,7 +182,7 @@ static void rewrite_steps(const struct scope *scope, struct arena *arena, struct
 	/* A hop that is hidden or malformed becomes empty, and so has no vport to show. */
 	record_decode(trace_hop, visible, arena, hop);
 	list_for_each (frame, &hop->frames)
-		trace_explain(arena, hop, frame);
+		trace_explain(arena, NULL, hop, frame);
 }
 
 /* Writes a report's page, if one was asked for, from the fields that the tenant may see. */
