@@ -127,6 +127,21 @@ static bool has_quarantine(void)
 	return shows("-j status", "{'quarantined':['vm1']}");
 }
 
+static void announce_many_addresses(void)
+{
+	const struct side side = host_side(3), all = {{255, 255, 255, 255, 255, 255}, {}, {}};
+
+	for (uint8_t last = 100; last < 116; last++) {
+		const uint8_t address[4] = {10, 77, 0, last}, nobody[6] = {};
+		struct frame f = frame_ethernet(&side, &all, 0x0806);
+
+		frame_arp(&f, 1, side.mac, address, nobody, address);
+		PATIENTLY ()
+			if (frame_passes(3, false, &f))
+				break;
+	}
+}
+
 static void test_quarantine(void)
 {
 	TEST("a quarantine ends the VM's connection, and shows; an operator's host may order it")
@@ -271,13 +286,13 @@ static void test_groups(void)
 	}
 	TEST("learned addresses that do not fit are left out of an entry, and `status` fails")
 	{
-		const struct side side = host_side(3),
-				  all = {{255, 255, 255, 255, 255, 255}, {}, {}};
+		_cleanup_free_ char *enlarge = NULL;
 		char set[2048] = "vport set vm3 --profile learner --tag app=big";
 
 		for (unsigned int i = 0; i < 110; i++)
 			snprintf(set + strlen(set), sizeof(set) - strlen(set), ",%x=v",
 				 i * 2654435761U);
+		enlarge = strdup(set);
 		on(0);
 		CHECK(applies_with(BASE "profile learner { learn-addresses on }\n"
 					"group big { tag app=big }\n",
@@ -288,15 +303,12 @@ static void test_groups(void)
 			snprintf(set, sizeof(set), "vport set vm3 --ip +fd78::%d", i);
 		CHECK(fails(set, 2, "together are too large for a cluster"));
 		CHECK(soon_shows("-j cluster status", "{'oversized_vports':0}"));
-		for (uint8_t last = 100; last < 128; last++) {
-			const uint8_t address[4] = {10, 77, 0, last}, nobody[6] = {};
-			struct frame f = frame_ethernet(&side, &all, 0x0806);
-
-			frame_arp(&f, 1, side.mac, address, nobody, address);
-			PATIENTLY ()
-				if (frame_passes(3, false, &f))
-					break;
-		}
+		/* New addresses replace old ones, so only larger tags can overfill the entry. */
+		announce_many_addresses();
+		CHECK(shows("-j cluster status", "{'oversized_vports':0}"));
+		CHECK(does("vport set vm3 --tag app=big"));
+		announce_many_addresses();
+		CHECK(does(enlarge));
 		CHECK(soon_ends_with("status", 1, "rules there may miss them: 1"));
 		on(0);
 		CHECK(soon_shows("trace --from 10.77.0.3 --to vm1 22", "vm1@h0*from vm3 (big)"));
