@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Serves the operations that add, change and delete the vports of this host. */
 #include "common/base/addr.h"
+#include "ops/flows/flow_log_gaps.h"
 #include "policy/followed.h"
 #include "libdfw/model/vports/kept_settings.h"
 #include "libdfw/model/etag.h"
@@ -186,7 +187,7 @@ static bool is_added_already(const struct dfwd *d, const struct vport_spec *spec
 /* Any host can send a vport here, but none with a device. */
 static bool speaks_for_vm(const struct vport *vport)
 {
-	return vport->ifindex || (!vport->spec->arriving && !vport->arrived_ns);
+	return vport->ifindex || (!vport->spec->arriving && !EPOCH_HAS_MOVED(vport->spec->epoch));
 }
 
 /* Gives a new NIC that is added by hand the tags and the mode on which the VM's other NICs agree,
