@@ -14,7 +14,6 @@
 #include "libdfw/model/vports/vm.h"
 #include "follow/core/vports.h"
 
-#define DEFAULTS_TAG	"dfw-defaults"
 #define DEFAULTS_FORMAT "%x-%x-%x-%x"
 
 /* The hash of an empty setting is 0. Later releases must compute the same ones. */

@@ -623,7 +623,9 @@ static void test_conflicts(void)
 				1)));
 		put_file(pve_path(1, 0), one_nic);
 		CHECK(follower_ends(0, "--once --take-over", 0, ""));
+		CHECK(shows("vport set 101 --tag +app=new", "dfw-follow will undo app=new"));
 		CHECK(does("vport set 101 --tag env=lab"));
+		CHECK(!strstr(printed, "will undo"));
 		put_file(pve_path(1, 0),
 			 text("%snet1: virtio=" MAC ",bridge=br0\ntags: env-prod\n", one_nic, 3));
 		CHECK(follows(0, ""));

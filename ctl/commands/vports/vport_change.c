@@ -5,7 +5,10 @@
 #include "ctl/cli/input.h"
 #include "common/base/json.h"
 #include "ops/policy/readiness.h"
+#include "common/base/word_list.h"
+#include "libdfw/model/vports/kept_settings.h"
 #include "libdfw/model/vports/vm.h"
+#include "policy/followed.h"
 #include "ctl/cli/output.h"
 #include "ctl/cli/value.h"
 #include "ctl/commands/vports/vport.h"
@@ -196,6 +199,25 @@ static void note_end_of_learning(struct arena *arena, const struct vport_info *v
 		vport->name, strings_joined(arena, &vport->status.settings.ips, ", "));
 }
 
+/* A denial by such a tag would hold only until the follower's next pass. */
+static void warn_of_platforms_tags(struct arena *arena, const struct string_map *before,
+				   const struct string_map *after)
+{
+	const char *follower = string_map_get(before, FOLLOW_TAG);
+	const char *kept = string_or(string_map_get(before, KEPT_TAG), "");
+
+	if (!follower || string_map_get(before, DEFAULTS_TAG))
+		return;
+	list_for_each (tag, after) {
+		const bool has_changed = !streq(string_map_get(before, tag->key), tag->value);
+
+		if (has_changed && !word_listed(kept, kept_word(arena, tag->key)))
+			fprintf(stderr,
+				"warning: dfw-follow will undo %s=%s: set this VM's tags in %s\n",
+				tag->key, tag->value, follower);
+	}
+}
+
 /* Prints a note for each tag that the change has removed. `--tag K=V` without a + replaces all
  * tags, which is easily overlooked, and a lost tag takes the VM out of its groups. */
 static void note_removed_tags(const struct string_map *before, const struct string_map *after)
@@ -235,8 +257,11 @@ static struct string_map requested_tag_changes(struct arena *arena, const json_t
 	const json_t *tags = json_object_get(arguments, "tags");
 	struct string_map changes = {};
 
-	if (!tags)
-		tags = json_object_get(arguments, "tag_changes");
+	if (!tags) {
+		decode_result(&type_tag_changes, json_object_get(arguments, "tag_changes"), arena,
+			      &changes);
+		return changes;
+	}
 	decode_result(&type_tag_changes, tags, arena, &changes);
 	list_for_each (tag, replaced)
 		if (!begins_with(tag->key, "dfw-") && !string_map_get(&changes, tag->key))
@@ -282,7 +307,7 @@ static enum exit_status change_vport(const struct invocation *call, const char *
 	const struct vport_status *vport = &result.now.vport.status;
 	enum exit_status status = vport_arguments(call, arguments);
 
-	if (status == EXIT_DONE && streq(done, "changed") && json_object_get(arguments, "tags"))
+	if (status == EXIT_DONE && streq(done, "changed") && given(call, "--tag"))
 		previous_tags = present_status(call, &arena).settings.tags;
 	if (status == EXIT_DONE && streq(done, "changed") && gives_addresses)
 		was_learning = present_status(call, &arena).learns_by_default;
@@ -304,7 +329,9 @@ static enum exit_status change_vport(const struct invocation *call, const char *
 		preview_tags(call, requested_tag_changes(&arena, arguments, &previous_tags));
 	if (given(call, "--dry-run"))
 		return status;
-	note_removed_tags(&previous_tags, &vport->settings.tags);
+	if (json_object_get(arguments, "tags"))
+		note_removed_tags(&previous_tags, &vport->settings.tags);
+	warn_of_platforms_tags(&arena, &previous_tags, &vport->settings.tags);
 	if (was_learning && !vport->learns_by_default)
 		note_end_of_learning(&arena, &result.now.vport);
 

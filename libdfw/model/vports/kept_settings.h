@@ -7,6 +7,8 @@
 
 /* Lists the operator's additions to a follower's vport, which the follower keeps. */
 #define KEPT_TAG "dfw-kept"
+/* Marks a follower's vport for which the platform gives only defaults, and no tags. */
+#define DEFAULTS_TAG "dfw-defaults"
 
 /* Returns the word of KEPT_TAG for a tag's key or an address. It is a hash, since the item may be
  * long or have blanks. Later releases must compute the same one. */
