@@ -74,12 +74,13 @@ static void fetch_object(struct sync *sync, const struct digest *name, uint32_t 
 		policy->fetch_ms = sync->now + RETRY_MS;
 }
 
-/* Whether the current fetch last asked this host, and has gone unanswered for so long that its
- * backoff has reached the maximum. */
-static bool keeps_silent(const struct policy_state *policy, uint32_t host)
+/* Whether the fetch of this object last asked this host, and has gone unanswered for so long that
+ * its backoff has reached the maximum. */
+static bool keeps_silent(const struct policy_state *policy, const struct digest *name,
+			 uint32_t host)
 {
-	return policy->is_fetching && host == policy->fetch_from &&
-	       FETCH_FIRST_MS << policy->fetch_tries >= FETCH_LAST_MS;
+	return policy->is_fetching && digest_equal(&policy->fetching, name) &&
+	       host == policy->fetch_from && FETCH_FIRST_MS << policy->fetch_tries >= FETCH_LAST_MS;
 }
 
 void objects_fetch(struct sync *sync, const struct log_entry *entry)
@@ -93,7 +94,7 @@ void objects_fetch(struct sync *sync, const struct log_entry *entry)
 		return;
 	host = holder(sync, entry);
 	/* A host that cannot compile the policy does not report it, but may have the object. */
-	if (host == sync->config.host || keeps_silent(policy, host))
+	if (host == sync->config.host || keeps_silent(policy, name, host))
 		host = members_random(&sync->members);
 	fetch_object(sync, name, host);
 }
