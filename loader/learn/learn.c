@@ -358,6 +358,18 @@ static void note_station(struct claim *claim, const uint8_t mac[6])
 		memcpy(claim->stations[claim->nr_stations++], mac, sizeof(claim->stations[0]));
 }
 
+/* Whether this is a second try, see retry_claim(), to which the owner has answered again. It must
+ * not absorb a new announcement: the owner may have given the address up since. */
+static bool is_failing_retry(struct learn *learn, const struct vport *vport,
+			     const struct claim *claim)
+{
+	const struct recent_address *recent =
+		recent_address(learn, address_on(vport, claim->vlan, &claim->address));
+
+	return claim->kept && recent->retried_ns &&
+	       monotonic_ns() - recent->retried_ns < RETRY_NS + 3 * ANSWER_NS;
+}
+
 static void note_claim(struct learn *learn, const struct vport *vport,
 		       const struct dfw_event *event)
 {
@@ -365,7 +377,7 @@ static void note_claim(struct learn *learn, const struct vport *vport,
 	const struct recent_address *asked;
 	uint64_t now = monotonic_ns();
 
-	if (claim && claim->what == DFW_CLAIM_SENT) {
+	if (claim && (claim->what == DFW_CLAIM_SENT || is_failing_retry(learn, vport, claim))) {
 		*claim = learn->claims[--learn->nr];
 	} else if (claim) {
 		/* The VM had only probed for the address, and now uses it. */
