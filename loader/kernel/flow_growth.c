@@ -3,6 +3,7 @@
 #include <errno.h>
 
 #include "common/base/log.h"
+#include "libdfw/pins/view.h"
 #include "loader/kernel/flow_growth.h"
 #include "loader/kernel/maps.h"
 
@@ -11,7 +12,9 @@
 /* Writes the flags of the active config. */
 static int write_flags(const struct object *object, struct vport *vport, uint32_t flags)
 {
-	_cleanup_close_ int map = vport_open_map(object, vport, "config");
+	char path[PATH_MAX];
+	_cleanup_close_ int map =
+		pin_open(pin_vport_path(object->instance, vport->spec->name, "config", path));
 	struct dfw_vport_config next = vport->config;
 	int r;
 
@@ -64,16 +67,25 @@ int flow_growth_switch(const struct object *object, struct vport *vport, struct 
 	return 0;
 }
 
+static int pin_active_flows(const struct object *object, const struct vport *vport)
+{
+	_cleanup_close_ int map = map_open_inner(object->flows.fd, vport->slot);
+	char path[PATH_MAX];
+
+	if (map < 0)
+		return map;
+	return pin_replace(map, pin_vport_path(object->instance, vport->spec->name, "flows", path));
+}
+
 int flow_growth_end(const struct object *object, struct vport *vport, struct outer_batch *batch)
 {
 	int r;
 
 	if (!(vport->config.flags & DFW_VPORT_GROWING))
 		return 0;
-	r = vport_pin_map(object, vport, "flows", 0);
-	if (r < 0)
-		return r;
-	r = write_flags(object, vport, vport->config.flags & ~DFW_VPORT_GROWING);
+	r = pin_active_flows(object, vport);
+	if (r == 0)
+		r = write_flags(object, vport, vport->config.flags & ~DFW_VPORT_GROWING);
 	if (r == 0)
 		r = outer_batch_remove(batch, object->flows.fd, dfw_next_flows(vport->slot));
 	if (r < 0)
