@@ -13,6 +13,7 @@
 #include "ops/policy/rules.h"
 #include "ops/status/problems.h"
 #include "policy/analyse/unaddressed.h"
+#include "policy/analyse/lookup.h"
 #include "policy/language/text_write.h"
 
 #define USUAL_PERIOD_MS	 (30 * 86400 * 1000ULL)

@@ -3,6 +3,7 @@
 #include "policy/analyse/equivalence.h"
 #include "common/base/addr.h"
 #include "common/base/hash.h"
+#include "policy/analyse/lookup.h"
 #include "policy/compile/compile.h"
 
 /* A prefix, and what has it: a list of operands, a group at run time, or vports. */

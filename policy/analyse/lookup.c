@@ -224,3 +224,12 @@ uint32_t lookup_with_names(const struct compiled *compiled, const struct compile
 	}
 	return end;
 }
+
+bool address_is_internet(const struct dfw_addr *address)
+{
+	if (dfw_address_is_private(address))
+		return false;
+	if (addr_is_v4(address))
+		return address->bytes[12] >= 1 && address->bytes[12] <= 223;
+	return (address->bytes[0] & 0xe0) == 0x20;
+}

@@ -27,4 +27,7 @@ uint32_t lookup_with_names(const struct compiled *compiled, const struct compile
 			   size_t nr_names, bool needs_private,
 			   bool (*holds)(uint32_t id, void *data), void *data);
 
+/* Whether the built-in group `internet` has the address, provided that no vport has it. */
+bool address_is_internet(const struct dfw_addr *address);
+
 #endif

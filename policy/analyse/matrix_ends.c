@@ -7,6 +7,7 @@
 #include "common/base/addr.h"
 #include "common/base/hash.h"
 #include "policy/analyse/boxes.h"
+#include "policy/analyse/lookup.h"
 #include "policy/compile/compile.h"
 
 #define STEPS_PER_LIST 64

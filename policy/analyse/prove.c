@@ -159,15 +159,6 @@ static bool is_selected(const struct prover *prover, uint32_t selector,
 
 /* ---- Addresses ------------------------------------------------------------------------------- */
 
-bool address_is_internet(const struct dfw_addr *address)
-{
-	if (dfw_address_is_private(address))
-		return false;
-	if (addr_is_v4(address))
-		return address->bytes[12] >= 1 && address->bytes[12] <= 223;
-	return (address->bytes[0] & 0xe0) == 0x20;
-}
-
 struct address_kind prover_address_kind(struct prover *prover, const struct dfw_addr *address)
 {
 	const size_t nr = prover->tables.nr, bytes = (nr + 2) * sizeof(uint32_t);

@@ -67,9 +67,6 @@ struct range kept_flow_values(const struct kept_flow *flow);
 	F(string_list, unlisted, VIEWER, "the vports whose kept flows are unknown")
 RECORD_DECLARE(proof_facts, PROOF_FACTS_FIELDS);
 
-/* Whether the built-in group `internet` has the address, provided that no vport has it. */
-bool address_is_internet(const struct dfw_addr *address);
-
 /* Gives each assertion a result in the arena. Returns as policy_compile_beside(). */
 int policy_prove(const struct compile_inputs *variants, const struct proof_facts *facts,
 		 struct arena *arena, struct assertion_result_list *results,
