@@ -68,9 +68,9 @@ rule_rate() {
 it "limit 2/second burst 20: of 60 flows at once some 20 pass, the others drop" rule_rate
 slow_rate() {
     local got seconds
-    policy "" "slow: allow in service udp 7001 limit 60/hour burst 5
+    policy "" "hourly: allow in service udp 7001 limit 60/hour burst 5
     any: allow in" && read -r got seconds < <(burst 10.77.0.201 7001 30) &&
-        ((got >= 5 && got <= 6)) || because "$got passed in $seconds s"
+        ((got == 5)) || because "$got passed in $seconds s"
 }
 it "limit 60/hour burst 5: five pass, and no more for a minute" slow_rate
 other_rule() {

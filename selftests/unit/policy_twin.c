@@ -565,8 +565,8 @@ static void try_tenant_value(void)
 static void try_multicast_rule(void)
 {
 	enum { V4 = 1, V6 = 2, BOTH = 3 };
-	/* Each clause, with the versions whose address the rule may then lack. A rule that admits one
-	 * version needs no other. */
+	/* Each clause, with the versions whose address the rule may then lack. A rule that admits
+	 * one version needs no other. */
 	static const struct {
 		const char *text;
 		uint32_t versions;
