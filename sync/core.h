@@ -458,8 +458,8 @@ void move_pull(struct sync *sync, struct core_vport *vport, bool strict);
 /* Called after received flow changes have been applied. */
 void move_progress(struct sync *sync, struct core_vport *vport);
 void move_higher_epoch(struct sync *sync, struct core_vport *vport, uint64_t epoch, uint32_t host);
-/* Destination: the vport has a newer epoch than the one that was arriving. */
-void move_fenced(struct sync *sync, struct core_vport *vport);
+/* Called before a frame of flows is read: one of a newer epoch ends the move that was arriving. */
+void move_on_flows(struct sync *sync, uint32_t from, const struct flows_head *head);
 void move_on_prepare(struct sync *sync, uint32_t from, const struct move_prepare *message);
 void move_on_answer(struct sync *sync, uint32_t from, const struct move_answer *message);
 void move_on_final(struct sync *sync, uint32_t from, const struct move_final *message);

@@ -12,9 +12,6 @@
 #include "sync/move.h"
 
 #define STALL_MS 10000 /* a peer that is silent for so long is reported */
-/* The interval between the repeats of a message is this fraction of the time that it has waited. So
- * an overloaded peer is not flooded. */
-#define BACKOFF 8
 
 /* An event without a function is ignored; PULL is then answered with MOVE_NO_STATE. */
 static const struct state_row {
@@ -91,64 +88,13 @@ static const struct state_row *row_of(const struct core_vport *vport)
 	return &states[vport->move.state];
 }
 
-/* ---- For the cells --------------------------------------------------------------------------- */
-
-void move_enter(struct sync *sync, struct core_vport *vport, enum move_state state)
-{
-	vport->move.state = state;
-	vport->move.entered_ms = vport->move.send_ms = sync->now;
-	vport_wake(sync, vport, sync->now);
-}
-
-void move_begin(struct sync *sync, struct core_vport *vport, enum move_state state, uint32_t peer,
-		uint64_t id)
-{
-	if (!id)
-		id = sync->env->random(sync->env->data) | 1;
-	vport->move = (struct move){.id = id, .peer = peer, .heard_ms = sync->now};
-	free(TAKE_PTR(vport->refusal));
-	move_enter(sync, vport, state);
-}
-
-void move_report(struct sync *sync, struct core_vport *vport, enum move_result result)
-{
-	if (vport->move.reported == result + 1)
-		return;
-	vport->move.reported = (uint8_t)(result + 1);
-	sync->env->move_event(sync->env->data, vport->id, result);
-}
-
-void move_send(struct sync *sync, struct core_vport *vport, const struct writer *packet)
-{
-	struct move *move = &vport->move;
-	const int64_t interval_ms = higher_ms((sync->now - move->entered_ms) / BACKOFF, SEND_MS);
-
-	sync->env->send(sync->env->data, move->peer, packet->begin, writer_used(packet));
-	move->send_ms = sync->now + sooner_of(interval_ms, SEND_SLOW_MS);
-	vport_wake(sync, vport, move->send_ms);
-}
-
-void move_answer(struct sync *sync, uint32_t to, struct uuid vport, uint64_t move,
-		 enum move_step step, enum move_result result, const char *reason)
-{
-	struct move_answer answer = {
-		.vport = vport, .move = move, .step = (uint8_t)step, .result = (uint8_t)result};
-	uint8_t bytes[WIRE_DATAGRAM];
-	struct writer packet = datagram_begin(bytes);
-
-	if (reason)
-		answer.reason = (struct slice){(const uint8_t *)reason,
-					       (uint16_t)strnlen(reason, MOVE_REASON_MAX)};
-	put_move_answer(&packet, &answer);
-	sync->env->send(sync->env->data, to, bytes, writer_used(&packet));
-}
-
 /* ---- Events ---------------------------------------------------------------------------------- */
 
 void move_tick(struct sync *sync, struct core_vport *vport)
 {
 	const struct move *move = &vport->move;
 
+	source_contest(sync, vport);
 	ownership_tick(sync, vport);
 	source_tick_puller(sync, vport);
 	if (!row_of(vport)->tick)
@@ -239,22 +185,39 @@ void move_on_abort(struct sync *sync, uint32_t from, const struct move_abort *me
 	move_answer(sync, from, message->vport, message->move, STEP_ABORT, result, NULL);
 }
 
-void move_higher_epoch(struct sync *sync, struct core_vport *vport, uint64_t epoch, uint32_t host)
-{
-	if (epoch <= vport->fence || epoch_host(epoch) != host)
-		return;
-	vport->fence = epoch;
-	ownership_contest(sync, vport);
-	move_fenced(sync, vport);
-}
-
-void move_fenced(struct sync *sync, struct core_vport *vport)
+/* Destination: the vport has a newer epoch than the one that was arriving. */
+static void move_fenced(struct sync *sync, struct core_vport *vport)
 {
 	if (!row_of(vport)->aborted)
 		return;
 	if (vport->role != VPORT_PULLING)
 		move_report(sync, vport, MOVE_FENCED);
 	row_of(vport)->aborted(sync, vport);
+}
+
+void move_higher_epoch(struct sync *sync, struct core_vport *vport, uint64_t epoch, uint32_t host)
+{
+	if (epoch <= vport->fence || epoch_host(epoch) != host)
+		return;
+	vport->fence = epoch;
+	source_contest(sync, vport);
+	move_fenced(sync, vport);
+}
+
+void move_on_flows(struct sync *sync, uint32_t from, const struct flows_head *head)
+{
+	struct core_vport *vport = vport_find(sync, head->vport);
+	const struct entry *owner;
+
+	if (!vport || (vport->role != VPORT_PREPARED && vport->role != VPORT_COMPLETE))
+		return;
+	if (epoch_host(head->epoch) != from || head->epoch <= vport->epoch)
+		return;
+	owner = registry_owner(&sync->registry, vport->id);
+	if (head->epoch < vport->fence || (owner && head->epoch < owner->epoch))
+		return;
+	vport->fence = head->epoch;
+	move_fenced(sync, vport);
 }
 
 /* ---- Status ---------------------------------------------------------------------------------- */

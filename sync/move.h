@@ -25,7 +25,7 @@ static inline bool has_device(const struct sync *sync, const struct core_vport *
 	return !sync->env->vport_gone(sync->env->data, vport->id);
 }
 
-/* ---- move.c ---------------------------------------------------------------------------------- */
+/* ---- move_steps.c ---------------------------------------------------------------------------- */
 
 /* Replaces the vport's move by a new one with `peer`. With an `id` of 0 it draws one. */
 void move_begin(struct sync *sync, struct core_vport *vport, enum move_state state, uint32_t peer,
@@ -60,10 +60,8 @@ move_timer target_tick_expecting, target_tick_fetching, target_tick_announcing;
 move_timer target_give_up, target_fetch_anew;
 move_answered target_on_pull_answer, target_on_announced;
 
-/* Ends a move before its commit point. The vport stays here unchanged. */
-void source_stop(struct sync *sync, struct core_vport *vport, enum move_result result);
-/* Notes that `host` has a device for the VM, although no move to it is under way. */
-void source_note_puller(struct sync *sync, struct core_vport *vport, uint32_t host);
+/* Keeps or releases a local vport that another host claims with a higher epoch. */
+void source_contest(struct sync *sync, struct core_vport *vport);
 /* Whether a VM may use the flows that its vport's owner has sent so far. */
 bool target_is_copied(const struct core_vport *vport);
 
@@ -86,10 +84,10 @@ void ownership_rewrite_flows(struct sync *sync, struct core_vport *vport, uint64
 /* Takes ownership without announcing it. Returns the result of vport_activate. */
 int ownership_take(struct sync *sync, struct core_vport *vport, uint64_t epoch, bool resync);
 void ownership_publish(struct sync *sync, struct core_vport *vport);
+void ownership_repeat(struct sync *sync, struct core_vport *vport, uint32_t successor);
 /* Another host owns the vport now, in `epoch`. Its state is kept here for a while. */
 void ownership_release(struct sync *sync, struct core_vport *vport, uint64_t epoch);
-/* Keeps or releases a local vport that another host claims with a higher epoch. */
-void ownership_contest(struct sync *sync, struct core_vport *vport);
+/* Makes the write to the ledger that is due. */
 void ownership_tick(struct sync *sync, struct core_vport *vport);
 
 #endif

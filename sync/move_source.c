@@ -62,9 +62,18 @@ static void send_abort(struct sync *sync, struct core_vport *vport)
 	move_send(sync, vport, &packet);
 }
 
+/* Notes that `host` has a device for the VM, although no move to it is under way. */
+static void source_note_puller(struct sync *sync, struct core_vport *vport, uint32_t host)
+{
+	vport->puller = host;
+	vport->puller_ms = sync->now + SERVE_MS;
+	vport_wake(sync, vport, sync->now);
+}
+
 /* ---- PREPARING: asks the destination to make the vport --------------------------------------- */
 
-void source_stop(struct sync *sync, struct core_vport *vport, enum move_result result)
+/* Ends a move before its commit point. The vport stays here unchanged. */
+static void source_stop(struct sync *sync, struct core_vport *vport, enum move_result result)
 {
 	struct peer *peer = peer_find(vport, vport->move.peer);
 
@@ -597,13 +606,6 @@ enum move_result source_pull_serving(struct sync *sync, struct core_vport *vport
 
 /* ---- A PULL before the pause ----------------------------------------------------------------- */
 
-void source_note_puller(struct sync *sync, struct core_vport *vport, uint32_t host)
-{
-	vport->puller = host;
-	vport->puller_ms = sync->now + SERVE_MS;
-	vport_wake(sync, vport, sync->now);
-}
-
 /* Whether the VM may be on the host that has pulled, although that has stopped asking. */
 static bool puller_may_have_vm(const struct sync *sync, const struct core_vport *vport)
 {
@@ -684,4 +686,94 @@ enum move_result source_pull_refused(struct sync *sync, struct core_vport *vport
 {
 	(void)sync, (void)vport, (void)from, (void)pull;
 	return MOVE_REFUSED;
+}
+
+/* ---- Contests -------------------------------------------------------------------------------- */
+
+/* A vport is reclaimed only after the VM has been gone from the competing host for this long, since
+ * it may be migrating. */
+#define YIELD_MS 3000
+
+/* Whether to leave the vport to the competing host of this entry for now. Just after a partition,
+ * that host may wrongly look dead. */
+static bool yields_to(const struct sync *sync, struct core_vport *vport, const struct entry *owner)
+{
+	bool is_new = owner->epoch != vport->competitor;
+
+	vport->competitor = owner->epoch;
+	if (epoch_round(owner->epoch) == epoch_round(vport->epoch))
+		return false;
+	return entry_has_vm(sync, owner) ||
+	       (is_new && vport_device_of(entry_value(owner)) == VPORT_DEVICE_PRESENT);
+}
+
+/* Reclaims the vport with an epoch above all known ones. The vport stays active throughout, even if
+ * that fails. */
+static void outbid(struct sync *sync, struct core_vport *vport)
+{
+	const uint64_t round = epoch_round(vport->fence);
+	const uint64_t epoch = round == epoch_round(vport->epoch)
+				       ? (round + 1) << EPOCH_ROUND_BIT | sync->config.host
+				       : epoch_next(vport->fence, 1, sync->config.host);
+	uint32_t destination = vport->puller;
+
+	vport->yields_ms = sync->now + RETRY_MS;
+	if (epoch < vport->fence || epoch > INT64_MAX ||
+	    flows_admit(&vport->flows, sync->now, FLOWS_ADMIT_ALL) ||
+	    ownership_write(sync, vport, VPORT_ACTIVE, epoch) < 0)
+		return;
+	sync->counters.reclaimed++;
+	if (move_is_copying(&vport->move) || vport->move.state == MOVE_PAUSING) {
+		destination = vport->move.peer;
+		source_stop(sync, vport, MOVE_FENCED);
+	}
+	vport_move_end(vport);
+	ownership_rewrite_flows(sync, vport, epoch, false);
+	become_owner(sync, vport, epoch, false);
+	/* The device here may be only what the VM has left behind. */
+	if (destination)
+		source_note_puller(sync, vport, destination);
+}
+
+static void stand_down(struct sync *sync, struct core_vport *vport)
+{
+	const bool leaves = vport->role == VPORT_HANDOVER || move_is_copying(&vport->move);
+	const bool moved = leaves && epoch_host(vport->fence) == vport->move.peer;
+
+	if (vport->role == VPORT_ACTIVE)
+		sync->counters.stood_down++;
+	move_report(sync, vport, moved ? MOVE_OK : MOVE_FENCED);
+	ownership_release(sync, vport, vport->fence);
+	vport_move_end(vport);
+}
+
+/* It reads the registry each time, since the answer depends on both hosts' devices and liveness. */
+void source_contest(struct sync *sync, struct core_vport *vport)
+{
+	const struct entry *owner;
+	bool runs;
+
+	if (vport->role != VPORT_ACTIVE && vport->role != VPORT_HANDOVER)
+		return;
+	owner = registry_owner(&sync->registry, vport->id);
+	runs = vport->role == VPORT_ACTIVE && vport->attached && has_device(sync, vport);
+	if (owner)
+		vport->fence = higher(vport->fence, owner->epoch);
+	if (runs)
+		vport->fence = higher(vport->fence, registry_ended(&sync->registry, vport->id));
+	if (vport->fence <= vport->epoch)
+		return;
+	if (!runs) {
+		stand_down(sync, vport);
+		return;
+	}
+	if (owner && owner->epoch > vport->epoch && yields_to(sync, vport, owner))
+		vport->yields_ms = sync->now + YIELD_MS;
+	if (sync->now >= vport->yields_ms)
+		outbid(sync, vport);
+	if (vport->fence > vport->epoch && sync->now >= vport->repeats_ms) {
+		vport->repeats_ms = sync->now + YIELD_MS;
+		ownership_repeat(sync, vport, 0);
+	}
+	vport_wake(sync, vport, sync->now + RETRY_MS);
 }

@@ -1,15 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Takes and releases the ownership of a vport, records it in the ledger, and settles a contest with
- * another host. See "Ownership" in docs/sync-design.md. */
+/* Takes and releases the ownership of a vport, and records it in the ledger. See "Ownership" in
+ * docs/sync-design.md. */
 #include <errno.h>
 
 #include "sync/move.h"
 
 #define OWED_MAX_MS 4000 /* longest time that paused VMs delay a write that is due */
 #define STILL_MS    2000 /* and that a single one does */
-/* A vport is reclaimed only after the VM has been gone from the competing host for this long, since
- * it may be migrating. */
-#define YIELD_MS 3000
 
 /* ---- The ledger ------------------------------------------------------------------------------ */
 
@@ -68,7 +65,7 @@ static int write_outcome(struct sync *sync, struct core_vport *vport)
 	return ownership_write(sync, vport, VPORT_RELEASED, vport->fence);
 }
 
-static void tick_ledger(struct sync *sync, struct core_vport *vport)
+void ownership_tick(struct sync *sync, struct core_vport *vport)
 {
 	const bool overdue = sync->now >= vport->owes_ms + OWED_MAX_MS;
 
@@ -177,7 +174,7 @@ void become_owner(struct sync *sync, struct core_vport *vport, uint64_t epoch, b
 /* Publishes this host's registry entry for the vport again. A nonzero `successor` is added to it,
  * as the host that has claimed the vport. Without a successor, this is done only if the entry
  * says that the VM runs here. */
-static void repeat_entry(struct sync *sync, struct core_vport *vport, uint32_t successor)
+void ownership_repeat(struct sync *sync, struct core_vport *vport, uint32_t successor)
 {
 	const struct entry *own =
 		registry_get(&sync->registry, sync->config.host, ENTRY_VPORT, vport->id);
@@ -203,7 +200,7 @@ void ownership_release(struct sync *sync, struct core_vport *vport, uint64_t epo
 	 * arrived before dfwd reported the pause. */
 	if (vport->description)
 		vport_mark_held(vport->description, vport->description_nr);
-	repeat_entry(sync, vport, vport->role == VPORT_HANDOVER ? vport->move.peer : 0);
+	ownership_repeat(sync, vport, vport->role == VPORT_HANDOVER ? vport->move.peer : 0);
 	vport->fence = higher(vport->fence, epoch);
 	/* The ledger write can wait if the ledger already records a possible handover, but not if
 	 * it still names this host as the owner. */
@@ -222,96 +219,4 @@ void ownership_release(struct sync *sync, struct core_vport *vport, uint64_t epo
 		sync->env->vport_release(sync->env->data, vport->id);
 	vport->attached = false;
 	vport_wake(sync, vport, vport->expires_ms);
-}
-
-/* ---- Contests -------------------------------------------------------------------------------- */
-
-/* Whether to leave the vport to the competing host of this entry for now. Just after a partition,
- * that host may wrongly look dead. */
-static bool yields_to(const struct sync *sync, struct core_vport *vport, const struct entry *owner)
-{
-	bool is_new = owner->epoch != vport->competitor;
-
-	vport->competitor = owner->epoch;
-	if (epoch_round(owner->epoch) == epoch_round(vport->epoch))
-		return false;
-	return entry_has_vm(sync, owner) ||
-	       (is_new && vport_device_of(entry_value(owner)) == VPORT_DEVICE_PRESENT);
-}
-
-/* Reclaims the vport with an epoch above all known ones. The vport stays active throughout, even if
- * that fails. */
-static void outbid(struct sync *sync, struct core_vport *vport)
-{
-	const uint64_t round = epoch_round(vport->fence);
-	const uint64_t epoch = round == epoch_round(vport->epoch)
-				       ? (round + 1) << EPOCH_ROUND_BIT | sync->config.host
-				       : epoch_next(vport->fence, 1, sync->config.host);
-	uint32_t destination = vport->puller;
-
-	vport->yields_ms = sync->now + RETRY_MS;
-	if (epoch < vport->fence || epoch > INT64_MAX ||
-	    flows_admit(&vport->flows, sync->now, FLOWS_ADMIT_ALL) ||
-	    ownership_write(sync, vport, VPORT_ACTIVE, epoch) < 0)
-		return;
-	sync->counters.reclaimed++;
-	if (move_is_copying(&vport->move) || vport->move.state == MOVE_PAUSING) {
-		destination = vport->move.peer;
-		source_stop(sync, vport, MOVE_FENCED);
-	}
-	vport_move_end(vport);
-	ownership_rewrite_flows(sync, vport, epoch, false);
-	become_owner(sync, vport, epoch, false);
-	/* The device here may be only what the VM has left behind. */
-	if (destination)
-		source_note_puller(sync, vport, destination);
-}
-
-static void stand_down(struct sync *sync, struct core_vport *vport)
-{
-	const bool leaves = vport->role == VPORT_HANDOVER || move_is_copying(&vport->move);
-	const bool moved = leaves && epoch_host(vport->fence) == vport->move.peer;
-
-	if (vport->role == VPORT_ACTIVE)
-		sync->counters.stood_down++;
-	move_report(sync, vport, moved ? MOVE_OK : MOVE_FENCED);
-	ownership_release(sync, vport, vport->fence);
-	vport_move_end(vport);
-}
-
-/* It reads the registry each time, since the answer depends on both hosts' devices and liveness. */
-void ownership_contest(struct sync *sync, struct core_vport *vport)
-{
-	const struct entry *owner;
-	bool runs;
-
-	if (vport->role != VPORT_ACTIVE && vport->role != VPORT_HANDOVER)
-		return;
-	owner = registry_owner(&sync->registry, vport->id);
-	runs = vport->role == VPORT_ACTIVE && vport->attached && has_device(sync, vport);
-	if (owner)
-		vport->fence = higher(vport->fence, owner->epoch);
-	if (runs)
-		vport->fence = higher(vport->fence, registry_ended(&sync->registry, vport->id));
-	if (vport->fence <= vport->epoch)
-		return;
-	if (!runs) {
-		stand_down(sync, vport);
-		return;
-	}
-	if (owner && owner->epoch > vport->epoch && yields_to(sync, vport, owner))
-		vport->yields_ms = sync->now + YIELD_MS;
-	if (sync->now >= vport->yields_ms)
-		outbid(sync, vport);
-	if (vport->fence > vport->epoch && sync->now >= vport->repeats_ms) {
-		vport->repeats_ms = sync->now + YIELD_MS;
-		repeat_entry(sync, vport, 0);
-	}
-	vport_wake(sync, vport, sync->now + RETRY_MS);
-}
-
-void ownership_tick(struct sync *sync, struct core_vport *vport)
-{
-	ownership_contest(sync, vport);
-	tick_ledger(sync, vport);
 }

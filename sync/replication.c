@@ -648,14 +648,9 @@ static bool may_write_flows(struct sync *sync, struct core_vport *vport, uint32_
 		/* The registry decides which host owns a vport; the sender does not. */
 		sync->counters.fenced++;
 		return false;
-	case VPORT_PREPARED:
 	case VPORT_COMPLETE:
-		if (head->epoch > vport->epoch) {
-			vport->fence = head->epoch;
-			move_fenced(sync, vport);
-		}
 		/* Once the flows match the source's final offer, they must not change any more. */
-		return vport->role != VPORT_COMPLETE;
+		return false;
 	}
 	return true;
 }

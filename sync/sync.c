@@ -558,8 +558,14 @@ static int on_entries(struct sync *sync, struct reader reader)
 static int on_flows(struct sync *sync, uint32_t from, struct reader reader)
 {
 	struct core_vport *applied = NULL;
-	int r = replication_on_flows(sync, from, reader, &applied);
+	struct reader ahead = reader;
+	struct flows_head head;
+	int r;
 
+	get_flows_head(&ahead, &head);
+	if (!ahead.bad)
+		move_on_flows(sync, from, &head);
+	r = replication_on_flows(sync, from, reader, &applied);
 	if (applied)
 		move_progress(sync, applied);
 	return r;

@@ -86,13 +86,6 @@ static void list_vports(struct compiler *compiler)
 
 /* ---- Lists ----------------------------------------------------------------------------------- */
 
-const struct operand_list *operands_of(const struct rule *rule, enum rule_end end)
-{
-	if (end == END_FROM)
-		return &rule->from;
-	return &rule->to;
-}
-
 bool operand_has_addresses(const struct compiler *compiler, const struct operand *operand)
 {
 	return operand->kind == OPERAND_PREFIX ||
@@ -459,18 +452,6 @@ struct set_role {
 	/* an address with an uncertain owner matches every vport selector */
 	uint32_t ambiguous;
 };
-
-uint32_t compile_keyed_set(struct compiler *compiler, const void *key, size_t bytes,
-			   const struct address_set *set)
-{
-	uint32_t id;
-
-	if (hash_table_number(&compiler->scratch, &compiler->address_set_by_key, key, bytes, &id))
-		*list_push(&compiler->arena, &compiler->address_sets) = *set;
-	compiler->address_sets.items[id].remote |= set->remote;
-	compiler->address_sets.items[id].local |= set->local;
-	return id;
-}
 
 /* Finds or creates the derived set with this formula. */
 static uint32_t derived_set(struct compiler *compiler, struct derived_set formula)

@@ -254,7 +254,13 @@ static inline bool vport_needs_spaces(const struct policy_vport *vport)
 	return vport_nr_spaces(vport) > 1 || vport_space(vport, 0) != DFW_SPACE_DEFAULT;
 }
 
-const struct operand_list *operands_of(const struct rule *rule, enum rule_end end);
+static inline const struct operand_list *operands_of(const struct rule *rule, enum rule_end end)
+{
+	if (end == END_FROM)
+		return &rule->from;
+	return &rule->to;
+}
+
 /* Whether the operand names addresses directly, rather than through vports. */
 bool operand_has_addresses(const struct compiler *compiler, const struct operand *operand);
 /* Whether a rule's `from` or `to` has a group with exceptions that involves both addresses and
@@ -268,8 +274,18 @@ struct rule_list *find_list(struct compiler *compiler, struct set_list *entries,
 			    enum dfw_direction direction, const struct vport_query *query);
 /* Returns the number of the set with this key, and adds `set` if there is none. Records whether it
  * is used for local or remote addresses. */
-uint32_t compile_keyed_set(struct compiler *compiler, const void *key, size_t bytes,
-			   const struct address_set *set);
+static inline uint32_t compile_keyed_set(struct compiler *compiler, const void *key, size_t bytes,
+					 const struct address_set *set)
+{
+	uint32_t id;
+
+	if (hash_table_number(&compiler->scratch, &compiler->address_set_by_key, key, bytes, &id))
+		*list_push(&compiler->arena, &compiler->address_sets) = *set;
+	compiler->address_sets.items[id].remote |= set->remote;
+	compiler->address_sets.items[id].local |= set->local;
+	return id;
+}
+
 /* Records that a tenant's tier applies to the vport. Call it in the order of the tiers. */
 void note_tenant_tier(struct compiled_vport *vport, const struct tier *tier);
 /* Sets `listed` for the groups to which single addresses were added at run time. */
