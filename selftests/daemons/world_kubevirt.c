@@ -395,6 +395,8 @@ static void test_bridged_vm(void)
 			}
 			check_owner(&source);
 			check_flows(&source);
+			/* A vport whose VM has sent stays until its device is gone for 5 s. */
+			idle(10, 600);
 			on(target.node);
 			CHECK(does("vport list --local") && !strstr(printed, "x:"));
 		}
