@@ -35,6 +35,25 @@ rolls_back() {
         ctl_on a -j migrate status vm1 | jq -e '.phase == "none"' >/dev/null
 }
 it "the hook refuses the migration, and rolls back the first vport" rolls_back
+# The destination takes a new vport over from its dfwd only when the source asks again.
+never_asked_again() {
+    local status
+    until_true 30 is_at_rest || return 1
+    kill -STOP "${DFWD_PIDS[b]}"
+    background prepare ctl_on a migrate prepare vm1 --to b
+    until_true 30 not is_at_rest && nap 1
+    kill -STOP "${SYNCD_PIDS[a]}"
+    nap 0.5
+    kill -CONT "${DFWD_PIDS[b]}"
+    until_true 30 lists vm1 --local && background rollback ctl_on b migrate rollback vm1 &&
+        until_true 30 lists "" --local && not grep -q "has not come" "$TMP/dfwsyncd-b.log"
+    status=$?
+    kill -CONT "${SYNCD_PIDS[a]}"
+    cluster_whole && ctl_on a migrate rollback vm1 >/dev/null 2>&1
+    ((status == 0)) && until_true 30 is_at_rest && until_true 30 lists "" --local
+}
+is_at_rest() { ctl_on a -j migrate status vm1 | jq -e '.phase == "none"'; }
+it "a rollback removes the vport if the source fell silent while dfwd made it" never_asked_again
 stalls_source() {
     until [[ -d /sys/fs/bpf/dfw/${HOST_INSTANCE[b]}/vports/vm1 ]]; do nap 0.005; done
     kill -STOP "${SYNCD_PIDS[a]}"

@@ -272,8 +272,10 @@ static int run_or_forward(struct control_call *call)
 	if (call->operation->route == ROUTE_OWNER)
 		owner = forward_owner(d, vport);
 	/* A source that does not answer now learns of the rollback at its next PREPARE. */
-	if (call->operation == OPERATION(migrate_rollback) && owner && local)
+	if (call->operation == OPERATION(migrate_rollback) && owner && local) {
+		datapath_decline(d, local->id);
 		sync_move_decline(d->cluster.sync, local->id);
+	}
 	if (owner)
 		return forward_command(d, owner, call);
 	return syncd_run_here(call);

@@ -713,18 +713,32 @@ int datapath_prepare(void *data, struct uuid id, struct slice description, uint6
 	return vport->prepared;
 }
 
+/* Whether dfwd has made a vport for a migration, which the core takes only at the next PREPARE. */
+static bool awaits_source(const struct syncd *d, const struct datapath_vport *vport)
+{
+	const enum vport_role role = sync_vport_role(d->cluster.sync, vport->id, NULL);
+
+	return vport->prepare == PREPARE_DONE && vport->prepared == 0 &&
+	       (role == VPORT_NONE || role == VPORT_RELEASED || role == VPORT_REPLICA);
+}
+
+void datapath_decline(struct syncd *d, struct uuid id)
+{
+	const struct datapath_vport *vport = datapath_find(d, id);
+
+	if (vport && awaits_source(d, vport) && !vport->attached)
+		datapath_release(d, id);
+}
+
 /* Removes a prepared vport of which the source speaks no more, unless it has its VM's device. */
 static void follow_prepare(struct syncd *d, struct datapath_vport *vport)
 {
-	enum vport_role role = sync_vport_role(d->cluster.sync, vport->id, NULL);
 	int64_t now = d->loop.now_ms;
 
 	if (vport->prepare == PREPARE_DONE && now >= vport->prepared_ms + PREPARED_MS) {
-		bool made = vport->prepared == 0;
-
-		vport->prepare = PREPARE_NONE;
-		if (made && (role == VPORT_NONE || role == VPORT_RELEASED || role == VPORT_REPLICA))
+		if (awaits_source(d, vport))
 			vport->left_over_ms = now;
+		vport->prepare = PREPARE_NONE;
 	}
 	/* Cancel the timeout once the vport no longer awaits a migration. An outdated report, which
 	 * dfwd sent just before the activation, may have started the timer. */

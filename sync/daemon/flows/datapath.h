@@ -276,4 +276,8 @@ void datapath_flow_share(void *data, struct uuid vport, const struct flow_record
 			 enum share_how how);
 int datapath_flows_held(void *data, struct uuid vport);
 
+/* Removes a vport that was made for a cancelled migration, if the source fell silent before the
+ * core took it. One that has its VM's device stays. */
+void datapath_decline(struct syncd *d, struct uuid id);
+
 #endif
