@@ -622,6 +622,7 @@ static void test_conflicts(void)
 				"--network blue --mode monitor --mac " MAC,
 				1)));
 		put_file(pve_path(1, 0), one_nic);
+		CHECK(soon_shows("--local -j vport show 101", "{'held': false}"));
 		CHECK(follower_ends(0, "--once --take-over", 0, ""));
 		CHECK(shows("vport set 101 --tag +app=new", "dfw-follow will undo app=new"));
 		CHECK(does("vport set 101 --tag env=lab"));

@@ -239,7 +239,8 @@ static bool can_verify(void)
 {
 	return access("/dev/net/tun", W_OK) == 0 &&
 	       system("PATH=$PATH:/usr/sbin; command -v iptables-restore >/dev/null && "
-		      "unshare -rn nft list ruleset") == 0;
+		      "unshare -rn nft list ruleset && "
+		      "unshare -rn sh -c 'echo 1 >/proc/sys/net/ipv4/ip_forward'") == 0;
 }
 
 int main(void)
@@ -267,7 +268,8 @@ int main(void)
 			check_recorded(folder, "verify", take_line);
 		}
 	} else {
-		printf("ok %u - --verify # SKIP needs nft, tun devices and user namespaces\n",
+		printf("ok %u - --verify # SKIP needs nft, tun devices and user namespaces "
+		       "with writable sysctls\n",
 		       ++check_state.nr);
 	}
 	nftw(scratch, remove_entry, 8, FTW_DEPTH | FTW_PHYS);
