@@ -686,8 +686,12 @@ static void repeat(void (*round)(void), int times)
 {
 	for (int i = 0; i < times && check_state.ok; i++) {
 		const bool by_vm = one_in(2), v6 = one_in(2);
+		const uint16_t client_port = 40000 + below(9);
 
-		talk = call(by_vm ? &vm : &peer, 40000 + below(9), by_vm ? &peer : &vm, 80, v6);
+		if (by_vm)
+			talk = call(&vm, client_port, &peer, 80, v6);
+		else
+			talk = call(&peer, client_port, &vm, 80, v6);
 		host_now_ns += 1000 * NS_PER_SECOND;
 		host_forget(0);
 		round();

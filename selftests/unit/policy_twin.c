@@ -180,12 +180,17 @@ static void draw_twin(struct twin *twin)
 static const char *rule_text(const struct twin *twin, const struct twin_rule *rule)
 {
 	const struct clause *const *its = rule->clauses;
+	const char *logging = rule->logs ? " log" : "";
+	const char *direction = "out", *from = its[LOCAL]->text, *to = its[PEER]->text;
 
-	return arena_printf(&arena, "%s%s %s from %s to %s %s %s %s", rule->action,
-			    rule->logs ? " log" : "", twin->is_inbound ? "in" : "out",
-			    its[twin->is_inbound ? PEER : LOCAL]->text,
-			    its[twin->is_inbound ? LOCAL : PEER]->text, its[SERVICE]->text,
-			    its[DSCP]->text, its[TIME]->text);
+	if (twin->is_inbound) {
+		direction = "in";
+		from = its[PEER]->text;
+		to = its[LOCAL]->text;
+	}
+	return arena_printf(&arena, "%s%s %s from %s to %s %s %s %s", rule->action, logging,
+			    direction, from, to, its[SERVICE]->text, its[DSCP]->text,
+			    its[TIME]->text);
 }
 
 static void compile_twin(struct twin *twin)
