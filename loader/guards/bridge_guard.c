@@ -482,6 +482,13 @@ void bridge_guard_update_host(struct bridge_guard *guard)
 	update_host_tables(guard);
 }
 
+void bridge_guard_save_host(struct bridge_guard *guard)
+{
+	guard->host.refresh_ns = 0;
+	if (host_has_vport(guard->vports) && host_tables_outdated(&guard->host))
+		update_host_tables(guard);
+}
+
 /* Moves the devices that had to wait for the tables into or out of the group. */
 static int finish_group(struct bridge_guard *guard, bool loaded)
 {

@@ -62,6 +62,9 @@ void bridge_guard_refresh(struct bridge_guard *guard);
 void bridge_guard_configure(struct bridge_guard *guard);
 /* Updates the devices and the tables of the vports that protect the host. Errors are logged. */
 void bridge_guard_update_host(struct bridge_guard *guard);
+/* Gives the host's tables and the boot script the changes that still wait for a tick. Call it
+ * before dfwd leaves. Errors are logged. */
+void bridge_guard_save_host(struct bridge_guard *guard);
 /* Blocks a guarded device before its vport lets go of it. The next tick undoes that if the vport
  * has kept the device. */
 void bridge_guard_blocked(struct bridge_guard *guard, uint32_t ifindex);

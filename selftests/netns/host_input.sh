@@ -47,3 +47,14 @@ rings() {
         opens "${VM[2]}" 10.77.0.100 23 && not grep -qFw "${VM_IP[3]}" "$STATE/guard.nft"
 }
 it "...and compare tags" rings
+boot_rules_name() { grep -qFw "$1" "$STATE/guard.nft"; }
+# A running dfwd writes such a change only every few seconds.
+stops_after_change() {
+    dfwd_start && apply <<<'default out allow
+            ssh: allow in service tcp 22
+            telnet: allow in from tag app=b service tcp 23
+            rest: reject in' &&
+        until_true 30 boot_rules_name "${VM_IP[3]}" &&
+        ctl vport set vm3 --ip 10.77.0.33 >/dev/null && dfwd_end TERM && boot_rules_name 10.77.0.33
+}
+it "...and have the last change before dfwd stopped" stops_after_change
