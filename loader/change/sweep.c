@@ -134,6 +134,20 @@ static bool is_crowded(const struct vport *vport, const struct dfw_vport_state *
 	return 4 * live_count(state) >= 3ULL * vport->config.profile.max_flows;
 }
 
+/* A crowded vport gets no pause, unless it has no traffic and so needs no room. */
+static int sweep_flows(const struct sweep *sweep, struct vport *vport,
+		       const struct dfw_vport_state *state)
+{
+	const bool crowded = is_crowded(vport, state);
+
+	if (!crowded && !pause_is_over(sweep, vport, state))
+		return 0;
+	if (!needs_sweep(sweep->object, vport, state))
+		return 0;
+	return object_sweep(sweep->object, vport->slot,
+			    crowded ? DFW_SWEEP_CROWDED : DFW_SWEEP_EXPIRED);
+}
+
 static void sweep_vport(const struct sweep *sweep, struct vport *vport)
 {
 	struct dfw_vport_state state;
@@ -142,11 +156,8 @@ static void sweep_vport(const struct sweep *sweep, struct vport *vport)
 	if (r < 0)
 		log_errno(r, "vport %s: cannot sweep its limits", vport->spec->name);
 	r = map_get(vport->state, ONLY_KEY, &state);
-	if (r == 0 && is_crowded(vport, &state))
-		r = object_sweep(sweep->object, vport->slot, DFW_SWEEP_CROWDED);
-	else if (r == 0 && pause_is_over(sweep, vport, &state) &&
-		 needs_sweep(sweep->object, vport, &state))
-		r = object_sweep(sweep->object, vport->slot, DFW_SWEEP_EXPIRED);
+	if (r == 0)
+		r = sweep_flows(sweep, vport, &state);
 	if (r < 0)
 		log_errno(r, "vport %s: cannot sweep its flows", vport->spec->name);
 }
