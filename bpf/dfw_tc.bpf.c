@@ -114,7 +114,7 @@ int dfw_fast(struct __sk_buff *skb)
 /* ---- The slow path --------------------------------------------------------------------------- */
 
 /* Continues with the packet that another program has handed over to `program`. */
-static __always_inline int take_over(context_t *ctx, const enum dfw_tail_call program)
+static __always_inline int continue_in(context_t *ctx, const enum dfw_tail_call program)
 {
 	struct packet *p = packet_at(PACKET_INDEX_TRAFFIC);
 	const struct dfw_vport_config *config = p ? vport_config(p->slot, p->bank) : NULL;
@@ -133,25 +133,25 @@ static __always_inline int take_over(context_t *ctx, const enum dfw_tail_call pr
 SEC("tc")
 int dfw_parse(struct __sk_buff *skb)
 {
-	return take_over(skb, DFW_PROGRAM_PARSE);
+	return continue_in(skb, DFW_PROGRAM_PARSE);
 }
 
 SEC("tc")
 int dfw_decide(struct __sk_buff *skb)
 {
-	return take_over(skb, DFW_PROGRAM_DECIDE);
+	return continue_in(skb, DFW_PROGRAM_DECIDE);
 }
 
 SEC("tc")
 int dfw_hello(struct __sk_buff *skb)
 {
-	return take_over(skb, DFW_PROGRAM_HELLO);
+	return continue_in(skb, DFW_PROGRAM_HELLO);
 }
 
 SEC("tc")
 int dfw_dns(struct __sk_buff *skb)
 {
-	return take_over(skb, DFW_PROGRAM_DNS);
+	return continue_in(skb, DFW_PROGRAM_DNS);
 }
 
 /* The whole slow path in one program, for kernels that preempt BPF programs. Tail calls are not

@@ -248,7 +248,7 @@ static int follow_usage(FILE *out, int status)
 	      "      --print          only print the objects, as JSON\n"
 	      "      --propose        only print the missing vports, for `dfwctl vport adopt`\n"
 	      "      --guest GUEST    for hooks: only this guest, which starts here\n"
-	      "      --take-over      also follow other vports that have a guest's MAC\n"
+	      "      --take-ownership also follow other vports that have a guest's MAC\n"
 	      "      --confined       for the service: drop the privileges that are not needed\n"
 	      "      --hook           libvirt: only install the hook, which --setup does too\n"
 	      "      --join           Kubernetes: keep this node in the cluster of all nodes\n"
@@ -398,7 +398,8 @@ int main(int argc, char **argv)
 						{"leave", 0, NULL, LEAVE},
 						{"unchain", 0, NULL, UNCHAIN},
 						{"guest", 1, NULL, 'g'},
-						{"take-over", 0, NULL, 't'},
+						{"take-ownership", 0, NULL, 't'},
+						{"take-over", 0, NULL, 't'}, /* its name in 0.6 */
 						{"confined", 0, NULL, 'd'},
 						{"join", 0, NULL, JOIN},
 						{"ca", 0, NULL, CA},
@@ -425,7 +426,7 @@ int main(int argc, char **argv)
 		else if (option == 'y')
 			agreed = true;
 		else if (option == 't')
-			follow.take_over = true;
+			follow.takes_ownership = true;
 		else if (option == 'd')
 			follow.drops_privileges = true;
 		else if (option == 'h')
@@ -443,7 +444,7 @@ int main(int argc, char **argv)
 		return follow_usage(stderr, EXIT_USAGE);
 	if (optind == argc || (guest && task > PRINT) || (agreed && task != END_BRIDGES))
 		return follow_usage(stderr, EXIT_USAGE);
-	if (follow.drops_privileges && (task != FOLLOW || guest || follow.take_over))
+	if (follow.drops_privileges && (task != FOLLOW || guest || follow.takes_ownership))
 		return follow_usage(stderr, EXIT_USAGE);
 	log_set_level(follow.log_level);
 	signal(SIGPIPE, SIG_IGN);

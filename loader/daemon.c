@@ -715,7 +715,7 @@ void daemon_stop(struct dfwd *d)
 	steering_close(&d->realised.steering);
 	policy_free(d->realised.policy);
 	policy_free(d->realised.unconfirmed);
-	policies_unstage(&d->policies);
+	policies_drop_prepared(&d->policies);
 	json_decref(d->policies.durations.deadlines);
 	remote_vports_free(&d->realised.remote);
 	conflicts_free(&d->realised.conflicts);

@@ -233,9 +233,9 @@ struct log_pull {
 	int64_t asked_ms;   /* when the outstanding page was requested */
 	/* a new trust bundle or seal has arrived meanwhile, so the pull must start again */
 	bool is_outdated;
-	LIST_OF(struct log_entry *) staged; /* the new entries so far, the newest first */
-	struct string_set received;	    /* the names of all valid entries so far */
-	/* the names of the entries that those in `staged` refer to */
+	LIST_OF(struct log_entry *) fetched; /* the new entries so far, the newest first */
+	struct string_set received;	     /* the names of all valid entries so far */
+	/* the names of the entries that those in `fetched` refer to */
 	struct string_set parents;
 	size_t good_bytes, bad_bytes; /* the size of the accepted and the refused lines */
 };

@@ -86,9 +86,9 @@ static struct log_pull *find_pull(struct log_state *log, uint32_t host)
 
 static void forget_pull(struct log_pull *pull)
 {
-	list_for_each (entry, &pull->staged)
+	list_for_each (entry, &pull->fetched)
 		log_entry_free(*entry);
-	free(pull->staged.items);
+	free(pull->fetched.items);
 	dict_clear(&pull->received);
 	dict_clear(&pull->parents);
 	*pull = (struct log_pull){};
@@ -107,12 +107,12 @@ static void finish_pull(struct sync *sync, struct log_pull *pull)
 	struct log_state *log = &sync->log;
 	char key[HOST_KEY_LEN];
 
-	if (sync_log_add(sync, pull->staged.items, pull->staged.nr) < 0)
+	if (sync_log_add(sync, pull->fetched.items, pull->fetched.nr) < 0)
 		sync->counters.log_refused++;
 	*dict_ensure(&log->pulled, host_key(pull->host, key), free) =
 		(struct pulled){pull->head, sync->now + REPULL_MS};
 	/* The head that has led to a useless pull may be outdated. */
-	if (!pull->staged.nr)
+	if (!pull->fetched.nr)
 		sync_ask_report(sync, pull->host);
 	forget_pull(pull);
 	compare_at(sync, sync->now);
@@ -132,7 +132,7 @@ static void ask_page(struct sync *sync, struct log_pull *pull, const char *after
 /* Keeps a received entry until the pull is complete, if it is valid and new. Returns false if it is
  * refused. Entries arrive newest first, since an older entry may be valid only as the parent of a
  * newer one. */
-static bool stage_line(struct sync *sync, struct log_pull *pull, const char *line)
+static bool receive_line(struct sync *sync, struct log_pull *pull, const char *line)
 {
 	_cleanup_entry_ struct log_entry *entry = log_entry_read(line, strlen(line));
 	const struct entries *set = &sync->log.set;
@@ -153,16 +153,16 @@ static bool stage_line(struct sync *sync, struct log_pull *pull, const char *lin
 	}
 	list_for_each (parent, &entry->parents)
 		string_set_add(&pull->parents, *parent);
-	*list_push(NULL, &pull->staged) = TAKE_PTR(entry);
+	*list_push(NULL, &pull->fetched) = TAKE_PTR(entry);
 	return true;
 }
 
-static void stage_page(struct sync *sync, struct log_pull *pull, const struct entries_page *page)
+static void receive_page(struct sync *sync, struct log_pull *pull, const struct entries_page *page)
 {
 	list_for_each (line, &page->lines) {
 		if (pull->is_outdated || pull->bad_bytes >= BAD_BYTES)
 			return;
-		if (stage_line(sync, pull, *line)) {
+		if (receive_line(sync, pull, *line)) {
 			pull->good_bytes += strlen(*line);
 		} else {
 			pull->bad_bytes += strlen(*line) + 1024;
@@ -189,10 +189,10 @@ void sync_log_on_page(struct sync *sync, int64_t wall, uint32_t from,
 		return;
 	}
 	before = pull->good_bytes + pull->bad_bytes;
-	stage_page(sync, pull, page);
+	receive_page(sync, pull, page);
 	is_last = !page->more_after || pull->bad_bytes >= BAD_BYTES;
 	is_full = pull->good_bytes + pull->bad_bytes >= before + PAGE_BYTES;
-	is_too_large = pull->staged.nr > (size_t)2 * LOG_ENTRIES_MAX ||
+	is_too_large = pull->fetched.nr > (size_t)2 * LOG_ENTRIES_MAX ||
 		       pull->good_bytes > (size_t)2 * LOG_BYTES_MAX;
 	if (pull->is_outdated) {
 		forget_pull(pull);

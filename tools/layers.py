@@ -25,7 +25,7 @@ BASICS = ["include/dfw/types.h"]
 # Stands in for the kernel when the tests compile the datapath for this machine.
 HOST_CONTEXT = "selftests/support/native_bpf/host_context.h"
 # The interface of the layers above it names their structs, but cannot look into them.
-INTERFACES = ["policy/policy.h", "include/dfw/api.h"]
+INTERFACES = ["policy/policy.h", "libdfw/control/context.h"]
 
 
 def sources(*folders):

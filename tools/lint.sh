@@ -63,8 +63,7 @@ check_columns() {
 
 # Each function in a header of libdfw/, ops/ and server/access/ has its comment.
 check_prose() {
-    named 'libdfw/*.h' 'ops/*.h' 'server/access/*.h' include/dfw/api.h |
-        xargs tools/prose.py comments
+    named 'libdfw/*.h' 'ops/*.h' 'server/access/*.h' | xargs tools/prose.py comments
 }
 
 # The manual says for each BPF map and each SQL table who pays for it, and what sweeps it.

@@ -17,7 +17,7 @@ ROOT = Path(__file__).resolve().parents[1]
 DOCS = ROOT / "docs"
 LINK = re.compile(r"(?<=\]\()([^):#\s]+)(?=[#)])")
 IMAGES = (".png", ".svg")
-STAGING = tempfile.TemporaryDirectory(prefix="dfw-site.")
+SOURCES = tempfile.TemporaryDirectory(prefix="dfw-site.")
 log = logging.getLogger("mkdocs.dfw")
 
 
@@ -56,12 +56,12 @@ def indent_lists(text):
                   lambda item: item[0].replace("\n   ", "\n    "), text)
 
 
-def stage(source, staged):
-    """Copies a file to the staging directory, followed by all files that it links to."""
-    if source in staged:
+def copy_page(source, copied):
+    """Copies a file to the site's sources, followed by all files that it links to."""
+    if source in copied:
         return
-    staged.add(source)
-    page = STAGING.name / site_path(source)
+    copied.add(source)
+    page = SOURCES.name / site_path(source)
     page.parent.mkdir(parents=True, exist_ok=True)
     name = source.relative_to(ROOT)
 
@@ -72,8 +72,8 @@ def stage(source, staged):
         if not target.exists():
             log.warning("%s: broken link to %s", name, link[0])
             return link[0]
-        stage(target, staged)
-        return os.path.relpath(STAGING.name / site_path(target), page.parent)
+        copy_page(target, copied)
+        return os.path.relpath(SOURCES.name / site_path(target), page.parent)
 
     if source.suffix == ".md":
         page.write_text(indent_lists(LINK.sub(follow, source.read_text())))
@@ -86,8 +86,8 @@ def stage(source, staged):
 
 
 def on_config(config):
-    stage(DOCS / "index.md", set())
-    config["docs_dir"] = STAGING.name
+    copy_page(DOCS / "index.md", set())
+    config["docs_dir"] = SOURCES.name
     config["nav"] = [{"Contents": "index.md"}]
     unlisted = {*DOCS.rglob("*.md"), *DOCS.glob("man/*")} - {DOCS / "index.md"}
     for section in (DOCS / "index.md").read_text().split("\n## ")[1:]:

@@ -93,7 +93,7 @@ struct record_field {
 	enum visibility visibility;
 	const char *help;
 
-	const char *key; /* its name in JSON, if that is a keyword of C */
+	const char *key; /* its name in JSON, if that differs from its name in C */
 	bool required;	 /* the decoder refuses a record without it */
 	bool omit_empty; /* the encoder leaves it out if it is 0, false, NULL or has no items */
 	bool embedded;	 /* it is a record, whose fields stand among the outer record's in JSON */

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Turns a command line into a call of libdfw, and prints the errors of the reply. */
+/* Turns a command line into the call of an operation, and prints the errors of the reply. */
 #include "ctl/cli/client.h"
 #include "ops/rpc/operation.h"
 #include "common/base/dict.h"

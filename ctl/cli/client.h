@@ -2,13 +2,12 @@
 #ifndef DFWCTL_CLIENT_H
 #define DFWCTL_CLIENT_H
 
-/* Calls the operations of dfw's API through libdfw, and prints their errors. With the option -j,
+/* Calls the operations of dfw's API, and prints their errors. With the option -j,
  * dfwctl prints results as JSON. */
 
 #include <signal.h>
 
-#include <dfw/api.h>
-
+#include "libdfw/control/context.h"
 #include "ops/rpc/operation.h"
 #include "ctl/cli/command.h"
 #include "ctl/cli/remote.h"

@@ -66,7 +66,7 @@ static void host_row(struct table *table, const struct member_status *host)
 	text_cell(table, host->address);
 	table_cell(table, state_color(host->state), "%s",
 		   enum_name(&type_member_liveness, host->state));
-	table_cell(table, COLOR_NONE, "%u", host->staged);
+	table_cell(table, COLOR_NONE, "%u", host->prepared);
 	table_cell(table, COLOR_NONE, "%u", host->active);
 	table_cell(table, host->behind ? COLOR_YELLOW : COLOR_NONE, "%" PRId64, host->behind);
 	table_cell(table, COLOR_NONE, "%s", role_text(host));
@@ -115,8 +115,8 @@ static void print_forks(const struct policy_fork_list *forks)
 static void print_summary(const struct cluster_status *status)
 {
 	printf("generation %u", status->generation);
-	if (status->staged)
-		printf(", preparing %u", status->staged);
+	if (status->prepared)
+		printf(", preparing %u", status->prepared);
 	printf("; store %s, writer %s; ", enum_name(&type_cluster_store, status->store),
 	       string_or(status->writer, "none"));
 	if (status->skew_ms && status->skew_error_ms)

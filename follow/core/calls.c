@@ -2,17 +2,16 @@
 /* Runs dfw's operations for the follower, and turns their refusals into error numbers. */
 #include <sys/stat.h>
 
-#include <dfw/api.h>
-
 #include "libdfw/control/request.h"
 #include "follow/core/loop.h"
+#include "ops/rpc/operation.h"
 
 /* Whether calls go to the daemons' sockets for followers, which permit only some operations. A
- * guest's start hook, --setup and --take-over also change what the operator has configured, and so
- * need the unrestricted socket, which is for root. */
+ * guest's start hook, --setup and --take-ownership also change what the operator has configured,
+ * and so need the unrestricted socket, which is for root. */
 static bool is_restricted(const struct follow *follow)
 {
-	return !follow->once && !follow->take_over;
+	return !follow->once && !follow->takes_ownership;
 }
 
 bool follow_dfwd_runs(const struct follow *follow)

@@ -177,7 +177,7 @@ struct follow {
 	void *state;		    /* private data of the platform reader */
 	struct string_map settings; /* the KEY=VALUE arguments, sorted by key */
 	bool once;		    /* run one round and exit */
-	bool take_over;		    /* adopt existing vports that have a guest's MAC */
+	bool takes_ownership;	    /* adopt existing vports that have a guest's MAC */
 	bool one_guest; /* run by a guest's start hook, so only that guest has been read */
 	/* run only by hooks, without the service: settings that the platform omits are kept */
 	bool hook_only;

@@ -54,7 +54,7 @@ static struct vport_info *find_vport(const struct vport_task *task, const struct
 	vport = dict_get(&index->by_mac, first_mac(&wanted->settings));
 	if (!vport || existing_tag(vport, FOLLOW_TAG))
 		return NULL;
-	if (follow->take_over || follow->hook_only)
+	if (follow->takes_ownership || follow->hook_only)
 		return vport;
 	if (filters_other_device(vport, index == task->pass->here, &wanted->settings))
 		return NULL;
@@ -84,7 +84,7 @@ static const struct vport_info *same_id_elsewhere(const struct vport_task *task)
 
 static bool belongs_to_operator(const struct vport_pass *pass, const struct vport_info *vport)
 {
-	return !existing_id(pass->here, vport) && !pass->follow->take_over;
+	return !existing_id(pass->here, vport) && !pass->follow->takes_ownership;
 }
 
 static bool name_is_taken(struct vport_pass *pass, const char *name)
@@ -600,7 +600,7 @@ static int update_vport(struct vport_task *task)
 			return 0;
 		if (vport->status.held && !task->nic->wanted.in_launcher)
 			update_held_vport(task);
-		return fail(-EEXIST, "an operator's vport, %s, has its MAC: see --take-over",
+		return fail(-EEXIST, "an operator's vport, %s, has its MAC: see --take-ownership",
 			    vport->name);
 	}
 	if (task->runs)

@@ -116,7 +116,7 @@ static void set_sender(struct translation *t, const char *owner, const char *key
 		dict_put_counted(dict_inner(&t->senders, owner), key, sender);
 	else
 		dict_remove_inner(&t->senders, owner, key);
-	kube_schedule(t, STAGE_CLASSES, owner);
+	kube_schedule(t, PHASE_CLASSES, owner);
 }
 
 static void set_outdated_tags(struct translation *t, const char *namespace, const char *key,
@@ -127,8 +127,8 @@ static void set_outdated_tags(struct translation *t, const char *namespace, cons
 	dict_remove_inner(&t->outdated_tags, namespace, key);
 	dict_for_each_key (class, classes)
 		string_sets_add(dict_inner(&t->outdated_tags, namespace), key, class);
-	kube_schedule(t, STAGE_CLASSES, namespace);
-	kube_schedule(t, STAGE_CLASSES, CLUSTER);
+	kube_schedule(t, PHASE_CLASSES, namespace);
+	kube_schedule(t, PHASE_CLASSES, CLUSTER);
 }
 
 void kube_classify(struct translation *t, const char *key, const struct kube_pod *pod)
@@ -221,9 +221,9 @@ void kube_find_classes(struct translation *t, const char *owner)
 		dict_remove(&t->pairs, owner);
 		dict_for_each_key (namespace, &t->frontends)
 			kube_schedule_pair(t, owner, namespace);
-		kube_schedule(t, STAGE_CALLS, owner);
+		kube_schedule(t, PHASE_CALLS, owner);
 	} else if (!same_members(&classes, before)) {
-		kube_schedule(t, STAGE_CALLS, owner);
+		kube_schedule(t, PHASE_CALLS, owner);
 	}
 	dict_remove(&t->classes, owner);
 	if (dict_size(&classes) > 0)
@@ -459,7 +459,7 @@ void kube_judge_pair(struct translation *t, const char *name)
 	if (classes && all && (all->oversized || !judge_frontends(t, &pair, all, classes)))
 		deny_pair(t, &pair, namespace, classes);
 	if (!same_rules(&pair, dict_get_inner(&t->pairs, owner, namespace)))
-		kube_schedule(t, STAGE_CALLS, owner);
+		kube_schedule(t, PHASE_CALLS, owner);
 	dict_remove_inner(&t->pairs, owner, namespace);
 	if (dict_size(&pair.rules) > 0)
 		*dict_ensure(dict_inner(&t->pairs, owner), namespace, free_pair) = pair;

@@ -206,7 +206,7 @@ static void place_in_searches(struct translation *t, const char *scope, const ch
 
 	dict_for_each_key (name, dict_get(&t->searches_in, scope))
 		if (update_pod(t, dict_get(&t->searches, name), key, pod))
-			kube_schedule(t, STAGE_MEMBERS, name);
+			kube_schedule(t, PHASE_MEMBERS, name);
 }
 
 void kube_place_pod(struct translation *t, const char *key)

@@ -114,7 +114,7 @@ static void register_claims(struct translation *t, const char *key, const struct
 			else
 				dict_remove_inner(&t->attached, where, key);
 			dict_for_each_key (other, dict_get(&t->holders, where))
-				kube_schedule(t, STAGE_POD, other);
+				kube_schedule(t, PHASE_POD, other);
 			if (streq(network->key, POD_NETWORK))
 				kube_invalidate(t, TOPIC_ADDRESS, *address);
 		}
@@ -173,7 +173,7 @@ static void schedule_launchers(struct translation *t, const struct kube_pod *pod
 	if (!pod || !kube_vms(t->store, pod->namespace))
 		return;
 	dict_for_each (other, dict_get(&t->local_pods, pod->namespace))
-		kube_schedule(t, STAGE_LOCAL, other->key);
+		kube_schedule(t, PHASE_LOCAL, other->key);
 }
 
 void kube_index_pod(struct translation *t, const char *key)
@@ -194,22 +194,22 @@ void kube_index_pod(struct translation *t, const char *key)
 		if (kube_claims(t, pod, POD_NETWORK)->nr > 0 &&
 		    !dict_has(&t->first_pods, pod->node)) {
 			dict_put_counted(&t->first_pods, pod->node, addresses_of(t, key));
-			kube_schedule(t, STAGE_NODES, "");
+			kube_schedule(t, PHASE_NODES, "");
 		}
 	}
-	kube_schedule(t, STAGE_POD, key);
+	kube_schedule(t, PHASE_POD, key);
 	schedule_launchers(t, dict_get_inner(&t->local_pods, namespace, key));
 	schedule_launchers(t, local);
 	if (update_pod_dicts(&t->local_pods, namespace, key, local)) {
-		kube_schedule(t, STAGE_LOCAL, key);
+		kube_schedule(t, PHASE_LOCAL, key);
 		kube_invalidate(t, TOPIC_LOCAL_PODS, "");
 	}
 	if (dict_has(&t->nics_of, key))
-		kube_schedule(t, STAGE_LOCAL, key);
+		kube_schedule(t, PHASE_LOCAL, key);
 	if (had_local_pods != dict_has(&t->local_pods, namespace))
-		kube_schedule(t, STAGE_NAMESPACE, namespace);
+		kube_schedule(t, PHASE_NAMESPACE, namespace);
 	if (update_pod_dicts(&t->with_host_ports, namespace, key, with_host_ports))
-		kube_schedule(t, STAGE_FRONTENDS, namespace);
+		kube_schedule(t, PHASE_FRONTENDS, namespace);
 }
 
 /* Notes the pods that have a NIC in `one` that `other` lacks. */
@@ -221,7 +221,7 @@ static void note_changed_nics(struct translation *t, const struct nic_dicts *one
 			if (nic == dict_get_inner(other, dict_key(nics), dict_key(nic)))
 				continue;
 			string_set_add(keys, dict_key(nics));
-			kube_schedule(t, STAGE_LOCAL, dict_key(nics));
+			kube_schedule(t, PHASE_LOCAL, dict_key(nics));
 		}
 	}
 }
@@ -244,5 +244,5 @@ void kube_index_nics(struct translation *t, struct string_set *keys)
 	note_changed_nics(t, &old_nics, &t->nics_of, keys);
 	note_changed_nics(t, &t->nics_of, &old_nics, keys);
 	if (!dict_same_keys(&old_node_ips, &t->node_ips))
-		kube_schedule(t, STAGE_NODES, "");
+		kube_schedule(t, PHASE_NODES, "");
 }

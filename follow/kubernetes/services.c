@@ -257,7 +257,7 @@ static void add_host_ports(struct translation *t, struct frontends *all, const s
 
 void kube_schedule_pair(struct translation *t, const char *owner, const char *namespace)
 {
-	kube_schedule(t, STAGE_PAIR, arena_printf(&t->scratch, "%s/%s", owner, namespace));
+	kube_schedule(t, PHASE_PAIR, arena_printf(&t->scratch, "%s/%s", owner, namespace));
 }
 
 void kube_find_frontends(struct translation *t, const char *namespace)
@@ -274,7 +274,7 @@ void kube_find_frontends(struct translation *t, const char *namespace)
 		dict_put_counted(&t->frontends, namespace, all);
 	else
 		dict_remove(&t->frontends, namespace);
-	kube_schedule(t, STAGE_CALLERS, namespace);
+	kube_schedule(t, PHASE_CALLERS, namespace);
 	dict_for_each_key (owner, &t->classes)
 		kube_schedule_pair(t, owner, namespace);
 }
@@ -300,7 +300,7 @@ void kube_block_endpoints(struct translation *t, const struct string_list *addre
 		string_set_add(&t->blocked, *address);
 	if (!dict_same_keys(&before, &t->blocked))
 		dict_for_each_key (namespace, &t->frontends)
-			kube_schedule(t, STAGE_CALLERS, namespace);
+			kube_schedule(t, PHASE_CALLERS, namespace);
 }
 
 /* ---- Rules for frontends --------------------------------------------------------------------- */

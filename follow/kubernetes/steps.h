@@ -3,9 +3,9 @@
 #define DFW_KUBERNETES_STEPS_H
 
 /* Translates Kubernetes resources into objects for the core of dfw-follow: named bundles of vports,
- * rules and group members. The translation is incremental. A step runs one stage for one name, such
+ * rules and group members. The translation is incremental. A step runs one phase for one name, such
  * as a pod or a namespace. It declares its inputs, each a topic and a name, and reruns only if one
- * of them changes. It may also schedule steps of later stages.
+ * of them changes. It may also schedule steps of later phases.
  *
  * Labels become vport tags, so relabelling a pod needs no policy update. A peer selector becomes a
  * group, which matches local pods (those on this node) by their tags, and has the addresses of all
@@ -23,22 +23,22 @@
 #define ALL_NODES_4 "k8s-nodes4" /* names of the groups with all nodes' addresses */
 #define ALL_NODES_6 "k8s-nodes6"
 
-enum kube_stage {
-	STAGE_NODES,	 /* the addresses of all nodes */
-	STAGE_POD,	 /* per pod: its group memberships */
-	STAGE_LOCAL,	 /* per local pod: its vports and its egress class */
-	STAGE_MEMBERS,	 /* per selector query: the members of its groups */
-	STAGE_CLUSTER,	 /* by ClusterNetworkPolicy: its rules */
-	STAGE_NAMESPACE, /* by namespace: the rules of its policies */
-	STAGE_FRONTENDS, /* by namespace: its Services and host ports, with their endpoints */
-	STAGE_CALLERS,	 /* per namespace: the rules for masqueraded connections to its Services */
+enum kube_phase {
+	PHASE_NODES,	 /* the addresses of all nodes */
+	PHASE_POD,	 /* per pod: its group memberships */
+	PHASE_LOCAL,	 /* per local pod: its vports and its egress class */
+	PHASE_MEMBERS,	 /* per selector query: the members of its groups */
+	PHASE_CLUSTER,	 /* by ClusterNetworkPolicy: its rules */
+	PHASE_NAMESPACE, /* by namespace: the rules of its policies */
+	PHASE_FRONTENDS, /* by namespace: its Services and host ports, with their endpoints */
+	PHASE_CALLERS,	 /* per namespace: the rules for masqueraded connections to its Services */
 	/* per owner (a namespace or the cluster): its pods, grouped by egress rules */
-	STAGE_CLASSES,
+	PHASE_CLASSES,
 	/* per "OWNER/NAMESPACE": the owner's egress verdicts for the namespace's Services */
-	STAGE_PAIR,
-	STAGE_CALLS, /* per owner: the combined egress rules for all Services */
-	STAGE_NODE,  /* the objects that every node has */
-	KUBE_STAGES
+	PHASE_PAIR,
+	PHASE_CALLS, /* per owner: the combined egress rules for all Services */
+	PHASE_NODE,  /* the objects that every node has */
+	KUBE_PHASES
 };
 
 enum kube_topic {
@@ -96,16 +96,16 @@ struct translation {
 	kube_sink *sink;
 	void *sink_data;
 
-	struct string_set due[KUBE_STAGES];
-	struct string_sets inputs[KUBE_STAGES]
+	struct string_set due[KUBE_PHASES];
+	struct string_sets inputs[KUBE_PHASES]
 				 [KUBE_TOPICS]; /* the inputs that each step depends on */
 	/* the steps that depend on each input */
-	struct string_sets dependents[KUBE_STAGES][KUBE_TOPICS];
+	struct string_sets dependents[KUBE_PHASES][KUBE_TOPICS];
 	struct string_set maybe_unused; /* selector queries that perhaps no step needs any more */
 
 	/* The current step. If it overruns either budget below, its rules are replaced by a
 	 * denial. */
-	enum kube_stage stage;
+	enum kube_phase phase;
 	const char *step;
 	struct arena scratch;
 	struct draft draft;
@@ -153,14 +153,14 @@ struct translation {
 
 /* ---- steps.c --------------------------------------------------------------------------------- */
 
-void kube_schedule(struct translation *t, enum kube_stage stage, const char *name);
+void kube_schedule(struct translation *t, enum kube_phase phase, const char *name);
 /* Makes the current step rerun whenever this input changes. Returns false if it already depends on
  * it. */
 bool kube_depend(struct translation *t, enum kube_topic topic, const char *name);
 /* Schedules the steps that depend on a topic. */
 void kube_invalidate(struct translation *t, enum kube_topic topic, const char *name);
 bool kube_has_dependents(const struct translation *t, enum kube_topic topic, const char *name);
-void kube_run_stage(struct translation *t, enum kube_stage stage,
+void kube_run_phase(struct translation *t, enum kube_phase phase,
 		    void (*run)(struct translation *t, const char *name));
 /* Passes the object "KIND NAME" to the follower's core. NULL deletes it. */
 void kube_put(struct translation *t, const char *kind, const char *name,
@@ -327,7 +327,7 @@ void kube_sort_cluster_policies(struct translation *t);
 /* Assigns a local pod to the class of pods with the same egress rules. A NULL pod is removed. */
 void kube_classify(struct translation *t, const char *key, const struct kube_pod *pod);
 
-/* ---- The stages ------------------------------------------------------------------------------ */
+/* ---- The phases ------------------------------------------------------------------------------ */
 
 void kube_index_nodes(struct translation *t, const char *name);
 void kube_place_pod(struct translation *t, const char *key);

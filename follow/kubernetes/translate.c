@@ -1,21 +1,21 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Translates Kubernetes resources incrementally: schedules the steps that depend on the changed
- * resources, and runs them stage by stage. */
+ * resources, and runs them phase by phase. */
 #include "follow/kubernetes/steps.h"
 
-static void (*const stages[KUBE_STAGES])(struct translation *t, const char *name) = {
-	[STAGE_NODES] = kube_index_nodes,
-	[STAGE_POD] = kube_place_pod,
-	[STAGE_LOCAL] = kube_write_local_pod,
-	[STAGE_MEMBERS] = kube_write_members,
-	[STAGE_CLUSTER] = kube_write_cluster_policy,
-	[STAGE_NAMESPACE] = kube_write_namespace,
-	[STAGE_FRONTENDS] = kube_find_frontends,
-	[STAGE_CALLERS] = kube_write_callers,
-	[STAGE_CLASSES] = kube_find_classes,
-	[STAGE_PAIR] = kube_judge_pair,
-	[STAGE_CALLS] = kube_write_calls,
-	[STAGE_NODE] = kube_write_node,
+static void (*const phases[KUBE_PHASES])(struct translation *t, const char *name) = {
+	[PHASE_NODES] = kube_index_nodes,
+	[PHASE_POD] = kube_place_pod,
+	[PHASE_LOCAL] = kube_write_local_pod,
+	[PHASE_MEMBERS] = kube_write_members,
+	[PHASE_CLUSTER] = kube_write_cluster_policy,
+	[PHASE_NAMESPACE] = kube_write_namespace,
+	[PHASE_FRONTENDS] = kube_find_frontends,
+	[PHASE_CALLERS] = kube_write_callers,
+	[PHASE_CLASSES] = kube_find_classes,
+	[PHASE_PAIR] = kube_judge_pair,
+	[PHASE_CALLS] = kube_write_calls,
+	[PHASE_NODE] = kube_write_node,
 };
 
 /* Schedules the steps for these changed objects, and adds the affected pods to `keys`, as
@@ -48,24 +48,24 @@ static void note_changes(struct translation *t, enum kube_kind kind, const char 
 		dict_for_each_key (name, names)
 			if (!dict_has(kube_nodes(t->store, ""), name))
 				dict_remove(&t->first_pods, name);
-		kube_schedule(t, STAGE_NODES, "");
+		kube_schedule(t, PHASE_NODES, "");
 		break;
 	case KUBE_KIND_SERVICE:
 	case KUBE_KIND_SLICE:
-		kube_schedule(t, STAGE_FRONTENDS, namespace);
+		kube_schedule(t, PHASE_FRONTENDS, namespace);
 		break;
 	case KUBE_KIND_CLUSTER_POLICY:
 		kube_sort_cluster_policies(t);
 		t->policies_changed = true;
 		kube_invalidate(t, TOPIC_CLUSTER_POLICIES, "");
 		dict_for_each_key (name, names)
-			kube_schedule(t, STAGE_CLUSTER, name);
+			kube_schedule(t, PHASE_CLUSTER, name);
 		break;
 	case KUBE_KIND_NETWORK_POLICY:
 	case KUBE_KIND_MULTI_POLICY:
 		kube_invalidate(t, TOPIC_POLICIES, namespace);
 		t->policies_changed = true;
-		kube_schedule(t, STAGE_NAMESPACE, namespace);
+		kube_schedule(t, PHASE_NAMESPACE, namespace);
 		break;
 	}
 }
@@ -88,8 +88,8 @@ void kube_translate(struct translation *t, kube_sink *sink, void *data)
 		kube_index_pod(t, key);
 		arena_free(&t->scratch);
 	}
-	for (enum kube_stage stage = 0; stage < KUBE_STAGES; stage++)
-		kube_run_stage(t, stage, stages[stage]);
+	for (enum kube_phase phase = 0; phase < KUBE_PHASES; phase++)
+		kube_run_phase(t, phase, phases[phase]);
 	kube_end_unused_searches(t);
 	arena_free(&t->scratch);
 }
@@ -100,7 +100,7 @@ struct translation *kube_translation_new(struct kube_store *store, const char *n
 
 	t->store = store;
 	t->node = node;
-	kube_schedule(t, STAGE_NODE, node);
+	kube_schedule(t, PHASE_NODE, node);
 	return t;
 }
 
@@ -108,11 +108,11 @@ void kube_translation_free(struct translation *t)
 {
 	if (!t)
 		return;
-	for (enum kube_stage stage = 0; stage < KUBE_STAGES; stage++) {
-		dict_clear(&t->due[stage]);
+	for (enum kube_phase phase = 0; phase < KUBE_PHASES; phase++) {
+		dict_clear(&t->due[phase]);
 		for (enum kube_topic topic = 0; topic < KUBE_TOPICS; topic++) {
-			dict_clear(&t->inputs[stage][topic]);
-			dict_clear(&t->dependents[stage][topic]);
+			dict_clear(&t->inputs[phase][topic]);
+			dict_clear(&t->dependents[phase][topic]);
 		}
 	}
 	arena_free(&t->nodes.arena);

@@ -63,7 +63,7 @@ int membership_reset(struct membership *m, bool founds)
 	if (daemon_running(instance, DFWD) <= 0 || daemon_running(instance, DFWSYNCD) <= 0)
 		return fail(-ENOTCONN, "dfwd or dfwsyncd does not run");
 	if (access(state_path(instance, AUTOMATIC_MARK, mark), F_OK) < 0) {
-		if (!m->follow->take_over)
+		if (!m->follow->takes_ownership)
 			r = check_unused(m, founds);
 		if (r == 0)
 			r = file_replace(mark, "", 0);

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Makes the entries of a host's audit log, and queues them for other processes. */
-#include <dfw/api.h>
-
+#include "libdfw/control/context.h"
 #include "libdfw/pins/event_text.h"
 #include "libdfw/pins/view_pins.h"
 #include "libdfw/control/audit_log.h"

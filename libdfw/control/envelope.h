@@ -11,8 +11,7 @@
  *            {"status": 2, "errno": 22, "error": "the reason"}
  */
 
-#include <dfw/api.h>
-
+#include "libdfw/control/context.h"
 #include "libdfw/model/errors.h"
 
 /* dfwsyncd sets `from` and `untrusted` from the sending host's certificate. dfwd accepts them only

@@ -6,7 +6,7 @@
 #include <stdbool.h>
 #include <sys/types.h>
 
-/* Sends requests to the control sockets of dfwd and dfwsyncd, for dfwctl and for the library. */
+/* Sends requests to the control sockets of dfwd and dfwsyncd. */
 
 #define CLIENT_CONNECT_MS 2000
 #define CLIENT_REPLY_MS	  30000 /* the timeout; time in which dfwd is busy does not count */

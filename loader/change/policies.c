@@ -491,7 +491,7 @@ int policies_check(struct policies *policies, struct arena *arena,
 	return check_generation(policies->realised, update, next->author.cause, policy, errors);
 }
 
-void policies_unstage(struct policies *policies)
+void policies_drop_prepared(struct policies *policies)
 {
 	store_abort(&policies->store);
 	policy_free(policies->prepared.policy);
@@ -528,7 +528,7 @@ int policies_prepare(struct policies *policies, struct arena *arena, struct poli
 		r = sandbox_task_commit();
 	if (r < 0)
 		return r;
-	policies_unstage(policies);
+	policies_drop_prepared(policies);
 	snprintf(policies->prepared.cause, sizeof(policies->prepared.cause), "%s",
 		 string_or(cause, "cluster"));
 	snprintf(policies->prepared.object, sizeof(policies->prepared.object), "%s",
@@ -539,7 +539,7 @@ int policies_prepare(struct policies *policies, struct arena *arena, struct poli
 	policies->prepared.followed_changes = policies->realised->followed_changes;
 	policies->prepared.policy = TAKE_PTR(policy);
 	if (r < 0)
-		policies_unstage(policies);
+		policies_drop_prepared(policies);
 	return r;
 }
 
@@ -586,7 +586,7 @@ int policies_flip(struct policies *policies, uint32_t generation, struct applied
 		r = activate_generation(policies, revision, applied);
 	take_policy(policies, &policies->prepared.policy, policies->prepared.cause,
 		    policies->prepared.object, applied);
-	policies_unstage(policies);
+	policies_drop_prepared(policies);
 	return r;
 }
 

@@ -92,7 +92,7 @@ int policies_prepare(struct policies *policies, struct arena *arena, struct poli
 		     struct policy_errors *errors);
 int policies_flip(struct policies *policies, uint32_t generation, struct applied *applied,
 		  struct policy_errors *errors);
-void policies_unstage(struct policies *policies);
+void policies_drop_prepared(struct policies *policies);
 
 /* Opens the store, reconciles it with the kernel's generation, and reads the active one. A failure
  * sets realised->unreadable, and leaves the kernel as it is. */

@@ -612,8 +612,9 @@ static bool owner_keeps(struct learn *learn, const struct claim *claim,
 
 /* Decides whether the claiming vport takes the address from `owner`, and from vports that have
  * learned it in a trunk's other address spaces. `taken`: some machine has answered for it. */
-static void take_over(struct learn *learn, const struct wanted *wanted, const struct claim *claim,
-		      bool taken, const struct wanted_vport *owner, struct claim_decision *decision)
+static void decide_move(struct learn *learn, const struct wanted *wanted, const struct claim *claim,
+			bool taken, const struct wanted_vport *owner,
+			struct claim_decision *decision)
 {
 	const struct vport *candidate = learn->vports->slots[claim->slot];
 
@@ -777,7 +778,7 @@ static void decide(struct learn *learn, const struct wanted *wanted, const struc
 		return;
 	}
 	if (owner) {
-		take_over(learn, wanted, claim, taken, owner, decision);
+		decide_move(learn, wanted, claim, taken, owner, decision);
 		if (decision->outcome != OUTCOME_MOVED)
 			return;
 	}

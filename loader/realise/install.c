@@ -290,8 +290,8 @@ static bool denies_by_name(const struct policy *policy, const struct installed_v
 	return false;
 }
 
-int stage_fill_rules(const struct compiled *tables, const uint32_t *rulesets,
-		     const struct compiled_vport *vport, struct installed_vport *installed)
+int install_fill_rules(const struct compiled *tables, const uint32_t *rulesets,
+		       const struct compiled_vport *vport, struct installed_vport *installed)
 {
 	struct dfw_vport_config *config = &installed->config;
 	uint32_t next = 0;
@@ -393,10 +393,10 @@ static int fill_config(struct revision *revision, size_t i, const struct dfw_vpo
 	fill_vport_prefixes(revision, i, config);
 	fill_learning(revision, spec, config);
 	if (revision->of_vport[i])
-		r = stage_fill_rules(revision_tables(revision),
-				     revision->in_place ? revision->realised->live.rulesets
-							: revision->rulesets,
-				     revision->of_vport[i], installed);
+		r = install_fill_rules(revision_tables(revision),
+				       revision->in_place ? revision->realised->live.rulesets
+							  : revision->rulesets,
+				       revision->of_vport[i], installed);
 	if (r < 0)
 		return fail_errno(r, "vport %s", spec->name);
 	if (denies_by_name(revision->policy, installed))

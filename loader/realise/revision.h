@@ -73,8 +73,8 @@ int install_compiled(struct revision *revision);
 int install_fill(struct revision *revision);
 /* Adds a vport's rules to installed->config, and allocates installed->rules. `rulesets` has the
  * kernel's index of each compiled rule set. Returns 0 or -ENOMEM. */
-int stage_fill_rules(const struct compiled *tables, const uint32_t *rulesets,
-		     const struct compiled_vport *vport, struct installed_vport *installed);
+int install_fill_rules(const struct compiled *tables, const uint32_t *rulesets,
+		       const struct compiled_vport *vport, struct installed_vport *installed);
 /* Queues the maps that the inactive bank lacks. */
 int install_vports(struct revision *revision);
 /* Switches the datapath to a bank, one of its two sets of maps. Returns 0 or a negative errno. */

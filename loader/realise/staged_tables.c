@@ -57,8 +57,8 @@ static int future_config(const struct staged_tables *tables, const struct vport 
 			    DFW_VPORT_HAS_RESOLVER | DFW_VPORT_DENIES_NAMES);
 	future.config.hits_count = 0;
 	spec_take_profile(vport->spec, &tables->of_slot[vport->slot]->profile, &future.config);
-	r = stage_fill_rules(tables->compiled, tables->rulesets, tables->of_slot[vport->slot],
-			     &future);
+	r = install_fill_rules(tables->compiled, tables->rulesets, tables->of_slot[vport->slot],
+			       &future);
 	free(future.rules);
 	if (future.config.rules_hash != vport->config.rules_hash)
 		future.config.rules_generation = UINT32_MAX;

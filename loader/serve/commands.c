@@ -202,7 +202,7 @@ static void reply_with_failure(int r, const struct reply *reply)
 	control_reply(reply->call, &failure);
 }
 
-/* Runs dfwd's handler for the operation. If dfwd has none, it runs the library's handler, which a
+/* Runs dfwd's handler for the operation. If dfwd has none, it runs the handler of ops/, which a
  * local client such as dfwctl would run in its own process. */
 static int run_handler(struct dfwd *d, const struct control_call *call, struct reply *reply)
 {

@@ -175,7 +175,7 @@ static int read_status(struct dfwd *d, struct arena *arena, struct dfwd_status *
 		.events_lost = d->events.losses,
 		.log_suppressed = verdict_log_suppressed(),
 		.changes_in_place = realised->changes.in_place,
-		.changes_staged = realised->changes.rebuilt,
+		.changes_rebuilt = realised->changes.rebuilt,
 		.changes_no_space = realised->changes.no_space,
 		.policies_queued = d->policy_queue.nr,
 		.dfwsyncd = d->cluster.link.fd >= 0,

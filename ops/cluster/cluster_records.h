@@ -62,15 +62,15 @@ OPERATION_DECLARE(locate, locate_arguments, vport_location);
 RECORD_DECLARE(member_health, MEMBER_HEALTH_FIELDS);
 
 /* What a host reports about itself when another host runs cluster-status. */
-#define MEMBER_REPORT_FIELDS(F)                                                 \
-	F(member_health, health, VIEWER, "", .embedded = true)                  \
-	F(optional_string, error, VIEWER, "why it does not follow the cluster") \
-	F(u32, staged, VIEWER, "the generation that it has prepared")           \
-	F(u32, active, VIEWER, "the active generation on it")                   \
-	F(string, object, VIEWER, "the hash of its policy")                     \
-	F(string, head, VIEWER, "the hash of its cluster log")                  \
-	F(u32, flipped, VIEWER, "the generation that it activated last")        \
-	F(i64, flipped_ago_us, VIEWER, "time since then")                       \
+#define MEMBER_REPORT_FIELDS(F)                                                          \
+	F(member_health, health, VIEWER, "", .embedded = true)                           \
+	F(optional_string, error, VIEWER, "why it does not follow the cluster")          \
+	F(u32, prepared, VIEWER, "the generation that it has prepared", .key = "staged") \
+	F(u32, active, VIEWER, "the active generation on it")                            \
+	F(string, object, VIEWER, "the hash of its policy")                              \
+	F(string, head, VIEWER, "the hash of its cluster log")                           \
+	F(u32, flipped, VIEWER, "the generation that it activated last")                 \
+	F(i64, flipped_ago_us, VIEWER, "time since then")                                \
 	F(i64, clock_ms, VIEWER, "its time, since 1970")
 RECORD_DECLARE(member_report, MEMBER_REPORT_FIELDS);
 
@@ -100,7 +100,7 @@ ENUM_DECLARE(member_liveness);
 	F(member_liveness, state, VIEWER, "alive, suspect, dead, left, leaving")                \
 	F(boolean, self, VIEWER, "true: this host")                                             \
 	F(boolean, writer, VIEWER, "true: it writes the policy")                                \
-	F(u32, staged, VIEWER, "the generation that it has prepared")                           \
+	F(u32, prepared, VIEWER, "the generation that it has prepared", .key = "staged")        \
 	F(u32, active, VIEWER, "the active generation on it")                                   \
 	F(i64, behind, VIEWER,                                                                  \
 	  "number of generations that the host is behind the cluster (LAG); at least 1 if it "  \
@@ -183,7 +183,8 @@ ENUM_DECLARE(cluster_store);
 	  "the connection to etcd; null with the local store")                                    \
 	F(u32, term, VIEWER, "number of writers so far")                                          \
 	F(u32, generation, VIEWER, "the active policy generation in the cluster, 0: none")        \
-	F(u32, staged, VIEWER, "the generation that all hosts are preparing, 0: none")            \
+	F(u32, prepared, VIEWER, "the generation that all hosts are preparing, 0: none",          \
+	  .key = "staged")                                                                        \
 	F(optional_real, skew_ms, VIEWER,                                                         \
 	  "time from the first to the last host that activated the generation; null: the time "   \
 	  "is known for fewer than two hosts")                                                    \

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* The table of all operations, and dfw_call(), the entry point of libdfw. */
+/* The table of all operations, and dfw_call(), which calls one by its name. */
 #include "ops/rpc/operation.h"
 #include "common/system/sandbox.h"
 

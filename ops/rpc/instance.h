@@ -8,8 +8,7 @@
 #include <jansson.h>
 #include <stdbool.h>
 
-#include <dfw/api.h>
-
+#include "libdfw/control/context.h"
 #include "policy/policy.h"
 
 /* Writes "/var/lib/dfw/INSTANCE/FILE" to `path`, which has PATH_MAX bytes, and returns it. */

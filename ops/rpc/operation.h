@@ -10,8 +10,7 @@
  * Arguments and results are records. An answer is one host's result, before the hosts' results are
  * merged. */
 
-#include <dfw/api.h>
-
+#include "libdfw/control/context.h"
 #include "libdfw/model/errors.h"
 #include "common/base/log.h"
 
@@ -236,6 +235,25 @@ const struct operation *operation_find(const char *name);
 void schema_add(json_t *schema, const struct operation *row);
 
 /* ---- route.c --------------------------------------------------------------------------------- */
+
+/*
+ * Runs the operation `name` and prints nothing. Takes the reference of `arguments`, an object or
+ * NULL. Not for several threads at once. Returns the status, and sets *reply (NULL: no memory):
+ *
+ *   "status"   the status
+ *   "result"   with DFW_DONE; with DFW_INCOMPLETE unless no host has answered
+ *   "error"    without a result: the reason
+ *   "code"     with some errors: a fixed word, such as "stale" or "lockout", for programs to test
+ *   "about"    the arguments of that code, such as "vport" or "generation"
+ *   "errors"   lines "FILE:LINE:COLUMN: text", if a text has errors
+ *   "daemon"   the daemon that has reported the error, if any
+ *   "missing"  [{"host", "error"}]: the hosts that the result lacks. "host" is null for all others.
+ */
+enum dfw_status dfw_call(const struct dfw_context *context, const char *name, json_t *arguments,
+			 json_t **reply);
+
+/* Returns the JSON schema of all operations, a new reference. NULL: no memory. */
+json_t *dfw_schema(void);
 
 /* Like dfw_call(), but takes the operation itself instead of its name. A program that uses only
  * this links only the operations that it refers to. */

@@ -103,7 +103,8 @@ RECORD_DECLARE(flow_usage, FLOW_USAGE_FIELDS);
 	F(u64, changes_in_place, VIEWER,                                                           \
 	  "number of changes of groups and vports, since dfwd's start, that changed the active "   \
 	  "tables")                                                                                \
-	F(u64, changes_staged, VIEWER, "number of such changes that needed new tables")            \
+	F(u64, changes_rebuilt, VIEWER, "number of such changes that needed new tables",           \
+	  .key = "changes_staged")                                                                 \
 	F(u64, changes_no_space, VIEWER,                                                           \
 	  "number of those that did not fit into the active tables")                               \
 	F(u64, policies_queued, VIEWER, "number of requests that wait for the policy compiler")    \

@@ -17,8 +17,7 @@
 #include <cjose/cjose.h>
 #include <sodium.h>
 
-#include <dfw/api.h>
-
+#include "ops/rpc/operation.h"
 #include "selftests/unit/api_client.h"
 #include "selftests/unit/loopback.h"
 #include "server/exchange.h"

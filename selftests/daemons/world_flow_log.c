@@ -4,8 +4,7 @@
 #define PER_PROCESS _Thread_local
 #include <sys/stat.h>
 
-#include <dfw/api.h>
-
+#include "ops/rpc/operation.h"
 #include "selftests/daemons/dfwd_cluster.h"
 #include "selftests/daemons/dfwd_ctl.h"
 

@@ -596,7 +596,7 @@ static void test_conflicts(void)
 		      vport_has(4, "{'shared_ips': ['fe80::ff:fe00:7704']}"));
 		leave_platform();
 	}
-	TEST("an operator's vport stays until --take-over; a new MAC ends monitor mode")
+	TEST("an operator's vport stays until --take-ownership; a new MAC ends monitor mode")
 	{
 		begin_platform(PROXMOX);
 		settings = "rules=none";
@@ -604,13 +604,14 @@ static void test_conflicts(void)
 		CHECK(does(text("vport add own --dev tap101i0 --mode monitor --mac " MAC, 1)));
 		configure(1, 0, 1, 1);
 		CHECK(follows(0, "an operator's vport, own, has its MAC") && !vport_of(1));
-		CHECK(follower_ends(0, "--once --take-over", 0, "") && follows(0, ""));
+		CHECK(follower_ends(0, "--once --take-ownership", 0, "") && follows(0, ""));
 		CHECK(vport_has(1, "{'name': '101', 'mode': 'monitor'}"));
 		configure(1, 0, 2, 1);
 		CHECK(follows(0, "") && vport_has(1, "{'mode': ''}"));
 		leave_platform();
 	}
-	TEST("what an operator has added outlasts --take-over, and a later NIC gets the tags and "
+	TEST("what an operator has added outlasts --take-ownership, and a later NIC gets the tags "
+	     "and "
 	     "the mode")
 	{
 		const char *one_nic = text("net0: virtio=" MAC ",bridge=br0\n", 1);
@@ -623,7 +624,7 @@ static void test_conflicts(void)
 				1)));
 		put_file(pve_path(1, 0), one_nic);
 		CHECK(soon_shows("--local -j vport show 101", "{'held': false}"));
-		CHECK(follower_ends(0, "--once --take-over", 0, ""));
+		CHECK(follower_ends(0, "--once --take-ownership", 0, ""));
 		CHECK(shows("vport set 101 --tag +app=new", "dfw-follow will undo app=new"));
 		CHECK(does("vport set 101 --tag env=lab"));
 		CHECK(!strstr(printed, "will undo"));

@@ -137,10 +137,13 @@ static void test_usage(void)
 {
 	TEST("options that contradict each other, and wrong times and settings, are refused")
 	{
-		static const char *const wrong[] = {"--once --print",	     "--odd",
-						    "--undo --confirm",	     "--confirm 5s",
-						    "--confined --once",     "--confined --guest 1",
-						    "--confined --take-over"};
+		static const char *const wrong[] = {"--once --print",
+						    "--odd",
+						    "--undo --confirm",
+						    "--confirm 5s",
+						    "--confined --once",
+						    "--confined --guest 1",
+						    "--confined --take-ownership"};
 		static const char *const times[] = {"=soon", " 1500ms", " 2d"};
 		static const char *const settings[] = {"addresses=some", "max-nics=0", "max-nics=x",
 						       "max-pool-guests=0", "max-pool-guests=x"};
@@ -308,7 +311,7 @@ static void test_undo(void)
 		CHECK(does("vport add one --dev tap101i0 --mac 02:00:00:00:77:01 --tag a=1"));
 		CHECK(does("vport add two --dev tap102i0 --mac 02:00:00:00:77:02 --tag a=2"));
 		CHECK(does("vport add own --dev tap3 --mac 02:00:00:00:77:03"));
-		CHECK(follow("--setup --take-over", 0, "") && does("quarantine bee"));
+		CHECK(follow("--setup --take-ownership", 0, "") && does("quarantine bee"));
 		put_guest("here", 101, NIC("1") ",firewall=1,trunks=5000");
 		CHECK(follow("--once", 0, "") && shows("vport show one", "dfw-quarantine"));
 		CHECK(follow("--undo", 0, "") && does("vport del own"));

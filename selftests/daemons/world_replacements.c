@@ -2,8 +2,8 @@
 /* Checks that a host changes its role in place, and that replaced hosts leave nothing behind. h0
  * has the CA. */
 #define PER_PROCESS _Thread_local
-#include <dfw/api.h>
 
+#include "ops/rpc/operation.h"
 #include "selftests/daemons/dfwd_cluster.h"
 #include "selftests/daemons/dfwd_ctl.h"
 #include "sync/secure/trust_bundle.h"

@@ -105,8 +105,8 @@ it "the changes that dfwd has missed follow its start" restarted
 
 operators_vport() {
     ctl vport add g4 --dev tap104i0 --mac "${VM_MAC[4]}" >/dev/null && guest 4 &&
-        denied take-over '["guest 104"]' && follow --once --take-over 2>/dev/null &&
-        becomes '.tags["dfw-id"] == "104.net0"' vport show g4 && denied take-over '[]'
+        denied take-ownership '["guest 104"]' && follow --once --take-ownership 2>/dev/null &&
+        becomes '.tags["dfw-id"] == "104.net0"' vport show g4 && denied take-ownership '[]'
 }
 it "an operator's vport with a guest's MAC is named, and followed on request" operators_vport
 

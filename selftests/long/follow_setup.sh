@@ -98,7 +98,7 @@ other_settings() {
 it "--undo restarts the platform's firewall after a setup with other settings, too" other_settings
 confirmed() {
     waits() { pgrep -f -- "-i $ID --await-confirmation"; }
-    does --setup --take-over && status | grep -q unconfirmed && waits >/dev/null &&
+    does --setup --take-ownership && status | grep -q unconfirmed && waits >/dev/null &&
         does --confirm && until_true 30 not waits && filters && does --setup &&
         says_no unconfirmed status && talks guest && talks node
 }

@@ -36,7 +36,7 @@ begin() {
         jq '.plugins[0].type = "ptp" | .plugins[0].ipam.routes = [{dst: "0.0.0.0/0"}]
             | {cniVersion, name: "multus", type: "multus", delegates: [.]}' \
             "$ROOT2/etc/cni/net.d/10-pods.conflist" >"$ROOT2/etc/cni/net.d/00-multus.conf" &&
-        saying kube label node node1 $PLANE= && saying nodes stage_dfw &&
+        saying kube label node node1 $PLANE= && saying nodes upload_dfw &&
         network_policy db "podSelector: {matchLabels: {app: db}}, ingress: [$FROM_CONTROL]" &&
         pod db1 node1 'app: db' "$ECHO_SERVER" && pod db2 node2 'app: db' "$ECHO_SERVER" &&
         pod open node1 'app: open' "$ECHO_SERVER" && pod stranger node1 'app: stranger' &&

@@ -32,7 +32,7 @@ begin() {
         network_policy ring "podSelector: {}, ingress: [$FROM_CONTROL,
             {from: [{podSelector: {matchLabels: {app: ring}}}], ports: [{port: 5432}]}]" &&
         are_ready a b && soon saying writes node2 23 && IDS=$(host_ids) && make_console_secret &&
-        saying nodes stage_dfw
+        saying nodes upload_dfw
 }
 nodes_up
 must "release 0.5.0 is installed" install_release

@@ -36,7 +36,7 @@ must "two vports and a policy with groups" begin
 
 status() { ctl -j status | jq ".$1"; }
 in_place() { status changes_in_place; }
-staged() { status changes_staged; }
+rebuilds() { status changes_staged; }
 # pings_from ADDRESS, no_ping_from ADDRESS
 pings_from() {
     in_wire ping -n -q -c 1 -W 10 -I "$1" "${VM_IP[1]}" >/dev/null 2>&1 || because "$1 cannot ping"
@@ -45,13 +45,13 @@ no_ping_from() { no_ping "$WIRE" "${VM_IP[1]}" -I "$1"; }
 # The wire uses ADDRESS as its source towards VM 1 from now on.
 speak_from() { ip -n "$WIRE" route replace "${VM_IP[1]}/32" dev w0 src "$1"; }
 group() { ctl group "$@" >"$TMP/out" 2>&1 || because "group $*: $(cat "$TMP/out")"; }
-# quietly COMMAND...: without anything being staged
+# quietly COMMAND...: without new tables
 quietly() {
     local before after
-    before=$(staged)
+    before=$(rebuilds)
     "$@" || return 1
-    after=$(staged)
-    ((before == after)) || because "$((after - before)) changes were staged"
+    after=$(rebuilds)
+    ((before == after)) || because "$((after - before)) changes needed new tables"
 }
 
 # ---- at once -------------------------------------------------------------------------------------
@@ -83,11 +83,11 @@ nested() {
 it "nested prefixes each count separately" nested
 both_ends() {
     local before
-    before=$(staged)
+    before=$(rebuilds)
     group add nets 10.77.0.0/24 && group del nets 10.77.0.0/24 && talks guest2 || return 1
-    (($(staged) > before)) || because "it was not staged"
+    (($(rebuilds) > before)) || because "it got no new tables"
 }
-it "a change that packets could see half of is staged: a prefix with others in it, at both ends" \
+it "a change that packets could half see gets new tables: a nested prefix, at both ends" \
     both_ends
 six() {
     ip -n "$WIRE" addr add fd77::201/64 dev w0 nodad
@@ -195,7 +195,7 @@ too_many() {
         because "changes_no_space is $(status changes_no_space), not $((before + 1))" || return 1
     quietly group del guests --file "$TMP/prefixes"
 }
-it "a change that does not fit the tables is staged, and counted" too_many
+it "a change that does not fit the tables gets new ones, and is counted" too_many
 more() {
     quietly group add guests 10.67.0.1 10.67.0.2 &&
         [[ $(ctl -j group show guests | jq length) == 10005 ]] ||

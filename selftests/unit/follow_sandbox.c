@@ -13,7 +13,7 @@
 static const struct victim {
 	const char *object;
 	const char *port; /* only its rules have this one */
-	int nr_stages;	  /* how often they go through the sandbox */
+	int nr_jobs;	  /* how often they go through the sandbox */
 } guest = {"guest 100", "47110", 3}, node = {"node a", "47120", 2};
 
 static char folder[] = "/tmp/dfw-follow-XXXXXX";
@@ -57,10 +57,10 @@ static void write_files(void)
 }
 
 /* Starts a follower, and returns the result of its first reading. */
-static int start(struct follow *follow, const struct victim *victim, int stage, int failures)
+static int start(struct follow *follow, const struct victim *victim, int job, int failures)
 {
 	failing_port = victim->port;
-	nr_to_pass = stage;
+	nr_to_pass = job;
 	nr_to_fail = failures;
 	follow->reader = &proxmox_follower;
 	follow->once = true;
@@ -83,10 +83,10 @@ static bool has_rules(const struct follow *follow, const struct victim *victim)
 
 static void check_one_failure(const struct victim *victim)
 {
-	for (int stage = 0; stage < victim->nr_stages; stage++) {
+	for (int job = 0; job < victim->nr_jobs; job++) {
 		_cleanup_(follow_free) struct follow follow = FOLLOW_INIT;
 
-		CHECK(start(&follow, victim, stage, 1) == 0 && nr_to_fail == 0);
+		CHECK(start(&follow, victim, job, 1) == 0 && nr_to_fail == 0);
 		CHECK(has_rules(&follow, victim));
 	}
 }
@@ -104,10 +104,10 @@ int main(int argc, char **argv)
 	}
 	TEST("a guest whose file always fails is denied alone, and is tried again after a pause")
 	{
-		for (int stage = 0; stage < guest.nr_stages; stage++) {
+		for (int job = 0; job < guest.nr_jobs; job++) {
 			_cleanup_(follow_free) struct follow follow = FOLLOW_INIT;
 
-			CHECK(start(&follow, &guest, stage, ALWAYS) == 0);
+			CHECK(start(&follow, &guest, job, ALWAYS) == 0);
 			CHECK(!has_rules(&follow, &guest) && has_rules(&follow, &node));
 			CHECK(follow.round.retry_ns);
 			follow.round.retry_ns = UINT64_MAX;
@@ -120,10 +120,10 @@ int main(int argc, char **argv)
 	}
 	TEST("nothing is offered until the node's own rules are read")
 	{
-		for (int stage = 0; stage < node.nr_stages; stage++) {
+		for (int job = 0; job < node.nr_jobs; job++) {
 			_cleanup_(follow_free) struct follow follow = FOLLOW_INIT;
 
-			CHECK(start(&follow, &node, stage, ALWAYS) == -ECHILD);
+			CHECK(start(&follow, &node, job, ALWAYS) == -ECHILD);
 			CHECK(follow_read(&follow) == -ECHILD);
 			nr_to_fail = 0;
 			CHECK(follow_read(&follow) == 0 && has_rules(&follow, &node));

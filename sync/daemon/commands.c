@@ -71,7 +71,7 @@ static int report_host(struct syncd *d, struct control_call *call, struct arena 
 	const struct member_report report = {
 		.health = health,
 		.error = decisions_error(d),
-		.staged = info.prepared.number,
+		.prepared = info.prepared.number,
 		.active = info.active.number,
 		.object = digest_format(&info.active.object, object),
 		.head = digest_format(&info.head, head),

@@ -78,7 +78,7 @@ static void set_progress(struct status_call *status, struct member_status *host,
 {
 	const struct digest head = sync_log_status(status->d->cluster.sync).head;
 
-	host->staged = info->prepared.number;
+	host->prepared = info->prepared.number;
 	host->active = info->active.number;
 	host->behind = generations_behind(status->d, info);
 	host->object = hash_text(&status->arena, &info->active.object);
@@ -194,7 +194,7 @@ static void take_report(struct status_call *status, const struct query_outcome *
 		return;
 	}
 	set_progress(status, host,
-		     &(struct host_info){.prepared.number = report.staged,
+		     &(struct host_info){.prepared.number = report.prepared,
 					 .active = {report.active, digest_parse(report.object)},
 					 .head = digest_parse(report.head)});
 	host->health = report.health;
@@ -235,7 +235,7 @@ static void send_status(struct status_call *status)
 		.etcd = election_status(d, arena),
 		.term = status->manifest.term,
 		.generation = status->manifest.active.number,
-		.staged = status->manifest.prepared.number,
+		.prepared = status->manifest.prepared.number,
 		.duplicates = moves_duplicates(d, arena),
 		.object = hash_text(arena, &status->manifest.active.object),
 		.head = hash_text(arena, &log.head),

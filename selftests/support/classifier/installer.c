@@ -75,7 +75,7 @@ void installer_config(const struct compiled *compiled, const struct compiled_vpo
 	installed.config.flags &= ~DFW_VPORT_MONITOR;
 	if (vport->profile.flags & DFW_PROFILE_MONITOR)
 		installed.config.flags |= DFW_VPORT_MONITOR;
-	if (!rulesets || stage_fill_rules(compiled, rulesets, vport, &installed) < 0)
+	if (!rulesets || install_fill_rules(compiled, rulesets, vport, &installed) < 0)
 		abort();
 	free(installed.rules);
 	*config = installed.config;

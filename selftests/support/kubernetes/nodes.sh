@@ -8,7 +8,7 @@
 # nodes.sh up | down               makes the cluster, without dfw, or removes it
 # nodes.sh pause | resume          stops and continues all its processes
 # nodes.sh install_dfw [OPTION..]  installs or upgrades the chart, with these options of Helm
-# nodes.sh stage_dfw               only imports the image, and copies the chart to /shared/chart
+# nodes.sh upload_dfw              only imports the image, and copies the chart to /shared/chart
 # nodes.sh dfwctl NODE ARGUMENT..  runs dfwctl for that node; give it files on its standard input
 # nodes.sh network routed | vxlan  chooses how pods reach other nodes; at first vxlan
 # nodes.sh add | off | boot NODE   adds node3 to node9, cuts a node's power, or boots it again
@@ -358,7 +358,7 @@ down() {
 # ---- dfw -----------------------------------------------------------------------------------------
 
 # The tag is a checksum, so that a new build is an upgrade.
-stage_dfw() {
+upload_dfw() {
     local archive=$STATE/dfw.tar tag
     tag=$(cat "$BUILD"/{dfwd,dfwsyncd,dfwctl,dfw-{api,cni,export,follow}} \
         "$TREE"/{contrib/kubernetes/*.sh,tools/image.sh} | cksum | tr ' ' -)
@@ -377,7 +377,7 @@ install_dfw() {
     plane=$(kubectl get nodes -l node-role.kubernetes.io/control-plane -o name)
     [[ $plane || $* == *cluster.ca.nodeSelector* ]] ||
         set -- --set 'cluster.ca.nodeSelector.kubernetes\.io/os=linux' "$@"
-    stage_dfw
+    upload_dfw
     helm upgrade --install dfw ./chart --namespace dfw-system --create-namespace --reset-values \
         "$@" >/dev/null
     kubectl -n dfw-system rollout status daemonset/dfw --timeout 600s >/dev/null
@@ -404,7 +404,7 @@ are_joined() {
 case ${1-} in
 pause) signal_machines STOP ;;
 resume) signal_machines CONT ;;
-need | up | down | stage_dfw | install_dfw | network | add | off | boot | on | kubectl | helm | \
+need | up | down | upload_dfw | install_dfw | network | add | off | boot | on | kubectl | helm | \
     dfwctl | import | image | netns) "$@" ;;
 *) die "the top of this file lists the commands" ;;
 esac

@@ -6,8 +6,7 @@
 
 #include <sodium.h>
 
-#include <dfw/api.h>
-
+#include "libdfw/control/context.h"
 #include "ops/cluster/cluster_records.h"
 #include "common/base/json.h"
 #include "sync/daemon/daemon.h"

@@ -43,7 +43,7 @@ containers:
       - dfw-follow
       - --{{ $task }}
       {{- if $root.Values.cluster.takeOver }}
-      - --take-over
+      - --take-ownership
       {{- end }}
       - kubernetes
       - namespace={{ $root.Release.Namespace }}
