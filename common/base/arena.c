@@ -18,6 +18,16 @@
 #define MAX_BLOCK_BYTES (64U << 10)
 #define ALIGNMENT	alignof(max_align_t)
 
+/* AddressSanitizer sees only whole blocks, unless it is told which bytes are in use. */
+#ifdef __SANITIZE_ADDRESS__
+#include <sanitizer/asan_interface.h>
+#define RED_ZONE_BYTES ALIGNMENT
+#else
+#define RED_ZONE_BYTES				   0
+#define ASAN_POISON_MEMORY_REGION(memory, bytes)   ((void)(memory), (void)(bytes))
+#define ASAN_UNPOISON_MEMORY_REGION(memory, bytes) ((void)(memory), (void)(bytes))
+#endif
+
 struct arena_block {
 	struct arena_block *next;
 	size_t used;
@@ -96,18 +106,20 @@ static size_t next_block_bytes(const struct arena_block *last, size_t bytes)
 void *arena_alloc(struct arena *arena, size_t bytes)
 {
 	struct arena_block *block = arena->blocks;
+	const size_t wanted = bytes;
 	size_t capacity;
 	void *memory;
 
 	if (bytes > SIZE_MAX / 2)
 		out_of_memory();
-	bytes = (bytes + ALIGNMENT - 1) & ~(ALIGNMENT - 1);
+	bytes = (bytes + RED_ZONE_BYTES + ALIGNMENT - 1) & ~(ALIGNMENT - 1);
 	if (!block || bytes > block->capacity - block->used) {
 		capacity = next_block_bytes(block, bytes);
 		heap_limit_charge(capacity);
 		/* calloc, since the pages of a big block come zeroed from the kernel. */
 		block = must_have(calloc(1, sizeof(*block) + capacity));
 		block->capacity = capacity;
+		ASAN_POISON_MEMORY_REGION(block->bytes, capacity);
 		if (capacity == bytes && arena->blocks) {
 			/* The new block is already full: keep filling the previous block. */
 			block->next = arena->blocks->next;
@@ -119,6 +131,7 @@ void *arena_alloc(struct arena *arena, size_t bytes)
 	}
 	memory = block->bytes + block->used;
 	block->used += bytes;
+	ASAN_UNPOISON_MEMORY_REGION(memory, wanted);
 	return memory;
 }
 
@@ -197,10 +210,14 @@ void *list_push_bytes(struct arena *arena, void **items, size_t *nr, size_t *cap
 			moved = must_have(realloc(*items, more * bytes));
 		if (arena && *nr)
 			memcpy(moved, *items, *nr * bytes);
+		if (arena)
+			ASAN_POISON_MEMORY_REGION((char *)moved + *nr * bytes,
+						  (more - *nr) * bytes);
 		*items = moved;
 		*capacity = more;
 	}
 	last = (unsigned char *)*items + (*nr)++ * bytes;
+	ASAN_UNPOISON_MEMORY_REGION(last, bytes);
 	memset(last, 0, bytes);
 	return last;
 }
