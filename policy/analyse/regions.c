@@ -433,22 +433,38 @@ static uint32_t value_class_of(const struct compiled *compiled, uint32_t value)
 	return compiled->l4[value / DFW_L4_BLOCK].classes[value % DFW_L4_BLOCK];
 }
 
+/* Whether the `nr` values after this one have its class. */
+static bool class_continues(const struct compiled *compiled, uint32_t value, uint32_t nr)
+{
+	const uint32_t *classes;
+
+	if (!compiled)
+		return true;
+	classes = (const uint32_t *)compiled->l4 + value;
+	return memcmp(classes, classes + 1, nr * sizeof(*classes)) == 0;
+}
+
+/* Returns the last value of the region that begins at `value`, at most `high`. Most regions have
+ * thousands of values, so the search begins with long steps. */
+static uint32_t value_region_end(const struct regions *regions, uint32_t value, uint32_t high)
+{
+	for (uint32_t step = 4096; step > 0; step /= 8)
+		while (value + step <= high && class_continues(regions->compiled[0], value, step) &&
+		       class_continues(regions->compiled[1], value, step))
+			value += step;
+	return value;
+}
+
 static void build_range(struct regions *regions, uint32_t low, uint32_t high)
 {
-	uint32_t last[2];
+	while (low <= high) {
+		const uint32_t classes[2] = {value_class_of(regions->compiled[0], low),
+					     value_class_of(regions->compiled[1], low)};
+		struct value_region *region = list_push(&regions->value_arena, &regions->values);
 
-	for (uint32_t value = low; value <= high; value++) {
-		uint32_t classes[2] = {value_class_of(regions->compiled[0], value),
-				       value_class_of(regions->compiled[1], value)};
-		struct value_region *region;
-
-		if (value > low && memcmp(classes, last, sizeof(last)) == 0) {
-			regions->values.items[regions->values.nr - 1].high = value;
-			continue;
-		}
-		region = list_push(&regions->value_arena, &regions->values);
-		region->low = region->high = value;
-		memcpy(last, classes, sizeof(last));
+		region->low = low;
+		region->high = value_region_end(regions, low, high);
+		low = region->high + 1;
 		region->class =
 			joint_class(&regions->value_arena, &regions->value_classes,
 				    &(struct joint_class){.classes = {classes[0], classes[1]}});
