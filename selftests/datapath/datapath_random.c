@@ -13,12 +13,6 @@
 #include "selftests/support/native_bpf/talks.h"
 #include "selftests/unit/check.h"
 
-#define ONE_OF(...)                                       \
-	({                                                \
-		const uint32_t choices[] = {__VA_ARGS__}; \
-		choices[below(ARRAY_SIZE(choices))];      \
-	})
-
 enum { CLIENT, SERVER };
 
 /* The ends and ports of this round. Only the client's packets match a rule. */
@@ -146,10 +140,10 @@ static struct frame bundled(struct frame f, uint8_t type)
 static void attack_association(void)
 {
 	const uint8_t type =
-		ONE_OF(SCTP_DATA, SCTP_INIT_ACK, SCTP_HEARTBEAT, SCTP_ABORT, SCTP_SHUTDOWN,
-		       SCTP_ERROR, SCTP_COOKIE_ECHO, SCTP_COOKIE_ACK, SCTP_SHUTDOWN_COMPLETE);
+		AMONG(SCTP_DATA, SCTP_INIT_ACK, SCTP_HEARTBEAT, SCTP_ABORT, SCTP_SHUTDOWN,
+		      SCTP_ERROR, SCTP_COOKIE_ECHO, SCTP_COOKIE_ACK, SCTP_SHUTDOWN_COMPLETE);
 	const bool may_reflect = type == SCTP_ABORT || type == SCTP_SHUTDOWN_COMPLETE;
-	const uint8_t lone = ONE_OF(SCTP_INIT, SCTP_INIT_ACK, SCTP_SHUTDOWN_COMPLETE);
+	const uint8_t lone = AMONG(SCTP_INIT, SCTP_INIT_ACK, SCTP_SHUTDOWN_COMPLETE);
 	const int from = (int)below(2);
 	const struct frame guessed = chunk(from, one_in(4) ? 0 : new_tag(), type, below(2));
 	struct frame cut = chunk(from, tags[!from], type, 0);
@@ -160,7 +154,7 @@ static void attack_association(void)
 	CHECK(!passes_unnoticed(from, bundled(cut, lone)));
 	CHECK(!passes_unnoticed(from, bundled(chunk(from, tags[!from], lone, 0), SCTP_DATA)));
 	cut = bundled(cut, SCTP_DATA);
-	put16(cut.bytes + cut.len - 18, ONE_OF(0, 3, 21));
+	put16(cut.bytes + cut.len - 18, AMONG(0, 3, 21));
 	frame_done(&cut);
 	CHECK(!passes_unnoticed(from, cut));
 }
@@ -210,7 +204,7 @@ static void restart_association(int from)
 {
 	const int other = (int)below(2);
 	const struct frame old =
-		chunk(other, tags[!other], ONE_OF(SCTP_DATA, SCTP_COOKIE_ECHO, SCTP_COOKIE_ACK), 0);
+		chunk(other, tags[!other], AMONG(SCTP_DATA, SCTP_COOKIE_ECHO, SCTP_COOKIE_ACK), 0);
 	const uint64_t last_seen_ns = the_flow().last_seen_ns;
 
 	tags[CLIENT] = new_tag();
@@ -221,7 +215,7 @@ static void restart_association(int from)
 	CHECK(gets_through(other, old));
 	CHECK(passes_unnoticed(!other, error_from(!other, old)));
 	CHECK(!passes_unnoticed(other,
-				chunk(other, tags[!other], ONE_OF(SCTP_DATA, SCTP_ABORT), 0)));
+				chunk(other, tags[!other], AMONG(SCTP_DATA, SCTP_ABORT), 0)));
 	send_chunk(from, SCTP_COOKIE_ECHO, DFW_FLOW_SCTP_ESTABLISHED);
 	send_chunk(!from, SCTP_COOKIE_ACK, DFW_FLOW_SCTP_ESTABLISHED);
 	CHECK(!passes_unnoticed(other, old));
@@ -229,7 +223,7 @@ static void restart_association(int from)
 
 static void end_association(int from)
 {
-	const uint8_t last = ONE_OF(SCTP_ABORT, SCTP_SHUTDOWN_COMPLETE);
+	const uint8_t last = AMONG(SCTP_ABORT, SCTP_SHUTDOWN_COMPLETE);
 	const struct frame data = chunk(from, tags[!from], SCTP_DATA, 0);
 
 	if (last == SCTP_SHUTDOWN_COMPLETE) {
@@ -260,7 +254,7 @@ static void try_associations(void)
 			host_now_ns += below(5) * NS_PER_SECOND;
 			if (one_in(3))
 				restart_association((int)below(2));
-			send_chunk((int)below(2), ONE_OF(SCTP_DATA, SCTP_HEARTBEAT, SCTP_ERROR),
+			send_chunk((int)below(2), AMONG(SCTP_DATA, SCTP_HEARTBEAT, SCTP_ERROR),
 				   DFW_FLOW_SCTP_ESTABLISHED);
 		}
 		end_association((int)below(2));
@@ -308,9 +302,9 @@ static void falsify(struct frame *f, uint8_t protocol)
 	else if (one_in(4))
 		transport[-1] ^= 0x40; /* the destination */
 	else if (protocol == PROTOCOL_TCP && one_in(2))
-		put32(transport + 4, get32(transport + 4) + ONE_OF(1, -1000000U));
+		put32(transport + 4, get32(transport + 4) + AMONG(1, -1000000U));
 	else
-		transport[protocol == PROTOCOL_ICMP ? ONE_OF(0, 4) : below(4)] ^= 0x40;
+		transport[protocol == PROTOCOL_ICMP ? AMONG(0, 4) : below(4)] ^= 0x40;
 }
 
 static void try_errors(void)
@@ -321,14 +315,14 @@ static void try_errors(void)
 		uint32_t nr_codes;
 	} types[2][5] = {{{3, 16}, {11, 2}, {12, 3}, {4, 0}, {5, 0}},
 			 {{1, 9}, {2, 256}, {3, 2}, {4, 11}, {127, 0}}};
-	const uint8_t protocol = ONE_OF(PROTOCOL_TCP, PROTOCOL_UDP, PROTOCOL_ICMP);
+	const uint8_t protocol = AMONG(PROTOCOL_TCP, PROTOCOL_UDP, PROTOCOL_ICMP);
 	const int from = (int)below(2);
 	const struct frame sent = begin_flow(protocol, !from);
 
 	for (int i = 0; i < 30; i++) {
 		const struct error_type *type = &types[talk.v6][below(5)];
-		const uint8_t code = ONE_OF(0, 4, type->nr_codes - 1, type->nr_codes);
-		const uint32_t mtu = ONE_OF(0, 67, 68, 1279, 1280), bytes = ONE_OF(7, 8, 8, 16);
+		const uint8_t code = AMONG(0, 4, type->nr_codes - 1, type->nr_codes);
+		const uint32_t mtu = AMONG(0, 67, 68, 1279, 1280), bytes = AMONG(7, 8, 8, 16);
 		struct frame f = packet_from(from, talk.v6 ? PROTOCOL_ICMP6 : PROTOCOL_ICMP);
 		bool is_valid = code < type->nr_codes && bytes >= 8;
 		struct frame quoted = sent;
@@ -380,7 +374,7 @@ static void orphan_fragments(void)
 static void try_fragments(void)
 {
 	const uint32_t bytes = FRAGMENTS * FRAGMENT_BYTES - 20, id = below(65535), first = below(3);
-	const uint8_t fin = ONE_OF(0, TH_FIN);
+	const uint8_t fin = AMONG(0, TH_FIN);
 	const int from = (int)below(2);
 	struct dfw_flow before;
 	struct frame whole;
@@ -401,20 +395,37 @@ static void try_fragments(void)
 		struct frame foreign = fragment(&whole, number, id);
 
 		/* The last byte of the source or of the destination. */
-		foreign.bytes[foreign.l3 + (talk.v6 ? ONE_OF(23, 39) : ONE_OF(15, 19))] ^= 0x40;
+		foreign.bytes[foreign.l3 + (talk.v6 ? AMONG(23, 39) : AMONG(15, 19))] ^= 0x40;
 		frame_repair(foreign.bytes, foreign.len, false);
 		host_now_ns += below(DFW_FRAGMENT_SECONDS / FRAGMENTS) * NS_PER_SECOND;
 		CHECK(!passes_unnoticed(from, foreign));
 		CHECK(!passes_unnoticed(from, fragment(&whole, number, id + 1)));
 		CHECK(!passes_unnoticed(from, fragment(&whole, 0, id)));
 		CHECK(gets_through(from, fragment(&whole, number, id)));
-		/* Once ranges are merged, a duplicate is an overlap, which ends the datagram. */
-		if (i != 1)
-			CHECK(!passes_unnoticed(from, fragment(&whole, number, id)));
+		/* A duplicate of any earlier fragment drops alone. */
+		CHECK(!passes_unnoticed(
+			from, fragment(&whole, 1 + (first + below(i + 1)) % (FRAGMENTS - 1), id)));
 	}
 	CHECK_EQ(the_flow().legs[from].packets - before.legs[from].packets, FRAGMENTS);
 	CHECK_EQ(the_flow().legs[from].end, talk.seq[from] + bytes + fin);
 	CHECK_EQ(the_flow().state, fin ? DFW_FLOW_TCP_FIN_WAIT : DFW_FLOW_TCP_ESTABLISHED);
+}
+
+/* A datagram must fit its length field, which includes the header only in IPv4. */
+static void try_large_datagram(void)
+{
+	const uint32_t length = 65530 + below(10), end = length - (talk.v6 ? 0 : 20);
+	const uint32_t begin = 65400 + 8 * below(10);
+	const struct frame whole = datagram(CLIENT, 200);
+	struct frame last = frame_fragment(&whole, 8, end - begin, false, 1);
+
+	if (talk.v6)
+		put16(last.bytes + last.l3 + 42, begin);
+	else
+		put16(last.bytes + last.l3 + 6, begin / 8);
+	frame_done(&last);
+	CHECK(gets_through(CLIENT, fragment(&whole, 0, 1)));
+	CHECK_EQ(gets_through(CLIENT, last), length <= 65535);
 }
 
 /* ---- New policies ---------------------------------------------------------------------------- */
@@ -433,7 +444,7 @@ static void try_new_policy(void)
 	struct frame f;
 
 	enforce(allowing[old]);
-	f = begin_flow(ONE_OF(PROTOCOL_TCP, PROTOCOL_UDP, PROTOCOL_ICMP), from);
+	f = begin_flow(AMONG(PROTOCOL_TCP, PROTOCOL_UDP, PROTOCOL_ICMP), from);
 	enforce(allows ? allowing[new] : denying[new]);
 	config_of(0)->rules_generation = current.generation - (rules_differ ? 0 : 1);
 	if (monitors)
@@ -489,6 +500,19 @@ static void try_limits(void)
 	}
 }
 
+/* More sources than the table has cells: none inherits the debt of another. */
+static void try_many_sources(void)
+{
+	for (uint32_t i = 0; i < 2 * DFW_LIMIT_SOURCES && check_state.ok; i++) {
+		const struct side sender = {
+			GW_MAC, {10, i >> 8, i, 9}, {0xfd, 1, [14] = i >> 8, i}};
+		const uint32_t nr = 1 + below(4);
+
+		for (uint32_t k = 0; k < nr; k++)
+			CHECK_EQ(sends(&sender, 1000 + k, &vm, 3, talk.v6, "?"), k < 3);
+	}
+}
+
 /* ---- Siblings -------------------------------------------------------------------------------- */
 
 #define NICS 4
@@ -512,7 +536,7 @@ static uint32_t link_siblings(void)
 
 static void try_siblings(void)
 {
-	const uint8_t protocol = ONE_OF(PROTOCOL_TCP, PROTOCOL_UDP, PROTOCOL_ICMP);
+	const uint8_t protocol = AMONG(PROTOCOL_TCP, PROTOCOL_UDP, PROTOCOL_ICMP);
 	const uint32_t members = link_siblings(), slot = 1 + below(NICS - 1);
 	const int sender = (int)below(2);
 	struct frame f = begin_flow(protocol, sender);
@@ -721,6 +745,7 @@ int main(int argc, char **argv)
 	{
 		enforce(SERVICES);
 		repeat(try_fragments, 300);
+		repeat(try_large_datagram, 100);
 	}
 	TEST("after a new policy, a flow ends, stays or is monitored as both its rules say")
 	{
@@ -730,6 +755,7 @@ int main(int argc, char **argv)
 	{
 		enforce(LIMITS);
 		repeat(try_limits, 30);
+		repeat(try_many_sources, 1);
 	}
 	TEST("a flow goes on through the siblings of its vport, and through no other vport")
 	{

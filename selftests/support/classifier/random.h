@@ -28,4 +28,10 @@ static inline bool one_in(uint32_t n)
 	return below(n) == 0;
 }
 
+#define AMONG(...)                                                  \
+	({                                                          \
+		const uint32_t choices[] = {__VA_ARGS__};           \
+		choices[below(sizeof(choices) / sizeof(*choices))]; \
+	})
+
 #endif
