@@ -64,6 +64,8 @@ $(BPF_TESTS): | $(BPF_OBJECTS) $(S)/bench/classify.bpf.o
 $(filter-out $(call tests,sync_% world_%),$(UNIT_TESTS)): $(B)/san/libdfw.a $(B)/san/tests.a
 $(call tests,sync_%): $(call san,$(wildcard sync/*.c)) $(B)/san/libdfw.a
 $(call tests,etcd_% history_% secure_% syncd_seccomp xport_% vport_forms): $(B)/san/sync.a
+$(call tests,sync_walk): \
+	$(call san,$(patsubst %,selftests/support/sync_sim/%.c,policy scenario world))
 $(call tests,ctl_% import_%): $(B)/san/ctl.a
 $(call tests,kubernetes): $(call san,$(KUBERNETES))
 $(call tests,kubernetes_ca): $(B)/san/fuzzed.a
@@ -85,7 +87,8 @@ $(call tests,policy_queue): $(call san,loader/serve/policy_queue.c)
 $(call tests,shared_queues): $(call san,loader/state/kept_events.c export/exported_flow.c)
 $(call tests,id_token): $(call san,server/oidc/id_token.c)
 $(call tests,flow_io): $(call san,sync/daemon/flows/flow_io.c)
-$(call tests,syncd_datapath): $(call obj,$(filter-out %/main.c,$(SOURCES_dfwsyncd))) $(B)/obj/sync.a
+$(call tests,syncd_datapath syncd_state): \
+	$(call obj,$(filter-out %/main.c,$(SOURCES_dfwsyncd))) $(B)/obj/sync.a
 
 HOST_TESTS := $(notdir $(call tests,datapath_% tcp_twin))
 HOST := $(wildcard selftests/support/native_bpf/*.c)

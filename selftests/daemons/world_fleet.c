@@ -78,6 +78,28 @@ static bool vm2_monitors(void)
 	return line && strstr(line, "monitoring");
 }
 
+static size_t nr_json_allocations;
+
+static void *allocate_and_count(size_t bytes)
+{
+	nr_json_allocations++;
+	return malloc(bytes);
+}
+
+/* Policies, records and requests are all JSON, so this measures most work of all daemons. */
+static size_t json_allocations_within(int ms)
+{
+	json_malloc_t allocate;
+	json_free_t release;
+
+	nr_json_allocations = 0;
+	json_get_alloc_funcs(&allocate, &release);
+	json_set_alloc_funcs(allocate_and_count, release);
+	poll(NULL, 0, ms);
+	json_set_alloc_funcs(allocate, release);
+	return nr_json_allocations;
+}
+
 int main(void)
 {
 	struct work few = {}, many = {};
@@ -103,6 +125,11 @@ int main(void)
 	TEST("...and send no hellos")
 	{
 		CHECK(many.hellos == 0);
+	}
+	TEST("...and read no policy or record again")
+	{
+		/* The daemons' regular work takes about 500. */
+		CHECK_LT(json_allocations_within(5000), 1500);
 	}
 	TEST("a change takes no more work with twenty times the vports")
 	{

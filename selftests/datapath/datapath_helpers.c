@@ -1225,6 +1225,7 @@ static struct message any_text(void)
 		"\n229 (",
 		"\nm=audio ",
 		"m=text ",
+		"\nm=video 19090",
 		"m=",
 		"10,0,0,2,",
 		"200,10",
@@ -1251,6 +1252,9 @@ static struct message any_text(void)
 		const char *piece = pieces[any(sizeof(pieces) / sizeof(*pieces))];
 
 		put(&m, piece, strlen(piece));
+		/* Any digit, or a neighbour of the digits. */
+		if (!any(6))
+			m.bytes[m.nr - 1 - any((uint32_t)strlen(piece))] = (uint8_t)('/' + any(12));
 	}
 	return m;
 }

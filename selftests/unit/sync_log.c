@@ -3,6 +3,7 @@
  * simulator in selftests/support/sync_sim tests whole clusters. */
 #include <errno.h>
 
+#include "selftests/support/classifier/random.h"
 #include "selftests/unit/check.h"
 #include "common/base/json.h"
 #include "selftests/support/native_bpf/idle_env.h"
@@ -219,8 +220,47 @@ static void test_ranks(void)
 	}
 }
 
+/* Answers a pull with pages of random sizes, some with invalid lines. */
+static void try_pages(void)
+{
+	enum { FULL_BYTES = 256 << 10, MAX_INVALID = 64 };
+	size_t nr_valid = 0, nr_invalid = 0;
+	bool is_last, goes_on;
+
+	START(NULL);
+	meet(OPERATOR);
+	do {
+		const size_t wanted = AMONG(0, 1, FULL_BYTES / 2, FULL_BYTES, FULL_BYTES);
+		const unsigned int fetches = host.fetches[OPERATOR];
+		struct entries_page page = {.more_after = one_in(3) ? NULL : "name"};
+
+		for (size_t bytes = 0; bytes < wanted; nr_valid++) {
+			const char *line =
+				line_of(OPERATOR, "note", NULL,
+					json_pack("{s:o}", "text", json_sprintf("%8000d", 0)));
+
+			*list_push(&arena, &page.lines) = line;
+			bytes += strlen(line);
+		}
+		for (uint32_t i = AMONG(0, 0, 1, MAX_INVALID - 1, 100); i; i--, nr_invalid++)
+			*list_push(&arena, &page.lines) = "";
+		sync_log_on_page(host.sync, host.now, OPERATOR, &page);
+		is_last = !page.more_after || nr_invalid >= MAX_INVALID;
+		goes_on = !is_last && wanted == FULL_BYTES;
+		CHECK_EQ(host.fetches[OPERATOR] - fetches, goes_on);
+		CHECK_EQ(sync_log(host.sync)->nr, is_last ? nr_valid : 0);
+		CHECK_EQ(sync_counters(host.sync)->log_refused,
+			 MIN(nr_invalid, (size_t)MAX_INVALID));
+	} while (goes_on);
+}
+
 static void test_pulls(void)
 {
+	TEST("a pull goes on only after a full page, and takes effect only with the last one")
+	{
+		for (int round = 0; round < 25 && check_state.ok; round++)
+			try_pages();
+	}
 	TEST("a policy from another host counts only if an operator has signed it")
 	{
 		for (uint32_t author = OPERATOR; author <= MEMBER; author += MEMBER - OPERATOR) {

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 #include <errno.h>
 
+#include "common/base/util.h"
+#include "selftests/support/classifier/random.h"
 #include "selftests/unit/check.h"
 #include "sync/messages.h"
 
@@ -65,24 +67,52 @@ static void reads_back(void)
 	}
 }
 
+/* Each of these decodes a message's value, and encodes it again into `writer`. */
+#define RECODER(number, symbol, name)                                                     \
+	static bool recode_##name(struct reader value)                                    \
+	{                                                                                 \
+		struct name message;                                                      \
+                                                                                          \
+		return get_##name(value, &message) == 0 && put_##name(&writer, &message); \
+	}
+#define ALL_MESSAGES(M) MESSAGES(M) M(7, DIGEST, digest_message)
+ALL_MESSAGES(RECODER)
+
+/* Offers each beginning of random bytes, mostly zeros. Returns whether one is a message. */
+static bool try_decoder(bool (*recode)(struct reader value))
+{
+	uint8_t given[100];
+
+	for (size_t i = 0; i < sizeof(given); i++)
+		given[i] = one_in(4) ? AMONG(1, 1, 2, 'a', 255) : 0;
+	for (size_t nr = 0; nr <= sizeof(given); nr++) {
+		struct reader value;
+
+		reader_init(&value, given, nr);
+		writer_init(&writer, bytes, sizeof(bytes));
+		if (!recode(value))
+			continue;
+		CHECK_EQ(writer_used(&writer), WIRE_TLV_HEADER + nr);
+		CHECK_EQ(memcmp(bytes + WIRE_TLV_HEADER, given, nr), 0);
+		return true;
+	}
+	return false;
+}
+
 static void cut_messages(void)
 {
-	TEST("a message cut anywhere is refused")
-	{
-		struct move_final out = {.sequence = 3, .description = {(const uint8_t *)"abc", 3}},
-				  in;
-		struct reader value;
-		size_t whole;
+#define RECODER_NAME(number, symbol, name) recode_##name,
+	static bool (*const recoders[])(struct reader value) = {ALL_MESSAGES(RECODER_NAME)};
 
-		writer_init(&writer, bytes, sizeof(bytes));
-		put_move_final(&writer, &out);
-		whole = writer_used(&writer) - WIRE_TLV_HEADER;
-		for (size_t nr = 0; nr < whole; nr++) {
-			reader_init(&value, bytes + WIRE_TLV_HEADER, nr);
-			CHECK(get_move_final(value, &in) == -EBADMSG);
+	TEST("each decoder takes only whole messages, which its encoder writes again as they were")
+	{
+		for (size_t i = 0; i < ARRAY_SIZE(recoders); i++) {
+			int nr_taken = 0;
+
+			for (int round = 0; round < 300 && check_state.ok; round++)
+				nr_taken += try_decoder(recoders[i]);
+			CHECK_GT(nr_taken, 50);
 		}
-		reader_init(&value, bytes + WIRE_TLV_HEADER, whole);
-		CHECK(get_move_final(value, &in) == 0 && in.description.nr == 3);
 	}
 }
 

@@ -124,6 +124,12 @@ int main(void)
 		CHECK(is_repeated_seldom("link-vport-watch"));
 		CHECK(is_repeated_seldom("link-vport-activate"));
 	}
+	TEST("a pause that dfwd refuses is over")
+	{
+		CHECK_EQ(datapath_pause(&d, id), -EINPROGRESS);
+		CHECK_EQ(refuse("link-vport-hold", 3000), 1);
+		CHECK_EQ(vport->pause, PAUSE_NONE);
+	}
 	TEST("flows that arrive in the same turn as a new dfwd's hello reach the kernel")
 	{
 		struct flow_record record = {.flags = FLOW_GONE};

@@ -2,16 +2,22 @@
 /* Tests the transport over real sockets, with several hosts in one process on the loopback
  * device. */
 #include <errno.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <poll.h>
 #include <time.h>
 
 #include <nanomsg/nn.h>
 #include <nanomsg/survey.h>
+#include <sodium.h>
 
+#include "selftests/support/classifier/random.h"
 #include "selftests/unit/check.h"
+#include "selftests/unit/loopback.h"
 #include "selftests/unit/secure_cluster.h"
 #include "sync/daemon/transport/xport.h"
 #include "sync/secure/address.h"
+#include "sync/secure/gate.h"
 #include "common/base/util.h"
 
 #define HOSTS	  3
@@ -142,12 +148,15 @@ static void serve(void)
 			xport_serve(hosts[i].xport, now_ms());
 }
 
-#define SERVE_UNTIL(condition, ms)                           \
-	({                                                   \
-		int64_t serve_end = now_ms() + (ms);         \
-		while (!(condition) && now_ms() < serve_end) \
-			serve();                             \
-		(condition);                                 \
+/* Returns whether the condition has come to hold. It need not go on holding. */
+#define SERVE_UNTIL(condition, ms)                                           \
+	({                                                                   \
+		int64_t serve_end = now_ms() + (ms);                         \
+		bool serve_holds;                                            \
+                                                                             \
+		while (!(serve_holds = (condition)) && now_ms() < serve_end) \
+			serve();                                             \
+		serve_holds;                                                 \
 	})
 
 static void say(struct host *from, const struct host *to, const char *text)
@@ -220,6 +229,143 @@ static void planes_open(void)
 	}
 }
 
+/* Whether a connection to this port gives up on data that stay unacknowledged. */
+static bool has_time_limit(uint16_t port)
+{
+	for (int fd = 0; fd < 256; fd++) {
+		struct sockaddr_in to = {};
+		int ms = 0;
+
+		getpeername(fd, (struct sockaddr *)&to, &(socklen_t){sizeof(to)});
+		getsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &ms, &(socklen_t){sizeof(ms)});
+		if (ntohs(to.sin_port) == port && ms > 0)
+			return true;
+	}
+	return false;
+}
+
+/* Writes a hello with a random defect. Returns its length, and counts the defect in `expected`. */
+static size_t spoil_hello(uint8_t packet[256], struct channel_counters *expected)
+{
+	const struct gate *gate = channels_gate(xport_channels(a->xport));
+	uint8_t *plain = packet + GATE_HEADROOM;
+	const uint8_t *nonce = plain - crypto_aead_xchacha20poly1305_ietf_NPUBBYTES;
+	struct writer writer;
+	size_t nr;
+
+	packet_begin(&writer, plain, 100);
+	put_u32(&writer, 8);
+	put_u32(&writer, 1);
+	put_text(&writer, "127.0.0.1:1");
+	nr = writer_used(&writer);
+	if (one_in(3)) {
+		expected->malformed++;
+		return gate_seal(gate, SECURE_HELLO, packet, below((uint32_t)nr));
+	}
+	gate_seal(gate, SECURE_HELLO, packet, nr);
+	switch (below(5)) {
+	case 0:
+		expected->unknown_type++;
+		packet[0]++;
+		break;
+	case 1:
+		expected->wrong_cluster++;
+		packet[2 + below(2)]++;
+		break;
+	case 2:
+		expected->forged++;
+		plain[below((uint32_t)nr)]++;
+		break;
+	case 3:
+		expected->truncated++;
+		return 1 + below(GATE_BYTES - 1);
+	default:
+		expected->other_protocol++;
+		CHECK_EQ(gate_open(gate, packet, nr + GATE_BYTES, &(struct reader){}), 0);
+		packet[1]++;
+		crypto_aead_xchacha20poly1305_ietf_encrypt(plain, NULL, plain, nr, packet,
+							   nonce - packet, NULL, nonce, gate->key);
+	}
+	return nr + GATE_BYTES;
+}
+
+static bool has_counted(const struct channel_counters *expected)
+{
+	const struct channel_counters *now = channels_counters(xport_channels(a->xport));
+
+	return now->malformed == expected->malformed && now->forged == expected->forged &&
+	       now->unknown_type == expected->unknown_type &&
+	       now->wrong_cluster == expected->wrong_cluster &&
+	       now->truncated == expected->truncated &&
+	       now->other_protocol == expected->other_protocol;
+}
+
+/* The test plays a peer that `a` dials, on a plain socket. */
+static struct {
+	int listener, fd;
+	struct {
+		uint64_t length;
+		uint32_t survey;
+		uint8_t packet[256];
+	} hello;
+} played = {.fd = -1};
+
+static void send_hello(void)
+{
+	if (played.hello.length)
+		send(played.fd, &played.hello, sizeof(uint64_t) + be64toh(played.hello.length),
+		     MSG_NOSIGNAL);
+}
+
+/* On a busy machine `a` may give up a connection and dial again. The new one gets the hello that is
+ * still awaited. Returns `is_done`. */
+static bool play_unless(bool is_done)
+{
+	static const uint8_t surveyor_header[8] = {0, 'S', 'P', 0, 0, NN_SURVEYOR};
+	const int fd = is_done ? -1 : accept(played.listener, NULL, NULL);
+
+	if (fd >= 0) {
+		close(played.fd);
+		played.fd = fd;
+		send(fd, surveyor_header, sizeof(surveyor_header), MSG_NOSIGNAL);
+		send_hello();
+	}
+	return is_done;
+}
+
+/* No other host has a reason to look at the process's sockets yet. */
+static void dialled_peer(void)
+{
+	played.listener = bind_place(SOCK_STREAM | SOCK_NONBLOCK);
+	TEST("a dialled connection gets a time limit for unacknowledged data")
+	{
+		SERVE_UNTIL(false, 100);
+		CHECK_EQ(listen(played.listener, 8), 0);
+		xport_send_seed(a->xport, place_text(), "?", 1);
+		CHECK(SERVE_UNTIL(play_unless(has_time_limit(ntohs(place.sin_port))), 30000));
+	}
+	TEST("each defect of a hello is counted under its own name")
+	{
+		struct channel_counters expected = *channels_counters(xport_channels(a->xport));
+
+		played.hello.survey = htobe32(0x80000001);
+		for (int i = 0; i < 60 && check_state.ok; i++) {
+			const size_t nr = spoil_hello(played.hello.packet, &expected);
+
+			played.hello.length = htobe64(sizeof(played.hello.survey) + nr);
+			send_hello();
+			CHECK(SERVE_UNTIL(play_unless(has_counted(&expected)), 30000));
+		}
+	}
+	close(played.fd);
+	close(played.listener);
+}
+
+static bool has_no_work(const struct host *host)
+{
+	return poll(&(struct pollfd){.fd = xport_fd(host->xport), .events = POLLIN}, 1, 0) == 0;
+}
+
 static void seed_is_found(void)
 {
 	TEST("a message to a seed's address finds the host there, and makes a session")
@@ -266,6 +412,11 @@ static void frames_in_order(void)
 		CHECK(COUNTER(b, frames_out_of_order) == 0);
 		CHECK(COUNTER(a, frames_lost) == 0);
 		CHECK(a->ready > 0);
+	}
+	TEST("afterwards, nothing keeps the hosts awake")
+	{
+		for (size_t i = 0; i < HOSTS; i++)
+			CHECK(SERVE_UNTIL(has_no_work(&hosts[i]), 30000));
 	}
 }
 
@@ -429,6 +580,7 @@ int main(void)
 
 	forms_of_addresses();
 	planes_open();
+	dialled_peer();
 	seed_is_found();
 	answer_comes_back();
 	known_and_unknown_addresses();

@@ -1126,6 +1126,8 @@ static void deliver(struct world *world, struct packet *packet)
 		return;
 	}
 	if (host->sync) {
+		if (world->before_delivery)
+			world->before_delivery(host, packet);
 		host->bytes_in += packet->nr + WORLD_OVERHEAD;
 		sync_on_message(host->sync, host_clock(host), packet->from, packet->bytes,
 				packet->nr);

@@ -179,6 +179,9 @@ struct world {
 	uint32_t nr_policies;
 	bool writer_doubted; /* a host has taken over, or a disk has lost an entry */
 
+	/* Optional: sees each packet that a running host is about to get. */
+	void (*before_delivery)(const struct sim_host *host, const struct packet *packet);
+
 	bool verbose;
 	char failure[256]; /* first violation, "" while all is well */
 };
