@@ -24,8 +24,8 @@
 #define SERVICE_FILE_BYTES 65536
 
 static const struct follow_reader *const readers[] = {
-	&docker_follower,  &incus_follower,  &kubernetes_follower,
-	&libvirt_follower, &podman_follower, &proxmox_follower,
+	&docker_follower, &incus_follower,  &kubernetes_follower, &libvirt_follower,
+	&lxc_follower,	  &podman_follower, &proxmox_follower,
 };
 
 enum task_kind {
@@ -123,12 +123,16 @@ static int propose_vports(struct follow *follow)
 	return follow_propose(follow);
 }
 
-/* A hook fails if a NIC of its guest lacks a usable vport, or its flows in a migration. */
+/* A hook fails if a NIC of its guest lacks a usable vport, or its flows in a migration. It logs
+ * the warnings that are printed here. */
 static int check_guest(struct follow *follow)
 {
-	dict_for_each (outcome, &follow->vports.outcomes)
+	dict_for_each (outcome, &follow->vports.outcomes) {
 		if (!outcome->usable)
 			return fail(-EINVAL, "%s", outcome->warning.text);
+		if (outcome->warning.text)
+			puts(outcome->warning.text);
+	}
 	return follow_await_copies(follow);
 }
 
@@ -147,7 +151,7 @@ static int run_for_guest(struct follow *follow)
 static int open_reader(struct follow *follow, const char *guest)
 {
 	const struct follow_reader *reader = follow->reader;
-	const int r = reader->open(follow, &follow->state);
+	const int r = reader->open ? reader->open(follow, &follow->state) : 0;
 
 	if (r < 0 || !guest)
 		return r;
@@ -176,6 +180,9 @@ static int run_task(struct follow *follow, enum task_kind task, const char *gues
 {
 	int r = 0;
 
+	if (follow->reader->only_for_hook && !guest && task != PROPOSE)
+		return fail(-EINVAL, "%s cannot be followed: install its hook, see dfw-follow(8)",
+			    follow->reader->name);
 	/* A hook uses the daemon's settings, so that both create the same vport. */
 	if (guest && task != PRINT)
 		follow->hook_only = !follow_restore_settings(follow);
@@ -248,6 +255,8 @@ static int follow_usage(FILE *out, int status)
 	      "      --print          only print the objects, as JSON\n"
 	      "      --propose        only print the missing vports, for `dfwctl vport adopt`\n"
 	      "      --guest GUEST    for hooks: only this guest, which starts here\n"
+	      "      --only-existing  with --guest: make no vport that the cluster lacks\n"
+	      "      --runs-anyway    with --guest: make its vports although that has failed\n"
 	      "      --take-ownership also follow other vports that have a guest's MAC\n"
 	      "      --confined       for the service: drop the privileges that are not needed\n"
 	      "      --hook           libvirt: only install the hook, which --setup does too\n"
@@ -398,6 +407,8 @@ int main(int argc, char **argv)
 						{"leave", 0, NULL, LEAVE},
 						{"unchain", 0, NULL, UNCHAIN},
 						{"guest", 1, NULL, 'g'},
+						{"only-existing", 0, NULL, 'e'},
+						{"runs-anyway", 0, NULL, 'a'},
 						{"take-ownership", 0, NULL, 't'},
 						{"take-over", 0, NULL, 't'}, /* its name in 0.6 */
 						{"confined", 0, NULL, 'd'},
@@ -425,6 +436,10 @@ int main(int argc, char **argv)
 			confirm = optional_time(argv);
 		else if (option == 'y')
 			agreed = true;
+		else if (option == 'e')
+			follow.only_existing = true;
+		else if (option == 'a')
+			follow.runs_anyway = true;
 		else if (option == 't')
 			follow.takes_ownership = true;
 		else if (option == 'd')
@@ -443,6 +458,8 @@ int main(int argc, char **argv)
 	else if (confirm && task != SETUP)
 		return follow_usage(stderr, EXIT_USAGE);
 	if (optind == argc || (guest && task > PRINT) || (agreed && task != END_BRIDGES))
+		return follow_usage(stderr, EXIT_USAGE);
+	if (!guest && (follow.only_existing || follow.runs_anyway))
 		return follow_usage(stderr, EXIT_USAGE);
 	if (follow.drops_privileges && (task != FOLLOW || guest || follow.takes_ownership))
 		return follow_usage(stderr, EXIT_USAGE);

@@ -14,13 +14,14 @@ Settings, as KEY=VALUE lines in /etc/default/dfw-hooks:
   DFWCTL=dfwctl
   LOG=/dev/log       the syslog socket
 
-The hooks of libvirt and Proxmox VE let dfw-follow(8) read a guest and make its vports. Where that
-follower is set up, its own settings hold in place of ADOPT and PROFILE.
+The hooks only report a guest to dfw-follow(8), which decides on its vports. Where a follower is
+set up, its own settings hold in place of ADOPT and PROFILE.
 
 An environment variable DFW_HOOK_KEY overrides the file's KEY. `dfwctl vport adopt` passes its
 instance this way.
 """
 
+import collections
 import contextlib
 import json
 import logging.handlers
@@ -35,7 +36,6 @@ SETTINGS_FILE = os.environ.get("DFW_HOOK_SETTINGS", "/etc/default/dfw-hooks")
 DFWCTL_SECONDS = 30
 FOLLOWER_SECONDS = 180  # it gives up by itself much sooner, and must get the time to roll back
 GUARD_SECONDS = 5  # until dfwd has seen a new device
-NAME_LENGTH = 63
 
 
 class Refused(Exception):
@@ -124,21 +124,8 @@ def spelled(device):
     return re.sub("[\udc80-\udcff]", lambda byte: f"/{ord(byte[0]) & 0xff:02x}", text)
 
 
-class NIC:
-    """A NIC of a machine, as its manager describes it."""
-
-    def __init__(self, machine, number, mac, device="", ips=(), tags=(), profile="", vlans=()):
-        name = re.sub(r"[^A-Za-z0-9_:-]", "_", machine)
-        self.name = name[:NAME_LENGTH] if number == 0 else f"{name[:NAME_LENGTH - 4]}:{number}"
-        self.vm, self.mac, self.device = name[:NAME_LENGTH], mac.lower(), spelled(device)
-        self.ips, self.tags = [ip.partition("/")[0] for ip in ips], list(tags)
-        self.profile, self.vlans = profile or SETTINGS["PROFILE"], [str(vlan) for vlan in vlans]
-        self.no_trunk = False  # the manager knows of trunks, and this NIC is none
-        self.limited = False  # the manager limits the rate at which the machine sends
-
-    def json(self):
-        return {"macs": [self.mac], "ips": self.ips, "tags": self.tags, "profile": self.profile,
-                "vlans": self.vlans, "vm": self.vm}
+# A NIC of a machine. `limited`: its manager limits the rate at which the machine sends.
+NIC = collections.namedtuple("NIC", "mac device limited")
 
 
 class Platform:
@@ -146,9 +133,6 @@ class Platform:
 
     def __init__(self, name, *settings):
         self.name, self.words = name, [name, f"profile={SETTINGS['PROFILE']}", *settings]
-
-    def is_followed(self):
-        return os.path.exists(f"/var/lib/dfw/{SETTINGS['INSTANCE']}/follow/{self.name}.json")
 
     def nics(self, *words, given="", warn=False):
         """The NICs of the guest that `--guest` names."""
@@ -159,72 +143,21 @@ class Platform:
                 tell(warning)
             for vport in guest.get("vports", []):
                 if vport["macs"]:
-                    tags = [f"{key}={value}" for key, value in vport["tags"].items()]
-                    profile = vport["profile"] if vport["profile"] != "default" else ""
-                    found.append(NIC(vport["name"], 0, vport["macs"][0], vport["dev"],
-                                      vport["ips"], tags, profile, vport["vlans"]))
-                    found[-1].limited, found[-1].vm = vport["limited"], vport["vm"]
+                    found.append(NIC(vport["macs"][0].lower(), spelled(vport["dev"]),
+                                     vport["limited"]))
         return found
 
-    def propose(self):
+    def propose(self, given=""):
         """Prints a line of `dfwctl vport apply` for each NIC without a vport."""
-        print(dfwctl("--propose", *self.words, program="dfw-follow"), end="")
+        print(dfwctl("--propose", *self.words, program="dfw-follow", given=given), end="")
 
-    def admit(self, guest, given=""):
+    def admit(self, guest, *options, given=""):
         """Lets the follower make the vports of a guest that starts."""
-        if self.is_followed() or SETTINGS["ADOPT"] == "yes":
-            dfwctl("--guest", guest, *self.words, program="dfw-follow", given=given)
-
-
-def found_by_mac(device):
-    """dfwd finds libvirt's devices itself, although their numbers change."""
-    return re.fullmatch(r"(vnet|macvtap)\d+", device)
-
-
-def options(vport, device):
-    """The options of `vport add` for the fields of NIC.json()."""
-    vlans = ",".join(map(str, vport.get("vlans") or []))
-    pairs = [("--mac", vport["macs"]), ("--ip", vport["ips"]), ("--tag", vport["tags"]),
-             ("--vlan", [vlans] if vlans else []),
-             ("--profile", [vport["profile"]] if vport.get("profile") else []),
-             ("--dev", [device] if device and not found_by_mac(device) else []),
-             ("--vm", [vport["vm"]] if "vm" in vport else [])]
-    return [word for option, values in pairs for value in values for word in (option, value)]
-
-
-def known_vport(nic, *scope):
-    """The vport of the NIC, on any host or with "--local" on this one; None: there is none."""
-    for vport in json.loads(dfwctl("-j", "vport", "list", *scope)):
-        if nic.mac in [mac.lower() for mac in vport.get("macs") or []]:
-            return vport
-    return None
-
-
-def adopt(nic):
-    """Makes the NIC's vport, or fetches it from the host where it is. No error when it is here."""
-    # While a vport arrives, the cluster's list still shows it with the device of its former host.
-    here = known_vport(nic, "--local")
-    vport = here or known_vport(nic)
-    if vport and vport.get("vlans") and nic.no_trunk:
-        # An operator may have set them.
-        tell(f"vport {vport['name']} keeps its VLANs {','.join(map(str, vport['vlans']))}, "
-             "although its NIC has no trunks: `dfwctl vport set --vlan ''` removes them")
-    if here:
-        if nic.device and nic.device != vport.get("dev") and not found_by_mac(nic.device):
-            dfwctl("--local", "vport", "set", vport["name"], "--dev", nic.device)
-        if nic.vlans:
-            dfwctl("--local", "vport", "set", vport["name"], "--vlan", ",".join(nic.vlans))
-        return
-    if vport:
-        # --moved keeps all that is not named here.
-        given = {"macs": vport["macs"], "ips": [], "tags": [], "vlans": nic.vlans}
-        dfwctl("vport", "add", vport["name"], *options(given, nic.device), "--moved")
-        tell(
-            f"vport {vport['name']} has come from host {vport.get('host')} "
-            "without having been prepared"
-        )
-    elif SETTINGS["ADOPT"] == "yes":
-        dfwctl("vport", "add", nic.name, *options(nic.json(), nic.device))
+        if SETTINGS["ADOPT"] != "yes":
+            options += ("--only-existing",)
+        printed = dfwctl("--guest", guest, *options, *self.words, program="dfw-follow", given=given)
+        for warning in printed.splitlines():
+            tell(warning)
 
 
 def exists(device):
@@ -255,14 +188,10 @@ def guard(nics, admit):
         admit()
     except Refused as reason:
         reasons = [str(reason)]
-    if not reasons and len(devices) == len(nics) and enforced(devices, 0):
-        return
     # A machine that runs despite the failure still needs its vports, which may hold a quarantine.
-    for nic in [] if reasons and SETTINGS["UNGUARDED"] != "allow" else nics:
-        try:
-            adopt(nic)
-        except Refused as reason:
-            reasons.append(str(reason))
+    if reasons and SETTINGS["UNGUARDED"] == "allow":
+        with contextlib.suppress(Refused):
+            admit("--runs-anyway")
     missing = devices if devices and not enforced(devices, 0 if reasons else GUARD_SECONDS) else []
     if missing and not reasons:
         reasons = open_vports(missing)
@@ -293,9 +222,9 @@ def open_ones(devices):
     return [device for device in devices if not enforced([device], 0)]
 
 
-def guard_or_allow(machine, find_nics, early=False, admit=lambda: None):
+def guard_or_allow(machine, find_nics, admit, early=False):
     """The exit status of a hook that may stop the machine from running. find_nics() returns the
-    machine's NICs. An `early` call only announces their rate limits. admit() makes
+    machine's NICs. An `early` call only announces their rate limits. admit(OPTION...) makes
     their vports."""
     try:
         nics = find_nics()

@@ -164,8 +164,9 @@ struct follow_reader {
 	 * not list all vports when one changes. */
 	bool knows_devices;
 	bool same_on_all_hosts; /* `status` names a host whose part differs */
-	/* Allocates the reader's *state. Returns 0, or fail() for invalid settings. An unreachable
-	 * platform is not an error. */
+	bool only_for_hook;	/* it knows only what a hook tells it, and so cannot follow */
+	/* Optional: allocates the reader's *state. Returns 0, or fail() for invalid settings. An
+	 * unreachable platform is not an error. */
 	int (*open)(struct follow *follow, void **state);
 	/* Reports changed objects with follow_put() and follow_remove(), without blocking for long.
 	 * Called every second, and when the descriptor of follow_wake_on() is readable. Returns 0
@@ -266,6 +267,7 @@ extern const struct follow_reader docker_follower;
 extern const struct follow_reader incus_follower;
 extern const struct follow_reader kubernetes_follower;
 extern const struct follow_reader libvirt_follower;
+extern const struct follow_reader lxc_follower;
 extern const struct follow_reader podman_follower;
 extern const struct follow_reader proxmox_follower;
 

@@ -181,7 +181,9 @@ struct follow {
 	bool one_guest; /* run by a guest's start hook, so only that guest has been read */
 	/* run only by hooks, without the service: settings that the platform omits are kept */
 	bool hook_only;
-	bool leaves; /* remove the follower's vports, apart from those in `spared` */
+	bool only_existing; /* with `hook_only`: a NIC gets no vport unless the cluster has one */
+	bool runs_anyway;   /* the hook cannot stop the guest, so its vports wait for nothing */
+	bool leaves;	    /* remove the follower's vports, apart from those in `spared` */
 	struct string_list spared;
 	bool drops_privileges;
 	bool differs_from_service; /* this run has another instance or settings than the service */

@@ -345,7 +345,7 @@ static int begin_arrival(const struct vport_task *task)
 	struct follow *follow = task->pass->follow;
 	int r;
 
-	if (!vport->status.held || !source || !source->status.attached)
+	if (!vport->status.held || !source || !source->status.attached || follow->runs_anyway)
 		return adopt_connections(task);
 	if (existing_is_expected(follow, vport)) {
 		if (follow->one_guest)
@@ -418,20 +418,29 @@ static int finish_arrival(const struct vport_task *task)
 
 /* ---- A vport that this host lacks ------------------------------------------------------------ */
 
+/* Returns all that an operator's vport takes from its NIC: the device's name, which is specific to
+ * the host, and the VLANs of a trunk. */
+static struct vport_update device_settings(const struct nic *nic)
+{
+	const struct vport_update *wanted = &nic->wanted.settings;
+	struct vport_update settings = {};
+
+	if (!device_is_found_by_mac(wanted->dev))
+		settings.dev = wanted->dev;
+	if (wanted->vlans && wanted->vlans->nr > 0)
+		settings.vlans = wanted->vlans;
+	return settings;
+}
+
 /* Fetches the vport of another host, without its flows. */
 static int fetch_vport(struct vport_task *task, const struct vport_info *remote)
 {
-	const char *dev = task->nic->wanted.settings.dev;
-
 	task->base.target.name = remote->name;
 	task->base.moved = true;
 	task->former = remote;
 	if (!belongs_to_operator(task->pass, remote))
 		return check_and_write(task, remote);
-	/* An operator's vport keeps all settings except its device name, which is specific to the
-	 * old host. */
-	if (!device_is_found_by_mac(dev))
-		task->base.update.dev = dev;
+	task->base.update = device_settings(task->nic);
 	return follow_command(task->pass->follow, vport_add, &task->base);
 }
 
@@ -466,13 +475,15 @@ static int provide_vport(struct vport_task *task)
 	remote = find_vport(task, vports_elsewhere(task->pass));
 	if (remote && (!task->runs || dict_has(&follow->vports.expected, remote->name)))
 		return VPORT_NOT_NEEDED;
+	if (!remote && !task->former && follow->hook_only && follow->only_existing)
+		return fail(-ENOENT, "it has no vport: `dfwctl vport add` makes one");
 
 	/* A host without capacity must not take the vport of a guest that still runs on the source
 	 * host. */
 	migrates_live = remote && remote->status.attached && nic_arrives(task);
 	if ((!task->runs || migrates_live) && !reserve_rule_sets(task))
 		return fail(-ENOSPC, "it has no vport yet: " HOST_IS_FULL, follow->vports.max_nics);
-	if (migrates_live) {
+	if (migrates_live && !follow->runs_anyway) {
 		const int r = arrival_begin(task, remote);
 
 		if (r == 0)
@@ -584,6 +595,46 @@ static int update_held_vport(struct vport_task *task)
 	return finish_arrival(task);
 }
 
+/* Puts an operator's vport on the device of a guest that starts. */
+static int connect_operators_vport(const struct vport_task *task)
+{
+	const struct vport_info *vport = task->vport;
+	const char *present = vport->status.settings.dev;
+	struct vport_edit_arguments edit = {.target.name = vport->name,
+					    .update = device_settings(task->nic)};
+
+	if (streq(edit.update.dev, present))
+		edit.update.dev = NULL;
+	if (vport->status.attached && if_nametoindex(present)) {
+		if (!edit.update.dev)
+			return 0;
+		return fail(-EEXIST, "vport %s has its MAC, and filters %s", vport->name, present);
+	}
+	if (!edit.update.dev && !edit.update.vlans)
+		return 0;
+	return follow_command(task->pass->follow, vport_set, &edit);
+}
+
+/* Without the service, a vport keeps what its guest leaves empty, since an operator may have set
+ * it. Returns fail() with a warning if that leaves a trunk open, or else 0. */
+static int warn_of_kept_vlans(const struct vport_task *task)
+{
+	const struct wanted_vport *wanted = &task->nic->wanted;
+	const struct vport_info *vport = dict_get(&task->pass->here->by_name, task->vport->name);
+	const bool is_no_trunk = wanted->settings.vlans && wanted->settings.vlans->nr == 0;
+	struct string_list kept = {};
+
+	if (!vport || !is_no_trunk || wanted->overridable || !vport->status.settings.vlans.nr)
+		return 0;
+	list_for_each (vlan, &vport->status.settings.vlans)
+		strings_add(task->arena, &kept,
+			    string_or(vlan->text, arena_printf(task->arena, "%d", (int)vlan->id)));
+	return fail(-ECANCELED,
+		    "vport %s keeps its VLANs %s, although its NIC has no trunks: `dfwctl vport "
+		    "set --vlan ''` removes them",
+		    vport->name, strings_joined(task->arena, &kept, ","));
+}
+
 static int update_vport(struct vport_task *task)
 {
 	const struct vport_info *vport = task->vport;
@@ -597,7 +648,7 @@ static int update_vport(struct vport_task *task)
 		return fail(-EAGAIN, "dfwd is adding or removing vport %s", vport->name);
 	if (belongs_to_operator(pass, vport)) {
 		if (follow->one_guest)
-			return 0;
+			return connect_operators_vport(task);
 		if (vport->status.held && !task->nic->wanted.in_launcher)
 			update_held_vport(task);
 		return fail(-EEXIST, "an operator's vport, %s, has its MAC: see --take-ownership",
@@ -630,17 +681,20 @@ int nic_reconcile(struct vport_pass *pass, const struct nic *nic)
 		.nic = nic,
 		.runs = pass->follow->one_guest || nic_runs_here(nic),
 	};
+	int r;
 
 	task.vport = find_vport(&task, pass->here);
 	if (pass->follow->reader->knows_devices) {
-		const int r = launcher_free_device(&task);
-
+		r = launcher_free_device(&task);
 		if (r != 0)
 			return r;
 	}
 	if (!task.vport)
 		task.vport = find_predecessor(&task);
-	if (task.vport)
-		return update_vport(&task);
-	return provide_vport(&task);
+	if (!task.vport)
+		return provide_vport(&task);
+	r = update_vport(&task);
+	if (r == 0 && task.vport && pass->follow->hook_only)
+		return warn_of_kept_vlans(&task);
+	return r;
 }

@@ -266,7 +266,7 @@ static int reconcile(struct follow *follow)
 		follow_forget_vports(follow);
 	/* Create no vports until the follower's rules are installed, since running VMs would be
 	 * filtered by the wrong policy. */
-	if (!follow->tiers.present)
+	if (!follow->tiers.present && !follow->runs_anyway)
 		return fail(-EAGAIN, "%s", string_or(why, "the policy lacks the follower's tiers"));
 	if (follow->vports.stale)
 		r = follow_vports(follow);

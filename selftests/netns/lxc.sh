@@ -116,3 +116,20 @@ hooked_up() {
 it "the container starts again with another device, and has its vport there" hooked_up
 new() { stop "$C"1 && ctl vport del "$C"1 >/dev/null && start "$C"1 && guarded && enforced; }
 it "a new container gets a vport by its configuration" new
+second_nic() {
+    local config=$TMP/lxc/${C}1/config lines
+    ctl vport set "$C"1 --tag +env=test >/dev/null && stop "$C"1 || return 1
+    lines=$(sed -n '/address/d; s/77:01/78:01/; s/net\.0/net.1/p' "$config")
+    echo "$lines" >>"$config" && start "$C"1 &&
+        ctl -j vport list | jq -e 'map([.vm_id, .tags.env]) | length == 2 and
+            unique == [["lxc/020000007701", "test"]]' >/dev/null ||
+        because "${FAIL_REASON:-$(ctl vport list)}"
+}
+it "an operator's tag outlasts a restart, and a new NIC gets it" second_nic
+only_existing() {
+    stop "$C"1 && DFW_HOOK_ADOPT=no start "$C"1 && stop "$C"1 &&
+        ctl vport del "$C"1:1 >/dev/null && DFW_HOOK_ADOPT=no not start "$C"1
+}
+it "with ADOPT=no, a container starts only with vports that exist" only_existing
+it "dfw-follow refuses to follow LXC" \
+    refuses 1 "install its hook" in_host "$BUILD/dfw-follow" -i "$ID" lxc --once
