@@ -62,15 +62,17 @@ OPERATION_DECLARE(locate, locate_arguments, vport_location);
 RECORD_DECLARE(member_health, MEMBER_HEALTH_FIELDS);
 
 /* What a host reports about itself when another host runs cluster-status. */
-#define MEMBER_REPORT_FIELDS(F)                                                          \
-	F(member_health, health, VIEWER, "", .embedded = true)                           \
-	F(optional_string, error, VIEWER, "why it does not follow the cluster")          \
-	F(u32, prepared, VIEWER, "the generation that it has prepared", .key = "staged") \
-	F(u32, active, VIEWER, "the active generation on it")                            \
-	F(string, object, VIEWER, "the hash of its policy")                              \
-	F(string, head, VIEWER, "the hash of its cluster log")                           \
-	F(u32, flipped, VIEWER, "the generation that it activated last")                 \
-	F(i64, flipped_ago_us, VIEWER, "time since then")                                \
+#define MEMBER_REPORT_FIELDS(F)                                                                  \
+	F(member_health, health, VIEWER, "", .embedded = true)                                   \
+	F(optional_string, error, VIEWER, "why it does not follow the cluster")                  \
+	F(u32, prepared, VIEWER, "the generation that it has prepared", .key = "staged")         \
+	F(u32, active, VIEWER, "the active generation on it")                                    \
+	F(string, object, VIEWER, "the hash of its policy")                                      \
+	F(string, head, VIEWER, "the hash of its cluster log")                                   \
+	F(i64, published, VIEWER, "the version of its own entries in the registry")              \
+	F(optional_i64, received, VIEWER, "the sum of the versions that it has of living hosts") \
+	F(u32, flipped, VIEWER, "the generation that it activated last")                         \
+	F(i64, flipped_ago_us, VIEWER, "time since then")                                        \
 	F(i64, clock_ms, VIEWER, "its time, since 1970")
 RECORD_DECLARE(member_report, MEMBER_REPORT_FIELDS);
 

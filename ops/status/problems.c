@@ -15,6 +15,7 @@
 #include "ops/cluster/cluster_contact.h"
 #include "ops/rpc/instance.h"
 #include "ops/policy/preflight.h"
+#include "ops/status/vport_lag.h"
 #include "ops/status/problems.h"
 
 #define DAY_S	       86400
@@ -661,12 +662,19 @@ static int ask_cluster(const struct dfw_context *context, struct findings here,
 	struct query_outcome_list outcomes;
 	struct shared_parts parts = {};
 	struct cluster_status cluster;
+	struct string_list lagging;
 	int r = read_cluster(context, here.arena, &cluster);
 
 	if (r < 0)
 		return r;
 	judge_cluster(here, &cluster);
 	judge_ca(on_host(here, NULL), context->instance, &cluster);
+	lagging = vport_lag_find_hosts(context, here.arena, &cluster);
+	list_for_each (host, &lagging)
+		if (!problems_have(here.list, PROBLEM_LAG, *host))
+			add_problem(on_host(here, *host), PROBLEM_LAG,
+				    "it lacks changes of other hosts' vports, so its rules may "
+				    "miss their addresses");
 	r = operation_invoke(ask, context, here.arena, &request, &outcomes);
 	list_for_each (outcome, &outcomes) {
 		if (outcome->answer)

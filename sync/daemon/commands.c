@@ -50,6 +50,30 @@ static struct string_list list_unsaved(const struct syncd *d, struct arena *aren
 	return list;
 }
 
+struct version_sum {
+	const struct syncd *d;
+	uint64_t sum;
+};
+
+static void add_members_version(void *data, const struct member_record *member)
+{
+	struct version_sum *all = data;
+
+	if (member->state < MEMBER_DEAD && !cluster_bans(all->d, member->host))
+		all->sum += sync_version(all->d->cluster.sync, member->host);
+}
+
+/* See ops/status/vport_lag.c. Other hosts' entries do not count while dfwd awaits all of them. */
+static void report_versions(const struct syncd *d, struct member_report *report)
+{
+	struct version_sum all = {d, sync_version(d->cluster.sync, d->cluster.host)};
+
+	report->published = (int64_t)all.sum;
+	if (!d->remote.resend)
+		sync_each_member(d->cluster.sync, add_members_version, &all);
+	report->received = SOME_I64((int64_t)all.sum);
+}
+
 static int report_host(struct syncd *d, struct control_call *call, struct arena *arena,
 		       const struct empty *arguments)
 {
@@ -68,7 +92,7 @@ static int report_host(struct syncd *d, struct control_call *call, struct arena 
 	const struct host_info info =
 		d->cluster.sync ? *sync_own_info(d->cluster.sync) : (struct host_info){};
 	char object[DIGEST_TEXT_LEN], head[DIGEST_TEXT_LEN];
-	const struct member_report report = {
+	struct member_report report = {
 		.health = health,
 		.error = decisions_error(d),
 		.prepared = info.prepared.number,
@@ -81,6 +105,8 @@ static int report_host(struct syncd *d, struct control_call *call, struct arena 
 	};
 
 	(void)arguments;
+	if (d->cluster.sync && !d->cluster.leave_ms)
+		report_versions(d, &report);
 	control_result(host, call, &report);
 	return 0;
 }

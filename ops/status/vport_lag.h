@@ -1,0 +1,13 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_OPS_VPORT_LAG_H
+#define DFW_OPS_VPORT_LAG_H
+
+#include "ops/cluster/cluster_records.h"
+
+/* Waits a few seconds at most until each host has the changes of vports that the others had
+ * published before the call. Returns the names of the hosts that still lack some. It finds none
+ * while a member of `cluster` is down or silent, which is an error by itself. */
+struct string_list vport_lag_find_hosts(const struct dfw_context *context, struct arena *arena,
+					const struct cluster_status *cluster);
+
+#endif
