@@ -108,6 +108,15 @@ static void explain_reason(const struct logged_drop_list *drops, const struct re
 		printf("  ... and the same for %zu more.\n", said.nr - MAX_ADVICES);
 }
 
+/* Whether a VM has sent from an address that is not its own, as every router does. */
+static bool has_foreign_source(const struct logged_drop_list *drops)
+{
+	list_for_each (drop, drops)
+		if (streq(drop->packet.reason, reason_texts[DFW_REASON_SOURCE_ADDRESS].name))
+			return true;
+	return false;
+}
+
 static enum exit_status save_drops(const char *path, const char *vport,
 				   const struct logged_drop_list *drops)
 {
@@ -170,6 +179,9 @@ static enum exit_status show_drops(const struct invocation *call, struct arena *
 	if (text && given(call, "--verbose"))
 		for (size_t i = 0; i < DFW_REASON_COUNT; i++)
 			explain_reason(&drops, &reason_texts[i]);
+	else if (text && !table_is_csv() && has_foreign_source(&drops))
+		puts("A VM may send only from its own addresses: a router needs a profile with "
+		     "`guard-address off`.\n--verbose gives advice for each VM.");
 	return status;
 }
 

@@ -39,6 +39,7 @@
 #define CONTESTED_NS (8 * SECOND_NS)
 #define MOVES_MAX    5 /* moves of an address per MOVES_NS, as for MACs in RFC 7432 15.1 */
 #define MOVES_NS     (180 * SECOND_NS)
+#define HOLD_NS	     (SECOND_NS * 5 / 2) /* the least time between further moves */
 #define SEARCHES     2	/* rounds over a trunk's VLANs: without probes, then with them */
 #define SEARCH_VLANS 64 /* VLANs searched per second */
 
@@ -531,7 +532,8 @@ void learn_forget(struct learn *learn, uint32_t slot)
 
 /* ---- Moves ----------------------------------------------------------------------------------- */
 
-/* Stops an address from flapping between two VMs: each move costs both their connections. */
+/* Damps an address that flaps between two VMs: each move costs both their connections. It is
+ * not frozen, since it would stay with a VM that does not answer for it. */
 static bool moves_too_often(struct learn *learn, struct space_address address)
 {
 	uint64_t now = monotonic_ns();
@@ -541,9 +543,11 @@ static bool moves_too_often(struct learn *learn, struct space_address address)
 		recent->first_move_ns = now;
 		recent->nr_moves = 0;
 	}
-	if (recent->nr_moves >= MOVES_MAX)
+	if (now < recent->held_until_ns)
 		return true;
 	recent->nr_moves++;
+	if (recent->nr_moves >= MOVES_MAX)
+		recent->held_until_ns = now + HOLD_NS;
 	return false;
 }
 
@@ -837,7 +841,8 @@ static void tell_refusal(struct vport *vport, const struct claim *claim,
 	case OUTCOME_UNSTEADY:
 		event->owner = decision->owner;
 		snprintf(why, sizeof(why),
-			 "it went from vport to vport %d times within %llu s, and stays with %s",
+			 "it went from vport to vport %d times within %llu s, and stays with %s "
+			 "for a moment",
 			 MOVES_MAX, MOVES_NS / SECOND_NS, decision->owner);
 		break;
 	default:
@@ -954,6 +959,10 @@ static void settle_claim(const struct vports *vports, const struct claim *claim,
 		.vlan = claim->vlan,
 		.searches = SEARCHES,
 	};
+	/* Hear of the lease's first use, after which the VM may be asked: see is_probing(). */
+	if (claim->what == DFW_CLAIM_GIVEN)
+		set_probe(vports->object, claim->slot, &claim->address, DFW_PROBE_TO_VM,
+			  DFW_PROBE_OPEN);
 	probe = probe_of(vport, &claim->address, claim->vlan, claim->mac);
 	/* The guard has dropped the VM's own announcement. */
 	if (claim->what == DFW_CLAIM_USED && guards_addresses(vport) && ask_announce(&probe) < 0)
@@ -1007,7 +1016,8 @@ static struct claim question_after(const struct claim *claim, uint64_t delay_ns)
 }
 
 /* A new master of VRRP announces its address while the previous one may still answer for it, and
- * repeats that only after seconds. So a claim to another VM's address gets a second try. */
+ * repeats that only after seconds. So a claim to another VM's address gets a second try, and
+ * so does one that has been damped. */
 static void retry_claim(struct learn *learn, const struct claim *claim,
 			const struct claim_decision *decision)
 {
@@ -1015,6 +1025,8 @@ static void retry_claim(struct learn *learn, const struct claim *claim,
 	const uint64_t now = monotonic_ns();
 	struct recent_address *recent;
 
+	if (decision->outcome == OUTCOME_UNSTEADY && learn->nr < LEARN_CLAIMS)
+		learn->claims[learn->nr++] = question_after(claim, ANSWER_NS);
 	if (decision->outcome != OUTCOME_TAKEN && decision->outcome != OUTCOME_IN_USE)
 		return;
 	if (claim->leased || (!claim->kept && !find_running_holder(learn->realised, vport, claim)))

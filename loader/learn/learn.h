@@ -50,7 +50,8 @@ struct recent_address {
 	uint64_t sent_ns;    /* when the VM in `sent_slot` last sent from it unasked */
 	uint32_t sent_slot;
 	uint64_t first_move_ns;
-	uint32_t nr_moves; /* moves between vports since `first_move_ns` */
+	uint64_t held_until_ns; /* it has moved too often, and stays until then */
+	uint32_t nr_moves;	/* moves between vports since `first_move_ns` */
 };
 
 struct learn {

@@ -351,21 +351,21 @@ static void test_without_guard(void)
 
 static void test_limits(void)
 {
-	TEST("an address moves at most five times in three minutes")
+	TEST("after five moves an address waits a moment, and then moves without a new "
+	     "announcement")
 	{
 		begin("", "");
 		for (int moves = 0; moves <= 5; moves++) {
 			CHECK(takes(1 + moves % 2, 110));
 			has[1 + moves % 2][110] = false;
 		}
-		CHECK(!takes(1, 110) && has_logged("5 times within 180 s, and stays with vm2"));
-		world_is_sleepy = true;
-		poll(NULL, 0, 170000);
-		world_is_sleepy = false;
+		has[1][110] = true;
+		passes(1, false, reply(using(1, 110), everyone));
 		live(1000);
-		CHECK(!takes(1, 110));
-		live(3000);
-		CHECK(takes(1, 110));
+		CHECK(owns(2, 110));
+		CHECK(has_logged("5 times within 180 s, and stays with vm2"));
+		live(2000);
+		CHECK(owns(1, 110));
 	}
 	TEST("a VM at its limit of addresses gets another only when it has given one up")
 	{
@@ -418,6 +418,16 @@ static void test_sources(void)
 		CHECK(!owns(1, 116) && owns(1, 117) && !takes(2, 117));
 		live(10000);
 		CHECK(owns(1, 117) && !asked[117] && !announced[117]);
+	}
+	TEST("a new lease that was used and given up goes to the next VM at once")
+	{
+		begin("", "");
+		CHECK(leases(122, 5));
+		live(1000);
+		CHECK(takes(1, 122));
+		CHECK(!takes(2, 122));
+		has[1][122] = false;
+		CHECK(takes(2, 122));
 	}
 	TEST("without guard-address, a forged lease gives a VM no address")
 	{
@@ -606,6 +616,7 @@ static void test_readiness(void)
 		CHECK(!has_words(printed, "source-address  10.77.0.161"));
 		CHECK(!has_words(printed, "arp-spoof"));
 		CHECK(shows("drops --verbose", "a router needs"));
+		CHECK(shows("drops", "a router needs"));
 	}
 }
 

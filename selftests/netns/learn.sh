@@ -253,21 +253,17 @@ full_claimant() {
         ctl vport set vm1 --ip "${VM_IP[1]}" >/dev/null
 }
 it "a vport that has no space for an address does not take it from another" full_claimant
-# A contested address changes its owner five times within three minutes, then stays.
-unsteady() {
+fails_over_often() {
     local turn
     ctl vport set vm1 --profile learns >/dev/null && ctl vport set vm2 --forget all >/dev/null ||
         return 1
-    for turn in 1 2 1 2 1 2; do
+    for turn in 1 2 1 2 1 2 1; do
         own_address $turn 10.77.0.240 && speaks $turn 10.77.0.240 "$WIRE_IP" &&
             until_true 30 has vm$turn learned_ips 10.77.0.240 && lose_address $turn 10.77.0.240 ||
             return 1
     done
-    own_address 1 10.77.0.240 && mute 1 10.77.0.240 "$WIRE_IP" && told 10.77.0.240 unsteady &&
-        has vm2 learned_ips 10.77.0.240 && lose_address 1 10.77.0.240
 }
-it "an address that goes from vport to vport too often stays with the last, and is unsteady" \
-    unsteady
+it "an address still follows its VM after five moves" fails_over_often
 if ! busybox --list 2>/dev/null | grep -qx udhcpc || ! busybox --list | grep -qx udhcpd; then
     skip "a DHCP ACK teaches the address that it gives" "needs busybox with udhcpc and udhcpd"
     exit
