@@ -485,7 +485,7 @@ int serve_vport_set(struct dfwd *d, const json_t *arguments, struct reply *reply
 /* ---- vport-confirm, vport-del and vport-open ------------------------------------------------- */
 
 static int confirm_vport(const struct dfwd_request *request, struct arena *arena,
-			 const struct vport_name_arguments *arguments,
+			 const struct vport_confirm_arguments *arguments,
 			 struct vport_confirmation *result)
 {
 	struct vport *vport = vports_find(&request->d->vports, arguments->name);

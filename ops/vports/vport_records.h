@@ -271,6 +271,10 @@ TYPE_DECLARE(tag_changes, struct string_map);
 #define VPORT_EDIT_ARGUMENTS_FIELDS(F)                                                           \
 	F(vport_target, target, TENANT, "", .embedded = true)                                    \
 	F(vport_update, update, TENANT, "", .embedded = true)                                    \
+	F(boolean, nic, TENANT,                                                                  \
+	  "vport-set: only that vport; otherwise tags, mode, pin and learn take a VM's name or " \
+	  "id",                                                                                  \
+	  .omit_empty = true)                                                                    \
 	F(tag_changes, tag_changes, TENANT, "sets single tags; null removes one")                \
 	F(optional_string_list, forget, OPERATOR,                                                \
 	  "vport-set: learned addresses to forget, or [\"all\"]")                                \
@@ -303,22 +307,30 @@ RECORD_DECLARE(vport_reading, VPORT_READING_FIELDS);
 
 OPERATION_DECLARE(vport_read_back, vport_name_arguments, vport_reading);
 
-#define VPORT_EDIT_RESULT_FIELDS(F)                                                    \
-	F(vport_reading, now, TENANT, "", .embedded = true)                            \
-	F(boolean, changed, TENANT, "false: the vport was like this already")          \
-	F(optional_string, opened, TENANT,                                             \
-	  "its previous device, if nothing filters that any more", .omit_empty = true) \
-	F(boolean, unconfirmed, TENANT,                                                \
+#define VPORT_EDIT_RESULT_FIELDS(F)                                                              \
+	F(vport_reading, now, TENANT, "", .embedded = true)                                      \
+	F(boolean, changed, TENANT, "false: the vport was like this already")                    \
+	F(optional_string, opened, TENANT,                                                       \
+	  "its previous device, if nothing filters that any more", .omit_empty = true)           \
+	F(string_list, vports, TENANT, "through the API: all NICs of the VM, if it has several", \
+	  .refers_to = REF_VPORT, .omit_empty = true)                                            \
+	F(boolean, unconfirmed, TENANT,                                                          \
 	  "true: the cluster has yet to confirm that this host owns it", .omit_empty = true)
 RECORD_DECLARE(vport_edit_result, VPORT_EDIT_RESULT_FIELDS);
 OPERATION_DECLARE(vport_add, vport_edit_arguments, vport_edit_result);
 OPERATION_DECLARE(vport_set, vport_edit_arguments, vport_edit_result);
 
+#define VPORT_CONFIRM_ARGUMENTS_FIELDS(F)                                                       \
+	F(string, name, OPERATOR, "name of the vport", .required = true)                        \
+	F(boolean, nic, OPERATOR, "only that vport; otherwise `name` may be a VM's name or id", \
+	  .omit_empty = true)
+RECORD_DECLARE(vport_confirm_arguments, VPORT_CONFIRM_ARGUMENTS_FIELDS);
+
 #define VPORT_CONFIRMATION_FIELDS(F)                 \
 	F(string, name, VIEWER, "name of the vport") \
 	F(boolean, changed, VIEWER, "false: it was confirmed before")
 RECORD_DECLARE(vport_confirmation, VPORT_CONFIRMATION_FIELDS);
-OPERATION_DECLARE(vport_confirm, vport_name_arguments, vport_confirmation);
+OPERATION_DECLARE(vport_confirm, vport_confirm_arguments, vport_confirmation);
 OPERATION_DECLARE(vport_grant, vport_name_arguments, vport_grant);
 
 #define VPORT_DELETION_FIELDS(F)                                                              \

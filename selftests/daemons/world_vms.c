@@ -66,18 +66,39 @@ static bool is_open(struct nic nic)
 	return passes_on(nic, 7000);
 }
 
-static bool editor_quarantines(const char *name)
+/* Returns the result of a call of the API on h0, or NULL. An editor has the tier "acme". */
+static json_t *api_calls(enum user_role role, const char *operation, const char *arguments)
 {
 	const char *tier = "acme";
 	const struct api_user user = {
-		.name = tier, .role = USER_EDITOR, .tiers = {.items = &tier, .nr = 1}, .id = tier};
-	_cleanup_json_ json_t *reply = NULL;
+		.name = tier, .role = role, .tiers = {.items = &tier, .nr = 1}, .id = tier};
+	char *json = arena_strdup(&arena, arguments);
+	json_t *reply = NULL;
 
+	for (char *quote = json; (quote = strchr(quote, '\''));)
+		*quote = '"';
 	on(0);
-	access_call(&(struct dfw_context){.instance = "t"}, &user, "quarantine",
-		    json_pack("{s:s}", "name", name), &reply);
+	access_call(&(struct dfw_context){.instance = "t"}, &user, operation,
+		    json_loads(json, 0, NULL), &reply);
 	poll(NULL, 0, SPREAD_MS);
-	return json_object_get(reply, "result");
+	return json_object_get(arena_take_json(&arena, reply), "result");
+}
+
+static json_t *api_sets(const char *arguments)
+{
+	return api_calls(USER_OPERATOR, "vport-set", arguments);
+}
+
+static bool has_shape(const json_t *result, const char *wanted)
+{
+	_cleanup_free_ char *json = json_dumps(result, JSON_COMPACT);
+
+	return json && or_show(has_json(json, wanted), json);
+}
+
+static bool editor_quarantines(const char *name)
+{
+	return api_calls(USER_EDITOR, "quarantine", text("{'name':'%s'}", name));
 }
 
 static void test_names(void)
@@ -330,6 +351,55 @@ static void test_rights(void)
 	}
 }
 
+static void test_api(void)
+{
+	TEST("the API's tags take the name or id of a VM, or one NIC")
+	{
+		const struct nic first = plug(1, "blog", ""),
+				 second = plug(1, "blog:1", "--vm blog");
+
+		CHECK(has_shape(api_sets("{'name':'blog','tags':{'role':'web'},'dry_run':true}"),
+				"{'vports':['blog','blog:1']}"));
+		CHECK(!api_sets("{'name':'blog','tags':{'role':'web'},'ips':['10.77.0.99']}"));
+		CHECK(!passes_on(first, 80));
+		CHECK(api_sets("{'name':'blog','nic':true,'tags':{'role':'web'}}"));
+		CHECK(passes_on(first, 80));
+		CHECK(!passes_on(second, 80));
+		CHECK(has_shape(api_sets("{'name':'blog','tags':{'role':'web'}}"),
+				"{'changed':true}"));
+		CHECK(passes_on(second, 80));
+		CHECK(api_sets("{'name':'manual/blog','tag_changes':{'role':null}}"));
+		CHECK(!passes_on(first, 80));
+		CHECK(!passes_on(second, 80));
+	}
+	TEST("so do its mode and its confirmation")
+	{
+		struct nic second;
+
+		plug(1, "forge", "");
+		second = plug(1, "forge:1", "--vm forge");
+		CHECK(api_sets("{'name':'forge','mode':'monitor'}"));
+		CHECK(passes_on(second, 22));
+		CHECK(api_sets("{'name':'forge','mode':'enforce','confirm':10}"));
+		CHECK(api_calls(USER_OPERATOR, "vport-confirm", "{'name':'forge'}"));
+		poll(NULL, 0, 10000);
+		CHECK(!passes_on(second, 22));
+	}
+	TEST("the API refuses an ambiguous name, and an editor tags only its own NICs")
+	{
+		plug(1, "crm", "--vm crm --vm-id pve/30 --tag app=acme");
+		plug(1, "crm:1", "--vm crm --vm-id pve/30 --tag app=other");
+		plug(1, "crm:2", "--vm crm --vm-id pve/30 --tag app=acme");
+		plug(1, "crm-2", "--vm crm --vm-id pve/31");
+		CHECK(!api_sets("{'name':'crm','mode':'monitor'}"));
+		CHECK(has_shape(api_calls(USER_EDITOR, "vport-set",
+					  "{'name':'crm','tag_changes':{'acme-x':'1'}}"),
+				"{'vports':['crm','crm:2']}"));
+		CHECK(!api_calls(USER_EDITOR, "vport-set",
+				 "{'name':'pve/31','tag_changes':{'acme-x':'1'}}"));
+	}
+}
+
 int main(void)
 {
 	world_is_sleepy = true;
@@ -346,5 +416,6 @@ int main(void)
 	test_quarantines();
 	test_namesakes();
 	test_rights();
+	test_api();
 	return cluster_end();
 }

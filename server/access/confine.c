@@ -329,10 +329,8 @@ static int narrow_arguments(const struct scope *scope, const struct operation *r
 	return r;
 }
 
-/* Selects among the editor's NICs what a quarantine names. Returns 0 or fail(). */
-static int select_own_vm(const struct scope *scope, struct arena *arena,
-			 const struct vm_nics *known, const json_t *arguments,
-			 struct vm_selection *vm)
+int confine_select_vm(const struct scope *scope, struct arena *arena, const struct vm_nics *known,
+		      const json_t *arguments, struct vm_selection *vm)
 {
 	struct vm_nics own = {};
 
@@ -351,7 +349,7 @@ static int confine_quarantine(const struct scope *scope, json_t *arguments)
 	const char *name = arena_strdup(&arena, json_text_or(arguments, "name", ""));
 	const struct vm_nics known = store_nics_named(scope->db, &arena, name);
 	struct vm_selection vm;
-	int r = select_own_vm(scope, &arena, &known, arguments, &vm);
+	int r = confine_select_vm(scope, &arena, &known, arguments, &vm);
 
 	if (r < 0)
 		return r;

@@ -13,7 +13,7 @@ const form = {seconds: '600'};
 export async function forEachVm(operation, names, values) {
   const errors = [];
   for (const name of names)
-    await call(operation, {name, ...values}).catch(({message}) =>
+    await call(operation, {name, nic: true, ...values}).catch(({message}) =>
       errors.push(`${name}: ${message}`),
     );
   const done = values?.dry_run ? 0 : names.length - errors.length;

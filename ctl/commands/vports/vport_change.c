@@ -5,6 +5,7 @@
 #include "ctl/cli/input.h"
 #include "common/base/json.h"
 #include "ops/policy/readiness.h"
+#include "ops/vports/vm_edit.h"
 #include "common/base/word_list.h"
 #include "libdfw/model/vports/kept_settings.h"
 #include "libdfw/model/vports/vm.h"
@@ -116,6 +117,13 @@ static enum exit_status take_field(const struct invocation *call, const struct v
 	return input_error("%s: '%s' is not UTF-8 text", field->option, text);
 }
 
+/* dfwctl has found the NICs of a VM itself, so an API must not do that again. */
+static void name_one_nic(json_t *arguments)
+{
+	if (remote_api_in_use())
+		json_object_set_new(arguments, "nic", json_true());
+}
+
 enum exit_status vport_arguments(const struct invocation *call, json_t *arguments)
 {
 	json_t *others = given_arguments(call, call->command->operation);
@@ -125,7 +133,10 @@ enum exit_status vport_arguments(const struct invocation *call, json_t *argument
 		status = take_field(call, &vport_fields[i], arguments);
 		json_object_del(others, vport_fields[i].key);
 	}
+	json_object_del(others, "nic");
 	json_object_update_missing_new(arguments, others);
+	if (streq(call->command->operation, "vport-set") && vm_edit_is_for_all_nics(arguments))
+		name_one_nic(arguments);
 	return status;
 }
 
@@ -566,6 +577,14 @@ static void omit_unused_nics(const struct invocation *call, struct arena *arena,
 		*names = used;
 }
 
+static const char *option_of_key(struct arena *arena, const char *key)
+{
+	for (size_t i = 0; i < nr_vport_fields; i++)
+		if (streq(vport_fields[i].key, key))
+			return vport_fields[i].option;
+	return arena_printf(arena, "--%s", key);
+}
+
 static enum exit_status run_vport_set(const struct invocation *call)
 {
 	const bool previews = given(call, "--dry-run") && given(call, "--mode") &&
@@ -574,12 +593,11 @@ static enum exit_status run_vport_set(const struct invocation *call)
 	struct string_list names;
 	enum exit_status status;
 	const bool sets_tags_or_mode = given(call, "--tag") || given(call, "--mode");
-	const bool converts = given(call, "--pin") || given(call, "--learn");
-	const bool takes_vms = !given(call, "--nic") && (sets_tags_or_mode || converts);
 	const bool only_pins =
 		given(call, "--pin") && !sets_tags_or_mode && !given(call, "--profile");
-	const char *nic_option = NULL;
-	bool sets_any = false;
+	_cleanup_json_ json_t *arguments = must_have(json_object());
+	const char *nic_setting;
+	bool sets_any = false, takes_vms;
 
 	for (size_t i = 0; i < call->command->nr_options; i++) {
 		const char *option = call->command->options[i].name;
@@ -592,8 +610,6 @@ static enum exit_status run_vport_set(const struct invocation *call)
 			continue;
 		if (!previews && (streq(option, "--pin") || streq(option, "--learn")))
 			continue;
-		if (!streq(option, "--tag") && !streq(option, "--profile"))
-			nic_option = option;
 		if (selects_many(call))
 			return input_error("vport set: %s takes the name of one vport", option);
 		if (previews)
@@ -602,12 +618,17 @@ static enum exit_status run_vport_set(const struct invocation *call)
 	}
 	if (!sets_any)
 		return input_error("vport set: nothing to set; see `dfwctl vport set --help`");
+	status = vport_arguments(call, arguments);
+	if (status != EXIT_DONE)
+		return status;
+	takes_vms = !given(call, "--nic") && vm_edit_is_for_all_nics(arguments);
+	nic_setting = vm_edit_find_nic_setting(arguments);
 	status = select_vports(call, &arena, takes_vms, &names);
-	if (status == EXIT_DONE && nic_option && names.nr > 1)
+	if (status == EXIT_DONE && nic_setting && names.nr > 1)
 		return input_error(
 			"vport set: %s is for one NIC, but VM %s has %zu: use two commands, "
 			"or --nic",
-			nic_option, given_argument(call), names.nr);
+			option_of_key(&arena, nic_setting), given_argument(call), names.nr);
 	if (status == EXIT_DONE && only_pins && !selects_many(call) && names.nr > 1)
 		omit_unused_nics(call, &arena, &names);
 	if (status == EXIT_DONE && (previews || selects_many(call) || names.nr > 1))
@@ -776,8 +797,11 @@ RESULT_PRINTER(vport_confirm, print_confirmed_vport);
 static enum exit_status confirm_one(const struct invocation *call, json_t *results)
 {
 	_cleanup_json_ json_t *result = NULL;
-	const enum exit_status status = call_command(call, &result);
+	json_t *arguments = given_arguments(call, "vport-confirm");
+	enum exit_status status;
 
+	name_one_nic(arguments);
+	status = call_operation(call, "vport-confirm", arguments, &result);
 	json_array_append(results, result);
 	if (status != EXIT_DONE || call->json)
 		return status;
