@@ -128,7 +128,6 @@ has_vports() {
 }
 # vports_are_in POD [true, if they are held]
 vports_are_in() { until_true 60 has_vports "$@" || because "$1 lacks the VM's vports"; }
-status_says() { [[ $(nodes dfwctl "$1" status 2>&1) == *"$2"* ]]; }
 in_guest() { echo "$1; exit" | ip netns exec "$LAN" timeout 120 nc $IP 7002; }
 calls_by_name() { [[ $(in_guest "nc.openbsd -z -w 10 $PEER 443; echo \$?") == "$1" ]]; }
 stream_length() { in_guest 'wc -l </tmp/stream' | as_number; }
@@ -259,18 +258,6 @@ migrates_slowly() {
 }
 must "a slow migration keeps everything, even before KubeVirt reports its end" migrates_slowly
 
-says_why_not() {
-    local node standby
-    node=$(other_node)
-    launcher "$node" && standby=${ID:0:16}:$TARGET:$NIC && dfw "$node" quarantine "$standby" &&
-        begin_copy || return 1
-    until_true 60 status_says "$node" "cannot arrive while vport $standby is in quarantine" ||
-        because "$(nodes dfwctl "$node" status 2>&1)" || return 1
-    dfw "$node" unquarantine "$standby" && switch_over && complete_migration && all_is_kept &&
-        not status_says "$node" "cannot arrive"
-}
-must "status says why a VM cannot arrive, and it arrives once that is mended" says_why_not
-
 keeps_mode() {
     dfw "${NODE[$SOURCE]}" vport set "$VPORT" --mode monitor && migrate && opens "$LAN" $IP 7001 &&
         dfw "${NODE[$SOURCE]}" vport set "$VPORT" --mode enforce && all_is_kept
@@ -294,6 +281,16 @@ keeps_quarantine() {
         is_isolated && for_both unquarantine && is_released
 }
 it "so does a quarantine, in both networks" keeps_quarantine
+
+quarantined_by_standby() {
+    local node standby
+    node=$(other_node)
+    launcher "$node" && standby=${ID:0:16}:$TARGET:$NIC && dfw "$node" quarantine "$standby" &&
+        begin_copy && until_true 60 has_vports "$TARGET" true && closed "$LAN" $IP 7000 &&
+        switch_over && complete_migration && closed "$LAN" $IP 7000 &&
+        dfw "$node" unquarantine "$VPORT" && is_released
+}
+it "a quarantine of the target pod's NIC is that of the VM's" quarantined_by_standby
 
 # The guest's announcements are dropped, so the LAN learns its place from dfwd's.
 arrives_early() {
