@@ -256,6 +256,21 @@ static bool is_received_broadcast(const struct sighting *seen)
 	return true;
 }
 
+/* As local_is_own() of the datapath will say once the vport has learned its addresses. */
+static bool has_own_local_address(const struct sighting *seen)
+{
+	const struct dfw_vport_config *config = &seen->vport->config;
+	const struct vport_spec *spec = seen->vport->spec;
+	const struct dfw_addr *local = &seen->flow->local;
+
+	if (!config->nr_addresses && config->profile.flags & DFW_PROFILE_LEARN)
+		return !is_multicast_address(local) && !is_received_broadcast(seen);
+	if (!config->nr_addresses || (spec_is_host(spec) && local->bytes[0] != 0xff))
+		return true;
+	return spec_has(spec, local) || spec_has_learned(spec, local) ||
+	       spec_has_within(spec, local);
+}
+
 /* Fills in an aggregate at its first flow. */
 static void describe_aggregate(struct batch *batch, const struct realised *realised,
 			       const struct sighting *seen, struct aggregate *aggregate)
@@ -282,10 +297,7 @@ static void describe_aggregate(struct batch *batch, const struct realised *reali
 		.port = (uint16_t)seen->key.port,
 		.fields = seen->fields,
 		.vlan = flow->vlan,
-		.own = !seen->vport->config.nr_addresses || spec_has(spec, &flow->local) ||
-		       spec_has_learned(spec, &flow->local) ||
-		       spec_has_within(spec, &flow->local) ||
-		       (spec_is_host(spec) && flow->local.bytes[0] != 0xff),
+		.own = has_own_local_address(seen),
 		.broadcast = is_received_broadcast(seen),
 	};
 	if (memcmp(&aggregate->key.local, &flow->local, sizeof(flow->local)) == 0 && !out)

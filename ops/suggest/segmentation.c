@@ -366,10 +366,20 @@ static uint32_t *count_between_owners(const struct segmentation *graph, struct h
 {
 	const struct traffic_node *to = edge->to;
 
-	if (edge->address)
+	if (edge->address && edge->kind != EDGE_MULTICAST)
 		to = find_use(graph, edge->address)->sharers.items[0];
 	return counter_of(graph->arena, counts, id_of_owner(graph, edge->from),
 			  id_of_owner(graph, to), edge->service);
+}
+
+static bool is_among_vports(const struct traffic_edge *edge)
+{
+	return edge->from->end.inside && (edge->to->end.inside || edge->kind == EDGE_MULTICAST);
+}
+
+static bool may_be_early(const struct traffic_edge *edge)
+{
+	return is_unicast_use(edge) || edge->kind == EDGE_MULTICAST;
 }
 
 /* A vport's flows may have been logged under its address before that was known. They need no rule
@@ -379,10 +389,10 @@ static void find_early_edges(const struct segmentation *graph)
 	struct hash_table counts = {};
 
 	list_for_each (edge, &graph->edges)
-		if (is_unicast_use(*edge) && (*edge)->from->end.inside && (*edge)->to->end.inside)
+		if (may_be_early(*edge) && is_among_vports(*edge))
 			++*count_between_owners(graph, &counts, *edge);
 	list_for_each (edge, &graph->edges)
-		if (is_unicast_use(*edge) && (*edge)->from->end.inside != (*edge)->to->end.inside &&
+		if (may_be_early(*edge) && !is_among_vports(*edge) &&
 		    *count_between_owners(graph, &counts, *edge))
 			(*edge)->kind = EDGE_IMPLIED;
 }

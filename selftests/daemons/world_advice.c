@@ -118,6 +118,35 @@ static bool applies_suggestion(void)
 	return result && enforces(json_text(result, "text"));
 }
 
+/* One VM is adopted before the other, and the log is written in between. */
+static void test_early_multicast(void)
+{
+	const struct probe advert = {"10.77.0.5", "224.0.0.18", VRRP, 0, 2, 0};
+
+	TEST("a VM receives multicast before its own address and the sender's are known")
+	{
+		CHECK(enforces(PROFILE "default allow\n"));
+		CHECK(does("vport del vm1"));
+		CHECK(does("vport del vm2"));
+		CHECK(does("vport add early --dev tap1 --mac 02:00:00:00:77:01 --mode monitor"));
+		CHECK(passes_at(1, advert));
+		CHECK(shows("flow history --proto vrrp", "10.77.0.5"));
+		CHECK(adds_vport(2, "--ip 10.77.0.5 --tag app=late"));
+		CHECK(passes_at(2, advert));
+		CHECK(does("vport set early --ip 10.77.0.1"));
+	}
+	TEST("the suggestion names the sender's vport alone")
+	{
+		CHECK(shows("policy suggest", "app=late"));
+		CHECK(or_show(!strstr(printed, "10.77.0.5"), "the suggestion"));
+	}
+	TEST("a rule for the multicast address makes the receiver ready")
+	{
+		CHECK(enforces(PROFILE "allow to 224.0.0.18\ndrop service vrrp\ndefault allow\n"));
+		CHECK(shows("-j vport readiness", "{'applications':[{'multicast':0}]}"));
+	}
+}
+
 int main(int argc, char **argv)
 {
 	const int usual = check_quickly() ? 30 : 200;
@@ -190,8 +219,10 @@ int main(int argc, char **argv)
 		      !strstr(printed, "`allow"));
 		CHECK(!reaches(20, 1, 5432) && follows_advice() && reaches(20, 1, 5432));
 	}
+	test_early_multicast();
 	TEST("the advised rule makes a random packet pass")
 	{
+		CHECK(enforces(PROFILE "default drop\n"));
 		for (int i = 0; i < packets; i++)
 			if (!CHECK(advice_helps(i)))
 				break;
