@@ -283,11 +283,9 @@ struct {
 	__type(value, struct dfw_exchange);
 } exchange SEC(".maps");
 
-/* Mappable, as in the pins of release 0.5. */
 struct {
 	__uint(type, BPF_MAP_TYPE_ARRAY);
 	__uint(max_entries, DFW_MAX_UPLINKS);
-	__uint(map_flags, BPF_F_MMAPABLE);
 	__type(key, __u32);
 	__type(value, struct dfw_xdp_lease);
 } path_state SEC(".maps");

@@ -14,7 +14,7 @@
  */
 
 /* The version of the packets within a session, and of the trust bundle. Any other version is
- * refused. The releases before 0.4.0 have version 1. */
+ * refused. */
 #define PROTOCOL_VERSION 2
 
 #define WIRE_DATAGRAM	1200

@@ -260,8 +260,8 @@ DFW_STEP enum dfw_exchange_result exchange_flow(__u32 slot, const struct dfw_vpo
 		return exchange_collect(config, copy, one, flow);
 	if (copy->op == DFW_EXCHANGE_REMOVE)
 		return exchange_remove(config, copy, flow);
-	/* A SYN does not prove that a live connection is gone (reopen.h). Release 0.5 stores both
-	 * under one key. */
+	/* A SYN does not prove that a live connection is gone (reopen.h). In an upgrade, its copy
+	 * may be older than the flow here. */
 	if (copy->replaces && flow->kind == DFW_KIND_LIVE && copy->half_open &&
 	    copy->entry.flow.state == DFW_FLOW_TCP_SYN_SENT) {
 		flow_unlock(flow);

@@ -304,7 +304,6 @@ static void learn_hosts(struct authority *authority, const struct certificate *s
 	authority->daemon_answers = ask_dfwsyncd(authority, cluster_certificates, NULL, &cluster);
 	authority->writer = cluster.writer;
 	authority->sealed = cluster.sealed;
-	authority->reads_ranges = cluster.reads_ranges;
 	json_object_foreach (cluster.records, key, entry)
 		learn_record(authority, key, json_object_get(entry, "content"));
 	learn_host(authority, self);
@@ -646,8 +645,7 @@ enum exit_status authority_sign_trust_bundle(struct authority *authority)
 	if (authority_may_sign(authority) != EXIT_DONE)
 		return EXIT_FAILED;
 	seal_cluster_log(authority);
-	if (authority->reads_ranges)
-		trust_bundle_make_ranges(&authority->trust_bundle);
+	trust_bundle_make_ranges(&authority->trust_bundle);
 	authority->trust_bundle.version = trust_bundle_next_version(&authority->trust_bundle);
 	r = trust_bundle_sign(&authority->trust_bundle, authority->keys, authority->nr_keys);
 	if (r < 0)

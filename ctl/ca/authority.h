@@ -34,7 +34,6 @@ struct authority {
 	/* This host has the seal: the entry that marked the end of the cluster log when the trust
 	 * bundle was signed. */
 	bool sealed;
-	bool reads_ranges; /* the members understand trust_bundle_make_ranges() */
 	uint32_t writer;   /* the host that writes the policy; 0: unknown */
 	uint32_t revoking; /* id of the host that this command revokes permanently, or 0 */
 };

@@ -143,7 +143,7 @@ struct force given_force(const struct invocation *call)
 {
 	uint32_t bare;
 	const uint32_t named = named_checks(call, &bare);
-	/* Hosts of release 0.5 understand only the bare form. */
+	/* A host of the previous release may not know a check's name. */
 	const bool equals_bare = named == bare && __builtin_popcount(bare) == 1;
 
 	if (equals_bare || (bare && !named))

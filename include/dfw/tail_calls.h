@@ -13,7 +13,7 @@ enum dfw_tail_call {
 };
 #define DFW_PROGRAM_NAMES {"dfw_fast", "dfw_parse", "dfw_decide", "dfw_hello", "dfw_dns"}
 
-/* The map that holds them. Its pin has the same name in release 0.5. */
+/* The map that holds them. */
 #define DFW_TAIL_CALL_MAP "slow_path"
 
 /* The only slow-path program on real-time kernels where packets can preempt each other. */

@@ -34,7 +34,8 @@ struct narrow_walk {
 	void *data;
 };
 
-int64_t narrow_time_widen(uint32_t time_cs)
+/* Returns the latest past time that has these lower 32 bits, in centiseconds of CLOCK_MONOTONIC. */
+static int64_t narrow_time_widen(uint32_t time_cs)
 {
 	const int64_t now_cs = dfw_centiseconds(monotonic_ns());
 

@@ -9,9 +9,6 @@
 /* DFW_FLOWS_SINCE of release 0.6, in which a creation time has 32 bits. */
 #define NARROW_FLOWS_SINCE 26
 
-/* Returns the latest past time that has these lower 32 bits, in centiseconds of CLOCK_MONOTONIC. */
-int64_t narrow_time_widen(uint32_t time_cs);
-
 /* Calls `each` for the notes and flows in that release's pins of a vport, as flow_table_each()
  * does. Returns 0, a negative errno, or the first result of `each` that is not 0. */
 int narrow_flows_each(const char *instance, const char *vport,

@@ -21,7 +21,6 @@
 #include "common/base/log.h"
 #include "loader/kernel/maps.h"
 #include "loader/kernel/narrow_flows.h"
-#include "loader/kernel/paged_flows.h"
 #include "loader/kernel/pins_lock.h"
 #include "loader/hooks/uplink.h"
 #include "common/base/util.h"
@@ -343,8 +342,6 @@ int previous_flows(const struct previous *previous, const struct vport *vport,
 		vport_map_open(instance, name, "notes", sizeof(struct dfw_note));
 	int r;
 
-	if (flows == -ESTALE && notes == -ENOENT)
-		return paged_flows_each(instance, name, each, data);
 	if (flows == -ESTALE)
 		return narrow_flows_each(instance, name, each, data);
 	if (flows < 0)

@@ -75,8 +75,7 @@ int previous_retire(const struct object *object, struct previous *previous,
  * may be ours. `object` is ours, and loaded. Errors are logged. */
 int previous_finish(const struct object *object);
 
-/* As flow_table_each(), for a vport's flows and notes. Release 0.5 may have two flows with one key,
- * a half-open and a confirmed one. */
+/* As flow_table_each(), for a vport's flows and notes. */
 int previous_flows(const struct previous *previous, const struct vport *vport,
 		   int (*each)(const struct dfw_flow_entry *entry, void *data), void *data);
 

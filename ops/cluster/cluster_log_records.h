@@ -82,7 +82,6 @@ RECORD_DECLARE(certified_host, CERTIFIED_HOST_FIELDS);
 	F(u32, writer, OPERATOR, "the id of the host that writes the policy")                \
 	F(certified_host_list, hosts, OPERATOR, "the members, this host first")              \
 	F(json, records, OPERATOR, "the newest entry of the log about each host, by its id") \
-	F(boolean, reads_ranges, OPERATOR, "true: no member is known to be of release 0.5")  \
 	F(boolean, sealed, OPERATOR, "true: this host has the seal that the trust bundle names")
 RECORD_DECLARE(cluster_certificates, CLUSTER_CERTIFICATES_FIELDS);
 

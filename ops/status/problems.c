@@ -436,7 +436,7 @@ static void judge_ca(struct findings at, const char *instance, const struct clus
 		add_problem(
 			at, PROBLEM_RIVAL_CA,
 			"two copies of the CA have signed trust bundles; the revocations of both "
-			"hold, but not yet on hosts of release 0.5");
+			"hold");
 	if (cluster->joining || ca_is_here(instance))
 		return;
 	list_for_each (host, &cluster->hosts) {

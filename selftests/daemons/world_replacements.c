@@ -59,7 +59,7 @@ static bool remembers(int number, size_t nr)
 
 static void test_purge(void)
 {
-	TEST("the CA writes no ranges while it cannot tell the release of an absent host")
+	TEST("after many replacements, no host keeps a record of a forgotten one")
 	{
 		on(2);
 		CHECK(adds_vport(2, "") && is_done_by_ca("cluster invite nodes --reusable"));
@@ -72,16 +72,6 @@ static void test_purge(void)
 		poll(NULL, 0, SETTLE_MS);
 		for (int id = HOSTS + 1; id <= HOSTS + TRUST_BUNDLE_SINGLES && check_state.ok; id++)
 			CHECK(say(ctl("cluster forget %d --force", id)));
-		poll(NULL, 0, 2 * SETTLE_MS);
-		CHECK(remembers(0, HOSTS));
-	}
-	TEST("after many replacements, no host keeps a record of a forgotten one")
-	{
-		on(1);
-		syncd_start(1);
-		poll(NULL, 0, SETTLE_MS);
-		syncd_end(1, SIGKILL);
-		on(0);
 		CHECK(say(ctl("cluster forget %d --force", HOSTS + TRUST_BUNDLE_SINGLES + 1)));
 		on(1);
 		syncd_start(1);

@@ -237,8 +237,7 @@ static void test_migration(void)
 		set_flags(DFW_VPORT_SHARED);
 		CHECK(put(established) == DONE);
 	}
-	TEST("the copy of a mere SYN, which release 0.5 stores beside a live flow, does not "
-	     "replace it")
+	TEST("the copy of a mere SYN does not replace a live flow")
 	{
 		for (int upgrades = 0; upgrades <= 1; upgrades++) {
 			begin(WEB, upgrades ? DFW_VPORT_JOINING : DFW_VPORT_HELD);
@@ -361,7 +360,7 @@ static void test_tombstones(void)
 	}
 }
 
-/* Notes of each type, and where release 0.5 has their data among the 64 bytes of a flow's legs. */
+/* Notes of each type, and where release 0.6 has their data among the 64 bytes of a flow's legs. */
 static const struct {
 	struct dfw_flow_key key;
 	enum dfw_kind kind;
@@ -432,7 +431,7 @@ static void check_note_layout(size_t type)
 
 static void test_note_layouts(void)
 {
-	TEST("each type of note travels in a flow exactly as release 0.5 stores it")
+	TEST("each type of note travels in a flow exactly as release 0.6 sends it")
 	{
 		for (size_t type = 0; type < ARRAY_SIZE(note_layouts); type++)
 			check_note_layout(type);

@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# On the test bed, a cluster is upgraded from the packages of 0.5, one host at a time. The calls to
+# On the test bed, a cluster is upgraded from the packages of 0.6, one host at a time. The calls to
 # web1 depend on the operator's rule, those to db1 on a tenant's, and those to app1 on a follower's.
 # DFW_RELEASE_BUILD names a build folder of that release after `make deb`; otherwise it is built
 # from git.
@@ -19,9 +19,9 @@ builds_release() {
         saying env CFLAGS=-O0 WERROR= FORTIFY= make -C "$OLD/.." deb
 }
 if [[ -z $OLD ]]; then
-    RELEASE=$(release '0\.5\.[0-9]*')
+    RELEASE=$(release '0\.6\.[0-9]*')
     [[ $RELEASE ]] || skip_all "needs the repository's history, or DFW_RELEASE_BUILD"
-    must "the packages of 0.5 build" builds_release
+    must "the packages of 0.6 build" builds_release
 fi
 
 OLD_DEBS=("$OLD"/deb/dfw{,-sync,-api,-export}_*.deb)
@@ -30,9 +30,7 @@ dpkg_old() { saying on "$1" sh -c "dpkg -i old/*.deb"; }
 installs_old() {
     mkdir "$SHARED/old" && cp "${OLD_DEBS[@]}" "$SHARED/old/" && each_host dpkg_old
 }
-must "the packages of 0.5 install" installs_old
-# 0.5 has another name for one of the tutorial's options.
-ctl_on() { local words=("${@:2}") && on "$1" dfwctl "${words[@]/#--output/--out}"; }
+must "the packages of 0.6 install" installs_old
 must "they make a cluster" bed_cluster
 must "two guests start" bed_guests
 
@@ -71,7 +69,14 @@ all_write() {
 }
 exporter_is_enabled() { saying on a systemctl enable --now dfw-export@metrics; }
 must "the operator, a tenant and a follower have rules" all_write
-each_host new_warnings >/dev/null # those of 0.5
+# The monitor does not call this guest.
+quarantines() {
+    guest_new ill1 4 && guest_vport ill1 c && guest_start ill1 c && unset 'GUESTS[-1]' &&
+        listen "${VM[4]}" 7000 && opens "$WIRE" "${VM_IP[4]}" 7000 && runs a quarantine ill1
+}
+must "a further guest is in quarantine" quarantines
+ALWAYS_DECLARED+=('^status: .: quarantined: .*ill1')
+each_host new_warnings >/dev/null # those of 0.6
 must "the guests are filtered" monitored true
 
 # A single scenario, so that the same connections last through all three upgrades.
@@ -79,15 +84,18 @@ upgrades() {
     local host
     declares "^warning: .: dfw-.* of instance 'default' (does not run|ended before|runs but)"
     # dpkg restarts dfwd a moment before dfwsyncd.
-    declares '^warning: .*dfwsyncd and dfwd have different versions'
+    declares '^warning: .*dfwsyncd and dfwd have different versions' \
+        '^warning: .: dfwsyncd: there is no command "link-quarantined" here'
     for host in b a c; do
         host_install $host &&
-            each_host holds '[.hosts[].state] == ["alive", "alive", "alive"]' cluster status ||
-            return 1
+            each_host holds '[.hosts[].state] == ["alive", "alive", "alive"]' cluster status &&
+            closed "$WIRE" "${VM_IP[4]}" 7000 || return 1
     done
     each_host holds '.problems == []' status
 }
 scenario "the follower's host is upgraded, then the writer, then the third" upgrades
+releases() { runs b unquarantine ill1 && until_true 30 opens "$WIRE" "${VM_IP[4]}" 7000; }
+it "the quarantine has lasted, until it is ended" releases
 
 has_port() { until_true 60 says "\<$2\>" ctl_on "$1" -j policy show; }
 scenario "the operator's file erases neither the tenant's rule nor the follower's" \

@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# A cluster of release 0.5.0 is upgraded to this tree under traffic, host by host. In between, it is
+# A cluster of release 0.6.0 is upgraded to this tree under traffic, host by host. In between, it is
 # operated from both sides, and a VM migrates between them with its flows and DNS names.
 # DFW_RELEASE_BUILD names a build folder of that release; otherwise it is built from git.
 # shellcheck source=selftests/support/cluster_lib.sh disable=SC2015,SC2119,SC2317
@@ -10,8 +10,8 @@ DNSMASQ=$(command -v dnsmasq || echo /usr/sbin/dnsmasq)
 [[ -x $DNSMASQ ]] || skip_all "no dnsmasq"
 OLD=${DFW_RELEASE_BUILD:-}
 if [[ -z $OLD ]]; then
-    [[ -n $(release 0.5.0) ]] || skip_all "needs the repository's history, or DFW_RELEASE_BUILD"
-    OLD=$(build_of "$(release 0.5.0)" -O0) || { it "release 0.5.0 builds" false; exit 1; }
+    [[ -n $(release 0.6.0) ]] || skip_all "needs the repository's history, or DFW_RELEASE_BUILD"
+    OLD=$(build_of "$(release 0.6.0)" -O0) || { it "release 0.6.0 builds" false; exit 1; }
 fi
 
 INVITE=--operator
@@ -96,7 +96,7 @@ begin() {
         talk three "${VM[1]}" "${VM_IP[3]}" 7000 && resolves && enforces &&
         runs b backup "$TMP/backup-b"
 }
-must "a cluster of 0.5.0 has connections, a resolved name and a block" begin
+must "a cluster of 0.6.0 has connections, a resolved name and a block" begin
 
 # ---- operating a mixed cluster -------------------------------------------------------------------
 
@@ -105,10 +105,9 @@ both_open() { opens "$WIRE" "${VM_IP[4]}" "$1" && opens "$WIRE" "${VM_IP[5]}" "$
 both_closed() { soon_closed "$WIRE" "${VM_IP[4]}" "$1" && soon_closed "$WIRE" "${VM_IP[5]}" "$1"; }
 applies() { policy "$1" 7002 && both_closed 7001 && policy "$1" 7001 && both_open 7001; }
 asserts() {
-    local MORE_POLICY='assert drop in from 192.0.2.9 to clients service tcp 7002' force=--force
-    [[ ${BUILDS[$1]} == "$OLD" ]] || force=--force=assertion
+    local MORE_POLICY='assert drop in from 192.0.2.9 to clients service tcp 7002'
     policy "$1" 7001 && not policy "$1" 7002 && grep -q assert "$TMP/out" && both_open 7001 &&
-        policy "$1" 7002 $force && both_closed 7001 && policy "$1" 7001
+        policy "$1" 7002 --force=assertion && both_closed 7001 && policy "$1" 7001
 }
 blocks() {
     runs "$1" block "$WIRE_IP" && both_closed 7001 && runs "$1" unblock "$WIRE_IP" && both_open 7001
@@ -192,7 +191,7 @@ restores() {
     stops b && rm -r "${HOST_STATE[b]}" && runs b restore "$TMP/backup-b" && rises b &&
         meet a b c && enforces
 }
-must "it is restored from its backup of 0.5.0" restores
+must "it is restored from its backup of 0.6.0" restores
 operates b "under an old writer, the new host"
 operates c "an old host"
 must "a VM migrates to the new host, with its connections and its names" moves a b

@@ -2,15 +2,16 @@
 # SPDX-License-Identifier: GPL-2.0
 # shellcheck source=selftests/support/lib.sh disable=SC2015,SC2317
 #
-# The chart of release 0.5.0 is upgraded to this tree's, under the monitor's traffic.
+# The chart of release 0.6.0 is upgraded to this tree's, under the monitor's traffic.
 # DFW_RELEASE_BUILD names a build of that release, in its source tree.
 . "$(dirname "$0")/../support/lib.sh"
 # shellcheck source=selftests/support/kubernetes/nodes_lib.sh
 . "$HERE/support/kubernetes/nodes_lib.sh"
 
 PLANE=node-role.kubernetes.io/control-plane
+SERVERS=console.tlsSecret=console,metrics.enabled=true
 OLD=${DFW_RELEASE_BUILD-}
-[[ $OLD || $(release 0.5.0) ]] || skip_all "needs the repository's history, or DFW_RELEASE_BUILD"
+[[ $OLD || $(release 0.6.0) ]] || skip_all "needs the repository's history, or DFW_RELEASE_BUILD"
 
 system() { nodes kubectl --namespace dfw-system "$@"; }
 helm() { nodes helm --namespace dfw-system "$@"; }
@@ -22,46 +23,47 @@ host_ids() { nodes dfwctl node1 -j cluster status | jq -c '[.hosts[] | [.id, .st
 
 # The old console's pages are never opened, so this tree's stand in for them.
 install_release() {
-    [[ $OLD ]] || OLD=$(build_of "$(release 0.5.0)" -O0) || return 1
+    [[ $OLD ]] || OLD=$(build_of "$(release 0.6.0)" -O0) || return 1
     CFLAGS=-O0 saying make -s -C "$OLD/.." WERROR= FORTIFY= build/dfw-{api,cni,export,follow} &&
         cp -rn "$BUILD/console" "$OLD/" && saying helm uninstall dfw --ignore-not-found &&
-        DFW_BUILD=$OLD saying "$OLD/../selftests/support/kubernetes/nodes.sh" install_dfw
+        saying kube label node node1 $PLANE= && make_console_secret &&
+        DFW_BUILD=$OLD saying "$OLD/../selftests/support/kubernetes/nodes.sh" install_dfw \
+            --set $SERVERS
 }
 begin() {
     pod a node1 'app: ring' && pod b node2 'app: ring' &&
         network_policy ring "podSelector: {}, ingress: [$FROM_CONTROL,
             {from: [{podSelector: {matchLabels: {app: ring}}}], ports: [{port: 5432}]}]" &&
-        are_ready a b && soon saying writes node2 23 && IDS=$(host_ids) && make_console_secret &&
-        saying nodes upload_dfw
+        are_ready a b && soon saying writes node1 23 && IDS=$(host_ids) && saying nodes upload_dfw
 }
 nodes_up
-must "release 0.5.0 is installed" install_release
-must "pods run, and any node writes the policy" begin
+must "release 0.6.0 is installed" install_release
+must "pods run, and the control plane writes the policy" begin
 MONITORED=(a b)
 
-it "the upgrade is refused until there is an operator host" \
-    prints cluster.ca.nodeSelector helm upgrade dfw ./chart
-must "node1 is of the control plane" saying kube label node node1 $PLANE=
-it "the old values are refused by name, since the console needs a certificate" \
-    prints console.tlsSecret helm upgrade dfw ./chart --reuse-values
+ill_answers() { connects control "$(addresses pod/ill | cut -d ' ' -f 1)"; }
+quarantines() {
+    pod ill node2 '' "$ECHO_SERVER" && are_ready ill && soon ill_answers &&
+        soon saying nodes dfwctl node1 quarantine "$ID:ill" && not ill_answers
+}
+must "a further pod is in quarantine" quarantines
 
 updates() { saying system patch daemonset dfw -p "spec: {updateStrategy: {type: $1}}"; }
 # In a large cluster the new dfw-ca and dfw-join work with the old daemons for a long time.
 begins() {
-    is_demoted() {
-        system get secret dfw-cluster -o json |
-            jq -e '.data[] | @base64d | fromjson.nodes.node2.is_worker' >/dev/null
-    }
-    updates OnDelete &&
-        saying helm upgrade dfw ./chart --set console.tlsSecret=console,metrics.enabled=true &&
-        soon is_demoted && soon prints operator writes node2 24
+    updates OnDelete && saying helm upgrade dfw ./chart --set $SERVERS &&
+        saying system rollout status deployment/dfw-ca --timeout 300s && soon saying writes node1 23
 }
-scenario "the worker loses its role while its daemons are still old" begins
+scenario "the cluster works while its daemons are still old" begins
 ends() {
     updates RollingUpdate && saying system rollout status daemonset/dfw --timeout 600s &&
         soon saying nodes dfwctl node1 status
 }
 scenario "the rollout loses no connection, and opens nothing" ends
+releases() {
+    not ill_answers && saying nodes dfwctl node1 unquarantine "$ID:ill" && soon ill_answers
+}
+it "the quarantine has lasted, until it is ended" releases
 it "the nodes are the same hosts" test "$(host_ids)" = "$IDS"
 it "the policy has stayed" prints 'tcp 23' nodes dfwctl node2 policy show
 only_plane_writes() { saying writes node1 25 && prints operator writes node2 26; }

@@ -135,8 +135,7 @@ for file in state.db dfwd.conf; do
         restarted $file
 done
 
-# The releases before 0.4.0 differ from this one by the mark in their state, and by the layout that
-# their pins name.
+# The releases before 0.4.0 differ from this one by the mark in their state.
 old_state() {
     reboot && rm "$STATE"/format-* && start_fails "before 0.4.0" "all others are blocked" &&
         are_shut 1 3 && come_shut 1 3 && is_open 2 &&
@@ -168,13 +167,13 @@ old_pins() {
     reboot && dfwd_start -c "$CONFIG" && dfwd_end TERM || return 1
     # The members `version` and `flows` of struct dfw_layout.
     read -r -a layout < <(bpftool -j map lookup pinned "$PINS/layout" key 0 0 0 0 |
-        jq -r '.value | .[0] = "17" | .[52] = "12" | join(" ")')
+        jq -r '.value | .[0] = "25" | .[52] = "18" | join(" ")')
     bpftool map update pinned "$PINS/layout" key 0 0 0 0 value "${layout[@]}" &&
-        refuses 1 "layout version 17.*--detach" \
+        refuses 1 "layout version 25.*upgrade to 0.6 first.*--detach" \
             nsenter --net="/run/netns/$HOST" timeout 60 "$DFWD" -i "$ID" -c "$CONFIG" &&
         works && come_shut 1 3
 }
-it "the pins of a release before 0.4.0 are refused and go on; new devices are blocked" old_pins
+it "the pins of a release before 0.6 are refused and go on; new devices are blocked" old_pins
 it "dfwd --detach opens them, and later ones" eval 'detach && is_open 1 && replug 1 && is_open 1'
 
 # A FIFO in place of a file holds dfwd in open(2) for as long as the test wants.

@@ -39,9 +39,9 @@ streams() {
     until_true 30 more "$before" ||
         because "the stream stands still at $(carried): $(tail -n 2 "$TMP/client")"
 }
-# Drops of the two vports, but for those that the closed port is meant to cause.
+# Drops of the vports, but for those that the closed port and the quarantine are meant to cause.
 drops() {
-    ctl -j stats |
+    ctl -j stats | jq 'map(select(.vport != "vm4"))' |
         jq '[.. | objects | select(.reason? // "passed" | IN("passed", "default", "one-more") |
             not) | .packets] | add // 0'
 }
@@ -111,7 +111,7 @@ keeps_hits() {
         because "vm1 had $HITS; now it has $(hits vm1), and the host $(hits)"
 }
 
-# VM 3 resolves a name, and begins more answered and unanswered flows than 0.5 has preallocated.
+# VM 3 resolves a name, and begins thousands of answered and unanswered flows.
 fills_tables() {
     vm_up 3 && vport_add 3 && listen "$WIRE" 8000 && apply <<END || return 1
 profile default { timeout udp-new 1h; timeout udp-replied 1h; timeout other-replied 1h }
@@ -154,6 +154,14 @@ from_release() {
     [[ $(queries) == "$before" && $(jq length <<<"$before") -gt 2400 ]] ||
         because "$(jq length <<<"$before") flows before, and $(queries | jq length) after"
 }
+quarantines() {
+    vm_up 4 && vport_add 4 && listen "${VM[4]}" 7000 && opens "$WIRE" "${VM_IP[4]}" 7000 &&
+        saying ctl quarantine vm4
+}
+releases() {
+    closed "$WIRE" "${VM_IP[4]}" 7000 && saying ctl unquarantine vm4 &&
+        opens "$WIRE" "${VM_IP[4]}" 7000 && saying ctl vport del vm4
+}
 not_to_release() {
     dfwd_end TERM &&
         refuses 1 "layout version" nsenter --net="/run/netns/$HOST" "$OLD/dfwd" -i "$ID" &&
@@ -169,8 +177,10 @@ fi
 must "two vports, a policy, and traffic" begin
 if [[ -n $OLD ]]; then
     must "0.6.0 has thousands of flows, and a resolved name" fills_tables
+    must "it quarantines a VM" quarantines
     must "from 0.6.0: no flow is lost, no packet decided wrongly" from_release
     it "the name that was resolved under 0.6.0 still opens" opens "${VM[3]}" "$WIRE_IP" 8000
+    must "the quarantine has lasted, until it is ended" releases
     must "0.6.0 refuses the new pins, and enforcement continues" not_to_release
 fi
 LATER=$(later_build) || { it "the build of a later layout" false; exit 1; }

@@ -330,23 +330,12 @@ struct certificate_list {
 	struct cluster_certificates *result;
 };
 
-/* Release 0.5 would admit the hosts of a range again, and an absent member may still run it. */
-static bool may_misread_ranges(const struct syncd *d, const struct member_record *member)
-{
-	if (member->host == d->cluster.host || member->state == MEMBER_LEFT ||
-	    cluster_bans(d, member->host))
-		return false;
-	return !channels_is_after_0_5(d->cluster.channels, member->host);
-}
-
 static void add_member_certificate(void *data, const struct member_record *member)
 {
 	char text[sodium_base64_ENCODED_LEN(CERTIFICATE_MAX, sodium_base64_VARIANT_ORIGINAL)];
 	const struct certificate_list *list = data;
 	const struct certificate *certificate = signatures_certificate(list->d, member->host);
 
-	if (may_misread_ranges(list->d, member))
-		list->result->reads_ranges = false;
 	if (!certificate)
 		return;
 	sodium_bin2base64(text, sizeof(text), certificate->bytes, certificate->nr,
@@ -361,7 +350,7 @@ static void add_member_certificate(void *data, const struct member_record *membe
 static int report_certificates(struct syncd *d, struct control_call *call, struct arena *arena,
 			       const struct empty *arguments)
 {
-	struct cluster_certificates result = {.reads_ranges = true};
+	struct cluster_certificates result = {};
 	struct certificate_list list = {d, arena, &result};
 	struct member_record self;
 

@@ -126,7 +126,7 @@ struct channel {
 	uint32_t incarnation;
 	uint64_t stamp;			 /* anti-replay counter of the peer's last handshake */
 	uint64_t trust_bundle;		 /* version of the peer's trust bundle */
-	uint64_t trust_hash;		 /* its hash; 0: the peer is of release 0.5 */
+	uint64_t trust_hash;		 /* its hash */
 	int64_t trust_bundle_sent_ms;	 /* when we last sent it our trust bundle */
 	struct certificate *certificate; /* NULL before the first handshake */
 	struct certificate *renewed;	 /* a renewed certificate to deliver to the peer */
@@ -706,11 +706,7 @@ static void poll_frames(struct channels *channels, struct channel *channel)
 /* Whether the peer may lack our trust bundle, or one of its rivals. */
 static bool trust_differs(const struct channels *channels, const struct channel *channel)
 {
-	const struct trust_bundle *trust_bundle = &channels->identity.trust_bundle;
-
-	if (channel->trust_hash)
-		return channel->trust_hash != trust_bundle->hash;
-	return channel->trust_bundle < trust_bundle->version;
+	return channel->trust_hash != channels->identity.trust_bundle.hash;
 }
 
 /* Returns false if there is no space for it now. */
@@ -752,15 +748,6 @@ static void send_version(struct channels *channels, struct channel *channel)
 	const uint64_t words[] = {trust_bundle->version, trust_bundle->hash};
 
 	send_in(channels, channel, channel->current, KIND_VERSION, words, sizeof(words));
-}
-
-/* A host of release 0.5 names no hash, and sends its trust bundle only to a host with a lower
- * version. Its bundle may be a rival of ours, so claim to have none. */
-static void ask_for_trust_bundle(struct channels *channels, struct channel *channel)
-{
-	const uint64_t version = 0;
-
-	send_in(channels, channel, channel->current, KIND_VERSION, &version, sizeof(version));
 }
 
 /* Sends the peer a newer trust bundle or its renewed certificate, if it lacks them. */
@@ -847,8 +834,7 @@ static void on_trust_bundle_frame(struct channels *channels, struct channel *cha
 	r = take_trust_bundle(channels, trust_bundle);
 	if ((r == 0 || r == -ESTALE) && trust_bundle->version > channel->trust_bundle) {
 		channel->trust_bundle = trust_bundle->version;
-		if (channel->trust_hash)
-			channel->trust_hash = trust_bundle->hash;
+		channel->trust_hash = trust_bundle->hash;
 	}
 	if (r == 0)
 		channels->user.on_trust_bundle(channels->user.data,
@@ -860,11 +846,10 @@ static void on_trust_bundle_frame(struct channels *channels, struct channel *cha
 
 static void on_version(struct channels *channels, struct channel *channel, struct reader *reader)
 {
-	uint64_t version, hash = 0;
+	uint64_t version, hash;
 
 	get_u64(reader, &version);
-	if (reader_left(reader))
-		get_u64(reader, &hash);
+	get_u64(reader, &hash);
 	if (reader->bad) {
 		channels->counters.malformed++;
 		return;
@@ -1240,6 +1225,9 @@ static void refuse_handshake(struct channels *channels, int r)
 	case EKEYREJECTED:
 		counters->bad_certificate++;
 		break;
+	case EPROTONOSUPPORT:
+		counters->other_protocol++;
+		break;
 	case EPROTO:
 		counters->tls_failed++;
 		break;
@@ -1437,8 +1425,6 @@ static void use_session(struct channels *channels, struct channel *channel, stru
 	channel->unanswered_ms = NEVER;
 	channel->heard_ms = channels->now;
 	flush_queue(channels, channel);
-	if (!channel->trust_hash)
-		ask_for_trust_bundle(channels, channel);
 	catch_up(channels, channel);
 	/* The established host is alive, so any other machine that answers for its id now is a
 	 * clone. */
@@ -2309,13 +2295,6 @@ const struct gate *channels_gate(const struct channels *channels)
 uint32_t channels_host(const struct channels *channels)
 {
 	return channels->identity.certificate.host;
-}
-
-bool channels_is_after_0_5(const struct channels *channels, uint32_t host)
-{
-	const struct channel *channel = hostmap_find(&channels->map, host);
-
-	return channel && channel->trust_hash;
 }
 
 const struct certificate *channels_certificate(const struct channels *channels, uint32_t host)

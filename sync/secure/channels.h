@@ -169,8 +169,6 @@ uint32_t channels_host(const struct channels *channels);
 const char *channels_clone(const struct channels *channels, uint32_t host);
 /* Returns the certificate from a host's last handshake, or NULL. */
 const struct certificate *channels_certificate(const struct channels *channels, uint32_t host);
-/* Whether a handshake has shown that the host has a later release than 0.5. */
-bool channels_is_after_0_5(const struct channels *channels, uint32_t host);
 /* Returns the time since the last message from a host, or -1 if there is no session with it. */
 int64_t channels_heard_ms(const struct channels *channels, uint32_t host);
 

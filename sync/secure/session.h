@@ -14,8 +14,7 @@
  *	u64 counter, sealed bytes
  */
 
-/* The second byte of every message. Hosts of different versions make no session. Release 0.4 has
- * version 2. */
+/* The second byte of every message. Hosts of different versions make no session. */
 #define TRANSPORT_VERSION 3
 
 #define SESSION_HEAD 16

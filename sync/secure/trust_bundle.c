@@ -343,7 +343,7 @@ int trust_bundle_revoke(struct trust_bundle *trust_bundle, uint32_t host, uint64
 
 int trust_bundle_forget(struct trust_bundle *trust_bundle, uint32_t host)
 {
-	/* A CA of release 0.5 may have filled the list. */
+	/* A CA of release 0.6 may have filled the list. */
 	if (trust_bundle->nr_revoked == TRUST_BUNDLE_REVOKED)
 		trust_bundle_make_ranges(trust_bundle);
 	return add_revocation(trust_bundle,

@@ -116,8 +116,7 @@ int trust_bundle_trust(struct trust_bundle *trust_bundle, const struct public_ke
 int trust_bundle_revoke(struct trust_bundle *trust_bundle, uint32_t host, uint64_t below);
 /* Revokes the host for good, and marks it as forgotten. -ENOSPC. */
 int trust_bundle_forget(struct trust_bundle *trust_bundle, uint32_t host);
-/* Joins consecutive forgotten hosts if the list is long; sign the trust bundle afterwards. A host
- * of release 0.5 takes only the first host of a range as revoked. */
+/* Joins consecutive forgotten hosts if the list is long; sign the trust bundle afterwards. */
 void trust_bundle_make_ranges(struct trust_bundle *trust_bundle);
 
 #endif
