@@ -297,7 +297,7 @@ LINKER = $(CC) $(CFLAGS) $(LINK_FLAGS)
 $(LINKED):
 	$(call say,LINK,$@)
 	@mkdir -p $(@D)
-	$(Q)$(LINKER) $(LDFLAGS) -o $@ $(filter %.o,$^) -Wl,--as-needed \
+	$(Q)$(LINKER) $(LDFLAGS) $(WRAPS) -o $@ $(filter %.o,$^) -Wl,--as-needed \
 		-Wl,--start-group $(filter %.a,$^) -Wl,--end-group $(LDLIBS)
 
 # The archives are thin: they only name their objects.

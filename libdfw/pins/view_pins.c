@@ -6,6 +6,7 @@
 #include <bpf/libbpf.h>
 
 #include "common/base/util.h"
+#include "libdfw/pins/layout.h"
 #include "libdfw/pins/view_pins.h"
 
 #define BATCH_ELEMENTS 1024U
@@ -256,7 +257,7 @@ int view_active(const char *instance, struct dfw_revision *revision)
 		r = instance_map_read(instance, "layout", 0, &layout, sizeof(layout));
 	if (r < 0)
 		return r;
-	if (layout.version != DFW_LAYOUT_VERSION)
+	if (layout.version != layout_version)
 		return -ESTALE;
 	r = instance_map_read(instance, "active", 0, revision, sizeof(*revision));
 	if (r == 0 && revision->bank >= DFW_BANKS)

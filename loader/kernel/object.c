@@ -32,6 +32,7 @@
 #include "common/base/hash.h"
 #include "loader/kernel/preemption.h"
 #include "common/base/util.h"
+#include "libdfw/pins/layout.h"
 #include "libdfw/pins/view_pins.h"
 
 /* Whether the map is pinned and outlives dfwd. Other maps are created anew with each load of the
@@ -160,7 +161,7 @@ static int choose_maps(struct object *object, bool (*fits)(const struct object *
 
 	if (r < 0)
 		return r;
-	if (layout.version == DFW_LAYOUT_VERSION && layout.maps == count_maps(object) &&
+	if (layout.version == layout_version && layout.maps == count_maps(object) &&
 	    instance_maps_fit(object) && fits(object))
 		return 0;
 	if (layout.flows != DFW_FLOWS_SINCE && layout.flows != NARROW_FLOWS_SINCE) {
@@ -169,14 +170,14 @@ static int choose_maps(struct object *object, bool (*fits)(const struct object *
 		snprintf(why, sizeof(why),
 			 "is of layout version %u (dfwd %.44s), which this one, of version %u, "
 			 "cannot read%s",
-			 layout.version, layout.build, DFW_LAYOUT_VERSION,
+			 layout.version, layout.build, layout_version,
 			 is_too_old ? ": upgrade to 0.6 first" : "");
 		return refuse_pin(pin_path(object->instance, "layout", path), why,
 				  object->instance);
 	}
 	log_notice("the pins are of layout version %u (dfwd %.44s), ours is %u: vports and flows "
 		   "are taken over into new maps; the previous ones decide until that is done",
-		   layout.version, layout.build, DFW_LAYOUT_VERSION);
+		   layout.version, layout.build, layout_version);
 	object->reopened = false;
 	object->unfinished = true;
 	object->joins = true;
@@ -235,7 +236,7 @@ static int open_pinned_programs(struct object *object)
 
 static int sign_layout(const struct object *object)
 {
-	const struct dfw_layout layout = {.version = DFW_LAYOUT_VERSION,
+	const struct dfw_layout layout = {.version = layout_version,
 					  .maps = count_maps(object),
 					  .build = DFW_VERSION,
 					  .flows = DFW_FLOWS_SINCE,

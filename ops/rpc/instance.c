@@ -5,6 +5,7 @@
 #include <linux/magic.h>
 #include <sys/vfs.h>
 
+#include "libdfw/pins/layout.h"
 #include "libdfw/store/vports.h"
 #include "libdfw/control/request.h"
 #include "libdfw/model/state_file.h"
@@ -133,7 +134,7 @@ int pins_fail(const char *instance, const char *vport, int r)
 		return fail(-EIO,
 			    "instance '%s' was made by another version of dfwd (this dfwctl knows "
 			    "layout %d): use its dfwctl, or upgrade dfwd",
-			    instance, DFW_LAYOUT_VERSION);
+			    instance, layout_version);
 	return fail(-EIO, "cannot read %s%s of instance '%s': %s", vport ? "vport " : "the maps",
 		    vport ? vport : "", instance, strerror(-r));
 }

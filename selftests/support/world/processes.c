@@ -24,8 +24,8 @@ _Thread_local struct process *self = processes;
 
 /* ---- Static variables ------------------------------------------------------------------------ */
 
-/* The Makefile renames each program's main(), and gathers its variables in one section. A test may
- * also have further copies of a program, which spare most swaps of variables.
+/* The Makefile renames each program's main(), and gathers its variables in one section. There are
+ * further copies of the daemons, which spare most swaps of variables.
  * X(the prefix of its symbols, the end of its path) */
 #define PROGRAMS(X)                     \
 	X(dfwd, "/dfwd")                \
@@ -36,16 +36,16 @@ _Thread_local struct process *self = processes;
 	X(third_dfwsyncd, "/dfwsyncd")  \
 	X(follow, "/dfw-follow")        \
 	X(dfwctl, "/dfwctl")
-#define DECLARE(name, path)                                           \
-	__attribute__((weak)) int name##_main(int argc, char **argv); \
-	__attribute__((weak)) extern char __start_##name##_statics[], __stop_##name##_statics[];
+#define DECLARE(name, path)                     \
+	int name##_main(int argc, char **argv); \
+	extern char __start_##name##_statics[], __stop_##name##_statics[];
 #define DESCRIBE(name, path) \
 	{path, name##_main, __start_##name##_statics, __stop_##name##_statics, NULL, NULL, 0},
 PROGRAMS(DECLARE)
 
 static struct program {
 	const char *path;
-	int (*main)(int argc, char **argv); /* NULL: this test lacks the program */
+	int (*main)(int argc, char **argv);
 	char *statics, *end;
 	void *initial;
 	struct process *loaded; /* the section has the values of this process */
@@ -60,8 +60,7 @@ static struct program *program_at(const char *path)
 
 	for (struct program *one = programs; one < programs + sizeof(programs) / sizeof(*one);
 	     one++)
-		if (one->main && end && strcmp(one->path, end) == 0 &&
-		    (!found || one->users < found->users))
+		if (end && strcmp(one->path, end) == 0 && (!found || one->users < found->users))
 			found = one;
 	return found;
 }
