@@ -53,8 +53,9 @@ upgrade() {
         saying nodes install_dfw --set "$SERVERS,config=# another" && are_green &&
         not grep -qF "$before" <<<"$(system get pods -o name)"
 }
+# The two directions of a vport open one after the other, and a SYN-ACK may come in between.
 uninstall() {
-    declares '^passed: ' '^now .* open$'
+    declares '^passed: ' '^delayed: ' '^now .* open$'
     saying nodes helm uninstall dfw --namespace dfw-system --timeout 10m
 }
 

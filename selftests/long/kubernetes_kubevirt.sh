@@ -233,8 +233,13 @@ must "it has TCP connections, a UDP stream and a DNS name" opens_flows
 migrates() { migrate && all_is_kept && pod_answers "$SOURCE"; }
 must "they survive its migration, and its pod's new address answers" migrates
 
+# Before dfw-cni runs, a new pod's kernel sends IPv6 multicast from the guest's MAC, and the bridges
+# learn it. The guest only answers, so it would stay cut off until the LAN's next ARP broadcast.
+finds_guest() { ip -n "$LAN" neighbour flush $IP && until_true 30 opens "$LAN" $IP 7000; }
+
 fails() {
-    begin_migration && vports_are_in "$TARGET" true && qmp "$SOURCE" migrate_cancel >/dev/null &&
+    begin_migration && finds_guest && vports_are_in "$TARGET" true &&
+        qmp "$SOURCE" migrate_cancel >/dev/null &&
         vm_status 'migrationState: {completed: true, failed: true}' &&
         until_true 60 not has_vports "$TARGET" true && all_is_kept && pod_end "$TARGET" &&
         vports_are_in "$SOURCE" && all_is_kept
@@ -244,7 +249,7 @@ it "after a failed migration the source has the vports and all flows" fails
 is_not_claimed() {
     local node
     for node in node1 node2; do
-        launcher $node &&
+        launcher $node && finds_guest &&
             nsenter --net="${NETNS[$TARGET]}" ip address add $IP/24 dev "$NIC" &&
             not connects "$TARGET" $PEER 443 && pod_answers "$TARGET" && vports_are_in "$SOURCE" &&
             all_is_kept && pod_end "$TARGET" || return 1
