@@ -170,8 +170,9 @@ int main(void)
 		CHECK(until(starts_to_leave));
 		on(++home);
 		host->taps[VM] = kernel_add_device("tap1");
-		CHECK(until(arrives) && monitors(1) &&
-		      fails("vport confirm vm1", 2, "is in monitor mode"));
+		CHECK(until(arrives) && monitors(1));
+		poll(NULL, 0, 2000); /* until the registry names the new host */
+		CHECK(fails("vport confirm vm1", 2, "is in monitor mode"));
 	}
 	TEST("a VM that has just migrated is not known to be ready")
 	{
