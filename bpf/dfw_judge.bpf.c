@@ -75,6 +75,7 @@ int dfw_judge(struct __sk_buff *skb)
 	if (!addr_v4(&p->key.local))
 		p->flags |= PACKET_V6;
 	reason = revalidate_view(p, config, flow);
+	review_flow(p, config, flow);
 	verdict.slot = revalidate_expected(p, config, flow,
 					   classify_named(p, config, local_is_own(p, config)));
 	verdict.direction = p->direction;

@@ -5,6 +5,7 @@
 #include "bpf/guard/challenge.h"
 #include "bpf/track/icmp.h"
 #include "bpf/track/lost_flow.h"
+#include "bpf/track/midstream.h"
 #include "bpf/track/reopen.h"
 #include "bpf/track/sweep.h"
 #include "bpf/monitor.h"
@@ -100,47 +101,22 @@ DFW_STEP int apply_rule(struct packet *p, const struct dfw_vport_config *config)
 	return VERDICT_UNDECIDED;
 }
 
-/*
- * A VM may already have connections when its vport is made, and they must survive. Until a deadline
- * set by dfwd, a TCP segment without a flow begins one, if the rules allow the connection. The
- * initiator must be guessed: it is the end with an ephemeral port. If both ends or neither have
- * one, it is the sender. If the rules deny that, a segment of the other end may succeed.
- *
- * In monitor mode the first guess always stands, and a policy is suggested from it. There the
- * higher port is taken for the client's, except that NFS clients use a privileged one.
- */
-
-#define CALLER_PORTS 32768 /* Linux starts here; others start at 49152 (RFC 6335 6) */
-#define NFS_PORT     2049
-
-/* Makes the packet look like the connection's first one. Returns UNDECIDED or a reason to
- * drop. */
+/* A VM may already have connections when its vport is made, and they must survive. Until a deadline
+ * set by dfwd, a TCP segment without a flow begins one, if the rules allow the connection. This
+ * makes the packet look like the connection's first one. Returns UNDECIDED or a reason to drop. */
 static __always_inline int adopt(struct packet *p, const struct dfw_vport_config *config)
 {
-	bool adopts, by_vm, by_other;
+	const bool adopts = p->decision.new_device || vport_adopts(p);
 
-	adopts = p->decision.new_device || vport_adopts(p);
 	if (!(adopts || dfw_vport_monitors(config, p->now_ns)) || p->flags & PACKET_STALE ||
 	    p->headers.tcp_flags & (TCP_SYN | TCP_RST) ||
 	    tombstone_next_incarnation(config, &p->key))
 		return DFW_REASON_TCP_NO_FLOW;
 	if (!adopts)
 		p->decision.would_drop = DFW_REASON_TCP_NO_FLOW;
-	by_vm = p->key.local_port >= CALLER_PORTS;
-	by_other = p->key.remote_port >= CALLER_PORTS;
-	if (dfw_vport_monitors(config, p->now_ns) && p->key.local_port != NFS_PORT &&
-	    p->key.remote_port != NFS_PORT) {
-		by_vm = p->key.local_port > p->key.remote_port;
-		by_other = p->key.remote_port > p->key.local_port;
-	}
-	if (by_vm == by_other)
-		packet_view_from(p, p->direction);
-	else
-		packet_view_from(p, by_vm ? DFW_OUT : DFW_IN);
-	if (p->direction != p->scratch.view.direction)
-		p->headers.fields = DFW_FIELDS_UNKNOWN;
+	packet_view_from(p, p->direction);
+	p->decision.adopted = view_from_client(p, config);
 	p->decision.rule_direction = p->direction;
-	p->decision.adopted = 1;
 	return VERDICT_UNDECIDED;
 }
 

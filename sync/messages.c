@@ -289,7 +289,8 @@ static void get_key(struct reader *reader, struct dfw_flow_key *key)
 	X(leg_flags[DFW_ORIG])        \
 	X(leg_flags[DFW_REPLY])       \
 	X(flags)                      \
-	X(incarnation)
+	X(incarnation)                \
+	X(start)
 
 void put_flow(struct writer *writer, const struct flow_record *record)
 {
@@ -312,7 +313,6 @@ void get_flow(struct reader *reader, struct flow_record *record)
 	uint64_t mask, number;
 
 	get_key(reader, &record->key);
-	record->zero = 0;
 	mask = get_varint(reader);
 #define GET_NUMBER(member)                          \
 	number = mask & 1 ? get_varint(reader) : 0; \

@@ -274,7 +274,7 @@ struct flow_record {
 	uint8_t scale[DFW_LEGS];
 	uint8_t leg_flags[DFW_LEGS];
 	uint8_t flags; /* enum flow_record_flag */
-	uint8_t zero;
+	uint8_t start; /* enum dfw_flow_start; release 0.6 drops it, so no hash covers it */
 	/* share group: counts the flows that had this key; at most FLOW_INCARNATION_MAX */
 	uint64_t incarnation;
 	struct dfw_leg legs[DFW_LEGS];
@@ -322,7 +322,7 @@ void get_flow(struct reader *reader, struct flow_record *record);
 bool put_flow_record(struct writer *writer, const struct flow_record *record, uint64_t sequence);
 bool get_flow_record(struct reader *reader, struct flow_record *record, uint64_t *sequence);
 
-#define FLOW_RECORD_BYTES 210 /* maximum size of an encoded flow record */
+#define FLOW_RECORD_BYTES 213 /* maximum size of an encoded flow record */
 
 /* ---- Values of registry entries -------------------------------------------------------------- */
 

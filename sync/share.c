@@ -154,6 +154,7 @@ static struct dfw_flow flow_of(const struct flow_record *record)
 	struct dfw_flow flow = {
 		.state = record->state,
 		.initiator = record->initiator,
+		.start = record->start,
 		.orig_scale = record->scale[DFW_ORIG],
 		.reply_scale = record->scale[DFW_REPLY],
 	};
@@ -172,6 +173,7 @@ static void merge_records(struct flow_record *record, const struct flow_record *
 	dfw_flow_merge(&flow, &other, record->key.protocol);
 	record->state = flow.state;
 	record->initiator = flow.initiator;
+	record->start = flow.start;
 	record->scale[DFW_ORIG] = flow.orig_scale;
 	record->scale[DFW_REPLY] = flow.reply_scale;
 	memcpy(record->leg_flags, flow.leg_flags, sizeof(record->leg_flags));

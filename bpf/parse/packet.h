@@ -101,7 +101,7 @@ struct decision {
 
 	/* The flow. */
 	__u8 new_flows;	  /* 1: the packet has created it */
-	__u8 adopted;	  /* its connection is being picked up in mid-stream */
+	__u8 adopted;	  /* enum dfw_flow_start, if its connection is being adopted */
 	__u8 masqueraded; /* the host forwards it with its own source address (SNAT) */
 	__u8 new_device;  /* the host's device may have connections that dfw has not seen */
 	__u32 own_slot;	  /* if it is a sibling's: 1 + the slot of the device's vport */
@@ -154,6 +154,9 @@ struct packet_scratch {
 	/* a counter of the sweep; on the stack, it would make the verifier follow each value */
 	__u32 swept;
 	__u8 sweeps; /* enum sweep_target */
+	/* what review_guess() knows of the guessed direction */
+	__u8 guessed_weight;
+	__u16 guessed_fields;
 };
 
 /* The datapath's state for the current packet. It is stored in a per-CPU map, because a whole call

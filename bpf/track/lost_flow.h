@@ -119,14 +119,14 @@ static __always_inline bool flow_is_lost(const struct dfw_flow *flow, int reason
 
 /* Sets p->decision.resets if the segment is a retransmission, and chooses the end that gets the
  * RST. `may_go_onward`: its ports have no flow, and the rules would let its sender open one. */
-DFW_STEP int choose_reset(struct packet *p, const struct dfw_vport_config *config,
-			  bool may_go_onward)
+static __always_inline void choose_reset(struct packet *p, const struct dfw_vport_config *config,
+					 bool may_go_onward)
 {
 	const __u32 retransmission = count_retransmission(p, config);
 	bool is_awaited, is_for_client;
 
-	if (!p || retransmission == 0)
-		return 0;
+	if (retransmission == 0)
+		return;
 	is_awaited =
 		p->headers.l4_bytes > p->headers.tcp_header_bytes || p->headers.tcp_flags & TCP_FIN;
 	is_for_client = p->headers.destination_port > p->headers.source_port;
@@ -136,7 +136,6 @@ DFW_STEP int choose_reset(struct packet *p, const struct dfw_vport_config *confi
 		p->headers.tcp_ack =
 			p->headers.tcp_seq; /* becomes the sequence number of the RST */
 	}
-	return 0;
 }
 
 /* Decides whether a segment that drops for `reason` causes a RST. The initiator is unknown. It may

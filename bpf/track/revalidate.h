@@ -3,6 +3,7 @@
 #define DFW_BPF_REVALIDATE_H
 
 #include "bpf/names/names.h"
+#include "bpf/track/midstream.h"
 
 /*
  * Decides an existing flow again, as its first packet would be decided now: after a change of the
@@ -281,6 +282,9 @@ DFW_STEP int revalidate_end(struct packet *p, const struct dfw_vport_config *con
 		reason = revalidate_verdict(p, &p->key, config, flow, info, &helper, &port);
 		p->decision.on_change = info->on_change;
 	}
+	/* A helper would take the wrong end of a reversed guess for the client. */
+	if (flow->start == DFW_START_GUESSED && requester != flow->initiator)
+		helper = DFW_HELPER_NONE;
 	if (reason > VERDICT_PASS && dfw_vport_monitors(config, p->now_ns)) {
 		revalidate_spare(p, flow, reason);
 		helper = DFW_HELPER_NONE;
@@ -321,6 +325,7 @@ static __always_inline int revalidate(context_t *ctx, struct packet *p,
 	if (verdict != VERDICT_UNDECIDED)
 		return verdict;
 	revalidate_learn(ctx, p);
+	review_flow(p, config, flow);
 	slot = classify_named(p, config, local_is_own(p, config));
 	slot = revalidate_expected(p, config, flow, slot);
 	return revalidate_end(p, config, flow, slot);

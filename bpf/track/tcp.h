@@ -135,6 +135,7 @@ static __always_inline int tcp_pick_up(struct dfw_flow *flow, const struct tcp_s
 	flow->state = segment->flags & TCP_FIN ? DFW_FLOW_TCP_FIN_WAIT : DFW_FLOW_TCP_ESTABLISHED;
 	flow->leg_flags[from & 1] = handshake | (segment->flags & TCP_FIN ? DFW_LEG_FIN : 0);
 	flow->leg_flags[!from] = handshake;
+	flow->start = DFW_START_MISSED;
 	/* Only the SYNs tell the window scales. Assume the largest, since too small a scale would
 	 * drop data that the receiver has asked for. */
 	flow->orig_scale = TCP_MAX_SCALE;

@@ -511,10 +511,13 @@ DFW_STEP int flow_begin(struct packet *p, const struct dfw_vport_config *config,
 	__builtin_memset(flow, 0, sizeof(*flow));
 	switch (p->key.protocol) {
 	case PROTOCOL_TCP:
-		reason = p->decision.adopted
-				 ? tcp_pick_up(flow, &segment, from)
-				 : tcp_begin(flow, &segment,
-					     config->profile.flags & DFW_PROFILE_STRICT_TCP);
+		if (unlikely(p->decision.adopted)) {
+			reason = tcp_pick_up(flow, &segment, from);
+			flow->start = p->decision.adopted;
+		} else {
+			reason = tcp_begin(flow, &segment,
+					   config->profile.flags & DFW_PROFILE_STRICT_TCP);
+		}
 		break;
 	case PROTOCOL_SCTP:
 		reason = sctp_begin(flow, &p->headers.sctp);

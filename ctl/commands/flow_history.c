@@ -35,6 +35,8 @@ static void add_path_cells(struct table *table, const struct flow_log_row *row)
 		add_end_cell(table, &path->to, path->address);
 	if (path->icmp_type.set)
 		table_cell(table, COLOR_NONE, "%s %d", path->proto, (int)path->icmp_type.value);
+	else if (row->guessed)
+		table_cell(table, COLOR_NONE, "%s %u (guessed)", path->proto, path->dport);
 	else if (row->service)
 		table_cell(table, COLOR_NONE, "%s %u (%s)", path->proto, path->dport, row->service);
 	else if (path->dport)

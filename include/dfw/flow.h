@@ -221,6 +221,13 @@ enum dfw_helper {
 /* A flow picked up without its SYNs: no scale is known, so windows are taken to be this large. */
 #define DFW_RESYNC_WINDOW (16U << 20)
 
+/* How a flow's initiator is known, see <dfw/midstream.h>. The value is stored and sent. */
+enum DFW_BYTE dfw_flow_start {
+	DFW_START_SEEN,
+	DFW_START_MISSED,  /* TCP that was picked up in mid-stream */
+	DFW_START_GUESSED, /* likewise, and the rules may reverse its direction */
+};
+
 enum dfw_leg_index {
 	DFW_ORIG = 0, /* the end that began the flow */
 	DFW_REPLY = 1,
@@ -265,7 +272,7 @@ struct dfw_flow {
 	/* the version within `generation`; updates such as new group members raise it */
 	__u16 revision;
 	enum dfw_kind kind;
-	__u8 zero;
+	enum dfw_flow_start start;
 	/* tells an inspector the flow from earlier ones on its ports, see <dfw/steering.h> */
 	__u16 inspection_serial;
 	struct dfw_leg legs[DFW_LEGS];

@@ -121,6 +121,8 @@ DFW_INLINE void dfw_flow_merge(struct dfw_flow *flow, const struct dfw_flow *wit
 {
 	int more = (int)with->state - (int)flow->state;
 
+	if (with->start > flow->start)
+		flow->start = with->start;
 	/* Both ends began at once, and the members saw different initiators. */
 	if (with->initiator != flow->initiator) {
 		if (with->initiator < flow->initiator)

@@ -179,6 +179,13 @@ enum dfw_rule_flag {
 	DFW_RULE_NAMES = 1 << 7,  /* it matches by DNS name */
 };
 
+/* What a rule says about the direction of a TCP connection, see <dfw/midstream.h>. */
+enum dfw_rule_scope {
+	DFW_SCOPE_WIDE,
+	DFW_SCOPE_PORTS, /* it names the server's ports */
+	DFW_SCOPE_ALL,	 /* a default, or a rule that matches as much */
+};
+
 #define DFW_RULE_NAME_LEN 64
 
 /* The protocol helper (FTP, SIP, TFTP) for a rule's flows to the ports `first` to `first` +
@@ -221,8 +228,9 @@ struct dfw_rule_info {
 	/* the period of `new_flows`; at least 1 if there is a limit */
 	__u32 limit_seconds;
 	struct dfw_helper_ports helpers[DFW_HELPER_PORTS];
-	__u8 public_only;    /* against DNS rebinding: a public name matches no private address */
-	__u8 allows_queries; /* under `guard-dns`, the VM may ask for the rule's names */
+	__u8 public_only; /* against DNS rebinding: a public name matches no private address */
+	__u8 allows_queries : 1; /* under `guard-dns`, the VM may ask for the rule's names */
+	__u8 scope : 7;		 /* enum dfw_rule_scope */
 	__u16 tier; /* the position of its tier in the policy; the default comes after all */
 	/* a hash of the rule's text; 0 if it is built in, or no rule has `on-change kill` */
 	__u32 text_hash;

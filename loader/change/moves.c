@@ -351,7 +351,7 @@ static bool is_of_kubernetes(const struct vport_spec *spec)
 	return streq(tags_get(spec->tags, spec->nr_tags, FOLLOW_TAG), KUBE_FOLLOWER);
 }
 
-/* Adoption ignores a connection's direction, which would bypass the rules of Kubernetes. Those do
+/* Adoption guesses a connection's direction, which could bypass the rules of Kubernetes. Those do
  * not apply to its secondary networks. */
 static bool may_adopt(const struct vport_spec *spec)
 {

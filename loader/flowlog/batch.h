@@ -72,7 +72,8 @@ struct aggregate {
 		uint8_t protocol;
 		uint8_t verdict;
 		bool answered;
-		uint64_t any_peer; /* 1: it sums many peers, and `remote` is zero */
+		uint32_t start;	   /* enum dfw_flow_start */
+		uint32_t any_peer; /* 1: it sums many peers, and `remote` is zero */
 	} key;
 	struct logged_vport *peer; /* NULL: the peer is not a vport */
 	uint64_t space;		   /* the address space of the peer's address */

@@ -16,6 +16,8 @@
 #define SPARED_BYTES (32 << 20) /* disk space that is left free for dfwd's other state */
 /* estimated size of a row with B-tree overhead, without its strings */
 #define ROW_BYTES 160
+/* The column "verdict" also holds an enum dfw_flow_start, multiplied by this. */
+#define NR_VERDICTS (TRAFFIC_MONITORED + 1)
 
 /* "side" is an enum dfw_direction. "peer" is 0 if the peer is not a vport, and "port" is -1 in a
  * row that sums many ports. An inbound row has no host name: its "name" keeps the flows to a
@@ -274,7 +276,7 @@ static void write_aggregate(struct flow_db *database, struct period *period,
 		DB_TEXT(aggregate->name),
 		DB_TEXT(aggregate->network),
 		DB_TEXT(aggregate->rule),
-		DB_INT(key->verdict),
+		DB_INT(key->verdict + key->start * NR_VERDICTS),
 		DB_INT(aggregate->first),
 		DB_INT(aggregate->last),
 		DB_INT(aggregate->flows),
@@ -499,7 +501,8 @@ static struct stored_aggregate read_sum(struct db_query *row)
 		.name = db_text(row, NAME),
 		.network = db_text(row, 10),
 		.rule = db_text(row, 11),
-		.verdict = (uint8_t)db_int(row, 12) % (TRAFFIC_MONITORED + 1),
+		.verdict = (uint8_t)db_int(row, 12) % NR_VERDICTS,
+		.start = (uint8_t)db_int(row, 12) / NR_VERDICTS,
 		.period = db_int(row, 1),
 		.first = db_int(row, 13),
 		.last = db_int(row, 14),

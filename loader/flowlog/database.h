@@ -30,6 +30,7 @@ struct stored_aggregate {
 	const char *address; /* the peer's address or prefix; "": many peers */
 	const char *name, *network, *rule;
 	uint8_t direction, protocol, verdict;
+	enum dfw_flow_start start;
 	bool answered;
 	int32_t port;
 	int64_t period; /* the start of the period in which it was stored, maybe after `first` */

@@ -94,9 +94,9 @@ struct answer_line {
 		struct dfw_addr remote;
 		int32_t port;
 		uint16_t vlan;
-		uint8_t direction, protocol, verdict;
+		uint8_t direction, protocol, verdict, start;
 		bool answered, multicast;
-		uint8_t zero[5];
+		uint8_t zero[4];
 	} key;
 	const char *rules[MAX_RULES];
 	bool recreated; /* it includes a deleted vport whose MAC was reused */
@@ -557,6 +557,7 @@ static bool take_aggregate(const struct stored_aggregate *sum, void *data)
 			       .direction = sum->direction,
 			       .protocol = sum->protocol,
 			       .verdict = sum->verdict,
+			       .start = sum->start,
 			       .answered = sum->answered};
 
 	if (!is_asked_traffic(a, sum))
@@ -683,6 +684,8 @@ static struct reported_row report_line(struct arena *arena, struct answer_line *
 		.side = key->direction,
 		.verdict = key->verdict,
 		.answered = key->answered,
+		.midstream = key->start != DFW_START_SEEN,
+		.guessed = key->start == DFW_START_GUESSED,
 		.flows = line->flows,
 		.bytes = line->bytes,
 		.first = line->first,

@@ -7,6 +7,7 @@
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 
+#include <dfw/midstream.h>
 #include <dfw/reason.h>
 
 #include "libdfw/pins/wire.h"
@@ -116,6 +117,20 @@ static int64_t wall_seconds(const struct vport_scan *vport_scan, uint64_t time_n
 	return vport_scan->now_s - (int64_t)(vport_scan->now_ns - time_ns) / (int64_t)SECOND_NS;
 }
 
+/* Sets `start` for a connection that was picked up in mid-stream. Also corrects its direction: with
+ * `strict off`, the datapath takes the first sender for the client. */
+static void find_server(const struct dfw_flow_key *flow, struct aggregate_key *key)
+{
+	const bool vm_serves = dfw_port_serves(flow->local_port, flow->remote_port);
+
+	if (vm_serves == dfw_port_serves(flow->remote_port, flow->local_port)) {
+		key->start = DFW_START_GUESSED;
+		return;
+	}
+	key->start = DFW_START_MISSED;
+	key->direction = vm_serves ? DFW_IN : DFW_OUT;
+}
+
 static void see_flow(struct vport_scan *vport_scan, const struct dfw_flow_entry *entry)
 {
 	const struct dfw_flow *flow = &entry->flow;
@@ -126,10 +141,9 @@ static void see_flow(struct vport_scan *vport_scan, const struct dfw_flow_entry 
 	 * count as new. Their creation time may have been reset just before the arrival. So they
 	 * are recognised by the flag DFW_LEG_RESYNC, or because the scan has already found as many
 	 * new flows as the datapath has counted. The first packet of such a flow resets that time
-	 * again. An adopted flow has the flag too, but both its scales are the largest. */
+	 * again. An adopted flow has the flag, too. */
 	const uint64_t here_ns = vport->arrived_ns ?: vport->made_ns;
-	const bool adopted =
-		flow->orig_scale == TCP_MAX_WINSHIFT && flow->reply_scale == TCP_MAX_WINSHIFT;
+	const bool adopted = flow->start != DFW_START_SEEN;
 	const bool restored = flow->leg_flags[DFW_ORIG] & DFW_LEG_RESYNC && !adopted;
 	const bool brought = vport->arrived_ns && created_ns <= vport->arrived_ns &&
 			     (flow->leg_flags[DFW_ORIG] & DFW_LEG_RESYNC ||
@@ -168,6 +182,8 @@ static void see_flow(struct vport_scan *vport_scan, const struct dfw_flow_entry 
 		vport_scan->counted++;
 	/* Until its server name is read, a connection may still be refused. */
 	seen.key.answered &= !dfw_hello_undecided(seen.key.hello);
+	if (adopted && !helper)
+		find_server(&entry->key, &seen.key);
 	seen.key.port = service_port(&entry->key, seen.key.direction);
 	/* A related flow that a protocol helper has admitted, such as FTP data, is logged under the
 	 * service of its control connection. */

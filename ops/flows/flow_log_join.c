@@ -151,6 +151,10 @@ static void add_to_joint_row(struct arena *arena, struct joint_row *joint,
 		sum->path.network = row->path.network;
 	if (row->verdict == TRAFFIC_MONITORED)
 		sum->verdict = TRAFFIC_MONITORED;
+	if (!row->guessed && row->answered)
+		sum->guessed = false;
+	else if (row->guessed && !sum->answered)
+		sum->guessed = true;
 	sum->first = MIN(sum->first, row->first);
 	sum->last = MAX(sum->last, row->last);
 	if (row->side == DFW_IN && row->path.multicast) {

@@ -129,6 +129,9 @@ RECORD_DECLARE(blocking_rule, BLOCKING_RULE_FIELDS);
 	F(traffic_verdict, verdict, TENANT,                                                       \
 	  "the verdict; \"monitored\": only monitor mode has let some pass")                      \
 	F(boolean, answered, TENANT, "true: the other end has answered at least once")            \
+	F(boolean, guessed, TENANT,                                                               \
+	  "only if no handshake was seen, and the ports do not tell which end is the server",     \
+	  .omit_empty = true)                                                                     \
 	F(u64, flows, TENANT,                                                                     \
 	  "flows that began, one between two vports once; if denied, first packets")              \
 	F(u64, bytes, TENANT, "IP bytes of both directions")                                      \
@@ -249,6 +252,8 @@ RECORD_DECLARE(sample_packet, SAMPLE_PACKET_FIELDS);
 	  .required = true)                                                                        \
 	F(traffic_verdict, verdict, VIEWER, "the verdict", .required = true)                       \
 	F(boolean, answered, VIEWER, "the other end has answered")                                 \
+	F(boolean, midstream, VIEWER, "their handshakes were missed", .omit_empty = true)          \
+	F(boolean, guessed, VIEWER, "and their direction is a guess", .omit_empty = true)          \
 	F(i64, flows, VIEWER, "number of flows")                                                   \
 	F(i64, bytes, VIEWER, "their IP bytes")                                                    \
 	F(i64, first, VIEWER, "the first packet, in seconds since 1970")                           \

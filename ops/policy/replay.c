@@ -3,6 +3,7 @@
  * would block. It uses the current vports of the cluster (the inventory). */
 #include <netinet/in.h>
 
+#include <dfw/midstream.h>
 #include <dfw/name.h>
 
 #include "common/base/addr.h"
@@ -33,6 +34,7 @@ struct replayed {
 	struct gathered_row *row;
 	struct blocking_rule *after; /* the result; NULL: the new policy does not block it */
 	bool monitored;	       /* the vport is in monitor mode, so the old policy stops nothing */
+	bool guessed;	       /* its direction is a guess, see <dfw/midstream.h> */
 	uint8_t helper[SIDES]; /* the enum dfw_helper with which each policy allows it */
 	uint8_t action;	       /* the new policy's enum dfw_action */
 	struct replayed *control;      /* the row whose helper may have expected this one */
@@ -73,8 +75,8 @@ static bool held_then(uint32_t id, void *data)
 }
 
 /* Returns the rule that decides the packet. */
-static const struct dfw_rule_info *replay_by(const struct analysis *diff, int side,
-					     struct replayed *one)
+static const struct dfw_rule_info *look_up_rule(const struct analysis *diff, int side,
+						struct replayed *one)
 {
 	const struct compiled *compiled = diff->compiled[side];
 	const struct policy *policy = diff->inputs[side].policy;
@@ -97,6 +99,28 @@ static const struct dfw_rule_info *replay_by(const struct analysis *diff, int si
 	}
 	return &ruleset->rules[lookup_with_names(compiled, ruleset, &one->packet, one->names,
 						 one->nr_names, needs_private, held_then, one)];
+}
+
+/* Returns the rule that decides the logged flow. */
+static const struct dfw_rule_info *replay_by(const struct analysis *diff, int side,
+					     struct replayed *one)
+{
+	const struct dfw_rule_info *rule = look_up_rule(diff, side, one), *reverse_rule;
+	const struct policy_packet *packet = &one->packet;
+	struct replayed reverse;
+
+	if (!one->guessed)
+		return rule;
+	reverse = *one;
+	reverse.direction = one->direction == DFW_IN ? DFW_OUT : DFW_IN;
+	reverse.packet.source_port = packet->destination_port;
+	reverse.packet.destination_port = packet->source_port;
+	reverse.packet.fields = DFW_FIELDS_UNKNOWN;
+	reverse_rule = look_up_rule(diff, side, &reverse);
+	if (dfw_guess_is_reversed(packet->source_port, packet->destination_port,
+				  dfw_rule_weight(rule), dfw_rule_weight(reverse_rule)))
+		return reverse_rule;
+	return rule;
 }
 
 static bool has_address(const struct policy_vport *vport, const struct dfw_addr *address)
@@ -144,6 +168,7 @@ static bool read_replayed(const struct inventory *inventory, const struct hash_t
 		.vport = (size_t)(vport - inventory->vports),
 		.direction = row->side,
 		.name = sample->name,
+		.guessed = row->guessed,
 		.first = row->first,
 		.last = row->last,
 	};
@@ -235,6 +260,7 @@ static void code_replay_request(struct codec *codec, void *data)
 		codec_plain(codec, one->first);
 		codec_plain(codec, one->last);
 		codec_plain(codec, one->monitored);
+		codec_plain(codec, one->guessed);
 	}
 }
 

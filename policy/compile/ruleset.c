@@ -8,6 +8,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include <dfw/midstream.h>
+
+#include "common/base/addr.h"
 #include "policy/compile/compile.h"
 #include "policy/compile/table_digest.h"
 #include "policy/language/traffic.h"
@@ -527,6 +530,40 @@ static bool allows_queries(const struct rule *rule, enum dfw_direction direction
 	return false;
 }
 
+static bool has_all_addresses(const struct operand_list *side)
+{
+	list_for_each (operand, side) {
+		const uint32_t no_bits = addr_is_v4(&operand->address) ? DFW_V4_PREFIX_BITS : 0;
+		const bool is_family = operand->kind == OPERAND_PREFIX && !operand->range &&
+				       operand->prefix_bits == no_bits;
+
+		if (operand->kind != OPERAND_ANY && !is_family)
+			return false;
+	}
+	return true;
+}
+
+/* A rule names ports if it has fewer of them than a client chooses from. */
+static enum dfw_rule_scope scope_of_rule(const struct rule *rule)
+{
+	uint32_t nr_ports = 0;
+
+	if (rule->traffic->any) {
+		const bool has_all = has_all_addresses(&rule->from) && has_all_addresses(&rule->to);
+
+		return has_all ? DFW_SCOPE_ALL : DFW_SCOPE_WIDE;
+	}
+	/* These rules cannot keep a flow whose beginning they have not seen. */
+	if (rule->stateless || rule->server_name)
+		return DFW_SCOPE_WIDE;
+	list_for_each (range, &rule->traffic->values)
+		if (range->low < DFW_L4_UDP)
+			nr_ports += MIN(range->high, DFW_L4_UDP - 1U) - range->low + 1;
+	if (nr_ports > DFW_LAST_EPHEMERAL - DFW_FIRST_EPHEMERAL)
+		return DFW_SCOPE_WIDE;
+	return DFW_SCOPE_PORTS;
+}
+
 /* dfwd revalidates the flows that these tiers keep, see loader/services/service_flows.c. */
 static bool is_of_kubernetes(const struct tier *tier)
 {
@@ -567,6 +604,7 @@ static void build_infos(struct builder *builder, const struct policy *policy)
 			info->helpers[0].kind = DFW_HELPER_HELLO;
 		info->public_only = rule->public_only;
 		info->allows_queries = allows_queries(rule, builder->list->direction);
+		info->scope = scope_of_rule(rule);
 		info->tier = (uint16_t)rule->tier->index;
 		info->next_tier = rule->action == DFW_ACTION_PASS ? (uint16_t)next : 0;
 		info->next_resolver = infos[i + 1].next_resolver;
@@ -583,6 +621,7 @@ static void build_infos(struct builder *builder, const struct policy *policy)
 	infos[nr].id = policy_rule_id("default", in_or_out);
 	infos[nr].action = fallback->given ? fallback->action : DFW_ACTION_DROP;
 	infos[nr].flags = DFW_RULE_DEFAULT;
+	infos[nr].scope = DFW_SCOPE_ALL;
 	if (fallback->log)
 		infos[nr].flags |= DFW_RULE_LOG;
 	infos[nr].tier = (uint16_t)policy->tiers.nr;

@@ -172,7 +172,7 @@ static bool rule_info_valid(const struct dfw_rule_info *rule, uint32_t nr_rules)
 	return is_printable(rule->name, sizeof(rule->name)) &&
 	       word_name(action_words, rule->action) && rule->on_change <= DFW_ON_CHANGE_SUSPEND &&
 	       rule->on_change != DFW_ON_CHANGE_MONITORED && rule->next_tier <= nr_rules &&
-	       rule->allows_queries <= 1 &&
+	       rule->scope <= DFW_SCOPE_ALL &&
 	       (rule->next_resolver < nr_rules || rule->next_resolver == DFW_NO_RESOLVER);
 }
 

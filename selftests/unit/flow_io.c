@@ -26,6 +26,7 @@ static struct dfw_flow established(void)
 		.state = DFW_FLOW_TCP_ESTABLISHED,
 		.initiator = DFW_IN,
 		.on_change = DFW_ON_CHANGE_KEEP,
+		.start = DFW_START_GUESSED,
 		.orig_scale = 7,
 		.reply_scale = 3,
 		.leg_flags = {DFW_LEG_SYN | DFW_LEG_SYN_ACKED, DFW_LEG_SYN | DFW_LEG_SYN_ACKED},
@@ -69,6 +70,7 @@ static void test_there_and_back(void)
 		CHECK(OTHER_NS - back.last_seen_ns == 1500 * MS_NS);
 		CHECK((int64_t)(OTHER_NS / DFW_NS_PER_CS) - back.created_cs == 6000);
 		CHECK(back.state == flow.state && back.initiator == flow.initiator);
+		CHECK_EQ(back.start, DFW_START_GUESSED);
 		CHECK(record.incarnation == 4 && back.incarnation == 4);
 		CHECK(back.orig_scale == 7 && back.reply_scale == 3 && back.rule == 99);
 		CHECK(!memcmp(back.legs, flow.legs, sizeof(back.legs)));

@@ -277,7 +277,7 @@ static void unknown_attributes(void)
 		struct reader reader;
 
 		memset(&out, 0xff, sizeof(out));
-		out.zero = out.key.zero = 0;
+		out.key.zero = 0;
 		writer_init(&writer, bytes, FLOW_RECORD_BYTES - WIRE_VARINT);
 		put_flow(&writer, &out);
 		for (size_t nr = 0; nr <= writer_used(&writer); nr++) {

@@ -88,7 +88,7 @@ void flow_to_record(const struct dfw_flow_key *key, const struct dfw_flow *flow,
 		record->leg_flags[leg] = flow->leg_flags[leg] & LEG_FLAGS;
 	record->flags = (uint8_t)((half_open ? FLOW_HALF_OPEN : 0) |
 				  (control ? 0 : flow->flags & FLOW_HELPER));
-	record->zero = 0;
+	record->start = flow->start;
 	record->incarnation = flow->incarnation;
 	memcpy(record->legs, flow->legs, sizeof(record->legs));
 	if (control)
@@ -169,6 +169,8 @@ int flow_from_record(const struct flow_record *record, uint64_t now_ns, struct d
 		flow->last_seen_ns += record->legs[DFW_ORIG].packets * NS_PER_S;
 		flow->legs[DFW_ORIG].packets = 0;
 	}
+	if (record->key.protocol == PROTOCOL_TCP && record->start <= DFW_START_GUESSED)
+		flow->start = record->start;
 	if (record->flags & FLOW_RESYNC && record->key.protocol == PROTOCOL_TCP)
 		mark_resync(flow, now_ns);
 	return 0;

@@ -1,0 +1,165 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Tests the direction in which the rules see a TCP connection whose handshake was missed. */
+#include <dfw/midstream.h>
+
+#include "selftests/unit/check.h"
+#include "selftests/support/native_bpf/host_datapath.h"
+#include "selftests/unit/policy_files.h"
+#include "common/base/util.h"
+#include "policy/language/model.h"
+#include "policy/language/words.h"
+
+static const struct side vm = {{0x02, 0, 0, 0, 0, 0x02}, {10, 0, 0, 2}, {0xfd, 0, [15] = 2}};
+static const struct side peer = {{0x02, 0, 0, 0, 0, 0x01}, {10, 1, 0, 1}, {0xfd, 1, [15] = 1}};
+
+#define OPEN_OUT "default out allow\n"
+#define RPC_IN	 "allow in service msrpc-dynamic\n"
+
+static const struct connection {
+	const char *name;
+	uint16_t vm_port, peer_port;
+	bool survives;
+	const char *rules; /* the defaults drop */
+} connections[] = {
+	{"an NFS client", 871, 2049, true, "allow out service nfs"},
+	{"an NFS client with the port of rsync", 873, 2049, true, OPEN_OUT},
+	{"a forbidden NFS client", 2049, 871, false, OPEN_OUT},
+	{"a forbidden client with a low port", 5432, 1500, false, OPEN_OUT},
+	{"a known service under a wide allowance", 5432, 1500, true, "allow in"},
+	{"a known service whose client's port is named", 50001, 22, false, RPC_IN},
+	{"a forbidden client with a known port", 5432, 80, false, OPEN_OUT},
+	{"an allowed client with a known port", 5432, 80, true, "allow in service postgres"},
+	{"an unknown service under the default", 41000, 9999, true, OPEN_OUT},
+	{"...beside a wide denial", 41000, 9999, true, "drop in from 10.1.0.1\n" OPEN_OUT},
+	{"...beside a denial of its port", 41000, 9999, false,
+	 "drop in service tcp 41000\n" OPEN_OUT},
+	{"a back door under the default", 9999, 41000, false, OPEN_OUT},
+	{"...under a wide allowance", 9999, 41000, false, "allow out to 10.1.0.1"},
+	{"...under a wide range", 9999, 41000, false, "allow out service tcp 1024-65535"},
+	{"...under a stateless rule", 9999, 41000, false, "allow out service tcp 41000 stateless"},
+	{"...with the higher ephemeral port", 45000, 41000, false, OPEN_OUT},
+	{"...with the lower ephemeral port", 41000, 45000, false, OPEN_OUT},
+	{"...with its client's port", 9999, 9999, false, OPEN_OUT},
+	{"ephemeral ports that are open both ways", 45000, 41000, true, "allow in\n" OPEN_OUT},
+	{"an RPC server", 49153, 41022, true, RPC_IN},
+	{"...whose client has a lower dynamic port", 50355, 49200, true, RPC_IN},
+	{"...before a final drop", 50355, 49200, true, RPC_IN "drop from 0.0.0.0/0, ::/0"},
+	{"...that must not call its client", 50355, 49200, false, RPC_IN "drop out to 10.1.0.1"},
+	{"...whose client has a reserved port", 49153, 871, true, RPC_IN},
+	{"...and must not be called", 49153, 871, false, RPC_IN "drop out to 10.1.0.1"},
+};
+
+static void enforce(const char *rules)
+{
+	static uint32_t generation;
+	struct policy *policy = must_parse(rules);
+
+	generation++;
+	compiled_free(host_policy(generation % 2, policy, &(struct hosted_vport){.name = "vm"}, 1));
+	host_flip(generation % 2, generation, 1);
+	policy_free(policy);
+}
+
+static void adopt_under(const char *rules)
+{
+	host_forget(0);
+	host_map_clear(&tombstones);
+	host_state(0)->adopts_until_ns = UINT64_MAX;
+	enforce(rules);
+}
+
+static bool passes(const struct connection *connection, bool by_vm, uint8_t flags)
+{
+	const enum dfw_direction direction = by_vm ? DFW_OUT : DFW_IN;
+	const uint64_t before = host_counters(0, direction)->passed.packets;
+	const struct tcp_fields tcp = {
+		.source = by_vm ? connection->vm_port : connection->peer_port,
+		.destination = by_vm ? connection->peer_port : connection->vm_port,
+		.seq = flags & TH_SYN ? 99 : 100,
+		.ack = flags & TH_ACK ? 100 : 0,
+		.flags = flags,
+		.window = 1000};
+	struct frame frame =
+		by_vm ? frame_ip(&vm, &peer, false, 6) : frame_ip(&peer, &vm, false, 6);
+	context_t skb = {};
+
+	frame_tcp(&frame, &tcp);
+	frame_done(&frame);
+	host_skb_put(&skb, frame.bytes, (uint32_t)frame.len, (uint32_t)frame.len);
+	host_run(0, direction, &skb);
+	host_skb_drop(&skb);
+	return host_counters(0, direction)->passed.packets > before;
+}
+
+static bool talks(const struct connection *connection, bool vm_first)
+{
+	return passes(connection, vm_first, TH_ACK) && passes(connection, !vm_first, TH_ACK);
+}
+
+/* It makes no difference who speaks first, or whether the rules come before the vport. */
+static void check_connection(const struct connection *connection)
+{
+	for (int vm_first = 0; vm_first < 2; vm_first++) {
+		adopt_under(connection->rules);
+		CHECK_EQ(talks(connection, vm_first), connection->survives);
+		adopt_under("default allow");
+		CHECK(talks(connection, vm_first));
+		enforce(connection->rules);
+		CHECK_EQ(talks(connection, vm_first), connection->survives);
+	}
+}
+
+static void mark_ports(const char *service, bool known[UINT16_MAX + 1])
+{
+	struct policy *policy;
+	char text[100];
+
+	snprintf(text, sizeof(text), "allow service %s", service);
+	policy = must_parse(text);
+	list_for_each (range, &policy->rules[policy->nr_rules - 1]->traffic->values)
+		for (uint32_t port = range->low; port <= range->high && port < DFW_FIRST_EPHEMERAL;
+		     port++)
+			known[port] = true;
+	policy_free(policy);
+}
+
+int main(void)
+{
+	const struct connection rpc = {.vm_port = 49153, .peer_port = 871};
+
+	host_begin();
+	host_now_ns = 1000 * NS_PER_SECOND;
+	host_put_vport(0, 0, 0, 100);
+	for (size_t i = 0; i < ARRAY_SIZE(connections); i++)
+		TEST(connections[i].name)
+	check_connection(&connections[i]);
+	TEST("the default does not reverse a connection whose rule is removed")
+	{
+		adopt_under(RPC_IN OPEN_OUT);
+		CHECK(talks(&rpc, true));
+		enforce(OPEN_OUT);
+		CHECK(!talks(&rpc, true));
+	}
+	TEST("no rule reverses a connection whose handshake was seen")
+	{
+		adopt_under(OPEN_OUT);
+		CHECK(passes(&rpc, true, TH_SYN));
+		CHECK(passes(&rpc, false, TH_SYN | TH_ACK));
+		CHECK(talks(&rpc, true));
+		enforce(RPC_IN);
+		CHECK(!talks(&rpc, true));
+	}
+	TEST("dfw_port_is_known() has the TCP ports of the built-in services")
+	{
+		static bool known[UINT16_MAX + 1];
+		uint32_t wrong_port = 0;
+
+		for (size_t i = 0; built_in_services[i].name; i++)
+			mark_ports(built_in_services[i].name, known);
+		for (uint32_t port = 1; port <= UINT16_MAX; port++)
+			if (dfw_port_is_known(port) != known[port])
+				wrong_port = port;
+		CHECK_EQ(wrong_port, 0);
+	}
+	return check_done();
+}
