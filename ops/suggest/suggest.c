@@ -218,6 +218,13 @@ static bool is_usable_end(const struct policy *active, const struct traffic_end 
 	return end->kind != END_KIND_NAME || policy_name_valid(end->name);
 }
 
+/* Whether the row may have its ends reversed. A service that the policy defines settles that. */
+static bool is_mere_guess(const struct segmentation *graph, const struct flow_log_row *row)
+{
+	return row->guessed &&
+	       !(row->service && string_list_has(&graph->own_services, row->service));
+}
+
 /* Reads the traffic of all vports, even if rules are wanted for only some of them. The grouping and
  * the detection of port scanners must not depend on that selection. */
 static int read_traffic(const struct dfw_context *context, struct suggest_request *request,
@@ -233,7 +240,8 @@ static int read_traffic(const struct dfw_context *context, struct suggest_reques
 	};
 	struct arena *arena = request->arena;
 	struct flow_log_result log;
-	size_t nr_usable = 0;
+	size_t nr_usable = 0, nr_guessed = 0;
+	struct traffic_path guessed = {};
 	int r = read_flow_log(context, arena, &query, WEEK_S, &log);
 
 	if (r < 0)
@@ -243,6 +251,11 @@ static int read_traffic(const struct dfw_context *context, struct suggest_reques
 			*list_push(arena, &request->graph.own_services) = (*service)->name;
 	request->graph.without_helpers = request->plan->nr_rules_before > 0;
 	list_for_each (row, &log.rows) {
+		if (is_mere_guess(&request->graph, row)) {
+			if (!nr_guessed++)
+				guessed = row->path;
+			continue;
+		}
 		if (row->service && request->graph.without_helpers &&
 		    has_helper(active, row->service))
 			row->service = NULL;
@@ -255,6 +268,12 @@ static int read_traffic(const struct dfw_context *context, struct suggest_reques
 	segmentation_add_traffic(&request->graph, &log.rows);
 	*coverage = log.coverage;
 	note_stateless_rules(context, arena, active, NULL, &coverage->notes);
+	if (nr_guessed)
+		*list_push(arena, &coverage->notes) = arena_printf(
+			arena,
+			"old connections with an unknown server get no rule until they reconnect "
+			"(rows: %zu), such as between %s and port %u of %s",
+			nr_guessed, guessed.from.name, guessed.dport, guessed.to.name);
 	if (log.more)
 		*list_push(arena, &coverage->notes) =
 			arena_printf(arena, "%llu rows of the flow log exceeded the limit",
@@ -394,6 +413,31 @@ static void note_flow_limits(const struct dfw_context *context, struct arena *ar
 									vport->vport, drop->advice);
 }
 
+/* Writes the suggestion. If rules of the active policy precede it, asks lint which of the new ones
+ * they shadow, and writes it again with those as comments. Returns as write_suggestion(). */
+static int write_unshadowed(const struct dfw_context *context,
+			    const struct suggest_request *request, struct merge_plan *plan,
+			    struct policy_suggestion *result)
+{
+	const struct policy_lint_arguments suggested = {.policy.bundle = &result->bundle};
+	const struct policy_suggestion unwritten = *result;
+	struct policy_lint_result lint = {};
+	const int r = write_suggestion(&request->graph, plan, request->arguments, result);
+
+	if (r < 0 || plan->hidden_by || (!plan->nr_rules_before && !plan->confined))
+		return r;
+	if (operation_invoke(policy_lint, context, request->arena, &suggested, &lint) < 0)
+		failure_forget();
+	list_for_each (finding, &lint.findings)
+		if (finding->kind == LINT_SHADOWED)
+			*list_push(request->arena, &plan->shadowed) =
+				(struct string_entry){finding->name, finding->text};
+	if (!plan->shadowed.nr)
+		return 0;
+	*result = unwritten;
+	return write_suggestion(&request->graph, plan, request->arguments, result);
+}
+
 static void release_inventory(void *inventory)
 {
 	inventory_free(inventory);
@@ -416,7 +460,6 @@ static int suggest_policy(const struct dfw_context *context, struct arena *arena
 	};
 	struct inventory *inventory = arena_new(arena, struct inventory, 1);
 	struct policy_generation active;
-	struct string_list selection = {};
 	int r = parse_suggest_arguments(&request);
 
 	if (r < 0)
@@ -442,7 +485,7 @@ static int suggest_policy(const struct dfw_context *context, struct arena *arena
 		return r;
 	r = segmentation_find_groups(&request.graph);
 	if (r == 0 && selects)
-		r = select_vports(&request, &selection);
+		r = select_vports(&request, &plan.selection);
 	if (r < 0)
 		return r;
 	if (arguments->groups_only) {
@@ -454,7 +497,7 @@ static int suggest_policy(const struct dfw_context *context, struct arena *arena
 	if (arguments->ring_fence && !request.graph.application_keys.nr)
 		return fail(-EINVAL, "a ring fence needs a tag that names each application: set "
 				     "the tag app, or name another by --by tag:KEY");
-	return write_suggestion(&request.graph, &plan, arguments, &selection, result);
+	return write_unshadowed(context, &request, &plan, result);
 }
 OPERATION_RUNS(policy_suggest, suggest_policy);
 

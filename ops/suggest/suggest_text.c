@@ -4,6 +4,8 @@
 #include <ctype.h>
 
 #include "common/base/addr.h"
+#include "libdfw/pins/view.h"
+#include "policy/analyse/multicast.h"
 #include "policy/followed.h"
 #include "policy/language/model.h"
 #include "policy/language/text_write.h"
@@ -40,6 +42,7 @@ struct draft {
 	struct policy_suggestion *result;
 	/* the clause " applied-to ..." for the new rules, or "" for all vports */
 	const char *selection;
+	const char *tier; /* the name of the tier that gets them */
 
 	struct hash_table group_names; /* maps a wanted name and a members_key() to a name */
 	const char **names_by_id;      /* of the graph's groups; NULL before the first use */
@@ -160,7 +163,6 @@ static void take_active_names(struct draft *made)
 {
 	const struct merge_plan *plan = made->plan;
 	const struct policy *active = made->active;
-	const size_t nr_rules = plan->all_vports ? plan->nr_rules_before : active->nr_rules;
 
 	reserve_name(made, "group", POLICY_INTERNET);
 	for (size_t i = 0; policy_nth_group(active, i); i++)
@@ -168,8 +170,9 @@ static void take_active_names(struct draft *made)
 	for (size_t i = 0; i < active->tiers.nr; i++)
 		if (merge_keeps_tier(plan, i))
 			reserve_name(made, "tier", active->tiers.items[i]->name);
-	for (size_t i = 0; plan->joins_tier && i < nr_rules; i++)
-		reserve_name(made, "rule", active->rules[i]->name);
+	for (size_t i = 0; plan->joins_tier && i < active->nr_rules; i++)
+		if (merge_keeps_rule(plan, active->rules[i]))
+			reserve_name(made, "rule", active->rules[i]->name);
 }
 
 /* Returns a valid and new name of a "group", "tier" or "rule". It resembles `wanted`. */
@@ -599,6 +602,50 @@ static void explain_dynamic_ports(struct draft *made, const struct derived_rule 
 	}
 }
 
+/* Adds what lint asks of a rule for a multicast protocol, whose `value` is as in struct traffic. If
+ * the rule has one of its addresses, it gets the others of that IP version: OSPF changes them with
+ * its designated router. Otherwise it says that it does without them. */
+static void settle_multicast(struct arena *arena, struct name_set *destinations, uint32_t value)
+{
+	bool has_v4 = false, has_v6 = false;
+	const char *address;
+
+	for (size_t n = 0; (address = multicast_address_of(value, n)); n++) {
+		if (set_has(destinations, address) && strchr(address, ':'))
+			has_v6 = true;
+		else if (set_has(destinations, address))
+			has_v4 = true;
+	}
+	for (size_t n = 0; (address = multicast_address_of(value, n)); n++) {
+		if (!has_v4 && !has_v6)
+			set_add(arena, destinations, arena_printf(arena, "not %s", address));
+		else if (strchr(address, ':') ? has_v6 : has_v4)
+			set_add(arena, destinations, address);
+	}
+}
+
+/* Returns the text of the rule's destinations, which begins with `members`. */
+static const char *with_multicast(struct arena *arena, const struct derived_rule *rule,
+				  const struct string_list *members)
+{
+	struct name_set destinations = {};
+
+	if (!rule->to.inside)
+		return strings_joined(arena, members, ", ");
+	list_for_each (member, members)
+		set_add(arena, &destinations, *member);
+	list_for_each (edge, &rule->edges) {
+		const struct flow_log_row *row = (*edge)->row;
+		uint32_t value = DFW_L4_OTHER + (uint8_t)protocol_parse(row->path.proto);
+
+		/* A named service may have its TCP port for UDP, too. */
+		if (row->path.dport && (streq(row->path.proto, "udp") || row->service))
+			value = DFW_L4_UDP + row->path.dport;
+		settle_multicast(arena, &destinations, value);
+	}
+	return strings_joined(arena, &destinations.names, ", ");
+}
+
 /* Proposes the rule's name, and defines its groups. */
 static struct suggested_rule describe_rule(struct draft *made, const struct derived_rule *rule)
 {
@@ -619,7 +666,7 @@ static struct suggested_rule describe_rule(struct draft *made, const struct deri
 				     wanted_rule_name(arena, from_label, to.label, service),
 				     service),
 		.from = strings_joined(arena, &from.members, ", "),
-		.to = strings_joined(arena, &to.members, ", "),
+		.to = with_multicast(arena, rule, &to.members),
 		.pairs = rule->pairs,
 		.seen_pairs = rule->seen_pairs,
 	};
@@ -658,10 +705,15 @@ static void write_suggested_rule(struct draft *made, struct string_list *out,
 {
 	int64_t first = UINT32_MAX, last = 0;
 	char first_text[32], last_text[32];
+	const char *shadowed;
 
 	described.name = new_name(made, "rule", described.name);
-	described.enabled =
-		rule->recommended || string_list_has(&made->arguments->enable, described.name);
+	shadowed = string_map_get(&made->plan->shadowed,
+				  arena_printf(made->arena, "%s/%s", made->tier, described.name));
+	if (shadowed)
+		*list_push(made->arena, &described.warnings) = shadowed;
+	described.enabled = (rule->recommended && !shadowed) ||
+			    string_list_has(&made->arguments->enable, described.name);
 	if (string_list_has(&made->arguments->disable, described.name))
 		described.enabled = false;
 	list_for_each (edge, &rule->edges) {
@@ -738,9 +790,12 @@ static const char *tier_text(struct draft *made)
 	const bool new_tier = !made->plan->joins_tier;
 	struct string_list out = {};
 
-	if (new_tier)
-		add_text(made, &out, "tier %s%s {\n", new_name(made, "tier", "seen"),
-			 made->selection);
+	if (new_tier) {
+		made->tier = new_name(made, "tier", "seen");
+		add_text(made, &out, "tier %s%s {\n", made->tier, made->selection);
+	} else {
+		made->tier = made->active->tiers.items[made->plan->nr_tiers_before - 1]->name;
+	}
 	list_for_each (rule, &made->graph->rules)
 		if (rule->kind == EDGE_DHCP)
 			write_dhcp_rules(made, &out, rule);
@@ -1013,8 +1068,7 @@ static int check_rule_names(const struct draft *made, const struct string_list *
 }
 
 int write_suggestion(const struct segmentation *graph, const struct merge_plan *plan,
-		     const struct suggest_arguments *arguments, const struct string_list *selection,
-		     struct policy_suggestion *result)
+		     const struct suggest_arguments *arguments, struct policy_suggestion *result)
 {
 	struct arena *arena = graph->arena;
 	struct draft made = {
@@ -1032,9 +1086,9 @@ int write_suggestion(const struct segmentation *graph, const struct merge_plan *
 	const char *tier;
 	int r;
 
-	if (selection->nr)
+	if (plan->selection.nr)
 		made.selection = arena_printf(arena, " applied-to %s",
-					      strings_joined(arena, selection, ", "));
+					      strings_joined(arena, &plan->selection, ", "));
 	result->sum_by = grouping_text(graph);
 	result->keys = graph->all_keys;
 	take_active_names(&made);

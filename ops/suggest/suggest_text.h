@@ -16,11 +16,9 @@ const char *vport_selector(struct arena *arena, const char *name);
 const char *quoted_if_needed(struct arena *arena, const char *name);
 
 /* Fills in *result from graph->arena, with the graph's rules merged into the plan's policy. The
- * caller sets result->coverage first. `selection` has the members of `applied-to`, and is empty for
- * all vports. Returns 0, or -EINVAL by fail(). */
+ * caller sets result->coverage first. Returns 0, or -EINVAL by fail(). */
 int write_suggestion(const struct segmentation *graph, const struct merge_plan *plan,
-		     const struct suggest_arguments *arguments, const struct string_list *selection,
-		     struct policy_suggestion *result);
+		     const struct suggest_arguments *arguments, struct policy_suggestion *result);
 /* Fills in only the groups of *result, each with a unique name, and how they were formed. */
 void write_vport_groups(const struct segmentation *graph, struct policy_suggestion *result);
 

@@ -1021,6 +1021,11 @@ static void tell_linted_rule(struct linter *linter, const struct rule_record *re
 			"%s lets this traffic reach a VM uninspected, at an address that its vport "
 			"does not list: follow this rule by one that drops the same traffic",
 			record->bypass->name);
+	/* The default of some vports is no more redundant or wide than that of the policy. */
+	if (rule_acts_as_default(rule) && (rule->applied_to.nr || rule->tier->applied_to.nr)) {
+		tell_evasion(linter, record, place, name);
+		return;
+	}
 	if (!record->needed && !record->unsure && !record->asks && !rule->resolver)
 		add_finding(linter, LINT_REDUNDANT, place, name,
 			    "later rules give the same verdict");

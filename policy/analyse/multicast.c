@@ -23,6 +23,14 @@ static const struct multicast_protocol {
 	{"VRRP", DFW_L4_OTHER + 112, {"224.0.0.18", "ff02::12"}},
 };
 
+const char *multicast_address_of(uint32_t value, size_t n)
+{
+	for (size_t i = 0; i < ARRAY_SIZE(multicast_protocols); i++)
+		if (multicast_protocols[i].value == value && n < MAX_DESTINATIONS)
+			return multicast_protocols[i].destinations[n];
+	return NULL;
+}
+
 static bool allows_inbound(const struct rule *rule)
 {
 	return rule->action == DFW_ACTION_ALLOW && !rule->disabled && rule->direction != RULE_OUT;

@@ -18,4 +18,8 @@ struct multicast_gaps {
 /* Returns the policy's gaps, in the arena. An address that a rule excludes is not a gap. */
 struct multicast_gaps multicast_gaps(struct arena *arena, const struct policy *policy);
 
+/* Returns the n-th multicast address, from 0, of the protocol with this value as in struct traffic.
+ * Returns NULL after the last, or for another protocol. */
+const char *multicast_address_of(uint32_t value, size_t n);
+
 #endif

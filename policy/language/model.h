@@ -350,6 +350,23 @@ static inline bool rule_denies(const struct rule *rule)
 	return rule->action == DFW_ACTION_DROP || rule->action == DFW_ACTION_REJECT;
 }
 
+/* Whether the list is `0.0.0.0/0, ::/0`. */
+static inline bool operands_spell_all(const struct operand_list *list)
+{
+	list_for_each (operand, list)
+		if (operand->kind != OPERAND_PREFIX || operand->negated || operand->range)
+			return false;
+	return list->nr == 2 && list->items[0].prefix_bits == DFW_V4_PREFIX_BITS &&
+	       list->items[1].prefix_bits == 0;
+}
+
+/* Whether the rule stands in for a default, by naming every address and no service. */
+static inline bool rule_acts_as_default(const struct rule *rule)
+{
+	return !rule->services.nr && operands_spell_all(&rule->to) &&
+	       (!rule->from.nr || operands_spell_all(&rule->from));
+}
+
 static inline size_t rule_nr_compared(const struct rule *rule)
 {
 	return rule->same.nr + rule->different.nr;

@@ -453,6 +453,57 @@ static void test_restarts(void)
 	}
 }
 
+static bool sends_protocol(int vm, struct side to, uint8_t protocol)
+{
+	const struct side from = dual_side(vm);
+	struct frame frame = frame_ip(&from, &to, false, protocol);
+
+	frame_udp(&frame, 1, 1, 20); /* as any payload */
+	return frame_passes(vm, false, &frame) && frame_passes(3 - vm, true, &frame);
+}
+
+static void test_lint(void)
+{
+	static const char *const policies[] = {
+		"default allow\n",
+		"no: drop service tcp 6379\ndefault allow\n",
+		"tier t { ok: allow service ssh; no: drop service tcp 6379 }\ndefault allow\n",
+		"dns: allow out to 10.77.0.20 service dns\ndefault allow\n",
+	};
+	static const char *const options[] = {"--only ehr", "--only ehr", "--only vm3",
+					      "--only vm3", "",		  ""};
+	const struct side ospf_routers = {{1, 0, 0x5e, 0, 0, 5}, {224, 0, 0, 5}, {}};
+
+	TEST("suggestions pass lint, also over earlier ones, and with unicast VRRP and with OSPF")
+	{
+		tag_applications();
+		CHECK(sends_protocol(1, dual_side(2), 112));
+		CHECK(sends_protocol(2, dual_side(1), 112));
+		CHECK(sends_protocol(1, ospf_routers, 89));
+		for (size_t i = 0; i < ARRAY_SIZE(policies); i++) {
+			CHECK(enforces(policies[i]));
+			for (size_t k = 0; k < ARRAY_SIZE(options); k++) {
+				CHECK(applies_suggestion(options[k]));
+				CHECK(does("policy lint --exit-code"));
+			}
+		}
+		CHECK(shows("policy show", "to 224.0.0.5, 224.0.0.6 service"));
+		CHECK(shows("policy show", "not 224.0.0.18"));
+	}
+	TEST("a second suggestion for a selection allows what was recorded since the first")
+	{
+		tag_applications();
+		CHECK(applies_suggestion("--only ehr"));
+		CHECK(!admits(3, 2, 808));
+		CHECK(does("vport set vm2 --mode monitor"));
+		CHECK(records(&(struct connection){3, 2, 808}));
+		CHECK(does("vport set vm2 --mode enforce"));
+		CHECK(applies_suggestion("--only ehr --trust vm3"));
+		CHECK(admits(3, 2, 808));
+		CHECK(!admits(3, 2, 809));
+	}
+}
+
 int main(int argc, char **argv)
 {
 	const int usual = check_quickly() ? 20 : 500;
@@ -705,6 +756,7 @@ int main(int argc, char **argv)
 			    "vm7 (vports with other traffic have the same tags)"));
 	}
 	test_restarts();
+	test_lint();
 	host_remove();
 	return check_done();
 }

@@ -14,6 +14,7 @@
 #include "ops/suggest/suggest_text.h"
 #include "selftests/unit/bundles.h"
 #include "selftests/unit/check.h"
+#include "selftests/unit/lint_check.h"
 #include "policy/analyse/lookup.h"
 
 enum naming { NAMES_PLAIN, NAMES_INNER_NUMBER, NAMES_HASHED, NAMES_OPAQUE };
@@ -311,8 +312,7 @@ static bool suggests(const struct fleet *fleet, struct policy_suggestion *result
 	if (segmentation_find_groups(&graph) < 0 || merge_plan_make(active, true, &plan) < 0)
 		return false;
 	segmentation_find_rules(&graph);
-	return write_suggestion(&graph, &plan, &(struct suggest_arguments){},
-				&(struct string_list){}, result) == 0;
+	return write_suggestion(&graph, &plan, &(struct suggest_arguments){}, result) == 0;
 }
 
 static bool compiles(const struct fleet *fleet, const char *text, struct policy **policy,
@@ -335,8 +335,11 @@ static bool compiles(const struct fleet *fleet, const char *text, struct policy 
 						  .nr_addresses = 1,
 						  .here = true};
 	}
-	return bundle_parse_texts(bundle, policy, &errors) == 0 &&
-	       policy_compile(*policy, vports, fleet->vms.nr, compiled, &errors) == 0;
+	if (bundle_parse_texts(bundle, policy, &errors) < 0 ||
+	    policy_compile(*policy, vports, fleet->vms.nr, compiled, &errors) < 0)
+		return false;
+	check_lint(*policy, *compiled, vports, fleet->vms.nr);
+	return true;
 }
 
 static bool passes_at(const struct fleet *fleet, const struct compiled *compiled, uint32_t local,

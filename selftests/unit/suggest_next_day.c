@@ -17,6 +17,7 @@
 #include "ops/suggest/suggest_text.h"
 #include "selftests/unit/bundles.h"
 #include "selftests/unit/check.h"
+#include "selftests/unit/lint_check.h"
 #include "policy/analyse/lookup.h"
 #include "common/base/word_list.h"
 
@@ -400,8 +401,7 @@ static bool suggests(const struct site *site, struct policy_suggestion *result)
 	    merge_plan_make(BUNDLE("policy.dfw", "default allow\n"), true, &plan) < 0)
 		return false;
 	segmentation_find_rules(&graph);
-	return write_suggestion(&graph, &plan, &(struct suggest_arguments){},
-				&(struct string_list){}, result) == 0;
+	return write_suggestion(&graph, &plan, &(struct suggest_arguments){}, result) == 0;
 }
 
 static bool passes_at(const struct compiled *compiled, const struct call *call,
@@ -512,6 +512,8 @@ static struct score measure(const struct shape *shape, unsigned int fleet_seed)
 		  policy_compile(policy, tomorrow.vports.items, tomorrow.vports.nr, &compiled,
 				 &errors) == 0))
 		score = score_day(&tomorrow, compiled, &result);
+	if (compiled)
+		check_lint(policy, compiled, tomorrow.vports.items, tomorrow.vports.nr);
 	compiled_free(compiled);
 	policy_free(policy);
 	return score;

@@ -16,6 +16,15 @@ static int explain(const struct policy_draft *draft, int r, const char *what)
 	return fail(r, "%s: %s", what, draft->refusal);
 }
 
+/* Whether an earlier suggestion has ended with this rule. */
+static bool is_suggested_rest(const struct rule *rule)
+{
+	return (streq(rule->name, "rest") || begins_with(rule->name, "rest-")) &&
+	       rule->action == DFW_ACTION_DROP && rule->log && rule->from.nr &&
+	       rule_acts_as_default(rule) &&
+	       (rule->applied_to.nr || begins_with(rule->tier->name, "seen"));
+}
+
 /* ---- A policy as a single file --------------------------------------------------------------- */
 
 /* Returns the operator's groups, services and profiles. */
@@ -35,6 +44,29 @@ static struct policy own_definitions(struct arena *arena, const struct policy *p
 	return own;
 }
 
+static const char *text_of_tier(struct arena *arena, struct tier *tier)
+{
+	return model_text(arena, &(struct policy){.tiers = {.items = &tier, .nr = 1}});
+}
+
+/* Returns the rules outside any tier as a tier. Those after an earlier suggestion get a second one,
+ * so that the next suggestion can go before them. */
+static const char *untiered_text(struct arena *arena, struct tier *tier)
+{
+	struct tier first = *tier, second = {.name = "unsegmented"};
+
+	list_for_each (rule, &tier->rules) {
+		if ((*rule)->action == DFW_ACTION_PASS)
+			return text_of_tier(arena, tier);
+		if (is_suggested_rest(*rule))
+			first.rules.nr = (size_t)(rule - tier->rules.items) + 1;
+	}
+	for (size_t i = first.rules.nr; i < tier->rules.nr; i++)
+		*list_push(arena, &second.rules) = tier->rules.items[i];
+	return arena_printf(arena, "%s%s", text_of_tier(arena, &first),
+			    second.rules.nr ? text_of_tier(arena, &second) : "");
+}
+
 /* Returns the operator's files as one text without comments. It has an include in the position of
  * each file of dfw-follow. */
 static const char *flatten(struct arena *arena, const struct policy *policy)
@@ -47,11 +79,12 @@ static const char *flatten(struct arena *arena, const struct policy *policy)
 
 	fputs(model_text(arena, &definitions), out);
 	list_for_each (tier, &policy->tiers) {
-		const struct policy alone = {.tiers = {.items = tier, .nr = 1}};
 		const char *file = (*tier)->place.file;
 
-		if (!file_is_followed(file))
-			fputs(model_text(arena, &alone), out);
+		if (policy->tiers.nr == 1 && !(*tier)->node)
+			fputs(untiered_text(arena, *tier), out);
+		else if (!file_is_followed(file))
+			fputs(text_of_tier(arena, *tier), out);
 		else if (!streq(file, previous_file))
 			fprintf(out, "include \"%s\"\n", file);
 		previous_file = file;
@@ -68,6 +101,8 @@ static const char *flatten(struct arena *arena, const struct policy *policy)
  * counts too, since it must be neither replaced nor shadowed. */
 static bool rule_can_deny(const struct rule *rule)
 {
+	if (is_suggested_rest(rule))
+		return false;
 	return rule->action == DFW_ACTION_DROP || rule->action == DFW_ACTION_REJECT ||
 	       rule->limit || rule->max_flows || rule->server_name || rule_steers(rule);
 }
@@ -174,6 +209,7 @@ static void choose_position(struct merge_plan *plan)
 	const size_t rest_of_tier = find_last_denial(plan);
 	const bool replaces_all_rules = plan->all_vports && !plan->nr_rules_before;
 
+	plan->nr_rules_fixed = plan->nr_rules_before;
 	for (size_t i = 0; i < plan->nr_tiers_before; i++)
 		if (is_platform_default(policy->tiers.items[i]))
 			plan->hidden_by = policy->tiers.items[i]->place.file;
@@ -246,17 +282,50 @@ void merge_plan_free(struct merge_plan *plan)
 	draft_free(&plan->draft);
 }
 
+/* Whether this `applied-to` is that of the suggestion. */
+static bool is_selection(const struct merge_plan *plan, const struct operand_list *applied_to)
+{
+	_cleanup_arena_ struct arena arena = {};
+
+	if (!applied_to->nr || applied_to->nr != plan->selection.nr)
+		return false;
+	for (size_t i = 0; i < applied_to->nr; i++) {
+		const struct operand *operand = &applied_to->items[i];
+		const char *text = model_operand_text(&arena, operand);
+
+		if (operand->kind == OPERAND_VPORT && !operand->negated)
+			text = arena_printf(&arena, "vport \"%s\"", operand->pattern);
+		if (!streq(text, plan->selection.items[i]))
+			return false;
+	}
+	return true;
+}
+
+bool merge_keeps_rule(const struct merge_plan *plan, const struct rule *rule)
+{
+	if (rule->order < plan->nr_rules_fixed || rule->resolver ||
+	    file_is_followed(rule->tier->place.file))
+		return true;
+	return !plan->all_vports && !is_selection(plan, &rule->applied_to) &&
+	       !is_selection(plan, &rule->tier->applied_to);
+}
+
 bool merge_keeps_tier(const struct merge_plan *plan, size_t index)
 {
 	const struct tier *tier = plan->draft.policy->tiers.items[index];
 
-	if (!plan->all_vports || index < plan->nr_tiers_before ||
-	    file_is_followed(tier->place.file))
+	if (index < plan->nr_tiers_before || file_is_followed(tier->place.file))
+		return true;
+	if (!plan->all_vports && !is_selection(plan, &tier->applied_to))
 		return true;
 	for (size_t i = 0; i < tier->rules.nr; i++)
 		if (tier->rules.items[i]->resolver)
 			return true;
-	/* A tier with applied-to stays even if it is empty, since it may define an editor's
+	if (!tier->delegated && tier->rules.nr &&
+	    is_suggested_rest(tier->rules.items[tier->rules.nr - 1]) &&
+	    begins_with(tier->name, "seen"))
+		return false;
+	/* Another tier with applied-to stays even if it is empty, since it may define an editor's
 	 * scope. */
 	for (size_t i = 0; i < tier->applied_to.nr; i++)
 		if (tier->applied_to.items[i].kind != OPERAND_ANY_VPORT)
@@ -266,7 +335,7 @@ bool merge_keeps_tier(const struct merge_plan *plan, size_t index)
 
 /* ---- Editing the texts ----------------------------------------------------------------------- */
 
-/* Removes the rules and tiers that a suggestion for all vports replaces. */
+/* Removes the rules and tiers that the suggestion replaces. */
 static void remove_replaced(struct splices *splices, const struct merge_plan *plan)
 {
 	for (size_t i = 0; i < plan->draft.policy->tiers.nr; i++) {
@@ -279,7 +348,7 @@ static void remove_replaced(struct splices *splices, const struct merge_plan *pl
 			continue;
 		}
 		list_for_each (rule, &tier->rules)
-			if ((*rule)->order >= plan->nr_rules_before && !(*rule)->resolver)
+			if (!merge_keeps_rule(plan, *rule))
 				splice_delete_with_comments(splices, (*rule)->node);
 	}
 }
@@ -318,6 +387,17 @@ static void insert_paragraph(struct splices *splices, struct insertion_point poi
 		splice_insert(splices, point, kind, arena_printf(&splices->arena, "\n%s", lines));
 }
 
+/* Returns the first rule that stays after the suggested ones, or NULL. */
+static const struct rule *next_kept_rule(const struct merge_plan *plan)
+{
+	const struct policy *policy = plan->draft.policy;
+
+	for (size_t i = plan->nr_rules_before; i < policy->nr_rules; i++)
+		if (merge_keeps_rule(plan, policy->rules[i]))
+			return policy->rules[i];
+	return NULL;
+}
+
 static void insert_suggestion(struct splices *splices, const struct merge_plan *plan,
 			      const struct suggested_texts *texts)
 {
@@ -327,14 +407,22 @@ static void insert_suggestion(struct splices *splices, const struct merge_plan *
 
 	if (plan->open_end)
 		for_groups = for_rules = (struct insertion_point){INSERT_BEFORE, plan->open_end};
-	if (!plan->all_vports && plan->nr_rules_before < plan->draft.policy->nr_rules)
-		next = plan->draft.policy->rules[plan->nr_rules_before];
+	if (!plan->all_vports)
+		next = next_kept_rule(plan);
 	if (next && !file_is_followed(next->tier->place.file)) {
 		for_groups = for_rules = (struct insertion_point){INSERT_BEFORE, next->node};
 		if (!plan->untiered)
 			for_groups.anchor = next->tier->node;
 		if (!plan->joins_tier)
 			for_rules = for_groups;
+	}
+	if (plan->joins_tier && !plan->untiered) {
+		const struct tier *joined =
+			plan->draft.policy->tiers.items[plan->nr_tiers_before - 1];
+
+		for_groups = (struct insertion_point){INSERT_BEFORE, joined->node};
+		if (!next || next->tier != joined)
+			for_rules = (struct insertion_point){INSERT_AT_END_OF, joined->node};
 	}
 	insert_paragraph(splices, for_groups, SYNTAX_GROUP, texts->groups);
 	insert_paragraph(splices, for_rules, SYNTAX_RULE, texts->rules);
@@ -350,8 +438,7 @@ int merge_suggestion(struct arena *arena, const struct merge_plan *plan,
 	const char *followed;
 	int r;
 
-	if (plan->all_vports)
-		remove_replaced(&splices, plan);
+	remove_replaced(&splices, plan);
 	close_defaults(&splices, plan->draft.policy);
 	insert_suggestion(&splices, plan, texts);
 	bundle = draft_spliced(&plan->draft, &splices);

@@ -8,11 +8,13 @@
  *   - All rules up to the last one that can deny a packet stay unchanged, and come before the
  *     suggested rules. So do the tiers of dfw-follow, which can get such a rule at any time. So a
  *     suggestion never opens what an explicit rule denies, whatever the vports and the time.
+ *     The rule `rest` of an earlier suggestion counts as a default, not as such a rule.
  *   - A follower's last file has the platform's defaults. The suggestion goes before it and takes
  *     their place, unless they inspect traffic or a denial follows them.
  *   - No default allows. A vport that no rule covers is closed.
  *   - A suggestion for all vports replaces the remaining rules, which only allow or pass. A
- *     suggestion for a selection goes before them, and the other vports keep their verdicts.
+ *     suggestion for a selection goes before them, and the other vports keep their verdicts. It
+ *     replaces those that apply to the same selection.
  *   - A policy that uses host names keeps its trusted resolvers, and gets no new ones. Otherwise
  *     any server that a VM has asked on port 53 could redefine the names in the existing rules.
  *   - Groups, services, profiles and the tenants' parts stay.
@@ -25,12 +27,17 @@
 struct merge_plan {
 	struct policy_draft draft;
 	struct string_list with_members; /* saved_members_names(); set by the caller */
+	/* The caller also sets these: the members of the new `applied-to`, and lint's texts about
+	 * the suggested rules that are shadowed, by "tier/rule". */
+	struct string_list selection;
+	struct string_map shadowed;
 	bool all_vports;
 	/* the policy uses host names, so the new rules need a tier with `applied-to`: a DNS rule
 	 * there does not make its server a trusted resolver */
 	bool confined;
 	size_t nr_tiers_before; /* tiers that begin before the suggested rules */
 	size_t nr_rules_before;
+	size_t nr_rules_fixed; /* those of them up to the last denial */
 	/* the include of a platform's defaults, if they come after the suggested rules; or NULL */
 	const struct syntax_node *open_end;
 	const char *hidden_by; /* the file of such defaults, if they come first; or NULL */
@@ -50,6 +57,8 @@ struct suggested_texts {
 int merge_plan_make(const struct policy_bundle *active, bool all_vports, struct merge_plan *plan);
 /* Frees the plan's members. */
 void merge_plan_free(struct merge_plan *plan);
+/* Whether the merged policy still has this rule of the active one. */
+bool merge_keeps_rule(const struct merge_plan *plan, const struct rule *rule);
 /* Whether the merged policy still has the tier with this index. */
 bool merge_keeps_tier(const struct merge_plan *plan, size_t index);
 
