@@ -390,6 +390,20 @@ static enum exit_status print_guard_drops(const struct invocation *call,
 	return finish_table(table);
 }
 
+static void print_unseen_starts(const struct application_list *applications)
+{
+	_cleanup_arena_ struct arena arena = {};
+	struct string_list names = {};
+
+	list_for_each (one, applications)
+		if (!one->start_seen)
+			*list_push(&arena, &names) = one->name;
+	if (names.nr)
+		printf("\nNever seen to start: %s\n"
+		       "A start may need other ports. Restart one VM of each in monitor mode.\n",
+		       strings_joined(&arena, &names, ", "));
+}
+
 static enum exit_status print_readiness(const struct invocation *call,
 					const struct readiness_report *report)
 {
@@ -403,6 +417,8 @@ static enum exit_status print_readiness(const struct invocation *call,
 		return EXIT_DONE;
 	}
 	status = print_applications(call, &report->applications);
+	if (status == EXIT_DONE)
+		print_unseen_starts(&report->applications);
 	if (status == EXIT_DONE && report->drops.nr)
 		status = print_guard_drops(call, &report->drops);
 	if (status == EXIT_DONE)
@@ -440,7 +456,8 @@ const struct command vport_readiness_command = {
 		"traffic. \"check\": it would drop multicast that no vport accepts, has reached a "
 		"limit, or has had invalid packets in the last hour. \"unknown\": a host, one of "
 		"its logs or some rows are missing, or a VM has just migrated. Otherwise it is "
-		"\"ready\".",
+		"\"ready\". The report also names the applications that have never been seen to "
+		"start, since a start may need ports that the flow log lacks.",
 	.operation = "vport-readiness",
 	.print = print_readiness_stub,
 };
@@ -522,7 +539,9 @@ const struct command policy_lint_command = {
 		"VRRP, PTP or mDNS, but no rule allows that protocol's multicast addresses. "
 		"nat: its ends lie on both sides of a host's NAT, as Docker's containers on two "
 		"hosts do, where no tag or name identifies the peer.\n"
-		"Blocks and quarantines are left out. "
+		"Blocks and quarantines are left out. A rule with `applied-to`, `to 0.0.0.0/0, "
+		"::/0` and no service counts as its vports' default, and is not called redundant, "
+		"conflict or wide. "
 		"A stopped VM counts as running, but a rule is not called never, shadowed or "
 		"redundant if it matters while that VM's addresses are ambiguous.",
 	.operation = "policy-lint",

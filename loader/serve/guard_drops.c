@@ -291,6 +291,21 @@ static void judge_room(const struct vport *vport, struct arena *arena,
 	};
 }
 
+/* Whether the VM has started behind this vport: it has got another device, or its first one had not
+ * been used. A reboot that keeps the device is not noticed here. */
+static bool has_booted(const struct vport *vport)
+{
+	struct dfw_vport_state state;
+
+	if (vport->devices > 1)
+		return true;
+	if (!vport_has_device(vport) || vport->arrived_ns)
+		return false;
+	if (vport->spec->adopt_seconds != ADOPT_IF_BUSY)
+		return vport->made_ns && !vport->late;
+	return map_get(vport->state, ONLY_KEY, &state) == 0 && !state.adopts_until_ns;
+}
+
 void guard_drops_find(const struct vports *vports, struct arena *arena,
 		      struct monitored_vport_list *monitored)
 {
@@ -310,6 +325,7 @@ void guard_drops_find(const struct vports *vports, struct arena *arena,
 		const bool is_new = arrived_ns && search.now_ns - arrived_ns < RECENT_S * SECOND_NS;
 
 		one->knows_drops = r == 0 && !is_new;
+		one->booted = has_booted(vports_find(vports, one->vport));
 		judge_room(vports_find(vports, one->vport), arena, one);
 	}
 }

@@ -5,7 +5,7 @@
 #include "ops/policy/readiness.h"
 #include "loader/state/vports.h"
 
-/* Fills in `drops` and `knows_drops` of the listed vports from the drop log, with memory from the
+/* Fills in `drops`, `knows_drops` and `booted` of the listed vports, with memory from the
  * arena. */
 void guard_drops_find(const struct vports *vports, struct arena *arena,
 		      struct monitored_vport_list *monitored);

@@ -47,6 +47,8 @@ static void add_vport(const struct dfw_context *context, struct arena *arena,
 		      uint64_t ago_ms, struct readiness_report *report)
 {
 	*list_push(arena, &application->vports) = vport->vport;
+	if (vport->booted)
+		application->start_seen = true;
 	/* It enforces meanwhile, and the replay skips what was really dropped. */
 	if (vport->confirm_left_s)
 		worsen(application, READINESS_CHECK);
@@ -155,6 +157,54 @@ static void take_losses(struct arena *arena, const struct application_dict *by_v
 	}
 }
 
+/* The connections that an application's vports have opened to one port. */
+struct port_use {
+	struct application *application;
+	bool is_renewed; /* the handshake of one was seen */
+};
+
+/* A restart within a guest keeps its device, but shows in the flow log: the application connects
+ * anew to each service to which it had been connected all along. */
+static void find_restarts(const struct dfw_context *context, struct arena *arena,
+			  const struct application_dict *by_vport)
+{
+	const struct flow_log_request request = {.query.proto = "tcp",
+						 .query.outside = OUTSIDE_BY_GROUP};
+	_cleanup_dict_ struct {
+		DICT_OF(struct port_use);
+	} uses = {};
+	_cleanup_dict_ struct string_set steady = {};
+	LIST_OF(struct port_use *) old = {};
+	struct gathered_log log = {};
+	struct dfw_context own = *context;
+
+	own.reply = arena_take_json(arena, json_object());
+	if (gather_flow_log(&own, arena, &request, 0, &log) < 0)
+		failure_forget();
+	list_for_each (gathered, &log.rows) {
+		const struct reported_row *row = &gathered->row;
+		struct application *application = dict_get(by_vport, row->path.from.name);
+		struct port_use *use;
+
+		if (!application || row->side != DFW_OUT || !row->answered || row->guessed)
+			continue;
+		use = dict_ensure(&uses,
+				  arena_printf(arena, "%u %s", row->path.dport, application->name),
+				  free);
+		use->application = application;
+		if (row->midstream)
+			*list_push(arena, &old) = use;
+		else if (row->flows)
+			use->is_renewed = true;
+	}
+	list_for_each (use, &old)
+		if (!(*use)->is_renewed)
+			string_set_add(&steady, (*use)->application->name);
+	list_for_each (use, &old)
+		if (!dict_has(&steady, (*use)->application->name))
+			(*use)->application->start_seen = true;
+}
+
 static enum readiness readiness_of(const struct application *application,
 				   const struct readiness_report *report)
 {
@@ -221,6 +271,7 @@ static int report_readiness(const struct dfw_context *context, struct arena *are
 
 	take_losses(arena, &by_vport, &diff, query->ago_ms, report);
 	report->flows_complete &= diff.complete;
+	find_restarts(context, arena, &by_vport);
 	names = dict_sorted_keys(arena, &by_name);
 	list_for_each (name, &names) {
 		struct application *application = dict_get(&by_name, *name);

@@ -26,6 +26,7 @@ RECORD_DECLARE(guard_drop, GUARD_DROP_FIELDS);
 	F(string, host, VIEWER, "its host, in a cluster", .omit_empty = true)                 \
 	F(guard_drop_list, drops, VIEWER, "what its guards would drop", .omit_empty = true)   \
 	F(boolean, knows_drops, VIEWER, "only if its host has read them", .omit_empty = true) \
+	F(boolean, booted, VIEWER, "only if it has seen its VM start", .omit_empty = true)    \
 	F(u32, confirm_left_s, VIEWER, "seconds until it returns to monitor mode; 0: it monitors")
 RECORD_DECLARE(monitored_vport, MONITORED_VPORT_FIELDS);
 OPERATION_DECLARE(monitored_vports, monitored_query, monitored_vport_list);
@@ -48,6 +49,8 @@ ENUM_DECLARE(readiness);
 	F(u64, flows, VIEWER, "their answered flows that would end")                        \
 	F(u64, past, VIEWER, "rows of past traffic that they would have blocked")           \
 	F(u64, multicast, VIEWER, "further rows: incoming multicast that no vport accepts") \
+	F(boolean, start_seen, VIEWER,                                                      \
+	  "false: it has never been seen to start, and may then need other ports")          \
 	F(string_list, reasons, VIEWER, "their reasons to drop other than rules")
 RECORD_DECLARE(application, APPLICATION_FIELDS);
 

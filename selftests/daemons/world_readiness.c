@@ -256,6 +256,57 @@ static void run_seed(void)
 	arena_free(&arena);
 }
 
+/* The server speaks first on a connection of the VM that is older than its vport. */
+static bool is_answered(int vm, uint16_t client, uint16_t server)
+{
+	const struct side own = side_of(vm);
+	const struct tcp_fields answer = {
+		.source = server, .destination = client, .seq = 1, .ack = 1, .flags = TH_ACK};
+	const struct tcp_fields ack = {
+		.source = client, .destination = server, .seq = 1, .ack = 1, .flags = TH_ACK};
+
+	return sends(vm, true, &own, false, answer) && sends(vm, false, &own, false, ack);
+}
+
+static void test_old_connections(void)
+{
+	const struct side own = side_of(1);
+
+	TEST("an old connection gets a rule only if its server has a known port")
+	{
+		CHECK(enforces("default allow\n"));
+		kernel_device("tap1")->received = 1;
+		CHECK(adds_vport(1, "--tag app=old --mode monitor"));
+		CHECK(is_answered(1, 871, 2049));
+		CHECK(is_answered(1, 49200, 50355));
+		CHECK(soon_shows("flow history --vport vm1", "tcp 49200 (guessed)"));
+		CHECK(shows("policy suggest --only vm1",
+			    "an unknown server*allow out*service nfs"));
+		CHECK(!strstr(printed, "tcp 49200"));
+	}
+	TEST("readiness judges a guessed connection in the direction that a rule names")
+	{
+		CHECK(enforces("allow out service nfs\ndefault out allow\n"));
+		CHECK(shows("-j vport readiness vm1", "{'applications':[{'flows':1,'past':1}]}"));
+		CHECK(enforces("allow out service nfs, glusterfs\n"));
+		CHECK(shows("-j vport readiness vm1", "{'applications':[{'state':'ready'}]}"));
+	}
+	TEST("an adopted application is not seen to start until it renews its old connections")
+	{
+		CHECK(shakes_hands(1, false, &own, false, 24007));
+		CHECK(shows("vport readiness vm1", "Never seen to start: "));
+		CHECK(shakes_hands(1, false, &own, false, 2049));
+		CHECK(soon_shows("-j vport readiness vm1",
+				 "{'applications':[{'start_seen':true}]}"));
+	}
+	TEST("a VM that has had its vport from its first frame is seen to start")
+	{
+		kernel_add_device("tap5");
+		CHECK(adds_vport(5, "--tag app=new --mode monitor"));
+		CHECK(shows("-j vport readiness vm5", "{'applications':[{'start_seen':true}]}"));
+	}
+}
+
 int main(int argc, char **argv)
 {
 	const unsigned int first = argc > 1 ? (unsigned int)atoi(argv[1]) : 1;
@@ -273,5 +324,7 @@ int main(int argc, char **argv)
 		       nr_harmed);
 		CHECK(nr < 10 || (nr_ready && nr_harmed));
 	}
+	seed = 0;
+	test_old_connections();
 	return host_end();
 }

@@ -61,6 +61,7 @@ function showReport(report, {enforce, last}) {
   const apps = report.applications;
   const names = apps.flatMap(app => app.vports);
   const loses = apps.some(app => app.state !== 'ready');
+  const unseen = apps.filter(app => !app.start_seen).map(app => app.name);
   const preview = app => action('', 'Preview', () => previewEnforcing(app.vports, last));
   if (!apps.length) return h('p.empty', 'None of the VMs is in monitor mode.');
   return [
@@ -72,6 +73,12 @@ function showReport(report, {enforce, last}) {
       'Would lose': app => lossesOf(app) || h('span.dim', 'nothing found'),
       ...(!enforce && {Enforcement: preview}),
     }),
+    unseen.length > 0 &&
+      note(
+        'warn',
+        `Never seen to start: ${some(unseen, 20)}. A start may need other ports. ` +
+          'Restart one VM of each in monitor mode.',
+      ),
     h('h2', 'Effect of enforcing'),
     report.drops && [
       note('warn', 'Guards and limits would drop these packets, whatever the rules allow.'),
