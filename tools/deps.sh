@@ -73,10 +73,12 @@ add long ipxe ovmf qemu-block-extra qemu-system-arm qemu-utils
 add long corosync frr ngtcp2-client ngtcp2-server wireguard-tools
 add long libcharon-extra-plugins libstrongswan-standard-plugins strongswan-charon strongswan-swanctl
 add long libnfs-utils nfs-ganesha nfs-ganesha-vfs rpcbind samba smbclient tgt # storage
+add long galera-4 glusterfs-server mariadb-server
 
 # The services that packages bring. Tests start their own servers, so these are disabled.
 declare -A SERVICES=(
     [corosync]=corosync [etcd-server]=etcd [fail2ban]=fail2ban [frr]=frr
+    [glusterfs-server]="glusterd glustereventsd" [mariadb-server]=mariadb
     [knot-resolver]=kres-cache-gc [nfs-ganesha]=nfs-ganesha [nginx]=nginx [postgresql]=postgresql
     [prometheus]=prometheus [rpcbind]=rpcbind [samba]="nmbd samba-ad-dc smbd"
     [strongswan-charon]="ipsec strongswan-starter" [tgt]=tgt [unbound]=unbound [vsftpd]=vsftpd

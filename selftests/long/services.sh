@@ -10,11 +10,11 @@
 # shellcheck source=selftests/support/cluster_lib.sh disable=SC2015,SC2016,SC2119,SC2317
 . "$(dirname "$0")/../support/cluster_lib.sh"
 need_root
-(($#)) || set -- nfs smb iscsi quic bgp vrrp corosync ipsec
+(($#)) || set -- nfs nfs3 smb iscsi quic bgp vrrp corosync ipsec
 PATH+=:/usr/lib/frr:/usr/lib/ipsec
 declare -A PROGRAMS=([nfs]="ganesha.nfsd nfs-cat" [smb]="smbd smbclient" [iscsi]="tgtd qemu-io"
     [quic]="gtlsserver gtlsclient" [bgp]="bgpd vtysh" [vrrp]=keepalived [corosync]=corosync
-    [ipsec]="charon swanctl")
+    [ipsec]="charon swanctl" [nfs3]="ganesha.nfsd nfs-cat rpcbind")
 SERVER=${VM_IP[1]}
 VIRTUAL=10.77.0.200
 HOST_OF=([1]=a [2]=b)
@@ -30,7 +30,7 @@ vm_with_hub() {
         ip -n "$hub" link set out master br0 &&
         ip -n "${HOST_SPACE[$host]}" link set "tap$n" master br0 &&
         ctl_on "$host" vport add "vm$n" --dev "tap$n" --mac "${VM_MAC[n]}" --ip "${VM_IP[n]}" \
-            --shared-ip $VIRTUAL --adopt 0 >/dev/null &&
+            --ip "${VM_IP6[n]}" --ip "${VM_LL[n]}" --shared-ip $VIRTUAL --adopt 0 >/dev/null &&
         mkdir -p "$TMP/vm$n"/{run/frr,shm,var/{tmp,{lib,log,cache}/{corosync,nfs,samba/private}}} &&
         ln -s /run "$TMP/vm$n/var/run"
 }
@@ -102,6 +102,21 @@ END
 nfs_client() { keeps_running "nfs-cat 'nfs://$SERVER/share/disk?version=4' | $SLOWLY"; }
 nfs_works() { progresses megabyte; }
 nfs_session() { client_sockets; }
+
+nfs3_server() {
+    cat >"$TMP/ganesha.conf" <<END
+NFS_CORE_PARAM { Protocols = 3; }
+NFSv4 { Graceless = true; }
+EXPORT { Export_Id = 1; Path = $TMP/share; Protocols = 3; Access_Type = RO; Squash = none;
+    SecType = sys; FSAL { Name = VFS; } }
+END
+    mkdir -p "$TMP/vm1/run/rpcbind" && start 1 rpcbind rpcbind -f &&
+        until_true 30 tcp_listens "${VM[1]}" 111 &&
+        start 1 server ganesha.nfsd -F -L STDERR -f "$TMP/ganesha.conf" -p /run/ganesha.pid
+}
+nfs3_client() { keeps_running "nfs-cat nfs://$SERVER$TMP/share/disk | $SLOWLY"; }
+nfs3_works() { progresses megabyte; }
+nfs3_session() { client_sockets; }
 
 smb_server() {
     cat >"$TMP/smb.conf" <<END
@@ -240,7 +255,8 @@ quorum {
     provider: corosync_votequorum
 }
 nodelist {
-$(printf 'node {\nnodeid: %s\nring0_addr: %s\n}\n' 1 "${VM_IP[1]}" 2 "${VM_IP[2]}")
+$(printf 'node {\nnodeid: %s\nname: %s\nring0_addr: %s\nring7_addr: %s\n}\n' \
+        1 vm1 "${VM_IP[1]}" "${VM_IP6[1]}" 2 vm2 "${VM_IP[2]}" "${VM_IP6[2]}")
 }
 END
     start "$1" "corosync$1" corosync -f -c "$TMP/vm$1/corosync.conf"
@@ -252,7 +268,8 @@ corosync_works() {
     local before
     token_moves() { [[ $(tokens) != "$before" ]]; }
     before=$(tokens) && until_true 5 token_moves && guest 1 corosync-quorumtool -s &&
-        guest 2 corosync-quorumtool -s
+        guest 2 corosync-quorumtool -s &&
+        guest 1 corosync-cmapctl -m stats -g stats.knet.node2.link7.connected | grep "= 1"
 }
 corosync_session() { guest 2 corosync-quorumtool -s | grep 'Ring ID'; }
 
