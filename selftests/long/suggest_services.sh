@@ -68,7 +68,7 @@ it "an advertisement is one row of the history, and one of the drops" one_row
 enforce() {
     ctl policy suggest >"$TMP/suggested" && apply <"$TMP/suggested" || return 1
     for n in 1 2 3 4; do ctl vport set "vm$n" --mode enforce >/dev/null || return 1; done
-    (($(grep -c ': allow' "$TMP/suggested") == 6)) || because "$(cat "$TMP/suggested")"
+    (($(grep -c '^[^#]*: allow' "$TMP/suggested") == 6)) || because "$(cat "$TMP/suggested")"
 }
 must "the suggestion has six rules, and is enforced" enforce
 
