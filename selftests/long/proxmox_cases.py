@@ -123,6 +123,8 @@ def verdict(case, port):
         ip("route", "add", "local", str(own), "dev", "lo", "proto", "99")
     if source.is_loopback:
         return loopback_verdict(int(case["dport"]))
+    if ends[1].host:  # a host that forwards rejects by nftables, whose answer needs a neighbour
+        ip("neigh", "replace", str(source), "lladdr", ends[0].mac.hex(":"), "dev", "vmbr0")
     if case.get("dport") == "host-unreachable":
         ends[1].send(packet(dest, source, 17, (port, 9)), source, ends[0])
         time.sleep(WAIT_S)
