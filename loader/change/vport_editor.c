@@ -705,6 +705,9 @@ int vport_check_release(const struct vport *vport, const struct vport_spec *spec
 	if (streq(spec->dev, present->dev) &&
 	    (spec_is_named(spec, &link) || spec_is_tap(spec, &link)))
 		return 0;
+	/* --force would not help with another name of the same device. */
+	if (links_check_name(spec->dev) < 0)
+		return -EINVAL;
 	return fail_invalid(
 		"vport %s filters a running VM on %s, and the change would release that "
 		"device: keep its device and MAC, or give --force=running-vm",
