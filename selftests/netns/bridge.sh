@@ -82,7 +82,9 @@ it "...and dfwd --guard, which is for Open vSwitch, changes neither" guards_once
 
 link_field() { ip -n "$HOST" -j link show "$1" | jq -r ".[0].$2"; }
 in_group() { [[ $(link_field "$1" group) == "$2" ]]; }
-group_of_guard() { in_host nft list table bridge "dfw-$ID" | awk '/iifgroup/ { print $3; exit }'; }
+group_of_guard() {
+    in_host nft list table bridge "dfw-$ID" | awk '/iifgroup/ && !seen++ { print $3 }'
+}
 is_member() { in_group "$1" "$(group_of_guard)"; }
 lists_no_device() { says_no elements in_host nft list set bridge "dfw-$ID" open; }
 # plug_as N INDEX: like vm_plug, but the host's end gets that index
