@@ -11,8 +11,8 @@
  * not fit.
  *
  * Invariant: a record's ranges are disjoint. An overlap poisons the record, and the rest of the
- * datagram drops. A duplicate drops alone: the network may have made it (RFC 8200 4.5). Adjacent
- * ranges are merged, so any fragment within a range of later fragments counts as a duplicate.
+ * datagram drops. An exact duplicate drops alone: the network may have made it (RFC 8200 4.5). But
+ * adjacent ranges are merged, and the duplicate of a part of one counts as an overlap.
  *
  * Once a whole datagram has passed, its identification may be reused (RFC 791 2.3). This is safe:
  * the next datagram has its own first fragment, which is decided again. A receiver may mix
@@ -177,7 +177,7 @@ DFW_STEP int fragment_begin(struct packet *p)
 
 enum fragment_fit {
 	FRAGMENT_FITS,
-	FRAGMENT_COPY, /* later fragments have already brought all its bytes */
+	FRAGMENT_COPY, /* a fragment of the same range has passed */
 	FRAGMENT_OVERLAPS,
 };
 
@@ -193,7 +193,7 @@ DFW_STEP int fragment_fit(const struct dfw_fragment *record, __u32 begin, __u32 
 		__u32 its_begin = record->ranges[i].begin, its_end = record->ranges[i].end;
 
 		/* One branch per test. Offsets have 16 bits: a negative difference sets bit 31. */
-		if (!(((its_begin - 1) | (begin - its_begin) | (its_end - end)) & 1U << 31))
+		if (!((begin ^ its_begin) | (end ^ its_end)))
 			return FRAGMENT_COPY;
 		if ((begin - its_end) & (its_begin - end) & 1U << 31)
 			return FRAGMENT_OVERLAPS;

@@ -402,9 +402,9 @@ static void try_fragments(void)
 		CHECK(!passes_unnoticed(from, fragment(&whole, number, id + 1)));
 		CHECK(!passes_unnoticed(from, fragment(&whole, 0, id)));
 		CHECK(gets_through(from, fragment(&whole, number, id)));
-		/* A duplicate of any earlier fragment drops alone. */
-		CHECK(!passes_unnoticed(
-			from, fragment(&whole, 1 + (first + below(i + 1)) % (FRAGMENTS - 1), id)));
+		/* Once ranges are merged, a duplicate is an overlap, which ends the datagram. */
+		if (i != 1)
+			CHECK(!passes_unnoticed(from, fragment(&whole, number, id)));
 	}
 	CHECK_EQ(the_flow().legs[from].packets - before.legs[from].packets, FRAGMENTS);
 	CHECK_EQ(the_flow().legs[from].end, talk.seq[from] + bytes + fin);
