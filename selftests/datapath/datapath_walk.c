@@ -584,6 +584,14 @@ static void record_report(const void *record)
 		walk_bytes("events", record, sizeof(struct dfw_event));
 }
 
+static void record_hits(uint32_t bank)
+{
+	void *map = host_inner(&hits, OWN * DFW_BANKS + bank);
+
+	for (uint32_t i = 0; i < host_map_entries(map); i++)
+		walk_bytes("hits", host_map_lookup(map, &i), sizeof(struct dfw_rule_hits));
+}
+
 static void check_tables(void)
 {
 	for (uint32_t slot = 0; slot < NICS; slot++)
@@ -711,6 +719,8 @@ static void walk(uint64_t seed)
 		if (step % 4 == 0)
 			check_tables();
 	}
+	for (uint32_t bank = 0; bank < DFW_BANKS; bank++)
+		record_hits(bank);
 	arena_free(&arena);
 }
 

@@ -52,7 +52,12 @@ static bool checkpoint(int host)
 	_cleanup_dict_ struct string_set parents = {};
 	json_t *content = entries_checkpoint(&sets[host], time(NULL), &parents);
 
-	return append(&sets[host], host + 1, "checkpoint", NULL, content, names_of(&parents)) == 1;
+	if (append(&sets[host], host + 1, "checkpoint", NULL, content, names_of(&parents)) != 1)
+		return false;
+	/* The next checkpoint is due by the growth from here. */
+	CHECK_EQ(sets[host].kept, sets[host].nr);
+	CHECK_EQ(sets[host].kept_bytes, sets[host].bytes);
+	return true;
 }
 
 /* Returns the number of entries that were sent. */

@@ -171,6 +171,16 @@ int main(void)
 		CHECK(gather(2 * QUERY_BYTES) == 0 && gather(5 << 20) == 1);
 		peer_forget(&hosts[SERVER]);
 	}
+	TEST("hosts that cannot be asked are not waited for")
+	{
+		json_t *request =
+			query_request("echo", json_sprintf("%*s", QUERY_OPERATOR_BYTES, ""));
+		int nr = -1;
+
+		query_gather(&hosts[OPERATOR_PEER], QUERY_OTHERS, request, TIMEOUT_MS,
+			     count_left_out, &nr);
+		CHECK_EQ(nr, 0);
+	}
 	TEST("members that leave large requests unfinished hinder no operator, and not for long")
 	{
 		first_stalled = MEMBER + 1;

@@ -179,6 +179,8 @@ static const struct theme {
 	{"<allow|drop> <from|to> tag <app|app-web|\"pod:a\"|\"k8s:<node|class|pod>\"|\"label:a\"|"
 	 "\"container:name\"|dfw-a><|=web|=yes|=\"w*\">",
 	 "from " PREFIX " to " VPORTS},
+	{"<allow <|private-addresses> <|server-name>|drop> out to " NAME " service tcp 443",
+	 "out from " VPORTS},
 	{ACTION "<in from|out to> " PREFIX "<|, not " PREFIX ">", "from " VPORTS " to " END},
 };
 static const struct theme *theme; /* NULL: none */
@@ -265,6 +267,22 @@ static const char *draw_line(size_t line)
 	return arena_printf(&arena, "r%zu: %s", line, draw_rule());
 }
 
+static const char *long_tier; /* the same in both versions; mostly empty */
+
+/* Returns a tier whose rules fill more than one chunk of a bitmap. */
+static const char *draw_long_tier(void)
+{
+	struct memory_stream text;
+	FILE *out = memory_stream_open(&text);
+
+	fputs("tier long {\n", out);
+	for (uint32_t i = DFW_CHUNK_RULES + below(100); i; i--)
+		fprintf(out, "l%u: %s service tcp %u\n", i, draw("<allow|drop> in <|from 8.8.8.8>"),
+			2000 + i % 70);
+	fputs("}\n", out);
+	return memory_stream_close(&text, &arena);
+}
+
 /* Returns false, and draws the faulty line again, if the language forbids what was drawn. */
 static bool parse_version(struct version *version)
 {
@@ -273,6 +291,7 @@ static bool parse_version(struct version *version)
 
 	for (size_t i = 0; i < ARRAY_SIZE(outline); i++)
 		text = arena_printf(&arena, "%s%s\n", text, version->lines[i]);
+	text = arena_printf(&arena, "%s%s", text, long_tier);
 	if (parse_text(text, &version->policy, &errors) == 0) {
 		walk_text("policies", text);
 		return true;
@@ -469,6 +488,7 @@ static void walk(uint64_t seed)
 	uint32_t changed;
 
 	theme = one_in(4) ? NULL : &themes[seed % ARRAY_SIZE(themes)];
+	long_tier = seed % 100 == 0 ? draw_long_tier() : "";
 	draw_fleet();
 	draw_version(&before, NULL);
 	draw_version(&after, &before);

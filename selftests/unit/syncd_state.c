@@ -2,6 +2,7 @@
 /* Tests dfwsyncd with state that no sound cluster has: folders whose system calls fail, and
  * generations with arbitrary disputes. */
 #include <errno.h>
+#include <grp.h>
 #include <sys/stat.h>
 
 #include "common/base/file.h"
@@ -9,6 +10,7 @@
 #include "selftests/unit/recorded.h"
 #include "sync/core.h"
 #include "sync/daemon/daemon.h"
+#include "sync/daemon/privileges.h"
 
 static struct syncd d;
 
@@ -53,6 +55,24 @@ int lstat(const char *path, struct stat *status)
 {
 	(void)path;
 	*status = (struct stat){.st_mode = S_IFDIR | 0700};
+	return next_result();
+}
+
+int setgroups(size_t nr, const gid_t *groups)
+{
+	(void)nr, (void)groups;
+	return next_result();
+}
+
+int setresgid(gid_t real, gid_t effective, gid_t saved)
+{
+	(void)real, (void)effective, (void)saved;
+	return next_result();
+}
+
+int setresuid(uid_t real, uid_t effective, uid_t saved)
+{
+	(void)real, (void)effective, (void)saved;
 	return next_result();
 }
 
@@ -109,6 +129,13 @@ int main(void)
 	TEST("the start fails if any call fails that gives the daemon its folders")
 	{
 		fail_each_call();
+	}
+	TEST("...or any of the three that change its user")
+	{
+		for (int number = 1; number <= 3; number++) {
+			calls_until_failure = number;
+			CHECK_EQ(privileges_drop(&d), -EIO);
+		}
 	}
 	TEST("a generation inherits one dispute for each part that nobody has written since")
 	{

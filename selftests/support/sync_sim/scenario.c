@@ -569,6 +569,29 @@ static void check_arrival(struct world *world)
 	}
 }
 
+/* The owner dies for good, and its VM starts on another host, which gets the flows of a replica. */
+static void check_failover(struct world *world)
+{
+	const int64_t deadline = world->now + TIMEOUT_MS;
+	struct sim_vport *vport = &world->vports[0];
+	struct sim_host *owner = world_host(world, vport->vm);
+	const struct twin *before = host_twin(owner, 0), *after;
+
+	host_crash(world, owner);
+	vport->orderly = false;
+	vport->vm = vport->vm % world->nr_hosts + 1;
+	after = host_twin(world_host(world, vport->vm), 0);
+	while (!world->failure[0] && !after->active) {
+		hook(world, 0);
+		run_until(world, world->now + HOOK_MS);
+		if (world->now > deadline)
+			world_fail(world, "vport 0 does not fail over to host %u", vport->vm);
+	}
+	for (size_t key = 0; key < WORLD_KEYS; key++)
+		if (after->flows[key].present != before->flows[key].present)
+			world_fail(world, "flow %zu of vport 0 differs after a failover", key);
+}
+
 /* Makes the limits so small that a vport's few flows reach them. */
 static void shrink_limits(struct world *world)
 {
@@ -590,6 +613,26 @@ static uint64_t count_refusals(const struct world *world)
 	for (uint32_t i = 0; i < world->nr_hosts; i++)
 		nr += sync_counters(world->hosts[i].sync)->no_space;
 	return nr;
+}
+
+/* A host that still awaits the VM, after a move that came to nothing, is no replica host, and a
+ * former replica host may have an outdated copy: see docs/limits.md. */
+static bool can_fail_over(const struct world *world)
+{
+	uint32_t nr_copies = 0;
+
+	for (uint32_t i = 0; i < world->nr_hosts; i++) {
+		const enum vport_role role =
+			sync_vport_role(world->hosts[i].sync, world->vports[0].id, NULL);
+
+		if (role == VPORT_PREPARED || role == VPORT_COMPLETE || role == VPORT_PULLING)
+			return false;
+		if (role == VPORT_REPLICA)
+			nr_copies++;
+	}
+	if (nr_copies > world->replicas)
+		return false;
+	return world->replicas && !world->shares && !count_refusals(world);
 }
 
 /* A source that has crashed before it could record a cancellation resumes that move. */
@@ -678,6 +721,8 @@ void scenario_run(struct world *world, enum scenario scenario)
 			check_rest(world);
 			if (scenario == SCENARIO_UNANNOUNCED)
 				check_arrival(world);
+			else if (can_fail_over(world))
+				check_failover(world);
 			return;
 		}
 	}
