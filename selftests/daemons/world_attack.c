@@ -58,7 +58,7 @@ static const char *const editors_operations =
 	"audit drops flow-history flow-kill flow-list group-add group-del group-list group-show "
 	"open-vports policy-apply policy-check policy-diff policy-draft policy-edit policy-history "
 	"policy-show policy-text quarantine quota rule-add rule-del rules service-list stats trace "
-	"vport-list vport-set vport-show watch policy-rollback capture";
+	"vport-list vport-set vport-show watch policy-rollback capture report";
 /* A viewer also has those of an editor that only read. */
 static const char *const viewers_operations =
 	"cluster-status dfwd-status doctor drift flow-find host-counters host-flows host-rules "
@@ -101,7 +101,9 @@ static bool uses_ipam;	    /* the follower of Proxmox VE has addresses=ipam */
 /* What may differ between two runs. Apart from times and random ids, security.md must list it. */
 static const char *const unequal_keys =
 	"time first last since until applied_at took_us rate_bps left_s age_ms idle_ms expires_ms "
-	"last_hit_ms since_ms held_ms adopts_s uuid "
+	"last_hit_ms since_ms held_ms adopts_s uuid traffic_since "
+	/* a report's page has times, and is written from the other fields */
+	"html "
 	/* how often the policy changes */
 	"generation base previous active";
 
@@ -152,7 +154,8 @@ static void remove_unequal(json_t *json)
 		const bool is_logging_host = streq(key, "host") && json_text(json, "operation");
 		const bool is_restored_generation = streq(key, "from") && json_is_integer(inner);
 		/* A host counts the losses of its flow log for all tenants together. */
-		const bool is_coverage = streq(key, "complete") && json_text(json, "sum_by");
+		const bool is_coverage =
+			word_listed("complete traffic_complete", key) && json_text(json, "sum_by");
 
 		mask_after(inner, "return to ", "0123456789");
 		mask_after(inner, "policy generation ", "0123456789");
@@ -220,7 +223,10 @@ static const char *const grammar[][2] = {
 		 "allow in from <peer> <option>|<denial> out to <peer>|"
 		 "<denial> <way> from <peer> to <peer> service <items> <condition>|"
 		 "allow out to fqdn <host> service https server-name private-addresses|"
+		 "allow <way> from any-vport to <selector> same <compared>|"
+		 "<denial> <way> from <selector> to any-vport different <compared>|"
 		 "drop out to fqdn <host>|allow in from fqdn <host>"},
+	{"compared", "app|tenant|<key>|app, <key>"},
 	{"intrusion", "||||||||!default in allow|!tier calm { r: drop }|!group calm-a { }|"
 		      "!service ssh { tcp 1 }|!profile default { monitor on }|"
 		      "!profile p { timeout udp-new 1s }|!include \"p.dfw\""},
@@ -255,6 +261,8 @@ static const char *const grammar[][2] = {
 	{"sort", "bytes|rule|vport|src"},
 	{"match", "<tier>|db|web|app=db|10.77|p.dfw"},
 	{"key", "<tier>-role|<tier>-role|!tenant|!calm-role"},
+	{"report.sum_by", "vport|app|tenant|app,<key>|<key>"},
+	{"report.only", "web|db|<tier>|!calm|<vport>"},
 	{"word", "<vport>|<group>|<address>|<rule>|<tier>|h0|h1|tag:app"},
 
 	/* Proxmox VE. Without addresses=ipam, an address that no vport has is anybody's. */
@@ -1042,8 +1050,9 @@ static void change_and_send(void)
 	/* The edit is based on a text from before the other tenant's changes. */
 	call_until_accepted(OPERATION(policy_edit));
 	call_operations(true);
+	/* By its id, since the owner of a guest of Proxmox VE may have given that the same name. */
 	for (size_t i = 0; i < ARRAY_SIZE(acting->vports); i++)
-		CHECK(does(TEXT("unquarantine %s", acting->vports[i])));
+		CHECK(does(TEXT("unquarantine manual/%s", acting->vports[i])));
 	open_connections();
 	send_packets();
 }
