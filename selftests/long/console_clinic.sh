@@ -149,7 +149,8 @@ searches() {
         picture rule-search
 }
 it "rules are found by VM, address and port" searches
-edits() { view policy && click "rule('$1').querySelector('b')"; }
+# Lint's findings move the rows when they arrive.
+edits() { view policy && shows redundant && click "rule('$1').querySelector('b')"; }
 rename_to() { holds "the('[name=newName]').select() ?? 1" && browse type "$1" && browse key Enter; }
 renames() {
     edits sql && click "the('[name=newName]')" && rename_to domain && shows domain .banner.bad &&

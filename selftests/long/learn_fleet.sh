@@ -116,7 +116,7 @@ is_decided() {
 is_refused() { grep -q "$1 is not learned: it has" "${HOST_LOG[b]}"; }
 after_limit() {
     local n
-    for n in {1..16}; do
+    for n in {1..40}; do
         address6 add "2:$n" && until_true 30 is_decided "fd77::2:$n" || return 1
         is_refused "fd77::2:$n" || continue
         address6 del 1:28 && serves6 "fd77::2:$n"

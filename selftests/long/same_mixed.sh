@@ -11,6 +11,9 @@ if [[ -z $OLD ]]; then
     OLD=$(build_of "$(release 0.6.0)" -O0) || { it "release 0.6.0 builds" false; exit 1; }
 fi
 
+declare -A BUILDS=([a]=$BUILD [b]=$OLD)
+ctl_on() { on "$1" "${BUILDS[$1]}/dfwctl" -i "${HOST_INSTANCE[$1]}" "${@:2}"; }
+
 RING=$'default out allow\nring: allow from any-vport to any-vport same app'
 reaches() { opens "${VM[$1]}" "${VM_IP[$2]}" 7000; }
 misses() { closed "${VM[$1]}" "${VM_IP[$2]}" 7000; }
@@ -37,6 +40,7 @@ it "if it is forced, the old host keeps its rules" forced
 it "...and status says why" until_true 30 status_fails
 
 upgrades() {
+    BUILDS[b]=$BUILD
     syncd_end_on b TERM && dfwd_end_on b TERM && host_rise b && until_true 60 reaches 1 2 &&
         misses 3 2
 }
