@@ -136,7 +136,10 @@ struct vports_state {
 	uint64_t last_serial;
 	struct vport_outcomes outcomes; /* by NIC id */
 	struct string_set with_device; /* names of the vports that had a device in the last round */
-	size_t max_nics;	       /* how many NICs on this host may have rules; 0: unlimited */
+	/* ids of the vports that were seen without a device since the platform was last read, and in
+	 * the round before */
+	struct string_set unplugged, unplugged_before;
+	size_t max_nics; /* how many NICs on this host may have rules; 0: unlimited */
 	DICT_OF(char)
 	ruled_macs; /* By NIC id: the MAC that the NIC had when its active rules were generated. */
 	struct vport_index *cached; /* this host's vports, if the next round may use them again */

@@ -307,6 +307,9 @@ int follow_read(struct follow *follow)
 		state->retry_ns = 0;
 		follow_retry_objects(follow);
 	}
+	dict_clear(&follow->vports.unplugged_before);
+	follow->vports.unplugged_before = follow->vports.unplugged;
+	follow->vports.unplugged = (struct string_set){};
 	r = follow->reader->read(follow, follow->state);
 	sandbox_reuse(false);
 	schedule_retry(state, began_ns);
@@ -397,6 +400,8 @@ void follow_free(struct follow *follow)
 	follow_forget_vports(follow);
 	dict_clear(&follow->vports.outcomes);
 	dict_clear(&follow->vports.with_device);
+	dict_clear(&follow->vports.unplugged);
+	dict_clear(&follow->vports.unplugged_before);
 	dict_clear(&follow->vports.ruled_macs);
 	dict_clear(&follow->vports.losses);
 	dict_clear(&follow->vports.expected);

@@ -6,6 +6,17 @@
 #include "ops/policy/policy_follow.h"
 #include "follow/core/vports.h"
 
+/* Whether the platform was read after the vport had lost its device; if not, this asks for another
+ * round. The guest may have migrated while this round was waiting for a stalled dfwd. */
+static bool platform_is_current(struct follow *follow, const char *id)
+{
+	string_set_add(&follow->vports.unplugged, id);
+	if (follow->once || dict_has(&follow->vports.unplugged_before, id))
+		return true;
+	follow->vports.awaits_other_host = true;
+	return false;
+}
+
 int stops_report(struct vport_pass *pass)
 {
 	struct guest_stops stops = {};
@@ -25,7 +36,8 @@ int stops_report(struct vport_pass *pass)
 		 * there. So that neither confirms a stop, nor takes one back. */
 		if (dict_has(&pass->departed, dict_key(vport)))
 			*list_push(&pass->arena, &stops.departed) = vport->name;
-		else if (!nic || nic->wanted.place == GUEST_DEFINED_HERE)
+		else if ((!nic || nic->wanted.place == GUEST_DEFINED_HERE) &&
+			 platform_is_current(pass->follow, dict_key(vport)))
 			*list_push(&pass->arena, &stops.stopped) = vport->name;
 	}
 	if (!stops.stopped.nr && !stops.departed.nr)

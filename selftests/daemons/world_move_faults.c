@@ -624,13 +624,22 @@ static void play_trial(void)
 	}
 }
 
-/* With faults on both hosts, no daemon may have seen that the guest was migrating. It then gets a
- * replica's old copy of its flows, which a bulk connection has outrun; see docs/limits.md. */
+/* Whether the fault keeps the guest's target from hearing its source. */
+static bool silences_source(const struct fault *fault, const struct guest *guest)
+{
+	return fault->host == guest->source ||
+	       (fault->kind == CUT_HOST && fault->host == guest->target);
+}
+
+/* If the source is silent and the target has another fault, no daemon may have seen that the guest
+ * was migrating. It then gets a replica's old copy of its flows, which a bulk connection has
+ * outrun; see docs/limits.md. */
 static bool may_look_like_failover(const struct guest *guest)
 {
-	const int hit = 1 << faults[0].host | 1 << faults[nr_faults - 1].host;
-
-	return guest->course->plug_ms >= 0 && hit == (1 << guest->source | 1 << guest->target);
+	if (nr_faults < 2 || guest->course->plug_ms < 0)
+		return false;
+	return (silences_source(&faults[0], guest) && faults[1].host == guest->target) ||
+	       (silences_source(&faults[1], guest) && faults[0].host == guest->target);
 }
 
 /* Returns whether the guests are fit for another trial. */
@@ -680,13 +689,21 @@ static bool try_faults(const char *name, int seconds)
 	return true;
 }
 
+static unsigned int pair_seed;
+
+/* Not world_below(), so that a seed names the same pairs after a change of the daemons. */
+static unsigned int draw(unsigned int limit)
+{
+	return (unsigned int)rand_r(&pair_seed) % limit;
+}
+
 static struct fault draw_fault(int begin_ms)
 {
-	struct fault fault = {.kind = world_below(FAULT_KINDS), .begin_ms = begin_ms};
-	const int seconds = durations[world_below(ARRAY_SIZE(durations))];
+	struct fault fault = {.kind = draw(FAULT_KINDS), .begin_ms = begin_ms};
+	const int seconds = durations[draw(ARRAY_SIZE(durations))];
 
-	fault.host = (int)world_below(HOSTS);
-	fault.end_ms = begin_ms + 1000 * seconds + 50 * (int)world_below(20);
+	fault.host = (int)draw(HOSTS);
+	fault.end_ms = begin_ms + 1000 * seconds + 50 * (int)draw(20);
 	return fault;
 }
 
@@ -694,7 +711,7 @@ static bool try_pair(void)
 {
 	faults[0] = draw_fault(0);
 	do
-		faults[1] = draw_fault(50 * (int)world_below(1U << world_below(9)));
+		faults[1] = draw_fault(50 * (int)draw(1U << draw(9)));
 	while (victim_of(&faults[1]) && victim_of(&faults[1]) == victim_of(&faults[0]));
 	nr_faults = 2;
 	return run_trial();
@@ -839,6 +856,31 @@ static void test_stop(struct guest *guest)
 	}
 }
 
+/* The follower has read the platform before the move, and gets dfwd's answer only after it. */
+static void test_late_answer(struct guest *guest)
+{
+	const int source = guest->host;
+
+	TEST("a follower that has waited for dfwd does not take a moved guest for stopped")
+	{
+		kill(hosts[source].dfwd, SIGSTOP);
+		/* A new guest gives the follower a reason to list the vports. */
+		writes(text("%s/nodes/h%d/qemu-server/999.conf", root, source),
+		       "name: new\nnet0: virtio=02:00:00:00:78:99,bridge=br0\n");
+		poll(NULL, 0, 3000);
+		CHECK_EQ(rename(file_of(guest, source), file_of(guest, (source + 1) % HOSTS)), 0);
+		remove_tap(guest, source);
+		kill(followers[source], SIGSTOP);
+		kill(hosts[source].dfwd, SIGCONT);
+		poll(NULL, 0, 1500);
+		kill(followers[source], SIGCONT);
+		poll(NULL, 0, 10000);
+		CHECK(does(text("-j vport show g%d", guest->number)));
+		CHECK(!ends_with(text("-j vport show g%d", guest->number), 0,
+				 "{'vm_stopped': true}"));
+	}
+}
+
 static void run_sample(void)
 {
 	static const enum fault_kind kinds[] = {
@@ -847,8 +889,10 @@ static void run_sample(void)
 	for (enum platform which = 0; which < PLATFORMS; which++) {
 		begin_platform(which, 1);
 		try_fault(kinds[which], which == LIBVIRT ? 20 : 13);
-		if (which == PROXMOX)
+		if (which == PROXMOX) {
 			test_stop(&guests[0]);
+			test_late_answer(&guests[1]);
+		}
 		end_platform();
 	}
 	test_refusal();
@@ -878,6 +922,7 @@ static void run_platform(char **words)
 
 int main(int argc, char **argv)
 {
+	pair_seed = argc > 1 ? (unsigned int)atoi(argv[1]) : 1;
 	begin_cluster();
 	if (argc > 2)
 		run_platform(argv + 2);
