@@ -330,11 +330,13 @@ ipsec_session() { guest 2 swanctl --list-sas 2>/dev/null | grep ESTABLISHED; }
 
 # policy [option of grep]: the documented rule of the service; with -v, those of all others
 policy() {
+    local names=$SERVICE
+    [[ $SERVICE${1-} != nfs-v ]] || names='nfs3?' # nfs3 includes the port of nfs
     {
         printf 'default %s drop\n' in out
         printf 'group %s { vport "%s" }\n' servers vm1 clients vm2 peers 'vm*'
         sed -n '1,/^|/s/^    //p' "$ROOT/docs/reference/services.md" |
-            grep "$@" "^$SERVICE:"
+            grep -E "$@" "^$names:"
     } >"$TMP/rules" && apply_on a --wait 60 <"$TMP/rules"
 }
 explain() {
