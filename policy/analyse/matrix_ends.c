@@ -106,7 +106,8 @@ static void add_present_address(struct zone_ends *ends, struct zone_end end,
 	add_both_ways(ends, end);
 }
 
-/* A VM that has no IPv4 address yet counts as having one that no rule names. */
+/* A VM that has no IPv4 address yet counts as having one that no rule names. That guess is made
+ * only inside, or another tenant's VM would show in this one's report. */
 static void add_learner(struct zone_ends *ends, struct zone_end end,
 			const struct dfw_addr *placeholder)
 {
@@ -116,7 +117,7 @@ static void add_learner(struct zone_ends *ends, struct zone_end end,
 		has_v4 |= addr_is_v4(&end.vport->addresses[i]);
 	end.classes = prover_address_kind(ends->prover, placeholder).classes;
 	end.is_private = true;
-	if (!has_v4 || !ends->has_address_rules)
+	if (!ends->has_address_rules || (!has_v4 && end.zone >= ZONE_FIRST_INSIDE))
 		add_both_ways(ends, end);
 	end.address = ADDRESS_LEARNED;
 	end.is_private = false;

@@ -104,6 +104,8 @@ static const char *const unequal_keys =
 	"last_hit_ms since_ms held_ms adopts_s uuid traffic_since "
 	/* a report's page has times, and is written from the other fields */
 	"html "
+	/* whether some VM outside the report learns its addresses */
+	"doubt possible "
 	/* how often the policy changes */
 	"generation base previous active";
 
