@@ -150,7 +150,8 @@ searches() {
 }
 it "rules are found by VM, address and port" searches
 # Lint's findings move the rows when they arrive.
-edits() { view policy && shows redundant && click "rule('$1').querySelector('b')"; }
+view_rules() { view policy && shows redundant; }
+edits() { view_rules && click "rule('$1').querySelector('b')"; }
 rename_to() { holds "the('[name=newName]').select() ?? 1" && browse type "$1" && browse key Enter; }
 renames() {
     edits sql && click "the('[name=newName]')" && rename_to domain && shows domain .banner.bad &&
@@ -209,7 +210,7 @@ downloads() {
     grep -q "$1" "$TMP/csv" || because "$(head -n 3 "$TMP/csv")"
 }
 tables() {
-    view policy && downloads '^"true","domain","wards, devices","tag app=ad",' &&
+    view_rules && downloads '^"true","domain","wards, devices","tag app=ad",' &&
         view "flows?tab=history&port=1433" && downloads '"sql-1",.*,"1","20[-0-9]*T.*Z",.*,"120"' &&
         view "policy?tab=blocks" && downloads ",\"'=1+1;'@A1 \"\"x\"\"\","
 }
@@ -218,7 +219,7 @@ all_rows() {
     calls all:all:7777 && view "flows?tab=history&port=7777" && downloads 7777 &&
         (($(grep -c 7777 "$TMP/csv") == 39 * 38)) && view "flows?service=tcp+7777" &&
         downloads 7777 && (($(grep -c 7777 "$TMP/csv") == 39 * 38)) &&
-        view policy && downloads '^"seen","true","domain",' "Download all"
+        view_rules && downloads '^"seen","true","domain",' "Download all"
 }
 it "a download has the rows beyond the page" all_rows
 asserts() {
@@ -245,7 +246,7 @@ one_grouping() {
 }
 it "the map and the readiness have the same groups, with a test VM apart" one_grouping
 rules_csv() {
-    view policy && downloads '^"","true","default in",.*,"[0-9]*","[0-9]*","20.*Z"' "Download all"
+    view_rules && downloads '^"","true","default in",.*,"[0-9]*","[0-9]*","20.*Z"' "Download all"
 }
 it "the rules' CSV has the defaults, and the hits as numbers and a time" rules_csv
 past_change() {
