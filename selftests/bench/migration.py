@@ -104,9 +104,10 @@ def rest_row(name, clusters, options):
 
 def migration_rows(clusters, options):
     runs = {cluster: [] for cluster in clusters}
-    for turn in range(options.rounds + 1):
+    # Few migrations in a fixed order can differ by a tenth between two copies of one build.
+    for turn in range(4 * options.rounds + 1):
         progress(f"migration {turn + 1}")
-        for cluster in clusters:
+        for cluster in clusters if turn % 4 < 2 else reversed(clusters):
             runs[cluster].append(cluster.migrate())
             time.sleep(0.5)  # the next one shall not pay for this one
     # The first migration warms up.
