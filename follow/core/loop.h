@@ -136,8 +136,8 @@ struct vports_state {
 	uint64_t last_serial;
 	struct vport_outcomes outcomes; /* by NIC id */
 	struct string_set with_device; /* names of the vports that had a device in the last round */
-	/* ids of the vports that were seen without a device since the platform was last read, and in
-	 * the round before */
+	/* ids of the vports that were seen without a device since the platform was last read, and
+	 * in the round before */
 	struct string_set unplugged, unplugged_before;
 	size_t max_nics; /* how many NICs on this host may have rules; 0: unlimited */
 	DICT_OF(char)
