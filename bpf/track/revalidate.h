@@ -146,21 +146,26 @@ static __always_inline int revalidate_verdict(const struct packet *p,
 }
 
 /* Ends a flow that an earlier policy has allowed. A flow that is up to date has taken its place
- * meanwhile, and stays. */
-static __always_inline void revalidate_remove(struct packet *p,
-					      const struct dfw_vport_config *config,
-					      struct dfw_flow *flow, __u32 reason)
+ * meanwhile, and stays. `verdict` is the reason for the end, or UNDECIDED. Returns it, except for a
+ * SYN on a confirmed flow: that begins a new connection, which the rules must decide on its own. A
+ * half-open flow, such as an expected one, may be this SYN's, and its verdict stands. */
+static __always_inline int revalidate_remove(struct packet *p,
+					     const struct dfw_vport_config *config,
+					     struct dfw_flow *flow, int verdict)
 {
-	if (flow_hold(p, flow) != LOCK_TAKEN)
-		return;
-	if (flow_stamped(p, flow))
-		flow_unlock(flow);
-	else
-		flow_end(p, config, flow, reason);
+	if (flow_hold(p, flow) == LOCK_TAKEN) {
+		if (flow_stamped(p, flow))
+			flow_unlock(flow);
+		else
+			flow_end(p, config, flow, verdict > 0 ? verdict : DFW_REASON_PASSED);
+	}
+	if (packet_is_syn(p) && !(p->flags & PACKET_HALF_OPEN))
+		return VERDICT_UNDECIDED;
+	return verdict;
 }
 
-/* Returns UNDECIDED if the rules must be asked; the packet then looks like the flow's first one.
- * Otherwise returns the reason to drop it. */
+/* Returns PASS if the rules must be asked; the packet then looks like the flow's first one.
+ * Otherwise returns as revalidate_end. */
 DFW_STEP int revalidate_begin(struct packet *p, const struct dfw_vport_config *config,
 			      struct dfw_flow *flow)
 {
@@ -176,11 +181,10 @@ DFW_STEP int revalidate_begin(struct packet *p, const struct dfw_vport_config *c
 	} else {
 		reason = revalidate_view(p, config, flow);
 		if (reason == VERDICT_PASS)
-			return VERDICT_UNDECIDED;
+			return VERDICT_PASS;
 		packet_restore_view(p);
 	}
-	revalidate_remove(p, config, flow, reason);
-	return reason;
+	return revalidate_remove(p, config, flow, reason);
 }
 
 /* If the IP header fields (DSCP) of the flow's first packet are unknown, takes them from this
@@ -295,9 +299,9 @@ DFW_STEP int revalidate_end(struct packet *p, const struct dfw_vport_config *con
 	if (reason != VERDICT_PASS) {
 		p->decision.rule_slot = slot;
 		p->decision.rule_direction = requester;
-		if (info->on_change != DFW_ON_CHANGE_SUSPEND || packet_is_syn(p))
-			revalidate_remove(p, config, flow, reason > 0 ? reason : DFW_REASON_PASSED);
-		return reason;
+		if (info->on_change == DFW_ON_CHANGE_SUSPEND && !packet_is_syn(p))
+			return reason;
+		return revalidate_remove(p, config, flow, reason);
 	}
 	lock = flow_hold(p, flow);
 	if (lock != LOCK_TAKEN)
@@ -322,7 +326,7 @@ static __always_inline int revalidate(context_t *ctx, struct packet *p,
 	const int verdict = revalidate_begin(p, config, flow);
 	int slot;
 
-	if (verdict != VERDICT_UNDECIDED)
+	if (verdict != VERDICT_PASS)
 		return verdict;
 	revalidate_learn(ctx, p);
 	review_flow(p, config, flow);

@@ -298,6 +298,24 @@ static void test_tenants(void)
 		CHECK(!goes_on(&busy));
 		CHECK(enforces(KILLING) && dfwd_restarts() && !goes_on(&idle));
 	}
+	TEST("a SYN on the ports of a killed flow begins a new one")
+	{
+		struct conversation c = {.vm = 1, .vm_port = 4};
+
+		CHECK(enforces(KILLING));
+		CHECK(handshake(&c));
+		CHECK(enforces(KILLING "tier z { r: drop out service tcp 9 }\n"));
+		CHECK(segment(&c, true, TH_SYN, 0));
+	}
+	TEST("...unless the new rules deny it")
+	{
+		struct conversation c = {.vm = 1, .vm_port = 4};
+
+		CHECK(enforces(KILLING));
+		CHECK(handshake(&c));
+		CHECK(enforces("tier first { r: drop service tcp 4 }\n" KILLING));
+		CHECK(!segment(&c, true, TH_SYN, 0));
+	}
 	TEST("`on-change keep` in a confined tier yields to an earlier tier, as the dry run says")
 	{
 		struct conversation c = {.vm = 1, .vm_port = 3};

@@ -538,16 +538,14 @@ static void test_reordering(long steps)
 		catch_up();
 		CHECK(goes_on(&held[2]) && !goes_on(&held[1]));
 	}
-	TEST("a new connection may take the ports of a suspended one")
+	TEST("a new connection takes the ports of a suspended one with its first SYN")
 	{
-		segment(&held[1], false, TH_SYN, 0);
 		CHECK(segment(&held[1], false, TH_SYN, 0));
 	}
-	TEST("so may an allowed connection in the other direction")
+	TEST("so does an allowed connection in the other direction")
 	{
 		put(POLICIES, "in", "", "'spec': {'podSelector': {}, 'ingress': [{}]}");
 		catch_up();
-		segment(&held[0], true, TH_SYN, 0);
 		CHECK(segment(&held[0], true, TH_SYN, 0));
 		put(POLICIES, "in", "", NULL);
 	}

@@ -119,6 +119,10 @@ monitored() {
     until_true 90 is_ready_or_dead && is_child "$monitor" && "$@" || status=1
     kill "$monitor" && wait "$monitor" || echo "failed: the monitor" >>"$TMP/monitor"
     not grep -Eqv -f "$TMP/declared" "$TMP/monitor" ||
-        because "$(grep -Ev -f "$TMP/declared" "$TMP/monitor" | sed '2,$s/^/# /')" || return 1
+        because "$(findings_and_drops | sed '2,$s/^/# /')" || return 1
     return "$status"
+}
+findings_and_drops() {
+    grep -Ev -f "$TMP/declared" "$TMP/monitor"
+    nodes dfwctl node1 drops --port 5432 2>&1
 }
