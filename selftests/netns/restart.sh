@@ -50,10 +50,6 @@ restart() {
 }
 it "three restarts under iperf3: the stream goes on, the maps are the same" restart
 
-layout_version() {
-    printf '%02x' \
-        "$(bpftool map dump pinned "$PINS/layout" | sed -n 's/.*"version": \([0-9]*\).*/\1/p')"
-}
 # Another build of the same version: the programs are loaded again and exchanged under the pinned
 # links.
 upgrade() {
@@ -63,11 +59,7 @@ upgrade() {
     old=$(bpftool prog show pinned "$program" 2>/dev/null | sed -n 1p)
     dfwd_end TERM || return 1
     # A build records its version in the pins. Pins of an older build are upgraded at start.
-    # shellcheck disable=SC2046
-    bpftool map update pinned "$PINS/layout" key hex 00 00 00 00 value hex $(layout_version) 00 00 \
-        00 00 00 00 00 30 2e 30 2e 30 $(printf '00 %.0s' {1..39}) 12 $(printf '00 %.0s' {1..11}) \
-        2>"$TMP/bpftool" ||
-        because "cannot mark the pins as build 0.0.0: $(cat "$TMP/bpftool")" || return 1
+    pretend_other_build || return 1
     dfwd_start || return 1
     new=$(bpftool prog show pinned "$program" | sed -n 1p)
     [[ $old != "$new" ]] ||

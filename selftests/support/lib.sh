@@ -47,7 +47,7 @@ it() {
         echo "# ${FAIL_REASON:-$* failed}"
         local frame=0 line file
         [[ ${FUNCNAME[1]-} != must ]] || frame=1
-        read -r line _ file < <(caller "$frame")
+        read -r line _ file <<<"$(caller "$frame")"
         echo "# the step of ${file##*/}:$line${STEP_LINE:+ ended at $STEP_LINE}"
         [[ ! -s $TMP/timed-out ]] || sed 's/^/# /' "$TMP/timed-out"
         FAILED=$((FAILED + 1))
@@ -359,6 +359,16 @@ dfwd_end() {
     disown "$pid" 2>/dev/null # or the shell would report its death
     kill "-$1" "$pid" || return 1
     until_true 30 not kill -0 "$pid" || because "dfwd does not end by SIG$1"
+}
+
+# Writes the build "0.0.0" and a wrong number of maps into the pinned struct dfw_layout, so that the
+# next dfwd upgrades the pins.
+pretend_other_build() {
+    local entry=(pinned "$PINS/layout" key 0 0 0 0) bytes
+    bytes=$(bpftool -j map lookup "${entry[@]}" |
+        jq -r '.value | .[4:14] = [0, 0, 0, 0, ("0.0.0" | explode[]), 0] | .[]') || return 1
+    # shellcheck disable=SC2086
+    saying bpftool map update "${entry[@]}" value $bytes
 }
 
 # killed_at CALL PATH command...: runs the command, kills dfwd when it enters that system call on
