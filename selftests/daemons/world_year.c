@@ -27,7 +27,7 @@
 #define FOLLOWS_S     5
 #define SETTLES_S     30
 #define HANDED_OVER_S 120 /* a host keeps the entry of a vport that has moved away */
-#define OVERTAKES_MS  2000
+#define OVERTAKES_MS  6000
 #define TO_WEB	      7003 /* open on the VMs with the tag app=web */
 #define FROM_WEB      7004 /* open to them */
 #define FROM_GUEST    7005 /* open to the VMs with the tag app=guest */
@@ -747,7 +747,8 @@ static bool restore(struct cast cast)
 	copy_disk(cast.host, "backup", cast.host, DISK);
 	restored_ms = now_ms();
 	power_on(cast);
-	/* The host learns that it is behind, starts its core again, and is dialled again (I4). */
+	/* The others take its handshakes for replays, until they miss its answers and begin their
+	 * own. It then learns that it is behind, and starts its core again (I4). */
 	EACH_HOST (h)
 		if (contact_ms[h][cast.host] != NEVER)
 			contact_ms[h][cast.host] = contact_ms[cast.host][h] =
