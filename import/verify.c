@@ -616,8 +616,10 @@ static int start_datapath(struct verifier *verifier)
 		"add() { ctl vport add \"$@\" --profile import-verify --adopt 0; }\n"
 		"ctl policy apply --force - <&3 && add \"$VPORT\" --dev end0 --mac "
 		"02:00:00:00:00:00";
-	/* The burst of probes must not trigger the SYN flood protection. */
-	static const char profile[] = "profile import-verify { syn-challenge off }";
+	/* The burst of probes must not trigger the SYN flood protection. Between VMs, both vports
+	 * send from any address. */
+	static const char profile[] =
+		"profile import-verify {\n syn-challenge off\n learn-addresses off\n}";
 	struct firewall *firewall = verifier->firewall;
 	char *name = arena_strdup(&firewall->arena, string_or(firewall->vport, "vm")),
 	     own[PATH_MAX] = "";

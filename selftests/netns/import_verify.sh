@@ -106,6 +106,13 @@ untracked() {
     ends 0 "flows tried" iptables r.v4 --vport vm --verify --accept blocking
 }
 it "an unknown option behind the target CT is not skipped" untracked
+router() {
+    local PLAIN=()
+    table ':FORWARD ACCEPT' '-A FORWARD -s 10.1.2.3 -p tcp --dport 22 -j DROP' >r.v4
+    table ':FORWARD ACCEPT' >r.v6
+    ends 0 ", 0 differ" iptables r.v4 r.v6 --verify && not grep -q "got no packets" "$TMP/said"
+}
+it "dfwd passes a router's flows, from whatever address" router
 two_files() {
     table '-A INPUT -p tcp --dport 22 -j DROP' >r.v4
     table '-A INPUT -p tcp --dport 23 -j DROP' | tee more.v4 >r.v6
