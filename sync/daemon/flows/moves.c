@@ -31,8 +31,8 @@ static const char *const result_texts[MOVE_RESULTS] = {
 	[MOVE_FENCED] = "another host has claimed the vport",
 	[MOVE_MISMATCH] = "the destination's flows differ from the source's",
 	[MOVE_CLAIMED] = "too late: the destination has the vport",
-	[MOVE_DISK] = "the ledger on disk could not be written: `dfwctl status` names the host "
-		      "that needs space",
+	[MOVE_DISK] = ("the ledger on disk could not be written: `dfwctl status` names the host "
+		       "that needs space"),
 	[MOVE_TIMEOUT] = "the other host did not answer in time: see `dfwctl cluster status`",
 	[MOVE_PEER_DEAD] = "the other host is not alive: see `dfwctl cluster status`",
 	[MOVE_NO_STATE] = "no host has supplied the flows",
