@@ -492,7 +492,8 @@ static void test_lifetimes(void)
 		uint32_t late;
 
 		set_up(&sites[0]);
-		CHECK(writes(POLICY_FILE, CLOSED "profile new { }; web: allow in service http"));
+		CHECK(writes(POLICY_FILE, CLOSED "profile new { learn-addresses off }; "
+						 "web: allow in service http"));
 		CHECK(does("policy apply --confirm 20 " POLICY_FILE " --wait") && !logs_in(DESK));
 		on(0);
 		CHECK(fails("vport set jump --profile new", 2, "policy confirm"));
