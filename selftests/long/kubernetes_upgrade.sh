@@ -9,7 +9,8 @@
 . "$HERE/support/kubernetes/nodes_lib.sh"
 
 PLANE=node-role.kubernetes.io/control-plane
-SERVERS=console.tlsSecret=console,metrics.enabled=true
+# The control plane has one node, so a second replica of dfw-ca would stay pending.
+VALUES=console.tlsSecret=console,metrics.enabled=true,cluster.ca.replicas=1
 OLD=${DFW_RELEASE_BUILD-}
 [[ $OLD || $(release 0.6.0) ]] || skip_all "needs the repository's history, or DFW_RELEASE_BUILD"
 
@@ -28,7 +29,7 @@ install_release() {
         cp -rn "$BUILD/console" "$OLD/" && saying helm uninstall dfw --ignore-not-found &&
         saying kube label node node1 $PLANE= && make_console_secret &&
         DFW_BUILD=$OLD saying "$OLD/../selftests/support/kubernetes/nodes.sh" install_dfw \
-            --set $SERVERS
+            --set $VALUES
 }
 begin() {
     pod a node1 'app: ring' && pod b node2 'app: ring' &&
@@ -51,7 +52,7 @@ must "a further pod is in quarantine" quarantines
 updates() { saying system patch daemonset dfw -p "spec: {updateStrategy: {type: $1}}"; }
 # In a large cluster the new dfw-ca and dfw-join work with the old daemons for a long time.
 begins() {
-    updates OnDelete && saying helm upgrade dfw ./chart --set $SERVERS &&
+    updates OnDelete && saying helm upgrade dfw ./chart --set $VALUES &&
         saying system rollout status deployment/dfw-ca --timeout 300s && soon saying writes node1 23
 }
 scenario "the cluster works while its daemons are still old" begins
