@@ -256,7 +256,7 @@ def judge(dfwctl, folder, seed):
     verified = result.get("verified", {"differences": []})
     named = [one for one in result.get("diagnostics", [])
              if one["rank"] == "narrower" and one["place"] != "--verify"
-             and "the forwarding rules now also" not in one["text"]  # such flows are not tried
+             and "the forwarding rules now also" not in one["text"]  # all probes are forwarded
              and (not maker.exact or "drops answers" in one["text"] or "nat" in one["text"])]
     wrong = [one for one in verified["differences"] if one["passes"] == "policy" or not named]
     # A flow that only lacks its answers passes no policy, so that diagnostic excuses only SCTP and
