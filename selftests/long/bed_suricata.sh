@@ -187,18 +187,28 @@ first_bytes() {
 }
 scenario "inspection ends after the first MiB, and begins anew on the same ports" first_bytes
 
+# without_timestamps command...: meanwhile, db1's new connections have no TCP timestamps. With them,
+# a handshake hangs if another Suricata takes over in its middle, see docs/limits.md. The monitor's
+# open connections keep theirs.
+without_timestamps() {
+    local status=0
+    in_vm 2 sysctl -qw net.ipv4.tcp_timestamps=0 && "$@" || status=1
+    in_vm 2 sysctl -qw net.ipv4.tcp_timestamps=1 && return "$status"
+}
+
 # While it is away, the connection moves on, so the first host's state of it is stale.
 migrates() {
     hold && guest_migrate web1 c && held_gets echoed "60 200000 harmless" &&
         guest_migrate web1 a && held_is_inspected
 }
-scenario "connections survive a migration there and back, and are still inspected" migrates
+scenario "connections survive a migration there and back, and are still inspected" \
+    without_timestamps migrates
 
 restarts() {
     declares_outage
     hold && suricata_is restart a && suricata_runs a && all_is_well && held_is_inspected
 }
-scenario "so they do after a restart of Suricata" restarts
+scenario "so they do after a restart of Suricata" without_timestamps restarts
 
 # while_stopped command...: runs it while host a has no Suricata
 while_stopped() {
@@ -214,14 +224,15 @@ fails_closed() {
         says inspector-down ctl_on a stats web1 && refuses_migration db1 a
 }
 scenario "without Suricata, status is red, and only the inspected rule's flows stop" \
-    while_stopped fails_closed
+    without_timestamps while_stopped fails_closed
 
 # Host b would block the string, so the rule applies only at web1.
 fails_open() {
     inspects_with 's/allow/& out/; s/fail closed/fail open/' && hold &&
         while_stopped held_gets echoed "60 200000 dfw-test-drop" && held_is_inspected
 }
-scenario "with fail open they pass meanwhile, and are inspected again afterwards" fails_open
+scenario "with fail open they pass meanwhile, and are inspected again afterwards" \
+    without_timestamps fails_open
 
 without_midstream() {
     echo 'stream.midstream: false' | on c sh -c 'cat >>/etc/suricata/suricata.yaml' &&
@@ -231,13 +242,13 @@ without_midstream() {
         suricata_runs c && all_is_well && guest_migrate web1 c
 }
 scenario "doctor finds stream.midstream: false, and no VM migrates there until it is mended" \
-    without_midstream
+    without_timestamps without_midstream
 
 reboots() {
     saying on a systemctl enable suricata && host_off a && host_boot a && suricata_runs a &&
         all_is_well && guest_migrate web1 a && blocks_only_the_string tcp "$DB"
 }
-scenario "after a boot, the devices are there for Suricata" reboots
+scenario "after a boot, the devices are there for Suricata" without_timestamps reboots
 
 purged() {
     saying on b dpkg --purge dfw-api dfw-export dfw-sync dfw && says_no dfw on b find /etc/systemd
