@@ -238,8 +238,9 @@ plug() {
         vm_cable "${!n}" "$n" && no_ipv6 "${VM[n]}" eth0 || return 1
         ip -n "${VM[n]}" neigh replace "${VM_IP[2]}" lladdr "${VM_MAC[2]}" dev eth0
     done
-    # VM 2 stays silent, so the bridges of each setup flood alike.
-    ip -n "${VM[2]}" addr flush dev eth0
+    # VM 2 tells the bridges where it is, and then stays silent.
+    in_vm 2 /usr/bin/python3 "$HERE/netns/peer.py" announce eth0 &&
+        ip -n "${VM[2]}" addr flush dev eth0
 }
 
 # round HOST [-j]
@@ -249,9 +250,18 @@ round() {
     [[ ! $DIFFERENCES ]] || because "the answers differ from the lone host's:$DIFFERENCES"
 }
 
+# A bridge that has forgotten VM 2 would flood its datagrams, and the other vports would count them.
+bridges_keep_macs() {
+    local host day=$((86400 * 100))
+    for host in "${HOSTS[@]}"; do
+        ip -n "${HOST_SPACE[$host]}" link set br0 type bridge ageing_time "$day" || return 1
+    done
+    ip -n "$SWITCH" link set fabric type bridge ageing_time "$day"
+}
+
 begin() {
     local host n
-    cluster_hosts a b c d && no_ipv6 "$WIRE" w0 || return 1
+    cluster_hosts a b c d && no_ipv6 "$WIRE" w0 && bridges_keep_macs || return 1
     HOSTS=(a b c)
     dfwd_on d || return 1
     for host in a b c; do
