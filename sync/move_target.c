@@ -14,14 +14,20 @@
 
 /* ---- ANNOUNCING: tells the source of the claim ----------------------------------------------- */
 
+/* CLAIMED makes the source give up its registry entry. Ours goes in the same datagram, since this
+ * host may be cut off before it has gossiped. */
 static void send_claimed(struct sync *sync, struct core_vport *vport)
 {
+	const struct entry *entry =
+		registry_get(&sync->registry, sync->config.host, ENTRY_VPORT, vport->id);
 	uint8_t bytes[WIRE_DATAGRAM];
 	struct writer packet = datagram_begin(bytes);
 
 	put_move_claimed(&packet, &(struct move_claimed){.vport = vport->id,
 							 .move = vport->move.id,
 							 .epoch = vport->move.claimed});
+	if (entry)
+		registry_put_single(&packet, entry, true);
 	move_send(sync, vport, &packet);
 }
 

@@ -881,6 +881,44 @@ static void test_late_answer(struct guest *guest)
 	}
 }
 
+static bool source_has_released(const struct guest *guest)
+{
+	_cleanup_json_ json_t *status = ask(guest->source, "-j sync status");
+	const json_t *vport = find_guest(json_object_get(status, "vports"), "vport", guest);
+
+	return !vport || streq(json_text_or(vport, "role", ""), "released");
+}
+
+/* The cut comes before the destination's next round of gossip. */
+static void test_cut_after_claim(struct guest *guest)
+{
+	TEST("a guest keeps its groups if its new host is cut off just after the claim")
+	{
+		plan_move(guest);
+		plug(guest, guest->target);
+		poll(NULL, 0, LEAD_MS);
+		resume(guest);
+		poll(NULL, 0, LINGER_MS);
+		remove_tap(guest, guest->source);
+		for (int ms = 0; ms < BUSY_MS && !source_has_released(guest); ms++)
+			poll(NULL, 0, 1);
+		CHECK(source_has_released(guest));
+		faults[0] = (struct fault){CUT_HOST, .host = guest->target};
+		nr_faults = 1;
+		begin_fault(&faults[0]);
+		poll(NULL, 0, 135000);
+		check_rights(guest, &guest->neighbour);
+		check_rights(guest, &guest->busy);
+		enter(guest->source);
+		syncd_end(guest->source, SIGKILL);
+		syncd_start(guest->source);
+		poll(NULL, 0, 10000);
+		check_rights(guest, &guest->neighbour);
+		end_fault(&faults[0]);
+		await_rest();
+	}
+}
+
 static void run_sample(void)
 {
 	static const enum fault_kind kinds[] = {
@@ -893,6 +931,8 @@ static void run_sample(void)
 			test_stop(&guests[0]);
 			test_late_answer(&guests[1]);
 		}
+		if (which == LIBVIRT)
+			test_cut_after_claim(&guests[0]);
 		end_platform();
 	}
 	test_refusal();
