@@ -283,12 +283,13 @@ one_filter() {
 it "...and so is a single one, although dfwd's probes still return without it" one_filter
 # A filter stands in for the policer, which long/rate_limits.sh has. The wire is away until the new
 # device is filtered, or the old connection might run ahead of its flow (see docs/limits.md).
+# That connection is tried first: until the VM's ARP has found the wire again, it may drop answers.
 limited() {
     dfwd_end_on a TERM && on a ip link set up0 nomaster && vm_cable a 1 &&
         on a tc qdisc add dev tap1 ingress &&
         on a tc filter add dev tap1 parent ffff: protocol all u32 match u32 0 0 flowid :1 &&
         dfwd_on a -c "$TMP/clsact.conf" && until_true 30 has_filter tap1 ingress dfw_enter &&
-        on a ip link set up0 master br0 && inspected && talks old
+        on a ip link set up0 master br0 && talks old && inspected
 }
 it "a VM with a rate limit is inspected, and its answers arrive" limited
 detaches() { runs a shutdown --detach && not has_programs; }
