@@ -79,7 +79,8 @@ interrupted() {
     new_tree && add once check - "$FAILS_ONCE" && add waits check - "${1:-:}"'
         [[ ! -e $MARKS/waiting ]] || exit 0
         trap "echo >>$MARKS/cleaned" EXIT
-        touch "$MARKS/waiting"; sleep 600' && add last check - true || return 1
+        trap : TERM # it comes twice, see cleanup() in lib.sh
+        sh -c ": >$MARKS/waiting; exec sleep 600"' && add last check - true || return 1
     background first "${RUN[@]}"
     until_true 60 test -e "$TMP/marks/waiting" && kill "$LAST" || because "it does not begin" ||
         return 1

@@ -174,7 +174,8 @@ sanitizers_are_silent() {
 
 cleanup() {
     local status=$? pid space mount
-    trap - EXIT INT TERM HUP
+    trap - EXIT INT
+    trap : TERM HUP # timeout(1) sends its signal twice: to its command, and to the process group
     [[ ! -s $TMP/unknown ]] || it "all commands are known" true
     if [[ -n $DFWD_PID ]] && kill -0 "$DFWD_PID" 2>/dev/null; then
         ctl shutdown --detach >/dev/null 2>&1
