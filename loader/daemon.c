@@ -238,6 +238,7 @@ static int start_vports(struct dfwd *d)
 {
 	int r = migrated_read(&d->vports.migrated, d->instance.db);
 
+	attach_forget_gone(&d->hooks);
 	if (r == 0)
 		r = vports_restore(&d->realised);
 	if (r < 0)

@@ -289,6 +289,29 @@ int detach_device(const struct hooks *hooks, struct vport *vport)
 	return 0;
 }
 
+static int forget_if_gone(const void *key, const void *slot, void *data)
+{
+	const uint32_t ifindex = *(const uint32_t *)key;
+	const struct hooks *hooks = data;
+	struct link_event link;
+
+	(void)slot;
+	if (links_get(ifindex, &link) != -ENODEV)
+		return 0;
+	/* After an error, which is logged, the entry stays for the next start. */
+	if (hooks_end_filters(hooks->run_dir, ifindex) < 0)
+		return 0;
+	return slot_remove(hooks->object, ifindex);
+}
+
+void attach_forget_gone(const struct hooks *hooks)
+{
+	int r = map_each(hooks->object->port_slots, forget_if_gone, (void *)hooks);
+
+	if (r < 0)
+		log_errno(r, "cannot forget the devices that have gone");
+}
+
 /* Records a slot's device. After a crash in `vport set --dev` a slot may have two; the first
  * wins. */
 static int note_device(const void *ifindex, const void *value, void *data)

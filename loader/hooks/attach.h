@@ -37,6 +37,10 @@ int attach_pass(const struct hooks *hooks, struct vport *from, struct vport *to)
 
 int detach_device(const struct hooks *hooks, struct vport *vport);
 
+/* Removes the devices that went while no dfwd ran from port_slots, with their redirect veths. Call
+ * it before attach_read_devices(), where such a device could hide its successor. Logs errors. */
+void attach_forget_gone(const struct hooks *hooks);
+
 /* The device of each slot as the map port_slots has it, or 0. */
 struct slot_devices {
 	uint32_t ifindex[DFW_MAX_VPORTS];

@@ -266,11 +266,13 @@ static int open_vports(struct previous *previous, const struct hooks *hooks)
 	int r;
 
 	previous->object.instance = previous->instance;
+	previous->object.near_slots = pin_open(pin_path(previous->instance, "near_slots", path));
 	previous->object.port_slots = pin_open(pin_path(previous->instance, "port_slots", path));
 	if (previous->object.port_slots < 0)
 		return fail_errno(previous->object.port_slots, "%s", path);
 	previous->hooks = *hooks;
 	previous->hooks.object = &previous->object;
+	attach_forget_gone(&previous->hooks);
 	r = attach_read_devices(&previous->hooks, &devices);
 	while (r == 0 && (name = pin_folder_next(dir)))
 		r = vport_name_valid(name) ? list_previous_vport(previous, &devices, name) : 0;
@@ -307,8 +309,10 @@ void previous_close(struct previous *previous)
 		vport_free(previous->vports[i]);
 	free(previous->vports);
 	btf__free(previous->btf);
-	if (previous->object.instance)
+	if (previous->object.instance) {
+		cleanup_close(&previous->object.near_slots);
 		cleanup_close(&previous->object.port_slots);
+	}
 	*previous = (struct previous){};
 }
 

@@ -33,7 +33,7 @@
  */
 
 struct previous {
-	struct object object; /* only instance (INSTANCE%previous) and port_slots are set */
+	struct object object; /* only instance (INSTANCE%previous) and the slot maps are set */
 	struct hooks hooks;
 	char instance[PREVIOUS_NAME_LEN];
 	struct btf *btf; /* that build's type information, cached from the map read last */

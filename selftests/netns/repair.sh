@@ -120,6 +120,17 @@ overtaken() {
         [[ $(htc filter show dev tap1 egress | grep -c direct-action) == 2 ]]
 }
 it "dfw comes before a newer filter of its own priority, and leaves that one" overtaken
+# misses_new_tap START: tap1 is replaced while dfwd is down. That function starts dfwd again.
+misses_new_tap() {
+    dfwd_end TERM && ip -n "$HOST" link del tap1 && vm_plug 1 && "$1" -c "$TMP/conf"
+}
+forgotten() {
+    local devices
+    misses_new_tap dfwd_start && filtered 1 || return 1
+    devices=$(bpftool -j map dump pinned "$PINS/port_slots" | jq length)
+    ((devices == 1)) || because "port_slots has $devices devices"
+}
+it "a device that is replaced without dfwd is forgotten" forgotten
 try_vport() { vport_add "$1" || FAIL_REASON=; }
 second() {
     htc qdisc add dev tap2 clsact &&
@@ -156,6 +167,14 @@ dead() {
         rejects && dfwd_start -c "$TMP/conf" && filtered 1 && filtered 2
 }
 it "a change of the limit opens no gap, even without dfwd" dead
+has_redirect_veths() {
+    local tables veths
+    tables=$(in_host nft list tables netdev | grep -c dfw.redirect)
+    veths=$(ip -n "$HOST" -br link | grep -c '^dfw[0-9]*@')
+    ((tables == $1 && veths == $1)) || because "$tables tables and $veths veths, not $1"
+}
+replaced() { misses_new_tap "$1" && has_redirect_veths 2 && filtered 1 && filtered 2; }
+it "a device that is replaced without dfwd leaves no redirect veth" replaced dfwd_start
 it "flushed nftables are restored" repaired in_host nft flush ruleset
 veth=dfw$(in_host cat /sys/class/net/tap1/ifindex)
 it "...and a deleted redirect veth" repaired ip -n "$HOST" link del "$veth"
@@ -167,6 +186,7 @@ redirected() {
         action mirred egress redirect dev tap2 && until_true 10 filtered 2
 }
 it "an upgrade into new maps keeps the redirect veth" upgraded
+it "...but not that of a device that has gone" replaced dfwd_start_with_new_maps
 back() { dfwd_end TERM && dfwd_start -c "$TMP/conf" && filtered 2; }
 must "dfwd starts without tcx again" back
 it "beside a filter that redirects past the redirect veth, the limit gives way" redirected

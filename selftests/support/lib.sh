@@ -516,9 +516,9 @@ newer_package() {
 }
 
 # Restarts dfwd on pins that seem to be another build's, so that it moves all flows into new maps.
-dfwd_takes_over() {
+dfwd_takes_over() { dfwd_end TERM && dfwd_start_with_new_maps "$@"; }
+dfwd_start_with_new_maps() {
     local layout before
-    dfwd_end TERM || return 1
     before=$(bpftool -j map show pinned "$PINS/flows" | jq .id)
     # `maps` of struct dfw_layout
     read -r -a layout < <(bpftool -j map lookup pinned "$PINS/layout" key 0 0 0 0 |
