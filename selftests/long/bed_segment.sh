@@ -53,8 +53,9 @@ site() {
         starts web1 0 1 && starts lab1 0 && has_lease lab1 0 && has_lease web1 0 &&
         until_true 60 ipv6_of web1 01 && DB6=$(ipv6_of db1 00) && daily_work
 }
+asks_for_lease() { saying vm_shell lab1 "udhcpc -fnq -i eth0 -s /bin/true"; }
 daily_work() {
-    saying vm_shell lab1 "udhcpc -fnq -i eth0 -s /bin/true" &&
+    asks_for_lease &&
         opens "$WIRE" "$(address_of web1 0)" $WEB && opens "$WIRE" "$(address_of lab1 0)" $WEB &&
         soon_calls web1 $VIRTUAL $SQL && soon_calls web1 "$DB6" $SQL &&
         soon_calls web1 "$(address_of db1 1)" $BACKUP &&
@@ -72,7 +73,12 @@ adopts() {
     talk visitor "$WIRE" "$(address_of web1 0)" $WEB && step 1 && daily_work
 }
 looks() { step 2 1,2 && unready dhcp-prod; }
-suggests() { step 2 '3,$' && daily_work && step 3 && step 4 && daily_work; }
+# The flow log may miss the lease from which dfw learns the server's address (see docs/limits.md).
+suggests() {
+    step 2 '3,$' && asks_for_lease &&
+        holds a 'any(.name == "dhcp1" and any(.learned_ips[]; . == "10.77.0.2"))' vport list &&
+        daily_work && step 3 && step 4 && daily_work
+}
 is_ready() { step 5 && unready; }
 enforces() {
     step 6 1,2 && daily_work && step 6 '3,$' && holds a 'all(.state == "enforcing")' vport list
