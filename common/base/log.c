@@ -195,20 +195,36 @@ void log_errno(int r, const char *format, ...)
 
 /* ---- Failures -------------------------------------------------------------------------------- */
 
-int fail(int r, const char *format, ...)
+static void set_failure(int level, int r, const char *format, va_list arguments)
 {
 	char line[LOG_LINE_BYTES];
-	va_list arguments;
 
 	/* Format into a separate buffer, since failure.text may be among the arguments. */
-	va_start(arguments, format);
 	vsnprintf(line, sizeof(line), format, arguments);
-	va_end(arguments);
-	if (may_log(format, line))
-		log_unlimited(LOG_ERR, line);
+	if (level <= log_level && may_log(format, line))
+		log_unlimited(level, line);
 	failure.r = r;
 	failure.serial++;
 	strcpy(failure.text, line);
+}
+
+int fail(int r, const char *format, ...)
+{
+	va_list arguments;
+
+	va_start(arguments, format);
+	set_failure(LOG_ERR, r, format, arguments);
+	va_end(arguments);
+	return r;
+}
+
+int fail_quietly(int r, const char *format, ...)
+{
+	va_list arguments;
+
+	va_start(arguments, format);
+	set_failure(LOG_DEBUG, r, format, arguments);
+	va_end(arguments);
 	return r;
 }
 

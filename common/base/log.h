@@ -47,6 +47,9 @@ void log_errno(int r, const char *format, ...) __attribute__((format(printf, 2, 
  */
 int fail(int r, const char *format, ...) __attribute__((format(printf, 2, 3)));
 int fail_errno(int r, const char *format, ...) __attribute__((format(printf, 2, 3)));
+/* Like fail(), but logs at LOG_DEBUG. It is for a refusal that clients meet in normal operation,
+ * such as that of a request which comes a moment too early. */
+int fail_quietly(int r, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* Returns the text of the latest failure, or else the errno's. Valid until the next failure. */
 const char *failure_text(int r);
 /* Returns a serial number that identifies the current failure text, or 0 if there is none for

@@ -226,6 +226,12 @@ static void unplug_on(int number, int vm)
 	host->taps[vm] = 0;
 }
 
+static bool syncd_has_logged(const char *message)
+{
+	read_printed(host->log);
+	return strstr(printed, text("dfwsyncd: %s", message));
+}
+
 static void test_late_vport(void)
 {
 	struct conversation c = {.vm = INCUS_VM, .vm_port = OPEN_PORT};
@@ -257,6 +263,15 @@ static void test_late_vport(void)
 		location = "h0";
 		CHECK(follows_on(0) && follows(12) && !is_announced());
 		CHECK(shows("-j migrate status web", "{'held': true}"));
+	}
+	TEST("a follower that sees the first frame before dfwd is refused, and no error is logged")
+	{
+		kernel_device(tap_name)->received = 1;
+		CHECK(follows(2));
+		CHECK(shows("-j migrate status web", "{'held': true}"));
+		CHECK(does("-j audit"));
+		CHECK(strstr(printed, "closed to followers"));
+		CHECK(!syncd_has_logged("migrate-activate is closed"));
 	}
 	TEST("a VM that runs does not wait for a source that keeps its tap, and keeps its flows")
 	{
@@ -455,6 +470,30 @@ static void test_operators_vport(void)
 	}
 }
 
+static void test_refusals(void)
+{
+	TEST("a step that comes too early or too late is refused, and no error is logged")
+	{
+		on(0);
+		CHECK(does("vport add idle --dev absent0 --mac 02:00:00:00:77:63"));
+		poll(NULL, 0, 3000);
+		CHECK(dfwctl("migrate rollback idle") != 0);
+		CHECK(strstr(printed, "not migrating from this host"));
+		CHECK(!syncd_has_logged("vport idle: it is not migrating"));
+		CHECK(does("vport del idle"));
+		poll(NULL, 0, 3000);
+		CHECK(dfwctl("migrate status idle") != 0);
+		CHECK(strstr(printed, "there is no vport"));
+		CHECK(!syncd_has_logged("there is no vport"));
+	}
+	TEST("a follower's request for a closed operation is logged")
+	{
+		follows_on(0);
+		CHECK(follow_command(&follow, migrate_start, &(struct migrate_arguments){"x"}) < 0);
+		CHECK(syncd_has_logged("migrate-start is closed to followers"));
+	}
+}
+
 /* ---- Without preparation --------------------------------------------------------------------- */
 
 static void test_silent_return(void)
@@ -584,6 +623,7 @@ int main(void)
 	test_operators_vport();
 	test_silent_return();
 	test_crowd();
+	test_refusals();
 	follow_free(&follow);
 	arena_free(&arena);
 	return cluster_end();

@@ -391,7 +391,7 @@ static int find_moved_vport(struct syncd *d, const char *name, const struct loca
 {
 	*vport = vports_find_name(d, name);
 	if (!*vport)
-		return fail(-EINVAL, "there is no vport \"%s\" on this host", name);
+		return fail_quietly(-EINVAL, "there is no vport \"%s\" on this host", name);
 	sync_clock(d->cluster.sync, d->loop.now_ms);
 	return 0;
 }
@@ -441,12 +441,13 @@ static int begin_migration(struct syncd *d, struct control_call *call, struct ar
 	r = sync_move_begin(d->cluster.sync, vport->id, host, options);
 	forget_result(d, vport->id);
 	if (r == -ENOENT)
-		return fail(-EINVAL, "vport %s is not active on this host", vport->name);
+		return fail_quietly(-EINVAL, "vport %s is not active on this host", vport->name);
 	if (r == -EALREADY)
-		return fail(-EINVAL,
-			    "vport %s: a migration is in progress: `dfwctl migrate rollback %s` "
-			    "aborts it",
-			    vport->name, vport->name);
+		return fail_quietly(
+			-EINVAL,
+			"vport %s: a migration is in progress: `dfwctl migrate rollback %s` "
+			"aborts it",
+			vport->name, vport->name);
 	if (r == -EHOSTUNREACH)
 		return fail(r, "host %s is not alive: see `dfwctl cluster status`", arguments->to);
 	if (r < 0)
@@ -534,13 +535,14 @@ static int activate_migration(struct syncd *d, struct control_call *call, struct
 	if (r < 0)
 		return r;
 	if (sync_vport_role(d->cluster.sync, vport->id, NULL) == VPORT_HANDOVER) {
-		return fail(-EINVAL,
-			    "vport %s was handed over from this host: `migrate rollback` brings it "
-			    "back",
-			    vport->name);
+		return fail_quietly(
+			-EINVAL,
+			"vport %s was handed over from this host: `migrate rollback` brings it "
+			"back",
+			vport->name);
 	}
 	if (!waits && is_left_behind(d, vport))
-		return fail(-EBUSY, "vport %s: its VM has left this host", vport->name);
+		return fail_quietly(-EBUSY, "vport %s: its VM has left this host", vport->name);
 	if (!is_here_or_arrives(d, vport->id))
 		r = datapath_here(d, vport, arguments->strict);
 	if (r == 0 && arguments->strict)
@@ -567,7 +569,8 @@ static int roll_back_migration(struct syncd *d, struct control_call *call, struc
 	forget_result(d, vport->id);
 	r = sync_move_rollback(d->cluster.sync, vport->id);
 	if (r == -ENOENT) {
-		return fail(-EINVAL, "vport %s: it is not migrating from this host", vport->name);
+		return fail_quietly(-EINVAL, "vport %s: it is not migrating from this host",
+				    vport->name);
 	}
 	if (r < 0 && r != -EALREADY)
 		return fail_errno(r, "vport %s", vport->name);

@@ -46,5 +46,9 @@ int syncd_admit_follower(const struct control_call *call)
 		return 0;
 	if (streq(name, "migrate-activate") && follower_may_activate(d, vport))
 		return 0;
+	/* These two depend on the vport's state, and a follower may learn of a change before or
+	 * after this daemon. The audit log still records the refusal. */
+	if (word_listed("migrate-activate migrate-rollback", name))
+		return fail_quietly(-EACCES, "%s is closed to followers for this vport now", name);
 	return fail(-EACCES, "%s is closed to followers, at least with these arguments", name);
 }
