@@ -179,6 +179,7 @@ monitored() {
     until_true 300 is_ready_or_dead && is_child "$monitor" && "$@" ||
         echo "failed: ${FAIL_REASON:-$*}" >>"$TMP/findings"
     kill "$monitor" && wait "$monitor" || echo "failed: the monitor" >>"$TMP/findings"
+    declares_unclaimed
     until_true "$PATIENCE" status_agrees
     {
         grep -Ev '^(ready$|now )' "$TMP/monitor"
@@ -187,6 +188,17 @@ monitored() {
         each_host new_warnings | grep -vxFf "$TMP/warnings-of-debian"
     } >>"$TMP/findings"
     only_declared "$TMP/findings"
+}
+# Nobody claims the vport of a guest that has moved to a host where dfw does not filter. Its former
+# host reports that after 30 s, which may be in a later scenario.
+declares_unclaimed() {
+    local guest host
+    for guest in "${GUESTS[@]}"; do
+        host=${GUEST_HOST[$guest]-}
+        if [[ $host ]] && is_up "$host" && ! dfw_filters_on "$host"; then
+            declares "^status: .: move-stalled: $guest: .* no other host has claimed it"
+        fi
+    done
 }
 only_declared() {
     not grep -Eqv -f "$TMP/declared" "$1" ||
