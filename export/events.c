@@ -1,18 +1,15 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Passes dfwd's events from an exporter's privileged process to its unprivileged worker. */
 #include "ops/rpc/subscription.h"
-#include "libdfw/control/request.h"
 #include "export/events.h"
 #include "libdfw/pins/event_text.h"
 #include "common/base/json.h"
 #include "common/base/log.h"
 
-#define AT_ONCE	      4096 /* an answer to the worker ends once it has so many events */
-#define LOOK_AGAIN_MS 500  /* retry interval while dfwd is down */
+#define AT_ONCE 4096 /* an answer to the worker ends once it has so many events */
 
 /* ---- The monitor ----------------------------------------------------------------------------- */
 
-/* Subscribed once: nanomsg reconnects after a restart of dfwd. */
 static struct subscription subscription = {.exports = true, .nn = -1};
 
 /* Writes the queued events as lines of JSON, without their nanomsg topic. */
@@ -37,10 +34,7 @@ int export_events_answer(const char *instance, const char *rest, char **text, si
 
 	(void)rest;
 	subscription.instance = instance;
-	if (subscription.nn >= 0 || subscription_open(&subscription) == 0)
-		write_events(out);
-	else
-		sleep_ms(LOOK_AGAIN_MS);
+	write_events(out);
 	if (fclose(out) != 0)
 		return -ENOMEM;
 	return 0;

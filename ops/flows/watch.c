@@ -34,7 +34,8 @@ struct watching {
 	uint64_t named_ns;
 	char topics[4];		 /* first letters of the wanted topics; empty: all */
 	const char *host;	 /* the name of this host */
-	struct subscription own; /* not open if this host is not watched */
+	bool hears_own;		 /* this host is watched */
+	struct subscription own; /* its events */
 	bool running;		 /* dfwd was running at the last check */
 	bool polls;		 /* other hosts are watched */
 	LIST_OF(struct host_cursor) cursors;
@@ -254,11 +255,11 @@ static int watch_until(struct watching *watching, uint64_t end_ns)
 			watching->named_ns = now;
 		}
 		if (now >= due_ns) {
-			if (watching->own.nn >= 0)
+			if (watching->hears_own)
 				check_dfwd(watching);
 			poll_other_hosts(watching);
 			due_ns = monotonic_ns() + POLL_NS;
-		} else if (watching->own.nn >= 0) {
+		} else if (watching->hears_own) {
 			receive_own_events(watching);
 		} else {
 			sleep_ms(100);
@@ -284,6 +285,7 @@ static int watch_hosts(const struct dfw_context *context, struct arena *arena,
 		.result = result,
 		.naming.instance = context->instance,
 		.host = host,
+		.hears_own = own,
 		.own = {.instance = context->instance, .nn = -1},
 		.running = true,
 		.polls = !own || (host && !context->local && !context->host),

@@ -9,7 +9,8 @@
 #include "ops/flows/watch.h"
 
 #define RECEIVE_BYTES (16 << 20)
-#define SHORT_BURST   16 /* a burst of up to this many events cannot have overflowed the socket */
+#define SHORT_BURST   16  /* a burst of up to this many events cannot have overflowed the socket */
+#define RETRY_MS      200 /* the pause after a failed attempt to connect */
 
 int subscription_open(struct subscription *subscription)
 {
@@ -94,16 +95,32 @@ static void take_published(struct subscription *subscription, struct arena *aren
 static void end_burst(struct subscription *subscription, struct arena *arena,
 		      struct received_events *events)
 {
+	const bool may_have_lost =
+		subscription->nr_in_burst > SHORT_BURST && subscription->delivered;
+
 	subscription->received = subscription->delivered;
-	if (subscription->nr_in_burst > SHORT_BURST && subscription->delivered)
+	if (may_have_lost && subscription->nn >= 0)
 		fetch_backlog(subscription, arena, events);
 	subscription->nr_in_burst = 0;
+}
+
+/* nanomsg 1.1.5 reconnects by itself, but keeps the state of the lost connection, and may then
+ * refuse every later one. So a lost connection gets a new socket. */
+static void close_if_disconnected(struct subscription *subscription)
+{
+	if (nn_get_statistic(subscription->nn, NN_STAT_CURRENT_CONNECTIONS) == 0)
+		subscription_close(subscription);
 }
 
 int subscription_receive(struct subscription *subscription, struct arena *arena, bool wait,
 			 struct received_events *events)
 {
 	*events = (struct received_events){};
+	if (subscription->nn < 0 && subscription_open(subscription) < 0) {
+		if (wait)
+			sleep_ms(RETRY_MS);
+		return 0;
+	}
 	while (events->messages.nr == 0) {
 		char *message = NULL;
 		const int bytes =
@@ -112,6 +129,7 @@ int subscription_receive(struct subscription *subscription, struct arena *arena,
 		if (bytes < 0 && (nn_errno() == EAGAIN || nn_errno() == EINTR))
 			return 0;
 		if (bytes < 0 && nn_errno() == ETIMEDOUT) {
+			close_if_disconnected(subscription);
 			end_burst(subscription, arena, events);
 			return 0;
 		}

@@ -23,13 +23,13 @@ struct received_events {
 	uint64_t missed;	     /* number of events lost before or between the messages */
 };
 
-/* Connects to dfwd. The socket reconnects by itself after a restart. Returns 0, or a negative errno
- * as daemon_socket() does. */
+/* Connects to dfwd. Returns 0, or a negative errno as daemon_socket() does. */
 int subscription_open(struct subscription *subscription);
 /* Closes the socket, if it is open. */
 void subscription_close(struct subscription *subscription);
 /* Gets the next events, if there are any. With `wait`, it waits a fraction of a second for them.
- * Returns 0 or a negative errno. */
+ * It connects if the socket is not open, and again after a restart of dfwd; while dfwd is down,
+ * there are no events. Returns 0 or a negative errno. */
 int subscription_receive(struct subscription *subscription, struct arena *arena, bool wait,
 			 struct received_events *events);
 

@@ -173,3 +173,19 @@ logged() {
         because "the log has no line with vport, rule and address"
 }
 it "a rule with log writes vport, rule and addresses to dfwd's log" logged
+
+# restart_is_heard PORT: dfwd restarts while watch has events left to read, and then drops a SYN
+restart_is_heard() {
+    local watcher=$LAST status=0
+    kill -STOP "$watcher" || return 1
+    for _ in {1..10}; do opens "$WIRE" "${VM_IP[1]}" 80 || break; done
+    dfwd_end TERM && dfwd_start || status=1
+    kill -CONT "$watcher" && ((status == 0)) || return 1
+    heard() { knocks_at "$WIRE" "${VM_IP[1]}" "$1" && grep -q "\"dport\":$1," "$TMP/watch"; }
+    until_true 30 heard "$1" || because "watch hears nothing more: $(cat "$TMP/watch.said")"
+}
+slow_watcher() {
+    kill "$LAST" && until_true 30 not has_watcher && watch_events || return 1
+    for port in 4001 4002 4003; do restart_is_heard "$port" || return 1; done
+}
+it "a watch that lags behind hears dfwd again after each restart" slow_watcher

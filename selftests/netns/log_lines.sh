@@ -33,6 +33,7 @@ exporter() {
 }
 exporter syslog 127.0.0.1:5514
 exporter journal "$TMP/journal.sock"
+JOURNAL_EXPORTER=$LAST
 
 # told_in FILE PATTERN: a denied packet causes a matching line in FILE
 told_in() { closed "$WIRE" "${VM_IP[1]}" 81 && grep -Eq -- "$2" "$TMP/$1"; }
@@ -52,6 +53,19 @@ in_journal() {
         because "$(cat "$TMP/journal-lines")"
 }
 it "the journal has the drop, with fields" in_journal
+
+lagging() {
+    local status=0
+    kill -STOP "$JOURNAL_EXPORTER" || return 1
+    in_wire bash -c "for port in {5001..5020}; do echo >/dev/udp/${VM_IP[1]}/\$port; done"
+    # The other exporter shows that dfwd has published these drops.
+    until_true 30 grep -q "DPT=5005 " "$TMP/syslog-lines" && dfwd_end TERM && dfwd_start ||
+        status=1
+    kill -CONT "$JOURNAL_EXPORTER" && ((status == 0)) || return 1
+    heard() { knocks_at "$WIRE" "${VM_IP[1]}" 83 && grep -q "PORT=83|" "$TMP/journal-lines"; }
+    until_true 30 heard || because "the exporter hears nothing more: $(cat "$TMP/journal")"
+}
+it "an exporter that lags behind hears dfwd again after a restart" lagging
 
 marked() {
     ctl vport set vm1 --network acme --mode monitor >/dev/null &&

@@ -184,6 +184,8 @@ counts_at_most() {
 }
 kill_one() {
     local before
+    # dfwd has just restarted, and watch misses the events before its new connection.
+    until_true 30 has_watcher || because "watch does not connect again" || return 1
     members && talk k1 "$WIRE" "${VM_IP[1]}" 7001 && talk k2 "${VM[2]}" "${VM_IP[1]}" 7001 &&
         talks k1 && talks k2 || return 1
     before=$(ctl -j vport show vm1 | jq .flows)
