@@ -200,6 +200,8 @@ static enum harm harm_of(struct judged_drop *drop)
 	switch (event->reason) {
 	/* The replay of the flow log judges the rules. */
 	case DFW_REASON_PASSED ... DFW_REASON_REJECT_SILENT:
+	/* A reply has ended a flow from a foreign source. The VM's own packets are judged above. */
+	case DFW_REASON_SOURCE_ADDRESS:
 	/* Every network has these, and no connection suffers. */
 	case DFW_REASON_LLC:
 	case DFW_REASON_VLAN:

@@ -307,6 +307,30 @@ static void test_old_connections(void)
 	}
 }
 
+static void test_late_reply(void)
+{
+	TEST("a reply to a foreign source stops counting once the vport has that address")
+	{
+		const struct tcp_fields syn = {.source = 40000, .destination = 80, .flags = TH_SYN};
+		const struct tcp_fields answer = {
+			.source = 80, .destination = 40000, .ack = 1, .flags = TH_SYN | TH_ACK};
+		struct side own = side_of(2);
+
+		own.ip4[3] = 102;
+		CHECK(enforces("default allow\n"));
+		CHECK(adds_vport(2, "--mode monitor"));
+		CHECK(sends(2, false, &own, false, syn));
+		/* A new policy makes the reply check the flow's addresses again. */
+		CHECK(enforces("allow out service http\ndefault allow\n"));
+		CHECK(sends(2, true, &own, false, answer));
+		CHECK(soon_shows("drops --vport vm2",
+				 "vm2*out*source-address*vm2*in*source-address"));
+		CHECK(shows("-j vport readiness vm2", "{'applications':[{'state':'not ready'}]}"));
+		CHECK(does("vport set vm2 --ip +10.77.0.102"));
+		CHECK(shows("-j vport readiness vm2", "{'applications':[{'state':'ready'}]}"));
+	}
+}
+
 int main(int argc, char **argv)
 {
 	const unsigned int first = argc > 1 ? (unsigned int)atoi(argv[1]) : 1;
@@ -326,5 +350,6 @@ int main(int argc, char **argv)
 	}
 	seed = 0;
 	test_old_connections();
+	test_late_reply();
 	return host_end();
 }
