@@ -163,9 +163,10 @@ image() {
 
 # ---- boot ----------------------------------------------------------------------------------------
 
-# A container may have the device, and still be forbidden to open it.
+# A container may have the device, and still be forbidden to open it. Without VT-x or AMD-V, the
+# device belongs to a hypervisor in software, such as PVM, whose guests need a kernel of its own.
 accel() {
-    if [[ $(uname -m) == x86_64 && -c /dev/kvm ]] && true 2>/dev/null <>/dev/kvm; then
+    if grep -qwE 'vmx|svm' /proc/cpuinfo && [[ -c /dev/kvm ]] && true 2>/dev/null <>/dev/kvm; then
         echo kvm
     else
         echo tcg
