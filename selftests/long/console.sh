@@ -204,6 +204,15 @@ allows() {
         queries "$WEB1" && queries "$WEB2"
 }
 it "a drop leads to its trace, and to a rule that also serves the replica" allows
+rollback_button_stays() {
+    local button="the('button', 'Review a rollback')"
+    view "policy?tab=history" || return 1
+    holds "watchTop(() => $button)" || return 1
+    press "Segment the shop" td || return 1
+    holds "the('.panel ins') && ready()" || return 1
+    holds "tops.size == 1"
+}
+it "the button for a rollback stays in its place while the changes load" rollback_button_stays
 rolls_back() {
     view "policy?tab=history" && shows "promote, confirmed by ann" td &&
         press "Segment the shop" td && shows "What it changed" .panel &&

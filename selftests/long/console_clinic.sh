@@ -254,9 +254,8 @@ past_change() {
         ctl_on a rule del vendor --wait 60 >/dev/null && view "policy?tab=history" &&
         press TICKET-7 td && shows "newly blocked" .panel && shows vendor ".panel ins" &&
         click "the('tbody td')" && shows "newly allowed" .panel && shows vendor ".panel del" &&
-        picture history-change && press TICKET-7 td && shows "newly blocked" .panel &&
-        press "Review a rollback" && shows "Roll back to generation" .panel &&
-        view audit && downloads 'TICKET-7.*+.*vendor'
+        picture history-change && press TICKET-7 td && press "Review a rollback" &&
+        shows "Roll back to generation" .panel && view audit && downloads 'TICKET-7.*+.*vendor'
 }
 it "the history shows what each change did, and the audit log's CSV has its diff" past_change
 reports() {

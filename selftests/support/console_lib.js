@@ -24,6 +24,15 @@ function drag(source, target) {
   return true;
 }
 
+// From now on, collects in `tops` each offset that the element has within the panel.
+function watchTop(find) {
+  const top = element => element.getBoundingClientRect().top;
+  window.tops = new Set();
+  new MutationObserver(() => find() && tops.add(Math.round(top(find()) - top(the('.panel')))))
+    .observe(document, {subtree: true, childList: true});
+  return true;
+}
+
 const inSight = element => element?.getBoundingClientRect().bottom < innerHeight;
 const calls = name => performance.getEntriesByType('resource')
   .filter(entry => entry.name.endsWith(`/${name}`)).length;

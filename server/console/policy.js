@@ -127,10 +127,11 @@ function generationPanel({generation: number, part, back}, status) {
             review(withPart(active, policy, part), rollBack, {generation, part}),
           )
         : [
-            h('h2', 'What it changed'),
-            changeOf(generation, policy),
+            // The changes load later, and would push a button below them from under the pointer.
             mayReturn &&
               h('p', h('button', {onClick: () => change({back: 1})}, 'Review a rollback to it')),
+            h('h2', 'What it changed'),
+            changeOf(generation, policy),
           ],
       h('h2', 'Policy text'),
       h('pre', policy.text),
