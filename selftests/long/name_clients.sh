@@ -270,7 +270,8 @@ short_names() {
 }
 it "short names work under guard-dns and server-name" short_names
 
-# kept_connection MODE DAEMON..
+# kept_connection MODE DAEMON..: asks only for IPv4 addresses, so that the 30 queries fit in one
+# segment if they pile up. guard-dns refuses a query that is split, see docs/limits.md.
 kept_connection() {
     local records=() i
     for i in {1..200}; do records+=("big.example.org. A 198.18.2.$i"); done
@@ -280,7 +281,7 @@ kept_connection() {
     run /usr/bin/python3 -c '
 import concurrent.futures, socket
 def reach(name):
-    found = socket.getaddrinfo(name + ".example.org.", 80, type=socket.SOCK_STREAM)
+    found = socket.getaddrinfo(name + ".example.org.", 80, socket.AF_INET, socket.SOCK_STREAM)
     for *_, address in found:
         socket.create_connection(address).close()
     return len(found)
