@@ -40,10 +40,11 @@ streams() {
         because "the stream stands still at $(carried): $(tail -n 2 "$TMP/client")"
 }
 # Drops of the vports, but for those that the closed port and the quarantine are meant to cause.
+# A new VM repeats its MLD reports for a second, which its neighbours drop as for-others.
 drops() {
     ctl -j stats | jq 'map(select(.vport != "vm4"))' |
-        jq '[.. | objects | select(.reason? // "passed" | IN("passed", "default", "one-more") |
-            not) | .packets] | add // 0'
+        jq '[.. | objects | select(.reason? // "passed" |
+            IN("passed", "default", "one-more", "for-others") | not) | .packets] | add // 0'
 }
 
 traffic() {
@@ -111,7 +112,8 @@ keeps_hits() {
         because "vm1 had $HITS; now it has $(hits vm1), and the host $(hits)"
 }
 
-# VM 3 resolves a name, and begins thousands of answered and unanswered flows.
+# VM 3 resolves a name, and begins thousands of answered and unanswered flows. Only it has a rule
+# with the name: dfwd would keep pinging the others to look it up, and their replies count as drops.
 fills_tables() {
     vm_up 3 && vport_add 3 && listen "$WIRE" 8000 && apply <<END || return 1
 profile default { timeout udp-new 1h; timeout udp-replied 1h; timeout other-replied 1h }
@@ -119,7 +121,7 @@ default drop
 all: allow out applied-to vport vm1, vport vm2
 servers: allow in service tcp 5201, tcp 7000, udp 7000, tcp 7002, udp 7002, tcp 7020, udp 7020
 ask: allow out to $WIRE_IP service dns, udp 9000
-named: allow out to fqdn "a.test" service tcp 8000
+named: allow out to fqdn "a.test" service tcp 8000 applied-to vport vm3
 END
     closed "${VM[3]}" "$WIRE_IP" 8000 && /usr/bin/python3 - <<END
 import ctypes, os, socket
