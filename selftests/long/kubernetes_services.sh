@@ -183,15 +183,19 @@ starting() {
 }
 it "another node allows and denies a pod during its postStart hook" starting
 
-# The monitor needs both addresses, and the API may list only one of a pod that is starting.
-has_its_addresses() {
-    local both
-    both=$(addresses "pod/$1") && [[ $both == *' '* ]] &&
-        nsenter --net="$(netns_of "$1")" ip address | grep -qF " ${both% *}/"
+container_of() { kube get pod "$1" -o 'jsonpath={.status.containerStatuses[0].containerID}'; }
+# is_restarted POD OLD-CONTAINER. The monitor needs both addresses. Until the API shows the pod's
+# new container, it may list only one, or the old ones, which the pod may well have got again.
+is_restarted() {
+    local container
+    container=$(container_of "$1") && [[ $container && $container != "$2" ]] &&
+        [[ $(addresses "pod/$1") == *' '* ]]
 }
 reboots() {
-    saying nodes off node2 && saying nodes boot node2 && until_true 120 has_its_addresses client &&
-        has_caught_up && until_true 60 nodes dfwctl node2 status
+    local old
+    old=$(container_of client) && saying nodes off node2 && saying nodes boot node2 &&
+        until_true 120 is_restarted client "$old" && has_caught_up &&
+        until_true 60 nodes dfwctl node2 status
 }
 must "a node loses its power, and starts its pods again" reboots
 scenario "they are filtered as before" true
