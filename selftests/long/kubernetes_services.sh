@@ -185,7 +185,7 @@ it "another node allows and denies a pod during its postStart hook" starting
 
 container_of() { kube get pod "$1" -o 'jsonpath={.status.containerStatuses[0].containerID}'; }
 # is_restarted POD OLD-CONTAINER. The monitor needs both addresses. Until the API shows the pod's
-# new container, it may list only one, or the old ones, which the pod may well have got again.
+# new container, it may list fewer, or the old ones, which the pod may well have got again.
 is_restarted() {
     local container
     container=$(container_of "$1") && [[ $container && $container != "$2" ]] &&
