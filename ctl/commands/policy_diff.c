@@ -345,7 +345,7 @@ static enum exit_status print_applications(const struct invocation *call,
 					   const struct application_list *applications)
 {
 	static const struct column columns[] = {
-		COLUMN("APPLICATION"), COLUMN("STATE"), NUMBERS("VPORTS"),
+		COLUMN("APPLICATION"), COLUMN("STATE"), NUMBERS("VMS"),
 		NUMBERS("FLOWS"),      NUMBERS("PAST"), NUMBERS("MULTICAST"),
 		COLUMN("OTHER DROPS"),
 	};
@@ -356,7 +356,7 @@ static enum exit_status print_applications(const struct invocation *call,
 		table_cell(table, COLOR_BOLD, "%s", one->name);
 		table_cell(table, one->state == READINESS_READY ? COLOR_GREEN : COLOR_YELLOW, "%s",
 			   enum_name(&type_readiness, one->state));
-		quantity_cell(table, one->vports.nr);
+		quantity_cell(table, one->vms);
 		quantity_cell(table, one->flows);
 		quantity_cell(table, one->past);
 		quantity_cell(table, one->multicast);

@@ -44,9 +44,12 @@ static struct logged_vport *copy_own(struct arena *arena, const struct vport_spe
 {
 	const struct policy_vport vport = vport_of_spec(spec);
 	char mac[MAC_TEXT_LEN];
+	struct logged_vport *copy =
+		copy_vport(arena, &vport, spec->nr_macs ? mac_format(spec->macs[0].bytes, mac) : "",
+			   spec->uuid);
 
-	return copy_vport(arena, &vport, spec->nr_macs ? mac_format(spec->macs[0].bytes, mac) : "",
-			  spec->uuid);
+	copy->vm_id = vm_nic_of_spec(arena, spec).vm_id;
+	return copy;
 }
 
 static struct logged_vport *copy_remote(struct arena *arena, const struct remote_vport *remote)
@@ -57,6 +60,7 @@ static struct logged_vport *copy_remote(struct arena *arena, const struct remote
 		remote->uuid);
 
 	copy->host = arena_strdup(arena, string_or(remote->host, ""));
+	copy->vm_id = vm_nic_of_json(arena, remote->json).vm_id;
 	return copy;
 }
 

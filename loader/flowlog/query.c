@@ -242,13 +242,16 @@ static void choose_tag_key(struct answering *a)
 		a->by = "vport";
 }
 
-/* Counts the vports of each label. With a filter by tag, only those that pass it count. */
+/* Counts the vports and VMs of each label. With a filter by tag, only those that pass it count. */
 static void count_tagged_vports(struct answering *a, const char *keys)
 {
+	_cleanup_dict_ struct string_set counted = {};
 	struct hash_table labels = {};
 
 	for (size_t i = 0; i < a->cluster->vports.nr; i++) {
 		const struct policy_vport *vport = a->cluster->vports.items[i];
+		const struct logged_vport *copy =
+			hash_table_find_name(&a->cluster->by_name, vport->name);
 		const char *value = tag_label(&a->arena, vport, keys);
 		struct end_label *label;
 
@@ -259,6 +262,8 @@ static void count_tagged_vports(struct answering *a, const char *keys)
 			label = hash_table_add_name(&a->arena, &labels, value,
 						    label_of(a, END_KIND_TAG, value, true, false));
 		label->end.vports++;
+		if (string_set_add(&counted, arena_printf(&a->arena, "%s %s", copy->vm_id, value)))
+			label->end.vms++;
 	}
 }
 

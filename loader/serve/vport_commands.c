@@ -510,8 +510,11 @@ static int list_monitored(const struct dfwd_request *request, struct arena *aren
 
 		if (vport->config.flags & DFW_VPORT_MONITOR && !vport->spec->arriving &&
 		    (left_s || !query->unconfirmed))
-			*list_push(arena, result) = (struct monitored_vport){
-				.vport = vport->spec->name, .confirm_left_s = left_s};
+			*list_push(arena, result) =
+				(struct monitored_vport){.vport = vport->spec->name,
+							 .vm = vport->spec->vm,
+							 .vm_id = vport->spec->vm_id,
+							 .confirm_left_s = left_s};
 	}
 	if (result->nr && !query->unconfirmed)
 		guard_drops_find(&request->d->vports, arena, result);

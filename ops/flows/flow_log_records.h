@@ -81,17 +81,18 @@ ENUM_DECLARE(traffic_end_kind);
 
 /* A source or destination. The meaning of `name` depends on `kind`, so the generic access check
  * cannot handle it, and server/access/ has its own code to hide other tenants' names. */
-#define TRAFFIC_END_FIELDS(F)                                                                 \
-	F(traffic_end_kind, kind, TENANT, "what the end stands for; \"name\" is a host name", \
-	  .required = true)                                                                   \
-	F(string, name, TENANT, "its name; for a tag, the value; \"(many)\" in a flood",      \
-	  .required = true)                                                                   \
-	F(boolean, inside, TENANT, "only if it stands for vports", .omit_empty = true)        \
-	F(boolean, gone, TENANT, "only for a vport that was deleted", .omit_empty = true)     \
-	F(optional_string, host, TENANT, "a vport's present host, in a cluster",              \
-	  .omit_empty = true)                                                                 \
-	F(string_map, tags, VIEWER, "for a deleted vport: its last tags", .omit_empty = true) \
-	F(u32, vports, TENANT, "for a tag: number of vports that have it now", .omit_empty = true)
+#define TRAFFIC_END_FIELDS(F)                                                                      \
+	F(traffic_end_kind, kind, TENANT, "what the end stands for; \"name\" is a host name",      \
+	  .required = true)                                                                        \
+	F(string, name, TENANT, "its name; for a tag, the value; \"(many)\" in a flood",           \
+	  .required = true)                                                                        \
+	F(boolean, inside, TENANT, "only if it stands for vports", .omit_empty = true)             \
+	F(boolean, gone, TENANT, "only for a vport that was deleted", .omit_empty = true)          \
+	F(optional_string, host, TENANT, "a vport's present host, in a cluster",                   \
+	  .omit_empty = true)                                                                      \
+	F(string_map, tags, VIEWER, "for a deleted vport: its last tags", .omit_empty = true)      \
+	F(u32, vports, TENANT, "for a tag: number of vports that have it now", .omit_empty = true) \
+	F(u32, vms, TENANT, "for a tag: number of VMs with these vports", .omit_empty = true)
 RECORD_DECLARE(traffic_end, TRAFFIC_END_FIELDS);
 
 #define TRAFFIC_PATH_FIELDS(F)                                                                    \

@@ -12,6 +12,7 @@
 RECORD_DEFINE(readiness_query, READINESS_QUERY_FIELDS);
 ENUM_DEFINE(readiness, [READINESS_READY] = "ready", [READINESS_CHECK] = "check",
 	    [READINESS_NOT_READY] = "not ready", [READINESS_UNKNOWN] = "unknown");
+RECORD_DEFINE(application_nic, APPLICATION_NIC_FIELDS);
 RECORD_DEFINE(application, APPLICATION_FIELDS);
 RECORD_DEFINE(readiness_report, READINESS_REPORT_FIELDS);
 
@@ -46,7 +47,13 @@ static void add_vport(const struct dfw_context *context, struct arena *arena,
 		      struct application *application, const struct monitored_vport *vport,
 		      uint64_t ago_ms, struct readiness_report *report)
 {
+	const struct vm_nic nic = vm_nic_complete(
+		arena,
+		(struct vm_nic){.vport = vport->vport, .vm = vport->vm, .vm_id = vport->vm_id});
+
 	*list_push(arena, &application->vports) = vport->vport;
+	*list_push(arena, &application->nics) =
+		(struct application_nic){nic.vport, nic.vm, nic.vm_id};
 	if (vport->booted)
 		application->start_seen = true;
 	/* It enforces meanwhile, and the replay skips what was really dropped. */
@@ -205,6 +212,15 @@ static void find_restarts(const struct dfw_context *context, struct arena *arena
 			(*use)->application->start_seen = true;
 }
 
+static uint32_t count_application_vms(const struct application *application)
+{
+	_cleanup_dict_ struct string_set ids = {};
+
+	list_for_each (nic, &application->nics)
+		string_set_add(&ids, nic->vm_id);
+	return (uint32_t)dict_size(&ids);
+}
+
 static enum readiness readiness_of(const struct application *application,
 				   const struct readiness_report *report)
 {
@@ -276,6 +292,7 @@ static int report_readiness(const struct dfw_context *context, struct arena *are
 	list_for_each (name, &names) {
 		struct application *application = dict_get(&by_name, *name);
 
+		application->vms = count_application_vms(application);
 		application->state = readiness_of(application, report);
 		*list_push(arena, &report->applications) = *application;
 	}

@@ -23,6 +23,8 @@ RECORD_DECLARE(guard_drop, GUARD_DROP_FIELDS);
 
 #define MONITORED_VPORT_FIELDS(F)                                                             \
 	F(string, vport, VIEWER, "name of the vport")                                         \
+	F(string, vm, VIEWER, "name of its VM", .omit_empty = true)                           \
+	F(string, vm_id, VIEWER, "id of its VM", .omit_empty = true)                          \
 	F(string, host, VIEWER, "its host, in a cluster", .omit_empty = true)                 \
 	F(guard_drop_list, drops, VIEWER, "what its guards would drop", .omit_empty = true)   \
 	F(boolean, knows_drops, VIEWER, "only if its host has read them", .omit_empty = true) \
@@ -42,10 +44,18 @@ RECORD_DECLARE(readiness_query, READINESS_QUERY_FIELDS);
 enum readiness { READINESS_READY, READINESS_CHECK, READINESS_NOT_READY, READINESS_UNKNOWN };
 ENUM_DECLARE(readiness);
 
+#define APPLICATION_NIC_FIELDS(F)                     \
+	F(string, vport, VIEWER, "name of the vport") \
+	F(string, vm, VIEWER, "name of its VM")       \
+	F(string, vm_id, VIEWER, "id of its VM")
+RECORD_DECLARE(application_nic, APPLICATION_NIC_FIELDS);
+
 #define APPLICATION_FIELDS(F)                                                               \
 	F(string, name, VIEWER, "name of the group, as `policy suggest` forms it")          \
 	F(readiness, state, VIEWER, "whether it can enforce without a loss")                \
 	F(string_list, vports, VIEWER, "its vports in monitor mode or in a commit-confirm") \
+	F(application_nic_list, nics, VIEWER, "the same vports, each with its VM")          \
+	F(u32, vms, VIEWER, "number of these VMs")                                          \
 	F(u64, flows, VIEWER, "their answered flows that would end")                        \
 	F(u64, past, VIEWER, "rows of past traffic that they would have blocked")           \
 	F(u64, multicast, VIEWER, "further rows: incoming multicast that no vport accepts") \

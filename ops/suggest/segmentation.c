@@ -5,6 +5,7 @@
 
 #include "ops/suggest/segmentation.h"
 #include "common/base/addr.h"
+#include "common/base/dict.h"
 #include "common/base/util.h"
 #include "common/base/word_list.h"
 
@@ -29,7 +30,21 @@ struct address_use {
 
 bool is_shared_service(const struct segmentation *graph, uint32_t nr_peers)
 {
-	return nr_peers >= MIN_SHARED_PEERS && nr_peers >= graph->vports.nr / 4;
+	return nr_peers >= MIN_SHARED_PEERS && nr_peers >= graph->nr_vms / 4;
+}
+
+const struct traffic_node *first_nic(const struct traffic_node *node)
+{
+	return node->nics.nr > 0 ? node->nics.items[0] : node;
+}
+
+size_t count_vms(const struct node_list *vports)
+{
+	_cleanup_dict_ struct string_set ids = {};
+
+	list_for_each (vport, vports)
+		string_set_add(&ids, (*vport)->vm_id);
+	return dict_size(&ids);
 }
 
 struct node_group *node_group_new(struct segmentation *graph, struct node_list members)
@@ -225,6 +240,7 @@ struct traffic_node *segmentation_add_vport(struct segmentation *graph, const ch
 	if (node->end.gone)
 		*list_push(graph->arena, &graph->vports) = node;
 	node->end.gone = false;
+	node->vm = node->vm_id = name;
 	return node;
 }
 

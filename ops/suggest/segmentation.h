@@ -39,7 +39,7 @@ struct edge_list {
 
 struct traffic_node {
 	struct traffic_end end;	  /* for a vport, with its tags and its host */
-	const char *vm;		  /* its VM's name; NULL or empty: that of the vport */
+	const char *vm, *vm_id;	  /* for an existing vport: its VM's name and id */
 	bool has_moved;		  /* it has migrated, so any host may have seen its traffic */
 	bool selected;		  /* rules are wanted for this vport */
 	const char *policy_group; /* for GROUP_BY_POLICY: the first group that contains it */
@@ -59,6 +59,7 @@ struct node_group {
 	uint32_t id;
 	const char *name; /* a proposal, which may be neither valid nor unique */
 	struct node_list members;
+	size_t nr_vms;
 	size_t nr_active;  /* its VMs with answered traffic */
 	bool unidentified; /* its members have neither a grouping tag nor a meaningful name */
 	/* The selecting tags in each spelling; a NULL value demands that the tag is absent. */
@@ -140,6 +141,7 @@ struct segmentation {
 	bool without_helpers; /* their data connections would bypass existing denials */
 
 	struct node_list vports; /* those that exist */
+	size_t nr_vms;		 /* once the groups are found */
 	struct node_list nodes;
 	struct hash_table nodes_by_name;
 	struct hash_table addresses; /* of the vports */
@@ -157,7 +159,7 @@ struct segmentation {
 
 /* Call these in this order. They keep pointers to their arguments. */
 
-/* Adds an existing vport, which is selected at first. */
+/* Adds an existing vport, which is selected at first, and is a VM of its own. */
 struct traffic_node *segmentation_add_vport(struct segmentation *graph, const char *name,
 					    struct string_map tags);
 /* Adds the addresses of that vport. */
@@ -177,6 +179,11 @@ uint32_t *counter_of(struct arena *arena, struct hash_table *table, uint32_t a, 
 		     uint32_t c);
 /* Whether a node with so many peers serves much of the fleet, as a resolver or a monitor does. */
 bool is_shared_service(const struct segmentation *graph, uint32_t nr_peers);
+/* Returns the first of node->nics, which stands for them wherever VMs are counted. Any other node
+ * stands for itself. */
+const struct traffic_node *first_nic(const struct traffic_node *node);
+/* Counts the VMs that have these existing vports. */
+size_t count_vms(const struct node_list *vports);
 /* Returns a new group with these members, and makes it theirs. */
 struct node_group *node_group_new(struct segmentation *graph, struct node_list members);
 /* Returns the /24, or the IPv6 prefix of `v6_bits`, around an address or prefix; NULL if the text

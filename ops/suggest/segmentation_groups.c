@@ -751,7 +751,7 @@ static void describe_group(struct grouper *grouper, struct node_group *group)
 	struct arena *arena = grouper->arena;
 	const struct traffic_node *first = group->members.items[0];
 	const char *stem = grouper->stems[first->id];
-	const bool replicated = group->members.nr > 1 || strpbrk(first->end.name, "0123456789");
+	const bool replicated = group->nr_vms > 1 || strpbrk(first->end.name, "0123456789");
 	const bool distinct = choose_selectors(grouper, group);
 	struct string_list values = {};
 
@@ -767,7 +767,7 @@ static void describe_group(struct grouper *grouper, struct node_group *group)
 		group->name = strings_joined(arena, &values, "-");
 	else if (stem_is_telling(stem) && replicated && grouper->graph->grouping != GROUP_BY_VPORT)
 		group->name = stem;
-	else if (group->members.nr > 1)
+	else if (group->nr_vms > 1)
 		group->name = arena_printf(arena, "like-%s", first->end.name);
 	else
 		group->name = first->end.name;
@@ -785,6 +785,7 @@ static void describe_groups(struct grouper *grouper, const struct partition *gro
 		list_for_each (tag, &(*vport)->end.tags)
 			*list_push(grouper->arena, vports_with_tag(grouper, tag)) = *vport;
 	list_for_each (members, groups) {
+		members->items[0]->group->nr_vms = count_vms(members);
 		describe_group(grouper, members->items[0]->group);
 		*list_push(grouper->arena, &grouper->graph->groups) = members->items[0]->group;
 	}
@@ -811,14 +812,15 @@ static void find_nics(struct grouper *grouper)
 	struct partition vms;
 
 	list_for_each (vport, &vports) {
-		const char *vm = (*vport)->vm;
+		const char *vm = (*vport)->vm_id;
 
-		if (!vm || !vm[0] || grouper->graph->grouping == GROUP_BY_VPORT)
+		if (grouper->graph->grouping == GROUP_BY_VPORT)
 			vm = (*vport)->end.name;
 		grouper->marks[(*vport)->id] = arena_printf(grouper->arena, "%s\n%s", vm,
 							    tags_text(grouper, *vport, false));
 	}
 	vms = split_by_marks(grouper, grouper->arena, vports);
+	grouper->graph->nr_vms = vms.nr;
 	list_for_each (nics, &vms)
 		list_for_each (nic, nics) {
 			(*nic)->nics = *nics;

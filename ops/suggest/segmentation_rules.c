@@ -68,7 +68,7 @@ static void keep_regular_traffic(struct segmentation *graph)
 	}
 	list_for_each (item, &graph->edges) {
 		struct traffic_edge *edge = *item;
-		const bool used_by_most = edge->fan_in > MAX(graph->vports.nr / 2, MIN_SENDERS);
+		const bool used_by_most = edge->fan_in > MAX(graph->nr_vms / 2, MIN_SENDERS);
 
 		if (edge->kind != EDGE_SCAN_HIT || !edge->from->group || !edge->to->group)
 			continue;
@@ -761,7 +761,7 @@ static struct rule_side side_of_rule(const struct segmentation *graph,
 				     double density)
 {
 	_cleanup_arena_ struct arena scratch = {};
-	struct hash_table counts = {}, added = {};
+	struct hash_table counts = {}, vms = {}, added = {};
 	struct node_list seen = {};
 	struct arena *arena = graph->arena;
 	const struct traffic_edge *first = rule->items[0]->edge;
@@ -783,7 +783,8 @@ static struct rule_side side_of_rule(const struct segmentation *graph,
 		if (node->end.gone)
 			*counter_of(&scratch, &counts, node->group->id, 0, 0) =
 				(uint32_t)node->group->members.nr;
-		else if (node->group)
+		else if (node->group &&
+			 ++*counter_of(&scratch, &vms, first_nic(node)->id, 0, 0) == 1)
 			++*counter_of(&scratch, &counts, node->group->id, 0, 0);
 	}
 	list_for_each (node, &seen) {
@@ -818,20 +819,26 @@ static struct node_list rule_side_nodes(struct arena *arena, const struct rule_s
 	return nodes;
 }
 
-/* Counts the pairs of different nodes that the rule connects. */
+/* Counts the pairs of different VMs or outside peers that the rule connects. */
 static uint64_t count_pairs(const struct derived_rule *rule)
 {
 	_cleanup_arena_ struct arena scratch = {};
 	const struct node_list from = rule_side_nodes(&scratch, &rule->from);
 	const struct node_list to = rule_side_nodes(&scratch, &rule->to);
-	uint64_t pairs = (uint64_t)from.nr * to.nr;
-	struct hash_table sources = {};
+	struct hash_table sources = {}, destinations = {};
+	uint64_t nr_sources, nr_on_both_sides = 0;
 
 	list_for_each (node, &from)
-		++*counter_of(&scratch, &sources, (*node)->id, 0, 0);
-	list_for_each (node, &to)
-		pairs -= *counter_of(&scratch, &sources, (*node)->id, 0, 0);
-	return pairs;
+		++*counter_of(&scratch, &sources, first_nic(*node)->id, 0, 0);
+	nr_sources = sources.nr;
+	list_for_each (node, &to) {
+		const uint32_t id = first_nic(*node)->id;
+
+		if (++*counter_of(&scratch, &destinations, id, 0, 0) == 1 &&
+		    *counter_of(&scratch, &sources, id, 0, 0))
+			nr_on_both_sides++;
+	}
+	return nr_sources * destinations.nr - nr_on_both_sides;
 }
 
 /* A lone monitor or resolver that serves all other groups will also serve its first replica. */
@@ -840,7 +847,7 @@ static void include_own_group(const struct segmentation *graph, const struct rul
 {
 	struct node_group *group = server->groups.nr == 1 ? server->groups.items[0] : NULL;
 
-	if (!group || group->members.nr > 1 || others->groups.nr + 1 != graph->groups.nr ||
+	if (!group || group->nr_vms > 1 || others->groups.nr + 1 != graph->groups.nr ||
 	    others->groups.nr < MIN_SERVED_GROUPS)
 		return;
 	list_for_each (other, &others->groups)
@@ -868,7 +875,8 @@ static struct derived_rule finish_rule(const struct segmentation *graph,
 	};
 
 	list_for_each (item, edges) {
-		const struct traffic_node *from = (*item)->edge->from, *to = (*item)->edge->to;
+		const struct traffic_node *from = first_nic((*item)->edge->from);
+		const struct traffic_node *to = first_nic((*item)->edge->to);
 		const uint32_t service = (*item)->at[SERVICES];
 
 		*list_push(arena, &rule.edges) = (*item)->edge;

@@ -27,7 +27,7 @@ RECORD_DEFINE(policy_suggestion, POLICY_SUGGESTION_FIELDS);
 struct hosted_vport {
 	const struct policy_vport *model;
 	const char *host; /* NULL outside a cluster */
-	const char *vm;
+	struct vm_nic nic;
 	bool has_moved;
 };
 
@@ -144,7 +144,8 @@ static void add_known_vport(struct suggest_request *request, const struct hosted
 	vport->node = segmentation_add_vport(&request->graph, model->name, tags);
 	segmentation_add_addresses(&request->graph, vport->node, model);
 	vport->node->end.host = hosted->host;
-	vport->node->vm = hosted->vm;
+	vport->node->vm = hosted->nic.vm;
+	vport->node->vm_id = hosted->nic.vm_id;
 	if (hosted->has_moved)
 		vport->node->has_moved = true;
 	if (by_policy || request->ends_by == GROUP_BY_POLICY || request->arguments->addr)
@@ -169,8 +170,9 @@ static int compare_hosted_vports(const void *a, const void *b)
 /* Adds the vports of the hosts that the context asks. They are sorted, so that every host makes the
  * same suggestion. */
 static void add_known_vports(const struct dfw_context *context, struct suggest_request *request,
-			     const struct listing *listing)
+			     const struct inventory *inventory)
 {
+	const struct listing *listing = &inventory->unresolved;
 	_cleanup_free_ char *name = own_host_name(context->instance);
 	const char *own_host = name ? arena_strdup(request->arena, name) : NULL;
 	LIST_OF(struct hosted_vport) vports = {};
@@ -183,9 +185,9 @@ static void add_known_vports(const struct dfw_context *context, struct suggest_r
 			continue;
 		if (context->host && !streq(host, context->host))
 			continue;
-		*list_push(request->arena, &vports) =
-			(struct hosted_vport){&listing->vports[i], host, candidate->vm,
-					      EPOCH_HAS_MOVED(candidate->epoch)};
+		*list_push(request->arena, &vports) = (struct hosted_vport){
+			&listing->vports[i], host, inventory_nic(request->arena, inventory, i),
+			EPOCH_HAS_MOVED(candidate->epoch)};
 	}
 	list_sort(&vports, compare_hosted_vports);
 	list_for_each (vport, &vports)
@@ -479,7 +481,7 @@ static int suggest_policy(const struct dfw_context *context, struct arena *arena
 	r = saved_members_names(context->instance, arena, &plan.with_members);
 	if (r < 0)
 		return r;
-	add_known_vports(context, &request, &inventory->unresolved);
+	add_known_vports(context, &request, inventory);
 	r = read_traffic(context, &request, &result->coverage);
 	if (r < 0)
 		return r;

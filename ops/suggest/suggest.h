@@ -38,7 +38,7 @@ RECORD_DECLARE(suggest_arguments, SUGGEST_ARGUMENTS_FIELDS);
 	F(u64, flows, VIEWER, "number of logged flows")                           \
 	F(u64, pairs, VIEWER,                                                     \
 	  "pairs of a source and a destination that it opens, for each service; " \
-	  "outside peers count as they were logged")                              \
+	  "a VM counts once, and outside peers as they were logged")              \
 	F(u64, seen_pairs, VIEWER, "those of them that had traffic")              \
 	F(string_list, warnings, VIEWER, "reasons to check the rule")
 RECORD_DECLARE(suggested_rule, SUGGESTED_RULE_FIELDS);
@@ -52,16 +52,17 @@ RECORD_DECLARE(suggested_rule, SUGGESTED_RULE_FIELDS);
 RECORD_DECLARE(probing_source, PROBING_SOURCE_FIELDS);
 
 #define ODD_VPORT_FIELDS(F)                                                           \
-	F(string, name, VIEWER, "name of the vport")                                  \
+	F(string, name, VIEWER, "name of the vport, or of the VM's first")            \
 	F(string, problem, VIEWER, "which tags are missing or look misspelt")         \
 	F(optional_string, command, VIEWER,                                           \
 	  "sets the tags that it should have, if they are known", .omit_empty = true) \
 	F(optional_string, group, VIEWER, "its group; null if no rule uses that")
 RECORD_DECLARE(odd_vport, ODD_VPORT_FIELDS);
 
-#define VPORT_GROUP_FIELDS(F)                        \
-	F(string, name, VIEWER, "name of the group") \
-	F(string_list, vports, VIEWER, "its members")
+#define VPORT_GROUP_FIELDS(F)                         \
+	F(string, name, VIEWER, "name of the group")  \
+	F(string_list, vports, VIEWER, "its members") \
+	F(u32, vms, VIEWER, "number of VMs that have them")
 RECORD_DECLARE(vport_group, VPORT_GROUP_FIELDS);
 
 #define POLICY_SUGGESTION_FIELDS(F)                                                              \
@@ -71,11 +72,12 @@ RECORD_DECLARE(vport_group, VPORT_GROUP_FIELDS);
 	F(string, sum_by, VIEWER, "how the vports were grouped, with the tags that were chosen") \
 	F(string_list, keys, VIEWER, "the tag keys in use, the most common first")               \
 	F(u32, vports, VIEWER, "number of vports that the rules apply to")                       \
+	F(u32, vms, VIEWER, "number of VMs that have them")                                      \
 	F(vport_group_list, groups, VIEWER, "with groups_only: the groups", .omit_empty = true)  \
 	F(suggested_rule_list, rules, VIEWER, "the suggested rules")                             \
 	F(probing_source_list, scanners, VIEWER, "the sources of port scans, which get no rule") \
 	F(probing_source_list, unanswered, VIEWER, "other sources of unanswered probes")         \
-	F(odd_vport_list, odd_vports, VIEWER, "the vports with missing or odd tags")             \
+	F(odd_vport_list, odd_vports, VIEWER, "the VMs with missing or odd tags")                \
 	F(flow_log_coverage, coverage, VIEWER, "", .embedded = true)
 RECORD_DECLARE(policy_suggestion, POLICY_SUGGESTION_FIELDS);
 

@@ -936,30 +936,38 @@ static void list_probes(struct draft *made)
  * it has only plain words. */
 static const char *tagging_command(struct arena *arena, const struct traffic_node *vport)
 {
+	const char *name = vport->nics.nr > 1 ? vport->vm : vport->end.name;
 	const char *options = "";
 
 	list_for_each (tag, &vport->wanted_tags)
 		if (name_valid(tag->key) && name_valid(tag->value))
 			options = arena_printf(arena, "%s --tag +%s=%s", options, tag->key,
 					       tag->value);
-	if (!options[0] || !name_valid(vport->end.name))
+	if (!options[0] || !name_valid(name))
 		return NULL;
-	return arena_printf(arena, "dfwctl vport set %s%s", vport->end.name, options);
+	return arena_printf(arena, "dfwctl vport set %s%s", name, options);
 }
 
 static void list_odd_vports(struct draft *made)
 {
+	struct node_list selected = {};
+
 	list_for_each (item, &made->graph->vports) {
 		const struct traffic_node *vport = *item;
 		const char *group = made->names_by_id[vport->group->id];
 
 		if (vport->selected)
-			made->result->vports++;
+			*list_push(made->arena, &selected) = *item;
+		if (vport != first_nic(vport) &&
+		    streq(vport->tag_problem, first_nic(vport)->tag_problem))
+			continue;
 		if (vport->tag_problem && (vport->selected || group))
 			*list_push(made->arena, &made->result->odd_vports) =
 				(struct odd_vport){vport->end.name, vport->tag_problem,
 						   tagging_command(made->arena, vport), group};
 	}
+	made->result->vports = (uint32_t)selected.nr;
+	made->result->vms = (uint32_t)count_vms(&selected);
 }
 
 static void write_list_comment(struct draft *made, struct string_list *out, const char *title,
@@ -1046,7 +1054,8 @@ void write_vport_groups(const struct segmentation *graph, struct policy_suggesti
 	result->sum_by = grouping_text(graph);
 	result->keys = graph->all_keys;
 	list_for_each (item, &graph->groups) {
-		struct vport_group group = {.name = (*item)->name};
+		struct vport_group group = {.name = (*item)->name,
+					    .vms = (uint32_t)(*item)->nr_vms};
 
 		list_for_each (member, &(*item)->members)
 			*list_push(arena, &group.vports) = (*member)->end.name;

@@ -755,6 +755,25 @@ int main(int argc, char **argv)
 		CHECK(shows("policy suggest",
 			    "vm7 (vports with other traffic have the same tags)"));
 	}
+	TEST("a VM with an idle second NIC counts once, and makes no rule wider than the traffic")
+	{
+		static const char suggest[] = "-j policy suggest --by tag:app --only pair";
+		static const char readiness[] = "-j vport readiness pair --by tag:app";
+
+		CHECK(does("vport del vm8") && does("vport del vm9"));
+		CHECK(adds_vport(8, "--vm pair --tag app=pair --mode monitor"));
+		CHECK(adds_vport(9, "--vm pair --tag app=pair --mode monitor"));
+		CHECK(handshake(&(struct conversation){.vm = 2, .peer = 8, .vm_port = 4443}));
+		CHECK(shows(suggest, "{'vports':2,'vms':1}"));
+		CHECK(shows("policy suggest --by tag:app --only pair", "4443"));
+		CHECK(or_show(!strstr(printed, "wider than the traffic"), "the suggestion"));
+		CHECK(shows("-j flow history --by tag:app --port 4443",
+			    "{'rows':[{'from':{'name':'pair','vports':2,'vms':1}}]}"));
+		CHECK(shows(readiness, "{'applications':[{'name':'pair','vms':1}]}"));
+		CHECK(does("vport set vm9 --vm-id other/pair"));
+		CHECK(shows(suggest, "{'vports':2,'vms':2}"));
+		CHECK(does("vport del vm8") && does("vport del vm9"));
+	}
 	test_restarts();
 	test_lint();
 	host_remove();

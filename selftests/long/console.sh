@@ -335,10 +335,14 @@ pins() {
 }
 it "a button pins a VM's learned addresses" pins
 two_nics() {
-    ctl_on a vport add duo --mac 02:00:00:00:99:01 --ip 192.0.2.201 --tag app=duo &>/dev/null &&
+    ctl_on a vport add duo --mac 02:00:00:00:99:01 --ip 2001:db8::201,2001:db8::202,192.0.2.201 \
+        --tag app=duo &>/dev/null &&
         ctl_on a vport add duo:1 --vm duo --mac 02:00:00:00:99:02 --ip 192.0.2.202 &>/dev/null &&
         view "vms?find=duo" && shows "2 NICs" td && shows 192.0.2.202 td &&
-        holds "all('tbody tr').length == 1" && picture two-nics && press duo td &&
+        holds "all('tbody tr').length == 1" && picture two-nics &&
+        ctl_on a vport set duo --mode monitor >/dev/null &&
+        view "vms?tab=readiness&enforce=duo+duo:1" && shows "Enforce on 1 VM" &&
+        view "vms?find=duo" && press duo td &&
         press Quarantine && holds "the('button', 'Release')" && picture two-nics-quarantined &&
         [[ $(ctl_on a vport show duo:1) == *dfw-quarantine* ]] && press Release &&
         shows "out of quarantine" && ctl_on a vport del duo:1 >/dev/null &&

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 // Relates the VMs to the cards of the map, and the cards to applications. Tags are often untidy, so
 // letter case does not count.
+import {groupByVm} from './words.js';
 
 const APPLICATION = /^app(lication)?$/i;
 const SCOPES = [/^tenant$/i, /^env(ironment)?$/i, /^k8s:namespace$/];
@@ -11,14 +12,26 @@ export const nodeId = ({kind, name}) => `${kind}:${kind === 'tag' ? name.toLower
 const commonest = texts =>
   [...Map.groupBy(texts, text => text).values()].sort((a, b) => b.length - a.length)[0]?.[0];
 
-// Maps each VM's name to the end for its group of policy-suggest, unless it stands for itself.
+// Maps each vport's name to the end for its group of policy-suggest, unless it stands for itself.
 export const endsOfGroups = (groups = []) =>
   new Map(
     groups
       .filter(({name, vports}) => vports.join() !== name)
-      .flatMap(({name, vports}) =>
-        vports.map(vm => [vm, {kind: 'tag', name, inside: true, vports: vports.length}]),
+      .flatMap(({name, vports, vms}) =>
+        vports.map(vport => [vport, {kind: 'tag', name, inside: true, vms}]),
       ),
+  );
+
+// Likewise for the VMs with several NICs, each of which has the end of its first.
+export const endsOfVms = vports =>
+  new Map(
+    groupByVm(vports)
+      .filter(({nics}) => nics.length > 1)
+      .flatMap(({nics}) => {
+        const [{name, host}] = nics;
+        const end = {kind: 'vport', name, host, inside: true, nics: nics.map(nic => nic.name)};
+        return nics.map(nic => [nic.name, end]);
+      }),
   );
 
 // Returns names that select exactly the VMs `chosen` of `all`: their tags, where these suffice.

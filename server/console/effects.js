@@ -103,7 +103,7 @@ export function effects(diff, before, after) {
   const rules = {before: rulesByName(before), after: rulesByName(after)};
   const changes = diff.changes.map(change => ({...change, cause: causeOf(change, rules)}));
   const vmNames = vports =>
-    vports.length === all && all > 1 ? `all ${all} VMs` : some(vports.toSorted(), 4);
+    vports.length === all && all > 1 ? 'all VMs' : some(vports.toSorted(), 4);
   const endsOf = cause => changedEnds(cause, rules, {before, after});
   const section = (own, tone, title) => {
     const groups = [...Map.groupBy(own, change => change.cause.text).values()];

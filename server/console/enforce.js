@@ -4,32 +4,38 @@ import {call, query} from './api.js';
 import {go, h} from './page.js';
 import {action, answer, badge, choice, may, note, select, table, timer, to} from './parts.js';
 import {COUNTDOWNS, activeLosses, pastLosses} from './review.js';
-import {RANGES, count, number, rangeMs, some} from './words.js';
+import {RANGES, count, number, rangeMs, some, vmNames} from './words.js';
 
 const STATES = {ready: 'good', check: 'warn', unknown: 'warn', 'not ready': 'bad'};
 const form = {seconds: '600'};
 
-// Runs an operation for each VM, also after a failure. Throws with the failures.
-export async function forEachVm(operation, names, values) {
+// Runs an operation for each vport of VMs, also after a failure. Throws with the failures.
+export async function forEachVm(operation, vports, values) {
+  const names = vmNames(vports);
   const errors = [];
-  for (const name of names)
-    await call(operation, {name, nic: true, ...values}).catch(({message}) =>
-      errors.push(`${name}: ${message}`),
-    );
-  const done = values?.dry_run ? 0 : names.length - errors.length;
+  const failed = [];
+  for (const vport of vports)
+    await call(operation, {name: vport.name, nic: true, ...values}).catch(({message}) => {
+      errors.push(`${vport.name}: ${message}`);
+      failed.push(vport);
+    });
+  const done = values?.dry_run ? 0 : names.length - vmNames(failed).length;
   if (errors.length)
-    throw new Error(`${errors.join('\n')}\n${done} of ${names.length} VMs were updated.`);
+    throw new Error(`${errors.join('\n')}\n${done} of ${count(names.length, 'VM')} updated.`);
   return `Updated ${some(names, 4)}.`;
 }
 
 export const previewEnforcing = (names, last) =>
   go({view: 'vms', tab: 'readiness', enforce: names.join(' '), last});
 
-function enforceForm(names, loses) {
+// The operations that tell about monitor mode call a vport's name `vport`.
+const asVports = monitored => monitored.map(nic => ({...nic, name: nic.vport}));
+
+function enforceForm(vports, loses) {
   const run = async () => {
     const settings = {mode: 'enforce', confirm: Number(form.seconds)};
-    await forEachVm('vport-set', names, {...settings, dry_run: true});
-    await forEachVm('vport-set', names, settings);
+    await forEachVm('vport-set', vports, {...settings, dry_run: true});
+    await forEachVm('vport-set', vports, settings);
     go({view: 'vms'});
   };
   return h(
@@ -41,7 +47,11 @@ function enforceForm(names, loses) {
     ),
     h(
       'div.buttons',
-      action(loses ? 'danger' : 'primary', `Enforce on ${count(names.length, 'VM')}`, run),
+      action(
+        loses ? 'danger' : 'primary',
+        `Enforce on ${count(vmNames(vports).length, 'VM')}`,
+        run,
+      ),
       to({view: 'vms', tab: 'readiness'}, 'Cancel'),
     ),
   );
@@ -59,7 +69,8 @@ const lossesOf = app =>
 
 function showReport(report, {enforce, last}) {
   const apps = report.applications;
-  const names = apps.flatMap(app => app.vports);
+  const vmsOf = app => vmNames(asVports(app.nics));
+  const vports = asVports(apps.flatMap(app => app.nics));
   const loses = apps.some(app => app.state !== 'ready');
   const unseen = apps.filter(app => !app.start_seen).map(app => app.name);
   const preview = app => action('', 'Preview', () => previewEnforcing(app.vports, last));
@@ -68,8 +79,8 @@ function showReport(report, {enforce, last}) {
     table(apps, {
       Application: app => h('b', app.name),
       State: app => badge(app.state, STATES[app.state]),
-      '#VMs': app => number(app.vports.length),
-      Names: app => some(app.vports, 4),
+      '#VMs': app => number(vmsOf(app).length),
+      Names: app => some(vmsOf(app), 4),
       'Would lose': app => lossesOf(app) || h('span.dim', 'nothing found'),
       ...(!enforce && {Enforcement: preview}),
     }),
@@ -91,7 +102,7 @@ function showReport(report, {enforce, last}) {
     ],
     activeLosses(report),
     pastLosses(report),
-    enforce && may('vport-set') && enforceForm(names, loses),
+    enforce && may('vport-set') && enforceForm(vports, loses),
   ];
 }
 
@@ -110,9 +121,10 @@ export function readinessTab(values) {
 export const unconfirmedVms = () =>
   may('monitored-vports') ? query('monitored-vports', {unconfirmed: true}, {late: true}) : {};
 
-export function enforcementCountdown({result: vports, at}) {
-  if (!vports?.length) return null;
-  const names = vports.map(({vport}) => vport).sort();
+export function enforcementCountdown({result, at}) {
+  if (!result?.length) return null;
+  const vports = asVports(result);
+  const names = vmNames(vports).sort();
   return h(
     'div.banner.warn.countdown',
     h(
@@ -124,8 +136,8 @@ export function enforcementCountdown({result: vports, at}) {
       ' first.',
     ),
     may('vport-confirm') && [
-      action('primary', 'Keep enforcing', () => forEachVm('vport-confirm', names)),
-      action('', 'Monitor again', () => forEachVm('vport-set', names, {mode: 'monitor'})),
+      action('primary', 'Keep enforcing', () => forEachVm('vport-confirm', vports)),
+      action('', 'Monitor again', () => forEachVm('vport-set', vports, {mode: 'monitor'})),
     ],
   );
 }

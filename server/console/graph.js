@@ -4,7 +4,7 @@ import * as dagre from '@dagrejs/dagre';
 import {endOf, nest, nodeId} from './applications.js';
 import {collide, lanesOf, placeInGrid, routeAround} from './grid.js';
 import {classifyOutside} from './outside.js';
-import {count, number, service, some} from './words.js';
+import {count, number, service, some, vmNames} from './words.js';
 
 const WHOLE_CARDS = 56; // more cannot be read on one screen
 const WHOLE_LINES = 200;
@@ -36,7 +36,7 @@ const withoutMissingTags = name =>
 // Returns {nodes: Map by id, edges}. An edge is the traffic from one node to another. It has the
 // `names` of the allowed services, those of the `denied` ones, and the worst verdict.
 // `vports` become the `members` of the nodes; with `idle`, even those without traffic get a node.
-// `groups` is from endsOfGroups(), for rows that are summed by vport.
+// `groups` is from endsOfGroups() or endsOfVms(), for the ends that are vports.
 export function graphOf(rows, by, vports = [], idle = false, groups = new Map()) {
   const grouped = end => (end.kind === 'vport' && !end.gone && groups.get(end.name)) || end;
   const nodes = new Map();
@@ -45,7 +45,7 @@ export function graphOf(rows, by, vports = [], idle = false, groups = new Map())
     const id = nodeId(end);
     if (!nodes.has(id)) nodes.set(id, {...end, id, rows: [], members: [], spellings: new Map()});
     const {spellings} = nodes.get(id);
-    spellings.set(end.name, spellings.get(end.name) ?? end.vports);
+    spellings.set(end.name, spellings.get(end.name) ?? end.vms ?? end.vports);
     return nodes.get(id);
   };
   const sums = classifyOutside(
@@ -71,7 +71,7 @@ export function graphOf(rows, by, vports = [], idle = false, groups = new Map())
   }
   for (const own of nodes.values()) {
     const counted = [...own.spellings.values()].reduce((sum, vms = 0) => sum + vms, 0);
-    own.vports = Math.max(counted, idle ? own.members.length : 0);
+    own.vms = Math.max(counted, idle ? vmNames(own.members).length : 0);
     own.name = [...own.spellings.keys()].sort().at(-1);
     if (own.kind === 'tag') own.name = withoutMissingTags(own.name);
   }
@@ -163,11 +163,11 @@ const KINDS = {
   outside: 'other addresses',
 };
 
-export function kindOf({gone, addresses, kind, vports}) {
+export function kindOf({gone, addresses, kind, vms}) {
   if (gone) return 'deleted VM';
   if (addresses?.size === 1) return [...addresses][0];
   if (addresses) return `${number(addresses.size)} addresses`;
-  return kind !== 'vport' && vports ? count(vports, 'VM') : KINDS[kind];
+  return kind !== 'vport' && vms ? count(vms, 'VM') : KINDS[kind];
 }
 
 function labelOf({from, names, denied}) {

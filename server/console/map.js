@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 // The map: applications as cards, and their traffic as lines.
 import {query} from './api.js';
-import {endOf, endsOfGroups, labelsOf, usualGrouping} from './applications.js';
+import {endOf, endsOfGroups, endsOfVms, labelsOf, usualGrouping} from './applications.js';
 import {fitsWhole, fitting, forgetLayout, graphOf, kindOf, layout, onlyLinesOf} from './graph.js';
 import {address, change, h, redraw} from './page.js';
 import {
@@ -24,7 +24,7 @@ import {
 import {openDraft} from './review.js';
 import {fetchSuggestion} from './suggestion.js';
 import {endFilter, historyGaps, historyStart, verdictChoice} from './traffic.js';
-import {VERDICTS, count, number, service, some, timeRange} from './words.js';
+import {VERDICTS, count, groupByVm, number, service, some, timeRange, vmNames} from './words.js';
 
 const TONES = {denied: 'bad', monitored: 'warn'};
 const ICONS = {
@@ -129,8 +129,6 @@ const frame = place =>
     h('text', {x: place.x - place.width / 2 + 10, y: place.y - place.height / 2 + 15}, place.name),
   );
 
-const vmNames = node => node.members.map(vport => vport.name);
-
 function card(place, node, {chosen, dimmed, compact}) {
   const left = place.x - place.width / 2;
   const side = node.inside ? 'inside' : 'outside';
@@ -147,7 +145,7 @@ function card(place, node, {chosen, dimmed, compact}) {
       onClick: event => dragged > 4 || choose(node.id, event),
       onKeyDown: event => ['Enter', ' '].includes(event.key) && choose(node.id, event),
     },
-    h('title', [...new Set([node.name, ...vmNames(node)])].join('\n')),
+    h('title', [...new Set([node.name, ...vmNames(node.members)])].join('\n')),
     box(place, node.inside ? 8 : place.height / 2),
     !compact && h('path', {d: ICONS[side], transform: `translate(${left + 13},${place.y - 8})`}),
     h('text.name', {x: textLeft, y: place.y - 2}, place.name),
@@ -389,7 +387,7 @@ function selection(chosen, question, allVms, grouped) {
   const ends = () =>
     grouped
       ? labelsOf(members, grouped.vports, question.sum_by)
-      : inside.flatMap(node => [...node.spellings.keys()]);
+      : inside.flatMap(node => node.nics ?? [...node.spellings.keys()]);
   const spellings = grouped
     ? [...new Set(first.members.map(vport => endOf(vport, question.sum_by).name))]
     : [...first.spellings.keys()];
@@ -418,7 +416,7 @@ function selection(chosen, question, allVms, grouped) {
       first.kind === 'tag' &&
       h(
         'p.links',
-        vmNames(first).map(vm => to({view: 'vms', vm}, vm)),
+        groupByVm(first.members).map(({name, nics}) => to({view: 'vms', vm: nics[0].name}, name)),
       ),
     chosen.length === 1 &&
       new Set(spellings.map(text => text.toLowerCase())).size < spellings.length &&
@@ -488,7 +486,7 @@ export function mapView(values) {
       history.result.sum_by,
       vports,
       !values.filter && !values.verdict,
-      endsOfGroups(groups),
+      groups ? endsOfGroups(groups) : endsOfVms(vports),
     );
   const {nodes, edges} = history.result?.graph ?? graphOf([]);
   const summed = groups ? grouping.result : history.result;
@@ -500,7 +498,7 @@ export function mapView(values) {
   const found = [...nodes.values()].filter(
     node =>
       values.find &&
-      [node.name, ...vmNames(node)].some(name =>
+      [node.name, ...vmNames(node.members), ...node.members.map(vport => vport.name)].some(name =>
         name.toLowerCase().includes(values.find.toLowerCase()),
       ),
   );

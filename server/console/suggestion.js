@@ -101,7 +101,7 @@ const probeRow = ({source, targets, ports, answered, example}) => [
 
 // revise(question) replaces the draft by another suggestion.
 export function suggestionControls(suggestion, revise) {
-  const {question, rules, scanners, unanswered, odd_vports: odd, vports} = suggestion;
+  const {question, rules, scanners, unanswered, odd_vports: odd, vms} = suggestion;
   // Other groups give other rules, so the ticks cannot be carried over.
   const restart = changes => {
     if (question.disable?.length && !confirm('This resets the rules that you unticked.')) return;
@@ -111,7 +111,7 @@ export function suggestionControls(suggestion, revise) {
   const filter = question.tag ?? question.addr ?? question.filter;
   return h(
     'section.suggestion',
-    h('h2', `Suggestion for ${count(vports, 'VM')}`, filter && h('span.dim', ` only ${filter}`)),
+    h('h2', `Suggestion for ${count(vms, 'VM')}`, filter && h('span.dim', ` only ${filter}`)),
     grouping(suggestion, restart),
     section('scanners', `${count(scanners.length, 'scanner')}: no rule`, true, scanners, row => [
       probeRow(row),

@@ -28,19 +28,15 @@ import {
   to,
 } from './parts.js';
 import {activePolicy, pastLosses} from './review.js';
-import {addresses, count, number, some} from './words.js';
+import {addresses, count, groupByVm, number, some, vmId, vmName, vmNames} from './words.js';
 
 const QUARANTINE = 'dfw-quarantine'; // the tag of a VM in quarantine
+const OWN_TAG = /^dfw-(?!siblings$)/; // dfw sets these for itself
 
-const tagsOf = vport => Object.entries(vport.tags ?? {}).filter(([key]) => key !== QUARANTINE);
+const tagsOf = vport => Object.entries(vport.tags ?? {}).filter(([key]) => !OWN_TAG.test(key));
 const tagTexts = vport => tagsOf(vport).map(([key, value]) => `${key}=${value}`);
 
-const vmName = vport => vport.vm || vport.name;
-const vmId = vport => vport.vm_id || `manual/${vmName(vport)}`;
 const distinct = (nics, valuesOf) => [...new Set(nics.flatMap(valuesOf))];
-
-const groupByVm = vports =>
-  [...Map.groupBy(vports, vmId)].map(([id, nics]) => ({id, name: vmName(nics[0]), nics}));
 
 // Calls show() with all NICs of these VMs, of which a filtered list may have only some.
 function withNics(vms, show) {
@@ -51,7 +47,7 @@ function withNics(vms, show) {
 
 const selected = new Set(); // ids of VMs
 const typed = {tag: '', reason: ''};
-let proposal = null; // a change of tags that waits for approval: {names, key, value}
+let proposal = null; // a change of tags that waits for approval: {vports, key, value}
 
 function propose(next) {
   proposal = next;
@@ -67,14 +63,15 @@ addEventListener('hashchange', deselect);
 
 // ---- Changes ------------------------------------------------------------------------------------
 
-const setVports = (names, settings) => forEachVm('vport-set', names, settings);
+const setVports = (vports, settings) => forEachVm('vport-set', vports, settings);
 
-function tagPreview({names, key, value}) {
+function tagPreview({vports, key, value}) {
+  const names = vports.map(vport => vport.name);
   const settings = {tag_changes: {[key]: value}};
   const apply = () => {
     proposal = null;
     typed.tag = '';
-    return setVports(names, settings);
+    return setVports(vports, settings);
   };
   const diff =
     !isEditor() &&
@@ -90,7 +87,11 @@ function tagPreview({names, key, value}) {
     'div.preview',
     h(
       'p',
-      h('b', value === null ? `Remove ${key} from ` : `Set ${key}=${value} on `, some(names, 4)),
+      h(
+        'b',
+        value === null ? `Remove ${key} from ` : `Set ${key}=${value} on `,
+        some(vmNames(vports), 4),
+      ),
     ),
     diff ? answer(diff, show) : note('warn', 'Different rules may apply afterwards.'),
     h(
@@ -102,10 +103,9 @@ function tagPreview({names, key, value}) {
 }
 
 function tagEditor(vports) {
-  const names = vports.map(vport => vport.name);
   const tags = Map.groupBy(
     vports.flatMap(vport =>
-      tagsOf(vport).map(([key, value]) => ({name: vport.name, key, text: `${key}=${value}`})),
+      tagsOf(vport).map(([key, value]) => ({vport, key, text: `${key}=${value}`})),
     ),
     tag => tag.text,
   );
@@ -118,14 +118,15 @@ function tagEditor(vports) {
           'button.quiet',
           {
             'aria-label': `Remove ${text}`,
-            onClick: () => propose({names: own.map(tag => tag.name), key: own[0].key, value: null}),
+            onClick: () =>
+              propose({vports: own.map(tag => tag.vport), key: own[0].key, value: null}),
           },
           '✕',
         ),
     );
   const preview = () => {
     const [key, value] = typed.tag.trim().split(/=(.*)/);
-    propose({names, key, value});
+    propose({vports, key, value});
   };
   const input = () =>
     form(
@@ -151,8 +152,8 @@ function modeButtons(vports) {
   const names = vports.map(vport => vport.name);
   const monitors = vport => vport.mode === 'monitor' || vport.state === 'monitoring';
   const monitor = () =>
-    confirm(`Stop enforcing the policy for ${some(names, 4)}?`) &&
-    setVports(names, {mode: 'monitor'});
+    confirm(`Stop enforcing the policy for ${some(vmNames(vports), 4)}?`) &&
+    setVports(vports, {mode: 'monitor'});
   return (
     may('vport-set') &&
     !isEditor() && [
@@ -260,7 +261,7 @@ function vmControls(vport, listed) {
 function pinButton({name, type, learned_ips: learned}) {
   const pin = () =>
     confirm(`Pin ${some(learned, 4)}? By default, ${name} then learns no other address.`) &&
-    setVports([name], {pin: true});
+    setVports([{name}], {pin: true});
   return (
     may('vport-set') &&
     !isEditor() &&
@@ -360,7 +361,7 @@ export function vmsView(values) {
           nics.some(nic => nic.lost) && [' ', badge('host down', 'bad')],
         ],
         Host: ({nics}) => distinct(nics, nic => nic.host).join(', '),
-        Addresses: ({nics}) => some(distinct(nics, addresses), 2),
+        Addresses: ({nics}) => some(addresses(...nics), 2),
         Tags: ({nics}) => distinct(nics, tagTexts).map(text => h('span.tag', text)),
       },
       {

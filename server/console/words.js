@@ -58,8 +58,21 @@ export const some = (names, most) =>
     ? names.join(', ')
     : `${names.slice(0, most).join(', ')} +${names.length - most}`;
 
-export const addresses = vport =>
-  [vport.ips, vport.shared_ips, vport.learned_ips].flat().filter(Boolean);
+// The addresses of vports: first those of IPv4, and last the link-local ones of IPv6.
+export function addresses(...vports) {
+  const all = vports.flatMap(vport => [vport.ips, vport.shared_ips, vport.learned_ips].flat());
+  const rank = address => [/:/, /^fe80:/].filter(pattern => pattern.test(address)).length;
+  return [...new Set(all.filter(Boolean))].sort((a, b) => rank(a) - rank(b));
+}
+
+export const vmName = vport => vport.vm || vport.name;
+export const vmId = vport => vport.vm_id || `manual/${vmName(vport)}`;
+
+export const groupByVm = vports =>
+  [...Map.groupBy(vports, vmId)].map(([id, nics]) => ({id, name: vmName(nics[0]), nics}));
+
+// One name for each VM that has one of these vports.
+export const vmNames = vports => groupByVm(vports).map(vm => vm.name);
 
 // The protocol and port of a flow or drop, as a rule has them.
 export function port({proto, dport, icmp_type: type}) {

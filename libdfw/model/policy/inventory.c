@@ -129,6 +129,7 @@ static struct candidate local_candidate(const struct vport_spec *spec, struct re
 				      .uuid = spec->uuid,
 				      .share = spec->share,
 				      .vm = spec->vm,
+				      .vm_id = spec->vm_id,
 				      .epoch = twin ? twin->epoch : spec->epoch,
 				      .nr_learned = spec->nr_learned,
 				      .liveness = spec->vm_stopped ? LIVENESS_VM_STOPPED
@@ -172,6 +173,7 @@ static int list_candidates(struct listing *listing, const struct vport_spec *con
 						      .uuid = vport->uuid,
 						      .share = vport->share,
 						      .vm = json_text(vport->json, "vm"),
+						      .vm_id = json_text(vport->json, "vm_id"),
 						      .epoch = vport->epoch,
 						      .nr_learned = vport->vport.nr_learned,
 						      .liveness = vport->liveness};
@@ -313,6 +315,7 @@ static void code_candidate(struct codec *codec, struct candidate *candidate,
 	codec_bytes(codec, candidate->uuid, sizeof(candidate->entry->uuid));
 	codec_string(codec, &candidate->share);
 	codec_optional_string(codec, &candidate->vm);
+	codec_optional_string(codec, &candidate->vm_id);
 	codec_number(codec, candidate->epoch, UINT64_MAX);
 	codec_number(codec, candidate->nr_learned, vport->nr_addresses);
 	codec_number(codec, candidate->liveness, LIVENESS_DEVICE);
@@ -417,6 +420,16 @@ void inventory_free(struct inventory *inventory)
 	arena_free(&inventory->arena);
 	json_decref(inventory->management);
 	group_members_close(&inventory->members);
+}
+
+struct vm_nic inventory_nic(struct arena *arena, const struct inventory *inventory, size_t i)
+{
+	const struct listing *listing = &inventory->unresolved;
+	const struct vm_nic nic = {.vport = listing->vports[i].name,
+				   .vm = listing->candidates[i].vm,
+				   .vm_id = listing->candidates[i].vm_id};
+
+	return vm_nic_complete(arena, nic);
 }
 
 int inventory_for(const struct inventory *inventory, const struct policy *policy,

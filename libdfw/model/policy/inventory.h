@@ -14,7 +14,7 @@
 #include "libdfw/model/policy/group_members.h"
 #include "common/base/hash_table.h"
 #include "libdfw/model/vports/remote_list.h"
-#include "libdfw/model/vports/vport.h"
+#include "libdfw/model/vports/vm.h"
 
 /* Whether the vport has an address in 240.0.0.0/4. */
 bool vport_has_reserved(const struct policy_vport *vport);
@@ -68,6 +68,9 @@ int inventory_read(struct inventory *inventory, const json_t *answer);
 /* Frees the contents. This is safe on a zero-initialised struct. */
 void inventory_free(struct inventory *inventory);
 #define _cleanup_inventory_ _cleanup_(inventory_free)
+
+/* Tells to which VM the vport with this index belongs. The texts are in the arena. */
+struct vm_nic inventory_nic(struct arena *arena, const struct inventory *inventory, size_t i);
 
 /* Lists the vports to compile this policy for: those of the inventory in their order, and then
  * placeholders for the ambiguous addresses. Conflicts are resolved again if the policy

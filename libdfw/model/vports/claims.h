@@ -53,7 +53,7 @@ struct candidate {
 	struct remote_vport *entry;
 	const uint8_t *uuid;
 	const char *share;
-	const char *vm; /* its VM's name; NULL or empty: that of the vport */
+	const char *vm, *vm_id; /* NULL or empty: the defaults of vm.h */
 	uint64_t epoch;
 	size_t nr_learned;
 	enum liveness liveness;
