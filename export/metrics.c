@@ -16,6 +16,7 @@
 #include "common/base/json.h"
 #include "common/base/log.h"
 #include "common/base/util.h"
+#include "libdfw/model/vports/vm.h"
 #include "libdfw/pins/view_pins.h"
 #include "ops/status/problems.h"
 #include "export/dfwctl.h"
@@ -33,6 +34,7 @@ enum family {
 	ENFORCED,
 	MONITORING,
 	OPEN,
+	VM,
 	NETWORK,
 	FLOWS,
 	FLOWS_LIMIT,
@@ -62,6 +64,7 @@ static const struct {
 			"Whether the vport is in monitor mode, and so drops nothing."},
 	[OPEN] = {"dfw_vport_open", "gauge",
 		  "Whether frames pass the vport's device without a verdict."},
+	[VM] = {"dfw_vport_vm_info", "gauge", "The VM that has the vport; always 1."},
 	[NETWORK] = {"dfw_vport_network_info", "gauge", "A network of the vport; always 1."},
 	[FLOWS] = {"dfw_vport_flows", "gauge", "Confirmed flows in the table of the vport."},
 	[FLOWS_LIMIT] = {"dfw_vport_flows_limit", "gauge",
@@ -113,6 +116,19 @@ static void sample_reasons(struct samples *samples, enum family family, const ch
 		if (each[k].packets)
 			add_sample(samples, family, direction, reason_name(k),
 				   (int64_t)each[k].packets);
+}
+
+/* An id is printable ASCII, which JSON and Prometheus quote alike. */
+static void sample_vm(struct samples *samples, const struct vport_spec *spec)
+{
+	_cleanup_arena_ struct arena arena = {};
+	const struct vm_nic nic = vm_nic_of_spec(&arena, spec);
+	_cleanup_json_ json_t *id = must_have(json_string(nic.vm_id));
+	_cleanup_free_ char *quoted_id = must_have(json_dumps(id, JSON_ENCODE_ANY));
+
+	json_array_append_new(samples->lines[VM],
+			      json_sprintf("%s{vport=\"%s\",vm=\"%s\",vm_id=%s} 1\n",
+					   families[VM].name, samples->vport, nic.vm, quoted_id));
 }
 
 /* A trunk may have a network on several VLANs, so the VLAN is a label, too. */
@@ -183,6 +199,8 @@ static int sample_vport(const struct shown_vport *vport, void *data)
 		   filtered && flags == DFW_VPORT_READY && !monitoring);
 	add_sample(samples, MONITORING, NULL, NULL, monitoring);
 	add_sample(samples, OPEN, NULL, open_reason_name(vport->device.open), !!vport->device.open);
+	if (vport->spec)
+		sample_vm(samples, vport->spec);
 	sample_networks(samples, vport->spec);
 	add_sample(samples, FLOWS, NULL, NULL, state->queues[DFW_KIND_LIVE].count);
 	add_sample(samples, FLOWS_LIMIT, NULL, NULL, vport->view.config.profile.max_flows);

@@ -79,6 +79,7 @@ static void test_metrics(void)
 			"passed_packets_total{vport=\"vm1\",direction=\"out\"} 1 ",
 			"passed_bytes_total{vport=\"vm1\",direction=\"in\"} 80 ",
 			"dfw_vport_attached{vport=\"vm1\"} 1 ",
+			"dfw_vport_vm_info{vport=\"vm1\",vm=\"vm1\",vm_id=\"manual/vm1\"} 1 ",
 			"dfw_vport_monitoring{vport=\"vm1\"} 0 ",
 			"dfw_vport_open{vport=\"vm1\"} 0 ",
 			"dfw_vport_flows_limit{vport=\"vm1\"} 65536 ",
