@@ -5,6 +5,7 @@
 #include "common/base/addr.h"
 #include "common/base/dict.h"
 #include "common/base/sorted.h"
+#include "common/base/word_list.h"
 #include "libdfw/control/audit_log.h"
 #include "libdfw/model/vports/tag_label.h"
 #include "ops/flows/filter.h"
@@ -33,7 +34,7 @@ RECORD_DEFINE(segmentation_report, SEGMENTATION_REPORT_FIELDS);
 
 struct reported_vport {
 	const struct policy_vport *vport;
-	const char *name, *host;
+	const char *name, *vm_id, *host;
 	const char *label; /* its values of the tags, or NULL */
 	const char *zone_name;
 	uint32_t zone;
@@ -68,6 +69,7 @@ static void list_own_vports(struct reporting *work)
 		profile_of_vport(input->policy, vport, &profile);
 		*list_push(work->arena, &work->vports) = (struct reported_vport){
 			vport, arena_strdup(work->arena, vport->name),
+			inventory_nic(work->arena, &work->inputs.inventory, i).vm_id,
 			.is_monitored = profile.flags & DFW_PROFILE_MONITOR};
 	}
 }
@@ -153,6 +155,20 @@ static void number_zones(struct reporting *work)
 	question->nr_zones = (uint32_t)zones->nr;
 }
 
+/* A VM counts in each zone that has one of its NICs. */
+static void count_zone_vms(struct reporting *work)
+{
+	_cleanup_dict_ struct string_set vms = {}, in_zone = {};
+
+	list_for_each (own, &work->vports) {
+		string_set_add(&vms, own->vm_id);
+		if (string_set_add(&in_zone,
+				   arena_printf(work->arena, "%u %s", own->zone, own->vm_id)))
+			work->report->zones.items[own->zone].vms++;
+	}
+	work->report->nr_vms = (uint32_t)dict_size(&vms);
+}
+
 static bool has_zone(const struct report_zone_list *zones, const char *name)
 {
 	list_for_each (zone, zones)
@@ -177,6 +193,7 @@ static int find_zones(struct reporting *work)
 		name_zone(work, own);
 	list_sort(&work->vports, compare_by_zone);
 	number_zones(work);
+	count_zone_vms(work);
 	if (work->vports.nr && !work->by_label.nr)
 		return fail_invalid("report: no vport has the tag \"%.64s\"", keys);
 	list_for_each (name, &work->arguments->only)
@@ -191,7 +208,7 @@ static void add_exposed(struct reporting *work, const struct reported_vport *own
 			enum exposure kind, const char *text)
 {
 	*list_push(work->arena, &work->report->vms) =
-		(struct exposed_vm){own->name, own->host, kind, text};
+		(struct exposed_vm){own->name, own->vm_id, own->host, kind, text};
 	if (kind == EXPOSURE_UNPROTECTED || kind == EXPOSURE_UNCONFIRMED)
 		*list_push(work->arena, &work->inputs.analysis.question.unenforced) = own->name;
 }
@@ -213,7 +230,7 @@ static int read_problems(struct reporting *work, struct string_list *differing)
 			string_list_add(arena, differing, string_or(problem->host, ""));
 		if (problem->name == PROBLEM_UNGUARDED && !work->context->view)
 			*list_push(arena, &work->report->vms) =
-				(struct exposed_vm){string_or(problem->subject, "(more)"),
+				(struct exposed_vm){string_or(problem->subject, "(more)"), NULL,
 						    problem->host, EXPOSURE_UNPROTECTED, text};
 		if (!problem_kinds[problem->name].is_error || problem->name == PROBLEM_VPORT_OPEN)
 			continue;
@@ -395,6 +412,39 @@ static int find_unused_rules(struct reporting *work)
 	return r;
 }
 
+/* Whether two actions differ only in the VM or vport that they name. */
+static bool repeats_action(const struct audit_action *first, const struct audit_action *next)
+{
+	_cleanup_json_ json_t *left = json_copy(first->entry.arguments);
+	_cleanup_json_ json_t *right = json_copy(next->entry.arguments);
+	const struct audit_entry *last = &first->entry;
+
+	if (first->steps.nr > 0)
+		last = &first->steps.items[first->steps.nr - 1];
+	if (!streq(first->name, next->name) || !streq(first->entry.who, next->entry.who) ||
+	    audit_is_pause(last, &next->entry))
+		return false;
+	if (json_object_del(left, "name") < 0 || json_object_del(right, "name") < 0)
+		return false;
+	return json_equal(left, right);
+}
+
+/* One command for many VMs is one change, although it leaves an action for each. */
+static void add_change(struct reporting *work, const struct audit_action *action)
+{
+	struct audit_action_list *changes = &work->report->changes;
+	struct audit_action *last = changes->nr > 0 ? &changes->items[changes->nr - 1] : NULL;
+
+	if (!last || !word_listed("vport-set vport-confirm", action->name) ||
+	    !repeats_action(last, action)) {
+		*list_push(work->arena, changes) = *action;
+		return;
+	}
+	*list_push(work->arena, &last->steps) = action->entry;
+	list_for_each (step, &action->steps)
+		*list_push(work->arena, &last->steps) = *step;
+}
+
 /* Adds the newest changes whose operation has this prefix, unless they are later than `before`. */
 static int add_changes(struct reporting *work, const char *operation, const char *before,
 		       struct audit_action_list *actions)
@@ -412,7 +462,7 @@ static int add_changes(struct reporting *work, const char *operation, const char
 	list_for_each (action, actions)
 		if (action->entry.outcome == AUDIT_DONE &&
 		    (!before || strcmp(action->entry.time, before) < 0))
-			*list_push(work->arena, &work->report->changes) = *action;
+			add_change(work, action);
 	return r;
 }
 

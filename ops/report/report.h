@@ -20,7 +20,8 @@ RECORD_DECLARE(report_arguments, REPORT_ARGUMENTS_FIELDS);
 
 #define REPORT_ZONE_FIELDS(F)                                                                      \
 	F(string, name, TENANT, "the tag's value, or (internet), (outside), (untagged), (others)") \
-	F(string_list, vports, TENANT, "its vports", .refers_to = REF_VPORT)
+	F(string_list, vports, TENANT, "its vports", .refers_to = REF_VPORT)                       \
+	F(u32, vms, TENANT, "number of VMs that have them")
 RECORD_DECLARE(report_zone, REPORT_ZONE_FIELDS);
 
 #define REPORT_SERVICE_FIELDS(F)                                                               \
@@ -56,6 +57,7 @@ ENUM_DECLARE(exposure);
 #define EXPOSED_VM_FIELDS(F)                                                                    \
 	F(string, name, TENANT, "its vport, or a device that has none", .refers_to = REF_VPORT, \
 	  .subject = true)                                                                      \
+	F(optional_string, vm_id, TENANT, "the id of the vport's VM", .omit_empty = true)       \
 	F(optional_string, host, TENANT, "its host, in a cluster", .omit_empty = true)          \
 	F(exposure, kind, TENANT, "unprotected, unconfirmed, monitored or no-address")          \
 	F(string, text, TENANT, "the details")
@@ -86,6 +88,7 @@ RECORD_DECLARE(quoted_rule, QUOTED_RULE_FIELDS);
 	F(string_list, missing_hosts, TENANT, "the hosts that have not answered in full")          \
 	F(string_list, notes, VIEWER, "the cluster's errors, and the gaps of the flow log")        \
 	F(string, sum_by, TENANT, "the tags of the zones, or \"vport\"")                           \
+	F(u32, nr_vms, TENANT, "number of VMs in all zones")                                       \
 	F(report_zone_list, zones, TENANT, "the rows and columns of the matrix")                   \
 	F(report_cell_list, cells, TENANT, "its cells, row by row; with up to 64 zones, each one") \
 	F(quoted_rule_list, rules, TENANT, "the rules that the cells name")                        \

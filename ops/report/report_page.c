@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Writes the report as one HTML page. Names, tags and comments come from tenants, so all text goes
  * through html(), which escapes each argument. */
+#include "common/base/dict.h"
 #include "common/base/duration.h"
+#include "common/base/json.h"
 #include "ops/report/report.h"
 #include "ops/report/report_style.h"
 
@@ -137,6 +139,18 @@ static void write_total(const struct page *page, const char *section, size_t nr,
 	     text);
 }
 
+/* A finding that holds for several NICs of a VM counts once. */
+static size_t count_findings(const struct page *page)
+{
+	_cleanup_dict_ struct string_set findings = {};
+
+	list_for_each (vm, &page->report->vms)
+		string_set_add(&findings, arena_printf(page->arena, "%d %s %s", vm->kind,
+						       string_or(vm->host, ""),
+						       string_or(vm->vm_id, vm->name)));
+	return dict_size(&findings);
+}
+
 static void write_totals(const struct page *page)
 {
 	const struct segmentation_report *report = page->report;
@@ -153,7 +167,7 @@ static void write_totals(const struct page *page)
 		html(page, "<a href=\"#assertions\" class=%s><b>%zu of %zu</b>assertions hold</a>",
 		     nr_held == report->assertions.nr ? "good" : "bad", nr_held,
 		     report->assertions.nr);
-	write_total(page, "vms", report->vms.nr, "warn", "findings on VMs");
+	write_total(page, "vms", count_findings(page), "warn", "findings on VMs");
 	if (report->since) {
 		write_total(page, "rules", report->unused_rules.nr, "", "unused rules");
 		write_total(page, "changes", report->changes.nr, "", "changes");
@@ -170,10 +184,7 @@ static void write_summary(const struct page *page)
 {
 	const struct segmentation_report *report = page->report;
 	const char *missing = "none";
-	size_t nr_vports = 0;
 
-	list_for_each (zone, &report->zones)
-		nr_vports += zone->vports.nr;
 	if (report->missing_hosts.nr)
 		missing = page_list(page, &report->missing_hosts);
 	html(page, "<h1>Segmentation report</h1>\n<dl>");
@@ -182,7 +193,7 @@ static void write_summary(const struct page *page)
 		   string_or(report->file,
 			     arena_printf(page->arena, "generation %u", report->generation)));
 	write_fact(page, "Scope",
-		   arena_printf(page->arena, "%s, by %s", page_count(page, nr_vports, "vport"),
+		   arena_printf(page->arena, "%s, by %s", page_count(page, report->nr_vms, "VM"),
 				report->sum_by));
 	if (report->since) {
 		write_fact(page, "Period from", page_time(page, report->since));
@@ -323,7 +334,7 @@ static void write_matrix(const struct page *page)
 
 		html(page, "<tr><th scope=row>%s", zone->name);
 		if (zone->vports.nr)
-			html(page, "<small>%s</small>", page_count(page, zone->vports.nr, "vport"));
+			html(page, "<small>%s</small>", page_count(page, zone->vms, "VM"));
 		html(page, "</th>");
 		for (size_t to = 0; to < zones->nr; to++)
 			write_matrix_cell(page, from * zones->nr + to);
@@ -590,6 +601,21 @@ static void write_policy_diff(const struct page *page, const char *diff)
 	html(page, "</pre>");
 }
 
+/* Names all that an action has changed, if that is more than one VM or vport. */
+static void write_changed_names(const struct page *page, const struct audit_action *action)
+{
+	_cleanup_dict_ struct string_set names = {};
+	struct string_list sorted;
+
+	string_set_add(&names, json_text_or(action->entry.arguments, "name", ""));
+	list_for_each (step, &action->steps)
+		string_set_add(&names, json_text_or(step->arguments, "name", ""));
+	dict_remove(&names, "");
+	sorted = dict_sorted_keys(page->arena, &names);
+	if (sorted.nr > 1)
+		html(page, "<div class=dim>For %s</div>", page_list(page, &sorted));
+}
+
 static void write_changes(const struct page *page)
 {
 	const struct audit_action_list *changes = &page->report->changes;
@@ -616,6 +642,7 @@ static void write_changes(const struct page *page)
 		     action->name, audit_action_text(page->arena, action));
 		if (!action->steps.nr && *string_or(action->entry.host, ""))
 			html(page, " <span class=dim>on host %s</span>", action->entry.host);
+		write_changed_names(page, action);
 		if (diff[0])
 			write_policy_diff(page, diff);
 		html(page, "</td></tr>\n");

@@ -379,6 +379,31 @@ static void test_host(void)
 		CHECK(shows("report", ">only monitored<*vm2"));
 		CHECK(does("vport set vm2 --mode enforce --force"));
 	}
+	TEST("a VM with two NICs counts once, and one command for several VMs is one change")
+	{
+		size_t nr_changes, nr_vms;
+		char findings[64];
+
+		CHECK(reports(""));
+		nr_vms = report.nr_vms;
+		CHECK(does("vport add twin --mac 02:00:00:00:99:01 --ip 10.99.0.1 --tag app=twin"));
+		CHECK(does("vport add twin:1 --vm twin --mac 02:00:00:00:99:02 --ip 10.99.0.2"));
+		CHECK(reports(""));
+		CHECK_EQ(report.nr_vms, nr_vms + 1);
+		nr_changes = report.changes.nr;
+		CHECK(does("vport set twin --mode monitor"));
+		CHECK(reports(""));
+		snprintf(findings, sizeof(findings), "<b>%zu</b>findings on VMs",
+			 report.vms.nr - 1);
+		CHECK(shows("report", findings));
+		CHECK(shows("report --by app", "twin<small>1 VM<"));
+		CHECK(does("vport add lone --mac 02:00:00:00:99:03 --ip 10.99.0.3 --tag app=twin"));
+		CHECK(does("vport set app=twin --mode enforce --force"));
+		CHECK(reports(""));
+		CHECK_EQ(report.changes.nr, nr_changes + 3);
+		CHECK(shows("report", "For lone, twin"));
+		CHECK(does("vport del twin:1") && does("vport del twin") && does("vport del lone"));
+	}
 	TEST("tags and texts cannot become markup, or pass for the internet")
 	{
 		CHECK(does("vport set vm1 --tag +x=<script>&"));
