@@ -7,7 +7,8 @@
  * opens traffic. The NICs of a VM are compared as one, unless their tags differ.
  *
  * A stem is a vport's name without the part that tells replicas apart: "crm-web" for "crm-web2". A
- * vport is untidy if one of its grouping tags is missing or misspelt. */
+ * vport is untidy if one of its grouping tags is missing. Values that are merely similar, such as
+ * "prod" and "preprod", are different values: only the comments mention their likeness. */
 #include <fnmatch.h>
 
 #include "common/base/log.h"
@@ -39,7 +40,7 @@ struct grouper {
 	const char **stems;
 	/* a text for each node; split_by_marks() puts nodes with equal texts together */
 	const char **marks;
-	bool *untidy; /* one of the tags is missing or misspelt */
+	bool *untidy; /* one of the tags is missing */
 };
 
 static bool stem_is_telling(const char *stem)
@@ -186,29 +187,23 @@ static void make_groups(struct grouper *grouper, struct partition parts, struct 
 
 /* ---- Choosing the tags ----------------------------------------------------------------------- */
 
-/* Returns the value with any misspelling corrected, or NULL. */
-static const char *meant_value(const struct tag_key *key, const struct traffic_node *node)
+/* Returns the value in its most common letter case, or NULL. */
+static const char *usual_value(const struct tag_key *key, const struct traffic_node *node)
 {
 	const struct tag_label *value = key->values[node->id];
 
 	if (!value)
 		return NULL;
-	return value->meant ? value->meant->text : value->text;
+	return value->text;
 }
 
 /* Returns a text that is equal for the nodes with the same values of the chosen keys. */
-static const char *tags_text(const struct grouper *grouper, const struct traffic_node *node,
-			     bool corrected)
+static const char *tags_text(const struct grouper *grouper, const struct traffic_node *node)
 {
 	struct string_list values = {};
 
-	list_for_each (key, &grouper->keys) {
-		const struct tag_label *value = (*key)->values[node->id];
-
-		if (value && value->meant && corrected)
-			value = value->meant;
-		*list_push(grouper->arena, &values) = value ? value->text : "\t";
-	}
+	list_for_each (key, &grouper->keys)
+		*list_push(grouper->arena, &values) = string_or(usual_value(*key, node), "\t");
 	return strings_joined(grouper->arena, &values, "\n");
 }
 
@@ -219,7 +214,7 @@ static bool has_untidy_tags(const struct grouper *grouper, const struct traffic_
 	list_for_each (key, &grouper->keys) {
 		const struct tag_label *value = (*key)->values[node->id];
 
-		if (value ? value->meant != NULL : !(*key)->optional)
+		if (!value && !(*key)->optional)
 			return true;
 		if (value)
 			tagged = true;
@@ -234,7 +229,7 @@ static struct partition group_by_keys(struct grouper *grouper)
 	struct partition groups = {};
 
 	list_for_each (vport, &vports) {
-		grouper->marks[(*vport)->id] = tags_text(grouper, *vport, true);
+		grouper->marks[(*vport)->id] = tags_text(grouper, *vport);
 		grouper->untidy[(*vport)->id] =
 			grouper->keys.nr && has_untidy_tags(grouper, *vport);
 	}
@@ -248,7 +243,7 @@ static struct overlap overlap_of_key(struct grouper *grouper, const struct parti
 	struct overlap overlap = {};
 
 	list_for_each (vport, &grouper->graph->vports) {
-		const char *value = meant_value(key, *vport);
+		const char *value = usual_value(key, *vport);
 
 		if (key->optional)
 			value = string_or(value, "\t");
@@ -342,8 +337,6 @@ static int take_keys(struct grouper *grouper)
 		key->optional = false;
 		*list_push(grouper->arena, &grouper->keys) = key;
 	}
-	list_for_each (key, &all)
-		find_misspellings(graph, *key);
 	if (graph->grouping == GROUP_AUTOMATICALLY) {
 		choose_keys(grouper, &all);
 		list_sort(&grouper->keys, compare_key_texts);
@@ -353,8 +346,10 @@ static int take_keys(struct grouper *grouper)
 				*list_push(grouper->arena, &grouper->other_role_keys) = *key;
 	}
 	graph->keys = (struct string_list){};
-	list_for_each (key, &grouper->keys)
+	list_for_each (key, &grouper->keys) {
 		*list_push(grouper->arena, &graph->keys) = (*key)->label.text;
+		find_similar_values(graph, *key);
+	}
 	return 0;
 }
 
@@ -387,8 +382,7 @@ static void index_group(const struct grouper *grouper, struct group_index *index
 					  profile_of(grouper, arena, members, PEER_TIDY_GROUPS)};
 
 	if (!grouper->untidy[members.items[0]->id])
-		add_match(arena, &index->by_tags, tags_text(grouper, members.items[0], false),
-			  &match);
+		add_match(arena, &index->by_tags, tags_text(grouper, members.items[0]), &match);
 	add_match(arena, &index->by_profile, profile_text(arena, match.profile), &match);
 	list_for_each (member, &members)
 		if (stem_is_telling(grouper->stems[(*member)->id]))
@@ -408,9 +402,9 @@ static bool fits_group(const struct grouper *grouper, const struct traffic_node 
 	if (!match || !match->group)
 		return false;
 	list_for_each (key, &grouper->keys) {
-		const char *value = meant_value(*key, node);
+		const char *value = usual_value(*key, node);
 
-		if (value && !streq(value, meant_value(*key, match->group->members.items[0])))
+		if (value && !streq(value, usual_value(*key, match->group->members.items[0])))
 			return false;
 	}
 	list_for_each (entry, &profile) {
@@ -430,7 +424,7 @@ static struct node_group *presumed_group(const struct grouper *grouper,
 					 struct i64_list profile)
 {
 	const struct group_match *matches[] = {
-		hash_table_find_name(&index->by_tags, tags_text(grouper, node, true)),
+		hash_table_find_name(&index->by_tags, tags_text(grouper, node)),
 		hash_table_find_name(&index->by_stem, grouper->stems[node->id]),
 		hash_table_find_name(&index->by_profile, profile_text(grouper->arena, profile)),
 	};
@@ -441,8 +435,8 @@ static struct node_group *presumed_group(const struct grouper *grouper,
 	return NULL;
 }
 
-/* Adds the untidy vports to the groups that their traffic confirms. Returns the others. A name or a
- * similar tag alone is not enough, since a guest's owner may have chosen it. */
+/* Adds the untidy vports to the groups that their traffic confirms. Returns the others. A name
+ * alone is not enough, since a guest's owner may have chosen it. */
 static struct node_list adopt_untidy(struct grouper *grouper, struct partition *groups,
 				     struct node_list untidy)
 {
@@ -558,17 +552,24 @@ static const char *tag_problem_of(const struct grouper *grouper, const struct tr
 	struct string_list problems = {};
 
 	list_for_each (item, &grouper->keys) {
-		const char *key = (*item)->label.text, *meant = meant_value(*item, vport);
+		const struct tag_label *value = (*item)->values[vport->id];
+		const char *key = (*item)->label.text;
 		const char *written = string_map_get(&vport->end.tags, key);
 
-		if (!meant && !(*item)->optional)
+		if (!value && !(*item)->optional)
 			*list_push(arena, &problems) = arena_printf(arena, "no tag %s", key);
-		else if (meant && !written)
+		if (!value)
+			continue;
+		if (!written)
 			*list_push(arena, &problems) =
 				arena_printf(arena, "the key %s is spelt differently", key);
-		else if (meant && !streq(written, meant))
+		else if (!streq(written, value->text))
+			*list_push(arena, &problems) = arena_printf(
+				arena, "%s=%s differs from %s in case", key, written, value->text);
+		if (value->similar)
 			*list_push(arena, &problems) =
-				arena_printf(arena, "%s=%s resembles %s", key, written, meant);
+				arena_printf(arena, "%s=%s resembles %s, but is kept apart", key,
+					     value->text, value->similar->text);
 	}
 	if (!problems.nr)
 		return NULL;
@@ -734,7 +735,7 @@ static void propose_tags(const struct grouper *grouper, struct traffic_node *vpo
 		vport->tag_problem = "vports with other traffic have the same tags";
 	list_for_each (key, &grouper->keys) {
 		const struct string_entry tag = {(*key)->label.text,
-						 meant_value(*key, group->members.items[0])};
+						 usual_value(*key, group->members.items[0])};
 
 		if (tag.value && !streq(string_map_get(&vport->end.tags, tag.key), tag.value))
 			*list_push(grouper->arena, &vport->wanted_tags) = tag;
@@ -757,7 +758,7 @@ static void describe_group(struct grouper *grouper, struct node_group *group)
 
 	group->unidentified = !stem_is_telling(stem);
 	list_for_each (key, &grouper->keys)
-		if (meant_value(*key, first))
+		if (usual_value(*key, first))
 			group->unidentified = false;
 	if (distinct && group->tags.nr)
 		list_for_each (tag, &group->tags.items[0])
@@ -802,7 +803,7 @@ static const char *fallback_mark(const struct grouper *grouper, const struct tra
 		return arena_printf(grouper->arena, "group %s", vport->policy_group);
 	if (grouping == GROUP_BY_VPORT || (grouping != GROUP_AUTOMATICALLY && !telling))
 		return vport->end.name;
-	return arena_printf(grouper->arena, "%s\n%s", tags_text(grouper, vport, false), stem);
+	return arena_printf(grouper->arena, "%s\n%s", tags_text(grouper, vport), stem);
 }
 
 /* Sets each vport's `nics`, and gives the NICs of a VM the stem of its first. */
@@ -816,8 +817,8 @@ static void find_nics(struct grouper *grouper)
 
 		if (grouper->graph->grouping == GROUP_BY_VPORT)
 			vm = (*vport)->end.name;
-		grouper->marks[(*vport)->id] = arena_printf(grouper->arena, "%s\n%s", vm,
-							    tags_text(grouper, *vport, false));
+		grouper->marks[(*vport)->id] =
+			arena_printf(grouper->arena, "%s\n%s", vm, tags_text(grouper, *vport));
 	}
 	vms = split_by_marks(grouper, grouper->arena, vports);
 	grouper->graph->nr_vms = vms.nr;
@@ -846,7 +847,7 @@ int segmentation_find_groups(struct segmentation *graph)
 		return r;
 	find_nics(&grouper);
 	list_for_each (vport, &graph->vports) {
-		grouper.marks[(*vport)->id] = tags_text(&grouper, *vport, false);
+		grouper.marks[(*vport)->id] = tags_text(&grouper, *vport);
 		grouper.untidy[(*vport)->id] = has_untidy_tags(&grouper, *vport);
 		if (grouper.untidy[(*vport)->id])
 			*list_push(arena, &untidy) = *vport;

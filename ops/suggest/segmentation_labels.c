@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Normalises the tags and names by which `policy suggest` groups vports, so that misspelt or
- * inconsistent ones still lead to the right group. */
+/* Normalises the tags and names by which `policy suggest` groups vports, and finds the values of
+ * a tag that resemble each other. */
 #include <ctype.h>
 
 #include "ops/suggest/segmentation_labels.h"
@@ -233,7 +233,7 @@ static bool resembles(const char *a, const char *b)
 	       streq(a + same + 2, b + same + 2);
 }
 
-void find_misspellings(const struct segmentation *graph, const struct tag_key *key)
+void find_similar_values(const struct segmentation *graph, const struct tag_key *key)
 {
 	LIST_OF(struct tag_label *) values = {};
 	struct hash_table seen = {};
@@ -247,13 +247,14 @@ void find_misspellings(const struct segmentation *graph, const struct tag_key *k
 	}
 	list_sort(&values, compare_label_uses);
 	list_for_each (value, &values) {
-		for (size_t i = 0; i < MIN(values.nr, MAX_COMMON_VALUES) && !(*value)->meant; i++) {
+		for (size_t i = 0; i < MIN(values.nr, MAX_COMMON_VALUES) && !(*value)->similar;
+		     i++) {
 			const struct tag_label *common = values.items[i];
 
 			if (common->uses < 3 * (*value)->uses)
 				break;
 			if (resembles((*value)->text, common->text))
-				(*value)->meant = common;
+				(*value)->similar = common;
 		}
 	}
 }

@@ -11,7 +11,7 @@ struct tag_label {
 	const char *text; /* the most common spelling */
 	size_t uses;
 	size_t uses_of_text;
-	const struct tag_label *meant; /* a much more common value that this one resembles */
+	const struct tag_label *similar; /* a much more common value that this one resembles */
 };
 
 struct tag_key {
@@ -38,8 +38,9 @@ struct tag_key *find_tag_key(struct arena *arena, const struct fleet_keys *keys,
 /* Returns the node's tag with any spelling of this key. The value is NULL if there is none. */
 struct string_entry tag_as_written(struct arena *arena, const struct traffic_node *node,
 				   const char *key);
-/* Sets `meant` for the values that look like a misspelling or an abbreviation of another. */
-void find_misspellings(const struct segmentation *graph, const struct tag_key *key);
+/* Sets `similar` for the values that look like a misspelling or an abbreviation of another. That
+ * is only good for a remark, since "preprod" and "prod" look alike, too. */
+void find_similar_values(const struct segmentation *graph, const struct tag_key *key);
 
 /* Whether traffic stays among vports of equal value far more than by chance, as it does within an
  * application or an environment. */

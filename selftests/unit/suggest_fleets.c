@@ -575,6 +575,43 @@ static void test_newcomers(void)
 	policy_free(policy);
 }
 
+/* One proxy serves two web servers, each of which has its own database. The second pair has another
+ * value of one tag than the first and five further VMs. */
+static void test_similar_values(size_t key, const char *common, const char *rare)
+{
+	_cleanup_arena_ struct arena arena = {};
+	struct fleet fleet = {.arena = &arena, .shape = &shapes[0]};
+	enum { PROXY, WEB = PROXY + 5, DB, RARE_WEB, RARE_DB, ALL };
+	struct policy_suggestion result = {};
+	struct compiled *compiled = NULL;
+	struct policy *policy = NULL;
+
+	add_vms(&fleet, "shop", "prod", "proxy", WEB);
+	for (int i = 0; i < 2; i++) {
+		add_vms(&fleet, "shop", "prod", "web", 1);
+		add_vms(&fleet, "shop", "prod", "db", 1);
+	}
+	fleet.machines.items[RARE_WEB].end.name = "prod-shop-web2";
+	fleet.machines.items[RARE_DB].end.name = "prod-shop-db2";
+	for (size_t i = 0; i < ALL; i++)
+		fleet.machines.items[i].end.tags.items[key].value = i < RARE_WEB ? common : rare;
+	fleet.vms = (struct span){0, ALL};
+	for (size_t web = WEB; web < ALL; web += 2) {
+		add_rule(&fleet, (struct span){PROXY, 1}, (struct span){web, 1}, 443, 1);
+		add_rule(&fleet, (struct span){web, 1}, (struct span){web + 1, 1}, 5432, 1);
+	}
+	if (CHECK(suggests(&fleet, &result) && compiles(&fleet, result.text, &policy, &compiled))) {
+		CHECK(passes(&fleet, compiled, (struct triple){WEB, DB, 5432}));
+		CHECK(passes(&fleet, compiled, (struct triple){RARE_WEB, RARE_DB, 5432}));
+		CHECK(!passes(&fleet, compiled, (struct triple){RARE_WEB, DB, 5432}));
+		CHECK(!passes(&fleet, compiled, (struct triple){WEB, RARE_DB, 5432}));
+		CHECK(strstr(result.text, arena_printf(&arena, "=%s resembles %s", rare, common)));
+		CHECK(!strstr(result.text, "Suggested tags"));
+	}
+	compiled_free(compiled);
+	policy_free(policy);
+}
+
 int main(int argc, char **argv)
 {
 	const unsigned int first_seed = argc > 1 ? (unsigned int)atoi(argv[1]) : 1;
@@ -604,6 +641,12 @@ int main(int argc, char **argv)
 	TEST("a new VM joins a group by its tags, and never by its name alone")
 	{
 		test_newcomers();
+	}
+	TEST("similar values of a tag get a remark, and are neither merged nor to be retagged")
+	{
+		test_similar_values(1, "prod", "preprod");
+		test_similar_values(1, "test", "text");
+		test_similar_values(0, "billing", "bi");
 	}
 	TEST("a large fleet gets no more rules than it needs")
 	{

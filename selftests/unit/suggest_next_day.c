@@ -202,7 +202,7 @@ static void tag_vm(struct site *site, struct machine *vm, unsigned int replica)
 	const bool may_be_flawed = replica > 0 && replica < vm->role->nr;
 
 	if (may_be_flawed && below(&tag_seed, 100) < site->shape->untidy) {
-		const char *const envs[] = {NULL, "production", "Prod"};
+		const char *const envs[] = {NULL, "PROD", "Prod"};
 
 		tags[1].value = envs[below(&tag_seed, ARRAY_SIZE(envs))];
 		if (below(&tag_seed, 2))
