@@ -6,6 +6,7 @@
 
 #include "ops/vports/hook_scripts.h"
 #include "common/base/file.h"
+#include "common/system/broker.h"
 #include "follow/libvirt/hook.h"
 
 #define HOOK_MODE 0755
@@ -36,6 +37,19 @@ const char *libvirt_hook_find_link(const struct platform_files *hooks)
 		    S_ISLNK(status.st_mode))
 			return dict_key(file);
 	return NULL;
+}
+
+enum selinux_mode libvirt_hook_selinux_mode(void)
+{
+	_cleanup_close_ int fd = broker_open(SELINUX_ENFORCE_FILE, 0);
+	char enforces;
+
+	if (fd == -ENOENT)
+		return SELINUX_DISABLED;
+	/* If the file cannot be read, it is SELinux that forbids it. */
+	if (fd < 0 || read(fd, &enforces, 1) != 1 || enforces != '0')
+		return SELINUX_ENFORCING;
+	return SELINUX_PERMISSIVE;
 }
 
 /* ---- The wrapper ----------------------------------------------------------------------------- */
@@ -118,11 +132,22 @@ int libvirt_hook_install(struct follow *follow, const struct platform_files *hoo
 {
 	_cleanup_arena_ struct arena arena = {};
 	const char *link_path = libvirt_hook_find_link(hooks);
+	const enum selinux_mode selinux = libvirt_hook_selinux_mode();
 	char scripts[PATH_MAX];
-	const int r = hook_scripts_find(scripts);
+	int r;
 
+	if (selinux == SELINUX_ENFORCING)
+		return fail(-EOPNOTSUPP,
+			    "SELinux is enforcing, and forbids libvirtd to run dfw's hook: "
+			    "libvirtd would start no guest, and destroy the running ones at its "
+			    "restart");
+	r = hook_scripts_find(scripts);
 	if (r < 0)
 		return r;
+	if (selinux == SELINUX_PERMISSIVE)
+		puts("Warning: remove the hook before you let SELinux enforce. Otherwise libvirtd "
+		     "starts\n"
+		     "no guest, and destroys the running ones at its restart.");
 	if (strchr(scripts, '\''))
 		return fail(-EINVAL, "%s: this folder has an odd name", scripts);
 	if (link_path)

@@ -19,7 +19,8 @@ struct libvirt {
 	struct platform_files networks;
 	char hook_patterns[2][PATH_MAX];
 	struct platform_files hooks;
-	const char *all_patterns[LIBVIRT_FOLDERS + 4];
+	bool is_hook_forbidden; /* it is installed, and SELinux is enforcing */
+	const char *all_patterns[LIBVIRT_FOLDERS + 5];
 	struct arena host_arena;
 	struct libvirt_host host;
 	unsigned long host_version;
@@ -68,6 +69,7 @@ static const char *const *libvirt_files(void *state)
 		*next++ = libvirt->patterns[i];
 	for (size_t i = 0; i < ARRAY_SIZE(libvirt->hook_patterns); i++)
 		*next++ = libvirt->hook_patterns[i];
+	*next++ = SELINUX_ENFORCE_FILE;
 	*next = libvirt->folders[DEFINED];
 	return libvirt->all_patterns;
 }
@@ -112,16 +114,20 @@ static int read_hooks(struct libvirt *libvirt)
 
 static void look_for_hook(struct libvirt *libvirt)
 {
-	bool has_hook = false;
+	bool has_hook = false, is_forbidden;
 
 	if (read_hooks(libvirt) < 0)
 		failure_forget();
 	if (libvirt->hooks.changed)
-		libvirt->domains.changed = true; /* for put_link_warning() */
+		libvirt->domains.changed = true; /* for put_hook_warnings() */
 	libvirt->hooks.changed = false;
 	dict_for_each (file, &libvirt->hooks.by_path)
 		if (libvirt_hook_runs_dfw(file))
 			has_hook = true;
+	is_forbidden = has_hook && libvirt_hook_selinux_mode() == SELINUX_ENFORCING;
+	if (is_forbidden != libvirt->is_hook_forbidden)
+		libvirt->domains.changed = true;
+	libvirt->is_hook_forbidden = is_forbidden;
 	if (has_hook == libvirt->host.has_hook)
 		return;
 	libvirt->host.has_hook = has_hook;
@@ -191,20 +197,29 @@ static void put_guard(struct follow *follow, const struct libvirt *libvirt)
 	follow_put(follow, "libvirt/guard", &object);
 }
 
-static void put_link_warning(struct follow *follow, const struct libvirt *libvirt)
+static void put_hook_warnings(struct follow *follow, const struct libvirt *libvirt)
 {
 	const char *path = libvirt_hook_find_link(&libvirt->hooks);
 	_cleanup_arena_ struct arena arena = {};
 	struct follow_object object = {};
 
-	if (!path)
-		return;
-	strings_add(&arena, &object.warnings,
-		    arena_printf(&arena,
-				 "%s is a link, with which no guest starts under AppArmor: "
-				 "`dfw-follow libvirt --hook` replaces it",
-				 path));
-	follow_put(follow, "libvirt/hook", &object);
+	dict_for_each (file, &libvirt->hooks.by_path)
+		if (libvirt->is_hook_forbidden && libvirt_hook_runs_dfw(file))
+			strings_add(
+				&arena, &object.errors,
+				arena_printf(
+					&arena,
+					"SELinux forbids libvirtd to run %s: remove it before "
+					"libvirtd restarts, or that destroys the running guests",
+					dict_key(file)));
+	if (path && !libvirt->is_hook_forbidden)
+		strings_add(&arena, &object.warnings,
+			    arena_printf(&arena,
+					 "%s is a link, with which no guest starts under AppArmor: "
+					 "`dfw-follow libvirt --hook` replaces it",
+					 path));
+	if (object.errors.nr || object.warnings.nr)
+		follow_put(follow, "libvirt/hook", &object);
 }
 
 static int note_folder(const char *path, const struct stat *status, void *exists)
@@ -244,7 +259,7 @@ static int libvirt_read(struct follow *follow, void *state)
 	dict_for_each_key (path, &libvirt->domains.by_path)
 		put_domain(follow, libvirt, basename(path));
 	put_guard(follow, libvirt);
-	put_link_warning(follow, libvirt);
+	put_hook_warnings(follow, libvirt);
 	follow_sweep(follow);
 	libvirt->domains.changed = false;
 	return 0;
@@ -284,15 +299,17 @@ static int libvirt_hook(struct follow *follow, void *state)
 	return install_hook(follow, state, false);
 }
 
-/* The follower works without the hook, so a host without Python gets only a warning. */
+/* The follower works without the hook, so a host without Python, or with SELinux, gets only a
+ * warning. */
 static int libvirt_setup(struct follow *follow, void *state)
 {
 	const int r = install_hook(follow, state, true);
 
-	if (r != -ENOENT)
+	if (r != -ENOENT && r != -EOPNOTSUPP)
 		return r;
-	printf("Warning: libvirt's hook is not installed, since %s. Then repeat --setup.\n",
-	       failure_text(r));
+	printf("Warning: the setup does not install libvirt's hook, since %s.\n", failure_text(r));
+	if (r == -ENOENT)
+		puts("Then repeat --setup.");
 	failure_forget();
 	return 0;
 }

@@ -1068,6 +1068,23 @@ static void check_link_is_replaced(const char *name, const char *other_name)
 	CHECK(follower_ends(0, "--leave", 0, "") && hook_has(name, script));
 }
 
+static void set_selinux(const char *enforces)
+{
+	on(0);
+	CHECK(directory_make("/sys/fs/selinux", 0755) == 0);
+	CHECK(writes("/sys/fs/selinux/enforce", enforces));
+}
+
+static bool soon_warns_of_hook(const char *command, bool wanted)
+{
+	PATIENTLY () {
+		dfwctl(command);
+		if (has_words(printed, "SELinux forbids*" OWN_HOOK) == wanted)
+			return true;
+	}
+	return or_show(false, command);
+}
+
 static void test_libvirt_hook(void)
 {
 	begin_platform(LIBVIRT);
@@ -1097,6 +1114,28 @@ static void test_libvirt_hook(void)
 	{
 		check_link_is_replaced(MAIN_HOOK, OWN_HOOK);
 		check_link_is_replaced(OWN_HOOK, MAIN_HOOK);
+	}
+	TEST("while SELinux enforces, the hook is refused, and the setup does without it")
+	{
+		put_file(OWN_HOOK, NULL);
+		set_selinux("1");
+		CHECK(follower_ends(0, "--hook", 1, "SELinux is enforcing*destroy"));
+		CHECK(follower_ends(0, "--setup", 0, "Warning*SELinux is enforcing"));
+		CHECK(!directory_has(root, OWN_HOOK));
+	}
+	TEST("a permissive SELinux gets the hook, and status names it once SELinux enforces")
+	{
+		set_selinux("0");
+		CHECK(follower_ends(0, "--hook", 0, "Warning*SELinux*" OWN_HOOK));
+		start_follower(0);
+		CHECK(soon_warns_of_hook("status", false));
+		set_selinux("1");
+		CHECK(soon_warns_of_hook("status", true));
+		CHECK(soon_warns_of_hook("doctor", true));
+		put_file(OWN_HOOK, NULL);
+		CHECK(soon_warns_of_hook("status", false));
+		stop_follower(0);
+		set_selinux("0");
 	}
 	TEST("a hook that could not run is not installed")
 	{
