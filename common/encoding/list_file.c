@@ -13,6 +13,7 @@
 #include "common/base/addr.h"
 #include "common/base/arena.h"
 #include "common/base/json.h"
+#include "common/encoding/list_columns.h"
 #include "common/encoding/list_file.h"
 #include "common/base/log.h"
 #include "common/base/util.h"
@@ -89,31 +90,6 @@ static const char *push_field_value(struct list_file *file, const char *text)
 	if (end && !text[end])
 		return push_entry(file, host);
 	return push_entry(file, text);
-}
-
-/* Whether the text begins like an address, even a malformed one. Dates, times, coordinates, MAC
- * addresses and host names do not. */
-static bool resembles_address(const char *text)
-{
-	const size_t decimal = strspn(text, DIGITS "."), hex = strspn(text, DIGITS "abcdefABCDEF:");
-	const size_t dots = count_character(text, decimal, '.');
-
-	if (memmem(text, hex, "::", 2) || count_character(text, hex, ':') == 7)
-		return true;
-	if (!isdigit((unsigned char)*text) || (dots > 3 && isalpha((unsigned char)text[decimal])))
-		return false;
-	return dots >= 3 || (dots && text[decimal] == '/');
-}
-
-/* Whether a number beside an address may be the prefix length of a network that begins there. */
-static bool may_be_length(const char *address, const char *number)
-{
-	char text[2 * WORD_BYTES];
-	struct dfw_addr first;
-	uint32_t bits;
-
-	snprintf(text, sizeof(text), "%.100s/%.100s", address, number);
-	return prefix_parse(text, &first, &bits) == 0 && bits < DFW_ADDR_BITS;
 }
 
 /* ---- The filter ------------------------------------------------------------------------------ */
@@ -194,28 +170,32 @@ static void next_list_word(struct list_word *word)
 	word->rest += gap + bytes;
 }
 
-/* Whether a part of a column's name, such as "ip_start", is one of `names`. */
-static bool column_is(struct list_word column, const char *names)
-{
-	char *rest = column.text, *part;
-
-	for (char *letter = rest; *letter; letter++)
-		*letter = (char)tolower((unsigned char)*letter);
-	while ((part = strsep(&rest, "_")))
-		if (*part && word_listed(names, part))
-			return true;
-	return false;
-}
-
 /* Returns whether the line that begins with this word is a header row. */
 static bool take_header(struct list_file *file, struct list_word word)
 {
-	if (strpbrk(word.text, ".:") || strpbrk(word.rest, ".:") ||
-	    !column_is(word, "ip ipv4 ipv6 ipaddress address cidr prefix network netblock subnet "
-			     "range start first from"))
+	const bool begins_with_addresses = list_column_has_addresses(word.text);
+	const bool begins_with_first = list_column_kind(word.text) == LIST_COLUMN_FIRST;
+	bool has_addresses = begins_with_addresses, has_widths = false;
+
+	if (strpbrk(word.text, ".:") || strpbrk(word.rest, ".:"))
 		return false;
-	file->has_range_columns = column_is(word, "start first from");
-	return true;
+	next_list_word(&word);
+	if (begins_with_first && list_column_kind(word.text) == LIST_COLUMN_LAST) {
+		file->has_range_columns = true;
+		return true;
+	}
+	for (; *word.text; next_list_word(&word)) {
+		const enum list_column_kind kind = list_column_kind(word.text);
+
+		if (list_column_has_addresses(word.text))
+			has_addresses = true;
+		if (kind == LIST_COLUMN_LAST || kind == LIST_COLUMN_LENGTH ||
+		    kind == LIST_COLUMN_SIZE)
+			has_widths = true;
+	}
+	file->needs_column_names =
+		has_addresses && (!begins_with_addresses || begins_with_first || has_widths);
+	return has_addresses;
 }
 
 /* Whether a word of a description holds an address, a truncated one, or a prefix length. */
@@ -227,7 +207,7 @@ static bool has_address_part(const char *word)
 	if ((end && !word[end]) || (*word == '/' && is_number(word + 1)))
 		return true;
 	for (const char *at = word; *at; at++)
-		if ((at == word || strchr("!-([<'|=", at[-1])) && resembles_address(at))
+		if ((at == word || strchr("!-([<'|=", at[-1])) && list_resembles_address(at))
 			return true;
 	return false;
 }
@@ -254,20 +234,6 @@ static bool resembles_mask(const char *word)
 	       !strpbrk(word, "/-");
 }
 
-/* Returns the prefix length of an IPv4 netmask, or 0 if the word is none. */
-static int netmask_length(const char *word)
-{
-	struct in_addr mask;
-	uint32_t hosts;
-
-	if (inet_pton(AF_INET, word, &mask) != 1)
-		return 0;
-	hosts = ~ntohl(mask.s_addr);
-	if (hosts & (hosts + 1))
-		return 0;
-	return __builtin_popcount(mask.s_addr);
-}
-
 /* Reads an address, a prefix, FIRST - LAST or ADDRESS NETMASK, and moves past it. */
 static int take_entry(struct list_file *file, struct list_word *word)
 {
@@ -284,11 +250,11 @@ static int take_entry(struct list_file *file, struct list_word *word)
 		memcpy(end, word->text, strlen(word->text) + 1);
 		next_list_word(word);
 	} else if (resembles_mask(word->text)) {
-		if (!netmask_length(word->text) || strchr(entry, ':'))
+		if (!list_netmask_length(word->text) || strchr(entry, ':'))
 			return refuse_text(file, word->text, "is not a netmask of this address");
-		snprintf(end, WORD_BYTES, "/%d", netmask_length(word->text));
+		snprintf(end, WORD_BYTES, "/%d", list_netmask_length(word->text));
 		next_list_word(word);
-	} else if (is_number(word->text) && may_be_length(entry, word->text)) {
+	} else if (is_number(word->text) && list_may_be_length(entry, word->text)) {
 		return refuse_text(file, word->text,
 				   "may be a count or a prefix length: write ADDRESS/LENGTH, or "
 				   "put # before a count");
@@ -312,7 +278,7 @@ static bool begins_with_pair(struct list_word word)
 	if (addr_parse(word.text, &last) < 0 || resembles_mask(word.text))
 		return false;
 	next_list_word(&word);
-	return addr_is_v4(&first) == addr_is_v4(&last) && !resembles_address(word.text);
+	return addr_is_v4(&first) == addr_is_v4(&last) && !list_resembles_address(word.text);
 }
 
 /* Reads two columns as a range. The header must say that they are one, or else the third column
@@ -343,10 +309,26 @@ static int take_range_columns(struct list_file *file, struct list_word *word)
 	return check_description(file, word, true);
 }
 
+/* Checks that none of the columns from here on may be the prefix length of the latest entry, which
+ * begins with `address`. */
+static int check_no_length(struct list_file *file, const char *address, struct list_word word)
+{
+	const struct prefix_list *list = file->list;
+
+	if (!list->nr || list->items[list->nr - 1].bits != DFW_ADDR_BITS)
+		return 0;
+	for (; *word.text; next_list_word(&word))
+		if (word.begins_column && list_may_be_length(address, word.text))
+			return refuse_text(file, word.text,
+					   "may be a count or a prefix length: say which, by "
+					   "--field NAME/host or NAME/LENGTH");
+	return 0;
+}
+
 static int take_words(struct list_file *file, const char *line)
 {
 	const bool may_be_header = !file->past_header;
-	struct list_word word = {.rest = line};
+	struct list_word word = {.rest = line}, address;
 
 	next_list_word(&word);
 	if (!*word.text)
@@ -357,9 +339,12 @@ static int take_words(struct list_file *file, const char *line)
 	if (file->has_range_columns || begins_with_pair(word))
 		return take_range_columns(file, &word);
 	do {
+		address = word;
 		if (take_entry(file, &word) < 0)
 			return -EINVAL;
-	} while (*word.text && resembles_address(word.text));
+	} while (*word.text && list_resembles_address(word.text));
+	if (check_no_length(file, address.text, word) < 0)
+		return -EINVAL;
 	return check_description(file, &word, false);
 }
 
@@ -372,7 +357,7 @@ static bool hides_length(const char *line, const char *semicolon)
 	next_list_word(&number);
 	address.text[strcspn(address.text, ";")] = '\0';
 	number.text[strcspn(number.text, "#;")] = '\0';
-	return may_be_length(address.text, number.text + strspn(number.text, "/"));
+	return list_may_be_length(address.text, number.text + strspn(number.text, "/"));
 }
 
 static size_t mark_bytes(const char *text)
@@ -412,7 +397,7 @@ int list_file_read_line(struct list_file *file, char *line, size_t bytes)
 	line += mark_bytes(line);
 	comment = line + strcspn(line, "#;");
 	if (*comment == ';' && comment > line && !isblank((unsigned char)comment[-1])) {
-		if (resembles_address(comment + 1 + strspn(comment + 1, SEPARATORS)))
+		if (list_resembles_address(comment + 1 + strspn(comment + 1, SEPARATORS)))
 			return refuse_text(file, comment,
 					   "would be a comment: put an address on each line");
 		if (hides_length(line, comment))
@@ -446,20 +431,54 @@ static const char *next_csv_cell(char **rest)
 	return cell;
 }
 
-/* Takes the line as the header if it names the wanted column. */
-static void try_csv_header(struct list_file *file, char *line, json_t *header)
+/* A list that is read by the names or numbers of its columns. */
+struct csv_list {
+	struct list_file *file;
+	json_t *header; /* the names of the columns */
+	struct list_fields fields;
+	bool has_columns; /* the header has been read, or there is none */
+};
+
+static bool header_has(const json_t *header, const char *name)
 {
-	json_array_clear(header);
+	for (size_t i = 0; i < json_array_size(header); i++)
+		if (streq(json_string_value(json_array_get(header, i)), name))
+			return true;
+	return false;
+}
+
+static void choose_column(struct csv_list *csv, const char *name)
+{
+	csv->fields = (struct list_fields){.nr = 1};
+	snprintf(csv->fields.items[0].name, LIST_NAME_BYTES, "%s", name);
+	csv->has_columns = true;
+}
+
+/* Takes the line as the header if it names the wanted column, or else one for addresses. */
+static void try_csv_header(struct csv_list *csv, char *line)
+{
+	const char *field = csv->file->field, *likely = NULL;
+
+	json_array_clear(csv->header);
 	while (line) {
 		const char *name = next_csv_cell(&line);
 
-		if (json_array_append_new(header, json_string_nocheck(name)) < 0)
+		if (json_array_append_new(csv->header, json_string_nocheck(name)) < 0)
 			out_of_memory();
-		file->past_header |= streq(name, file->field);
+		/* Beside another column for addresses, one like "cidr" has their length. */
+		if (list_column_has_addresses(name) &&
+		    (!likely || list_column_kind(likely) == LIST_COLUMN_LENGTH))
+			likely = name;
 	}
+	if (!field && likely)
+		choose_column(csv, likely);
+	else if (field && header_has(csv->header, field))
+		choose_column(csv, field); /* its name may have a comma or a slash */
+	else if (field)
+		csv->has_columns = header_has(csv->header, csv->fields.items[0].name);
 }
 
-/* Returns a row as an object. A column that the header does not name has its number as the key. */
+/* Returns a row as an object. A column without a name of its own has its number as the key. */
 static json_t *csv_row(char *line, const json_t *header)
 {
 	json_t *row = must_have(json_object());
@@ -469,58 +488,117 @@ static json_t *csv_row(char *line, const json_t *header)
 		char number[32];
 
 		snprintf(number, sizeof(number), "%zu", i + 1);
-		if (json_object_set_new_nocheck(row, string_or(name, number),
+		if (!name || json_object_get(row, name))
+			name = number;
+		if (json_object_set_new_nocheck(row, name,
 						json_string_nocheck(next_csv_cell(&line))) < 0)
 			out_of_memory();
 	}
 	return row;
 }
 
-/* Reads the column file->field of a line. Some publishers write the header as a comment. */
-static int read_csv_line(struct list_file *file, char *line, size_t bytes, json_t *header)
+/* Without --field, only one column may have addresses. */
+static int check_other_cells(struct csv_list *csv, json_t *row)
 {
+	const char *name;
+	json_t *cell;
+
+	json_object_foreach (row, name, cell)
+		if (!list_fields_find(&csv->fields, name) &&
+		    list_resembles_address(string_or(json_string_value(cell), "")))
+			return refuse_text(
+				csv->file, name,
+				"is a further column with addresses: choose with --field");
+	return 0;
+}
+
+static int take_csv_row(struct csv_list *csv, json_t *row)
+{
+	struct list_file *file = csv->file;
+	struct list_fault fault;
+
+	for (size_t i = 0; i < csv->fields.nr; i++)
+		if (!json_object_get(row, csv->fields.items[i].name))
+			return refuse_text(file, csv->fields.items[i].name,
+					   "is not a column of this row");
+	if (!are_all_conditions(file, conditions_met(file, row)))
+		return 0;
+	if (!list_row_join(row, &csv->fields, &fault))
+		return refuse_text(file, fault.value, fault.phrase);
+	if (!file->field && check_other_cells(csv, row) < 0)
+		return -EINVAL;
+	for (size_t i = 0; i < csv->fields.nr; i++) {
+		const char *value = string_or(json_text(row, csv->fields.items[i].name), "");
+		const char *phrase = *value ? push_field_value(file, value) : NULL;
+
+		if (phrase)
+			return refuse_text(file, value, phrase);
+	}
+	return 0;
+}
+
+/* Some publishers write the header as a comment. It counts if it has the column of --field. */
+static int read_csv_line(struct csv_list *csv, char *line, size_t bytes)
+{
+	struct list_file *file = csv->file;
 	_cleanup_json_ json_t *row = NULL;
-	const char *value, *fault;
 	bool is_comment;
 
 	if (begin_list_line(file, line, bytes) < 0)
 		return -EINVAL;
 	line += mark_bytes(line);
 	is_comment = *line == '#' || !line[strspn(line, " \t")];
-	if (!file->past_header && !is_number(file->field)) {
-		try_csv_header(file, line + strspn(line, "#"), header);
-		if (!file->past_header && !is_comment)
-			return refuse_text(file, file->field, "is not a column of this header");
+	if (is_comment && (csv->has_columns || !file->field))
 		return 0;
+	if (csv->has_columns) {
+		row = csv_row(line, csv->header);
+		return take_csv_row(csv, row);
 	}
-	if (is_comment)
+	try_csv_header(csv, line + strspn(line, "#"));
+	if (csv->has_columns || is_comment)
 		return 0;
-	row = csv_row(line, header);
-	value = json_text(row, file->field);
-	if (!value)
-		return refuse_text(file, file->field, "is not a column of this row");
-	if (!*value || !are_all_conditions(file, conditions_met(file, row)))
-		return 0;
-	fault = push_field_value(file, value);
-	if (fault)
-		return refuse_text(file, value, fault);
+	if (file->field)
+		return refuse_text(file, csv->fields.items[0].name,
+				   "is not a column of this header");
+	return fail(-EINVAL,
+		    "%s:%u: --where needs JSON, a header that names the column with the addresses, "
+		    "or --field",
+		    file->name, file->line);
+}
+
+/* Reads text, and goes on as CSV after a header whose names are needed. */
+static int read_text_line(struct csv_list *csv, char *line, size_t bytes)
+{
+	const int r = list_file_read_line(csv->file, line, bytes);
+
+	if (r < 0 || !csv->file->needs_column_names)
+		return r;
+	try_csv_header(csv, line + mark_bytes(line));
+	if (!csv->has_columns || json_array_size(csv->header) < 2)
+		return fail(-EINVAL,
+			    "%s:%u: the columns of this header need commas or tabs between them",
+			    csv->file->name, csv->file->line);
 	return 0;
 }
 
 static int read_list_lines(struct list_file *file, char *text, const char *end)
 {
 	_cleanup_json_ json_t *header = must_have(json_array());
+	struct csv_list csv = {.file = file, .header = header};
 	int r;
 
+	if (file->field && list_fields_parse(file->field, &csv.fields) < 0)
+		return -EINVAL;
+	csv.has_columns = is_number(csv.fields.items[0].name);
 	while (text < end) {
 		const char *feed = memchr(text, '\n', (size_t)(end - text));
 		const size_t bytes = (size_t)((feed ? feed : end) - text);
 
 		text[bytes] = '\0';
-		if (file->field)
-			r = read_csv_line(file, text, bytes, header);
+		if (file->field || file->where || file->needs_column_names)
+			r = read_csv_line(&csv, text, bytes);
 		else
-			r = list_file_read_line(file, text, bytes);
+			r = read_text_line(&csv, text, bytes);
 		if (r < 0)
 			return r;
 		text += bytes + 1;
@@ -538,7 +616,7 @@ struct json_walk {
 	json_t *address_fields;	   /* an object that serves as a set */
 	const char *text;	   /* the current top-level value, which begins in file->line */
 	unsigned int met;	   /* the conditions that the enclosing objects meet */
-	json_t *wanted;		   /* for each name in file->field: whether it holds addresses */
+	struct list_fields fields; /* those of file->field */
 	char found[2][WORD_BYTES]; /* otherwise the names of the fields with IPv4 and with IPv6 */
 	int (*visit)(struct json_walk *walk, const char *field, const json_t *value);
 };
@@ -556,19 +634,6 @@ static int refuse_string(struct json_walk *walk, const char *string, const char 
 	return refuse_text(walk->file, string, fault);
 }
 
-/* Whether a value beside it may make a single address the start of a range or network. */
-static bool may_extend(const char *address, const json_t *other)
-{
-	const char *text = string_or(json_string_value(other), "");
-	struct dfw_addr last;
-	char number[32];
-
-	if (text != address && addr_parse(text, &last) == 0)
-		return addr_is_v4(&last) == !strchr(address, ':');
-	snprintf(number, sizeof(number), "%lld", (long long)json_integer_value(other));
-	return may_be_length(address, json_is_integer(other) ? number : text);
-}
-
 static void set_json_flag(json_t *object, const char *key, bool value)
 {
 	if (json_object_set_new_nocheck(object, key, json_boolean(value)) < 0)
@@ -578,9 +643,10 @@ static void set_json_flag(json_t *object, const char *key, bool value)
 static int find_named_field(struct json_walk *walk, const char *field, const json_t *value)
 {
 	const char *text = string_or(json_string_value(value), ""), *name = strchr(field, ' ') + 1;
+	struct list_field *wanted = list_fields_find(&walk->fields, name);
 
-	if (json_object_get(walk->wanted, name) && resembles_address(text + strspn(text, " ["))) {
-		set_json_flag(walk->wanted, name, true);
+	if (wanted && list_resembles_address(text + strspn(text, " ["))) {
+		wanted->is_used = true;
 		set_json_flag(walk->address_fields, field, true);
 	}
 	return 0;
@@ -604,34 +670,67 @@ static int note_only_field(struct json_walk *walk, const char *field, const char
 
 static int find_address_field(struct json_walk *walk, const char *field, const json_t *value)
 {
-	const char *text = string_or(json_string_value(value), ""), *key, *other_key;
-	json_t *member, *other;
+	const char *text = string_or(json_string_value(value), ""), *key;
+	json_t *member;
+
+	if (list_resembles_address(text + strspn(text, " ")) &&
+	    note_only_field(walk, field, text) < 0)
+		return -EINVAL;
+	json_object_foreach ((json_t *)value, key, member)
+		if (list_resembles_address(key))
+			return refuse_string(walk, key, "is a key, but addresses must be values");
+	return 0;
+}
+
+/* Refuses an array of two values that may be a range or a network. */
+static int check_pair(struct json_walk *walk, const json_t *array)
+{
+	const char *first = string_or(json_string_value(json_array_get(array, 0)), "");
 	struct dfw_addr single;
+
+	if (json_array_size(array) == 2 && addr_parse(first, &single) == 0 &&
+	    list_may_widen(first, json_array_get(array, 1)))
+		return refuse_string(walk, first,
+				     "may form a range or a network with the next value");
+	return 0;
+}
+
+/* Checks the arrays within a field with addresses, and the field itself if its name is "range". */
+static int check_pairs(struct json_walk *walk, const char *name, const json_t *value)
+{
+	const struct list_field *field = list_fields_find(&walk->fields, name);
+	json_t *member;
 	size_t i;
 
-	if (resembles_address(text + strspn(text, " ")) && note_only_field(walk, field, text) < 0)
+	if (field && field->form == LIST_FIELD_HOST)
+		return 0;
+	if (strcasestr(name, "range") && check_pair(walk, value) < 0)
 		return -EINVAL;
-	json_array_foreach (value, i, member) {
-		const char *first = string_or(json_string_value(json_array_get(member, 0)), "");
+	json_array_foreach (value, i, member)
+		if (check_pair(walk, member) < 0)
+			return -EINVAL;
+	return 0;
+}
 
-		if (json_array_size(member) == 2 && addr_parse(first, &single) == 0 &&
-		    may_extend(first, json_array_get(member, 1)))
-			return refuse_string(walk, first,
-					     "may form a range or a network with the next "
-					     "value");
-	}
-	json_object_foreach ((json_t *)value, key, member) {
-		const char *address = string_or(json_string_value(member), "");
+/* Joins the members of an object that form one entry. The object is the value of `name`. */
+static int join_members(struct json_walk *walk, const char *name, json_t *object)
+{
+	struct list_fault fault;
+	struct dfw_addr single;
+	const char *key;
+	json_t *member;
 
-		if (resembles_address(key))
-			return refuse_string(walk, key, "is a key, but addresses must be values");
-		if (addr_parse(address, &single) < 0)
-			continue;
-		json_object_foreach ((json_t *)value, other_key, other)
-			if (may_extend(address, other))
-				return refuse_string(walk, address,
-						     "may form a range or a network with another "
-						     "member: name the addresses with --field");
+	if (!list_row_join(object, &walk->fields, &fault))
+		return refuse_string(walk, fault.value, fault.phrase);
+	json_object_foreach (object, key, member) {
+		const struct list_field *field = list_fields_find(&walk->fields, key);
+		const bool is_plain = field ? field->form == LIST_FIELD_PLAIN : !walk->fields.nr;
+		const char *text = string_or(json_string_value(member), "");
+
+		if (is_plain && addr_parse(text, &single) == 0 &&
+		    list_column_kind(name) == LIST_COLUMN_FIRST)
+			return refuse_string(walk, text,
+					     "may begin a range that ends in another object");
 	}
 	return 0;
 }
@@ -644,6 +743,8 @@ static int take_json_value(struct json_walk *walk, const char *field, const json
 		return 0;
 	if (!are_all_conditions(walk->file, walk->met))
 		return 0;
+	if (check_pairs(walk, strchr(field, ' ') + 1, value) < 0)
+		return -EINVAL;
 	if (json_is_number(value) || json_is_boolean(value))
 		return refuse_text(walk->file, strchr(field, ' ') + 1,
 				   "has a value that is not an address or prefix");
@@ -668,6 +769,8 @@ static int walk_json(struct json_walk *walk, const char *name, unsigned int dept
 	if (walk->visit(walk, field, value) < 0)
 		return -EINVAL;
 	walk->met |= conditions_met(walk->file, value);
+	if (json_is_object(value) && join_members(walk, name, value) < 0)
+		return -EINVAL;
 	json_array_foreach (value, i, inner)
 		if (walk_json(walk, name, depth, inner) < 0)
 			return -EINVAL;
@@ -712,23 +815,19 @@ static int walk_json_text(struct json_walk *walk, const char *text, const char *
 static int read_list_json(struct list_file *file, const char *text, const char *end)
 {
 	_cleanup_json_ json_t *fields = must_have(json_object());
-	_cleanup_json_ json_t *wanted = must_have(json_object());
-	_cleanup_free_ char *names = NULL;
-	struct json_walk walk = {file, fields, .wanted = wanted, .visit = find_address_field};
-	const json_t *is_found;
-	const char *name;
+	struct json_walk walk = {file, fields, .visit = find_address_field};
 
 	if (file->field) {
-		names = must_have(strdup(file->field));
+		if (list_fields_parse(file->field, &walk.fields) < 0)
+			return -EINVAL;
 		walk.visit = find_named_field;
 	}
-	for (char *rest = names; rest;)
-		set_json_flag(wanted, strsep(&rest, ","), false);
 	if (walk_json_text(&walk, text, end) < 0)
 		return -EINVAL;
-	json_object_foreach (wanted, name, is_found)
-		if (json_is_false(is_found))
-			return refuse_text(file, name, "is not a field with addresses");
+	for (size_t i = 0; i < walk.fields.nr; i++)
+		if (!walk.fields.items[i].is_used)
+			return refuse_text(file, walk.fields.items[i].name,
+					   "is not a field with addresses");
 	walk.visit = take_json_value;
 	return walk_json_text(&walk, text, end);
 }
@@ -744,8 +843,6 @@ int list_file_read(struct list_file *file, char *text, size_t bytes)
 		return r;
 	if (first == '{' || first == '[')
 		r = read_list_json(file, start, text + bytes);
-	else if (file->where && !file->field)
-		r = fail(-EINVAL, "%s:1: --where needs a list in JSON, or --field", file->name);
 	else
 		r = read_list_lines(file, text, text + bytes);
 	if (r < 0)

@@ -20,8 +20,8 @@ struct list_file {
 	size_t max; /* the most prefixes that the list may hold */
 	/* Selects entries: conditions FIELD=PATTERN, separated by commas; NULL: none. */
 	const char *where;
-	/* The fields of JSON that hold the addresses, separated by commas, or the name or number of
-	 * such a column of CSV. NULL: the list must leave no choice. */
+	/* The fields of JSON or the columns of CSV that hold the addresses, as list_fields_parse()
+	 * takes them. NULL: the list must leave no choice. */
 	const char *field;
 	/* The rest starts as zero. */
 	unsigned int line;
@@ -30,7 +30,8 @@ struct list_file {
 	} conditions[8];
 	unsigned int nr_conditions;
 	bool past_header;
-	bool has_range_columns; /* the header names a first and a last address */
+	bool has_range_columns;	 /* the header names a first and a last address */
+	bool needs_column_names; /* by the header, the first columns are not the whole entry */
 };
 
 /* Reads a whole file of any format. */

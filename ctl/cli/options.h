@@ -94,7 +94,9 @@ static const struct option_spec host_options[] = {HOST_OPTION};
 	{.name = "--nic", .help = "only the vport NAME, even if its VM has that name, too"}
 
 #define LIST_OPTIONS                                                                            \
-	TEXT_OPTION("--field", "NAME", "the JSON fields or the CSV column with the addresses"), \
+	TEXT_OPTION("--field", "NAME",                                                          \
+		    "the fields or columns with the addresses; also FIRST..LAST, NAME/LENGTH, " \
+		    "NAME/host"),                                                               \
 		TEXT_OPTION("--where", "FILTER", "only these entries: service=S3,region=eu-*")
 
 #define REASON_OPTION                                                                      \

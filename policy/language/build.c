@@ -315,6 +315,11 @@ void build_fqdn(struct parser *parser, const struct place *place, const char *te
 		*list_push(&parser->policy->arena, &parser->names) =
 			(struct name_pattern){name, below, *place};
 		operand->address = policy_name_address(name, below);
+	} else if (*text && text[strlen(text) - 1] == '.') {
+		parser_error(parser, place,
+			     "'" SHORT_WORD
+			     "' ends with a dot: write the name of a host without it",
+			     text);
 	} else {
 		parser_error(parser, place,
 			     "'" SHORT_WORD

@@ -110,6 +110,15 @@ of_group() {
         does feed del cloud && refuses 2 "no feed" ctl_on a feed del cloud
 }
 it "a group follows a filtered feed, which may outlive it" of_group
+of_ranges() {
+    printf '%s\n' start_ip,end_ip,country 192.0.2.0,192.0.2.9,AA \
+        "${WIRE_IP%.*}.200,$WIRE_IP,ZZ" >ranges
+    does feed add ranges "$URL/ranges" --block --where country=AA && passes &&
+        does feed del ranges &&
+        does feed add ranges "$URL/ranges" --block --where country=ZZ --field start_ip &&
+        stopped && does feed del ranges && passes
+}
+it "a filtered feed of ranges also blocks a range's last address" of_ranges
 alone() {
     syncd_end_on a TERM && refuses 1 "has not reached" ctl_on a feed del drop && syncd_on a &&
         cluster_whole && does feed del drop && [[ $(ctl_on b group show dfw-blocked) != *feed* ]]

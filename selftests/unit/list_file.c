@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Checks the reader of address lists with the formats of real publishers, and --except. */
 #include "common/base/addr.h"
+#include "common/base/arena.h"
 #include "selftests/unit/check.h"
 #include "common/encoding/list_file.h"
 #include "common/base/log.h"
@@ -24,6 +25,8 @@ static const char *const understood[][2] = {
 	{"192.0.2.1 192.0.2.5, 192.0.2.9", "192.0.2.1 192.0.2.5 192.0.2.9"},
 	{NET " 192.0.2.1\n192.0.2.1 2001:db8::1", NET " 192.0.2.1 192.0.2.1 2001:db8::1"},
 	{NET ",BR,BR-SP,São Paulo,01000-000\n2001:db8::/32,,,,", NET " 2001:db8::/32"},
+	{"first_seen,ip\n2026-01-02,192.0.2.1", "192.0.2.1"},
+	{"Start IP,End IP\n198.51.100.0,198.51.100.255", NET},
 	{"Prefix,Latitude,Seen\n" NET ",-33.5,2026-01-02 10:00:00", NET},
 	{"{\"cidr\":\"" NET "\",\"sblid\":\"SBL1\"}\n{\"type\":\"metadata\",\"records\":1}\n", NET},
 	{"{\"createDate\":\"2026-01-02-10-00-00\",\"prefixes\":[{\"ip_prefix\":\"" NET "\"}],\n"
@@ -74,8 +77,15 @@ static const char *const refused[] = {
 	"\n{\"cidr\":\"none\"}\n{\"cidr\":\"192.0.2.1\"}",
 	"{\"cidr\":\"192.0.2.1\"}\n192.0.2.2",
 	"{\"ip\":\"192.0.2.1\",\n\"ip\":\"192.0.2.2\"}",
-	"{\n\"start\":\"192.0.2.1\",\"end\":\"192.0.2.9\"}",
-	"{\n\"net\":\"192.0.2.0\",\"length\":24}",
+	"{\n\"a\":\"192.0.2.1\",\"b\":\"192.0.2.9\"}",
+	"{\n\"net\":\"192.0.2.0\",\"n\":24}",
+	"{\"range\":\n[\"192.0.2.1\",\"192.0.2.9\"]}",
+	"{\"start\":\n{\"ip\":\"192.0.2.1\"},\"end\":{\"ip\":\"192.0.2.9\"}}",
+	"\n198.51.100.0,ZZ,24",
+	"network,size\n198.51.100.0,256",
+	"start,count\n198.51.100.0,256",
+	"seen,ipv4,ipv6\n2026,192.0.2.1,::1",
+	"\nnetwork length\n198.51.100.0 24",
 	"{\n\"192.0.2.1\":1}",
 	"\n::1-ffff::",
 };
@@ -88,7 +98,8 @@ static const char *const with_fields[][4] = {
 	{GITHUB, "hooks", NULL, NET},
 	{GITHUB, "hooks,web", NULL, NET " 192.0.2.1"},
 	{GITHUB, "hooks,wbe", NULL, NULL},
-	{"[{\"ip\":\"2001:db8::\",\"n\":100},{\"ip\":\"x\",\"n\":9}]", "ip", "n=100", "2001:db8::"},
+	{"[{\"ip\":\"2001:db8::\",\"n\":100},{\"ip\":\"x\",\"n\":9}]", "ip/host", "n=100",
+	 "2001:db8::"},
 	{"[{\"ip\":\"::1\",\"t\":[\"a\",\"b\"]},{\"ip\":\"::2\",\"t\":[]}]", NULL, "t=b", "::1"},
 	{"{\"at\":[\"[::1]:80\",\"192.0.2.1:443\"]}", "at", NULL, "::1 192.0.2.1"},
 	{"#\n# \"who\",\"ip\"\r\n\"A, Inc.\", \"192.0.2.1:80\"\r\n# end", "ip", NULL, "192.0.2.1"},
@@ -97,6 +108,19 @@ static const char *const with_fields[][4] = {
 	{"a,b\n1,::1", "ip", NULL, NULL},
 	{"a,ip\n1,::1\n2", "ip", NULL, NULL},
 	{"a,ip\n1,::1\n2,x", "ip", NULL, NULL},
+	{"src_ip,dst_ip,port\n192.0.2.0,192.0.2.9,25", "src_ip", NULL, "192.0.2.0"},
+	{"ip,cidr\n192.0.2.1,192.0.2.0/24", "ip", NULL, "192.0.2.1"},
+	{"IP/CIDR,x\n" NET ",1", "IP/CIDR", NULL, NET},
+	{"v4,v6\n192.0.2.1,::1\n,::2", "v4,v6", NULL, "192.0.2.1 ::1 ::2"},
+	{"start,end\n192.0.2.1,", "start", NULL, "192.0.2.1"},
+	{"start,end\n192.0.2.9,192.0.2.1", "start", NULL, NULL},
+	{"ip,ip\n192.0.2.1,192.0.2.9", "ip", NULL, NULL},
+	{"ip,mask\n192.0.2.1,255.255.255.0", "ip", NULL, NULL},
+	{"ip,mask\n192.0.2.0,0.0.0.255", "ip", NULL, NULL},
+	{"198.51.100.0,198.51.100.255,ZZ", "1", "3=ZZ", NULL},
+	{"198.51.100.0,198.51.100.255,ZZ", "1..2", "3=ZZ", NET},
+	{"198.51.100.0,198.51.100.255,ZZ", "1..", NULL, NULL},
+	{"{\"r\":[[\"192.0.2.1\",\"192.0.2.9\"]]}", "r", NULL, NULL},
 	{"::ffff:0:0/96\n" NET, NULL, NULL, NET},
 	{"::ffff:192.0.2.1", NULL, NULL, NULL},
 };
@@ -138,6 +162,84 @@ static bool refuses_line_2(const char *text, size_t bytes)
 		return true;
 	printf("# not refused: %.80s\n", strchr(text, '\n') + 1);
 	return false;
+}
+
+/* Two columns that together mean NET, and whether their names say so. */
+static const struct two_columns {
+	const char *first, *second, *value;
+	bool is_named;
+} two_columns[] = {
+	{"start_ip", "end_ip", "198.51.100.255", true},
+	{"ip_from", "ip_to", "198.51.100.255", true},
+	{"firstAddress", "lastAddress", "198.51.100.255", true},
+	{"startip", "endip", "198.51.100.255", true},
+	{"network", "netmask", "255.255.255.0", true},
+	{"ip", "prefixlen", "24", true},
+	{"address", "cidr", "/24", true},
+	{"prefix", "length", "24", true},
+	{"ip", "upto", "198.51.100.255", false},
+	{"ip", "m", "255.255.255.0", false},
+	{"ip", "n", "24", false},
+};
+
+static bool is_refused(const char *text)
+{
+	_cleanup_prefixes_ struct prefix_list list = {};
+
+	return read_copy(&list, text, strlen(text)) == -EINVAL && !list.nr;
+}
+
+/* The text has NET for the country ZZ, and a row for another country. */
+static void check_two_columns(struct arena *arena, const struct two_columns *pair, const char *text)
+{
+	const char *by_names[] = {NULL, pair->first,
+				  arena_printf(arena, "%s,%s", pair->first, pair->second)};
+	const char *joint = streq(pair->value, "198.51.100.255") ? ".." : "/";
+
+	filter = "country=ZZ";
+	for (size_t i = 0; i < ARRAY_SIZE(by_names); i++) {
+		field = by_names[i];
+		CHECK(pair->is_named ? gives(text, "", NET) : is_refused(text));
+	}
+	field = pair->second;
+	CHECK(is_refused(text));
+	field = arena_printf(arena, "%s%s%s", pair->first, joint, pair->second);
+	CHECK(gives(text, "", NET));
+	field = arena_printf(arena, "%s/host", pair->first);
+	CHECK(gives(text, "", "198.51.100.0"));
+	field = filter = NULL;
+	if (pair->is_named || !is_refused(text))
+		CHECK(gives(text, "", NET " " NET));
+}
+
+static void test_two_columns(const struct two_columns *pair)
+{
+	/* < and > stand for the two names, and V for the second column's value. */
+	static const char *const formats[] = {
+		"<,>,country\n198.51.100.0,V,AA\n198.51.100.0,V,ZZ\n",
+		"country,>,<\nAA,V,198.51.100.0\nZZ,V,198.51.100.0\n",
+		"<\tcountry\t>\n198.51.100.0\tAA\tV\n198.51.100.0\tZZ\tV\n",
+		"{'<':'198.51.100.0','>':'V','country':'AA'}\n{'>':'V','<':'198.51.100.0','country'"
+		":'ZZ'}",
+	};
+	_cleanup_arena_ struct arena arena = {};
+
+	for (size_t i = 0; i < ARRAY_SIZE(formats); i++) {
+		char text[512], *end = text;
+
+		for (const char *at = formats[i]; *at; at++) {
+			if (*at == '<')
+				end = stpcpy(end, pair->first);
+			else if (*at == '>')
+				end = stpcpy(end, pair->second);
+			else if (*at == 'V')
+				end = stpcpy(end, pair->value);
+			else
+				*end++ = *at == '\'' ? '"' : *at;
+		}
+		*end = '\0';
+		check_two_columns(&arena, pair, text);
+	}
 }
 
 int main(void)
@@ -208,6 +310,11 @@ int main(void)
 			else
 				CHECK(read_copy(&list, text, strlen(text)) == -EINVAL && !list.nr);
 		}
+	}
+	TEST("a second column that widens an entry is used, or the list is refused")
+	{
+		for (size_t i = 0; i < ARRAY_SIZE(two_columns); i++)
+			test_two_columns(&two_columns[i]);
 	}
 	return check_done();
 }

@@ -64,6 +64,9 @@ static const struct bad bads[] = {
 	 "10.0.0.0/8 or 2001:db8::/32\n"
 	 "a.dfw:1:26: '::ffff:0:0/999' is not an address or prefix, write for example 10.0.0.1, "
 	 "10.0.0.0/8 or 2001:db8::/32\n"},
+	{"the dot that ends a name in dig's output is pointed out",
+	 "group a { fqdn www.example.com. }\n",
+	 "a.dfw:1:16: 'www.example.com.' ends with a dot: write the name of a host without it\n"},
 	{"a cycle of groups is reported by its names",
 	 "group a { b }\ngroup b { 10.0.0.1, c }\ngroup c { group a }\n",
 	 "a.dfw:3:17: group 'a' contains itself: a -> b -> c -> a\n"},
