@@ -23,6 +23,7 @@
 #include "loader/change/moves.h"
 #include "loader/change/policies.h"
 #include "loader/change/recovery.h"
+#include "loader/outside/machines.h"
 #include "loader/change/remote_vports.h"
 #include "loader/services/service_flows.h"
 #include "loader/change/staged_policy.h"
@@ -274,6 +275,8 @@ static int start_policy(struct dfwd *d)
 	limit_recompiles(&d->instance.config);
 	policies_restore(&d->policies);
 	r = remote_vports_open(&d->realised);
+	if (r == 0)
+		r = machines_open(&d->realised);
 	if (r == 0)
 		r = vms_open(&d->editor);
 	if (r < 0)

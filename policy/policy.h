@@ -286,6 +286,16 @@ struct space_address {
  * occur twice. */
 #define POLICY_AMBIGUOUS_NAME "(ambiguous)"
 
+/* Begins the name under which a machine outside is listed among the vports. It is never `here`.
+ * Selectors mean it by its tags, by a network that it was given, and by a pattern with this prefix.
+ * `any-vport` means it only in a rule with `same` or `different`. */
+#define POLICY_MACHINE "machine/"
+
+static inline bool name_is_machine(const char *name)
+{
+	return strncmp(name, POLICY_MACHINE, strlen(POLICY_MACHINE)) == 0;
+}
+
 #define POLICY_DEFAULT_NETWORK "default" /* the network of vports that name none */
 
 /* A network of a vport. */
@@ -337,6 +347,11 @@ struct policy_vport {
 	const uint64_t *spaces; /* the address spaces in which its addresses count */
 	size_t nr_spaces;	/* 0 means that the vport is only in DFW_SPACE_DEFAULT */
 };
+
+static inline bool vport_is_machine(const struct policy_vport *vport)
+{
+	return vport->name && name_is_machine(vport->name);
+}
 
 static inline size_t vport_nr_spaces(const struct policy_vport *vport)
 {

@@ -243,6 +243,95 @@ static void list_vports(const struct api_request *request)
 	}
 }
 
+/* ---- Machines outside ------------------------------------------------------------------------ */
+
+/* Like find_vport(). */
+static bool find_machine(struct http_exchange *http, struct arena *arena, const char *name,
+			 json_t **object)
+{
+	struct machine_info_list all;
+
+	*object = NULL;
+	if (!call_operation(machine_list, &(struct api_request){.http = http}, arena, NULL, &all))
+		return false;
+	list_for_each (info, &all)
+		if (streq(info->machine.name, name))
+			*object = arena_take_json(arena, record_encode(machine, &info->machine));
+	return true;
+}
+
+static void list_machines(const struct api_request *request)
+{
+	_cleanup_arena_ struct arena arena = {};
+	struct machine_info_list all;
+	json_t *items, *next;
+	size_t first, end;
+
+	if (!call_operation(machine_list, &(struct api_request){.http = request->http}, &arena,
+			    NULL, &all))
+		return;
+	next = page_range(request, all.nr, &first, &end);
+	items = json_array();
+	for (size_t i = first; i < end; i++)
+		json_array_append_new(items, record_encode(machine, &all.items[i].machine));
+	answer_json(request->http, 200, json_pack("{s:o, s:o}", "items", items, "next", next));
+}
+
+/* Reads the object of a PUT or POST, which must be as GET would return it. Returns 0 or fail(). */
+static int read_machine_object(struct arena *arena, const json_t *object,
+			       struct machine_settings *settings)
+{
+	struct machine *machine = arena_new(arena, struct machine, 1);
+	int r = record_decode(machine, object, arena, machine);
+
+	if (r == 0)
+		r = machine_check(machine);
+	if (r < 0)
+		return r;
+	if (!streq(machine->name, settings->name))
+		return refuse_name(machine->name);
+	list_for_each (ip, &machine->ips)
+		*ip = machine_spell_address(arena, *ip);
+	if (!json_equal(object, arena_take_json(arena, record_encode(machine, machine))))
+		return fail(-EINVAL,
+			    "it would not read back as it was sent: leave out empty values, "
+			    "and write IPv6 addresses as RFC 5952 does");
+	settings->ips = &machine->ips;
+	settings->network = string_or(machine->network, "");
+	settings->tags = &machine->tags;
+	return 0;
+}
+
+/* Creates, replaces or deletes a machine. dfwd checks If-Match again. */
+static bool write_machine(struct api_write *write, const struct api_change *change)
+{
+	struct http_exchange *http = write->request->http;
+	struct machine_apply_arguments arguments = {
+		.options = {write->outcome.dry_run, write->query.write.write.force}};
+	struct machine_edit *edit = list_push(write->arena, &arguments.machines);
+	struct machine_outcome outcome;
+	json_t *present;
+	int r;
+
+	write->id = string_or(change->name, json_text(change->object, "name"));
+	edit->settings.name = write->id;
+	edit->if_match = change->name ? change->if_match : ETAG_ABSENT;
+	edit->action = change->object ? MACHINE_PUT : MACHINE_DEL;
+	if (!find_machine(http, write->arena, write->id, &present))
+		return false;
+	r = check_conditions(change, write->id, present);
+	if (r == 0 && change->object)
+		r = read_machine_object(write->arena, change->object, &edit->settings);
+	if (r < 0)
+		return answer_errno(http, r, NULL);
+	if (!call_operation(machine_apply, &(struct api_request){.http = http}, write->arena,
+			    &arguments, &outcome))
+		return false;
+	write->created = !present;
+	write->outcome.changed = outcome.changed;
+	return true;
+}
+
 /* ---- Rules, groups, services and tiers ------------------------------------------------------- */
 
 static const struct {
@@ -506,6 +595,10 @@ void api_objects_list(const struct api_request *request)
 	json_t *items, *next;
 	size_t first, end;
 
+	if (request->kind == OBJECT_MACHINE) {
+		list_machines(request);
+		return;
+	}
 	if (request->kind == OBJECT_VPORT) {
 		list_vports(request);
 		return;
@@ -529,6 +622,8 @@ static bool find_object(const struct api_request *request, struct arena *arena, 
 	const struct draft_entry *entry;
 	int r;
 
+	if (request->kind == OBJECT_MACHINE)
+		return find_machine(request->http, arena, request->name, object);
 	if (request->kind == OBJECT_VPORT)
 		return find_vport(request->http, arena, request->name, object);
 	if (request->kind == OBJECT_POLICY) {
@@ -634,6 +729,8 @@ static bool write_object(struct api_write *write)
 		change->name = request->name;
 	if (!streq(request->http->method, "DELETE"))
 		change->object = request->body;
+	if (request->kind == OBJECT_MACHINE)
+		return write_machine(write, change);
 	if (request->kind != OBJECT_VPORT)
 		return change_policy(write);
 	if (change->object)

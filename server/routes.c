@@ -70,6 +70,7 @@ static const struct api_route api_routes[] = {
 	OBJECT_ROUTES(group, "Group", policy_write_query, OBJECT_GROUP),
 	OBJECT_ROUTES(service, "Service", policy_write_query, OBJECT_SERVICE),
 	OBJECT_ROUTES(tier, "Tier", ordered_write_query, OBJECT_TIER),
+	OBJECT_ROUTES(machine, "Machine", write_query, OBJECT_MACHINE),
 	OBJECT_ROUTES(vport, "Vport", vport_write_query, OBJECT_VPORT),
 };
 /* clang-format on */

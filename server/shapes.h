@@ -9,6 +9,7 @@
 
 #include "libdfw/model/errors.h"
 #include "ops/policy/policy_records.h"
+#include "ops/vports/machines.h"
 #include "ops/vports/vport_records.h"
 
 enum object_kind {
@@ -18,6 +19,7 @@ enum object_kind {
 	OBJECT_TIER,
 	OBJECT_POLICY,
 	OBJECT_VPORT,
+	OBJECT_MACHINE,
 };
 
 /* ---- Queries --------------------------------------------------------------------------------- */
@@ -95,6 +97,9 @@ RECORD_DECLARE(api_tier, API_TIER_FIELDS);
 	F(string, name, TENANT, "its name", .required = true) \
 	F(vport_update, settings, TENANT, "", .embedded = true)
 RECORD_DECLARE(api_vport, API_VPORT_FIELDS);
+
+#define API_MACHINE_FIELDS(F) F(machine, machine, VIEWER, "", .embedded = true)
+RECORD_DECLARE(api_machine, API_MACHINE_FIELDS);
 
 /* ---- Several changes in one generation ------------------------------------------------------- */
 

@@ -10,6 +10,7 @@
 #include "libdfw/store/vports.h"
 #include "libdfw/model/policy/bundle.h"
 #include "libdfw/model/vports/vport.h"
+#include "libdfw/store/machines.h"
 #include "libdfw/store/tokens.h"
 #include "ctl/cli/client.h"
 #include "ctl/ca/authority.h"
@@ -279,6 +280,17 @@ static void note_ended_tokens(const struct invocation *call)
 			"note: this host's tokens have ended; only the cluster's tokens are valid");
 }
 
+static void note_replaced_machines(const struct invocation *call)
+{
+	_cleanup_arena_ struct arena arena = {};
+	struct machine_list machines;
+
+	if (saved_machines_of(call->instance, &arena, &machines) == 0 && machines.nr)
+		print_error("note: the cluster's machines outside replace this host's %zu, as its "
+			    "policy does",
+			    machines.nr);
+}
+
 static enum exit_status run_cluster_join(const struct invocation *call)
 {
 	_cleanup_invitation_ struct invitation *invitation =
@@ -314,8 +326,10 @@ static enum exit_status run_cluster_join(const struct invocation *call)
 			cluster_config_write(call, directory, certificate->name, invitation, false);
 	if (status != EXIT_DONE)
 		return status;
-	if (!member)
+	if (!member) {
 		note_ended_tokens(call);
+		note_replaced_machines(call);
+	}
 	cluster_folder_changed(call);
 	pending = !cluster_daemons_run(call);
 	if (!member && !pending && cluster_await_contact(call) != EXIT_DONE)

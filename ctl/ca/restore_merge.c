@@ -16,6 +16,7 @@
 #include "libdfw/store/policies.h"
 #include "libdfw/store/recovery.h"
 #include "libdfw/store/sync_db.h"
+#include "libdfw/store/machines.h"
 #include "libdfw/store/tokens.h"
 #include "libdfw/store/vports.h"
 #include "ctl/cli/output.h"
@@ -290,6 +291,23 @@ static void keep_followed(struct merge *merge)
 		state_set(merge->restored.db, SETTING_FOLLOWED, followed_part_list, &parts);
 }
 
+/* The present machines outside are newer than those of the backup. */
+static void keep_machines(struct merge *merge)
+{
+	struct machine_list present, saved;
+	struct machine_change_list changes;
+
+	if (!has_intact_table(&merge->present, "settings") ||
+	    saved_machines_read(merge->present.db, &merge->arena, &present) < 0 ||
+	    saved_machines_read(merge->restored.db, &merge->arena, &saved) < 0)
+		return;
+	changes = machine_list_compare(&merge->arena, &saved, &present);
+	if (!changes.nr)
+		return;
+	saved_machines_change(merge->restored.db, &changes);
+	add_to_report(merge, "the machines outside stay as they are on this disk");
+}
+
 static void merge_policies(struct merge *merge)
 {
 	if (merge->keeps_policies) {
@@ -392,6 +410,7 @@ static int merge_state_db(struct merge *merge)
 		store_merge_migrated(db, merge->present.db);
 	if (merge->continues) {
 		keep_guards(merge);
+		keep_machines(merge);
 		keep_table(merge, "members");
 		add_to_report(merge, "blocks and members of groups stay as they are on this disk");
 	}

@@ -281,6 +281,8 @@ const char *check_end(const char *value)
 {
 	if (vport_name_valid(value))
 		return NULL;
+	if (name_is_machine(value))
+		return check_utf8(value);
 	return check_prefix(value);
 }
 

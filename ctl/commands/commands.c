@@ -24,6 +24,13 @@
 	X(vport_show)      \
 	X(vport_on)
 
+#define INVENTORY_COMMANDS(X) \
+	X(machine_add)        \
+	X(machine_set)        \
+	X(machine_del)        \
+	X(machine_list)       \
+	X(machine_show)
+
 #define UPLINK_COMMANDS(X) \
 	X(uplink_add)      \
 	X(uplink_set)      \
@@ -133,17 +140,18 @@
 	X(version)       \
 	X(help)
 
-#define TOPICS(T)                                                        \
-	T(status, "Health and audit", STATUS_COMMANDS)                   \
-	T(vport, "Vports", VPORT_COMMANDS)                               \
-	T(uplink, "Uplinks", UPLINK_COMMANDS)                            \
-	T(guard, "Guards of bridges and routed devices", GUARD_COMMANDS) \
-	T(group, "Groups, blocks and quarantine", GROUP_COMMANDS)        \
-	T(policy, "Policy and rules", POLICY_COMMANDS)                   \
-	T(traffic, "Flows, drops and traces", TRAFFIC_COMMANDS)          \
-	T(api, "API server and access tokens", API_COMMANDS)             \
-	T(cluster, "Cluster and replication", CLUSTER_COMMANDS)          \
-	T(migrate, "Live migration", MIGRATE_COMMANDS)                   \
+#define TOPICS(T)                                                            \
+	T(status, "Health and audit", STATUS_COMMANDS)                       \
+	T(vport, "Vports", VPORT_COMMANDS)                                   \
+	T(inventory, "Inventories and machines outside", INVENTORY_COMMANDS) \
+	T(uplink, "Uplinks", UPLINK_COMMANDS)                                \
+	T(guard, "Guards of bridges and routed devices", GUARD_COMMANDS)     \
+	T(group, "Groups, blocks and quarantine", GROUP_COMMANDS)            \
+	T(policy, "Policy and rules", POLICY_COMMANDS)                       \
+	T(traffic, "Flows, drops and traces", TRAFFIC_COMMANDS)              \
+	T(api, "API server and access tokens", API_COMMANDS)                 \
+	T(cluster, "Cluster and replication", CLUSTER_COMMANDS)              \
+	T(migrate, "Live migration", MIGRATE_COMMANDS)                       \
 	T(host, "Backup, shutdown, version and help", HOST_COMMANDS)
 
 #define DECLARE(name)			     extern const struct command name##_command;

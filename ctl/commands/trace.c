@@ -183,6 +183,12 @@ static enum exit_status trace_capture(const struct invocation *call, struct aren
 	return finish_trace(call, &hops, print_frames);
 }
 
+/* Whether an end is written in the policy language, as a prefix or a selector is. */
+static bool is_set_of_ends(const char *end)
+{
+	return end && !name_is_machine(end) && strpbrk(end, " /");
+}
+
 static enum exit_status run_trace(const struct invocation *call)
 {
 	_cleanup_arena_ struct arena arena = {};
@@ -194,9 +200,8 @@ static enum exit_status run_trace(const struct invocation *call)
 		return status;
 	if (arguments.service)
 		arguments.service = service_given(call, &arena);
-	if (given(call, "--policy") || given(call, "--vports") ||
-	    strpbrk(string_or(arguments.from, ""), " /") ||
-	    strpbrk(string_or(arguments.to, ""), " /"))
+	if (given(call, "--policy") || given(call, "--vports") || is_set_of_ends(arguments.from) ||
+	    is_set_of_ends(arguments.to))
 		return trace_by_policy(call, arguments.service);
 	if (given(call, "--pcap"))
 		return trace_capture(call, &arena, arguments);

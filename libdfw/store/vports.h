@@ -37,7 +37,8 @@ void store_put_conflict(struct db *db, const char *uuid, const struct vport_conf
 struct vport_selection {
 	struct string_set key_prefixes;
 	bool all;
-	bool only_own; /* leaves out the vports of other hosts */
+	bool with_machines; /* for naming_each_selected(): all machines outside, too */
+	bool only_own;	    /* leaves out the vports of other hosts */
 	/* If not 0, only so many of the selected vports: the first in the order of their names. */
 	size_t limit;
 };

@@ -18,6 +18,7 @@
 #include "policy/followed.h"
 #include "policy/language/model.h"
 #include "policy/language/services.h"
+#include "libdfw/model/vports/machines.h"
 #include "loader/flowlog/query.h"
 
 #define MAX_MEMBERS	1024 /* a group with more added members is not used to name peers */
@@ -48,12 +49,33 @@ static void index_copy(struct logged_vport *vport, void *data)
 	first->id |= !vport->mac[0] || strcmp(first->vport.name, vport->vport.name) != 0;
 }
 
+/* The log has the addresses of machines outside. A query names them by the present records, so
+ * that a new record also explains earlier traffic. */
+static void copy_machines(struct cluster_copy *copy, struct arena *arena,
+			  const struct machine_set *set)
+{
+	struct machine_list records;
+
+	record_copy(machine_list, arena, &records, &set->records);
+	list_for_each (record, &records)
+		*list_push(arena, &copy->machines) = machine_as_vport(arena, record);
+	list_for_each (machine, &copy->machines)
+		for (size_t i = 0; i < machine->nr_addresses; i++) {
+			const struct space_address key = {machine->addresses[i],
+							  vport_space(machine, 0)};
+
+			hash_table_add(arena, &copy->machines_by_address,
+				       arena_copy(arena, &key, sizeof(key)), sizeof(key), machine);
+		}
+}
+
 void cluster_copy_take(struct cluster_copy *copy, struct arena *arena,
 		       const struct realised *realised)
 {
 	copy->instance = realised->instance->name;
 	copy->generation = realised->revision.generation;
 	copy_each_vport(arena, realised, index_copy, &(struct copying){copy, arena});
+	copy_machines(copy, arena, realised->remote.machines);
 	for (size_t i = 0; i < realised->members.nr_groups; i++) {
 		const struct member_group *group = &realised->members.groups[i];
 		const char *name = arena_strdup(arena, group->name);
@@ -130,6 +152,7 @@ struct answering {
 	int protocol;	/* the IP protocol to select; negative: any */
 	struct asked_end vport, addr, from, to;
 	struct hash_table chosen, texts, labels, vports, outsiders, lines;
+	struct known_vport *machines; /* for each of cluster->machines */
 	LIST_OF(struct policy_member) members;
 	LIST_OF(struct answer_line *) list;
 	LIST_OF(struct tag_use *) keys;
@@ -342,6 +365,45 @@ static const struct known_vport *known_vport_of(struct answering *a, int64_t id)
 			      sizeof(id), known);
 }
 
+/* Counts each machine outside in its label, and prepares it as a peer. */
+static void label_machines(struct answering *a)
+{
+	a->machines = arena_new(&a->arena, struct known_vport, a->cluster->machines.nr);
+	list_for_each (machine, &a->cluster->machines) {
+		struct known_vport *known = &a->machines[machine - a->cluster->machines.items];
+
+		known->name = machine->name;
+		known->label = shared_label(a, machine);
+		if (!known->label)
+			known->label = label_of(a, END_KIND_VPORT, machine->name, true, false);
+		known->chosen =
+			known->label->chosen || hash_table_find_name(&a->chosen, machine->name);
+		known->tagged = a->query->tag && filter_has_tags(machine, a->query->tag);
+		if (!a->query->tag || known->tagged)
+			known->label->end.machines++;
+	}
+}
+
+/* Returns the vport or the machine outside at the other end of an aggregate, or NULL. */
+static const struct known_vport *known_peer_of(struct answering *a,
+					       const struct stored_aggregate *sum)
+{
+	struct space_address key = {.space = DFW_SPACE_DEFAULT};
+	const struct policy_vport *machine;
+
+	if (sum->peer)
+		return known_vport_of(a, sum->peer);
+	/* A replay needs the address as it was. */
+	if (!a->cluster->machines.nr || a->replays || addr_parse(sum->address, &key.address) < 0)
+		return NULL;
+	if (sum->network[0])
+		key.space = network_space(sum->network, NULL);
+	machine = hash_table_find(&a->cluster->machines_by_address, &key, sizeof(key));
+	if (!machine)
+		return NULL;
+	return &a->machines[machine - a->cluster->machines.items];
+}
+
 /* A peer's address, and the pseudo-addresses of the policy's `fqdn` patterns that cover its host
  * name. */
 struct outside_query {
@@ -537,11 +599,14 @@ static bool has_end(struct answering *a, const struct stored_aggregate *sum,
 		    const struct asked_end *end, bool local)
 {
 	const struct dfw_addr *address = local ? &sum->sample.local : &sum->sample.remote;
-	const int64_t vport = local ? sum->vport : sum->peer;
+	const struct known_vport *known;
 
 	if (end->is_prefix)
 		return prefix_has(&end->address, end->bits, address);
-	return !end->text || (vport && streq(known_vport_of(a, vport)->name, end->text));
+	if (!end->text)
+		return true;
+	known = local ? known_vport_of(a, sum->vport) : known_peer_of(a, sum);
+	return known && streq(known->name, end->text);
 }
 
 static bool has_asked_ends(struct answering *a, const struct stored_aggregate *sum)
@@ -557,7 +622,7 @@ static bool take_aggregate(const struct stored_aggregate *sum, void *data)
 {
 	struct answering *a = data;
 	const bool by_address = a->addr.is_prefix || a->from.is_prefix || a->to.is_prefix;
-	const struct known_vport *vport, *peer = NULL;
+	const struct known_vport *vport, *peer;
 	struct line_key key = {.port = sum->port,
 			       .direction = sum->direction,
 			       .protocol = sum->protocol,
@@ -574,12 +639,8 @@ static bool take_aggregate(const struct stored_aggregate *sum, void *data)
 		return true;
 	vport = known_vport_of(a, sum->vport);
 	key.vport = vport->label;
-	if (sum->peer) {
-		peer = known_vport_of(a, sum->peer);
-		key.peer = peer->label;
-	} else {
-		key.peer = outsider_of(a, sum);
-	}
+	peer = known_peer_of(a, sum);
+	key.peer = peer ? peer->label : outsider_of(a, sum);
 	add_destination(a, sum, &key);
 	if (a->query->step_s)
 		key.period = sum->period - sum->period % a->query->step_s;
@@ -662,6 +723,7 @@ static int find_lines(void *data)
 		count_tagged_vports(a, a->by + 4);
 	if (strcmp(a->by, "group") == 0 || a->query->outside != OUTSIDE_BY_ADDRESS)
 		read_policy_of_groups(a);
+	label_machines(a);
 	if (flow_db_read(a->database, since, until, take_loss, take_aggregate, a) < 0)
 		return -EIO;
 	for (int i = 0; i < NR_LOSSES; i++)

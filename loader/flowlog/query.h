@@ -14,6 +14,8 @@ struct cluster_copy {
 	uint32_t generation;
 	struct hash_table by_name, by_mac; /* both map to struct logged_vport */
 	LIST_OF(const struct policy_vport *) vports;
+	LIST_OF(struct policy_vport) machines; /* those outside */
+	struct hash_table machines_by_address; /* by struct space_address */
 	/* The members that small groups got at run time. */
 	LIST_OF(struct copied_member {
 		const char *group;

@@ -14,6 +14,13 @@ const struct config *proposed_config(const struct proposed_state *state)
 	return &state->editor->instance->config;
 }
 
+const struct machine_set *proposed_machines(const struct proposed_state *state)
+{
+	if (state->change->machines)
+		return state->change->machines;
+	return state->editor->realised->remote.machines;
+}
+
 bool proposed_revokes(const struct proposed_state *state, const char *host)
 {
 	return state->change->revoked_host && streq(state->change->revoked_host, host);
@@ -117,6 +124,8 @@ struct peer proposed_find_peer(const struct proposed_state *state, uint64_t spac
 			peer.remote = vport;
 	}
 	if (!peer.remote)
+		peer.remote = machine_set_owner(proposed_machines(state), space, address);
+	if (!peer.remote)
 		return proposed_update_peer(state, &revoked);
 	return peer;
 }
@@ -151,6 +160,8 @@ bool proposed_enforces(const struct proposed_state *state, const struct peer *pe
 	const struct policy *policy = state->evaluator.policy;
 	const struct vport_spec *spec = peer->local;
 
+	if (peer->remote && vport_is_machine(&peer->remote->vport))
+		return false;
 	if (peer->remote)
 		return remote_enforces(state, peer->remote);
 	if (!spec || !policy)

@@ -5,6 +5,7 @@
 /* A read-only view of the cluster as it would be after a change. It serves to check that the change
  * locks no operator out of a host. */
 
+#include "libdfw/model/vports/machines.h"
 #include "policy/compile/evaluate.h"
 #include "policy/language/model.h"
 #include "loader/change/vport_editor.h"
@@ -29,6 +30,8 @@ struct proposed_change {
 
 	const struct proposed_vport *vports;
 	size_t nr_vports;
+
+	const struct machine_set *machines; /* all machines outside, if any of them changes */
 
 	bool founds_cluster;
 	bool leaves_cluster;
@@ -65,6 +68,8 @@ bool proposed_peer_is_host(const struct peer *peer);
 
 /* Returns dfwd's configuration as it is after the change. */
 const struct config *proposed_config(const struct proposed_state *state);
+/* Returns the machines outside as they are after the change. */
+const struct machine_set *proposed_machines(const struct proposed_state *state);
 /* Whether the change revokes the host of this name. */
 bool proposed_revokes(const struct proposed_state *state, const char *host);
 /* Returns a peer of the present state with the vport that it has after the change. */

@@ -128,8 +128,11 @@ static void add_vports(struct source_search *search, const struct operand *selec
 {
 	const struct vports *local = search->state->editor->vports;
 	const struct remote_vports *remote = &search->state->editor->realised->remote;
+	const struct machine_set *machines = proposed_machines(search->state);
 	struct ssh_source source = {};
 
+	for (size_t i = 0; i < machine_set_size(machines); i++)
+		sample_vport(search, &source, selector, &machines->vports.items[i]->vport);
 	for (size_t i = 0; i < local->nr && source.nr_samples < SOURCE_SAMPLES; i++) {
 		const struct policy_vport vport = vport_of_spec(local->list[i]->spec);
 

@@ -13,6 +13,7 @@
 #include "libdfw/model/vports/claims.h"
 #include "libdfw/model/vports/packed_tags.h"
 #include "libdfw/pins/view_pins.h"
+#include "libdfw/model/vports/machines.h"
 #include "loader/learn/learn.h"
 #include "loader/kernel/ask.h"
 #include "loader/kernel/maps.h"
@@ -717,6 +718,18 @@ static const struct remote_vport *find_remote_owner(const struct realised *reali
 	return NULL;
 }
 
+/* Returns the machine outside that has the claimed address, or NULL. A VM must not take its tags
+ * away merely by using the address, but a DHCP server or an operator may pass the address on. */
+static const struct remote_vport *find_machine_owner(const struct realised *realised,
+						     const struct vport *vport,
+						     const struct claim *claim)
+{
+	if (claim->what == DFW_CLAIM_GIVEN || spec_has_within(vport->spec, &claim->address))
+		return NULL;
+	return machine_set_owner(realised->remote.machines,
+				 dfw_space_of(&vport->config.spaces, claim->vlan), &claim->address);
+}
+
 /* Whether only an operator can assign the address, and has not done so by a prefix of the vport. */
 static bool is_reserved(const struct policy *policy, const struct vport *vport,
 			const struct dfw_addr *address)
@@ -769,6 +782,8 @@ static void decide(struct learn *learn, const struct wanted *wanted, const struc
 	 * VMs use it on separate bridges. */
 	if (!elsewhere && !guards_addresses(vport))
 		elsewhere = find_running_holder(learn->realised, vport, claim);
+	if (!elsewhere)
+		elsewhere = find_machine_owner(learn->realised, vport, claim);
 	if (elsewhere) {
 		strcpy(decision->owner, elsewhere->vport.name);
 		decision->outcome = OUTCOME_TAKEN;
@@ -847,7 +862,8 @@ static void tell_refusal(struct vport *vport, const struct claim *claim,
 		break;
 	default:
 		event->owner = decision->owner;
-		snprintf(why, sizeof(why), "it belongs to vport %s", decision->owner);
+		snprintf(why, sizeof(why), "it belongs to %s%s",
+			 name_is_machine(decision->owner) ? "" : "vport ", decision->owner);
 	}
 	log_refusal(vport, event->address, why);
 }

@@ -7,6 +7,7 @@
 struct kept_conflict {
 	struct arena arena;
 	struct vport_conflict conflict;
+	bool is_machine;
 };
 
 static void free_kept(void *data)
@@ -56,9 +57,19 @@ void conflicts_note(struct conflicts *conflicts, const struct listing *listing,
 		if (!is_restricted)
 			continue;
 		kept = dict_ensure(&conflicts->by_uuid, uuid, free_kept);
+		kept->is_machine = vport_is_machine(candidate->vport);
 		record_copy(vport_conflict, &kept->arena, &kept->conflict, &conflict);
 		string_set_add(&conflicts->unsaved, uuid);
 	}
+}
+
+const struct vport_conflict *conflicts_find(const struct conflicts *conflicts,
+					    const uint8_t uuid[16])
+{
+	char text[UUID_TEXT_LEN];
+	const struct kept_conflict *kept = dict_get(&conflicts->by_uuid, uuid_format(uuid, text));
+
+	return kept ? &kept->conflict : NULL;
 }
 
 size_t conflicts_count_losses(const struct conflicts *conflicts)
@@ -66,7 +77,7 @@ size_t conflicts_count_losses(const struct conflicts *conflicts)
 	size_t nr = 0;
 
 	dict_for_each (kept, &conflicts->by_uuid)
-		if (kept->conflict.loss != LOSS_NONE)
+		if (kept->conflict.loss != LOSS_NONE && !kept->is_machine)
 			nr++;
 	return nr;
 }

@@ -5,6 +5,7 @@
 #include "libdfw/model/policy/inventory.h"
 
 struct db;
+struct vport_conflict;
 
 /* When several vports of a cluster have the same name or address, some of them lose it. These are
  * the outcomes, to be saved in state.db. Only a vport that is restricted by another has an entry.
@@ -24,6 +25,9 @@ void conflicts_remove(struct conflicts *conflicts, const char *uuid);
  * with this host's vports, and `specs` has their definitions in the same order. */
 void conflicts_note(struct conflicts *conflicts, const struct listing *listing,
 		    const struct vport_spec *const *specs);
+/* Returns the outcome for a vport or a machine outside, or NULL if nothing restricts it. */
+const struct vport_conflict *conflicts_find(const struct conflicts *conflicts,
+					    const uint8_t uuid[16]);
 /* Counts the vports that have lost a name or an address. */
 size_t conflicts_count_losses(const struct conflicts *conflicts);
 

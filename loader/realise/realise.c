@@ -17,6 +17,7 @@
 #include "loader/state/rule_stats.h"
 #include "common/base/log.h"
 #include "loader/realise/overrides.h"
+#include "libdfw/model/vports/machines.h"
 #include "loader/realise/realise.h"
 #include "loader/realise/revision.h"
 #include "common/base/clock.h"
@@ -502,7 +503,7 @@ static void note_conflicts_without_policy(const struct revision *revision)
 	LIST_OF(const struct vport_spec *) specs = {};
 
 	conflicts_restart(&realised->conflicts, realised->instance->db);
-	if (!realised->remote.nr)
+	if (!realised->remote.nr && !machine_set_size(realised->remote.machines))
 		return;
 	for (size_t i = 0; i < vports->nr; i++) {
 		const struct vport_spec *spec = find_local(revision, vports->list[i]->spec->name);

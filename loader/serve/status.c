@@ -10,6 +10,7 @@
 #include "common/base/file.h"
 #include "loader/change/covered_vports.h"
 #include "loader/host/lockout.h"
+#include "loader/outside/machines.h"
 #include "loader/change/moves.h"
 #include "loader/change/vms.h"
 #include "loader/change/remote_vports.h"
@@ -187,6 +188,7 @@ static int read_status(struct dfwd *d, struct arena *arena, struct dfwd_status *
 				follower_has_all_rules(d->instance.name, arena, PVE_FOLLOWER),
 		.held = moves_held(&d->vports, arena),
 		.unclaimed = remote_vports_unclaimed(&d->vports, arena),
+		.machine_conflicts = machines_in_conflict(realised, arena),
 		.stranded = moves_stranded(&d->vports, arena),
 		.without_flows = moves_without_flows(&d->vports, arena),
 		.quarantines = vms_quarantined(&d->editor, arena),

@@ -26,7 +26,9 @@ static const char *changes_text(struct arena *arena, const struct audit_entry *e
 				arena_printf(arena, "%s %s -> %s", change->setting,
 					     string_or(change->before, "(none)"),
 					     string_or(change->after, "(none)")));
-	return arena_printf(arena, "%s: %s", json_text_or(entry->arguments, "name", "?"), text);
+	if (!json_text(entry->arguments, "name"))
+		return text;
+	return arena_printf(arena, "%s: %s", json_text(entry->arguments, "name"), text);
 }
 
 /* Whether an argument tells the reader something. Most arguments of a change of the policy are

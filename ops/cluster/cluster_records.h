@@ -73,6 +73,7 @@ RECORD_DECLARE(member_health, MEMBER_HEALTH_FIELDS);
 	F(optional_i64, received, VIEWER, "the sum of the versions that it has of living hosts") \
 	F(u32, flipped, VIEWER, "the generation that it activated last")                         \
 	F(i64, flipped_ago_us, VIEWER, "time since then")                                        \
+	F(boolean, knows_machines, VIEWER, "its release knows machines outside")                 \
 	F(i64, clock_ms, VIEWER, "its time, since 1970")
 RECORD_DECLARE(member_report, MEMBER_REPORT_FIELDS);
 

@@ -88,6 +88,7 @@ static int find_vports(const char *instance, struct end_search search, const cha
 	_cleanup_selection_ struct vport_selection selection = {};
 	int r;
 
+	selection.with_machines = search.tags || name_is_machine(word);
 	if (search.tags)
 		select_by_tag(&selection, word);
 	else

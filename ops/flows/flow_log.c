@@ -248,7 +248,7 @@ static int check_query(const struct flow_log_arguments *query)
 	if (count_keys(sum_by) > MAX_LABEL_KEYS)
 		return fail_invalid("at most %d tag keys can be combined", MAX_LABEL_KEYS);
 	for (size_t i = 0; i < ARRAY_SIZE(ends); i++)
-		if (ends[i] && !vport_name_valid(ends[i]) &&
+		if (ends[i] && !vport_name_valid(ends[i]) && !name_is_machine(ends[i]) &&
 		    prefix_parse(ends[i], &address, &bits) < 0)
 			return fail_invalid("\"%s\" is not a vport, address or prefix", ends[i]);
 	if (query->proto && protocol_parse(query->proto) < 0)

@@ -86,13 +86,16 @@ ENUM_DECLARE(traffic_end_kind);
 	  .required = true)                                                                        \
 	F(string, name, TENANT, "its name; for a tag, the value; \"(many)\" in a flood",           \
 	  .required = true)                                                                        \
-	F(boolean, inside, TENANT, "only if it stands for vports", .omit_empty = true)             \
+	F(boolean, inside, TENANT, "only if it stands for vports or machines outside",             \
+	  .omit_empty = true)                                                                      \
 	F(boolean, gone, TENANT, "only for a vport that was deleted", .omit_empty = true)          \
 	F(optional_string, host, TENANT, "a vport's present host, in a cluster",                   \
 	  .omit_empty = true)                                                                      \
 	F(string_map, tags, VIEWER, "for a deleted vport: its last tags", .omit_empty = true)      \
 	F(u32, vports, TENANT, "for a tag: number of vports that have it now", .omit_empty = true) \
-	F(u32, vms, TENANT, "for a tag: number of VMs with these vports", .omit_empty = true)
+	F(u32, vms, TENANT, "for a tag: number of VMs with these vports", .omit_empty = true)      \
+	F(u32, machines, VIEWER, "number of machines outside among them, which have no filter",    \
+	  .omit_empty = true)
 RECORD_DECLARE(traffic_end, TRAFFIC_END_FIELDS);
 
 #define TRAFFIC_PATH_FIELDS(F)                                                                    \

@@ -6,6 +6,7 @@
 #include "common/base/addr.h"
 #include "common/base/decimal.h"
 #include "libdfw/model/policy/bundle.h"
+#include "libdfw/store/machines.h"
 #include "ops/rpc/instance.h"
 #include "common/base/log.h"
 #include "policy/language/model.h"
@@ -46,15 +47,43 @@ static int each_selected(struct db *db, const struct vport_selection *selection,
 	return cursor.query.error;
 }
 
+/* Presents each machine outside as a spec that has only a name, addresses, tags and a network. */
+static int each_machine(struct db *db, int (*each)(const struct vport_spec *spec, void *data),
+			void *data)
+{
+	_cleanup_arena_ struct arena arena = {};
+	struct machine_vports machines;
+	int r = saved_machines_as_vports(db, &arena, &machines);
+
+	for (size_t i = 0; r == 0 && i < machines.nr; i++) {
+		const struct policy_vport *machine = &machines.items[i];
+		struct vport_spec spec = {.tags = (struct policy_tag *)machine->tags,
+					  .nr_tags = machine->nr_tags,
+					  .nr_addresses = machine->nr_addresses,
+					  .nr_networks = machine->nr_networks};
+
+		snprintf(spec.name, sizeof(spec.name), "%s", machine->name);
+		for (size_t k = 0; k < machine->nr_addresses; k++)
+			spec.addresses[k] = machine->addresses[k];
+		if (machine->nr_networks)
+			spec.networks[0] = machine->networks[0];
+		spec_derive_spaces(&spec, NULL);
+		r = each(&spec, data);
+	}
+	return r;
+}
+
 int naming_each_selected(const char *instance, const struct vport_selection *selection,
 			 int (*each)(const struct vport_spec *spec, void *data), void *data)
 {
 	_cleanup_db_ struct db *db = NULL;
-	const int r = store_open_vports(instance, &db);
+	int r = store_open_vports(instance, &db);
 
-	if (r < 0)
-		return r;
-	return each_selected(db, selection, each, data);
+	if (r == 0)
+		r = each_selected(db, selection, each, data);
+	if (r == 0 && selection->with_machines)
+		r = each_machine(db, each, data);
+	return r;
 }
 
 #define NAMING_KEY_LEN (DFW_VPORT_NAME_LEN + 24)
@@ -134,8 +163,10 @@ static void naming_read_vports(struct naming *naming, const char *word)
 
 	if (naming->is_offline || !word || !*word || hash_table_find_name(&naming->searched, word))
 		return;
-	if (!naming->searched.nr)
+	if (!naming->searched.nr) {
 		store_open_vports(naming->instance, &naming->db);
+		each_machine(naming->db, name_addresses, naming);
+	}
 	add_entry(naming, &naming->searched, word, 1);
 	if (vport_name_valid(word))
 		select_by_name(&selection, word);

@@ -38,7 +38,8 @@ void naming_close(struct naming *naming);
  * space for naming_address(). */
 const char *naming_network(struct naming *naming, const char *vport, json_int_t vlan);
 
-/* Returns the vport, on any host, that has the address. Returns NULL if none or several have it. */
+/* Returns the vport, on any host, or the machine outside that has the address. Returns NULL if none
+ * or several have it. */
 const char *naming_address(struct naming *naming, const char *address);
 
 /* Returns the name of a service that has exactly this one port for the protocol ("tcp"), or NULL.

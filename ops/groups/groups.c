@@ -13,6 +13,7 @@
 #include "common/base/addr.h"
 #include "libdfw/model/policy/policy_members.h"
 #include "libdfw/model/vports/claims.h"
+#include "libdfw/store/machines.h"
 #include "libdfw/store/vports.h"
 #include "libdfw/store/members.h"
 #include "ops/groups/group_records.h"
@@ -360,6 +361,18 @@ static int keep_vport(struct group_reading *reading, struct vport_cursor *cursor
 	return r;
 }
 
+static int keep_machines(struct group_reading *reading)
+{
+	struct machine_vports machines;
+	const int r = saved_machines_as_vports(reading->db, reading->arena, &machines);
+
+	list_for_each (machine, &machines) {
+		*list_push(reading->arena, &reading->vports) = *machine;
+		list_push(reading->arena, &reading->conflicts);
+	}
+	return r;
+}
+
 /* Reads the vports that may be in the group. For a request from another host only the local vports
  * are read, since that host knows the rest. */
 static int read_group_vports(struct group_reading *reading, const struct group *group)
@@ -381,7 +394,9 @@ static int read_group_vports(struct group_reading *reading, const struct group *
 		if (r < 0)
 			return r;
 	}
-	return cursor.query.error;
+	if (cursor.query.error < 0 || context->remote)
+		return cursor.query.error;
+	return keep_machines(reading);
 }
 
 /* Lists the policy's members in its order, and then the added ones. */

@@ -86,7 +86,8 @@ static int select_variant(const struct dfw_context *context, const struct parts_
 		const void *own =
 			hash_table_find_name(&variants->by_vport, inventory->vports[i].name);
 
-		inventory->vports[i].here = variant == (own ? own : variants->list.items[0]);
+		inventory->vports[i].here = variant == (own ? own : variants->list.items[0]) &&
+					    !vport_is_machine(&inventory->vports[i]);
 	}
 	inventory->as_is = false;
 	group_members_close(&inventory->members);

@@ -22,9 +22,9 @@
 #define MAX_TRAFFIC_ROWS 100000
 #define MAX_CHANGES	 1000 /* of the policy, and as many others */
 
-ENUM_DEFINE(
-	exposure, [EXPOSURE_UNPROTECTED] = "unprotected", [EXPOSURE_UNCONFIRMED] = "unconfirmed",
-	[EXPOSURE_MONITORED] = "monitored", [EXPOSURE_NO_ADDRESS] = "no-address");
+ENUM_DEFINE(exposure, [EXPOSURE_UNPROTECTED] = "unprotected",
+	    [EXPOSURE_UNCONFIRMED] = "unconfirmed", [EXPOSURE_MONITORED] = "monitored",
+	    [EXPOSURE_NO_ADDRESS] = "no-address", [EXPOSURE_OUTSIDE] = "outside");
 RECORD_DEFINE(report_arguments, REPORT_ARGUMENTS_FIELDS);
 RECORD_DEFINE(report_zone, REPORT_ZONE_FIELDS);
 RECORD_DEFINE(exposed_vm, EXPOSED_VM_FIELDS);
@@ -161,6 +161,10 @@ static void count_zone_vms(struct reporting *work)
 	_cleanup_dict_ struct string_set vms = {}, in_zone = {};
 
 	list_for_each (own, &work->vports) {
+		if (vport_is_machine(own->vport)) {
+			work->report->zones.items[own->zone].machines++;
+			continue;
+		}
 		string_set_add(&vms, own->vm_id);
 		if (string_set_add(&in_zone,
 				   arena_printf(work->arena, "%u %s", own->zone, own->vm_id)))
@@ -292,7 +296,10 @@ static void judge_settings(struct reporting *work)
 			own->is_monitored = streq(mode->value, "monitor");
 	}
 	list_for_each (own, &work->vports) {
-		if (own->is_monitored)
+		if (vport_is_machine(own->vport))
+			add_exposed(work, own, EXPOSURE_OUTSIDE,
+				    "it has no vport: only its peers' ends are filtered");
+		else if (own->is_monitored)
 			add_exposed(work, own, EXPOSURE_MONITORED,
 				    "what the rules deny is logged, but passes");
 		if (vport_lacks_address(own->vport))

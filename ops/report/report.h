@@ -21,6 +21,7 @@ RECORD_DECLARE(report_arguments, REPORT_ARGUMENTS_FIELDS);
 #define REPORT_ZONE_FIELDS(F)                                                                      \
 	F(string, name, TENANT, "the tag's value, or (internet), (outside), (untagged), (others)") \
 	F(string_list, vports, TENANT, "its vports", .refers_to = REF_VPORT)                       \
+	F(u32, machines, VIEWER, "the number of its machines outside", .omit_empty = true)         \
 	F(u32, vms, TENANT, "number of VMs that have them")
 RECORD_DECLARE(report_zone, REPORT_ZONE_FIELDS);
 
@@ -50,7 +51,8 @@ enum exposure {
 	EXPOSURE_UNPROTECTED,
 	EXPOSURE_UNCONFIRMED,
 	EXPOSURE_MONITORED,
-	EXPOSURE_NO_ADDRESS
+	EXPOSURE_NO_ADDRESS,
+	EXPOSURE_OUTSIDE,
 };
 ENUM_DECLARE(exposure);
 
@@ -59,7 +61,7 @@ ENUM_DECLARE(exposure);
 	  .subject = true)                                                                      \
 	F(optional_string, vm_id, TENANT, "the id of the vport's VM", .omit_empty = true)       \
 	F(optional_string, host, TENANT, "its host, in a cluster", .omit_empty = true)          \
-	F(exposure, kind, TENANT, "unprotected, unconfirmed, monitored or no-address")          \
+	F(exposure, kind, TENANT, "unprotected, unconfirmed, monitored, no-address or outside") \
 	F(string, text, TENANT, "the details")
 RECORD_DECLARE(exposed_vm, EXPOSED_VM_FIELDS);
 

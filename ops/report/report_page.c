@@ -29,6 +29,8 @@ static const char *const doubt_texts[][2] = {
 			  "Some of the VMs are in different address spaces. A router or NAT may "
 			  "join these, and each VM is then outside to the other."},
 	[DOUBT_KEPT_FLOW] = {"kept flow", "A flow with on-change keep may have outlived its rule."},
+	[DOUBT_MACHINE] = {"no filter",
+			   "A machine outside has no vport, and neither has its peer."},
 	[DOUBT_SILENT_HOST] = {"silent host", "A VM's host has not told all its rules and flows."},
 	[DOUBT_MONITOR] = {"monitor mode", "A VM at one end is only monitored, and drops nothing."},
 	[DOUBT_NOT_ENFORCED] = {"not enforced", "A VM at one end is unprotected, or its host does "
@@ -333,8 +335,11 @@ static void write_matrix(const struct page *page)
 		const struct report_zone *zone = &zones->items[from];
 
 		html(page, "<tr><th scope=row>%s", zone->name);
-		if (zone->vports.nr)
+		if (zone->vms)
 			html(page, "<small>%s</small>", page_count(page, zone->vms, "VM"));
+		if (zone->machines)
+			html(page, "<small>%s outside</small>",
+			     page_count(page, zone->machines, "machine"));
 		html(page, "</th>");
 		for (size_t to = 0; to < zones->nr; to++)
 			write_matrix_cell(page, from * zones->nr + to);
@@ -520,6 +525,7 @@ static void write_exposed_vms(const struct page *page)
 		[EXPOSURE_UNCONFIRMED] = {"bad", "unconfirmed"},
 		[EXPOSURE_MONITORED] = {"warn", "only monitored"},
 		[EXPOSURE_NO_ADDRESS] = {"warn", "no address"},
+		[EXPOSURE_OUTSIDE] = {"warn", "machine outside"},
 	};
 	const struct exposed_vm_list *vms = &page->report->vms;
 	struct string_list names = {};

@@ -707,6 +707,13 @@ static void judge_dfwsyncd(struct findings here, int error)
 		    "%s, so this host gets no policies, vports or flows from the cluster", why);
 }
 
+/* All hosts find the same conflicts, so these are no problems of a single host. */
+static void judge_machines(struct findings at, const struct string_map *conflicts)
+{
+	list_for_each (one, conflicts)
+		add_problem(at, PROBLEM_MACHINE_CONFLICT, "machine %s: %s", one->key, one->value);
+}
+
 struct found_problem_list problems_find(const char *instance, struct arena *arena,
 					struct host_status *status,
 					const struct vport_drift_list *drifted,
@@ -722,6 +729,8 @@ struct found_problem_list problems_find(const char *instance, struct arena *aren
 	int r = 0;
 
 	judge_devices(here, status);
+	if (scope != PROBLEMS_OF_HOST || !name)
+		judge_machines(on_host(here, NULL), &status->dfwd.machine_conflicts);
 	judge_drift(here, drifted);
 	judge_disk(here, status->dfwd.free_bytes, &secrets);
 	daemon_hurry_ms = STATUS_TIMEOUT_MS;

@@ -115,6 +115,8 @@ RECORD_DECLARE(flow_usage, FLOW_USAGE_FIELDS);
 	  "the vports that deny everything until they have migrated")                              \
 	F(string_map, unclaimed, VIEWER, "by vport: why its absent VM does not count as stopped",  \
 	  .omit_empty = true)                                                                      \
+	F(string_map, machine_conflicts, VIEWER,                                                   \
+	  "by machine outside: why an address lacks its tags", .omit_empty = true)                 \
 	F(string_map, stranded, VIEWER, "by vport: why it stays held, although its VM sends",      \
 	  .omit_empty = true)                                                                      \
 	F(string_list, without_flows, VIEWER,                                                      \

@@ -223,7 +223,7 @@ static struct traffic_node *node_of_end(struct segmentation *graph, const struct
 	node->end = *end;
 	/* a vport counts as deleted until segmentation_add_vport() has added it */
 	node->end.gone = end->inside;
-	node->selected = end->inside;
+	node->selected = end->inside && !name_is_machine(end->name);
 	node->id = ++graph->last_id;
 	*list_push(graph->arena, &graph->nodes) = node;
 	return hash_table_add_name(graph->arena, &graph->nodes_by_name, key, node);

@@ -181,9 +181,11 @@ static void add_known_vports(const struct dfw_context *context, struct suggest_r
 		const struct candidate *candidate = &listing->candidates[i];
 		const char *host = candidate->entry ? candidate->entry->host : own_host;
 
-		if (context->local && candidate->remote)
+		if (vport_is_machine(&listing->vports[i]))
+			host = NULL;
+		else if (context->local && candidate->remote)
 			continue;
-		if (context->host && !streq(host, context->host))
+		else if (context->host && !streq(host, context->host))
 			continue;
 		*list_push(request->arena, &vports) = (struct hosted_vport){
 			&listing->vports[i], host, inventory_nic(request->arena, inventory, i),
@@ -345,6 +347,8 @@ static const char *selector_of(const struct suggest_request *request,
 	struct string_map tags = {};
 	const char *name = NULL;
 
+	if (name_is_machine(vport->node->end.name))
+		return NULL;
 	list_for_each (end, &arguments->ends)
 		if (!name && name_selects(request, vport, *end))
 			name = *end;

@@ -821,7 +821,7 @@ static void add_unselected(struct draft *made, struct string_list *members,
 	struct string_list unselected = {};
 
 	list_for_each (vport, &group->members)
-		if (!(*vport)->selected)
+		if (!(*vport)->selected && !name_is_machine((*vport)->end.name))
 			*list_push(made->arena, &unselected) =
 				vport_selector(made->arena, (*vport)->end.name);
 	if (unselected.nr == group->members.nr) {
@@ -961,6 +961,8 @@ static void list_odd_vports(struct draft *made)
 		if (vport != first_nic(vport) &&
 		    streq(vport->tag_problem, first_nic(vport)->tag_problem))
 			continue;
+		if (name_is_machine(vport->end.name))
+			continue;
 		if (vport->tag_problem && (vport->selected || group))
 			*list_push(made->arena, &made->result->odd_vports) =
 				(struct odd_vport){vport->end.name, vport->tag_problem,
@@ -997,6 +999,7 @@ static const char *head_text(struct draft *made)
 {
 	const struct policy_suggestion *result = made->result;
 	struct string_list out = {}, odd = {}, commands = {};
+	struct string_list machines = {};
 	char since[32];
 
 	add_text(made, &out,
@@ -1016,6 +1019,10 @@ static const char *head_text(struct draft *made)
 		add_text(made, &out, "# The flow history starts at %s.\n",
 			 time_text(result->coverage.since, since));
 	write_list_comment(made, &out, "Incomplete", &result->coverage.notes);
+	list_for_each (node, &made->graph->vports)
+		if (name_is_machine((*node)->end.name))
+			*list_push(made->arena, &machines) = (*node)->end.name;
+	write_list_comment(made, &out, "Outside, filtered only at their peers", &machines);
 	if (made->graph->nr_gone)
 		add_text(made, &out, "# %zu flow log rows of deleted vports have no rule.\n",
 			 made->graph->nr_gone);

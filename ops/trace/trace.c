@@ -6,6 +6,7 @@
 
 #include "common/base/addr.h"
 #include "libdfw/control/request.h"
+#include "libdfw/model/vports/machines.h"
 #include "ops/trace/frame.h"
 #include "ops/rpc/instance.h"
 #include "ops/flows/naming.h"
@@ -23,7 +24,7 @@ struct end {
 	const char *given;
 	bool is_address;
 	struct dfw_addr address;
-	/* the end's vport, without its tags; its name is empty if there is none */
+	/* its vport or machine outside, without its tags; its name is empty if there is none */
 	struct vport_spec vport;
 	const struct end *other;
 	const struct string_list *candidates; /* the vports that it may be; NULL: all */
@@ -57,6 +58,18 @@ static int find_end_vport(const struct vport_spec *spec, void *data)
 	return exact;
 }
 
+/* Like find_end_vport(), for a machine outside that is given by its name. */
+static int find_end_machine(const struct vport_spec *spec, void *data)
+{
+	struct end *end = data;
+
+	if (!streq(machine_plain_name(spec->name), machine_plain_name(end->given)))
+		return 0;
+	end->vport = *spec;
+	end->vport.nr_tags = 0;
+	return 1;
+}
+
 /* Finds the vport of an end, if the user has given that end. `key` is the option's name for error
  * messages. Returns 0 or fail(). */
 static int find_end(const char *instance, const char *key, struct end *end)
@@ -73,6 +86,9 @@ static int find_end(const char *instance, const char *key, struct end *end)
 		select_by_name(&selection, end->given);
 	}
 	r = naming_each_selected(instance, &selection, find_end_vport, end);
+	if (r == 0 && !end->is_address && !end->candidates)
+		r = naming_each_selected(instance, &(struct vport_selection){.with_machines = true},
+					 find_end_machine, end);
 	if (r < 0)
 		return r;
 	if (!instance_exists(instance))
@@ -93,7 +109,7 @@ static int find_end(const char *instance, const char *key, struct end *end)
 
 static bool is_vport(const struct end *end)
 {
-	return end->vport.name[0];
+	return end->vport.name[0] && !name_is_machine(end->vport.name);
 }
 
 /* Whether the end can be in this address space. An end without a vport can be in any. */
@@ -101,7 +117,7 @@ static bool fits_space(const struct end *end, uint64_t space)
 {
 	const struct policy_vport vport = vport_of_spec(&end->vport);
 
-	return !is_vport(end) || vport_in_space(&vport, space);
+	return !end->vport.name[0] || vport_in_space(&vport, space);
 }
 
 /* Returns the address space of a network. A host-local network is a different one on each host, so

@@ -312,6 +312,14 @@ static void add_policy_steps(struct explanation *out, const struct trace_hop *ho
 			 "name that the rule allows, and that resolved to this address");
 }
 
+static void add_machine_step(struct explanation *out, const struct traced_end *end)
+{
+	if (end && end->vport && name_is_machine(end->vport))
+		add_step(out, "outside",
+			 arena_printf(out->arena, "%s has no vport, so only this end is filtered",
+				      end->vport));
+}
+
 void trace_explain(struct arena *arena, struct naming *naming, const struct trace_hop *hop,
 		   struct traced_frame *frame)
 {
@@ -325,6 +333,7 @@ void trace_explain(struct arena *arena, struct naming *naming, const struct trac
 	if (step_of_reason(frame->reason) >= TRACE_RULE)
 		add_policy_steps(&out, hop);
 	add_check(&out, TRACE_STATE, "state", describe_state(arena, frame));
+	add_machine_step(&out, frame->direction == DFW_OUT ? frame->destination : frame->source);
 	add_step(&out, "verdict", describe_verdict(arena, frame));
 	if (frame->reason != DFW_REASON_PASSED)
 		add_step(&out, "advice", advise(arena, naming, hop, frame));

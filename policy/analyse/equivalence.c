@@ -149,6 +149,7 @@ static void classify_vports(struct class_search *search, const struct vport_orig
 					class.learns,
 					compiled ? compiled->profile.flags : UINT64_MAX,
 					vport->ambiguous,
+					vport_is_machine(vport),
 					vport->only_learned,
 					vport->learns_by_default,
 					vport_has_addresses(vport)};

@@ -436,7 +436,7 @@ static void add_vport_ends(struct learning_search *learning, struct packet_side 
 		return;
 	if (is_named && vport->origin.compiled)
 		use = find_unlisted_use(assertion, vport, direction);
-	if (has_direction(assertion, direction))
+	if (has_direction(assertion, direction) && !vport_is_machine(vport->example))
 		rules = rules_of_vport(learning, vport, direction);
 	list_for_each (address, &learning->proof->classes.addresses) {
 		const bool is_given = was_given(vport, address);

@@ -14,9 +14,9 @@ ENUM_DEFINE(cell_state, [CELL_UNPROVEN] = "unproven", [CELL_OPEN] = "open",
 ENUM_DEFINE(cell_doubt, [DOUBT_NONE] = "none", [DOUBT_MEMBERS] = "members",
 	    [DOUBT_UNLISTED] = "unlisted-address", [DOUBT_LEARNING] = "learning",
 	    [DOUBT_FORGERY] = "forgery", [DOUBT_SPACES] = "address-spaces",
-	    [DOUBT_KEPT_FLOW] = "kept-flow", [DOUBT_SILENT_HOST] = "silent-host",
-	    [DOUBT_MONITOR] = "monitor", [DOUBT_NOT_ENFORCED] = "not-enforced",
-	    [DOUBT_UNCHECKED] = "unchecked");
+	    [DOUBT_KEPT_FLOW] = "kept-flow", [DOUBT_MACHINE] = "machine-outside",
+	    [DOUBT_SILENT_HOST] = "silent-host", [DOUBT_MONITOR] = "monitor",
+	    [DOUBT_NOT_ENFORCED] = "not-enforced", [DOUBT_UNCHECKED] = "unchecked");
 RECORD_DEFINE(matrix_question, MATRIX_QUESTION_FIELDS);
 RECORD_DEFINE(opening, OPENING_FIELDS);
 RECORD_DEFINE(matrix_cell, MATRIX_CELL_FIELDS);
@@ -33,6 +33,7 @@ struct cell_finding {
 
 struct zone_facts {
 	size_t nr_vports;
+	size_t nr_machines;    /* those of them that are machines outside */
 	enum cell_doubt doubt; /* holds for all its cells */
 	/* a vport for each combination of address spaces */
 	LIST_OF(const struct policy_vport *) samples;
@@ -331,8 +332,11 @@ static void describe_zones(struct matrix *matrix)
 		if (zones->items[i] < ZONE_FIRST_INSIDE)
 			continue;
 		zone->nr_vports++;
-		if (prover->tables.items[0]->spaces)
-			sample_zone(&prover->arena, zone, &prover->vports[i]);
+		sample_zone(&prover->arena, zone, &prover->vports[i]);
+		if (vport_is_machine(&prover->vports[i])) {
+			zone->nr_machines++;
+			continue;
+		}
 		if (!prover->rules[i].compiled || prover->rules[i].hides_flows)
 			zone->doubt = MAX(zone->doubt, DOUBT_SILENT_HOST);
 		if (prover->rules[i].is_monitored)
@@ -348,6 +352,17 @@ static void describe_zones(struct matrix *matrix)
 	}
 }
 
+/* Whether a packet between the zones may pass no vport at all. */
+static bool have_unfiltered_pair(const struct matrix *matrix, const struct zone_facts *from,
+				 const struct zone_facts *to)
+{
+	const struct zone_facts *first_inside = &matrix->zones[ZONE_FIRST_INSIDE];
+
+	if (from == to)
+		return to->nr_machines > 1;
+	return (from->nr_machines || from < first_inside) && (to->nr_machines || to < first_inside);
+}
+
 static enum cell_doubt doubt_of_zones(const struct matrix *matrix, const struct zone_facts *from,
 				      const struct zone_facts *to)
 {
@@ -355,6 +370,8 @@ static enum cell_doubt doubt_of_zones(const struct matrix *matrix, const struct 
 		return DOUBT_UNCHECKED;
 	if (from->doubt || to->doubt)
 		return MAX(from->doubt, to->doubt);
+	if (have_unfiltered_pair(matrix, from, to))
+		return DOUBT_MACHINE;
 	list_for_each (sender, &from->samples)
 		list_for_each (receiver, &to->samples)
 			if (!vports_meet(*sender, *receiver))

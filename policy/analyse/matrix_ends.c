@@ -43,6 +43,8 @@ struct compile_input zone_ends_prepare(struct arena *arena, struct compile_input
 	policy->assertions.nr = 0;
 	for (uint32_t i = 0; i < input.nr_vports; i++) {
 		vports[i] = input.vports[i];
+		if (vport_is_machine(&vports[i]))
+			continue;
 		if (!vports[i].ambiguous && profile_of_vport(policy, &vports[i], &profile) == 0 &&
 		    profile.flags & DFW_PROFILE_LEARN)
 			add_placeholder(arena, &vports[i], i);
@@ -72,7 +74,7 @@ static void add_zone_end(struct zone_ends *ends, enum dfw_direction direction, s
 
 	end.direction = direction;
 	end.has_one_vport = end.vport != NULL;
-	if (end.zone >= ZONE_FIRST_INSIDE) {
+	if (end.zone >= ZONE_FIRST_INSIDE && !vport_is_machine(end.vport)) {
 		const struct vport_rules *rules = &prover->rules[end.vport - prover->vports];
 
 		end.tables = rules->tables;
@@ -173,6 +175,24 @@ static uint32_t zone_of_outside(const struct dfw_addr *address)
 	return address_is_internet(address) ? ZONE_INTERNET : ZONE_OUTSIDE;
 }
 
+/* A machine that has no zone of its own counts with the other addresses outside. */
+static void add_machine(struct zone_ends *ends, struct zone_end end)
+{
+	const struct policy_vport *machine = end.vport;
+	const bool has_zone = end.zone >= ZONE_FIRST_INSIDE;
+
+	if (!vport_in_space(machine, ends->prover->space.id))
+		return;
+	for (size_t i = 0; i < machine->nr_addresses; i++) {
+		if (!has_zone) {
+			end.zone = zone_of_outside(&machine->addresses[i]);
+			end.vport = NULL;
+		}
+		if (vport_keeps(machine, i))
+			add_present_address(ends, end, &machine->addresses[i]);
+	}
+}
+
 static void add_outside(struct zone_ends *ends, struct zone_end end)
 {
 	/* Where the internet begins or ends, perhaps within a prefix of the policy. */
@@ -228,6 +248,10 @@ void zone_ends_list(struct zone_ends *ends)
 
 		end.vport = &prover->vports[i];
 		end.zone = ends->question->zones.items[i];
+		if (vport_is_machine(end.vport)) {
+			add_machine(ends, end);
+			continue;
+		}
 		if (!vport_in_space(end.vport, prover->space.id) ||
 		    (end.vport->ambiguous && !is_asked) || (is_asked && !compiled))
 			continue;

@@ -48,7 +48,8 @@ struct path_end {
 	/* It stands for the addresses that the vport does not list, and that match the same of its
 	 * rules as this one. */
 	bool is_foreign;
-	uint32_t values; /* from number_values(), among the ends of its side */
+	uint32_t values;		    /* from number_values(), among the ends of its side */
+	const struct policy_vport *machine; /* the machine outside that has an outside address */
 };
 
 struct path_ends {
@@ -91,7 +92,7 @@ static int add_tables(struct prover *prover, const struct compile_input *input)
 
 static int compile_selectors(struct prover *prover, struct compile_input input)
 {
-	static struct operand any_vport = {.kind = OPERAND_ANY_VPORT};
+	static struct operand any_vport = {.kind = OPERAND_ANY_VPORT, .with_machines = true};
 	struct tier *tiers = arena_new(&prover->arena, struct tier, 2);
 
 	tiers[1].name = "assert";
@@ -107,7 +108,8 @@ static int compile_selectors(struct prover *prover, struct compile_input input)
 	prover->vports = arena_new(&prover->arena, struct policy_vport, input.nr_vports);
 	for (size_t i = 0; i < input.nr_vports; i++) {
 		prover->vports[i] = input.vports[i];
-		prover->vports[i].here = !input.vports[i].ambiguous;
+		prover->vports[i].here =
+			!input.vports[i].ambiguous && !vport_is_machine(&input.vports[i]);
 		prover->vports[i].profile = NULL;
 	}
 	input.policy = &prover->selectors;
@@ -376,6 +378,38 @@ static void note_monitored_learner(const struct prover *prover, struct path_ends
 		ends->monitored = &prover->vports[selecting->vport];
 }
 
+/* Like add_vport_end(), for all addresses of a machine outside. It has no rules of its own. */
+static void add_machine_ends(struct prover *prover, struct path_ends *ends,
+			     const struct policy_vport *machine)
+{
+	struct arena *arena = &prover->search.arena;
+	struct path_end end = {.machine = machine};
+
+	end.values = number_values(arena, &ends->by_values, prover->search.assertion, machine);
+	for (size_t i = 0; i < machine->nr_addresses; i++) {
+		uint64_t key[] = {0, 0, end.values};
+		uint32_t id;
+
+		end.address = machine->addresses[i];
+		end.classes = prover_address_kind(prover, &end.address).classes;
+		if (!vport_keeps(machine, i) ||
+		    !is_selected(prover, ends->selector, NULL, end.classes[0]))
+			continue;
+		for (key[1] = (uintptr_t)end.classes; key[0] < 2; key[0]++) {
+			if (hash_table_number(arena, &ends->by_kind, key, sizeof(key), &id))
+				*list_push(arena, &ends->list) = end;
+			if (ends->list.items[id].machine == machine)
+				break;
+		}
+	}
+}
+
+/* Returns the vport or the machine outside whose tags the end has, or NULL. */
+static const struct policy_vport *owner_of_end(const struct path_end *end)
+{
+	return end->vport ? end->vport : end->machine;
+}
+
 static void list_path_ends(struct prover *prover, struct path_ends *ends)
 {
 	const struct compiled *selectors = prover->tables.items[0];
@@ -412,6 +446,10 @@ static void list_path_ends(struct prover *prover, struct path_ends *ends)
 		add_foreign_ends(prover, ends, selecting);
 		note_monitored_learner(prover, ends, selecting);
 	}
+	for (size_t i = 0; i < prover->variants->items[0].nr_vports; i++)
+		if (vport_is_machine(&prover->vports[i]) &&
+		    vport_in_space(&prover->vports[i], prover->space.id))
+			add_machine_ends(prover, ends, &prover->vports[i]);
 	list_for_each (end, &outside)
 		*list_push(&prover->search.arena, &ends->list) = *end;
 }
@@ -561,8 +599,8 @@ static struct example_end describe_path_end(struct arena *arena, const struct pa
 	struct example_end example = {
 		.address = addr_format(&end->address, arena_alloc(arena, ADDR_TEXT_LEN))};
 
-	if (end->vport)
-		example.vport = arena_strdup(arena, end->vport->name);
+	if (owner_of_end(end))
+		example.vport = arena_strdup(arena, owner_of_end(end)->name);
 	return example;
 }
 
@@ -570,10 +608,11 @@ static struct example_end describe_path_end(struct arena *arena, const struct pa
 static bool is_asserted_pair(struct prover *prover, const struct path_end *from,
 			     const struct path_end *to)
 {
-	if (from->vport == to->vport || addr_is_v4(&from->address) != addr_is_v4(&to->address))
+	if (owner_of_end(from) == owner_of_end(to) ||
+	    addr_is_v4(&from->address) != addr_is_v4(&to->address))
 		return false;
 	prover->search.work -= 2 * (int64_t)rule_nr_compared(prover->search.assertion);
-	return comparison_matches(prover->search.assertion, from->vport, to->vport);
+	return comparison_matches(prover->search.assertion, owner_of_end(from), owner_of_end(to));
 }
 
 static bool share_address(const struct path_end *from, const struct path_end *to)
@@ -836,8 +875,8 @@ static void prove_by_values(struct prover *prover, const struct path_ends *sende
 			if (!from[i].list.nr || !to[k].list.nr)
 				continue;
 			search->work -= 2 * (int64_t)rule_nr_compared(search->assertion);
-			if (comparison_matches(search->assertion, from[i].list.items->vport,
-					       to[k].list.items->vport))
+			if (comparison_matches(search->assertion, owner_of_end(from[i].list.items),
+					       owner_of_end(to[k].list.items)))
 				prove_senders(prover, &from[i], &to[k], result);
 		}
 	}
@@ -1075,9 +1114,73 @@ static const char *doubt_enforcement(struct prover *prover, const struct path_en
 	return doubt_kept_flows(prover, senders, receivers);
 }
 
+/* Whether the assertion asks the rules of this end. */
+static bool is_filtered_end(const struct rule *assertion, const struct path_end *end,
+			    enum dfw_direction direction)
+{
+	return end->vport && assertion->direction != (direction == DFW_OUT ? RULE_IN : RULE_OUT);
+}
+
+static const char *name_of_end(struct arena *arena, const struct path_end *end)
+{
+	const struct example_end example = describe_path_end(arena, end);
+
+	return string_or(example.vport, example.address);
+}
+
+/* A machine outside has no filter, so only the rules of its peer can deny. */
+static const char *doubt_machines(struct prover *prover, const struct path_ends *senders,
+				  const struct path_ends *receivers)
+{
+	const struct rule *assertion = prover->search.assertion;
+	LIST_OF(const struct path_end *) machines = {}, unfiltered = {};
+
+	if (!rule_denies(assertion))
+		return NULL;
+	list_for_each (to, &receivers->list) {
+		if (to->machine)
+			*list_push(&prover->search.arena, &machines) = to;
+		if (!is_filtered_end(assertion, to, DFW_IN))
+			*list_push(&prover->search.arena, &unfiltered) = to;
+	}
+	list_for_each (from, &senders->list) {
+		if (is_filtered_end(assertion, from, DFW_OUT))
+			continue;
+		list_for_each (to, from->machine ? &unfiltered : &machines)
+			if (prover->search.work-- >= 0 && is_asserted_pair(prover, from, *to))
+				return arena_printf(prover->out,
+						    "a machine outside has no vport, so no rule "
+						    "decides from %s to %s",
+						    name_of_end(prover->out, from),
+						    name_of_end(prover->out, *to));
+	}
+	return NULL;
+}
+
 struct vport_samples {
 	LIST_OF(const struct policy_vport *);
 };
+
+/* Whether the selector means the n-th vport or machine, regardless of its addresses. */
+static bool selects_itself(const struct prover *prover, uint32_t selector, size_t n)
+{
+	const struct rule *rule = prover->selectors.rules[selector - ANY_VPORT_ID];
+	const struct compiled_vport *selecting = prover->rules[n].selecting;
+	_cleanup_free_ unsigned char *known = NULL;
+
+	if (!vport_is_machine(&prover->vports[n]))
+		return selecting && is_selected(prover, selector, selecting, 0);
+	known = must_have(calloc(prover->selectors.groups.nr + 1, 1));
+	return vport_meant_by_list(&(struct vport_query){&prover->vports[n], known}, &rule->from);
+}
+
+static bool has_several_spaces(const struct prover *prover)
+{
+	for (size_t i = 0; i < prover->variants->items[0].nr_vports; i++)
+		if (vport_is_machine(&prover->vports[i]) && prover->vports[i].nr_spaces)
+			return prover->tables.items[0]->nr_vports > 0;
+	return prover->tables.items[0]->spaces;
+}
 
 /* Lists one of the selected vports for each combination of address spaces and compared values. A
  * selector that accepts all outside addresses gives none, since these stand for the vports of other
@@ -1085,18 +1188,17 @@ struct vport_samples {
 static struct vport_samples sample_spaces(struct prover *prover, struct arena *arena,
 					  const struct rule *assertion, uint32_t selector)
 {
-	const struct compiled *selectors = prover->tables.items[0];
 	struct vport_samples samples = {};
 	struct hash_table seen = {}, by_spaces = {}, by_values = {};
 
 	if (is_selected(prover, selector, NULL, 0))
 		return samples;
-	for (size_t i = 0; i < selectors->nr_vports; i++) {
-		const struct policy_vport *vport = &prover->vports[selectors->vports[i].vport];
+	for (size_t i = 0; i < prover->variants->items[0].nr_vports; i++) {
+		const struct policy_vport *vport = &prover->vports[i];
 		const uint64_t first = vport_space(vport, 0);
 		uint32_t key[2], unused;
 
-		if (!is_selected(prover, selector, &selectors->vports[i], 0))
+		if (!selects_itself(prover, selector, i))
 			continue;
 		hash_table_number(arena, &by_spaces, vport->nr_spaces ? vport->spaces : &first,
 				  vport_nr_spaces(vport) * sizeof(first), &key[0]);
@@ -1113,7 +1215,7 @@ static const char *doubt_spaces(struct prover *prover, uint32_t n)
 	const struct rule *assertion = prover->variants->items[0].policy->assertions.items[n];
 	struct vport_samples senders, receivers;
 
-	if (!prover->tables.items[0]->spaces)
+	if (!has_several_spaces(prover))
 		return NULL;
 	senders = sample_spaces(prover, &arena, assertion, ANY_VPORT_ID + 2 * n + 1);
 	receivers = sample_spaces(prover, &arena, assertion, ANY_VPORT_ID + 2 * n + 2);
@@ -1153,6 +1255,8 @@ static void prove_assertion(struct prover *prover, uint32_t n)
 		of_learning = doubt_learning(prover);
 	if (!result->packet && !*doubt)
 		*doubt = doubt_enforcement(prover, &senders, &receivers);
+	if (!result->packet && !*doubt)
+		*doubt = doubt_machines(prover, &senders, &receivers);
 	if (!result->packet && !*doubt)
 		*doubt = doubt_forgery(prover, &senders, &receivers);
 	if (!*doubt)

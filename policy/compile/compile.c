@@ -430,6 +430,8 @@ static bool address_set(struct compiler *compiler, const struct operand *operand
 		key.address = operand->address;
 	} else if (operand->kind == OPERAND_GROUP) {
 		key.group = operand->group;
+	} else if (operand->with_machines) {
+		text = "!" POLICY_MACHINE;
 	}
 	if (operand->within)
 		text = arena_printf(&compiler->scratch, "@%zu %s", operand->within->index, text);

@@ -41,7 +41,7 @@ static void index_tag_value(struct vport_bitmaps *vports, const char *key, const
 }
 
 /* Returns the name of the vport's n-th network, or NULL after the last. Untagged packets without a
- * network are in the default one. */
+ * network are in the default one, but a machine outside is only in one that it was given. */
 static const char *nth_network(const struct policy_vport *vport, size_t n)
 {
 	if (n < vport->nr_networks)
@@ -49,7 +49,7 @@ static const char *nth_network(const struct policy_vport *vport, size_t n)
 	for (size_t i = 0; i < vport->nr_networks; i++)
 		if (!vport->networks[i].vlan)
 			return NULL;
-	if (n != vport->nr_networks)
+	if (n != vport->nr_networks || vport_is_machine(vport))
 		return NULL;
 	return POLICY_DEFAULT_NETWORK;
 }
@@ -62,7 +62,7 @@ static void index_networks(struct vport_bitmaps *vports, size_t vport)
 	struct policy_network buffer;
 	const char *name;
 
-	if (!vports->items[vport].nr_networks)
+	if (!vports->items[vport].nr_networks && !vport_is_machine(&vports->items[vport]))
 		index_tag(vports, "=" POLICY_DEFAULT_NETWORK, vport);
 	else
 		for (size_t n = 0; (name = nth_network(&vports->items[vport], n)); n++) {
@@ -86,6 +86,7 @@ const struct policy_vport *vport_bitmaps_init(struct vport_bitmaps *vports, stru
 		.nr = nr,
 		.words = (nr + 63) / 64,
 		.groups = arena_new(arena, uint64_t *, policy->groups.nr),
+		.real = arena_new(arena, uint64_t, (nr + 63) / 64),
 	};
 	for (size_t i = 0; i < nr; i++) {
 		const struct policy_vport *vport = &items[i];
@@ -95,6 +96,8 @@ const struct policy_vport *vport_bitmaps_init(struct vport_bitmaps *vports, stru
 		    strcmp(vport->name, POLICY_AMBIGUOUS_NAME) != 0)
 			return vport;
 		index_networks(vports, i);
+		if (!vport_is_machine(vport))
+			bitmap_set(vports->real, i);
 		vports->aliases |= strchr(vport->name, POLICY_ALIAS) != NULL;
 		for (size_t j = 0; j < vport->nr_tags; j++) {
 			const struct policy_tag *tag = &vport->tags[j];
@@ -142,6 +145,8 @@ static bool name_matches(const char *pattern, const char *name, struct meter *me
 	const char *alias = strchr(name, POLICY_ALIAS);
 	char plain[DFW_VPORT_NAME_LEN];
 
+	if (name_is_machine(name) != name_is_machine(pattern))
+		return false;
 	if (alias)
 		snprintf(plain, sizeof(plain), "%.*s", (int)(alias - name), name);
 	return pattern_matches(pattern, alias ? plain : name, meter);
@@ -379,8 +384,11 @@ const uint64_t *vport_bitmap_of(struct vport_bitmaps *vports, const struct opera
 
 void vport_bitmaps_add(struct vport_bitmaps *vports, const struct operand *operand, uint64_t *bits)
 {
-	if (operand->kind == OPERAND_ANY || operand->kind == OPERAND_ANY_VPORT) {
+	if (operand->kind == OPERAND_ANY || operand->with_machines) {
 		memset(bits, 0xff, vports->words * sizeof(*bits));
+	} else if (operand->kind == OPERAND_ANY_VPORT) {
+		for (size_t word = 0; word < vports->words; word++)
+			bits[word] |= vports->real[word];
 	} else if (operand->kind != OPERAND_PREFIX) {
 		const uint64_t *more = vport_bitmap_of(vports, operand);
 
@@ -441,8 +449,9 @@ static bool operand_selects(const struct vport_query *query, const struct operan
 {
 	switch (operand->kind) {
 	case OPERAND_ANY:
-	case OPERAND_ANY_VPORT:
 		return true;
+	case OPERAND_ANY_VPORT:
+		return operand->with_machines || !vport_is_machine(query->vport);
 	case OPERAND_VPORT:
 		return name_matches(operand->pattern, query->vport->name, NULL);
 	case OPERAND_NETWORK:

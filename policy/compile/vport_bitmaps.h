@@ -14,6 +14,7 @@ struct vport_bitmaps {
 	struct arena *arena;
 	const struct policy_vport *items;
 	size_t nr;
+	uint64_t *real;		   /* the bitmap of those that are no machines outside */
 	size_t words;		   /* the length of a bitmap, in 64-bit words */
 	struct hash_table by_name; /* name -> policy_vport */
 	/* maps "key", "key=value" and "=network" to the vports with that tag or network */

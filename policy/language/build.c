@@ -333,15 +333,19 @@ void build_fqdn(struct parser *parser, const struct place *place, const char *te
 void build_pattern(struct parser *parser, const struct place *place, const char *pattern,
 		   struct operand *operand)
 {
+	const char *name = pattern;
+
+	if (name_is_machine(pattern))
+		name += strlen(POLICY_MACHINE);
 	operand->kind = OPERAND_VPORT;
 	operand->place = *place;
 	operand->pattern = pattern;
-	if (pattern[strspn(pattern, ALPHANUMERIC "._-:*?")])
+	if (name[strspn(name, ALPHANUMERIC "._-:*?")])
 		parser_error(parser, place,
 			     "'" SHORT_WORD "' names no vport, it must be letters, digits and . _ "
 			     "- : with * for any letters and ? for one",
 			     pattern);
-	else if (!*pattern || strlen(pattern) >= DFW_VPORT_NAME_LEN)
+	else if (!*name || strlen(pattern) >= DFW_VPORT_NAME_LEN)
 		parser_error(parser, place, "the name of a vport is 1 to %d letters long",
 			     DFW_VPORT_NAME_LEN - 1);
 }

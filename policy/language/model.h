@@ -114,6 +114,7 @@ struct address_range {
 struct operand {
 	enum operand_kind kind;
 	bool negated;
+	bool with_machines;   /* OPERAND_ANY_VPORT: it means machines outside, too */
 	uint32_t prefix_bits; /* OPERAND_PREFIX: the prefix length, out of 128 */
 	/* OPERAND_PREFIX: a host name, or NULL. `address` is then the pseudo-address that
 	 * represents the name in the tables, see <dfw/name.h>. */

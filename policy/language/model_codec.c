@@ -211,7 +211,9 @@ static void code_operand(struct model_codec *model, struct operand *operand)
 	code_place(model, &operand->place);
 	switch (operand->kind) {
 	case OPERAND_ANY:
+		break;
 	case OPERAND_ANY_VPORT:
+		codec_bool(codec, operand->with_machines);
 		break;
 	case OPERAND_PREFIX:
 		if (codec_optional(codec, operand->range)) {

@@ -634,6 +634,14 @@ static bool names_resolver(const struct rule *rule)
 	return has_destination;
 }
 
+/* A comparison selects by tags, which machines outside have too. */
+static void include_machines(const struct rule *rule, struct operand_list *end)
+{
+	list_for_each (operand, end)
+		if (operand->kind == OPERAND_ANY_VPORT)
+			operand->with_machines = rule_compares(rule);
+}
+
 static void resolve_rule(struct resolver *resolver, struct rule *rule)
 {
 	struct parser *parser = resolver->parser;
@@ -645,6 +653,8 @@ static void resolve_rule(struct resolver *resolver, struct rule *rule)
 	check_names(resolver, rule, &rule->to);
 	check_applied_to(resolver, &rule->applied_to);
 	check_comparison(resolver, rule);
+	include_machines(rule, &rule->from);
+	include_machines(rule, &rule->to);
 	resolve_services(resolver, rule);
 	rule->resolver = !rule->disabled && names_resolver(rule);
 	if (rule->server_name)
@@ -670,6 +680,8 @@ static void resolve_assertion(struct resolver *resolver, struct rule *assertion)
 	check_names(resolver, assertion, &assertion->from);
 	check_names(resolver, assertion, &assertion->to);
 	check_comparison(resolver, assertion);
+	include_machines(assertion, &assertion->from);
+	include_machines(assertion, &assertion->to);
 	resolve_services(resolver, assertion);
 	if (assertion->names)
 		parser_error(resolver->parser, &assertion->place,

@@ -1332,6 +1332,8 @@ static const struct {
 	{"members-add members-del change-publish policy-publish policy-write stage-prepare "
 	 "stage-finish apply-here migrate-begin cluster-log-append host-flow-kill leave-now",
 	 "a drawn operation makes it as one of its own steps"},
+	{"machine-add machine-set machine-del machine-apply machine-write machine-publish",
+	 "it changes only the machines that it names; see world_machines.c"},
 	{"policy-edit", "it writes as policy-apply does"},
 	{"capture token-add token-revoke token-store token-drop vport-grant vport-confirm",
 	 "it takes no denial away"},

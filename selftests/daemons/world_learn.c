@@ -429,6 +429,16 @@ static void test_sources(void)
 		has[1][122] = false;
 		CHECK(takes(2, 122));
 	}
+	TEST("the address of a machine outside is learned from a lease, but not from its use")
+	{
+		begin("", "");
+		CHECK(does("machine add nas --ip 10.77.0.123"));
+		CHECK(!takes(1, 123) && has_logged("it belongs to machine/nas"));
+		CHECK(leases(123, 5));
+		live(1000);
+		CHECK(owns(1, 123) && fails("status", 1, "machine nas: vport vm1 has 10.77.0.123"));
+		CHECK(does("machine del nas"));
+	}
 	TEST("without guard-address, a forged lease gives a VM no address")
 	{
 		begin("guard-address off", "");

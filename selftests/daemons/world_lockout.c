@@ -36,6 +36,7 @@ static const struct site {
 	{"no write ends ssh from anywhere", SSH("any"), DESK, NULL},
 	{"no write ends ssh from a group's member", SSH("admins, 192.0.2.0/24"), DESK, "admins"},
 	{"no write ends ssh from a jump host", SSH("tag role=jump"), JUMP_VM, NULL},
+	{"no write ends ssh from a machine outside", SSH("tag role=desk"), DESK, NULL},
 	{"no write cuts a management address off", SSH("192.0.2.0/24"), DESK, "dfw-management"},
 };
 
@@ -83,6 +84,11 @@ static const struct example {
 	{"vport-apply", "'vports':[],'prune':true"},
 	{"vport-apply", "'vports':[{" JUMP_VPORT ",'host':'h1'}]"},
 	{"vport-apply", "'vports':[{'name':'hv0','type':'host','dev':'m0','ips':['10.77.0.1']}]"},
+	{"machine-add", "'name':'guest','ips':['10.77.0.202'],'tags':{'role':'guest'}"},
+	{"machine-set", "'name':'pc','tags':{'role':'guest'}"},
+	{"machine-set", "'name':'pc','ips':['10.77.0.201']"},
+	{"machine-del", "'name':'pc'"},
+	{"machine-apply", "'machines':[{'name':'pc','ips':['10.77.0.200'],'network':'other'}]"},
 	{"quarantine", "'name':'jump'"},
 	{"quarantine", "'name':'hv1'"},
 	{"unquarantine", "'name':'jump'"},
@@ -113,7 +119,7 @@ static const char *const without_examples[] = {
 	/* Steps of operations that have examples. */
 	"members-add", "members-del", "change-publish", "policy-publish", "policy-write",
 	"stage-prepare", "stage-finish", "apply-here", "vport-remove", "migrate-begin",
-	"cluster-log-append", "host-flow-kill",
+	"cluster-log-append", "host-flow-kill", "machine-write", "machine-publish",
 	/* These deny no packet. */
 	"token-add", "token-revoke", "token-store", "token-drop", "shutdown", "dfwd-exit",
 	"follower-forget",
@@ -239,6 +245,8 @@ static void set_up(const struct site *site)
 	      does("policy apply --force=lockout " POLICY_FILE " --wait"));
 	for (size_t i = 0; i < ARRAY_SIZE(groups); i++)
 		empty_group(groups[i]);
+	CHECK(say(call("machine-apply", "'force':['lockout'],'machines':[{'name':'pc','network':'',"
+					"'ips':['10.77.0.200'],'tags':{'role':'desk'}}]")));
 	if (site->group)
 		CHECK(say(ctl("group add %s 10.77.0.200", site->group)));
 	for (int i = 0; i < HOSTS; i++) {

@@ -52,6 +52,11 @@ scenario() {
     changes vport set vm3 --tag app=other
     changes vport set vm3 --ip -10.1.1.1
     changes vport set nosuch --tag a=b
+    changes machine add nas1 --ip 192.0.2.50 --tag role=nas
+    changes machine set nas1 --tag +app=web
+    reads machine list
+    reads machine show nas1
+    changes machine del nas1
     reads group show web
     sends
     ONLY="map(del($OF_OWNER, $OF_CLUSTER))" reads vport list

@@ -45,6 +45,14 @@ static const struct right rights[] = {
 	{.operation = "vport-del"},
 	{.operation = "vport-grant"},
 
+	/* Machines outside. Editors neither see nor change them. */
+	{.operation = "machine-list"},
+	{.operation = "machine-show"},
+	{.operation = "machine-add"},
+	{.operation = "machine-set"},
+	{.operation = "machine-del"},
+	{.operation = "machine-apply"},
+
 	/* Groups */
 	{.operation = "group-add", .editor = true, .changes_tiers = true},
 	{.operation = "group-del", .editor = true, .changes_tiers = true},

@@ -494,6 +494,8 @@ bool scope_has_vport(const struct scope *scope, const char *name)
 
 bool scope_hides_vport(const struct scope *scope, const char *name)
 {
+	if (name_is_machine(name))
+		return true;
 	return !scope_has_vport(scope, name) && store_count_named(scope->db, name) != 0;
 }
 

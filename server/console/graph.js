@@ -45,6 +45,7 @@ export function graphOf(rows, by, vports = [], idle = false, groups = new Map())
     const id = nodeId(end);
     if (!nodes.has(id)) nodes.set(id, {...end, id, rows: [], members: [], spellings: new Map()});
     const {spellings} = nodes.get(id);
+    if (end.machines) nodes.get(id).machines = end.machines;
     spellings.set(end.name, spellings.get(end.name) ?? end.vms ?? end.vports);
     return nodes.get(id);
   };
@@ -163,8 +164,11 @@ const KINDS = {
   outside: 'other addresses',
 };
 
-export function kindOf({gone, addresses, kind, vms}) {
+export function kindOf({gone, addresses, kind, vms, machines}) {
   if (gone) return 'deleted VM';
+  if (machines && vms) return `${count(vms, 'VM')}, ${number(machines)} outside`;
+  if (machines && kind === 'vport') return 'machine outside';
+  if (machines) return `${count(machines, 'machine')} outside`;
   if (addresses?.size === 1) return [...addresses][0];
   if (addresses) return `${number(addresses.size)} addresses`;
   return kind !== 'vport' && vms ? count(vms, 'VM') : KINDS[kind];

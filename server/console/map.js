@@ -351,7 +351,8 @@ function suggest({ago_ms, before_ms, sum_by, tag, addr, ends: [filter] = []}, en
 // If the cards are the groups of policy-suggest, `grouped` has all `vports`, and in `filtered` the
 // members of a group that the filter names.
 function selection(chosen, question, allVms, grouped) {
-  const inside = chosen.filter(node => node.inside && !node.gone);
+  const hasVms = node => node.vms || !node.machines;
+  const inside = chosen.filter(node => node.inside && !node.gone && hasVms(node));
   const [first] = chosen;
   const rows = [...new Set(chosen.flatMap(node => node.rows))];
   const name = node => h('button.name', {onClick: event => choose(node.id, event)}, node.name);
@@ -411,6 +412,8 @@ function selection(chosen, question, allVms, grouped) {
           to({view: 'vms', find: tag || first.name}, 'VMs'),
         ],
     ),
+    chosen.some(node => node.machines) &&
+      note('warn', "A machine outside has no vport, so only its peers' ends are filtered."),
     chosen.length === 1 && first.addresses && h('p', some([...first.addresses], 20)),
     chosen.length === 1 &&
       first.kind === 'tag' &&

@@ -30,6 +30,8 @@ static const char *decisions_error(const struct syncd *d)
 		return d->group_changes.error;
 	if (d->tokens.error[0])
 		return d->tokens.error;
+	if (d->machines.error[0])
+		return d->machines.error;
 	if (d->log.error[0])
 		return d->log.error;
 	return NULL;
@@ -99,6 +101,7 @@ static int report_host(struct syncd *d, struct control_call *call, struct arena 
 		.active = info.active.number,
 		.object = digest_format(&info.active.object, object),
 		.head = digest_format(&info.head, head),
+		.knows_machines = true,
 		.flipped = d->generations.flipped,
 		.flipped_ago_us = generations_flipped_ago_us(d),
 		.clock_ms = (int64_t)event_time_us(monotonic_ns()) / 1000,

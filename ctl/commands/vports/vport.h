@@ -13,6 +13,9 @@
 /* Builds the arguments of vport-add from the options of `vport add`. Prints any error. */
 enum exit_status vport_arguments(const struct invocation *call, json_t *arguments);
 
+/* Sets "tags" or "tag_changes" in the arguments, from the options --tag. Prints any error. */
+enum exit_status vport_take_tags(const struct invocation *call, json_t *arguments);
+
 /* Parses each line of `text` like `vport add`, and appends it to `vports` for the request
  * vport-apply. Modifies `text`. Error messages name `file`. */
 enum exit_status vport_lines(const char *file, char *text, json_t *vports);

@@ -74,7 +74,7 @@ static enum exit_status take_tag(const char *text, json_t *tags)
 	return input_error("--tag: '%s' is not UTF-8 text", text);
 }
 
-static enum exit_status take_tags(const struct invocation *call, json_t *arguments)
+enum exit_status vport_take_tags(const struct invocation *call, json_t *arguments)
 {
 	_cleanup_json_ json_t *plain = json_object(), *changes = json_object();
 	enum exit_status status = EXIT_DONE;
@@ -109,7 +109,7 @@ static enum exit_status take_field(const struct invocation *call, const struct v
 	if (!text)
 		return EXIT_DONE;
 	if (!field->kind)
-		return take_tags(call, arguments);
+		return vport_take_tags(call, arguments);
 	if (field->max || field->kind->set)
 		return take_list(call, field, arguments);
 	if (json_object_set_new(arguments, field->key, value_json(field, text)) == 0)

@@ -5,6 +5,7 @@
  * allow. Vports conflict only within one address space ("space"). */
 #include "common/base/addr.h"
 #include "libdfw/model/vports/claims.h"
+#include "libdfw/model/vports/machines.h"
 #include "common/encoding/codec_text.h"
 #include "common/base/dict.h"
 #include "libdfw/model/policy/inventory.h"
@@ -39,7 +40,7 @@ static bool reaches_into(const struct candidate *other, const struct policy_pref
 {
 	const struct policy_vport *vport = other->vport;
 
-	if (other->liveness == LIVENESS_ENDED || other->blocked)
+	if (other->liveness == LIVENESS_ENDED || other->blocked || vport_is_machine(vport))
 		return false;
 	for (size_t i = 0; i < vport->nr_addresses; i++)
 		if (prefix_has(&prefix->address, prefix->bits, &vport->addresses[i]))
@@ -121,6 +122,43 @@ static int resolve_prefixes(struct listing *listing, struct policy_prefix *kept)
 	return 0;
 }
 
+/* Takes from the machines outside those addresses that lie in a prefix which counts for a vport. */
+static void yield_prefix(struct listing *listing, const struct candidate *owner,
+			 const struct policy_prefix *prefix)
+{
+	for (size_t i = 0; i < listing->nr_candidates; i++) {
+		struct candidate *other = &listing->candidates[i];
+
+		if (vport_is_machine(other->vport) && vports_meet(other->vport, owner->vport))
+			candidate_yield_prefix(other, owner, prefix);
+	}
+}
+
+static void yield_prefixes(struct listing *listing)
+{
+	for (size_t i = 0; i < listing->nr_candidates; i++) {
+		const struct candidate *owner = &listing->candidates[i];
+
+		if (owner->liveness == LIVENESS_ENDED)
+			continue;
+		for (size_t k = 0; k < owner->vport->nr_prefixes; k++)
+			if (owner->vport->prefixes[k].bits < DFW_ADDR_BITS)
+				yield_prefix(listing, owner, &owner->vport->prefixes[k]);
+	}
+}
+
+static struct candidate remote_candidate(struct remote_vport *vport)
+{
+	return (struct candidate){.remote = vport,
+				  .entry = vport_is_machine(&vport->vport) ? NULL : vport,
+				  .uuid = vport->uuid,
+				  .share = vport->share,
+				  .vm = json_text(vport->json, "vm"),
+				  .epoch = vport->epoch,
+				  .nr_learned = vport->vport.nr_learned,
+				  .liveness = vport->liveness};
+}
+
 /* Prepares a local vport for conflict resolution. A migrating vport is also in the remote list, as
  * `twin`. It counts as having a device if either host has one. */
 static struct candidate local_candidate(const struct vport_spec *spec, struct remote_vport *twin)
@@ -146,9 +184,11 @@ static struct candidate local_candidate(const struct vport_spec *spec, struct re
 static int list_candidates(struct listing *listing, const struct vport_spec *const *specs,
 			   size_t nr_specs, const struct remote_vports *remote)
 {
+	const size_t nr_machines = machine_set_size(remote->machines);
+	const size_t capacity = nr_specs + remote->nr + nr_machines + 1;
 	_cleanup_free_ bool *moves = calloc(remote->nr + 1, sizeof(*moves));
-	struct policy_vport *vports = calloc(nr_specs + remote->nr + 1, sizeof(*vports));
-	struct candidate *candidates = calloc(nr_specs + remote->nr + 1, sizeof(*candidates));
+	struct policy_vport *vports = calloc(capacity, sizeof(*vports));
+	struct candidate *candidates = calloc(capacity, sizeof(*candidates));
 	size_t nr;
 
 	*listing = (struct listing){.vports = vports, .candidates = candidates};
@@ -168,15 +208,11 @@ static int list_candidates(struct listing *listing, const struct vport_spec *con
 		if (moves[i])
 			continue;
 		vports[nr] = vport->vport;
-		candidates[nr++] = (struct candidate){.remote = vport,
-						      .entry = vport,
-						      .uuid = vport->uuid,
-						      .share = vport->share,
-						      .vm = json_text(vport->json, "vm"),
-						      .vm_id = json_text(vport->json, "vm_id"),
-						      .epoch = vport->epoch,
-						      .nr_learned = vport->vport.nr_learned,
-						      .liveness = vport->liveness};
+		candidates[nr++] = remote_candidate(vport);
+	}
+	for (size_t i = 0; i < nr_machines; i++) {
+		vports[nr] = remote->machines->vports.items[i]->vport;
+		candidates[nr++] = remote_candidate(remote->machines->vports.items[i]);
 	}
 	listing->nr = listing->nr_candidates = nr;
 	return 0;
@@ -261,6 +297,8 @@ static int resolve_listing(struct listing *listing, const struct policy *policy,
 		}
 	if (r >= 0 && nr_prefixes)
 		r = resolve_prefixes(listing, prefixes);
+	if (r >= 0)
+		yield_prefixes(listing);
 	add_ambiguous(listing, ambiguous, nr_ambiguous);
 	if (r < 0)
 		return r;
@@ -388,7 +426,7 @@ static int resolve_inventory(const struct inventory *inventory, const struct pol
 	const int r = resolve_listing(&listing, policy, least);
 
 	for (size_t i = 0; i < listing.nr_candidates; i++)
-		listing.vports[i].here = true;
+		listing.vports[i].here = !vport_is_machine(&listing.vports[i]);
 	*vports = TAKE_PTR(listing.vports);
 	*nr = listing.nr;
 	return r;
@@ -429,6 +467,8 @@ struct vm_nic inventory_nic(struct arena *arena, const struct inventory *invento
 				   .vm = listing->candidates[i].vm,
 				   .vm_id = listing->candidates[i].vm_id};
 
+	if (name_is_machine(nic.vport))
+		return (struct vm_nic){nic.vport, nic.vport, nic.vport, .vm_id = nic.vport};
 	return vm_nic_complete(arena, nic);
 }
 

@@ -33,10 +33,10 @@ struct listing {
 /* Frees the contents. This is safe on a zero-initialised struct. */
 void listing_free(struct listing *listing);
 
-/* Lists the vports of a policy: the `nr_specs` of this host, then those of other hosts, and last a
- * vport for each ambiguous address or prefix (claims.h). A vport keeps a prefix only if no
- * other vport overlaps it. The listing points into the specs and into `remote`. Returns 0 or
- * -ENOMEM. Call listing_free() in both cases. */
+/* Lists the vports of a policy: the `nr_specs` of this host, then those of other hosts, the
+ * machines outside, and last a vport for each ambiguous address or prefix (claims.h). A vport keeps
+ * a prefix only if no other vport overlaps it. The listing points into the specs and into `remote`.
+ * Returns 0 or -ENOMEM. Call listing_free() in both cases. */
 int inventory_list(struct listing *listing, const struct policy *policy,
 		   const struct vport_spec *const *specs, size_t nr_specs,
 		   struct remote_vports *remote);

@@ -46,7 +46,8 @@ static void note_loss(struct candidate *loser, enum claim_loss loss,
 
 /* How strong a vport's claim to a name or an address is. The highest rank wins. */
 enum rank {
-	RANK_ENDED, /* the vport was removed */
+	RANK_ENDED,   /* the vport was removed */
+	RANK_MACHINE, /* a machine outside never takes the address of a vport */
 	RANK_VM_STOPPED,
 	RANK_DUPLICATE, /* the cluster log says that another VM had it first */
 	RANK_STALE,	/* learned on a host that has died since */
@@ -63,6 +64,8 @@ enum rank {
 /* Returns the rank of the vport's name and configured addresses, or of its learned addresses. */
 static enum rank rank_of(const struct candidate *candidate, bool learned)
 {
+	if (vport_is_machine(candidate->vport))
+		return RANK_MACHINE;
 	if (candidate->liveness == LIVENESS_ENDED)
 		return RANK_ENDED;
 	if (candidate->liveness == LIVENESS_VM_STOPPED)
@@ -86,7 +89,7 @@ static enum rank rank_of(const struct candidate *candidate, bool learned)
 static void note_conflicts(const struct candidate *winner, enum rank won,
 			   const struct candidate *loser, enum rank lost)
 {
-	if (winner->entry)
+	if (winner->entry && lost != RANK_MACHINE)
 		winner->entry->seems_duplicate |= winner->entry->duplicate_claim;
 	if (loser->entry && !(winner->remote && winner->remote->lost))
 		loser->entry->seems_duplicate |=
@@ -560,6 +563,19 @@ int claims_resolve(struct candidate *candidates, size_t nr, struct space_address
 	return resolve_contested(contested, nr_contested, ambiguous, nr_ambiguous);
 }
 
+void candidate_yield_prefix(struct candidate *machine, const struct candidate *owner,
+			    const struct policy_prefix *prefix)
+{
+	struct policy_vport *vport = machine->vport;
+
+	for (size_t i = 0; i < vport->nr_addresses; i++) {
+		if (!prefix_has(&prefix->address, prefix->bits, &vport->addresses[i]))
+			continue;
+		vport->lost_addresses |= 1U << i;
+		note_loss(machine, LOSS_ADDRESS, owner, &vport->addresses[i]);
+	}
+}
+
 /* ---- The outcome ----------------------------------------------------------------------------- */
 
 struct vport_conflict candidate_conflict(const struct candidate *candidate)
@@ -630,4 +646,20 @@ const char *conflict_text(const struct vport_conflict *conflict, const char *hos
 			    "%s counts for vport %s of host %s, and not for this one; change or "
 			    "remove this vport",
 			    text, conflict->vport, host);
+}
+
+const char *conflict_party(const char *name, struct arena *arena)
+{
+	if (name_is_machine(name))
+		return arena_printf(arena, "machine %s", name + strlen(POLICY_MACHINE));
+	return arena_printf(arena, "vport %s", name);
+}
+
+const char *conflict_text_of_machine(const struct vport_conflict *conflict, struct arena *arena)
+{
+	char text[ADDR_TEXT_LEN];
+
+	return arena_printf(arena, "%s has %s too, so that address lacks this machine's tags",
+			    conflict_party(conflict->vport, arena),
+			    addr_format(&conflict->address, text));
 }

@@ -90,6 +90,10 @@ void candidate_check_grant(struct candidate *candidate, const struct policy *pol
 int claims_resolve(struct candidate *candidates, size_t nr, struct space_address *ambiguous,
 		   size_t *nr_ambiguous);
 
+/* Lets a machine outside lose its addresses within a prefix that counts for `owner`. */
+void candidate_yield_prefix(struct candidate *machine, const struct candidate *owner,
+			    const struct policy_prefix *prefix);
+
 /* Returns the duplicates that the cluster log should record: the vports that claim what a running
  * VM had first. In the JSON object, a key is the uuid of such a vport, or the name of a host that
  * has too many to list. The value is always the host's name. NULL: no memory. */
@@ -105,5 +109,9 @@ struct vport_conflict candidate_conflict(const struct candidate *candidate);
  * that of the conflicting vport. */
 const char *conflict_text(const struct vport_conflict *conflict, const char *host,
 			  struct arena *arena);
+/* Likewise for a machine outside that has lost an address. */
+const char *conflict_text_of_machine(const struct vport_conflict *conflict, struct arena *arena);
+/* Returns "vport NAME" or "machine NAME" for a name of struct policy_vport. */
+const char *conflict_party(const char *name, struct arena *arena);
 
 #endif

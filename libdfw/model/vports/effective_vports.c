@@ -8,6 +8,7 @@
 #include "common/base/addr.h"
 #include "libdfw/model/vports/claims.h"
 #include "libdfw/model/vports/effective_vports.h"
+#include "libdfw/model/vports/machines.h"
 
 enum holder { HOLDER_HERE, HOLDER_REMOTE, HOLDER_NONE /* an ambiguous address or prefix */ };
 
@@ -246,7 +247,8 @@ static bool is_witness(const struct effective_vport *other, const struct claim_s
 	const struct claim_key *key = &search->key, *found = search->found;
 
 	return key->bits < DFW_ADDR_BITS && other != key->owner && !other->lost &&
-	       !other->vport.ambiguous && other->reach == REACH_FAR &&
+	       !other->vport.ambiguous && !vport_is_machine(&other->vport) &&
+	       other->reach == REACH_FAR &&
 	       (prefix_has(&key->value, key->bits, &found->value) ||
 		(found->bits < DFW_ADDR_BITS &&
 		 prefix_has(&found->value, found->bits, &key->value)));
@@ -285,12 +287,14 @@ static const struct vport_spec *add_local(const struct walk *walk, const char *n
 	return spec;
 }
 
-/* Like add_local(), for another host's vport. */
+/* Like add_local(), for another host's vport or a machine outside. */
 static const struct remote_vport *add_remote(const struct walk *walk, const uint8_t uuid[16])
 {
 	struct remote_vport *vport = remote_vports_find(walk->change->remote, uuid);
 	struct remote_vports *some = &walk->resolution->remote;
 
+	if (!vport)
+		vport = machine_set_find(walk->change->remote->machines, uuid);
 	if (!vport)
 		return NULL;
 	if (ARRAY_GROW(&some->list, some->nr, &some->capacity, 8) < 0)

@@ -8,7 +8,7 @@
 #include "common/base/addr.h"
 #include "common/base/json.h"
 #include "common/base/log.h"
-#include "libdfw/model/vports/remote_list.h"
+#include "libdfw/model/vports/machines.h"
 #include "common/base/sorted.h"
 #include "libdfw/model/vports/vport.h"
 
@@ -288,6 +288,7 @@ void remote_vports_free(struct remote_vports *remote)
 		remote_vport_free(remote, remote->list[i]);
 	dict_clear(&remote->unresolved);
 	dict_clear(&remote->unsaved);
+	machine_set_free(remote->machines);
 	free(remote->list);
 	*remote = (struct remote_vports){};
 }

@@ -15,6 +15,7 @@
 #include "policy/policy.h"
 #include "common/base/uuid.h"
 
+struct machine_set;
 struct vport_spec;
 
 /* How long a vport without a device keeps its addresses in the policy's groups. A VM that migrates
@@ -75,6 +76,8 @@ struct remote_vports {
 	uint64_t fresh_ns;  /* the `fresh_ns` to give to vports that arrive with new claims */
 	bool any_duplicate; /* false if no vport has `seems_duplicate`, which saves a scan */
 	struct claim_index index;
+	/* The machines outside, or NULL. Their changes are noted in `unresolved`, too. */
+	struct machine_set *machines;
 	bool unknown; /* the saved list was damaged, so any address may belong to a missing vport */
 	/* The uuids whose changes have not reached the kernel yet. Unless `tracks_changes`, any
 	 * other vport may have changed too. */

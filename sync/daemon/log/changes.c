@@ -97,6 +97,8 @@ static int check_progress(struct syncd *d, struct change_waiter *waiter)
 	}
 	if (r == 0 && awaited->tokens)
 		r = tokens_progress(d);
+	if (r == 0 && awaited->machines)
+		r = machine_log_progress(d);
 	if (r == 0 && awaited->published.entry)
 		r = cluster_log_check_saved(d);
 	if (r == -EINPROGRESS && !dfwd_connected(d))
@@ -128,6 +130,7 @@ void changes_turn(struct syncd *d)
 	quarantine_log_turn(d);
 	quarantine_tags_turn(d);
 	tokens_turn(d);
+	machine_log_turn(d);
 	while (*link) {
 		const int r = check_progress(d, *link);
 
@@ -148,4 +151,5 @@ void changes_stop(struct syncd *d)
 	group_changes_stop(d);
 	quarantine_log_stop(d);
 	d->tokens = (struct token_delivery){};
+	d->machines = (struct machine_delivery){};
 }

@@ -178,6 +178,7 @@ void generations_start(struct syncd *d)
 	sync_policy_realised(d->cluster.sync, d->loop.now_ms, &d->generations.enforced);
 	d->group_changes.repeat = true;
 	d->tokens.saved = 0;
+	d->machines.saved = 0;
 	d->quarantines.is_told = false;
 }
 

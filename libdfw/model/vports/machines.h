@@ -1,0 +1,83 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_MACHINES_H
+#define DFW_MACHINES_H
+
+/*
+ * A machine outside has a name, addresses and tags, but no vport. Every host has all of them.
+ *
+ * The compiler gets each as a vport that is on no host, under the name "machine/NAME", which no
+ * real vport can have. So its addresses join groups, and lose conflicts, by the same code as those
+ * of other hosts' vports. See "Machines outside" in docs/design.md.
+ */
+
+#include "libdfw/model/vports/remote_list.h"
+
+#define MACHINES_MAX	  10000
+#define MACHINE_MAX_BYTES 2048 /* as JSON; so all of them fit into one request to dfwd */
+#define MACHINE_NAME_MAX  (DFW_VPORT_NAME_LEN - sizeof(POLICY_MACHINE))
+
+#define MACHINE_FIELDS(F)                                                                   \
+	F(string, name, VIEWER, "its name", .required = true)                               \
+	F(string_list, ips, VIEWER, "its IP addresses", .required = true)                   \
+	F(optional_string, network, VIEWER, "its network, if it is not in the default one", \
+	  .omit_empty = true)                                                               \
+	F(string_map, tags, VIEWER, "its tags", .omit_empty = true)
+RECORD_DECLARE(machine, MACHINE_FIELDS);
+
+#define MACHINE_CHANGE_FIELDS(F)                                          \
+	F(string, name, VIEWER, "name of the machine", .required = true)  \
+	F(optional_machine, before, VIEWER, "as it was; null: it is new") \
+	F(optional_machine, after, VIEWER, "as it is now; null: it is deleted")
+RECORD_DECLARE(machine_change, MACHINE_CHANGE_FIELDS);
+
+/* Returns 0, or -EINVAL by fail() with the machine's name. */
+int machine_check(const struct machine *machine);
+/* Returns a name without its optional prefix POLICY_MACHINE. */
+const char *machine_plain_name(const char *name);
+/* Returns an address in its canonical spelling. Any other text is left for machine_check(). */
+const char *machine_spell_address(struct arena *arena, const char *text);
+/* Derives the uuid under which the machine's conflicts are stored. */
+void machine_uuid(const char *name, uint8_t uuid[16]);
+/* Returns a valid machine as the compiler sees it. It points into the record and the arena. */
+struct policy_vport machine_as_vport(struct arena *arena, const struct machine *machine);
+
+/* Returns the machine of this name in a list that is sorted by name, or NULL. */
+const struct machine *machine_list_find(const struct machine_list *list, const char *name);
+/* Returns the list after the changes, sorted by name. It shares the strings of both. */
+struct machine_list machine_list_after(struct arena *arena, const struct machine_list *list,
+				       const struct machine_change_list *changes);
+/* Returns the changes between two lists that are sorted by name. They point into the lists. */
+struct machine_change_list machine_list_compare(struct arena *arena,
+						const struct machine_list *before,
+						const struct machine_list *after);
+
+/* All machines, as dfwd keeps them. A set does not change, but is replaced. */
+struct machine_set {
+	struct machine_list records;	       /* sorted by name */
+	LIST_OF(struct remote_vport *) vports; /* in the same order; they have no JSON */
+	struct claim_index index;
+	struct arena arena;
+};
+
+/* Returns a set with copies of the machines, which must be valid and sorted by name. */
+struct machine_set *machine_set_new(const struct machine_list *list);
+/* Frees the set, which may be NULL. */
+void machine_set_free(struct machine_set *set);
+/* For _cleanup_machine_set_. */
+static inline void machine_set_cleanup(struct machine_set **set)
+{
+	machine_set_free(*set);
+}
+#define _cleanup_machine_set_ _cleanup_(machine_set_cleanup)
+
+/* The following functions take NULL for an empty set. */
+
+/* Returns the number of machines. */
+size_t machine_set_size(const struct machine_set *set);
+/* Returns the machine with this uuid, or NULL. */
+struct remote_vport *machine_set_find(const struct machine_set *set, const uint8_t uuid[16]);
+/* Returns a machine that lists the address in this address space, or NULL. */
+const struct remote_vport *machine_set_owner(const struct machine_set *set, uint64_t space,
+					     const struct dfw_addr *address);
+
+#endif

@@ -1,0 +1,273 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Lists, adds, changes and deletes the machines outside. */
+#include "ops/vports/machines.h"
+#include "libdfw/control/audit_log.h"
+#include "libdfw/store/machines.h"
+#include "libdfw/store/vports.h"
+#include "ops/cluster/cluster_records.h"
+#include "ops/rpc/instance.h"
+
+#define SPREAD_MS 5000 /* how long to wait for a change to reach the hosts */
+
+ENUM_DEFINE(machine_action, [MACHINE_PUT] = "put", [MACHINE_ADD] = "add", [MACHINE_SET] = "set",
+	    [MACHINE_DEL] = "del");
+RECORD_DEFINE(machine_info, MACHINE_INFO_FIELDS);
+RECORD_DEFINE(machine_query, MACHINE_QUERY_FIELDS);
+RECORD_DEFINE(machine_settings, MACHINE_SETTINGS_FIELDS);
+RECORD_DEFINE(machine_edit, MACHINE_EDIT_FIELDS);
+RECORD_DEFINE(machine_options, MACHINE_OPTIONS_FIELDS);
+RECORD_DEFINE(machine_apply_arguments, MACHINE_APPLY_ARGUMENTS_FIELDS);
+RECORD_DEFINE(machine_set_arguments, MACHINE_SET_ARGUMENTS_FIELDS);
+RECORD_DEFINE(machine_del_arguments, MACHINE_DEL_ARGUMENTS_FIELDS);
+RECORD_DEFINE(machine_outcome, MACHINE_OUTCOME_FIELDS);
+RECORD_DEFINE(machine_changes, MACHINE_CHANGES_FIELDS);
+RECORD_DEFINE(all_machines, ALL_MACHINES_FIELDS);
+
+/* ---- machine-list, machine-show -------------------------------------------------------------- */
+
+static int list_machines(const struct dfw_context *context, struct arena *arena,
+			 const struct empty *arguments, struct machine_info_list *result)
+{
+	_cleanup_db_ struct db *db = NULL;
+	struct machine_list machines;
+	int r = instance_check_state(context->instance);
+
+	(void)arguments;
+	if (r == 0)
+		r = store_open_vports(context->instance, &db);
+	if (r == 0)
+		r = saved_machines_read(db, arena, &machines);
+	if (r < 0)
+		return r;
+	list_for_each (machine, &machines) {
+		struct machine_info *info = list_push(arena, result);
+		struct vport_conflict *conflict;
+
+		info->machine = *machine;
+		r = saved_machine_conflict(db, machine->name, arena, &conflict);
+		if (r < 0)
+			return r;
+		if (conflict)
+			info->conflict = conflict_text_of_machine(conflict, arena);
+	}
+	return 0;
+}
+OPERATION_RUNS(machine_list, list_machines);
+
+static int show_machine(const struct dfw_context *context, struct arena *arena,
+			const struct machine_query *arguments, struct machine_info *result)
+{
+	struct machine_info_list all = {};
+	const int r = list_machines(context, arena, NULL, &all);
+
+	if (r < 0)
+		return r;
+	list_for_each (info, &all)
+		if (streq(info->machine.name, machine_plain_name(arguments->name))) {
+			*result = *info;
+			return 0;
+		}
+	return fail_invalid("there is no machine \"%.80s\"", arguments->name);
+}
+OPERATION_RUNS(machine_show, show_machine);
+
+/* ---- Changes --------------------------------------------------------------------------------- */
+
+void machine_changes_audit(struct audited_request *audited,
+			   const struct machine_change_list *changes)
+{
+	_cleanup_json_ json_t *before = json_object(), *after = json_object();
+
+	list_for_each (change, changes) {
+		json_object_set_new(before, change->name,
+				    record_encode(optional_machine, &change->before));
+		json_object_set_new(after, change->name,
+				    record_encode(optional_machine, &change->after));
+		if (!change->before)
+			json_object_del(before, change->name);
+		if (!change->after)
+			json_object_del(after, change->name);
+	}
+	audit_add_changes(audited, before, after);
+}
+
+static bool only_deletes(const struct machine_change_list *changes)
+{
+	list_for_each (change, changes)
+		if (change->after)
+			return false;
+	return true;
+}
+
+/* A host that does not know machines would let pass what a rule by their tags denies. One that does
+ * not answer now is reported by `status` when it returns. */
+static int check_releases(const struct dfw_context *context, struct arena *arena)
+{
+	const struct ask_arguments request = {.command = operation_host.name};
+	struct query_outcome_list outcomes;
+	const int r = operation_invoke(ask, context, arena, &request, &outcomes);
+
+	if (r < 0)
+		return r;
+	list_for_each (outcome, &outcomes) {
+		struct member_report report;
+
+		if (!outcome->answer ||
+		    record_decode(member_report, outcome->answer, arena, &report) < 0)
+			continue;
+		if (!report.knows_machines)
+			return fail_invalid("host %s runs a release that does not know machines "
+					    "outside: upgrade it first; nothing was changed",
+					    outcome->host);
+	}
+	return 0;
+}
+
+static int apply_in_cluster(const struct dfw_context *context, struct arena *arena,
+			    const struct machine_apply_arguments *arguments,
+			    struct machine_outcome *result)
+{
+	struct machine_changes publication = {.who = audit_user(context->user)};
+	struct machine_apply_arguments trial = *arguments;
+	struct awaited_change awaited = {.machines = true};
+	int r;
+
+	trial.options.dry_run = true;
+	r = operation_invoke(machine_write, context, arena, &trial, result);
+	if (r == 0 && !only_deletes(&result->changes))
+		r = check_releases(context, arena);
+	if (r < 0 || arguments->options.dry_run)
+		return r;
+	result->dry_run = false;
+	if (!result->changed)
+		return 0;
+	publication.changes = result->changes;
+	r = operation_invoke(machine_publish, context, arena, &publication, &awaited.published);
+	if (r < 0)
+		return r;
+	wait_for_change(context, awaited, SPREAD_MS);
+	return 0;
+}
+
+static int apply_machines(const struct dfw_context *context, struct arena *arena,
+			  const struct machine_apply_arguments *arguments,
+			  struct machine_outcome *result)
+{
+	if (!in_cluster(context->instance))
+		return operation_invoke(machine_write, context, arena, arguments, result);
+	if (context->local || context->host)
+		return fail_invalid("machines outside are the same on all hosts");
+	return apply_in_cluster(context, arena, arguments, result);
+}
+OPERATION_RUNS(machine_apply, apply_machines);
+
+static int edit_one_machine(const struct dfw_context *context, struct arena *arena,
+			    struct machine_edit edit, struct machine_options options,
+			    struct machine_outcome *result)
+{
+	struct machine_apply_arguments arguments = {.options = options};
+
+	*list_push(arena, &arguments.machines) = edit;
+	return apply_machines(context, arena, &arguments, result);
+}
+
+static int add_machine(const struct dfw_context *context, struct arena *arena,
+		       const struct machine_set_arguments *arguments,
+		       struct machine_outcome *result)
+{
+	const struct machine_edit edit = {arguments->settings, .action = MACHINE_ADD};
+
+	return edit_one_machine(context, arena, edit, arguments->options, result);
+}
+OPERATION_RUNS(machine_add, add_machine);
+
+static int set_machine(const struct dfw_context *context, struct arena *arena,
+		       const struct machine_set_arguments *arguments,
+		       struct machine_outcome *result)
+{
+	const struct machine_edit edit = {arguments->settings, .action = MACHINE_SET};
+
+	return edit_one_machine(context, arena, edit, arguments->options, result);
+}
+OPERATION_RUNS(machine_set, set_machine);
+
+static int delete_machine(const struct dfw_context *context, struct arena *arena,
+			  const struct machine_del_arguments *arguments,
+			  struct machine_outcome *result)
+{
+	const struct machine_edit edit = {.settings.name = arguments->name, .action = MACHINE_DEL};
+
+	return edit_one_machine(context, arena, edit, arguments->options, result);
+}
+OPERATION_RUNS(machine_del, delete_machine);
+
+/* ---- The rows -------------------------------------------------------------------------------- */
+
+const struct operation operation_machine_list = {
+	.name = "machine-list",
+	.signature = signature_of_machine_list,
+	.help = "the machines outside, which have tags but no vport",
+	.run = stub_machine_list,
+};
+
+const struct operation operation_machine_show = {
+	.name = "machine-show",
+	.signature = signature_of_machine_show,
+	.help = "one machine outside",
+	.run = stub_machine_show,
+};
+
+const struct operation operation_machine_add = {
+	.name = "machine-add",
+	.signature = signature_of_machine_add,
+	.help = "give tags to a machine that has no vport",
+	.writes = true,
+	.run = stub_machine_add,
+};
+
+const struct operation operation_machine_set = {
+	.name = "machine-set",
+	.signature = signature_of_machine_set,
+	.help = "change the addresses or tags of a machine outside",
+	.writes = true,
+	.run = stub_machine_set,
+};
+
+const struct operation operation_machine_del = {
+	.name = "machine-del",
+	.signature = signature_of_machine_del,
+	.help = "forget a machine outside",
+	.writes = true,
+	.run = stub_machine_del,
+};
+
+const struct operation operation_machine_apply = {
+	.name = "machine-apply",
+	.signature = signature_of_machine_apply,
+	.help = "add, change and delete several machines outside, all or none",
+	.writes = true,
+	.run = stub_machine_apply,
+};
+
+const struct operation operation_machine_write = {
+	.name = "machine-write",
+	.signature = signature_of_machine_write,
+	.audited_as = "machine-apply",
+	.writes = true,
+	.runner = IN_DFWD,
+};
+
+const struct operation operation_machine_publish = {
+	.name = "machine-publish",
+	.signature = signature_of_machine_publish,
+	.audited_as = "machine-apply",
+	.writes = true,
+	.runner = IN_DFWSYNCD,
+};
+
+const struct operation operation_link_machines = {
+	.name = "link-machines",
+	.signature = signature_of_link_machines,
+	.runner = IN_DFWD,
+	.link_only = true,
+};

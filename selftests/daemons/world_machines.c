@@ -1,0 +1,531 @@
+// SPDX-License-Identifier: GPL-2.0
+/*
+ * Machines outside: on a lone host, in the analyses, and in a cluster whose operator hosts are h0
+ * and h1. Host N has the VM N + 1. Usage: world_machines [SEED]
+ */
+#define PER_PROCESS _Thread_local
+#include "server/access/access.h"
+#include "selftests/daemons/dfwd_forge.h"
+#include "selftests/support/classifier/random.h"
+#include "selftests/support/world/world.h"
+
+#define text(...) arena_printf(&arena, __VA_ARGS__)
+#define BACKUP	  "/etc/dfw/backup"
+#define SPREAD_MS 5000
+#define NAS	  50 /* the last byte of its address */
+
+/* Port 80 is for the storage, 81 for the same application, 82 for vports, and 83 for all but the
+ * lab. 84 is for selectors that must not mean a machine. */
+#define RULES                                                                  \
+	"default in drop\ndefault out allow\ngroup storage { tag role=nas }\n" \
+	"tier base {\nnas: allow in from storage service tcp 80\n"             \
+	"ring: allow from any-vport to any-vport same app service tcp 81\n"    \
+	"vms: allow in from any-vport service tcp 82\n"                        \
+	"lab: drop in from tag role=lab service tcp 83\n"                      \
+	"rest: allow in service tcp 83\n"                                      \
+	"wide: allow in from vport \"*\", network default service tcp 84\n"    \
+	"named: allow in from vport \"machine/nas*\" service tcp 85\n}\n"      \
+	"tier acme applied-to tag app=shop { }\n"
+
+static struct arena arena;
+static int isolated = -1;
+
+static bool are_parted(const char *one, const char *other)
+{
+	return isolated >= 0 &&
+	       (streq(one, hosts[isolated].folder) || streq(other, hosts[isolated].folder));
+}
+
+static bool runs(int h, const char *command)
+{
+	on(h);
+	return does(command);
+}
+
+static bool passes_on(int h, int peer, uint16_t port)
+{
+	on(h);
+	return reaches(peer, h + 1, port);
+}
+
+static bool all_decide(int peer, uint16_t port, bool wanted)
+{
+	for (int h = 0; h < HOSTS; h++)
+		if (passes_on(h, peer, port) != wanted)
+			return false;
+	return true;
+}
+
+static bool adds_idle(const char *name, int number, const char *address)
+{
+	return does(text("vport add %1$s --dev %1$s --mac 02:00:00:00:78:%2$02x --ip %3$s", name,
+			 number, address));
+}
+
+/* Returns the reply to a call of the API, as text. An editor has the tier "acme". */
+static const char *api_reply(enum user_role role, const char *operation, const char *arguments)
+{
+	const char *tier = "acme";
+	const struct api_user user = {
+		.name = tier, .role = role, .tiers = {.items = &tier, .nr = 1}, .id = tier};
+	char *json = arena_strdup(&arena, arguments);
+	_cleanup_json_ json_t *reply = NULL;
+	_cleanup_free_ char *dumped = NULL;
+
+	for (char *quote = json; (quote = strchr(quote, '\''));)
+		*quote = '"';
+	access_call(&(struct dfw_context){.instance = "t"}, &user, operation,
+		    json_loads(json, 0, NULL), &reply);
+	dumped = json_dumps(reply, JSON_COMPACT);
+	return arena_strdup(&arena, dumped);
+}
+
+/* ---- A lone host ----------------------------------------------------------------------------- */
+
+static void test_rules(void)
+{
+	TEST("a dry run shows a new machine, and changes nothing")
+	{
+		CHECK(shows("machine add nas1 --ip 10.77.0.50 --tag role=nas --dry-run",
+			    "machine nas1 would be added: +10.77.0.50 +role=nas"));
+		CHECK(shows("-j machine list", "[]") && !reaches(NAS, 1, 80));
+	}
+	TEST("rules by tag and by name, and `same`, know a machine")
+	{
+		CHECK(shows("machine add nas1 --ip 10.77.0.50 --tag role=nas,app=shop",
+			    "only its peers' ends are filtered"));
+		CHECK(reaches(NAS, 1, 80) && reaches(NAS, 1, 81) && reaches(NAS, 1, 85));
+		CHECK(!reaches(51, 1, 80) && !reaches(51, 1, 81) && !reaches(51, 1, 85));
+		CHECK(shows("group show storage", "10.77.0.50 vport machine/nas1"));
+	}
+	TEST("selectors for all vports do not mean it")
+	{
+		CHECK(!reaches(NAS, 1, 82) && !reaches(NAS, 1, 84));
+		CHECK(does("vport add vm2 --dev tap2 --mac 02:00:00:00:77:02 --ip 10.77.0.2"));
+		CHECK(reaches(2, 1, 82) && reaches(2, 1, 84) && !reaches(2, 1, 85));
+		CHECK(does("vport del vm2"));
+	}
+	TEST("new tags end its connections, and a denial by tag holds")
+	{
+		struct conversation nfs = {.vm = 1, .peer = NAS, .vm_port = 80};
+
+		CHECK(handshake(&nfs) && goes_on(&nfs) && reaches(NAS, 1, 83));
+		CHECK(shows("machine set nas1 --tag +role=lab,-app",
+			    "-app=shop -role=nas +role=lab"));
+		CHECK(!goes_on(&nfs) && !reaches(NAS, 1, 81) && !reaches(NAS, 1, 83));
+		CHECK(shows("audit", "machine-apply done nas1.tags.app shop -> (none)"));
+		CHECK(does("machine set nas1 --tag role=nas,app=shop"));
+		CHECK(shows("machine set nas1 --tag app=shop,role=nas", "unchanged"));
+	}
+	TEST("it outlasts a restart")
+	{
+		CHECK(dfwd_restarts() && reaches(NAS, 1, 80));
+		CHECK(shows("-j machine show nas1",
+			    "{'ips':['10.77.0.50'],'tags':{'role':'nas'}}"));
+	}
+	TEST("its address counts only in its address space")
+	{
+		CHECK(does("machine add far --ip 10.77.0.1 --ip 10.77.0.52 --network acme --tag "
+			   "role=nas"));
+		CHECK(!reaches(52, 1, 80));
+		CHECK(fails("machine set far --network default", 2,
+			    "10.77.0.1 belongs to vport vm1"));
+		CHECK(does("machine set far --network default --ip -10.77.0.1") &&
+		      reaches(52, 1, 80));
+		CHECK(does("machine del far") && !reaches(52, 1, 80));
+	}
+}
+
+static void test_refusals(void)
+{
+	static const char *const cases[][2] = {
+		{"add nas1 --ip 10.77.0.60", "there is a machine nas1 already"},
+		{"set nosuch --tag a=b", "there is no machine"},
+		{"del nosuch", "there is no machine"},
+		{"add x --ip 10.77.0.1", "address 10.77.0.1 belongs to vport vm1"},
+		{"add x --ip FD77:0::1", "address fd77::1 belongs to vport vm1"},
+		{"add x --ip 10.77.0.50", "address 10.77.0.50 belongs to machine nas1"},
+		{"add x --ip 10.9.0.0/24", "not a single unicast address"},
+		{"add x --ip 224.0.0.1", "not a single unicast address"},
+		{"add x --ip 10.9.0.1 --ip 10.9.0.1", "given twice"},
+		{"add x --ip 10.9.0.1 --tag dfw-quarantine=yes", "belong to dfw itself"},
+		{"add x --ip 10.9.0.1 --network local/docker0", "only within a host"},
+		{"add x/y --ip 10.9.0.1", "a name begins with"},
+		{"set nas1 --ip -10.77.0.50", "it needs 1 to 32 IP addresses"},
+		{"set nas1 --ip -10.9.0.1", "does not have the address"},
+		{"set nas1 --ip 10.9.0.1 --ip +10.9.0.2", "give either"},
+	};
+
+	TEST("wrong input is refused, and changes nothing")
+	{
+		for (size_t i = 0; i < ARRAY_SIZE(cases); i++)
+			CHECK(fails(text("machine %s", cases[i][0]), 2, cases[i][1]));
+		CHECK(strstr(api_reply(USER_OPERATOR, "machine-apply",
+				       "{'machines':[{'name':'x','ips':['10.9.0.1']},"
+				       "{'name':'y','ips':['10.77.0.1'],'place':'f:2'}]}"),
+			     "f:2: machine y: address"));
+		CHECK(shows("-j machine list", "[{'name':'nas1','ips':['10.77.0.50']}]"));
+	}
+	TEST("a vport that gets its address wins, and `status` says so")
+	{
+		CHECK(does("status") && adds_idle("heir", 1, "10.77.0.50"));
+		CHECK(!reaches(NAS, 1, 80));
+		CHECK(fails("status", 1, "machine nas1: vport heir has 10.77.0.50 too"));
+		CHECK(shows("machine list", "conflict: vport heir"));
+		CHECK(does("machine set nas1 --tag +rack=7"));
+		CHECK(does("vport del heir") && reaches(NAS, 1, 80) && does("status"));
+	}
+	TEST("a vport of its name changes nothing")
+	{
+		CHECK(adds_idle("nas1", 1, "10.77.0.53") && reaches(NAS, 1, 80));
+		CHECK(!reaches(53, 1, 85) && does("vport del nas1"));
+	}
+	TEST("only an operator changes machines, and a tenant does not see them")
+	{
+		static const char add[] = "{'name':'x','ips':['10.9.0.1']}";
+
+		CHECK(strstr(api_reply(USER_VIEWER, "machine-add", add), "forbidden"));
+		CHECK(strstr(api_reply(USER_EDITOR, "machine-add", add), "forbidden"));
+		CHECK(strstr(api_reply(USER_VIEWER, "machine-list", "{}"), "10.77.0.50"));
+		CHECK(strstr(api_reply(USER_EDITOR, "machine-list", "{}"), "forbidden"));
+		CHECK(!strstr(api_reply(USER_EDITOR, "trace",
+					"{'from':'10.77.0.50','to':'vm1','service':'http'}"),
+			      "nas1"));
+		CHECK(!strstr(api_reply(USER_EDITOR, "trace",
+					"{'from':'nas1','to':'vm1','service':'http'}"),
+			      "10.77.0.50"));
+		CHECK(!strstr(api_reply(USER_EDITOR, "flow-list", "{}"), "nas1"));
+		CHECK(!strstr(api_reply(USER_EDITOR, "flow-history", "{}"), "nas1"));
+		CHECK(!strstr(api_reply(USER_EDITOR, "report", "{}"), "nas1"));
+	}
+}
+
+/* ---- The analyses ---------------------------------------------------------------------------- */
+
+static bool proves(const char *assertion, const char *wanted)
+{
+	return writes(POLICY_FILE, text(RULES "assert %s\n", assertion)) &&
+	       or_show(dfwctl("-j policy test " POLICY_FILE) >= 0 && has_words(printed, wanted),
+		       assertion);
+}
+
+static void test_analyses(void)
+{
+	TEST("a trace takes its name, and says that only one end is filtered")
+	{
+		CHECK(shows("trace --from nas1 --to vm1 tcp 80",
+			    "machine/nas1 (storage)*base/nas*only this end is filtered"));
+		CHECK(shows("trace --from vm1 --to machine/nas1 tcp 81", "app=shop*base/ring"));
+	}
+	TEST("flows, their history and suggestions name it")
+	{
+		struct conversation nfs = {.vm = 1, .peer = NAS, .vm_port = 80};
+
+		CHECK(handshake(&nfs) && goes_on(&nfs));
+		CHECK(shows("flow list --addr machine/nas1", "machine/nas1"));
+		CHECK(soon_shows("flow history --from machine/nas1", "machine/nas1 vm1"));
+		CHECK(shows("-j flow history --by tag:app", "\"name\": \"shop\"*\"machines\": 1"));
+		CHECK(shows("policy suggest --by tag:role",
+			    "filtered only at their peers*machine/nas1"));
+		CHECK(has_words(printed, "tag role=nas"));
+		CHECK(shows("policy suggest --by vport", "vport \"machine/nas1\""));
+		CHECK(writes(POLICY_FILE, strstr(printed, "default in drop")));
+		CHECK(does("policy check " POLICY_FILE));
+		CHECK(does("policy suggest") && !strstr(printed, "unsegmented"));
+	}
+	TEST("a diff shows what changes for it")
+	{
+		CHECK(writes(POLICY_FILE,
+			     RULES "tier more { allow in from storage service ssh }\n"));
+		CHECK(shows("policy diff active " POLICY_FILE,
+			    "from machine/nas1 (10.77.0.50), service tcp 22"));
+	}
+	TEST("a proof asks only the rules of its peer")
+	{
+		CHECK(proves("drop from storage to any-vport service ssh", "\"holds\""));
+		CHECK(proves("allow from storage to any-vport service http", "\"holds\""));
+		/* `default in drop` would stop this at a vport. */
+		CHECK(proves("drop from any-vport to storage service ssh",
+			     "\"broken\"*machine/nas1"));
+		CHECK(proves("drop from any-vport to any-vport same app service tcp 81",
+			     "\"broken\""));
+		CHECK(proves("drop from internet to storage", "\"unproven\"*has no vport"));
+		CHECK(proves("drop in from any-vport to storage", "\"unproven\"*has no vport"));
+	}
+	TEST("the report gives it a zone, and closes no cell by a filter at its end")
+	{
+		CHECK(shows("-j report --by tag:role", "\"name\": \"nas\"*\"machines\": 1"));
+		CHECK(has_words(printed, "\"from\": \"(internet)\", \"to\": \"nas\", \"state\": "
+					 "\"unproven\"*machine-outside"));
+		CHECK(has_words(printed,
+				"\"from\": \"web\", \"to\": \"nas\", \"state\": \"open\""));
+		CHECK(has_words(printed, "\"name\": \"machine/nas1\"*\"kind\": \"outside\""));
+		CHECK(shows("report --by tag:role", "1 machine outside"));
+	}
+}
+
+/* ---- Random changes -------------------------------------------------------------------------- */
+
+#define FIRST  64 /* the addresses are 10.77.0.64/29, of which a router may have the upper half */
+#define NUMBER 8
+#define ROUTED 4
+#define NAMES  4
+
+static struct model {
+	struct {
+		int address; /* 0: there is no such machine */
+		bool is_nas;
+	} machines[NAMES];
+	bool has_vport[NUMBER];
+	bool has_router;
+} model;
+
+/* The router keeps its prefix only while no other vport has an address in it. */
+static bool is_vports(int address)
+{
+	bool keeps_prefix = model.has_router;
+
+	for (int i = ROUTED; i < NUMBER; i++)
+		if (model.has_vport[i])
+			keeps_prefix = false;
+	return model.has_vport[address - FIRST] || (keeps_prefix && address >= FIRST + ROUTED);
+}
+
+static int machine_at(int address)
+{
+	for (int i = 0; i < NAMES; i++)
+		if (model.machines[i].address == address)
+			return i;
+	return -1;
+}
+
+static void put_machine(int number, int address)
+{
+	const bool is_nas = one_in(2), keeps_address = model.machines[number].address == address;
+	const char *command = text("machine %s m%d --ip 10.77.0.%d --tag role=%s",
+				   model.machines[number].address ? "set" : "add", number, address,
+				   is_nas ? "nas" : "printer");
+
+	if (!keeps_address && (is_vports(address) || machine_at(address) >= 0)) {
+		CHECK(fails(command, 2, "belongs to"));
+		return;
+	}
+	CHECK(does(command));
+	model.machines[number].address = address;
+	model.machines[number].is_nas = is_nas;
+}
+
+/* These vports are on h0, and have no device. */
+static void toggle_vport(bool *exists, const char *name, int number, const char *address)
+{
+	on(0);
+	CHECK(*exists ? does(text("vport del %s", name)) : adds_idle(name, number, address));
+	*exists = !*exists;
+}
+
+static void step_at_random(int nr_hosts)
+{
+	const int number = (int)below(NAMES), offset = (int)below(NUMBER);
+
+	on((int)below((uint32_t)MIN(nr_hosts, operators)));
+	switch (below(8)) {
+	case 0:
+		if (model.machines[number].address)
+			CHECK(does(text("machine del m%d", number)));
+		model.machines[number].address = 0;
+		break;
+	case 1:
+		toggle_vport(&model.has_vport[offset], text("idle%d", offset), 10 + offset,
+			     text("10.77.0.%d", FIRST + offset));
+		break;
+	case 2:
+		toggle_vport(&model.has_router, "router", 9, "10.77.0.68/30");
+		break;
+	case 3:
+		CHECK(dfwd_restarts());
+		break;
+	default:
+		put_machine(number, FIRST + offset);
+	}
+	if (nr_hosts > 1)
+		poll(NULL, 0, SPREAD_MS);
+}
+
+static bool follows_model(int nr_hosts)
+{
+	for (int address = FIRST; address < FIRST + NUMBER; address++) {
+		const int number = machine_at(address);
+		const bool wanted =
+			number >= 0 && model.machines[number].is_nas && !is_vports(address);
+
+		for (int h = 0; h < nr_hosts; h++)
+			if (passes_on(h, address, 80) != wanted)
+				return or_show(false, text("10.77.0.%d on h%d", address, h));
+	}
+	return true;
+}
+
+static void run_at_random(int nr_hosts, int steps)
+{
+	for (int i = 0; i < steps; i++) {
+		step_at_random(nr_hosts);
+		if (!CHECK(follows_model(nr_hosts)))
+			return;
+	}
+}
+
+/* ---- A cluster ------------------------------------------------------------------------------- */
+
+static void restart_syncd(int h)
+{
+	on(h);
+	syncd_end(h, SIGKILL);
+	syncd_start(h);
+}
+
+/* Restores the host on a new disk and a new kernel, and starts dfwd. */
+static bool restores_on_new_disk(int h)
+{
+	static const char *const lost[] = {"sys", "run", "objects", "state", "var"};
+
+	on(h);
+	syncd_end(h, SIGKILL);
+	dfwd_end(SIGKILL);
+	for (size_t i = 0; i < ARRAY_SIZE(lost); i++) {
+		const char *path = text("%s/%s", host->folder, lost[i]);
+
+		if (unlink(path) < 0)
+			directory_remove(path);
+	}
+	host_make_kernel();
+	for (int vm = 1; vm <= TAPS; vm++)
+		host->taps[vm] = if_nametoindex(text("tap%d", vm));
+	return does("restore " BACKUP) && dfwd_start();
+}
+
+static void test_backups(void)
+{
+	TEST("a restore keeps the machines of an intact disk, and brings those of a lost one")
+	{
+		on(0);
+		CHECK(does("backup " BACKUP) &&
+		      does("machine add new --ip 10.77.0.54 --tag role=nas"));
+		dfwd_end(SIGTERM);
+		syncd_end(0, SIGTERM);
+		CHECK(does("restore " BACKUP) && dfwd_start());
+		syncd_start(0);
+		CHECK(reaches(54, 1, 80) && does("machine del new"));
+		CHECK(restores_on_new_disk(0));
+		syncd_start(0);
+		CHECK(soon_reaches(NAS, 1, 80, true));
+	}
+}
+
+static void test_founding(void)
+{
+	TEST("a cluster takes its founder's machines, and they replace those of other hosts")
+	{
+		struct conversation nfs = {.vm = 1, .peer = NAS, .vm_port = 80};
+
+		CHECK(runs(1, "machine add stray --ip 10.77.0.55 --tag role=nas"));
+		on(0);
+		CHECK(handshake(&nfs));
+		CHECK(say(ctl("cluster init --name h0 --address %s", address(0))));
+		CHECK(goes_on(&nfs));
+		CHECK(say(joins(1)) && say(joins(2)));
+		on(0);
+		CHECK(until(sees_all));
+		poll(NULL, 0, SPREAD_MS);
+		CHECK(all_decide(NAS, 80, true) && all_decide(55, 80, false));
+		CHECK(follows_model(HOSTS));
+	}
+}
+
+static void test_cluster(void)
+{
+	TEST("a change holds on all hosts when the command ends; only operator hosts make one")
+	{
+		CHECK(runs(1, "machine add nas2 --ip 10.77.0.56 --tag role=nas"));
+		CHECK(all_decide(56, 80, true));
+		CHECK(runs(2, "machine show nas2") && shows("audit", "machine-apply*nas2"));
+		CHECK(dfwctl("machine del nas2") != 0 && all_decide(56, 80, true));
+		on(0);
+		CHECK(fails("machine add x --ip 10.77.0.3", 2, "belongs to vport vm3"));
+	}
+	TEST("both sides of a partition change machines, and all changes hold afterwards")
+	{
+		isolated = 1;
+		poll(NULL, 0, 30000);
+		on(0);
+		CHECK(fails("machine del nas2", 4, "h1"));
+		on(1);
+		CHECK(fails("machine add nas3 --ip 10.77.0.57 --tag role=nas", 4, "nas3 added"));
+		CHECK(passes_on(1, 56, 80) && !passes_on(0, 57, 80));
+		isolated = -1;
+		poll(NULL, 0, 60000);
+		CHECK(all_decide(56, 80, false) && all_decide(57, 80, true));
+	}
+	TEST("a restored host gets the changes that its backup lacks")
+	{
+		CHECK(runs(2, "backup " BACKUP));
+		CHECK(runs(0, "machine set nas3 --ip 10.77.0.58"));
+		CHECK(restores_on_new_disk(2));
+		syncd_start(2);
+		CHECK(soon_reaches(58, 3, 80, true) && !reaches(57, 3, 80));
+	}
+	TEST("an invalid entry of the log is ignored")
+	{
+		on(1);
+		syncd_end(1, SIGKILL);
+		CHECK(forges(0, 1,
+			     json_pack("{s:s, s:s, s:{s:[{s:s, s:{s:s, s:[s]}}]}}", "kind",
+				       "machines", "key", "k", "content", "changes", "name", "nas3",
+				       "after", "name", "nas3", "ips", "nonsense")));
+		on(1);
+		syncd_start(1);
+		poll(NULL, 0, 30000);
+		CHECK(all_decide(58, 80, true) && runs(1, "machine del nas3"));
+		CHECK(all_decide(58, 80, false));
+	}
+	TEST("random changes in a cluster, and restarts")
+	{
+		run_at_random(HOSTS, 30);
+		for (int h = 0; h < HOSTS; h++)
+			restart_syncd(h);
+		poll(NULL, 0, 30000);
+		CHECK(follows_model(HOSTS) && all_decide(56, 80, false));
+	}
+}
+
+int main(int argc, char **argv)
+{
+	random_state = argc > 1 ? strtoull(argv[1], NULL, 10) : 1;
+	printf("# seed %llu\n", (unsigned long long)random_state);
+	world_is_sleepy = true;
+	world_parts = are_parted;
+	operators = 2;
+	TEST("three lone hosts have a VM each")
+	{
+		for (int h = 0; h < HOSTS; h++) {
+			host = &hosts[h];
+			host_begin();
+			CHECK(dfwd_start());
+			syncd_start(h);
+			CHECK(adds_vport(h + 1, "--tag app=shop,role=web"));
+		}
+		on(0);
+		CHECK(enforces(RULES));
+	}
+	test_rules();
+	test_refusals();
+	test_analyses();
+	TEST("random changes of machines and vports give each address the tags of a model")
+	{
+		run_at_random(1, 150);
+		CHECK(or_show(dfwctl("doctor") >= 0 && !has_words(printed, "drift"), "doctor"));
+	}
+	test_backups();
+	test_founding();
+	test_cluster();
+	return cluster_end();
+}
