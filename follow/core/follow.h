@@ -64,6 +64,8 @@ ENUM_DECLARE(guest_place);
 	F(boolean, in_launcher, VIEWER, "a VM's, in a pod: see launchers.c", .omit_empty = true)  \
 	F(optional_string, standby_for, VIEWER, "the id of the VM's NIC that may get its device", \
 	  .omit_empty = true)                                                                     \
+	F(boolean, is_replaced, VIEWER, "of a VM's instance that has ended, but may still run",   \
+	  .omit_empty = true)                                                                     \
 	F(boolean, keeps_ips, VIEWER, "its first addresses stay, too", .omit_empty = true)        \
 	F(boolean, overridable, VIEWER, "an operator's settings win over these",                  \
 	  .omit_empty = true)                                                                     \

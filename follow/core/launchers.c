@@ -10,6 +10,7 @@
  * This file exchanges the two, so that nic.c and dfwsyncd see a device that comes or goes. */
 #include "ops/cluster/migration_records.h"
 #include "common/base/clock.h"
+#include "libdfw/model/vports/vm.h"
 #include "follow/core/vports.h"
 
 static const struct vport_info *find_anywhere(struct vport_pass *pass, const char *id)
@@ -28,6 +29,22 @@ const char *launcher_vm(const struct vport_task *task)
 	const struct string_map *tags = task->nic->wanted.settings.tags;
 
 	return tags ? string_map_get(tags, FOLLOW_VM_TAG) : NULL;
+}
+
+bool launcher_succeeds(const struct vport_task *task, const struct vport_info *holder)
+{
+	const struct wanted_vport *wanted = &task->nic->wanted;
+	const struct vport_status *status = &holder->status;
+	const char *id = string_or(wanted->standby_for, wanted->id);
+	vport_vm_id_storage vm_id;
+
+	if (!wanted->in_launcher && !wanted->standby_for)
+		return false;
+	if (!status->cluster.lost && !status->cluster.ended && status->state != VPORT_STATE_UNKNOWN)
+		return false;
+	vm_id_of_nic(task->pass->follow->reader->name, id, launcher_vm(task), vm_id);
+	return streq(status->settings.vm_id, vm_id) &&
+	       !streq(existing_id(task->pass->here, holder), id);
 }
 
 /* ---- Exchanging the vports ------------------------------------------------------------------- */

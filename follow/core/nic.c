@@ -150,7 +150,7 @@ static const char *mac_fault(const struct vport_task *task, const struct vport_i
 	if (has_mac_already && (!nic->same_mac || own->status.attached))
 		return NULL;
 	holder = dict_get(&vports_elsewhere(task->pass)->by_mac, mac);
-	if (!holder || holder == own)
+	if (!holder || holder == own || launcher_succeeds(task, holder))
 		return NULL;
 	if (!holder->status.attached && (has_mac_already || task->runs))
 		return NULL;
@@ -253,6 +253,18 @@ static const char *rules_fault(const struct vport_task *task)
 	return NULL;
 }
 
+/* Quarantines the vport of an instance that has ended, and takes the VM's MAC and addresses from
+ * it. Returns fail() with a warning. */
+static int close_replaced(const struct vport_task *task)
+{
+	const int r = vport_task_close(task);
+
+	if (r < 0)
+		return r;
+	return fail(-EINVAL, "its instance of the VM %s has ended; its vport is in quarantine",
+		    launcher_vm(task));
+}
+
 /* Writes the vport, in quarantine if the NIC must not have its MAC or lacks its rules. */
 static int check_and_write(const struct vport_task *task, const struct vport_info *own)
 {
@@ -261,6 +273,8 @@ static int check_and_write(const struct vport_task *task, const struct vport_inf
 	const char *fault = mac_fault(task, own), *warning = NULL;
 	int r;
 
+	if (wanted.is_replaced)
+		return close_replaced(task);
 	if (wanted.standby_for && launcher_must_be_closed(task))
 		return vport_task_close(task);
 	wanted.settings.profile = profile_for_addresses(task, own);

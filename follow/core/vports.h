@@ -211,6 +211,9 @@ void note_device_absent(struct follow *follow, const struct vport_info *vport);
 
 /* Returns the name of the VM whose pod has the NIC, or NULL. */
 const char *launcher_vm(const struct vport_task *task);
+/* Whether `holder` is left over from an earlier instance of the NIC's VM, on a host that is lost or
+ * has been. The platform has decided that it no longer runs, so it gives way. */
+bool launcher_succeeds(const struct vport_task *task, const struct vport_info *holder);
 /* Takes the NIC's device from a standby vport if a VM arrives, or from a VM's vport if it has left.
  * The device is blocked until it has its next vport. Returns 0, or else VPORT_NOT_NEEDED or fail()
  * if the NIC must wait. */

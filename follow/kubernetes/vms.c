@@ -143,6 +143,19 @@ static void add_guests_macs(struct arena *arena, struct string_list *macs,
 			strings_add(arena, macs, *mac);
 }
 
+/* Whether the pod has run an instance of a VM that Kubernetes has given up, as it does with those
+ * of a node that seems dead. The next instance needs the MACs and addresses. */
+static bool runs_ended_instance(const struct translation *t, const struct kube_pod *pod,
+				const struct kube_nic *nic)
+{
+	if (!nic->launcher.got_vm)
+		return false;
+	if (!pod)
+		return true;
+	return dict_has(kube_vms(t->store, pod->namespace), nic->launcher.vm) &&
+	       !vm_of_launcher(t, pod, &nic->launcher);
+}
+
 void kube_describe_vm(struct translation *t, const struct kube_nic *nic, struct wanted_vport *vport)
 {
 	const struct kube_pod *pod = kube_pod_of(t->store, nic);
@@ -150,6 +163,7 @@ void kube_describe_vm(struct translation *t, const struct kube_nic *nic, struct 
 	const struct kube_vm_nic *guest = vm ? find_vm_nic(vm, nic) : NULL;
 	const bool is_secondary = !streq(nic->network, POD_NETWORK);
 
+	vport->is_replaced = runs_ended_instance(t, pod, nic);
 	if (!guest)
 		return;
 	if (!pod_has_vm(t, pod, vm) || nic_is_replaced(t, pod, nic)) {

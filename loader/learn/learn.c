@@ -234,7 +234,8 @@ static void listen_for_rivals(const struct learn *learn, const struct vport *vpo
 
 /* Returns whether a vport of another host has the address in this address space. Sets
  * kept->overruled if the address is configured there, and takes precedence over our learned one. A
- * migrating vport is in the remote list too, but does not conflict with itself. */
+ * migrating vport is in the remote list too, but does not conflict with itself. A removed one
+ * claims nothing. */
 static bool find_remote_claims(const struct realised *realised, const struct vport *vport,
 			       uint64_t space, struct kept_address *kept)
 {
@@ -243,7 +244,8 @@ static bool find_remote_claims(const struct realised *realised, const struct vpo
 	bool contested = false;
 
 	while ((other = claim_index_next(&realised->remote.index, &search))) {
-		if (memcmp(other->uuid, vport->spec->uuid, sizeof(other->uuid)) == 0)
+		if (other->liveness == LIVENESS_ENDED ||
+		    memcmp(other->uuid, vport->spec->uuid, sizeof(other->uuid)) == 0)
 			continue;
 		for (size_t i = 0; i < other->vport.nr_addresses; i++) {
 			const bool given = i < other->vport.nr_addresses - other->vport.nr_learned;

@@ -167,8 +167,9 @@ static void put_pod(const struct pod *pod, const char *phase)
 	put_pod_as(pod, phase, pod->name, vm.name);
 }
 
-/* Starts a pod of the VM with the MAC and the address of these numbers. Address 0 means no IPAM. */
-static struct pod start_pod(int node, int mac, int ip)
+/* Plugs a pod of the VM with the MAC and the address of these numbers. Address 0 means no IPAM.
+ * dfw-cni's answer must contain `wanted`. */
+static struct pod plug_pod(int node, int mac, int ip, const char *wanted)
 {
 	static int last = 100;
 	_cleanup_close_ int fd = socket(AF_UNIX, SOCK_SEQPACKET, 0);
@@ -190,8 +191,14 @@ static struct pod start_pod(int node, int mac, int ip)
 	      send(fd, request, strlen(request), 0) > 0);
 	run_follower(node);
 	CHECK(recv(fd, answer, sizeof(answer) - 1, MSG_DONTWAIT) > 0);
-	CHECK_TEXT(answer, "{}");
+	if (!strstr(answer, wanted))
+		CHECK_TEXT(answer, wanted);
 	return pod;
+}
+
+static struct pod start_pod(int node, int mac, int ip)
+{
+	return plug_pod(node, mac, ip, "{}");
 }
 
 static void end_pod(struct pod *pod)
@@ -690,6 +697,120 @@ static void test_restarts(void)
 	}
 }
 
+static bool parts_first_node(const char *one, const char *other)
+{
+	return streq(one, hosts[0].folder) != streq(other, hosts[0].folder);
+}
+
+/* Only the second node's instance counts, with all rights of its address. */
+static void check_successor(void)
+{
+	check_flows(&source);
+	CHECK(shows(text("-j vport show %s", vm.vport), "{'host':'h1','state':'enforcing'}"));
+	CHECK_TEXT(warning_of(1), "");
+}
+
+static bool answers_arp(const struct pod *pod)
+{
+	const struct side guest = host_side(GUEST), wire = host_side(WIRE);
+	struct frame arp = frame_ethernet(&guest, &wire, 0x0806);
+
+	on(pod->node);
+	frame_arp(&arp, 2, guest.mac, guest.ip4, wire.mac, wire.ip4);
+	return device_passes(pod->ifindex, false, &arp);
+}
+
+static void fail_over(const char *name, int ip)
+{
+	struct pod former, stranger;
+
+	start_vm(name, false, ip);
+	former = source;
+	nodes[0].is_paused = true;
+	world_parts = parts_first_node;
+	idle(10, 4000);
+
+	vm.name = text("not-%s", name);
+	put_vm("", "");
+	stranger = plug_pod(1, GUEST, 0, "that host is down");
+	end_pod(&stranger);
+
+	vm.name = name;
+	vm.restarts++;
+	put_vm("", "");
+	source = start_pod(1, GUEST, ip);
+	vm.vport = text("x:%s:n", source.name);
+	put_vm("h1", "");
+	idle(4, 2000);
+	open_flows();
+	check_successor();
+	CHECK(dfwctl("vport list") >= 0 && !strstr(printed, former.name));
+
+	CHECK(answers_arp(&former));
+	world_parts = NULL;
+	for (int i = 0; i < 10; i++) {
+		idle(1, 4000);
+		check_successor();
+	}
+	nodes[0].is_paused = false;
+	settle();
+	CHECK(!answers_arp(&former));
+	CHECK(strstr(warning_of(0), "has ended"));
+	check_successor();
+	end_pod(&former);
+	idle(4, 2000);
+	check_owner(&source);
+	CHECK(does("vport list") && !strstr(printed, former.name));
+}
+
+static void test_deaths(void)
+{
+	TEST("a lost node's VM starts elsewhere with its MAC, and the node takes nothing back")
+	{
+		fail_over("ha", 0);
+	}
+	TEST("so does a VM with a fixed address")
+	{
+		fail_over("fixed", GUEST);
+	}
+	TEST("the old vport also goes if the next instance starts before its node counts as dead")
+	{
+		struct pod former;
+
+		start_vm("quick", true, GUEST);
+		former = source;
+		nodes[0].is_paused = true;
+		world_parts = parts_first_node;
+		vm.restarts++;
+		put_vm("", "");
+		source = start_pod(1, 2, 2);
+		put_vm("h1", "");
+		idle(10, 4000);
+		on(1);
+		CHECK(dfwctl("vport list") >= 0 && strstr(printed, source.name));
+		CHECK(!strstr(printed, former.name));
+		world_parts = NULL;
+		nodes[0].is_paused = false;
+		end_pod(&former);
+		idle(10, 4000);
+	}
+	TEST("an ended instance on a live node gives its MAC to the next one")
+	{
+		struct pod former;
+
+		start_vm("hasty", false, GUEST);
+		former = source;
+		vm.restarts++;
+		put_vm("", "");
+		source = start_pod(1, GUEST, GUEST);
+		vm.vport = text("x:%s:n", source.name);
+		put_vm("h1", "");
+		CHECK(!answers_arp(&former) && answers_arp(&source));
+		end_pod(&former);
+		check_owner(&source);
+	}
+}
+
 static void test_open_vswitch(void)
 {
 	TEST("on Open vSwitch no device is ever open, also while the migration cannot begin")
@@ -749,6 +870,7 @@ int main(void)
 	test_outages();
 	test_addresses();
 	test_claims();
+	test_deaths();
 	test_open_vswitch();
 	for (int node = 0; node < NODES; node++)
 		follow_free(&nodes[node].follow);

@@ -59,6 +59,7 @@ static void env_member_changed(void *data, const struct member_record *member)
 	d->datapath.endpoints_changed = true;
 	peers_changed(d);
 	remote_hosts_changed(d);
+	vport_records_hosts_changed(d);
 }
 
 static void env_host_changed(void *data)

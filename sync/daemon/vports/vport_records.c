@@ -10,6 +10,7 @@
 #include "common/base/log.h"
 #include "sync/daemon/control.h"
 #include "sync/daemon/daemon.h"
+#include "sync/daemon/vports/instances.h"
 #include "sync/daemon/vports/vport_text.h"
 
 /* ---- Commands -------------------------------------------------------------------------------- */
@@ -24,10 +25,21 @@ static int find_decided(struct syncd *d, const char *name, struct sync_vport *vp
 	return 0;
 }
 
+/* Removes a lost host's vport from the cluster. Returns 0 or fail(). */
+static int record_removal(struct syncd *d, const struct sync_vport *vport, const char *name)
+{
+	char uuid[UUID_TEXT_LEN], host[WIRE_TEXT_LEN];
+
+	cluster_host_name(d, vport->host, host);
+	return cluster_log_append(d, RECORD_REMOVAL, uuid_format(vport->vport.bytes, uuid), NULL,
+				  json_pack("{s:s, s:s, s:I}", "name", name, "host", host, "epoch",
+					    (json_int_t)vport->epoch));
+}
+
 static int remove_lost_vport(struct syncd *d, struct control_call *call, struct arena *arena,
 			     const struct vport_target *arguments)
 {
-	char uuid[UUID_TEXT_LEN], host[WIRE_TEXT_LEN];
+	char host[WIRE_TEXT_LEN];
 	const char *name = arguments->name;
 	const struct vport_deletion result = {.deleted = name, .lost_host = host};
 	struct sync_vport vport;
@@ -45,10 +57,7 @@ static int remove_lost_vport(struct syncd *d, struct control_call *call, struct 
 			    "vport %s: host %s is lost, and only that host could check an ETag",
 			    name, host);
 	if (!arguments->dry_run)
-		r = cluster_log_append(d, RECORD_REMOVAL, uuid_format(vport.vport.bytes, uuid),
-				       NULL,
-				       json_pack("{s:s, s:s, s:I}", "name", name, "host", host,
-						 "epoch", (json_int_t)vport.epoch));
+		r = record_removal(d, &vport, name);
 	if (r == 0 && !arguments->dry_run)
 		r = cluster_log_check_saved(d);
 	if (r == 0)
@@ -203,8 +212,7 @@ static void follow_record(struct syncd *d, const struct local_vport *local, bool
 		if (decides)
 			grant_own(d, local);
 	} else if (is_vm_stopped(local->json)) {
-		log_notice("vport %s: an operator has removed it while this host was away",
-			   local->name);
+		log_notice("vport %s: it was removed while this host was away", local->name);
 		sync_vport_remove(d->cluster.sync, local->id);
 	}
 }
@@ -232,10 +240,56 @@ static void follow_records(struct syncd *d)
 	records->nr_changed = 0;
 }
 
+static void remove_replaced(struct syncd *d, const struct uuid *vports, size_t nr)
+{
+	_cleanup_arena_ struct arena arena = {};
+	const struct replaced_vports replaced = instances_find_replaced(d, &arena, vports, nr);
+
+	list_for_each (old, &replaced) {
+		if (vport_is_removed(d, &old->entry))
+			continue;
+		if (record_removal(d, &old->entry, old->name) < 0)
+			log_warning(
+				"vport %s: its VM runs on another host, but it cannot be removed",
+				old->name);
+		else
+			log_notice(
+				"vport %s is removed: its host is lost, and its VM runs on another",
+				old->name);
+	}
+}
+
+/* Without the right to decide, the changes wait as `instances_due`. */
+static void follow_instances(struct syncd *d)
+{
+	struct vport_records *records = &d->vport_records;
+
+	if (!records->instances_due && !records->nr_instances)
+		return;
+	if (!cluster_log_may_record(d) || !cluster_log_caught_up(d) || !knows_all_vports(d)) {
+		records->instances_due = true;
+	} else if (records->instances_due) {
+		records->instances_due = false;
+		remove_replaced(d, NULL, 0);
+	} else {
+		remove_replaced(d, records->instances, records->nr_instances);
+	}
+	records->nr_instances = 0;
+}
+
+void vport_records_hosts_changed(struct syncd *d)
+{
+	d->vport_records.instances_due = true;
+}
+
 void vport_records_changed(struct syncd *d, struct uuid id)
 {
 	struct vport_records *records = &d->vport_records;
 
+	if (records->nr_instances < ARRAY_SIZE(records->instances))
+		records->instances[records->nr_instances++] = id;
+	else
+		records->instances_due = true;
 	if (!find_local_vport(d, id))
 		records->due |= vport_granted(d, id) != NULL;
 	else if (records->nr_changed < ARRAY_SIZE(records->changed))
@@ -286,6 +340,7 @@ void vport_records_turn(struct syncd *d)
 			cluster_log_may_record(d) > records->might_record;
 	records->knew_all = knows_all_vports(d);
 	records->might_record = cluster_log_may_record(d);
+	follow_instances(d);
 	if (!records->due && !records->nr_changed)
 		return;
 	follow_records(d);

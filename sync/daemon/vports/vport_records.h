@@ -9,7 +9,7 @@
 struct policy;
 struct syncd;
 
-/* An operator has removed a dead host's vport: {"name", "host", "epoch"}. */
+/* An operator host has removed a dead host's vport: {"name", "host", "epoch"}. */
 #define RECORD_REMOVAL "vport-removal"
 /* The reserved names, tags and addresses that a vport may use; see vport_grant(). */
 #define RECORD_GRANT "vport-grant"
@@ -33,8 +33,14 @@ struct vport_records {
 	/* unless `due` is set, only these need comparing */
 	struct uuid changed[RECORDS_CHANGED_MAX];
 	size_t nr_changed;
+	/* Likewise for the vports of all hosts, which may replace lost ones: see instances.h. */
+	bool instances_due;
+	struct uuid instances[RECORDS_CHANGED_MAX];
+	size_t nr_instances;
 };
 
+/* A host may have been lost. */
+void vport_records_hosts_changed(struct syncd *d);
 /* The vport is new, changed or gone. */
 void vport_records_changed(struct syncd *d, struct uuid id);
 /* Called once per event loop iteration. */
