@@ -335,8 +335,8 @@ pins() {
 }
 it "a button pins a VM's learned addresses" pins
 two_nics() {
-    ctl_on a vport add duo --mac 02:00:00:00:99:01 --ip 2001:db8::201,2001:db8::202,192.0.2.201 \
-        --tag app=duo &>/dev/null &&
+    ctl_on a vport add duo --mac 02:00:00:00:99:01 --ip 2001:db8::201 --ip 2001:db8::202 \
+        --ip 192.0.2.201 --tag app=duo &>/dev/null &&
         ctl_on a vport add duo:1 --vm duo --mac 02:00:00:00:99:02 --ip 192.0.2.202 &>/dev/null &&
         view "vms?find=duo" && shows "2 NICs" td && shows 192.0.2.202 td &&
         holds "all('tbody tr').length == 1" && picture two-nics &&
