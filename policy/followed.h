@@ -18,7 +18,8 @@
 #define KUBE_FOLLOWER "kubernetes"
 #define PVE_FOLLOWER  "proxmox"
 
-#define FOLLOWED_NO_EDIT "dfw-follow writes %s: change it on its platform"
+#define FOLLOWED_NO_EDIT   "dfw-follow writes %s: change it on its platform"
+#define FOLLOWED_IP_ADVICE "if this guest is a clone, give it its own address on its platform"
 
 #define FOLLOW_TAG    "dfw-follow" /* marks a follower's vports; its value is the follower's name */
 #define FOLLOW_ID_TAG "dfw-id"

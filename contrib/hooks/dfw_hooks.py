@@ -195,6 +195,8 @@ def guard(nics, admit):
     missing = devices if devices and not enforced(devices, 0 if reasons else GUARD_SECONDS) else []
     if missing and not reasons:
         reasons = open_vports(missing)
+    if reasons and devices and not missing:  # filtered, but not as wanted
+        raise Refused("; ".join(reasons))
     if missing or reasons:
         raise Refused(f"no vport guards {' '.join(open_ones(missing)) or 'its NIC'}: " +
                       ("; ".join(reasons) or "`dfwctl vport add` makes one") +

@@ -261,6 +261,9 @@ static enum exit_status print_status(const struct invocation *call,
 	steering_lines(table, dfwd);
 	list_for_each (platform, &status->followers)
 		follower_lines(table, platform);
+	list_for_each (one, &dfwd->hook_warnings)
+		table_line(table, "warning", COLOR_YELLOW, "vport %s, at its guest's start: %s",
+			   one->key, one->value);
 	list_for_each (feed, &dfwd->feeds) {
 		table_line(table, "feed", COLOR_NONE, "%s%s%s: group %s, entries %u, age %s",
 			   feed->name, feed->host ? " on " : "", string_or(feed->host, ""),

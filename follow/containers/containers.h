@@ -31,7 +31,8 @@ struct container_nic {
 	struct string_list ips;
 	struct string_list routes;
 	struct string_list vlans;
-	bool learns; /* it may get further addresses by DHCP or SLAAC */
+	bool has_own_ips; /* it never gets those of its container */
+	bool learns;	  /* it may get further addresses by DHCP or SLAAC */
 	/* It can migrate live, and no other device of the cluster has its device's name. */
 	bool migrates;
 };
@@ -43,6 +44,8 @@ struct container {
 	bool is_elsewhere; /* another host of the cluster has it */
 	uint32_t pid;	   /* of a process in its network namespace, or 0 */
 	const char *profile;
+	struct string_list ips; /* of the container as a whole */
+	const char *first_nic;	/* the key of the NIC that gets them, or NULL */
 	struct string_map tags;
 	LIST_OF(struct container_nic) nics;
 	struct string_list warnings; /* shown while it runs */

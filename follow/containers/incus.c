@@ -4,6 +4,7 @@
  * A tenant is a user of a restricted project, and is not trusted. A label is a vport tag whose key
  * has the prefix LABEL_TAG, so that it cannot imitate a tag that dfw or the operator sets. */
 #include <ctype.h>
+#include <fnmatch.h>
 
 #include "follow/containers/containers.h"
 #include "common/base/word_list.h"
@@ -197,6 +198,54 @@ static void decode_tags(struct arena *arena, const json_t *config, bool is_tenan
 	}
 }
 
+/* Returns the key of the NIC that gets the instance's addresses, or NULL. A stopped instance has no
+ * vports that could remember it, so the customary names count: eth1 is never the first NIC. */
+static const char *first_nic_of(const struct container *container)
+{
+	const char *first = NULL;
+
+	list_for_each (nic, &container->nics) {
+		if (nic->has_own_ips)
+			continue;
+		if (streq(nic->key, "eth0"))
+			return nic->key;
+		if (!first && fnmatch("eth[1-9]*", nic->key, 0) != 0)
+			first = nic->key;
+	}
+	return first;
+}
+
+static void warn_of_unknown_keys(struct arena *arena, const json_t *config, const char *known,
+				 struct container *container)
+{
+	EACH_MEMBER (value, config) {
+		const char *key = after_prefix(KEY_OF(value), DFW_KEY);
+
+		if (key && !word_listed(known, key))
+			strings_add(arena, &container->warnings,
+				    arena_printf(arena,
+						 "its setting " DFW_KEY "%.64s has no effect",
+						 key));
+	}
+}
+
+/* Reads the addresses that the devices give to single NICs. */
+static void decode_own_ips(struct arena *arena, const json_t *devices, bool is_tenant,
+			   struct container *container)
+{
+	list_for_each (nic, &container->nics) {
+		const json_t *device = JSON_AT(devices, nic->key);
+		const char *ips = json_text(device, DFW_KEY "ip");
+
+		warn_of_unknown_keys(arena, device, is_tenant ? "" : "ip", container);
+		if (is_tenant || !has_text(ips))
+			continue;
+		nic->ips = *strings_split(arena, ips);
+		nic->has_own_ips = true;
+		nic->learns = false;
+	}
+}
+
 /* Reads the settings user.dfw.*. Whoever may configure an instance outside a restricted project can
  * become root on the host, and so may choose its tags, addresses and profile. */
 static void decode_dfw_keys(struct arena *arena, const json_t *config, bool is_tenant,
@@ -204,8 +253,8 @@ static void decode_dfw_keys(struct arena *arena, const json_t *config, bool is_t
 {
 	const char *ips = json_text(config, DFW_KEY "ip");
 	const char *profile = json_text(config, DFW_KEY "profile");
-	struct string_list *given = strings_split(arena, ips);
 
+	warn_of_unknown_keys(arena, config, "ip profile tag", container);
 	decode_tags(arena, config, is_tenant, container);
 	if (is_tenant && (ips || profile))
 		strings_add(arena, &container->warnings,
@@ -213,11 +262,9 @@ static void decode_dfw_keys(struct arena *arena, const json_t *config, bool is_t
 	if (is_tenant)
 		return;
 	container->profile = profile;
-	list_for_each (nic, &container->nics) {
-		if (given->nr > 0)
-			nic->learns = false;
-		nic->ips = *follow_nic_addresses(arena, given, &nic->ips);
-	}
+	container->ips = *strings_split(arena, ips);
+	if (container->ips.nr > 0)
+		container->first_nic = first_nic_of(container);
 }
 
 /* Returns "UUID@PROJECT". The UUID alone is not unique, since `incus import` preserves it.
@@ -273,6 +320,8 @@ static bool decode_container(struct arena *arena, const struct engine_overview *
 	add_user_keys(arena, &container->tags, LABEL_TAG, config);
 	container_add_tag(arena, &container->tags, CONTAINER_TAG, "name", name);
 	container_add_tag(arena, &container->tags, CONTAINER_TAG, "project", project->name);
+	decode_own_ips(arena, JSON_AT(instance, "expanded_devices"), project->is_restricted,
+		       container);
 	decode_dfw_keys(arena, config, project->is_restricted, container);
 	return true;
 }

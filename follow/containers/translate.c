@@ -122,6 +122,7 @@ static void add_vport(struct container_draft *draft, const struct container_nic 
 		.place = draft->container->is_elsewhere ? GUEST_ELSEWHERE : GUEST_RUNS_HERE,
 		.fault = draft->fault,
 		.routes = nic->routes,
+		.has_own_ips = nic->has_own_ips,
 		.ifindex = nic->migrates ? 0 : device->ifindex,
 		.settings.vm = nic_vport_name(arena, draft->container->name, 0),
 		.settings.dev = device->name,
@@ -133,6 +134,8 @@ static void add_vport(struct container_draft *draft, const struct container_nic 
 		.settings.profile = string_or(chosen_profile(draft), DEFAULT_PROFILE),
 	};
 
+	if (streq(nic->key, draft->container->first_nic))
+		draft->object.first_nic = vport.id;
 	if (nic->learns && !chosen_profile(draft))
 		vport.learning_profile = LEARNING_PROFILE;
 	strings_extend(arena, vport.settings.ips, &nic->ips);
@@ -218,6 +221,7 @@ struct follow_object container_object(struct arena *arena, const struct containe
 		.fault = fault,
 		.namespace_id = -ESRCH,
 		.object.guest = container->id,
+		.object.ips = container->ips,
 	};
 
 	list_for_each (nic, &container->nics) {

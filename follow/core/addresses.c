@@ -11,16 +11,6 @@
  * them. */
 #include "follow/core/vports.h"
 
-struct string_list *follow_nic_addresses(struct arena *arena, struct string_list *given,
-					 const struct string_list *assigned)
-{
-	struct string_list *ips = strings_new(arena);
-
-	strings_extend(arena, ips, given->nr > 0 ? given : assigned);
-	given->nr = 0;
-	return ips;
-}
-
 /* A vport without addresses learns under the default profile. One that has the learning profile
  * keeps it, since the default may treat a running guest differently. */
 const char *profile_for_addresses(const struct vport_task *task, const struct vport_info *own)

@@ -66,6 +66,8 @@ ENUM_DECLARE(guest_place);
 	  .omit_empty = true)                                                                     \
 	F(boolean, is_replaced, VIEWER, "of a VM's instance that has ended, but may still run",   \
 	  .omit_empty = true)                                                                     \
+	F(boolean, has_own_ips, VIEWER, "it never gets the `ips` of its object",                  \
+	  .omit_empty = true)                                                                     \
 	F(boolean, keeps_ips, VIEWER, "its first addresses stay, too", .omit_empty = true)        \
 	F(boolean, overridable, VIEWER, "an operator's settings win over these",                  \
 	  .omit_empty = true)                                                                     \
@@ -75,11 +77,6 @@ RECORD_DECLARE(wanted_vport, WANTED_VPORT_FIELDS);
 /* The prefix of the tags that come from the labels of a guest's project. */
 #define PROJECT_TAG "project:"
 
-/* Returns the addresses of a guest's next NIC. Those that an operator has `given` for the guest go
- * to its first NIC alone, so the call empties that list. Without them, the NIC has those that the
- * platform has `assigned`, if any. */
-struct string_list *follow_nic_addresses(struct arena *arena, struct string_list *given,
-					 const struct string_list *assigned);
 /* Makes the setting `vlans` from texts such as "10" and "20-29". */
 struct vlan_item_list *follow_vlans(struct arena *arena, const struct string_list *texts);
 /* Returns the network of a bridge whose addresses have a meaning only on this host. */
@@ -94,6 +91,8 @@ MAP_DECLARE(followed_addresses);
  *
  * guest     Identifies the guest.
  * tenant    Objects with the same tenant count together when capacity runs out.
+ * ips       Addresses that are given to the guest as a whole. They replace those of the NIC
+ *           `first_nic`, and then stay with that NIC; see guest_addresses.c.
  * departed  The ids of NICs that migrate away. Their vports stay until another host takes them.
  * policy    "groups", "services", "profiles" and "tiers" in the JSON form of dfw-policy(5). It must
  *           be valid on its own, and a guest's must be the same on all hosts. Definitions with
@@ -119,6 +118,8 @@ MAP_DECLARE(followed_addresses);
 	F(optional_string, guest, VIEWER, "the start of its vports' ids", .omit_empty = true)     \
 	F(optional_string, tenant, VIEWER, "its owner, if that has others", .omit_empty = true)   \
 	F(wanted_vport_list, vports, VIEWER, "one for each NIC")                                  \
+	F(string_list, ips, VIEWER, "the addresses of one of its NICs", .omit_empty = true)       \
+	F(optional_string, first_nic, VIEWER, "the id of a NIC", .omit_empty = true)              \
 	F(string_list, departed, VIEWER, "NICs that leave this host", .omit_empty = true)         \
 	F(json, policy, VIEWER, "its part of the policy", .omit_empty = true)                     \
 	F(json, fallback, VIEWER, "a small policy that denies its guests", .omit_empty = true)    \

@@ -224,7 +224,9 @@ void follow_put(struct follow *follow, const char *name, const struct follow_obj
 		note_changed_vports(follow, object);
 	if (!given)
 		return;
-	if (!record_equal(wanted_vport_list, &before->vports, &given->vports))
+	if (!record_equal(wanted_vport_list, &before->vports, &given->vports) ||
+	    !strings_equal(&before->ips, &given->ips) ||
+	    !streq(before->first_nic, given->first_nic))
 		note_changed_vports(follow, object);
 	if (!strings_equal(&before->departed, &given->departed))
 		follow->vports.stale = true;

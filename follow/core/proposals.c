@@ -81,6 +81,7 @@ int nic_propose(struct vport_pass *pass, const struct nic *nic)
 	if (dict_has(&pass->here->by_mac, mac) || dict_has(&vports_elsewhere(pass)->by_mac, mac))
 		return 0;
 	warn_of_proposal(nic, nic->wanted.fault);
+	warn_of_proposal(nic, nic->warning);
 	warn_of_proposal(nic, remove_taken_addresses(&task, NULL, &settings));
 	name = vport_task_choose_name(&task);
 	vm_id_of_nic(pass->follow->reader->name, nic->wanted.id, NULL, vm_id);

@@ -52,6 +52,9 @@ static int normalise(const struct vport_task *task, const struct vport_update *g
 		out->tags = arena_new(task->arena, struct string_map, 1);
 	/* A guest's owner must neither begin nor end a quarantine by a tag. */
 	remove_tag(out->tags, POLICY_QUARANTINE);
+	remove_tag(out->tags, IP_OWNER_TAG);
+	if (task->nic->ip_owner)
+		tags_add(task->arena, out->tags, IP_OWNER_TAG, task->nic->ip_owner);
 	remove_tag(out->tags, FOLLOW_VM_TAG);
 	if (launcher_vm(task) && !task->nic->wanted.standby_for)
 		tags_add(task->arena, out->tags, FOLLOW_VM_TAG, launcher_vm(task));

@@ -204,6 +204,8 @@ static int reconcile_one(struct vport_pass *pass, const struct nic *nic)
 	if (r == 0 && nic->same_mac)
 		r = fail(-ECANCELED, "%s has its MAC %s, too", nic->same_mac->object,
 			 first_mac(&nic->wanted.settings));
+	if (r == 0 && nic->warning)
+		r = fail(-ECANCELED, "%s", nic->warning);
 	record_outcome(pass, nic, r);
 	return 0;
 }
@@ -301,12 +303,15 @@ static int reconcile_from_list(struct vport_pass *pass)
 	if (stops_report(pass) < 0)
 		failure_forget();
 	arrivals_update(pass);
+	guest_addresses_assign(pass);
 	/* Deletions come first, since other vports may need the addresses. */
 	if (!follow->one_guest)
 		deleted = delete_unwanted(pass);
 	r = visit_nics(pass, reconcile_one);
 	if (r < 0)
 		return r;
+	if (follow->hook_only)
+		hook_warnings_save(pass);
 	return deleted;
 }
 
@@ -359,6 +364,7 @@ int follow_propose(struct follow *follow)
 	r = vport_index_read_local(follow, pass.here);
 	if (r < 0)
 		return r;
+	guest_addresses_assign(&pass);
 	return visit_nics(&pass, nic_propose);
 }
 

@@ -38,6 +38,8 @@ struct nic {
 	const char *object;
 	uint64_t vports_serial;	    /* changes whenever a NIC of `object` changes */
 	const struct nic *same_mac; /* another NIC that has its MAC, or NULL */
+	const char *ip_owner;	    /* the value of IP_OWNER_TAG, or NULL */
+	const char *warning;	    /* about its guest, or NULL */
 };
 
 struct nic_dict {
@@ -138,6 +140,20 @@ const char *profile_for_addresses(const struct vport_task *task, const struct vp
  * vport on any host, or NULL. Returns a warning, or NULL if the NIC keeps all its addresses. */
 const char *remove_taken_addresses(const struct vport_task *task, const struct vport_info *own,
 				   struct vport_update *settings);
+
+/* ---- guest_addresses.c ----------------------------------------------------------------------- */
+
+/* "ADDRESS@NIC": one of the addresses that are given to the vport's guest as a whole, and the NIC
+ * that has got them. */
+#define IP_OWNER_TAG "dfw-ip-owner"
+
+/* Gives the `ips` of each object to one of its NICs. Call it before any vport is changed. */
+void guest_addresses_assign(struct vport_pass *pass);
+
+/* ---- hook_warnings.c ------------------------------------------------------------------------- */
+
+/* Saves the warnings about a starting guest for dfwd, in place of those of its last start. */
+void hook_warnings_save(struct vport_pass *pass);
 
 /* ---- labels.c -------------------------------------------------------------------------------- */
 

@@ -6,7 +6,9 @@
 #include "follow/libvirt/libvirt.h"
 #include "follow/libvirt/xml.h"
 
-#define METADATA "urn:dfw vport"
+#define METADATA     "urn:dfw vport"
+#define SETTINGS     "ip tag profile network vlan"
+#define MAX_WARNINGS 20
 /* Interface types whose traffic crosses no network device of the host, and so cannot be
  * filtered. */
 #define TYPES_WITHOUT_DEVICE "hostdev user vhostuser vdpa mcast udp server client null vds"
@@ -95,19 +97,25 @@ static struct string_list *read_vlans(struct arena *arena, const struct xml_elem
 	return vlans;
 }
 
-static struct string_list *read_addresses(struct arena *arena, const struct xml_element *interface,
-					  struct string_list *given)
+/* "10.0.0.11/24" means one address, not the whole subnet. */
+static struct string_list *without_lengths(struct arena *arena, struct string_list *ips)
 {
-	struct string_list assigned = {}, *ips;
-
-	xml_for_each_child (parameter, xml_child(interface, "filterref"))
-		if (streq(xml_attribute(parameter, "name"), "IP"))
-			strings_add(arena, &assigned, xml_attribute(parameter, "value"));
-	ips = follow_nic_addresses(arena, given, &assigned);
-	/* Cut off any prefix length: "10.0.0.11/24" means one address, not the whole subnet. */
 	list_for_each (ip, ips)
 		*ip = arena_copy(arena, *ip, strcspn(*ip, "/"));
 	return ips;
+}
+
+static struct string_list *read_addresses(struct arena *arena, const struct xml_element *interface,
+					  const char *given)
+{
+	struct string_list *ips = strings_split(arena, given);
+
+	if (ips->nr > 0)
+		return without_lengths(arena, ips);
+	xml_for_each_child (parameter, xml_child(interface, "filterref"))
+		if (streq(xml_attribute(parameter, "name"), "IP"))
+			strings_add(arena, ips, xml_attribute(parameter, "value"));
+	return without_lengths(arena, ips);
 }
 
 static struct string_list *read_networks(struct arena *arena, const struct libvirt_host *host,
@@ -132,7 +140,7 @@ struct domain_reader {
 	struct follow_object *object;
 	enum guest_place place;
 	struct string_set ids;	 /* ids of the NICs read so far */
-	struct string_list *ips; /* those of the whole guest, until a NIC has them */
+	struct string_list macs; /* of all their interfaces */
 
 	/* The following describe the XML document that is being read. */
 	const char *name;
@@ -161,11 +169,9 @@ static struct vport_update read_settings(const struct domain_reader *reader,
 {
 	const struct xml_element *own = metadata_of(reader, mac);
 	const char *profile = inherited(reader, own, "profile");
+	const char *ips = own != reader->metadata ? xml_attribute(own, "ip") : NULL;
 	struct arena *arena = reader->arena;
-	struct string_list *ips = reader->ips;
 
-	if (own != reader->metadata)
-		ips = strings_split(arena, xml_attribute(own, "ip"));
 	return (struct vport_update){
 		.dev = string_or(xml_attribute(xml_child(interface, "target"), "dev"), ""),
 		.macs = strings_of(arena, mac),
@@ -238,13 +244,17 @@ static void read_interface(struct domain_reader *reader, const struct xml_elemen
 
 	if (!string_set_add(&reader->ids, id))
 		return;
+	strings_add(arena, &reader->macs, mac);
 	if (word_listed(TYPES_WITHOUT_DEVICE, type)) {
 		strings_add(arena, &reader->object->warnings,
 			    arena_printf(arena, "%s has a NIC of type %s, which dfw cannot filter",
 					 reader->name, type));
 	} else if (mac) {
 		struct vport_update settings = read_settings(reader, interface, mac);
+		const bool has_own_ips = metadata_of(reader, mac) != reader->metadata;
 
+		if (reader->object->ips.nr > 0 && !has_own_ips && !reader->object->first_nic)
+			reader->object->first_nic = id;
 		if (!is_guarded && !reader->host->has_hook)
 			strings_add(arena, &reader->object->warnings,
 				    arena_printf(arena,
@@ -257,6 +267,7 @@ static void read_interface(struct domain_reader *reader, const struct xml_elemen
 			.name = nic_vport_name(arena, reader->name, nic),
 			.place = reader->place,
 			.settings = settings,
+			.has_own_ips = has_own_ips,
 			.overridable = !reader->metadata,
 			.limited =
 				xml_child(actual_child(interface, "bandwidth"), "outbound") != NULL,
@@ -304,13 +315,70 @@ static void read_domain(struct domain_reader *reader, const struct xml_element *
 	reader->uuid = string_or(uuid, reader->name);
 	reader->metadata = domain_metadata(domain);
 	if (reader->object->vports.nr == 0)
-		reader->ips = strings_split(reader->arena, xml_attribute(reader->metadata, "ip"));
+		reader->object->ips = *without_lengths(
+			reader->arena,
+			strings_split(reader->arena, xml_attribute(reader->metadata, "ip")));
 	if (is_exempt(domain))
 		return;
 	xml_for_each_child (device, xml_child(domain, "devices"))
 		if (streq(device->name, "interface"))
 			read_interface(reader, device, nic++);
 	dict_clear(&reader->nr_with_mac);
+}
+
+/* ---- Metadata without effect ----------------------------------------------------------------- */
+
+/* The running domain and its definition usually have the same fault. */
+static void warn_once(const struct domain_reader *reader, const char *text)
+{
+	struct string_list *warnings = &reader->object->warnings;
+
+	if (warnings->nr < MAX_WARNINGS && !string_list_has(warnings, text))
+		strings_add(reader->arena, warnings, text);
+}
+
+static void check_attributes(const struct domain_reader *reader, const struct xml_element *element,
+			     const char *known)
+{
+	list_for_each (attribute, &element->attributes)
+		if (!word_listed(known, attribute->key))
+			warn_once(reader, arena_printf(reader->arena,
+						       "its metadata has the unknown attribute "
+						       "%.64s, which has no effect",
+						       attribute->key));
+}
+
+static bool has_interface(const struct domain_reader *reader, const char *mac)
+{
+	list_for_each (known, &reader->macs)
+		if (strcasecmp(*known, mac) == 0)
+			return true;
+	return false;
+}
+
+/* A NIC that misses its tags also misses the denials that select it by them. */
+static void check_metadata(struct domain_reader *reader, const struct xml_element *domain)
+{
+	reader->metadata = domain_metadata(domain);
+	if (!reader->metadata || is_exempt(domain))
+		return;
+	check_attributes(reader, reader->metadata, "enforce " SETTINGS);
+	xml_for_each_child (element, reader->metadata) {
+		const char *mac = string_or(xml_attribute(element, "mac"), "");
+
+		check_attributes(reader, element, "mac " SETTINGS);
+		if (!has_interface(reader, mac))
+			warn_once(reader, arena_printf(reader->arena,
+						       "<nic mac='%.64s'> in its metadata names "
+						       "none of its NICs, and has no effect: "
+						       "correct the MAC, which changes in a clone",
+						       mac));
+		else if (metadata_of(reader, mac) != element)
+			warn_once(reader, arena_printf(reader->arena,
+						       "its metadata has <nic mac='%.64s'> twice, "
+						       "and only the first has an effect",
+						       mac));
+	}
 }
 
 struct follow_object *libvirt_domain(struct arena *arena, const struct libvirt_host *host,
@@ -336,6 +404,8 @@ struct follow_object *libvirt_domain(struct arena *arena, const struct libvirt_h
 	/* Also create vports for NICs that are only in the persistent definition, so they are ready
 	 * in advance. */
 	read_domain(&reader, next_start);
+	check_metadata(&reader, running);
+	check_metadata(&reader, next_start);
 	dict_clear(&reader.ids);
 	return reader.object;
 }

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The vports of a VM or container, from its configuration. */
+#include <ctype.h>
+
 #include <dfw/vport.h>
 
 #include "common/base/addr.h"
@@ -421,6 +423,54 @@ static void add_nic(const struct guest_reader *reader, unsigned int nic, const c
 	*list_push(arena, &reader->object->vports) = vport;
 }
 
+/* Returns the NIC that a line of a guest's firewall file is for, such as "net1", or NULL. */
+static const char *nic_of_line(char *line)
+{
+	static const char heading[] = "[ipset ipfilter-";
+	const char *previous = "", *word;
+
+	line += strspn(line, " \t");
+	line[strcspn(line, "#]")] = '\0';
+	if (strncasecmp(line, heading, strlen(heading)) == 0)
+		return line + strlen(heading);
+	if (*line == '|')
+		return NULL;
+	while ((word = strsep(&line, " \t\r"))) {
+		if (*word && streq(previous, "-i"))
+			return word;
+		if (*word)
+			previous = word;
+	}
+	return NULL;
+}
+
+/* A clone copies the firewall file, which also outlasts the removal of a NIC. `lines` has those of
+ * the guest's NICs. */
+static void warn_of_missing_nics(const struct guest_reader *reader, const char *const *lines)
+{
+	_cleanup_arena_ struct arena scratch = {};
+	char *rest = arena_strdup(&scratch, string_or(reader->guest->rules, ""));
+	bool is_named[PROXMOX_NICS] = {};
+
+	while (rest) {
+		const char *name = nic_of_line(strsep(&rest, "\n"));
+		unsigned long nic;
+
+		if (!name || !begins_with(name, "net") || !isdigit((unsigned char)name[3]))
+			continue;
+		nic = strtoul(name + 3, NULL, 10);
+		if (nic < PROXMOX_NICS)
+			is_named[nic] = true;
+	}
+	for (unsigned int nic = 0; nic < PROXMOX_NICS; nic++)
+		if (is_named[nic] && !lines[nic])
+			strings_add(reader->arena, &reader->object->warnings,
+				    arena_printf(reader->arena,
+						 "it has no net%u, so the rules or the ipfilter "
+						 "that %s.fw has for that NIC have no effect",
+						 nic, reader->guest->id));
+}
+
 struct follow_object *pve_guest_object(struct arena *arena, const struct pve_cluster *cluster,
 				       const struct pve_guest *guest)
 {
@@ -445,5 +495,7 @@ struct follow_object *pve_guest_object(struct arena *arena, const struct pve_clu
 	for (unsigned int nic = 0; nic < PROXMOX_NICS; nic++)
 		if (lines[nic])
 			add_nic(&reader, nic, lines[nic]);
+	if (cluster->rules && reader.nr_nics > 0)
+		warn_of_missing_nics(&reader, lines);
 	return reader.object;
 }

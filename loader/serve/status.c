@@ -2,6 +2,7 @@
 /* Serves dfwd's part of `dfwctl status` and `doctor`: its state, its problems, and differences
  * between the kernel's tables and the policy (drift). */
 #include "libdfw/pins/flow_table.h"
+#include "libdfw/control/request.h"
 #include "ops/status/followers.h"
 #include "ops/status/problems.h"
 #include "ops/status/proxmox_node.h"
@@ -158,6 +159,34 @@ static bool node_is_open(const struct dfwd *d, struct arena *arena)
 	return streq(d->instance.name, DFW_DEFAULT_INSTANCE) && proxmox_rules_are_missing(false);
 }
 
+/* A follower that has been set up since the hook ran reports its guests itself. */
+static struct string_map read_hook_warnings(const struct dfwd *d, struct arena *arena)
+{
+	char path[PATH_MAX];
+	json_t *saved = follower_load_report(run_path(d->instance.name, HOOK_WARNINGS_FILE, path));
+	_cleanup_dict_ struct string_set followed = {};
+	struct followed_platform_list platforms;
+	struct string_map warnings = {};
+	const char *uuid;
+	json_t *text;
+
+	if (!saved)
+		return warnings;
+	platforms = followers_read(d->instance.name, arena);
+	list_for_each (platform, &platforms)
+		string_set_add(&followed, platform->name);
+	arena_take_json(arena, saved);
+	json_object_foreach (saved, uuid, text) {
+		const struct vport *vport = vports_find_uuid_text(&d->vports, uuid);
+
+		if (vport && vport_has_device(vport) && json_is_string(text) &&
+		    !dict_has(&followed, spec_follower(vport->spec)))
+			*list_push(arena, &warnings) =
+				(struct string_entry){vport->spec->name, json_string_value(text)};
+	}
+	return warnings;
+}
+
 static int read_status(struct dfwd *d, struct arena *arena, struct dfwd_status *status)
 {
 	const struct realised *realised = &d->realised;
@@ -190,6 +219,7 @@ static int read_status(struct dfwd *d, struct arena *arena, struct dfwd_status *
 		.unclaimed = remote_vports_unclaimed(&d->vports, arena),
 		.machine_conflicts = machines_in_conflict(realised, arena),
 		.stranded = moves_stranded(&d->vports, arena),
+		.hook_warnings = read_hook_warnings(d, arena),
 		.without_flows = moves_without_flows(&d->vports, arena),
 		.quarantines = vms_quarantined(&d->editor, arena),
 		.covered = covered_vports_now(&d->editor, arena),

@@ -19,6 +19,8 @@
 /* In the state directory: what `dfw-follow --setup` has found, and its deadline. It lies outside
  * FOLLOWERS_FOLDER, since the daemon must not be able to change it. */
 #define FOLLOWER_SETUP_FILE "setup-%s.json"
+/* In the run directory: the warnings of hooks that run without a follower, by the vport's uuid. */
+#define HOOK_WARNINGS_FILE "hook-warnings.json"
 
 /* Reads a follower's status file, which is not trusted. Returns NULL if it is damaged, too large or
  * not a regular file. */

@@ -220,6 +220,9 @@ void judge_devices(struct findings at, const struct host_status *status)
 	list_for_each (one, &dfwd->stranded)
 		add_problem(about(at, one->key), PROBLEM_VM_STRANDED,
 			    "its VM runs here, but is cut off: %s", one->value);
+	list_for_each (one, &dfwd->hook_warnings)
+		add_problem(about(at, one->key), PROBLEM_FOLLOWER_WARNING,
+			    "at its guest's start: %s", one->value);
 	list_for_each (one, &dfwd->unclaimed)
 		add_problem(about(at, one->key), PROBLEM_MOVE_STALLED,
 			    "its device has gone, but it keeps its rights: %s", one->value);

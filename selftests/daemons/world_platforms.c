@@ -381,6 +381,19 @@ static void run_dfwctl(char *words)
 		ADD(&story.answers, "dfwctl fails: %.*s", (int)strcspn(printed, "\n"), printed);
 }
 
+/* status WORDS: answers with the lines of `dfwctl status` that have these words. */
+static void search_status(char *words)
+{
+	const char *line;
+	char *rest;
+
+	dfwctl("status");
+	rest = TEXT("%s", printed);
+	while ((line = strsep(&rest, "\n")))
+		if (strstr(line, words))
+			ADD(&story.answers, "status: %s", strstr(line, words));
+}
+
 static void apply_file(char *name)
 {
 	run_dfwctl(TEXT("policy apply --force %s/platform/%s", host->folder, name));
@@ -455,10 +468,11 @@ static const struct {
 	const char *name;
 	void (*run)(char *words);
 } commands[] = {
-	{"edit", edit_file},	 {"rm", remove_file},	    {"grow", grow_file},
-	{"device", add_device},	 {"unplug", unplug_device}, {"dfwctl", run_dfwctl},
-	{"apply", apply_file},	 {"wait", wait_seconds},    {"restart", restart_follower},
-	{"stop", stop_follower}, {"hook", run_hook},	    {"cni", call_as_cni},
+	{"edit", edit_file},	   {"rm", remove_file},	      {"grow", grow_file},
+	{"device", add_device},	   {"unplug", unplug_device}, {"dfwctl", run_dfwctl},
+	{"apply", apply_file},	   {"wait", wait_seconds},    {"restart", restart_follower},
+	{"stop", stop_follower},   {"hook", run_hook},	      {"cni", call_as_cni},
+	{"status", search_status},
 };
 
 static void run_command(char *words)
@@ -485,7 +499,8 @@ static void play_step(const char *line, FILE *out)
 		run_command(command);
 	if (!story.is_stopped) {
 		run_rounds();
-		CHECK(is_at_rest());
+		if (!CHECK(is_at_rest()))
+			printf("# after the step %s\n", line);
 	}
 	if (!story.is_stopped && reads_files())
 		check_new_reader();

@@ -11,6 +11,7 @@
 #include "libdfw/model/vports/machines.h"
 #include "common/base/sorted.h"
 #include "libdfw/model/vports/vport.h"
+#include "policy/followed.h"
 
 /* ---- One vport ------------------------------------------------------------------------------- */
 
@@ -370,10 +371,10 @@ static int conflict_with(const struct remote_vport *other, const struct vport_sp
 	address = taken_address(other, spec, previous);
 	if (!address)
 		return 0;
-	return fail(-EEXIST,
-		    "address %s belongs to vport %s, whose VM runs on host %s; if both VMs use it, "
-		    "give it to both with --shared-ip",
-		    addr_format(address, text), other->vport.name, other->host);
+	return fail(-EEXIST, "address %s belongs to vport %s, whose VM runs on host %s; %s",
+		    addr_format(address, text), other->vport.name, other->host,
+		    spec_follower(spec) ? FOLLOWED_IP_ADVICE
+					: "if both VMs use it, give it to both with --shared-ip");
 }
 
 /* Refuses a share group (vports that share their flows) that spans address spaces. Two tenants may

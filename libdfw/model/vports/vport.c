@@ -1218,9 +1218,11 @@ int spec_conflict(const struct vport_spec *spec, const struct vport_spec *other)
 		const struct dfw_addr *address = &spec->addresses[i];
 
 		if (addr_listed(other->addresses, nr_claimed(other), address))
-			return taken("ip %s belongs to vport %s already; tenants with the same "
-				     "addresses need --network",
-				     addr_format(address, text), other->name);
+			return taken("ip %s belongs to vport %s already; %s",
+				     addr_format(address, text), other->name,
+				     spec_follower(spec)
+					     ? FOLLOWED_IP_ADVICE
+					     : "tenants with the same addresses need --network");
 		if (shares(other, address))
 			return taken("ip %s is shared by vport %s: give it to both as shared",
 				     addr_format(address, text), other->name);
