@@ -775,6 +775,32 @@ static void test_duplicates(void)
 			stop_follower(node);
 		leave_platform();
 	}
+	TEST("an unplugged NIC's address goes to no other NIC, also on the guest's next host")
+	{
+		static const char domain[] =
+			"<domain><name>ant</name><uuid>101</uuid><metadata><vport xmlns='urn:dfw' "
+			"ip='10.77.0.9'/></metadata><devices>%s<interface type='bridge'>"
+			"<mac address='" MAC
+			"'/><target dev='tap101i0'/></interface></devices></domain>";
+		const char *first =
+			text("<interface type='bridge'><mac address='" MAC "'/></interface>", 9);
+
+		begin_platform(LIBVIRT);
+		put_file("h0/qemu/101.xml", text(domain, first, 1));
+		start_guest(1);
+		CHECK(follows(0, "") && shows("-j vport show ant", "{'ips':['10.77.0.9']}"));
+		put_file("h0/qemu/101.xml", text(domain, "", 1));
+		CHECK(follows(0, "unplugged NIC"));
+		stop_guest(1);
+		guests[1].node = 1;
+		put_file("h0/qemu/101.xml", NULL);
+		put_file("h1/qemu/101.xml", text(domain, "", 1));
+		start_guest(1);
+		poll(NULL, 0, 2000);
+		CHECK(follows(1, "unplugged NIC"));
+		CHECK(soon_shows("-j vport list", "[{'host':'h1','ips':[]}]"));
+		leave_platform();
+	}
 	TEST("among hosts, a guest that starts takes the MAC from a stopped one")
 	{
 		begin_platform(PROXMOX);
