@@ -39,6 +39,8 @@
 /* These groups list tags of Proxmox VE for `policy lint`. A guest's owner cannot set the registered
  * tags. If the second group exists, the owner can set only the tags in it. */
 #define PVE_REGISTERED_TAGS "pve-registered-tags"
+/* The first one of a follower that writes no rules, beside which the operator may define it. */
+#define PVE_DATACENTER_TAGS "pve-datacenter-tags"
 #define PVE_FREE_TAGS	    "pve-free-tags"
 
 /* This value of the tag POLICY_QUARANTINE says that a follower has begun the quarantine, and will

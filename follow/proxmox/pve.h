@@ -129,7 +129,7 @@ struct pve_tags pve_read_tags(struct arena *arena, const struct pve_tag_access *
 			      const char *text);
 /* Returns an object with a group that tells `policy lint` which tags guests' owners can change. */
 struct follow_object *pve_tag_access_object(struct arena *arena,
-					    const struct pve_tag_access *access);
+					    const struct pve_tag_access *access, bool with_rules);
 
 /* ---- nodes.c --------------------------------------------------------------------------------- */
 

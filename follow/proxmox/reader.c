@@ -564,12 +564,15 @@ static int put_objects(struct pve *pve)
 			put_file(&pass, dict_key(file) + strlen(pve->folder) + 1, file);
 	if (pass.cluster.rules) {
 		follow_put(pve->follow, "cluster", pve_common_object(&pass.scratch.arena));
-		follow_put(pve->follow, "datacenter",
-			   pve_tag_access_object(&pass.scratch.arena, &pass.cluster.tag_access));
 		/* Only a node with nftables has rules for routed packets. */
 		if (pass.cluster.nftables)
 			put_links(&pass);
 	}
+	/* Without rules, a guest's start need not wait for a group that only lint reads. */
+	if (pass.cluster.rules || !pve->only)
+		follow_put(pve->follow, "datacenter",
+			   pve_tag_access_object(&pass.scratch.arena, &pass.cluster.tag_access,
+						 pass.cluster.rules != NULL));
 	put_guards(pve->follow);
 	put_address_warning(&pass);
 	put_zone_warnings(&pass);

@@ -138,11 +138,11 @@ struct pve_tags pve_read_tags(struct arena *arena, const struct pve_tag_access *
 /* ---- The group for `policy lint` ------------------------------------------------------------- */
 
 struct follow_object *pve_tag_access_object(struct arena *arena,
-					    const struct pve_tag_access *access)
+					    const struct pve_tag_access *access, bool with_rules)
 {
 	struct follow_object *object = arena_new(arena, struct follow_object, 1);
 	const struct string_list *tags = &access->registered;
-	const char *group = PVE_REGISTERED_TAGS;
+	const char *group = with_rules ? PVE_REGISTERED_TAGS : PVE_DATACENTER_TAGS;
 	json_t *members;
 
 	if (access->only_listed) {

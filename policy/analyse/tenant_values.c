@@ -43,6 +43,8 @@ struct tenant_values *tenant_values_new(struct arena *arena, const struct policy
 
 	values->arena = arena;
 	values->registered_tags = policy_group(policy, PVE_REGISTERED_TAGS);
+	if (!values->registered_tags)
+		values->registered_tags = policy_group(policy, PVE_DATACENTER_TAGS);
 	values->free_tags = policy_group(policy, PVE_FREE_TAGS);
 	values->groups = arena_new(arena, struct group_result, policy->groups.nr + 1);
 	for (size_t i = 0; i < nr_vports; i++) {

@@ -407,7 +407,8 @@ static void check_tag_access(void)
 		free_tags = 0;
 	set_tags("proxmox", &(struct string_map){});
 	policy = must_parse(text("%sr: drop from tag %s\n",
-				 policy_of(pve_tag_access_object(&arena, &access)), test));
+				 policy_of(pve_tag_access_object(&arena, &access, one_in(2))),
+				 test));
 	warns = tenant_value_in(tenant_values_new(&arena, policy, &vport, 1),
 				&policy->rules[0]->from);
 	/* With a list, lint does not know the registered tags, and may warn needlessly. */
