@@ -464,15 +464,28 @@ const struct command vport_readiness_command = {
 
 /* ---- policy lint ----------------------------------------------------------------------------- */
 
+#define NAMED_LIKEWISE 5
+
+static void print_finding(const struct policy_finding *finding)
+{
+	const struct like_finding_list *others = &finding->likewise;
+
+	printf("%s:%u:%u: %s: %s: %s", string_or(finding->file, "policy"), finding->line,
+	       finding->column, lint_kind_names[finding->kind], finding->name, finding->text);
+	for (size_t i = 0; i < others->nr && i < NAMED_LIKEWISE; i++)
+		printf("%s%s", i ? ", " : "; likewise ", others->items[i].name);
+	if (others->nr > NAMED_LIKEWISE)
+		printf(" and %zu more, which -j lists", others->nr - NAMED_LIKEWISE);
+	putchar('\n');
+}
+
 static enum exit_status print_lint(const struct invocation *call,
 				   const struct policy_lint_result *lint)
 {
 	if (call->json)
 		return print_json(record_encode(policy_lint_result, lint));
 	list_for_each (finding, &lint->findings)
-		printf("%s:%u:%u: %s: %s: %s\n", string_or(finding->file, "policy"), finding->line,
-		       finding->column, lint_kind_names[finding->kind], finding->name,
-		       finding->text);
+		print_finding(finding);
 	if (lint->unsure == 1)
 		puts("1 rule could not be analysed: too many others overlap it");
 	else if (lint->unsure)

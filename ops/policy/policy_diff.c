@@ -582,6 +582,8 @@ const struct operation operation_policy_diff = {
 
 /* ---- policy-lint ----------------------------------------------------------------------------- */
 
+#define MANY_FINDINGS 4
+
 /* Checks the policy against the inventory's vports. Returns 0 or a negative errno. */
 static int lint_inventory(const struct dfw_context *context, struct arena *arena,
 			  const struct dated_policy *texts, const struct inventory *inventory,
@@ -663,6 +665,48 @@ static void join_findings(struct arena *arena, struct policy_lint_result *all,
 	all->unsure = MAX(all->unsure, more->unsure);
 }
 
+/* Returns what findings with the same remedy have in common. One about a tenant's value ends with
+ * its remedy, and differs from others only in that value. */
+static const char *remedy_of_finding(struct arena *arena, const struct policy_finding *finding)
+{
+	const char *remedy = finding->text;
+
+	if (finding->kind == LINT_TENANT)
+		remedy = string_or(strrchr(remedy, ':'), remedy);
+	return arena_printf(arena, "%d %s", finding->kind, remedy);
+}
+
+/* A warning that holds for many rules is listed once, at the first of them. */
+static void fold_findings(struct arena *arena, struct policy_finding_list *findings)
+{
+	struct alike {
+		size_t nr;
+		struct policy_finding *first;
+	} **alike_of = arena_new(arena, struct alike *, findings->nr);
+	struct hash_table by_remedy = {};
+	size_t nr_kept = 0;
+
+	for (size_t i = 0; i < findings->nr; i++) {
+		alike_of[i] = hash_table_add_name(arena, &by_remedy,
+						  remedy_of_finding(arena, &findings->items[i]),
+						  arena_new(arena, struct alike, 1));
+		alike_of[i]->nr++;
+	}
+	for (size_t i = 0; i < findings->nr; i++) {
+		const struct policy_finding finding = findings->items[i];
+		struct alike *alike = alike_of[i];
+
+		if (alike->first && alike->nr >= MANY_FINDINGS) {
+			*list_push(arena, &alike->first->likewise) =
+				(struct like_finding){finding.name, finding.text};
+			continue;
+		}
+		alike->first = &findings->items[nr_kept++];
+		*alike->first = finding;
+	}
+	findings->nr = nr_kept;
+}
+
 static int run_lint(const struct dfw_context *context, struct arena *arena,
 		    const struct policy_lint_arguments *arguments,
 		    struct policy_lint_result *result)
@@ -689,6 +733,8 @@ static int run_lint(const struct dfw_context *context, struct arena *arena,
 	}
 	if (variants.incomplete)
 		reply_lacks(context, NULL, "the followers' parts of some hosts were not checked");
+	if (r == 0)
+		fold_findings(arena, &result->findings);
 	return r;
 }
 OPERATION_RUNS(policy_lint, run_lint);

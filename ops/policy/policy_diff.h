@@ -147,13 +147,20 @@ ENUM_DECLARE(lint_kind);
 	GIVEN_VPORTS_FIELD(F)
 RECORD_DECLARE(policy_lint_arguments, POLICY_LINT_ARGUMENTS_FIELDS);
 
+#define LIKE_FINDING_FIELDS(F)                                      \
+	F(string, name, VIEWER, "the other rule, group or profile") \
+	F(string, text, VIEWER, "its problem")
+RECORD_DECLARE(like_finding, LIKE_FINDING_FIELDS);
+
 #define POLICY_FINDING_FIELDS(F)                                                                \
 	F(lint_kind, kind, VIEWER, "the kind of problem")                                       \
 	F(string, name, VIEWER, "\"tier/name\" of the rule, or the name of a group or profile") \
 	F(optional_string, file, VIEWER, "the file that defines it")                            \
 	F(u32, line, VIEWER, "line in the file, from 1")                                        \
 	F(u32, column, VIEWER, "byte in the line, from 1")                                      \
-	F(string, text, VIEWER, "the problem")
+	F(string, text, VIEWER, "the problem")                                                  \
+	F(like_finding_list, likewise, VIEWER, "if many findings have this remedy: the others", \
+	  .omit_empty = true)
 RECORD_DECLARE(policy_finding, POLICY_FINDING_FIELDS);
 
 #define POLICY_LINT_RESULT_FIELDS(F)                                            \
