@@ -98,10 +98,10 @@ static const struct option_spec rules_options[] = {
 	IDLE_NUMERIC_OPTION,
 	{.name = "--hits",
 	 .help = "with VPORT: add the hits on all hosts where the vport has been"},
-	DURATION_OPTION(
-		"--unused", "TIME",
-		"without VPORT: only rules that are at least this old, and that no packet has "
-		"hit since (30d)"),
+	DURATION_OPTION("--unused", "TIME",
+			"without VPORT: only allowing rules that are at least this old, and that "
+			"no packet has "
+			"hit since (30d)"),
 };
 
 const struct command rules_command = {

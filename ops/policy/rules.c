@@ -376,8 +376,11 @@ static void sum_stored(struct rule_sums *sums, const struct stored_hits *stored)
 	sum->since_ms = MAX(sum->since_ms, since_ms);
 }
 
+/* A denial holds whether or not anyone tries, so it is never unused. */
 static bool is_unused_for(const struct active_rule *rule, int64_t ms)
 {
+	if (rule->action != DFW_ACTION_ALLOW)
+		return false;
 	return rule->since_ms >= ms && (!rule->last_hit_ms.set || rule->last_hit_ms.value >= ms);
 }
 
@@ -409,7 +412,7 @@ static int list_rule_sums(const struct dfw_context *context, struct arena *arena
 	list_for_each (sum, &sums.list) {
 		if (arguments->only_hits)
 			(*sum)->vports = (struct optional_i64){};
-		if (is_unused_for(*sum, arguments->unused_ms.value))
+		if (!arguments->unused_ms.set || is_unused_for(*sum, arguments->unused_ms.value))
 			*list_push(arena, result) = **sum;
 	}
 	return 0;
