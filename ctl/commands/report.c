@@ -86,19 +86,21 @@ static const struct option_spec report_options[] = {
 const struct command report_command = {
 	.name = "report",
 	.argument = {.name = "POLICY",
-		     .help = "with --vports: a file, in place of the active policy",
+		     .help = "a file, in place of the active policy",
 		     .check = check_policy,
 		     .completion = COMPLETE_FILE,
 		     .optional = true},
 	OPTIONS(report_options),
 	.details = "Writes one self-contained HTML page to the standard output, or on a terminal "
 		   "to " USUAL_FILE
-		   ". Its matrix shows the services that the policy opens between the zones, their "
+		   ". Its matrix shows the services that the policy opens between the zones (the "
+		   "values of a tag, and the groups of outside addresses), their "
 		   "rules, and their use in the last 30 days. A cell is closed only if that is "
 		   "proved, as for `assert drop`; see ASSERTIONS in dfw-policy(5).\n"
 		   "The page also lists the assertions, the VMs that are unprotected, only "
 		   "monitored or without an address, the unused rules, the changes, and the "
-		   "missing hosts. A tenant gets only its own part. With a file and --vports it "
+		   "missing hosts. A tenant gets only its own part. With a file it also lists the "
+		   "cells that differ from those of the active policy. With a file and --vports it "
 		   "needs neither dfwd nor privileges, and leaves out traffic and changes.",
 	.operation = "report",
 	.run = run_report,

@@ -353,10 +353,14 @@ static void code_analysis_request(struct codec *codec, void *data)
 }
 
 /* The parent uses the zones as indices, so it checks them. */
-static void code_matrix(struct codec *codec, size_t nr_zones, struct matrix_cell_list *cells)
+static void code_matrix(struct codec *codec, const struct matrix_question *question,
+			struct matrix_cell_list *cells)
 {
+	const size_t nr_zones = question->nr_zones;
+
 	codec_record(codec, &type_matrix_cell_list, cells);
-	codec_require(codec, nr_zones > MATRIX_WHOLE_ZONES || cells->nr == nr_zones * nr_zones);
+	codec_require(codec, question->is_sparse || cells->nr == nr_zones * nr_zones);
+	codec_require(codec, cells->nr > 0);
 	list_for_each (cell, cells) {
 		codec_require(codec, cell->from < nr_zones);
 		codec_require(codec, cell->to < nr_zones || cell->to == MATRIX_OTHER_ZONES);
@@ -374,7 +378,7 @@ static void code_analysis_reply(struct codec *codec, void *data)
 	else if (job->test)
 		codec_record(codec, &type_assertion_result_list, job->test);
 	else if (job->matrix)
-		code_matrix(codec, job->analysis->question.nr_zones, job->matrix);
+		code_matrix(codec, &job->analysis->question, job->matrix);
 	else
 		codec_record(codec, &type_policy_lint_result, job->lint);
 }

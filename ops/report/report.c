@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Gathers the report from the prover, the hosts' status, the flow log, the rules' hits and the
  * audit log. For a tenant, all other vports count as outside, and their rules are not asked. */
-#include "ops/report/report.h"
-#include "common/base/addr.h"
+#include "ops/report/reporting.h"
 #include "common/base/dict.h"
+#include "common/base/duration.h"
 #include "common/base/sorted.h"
 #include "common/base/word_list.h"
 #include "libdfw/control/audit_log.h"
@@ -14,11 +14,11 @@
 #include "ops/policy/rules.h"
 #include "ops/status/problems.h"
 #include "policy/analyse/unaddressed.h"
-#include "policy/analyse/lookup.h"
-#include "policy/language/text_write.h"
+#include "policy/compile/vport_bitmaps.h"
 
 #define USUAL_PERIOD_MS	 (30 * 86400 * 1000ULL)
 #define MAX_ZONES	 2000
+#define MAX_KEYS	 64
 #define MAX_TRAFFIC_ROWS 100000
 #define MAX_CHANGES	 1000 /* of the policy, and as many others */
 
@@ -31,27 +31,6 @@ RECORD_DEFINE(exposed_vm, EXPOSED_VM_FIELDS);
 RECORD_DEFINE(unused_rule, UNUSED_RULE_FIELDS);
 RECORD_DEFINE(quoted_rule, QUOTED_RULE_FIELDS);
 RECORD_DEFINE(segmentation_report, SEGMENTATION_REPORT_FIELDS);
-
-struct reported_vport {
-	const struct policy_vport *vport;
-	const char *name, *vm_id, *host;
-	const char *label; /* its values of the tags, or NULL */
-	const char *zone_name;
-	uint32_t zone;
-	bool is_monitored;
-};
-
-struct reporting {
-	const struct dfw_context *context;
-	struct arena *arena;
-	const struct report_arguments *arguments;
-	struct segmentation_report *report;
-	struct proof_inputs inputs;
-	int64_t period_ms;
-	LIST_OF(struct reported_vport) vports; /* those that the caller may see */
-	struct hash_table by_name, by_label;
-	struct report_traffic traffic;
-};
 
 /* ---- Zones ----------------------------------------------------------------------------------- */
 
@@ -74,8 +53,8 @@ static void list_own_vports(struct reporting *work)
 	}
 }
 
-/* Returns `app` if a vport has that tag, or else the most common key. */
-static const char *usual_tag_key(const struct reporting *work)
+/* Lists the keys in the report. Returns `app` if a vport has that tag, or else the most common. */
+static const char *survey_tag_keys(const struct reporting *work)
 {
 	struct string_list keys = {};
 	const char *best = "vport";
@@ -85,18 +64,27 @@ static const char *usual_tag_key(const struct reporting *work)
 		for (size_t i = 0; i < own->vport->nr_tags; i++)
 			if (!begins_with(own->vport->tags[i].key, OWN_PREFIX))
 				*list_push(work->arena, &keys) = own->vport->tags[i].key;
-	if (string_list_has(&keys, "app"))
-		return "app";
 	list_sort(&keys, compare_strings);
 	for (size_t i = 0; i < keys.nr; i++) {
 		if (i && !streq(keys.items[i - 1], keys.items[i]))
 			run = 0;
+		if (!run && work->report->keys.nr < MAX_KEYS)
+			*list_push(work->arena, &work->report->keys) =
+				arena_strdup(work->arena, keys.items[i]);
 		if (++run > most) {
 			most = run;
 			best = keys.items[i];
 		}
 	}
-	return best;
+	return string_list_has(&keys, "app") ? "app" : best;
+}
+
+static bool has_zone(const struct report_zone_list *zones, const char *name)
+{
+	list_for_each (zone, zones)
+		if (streq(zone->name, name))
+			return true;
+	return false;
 }
 
 static void name_zone(struct reporting *work, struct reported_vport *own)
@@ -109,8 +97,9 @@ static void name_zone(struct reporting *work, struct reported_vport *own)
 	else
 		own->label = tag_label(work->arena, own->vport, keys);
 	own->zone_name = string_or(own->label, "(untagged)");
-	/* A tenant's tag must not pass for "(internet)". */
-	if (own->label && (own->label[0] == '(' || !own->label[0]))
+	/* A tenant's tag must not pass for "(internet)", or for a group. */
+	if (own->label &&
+	    (own->label[0] == '(' || !own->label[0] || has_zone(&work->report->zones, own->label)))
 		own->zone_name = arena_printf(work->arena, "%s=%s", keys, own->label);
 	if (only->nr && !string_list_has(only, own->zone_name))
 		own->zone_name = "(others)";
@@ -129,30 +118,34 @@ static int compare_by_zone(const void *a, const void *b)
 	return strverscmp(left->name, right->name);
 }
 
-static void number_zones(struct reporting *work)
+static int number_zones(struct reporting *work)
 {
-	const struct compile_input *input = &work->inputs.analysis.variants.items[0];
-	struct matrix_question *question = &work->inputs.analysis.question;
+	const bool by_vport = streq(work->report->sum_by, "vport");
 	struct report_zone_list *zones = &work->report->zones;
+	const size_t nr_outside = zones->nr;
 	struct arena *arena = work->arena;
 
-	list_push(arena, zones)->name = "(internet)";
-	list_push(arena, zones)->name = "(outside)";
-	for (size_t i = 0; i < input->nr_vports; i++)
-		*list_push(arena, &question->zones) = ZONE_OUTSIDE;
+	list_sort(&work->vports, compare_by_zone);
 	list_for_each (own, &work->vports) {
 		if (zones->nr >= MAX_ZONES)
 			zones->items[zones->nr - 1].name = "(others)";
-		else if (!streq(zones->items[zones->nr - 1].name, own->zone_name))
-			list_push(arena, zones)->name = arena_strdup(arena, own->zone_name);
+		else if (zones->nr == nr_outside ||
+			 !streq(zones->items[zones->nr - 1].name, own->zone_name))
+			*list_push(arena, zones) = (struct report_zone){
+				arena_strdup(arena, own->zone_name),
+				.kind = by_vport ? END_KIND_VPORT : END_KIND_TAG};
 		own->zone = (uint32_t)zones->nr - 1;
-		question->zones.items[own->vport - input->vports] = own->zone;
 		*list_push(arena, &zones->items[own->zone].vports) = own->name;
 		hash_table_add_name(arena, &work->by_name, own->name, own);
 		if (own->label)
 			hash_table_add_name(arena, &work->by_label, own->label, own);
 	}
-	question->nr_zones = (uint32_t)zones->nr;
+	if (work->vports.nr && !work->by_label.nr)
+		return fail_invalid("report: no vport has the tag \"%.64s\"", work->report->sum_by);
+	list_for_each (name, &work->arguments->only)
+		if (!has_zone(zones, *name))
+			return fail_invalid("report: there is no zone \"%.64s\"", *name);
+	return 0;
 }
 
 /* A VM counts in each zone that has one of its NICs. */
@@ -173,37 +166,24 @@ static void count_zone_vms(struct reporting *work)
 	work->report->nr_vms = (uint32_t)dict_size(&vms);
 }
 
-static bool has_zone(const struct report_zone_list *zones, const char *name)
+/* A tenant gets no zones of groups, since it could tell from them where other tenants' VMs are. */
+static void name_zones(struct reporting *work)
 {
-	list_for_each (zone, zones)
-		if (streq(zone->name, name))
-			return true;
-	return false;
-}
+	const char *keys = work->arguments->sum_by, *usual;
 
-static int find_zones(struct reporting *work)
-{
-	const char *keys = work->arguments->sum_by;
-
-	if (work->arguments->only.nr > MAX_ZONES)
-		return fail_invalid("report: at most %d zones can be named", MAX_ZONES);
+	list_push(work->arena, &work->report->zones)->name = "(internet)";
+	list_push(work->arena, &work->report->zones)->name = "(outside)";
+	if (!work->context->view)
+		reporting_add_groups(work);
 	list_own_vports(work);
+	usual = survey_tag_keys(work);
 	if (!keys || streq(keys, "tag"))
-		keys = usual_tag_key(work);
+		keys = usual;
 	else if (begins_with(keys, "tag:"))
 		keys += strlen("tag:");
 	work->report->sum_by = arena_strdup(work->arena, keys);
 	list_for_each (own, &work->vports)
 		name_zone(work, own);
-	list_sort(&work->vports, compare_by_zone);
-	number_zones(work);
-	count_zone_vms(work);
-	if (work->vports.nr && !work->by_label.nr)
-		return fail_invalid("report: no vport has the tag \"%.64s\"", keys);
-	list_for_each (name, &work->arguments->only)
-		if (!has_zone(&work->report->zones, *name))
-			return fail_invalid("report: there is no zone \"%.64s\"", *name);
-	return 0;
 }
 
 /* ---- VMs that are not protected -------------------------------------------------------------- */
@@ -309,50 +289,95 @@ static void judge_settings(struct reporting *work)
 	list_sort(&work->report->vms, compare_exposed);
 }
 
-/* ---- The period ------------------------------------------------------------------------------ */
-
-/* Returns false if the end has no zone, as a deleted vport has none. */
-static bool find_zone_of_end(const struct reporting *work, const struct traffic_path *path,
-			     const struct traffic_end *end, uint32_t *zone)
+static void mark_selected(struct vport_bitmaps *bitmaps, const struct operand_list *operands,
+			  uint64_t *selected)
 {
-	const struct reported_vport *own = NULL;
-	struct dfw_addr address;
+	list_for_each (operand, operands) {
+		const bool is_specific_group =
+			operand->kind == OPERAND_GROUP && !operand->group->is_unspecific;
 
-	if (end->kind == END_KIND_TAG)
-		own = hash_table_find_name(&work->by_label, end->name);
-	else if (end->kind == END_KIND_VPORT && !end->gone)
-		own = hash_table_find_name(&work->by_name, end->name);
-	*zone = own ? own->zone : ZONE_OUTSIDE;
-	if (end->inside)
-		return own != NULL;
-	if (addr_parse(string_or(path->address, end->name), &address) == 0 &&
-	    address_is_internet(&address))
-		*zone = ZONE_INTERNET;
-	return true;
+		if (!operand->negated && (operand_is_selector(operand) || is_specific_group))
+			vport_bitmaps_add(bitmaps, operand, selected);
+	}
 }
 
-/* The log does not tell the addresses of a flood, so these count for both zones outside. */
-static bool is_flood(const struct traffic_end *end)
+/* Such a VM is new to the policy: it has only what the rules give to all. */
+static void find_vports_without_rules(struct reporting *work)
 {
-	return !end->inside && streq(end->name, "(many)");
+	const struct compile_input *input = &work->inputs.analysis.variants.items[0];
+	_cleanup_arena_ struct arena arena = {};
+	_cleanup_dict_ struct string_set known = {};
+	struct vport_bitmaps bitmaps;
+	uint64_t *selected;
+
+	vport_bitmaps_init(&bitmaps, &arena, input->policy, input->vports, input->nr_vports);
+	selected = arena_new(&arena, uint64_t, bitmaps.words);
+	list_for_each (tier, &input->policy->tiers)
+		mark_selected(&bitmaps, &(*tier)->applied_to, selected);
+	for (size_t i = 0; i < input->policy->nr_rules; i++) {
+		const struct rule *rule = input->policy->rules[i];
+
+		if (rule->action != DFW_ACTION_ALLOW || rule->disabled)
+			continue;
+		mark_selected(&bitmaps, &rule->from, selected);
+		mark_selected(&bitmaps, &rule->to, selected);
+		mark_selected(&bitmaps, &rule->applied_to, selected);
+	}
+	list_for_each (own, &work->vports)
+		if (bitmap_test(selected, (size_t)(own->vport - input->vports)) ||
+		    tags_get(own->vport->tags, own->vport->nr_tags, POLICY_HOST))
+			string_set_add(&known, own->vm_id);
+	list_for_each (own, &work->vports)
+		if (!vport_is_machine(own->vport) && string_set_add(&known, own->vm_id))
+			*list_push(work->arena, &work->report->without_rules) = own->name;
+}
+
+/* ---- The period ------------------------------------------------------------------------------ */
+
+/* The traffic of a deleted VM counts for the zone that has its tags now. */
+static const char *label_of_deleted(const struct reporting *work, const struct traffic_end *end)
+{
+	struct policy_tag *tags = arena_new(work->arena, struct policy_tag, end->tags.nr);
+	struct policy_vport vport = {.tags = tags};
+
+	list_for_each (tag, &end->tags)
+		tags[vport.nr_tags++] = (struct policy_tag){tag->key, string_or(tag->value, "")};
+	return tag_label(work->arena, &vport, work->report->sum_by);
+}
+
+static struct u32_list zones_of_end(const struct reporting *work, const struct traffic_path *path,
+				    const struct traffic_end *end)
+{
+	const struct reported_vport *own = NULL;
+	struct u32_list zones = {};
+	const char *label = NULL;
+
+	if (!end->inside)
+		return reporting_zones_outside(work, path, end);
+	if (end->kind == END_KIND_TAG)
+		label = end->name;
+	else if (end->gone && !work->context->view)
+		label = label_of_deleted(work, end);
+	else if (!end->gone)
+		own = hash_table_find_name(&work->by_name, end->name);
+	if (label)
+		own = hash_table_find_name(&work->by_label, label);
+	if (own)
+		*list_push(work->arena, &zones) = own->zone;
+	return zones;
 }
 
 static void add_zone_traffic(struct reporting *work, const struct flow_log_row *row)
 {
-	const struct traffic_path *path = &row->path;
-	struct zone_traffic one = {.row = row};
+	const struct u32_list senders = zones_of_end(work, &row->path, &row->path.from);
+	const struct u32_list receivers = zones_of_end(work, &row->path, &row->path.to);
 
-	if (row->verdict == TRAFFIC_DENIED ||
-	    !find_zone_of_end(work, path, &path->from, &one.from) ||
-	    !find_zone_of_end(work, path, &path->to, &one.to))
+	if (!row->path.from.inside && !row->path.to.inside)
 		return;
-	*list_push(work->arena, &work->traffic) = one;
-	if (is_flood(&path->from))
-		*list_push(work->arena, &work->traffic) =
-			(struct zone_traffic){ZONE_INTERNET, one.to, row};
-	if (is_flood(&path->to))
-		*list_push(work->arena, &work->traffic) =
-			(struct zone_traffic){one.from, ZONE_INTERNET, row};
+	list_for_each (from, &senders)
+		list_for_each (to, &receivers)
+			*list_push(work->arena, &work->traffic) =
+				(struct zone_traffic){*from, *to, row};
 }
 
 static void read_traffic(struct reporting *work)
@@ -371,7 +396,7 @@ static void read_traffic(struct reporting *work)
 		query.at = &names;
 		if (filter_names_fit(&names))
 			query.selection.ends = names;
-	} else if (!streq(report->sum_by, "vport")) {
+	} else if (!work->reads_each_vport && !streq(report->sum_by, "vport")) {
 		query.selection.sum_by = arena_printf(arena, "tag:%s", report->sum_by);
 	}
 	r = read_flow_log(work->context, arena, &query, 0, &log);
@@ -391,8 +416,9 @@ static void read_traffic(struct reporting *work)
 	report->traffic_complete = log.coverage.complete;
 }
 
-/* The kernel has a rule once for each direction, so the later hit counts. */
-static int find_unused_rules(struct reporting *work)
+/* The kernel has a rule once for each direction, so the later hit counts. A denial without hits is
+ * not unused: it holds whether or not anyone tries. */
+int reporting_find_unused_rules(struct reporting *work)
 {
 	const struct rules_arguments arguments = {.only_hits = true};
 	struct unused_rule_list joined = {};
@@ -404,7 +430,8 @@ static int find_unused_rules(struct reporting *work)
 		struct optional_i64 *last;
 		uint32_t id;
 
-		if (rule->is_default || begins_with(rule->name, POLICY_FIRST_TIER "/"))
+		if (rule->is_default || rule->action != DFW_ACTION_ALLOW ||
+		    begins_with(rule->name, POLICY_FIRST_TIER "/"))
 			continue;
 		if (hash_table_number(work->arena, &by_name, rule->name, strlen(rule->name), &id))
 			*list_push(work->arena, &joined) = (struct unused_rule){
@@ -507,9 +534,9 @@ static int ask_hosts(struct reporting *work)
 	report->since = report->time - work->period_ms / 1000;
 	read_traffic(work);
 	r = read_enforcement(work);
-	if (r == 0)
-		r = find_unused_rules(work);
-	if (r == 0)
+	if (r == 0 && !work->arguments->brief)
+		r = reporting_find_unused_rules(work);
+	if (r == 0 && !work->arguments->brief)
 		r = read_changes(work);
 	json_array_foreach (json_object_get(work->context->reply, "missing"), i, missing) {
 		const char *host =
@@ -525,74 +552,128 @@ static int ask_hosts(struct reporting *work)
 
 /* ---- The operation --------------------------------------------------------------------------- */
 
-static void collect_rule_names(struct string_set *names, const struct report_service_list *services)
+/* Asks for the report's zones under the policy of `inputs`. */
+static int prove_cells(struct reporting *work, struct proof_inputs *inputs,
+		       struct matrix_cell_list *cells)
 {
-	list_for_each (service, services)
-		list_for_each (name, &service->rules)
-			string_set_add(names, *name);
-}
+	const struct compile_input *input = &inputs->analysis.variants.items[0];
+	struct matrix_question *question = &inputs->analysis.question;
+	int r;
 
-static void quote_rules(struct reporting *work, const struct policy *policy)
-{
-	_cleanup_dict_ struct string_set named = {};
+	*question = work->inputs.analysis.question;
+	question->nr_zones = (uint32_t)work->report->zones.nr;
+	question->is_sparse = work->arguments->brief || question->nr_zones > REPORT_WHOLE_ZONES;
+	question->zones = (struct u32_list){};
+	for (size_t i = 0; i < input->nr_vports; i++) {
+		const struct reported_vport *own = NULL;
 
-	list_for_each (cell, &work->report->cells) {
-		collect_rule_names(&named, &cell->services);
-		collect_rule_names(&named, &cell->possible);
+		if (i < inputs->inventory.nr)
+			own = hash_table_find_name(&work->by_name, input->vports[i].name);
+		*list_push(work->arena, &question->zones) = own ? own->zone : ZONE_OUTSIDE;
 	}
-	for (size_t i = 0; i < policy->nr_rules; i++) {
-		const struct rule *rule = policy->rules[i];
-		const char *name = arena_printf(work->arena, "%s/%s", rule->tier->name, rule->name);
-
-		if (dict_has(&named, name))
-			*list_push(work->arena, &work->report->rules) =
-				(struct quoted_rule){name, model_rule_text(work->arena, rule)};
-	}
-}
-
-static int prove_report(struct reporting *work)
-{
-	_cleanup_naming_ struct naming naming = {.instance = work->context->instance,
-						 .is_offline = work->inputs.inventory.is_offline};
-	struct analysis *analysis = &work->inputs.analysis;
-	struct segmentation_report *report = work->report;
-	struct matrix_cell_list cells = {};
-	int r = analysis_matrix(analysis, work->arena, &cells);
-
-	if (r == 0 && !work->context->view && analysis->variants.items[0].policy->assertions.nr)
-		r = analysis_test(analysis, work->arena, &report->assertions);
+	r = analysis_matrix(&inputs->analysis, work->arena, cells);
 	if (r < 0)
-		return analysis_report_errors(work->context, r, &analysis->errors);
-	report->cells =
-		report_describe_cells(work->arena, &naming, &report->zones, &cells, &work->traffic);
-	quote_rules(work, analysis->variants.items[0].policy);
+		return analysis_report_errors(work->context, r, &inputs->analysis.errors);
 	return 0;
 }
 
-static int gather_report(struct reporting *work)
+static int add_rules_and_assertions(struct reporting *work)
+{
+	struct analysis *analysis = &work->inputs.analysis;
+	struct segmentation_report *report = work->report;
+	_cleanup_dict_ struct string_set named = {};
+	int r;
+
+	list_for_each (cell, &report->cells)
+		report_cell_rules(cell, &named);
+	report->rules = report_quote_rules(work->arena, reported_policy(work), &named);
+	if (work->context->view || !reported_policy(work)->assertions.nr)
+		return 0;
+	r = analysis_test(analysis, work->arena, &report->assertions);
+	if (r < 0)
+		return analysis_report_errors(work->context, r, &analysis->errors);
+	return 0;
+}
+
+static int read_active_policy(struct reporting *work, struct proof_inputs *inputs)
+{
+	const struct policy_test_arguments active = {};
+	struct dated_policy texts;
+	const int r = policy_find_texts(work->context, work->arena, &active.policy, false, &texts);
+
+	if (r < 0)
+		return r;
+	work->report->generation = texts.generation;
+	/* A tenant's report must not change when another tenant changes the policy. */
+	if (texts.applied_at && !work->context->view)
+		work->applied_at = time_parse_us(texts.applied_at) / 1000000;
+	return proof_inputs_read(work->context, &texts, &active, TEST_FOR_REPORT, inputs);
+}
+
+static int read_given_policy(struct reporting *work)
 {
 	const struct policy_test_arguments given = {work->arguments->policy,
 						    .vports = work->arguments->vports};
 	struct dated_policy texts;
-	int r;
+	int r = policy_find_texts(work->context, work->arena, &given.policy, given.vports, &texts);
 
-	if (given.policy.generation || !given.policy.bundle != !given.vports)
-		return fail_invalid("report: give both a policy file and --vports, or neither");
-	r = policy_find_texts(work->context, work->arena, &given.policy, given.vports, &texts);
 	if (r == 0)
 		r = proof_inputs_read(work->context, &texts, &given, TEST_FOR_REPORT,
 				      &work->inputs);
+	if (r < 0)
+		return r;
+	work->report->file = texts.bundle.main;
+	if (given.vports)
+		return 0;
+	return read_active_policy(work, &work->active);
+}
+
+int reporting_begin(struct reporting *work)
+{
+	const struct report_arguments *arguments = work->arguments;
+	int r;
+
+	if (work->context->local || work->context->host)
+		return fail_invalid("report: it always covers all hosts");
+	if (arguments->policy.generation || (arguments->vports && !arguments->policy.bundle))
+		return fail_invalid(
+			"report: give a policy file, with or without --vports, or neither");
+	if (arguments->only.nr > MAX_ZONES)
+		return fail_invalid("report: at most %d zones can be named", MAX_ZONES);
+	work->report->time = time(NULL);
+	work->report->of_tenant = work->context->view != NULL;
+	if (arguments->policy.bundle)
+		r = read_given_policy(work);
+	else
+		r = read_active_policy(work, &work->inputs);
 	if (r == 0)
-		r = find_zones(work);
-	if (r == 0 && !given.vports)
+		name_zones(work);
+	return r;
+}
+
+int reporting_finish(struct reporting *work)
+{
+	int r = number_zones(work);
+
+	if (r == 0 && !work->arguments->vports)
 		r = ask_hosts(work);
 	if (r < 0)
 		return r;
-	work->report->generation = texts.generation;
-	if (given.vports)
-		work->report->file = texts.bundle.main;
+	count_zone_vms(work);
 	judge_settings(work);
-	return prove_report(work);
+	r = prove_cells(work, &work->inputs, &work->cells);
+	if (r == 0 && work->active.analysis.variants.nr)
+		r = prove_cells(work, &work->active, &work->active_cells);
+	if (r < 0)
+		return r;
+	reporting_describe_cells(work);
+	return 0;
+}
+
+void reporting_free(struct reporting *work)
+{
+	proof_inputs_free(&work->inputs);
+	proof_inputs_free(&work->active);
 }
 
 static int make_report(const struct dfw_context *context, struct arena *arena,
@@ -602,13 +683,17 @@ static int make_report(const struct dfw_context *context, struct arena *arena,
 	struct reporting work = {&whole, arena, arguments, .report = report};
 	int r;
 
-	if (context->local || context->host)
-		return fail_invalid("report: it always covers all hosts");
+	if (arguments->brief && arguments->page)
+		return fail_invalid("report: a page cannot be brief");
 	whole.each = NULL;
-	report->time = time(NULL);
-	report->of_tenant = context->view != NULL;
-	r = gather_report(&work);
-	proof_inputs_free(&work.inputs);
+	r = reporting_begin(&work);
+	if (r == 0)
+		r = reporting_finish(&work);
+	if (r == 0 && !context->view)
+		find_vports_without_rules(&work);
+	if (r == 0 && !arguments->brief)
+		r = add_rules_and_assertions(&work);
+	reporting_free(&work);
 	if (r < 0 || !arguments->page)
 		return r;
 	/* A tenant's page is written after the redaction, in server/access/redact.c. */

@@ -4,24 +4,35 @@
 
 /* The operation `report`: evidence of the segmentation, for an auditor. */
 
+#include "common/base/dict.h"
 #include "ops/audit/audit.h"
 #include "ops/policy/assertions.h"
 #include "policy/analyse/matrix.h"
 
-#define REPORT_ARGUMENTS_FIELDS(F)                                                                \
-	F(policy_choice, policy, OPERATOR, "with vports: the policy's texts", .omit_empty = true) \
-	GIVEN_VPORTS_FIELD(F)                                                                     \
-	F(optional_string, sum_by, TENANT,                                                        \
-	  "the tags whose values are the zones, \"KEY,KEY...\"; or \"vport\"")                    \
-	F(string_list, only, TENANT, "only these zones; all other vports are one zone")           \
-	F(u64, ago_ms, TENANT, "the period of the traffic and the changes (30 days)")             \
+/* With more zones, the page draws no matrix, and each row lists its most common cell once. */
+#define REPORT_WHOLE_ZONES 100
+
+#define REPORT_ARGUMENTS_FIELDS(F)                                                              \
+	F(policy_choice, policy, TENANT, "the texts of a draft, in place of the active policy", \
+	  .omit_empty = true)                                                                   \
+	GIVEN_VPORTS_FIELD(F)                                                                   \
+	F(optional_string, sum_by, TENANT,                                                      \
+	  "the tags whose values are the zones, \"KEY,KEY...\"; or \"vport\"")                  \
+	F(string_list, only, TENANT, "only these zones; all other vports are one zone")         \
+	F(u64, ago_ms, TENANT, "the period of the traffic and the changes (30 days)")           \
+	F(boolean, brief, TENANT, "leave out the rules, assertions and changes",                \
+	  .omit_empty = true)                                                                   \
 	F(boolean, page, TENANT, "add the field html")
 RECORD_DECLARE(report_arguments, REPORT_ARGUMENTS_FIELDS);
 
-#define REPORT_ZONE_FIELDS(F)                                                                      \
-	F(string, name, TENANT, "the tag's value, or (internet), (outside), (untagged), (others)") \
-	F(string_list, vports, TENANT, "its vports", .refers_to = REF_VPORT)                       \
-	F(u32, machines, VIEWER, "the number of its machines outside", .omit_empty = true)         \
+#define REPORT_ZONE_FIELDS(F)                                                                \
+	F(string, name, TENANT,                                                              \
+	  "the tag's value or the group; or (internet), (outside), (untagged), (others)")    \
+	F(traffic_end_kind, kind, TENANT, "outside, group, tag or vport")                    \
+	F(string_list, addresses, VIEWER, "a group's prefixes; vports in them do not count", \
+	  .omit_empty = true)                                                                \
+	F(string_list, vports, TENANT, "its vports", .refers_to = REF_VPORT)                 \
+	F(u32, machines, VIEWER, "the number of its machines outside", .omit_empty = true)   \
 	F(u32, vms, TENANT, "number of VMs that have them")
 RECORD_DECLARE(report_zone, REPORT_ZONE_FIELDS);
 
@@ -36,6 +47,14 @@ RECORD_DECLARE(report_zone, REPORT_ZONE_FIELDS);
 	F(string_list, used, TENANT, "of several ports: up to 8 that were used", .omit_empty = true)
 RECORD_DECLARE(report_service, REPORT_SERVICE_FIELDS);
 
+#define CELL_CHANGE_FIELDS(F)                                                         \
+	F(cell_state, was, TENANT, "the state under the active policy")               \
+	F(optional_string, opens, TENANT, "the services that only the draft opens",   \
+	  .omit_empty = true)                                                         \
+	F(optional_string, closes, TENANT, "those that only the active policy opens", \
+	  .omit_empty = true)
+RECORD_DECLARE(cell_change, CELL_CHANGE_FIELDS);
+
 #define REPORT_CELL_FIELDS(F)                                                                    \
 	F(string, from, TENANT, "the zone that begins the flows")                                \
 	F(optional_string, to, TENANT, "the other zone; null: each that this row does not list") \
@@ -44,8 +63,22 @@ RECORD_DECLARE(report_service, REPORT_SERVICE_FIELDS);
 	F(report_service_list, services, TENANT, "what the rules open for at least one pair")    \
 	F(cell_doubt, doubt, TENANT, "only if more may pass: why", .omit_empty = true)           \
 	F(report_service_list, possible, TENANT, "what that is; missing: anything",              \
+	  .omit_empty = true)                                                                    \
+	F(optional_cell_change, draft, TENANT, "only if the draft changes the cell",             \
 	  .omit_empty = true)
 RECORD_DECLARE(report_cell, REPORT_CELL_FIELDS);
+
+#define REPORT_DENIAL_FIELDS(F)                                                        \
+	F(string, from, TENANT, "the zone that has tried")                             \
+	F(string, to, TENANT, "the other zone")                                        \
+	F(string_list, services, TENANT, "up to 8 of the ports")                       \
+	F(u64, attempts, TENANT, "the first packets of flows")                         \
+	F(boolean, monitored, TENANT, "only if monitor mode has let all of them pass", \
+	  .omit_empty = true)                                                          \
+	F(flow_log_time, newest, TENANT,                                               \
+	  "when the newest of these kinds of attempt was first seen")                  \
+	F(flow_log_time, last, TENANT, "the time of the last attempt")
+RECORD_DECLARE(report_denial, REPORT_DENIAL_FIELDS);
 
 enum exposure {
 	EXPOSURE_UNPROTECTED,
@@ -82,8 +115,8 @@ RECORD_DECLARE(quoted_rule, QUOTED_RULE_FIELDS);
 	F(optional_flow_log_time, since, TENANT, "the start of the period; null: made from files") \
 	F(optional_flow_log_time, traffic_since, TENANT, "the start of the flow log")              \
 	F(boolean, traffic_complete, TENANT, "false: the flow log lacks a part of the period")     \
-	F(u32, generation, TENANT, "the policy's generation; 0: there is none")                    \
-	F(optional_string, file, VIEWER, "the policy's file, if made from files",                  \
+	F(u32, generation, TENANT, "the active policy's generation; 0: there is none")             \
+	F(optional_string, file, VIEWER, "the policy's file, if it is not the active one",         \
 	  .omit_empty = true)                                                                      \
 	F(boolean, of_tenant, TENANT, "only for a tenant, to whom other vports are outside",       \
 	  .omit_empty = true)                                                                      \
@@ -91,12 +124,19 @@ RECORD_DECLARE(quoted_rule, QUOTED_RULE_FIELDS);
 	F(string_list, notes, VIEWER, "the cluster's errors, and the gaps of the flow log")        \
 	F(string, sum_by, TENANT, "the tags of the zones, or \"vport\"")                           \
 	F(u32, nr_vms, TENANT, "number of VMs in all zones")                                       \
+	F(string_list, keys, TENANT, "up to 64 tags that could be chosen")                         \
 	F(report_zone_list, zones, TENANT, "the rows and columns of the matrix")                   \
-	F(report_cell_list, cells, TENANT, "its cells, row by row; with up to 64 zones, each one") \
+	F(report_cell_list, cells, TENANT,                                                         \
+	  "its cells by rows; each one, unless brief or beyond 100 zones")                         \
+	F(report_denial_list, denials, TENANT,                                                     \
+	  "the denied attempts that the policy has not allowed since")                             \
+	F(string_list, without_rules, VIEWER,                                                      \
+	  "a vport of each VM that no allowing rule selects in particular")                        \
 	F(quoted_rule_list, rules, TENANT, "the rules that the cells name")                        \
 	F(assertion_result_list, assertions, VIEWER, "as from policy-test")                        \
 	F(exposed_vm_list, vms, TENANT, "the VMs that the policy does not fully protect")          \
-	F(unused_rule_list, unused_rules, TENANT, "the rules without a hit in the period")         \
+	F(unused_rule_list, unused_rules, TENANT,                                                  \
+	  "the allowing rules without a hit in the period")                                        \
 	F(audit_action_list, changes, TENANT, "the changes in the period, as from audit")          \
 	F(boolean, more_changes, TENANT, "true: older changes of the period are left out")         \
 	F(optional_string, html, TENANT, "only with page: all this as a page", .omit_empty = true)
@@ -106,27 +146,16 @@ OPERATION_DECLARE(report, report_arguments, segmentation_report);
 
 /* ---- report_cells.c -------------------------------------------------------------------------- */
 
-/* Logged flows that have passed between two zones. */
-struct zone_traffic {
-	uint32_t from, to;
-	const struct flow_log_row *row;
-};
-
-struct report_traffic {
-	LIST_OF(struct zone_traffic);
-	bool is_whole; /* no row is left out, so a service without one was not used */
-};
-
-struct naming;
-
-/* Describes the prover's cells, with the use of each service. Sorts `traffic`. */
-struct report_cell_list report_describe_cells(struct arena *arena, struct naming *naming,
-					      const struct report_zone_list *zones,
-					      const struct matrix_cell_list *cells,
-					      struct report_traffic *traffic);
+/* Adds the names of the rules that open the cell, or may do so, to the set. */
+void report_cell_rules(const struct report_cell *cell, struct string_set *names);
+/* Returns the texts of the policy's rules that have these names, in the arena. */
+struct quoted_rule_list report_quote_rules(struct arena *arena, const struct policy *policy,
+					   const struct string_set *names);
 
 /* ---- report_page.c --------------------------------------------------------------------------- */
 
+/* Returns the sentences that explain a doubt, or NULL for DOUBT_NONE. */
+const char *report_doubt_text(enum cell_doubt doubt);
 /* Returns the report as an HTML page that has no scripts and loads nothing. */
 const char *report_page(struct arena *arena, const struct segmentation_report *report);
 

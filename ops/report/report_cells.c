@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Turns the ranges that the prover has found open into named services, and counts their use. */
+/* Turns the ranges that the prover has found open into named services, and counts their use.
+ * Also sums up the denied attempts, and tells what a draft changes. */
 #include "common/base/sorted.h"
 #include "libdfw/pins/view.h"
 #include "ops/flows/naming.h"
-#include "ops/report/report.h"
+#include "ops/report/reporting.h"
 #include "policy/analyse/diff.h"
 #include "policy/analyse/regions.h"
+#include "policy/language/text_write.h"
 #include "policy/language/traffic.h"
 
 #define MAX_USED_PORTS 8
@@ -13,6 +15,8 @@
 #define ECHO_REQUEST6  (DFW_L4_ICMP6 + (128 << 8))
 
 RECORD_DEFINE(report_service, REPORT_SERVICE_FIELDS);
+RECORD_DEFINE(cell_change, CELL_CHANGE_FIELDS);
+RECORD_DEFINE(report_denial, REPORT_DENIAL_FIELDS);
 RECORD_DEFINE(report_cell, REPORT_CELL_FIELDS);
 
 struct open_service {
@@ -27,6 +31,17 @@ struct cell_services {
 	LIST_OF(struct open_service) list;
 	struct hash_table by_ports;
 };
+
+struct cell_writer {
+	struct reporting *work;
+	struct naming naming;
+	struct string_set stateless; /* the names of such rules, whose traffic no log has */
+};
+
+static const char *full_rule_name(struct arena *arena, const struct rule *rule)
+{
+	return arena_printf(arena, "%s/%s", rule->tier->name, rule->name);
+}
 
 /* Returns the ranges, cut at the borders between protocols. */
 static struct range_list by_protocol(struct arena *arena, const struct range_list *values)
@@ -149,24 +164,33 @@ static int compare_open_services(const void *a, const void *b)
 }
 
 /* The log omits the ports of a scan, so such a row has port 0. */
-static void count_use(struct arena *arena, struct open_service *service,
-		      const struct flow_log_row *row)
+static bool find_row_values(const struct flow_log_row *row, struct range *values)
 {
 	const struct traffic_path *path = &row->path;
 	const int protocol = protocol_parse(path->proto);
-	struct report_service *shown = &service->shown;
-	struct range values = kept_flow_values(
+
+	*values = kept_flow_values(
 		&(struct kept_flow){.protocol = (uint8_t)protocol, .port = path->dport});
+	if (path->icmp_type.set && values->low != values->high) {
+		values->low += (uint32_t)(uint8_t)path->icmp_type.value << 8;
+		values->high = values->low + 255;
+	}
+	return protocol >= 0;
+}
+
+static void count_use(struct arena *arena, struct open_service *service,
+		      const struct flow_log_row *row)
+{
+	struct report_service *shown = &service->shown;
 	bool is_used = false;
+	struct range values;
 	const char *text;
 
-	if (path->icmp_type.set && values.low != values.high) {
-		values.low += (uint32_t)(uint8_t)path->icmp_type.value << 8;
-		values.high = values.low + 255;
-	}
+	if (row->verdict == TRAFFIC_DENIED || !find_row_values(row, &values))
+		return;
 	list_for_each (range, &service->values)
 		is_used |= range->low <= values.high && values.low <= range->high;
-	if (protocol < 0 || !is_used)
+	if (!is_used)
 		return;
 	/* A flow that began before the period has a row, but is not counted there. */
 	shown->flows = SOME_I64(
@@ -176,13 +200,19 @@ static void count_use(struct arena *arena, struct open_service *service,
 		string_list_add(arena, &shown->used, text);
 }
 
-static struct report_service_list describe_openings(struct arena *out, struct naming *naming,
-						    const struct opening_list *openings,
-						    const struct report_traffic *traffic)
+static bool is_stateless(const struct cell_writer *writer, const struct report_service *service)
 {
-	_cleanup_arena_ struct arena arena = {};
-	struct cell_services services = {&arena, .naming = naming};
-	struct report_service_list shown = {};
+	list_for_each (rule, &service->rules)
+		if (dict_has(&writer->stateless, *rule))
+			return true;
+	return false;
+}
+
+static struct cell_services find_services(struct arena *arena, struct cell_writer *writer,
+					  const struct opening_list *openings,
+					  const struct report_traffic *traffic)
+{
+	struct cell_services services = {arena, .naming = &writer->naming};
 	size_t first = 0;
 
 	list_sort(openings, compare_opening_rules);
@@ -197,13 +227,186 @@ static struct report_service_list describe_openings(struct arena *out, struct na
 	}
 	list_sort(&services.list, compare_open_services);
 	list_for_each (service, &services.list) {
-		service->shown.flows.set = traffic->is_whole;
+		service->shown.flows.set =
+			traffic->is_whole && !is_stateless(writer, &service->shown);
 		list_for_each (one, traffic)
-			count_use(&arena, service, one->row);
-		record_copy(report_service, out, list_push(out, &shown), &service->shown);
+			count_use(arena, service, one->row);
 	}
+	return services;
+}
+
+static struct report_service_list describe_openings(struct cell_writer *writer,
+						    const struct opening_list *openings,
+						    const struct report_traffic *traffic)
+{
+	_cleanup_arena_ struct arena arena = {};
+	const struct cell_services services = find_services(&arena, writer, openings, traffic);
+	struct arena *out = writer->work->arena;
+	struct report_service_list shown = {};
+
+	list_for_each (service, &services.list)
+		record_copy(report_service, out, list_push(out, &shown), &service->shown);
 	return shown;
 }
+
+/* ---- Drafts ---------------------------------------------------------------------------------- */
+
+/* Returns the values of `all` that are not in `taken`, as a rule has them, or NULL if there are
+ * none. Both lists are normalised. */
+static const char *difference_text(struct arena *arena, struct range_list all,
+				   struct range_list taken)
+{
+	struct diff_ranges text = {};
+	struct range_list rest = {};
+	struct memory_stream stream;
+
+	list_for_each (range, &all) {
+		uint32_t next = range->low;
+
+		list_for_each (hole, &taken) {
+			if (hole->high < next || hole->low > range->high)
+				continue;
+			if (hole->low > next)
+				*list_push(arena, &rest) = (struct range){next, hole->low - 1};
+			next = hole->high + 1;
+		}
+		if (next <= range->high)
+			*list_push(arena, &rest) = (struct range){next, range->high};
+	}
+	if (!rest.nr)
+		return NULL;
+	text.all = rest.items[0].low == 0 && rest.items[0].high == DFW_L4_SOURCE_TCP - 1;
+	rest = by_protocol(arena, &rest);
+	list_for_each (range, &rest)
+		*list_push(arena, &text) = (struct diff_range){range->low, range->high};
+	diff_ranges_write(&text, NULL, memory_stream_open(&stream));
+	return memory_stream_close(&stream, arena);
+}
+
+static struct cell_change *change_of_cell(struct arena *arena, const struct matrix_cell *active,
+					  const struct matrix_cell *draft)
+{
+	const struct range_list before = openings_values(arena, &active->open);
+	const struct range_list after = openings_values(arena, &draft->open);
+	const struct cell_change change = {active->state, difference_text(arena, after, before),
+					   difference_text(arena, before, after)};
+
+	if (active->state == draft->state && !change.opens && !change.closes)
+		return NULL;
+	return arena_copy(arena, &change, sizeof(change));
+}
+
+/* Returns the row's cell in this column. `at` is its first cell that is not before the column. */
+static struct matrix_cell cell_in_column(const struct matrix_cell_list *cells, size_t at,
+					 uint32_t to)
+{
+	struct matrix_cell cell;
+
+	if (cells->items[at].to != to)
+		while (at + 1 < cells->nr && cells->items[at].to != MATRIX_OTHER_ZONES)
+			at++;
+	cell = cells->items[at];
+	cell.to = to;
+	return cell;
+}
+
+/* Lists further cells in two matrices, until both list the same. */
+static void align_cells(struct arena *arena, struct matrix_cell_list *one,
+			struct matrix_cell_list *other)
+{
+	struct matrix_cell_list of_one = {}, of_other = {};
+	size_t i = 0, k = 0;
+
+	while (i < one->nr && k < other->nr) {
+		const uint32_t to = MIN(one->items[i].to, other->items[k].to);
+
+		*list_push(arena, &of_one) = cell_in_column(one, i, to);
+		*list_push(arena, &of_other) = cell_in_column(other, k, to);
+		if (one->items[i].to == to)
+			i++;
+		if (other->items[k].to == to)
+			k++;
+	}
+	*one = of_one;
+	*other = of_other;
+}
+
+/* ---- Denied attempts ------------------------------------------------------------------------- */
+
+static bool opens_values(const struct opening *opening, struct range values)
+{
+	return opening->low <= values.low && values.high <= opening->high;
+}
+
+static bool has_opening(const struct matrix_cell *cell, const struct opening *rules,
+			struct range values)
+{
+	list_for_each (opening, &cell->open)
+		if (opens_values(opening, values) && compare_opening_rules(opening, rules) == 0)
+			return true;
+	return false;
+}
+
+/* A service may be open for other pairs of the two zones, so only a later policy can have ended the
+ * denial: the active one, or the draft. */
+static bool is_allowed_since(const struct reporting *work, size_t index,
+			     const struct flow_log_row *row, struct range values)
+{
+	list_for_each (opening, &work->cells.items[index].open) {
+		if (!opens_values(opening, values))
+			continue;
+		if (row->last <= work->applied_at ||
+		    (work->active_cells.nr &&
+		     !has_opening(&work->active_cells.items[index], opening, values)))
+			return true;
+	}
+	return false;
+}
+
+static bool is_many_peers(const struct traffic_end *end)
+{
+	return !end->inside && streq(end->name, "(many)");
+}
+
+/* A flood from unknown addresses is not held against the named zones. */
+static bool is_attempt(const struct zone_traffic *one)
+{
+	const struct traffic_path *path = &one->row->path;
+
+	if (one->row->verdict == TRAFFIC_ALLOWED || path->multicast)
+		return false;
+	return !(is_many_peers(&path->from) && one->from >= ZONE_FIRST_NAMED) &&
+	       !(is_many_peers(&path->to) && one->to >= ZONE_FIRST_NAMED);
+}
+
+static void add_denial(struct reporting *work, size_t index, const struct report_traffic *traffic)
+{
+	const struct report_zone *zones = work->report->zones.items;
+	struct report_denial *denial = NULL;
+
+	list_for_each (one, traffic) {
+		const struct flow_log_row *row = one->row;
+		struct range values;
+
+		if (!is_attempt(one) || !find_row_values(row, &values) ||
+		    is_allowed_since(work, index, row, values))
+			continue;
+		if (!denial) {
+			denial = list_push(work->arena, &work->report->denials);
+			*denial = (struct report_denial){zones[one->from].name, zones[one->to].name,
+							 .monitored = true};
+		}
+		denial->attempts = add_saturating(denial->attempts, row->flows);
+		denial->monitored &= row->verdict == TRAFFIC_MONITORED;
+		denial->newest = MAX(denial->newest, row->first);
+		denial->last = MAX(denial->last, row->last);
+		if (denial->services.nr < MAX_USED_PORTS)
+			string_list_add(work->arena, &denial->services,
+					range_text(work->arena, values));
+	}
+}
+
+/* ---- Cells ----------------------------------------------------------------------------------- */
 
 static int compare_zone_traffic(const void *a, const void *b)
 {
@@ -211,49 +414,174 @@ static int compare_zone_traffic(const void *a, const void *b)
 
 	if (left->from != right->from)
 		return COMPARE(left->from, right->from);
-	return COMPARE(left->to, right->to);
+	if (left->to != right->to)
+		return COMPARE(left->to, right->to);
+	return COMPARE((uintptr_t)left->row, (uintptr_t)right->row);
 }
 
-/* Takes the cell's entries out of the sorted traffic. A row's last cell may get all that remain. */
-static struct report_traffic take_traffic(struct arena *arena, struct report_traffic *all,
-					  const struct matrix_cell *cell)
+/* Returns the sorted traffic between two zones. MATRIX_OTHER_ZONES as `to` gives the whole row. */
+static struct report_traffic traffic_between(const struct report_traffic *all, uint32_t from,
+					     uint32_t to)
 {
-	const struct zone_traffic last = {cell->from, .to = cell->to};
-	struct report_traffic taken = {.is_whole = all->is_whole};
-	struct zone_traffic first = last;
-	size_t at;
+	const bool is_row = to == MATRIX_OTHER_ZONES;
+	const struct zone_traffic first = {from, .to = is_row ? 0 : to};
+	const size_t at =
+		LOWER_BOUND(i, 0, all->nr, compare_zone_traffic(&all->items[i], &first) < 0);
+	struct report_traffic part = {.is_whole = all->is_whole};
 
+	for (size_t i = at; i < all->nr && all->items[i].from == from && all->items[i].to <= to;
+	     i++) {
+		part.items = &all->items[at];
+		part.nr++;
+	}
+	return part;
+}
+
+/* Lists the cells that have traffic, so that a row's most common cell has none. */
+static struct matrix_cell_list cells_with_traffic(struct reporting *work)
+{
+	struct matrix_cell_list cells = {};
+
+	for (uint32_t from = 0; from < work->report->zones.nr; from++) {
+		const struct report_traffic row =
+			traffic_between(&work->traffic, from, MATRIX_OTHER_ZONES);
+
+		list_for_each (one, &row)
+			if (one == row.items || one[-1].to != one->to)
+				*list_push(work->arena, &cells) =
+					(struct matrix_cell){from, .to = one->to};
+		*list_push(work->arena, &cells) =
+			(struct matrix_cell){from, .to = MATRIX_OTHER_ZONES};
+	}
+	return cells;
+}
+
+static void cell_writer_free(struct cell_writer *writer)
+{
+	naming_close(&writer->naming);
+	dict_clear(&writer->stateless);
+}
+#define _cleanup_writer_ _cleanup_(cell_writer_free)
+
+static void cell_writer_init(struct cell_writer *writer, struct reporting *work)
+{
+	const struct policy *policy = reported_policy(work);
+
+	*writer = (struct cell_writer){work,
+				       .naming = {.instance = work->context->instance,
+						  .is_offline = work->inputs.inventory.is_offline}};
+	for (size_t i = 0; i < policy->nr_rules; i++)
+		if (policy->rules[i]->stateless)
+			string_set_add(&writer->stateless,
+				       full_rule_name(work->arena, policy->rules[i]));
+}
+
+static struct report_traffic traffic_of_cell(const struct reporting *work,
+					     const struct matrix_cell *cell)
+{
 	if (cell->to == MATRIX_OTHER_ZONES)
-		first.to = 0;
-	at = LOWER_BOUND(i, 0, all->nr, compare_zone_traffic(&all->items[i], &first) < 0);
-	for (; at < all->nr && compare_zone_traffic(&all->items[at], &last) <= 0; at++) {
-		if (all->items[at].row)
-			*list_push(arena, &taken) = all->items[at];
-		all->items[at].row = NULL;
-	}
-	return taken;
+		return (struct report_traffic){.is_whole = work->traffic.is_whole};
+	return traffic_between(&work->traffic, cell->from, cell->to);
 }
 
-struct report_cell_list report_describe_cells(struct arena *arena, struct naming *naming,
-					      const struct report_zone_list *zones,
-					      const struct matrix_cell_list *cells,
-					      struct report_traffic *traffic)
+static void describe_cell(struct cell_writer *writer, size_t index)
 {
-	struct report_cell_list described = {};
+	struct reporting *work = writer->work;
+	const struct matrix_cell *cell = &work->cells.items[index];
+	const struct report_zone *zones = work->report->zones.items;
+	const struct report_traffic traffic = traffic_of_cell(work, cell);
+	struct report_cell described = {
+		.from = zones[cell->from].name,
+		.to = cell->to == MATRIX_OTHER_ZONES ? NULL : zones[cell->to].name,
+		.state = cell->state,
+		.services = describe_openings(writer, &cell->open, &traffic),
+		.doubt = cell->doubt,
+		.possible = describe_openings(writer, &cell->possible, &(struct report_traffic){}),
+	};
 
-	list_sort(traffic, compare_zone_traffic);
-	list_for_each (cell, cells) {
-		const struct report_traffic own = take_traffic(arena, traffic, cell);
+	if (work->active_cells.nr)
+		described.draft =
+			change_of_cell(work->arena, &work->active_cells.items[index], cell);
+	*list_push(work->arena, &work->report->cells) = described;
+	if (cell->state != CELL_EMPTY)
+		add_denial(work, index, &traffic);
+}
 
-		*list_push(arena, &described) = (struct report_cell){
-			.from = zones->items[cell->from].name,
-			.to = cell->to == MATRIX_OTHER_ZONES ? NULL : zones->items[cell->to].name,
-			.state = cell->state,
-			.services = describe_openings(arena, naming, &cell->open, &own),
-			.doubt = cell->doubt,
-			.possible = describe_openings(arena, naming, &cell->possible,
-						      &(struct report_traffic){}),
-		};
+void reporting_describe_cells(struct reporting *work)
+{
+	_cleanup_writer_ struct cell_writer writer = {};
+
+	cell_writer_init(&writer, work);
+	list_sort(&work->traffic, compare_zone_traffic);
+	if (work->inputs.analysis.question.is_sparse) {
+		struct matrix_cell_list used = cells_with_traffic(work);
+
+		align_cells(work->arena, &work->cells, &used);
 	}
-	return described;
+	if (work->active_cells.nr)
+		align_cells(work->arena, &work->cells, &work->active_cells);
+	for (size_t i = 0; i < work->cells.nr; i++)
+		describe_cell(&writer, i);
+}
+
+/* The ports of one named service belong together: DNS needs TCP, however seldom. */
+static bool is_unused(const struct cell_services *services, const struct report_service *service)
+{
+	list_for_each (other, &services->list)
+		if (service->name && streq(other->shown.name, service->name) &&
+		    other->shown.flows.value)
+			return false;
+	return service->flows.set && !service->flows.value;
+}
+
+const char *reporting_unused_services(struct reporting *work, size_t index)
+{
+	const struct matrix_cell *cell = &work->cells.items[index];
+	const struct report_traffic traffic = traffic_of_cell(work, cell);
+	_cleanup_writer_ struct cell_writer writer = {};
+	struct range_list unused = {}, others = {};
+	struct cell_services services;
+
+	cell_writer_init(&writer, work);
+	services = find_services(work->arena, &writer, &cell->open, &traffic);
+	list_for_each (service, &services.list) {
+		struct range_list *values =
+			is_unused(&services, &service->shown) ? &unused : &others;
+
+		list_for_each (range, &service->values)
+			*list_push(work->arena, values) = *range;
+	}
+	range_list_normalise(&unused);
+	range_list_normalise(&others);
+	return difference_text(work->arena, unused, others);
+}
+
+/* ---- Rules ----------------------------------------------------------------------------------- */
+
+static void add_rule_names(const struct report_service_list *services, struct string_set *names)
+{
+	list_for_each (service, services)
+		list_for_each (name, &service->rules)
+			string_set_add(names, *name);
+}
+
+void report_cell_rules(const struct report_cell *cell, struct string_set *names)
+{
+	add_rule_names(&cell->services, names);
+	add_rule_names(&cell->possible, names);
+}
+
+struct quoted_rule_list report_quote_rules(struct arena *arena, const struct policy *policy,
+					   const struct string_set *names)
+{
+	struct quoted_rule_list rules = {};
+
+	for (size_t i = 0; i < policy->nr_rules; i++) {
+		const char *name = full_rule_name(arena, policy->rules[i]);
+
+		if (dict_has(names, name))
+			*list_push(arena, &rules) = (struct quoted_rule){
+				name, model_rule_text(arena, policy->rules[i])};
+	}
+	return rules;
 }

@@ -38,6 +38,11 @@ static const char *const doubt_texts[][2] = {
 	[DOUBT_UNCHECKED] = {"not checked", "There are too many cases. Ask for fewer zones."},
 };
 
+const char *report_doubt_text(enum cell_doubt doubt)
+{
+	return doubt_texts[doubt][1];
+}
+
 struct page {
 	FILE *out;
 	struct arena *arena;
@@ -213,6 +218,9 @@ static void write_summary(const struct page *page)
 	if (!report->since)
 		html(page, "<p class=\"note empty\">This report was made from files. It shows what "
 			   "the policy would do, and nothing of hosts, traffic or changes.</p>\n");
+	if (report->since && report->file)
+		html(page, "<p class=\"note warn\">This policy is not applied. The traffic, the "
+			   "unused rules and the changes are those of the active one.</p>\n");
 	write_totals(page);
 }
 
@@ -307,7 +315,7 @@ static void write_matrix(const struct page *page)
 	const bool is_dense = zones->nr > ROOMY_ZONES;
 
 	html(page, "<h2 id=matrix>Who can reach whom</h2>\n");
-	if (zones->nr > MATRIX_WHOLE_ZONES) {
+	if (zones->nr > REPORT_WHOLE_ZONES) {
 		html(page,
 		     "<p>The %zu zones are too many to draw, so the paths are listed below. "
 		     "<code>--only</code> draws the matrix of some zones.</p>\n",
@@ -432,7 +440,7 @@ static struct page_path describe_path(struct page page, size_t index)
 static struct page_paths find_paths(const struct page *page)
 {
 	const struct report_cell_list *cells = &page->report->cells;
-	const bool is_drawn = page->report->zones.nr <= MATRIX_WHOLE_ZONES;
+	const bool is_drawn = page->report->zones.nr <= REPORT_WHOLE_ZONES;
 	struct hash_table by_text = {};
 	struct page_paths paths = {};
 
@@ -486,6 +494,22 @@ static void explain_doubts(const struct page *page)
 			html(page, "<p><span class=\"badge warn\">%s</span> %s</p>\n",
 			     doubt_texts[i][0], doubt_texts[i][1]);
 	html(page, "</div>\n");
+}
+
+static void write_draft_changes(const struct page *page)
+{
+	html(page, "<h2 id=draft>Compared with the active policy</h2>\n");
+	begin_table(page, "From|To|Now|Then|Opens|Closes");
+	list_for_each (cell, &page->report->cells)
+		if (cell->draft)
+			html(page,
+			     "<tr><td><b>%s</b></td><td><b>%s</b></td><td>%s</td><td>%s</"
+			     "td><td>%s</td><td>%s</td></tr>\n",
+			     cell->from, string_or(cell->to, "(all other zones)"),
+			     enum_name(&type_cell_state, cell->draft->was),
+			     enum_name(&type_cell_state, cell->state), cell->draft->opens,
+			     cell->draft->closes);
+	end_table(page);
 }
 
 /* ---- The other sections ---------------------------------------------------------------------- */
@@ -572,7 +596,7 @@ static void write_unused_rules(const struct page *page)
 
 	html(page, "<h2 id=rules>Unused rules</h2>\n");
 	if (!report->unused_rules.nr) {
-		html(page, "<div>Each rule has decided a packet in the period.</div>\n");
+		html(page, "<div>Each allowing rule has decided a packet in the period.</div>\n");
 		return;
 	}
 	begin_table(page, "Rule|Text|Last hit");
@@ -665,12 +689,15 @@ static void write_zones(const struct page *page)
 	for (size_t i = 0; i < zones->nr; i++) {
 		const char *members = page_list(page, &zones->items[i].vports);
 
-		if (i == ZONE_INTERNET)
-			members = "the public addresses that no vport has";
+		if (zones->items[i].kind == END_KIND_GROUP)
+			members = arena_printf(page->arena, "the addresses that no vport has in %s",
+					       page_list(page, &zones->items[i].addresses));
+		else if (i == ZONE_INTERNET)
+			members = "the public addresses that are in no other zone";
 		else if (i == ZONE_OUTSIDE && page->report->of_tenant)
 			members = "all other addresses, including the VMs of other tenants";
 		else if (i == ZONE_OUTSIDE)
-			members = "all other addresses that no vport has, such as private networks";
+			members = "all other addresses, such as private networks";
 		html(page, "<tr><td class=word><b>%s</b></td><td>%s</td></tr>\n",
 		     zones->items[i].name, members);
 	}
@@ -718,6 +745,8 @@ const char *report_page(struct arena *arena, const struct segmentation_report *r
 	html(&page, "</style></head><body><article>\n");
 	write_summary(&page);
 	write_matrix(&page);
+	if (report->since && report->file)
+		write_draft_changes(&page);
 	if (!report->of_tenant)
 		write_assertions(&page);
 	write_exposed_vms(&page);

@@ -17,6 +17,8 @@ ENUM_DEFINE(cell_doubt, [DOUBT_NONE] = "none", [DOUBT_MEMBERS] = "members",
 	    [DOUBT_KEPT_FLOW] = "kept-flow", [DOUBT_MACHINE] = "machine-outside",
 	    [DOUBT_SILENT_HOST] = "silent-host", [DOUBT_MONITOR] = "monitor",
 	    [DOUBT_NOT_ENFORCED] = "not-enforced", [DOUBT_UNCHECKED] = "unchecked");
+RECORD_DEFINE(zone_prefix, ZONE_PREFIX_FIELDS);
+RECORD_DEFINE(outside_zone, OUTSIDE_ZONE_FIELDS);
 RECORD_DEFINE(matrix_question, MATRIX_QUESTION_FIELDS);
 RECORD_DEFINE(opening, OPENING_FIELDS);
 RECORD_DEFINE(matrix_cell, MATRIX_CELL_FIELDS);
@@ -33,7 +35,8 @@ struct cell_finding {
 
 struct zone_facts {
 	size_t nr_vports;
-	size_t nr_machines;    /* those of them that are machines outside */
+	size_t nr_machines; /* those of them that are machines outside */
+	bool has_senders;
 	enum cell_doubt doubt; /* holds for all its cells */
 	/* a vport for each combination of address spaces */
 	LIST_OF(const struct policy_vport *) samples;
@@ -62,6 +65,11 @@ struct matrix {
 static struct cell_finding **cell_at(const struct matrix *matrix, size_t from, size_t to)
 {
 	return &matrix->cells[to * matrix->question->nr_zones + from];
+}
+
+static size_t first_zone_inside(const struct matrix *matrix)
+{
+	return ZONE_FIRST_NAMED + matrix->question->outside.nr;
 }
 
 static void add_cell_finding(struct matrix *matrix, struct cell_finding **cell,
@@ -276,7 +284,7 @@ static void judge_kept_flow(struct matrix *matrix, const struct kept_flow *flow)
 	if (!rules || !vport_in_space(&prover->vports[rules - prover->rules], prover->space.id))
 		return;
 	zone = matrix->question->zones.items[rules - prover->rules];
-	if (zone < ZONE_FIRST_INSIDE)
+	if (zone == ZONE_OUTSIDE)
 		return;
 	*list_push(&prover->arena, openings) = (struct opening){values.low, .high = values.high};
 	prover->search.work -= (int64_t)matrix->ends.of[DFW_OUT].nr;
@@ -299,6 +307,8 @@ static void judge_space(struct matrix *matrix, uint64_t space)
 	matrix->openings_by_rules = (struct hash_table){};
 	matrix->last_pair = (struct rules_pair){};
 	zone_ends_list(&matrix->ends);
+	list_for_each (from, &matrix->ends.of[DFW_OUT])
+		matrix->zones[from->zone].has_senders = true;
 	list_for_each (to, &matrix->ends.of[DFW_IN])
 		if (prover->search.work >= 0)
 			judge_receiver(matrix, to);
@@ -329,7 +339,7 @@ static void describe_zones(struct matrix *matrix)
 	for (size_t i = 0; i < zones->nr; i++) {
 		struct zone_facts *zone = &matrix->zones[zones->items[i]];
 
-		if (zones->items[i] < ZONE_FIRST_INSIDE)
+		if (zones->items[i] == ZONE_OUTSIDE)
 			continue;
 		zone->nr_vports++;
 		sample_zone(&prover->arena, zone, &prover->vports[i]);
@@ -356,7 +366,7 @@ static void describe_zones(struct matrix *matrix)
 static bool have_unfiltered_pair(const struct matrix *matrix, const struct zone_facts *from,
 				 const struct zone_facts *to)
 {
-	const struct zone_facts *first_inside = &matrix->zones[ZONE_FIRST_INSIDE];
+	const struct zone_facts *first_inside = &matrix->zones[first_zone_inside(matrix)];
 
 	if (from == to)
 		return to->nr_machines > 1;
@@ -446,13 +456,29 @@ static const struct matrix_cell *summary_of(struct matrix *matrix, struct cell_f
 	return finding->summary;
 }
 
+/* Whether the zone is one of addresses, all of which belong to vports. */
+static bool is_taken_by_vports(const struct matrix *matrix, uint32_t zone)
+{
+	return zone >= ZONE_FIRST_NAMED && zone < first_zone_inside(matrix) &&
+	       !matrix->zones[zone].has_senders && matrix->prover.search.work >= 0;
+}
+
+static bool has_path(const struct matrix *matrix, uint32_t from, uint32_t to)
+{
+	if (MAX(from, to) < first_zone_inside(matrix))
+		return false;
+	if (from == to)
+		return matrix->zones[to].nr_vports > 1;
+	return !is_taken_by_vports(matrix, from) && !is_taken_by_vports(matrix, to);
+}
+
 static struct matrix_cell conclude_cell(struct matrix *matrix, uint32_t from, uint32_t to)
 {
 	struct matrix_cell cell = *summary_of(matrix, *cell_at(matrix, from, to));
 	const enum cell_doubt of_zones =
 		doubt_of_zones(matrix, &matrix->zones[from], &matrix->zones[to]);
 
-	if (MAX(from, to) < ZONE_FIRST_INSIDE || (from == to && matrix->zones[to].nr_vports < 2))
+	if (!has_path(matrix, from, to))
 		return (struct matrix_cell){from, to, .state = CELL_EMPTY};
 	cell.from = from;
 	cell.to = to;
@@ -506,7 +532,7 @@ static void list_cell(struct matrix *matrix, struct matrix_cell cell)
 static void list_row(struct matrix *matrix, uint32_t from, struct matrix_cell *row)
 {
 	const uint32_t nr = matrix->question->nr_zones;
-	const bool is_whole = nr <= MATRIX_WHOLE_ZONES;
+	const bool is_whole = !matrix->question->is_sparse;
 	struct matrix_cell usual;
 
 	for (uint32_t to = 0; to < nr; to++) {
@@ -537,7 +563,7 @@ static int fill_matrix(void *data)
 
 	list_for_each (variant, prover->variants)
 		*list_push(&prover->arena, &matrix->variants) =
-			zone_ends_prepare(&prover->arena, *variant);
+			zone_ends_prepare(&prover->arena, matrix->question, *variant);
 	prover->variants = &matrix->variants;
 	r = prover_compile(prover);
 	if (r < 0)

@@ -13,11 +13,10 @@
 #include "policy/analyse/prove.h"
 #include "policy/language/model.h"
 
-/* The zones of vports follow these two. */
-enum { ZONE_INTERNET, ZONE_OUTSIDE, ZONE_FIRST_INSIDE };
+/* These two have the outside addresses that are in no other zone. The zones of
+ * matrix_question.outside follow, and then those of vports. */
+enum { ZONE_INTERNET, ZONE_OUTSIDE, ZONE_FIRST_NAMED };
 
-/* With more zones, the most common cell of each row is listed only once. */
-#define MATRIX_WHOLE_ZONES 64
 #define MATRIX_OTHER_ZONES UINT32_MAX
 
 enum cell_state {
@@ -45,9 +44,20 @@ enum cell_doubt {
 };
 ENUM_DECLARE(cell_doubt);
 
+#define ZONE_PREFIX_FIELDS(F)                               \
+	F(ip_address, address, VIEWER, "its first address") \
+	F(u32, bits, VIEWER, "its length, out of 128")
+RECORD_DECLARE(zone_prefix, ZONE_PREFIX_FIELDS);
+
+#define OUTSIDE_ZONE_FIELDS(F) \
+	F(zone_prefix_list, prefixes, VIEWER, "its addresses, apart from those of vports")
+RECORD_DECLARE(outside_zone, OUTSIDE_ZONE_FIELDS);
+
 #define MATRIX_QUESTION_FIELDS(F)                                                                \
 	F(u32, nr_zones, VIEWER, "the number of zones")                                          \
 	F(u32_list, zones, VIEWER, "each vport's zone; in ZONE_OUTSIDE its rules are not asked") \
+	F(outside_zone_list, outside, VIEWER, "further zones of addresses, which may overlap")   \
+	F(boolean, is_sparse, VIEWER, "list the most common cell of each row only once")         \
 	F(string_list, unenforced, VIEWER, "the vports that may not enforce the policy")
 RECORD_DECLARE(matrix_question, MATRIX_QUESTION_FIELDS);
 
@@ -71,6 +81,10 @@ RECORD_DECLARE(matrix_cell, MATRIX_CELL_FIELDS);
 int policy_matrix(const struct compile_inputs *variants, const struct proof_facts *facts,
 		  const struct matrix_question *question, struct arena *arena,
 		  struct matrix_cell_list *cells, struct policy_errors *errors);
+
+/* Returns the zones of an address that no vport has, in the arena. There is at least one. */
+struct u32_list matrix_zones_of(struct arena *arena, const struct matrix_question *question,
+				const struct dfw_addr *address);
 
 /* Returns the values of the openings as sorted, merged ranges. */
 struct range_list openings_values(struct arena *arena, const struct opening_list *openings);

@@ -11,6 +11,7 @@
 #include "policy/compile/compile.h"
 
 #define STEPS_PER_LIST 64
+#define ANY_INSIDE     UINT32_MAX /* in keys, for the zone of an end that has a vport */
 
 /* Followed by a vport's index. IANA has not assigned 5fff::/16, so hardly any rule names it. */
 static const uint8_t placeholder_prefix[12] = {0x5f, 0xff, 'd', 'f', 'w'};
@@ -34,13 +35,27 @@ static void add_placeholder(struct arena *arena, struct policy_vport *vport, uin
 	vport->nr_learned++;
 }
 
-struct compile_input zone_ends_prepare(struct arena *arena, struct compile_input input)
+static struct rule *assertion_from(struct arena *arena, const struct outside_zone *zone)
+{
+	struct rule *assertion = arena_new(arena, struct rule, 1);
+
+	list_for_each (prefix, &zone->prefixes)
+		*list_push(arena, &assertion->from) = (struct operand){.kind = OPERAND_PREFIX,
+								       .prefix_bits = prefix->bits,
+								       .address = prefix->address};
+	return assertion;
+}
+
+struct compile_input zone_ends_prepare(struct arena *arena, const struct matrix_question *question,
+				       struct compile_input input)
 {
 	struct policy_vport *vports = arena_new(arena, struct policy_vport, input.nr_vports);
 	struct policy *policy = arena_copy(arena, input.policy, sizeof(*policy));
 	struct dfw_profile profile;
 
-	policy->assertions.nr = 0;
+	memset(&policy->assertions, 0, sizeof(policy->assertions));
+	list_for_each (zone, &question->outside)
+		*list_push(arena, &policy->assertions) = assertion_from(arena, zone);
 	for (uint32_t i = 0; i < input.nr_vports; i++) {
 		vports[i] = input.vports[i];
 		if (vport_is_machine(&vports[i]))
@@ -74,7 +89,7 @@ static void add_zone_end(struct zone_ends *ends, enum dfw_direction direction, s
 
 	end.direction = direction;
 	end.has_one_vport = end.vport != NULL;
-	if (end.zone >= ZONE_FIRST_INSIDE && !vport_is_machine(end.vport)) {
+	if (end.vport && end.zone != ZONE_OUTSIDE && !vport_is_machine(end.vport)) {
 		const struct vport_rules *rules = &prover->rules[end.vport - prover->vports];
 
 		end.tables = rules->tables;
@@ -119,7 +134,7 @@ static void add_learner(struct zone_ends *ends, struct zone_end end,
 		has_v4 |= addr_is_v4(&end.vport->addresses[i]);
 	end.classes = prover_address_kind(ends->prover, placeholder).classes;
 	end.is_private = true;
-	if (!ends->has_address_rules || (!has_v4 && end.zone >= ZONE_FIRST_INSIDE))
+	if (!ends->has_address_rules || (!has_v4 && end.zone != ZONE_OUTSIDE))
 		add_both_ways(ends, end);
 	end.address = ADDRESS_LEARNED;
 	end.is_private = false;
@@ -170,26 +185,87 @@ static void add_own_addresses(struct zone_ends *ends, struct zone_end end)
 	}
 }
 
-static uint32_t zone_of_outside(const struct dfw_addr *address)
+static bool outside_zone_has(const struct outside_zone *zone, const struct dfw_addr *address)
 {
-	return address_is_internet(address) ? ZONE_INTERNET : ZONE_OUTSIDE;
+	list_for_each (prefix, &zone->prefixes)
+		if (prefix_has(&prefix->address, prefix->bits, address))
+			return true;
+	return false;
+}
+
+struct u32_list matrix_zones_of(struct arena *arena, const struct matrix_question *question,
+				const struct dfw_addr *address)
+{
+	struct u32_list zones = {};
+
+	for (uint32_t i = 0; i < question->outside.nr; i++)
+		if (outside_zone_has(&question->outside.items[i], address))
+			*list_push(arena, &zones) = ZONE_FIRST_NAMED + i;
+	if (!zones.nr)
+		*list_push(arena, &zones) =
+			address_is_internet(address) ? ZONE_INTERNET : ZONE_OUTSIDE;
+	return zones;
+}
+
+static struct u32_list zones_of_outside(struct zone_ends *ends, const struct dfw_addr *address)
+{
+	list_for_each (zone, &ends->question->outside)
+		ends->prover->search.work -= (int64_t)zone->prefixes.nr;
+	if (ends->prover->search.work < 0)
+		return (struct u32_list){};
+	return matrix_zones_of(ends->arena, ends->question, address);
+}
+
+static void add_outside_address(struct zone_ends *ends, struct zone_end end,
+				const struct dfw_addr *address)
+{
+	const struct u32_list zones = zones_of_outside(ends, address);
+
+	list_for_each (zone, &zones) {
+		end.zone = *zone;
+		add_present_address(ends, end, address);
+	}
+}
+
+/* An address that a vport has learned may pass to a machine outside. */
+static void add_released_addresses(struct zone_ends *ends, struct zone_end end)
+{
+	const struct equivalence *classes = &ends->prover->space.classes;
+
+	end.address = ADDRESS_LEARNED;
+	for (size_t i = 0; i < classes->addresses.nr; i++) {
+		const struct dfw_addr *example = &classes->addresses.items[i].example;
+
+		if (classes->addresses.items[i].owners.nr)
+			continue;
+		ends->zones_of_class[i] = zones_of_outside(ends, example);
+		end.families = addr_is_v4(example) ? FAMILY_V4 : FAMILY_V6;
+		list_for_each (zone, &ends->zones_of_class[i]) {
+			end.zone = *zone;
+			end.is_private =
+				end.zone == ZONE_OUTSIDE || dfw_address_is_private(example);
+			add_both_ways(ends, end);
+		}
+	}
 }
 
 /* A machine that has no zone of its own counts with the other addresses outside. */
 static void add_machine(struct zone_ends *ends, struct zone_end end)
 {
 	const struct policy_vport *machine = end.vport;
-	const bool has_zone = end.zone >= ZONE_FIRST_INSIDE;
+	const bool has_zone = end.zone != ZONE_OUTSIDE;
 
 	if (!vport_in_space(machine, ends->prover->space.id))
 		return;
+	if (!has_zone)
+		end.vport = NULL;
 	for (size_t i = 0; i < machine->nr_addresses; i++) {
-		if (!has_zone) {
-			end.zone = zone_of_outside(&machine->addresses[i]);
-			end.vport = NULL;
-		}
-		if (vport_keeps(machine, i))
+		if (!vport_keeps(machine, i))
+			continue;
+		if (has_zone)
 			add_present_address(ends, end, &machine->addresses[i]);
+		else
+			add_outside_address(ends, end, &machine->addresses[i]);
 	}
 }
 
@@ -207,19 +283,12 @@ static void add_outside(struct zone_ends *ends, struct zone_end end)
 	for (size_t i = 0; i < ARRAY_SIZE(borders); i++)
 		if (addr_parse(borders[i], &address) == 0)
 			prover_address_kind(ends->prover, &address);
-	list_for_each (kind, &space->kinds) {
-		end.zone = zone_of_outside(&kind->example);
+	list_for_each (kind, &space->kinds)
 		if (kind->is_outside)
-			add_present_address(ends, end, &kind->example);
-	}
-	if (!space->classes.vports.nr || !ends->has_address_rules)
-		return;
-	/* An address that a vport has learned may pass to a machine outside. */
-	end.address = ADDRESS_LEARNED;
-	for (end.zone = 0; end.zone < ZONE_FIRST_INSIDE; end.zone++) {
-		end.is_private = end.zone == ZONE_OUTSIDE;
-		add_both_ways(ends, end);
-	}
+			add_outside_address(ends, end, &kind->example);
+	ends->zones_of_class = arena_new(ends->arena, struct u32_list, space->classes.addresses.nr);
+	if (space->classes.vports.nr && ends->has_address_rules)
+		add_released_addresses(ends, end);
 }
 
 static void survey_rules(struct zone_ends *ends, const struct compiler *compiler)
@@ -244,7 +313,7 @@ void zone_ends_list(struct zone_ends *ends)
 	add_outside(ends, end);
 	for (size_t i = 0; i < ends->question->zones.nr; i++) {
 		const struct compiled_vport *compiled = prover->rules[i].compiled;
-		const bool is_asked = ends->question->zones.items[i] >= ZONE_FIRST_INSIDE;
+		const bool is_asked = ends->question->zones.items[i] != ZONE_OUTSIDE;
 
 		end.vport = &prover->vports[i];
 		end.zone = ends->question->zones.items[i];
@@ -286,16 +355,23 @@ static bool tells_vports_apart(const struct operand_list *list)
 	return false;
 }
 
-static bool may_come_to_have(const struct zone_end *end, const struct equivalent_addresses *address)
+static bool may_come_to_have(const struct zone_ends *ends, const struct zone_end *end,
+			     const struct equivalent_addresses *address)
 {
+	const ptrdiff_t class = address - ends->prover->space.classes.addresses.items;
+
 	if (end->vport)
 		return address->is_learnable;
-	return !address->owners.nr && (zone_of_outside(&address->example) == end->zone);
+	list_for_each (zone, &ends->zones_of_class[class])
+		if (*zone == end->zone)
+			return true;
+	return false;
 }
 
-static enum match try_learned(struct prover *prover, const struct rule_side *side,
+static enum match try_learned(const struct zone_ends *ends, const struct rule_side *side,
 			      const struct zone_end *end)
 {
+	struct prover *prover = ends->prover;
 	struct evaluator evaluator = {side->compiler->policy, .has_member = equivalence_has_member};
 	_cleanup_arena_ struct arena arena = {};
 	enum match match = 0;
@@ -303,7 +379,7 @@ static enum match try_learned(struct prover *prover, const struct rule_side *sid
 	list_for_each (address, &prover->space.classes.addresses) {
 		struct subject *subject;
 
-		if (!may_come_to_have(end, address))
+		if (!may_come_to_have(ends, end, address))
 			continue;
 		evaluator.data = address;
 		evaluator.steps += 16 + evaluator.policy->groups.nr / 16;
@@ -321,7 +397,7 @@ static enum match try_learned(struct prover *prover, const struct rule_side *sid
 static enum match match_learned(struct zone_ends *ends, const struct rule_side *side,
 				const struct zone_end *end)
 {
-	uintptr_t key[] = {(uintptr_t)side->list, end->vport ? ZONE_FIRST_INSIDE : end->zone, 0};
+	uintptr_t key[] = {(uintptr_t)side->list, end->vport ? ANY_INSIDE : end->zone, 0};
 	enum match *match;
 
 	if (end->vport && tells_vports_apart(side->list)) {
@@ -332,7 +408,7 @@ static enum match match_learned(struct zone_ends *ends, const struct rule_side *
 	if (match)
 		return *match;
 	match = arena_new(ends->arena, enum match, 1);
-	*match = try_learned(ends->prover, side, end);
+	*match = try_learned(ends, side, end);
 	hash_table_add(ends->arena, &ends->learned_matches,
 		       arena_copy(ends->arena, key, sizeof(key)), sizeof(key), match);
 	return *match;
@@ -362,14 +438,16 @@ static enum match match_side(struct zone_ends *ends, const struct rule_side *sid
 	return match_learned(ends, side, end);
 }
 
-/* A host name counts as an outside address. That it leads to a vport is only a doubt, as is that a
- * public name has an address that is neither private nor on the internet. */
+/* A host name counts as an outside address. That it leads to a vport or into a named zone is
+ * only a doubt, as is that a public name has an address that is neither private nor on the
+ * internet. */
 static bool may_be_named(const struct rule *rule, const struct zone_end *peer, bool at_worst)
 {
 	static const struct dfw_addr private_example = {{0xfd}}, public_example = {{0x20}};
 	const bool is_private = peer->is_private || (peer->zone == ZONE_OUTSIDE && !at_worst);
+	const bool is_named = peer->vport || peer->zone >= ZONE_FIRST_NAMED;
 
-	if (!rule->names || (peer->vport && !at_worst))
+	if (!rule->names || (is_named && !at_worst))
 		return false;
 	return rule_may_match_by_name(rule, !peer->direction,
 				      is_private ? &private_example : &public_example);
@@ -462,8 +540,8 @@ const struct matching_rules *zone_ends_match(struct zone_ends *ends, struct zone
 		return &not_asked;
 	memset(&key, 0, sizeof(key));
 	key.row = ruleset_row_ref(local->ruleset, DFW_DIM_REMOTE, peer->classes[local->tables]);
-	key.traits = peer->address << 4 | peer->is_private << 3 | at_worst << 2 |
-		     (peer->vport ? ZONE_FIRST_INSIDE : peer->zone);
+	key.traits = peer->vport ? ANY_INSIDE : peer->zone;
+	key.traits = key.traits << 4 | peer->address << 2 | peer->is_private << 1 | at_worst;
 	if (local->last_rules && memcmp(&key, &local->last_peer, sizeof(key)) == 0)
 		return local->last_rules;
 	rules = hash_table_find(&local->rules_by_peer, &key, sizeof(key));

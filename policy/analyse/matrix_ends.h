@@ -50,15 +50,18 @@ struct zone_ends {
 	LIST_OF(struct zone_end) of[DFW_DIRECTIONS];
 	bool has_uncertain_members; /* some rule has host names or an open group */
 	bool has_address_rules;
+	struct u32_list *zones_of_class; /* for each of prover.space.classes.addresses */
 	struct hash_table by_key[DFW_DIRECTIONS], learned_matches;
 	struct hash_table lists; /* all struct matching_rules */
 	struct path_rules next;	 /* the list that is being made */
 	bool depends_on_vport;	 /* that list holds only for the peer's own vport */
 };
 
-/* Returns the input without assertions, and with a further learned address for each vport that
- * learns. The tables then have a class for it, even if it has learned nothing yet. */
-struct compile_input zone_ends_prepare(struct arena *arena, struct compile_input input);
+/* Returns the input with an assertion for each of question->outside in place of its own, and with a
+ * further learned address for each vport that learns. The tables then have classes for these, even
+ * if no rule names the zone, or the vport has learned nothing yet. */
+struct compile_input zone_ends_prepare(struct arena *arena, const struct matrix_question *question,
+				       struct compile_input input);
 /* Lists the ends in the prover's current address space. */
 void zone_ends_list(struct zone_ends *ends);
 /* Returns the rules of `local` for the packets with `peer`. With `at_worst`, host names and open

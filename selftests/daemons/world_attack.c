@@ -58,12 +58,12 @@ static const char *const editors_operations =
 	"audit drops flow-history flow-kill flow-list group-add group-del group-list group-show "
 	"open-vports policy-apply policy-check policy-diff policy-draft policy-edit policy-history "
 	"policy-show policy-text quarantine quota rule-add rule-del rules service-list stats trace "
-	"vport-list vport-set vport-show watch policy-rollback capture report";
+	"vport-list vport-set vport-show watch policy-rollback capture report report-path";
 /* A viewer also has those of an editor that only read. */
 static const char *const viewers_operations =
 	"cluster-status dfwd-status doctor drift flow-find host-counters host-flows host-rules "
 	"migrate-status policy-lint policy-suggest policy-test stage-report status sync-counters "
-	"sync-status "
+	"sync-status machine-list machine-show "
 	"uplink-list uplink-stats vport-on vport-readiness monitored-vports";
 
 static struct arena texts;
@@ -101,7 +101,7 @@ static bool uses_ipam;	    /* the follower of Proxmox VE has addresses=ipam */
 /* What may differ between two runs. Apart from times and random ids, security.md must list it. */
 static const char *const unequal_keys =
 	"time first last since until applied_at took_us rate_bps left_s age_ms idle_ms expires_ms "
-	"last_hit_ms since_ms held_ms adopts_s uuid traffic_since "
+	"last_hit_ms since_ms held_ms adopts_s uuid traffic_since newest "
 	/* a report's page has times, and is written from the other fields */
 	"html "
 	/* whether some VM outside the report learns its addresses */
@@ -263,6 +263,8 @@ static const char *const grammar[][2] = {
 	{"sort", "bytes|rule|vport|src"},
 	{"match", "<tier>|db|web|app=db|10.77|p.dfw"},
 	{"key", "<tier>-role|<tier>-role|!tenant|!calm-role"},
+	{"report-path.name", "<vm>|<vm>|<vm>|(outside)|(internet)|<address>|<group>|!<guess>"},
+	{"report-path.sum_by", "vport|app|tenant"},
 	{"report.sum_by", "vport|app|tenant|app,<key>|<key>"},
 	{"report.only", "web|db|<tier>|!calm|<vport>"},
 	{"word", "<vport>|<group>|<address>|<rule>|<tier>|h0|h1|tag:app"},

@@ -16,16 +16,20 @@
 
 #define VPORTS	"/etc/dfw/vports"
 #define OFFLINE POLICY_FILE " --vports " VPORTS
-#define GROUPS                                                                            \
-	"group web { tag app=web }\ngroup db { tag app=db }\ngroup lab { tag app=lab }\n" \
-	"profile default { syn-challenge off }\nprofile open { guard-address off }\n"     \
-	"group mixed { 10.77.0.0/24, not web }\n"
+#define GROUPS                                                                              \
+	"group web { tag app=web }\ngroup db { tag app=db }\ngroup lab { tag app=lab }\n"   \
+	"profile default { syn-challenge off }\nprofile open { guard-address off }\n"       \
+	"group mixed { 10.77.0.0/24, not web }\ngroup near { 10.77.0.0/23, fd77::/64, not " \
+	"10.77.0.20 }\n"
 #define SITE \
 	GROUPS "default in drop\ndefault out allow\npg: allow from web to db service postgres\n"
 #define FLEET                                                                  \
 	"web1 --mac 02:00:00:00:00:0a --ip 10.77.0.1 --tag app=web,env=test\n" \
 	"db1 --mac 02:00:00:00:00:0b --ip 10.77.0.2 --tag app=db,env=prod\n"   \
 	"web2 --mac 02:00:00:00:00:0c --ip 10.77.0.3 --tag app=web,env=prod\n"
+#define SCHOOL                                                                                  \
+	"group pupils { 10.5.0.0/16 }\ngroup staff { 10.6.0.0/24, fd06::/64 }\ngroup school { " \
+	"pupils, staff }\n"
 #define LAB "lab1 --mac 02:00:00:00:00:0d --tag app=lab "
 
 static struct arena arena;
@@ -104,6 +108,31 @@ static const struct {
 	 "unproven; unlisted-address"},
 	{"a feed may fill a group", "group feed {}\na: allow in from feed", "", "(internet)", "db",
 	 "unproven; members"},
+	{"a group of addresses is a zone", SCHOOL "a: allow in from staff to db service ssh", "",
+	 "staff", "db", "open; tcp 22 by default/a"},
+	{"also if no rule names it", SCHOOL "a: allow in from staff to db service ssh", "",
+	 "pupils", "db", "closed"},
+	{"and the other addresses lack its rights",
+	 SCHOOL "a: allow in from staff to db service ssh", "", "(outside)", "db", "closed"},
+	{"a wider group has the rights of those in it",
+	 SCHOOL "a: allow in from staff to db service ssh", "", "school", "db",
+	 "open; tcp 22 by default/a"},
+	{"unless it leaves them out",
+	 SCHOOL "group rest { school, not staff }\na: allow in from staff to db service ssh", "",
+	 "rest", "db", "closed"},
+	{"a group of all addresses does not empty the internet",
+	 "group all { 0.0.0.0/0, ::/0 }\na: allow in from all to db service ssh", "", "(internet)",
+	 "db", "open; tcp 22 by default/a"},
+	{"a group of a VM's addresses is not called closed", "group routed { 10.1.0.0/30 }",
+	 "--ip 10.1.0.0/28", "routed", "db", "empty"},
+	{"a host name may lead into a group",
+	 "group partner { 8.8.8.0/24 }\na: allow out to fqdn a.example.org service http\nb: drop "
+	 "out",
+	 "", "db", "partner", "unproven; members"},
+	{"a tag does not pass for a group",
+	 "group x { 10.5.0.0/16 }\na: allow in from x to db service ssh",
+	 "--ip 10.1.0.1\nx1 --mac 02:00:00:00:00:0e --ip 10.1.0.2 --tag app=x", "app=x", "db",
+	 "closed"},
 	{"a router may join address spaces", "", "--ip 10.1.0.1 --network acme", "lab", "db",
 	 "unproven; address-spaces"},
 };
@@ -121,21 +150,27 @@ static void test_files(void)
 		}
 	TEST("a large matrix lists a row's usual cell once")
 	{
-		for (int i = 1; i < 80; i++)
+		for (int i = 1; i < 120; i++)
 			many = text("%sx%d --mac 02:00:00:00:01:%02x --tag app=x%d\n", many, i, i,
 				    i);
 		CHECK(reports_files(SITE, many));
-		CHECK(report.cells.nr < 5 * report.zones.nr);
+		CHECK(report.cells.nr < 7 * report.zones.nr);
 		CHECK_TEXT(cell_text("web", "x7"), "closed");
 		CHECK_TEXT(cell_text("web", "db"), "open; tcp 5432 by default/pg");
 		CHECK(reports(OFFLINE " --only db"));
 		CHECK_TEXT(cell_text("(others)", "db"), "open; tcp 5432 by default/pg");
 	}
+	TEST("the report lists a group's addresses")
+	{
+		CHECK(reports_files(SITE SCHOOL, FLEET));
+		CHECK(shows("report " OFFLINE,
+			    "<b>school</b>*10.5.0.0/16, 10.6.0.0/24, fd06::/64"));
+	}
 	TEST("wrong arguments are refused")
 	{
 		CHECK(fails("report --by ap " OFFLINE, 2, "no vport has the tag"));
 		CHECK(fails("report --only bd " OFFLINE, 2, "no zone"));
-		CHECK(fails("report " POLICY_FILE, 2, "--vports"));
+		CHECK(fails("report --vports " VPORTS, 2, "--vports"));
 	}
 }
 
@@ -169,7 +204,9 @@ static const char *random_policy(void)
 static const char *operands_of_zone(const char *zone)
 {
 	if (streq(zone, "(outside)"))
-		return "not internet, not any-vport";
+		return "not internet, not any-vport, not mixed, not near";
+	if (streq(zone, "mixed") || streq(zone, "near"))
+		return text("%s, not any-vport", zone);
 	return streq(zone, "(internet)") ? "internet" : zone;
 }
 
@@ -179,7 +216,8 @@ static void compare_with_assertions(void)
 {
 	static const char *const labs[] = {"", "", "--ip 10.77.0.16/28", "--profile open",
 					   "--ip 10.77.0.20 --profile open"};
-	static const char *const zones[] = {"(internet)", "(outside)", "db", "lab", "web"};
+	static const char *const zones[] = {"(internet)", "(outside)", "mixed", "near",
+					    "db",	  "lab",       "web"};
 	const char *policy = random_policy();
 	const size_t nr = ARRAY_SIZE(zones);
 
@@ -208,12 +246,11 @@ static const struct machine {
 	const char *zone, *address;
 	int vm;
 } machines[] = {
-	{"web", "10.77.0.1", 1},	{"db", "10.77.0.2", 2},
-	{"web", "10.77.0.3", 3},	{"web", "fd77::1", 1},
-	{"db", "fd77::2", 2},		{"web", "fd77::3", 3},
-	{"(outside)", "10.77.0.20", 0}, {"(outside)", "10.77.0.21", 0},
-	{"(outside)", "10.77.1.1", 0},	{"(outside)", "10.1.1.1", 0},
-	{"(outside)", "fd77::20", 0},	{"(internet)", "8.8.8.8", 0},
+	{"web", "10.77.0.1", 1},      {"db", "10.77.0.2", 2},	    {"web", "10.77.0.3", 3},
+	{"web", "fd77::1", 1},	      {"db", "fd77::2", 2},	    {"web", "fd77::3", 3},
+	{"mixed", "10.77.0.20", 0},   {"mixed", "10.77.0.21", 0},   {"near", "10.77.0.21", 0},
+	{"near", "10.77.1.1", 0},     {"near", "fd77::20", 0},	    {"(outside)", "10.77.2.1", 0},
+	{"(outside)", "10.1.1.1", 0}, {"(outside)", "fd78::20", 0}, {"(internet)", "8.8.8.8", 0},
 	{"(internet)", "2600::1", 0},
 };
 
@@ -340,11 +377,208 @@ static void test_diffs(void)
 
 /* ---- With dfwd ------------------------------------------------------------------------------- */
 
+static const char *denial_text(const char *from, const char *to)
+{
+	list_for_each (denial, &report.denials)
+		if (streq(denial->from, from) && streq(denial->to, to))
+			return strings_joined(&arena, &denial->services, ", ");
+	return "none";
+}
+
+static const char *change_text(const char *from, const char *to)
+{
+	const struct cell_change *change = cell_of(from, to)->draft;
+
+	if (!change)
+		return "none";
+	return text("was %s; +%s; -%s", enum_name(&type_cell_state, change->was),
+		    string_or(change->opens, ""), string_or(change->closes, ""));
+}
+
+static json_t *answer;
+
+/* Runs an operation with a draft. `arguments` is JSON with single quotes. */
+static bool asks(const char *operation, const char *draft, const char *arguments)
+{
+	_cleanup_json_ json_t *reply = NULL, *request = NULL;
+	const struct policy_bundle bundle = bundle_of_text(&arena, "draft.dfw", draft);
+	char *quoted = arena_strdup(&arena, arguments);
+
+	for (char *at = quoted; (at = strchr(at, '\'')); at++)
+		*at = '"';
+	request = json_loads(quoted, 0, NULL);
+	json_object_set_new(request, "policy", record_encode(policy_bundle, &bundle));
+	if (dfw_call(&(struct dfw_context){.instance = host->instance}, operation,
+		     TAKE_PTR(request), &reply) != DFW_DONE)
+		return false;
+	answer = arena_take_json(&arena, json_incref(json_object_get(reply, "result")));
+	return true;
+}
+
+/* Returns the draft after this change of the path between two zones. */
+static const char *changed(const char *draft, const char *change, const char *from, const char *to)
+{
+	if (!asks("report-path", draft,
+		  text("{'change':'%s','sources':[%s],'destinations':[%s]}", change, from, to)))
+		return "refused";
+	return json_text_or(json_array_get(json_object_get(answer, "files"), 0), "text", "");
+}
+
+#define WEB "{'kind':'tag','name':'web'}"
+#define DB  "{'kind':'tag','name':'db'}"
+
+static void test_drafts(void)
+{
+	const struct machine pupil = {.address = "10.5.0.9"};
+
+	TEST("a denied attempt is listed for each zone of its address")
+	{
+		CHECK(enforces(SITE SCHOOL));
+		CHECK(!syn_arrives(&pupil, &machines[1], 443));
+		CHECK(soon_shows("flow history", "443"));
+		CHECK(reports(""));
+		CHECK_TEXT(denial_text("pupils", "db"), "tcp 443");
+		CHECK_TEXT(denial_text("school", "db"), "tcp 443");
+		CHECK_TEXT(denial_text("(outside)", "db"), "none");
+	}
+	TEST("a draft tells what it opens and closes, and which denials it ends")
+	{
+		CHECK(writes(POLICY_FILE,
+			     GROUPS SCHOOL "default in drop\ndefault out allow\na: allow in from "
+					   "pupils to db service https\n"));
+		CHECK(reports(POLICY_FILE));
+		CHECK_TEXT(change_text("pupils", "db"), "was closed; +tcp 443; -");
+		CHECK_TEXT(change_text("web", "db"), "was open; +; -tcp 5432");
+		CHECK_TEXT(change_text("staff", "db"), "none");
+		CHECK_TEXT(denial_text("pupils", "db"), "none");
+		CHECK(shows("report " POLICY_FILE, "not applied*Compared with*pupils*tcp 443"));
+		CHECK(!syn_arrives(&pupil, &machines[1], 443));
+	}
+	TEST("a draft that only names addresses changes no cell")
+	{
+		CHECK(writes(POLICY_FILE,
+			     SITE SCHOOL "group guests { 10.8.0.0/16, 8.8.8.0/24 }\n"));
+		CHECK(reports(POLICY_FILE));
+		CHECK_TEXT(cell_text("db", "guests"), "open; any by default out: 0");
+		list_for_each (cell, &report.cells)
+			CHECK(!cell->draft);
+	}
+	TEST("a VM that no allowing rule selects is listed")
+	{
+		CHECK_EQ(report.without_rules.nr, 0);
+		CHECK(writes(POLICY_FILE,
+			     GROUPS "a: allow from web to any-vport\nb: drop to db\n"));
+		CHECK(reports(POLICY_FILE));
+		CHECK_TEXT(strings_joined(&arena, &report.without_rules, " "), "vm2");
+	}
+	TEST("closing a path deletes a rule that serves nothing else")
+	{
+		const char *policy = SITE "admin: allow from web to db service ssh\n";
+
+		CHECK(enforces(policy));
+		CHECK_TEXT(changed(policy, "close-unused", WEB, DB), SITE);
+		CHECK_TEXT(changed(SITE, "close-unused", WEB, DB), "refused");
+	}
+	TEST("it denies what a wider rule opens, and nothing that is used or elsewhere")
+	{
+		const char *policy = GROUPS
+			"default in drop\ndefault out allow\ntier t {\nall: allow from any-vport "
+			"to any-vport service tcp 22, 5432, udp 100-200, ping\n}\n";
+
+		CHECK(enforces(policy));
+		CHECK(enforces(changed(policy, "close-unused", WEB, DB)));
+		CHECK(!syn_arrives(&machines[0], &machines[1], 22));
+		CHECK(syn_arrives(&machines[0], &machines[1], 5432));
+		CHECK(syn_arrives(&machines[1], &machines[0], 22));
+		CHECK(reports(""));
+		CHECK_EQ(cell_of("web", "db")->services.nr, 1);
+	}
+	TEST("it closes a path that a default opens, apart from the named zones")
+	{
+		const char *policy = SITE "group partner { 8.8.8.0/24 }\n";
+
+		CHECK(enforces(changed(policy, "close-unused", DB,
+				       "{'kind':'outside','name':'(internet)'}")));
+		CHECK(reports(""));
+		CHECK_TEXT(cell_text("db", "(internet)"), "closed");
+		CHECK_EQ(cell_of("db", "partner")->state, CELL_OPEN);
+	}
+	TEST("a service is used as a whole")
+	{
+		CHECK(enforces(SITE "names: allow from web to db service dns\n"));
+		CHECK(syn_arrives(&machines[0], &machines[1], 53));
+		CHECK(soon_shows("flow history", "dns"));
+		CHECK_TEXT(changed(SITE "names: allow from web to db service dns\n", "close-unused",
+				   WEB, DB),
+			   "refused");
+	}
+	TEST("a stateless rule's service is not known to be unused")
+	{
+		CHECK_TEXT(changed(SITE "s: allow from web to db service udp 9 stateless\n",
+				   "close-unused", WEB, DB),
+			   "refused");
+	}
+	TEST("a closed path can be asserted once, and an open one not at all")
+	{
+		const char *policy = changed(SITE SCHOOL, "assert-closed",
+					     "{'kind':'group','name':'pupils'}", DB);
+
+		CHECK_TEXT(policy,
+			   SITE SCHOOL "assert drop from pupils, not any-vport to tag app=db\n");
+		CHECK_TEXT(changed(policy, "assert-closed", "{'kind':'group','name':'pupils'}", DB),
+			   "refused");
+		CHECK_TEXT(changed(policy, "assert-closed", WEB, DB), "refused");
+		CHECK_TEXT(changed(policy, "assert-closed", "{'kind':'tag','name':'bew'}", DB),
+			   "refused");
+	}
+	TEST("a warning that holds for many rules appears once")
+	{
+		CHECK(writes(POLICY_FILE, SITE
+			     "a: allow from lab service tcp 1\nb: allow from lab service tcp 2\nc: "
+			     "allow from lab service tcp 3\nd: allow from lab service tcp 4\n"));
+		CHECK(shows("policy lint " POLICY_FILE,
+			    "default/a: *; likewise default/b, default/c, default/d"));
+		CHECK(!strstr(printed, "default/b:"));
+	}
+}
+
+/* Returns the cell's state and ports, and what the draft changes. */
+static const char *summary_of(const char *from, const char *to)
+{
+	return text("%s / %s", cell_text(from, to), change_text(from, to));
+}
+
+/* The console gets each row's most common cell only once. */
+static void compare_brief_draft(void)
+{
+	const char *draft = random_policy();
+	struct segmentation_report whole, brief, active;
+
+	CHECK(reports(""));
+	active = report;
+	CHECK(asks("report", draft, "{}"));
+	CHECK_EQ(record_decode(segmentation_report, answer, &arena, &whole), 0);
+	CHECK(asks("report", draft, "{'brief':true}"));
+	CHECK_EQ(record_decode(segmentation_report, answer, &arena, &brief), 0);
+	list_for_each (cell, &whole.cells) {
+		const char *wanted;
+
+		report = active;
+		CHECK_EQ(cell_of(cell->from, cell->to)->state,
+			 cell->draft ? cell->draft->was : cell->state);
+		report = whole;
+		wanted = summary_of(cell->from, cell->to);
+		report = brief;
+		CHECK_TEXT(summary_of(cell->from, cell->to), wanted);
+	}
+}
+
 static void test_host(void)
 {
 	TEST("it tells the used services and rules from the unused")
 	{
-		CHECK(enforces(SITE "admin: allow from web to db service ssh\n"));
+		CHECK(enforces(
+			SITE "admin: allow from web to db service ssh\nno: drop service telnet\n"));
 		CHECK(syn_arrives(&machines[0], &machines[1], 5432));
 		CHECK(soon_shows("flow history", "5432"));
 		CHECK(reports(""));
@@ -352,6 +586,8 @@ static void test_host(void)
 			   "open; tcp 22 by default/admin: 0; tcp 5432 by default/pg: 1");
 		CHECK_EQ(report.unused_rules.nr, 1);
 		CHECK(shows("report", "Unused rules*default/admin"));
+		CHECK(shows("rules --unused 0s", "default/admin"));
+		CHECK(!strstr(printed, "default/no"));
 	}
 	TEST("the audit log and the report have each change's diff")
 	{
@@ -446,10 +682,16 @@ int main(int argc, char **argv)
 		CHECK(adds_vport(3, "--tag app=web,env=prod"));
 	}
 	test_host();
+	test_drafts();
 	TEST("a cell lists a port exactly if the datapath lets it through")
 	{
 		for (int i = 0; i < seeds; i++)
 			compare_with_packets();
+	}
+	TEST("a brief report of a draft has the cells of a whole one, and knows the active ones")
+	{
+		for (int i = 0; i < seeds / 4; i++)
+			compare_brief_draft();
 	}
 	arena_free(&arena);
 	return host_end();

@@ -346,7 +346,7 @@ static bool is_open_to(int role, const struct operation *row)
 	if (role == EDITOR)
 		return word_listed(
 			"service-list stats audit flow-list flow-kill flow-history drops watch "
-			"rules report quota policy-draft policy-rollback capture "
+			"rules report report-path quota policy-draft policy-rollback capture "
 			"trace vport-list vport-show vport-set quarantine group-list group-show "
 			"group-add group-del policy-text policy-show policy-check policy-apply "
 			"policy-edit rule-add rule-del policy-history policy-diff open-vports",

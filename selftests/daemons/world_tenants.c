@@ -478,6 +478,7 @@ static void capture_drops(int t)
 /* Tries a rule that would end all flows, and then adds and deletes a harmless one. */
 static void change_policy(int t)
 {
+	const char *own;
 	const char *tier = tenants[t].tier;
 	_cleanup_json_ json_t *draft = NULL;
 	json_int_t generation;
@@ -490,6 +491,7 @@ static void change_policy(int t)
 			  json_object_get(result, "files"));
 	CHECK(call_json(t, "policy-check", json_copy(draft)));
 	CHECK(call_json(t, "policy-draft", json_copy(draft)));
+	CHECK(call_json(t, "report", json_pack("{s:O, s:b}", "policy", draft, "brief", true)));
 	CHECK(call_json(t, "policy-diff", json_pack("{s:O}", "after", draft)));
 	CHECK(json_number(result, "ends") ==
 	      (json_int_t)json_array_size(json_object_get(result, "flows")));
@@ -508,6 +510,13 @@ static void change_policy(int t)
 	call(t, true, "report", "{'sum_by':'vport','page':true}");
 	CHECK(or_show(strstr(json_text_or(result, "html", ""), "old: drop service tcp 9"),
 		      "report"));
+	own = json_string_value(json_array_get(
+		json_object_get(json_array_get(json_object_get(result, "zones"), 2), "vports"), 0));
+	if (own)
+		CHECK(call_json(t, "report-path",
+				json_pack("{s:[{s:s, s:s}], s:[{s:s, s:s}]}", "sources", "kind",
+					  "outside", "name", "(outside)", "destinations", "kind",
+					  "vport", "name", own)));
 }
 
 static void use_group(int t, int g)

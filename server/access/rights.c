@@ -15,6 +15,7 @@ static const struct right rights[] = {
 	{.operation = "quota", .editor = true},
 	{.operation = "audit", .editor = true},
 	{.operation = "report", .editor = true},
+	{.operation = "report-path", .editor = true},
 	{.operation = "status"},
 	{.operation = "drift"},
 	{.operation = "doctor"},
