@@ -506,11 +506,8 @@ int host_info_decode(struct slice value, struct host_info *info)
 	get_generation(&reader, &info->prepared);
 	get_generation(&reader, &info->active);
 	get_digest(&reader, &info->head);
-	/* The saved entries of release 0.4 end here. */
-	if (reader_left(&reader)) {
-		get_u8(&reader, &info->head_is_covered);
-		get_u64(&reader, &info->version);
-	}
+	get_u8(&reader, &info->head_is_covered);
+	get_u64(&reader, &info->version);
 	if (reader.bad)
 		return -EBADMSG;
 	return 0;

@@ -177,8 +177,6 @@ static const char *state_fault(const char *state, bool ca_only)
 	if (!directory_has(state, STATE_DB_FILE) && !directory_has(state, "policy") &&
 	    !directory_has(state, "cluster"))
 		return "it contains no dfw state";
-	if (format == STATE_FORMAT_UNMARKED)
-		return "it is from a release before 0.4.0, and only that release can restore it";
 	if (format != STATE_FORMAT)
 		return "it has another state format, and needs the release that made it";
 	if (ca_only && !directory_has(state, "ca/ca.key"))

@@ -14,9 +14,6 @@
 #include "libdfw/model/state_format.h"
 
 #define MARK_PREFIX "format-"
-/* Only releases before 0.4.0 write this file. They ignore a later release's "format-N" file, so a
- * directory with both counts as having the old format. */
-#define UNMARKED_FILE "vports.json"
 
 /* Returns the format that a file's name stands for, or 0. */
 static int format_of_name(const char *name)
@@ -53,25 +50,9 @@ int state_format_of(const char *directory)
 			highest = format;
 	}
 	closedir(entries);
-	if (directory_has(directory, UNMARKED_FILE))
-		return STATE_FORMAT_UNMARKED;
 	if (highest)
 		return highest;
 	return used ? STATE_FORMAT_UNMARKED : STATE_FORMAT;
-}
-
-static int refuse_unmarked(const char *directory)
-{
-	static const char advice[] =
-		"a release before 0.4.0, which this one cannot read. Go back to that release; or "
-		"stop the VMs, run `dfwd --detach`, move the directory aside, and apply the policy "
-		"and the vports again";
-
-	if (directory_has(directory, UNMARKED_FILE))
-		return fail(-EPROTO, "%s/" UNMARKED_FILE " is a state file of %s", directory,
-			    advice);
-	return fail(-EPROTO, "%s lacks the file " MARK_PREFIX "%d, so it is the state of %s",
-		    directory, STATE_FORMAT, advice);
 }
 
 int state_format_check(const char *directory)
@@ -83,7 +64,10 @@ int state_format_check(const char *directory)
 	if (format == STATE_FORMAT)
 		return 0;
 	if (format == STATE_FORMAT_UNMARKED)
-		return refuse_unmarked(directory);
+		return fail(-EPROTO,
+			    "%s lacks the file " MARK_PREFIX
+			    "%d, so its format is unknown: install the release that wrote it",
+			    directory, STATE_FORMAT);
 	return fail(-EPROTO,
 		    "%s has state format %d, and this release writes format %d: install the "
 		    "release that wrote it",

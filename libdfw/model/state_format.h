@@ -3,7 +3,7 @@
 #define DFW_STATE_FORMAT_H
 
 /* The version of the on-disk format. It covers all files of a state directory, and so of a backup.
- * The releases before 0.4.0 recorded none, and count as STATE_FORMAT_UNMARKED. */
+ * A directory that is in use but records no format counts as STATE_FORMAT_UNMARKED. */
 #define STATE_FORMAT	      3
 #define STATE_FORMAT_UNMARKED 1
 

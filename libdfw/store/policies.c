@@ -48,7 +48,8 @@ bool saved_generation_is(struct db *db, uint32_t generation, const char *object,
 }
 
 /* This also finds a generation that is only prepared for activation, since the kernel enforces it a
- * moment before the database marks it active. A description of dfw 0.4 lacks the key "files". */
+ * moment before the database marks it active. The files are stored apart from the description, so
+ * their absence there is no damage. */
 int saved_policy_read(struct db *db, uint32_t generation, struct arena *arena,
 		      struct policy_generation *saved)
 {
@@ -70,7 +71,9 @@ int saved_policy_read(struct db *db, uint32_t generation, struct arena *arena,
 	if (saved->confirm)
 		db_record(&query, 2, bundle_file_list, arena,
 			  &saved->confirm->previous.bundle.files);
-	return query.error;
+	if (query.error < 0)
+		return query.error;
+	return generation_check_format(saved);
 }
 
 bool saved_serial_exists(struct db *db, int64_t serial)

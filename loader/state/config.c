@@ -110,13 +110,6 @@ static int set_rate_limits(struct config_reader *reader, char *value)
 	return config_error(reader, value, "\"%s\": must be `auto`, `on` or `off`", value);
 }
 
-/* A configuration of release 0.4 may have this setting, and must not keep dfwd from starting. */
-static int ignore_fast_path(struct config_reader *reader, char *value)
-{
-	log_notice("%s: `fast-path = %s` has no effect, and can be removed", reader->path, value);
-	return 0;
-}
-
 static int set_mode(struct config_reader *reader, char *value)
 {
 	const int mode = enum_parse(&type_uplink_mode, value);
@@ -220,14 +213,12 @@ static const struct setting {
 	 .number = {offsetof(struct config, compiler.seconds), 1, 3600}},
 	{"hook", SECTION_DAEMON, .set = set_hook},
 	{"rate-limits", SECTION_DAEMON, .set = set_rate_limits},
-	{"fast-path", SECTION_DAEMON, .set = ignore_fast_path},
 	{"management", SECTION_DAEMON, .set = add_management, .repeats = true},
 	{"profile", SECTION_VPORTS, .set = set_profile},
 	{"tag", SECTION_VPORTS, .set = add_tag, .repeats = true},
 	{"vlan", SECTION_VPORTS, .set = add_vlans, .repeats = true},
 	{"network", SECTION_VPORTS, .set = add_network, .repeats = true},
 	{"mode", SECTION_UPLINKS, .set = set_mode},
-	{"fast-path", SECTION_UPLINKS, .set = ignore_fast_path},
 	{"trust", SECTION_BRIDGES, .set = add_trusted, .repeats = true},
 };
 

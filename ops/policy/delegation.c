@@ -160,18 +160,14 @@ static bool states_content(struct arena *arena, const struct policy_change *chan
 	return !restored.exists || is_same_content(&restored, &tier->written);
 }
 
-static void merge_into_parts(const char *instance, struct arena *arena,
-			     struct policy_change *change)
+void delegation_merge_text(const char *instance, struct arena *arena, struct policy_change *change)
 {
 	const struct string_list tiers = bundle_tenants(arena, &change->whole);
 	const struct policy_bundle written = parts_by_text(arena, &change->whole, &tiers);
+	const struct policy_bundle before = parts_by_text(arena, texts_before(change), &tiers);
 	const uint32_t restored = change->restored.generation;
 	struct string_list reclaimed = {};
-	struct policy_bundle before = {};
 
-	/* Under dfw 0.4 the tenants wrote into the operator's text. */
-	if (generation_in_force(&change->base)->parts.nr)
-		before = parts_by_text(arena, texts_before(change), &tiers);
 	list_for_each (name, &tiers) {
 		struct tier_texts tier = {*name,
 					  content_of(arena, &written, *name),
@@ -197,39 +193,6 @@ static void merge_into_parts(const char *instance, struct arena *arena,
 		bundle_take_parts(arena, &change->whole, &(struct policy_bundle){}, &reclaimed);
 	list_for_each (name, &reclaimed)
 		claim_part(arena, change, *name);
-}
-
-/* A tier that was delegated under dfw 0.5 may have no part yet. If the new text leaves it empty,
- * the old one gives the part. */
-static void keep_emptied_tiers(const char *instance, struct arena *arena,
-			       struct policy_change *change)
-{
-	const struct policy_bundle own = bundle_of_operator(arena, texts_before(change));
-	const struct string_list delegated = revisions_delegated_tiers(instance, arena, &own, NULL);
-	struct string_list tiers = {}, emptied = {};
-	struct policy_bundle written, before;
-
-	list_for_each (tier, &delegated)
-		if (!bundle_part_text(texts_before(change), *tier) &&
-		    !string_list_has(&change->update.parts, *tier))
-			*list_push(arena, &tiers) = *tier;
-	written = parts_by_text(arena, &change->whole, &tiers);
-	before = parts_by_text(arena, &own, &tiers);
-	list_for_each (tier, &tiers) {
-		if (content_of(arena, &written, *tier).rules.nr ||
-		    !content_of(arena, &before, *tier).rules.nr)
-			continue;
-		*list_push(arena, &emptied) = *tier;
-		claim_part(arena, change, *tier);
-	}
-	change->whole = bundle_take_parts(arena, &change->whole, &before, &emptied);
-}
-
-void delegation_merge_text(const char *instance, struct arena *arena, struct policy_change *change)
-{
-	if (!change->restored.generation && !change->is_edit)
-		keep_emptied_tiers(instance, arena, change);
-	merge_into_parts(instance, arena, change);
 }
 
 /* ---- New parts ------------------------------------------------------------------------------- */

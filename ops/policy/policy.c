@@ -92,11 +92,9 @@ static void finish_update(const struct dfw_context *context, struct arena *arena
 {
 	const struct write_options *options = change->options;
 	struct policy_update *update = &change->update;
-	struct policy_bundle others = {.main = ""};
+	const struct policy_bundle empty = {.main = ""};
 
-	if (!generation_in_force(&change->base)->parts.nr)
-		others = change->whole;
-	update->bundle = bundle_take_parts(arena, &others, &change->whole, &update->parts);
+	update->bundle = bundle_take_parts(arena, &empty, &change->whole, &update->parts);
 	update->author.who = arena_strdup(arena, audit_user(context->user));
 	update->author.comment = options->comment;
 	update->author.by_editor = context->view != NULL;
@@ -503,7 +501,7 @@ static int find_restored(const struct dfw_context *context, struct arena *arena,
 		r = revisions_read(context->instance, number, arena, &target);
 	if (r < 0)
 		return r;
-	if (chooses_parts && target.lost && target.policy.parts.nr)
+	if (chooses_parts && target.lost)
 		*parts = target.policy.parts;
 	if (!string_list_has(parts, OPERATOR_PART))
 		target.policy.bundle = bundle_split_parts(arena, &target.policy.bundle, parts);

@@ -113,7 +113,6 @@ bool policy_change_rebase(const struct dfw_context *context, struct arena *arena
 	if (generation < 1 || generation > UINT32_MAX ||
 	    revisions_read(context->instance, (uint32_t)generation, arena, &earlier) < 0)
 		return false;
-	revisions_split(context->instance, arena, &earlier);
 	if (view)
 		return view->is_current(view->data, &earlier);
 	*texts = texts_to_save(arena, texts);

@@ -113,17 +113,6 @@ struct string_list revisions_delegated_tiers(const char *instance, struct arena 
 	return tiers;
 }
 
-void revisions_split(const char *instance, struct arena *arena, struct policy_generation *saved)
-{
-	struct dated_policy *policy = (struct dated_policy *)generation_in_force(saved);
-	struct string_list tiers;
-
-	if (policy->parts.nr)
-		return;
-	tiers = revisions_delegated_tiers(instance, arena, &policy->bundle, NULL);
-	policy->bundle = bundle_split_parts(arena, &policy->bundle, &tiers);
-}
-
 static int add_followed(const char *instance, struct arena *arena, struct policy_bundle *bundle)
 {
 	_cleanup_db_ struct db *db = NULL;
@@ -146,8 +135,6 @@ int revisions_base(const char *instance, struct arena *arena, struct policy_gene
 		r = revisions_read(instance, active, arena, base);
 	if (r < 0)
 		return r;
-	if (active)
-		revisions_split(instance, arena, base);
 	return add_followed(instance, arena,
 			    (struct policy_bundle *)&generation_in_force(base)->bundle);
 }
@@ -264,7 +251,7 @@ int revisions_last_parts(const char *instance, struct arena *arena,
 						   .above = base->policy.generation + 1};
 	const struct policy_generation *saved = &walk.saved;
 
-	while (walk_back(&walk) && saved->policy.parts.nr && !is_merge(saved)) {
+	while (walk_back(&walk) && !is_merge(saved)) {
 		const char *changed;
 
 		skip_to(&walk, generation_went_back_to(saved));

@@ -30,9 +30,6 @@ int revisions_base(const char *instance, struct arena *arena, struct policy_gene
 struct string_list revisions_delegated_tiers(const char *instance, struct arena *arena,
 					     const struct policy_bundle *bundle,
 					     const struct stored_token *new_token);
-/* In a generation of dfw 0.4, makes a part of each tier that has an editor, so that the operator's
- * next apply leaves it alone. revisions_base() has done that already. */
-void revisions_split(const char *instance, struct arena *arena, struct policy_generation *saved);
 
 /* An editor works on a view: one text with its own parts, and what they may use of the others.
  * server/access/ puts this into the context of the editor's calls. */

@@ -1265,9 +1265,6 @@ static int lint_policy(void *data)
 				    "guard-dns refuses every query of %s: none of its rules allows "
 				    "a name",
 				    linter->mute[i]);
-		if (profile->has_obsolete)
-			add_finding(linter, LINT_REDUNDANT, &profile->place, profile->name,
-				    OBSOLETE_LIMIT " has no effect: max-flows sizes the table");
 	}
 	for (size_t i = 0; i < policy->nr_rules; i++)
 		tell_linted_rule(linter, &linter->records[i]);

@@ -822,8 +822,6 @@ void build_setting(struct parser *parser, const struct place *place, struct prof
 
 	if (limit >= 0) {
 		build_limit(parser, value_place, profile, (enum profile_limit)limit, value);
-	} else if (strcmp(name, OBSOLETE_LIMIT) == 0) {
-		profile->has_obsolete = true;
 	} else if (strcmp(name, "resync") == 0) {
 		build_resync(parser, value_place, profile, value);
 	} else if (strcmp(name, "ethertype") == 0) {

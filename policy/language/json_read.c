@@ -617,13 +617,9 @@ static void read_profile(struct value object, const char *name)
 	part = member(object, "limits");
 	settings = settings_of(part);
 	json_object_foreach (settings, key, json) {
-		int limit;
+		const int limit =
+			build_word(parser, &part.place, "limit", profile_limit_words, key);
 
-		if (strcmp(key, OBSOLETE_LIMIT) == 0) {
-			profile->has_obsolete = true;
-			continue;
-		}
-		limit = build_word(parser, &part.place, "limit", profile_limit_words, key);
 		one = member(part, key);
 		text = number_text(one);
 		if (limit >= 0 && text)

@@ -480,9 +480,6 @@ struct default_rule {
 	X(max_learned, "max-learned", DFW_DEFAULT_MAX_LEARNED, 0, 1U << 16)                  \
 	X(learned_seconds, "learned-seconds", DFW_DEFAULT_LEARNED_SECONDS, 0, 1U << 26)
 
-/* A limit of release 0.5, which is accepted and ignored. */
-#define OBSOLETE_LIMIT "flow-table"
-
 enum profile_limit {
 #define PROFILE_LIMIT_ENUM(field, name, initial, lowest, highest) PROFILE_LIMIT_##field,
 	PROFILE_LIMITS(PROFILE_LIMIT_ENUM)
@@ -498,7 +495,6 @@ struct profile {
 	uint32_t flags_given;
 	uint32_t limits[PROFILE_NR_LIMITS];
 	uint32_t limits_given; /* a bit for each limit that the profile sets */
-	bool has_obsolete;     /* it sets OBSOLETE_LIMIT */
 	bool ethertypes_given;
 	/* the non-IP EtherTypes that may pass; a 0 ends the list */
 	uint16_t ethertypes[DFW_PROFILE_ETHERTYPES];

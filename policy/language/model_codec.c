@@ -646,7 +646,6 @@ static void code_profile(struct model_codec *model, struct profile *profile)
 		codec_number(codec, profile->limits[i], limits[i].high);
 		codec_require(codec, profile->limits[i] >= limits[i].low);
 	}
-	codec_bool(codec, profile->has_obsolete);
 	codec_bool(codec, profile->ethertypes_given);
 	codec_plain(codec, profile->ethertypes);
 	codec_bool(codec, profile->resync_given);

@@ -11,8 +11,9 @@
 #include "sync/secure/signature.h"
 
 /* Signs an entry with the key and certificate of host `author`, and appends it to the log of host
- * `holder`, whose dfwsyncd must be stopped. `fields` adds to the usual ones, or replaces them. */
-static inline bool forges(int author, int holder, json_t *fields)
+ * `holder`, whose dfwsyncd must be stopped. `fields` adds to the usual ones, or replaces them.
+ * Unless `is_x509`, the entry's certificate gets an unknown format. */
+static inline bool forges_in_format(int author, int holder, json_t *fields, bool is_x509)
 {
 	_cleanup_json_ json_t *own = fields, *json = NULL;
 	_cleanup_identity_ struct identity *identity = NULL;
@@ -24,6 +25,8 @@ static inline bool forges(int author, int holder, json_t *fields)
 	on(author);
 	if (identity_load("/var/lib/dfw/t/cluster", &identity) < 0)
 		return false;
+	if (!is_x509)
+		identity->certificate.bytes[0] = 1;
 	json = json_pack("{s:[], s:I, s:i, s:I, s:s}", "parents", "clock",
 			 (json_int_t)time(NULL) * 1000 + 999, "host", author + 1, "serial",
 			 (json_int_t)identity->certificate.serial, "kind", "note");
@@ -41,6 +44,11 @@ static inline bool forges(int author, int holder, json_t *fields)
 	on(holder);
 	return host_sql(SYNC_DB, "INSERT INTO log (line) VALUES ('%q %q')",
 			sodium_bin2hex(name, sizeof(name), hash, sizeof(hash)), rest);
+}
+
+static inline bool forges(int author, int holder, json_t *fields)
+{
+	return forges_in_format(author, holder, fields, true);
 }
 
 /* Returns the fields of an entry that blocks the peer. */

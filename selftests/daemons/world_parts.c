@@ -213,30 +213,18 @@ static void test_steering(void)
 	}
 }
 
-/* Gives the tier an editor as dfw 0.5 did, and leaves dfwd stopped. */
-static void delegate_without_part(const char *tier)
+static void test_lone_host(void)
 {
-	CHECK(does("token add old --role editor --tier placeholder"));
-	dfwd_end(SIGTERM);
-	CHECK(host_sql(
-		STATE_DB,
-		text("UPDATE tokens SET token = replace(token, 'placeholder', '%s')", tier)));
-}
-
-static void test_upgrade(void)
-{
-	TEST("the tiers that had editors under dfw 0.4 outlast the operator's next apply")
+	TEST("on a lone host, a tenant's rule outlasts the operator's next apply")
 	{
 		host = &hosts[HOSTS];
 		host_begin();
 		CHECK(dfwd_start() && adds_vport(1, "--tag site=1"));
-		CHECK(enforces(text("group acme-peer { 10.77.0.20 }\n%s", site(0))));
-		CHECK(does("rule add --tier acme r1: allow in from acme-peer service tcp 8011"));
+		CHECK(enforces(site(0)));
 		CHECK(does("rule add --tier bolt r1: allow in service tcp 8021"));
-		delegate_without_part("acme");
-		CHECK(host_sql(STATE_DB, "UPDATE revisions SET description = "
-					 "json_remove(description, '$.parts', '$.files')"));
-		CHECK(dfwd_start() && reaches(PEER, 1, 8011) && reaches(PEER, 1, 8021));
+		CHECK(does("token add ann --role editor --tier acme"));
+		CHECK(adds(ACME, ACME, rule_text(ACME, 1)));
+		CHECK(reaches(PEER, 1, 8011) && reaches(PEER, 1, 8021));
 		CHECK(enforces(site(1)) && reaches(PEER, 1, 8011) && !reaches(PEER, 1, 8021));
 		CHECK(adds(ACME, ACME, rule_text(ACME, 2)) && calls(ACME, "policy-rollback", NULL));
 		CHECK(reaches(PEER, 1, 8011) && !reaches(PEER, 1, 8012));
@@ -248,23 +236,29 @@ static void test_upgrade(void)
 		      reaches(PEER, 1, 8003));
 		poll(NULL, 0, 20000);
 		CHECK(soon_reaches(PEER, 1, 8003, false) && reaches(PEER, 1, 8013));
-		CHECK(shows("status", "generation 7 was not confirmed*later changes"));
+		CHECK(shows("status", "generation 8 was not confirmed*later changes"));
 		CHECK(adds(BOLT, BOLT, rule_text(BOLT, 3)) && !reaches(PEER, 1, 8003));
 	}
-	TEST("a tenant does not get back rules of dfw 0.4 that the operator has withdrawn")
+	TEST("a tenant does not get back rules that the operator has withdrawn before the "
+	     "delegation")
 	{
 		CHECK(does("token add bob --role editor --tier bolt"));
-		CHECK(!calls(BOLT, "policy-rollback", json_pack("{s:i}", "generation", 3)));
+		CHECK(!calls(BOLT, "policy-rollback", json_pack("{s:i}", "generation", 2)));
 		CHECK(strstr(printed, "an operator has") && !reaches(PEER, 1, 8021));
 	}
-	TEST("a tier that was delegated under dfw 0.5 keeps its rules when the file is emptied")
+	TEST("a generation in an unknown format is refused, and the kernel keeps its rules")
 	{
-		const char *head = text("%stier old applied-to tag site", site(1));
+		const char *rename =
+			"UPDATE revisions SET description = replace(description, %Q, %Q)";
 
-		CHECK(enforces(text("%s { r: allow in service tcp 8040 }", head)));
-		delegate_without_part("old");
-		CHECK(dfwd_start() && enforces(text("%s { }", head)) && reaches(PEER, 1, 8040));
-		CHECK(shows("policy show --file old", "8040"));
+		dfwd_end(SIGTERM);
+		CHECK(host_sql(STATE_DB, rename, "\"parts\"", "\"other\""));
+		CHECK(dfwd_start() && fails("status", 1, "format that this release cannot read"));
+		CHECK(fails("policy show", 1, "format that this release cannot read"));
+		CHECK(reaches(PEER, 1, 8013) && !reaches(PEER, 1, 8021));
+		dfwd_end(SIGTERM);
+		CHECK(host_sql(STATE_DB, rename, "\"other\"", "\"parts\""));
+		CHECK(dfwd_start() && does("policy show"));
 	}
 	TEST("a new cluster takes the parts along")
 	{
@@ -1056,7 +1050,7 @@ int main(void)
 {
 	world_is_sleepy = true;
 	operators = 2;
-	test_upgrade();
+	test_lone_host();
 	cluster_begin();
 	test_owners();
 	test_delegation();

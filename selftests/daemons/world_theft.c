@@ -386,6 +386,17 @@ static void test_revocation(void)
 		CHECK(passes_on(2, 30, 7000, false) && honest_decide(35, 7000, true));
 		CHECK(soon_shows_on(0, "{'hosts':[" IN_STEP "," IN_STEP "]}"));
 	}
+	TEST("a saved entry whose signature has an unknown format is refused, and not dropped")
+	{
+		stop_on(2);
+		CHECK(forges_in_format(0, 2, block_of(39), false));
+		start_on(2);
+		CHECK(soon_ends_with("cluster status", 1, "signature this release cannot read"));
+		stop_on(2);
+		CHECK(history_has("10.77.0.39", "dfw-blocked", false));
+		CHECK(host_sql(SYNC_DB, "DELETE FROM log WHERE instr(line, '10.77.0.39')"));
+		start_on(2);
+	}
 	TEST("a checkpoint that knows the revocations counts")
 	{
 		CHECK(soon_shows_on(2, "{'hosts':[" IN_STEP "," IN_STEP "]}") && floods_h2(2));

@@ -71,7 +71,6 @@ scenario "the founder returns, and its CA knows the new node" returns
 # ---- The way out ---------------------------------------------------------------------------------
 
 scenario "after a reboot, --undo leaves the guests filtered" pve_undo a
-# Release 0.4 has left guests like this.
 unbridged() {
     on c rm "$PVE_FLAG" && qm_create old1 4 c && qm_start old1 c
 }

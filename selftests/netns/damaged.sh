@@ -135,32 +135,30 @@ for file in state.db dfwd.conf; do
         restarted $file
 done
 
-# The releases before 0.4.0 differ from this one by the mark in their state.
 old_state() {
-    reboot && rm "$STATE"/format-* && start_fails "before 0.4.0" "all others are blocked" &&
+    reboot && rm "$STATE"/format-* && start_fails "format is unknown" "all others are blocked" &&
         are_shut 1 3 && come_shut 1 3 && is_open 2 &&
-        refuses 1 "before 0.4.0" in_host timeout 60 "$BUILD/dfwsyncd" -i "$ID" &&
+        refuses 1 "format is unknown" in_host timeout 60 "$BUILD/dfwsyncd" -i "$ID" &&
         diff -r -x 'format-*' "$TMP/good" "$STATE" && not compgen -G "$STATE/format-*"
 }
-it "both daemons refuse the state of a release before 0.4.0, and leave it as it is" old_state
+it "both daemons refuse a state that records no format, and leave it as it is" old_state
 old_backup() {
     ctl backup "$TMP/old.tar" >/dev/null && reboot &&
-        refuses 2 "no usable backup.*before 0.4.0" ctl restore "$TMP/old.tar" &&
+        refuses 2 "no usable backup.*another state format" ctl restore "$TMP/old.tar" &&
         ctl backup "$TMP/new.tar" >/dev/null && rm "$STATE"/format-* &&
-        refuses 1 "before 0.4.0" ctl restore "$TMP/new.tar"
+        refuses 1 "format is unknown" ctl restore "$TMP/new.tar"
 }
 it "its backup is not restored, and no backup is mixed into it" old_backup
 old_file() {
-    reboot && rm "$STATE"/state.* && echo '{"vports": []}' >"$STATE/vports.json" &&
-        start_fails "vports.json is a state file of a release before 0.4.0" "all guests" &&
-        are_shut 1 2 3 && [[ ! -e $STATE/state.db ]]
+    reboot && rm "$STATE"/state.* "$STATE"/format-* && mkdir -p "$STATE/policy" &&
+        start_fails "format is unknown" "all guests" && are_shut 1 2 3 && [[ ! -e $STATE/state.db ]]
 }
-it "an old state file is refused by its name, and is not taken for an empty state" old_file
+it "such a state without a database is not taken for an empty one" old_file
 other_format() {
     reboot && mv "$STATE"/format-* "$STATE/format-$1" &&
         start_fails "state format $1" "all others are blocked" && are_shut 1 3
 }
-it "the state of release 0.4 is refused, too" other_format 2
+it "the state of an earlier format is refused, too" other_format 2
 it "so is that of a later format" other_format 99
 old_pins() {
     local layout

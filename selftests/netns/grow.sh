@@ -87,16 +87,11 @@ resized() {
     local before
     before=$(capacity)
     bpftool map pin pinned "$PINS/vports/vm1/state" "$PINS/vports/vm1/before" &&
-        resize "max-flows 13000; max-half-open 64; flow-table 2400" || return 1
+        resize "max-flows 13000; max-half-open 64" || return 1
     (($(capacity) < before / 2)) || because "the map has $(capacity) entries" || return 1
     exchange answer
 }
 it "maps of other sizes keep them all" resized
-obsolete() {
-    ctl policy lint >"$TMP/lint" 2>&1
-    grep -q 'flow-table has no effect' "$TMP/lint" || because "$(cat "$TMP/lint")"
-}
-it "a profile may still have flow-table, and lint says that it has no effect" obsolete
 
 # Simulates a crash before the state, the last of the four maps, is replaced.
 half_resized() {

@@ -91,11 +91,6 @@ static void test_values(void)
 		CHECK(reads("[daemon]\nhook = auto\nrate-limits = on\n"));
 		CHECK(!config.clsact && config.rate_limits == RATE_LIMITS_ON);
 	}
-	TEST("the setting fast-path of release 0.4 is accepted")
-	{
-		reads("[daemon]\nfast-path = on\n[uplinks \"a\"]\nfast-path = off\n");
-		CHECK(config.nr_uplinks == 1 && strstr(logged, "off` has no effect"));
-	}
 	TEST("each uplink, bridge and routed device has its own settings")
 	{
 		CHECK(reads("[uplinks \"a\"]\nmode = native\n[uplinks \"b\"]\n"

@@ -82,16 +82,8 @@ static void test_certificates(void)
 			CHECK(certificate_sign(&made, &cluster.ca) == 0);
 			CHECK(certificate_open(&read, made.bytes, made.nr) == 0);
 			CHECK(read.serial == numbers[i] && read.expires == numbers[i]);
-			CHECK(read.roles == ROLE_OPERATOR && !read.legacy);
+			CHECK(read.roles == ROLE_OPERATOR);
 		}
-	}
-	TEST("a log entry's certificate of release 0.4 is read, and cannot be changed either")
-	{
-		struct certificate old = identity->certificate;
-
-		test_make_legacy(&old, &cluster.ca);
-		CHECK(old.legacy && old.host == 7);
-		CHECK(withstands(old.bytes, old.nr, open_certificate));
 	}
 	TEST("a certificate that no host would accept is not signed")
 	{

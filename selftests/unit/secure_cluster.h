@@ -54,26 +54,6 @@ static inline void test_certify(struct test_cluster *cluster, struct identity *i
 	identity->trust_bundle = cluster->trust_bundle;
 }
 
-/* Signs the certificate again, as release 0.4 would. */
-static inline void test_make_legacy(struct certificate *certificate, const struct secret_key *ca)
-{
-	uint8_t bytes[CERTIFICATE_MAX];
-	struct writer writer;
-
-	packet_begin(&writer, bytes, sizeof(bytes) - SIGNATURE_BYTES);
-	put_uuid(&writer, certificate->cluster);
-	put_u32(&writer, certificate->host);
-	put_u32(&writer, certificate->roles);
-	put_u64(&writer, certificate->serial);
-	put_bytes(&writer, &certificate->key, KEY_BYTES);
-	put_bytes(&writer, &certificate->issuer, KEY_BYTES);
-	put_text(&writer, certificate->name);
-	put_u64(&writer, certificate->expires);
-	signature_make(SIGNED_LEGACY_CERTIFICATE, bytes, writer_used(&writer), ca, writer.at);
-	if (certificate_read(certificate, bytes, writer_used(&writer) + SIGNATURE_BYTES) < 0)
-		abort();
-}
-
 static inline struct identity *test_identity(struct test_cluster *cluster, uint32_t host)
 {
 	struct identity *identity = calloc(1, sizeof(*identity));

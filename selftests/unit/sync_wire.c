@@ -142,7 +142,7 @@ static void newer_packets(void)
 
 		CHECK(packet_open(&reader, (uint8_t[]){0, PROTOCOL_VERSION}, 2) == 0);
 		CHECK(packet_open(&reader, (uint8_t[]){0, PROTOCOL_VERSION + 1}, 2) == -EPROTO);
-		CHECK(packet_open(&reader, (uint8_t[]){1, 1}, 2) == -EPROTO); /* before 0.4.0 */
+		CHECK(packet_open(&reader, (uint8_t[]){1, 1}, 2) == -EPROTO); /* another protocol */
 		CHECK(packet_open(&reader, (uint8_t[]){0}, 1) == -EBADMSG);
 	}
 }

@@ -261,7 +261,9 @@ static int start_core(struct syncd *d)
 	recovery_start(d);
 	if (!recovery_withholds(&d->recovery))
 		vports_start(d);
-	cluster_log_start(d);
+	r = cluster_log_start(d);
+	if (r < 0)
+		return r;
 	d->recovery.backup_entries = d->log.set->nr;
 	/* An empty cluster log means that this host is just joining. Forget which policy dfwd
 	 * enforces: while the host was on its own, dfwd may have replaced it without telling

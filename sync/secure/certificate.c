@@ -155,7 +155,6 @@ int certificate_sign(struct certificate *certificate, const struct secret_key *c
 	    gnutls_x509_crt_export(x509, GNUTLS_X509_FMT_DER, certificate->bytes, &nr) < 0)
 		return -EINVAL;
 	certificate->nr = (uint16_t)nr;
-	certificate->legacy = false;
 	return 0;
 }
 
@@ -237,38 +236,13 @@ static int read_x509(struct certificate *certificate)
 	return 0;
 }
 
-/* No host has a certificate in this format of release 0.4 any more. But the log of a cluster that
- * old has signed entries with them, which each host must be able to verify. */
-static int read_legacy(struct certificate *certificate)
-{
-	struct reader reader;
-
-	if (packet_open(&reader, certificate->bytes, certificate->nr - SIGNATURE_BYTES) < 0)
-		return -EBADMSG;
-	get_uuid(&reader, &certificate->cluster);
-	get_u32(&reader, &certificate->host);
-	get_u32(&reader, &certificate->roles);
-	get_u64(&reader, &certificate->serial);
-	get_bytes(&reader, &certificate->key, KEY_BYTES);
-	get_bytes(&reader, &certificate->issuer, KEY_BYTES);
-	get_text(&reader, certificate->name);
-	get_u64(&reader, &certificate->expires);
-	if (reader.bad)
-		return -EBADMSG;
-	return 0;
-}
-
 int certificate_read(struct certificate *certificate, const void *bytes, size_t nr)
 {
-	int r;
-
 	if (nr < DER_HEAD + DER_TAIL || nr > CERTIFICATE_MAX)
 		return -EBADMSG;
 	*certificate = (struct certificate){.nr = (uint16_t)nr};
 	memcpy(certificate->bytes, bytes, nr);
-	certificate->legacy = certificate->bytes[0] != DER_SEQUENCE;
-	r = certificate->legacy ? read_legacy(certificate) : read_x509(certificate);
-	if (r < 0 || !certificate_well_formed(certificate))
+	if (read_x509(certificate) < 0 || !certificate_well_formed(certificate))
 		return -EBADMSG;
 	return 0;
 }
@@ -279,9 +253,6 @@ bool certificate_is_signed(const struct certificate *certificate)
 	const uint8_t *bytes = certificate->bytes;
 	const size_t nr = certificate->nr - SIGNATURE_BYTES;
 
-	if (certificate->legacy)
-		return signature_right(SIGNED_LEGACY_CERTIFICATE, bytes, nr, &certificate->issuer,
-				       bytes + nr);
 	return crypto_sign_verify_detached(bytes + nr, bytes + DER_HEAD,
 					   certificate->nr - DER_HEAD - DER_TAIL,
 					   certificate->issuer.bytes) == 0;

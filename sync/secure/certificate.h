@@ -49,7 +49,6 @@ struct certificate {
 	struct public_key key;
 	struct public_key issuer; /* the CA key that signed */
 	char name[WIRE_TEXT_LEN];
-	bool legacy; /* in the format of release 0.4, which only old log entries have */
 	/* As it is on the wire and on disk, with the signature. */
 	uint16_t nr;
 	uint8_t bytes[CERTIFICATE_MAX];

@@ -131,12 +131,6 @@ int identity_load(const char *directory, struct identity **identity)
 	r = read_identity_file(directory, CERTIFICATE_FILE, CERTIFICATE_MAX, &data, &nr);
 	if (r == 0)
 		r = certificate_open(&new->certificate, data, nr);
-	if (r == 0 && new->certificate.legacy)
-		return fail(-EPROTO,
-			    "%s/" CERTIFICATE_FILE
-			    " is a certificate of release 0.4: go back to 0.5 "
-			    "and run `dfwctl cluster renew` on the CA's host, or join again",
-			    directory);
 	if (r == 0)
 		r = load_secret_of(directory, &new->certificate, &new->secret);
 	if (r == 0)

@@ -7,7 +7,6 @@
 /* The purpose of a signature, so that it cannot be reused for another. The values are signed: never
  * renumber. */
 enum signature_purpose {
-	SIGNED_LEGACY_CERTIFICATE = 1,
 	SIGNED_TRUST_BUNDLE = 2,
 	SIGNED_ENTRY = 6,
 	SIGNED_HISTORY = 8,

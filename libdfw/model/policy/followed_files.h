@@ -31,8 +31,7 @@ struct followed_part followed_part_closed(struct arena *arena, const char *name)
 struct followed_part_list followed_parts_with(struct arena *arena,
 					      const struct followed_part_list *parts,
 					      const struct followed_part *part);
-/* Returns `parts`, and the parts of any further followers that have files in the bundle. dfw 0.4
- * kept them in its generations. */
+/* Returns `parts`, and the parts of any further followers that have files in the bundle. */
 struct followed_part_list followed_parts_and_those_of(struct arena *arena,
 						      const struct followed_part_list *parts,
 						      const struct policy_bundle *bundle);

@@ -117,6 +117,14 @@ struct policy_generation generation_initial(struct arena *arena)
 			bundle_of_text(arena, "policy.dfw", "default in drop\ndefault out drop\n")};
 }
 
+int generation_check_format(const struct policy_generation *saved)
+{
+	if (saved->policy.parts.nr)
+		return 0;
+	return fail(-EPROTO, "the generation is in a format that this release cannot read: change "
+			     "the policy once with the previous release");
+}
+
 const struct dated_policy *generation_in_force(const struct policy_generation *generation)
 {
 	if (generation->confirm && generation->confirm->deadline.ended)
@@ -170,7 +178,7 @@ bool parts_overlap(const struct string_list *a, const struct string_list *b)
 
 bool generation_wrote(const struct policy_generation *generation, const struct string_list *parts)
 {
-	return !generation->policy.parts.nr || parts_overlap(&generation->policy.parts, parts);
+	return parts_overlap(&generation->policy.parts, parts);
 }
 
 /* ---- Merging --------------------------------------------------------------------------------- */
@@ -189,31 +197,10 @@ bool generation_outdates(const struct policy_generation *latest, const struct po
 {
 	const struct dated_policy *present = generation_in_force(latest);
 
-	list_for_each (base, &update->base) {
-		const uint64_t version = bundle_part_version(&present->bundle, base->key);
-
-		if (version != base->value && (version || present->parts.nr))
+	list_for_each (base, &update->base)
+		if (bundle_part_version(&present->bundle, base->key) != base->value)
 			return true;
-	}
 	return false;
-}
-
-/* A policy of dfw 0.4 has the tenants' rules in the operator's text. The first update brings them
- * as parts, see revisions_split(). */
-static struct policy_bundle with_first_parts(struct arena *arena,
-					     const struct dated_policy *present,
-					     const struct policy_update *update)
-{
-	struct policy_bundle all = bundle_take_parts(arena, &present->bundle, &present->bundle,
-						     &(struct string_list){});
-
-	list_for_each (file, &update->bundle.files) {
-		const char *tier = tenant_of_file(file->name);
-
-		if (!present->parts.nr && tier && !string_list_has(&update->parts, tier))
-			bundle_set_part(arena, &all, tier, file->text);
-	}
-	return all;
 }
 
 /* Begins a commit-confirm, or lets `next` inherit the running one for the parts that it leaves. */
@@ -229,7 +216,6 @@ static void merge_confirm(struct arena *arena, const struct policy_generation *l
 		confirm.previous = latest->confirm->previous;
 	else if (!update->confirm.set)
 		return;
-	*previous = with_first_parts(arena, &confirm.previous, update);
 	if (!update->confirm.set) {
 		*previous = bundle_take_parts(arena, previous, &update->bundle, parts);
 		if (!bundle_changed_parts(arena, previous, &next->policy.bundle).nr)
@@ -238,8 +224,6 @@ static void merge_confirm(struct arena *arena, const struct policy_generation *l
 		confirm.began = generation_unconfirmed(latest);
 		confirm.began_at = string_or(latest->confirm->began_at, latest->policy.applied_at);
 	}
-	if (!confirm.previous.parts.nr)
-		confirm.previous.parts = *parts;
 	next->confirm = arena_copy(arena, &confirm, sizeof(confirm));
 }
 
@@ -262,8 +246,7 @@ static int check_confirm(const struct policy_generation *latest, const struct po
 int generation_merge(struct arena *arena, const struct policy_generation *latest,
 		     const struct policy_update *update, struct policy_generation *next)
 {
-	const struct policy_bundle present =
-		with_first_parts(arena, generation_in_force(latest), update);
+	const struct policy_bundle present = generation_in_force(latest)->bundle;
 	struct string_list parts = update->parts;
 	const int r = check_confirm(latest, update);
 

@@ -17,8 +17,7 @@
 	F(optional_string, applied_at, VIEWER, "time when it became active", .omit_empty = true) \
 	F(u64_map, started, VIEWER, "when each rule with `for` began, in seconds since 1970",    \
 	  .omit_empty = true)                                                                    \
-	F(string_list, parts, VIEWER, "the parts that it has changed; none: it is from dfw 0.4", \
-	  .omit_empty = true)                                                                    \
+	F(string_list, parts, VIEWER, "the parts that it has changed", .omit_empty = true)       \
 	F(policy_bundle, bundle, VIEWER, "", .embedded = true)
 RECORD_DECLARE(dated_policy, DATED_POLICY_FIELDS);
 
@@ -134,6 +133,9 @@ void policy_starts_add(struct arena *arena, struct u64_map *starts, const struct
 
 /* Returns generation 0, which drops everything. */
 struct policy_generation generation_initial(struct arena *arena);
+/* Checks that a generation from disk or from another host has the present format, in which it names
+ * the parts that it has changed. Returns 0, or -EPROTO by fail(). */
+int generation_check_format(const struct policy_generation *saved);
 /* Returns the generation's policy, or the previous one if its commit-confirm has timed out. */
 const struct dated_policy *generation_in_force(const struct policy_generation *generation);
 /* Returns the generation that has begun the commit-confirm, if that is still running; or 0. */
@@ -145,7 +147,7 @@ uint32_t generation_restores(const struct policy_generation *generation);
 /* Returns the parts that the commit-confirm takes back, or has taken back. */
 struct string_list generation_tried_parts(struct arena *arena,
 					  const struct policy_generation *generation);
-/* Whether the generation has changed one of these parts. One of dfw 0.4 has changed all. */
+/* Whether the generation has changed one of these parts. */
 bool generation_wrote(const struct policy_generation *generation, const struct string_list *parts);
 /* Whether the lists have a part in common. */
 bool parts_overlap(const struct string_list *a, const struct string_list *b);

@@ -130,19 +130,58 @@ char *cluster_log_sign(void *data, const char *text)
 		strdup(sodium_bin2base64(signature, sizeof(signature), bytes, nr, BASE64)));
 }
 
-bool cluster_log_verify(void *data, const struct log_entry *entry)
+/* Decodes the entry's signature into `bytes`. The result is empty if it is malformed. */
+static struct slice signature_of(const struct log_entry *entry,
+				 uint8_t bytes[OPERATOR_SIGNATURE_MAX])
 {
 	const size_t length = (size_t)(entry->text - 1 - entry->signature);
-	uint8_t bytes[OPERATOR_SIGNATURE_MAX];
 	size_t nr;
+
+	if (sodium_base642bin(bytes, OPERATOR_SIGNATURE_MAX, entry->signature, length, NULL, &nr,
+			      NULL, BASE64) != 0)
+		nr = 0;
+	return (struct slice){bytes, (uint16_t)nr};
+}
+
+bool cluster_log_verify(void *data, const struct log_entry *entry)
+{
+	uint8_t bytes[OPERATOR_SIGNATURE_MAX];
 
 	if (entry->host > HOST_ID_MAX || entry->serial <= 0)
 		return false;
-	if (sodium_base642bin(bytes, sizeof(bytes), entry->signature, length, NULL, &nr, NULL,
-			      BASE64) != 0)
-		return false;
 	return operator_verify(data, entry->host, (uint64_t)entry->serial, entry->text,
-			       strlen(entry->text), (struct slice){bytes, (uint16_t)nr}) == 0;
+			       strlen(entry->text), signature_of(entry, bytes)) == 0;
+}
+
+/* Fails if a saved entry is in no seal, and its signature has a format that cannot be read. It
+ * would otherwise be dropped as void, which might end a block. Without a seal, none is dropped. */
+static int check_signature_formats(const struct entries *set)
+{
+	_cleanup_arena_ struct arena arena = {};
+	uint8_t bytes[OPERATOR_SIGNATURE_MAX];
+	struct hash_table sealed = {};
+	bool has_seal = false;
+
+	list_for_each (entry, set) {
+		if (!seals_have(&set->seals, &(*entry)->name))
+			continue;
+		has_seal = true;
+		list_for_each (parent, &(*entry)->parents)
+			hash_table_add_name(&arena, &sealed, *parent, *entry);
+	}
+	list_for_each (entry, set) {
+		if (!has_seal || (*entry)->type == LOG_SEAL ||
+		    hash_table_find_name(&sealed, (*entry)->hex_name))
+			continue;
+		if (operator_signature_is_unknown(signature_of(*entry, bytes)))
+			return fail(-EPROTO,
+				    "the cluster log has an entry of host %s whose signature this "
+				    "release cannot read: "
+				    "go back to the previous release, and run `dfwctl cluster "
+				    "renew` on the CA's host",
+				    (*entry)->where);
+	}
+	return 0;
 }
 
 /* ---- Entries --------------------------------------------------------------------------------- */
@@ -390,13 +429,19 @@ SYNCD_SERVES(cluster_log_fetch, send_page);
 
 /* ---- Start and stop -------------------------------------------------------------------------- */
 
-void cluster_log_start(struct syncd *d)
+int cluster_log_start(struct syncd *d)
 {
+	int r;
+
 	d->log.set = sync_log(d->cluster.sync);
 	d->log.set->seals = seals_of(&d->cluster.identity->trust_bundle);
 	read_log(d);
+	r = check_signature_formats(d->log.set);
+	if (r < 0)
+		return r;
 	read_next_seal(d);
 	follow_trust(d);
+	return 0;
 }
 
 void cluster_log_turn(struct syncd *d)

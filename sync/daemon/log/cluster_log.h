@@ -29,8 +29,9 @@ struct cluster_log {
 	char error[160]; /* why entries cannot be stored; "": no error */
 };
 
-/* Reads the table. A damaged line is logged, and its entry comes again from other hosts. */
-void cluster_log_start(struct syncd *d);
+/* Reads the table. A damaged line is logged, and its entry comes again from other hosts. Returns 0,
+ * or -EPROTO by fail() if an entry has a format that cannot be read. */
+int cluster_log_start(struct syncd *d);
 void cluster_log_stop(struct syncd *d);
 /* Tells the log if the trusted keys or our certificate changed. Call in each loop iteration. */
 void cluster_log_turn(struct syncd *d);

@@ -30,6 +30,10 @@ struct policy_generation *stored_generation(struct syncd *d, struct arena *arena
 	json = json_loadb((const char *)bytes, nr, 0, NULL);
 	if (record_decode(optional_policy_generation, json, arena, &stored) < 0 || !stored)
 		return NULL;
+	if (generation_check_format(stored) < 0) {
+		failure_forget();
+		return NULL;
+	}
 	stored->policy.generation = generation->number;
 	stored->object = arena_strdup(arena, digest_format(&generation->object, object));
 	return stored;

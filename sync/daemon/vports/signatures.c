@@ -165,6 +165,18 @@ int operator_verify(const struct syncd *d, uint32_t author, uint64_t serial, con
 	return 0;
 }
 
+bool operator_signature_is_unknown(struct slice signature)
+{
+	struct certificate certificate;
+	struct reader reader;
+	struct slice text;
+
+	reader_init(&reader, signature.bytes, signature.nr);
+	get_slice(&reader, &text);
+	return !reader.bad && reader_left(&reader) == SIGNATURE_BYTES &&
+	       certificate_read(&certificate, text.bytes, text.nr) < 0;
+}
+
 /* ---- This host's own ------------------------------------------------------------------------- */
 
 int signatures_publish(struct syncd *d)

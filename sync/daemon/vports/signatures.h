@@ -36,6 +36,8 @@ uint16_t operator_sign(const struct syncd *d, const void *bytes, size_t nr,
  * else -EKEYREJECTED. */
 int operator_verify(const struct syncd *d, uint32_t author, uint64_t serial, const void *bytes,
 		    size_t nr, struct slice signature);
+/* Whether the signature is whole, but has a certificate in a format that cannot be read. */
+bool operator_signature_is_unknown(struct slice signature);
 
 /* Publishes this host's new certificate, and signs all its entries again. */
 int signatures_publish(struct syncd *d);
