@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0
 """The bench's output: the table, the targets, the comparison with a baseline."""
 
-RELEASE = "0.6.0"  # the one that this build is compared with
+RELEASE = "0.7.0"  # the one that this build is compared with
 # Limits of a figure's ratio to the release's.
 SLOWER_LIMIT = 1.05
 MEMORY_LIMIT = 1.1

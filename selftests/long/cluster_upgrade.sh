@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# A cluster of release 0.6.0 is upgraded to this tree under traffic, host by host. In between, it is
+# A cluster of release 0.7.0 is upgraded to this tree under traffic, host by host. In between, it is
 # operated from both sides, and a VM migrates between them with its flows and DNS names.
 # DFW_RELEASE_BUILD names a build folder of that release; otherwise it is built from git.
 # shellcheck source=selftests/support/cluster_lib.sh disable=SC2015,SC2119,SC2317
@@ -10,8 +10,8 @@ DNSMASQ=$(command -v dnsmasq || echo /usr/sbin/dnsmasq)
 [[ -x $DNSMASQ ]] || skip_all "no dnsmasq"
 OLD=${DFW_RELEASE_BUILD:-}
 if [[ -z $OLD ]]; then
-    [[ -n $(release 0.6.0) ]] || skip_all "needs the repository's history, or DFW_RELEASE_BUILD"
-    OLD=$(build_of "$(release 0.6.0)" -O0) || { it "release 0.6.0 builds" false; exit 1; }
+    [[ -n $(release 0.7.0) ]] || skip_all "needs the repository's history, or DFW_RELEASE_BUILD"
+    OLD=$(build_of "$(release 0.7.0)" -O0) || { it "release 0.7.0 builds" false; exit 1; }
 fi
 
 INVITE=--operator
@@ -96,7 +96,7 @@ begin() {
         talk three "${VM[1]}" "${VM_IP[3]}" 7000 && resolves && enforces &&
         runs b backup "$TMP/backup-b"
 }
-must "a cluster of 0.6.0 has connections, a resolved name and a block" begin
+must "a cluster of 0.7.0 has connections, a resolved name and a block" begin
 
 # ---- operating a mixed cluster -------------------------------------------------------------------
 
@@ -171,27 +171,28 @@ moves() {
 
 # ---- the upgrade ---------------------------------------------------------------------------------
 
-closes_one_nic() {
+closes_guest() {
     local n
     for n in 0 1; do
         runs b vport add "two:$n" --dev "two$n" --mac "02:00:00:00:79:0$n" \
             --tag "dfw-follow=proxmox,dfw-id=200.net$n" || return 1
     done
-    runs b quarantine two:0 && not prints dfw-quarantine b vport show two:1
+    runs b quarantine proxmox/200 && soon_prints dfw-quarantine b vport show two:1
 }
-must "the old release quarantines one of a guest's two NICs" closes_one_nic
+must "the old release quarantines a guest with two NICs" closes_guest
 must "a first host is upgraded, and stays in the cluster" upgrades b
-closes_both() {
-    soon_prints dfw-quarantine b vport show two:1 && runs b unquarantine proxmox/200 &&
+releases_guest() {
+    prints dfw-quarantine b vport show two:0 && prints dfw-quarantine b vport show two:1 &&
+        runs b unquarantine proxmox/200 &&
         not prints dfw-quarantine b vport list --local && runs b vport del two:0 &&
         runs b vport del two:1
 }
-it "that quarantine now covers the whole guest" closes_both
+it "that quarantine has lasted on both, until it is ended" releases_guest
 restores() {
     stops b && rm -r "${HOST_STATE[b]}" && runs b restore "$TMP/backup-b" && rises b &&
         meet a b c && enforces
 }
-must "it is restored from its backup of 0.6.0" restores
+must "it is restored from its backup of 0.7.0" restores
 operates b "under an old writer, the new host"
 operates c "an old host"
 must "a VM migrates to the new host, with its connections and its names" moves a b
@@ -206,19 +207,19 @@ renews() { runs a cluster renew c && meet a b c && is_green c && enforces; }
 it "it renews the certificate of the old host" renews
 must "the VM leaves the last old host" moves c a
 
-logs_tag() {
+logs_quarantine() {
     runs c quarantine vm5 && soon_prints "VM vm5" b status && runs c unquarantine vm5 &&
         until_true 60 not prints "VM vm5" b status && both_open 7001
 }
-it "the cluster log follows a quarantine that the old host begins and ends" logs_tag
-sets_tag() {
+it "the cluster log follows a quarantine that the old host begins and ends" logs_quarantine
+closes_next() {
     runs b vport add gone --dev gone0 --mac 02:00:00:00:78:01 && runs b quarantine gone &&
         runs b vport del gone && until_true 60 not prints gone c vport list &&
         runs c vport add gone --dev gone0 --mac 02:00:00:00:78:01 &&
         soon_prints dfw-quarantine c vport show gone && runs b unquarantine gone &&
         runs c vport del gone
 }
-it "a quarantined VM's next vport on the old host is quarantined" sets_tag
+it "a quarantined VM's next vport on the old host is quarantined" closes_next
 must "the old host quarantines a VM" runs c quarantine vm5
 
 last() { upgrades c && is_green a && is_green b && is_green c; }

@@ -1,15 +1,12 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
 # A policy with `same` in a cluster that has a host of release 0.6.0, and after that host's upgrade.
-# DFW_RELEASE_BUILD names a build folder of that release; otherwise it is built from git.
+# That release is the last one that does not know `same`. It is built from git.
 # shellcheck source=selftests/support/cluster_lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../support/cluster_lib.sh"
 need_root
-OLD=${DFW_RELEASE_BUILD:-}
-if [[ -z $OLD ]]; then
-    [[ -n $(release 0.6.0) ]] || skip_all "needs the repository's history, or DFW_RELEASE_BUILD"
-    OLD=$(build_of "$(release 0.6.0)" -O0) || { it "release 0.6.0 builds" false; exit 1; }
-fi
+[[ -n $(release 0.6.0) ]] || skip_all "needs the repository's history"
+OLD=$(build_of "$(release 0.6.0)" -O0) || { it "release 0.6.0 builds" false; exit 1; }
 
 declare -A BUILDS=([a]=$BUILD [b]=$OLD)
 ctl_on() { on "$1" "${BUILDS[$1]}/dfwctl" -i "${HOST_INSTANCE[$1]}" "${@:2}"; }
