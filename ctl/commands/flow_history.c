@@ -17,6 +17,8 @@ static void add_end_cell(struct table *table, const struct traffic_end *end, con
 
 	if (end->kind == END_KIND_NAME && address)
 		table_cell(table, color, "%s (%s)", end->name, address);
+	else if (end->foreign)
+		table_cell(table, color, "%s (foreign address)", end->name);
 	else if (end->gone)
 		table_cell(table, color, "%s (deleted)", end->name);
 	else

@@ -13,6 +13,8 @@
 #define MAX_SERVICES   256 /* services per vport, direction and verdict */
 #define MAX_AGGREGATES (1 << 17)
 
+#define DHCP_CLIENT_PORT 68
+
 /* ---- Vports ---------------------------------------------------------------------------------- */
 
 static struct logged_vport *copy_vport(struct arena *arena, const struct policy_vport *from,
@@ -28,6 +30,9 @@ static struct logged_vport *copy_vport(struct arena *arena, const struct policy_
 		.name = arena_strdup(arena, from->name),
 		.tags = tags,
 		.nr_tags = from->nr_tags,
+		.addresses = arena_copy(arena, from->addresses,
+					from->nr_addresses * sizeof(*from->addresses)),
+		.nr_addresses = from->nr_addresses,
 		.networks = arena_copy(arena, from->networks,
 				       from->nr_networks * sizeof(*from->networks)),
 		.nr_networks = from->nr_networks,
@@ -105,6 +110,14 @@ bool logged_vport_shares(const struct logged_vport *vport, const struct dfw_addr
 					    .nr_prefixes = vport->nr_prefixes};
 
 	return has_whole_address(&shared, address);
+}
+
+bool logged_vport_has(const struct logged_vport *vport, const struct dfw_addr *address)
+{
+	for (size_t i = 0; i < vport->nr_prefixes; i++)
+		if (prefix_has(&vport->prefixes[i].address, vport->prefixes[i].bits, address))
+			return true;
+	return addr_listed(vport->vport.addresses, vport->vport.nr_addresses, address);
 }
 
 /* Returns a running vport of this host that has the address in the address space `space`, or NULL.
@@ -275,6 +288,17 @@ static bool has_own_local_address(const struct sighting *seen)
 	       spec_has_within(spec, local);
 }
 
+/* No router forwards link-local traffic, and a DHCP client has no address yet. */
+static bool may_be_forwarded(const struct sighting *seen)
+{
+	const struct dfw_flow_key *flow = seen->flow;
+
+	if (flow->protocol == IPPROTO_UDP && flow->local_port == DHCP_CLIENT_PORT)
+		return false;
+	return addr_is_unicast(&flow->local) && !addr_is_link_local6(&flow->local) &&
+	       !has_own_local_address(seen);
+}
+
 /* Fills in an aggregate at its first flow. */
 static void describe_aggregate(struct batch *batch, const struct realised *realised,
 			       const struct sighting *seen, struct aggregate *aggregate)
@@ -341,6 +365,8 @@ void batch_add(struct batch *batch, const struct realised *realised, const struc
 	    (is_multicast_address(local) || is_received_broadcast(seen) ||
 	     logged_vport_shares(key.vport, local)))
 		key.local = *local;
+	else
+		key.foreign = may_be_forwarded(seen);
 	key.vlan = seen->flow->vlan;
 	key.hello = dfw_hello_tag(key.hello);
 	aggregate = find_aggregate(batch, &key);

@@ -30,7 +30,7 @@ struct loss {
 /* The flow log's copy of a vport. The MAC identifies the vport across a rename, and distinguishes
  * it from a later vport with the same name. */
 struct logged_vport {
-	struct policy_vport vport; /* name, tags and networks, but no addresses */
+	struct policy_vport vport; /* name, tags, networks and exclusive addresses */
 	char mac[MAC_TEXT_LEN];	   /* its first MAC; empty if it has none */
 	const char *host;	   /* the host that has the vport; NULL: this one */
 	const char *vm_id;	   /* NULL in a vport that was read from the database */
@@ -73,7 +73,8 @@ struct aggregate {
 		uint8_t protocol;
 		uint8_t verdict;
 		bool answered;
-		uint32_t start;	   /* enum dfw_flow_start */
+		uint16_t start;	   /* enum dfw_flow_start */
+		uint16_t foreign;  /* 1: the local address is unicast, and not the vport's */
 		uint32_t any_peer; /* 1: it sums many peers, and `remote` is zero */
 	} key;
 	struct logged_vport *peer; /* NULL: the peer is not a vport */
@@ -138,6 +139,8 @@ void loss_add(struct loss *sum, struct loss more);
 bool is_peer_name(const char *name);
 /* Whether this is a shared address of the vport. */
 bool logged_vport_shares(const struct logged_vport *vport, const struct dfw_addr *address);
+/* Whether the vport has the address, alone or within a prefix. */
+bool logged_vport_has(const struct logged_vport *vport, const struct dfw_addr *address);
 enum aggregate_class aggregate_class_of(const struct aggregate *aggregate);
 /* Calls `each` for a copy of each vport of the cluster. */
 void copy_each_vport(struct arena *arena, const struct realised *realised,

@@ -18,6 +18,9 @@
 #define ROW_BYTES 160
 /* The column "verdict" also holds an enum dfw_flow_start, multiplied by this. */
 #define NR_VERDICTS (TRAFFIC_MONITORED + 1)
+/* The column "verdict" also has the flow's start. This bit keeps a router's own flows apart from
+ * those that it forwards. */
+#define FOREIGN_BIT 0x100
 
 /* "side" is an enum dfw_direction. "peer" is 0 if the peer is not a vport, and "port" is -1 in a
  * row that sums many ports. An inbound row has no host name: its "name" keeps the flows to a
@@ -276,7 +279,7 @@ static void write_aggregate(struct flow_db *database, struct period *period,
 		DB_TEXT(aggregate->name),
 		DB_TEXT(aggregate->network),
 		DB_TEXT(aggregate->rule),
-		DB_INT(key->verdict + key->start * NR_VERDICTS),
+		DB_INT(key->verdict + key->start * NR_VERDICTS + key->foreign * FOREIGN_BIT),
 		DB_INT(aggregate->first),
 		DB_INT(aggregate->last),
 		DB_INT(aggregate->flows),
@@ -503,6 +506,7 @@ static struct stored_aggregate read_sum(struct db_query *row)
 		.rule = db_text(row, 11),
 		.verdict = (uint8_t)db_int(row, 12) % NR_VERDICTS,
 		.start = (uint8_t)db_int(row, 12) / NR_VERDICTS,
+		.foreign = db_int(row, 12) & FOREIGN_BIT,
 		.period = db_int(row, 1),
 		.first = db_int(row, 13),
 		.last = db_int(row, 14),

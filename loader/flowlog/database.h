@@ -32,6 +32,7 @@ struct stored_aggregate {
 	uint8_t direction, protocol, verdict;
 	enum dfw_flow_start start;
 	bool answered;
+	bool foreign; /* the vport did not have the local address then */
 	int32_t port;
 	int64_t period; /* the start of the period in which it was stored, maybe after `first` */
 	int64_t first, last, flows, bytes;

@@ -117,8 +117,8 @@ struct answer_line {
 		int32_t port;
 		uint16_t vlan;
 		uint8_t direction, protocol, verdict, start;
-		bool answered, multicast;
-		uint8_t zero[4];
+		bool answered, multicast, foreign;
+		uint8_t zero[3];
 	} key;
 	const char *rules[MAX_RULES];
 	bool recreated; /* it includes a deleted vport whose MAC was reused */
@@ -586,6 +586,13 @@ static void add_destination(struct answering *a, const struct stored_aggregate *
 		key->receiver = sum->vport;
 }
 
+/* An address may have become known as the vport's since. `vport` is NULL if it was deleted. */
+static bool has_foreign_address(const struct stored_aggregate *sum,
+				const struct logged_vport *vport)
+{
+	return sum->foreign && !(vport && logged_vport_has(vport, &sum->sample.local));
+}
+
 static struct asked_end asked_end_of(const char *text)
 {
 	struct asked_end end = {.text = text};
@@ -642,6 +649,7 @@ static bool take_aggregate(const struct stored_aggregate *sum, void *data)
 	peer = known_peer_of(a, sum);
 	key.peer = peer ? peer->label : outsider_of(a, sum);
 	add_destination(a, sum, &key);
+	key.foreign = has_foreign_address(sum, vport->now);
 	if (a->query->step_s)
 		key.period = sum->period - sum->period % a->query->step_s;
 	key.network = one_text(a, sum->network);
@@ -761,9 +769,10 @@ static struct reported_row report_line(struct arena *arena, struct answer_line *
 		.recreated = line->recreated,
 	};
 
+	row.path.from.foreign = key->foreign;
 	if (key->direction == DFW_IN) {
+		row.path.to = row.path.from;
 		row.path.from = key->peer->end;
-		row.path.to = key->vport->end;
 	}
 	if (key->peer->end.kind == END_KIND_NAME)
 		row.path.address = addr_format(&sample->remote, arena_alloc(arena, ADDR_TEXT_LEN));

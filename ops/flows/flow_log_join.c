@@ -33,8 +33,8 @@ struct join {
 
 static const char *key_of_end(struct arena *arena, const struct traffic_end *end)
 {
-	return arena_printf(arena, "%s %d%d %s", enum_name(&type_traffic_end_kind, end->kind),
-			    !end->inside, !end->gone, end->name);
+	return arena_printf(arena, "%s %d%d%d %s", enum_name(&type_traffic_end_kind, end->kind),
+			    !end->inside, !end->gone, end->foreign, end->name);
 }
 
 static struct traffic_end destination_end(const struct traffic_path *path)

@@ -89,6 +89,8 @@ ENUM_DECLARE(traffic_end_kind);
 	F(boolean, inside, TENANT, "only if it stands for vports or machines outside",             \
 	  .omit_empty = true)                                                                      \
 	F(boolean, gone, TENANT, "only for a vport that was deleted", .omit_empty = true)          \
+	F(boolean, foreign, TENANT, "only if the address was not the vport's, as at a router",     \
+	  .omit_empty = true)                                                                      \
 	F(optional_string, host, TENANT, "a vport's present host, in a cluster",                   \
 	  .omit_empty = true)                                                                      \
 	F(string_map, tags, VIEWER, "for a deleted vport: its last tags", .omit_empty = true)      \

@@ -4,7 +4,6 @@
 #include <netinet/in.h>
 
 #include <dfw/midstream.h>
-#include <dfw/name.h>
 
 #include "common/base/addr.h"
 #include "ops/policy/analysis.h"
@@ -17,6 +16,7 @@
 #include "ops/policy/revisions.h"
 #include "ops/policy/rules.h"
 #include "policy/analyse/lookup.h"
+#include "policy/analyse/regions.h"
 #include "policy/language/model.h"
 
 #define MAX_PAST	    10000 /* maximum number of rows in the result */
@@ -41,22 +41,9 @@ struct replayed {
 	struct replayed *next_control; /* another row with a helper between the same addresses */
 	size_t nr_expected[2];	       /* rows whose `control` this is, by has_rare_port() */
 	/* The state of one lookup. */
-	struct dfw_addr names[DFW_NAME_MATCHES];
-	size_t nr_names;
 	const struct policy *policy;
 	int64_t time;
 };
-
-/* Notes an fqdn pattern of the policy that matches the flow's host name. */
-static void match_replayed_name(const char *fqdn, const struct dfw_addr *address, void *data)
-{
-	struct replayed *one = data;
-
-	if (addr_listed(one->names, one->nr_names, address))
-		return;
-	if (one->nr_names < ARRAY_SIZE(one->names) && policy_name_covers(fqdn, one->name))
-		one->names[one->nr_names++] = *address;
-}
 
 /* Whether a timed rule applies to the logged packet. Schedules are evaluated at the packet's time,
  * but an expired rule never applies. */
@@ -80,25 +67,17 @@ static const struct dfw_rule_info *look_up_rule(const struct analysis *diff, int
 {
 	const struct compiled *compiled = diff->compiled[side];
 	const struct policy *policy = diff->inputs[side].policy;
+	const struct compiled_vport *tables = &compiled->vports[one->vport];
+	const struct policy_vport *vport = &diff->inputs[side].vports[tables->vport];
 	const struct compiled_ruleset *ruleset =
-		&compiled->rulesets[compiled->vports[one->vport].ruleset[one->direction]];
-	const bool needs_private = policy_name_needs_private(one->name, &one->packet.remote);
+		&compiled->rulesets[tables->ruleset[one->direction]];
+	struct policy_packet packet = one->packet;
 
 	one->policy = policy;
-	one->nr_names = 0;
-	if (one->name[0]) {
-		policy_each_name(policy, match_replayed_name, one);
-		for (size_t i = 0; i < policy->nr_rules; i++) {
-			const struct operand_list *to = &policy->rules[i]->to;
-
-			for (size_t k = 0; policy->rules[i]->names && k < to->nr; k++)
-				if (to->items[k].kind == OPERAND_PREFIX && to->items[k].fqdn)
-					match_replayed_name(to->items[k].fqdn,
-							    &to->items[k].address, one);
-		}
-	}
-	return &ruleset->rules[lookup_with_names(compiled, ruleset, &one->packet, one->names,
-						 one->nr_names, needs_private, held_then, one)];
+	/* A learning vport without guard-address takes every address for its own. */
+	if (vport->nr_addresses && owns_every_address(vport, tables, one->direction))
+		packet.local_is_own = true;
+	return lookup_by_name(policy, compiled, ruleset, &packet, one->name, held_then, one);
 }
 
 /* Returns the rule that decides the logged flow. */

@@ -225,6 +225,50 @@ uint32_t lookup_with_names(const struct compiled *compiled, const struct compile
 	return end;
 }
 
+/* The pseudo-addresses of the patterns that cover a host name. */
+struct name_matches {
+	const char *name;
+	struct dfw_addr addresses[DFW_NAME_MATCHES];
+	size_t nr;
+};
+
+static void match_host_name(const char *fqdn, const struct dfw_addr *address, void *data)
+{
+	struct name_matches *matches = data;
+
+	if (addr_listed(matches->addresses, matches->nr, address))
+		return;
+	if (matches->nr < DFW_NAME_MATCHES && policy_name_covers(fqdn, matches->name))
+		matches->addresses[matches->nr++] = *address;
+}
+
+static void match_names_of_policy(const struct policy *policy, struct name_matches *matches)
+{
+	policy_each_name(policy, match_host_name, matches);
+	for (size_t i = 0; i < policy->nr_rules; i++) {
+		if (!policy->rules[i]->names)
+			continue;
+		list_for_each (to, &policy->rules[i]->to)
+			if (to->kind == OPERAND_PREFIX && to->fqdn)
+				match_host_name(to->fqdn, &to->address, matches);
+	}
+}
+
+const struct dfw_rule_info *lookup_by_name(const struct policy *policy,
+					   const struct compiled *compiled,
+					   const struct compiled_ruleset *ruleset,
+					   const struct policy_packet *packet, const char *name,
+					   bool (*holds)(uint32_t id, void *data), void *data)
+{
+	const bool needs_private = policy_name_needs_private(name, &packet->remote);
+	struct name_matches matches = {.name = name};
+
+	if (name[0])
+		match_names_of_policy(policy, &matches);
+	return &ruleset->rules[lookup_with_names(compiled, ruleset, packet, matches.addresses,
+						 matches.nr, needs_private, holds, data)];
+}
+
 bool address_is_internet(const struct dfw_addr *address)
 {
 	if (dfw_address_is_private(address))

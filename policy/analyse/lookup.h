@@ -27,6 +27,13 @@ uint32_t lookup_with_names(const struct compiled *compiled, const struct compile
 			   size_t nr_names, bool needs_private,
 			   bool (*holds)(uint32_t id, void *data), void *data);
 
+/* Returns the rule of lookup_with_names() for a remote end with this host name, which may be "". */
+const struct dfw_rule_info *lookup_by_name(const struct policy *policy,
+					   const struct compiled *compiled,
+					   const struct compiled_ruleset *ruleset,
+					   const struct policy_packet *packet, const char *name,
+					   bool (*holds)(uint32_t id, void *data), void *data);
+
 /* Whether the built-in group `internet` has the address, provided that no vport has it. */
 bool address_is_internet(const struct dfw_addr *address);
 
