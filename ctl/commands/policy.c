@@ -492,15 +492,64 @@ static enum exit_status run_policy_history(const struct invocation *call)
 	return print_policy_diff(call, &changes);
 }
 
+/* Applies the suggestion as `policy edit` would, so that it undoes nobody's change. */
+static enum exit_status apply_suggestion(const struct invocation *call,
+					 const struct policy_suggestion *suggestion)
+{
+	_cleanup_json_ json_t *texts = record_encode(policy_bundle, &suggestion->bundle);
+	struct invocation edit = *call;
+
+	if (!call->json)
+		fputs(strchr(suggestion->summary, '\n') + 1, stdout);
+	if (!suggestion->proof->holds) {
+		list_for_each (failure, &suggestion->proof->failures)
+			print_error("%s", *failure);
+		print_error("nothing was changed");
+		return EXIT_FAILED;
+	}
+	if (answer_was_incomplete() && given(call, "--prune")) {
+		print_error("nothing was changed, since a host may have further VMs");
+		return EXIT_FAILED;
+	}
+	json_object_set_new(texts, "base", json_integer(suggestion->generation));
+	edit.command = command_find("policy edit");
+	return change_policy(&edit, texts);
+}
+
+/* Takes the flow of --from, --to and --service. */
+static enum exit_status read_given_flow(const struct invocation *call, struct arena *arena,
+					struct given_flow_list *flows)
+{
+	const struct given_flow flow = {given_value(call, "--from"), given_value(call, "--to"),
+					.service = given_value(call, "--service")};
+
+	if (!flow.from && !flow.to && !flow.service)
+		return EXIT_DONE;
+	if (!flow.from || !flow.to || !flow.service)
+		return input_error("give all of --from, --to and --service, or none");
+	*list_push(arena, flows) = flow;
+	return EXIT_DONE;
+}
+
 static enum exit_status run_policy_suggest(const struct invocation *call)
 {
+	const bool applies = given(call, "--apply");
 	_cleanup_arena_ struct arena arena = {};
 	struct suggest_arguments selection;
 	struct policy_suggestion suggestion;
 	enum exit_status status = command_arguments(policy_suggest, call, &arena, &selection);
 
+	if (status == EXIT_DONE)
+		status = read_given_flow(call, &arena, &selection.flows);
 	if (status != EXIT_DONE)
 		return status;
+	if (applies && (selection.anew || selection.ring_fence))
+		return input_error("--apply only adds missing rules, or prunes");
+	if (!applies &&
+	    (given(call, "--wait") || given(call, "--confirm") || given(call, "--comment")))
+		return input_error("--wait, --confirm and --comment need --apply");
+	if (applies && !selection.prune)
+		selection.missing = true;
 	if (given(call, "--for"))
 		poll(NULL, 0,
 		     (int)sooner_of(duration_value_ms(given_value(call, "--for")), INT_MAX));
@@ -508,6 +557,8 @@ static enum exit_status run_policy_suggest(const struct invocation *call)
 	if (status != EXIT_DONE)
 		return status;
 	print_notes(&suggestion.coverage.notes);
+	if (applies)
+		return apply_suggestion(call, &suggestion);
 	if (call->json)
 		return print_without_notes(record_encode(policy_suggestion, &suggestion));
 	fputs(suggestion.text, stdout);
@@ -671,10 +722,22 @@ static const struct option_spec policy_suggest_options[] = {
 	NETWORK_OPTION,
 	TEXT_OPTION("--tag", "K=V", "only rules for the vports with this tag"),
 	TEXT_OPTION("--addr", "PREFIX", "only rules for the vports with an address in this prefix"),
-	TEXT_OPTION("--disable", "RULE", "comment this suggested rule out; can be repeated",
+	{.name = "--missing", .help = "only add the rules that blocked traffic lacks"},
+	{.name = "--anew", .help = "replace the rules of the selection, even if it is segmented"},
+	{.name = "--prune", .help = "only remove the rules and groups of VMs that are gone"},
+	TEXT_OPTION("--from", "SENDER", "only add a rule for a flow from this vport or address"),
+	TEXT_OPTION("--to", "RECEIVER", "the receiver of that flow"),
+	TEXT_OPTION("--service", "SERVICE", "its protocol and port, such as 'tcp 443'"),
+	TEXT_OPTION("--disable", "RULE", "leave this suggested rule out; can be repeated",
 		    .repeats = true),
-	TEXT_OPTION("--enable", "RULE", "keep this rule despite weak evidence; can be repeated",
+	TEXT_OPTION("--enable", "RULE",
+		    "include this rule despite weak evidence or a denial; can be repeated",
 		    .repeats = true),
+	TEXT_OPTION("--dismiss", "RULE",
+		    "assert that this missing rule's traffic stays denied; can be repeated",
+		    .repeats = true),
+	{.name = "--apply", .help = "apply the missing rules or the pruning, if the proof holds"},
+	WRITE_OPTIONS,
 	TEXT_OPTION("--not-scanner", "SOURCE",
 		    "this vport or address is not a scanner; can be repeated", .key = "trust",
 		    .repeats = true),
@@ -706,7 +769,19 @@ const struct command policy_suggest_command = {
 		"becomes `default drop`, so a VM that fits no group is closed.\n"
 		"With --only, --tag or --addr the rules apply to those vports alone, and no rule "
 		"is removed. If the default was to allow, a last tier keeps the other existing "
-		"groups open.",
+		"groups open.\n"
+		"If the policy already drops unknown traffic of the selection, as for a new "
+		"application, or with --missing, only the missing rules are added. Each goes "
+		"before "
+		"whatever denies its traffic, at both ends. A comment at the end lists the blocked "
+		"traffic, a rule for each pair of groups and service, and the proof that the "
+		"chosen "
+		"flows pass and that no assertion breaks. Traffic that monitor mode lets pass is "
+		"chosen by default, and denied traffic only by --enable. One exception is printed "
+		"for review, but never with --missing or --apply: a front end that calls other "
+		"applications on a port gets a rule to call the selection there, too, while that "
+		"is "
+		"in monitor mode. RULE may be a pattern, such as 'proxy-to-*'.",
 	.operation = "policy-suggest",
 	.run = run_policy_suggest,
 };

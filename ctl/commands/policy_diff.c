@@ -345,9 +345,9 @@ static enum exit_status print_applications(const struct invocation *call,
 					   const struct application_list *applications)
 {
 	static const struct column columns[] = {
-		COLUMN("APPLICATION"), COLUMN("STATE"), NUMBERS("VMS"),
-		NUMBERS("FLOWS"),      NUMBERS("PAST"), NUMBERS("MULTICAST"),
-		COLUMN("OTHER DROPS"),
+		COLUMN("APPLICATION"), COLUMN("STATE"),	      NUMBERS("VMS"),
+		NUMBERS("FLOWS"),      NUMBERS("PAST"),	      NUMBERS("DENIED"),
+		NUMBERS("MULTICAST"),  COLUMN("OTHER DROPS"),
 	};
 	_cleanup_table_ struct table *table = table_new(columns, ARRAY_SIZE(columns), call->color);
 	_cleanup_arena_ struct arena arena = {};
@@ -359,6 +359,7 @@ static enum exit_status print_applications(const struct invocation *call,
 		quantity_cell(table, one->vms);
 		quantity_cell(table, one->flows);
 		quantity_cell(table, one->past);
+		quantity_cell(table, one->denied);
 		quantity_cell(table, one->multicast);
 		text_cell(table, strings_joined(&arena, &one->reasons, ", "));
 	}
@@ -390,13 +391,40 @@ static enum exit_status print_guard_drops(const struct invocation *call,
 	return finish_table(table);
 }
 
+static enum exit_status print_denied_flows(const struct invocation *call,
+					   const struct blocked_flow_list *flows)
+{
+	static const struct column columns[] = {
+		COLUMN("FROM"),
+		COLUMN("TO"),
+		COLUMN("SERVICE"),
+		COLUMN("AT THE SENDER"),
+		COLUMN("AT THE RECEIVER"),
+	};
+	_cleanup_table_ struct table *table = table_new(columns, ARRAY_SIZE(columns), call->color);
+
+	puts("\nThe other end denies this traffic; `dfwctl policy suggest --missing` allows or "
+	     "dismisses it:");
+	list_for_each (flow, flows) {
+		text_cell(table, flow->path.from.name);
+		text_cell(table, flow->path.to.name);
+		if (flow->path.dport)
+			table_cell(table, COLOR_NONE, "%s %u", flow->path.proto, flow->path.dport);
+		else
+			text_cell(table, flow->path.proto);
+		text_cell(table, string_or(flow->sender_rule, ""));
+		text_cell(table, string_or(flow->receiver_rule, ""));
+	}
+	return finish_table(table);
+}
+
 static void print_unseen_starts(const struct application_list *applications)
 {
 	_cleanup_arena_ struct arena arena = {};
 	struct string_list names = {};
 
 	list_for_each (one, applications)
-		if (!one->start_seen)
+		if (one->start_matters && !one->start_seen)
 			*list_push(&arena, &names) = one->name;
 	if (names.nr)
 		printf("\nNever seen to start: %s\n"
@@ -419,6 +447,8 @@ static enum exit_status print_readiness(const struct invocation *call,
 	status = print_applications(call, &report->applications);
 	if (status == EXIT_DONE)
 		print_unseen_starts(&report->applications);
+	if (status == EXIT_DONE && report->denied.nr)
+		status = print_denied_flows(call, &report->denied);
 	if (status == EXIT_DONE && report->drops.nr)
 		status = print_guard_drops(call, &report->drops);
 	if (status == EXIT_DONE)
@@ -453,11 +483,14 @@ const struct command vport_readiness_command = {
 		"Groups the vports in monitor mode as `policy suggest` does, and judges their "
 		"active flows, flow log and drops by the active policy and their present settings. "
 		"An application is \"not ready\" if a rule or a guard would drop some of that "
-		"traffic. \"check\": it would drop multicast that no vport accepts, has reached a "
-		"limit, or has had invalid packets in the last hour. \"unknown\": a host, one of "
-		"its logs or some rows are missing, or a VM has just migrated. Otherwise it is "
-		"\"ready\". The report also names the applications that have never been seen to "
-		"start, since a start may need ports that the flow log lacks.",
+		"traffic, or if the other end denies some that no operator has dismissed, see "
+		"`policy suggest`. \"check\": it would drop multicast that no vport accepts, has "
+		"reached a limit, or has had invalid packets in the last hour. \"unknown\": a "
+		"host, "
+		"one of its logs or some rows are missing, or a VM has just migrated. \"start "
+		"unseen\": it is a cluster, or has connections that are older than its vports, and "
+		"has never been seen to start, which may need ports that the flow log lacks. "
+		"Otherwise it is \"ready\".",
 	.operation = "vport-readiness",
 	.print = print_readiness_stub,
 };

@@ -258,6 +258,7 @@ struct analysis_job {
 	struct policy_lint_result *lint;
 	struct assertion_result_list *test;
 	struct matrix_cell_list *matrix;
+	struct packet_queries *packets;
 };
 
 static struct analysis sandboxed_analysis;
@@ -269,7 +270,7 @@ const struct analysis *analysis_of_sandbox(void)
 
 static int first_side(const struct analysis_job *job)
 {
-	if (job->test || job->matrix)
+	if (job->test || job->matrix || job->packets)
 		return SIDES;
 	return job->diff ? SIDE_BEFORE : SIDE_AFTER;
 }
@@ -297,6 +298,8 @@ static int analyse_in_this_process(const struct analysis_job *job, struct arena 
 	if (job->matrix)
 		return policy_matrix(&analysis->variants, &analysis->facts, &analysis->question,
 				     arena, job->matrix, &analysis->errors);
+	if (job->packets)
+		return policy_decide(&analysis->variants, arena, job->packets, &analysis->errors);
 	if (job->lint)
 		return lint_side(analysis, arena, job->lint);
 	return compare_sides(analysis, arena, job->diff);
@@ -332,6 +335,27 @@ static void code_side(struct codec *codec, const struct analysis *analysis,
 		*input = sent;
 }
 
+static void code_packets(struct codec *codec, struct packet_queries *queries)
+{
+	codec_list(codec, queries);
+	list_for_each (query, queries) {
+		codec_plain(codec, query->vport);
+		codec_plain(codec, query->direction);
+		codec_plain(codec, query->packet);
+		codec_string(codec, &query->name);
+	}
+}
+
+static void code_decisions(struct codec *codec, struct packet_queries *queries)
+{
+	list_for_each (query, queries) {
+		codec_bool(codec, query->is_allowed);
+		codec_plain(codec, query->rule_id);
+		codec_optional_string(codec, &query->rule);
+		codec_optional_string(codec, &query->denial);
+	}
+}
+
 static void code_analysis_request(struct codec *codec, void *data)
 {
 	struct analysis_job *job = data;
@@ -341,6 +365,8 @@ static void code_analysis_request(struct codec *codec, void *data)
 	codec_optional(codec, job->lint);
 	codec_optional(codec, job->test);
 	codec_optional(codec, job->matrix);
+	if (codec_optional(codec, job->packets))
+		code_packets(codec, job->packets);
 	codec_bool(codec, analysis->refuses_closing);
 	codec_vports(codec, &analysis->vports, &analysis->nr_vports);
 	for (int side = first_side(job); side < SIDES; side++)
@@ -377,6 +403,8 @@ static void code_analysis_reply(struct codec *codec, void *data)
 		codec_record(codec, &type_policy_diff_result, job->diff);
 	else if (job->test)
 		codec_record(codec, &type_assertion_result_list, job->test);
+	else if (job->packets)
+		code_decisions(codec, job->packets);
 	else if (job->matrix)
 		code_matrix(codec, &job->analysis->question, job->matrix);
 	else
@@ -435,6 +463,11 @@ int analysis_matrix(struct analysis *analysis, struct arena *arena, struct matri
 
 	sandbox_release(TAKE_PTR(analysis->sandbox));
 	return r;
+}
+
+int analysis_decide(struct analysis *analysis, struct arena *arena, struct packet_queries *queries)
+{
+	return run_analysis(&(struct analysis_job){analysis, .packets = queries}, arena);
 }
 
 int analysis_test(struct analysis *analysis, struct arena *arena,

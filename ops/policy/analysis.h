@@ -8,6 +8,7 @@
 #include "ops/policy/assertions.h"
 #include "libdfw/model/policy/inventory.h"
 #include "ops/flows/naming.h"
+#include "ops/suggest/decide.h"
 #include "policy/analyse/matrix.h"
 #include "policy/compile/tables_codec.h"
 #include "ops/policy/policy_diff.h"
@@ -51,6 +52,8 @@ int analysis_test(struct analysis *analysis, struct arena *arena,
 		  struct assertion_result_list *results);
 /* Fills the reachability matrix. Returns as analysis_diff(). */
 int analysis_matrix(struct analysis *analysis, struct arena *arena, struct matrix_cell_list *cells);
+/* Finds the rules of the variants that decide these packets. Returns as analysis_diff(). */
+int analysis_decide(struct analysis *analysis, struct arena *arena, struct packet_queries *queries);
 
 /* In a sandbox that has made a diff: returns its analysis, for further jobs. */
 const struct analysis *analysis_of_sandbox(void);

@@ -1,17 +1,21 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Tells what the vports in monitor mode would lose if they enforced. A diff judges them as if they
- * did, so this compares the active policy with itself, and sums the losses by application. */
+ * did, so this compares the active policy with itself, and sums the losses by application.
+ * `policy suggest` tells which of their traffic is denied at the other end. */
 #include "ops/policy/readiness.h"
+
+#include <dfw/midstream.h>
 
 #include "common/base/dict.h"
 #include "ops/flows/flow_log.h"
 #include "libdfw/pins/view.h"
 #include "libdfw/store/vports.h"
-#include "ops/suggest/suggest.h"
+#include "policy/language/services.h"
 
 RECORD_DEFINE(readiness_query, READINESS_QUERY_FIELDS);
 ENUM_DEFINE(readiness, [READINESS_READY] = "ready", [READINESS_CHECK] = "check",
-	    [READINESS_NOT_READY] = "not ready", [READINESS_UNKNOWN] = "unknown");
+	    [READINESS_NOT_READY] = "not ready", [READINESS_UNKNOWN] = "unknown",
+	    [READINESS_START_UNSEEN] = "start unseen");
 RECORD_DEFINE(application_nic, APPLICATION_NIC_FIELDS);
 RECORD_DEFINE(application, APPLICATION_FIELDS);
 RECORD_DEFINE(readiness_report, READINESS_REPORT_FIELDS);
@@ -73,23 +77,28 @@ static void add_vport(const struct dfw_context *context, struct arena *arena,
 	}
 }
 
-/* Groups the monitored vports of the query as `policy suggest` does. Returns 0 or fail(). */
+/* Groups the monitored vports of the query as `policy suggest` does, and sets *blocked to the
+ * traffic that this finds blocked. Returns 0 or fail(). */
 static int find_applications(const struct dfw_context *context, struct arena *arena,
 			     const struct readiness_query *query, struct application_dict *by_name,
-			     struct application_dict *by_vport, struct readiness_report *report)
+			     struct application_dict *by_vport, struct blocked_flow_list *blocked,
+			     struct readiness_report *report)
 {
-	const struct suggest_arguments grouping = {.sum_by = query->sum_by, .groups_only = true};
+	struct suggest_arguments grouping = {.sum_by = query->sum_by, .groups_only = true};
 	_cleanup_dict_ struct {
 		DICT_OF(struct vport_group);
 	} groups = {};
 	struct monitored_vport_list monitored;
 	struct policy_suggestion suggestion;
-	int r = operation_invoke(policy_suggest, context, arena, &grouping, &suggestion);
+	int r = operation_invoke(monitored_vports, context, arena, NULL, &monitored);
 
-	if (r == 0)
-		r = operation_invoke(monitored_vports, context, arena, NULL, &monitored);
 	if (r < 0)
 		return r;
+	grouping.missing = monitored.nr > 0;
+	r = operation_invoke(policy_suggest, context, arena, &grouping, &suggestion);
+	if (r < 0)
+		return r;
+	*blocked = suggestion.blocked;
 	list_for_each (group, &suggestion.groups)
 		list_for_each (vport, &group->vports)
 			dict_put(&groups, *vport, group);
@@ -109,6 +118,57 @@ static int find_applications(const struct dfw_context *context, struct arena *ar
 		dict_put(by_vport, one->vport, application);
 	}
 	return 0;
+}
+
+static bool is_too_old(int64_t last, uint64_t ago_ms)
+{
+	return ago_ms && time(NULL) - last > (int64_t)(ago_ms / 1000);
+}
+
+static const char *key_of_traffic(struct arena *arena, const struct traffic_path *path)
+{
+	return arena_printf(arena, "%s\n%s\n%s %u", path->from.name, path->to.name, path->proto,
+			    path->dport);
+}
+
+static struct application *application_at(const struct application_dict *by_vport,
+					  const struct traffic_end *end)
+{
+	return end->inside ? dict_get(by_vport, end->name) : NULL;
+}
+
+/* Counts the denied flow for the applications whose peer denies it. Returns whether there is one.
+ * A scan counts only against the scanner. */
+static bool count_denied_flow(const struct application_dict *by_vport,
+			      const struct blocked_flow *flow)
+{
+	struct application *sender = application_at(by_vport, &flow->path.from);
+	struct application *receiver = application_at(by_vport, &flow->path.to);
+
+	if (!flow->receiver_rule || flow->path.multicast)
+		sender = NULL;
+	if (!flow->sender_rule || flow->scan)
+		receiver = NULL;
+	if (sender)
+		sender->denied++;
+	if (receiver && receiver != sender)
+		receiver->denied++;
+	return sender || receiver;
+}
+
+/* Adds the key_of_traffic() of the denied flows that an operator has dismissed to `dismissed`. */
+static void take_denials(struct arena *arena, const struct application_dict *by_vport,
+			 const struct blocked_flow_list *blocked, uint64_t ago_ms,
+			 struct string_set *dismissed, struct readiness_report *report)
+{
+	list_for_each (flow, blocked) {
+		if (flow->cause != BLOCKED_DENIED || is_too_old(flow->last, ago_ms))
+			continue;
+		if (flow->dismissed_by)
+			string_set_add(dismissed, key_of_traffic(arena, &flow->path));
+		else if (count_denied_flow(by_vport, flow))
+			*list_push(arena, &report->denied) = *flow;
+	}
 }
 
 static bool is_dhcp_request(const struct traffic_path *path)
@@ -142,7 +202,7 @@ static bool count_past_row(const struct application_dict *by_vport, const struct
 
 static void take_losses(struct arena *arena, const struct application_dict *by_vport,
 			const struct policy_diff_result *diff, uint64_t ago_ms,
-			struct readiness_report *report)
+			const struct string_set *dismissed, struct readiness_report *report)
 {
 	list_for_each (ending, diff->flows) {
 		struct application *application = dict_get(by_vport, ending->flow.vport);
@@ -157,9 +217,12 @@ static void take_losses(struct arena *arena, const struct application_dict *by_v
 	report->past = diff->past;
 	report->past.rows = (struct flow_log_row_list){};
 	list_for_each (row, &diff->past.rows) {
-		const bool is_old = ago_ms && time(NULL) - row->last > (int64_t)(ago_ms / 1000);
+		/* The sender's datagrams have passed its own vport, but have never arrived. */
+		const bool is_dismissed =
+			!row->answered && dict_has(dismissed, key_of_traffic(arena, &row->path));
 
-		if (!is_old && count_past_row(by_vport, row))
+		if (!is_too_old(row->last, ago_ms) && !is_dismissed &&
+		    count_past_row(by_vport, row))
 			*list_push(arena, &report->past.rows) = *row;
 	}
 }
@@ -170,13 +233,24 @@ struct port_use {
 	bool is_renewed; /* the handshake of one was seen */
 };
 
+/* Whether the row is traffic between the members of a cluster. */
+static bool is_within_cluster(const struct application_dict *by_vport,
+			      const struct traffic_path *path)
+{
+	if (!path->dport)
+		return false;
+	if (application_at(by_vport, &path->to) == application_at(by_vport, &path->from))
+		return true;
+	return path->to.inside && path->dport != DFW_NFS_PORT &&
+	       service_is_two_way(path->proto, path->dport);
+}
+
 /* A restart within a guest keeps its device, but shows in the flow log: the application connects
  * anew to each service to which it had been connected all along. */
 static void find_restarts(const struct dfw_context *context, struct arena *arena,
 			  const struct application_dict *by_vport)
 {
-	const struct flow_log_request request = {.query.proto = "tcp",
-						 .query.outside = OUTSIDE_BY_GROUP};
+	const struct flow_log_request request = {.query.outside = OUTSIDE_BY_GROUP};
 	_cleanup_dict_ struct {
 		DICT_OF(struct port_use);
 	} uses = {};
@@ -193,16 +267,23 @@ static void find_restarts(const struct dfw_context *context, struct arena *arena
 		struct application *application = dict_get(by_vport, row->path.from.name);
 		struct port_use *use;
 
-		if (!application || row->side != DFW_OUT || !row->answered || row->guessed)
+		if (!application || !row->answered || row->path.from.foreign ||
+		    row->path.to.foreign)
+			continue;
+		if (is_within_cluster(by_vport, &row->path))
+			application->start_matters = true;
+		if (row->side != DFW_OUT || row->guessed || !streq(row->path.proto, "tcp"))
 			continue;
 		use = dict_ensure(&uses,
 				  arena_printf(arena, "%u %s", row->path.dport, application->name),
 				  free);
 		use->application = application;
-		if (row->midstream)
+		if (row->midstream) {
 			*list_push(arena, &old) = use;
-		else if (row->flows)
+			application->start_matters = true;
+		} else if (row->flows) {
 			use->is_renewed = true;
+		}
 	}
 	list_for_each (use, &old)
 		if (!(*use)->is_renewed)
@@ -224,7 +305,8 @@ static uint32_t count_application_vms(const struct application *application)
 static enum readiness readiness_of(const struct application *application,
 				   const struct readiness_report *report)
 {
-	if (application->flows || application->past || application->state == READINESS_NOT_READY)
+	if (application->flows || application->past || application->denied ||
+	    application->state == READINESS_NOT_READY)
 		return READINESS_NOT_READY;
 	if (!report->flows_complete || report->past.more || !report->past.hosts.nr)
 		return READINESS_UNKNOWN;
@@ -234,6 +316,9 @@ static enum readiness readiness_of(const struct application *application,
 				return READINESS_UNKNOWN;
 	if (application->state == READINESS_READY && application->multicast)
 		return READINESS_CHECK;
+	if (application->state == READINESS_READY && application->start_matters &&
+	    !application->start_seen)
+		return READINESS_START_UNSEEN;
 	return application->state;
 }
 
@@ -269,6 +354,8 @@ static int report_readiness(const struct dfw_context *context, struct arena *are
 			    const struct readiness_query *query, struct readiness_report *report)
 {
 	_cleanup_dict_ struct application_dict by_name = {}, by_vport = {};
+	_cleanup_dict_ struct string_set dismissed = {};
+	struct blocked_flow_list blocked = {};
 	struct policy_diff_result diff;
 	struct string_list names;
 	struct readiness_query of_vports = *query;
@@ -276,7 +363,7 @@ static int report_readiness(const struct dfw_context *context, struct arena *are
 
 	if (r < 0)
 		return r;
-	r = find_applications(context, arena, &of_vports, &by_name, &by_vport, report);
+	r = find_applications(context, arena, &of_vports, &by_name, &by_vport, &blocked, report);
 	report->flows_complete = !json_object_get(context->reply, "missing");
 	report->past.complete = report->flows_complete;
 	if (r < 0 || !dict_size(&by_name))
@@ -285,7 +372,8 @@ static int report_readiness(const struct dfw_context *context, struct arena *are
 	if (r < 0)
 		return r;
 
-	take_losses(arena, &by_vport, &diff, query->ago_ms, report);
+	take_denials(arena, &by_vport, &blocked, query->ago_ms, &dismissed, report);
+	take_losses(arena, &by_vport, &diff, query->ago_ms, &dismissed, report);
 	report->flows_complete &= diff.complete;
 	find_restarts(context, arena, &by_vport);
 	names = dict_sorted_keys(arena, &by_name);

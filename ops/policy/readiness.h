@@ -5,6 +5,7 @@
 /* The records of the operations that tell what the end of monitor mode would do. */
 
 #include "ops/policy/policy_diff.h"
+#include "ops/suggest/suggest.h"
 
 #define MONITORED_QUERY_FIELDS(F) F(boolean, unconfirmed, VIEWER, "only those in a commit-confirm")
 RECORD_DECLARE(monitored_query, MONITORED_QUERY_FIELDS);
@@ -41,7 +42,13 @@ OPERATION_DECLARE(monitored_vports, monitored_query, monitored_vport_list);
 	F(u64, ago_ms, VIEWER, "only past traffic that is not older than this")
 RECORD_DECLARE(readiness_query, READINESS_QUERY_FIELDS);
 
-enum readiness { READINESS_READY, READINESS_CHECK, READINESS_NOT_READY, READINESS_UNKNOWN };
+enum readiness {
+	READINESS_READY,
+	READINESS_CHECK,
+	READINESS_NOT_READY,
+	READINESS_UNKNOWN,
+	READINESS_START_UNSEEN
+};
 ENUM_DECLARE(readiness);
 
 #define APPLICATION_NIC_FIELDS(F)                     \
@@ -50,23 +57,29 @@ ENUM_DECLARE(readiness);
 	F(string, vm_id, VIEWER, "id of its VM")
 RECORD_DECLARE(application_nic, APPLICATION_NIC_FIELDS);
 
-#define APPLICATION_FIELDS(F)                                                               \
-	F(string, name, VIEWER, "name of the group, as `policy suggest` forms it")          \
-	F(readiness, state, VIEWER, "whether it can enforce without a loss")                \
-	F(string_list, vports, VIEWER, "its vports in monitor mode or in a commit-confirm") \
-	F(application_nic_list, nics, VIEWER, "the same vports, each with its VM")          \
-	F(u32, vms, VIEWER, "number of these VMs")                                          \
-	F(u64, flows, VIEWER, "their answered flows that would end")                        \
-	F(u64, past, VIEWER, "rows of past traffic that they would have blocked")           \
-	F(u64, multicast, VIEWER, "further rows: incoming multicast that no vport accepts") \
-	F(boolean, start_seen, VIEWER,                                                      \
-	  "false: it has never been seen to start, and may then need other ports")          \
+#define APPLICATION_FIELDS(F)                                                                  \
+	F(string, name, VIEWER, "name of the group, as `policy suggest` forms it")             \
+	F(readiness, state, VIEWER, "whether it can enforce without a loss")                   \
+	F(string_list, vports, VIEWER, "its vports in monitor mode or in a commit-confirm")    \
+	F(application_nic_list, nics, VIEWER, "the same vports, each with its VM")             \
+	F(u32, vms, VIEWER, "number of these VMs")                                             \
+	F(u64, flows, VIEWER, "their answered flows that would end")                           \
+	F(u64, past, VIEWER, "rows of past traffic that they would have blocked")              \
+	F(u64, denied, VIEWER,                                                                 \
+	  "rows of their traffic that the other end denies, and that nobody has dismissed")    \
+	F(u64, multicast, VIEWER, "further rows: incoming multicast that no vport accepts")    \
+	F(boolean, start_seen, VIEWER, "false: it has never been seen to start")               \
+	F(boolean, start_matters, VIEWER,                                                      \
+	  "it is a cluster, or has connections whose opening was missed, so a start may need " \
+	  "other ports")                                                                       \
 	F(string_list, reasons, VIEWER, "their reasons to drop other than rules")
 RECORD_DECLARE(application, APPLICATION_FIELDS);
 
 #define READINESS_REPORT_FIELDS(F)                                                                 \
 	F(application_list, applications, VIEWER, "those with such vports, sorted by name")        \
 	F(guard_drop_list, drops, VIEWER, "what guards and limits would drop", .omit_empty = true) \
+	F(blocked_flow_list, denied, VIEWER, "what the other end denies, as from policy-suggest",  \
+	  .omit_empty = true)                                                                      \
 	F(ending_flows, ending, VIEWER, "", .embedded = true)                                      \
 	F(boolean, flows_complete, VIEWER, "false: more flows may end, or a host is missing")      \
 	F(past_traffic, past, VIEWER, "", .embedded = true)

@@ -90,6 +90,11 @@ bool needs_no_answer(const struct traffic_path *path)
 	return word_listed("vrrp gre ipip esp", path->proto);
 }
 
+bool is_router_protocol(const struct traffic_edge *edge)
+{
+	return edge->kind == EDGE_MULTICAST && word_listed("vrrp ospf", edge->row->path.proto);
+}
+
 bool edge_needs_rule(const struct traffic_edge *edge)
 {
 	return edge->kind == EDGE_ANSWERED || edge->kind == EDGE_ONE_WAY ||
@@ -104,6 +109,7 @@ enum attempt_counter { PROBES_OF_SERVICE, PROBES_OF_TARGET, ANSWERS_OF_SERVICE }
 struct attempts {
 	struct arena *arena;
 	struct hash_table counters;
+	const struct hash_table *served; /* see find_served_ports() */
 	struct edge_list probes, answered;
 	size_t nr_ports, nr_targets; /* number of distinct ports and vports in `probes` */
 	uint64_t probe_flows;	     /* the 90th percentile of the number of flows per probe */
@@ -128,7 +134,7 @@ static void count_attempts(struct attempts *tried, const struct traffic_node *so
 
 		if (edge->from != source || !edge->to->end.inside)
 			continue;
-		if (edge->kind == EDGE_DHCP || edge->kind == EDGE_IMPLIED)
+		if (edge->kind == EDGE_DHCP || edge->kind == EDGE_IMPLIED || edge->forwarding)
 			continue;
 		if (edge->kind == EDGE_ANSWERED) {
 			*list_push(tried->arena, &tried->answered) = edge;
@@ -149,6 +155,33 @@ static void count_attempts(struct attempts *tried, const struct traffic_node *so
 			tried->probes.items[(tried->probes.nr - 1) * 9 / 10]->row->flows;
 }
 
+/* Returns the set of the pairs of a node and a service on which it has served someone. */
+static struct hash_table find_served_ports(struct arena *arena, const struct segmentation *graph)
+{
+	struct hash_table served = {};
+
+	list_for_each (item, &graph->edges) {
+		const struct traffic_edge *edge = *item;
+		const uint32_t key[] = {edge->to->id, edge->service};
+		const bool needs_none =
+			edge->kind == EDGE_ONE_WAY && needs_no_answer(&edge->row->path);
+		uint32_t number;
+
+		if (edge->kind == EDGE_ANSWERED || needs_none)
+			hash_table_number(arena, &served, key, sizeof(key), &number);
+	}
+	return served;
+}
+
+/* A new VM is denied several services that others use. It has not searched for these. */
+static bool is_denied_use(const struct attempts *tried, const struct traffic_edge *edge)
+{
+	const uint32_t key[] = {edge->to->id, edge->service};
+
+	return edge->kind == EDGE_DENIED && edge->from->end.inside &&
+	       hash_table_find(tried->served, key, sizeof(key));
+}
+
 static bool is_scan(struct attempts *tried, const struct traffic_node *source)
 {
 	const bool polls = source->end.inside && tried->probe_flows >= POLL_FLOWS;
@@ -163,6 +196,8 @@ static bool is_scan(struct attempts *tried, const struct traffic_node *source)
 			continue;
 		if (failures >= SCAN_TARGETS && !polls)
 			return true;
+		if (is_denied_use(tried, *probe))
+			continue;
 		if (++*counter_of(tried->arena, &counted, service, 0, 0) == 1)
 			nr_futile_ports++;
 	}
@@ -192,10 +227,11 @@ static bool is_scan_hit(struct attempts *tried, const struct traffic_edge *edge)
 	return tried->nr_ports > 1 && 4 * answers * tried->nr_ports >= 3 * tried->probes.nr;
 }
 
-static void find_scan(const struct segmentation *graph, struct traffic_node *source)
+static void find_scan(const struct segmentation *graph, const struct hash_table *served,
+		      struct traffic_node *source)
 {
 	_cleanup_arena_ struct arena scratch = {};
-	struct attempts tried = {.arena = &scratch};
+	struct attempts tried = {.arena = &scratch, .served = served};
 
 	count_attempts(&tried, source);
 	source->scans =
@@ -212,9 +248,23 @@ static void find_scan(const struct segmentation *graph, struct traffic_node *sou
 
 /* ---- The graph ------------------------------------------------------------------------------- */
 
+static const char *key_of_node(struct arena *arena, const struct traffic_end *end)
+{
+	return arena_printf(arena, "%d %d %s", end->kind, end->gone, end->name);
+}
+
+const struct traffic_node *segmentation_vport(const struct segmentation *graph, const char *name)
+{
+	const struct traffic_end end = {.kind = END_KIND_VPORT, .name = name};
+	const struct traffic_node *node =
+		hash_table_find_name(&graph->nodes_by_name, key_of_node(graph->arena, &end));
+
+	return node && !node->end.gone ? node : NULL;
+}
+
 static struct traffic_node *node_of_end(struct segmentation *graph, const struct traffic_end *end)
 {
-	const char *key = arena_printf(graph->arena, "%d %d %s", end->kind, end->gone, end->name);
+	const char *key = key_of_node(graph->arena, end);
 	struct traffic_node *node = hash_table_find_name(&graph->nodes_by_name, key);
 
 	if (node)
@@ -261,6 +311,17 @@ static const struct address_use *find_use(const struct segmentation *graph, cons
 	return hash_table_find(&graph->addresses, &address, sizeof(address));
 }
 
+const struct traffic_node *owner_of_address(const struct segmentation *graph, const char *address,
+					    bool *is_shared)
+{
+	const struct address_use *use = find_use(graph, address);
+
+	if (!use)
+		return NULL;
+	*is_shared = !use->owner;
+	return use->owner ? use->owner : use->sharers.items[0];
+}
+
 static bool has_node(const struct node_list *nodes, const struct traffic_node *node)
 {
 	list_for_each (other, nodes)
@@ -272,6 +333,7 @@ static bool has_node(const struct node_list *nodes, const struct traffic_node *n
 void segmentation_add_addresses(struct segmentation *graph, struct traffic_node *node,
 				const struct policy_vport *vport)
 {
+	node->vport = vport;
 	for (size_t i = 0; i < vport->nr_addresses; i++) {
 		struct address_use *use = use_of_address(graph, &vport->addresses[i]);
 
@@ -303,26 +365,24 @@ static void find_partners(struct arena *arena, const struct address_use *use)
 				*list_push(arena, &(*node)->partners) = *other;
 }
 
-static enum edge_kind kind_of_row(const struct flow_log_row *row)
+/* Returns the kind of a row that has passed. */
+static enum edge_kind kind_of_use(const struct traffic_path *path, bool answered)
 {
-	const struct traffic_path *path = &row->path;
 	const uint16_t udp_port = streq(path->proto, "udp") ? path->dport : 0;
 	const bool from_lan =
 		path->from.kind != END_KIND_OUTSIDE && !is_public_address(path->from.name);
 
-	if (row->verdict == TRAFFIC_DENIED)
-		return EDGE_DENIED;
 	if (udp_port == DHCP_CLIENT || udp_port == DHCP6_CLIENT)
 		return path->from.inside ? EDGE_DHCP : EDGE_IMPLIED;
 	if (udp_port == DHCP_SERVER || udp_port == DHCP6_SERVER) {
 		if (path->multicast)
 			return EDGE_IMPLIED;
-		if (path->to.inside && row->answered)
+		if (path->to.inside && answered)
 			return EDGE_DHCP;
 	}
 	if (path->multicast)
 		return streq(path->proto, "igmp") ? EDGE_IMPLIED : EDGE_MULTICAST;
-	if (row->answered)
+	if (answered)
 		return EDGE_ANSWERED;
 	if (udp_port && path->from.inside)
 		return EDGE_ONE_WAY;
@@ -331,7 +391,7 @@ static enum edge_kind kind_of_row(const struct flow_log_row *row)
 	return EDGE_UNANSWERED;
 }
 
-static void add_edge(struct segmentation *graph, const struct traffic_edge *made)
+static struct traffic_edge *add_edge(struct segmentation *graph, const struct traffic_edge *made)
 {
 	struct traffic_edge *edge = arena_copy(graph->arena, made, sizeof(*made));
 
@@ -339,17 +399,39 @@ static void add_edge(struct segmentation *graph, const struct traffic_edge *made
 	*list_push(graph->arena, &edge->from->edges) = edge;
 	if (edge->to != edge->from)
 		*list_push(graph->arena, &edge->to->edges) = edge;
+	return edge;
 }
 
-static void add_row(struct segmentation *graph, const struct flow_log_row *row)
+static uint32_t service_of_path(struct segmentation *graph, const struct traffic_path *path)
+{
+	const char *service = arena_printf(graph->arena, "%s %u %lld", path->proto, path->dport,
+					   (long long)path->icmp_type.value);
+
+	return number_of_text(graph->arena, &graph->services, service);
+}
+
+/* A VM that is no router may have had a foreign address that was about to be learned. Of a deleted
+ * vport, nobody knows which it was. */
+static void find_forwarding(struct traffic_edge *edge)
+{
+	const struct traffic_path *path = &edge->row->path;
+
+	if (path->to.foreign && edge->to->routes)
+		edge->forwarding = FORWARDS_IN;
+	else if (path->from.foreign && edge->from->routes)
+		edge->forwarding = FORWARDS_OUT;
+	else if ((path->to.foreign && path->to.gone) || (path->from.foreign && path->from.gone))
+		edge->kind = EDGE_IMPLIED;
+}
+
+static struct traffic_edge edge_of_row(struct segmentation *graph, const struct flow_log_row *row,
+				       enum edge_kind kind)
 {
 	const struct traffic_path *path = &row->path;
 	const struct address_use *use = find_use(graph, path->dst);
-	const char *service = arena_printf(graph->arena, "%s %u %lld", path->proto, path->dport,
-					   (long long)path->icmp_type.value);
-	struct traffic_edge edge = {.row = row, .kind = kind_of_row(row)};
+	struct traffic_edge edge = {.row = row, .kind = kind};
 
-	edge.service = number_of_text(graph->arena, &graph->services, service);
+	edge.service = service_of_path(graph, path);
 	edge.from = node_of_end(graph, &path->from);
 	edge.to = node_of_end(graph, &path->to);
 	/* A host must not get a rule for another's VM by calling its address a broadcast. */
@@ -363,7 +445,20 @@ static void add_row(struct segmentation *graph, const struct flow_log_row *row)
 			edge.from = edge.to;
 		edge.to = edge.from;
 		edge.address = NULL;
+	} else {
+		find_forwarding(&edge);
 	}
+	return edge;
+}
+
+static void add_row(struct segmentation *graph, const struct flow_log_row *row)
+{
+	enum edge_kind kind = EDGE_DENIED;
+	struct traffic_edge edge;
+
+	if (row->verdict != TRAFFIC_DENIED)
+		kind = kind_of_use(&row->path, row->answered);
+	edge = edge_of_row(graph, row, kind);
 	add_edge(graph, &edge);
 }
 
@@ -414,13 +509,15 @@ static void find_early_edges(const struct segmentation *graph)
 }
 
 /* After a failover, a partner sends what the vport has sent, and serves the shared address. */
-static void copy_to_partners(struct segmentation *graph, const struct traffic_edge *edge)
+static void copy_to_partners(struct segmentation *graph, struct traffic_edge *edge)
 {
 	struct traffic_edge copy = *edge;
 
 	if (!edge_needs_rule(edge))
 		return;
 	copy.original = edge;
+	if (edge->from->partners.nr || edge->to->partners.nr)
+		edge->has_copies = true;
 	list_for_each (partner, &edge->from->partners) {
 		copy.from = *partner;
 		copy.to = edge->to == *partner ? edge->from : edge->to;
@@ -431,9 +528,63 @@ static void copy_to_partners(struct segmentation *graph, const struct traffic_ed
 	copy.from = edge->from;
 	list_for_each (partner, &edge->to->partners) {
 		copy.to = *partner;
-		if (edge->address)
+		if (edge->address || edge->forwarding == FORWARDS_IN)
 			add_edge(graph, &copy);
 	}
+}
+
+/* Adds the edge that `protocol` needs beside `original`, with the ends and the service of `row`. */
+static void add_needed_edge(struct segmentation *graph, struct traffic_edge *original,
+			    const struct two_way_service *protocol, const struct flow_log_row *row)
+{
+	struct traffic_edge edge =
+		edge_of_row(graph, arena_copy(graph->arena, row, sizeof(*row)), original->kind);
+
+	edge.original = original;
+	edge.two_way = protocol;
+	original->has_copies = true;
+	add_edge(graph, &edge);
+}
+
+static void add_way_back(struct segmentation *graph, struct traffic_edge *original,
+			 const struct two_way_service *protocol, struct flow_log_row row)
+{
+	row.path.from = original->row->path.to;
+	row.path.to = original->row->path.from;
+	row.path.dst = NULL;
+	/* No rule can tell a client by its host name. */
+	if (row.path.from.kind != END_KIND_NAME)
+		add_needed_edge(graph, original, protocol, &row);
+}
+
+static void add_both_directions(struct segmentation *graph, struct traffic_edge *edge,
+				const struct two_way_service *protocol)
+{
+	if (!protocol->needs[0].text)
+		add_way_back(graph, edge, protocol, *edge->row);
+	for (const struct needed_service *need = protocol->needs; need->text; need++) {
+		struct flow_log_row row = *edge->row;
+
+		row.path.proto = need->protocol;
+		row.path.dport = need->port;
+		row.service = string_list_has(&graph->own_services, need->text) ? NULL : need->text;
+		add_needed_edge(graph, edge, protocol, &row);
+		add_way_back(graph, edge, protocol, row);
+	}
+}
+
+/* Adds the edges that the flow log lacks, since only a failover or a restart shows them. */
+static void add_unseen_edges(struct segmentation *graph, struct traffic_edge *edge)
+{
+	const struct traffic_path *path = &edge->row->path;
+
+	copy_to_partners(graph, edge);
+	if (!is_unicast_use(edge) || edge->forwarding || edge->in_range)
+		return;
+	for (const struct two_way_service *known = two_way_services; known->title; known++)
+		if (two_way_service_has(known, path->proto, path->dport) &&
+		    (!known->beside || has_edge_beside(edge, known->beside)))
+			add_both_directions(graph, edge, known);
 }
 
 static void count_fans(struct segmentation *graph)
@@ -464,20 +615,52 @@ static void count_fans(struct segmentation *graph)
 
 void segmentation_add_traffic(struct segmentation *graph, const struct flow_log_row_list *rows)
 {
+	_cleanup_arena_ struct arena scratch = {};
+	struct hash_table served;
+
 	list_for_each (row, rows)
 		add_row(graph, row);
 	find_related_edges(graph);
 	find_early_edges(graph);
 	count_fans(graph);
+	served = find_served_ports(&scratch, graph);
 	list_for_each (node, &graph->nodes)
-		find_scan(graph, *node);
+		find_scan(graph, &served, *node);
 	find_port_ranges(graph);
 	list_for_each (use, &graph->shared)
 		find_partners(graph->arena, *use);
 	for (size_t i = 0; i < rows->nr; i++)
-		copy_to_partners(graph, graph->edges.items[i]);
+		add_unseen_edges(graph, graph->edges.items[i]);
 	count_fans(graph);
 	list_for_each (edge, &graph->edges)
 		if ((*edge)->kind == EDGE_ANSWERED)
 			(*edge)->from->active = (*edge)->to->active = true;
+}
+
+void segmentation_offer_denied(struct segmentation *graph)
+{
+	struct edge_list offered = {};
+
+	list_for_each (item, &graph->edges) {
+		struct traffic_edge *edge = *item;
+		const struct flow_log_row *row = edge->row;
+
+		if (edge->kind != EDGE_DENIED || edge->from->scans)
+			continue;
+		*edge = edge_of_row(graph, row, kind_of_use(&row->path, true));
+		edge->was_denied = true;
+		*list_push(graph->arena, &offered) = edge;
+	}
+	find_port_ranges(graph);
+	list_for_each (edge, &offered)
+		add_unseen_edges(graph, *edge);
+	count_fans(graph);
+}
+
+void segmentation_add_given(struct segmentation *graph, const struct flow_log_row *row)
+{
+	struct traffic_edge edge = edge_of_row(graph, row, kind_of_use(&row->path, true));
+
+	edge.is_given = true;
+	add_unseen_edges(graph, add_edge(graph, &edge));
 }

@@ -15,7 +15,8 @@
  *   - A rule connects two groups on a service only if an edge does, or if they are unidentified
  *     and appear to be replicas of groups that an edge connects. A vport that shares an address
  *     gets copies of its partners' edges, since it will take over from them. A lone vport that
- *     serves all other groups also serves its own.
+ *     serves all other groups also serves its own. A protocol in which either end may begin gets
+ *     both directions.
  */
 
 #include "ops/flows/flow_log_records.h"
@@ -38,10 +39,13 @@ struct edge_list {
 };
 
 struct traffic_node {
-	struct traffic_end end;	  /* for a vport, with its tags and its host */
-	const char *vm, *vm_id;	  /* for an existing vport: its VM's name and id */
-	bool has_moved;		  /* it has migrated, so any host may have seen its traffic */
-	bool selected;		  /* rules are wanted for this vport */
+	struct traffic_end end; /* for a vport, with its tags and its host */
+	const char *vm, *vm_id; /* for an existing vport: its VM's name and id */
+	bool has_moved;		/* it has migrated, so any host may have seen its traffic */
+	bool selected;		/* rules are wanted for this vport */
+	bool routes;		/* its profile lets it use foreign addresses */
+	bool monitors;		/* it is in monitor mode */
+	const struct policy_vport *vport; /* NULL unless it exists */
 	const char *policy_group; /* for GROUP_BY_POLICY: the first group that contains it */
 
 	uint32_t id;
@@ -80,6 +84,9 @@ enum edge_kind {
 	EDGE_SCAN_HIT, /* a scanner has found an open port */
 };
 
+/* The end of an edge at which a router only forwards the traffic. */
+enum forwarding { FORWARDS_NOTHING, FORWARDS_IN, FORWARDS_OUT };
+
 struct traffic_edge {
 	const struct flow_log_row *row;
 	struct traffic_node *from, *to;
@@ -88,7 +95,16 @@ struct traffic_edge {
 	bool in_range;			       /* its port is one of an unknown range */
 	bool in_whole_service; /* its rule names a built-in service with further ports */
 	const char *address;   /* the destination, if the rule must name it by its address */
-	const struct traffic_edge *original; /* for a copy: the edge of the vport's partner */
+	/* For an edge that was not seen: that of the vport's partner, or of the other direction. */
+	struct traffic_edge *original;
+	const struct two_way_service *two_way; /* the protocol that needs such an edge */
+	bool has_copies;
+	enum forwarding forwarding;
+	/* For missing rules: */
+	bool was_denied;	      /* its `kind` is the one that it would have had otherwise */
+	bool is_given;		      /* the user has asked for it */
+	bool is_chosen;		      /* it gets a rule */
+	struct blocked_edge *blocked; /* NULL: the policy allows it, or it is of no interest */
 	enum edge_kind kind;
 	/* On this service: the number of vports that the source sends to, and the number of vports
 	 * that send to the destination. */
@@ -109,7 +125,8 @@ struct derived_rule {
 	struct rule_side from, to;
 	struct string_list services; /* in the policy language */
 	struct edge_list edges;
-	enum edge_kind kind;	/* for EDGE_DHCP, both sides are the servers */
+	enum edge_kind kind; /* for EDGE_DHCP, both sides are the servers */
+	enum forwarding forwarding;
 	bool private_addresses; /* a public host name has resolved to a private address */
 	/* the host that alone reports this traffic, although it does not have the vports concerned
 	 * and so may have invented it; otherwise NULL */
@@ -137,6 +154,8 @@ struct segmentation {
 	struct string_list trusted; /* sources that are never taken for scanners */
 	/* the services that the active policy defines, and which hide the built-in ones */
 	struct string_list own_services;
+	/* Only the blocked edges get rules, one for each pair of groups and service. */
+	bool only_missing;
 	bool ring_fence;      /* the edges within an application get no rule of their own */
 	bool without_helpers; /* their data connections would bypass existing denials */
 
@@ -169,6 +188,10 @@ void segmentation_add_addresses(struct segmentation *graph, struct traffic_node 
 void segmentation_add_traffic(struct segmentation *graph, const struct flow_log_row_list *rows);
 /* Groups the vports. Returns 0, or -EINVAL by fail() if no vport has one of the given keys. */
 int segmentation_find_groups(struct segmentation *graph);
+/* For missing rules: makes the denied edges candidates for a rule, except those of scanners. */
+void segmentation_offer_denied(struct segmentation *graph);
+/* For missing rules: adds a row that the user has asked for. Its vports must exist. */
+void segmentation_add_given(struct segmentation *graph, const struct flow_log_row *row);
 /* Derives the rules of the selected vports. */
 void segmentation_find_rules(struct segmentation *graph);
 
@@ -193,6 +216,18 @@ const char *subnet_around(struct arena *arena, const char *address, uint32_t v6_
 bool is_public_address(const char *text);
 /* Whether this traffic works without an answer. */
 bool needs_no_answer(const struct traffic_path *path);
+/* Returns the existing vport with this name, or NULL. */
+const struct traffic_node *segmentation_vport(const struct segmentation *graph, const char *name);
+/* Returns an existing vport that has the address, or NULL. Sets *is_shared if it shares it. */
+const struct traffic_node *owner_of_address(const struct segmentation *graph, const char *address,
+					    bool *is_shared);
+/* Reclassifies a scanning vport's successful connections as regular traffic, which gets a rule, if
+ * the rest of its group or most of the fleet uses the same service. */
+void keep_regular_traffic(struct segmentation *graph);
+/* Whether the edge is multicast that only those machines need which send it, too. */
+bool is_router_protocol(const struct traffic_edge *edge);
+/* Returns the nodes of a source or destination, including the members of its groups. */
+struct node_list rule_side_nodes(struct arena *arena, const struct rule_side *side);
 /* Whether the edge gets a rule, if only as a comment. */
 bool edge_needs_rule(const struct traffic_edge *edge);
 /* Returns a number that is equal for equal texts. */
@@ -209,6 +244,8 @@ bool is_unicast_use(const struct traffic_edge *edge);
 void find_related_edges(struct segmentation *graph);
 /* Gives the edges whose ports belong to one range the same `service`. */
 void find_port_ranges(struct segmentation *graph);
+/* Whether an edge from the source to the destination of `edge` has this port. */
+bool has_edge_beside(const struct traffic_edge *edge, uint16_t port);
 /* Estimates the range from which the ports of such edges were drawn. */
 struct port_span presumed_range(struct port_span seen);
 

@@ -77,7 +77,7 @@ static void add_to_profile(const struct grouper *grouper, struct arena *arena,
 			*list_push(arena, profile) = DHCP_SERVER_ENTRY;
 		/* Skip services that much of the fleet uses, such as DNS: they say nothing about a
 		 * vport's role. */
-		if (!is_served || is_shared_service(grouper->graph, peer_fan))
+		if (!is_served || edge->two_way || is_shared_service(grouper->graph, peer_fan))
 			continue;
 		if (detail == PEER_TIDY_GROUPS && grouper->untidy[peer->id])
 			continue;

@@ -177,6 +177,13 @@ struct string_list find_application_keys(const struct segmentation *graph)
 	return keys;
 }
 
+bool key_names_scope(const char *key)
+{
+	_cleanup_arena_ struct arena scratch = {};
+
+	return word_listed(SCOPE_KEYS, normal_key(&scratch, key));
+}
+
 struct string_map tags_of_replicas(struct arena *arena, const struct policy_vport *vport)
 {
 	struct string_map tags = {};

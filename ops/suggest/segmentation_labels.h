@@ -31,6 +31,8 @@ struct fleet_keys {
 struct fleet_keys collect_tag_keys(const struct segmentation *graph);
 /* Returns the keys that name an application and its scope, or none if no key names one. */
 struct string_list find_application_keys(const struct segmentation *graph);
+/* Whether the key says where an application runs or whose it is, like "env" and "tenant". */
+bool key_names_scope(const char *key);
 /* Returns the vport's tags that its replicas have too, or none unless they say what it does. */
 struct string_map tags_of_replicas(struct arena *arena, const struct policy_vport *vport);
 /* Returns the key with this text or another spelling of it, or NULL. */

@@ -163,6 +163,11 @@ static const struct dynamic_service *service_with_range(struct port_index *index
 		if (!service->low || path->dport < service->low || path->dport > service->high ||
 		    service->protocol != protocol_parse(path->proto))
 			continue;
+		if (service->calls_back) {
+			if (control_edge(index, service, edge->to->id, edge->from->id))
+				return service;
+			continue;
+		}
 		if (control_edge(index, service, edge->from->id, edge->to->id))
 			return service;
 		if (service->clustered && *ports_in_band(index, ANY_NODE, edge) > 1 &&
@@ -181,7 +186,7 @@ void find_port_ranges(struct segmentation *graph)
 		struct traffic_edge *edge = *item;
 		const struct traffic_path *path = &edge->row->path;
 
-		if (!is_unicast_use(edge) || edge->dynamic)
+		if (!is_unicast_use(edge) || edge->dynamic || edge->original)
 			continue;
 		edge->dynamic = service_with_range(&index, edge);
 		edge->in_range =
@@ -196,6 +201,20 @@ void find_port_ranges(struct segmentation *graph)
 							    band_around(path->dport).low));
 	}
 	arena_free(&index.arena);
+}
+
+bool has_edge_beside(const struct traffic_edge *edge, uint16_t port)
+{
+	const bool asks_source = edge->from->edges.nr < edge->to->edges.nr;
+
+	list_for_each (item, asks_source ? &edge->from->edges : &edge->to->edges) {
+		const struct traffic_edge *other = *item;
+
+		if (other->from == edge->from && other->to == edge->to && is_unicast_use(other) &&
+		    other->row->path.dport == port)
+			return true;
+	}
+	return false;
 }
 
 struct port_span presumed_range(struct port_span seen)

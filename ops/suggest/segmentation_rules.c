@@ -4,13 +4,16 @@
  * It begins with a rule for each source group, destination group and service that have an edge.
  * Rules that differ in only one of the three are then merged, which opens nothing more.
  * Rules are widened only to port ranges and whole services, and by cover_outside_peers(),
- * include_own_group() and merge_client_samples(). */
+ * include_own_group() and merge_client_samples().
+ *
+ * Missing rules are not merged, so that the operator can choose each by itself. */
 #include <netinet/in.h>
 
 #include "common/base/addr.h"
 #include "libdfw/pins/view.h"
 #include "policy/policy.h"
 #include "ops/flows/naming.h"
+#include "ops/suggest/blocked.h"
 #include "ops/suggest/segmentation_labels.h"
 #include "policy/language/model.h"
 #include "common/base/util.h"
@@ -52,9 +55,7 @@ struct rule_drafts {
 
 /* ---- Edges ----------------------------------------------------------------------------------- */
 
-/* Reclassifies a scanning vport's successful connections as regular traffic, which gets a rule, if
- * the rest of its group or most of the fleet uses the same service. */
-static void keep_regular_traffic(struct segmentation *graph)
+void keep_regular_traffic(struct segmentation *graph)
 {
 	_cleanup_arena_ struct arena scratch = {};
 	struct hash_table used = {};
@@ -166,6 +167,8 @@ static bool is_recommended(const struct rule_edge *item)
 
 	if (item->sole_reporter || item->vague)
 		return false;
+	if (edge->blocked && (edge->is_given || !edge->is_chosen))
+		return edge->is_given;
 	if (edge->from->scans && (edge->kind == EDGE_DHCP || !edge->from->end.inside))
 		return edge->kind == EDGE_ANSWERED;
 	if (edge->kind == EDGE_MULTICAST)
@@ -193,6 +196,8 @@ static bool is_within_application(const struct segmentation *graph, const struct
 {
 	if (!is_unicast_use(edge) || !edge->from->end.inside || !edge->to->end.inside)
 		return false;
+	if (edge->forwarding)
+		return false;
 	list_for_each (key, &graph->application_keys) {
 		const char *value = string_map_get(&edge->from->end.tags, *key);
 
@@ -200,6 +205,11 @@ static bool is_within_application(const struct segmentation *graph, const struct
 			return false;
 	}
 	return true;
+}
+
+static const struct traffic_edge *seen_edge(const struct traffic_edge *edge)
+{
+	return edge->original ? edge->original : edge;
 }
 
 /* Returns the edges that get a rule. */
@@ -220,13 +230,15 @@ static struct rule_edges wanted_edges(struct segmentation *graph)
 
 		if (!edge_needs_rule(edge) || !concerns_selection(edge, &selected))
 			continue;
+		if (graph->only_missing && !lacks_rule(edge))
+			continue;
 		if (graph->ring_fence && is_within_application(graph, edge))
 			continue;
 		if ((from->end.inside && !from->group) || (to->end.inside && !to->group)) {
 			graph->nr_gone++;
 			continue;
 		}
-		item.sole_reporter = unconfirmed_reporter(edge->original ?: edge);
+		item.sole_reporter = unconfirmed_reporter(edge->two_way ? edge : seen_edge(edge));
 		item.vague = lacks_port(&edge->row->path);
 		*list_push(arena, &wanted) = arena_copy(arena, &item, sizeof(item));
 	}
@@ -386,8 +398,9 @@ static struct peer_census *census_of(struct arena *arena, struct hash_table *all
 {
 	const enum dimension own = item->edge->from->end.inside ? SOURCES : DESTINATIONS;
 	const char *key =
-		arena_printf(arena, "%d %u %u %d %s", own, item->at[own], item->at[SERVICES],
-			     is_recommended(item), string_or(item->edge->address, ""));
+		arena_printf(arena, "%d %u %u %d%d%d %s", own, item->at[own], item->at[SERVICES],
+			     is_recommended(item), item->edge->forwarding, !item->edge->two_way,
+			     string_or(item->edge->address, ""));
 
 	return hash_table_add_name(arena, all, key, arena_new(arena, struct peer_census, 1));
 }
@@ -488,6 +501,38 @@ static void cover_outside_peers(struct arena *arena, const struct rule_edges *ed
 	}
 }
 
+/* A VM that has called all over the internet must not be open to calls from there. */
+static void forget_public_ways_back(struct rule_edges *edges)
+{
+	size_t nr_kept = 0;
+
+	list_for_each (item, edges)
+		if (!(*item)->internet || !(*item)->edge->two_way)
+			edges->items[nr_kept++] = *item;
+	edges->nr = nr_kept;
+}
+
+/* Returns what the edges of a missing rule have in common. Only outside peers that get their rule
+ * by default share one. */
+static const char *missing_rule_key(struct arena *arena, const struct rule_edge *item)
+{
+	const struct traffic_edge *edge = item->edge;
+	const bool shares_rule = outside_peer(edge) && is_recommended(item);
+	uint32_t at[NR_DIMENSIONS];
+
+	memcpy(at, item->at, sizeof(at));
+	if (shares_rule)
+		at[edge->from->end.inside ? DESTINATIONS : SOURCES] = 0;
+	return arena_printf(arena, "%u %u %u %d", at[SOURCES], at[DESTINATIONS], at[SERVICES],
+			    edge->kind == EDGE_DHCP);
+}
+
+static const char *rule_key(struct arena *arena, const struct rule_edge *item)
+{
+	return arena_printf(arena, "%d%d %s", item->edge->kind, is_recommended(item),
+			    string_or(item->sole_reporter, ""));
+}
+
 /* Sets the edges' `flags`, and numbers the ends that are neither a group nor a node. */
 static void number_edges(const struct segmentation *graph, const struct rule_edges *edges)
 {
@@ -499,13 +544,8 @@ static void number_edges(const struct segmentation *graph, const struct rule_edg
 		struct rule_edge *item = *each;
 		const struct traffic_edge *edge = item->edge;
 		const enum dimension outside = edge->from->end.inside ? DESTINATIONS : SOURCES;
-		const char *flags = arena_printf(
-			&scratch, "%d%d%d%d%d%d%d%d %s", edge->kind, is_recommended(item),
-			edge->from->end.inside, edge->to->end.inside, edge->address != NULL,
-			item->internet, item->vague, needs_private_addresses(&edge->row->path),
-			string_or(item->sole_reporter, ""));
+		const char *key, *flags;
 
-		item->flags = number_of_text(&scratch, &numbers, flags);
 		if (item->internet || item->subnet)
 			item->at[outside] =
 				first_id + number_of_text(&scratch, &numbers,
@@ -513,6 +553,13 @@ static void number_edges(const struct segmentation *graph, const struct rule_edg
 		if (edge->address)
 			item->at[DESTINATIONS] =
 				first_id + number_of_text(&scratch, &numbers, edge->address);
+		key = graph->only_missing ? missing_rule_key(&scratch, item)
+					  : rule_key(&scratch, item);
+		flags = arena_printf(&scratch, "%d%d%d%d%d%d%d%d %s", edge->forwarding,
+				     is_router_protocol(edge), edge->from->end.inside,
+				     edge->to->end.inside, edge->address != NULL, item->internet,
+				     item->vague, needs_private_addresses(&edge->row->path), key);
+		item->flags = number_of_text(&scratch, &numbers, flags);
 	}
 }
 
@@ -806,8 +853,7 @@ static struct rule_side side_of_rule(const struct segmentation *graph,
 	return side;
 }
 
-/* Returns the nodes of a source or destination, including the members of its groups. */
-static struct node_list rule_side_nodes(struct arena *arena, const struct rule_side *side)
+struct node_list rule_side_nodes(struct arena *arena, const struct rule_side *side)
 {
 	struct node_list nodes = {};
 
@@ -870,8 +916,8 @@ static struct derived_rule finish_rule(const struct segmentation *graph,
 		.kind = first->edge->kind,
 		.vague = first->vague,
 		.private_addresses = needs_private_addresses(&first->edge->row->path),
-		.sole_reporter = first->sole_reporter,
-		.recommended = is_recommended(first),
+		.forwarding = first->edge->forwarding,
+		.recommended = true,
 	};
 
 	list_for_each (item, edges) {
@@ -880,6 +926,10 @@ static struct derived_rule finish_rule(const struct segmentation *graph,
 		const uint32_t service = (*item)->at[SERVICES];
 
 		*list_push(arena, &rule.edges) = (*item)->edge;
+		if (!is_recommended(*item))
+			rule.recommended = false;
+		if ((*item)->sole_reporter)
+			rule.sole_reporter = (*item)->sole_reporter;
 		if (++*counter_of(&scratch, &services, service, 0, 0) == 1)
 			*list_push(arena, &rule.services) = (*item)->service;
 		if (from != to && !from->end.gone && !to->end.gone && !(*item)->edge->original)
@@ -930,25 +980,28 @@ void segmentation_find_rules(struct segmentation *graph)
 	struct arena *arena = graph->arena;
 	struct rule_drafts rules = {};
 	struct rule_edges edges;
+	const bool infers = graph->grouping == GROUP_AUTOMATICALLY && !graph->only_missing;
 	double density = 0;
 
 	list_for_each (vport, &graph->vports)
 		if (*vport == first_active(&(*vport)->nics))
 			(*vport)->group->nr_active++;
 	graph->application_keys = find_application_keys(graph);
-	keep_regular_traffic(graph);
+	if (!graph->only_missing)
+		keep_regular_traffic(graph);
 	edges = wanted_edges(graph);
 	name_services(graph, &edges);
 	cover_outside_peers(arena, &edges);
+	forget_public_ways_back(&edges);
 	number_edges(graph, &edges);
 	list_for_each (item, &edges)
 		*list_push(arena, &rules) = (struct rule_edges){.items = item, .nr = 1};
 	rules = merge_rules(arena, rules, NR_DIMENSIONS);
-	if (graph->grouping == GROUP_AUTOMATICALLY)
+	if (infers)
 		density = traffic_density(graph, &rules);
 	rules = merge_rules(arena, rules, SOURCES);
 	rules = merge_rules(arena, rules, DESTINATIONS);
-	if (graph->grouping == GROUP_AUTOMATICALLY)
+	if (infers)
 		rules = merge_client_samples(arena, rules);
 	rules = merge_rules(arena, rules, SERVICES);
 	list_for_each (rule, &rules)

@@ -2,8 +2,12 @@
 /* The operation policy-suggest: reads the vports and the flow log of all hosts, and selects the
  * vports for which rules are wanted. segmentation.h derives the groups and rules, suggest_text.h
  * writes them, and libdfw/model/policy/suggestion_merge.h decides their position in the active
- * policy. */
+ * policy. Vports that the policy has segmented already get only the rules that they lack, see
+ * missing.h. */
+#include <netinet/in.h>
+
 #include "common/base/addr.h"
+#include "libdfw/model/policy/followed_files.h"
 #include "libdfw/model/vports/claims.h"
 #include "libdfw/model/vports/tag_label.h"
 #include "ops/policy/readiness.h"
@@ -13,10 +17,18 @@
 #include "policy/language/words.h"
 #include "ops/policy/revisions.h"
 #include "libdfw/store/members.h"
-#include "ops/suggest/suggest_text.h"
+#include "ops/suggest/blocked.h"
+#include "ops/suggest/missing.h"
+#include "libdfw/pins/view.h"
+#include "ops/flows/naming.h"
 #include "policy/followed.h"
 #include "ops/vports/vport_view.h"
 
+RECORD_DEFINE(given_flow, GIVEN_FLOW_FIELDS);
+ENUM_DEFINE(blocked_cause, [BLOCKED_DENIED] = "denied", [BLOCKED_MONITORED] = "monitored",
+	    [BLOCKED_UNSEEN] = "unseen", [BLOCKED_GIVEN] = "given");
+RECORD_DEFINE(blocked_flow, BLOCKED_FLOW_FIELDS);
+RECORD_DEFINE(suggestion_proof, SUGGESTION_PROOF_FIELDS);
 RECORD_DEFINE(suggest_arguments, SUGGEST_ARGUMENTS_FIELDS);
 RECORD_DEFINE(suggested_rule, SUGGESTED_RULE_FIELDS);
 RECORD_DEFINE(probing_source, PROBING_SOURCE_FIELDS);
@@ -24,11 +36,14 @@ RECORD_DEFINE(vport_group, VPORT_GROUP_FIELDS);
 RECORD_DEFINE(odd_vport, ODD_VPORT_FIELDS);
 RECORD_DEFINE(policy_suggestion, POLICY_SUGGESTION_FIELDS);
 
+#define MAX_GIVEN_FLOWS 10000
+
 struct hosted_vport {
 	const struct policy_vport *model;
 	const char *host; /* NULL outside a cluster */
 	struct vm_nic nic;
 	bool has_moved;
+	const char *mode; /* NULL: its profile decides */
 };
 
 struct known_vport {
@@ -130,6 +145,21 @@ static const char *first_own_group(const struct suggest_request *request,
 	return NULL;
 }
 
+/* Sets `routes` and `monitors`. */
+static void read_profile(const struct policy *active, const struct hosted_vport *hosted,
+			 struct traffic_node *node)
+{
+	struct dfw_profile profile;
+
+	if (profile_of_vport(active, hosted->model, &profile) < 0)
+		return;
+	node->routes = !(profile.flags & DFW_PROFILE_GUARD_ADDRESS);
+	if (hosted->mode)
+		node->monitors = streq(hosted->mode, "monitor");
+	else
+		node->monitors = profile.flags & DFW_PROFILE_MONITOR;
+}
+
 static void add_known_vport(struct suggest_request *request, const struct hosted_vport *hosted)
 {
 	const bool by_policy = request->graph.grouping == GROUP_BY_POLICY;
@@ -146,6 +176,7 @@ static void add_known_vport(struct suggest_request *request, const struct hosted
 	vport->node->end.host = hosted->host;
 	vport->node->vm = hosted->nic.vm;
 	vport->node->vm_id = hosted->nic.vm_id;
+	read_profile(request->plan->draft.policy, hosted, vport->node);
 	if (hosted->has_moved)
 		vport->node->has_moved = true;
 	if (by_policy || request->ends_by == GROUP_BY_POLICY || request->arguments->addr)
@@ -176,7 +207,10 @@ static void add_known_vports(const struct dfw_context *context, struct suggest_r
 	_cleanup_free_ char *name = own_host_name(context->instance);
 	const char *own_host = name ? arena_strdup(request->arena, name) : NULL;
 	LIST_OF(struct hosted_vport) vports = {};
+	struct hash_table modes = {};
 
+	list_for_each (mode, &inventory->modes)
+		hash_table_add_name(request->arena, &modes, mode->key, (void *)mode->value);
 	for (size_t i = 0; i < listing->nr; i++) {
 		const struct candidate *candidate = &listing->candidates[i];
 		const char *host = candidate->entry ? candidate->entry->host : own_host;
@@ -189,7 +223,8 @@ static void add_known_vports(const struct dfw_context *context, struct suggest_r
 			continue;
 		*list_push(request->arena, &vports) = (struct hosted_vport){
 			&listing->vports[i], host, inventory_nic(request->arena, inventory, i),
-			EPOCH_HAS_MOVED(candidate->epoch)};
+			EPOCH_HAS_MOVED(candidate->epoch),
+			hash_table_find_name(&modes, listing->vports[i].name)};
 	}
 	list_sort(&vports, compare_hosted_vports);
 	list_for_each (vport, &vports)
@@ -225,8 +260,41 @@ static bool is_usable_end(const struct policy *active, const struct traffic_end 
 /* Whether the row may have its ends reversed. A service that the policy defines settles that. */
 static bool is_mere_guess(const struct segmentation *graph, const struct flow_log_row *row)
 {
+	if (service_is_two_way(row->path.proto, row->path.dport))
+		return false;
 	return row->guessed &&
 	       !(row->service && string_list_has(&graph->own_services, row->service));
+}
+
+/* Whether the operator has named some outside machines by this group. */
+static bool names_outsiders(const struct group *group)
+{
+	return !group->built_in && !group->has_vports && !group->is_unspecific &&
+	       !group->excepts_addresses && !file_is_followed(group->place.file);
+}
+
+/* Missing rules need the address or host name of each peer, to judge its traffic. If that has
+ * passed, its rule is still for the first group of the policy that has the address. */
+static void name_outside_peer(struct arena *arena, const struct policy *active,
+			      struct flow_log_row *row)
+{
+	struct traffic_end *peer = row->path.from.inside ? &row->path.to : &row->path.from;
+	struct policy_prefix prefix = {.bits = DFW_ADDR_BITS};
+	const struct group_query query = {.prefixes = &prefix, .nr_prefixes = 1};
+	_cleanup_free_ bool *holds = NULL;
+
+	if (row->verdict == TRAFFIC_DENIED || row->path.multicast ||
+	    peer->kind != END_KIND_ADDRESS || addr_parse(peer->name, &prefix.address) < 0)
+		return;
+	holds = policy_groups_of(active, &query);
+	for (size_t i = 0; policy_nth_group(active, i); i++) {
+		if (!holds[i] || !names_outsiders(policy_nth_group(active, i)))
+			continue;
+		row->path.address = peer->name;
+		peer->kind = END_KIND_GROUP;
+		peer->name = arena_strdup(arena, group_name(policy_nth_group(active, i)));
+		return;
+	}
 }
 
 /* Reads the traffic of all vports, even if rules are wanted for only some of them. The grouping and
@@ -239,7 +307,7 @@ static int read_traffic(const struct dfw_context *context, struct suggest_reques
 		.selection.ago_ms = request->arguments->ago_ms,
 		.selection.before_ms = request->arguments->before_ms,
 		.selection.network = request->arguments->network,
-		.outside = OUTSIDE_BY_NAME,
+		.outside = request->graph.only_missing ? OUTSIDE_BY_ADDRESS : OUTSIDE_BY_NAME,
 		.limit = INT32_MAX,
 	};
 	struct arena *arena = request->arena;
@@ -263,6 +331,8 @@ static int read_traffic(const struct dfw_context *context, struct suggest_reques
 		if (row->service && request->graph.without_helpers &&
 		    has_helper(active, row->service))
 			row->service = NULL;
+		if (request->graph.only_missing)
+			name_outside_peer(arena, active, row);
 		if (is_usable_end(active, &row->path.from) && is_usable_end(active, &row->path.to))
 			log.rows.items[nr_usable++] = *row;
 		else
@@ -308,7 +378,7 @@ static bool name_selects(const struct suggest_request *request, const struct kno
 {
 	if (!request->arguments->ends_by && streq(vport->node->group->name, name))
 		return true;
-	if (streq(vport->label, name))
+	if (streq(vport->label, name) || streq(vport->node->vm, name))
 		return true;
 	return streq(vport->node->end.name, name) || key_with_value(request, vport, name) ||
 	       is_in_named_group(request, vport, name);
@@ -444,29 +514,356 @@ static int write_unshadowed(const struct dfw_context *context,
 	return write_suggestion(&request->graph, plan, request->arguments, result);
 }
 
+/* ---- Given flows ----------------------------------------------------------------------------- */
+
+/* Reads a vport's name, an address or a prefix. Sets *dst if a rule must name the address. */
+static int read_given_end(const struct segmentation *graph, const char *text,
+			  struct traffic_end *end, const char **dst)
+{
+	const struct traffic_node *vport = segmentation_vport(graph, text);
+	bool is_shared = false;
+	struct dfw_addr address;
+	uint32_t bits;
+
+	if (!vport && prefix_parse(text, &address, &bits) < 0)
+		return fail_invalid("\"%s\" is not a vport, an address or a prefix", text);
+	if (!vport)
+		vport = owner_of_address(graph, text, &is_shared);
+	if (is_shared || (!vport && is_multicast_address(&address)))
+		*dst = text;
+	if (vport)
+		*end = vport->end;
+	else
+		*end = (struct traffic_end){.kind = END_KIND_ADDRESS, .name = text};
+	return 0;
+}
+
+static int read_given_service(struct arena *arena, const char *text, struct traffic_path *path)
+{
+	char *number = arena_strdup(arena, text), *end = NULL;
+	const int protocol = protocol_parse(strsep(&number, " /"));
+	const bool has_ports =
+		protocol == IPPROTO_TCP || protocol == IPPROTO_UDP || protocol == IPPROTO_SCTP;
+	const bool has_types = protocol == IPPROTO_ICMP || protocol == IPPROTO_ICMPV6;
+	const unsigned long value = number ? strtoul(number, &end, 10) : 0;
+	const bool is_number = number && end != number && !*end;
+
+	if (has_ports && is_number && value > 0 && value <= UINT16_MAX)
+		path->dport = (uint16_t)value;
+	else if (has_types && is_number && value <= UINT8_MAX)
+		path->icmp_type = SOME_I64((int64_t)value);
+	else if (protocol < 0 || has_ports || has_types || number)
+		return fail_invalid("\"%s\" is not one port, ICMP type or other protocol, such as "
+				    "\"tcp 443\", \"icmp 8\" or \"gre\"",
+				    text);
+	path->proto = protocol_name((uint8_t)protocol, arena_alloc(arena, 16));
+	return 0;
+}
+
+static int add_given_flow(struct segmentation *graph, struct naming *naming,
+			  const struct merge_plan *plan, const struct given_flow *flow)
+{
+	struct flow_log_row *row = arena_new(graph->arena, struct flow_log_row, 1);
+	struct traffic_path *path = &row->path;
+	const char *shared_source = NULL, *service;
+	int r = read_given_end(graph, flow->from, &path->from, &shared_source);
+
+	if (r == 0)
+		r = read_given_end(graph, flow->to, &path->to, &path->dst);
+	if (r == 0)
+		r = read_given_service(graph->arena, flow->service, path);
+	if (r < 0)
+		return r;
+	if (!path->from.inside && !path->to.inside)
+		return fail_invalid("neither %s nor %s is a vport", flow->from, flow->to);
+	path->multicast = path->dst && !path->to.inside;
+	if (flow->host_name && !policy_name_valid(flow->host_name))
+		return fail_invalid("\"%s\" is not a host name", flow->host_name);
+	if (flow->host_name && !path->to.inside && !path->multicast) {
+		path->address = flow->to;
+		path->to = (struct traffic_end){.kind = END_KIND_NAME, .name = flow->host_name};
+	}
+	service = naming_port(naming, path->proto, path->dport);
+	if (service && !has_helper(plan->draft.policy, service))
+		row->service = arena_strdup(graph->arena, service);
+	segmentation_add_given(graph, row);
+	return 0;
+}
+
+static int add_given_flows(const struct dfw_context *context, struct suggest_request *request)
+{
+	_cleanup_naming_ struct naming naming = {.instance = context->instance};
+
+	if (request->arguments->flows.nr > MAX_GIVEN_FLOWS)
+		return fail_invalid("flows: at most %d can be given", MAX_GIVEN_FLOWS);
+	list_for_each (flow, &request->arguments->flows) {
+		const int r = add_given_flow(&request->graph, &naming, request->plan, flow);
+
+		if (r < 0)
+			return r;
+	}
+	return 0;
+}
+
+/* ---- The operation --------------------------------------------------------------------------- */
+
 static void release_inventory(void *inventory)
 {
 	inventory_free(inventory);
+}
+
+static void release_plan(void *plan)
+{
+	merge_plan_free(plan);
+}
+
+/* What the steps of one call share. */
+struct suggest_call {
+	const struct dfw_context *context;
+	struct arena *arena;
+	const struct suggest_arguments *arguments;
+	const struct inventory *inventory;
+	struct policy_bundle base; /* the active policy or the given draft */
+};
+
+static bool has_selection(const struct suggest_arguments *arguments)
+{
+	return arguments->ends.nr || arguments->filter || arguments->tag || arguments->addr;
+}
+
+/* Sets *plan to a plan for `bundle` that lasts as long as the arena. */
+static int make_plan(const struct suggest_call *call, const struct policy_bundle *bundle,
+		     bool all_vports, struct merge_plan **plan)
+{
+	int r;
+
+	*plan = arena_new(call->arena, struct merge_plan, 1);
+	arena_on_free(call->arena, release_plan, *plan);
+	r = merge_plan_make(bundle, all_vports, *plan);
+	if (r < 0)
+		return r;
+	return saved_members_names(call->context->instance, call->arena, &(*plan)->with_members);
+}
+
+/* Fills the zeroed *request with the grouped vports, their traffic and the selection. */
+static int read_request(const struct suggest_call *call, struct merge_plan *plan, bool only_missing,
+			struct suggest_request *request, struct flow_log_coverage *coverage)
+{
+	int r;
+
+	*request = (struct suggest_request){
+		.arena = call->arena,
+		.arguments = call->arguments,
+		.plan = plan,
+		.graph = {.arena = call->arena,
+			  .trusted = call->arguments->trust,
+			  .only_missing = only_missing,
+			  .ring_fence = call->arguments->ring_fence && !only_missing},
+	};
+	r = parse_suggest_arguments(request);
+	if (r < 0)
+		return r;
+	add_known_vports(call->context, request, call->inventory);
+	r = read_traffic(call->context, request, coverage);
+	if (r < 0)
+		return r;
+	r = segmentation_find_groups(&request->graph);
+	if (r < 0 || !has_selection(call->arguments))
+		return r;
+	return select_vports(request, &plan->selection);
+}
+
+/* Writes rules for all recorded traffic of the selection, in place of those that it has. */
+static int suggest_anew(const struct suggest_call *call, struct policy_suggestion *result)
+{
+	struct suggest_request request;
+	struct merge_plan *plan;
+	int r = make_plan(call, &call->base, !has_selection(call->arguments), &plan);
+
+	if (r == 0)
+		r = read_request(call, plan, false, &request, &result->coverage);
+	if (r < 0)
+		return r;
+	if (call->arguments->groups_only) {
+		write_vport_groups(&request.graph, result);
+		return 0;
+	}
+	note_flow_limits(call->context, call->arena, &result->coverage.notes);
+	segmentation_find_rules(&request.graph);
+	if (call->arguments->ring_fence && !request.graph.application_keys.nr)
+		return fail(-EINVAL, "a ring fence needs a tag that names each application: set "
+				     "the tag app, or name another by --by tag:KEY");
+	return write_unshadowed(call->context, &request, plan, result);
+}
+
+static int list_blocked(const struct suggest_call *call, struct suggest_request *request,
+			struct policy_suggestion *result)
+{
+	struct policy_bundle texts = request->plan->draft.bundle;
+	const int r = blocked_find_edges(call->context, &request->graph, &texts, false);
+
+	write_vport_groups(&request->graph, result);
+	result->blocked = blocked_list_flows(&request->graph);
+	return r;
+}
+
+/* Segments the selection first if the policy leaves it open. */
+static int segment_if_open(const struct suggest_call *call, struct missing_request *missing,
+			   struct policy_suggestion *result)
+{
+	struct policy_bundle texts = missing->plan->draft.bundle;
+	struct merge_plan *plan;
+	int r = blocked_find_open(call->context, missing->graph, &texts,
+				  &missing->follows_segmentation);
+
+	if (r < 0 || !missing->follows_segmentation)
+		return r;
+	r = suggest_anew(call, result);
+	if (r < 0)
+		return r;
+	r = make_plan(call, &result->bundle, false, &plan);
+	missing->plan = plan;
+	return r;
+}
+
+/* Without `only_adds`, the result is for the operator to read, and may segment the selection. */
+static int suggest_missing(const struct suggest_call *call, bool only_adds,
+			   struct policy_suggestion *result)
+{
+	struct suggest_request request;
+	struct missing_request missing = {
+		.context = call->context,
+		.arguments = call->arguments,
+		.graph = &request.graph,
+		.admits_callers = !only_adds,
+	};
+	struct merge_plan *plan;
+	int r = make_plan(call, &call->base, false, &plan);
+
+	if (r == 0)
+		r = read_request(call, plan, true, &request, &result->coverage);
+	if (r < 0)
+		return r;
+	missing.plan = plan;
+	keep_regular_traffic(&request.graph);
+	segmentation_offer_denied(&request.graph);
+	if (call->arguments->groups_only)
+		return list_blocked(call, &request, result);
+	note_flow_limits(call->context, call->arena, &result->coverage.notes);
+	r = add_given_flows(call->context, &request);
+	if (r == 0 && !only_adds)
+		r = segment_if_open(call, &missing, result);
+	if (r == 0)
+		r = suggest_missing_rules(&missing, result);
+	if (r < 0)
+		return r;
+	result->coverage.complete = result->coverage.notes.nr == 0;
+	if (!missing.follows_segmentation || result->blocked.nr || !result->proof->holds)
+		suggestion_add_summary(call->arena, result);
+	return 0;
+}
+
+static int suggest_removals(const struct suggest_call *call, struct policy_suggestion *result)
+{
+	struct merge_plan *plan;
+	int r = make_plan(call, &call->base, false, &plan);
+
+	if (r < 0)
+		return r;
+	r = suggest_pruning(call->arena, plan, call->inventory->vports, call->inventory->nr,
+			    result);
+	if (r < 0)
+		return r;
+	result->coverage.complete = true;
+	result->proof = arena_new(call->arena, struct suggestion_proof, 1);
+	r = suggestion_test_assertions(call->context, call->arena, plan->draft.bundle,
+				       result->bundle, result->proof);
+	if (r == 0)
+		suggestion_add_summary(call->arena, result);
+	return r;
+}
+
+static int check_modes(const struct suggest_arguments *arguments)
+{
+	const bool only_adds = arguments->missing || arguments->flows.nr;
+	const bool replaces = arguments->anew || arguments->ring_fence;
+
+	if (arguments->prune && (only_adds || replaces || has_selection(arguments)))
+		return fail_invalid("prune is for the whole policy, and adds no rule");
+	if (replaces && only_adds)
+		return fail_invalid(
+			"anew and a ring fence replace rules, which missing and flows do not");
+	if (arguments->flows.nr && has_selection(arguments))
+		return fail_invalid("give either flows or a selection of vports");
+	return 0;
+}
+
+/* Fails unless each pattern matches a suggested rule. Otherwise a typo could silently leave a rule
+ * enabled that the user meant to disable. "*" may match none. */
+static int check_rule_names(const struct policy_suggestion *result,
+			    const struct string_list *patterns)
+{
+	list_for_each (pattern, patterns) {
+		const struct string_list one = {.items = pattern, .nr = 1};
+		bool is_used = streq(*pattern, "*");
+
+		list_for_each (rule, &result->rules)
+			if (patterns_match(&one, rule->name))
+				is_used = true;
+		if (!is_used)
+			return fail(-EINVAL, "no suggested rule has the name \"%s\"", *pattern);
+	}
+	return 0;
+}
+
+static int check_choices(const struct suggest_arguments *arguments,
+			 const struct policy_suggestion *result)
+{
+	if (check_rule_names(result, &arguments->disable) < 0 ||
+	    check_rule_names(result, &arguments->enable) < 0 ||
+	    check_rule_names(result, &arguments->dismiss) < 0)
+		return -EINVAL;
+	list_for_each (rule, &result->rules)
+		if (string_list_has(&arguments->dismiss, rule->name) && !rule->dismissed)
+			return fail_invalid("%s cannot be dismissed: %s", rule->name,
+					    rule->enabled ? "disable it, too"
+							  : "no assertion describes its traffic");
+	return 0;
+}
+
+static int suggest_by_mode(const struct suggest_call *call, struct policy_suggestion *result)
+{
+	const struct suggest_arguments *arguments = call->arguments;
+
+	if (arguments->prune)
+		return suggest_removals(call, result);
+	if (arguments->missing || arguments->flows.nr)
+		return suggest_missing(call, true, result);
+	if (arguments->anew || arguments->ring_fence || arguments->groups_only ||
+	    !has_selection(arguments))
+		return suggest_anew(call, result);
+	return suggest_missing(call, false, result);
+}
+
+/* Returns the draft with the followers' parts of the active policy. */
+static struct policy_bundle with_followers_of(struct arena *arena,
+					      const struct policy_bundle *draft,
+					      const struct policy_bundle *active)
+{
+	const struct followed_part_list parts =
+		followed_parts_and_those_of(arena, &(struct followed_part_list){}, active);
+
+	return bundle_with_followed(arena, draft, &parts);
 }
 
 static int suggest_policy(const struct dfw_context *context, struct arena *arena,
 			  const struct suggest_arguments *arguments,
 			  struct policy_suggestion *result)
 {
-	const bool selects =
-		arguments->ends.nr || arguments->filter || arguments->tag || arguments->addr;
-	_cleanup_(merge_plan_free) struct merge_plan plan = {};
-	struct suggest_request request = {
-		.arena = arena,
-		.arguments = arguments,
-		.plan = &plan,
-		.graph = {.arena = arena,
-			  .trusted = arguments->trust,
-			  .ring_fence = arguments->ring_fence},
-	};
 	struct inventory *inventory = arena_new(arena, struct inventory, 1);
+	struct suggest_call call = {context, arena, arguments, .inventory = inventory};
 	struct policy_generation active;
-	int r = parse_suggest_arguments(&request);
+	int r = check_modes(arguments);
 
 	if (r < 0)
 		return r;
@@ -479,31 +876,15 @@ static int suggest_policy(const struct dfw_context *context, struct arena *arena
 	r = revisions_base(context->instance, arena, &active);
 	if (r < 0)
 		return r;
-	r = merge_plan_make(&generation_in_force(&active)->bundle, !selects, &plan);
+	call.base = generation_in_force(&active)->bundle;
+	if (arguments->policy)
+		call.base = with_followers_of(arena, arguments->policy, &call.base);
+	call.base = bundle_without_summary(arena, &call.base);
+	result->generation = active.policy.generation;
+	r = suggest_by_mode(&call, result);
 	if (r < 0)
 		return r;
-	r = saved_members_names(context->instance, arena, &plan.with_members);
-	if (r < 0)
-		return r;
-	add_known_vports(context, &request, inventory);
-	r = read_traffic(context, &request, &result->coverage);
-	if (r < 0)
-		return r;
-	r = segmentation_find_groups(&request.graph);
-	if (r == 0 && selects)
-		r = select_vports(&request, &plan.selection);
-	if (r < 0)
-		return r;
-	if (arguments->groups_only) {
-		write_vport_groups(&request.graph, result);
-		return 0;
-	}
-	note_flow_limits(context, arena, &result->coverage.notes);
-	segmentation_find_rules(&request.graph);
-	if (arguments->ring_fence && !request.graph.application_keys.nr)
-		return fail(-EINVAL, "a ring fence needs a tag that names each application: set "
-				     "the tag app, or name another by --by tag:KEY");
-	return write_unshadowed(context, &request, &plan, result);
+	return check_choices(arguments, result);
 }
 OPERATION_RUNS(policy_suggest, suggest_policy);
 

@@ -2,9 +2,12 @@
 /* Writes the groups and rules of `policy suggest` in the policy language, with their evidence in
  * comments. The selection is the set of vports for which rules are wanted. */
 #include <ctype.h>
+#include <fnmatch.h>
 
 #include "common/base/addr.h"
+#include "common/base/hash.h"
 #include "libdfw/pins/view.h"
+#include "policy/analyse/lookup.h"
 #include "policy/analyse/multicast.h"
 #include "policy/followed.h"
 #include "policy/language/model.h"
@@ -18,6 +21,13 @@
 
 /* At the VM's end of a rule, `any` would leave out multicast and routed addresses. */
 #define ALL_ADDRESSES "0.0.0.0/0, ::/0"
+
+#define UNICAST_ADDRESSES "1.0.0.0-223.255.255.255, 2000::/3, fc00::/7"
+
+/* A service is shared if at least so many groups use it, and few others do not. */
+#define MIN_SHARING_GROUPS   5
+#define SHARING_PER_EXCEPTED 4
+#define MAX_WANTED_NAME	     54
 
 #define MEMBERS_WIDTH 88 /* columns for the members on one line of a group */
 /* Each `only tag` costs the compiler a set of nearly all vports, so larger fleets do without. */
@@ -53,7 +63,6 @@ struct draft {
 	 * under the first group that contains it */
 	struct string_list last_groups;
 	struct hash_table active_groups; /* maps a members_key() to an operator's group */
-	struct name_set rule_names;
 	/* flow log rows that are reported only by a host that lacks their vports */
 	size_t nr_unconfirmed;
 };
@@ -84,8 +93,7 @@ static bool is_prefix(const char *text)
 	return prefix_parse(text, &address, &bits) == 0;
 }
 
-/* Returns the text without control characters. It may come from an untrusted host. */
-static const char *on_one_line(struct arena *arena, const char *text)
+const char *on_one_line(struct arena *arena, const char *text)
 {
 	char *copy = arena_strdup(arena, text);
 
@@ -168,10 +176,11 @@ static void take_active_names(struct draft *made)
 	for (size_t i = 0; policy_nth_group(active, i); i++)
 		reserve_name(made, "group", group_name(policy_nth_group(active, i)));
 	for (size_t i = 0; i < active->tiers.nr; i++)
-		if (merge_keeps_tier(plan, i))
+		if (made->graph->only_missing || merge_keeps_tier(plan, i))
 			reserve_name(made, "tier", active->tiers.items[i]->name);
-	for (size_t i = 0; plan->joins_tier && i < active->nr_rules; i++)
-		if (merge_keeps_rule(plan, active->rules[i]))
+	for (size_t i = 0; i < active->nr_rules; i++)
+		if (made->graph->only_missing ||
+		    (plan->joins_tier && merge_keeps_rule(plan, active->rules[i])))
 			reserve_name(made, "rule", active->rules[i]->name);
 }
 
@@ -181,7 +190,7 @@ static const char *new_name(struct draft *made, const char *kind, const char *wa
 	const bool odd = !isalnum((unsigned char)wanted[0]) || strncmp(wanted, "dfw", 3) == 0 ||
 			 strcmp(wanted, "any") == 0 || strcmp(wanted, "any-vport") == 0 ||
 			 is_prefix(wanted);
-	char *base = arena_printf(made->arena, "%s%.54s", odd ? "x-" : "", wanted);
+	char *base = arena_printf(made->arena, "%s%.*s", odd ? "x-" : "", MAX_WANTED_NAME, wanted);
 	const char *name;
 	size_t uses;
 
@@ -387,6 +396,7 @@ struct side_text {
 	struct string_list members;
 	const char *label; /* for the rule's name; NULL unless there is a single member */
 	bool wide;	   /* it has addresses that were not seen */
+	bool inherited;	   /* VMs of later applications will be part of it */
 	bool by_address;   /* the label is made of an address, such as host-192.0.2.1 */
 };
 
@@ -402,15 +412,93 @@ static void add_group_to_side(struct draft *made, struct side_text *text, const 
 	add_to_side(made, text, name, quoted_if_needed(made->arena, name));
 }
 
+/* The vports with a tag, or all vports; and those of their groups that a rule leaves out. */
+struct shared_scope {
+	struct string_entry tag; /* its key is NULL for all vports */
+	LIST_OF(const struct node_group *) excepted;
+};
+
+static size_t count_with_tag(const struct node_group *group, struct string_entry tag)
+{
+	size_t nr = 0;
+
+	list_for_each (member, &group->members)
+		if (!tag.key || streq(string_map_get(&(*member)->end.tags, tag.key), tag.value))
+			nr++;
+	return nr;
+}
+
+/* Finds the exceptions of *scope. Returns false if the side has a vport outside it. */
+static bool fit_scope(struct draft *made, const struct rule_side *side, struct shared_scope *scope)
+{
+	bool *is_in_side = arena_new(made->arena, bool, made->graph->last_id + 1);
+
+	list_for_each (group, &side->groups) {
+		if (count_with_tag(*group, scope->tag) < (*group)->members.nr)
+			return false;
+		is_in_side[(*group)->id] = true;
+	}
+	list_for_each (group, &made->graph->groups)
+		if (!is_in_side[(*group)->id] && count_with_tag(*group, scope->tag))
+			*list_push(made->arena, &scope->excepted) = *group;
+	return true;
+}
+
+/* Whether the side has nearly all groups of the site, or of one tag such as env=prod. */
+static bool find_shared_scope(struct draft *made, const struct rule_side *side,
+			      struct shared_scope *best)
+{
+	if (side->groups.nr < MIN_SHARING_GROUPS)
+		return false;
+	fit_scope(made, side, best);
+	list_for_each (tag, &side->groups.items[0]->members.items[0]->end.tags) {
+		struct shared_scope scope = {.tag = *tag};
+
+		if (string_list_has(&made->graph->keys, tag->key) &&
+		    fit_scope(made, side, &scope) && scope.excepted.nr < best->excepted.nr)
+			*best = scope;
+	}
+	/* The groups of a policy may overlap, so that an exception would take out too much. */
+	if (made->graph->grouping == GROUP_BY_POLICY)
+		return best->excepted.nr == 0;
+	return best->excepted.nr * SHARING_PER_EXCEPTED <= side->groups.nr;
+}
+
+/* Adds the scope, which has the same vports as the side's groups, and also future ones. */
+static void add_scope_to_side(struct draft *made, struct side_text *text,
+			      struct shared_scope *scope, const char *wanted)
+{
+	struct string_list members = {};
+
+	text->inherited = true;
+	if (scope->tag.key)
+		*list_push(made->arena, &members) =
+			tags_selector(made->arena, &(struct string_map){&scope->tag, .nr = 1});
+	else
+		*list_push(made->arena, &members) = vport_selector(made->arena, "*");
+	list_for_each (group, &scope->excepted)
+		add_text(made, &members, "not %s",
+			 quoted_if_needed(made->arena, name_of_group(made, *group)));
+	if (scope->tag.key || scope->excepted.nr)
+		add_group_to_side(made, text, define_group(made, wanted, &members));
+	else
+		add_to_side(made, text, NULL, "any-vport");
+	text->label = NULL;
+}
+
 /* Returns the text for a rule's source or destination that consists of vports. A long list is
  * replaced by a new group, whose name is based on `wanted`. */
 static struct side_text inside_text(struct draft *made, const struct rule_side *side,
 				    const char *wanted)
 {
 	struct side_text text = {}, named = {};
+	struct shared_scope scope = {};
 
-	list_for_each (group, &side->groups)
-		add_group_to_side(made, &text, name_of_group(made, *group));
+	if (find_shared_scope(made, side, &scope))
+		add_scope_to_side(made, &text, &scope, wanted);
+	else
+		list_for_each (group, &side->groups)
+			add_group_to_side(made, &text, name_of_group(made, *group));
 	/* Wrap each single vport in a group. In a tier with `applied-to`, a bare `vport` selector
 	 * would match only that tier's vports. */
 	list_for_each (vport, &side->nodes) {
@@ -422,8 +510,7 @@ static struct side_text inside_text(struct draft *made, const struct rule_side *
 	}
 	if (text.members.nr <= MAX_INLINE)
 		return text;
-	if (side->groups.nr == made->graph->groups.nr)
-		wanted = "all-groups";
+	named.inherited = text.inherited;
 	add_group_to_side(made, &named, define_group(made, wanted, &text.members));
 	named.label = NULL;
 	return named;
@@ -539,9 +626,9 @@ static struct side_text text_of_side(struct draft *made, const struct rule_side 
 
 static const char *direction_of(const struct derived_rule *rule)
 {
-	if (!rule->from.inside)
+	if (!rule->from.inside || rule->forwarding == FORWARDS_IN)
 		return " in";
-	if (!rule->to.inside)
+	if (!rule->to.inside || rule->forwarding == FORWARDS_OUT)
 		return " out";
 	return "";
 }
@@ -646,6 +733,70 @@ static const char *with_multicast(struct arena *arena, const struct derived_rule
 	return strings_joined(arena, &destinations.names, ", ");
 }
 
+static void explain_unseen_ways(struct draft *made, const struct derived_rule *rule,
+				struct string_list *warnings)
+{
+	struct name_set titles = {};
+
+	list_for_each (edge, &rule->edges)
+		if ((*edge)->two_way)
+			set_add(made->arena, &titles, (*edge)->two_way->title);
+	if (titles.names.nr)
+		add_text(made, warnings, "both directions are needed for %s",
+			 strings_joined(made->arena, &titles.names, ", "));
+}
+
+/* Whether the rule is for a protocol between equals, within one group. */
+static bool is_among_equals(const struct derived_rule *rule, const char *from, const char *to)
+{
+	list_for_each (edge, &rule->edges)
+		if ((*edge)->two_way)
+			return from && streq(from, to);
+	return false;
+}
+
+/* The operator chooses a missing rule by its name, which must therefore tell what it allows. */
+static const char *missing_rule_name(struct arena *arena, const char *from, const char *to,
+				     const char *service)
+{
+	char *name = arena_printf(arena, "%s-to-%s-%s", string_or(from, "clients"),
+				  string_or(to, "servers"), service);
+	const size_t length = strlen(name);
+
+	for (char *at = name; (at = strchr(at, ' '));)
+		*at = '-';
+	if (length <= MAX_WANTED_NAME)
+		return name;
+	return arena_printf(arena, "%.*s-%08x", MAX_WANTED_NAME - 9, name,
+			    (uint32_t)hash_bytes(0, name, length));
+}
+
+static const char *name_for_rule(struct draft *made, const struct derived_rule *rule,
+				 const char *from, const char *to, const char *service)
+{
+	struct arena *arena = made->arena;
+	const char *name;
+
+	if (rule->forwarding == FORWARDS_IN)
+		to = arena_printf(arena, "behind-%s", string_or(to, "routers"));
+	else if (rule->forwarding == FORWARDS_OUT)
+		from = arena_printf(arena, "behind-%s", string_or(from, "routers"));
+	if (made->graph->only_missing) {
+		if (!to && rule->to.addresses.nr == 1)
+			to = rule->to.addresses.items[0];
+		return missing_rule_name(arena, from, to, service);
+	}
+	/* Leave a generated "-clients" group out of the rule's name, to avoid names such as
+	 * web-clients-to-web. */
+	if (from && names_clients(from))
+		from = NULL;
+	if (is_among_equals(rule, from, to))
+		name = arena_printf(arena, "among-%s", to);
+	else
+		name = wanted_rule_name(arena, from, to, service);
+	return telling_name(made, "rule", name, service);
+}
+
 /* Proposes the rule's name, and defines its groups. */
 static struct suggested_rule describe_rule(struct draft *made, const struct derived_rule *rule)
 {
@@ -658,13 +809,8 @@ static struct suggested_rule describe_rule(struct draft *made, const struct deri
 	const char *clients =
 		telling_name(made, "group", arena_printf(arena, "%s-clients", server), service);
 	const struct side_text from = text_of_side(made, &rule->from, clients);
-	/* Leave a generated "-clients" group out of the rule's name, to avoid names such as
-	 * web-clients-to-web. */
-	const char *from_label = from.label && names_clients(from.label) ? NULL : from.label;
 	struct suggested_rule described = {
-		.name = telling_name(made, "rule",
-				     wanted_rule_name(arena, from_label, to.label, service),
-				     service),
+		.name = name_for_rule(made, rule, from.label, to.label, service),
 		.from = strings_joined(arena, &from.members, ", "),
 		.to = with_multicast(arena, rule, &to.members),
 		.pairs = rule->pairs,
@@ -684,9 +830,12 @@ static struct suggested_rule describe_rule(struct draft *made, const struct deri
 			wide = true;
 	described.service = strings_joined(arena, &services, ", ");
 	explain_dynamic_ports(made, rule, &described.warnings);
+	explain_unseen_ways(made, rule, &described.warnings);
+	if (from.inherited || to.inherited)
+		add_text(made, &described.warnings, "later VMs inherit it");
 	if (rule->vague)
 		add_text(made, &described.warnings, "the flow log lacks its peers or ports");
-	if (rule->kind == EDGE_MULTICAST)
+	if (rule->kind == EDGE_MULTICAST && !is_router_protocol(rule->edges.items[0]))
 		add_text(made, &described.warnings, "reaches every VM on the network");
 	if (rule->kind == EDGE_ONE_WAY)
 		add_text(made, &described.warnings, "never answered");
@@ -698,11 +847,170 @@ static struct suggested_rule describe_rule(struct draft *made, const struct deri
 	return described;
 }
 
-/* Writes a rule below its evidence, and adds it to the result. */
-static void write_suggested_rule(struct draft *made, struct string_list *out,
-				 const struct derived_rule *rule, struct suggested_rule described,
-				 const char *direction)
+/* A router may take every address for its own, so that `not` and its group would exclude them all.
+ * Returns the unicast addresses without those of the rule's routers, on any of their NICs. */
+static const char *addresses_behind(struct draft *made, const struct derived_rule *rule)
 {
+	struct node_list routers = rule_side_nodes(made->arena, &rule->to);
+	struct name_set members = {}, vms = {};
+	char text[PREFIX_TEXT_LEN];
+
+	set_add(made->arena, &members, UNICAST_ADDRESSES);
+	list_for_each (router, &routers)
+		if (!(*router)->end.gone)
+			set_add(made->arena, &vms, (*router)->vm_id);
+	list_for_each (nic, &made->graph->vports) {
+		const struct policy_vport *vport = (*nic)->vport;
+
+		if (!set_has(&vms, (*nic)->vm_id))
+			continue;
+		for (size_t i = 0; i < vport->nr_addresses; i++)
+			if (!addr_is_link_local6(&vport->addresses[i]))
+				set_add(made->arena, &members,
+					arena_printf(made->arena, "not %s",
+						     addr_format(&vport->addresses[i], text)));
+		for (size_t i = 0; i < vport->nr_prefixes; i++)
+			if (vport->prefixes[i].bits == DFW_ADDR_BITS)
+				set_add(made->arena, &members,
+					arena_printf(
+						made->arena, "not %s",
+						addr_format(&vport->prefixes[i].address, text)));
+	}
+	return strings_joined(made->arena, &members.names, ", ");
+}
+
+/* Confines the rule to the routers, and keeps it from opening their own ports. */
+static void make_forwarding(struct draft *made, const struct derived_rule *rule,
+			    struct rule_text *text)
+{
+	struct suggested_rule *described = &text->described;
+
+	if (rule->forwarding == FORWARDS_IN) {
+		text->applied_to = described->to;
+		described->to = addresses_behind(made, rule);
+		add_text(made, &described->warnings,
+			 "forwarded; it must exclude each address of the router");
+	} else {
+		text->applied_to = described->from;
+		described->from = ALL_ADDRESSES;
+		add_text(made, &described->warnings, "forwarded");
+	}
+}
+
+/* Returns the groups of the vports that send the multicast of this edge's protocol. */
+static const char *senders_of_protocol(struct draft *made, const struct traffic_edge *like)
+{
+	struct name_set names = {};
+
+	list_for_each (item, &made->graph->edges) {
+		const struct traffic_edge *edge = *item;
+
+		if (edge->kind == EDGE_MULTICAST && edge->service == like->service &&
+		    edge->from->group)
+			set_add(made->arena, &names,
+				quoted_if_needed(made->arena,
+						 name_of_group(made, edge->from->group)));
+	}
+	if (!names.names.nr)
+		return NULL;
+	return strings_joined(made->arena, &names.names, ", ");
+}
+
+/* A client may get a public address before dfw knows it as that of a vport. */
+static bool serves_public_addresses(const struct draft *made, const struct derived_rule *rule)
+{
+	list_for_each (edge, &rule->edges)
+		if (is_public_address((*edge)->row->path.from.name) ||
+		    is_public_address((*edge)->row->path.to.name))
+			return true;
+	list_for_each (node, &made->graph->vports) {
+		const struct policy_vport *vport = (*node)->vport;
+
+		for (size_t i = 0; vport && i < vport->nr_addresses; i++)
+			if (addr_is_v4(&vport->addresses[i]) &&
+			    address_is_internet(&vport->addresses[i]))
+				return true;
+	}
+	return false;
+}
+
+/* A DHCP client has no address yet, so no group can name it. Its profile allows its own end. */
+static void add_dhcp_texts(struct draft *made, const struct derived_rule *rule,
+			   struct rule_text requests, struct rule_texts *texts)
+{
+	const char *clients = "any";
+	struct rule_text replies = requests;
+
+	if (!serves_public_addresses(made, rule))
+		clients = "any, not " POLICY_INTERNET;
+	requests.direction = " in";
+	requests.applied_to = requests.described.to;
+	requests.described.name = "dhcp-requests";
+	requests.described.from = clients;
+	if (string_list_has(&rule->services, "dhcp"))
+		requests.described.to =
+			arena_printf(made->arena, "%s, 255.255.255.255", requests.described.to);
+	if (string_list_has(&rule->services, "dhcp6"))
+		requests.described.to =
+			arena_printf(made->arena, "%s, ff02::1:2", requests.described.to);
+	*list_push(made->arena, texts) = requests;
+
+	replies.direction = " out";
+	replies.described.name = "dhcp-replies";
+	replies.described.to = clients;
+	*list_push(made->arena, texts) = replies;
+}
+
+/* Adds the rules in the policy language that a derived one takes, with names that may clash. */
+static void add_rule_texts(struct draft *made, const struct derived_rule *rule,
+			   struct rule_texts *texts)
+{
+	struct rule_text text = {
+		.derived = rule,
+		.described = describe_rule(made, rule),
+		.direction = direction_of(rule),
+	};
+
+	list_for_each (edge, &rule->edges)
+		if (!(*edge)->original)
+			text.described.flows += MIN((*edge)->row->flows, MAX_FLOWS_OF_ROW);
+	if (rule->kind == EDGE_DHCP) {
+		add_dhcp_texts(made, rule, text, texts);
+		return;
+	}
+	if (rule->forwarding)
+		make_forwarding(made, rule, &text);
+	else if (is_router_protocol(rule->edges.items[0]))
+		text.applied_to = senders_of_protocol(made, rule->edges.items[0]);
+	*list_push(made->arena, texts) = text;
+}
+
+const char *rule_text_line(struct arena *arena, const struct rule_text *text)
+{
+	const struct suggested_rule *rule = &text->described;
+	const char *line = arena_printf(
+		arena, "%s: allow%s from %s to %s service %s%s",
+		quoted_if_needed(arena, rule->name), text->direction, rule->from, rule->to,
+		rule->service, text->derived->private_addresses ? " private-addresses" : "");
+
+	if (!text->applied_to)
+		return line;
+	return arena_printf(arena, "%s applied-to %s", line, text->applied_to);
+}
+
+bool patterns_match(const struct string_list *patterns, const char *name)
+{
+	list_for_each (pattern, patterns)
+		if (fnmatch(*pattern, name, 0) == 0)
+			return true;
+	return false;
+}
+
+/* Writes a rule below its evidence, and adds it to the result. */
+static void write_suggested_rule(struct draft *made, struct string_list *out, struct rule_text text)
+{
+	const struct derived_rule *rule = text.derived;
+	struct suggested_rule described = text.described;
 	int64_t first = UINT32_MAX, last = 0;
 	char first_text[32], last_text[32];
 	const char *shadowed;
@@ -713,12 +1021,10 @@ static void write_suggested_rule(struct draft *made, struct string_list *out,
 	if (shadowed)
 		*list_push(made->arena, &described.warnings) = shadowed;
 	described.enabled = (rule->recommended && !shadowed) ||
-			    string_list_has(&made->arguments->enable, described.name);
-	if (string_list_has(&made->arguments->disable, described.name))
+			    patterns_match(&made->arguments->enable, described.name);
+	if (patterns_match(&made->arguments->disable, described.name))
 		described.enabled = false;
 	list_for_each (edge, &rule->edges) {
-		if (!(*edge)->original)
-			described.flows += MIN((*edge)->row->flows, MAX_FLOWS_OF_ROW);
 		first = MIN(first, (*edge)->row->first);
 		last = MAX(last, (*edge)->row->last);
 	}
@@ -727,7 +1033,6 @@ static void write_suggested_rule(struct draft *made, struct string_list *out,
 	if (described.enabled && rule->kind == EDGE_ANSWERED)
 		made->result->flows += described.flows;
 	*list_push(made->arena, &made->result->rules) = described;
-	set_add(made->arena, &made->rule_names, described.name);
 
 	add_text(made, out, "\t# %llu flow%s, ", (unsigned long long)described.flows,
 		 described.flows == 1 ? "" : "s");
@@ -738,30 +1043,12 @@ static void write_suggested_rule(struct draft *made, struct string_list *out,
 		 time_text(last, last_text));
 	list_for_each (warning, &described.warnings)
 		add_text(made, out, "; %s", *warning);
-	add_text(made, out, "\n\t%s%s: allow%s from %s to %s service %s",
-		 described.enabled ? "" : "# ", quoted_if_needed(made->arena, described.name),
-		 direction, described.from, described.to, described.service);
-	if (rule->private_addresses)
-		add_text(made, out, " private-addresses");
-	add_text(made, out, "%s\n", made->plan->joins_tier ? made->selection : "");
-}
 
-/* A DHCP client has no address yet, so no group can name it. Its profile allows its own end. */
-static void write_dhcp_rules(struct draft *made, struct string_list *out,
-			     const struct derived_rule *rule)
-{
-	struct suggested_rule requests = describe_rule(made, rule), replies = requests;
-
-	requests.name = "dhcp-requests";
-	requests.from = "any";
-	if (string_list_has(&rule->services, "dhcp"))
-		requests.to = arena_printf(made->arena, "%s, 255.255.255.255", requests.to);
-	if (string_list_has(&rule->services, "dhcp6"))
-		requests.to = arena_printf(made->arena, "%s, ff02::1:2", requests.to);
-	write_suggested_rule(made, out, rule, requests, " in");
-	replies.name = "dhcp-replies";
-	replies.to = "any";
-	write_suggested_rule(made, out, rule, replies, " out");
+	text.described = described;
+	add_text(made, out, "\n\t%s%s", described.enabled ? "" : "# ",
+		 rule_text_line(made->arena, &text));
+	add_text(made, out, "%s\n",
+		 made->plan->joins_tier && !text.applied_to ? made->selection : "");
 }
 
 /* Writes the rule that allows all ports within each application: as a comment, unless it was asked
@@ -788,6 +1075,7 @@ static void write_ring_fence(struct draft *made, struct string_list *out)
 static const char *tier_text(struct draft *made)
 {
 	const bool new_tier = !made->plan->joins_tier;
+	struct rule_texts texts = {};
 	struct string_list out = {};
 
 	if (new_tier) {
@@ -797,11 +1085,9 @@ static const char *tier_text(struct draft *made)
 		made->tier = made->active->tiers.items[made->plan->nr_tiers_before - 1]->name;
 	}
 	list_for_each (rule, &made->graph->rules)
-		if (rule->kind == EDGE_DHCP)
-			write_dhcp_rules(made, &out, rule);
-		else
-			write_suggested_rule(made, &out, rule, describe_rule(made, rule),
-					     direction_of(rule));
+		add_rule_texts(made, rule, &texts);
+	list_for_each (text, &texts)
+		write_suggested_rule(made, &out, *text);
 	write_ring_fence(made, &out);
 	if (!made->plan->all_vports || made->plan->open_end)
 		add_text(made, &out,
@@ -1073,16 +1359,6 @@ void write_vport_groups(const struct segmentation *graph, struct policy_suggesti
 	}
 }
 
-/* Fails unless each name is that of a suggested rule. Otherwise a typo could silently leave a rule
- * enabled that the user meant to disable. */
-static int check_rule_names(const struct draft *made, const struct string_list *names)
-{
-	list_for_each (name, names)
-		if (!set_has(&made->rule_names, *name))
-			return fail(-EINVAL, "no suggested rule has the name \"%s\"", *name);
-	return 0;
-}
-
 int write_suggestion(const struct segmentation *graph, const struct merge_plan *plan,
 		     const struct suggest_arguments *arguments, struct policy_suggestion *result)
 {
@@ -1111,9 +1387,6 @@ int write_suggestion(const struct segmentation *graph, const struct merge_plan *
 	take_active_groups(&made);
 	list_probes(&made);
 	tier = tier_text(&made);
-	if (check_rule_names(&made, &arguments->disable) < 0 ||
-	    check_rule_names(&made, &arguments->enable) < 0)
-		return -EINVAL;
 	list_odd_vports(&made);
 	if (made.nr_unconfirmed)
 		add_text(&made, &result->coverage.notes,
@@ -1136,4 +1409,37 @@ int write_suggestion(const struct segmentation *graph, const struct merge_plan *
 	result->bundle = merged.bundle;
 	result->text = merged.text;
 	return r;
+}
+
+struct missing_texts describe_missing_rules(const struct segmentation *graph,
+					    const struct merge_plan *plan, const bool *is_wanted,
+					    struct policy_suggestion *result)
+{
+	struct arena *arena = graph->arena;
+	struct draft made = {
+		.arena = arena,
+		.graph = graph,
+		.plan = plan,
+		.active = plan->draft.policy,
+		.result = result,
+		.names_by_id = arena_new(arena, const char *, graph->last_id + 1),
+	};
+	struct missing_texts texts = {};
+
+	result->sum_by = grouping_text(graph);
+	result->keys = graph->all_keys;
+	take_active_names(&made);
+	take_active_groups(&made);
+	list_probes(&made);
+	texts.tier = new_name(&made, "tier", "added");
+	for (size_t i = 0; i < graph->rules.nr; i++)
+		if (!is_wanted || is_wanted[i])
+			add_rule_texts(&made, &graph->rules.items[i], &texts.rules);
+	list_for_each (text, &texts.rules)
+		text->described.name = new_name(&made, "rule", text->described.name);
+	list_odd_vports(&made);
+	list_for_each (line, &made.last_groups)
+		*list_push(arena, &made.groups) = *line;
+	texts.groups = strings_joined(arena, &made.groups, "");
+	return texts;
 }

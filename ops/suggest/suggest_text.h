@@ -14,6 +14,37 @@ const char *tags_selector(struct arena *arena, const struct string_map *tags);
 const char *vport_selector(struct arena *arena, const char *name);
 /* Returns the name, in quotes if it is a keyword or has special characters. */
 const char *quoted_if_needed(struct arena *arena, const char *name);
+/* Returns the text without control characters. It may come from an untrusted host. */
+const char *on_one_line(struct arena *arena, const char *text);
+/* Whether one of the shell's patterns matches the name. */
+bool patterns_match(const struct string_list *patterns, const char *name);
+
+/* A rule in the policy language. A derived rule for DHCP takes two. */
+struct rule_text {
+	const struct derived_rule *derived;
+	struct suggested_rule described;
+	const char *direction;	/* " in", " out" or "" */
+	const char *applied_to; /* its members, or NULL */
+};
+
+struct rule_texts {
+	LIST_OF(struct rule_text);
+};
+
+/* Returns the rule with its name, without a newline. */
+const char *rule_text_line(struct arena *arena, const struct rule_text *text);
+
+struct missing_texts {
+	struct rule_texts rules;
+	const char *groups; /* the lines that define their new groups */
+	const char *tier;   /* a name for a new tier */
+};
+
+/* Describes the graph's rules for which `is_wanted` is true, or all if that is NULL. Fills in what
+ * *result says about the groups, the scanners and the tags. */
+struct missing_texts describe_missing_rules(const struct segmentation *graph,
+					    const struct merge_plan *plan, const bool *is_wanted,
+					    struct policy_suggestion *result);
 
 /* Fills in *result from graph->arena, with the graph's rules merged into the plan's policy. The
  * caller sets result->coverage first. Returns 0, or -EINVAL by fail(). */

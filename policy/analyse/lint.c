@@ -62,7 +62,10 @@ struct rule_record {
 	const struct dfw_rule_info *hidden_by; /* a single rule that hides all of it */
 	const struct dfw_rule_info *conflict;
 	const struct dfw_rule_info *bypass; /* it allows what this rule is meant to inspect */
-	bool only_to_vports;		    /* its `to` names no address */
+	/* for a rule that closes some vports: a later rule for all vports that would allow some of
+	 * their traffic */
+	const struct dfw_rule_info *hides;
+	bool only_to_vports; /* its `to` names no address */
 	/* a vport on which the rule's host names cannot work, since it has no trusted resolver */
 	const char *lacks_resolver;
 };
@@ -595,6 +598,46 @@ static void find_bypass(struct seeker *seeker, uint32_t rule)
 	}
 }
 
+static bool closes_some_vports(const struct rule *rule)
+{
+	return rule_denies(rule) && rule_acts_as_default(rule) &&
+	       (rule->applied_to.nr || rule->tier->applied_to.nr);
+}
+
+/* Whether the rule allows particular services, and is not confined to some vports. */
+static bool is_shared_rule(const struct rule_record *record)
+{
+	const struct rule *rule = record->rule;
+
+	return record->used && rule->action == DFW_ACTION_ALLOW && rule->services.nr &&
+	       !rule->applied_to.nr && !rule->tier->applied_to.nr;
+}
+
+/* Whether one of the rules before `end` matches all that `rule` does. */
+static bool is_covered_before(struct seeker *seeker, uint32_t end, uint32_t rule)
+{
+	for (uint32_t before = 0; before < end; before++) {
+		const struct meeting meeting = meet_on_levels(seeker, before, rule, BOX_LEVELS);
+
+		if (!seeker_spend(seeker, 8) || (meeting.meet && !meeting.second_more))
+			return true;
+	}
+	return false;
+}
+
+/* Looks for a shared rule that these vports lose to the rule that closes them. */
+static void find_hidden_rule(struct seeker *seeker, uint32_t closing)
+{
+	struct rule_record *record = seeker->records[closing];
+
+	seeker->left = seeker->linter->work / RULE_SHARE;
+	for (uint32_t later = closing + 1; later + 1 < seeker->boxes->end[0] && !record->hides;
+	     later++)
+		if (is_shared_rule(seeker->records[later]) && box_matches(seeker->boxes, later) &&
+		    !is_covered_before(seeker, closing, later))
+			record->hides = boxes_rule(seeker->boxes, later);
+}
+
 /* Finds out whether one rule is used, or needed, unless another rule set has shown that already. */
 static void ask_rule(struct seeker *seeker, uint32_t rule)
 {
@@ -645,6 +688,9 @@ static void ask_rules(struct seeker *seeker, enum dfw_direction direction)
 		seeker->left = seeker->linter->work / RULE_SHARE;
 		if (seeker->query == QUERY_NEEDED && !record->hidden_by && !record->conflict)
 			look_back(seeker, rule);
+		if (seeker->query == QUERY_NEEDED && !seeker->is_foreign &&
+		    closes_some_vports(record->rule))
+			find_hidden_rule(seeker, rule);
 	}
 }
 
@@ -1021,6 +1067,12 @@ static void tell_linted_rule(struct linter *linter, const struct rule_record *re
 			"%s lets this traffic reach a VM uninspected, at an address that its vport "
 			"does not list: follow this rule by one that drops the same traffic",
 			record->bypass->name);
+	if (record->hides)
+		add_finding(
+			linter, LINT_CONFLICT, place, name,
+			"it hides the shared rule %s from its vports: move that rule before it, "
+			"or deny its traffic by a rule of its own",
+			record->hides->name);
 	/* The default of some vports is no more redundant or wide than that of the policy. */
 	if (rule_acts_as_default(rule) && (rule->applied_to.nr || rule->tier->applied_to.nr)) {
 		tell_evasion(linter, record, place, name);

@@ -19,7 +19,9 @@ enum lint_kind {
 	LINT_NEVER,	/* no packet matches the rule */
 	LINT_SHADOWED,	/* earlier rules decide all its packets */
 	LINT_REDUNDANT, /* later rules would decide the same without it */
-	LINT_CONFLICT,	/* it overlaps a rule of another action; neither contains the other */
+	/* it overlaps a rule of another action, and neither contains the other; or it closes some
+	 * vports before a rule for all */
+	LINT_CONFLICT,
 	/* it admits any address to any service, or external addresses through `not` */
 	LINT_WIDE,
 	LINT_EMPTY,	 /* a group without members */

@@ -301,21 +301,85 @@ const struct dynamic_service dynamic_services[] = {
 	{"TFTP", "tftp", {69}, .protocol = IPPROTO_UDP}, /* RFC 1350 4 */
 	{"SIP", "sip", {5060}, .protocol = IPPROTO_UDP}, /* RFC 3264 5.1 */
 	/* Microsoft KB 179442 and KB 832017 */
-	{"Windows RPC", "msrpc-dynamic", {135}, IPPROTO_TCP, 49152, 65535, false},
+	{"Windows RPC", "msrpc-dynamic", {135}, IPPROTO_TCP, 49152, 65535, .clustered = false},
 	/* Microsoft, "SQL Server Browser service": named instances */
-	{"SQL Server", "tcp 49152-65535", {1434}, IPPROTO_TCP, 49152, 65535, false},
+	{"SQL Server", "tcp 49152-65535", {1434}, IPPROTO_TCP, 49152, 65535, .clustered = false},
 	/* Ceph, "Network Configuration Reference": ms_bind_port_min and ms_bind_port_max */
-	{"Ceph", "ceph-osd", {3300, 6789, 6800}, IPPROTO_TCP, 6800, 7568, true},
+	{"Ceph", "ceph-osd", {3300, 6789, 6800}, IPPROTO_TCP, 6800, 7568, .clustered = true},
 	/* GlusterFS, extras/firewalld/glusterfs.xml */
-	{"GlusterFS", "tcp 49152-60999", {24007}, IPPROTO_TCP, 49152, 60999, false},
+	{"GlusterFS", "tcp 49152-60999", {24007}, IPPROTO_TCP, 49152, 60999, .clustered = false},
 	/* rpc.mountd(8), rpc.statd(8): an ephemeral port, of Linux or of RFC 6335 6 */
-	{"NFSv3 and ONC RPC", "tcp 32768-65535", {111}, IPPROTO_TCP, 32768, 65535, false},
-	{"NFSv3 and ONC RPC", "udp 32768-65535", {111}, IPPROTO_UDP, 32768, 65535, false},
+	{"NFSv3 and ONC RPC",
+	 "tcp 32768-65535",
+	 {111},
+	 IPPROTO_TCP,
+	 32768,
+	 65535,
+	 .clustered = false},
+	{"NFSv3 and ONC RPC",
+	 "udp 32768-65535",
+	 {111},
+	 IPPROTO_UDP,
+	 32768,
+	 65535,
+	 .clustered = false},
+	/* RFC 7530 10.2; Linux's callback_tcpport is ephemeral unless it is set */
+	{"NFSv4.0 callbacks",
+	 "tcp 32768-65535",
+	 {2049},
+	 IPPROTO_TCP,
+	 32768,
+	 65535,
+	 .calls_back = true},
 	/* Erlang, kernel(7): an ephemeral port, unless inet_dist_listen_min is set */
-	{"Erlang", "tcp 32768-65535", {4369}, IPPROTO_TCP, 32768, 65535, false},
+	{"Erlang", "tcp 32768-65535", {4369}, IPPROTO_TCP, 32768, 65535, .clustered = false},
 	/* libvirt, qemu.conf: migration_port_min and migration_port_max */
-	{"libvirt", "qemu-migration", {16509, 16514}, IPPROTO_TCP, 49152, 49215, false},
-	{"Mosh", "mosh", {22}, IPPROTO_UDP, 60000, 61000, false}, /* mosh(1) */
+	{"libvirt",
+	 "qemu-migration",
+	 {16509, 16514},
+	 IPPROTO_TCP,
+	 49152,
+	 49215,
+	 .clustered = false},
+	{"Mosh", "mosh", {22}, IPPROTO_UDP, 60000, 61000, .clustered = false}, /* mosh(1) */
+	{},
+};
+
+const struct two_way_service two_way_services[] = {
+	/* sm-notify(8) tells the clients of a reboot, and lockd grants a lock that was awaited. */
+	{"NFSv3's locks", "tcp", 2049, 2049, .beside = 111,
+	 .needs = {{"rpcbind", "udp", 111},
+		   {"tcp 32768-65535", "tcp", 32768},
+		   {"udp 32768-65535", "udp", 32768}}},
+	{"NFSv3's locks", "udp", 2049, 2049, .beside = 111,
+	 .needs = {{"rpcbind", "udp", 111},
+		   {"tcp 32768-65535", "tcp", 32768},
+		   {"udp 32768-65535", "udp", 32768}}},
+	/* RabbitMQ, "Networking": a node asks epmd for its peer's port. */
+	{"RabbitMQ", "tcp", 25672, 25672,
+	 .needs = {{"epmd", "tcp", 4369}, {"tcp 25672", "tcp", 25672}}},
+	{"BGP", "tcp", 179, .high = 179},
+	{"LDP", "tcp", 646, .high = 646},
+	{"etcd", "tcp", 2380, .high = 2380},
+	{"ZooKeeper", "tcp", 2888, 2888,
+	 .needs = {{"tcp 2888", "tcp", 2888}, {"tcp 3888", "tcp", 3888}}},
+	{"Galera", "tcp", 4567, .high = 4567},
+	{"DRBD", "tcp", 7788, .high = 7799},
+	{"Docker Swarm", "tcp", 7946, .high = 7946},
+	{"Elasticsearch", "tcp", 9300, .high = 9300},
+	{"Redis Cluster", "tcp", 16379, .high = 16379},
+	{"IKE", "udp", 500, .high = 500},
+	{"IKE", "udp", 4500, .high = 4500},
+	{"BFD", "udp", 3784, .high = 3785},
+	{"BFD", "udp", 4784, .high = 4784},
+	{"VXLAN", "udp", 4789, .high = 4789},
+	{"Corosync", "udp", 5404, .high = 5412},
+	{"Geneve", "udp", 6081, .high = 6081},
+	{"WireGuard", "udp", 51820, .high = 51820},
+	{"ESP", .protocol = "esp"},
+	{"GRE", .protocol = "gre"},
+	{"IP in IP", .protocol = "ipip"},
+	{"VRRP", .protocol = "vrrp"},
 	{},
 };
 
@@ -369,4 +433,19 @@ bool service_is_built_in(const char *name)
 		if (streq(built_in_services[i].name, name))
 			return true;
 	return false;
+}
+
+bool service_is_two_way(const char *protocol, uint16_t port)
+{
+	for (const struct two_way_service *service = two_way_services; service->title; service++)
+		if (two_way_service_has(service, protocol, port))
+			return true;
+	return false;
+}
+
+bool two_way_service_has(const struct two_way_service *service, const char *protocol, uint16_t port)
+{
+	if (!streq(service->protocol, protocol))
+		return false;
+	return !service->low || (service->low <= port && port <= service->high);
 }

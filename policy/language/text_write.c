@@ -584,10 +584,8 @@ static const struct {
 } l4_parts[] = {{DFW_L4_TCP, 6},    {DFW_L4_UDP, 17},  {DFW_L4_SCTP, 132}, {DFW_L4_ICMP, 1},
 		{DFW_L4_ICMP6, 58}, {DFW_L4_OTHER, 0}, {DFW_L4_VALUES, 0}};
 
-bool policy_rule_serves(const struct policy *policy, uint32_t rule_id,
-			const struct policy_packet *packet)
+bool traffic_has_packet(const struct traffic *traffic, const struct policy_packet *packet)
 {
-	const struct traffic *traffic = policy_rule_by_id(policy, rule_id)->traffic;
 	uint32_t part = 0, base;
 
 	while (l4_parts[part].protocol && l4_parts[part].protocol != packet->protocol)
@@ -602,6 +600,12 @@ bool policy_rule_serves(const struct policy *policy, uint32_t rule_id,
 				      base + packet->icmp_type * 256U + packet->icmp_code);
 	return range_list_has(&traffic->values, base + packet->destination_port) &&
 	       range_list_has(&traffic->sources, DFW_L4_SOURCE_TCP + base + packet->source_port);
+}
+
+bool policy_rule_serves(const struct policy *policy, uint32_t rule_id,
+			const struct policy_packet *packet)
+{
+	return traffic_has_packet(policy_rule_by_id(policy, rule_id)->traffic, packet);
 }
 
 bool policy_rule_example(const struct policy *policy, uint32_t rule_id,

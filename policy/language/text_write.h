@@ -20,4 +20,8 @@ const char *model_operand_text(struct arena *arena, const struct operand *operan
 /* Returns one service, such as "tcp 80, 443". */
 const char *model_item_text(struct arena *arena, const struct service_item *item);
 
+struct policy_packet;
+/* Whether the services have the packet's protocol and ports, or its ICMP type. */
+bool traffic_has_packet(const struct traffic *traffic, const struct policy_packet *packet);
+
 #endif

@@ -192,8 +192,10 @@ int main(int argc, char **argv)
 	TEST("the suggestion allows all that after a failover, but not at the vports' own "
 	     "addresses")
 	{
+		const struct probe advertisement = {"10.77.0.3", "224.0.0.18", VRRP, 0, 3, 0};
+
 		CHECK(applies_suggestion() && floods(broadcast) == 3 && floods(stream) == 3);
-		CHECK(floods((struct probe){"10.77.0.3", "224.0.0.18", VRRP, 0, 3, 0}) == 3);
+		CHECK(floods(advertisement) == 2 && !passes_at(1, advertisement));
 		CHECK(floods((struct probe){"10.77.0.1", "224.0.0.18", VRRP, 0, 1, 0}) == 0);
 		CHECK(passes_at(
 			2, (struct probe){"10.77.0.1", "10.77.0.200", IPPROTO_UDP, 514, 1, 2}));

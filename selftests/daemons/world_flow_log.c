@@ -422,6 +422,9 @@ static void test_harm(void)
 
 		CHECK(enforces_everywhere(
 			"a: allow service tcp 1 schedule \"sun Asia/Tokyo\"\n" OPEN));
+		/* The main thread reads the schedules at each full minute. */
+		if (time(NULL) % 60 > 50)
+			passes_seconds(12);
 		before = zone_changes;
 		CHECK(before && has_rows("--by group --port 1", "") && zone_changes == before);
 	}

@@ -289,7 +289,8 @@ static void test_old_connections(void)
 		CHECK(enforces("allow out service nfs\ndefault out allow\n"));
 		CHECK(shows("-j vport readiness vm1", "{'applications':[{'flows':1,'past':1}]}"));
 		CHECK(enforces("allow out service nfs, glusterfs\n"));
-		CHECK(shows("-j vport readiness vm1", "{'applications':[{'state':'ready'}]}"));
+		CHECK(shows("-j vport readiness vm1",
+			    "{'applications':[{'state':'start unseen'}]}"));
 	}
 	TEST("an adopted application is not seen to start until it renews its old connections")
 	{
@@ -297,7 +298,7 @@ static void test_old_connections(void)
 		CHECK(shows("vport readiness vm1", "Never seen to start: "));
 		CHECK(shakes_hands(1, false, &own, false, 2049));
 		CHECK(soon_shows("-j vport readiness vm1",
-				 "{'applications':[{'start_seen':true}]}"));
+				 "{'applications':[{'start_seen':true,'state':'ready'}]}"));
 	}
 	TEST("a VM that has had its vport from its first frame is seen to start")
 	{

@@ -311,8 +311,8 @@ static bool verdicts_are_right(const json_t *active, const json_t *bundle, const
  * the text in POLICY_FILE. */
 static bool suggests_safely(const char *only)
 {
-	_cleanup_free_ char *command =
-		host_text("-j policy suggest --by tag:app %s%s", only ? "--only " : "", only ?: "");
+	_cleanup_free_ char *command = host_text("-j policy suggest --by tag:app %s%s",
+						 only ? "--anew --only " : "", only ?: "");
 	_cleanup_json_ json_t *active = NULL, *result = NULL, *single = NULL;
 	_cleanup_arena_ struct arena scratch = {};
 	struct policy_generation base;
@@ -462,6 +462,19 @@ static bool sends_protocol(int vm, struct side to, uint8_t protocol)
 	return frame_passes(vm, false, &frame) && frame_passes(3 - vm, true, &frame);
 }
 
+/* Whether each of lint's findings, if there is any, has these words. */
+static bool finds_only(const char *words)
+{
+	_cleanup_json_ json_t *result = does("-j policy lint") ? json_within(printed) : NULL;
+	const json_t *finding;
+	size_t i;
+
+	json_array_foreach (json_object_get(result, "findings"), i, finding)
+		if (!strstr(json_text(finding, "text"), words))
+			return or_show(false, "policy lint");
+	return result != NULL;
+}
+
 static void test_lint(void)
 {
 	static const char *const policies[] = {
@@ -484,7 +497,10 @@ static void test_lint(void)
 			CHECK(enforces(policies[i]));
 			for (size_t k = 0; k < ARRAY_SIZE(options); k++) {
 				CHECK(applies_suggestion(options[k]));
-				CHECK(does("policy lint --exit-code"));
+				if (strstr(policies[i], "dns:") && options[k][0])
+					CHECK(finds_only("hides the shared rule default/dns"));
+				else
+					CHECK(does("policy lint --exit-code"));
 			}
 		}
 		CHECK(shows("policy show", "to 224.0.0.5, 224.0.0.6 service"));
@@ -497,8 +513,8 @@ static void test_lint(void)
 		CHECK(!admits(3, 2, 808));
 		CHECK(does("vport set vm2 --mode monitor"));
 		CHECK(records(&(struct connection){3, 2, 808}));
-		CHECK(does("vport set vm2 --mode enforce"));
 		CHECK(applies_suggestion("--only ehr --trust vm3"));
+		CHECK(does("vport set vm2 --mode enforce"));
 		CHECK(admits(3, 2, 808));
 		CHECK(!admits(3, 2, 809));
 	}
@@ -547,7 +563,7 @@ int main(int argc, char **argv)
 	}
 	TEST("a filter limits the vports that get rules")
 	{
-		CHECK(shows("-j policy suggest --addr 10.77.0.3",
+		CHECK(shows("-j policy suggest --anew --addr 10.77.0.3",
 			    "{'vports':1,'rules':[{'service':'ssh'}]}"));
 		CHECK(fails("policy suggest --only db --tag env=staging", 2, "selection"));
 		CHECK(applies_suggestion("--only web --tag env=staging") && reaches(2, 3, 22) &&

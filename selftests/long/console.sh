@@ -198,7 +198,7 @@ no_mouse() {
 it "the keyboard alone goes from a drop to a draft, and through the editor" no_mouse
 allows() {
     view "drops?from=web1&to=db1" && press postgres td && shows web1 .hop &&
-        shows 'allow from web to db service tcp 5432' .remedy && picture drop &&
+        shows 'allow from web to db service postgresql' .remedy && picture drop &&
         press "Add it to a draft" && shows "newly allowed" && press Apply "button.primary" &&
         shows "on 3 hosts" && press Confirm && holds "!the('[role=timer]')" &&
         queries "$WEB1" && queries "$WEB2"
@@ -413,9 +413,10 @@ untiered() {
 }
 it "a suggestion for one card fits into a policy without tiers" untiered
 keeps_filter() {
-    view "map?filter=web1" && press "Select all" && press "Suggest rules" &&
+    apply_on a --wait 60 <<<'default allow' &&
+        view "map?filter=web1" && press "Select all" && press "Suggest rules" &&
         shows "Suggestion for 1 VM" .suggestion && drafted '/applied-to vport "web1" {/' &&
-        press "Discard the draft"
+        press "Discard the draft" && apply_on a --wait 60 <"$TMP/strict"
 }
 it "a suggestion keeps to the map's filter" keeps_filter
 keeps_denial() {

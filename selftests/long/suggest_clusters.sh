@@ -128,7 +128,7 @@ must "$CLUSTER runs without dfw" runs
 must "dfwd starts" dfwd_start
 must "the cluster is adopted in monitor mode" is_adopted
 must "the suggestion names the whole service, and passes lint" is_suggested
-it "it is ready, but was never seen to start" reports '.state == "ready" and .start_seen == false'
+it "it would lose nothing, but was never seen to start" reports '.state == "start unseen"'
 must "enforcing ends none of its connections" is_enforced
 must "a member reboots, and catches up" rejoins
 it "readiness has now seen a start" has_started

@@ -427,6 +427,15 @@ static bool passes(const struct compiled *compiled, const struct call *call)
 	return passes_at(compiled, call, DFW_OUT) && passes_at(compiled, call, DFW_IN);
 }
 
+/* NFSv3's locks need RPC's ports in both directions, with TCP and UDP. */
+static bool is_for_locks(const struct use *use, const struct call *call)
+{
+	if (use->ports[0] != 111 || call->port < use->low)
+		return false;
+	return (has_role(call->from, use->from) && has_role(call->to, use->to)) ||
+	       (has_role(call->from, use->to) && has_role(call->to, use->from));
+}
+
 static bool use_allows(const struct use *use, const struct call *call)
 {
 	bool has_port =
@@ -458,7 +467,7 @@ static void count_triples(const struct site *site, const struct compiled *compil
 
 		call.proto = i < ARRAY_SIZE(tcp) ? "tcp" : "udp";
 		call.port = i < ARRAY_SIZE(tcp) ? tcp[i] : udp[i - ARRAY_SIZE(tcp)];
-		while (use->from && !use_allows(use, &call))
+		while (use->from && !use_allows(use, &call) && !is_for_locks(use, &call))
 			use++;
 		if (use->from)
 			score->allowed++;
@@ -470,7 +479,8 @@ static void count_triples(const struct site *site, const struct compiled *compil
 static struct score score_day(const struct site *site, const struct compiled *compiled,
 			      const struct policy_suggestion *result)
 {
-	size_t nr_rules = site->shape->roles == hospital_roles ? 2 : 0; /* for DHCP */
+	size_t nr_rules =
+		site->shape->roles == hospital_roles ? 3 : 0; /* for DHCP and NFS's locks */
 	struct score score = {};
 
 	list_for_each (call, &site->calls)

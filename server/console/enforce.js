@@ -3,10 +3,17 @@
 import {call, query} from './api.js';
 import {go, h} from './page.js';
 import {action, answer, badge, choice, may, note, select, table, timer, to} from './parts.js';
-import {COUNTDOWNS, activeLosses, pastLosses} from './review.js';
+import {COUNTDOWNS, activeLosses, openDraft, pastLosses} from './review.js';
+import {denyingRules, fetchSuggestion} from './suggestion.js';
 import {RANGES, count, number, rangeMs, some, vmNames} from './words.js';
 
-const STATES = {ready: 'good', check: 'warn', unknown: 'warn', 'not ready': 'bad'};
+const STATES = {
+  ready: 'good',
+  check: 'warn',
+  unknown: 'warn',
+  'start unseen': 'warn',
+  'not ready': 'bad',
+};
 const form = {seconds: '600'};
 
 // Runs an operation for each vport of VMs, also after a failure. Throws with the failures.
@@ -61,18 +68,33 @@ const lossesOf = app =>
   [
     app.flows && count(app.flows, 'active flow'),
     app.past && `${count(app.past, 'row')} of past traffic`,
+    app.denied && `${count(app.denied, 'row')} that the other end denies`,
     app.multicast && `${count(app.multicast, 'row')} of multicast that no VM accepts`,
     app.reasons.length && `packets dropped for ${app.reasons.join(', ')}`,
   ]
     .filter(Boolean)
     .join('; ');
 
+const deniedFlows = (flows, apps) => [
+  h('h2', 'Denied at the other end'),
+  table(flows, {
+    From: flow => flow.from.name,
+    To: flow => flow.to.name,
+    Service: flow => [flow.proto, flow.dport].filter(Boolean).join(' '),
+    Rules: denyingRules,
+  }),
+  may('policy-edit') &&
+    action('', 'Allow or dismiss', () =>
+      openDraft(() => fetchSuggestion({ends: apps.flatMap(app => app.vports), missing: true})),
+    ),
+];
+
 function showReport(report, {enforce, last}) {
   const apps = report.applications;
   const vmsOf = app => vmNames(asVports(app.nics));
   const vports = asVports(apps.flatMap(app => app.nics));
   const loses = apps.some(app => app.state !== 'ready');
-  const unseen = apps.filter(app => !app.start_seen).map(app => app.name);
+  const unseen = apps.filter(app => app.start_matters && !app.start_seen).map(app => app.name);
   const preview = app => action('', 'Preview', () => previewEnforcing(app.vports, last));
   if (!apps.length) return h('p.empty', 'None of the VMs is in monitor mode.');
   return [
@@ -90,6 +112,7 @@ function showReport(report, {enforce, last}) {
         `Never seen to start: ${some(unseen, 20)}. A start may need other ports. ` +
           'Restart one VM of each in monitor mode.',
       ),
+    report.denied && deniedFlows(report.denied, apps),
     h('h2', 'Effect of enforcing'),
     report.drops && [
       note('warn', 'Guards and limits would drop these packets, whatever the rules allow.'),

@@ -25,6 +25,7 @@ import {
   toggle,
 } from './parts.js';
 import {openDraft} from './review.js';
+import {fetchSuggestion} from './suggestion.js';
 import {connections, filterBar, filters, historyTab} from './traffic.js';
 import {bytes, count, duration, port, time, timeRange} from './words.js';
 
@@ -66,21 +67,54 @@ function hop({vport, host, open}, frame) {
   );
 }
 
-// Offers the narrowest rule that allows the packet, in front of the rule that drops it.
-function remedy(frames) {
-  const stop = frames.find(frame => frame.verdict !== 'pass' || frame.would_drop);
-  const rule = stop?.advised_rule;
-  if (!rule) return null;
+const remedySection = (...content) =>
+  h('section.remedy', h('h3', 'This rule would allow it'), ...content);
+
+// An editor owns only its own end, and gets a rule in front of the one that drops the packet there.
+function ownRemedy(stop) {
+  const rule = stop.advised_rule;
   const place = stop.tier ? {tier: stop.tier, before: stop.rule.slice(stop.tier.length + 1)} : {};
-  return h(
-    'section.remedy',
-    h('h3', 'This rule would allow it'),
+  return remedySection(
     h('pre', rule),
     may('rule-add') &&
       action('primary', 'Add it to a draft', () =>
         openDraft(async () => (await call('rule-add', {rule, ...place, dry_run: true})).result),
       ),
   );
+}
+
+// Shows what policy-suggest proposes for the packet's flow, at both of its ends.
+function provenRemedy(question, {rules, proof}) {
+  const line = rule => `allow from ${rule.from} to ${rule.to} service ${rule.service}`;
+  const enabled = rules.filter(rule => rule.enabled);
+  const failures = proof.failures.map(text => note('bad', text));
+  if (!enabled.length) return failures;
+  return remedySection(
+    h('pre', enabled.map(line).join('\n')),
+    enabled.flatMap(rule => rule.warnings).map(warning => [badge(warning, 'warn'), ' ']),
+    proof.holds ? note('good', 'Both ends then allow it, and no assertion breaks.') : failures,
+    may('policy-edit') &&
+      action('primary', 'Add it to a draft', () => openDraft(() => fetchSuggestion(question))),
+  );
+}
+
+function remedy(frames) {
+  const stop = frames.find(frame => frame.verdict !== 'pass' || frame.would_drop);
+  if (!stop?.advised_rule) return null;
+  if (!may('policy-suggest')) return ownRemedy(stop);
+  const {proto, source, destination} = stop;
+  const number = stop.icmp_type ?? (destination.port || null);
+  const flow = {
+    from: source.vport ?? source.address,
+    to: destination.vport ?? destination.address,
+    host_name: destination.names?.[0],
+    service: number == null ? proto : `${proto} ${number}`,
+  };
+  const question = {flows: [flow]};
+  const suggested = query('policy-suggest', question, {live: false});
+  // A router's traffic between two outside machines has no vport at either end.
+  if (suggested.error) return ownRemedy(stop);
+  return answer(suggested, result => provenRemedy(question, result));
 }
 
 export function tracePanel(

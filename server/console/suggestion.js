@@ -2,7 +2,7 @@
 // The controls of a suggested policy: its grouping, its rules, and what got no rule.
 import {act, call, session} from './api.js';
 import {h} from './page.js';
-import {action, badge, select, to} from './parts.js';
+import {action, badge, note, select, to} from './parts.js';
 import {count, number} from './words.js';
 
 const MOST = 500; // rows of a list
@@ -75,8 +75,10 @@ function grouping({question, sum_by: found, keys}, restart) {
   );
 }
 
-function ruleRow(rule, question, revise) {
+function ruleRow(rule, isMissing, question, revise) {
+  const dismiss = without(question.dismiss, rule.name);
   const lists = {
+    dismiss,
     disable: without(question.disable, rule.name),
     enable: without(question.enable, rule.name),
   };
@@ -89,8 +91,36 @@ function ruleRow(rule, question, revise) {
       rule.seen_pairs < rule.pairs ? 'warn' : 'good',
     ),
     rule.warnings.map(warning => [' ', badge(warning, 'warn')]),
+    rule.dismissed && [' ', badge('dismissed')],
+    isMissing &&
+      !rule.enabled &&
+      !rule.dismissed && [
+        ' ',
+        action('', 'Dismiss', () => revise({...question, dismiss: [...dismiss, rule.name]})),
+      ],
   ];
 }
+
+const CAUSES = {
+  denied: 'denied',
+  monitored: 'passed only in monitor mode',
+  unseen: 'not seen yet',
+  given: 'denied',
+};
+
+export const denyingRules = flow =>
+  [flow.sender_rule, flow.receiver_rule].filter(Boolean).join(', ');
+
+const blockedRow = flow => [
+  `${flow.from.name} → ${flow.to.name}: ${[flow.proto, flow.dport].filter(Boolean).join(' ')} `,
+  flow.passes ? badge('will pass', 'good') : badge(CAUSES[flow.cause], 'warn'),
+  h('div.dim', flow.dismissed_by ?? denyingRules(flow)),
+];
+
+const proofNotes = ({holds, failures}) =>
+  holds
+    ? note('good', 'The flows of the ticked rules pass at both ends, and no assertion breaks.')
+    : failures.map(text => note('bad', text));
 
 const probeRow = ({source, targets, ports, answered, example}) => [
   h('b', source),
@@ -102,10 +132,12 @@ const probeRow = ({source, targets, ports, answered, example}) => [
 // revise(question) replaces the draft by another suggestion.
 export function suggestionControls(suggestion, revise) {
   const {question, rules, scanners, unanswered, odd_vports: odd, vms} = suggestion;
+  const blocked = (suggestion.blocked ?? []).filter(flow => !flow.scan);
+  const missing = new Set(blocked.map(flow => flow.rule));
   // Other groups give other rules, so the ticks cannot be carried over.
   const restart = changes => {
     if (question.disable?.length && !confirm('This resets the rules that you unticked.')) return;
-    return revise({...question, disable: [], enable: [], ...changes});
+    return revise({...question, disable: [], enable: [], dismiss: [], ...changes});
   };
   const trust = source => restart({trust: [...(question.trust ?? []), source]});
   const filter = question.tag ?? question.addr ?? question.filter;
@@ -113,6 +145,8 @@ export function suggestionControls(suggestion, revise) {
     'section.suggestion',
     h('h2', `Suggestion for ${count(vms, 'VM')}`, filter && h('span.dim', ` only ${filter}`)),
     grouping(suggestion, restart),
+    blocked.length > 0 && proofNotes(suggestion.proof),
+    section('blocked', count(blocked.length, 'blocked flow'), false, blocked, blockedRow),
     section('scanners', `${count(scanners.length, 'scanner')}: no rule`, true, scanners, row => [
       probeRow(row),
       action('', 'Not a scanner', () => trust(row.source)),
@@ -141,7 +175,7 @@ export function suggestionControls(suggestion, revise) {
       `${rules.filter(rule => rule.enabled).length} of ${count(rules.length, 'rule')} enabled`,
       true,
       rules,
-      rule => ruleRow(rule, question, revise),
+      rule => ruleRow(rule, missing.has(rule.name), question, revise),
     ),
   );
 }

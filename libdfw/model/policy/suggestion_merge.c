@@ -16,8 +16,7 @@ static int explain(const struct policy_draft *draft, int r, const char *what)
 	return fail(r, "%s: %s", what, draft->refusal);
 }
 
-/* Whether an earlier suggestion has ended with this rule. */
-static bool is_suggested_rest(const struct rule *rule)
+bool is_suggested_rest(const struct rule *rule)
 {
 	return (streq(rule->name, "rest") || begins_with(rule->name, "rest-")) &&
 	       rule->action == DFW_ACTION_DROP && rule->log && rule->from.nr &&
@@ -429,19 +428,14 @@ static void insert_suggestion(struct splices *splices, const struct merge_plan *
 	insert_paragraph(splices, end, SYNTAX_RULE, texts->last);
 }
 
-int merge_suggestion(struct arena *arena, const struct merge_plan *plan,
-		     const struct suggested_texts *texts, struct merged_policy *merged)
+int merge_splices(struct arena *arena, const struct merge_plan *plan, struct splices *splices,
+		  struct merged_policy *merged)
 {
-	_cleanup_splices_ struct splices splices = {};
 	_cleanup_draft_ struct policy_draft result = {};
-	struct policy_bundle bundle;
+	const struct policy_bundle bundle = draft_spliced(&plan->draft, splices);
 	const char *followed;
 	int r;
 
-	remove_replaced(&splices, plan);
-	close_defaults(&splices, plan->draft.policy);
-	insert_suggestion(&splices, plan, texts);
-	bundle = draft_spliced(&plan->draft, &splices);
 	followed = draft_changed_followed(&plan->draft, &bundle);
 	if (followed)
 		return fail(-EINVAL, FOLLOWED_NO_EDIT, followed);
@@ -454,4 +448,143 @@ int merge_suggestion(struct arena *arena, const struct merge_plan *plan,
 	else
 		merged->text = flatten(arena, result.policy);
 	return 0;
+}
+
+int merge_suggestion(struct arena *arena, const struct merge_plan *plan,
+		     const struct suggested_texts *texts, struct merged_policy *merged)
+{
+	_cleanup_splices_ struct splices splices = {};
+
+	remove_replaced(&splices, plan);
+	close_defaults(&splices, plan->draft.policy);
+	insert_suggestion(&splices, plan, texts);
+	return merge_splices(arena, plan, &splices, merged);
+}
+
+/* ---- Missing rules --------------------------------------------------------------------------- */
+
+static bool is_operators_tier(const struct tier *tier)
+{
+	return !file_is_followed(tier->place.file) && !tier->has_part && !tier->delegated &&
+	       !streq(tier->name, POLICY_FIRST_TIER);
+}
+
+bool merge_can_precede(const struct rule *denial)
+{
+	if (is_platform_default(denial->tier))
+		return true;
+	return is_operators_tier(denial->tier) && denial->node;
+}
+
+const struct rule *merge_place_of(const struct merge_plan *plan, const struct rule *denial)
+{
+	const struct policy *policy = plan->draft.policy;
+
+	if (!denial || !is_platform_default(denial->tier))
+		return denial;
+	for (size_t i = 0; i < policy->nr_rules; i++)
+		if (streq(policy->rules[i]->place.file, denial->place.file))
+			return policy->rules[i];
+	return denial;
+}
+
+/* Whether a rule at the tier's end sees all packets that no earlier rule has decided. If the policy
+ * uses host names, the tier must be confined, or a DNS rule would name a trusted resolver. */
+static bool takes_last_rules(const struct merge_plan *plan, const struct tier *tier)
+{
+	const struct operand_list *scope = &tier->applied_to;
+
+	if (!is_operators_tier(tier))
+		return false;
+	list_for_each (rule, &tier->rules)
+		if ((*rule)->action == DFW_ACTION_PASS)
+			return false;
+	if (!scope->nr)
+		return !plan->confined;
+	return scope->nr == 1 && scope->items[0].kind == OPERAND_ANY_VPORT &&
+	       !scope->items[0].negated;
+}
+
+/* Inserts rules after all others; or before the platform's defaults, if these have `denial`. */
+static void insert_last_rules(struct splices *splices, const struct merge_plan *plan,
+			      const struct rule *denial, const char *new_tier,
+			      const struct string_list *rules)
+{
+	const struct policy *policy = plan->draft.policy;
+	const size_t nr_tiers = denial ? denial->tier->index : policy->tiers.nr;
+	const struct tier *last = nr_tiers ? policy->tiers.items[nr_tiers - 1] : NULL;
+	struct insertion_point point = end_of_rules(plan->draft.syntax.items[0]);
+	const struct syntax_node *include = NULL;
+	struct arena *arena = &splices->arena;
+
+	if (last && takes_last_rules(plan, last)) {
+		if (!tier_is_implicit(last))
+			point = (struct insertion_point){INSERT_AT_END_OF, last->node};
+		list_for_each (rule, rules)
+			splice_insert(splices, point, SYNTAX_RULE, *rule);
+		return;
+	}
+	if (denial)
+		include = find_include(&plan->draft, denial->tier->place.file);
+	if (include)
+		point = (struct insertion_point){INSERT_BEFORE, include};
+	insert_paragraph(splices, point, SYNTAX_TIER,
+			 arena_printf(arena, "tier %s%s {\n\t%s\n}\n", new_tier,
+				      plan->confined ? " applied-to any-vport" : "",
+				      strings_joined(arena, rules, "\n\t")));
+}
+
+/* Returns the place after the main file's last group, or else its start. */
+static struct insertion_point end_of_groups(const struct syntax_file *file)
+{
+	const struct syntax_nodes *statements = &file->root.children;
+	size_t nr_before = 0;
+
+	for (size_t i = 0; i < statements->nr; i++)
+		if (statements->items[i]->kind == SYNTAX_GROUP)
+			nr_before = i + 1;
+	if (nr_before == statements->nr)
+		return (struct insertion_point){INSERT_AT_END_OF, &file->root};
+	return (struct insertion_point){INSERT_BEFORE, statements->items[nr_before]};
+}
+
+/* Inserts all rules that go before this denial, which may be NULL. */
+static void insert_rules_before(struct splices *splices, const struct merge_plan *plan,
+				const struct policy_additions *additions, const struct rule *denial)
+{
+	const char *tier = additions->tier;
+	struct string_list rules = {};
+
+	list_for_each (rule, &additions->rules)
+		if (rule->denial == denial)
+			*list_push(&splices->arena, &rules) = rule->text;
+	if (!rules.nr)
+		return;
+	if (denial && !is_platform_default(denial->tier)) {
+		list_for_each (rule, &rules)
+			splice_insert(splices,
+				      (struct insertion_point){INSERT_BEFORE, denial->node},
+				      SYNTAX_RULE, *rule);
+		return;
+	}
+	if (denial)
+		tier = arena_printf(&splices->arena, "%s-%.40s", tier, denial->tier->name);
+	insert_last_rules(splices, plan, denial, tier, &rules);
+}
+
+int merge_additions(struct arena *arena, const struct merge_plan *plan,
+		    const struct policy_additions *additions, struct merged_policy *merged)
+{
+	const struct syntax_file *main_file = plan->draft.syntax.items[0];
+	const struct policy *policy = plan->draft.policy;
+	_cleanup_splices_ struct splices splices = {};
+
+	insert_paragraph(&splices, end_of_groups(main_file), SYNTAX_GROUP, additions->groups);
+	for (size_t i = 0; i < policy->nr_rules; i++)
+		if (rule_denies(policy->rules[i]) || is_platform_default(policy->rules[i]->tier))
+			insert_rules_before(&splices, plan, additions, policy->rules[i]);
+	insert_rules_before(&splices, plan, additions, NULL);
+	list_for_each (assertion, &additions->assertions)
+		splice_insert(&splices, end_of_rules(main_file), SYNTAX_ASSERTION, *assertion);
+	return merge_splices(arena, plan, &splices, merged);
 }

@@ -72,4 +72,34 @@ struct merged_policy {
 int merge_suggestion(struct arena *arena, const struct merge_plan *plan,
 		     const struct suggested_texts *texts, struct merged_policy *merged);
 
+/* ---- Missing rules, which change no other rule ----------------------------------------------- */
+
+/* A rule that goes directly before the one that denies its traffic. */
+struct placed_rule {
+	const struct rule *denial; /* of the plan's policy; NULL: a default */
+	const char *text;	   /* one line, without a newline */
+};
+
+struct policy_additions {
+	const char *groups; /* whole lines */
+	LIST_OF(struct placed_rule) rules;
+	struct string_list assertions; /* each one line, without a newline */
+	const char *tier;	       /* the name of a new tier, if one is needed */
+};
+
+/* Whether the operator may put a rule before this denial, which is not so in a tenant's tier, nor
+ * in a follower's apart from a platform's defaults. */
+bool merge_can_precede(const struct rule *denial);
+/* Returns the denial, or NULL for a default, before which a rule for `denial` goes. Denials with
+ * the same result need the rule only once. */
+const struct rule *merge_place_of(const struct merge_plan *plan, const struct rule *denial);
+/* Like merge_suggestion(), with these additions. */
+int merge_additions(struct arena *arena, const struct merge_plan *plan,
+		    const struct policy_additions *additions, struct merged_policy *merged);
+/* Like merge_suggestion(), with these changes of the plan's texts. */
+int merge_splices(struct arena *arena, const struct merge_plan *plan, struct splices *splices,
+		  struct merged_policy *merged);
+/* Whether an earlier suggestion has ended with this rule. */
+bool is_suggested_rest(const struct rule *rule);
+
 #endif
