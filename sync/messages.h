@@ -350,6 +350,7 @@ enum vport_number {
 	VPORT_LEARNS_BY_DEFAULT = 30, /* a flag, see spec_learns_by_default() */
 	VPORT_SUCCESSOR = 40,	      /* u32: the host that the vport was handed over to */
 	VPORT_STEERING_TAG = 41, /* u16: the VLAN that names it in mirrored and inspected packets */
+	VPORT_RECORD = 42, /* the packed record of its VM, in as many attributes as it needs */
 };
 
 enum vport_state_bit {

@@ -161,7 +161,7 @@ const char *check_group(const char *value)
 
 const char *check_profile(const char *value)
 {
-	if (value[0] && strlen(value) < MAX_NAME && !has_control(value) && !strchr(value, ' '))
+	if (strlen(value) < MAX_NAME && !has_control(value) && !strchr(value, ' '))
 		return NULL;
 	return "is not a valid profile name: 1 to 63 characters, no spaces";
 }
@@ -206,6 +206,13 @@ const char *check_mode(const char *value)
 	if (!value[0] || strcmp(value, "monitor") == 0 || strcmp(value, "enforce") == 0)
 		return NULL;
 	return "is not a mode: monitor, enforce, or '' to follow the profile";
+}
+
+const char *check_learning(const char *value)
+{
+	if (!value[0] || streq(value, LEARNING_ON) || streq(value, LEARNING_OFF))
+		return NULL;
+	return "is not on, off, or '' to leave it to the platform";
 }
 
 const char *check_type(const char *value)

@@ -30,6 +30,7 @@ const char *check_profile(const char *value);
 const char *check_text(const char *value);  /* up to 63 bytes of text, or "" */
 const char *check_share(const char *value); /* "" clears the setting */
 const char *check_mode(const char *value);  /* monitor, enforce, or "" for the profile's mode */
+const char *check_learning(const char *value);
 const char *check_vm(const char *value);    /* "" clears the setting */
 const char *check_vm_id(const char *value); /* likewise */
 const char *check_vm_or_nic(const char *value);

@@ -25,6 +25,9 @@
 	X(vport_on)
 
 #define INVENTORY_COMMANDS(X) \
+	X(vm_list)            \
+	X(vm_show)            \
+	X(vm_forget)          \
 	X(machine_add)        \
 	X(machine_set)        \
 	X(machine_del)        \
@@ -140,18 +143,18 @@
 	X(version)       \
 	X(help)
 
-#define TOPICS(T)                                                            \
-	T(status, "Health and audit", STATUS_COMMANDS)                       \
-	T(vport, "Vports", VPORT_COMMANDS)                                   \
-	T(inventory, "Inventories and machines outside", INVENTORY_COMMANDS) \
-	T(uplink, "Uplinks", UPLINK_COMMANDS)                                \
-	T(guard, "Guards of bridges and routed devices", GUARD_COMMANDS)     \
-	T(group, "Groups, blocks and quarantine", GROUP_COMMANDS)            \
-	T(policy, "Policy and rules", POLICY_COMMANDS)                       \
-	T(traffic, "Flows, drops and traces", TRAFFIC_COMMANDS)              \
-	T(api, "API server and access tokens", API_COMMANDS)                 \
-	T(cluster, "Cluster and replication", CLUSTER_COMMANDS)              \
-	T(migrate, "Live migration", MIGRATE_COMMANDS)                       \
+#define TOPICS(T)                                                                 \
+	T(status, "Health and audit", STATUS_COMMANDS)                            \
+	T(vport, "Vports", VPORT_COMMANDS)                                        \
+	T(inventory, "VMs, inventories and machines outside", INVENTORY_COMMANDS) \
+	T(uplink, "Uplinks", UPLINK_COMMANDS)                                     \
+	T(guard, "Guards of bridges and routed devices", GUARD_COMMANDS)          \
+	T(group, "Groups, blocks and quarantine", GROUP_COMMANDS)                 \
+	T(policy, "Policy and rules", POLICY_COMMANDS)                            \
+	T(traffic, "Flows, drops and traces", TRAFFIC_COMMANDS)                   \
+	T(api, "API server and access tokens", API_COMMANDS)                      \
+	T(cluster, "Cluster and replication", CLUSTER_COMMANDS)                   \
+	T(migrate, "Live migration", MIGRATE_COMMANDS)                            \
 	T(host, "Backup, shutdown, version and help", HOST_COMMANDS)
 
 #define DECLARE(name)			     extern const struct command name##_command;

@@ -17,8 +17,8 @@ const char *profile_for_addresses(const struct vport_task *task, const struct vp
 {
 	const struct wanted_vport *wanted = &task->nic->wanted;
 	const bool has_addresses = strings_size(wanted->settings.ips) > 0 || wanted->routes.nr > 0;
-	const bool has_profile =
-		own && streq(own->status.settings.profile, wanted->learning_profile);
+	const bool has_profile = own && streq(existing_platform_settings(task->arena, own).profile,
+					      wanted->learning_profile);
 
 	if (wanted->learning_profile && (has_addresses || has_profile))
 		return wanted->learning_profile;
@@ -58,6 +58,15 @@ static bool holds_address(const struct vport_info *vport, const struct address_c
 	       is_in_claims_space(claim, &settings->networks);
 }
 
+static bool is_operators_address(const struct vport_info *holder, const struct address_claim *claim)
+{
+	const struct vport_settings platforms =
+		existing_platform_settings(claim->task->arena, holder);
+
+	return !lists_address(&platforms.ips, claim) &&
+	       !lists_address(&platforms.shared_ips, claim);
+}
+
 /* Whether `all` has each of these tags, apart from dfw's own. */
 static bool includes_tags(const struct string_map *all, const struct string_map *tags)
 {
@@ -73,7 +82,7 @@ static bool opposes_claim(const struct vport_info *holder, const struct address_
 {
 	const struct vport_pass *pass = claim->task->pass;
 	const struct nic *nic = dict_get(&pass->nics, existing_id(pass->here, holder));
-	const struct vport_settings *held = &holder->status.settings;
+	const struct vport_settings held = existing_platform_settings(claim->task->arena, holder);
 	const char *holders_owners = nic ? nic->wanted.owners : NULL;
 
 	/* Neither the NIC's own vport nor one with the same MAC is a rival. The latter belongs to a
@@ -82,14 +91,14 @@ static bool opposes_claim(const struct vport_info *holder, const struct address_
 		return false;
 	if (nic && !lists_address(nic->wanted.settings.ips, claim) &&
 	    !lists_address(nic->wanted.settings.shared_ips, claim) &&
-	    !operator_has_added(claim->task->arena, holder, claim->address))
+	    !is_operators_address(holder, claim))
 		return false;
-	if (!claim->is_shared || lists_address(&held->ips, claim))
+	if (!claim->is_shared || lists_address(&holder->status.settings.ips, claim))
 		return true;
 	if (!streq(string_or(holders_owners, ""), string_or(claim->task->nic->wanted.owners, "")))
 		return true;
-	return !includes_tags(&held->tags, claim->settings->tags) ||
-	       !includes_tags(claim->settings->tags, &held->tags);
+	return !includes_tags(&held.tags, claim->settings->tags) ||
+	       !includes_tags(claim->settings->tags, &held.tags);
 }
 
 /* Returns the name of the vport or guest that has a better right to the address, or NULL. */

@@ -69,8 +69,6 @@ ENUM_DECLARE(guest_place);
 	F(boolean, has_own_ips, VIEWER, "it never gets the `ips` of its object",                  \
 	  .omit_empty = true)                                                                     \
 	F(boolean, keeps_ips, VIEWER, "its first addresses stay, too", .omit_empty = true)        \
-	F(boolean, overridable, VIEWER, "an operator's settings win over these",                  \
-	  .omit_empty = true)                                                                     \
 	F(optional_string, fault, VIEWER, "why it must be in quarantine", .omit_empty = true)
 RECORD_DECLARE(wanted_vport, WANTED_VPORT_FIELDS);
 

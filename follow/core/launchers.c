@@ -155,9 +155,10 @@ bool launcher_must_be_closed(const struct vport_task *task)
 struct string_list *launcher_ips(const struct vport_task *task, const struct vport_info *own)
 {
 	const struct string_list *given = task->nic->wanted.settings.ips;
+	const struct vport_settings written = existing_platform_settings(task->arena, own);
 	struct string_list *ips = strings_new(task->arena);
 
-	strings_extend(task->arena, ips, &own->status.settings.ips);
+	strings_extend(task->arena, ips, &written.ips);
 	ips->nr = MIN(ips->nr, given->nr);
 	list_for_each (ip, given)
 		if (!string_list_has(ips, *ip))

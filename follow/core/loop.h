@@ -142,6 +142,7 @@ struct vports_state {
 	size_t max_nics; /* how many NICs on this host may have rules; 0: unlimited */
 	DICT_OF(char)
 	ruled_macs; /* By NIC id: the MAC that the NIC had when its active rules were generated. */
+	DICT_OF(char) last_macs;    /* by NIC id, also of a guest's NICs that were just unplugged */
 	struct vport_index *cached; /* this host's vports, if the next round may use them again */
 	bool awaits_other_host;	    /* that raises no event, so the next round looks again */
 	bool omits_labels;	    /* a vport has lacked labels, which a new policy may test */

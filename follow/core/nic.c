@@ -451,7 +451,6 @@ static int fetch_vport(struct vport_task *task, const struct vport_info *remote)
 {
 	task->base.target.name = remote->name;
 	task->base.moved = true;
-	task->former = remote;
 	if (!belongs_to_operator(task->pass, remote))
 		return check_and_write(task, remote);
 	task->base.update = device_settings(task->nic);
@@ -489,7 +488,7 @@ static int provide_vport(struct vport_task *task)
 	remote = find_vport(task, vports_elsewhere(task->pass));
 	if (remote && (!task->runs || dict_has(&follow->vports.expected, remote->name)))
 		return VPORT_NOT_NEEDED;
-	if (!remote && !task->former && follow->hook_only && follow->only_existing)
+	if (!remote && !task->replaces && follow->hook_only && follow->only_existing)
 		return fail(-ENOENT, "it has no vport: `dfwctl vport add` makes one");
 
 	/* A host without capacity must not take the vport of a guest that still runs on the source
@@ -520,8 +519,6 @@ static int provide_vport(struct vport_task *task)
 	if (nic_arrives(task) && wanted->in_launcher)
 		launcher_note_loss(task);
 	task->base.target.name = vport_task_choose_name(task);
-	if (!is_host && !task->former)
-		operator_settings_inherit(task);
 	return check_and_write(task, NULL);
 }
 
@@ -563,17 +560,11 @@ static bool is_obsolete(const struct vport_task *task)
 	return needs_rename(task);
 }
 
-/* Recreates a deleted vport. If the MAC is unchanged, the operator's settings carry over. */
+/* Recreates a deleted vport. With the same MAC, it gets the operator's settings back. */
 static int replace_vport(struct vport_task *task)
 {
-	struct vport_info *deleted = TAKE_PTR(task->vport);
-
-	if (streq(existing_mac(deleted), first_mac(&task->nic->wanted.settings))) {
-		task->former = deleted;
-		task->base.update.mode = deleted->status.settings.mode;
-		task->base.update.share = deleted->status.settings.share;
-		task->base.update.shared_ips = &deleted->status.settings.shared_ips;
-	}
+	task->vport = NULL;
+	task->replaces = true;
 	return provide_vport(task);
 }
 
@@ -629,26 +620,6 @@ static int connect_operators_vport(const struct vport_task *task)
 	return follow_command(task->pass->follow, vport_set, &edit);
 }
 
-/* Without the service, a vport keeps what its guest leaves empty, since an operator may have set
- * it. Returns fail() with a warning if that leaves a trunk open, or else 0. */
-static int warn_of_kept_vlans(const struct vport_task *task)
-{
-	const struct wanted_vport *wanted = &task->nic->wanted;
-	const struct vport_info *vport = dict_get(&task->pass->here->by_name, task->vport->name);
-	const bool is_no_trunk = wanted->settings.vlans && wanted->settings.vlans->nr == 0;
-	struct string_list kept = {};
-
-	if (!vport || !is_no_trunk || wanted->overridable || !vport->status.settings.vlans.nr)
-		return 0;
-	list_for_each (vlan, &vport->status.settings.vlans)
-		strings_add(task->arena, &kept,
-			    string_or(vlan->text, arena_printf(task->arena, "%d", (int)vlan->id)));
-	return fail(-ECANCELED,
-		    "vport %s keeps its VLANs %s, although its NIC has no trunks: `dfwctl vport "
-		    "set --vlan ''` removes them",
-		    vport->name, strings_joined(task->arena, &kept, ","));
-}
-
 static int update_vport(struct vport_task *task)
 {
 	const struct vport_info *vport = task->vport;
@@ -676,6 +647,14 @@ static int update_vport(struct vport_task *task)
 		return r;
 	if (vport->status.held)
 		return update_held_vport(task);
+	/* An operator's vport becomes the guest's first, so that a new name loses nothing. */
+	if (!existing_id(pass->here, vport) && needs_rename(task)) {
+		task->base.target.name = vport->name;
+		r = check_and_write(task, vport);
+		if (r < 0)
+			return r;
+		vport = task->vport = dict_get(&pass->here->by_name, task->base.target.name);
+	}
 	task->is_renamed = bound_vport_is_renamed(task);
 	if (task->is_renamed && existing_delete(pass, vport) == 0)
 		return replace_vport(task);
@@ -707,8 +686,5 @@ int nic_reconcile(struct vport_pass *pass, const struct nic *nic)
 		task.vport = find_predecessor(&task);
 	if (!task.vport)
 		return provide_vport(&task);
-	r = update_vport(&task);
-	if (r == 0 && task.vport && pass->follow->hook_only)
-		return warn_of_kept_vlans(&task);
-	return r;
+	return update_vport(&task);
 }

@@ -86,10 +86,8 @@ int nic_propose(struct vport_pass *pass, const struct nic *nic)
 	name = vport_task_choose_name(&task);
 	vm_id_of_nic(pass->follow->reader->name, nic->wanted.id, NULL, vm_id);
 	settings.vm_id = vm_id;
-	operator_settings_inherit(&task);
-	list_for_each (tag, settings.tags)
-		tags_add(task.arena, &task.guests_tags, tag->key, tag->value);
-	settings.tags = &task.guests_tags;
+	if (!settings.tags)
+		settings.tags = arena_new(task.arena, struct string_map, 1);
 	print_proposal(task.arena, name, &settings);
 	reserve_proposal(pass->here, name, &settings);
 	return 0;

@@ -403,6 +403,7 @@ void follow_free(struct follow *follow)
 	dict_clear(&follow->vports.unplugged);
 	dict_clear(&follow->vports.unplugged_before);
 	dict_clear(&follow->vports.ruled_macs);
+	dict_clear(&follow->vports.last_macs);
 	dict_clear(&follow->vports.losses);
 	dict_clear(&follow->vports.expected);
 	dict_clear(&follow->vports.prepared);

@@ -8,6 +8,22 @@ const char *existing_tag(const struct vport_info *vport, const char *key)
 	return string_map_get(&vport->status.settings.tags, key);
 }
 
+struct vport_settings existing_platform_settings(struct arena *arena,
+						 const struct vport_info *vport)
+{
+	struct vport_settings settings = vport->status.settings;
+	_cleanup_json_ json_t *json = NULL;
+	struct vm_record record;
+
+	if (!vport->status.record || !existing_tag(vport, FOLLOW_TAG))
+		return settings;
+	json = record_encode(vport_info, vport);
+	record = vm_record_of_json(arena, json);
+	settings_write(&record.platform, json);
+	record_decode(vport_settings, json, arena, &settings);
+	return settings;
+}
+
 const char *existing_id(const struct vport_index *index, const struct vport_info *vport)
 {
 	if (!streq(existing_tag(vport, FOLLOW_TAG), index->follower))

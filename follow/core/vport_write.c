@@ -87,97 +87,61 @@ static bool entry_fits(const struct vport_task *task, const struct vport_update 
 	return spec_read(spec, json) == 0 && spec_check_entry(spec, NULL) == 0;
 }
 
-/* ---- The difference: each of these returns `wanted`, or NULL if nothing must change ---------- */
+/* ---- The difference -------------------------------------------------------------------------- */
 
-static const char *changed_text(const char *wanted, const char *current)
+/* For a device found by its MAC, dfwd reports the last known name, which is no difference. */
+static bool changes_device(const char *wanted, const char *current)
 {
-	if (streq(wanted, string_or(current, "")))
-		return NULL;
-	return wanted;
+	if (!wanted || (!has_text(wanted) && device_is_found_by_mac(current)))
+		return false;
+	return !streq(wanted, string_or(current, ""));
 }
 
-/* Returns the wanted device name if it differs. For a device found by its MAC, dfwd reports the
- * last known name, which does not count as a difference. */
-static const char *changed_device(const char *wanted, const char *current)
+static bool has_same_items(struct arena *arena, const char *key, const struct string_map *wanted,
+			   const struct string_map *current)
 {
-	if (!has_text(wanted) && device_is_found_by_mac(current))
-		return NULL;
-	return changed_text(wanted, current);
+	return !list_difference(arena, string_map_get(wanted, key), string_map_get(current, key));
 }
 
-/* Returns `wanted` if it differs from the current list, ignoring order; otherwise NULL. */
-static struct string_list *changed_list(struct string_list *wanted,
-					const struct string_list *current)
+/* Whether the settings that the platform gives are those that it has written before. */
+static bool is_written(struct arena *arena, const struct vport_update *settings,
+		       const struct vport_settings *written)
 {
-	if (!wanted || wanted->nr != strings_size(current))
-		return wanted;
-	list_for_each (item, wanted)
-		if (!string_list_has(current, *item))
-			return wanted;
-	return NULL;
-}
+	_cleanup_json_ json_t *wanted = value_encode_request(&type_vport_update, settings);
+	_cleanup_json_ json_t *current = record_encode(vport_settings, written);
+	const struct string_map wanted_lists = settings_read(arena, wanted);
+	const struct string_map current_lists = settings_read(arena, current);
+	const char *key;
+	json_t *value;
 
-static struct string_map *changed_tags(struct string_map *wanted, const struct string_map *current)
-{
-	size_t nr_equal = 0;
+	/* dfwd preserves the host and quarantine tags, whatever tags are set. */
+	json_object_del(json_object_get(current, "tags"), POLICY_HOST);
+	json_object_del(json_object_get(current, "tags"), POLICY_QUARANTINE);
+	json_object_foreach (wanted, key, value) {
+		const bool is_same =
+			setting_is_list(key)
+				? has_same_items(arena, key, &wanted_lists, &current_lists)
+				: json_equal(value, json_object_get(current, key));
 
-	list_for_each (tag, current) {
-		/* dfwd preserves the host and quarantine tags, whatever tags are set. */
-		if (streq(tag->key, POLICY_HOST) || streq(tag->key, POLICY_QUARANTINE))
-			continue;
-		if (!streq(string_map_get(wanted, tag->key), tag->value))
-			return wanted;
-		nr_equal++;
+		if (!is_same)
+			return false;
 	}
-	if (nr_equal != wanted->nr)
-		return wanted;
-	return NULL;
+	return true;
 }
 
-static struct vlan_item_list *changed_vlans(struct vlan_item_list *wanted,
-					    const struct vlan_item_list *current)
+/* Release 0.7 has left to the operator what a guest's hook found empty, and has not marked that. */
+static void omit_empty_settings(struct vport_update *settings)
 {
-	if (wanted && record_equal(vlan_item_list, wanted, current))
-		return NULL;
-	return wanted;
-}
-
-/* Returns the settings that must change. Every setting that a platform can supply must be listed
- * here. */
-static struct vport_update difference(const struct vport_update *wanted,
-				      const struct vport_settings *current)
-{
-	return (struct vport_update){
-		.dev = changed_device(wanted->dev, current->dev),
-		.macs = changed_list(wanted->macs, &current->macs),
-		.ips = changed_list(wanted->ips, &current->ips),
-		.shared_ips = changed_list(wanted->shared_ips, &current->shared_ips),
-		.vlans = changed_vlans(wanted->vlans, &current->vlans),
-		.networks = changed_list(wanted->networks, &current->networks),
-		.tags = changed_tags(wanted->tags, &current->tags),
-		.profile = changed_text(wanted->profile, current->profile),
-		.type = changed_text(wanted->type, current->type),
-		.vm = changed_text(wanted->vm, current->vm),
-		.vm_id = changed_text(wanted->vm_id, current->vm_id),
-	};
-}
-
-/* Drops the changes of settings that the platform leaves empty, so that an operator's values
- * stay. */
-static void keep_operators_values(struct vport_update *changes, const struct vport_update *given)
-{
-	if (strings_size(given->ips) == 0)
-		changes->ips = NULL;
-	if (strings_size(given->shared_ips) == 0)
-		changes->shared_ips = NULL;
-	if (given->vlans && given->vlans->nr == 0)
-		changes->vlans = NULL;
-	if (strings_size(given->networks) == 0)
-		changes->networks = NULL;
-	if (given->tags && given->tags->nr == 0)
-		changes->tags = NULL;
-	if (streq(given->profile, DEFAULT_PROFILE))
-		changes->profile = NULL;
+	if (strings_size(settings->ips) == 0)
+		settings->ips = NULL;
+	if (strings_size(settings->shared_ips) == 0)
+		settings->shared_ips = NULL;
+	if (settings->vlans && settings->vlans->nr == 0)
+		settings->vlans = NULL;
+	if (strings_size(settings->networks) == 0)
+		settings->networks = NULL;
+	if (streq(settings->profile, DEFAULT_PROFILE))
+		settings->profile = NULL;
 }
 
 /* ---- Writing --------------------------------------------------------------------------------- */
@@ -193,53 +157,67 @@ static void note_written(const struct vport_task *task, const struct vport_edit_
 	log_notice("vport %s is %s", vport->name, how);
 }
 
-static int add_vport(const struct vport_task *task, const struct vport_update *settings)
+/* Returns the request that writes the platform's settings. */
+static struct vport_edit_arguments request_of(const struct vport_task *task,
+					      const struct vport_update *settings, bool closes)
 {
-	const struct vport_update *inherited = &task->base.update;
+	struct platform_write *platform = arena_new(task->arena, struct platform_write, 1);
+	const struct wanted_vport *wanted = &task->nic->wanted;
 	struct vport_edit_arguments edit = task->base;
-	struct vport_edit_result result;
-	int r;
+	char guest[SPEC_TAG_BYTES];
 
+	if (task->vport)
+		edit = (struct vport_edit_arguments){.target.name = task->vport->name};
+	/* The ids of these guests are never given to others, but their MACs change. */
+	platform->has_lasting_id = wanted->in_launcher || wanted->ifindex;
+	if (!platform->has_lasting_id)
+		strings_extend(task->arena, &platform->macs,
+			       dict_get(&task->pass->macs, guest_of_id(wanted->id, guest)));
+	platform->closes = closes;
+	edit.platform = platform;
 	edit.update = *settings;
-	edit.update.mode = inherited->mode;
-	edit.update.share = inherited->share;
-	if (!settings->shared_ips)
-		edit.update.shared_ips = inherited->shared_ips;
-	r = follow_query(task->pass->follow, vport_add, task->arena, &edit, &result);
+	return edit;
+}
+
+static int add_vport(const struct vport_task *task, const struct vport_edit_arguments *edit)
+{
+	struct vport_edit_result result;
+	const int r = follow_query(task->pass->follow, vport_add, task->arena, edit, &result);
+
 	if (r == 0)
-		note_written(task, &result, "added");
+		note_written(task, &result,
+			     result.restored ? "added, with its earlier settings" : "added");
 	return r;
 }
 
-/* With another MAC it may be another guest. So it is if it takes over a vport that has been kept
- * for an operator's settings. */
-static bool changes_guest(const struct vport_task *task, const struct vport_update *changes)
+/* `reopens` says that the follower is about to end its quarantine of the vport. */
+static int change_vport(const struct vport_task *task, struct vport_edit_arguments *edit,
+			bool reopens)
 {
-	if (changes->macs)
-		return !task->nic->wanted.in_launcher;
-	return operator_settings_exist(task->vport) &&
-	       !streq(existing_tag(task->vport, FOLLOW_ID_TAG), task->nic->wanted.id);
-}
-
-static int change_vport(const struct vport_task *task, const struct vport_update *changes)
-{
-	struct vport_edit_arguments edit = {.target.name = task->vport->name, .update = *changes};
+	const struct vport_settings written = existing_platform_settings(task->arena, task->vport);
+	const struct vm_record *record = task->vport->status.record;
+	const bool converts = record && record->converted && !edit->platform->closes;
+	struct vport_update *settings = &edit->update;
 	struct vport_edit_result result;
+	const bool changes_mac =
+		settings->macs &&
+		list_difference(task->arena, strings_joined(task->arena, settings->macs, ","),
+				strings_joined(task->arena, &written.macs, ","));
 	int r;
 
-	if (record_equal(vport_update, changes, &(struct vport_update){}))
+	if (!changes_device(settings->dev, written.dev))
+		settings->dev = NULL;
+	/* dfwd takes what the first write omits for the operator's. */
+	if (!changes_mac && string_map_get(&written.tags, FOLLOW_TAG))
+		settings->macs = NULL;
+	if (converts && task->pass->follow->hook_only && !changes_mac)
+		omit_empty_settings(settings);
+	if (!converts && !(reopens && record) && is_written(task->arena, settings, &written))
 		return 0;
-	/* Another guest must inherit no address or privilege. */
-	if (changes_guest(task, changes)) {
-		edit.forget = strings_of(task->arena, "all");
-		if (operator_settings_exist(task->vport))
-			edit.update.shared_ips = strings_new(task->arena);
-		if (streq(task->vport->status.settings.mode, MODE_MONITOR))
-			edit.update.mode = "";
-		if (has_text(task->vport->status.settings.share))
-			edit.update.share = "";
-	}
-	r = follow_query(task->pass->follow, vport_set, task->arena, &edit, &result);
+	/* With another MAC it may be another guest, which must inherit no address. */
+	if (changes_mac && !task->nic->wanted.in_launcher)
+		edit->forget = strings_of(task->arena, "all");
+	r = follow_query(task->pass->follow, vport_set, task->arena, edit, &result);
 	if (r == 0)
 		note_written(task, &result, "changed");
 	return r;
@@ -250,24 +228,20 @@ static int write_settings(const struct vport_task *task, const struct vport_upda
 			  bool is_faulty)
 {
 	enum quarantine_owner quarantine = NO_QUARANTINE;
-	struct vport_update settings, changes;
+	struct vport_edit_arguments edit;
+	struct vport_update settings;
 	const int r = normalise(task, given, &settings);
 
 	if (r < 0)
 		return r;
-	operator_settings_apply(task, &settings);
 	if (task->vport)
 		quarantine = existing_quarantine(task->vport);
 	if (is_faulty && quarantine == NO_QUARANTINE)
 		tags_add(task->arena, settings.tags, POLICY_QUARANTINE, FOLLOW_FAULT);
+	edit = request_of(task, &settings, is_faulty);
 	if (!task->vport)
-		return add_vport(task, &settings);
-
-	changes = difference(&settings, &task->vport->status.settings);
-	if (task->pass->follow->hook_only && !task->nic->wanted.overridable && !changes.macs &&
-	    !is_faulty && quarantine != FOLLOWERS_QUARANTINE)
-		keep_operators_values(&changes, given);
-	return change_vport(task, &changes);
+		return add_vport(task, &edit);
+	return change_vport(task, &edit, !is_faulty && quarantine == FOLLOWERS_QUARANTINE);
 }
 
 /* Writes these settings, and then ends the follower's own quarantine if the vport is in it. */
@@ -300,10 +274,12 @@ static struct string_list *remaining_ips(const struct vport_task *task,
 					 const struct string_list *wanted)
 {
 	struct string_list *remaining = strings_new(task->arena);
+	struct vport_settings written;
 
 	if (!task->vport || !wanted)
 		return NULL;
-	list_for_each (ip, &task->vport->status.settings.ips)
+	written = existing_platform_settings(task->arena, task->vport);
+	list_for_each (ip, &written.ips)
 		if (string_list_has(wanted, *ip))
 			strings_add(task->arena, remaining, *ip);
 	return remaining;

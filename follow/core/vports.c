@@ -7,6 +7,7 @@
 #include "ops/status/followers.h"
 #include "ops/rpc/instance.h"
 #include "follow/core/vports.h"
+#include "common/base/addr.h"
 
 /* ---- The NICs of all objects ----------------------------------------------------------------- */
 
@@ -49,6 +50,55 @@ static void list_nics(struct vport_pass *pass)
 	}
 }
 
+static void add_mac_of_guest(struct vport_pass *pass, const char *id, const char *mac)
+{
+	char guest[SPEC_TAG_BYTES];
+	uint8_t bytes[6];
+
+	if (mac && mac_parse(mac, bytes) == 0)
+		strings_add(&pass->arena, string_lists_at(&pass->macs, guest_of_id(id, guest)),
+			    mac_format(bytes, arena_alloc(&pass->arena, MAC_TEXT_LEN)));
+}
+
+/* Lists the MACs by which dfwd knows each guest. A guest that has lost its last NIC keeps that MAC,
+ * so that it is still the same guest with its next one. */
+static void list_macs(struct vport_pass *pass)
+{
+	struct vports_state *state = &pass->follow->vports;
+	char guest[SPEC_TAG_BYTES];
+
+	dict_for_each (nic, &pass->nics)
+		add_mac_of_guest(pass, nic->wanted.id, first_mac(&nic->wanted.settings));
+	dict_for_each (mac, &state->last_macs) {
+		const char *id = dict_key(mac);
+
+		guest_of_id(id, guest);
+		if (dict_has(&pass->guests, guest) && !dict_has(&pass->nics, id))
+			add_mac_of_guest(pass, id, mac);
+		else
+			dict_remove(&state->last_macs, id);
+	}
+	dict_for_each (nic, &pass->nics)
+		if (first_mac(&nic->wanted.settings))
+			dict_put_owned(&state->last_macs, nic->wanted.id,
+				       must_have(strdup(first_mac(&nic->wanted.settings))), free);
+}
+
+/* Once another NIC of the guest has its vport, the MAC of an unplugged one is no longer needed. */
+static void drop_unplugged_macs(struct vport_pass *pass)
+{
+	_cleanup_dict_ struct string_set with_vport = {};
+	struct vports_state *state = &pass->follow->vports;
+	char guest[SPEC_TAG_BYTES];
+
+	dict_for_each_key (id, &pass->nics)
+		if (dict_has(&pass->here->by_id, id))
+			string_set_add(&with_vport, guest_of_id(id, guest));
+	dict_for_each_key (id, &state->last_macs)
+		if (!dict_has(&pass->nics, id) && dict_has(&with_vport, guest_of_id(id, guest)))
+			dict_remove(&state->last_macs, id);
+}
+
 static bool has_rate_limits(const struct vport_pass *pass)
 {
 	dict_for_each (nic, &pass->nics)
@@ -85,19 +135,6 @@ static void remember_ruled_macs(const struct vport_pass *pass)
 
 /* ---- The pass -------------------------------------------------------------------------------- */
 
-/* Whether the vport has an operator's settings for a guest that may return. A cloud removes a
- * domain whenever it stops, so only the reuse of its MAC shows that it is gone for good. */
-static bool awaits_its_guest(struct vport_pass *pass, const struct vport_info *vport,
-			     const char *id)
-{
-	const struct vport_info *other;
-
-	if (pass->follow->leaves || !existing_mac(vport) || !operator_settings_exist(vport))
-		return false;
-	other = dict_get(&vports_elsewhere(pass)->by_mac, existing_mac(vport));
-	return !other || !other->status.attached || streq(existing_tag(other, FOLLOW_ID_TAG), id);
-}
-
 /* Whether a vport whose NIC no longer exists on the platform can be deleted now. */
 static bool may_delete(struct vport_pass *pass, const struct vport_info *vport, const char *id)
 {
@@ -112,35 +149,8 @@ static bool may_delete(struct vport_pass *pass, const struct vport_info *vport, 
 	/* Once the follower has left, nothing would give the guest another vport. */
 	if (pass->follow->leaves && existing_quarantine(vport) == OPERATORS_QUARANTINE)
 		return false;
-	if (awaits_its_guest(pass, vport, id))
-		return false;
 	return pass->follow->leaves || existing_filters_host(vport) ||
 	       existing_is_idle(pass->follow, vport);
-}
-
-/* Whether the vport is kept only for an operator's settings, but has addresses
- * that the platform may give to another guest. */
-static bool hoards_addresses(const struct vport_pass *pass, const struct vport_info *vport,
-			     const char *id)
-{
-	char guest[SPEC_TAG_BYTES];
-
-	if (!operator_settings_exist(vport))
-		return false;
-	if (!vport->status.settings.ips.nr || operator_settings_have_ips(vport))
-		return false;
-	if (pass->follow->leaves || dict_has(&pass->departed, id) ||
-	    dict_has(&pass->guests, guest_of_id(id, guest)))
-		return false;
-	return existing_is_idle(pass->follow, vport);
-}
-
-static int give_up_addresses(struct vport_pass *pass, const struct vport_info *vport)
-{
-	struct string_list none = {};
-	const struct vport_edit_arguments edit = {.target.name = vport->name, .update.ips = &none};
-
-	return existing_change(pass, &edit);
 }
 
 static int delete_unwanted(struct vport_pass *pass)
@@ -155,8 +165,6 @@ static int delete_unwanted(struct vport_pass *pass)
 		note_device_absent(pass->follow, vport);
 		if (r == 0 && may_delete(pass, vport, id))
 			r = existing_delete(pass, vport);
-		else if (r == 0 && hoards_addresses(pass, vport, id))
-			r = give_up_addresses(pass, vport);
 	}
 	return r;
 }
@@ -321,6 +329,7 @@ static void end_pass(struct vport_pass *pass)
 	vport_index_free(pass->elsewhere);
 	dict_clear(&pass->nics);
 	dict_clear(&pass->guests);
+	dict_clear(&pass->macs);
 	dict_clear(&pass->departed);
 	dict_clear(&pass->previous);
 	dict_clear(&pass->unprepared);
@@ -335,6 +344,7 @@ int follow_vports(struct follow *follow)
 	int r;
 
 	list_nics(&pass);
+	list_macs(&pass);
 	if (has_rate_limits(&pass))
 		announce_rate_limits(follow);
 	if (follow->vports.max_nics && follow->tiers.equal)
@@ -345,8 +355,10 @@ int follow_vports(struct follow *follow)
 	else
 		r = reconcile_from_list(&pass);
 
-	if (pass.here)
+	if (pass.here) {
 		follow->vports.nr = dict_size(&pass.here->by_id);
+		drop_unplugged_macs(&pass);
+	}
 	if (r == 0 && follow->reader->knows_devices)
 		follow->vports.cached = TAKE_PTR(pass.here);
 	follow->vports.stale = r < 0 || pass.must_repeat;

@@ -53,6 +53,7 @@ struct vport_pass {
 	struct vport_index *elsewhere; /* NULL until vports_elsewhere() is called */
 	struct nic_dict nics;	       /* by NIC id */
 	struct string_set guests;
+	struct string_lists macs;	/* by guest: those of its NICs */
 	struct string_set departed;	/* NIC ids */
 	struct vport_outcomes previous; /* outcomes of the last pass that are still valid */
 	DICT_OF(const char) unprepared; /* by name of a vport: why its migration has failed */
@@ -71,11 +72,9 @@ struct vport_task {
 	bool runs; /* its guest runs or starts on this host */
 	/* the NIC's vport on this host; NULL if it has none yet */
 	struct vport_info *vport;
-	/* without `vport`: the one that it replaces, or takes over from another host; or NULL */
-	const struct vport_info *former;
+	bool replaces; /* its vport has just been deleted, to be made anew */
 	/* Arguments for adding the vport that do not come from the platform's settings. */
 	struct vport_edit_arguments base;
-	struct string_map guests_tags; /* see operator_settings_inherit() */
 	/* a running container was renamed, so its vport is replaced by one with the new name */
 	bool is_renamed;
 };
@@ -93,6 +92,9 @@ const struct vport_index *vports_elsewhere(struct vport_pass *pass);
 
 /* Returns the value of a tag, or NULL. */
 const char *existing_tag(const struct vport_info *vport, const char *key);
+/* Returns the vport's settings as its platform has written them, without the operator's. */
+struct vport_settings existing_platform_settings(struct arena *arena,
+						 const struct vport_info *vport);
 /* Returns the id of the vport's NIC, or NULL if this follower does not manage the vport. */
 const char *existing_id(const struct vport_index *index, const struct vport_info *vport);
 enum quarantine_owner existing_quarantine(const struct vport_info *vport);
@@ -181,19 +183,6 @@ int vport_task_write(const struct vport_task *task, const struct wanted_vport *w
 int vport_task_close(const struct vport_task *task);
 /* Removes the MACs and addresses of another vport, and quarantines it. Returns 0 or fail(). */
 int vport_release_addresses(const struct vport_task *task, struct vport_info *vport);
-
-/* ---- operator_settings.c --------------------------------------------------------------------- */
-
-/* Gives a NIC without a vport the mode and the tags that an operator has set on all other NICs of
- * its guest. */
-void operator_settings_inherit(struct vport_task *task);
-/* Adds what an operator has given to the normalised settings of a NIC. */
-void operator_settings_apply(const struct vport_task *task, struct vport_update *settings);
-/* Whether a tag's key or an address is listed among the operator's additions to the vport. */
-bool operator_has_added(struct arena *arena, const struct vport_info *vport, const char *item);
-/* Whether an operator has overridden any setting of the vport, or its addresses. */
-bool operator_settings_exist(const struct vport_info *vport);
-bool operator_settings_have_ips(const struct vport_info *vport);
 
 /* ---- stops.c --------------------------------------------------------------------------------- */
 

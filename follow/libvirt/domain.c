@@ -268,7 +268,6 @@ static void read_interface(struct domain_reader *reader, const struct xml_elemen
 			.place = reader->place,
 			.settings = settings,
 			.has_own_ips = has_own_ips,
-			.overridable = !reader->metadata,
 			.limited =
 				xml_child(actual_child(interface, "bandwidth"), "outbound") != NULL,
 		};

@@ -9,9 +9,10 @@
 #include "common/base/prefix_list.h"
 #include "common/base/log.h"
 
-#define NAME_BYTES     128
-#define ARGUMENT_BYTES 1024 /* a longer argument is truncated in the log */
-#define MOST_ARGUMENTS 32
+#define NAME_BYTES	 128
+#define ARGUMENT_BYTES	 1024 /* a longer argument is truncated in the log */
+#define MOST_ARGUMENTS	 32
+#define VM_CHANGES_BYTES (24 << 10) /* an entry must fit into one request to another host */
 
 /* ---- Entries --------------------------------------------------------------------------------- */
 
@@ -135,6 +136,65 @@ static void compare_settings(struct audited_request *audited, const char *prefix
 void audit_add_changes(struct audited_request *audited, json_t *before, json_t *after)
 {
 	compare_settings(audited, "", before, after);
+}
+
+struct shared_change {
+	struct audit_change change;
+	struct string_list names;
+};
+
+struct shared_changes {
+	DICT_OF(struct shared_change);
+};
+
+static void share_changes(struct arena *arena, struct shared_changes *shared,
+			  const struct audited_vm *vm)
+{
+	_cleanup_audit_ struct audited_request one = {};
+
+	compare_settings(&one, "", vm->before, vm->after);
+	list_for_each (change, &one.entry.changes) {
+		_cleanup_json_ json_t *json = record_encode(audit_change, change);
+		_cleanup_free_ char *key = must_have(json_dumps(json, JSON_COMPACT));
+		struct shared_change *same = dict_ensure(shared, key, free);
+
+		if (!same->names.nr)
+			record_copy(audit_change, arena, &same->change, change);
+		/* The NICs of a VM follow each other. */
+		if (!same->names.nr || !streq(same->names.items[same->names.nr - 1], vm->name))
+			*list_push(arena, &same->names) = vm->name;
+	}
+}
+
+void audit_add_vm_changes(struct audited_request *audited, const struct audited_vm_list *vms)
+{
+	const bool is_named = json_text(audited->entry.arguments, "name");
+	_cleanup_dict_ struct shared_changes shared = {};
+	struct arena *arena = &audited->arena;
+	size_t bytes = 0, nr_omitted = 0;
+
+	list_for_each (vm, vms)
+		share_changes(arena, &shared, vm);
+	dict_for_each (same, &shared) {
+		struct audit_change *change = &same->change;
+
+		if (bytes >= VM_CHANGES_BYTES) {
+			nr_omitted++;
+			continue;
+		}
+		if (!is_named)
+			change->setting = arena_printf(
+				arena, "%s: %s",
+				clipped_text(arena, strings_joined(arena, &same->names, " "),
+					     VM_CHANGES_BYTES - bytes),
+				change->setting);
+		bytes += strlen(change->setting) + strlen(string_or(change->before, "")) +
+			 strlen(string_or(change->after, "")) + 64;
+		*list_push(arena, &audited->entry.changes) = *change;
+	}
+	if (nr_omitted)
+		list_push(arena, &audited->entry.changes)->setting =
+			arena_printf(arena, "%zu further changes exceed 24 KiB", nr_omitted);
 }
 
 bool audit_end(struct audited_request *audited, const struct rpc_reply *reply)

@@ -32,6 +32,20 @@ struct audited_request {
 struct audited_request audit_begin(const char *operation, const struct rpc_request *request);
 /* Adds the old and new value of each setting that differs between two JSON objects. */
 void audit_add_changes(struct audited_request *audited, json_t *before, json_t *after);
+
+/* A VM's name, and the settings of one of its NICs before and after a change. */
+struct audited_vm {
+	const char *name;
+	json_t *before, *after;
+};
+
+struct audited_vm_list {
+	LIST_OF(struct audited_vm);
+};
+
+/* Like audit_add_changes(), for each NIC. A change that several have is listed once, and with the
+ * names of their VMs unless the request has a "name". */
+void audit_add_vm_changes(struct audited_request *audited, const struct audited_vm_list *vms);
 /* Completes the entry with the outcome in `reply`. Returns false if the request has succeeded
  * without changing anything, as a dry run or a repeated request does. */
 bool audit_end(struct audited_request *audited, const struct rpc_reply *reply);

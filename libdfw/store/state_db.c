@@ -112,6 +112,23 @@ int state_db_lock(const char *directory, int *lock)
 	return 0;
 }
 
+static int add_missing_tables(struct db *db)
+{
+	_cleanup_transaction_ struct db_transaction transaction = {};
+	int64_t nr = 0;
+	int r = db_get_int(db, &nr,
+			   "SELECT count(*) FROM sqlite_master WHERE name = 'former_vports'");
+
+	if (r < 0 || nr)
+		return r;
+	r = db_begin(db, DB_URGENT, &transaction);
+	if (r < 0)
+		return r;
+	for (const char *const *statement = state_db_additions; *statement; statement++)
+		db_run(db, *statement);
+	return db_commit(&transaction);
+}
+
 int state_db_open_locked(const char *directory, struct db **opened)
 {
 	_cleanup_db_ struct db *db = NULL;
@@ -125,6 +142,8 @@ int state_db_open_locked(const char *directory, struct db **opened)
 		return fail(r, "%s. Restore it with `dfwctl restore`", failure_text(r));
 	if (r == 0)
 		r = state_db_check_mark(directory, db);
+	if (r == 0)
+		r = add_missing_tables(db);
 	if (r < 0)
 		return r;
 	if (is_missing(directory, STATE_DB_MARK)) {

@@ -1,22 +1,26 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Writes, indexes and reads the vports in state.db. */
+#include <time.h>
+
 #include "policy/tag_values.h"
 #include "libdfw/store/vports.h"
 #include "common/base/addr.h"
 #include "common/base/log.h"
 #include "policy/language/model.h"
+#include "libdfw/model/vports/vm_record.h"
 
 /* ---- The keys of the index ------------------------------------------------------------------- */
 
 /* A key is a letter for its kind, a text, and KEY_END. Searches are by prefix, so one that leaves
  * out KEY_END finds all texts that begin alike. */
-#define KEY_NAME     "n"
-#define KEY_ADDRESS  "a"
-#define KEY_TAG	     "t"
-#define KEY_NETWORK  "w"
-#define KEY_PREFIXES "p"
-#define KEY_VM	     "v" /* its name or id */
-#define KEY_END	     "\n"
+#define KEY_NAME      "n"
+#define KEY_ADDRESS   "a"
+#define KEY_TAG	      "t"
+#define KEY_NETWORK   "w"
+#define KEY_PREFIXES  "p"
+#define KEY_VM	      "v" /* its name or id */
+#define KEY_OVERRIDES "o"
+#define KEY_END	      "\n"
 
 static __attribute__((format(printf, 2, 3))) void add_key(struct string_set *keys,
 							  const char *format, ...)
@@ -72,11 +76,106 @@ static void list_keys(const struct policy_vport *vport, struct string_set *keys)
 static void list_vm_keys(const json_t *vport, struct string_set *keys)
 {
 	const char *name = json_text_or(vport, "vm", ""), *id = json_text_or(vport, "vm_id", "");
+	_cleanup_arena_ struct arena arena = {};
+	struct vm_record record;
 
+	record_decode(vm_record, json_object_get(vport, "record"), &arena, &record);
+	if (vm_record_overrides(&arena, &record).nr)
+		add_key(keys, KEY_OVERRIDES);
 	if (name[0])
 		add_key(keys, KEY_VM "%s" KEY_END, name);
 	if (id[0])
 		add_key(keys, KEY_VM "%s" KEY_END, id);
+}
+
+/* ---- Remembering a vport that goes ----------------------------------------------------------- */
+
+static const char *first_mac_of(const json_t *vport)
+{
+	return string_or(json_string_value(json_array_get(json_object_get(vport, "macs"), 0)), "");
+}
+
+static int64_t oldest_kept(void)
+{
+	return time(NULL) - VM_RECORD_DAYS * 86400L;
+}
+
+static bool is_trusted_entry(const json_t *entry)
+{
+	return !json_is_true(json_object_get(entry, "plain")) &&
+	       !json_is_true(json_object_get(entry, "revoked"));
+}
+
+/* Any host can make this one prepare a vport that is `arriving`. */
+static bool is_worth_remembering(const json_t *entry)
+{
+	_cleanup_arena_ struct arena arena = {};
+	_cleanup_spec_ struct vport_spec *spec = NULL;
+	struct vm_record record;
+
+	if (spec_from_json(entry, &spec) < 0 || spec->arriving || spec_is_host(spec))
+		return false;
+	record = vm_record_of(&arena, spec);
+	if (spec->pattern[0] || json_is_true(json_object_get(entry, "by_pattern")))
+		return record.version != 0;
+	return vm_record_is_used(&record);
+}
+
+/* The host with the most rows loses its oldest, so that none can push out another's. */
+static void limit_former_vports(struct db *db)
+{
+	int64_t nr = 0;
+
+	db_get_int(db, &nr, "SELECT count(*) FROM former_vports");
+	if (nr <= FORMER_VPORTS_MAX)
+		return;
+	log_warning(
+		"more than %d vports are gone within %d days; the settings of some are forgotten",
+		FORMER_VPORTS_MAX, VM_RECORD_DAYS);
+	db_run(db, "DELETE FROM former_vports WHERE rowid IN (SELECT rowid FROM former_vports"
+		   " WHERE host = (SELECT host FROM former_vports GROUP BY host"
+		   " ORDER BY count(*) DESC LIMIT 1) ORDER BY rowid LIMIT 1000)");
+}
+
+/* Remembers the row, unless the vport stays with the MAC `next_mac`, or has only changed hosts.
+ * `next_mac` is NULL for a row that is deleted. */
+static void remember_row(struct db *db, bool remote, const char *handle, const char *next_mac)
+{
+	_cleanup_arena_ struct arena arena = {};
+	_cleanup_query_ struct db_query query = db_query(
+		db,
+		"WITH sound AS NOT MATERIALIZED (SELECT remote, handle, host,"
+		" iif(json_valid(entry), entry, '{}') AS entry FROM vports)"
+		" SELECT entry, host FROM sound AS v WHERE remote = ?1 AND handle = ?2"
+		" AND coalesce(json_extract(entry, '$.macs[0]'), '') IS NOT ?3"
+		" AND NOT (?3 IS NULL AND EXISTS (SELECT 1 FROM sound WHERE remote = 1 - ?1"
+		" AND handle = json_extract(v.entry, iif(?1, '$.name', '$.uuid'))"
+		" AND json_extract(entry, '$.uuid') = json_extract(v.entry, '$.uuid')"
+		" AND json_extract(entry, '$.arriving') IS NOT 1))",
+		DB_INT(remote), DB_TEXT(handle), DB_TEXT(next_mac));
+	const char *host;
+	struct vm_nic nic;
+	json_t *entry;
+
+	if (!db_next(&query) || db_record(&query, 0, json, &arena, &entry) < 0)
+		return;
+	host = arena_strdup(&arena, db_text(&query, 1));
+	db_query_end(&query);
+	if (!is_worth_remembering(entry))
+		return;
+	nic = vm_nic_of_json(&arena, entry);
+	db_run(db, "REPLACE INTO former_vports VALUES (?, ?, ?, ?, ?, ?, ?)", DB_TEXT(nic.vm_id),
+	       DB_TEXT(nic.vm), DB_TEXT(json_text(entry, "uuid")), DB_TEXT(first_mac_of(entry)),
+	       DB_TEXT(host), DB_INT(time(NULL)), DB_RECORD(json, &entry));
+	db_run(db, "DELETE FROM former_vports WHERE gone < ?", DB_INT(oldest_kept()));
+	limit_former_vports(db);
+}
+
+static void delete_row(struct db *db, bool remote, const char *handle)
+{
+	remember_row(db, remote, handle, NULL);
+	db_run(db, "DELETE FROM vports WHERE remote = ? AND handle = ?", DB_INT(remote),
+	       DB_TEXT(handle));
 }
 
 /* ---- Writing --------------------------------------------------------------------------------- */
@@ -108,6 +207,10 @@ static void put_row(struct db *db, const char *handle, const char *host, json_t 
 	const bool remote = host[0] != '\0';
 	int64_t id;
 
+	remember_row(db, remote, handle, first_mac_of(json));
+	if (is_trusted_entry(json) && !json_is_true(json_object_get(json, "arriving")))
+		db_run(db, "DELETE FROM former_vports WHERE uuid = ? AND mac = ?",
+		       DB_TEXT(json_text(json, "uuid")), DB_TEXT(first_mac_of(json)));
 	db_run(db,
 	       "INSERT INTO vports (remote, handle, host, entry) VALUES (?1, ?2, ?3, ?4) "
 	       "ON CONFLICT DO UPDATE SET host = ?3, entry = ?4",
@@ -127,7 +230,7 @@ void store_put_vport(struct db *db, const struct vport_spec *spec)
 
 void store_remove_vport(struct db *db, const char *name)
 {
-	db_run(db, "DELETE FROM vports WHERE remote = 0 AND handle = ?", DB_TEXT(name));
+	delete_row(db, false, name);
 }
 
 void store_count_vport_change(struct db *db)
@@ -145,10 +248,24 @@ static void put_remote_vport(struct db *db, const struct remote_vport *vport)
 	put_row(db, uuid_format(vport->uuid, uuid), vport->host, vport->json, &vport->vport);
 }
 
+static void delete_unlisted_rows(struct db *db, const struct remote_vports *remote)
+{
+	_cleanup_query_ struct db_query query =
+		db_query(db, "SELECT handle FROM vports WHERE remote = 1");
+	_cleanup_dict_ struct string_set unlisted = {};
+	uint8_t uuid[16];
+
+	while (db_next(&query))
+		if (uuid_parse(db_text(&query, 0), uuid) < 0 || !remote_vports_find(remote, uuid))
+			string_set_add(&unlisted, db_text(&query, 0));
+	dict_for_each_key (handle, &unlisted)
+		delete_row(db, true, handle);
+}
+
 void store_put_remote_vports(struct db *db, const struct remote_vports *remote)
 {
 	if (remote->all_unsaved) {
-		db_run(db, "DELETE FROM vports WHERE remote = 1");
+		delete_unlisted_rows(db, remote);
 		for (size_t i = 0; i < remote->nr; i++)
 			put_remote_vport(db, remote->list[i]);
 		return;
@@ -162,8 +279,7 @@ void store_put_remote_vports(struct db *db, const struct remote_vports *remote)
 		if (vport)
 			put_remote_vport(db, vport);
 		else
-			db_run(db, "DELETE FROM vports WHERE remote = 1 AND handle = ?",
-			       DB_TEXT(text));
+			delete_row(db, true, text);
 	}
 }
 
@@ -212,6 +328,11 @@ void select_by_address(struct vport_selection *selection, const struct dfw_addr 
 void select_with_prefixes(struct vport_selection *selection)
 {
 	add_key(&selection->key_prefixes, KEY_PREFIXES);
+}
+
+void select_with_overrides(struct vport_selection *selection)
+{
+	add_key(&selection->key_prefixes, KEY_OVERRIDES);
 }
 
 /* Returns the length of the text that all matches of a pattern of fnmatch(3) begin with. */
@@ -366,7 +487,7 @@ struct vport_cursor store_select_vports(struct db *db, const struct vport_select
 	return cursor;
 }
 
-static void select_by_vm(struct vport_selection *selection, const char *name_or_id)
+void select_by_vm(struct vport_selection *selection, const char *name_or_id)
 {
 	add_key(&selection->key_prefixes, KEY_VM "%s" KEY_END, name_or_id);
 	if (begins_with(name_or_id, VM_MANUAL))
@@ -375,8 +496,8 @@ static void select_by_vm(struct vport_selection *selection, const char *name_or_
 		select_by_name(selection, name_or_id);
 }
 
-static struct vm_nics read_nics(struct db *db, struct arena *arena,
-				const struct vport_selection *selection)
+struct vm_nics store_select_nics(struct db *db, struct arena *arena,
+				 const struct vport_selection *selection)
 {
 	_cleanup_cursor_ struct vport_cursor cursor = store_select_vports(db, selection);
 	struct vm_nics nics = {};
@@ -386,6 +507,7 @@ static struct vm_nics read_nics(struct db *db, struct arena *arena,
 
 		if (cursor.host)
 			nic.host = arena_strdup(arena, cursor.host);
+		nic.on_old_host = cursor.host && !cursor.has_record;
 		*list_push(arena, &nics) = nic;
 	}
 	return nics;
@@ -399,10 +521,10 @@ struct vm_nics store_nics_named(struct db *db, struct arena *arena, const char *
 	if (!db || strlen(name) >= SPEC_TAG_BYTES)
 		return named;
 	select_by_vm(&selection, name);
-	named = read_nics(db, arena, &selection);
+	named = store_select_nics(db, arena, &selection);
 	list_for_each (nic, &named)
 		select_by_vm(&selection, nic->vm_id);
-	return read_nics(db, arena, &selection);
+	return store_select_nics(db, arena, &selection);
 }
 
 struct vport_cursor store_own_vports(struct db *db)
@@ -426,6 +548,8 @@ bool vport_cursor_next(struct vport_cursor *cursor)
 		return false;
 	}
 	cursor->liveness = liveness_of(entry);
+	cursor->is_trusted = is_trusted_entry(entry);
+	cursor->has_record = json_object_get(entry, "record");
 	cursor->host = db_text(query, COLUMN_HOST);
 	if (cursor->host[0])
 		spec_derive_spaces(cursor->spec, cursor->host);
@@ -605,6 +729,52 @@ struct vport_cursor store_migrated_vports(struct db *db)
 int64_t vport_cursor_number(struct vport_cursor *cursor)
 {
 	return db_int(&cursor->query, COLUMN_NUMBER);
+}
+
+/* ---- Former vports --------------------------------------------------------------------------- */
+
+struct vport_cursor store_former_vports(struct db *db, const char *vm_id)
+{
+	return (struct vport_cursor){
+		.query = db_query(db,
+				  "SELECT entry, host, rowid FROM former_vports"
+				  " WHERE vm_id = ? AND gone >= ? ORDER BY rowid",
+				  DB_TEXT(vm_id), DB_INT(oldest_kept()))};
+}
+
+static struct string_list read_texts(struct db_query query, struct arena *arena)
+{
+	struct string_list texts = {};
+
+	while (db_next(&query))
+		*list_push(arena, &texts) = arena_strdup(arena, db_text(&query, 0));
+	db_query_end(&query);
+	return texts;
+}
+
+struct string_list store_reused_ids(struct db *db, struct arena *arena, size_t max)
+{
+	return read_texts(db_query(db,
+				   "SELECT DISTINCT vm_id FROM former_vports WHERE gone >= ?1"
+				   " AND EXISTS (SELECT 1 FROM vport_keys WHERE key IN"
+				   " ('" KEY_VM "' || vm_id || ?2, '" KEY_VM "' || vm || ?2,"
+				   " '" KEY_NAME "' || vm || ?2)) ORDER BY gone DESC LIMIT ?3",
+				   DB_INT(oldest_kept()), DB_TEXT(KEY_END), DB_INT(max)),
+			  arena);
+}
+
+struct string_list store_former_ids(struct db *db, struct arena *arena, const char *name)
+{
+	return read_texts(db_query(db,
+				   "SELECT DISTINCT vm_id FROM former_vports"
+				   " WHERE ? IN (vm_id, vm) ORDER BY vm_id",
+				   DB_TEXT(name)),
+			  arena);
+}
+
+void store_forget_vm(struct db *db, const char *vm_id)
+{
+	db_run(db, "DELETE FROM former_vports WHERE vm_id = ?", DB_TEXT(vm_id));
 }
 
 /* ---- Whole tables ---------------------------------------------------------------------------- */

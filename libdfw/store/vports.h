@@ -61,6 +61,11 @@ void select_by_address(struct vport_selection *selection, const struct dfw_addr 
 /* Adds the vports that have prefixes, or addresses that they may share with other VMs. */
 void select_with_prefixes(struct vport_selection *selection);
 
+/* Adds the vports with a setting that an operator and a follower have given differently. */
+void select_with_overrides(struct vport_selection *selection);
+/* Adds the NICs of the VMs that have this name or id. */
+void select_by_vm(struct vport_selection *selection, const char *name_or_id);
+
 struct operand_list;
 /* Adds the vports that any of a policy's operands names, directly or in a group, and also those
  * that it names as an exception. */
@@ -86,6 +91,8 @@ struct vport_cursor {
 	struct vport_spec *spec; /* the current vport; the caller may keep it by TAKE_PTR() */
 	const char *host;	 /* NULL: this host */
 	enum liveness liveness;
+	bool is_trusted; /* it is this host's, or that of a host with the operator role */
+	bool has_record; /* false: release 0.7 has described it */
 };
 
 #define _cleanup_cursor_ _cleanup_(vport_cursor_close)
@@ -100,6 +107,9 @@ void vport_cursor_close(struct vport_cursor *cursor);
 
 /* Reads one vport of this host. *spec is NULL if there is none; otherwise the caller frees it. */
 int store_get_vport(struct db *db, const char *name, struct vport_spec **spec);
+/* Returns the selected vports as NICs. An error, or a NULL `db`, leaves some out. */
+struct vm_nics store_select_nics(struct db *db, struct arena *arena,
+				 const struct vport_selection *selection);
 /* Returns the candidates for vm_select(): all NICs of the VMs that have this name or id, or a vport
  * of this name. Those of this host come first. An error, or a NULL `db`, leaves some out. */
 struct vm_nics store_nics_named(struct db *db, struct arena *arena, const char *name);
@@ -138,6 +148,21 @@ void store_remove_migrated(struct db *db, int64_t number);
 struct vport_cursor store_migrated_vports(struct db *db);
 /* Returns the number of the migrated vport at the cursor. */
 int64_t vport_cursor_number(struct vport_cursor *cursor);
+
+/* ---- Former vports --------------------------------------------------------------------------- */
+
+/* A vport of any host that is deleted, or gets another MAC, is remembered if an operator has set
+ * something in its record. That lasts VM_RECORD_DAYS, for so many vports at most: */
+#define FORMER_VPORTS_MAX 65536
+
+/* Selects the former vports of the VM with this id, the oldest first. */
+struct vport_cursor store_former_vports(struct db *db, const char *vm_id);
+/* Lists the ids that have both a former and a present vport, `max` at most. */
+struct string_list store_reused_ids(struct db *db, struct arena *arena, size_t max);
+/* Lists the ids of the former vports' VMs that have this name or id. */
+struct string_list store_former_ids(struct db *db, struct arena *arena, const char *name);
+/* Within a transaction: deletes the former vports of a VM. */
+void store_forget_vm(struct db *db, const char *vm_id);
 
 /* ---- Whole tables ---------------------------------------------------------------------------- */
 

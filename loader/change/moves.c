@@ -81,6 +81,14 @@ static bool would_monitor(const struct policy *policy, const struct vport_spec *
 	return config.flags & DFW_VPORT_MONITOR;
 }
 
+bool moves_need_operator(const struct policy *policy, const struct vport_spec *before,
+			 const struct vport_spec *after)
+{
+	if (would_monitor(policy, after) && !would_monitor(policy, before))
+		return true;
+	return lacks_grant(policy, after, NULL);
+}
+
 /* Applies the other host's changes, as spec_follow() does, to a vport that returns from there. If
  * that host lacks the operator role, it must neither switch the vport to monitor mode, nor add
  * anything reserved, which this host would then publish as its own (O6). */

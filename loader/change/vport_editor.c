@@ -46,20 +46,22 @@ static int unlearn(const struct vports *vports, struct wanted *wanted,
 	return 0;
 }
 
-/* Prepares the table update that gives the vport another spec, or with NULL removes it. Also begins
- * the database transaction. */
-static int prepare_change(struct realised *realised, struct vport *changed,
-			  const struct vport_spec *spec, struct revision **revision,
+/* Prepares the table update that gives the vports their next specs, or that removes `gone`. Also
+ * begins the database transaction. */
+static int prepare_change(struct realised *realised, const struct spec_changes *changes,
+			  const struct vport *gone, struct revision **revision,
 			  struct db_transaction *transaction, struct policy_errors *errors)
 {
-	_cleanup_wanted_ struct wanted wanted = {must_have(calloc(1, sizeof(*wanted.list))),
-						 .gone = spec ? NULL : changed};
+	_cleanup_wanted_ struct wanted wanted = {
+		must_have(calloc(changes->nr + 1, sizeof(*wanted.list))), .gone = gone};
 	int r = 0;
 
-	if (spec) {
-		wanted.list[wanted.nr++] = (struct wanted_vport){.vport = changed, .spec = spec};
-		r = unlearn(realised->vports, &wanted, spec);
-	}
+	list_for_each (change, changes)
+		wanted.list[wanted.nr++] =
+			(struct wanted_vport){.vport = change->vport, .spec = change->spec};
+	wanted_sort(&wanted);
+	for (size_t i = 0; i < changes->nr && r == 0; i++)
+		r = unlearn(realised->vports, &wanted, changes->items[i].spec);
 	if (r == 0)
 		r = vports_begin(realised, transaction);
 	if (r < 0)
@@ -404,66 +406,128 @@ static void forget_replaced(const struct policy *policy, const struct vport *vpo
 	}
 }
 
-int vport_set(struct vport_editor *editor, struct vport *vport, struct vport_spec **spec,
-	      struct policy_errors *errors)
+static bool changes_device(const struct spec_change *change)
+{
+	return !streq(change->vport->spec->dev, change->spec->dev);
+}
+
+/* Adds to the next spec what dfwd itself decides, and checks it. */
+static int complete_change(struct vport_editor *editor, const struct spec_change *change)
+{
+	int r = host_spec_prepare(editor, change->vport->spec, change->spec);
+
+	forget_unguarded(editor->realised->policy, change->vport, change->spec);
+	forget_replaced(editor->realised->policy, change->vport, change->spec);
+	if (r == 0)
+		r = quarantines_cover(&editor->quarantines, change->spec);
+	if (r == 0)
+		r = vports_conflict(editor->vports, change->spec, change->vport);
+	if (r == 0 && changes_device(change))
+		r = device_check(change->spec);
+	if (r < 0)
+		return r;
+	return check_spec_profile(editor->realised, change->spec);
+}
+
+/* Ends the attachment of a vport to its new device. */
+static int keep_new_device(struct vport_editor *editor, struct vport *vport,
+			   struct attaching *attaching)
+{
+	int r;
+
+	bridge_guard_blocked(editor->bridge_guard, vport->ifindex);
+	r = attach_keep(attaching, vport);
+	if (r == 0)
+		r = device_orient(editor->vports, vport, vport->ifindex);
+	vport->attach_failed = r < 0;
+	vport->inspected = false;
+	if (r < 0)
+		return fail_errno(r, "vport %s: cannot keep device %s", vport->spec->name,
+				  vport->spec->dev);
+	return 0;
+}
+
+/* Hands the next specs to their vports, whose rules are active, and saves them. */
+static int keep_changes(struct vport_editor *editor, struct spec_changes *changes,
+			struct db_transaction *transaction)
+{
+	int r;
+
+	list_for_each (change, changes) {
+		spec_free(change->vport->spec);
+		change->vport->spec = TAKE_PTR(change->spec);
+		change->vport->lookups.spec_changed = true;
+	}
+	r = vports_commit(editor->realised, transaction, NULL);
+	list_for_each (change, changes) {
+		if (switches_share(editor->object, change->vport) < 0 && r == 0)
+			r = -EIO;
+		update_host_firewall(editor, change->vport);
+	}
+	return r;
+}
+
+int vports_set(struct vport_editor *editor, struct spec_changes *changes,
+	       struct policy_errors *errors)
 {
 	_cleanup_revision_ struct revision *revision = NULL;
 	_cleanup_transaction_ struct db_transaction transaction = {};
 	_cleanup_attaching_ struct attaching attaching = {};
-	bool moves = strcmp(vport->spec->dev, (*spec)->dev) != 0;
-	const uint32_t ifindex = vport->ifindex;
-	int r = host_spec_prepare(editor, vport->spec, *spec);
+	const struct spec_change *first = changes->items;
+	const bool moves = changes_device(first);
+	const uint32_t ifindex = first->vport->ifindex;
+	int r = 0;
 
-	forget_unguarded(editor->realised->policy, vport, *spec);
-	forget_replaced(editor->realised->policy, vport, *spec);
+	for (size_t i = 0; i < changes->nr && r == 0; i++)
+		r = complete_change(editor, &changes->items[i]);
 	if (r == 0)
-		r = quarantines_cover(&editor->quarantines, *spec);
-	if (r == 0)
-		r = vports_conflict(editor->vports, *spec, vport);
-	if (r == 0 && moves)
-		r = device_check(*spec);
-	if (r == 0)
-		r = check_spec_profile(editor->realised, *spec);
-	if (r == 0)
-		r = prepare_change(editor->realised, vport, *spec, &revision, &transaction, errors);
+		r = prepare_change(editor->realised, changes, NULL, &revision, &transaction,
+				   errors);
 	if (r == 0 && moves && bridge_guard_needs_blocker(editor->bridge_guard, ifindex))
 		r = editor->block(editor->early_block, ifindex);
 	/* Until the new rules are active, both the old and the new device drop or use the old
 	 * rules. */
 	if (r == 0 && moves)
-		r = device_begin(editor->vports, vport, (*spec)->dev, &attaching);
+		r = device_begin(editor->vports, first->vport, first->spec->dev, &attaching);
 	if (r < 0)
 		return r;
 	r = revision_commit(revision);
 	if (r < 0) {
-		vports_touch(editor->vports, vport, false);
+		list_for_each (change, changes)
+			vports_touch(editor->vports, change->vport, false);
 		return r;
 	}
-	spec_free(vport->spec);
-	vport->spec = TAKE_PTR(*spec);
-	vport->lookups.spec_changed = true;
-	r = vports_commit(editor->realised, &transaction, NULL);
-	if (switches_share(editor->object, vport) < 0 && r == 0)
-		r = -EIO;
-	update_host_firewall(editor, vport);
-	if (moves) {
-		int kept;
 
-		bridge_guard_blocked(editor->bridge_guard, vport->ifindex);
-		kept = attach_keep(&attaching, vport);
-		if (kept == 0)
-			kept = device_orient(editor->vports, vport, vport->ifindex);
-		vport->attach_failed = kept < 0;
-		vport->inspected = false;
+	r = keep_changes(editor, changes, &transaction);
+	if (moves) {
+		const int kept = keep_new_device(editor, first->vport, &attaching);
+
 		if (kept < 0)
-			r = fail_errno(kept, "vport %s: cannot keep device %s", vport->spec->name,
-				       vport->spec->dev);
+			r = kept;
 	}
-	vports_reindex(editor->vports, vport);
-	tell_of_vport(editor, "changed", vport);
+	list_for_each (change, changes) {
+		vports_reindex(editor->vports, change->vport);
+		tell_of_vport(editor, "changed", change->vport);
+	}
 	if (moves)
 		hand_on_device(editor, ifindex);
 	return r;
+}
+
+int vport_set(struct vport_editor *editor, struct vport *vport, struct vport_spec **spec,
+	      struct policy_errors *errors)
+{
+	struct spec_change change = {vport, *spec};
+	const int r = vports_set(editor, &(struct spec_changes){.items = &change, .nr = 1}, errors);
+
+	*spec = change.spec;
+	return r;
+}
+
+void spec_changes_free(struct spec_changes *changes)
+{
+	list_for_each (change, changes)
+		spec_free(TAKE_PTR(change->spec));
 }
 
 int vport_try(const struct vport_editor *editor, const struct vport *vport,
@@ -491,7 +555,8 @@ int vport_del(struct vport_editor *editor, struct vport *vport, struct policy_er
 	_cleanup_revision_ struct revision *revision = NULL;
 	_cleanup_transaction_ struct db_transaction transaction = {};
 	const uint32_t ifindex = vport->ifindex, slot = vport->slot;
-	int r = prepare_change(editor->realised, vport, NULL, &revision, &transaction, errors);
+	int r = prepare_change(editor->realised, &(struct spec_changes){}, vport, &revision,
+			       &transaction, errors);
 
 	if (r == 0 && bridge_guard_needs_blocker(editor->bridge_guard, ifindex))
 		r = editor->block(editor->early_block, ifindex);

@@ -54,6 +54,22 @@ void vports_add_each(struct vport_editor *editor, struct arena *arena,
 		     struct vport_addition *additions, size_t nr);
 int vport_set(struct vport_editor *editor, struct vport *vport, struct vport_spec **spec,
 	      struct policy_errors *errors);
+
+struct spec_change {
+	struct vport *vport;
+	struct vport_spec *spec; /* its next spec; NULL once the vport has taken it */
+};
+
+struct spec_changes {
+	LIST_OF(struct spec_change);
+};
+
+/* Frees the specs that no vport has taken. */
+void spec_changes_free(struct spec_changes *changes);
+/* Like vport_set(), for all the vports in one atomic update, or none. Only the first may get
+ * another device. */
+int vports_set(struct vport_editor *editor, struct spec_changes *changes,
+	       struct policy_errors *errors);
 /* For a dry run: checks `spec` as the new settings of `vport`, or of a new vport if that is NULL.
  * It compiles no rules. Returns 0 or fail(). */
 int vport_try(const struct vport_editor *editor, const struct vport *vport,

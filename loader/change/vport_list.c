@@ -14,6 +14,7 @@
 #include "loader/change/remote_vports.h"
 #include "loader/change/vport_list.h"
 #include "loader/change/vms.h"
+#include "loader/vms/vm_entries.h"
 
 /* The planned change of one vport. */
 struct plan {
@@ -76,6 +77,7 @@ const struct vport *vport_equal(const struct vports *vports, const struct vport_
 
 	if (!same || inherit(same, vport->spec) < 0)
 		return NULL;
+	spec_take_record(same, vport->spec);
 	if (spec_equal(same, vport->spec))
 		return vport;
 	return NULL;
@@ -190,19 +192,17 @@ static int plans_conflict(const struct plans *plans, const struct vport_spec *sp
 }
 
 static int plan_entry(struct vport_editor *editor, const struct vport_list *list,
-		      const struct vport_document *entry, struct plans *plans)
+		      struct vm_entry *entry, struct plans *plans)
 {
-	struct plan plan = {};
-	int r = read_vport_entry(editor->vports, entry, &plan.spec);
+	struct plan plan = {.vport = vports_find(editor->vports, entry->spec->name)};
+	int r = 0;
 
-	if (r < 0)
-		return r;
-	if (vport_equal(editor->vports, plan.spec)) {
+	if (vport_equal(editor->vports, entry->spec) &&
+	    spec_has_record_of(entry->spec, plan.vport->spec)) {
 		plans->unchanged++;
-		spec_free(plan.spec);
 		return 0;
 	}
-	plan.vport = vports_find(editor->vports, plan.spec->name);
+	plan.spec = TAKE_PTR(entry->spec);
 	if (plan.vport) {
 		/* An existing vport must keep its device throughout. New vports find theirs in one
 		 * scan, after all are created. */
@@ -253,27 +253,86 @@ static int plan_removals(const struct vports *vports, const struct vport_list *l
 	return 0;
 }
 
+static int fail_in_entry(int r, const struct vport_document_list *documents, size_t index)
+{
+	return fail_errno(r, "vport %s, entry %zu of the list",
+			  string_or(documents->items[index].name, "?"), index + 1);
+}
+
+/* Reads all entries, and derives each vport from its VM's record as the list leaves that. */
+static int read_entries(const struct vport_document_list *documents, struct vm_entries *entries)
+{
+	for (size_t i = 0; i < documents->nr; i++) {
+		struct vm_entry *entry = list_push(&entries->arena, entries);
+		const int r = read_vport_entry(entries->editor->vports, &documents->items[i],
+					       &entry->spec);
+
+		if (r < 0)
+			return fail_in_entry(r, documents, i);
+		entry->json = documents->items[i].json;
+	}
+	vm_entries_plan(entries);
+	for (size_t i = 0; i < documents->nr; i++) {
+		const int r = vm_entries_derive(entries, &entries->items[i]);
+
+		if (r < 0)
+			return fail_in_entry(r, documents, i);
+	}
+	return 0;
+}
+
+/* Plans the NICs that the list does not have, but whose VMs it changes. */
+static int plan_unlisted_nics(struct vm_entries *entries, struct plans *plans)
+{
+	const struct vport_editor *editor = entries->editor;
+	const struct vm_vports nics = vm_entries_unlisted(entries);
+	bool is_planned[DFW_MAX_VPORTS] = {};
+	int r = 0;
+
+	for (size_t i = 0; i < plans->nr; i++)
+		if (plans->list[i].vport)
+			is_planned[plans->list[i].vport->slot] = true;
+	for (size_t i = 0; i < nics.nr && r == 0; i++) {
+		struct plan plan = {.vport = nics.items[i]};
+
+		if (is_planned[plan.vport->slot])
+			continue;
+		plan.spec = spec_copy(plan.vport->spec);
+		plans->list[plans->nr++] = plan;
+		r = vm_entries_derive_unlisted(entries, plan.spec);
+		if (r == 0)
+			r = vport_may_change(plan.vport, plan.spec);
+		if (r == 0 && editor->cluster_member)
+			r = spec_check_entry(plan.spec, plan.vport->spec);
+	}
+	return r;
+}
+
 static int make_plans(struct vport_editor *editor, const struct vport_list *list,
 		      struct plans *plans)
 {
 	const struct vport_document_list *entries = &list->request->vports;
+	_cleanup_(vm_entries_free) struct vm_entries read = {.editor = editor};
+	int r;
 
 	if (entries->nr > DFW_MAX_VPORTS)
 		return fail(-ENOSPC, "a host can have at most %d vports: the list has %zu",
 			    DFW_MAX_VPORTS, entries->nr);
 	plans->index = must_have(calloc(1, sizeof(*plans->index)));
 	plans->list = must_have(calloc(entries->nr + editor->vports->nr + 1, sizeof(*plans->list)));
+	r = read_entries(entries, &read);
+	if (r < 0)
+		return r;
 	for (size_t i = 0; i < entries->nr; i++) {
-		const struct vport_document *entry = &entries->items[i];
-		int r = plan_entry(editor, list, entry, plans);
-
+		r = plan_entry(editor, list, &read.items[i], plans);
 		if (r < 0)
-			return fail_errno(r, "vport %s, entry %zu of the list",
-					  string_or(entry->name, "?"), i + 1);
+			return fail_in_entry(r, entries, i);
 	}
 	if (list->request->prune)
-		return plan_removals(editor->vports, list, plans);
-	return 0;
+		r = plan_removals(editor->vports, list, plans);
+	if (r < 0)
+		return r;
+	return plan_unlisted_nics(&read, plans);
 }
 
 static int check_lockout(const struct vport_editor *editor, const struct plans *plans)
@@ -343,10 +402,30 @@ static int remove_vport(struct vport_editor *editor, struct vport *vport, struct
 	return r;
 }
 
+/* The NICs of a VM change together, unless one gets another MAC, address or device. */
+static int change_settings_of_vms(struct vport_editor *editor, struct plans *plans,
+				  struct arena *arena, struct policy_errors *errors)
+{
+	_cleanup_(spec_changes_free) struct spec_changes changes = {};
+
+	for (size_t i = 0; i < plans->nr; i++) {
+		struct plan *plan = &plans->list[i];
+
+		if (!plan->vport || !plan->spec ||
+		    !vm_entries_keep_nic(plan->vport->spec, plan->spec))
+			continue;
+		*list_push(arena, &changes) =
+			(struct spec_change){TAKE_PTR(plan->vport), TAKE_PTR(plan->spec)};
+	}
+	if (!changes.nr)
+		return 0;
+	return vports_set(editor, &changes, errors);
+}
+
 static int change_old(struct vport_editor *editor, struct plans *plans, struct arena *arena,
 		      struct string_list *opened, struct policy_errors *errors)
 {
-	int r = 0;
+	int r = change_settings_of_vms(editor, plans, arena, errors);
 
 	for (size_t i = 0; i < plans->nr && r == 0; i++) {
 		struct plan *plan = &plans->list[i];

@@ -14,46 +14,19 @@
 #include "loader/host/own_host.h"
 #include "loader/change/vport_editor.h"
 
-static int confirm_guest(struct vport_editor *editor, struct vport *vport,
-			 struct policy_errors *errors)
+int own_host_confirm(const struct vport *vport, struct vport_spec *spec)
 {
-	_cleanup_spec_ struct vport_spec *spec = spec_copy(vport->spec);
-	int r;
-
-	if (spec_monitors(spec, &vport->config.profile) &&
-	    confirm_clock_s() >= spec->host.confirm_until_s)
-		return fail(-EINVAL,
-			    "vport %s is in monitor mode; `vport set %s --mode enforce --confirm "
-			    "5m` begins a commit-confirm",
-			    spec->name, spec->name);
-	if (!spec->host.confirm_until_s)
-		return 0;
-	strcpy(spec->mode, MODE_ENFORCE);
-	r = vport_may_change(vport, spec);
-	if (r < 0)
-		return r;
-	return vport_set(editor, vport, &spec, errors);
-}
-
-int own_host_confirm(struct vport_editor *editor, struct vport *vport, struct policy_errors *errors)
-{
-	_cleanup_spec_ struct vport_spec *spec = NULL;
-	const char *name = vport->spec->name;
-
-	if (!spec_is_host(vport->spec))
-		return confirm_guest(editor, vport, errors);
-	if (vport->spec->host.confirmed)
+	if (spec->host.confirmed)
 		return 0;
 	if (!vport_has_device(vport) || dfw_vport_monitors(&vport->config, monotonic_ns()))
 		return fail(
 			-EINVAL,
 			"vport %s does not enforce now, so nothing has been tried; with a policy "
 			"and its device, `vport set %s --mode enforce` begins a commit-confirm",
-			name, name);
-	spec = spec_copy(vport->spec);
+			spec->name, spec->name);
 	spec->host.confirmed = true;
 	spec->host.confirm_until_s = 0;
-	return vport_set(editor, vport, &spec, errors);
+	return 0;
 }
 
 /* ---- Each second ----------------------------------------------------------------------------- */

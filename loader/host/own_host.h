@@ -30,9 +30,8 @@ struct own_host {
 	uint64_t devices; /* a hash of the devices of the host's vports */
 };
 
-/* Confirms the vport, so that it keeps enforcing beyond its deadline. Returns 0 or fail(). */
-int own_host_confirm(struct vport_editor *editor, struct vport *vport,
-		     struct policy_errors *errors);
+/* Ends the commit-confirm of a host's vport in `spec`, a copy of its own. Returns 0 or fail(). */
+int own_host_confirm(const struct vport *vport, struct vport_spec *spec);
 /* Called each second. Updates the host's vports when their devices' addresses or the cluster
  * membership change, and reports a missed confirmation deadline. */
 void own_host_tick(struct own_host *host, struct vport_editor *editor);

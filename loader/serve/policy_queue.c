@@ -180,7 +180,7 @@ static bool may_be_deferred(const struct control_call *call)
 
 	if (word_listed("members-add members-del", name))
 		return !policy_members_are_blocks(json_text_or(arguments, "name", ""));
-	if (word_listed("vport-add vport-set", name))
+	if (word_listed("vport-add vport-set vm-set-here", name))
 		return !sets_quarantine(arguments);
 	if (call->operation == OPERATION(link_change))
 		return changes_only_members(arguments);

@@ -23,6 +23,7 @@
 #include "loader/serve/flow_usage.h"
 #include "loader/serve/request.h"
 #include "ops/rpc/sandbox_report.h"
+#include "loader/vms/vm_notices.h"
 
 /* Returns the time since a reading of CLOCK_MONOTONIC, or 0 if there was none. */
 static int64_t ago_ms(uint64_t then_ns)
@@ -224,6 +225,8 @@ static int read_status(struct dfwd *d, struct arena *arena, struct dfwd_status *
 		.quarantines = vms_quarantined(&d->editor, arena),
 		.covered = covered_vports_now(&d->editor, arena),
 		.blocked_hosts = lockout_blocked_hosts(&d->editor, arena),
+		.overridden = vm_notices_overridden(d->instance.db, arena),
+		.missed = vm_notices_missed(d->instance.db, arena),
 		.without_address = list_without_address(d, arena),
 		.not_learning = list_not_learning(d, arena),
 		.unsaved = list_unsaved(d, arena).nr > 0,

@@ -1,9 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Serves the operations that add, change and delete the vports of this host. */
-#include "common/base/addr.h"
 #include "ops/flows/flow_log_gaps.h"
 #include "policy/followed.h"
-#include "libdfw/model/vports/kept_settings.h"
 #include "libdfw/model/etag.h"
 #include "libdfw/model/vports/packed_tags.h"
 #include "ops/vports/vport_records.h"
@@ -24,8 +22,8 @@
 #include "loader/serve/guard_drops.h"
 #include "loader/serve/request.h"
 #include "loader/serve/vport_commands.h"
-
-#define CONFIRM_SECONDS_MAX 86400
+#include "loader/vms/vm_edit.h"
+#include "libdfw/store/vports.h"
 
 static int no_such_vport(const char *name)
 {
@@ -40,12 +38,28 @@ static json_t *settings_of_vport(const struct vport *vport)
 	return must_have(vport_object(stored));
 }
 
+/* Returns the vport of this name, or else the first NIC of the VM of this name or id; or NULL. */
+static const struct vport *find_first_nic(const struct dfwd *d, const char *name)
+{
+	const struct vport *named = vports_find(&d->vports, name);
+	_cleanup_arena_ struct arena arena = {};
+	struct vm_selection vm;
+	struct vm_nics known;
+
+	if (named)
+		return named;
+	known = store_nics_named(d->instance.db, &arena, name);
+	if (vm_select(&arena, &known, name, false, &vm) < 0 || !vm.nics.nr)
+		return NULL;
+	return vports_find(&d->vports, vm.nics.items[0].vport);
+}
+
 int vport_check_etag(const struct dfwd *d, const struct vport_target *target)
 {
 	_cleanup_json_ json_t *present = NULL;
-	const struct vport *vport = vports_find(&d->vports, target->name);
+	const struct vport *vport = target->if_match ? find_first_nic(d, target->name) : NULL;
 
-	if (target->if_match && vport) {
+	if (vport) {
 		present = settings_of_vport(vport);
 		if (target->tenant_etag)
 			etag_narrow_to_tenant(present, &type_vport_settings);
@@ -87,44 +101,25 @@ static int check_guest(const struct edit *edit, const struct vport_spec *spec)
 	return r;
 }
 
-/* Reads the time within which a vport must be confirmed, or else falls back to monitor mode. The
- * countdown begins if the operator gives a time, or lets a host's unconfirmed vport enforce. */
-static int read_confirm_time(struct vport_spec *spec, bool is_new,
-			     const struct vport_edit_arguments *arguments)
+/* Puts the request's values into the spec of a new vport, or of one that moves here. */
+static int read_request(struct edit *edit, struct vport_spec *spec)
 {
-	const bool is_unconfirmed_host = spec_is_host(spec) && !spec->host.confirmed;
-	const bool is_to_enforce = arguments->update.mode && !streq(spec->mode, MODE_MONITOR);
-	int64_t seconds = spec_is_host(spec) ? HOST_CONFIRM_SECONDS : 0;
+	const struct vport_edit_arguments *arguments = edit->arguments;
+	int r;
 
-	if (arguments->confirm.set)
-		seconds = arguments->confirm.value;
-	if (seconds < 0 || seconds > CONFIRM_SECONDS_MAX)
-		return fail(-EINVAL, "confirm: a commit-confirm lasts a day at most");
-	spec->host.asked_s = (uint32_t)seconds;
-	spec->host.asked = arguments->confirm.set || (is_unconfirmed_host && is_to_enforce);
-	if (spec_is_host(spec))
-		return 0;
-	if (arguments->confirm.set && (is_new || !streq(arguments->update.mode, MODE_ENFORCE)))
-		return fail(-EINVAL,
-			    "confirm: a VM's vport takes it only in `vport set --mode enforce`");
-	/* Any mode replaces a running commit-confirm. */
-	spec->host.asked = arguments->update.mode && (seconds || spec->host.confirm_until_s);
-	return 0;
-}
-
-/* Puts the request's values into `spec`. `previous` is NULL for a new vport. */
-static int read_request(const struct edit *edit, struct vport_spec *spec,
-			const struct vport_spec *previous)
-{
-	int r = spec_read(spec, edit->json);
-
-	if (edit->arguments->update.vm && !edit->arguments->update.vm_id)
+	if (arguments->platform)
+		r = vm_records_follow(&edit->d->editor, spec, !arguments->moved, edit->json,
+				      arguments->platform);
+	else if (arguments->moved)
+		r = vm_edit_read_moved(spec, edit->json);
+	else
+		r = spec_read(spec, edit->json);
+	if (r < 0)
+		return r;
+	edit->answer.restored = r > 0;
+	if (arguments->update.vm && !arguments->update.vm_id)
 		vms_find_id(&edit->d->vports, spec);
-	if (r == 0)
-		r = read_confirm_time(spec, !previous, edit->arguments);
-	if (r == 0 && edit->d->editor.cluster_member)
-		r = spec_check_entry(spec, previous);
-	return r;
+	return 0;
 }
 
 /* Serves `vport add --moved` if dfwd has re-created the vport already, because the VM's device came
@@ -133,11 +128,11 @@ static int confirm_return(struct edit *edit, struct vport *vport)
 {
 	_cleanup_spec_ struct vport_spec *spec = spec_copy(vport->spec);
 	struct dfwd *d = edit->d;
-	int r = spec_read(spec, edit->json);
+	int r = read_request(edit, spec);
 
 	if (r == 0)
 		r = device_find(&d->enforcer, spec);
-	if (r == 0 && !vport_equal(&d->vports, spec)) {
+	if (r == 0 && (!vport_equal(&d->vports, spec) || !spec_has_record_of(spec, vport->spec))) {
 		r = spec_check_entry(spec, vport->spec);
 		if (r == 0)
 			r = check_guest(edit, spec);
@@ -184,56 +179,25 @@ static bool is_added_already(const struct dfwd *d, const struct vport_spec *spec
 	return same && !(same->returned && same->spec->released);
 }
 
-/* Any host can send a vport here, but none with a device. */
-static bool speaks_for_vm(const struct vport *vport)
+/* Makes the spec of a new vport from the request and from the record of its VM. */
+static int describe_new_vport(struct edit *edit, struct vport_spec *spec)
 {
-	return vport->ifindex || (!vport->spec->arriving && !EPOCH_HAS_MOVED(vport->spec->epoch));
-}
+	const struct vport_edit_arguments *arguments = edit->arguments;
+	struct dfwd *d = edit->d;
+	int r = read_request(edit, spec);
 
-/* Gives a new NIC that is added by hand the tags and the mode on which the VM's other NICs agree,
- * unless the request has its own. */
-static int inherit_from_vm(const struct edit *edit, struct vport_spec *spec)
-{
-	const struct vport_update *given = &edit->arguments->update;
-	const char *vm_id = vm_nic_of_spec(edit->arena, spec).vm_id;
-	const struct vports *vports = &edit->d->vports;
-	LIST_OF(const struct vport_spec *) others = {};
-	const struct vport_spec *first;
-	bool takes_mode = !given->mode;
-	int r = 0;
-
-	if (!spec->vm[0] || spec_follower(spec) || edit->arguments->moved)
-		return 0;
-	for (size_t i = 0; i < vports->nr; i++) {
-		const struct vport_spec *other = vports->list[i]->spec;
-
-		if (speaks_for_vm(vports->list[i]) && !spec_is_host(other) &&
-		    !streq(other->name, spec->name) &&
-		    streq(vm_nic_of_spec(edit->arena, other).vm_id, vm_id))
-			*list_push(edit->arena, &others) = other;
-	}
-	if (!others.nr)
-		return 0;
-	first = others.items[0];
-	list_for_each (other, &others)
-		takes_mode &= streq((*other)->mode, first->mode);
-	if (takes_mode)
-		strcpy(spec->mode, first->mode);
-	if (given->tags || spec->nr_tags)
-		return 0;
-	for (size_t i = 0; i < first->nr_tags && r == 0; i++) {
-		const struct policy_tag *tag = &first->tags[i];
-		bool is_common = !begins_with(tag->key, "dfw-");
-
-		list_for_each (other, &others)
-			is_common &= streq(tags_get((*other)->tags, (*other)->nr_tags, tag->key),
-					   tag->value);
-		if (is_common)
-			r = spec_add_tag(spec, tag->key, tag->value);
-	}
-	if (r == 0 && edit->d->editor.cluster_member)
-		r = spec_check_entry(spec, NULL);
-	return r;
+	if (r == 0)
+		r = vm_edit_read_confirm(spec, true, arguments);
+	if (r == 0)
+		r = device_find(&d->enforcer, spec);
+	if (r == 0 && !arguments->platform && !arguments->moved && !is_added_already(d, spec))
+		r = vm_records_add(&d->editor, spec, edit->json);
+	if (r < 0)
+		return r;
+	edit->answer.restored |= r > 0;
+	if (d->editor.cluster_member)
+		return spec_check_entry(spec, NULL);
+	return 0;
 }
 
 static int add_vport(struct edit *edit)
@@ -256,11 +220,7 @@ static int add_vport(struct edit *edit)
 	if (vport && vport->returned)
 		return confirm_return(edit, vport);
 
-	r = read_request(edit, spec, NULL);
-	if (r == 0)
-		r = device_find(&d->enforcer, spec);
-	if (r == 0 && !is_added_already(d, spec))
-		r = inherit_from_vm(edit, spec);
+	r = describe_new_vport(edit, spec);
 	if (r < 0)
 		return r;
 	if (arguments->adopt.set)
@@ -269,6 +229,11 @@ static int add_vport(struct edit *edit)
 	edit->answer.changed = !is_added_already(d, spec);
 	if (edit->answer.changed)
 		r = add_checked_vport(edit, &spec);
+	if (r == -EINVAL && edit->answer.restored && !arguments->platform)
+		return fail_invalid(
+			"%s; the VM gets its earlier settings back, unless you give others "
+			"or run `dfwctl vm forget`",
+			failure_text(r));
 	if (r < 0 || arguments->target.dry_run)
 		return r;
 
@@ -284,25 +249,6 @@ static int add_vport(struct edit *edit)
 	return 0;
 }
 
-/* Removes these learned addresses, or "all". The vport learns them again if the VM uses them. */
-static int forget_learned(struct vport_spec *spec, const struct string_list *addresses)
-{
-	list_for_each (text, addresses) {
-		struct dfw_addr address;
-
-		if (streq(*text, "all")) {
-			spec->nr_learned = 0;
-			spec_derive_addresses(spec);
-			continue;
-		}
-		if (addr_parse(*text, &address) < 0 || !spec_has_learned(spec, &address))
-			return fail(-EINVAL, "forget: vport %s has not learned \"%s\"", spec->name,
-				    *text);
-		spec_forget(spec, &address);
-	}
-	return 0;
-}
-
 /* A bare --force releases a running VM's device only if it need not waive another check. */
 static int check_release(const struct edit *edit, const struct vport *vport,
 			 const struct vport_spec *spec)
@@ -314,131 +260,48 @@ static int check_release(const struct edit *edit, const struct vport *vport,
 	return vport_check_release(vport, spec, force);
 }
 
-/* Serves `--learn`. The VM keeps its addresses for as long as it answers for them. */
-static int unpin_addresses(const struct policy *policy, struct vport_spec *spec)
+/* Checks what concerns the named vport alone: its device. */
+static int check_device_change(const struct edit *edit, const struct spec_change *change)
 {
-	_cleanup_spec_ struct vport_spec *given = spec_copy(spec);
+	const int r = check_guest(edit, change->spec);
 
-	for (size_t i = 0; i < spec->nr_ips; i++)
-		if (spec->ips[i].bits)
-			return fail(-EINVAL,
-				    "learn: vport %s has a prefix, which cannot be learned; remove "
-				    "it, or give it by --shared-ip",
-				    spec->name);
-	spec->nr_ips = 0;
-	spec->predates_learning = false;
-	spec_derive_addresses(spec);
-	if (policy && !spec_learns(spec, policy))
-		return fail(-EINVAL, "learn: the profile of vport %s has `learn-addresses off`",
-			    spec->name);
-	for (size_t i = 0; i < given->nr_addresses - given->nr_learned; i++)
-		spec_learn(spec, &given->addresses[i]);
-	return 0;
-}
-
-/* A guest has a link-local address long before the one that it works with. */
-static bool has_learned_beyond_link(const struct vport_spec *spec)
-{
-	for (size_t i = 0; i < spec->nr_learned; i++)
-		if (!addr_is_link_local6(&spec->learned[i]))
-			return true;
-	return false;
-}
-
-/* Turns learned addresses into given ones, or the reverse, as the request says. */
-static int convert_addresses(const struct edit *edit, struct vport_spec *spec,
-			     const struct vport_spec *previous)
-{
-	const struct vport_edit_arguments *arguments = edit->arguments;
-	const struct string_list *ips = arguments->update.ips;
-	const struct policy *policy = edit->d->realised.policy;
-	const bool adds_address = ips && ips->nr && ips->items[0][0] == '+';
-	const bool ends_learning = spec_learns(previous, policy) && !spec_learns(spec, policy);
-
-	if (arguments->pin && arguments->learn)
-		return fail(-EINVAL, "pin and learn are opposites: use one of the two");
-	if ((arguments->pin || arguments->learn) && spec_is_host(spec))
-		return fail(-EINVAL, "vport %s is a host's own, and follows its devices' addresses",
-			    spec->name);
-	if (arguments->learn)
-		return unpin_addresses(policy, spec);
-	if (arguments->pin && !has_learned_beyond_link(spec) && !spec->nr_ips)
-		return fail(
-			-EINVAL,
-			"pin: vport %s has not learned an address yet, apart from link-local ones",
-			spec->name);
-	/* Adding one address must not take the others away. */
-	if (!arguments->pin && !(adds_address && ends_learning))
-		return 0;
-	if (arguments->pin && spec_keep_learned(spec) < 0)
-		return -EINVAL;
-	spec_pin(spec);
-	if (edit->d->editor.cluster_member)
-		return spec_check_entry(spec, previous);
-	return 0;
-}
-
-/* Checks a change against the host and the cluster, and makes it unless this is a dry run. */
-static int set_checked_vport(const struct edit *edit, struct vport *vport, struct vport_spec **spec)
-{
-	_cleanup_json_ json_t *before = NULL, *after = NULL;
-	struct dfwd *d = edit->d;
-	int r = vport_may_change(vport, *spec);
-
-	if (r == 0)
-		r = vport_check_quarantine(vport, *spec);
-	if (r == 0)
-		r = check_guest(edit, *spec);
-	if (r == 0)
-		r = remote_vports_conflict(&d->realised.remote, *spec, vport->spec);
-	if (r == 0 && !is_waived_by_name(edit->arguments->target.force, CHECK_LOCKOUT))
-		r = lockout_check_vport(&d->editor, vport->spec, *spec);
-	if (r == 0)
-		r = check_release(edit, vport, *spec);
 	if (r < 0)
 		return r;
-	if (edit->arguments->target.dry_run)
-		return vport_try(&d->editor, vport, *spec);
-	before = settings_of_vport(vport);
-	r = vport_set(&d->editor, vport, spec, edit->errors);
-	after = settings_of_vport(vport);
-	audit_add_changes(edit->audited, before, after);
-	return r;
+	return check_release(edit, change->vport, change->spec);
 }
 
 static int set_vport(struct edit *edit)
 {
 	const struct vport_edit_arguments *arguments = edit->arguments;
+	const bool is_dry_run = arguments->target.dry_run;
 	struct dfwd *d = edit->d;
-	struct vport *vport = vports_find(&d->vports, arguments->target.name);
-	_cleanup_spec_ struct vport_spec *spec = NULL;
+	_cleanup_vm_edit_ struct vm_edit change = {.editor = &d->editor, .arena = edit->arena};
 	const char *previous_device;
-	int r;
+	struct vport *vport;
+	int r = vm_edit_plan(&change, arguments, edit->json);
 
-	if (!vport)
-		return no_such_vport(arguments->target.name);
+	if (r < 0)
+		return r;
+	vport = vports_find(&d->vports, change.vports.items[0]);
 	previous_device = arena_strdup(edit->arena, vport->spec->dev);
-	spec = spec_copy(vport->spec);
-	r = read_request(edit, spec, vport->spec);
-	if (r == 0 && (arguments->update.dev || arguments->update.macs))
-		r = device_find(&d->enforcer, spec);
-	if (r == 0 && arguments->forget)
-		r = forget_learned(spec, arguments->forget);
-	if (r == 0)
-		r = convert_addresses(edit, spec, vport->spec);
+	r = vm_edit_check(&change, arguments->target.force);
+	if (r == 0 && change.changes.nr)
+		r = check_device_change(edit, change.changes.items);
+	if (r == 0 && is_dry_run)
+		r = vm_edit_try(&change);
+	if (r == 0 && !is_dry_run)
+		r = vm_edit_commit(&change, edit->audited, edit->errors);
+	if (r == 0 && arguments->adopt.set && !is_dry_run)
+		r = adoption_begin(&d->vports, vport, (uint32_t)arguments->adopt.value);
 	if (r < 0)
 		return r;
 
-	edit->answer.changed = arguments->forget || spec->host.asked ||
-			       !vport_equal(&d->vports, spec) ||
-			       spec->predates_learning != vport->spec->predates_learning;
-	if (edit->answer.changed)
-		r = set_checked_vport(edit, vport, &spec);
-	if (r == 0 && arguments->adopt.set && !arguments->target.dry_run)
-		r = adoption_begin(&d->vports, vport, (uint32_t)arguments->adopt.value);
-	edit->answer.changed |= arguments->adopt.set;
-	if (r < 0)
-		return r;
+	/* A follower's first write after an upgrade changes only the form of the record. */
+	if (arguments->platform && !edit->audited->entry.changes.nr)
+		edit->audited->idle = true;
+	edit->answer.changed = change.changes.nr || arguments->adopt.set;
+	if (!streq(vport->spec->name, arguments->target.name) || change.vports.nr > 1)
+		edit->answer.vports = change.vports;
 	answer_with_vport(edit, vport);
 	if (!streq(previous_device, vport->spec->dev) &&
 	    device_is_open(&d->bridge_guard, previous_device))
@@ -463,6 +326,9 @@ static int serve_edit(struct dfwd *d, const json_t *json, struct reply *reply,
 
 	if (r == 0 && (arguments.adopt.value < 0 || arguments.adopt.value > INT32_MAX))
 		return fail(-EINVAL, "adopt: must be between 0 and %d seconds", INT32_MAX);
+	/* That socket is for the platform's settings alone. */
+	if (r == 0 && reply->call->service == d->followers.service && !arguments.platform)
+		arguments.platform = arena_new(&arena, struct platform_write, 1);
 	if (r == 0)
 		r = vport_check_etag(d, &arguments.target);
 	if (r == 0)
@@ -488,14 +354,16 @@ static int confirm_vport(const struct dfwd_request *request, struct arena *arena
 			 const struct vport_confirm_arguments *arguments,
 			 struct vport_confirmation *result)
 {
-	struct vport *vport = vports_find(&request->d->vports, arguments->name);
+	_cleanup_vm_edit_ struct vm_edit edit = {.editor = &request->d->editor, .arena = arena};
+	int r = vm_edit_plan_confirm(&edit, arguments->name, arguments->nic);
 
-	(void)arena;
-	if (!vport)
-		return no_such_vport(arguments->name);
-	result->name = arguments->name;
-	result->changed = vport->spec->host.confirm_until_s != 0;
-	return own_host_confirm(&request->d->editor, vport, &request->reply->errors);
+	if (r == 0)
+		r = vm_edit_check(&edit, (struct force){.checks = CHECK_LOCKOUT});
+	if (r < 0)
+		return r;
+	result->name = edit.vports.items[0];
+	result->changed = edit.changes.nr > 0;
+	return vm_edit_commit(&edit, &request->reply->call->audited, &request->reply->errors);
 }
 DFWD_SERVES(vport_confirm, confirm_vport);
 

@@ -122,6 +122,9 @@ static bool have_same_arguments(const struct audit_entry *a, const struct audit_
 	_cleanup_json_ json_t *left = json_copy(a->arguments), *right = json_copy(b->arguments);
 	const bool through_api = strchr(a->who, '/');
 
+	/* Each host gets its own part of a change of many VMs. */
+	if (json_text(left, "batch"))
+		return streq(json_text(left, "batch"), json_text(right, "batch"));
 	/* The web console sends one request for each selected VM. Ignore the vport's name, so that
 	 * these requests form one action. */
 	if (through_api && streq(a->operation, "vport-set")) {

@@ -26,6 +26,8 @@ static const char *changes_text(struct arena *arena, const struct audit_entry *e
 				arena_printf(arena, "%s %s -> %s", change->setting,
 					     string_or(change->before, "(none)"),
 					     string_or(change->after, "(none)")));
+	if (json_object_get(entry->arguments, "platform"))
+		text = arena_printf(arena, "%s, by its platform", text);
 	if (!json_text(entry->arguments, "name"))
 		return text;
 	return arena_printf(arena, "%s: %s", json_text(entry->arguments, "name"), text);
@@ -37,7 +39,7 @@ static bool is_shown(const struct audit_entry *entry, const char *key, const jso
 {
 	if (word_listed("policy-apply stage-prepare stage-finish", entry->operation))
 		return word_listed("cause comment confirm", key);
-	return !json_is_false(value);
+	return !json_is_false(value) && !streq(key, "batch");
 }
 
 static const char *entry_text(struct arena *arena, const struct audit_entry *entry)

@@ -631,15 +631,25 @@ static void write_policy_diff(const struct page *page, const char *diff)
 	html(page, "</pre>");
 }
 
+static void add_changed_names(const struct audit_entry *entry, struct string_set *names)
+{
+	const json_t *vm;
+	size_t i;
+
+	string_set_add(names, json_text_or(entry->arguments, "name", ""));
+	json_array_foreach (json_object_get(entry->arguments, "vms"), i, vm)
+		string_set_add(names, json_text_or(vm, "name", ""));
+}
+
 /* Names all that an action has changed, if that is more than one VM or vport. */
 static void write_changed_names(const struct page *page, const struct audit_action *action)
 {
 	_cleanup_dict_ struct string_set names = {};
 	struct string_list sorted;
 
-	string_set_add(&names, json_text_or(action->entry.arguments, "name", ""));
+	add_changed_names(&action->entry, &names);
 	list_for_each (step, &action->steps)
-		string_set_add(&names, json_text_or(step->arguments, "name", ""));
+		add_changed_names(step, &names);
 	dict_remove(&names, "");
 	sorted = dict_sorted_keys(page->arena, &names);
 	if (sorted.nr > 1)

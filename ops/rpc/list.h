@@ -67,6 +67,14 @@ DFWD(apply_here)
 DFWD(vport_open)
 CALLER(open_vports)
 
+/* The records of VMs */
+CALLER(vm_list)
+CALLER(vm_show)
+CALLER(vm_set)
+DFWD(vm_set_here)
+DFWD(vm_undo)
+CLUSTER(DFWD, vm_forget, OPERATOR)
+
 /* Machines outside */
 CALLER(machine_list)
 CALLER(machine_show)

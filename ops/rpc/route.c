@@ -469,6 +469,8 @@ static int collect_answers(struct routing *call)
 		return answer_everywhere(call);
 	if (vport && operation_argument(operation, "without_host"))
 		return answer_for_vm(call, vport);
+	if (vport && operation_argument(operation, "nic"))
+		vport = vport_of_vm(call, vport);
 	return answer_at_owner(call, vport);
 }
 

@@ -55,6 +55,10 @@
 	  "free memory on the host, or raise the memory limit of the cgroups that contain dfwd") \
 	X(NEAR_FLOW_LIMIT, "near-flow-limit", false, \
 	  "raise `max-flows` in its profile, which takes effect at once") \
+	X(SETTING_OVERRIDDEN, "setting-overridden", false, \
+	  "hand the setting back, or change it on the platform; see `dfwctl vm show VM`") \
+	X(SETTINGS_MISSED, "settings-missed", false, \
+	  "give the VM the settings that it should have, and run `dfwctl vm forget VM`") \
 	X(VPORT_MONITORING, "vport-monitoring", false, \
 	  "check `dfwctl vport readiness`, and end monitor mode with `dfwctl vport set VPORT " \
 	  "--mode enforce --confirm 10m`") \

@@ -248,6 +248,10 @@ void judge_devices(struct findings at, const struct host_status *status)
 			    one->address, one->block);
 	list_for_each (one, &status->rule_gaps)
 		add_problem(about(at, one->vport), PROBLEM_RULE_GAP, "%s", one->text);
+	list_for_each (one, &dfwd->overridden)
+		add_problem(about(at, one->key), PROBLEM_SETTING_OVERRIDDEN, "%s", one->value);
+	list_for_each (one, &dfwd->missed)
+		add_problem(about(at, one->key), PROBLEM_SETTINGS_MISSED, "%s", one->value);
 	list_for_each (one, &dfwd->without_address)
 		add_problem(about(at, one->key), PROBLEM_NO_ADDRESS,
 			    "it has no known address, so rule %s does not match it as a peer",

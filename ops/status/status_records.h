@@ -135,6 +135,12 @@ RECORD_DECLARE(flow_usage, FLOW_USAGE_FIELDS);
 	F(string_list, not_learning, VIEWER,                                                       \
 	  "vports without an address that release 0.6 has made, and that do not learn",            \
 	  .omit_empty = true)                                                                      \
+	F(string_map, overridden, VIEWER,                                                          \
+	  "by VM of any host: a setting that an operator and its platform give differently",       \
+	  .omit_empty = true)                                                                      \
+	F(string_map, missed, VIEWER,                                                              \
+	  "by VM of any host: what it lacks of the settings of an earlier one with its id",        \
+	  .omit_empty = true)                                                                      \
 	F(string_map, without_address, VIEWER,                                                     \
 	  "by running vport without a known address: a denial that selects it as a peer",          \
 	  .omit_empty = true)                                                                      \

@@ -5,7 +5,7 @@
 /* The arguments and results of the operations that read and change vports. */
 
 #include "libdfw/model/vports/open_reason.h"
-#include "libdfw/model/vports/vport.h"
+#include "libdfw/model/vports/vm_record.h"
 #include "ops/rpc/operation.h"
 #include "common/encoding/record_packed.h"
 
@@ -139,6 +139,9 @@ RECORD_DECLARE(vport_cluster_status, VPORT_CLUSTER_STATUS_FIELDS);
 #define VPORT_STATUS_FIELDS(F)                                                                     \
 	F(optional_string, host, TENANT, "its host, in a cluster", .omit_empty = true)             \
 	F(vport_settings, settings, TENANT, "", .embedded = true)                                  \
+	F(optional_vm_record, record, VIEWER,                                                      \
+	  "the settings that come from an operator; the others come from its platform",            \
+	  .omit_empty = true)                                                                      \
 	F(string_list, learned_ips, TENANT,                                                        \
 	  "the addresses that it has learned, see learn-addresses in dfw-policy(5)")               \
 	F(boolean, learns_by_default, TENANT,                                                      \
@@ -268,12 +271,21 @@ RECORD_DECLARE(vport_target, VPORT_TARGET_FIELDS);
 /* Maps the key of a tag to its new value, or to NULL if it is to be removed. */
 TYPE_DECLARE(tag_changes, struct string_map);
 
+/* What a follower says of the guest whose settings it writes. */
+#define PLATFORM_WRITE_FIELDS(F)                                                           \
+	F(string_list, macs, OPERATOR,                                                     \
+	  "of all NICs; a guest that has none of its old ones is new", .omit_empty = true) \
+	F(boolean, has_lasting_id, OPERATOR, "it is the same guest, whatever its MACs",    \
+	  .omit_empty = true)                                                              \
+	F(boolean, closes, OPERATOR, "the follower keeps the vport in quarantine",         \
+	  .omit_empty = true)
+RECORD_DECLARE(platform_write, PLATFORM_WRITE_FIELDS);
+
 #define VPORT_EDIT_ARGUMENTS_FIELDS(F)                                                           \
 	F(vport_target, target, TENANT, "", .embedded = true)                                    \
 	F(vport_update, update, TENANT, "", .embedded = true)                                    \
 	F(boolean, nic, TENANT,                                                                  \
-	  "vport-set: only that vport; otherwise tags, mode, pin and learn take a VM's name or " \
-	  "id",                                                                                  \
+	  "vport-set: only that vport; otherwise the settings of a VM go to all its NICs",       \
 	  .omit_empty = true)                                                                    \
 	F(tag_changes, tag_changes, TENANT, "sets single tags; null removes one")                \
 	F(optional_string_list, forget, OPERATOR,                                                \
@@ -284,18 +296,24 @@ TYPE_DECLARE(tag_changes, struct string_map);
 	  .omit_empty = true)                                                                    \
 	F(boolean, moved, OPERATOR,                                                              \
 	  "vport-add: the VM has come from the host that still has the vport")                   \
+	F(optional_platform_write, platform, OPERATOR,                                           \
+	  "for dfw-follow: these are the platform's settings", .omit_empty = true)               \
 	F(optional_i64, adopt, OPERATOR, "seconds for which existing connections are picked up") \
 	F(optional_i64, confirm, OPERATOR,                                                       \
 	  "seconds until it returns to monitor mode without vport-confirm; 0: never")
 RECORD_DECLARE(vport_edit_arguments, VPORT_EDIT_ARGUMENTS_FIELDS);
 
 /* dfwd's answer to vport-add and vport-set. The caller then reads the vport from the kernel. */
-#define VPORT_EDIT_ANSWER_FIELDS(F)                                             \
-	F(boolean, changed, OPERATOR, "false: the vport was like this already") \
-	F(boolean, attached, OPERATOR, "true: it has its device")               \
-	F(boolean, awaits_cluster, OPERATOR,                                    \
-	  "true: it is held until no other host is known to own it")            \
-	F(optional_string, opened, OPERATOR,                                    \
+#define VPORT_EDIT_ANSWER_FIELDS(F)                                                    \
+	F(boolean, changed, OPERATOR, "false: the vport was like this already")        \
+	F(string_list, vports, OPERATOR, "all that were meant, if the name is a VM's", \
+	  .omit_empty = true)                                                          \
+	F(boolean, restored, OPERATOR, "true: it has got earlier settings back",       \
+	  .omit_empty = true)                                                          \
+	F(boolean, attached, OPERATOR, "true: it has its device")                      \
+	F(boolean, awaits_cluster, OPERATOR,                                           \
+	  "true: it is held until no other host is known to own it")                   \
+	F(optional_string, opened, OPERATOR,                                           \
 	  "its previous device, if nothing filters that any more")
 RECORD_DECLARE(vport_edit_answer, VPORT_EDIT_ANSWER_FIELDS);
 
@@ -307,14 +325,16 @@ RECORD_DECLARE(vport_reading, VPORT_READING_FIELDS);
 
 OPERATION_DECLARE(vport_read_back, vport_name_arguments, vport_reading);
 
-#define VPORT_EDIT_RESULT_FIELDS(F)                                                              \
-	F(vport_reading, now, TENANT, "", .embedded = true)                                      \
-	F(boolean, changed, TENANT, "false: the vport was like this already")                    \
-	F(optional_string, opened, TENANT,                                                       \
-	  "its previous device, if nothing filters that any more", .omit_empty = true)           \
-	F(string_list, vports, TENANT, "through the API: all NICs of the VM, if it has several", \
-	  .refers_to = REF_VPORT, .omit_empty = true)                                            \
-	F(boolean, unconfirmed, TENANT,                                                          \
+#define VPORT_EDIT_RESULT_FIELDS(F)                                                         \
+	F(vport_reading, now, TENANT, "", .embedded = true)                                 \
+	F(boolean, changed, TENANT, "false: the vport was like this already")               \
+	F(optional_string, opened, TENANT,                                                  \
+	  "its previous device, if nothing filters that any more", .omit_empty = true)      \
+	F(string_list, vports, TENANT, "vport-set: all NICs of the VM, if it has several",  \
+	  .refers_to = REF_VPORT, .omit_empty = true)                                       \
+	F(boolean, restored, VIEWER, "vport-add: its VM has got its earlier settings back", \
+	  .omit_empty = true)                                                               \
+	F(boolean, unconfirmed, TENANT,                                                     \
 	  "true: the cluster has yet to confirm that this host owns it", .omit_empty = true)
 RECORD_DECLARE(vport_edit_result, VPORT_EDIT_RESULT_FIELDS);
 OPERATION_DECLARE(vport_add, vport_edit_arguments, vport_edit_result);

@@ -239,6 +239,7 @@ static void describe_spec(const struct vport_spec *spec, struct arena *arena,
 	char uuid[UUID_TEXT_LEN], address[ADDR_TEXT_LEN];
 
 	record_decode(vport_settings, json, arena, &status->settings);
+	record_decode(optional_vm_record, spec->record, arena, &status->record);
 	status->uuid = arena_strdup(arena, uuid_format(spec->uuid, uuid));
 	status->epoch = (int64_t)spec->epoch;
 	status->vm_stopped = spec->vm_stopped;

@@ -9,8 +9,7 @@
 #define HOSTS 3
 #include "selftests/daemons/dfwd_host.h"
 
-#define STATE_DB "/var/lib/dfw/t/state.db"
-#define SYNC_DB	 "/var/lib/dfw/t/sync/sync.db"
+#define SYNC_DB "/var/lib/dfw/t/sync/sync.db"
 
 #define VM	  1
 #define FORBIDDEN 7009

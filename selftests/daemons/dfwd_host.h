@@ -125,6 +125,8 @@ static inline void host_configure(const char *text)
 		host_fail(host->config);
 }
 
+#define STATE_DB "/var/lib/dfw/t/state.db"
+
 /* Runs SQL on a database of the current host. Returns the first value that it yields, or else "";
  * NULL after an error. The text is valid until the next call. */
 static inline const char *host_sql(const char *path, const char *format, ...)
@@ -153,6 +155,12 @@ static inline const char *host_sql(const char *path, const char *format, ...)
 	sqlite3_free(sql);
 	sqlite3_close(db);
 	return value;
+}
+
+/* Lets the current host forget the records of deleted VMs, as if 30 days had passed. */
+static inline bool host_forgets_vms(void)
+{
+	return host_sql(STATE_DB, "UPDATE former_vports SET gone = gone - 31 * 86400");
 }
 
 /* Cuts the database of a stopped daemon short, after emptying its write-ahead log. */

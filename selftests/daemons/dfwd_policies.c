@@ -191,7 +191,7 @@ static void test_guards(void)
 			served.peer_port += to_vm;
 			served.vm = 1;
 			CHECK(!segment(&served, to_vm, TH_ACK, 10));
-			CHECK(does("vport del vm3"));
+			CHECK(does("vport del vm3") && does("vm forget vm3"));
 		}
 	}
 }

@@ -1307,7 +1307,7 @@ static const struct step {
 	STEP(restart_vm, 0, ""),
 	STEP(migrate, BIT(GUESTS),
 	     "migrate-prepare migrate-start migrate-activate migrate-rollback"),
-	STEP(describe_again, BIT(GUESTS), "vport-set vport-apply vport-del vport-add"),
+	STEP(describe_again, BIT(GUESTS), "vport-set vm-set vport-apply vport-del vport-add"),
 	STEP(open_a_gap, BIT(GUESTS), "vport-set"),
 	STEP(keep_a_flow, BIT(GUESTS), "flow-kill"),
 	STEP(restart_domain, BIT(GUESTS), "guards-follow"),
@@ -1330,12 +1330,14 @@ static const struct {
 	const char *operations, *reason;
 } not_drawn[] = {
 	{"members-add members-del change-publish policy-publish policy-write stage-prepare "
-	 "stage-finish apply-here migrate-begin cluster-log-append host-flow-kill leave-now",
+	 "stage-finish apply-here migrate-begin cluster-log-append host-flow-kill leave-now "
+	 "vm-set-here vm-undo",
 	 "a drawn operation makes it as one of its own steps"},
 	{"machine-add machine-set machine-del machine-apply machine-write machine-publish",
 	 "it changes only the machines that it names; see world_machines.c"},
 	{"policy-edit", "it writes as policy-apply does"},
-	{"capture token-add token-revoke token-store token-drop vport-grant vport-confirm",
+	{"capture token-add token-revoke token-store token-drop vport-grant vport-confirm "
+	 "vm-forget",
 	 "it takes no denial away"},
 	{"shutdown dfwd-exit", "it ends a daemon as `restart` does, or enforcement as it says"},
 	{"uplink-add uplink-set uplink-del", "a vport decides again all that an uplink passes"},

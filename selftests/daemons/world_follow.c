@@ -163,6 +163,7 @@ static void stop_guest(int n)
 	guests[n].tap = 0;
 }
 
+/* A guest that has existed before has its earlier id and MAC, as after a restore. */
 static void create_guest(int n, int node, const char *name)
 {
 	guests[n] = (struct guest){.exists = true,
@@ -171,6 +172,7 @@ static void create_guest(int n, int node, const char *name)
 				   .app = "web",
 				   .port = 7000,
 				   .filtered = true,
+				   .enforced = guests[n].enforced,
 				   .has_address = true};
 	write_guest(n);
 }
@@ -187,6 +189,11 @@ static void leave_platform(void)
 	CHECK(does("policy show") && !strstr(printed, "tier proxmox"));
 	for (int n = 1; n <= GUESTS; n++)
 		stop_guest(n);
+	poll(NULL, 0, 2000);
+	for (int node = 0; node < NODES; node++) {
+		on(node);
+		CHECK(host_forgets_vms());
+	}
 }
 
 /* ---- The comparison with the twin ------------------------------------------------------------ */
@@ -251,9 +258,10 @@ static const char *difference(int n)
 		"{'host': 'h%d', 'dev': 'tap10%di0', 'macs': ['" MAC "'], 'mode': '%s', "
 		"'attached': %s, 'held': false}",
 		guest->node, n, n, when(guest->enforced, "enforce"), guest->tap ? "true" : "false");
+	const int vlan = guest->enforced ? 77 : guest->vlan;
 	const char *fields = text("{'ips': [%s], 'vlans': [%s], 'tags': {'app': '%s'}}",
 				  when(guest->has_address, text("'10.77.0.%d'", n)),
-				  when(guest->vlan, text("%d", guest->vlan)), guest->app);
+				  when(vlan, text("%d", vlan)), guest->app);
 
 	if (!vport_has(n, identity))
 		return identity;
@@ -336,7 +344,7 @@ static void act_as_operator(int n)
 		CHECK(does(text("%squarantine %s", when(!guest->isolated, "un"),
 				json_text(vport_of(n), "vm_id"))));
 	} else {
-		/* The VLAN is the platform's to decide, and the mode is not. */
+		/* The VLAN overrides the platform's, which never gives a mode. */
 		guest->enforced = true;
 		CHECK(does(text("vport set %s --nic --mode enforce --vlan 77", name)));
 	}
@@ -625,9 +633,7 @@ static void test_conflicts(void)
 		put_file(pve_path(1, 0), one_nic);
 		CHECK(soon_shows("--local -j vport show 101", "{'held': false}"));
 		CHECK(follower_ends(0, "--once --take-ownership", 0, ""));
-		CHECK(shows("vport set 101 --tag +app=new", "dfw-follow will undo app=new"));
 		CHECK(does("vport set 101 --tag env=lab"));
-		CHECK(!strstr(printed, "will undo"));
 		put_file(pve_path(1, 0),
 			 text("%snet1: virtio=" MAC ",bridge=br0\ntags: env-prod\n", one_nic, 3));
 		CHECK(follows(0, ""));
@@ -982,7 +988,7 @@ static void test_operators_settings(void)
 		write_guest(1);
 		CHECK(converges());
 		on(1);
-		CHECK(does("vport set bee --mode enforce") && does("quarantine bee"));
+		CHECK(does("vport set bee --mode enforce --vlan 77") && does("quarantine bee"));
 		guests[1].enforced = guests[1].isolated = true;
 		CHECK(converges());
 		move_stopped_guest(1);

@@ -572,6 +572,7 @@ static void leave_platform(void)
 	stop_follower();
 	follow.once = true;
 	CHECK(setup_leave(&follow) == 0 && shows("-j vport list", "[]"));
+	CHECK(host_forgets_vms());
 	stop_follower();
 }
 

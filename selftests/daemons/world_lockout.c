@@ -77,6 +77,8 @@ static const struct example {
 	{"vport-set", "'name':'hv2','mode':'enforce','confirm':1"},
 	{"vport-set", "'name':'hv0','networks':['other']"},
 	{"vport-set", "'name':'jump','tags':{'role':'none'}"},
+	{"vm-set", "'name':'jump','tags':{'role':'none'}"},
+	{"vm-set", "'vms':[{'name':'jump','tag_changes':{'role':'none'}}]"},
 	{"vport-set", "'name':'jump','networks':['other']"},
 	{"vport-confirm", "'name':'hv2'"},
 	{"vport-grant", "'name':'jump'"},
@@ -119,10 +121,11 @@ static const char *const without_examples[] = {
 	/* Steps of operations that have examples. */
 	"members-add", "members-del", "change-publish", "policy-publish", "policy-write",
 	"stage-prepare", "stage-finish", "apply-here", "vport-remove", "migrate-begin",
-	"cluster-log-append", "host-flow-kill", "machine-write", "machine-publish",
+	"cluster-log-append", "host-flow-kill", "machine-write", "machine-publish", "vm-set-here",
+	"vm-undo",
 	/* These deny no packet. */
 	"token-add", "token-revoke", "token-store", "token-drop", "shutdown", "dfwd-exit",
-	"follower-forget",
+	"follower-forget", "vm-forget",
 	/* The platform has decided it. */
 	"follower-write",
 	/* See test_membership(). */

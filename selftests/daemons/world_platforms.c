@@ -539,6 +539,7 @@ static void end_story(void)
 			CHECK(does(TEXT("unquarantine %s", vport->name)));
 		CHECK(does(TEXT("vport del %s", vport->name)));
 	}
+	CHECK(host_forgets_vms());
 	cleanup_close(&follow.lock);
 	follow_free(&follow);
 	list_for_each (name, &story.devices) {

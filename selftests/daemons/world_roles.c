@@ -349,7 +349,8 @@ static bool is_open_to(int role, const struct operation *row)
 			"rules report report-path quota policy-draft policy-rollback capture "
 			"trace vport-list vport-show vport-set quarantine group-list group-show "
 			"group-add group-del policy-text policy-show policy-check policy-apply "
-			"policy-edit rule-add rule-del policy-history policy-diff open-vports",
+			"policy-edit rule-add rule-del policy-history policy-diff open-vports "
+			"vm-set",
 			row->name);
 	if (!row->help && (row->writes || !right_find(row->name)))
 		return false;

@@ -548,6 +548,10 @@ static void use_vport(int t, int v)
 	call(t, own, "vport-set",
 	     TEXT("{'name':'%s','tag_changes':{'%s-role':null}}", name, tenants[t].tier));
 	call(t, false, "vport-set", TEXT("{'name':'%s','tag_changes':{'tenant':'%d'}}", name, t));
+	call(t, own, "vm-set",
+	     TEXT("{'name':'%s','tag_changes':{'%s-role':null}}", name, tenants[t].tier));
+	call(t, false, "vm-set", TEXT("{'name':'%s','tag_changes':{'tenant':'%d'}}", name, t));
+	call(t, false, "vm-set", TEXT("{'vms':[{'name':'%s','mode':'monitor'}]}", name));
 }
 
 /* Arguments that cover several vports, or that replace all tags. */

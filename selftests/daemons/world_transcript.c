@@ -62,6 +62,8 @@ static struct mask {
 	{.pattern = " ([0-9]+) +[0-9]+/[0-9]+ +DURATION +DURATION *\n", .replacement = "RATE"},
 	{.pattern = " (15[89][0-9]{2}|16000) ", .replacement = "16k"}, /* the bit rate in `top` */
 	{.pattern = "\"expires\": ?([0-9]+)", .replacement = "TIME"},
+	{.pattern = "\"version\": ?([0-9]{9,})", .replacement = "TIME"},
+	{.pattern = "\"since\": ?([0-9]{9,})", .replacement = "TIME"},
 	{.pattern = "\"count\": ?(60[0-9]{4})", .replacement = "DURATION"}, /* a week, in s */
 	{.pattern = "\"free_bytes\": ?([0-9]+)", .replacement = "SIZE"},
 	{.pattern = "\\b([0-9a-f]{8}-[0-9a-f-]{27}|[0-9a-f]{16,})\\b", .replacement = "ID"},
@@ -165,6 +167,9 @@ static void read_state(void)
 	command("vport list");
 	command("vport show vm2");
 	command("vport show nosuch");
+	command("vm list");
+	command("vm show vm2");
+	command("vm show nosuch");
 	command("vport on tap1");
 	command("vport readiness");
 	command("group list");
@@ -238,6 +243,7 @@ static void change_vports(void)
 	change("vport del vm1");
 	change("vport del vm2");
 	change("vport del vm3");
+	change("vm forget vm3");
 }
 
 static void change_hosts(void)

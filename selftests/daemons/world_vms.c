@@ -110,7 +110,8 @@ static void test_names(void)
 		CHECK(runs(0, "vport set web --tag +role=web"));
 		CHECK(passes_on(first, 80));
 		CHECK(passes_on(second, 80));
-		CHECK(runs(0, "vport set web --nic --tag -role"));
+		CHECK(fails("vport set web --nic --tag -role", 2, "belongs to VM web"));
+		CHECK(runs(0, "vport set web --nic --tag +role=none"));
 		CHECK(!passes_on(first, 80));
 		CHECK(passes_on(second, 80));
 		CHECK(runs(0, "vport set web --mode monitor"));
@@ -392,9 +393,12 @@ static void test_api(void)
 		plug(1, "crm:2", "--vm crm --vm-id pve/30 --tag app=acme");
 		plug(1, "crm-2", "--vm crm --vm-id pve/31");
 		CHECK(!api_sets("{'name':'crm','mode':'monitor'}"));
-		CHECK(has_shape(api_calls(USER_EDITOR, "vport-set",
-					  "{'name':'crm','tag_changes':{'acme-x':'1'}}"),
-				"{'vports':['crm','crm:2']}"));
+		CHECK(!api_calls(USER_EDITOR, "vport-set",
+				 "{'name':'crm','tag_changes':{'acme-x':'1'}}"));
+		CHECK(api_calls(USER_EDITOR, "vport-set",
+				"{'name':'crm:2','tag_changes':{'acme-x':'1'}}"));
+		CHECK(shows("-j vport show crm:2", "{'tags':{'acme-x':'1'}}"));
+		CHECK(does("vport show crm:1") && !strstr(printed, "acme-x"));
 		CHECK(!api_calls(USER_EDITOR, "vport-set",
 				 "{'name':'pve/31','tag_changes':{'acme-x':'1'}}"));
 	}

@@ -14,8 +14,6 @@
 #include "selftests/daemons/dfwd_host.h"
 #include "selftests/unit/bundles.h"
 
-#define STATE_DB "/var/lib/dfw/t/state.db"
-
 #define OTHER "zq7x" /* a part of each name of the other tenant */
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

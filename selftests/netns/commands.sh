@@ -62,6 +62,8 @@ scenario() {
     ONLY="map(del($OF_OWNER, $OF_CLUSTER))" reads vport list
     reads vport show vm2
     reads vport show nosuch
+    reads vm list
+    reads vm show vm2
     reads vport readiness
     reads stats
     reads stats vm2
@@ -128,6 +130,9 @@ scenario() {
     for n in 1 2 3; do
         changes vport del "vm$n"
     done
+    for n in vm1 vm2 vm3 spare; do
+        ONLY='map(.id) | unique' changes vm forget "$n"
+    done
     # The hits of a deleted vport are back in `rules` only at dfwd's next tick.
     until_true 20 has_hits "$hits" || DIFFERENCES+=$'\n'"# $hits hits, and now $(all_hits)"
 }
@@ -153,7 +158,7 @@ plain_text() {
 # Removes the same from JSON. ONLY is a filter for the fields that both setups have.
 plain_json() {
     jq "${ONLY:-.}"' | walk(if type == "object" then with_entries(select(.key | test(
-        "^(host|hosts|slot|uuid|epoch|ifindex|who|time|since|first|last|frame)$|" +
+        "^(host|hosts|slot|uuid|epoch|ifindex|who|time|since|version|first|last|frame)$|" +
         "^(past_since|past_hosts|reported_by)$|_(ms|us|s|bps|at)$") | not))
         elif type == "array" then map(select(type != "string" or (test("begins only at") | not)))
         elif type == "string" then gsub("# [^\n]*(history starts at|begins only at)[^\n]*\n"; "")

@@ -87,6 +87,7 @@ static void add_default_fields(json_t *vport)
 	json_object_set_new(vport, "shared_ips", json_array());
 	json_object_set_new(vport, "networks", json_array());
 	json_object_set_new(vport, "mode", json_string(""));
+	json_object_set_new(vport, "learning", json_string(""));
 	json_object_set_new(vport, "type", json_string(""));
 	json_object_set_new(vport, "vm", json_string(""));
 	json_object_set_new(vport, "vm_id", json_string(""));
@@ -105,6 +106,7 @@ static void add_default_members(json_t *vport)
 {
 	add_default_fields(vport);
 	json_object_set_new(vport, "found", json_false());
+	json_object_set_new(vport, "record", json_object());
 }
 
 static void check_sample(const struct sample *sample)

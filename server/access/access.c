@@ -8,10 +8,6 @@
 #include "ops/audit/audit.h"
 #include "ops/policy/policy_records.h"
 #include "ops/policy/revisions.h"
-#include "libdfw/model/vports/kept_settings.h"
-#include "libdfw/store/vports.h"
-#include "policy/followed.h"
-#include "ops/vports/vm_edit.h"
 #include "ops/vports/vport_records.h"
 #include "common/base/clock.h"
 #include "server/access/confine.h"
@@ -419,123 +415,9 @@ static enum dfw_status admit_and_run(struct dfw_context *context, struct user_ca
 	if (r < 0)
 		return refuse_call(*reply, r);
 	json_decref(*reply);
-	/* dfwd changes one vport in any case, and that of release 0.6 refuses the argument. */
-	if (call->row == OPERATION(vport_set) || call->row == OPERATION(vport_confirm))
-		json_object_del(checked, "nic");
 	status = operation_call(context, call->row, json_incref(checked), reply);
 	redact_result(call, *reply);
 	return status;
-}
-
-/* ---- Calls for all NICs of a VM -------------------------------------------------------------- */
-
-static bool names_vm(const struct user_call *call, const json_t *given)
-{
-	const bool is_edit = call->row == OPERATION(vport_set) && vm_edit_is_for_all_nics(given);
-
-	if (!is_edit && call->row != OPERATION(vport_confirm))
-		return false;
-	return role_may_call(call->user, call->row) && !json_is_true(json_object_get(given, "nic"));
-}
-
-/* Finds the NICs that the call names; for an editor, only its own. Returns 0 or fail(). */
-static int select_named_nics(struct user_call *call, struct arena *arena, const json_t *given,
-			     struct vm_selection *vm)
-{
-	const char *name = json_text_or(given, "name", "");
-	const char *nic_setting = vm_edit_find_nic_setting(given);
-	_cleanup_db_ struct db *db = NULL;
-	struct vm_nics known;
-	int r = operation_check(call->row, given);
-
-	if (r == 0 && call->editor)
-		r = scope_read_active(&call->scope, call->given->instance);
-	if (r < 0)
-		return r;
-	store_open_vports(call->given->instance, &db);
-	known = store_nics_named(db, arena, name);
-	if (call->editor)
-		r = confine_select_vm(&call->scope, arena, &known, given, vm);
-	else
-		r = as_invalid(vm_select(arena, &known, name, false, vm));
-	if (r == 0 && nic_setting && vm->nics.nr > 1)
-		return fail_invalid(
-			"\"%s\" is for one NIC, but VM %s has %zu: use two requests, or \"nic\"",
-			nic_setting, name, vm->nics.nr);
-	return r;
-}
-
-/* An ETag, and the tags that a client has read and sends back, describe only the first NIC. */
-static void omit_first_nics_values(json_t *request)
-{
-	static const char *const tags[] = {FOLLOW_ID_TAG, FOLLOW_IFINDEX_TAG, KEPT_TAG,
-					   DEFAULTS_TAG};
-
-	json_object_del(request, "if_match");
-	for (size_t i = 0; i < ARRAY_SIZE(tags); i++)
-		json_object_del(json_object_get(request, "tags"), tags[i]);
-}
-
-/* Runs the call for each NIC. Sets *reply to the first failure, or to the first NIC's reply. */
-static enum dfw_status run_for_nics(struct dfw_context *context, struct user_call *call,
-				    const struct vm_nics *nics, const json_t *given, json_t **reply)
-{
-	_cleanup_json_ json_t *request = must_have(json_deep_copy(given));
-	_cleanup_json_ json_t *names = json_array(), *first = NULL;
-	json_t *result = NULL;
-
-	list_for_each (nic, nics) {
-		enum dfw_status status;
-
-		json_object_set_new(request, "name", json_string(nic->vport));
-		status = admit_and_run(context, call, call->row->name, request, reply);
-		if (status != DFW_DONE)
-			return status;
-		if (!first) {
-			first = json_incref(*reply);
-			result = json_object_get(first, "result");
-			omit_first_nics_values(request);
-		}
-		if (json_is_true(json_object_get(json_object_get(*reply, "result"), "changed")))
-			json_object_set_new(result, "changed", json_true());
-		json_array_append_new(names, json_string(nic->vport));
-		json_decref(*reply);
-	}
-	if (nics->nr > 1 && call->row == OPERATION(vport_set))
-		json_object_set(result, "vports", names);
-	*reply = TAKE_PTR(first);
-	return DFW_DONE;
-}
-
-/* Like admit_and_run(). All NICs are checked before the first one changes. */
-static enum dfw_status run_for_vm(struct dfw_context *context, struct user_call *call,
-				  const json_t *given, json_t **reply)
-{
-	_cleanup_arena_ struct arena arena = {};
-	struct vm_selection vm = {};
-	int r;
-
-	log_set_level(LOG_CRIT); /* keep fail() from logging */
-	failure_forget();
-	r = select_named_nics(call, &arena, given, &vm);
-	log_set_level(LOG_INFO);
-	if (r < 0) {
-		*reply = json_object();
-		return refuse_call(*reply, r);
-	}
-	if (!vm.nics.nr)
-		return admit_and_run(context, call, call->row->name, given, reply);
-	if (vm.nics.nr > 1 && call->row == OPERATION(vport_set)) {
-		_cleanup_json_ json_t *check = must_have(json_deep_copy(given));
-		enum dfw_status status;
-
-		json_object_set_new(check, "dry_run", json_true());
-		status = run_for_nics(context, call, &vm.nics, check, reply);
-		if (status != DFW_DONE || is_dry_run(call->row, given))
-			return status;
-		json_decref(*reply);
-	}
-	return run_for_nics(context, call, &vm.nics, given, reply);
 }
 
 /* ---- The entry ------------------------------------------------------------------------------- */
@@ -571,10 +453,7 @@ enum dfw_status access_call(const struct dfw_context *context, const struct api_
 	own.view = call.editor ? &view : NULL;
 	sandbox_forget_failure();
 	sandbox_reuse(call.row != OPERATION(watch) && call.row != OPERATION(capture));
-	if (names_vm(&call, given))
-		status = run_for_vm(&own, &call, given, reply);
-	else
-		status = admit_and_run(&own, &call, name, given, reply);
+	status = admit_and_run(&own, &call, name, given, reply);
 	if (is_page_short(&call, given, *reply)) {
 		json_decref(*reply);
 		call.is_repeated = true;

@@ -20,6 +20,7 @@
 #include "ops/vports/quarantine.h"
 #include "policy/language/model.h"
 #include "server/access/rights.h"
+#include "ops/vports/vms.h"
 
 /* limit for a policy revision's comment, which every host stores */
 #define COMMENT_BYTES 1024
@@ -166,26 +167,50 @@ static struct string_map changes_of_tags(struct arena *arena, const struct strin
 /* Turns the argument "tags", which replaces all tags, into "tag_changes", so that concurrent
  * changes of other tags are not lost. Refuses tag keys that are not the editor's, since the rest of
  * the policy may allow traffic based on them. */
-static int confine_tags(const struct scope *scope, struct arena *arena,
-			struct vport_edit_arguments *arguments)
+static int confine_tags(const struct scope *scope, struct arena *arena, const char *name, bool nic,
+			struct string_map **tags, struct string_map *tag_changes)
 {
-	const struct scope_vport *vport = scope_find_vport(scope, arguments->target.name);
+	const struct vm_nics known = store_nics_named(scope->db, arena, name);
 	struct string_map changes = {};
 	const char *advice = "";
+	struct vm_selection vm;
+	int r = as_invalid(vm_select(arena, &known, name, nic, &vm));
 
-	if (arguments->update.tags) {
-		changes = changes_of_tags(arena, &vport->tags, TAKE_PTR(arguments->update.tags));
+	if (r < 0)
+		return r;
+	if (!vm.nics.nr || !scope_has_vport(scope, vm.nics.items[0].vport))
+		return forbid("vport: there is no such object in your scope");
+	if (*tags) {
+		const struct scope_vport *first = scope_find_vport(scope, vm.nics.items[0].vport);
+
+		changes = changes_of_tags(arena, &first->tags, TAKE_PTR(*tags));
 		advice = "; `--tag +K=V`, or \"tag_changes\", keeps the others";
 	}
-	list_for_each (change, &arguments->tag_changes)
+	list_for_each (change, tag_changes)
 		*list_push(arena, &changes) = *change;
 	list_for_each (change, &changes)
 		if (!scope_owns(scope, SCOPE_TAG_KEY, change->key))
 			return forbid("the tag %.64s is not yours: an editor sets only tags "
 				      "\"TIER-...\" that the rest of the policy does not use%s",
 				      change->key, advice);
-	arguments->tag_changes = changes;
-	return admit_tags(scope, arguments->target.name, &changes);
+	*tag_changes = changes;
+	for (size_t i = 0; i < vm.nics.nr && r == 0; i++)
+		r = admit_tags(scope, vm.nics.items[i].vport, &changes);
+	return r;
+}
+
+static int confine_vport_edit(const struct scope *scope, struct arena *arena,
+			      struct vport_edit_arguments *edit)
+{
+	return confine_tags(scope, arena, edit->target.name, edit->nic, &edit->update.tags,
+			    &edit->tag_changes);
+}
+
+static int confine_vm_change(const struct scope *scope, struct arena *arena,
+			     struct vm_change *change)
+{
+	return confine_tags(scope, arena, string_or(change->name, ""), change->nic,
+			    &change->update.tags, &change->tag_changes);
 }
 
 static struct string_list *own_vport_names(const struct scope *scope, struct arena *arena)
@@ -320,7 +345,10 @@ static int narrow_arguments(const struct scope *scope, const struct operation *r
 	else if (type == &type_vport_list_arguments)
 		confine_listing(scope, &arena, arguments);
 	else if (type == &type_vport_edit_arguments)
-		r = confine_tags(scope, &arena, arguments);
+		r = confine_vport_edit(scope, &arena, arguments);
+	else if (type == &type_vm_set_arguments)
+		r = confine_vm_change(scope, &arena,
+				      &((struct vm_set_arguments *)arguments)->change);
 	else
 		return 0;
 	json_object_clear(request);
@@ -329,8 +357,9 @@ static int narrow_arguments(const struct scope *scope, const struct operation *r
 	return r;
 }
 
-int confine_select_vm(const struct scope *scope, struct arena *arena, const struct vm_nics *known,
-		      const json_t *arguments, struct vm_selection *vm)
+static int select_own_vm(const struct scope *scope, struct arena *arena,
+			 const struct vm_nics *known, const json_t *arguments,
+			 struct vm_selection *vm)
 {
 	struct vm_nics own = {};
 
@@ -341,21 +370,22 @@ int confine_select_vm(const struct scope *scope, struct arena *arena, const stru
 				    json_is_true(json_object_get(arguments, "nic")), vm));
 }
 
-/* An editor quarantines a VM only if all its NICs are the editor's, and otherwise one NIC. Other
- * tenants' VMs do not make a name ambiguous. */
-static int confine_quarantine(const struct scope *scope, json_t *arguments)
+/* An editor changes or quarantines a VM only if all its NICs are the editor's, and otherwise one
+ * NIC. Other tenants' VMs do not make a name ambiguous. */
+static int confine_to_own_vm(const struct scope *scope, const struct operation *row,
+			     json_t *arguments)
 {
 	_cleanup_arena_ struct arena arena = {};
 	const char *name = arena_strdup(&arena, json_text_or(arguments, "name", ""));
 	const struct vm_nics known = store_nics_named(scope->db, &arena, name);
 	struct vm_selection vm;
-	int r = confine_select_vm(scope, &arena, &known, arguments, &vm);
+	int r = select_own_vm(scope, &arena, &known, arguments, &vm);
 
 	if (r < 0)
 		return r;
 	if (vm.nics.nr)
 		json_object_set_new(arguments, "name", json_string(vm.nics.items[0].vport));
-	r = check_each_argument(scope, OPERATION(quarantine), arguments);
+	r = check_each_argument(scope, row, arguments);
 	if (r < 0)
 		return r;
 	for (size_t i = 0; vm.nics.nr && i < known.nr; i++) {
@@ -385,8 +415,8 @@ int confine_arguments(const struct scope *scope, const struct operation *row, js
 		return forbid("tier %s also decides at a host, or at a trunk with other networks: "
 			      "an operator must except that vport from the tier",
 			      scope->overlapping_tier->name);
-	if (row == OPERATION(quarantine))
-		r = confine_quarantine(scope, arguments);
+	if (operation_argument(row, "nic"))
+		r = confine_to_own_vm(scope, row, arguments);
 	else
 		r = check_each_argument(scope, row, arguments);
 	if (r < 0)

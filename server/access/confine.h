@@ -10,8 +10,5 @@
  * tenants. The operation must be open to editors, and `arguments` must have passed
  * operation_check(). Returns 0, or a negative errno by fail() or forbid(). */
 int confine_arguments(const struct scope *scope, const struct operation *row, json_t *arguments);
-/* Like vm_select() for the arguments "name" and "nic", but only among the editor's NICs. */
-int confine_select_vm(const struct scope *scope, struct arena *arena, const struct vm_nics *known,
-		      const json_t *arguments, struct vm_selection *vm);
 
 #endif

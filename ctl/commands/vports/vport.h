@@ -24,6 +24,8 @@ enum exit_status vports_read_file(const char *file, json_t **vports);
 /* Prints the reply to vport-apply as text. */
 enum exit_status vports_tell_applied(const struct invocation *call, const json_t *result);
 
+/* Adds a cell with the tags as K=V. */
+void tags_cell(struct table *table, const struct string_map *tags);
 /* The word for a state in text output. */
 const char *vport_state_word(enum vport_state state);
 /* Warns on stderr that the vport's traffic passes unfiltered. `host` may be NULL. */

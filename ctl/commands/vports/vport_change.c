@@ -5,15 +5,15 @@
 #include "ctl/cli/input.h"
 #include "common/base/json.h"
 #include "ops/policy/readiness.h"
-#include "ops/vports/vm_edit.h"
-#include "common/base/word_list.h"
-#include "libdfw/model/vports/kept_settings.h"
 #include "libdfw/model/vports/vm.h"
 #include "policy/followed.h"
 #include "ctl/cli/output.h"
 #include "ctl/cli/value.h"
 #include "ctl/commands/vports/vport.h"
 #include "ctl/cli/options.h"
+#include "ops/vports/vms.h"
+#include "common/base/word_list.h"
+#include "libdfw/model/valid_names.h"
 
 static bool has_value(const json_t *list, const json_t *value)
 {
@@ -117,13 +117,6 @@ static enum exit_status take_field(const struct invocation *call, const struct v
 	return input_error("%s: '%s' is not UTF-8 text", field->option, text);
 }
 
-/* dfwctl has found the NICs of a VM itself, so an API must not do that again. */
-static void name_one_nic(json_t *arguments)
-{
-	if (remote_api_in_use())
-		json_object_set_new(arguments, "nic", json_true());
-}
-
 enum exit_status vport_arguments(const struct invocation *call, json_t *arguments)
 {
 	json_t *others = given_arguments(call, call->command->operation);
@@ -133,10 +126,7 @@ enum exit_status vport_arguments(const struct invocation *call, json_t *argument
 		status = take_field(call, &vport_fields[i], arguments);
 		json_object_del(others, vport_fields[i].key);
 	}
-	json_object_del(others, "nic");
 	json_object_update_missing_new(arguments, others);
-	if (streq(call->command->operation, "vport-set") && vm_edit_is_for_all_nics(arguments))
-		name_one_nic(arguments);
 	return status;
 }
 
@@ -179,6 +169,11 @@ static void print_changed_vport(const char *name, const char *done,
 	if (result->opened)
 		printf("nothing filters %s any more, the vport's previous device\n",
 		       result->opened);
+	if (result->restored)
+		print_error(
+			"note: %s has got back the settings that its VM had before; see `dfwctl vm "
+			"show %s`",
+			name, name);
 	if (streq(done, "added") && status->learns_by_default)
 		fprintf(stderr,
 			"note: %s has no IP address, so it learns those that its VM uses, unless "
@@ -186,19 +181,39 @@ static void print_changed_vport(const char *name, const char *done,
 			name);
 }
 
-/* Returns the vport's present status. If it cannot be read, the change itself reports why. */
-static struct vport_status present_status(const struct invocation *call, struct arena *arena)
+/* Returns the vports that the name or id of a VM, or the name of a vport, may stand for. If they
+ * cannot be read, the change itself reports why. */
+static struct vport_info_list present_vports(const struct invocation *call, struct arena *arena,
+					     const char *name)
 {
-	const struct vport_show_arguments query = {.vport = given_argument(call)};
 	const struct dfw_context context = context_of(call);
-	_cleanup_json_ json_t *reply = NULL;
-	struct vport_details details = {};
+	struct vport_list_arguments query = {.match = name};
+	_cleanup_json_ json_t *reply = NULL, *shown = NULL;
+	struct vport_info_list vports = {};
 
-	ctl_call(&context, "vport-show", record_encode(vport_show_arguments, &query), &reply);
+	if (begins_with(name, VM_MANUAL))
+		query.match += strlen(VM_MANUAL);
+	/* The vport's own host may know better than the list. */
+	if (vport_name_valid(name))
+		ctl_call(&context, "vport-show", json_pack("{s:s}", "vport", name), &shown);
+	ctl_call(&context, "vport-list", value_encode_request(&type_vport_list_arguments, &query),
+		 &reply);
 	if (json_object_get(reply, "result"))
-		decode_result(&type_vport_details, json_object_get(reply, "result"), arena,
-			      &details);
-	return details.vport.status;
+		decode_result(&type_vport_info_list, json_object_get(reply, "result"), arena,
+			      &vports);
+	if (json_object_get(shown, "result"))
+		decode_result(&type_vport_info, json_object_get(shown, "result"), arena,
+			      list_push(arena, &vports));
+	return vports;
+}
+
+/* Returns the status of a vport before the change. It is empty if that is unknown. */
+static struct vport_status status_before(const struct vport_info_list *vports, const char *name)
+{
+	for (size_t i = vports->nr; i > 0; i--)
+		if (streq(vports->items[i - 1].name, name))
+			return vports->items[i - 1].status;
+	return (struct vport_status){};
 }
 
 /* Says that the vport has got its first given address, since a new lease then needs a change. */
@@ -210,22 +225,23 @@ static void note_end_of_learning(struct arena *arena, const struct vport_info *v
 		vport->name, strings_joined(arena, &vport->status.settings.ips, ", "));
 }
 
-/* A denial by such a tag would hold only until the follower's next pass. */
-static void warn_of_platforms_tags(struct arena *arena, const struct string_map *before,
-				   const struct string_map *after)
+/* Says which of the platform's values the operator's settings hide now. */
+static void note_overrides(struct arena *arena, const struct vport_info *vport,
+			   struct string_set *told)
 {
-	const char *follower = string_map_get(before, FOLLOW_TAG);
-	const char *kept = string_or(string_map_get(before, KEPT_TAG), "");
+	const char *follower = string_map_get(&vport->status.settings.tags, FOLLOW_TAG);
+	const struct vm_setting_list settings = vm_settings_of_vport(arena, vport);
 
-	if (!follower || string_map_get(before, DEFAULTS_TAG))
-		return;
-	list_for_each (tag, after) {
-		const bool has_changed = !streq(string_map_get(before, tag->key), tag->value);
+	list_for_each (setting, &settings) {
+		const char *text;
 
-		if (has_changed && !word_listed(kept, kept_word(arena, tag->key)))
-			fprintf(stderr,
-				"warning: dfw-follow will undo %s=%s: set this VM's tags in %s\n",
-				tag->key, tag->value, follower);
+		if (!setting->overrides)
+			continue;
+		text = arena_printf(arena, "%s of %s is %s, in place of %s from %s",
+				    setting->setting, vport->status.settings.vm, setting->value,
+				    setting->overrides, follower);
+		if (string_set_add(told, text))
+			print_error("note: %s; see `dfwctl status`", text);
 	}
 }
 
@@ -281,7 +297,8 @@ static struct string_map requested_tag_changes(struct arena *arena, const json_t
 }
 
 /* For a dry run: warns of the assertions that these changes of the vport's tags would break. */
-static void preview_tags(const struct invocation *call, struct string_map changes)
+static void preview_tags(const struct invocation *call, const struct string_list *vports,
+			 struct string_map changes)
 {
 	_cleanup_arena_ struct arena arena = {};
 	struct policy_test_arguments query = {};
@@ -290,7 +307,7 @@ static void preview_tags(const struct invocation *call, struct string_map change
 
 	if (!before.nr)
 		return;
-	*list_push(&arena, &query.retagged) = given_argument(call);
+	query.retagged = *vports;
 	query.tag_changes = changes;
 	after = test_assertions(call, &arena, &query);
 	for (size_t i = 0; i < MIN(before.nr, after.nr); i++) {
@@ -303,59 +320,115 @@ static void preview_tags(const struct invocation *call, struct string_map change
 	}
 }
 
-/* Runs `vport add` or `vport set`. Fails unless the vport's device is then filtered or absent. If
- * `results` is not NULL, it gets the JSON result, which is then not printed. */
-static enum exit_status change_vport(const struct invocation *call, const char *done,
-				     json_t *results)
+/* A `vport add` or `vport set` while it runs. */
+struct vport_command {
+	const struct invocation *call;
+	const char *done; /* "added" or "changed" */
+	struct arena arena;
+	json_t *arguments;
+	struct vport_info_list before;
+	struct vport_edit_result_list results;
+	struct string_set told;
+};
+
+static void vport_command_free(struct vport_command *command)
 {
-	const char *name = given_argument(call);
-	_cleanup_json_ json_t *arguments = must_have(json_object()), *json = NULL;
-	struct string_map previous_tags = {};
-	const bool gives_addresses = given(call, "--ip") || given(call, "--pin");
-	bool was_learning = false;
-	_cleanup_arena_ struct arena arena = {};
-	struct vport_edit_result result;
-	const struct vport_status *vport = &result.now.vport.status;
-	enum exit_status status = vport_arguments(call, arguments);
+	json_decref(command->arguments);
+	dict_clear(&command->told);
+	arena_free(&command->arena);
+}
+#define _cleanup_command_ _cleanup_(vport_command_free)
 
-	if (status == EXIT_DONE && streq(done, "changed") && given(call, "--tag"))
-		previous_tags = present_status(call, &arena).settings.tags;
-	if (status == EXIT_DONE && streq(done, "changed") && gives_addresses)
-		was_learning = present_status(call, &arena).learns_by_default;
-	if (status == EXIT_DONE)
-		status = call_operation(call, call->command->operation, json_incref(arguments),
-					&json);
-	if (status == EXIT_DONE)
-		status = decode_result(&type_vport_edit_result, json, &arena, &result);
-	if (status != EXIT_DONE)
-		return status;
-	json_array_append(results, json);
-	if (call->json && !results)
-		status = print_json(TAKE_PTR(json));
-	else if (!call->json && given(call, "--dry-run"))
-		printf("vport %s would be %s\n", name, result.changed ? done : "unchanged");
-	else if (!call->json)
-		print_changed_vport(name, done, &result);
-	if (given(call, "--dry-run") && given(call, "--tag"))
-		preview_tags(call, requested_tag_changes(&arena, arguments, &previous_tags));
-	if (given(call, "--dry-run"))
-		return status;
-	if (json_object_get(arguments, "tags"))
-		note_removed_tags(&previous_tags, &vport->settings.tags);
-	warn_of_platforms_tags(&arena, &previous_tags, &vport->settings.tags);
-	if (was_learning && !vport->learns_by_default)
-		note_end_of_learning(&arena, &result.now.vport);
+static bool selects_many(const struct invocation *call)
+{
+	return call->nr_arguments > 1 || strchr(given_argument(call), '=');
+}
 
-	if (vport->state == VPORT_STATE_OPEN) {
-		warn_of_open_vport(name, NULL, vport->open);
+/* Prints the notes on one vport. Fails unless its device is filtered or absent. */
+static enum exit_status review_vport(struct vport_command *command,
+				     const struct vport_edit_result *result)
+{
+	const struct vport_info *vport = &result->now.vport;
+	const struct vport_status before = status_before(&command->before, vport->name);
+	const struct vport_status *status = &vport->status;
+
+	if (json_object_get(command->arguments, "tags"))
+		note_removed_tags(&before.settings.tags, &status->settings.tags);
+	if (result->changed && status->record)
+		note_overrides(&command->arena, vport, &command->told);
+	if (before.learns_by_default && !status->learns_by_default)
+		note_end_of_learning(&command->arena, vport);
+	if (streq(json_text(command->arguments, "learning"), LEARNING_OFF) &&
+	    !status->settings.ips.nr)
+		print_error("note: vport %s has no address to pin, and goes on learning",
+			    vport->name);
+
+	if (status->state == VPORT_STATE_OPEN) {
+		warn_of_open_vport(vport->name, NULL, status->open);
 		return EXIT_FAILED;
 	}
-	if (vport->state == VPORT_STATE_BLOCKED)
+	if (status->state == VPORT_STATE_BLOCKED)
 		return command_error(
 			"vport %s is blocked: dfwd cannot attach to its device, and its log says "
 			"why",
-			name);
+			vport->name);
+	return EXIT_DONE;
+}
+
+static void review_dry_run(struct vport_command *command)
+{
+	struct string_list names = {};
+	struct vport_status before;
+
+	list_for_each (result, &command->results)
+		*list_push(&command->arena, &names) = result->now.vport.name;
+	if (!given(command->call, "--tag") || !names.nr)
+		return;
+	before = status_before(&command->before, names.items[0]);
+	preview_tags(
+		command->call, &names,
+		requested_tag_changes(&command->arena, command->arguments, &before.settings.tags));
+}
+
+/* Prints the outcome for each vport. `json` is a list of their results, and -j prints it as such
+ * only if the command has meant several. */
+static enum exit_status print_outcomes(struct vport_command *command, json_t *json)
+{
+	const struct invocation *call = command->call;
+	const bool are_many = selects_many(call) || json_array_size(json) > 1;
+	enum exit_status status = decode_result(&type_vport_edit_result_list, json, &command->arena,
+						&command->results);
+
+	if (status == EXIT_DONE && call->json)
+		status = print_json(json_incref(are_many ? json : json_array_get(json, 0)));
+	list_for_each (result, &command->results) {
+		const char *name = result->now.vport.name;
+
+		if (!call->json && given(call, "--dry-run"))
+			printf("vport %s would be %s\n", name,
+			       result->changed ? command->done : "unchanged");
+		else if (!call->json)
+			print_changed_vport(name, command->done, result);
+		if (!given(call, "--dry-run") && review_vport(command, result) != EXIT_DONE)
+			status = EXIT_FAILED;
+	}
+	if (given(call, "--dry-run"))
+		review_dry_run(command);
 	return status;
+}
+
+/* Runs vport-add or vport-set. */
+static enum exit_status change_vport(struct vport_command *command)
+{
+	_cleanup_json_ json_t *result = NULL, *list = NULL;
+	const enum exit_status status =
+		call_operation(command->call, command->call->command->operation,
+			       json_incref(command->arguments), &result);
+
+	if (status != EXIT_DONE)
+		return status;
+	list = must_have(json_pack("[O]", result));
+	return print_outcomes(command, list);
 }
 
 /* Whether the host has received any packet on `device`, which shows that a VM is using it. */
@@ -392,10 +465,17 @@ static bool may_cut_off(const struct invocation *call)
 
 static enum exit_status run_vport_add(const struct invocation *call)
 {
-	if (may_cut_off(call))
-		return change_vport(call, "added", NULL);
-	return input_error("vport add: nothing has changed; apply a policy first, or give "
-			   "--force=empty-policy");
+	_cleanup_command_ struct vport_command command = {call, "added",
+							  .arguments = json_object()};
+	enum exit_status status;
+
+	if (!may_cut_off(call))
+		return input_error("vport add: nothing has changed; apply a policy first, or give "
+				   "--force=empty-policy");
+	status = vport_arguments(call, command.arguments);
+	if (status != EXIT_DONE)
+		return status;
+	return change_vport(&command);
 }
 
 static const char *check_selection(const char *value)
@@ -405,176 +485,46 @@ static const char *check_selection(const char *value)
 	return check_vm_or_nic(value);
 }
 
-static bool selects_many(const struct invocation *call)
+/* Runs vm-set with the same change for each argument of the command. Sets *results to the list of
+ * the vports' results. */
+static enum exit_status change_vms(const struct invocation *call, struct arena *arena,
+				   struct vm_set_arguments request, json_t **results)
 {
-	return call->nr_arguments > 1 || strchr(given_argument(call), '=');
+	_cleanup_json_ json_t *result = NULL;
+	enum exit_status status;
+
+	for (size_t i = 0; call->nr_arguments > 1 && i < call->nr_arguments; i++) {
+		request.change.name = call->arguments[i];
+		*list_push(arena, &request.vms) = request.change;
+	}
+	if (request.vms.nr)
+		request.change = (struct vm_change){};
+	status = call_operation(call, "vm-set",
+				value_encode_request(&type_vm_set_arguments, &request), &result);
+	*results = json_incref(json_object_get(result, "vports"));
+	return status;
 }
 
-/* Returns the candidates for vm_select(). If they cannot be listed, the change itself tells why. */
-static struct vm_nics list_nics(const struct invocation *call, struct arena *arena,
-				const char *name)
+static enum exit_status preview_enforcing(const struct invocation *call, struct arena *arena,
+					  const json_t *results)
 {
-	const struct dfw_context context = context_of(call);
-	struct vport_list_arguments query = {.match = name};
-	_cleanup_json_ json_t *reply = NULL;
-	struct vm_nics nics = {};
-	const json_t *vport;
+	struct string_list names = {};
+	const struct readiness_query query = {.vports = &names};
+	struct invocation preview = *call;
+	const json_t *result;
 	size_t i;
 
-	if (begins_with(name, VM_MANUAL))
-		query.match += strlen(VM_MANUAL);
-	ctl_call(&context, "vport-list", value_encode_request(&type_vport_list_arguments, &query),
-		 &reply);
-	json_array_foreach (json_object_get(reply, "result"), i, vport)
-		*list_push(arena, &nics) = vm_nic_of_json(arena, vport);
-	return nics;
-}
-
-/* Adds the vports that the name of a VM or of a NIC stands for. */
-static enum exit_status select_vm(const struct invocation *call, struct arena *arena,
-				  const char *name, struct string_set *selected)
-{
-	const struct vm_nics known = list_nics(call, arena, name);
-	struct vm_selection vm;
-	int r;
-
-	log_set_level(LOG_CRIT); /* keep fail() from printing the error */
-	r = vm_select(arena, &known, name, false, &vm);
-	log_set_level(LOG_INFO);
-	if (r < 0)
-		return input_error("%s", failure_text(r));
-	if (!vm.nics.nr)
-		string_set_add(selected, name);
-	/* A NIC may have the VM's id without its name. */
-	else if (vm.is_whole && streq(vm.nics.items[0].vm, name) &&
-		 !begins_with(vm.nics.items[0].vm_id, VM_MANUAL))
-		return select_vm(call, arena, vm.nics.items[0].vm_id, selected);
-	list_for_each (nic, &vm.nics)
-		string_set_add(selected, nic->vport);
-	return EXIT_DONE;
-}
-
-/* Resolves the arguments, which are names and tags, to the sorted names of vports. */
-static enum exit_status select_vports(const struct invocation *call, struct arena *arena,
-				      bool takes_vms, struct string_list *names)
-{
-	_cleanup_dict_ struct string_set selected = {};
-
-	for (size_t i = 0; i < call->nr_arguments; i++) {
-		const struct vport_list_arguments query = {.match = call->arguments[i]};
-		struct vport_info_list vports;
-		enum exit_status status;
-
-		if (!strchr(query.match, '=') && takes_vms) {
-			status = select_vm(call, arena, query.match, &selected);
-			if (status != EXIT_DONE)
-				return status;
-			continue;
-		}
-		if (!strchr(query.match, '=')) {
-			string_set_add(&selected, query.match);
-			continue;
-		}
-		status = command_invoke(vport_list, call, arena, &query, &vports);
-		if (status != EXIT_DONE)
-			return status;
-		if (answer_was_incomplete())
-			return EXIT_UNREACHABLE;
-		if (!vports.nr)
-			return input_error("no vport has the tag %s", query.match);
-		list_for_each (vport, &vports)
-			string_set_add(&selected, vport->name);
-	}
-	*names = dict_sorted_keys(arena, &selected);
-	return EXIT_DONE;
-}
-
-/* Runs a step for each vport, also after a failure. With -j, prints the results that they add. */
-static enum exit_status for_each_vport(const struct invocation *call,
-				       const struct string_list *names,
-				       enum exit_status (*step)(const struct invocation *,
-								json_t *results))
-{
-	_cleanup_json_ json_t *results = must_have(json_array());
-	enum exit_status worst = EXIT_DONE;
-	const bool are_many = selects_many(call) || names->nr > 1;
-	struct invocation one = *call;
-
-	one.nr_arguments = 1;
-	list_for_each (name, names) {
-		enum exit_status status;
-
-		one.arguments = name;
-		status = step(&one, results);
-		if (status != EXIT_DONE && are_many)
-			print_error("%s has failed for %s", call->command->name, *name);
-		worst = MAX(worst, status);
-	}
-	if (!json_array_size(results))
-		return worst;
-	if (call->json && print_json(json_incref(are_many ? results : json_array_get(results, 0))))
-		return EXIT_FAILED;
-	/* Any other status would say that nothing has changed. */
-	return MIN(worst, EXIT_FAILED);
-}
-
-static enum exit_status check_one(const struct invocation *call, json_t *results)
-{
-	_cleanup_json_ json_t *arguments = must_have(json_pack("{s:b}", "dry_run", true));
-	const enum exit_status status = vport_arguments(call, arguments);
-
-	(void)results;
-	if (status != EXIT_DONE)
-		return status;
-	return call_operation(call, "vport-set", TAKE_PTR(arguments), NULL);
-}
-
-static enum exit_status set_one(const struct invocation *call, json_t *results)
-{
-	return change_vport(call, "changed", results);
-}
-
-static enum exit_status preview_enforcing(const struct invocation *call, struct string_list *names)
-{
-	const struct readiness_query query = {.vports = names};
-	struct invocation preview = *call;
-
+	json_array_foreach (results, i, result)
+		*list_push(arena, &names) = json_text(result, "name");
 	preview.command = command_find("vport readiness");
 	return run_operation(&preview, record_encode(readiness_query, &query),
 			     preview.command->print);
 }
 
-static bool has_address_to_pin(const struct vport_status *vport)
+static bool previews_enforcing(const struct invocation *call)
 {
-	list_for_each (address, &vport->learned_ips)
-		if (!begins_with(*address, "fe80:"))
-			return true;
-	return vport->settings.ips.nr > 0;
-}
-
-/* An unused NIC must not keep the others of its VM from being pinned. */
-static void omit_unused_nics(const struct invocation *call, struct arena *arena,
-			     struct string_list *names)
-{
-	struct string_list used = {};
-
-	list_for_each (name, names) {
-		const struct vport_list_arguments query = {.match = *name};
-		struct vport_info_list vports = {};
-		bool is_used = true;
-
-		command_invoke(vport_list, call, arena, &query, &vports);
-		list_for_each (vport, &vports)
-			if (streq(vport->name, *name))
-				is_used = has_address_to_pin(&vport->status);
-		if (is_used)
-			*list_push(arena, &used) = *name;
-		else
-			print_error("note: vport %s has no address to pin, and goes on learning",
-				    *name);
-	}
-	if (used.nr)
-		*names = used;
+	return given(call, "--dry-run") && given(call, "--mode") &&
+	       !streq(given_value(call, "--mode"), MODE_MONITOR);
 }
 
 static const char *option_of_key(struct arena *arena, const char *key)
@@ -585,59 +535,102 @@ static const char *option_of_key(struct arena *arena, const char *key)
 	return arena_printf(arena, "--%s", key);
 }
 
-static enum exit_status run_vport_set(const struct invocation *call)
+static enum exit_status check_set_options(const struct invocation *call)
 {
-	const bool previews = given(call, "--dry-run") && given(call, "--mode") &&
-			      !streq(given_value(call, "--mode"), MODE_MONITOR);
-	_cleanup_arena_ struct arena arena = {};
-	struct string_list names;
-	enum exit_status status;
-	const bool sets_tags_or_mode = given(call, "--tag") || given(call, "--mode");
-	const bool only_pins =
-		given(call, "--pin") && !sets_tags_or_mode && !given(call, "--profile");
-	_cleanup_json_ json_t *arguments = must_have(json_object());
-	const char *nic_setting;
-	bool sets_any = false, takes_vms;
+	bool sets_any = false;
 
 	for (size_t i = 0; i < call->command->nr_options; i++) {
 		const char *option = call->command->options[i].name;
 
-		if (!given(call, option) || streq(option, "--dry-run") || streq(option, "--nic"))
+		if (!given(call, option) || word_listed("--dry-run --nic", option))
 			continue;
 		sets_any = true;
-		if (streq(option, "--mode") || streq(option, "--confirm") ||
-		    streq(option, "--force"))
+		if (word_listed("--mode --confirm --force", option))
 			continue;
-		if (!previews && (streq(option, "--pin") || streq(option, "--learn")))
-			continue;
-		if (selects_many(call))
-			return input_error("vport set: %s takes the name of one vport", option);
-		if (previews)
+		if (previews_enforcing(call))
 			return input_error("vport set: the dry run of --mode cannot include %s",
 					   option);
+		/* It would replace the different tags of many VMs by the same. */
+		if (selects_many(call) &&
+		    !word_listed("--pin --learn --learning --profile", option) &&
+		    !(streq(option, "--tag") && is_change(given_value(call, option))))
+			return input_error("vport set: %s takes the name of one vport", option);
 	}
 	if (!sets_any)
 		return input_error("vport set: nothing to set; see `dfwctl vport set --help`");
-	status = vport_arguments(call, arguments);
-	if (status != EXIT_DONE)
-		return status;
-	takes_vms = !given(call, "--nic") && vm_edit_is_for_all_nics(arguments);
-	nic_setting = vm_edit_find_nic_setting(arguments);
-	status = select_vports(call, &arena, takes_vms, &names);
-	if (status == EXIT_DONE && nic_setting && names.nr > 1)
+	if (given(call, "--pin") && given(call, "--learn"))
+		return input_error(
+			"vport set: --pin and --learn are opposites: use one of the two");
+	return EXIT_DONE;
+}
+
+/* Refuses the setting of one NIC beside those of a VM that has several. */
+static enum exit_status check_one_nic(struct vport_command *command, const char *key)
+{
+	const char *name = given_argument(command->call);
+	_cleanup_dict_ struct string_set nics = {};
+
+	list_for_each (vport, &command->before) {
+		const struct vport_settings *settings = &vport->status.settings;
+
+		if (streq(settings->vm, name) || streq(settings->vm_id, name) ||
+		    streq(vport->name, name))
+			string_set_add(&nics, vport->name);
+	}
+	if (dict_size(&nics) > 1)
 		return input_error(
 			"vport set: %s is for one NIC, but VM %s has %zu: use two commands, "
 			"or --nic",
-			option_of_key(&arena, nic_setting), given_argument(call), names.nr);
-	if (status == EXIT_DONE && only_pins && !selects_many(call) && names.nr > 1)
-		omit_unused_nics(call, &arena, &names);
-	if (status == EXIT_DONE && (previews || selects_many(call) || names.nr > 1))
-		status = for_each_vport(call, &names, check_one);
+			option_of_key(&command->arena, key), name, dict_size(&nics));
+	return EXIT_DONE;
+}
+
+/* Sends the settings of VMs. */
+static enum exit_status set_vms(struct vport_command *command)
+{
+	const struct invocation *call = command->call;
+	_cleanup_json_ json_t *results = NULL;
+	struct vm_set_arguments request;
+	enum exit_status status;
+
+	if (given(call, "--pin") || given(call, "--learn"))
+		json_object_set_new(command->arguments, "learning",
+				    json_string(given(call, "--pin") ? LEARNING_OFF : LEARNING_ON));
+	status = decode_result(&type_vm_set_arguments, command->arguments, &command->arena,
+			       &request);
+	if (status == EXIT_DONE)
+		status = change_vms(call, &command->arena, request, &results);
 	if (status != EXIT_DONE)
 		return status;
-	if (previews)
-		return preview_enforcing(call, &names);
-	return for_each_vport(call, &names, set_one);
+	if (previews_enforcing(call))
+		return preview_enforcing(call, &command->arena, results);
+	return print_outcomes(command, results);
+}
+
+static enum exit_status run_vport_set(const struct invocation *call)
+{
+	_cleanup_command_ struct vport_command command = {call, "changed",
+							  .arguments = json_object()};
+	enum exit_status status = check_set_options(call);
+	const char *nic_setting;
+	bool is_for_vm;
+
+	if (status == EXIT_DONE)
+		status = vport_arguments(call, command.arguments);
+	if (status != EXIT_DONE)
+		return status;
+	nic_setting = vm_request_nic_setting(command.arguments);
+	is_for_vm = vm_request_is_for_vm(command.arguments);
+	if (!selects_many(call) && (given(call, "--tag") || given(call, "--ip") ||
+				    given(call, "--pin") || (is_for_vm && nic_setting)))
+		command.before = present_vports(call, &command.arena, given_argument(call));
+	if (selects_many(call) || (is_for_vm && !nic_setting))
+		return set_vms(&command);
+	if (is_for_vm && !given(call, "--nic"))
+		status = check_one_nic(&command, nic_setting);
+	if (status != EXIT_DONE)
+		return status;
+	return change_vport(&command);
 }
 
 static enum exit_status print_deleted_vport(const struct invocation *call,
@@ -731,8 +724,11 @@ const struct command vport_add_command = {
 		"address, which is the VM's with fe as the first byte. The tap's name, such as "
 		"vnet3, may therefore change whenever the VM starts. Other devices need --dev.\n"
 		"The vport is a VM with one NIC, unless --vm names the VM to which it belongs. "
-		"Without --tag or --mode, a new NIC of a running VM gets what its others have in "
-		"common.\n"
+		"The tags, profile and mode of a VM's first NIC are those of the VM. A further NIC "
+		"gets them all, and what it is given holds for that NIC alone. A VM that had a "
+		"vport "
+		"with this MAC in the last 30 days gets back the settings that are not given; see "
+		"`vm forget`.\n"
 		"The device need not exist yet: dfwd filters it as soon as it appears. Without a "
 		"policy, all traffic is dropped; at a terminal, dfwctl asks before it cuts off a "
 		"running VM. A vport with an IPv6 address also owns the link-local address derived "
@@ -764,9 +760,14 @@ const struct command vport_set_command = {
 		"Only the given options change. --mac, --ip, --shared-ip, --vlan and --tag K=V "
 		"replace all values of their kind. With a + before the value they add one, and "
 		"with a - they remove one: --ip +10.0.0.7, --tag +K=V, --tag -K. The others stay.\n"
-		"With --tag, --mode, --pin or --learn, the name or id of a VM means all its NICs, "
-		"and a name that several VMs have is refused. The other options take the name of a "
+		"With --tag, --profile, --mode, --pin or --learn, the name or id of a VM means the "
+		"whole VM, with the NICs that it gets later. What is set for one NIC, by its own "
+		"name or with --nic, overrides that. A name that several VMs have is refused. The "
+		"other options take the name of a "
 		"vport. Releasing the device of a running VM needs --force=running-vm.\n"
+		"For a guest of dfw-follow, these settings override the platform's, and last until "
+		"they are handed back: by --tag -K, or by an empty value such as --profile ''. "
+		"--tag K=V replaces only the operator's tags. See `vm show`.\n"
 		"In a cluster the command goes to the vport's host, which accepts changes only "
 		"locally and from operator hosts.\n"
 		"--adopt is for a VM that arrives from a host without dfw. As with `vport add`, "
@@ -778,45 +779,41 @@ const struct command vport_set_command = {
 		"A vport learns by default only while it has no --ip. So do not pin a VM whose "
 		"addresses change: by new leases, by a failover, or as temporary ones of IPv6. The "
 		"first --ip ADDR replaces the learned addresses, and --ip +ADDR pins them.\n"
-		"Only --mode, --pin and --learn take several VMs. All are checked before the "
-		"first one changes, and -j prints an array. A dry run of the end of monitor mode "
+		"--mode, --profile, --pin, --learn, --tag +K=V and --tag -K take several VMs. All "
+		"of them change or none, and -j prints an array. A dry run of the end of monitor "
+		"mode "
 		"prints what `vport readiness` does, for these vports.",
 	.operation = "vport-set",
 	.run = run_vport_set,
 };
 
-static enum exit_status print_confirmed_vport(const struct invocation *call,
-					      const struct vport_confirmation *result)
-{
-	printf("vport %s %s\n", given_argument(call),
-	       result->changed ? "is confirmed" : "was confirmed before");
-	return EXIT_DONE;
-}
-RESULT_PRINTER(vport_confirm, print_confirmed_vport);
-
-static enum exit_status confirm_one(const struct invocation *call, json_t *results)
-{
-	_cleanup_json_ json_t *result = NULL;
-	json_t *arguments = given_arguments(call, "vport-confirm");
-	enum exit_status status;
-
-	name_one_nic(arguments);
-	status = call_operation(call, "vport-confirm", arguments, &result);
-	json_array_append(results, result);
-	if (status != EXIT_DONE || call->json)
-		return status;
-	return print_confirmed_vport_stub(call, result);
-}
-
 static enum exit_status run_vport_confirm(const struct invocation *call)
 {
+	const struct vm_set_arguments request = {
+		.change = {.name = given_argument(call), .confirms = true}};
+	_cleanup_json_ json_t *results = NULL, *list = must_have(json_array());
 	_cleanup_arena_ struct arena arena = {};
-	struct string_list names;
-	const enum exit_status status = select_vports(call, &arena, true, &names);
+	const enum exit_status status = change_vms(call, &arena, request, &results);
+	const json_t *result;
+	size_t i;
 
 	if (status != EXIT_DONE)
 		return status;
-	return for_each_vport(call, &names, confirm_one);
+	json_array_foreach (results, i, result) {
+		const struct vport_confirmation one = {
+			json_text(result, "name"),
+			json_is_true(json_object_get(result, "changed"))};
+
+		json_array_append_new(list, record_encode(vport_confirmation, &one));
+		if (!call->json)
+			printf("vport %s %s\n", one.name,
+			       one.changed ? "is confirmed" : "was confirmed before");
+	}
+	if (!call->json)
+		return EXIT_DONE;
+	if (selects_many(call) || json_array_size(list) > 1)
+		return print_json(TAKE_PTR(list));
+	return print_json(json_incref(json_array_get(list, 0)));
 }
 
 const struct command vport_confirm_command = {

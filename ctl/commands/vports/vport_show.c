@@ -4,10 +4,12 @@
 #include "ctl/cli/columns.h"
 #include "ctl/cli/options.h"
 #include "ctl/commands/vports/vport.h"
+#include "ops/vports/vms.h"
+#include "policy/followed.h"
 
 /* ---- Cells ----------------------------------------------------------------------------------- */
 
-static void tags_cell(struct table *table, const struct string_map *tags)
+void tags_cell(struct table *table, const struct string_map *tags)
 {
 	_cleanup_arena_ struct arena arena = {};
 	struct string_list texts = {};
@@ -228,6 +230,32 @@ static void setting_lines(struct table *table, const struct vport_status *status
 	}
 }
 
+/* Names the settings that are not those of the vport's platform, or without one of its VM. */
+static void source_lines(struct table *table, const struct vport_info *vport)
+{
+	const bool is_followed = string_map_get(&vport->status.settings.tags, FOLLOW_TAG);
+	_cleanup_arena_ struct arena arena = {};
+	const struct vm_setting_list settings = vm_settings_of_vport(&arena, vport);
+	struct string_list of_vm = {}, of_nic = {};
+
+	list_for_each (setting, &settings) {
+		if (!streq(setting->source, SOURCE_OPERATOR))
+			continue;
+		if (is_followed && !setting->vport)
+			*list_push(&arena, &of_vm) = setting->setting;
+		else if (setting->vport && (is_followed || setting_is_vms(setting->setting)))
+			*list_push(&arena, &of_nic) = setting->setting;
+	}
+	if (of_vm.nr) {
+		text_cell(table, "set for its VM");
+		list_cell(table, &of_vm);
+	}
+	if (of_nic.nr) {
+		text_cell(table, "set for this NIC");
+		list_cell(table, &of_nic);
+	}
+}
+
 static enum exit_status print_details(const struct invocation *call,
 				      const struct vport_details *details)
 {
@@ -241,6 +269,8 @@ static enum exit_status print_details(const struct invocation *call,
 	if (status->host)
 		table_line(table, "host", COLOR_NONE, "%s", status->host);
 	setting_lines(table, status);
+	if (status->record)
+		source_lines(table, &details->vport);
 	table_line(table, "uuid", COLOR_NONE, "%s", string_or(status->uuid, "-"));
 	table_line(table, "epoch", COLOR_NONE, "%lld", (long long)status->epoch);
 	if (status->steering_tag)

@@ -11,6 +11,7 @@
 #include "libdfw/model/vports/packed_tags.h"
 #include "common/base/utf8.h"
 #include "libdfw/model/vports/vport.h"
+#include "libdfw/model/vports/settings.h"
 
 #define LEARNED_BYTES 18
 #define LEARNED_KEPT  4 /* learned addresses for which an entry must have space */
@@ -34,6 +35,62 @@ static const char dictionary[] =
 	"app.kubernetes.io/part-of\0app.kubernetes.io/component\0app.kubernetes.io/version\0"
 	"app.kubernetes.io/instance\0app.kubernetes.io/name\0" POLICY_QUARANTINE "\0yes";
 
+#define RECORD_UNPACKED_MAX 16384
+/* The start of the dictionary for a record. It is a part of the wire format. */
+#define RECORD_WORDS                                                                               \
+	"{\"converted\":true,\"described_by\":\"\",\"nic\":{\"ips\":\"+\"},\"platform\":{"         \
+	"\"profile"                                                                                \
+	"\":\"default\"},\"learning\":\"off\",\"mode\":\"monitor\",\"mode\":\"enforce\",\"profile" \
+	"\":\"{\"since\":,\"version\":,\"vm\":"
+
+struct bytes {
+	const void *data;
+	size_t nr;
+};
+
+/* Returns the number of bytes in `out`, -EMSGSIZE or -ENOMEM. */
+static int compress_with(struct bytes preset, struct bytes in, void *out, size_t size)
+{
+	z_stream stream = {.next_in = (Bytef *)in.data,
+			   .avail_in = (uInt)in.nr,
+			   .next_out = out,
+			   .avail_out = (uInt)size};
+	int r;
+
+	if (deflateInit2(&stream, Z_BEST_COMPRESSION, Z_DEFLATED, WINDOW_BITS, MEMORY_LEVEL,
+			 Z_DEFAULT_STRATEGY) != Z_OK)
+		return -ENOMEM;
+	r = deflateSetDictionary(&stream, preset.data, (uInt)preset.nr);
+	if (r == Z_OK)
+		r = deflate(&stream, Z_FINISH);
+	deflateEnd(&stream);
+	if (r != Z_STREAM_END)
+		return -EMSGSIZE;
+	return (int)stream.total_out;
+}
+
+/* Returns the number of bytes in `out`, -EBADMSG or -ENOMEM. */
+static int expand_with(struct bytes preset, struct bytes in, void *out, size_t size)
+{
+	z_stream stream = {.next_in = (Bytef *)in.data,
+			   .avail_in = (uInt)in.nr,
+			   .next_out = out,
+			   .avail_out = (uInt)size};
+	int r;
+
+	if (inflateInit2(&stream, WINDOW_BITS) != Z_OK)
+		return -ENOMEM;
+	r = inflateSetDictionary(&stream, preset.data, (uInt)preset.nr);
+	if (r == Z_OK)
+		r = inflate(&stream, Z_FINISH);
+	inflateEnd(&stream);
+	if (r == Z_MEM_ERROR)
+		return -ENOMEM;
+	if (r != Z_STREAM_END)
+		return -EBADMSG;
+	return (int)stream.total_out;
+}
+
 /* Whether the texts stay within TAGS_UNPACKED_MAX when JSON escapes them. */
 static bool fits_escaped(const char *texts, size_t bytes)
 {
@@ -48,11 +105,8 @@ static bool fits_escaped(const char *texts, size_t bytes)
 int tags_pack(json_t *tags, uint8_t packed[TAGS_PACKED_MAX])
 {
 	char texts[TAGS_UNPACKED_MAX] = "", *end = texts;
-	z_stream stream = {
-		.next_in = (Bytef *)texts, .next_out = packed, .avail_out = TAGS_PACKED_MAX};
 	const char *key;
 	json_t *value;
-	int r;
 
 	json_object_foreach (tags, key, value) {
 		if (!json_is_string(value))
@@ -65,40 +119,66 @@ int tags_pack(json_t *tags, uint8_t packed[TAGS_PACKED_MAX])
 	}
 	if (!fits_escaped(texts, (size_t)(end - texts)))
 		return -EMSGSIZE;
-	stream.avail_in = (uInt)(end - texts);
-	if (deflateInit2(&stream, Z_BEST_COMPRESSION, Z_DEFLATED, WINDOW_BITS, MEMORY_LEVEL,
-			 Z_DEFAULT_STRATEGY) != Z_OK)
-		return -ENOMEM;
-	r = deflateSetDictionary(&stream, (const Bytef *)dictionary, sizeof(dictionary));
-	if (r == Z_OK)
-		r = deflate(&stream, Z_FINISH);
-	deflateEnd(&stream);
-	if (r != Z_STREAM_END)
-		return -EMSGSIZE;
-	return (int)stream.total_out;
+	return compress_with((struct bytes){dictionary, sizeof(dictionary)},
+			     (struct bytes){texts, (size_t)(end - texts)}, packed, TAGS_PACKED_MAX);
 }
 
 int tags_unpack(const uint8_t *packed, size_t nr, char texts[TAGS_UNPACKED_MAX])
 {
-	z_stream stream = {.next_in = (Bytef *)packed,
-			   .avail_in = (uInt)nr,
-			   .next_out = (Bytef *)texts,
-			   .avail_out = TAGS_UNPACKED_MAX};
-	size_t bytes;
-	int r;
+	const int bytes = expand_with((struct bytes){dictionary, sizeof(dictionary)},
+				      (struct bytes){packed, nr}, texts, TAGS_UNPACKED_MAX);
 
-	if (inflateInit2(&stream, WINDOW_BITS) != Z_OK)
-		return -ENOMEM;
-	r = inflateSetDictionary(&stream, (const Bytef *)dictionary, sizeof(dictionary));
-	if (r == Z_OK)
-		r = inflate(&stream, Z_FINISH);
-	bytes = stream.total_out;
-	inflateEnd(&stream);
-	if (r == Z_MEM_ERROR)
-		return -ENOMEM;
-	if (r == Z_STREAM_END && bytes && !texts[bytes - 1] && fits_escaped(texts, bytes))
-		return (int)bytes;
-	return -EBADMSG;
+	if (bytes < 0)
+		return bytes;
+	if (!bytes || texts[bytes - 1] || !fits_escaped(texts, (size_t)bytes))
+		return -EBADMSG;
+	return bytes;
+}
+
+static struct bytes sorted_json(struct arena *arena, const char *start, const json_t *json)
+{
+	_cleanup_free_ char *text = must_have(json_dumps(json, JSON_COMPACT | JSON_SORT_KEYS));
+	const char *whole = arena_printf(arena, "%s%s", start, text);
+
+	return (struct bytes){whole, strlen(whole)};
+}
+
+/* A record mostly repeats the vport's tags, which then take a few bytes in all. */
+static struct bytes dictionary_of_record(struct arena *arena, const json_t *tags)
+{
+	_cleanup_json_ json_t *vport = must_have(json_pack("{s:O?}", "tags", tags));
+	const struct string_map settings = settings_read(arena, vport);
+
+	return sorted_json(arena, RECORD_WORDS,
+			   arena_take_json(arena, record_encode(string_map, &settings)));
+}
+
+int vm_record_pack(const json_t *record, const json_t *tags, uint8_t packed[VPORT_ENTRY_MAX])
+{
+	_cleanup_arena_ struct arena arena = {};
+	struct bytes text;
+
+	if (!json_object_size(record))
+		return 0;
+	text = sorted_json(&arena, "", record);
+	if (text.nr > RECORD_UNPACKED_MAX)
+		return -EMSGSIZE;
+	return compress_with(dictionary_of_record(&arena, tags), text, packed, VPORT_ENTRY_MAX);
+}
+
+int vm_record_unpack(const uint8_t *packed, size_t nr, const json_t *tags, json_t **record)
+{
+	_cleanup_arena_ struct arena arena = {};
+	char text[RECORD_UNPACKED_MAX];
+	const int bytes = expand_with(dictionary_of_record(&arena, tags),
+				      (struct bytes){packed, nr}, text, sizeof(text));
+
+	if (bytes < 0)
+		return bytes;
+	*record = json_loadb(text, (size_t)bytes, 0, NULL);
+	if (!*record)
+		return -EBADMSG;
+	return 0;
 }
 
 /* Returns the most bytes that the field takes in an entry, see sync/daemon/vports/vport_text.c. */
@@ -124,20 +204,6 @@ static size_t field_entry_bytes(const struct vport_spec *spec, const struct vpor
 	return 12 * runs;
 }
 
-/* Returns the most bytes of the vport's entry without its tags. */
-static size_t untagged_entry_bytes(const struct vport_spec *spec)
-{
-	const size_t unused = DFW_VPORT_ADDRESSES - spec->nr_ips - spec->nr_shared_ips;
-	const size_t name_bytes = 3 + strlen(spec->name);
-	const size_t learned_bytes = LEARNED_BYTES * MIN(unused, (size_t)LEARNED_KEPT);
-	const size_t state_bytes = 8; /* what the host adds about the vport's current state */
-	size_t bytes = name_bytes + state_bytes + learned_bytes;
-
-	for (size_t i = 0; i < nr_vport_fields; i++)
-		bytes += field_entry_bytes(spec, &vport_fields[i]);
-	return bytes;
-}
-
 /* Returns the vport's tags with the built-in ones that it may get. */
 static json_t *tags_with_built_in(const struct vport_spec *spec)
 {
@@ -149,6 +215,32 @@ static json_t *tags_with_built_in(const struct vport_spec *spec)
 					json_string_nocheck(spec->tags[i].value)) < 0)
 			out_of_memory();
 	return tags;
+}
+
+/* Each attribute has a header of two bytes, and up to 255 bytes of the packed record. */
+static size_t record_entry_bytes(const struct vport_spec *spec)
+{
+	_cleanup_json_ json_t *tags = spec->record ? tags_with_built_in(spec) : NULL;
+	uint8_t packed[VPORT_ENTRY_MAX];
+	const int bytes = vm_record_pack(spec->record, tags, packed);
+
+	if (bytes < 0)
+		return VPORT_ENTRY_MAX;
+	return (size_t)(bytes + 2 * (bytes / UINT8_MAX + 1));
+}
+
+/* Returns the most bytes of the vport's entry without its tags. */
+static size_t untagged_entry_bytes(const struct vport_spec *spec)
+{
+	const size_t unused = DFW_VPORT_ADDRESSES - spec->nr_ips - spec->nr_shared_ips;
+	const size_t name_bytes = 3 + strlen(spec->name);
+	const size_t learned_bytes = LEARNED_BYTES * MIN(unused, (size_t)LEARNED_KEPT);
+	const size_t state_bytes = 8; /* what the host adds about the vport's current state */
+	size_t bytes = name_bytes + state_bytes + learned_bytes + record_entry_bytes(spec);
+
+	for (size_t i = 0; i < nr_vport_fields; i++)
+		bytes += field_entry_bytes(spec, &vport_fields[i]);
+	return bytes;
 }
 
 /* Whether a text of the vport has a control character. Other hosts would refuse its entry, and so
@@ -180,7 +272,10 @@ int spec_check_entry(const struct vport_spec *spec, const struct vport_spec *bef
 		return fail(-EINVAL,
 			    "vport %s: a tag, its device or its profile has a control character",
 			    spec->name);
-	if (had && json_equal(tags, had) && bytes <= untagged_entry_bytes(before))
+	/* A full vport is not refused for its record alone, which its entry can do without. */
+	if (had && json_equal(tags, had) &&
+	    bytes - record_entry_bytes(spec) <=
+		    untagged_entry_bytes(before) - record_entry_bytes(before))
 		return 0;
 	r = tags_pack(tags, packed);
 	if (r < 0 && r != -EMSGSIZE)

@@ -4,7 +4,7 @@
 
 /* The description of a vport that other hosts get, its entry, must fit into one datagram. So its
  * tags are packed: each key and each value with its NUL, and all of that compressed (RFC 1951, with
- * a preset dictionary). */
+ * a preset dictionary). The record of its VM is compressed with the tags as its dictionary. */
 
 #include <jansson.h>
 #include <stdbool.h>
@@ -20,6 +20,12 @@
 int tags_pack(json_t *tags, uint8_t packed[TAGS_PACKED_MAX]);
 /* Unpacks tags into NUL-terminated keys and values. Returns their size, -EBADMSG or -ENOMEM. */
 int tags_unpack(const uint8_t *packed, size_t nr, char texts[TAGS_UNPACKED_MAX]);
+
+/* Packs the "record" of a vport that has these tags. Returns the number of bytes, which is 0 for an
+ * empty record; -EMSGSIZE or -ENOMEM. */
+int vm_record_pack(const json_t *record, const json_t *tags, uint8_t packed[VPORT_ENTRY_MAX]);
+/* Unpacks it into a new reference. Returns 0, -EBADMSG or -ENOMEM. */
+int vm_record_unpack(const uint8_t *packed, size_t nr, const json_t *tags, json_t **record);
 
 struct vport_spec;
 /* Checks that the vport's entry fits, with a reserve for the quarantine tag and a few learned

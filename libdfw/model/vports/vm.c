@@ -10,6 +10,7 @@
 #include "libdfw/model/errors.h"
 #include "libdfw/model/vports/vm.h"
 #include "policy/followed.h"
+#include "common/base/word_list.h"
 
 #define ID_HASH_BYTES 12
 #define NAMED_MAX     8
@@ -88,6 +89,7 @@ struct vm_nic vm_nic_of_spec(struct arena *arena, const struct vport_spec *spec)
 		.id = tags_get(spec->tags, spec->nr_tags, FOLLOW_ID_TAG),
 		.vm = spec->vm,
 		.vm_id = spec->vm_id,
+		.is_host = spec_is_host(spec),
 		.quarantined = tags_get(spec->tags, spec->nr_tags, POLICY_QUARANTINE) != NULL,
 	};
 
@@ -149,4 +151,37 @@ int vm_select(struct arena *arena, const struct vm_nics *known, const char *name
 	}
 	selection->is_whole = names_vm || !has_other_nics;
 	return 0;
+}
+
+#define KEY_OF_ROW(F, shape, kind, member, ...) " " #member
+#define ARGUMENTS_FOR_VM			"tag_changes pin learn" VM_SETTINGS(KEY_OF_ROW, )
+/* These may accompany the settings of a VM. */
+#define COMPANIONS "name nic confirm force dry_run if_match tenant_etag "
+
+/* Clients also send the flags that are off. */
+static bool is_given(const json_t *value)
+{
+	return !json_is_null(value) && !json_is_false(value);
+}
+
+bool vm_request_is_for_vm(const json_t *request)
+{
+	const json_t *value;
+	const char *key;
+
+	json_object_foreach ((json_t *)request, key, value)
+		if (is_given(value) && word_listed(ARGUMENTS_FOR_VM, key))
+			return true;
+	return false;
+}
+
+const char *vm_request_nic_setting(const json_t *request)
+{
+	const json_t *value;
+	const char *key;
+
+	json_object_foreach ((json_t *)request, key, value)
+		if (is_given(value) && !word_listed(COMPANIONS ARGUMENTS_FOR_VM, key))
+			return key;
+	return NULL;
 }

@@ -21,6 +21,8 @@ struct vm_nic {
 	const char *vm_id;
 	const char *host; /* NULL: this host */
 	bool quarantined;
+	bool is_host;	  /* the vport protects a host, and belongs to no VM */
+	bool on_old_host; /* its host runs release 0.7, which changes one vport at a time */
 };
 
 struct vm_nics {
@@ -55,5 +57,11 @@ struct vm_nic vm_nic_of_json(struct arena *arena, const json_t *vport);
  * by fail() if several VMs have it. */
 int vm_select(struct arena *arena, const struct vm_nics *known, const char *name, bool only_nic,
 	      struct vm_selection *selection);
+
+/* Whether a request of `vport-set` has a row of VM_SETTINGS, in any spelling. */
+bool vm_request_is_for_vm(const json_t *request);
+/* Returns the key of an argument of such a request that cannot be the same for several NICs, or
+ * NULL. */
+const char *vm_request_nic_setting(const json_t *request);
 
 #endif

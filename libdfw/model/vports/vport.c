@@ -28,8 +28,10 @@ static void free_tags(struct vport_spec *spec)
 
 void spec_free(struct vport_spec *spec)
 {
-	if (spec)
-		free_tags(spec);
+	if (!spec)
+		return;
+	free_tags(spec);
+	json_decref(spec->record);
 	free(spec);
 }
 
@@ -76,6 +78,7 @@ struct vport_spec *spec_copy(const struct vport_spec *spec)
 	struct vport_spec *copy = must_have(malloc(sizeof(*copy)));
 
 	*copy = *spec;
+	json_incref(copy->record);
 	copy->tags = NULL;
 	copy->nr_tags = 0;
 	for (size_t i = 0; i < spec->nr_tags; i++)
@@ -139,12 +142,14 @@ static int read_device(const json_t *json, void *cell)
 	return 0;
 }
 
-/* Reads a profile's name. Only the policy knows whether it exists. */
+/* Reads a profile's name, or "" for the default. Only the policy knows whether it exists. */
 static int read_spec_profile(const json_t *json, void *cell)
 {
 	const char *profile = json_string_value(json);
 
-	if (!profile || !profile[0] || strlen(profile) >= SPEC_PROFILE_LEN)
+	if (streq(profile, ""))
+		profile = DEFAULT_PROFILE;
+	if (!profile || strlen(profile) >= SPEC_PROFILE_LEN)
 		return fail_invalid("profile \"%s\": a name of 1 to %d characters",
 				    string_or(profile, ""), SPEC_PROFILE_LEN - 1);
 	strcpy(cell, profile);
@@ -199,6 +204,18 @@ static int read_spec_mode(const json_t *json, void *cell)
 		return fail_invalid("mode \"%s\": must be " MODE_MONITOR " or " MODE_ENFORCE,
 				    string_or(mode, ""));
 	strcpy(cell, mode);
+	return 0;
+}
+
+/* Reads whether a VM is told to learn its addresses, which may be empty. */
+static int read_learning(const json_t *json, void *cell)
+{
+	const char *state = json_string_value(json);
+
+	if (!streq(state, "") && !streq(state, LEARNING_ON) && !streq(state, LEARNING_OFF))
+		return fail_invalid("learning \"%.80s\": must be " LEARNING_ON " or " LEARNING_OFF,
+				    string_or(state, ""));
+	strcpy(cell, state);
 	return 0;
 }
 
@@ -346,6 +363,7 @@ static const struct vport_kind kind_share = {.read = read_share, .json = text_js
 static const struct vport_kind kind_vm = {.read = read_vm_name, .json = text_json};
 static const struct vport_kind kind_vm_id = {.read = read_vm_id, .json = text_json};
 static const struct vport_kind kind_mode = {.read = read_spec_mode, .json = text_json};
+static const struct vport_kind kind_learning = {.read = read_learning, .json = text_json};
 static const struct vport_kind kind_type = {.read = read_spec_type, .json = text_json};
 static const struct vport_kind kind_mac = {
 	.noun = "mac",
@@ -762,11 +780,6 @@ const char *spec_unfit_device(const struct vport_spec *spec, const struct link_e
 	return link->unfit;
 }
 
-bool spec_is_host(const struct vport_spec *spec)
-{
-	return spec->type[0];
-}
-
 const char *spec_host_tag(const struct vport_spec *spec)
 {
 	return tags_get(spec->tags, spec->nr_tags, POLICY_HOST);
@@ -1056,6 +1069,8 @@ json_t *spec_to_json(const struct vport_spec *spec)
 		json, json_pack("{s:s, s:I, s:s, s:b, s:b}", "uuid", uuid_format(spec->uuid, uuid),
 				"epoch", (json_int_t)spec->epoch, "pattern", spec->pattern,
 				"arriving", spec->arriving, "found", spec->found));
+	r |= json_object_set_new(json, "record",
+				 spec->record ? json_incref(spec->record) : json_object());
 	if (spec->released)
 		r |= json_object_set_new(json, "released", json_true());
 	if (spec->host.confirmed)
@@ -1083,7 +1098,16 @@ static int read_learned(struct vport_spec *spec, json_t *list)
 	return r;
 }
 
-int spec_follow(struct vport_spec *spec, const json_t *before, const json_t *now)
+static void take_record(struct vport_spec *spec, const json_t *vport)
+{
+	json_t *record = json_object_get(vport, "record");
+
+	json_decref(TAKE_PTR(spec->record));
+	if (json_object_size(record))
+		spec->record = json_incref(record);
+}
+
+int spec_follow_converted(struct vport_spec *spec, const json_t *before, const json_t *now)
 {
 	_cleanup_json_ json_t *changes = must_have(json_object());
 	int r = 0;
@@ -1103,6 +1127,8 @@ int spec_follow(struct vport_spec *spec, const json_t *before, const json_t *now
 		r = spec_read(spec, changes);
 	if (r < 0)
 		return r;
+	if (!json_equal(json_object_get(now, "record"), json_object_get(before, "record")))
+		take_record(spec, now);
 	/* A host of release 0.6 omits this member, which is no change to a vport that is known. */
 	if (json_is_true(json_object_get(now, "learns_by_default")))
 		spec->predates_learning = false;
@@ -1141,7 +1167,7 @@ bool spec_equal(const struct vport_spec *a, const struct vport_spec *b)
 	return left && right && json_equal(left, right);
 }
 
-int spec_from_json(const json_t *json, struct vport_spec **spec)
+int spec_from_converted(const json_t *json, struct vport_spec **spec)
 {
 	_cleanup_spec_ struct vport_spec *read = spec_alloc();
 	const char *pattern = json_text(json, "pattern");
@@ -1160,6 +1186,7 @@ int spec_from_json(const json_t *json, struct vport_spec **spec)
 		return fail_invalid("vport %s: \"uuid\" is missing or invalid", read->name);
 	if (json_number(json, "epoch") < 1)
 		return fail_invalid("vport %s: \"epoch\" is missing or below 1", read->name);
+	take_record(read, json);
 	read->epoch = (uint64_t)json_number(json, "epoch");
 	read->arriving = json_is_true(json_object_get(json, "arriving"));
 	read->released = json_is_true(json_object_get(json, "released"));

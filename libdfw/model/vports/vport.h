@@ -34,6 +34,8 @@
 #define DEFAULT_PROFILE	     "default"
 #define MODE_MONITOR	     "monitor"
 #define MODE_ENFORCE	     "enforce"
+#define LEARNING_ON	     "on"
+#define LEARNING_OFF	     "off"
 #define TYPE_HOST	     "host"
 #define HOST_CONFIRM_SECONDS 120
 
@@ -65,19 +67,30 @@
 	    "VLANs whose tags the VM may use (a trunk), such as 10,20-29; '' for none")           \
 	ROW(F, LIST, network, networks, TENANT, 16, "networks", "--network", "NAME", NOTHING,     \
 	    false, "the VM's network, or VLAN=NAME on a trunk; '' for none. See NETWORKS")        \
+	VM_SETTINGS(ROW, F)                                                                       \
+	ROW(F, TEXT, share, share, TENANT, 10, "share group", "--share", "GROUP", NOTHING, false, \
+	    "in a cluster: the vport's share group; '' for none")                                 \
+	ROW(F, TEXT, type, type, TENANT, 13, NULL, "--type", "TYPE", NOTHING, false,              \
+	    "host: filter the host's own packets, on --dev or else on all devices")               \
+	VM_NAMES(ROW, F)
+
+/* The settings of a VM, which hold for all its NICs. A row here also gives the setting's place in
+ * the VM's record (vm_record.h), its argument of vm-set, and its member of /vms/NAME. */
+#define VM_SETTINGS(ROW, F)                                                                       \
 	ROW(F, TAGS, tag, tags, TENANT, 2, "tags", "--tag", "K=V", NOTHING, false,                \
 	    "a tag for the policy's groups; separate several tags with commas")                   \
 	ROW(F, TEXT, profile, profile, TENANT, 5, "profile", "--profile", "P", PROFILE, false,    \
-	    "the vport's profile in the policy (\"default\")")                                    \
-	ROW(F, TEXT, share, share, TENANT, 10, "share group", "--share", "GROUP", NOTHING, false, \
-	    "in a cluster: the vport's share group; '' for none")                                 \
+	    "its profile in the policy; '': the platform's, or else \"default\"")                 \
 	ROW(F, TEXT, mode, mode, TENANT, 12, NULL, "--mode", "MODE", MODE, false,                 \
 	    "monitor: record drops, but drop nothing; enforce; '': as the profile says")          \
-	ROW(F, TEXT, type, type, TENANT, 13, NULL, "--type", "TYPE", NOTHING, false,              \
-	    "host: filter the host's own packets, on --dev or else on all devices")               \
-	ROW(F, TEXT, vm, vm, TENANT, VPORT_WIRE_VM, "VM", "--vm", "NAME", VPORT, false,           \
-	    "the VM that has this NIC; '': a VM with the vport's name")                           \
-	ROW(F, TEXT, vm_id, vm_id, TENANT, VPORT_WIRE_VM_ID, "VM id", "--vm-id", "ID", NOTHING,   \
+	ROW(F, TEXT, learning, learning, TENANT, 19, NULL, "--learning", "STATE", NOTHING, false, \
+	    "on: as --learn; off: as --pin; '': use the addresses that the platform gives")
+
+/* The VM to which a vport belongs. */
+#define VM_NAMES(ROW, F)                                                                        \
+	ROW(F, TEXT, vm, vm, TENANT, VPORT_WIRE_VM, "VM", "--vm", "NAME", VPORT, false,         \
+	    "the VM that has this NIC; '': a VM with the vport's name")                         \
+	ROW(F, TEXT, vm_id, vm_id, TENANT, VPORT_WIRE_VM_ID, "VM id", "--vm-id", "ID", NOTHING, \
 	    false, "its id on a platform, such as proxmox/101; '': its name identifies it")
 
 #define VPORT_WIRE_VM	 17
@@ -100,8 +113,9 @@ typedef char vport_profile_storage[SPEC_PROFILE_LEN];
 typedef char vport_share_storage[DFW_VPORT_NAME_LEN];
 typedef char vport_vm_storage[DFW_VPORT_NAME_LEN];
 typedef char vport_vm_id_storage[SPEC_TEXT_LEN];
-typedef char vport_mode_storage[sizeof(MODE_MONITOR)]; /* MODE_MONITOR, MODE_ENFORCE or "" */
-typedef char vport_type_storage[sizeof(TYPE_HOST)];    /* TYPE_HOST or "" */
+typedef char vport_mode_storage[sizeof(MODE_MONITOR)];	   /* MODE_MONITOR, MODE_ENFORCE or "" */
+typedef char vport_learning_storage[sizeof(LEARNING_OFF)]; /* that, LEARNING_ON or "" */
+typedef char vport_type_storage[sizeof(TYPE_HOST)];	   /* TYPE_HOST or "" */
 typedef struct dfw_vport_mac vport_mac_storage[DFW_VPORT_MACS];
 typedef struct vport_address vport_address_storage[DFW_VPORT_ADDRESSES];
 typedef struct policy_network vport_network_storage[DFW_VPORT_NETWORKS];
@@ -119,6 +133,9 @@ typedef struct policy_tag *vport_tag_storage; /* malloc'd, and so are the string
 struct vport_spec {
 	char name[DFW_VPORT_NAME_LEN];
 	VPORT_FIELDS(SPEC_MEMBER, )
+	/* Where these settings come from, see vm_record.h. Copies of the spec share it, so it is
+	 * replaced, but never changed. NULL: it is empty. */
+	json_t *record;
 	struct dfw_addr learned[DFW_VPORT_ADDRESSES]; /* learned addresses, the oldest first */
 	size_t nr_learned;
 	/* Bit i: other hosts may not know learned[i] yet, see DFW_ADDRESS_PENDING. Not in JSON. */
@@ -218,7 +235,11 @@ int spec_tag_quarantine(struct vport_spec *spec, const char *value);
 /* Returns the name of the follower that manages the vport, or NULL. */
 const char *spec_follower(const struct vport_spec *spec);
 /* Whether the vport filters the host's own packets. */
-bool spec_is_host(const struct vport_spec *spec);
+static inline bool spec_is_host(const struct vport_spec *spec)
+{
+	return spec->type[0];
+}
+
 /* As the `dev` of a vport that protects the host itself: it covers every device that has no such
  * vport of its own. */
 #define ALL_DEVICES "*"
@@ -319,7 +340,8 @@ union vport_element {
 extern const struct vport_field vport_fields[];
 extern const size_t nr_vport_fields;
 
-/* Returns the stored form, with "name", "uuid", "epoch" and "pattern". NULL: no memory. */
+/* Returns the stored form, with "name", "uuid", "epoch", "pattern" and "record". NULL: no
+ * memory. */
 json_t *spec_to_json(const struct vport_spec *spec);
 /* Applies to `spec` the changes that another host has made to the vport: copies the fields that
  * differ between `before` and `now`, or all if `before` is NULL. Both have the form of
@@ -331,6 +353,10 @@ struct policy_vport vport_of_spec(const struct vport_spec *spec);
 bool spec_equal(const struct vport_spec *a, const struct vport_spec *b);
 /* Reads the form of spec_to_json(). The caller frees *spec. -EINVAL, by fail(). */
 int spec_from_json(const json_t *json, struct vport_spec **spec);
+/* Like spec_from_json(), for JSON that is not in the form of release 0.7. */
+int spec_from_converted(const json_t *json, struct vport_spec **spec);
+/* Like spec_follow(), for such JSON. */
+int spec_follow_converted(struct vport_spec *spec, const json_t *before, const json_t *now);
 
 /* Logs and returns -EEXIST if both have the same name, device, MAC or address. Learned addresses do
  * not conflict. */

@@ -17,6 +17,8 @@
 #include "common/base/uuid.h"
 #include "libdfw/model/vports/vm.h"
 #include "policy/followed.h"
+#include "libdfw/model/vports/release_0_7.h"
+#include "common/base/utf8.h"
 
 static const struct {
 	const char *key;
@@ -43,6 +45,7 @@ __attribute__((unused)) static void wire_numbers_must_differ(uint8_t number)
 	case VPORT_LEARNS_BY_DEFAULT:
 	case VPORT_SUCCESSOR:
 	case VPORT_STEERING_TAG:
+	case VPORT_RECORD:
 	case VPORT_WIRE_LEARNED:
 		VPORT_FIELDS(CASE_OF_FIELD, )
 		break;
@@ -118,7 +121,13 @@ static int put_vlans(struct writer *writer, const struct vport_field *field, con
 
 _Static_assert(VPORT_ENTRY_MAX == ENTRY_VALUE_MAX, "spec_check_entry() counts with that size");
 
-/* The packed tags are split over as many attributes as they need. */
+/* Splits the bytes over as many attributes as they need, and at least one. */
+static void put_chunks(struct writer *writer, uint8_t number, const uint8_t *bytes, int nr)
+{
+	for (int at = 0; at == 0 || at < nr; at += UINT8_MAX)
+		put_value(writer, number, &bytes[at], (size_t)MIN(nr - at, UINT8_MAX));
+}
+
 static int put_tags(struct writer *writer, const struct vport_field *field, json_t *tags)
 {
 	uint8_t packed[TAGS_PACKED_MAX];
@@ -129,8 +138,20 @@ static int put_tags(struct writer *writer, const struct vport_field *field, json
 	bytes = tags_pack(tags, packed);
 	if (bytes < 0)
 		return bytes;
-	for (int at = 0; at < bytes; at += UINT8_MAX)
-		put_value(writer, field->wire, &packed[at], (size_t)MIN(bytes - at, UINT8_MAX));
+	put_chunks(writer, field->wire, packed, bytes);
+	return 0;
+}
+
+/* Even an empty record tells that the host has records. */
+static int put_record(struct writer *writer, const json_t *record, const json_t *tags)
+{
+	uint8_t packed[VPORT_ENTRY_MAX] = {};
+	const int bytes = vm_record_pack(record, tags, packed);
+
+	if (bytes < 0)
+		return bytes;
+	if (record)
+		put_chunks(writer, VPORT_RECORD, packed, bytes);
 	return 0;
 }
 
@@ -148,7 +169,9 @@ static int put_field(struct writer *writer, const struct vport_field *field, jso
 	return put_text_field(writer, field->wire, json_string_value(value));
 }
 
-int vport_from_json(const json_t *json, uint8_t value[ENTRY_VALUE_MAX], uint16_t *nr)
+/* Encodes the vport with these tags, and with the record unless that is NULL. */
+static int encode_vport(const json_t *json, json_t *tags, const json_t *record,
+			uint8_t value[ENTRY_VALUE_MAX], uint16_t *nr)
 {
 	const char *name = json_text(json, "name");
 	const enum open_reason open = open_reason_parse(json_text(json, "open"));
@@ -178,11 +201,34 @@ int vport_from_json(const json_t *json, uint8_t value[ENTRY_VALUE_MAX], uint16_t
 	for (size_t i = 0; i < nr_vport_fields && r == 0; i++) {
 		const struct vport_field *field = &vport_fields[i];
 
-		r = put_field(&writer, field, json_object_get(json, field->key));
+		r = put_field(&writer, field,
+			      field->kind ? json_object_get(json, field->key) : tags);
 	}
+	if (r == 0)
+		r = put_record(&writer, record, tags);
 	if (r < 0)
 		return r;
 	return value_end(&writer, nr);
+}
+
+/* A vport that is too large goes without the tags for release 0.7, and then without its record,
+ * which only happens to one that is older than records. Its settings are sent in any case. */
+int vport_from_json(const json_t *json, uint8_t value[ENTRY_VALUE_MAX], uint16_t *nr)
+{
+	_cleanup_json_ json_t *marked_tags = release_0_7_tags(json);
+	const json_t *record = json_object_get(json, "record");
+	json_t *tags = json_object_get(json, "tags");
+	int r = -EMSGSIZE;
+
+	if (marked_tags)
+		r = encode_vport(json, marked_tags, record, value, nr);
+	if (r == -EMSGSIZE)
+		r = encode_vport(json, tags, record, value, nr);
+	if (r == -EMSGSIZE && marked_tags)
+		r = encode_vport(json, marked_tags, NULL, value, nr);
+	if (r == -EMSGSIZE)
+		r = encode_vport(json, tags, NULL, value, nr);
+	return r;
 }
 
 /* ---- From the registry ----------------------------------------------------------------------- */
@@ -283,6 +329,39 @@ static int get_packed_tags(const struct writer *chunks, const uint8_t *packed, s
 	return MIN(bytes, 0);
 }
 
+static bool are_printable(const struct string_map *settings)
+{
+	list_for_each (setting, settings)
+		if (has_control(setting->key) || has_control(setting->value))
+			return false;
+	return true;
+}
+
+/* Adds the record that put_record() has written, and removes the tags for release 0.7. */
+static int get_record(const uint8_t *packed, size_t nr, struct arena *arena,
+		      struct vport_status *status)
+{
+	struct string_map *tags = &status->settings.tags;
+	_cleanup_json_ json_t *tags_json = record_encode(string_map, tags), *json = NULL;
+	const struct vm_record *record;
+	size_t kept = 0;
+	const int r = vm_record_unpack(packed, nr, tags_json, &json);
+
+	if (r < 0)
+		return r;
+	if (record_decode(optional_vm_record, json, arena, &status->record) < 0 || !status->record)
+		return -EBADMSG;
+	record = status->record;
+	if (!are_printable(&record->vm) || !are_printable(&record->nic) ||
+	    !are_printable(&record->platform) || has_control(string_or(record->described_by, "")))
+		return -EBADMSG;
+	list_for_each (tag, tags)
+		if (!release_0_7_has_tag(tag->key))
+			tags->items[kept++] = *tag;
+	tags->nr = kept;
+	return 0;
+}
+
 static void get_state(struct reader *value, struct vport_status *status)
 {
 	uint8_t state = 0;
@@ -349,14 +428,15 @@ int vport_to_info(struct uuid vport, uint64_t epoch, struct slice slice, struct 
 {
 	struct vport_status *status = &info->status;
 	struct dfw_vlans vlans = {};
-	uint8_t packed[TAGS_PACKED_MAX];
+	uint8_t packed[TAGS_PACKED_MAX], packed_record[VPORT_ENTRY_MAX];
 	struct reader reader, value;
-	struct writer chunks;
+	struct writer chunks, record_chunks;
 	uint8_t number;
 	int r = 0;
 
 	init_info(vport, epoch, arena, info);
 	writer_init(&chunks, packed, sizeof(packed));
+	writer_init(&record_chunks, packed_record, sizeof(packed_record));
 	reader_init(&reader, slice.bytes, slice.nr);
 	while (next_value(&reader, &number, &value)) {
 		const struct vport_field *field = find_field(number);
@@ -383,13 +463,17 @@ int vport_to_info(struct uuid vport, uint64_t epoch, struct slice slice, struct 
 			status->monitoring = true;
 		else if (number == VPORT_STEERING_TAG)
 			status->steering_tag = get_steering_tag(&value);
+		else if (number == VPORT_RECORD)
+			put_bytes(&record_chunks, value.at, reader_left(&value));
 		if (r < 0 || value.bad)
 			return -EBADMSG;
 	}
-	if (reader.bad)
+	if (reader.bad || record_chunks.full)
 		return -EBADMSG;
 	if (writer_used(&chunks) || chunks.full)
 		r = get_packed_tags(&chunks, packed, arena, &status->settings.tags);
+	if (r == 0 && writer_used(&record_chunks))
+		r = get_record(packed_record, writer_used(&record_chunks), arena, status);
 	if (r < 0)
 		return r;
 	if (!vport_name_valid(status->settings.vm))
@@ -411,6 +495,8 @@ int vport_to_json(struct uuid vport, uint64_t epoch, struct slice slice, json_t 
 	if (r < 0)
 		return r;
 	*json = record_encode(vport_info, &info);
+	if (!info.status.record && !vport_attribute(slice, VPORT_RECORD).bad)
+		json_object_set_new(*json, "record", json_object());
 	/* The registry has neither of these. */
 	json_object_del(*json, "state");
 	json_object_del(*json, "conflict");

@@ -1,0 +1,98 @@
+// SPDX-License-Identifier: GPL-2.0
+/* The commands `vm list`, `vm show` and `vm forget`. */
+#include "ctl/cli/client.h"
+#include "ctl/cli/columns.h"
+#include "ctl/cli/options.h"
+#include "ctl/cli/value.h"
+#include "ctl/commands/vports/vport.h"
+#include "ops/vports/vms.h"
+
+#define VM_ARGUMENT(text) \
+	{.name = "VM", .help = text, .check = check_vm_or_nic, .completion = COMPLETE_VPORT}
+
+static enum exit_status print_vms(const struct invocation *call, const struct vm_info_list *vms)
+{
+	static const struct column columns[] = {COLUMN("NAME"),	   COLUMN("ID"),   COLUMN("VPORTS"),
+						COLUMN("PROFILE"), COLUMN("MODE"), COLUMN("TAGS"),
+						COLUMN("HOST")};
+	const bool has_hosts = vms->nr && vms->items[0].hosts.nr;
+	_cleanup_table_ struct table *table =
+		table_new(columns, ARRAY_SIZE(columns) - (has_hosts ? 0 : 1), call->color);
+
+	list_for_each (vm, vms) {
+		table_cell(table, COLOR_BOLD, "%s", vm->name);
+		text_cell(table, vm->id);
+		list_cell(table, &vm->vports);
+		text_cell(table, vm->in_force.profile);
+		text_cell(table, vm->in_force.mode);
+		tags_cell(table, &vm->in_force.tags);
+		if (has_hosts)
+			list_cell(table, &vm->hosts);
+	}
+	return finish_table(table);
+}
+RESULT_RUNNER(vm_list, print_vms);
+
+const struct command vm_list_command = {
+	.name = "vm list",
+	.details = "Each line has what is in force on all NICs of a VM. `vport set` changes it.",
+	.operation = "vm-list",
+	.run = run_print_vms,
+};
+
+static enum exit_status print_sources(const struct invocation *call, const struct vm_info *vm)
+{
+	static const struct column columns[] = {COLUMN("SETTING"), COLUMN("VALUE"), COLUMN("FROM"),
+						COLUMN("NIC")};
+	_cleanup_table_ struct table *table = table_new(columns, ARRAY_SIZE(columns), call->color);
+	_cleanup_arena_ struct arena arena = {};
+
+	printf("VM %s has the id %s, and the vports %s\n", vm->name, vm->id,
+	       strings_joined(&arena, &vm->vports, ", "));
+	list_for_each (setting, &vm->settings) {
+		table_cell(table, COLOR_BOLD, "%s", setting->setting);
+		text_cell(table, setting->value);
+		if (setting->overrides)
+			table_cell(table, COLOR_YELLOW, "%s, in place of the platform's %s",
+				   setting->source, setting->overrides);
+		else
+			text_cell(table, setting->source);
+		text_cell(table, string_or(setting->vport, "all"));
+	}
+	return finish_table(table);
+}
+RESULT_PRINTER(vm_show, print_sources);
+
+const struct command vm_show_command = {
+	.name = "vm show",
+	.argument = VM_ARGUMENT("the name or id of a VM, or one of its vports"),
+	.details = "A setting comes from an operator, or from the platform that dfw-follow "
+		   "reads. Where both have given one, the operator's is in force, and `status` "
+		   "warns if they differ. `vport set` hands a setting back to the platform: a "
+		   "tag by --tag -KEY, and any other by an empty value, as in --profile ''.",
+	.operation = "vm-show",
+	.print = print_sources_stub,
+};
+
+static enum exit_status print_forgotten(const struct invocation *call,
+					const struct forgotten_vm_list *forgotten)
+{
+	if (forgotten->nr)
+		printf("the earlier settings of %s are forgotten\n", forgotten->items[0].id);
+	else
+		printf("no earlier settings of %s are remembered\n", given_argument(call));
+	return EXIT_DONE;
+}
+RESULT_PRINTER(vm_forget, print_forgotten);
+
+const struct command vm_forget_command = {
+	.name = "vm forget",
+	.argument = VM_ARGUMENT("the name or id of a VM, which need not exist any more"),
+	.details = "What an operator has set for a VM outlives its vports by 30 days. A VM that "
+		   "returns in that time with its id and one of its MACs gets it back. A new VM "
+		   "with the same id does not, and `status` says what it has missed. This "
+		   "command ends both, on all hosts. It changes no present vport, and ends no "
+		   "quarantine.",
+	.operation = "vm-forget",
+	.print = print_forgotten_stub,
+};

@@ -1,0 +1,131 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_MODEL_VM_RECORD_H
+#define DFW_MODEL_VM_RECORD_H
+
+/*
+ * The record of a VM: what its two owners have said, from which the vports of its NICs are derived.
+ * See "The record of a VM" in docs/design.md.
+ *
+ * A NIC's settings come in three layers, each of which overrides the one before it:
+ *
+ *	platform  what a follower has written. Without a follower: the NIC's MACs, addresses and the
+ *	          like, as `vport add` has given them.
+ *	vm        what an operator has set for the whole VM: the rows of VM_SETTINGS.
+ *	nic       what an operator has set for this NIC alone.
+ *
+ * Each vport carries the record, so that it reaches the disk, the other hosts and the destination
+ * of a migration along with the vport. In that form, `platform` has only the values that are
+ * overridden; the vport's own fields have the others. vm_record_of() gives the complete form.
+ */
+
+#include "libdfw/model/vports/settings.h"
+#include "libdfw/model/vports/vport.h"
+
+#define VM_RECORD_DAYS 30 /* for so long a record outlives its VM's vports */
+
+#define VM_RECORD_FIELDS(F)                                                                     \
+	F(u32, version, VIEWER, "grows with each change by an operator; 0: there was none",     \
+	  .omit_empty = true)                                                                   \
+	F(u32, since, VIEWER, "its first version, which tells VMs with one id apart",           \
+	  .omit_empty = true)                                                                   \
+	F(optional_string, described_by, VIEWER,                                                \
+	  "the vport whose entry in `vport apply` gives the VM's settings", .omit_empty = true) \
+	F(string_map, vm, VIEWER, "what an operator has set for the VM", .omit_empty = true)    \
+	F(string_map, nic, VIEWER, "what an operator has set for this NIC", .omit_empty = true) \
+	F(string_map, platform, VIEWER, "the platform's values that these override",            \
+	  .omit_empty = true)                                                                   \
+	F(boolean, converted, VIEWER,                                                           \
+	  "release 0.7 has made it, and no follower has written since", .omit_empty = true)
+RECORD_DECLARE(vm_record, VM_RECORD_FIELDS);
+
+/* ---- Reading --------------------------------------------------------------------------------- */
+
+/* Returns the complete record of a vport in the form of spec_to_json(), or of `vport-list`. */
+struct vm_record vm_record_of_json(struct arena *arena, const json_t *vport);
+/* Likewise, of a spec. */
+struct vm_record vm_record_of(struct arena *arena, const struct vport_spec *spec);
+/* Whether both specs carry the same record. */
+bool spec_has_record_of(const struct vport_spec *spec, const struct vport_spec *other);
+/* Whether both specs have the same settings, wherever these come from. */
+bool spec_has_settings_of(const struct vport_spec *spec, const struct vport_spec *other);
+/* Lets the spec carry the record of the other. */
+void spec_take_record(struct vport_spec *spec, const struct vport_spec *other);
+/* Whether an operator has ever set anything. */
+bool vm_record_is_used(const struct vm_record *record);
+/* Returns the operator's value of a setting, or NULL. */
+const char *vm_record_get(const struct vm_record *record, const char *key);
+/* Returns the settings that are in force. */
+struct string_map vm_record_in_force(struct arena *arena, const struct vm_record *record,
+				     bool is_followed);
+
+/* A setting that a follower and an operator have both given, and differently. */
+struct vm_override {
+	const char *key;
+	const char *value;     /* the operator's */
+	const char *platforms; /* the value that it hides */
+	bool is_vms;	       /* it is set for the whole VM */
+};
+
+struct vm_overrides {
+	LIST_OF(struct vm_override);
+};
+
+/* Lists the overrides in the record of a followed vport, in either form. */
+struct vm_overrides vm_record_overrides(struct arena *arena, const struct vm_record *record);
+
+/* Returns the VM's part of the records of its NICs: the newest. With `are_all`, these are all NICs
+ * that it has now, and what each of them has for itself counts as the VM's. That is also so for a
+ * VM whose record has no version yet. */
+struct vm_record vm_record_of_nics(struct arena *arena, const struct vm_record_list *nics,
+				   bool are_all);
+
+/* ---- Changing a complete record. No function copies a text. ---------------------------------- */
+
+/* Replaces the VM's part by that of `vm`. */
+void vm_record_join(struct arena *arena, struct vm_record *record, const struct vm_record *vm);
+/* Makes the VM's settings the NIC's own, for a NIC that leaves its VM. */
+void vm_record_leave(struct arena *arena, struct vm_record *record);
+/* Gives the record a version above its own and above `floor`. */
+void vm_record_advance(struct vm_record *record, uint32_t floor);
+
+/* Returns the changes that an operator's request makes to the rows of VM_SETTINGS. A NULL value
+ * removes a setting. */
+struct string_map vm_record_changes(struct arena *arena, const struct vm_record *record,
+				    const json_t *request);
+/* Refuses the removal of a tag that stays, since it is the platform's, or since it is the VM's and
+ * only one NIC is meant. Returns 0 or fail(). */
+int vm_record_check_removals(const struct vm_record *record, const struct vport_spec *spec,
+			     const json_t *request, bool is_for_vm);
+/* Makes such changes for the whole VM, or for this NIC alone. */
+void vm_record_change(struct arena *arena, struct vm_record *record,
+		      const struct string_map *changes, bool is_for_vm);
+/* Takes over the settings of the NIC, such as its addresses, that an operator's `request` has
+ * turned from those of `old` into those of `wanted`. */
+void vm_record_change_nic(struct arena *arena, struct vm_record *record,
+			  const struct vport_spec *old, const struct vport_spec *wanted,
+			  const json_t *request);
+
+/* Prepares the record of an operator's vport for its first follower. What the follower's `request`
+ * says, too, is the platform's from now on. */
+void vm_record_hand_over(struct arena *arena, struct vm_record *record, const json_t *request);
+/* Replaces the platform's values of the fields that a follower's request has. `is_partial` says
+ * that it omits some which it usually has. */
+void vm_record_follow(struct arena *arena, struct vm_record *record, const json_t *request,
+		      bool is_partial);
+
+/* ---- Deriving a vport ------------------------------------------------------------------------ */
+
+enum derivation {
+	DERIVE_ALL,
+	/* For a vport that its follower closes. It goes without the operator's addresses and
+	 * profile, which may be the fault. */
+	DERIVE_CLOSED,
+};
+
+/* Gives the vport the settings that are in force by a complete record, and lets it carry the
+ * record. `request` may be NULL, or have new values for the fields and tags that are no settings.
+ * Returns as spec_read(). */
+int vm_record_derive(const struct vm_record *record, const json_t *request, enum derivation how,
+		     struct vport_spec *spec);
+
+#endif

@@ -1,0 +1,569 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Plans, checks and makes the changes that operators and followers ask for in VMs and NICs. */
+#include "loader/vms/vm_edit.h"
+#include "common/base/addr.h"
+#include "libdfw/model/etag.h"
+#include "libdfw/model/vports/packed_tags.h"
+#include "libdfw/store/vports.h"
+#include "loader/change/devices.h"
+#include "loader/change/enforce.h"
+#include "loader/change/vms.h"
+#include "loader/change/vport_list.h"
+#include "loader/host/host_spec.h"
+#include "loader/host/lockout.h"
+#include "loader/host/own_host.h"
+#include "loader/state/vports.h"
+
+#define CONFIRM_SECONDS_MAX 86400
+
+/* One request while it is planned. */
+struct vm_plan {
+	struct vm_edit *edit;
+	const struct vport_edit_arguments *arguments;
+	const json_t *request;
+	struct spec_changes nics; /* those that it means; the one of its name comes first */
+	bool is_for_vm;
+};
+
+static void vm_plan_free(struct vm_plan *plan)
+{
+	spec_changes_free(&plan->nics);
+}
+
+void vm_edit_free(struct vm_edit *edit)
+{
+	spec_changes_free(&edit->changes);
+	dict_clear(&edit->planned);
+}
+
+/* ---- Which vports are meant ------------------------------------------------------------------ */
+
+static void add_nic(struct vm_plan *plan, struct vport *vport)
+{
+	*list_push(plan->edit->arena, &plan->nics) =
+		(struct spec_change){vport, spec_copy(vport->spec)};
+}
+
+static int select_nics(struct vm_plan *plan, const char *name, bool only_nic)
+{
+	const struct vport_editor *editor = plan->edit->editor;
+	struct vport *named = vports_find(editor->vports, name);
+	struct arena *arena = plan->edit->arena;
+	struct vm_selection vm = {};
+
+	if (!only_nic && !(named && spec_is_host(named->spec))) {
+		const struct vm_nics known = store_nics_named(editor->instance->db, arena, name);
+		const int r = vm_select(arena, &known, name, false, &vm);
+
+		if (r < 0)
+			return r;
+	}
+	plan->is_for_vm = vm.is_whole || (named && spec_is_host(named->spec));
+	if (named)
+		add_nic(plan, named);
+	list_for_each (nic, &vm.nics) {
+		struct vport *vport = vports_find(editor->vports, nic->vport);
+
+		if (vport && vport != named && !nic->host && !spec_is_host(vport->spec))
+			add_nic(plan, vport);
+	}
+	if (!plan->nics.nr)
+		return fail_with(CODED(NO_VPORT, .vport = name));
+	return 0;
+}
+
+/* Moves the NICs that change into the edit. `is_forced` says that all count as changed. */
+static int keep_plan(struct vm_plan *plan, bool is_forced)
+{
+	struct vm_edit *edit = plan->edit;
+
+	list_for_each (nic, &plan->nics) {
+		const struct vport_spec *old = nic->vport->spec;
+		const bool changes = is_forced || nic->spec->host.asked ||
+				     !vport_equal(edit->editor->vports, nic->spec) ||
+				     nic->spec->predates_learning != old->predates_learning ||
+				     !spec_has_record_of(nic->spec, old);
+
+		if (!string_set_add(&edit->planned, old->name))
+			return fail_invalid("vport %s is named twice", old->name);
+		*list_push(edit->arena, &edit->vports) = arena_strdup(edit->arena, old->name);
+		if (changes)
+			*list_push(edit->arena, &edit->changes) =
+				(struct spec_change){nic->vport, TAKE_PTR(nic->spec)};
+	}
+	return 0;
+}
+
+/* ---- What a request says beside the settings ------------------------------------------------- */
+
+/* The countdown begins if the operator gives a time, or lets a host's unconfirmed vport enforce. */
+int vm_edit_read_confirm(struct vport_spec *spec, bool is_new,
+			 const struct vport_edit_arguments *arguments)
+{
+	const bool is_unconfirmed_host = spec_is_host(spec) && !spec->host.confirmed;
+	const bool is_to_enforce = arguments->update.mode && !streq(spec->mode, MODE_MONITOR);
+	int64_t seconds = spec_is_host(spec) ? HOST_CONFIRM_SECONDS : 0;
+
+	if (arguments->confirm.set)
+		seconds = arguments->confirm.value;
+	if (seconds < 0 || seconds > CONFIRM_SECONDS_MAX)
+		return fail(-EINVAL, "confirm: a commit-confirm lasts a day at most");
+	spec->host.asked_s = (uint32_t)seconds;
+	spec->host.asked = arguments->confirm.set || (is_unconfirmed_host && is_to_enforce);
+	if (spec_is_host(spec))
+		return 0;
+	if (arguments->confirm.set && (is_new || !streq(arguments->update.mode, MODE_ENFORCE)))
+		return fail(-EINVAL,
+			    "confirm: a VM's vport takes it only in `vport set --mode enforce`");
+	/* Any mode replaces a running commit-confirm. */
+	spec->host.asked = arguments->update.mode && (seconds || spec->host.confirm_until_s);
+	return 0;
+}
+
+/* Removes these learned addresses, or "all". The vport learns them again if the VM uses them. */
+static int forget_learned(struct vport_spec *spec, const struct string_list *addresses)
+{
+	list_for_each (text, addresses) {
+		struct dfw_addr address;
+
+		if (streq(*text, "all")) {
+			spec->nr_learned = 0;
+			spec_derive_addresses(spec);
+			continue;
+		}
+		if (addr_parse(*text, &address) < 0 || !spec_has_learned(spec, &address))
+			return fail(-EINVAL, "forget: vport %s has not learned \"%s\"", spec->name,
+				    *text);
+		spec_forget(spec, &address);
+	}
+	return 0;
+}
+
+/* Serves `--learn`. The VM keeps its addresses for as long as it answers for them. */
+static int unpin_addresses(const struct policy *policy, struct vport_spec *spec)
+{
+	_cleanup_spec_ struct vport_spec *given = spec_copy(spec);
+
+	for (size_t i = 0; i < spec->nr_ips; i++)
+		if (spec->ips[i].bits)
+			return fail(-EINVAL,
+				    "learn: vport %s has a prefix, which cannot be learned; remove "
+				    "it, or give it by --shared-ip",
+				    spec->name);
+	spec->nr_ips = 0;
+	spec->predates_learning = false;
+	spec_derive_addresses(spec);
+	if (policy && !spec_learns(spec, policy))
+		return fail(-EINVAL, "learn: the profile of vport %s has `learn-addresses off`",
+			    spec->name);
+	for (size_t i = 0; i < given->nr_addresses - given->nr_learned; i++)
+		spec_learn(spec, &given->addresses[i]);
+	return 0;
+}
+
+/* A guest has a link-local address long before the one that it works with. */
+static bool has_learned_beyond_link(const struct vport_spec *spec)
+{
+	for (size_t i = 0; i < spec->nr_learned; i++)
+		if (!addr_is_link_local6(&spec->learned[i]))
+			return true;
+	return false;
+}
+
+static bool has_address_to_pin(const struct vport_spec *spec)
+{
+	return spec->nr_ips || has_learned_beyond_link(spec);
+}
+
+/* A NIC that is not in use goes on learning, unless none of its VM's is. */
+static int pin_addresses(const struct vm_plan *plan, struct vport_spec *spec)
+{
+	if (has_address_to_pin(spec)) {
+		spec_pin(spec);
+		return 0;
+	}
+	list_for_each (nic, &plan->nics)
+		if (has_address_to_pin(nic->spec))
+			return 0;
+	return fail(-EINVAL,
+		    "pin: vport %s has not learned an address yet, apart from link-local ones",
+		    spec->name);
+}
+
+/* Turns learned addresses into given ones, or the reverse, as the request says. */
+static int convert_addresses(const struct vm_plan *plan, const struct spec_change *nic)
+{
+	const struct policy *policy = plan->edit->editor->realised->policy;
+	const struct string_list *ips = plan->arguments->update.ips;
+	const char *learning = json_text_or(plan->request, "learning", "");
+	const bool adds_address = ips && ips->nr && ips->items[0][0] == '+';
+
+	if (learning[0] && spec_is_host(nic->spec))
+		return fail(-EINVAL, "vport %s is a host's own, and follows its devices' addresses",
+			    nic->spec->name);
+	if (streq(learning, LEARNING_ON))
+		return unpin_addresses(policy, nic->spec);
+	if (streq(learning, LEARNING_OFF))
+		return pin_addresses(plan, nic->spec);
+	/* Adding one address must not take the others away. */
+	if (adds_address && spec_learns(nic->vport->spec, policy) &&
+	    !spec_learns(nic->spec, policy))
+		spec_pin(nic->spec);
+	return 0;
+}
+
+/* Puts the request's values into the NIC's spec. */
+static int read_request(const struct vm_plan *plan, const struct spec_change *nic)
+{
+	const struct vport_edit_arguments *arguments = plan->arguments;
+	const struct vport_editor *editor = plan->edit->editor;
+	struct vport_spec *spec = nic->spec;
+	int r;
+
+	if (arguments->platform)
+		r = vm_records_follow(editor, spec, false, plan->request, arguments->platform);
+	else
+		r = spec_read(spec, plan->request);
+	if (r < 0)
+		return r;
+	if (arguments->update.vm && !arguments->update.vm_id)
+		vms_find_id(editor->vports, spec);
+	r = vm_edit_read_confirm(spec, false, arguments);
+	if (r == 0 && arguments->forget)
+		r = forget_learned(spec, arguments->forget);
+	if (r == 0 && !arguments->platform)
+		r = convert_addresses(plan, nic);
+	return r;
+}
+
+/* ---- The operator's settings ----------------------------------------------------------------- */
+
+/* Returns the record of the VM that the first NIC belongs to after the change. Sets *leaves if that
+ * is another VM, which has NICs already. */
+static struct vm_record find_vm(const struct vm_plan *plan, bool *leaves)
+{
+	const struct spec_change *first = plan->nics.items;
+	struct arena *arena = plan->edit->arena;
+	const char *vm_id = vm_nic_of_spec(arena, first->spec).vm_id;
+	struct vm_vports vports = {};
+
+	if (!spec_is_host(first->spec))
+		vports = vm_vports_of(plan->edit->editor, arena, vm_id, first->spec->name);
+	*leaves = vports.nr && !streq(vm_id, vm_nic_of_spec(arena, first->vport->spec).vm_id);
+	if (!*leaves)
+		*list_push(arena, &vports) = first->vport;
+	return vm_record_of_vports(arena, &vports);
+}
+
+/* During a commit-confirm, only the datapath's deadline makes a VM's vport enforce. */
+static bool awaits_confirmation(const struct vport_spec *spec)
+{
+	return spec->host.asked && spec->host.asked_s && !spec_is_host(spec);
+}
+
+/* Applies the request to a NIC's record. Returns whether that has changed. */
+static bool change_record(const struct vm_plan *plan, const struct spec_change *nic,
+			  struct vm_record *record)
+{
+	struct arena *arena = plan->edit->arena;
+	struct string_map changes = vm_record_changes(arena, record, plan->request);
+	struct vm_record before;
+
+	record_copy(vm_record, arena, &before, record);
+	if (awaits_confirmation(nic->spec))
+		settings_put(arena, &changes, "mode", NULL);
+	vm_record_change(arena, record, &changes, plan->is_for_vm);
+	vm_record_change_nic(arena, record, nic->vport->spec, nic->spec, plan->request);
+	if (!spec_follower(nic->spec))
+		before.platform = record->platform;
+	return !record_equal(vm_record, &before, record);
+}
+
+static int check_removals(const struct vm_plan *plan, const struct vm_record_list *records)
+{
+	/* One NIC's own value may be meant, although the first has only the platform's. */
+	for (size_t i = 1; i < records->nr; i++)
+		if (records->items[i].nic.nr)
+			return 0;
+	return vm_record_check_removals(records->items, plan->nics.items[0].spec, plan->request,
+					plan->is_for_vm);
+}
+
+/* A record that says the same in another form is no change. */
+static int derive_nic(const struct spec_change *nic, const struct vm_record *record,
+		      bool has_changed)
+{
+	const struct vport_spec *old = nic->vport->spec;
+	const int r = vm_record_derive(record, NULL, DERIVE_ALL, nic->spec);
+
+	if (r < 0)
+		return r;
+	if (!has_changed && spec_has_settings_of(nic->spec, old))
+		spec_take_record(nic->spec, old);
+	if (awaits_confirmation(nic->spec))
+		strcpy(nic->spec->mode, MODE_ENFORCE);
+	return 0;
+}
+
+static int change_records(struct vm_plan *plan)
+{
+	struct arena *arena = plan->edit->arena;
+	struct vm_record_list records = {};
+	bool has_changed = false, leaves;
+	const struct vm_record vm = find_vm(plan, &leaves);
+	int r;
+
+	plan->is_for_vm &= !leaves;
+	list_for_each (nic, &plan->nics) {
+		struct vm_record *record = list_push(arena, &records);
+
+		*record = vm_record_of(arena, nic->vport->spec);
+		if (leaves)
+			vm_record_leave(arena, record);
+		vm_record_join(arena, record, &vm);
+	}
+	r = check_removals(plan, &records);
+	if (r < 0)
+		return r;
+
+	for (size_t i = 0; i < records.nr; i++)
+		has_changed |= change_record(plan, &plan->nics.items[i], &records.items[i]);
+	/* What is only derived from the NICs' own settings stays so, until it is changed. */
+	if (has_changed || (leaves && vm_record_is_used(&vm)))
+		vm_record_advance(records.items, 0);
+	for (size_t i = 1; i < records.nr; i++)
+		vm_record_join(arena, &records.items[i], records.items);
+	for (size_t i = 0; i < records.nr && r == 0; i++)
+		r = derive_nic(&plan->nics.items[i], &records.items[i], has_changed || leaves);
+	return r;
+}
+
+int vm_edit_read_moved(struct vport_spec *spec, const json_t *request)
+{
+	_cleanup_spec_ struct vport_spec *old = spec_copy(spec);
+	_cleanup_arena_ struct arena arena = {};
+	struct vm_record record = vm_record_of(&arena, old);
+	const struct string_map changes = vm_record_changes(&arena, &record, request);
+	const int r = spec_read(spec, request);
+
+	if (r < 0 || spec_has_settings_of(spec, old))
+		return r;
+	vm_record_change(&arena, &record, &changes, !spec->vm[0]);
+	vm_record_change_nic(&arena, &record, old, spec, request);
+	return vm_record_derive(&record, NULL, DERIVE_ALL, spec);
+}
+
+/* ---- Plans ----------------------------------------------------------------------------------- */
+
+/* Returns the request with "learning" in place of its other two spellings. */
+static int spell_learning(struct arena *arena, const struct vport_edit_arguments *arguments,
+			  const json_t **request)
+{
+	json_t *copy = arena_take_json(arena, must_have(json_copy((json_t *)*request)));
+
+	if (arguments->pin && arguments->learn)
+		return fail(-EINVAL, "pin and learn are opposites: use one of the two");
+	if ((arguments->pin || arguments->learn) && arguments->update.learning)
+		return fail(-EINVAL,
+			    "learning says the same as pin or learn: use only one of them");
+	if (arguments->pin)
+		json_object_set_new(copy, "learning", json_string(LEARNING_OFF));
+	if (arguments->learn)
+		json_object_set_new(copy, "learning", json_string(LEARNING_ON));
+	*request = copy;
+	return 0;
+}
+
+int vm_edit_plan(struct vm_edit *edit, const struct vport_edit_arguments *arguments,
+		 const json_t *request)
+{
+	_cleanup_(vm_plan_free) struct vm_plan plan = {
+		.edit = edit, .arguments = arguments, .request = request};
+	const char *name = arguments->target.name, *nic_setting = vm_request_nic_setting(request);
+	const bool only_nic =
+		arguments->nic || arguments->platform || !vm_request_is_for_vm(request);
+	int r = spell_learning(edit->arena, arguments, &plan.request);
+
+	if (r == 0)
+		r = select_nics(&plan, name, only_nic);
+	if (r < 0)
+		return r;
+	if (nic_setting && plan.nics.nr > 1)
+		return fail_invalid(
+			"\"%s\" is for one NIC, but VM %s has %zu: use two requests, or \"nic\"",
+			nic_setting, name, plan.nics.nr);
+	for (size_t i = 0; i < plan.nics.nr && r == 0; i++)
+		r = read_request(&plan, &plan.nics.items[i]);
+	if (r == 0 && !arguments->platform)
+		r = change_records(&plan);
+	if (r == 0 && (arguments->update.dev || arguments->update.macs))
+		r = device_find(edit->editor->enforcer, plan.nics.items[0].spec);
+	if (r < 0)
+		return r;
+	return keep_plan(&plan, arguments->forget != NULL);
+}
+
+/* Keeps the NICs whose commit-confirm runs. Fails if there is none, and one is in monitor mode. */
+static int keep_unconfirmed(struct vm_plan *plan)
+{
+	const struct vport *monitored = NULL;
+	size_t nr_running = 0, kept = 0;
+
+	list_for_each (nic, &plan->nics) {
+		if (confirm_clock_s() < nic->spec->host.confirm_until_s)
+			nr_running++;
+		else if (spec_monitors(nic->spec, &nic->vport->config.profile))
+			monitored = nic->vport;
+	}
+	if (!monitored)
+		return nr_running > 0;
+	if (!nr_running)
+		return fail(-EINVAL,
+			    "vport %s is in monitor mode; `vport set %s --mode enforce --confirm "
+			    "5m` begins a commit-confirm",
+			    monitored->spec->name, monitored->spec->name);
+	plan->is_for_vm = false;
+	list_for_each (nic, &plan->nics) {
+		if (confirm_clock_s() < nic->spec->host.confirm_until_s)
+			plan->nics.items[kept++] = *nic;
+		else
+			spec_free(nic->spec);
+	}
+	plan->nics.nr = kept;
+	return 1;
+}
+
+int vm_edit_plan_confirm(struct vm_edit *edit, const char *name, bool only_nic)
+{
+	_cleanup_json_ json_t *request = must_have(json_pack("{s:s}", "mode", MODE_ENFORCE));
+	_cleanup_(vm_plan_free) struct vm_plan plan = {.edit = edit, .request = request};
+	int r = select_nics(&plan, name, only_nic);
+
+	if (r < 0)
+		return r;
+	if (spec_is_host(plan.nics.items[0].spec)) {
+		r = own_host_confirm(plan.nics.items[0].vport, plan.nics.items[0].spec);
+		if (r < 0)
+			return r;
+		return keep_plan(&plan, !plan.nics.items[0].vport->spec->host.confirmed);
+	}
+	r = keep_unconfirmed(&plan);
+	if (r > 0)
+		r = change_records(&plan);
+	if (r < 0)
+		return r;
+	return keep_plan(&plan, false);
+}
+
+int vm_edit_plan_undo(struct vm_edit *edit, const struct earlier_record *earlier)
+{
+	_cleanup_(vm_plan_free) struct vm_plan plan = {.edit = edit};
+	struct vm_record record = earlier->record, present;
+	struct vport_spec *spec;
+	int r = select_nics(&plan, earlier->vport, true);
+
+	if (r < 0)
+		return r;
+	spec = plan.nics.items[0].spec;
+	present = vm_record_of(edit->arena, spec);
+	if (spec_follower(spec))
+		record.platform = present.platform;
+	if (record.version)
+		vm_record_advance(&record, present.version);
+	/* This ends a commit-confirm that the change has begun. */
+	spec->host.asked = !spec_is_host(spec) && !earlier->was_unconfirmed;
+	r = vm_record_derive(&record, NULL, DERIVE_ALL, spec);
+	if (r < 0)
+		return r;
+	return keep_plan(&plan, false);
+}
+
+/* ---- Checking and committing ----------------------------------------------------------------- */
+
+static int check_change(const struct vport_editor *editor, const struct spec_change *change)
+{
+	const struct vport *vport = change->vport;
+	int r = 0;
+
+	if (editor->cluster_member)
+		r = spec_check_entry(change->spec, vport->spec);
+	if (r == 0)
+		r = vport_may_change(vport, change->spec);
+	if (r == 0)
+		r = vport_check_quarantine(vport, change->spec);
+	if (r < 0)
+		return r;
+	return remote_vports_conflict(&editor->realised->remote, change->spec, vport->spec);
+}
+
+static int check_lockout(const struct vm_edit *edit)
+{
+	struct proposed_vport *vports =
+		arena_new(edit->arena, struct proposed_vport, edit->changes.nr);
+	struct proposed_change proposed = {.vports = vports};
+
+	list_for_each (change, &edit->changes)
+		vports[proposed.nr_vports++] =
+			(struct proposed_vport){.old = change->vport->spec, .spec = change->spec};
+	return lockout_check(edit->editor, &proposed);
+}
+
+int vm_edit_check(const struct vm_edit *edit, struct force force)
+{
+	int r = 0;
+
+	for (size_t i = 0; i < edit->changes.nr && r == 0; i++)
+		r = check_change(edit->editor, &edit->changes.items[i]);
+	if (r == 0 && edit->changes.nr && !is_waived_by_name(force, CHECK_LOCKOUT))
+		r = check_lockout(edit);
+	return r;
+}
+
+int vm_edit_try(const struct vm_edit *edit)
+{
+	int r = 0;
+
+	for (size_t i = 0; i < edit->changes.nr && r == 0; i++)
+		r = vport_try(edit->editor, edit->changes.items[i].vport,
+			      edit->changes.items[i].spec);
+	return r;
+}
+
+/* Returns the settings as the API shows them, and the platform's values that they override. */
+static json_t *audited_settings(struct arena *arena, const struct vport_spec *spec)
+{
+	_cleanup_json_ json_t *stored = must_have(spec_to_json(spec));
+	json_t *settings = arena_take_json(arena, must_have(vport_object(stored)));
+	const struct vm_record record = vm_record_of_json(arena, stored);
+	const struct vm_overrides overrides = vm_record_overrides(arena, &record);
+
+	list_for_each (override, &overrides)
+		if (spec_follower(spec))
+			json_object_set_new(settings,
+					    arena_printf(arena, "platform.%s", override->key),
+					    json_string(override->platforms));
+	return settings;
+}
+
+int vm_edit_commit(struct vm_edit *edit, struct audited_request *audited,
+		   struct policy_errors *errors)
+{
+	json_t **before = arena_new(edit->arena, json_t *, edit->changes.nr);
+	struct audited_vm_list vms = {};
+	int r;
+
+	if (!edit->changes.nr)
+		return 0;
+	for (size_t i = 0; i < edit->changes.nr; i++)
+		before[i] = audited_settings(edit->arena, edit->changes.items[i].vport->spec);
+	r = vports_set(edit->editor, &edit->changes, errors);
+	for (size_t i = 0; i < edit->changes.nr; i++) {
+		const struct vport_spec *spec = edit->changes.items[i].vport->spec;
+
+		*list_push(edit->arena, &vms) =
+			(struct audited_vm){vm_nic_of_spec(edit->arena, spec).vm, before[i],
+					    audited_settings(edit->arena, spec)};
+	}
+	audit_add_vm_changes(audited, &vms);
+	return r;
+}

@@ -1,0 +1,46 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_LOADER_VM_RECORDS_H
+#define DFW_LOADER_VM_RECORDS_H
+
+/* Finds the record of a VM: that of its other NICs, or that which has outlived its vports. The
+ * functions change only their arguments. */
+
+#include "libdfw/model/vports/vm_record.h"
+#include "loader/change/vport_editor.h"
+#include "ops/vports/vport_records.h"
+
+struct vm_vports {
+	LIST_OF(struct vport *);
+};
+
+/* Lists this host's vports of the VM with this id, but none with the name `except`. */
+struct vm_vports vm_vports_of(const struct vport_editor *editor, struct arena *arena,
+			      const char *vm_id, const char *except);
+/* Returns the VM's part of the records of these vports. */
+struct vm_record vm_record_of_vports(struct arena *arena, const struct vm_vports *vports);
+
+/* What a new NIC finds. */
+struct vm_heritage {
+	struct vm_record record;  /* without the platform's layer */
+	uint32_t last_version;	  /* of all records with its VM's id, also of other VMs */
+	bool has_other_nics;	  /* its VM has a vport already */
+	bool is_restored;	  /* the record comes from a vport that is gone */
+	uint32_t confirm_until_s; /* the commit-confirm of its VM's other NICs */
+};
+
+/* Returns the heritage of a NIC. `platform` is NULL if an operator adds it. */
+struct vm_heritage vm_find_heritage(const struct vport_editor *editor, struct arena *arena,
+				    const struct vport_spec *spec,
+				    const struct platform_write *platform);
+
+/* Completes a vport that an operator's `request` adds, and that spec_read() has filled. The
+ * settings of a VM's first NIC become the VM's. Returns 0, 1 if the VM has got earlier settings
+ * back, or as spec_read(). */
+int vm_records_add(const struct vport_editor *editor, struct vport_spec *spec,
+		   const json_t *request);
+/* Gives a vport the settings in a follower's request. `is_new` says that the spec has none yet.
+ * Returns as vm_records_add(). */
+int vm_records_follow(const struct vport_editor *editor, struct vport_spec *spec, bool is_new,
+		      const json_t *request, const struct platform_write *platform);
+
+#endif

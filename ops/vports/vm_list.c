@@ -1,0 +1,222 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Lists the VMs of the cluster, and says where each of their settings comes from. */
+#include "common/base/dict.h"
+#include "libdfw/model/vports/vm.h"
+#include "ops/vports/vms.h"
+#include "policy/followed.h"
+
+RECORD_DEFINE(vm_setting, VM_SETTING_FIELDS);
+RECORD_DEFINE(vm_settings, VM_SETTINGS_FIELDS);
+RECORD_DEFINE(vm_info, VM_INFO_FIELDS);
+RECORD_DEFINE(vm_show_arguments, VM_SHOW_ARGUMENTS_FIELDS);
+
+static json_t *json_of_vport(struct arena *arena, const struct vport_info *vport)
+{
+	return arena_take_json(arena, record_encode(vport_info, vport));
+}
+
+static const char *overridden_value(const struct vm_overrides *overrides, const char *key)
+{
+	list_for_each (override, overrides)
+		if (streq(override->key, key))
+			return override->platforms;
+	return NULL;
+}
+
+struct vm_setting_list vm_settings_of_vport(struct arena *arena, const struct vport_info *vport)
+{
+	const char *follower = string_map_get(&vport->status.settings.tags, FOLLOW_TAG);
+	const json_t *json = json_of_vport(arena, vport);
+	const struct vm_record record = vm_record_of_json(arena, json);
+	const struct string_map in_force = settings_read(arena, json);
+	const struct vm_overrides overrides = vm_record_overrides(arena, &record);
+	struct vm_setting_list list = {};
+
+	list_for_each (entry, &in_force) {
+		struct vm_setting setting = {
+			.setting = entry->key, .value = entry->value, .source = SOURCE_OPERATOR};
+		const bool is_operators = vm_record_get(&record, entry->key);
+
+		if (!is_operators && streq(entry->key, "profile") &&
+		    streq(entry->value, DEFAULT_PROFILE))
+			continue;
+		if (follower && !is_operators)
+			setting.source = follower;
+		if (follower)
+			setting.overrides = overridden_value(&overrides, entry->key);
+		if (setting_is_nics(entry->key) ||
+		    (record.version && string_map_get(&record.nic, entry->key)))
+			setting.vport = vport->name;
+		*list_push(arena, &list) = setting;
+	}
+	return list;
+}
+
+/* ---- vm-list --------------------------------------------------------------------------------- */
+
+struct listed_nics {
+	LIST_OF(const struct vport_info *);
+	struct vm_nic first;
+};
+
+static size_t count_equal(const struct vm_setting_list *list, const struct vm_setting *setting)
+{
+	size_t nr = 0;
+
+	list_for_each (other, list)
+		if (record_equal(vm_setting, other, setting))
+			nr++;
+	return nr;
+}
+
+/* A setting that all NICs have from the same source is listed once, and without a vport. */
+static struct vm_setting_list merge_settings(struct arena *arena, const struct listed_nics *nics)
+{
+	struct vm_setting_list *each = arena_new(arena, struct vm_setting_list, nics->nr);
+	struct vm_setting_list shared = {}, single = {};
+
+	for (size_t i = 0; i < nics->nr; i++)
+		each[i] = vm_settings_of_vport(arena, nics->items[i]);
+	for (size_t i = 0; i < nics->nr; i++) {
+		list_for_each (setting, &each[i]) {
+			struct vm_setting one = *setting;
+			size_t nr = 0;
+
+			for (size_t k = 0; k < nics->nr; k++)
+				nr += count_equal(&each[k], setting);
+			if (nr < nics->nr)
+				one.vport = nics->items[i]->name;
+			if (one.vport || i == 0)
+				*list_push(arena, one.vport ? &single : &shared) = one;
+		}
+	}
+	list_for_each (setting, &single)
+		*list_push(arena, &shared) = *setting;
+	return shared;
+}
+
+/* Returns the settings that are in force on all the NICs. */
+static struct string_map common_settings(struct arena *arena, const struct listed_nics *nics)
+{
+	struct string_map common = settings_read(arena, json_of_vport(arena, nics->items[0]));
+
+	for (size_t i = 1; i < nics->nr; i++) {
+		const struct string_map own =
+			settings_read(arena, json_of_vport(arena, nics->items[i]));
+
+		for (size_t k = common.nr; k > 0; k--)
+			if (!streq(string_map_get(&own, common.items[k - 1].key),
+				   common.items[k - 1].value))
+				settings_put(arena, &common, common.items[k - 1].key, NULL);
+	}
+	return common;
+}
+
+static struct vm_info describe_vm(struct arena *arena, const struct listed_nics *nics)
+{
+	struct vm_info vm = {.name = nics->first.vm, .id = nics->first.vm_id};
+	json_t *json = arena_take_json(arena, must_have(json_pack("{s:{}}", "tags")));
+	const struct string_map common = common_settings(arena, nics);
+	struct vm_record_list records = {};
+
+	list_for_each (nic, nics) {
+		*list_push(arena, &vm.vports) = (*nic)->name;
+		string_list_add(arena, &vm.hosts, (*nic)->status.host);
+		*list_push(arena, &records) = vm_record_of_json(arena, json_of_vport(arena, *nic));
+	}
+	settings_write(&common, json);
+	record_decode(vm_settings, json, arena, &vm.in_force);
+	vm.by_operator = vm_record_of_nics(arena, &records, true).vm;
+	vm.settings = merge_settings(arena, nics);
+	return vm;
+}
+
+static struct vm_nic nic_of_vport(struct arena *arena, const struct vport_info *vport)
+{
+	const struct vm_nic nic = {.vport = vport->name,
+				   .vm = vport->status.settings.vm,
+				   .vm_id = vport->status.settings.vm_id};
+
+	return vm_nic_complete(arena, nic);
+}
+
+static int by_name_and_id(const void *left, const void *right)
+{
+	const struct vm_info *a = left, *b = right;
+
+	if (!streq(a->name, b->name))
+		return strcmp(a->name, b->name);
+	return strcmp(a->id, b->id);
+}
+
+/* Describes the VM with this name, or all VMs if `name` is NULL. */
+static int describe_vms(const struct dfw_context *context, struct arena *arena, const char *name,
+			struct vm_info_list *result)
+{
+	_cleanup_dict_ DICT_OF(struct listed_nics) vms = {};
+	struct vport_info_list vports;
+	struct vm_selection named = {};
+	struct vm_nics known = {};
+	int r = operation_invoke(vport_list, context, arena, NULL, &vports);
+
+	if (r < 0)
+		return r;
+	list_for_each (vport, &vports) {
+		struct listed_nics *nics;
+		struct vm_nic nic;
+
+		if (streq(vport->status.settings.type, TYPE_HOST))
+			continue;
+		nic = nic_of_vport(arena, vport);
+		*list_push(arena, &known) = nic;
+		nics = dict_ensure(&vms, nic.vm_id, free);
+		if (!nics->nr)
+			nics->first = nic;
+		*list_push(arena, nics) = vport;
+	}
+	if (name)
+		r = as_invalid(vm_select(arena, &known, name, false, &named));
+	if (r < 0)
+		return r;
+	if (name && !named.nics.nr)
+		return fail_with(CODED(NO_VPORT, .vport = name));
+	dict_for_each (nics, &vms)
+		if (!name || streq(nics->first.vm_id, named.nics.items[0].vm_id))
+			*list_push(arena, result) = describe_vm(arena, nics);
+	list_sort(result, by_name_and_id);
+	return 0;
+}
+
+static int list_vms(const struct dfw_context *context, struct arena *arena,
+		    const struct empty *arguments, struct vm_info_list *result)
+{
+	(void)arguments;
+	return describe_vms(context, arena, NULL, result);
+}
+OPERATION_RUNS(vm_list, list_vms);
+
+const struct operation operation_vm_list = {
+	.name = "vm-list",
+	.help = "list the VMs, with the source of each setting",
+	.signature = signature_of_vm_list,
+	.run = stub_vm_list,
+};
+
+static int show_vm(const struct dfw_context *context, struct arena *arena,
+		   const struct vm_show_arguments *arguments, struct vm_info *result)
+{
+	struct vm_info_list vms = {};
+	const int r = describe_vms(context, arena, arguments->name, &vms);
+
+	if (r == 0)
+		*result = vms.items[0];
+	return r;
+}
+OPERATION_RUNS(vm_show, show_vm);
+
+const struct operation operation_vm_show = {
+	.name = "vm-show",
+	.help = "show a VM's settings, and where each comes from",
+	.signature = signature_of_vm_show,
+	.run = stub_vm_show,
+};

@@ -1,0 +1,607 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Changes the records of VMs on their hosts, all or none, and forgets those of earlier VMs. */
+#include <sodium.h>
+
+#include "libdfw/store/vports.h"
+#include "ops/cluster/cluster_records.h"
+#include "ops/rpc/cluster_operation.h"
+#include "ops/rpc/instance.h"
+#include "ops/vports/vms.h"
+#include "libdfw/control/request.h"
+#include "ops/vports/vport_view.h"
+#include "common/base/hash_table.h"
+
+RECORD_DEFINE(vm_update, VM_UPDATE_FIELDS);
+RECORD_DEFINE(vm_change, VM_CHANGE_FIELDS);
+RECORD_DEFINE(vm_set_arguments, VM_SET_ARGUMENTS_FIELDS);
+RECORD_DEFINE(vm_set_result, VM_SET_RESULT_FIELDS);
+RECORD_DEFINE(vm_batch, VM_BATCH_FIELDS);
+RECORD_DEFINE(earlier_record, EARLIER_RECORD_FIELDS);
+RECORD_DEFINE(vm_batch_answer, VM_BATCH_ANSWER_FIELDS);
+RECORD_DEFINE(vm_undo_arguments, VM_UNDO_ARGUMENTS_FIELDS);
+RECORD_DEFINE(vm_forget_arguments, VM_FORGET_ARGUMENTS_FIELDS);
+RECORD_DEFINE(forgotten_vm, FORGOTTEN_VM_FIELDS);
+
+/* A vport that the request means. */
+struct chosen_nic {
+	struct vm_nic nic;
+	struct vm_change change; /* without a name */
+	bool is_assigned;
+};
+
+/* The changes that go to one host. */
+struct host_batch {
+	const char *host; /* NULL: the one that the context addresses */
+	bool is_old;	  /* it runs release 0.7, and each change names one vport */
+	struct vm_change_list changes;
+	struct vm_batch_answer answer;
+};
+
+struct vm_job {
+	const struct dfw_context *context;
+	struct arena *arena;
+	const struct vm_set_arguments *arguments;
+	struct db *db;
+	bool has_other_hosts;
+	DICT_OF(struct chosen_nic) chosen; /* by the name of the vport */
+	LIST_OF(struct host_batch) batches;
+	const char *id;
+};
+
+static void vm_job_free(struct vm_job *job)
+{
+	dict_clear(&job->chosen);
+	db_close(&job->db);
+}
+
+/* ---- Which vports are meant ------------------------------------------------------------------ */
+
+static int choose_nic(struct vm_job *job, const struct vm_nic *nic, const struct vm_change *change)
+{
+	struct chosen_nic next = {.nic = *nic, .change = *change};
+	const struct chosen_nic *before = dict_get(&job->chosen, nic->vport);
+
+	next.change.name = NULL;
+	if (!before)
+		dict_put(&job->chosen, nic->vport, arena_copy(job->arena, &next, sizeof(next)));
+	else if (!record_equal(vm_change, &before->change, &next.change))
+		return fail_invalid("VM %s is named twice, with different changes", nic->vm);
+	return 0;
+}
+
+static int choose_tagged(struct vm_job *job, const struct vm_change *change)
+{
+	_cleanup_selection_ struct vport_selection selection = {.only_own = job->context->local};
+	struct vm_nics nics;
+	int r = 0;
+
+	select_by_tag(&selection, change->name);
+	nics = store_select_nics(job->db, job->arena, &selection);
+	if (!nics.nr)
+		return fail_invalid("no vport has the tag %s", change->name);
+	for (size_t i = 0; i < nics.nr && r == 0; i++)
+		r = choose_nic(job, &nics.items[i], change);
+	return r;
+}
+
+/* The host that gets a name which is unknown here decides what it means. */
+static int choose_named(struct vm_job *job, const struct vm_change *change)
+{
+	const struct vm_nics known = store_nics_named(job->db, job->arena, change->name);
+	struct vm_selection vm;
+	int r = as_invalid(vm_select(job->arena, &known, change->name, change->nic, &vm));
+
+	if (r < 0)
+		return r;
+	if (!vm.nics.nr)
+		return choose_nic(job, &(struct vm_nic){.vport = change->name, .vm = change->name},
+				  change);
+	if (vm.nics.items[0].is_host)
+		vm.nics.nr = 1;
+	for (size_t i = 0; i < vm.nics.nr && r == 0; i++)
+		r = choose_nic(job, &vm.nics.items[i], change);
+	return r;
+}
+
+static int choose_nics(struct vm_job *job, const struct vm_change *change)
+{
+	const struct vm_change bare = {
+		.name = change->name, .nic = change->nic, .confirms = change->confirms};
+
+	if (!change->name)
+		return fail_invalid("a change needs the \"name\" of its VM");
+	if (change->confirms && !record_equal(vm_change, change, &bare))
+		return fail_invalid("%s: a change that confirms sets nothing else", change->name);
+	if (strchr(change->name, '='))
+		return choose_tagged(job, change);
+	return choose_named(job, change);
+}
+
+/* ---- Which host gets what -------------------------------------------------------------------- */
+
+/* Sets *host to the owner of a vport, or to NULL for the host that the context addresses. */
+static int find_owner(const struct vm_job *job, const char *vport, const char **host)
+{
+	struct vport_location location;
+	int r;
+
+	*host = NULL;
+	if (!job->has_other_hosts || vport_is_here(job->context->instance, vport))
+		return 0;
+	r = operation_invoke(locate, job->context, job->arena, &(struct locate_arguments){vport},
+			     &location);
+	if (r == -ECONNREFUSED)
+		return fail(r, "vport %s is not on this host, and %s", vport, failure_text(r));
+	*host = location.host;
+	return r;
+}
+
+static struct host_batch *batch_for(struct vm_job *job, const char *host)
+{
+	struct host_batch *added;
+
+	list_for_each (batch, &job->batches)
+		if (streq(batch->host, host))
+			return batch;
+	added = list_push(job->arena, &job->batches);
+	added->host = host;
+	return added;
+}
+
+/* Gives the NIC's change to its host, under the name of its VM unless that is NULL. */
+static int assign_nic(struct vm_job *job, struct chosen_nic *chosen, const char *vm)
+{
+	struct vm_change change = chosen->change;
+	struct host_batch *batch;
+	const char *host;
+	const int r = find_owner(job, chosen->nic.vport, &host);
+
+	if (r < 0)
+		return r;
+	chosen->is_assigned = true;
+	batch = batch_for(job, host);
+	batch->is_old |= chosen->nic.on_old_host && (host || job->context->host);
+	change.name = vm && !batch->is_old ? vm : chosen->nic.vport;
+	change.nic = !vm;
+	list_for_each (other, &batch->changes)
+		if (streq(other->name, change.name))
+			return 0;
+	*list_push(job->arena, &batch->changes) = change;
+	return 0;
+}
+
+static bool is_chosen_alike(const struct vm_job *job, const struct vm_nic *nic,
+			    const struct chosen_nic *first)
+{
+	const struct chosen_nic *chosen = dict_get(&job->chosen, nic->vport);
+
+	return chosen && record_equal(vm_change, &chosen->change, &first->change);
+}
+
+/* A change that all NICs of a VM get is one of the VM. */
+static int assign_vm(struct vm_job *job, struct chosen_nic *first)
+{
+	const char *name = first->nic.vm;
+	struct vm_selection vm = {};
+	struct vm_nics known;
+	int r = 0;
+
+	if (first->change.nic)
+		return assign_nic(job, first, NULL);
+	if (!first->nic.vm_id || first->nic.is_host)
+		return assign_nic(job, first, first->nic.vport);
+	known = store_nics_named(job->db, job->arena, first->nic.vm_id);
+	vm_select(job->arena, &known, first->nic.vm_id, false, &vm);
+	list_for_each (nic, &vm.nics)
+		if (!is_chosen_alike(job, nic, first))
+			return assign_nic(job, first, NULL);
+	known = store_nics_named(job->db, job->arena, name);
+	list_for_each (nic, &known)
+		if (!streq(nic->vm_id, first->nic.vm_id))
+			name = first->nic.vm_id;
+	if (!vm.nics.nr)
+		return assign_nic(job, first, name);
+	for (size_t i = 0; i < vm.nics.nr && r == 0; i++)
+		r = assign_nic(job, dict_get(&job->chosen, vm.nics.items[i].vport), name);
+	return r;
+}
+
+static int plan_batches(struct vm_job *job)
+{
+	const struct vm_set_arguments *arguments = job->arguments;
+	int r = 0;
+
+	if (arguments->vms.nr &&
+	    !record_equal(vm_change, &arguments->change, &(struct vm_change){}))
+		return fail_invalid("give either \"vms\", or one change with its \"name\"");
+	if (!arguments->vms.nr)
+		r = choose_nics(job, &arguments->change);
+	for (size_t i = 0; i < arguments->vms.nr && r == 0; i++)
+		r = choose_nics(job, &arguments->vms.items[i]);
+	dict_for_each (chosen, &job->chosen)
+		if (r == 0 && !chosen->is_assigned)
+			r = assign_vm(job, chosen);
+	return r;
+}
+
+/* ---- Sending --------------------------------------------------------------------------------- */
+
+static struct dfw_context context_of_batch(const struct vm_job *job, const struct host_batch *batch)
+{
+	struct dfw_context there = *job->context;
+
+	if (batch->host)
+		there.host = batch->host;
+	else if (!there.host)
+		there.local = true;
+	return there;
+}
+
+/* Release 0.7 knows "learning" only by its other two spellings. */
+static json_t *request_for_old_host(const struct vm_job *job, const struct vm_change *change,
+				    bool is_dry_run)
+{
+	struct vm_set_arguments arguments = *job->arguments;
+	json_t *request;
+
+	arguments.vms = (struct vm_change_list){};
+	arguments.dry_run = is_dry_run;
+	arguments.change = *change;
+	arguments.change.update.learning = NULL;
+	request = value_encode_request(&type_vm_set_arguments, &arguments);
+	if (streq(change->update.learning, LEARNING_ON))
+		json_object_set_new(request, "learn", json_true());
+	if (streq(change->update.learning, LEARNING_OFF))
+		json_object_set_new(request, "pin", json_true());
+	json_object_set_new(request, "nic", json_true());
+	return request;
+}
+
+static int send_to_old_host(const struct vm_job *job, struct host_batch *batch, bool is_dry_run)
+{
+	const struct dfw_context there = context_of_batch(job, batch);
+
+	batch->answer = (struct vm_batch_answer){};
+	list_for_each (change, &batch->changes) {
+		_cleanup_json_ json_t *result = NULL;
+		int r = 0;
+
+		if (!change->confirms)
+			r = dfw_run(&there, OPERATION(vport_set),
+				    request_for_old_host(job, change, is_dry_run), &result);
+		else if (!is_dry_run)
+			r = dfw_run(&there, OPERATION(vport_confirm),
+				    json_pack("{s:s}", "name", change->name), &result);
+		if (r < 0)
+			return r;
+		*list_push(job->arena, &batch->answer.vports) = change->name;
+		if (json_is_true(json_object_get(result, "changed")))
+			list_push(job->arena, &batch->answer.earlier)->vport = change->name;
+	}
+	return 0;
+}
+
+static int send_batch(const struct vm_job *job, struct host_batch *batch, bool is_dry_run)
+{
+	const struct dfw_context there = context_of_batch(job, batch);
+	struct vm_batch request = {.request = *job->arguments, .batch = job->id};
+
+	if (batch->is_old)
+		return send_to_old_host(job, batch, is_dry_run);
+	request.request.dry_run = is_dry_run;
+	request.request.change = (struct vm_change){};
+	request.request.vms = (struct vm_change_list){};
+	if (batch->changes.nr == 1 && job->batches.nr == 1)
+		request.request.change = batch->changes.items[0];
+	else
+		request.request.vms = batch->changes;
+	return operation_invoke(vm_set_here, &there, job->arena, &request, &batch->answer);
+}
+
+/* Takes back the first `nr` batches after the failure `r`, and returns an error that says how that
+ * went. */
+static int undo_batches(const struct vm_job *job, size_t nr, int r)
+{
+	const struct saved_failure failure = failure_save(job->arena, r);
+	struct string_list kept = {};
+
+	for (size_t i = 0; i < nr; i++) {
+		const struct host_batch *batch = &job->batches.items[i];
+		const struct dfw_context there = context_of_batch(job, batch);
+		const struct vm_undo_arguments undo = {batch->answer.earlier};
+		struct empty unused;
+
+		if (!undo.earlier.nr)
+			continue;
+		if (batch->is_old ||
+		    operation_invoke(vm_undo, &there, job->arena, &undo, &unused) < 0)
+			*list_push(job->arena, &kept) = string_or(batch->host, "this host");
+	}
+	if (!kept.nr)
+		return failure_restore(&failure);
+	return fail(-EIO, "%s; the changes on %s could not be taken back", failure.text,
+		    strings_joined(job->arena, &kept, ", "));
+}
+
+/* A host of release 0.7 can take nothing back, so it comes last. */
+static int old_hosts_last(const void *left, const void *right)
+{
+	const struct host_batch *a = left, *b = right;
+
+	return COMPARE(a->is_old, b->is_old);
+}
+
+/* If several hosts take part, all check their changes before any makes them. */
+static int send_batches(struct vm_job *job)
+{
+	const bool is_dry_run = job->arguments->dry_run;
+	const bool is_atomic = job->batches.nr == 1 && !job->batches.items[0].is_old;
+	int r = 0;
+
+	list_sort(&job->batches, old_hosts_last);
+	for (size_t i = 0; i < job->batches.nr && r == 0 && (is_dry_run || !is_atomic); i++)
+		r = send_batch(job, &job->batches.items[i], true);
+	if (r < 0 || is_dry_run)
+		return r;
+	for (size_t i = 0; i < job->batches.nr; i++) {
+		r = send_batch(job, &job->batches.items[i], false);
+		if (r < 0)
+			return undo_batches(job, i, r);
+	}
+	return 0;
+}
+
+/* ---- The result ------------------------------------------------------------------------------ */
+
+static int read_batch_back(const struct vm_job *job, const struct host_batch *batch,
+			   struct vm_set_result *result)
+{
+	const struct dfw_context there = context_of_batch(job, batch);
+	_cleanup_dict_ struct string_set changed = {};
+
+	list_for_each (earlier, &batch->answer.earlier)
+		string_set_add(&changed, earlier->vport);
+	list_for_each (name, &batch->answer.vports) {
+		struct vport_edit_result *vport = list_push(job->arena, &result->vports);
+		int r = 0;
+
+		if (!job->arguments->dry_run)
+			r = operation_invoke(vport_read_back, &there, job->arena,
+					     &(struct vport_name_arguments){*name}, &vport->now);
+		/* The change is made, so the caller must not take this failure for a refusal. */
+		if (r < 0)
+			return fail(status_of(r) == DFW_UNREACHABLE ? r : -EHOSTUNREACH,
+				    "vport %s is written, but cannot be read back: %s", *name,
+				    failure_text(r));
+		vport->now.vport.name = *name;
+		vport->changed = dict_has(&changed, *name);
+		result->changed |= vport->changed;
+	}
+	return 0;
+}
+
+static int by_vport(const void *left, const void *right)
+{
+	const struct vport_edit_result *a = left, *b = right;
+
+	return strcmp(a->now.vport.name, b->now.vport.name);
+}
+
+static const char *random_id(struct arena *arena)
+{
+	uint64_t number;
+
+	randombytes_buf(&number, sizeof(number));
+	return arena_printf(arena, "%016llx", (unsigned long long)number);
+}
+
+static int set_vms(const struct dfw_context *context, struct arena *arena,
+		   const struct vm_set_arguments *arguments, struct vm_set_result *result)
+{
+	_cleanup_(vm_job_free) struct vm_job job = {
+		.context = context, .arena = arena, .arguments = arguments};
+	int r;
+
+	job.has_other_hosts = !context->local && !context->host && in_cluster(context->instance);
+	store_open_vports(context->instance, &job.db);
+	r = plan_batches(&job);
+	db_close(&job.db);
+	if (r < 0)
+		return r;
+	if (job.batches.nr > 1)
+		job.id = random_id(arena);
+	r = send_batches(&job);
+	for (size_t i = 0; i < job.batches.nr && r == 0; i++)
+		r = read_batch_back(&job, &job.batches.items[i], result);
+	list_sort(&result->vports, by_vport);
+	return r;
+}
+OPERATION_RUNS(vm_set, set_vms);
+
+const struct operation operation_vm_set = {
+	.name = "vm-set",
+	.help = "change the tags, profile, mode or learning of VMs, all or none",
+	.signature = signature_of_vm_set,
+	.writes = true,
+	.run = stub_vm_set,
+};
+
+const struct operation operation_vm_set_here = {
+	.name = "vm-set-here",
+	.signature = signature_of_vm_set_here,
+	.audited_as = "vport-set",
+	.writes = true,
+	.allowed_hosts = OPERATOR_HOST,
+	.runner = IN_DFWD,
+	.timeout_ms = 30000,
+};
+
+const struct operation operation_vm_undo = {
+	.name = "vm-undo",
+	.signature = signature_of_vm_undo,
+	.writes = true,
+	.allowed_hosts = OPERATOR_HOST,
+	.runner = IN_DFWD,
+	.timeout_ms = 30000,
+};
+
+/* ---- vport-add, vport-set, vport-confirm ----------------------------------------------------- */
+
+/* how long to wait for the cluster to confirm that no other host owns a new vport */
+#define CONFIRMED_MS 1000
+
+/* Reads a vport from the kernel. */
+static int read_back_vport(const struct dfw_context *context, struct arena *arena,
+			   const struct vport_name_arguments *arguments,
+			   struct vport_reading *result)
+{
+	if (!vport_name_valid(arguments->name))
+		return fail(-EINVAL, "\"%s\" is not the name of a vport", arguments->name);
+	return vport_read_status(context->instance, arguments->name, arena, result);
+}
+OPERATION_RUNS(vport_read_back, read_back_vport);
+
+const struct operation operation_vport_read_back = {
+	.name = "vport-read-back",
+	.signature = signature_of_vport_read_back,
+	.proxied = true,
+	.allowed_hosts = ANY_HOST,
+	.run = stub_vport_read_back,
+};
+
+/* Reads a changed vport back at its host. In a cluster a new vport drops everything until dfwsyncd
+ * knows that no other host owns it. If its VM runs already, this waits a moment for that. */
+static int read_changed_vport(const struct dfw_context *host, struct arena *arena, const char *name,
+			      const struct vport_edit_answer *answer,
+			      struct vport_edit_result *result)
+{
+	const struct vport_name_arguments request = {.name = name};
+	const uint64_t end_ns = monotonic_ns() + CONFIRMED_MS * 1000000ULL;
+
+	result->opened = answer->opened;
+	for (;; sleep_ms(2)) {
+		int r = operation_invoke(vport_read_back, host, arena, &request, &result->now);
+
+		if (r < 0)
+			return r;
+		result->unconfirmed = answer->awaits_cluster && result->now.vport.status.held;
+		if (!result->unconfirmed || !answer->attached || monotonic_ns() >= end_ns)
+			return 0;
+	}
+}
+
+/* If the request was for a VM, changes the NICs that the answering host has not: those on other
+ * hosts, and on release 0.7 all but the named one. */
+static int change_other_nics(const struct dfw_context *context, struct arena *arena,
+			     const json_t *request, struct vport_edit_result *result)
+{
+	const size_t nr_changed = MAX(result->vports.nr, (size_t)1);
+	_cleanup_dict_ struct string_set names = {};
+	struct vport_edit_arguments given;
+	struct vm_set_arguments arguments;
+	_cleanup_db_ struct db *db = NULL;
+	struct vm_set_result all;
+	struct vm_selection vm;
+	struct vm_nics known;
+	int r = record_decode(vport_edit_arguments, request, arena, &given);
+
+	if (r < 0 || context->local || !vm_request_is_for_vm(request) ||
+	    vm_request_nic_setting(request))
+		return r;
+	store_open_vports(context->instance, &db);
+	known = store_nics_named(db, arena, given.target.name);
+	db_close(&db);
+	r = vm_select(arena, &known, given.target.name, given.nic, &vm);
+	list_for_each (nic, &vm.nics)
+		if (!nic->is_host)
+			string_set_add(&names, nic->vport);
+	if (r < 0 || dict_size(&names) <= nr_changed)
+		return r;
+
+	r = record_decode(vm_set_arguments, request, arena, &arguments);
+	if (given.pin || given.learn)
+		arguments.change.update.learning = given.pin ? LEARNING_OFF : LEARNING_ON;
+	if (r == 0)
+		r = operation_invoke(vm_set, context, arena, &arguments, &all);
+	if (r < 0)
+		return fail(-EIO, "not all NICs of VM %s are changed: %s", given.target.name,
+			    failure_text(r));
+	result->changed |= all.changed;
+	result->vports = dict_sorted_keys(arena, &names);
+	return 0;
+}
+
+/* Makes the result of vport-add and vport-set from dfwd's answer. */
+static int merge_changed_vport(const struct dfw_context *context, struct arena *arena,
+			       const json_t *arguments, const struct any_answers *answers,
+			       void *merged)
+{
+	const struct dfw_context host = context_at(context, &answers->items[0].origin);
+	const struct vport_edit_answer *answer = answers->items[0].result;
+	struct vport_edit_result *result = merged;
+	struct vport_target target;
+	int r = record_decode(vport_target, arguments, arena, &target);
+
+	if (r < 0)
+		return r;
+	if (answer->vports.nr)
+		target.name = answer->vports.items[0];
+	if (answer->vports.nr > 1)
+		result->vports = answer->vports;
+	result->now.vport.name = target.name;
+	result->changed = answer->changed;
+	result->restored = answer->restored;
+	r = change_other_nics(context, arena, arguments, result);
+	if (r < 0 || target.dry_run)
+		return r;
+	r = read_changed_vport(&host, arena, target.name, answer, result);
+	if (r == 0)
+		return 0;
+	/* The change is made, so the caller must not take this failure for a refusal. */
+	return fail(status_of(r) == DFW_UNREACHABLE ? r : -EHOSTUNREACH,
+		    "vport %s is written, but cannot be read back: %s", target.name,
+		    failure_text(r));
+}
+
+const struct operation operation_vport_add = {
+	.name = "vport-add",
+	.help = "add the vport of a VM",
+	.signature = signature_of_vport_add,
+	.returns = "An object; after a dry run it has only name and changed:",
+	.writes = true,
+	.allowed_hosts = OPERATOR_HOST,
+	.runner = IN_DFWD,
+	.merge = merge_changed_vport,
+	.answer = &type_vport_edit_answer,
+};
+
+const struct operation operation_vport_set = {
+	.name = "vport-set",
+	.help = "change a vport",
+	.signature = signature_of_vport_set,
+	.returns = "An object; after a dry run it has only name and changed:",
+	.writes = true,
+	.route = ROUTE_OWNER,
+	.vport = "name",
+	.allowed_hosts = OPERATOR_HOST,
+	.runner = IN_DFWD,
+	.merge = merge_changed_vport,
+	.answer = &type_vport_edit_answer,
+};
+
+const struct operation operation_vport_confirm = {
+	.name = "vport-confirm",
+	.help = "keep a vport enforcing after its commit-confirm",
+	.signature = signature_of_vport_confirm,
+	.writes = true,
+	.route = ROUTE_OWNER,
+	.vport = "name",
+	.allowed_hosts = OPERATOR_HOST,
+	.runner = IN_DFWD,
+};
+
+/* ---- vm-forget ------------------------------------------------------------------------------- */
+
+OPERATION_JOINS(vm_forget);
+CLUSTER_OPERATION(DFWD, vm_forget, WRITES, "vm-forget",
+		  "forget the settings of a deleted VM, or of an earlier VM with this one's id");
