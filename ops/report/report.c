@@ -3,7 +3,6 @@
  * audit log. For a tenant, all other vports count as outside, and their rules are not asked. */
 #include "ops/report/reporting.h"
 #include "common/base/dict.h"
-#include "common/base/duration.h"
 #include "common/base/sorted.h"
 #include "common/base/word_list.h"
 #include "libdfw/control/audit_log.h"
@@ -19,6 +18,7 @@
 #define USUAL_PERIOD_MS	 (30 * 86400 * 1000ULL)
 #define MAX_ZONES	 2000
 #define MAX_KEYS	 64
+#define MAX_UNSUMMED	 500 /* vports whose traffic is read one by one */
 #define MAX_TRAFFIC_ROWS 100000
 #define MAX_CHANGES	 1000 /* of the policy, and as many others */
 
@@ -345,23 +345,28 @@ static const char *label_of_deleted(const struct reporting *work, const struct t
 	return tag_label(work->arena, &vport, work->report->sum_by);
 }
 
+static const struct reported_vport *vport_of_end(const struct reporting *work,
+						 const struct traffic_end *end)
+{
+	const char *label = end->name;
+
+	if (!end->inside || (end->gone && work->context->view))
+		return NULL;
+	if (end->gone)
+		label = label_of_deleted(work, end);
+	else if (end->kind != END_KIND_TAG)
+		return hash_table_find_name(&work->by_name, end->name);
+	return label ? hash_table_find_name(&work->by_label, label) : NULL;
+}
+
 static struct u32_list zones_of_end(const struct reporting *work, const struct traffic_path *path,
 				    const struct traffic_end *end)
 {
-	const struct reported_vport *own = NULL;
+	const struct reported_vport *own = vport_of_end(work, end);
 	struct u32_list zones = {};
-	const char *label = NULL;
 
 	if (!end->inside)
 		return reporting_zones_outside(work, path, end);
-	if (end->kind == END_KIND_TAG)
-		label = end->name;
-	else if (end->gone && !work->context->view)
-		label = label_of_deleted(work, end);
-	else if (!end->gone)
-		own = hash_table_find_name(&work->by_name, end->name);
-	if (label)
-		own = hash_table_find_name(&work->by_label, label);
 	if (own)
 		*list_push(work->arena, &zones) = own->zone;
 	return zones;
@@ -376,8 +381,10 @@ static void add_zone_traffic(struct reporting *work, const struct flow_log_row *
 		return;
 	list_for_each (from, &senders)
 		list_for_each (to, &receivers)
-			*list_push(work->arena, &work->traffic) =
-				(struct zone_traffic){*from, *to, row};
+			*list_push(work->arena, &work->traffic) = (struct zone_traffic){
+				*from, *to, .row = row,
+				.sender = vport_of_end(work, &row->path.from),
+				.receiver = vport_of_end(work, &row->path.to)};
 }
 
 static void read_traffic(struct reporting *work)
@@ -396,7 +403,8 @@ static void read_traffic(struct reporting *work)
 		query.at = &names;
 		if (filter_names_fit(&names))
 			query.selection.ends = names;
-	} else if (!work->reads_each_vport && !streq(report->sum_by, "vport")) {
+	} else if (!work->reads_each_vport && work->vports.nr > MAX_UNSUMMED &&
+		   !streq(report->sum_by, "vport")) {
 		query.selection.sum_by = arena_printf(arena, "tag:%s", report->sum_by);
 	}
 	r = read_flow_log(work->context, arena, &query, 0, &log);
@@ -604,9 +612,6 @@ static int read_active_policy(struct reporting *work, struct proof_inputs *input
 	if (r < 0)
 		return r;
 	work->report->generation = texts.generation;
-	/* A tenant's report must not change when another tenant changes the policy. */
-	if (texts.applied_at && !work->context->view)
-		work->applied_at = time_parse_us(texts.applied_at) / 1000000;
 	return proof_inputs_read(work->context, &texts, &active, TEST_FOR_REPORT, inputs);
 }
 
@@ -664,6 +669,8 @@ int reporting_finish(struct reporting *work)
 	r = prove_cells(work, &work->inputs, &work->cells);
 	if (r == 0 && work->active.analysis.variants.nr)
 		r = prove_cells(work, &work->active, &work->active_cells);
+	if (r == 0)
+		r = reporting_judge_attempts(work);
 	if (r < 0)
 		return r;
 	reporting_describe_cells(work);

@@ -68,15 +68,15 @@ RECORD_DECLARE(cell_change, CELL_CHANGE_FIELDS);
 	  .omit_empty = true)
 RECORD_DECLARE(report_cell, REPORT_CELL_FIELDS);
 
-#define REPORT_DENIAL_FIELDS(F)                                                        \
-	F(string, from, TENANT, "the zone that has tried")                             \
-	F(string, to, TENANT, "the other zone")                                        \
-	F(string_list, services, TENANT, "up to 8 of the ports")                       \
-	F(u64, attempts, TENANT, "the first packets of flows")                         \
-	F(boolean, monitored, TENANT, "only if monitor mode has let all of them pass", \
-	  .omit_empty = true)                                                          \
-	F(flow_log_time, newest, TENANT,                                               \
-	  "when the newest of these kinds of attempt was first seen")                  \
+#define REPORT_DENIAL_FIELDS(F)                                                                \
+	F(string, from, TENANT, "the zone that has tried")                                     \
+	F(string, to, TENANT, "the other zone")                                                \
+	F(string_list, services, TENANT, "up to 8 of the ports")                               \
+	F(u64, attempts, TENANT, "the first packets of flows")                                 \
+	F(boolean, monitored, TENANT, "only if monitor mode has let all of them pass",         \
+	  .omit_empty = true)                                                                  \
+	F(optional_flow_log_time, newest, TENANT,                                              \
+	  "when the newest kind began; null: assertions or particular rules deny all of them") \
 	F(flow_log_time, last, TENANT, "the time of the last attempt")
 RECORD_DECLARE(report_denial, REPORT_DENIAL_FIELDS);
 
@@ -128,8 +128,7 @@ RECORD_DECLARE(quoted_rule, QUOTED_RULE_FIELDS);
 	F(report_zone_list, zones, TENANT, "the rows and columns of the matrix")                   \
 	F(report_cell_list, cells, TENANT,                                                         \
 	  "its cells by rows; each one, unless brief or beyond 100 zones")                         \
-	F(report_denial_list, denials, TENANT,                                                     \
-	  "the denied attempts that the policy has not allowed since")                             \
+	F(report_denial_list, denials, TENANT, "the logged attempts that the policy still denies") \
 	F(string_list, without_rules, VIEWER,                                                      \
 	  "a vport of each VM that no allowing rule selects in particular")                        \
 	F(quoted_rule_list, rules, TENANT, "the rules that the cells name")                        \

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Turns the ranges that the prover has found open into named services, and counts their use.
  * Also sums up the denied attempts, and tells what a draft changes. */
+#include <netinet/in.h>
+
 #include "common/base/sorted.h"
 #include "libdfw/pins/view.h"
 #include "ops/flows/naming.h"
@@ -59,16 +61,21 @@ static struct range_list by_protocol(struct arena *arena, const struct range_lis
 	return pieces;
 }
 
-static const char *range_text(struct arena *arena, struct range range)
+static const char *exact_text(struct arena *arena, struct range range)
 {
 	struct diff_range one = {range.low, range.high};
 	struct memory_stream stream;
 
+	diff_ranges_write(&(struct diff_ranges){&one, .nr = 1}, NULL, memory_stream_open(&stream));
+	return memory_stream_close(&stream, arena);
+}
+
+static const char *range_text(struct arena *arena, struct range range)
+{
 	if ((range.low == ECHO_REQUEST || range.low == ECHO_REQUEST6) &&
 	    range.high == range.low + 255)
 		return "ping";
-	diff_ranges_write(&(struct diff_ranges){&one, .nr = 1}, NULL, memory_stream_open(&stream));
-	return memory_stream_close(&stream, arena);
+	return exact_text(arena, range);
 }
 
 /* Describes a cell by what it leaves closed. ICMPv6 alone goes without saying for IPv4. */
@@ -123,6 +130,15 @@ static struct open_service *add_open_service(struct cell_services *services, con
 	return service;
 }
 
+static bool is_most(const struct range_list *values)
+{
+	uint32_t nr = 0;
+
+	list_for_each (range, values)
+		nr += range->high - range->low + 1;
+	return nr > DFW_L4_SOURCE_TCP / 2;
+}
+
 /* Adds `some` of the cell's openings, which have the same rules. */
 static void add_services_of_rules(struct cell_services *services, const struct opening_list *all,
 				  const struct opening_list *some)
@@ -131,11 +147,8 @@ static void add_services_of_rules(struct cell_services *services, const struct o
 	const struct range_list values = openings_values(arena, some);
 	const struct range_list pieces = by_protocol(arena, &values);
 	const char *wide = NULL;
-	uint32_t nr_values = 0;
 
-	list_for_each (piece, &pieces)
-		nr_values += piece->high - piece->low + 1;
-	if (nr_values > DFW_L4_SOURCE_TCP / 2)
+	if (is_most(&values))
 		wide = exceptions_text(arena, openings_values(arena, all));
 	list_for_each (piece, &pieces) {
 		struct open_service *service = add_open_service(
@@ -251,14 +264,11 @@ static struct report_service_list describe_openings(struct cell_writer *writer,
 
 /* ---- Drafts ---------------------------------------------------------------------------------- */
 
-/* Returns the values of `all` that are not in `taken`, as a rule has them, or NULL if there are
- * none. Both lists are normalised. */
-static const char *difference_text(struct arena *arena, struct range_list all,
-				   struct range_list taken)
+/* Returns the values of `all` that are not in `taken`. Both lists are normalised. */
+static struct range_list ranges_without(struct arena *arena, struct range_list all,
+					struct range_list taken)
 {
-	struct diff_ranges text = {};
 	struct range_list rest = {};
-	struct memory_stream stream;
 
 	list_for_each (range, &all) {
 		uint32_t next = range->low;
@@ -273,14 +283,24 @@ static const char *difference_text(struct arena *arena, struct range_list all,
 		if (next <= range->high)
 			*list_push(arena, &rest) = (struct range){next, range->high};
 	}
+	return rest;
+}
+
+/* Describes the values of ranges_without(), or returns NULL if there are none. */
+static const char *difference_text(struct arena *arena, struct range_list all,
+				   struct range_list taken)
+{
+	const struct range_list rest = ranges_without(arena, all, taken);
+	const struct range_list pieces = by_protocol(arena, &rest);
+	struct string_list texts = {};
+
 	if (!rest.nr)
 		return NULL;
-	text.all = rest.items[0].low == 0 && rest.items[0].high == DFW_L4_SOURCE_TCP - 1;
-	rest = by_protocol(arena, &rest);
-	list_for_each (range, &rest)
-		*list_push(arena, &text) = (struct diff_range){range->low, range->high};
-	diff_ranges_write(&text, NULL, memory_stream_open(&stream));
-	return memory_stream_close(&stream, arena);
+	if (is_most(&rest))
+		return exceptions_text(arena, rest);
+	list_for_each (piece, &pieces)
+		string_list_add(arena, &texts, range_text(arena, *piece));
+	return strings_joined(arena, &texts, ", ");
 }
 
 static struct cell_change *change_of_cell(struct arena *arena, const struct matrix_cell *active,
@@ -333,53 +353,7 @@ static void align_cells(struct arena *arena, struct matrix_cell_list *one,
 
 /* ---- Denied attempts ------------------------------------------------------------------------- */
 
-static bool opens_values(const struct opening *opening, struct range values)
-{
-	return opening->low <= values.low && values.high <= opening->high;
-}
-
-static bool has_opening(const struct matrix_cell *cell, const struct opening *rules,
-			struct range values)
-{
-	list_for_each (opening, &cell->open)
-		if (opens_values(opening, values) && compare_opening_rules(opening, rules) == 0)
-			return true;
-	return false;
-}
-
-/* A service may be open for other pairs of the two zones, so only a later policy can have ended the
- * denial: the active one, or the draft. */
-static bool is_allowed_since(const struct reporting *work, size_t index,
-			     const struct flow_log_row *row, struct range values)
-{
-	list_for_each (opening, &work->cells.items[index].open) {
-		if (!opens_values(opening, values))
-			continue;
-		if (row->last <= work->applied_at ||
-		    (work->active_cells.nr &&
-		     !has_opening(&work->active_cells.items[index], opening, values)))
-			return true;
-	}
-	return false;
-}
-
-static bool is_many_peers(const struct traffic_end *end)
-{
-	return !end->inside && streq(end->name, "(many)");
-}
-
-/* A flood from unknown addresses is not held against the named zones. */
-static bool is_attempt(const struct zone_traffic *one)
-{
-	const struct traffic_path *path = &one->row->path;
-
-	if (one->row->verdict == TRAFFIC_ALLOWED || path->multicast)
-		return false;
-	return !(is_many_peers(&path->from) && one->from >= ZONE_FIRST_NAMED) &&
-	       !(is_many_peers(&path->to) && one->to >= ZONE_FIRST_NAMED);
-}
-
-static void add_denial(struct reporting *work, size_t index, const struct report_traffic *traffic)
+static void add_denial(struct reporting *work, const struct report_traffic *traffic)
 {
 	const struct report_zone *zones = work->report->zones.items;
 	struct report_denial *denial = NULL;
@@ -388,8 +362,7 @@ static void add_denial(struct reporting *work, size_t index, const struct report
 		const struct flow_log_row *row = one->row;
 		struct range values;
 
-		if (!is_attempt(one) || !find_row_values(row, &values) ||
-		    is_allowed_since(work, index, row, values))
+		if (!one->is_denied || !find_row_values(row, &values))
 			continue;
 		if (!denial) {
 			denial = list_push(work->arena, &work->report->denials);
@@ -398,7 +371,8 @@ static void add_denial(struct reporting *work, size_t index, const struct report
 		}
 		denial->attempts = add_saturating(denial->attempts, row->flows);
 		denial->monitored &= row->verdict == TRAFFIC_MONITORED;
-		denial->newest = MAX(denial->newest, row->first);
+		if (!one->is_intended)
+			denial->newest = MAX(denial->newest, row->first);
 		denial->last = MAX(denial->last, row->last);
 		if (denial->services.nr < MAX_USED_PORTS)
 			string_list_add(work->arena, &denial->services,
@@ -504,7 +478,7 @@ static void describe_cell(struct cell_writer *writer, size_t index)
 			change_of_cell(work->arena, &work->active_cells.items[index], cell);
 	*list_push(work->arena, &work->report->cells) = described;
 	if (cell->state != CELL_EMPTY)
-		add_denial(work, index, &traffic);
+		add_denial(work, &traffic);
 }
 
 void reporting_describe_cells(struct reporting *work)
@@ -524,6 +498,11 @@ void reporting_describe_cells(struct reporting *work)
 		describe_cell(&writer, i);
 }
 
+static bool is_wide(const struct report_service *service)
+{
+	return begins_with(service->ports, "any");
+}
+
 /* The ports of one named service belong together: DNS needs TCP, however seldom. */
 static bool is_unused(const struct cell_services *services, const struct report_service *service)
 {
@@ -531,15 +510,75 @@ static bool is_unused(const struct cell_services *services, const struct report_
 		if (service->name && streq(other->shown.name, service->name) &&
 		    other->shown.flows.value)
 			return false;
-	return service->flows.set && !service->flows.value;
+	return service->flows.set && (!service->flows.value || is_wide(service));
 }
 
-const char *reporting_unused_services(struct reporting *work, size_t index)
+static void add_used_values(const struct cell_services *services, const struct flow_log_row *row,
+			    struct range_list *used)
+{
+	const uint32_t port = row->path.dport;
+	const struct range twins[] = {{DFW_L4_TCP + port, DFW_L4_TCP + port},
+				      {DFW_L4_UDP + port, DFW_L4_UDP + port}};
+	struct range values;
+	const char *name;
+
+	if (row->verdict == TRAFFIC_DENIED || !find_row_values(row, &values))
+		return;
+	*list_push(services->arena, used) = values;
+	name = name_of_range(services, values);
+	for (size_t i = 0; name && i < ARRAY_SIZE(twins); i++)
+		if (streq(name_of_range(services, twins[i]), name))
+			*list_push(services->arena, used) = twins[i];
+}
+
+/* The language has no ranges of ICMP types or of protocols. */
+static void add_single_items(struct arena *arena, struct string_list *items, struct range range)
+{
+	static const uint8_t with_own_values[] = {IPPROTO_TCP, IPPROTO_UDP, IPPROTO_SCTP,
+						  IPPROTO_ICMP, IPPROTO_ICMPV6};
+
+	while (range.low <= range.high) {
+		struct range one = {range.low, range.low};
+		const uint32_t protocol = range.low - DFW_L4_OTHER;
+
+		if (range.low >= DFW_L4_OTHER) {
+			if (!memchr(with_own_values, (int)protocol, sizeof(with_own_values)))
+				*list_push(arena, items) =
+					arena_printf(arena, "protocol %u", protocol);
+		} else {
+			if (one.low % 256 == 0 && one.low + 255 <= range.high)
+				one.high += 255;
+			*list_push(arena, items) = exact_text(arena, one);
+		}
+		range.low = one.high + 1;
+	}
+}
+
+/* Returns the values as the services of a rule, or NULL if there are none. */
+static const char *items_text(struct arena *arena, const struct range_list *values)
+{
+	const struct range_list pieces = by_protocol(arena, values);
+	struct string_list items = {};
+
+	list_for_each (piece, &pieces) {
+		const bool is_all_icmp = piece->high - piece->low == DFW_L4_ICMP6 - DFW_L4_ICMP - 1;
+
+		if (piece->high < DFW_L4_ICMP || is_all_icmp)
+			*list_push(arena, &items) = exact_text(arena, *piece);
+		else
+			add_single_items(arena, &items, *piece);
+	}
+	return items.nr ? strings_joined(arena, &items, ", ") : NULL;
+}
+
+/* Of a path that is open for nearly anything, only the ports with traffic count as used. */
+struct unused_services reporting_unused_services(struct reporting *work, size_t index)
 {
 	const struct matrix_cell *cell = &work->cells.items[index];
 	const struct report_traffic traffic = traffic_of_cell(work, cell);
 	_cleanup_writer_ struct cell_writer writer = {};
 	struct range_list unused = {}, others = {};
+	struct unused_services found;
 	struct cell_services services;
 
 	cell_writer_init(&writer, work);
@@ -551,9 +590,15 @@ const char *reporting_unused_services(struct reporting *work, size_t index)
 		list_for_each (range, &service->values)
 			*list_push(work->arena, values) = *range;
 	}
+	list_for_each (one, &traffic)
+		add_used_values(&services, one->row, &others);
 	range_list_normalise(&unused);
 	range_list_normalise(&others);
-	return difference_text(work->arena, unused, others);
+	found.text = difference_text(work->arena, unused, others);
+	unused = ranges_without(work->arena, unused, others);
+	found.is_all_but = is_most(&unused);
+	found.items = items_text(work->arena, found.is_all_but ? &others : &unused);
+	return found;
 }
 
 /* ---- Rules ----------------------------------------------------------------------------------- */

@@ -49,10 +49,11 @@ RECORD_DEFINE(report_path_arguments, REPORT_PATH_ARGUMENTS_FIELDS);
 	F(string_list, receivers, TENANT, "those of `to`")                                       \
 	F(optional_report_denial, denial, TENANT, "the attempts that are still denied")          \
 	F(quoted_rule_list, rules, TENANT, "the rules that the cell and the flows name")         \
-	F(flow_log_row_list, flows, TENANT, "the logged flows by vport; the denied ones first")  \
+	F(flow_log_row_list, denied, TENANT, "these attempts by vport, the most frequent first") \
+	F(flow_log_row_list, flows, TENANT, "the other logged flows, likewise")                  \
 	F(boolean, more_flows, TENANT, "true: some are left out")                                \
 	F(optional_flow_log_time, traffic_since, TENANT, "the start of the flow log")            \
-	F(optional_string, unused, TENANT, "the open services without logged use, as in a rule") \
+	F(optional_string, unused, TENANT, "the open services without logged use")               \
 	F(boolean, asserted, VIEWER, "the policy asserts that the path is closed")               \
 	F(bundle_file_list, files, OPERATOR,                                                     \
 	  "the draft's files after the change, of which all else tells", .omit_empty = true)     \
@@ -340,24 +341,35 @@ static bool is_asserted(const struct path_study *study)
 static int compare_path_flows(const void *a, const void *b)
 {
 	const struct flow_log_row *left = a, *right = b;
-	const bool is_left_allowed = left->verdict == TRAFFIC_ALLOWED,
-		   is_right_allowed = right->verdict == TRAFFIC_ALLOWED;
 
-	if (is_left_allowed != is_right_allowed)
-		return COMPARE(is_left_allowed, is_right_allowed);
 	if (left->flows != right->flows)
 		return COMPARE(right->flows, left->flows);
 	return strcmp(left->path.from.name, right->path.from.name);
+}
+
+static void keep_busiest(struct report_path *path, struct flow_log_row_list *rows)
+{
+	list_sort(rows, compare_path_flows);
+	path->more_flows |= rows->nr > MAX_FLOWS;
+	rows->nr = MIN(rows->nr, (size_t)MAX_FLOWS);
 }
 
 static void list_path_flows(const struct path_study *study, struct report_path *path)
 {
 	list_for_each (one, &study->work.traffic)
 		if (one->from == study->from.zone && one->to == study->to.zone)
-			*list_push(study->work.arena, &path->flows) = *one->row;
-	list_sort(&path->flows, compare_path_flows);
-	path->more_flows = path->flows.nr > MAX_FLOWS || !study->work.traffic.is_whole;
-	path->flows.nr = MIN(path->flows.nr, (size_t)MAX_FLOWS);
+			*list_push(study->work.arena,
+				   one->is_denied ? &path->denied : &path->flows) = *one->row;
+	path->more_flows = !study->work.traffic.is_whole;
+	keep_busiest(path, &path->denied);
+	keep_busiest(path, &path->flows);
+}
+
+static void add_deciding_rules(const struct flow_log_row_list *rows, struct string_set *names)
+{
+	list_for_each (row, rows)
+		list_for_each (name, &row->rules)
+			string_set_add(names, *name);
 }
 
 static struct string_list members_of_zone(const struct report_zone *zone)
@@ -387,12 +399,11 @@ static void describe_path(struct path_study *study, struct report_path *path)
 	}
 	list_path_flows(study, path);
 	report_cell_rules(&path->cell, &rules);
-	list_for_each (row, &path->flows)
-		list_for_each (name, &row->rules)
-			string_set_add(&rules, *name);
+	add_deciding_rules(&path->denied, &rules);
+	add_deciding_rules(&path->flows, &rules);
 	path->rules = report_quote_rules(arena, reported_policy(&study->work), &rules);
 	path->traffic_since = study->report.traffic_since;
-	path->unused = reporting_unused_services(&study->work, study->cell);
+	path->unused = reporting_unused_services(&study->work, study->cell).text;
 	path->asserted = is_asserted(study);
 }
 
@@ -455,55 +466,93 @@ static int delete_needless_rules(struct path_study *study, struct policy_draft *
 	return 0;
 }
 
-/* Sets *name to the operator's first tier, which is made for the purpose if that is possible. */
-static int find_first_tier(struct arena *arena, struct policy_draft *draft, const char **name)
+static const struct draft_entry *first_own_tier(const struct policy_draft *draft)
 {
-	const struct draft_object tier = {.kind = SYNTAX_TIER, .name = UNUSED_TIER};
-	struct draft_position position = {};
-
-	*name = UNUSED_TIER;
-	if (hash_table_find_name(&draft->policy->tiers_by_name, UNUSED_TIER))
-		return 0;
-	list_for_each (entry, &draft->entries[SYNTAX_TIER]) {
-		if (!entry->node) { /* its rules stand outside of braces */
-			*name = arena_strdup(arena, entry->name);
-			return 0;
-		}
-		if (!file_is_followed(entry->node->file->name)) {
-			position.before = arena_strdup(arena, entry->name);
-			break;
-		}
-	}
-	return draft_put(draft, &tier, position);
+	list_for_each (entry, &draft->entries[SYNTAX_TIER])
+		if (!entry->node || !file_is_followed(entry->node->file->name))
+			return entry;
+	return NULL;
 }
 
-static const char *free_rule_name(struct arena *arena, struct policy_draft *draft, const char *tier)
+static int add_first_tier(struct arena *arena, struct policy_draft *draft, const char *name)
+{
+	const struct draft_entry *next = first_own_tier(draft);
+	const struct draft_position position = {.before = next ? arena_strdup(arena, next->name)
+							       : NULL};
+
+	if (draft_put(draft, &(struct draft_object){.kind = SYNTAX_TIER, .name = name}, position) <
+	    0)
+		return fail_by_draft(draft);
+	return 0;
+}
+
+/* Returns PREFIX-N for the first N that no such object has. */
+static const char *free_name(struct arena *arena, struct policy_draft *draft, enum syntax_kind kind,
+			     const char *prefix)
 {
 	for (unsigned int n = 1;; n++) {
+		const char *name = arena_printf(arena, "%s-%u", prefix, n);
 		const struct draft_entry *entry;
 
-		draft_find(draft, SYNTAX_RULE, arena_printf(arena, "%s/closed-%u", tier, n),
-			   &entry);
+		draft_find(draft, kind, name, &entry);
 		if (!entry)
-			return arena_printf(arena, "closed-%u", n);
+			return name;
 	}
 }
 
-static int deny_services(const struct path_study *study, struct policy_draft *draft,
-			 const char *services, struct string_list *edits)
+static int add_first_rule(struct arena *arena, struct policy_draft *draft, struct draft_object rule,
+			  struct string_list *edits)
 {
-	struct arena *arena = study->work.arena;
-	struct draft_object rule = {.kind = SYNTAX_RULE};
-
-	if (find_first_tier(arena, draft, &rule.tier) < 0)
-		return fail_by_draft(draft);
-	rule.name = free_rule_name(arena, draft, rule.tier);
-	rule.value = arena_printf(arena, "drop %s service %s log", path_clauses(study), services);
+	rule.kind = SYNTAX_RULE;
 	if (draft_put(draft, &rule, (struct draft_position){.first = true}) < 0)
 		return fail_by_draft(draft);
 	*list_push(arena, edits) =
 		arena_printf(arena, "adds the rule %s/%s: %s", rule.tier, rule.name, rule.value);
 	return 0;
+}
+
+/* `services` is NULL for all. Rules outside of braces can get no tier before them. */
+static int deny_services(const struct path_study *study, struct policy_draft *draft,
+			 const char *services, struct string_list *edits)
+{
+	const struct draft_entry *first = first_own_tier(draft);
+	struct arena *arena = study->work.arena;
+	struct draft_object rule = {.name = free_name(arena, draft, SYNTAX_RULE, "closed"),
+				    .tier = UNUSED_TIER};
+	int r = 0;
+
+	if (first && !first->node)
+		rule.tier = arena_strdup(arena, first->name);
+	else if (!hash_table_find_name(&draft->policy->tiers_by_name, UNUSED_TIER))
+		r = add_first_tier(arena, draft, UNUSED_TIER);
+	if (r < 0)
+		return r;
+	rule.value = arena_printf(arena, "drop %s service %s log", path_clauses(study),
+				  string_or(services, "any"));
+	return add_first_rule(arena, draft, rule, edits);
+}
+
+/* The exception needs a tier of its own, since `pass` skips the rest of a tier. */
+static int deny_all_but(const struct path_study *study, struct policy_draft *draft,
+			const char *services, struct string_list *edits)
+{
+	struct arena *arena = study->work.arena;
+	const char *tier = free_name(arena, draft, SYNTAX_TIER, UNUSED_TIER);
+	const char *clauses = path_clauses(study);
+	const struct draft_object rest = {.name = "closed",
+					  .tier = tier,
+					  .value = arena_printf(arena, "drop %s log", clauses)};
+	const struct draft_object used = {
+		.name = "used",
+		.tier = tier,
+		.value = arena_printf(arena, "pass %s service %s", clauses, services)};
+	int r = add_first_tier(arena, draft, tier);
+
+	if (r == 0)
+		r = add_first_rule(arena, draft, rest, edits);
+	if (r == 0)
+		r = add_first_rule(arena, draft, used, edits);
+	return r;
 }
 
 /* Replaces the study by one of these texts. */
@@ -525,10 +574,10 @@ static int close_unused(struct path_study *study, struct report_path_arguments *
 			struct string_list *edits)
 {
 	_cleanup_draft_ struct policy_draft draft = {};
-	const char *unused = reporting_unused_services(&study->work, study->cell);
+	struct unused_services unused = reporting_unused_services(&study->work, study->cell);
 	int r;
 
-	if (!unused)
+	if (!unused.text)
 		return fail_invalid("report: no service of this path is known to be unused");
 	if (draft_open(&draft, arguments->policy.bundle) < 0)
 		return fail_by_draft(&draft);
@@ -538,17 +587,20 @@ static int close_unused(struct path_study *study, struct report_path_arguments *
 	if (r < 0)
 		return r;
 	unused = reporting_unused_services(&study->work, study->cell);
-	if (!unused)
+	if (!unused.text)
 		return 0;
-	r = deny_services(study, &draft, unused, edits);
+	if (unused.is_all_but && unused.items)
+		r = deny_all_but(study, &draft, unused.items, edits);
+	else
+		r = deny_services(study, &draft, unused.items, edits);
 	if (r == 0)
 		r = study_again(study, arguments, &draft.bundle);
 	if (r < 0)
 		return r;
 	unused = reporting_unused_services(&study->work, study->cell);
-	if (unused)
+	if (unused.text)
 		return fail_invalid("report: an earlier tier keeps %s open: close it there",
-				    unused);
+				    unused.text);
 	return 0;
 }
 

@@ -20,6 +20,9 @@ struct reported_vport {
 struct zone_traffic {
 	uint32_t from, to;
 	const struct flow_log_row *row;
+	const struct reported_vport *sender, *receiver; /* or ones with their tags; NULL: outside */
+	bool is_denied;	  /* the flows were denied or only monitored, and the policy denies them */
+	bool is_intended; /* an assertion or a particular rule says that they must be */
 };
 
 struct report_traffic {
@@ -34,7 +37,6 @@ struct reporting {
 	struct segmentation_report *report;
 	struct proof_inputs inputs;
 	struct proof_inputs active; /* only beside a draft */
-	int64_t applied_at;	    /* of the active policy, in seconds since 1970 */
 	int64_t period_ms;
 	LIST_OF(struct reported_vport) vports; /* those that the caller may see */
 	struct hash_table by_name, by_label;
@@ -74,12 +76,23 @@ struct u32_list reporting_zones_outside(const struct reporting *work,
 					const struct traffic_path *path,
 					const struct traffic_end *end);
 
+/* ---- report_attempts.c ----------------------------------------------------------------------- */
+
+/* Sets `is_denied` and `is_intended` of work->traffic. Returns as dfw_run(). */
+int reporting_judge_attempts(struct reporting *work);
+
 /* ---- report_cells.c -------------------------------------------------------------------------- */
 
 /* Describes work->cells in the report, with the use of each service and the denied attempts. */
 void reporting_describe_cells(struct reporting *work);
-/* Returns the services of work->cells.items[index] that were not used, as a rule has them; or NULL
- * if there are none. */
-const char *reporting_unused_services(struct reporting *work, size_t index);
+
+struct unused_services {
+	const char *text;  /* describes them; NULL: there are none */
+	bool is_all_but;   /* they are so many that `items` lists the others */
+	const char *items; /* as a rule has them; NULL: the list is empty */
+};
+
+/* Returns the open services of work->cells.items[index] that were not used. */
+struct unused_services reporting_unused_services(struct reporting *work, size_t index);
 
 #endif

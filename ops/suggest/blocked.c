@@ -305,19 +305,18 @@ static const struct subject *subject_of(struct arena *arena, struct evaluator *e
 	return subject;
 }
 
-/* Returns an `assert drop` that describes the edge's packet of this query, or NULL. */
-static const char *forbidding_assertion(const struct judge *judge, const struct traffic_edge *edge,
-					const struct packet_query *query)
+const struct rule *blocked_find_assertion(const struct compile_input *input,
+					  const struct policy_vport *sender,
+					  const struct policy_vport *receiver,
+					  const struct packet_query *query)
 {
 	_cleanup_arena_ struct arena scratch = {};
-	const struct compile_input *input = &judge->inputs.analysis.variants.items[0];
 	const struct policy_packet *packet = &query->packet;
 	const bool in = query->direction == DFW_IN;
 	struct evaluator evaluator = {input->policy, has_runtime_member, .data = input};
-	const struct policy_vport *sender = edge->from->vport, *receiver = edge->to->vport;
 	const struct subject *from, *to;
 
-	if (!input->policy->assertions.nr || edge->forwarding || edge->kind == EDGE_DHCP)
+	if (!input->policy->assertions.nr)
 		return NULL;
 	from = subject_of(&scratch, &evaluator, sender, in ? &packet->remote : &packet->local);
 	to = subject_of(&scratch, &evaluator, receiver, in ? &packet->local : &packet->remote);
@@ -328,10 +327,24 @@ static const char *forbidding_assertion(const struct judge *judge, const struct 
 		    evaluate_operands(from, &assertion->from, false) &&
 		    evaluate_operands(to, &assertion->to, false) &&
 		    comparison_matches(assertion, sender, receiver))
-			return arena_printf(judge->arena, "assert %s",
-					    model_rule_text(&scratch, assertion));
+			return assertion;
 	}
 	return NULL;
+}
+
+/* Returns an `assert drop` that describes the edge's packet of this query, or NULL. */
+static const char *forbidding_assertion(const struct judge *judge, const struct traffic_edge *edge,
+					const struct packet_query *query)
+{
+	const struct rule *assertion;
+
+	if (edge->forwarding || edge->kind == EDGE_DHCP)
+		return NULL;
+	assertion = blocked_find_assertion(&judge->inputs.analysis.variants.items[0],
+					   edge->from->vport, edge->to->vport, query);
+	if (!assertion)
+		return NULL;
+	return arena_printf(judge->arena, "assert %s", model_rule_text(judge->arena, assertion));
 }
 
 /* ---- Verdicts -------------------------------------------------------------------------------- */

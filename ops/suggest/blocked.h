@@ -5,6 +5,7 @@
 /* Judges the edges of a traffic graph by a policy, at both of their ends. An edge stands for one
  * packet of each IP version, between the present addresses of its ends. */
 
+#include "ops/suggest/decide.h"
 #include "ops/suggest/segmentation.h"
 #include "ops/suggest/suggest.h"
 
@@ -38,6 +39,12 @@ static inline bool lacks_rule(const struct traffic_edge *edge)
 {
 	return edge->blocked && edge->blocked->is_offered;
 }
+
+/* Returns an `assert drop` that describes the query's packet, or NULL. An end outside is NULL. */
+const struct rule *blocked_find_assertion(const struct compile_input *input,
+					  const struct policy_vport *sender,
+					  const struct policy_vport *receiver,
+					  const struct packet_query *query);
 
 /* These return as dfw_run(). `texts` is the whole policy. */
 

@@ -385,6 +385,14 @@ static const char *denial_text(const char *from, const char *to)
 	return "none";
 }
 
+static bool is_new_denial(const char *from, const char *to)
+{
+	list_for_each (denial, &report.denials)
+		if (streq(denial->from, from) && streq(denial->to, to))
+			return denial->newest;
+	return false;
+}
+
 static const char *change_text(const char *from, const char *to)
 {
 	const struct cell_change *change = cell_of(from, to)->draft;
@@ -454,6 +462,23 @@ static void test_drafts(void)
 		CHECK(shows("report " POLICY_FILE, "not applied*Compared with*pupils*tcp 443"));
 		CHECK(!syn_arrives(&pupil, &machines[1], 443));
 	}
+	TEST("a denial stands although its port is open for another VM, until it is asserted")
+	{
+		const char *policy = SITE "a: allow from vport vm1 to db service tcp 7\n";
+
+		CHECK(enforces(policy));
+		CHECK(!syn_arrives(&machines[2], &machines[1], 7));
+		CHECK(soon_shows("flow history --from vm3", "tcp 7"));
+		CHECK(enforces(text("%sb: allow from db to web service tcp 8\n", policy)));
+		CHECK(reports(""));
+		CHECK_TEXT(denial_text("web", "db"), "tcp 7");
+		CHECK(is_new_denial("web", "db"));
+		CHECK(enforces(text("%sassert drop from vport vm3 to db service tcp 7\n", policy)));
+		CHECK(reports(""));
+		CHECK_TEXT(denial_text("web", "db"), "tcp 7");
+		CHECK(!is_new_denial("web", "db"));
+		CHECK(enforces(SITE SCHOOL));
+	}
 	TEST("a draft that only names addresses changes no cell")
 	{
 		CHECK(writes(POLICY_FILE,
@@ -483,7 +508,8 @@ static void test_drafts(void)
 	{
 		const char *policy = GROUPS
 			"default in drop\ndefault out allow\ntier t {\nall: allow from any-vport "
-			"to any-vport service tcp 22, 5432, udp 100-200, ping\n}\n";
+			"to any-vport service tcp 22, 5432, udp 100-200, ping, icmp 3/1, protocol "
+			"gre, protocol esp\n}\n";
 
 		CHECK(enforces(policy));
 		CHECK(enforces(changed(policy, "close-unused", WEB, DB)));
@@ -511,6 +537,15 @@ static void test_drafts(void)
 		CHECK_TEXT(changed(SITE "names: allow from web to db service dns\n", "close-unused",
 				   WEB, DB),
 			   "refused");
+	}
+	TEST("of a path that is open for anything, the used services stay")
+	{
+		CHECK(enforces(changed(GROUPS "default allow\n", "close-unused", WEB, DB)));
+		CHECK(reports(""));
+		CHECK_TEXT(cell_of("web", "db")->services.items[0].ports, "tcp 53");
+		CHECK(strstr(cell_text("web", "db"), "udp 53"));
+		CHECK(syn_arrives(&machines[0], &machines[1], 5432));
+		CHECK(!syn_arrives(&machines[0], &machines[1], 5433));
 	}
 	TEST("a stateless rule's service is not known to be unused")
 	{
