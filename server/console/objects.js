@@ -182,11 +182,20 @@ export function objectPanel(policy, outline) {
 
 // ---- Groups and services ------------------------------------------------------------------------
 
+const withoutNot = item => item.replace(/^not /, '');
+
 // itemsOf(rule) returns the parts of a rule that can name such an object.
 function objectList(kind, objects, outline, find, itemsOf) {
+  const members = new Map(objects.map(object => [object.reference, object.members]));
+  const withNested = items => {
+    const found = new Set(items.map(withoutNot));
+    for (const item of found)
+      for (const member of members.get(item) ?? []) found.add(withoutNot(member));
+    return [...found].filter(item => members.has(item));
+  };
   const uses = Map.groupBy(
-    [...rulesByName(outline).values()].flatMap(rule => [...new Set(itemsOf(rule))]),
-    item => item.replace(/^not /, ''),
+    [...rulesByName(outline).values()].flatMap(rule => withNested(itemsOf(rule))),
+    item => item,
   );
   const rows = objects.filter(({name, members}) => `${name} ${members.join(' ')}`.includes(find));
   return [
