@@ -25,6 +25,8 @@ must "a wrong token is refused, and the right one logs in" login
 # ---- The map -------------------------------------------------------------------------------------
 
 chain() {
+    holds "cell('web', 'db')" && picture matrix-open && click "cell('app', 'db')" &&
+        shows app1 .path && picture matrix-cell && click "the('nav a', 'Map')" || return 1
     holds "leftToRight('clients', 'lb', 'web', 'app', 'db') && card('cache') && card('office')" &&
         shows postgres .edge && shows dns .folded && shows mon .folded &&
         holds "!card('dns') && !card('mon') && card('api.payments.example')" &&
@@ -468,7 +470,7 @@ by_link() {
     view audit && picture audit && press "Log out" && shows "Log in" &&
         token=$(ctl_on a token add bob --role viewer) &&
         browse open "$API_URL/?link#token=$token" && shows bob .user &&
-        holds "location.hash == '#map' && card('web')"
+        holds "location.hash == '#matrix' && cell('web', 'db')"
 }
 it "after a logout, a link logs in, and its token leaves the address bar" by_link
 viewer() {
@@ -519,7 +521,9 @@ gaps() {
     dfwd_end_on b TERM && nap 32 && dfwd_on b || return 1
     for _ in editor operator; do
         view map && shows "dfwd was not running on host b" .note.warn && picture map-gap &&
-            drafts "gap: drop service tcp 7003" /dfw-tenant/front && press "Review the change" &&
+            drafts "gap: drop service tcp 7003" /dfw-tenant/front &&
+            holds "the('button:enabled', 'Review the change') && ready()" &&
+            press "Review the change" &&
             shows "dfwd was not running on host b" ".review .note.warn" && picture review-gap &&
             press "Discard the draft" && log_in_anew "cy$LOADS" --role operator || return 1
     done

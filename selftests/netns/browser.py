@@ -29,7 +29,8 @@ import time
 COMMAND = """exec chromium --headless=new %s --disable-gpu --disable-dev-shm-usage \
     --no-first-run --disable-background-networking --disable-component-update --disable-sync \
     --remote-debugging-pipe --window-size=1280,760 --user-data-dir="$1" about:blank 3<&%d 4>&%d"""
-KEYS = {"Backspace": 8, "Tab": 9, "Enter": 13, "Escape": 27, "ArrowUp": 38, "ArrowDown": 40}
+KEYS = {"Backspace": 8, "Tab": 9, "Enter": 13, "Escape": 27, "PageDown": 34, "End": 35,
+        "ArrowUp": 38, "ArrowRight": 39, "ArrowDown": 40}
 MIDDLE = """(element => {
     if (!element || element.disabled) return null;
     element.scrollIntoView({block: 'nearest'});

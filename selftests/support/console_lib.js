@@ -11,6 +11,17 @@ const ready = () => Boolean(the('main[aria-busy=false]'));
 const leftToRight = (...names) => names.map(name => card(name).getBBox().x)
   .every((x, i, list) => !i || x > list[i - 1]);
 
+const cell = (from, to) => the(`[data-from="${from}"][data-to="${to}"]`);
+// The cells of the matrix that have one of these signs.
+const pathsWith = signs => all('[role=gridcell]').filter(one => one.textContent &&
+  signs.includes(one.textContent[0])).map(({dataset}) => `${dataset.from} ${dataset.to}`)
+  .sort().join();
+// Whether nothing covers the middle of the element.
+function isUncovered(element) {
+  const {x, y, width, height} = element?.getBoundingClientRect() ?? {};
+  return Boolean(element?.contains(document.elementFromPoint(x + width / 2, y + height / 2)));
+}
+
 const places = () => all('.node > rect').map(rect => rect.getBBox())
   .map(({x, y, width}) => `${Math.round(x + width / 2)} ${Math.round(y)}`);
 // The size on the screen, in pixels, of the smallest name of a card or label of a line.

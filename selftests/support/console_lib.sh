@@ -14,7 +14,7 @@ command -v chromium >/dev/null || skip_all "needs chromium"
 [[ -e $BUILD/console/index.html ]] || skip_all "the console is not built"
 
 # shellcheck disable=SC2034
-VIEWS=(map flows drops policy vms hosts audit report)
+VIEWS=(matrix map flows drops policy vms hosts audit report)
 
 console_up() {
     api_up "${HOST_SPACE[a]}" "${HOST_INSTANCE[a]}" || return 1

@@ -62,7 +62,7 @@ async function returnFromProvider() {
 function followLink() {
   const [, token] = location.hash.match(/^#token=(.+)/) ?? [];
   if (!token) return;
-  history.replaceState(null, '', '#map');
+  history.replaceState(null, '', '#matrix');
   logIn(token);
 }
 

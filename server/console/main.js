@@ -11,6 +11,7 @@ import {enforcementCountdown, unconfirmedVms} from './enforce.js';
 import {checkUp, hostStatus, hostsView} from './fleet.js';
 import {dropsView, flowsView} from './flows.js';
 import {mapView} from './map.js';
+import {matrixView} from './matrix.js';
 import {address, h, link, mount, redraw} from './page.js';
 import {action, may, note, timer} from './parts.js';
 import {policyView} from './policy.js';
@@ -22,6 +23,7 @@ import {count} from './words.js';
 // The title of each view, its function, and the operation that a user needs for it.
 const VIEWS = new Map(
   Object.entries({
+    matrix: ['Matrix', matrixView, 'report'],
     map: ['Map', mapView, 'flow-history'],
     flows: ['Flows', flowsView, 'flow-list'],
     drops: ['Drops', dropsView, 'drops'],
@@ -55,17 +57,18 @@ function health({result: problems, error, missing}) {
   const [tone, noun] = problems.some(problem => problem.severity === 'error')
     ? ['bad', 'problem']
     : ['warn', 'warning'];
+  const kinds = new Set(problems.map(({name}) => name)); // one that many VMs have counts once
   return h(
     'a.badge',
     {href: '#hosts', class: problems.length ? tone : 'good'},
-    problems.length ? count(problems.length, noun) : 'Healthy',
+    problems.length ? count(kinds.size, noun) : 'Healthy',
   );
 }
 
 function topBar(view, problems) {
   return h(
     'header.top',
-    h('a.brand', {href: '#map'}, h('img', {src: 'icon.svg', alt: '', width: 24}), 'dfw'),
+    h('a.brand', {href: '#matrix'}, h('img', {src: 'icon.svg', alt: '', width: 24}), 'dfw'),
     h(
       'nav',
       {'aria-label': 'Views'},
@@ -143,7 +146,7 @@ function outcome() {
 
 function page() {
   const values = address();
-  const [title, view] = VIEWS.get(values.view) ?? VIEWS.get('map');
+  const [title, view] = VIEWS.get(values.view) ?? VIEWS.get('matrix');
   const status = may('status') ? hostStatus({late: true}) : {};
   const problems = may('doctor') ? checkUp() : {};
   const unconfirmed = unconfirmedVms();
@@ -184,7 +187,7 @@ addEventListener('keydown', event => {
 addEventListener('hashchange', () => (session.outcome = null));
 
 if (localStorage.theme) document.documentElement.dataset.theme = localStorage.theme;
-if (location.hash.startsWith('#token=')) history.replaceState(null, '', '#map');
+if (location.hash.startsWith('#token=')) history.replaceState(null, '', '#matrix');
 try {
   session.me = await request('me');
   mount(page);

@@ -3,7 +3,7 @@
 import {query} from './api.js';
 import {endOf, endsOfGroups, endsOfVms, labelsOf, usualGrouping} from './applications.js';
 import {fitsWhole, fitting, forgetLayout, graphOf, kindOf, layout, onlyLinesOf} from './graph.js';
-import {address, change, h, redraw} from './page.js';
+import {address, change, h, link, redraw} from './page.js';
 import {
   action,
   answer,
@@ -21,7 +21,8 @@ import {
   to,
   toggle,
 } from './parts.js';
-import {openDraft} from './review.js';
+import {pathPanel} from './path.js';
+import {draftBar, draftTexts, openDraft} from './review.js';
 import {fetchSuggestion} from './suggestion.js';
 import {endFilter, historyGaps, historyStart, verdictChoice} from './traffic.js';
 import {VERDICTS, count, groupByVm, number, service, some, timeRange, vmNames} from './words.js';
@@ -32,6 +33,7 @@ const ICONS = {
   outside: 'M8,0a8,8 0 0 0 0,16a8,8 0 0 0 0,-16c-5,4 -5,12 0,16c5,-4 5,-12 0,-16M0,8h16',
 };
 
+const MOST_ADDRESSES = 1000; // at one end of a path
 const byName = new Intl.Collator('en', {numeric: true});
 const phone = matchMedia('(max-width: 600px)');
 addEventListener('resize', redraw);
@@ -83,7 +85,8 @@ const STEERING = {
   },
   onPointerUp: event => pointers.delete(event.pointerId),
   onPointerLeave: event => pointers.delete(event.pointerId),
-  onClick: event => dragged > 4 || event.target.closest('.node') || change({focus: null}),
+  onClick: event =>
+    dragged > 4 || event.target.closest('.node, .edge') || change({focus: null, line: null}),
   onKeyDown({key, currentTarget: svg, ctrlKey}) {
     const step = {ArrowLeft: [60, 0], ArrowRight: [-60, 0], ArrowUp: [0, 60], ArrowDown: [0, -60]};
     if (step[key]) pan(svg, ...step[key]);
@@ -109,7 +112,9 @@ const focusIds = () =>
   address()
     .focus?.split(',')
     .map(id => id.replaceAll('\t', ',')) ?? [];
-const focusOn = ids => change({focus: ids.map(id => id.replaceAll(',', '\t')).join()});
+const focusOn = ids => change({focus: ids.map(id => id.replaceAll(',', '\t')).join(), line: null});
+const lineId = ({from, to: end}) => `${from.id} ${end.id}`;
+const openLine = ends => change({line: lineId(ends)});
 
 // With Shift or Ctrl a card joins the selection, or leaves it.
 function choose(id, {shiftKey, ctrlKey, metaKey}) {
@@ -176,7 +181,14 @@ function line(place, edge, state) {
     'g.edge',
     {
       key: edge.id,
-      class: [TONES[edge.verdict], mixed && 'mixed', state, edge.from.scans && 'scan'],
+      class: [
+        TONES[edge.verdict],
+        mixed && 'mixed',
+        state,
+        edge.from.scans && 'scan',
+        address().line === lineId(edge) && 'chosen',
+      ],
+      onClick: () => dragged > 4 || openLine(edge),
     },
     h(
       'title',
@@ -211,7 +223,7 @@ function picture(nodes, edges, hidden, lit, withHosts) {
     hidden,
     withHosts,
     phone.matches,
-    `${location.hash} ${phone.matches}`,
+    `${link({...address(), line: null})} ${phone.matches}`,
   );
   const chosen = focusIds().filter(id => nodes.has(id));
   const places = chosen.length ? onlyLinesOf(whole, chosen, phone.matches) : whole;
@@ -374,7 +386,7 @@ function selection(chosen, question, allVms, grouped) {
             ],
             '#Flows': row => number(row.flows),
           },
-          {limit: most()},
+          {limit: most(), open: openLine},
         ),
         more(own.length - 1, 'first'),
       ]
@@ -440,6 +452,30 @@ function selection(chosen, question, allVms, grouped) {
     part('Outbound', true, false, {To}),
     part('Internal', true, true, {From, To}),
   );
+}
+
+// Returns a card as an end for report-path. `vports` is set if the cards are suggested groups.
+function pathEnd(node, by, vports) {
+  const ofKind = (kind, names) => [...names].map(name => ({kind, name}));
+  if (node.addresses) return ofKind('address', [...node.addresses].slice(0, MOST_ADDRESSES));
+  if (node.kind === 'name') return ofKind('address', [node.rows.find(row => row.address)?.address]);
+  if (node.kind === 'outside') return ofKind('outside', ['(internet)']);
+  if (node.kind !== 'tag' || !vports) return ofKind(node.kind, node.spellings.keys());
+  const ends = node.members.map(vport => endOf(vport, by));
+  return labelsOf(node.members, vports, by).map(name => ({
+    kind: ends.find(end => end.name === name)?.kind ?? 'vport',
+    name,
+  }));
+}
+
+function linePanel(edge, by, vports) {
+  const question = {
+    policy: draftTexts(),
+    sum_by: by.startsWith('tag:') ? by : 'vport',
+    sources: pathEnd(edge.from, by, vports),
+    destinations: pathEnd(edge.to, by, vports),
+  };
+  return pathPanel(`${edge.from.name} → ${edge.to.name}`, question, () => change({line: null}));
 }
 
 // ---- The view -----------------------------------------------------------------------------------
@@ -512,6 +548,8 @@ export function mapView(values) {
     !values.verdict &&
     applications.every(node => node.gone || chosen.includes(node));
 
+  const opened = edges.find(edge => lineId(edge) === values.line);
+
   const draw = result => {
     // An external card, or one with nothing but infrastructure, shows that when it is chosen.
     const hub = node => lit.has(node) && (!node.inside || node.rows.every(row => row.common));
@@ -544,6 +582,7 @@ export function mapView(values) {
   return [
     h(
       'div.map',
+      opened && draftBar(),
       h(
         'div.toolbar',
         field('find', 'Search', {instant: true}),
@@ -563,7 +602,9 @@ export function mapView(values) {
       ),
       answer(history, draw),
     ),
-    chosen.length > 0 &&
+    opened && linePanel(opened, by, groups && vports),
+    !opened &&
+      chosen.length > 0 &&
       selection(
         chosen,
         {...question, sum_by: by, ...(filtered && {ends: []})},

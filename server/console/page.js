@@ -43,7 +43,7 @@ export function redraw() {
 // The address is #VIEW?NAME=VALUE&... It holds all filters and choices, so it can be shared.
 export function address() {
   const [, view, query] = location.hash.match(/^#?([^?]*)\??(.*)/);
-  return {...Object.fromEntries(new URLSearchParams(query)), view: view || 'map'};
+  return {...Object.fromEntries(new URLSearchParams(query)), view: view || 'matrix'};
 }
 
 // Returns the address of a view. Empty values are left out.

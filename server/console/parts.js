@@ -117,7 +117,7 @@ async function saveRest(rest, cells) {
 // The keyboard goes from a row to its panel, and back.
 let opener;
 
-function enterPanel(row) {
+export function enterPanel(row) {
   opener = row;
   setTimeout(() => document.querySelector('.panel')?.focus());
 }

@@ -9,7 +9,7 @@ import {change, go, h, redraw} from './page.js';
 import {FLOW_COLUMNS, action, answer, badge, may, note, select, table, to} from './parts.js';
 import {fetchSuggestion, suggestionControls} from './suggestion.js';
 import {PAST_COLUMNS, connections, historyGaps, historyStart} from './traffic.js';
-import {count, number, service, time} from './words.js';
+import {count, findingText, number, service, time} from './words.js';
 
 export const WAIT_MS = 20000; // for all hosts to enforce a policy
 const PAUSE_MS = 400; // after the last key, before the text is checked
@@ -126,6 +126,19 @@ export async function changeDraft(policy, ...changes) {
   const next = {...policy};
   for (const step of changes) next.files = await changedFiles(next, step);
   reset(sameFiles(next.files, next.original) ? null : next);
+}
+
+// Returns {main, files} of the draft, or null.
+export function draftTexts() {
+  if (draft) workingPolicy();
+  return draft && texts(draft);
+}
+
+// Replaces the files of the draft, or of the active policy, by the result of amend({main, files}).
+export async function amendDraft(amend) {
+  const policy = draft ?? draftOf((await call('policy-text', {to_edit: true})).result);
+  const files = await amend(texts(policy));
+  reset(sameFiles(files, policy.original) ? null : {...policy, files});
 }
 
 // ---- Effects of a change ------------------------------------------------------------------------
@@ -332,7 +345,7 @@ function remarksOf(check, lint) {
   return [
     ...(check?.errors ?? []).map(toned('bad')),
     ...(check?.notes ?? []).map(toned('warn')),
-    ...(lint?.findings ?? []).map(toned('warn')),
+    ...(lint?.findings ?? []).map(one => ({...one, tone: 'warn', text: findingText(one)})),
   ];
 }
 

@@ -19,7 +19,7 @@ import {
 } from './parts.js';
 import {changeDraft, hasDraft} from './review.js';
 import {searchRules} from './search.js';
-import {count, duration, full, number, some, time} from './words.js';
+import {count, duration, findingText, full, number, some, time} from './words.js';
 
 // Returns a Map by rule name. The kernel has a rule once for each direction, and a connection
 // between two VMs hits both.
@@ -288,7 +288,7 @@ export function rulesTab({find = '', unused}, {policy, outline}) {
         {live: false, late: true},
       )
     : {};
-  const findings = lint.result?.findings ?? [];
+  const findings = (lint.result?.findings ?? []).map(one => ({...one, text: findingText(one)}));
   const counters = query('rules', {only_hits: true});
   const hits = joinDirections(counters.result ?? []);
   const all = rowsOf(policy, outline, hits, findings);

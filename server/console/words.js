@@ -81,6 +81,12 @@ export function port({proto, dport, icmp_type: type}) {
   return dport ? `${proto} ${dport}` : `protocol ${proto}`;
 }
 
+// The text of one of lint's findings, with the other rules for which it stands.
+export function findingText({text, likewise}) {
+  const names = likewise?.map(({name}) => name);
+  return names ? `${text}; likewise ${some(names, 3)}` : text;
+}
+
 export const service = item => item.service ?? port(item).replace('protocol ', '');
 // The audit log names a user of the API as NAME@HOST/TOKEN.
 export const userName = who => who?.replace(/@[^@]*\/\w+$/, '') ?? 'dfw';
