@@ -1350,8 +1350,11 @@ void write_vport_groups(const struct segmentation *graph, struct policy_suggesti
 		struct vport_group group = {.name = (*item)->name,
 					    .vms = (uint32_t)(*item)->nr_vms};
 
-		list_for_each (member, &(*item)->members)
+		list_for_each (member, &(*item)->members) {
 			*list_push(arena, &group.vports) = (*member)->end.name;
+			if (name_is_machine((*member)->end.name))
+				group.vms--;
+		}
 		while (hash_table_add_name(arena, &names, group.name, *item) != *item)
 			group.name =
 				arena_printf(arena, "%s-%s", group.name, group.vports.items[0]);

@@ -538,6 +538,16 @@ rolls_part_back() {
         not grep -q 7004 "$TMP/out"
 }
 it "an operator rolls a tenant's part back from its row of the history" rolls_part_back
+machine_outside() {
+    local by
+    saying ctl_on a machine add desk1 --ip=192.0.2.{1..14} --tag app=desk || return 1
+    for by in "" "?by=tag:app"; do
+        view "map$by" && shows "1 machine outside" .node && click "card('desk')" &&
+            shows "only its peers" .panel && picture map-machine || return 1
+    done
+    view "map?by=vport" && shows "machine outside" .node && saying ctl_on a machine del desk1
+}
+it "a machine outside has a card, which says that it has no filter" machine_outside
 host_away() {
     syncd_end_on c KILL && view flows && shows "Host c" .banner.bad && view map &&
         shows "no answer on host c" .note.warn && view hosts && shows dead tbody && picture hosts

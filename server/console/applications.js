@@ -17,9 +17,10 @@ export const endsOfGroups = (groups = []) =>
   new Map(
     groups
       .filter(({name, vports}) => vports.join() !== name)
-      .flatMap(({name, vports, vms}) =>
-        vports.map(vport => [vport, {kind: 'tag', name, inside: true, vms}]),
-      ),
+      .flatMap(({name, vports, vms}) => {
+        const machines = vports.filter(vport => vport.startsWith('machine/')).length;
+        return vports.map(vport => [vport, {kind: 'tag', name, inside: true, vms, machines}]);
+      }),
   );
 
 // Likewise for the VMs with several NICs, each of which has the end of its first.
