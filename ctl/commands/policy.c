@@ -781,7 +781,7 @@ const struct command policy_suggest_command = {
 		"for review, but never with --missing or --apply: a front end that calls other "
 		"applications on a port gets a rule to call the selection there, too, while that "
 		"is "
-		"in monitor mode. RULE may be a pattern, such as 'proxy-to-*'.",
+		"in monitor mode. RULE and SOURCE may be patterns, such as 'proxy-to-*'.",
 	.operation = "policy-suggest",
 	.run = run_policy_suggest,
 };

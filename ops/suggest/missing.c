@@ -40,8 +40,6 @@ static bool is_offered(const struct missing_request *request, const struct traff
 
 	if (blocked->is_scan || !can_be_allowed(request->plan, blocked))
 		return false;
-	if (edge->original && edge->original->blocked && !edge->original->blocked->is_offered)
-		return false;
 	return !blocked->dismissed_by || edge->is_given;
 }
 
@@ -128,6 +126,8 @@ static void offer_edges(const struct missing_request *request)
 	list_for_each (item, &request->graph->edges) {
 		struct traffic_edge *edge = *item;
 
+		if (edge->original && edge->original->blocked && !lacks_rule(edge->original))
+			edge->blocked = NULL;
 		if (!edge->blocked)
 			continue;
 		edge->blocked->is_offered = is_offered(request, edge);
@@ -518,6 +518,10 @@ int suggest_missing_rules(const struct missing_request *request, struct policy_s
 		list_for_each (edge, &offer->derived->edges)
 			(*edge)->blocked->rule = offer->described.name;
 	}
+	/* The way back from the whole internet has got none. */
+	list_for_each (edge, &graph->edges)
+		if (lacks_rule(*edge) && (*edge)->original && !(*edge)->blocked->rule)
+			(*edge)->blocked = NULL;
 	r = prove_suggestion(request, result);
 	result->blocked = blocked_list_flows(graph);
 	return r;

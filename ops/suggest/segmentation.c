@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Builds the traffic graph for `policy suggest`, and finds the port scans in it. A probe is an
  * attempt to reach a port of a vport that was denied or not answered. */
+#include <fnmatch.h>
+
 #include <dfw/name.h>
 
 #include "ops/suggest/segmentation.h"
@@ -71,6 +73,14 @@ const char *subnet_around(struct arena *arena, const char *address, uint32_t v6_
 	bits = MIN(bits, wanted);
 	addr_mask(&prefix, bits);
 	return arena_strdup(arena, prefix_format(&prefix, bits, text));
+}
+
+bool patterns_match(const struct string_list *patterns, const char *name)
+{
+	list_for_each (pattern, patterns)
+		if (fnmatch(*pattern, name, 0) == 0)
+			return true;
+	return false;
 }
 
 bool is_public_address(const char *text)
@@ -235,7 +245,7 @@ static void find_scan(const struct segmentation *graph, const struct hash_table 
 
 	count_attempts(&tried, source);
 	source->scans =
-		is_scan(&tried, source) && !string_list_has(&graph->trusted, source->end.name);
+		is_scan(&tried, source) && !patterns_match(&graph->trusted, source->end.name);
 	if (!source->scans)
 		return;
 	list_for_each (edge, &tried.answered)

@@ -212,6 +212,8 @@ struct node_group *node_group_new(struct segmentation *graph, struct node_list m
 /* Returns the /24, or the IPv6 prefix of `v6_bits`, around an address or prefix; NULL if the text
  * is neither. */
 const char *subnet_around(struct arena *arena, const char *address, uint32_t v6_bits);
+/* Whether one of the shell's patterns matches the name. */
+bool patterns_match(const struct string_list *patterns, const char *name);
 /* Whether the text is an address or a prefix of the internet. It may be NULL. */
 bool is_public_address(const char *text);
 /* Whether this traffic works without an answer. */

@@ -97,6 +97,10 @@ static const char *unconfirmed_reporter(const struct traffic_edge *edge)
 	host = edge->row->reported_by.items[0];
 	if (!exposed->end.gone && may_report(exposed, host))
 		return NULL;
+	/* No other host sees a packet that its sender's vport has denied. */
+	if (edge->row->verdict == TRAFFIC_DENIED && edge->from->vport &&
+	    may_report(edge->from, host))
+		return NULL;
 	list_for_each (member, &exposed->group->members)
 		if (may_report(*member, host))
 			return NULL;
@@ -207,9 +211,13 @@ static bool is_within_application(const struct segmentation *graph, const struct
 	return true;
 }
 
-static const struct traffic_edge *seen_edge(const struct traffic_edge *edge)
+/* Returns the edge whose reporters count. A way back exposes the other end of the traffic that has
+ * passed, while a denied edge gets its rule only if the operator chooses it. */
+static const struct traffic_edge *reported_edge(const struct traffic_edge *edge)
 {
-	return edge->original ? edge->original : edge;
+	if (!edge->original || (edge->two_way && !edge->original->was_denied))
+		return edge;
+	return edge->original;
 }
 
 /* Returns the edges that get a rule. */
@@ -238,7 +246,7 @@ static struct rule_edges wanted_edges(struct segmentation *graph)
 			graph->nr_gone++;
 			continue;
 		}
-		item.sole_reporter = unconfirmed_reporter(edge->two_way ? edge : seen_edge(edge));
+		item.sole_reporter = unconfirmed_reporter(reported_edge(edge));
 		item.vague = lacks_port(&edge->row->path);
 		*list_push(arena, &wanted) = arena_copy(arena, &item, sizeof(item));
 	}

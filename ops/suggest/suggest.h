@@ -33,7 +33,7 @@ RECORD_DECLARE(given_flow, GIVEN_FLOW_FIELDS);
 	F(optional_string, addr, VIEWER, "only for the vports with an address in this prefix")     \
 	F(string_list, disable, VIEWER, "names or patterns of suggested rules to leave out")       \
 	F(string_list, enable, VIEWER, "likewise, to include despite weak evidence or a denial")   \
-	F(string_list, trust, VIEWER, "vports and addresses that are not scanners")                \
+	F(string_list, trust, VIEWER, "vports and addresses that are not scanners, or patterns")   \
 	F(boolean, ring_fence, VIEWER, "allow all ports within each application, by one rule",     \
 	  .omit_empty = true)                                                                      \
 	F(boolean, missing, VIEWER, "only add the rules that blocked traffic lacks",               \

@@ -2,7 +2,6 @@
 /* Writes the groups and rules of `policy suggest` in the policy language, with their evidence in
  * comments. The selection is the set of vports for which rules are wanted. */
 #include <ctype.h>
-#include <fnmatch.h>
 
 #include "common/base/addr.h"
 #include "common/base/hash.h"
@@ -13,6 +12,7 @@
 #include "policy/language/model.h"
 #include "policy/language/text_write.h"
 #include "policy/language/words.h"
+#include "ops/suggest/segmentation_labels.h"
 #include "ops/suggest/suggest_text.h"
 #include "libdfw/model/policy/policy_members.h"
 
@@ -59,7 +59,7 @@ struct draft {
 	struct hash_table taken;       /* maps "group web", "rule ssh", ... to its last suffix */
 	struct string_list scanners;   /* their outside addresses */
 	struct string_list groups;     /* the lines that define the new groups */
-	/* those that serve as exceptions; they come last, since the flow history shows each vport
+	/* those that overlap others; they come last, since the flow history shows each vport
 	 * under the first group that contains it */
 	struct string_list last_groups;
 	struct hash_table active_groups; /* maps a members_key() to an operator's group */
@@ -328,20 +328,27 @@ static struct string_list tag_selectors(struct arena *arena, const struct node_g
 	return members;
 }
 
+/* Like define_group(), for a group that overlaps the others. */
+static const char *define_last_group(struct draft *made, const char *wanted,
+				     const struct string_list *members)
+{
+	const size_t nr_before = made->groups.nr;
+	const char *name = define_group(made, wanted, members);
+
+	if (made->groups.nr > nr_before)
+		*list_push(made->arena, &made->last_groups) = made->groups.items[--made->groups.nr];
+	return name;
+}
+
 /* Defines a group of the vports that have the tags of `group`, but other names. */
 static const char *define_other_names(struct draft *made, const struct node_group *group)
 {
 	struct string_list members = tag_selectors(made->arena, group);
-	const size_t nr_before = made->groups.nr;
-	const char *name;
 
 	list_for_each (pattern, &group->patterns)
 		add_text(made, &members, "not %s", vport_selector(made->arena, *pattern));
-	name = define_group(made, arena_printf(made->arena, "other-than-%s", group->name),
-			    &members);
-	if (made->groups.nr > nr_before)
-		*list_push(made->arena, &made->last_groups) = made->groups.items[--made->groups.nr];
-	return name;
+	return define_last_group(made, arena_printf(made->arena, "other-than-%s", group->name),
+				 &members);
 }
 
 /* Returns the members `vport "PATTERN", ..., only tag TAGS`. */
@@ -444,7 +451,7 @@ static bool fit_scope(struct draft *made, const struct rule_side *side, struct s
 	return true;
 }
 
-/* Whether the side has nearly all groups of the site, or of one tag such as env=prod. */
+/* Whether the side has nearly all groups of the site, or of one environment or tenant. */
 static bool find_shared_scope(struct draft *made, const struct rule_side *side,
 			      struct shared_scope *best)
 {
@@ -454,8 +461,8 @@ static bool find_shared_scope(struct draft *made, const struct rule_side *side,
 	list_for_each (tag, &side->groups.items[0]->members.items[0]->end.tags) {
 		struct shared_scope scope = {.tag = *tag};
 
-		if (string_list_has(&made->graph->keys, tag->key) &&
-		    fit_scope(made, side, &scope) && scope.excepted.nr < best->excepted.nr)
+		if (key_names_scope(tag->key) && fit_scope(made, side, &scope) &&
+		    scope.excepted.nr < best->excepted.nr)
 			*best = scope;
 	}
 	/* The groups of a policy may overlap, so that an exception would take out too much. */
@@ -480,7 +487,7 @@ static void add_scope_to_side(struct draft *made, struct side_text *text,
 		add_text(made, &members, "not %s",
 			 quoted_if_needed(made->arena, name_of_group(made, *group)));
 	if (scope->tag.key || scope->excepted.nr)
-		add_group_to_side(made, text, define_group(made, wanted, &members));
+		add_group_to_side(made, text, define_last_group(made, wanted, &members));
 	else
 		add_to_side(made, text, NULL, "any-vport");
 	text->label = NULL;
@@ -996,14 +1003,6 @@ const char *rule_text_line(struct arena *arena, const struct rule_text *text)
 	if (!text->applied_to)
 		return line;
 	return arena_printf(arena, "%s applied-to %s", line, text->applied_to);
-}
-
-bool patterns_match(const struct string_list *patterns, const char *name)
-{
-	list_for_each (pattern, patterns)
-		if (fnmatch(*pattern, name, 0) == 0)
-			return true;
-	return false;
 }
 
 /* Writes a rule below its evidence, and adds it to the result. */

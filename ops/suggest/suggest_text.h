@@ -16,8 +16,6 @@ const char *vport_selector(struct arena *arena, const char *name);
 const char *quoted_if_needed(struct arena *arena, const char *name);
 /* Returns the text without control characters. It may come from an untrusted host. */
 const char *on_one_line(struct arena *arena, const char *text);
-/* Whether one of the shell's patterns matches the name. */
-bool patterns_match(const struct string_list *patterns, const char *name);
 
 /* A rule in the policy language. A derived rule for DHCP takes two. */
 struct rule_text {

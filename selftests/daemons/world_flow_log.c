@@ -397,6 +397,16 @@ static void test_users(void)
 		text = suggested_text("--by group --only both");
 		CHECK(dry_run_shows(text, "-j", "{'past':[]}") && enforces_everywhere(OPEN));
 	}
+	TEST("a flow that its sender's host has denied gets a rule that holds on both hosts")
+	{
+		CHECK(enforces_everywhere("default drop\n") && !vm_calls_vm(2, 3, 179));
+		passes_seconds(3);
+		on(0);
+		CHECK(does("policy suggest --by vport --only vm2 --apply --wait 30 --enable "
+			   "vm2-to-*-bgp"));
+		CHECK(vm_calls_vm(2, 3, 179) && vm_calls_vm(3, 2, 179));
+		CHECK(enforces_everywhere(OPEN));
+	}
 }
 
 static void reloads(const char *configuration)

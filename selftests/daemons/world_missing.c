@@ -157,6 +157,8 @@ static void test_new_application(void)
 		CHECK(soon_shows("policy suggest --only vm7 --apply --enable *",
 				 "Scanners*10.77.0.21"));
 		CHECK(!gets_through(OUTSIDER + 1, LIBRARY, 100));
+		CHECK(shows("policy suggest --only vm7 --missing --not-scanner 10.77.*",
+			    "Not added;*host-10.77.0.21-to-library-prod-tcp-100:"));
 	}
 	TEST("a retagged VM gets no rule for what it did under its old tags")
 	{
@@ -274,6 +276,59 @@ static void test_router(void)
 	}
 }
 
+/* Returns the number of the first four VMs that pass the multicast or broadcast of `vm`. */
+static int floods(int vm, struct side to, uint8_t protocol, uint16_t source, uint16_t port)
+{
+	const struct side from = dual_side(vm);
+	int nr = 0;
+
+	for (int at = DNS; at <= SHOP; at++) {
+		struct frame f = frame_ip(&from, &to, false, protocol);
+
+		frame_udp(&f, source, port, 300);
+		if (frame_passes(at, at != vm, &f))
+			nr++;
+	}
+	return nr;
+}
+
+static bool is_closed(const char *from, const char *to)
+{
+	_cleanup_json_ json_t *report = does("-j report") ? json_within(printed) : NULL;
+	const json_t *cell;
+	size_t i;
+
+	json_array_foreach (json_object_get(report, "cells"), i, cell)
+		if (streq(json_text(cell, "from"), from) && streq(json_text(cell, "to"), to))
+			return streq(json_text(cell, "state"), "closed");
+	return false;
+}
+
+static void test_closed_site(void)
+{
+	const struct side routers = {{1, 0, 0x5e, 0, 0, 18}, {224, 0, 0, 18}, {}};
+	const struct side everyone = {{255, 255, 255, 255, 255, 255}, {255, 255, 255, 255}, {}};
+	const uint8_t vrrp = 112;
+
+	TEST("with a DHCP server and VRRP, the suggested rules are proven to close the others")
+	{
+		retire(DNS, SHOP);
+		CHECK(enforces("profile server { guard-dhcp off }\ndefault allow\n"));
+		for (int vm = DNS; vm <= SHOP; vm++)
+			CHECK(adds_app(vm, vm == DNS ? "--profile server" : ""));
+		CHECK(does("vport set vm3 --tag app=balancer,env=prod"));
+		CHECK(floods(DNS, everyone, IPPROTO_UDP, 67, 68) == 4);
+		CHECK(floods(PROXY, routers, vrrp, 1, 1) == 4);
+		CHECK(applies_text("--by tag:app"));
+		CHECK(floods(DNS, everyone, IPPROTO_UDP, 67, 68) == 4);
+		CHECK(floods(PROXY, routers, vrrp, 1, 1) == 1);
+		CHECK(is_closed("(internet)", "dns") && is_closed("(internet)", "balancer"));
+		CHECK(is_closed("(internet)", "shop") && is_closed("balancer", "shop"));
+		CHECK(does("vport set vm1 --profile default"));
+		CHECK(does("vport set vm3 --tag app=proxy,env=prod"));
+	}
+}
+
 /* ---- Random policies ------------------------------------------------------------------------- */
 
 #define RANDOM_VMS 3
@@ -369,6 +424,7 @@ int main(int argc, char **argv)
 	test_new_application();
 	test_both_directions();
 	test_router();
+	test_closed_site();
 	TEST("under any policy, a given flow then passes both ends, and no other verdict changes")
 	{
 		int nr_denied = 0;

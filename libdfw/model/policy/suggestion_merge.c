@@ -534,18 +534,25 @@ static void insert_last_rules(struct splices *splices, const struct merge_plan *
 				      strings_joined(arena, rules, "\n\t")));
 }
 
-/* Returns the place after the main file's last group, or else its start. */
-static struct insertion_point end_of_groups(const struct syntax_file *file)
+/* Returns the place after the main file's last group, or else its start. Groups of most vports
+ * stay last, since the flow history shows each vport under the first group that contains it. */
+static struct insertion_point end_of_groups(const struct policy *policy,
+					    const struct syntax_file *file)
 {
-	const struct syntax_nodes *statements = &file->root.children;
-	size_t nr_before = 0;
+	const struct syntax_node *last = NULL;
 
-	for (size_t i = 0; i < statements->nr; i++)
-		if (statements->items[i]->kind == SYNTAX_GROUP)
-			nr_before = i + 1;
-	if (nr_before == statements->nr)
-		return (struct insertion_point){INSERT_AT_END_OF, &file->root};
-	return (struct insertion_point){INSERT_BEFORE, statements->items[nr_before]};
+	list_for_each (item, &policy->groups) {
+		const struct group *group = *item;
+		const bool is_wide =
+			group->has_vports && (group->is_unspecific || group->excepts_vports);
+
+		if (group->node && group->node->file == file && !is_wide)
+			last = group->node;
+	}
+	list_for_each (statement, &file->root.children)
+		if (!last || (*statement)->span.begin > last->span.begin)
+			return (struct insertion_point){INSERT_BEFORE, *statement};
+	return (struct insertion_point){INSERT_AT_END_OF, &file->root};
 }
 
 /* Inserts all rules that go before this denial, which may be NULL. */
@@ -579,7 +586,8 @@ int merge_additions(struct arena *arena, const struct merge_plan *plan,
 	const struct policy *policy = plan->draft.policy;
 	_cleanup_splices_ struct splices splices = {};
 
-	insert_paragraph(&splices, end_of_groups(main_file), SYNTAX_GROUP, additions->groups);
+	insert_paragraph(&splices, end_of_groups(policy, main_file), SYNTAX_GROUP,
+			 additions->groups);
 	for (size_t i = 0; i < policy->nr_rules; i++)
 		if (rule_denies(policy->rules[i]) || is_platform_default(policy->rules[i]->tier))
 			insert_rules_before(&splices, plan, additions, policy->rules[i]);
