@@ -40,6 +40,11 @@ has_its_tag() {
     db=$(address_of db1 "$2") && is_filtered "$@" && soon_calls "$1" "$db" $ALLOWED &&
         cannot_call "$1" "$db" $DENIED && soon_calls "$1" "$db" $PUBLIC
 }
+lacks_its_tag() {
+    local db
+    db=$(address_of db1 "$2") && soon_calls "$1" "$db" $PUBLIC &&
+        until_true 30 cannot_call "$1" "$db" $ALLOWED
+}
 # Neither end may get as far as a connection; whether it resolves the other's MAC does not matter.
 is_isolated() {
     local db
@@ -68,6 +73,25 @@ quarantine() {
 quarantined_plug() { nic_add web2 2 && on_nics is_isolated web2 2; }
 quarantined_reboot() { vm_stop web2 && boots web2 && on_nics is_isolated web2 0 1 2; }
 release() { runs a unquarantine web2 && on_nics has_its_tag web2 0 1 2 && vm_stop web2; }
+retag() {
+    vm_retag web1 other && on_nics lacks_its_tag web1 0 1 &&
+        vm_retag web1 web && on_nics has_its_tag web1 0 1
+}
+overrides() { runs a vport set "$1" --tag "+${APP_TAG//\"/}=other"; }
+hands_back() { runs a vport set "$1" --tag "-${APP_TAG//\"/}"; }
+override() {
+    overrides web1 && on_nics lacks_its_tag web1 0 1 &&
+        holds a 'any(.problems[]; .name == "setting-overridden")' status &&
+        hands_back web1 && on_nics has_its_tag web1 0 1
+}
+restore() {
+    overrides web2 && vm_delete web2 && until_true 60 holds a 'all(.name != "web2")' vm list &&
+        vm_restore web2 && boots web2 && on_nics lacks_its_tag web2 0 1 && vm_stop web2
+}
+restored_clone() {
+    vm_clone web2 web3 && boots web3 && on_nics has_its_tag web3 0 1 && vm_stop web3 &&
+        hands_back web2
+}
 migration() {
     undisturbed migrates web1 b && on_nics has_its_tag web1 0 1 &&
         holds a '[.[] | select(.name | startswith("web1")) | .host] == ["b", "b"]' vport list
@@ -93,6 +117,12 @@ it "quarantine: it spares the clone's original" on_nics has_its_tag web1 0 1
 it "quarantine: it covers a NIC that comes later" quarantined_plug
 it "quarantine: it outlives a reboot" quarantined_reboot
 it "quarantine: its end opens all NICs" release
+it "retag: an operator's tag overrides the platform's, until it is handed back" override
+if declare -F vm_retag >/dev/null; then
+    it "retag: the platform's new tag holds on both NICs" retag
+    it "restore: the guest gets the operator's tag back" restore
+    it "restore: its clone has only the platform's tag" restored_clone
+fi
 if declare -F vm_migrate >/dev/null; then
     it "migration: the connections and the rules of both NICs come along" migration
     it "migration: so does a quarantine" quarantined_migration

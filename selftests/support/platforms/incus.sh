@@ -52,6 +52,9 @@ vm_create() {
 vm_start() { incus start "$1"; }
 vm_stop() { incus stop --force "$1"; }
 vm_clone() { incus copy "$1" "$2" --target a; }
+vm_retag() { incus config set "$1" "user.dfw.tag=app=$2"; }
+vm_delete() { incus export "$1" "/shared/$1.backup" && incus delete "$1"; }
+vm_restore() { incus import "/shared/$1.backup"; }
 nic_add() {
     local source=(nictype=bridged "parent=br$2")
     (($2 != 2)) || source=(network=own)

@@ -14,6 +14,9 @@
 #                                     not empty
 #   vm_start NAME, vm_stop NAME       switches it on or off
 #   vm_clone NAME COPY                copies a stopped guest; the copy has its own id and MACs
+#   vm_retag NAME APP                 changes a running guest's tag; containers leave this out
+#   vm_delete NAME, vm_restore NAME   deletes a stopped guest after a backup, and restores that with
+#                                     its id and MACs; containers leave this out, too
 #   nic_add NAME NETWORK              plugs a NIC into a running guest
 #   nic_remove NAME NETWORK
 #   vm_migrate NAME HOST              moves it live; a platform with one host leaves this out

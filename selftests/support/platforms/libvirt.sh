@@ -66,6 +66,9 @@ vm_clone() {
     domain dumpxml "$1" && sed "/<uuid>/d; /<mac /d; s/$1/$2/" "$TMP/out" >"$SHARED/clone.xml" &&
         saying virsh_on a define clone.xml
 }
+vm_retag() { domain metadata "$1" urn:dfw --key dfw --set "<vport tag='app=$2'/>" --live --config; }
+vm_delete() { domain dumpxml "$1" && cp "$TMP/out" "$SHARED/$1.backup" && domain undefine "$1"; }
+vm_restore() { saying virsh_on a define "$1.backup"; }
 nic_add() {
     interface_xml "$2" >"$SHARED/nic.xml" && domain attach-device "$1" nic.xml --live --config
 }

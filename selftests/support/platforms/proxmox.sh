@@ -73,6 +73,9 @@ vm_clone() {
     mapfile -t networks < <(sed -n 's/^net\([0-9]\):.*/\1/p' "$(qm_file "$1")")
     vm_create "$2" "$(sed -n 's/^tags: app-//p' "$(qm_file "$1")")" "${networks[@]}"
 }
+vm_retag() { qm_set "$1" tags "app-$2"; }
+vm_delete() { mv "$(qm_file "$1")" "$TMP/$1.backup"; }
+vm_restore() { pve_write "nodes/a/qemu-server/$(qm_id "$1").conf" "$(<"$TMP/$1.backup")"; }
 vm_migrate() {
     qm_set "$1" lock migrate && each_nic nic_plug "$@" && nap 3 && each_nic nic_pause "$1" &&
         qm_move_file "$@" && each_nic nic_resume "$@" && each_nic nic_unplug "$1" &&
