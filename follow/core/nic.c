@@ -586,6 +586,25 @@ static int update_held_launcher(struct vport_task *task)
 	return r;
 }
 
+/* dfwd re-creates a vport that has left this host when a device with its name appears. The guest
+ * may have been deleted since, and the device be that of a new one with its id. */
+static bool is_of_deleted_guest(const struct vport_task *task)
+{
+	const char *mac = first_mac(&task->nic->wanted.settings);
+
+	return mac && existing_mac(task->vport) && !streq(mac, existing_mac(task->vport)) &&
+	       !find_vport(task, vports_elsewhere(task->pass));
+}
+
+static int take_over_returned(struct vport_task *task)
+{
+	const struct vport_info *returned = TAKE_PTR(task->vport);
+
+	task->base.target.name = returned->name;
+	task->base.moved = true;
+	return check_and_write(task, returned);
+}
+
 static int update_held_vport(struct vport_task *task)
 {
 	struct follow *follow = task->pass->follow;
@@ -597,6 +616,8 @@ static int update_held_vport(struct vport_task *task)
 		return update_held_launcher(task);
 	if (!has_arrived)
 		return 0;
+	if (is_of_deleted_guest(task))
+		return take_over_returned(task);
 	return finish_arrival(task);
 }
 

@@ -137,6 +137,9 @@ static void limit_former_vports(struct db *db)
 		   " ORDER BY count(*) DESC LIMIT 1) ORDER BY rowid LIMIT 1000)");
 }
 
+/* While a vport changes hosts, a row may have an older record than one that was there before. */
+#define VERSION_OF(entry) "coalesce(json_extract(" entry ", '$.record.version'), 0)"
+
 /* Remembers the row, unless the vport stays with the MAC `next_mac`, or has only changed hosts.
  * `next_mac` is NULL for a row that is deleted. */
 static void remember_row(struct db *db, bool remote, const char *handle, const char *next_mac)
@@ -151,7 +154,8 @@ static void remember_row(struct db *db, bool remote, const char *handle, const c
 		" AND NOT (?3 IS NULL AND EXISTS (SELECT 1 FROM sound WHERE remote = 1 - ?1"
 		" AND handle = json_extract(v.entry, iif(?1, '$.name', '$.uuid'))"
 		" AND json_extract(entry, '$.uuid') = json_extract(v.entry, '$.uuid')"
-		" AND json_extract(entry, '$.arriving') IS NOT 1))",
+		" AND " VERSION_OF("entry") " >= " VERSION_OF(
+			"v.entry") " AND json_extract(entry, '$.arriving') IS NOT 1))",
 		DB_INT(remote), DB_TEXT(handle), DB_TEXT(next_mac));
 	const char *host;
 	struct vm_nic nic;
@@ -164,9 +168,13 @@ static void remember_row(struct db *db, bool remote, const char *handle, const c
 	if (!is_worth_remembering(entry))
 		return;
 	nic = vm_nic_of_json(&arena, entry);
-	db_run(db, "REPLACE INTO former_vports VALUES (?, ?, ?, ?, ?, ?, ?)", DB_TEXT(nic.vm_id),
-	       DB_TEXT(nic.vm), DB_TEXT(json_text(entry, "uuid")), DB_TEXT(first_mac_of(entry)),
-	       DB_TEXT(host), DB_INT(time(NULL)), DB_RECORD(json, &entry));
+	db_run(db,
+	       "REPLACE INTO former_vports SELECT ?1, ?2, ?3, ?4, ?5, ?6, ?7 WHERE NOT EXISTS"
+	       " (SELECT 1 FROM former_vports WHERE uuid = ?3 AND mac = ?4"
+	       " AND " VERSION_OF("entry") " > " VERSION_OF("?7") ")",
+	       DB_TEXT(nic.vm_id), DB_TEXT(nic.vm), DB_TEXT(json_text(entry, "uuid")),
+	       DB_TEXT(first_mac_of(entry)), DB_TEXT(host), DB_INT(time(NULL)),
+	       DB_RECORD(json, &entry));
 	db_run(db, "DELETE FROM former_vports WHERE gone < ?", DB_INT(oldest_kept()));
 	limit_former_vports(db);
 }
@@ -209,8 +217,11 @@ static void put_row(struct db *db, const char *handle, const char *host, json_t 
 
 	remember_row(db, remote, handle, first_mac_of(json));
 	if (is_trusted_entry(json) && !json_is_true(json_object_get(json, "arriving")))
-		db_run(db, "DELETE FROM former_vports WHERE uuid = ? AND mac = ?",
-		       DB_TEXT(json_text(json, "uuid")), DB_TEXT(first_mac_of(json)));
+		db_run(db,
+		       "DELETE FROM former_vports WHERE uuid = ? AND mac = ?"
+		       " AND " VERSION_OF("entry") " <= ?",
+		       DB_TEXT(json_text(json, "uuid")), DB_TEXT(first_mac_of(json)),
+		       DB_INT(json_number(json_object_get(json, "record"), "version")));
 	db_run(db,
 	       "INSERT INTO vports (remote, handle, host, entry) VALUES (?1, ?2, ?3, ?4) "
 	       "ON CONFLICT DO UPDATE SET host = ?3, entry = ?4",

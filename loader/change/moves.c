@@ -33,6 +33,8 @@
 #include "common/base/uuid.h"
 #include "libdfw/pins/view_pins.h"
 #include "loader/change/vport_editor.h"
+#include "loader/vms/privileges.h"
+#include "loader/vms/vm_records.h"
 
 #define RULES_WAIT_S 120 /* see flow_awaits_rules() */
 /* A trunk may have thousands of VLANs, and their announcements must not delay other VMs. */
@@ -57,38 +59,6 @@ static void note_followed(struct vport *vport, json_t *description)
 	vport->followed = description;
 }
 
-/* Returns whether the spec claims something that the policy reserves and that the operator's grant
- * (NULL: none) does not cover. */
-static bool lacks_grant(const struct policy *policy, const struct vport_spec *spec, json_t *grant)
-{
-	_cleanup_json_ json_t *json = spec_to_json(spec);
-	const struct remote_vport changed = {
-		.json = json, .plain = true, .vport = vport_of_spec(spec)};
-
-	if (json_object_update_new(json, json_pack("{s:O*}", "grant", grant)))
-		out_of_memory();
-	return remote_lacks_grant(&changed, policy);
-}
-
-static bool would_monitor(const struct policy *policy, const struct vport_spec *spec)
-{
-	struct dfw_profile profile = default_profile;
-	struct dfw_vport_config config = {};
-
-	if (policy)
-		profile_complete(policy, spec->profile, &profile);
-	spec_take_profile(spec, &profile, &config);
-	return config.flags & DFW_VPORT_MONITOR;
-}
-
-bool moves_need_operator(const struct policy *policy, const struct vport_spec *before,
-			 const struct vport_spec *after)
-{
-	if (would_monitor(policy, after) && !would_monitor(policy, before))
-		return true;
-	return lacks_grant(policy, after, NULL);
-}
-
 /* Applies the other host's changes, as spec_follow() does, to a vport that returns from there. If
  * that host lacks the operator role, it must neither switch the vport to monitor mode, nor add
  * anything reserved, which this host would then publish as its own (O6). */
@@ -98,19 +68,19 @@ static int follow_granted(const struct realised *realised, struct vport_spec *sp
 	const struct remote_vport *owners = remote_vports_trusted(&realised->remote, spec->uuid);
 	const json_t *entry = owners ? owners->json : NULL;
 	const bool plain = !entry || json_is_true(json_object_get(entry, "plain"));
-	const bool monitored = would_monitor(realised->policy, spec);
+	const bool monitored = spec_would_monitor(realised->policy, spec);
 	_cleanup_spec_ struct vport_spec *next = spec_copy(spec);
 	int r = spec_follow(next, before, now);
 
 	if (r == 0 && plain)
-		r = lacks_grant(realised->policy, next, json_object_get(entry, "grant"));
+		r = spec_lacks_grant(realised->policy, next, json_object_get(entry, "grant"));
 	if (r > 0 || (r == 0 && spec_is_host(next)))
 		return spec_is_quarantined(next) ? spec_quarantine(spec, true) : 0;
 	if (r == 0)
 		r = spec_follow(spec, before, now);
 	/* Also refuse a monitor mode that would only take effect when the quarantine ends. */
 	if (r == 0 && plain && !monitored && spec_quarantine(next, false) == 0 &&
-	    would_monitor(realised->policy, next))
+	    spec_would_monitor(realised->policy, next))
 		strcpy(spec->mode, MODE_ENFORCE);
 	return r;
 }
@@ -720,7 +690,10 @@ static struct vport_spec *returning_spec(struct vport_editor *editor, const char
 	spec->vm_stopped = false;
 	spec->epoch = 1;
 	take_successor(editor, spec);
-	r = device_find(editor->enforcer, spec);
+	if (!remote_vports_trusted(&editor->realised->remote, spec->uuid))
+		r = vm_records_renew(editor, spec);
+	if (r == 0)
+		r = device_find(editor->enforcer, spec);
 	if (r == 0)
 		return TAKE_PTR(spec);
 	tell_no_return(json_text(json, "name"), failure_text(r));

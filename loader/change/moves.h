@@ -60,9 +60,4 @@ struct string_list moves_without_flows(const struct vports *vports, struct arena
 /* Records that the VM of a held vport has sent a packet. */
 void moves_seen(struct vports *vports, struct vport *vport);
 
-/* Whether only an operator host may turn the vport `before` into `after`: that begins monitor mode,
- * or has something that the policy reserves. */
-bool moves_need_operator(const struct policy *policy, const struct vport_spec *before,
-			 const struct vport_spec *after);
-
 #endif

@@ -130,6 +130,10 @@ static int confirm_return(struct edit *edit, struct vport *vport)
 	struct dfwd *d = edit->d;
 	int r = read_request(edit, spec);
 
+	/* With another MAC it is another guest, which must inherit no address. */
+	if (vport->spec->nr_macs && !spec_takes_mac(spec, vport->spec->macs[0].bytes))
+		for (size_t i = 0; i < vport->spec->nr_learned; i++)
+			spec_forget(spec, &vport->spec->learned[i]);
 	if (r == 0)
 		r = device_find(&d->enforcer, spec);
 	if (r == 0 && (!vport_equal(&d->vports, spec) || !spec_has_record_of(spec, vport->spec))) {

@@ -2,7 +2,7 @@
 /* Finds the record of the VM to which a new NIC belongs, and writes a platform's settings. */
 #include "loader/vms/vm_records.h"
 #include "libdfw/store/vports.h"
-#include "loader/change/moves.h"
+#include "loader/vms/privileges.h"
 #include "loader/state/vports.h"
 #include "ops/flows/flow_log_gaps.h"
 #include "policy/followed.h"
@@ -29,9 +29,17 @@ struct vm_vports vm_vports_of(const struct vport_editor *editor, struct arena *a
 	return found;
 }
 
+/* dfwd has re-created it from a copy, only to block a device that has reappeared. */
+static bool is_old_copy(const struct vport *vport)
+{
+	return vport->returned && vport->spec->released;
+}
+
 /* Any host can send a vport here, but none with a device. */
 static bool speaks_for_vm(const struct vport *vport)
 {
+	if (is_old_copy(vport))
+		return false;
 	return vport->ifindex || (!vport->spec->arriving && !EPOCH_HAS_MOVED(vport->spec->epoch));
 }
 
@@ -113,8 +121,11 @@ static struct relatives find_relatives(const struct vport_editor *editor, const 
 	select_by_vm(&selection, heir->nic.vm_id);
 	add_stored(heir, &relatives, store_select_vports(db, &selection), false);
 	list_for_each (vport, &own) {
-		struct relative *relative = add_relative(heir->arena, &relatives, (*vport)->spec);
+		struct relative *relative;
 
+		if (is_old_copy(*vport))
+			continue;
+		relative = add_relative(heir->arena, &relatives, (*vport)->spec);
 		relative->is_trusted = speaks_for_vm(*vport);
 		if (relative->is_trusted)
 			relative->here = *vport;
@@ -243,6 +254,7 @@ static void vet_heritage(const struct vport_editor *editor, const struct heir *h
 			 struct vm_heritage *heritage)
 {
 	_cleanup_spec_ struct vport_spec *trial = spec_copy(heir->spec);
+	const struct policy *policy = editor->realised->policy;
 	struct vm_record *record = &heritage->record;
 
 	if (streq(vm_record_get(record, "mode"), MODE_MONITOR)) {
@@ -251,7 +263,8 @@ static void vet_heritage(const struct vport_editor *editor, const struct heir *h
 	}
 	record->platform = vm_record_of(heir->arena, heir->spec).platform;
 	if (vm_record_derive(record, NULL, DERIVE_ALL, trial) < 0 ||
-	    moves_need_operator(editor->realised->policy, heir->spec, trial))
+	    spec_lacks_grant(policy, trial, NULL) ||
+	    (spec_would_monitor(policy, trial) && !spec_would_monitor(policy, heir->spec)))
 		*heritage = (struct vm_heritage){.last_version = heritage->last_version};
 	record->platform = (struct string_map){};
 }
@@ -432,4 +445,20 @@ int vm_records_follow(const struct vport_editor *editor, struct vport_spec *spec
 	if (r < 0)
 		return r;
 	return is_restored;
+}
+
+/* ---- A vport that returns -------------------------------------------------------------------- */
+
+int vm_records_renew(const struct vport_editor *editor, struct vport_spec *spec)
+{
+	_cleanup_arena_ struct arena arena = {};
+	const struct vm_record old = vm_record_of(&arena, spec);
+	const struct platform_write platform = {.macs = macs_of(&arena, &old)};
+	struct vm_heritage heritage =
+		vm_find_heritage(editor, &arena, spec, spec_follower(spec) ? &platform : NULL);
+
+	if (heritage.record.version <= old.version)
+		return 0;
+	heritage.record.platform = old.platform;
+	return vm_record_derive(&heritage.record, NULL, DERIVE_ALL, spec);
 }

@@ -42,5 +42,8 @@ int vm_records_add(const struct vport_editor *editor, struct vport_spec *spec,
  * Returns as vm_records_add(). */
 int vm_records_follow(const struct vport_editor *editor, struct vport_spec *spec, bool is_new,
 		      const json_t *request, const struct platform_write *platform);
+/* For a vport that has left this host, has since been deleted elsewhere, and whose device is here
+ * again: replaces the record that it has left with by the latest. Returns as spec_read(). */
+int vm_records_renew(const struct vport_editor *editor, struct vport_spec *spec);
 
 #endif

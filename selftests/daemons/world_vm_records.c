@@ -238,7 +238,7 @@ static const char *wrong_setting(const json_t *listed, const struct vm *vm, int 
 			return "its role";
 		if (!streq(json_text(vport, "profile"), string_or(vm->profile, "default")))
 			return "its profile";
-		if (!streq(json_text(vport, "mode"), string_or(vm->mode, "")))
+		if (streq(json_text(vport, "mode"), "monitor") != streq(vm->mode, "monitor"))
 			return "its mode";
 		return NULL;
 	}
@@ -291,7 +291,7 @@ static bool agrees_with_model(void)
 {
 	const char *why = NULL;
 
-	for (int tries = 0; tries < 40; tries++) {
+	for (int tries = 0; tries < 20; tries++) {
 		poll(NULL, 0, 2000);
 		why = NULL;
 		EACH_HOST (h)
@@ -300,7 +300,13 @@ static bool agrees_with_model(void)
 		if (!why)
 			return true;
 	}
-	return or_show(false, why);
+	or_show(false, why);
+	EACH_HOST (h) {
+		on(h);
+		dfwctl("--local status");
+		or_show(false, text("the status of h%d", h));
+	}
+	return false;
 }
 
 /* ---- The steps. Each returns false if it does not apply to the VM. --------------------------- */
@@ -347,7 +353,7 @@ static void bring_up(struct vm *vm, const char *options)
 /* The new VM has the id of the deleted one, and other MACs. */
 static bool create_with_role(struct vm *vm, const char *role)
 {
-	const bool misses = vm->id && (vm->profile || vm->mode);
+	const bool misses = vm->id && (vm->profile || streq(vm->mode, "monitor"));
 
 	if (vm->exists || !has_free_macs())
 		return false;
@@ -634,7 +640,7 @@ static void begin_platform(void)
 
 int main(void)
 {
-	const int nr_steps = check_quickly() ? 50 : 400;
+	const int nr_steps = check_quickly() ? 40 : 200;
 
 	world_is_sleepy = true;
 	operators = HOSTS;

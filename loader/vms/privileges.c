@@ -1,0 +1,28 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Tells whether a vport has settings that only an operator host may give. */
+#include "loader/vms/privileges.h"
+#include "libdfw/model/vports/claims.h"
+#include "policy/language/model.h"
+#include "loader/state/vports.h"
+
+bool spec_lacks_grant(const struct policy *policy, const struct vport_spec *spec, json_t *grant)
+{
+	_cleanup_json_ json_t *json = spec_to_json(spec);
+	const struct remote_vport changed = {
+		.json = json, .plain = true, .vport = vport_of_spec(spec)};
+
+	if (json_object_update_new(json, json_pack("{s:O*}", "grant", grant)))
+		out_of_memory();
+	return remote_lacks_grant(&changed, policy);
+}
+
+bool spec_would_monitor(const struct policy *policy, const struct vport_spec *spec)
+{
+	struct dfw_profile profile = default_profile;
+	struct dfw_vport_config config = {};
+
+	if (policy)
+		profile_complete(policy, spec->profile, &profile);
+	spec_take_profile(spec, &profile, &config);
+	return config.flags & DFW_VPORT_MONITOR;
+}
