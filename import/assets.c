@@ -1,0 +1,454 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Turns the rows of an inventory's export into names, tags and addresses, and notes which columns
+ * it has left out. */
+#include <ctype.h>
+
+#include "import/assets.h"
+#include "common/base/addr.h"
+#include "common/base/dict.h"
+#include "common/base/log.h"
+#include "libdfw/model/vports/vport.h"
+#include "policy/language/model.h"
+#include "policy/tag_values.h"
+
+#define PLAIN_KEY "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-.:/"
+
+struct asset_reader {
+	struct arena *arena;
+	const char *file;
+	const struct asset_columns *columns;
+	const struct table_row *row;
+	struct string_set found;	/* the wanted columns that some row has */
+	struct string_set used;		/* the rows' own members, as they spell them */
+	struct string_set used_in_part; /* those of them that are objects with further members */
+};
+
+static __attribute__((format(printf, 2, 3))) int refuse_row(const struct asset_reader *reader,
+							    const char *format, ...)
+{
+	const char *fault;
+	va_list arguments;
+
+	va_start(arguments, format);
+	fault = arena_vprintf(reader->arena, format, arguments);
+	va_end(arguments);
+	return fail(-EINVAL, "%s:%u: %s", reader->file, reader->row->line, fault);
+}
+
+/* ---- Cells ----------------------------------------------------------------------------------- */
+
+static int folded(char character)
+{
+	return character == ' ' ? '_' : tolower((unsigned char)character);
+}
+
+/* If the path begins with the member's name, returns the rest of the path; otherwise NULL. */
+static const char *path_after(const char *path, const char *member)
+{
+	for (; *member; member++, path++)
+		if (folded(*path) != folded(*member))
+			return NULL;
+	if (*path == '.' && path[1])
+		return path + 1;
+	return *path ? NULL : path;
+}
+
+/* The values of one column in one row. */
+struct asset_cell {
+	const char *column;
+	bool exists;
+	bool is_spelt_right;	   /* the whole path was there, not only a null on its way */
+	struct string_list values; /* none of them is empty */
+};
+
+static int take_scalar(const struct asset_reader *reader, const json_t *value,
+		       struct asset_cell *cell)
+{
+	const char *text = json_string_value(value);
+
+	if (json_is_integer(value))
+		text = arena_printf(reader->arena, "%lld", (long long)json_integer_value(value));
+	else if (json_is_boolean(value))
+		text = json_is_true(value) ? "true" : "false";
+	if (!text)
+		return refuse_row(
+			reader,
+			"%.64s is not a text; for an object, name a member, as in %.64s.name",
+			cell->column, cell->column);
+	cell->exists = cell->is_spelt_right = true;
+	if (text[0])
+		*list_push(reader->arena, &cell->values) = text;
+	return 0;
+}
+
+static int follow_path(struct asset_reader *reader, json_t *value, const char *path,
+		       struct asset_cell *cell);
+
+static int follow_member(struct asset_reader *reader, json_t *object, const char *path,
+			 struct asset_cell *cell)
+{
+	const char *key, *chosen = NULL;
+	json_t *member;
+
+	json_object_foreach (object, key, member) {
+		const char *rest = path_after(path, key);
+
+		/* The column "app" is not on the way to the column "app.kubernetes.io/name". */
+		if (!rest || (*rest && json_is_string(member)))
+			continue;
+		if (chosen)
+			return refuse_row(reader, "%.64s may mean \"%.64s\" or \"%.64s\"",
+					  cell->column, chosen, key);
+		chosen = key;
+	}
+	if (!chosen)
+		return 0;
+	member = json_object_get(object, chosen);
+	if (object == reader->row->cells) {
+		string_set_add(&reader->used, chosen);
+		if (json_object_size(member) > 1 || json_object_size(json_array_get(member, 0)) > 1)
+			string_set_add(&reader->used_in_part, chosen);
+	}
+	return follow_path(reader, member, path_after(path, chosen), cell);
+}
+
+static int follow_path(struct asset_reader *reader, json_t *value, const char *path,
+		       struct asset_cell *cell)
+{
+	json_t *element;
+	size_t i;
+
+	if (json_is_null(value) || (json_is_array(value) && !json_array_size(value))) {
+		cell->exists = true;
+		cell->is_spelt_right |= !*path;
+		return 0;
+	}
+	json_array_foreach (value, i, element) {
+		const int r = follow_path(reader, element, path, cell);
+
+		if (r < 0)
+			return r;
+	}
+	if (json_is_array(value))
+		return 0;
+	if (*path)
+		return follow_member(reader, value, path, cell);
+	return take_scalar(reader, value, cell);
+}
+
+static int read_asset_cell(struct asset_reader *reader, const char *column, struct asset_cell *cell)
+{
+	int r;
+
+	*cell = (struct asset_cell){.column = column};
+	r = follow_member(reader, reader->row->cells, column, cell);
+	if (cell->is_spelt_right)
+		string_set_add(&reader->found, column);
+	return r;
+}
+
+/* Reads a cell with one value at most. *value is "" if the cell is empty, and NULL without one. */
+static int read_single_cell(struct asset_reader *reader, const char *column, const char **value)
+{
+	struct asset_cell cell;
+	const int r = read_asset_cell(reader, column, &cell);
+
+	if (r < 0)
+		return r;
+	if (cell.values.nr > 1)
+		return refuse_row(reader, "%.64s has several values", column);
+	*value = cell.exists ? strings_joined(reader->arena, &cell.values, "") : NULL;
+	return 0;
+}
+
+/* Splits each value at any of the separators, and trims the pieces. */
+static struct string_list split_values(struct arena *arena, const struct string_list *values,
+				       const char *separators)
+{
+	struct string_list pieces = {};
+
+	list_for_each (value, values)
+		for (char *rest = arena_strdup(arena, *value); rest;) {
+			char *piece = strsep(&rest, separators);
+			size_t length;
+
+			piece += strspn(piece, " ");
+			for (length = strlen(piece); length && piece[length - 1] == ' '; length--)
+				piece[length - 1] = '\0';
+			if (length)
+				*list_push(arena, &pieces) = piece;
+		}
+	return pieces;
+}
+
+/* ---- Addresses ------------------------------------------------------------------------------- */
+
+/* An inventory writes the address of an interface with its subnet's length. */
+static int take_asset_address(const struct asset_reader *reader, const char *text,
+			      struct asset *asset)
+{
+	const char *slash = strchrnul(text, '/');
+	struct dfw_addr address, subnet;
+	unsigned long length = DFW_ADDR_BITS;
+	char *end = (char *)slash;
+
+	if (addr_parse(arena_copy(reader->arena, text, (size_t)(slash - text)), &address) < 0)
+		return refuse_row(reader, "\"%.64s\" is not an IP address", text);
+	if (*slash && isdigit((unsigned char)slash[1]))
+		length = MIN(strtoul(slash + 1, &end, 10), UINT8_MAX) +
+			 (addr_is_v4(&address) ? DFW_V4_PREFIX_BITS : 0);
+	if (*end || length > DFW_ADDR_BITS)
+		return refuse_row(reader, "\"%.64s\" has an invalid length", text);
+	subnet = address;
+	addr_mask(&subnet, (uint32_t)length);
+	if (length < DFW_ADDR_BITS - 1 && memcmp(&subnet, &address, sizeof(address)) == 0)
+		return refuse_row(reader, "%.64s is a whole subnet; put it into a group", text);
+	string_list_add(reader->arena, &asset->ips,
+			addr_format(&address, arena_alloc(reader->arena, ADDR_TEXT_LEN)));
+	if (asset->ips.nr > DFW_VPORT_ADDRESSES)
+		return refuse_row(reader, "there are more than %d addresses", DFW_VPORT_ADDRESSES);
+	return 0;
+}
+
+static int read_asset_addresses(struct asset_reader *reader, const char *column,
+				struct asset *asset)
+{
+	struct asset_cell cell;
+	int r = read_asset_cell(reader, column, &cell);
+	const struct string_list texts = split_values(reader->arena, &cell.values, ",; \r\n");
+
+	asset->has_ips |= cell.exists;
+	for (size_t i = 0; i < texts.nr && r == 0; i++)
+		r = take_asset_address(reader, texts.items[i], asset);
+	return r;
+}
+
+/* ---- Tags ------------------------------------------------------------------------------------ */
+
+/* An empty value removes the tag. */
+static int add_asset_tag(const struct asset_reader *reader, struct asset *asset, const char *key,
+			 const char *value)
+{
+	_cleanup_spec_ struct vport_spec *spec = must_have(calloc(1, sizeof(*spec)));
+	const int r = spec_add_tag(spec, key, value);
+
+	if (r < 0)
+		return refuse_row(reader, "%s", failure_text(r));
+	if (begins_with(key, OWN_PREFIX))
+		return refuse_row(reader, "the tag %.64s belongs to dfw itself", key);
+	if (asset->tags.nr == SPEC_TAGS)
+		return refuse_row(reader, "there are more than %d tags", SPEC_TAGS);
+	list_for_each (tag, &asset->tags)
+		if (streq(tag->key, key))
+			return refuse_row(reader, "the tag %.64s is given twice", key);
+	*list_push(reader->arena, &asset->tags) = (struct string_entry){key, *value ? value : NULL};
+	return 0;
+}
+
+static int read_asset_tag(struct asset_reader *reader, const struct string_entry *source,
+			  bool is_list, struct asset *asset)
+{
+	struct asset_cell cell;
+	const int r = read_asset_cell(reader, source->value, &cell);
+
+	if (r < 0 || !cell.exists)
+		return r;
+	if (is_list)
+		cell.values = split_values(reader->arena, &cell.values, ",");
+	return add_asset_tag(reader, asset, source->key,
+			     strings_joined(reader->arena, &cell.values, TAG_VALUE_SEPARATOR));
+}
+
+/* Reads the column "tags": an object, or texts as in "app=web,env=prod". */
+static int read_whole_tags(struct asset_reader *reader, const char *column, json_t *tags,
+			   struct asset *asset)
+{
+	struct asset_cell cell = {.column = column};
+	const char *key;
+	json_t *value;
+	int r = 0;
+
+	json_object_foreach (tags, key, value) {
+		cell.values.nr = 0;
+		r = follow_path(reader, value, "", &cell);
+		if (r == 0)
+			r = add_asset_tag(
+				reader, asset, key,
+				strings_joined(reader->arena, &cell.values, TAG_VALUE_SEPARATOR));
+		if (r < 0)
+			return r;
+	}
+	if (json_is_object(tags))
+		return 0;
+	r = follow_path(reader, tags, "", &cell);
+	cell.values = split_values(reader->arena, &cell.values, ",");
+	for (size_t i = 0; i < cell.values.nr && r == 0; i++) {
+		char *rest = arena_strdup(reader->arena, cell.values.items[i]);
+
+		key = strsep(&rest, "=");
+		if (!rest)
+			return refuse_row(reader,
+					  "\"%.64s\" is not KEY=VALUE; for such labels, give "
+					  "--list KEY=%.64s",
+					  key, column);
+		r = add_asset_tag(reader, asset, key, rest);
+	}
+	return r;
+}
+
+static bool is_column(const char *name, const char *member)
+{
+	const char *rest = name ? path_after(name, member) : NULL;
+
+	return rest && !*rest;
+}
+
+/* Uses a column that no option has named, by its own name. */
+static int read_plain_column(struct asset_reader *reader, const char *column, struct asset *asset)
+{
+	json_t *value = json_object_get(reader->row->cells, column);
+
+	string_set_add(&reader->used, column);
+	if (!reader->columns->ips.nr && (is_column("ip", column) || is_column("ips", column)))
+		return read_asset_addresses(reader, column, asset);
+	if (!reader->columns->network && is_column("network", column))
+		return read_single_cell(reader, column, &asset->network);
+	if (is_column("tags", column))
+		return read_whole_tags(reader, column, value, asset);
+	if (column[strspn(column, PLAIN_KEY)] || json_is_object(value))
+		return refuse_row(
+			reader,
+			"the column \"%.64s\" cannot be a tag as it is; choose the tags by "
+			"--tag KEY=COLUMN",
+			column);
+	return read_asset_tag(reader, &(struct string_entry){column, column}, false, asset);
+}
+
+/* ---- Rows ------------------------------------------------------------------------------------ */
+
+static const char *name_column(const struct asset_columns *columns)
+{
+	return string_or(columns->name, "name");
+}
+
+/* Lists the columns that the options name. */
+static struct string_list wanted_columns(struct arena *arena, const struct asset_columns *columns)
+{
+	struct string_list wanted = {};
+
+	string_list_add(arena, &wanted, name_column(columns));
+	string_list_add(arena, &wanted, columns->network);
+	list_for_each (column, &columns->ips)
+		string_list_add(arena, &wanted, *column);
+	list_for_each (source, &columns->tags)
+		string_list_add(arena, &wanted, source->value);
+	list_for_each (source, &columns->lists)
+		string_list_add(arena, &wanted, source->value);
+	return wanted;
+}
+
+static int read_plain_columns(struct asset_reader *reader, const struct string_list *wanted,
+			      struct asset *asset)
+{
+	const char *key;
+	json_t *value;
+
+	json_object_foreach (reader->row->cells, key, value) {
+		bool is_wanted = false;
+		int r;
+
+		list_for_each (column, wanted)
+			if (path_after(*column, key))
+				is_wanted = true;
+		if (is_wanted)
+			continue;
+		r = read_plain_column(reader, key, asset);
+		if (r < 0)
+			return r;
+	}
+	return 0;
+}
+
+static int read_asset(struct asset_reader *reader, const struct string_list *wanted,
+		      struct asset *asset)
+{
+	const struct asset_columns *columns = reader->columns;
+	int r = read_single_cell(reader, name_column(columns), &asset->name);
+
+	if (r < 0)
+		return r;
+	if (!asset->name || !asset->name[0])
+		return refuse_row(reader, "the row has no name in the column \"%.64s\"; see --name",
+				  name_column(columns));
+	asset->line = reader->row->line;
+	if (columns->network)
+		r = read_single_cell(reader, columns->network, &asset->network);
+	for (size_t i = 0; i < columns->ips.nr && r == 0; i++)
+		r = read_asset_addresses(reader, columns->ips.items[i], asset);
+	for (size_t i = 0; i < columns->tags.nr && r == 0; i++)
+		r = read_asset_tag(reader, &columns->tags.items[i], false, asset);
+	for (size_t i = 0; i < columns->lists.nr && r == 0; i++)
+		r = read_asset_tag(reader, &columns->lists.items[i], true, asset);
+	if (r == 0 && !columns->tags.nr && !columns->lists.nr)
+		r = read_plain_columns(reader, wanted, asset);
+	return r;
+}
+
+static struct string_list list_unused(struct asset_reader *reader, const struct table_rows *rows)
+{
+	_cleanup_dict_ struct string_set listed = {};
+	struct string_list unused = {};
+	const char *key;
+	json_t *value;
+
+	list_for_each (row, rows)
+		json_object_foreach (row->cells, key, value) {
+			if (!string_set_add(&listed, key))
+				continue;
+			if (!dict_has(&reader->used, key))
+				*list_push(reader->arena, &unused) = key;
+			else if (dict_has(&reader->used_in_part, key))
+				*list_push(reader->arena, &unused) =
+					arena_printf(reader->arena, "the rest of %s", key);
+		}
+	return unused;
+}
+
+static int read_assets(struct asset_reader *reader, const struct table_rows *rows,
+		       struct assets *assets)
+{
+	const struct string_list wanted = wanted_columns(reader->arena, reader->columns);
+
+	if (!rows->nr)
+		return fail(-EINVAL, "%s: there are no rows", reader->file);
+	list_for_each (row, rows) {
+		int r;
+
+		reader->row = row;
+		r = read_asset(reader, &wanted, list_push(reader->arena, assets));
+		if (r < 0)
+			return r;
+	}
+	reader->row = rows->items;
+	list_for_each (column, &wanted)
+		if (!dict_has(&reader->found, *column))
+			return refuse_row(reader, "no row has the column \"%.64s\"", *column);
+	assets->unused = list_unused(reader, rows);
+	return 0;
+}
+
+int assets_read(struct arena *arena, const char *file, const char *text, size_t bytes,
+		const struct asset_columns *columns, struct assets *assets)
+{
+	struct asset_reader reader = {arena, file, .columns = columns};
+	struct table_rows rows;
+	int r = table_file_read(arena, file, text, bytes, &rows);
+
+	*assets = (struct assets){};
+	if (r == 0)
+		r = read_assets(&reader, &rows, assets);
+	dict_clear(&reader.found);
+	dict_clear(&reader.used);
+	dict_clear(&reader.used_in_part);
+	return r;
+}

@@ -1,0 +1,41 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_IMPORT_ASSETS_H
+#define DFW_IMPORT_ASSETS_H
+
+/* Takes names, tags and addresses from the export of an inventory, such as NetBox. Each row
+ * describes an asset: a VM, or a machine outside. */
+
+#include "common/encoding/table_file.h"
+
+/* Which columns to use. Their names match regardless of case, and '_' matches a space. In JSON, a
+ * name such as "role.slug" leads into objects and arrays. */
+struct asset_columns {
+	const char *name;	 /* NULL: "name" */
+	struct string_map tags;	 /* by the key of a tag */
+	struct string_map lists; /* likewise, for columns with several values between commas */
+	struct string_list ips;
+	const char *network;
+	/* Without `tags` and `lists`, the columns "ip", "ips" and "network" are the defaults of
+	 * `ips` and `network`, "tags" has whole tags, and any other column is a tag of its name. */
+};
+
+struct asset {
+	unsigned int line;
+	const char *name;
+	struct string_map tags; /* the value of an empty cell is NULL */
+	bool has_ips;		/* the row has a cell for addresses, perhaps an empty one */
+	struct string_list ips; /* without the lengths of their subnets */
+	const char *network;	/* NULL: the row has no such cell */
+};
+
+struct assets {
+	LIST_OF(struct asset);
+	struct string_list unused; /* the columns from which nothing was taken */
+};
+
+/* Reads a file as table_file_read() does. The result is in the arena. Returns 0, or -EINVAL by
+ * fail() with `file` and the line. */
+int assets_read(struct arena *arena, const char *file, const char *text, size_t bytes,
+		const struct asset_columns *columns, struct assets *assets);
+
+#endif
