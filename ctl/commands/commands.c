@@ -28,6 +28,7 @@
 	X(vm_list)            \
 	X(vm_show)            \
 	X(vm_forget)          \
+	X(vm_import)          \
 	X(machine_add)        \
 	X(machine_set)        \
 	X(machine_del)        \

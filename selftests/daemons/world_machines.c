@@ -11,6 +11,7 @@
 
 #define text(...) arena_printf(&arena, __VA_ARGS__)
 #define BACKUP	  "/etc/dfw/backup"
+#define INVENTORY "/etc/dfw/inventory"
 #define SPREAD_MS 5000
 #define NAS	  50 /* the last byte of its address */
 
@@ -497,6 +498,104 @@ static void test_cluster(void)
 	}
 }
 
+/* ---- vm import ------------------------------------------------------------------------------- */
+
+/* Adds the only NIC of a VM as a follower does, with the tag env=test. */
+static bool platform_adds(int h, int id, const char *vm)
+{
+	on(h);
+	return host_asks("vport-add",
+			 json_pack("{s:s, s:s, s:s, s:[s], s:{s:s, s:s, s:s}, s:s, s:s, s:{}}",
+				   "name", text("g%d", id), "vm", vm, "vm_id", text("pve/%d", id),
+				   "macs", text("02:00:00:00:79:%02x", id), "tags", "dfw-follow",
+				   "pve", "dfw-id", text("%d", id), "env", "test", "dev",
+				   text("g%d", id), "mode", "enforce", "platform"));
+}
+
+static bool imports(const char *rows, const char *options, const char *words)
+{
+	return writes(INVENTORY, rows) && shows(text("vm import " INVENTORY "%s", options), words);
+}
+
+static bool import_fails(const char *rows, const char *options, int status, const char *words)
+{
+	return writes(INVENTORY, rows) &&
+	       fails(text("vm import " INVENTORY "%s", options), status, words);
+}
+
+static bool nothing_is_imported(void)
+{
+	return does("-j vm list") && !has_words(printed, "shelf") && does("-j machine list") &&
+	       !has_words(printed, "shelf");
+}
+
+static void test_import_refusals(void)
+{
+	/* Each follows two rows that are in order. */
+	static const char *const cases[][2] = {
+		{"nosuch,1,",
+		 "inventory:4: there is no VM \"nosuch\", and a machine outside needs"},
+		{"twin,1,", "inventory:4: several VMs are called twin"},
+		{"manual/vm3,2,", "inventory:4: line 2 describes \"manual/vm3\" already"},
+		{"machine/box,2,10.9.1.2", "inventory:4: line 3 describes"},
+		{"solo,1,", "inventory:4: solo is a VM and a machine outside"},
+		{"other,1,10.77.0.2", "inventory:4: machine other: address 10.77.0.2 belongs to"},
+		{"other,1,10.9.1.1", "address 10.9.1.1 belongs to machine"},
+		{"shelf=1,1,10.9.1.2", "inventory:4:"},
+		{"vm1,1,,more", "inventory:4:"},
+	};
+
+	TEST("an import with one wrong row names its line, and changes nothing")
+	{
+		CHECK(runs(0, "machine add solo --ip 10.9.1.9"));
+		CHECK(platform_adds(1, 101, "twin") && platform_adds(2, 102, "twin"));
+		CHECK(platform_adds(2, 103, "solo"));
+		poll(NULL, 0, SPREAD_MS);
+		on(0);
+		for (size_t i = 0; i < ARRAY_SIZE(cases); i++)
+			CHECK(import_fails(
+				text("name,shelf,ip\nvm3,1,\nbox,1,10.9.1.1\n%s\n", cases[i][0]),
+				" --outside", 2, cases[i][1]));
+		CHECK(import_fails("name,shelf,ip\nvm3,1,\nbox,1,10.9.1.1\n", "", 2,
+				   "inventory:3: there is no VM \"box\""));
+		CHECK(nothing_is_imported() && does("machine del solo"));
+	}
+	TEST("with a host away, nothing is imported")
+	{
+		isolated = 2;
+		poll(NULL, 0, 30000);
+		CHECK(writes(INVENTORY, "name,shelf,ip\nvm1,1,\nbox,1,10.9.1.1\nvm3,1,10.9.1.3\n"));
+		CHECK(or_show(dfwctl("vm import " INVENTORY " --outside") != 0, "import"));
+		isolated = -1;
+		poll(NULL, 0, 60000);
+		CHECK(nothing_is_imported());
+	}
+}
+
+static void test_import(void)
+{
+	const char *rows = "name,shelf,role,ip\nvm1,1,web,\nvm3,2,nas,\nbox,3,nas,10.77.0.59/24\n";
+
+	TEST("an import changes the VMs of several hosts and a machine, and only once")
+	{
+		CHECK(imports(rows, " --outside --dry-run",
+			      "VM vm3 would be changed: -role=web +shelf=2 +role=nas"));
+		CHECK(nothing_is_imported());
+		CHECK(imports(rows, " --outside", "rows: 3; changed: VMs 2, machines outside 1"));
+		poll(NULL, 0, SPREAD_MS);
+		CHECK(all_decide(59, 80, true) && passes_on(0, 3, 80));
+		CHECK(imports(rows, " --outside -j", "{'changed':false,'vms':[],'machines':[]}"));
+	}
+	TEST("an empty cell removes an operator's tag, and is reported for a platform's")
+	{
+		CHECK(imports("name,env\npve/101,prod\n", "", "twin changed: -env=test +env=prod"));
+		poll(NULL, 0, SPREAD_MS);
+		CHECK(imports("name,env\npve/101,\n", "", "twin changed: -env=prod +env=test"));
+		poll(NULL, 0, SPREAD_MS);
+		CHECK(imports("name,env\npve/101,\n", "", "a platform's tag: env=test of twin"));
+	}
+}
+
 int main(int argc, char **argv)
 {
 	random_state = argc > 1 ? strtoull(argv[1], NULL, 10) : 1;
@@ -527,5 +626,7 @@ int main(int argc, char **argv)
 	test_backups();
 	test_founding();
 	test_cluster();
+	test_import_refusals();
+	test_import();
 	return cluster_end();
 }

@@ -88,7 +88,7 @@ page platforms "Proxmox VE"
 
 # These pages need a cluster or a fresh machine.
 for script in long/manual_cluster long/bed_{proxmox_tutorial,suricata} netns/{recipes,segment} \
-    long/repo; do
+    netns/inventory long/repo; do
     bash "$HERE/$script.sh" || ((++FAILED))
 done
 for platform in libvirt proxmox; do

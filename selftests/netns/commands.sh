@@ -27,6 +27,8 @@ vm3 --dev tap3 --mac ${VM_MAC[3]} --ip ${VM_IP[3]} --tag app=other --tag rack=1
 spare --dev none0 --mac 02:00:00:00:99:01 --ip 10.77.0.99
 vm2 --dev tap2 --mac ${VM_MAC[2]} --ip ${VM_IP[2]} --tag app=db --tag rack=1
 END
+printf '%s\n' name,shelf vm1,1 vm3,2 nas1,2 >first.csv
+printf '%s\n' name,shelf vm1, vm3, >second.csv
 
 # `vport list` asks no other host, so it lacks the owner's counters. It has the cluster's conflicts.
 OF_OWNER='.flows, .live_flows, .max_flows,
@@ -56,6 +58,9 @@ scenario() {
     changes machine set nas1 --tag +app=web
     reads machine list
     reads machine show nas1
+    changes vm import first.csv --outside --dry-run
+    changes vm import first.csv --outside
+    changes vm import second.csv
     changes machine del nas1
     reads group show web
     sends

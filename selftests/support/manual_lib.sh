@@ -10,19 +10,23 @@ runs() { ctl_on "$@" >out 2>&1 || because "on $*: $(cat out)"; }
 types() {
     local lines line words host
     mapfile -t lines < <(awk -v heading="$1" '/^#/ { here = index($0, heading) }
-        here && /^    [a-z]# /' "$ROOT/docs/$PAGE" | sed -n "${2:-1},${3:-\$}p")
+        here && /^    [a-z]# / { while (/\\$/ && (getline more) > 0) $0 = $0 "\t" more; print }
+        ' "$ROOT/docs/$PAGE" | sed -n "${2:-1},${3:-\$}p")
     ((${#lines[@]})) || because "the guide has no commands below \"$1\"" || return 1
     for line in "${lines[@]}"; do
-        read -r -a words <<<"${line#*# }"
         host=${TYPED_ON:-${line:4:1}}
-        printf '%s\t%s\n' "$PAGE" "${line#*# }" >>"${DFW_TYPED:-/dev/null}"
+        line=${line#*# }
+        # A tab separates the lines of a command. The first line identifies it.
+        printf '%s\t%s\n' "$PAGE" "${line%%$'\t'*}" >>"${DFW_TYPED:-/dev/null}"
+        line=${line//\\$'\t'/}
+        read -r -a words <<<"$line"
         case ${words[*]} in
         "systemctl stop dfwsyncd dfwd")
             syncd_end_on "$host" TERM && dfwd_end_on "$host" TERM ;;
         "systemctl start dfwd dfwsyncd") host_rise "$host" ;;
         dfwctl*) runs "$host" "${words[@]:1}" ;;
         dfw-follow*) saying on "$host" "${words[@]}" ;;
-        *) saying on "$host" sh -c "${line#*# }" ;;
+        *) saying on "$host" sh -c "$line" ;;
         esac || return 1
     done
 }

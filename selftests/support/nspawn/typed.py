@@ -35,7 +35,8 @@ DOCS = Path(__file__).resolve().parents[3] / "docs"
 # The name of another host may stand before it.
 PROMPT = re.compile(r"(\w*)[#$] (.*)")
 # A block that starts like this is a policy, a configuration or output. Any other holds commands.
-DATA = re.compile(r"(group|tier|default|server) |service \S+ \{|[\w-]+: |\[\w|\{\"|[A-Z]{4,} ")
+DATA = re.compile(r"(group|tier|default|server) |service \S+ \{|name,|"
+                  r"[\w-]+: |\[\w|\{\"|[A-Z]{4,} ")
 # These pages describe the implementation, and their blocks are diagrams and formats.
 INTERNALS = ("ARCHITECTURE.md", "design.md", "sync-design.md")
 TOUR = "tour.md"  # netns/readme.sh types all its commands

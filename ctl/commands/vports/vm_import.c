@@ -1,0 +1,426 @@
+// SPDX-License-Identifier: GPL-2.0
+/* The command `vm import`, which takes the tags of VMs, and machines outside, from an inventory. */
+#include "ctl/cli/client.h"
+#include "ctl/cli/input.h"
+#include "ctl/cli/options.h"
+#include "ctl/cli/output.h"
+#include "ctl/commands/vports/machine.h"
+#include "common/base/hash_table.h"
+#include "import/assets.h"
+#include "ops/vports/vms.h"
+
+#define MAX_ERRORS 20 /* further ones are only counted */
+
+#define RETAGGED_VM_FIELDS(F)                                     \
+	F(string, name, OPERATOR, "name of the VM")               \
+	F(string, id, OPERATOR, "its id")                         \
+	F(string_map, before, OPERATOR, "the tags that it loses") \
+	F(string_map, after, OPERATOR, "the tags that it gets")
+RECORD_DECLARE(retagged_vm, RETAGGED_VM_FIELDS);
+RECORD_DEFINE(retagged_vm, RETAGGED_VM_FIELDS);
+
+#define IMPORTED_ASSETS_FIELDS(F)                                                      \
+	F(boolean, changed, OPERATOR, "false: all was like this already")              \
+	F(boolean, dry_run, OPERATOR, "true: nothing was changed", .omit_empty = true) \
+	F(u32, rows, OPERATOR, "the number of rows in the file")                       \
+	F(retagged_vm_list, vms, OPERATOR, "the VMs whose tags change")                \
+	F(machine_change_list, machines, OPERATOR, "the machines outside that change") \
+	F(string_list, notes, OPERATOR, "what was not used; dfwctl prints them on stderr")
+COMMAND_RESULT_DECLARE(imported_assets, IMPORTED_ASSETS_FIELDS);
+RECORD_DEFINE(imported_assets, IMPORTED_ASSETS_FIELDS);
+
+/* The VMs that a name or an id may mean. */
+struct vm_matches {
+	LIST_OF(const struct vm_info *);
+};
+
+struct vm_import {
+	const struct invocation *call;
+	struct arena *arena;
+	const char *file;
+	struct hash_table vms_by_name; /* struct vm_matches, by name and by id */
+	struct hash_table machines_by_name;
+	struct hash_table assets_by_id; /* the row for each VM or machine */
+	size_t nr_errors;
+	size_t nr_vms_with_addresses;
+	struct string_list kept_tags; /* the platforms' tags whose cells are empty */
+	struct vm_set_arguments vms;
+	struct machine_apply_arguments machines;
+	struct imported_assets result;
+};
+
+/* ---- Reading --------------------------------------------------------------------------------- */
+
+/* Reads the values of an option: KEY=COLUMN, or a COLUMN that is its own key. */
+static struct string_map given_tag_columns(const struct vm_import *import, const char *option)
+{
+	struct string_map columns = {};
+	const char *value;
+
+	for (size_t n = 0; (value = given_nth(import->call, option, n)); n++) {
+		char *column = arena_strdup(import->arena, value);
+		const char *key = strsep(&column, "=");
+
+		*list_push(import->arena, &columns) =
+			(struct string_entry){key, string_or(column, key)};
+	}
+	return columns;
+}
+
+static enum exit_status read_inventory_file(const struct vm_import *import, struct assets *assets)
+{
+	struct asset_columns columns = {
+		.name = given_value(import->call, "--name"),
+		.tags = given_tag_columns(import, "--tag"),
+		.lists = given_tag_columns(import, "--list"),
+		.network = given_value(import->call, "--network"),
+	};
+	_cleanup_free_ char *text = NULL;
+	enum exit_status status;
+	const char *column;
+	size_t bytes;
+	int r;
+
+	for (size_t n = 0; (column = given_nth(import->call, "--ip", n)); n++)
+		*list_push(import->arena, &columns.ips) = column;
+	status = input_read(import->file, TABLE_FILE_MAX_BYTES, &text, &bytes);
+	if (status != EXIT_DONE)
+		return status;
+	log_set_level(LOG_CRIT); /* keep fail() from printing each step of the error */
+	r = assets_read(import->arena, import->file, text, bytes, &columns, assets);
+	log_set_level(LOG_INFO);
+	if (r < 0)
+		return input_error("%s; nothing was changed", failure_text(r));
+	return EXIT_DONE;
+}
+
+static void index_vm(struct vm_import *import, const char *name, const struct vm_info *vm)
+{
+	struct arena *arena = import->arena;
+	struct vm_matches *matches = hash_table_add_name(arena, &import->vms_by_name, name,
+							 arena_new(arena, struct vm_matches, 1));
+
+	*list_push(arena, matches) = vm;
+}
+
+static enum exit_status read_fleet(struct vm_import *import)
+{
+	struct machine_info_list machines;
+	struct vm_info_list vms;
+	enum exit_status status = command_invoke(vm_list, import->call, import->arena, NULL, &vms);
+
+	if (status == EXIT_DONE)
+		status = command_invoke(machine_list, import->call, import->arena, NULL, &machines);
+	if (status != EXIT_DONE)
+		return status;
+	/* A VM that is missing from the list would be taken for a machine outside. */
+	if (answer_was_incomplete())
+		return command_error("the list of VMs is incomplete; nothing was changed");
+	list_for_each (vm, &vms) {
+		index_vm(import, vm->id, vm);
+		index_vm(import, vm->name, vm);
+	}
+	list_for_each (info, &machines)
+		hash_table_add_name(import->arena, &import->machines_by_name, info->machine.name,
+				    info);
+	return EXIT_DONE;
+}
+
+/* ---- Planning -------------------------------------------------------------------------------- */
+
+static __attribute__((format(printf, 3, 4))) void refuse_asset(struct vm_import *import,
+							       const struct asset *asset,
+							       const char *format, ...)
+{
+	va_list arguments;
+
+	if (++import->nr_errors > MAX_ERRORS)
+		return;
+	va_start(arguments, format);
+	print_error("%s:%u: %s", import->file, asset->line,
+		    arena_vprintf(import->arena, format, arguments));
+	va_end(arguments);
+}
+
+/* Whether no earlier row has described the same VM or machine. */
+static bool is_first_row(struct vm_import *import, const struct asset *asset, const char *id)
+{
+	const struct asset *first =
+		hash_table_add_name(import->arena, &import->assets_by_id, id, (void *)asset);
+
+	if (first != asset)
+		refuse_asset(import, asset, "line %u describes \"%s\" already", first->line, id);
+	return first == asset;
+}
+
+/* Returns the value that a tag has without an operator's setting, or NULL. */
+static const char *platforms_value(const struct vm_info *vm, const char *setting_name)
+{
+	list_for_each (setting, &vm->settings) {
+		if (setting->vport || !streq(setting->setting, setting_name))
+			continue;
+		return streq(setting->source, SOURCE_OPERATOR) ? setting->overrides
+							       : setting->value;
+	}
+	return NULL;
+}
+
+static void plan_vm(struct vm_import *import, const struct asset *asset, const struct vm_info *vm)
+{
+	struct retagged_vm retagged = {.name = vm->name, .id = vm->id};
+	struct vm_change change = {.name = vm->id};
+	struct arena *arena = import->arena;
+
+	if (!is_first_row(import, asset, vm->id))
+		return;
+	if (asset->ips.nr || (asset->network && asset->network[0]))
+		import->nr_vms_with_addresses++;
+	list_for_each (tag, &asset->tags) {
+		const char *setting = arena_printf(arena, SETTING_TAG "%s", tag->key);
+		const char *before = string_map_get(&vm->in_force.tags, tag->key);
+		const char *after = string_or(tag->value, platforms_value(vm, setting));
+
+		if (!tag->value && after && !string_map_get(&vm->by_operator, setting)) {
+			*list_push(arena, &import->kept_tags) =
+				arena_printf(arena, "%s=%s of %s", tag->key, after, vm->name);
+			continue;
+		}
+		*list_push(arena, &change.tag_changes) = *tag;
+		if (before && after && streq(before, after))
+			continue;
+		if (before)
+			*list_push(arena, &retagged.before) =
+				(struct string_entry){tag->key, before};
+		if (after)
+			*list_push(arena, &retagged.after) = (struct string_entry){tag->key, after};
+	}
+	if (change.tag_changes.nr)
+		*list_push(arena, &import->vms.vms) = change;
+	if (retagged.before.nr || retagged.after.nr)
+		*list_push(arena, &import->result.vms) = retagged;
+}
+
+static void plan_machine(struct vm_import *import, struct asset *asset)
+{
+	struct arena *arena = import->arena;
+	const char *name = machine_plain_name(asset->name);
+	const bool exists = hash_table_find_name(&import->machines_by_name, name);
+	struct machine_edit edit = {
+		.settings = {.name = name, .network = asset->network, .tag_changes = asset->tags},
+		.place = arena_printf(arena, "%s:%u", import->file, asset->line),
+	};
+
+	if (asset->has_ips)
+		edit.settings.ips = &asset->ips;
+	if (!given(import->call, "--outside") && exists)
+		refuse_asset(import, asset, "%s is a machine outside, which needs --outside", name);
+	else if (!given(import->call, "--outside"))
+		refuse_asset(import, asset, "there is no VM \"%.80s\"", asset->name);
+	else if (!exists && !asset->ips.nr)
+		refuse_asset(import, asset,
+			     "there is no VM \"%.80s\", and a machine outside needs an address",
+			     asset->name);
+	else if (is_first_row(import, asset, arena_printf(arena, POLICY_MACHINE "%s", name)))
+		*list_push(arena, &import->machines.machines) = edit;
+}
+
+static void plan_asset(struct vm_import *import, struct asset *asset)
+{
+	const struct vm_matches *vms = hash_table_find_name(&import->vms_by_name, asset->name);
+
+	if (!vms)
+		plan_machine(import, asset);
+	else if (vms->nr > 1)
+		refuse_asset(import, asset,
+			     "several VMs are called %s: give an id, such as %s or %s", asset->name,
+			     vms->items[0]->id, vms->items[1]->id);
+	else if (hash_table_find_name(&import->machines_by_name, asset->name))
+		refuse_asset(import, asset,
+			     "%1$s is a VM and a machine outside: write %2$s or " POLICY_MACHINE
+			     "%1$s, or run `dfwctl machine del %1$s`",
+			     asset->name, vms->items[0]->id);
+	else
+		plan_vm(import, asset, vms->items[0]);
+}
+
+static enum exit_status plan_import(struct vm_import *import, const struct assets *assets)
+{
+	struct string_list *notes = &import->result.notes;
+	struct arena *arena = import->arena;
+
+	list_for_each (asset, assets)
+		plan_asset(import, asset);
+	if (import->nr_errors)
+		return input_error("%zu of %zu rows are refused; nothing was changed",
+				   import->nr_errors, assets->nr);
+	import->result.rows = (uint32_t)assets->nr;
+	if (assets->unused.nr)
+		*list_push(arena, notes) =
+			arena_printf(arena, "these columns are not used: %s",
+				     strings_joined(arena, &assets->unused, ", "));
+	if (import->kept_tags.nr)
+		*list_push(arena, notes) =
+			arena_printf(arena, "an empty cell does not remove a platform's tag: %s",
+				     strings_joined(arena, &import->kept_tags, ", "));
+	if (import->nr_vms_with_addresses)
+		*list_push(arena, notes) = arena_printf(
+			arena, "the addresses and networks of VMs are not used (rows: %zu)",
+			import->nr_vms_with_addresses);
+	return EXIT_DONE;
+}
+
+/* ---- Applying -------------------------------------------------------------------------------- */
+
+static enum exit_status set_vms(struct vm_import *import, bool dry_run)
+{
+	struct vm_set_result result = {};
+	enum exit_status status = EXIT_DONE;
+
+	import->vms.dry_run = dry_run;
+	import->vms.force = given_force(import->call);
+	if (import->vms.vms.nr)
+		status = command_invoke(vm_set, import->call, import->arena, &import->vms, &result);
+	if (status == EXIT_DONE && result.changed)
+		import->result.changed = true;
+	return status;
+}
+
+static enum exit_status set_machines(struct vm_import *import, bool dry_run)
+{
+	struct machine_outcome outcome = {};
+	enum exit_status status = EXIT_DONE;
+
+	import->machines.options = (struct machine_options){dry_run, given_force(import->call)};
+	if (import->machines.machines.nr)
+		status = command_invoke(machine_apply, import->call, import->arena,
+					&import->machines, &outcome);
+	if (status != EXIT_DONE)
+		return status;
+	import->result.machines = outcome.changes;
+	if (outcome.changed)
+		import->result.changed = true;
+	return EXIT_DONE;
+}
+
+static struct machine_edit edit_that_undoes(const struct machine_change *change)
+{
+	struct machine *before = change->before;
+
+	if (!before)
+		return (struct machine_edit){.settings.name = change->name, .action = MACHINE_DEL};
+	return (struct machine_edit){.settings = {.name = change->name,
+						  .ips = &before->ips,
+						  .network = string_or(before->network, ""),
+						  .tags = &before->tags}};
+}
+
+static void undo_machines(struct vm_import *import)
+{
+	struct machine_edit_list edits = {};
+
+	list_for_each (change, &import->result.machines)
+		*list_push(import->arena, &edits) = edit_that_undoes(change);
+	import->machines.machines = edits;
+	if (set_machines(import, false) != EXIT_DONE)
+		print_error("the machines outside stay changed: repeat the import");
+}
+
+/* The VMs and the machines are two changes. Both are checked first, and if the second fails
+ * nevertheless, the first is taken back. */
+static enum exit_status apply_import(struct vm_import *import)
+{
+	enum exit_status status = set_machines(import, true);
+
+	if (status == EXIT_DONE)
+		status = set_vms(import, true);
+	if (status != EXIT_DONE || import->result.dry_run)
+		return status;
+	status = set_machines(import, false);
+	if (status != EXIT_DONE)
+		return status;
+	status = set_vms(import, false);
+	if (status != EXIT_DONE)
+		undo_machines(import);
+	return status;
+}
+
+static void print_imported(const struct imported_assets *result)
+{
+	const char *verb = result->dry_run ? "would be changed" : "changed";
+
+	list_for_each (vm, &result->vms) {
+		printf("VM %s %s:", vm->name, verb);
+		list_for_each (tag, &vm->before)
+			printf(" -%s=%s", tag->key, tag->value);
+		list_for_each (tag, &vm->after)
+			printf(" +%s=%s", tag->key, tag->value);
+		putchar('\n');
+	}
+	machine_changes_print(
+		&(struct machine_outcome){.changes = result->machines, .dry_run = result->dry_run});
+	printf("rows: %u; %s: VMs %zu, machines outside %zu\n", result->rows, verb, result->vms.nr,
+	       result->machines.nr);
+}
+
+static enum exit_status run_vm_import(const struct invocation *call)
+{
+	_cleanup_arena_ struct arena arena = {};
+	struct vm_import import = {call, &arena, given_argument(call),
+				   .result.dry_run = given(call, "--dry-run")};
+	struct assets assets;
+	enum exit_status status;
+
+	if (given(call, "--local"))
+		return input_error("vm import: it always covers all hosts");
+	status = read_inventory_file(&import, &assets);
+	if (status == EXIT_DONE)
+		status = read_fleet(&import);
+	if (status == EXIT_DONE)
+		status = plan_import(&import, &assets);
+	if (status == EXIT_DONE)
+		status = apply_import(&import);
+	if (status != EXIT_DONE)
+		return status;
+	list_for_each (note, &import.result.notes)
+		print_error("note: %s", *note);
+	if (call->json)
+		return print_json(record_encode(imported_assets, &import.result));
+	print_imported(&import.result);
+	return EXIT_DONE;
+}
+
+static const struct option_spec import_options[] = {
+	TEXT_OPTION("--name", "COLUMN", "the column with the VM's name or id (\"name\")"),
+	TEXT_OPTION("--tag", "KEY=COLUMN", "a tag, and the column with its value", .repeats = true),
+	TEXT_OPTION("--list", "KEY=COLUMN", "likewise, for several values between commas",
+		    .repeats = true),
+	{.name = "--outside", .help = "a row that names no VM is a machine outside"},
+	TEXT_OPTION("--ip", "COLUMN", "a column with the addresses of such a machine",
+		    .repeats = true),
+	TEXT_OPTION("--network", "COLUMN", "the column with its network"),
+	{.name = "--dry-run", .help = "only show what would change"},
+	LOCKOUT_OPTION,
+};
+
+const struct command vm_import_command = {
+	.name = "vm import",
+	.argument = FILE_ARGUMENT("CSV with a header, or JSON; -: the standard input"),
+	OPTIONS(import_options),
+	.help = "set the tags of many VMs, from an inventory",
+	.details =
+		"Each row names a VM, and sets its tags as an operator does. An empty cell or null "
+		"removes the operator's tag. Other tags, and VMs and machines that the file lacks, "
+		"stay as they are. If one row is refused, nothing is changed.\n"
+		"Without --tag and --list, each column is a tag of its name, except for these: "
+		"\"tags\" has whole tags, such as app=web,env=prod, and \"ip\", \"ips\" and "
+		"\"network\" describe a machine outside. With either option, only the named "
+		"columns count, and a note lists the others. The names of columns match regardless "
+		"of case, and '_' matches a space.\n"
+		"The cells of CSV are separated by commas, semicolons or tabs. JSON is an array of "
+		"objects, a sequence of objects, or all pages of an API with the rows in "
+		"\"results\", as from NetBox. A column such as role.slug leads into objects and "
+		"arrays. An address may have the length of its subnet, as in 10.0.0.5/24.",
+	.signature = signature_of_imported_assets,
+	.anywhere = true,
+	.run = run_vm_import,
+};
