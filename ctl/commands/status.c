@@ -113,6 +113,12 @@ static void open_lines(struct table *table, const struct host_status *status)
 		table_line(table, "rule gap", COLOR_YELLOW, "vport %s: %s", vport->vport,
 			   vport->text);
 	}
+	list_for_each (vm, &status->dfwd.overridden) {
+		table_line(table, "warning", COLOR_YELLOW, "VM %s: %s", vm->key, vm->value);
+	}
+	list_for_each (vm, &status->dfwd.missed) {
+		table_line(table, "warning", COLOR_YELLOW, "VM %s: %s", vm->key, vm->value);
+	}
 	list_for_each (vport, &status->dfwd.not_learning) {
 		table_line(
 			table, "warning", COLOR_YELLOW,

@@ -256,7 +256,7 @@ static bool status_warns(const char *problem, const struct vm *vm)
 	json_array_foreach (json_object_get(status, "problems"), i, one)
 		if (streq(json_text(one, "name"), problem) &&
 		    streq(json_text(one, "subject"), vm->name))
-			return true;
+			return dfwctl("status") >= 0 && strstr(printed, json_text(one, "text"));
 	return false;
 }
 

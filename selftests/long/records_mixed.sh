@@ -1,0 +1,105 @@
+#!/bin/bash
+# SPDX-License-Identifier: GPL-2.0
+# The records of VMs, while two nodes of Proxmox VE are upgraded from release 0.7.0, which has none.
+# DFW_RELEASE_BUILD names a build folder of that release; otherwise it is built from git.
+# shellcheck source=selftests/support/cluster_lib.sh disable=SC2015,SC2119,SC2317
+. "$(dirname "$0")/../support/cluster_lib.sh"
+need_root
+OLD=${DFW_RELEASE_BUILD:-}
+if [[ -z $OLD ]]; then
+    [[ -n $(release 0.7.0) ]] || skip_all "needs the repository's history, or DFW_RELEASE_BUILD"
+    OLD=$(build_of "$(release 0.7.0)" -O0) || { it "release 0.7.0 builds" false; exit 1; }
+fi
+
+declare -A BUILDS=([a]=$OLD [b]=$OLD) FOLLOWER=()
+ctl_on() { on "$1" "${BUILDS[$1]}/dfwctl" -i "${HOST_INSTANCE[$1]}" "${@:2}"; }
+runs() { ctl_on "$@" >"$TMP/out" 2>&1 || because "on $*: $(cat "$TMP/out")"; }
+rises() { DFWD=${BUILDS[$1]}/dfwd DFWSYNCD=${BUILDS[$1]}/dfwsyncd host_rise "$1"; }
+follower() {
+    on "$1" "${BUILDS[$1]}/dfw-follow" -i "${HOST_INSTANCE[$1]}" proxmox "folder=$TMP/pve" \
+        "node=$1" rules=none "${@:2}"
+}
+follows() { background "follower-$1" follower "$1" && FOLLOWER[$1]=$LAST; }
+upgrades() {
+    kill "${FOLLOWER[$1]}" && syncd_end_on "$1" TERM && dfwd_end_on "$1" TERM &&
+        BUILDS[$1]=$BUILD && rises "$1" && follows "$1" && cluster_whole
+}
+
+# Guest 10N is VM N. These take its number and a host.
+file_of() { echo "$TMP/pve/nodes/$2/qemu-server/10$1.conf"; }
+defines() {
+    printf '%s\n' "name: vm$1" "net0: virtio=${VM_MAC[$1]},bridge=br0" \
+        "ipconfig0: ip=${VM_IP[$1]}/24" "tags: env-${3:-prod}" >"$TMP/new" &&
+        mv "$TMP/new" "$(file_of "$@")"
+}
+starts() {
+    vm_cable "$2" "$1" && ip -n "${HOST_SPACE[$2]}" -b - <<END
+link set tap$1 down
+link set tap$1 name tap10$1i0 up
+END
+}
+# moves NUMBER FROM TO
+moves() {
+    ip -n "${VM[$1]}" link del eth0 && mv "$(file_of "$1" "$2")" "$(file_of "$1" "$3")" &&
+        starts "$1" "$3" && until_true 60 lists "$3" "$1" ".host == \"$3\" and (.held | not)"
+}
+# lists HOST NUMBER CONDITION: the VM's vport meets the condition. The VM sends first.
+lists() {
+    in_vm "$2" /usr/bin/python3 "$HERE/netns/peer.py" announce eth0
+    ctl_on "$1" -j vport list >"$TMP/out" &&
+        jq -e "any(.name == \"vm$2\" and ($3))" "$TMP/out" >/dev/null
+}
+# serves NUMBER PORT: the VM has the role for that port, and not the other
+serves() {
+    until_true 30 opens "$WIRE" "${VM_IP[$1]}" "$2" &&
+        until_true 30 closed "$WIRE" "${VM_IP[$1]}" $(($2 == 7000 ? 7001 : 7000))
+}
+# keeps NUMBER HOST PORT ENV: its follower has written a new tag, and has left the role alone
+keeps() {
+    defines "$1" "$2" "$4" && until_true 60 lists "$2" "$1" ".tags.env == \"$4\"" ||
+        because "$(cat "$TMP/out")" || return 1
+    serves "$1" "$3"
+}
+
+# adopts NUMBER HOST: as in the tutorial, an operator tags the vport before the follower takes it
+adopts() {
+    mkdir -p "$TMP/pve/nodes/$2/qemu-server" && vm_space "$1" && starts "$@" && defines "$@" &&
+        runs "$2" vport add "vm$1" --dev "tap10$1i0" --mac "${VM_MAC[$1]}" --tag role=web &&
+        saying follower "$2" --once --take-ownership && follows "$2" &&
+        listen "${VM[$1]}" 7000 && listen "${VM[$1]}" 7001
+}
+begin() {
+    local INVITE=--operator
+    cluster_hosts a b && rises a && rises b && cluster_init a && cluster_join a b &&
+        cluster_whole && apply_on a --wait 60 <<END || return 1
+web: allow in service tcp 7000 applied-to tag role=web
+db: allow in service tcp 7001 applied-to tag role=db
+END
+    adopts 1 a && adopts 2 b && serves 1 7000 && serves 2 7000 &&
+        lists a 1 '.tags["dfw-kept"]' && talk one "$WIRE" "${VM_IP[1]}" 7000
+}
+must "under 0.7.0, two followed guests have a tag of an operator" begin
+
+converts() {
+    upgrades a && talks one && keeps 1 a 7000 lab && runs a -j vm show vm1 &&
+        jq -e '.by_operator == {"tags.role": "web"}' "$TMP/out" >/dev/null &&
+        runs a -j vport list --local && not grep -q dfw-kept "$TMP/out"
+}
+must "an upgrade makes the tag the operator's in the VM's record" converts
+sets() { runs "$1" vport set "vm$2" --tag "+role=$3"; }
+from_old() { sets b 1 db && keeps 1 a 7001 test; }
+it "the old host changes the record of a guest on the new one" from_old
+to_old() { sets a 2 db && keeps 2 b 7001 test; }
+it "the new host changes the tag of a guest on the old one" to_old
+leaves() { moves 1 a b && keeps 1 b 7001 prod; }
+must "a guest moves to the old host, whose follower keeps the operator's tag" leaves
+returns() { moves 1 b a && keeps 1 a 7001 lab && moves 2 b a && keeps 2 a 7001 lab; }
+must "both guests move to the new host with that tag" returns
+
+is_gone() { ctl_on "$1" -j vport list | jq -e 'all(.name != "vm1")' >/dev/null; }
+restores() {
+    upgrades b && ip -n "${VM[1]}" link del eth0 && rm "$(file_of 1 a)" &&
+        until_true 60 is_gone b && defines 1 b && starts 1 b &&
+        until_true 60 lists b 1 '.held | not' && serves 1 7001
+}
+it "after the last upgrade, a deleted guest is restored on that host with its tag" restores
