@@ -321,6 +321,7 @@ struct vm_heritage vm_find_heritage(const struct vport_editor *editor, struct ar
 int vm_records_add(const struct vport_editor *editor, struct vport_spec *spec,
 		   const json_t *request)
 {
+	static const char *const never_restored[] = {"mode", "learning"};
 	_cleanup_arena_ struct arena arena = {};
 	struct vm_record record = vm_record_of(&arena, spec);
 	struct vm_heritage heritage;
@@ -338,9 +339,11 @@ int vm_records_add(const struct vport_editor *editor, struct vport_spec *spec,
 	record_copy(vm_record, &arena, &found, &heritage.record);
 	record = heritage.record;
 	changes = vm_record_changes(&arena, &record, request);
-	/* Whoever adds a VM by hand gets monitor mode only by asking for it. */
-	if (!heritage.has_other_nics && !setting_is_given(request, "mode"))
-		*list_push(&arena, &changes) = (struct string_entry){.key = "mode"};
+	/* Whoever adds a VM by hand gets monitor mode, or learning beside given addresses, only by
+	 * asking for it. */
+	for (size_t i = 0; !heritage.has_other_nics && i < ARRAY_SIZE(never_restored); i++)
+		if (!setting_is_given(request, never_restored[i]))
+			list_push(&arena, &changes)->key = never_restored[i];
 	vm_record_change(&arena, &record, &changes, !heritage.has_other_nics);
 	if (!record_equal(vm_record, &record, &found)) {
 		vm_record_advance(&record, heritage.last_version);
