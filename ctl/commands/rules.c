@@ -27,7 +27,7 @@ static void add_hit_cells(struct table *table, const struct active_rule *rule)
 {
 	const int64_t last_hit_ms = rule->last_hit_ms.set ? rule->last_hit_ms.value : -1;
 
-	table_cell(table, COLOR_BOLD, "%s", rule->name);
+	table_cell(table, COLOR_BOLD, "%s%s", rule->name, rule->inherited ? " (inherited)" : "");
 	table_cell(table, color_of_action(rule->action), "%s", action_name(rule->action));
 	quantity_cell(table, rule->packets);
 	quantity_cell(table, rule->bytes);

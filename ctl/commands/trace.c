@@ -140,6 +140,11 @@ static enum exit_status print_frames(const struct invocation *call,
 	return finish_table(table);
 }
 
+static bool is_stopped(const struct trace_hop *hop, const struct traced_frame *frame)
+{
+	return frame->dropped_elsewhere || (frame->verdict != TRACED_PASS && !hop->open);
+}
+
 typedef enum exit_status hops_printer(const struct invocation *call,
 				      const struct trace_hop_list *hops);
 
@@ -151,8 +156,7 @@ static enum exit_status finish_trace(const struct invocation *call,
 
 	list_for_each (hop, hops)
 		list_for_each (frame, &hop->frames)
-			if (frame->verdict != TRACED_PASS && !hop->open &&
-			    given(call, "--exit-code"))
+			if (is_stopped(hop, frame) && given(call, "--exit-code"))
 				return EXIT_FAILED;
 	return status;
 }

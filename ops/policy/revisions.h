@@ -48,6 +48,8 @@ struct policy_view {
 	bool (*is_current)(void *data, const struct policy_generation *earlier);
 	/* Whether the vport of this name is the editor's. */
 	bool (*has_vport)(void *data, const char *name);
+	/* Whether the rule "tier/name" is in a tier of the editor. */
+	bool (*has_rule)(void *data, const char *name);
 };
 
 /* Like revisions_base(), and also returns the texts that the caller sees, and its own parts. */

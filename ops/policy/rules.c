@@ -14,6 +14,7 @@
 #include "ops/rpc/instance.h"
 #include "ops/policy/rules.h"
 #include "ops/rpc/stream.h"
+#include "ops/policy/revisions.h"
 
 static json_t *encode_rate(const void *value)
 {
@@ -419,7 +420,7 @@ static int list_rule_sums(const struct dfw_context *context, struct arena *arena
 }
 
 /* Lists one vport's rules from its host, or else each rule with its hits summed over all hosts. */
-static int list_active_rules(const struct dfw_context *context, struct arena *arena,
+static int read_active_rules(const struct dfw_context *context, struct arena *arena,
 			     const struct rules_arguments *arguments,
 			     struct active_rule_list *result)
 {
@@ -442,6 +443,59 @@ static int list_active_rules(const struct dfw_context *context, struct arena *ar
 			fail(-EINVAL, "there is no vport '%s' in the cluster", arguments->vport));
 	*result = sections.items[0].rules;
 	return 0;
+}
+
+/* ---- The rules that an editor inherits ------------------------------------------------------- */
+
+#define INHERITING_VPORTS_MAX 100 /* each takes a request */
+
+/* Sums the rules of these vports. One whose host is away adds nothing. */
+static void sum_rules_at(const struct dfw_context *context, const struct string_list *vports,
+			 struct rule_sums *sums)
+{
+	for (size_t i = 0; i < MIN(vports->nr, INHERITING_VPORTS_MAX); i++) {
+		const struct rules_arguments one = {.vport = vports->items[i]};
+		_cleanup_arena_ struct arena scratch = {};
+		struct active_rule_list rules = {};
+
+		if (read_active_rules(context, &scratch, &one, &rules) < 0)
+			failure_forget();
+		list_for_each (rule, &rules)
+			sum_rule(sums, rule);
+	}
+}
+
+/* The sums of the whole cluster have other tenants' traffic, and their rules. So a rule that is not
+ * the editor's counts only where it is at one of these vports, and with the hits there. */
+static void mark_inherited(const struct dfw_context *context, struct arena *arena,
+			   const struct rules_arguments *arguments, struct active_rule_list *rules)
+{
+	const struct policy_view *view = context->view;
+	struct rule_sums own = {.arena = arena};
+
+	if (!arguments->vport && !arguments->unused_ms.set)
+		sum_rules_at(context, arguments->at, &own);
+	list_for_each (rule, rules) {
+		const struct active_rule *at_own =
+			hash_table_find(&own.by_id[rule->direction], &rule->id, sizeof(rule->id));
+
+		if (view->has_rule(view->data, rule->name) || (!at_own && !arguments->vport))
+			continue;
+		if (at_own)
+			*rule = *at_own;
+		rule->inherited = true;
+	}
+}
+
+static int list_active_rules(const struct dfw_context *context, struct arena *arena,
+			     const struct rules_arguments *arguments,
+			     struct active_rule_list *result)
+{
+	const int r = read_active_rules(context, arena, arguments, result);
+
+	if (r == 0 && context->view && arguments->at)
+		mark_inherited(context, arena, arguments, result);
+	return r;
 }
 OPERATION_RUNS(rules, list_active_rules);
 

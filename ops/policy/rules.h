@@ -19,7 +19,9 @@ OPTIONAL_DECLARE(flow_rate_limit);
 	F(boolean, hits, TENANT, "with vport: add the hits on all hosts that have the vport")   \
 	F(optional_i64, unused_ms, TENANT,                                                      \
 	  "only rules that are at least this old, and had no hit since")                        \
-	F(boolean, only_hits, TENANT, "leave out the field vports, which takes long to count")
+	F(boolean, only_hits, TENANT, "leave out the field vports, which takes long to count")  \
+	F(optional_string_list, at, VIEWER,                                                     \
+	  "an editor's vports, whose rules from other tiers are listed as inherited")
 RECORD_DECLARE(rules_arguments, RULES_ARGUMENTS_FIELDS);
 
 /* The settings of a rule on one vport. They are omitted when hits are summed over vports. */
@@ -41,13 +43,16 @@ RECORD_DECLARE(vport_rule_details, VPORT_RULE_DETAILS_FIELDS);
 	F(dfw_direction, direction, TENANT, "\"in\": to the VM, \"out\": from it")                \
 	F(u32, id, TENANT, "stable id: it stays when rules around it come and go")                \
 	F(string, name, TENANT, "\"tier/name\", or \"default in\", \"default out\"",              \
-	  .refers_to = REF_OWN_RULE, .subject = true)                                             \
+	  .subject = true)                                                                        \
 	F(dfw_action, action, TENANT, "its action")                                               \
 	F(optional_string, text, TENANT,                                                          \
 	  "the rule in the language; null when dfwd's copy of the policy is not there")           \
 	F(optional_i64, left_s, TENANT,                                                           \
 	  "seconds until it ends by `for` or `until`; 0: it has ended; null: it stays")           \
 	F(boolean, is_default, TENANT, "true: it applies when no rule matches", .key = "default") \
+	F(boolean, inherited, TENANT,                                                             \
+	  "only for an editor: it is not in its tiers; the hits are those at its vports",         \
+	  .omit_empty = true)                                                                     \
 	F(u64, packets, TENANT, "packets that it decided, including all packets of its flows")    \
 	F(u64, bytes, TENANT, "their IP bytes")                                                   \
 	F(u64, flows, TENANT, "flows it allowed")                                                 \

@@ -454,6 +454,28 @@ static int follow_frame(const struct dfw_context *context, struct arena *arena,
 	return fail_invalid("trace: neither end is on this host");
 }
 
+/* For a frame that has left one of the candidates: whether it is for another vport, and denied
+ * there. Nothing else of that vport may reach the caller, so a failure counts as "no". */
+static bool is_dropped_elsewhere(const struct dfw_context *context, struct arena *arena,
+				 const struct end *to, const struct string_list *frames)
+{
+	_cleanup_json_ json_t *reply = must_have(json_object());
+	struct dfw_context quiet = *context;
+	enum dfw_direction in = DFW_IN;
+	struct trace_hop_list hops = {};
+	struct end receiver = *to;
+	int r;
+
+	quiet.reply = reply;
+	receiver.candidates = NULL;
+	r = find_end(context->instance, "to", &receiver);
+	if (r == 0 && is_vport(&receiver) && !is_left_out(context, &receiver))
+		r = trace_at(&quiet, arena, &receiver, &in, frames, &hops);
+	if (r < 0)
+		failure_forget();
+	return hops.nr && !lets_pass(hops.items);
+}
+
 /* Adds to each frame its steps, and the service of its destination. */
 static void explain_hops(const char *instance, struct arena *arena, struct trace_hop_list *hops)
 {
@@ -506,6 +528,10 @@ static int trace_packet(const struct dfw_context *context, struct arena *arena,
 		r = craft_frame(context->instance, arena, arguments, &from, &to, &crafted);
 		if (r == 0)
 			r = follow_frame(context, arena, &from, &to, &crafted, hops);
+		if (r == 0 && arguments->at && to.is_address && !is_vport(&to) &&
+		    hops->items[0].frames.nr && lets_pass(hops->items))
+			hops->items[0].frames.items[0].dropped_elsewhere =
+				is_dropped_elsewhere(context, arena, &to, &crafted);
 	}
 	if (r < 0)
 		return r;

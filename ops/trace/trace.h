@@ -72,6 +72,9 @@ RECORD_DECLARE(trace_step, TRACE_STEP_FIELDS);
 	F(optional_traced_flow, flow_after, TENANT, "the flow as it would be after the packet")    \
 	F(boolean, would_drop, TENANT, "only if it passes because of monitor mode",                \
 	  .omit_empty = true)                                                                      \
+	F(boolean, dropped_elsewhere, TENANT,                                                      \
+	  "only for an editor: it passes here, but another owner's vport does not let it in",      \
+	  .omit_empty = true)                                                                      \
 	F(boolean, server_name, TENANT, "true, only if the rule has `server-name`",                \
 	  .omit_empty = true)                                                                      \
 	F(dfw_direction, direction, TENANT, "\"out\": from the VM, \"in\": to it")                 \

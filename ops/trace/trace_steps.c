@@ -337,6 +337,10 @@ void trace_explain(struct arena *arena, struct naming *naming, const struct trac
 	add_step(&out, "verdict", describe_verdict(arena, frame));
 	if (frame->reason != DFW_REASON_PASSED)
 		add_step(&out, "advice", advise(arena, naming, hop, frame));
+	if (frame->dropped_elsewhere)
+		add_step(&out, "other end",
+			 "the receiver has another owner, and drops the packet: ask that owner, or "
+			 "an operator");
 	if (hop->open)
 		add_step(&out, "open",
 			 arena_printf(arena,

@@ -500,8 +500,7 @@ static void test_editor_reads(void)
 		CHECK(editor_gets("drops", "{'last':1,'advice':true}", "[{'vport':'vm1'}]"));
 		CHECK(editor_gets("flow-history", "{'sum_by':'tag:tenant','outside':'group'}",
 				  "other vports*vm1*7002*acme/web"));
-		CHECK(editor_gets("rules", "{'vport':'vm1'}",
-				  "[{'name':'acme/web'},{'name':'acme/ssh'}]"));
+		CHECK(editor_gets("rules", "{'vport':'vm1'}", "acme/web*acme/ssh*default in"));
 		CHECK(editor_gets("group-list", "{}",
 				  "[{'name':'office'},{'name':'shared-dns'},"
 				  "{'name':'acme-backed-up'},{'name':'acme-old'}]"));

@@ -282,6 +282,13 @@ static bool is_editors_vport(void *data, const char *name)
 	return scope_has_vport(&call->scope, name);
 }
 
+static bool view_has_rule(void *data, const char *name)
+{
+	const struct user_call *call = data;
+
+	return scope_may_see(&call->scope, REF_OWN_RULE, name);
+}
+
 /* For a call of `vport-list` that asks for one page, returns how many of the editor's vports must
  * be read to fill that page. Otherwise returns 0, which means all of them. */
 static size_t vports_for_page(const struct operation *row, const json_t *arguments)
@@ -438,7 +445,8 @@ enum dfw_status access_call(const struct dfw_context *context, const struct api_
 					 merge_editors_view,
 					 admit_editors_parts,
 					 is_editors_view_current,
-					 is_editors_vport};
+					 is_editors_vport,
+					 view_has_rule};
 	_cleanup_json_ json_t *given = arguments;
 	enum dfw_status status;
 

@@ -21,6 +21,7 @@
 #include "policy/language/model.h"
 #include "server/access/rights.h"
 #include "ops/vports/vms.h"
+#include "ops/policy/rules.h"
 
 /* limit for a policy revision's comment, which every host stores */
 #define COMMENT_BYTES 1024
@@ -342,6 +343,8 @@ static int narrow_arguments(const struct scope *scope, const struct operation *r
 		confine_capture(scope, &arena, &((struct capture_arguments *)arguments)->selection);
 	else if (type == &type_trace_arguments)
 		confine_trace(scope, &arena, arguments);
+	else if (type == &type_rules_arguments)
+		((struct rules_arguments *)arguments)->at = own_vport_names(scope, &arena);
 	else if (type == &type_vport_list_arguments)
 		confine_listing(scope, &arena, arguments);
 	else if (type == &type_vport_edit_arguments)

@@ -10,6 +10,8 @@
 #include "libdfw/pins/event_records.h"
 #include "server/access/redact.h"
 #include "common/base/sorted.h"
+#include "ops/policy/rules.h"
+#include "server/access/inherited.h"
 
 static json_t *encode_for_tenant(const struct scope *scope, const struct value_type *type,
 				 const void *value)
@@ -94,6 +96,13 @@ static bool changes_action(const struct verdict_change *change)
 	return change->before.action != change->after.action;
 }
 
+static bool concerns_tenant(const struct scope *scope, const struct active_rule *rule)
+{
+	if (rule->inherited)
+		return inherited_is_providers(scope, rule);
+	return scope_may_see(scope, REF_OWN_RULE, rule->name);
+}
+
 static bool is_for_tenant(const struct scope *scope, const struct value_type *type,
 			  const void *value)
 {
@@ -109,6 +118,8 @@ static bool is_for_tenant(const struct scope *scope, const struct value_type *ty
 		return is_own_revision(scope, value);
 	if (type == &type_verdict_change)
 		return changes_action(value);
+	if (type == &type_active_rule)
+		return concerns_tenant(scope, value);
 	return true;
 }
 
@@ -254,6 +265,8 @@ static void rewrite_for_tenant(const struct scope *scope, const struct value_typ
 		rewrite_diff(scope, value);
 	else if (type == &type_trace_hop)
 		rewrite_steps(scope, arena, value);
+	else if (type == &type_active_rule)
+		inherited_rewrite(scope, arena, value);
 	else if (type == &type_audit_entry)
 		hide_main_file(value);
 	else if (type == &type_segmentation_report)
