@@ -132,6 +132,16 @@ static void name_nics(const struct quarantine_job *job)
 			*list_push(job->arena, &result->other_nics) = nic->vport;
 }
 
+/* Lets a search of the audit log for the VM's name find a request that has given its id. */
+static void audit_vm_name(const struct quarantine_job *job)
+{
+	json_t *logged = job->reply->call->audited.entry.arguments;
+	const char *vm = job->result->vm;
+
+	if (logged && vm && !streq(vm, job->arguments->target.name))
+		json_object_set_new(logged, "vm", json_string(vm));
+}
+
 /* Checks the change, and makes it unless this is a dry run. */
 static int commit(struct quarantine_job *job)
 {
@@ -141,6 +151,7 @@ static int commit(struct quarantine_job *job)
 	int r = check_lockout(job, job->result->quarantined);
 
 	name_nics(job);
+	audit_vm_name(job);
 	if (r < 0 || job->arguments->target.dry_run)
 		return r;
 	list_for_each (one, &job->next)
