@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Serves the policy, its parts and the vports as REST objects, with ETags and dry runs. Policy
+/* Serves the policy, its parts, VMs and vports as REST objects, with ETags and dry runs. Policy
  * changes are made in a draft, an editable copy of the active policy, which is then applied as a
  * new generation (version). */
 #include "libdfw/model/policy/followed_files.h"
@@ -241,6 +241,151 @@ static void list_vports(const struct api_request *request)
 			    json_pack("{s:O, s:O}", "items", items, "next",
 				      json_object_get(reply, "next")));
 	}
+}
+
+/* ---- VMs ------------------------------------------------------------------------------------- */
+
+/* Looks up a VM by its name or id. Sets *object to its JSON, or to NULL if it does not exist. */
+static bool find_vm(struct http_exchange *http, struct arena *arena, const char *name,
+		    struct vm_info *vm, json_t **object)
+{
+	const struct api_worker *worker = http->site->data;
+	const struct vm_show_arguments arguments = {name};
+
+	*object = NULL;
+	if (call_operation(vm_show, &(struct api_request){.http = http}, arena, &arguments, vm)) {
+		if (streq(vm->name, name) || streq(vm->id, name))
+			*object = arena_take_json(arena, vm_object(name, &vm->by_operator));
+		return true;
+	}
+	if (worker->last_error == ERROR_NO_VPORT)
+		http->status = 0;
+	return !http->status;
+}
+
+/* Returns the VM's name, or its id if that is ambiguous. The list is sorted by name. */
+static const char *name_in_path(const struct vm_info_list *all, size_t at)
+{
+	const struct vm_info *vm = &all->items[at];
+
+	if (at > 0 && streq(all->items[at - 1].name, vm->name))
+		return vm->id;
+	if (at + 1 < all->nr && streq(all->items[at + 1].name, vm->name))
+		return vm->id;
+	return vm->name;
+}
+
+static void list_vms(const struct api_request *request)
+{
+	_cleanup_arena_ struct arena arena = {};
+	struct vm_info_list all;
+	json_t *items, *next;
+	size_t first, end;
+
+	if (!call_operation(vm_list, &(struct api_request){.http = request->http}, &arena, NULL,
+			    &all))
+		return;
+	next = page_range(request, all.nr, &first, &end);
+	items = json_array();
+	for (size_t i = first; i < end; i++)
+		json_array_append_new(items,
+				      vm_object(name_in_path(&all, i), &all.items[i].by_operator));
+	answer_json(request->http, 200, json_pack("{s:o, s:o}", "items", items, "next", next));
+}
+
+static bool has_platforms_profile(const struct vm_info *vm)
+{
+	list_for_each (setting, &vm->settings)
+		if (streq(setting->setting, "profile") &&
+		    (setting->overrides || !streq(setting->source, SOURCE_OPERATOR)))
+			return true;
+	return false;
+}
+
+/* Checks that the object is as GET would return it. Returns 0 or fail(). */
+static int check_vm_spelling(struct arena *arena, const struct vm_info *vm, const char *name,
+			     const json_t *object)
+{
+	const struct string_map settings = settings_read(arena, object);
+	const bool had_default =
+		streq(string_map_get(&vm->by_operator, "profile"), DEFAULT_PROFILE);
+
+	if (!streq(json_text(object, "name"), name))
+		return refuse_name(json_text_or(object, "name", ""));
+	if (!json_equal(object, arena_take_json(arena, vm_object(name, &settings))))
+		return fail(-EINVAL,
+			    "it would not read back as it was sent: leave out empty values, "
+			    "and dfw's own tags");
+	if (streq(json_text(object, "profile"), DEFAULT_PROFILE) && !had_default &&
+	    !has_platforms_profile(vm))
+		return fail(-EINVAL, "it would not read back as it was sent: leave out the profile "
+				     "\"" DEFAULT_PROFILE "\", since no platform gives another");
+	return 0;
+}
+
+/* Returns the change of vm-set that turns one object into another. It names only what differs, so
+ * that a NIC keeps its own settings, and an editor can send the operator's back unchanged. */
+static json_t *vm_difference(struct arena *arena, json_t *before, json_t *after)
+{
+	json_t *change = arena_take_json(arena, must_have(json_pack("{s:{}}", "tag_changes")));
+	json_t *old_tags = json_object_get(before, "tags"), *tags = json_object_get(after, "tags");
+	json_t *tag_changes = json_object_get(change, "tag_changes"), *value;
+	const char *key;
+
+	json_object_foreach (before, key, value)
+		if (!json_object_get(after, key))
+			json_object_set_new(change, key,
+					    setting_is_list(key) ? json_array() : json_string(""));
+	json_object_foreach (after, key, value)
+		if (!json_equal(value, json_object_get(before, key)))
+			json_object_set(change, key, value);
+	json_object_del(change, "tags");
+
+	json_object_foreach (old_tags, key, value)
+		if (!json_object_get(tags, key))
+			json_object_set_new(tag_changes, key, json_null());
+	json_object_foreach (tags, key, value)
+		if (!json_equal(value, json_object_get(old_tags, key)))
+			json_object_set(tag_changes, key, value);
+	return change;
+}
+
+/* Replaces the operator's settings of a VM, or removes them. Its dfwd checks If-Match again. */
+static bool write_vm(struct api_write *write, const struct api_change *change)
+{
+	struct http_exchange *http = write->request->http;
+	struct vm_set_arguments arguments = {.dry_run = write->outcome.dry_run,
+					     .if_match = change->if_match,
+					     .force = write->query.write.write.force};
+	json_t *present, *wanted = json_deep_copy(change->object);
+	struct arena *arena = write->arena;
+	struct vm_set_result result;
+	struct vm_info vm;
+	int r;
+
+	if (!wanted)
+		wanted = vm_object(change->name, &(struct string_map){});
+	arena_take_json(arena, wanted);
+	if (!find_vm(http, arena, change->name, &vm, &present))
+		return false;
+	r = etag_check(change->if_match, present);
+	if (r == 0 && !present)
+		r = fail(-ENOENT, "\"%s\" does not exist; a VM begins with its first vport",
+			 change->name);
+	if (r == 0)
+		r = check_vm_spelling(arena, &vm, change->name, wanted);
+	if (r == 0)
+		r = record_decode(vm_change, vm_difference(arena, present, wanted), arena,
+				  &arguments.change);
+	if (r < 0)
+		return answer_errno(http, r, NULL);
+
+	arguments.change.name = vm.id;
+	if (!call_operation(vm_set, &(struct api_request){.http = http}, arena, &arguments,
+			    &result))
+		return false;
+	write->outcome.changed = result.changed;
+	return true;
 }
 
 /* ---- Machines outside ------------------------------------------------------------------------ */
@@ -599,6 +744,10 @@ void api_objects_list(const struct api_request *request)
 		list_machines(request);
 		return;
 	}
+	if (request->kind == OBJECT_VM) {
+		list_vms(request);
+		return;
+	}
 	if (request->kind == OBJECT_VPORT) {
 		list_vports(request);
 		return;
@@ -624,6 +773,8 @@ static bool find_object(const struct api_request *request, struct arena *arena, 
 
 	if (request->kind == OBJECT_MACHINE)
 		return find_machine(request->http, arena, request->name, object);
+	if (request->kind == OBJECT_VM)
+		return find_vm(request->http, arena, request->name, &(struct vm_info){}, object);
 	if (request->kind == OBJECT_VPORT)
 		return find_vport(request->http, arena, request->name, object);
 	if (request->kind == OBJECT_POLICY) {
@@ -731,6 +882,8 @@ static bool write_object(struct api_write *write)
 		change->object = request->body;
 	if (request->kind == OBJECT_MACHINE)
 		return write_machine(write, change);
+	if (request->kind == OBJECT_VM)
+		return write_vm(write, change);
 	if (request->kind != OBJECT_VPORT)
 		return change_policy(write);
 	if (change->object)

@@ -2,9 +2,9 @@
 #ifndef DFW_SERVER_OBJECTS_H
 #define DFW_SERVER_OBJECTS_H
 
-/* The REST routes for vports and policy objects. They call the API's operations, which check the
- * user's rights. GET must return exactly what was written, so PUT and POST accept only an object's
- * canonical form. */
+/* The REST routes for VMs, vports and policy objects. They call the API's operations, which check
+ * the user's rights. GET must return exactly what was written, so PUT and POST accept only an
+ * object's canonical form. */
 
 #include "server/exchange.h"
 #include "server/shapes.h"

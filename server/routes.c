@@ -72,6 +72,14 @@ static const struct api_route api_routes[] = {
 	OBJECT_ROUTES(tier, "Tier", ordered_write_query, OBJECT_TIER),
 	OBJECT_ROUTES(machine, "Machine", write_query, OBJECT_MACHINE),
 	OBJECT_ROUTES(vport, "Vport", vport_write_query, OBJECT_VPORT),
+	{"GET", "/vms", "list-vms", "list the VMs, with the operator's settings", api_objects_list,
+	 &type_page_query, .answer = {"Vm", &type_api_vm}, .flags = ROUTE_LIST, .kind = OBJECT_VM},
+	{"GET", "/vms/{name}", "get-vm", "read the operator's settings of a VM", api_objects_get,
+	 .answer = {"Vm", &type_api_vm}, .kind = OBJECT_VM},
+	{"PUT", "/vms/{name}", "put-vm", "replace these settings", api_objects_write,
+	 &type_write_query, {"Vm", &type_api_vm}, {"Vm", &type_api_vm}, ROUTE_TAGGED, OBJECT_VM},
+	{"DELETE", "/vms/{name}", "delete-vm", "hand them back to the platform; the vports stay",
+	 api_objects_write, &type_write_query, .flags = ROUTE_TAGGED, .kind = OBJECT_VM},
 };
 /* clang-format on */
 

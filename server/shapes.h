@@ -10,7 +10,7 @@
 #include "libdfw/model/errors.h"
 #include "ops/policy/policy_records.h"
 #include "ops/vports/machines.h"
-#include "ops/vports/vport_records.h"
+#include "ops/vports/vms.h"
 
 enum object_kind {
 	OBJECT_RULE,
@@ -20,6 +20,7 @@ enum object_kind {
 	OBJECT_POLICY,
 	OBJECT_VPORT,
 	OBJECT_MACHINE,
+	OBJECT_VM,
 };
 
 /* ---- Queries --------------------------------------------------------------------------------- */
@@ -97,6 +98,11 @@ RECORD_DECLARE(api_tier, API_TIER_FIELDS);
 	F(string, name, TENANT, "its name", .required = true) \
 	F(vport_update, settings, TENANT, "", .embedded = true)
 RECORD_DECLARE(api_vport, API_VPORT_FIELDS);
+
+#define API_VM_FIELDS(F)                                                                \
+	F(string, name, TENANT, "its name or its id, as in the path", .required = true) \
+	F(vm_update, settings, TENANT, "", .embedded = true)
+RECORD_DECLARE(api_vm, API_VM_FIELDS);
 
 #define API_MACHINE_FIELDS(F) F(machine, machine, VIEWER, "", .embedded = true)
 RECORD_DECLARE(api_machine, API_MACHINE_FIELDS);

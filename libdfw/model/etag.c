@@ -6,6 +6,7 @@
 #include "libdfw/model/errors.h"
 #include "libdfw/model/etag.h"
 #include "common/base/hash.h"
+#include "libdfw/model/vports/settings.h"
 #include "libdfw/model/vports/vport.h"
 
 const char *etag_of(const json_t *object, char tag[ETAG_LEN])
@@ -70,6 +71,21 @@ json_t *vport_object(const json_t *vport)
 	if (json_is_true(json_object_get(vport, "found")) ||
 	    (spec && spec_read(spec, object) == 0 && !spec_names_device(spec)))
 		json_object_del(object, "dev");
+	return object;
+}
+
+json_t *vm_object(const char *name, const struct string_map *settings)
+{
+	json_t *object = must_have(json_pack("{s:s, s:{}}", "name", name, "tags"));
+
+	settings_write(settings, object);
+	for (size_t i = 0; i < nr_vport_fields; i++) {
+		const char *key = vport_fields[i].key;
+		const bool has_tags = json_object_size(json_object_get(object, key)) > 0;
+
+		if (!string_map_get(settings, key) && !has_tags)
+			json_object_del(object, key);
+	}
 	return object;
 }
 

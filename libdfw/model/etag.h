@@ -20,6 +20,8 @@ int etag_check(const char *match, const json_t *present);
 /* Returns the part of a vport's JSON that its ETag covers: the fields that an operator has set.
  * `vport` comes from spec_to_json() or vport-show. NULL: no memory. */
 json_t *vport_object(const json_t *vport);
+/* Returns the object of /vms/NAME: the name or id of a VM, and what an operator has set for it. */
+json_t *vm_object(const char *name, const struct string_map *settings);
 /* Removes the members that the field table `record` hides from tenants. A tenant's ETag must not
  * depend on them: it would never match, and guessing ETags would reveal their values. */
 void etag_narrow_to_tenant(json_t *object, const struct value_type *record);

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Serves the operations that change the records of this host's VMs. */
+#include "libdfw/model/etag.h"
 #include "libdfw/store/vports.h"
 #include "loader/vms/vm_edit.h"
 #include "loader/serve/commands.h"
@@ -18,11 +19,38 @@ static int plan_change(struct vm_edit *edit, const struct vm_set_arguments *comm
 
 	if (change->confirms)
 		return vm_edit_plan_confirm(edit, string_or(change->name, ""), change->nic);
+	/* Even a change that sets nothing names a VM. */
+	if (!vm_request_is_for_vm(request))
+		json_object_set_new(request, "tag_changes", json_object());
 	r = record_decode(vport_edit_arguments, request, edit->arena, &arguments);
 	if (r < 0)
 		return r;
 	arguments.confirm = common->confirm;
 	return vm_edit_plan(edit, &arguments, request);
+}
+
+static int check_etag_under(const struct vm_set_arguments *arguments, const char *name,
+			    const struct vm_record *record)
+{
+	_cleanup_json_ json_t *present = vm_object(name, &record->vm);
+
+	if (arguments->tenant_etag)
+		etag_narrow_to_tenant(present, &type_vm_settings);
+	return etag_check(arguments->if_match, present);
+}
+
+/* Checks the ETag of the VM that the edit means. A client may have read it by its name or id. */
+static int check_vm_etag(const struct vm_edit *edit, const struct vm_set_arguments *arguments)
+{
+	const struct vport *first = vports_find(edit->editor->vports, edit->vports.items[0]);
+	const struct vm_nic nic = vm_nic_of_spec(edit->arena, first->spec);
+	const struct vm_vports vports = vm_vports_of(edit->editor, edit->arena, nic.vm_id, NULL);
+	const struct vm_record record = vm_record_of_vports(edit->arena, &vports);
+
+	if (check_etag_under(arguments, nic.vm, &record) == 0)
+		return 0;
+	failure_forget();
+	return check_etag_under(arguments, nic.vm_id, &record);
 }
 
 static void note_earlier_records(const struct vm_edit *edit, struct vm_batch_answer *answer)
@@ -59,6 +87,8 @@ static int set_vms_here(const struct dfwd_request *request, struct arena *arena,
 	}
 	for (size_t i = 0; i < changes.nr && r == 0; i++)
 		r = plan_change(&edit, arguments, &changes.items[i]);
+	if (r == 0 && arguments->if_match)
+		r = check_vm_etag(&edit, arguments);
 	if (r == 0)
 		r = vm_edit_check(&edit, force);
 	if (r < 0)

@@ -56,6 +56,13 @@ static size_t count_tag_bytes(const struct policy *policy, const struct policy_v
 	return bytes;
 }
 
+static const struct string_map *tag_changes_of(const struct quota_state *state, const char *vport)
+{
+	if (!state->retagged)
+		return NULL;
+	return dict_get(state->retagged, vport);
+}
+
 static size_t most_tag_bytes(const struct quota_state *state, const struct quota_request *request)
 {
 	size_t most = 0;
@@ -63,7 +70,7 @@ static size_t most_tag_bytes(const struct quota_state *state, const struct quota
 	for (size_t i = 0; i < request->nr_vports; i++) {
 		const struct policy_vport *vport = &request->vports[i];
 
-		if (vport->here || streq(vport->name, state->retagged))
+		if (vport->here || tag_changes_of(state, vport->name))
 			most = MAX(most, count_tag_bytes(state->policy, vport));
 	}
 	return most;
@@ -211,22 +218,26 @@ static int list_vports(struct arena *arena, const struct quota_state *state, con
 		selection.all &= operand->negated;
 	select_by_operands(&selection, state->policy, applied_to);
 	select_by_operands(&selection, state->policy, &borrowed);
-	/* Include the vport whose tags are being changed. An editor may own it through its network,
-	 * even if none of the editor's tiers selects it yet. */
-	if (state->retagged)
-		select_by_name(&selection, state->retagged);
+	/* Include the vports whose tags are being changed. An editor may own them through their
+	 * networks, even if none of the editor's tiers selects them yet. */
+	if (state->retagged) {
+		const struct string_list retagged = dict_sorted_keys(arena, state->retagged);
+
+		list_for_each (name, &retagged)
+			select_by_name(&selection, *name);
+	}
 	cursor = store_select_vports(state->db, &selection);
 	while (vport_cursor_next(&cursor)) {
 		struct policy_vport vport = vport_of_spec(cursor.spec);
-		const bool is_retagged = streq(vport.name, state->retagged);
+		const struct string_map *changes = tag_changes_of(state, vport.name);
 
 		vport.here = tier_selects_vport(request->tier, &vport);
-		if (!vport.here && !is_retagged && !is_in_any(state->policy, &borrowed, &vport))
+		if (!vport.here && !changes && !is_in_any(state->policy, &borrowed, &vport))
 			continue;
 		if (cursor.liveness == LIVENESS_ENDED || !string_set_add(&names, vport.name))
 			continue;
-		if (is_retagged)
-			inventory_change_tags(arena, &vport, state->tag_changes);
+		if (changes)
+			inventory_change_tags(arena, &vport, changes);
 		*list_push(arena, &vports) = vport;
 		arena_on_free(arena, spec_release, TAKE_PTR(cursor.spec));
 	}

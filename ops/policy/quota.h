@@ -4,6 +4,7 @@
 
 /* The operation `quota`: what each tenant uses of the shared limits, see policy/quota.h. */
 
+#include "common/base/dict.h"
 #include "libdfw/model/policy/group_members.h"
 #include "ops/rpc/operation.h"
 
@@ -28,14 +29,17 @@ struct db;
 struct policy;
 struct tier;
 
+/* The `tag_changes` of vm-set, by the name of the vport that is to get them. */
+struct retagged_vports {
+	DICT_OF(struct string_map);
+};
+
 /* The state in which tiers are measured. */
 struct quota_state {
 	const struct policy *policy; /* with its syntax tree, after dated_policy_continue() */
 	struct db *db;		     /* has the vports; may be NULL */
 	const struct group_members *members;
-	/* If set, this vport counts as if it had got the `tag_changes` of vport-set. */
-	const char *retagged;
-	const struct string_map *tag_changes;
+	const struct retagged_vports *retagged; /* they count with their new tags; may be NULL */
 };
 
 /* Measures a tier's use of all limits, as quota_measure() does. Returns 0 or fail(). */

@@ -2,6 +2,7 @@
 /* Lists the VMs of the cluster, and says where each of their settings comes from. */
 #include "common/base/dict.h"
 #include "libdfw/model/vports/vm.h"
+#include "ops/policy/revisions.h"
 #include "ops/vports/vms.h"
 #include "policy/followed.h"
 
@@ -57,6 +58,7 @@ struct vm_setting_list vm_settings_of_vport(struct arena *arena, const struct vp
 struct listed_nics {
 	LIST_OF(const struct vport_info *);
 	struct vm_nic first;
+	bool is_partial; /* the VM has further NICs, which the caller must not see */
 };
 
 static size_t count_equal(const struct vm_setting_list *list, const struct vm_setting *setting)
@@ -114,7 +116,8 @@ static struct string_map common_settings(struct arena *arena, const struct liste
 
 static struct vm_info describe_vm(struct arena *arena, const struct listed_nics *nics)
 {
-	struct vm_info vm = {.name = nics->first.vm, .id = nics->first.vm_id};
+	struct vm_info vm = {
+		.name = nics->first.vm, .id = nics->first.vm_id, .partial = nics->is_partial};
 	json_t *json = arena_take_json(arena, must_have(json_pack("{s:{}}", "tags")));
 	const struct string_map common = common_settings(arena, nics);
 	struct vm_record_list records = {};
@@ -129,6 +132,53 @@ static struct vm_info describe_vm(struct arena *arena, const struct listed_nics 
 	vm.by_operator = vm_record_of_nics(arena, &records, true).vm;
 	vm.settings = merge_settings(arena, nics);
 	return vm;
+}
+
+static bool is_hidden_from_tenants(const char *key)
+{
+	const struct record_field *field = field_find(&type_vport_settings, key);
+
+	return field && field->visibility != VISIBLE_TO_TENANT;
+}
+
+/* The keys of settings are data, so the table of fields cannot hide them. A value of the VM that a
+ * tenant's NICs override may be meant for another tenant's NIC. */
+static void narrow_to_tenant(struct arena *arena, struct vm_info *vm)
+{
+	struct vm_setting_list settings = {};
+	struct string_map by_operator = {};
+
+	list_for_each (setting, &vm->settings)
+		if (!is_hidden_from_tenants(setting->setting))
+			*list_push(arena, &settings) = *setting;
+	list_for_each (setting, &settings) {
+		const char *value = string_map_get(&vm->by_operator, setting->setting);
+
+		if (!vm->partial || streq(value, setting->value))
+			settings_put(arena, &by_operator, setting->setting, value);
+	}
+	vm->settings = settings;
+	vm->by_operator = by_operator;
+}
+
+/* The registry may lack a change that was made a moment ago. It serves if the host is away. */
+static void ask_owners(const struct dfw_context *context, struct arena *arena,
+		       struct listed_nics *nics)
+{
+	list_for_each (nic, nics) {
+		const struct vport_show_arguments arguments = {(*nic)->name};
+		struct vport_details *shown = arena_new(arena, struct vport_details, 1);
+
+		if (!(*nic)->status.host || (*nic)->status.cluster.lost)
+			continue;
+		if (operation_invoke(vport_show, context, arena, &arguments, shown) < 0) {
+			failure_forget();
+			continue;
+		}
+		shown->vport.status.host = (*nic)->status.host;
+		if (streq(shown->vport.status.uuid, (*nic)->status.uuid))
+			*nic = &shown->vport;
+	}
 }
 
 static struct vm_nic nic_of_vport(struct arena *arena, const struct vport_info *vport)
@@ -149,11 +199,13 @@ static int by_name_and_id(const void *left, const void *right)
 	return strcmp(a->id, b->id);
 }
 
-/* Describes the VM with this name, or all VMs if `name` is NULL. */
+/* Describes the VM with this name, or all VMs if `name` is NULL. For an editor, only its own
+ * NICs exist. */
 static int describe_vms(const struct dfw_context *context, struct arena *arena, const char *name,
 			struct vm_info_list *result)
 {
 	_cleanup_dict_ DICT_OF(struct listed_nics) vms = {};
+	const struct policy_view *view = context->view;
 	struct vport_info_list vports;
 	struct vm_selection named = {};
 	struct vm_nics known = {};
@@ -168,8 +220,12 @@ static int describe_vms(const struct dfw_context *context, struct arena *arena, 
 		if (streq(vport->status.settings.type, TYPE_HOST))
 			continue;
 		nic = nic_of_vport(arena, vport);
-		*list_push(arena, &known) = nic;
 		nics = dict_ensure(&vms, nic.vm_id, free);
+		if (view && !view->has_vport(view->data, vport->name)) {
+			nics->is_partial = true;
+			continue;
+		}
+		*list_push(arena, &known) = nic;
 		if (!nics->nr)
 			nics->first = nic;
 		*list_push(arena, nics) = vport;
@@ -180,9 +236,18 @@ static int describe_vms(const struct dfw_context *context, struct arena *arena, 
 		return r;
 	if (name && !named.nics.nr)
 		return fail_with(CODED(NO_VPORT, .vport = name));
-	dict_for_each (nics, &vms)
-		if (!name || streq(nics->first.vm_id, named.nics.items[0].vm_id))
-			*list_push(arena, result) = describe_vm(arena, nics);
+	dict_for_each (nics, &vms) {
+		struct vm_info vm;
+
+		if (!nics->nr || (name && !streq(nics->first.vm_id, named.nics.items[0].vm_id)))
+			continue;
+		if (name)
+			ask_owners(context, arena, nics);
+		vm = describe_vm(arena, nics);
+		if (view)
+			narrow_to_tenant(arena, &vm);
+		*list_push(arena, result) = vm;
+	}
 	list_sort(result, by_name_and_id);
 	return 0;
 }

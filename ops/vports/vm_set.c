@@ -214,6 +214,8 @@ static int plan_batches(struct vm_job *job)
 	if (arguments->vms.nr &&
 	    !record_equal(vm_change, &arguments->change, &(struct vm_change){}))
 		return fail_invalid("give either \"vms\", or one change with its \"name\"");
+	if (arguments->if_match && strchr(string_or(arguments->change.name, "="), '='))
+		return fail_invalid("an ETag is that of one VM, which \"name\" must give");
 	if (!arguments->vms.nr)
 		r = choose_nics(job, &arguments->change);
 	for (size_t i = 0; i < arguments->vms.nr && r == 0; i++)
@@ -261,6 +263,8 @@ static int send_to_old_host(const struct vm_job *job, struct host_batch *batch, 
 {
 	const struct dfw_context there = context_of_batch(job, batch);
 
+	if (job->arguments->if_match)
+		return fail_invalid("the VM's host runs release 0.7, and cannot check a VM's ETag");
 	batch->answer = (struct vm_batch_answer){};
 	list_for_each (change, &batch->changes) {
 		_cleanup_json_ json_t *result = NULL;
@@ -420,7 +424,7 @@ OPERATION_RUNS(vm_set, set_vms);
 
 const struct operation operation_vm_set = {
 	.name = "vm-set",
-	.help = "change the tags, profile, mode or learning of VMs, all or none",
+	.help = "change the settings of VMs, such as their tags, all or none",
 	.signature = signature_of_vm_set,
 	.writes = true,
 	.run = stub_vm_set,

@@ -11,12 +11,13 @@
 #define SOURCE_OPERATOR "operator"
 
 #define VM_SETTING_FIELDS(F)                                                              \
-	F(string, setting, VIEWER, "a field of a vport, or \"tags.KEY\"")                 \
-	F(string, value, VIEWER,                                                          \
+	F(string, setting, TENANT, "a field of a vport, or \"tags.KEY\"")                 \
+	F(string, value, TENANT,                                                          \
 	  "the value in force; the items of a list are separated by commas")              \
-	F(string, source, VIEWER,                                                         \
+	F(string, source, TENANT,                                                         \
 	  "\"" SOURCE_OPERATOR "\", or the name of the platform's follower")              \
-	F(optional_string, vport, VIEWER, "only this NIC has it", .omit_empty = true)     \
+	F(optional_string, vport, TENANT, "only this NIC has it", .refers_to = REF_VPORT, \
+	  .omit_empty = true)                                                             \
 	F(optional_string, overrides, VIEWER, "the platform's value, if that is another", \
 	  .omit_empty = true)
 RECORD_DECLARE(vm_setting, VM_SETTING_FIELDS);
@@ -26,19 +27,22 @@ RECORD_DECLARE(vm_setting, VM_SETTING_FIELDS);
 RECORD_DECLARE(vm_settings, VM_SETTINGS_FIELDS);
 
 #define VM_INFO_FIELDS(F)                                                                          \
-	F(string, name, VIEWER, "name of the VM")                                                  \
-	F(string, id, VIEWER, "its id, which is unique in the cluster")                            \
-	F(string_list, hosts, VIEWER, "in a cluster: the hosts of its vports", .omit_empty = true) \
-	F(string_list, vports, VIEWER, "one for each NIC")                                         \
-	F(vm_settings, in_force, VIEWER, "", .embedded = true)                                     \
-	F(string_map, by_operator, VIEWER, "what an operator has set for the whole VM")            \
-	F(vm_setting_list, settings, VIEWER, "each setting with its source, also those of one NIC")
+	F(string, name, TENANT, "name of the VM")                                                  \
+	F(string, id, TENANT, "its id, which is unique in the cluster")                            \
+	F(string_list, hosts, TENANT, "in a cluster: the hosts of its vports", .omit_empty = true) \
+	F(string_list, vports, TENANT, "one for each NIC", .refers_to = REF_VPORT,                 \
+	  .subject = true)                                                                         \
+	F(boolean, partial, TENANT, "true: it has further NICs, which are not the editor's",       \
+	  .omit_empty = true)                                                                      \
+	F(vm_settings, in_force, TENANT, "", .embedded = true)                                     \
+	F(string_map, by_operator, TENANT, "what an operator has set for the whole VM")            \
+	F(vm_setting_list, settings, TENANT, "each setting with its source, also those of one NIC")
 RECORD_DECLARE(vm_info, VM_INFO_FIELDS);
 
 OPERATION_DECLARE(vm_list, empty, vm_info_list);
 
 #define VM_SHOW_ARGUMENTS_FIELDS(F) \
-	F(string, name, VIEWER, "a VM's name or id, or one of its vports", .required = true)
+	F(string, name, TENANT, "a VM's name or id, or one of its vports", .required = true)
 RECORD_DECLARE(vm_show_arguments, VM_SHOW_ARGUMENTS_FIELDS);
 OPERATION_DECLARE(vm_show, vm_show_arguments, vm_info);
 
@@ -63,14 +67,18 @@ RECORD_DECLARE(vm_update, VM_UPDATE_FIELDS);
 	  .omit_empty = true)
 RECORD_DECLARE(vm_change, VM_CHANGE_FIELDS);
 
-#define VM_SET_ARGUMENTS_FIELDS(F)                                                         \
-	F(vm_change, change, TENANT, "", .embedded = true)                                 \
-	F(vm_change_list, vms, OPERATOR, "several changes, in place of the members above", \
-	  .omit_empty = true)                                                              \
-	F(boolean, dry_run, TENANT, "only check the changes", .omit_empty = true)          \
-	F(optional_i64, confirm, OPERATOR,                                                 \
-	  "seconds until they return to monitor mode unless they are confirmed; 0: never", \
-	  .omit_empty = true)                                                              \
+#define VM_SET_ARGUMENTS_FIELDS(F)                                                             \
+	F(vm_change, change, TENANT, "", .embedded = true)                                     \
+	F(vm_change_list, vms, TENANT, "several changes, in place of the members above",       \
+	  .omit_empty = true)                                                                  \
+	F(boolean, dry_run, TENANT, "only check the changes", .omit_empty = true)              \
+	F(optional_string, if_match, TENANT,                                                   \
+	  "change nothing unless this is the ETag of /vms/NAME", .omit_empty = true)           \
+	F(boolean, tenant_etag, OPERATOR, "that ETag covers only the fields that tenants see", \
+	  .omit_empty = true)                                                                  \
+	F(optional_i64, confirm, OPERATOR,                                                     \
+	  "seconds until they return to monitor mode unless they are confirmed; 0: never",     \
+	  .omit_empty = true)                                                                  \
 	F(force, force, OPERATOR, FORCE_HELP, .omit_empty = true)
 RECORD_DECLARE(vm_set_arguments, VM_SET_ARGUMENTS_FIELDS);
 

@@ -58,12 +58,13 @@ static const char *const editors_operations =
 	"audit drops flow-history flow-kill flow-list group-add group-del group-list group-show "
 	"open-vports policy-apply policy-check policy-diff policy-draft policy-edit policy-history "
 	"policy-show policy-text quarantine quota rule-add rule-del rules service-list stats trace "
-	"vport-list vport-set vport-show watch policy-rollback capture report report-path vm-set";
+	"vport-list vport-set vport-show watch policy-rollback capture report report-path vm-set "
+	"vm-list vm-show";
 /* A viewer also has those of an editor that only read. */
 static const char *const viewers_operations =
 	"cluster-status dfwd-status doctor drift flow-find host-counters host-flows host-rules "
 	"migrate-status policy-lint policy-suggest policy-test stage-report status sync-counters "
-	"sync-status machine-list machine-show vm-list vm-show "
+	"sync-status machine-list machine-show "
 	"uplink-list uplink-stats vport-on vport-readiness monitored-vports";
 
 static struct arena texts;

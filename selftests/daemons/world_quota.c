@@ -150,6 +150,18 @@ static bool acme_tags(const char *key, const char *value)
 			    json_pack("{s:s, s:{s:s?}}", "name", "vm1", "tag_changes", key, value));
 }
 
+/* A dry run that gives vm1, and perhaps vm3, a tag with so many values. */
+static bool acme_may_tag(int nr_values, bool both)
+{
+	json_t *vms = json_pack("[{s:s, s:{s:s}}]", "name", "vm1", "tag_changes", "acme-k",
+				repeat(nr_values, "a@;"));
+
+	if (both)
+		json_array_append_new(vms, json_pack("{s:s, s:{s:s}}", "name", "vm3", "tag_changes",
+						     "acme-k", repeat(nr_values, "b@;")));
+	return editor_calls("acme", "vm-set", json_pack("{s:o, s:b}", "vms", vms, "dry_run", true));
+}
+
 static bool acme_matches_patterns(int nr)
 {
 	return editor_applies("acme", text("group acme-g {\n%s}", repeat(nr, "tag acme-k=*x@\n")),
@@ -189,6 +201,17 @@ static void test_hidden_costs(void)
 		CHECK(!acme_matches_patterns(1200) && acme_exceeds("compile-steps"));
 		CHECK(acme_tags("acme-k", NULL) && acme_matches_patterns(1200));
 		CHECK(!acme_tags("acme-k", many_values) && acme_exceeds("compile-steps"));
+	}
+	TEST("the tags of several VMs in one call count together")
+	{
+		int nr_values = 4;
+
+		CHECK(adds_vport(3, "--tag tenant=acme") && acme_may_tag(1, true));
+		while (nr_values < 72 && acme_may_tag(nr_values + 4, false))
+			nr_values += 4;
+		CHECK(acme_may_tag(nr_values, false));
+		CHECK(!acme_may_tag(nr_values, true) && acme_exceeds("compile-steps"));
+		CHECK(does("vport del vm3"));
 	}
 	TEST("a shared group's vports cost entries in each group that contains it")
 	{

@@ -350,7 +350,7 @@ static bool is_open_to(int role, const struct operation *row)
 			"trace vport-list vport-show vport-set quarantine group-list group-show "
 			"group-add group-del policy-text policy-show policy-check policy-apply "
 			"policy-edit rule-add rule-del policy-history policy-diff open-vports "
-			"vm-set",
+			"vm-set vm-list vm-show",
 			row->name);
 	if (!row->help && (row->writes || !right_find(row->name)))
 		return false;

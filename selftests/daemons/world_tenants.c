@@ -96,6 +96,9 @@ static bool sees_name(int t, const char *name)
 	const struct site_tenant *tenant = &tenants[t];
 	const size_t length = strlen(tenant->tier);
 
+	/* The id of a VM. */
+	if (begins_with(name, "manual/"))
+		name += strlen("manual/");
 	if (strncmp(name, tenant->tier, length) == 0 && (!name[length] || name[length] == '/'))
 		return true;
 	if (streq(name, tenant->selector))
@@ -551,6 +554,12 @@ static void use_vport(int t, int v)
 	call(t, own, "vm-set",
 	     TEXT("{'name':'%s','tag_changes':{'%s-role':null}}", name, tenants[t].tier));
 	call(t, false, "vm-set", TEXT("{'name':'%s','tag_changes':{'tenant':'%d'}}", name, t));
+	call(t, own, "vm-show", TEXT("{'name':'%s'}", name));
+	call(t, true, "vm-list", "{}");
+	call(t, own, "vm-set",
+	     TEXT("{'vms':[{'name':'%s','tag_changes':{'%s-role':null}}]}", name, tenants[t].tier));
+	call(t, false, "vm-set",
+	     TEXT("{'vms':[{'name':'%s','tag_changes':{'tenant':'%d'}}]}", name, t));
 	call(t, false, "vm-set", TEXT("{'vms':[{'name':'%s','mode':'monitor'}]}", name));
 }
 

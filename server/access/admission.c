@@ -156,10 +156,9 @@ int admit_members(const struct scope *scope, const struct group_add_arguments *a
 	return admit_change(scope, (struct quota_state){.members = &members}, NULL);
 }
 
-int admit_tags(const struct scope *scope, const char *vport, const struct string_map *changes)
+int admit_tags(const struct scope *scope, const struct retagged_vports *retagged)
 {
-	if (!changes->nr)
+	if (!dict_size(retagged))
 		return 0;
-	return admit_change(scope, (struct quota_state){.retagged = vport, .tag_changes = changes},
-			    NULL);
+	return admit_change(scope, (struct quota_state){.retagged = retagged}, NULL);
 }

@@ -7,6 +7,7 @@
  * or a negative errno, with the error code ERROR_QUOTA if a share would be exceeded. */
 
 #include "ops/groups/group_records.h"
+#include "ops/policy/quota.h"
 #include "server/access/scope.h"
 
 /* Checks a change of the policy's text. `whole` is the complete policy with the editor's changes.
@@ -16,8 +17,7 @@ int admit_policy(const struct scope *scope, struct arena *arena, const struct po
 		 struct edited_tier *largest, struct string_list *warnings);
 /* Checks the members that group-add would leave in the group. */
 int admit_members(const struct scope *scope, const struct group_add_arguments *arguments);
-/* Checks a change of a vport's tags. `changes` maps each key to its new value, or to NULL to remove
- * the tag. */
-int admit_tags(const struct scope *scope, const char *vport, const struct string_map *changes);
+/* Checks the changes of these vports' tags, all together. */
+int admit_tags(const struct scope *scope, const struct retagged_vports *retagged);
 
 #endif

@@ -24,7 +24,8 @@
 #include "ops/policy/rules.h"
 
 /* limit for a policy revision's comment, which every host stores */
-#define COMMENT_BYTES 1024
+#define COMMENT_BYTES	1024
+#define EDITORS_VMS_MAX 1000 /* changes in one call of vm-set */
 
 /* Returns the field with this key if it and all enclosing fields are open to tenants; else NULL. */
 static const struct record_field *find_tenant_field(const struct value_type *record,
@@ -167,9 +168,10 @@ static struct string_map changes_of_tags(struct arena *arena, const struct strin
 
 /* Turns the argument "tags", which replaces all tags, into "tag_changes", so that concurrent
  * changes of other tags are not lost. Refuses tag keys that are not the editor's, since the rest of
- * the policy may allow traffic based on them. */
+ * the policy may allow traffic based on them. Adds the NICs to *retagged. */
 static int confine_tags(const struct scope *scope, struct arena *arena, const char *name, bool nic,
-			struct string_map **tags, struct string_map *tag_changes)
+			struct string_map **tags, struct string_map *tag_changes,
+			struct retagged_vports *retagged)
 {
 	const struct vm_nics known = store_nics_named(scope->db, arena, name);
 	struct string_map changes = {};
@@ -195,23 +197,45 @@ static int confine_tags(const struct scope *scope, struct arena *arena, const ch
 				      "\"TIER-...\" that the rest of the policy does not use%s",
 				      change->key, advice);
 	*tag_changes = changes;
-	for (size_t i = 0; i < vm.nics.nr && r == 0; i++)
-		r = admit_tags(scope, vm.nics.items[i].vport, &changes);
-	return r;
+	list_for_each (each, &vm.nics)
+		if (changes.nr)
+			dict_put(retagged, each->vport, tag_changes);
+	return 0;
 }
 
 static int confine_vport_edit(const struct scope *scope, struct arena *arena,
 			      struct vport_edit_arguments *edit)
 {
-	return confine_tags(scope, arena, edit->target.name, edit->nic, &edit->update.tags,
-			    &edit->tag_changes);
+	_cleanup_dict_ struct retagged_vports retagged = {};
+	const int r = confine_tags(scope, arena, edit->target.name, edit->nic, &edit->update.tags,
+				   &edit->tag_changes, &retagged);
+
+	if (r < 0)
+		return r;
+	return admit_tags(scope, &retagged);
 }
 
 static int confine_vm_change(const struct scope *scope, struct arena *arena,
-			     struct vm_change *change)
+			     struct vm_change *change, struct retagged_vports *retagged)
 {
 	return confine_tags(scope, arena, string_or(change->name, ""), change->nic,
-			    &change->update.tags, &change->tag_changes);
+			    &change->update.tags, &change->tag_changes, retagged);
+}
+
+/* The editor's quotas must hold for all changes together. */
+static int confine_vm_set(const struct scope *scope, struct arena *arena,
+			  struct vm_set_arguments *arguments)
+{
+	_cleanup_dict_ struct retagged_vports retagged = {};
+	int r = 0;
+
+	if (!arguments->vms.nr)
+		r = confine_vm_change(scope, arena, &arguments->change, &retagged);
+	for (size_t i = 0; i < arguments->vms.nr && r == 0; i++)
+		r = confine_vm_change(scope, arena, &arguments->vms.items[i], &retagged);
+	if (r < 0)
+		return r;
+	return admit_tags(scope, &retagged);
 }
 
 static struct string_list *own_vport_names(const struct scope *scope, struct arena *arena)
@@ -350,8 +374,7 @@ static int narrow_arguments(const struct scope *scope, const struct operation *r
 	else if (type == &type_vport_edit_arguments)
 		r = confine_vport_edit(scope, &arena, arguments);
 	else if (type == &type_vm_set_arguments)
-		r = confine_vm_change(scope, &arena,
-				      &((struct vm_set_arguments *)arguments)->change);
+		r = confine_vm_set(scope, &arena, arguments);
 	else
 		return 0;
 	json_object_clear(request);
@@ -407,6 +430,33 @@ static int confine_to_own_vm(const struct scope *scope, const struct operation *
 	return 0;
 }
 
+static int confine_to_own_vms(const struct scope *scope, const struct operation *row,
+			      json_t *arguments)
+{
+	const json_t *vms = json_object_get(arguments, "vms");
+	int r = check_each_argument(scope, row, arguments);
+
+	if (json_array_size(vms) > EDITORS_VMS_MAX)
+		return forbid("an editor changes at most %d VMs in one call", EDITORS_VMS_MAX);
+	for (size_t i = 0; i < json_array_size(vms) && r == 0; i++)
+		r = confine_to_own_vm(scope, row, json_array_get(vms, i));
+	return r;
+}
+
+/* vm-show itself leaves other tenants' NICs out. This gives the refusal of the other operations. */
+static int check_own_vm(const struct scope *scope, const json_t *arguments)
+{
+	_cleanup_arena_ struct arena arena = {};
+	const struct vm_nics known =
+		store_nics_named(scope->db, &arena, json_text_or(arguments, "name", ""));
+	struct vm_selection vm;
+	const int r = select_own_vm(scope, &arena, &known, arguments, &vm);
+
+	if (r == 0 && !vm.nics.nr)
+		return forbid("VM: there is no such object in your scope");
+	return r;
+}
+
 int confine_arguments(const struct scope *scope, const struct operation *row, json_t *arguments)
 {
 	const struct right *right = right_find(row->name);
@@ -418,10 +468,14 @@ int confine_arguments(const struct scope *scope, const struct operation *row, js
 		return forbid("tier %s also decides at a host, or at a trunk with other networks: "
 			      "an operator must except that vport from the tier",
 			      scope->overlapping_tier->name);
-	if (operation_argument(row, "nic"))
+	if (row == OPERATION(vm_set) && json_array_size(json_object_get(arguments, "vms")))
+		r = confine_to_own_vms(scope, row, arguments);
+	else if (operation_argument(row, "nic"))
 		r = confine_to_own_vm(scope, row, arguments);
 	else
 		r = check_each_argument(scope, row, arguments);
+	if (r == 0 && row == OPERATION(vm_show))
+		r = check_own_vm(scope, arguments);
 	if (r < 0)
 		return r;
 	if (right->needed && !names_own_vport(scope, right->needed, arguments))
