@@ -535,6 +535,17 @@ static const char *option_of_key(struct arena *arena, const char *key)
 	return arena_printf(arena, "--%s", key);
 }
 
+/* --tag K=V would replace the different tags of many VMs by the same. */
+static bool suits_many_vms(const struct invocation *call, const char *option)
+{
+	if (streq(option, "--tag"))
+		return is_change(given_value(call, option));
+	for (size_t i = 0; i < nr_vport_fields; i++)
+		if (streq(vport_fields[i].option, option))
+			return setting_is_vms(vport_fields[i].key);
+	return word_listed("--pin --learn", option);
+}
+
 static enum exit_status check_set_options(const struct invocation *call)
 {
 	bool sets_any = false;
@@ -550,10 +561,7 @@ static enum exit_status check_set_options(const struct invocation *call)
 		if (previews_enforcing(call))
 			return input_error("vport set: the dry run of --mode cannot include %s",
 					   option);
-		/* It would replace the different tags of many VMs by the same. */
-		if (selects_many(call) &&
-		    !word_listed("--pin --learn --learning --profile", option) &&
-		    !(streq(option, "--tag") && is_change(given_value(call, option))))
+		if (selects_many(call) && !suits_many_vms(call, option))
 			return input_error("vport set: %s takes the name of one vport", option);
 	}
 	if (!sets_any)
