@@ -119,18 +119,11 @@ static bool publishes_other_members(const struct audit_entry *publication,
 
 static bool have_same_arguments(const struct audit_entry *a, const struct audit_entry *b)
 {
-	_cleanup_json_ json_t *left = json_copy(a->arguments), *right = json_copy(b->arguments);
-	const bool through_api = strchr(a->who, '/');
+	const json_t *left = a->arguments, *right = b->arguments;
 
 	/* Each host gets its own part of a change of many VMs. */
 	if (json_text(left, "batch"))
 		return streq(json_text(left, "batch"), json_text(right, "batch"));
-	/* The web console sends one request for each selected VM. Ignore the vport's name, so that
-	 * these requests form one action. */
-	if (through_api && streq(a->operation, "vport-set")) {
-		json_object_del(left, "name");
-		json_object_del(right, "name");
-	}
 	return json_equal(left, right);
 }
 

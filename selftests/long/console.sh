@@ -351,6 +351,20 @@ two_nics() {
         ctl_on a vport del duo >/dev/null
 }
 it "a VM with two NICs has one row, and one button closes both" two_nics
+overrides() {
+    local guest='{"name": "guest", "dev": "guest0", "vm_id": "lxc/9", "platform": {},
+        "tags": {"dfw-follow": "lxc", "env": "prod"}}'
+    holds "fetch('api/v1/operations/vport-add', {method: 'POST', body: JSON.stringify($guest),
+        headers: {'X-Requested-With': 'dfw'}}) && 1" && view "vms?vm=guest&tab=sources" &&
+        shows lxc td && fill tag env=test && holds "the('button:enabled', 'Apply tag change')" &&
+        press "Apply tag change" && shows "overridden the platform" ".panel .note" &&
+        shows override ".content .badge" && picture sources && press "Hand back" &&
+        shows env=prod ".panel .tag" && holds "!the('button', 'Hand back')" &&
+        press Quarantine && press Release && shows "out of quarantine" &&
+        press "Audit log" ".heading a" && shows "Quarantine VM" td && shows "tag env" td &&
+        ctl_on a vport del guest --force >/dev/null
+}
+it "an override is shown and handed back, and the VM's audit log has its quarantine" overrides
 many_vms() {
     view "vms?find=app=web" && press "Select these 2" && fill tag app=app &&
         shows postgres .effects.bad && picture tag-preview && press Cancel && barred "$WEB1" &&
@@ -366,7 +380,9 @@ enforcing() {
         barred "$WEB1" && picture enforce-countdown &&
         ctl_on a vport set app=web --mode enforce >/dev/null && shows "db1, db2" .countdown &&
         press "Keep enforcing" && holds "!the('[role=timer]') && !the('td .badge.warn')" &&
-        barred "$WEB1"
+        barred "$WEB1" && view "audit?operation=vport-confirm" && shows db2 td &&
+        holds "all('tbody tr').length == 1" &&
+        [[ $(ctl_on a -j vm show db1 | jq -r .by_operator.mode) == enforce ]]
 }
 it "an application leaves monitor mode by a preview and a countdown" enforcing
 vm_page() {

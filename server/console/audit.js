@@ -18,7 +18,7 @@ import {
   table,
   toggle,
 } from './parts.js';
-import {dateRange, duration, full, some, time, userName} from './words.js';
+import {dateRange, duration, full, settingName, some, time, userName} from './words.js';
 
 const INLINE_DIFFS = 5; // the newest policy changes show their diff in the table
 
@@ -49,6 +49,8 @@ const TITLES = new Map(
     'stage-discard': 'Discard staged policy',
     'vport-add': 'Add VM',
     'vport-set': 'Change VM',
+    'vport-confirm': 'Keep enforcing',
+    'vm-forget': 'Forget VM',
     'vport-del': 'Delete VM',
     'group-add': 'Add to group',
     'group-del': 'Remove from group',
@@ -71,29 +73,44 @@ function titleOf({action, arguments: values}) {
 const entriesOf = ({steps = [], ...first}) =>
   [first, ...steps].map(entry => ({...entry, arguments: entry.arguments ?? {}}));
 
+// Returns the changes of an entry with the names of their VMs. If a request has changed several,
+// these come before the setting: "web1 web2: mode".
+const changesOf = ({changes = [], arguments: values}) =>
+  changes.flatMap(own => {
+    const [, names, setting] = (values.vms && own.setting.match(/^(.*?): (.*)/)) || [];
+    if (!names) return {...own, name: values.name};
+    return names.split(' ').map(name => ({...own, setting, name}));
+  });
+
+function namesOf(entry) {
+  const {vms, vm, name, vport} = entry.arguments;
+  if (Array.isArray(vms)) return vms.map(one => one.name);
+  if (vms) return changesOf(entry).map(own => own.name);
+  return [(entry.operation.endsWith('quarantine') && vm) || (name ?? vport)];
+}
+
+const objectsOf = action => [...new Set(action.flatMap(namesOf).filter(Boolean).map(asText))];
+
 function objectOf(action) {
   const [{generation, arguments: values}] = action;
   if (generation) return `generation ${values.confirms || generation}`;
-  const names = action.map(entry => entry.arguments.name ?? entry.arguments.vport).filter(Boolean);
-  return some([...new Set(names.map(asText))], 3);
+  return some(objectsOf(action), 3);
 }
 
 const changesPolicy = ([{generation, changes}]) => generation > 0 && changes;
 
 function settingChanges(action) {
-  const changes = action.flatMap(entry =>
-    (entry.changes ?? []).map(own => ({...own, name: entry.arguments.name})),
-  );
+  const changes = action.flatMap(changesOf);
   const groups = Map.groupBy(changes, own => JSON.stringify([own.setting, own.before, own.after]));
   return [...groups.values()].map(own =>
     h(
       'div',
-      own[0].setting.replace(/^tags\./, 'tag '),
+      settingName(own[0].setting),
       ': ',
       h('code', own[0].before ?? '(none)'),
       ' → ',
       h('code', own[0].after ?? '(none)'),
-      own.length < action.length &&
+      own.length < objectsOf(action).length &&
         h(
           'span.dim',
           ` on ${some(

@@ -16,20 +16,19 @@ const STATES = {
 };
 const form = {seconds: '600'};
 
-// Runs an operation for each vport of VMs, also after a failure. Throws with the failures.
-export async function forEachVm(operation, vports, values) {
-  const names = vmNames(vports);
-  const errors = [];
-  const failed = [];
-  for (const vport of vports)
-    await call(operation, {name: vport.name, nic: true, ...values}).catch(({message}) => {
-      errors.push(`${vport.name}: ${message}`);
-      failed.push(vport);
-    });
-  const done = values?.dry_run ? 0 : names.length - vmNames(failed).length;
-  if (errors.length)
-    throw new Error(`${errors.join('\n')}\n${done} of ${count(names.length, 'VM')} updated.`);
-  return `Updated ${some(names, 4)}.`;
+// Makes one change to these vports, all or none. If all NICs of a VM are among them, the change is
+// the VM's, so that its future NICs get it too.
+export async function changeVms(vports, change, options) {
+  const nics = new Set(vports.map(vport => vport.name));
+  const {result} = await call('vm-list');
+  const whole = result.filter(vm => !vm.partial && vm.vports.every(name => nics.has(name)));
+  for (const name of whole.flatMap(vm => vm.vports)) nics.delete(name);
+  const vms = [
+    ...whole.map(vm => ({name: vm.id, ...change})),
+    ...[...nics].map(name => ({name, nic: true, ...change})),
+  ];
+  await call('vm-set', {vms, ...options});
+  return `Updated ${some(vmNames(vports), 4)}.`;
 }
 
 export const previewEnforcing = (names, last) =>
@@ -40,9 +39,7 @@ const asVports = monitored => monitored.map(nic => ({...nic, name: nic.vport}));
 
 function enforceForm(vports, loses) {
   const run = async () => {
-    const settings = {mode: 'enforce', confirm: Number(form.seconds)};
-    await forEachVm('vport-set', vports, {...settings, dry_run: true});
-    await forEachVm('vport-set', vports, settings);
+    await changeVms(vports, {mode: 'enforce'}, {confirm: Number(form.seconds)});
     go({view: 'vms'});
   };
   return h(
@@ -125,7 +122,7 @@ function showReport(report, {enforce, last}) {
     ],
     activeLosses(report),
     pastLosses(report),
-    enforce && may('vport-set') && enforceForm(vports, loses),
+    enforce && may('vm-set') && enforceForm(vports, loses),
   ];
 }
 
@@ -159,8 +156,8 @@ export function enforcementCountdown({result, at}) {
       ' first.',
     ),
     may('vport-confirm') && [
-      action('primary', 'Keep enforcing', () => forEachVm('vport-confirm', vports)),
-      action('', 'Monitor again', () => forEachVm('vport-set', vports, {mode: 'monitor'})),
+      action('primary', 'Keep enforcing', () => changeVms(vports, {confirms: true})),
+      action('', 'Monitor again', () => changeVms(vports, {mode: 'monitor'})),
     ],
   );
 }

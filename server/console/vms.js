@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
-// The list of VMs, the page of one VM, and the controls for tags, monitor mode and quarantine.
+// The list of VMs, the page of one VM with the sources of its settings, and the controls for tags,
+// monitor mode and quarantine.
 import {call, query} from './api.js';
 import {captureButton} from './capture.js';
 import {effects} from './effects.js';
-import {forEachVm, previewEnforcing, readinessTab} from './enforce.js';
+import {changeVms, previewEnforcing, readinessTab} from './enforce.js';
 import {activeFlows, dropTable, tracePanel} from './flows.js';
 import {form, textInput} from './forms.js';
 import {chips, outlineOf, rulesByName} from './outline.js';
@@ -28,7 +29,17 @@ import {
   to,
 } from './parts.js';
 import {activePolicy, pastLosses} from './review.js';
-import {addresses, count, groupByVm, number, some, vmId, vmName, vmNames} from './words.js';
+import {
+  addresses,
+  count,
+  groupByVm,
+  number,
+  settingName,
+  some,
+  vmId,
+  vmName,
+  vmNames,
+} from './words.js';
 
 const QUARANTINE = 'dfw-quarantine'; // the tag of a VM in quarantine
 const OWN_TAG = /^dfw-(?!siblings$)/; // dfw sets these for itself
@@ -44,6 +55,8 @@ function withNics(vms, show) {
   const listing = query('vport-list', {match: vms.length === 1 ? vms[0].name : null});
   return answer(listing, vports => show(vports.filter(vport => ids.has(vmId(vport)))));
 }
+
+const recordOf = vport => query('vm-show', {name: vmId(vport)});
 
 const selected = new Set(); // ids of VMs
 const typed = {tag: '', reason: ''};
@@ -63,15 +76,13 @@ addEventListener('hashchange', deselect);
 
 // ---- Changes ------------------------------------------------------------------------------------
 
-const setVports = (vports, settings) => forEachVm('vport-set', vports, settings);
-
 function tagPreview({vports, key, value}) {
   const names = vports.map(vport => vport.name);
   const settings = {tag_changes: {[key]: value}};
   const apply = () => {
     proposal = null;
     typed.tag = '';
-    return setVports(vports, settings);
+    return changeVms(vports, settings);
   };
   const diff =
     !isEditor() &&
@@ -113,7 +124,7 @@ function tagEditor(vports) {
     h(
       'span.tag',
       text,
-      may('vport-set') &&
+      may('vm-set') &&
         h(
           'button.quiet',
           {
@@ -144,7 +155,7 @@ function tagEditor(vports) {
   return [
     h('h3', 'Tags'),
     h('p', [...tags].map(chip)),
-    may('vport-set') && (proposal ? tagPreview(proposal) : input()),
+    may('vm-set') && (proposal ? tagPreview(proposal) : input()),
   ];
 }
 
@@ -153,9 +164,9 @@ function modeButtons(vports) {
   const monitors = vport => vport.mode === 'monitor' || vport.state === 'monitoring';
   const monitor = () =>
     confirm(`Stop enforcing the policy for ${some(vmNames(vports), 4)}?`) &&
-    setVports(vports, {mode: 'monitor'});
+    changeVms(vports, {mode: 'monitor'});
   return (
-    may('vport-set') &&
+    may('vm-set') &&
     !isEditor() && [
       h('h3', 'Monitor mode'),
       h('p.dim', 'In monitor mode, denied traffic is logged but not dropped.'),
@@ -170,11 +181,9 @@ function modeButtons(vports) {
 
 function quarantine(vport, nics) {
   const name = vmName(vport);
-  // Only the id is unambiguous, but a host of release 0.6 takes only the name of a vport.
-  const target = vport.vm ? vmId(vport) : vport.name;
   const isClosed = nic => QUARANTINE in (nic.tags ?? {});
   const run = (operation, text, values) => async () => {
-    await call(operation, {name: target, ...values});
+    await call(operation, {name: vmId(vport), ...values});
     typed.reason = '';
     return text;
   };
@@ -200,6 +209,53 @@ function quarantine(vport, nics) {
           ),
         ),
     ]
+  );
+}
+
+// ---- The sources of settings --------------------------------------------------------------------
+
+// Removes the operator's value, so that the platform's is in force.
+async function handBack(vm, {setting, vport}) {
+  const tag = setting.match(/^tags\.(.*)/)?.[1];
+  if (tag) await call('vm-set', {name: vm.id, tag_changes: {[tag]: null}});
+  else if (setting in vm) await call('vm-set', {vms: [{name: vm.id, [setting]: ''}]});
+  else await call('vport-set', {name: vport, nic: true, [setting]: []});
+  return `${vm.name} follows its platform in ${settingName(setting)} again.`;
+}
+
+function sourceOf(vm, row) {
+  const {setting, source, overrides} = row;
+  const run = () =>
+    confirm(`Hand ${settingName(setting)} of ${vm.name} back to its platform?`) &&
+    handBack(vm, row);
+  if (overrides === undefined) return source;
+  return [
+    badge('override', 'warn'),
+    ` ${source}, in place of the platform's `,
+    h('code', overrides),
+    ' ',
+    may('vm-set') && action('', 'Hand back', run),
+  ];
+}
+
+const sourceTable = vm =>
+  table(vm.settings, {
+    Setting: row => h('b', settingName(row.setting)),
+    Value: row => row.value,
+    From: row => sourceOf(vm, row),
+    NIC: row => row.vport ?? h('span.dim', 'all'),
+  });
+
+function overrideNote(vm, vport) {
+  const overrides = vm?.settings.filter(row => 'overrides' in row) ?? [];
+  const names = overrides.map(row => settingName(row.setting));
+  return (
+    names.length > 0 &&
+    note(
+      'warn',
+      `An operator has overridden the platform's ${some([...new Set(names)], 3)}. `,
+      to({view: 'vms', vm: vport.name, tab: 'sources'}, 'Show the sources'),
+    )
   );
 }
 
@@ -235,6 +291,12 @@ function vmTab({vm, tab}) {
     return answer(query('flow-list', {addr: vm, sort: 'rate', most: most()}), activeFlows);
   if (tab === 'drops')
     return answer(query('drops', {addr: vm, last: most(), hides: true}), dropTable);
+  if (tab === 'sources')
+    return answer(query('vport-show', {vport: vm}), vport =>
+      vport.type
+        ? h('p.empty', 'This vport protects a host.')
+        : answer(recordOf(vport), sourceTable),
+    );
   return vmRules(vm);
 }
 
@@ -261,9 +323,9 @@ function vmControls(vport, listed) {
 function pinButton({name, type, learned_ips: learned}) {
   const pin = () =>
     confirm(`Pin ${some(learned, 4)}? By default, ${name} then learns no other address.`) &&
-    setVports([{name}], {pin: true});
+    changeVms([{name}], {learning: 'off'});
   return (
-    may('vport-set') &&
+    may('vm-set') &&
     !isEditor() &&
     !type &&
     learned?.length > 0 && [
@@ -294,11 +356,18 @@ const vmPanel = name =>
           vport.max_flows &&
           `${number(vport.live_flows ?? vport.flows)} (limit ${number(vport.max_flows)})`,
       }),
+      !vport.type && overrideNote(recordOf(vport).result, vport),
       pinButton(vport),
       withNics(groupByVm([vport]), nics => vmControls(vport, nics)),
       captureButton(vport),
     ]),
   );
+
+// The audit log names the VM, whichever of its vports is shown.
+function auditLink(name) {
+  const vport = query('vport-show', {vport: name}).result;
+  return to({view: 'audit', find: vport ? vmName(vport) : name}, 'Audit log');
+}
 
 const vmPage = values => [
   h(
@@ -307,10 +376,10 @@ const vmPage = values => [
     heading(
       values.vm,
       tabs(
-        {'': 'Rules', flows: 'Flows', drops: 'Drops'},
+        {'': 'Rules', flows: 'Flows', drops: 'Drops', sources: 'Sources'},
         {vm: values.vm, find: values.find, host: values.host},
       ),
-      to({view: 'audit', find: values.vm}, 'Audit log'),
+      auditLink(values.vm),
     ),
     vmTab(values),
   ),
@@ -346,7 +415,7 @@ export function vmsView(values) {
       groupByVm(vports),
       {
         VM: vm => [
-          may('vport-set') &&
+          may('vm-set') &&
             h('input', {
               type: 'checkbox',
               'aria-label': `Select ${vm.name}`,
@@ -382,7 +451,7 @@ export function vmsView(values) {
         'div.toolbar',
         field('find', 'Search', {hint: 'name, address, app=web'}),
         field('host', 'Host'),
-        may('vport-set') &&
+        may('vm-set') &&
           shown.length > 0 &&
           h('button', {onClick: () => select(shown, true)}, `Select these ${shown.length}`),
       ),

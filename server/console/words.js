@@ -74,6 +74,9 @@ export const groupByVm = vports =>
 // One name for each VM that has one of these vports.
 export const vmNames = vports => groupByVm(vports).map(vm => vm.name);
 
+// A setting of a VM, such as "profile" or "tags.env", in words.
+export const settingName = setting => setting.replace(/^tags\./, 'tag ');
+
 // The protocol and port of a flow or drop, as a rule has them.
 export function port({proto, dport, icmp_type: type}) {
   if (!proto) return '';
