@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0
-# A group, a tier with a rule, and a vport, by the generic REST provider. See README.md.
+# A group, a tier with a rule, a vport and the settings of VMs, by the generic REST provider.
+# See README.md.
 
 terraform {
   required_providers {
@@ -12,6 +13,12 @@ variable "ca_file" { type = string }
 variable "token" {
   type      = string
   sensitive = true
+}
+
+# By the VM's name, as in { db1 = { tags = { app = "db" }, learning = "on" } }.
+variable "vms" {
+  type    = any
+  default = {}
 }
 
 provider "restapi" {
@@ -50,4 +57,13 @@ resource "restapi_object" "web1" {
     ips  = ["10.77.0.1"]
     tags = { app = "web" }
   })
+}
+
+# These VMs exist already. Destroying the resource hands their settings back to the platform.
+resource "restapi_object" "vm" {
+  for_each      = var.vms
+  path          = "/vms"
+  create_method = "PUT"
+  create_path   = "/vms/{id}"
+  data          = jsonencode(merge(each.value, { name = each.key }))
 }

@@ -34,6 +34,15 @@ begin() {
 }
 must "a cluster of two, with the API on one" begin
 
+# two_nics NAME DIGIT: a VM on the other host, whose second NIC has a tag of its own
+two_nics() {
+    runs b vport add "$1" --mac "02:00:00:00:98:${2}0" &&
+        runs b vport add "$1:1" --vm "$1" --mac "02:00:00:00:98:${2}1" --tag leg=back &&
+        until_true 30 runs a vport show "$1:1"
+}
+# has VPORT FILTER: jq finds that true of the vport
+has() { runs b -j vport show "$1" && jq -e "$2" "$TMP/out" >/dev/null || because "$1: not $2"; }
+
 # ---- Ansible -------------------------------------------------------------------------------------
 
 # plays CHANGES PLAYBOOK [option]..: with the variables that the collection's README exports
@@ -48,8 +57,8 @@ plays() {
 }
 installs() {
     ansible-galaxy collection install "$CONTRIB/ansible" >"$TMP/log" 2>&1 </dev/null &&
-        ansible-doc dfw.firewall.{policy,group,vport} >"$TMP/log" 2>&1 </dev/null &&
-        says ca_file includes members shared_ips
+        ansible-doc dfw.firewall.{policy,group,vm,vport} >"$TMP/log" 2>&1 </dev/null &&
+        says ca_file includes members shared_ips learning
 }
 cat >"$TMP/policy.dfw" <<'END'
 # This comment stays.
@@ -83,11 +92,28 @@ by_device() {
     echo "[{hosts: localhost, gather_facts: false, tasks: [$task]}]" >"$TMP/pod.yml"
     PLAYBOOKS=$TMP plays 1 pod && PLAYBOOKS=$TMP plays 0 pod && runs a vport del pod
 }
-# plays_vport CHANGES OPTIONS
-plays_vport() {
-    echo "[{hosts: localhost, gather_facts: false, tasks: [dfw.firewall.vport: {$2}]}]" \
-        >"$TMP/one.yml"
-    PLAYBOOKS=$TMP plays "$1" one
+# plays_task MODULE CHANGES OPTIONS [option]..
+plays_task() {
+    echo "[{hosts: localhost, gather_facts: false, tasks: [dfw.firewall.$1: {$3}]}]" >"$TMP/one.yml"
+    PLAYBOOKS=$TMP plays "$2" one "${@:4}"
+}
+plays_vport() { plays_task vport "$@"; }
+learns() {
+    plays_vport 1 "name: pod, dev: pod0, learning: on" && runs a vport show pod &&
+        plays_vport 0 "name: pod, dev: pod0, learning: on" && runs a vport del pod
+}
+sets_vm() {
+    local task="name: duo, tags: {app: db, rack: 7}, mode: monitor, learning: on"
+    two_nics duo 1 && plays_task vm 1 "$task" --check && says '^\+.*"app": "db"' &&
+        has duo:1 '.tags == {leg: "back"}' && plays_task vm 1 "$task" && plays_task vm 0 "$task" &&
+        has duo '.tags.rack == "7"' &&
+        has duo:1 '[.tags.app, .tags.leg, .mode, .learning] == ["db", "back", "monitor", "on"]'
+}
+hands_back() {
+    plays_task vm 1 "name: manual/duo, state: absent" &&
+        has duo:1 '.tags == {leg: "back"} and .mode == ""' &&
+        plays_task vm 0 "name: nosuch, state: absent" &&
+        FAILS=1 plays_task vm 0 "name: nosuch, mode: monitor" && says "no VM nosuch"
 }
 names_vm() {
     local second="name: second, dev: nic1"
@@ -121,6 +147,9 @@ if command -v ansible-playbook >/dev/null; then
     it "state=absent removes both" removes
     it "a vport may have a device in place of a MAC" by_device
     it "a NIC joins a VM, and stays with it if a task omits that" names_vm
+    it "a vport has the option learning" learns
+    it "vm: all NICs get the settings, and each keeps its own" sets_vm
+    it "vm: state=absent removes them, and no vport" hands_back
     it "only force takes a vport from the device of a running VM" forces
     it "an error of the policy has its place, and a viewer changes nothing" reports_errors
     it "an editor's policy replaces only that part" edits
@@ -162,6 +191,15 @@ recreates() {
         tofu state rm restapi_object.web_in && plans 2 && says "1 to add" &&
         tofu apply -auto-approve && plans 0
 }
+manages_vm() {
+    local -x TF_VAR_vms='{ pair = { tags = { app = "db" }, learning = "on" } }'
+    two_nics pair 2 && { tofu apply -auto-approve; says "1 added"; } && plans 0 &&
+        has pair:1 '[.tags.app, .tags.leg, .learning] == ["db", "back", "on"]' &&
+        runs b vport set pair --mode monitor && plans 2 && tofu apply -auto-approve && plans 0 &&
+        has pair:1 '.mode == ""' &&
+        { TF_VAR_vms='{}' tofu apply -auto-approve; says "1 destroyed"; } &&
+        has pair:1 '.tags == {leg: "back"}'
+}
 destroys() {
     tofu destroy -auto-approve
     says "4 destroyed" && not runs a vport show web1 && runs a policy show &&
@@ -172,6 +210,7 @@ if [[ -x $FETCHED/bin/tofu ]]; then
     must "OpenTofu creates a group, a tier, a rule and a vport; the next plan is empty" creates
     it "changes by hand show in the plan, also a field that the file leaves out" drifts
     it "a rule that is deleted by hand fails the plan, and comes back after state rm" recreates
+    it "a VM's settings reach all its NICs, are repaired, and are handed back" manages_vm
     it "destroy removes all, and the audit log names the user" destroys
 else
     skip "the example for OpenTofu" "needs micromamba"

@@ -10,6 +10,8 @@ description:
     except that a vport with a C(vm_id) stays with its VM.
   - The task fails if that would take the vport from the device of a running VM, as when C(dev) is
     left out, unless C(force) names C(running-vm).
+  - The tags, profile, mode and learning of a VM's first vport hold for all its NICs. Manage them
+    either here or by M(dfw.firewall.vm).
   - The options are those of C(dfwctl vport add), see dfwctl-vport(8).
 author: The dfw authors
 extends_documentation_fragment: dfw.firewall.api
@@ -33,6 +35,7 @@ options:
   profile: {description: Its profile in the policy., type: str}
   share: {description: Its share group., type: str}
   mode: {description: Overrules the profile., choices: [monitor, enforce], type: str}
+  learning: {description: Whether it learns its addresses., choices: ["on", "off"], type: str}
   vm: {description: "The VM that has this NIC, if it has several.", type: str}
   vm_id: {description: The id of that VM on its platform., type: str}
   force: {description: "The checks to waive, as a refusal names them.", type: list, elements: str}
@@ -51,7 +54,7 @@ TEXT, TEXTS = dict(type="str"), dict(type="list", elements="str")
 FIELDS = dict(name=dict(TEXT, required=True), dev=TEXT, macs=TEXTS, ips=TEXTS, shared_ips=TEXTS,
               vlans=dict(TEXTS, elements="raw"), networks=TEXTS, tags=dict(type="dict"),
               profile=TEXT, share=TEXT, mode=dict(TEXT, choices=["monitor", "enforce"]),
-              vm=TEXT, vm_id=TEXT)
+              learning=dict(TEXT, choices=["on", "off"]), vm=TEXT, vm_id=TEXT)
 
 
 def platforms_vm(present, wanted):
