@@ -88,7 +88,16 @@ reboots() {
     vm_stop lab1 && boots lab1 && has_lease lab1 0 && daily_work &&
         closed "$WIRE" "$(address_of lab1 0)" $SQL
 }
-follows() { step 7 "/$DFW_PLATFORM/" && daily_work && talks visitor; }
+tags_on_platform() {
+    [[ $DFW_PLATFORM == proxmox ]] || return 0
+    qm_set web1 tags 'app-web;env-prod' && qm_set db1 tags 'app-db;env-prod' &&
+        qm_set db2 tags 'app-db;env-prod' && qm_set dhcp1 tags 'app-dhcp;env-prod' &&
+        qm_set lab1 tags 'app-web;env-test'
+}
+follows() { tags_on_platform && step 7 "/$DFW_PLATFORM/" && daily_work && talks visitor; }
+has_no_override() {
+    step 7 '/vm show/' && holds a 'all(.[].settings[]; has("overrides") | not)' vm list
+}
 assertion_holds() {
     until_true 30 ctl_on a policy test site.dfw --strict
     says 'assert .* holds' ctl_on a policy test site.dfw --strict &&
@@ -179,3 +188,4 @@ it "...and from a new temporary IPv6 address" new_temporary_address
 it "the next VM is closed until it has tags" next_vm
 it "the guard blocks a NIC until it has a vport" guard_blocks
 it "the assertion still holds" assertion_holds
+it "no setting overrides the platform's" has_no_override

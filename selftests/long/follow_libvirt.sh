@@ -135,7 +135,7 @@ given() {
 }
 must "an operator's tag, address and network stay with a cloud's domain" given
 restarts() {
-    stops "$1" one-42 && lasts "$1" "no device" && deploys "$2" 2 && lasts "$2" enforcing
+    stops "$1" one-42 && rounds && vports_are '[]' && deploys "$2" 2 && lasts "$2" enforcing
 }
 it "...through a restart" restarts a a
 it "...also on another host" restarts a b
@@ -146,7 +146,8 @@ moves() {
 }
 it "...and through a live migration, in which the cloud's hook has its effect" moves
 reused() {
-    stops a one-42 && lasts a "no device" && deploys b 3 && vports_are '["one-43 b enforcing"]' &&
+    stops a one-42 && rounds && vports_are '[]' && deploys b 3 &&
+        vports_are '["one-43 b enforcing"]' &&
         becomes a '.tags.app == null and .ips == []' vport show one-43 && stops b one-43 &&
         vports_are '[]'
 }

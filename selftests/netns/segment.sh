@@ -109,3 +109,26 @@ unharmed() {
         because "$(cat monitor)"
 }
 it "the monitor has lost nothing, and finds its guests filtered" unharmed
+
+# tag_in_proxmox N TAGS
+tag_in_proxmox() {
+    sed -i '/^tags:/d' "pve/local/lxc/10$1.conf" && echo "tags: $2" >>"pve/local/lxc/10$1.conf"
+}
+follows() {
+    saying in_host "$BUILD/dfw-follow" -i "$ID" proxmox "folder=$TMP/pve" rules=none --once "$@"
+}
+overrides() { ctl -j status | grep -q setting-overridden; }
+hands_over() {
+    tag_in_proxmox 1 'app-web;env-prod' && tag_in_proxmox 2 'app-db;env-prod' &&
+        tag_in_proxmox 3 'app-dhcp;env-prod' && tag_in_proxmox 4 'app-web;env-test' &&
+        tag_in_proxmox 5 'app-db;env-prod' && follows --take-ownership && types 7 '/vm show/' &&
+        grep -q '^profile  *dhcp-server  *operator' out && not overrides &&
+        holds 'all(.[].settings[] | select(.setting | startswith("tags."));
+            .source == "proxmox")' vm list
+}
+it "the follower takes the tags over, and no setting overrides the platform's" hands_over
+retags() {
+    tag_in_proxmox 1 'app-web;env-test' && follows && holds '.tags.env == "test"' vm show web1 &&
+        not overrides && saying ctl vport set web1 --tag +env=prod && overrides
+}
+it "a tag then changes in Proxmox VE; only another value in dfw is an override" retags
