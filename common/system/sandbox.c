@@ -37,7 +37,12 @@ struct sandbox {
 	enum { CHILD_WORKS, CHILD_HAS_REPLIED, CHILD_HAS_FAILED } state;
 	enum sandbox_failure failure;
 	struct transfer out, in;
-	uint64_t limit_ns, spent_ns, stepped_ns;
+	uint64_t limit_ns;
+	uint64_t spent_ns;   /* how long the request has been waited for */
+	uint64_t stalled_ns; /* the part of that since the process last ran */
+	uint64_t stepped_ns;
+	/* the processor time of the process when the request began, and at the last step */
+	uint64_t began_cpu_ns, stepped_cpu_ns;
 	bool used;     /* by the current attempt of its task */
 	bool is_spare; /* its task needs only its reply, so the process can take the next request */
 };
@@ -221,6 +226,18 @@ static bool spawn_process(struct sandbox *child)
 	return !error;
 }
 
+/* Returns the processor time that the process has used, or the last known one. */
+static uint64_t processor_time_ns(const struct sandbox *child)
+{
+	struct timespec used;
+	clockid_t clock;
+
+	if (!child->pid || clock_getcpuclockid(child->pid, &clock) != 0 ||
+	    clock_gettime(clock, &used) < 0)
+		return child->stepped_cpu_ns;
+	return (uint64_t)used.tv_sec * SECOND_NS + (uint64_t)used.tv_nsec;
+}
+
 static void free_messages(struct sandbox *child)
 {
 	encoded_free(&child->out.body);
@@ -261,7 +278,8 @@ static void begin_request(struct sandbox *child, const struct sandbox_request *r
 	child->limit_ns = child->limits.seconds * SECOND_NS;
 	if (request->brief)
 		child->limit_ns /= 10;
-	child->spent_ns = 0;
+	child->spent_ns = child->stalled_ns = 0;
+	child->began_cpu_ns = child->stepped_cpu_ns = processor_time_ns(child);
 	child->stepped_ns = monotonic_ns();
 }
 
@@ -273,15 +291,15 @@ static struct sandbox *start_child(const struct sandbox_request *request, struct
 	struct sandbox *child = must_have(malloc(sizeof(*child)));
 
 	*child = (struct sandbox){.socket = -1, .users = 1, .limits = limits};
-	begin_request(child, request, message);
 	if (spare) {
 		child->socket = TAKE_FD(spare->socket);
 		child->pid = spare->pid;
 		spare->pid = 0;
 		spare->is_spare = false;
-	} else if (!spawn_process(child)) {
-		fail_child(child, SANDBOX_NO_START);
 	}
+	begin_request(child, request, message);
+	if (!spare && !spawn_process(child))
+		fail_child(child, SANDBOX_NO_START);
 	return child;
 }
 
@@ -341,14 +359,22 @@ static void move_bytes(struct sandbox *child)
 		child->state = CHILD_HAS_REPLIED;
 }
 
+/* The limit counts processor time, so that a busy host refuses no input that an idle one accepts.
+ * It also ends a child that has not run at all for as long. */
 static void step_child(struct sandbox *child)
 {
-	const uint64_t now_ns = monotonic_ns();
-
+	const uint64_t now_ns = monotonic_ns(), cpu_ns = processor_time_ns(child);
 	/* After a longer gap, this process was busy or stopped and has kept the child waiting. */
-	child->spent_ns += MIN(now_ns - child->stepped_ns, 2 * POLL_MS * MS_NS);
+	const uint64_t waited_ns = MIN(now_ns - child->stepped_ns, 2 * POLL_MS * MS_NS);
+
+	child->spent_ns += waited_ns;
+	if (cpu_ns == child->stepped_cpu_ns)
+		child->stalled_ns += waited_ns;
+	else
+		child->stalled_ns = 0;
 	child->stepped_ns = now_ns;
-	if (child->spent_ns > child->limit_ns)
+	child->stepped_cpu_ns = cpu_ns;
+	if (cpu_ns - child->began_cpu_ns > child->limit_ns || child->stalled_ns > child->limit_ns)
 		fail_child(child, SANDBOX_TIMEOUT);
 	else
 		move_bytes(child);

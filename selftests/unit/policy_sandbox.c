@@ -19,12 +19,14 @@
 
 /* ---- Confinement and failures ---------------------------------------------------------------- */
 
-enum deed { ECHO, REFUSE, SPY, ALLOCATE, HANG, EXIT, REPLY_BADLY, ANNOUNCE_TOO_MUCH, ASK };
+enum deed { ECHO, REFUSE, SPY, ALLOCATE, HANG, SPIN, EXIT, REPLY_BADLY, ANNOUNCE_TOO_MUCH, ASK };
 
 struct errand {
 	enum deed deed;
 	uint32_t number;
 };
+
+#define BRIEFLY 777 /* an errand with this number has a tenth of the time limit */
 
 static int secret;
 static int open_file;
@@ -70,6 +72,8 @@ static bool serve_errand(struct codec *request, struct codec *reply)
 		out_of_memory();
 	if (errand.deed == EXIT || (errand.deed == HANG && read(0, &secret, 1) <= 0))
 		_exit(EXIT_FAILURE);
+	while (errand.deed == SPIN)
+		__atomic_fetch_add(&secret, 1, __ATOMIC_RELAXED);
 	if (errand.deed == ANNOUNCE_TOO_MUCH && write(0, &huge, sizeof(huge)) < 0)
 		_exit(EXIT_FAILURE);
 	if (errand.deed == ASK)
@@ -86,7 +90,7 @@ static int run_errand(enum deed deed, uint32_t number)
 	struct errand errand = {deed, number};
 	const struct sandbox_request request = {serve_errand,	       code_errand,
 						code_errand,	       &errand,
-						.brief = deed == HANG, .refusal_is_final = true};
+						.brief = deed == HANG || number == BRIEFLY, .refusal_is_final = true};
 	const int r = sandbox_run(&request, NULL);
 
 	return r < 0 ? r : (int)errand.number;
@@ -118,6 +122,39 @@ static int attempt(struct sandbox_task *task, enum deed deed, uint32_t number)
 	return r;
 }
 
+/* Lets this process's only child run until its processor time has grown, and stops it again. */
+static void run_child_briefly(void)
+{
+	_cleanup_fclose_ FILE *children = fopen("/proc/thread-self/children", "re");
+	struct timespec before, now;
+	char text[32] = "";
+	clockid_t clock;
+	pid_t pid;
+
+	if (!children || !fgets(text, sizeof(text), children))
+		return;
+	pid = (pid_t)strtol(text, NULL, 10);
+	if (pid <= 0 || clock_getcpuclockid(pid, &clock) != 0 || clock_gettime(clock, &before) < 0)
+		return;
+	kill(pid, SIGCONT);
+	do
+		usleep(1000);
+	while (clock_gettime(clock, &now) == 0 && now.tv_nsec == before.tv_nsec);
+	kill(pid, SIGSTOP);
+}
+
+/* Whether a task's child still works after it has got little processor time for so many steps. */
+static bool survives_starving(struct sandbox_task *task, int steps)
+{
+	for (int i = 0; i < steps; i++) {
+		run_child_briefly();
+		usleep(100000);
+		if (sandbox_task_step(task))
+			return false;
+	}
+	return true;
+}
+
 static const struct sandbox_limits generous = {256, 600};
 
 static void test_children(void)
@@ -143,7 +180,18 @@ static void test_children(void)
 		CHECK(fails_as(SANDBOX_BAD_REPLY, ASK, 0));
 		sandbox_set_limits((struct sandbox_limits){256, 1});
 		CHECK(fails_as(SANDBOX_TIMEOUT, HANG, 0));
+		CHECK(fails_as(SANDBOX_TIMEOUT, SPIN, BRIEFLY));
 		sandbox_set_limits(generous);
+	}
+	TEST("the time that a child waits for a processor does not count against its limit")
+	{
+		task.limits.seconds = 1;
+		sandbox_task_enter(&task);
+		CHECK(run_errand(SPIN, 0) == -EINPROGRESS);
+		sandbox_task_leave();
+		CHECK(task.awaited && survives_starving(&task, 12));
+		sandbox_task_free(&task);
+		task = busy_loop;
 	}
 	TEST("a task gets a saved reply only for the same request, and ends even if that changes")
 	{
