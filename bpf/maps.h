@@ -9,6 +9,7 @@
 #include <dfw/exchange.h>
 #include <dfw/flow.h>
 #include <dfw/tombstone.h>
+#include <dfw/list.h>
 #include <dfw/maps.h>
 #include <dfw/note.h>
 #include <dfw/own_host.h>
@@ -92,6 +93,8 @@ DFW_INNER_ARRAY(row_chunk_map, struct dfw_row_chunk, 1, BPF_F_INNER_MAP | BPF_F_
 DFW_INNER_ARRAY(l4_class_map, struct dfw_l4_block, DFW_L4_BLOCKS, BPF_F_MMAPABLE);
 /* The trie of IPv4 prefixes. dfwd updates single entries in place, through mmap. */
 DFW_INNER_ARRAY(addr_prefix4_map, struct dfw_v4_node, 1, BPF_F_INNER_MAP | BPF_F_MMAPABLE);
+/* The address list. dfwd appends nodes and switches the root, through mmap. */
+DFW_INNER_ARRAY(addr_list_map, struct dfw_list_node, 1, BPF_F_INNER_MAP | BPF_F_MMAPABLE);
 
 #define DFW_INNER_HASH(name, key_type, value_type, entries) \
 	struct name {                                       \
@@ -146,6 +149,7 @@ struct dfw_btf_types {
 	struct dfw_row_chunk row_chunk;
 	struct dfw_l4_block l4_block;
 	struct dfw_v4_node v4_node;
+	struct dfw_list_node list_node;
 	struct dfw_flow_key flow_key;
 	struct dfw_flow flow;
 	struct dfw_note note;
@@ -189,11 +193,12 @@ struct {
 DFW_OUTER(rule_infos, struct rule_info_map, DFW_MAX_RULESETS);
 DFW_OUTER(row_refs, struct row_ref_map, DFW_MAX_RULESETS);
 DFW_OUTER(row_chunks, struct row_chunk_map, DFW_MAX_RULESETS);
-DFW_OUTER(addr_exact, struct addr_exact_map, DFW_LISTED + 1);
+DFW_OUTER(addr_exact, struct addr_exact_map, DFW_MAX_TABLES);
 DFW_OUTER(addr_prefix4, struct addr_prefix4_map, DFW_MAX_TABLES);
 DFW_OUTER(addr_prefix, struct addr_prefix_map, DFW_MAX_TABLES);
 DFW_OUTER(addr_spaces, struct addr_spaces_map, DFW_MAX_TABLES);
 DFW_OUTER(l4_classes, struct l4_class_map, DFW_MAX_TABLES);
+DFW_OUTER(addr_list, struct addr_list_map, 1);
 
 struct {
 	__uint(type, BPF_MAP_TYPE_ARRAY);

@@ -1,16 +1,17 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Keeps the single addresses that were added to groups at run time. Addresses that were added to
- * the same groups share a class. */
-#include <errno.h>
+/* Keeps the addresses that were added to groups at run time. Addresses that were added to the same
+ * groups share a class. */
 #include <stdlib.h>
 #include <string.h>
 
 #include <dfw/name.h>
 
 #include "policy/address_list.h"
+#include "common/base/addr.h"
 #include "common/base/hash.h"
 #include "common/base/sorted.h"
 #include "common/base/util.h"
+#include "common/base/ranges.h"
 
 /* ---- Classes --------------------------------------------------------------------------------- */
 
@@ -37,41 +38,40 @@ static bool same_groups(const struct list_class *a, const struct list_class *b)
 	return a->nr_groups == b->nr_groups;
 }
 
-/* Sets *id to the id of the class that has the same groups as *class. If there is none yet, *class
- * is added to the list, which takes ownership of it. */
-static int intern_class(struct address_list *list, struct list_class **class, uint32_t *id)
+/* Returns the id of the class that has the same groups as *class. If there is none yet, *class is
+ * added to the list, which takes ownership of it. */
+static uint32_t intern_class(struct address_list *list, struct list_class **class)
 {
 	const struct list_class *there = NULL;
 	uint64_t hash = 0;
+	uint32_t id;
 	size_t at;
 
 	for (size_t i = 0; i < (*class)->nr_groups; i++)
 		hash = hash_bytes(hash, (*class)->groups[i], strlen((*class)->groups[i]));
-	for (*id = (uint32_t)hash; !*id || (there = address_list_class(list, *id)); (*id)++)
+	for (id = hash % DFW_LIST_SINGLE; !id || (there = address_list_class(list, id));
+	     id = (id + 1) % DFW_LIST_SINGLE)
 		if (there && same_groups(there, *class))
-			return 0;
+			return id;
 	if (ARRAY_GROW(&list->classes, list->nr_classes, &list->capacity_classes, 8) < 0)
-		return -ENOMEM;
-	at = place_of_class(list, *id);
+		out_of_memory();
+	at = place_of_class(list, id);
 	memmove(&list->classes[at + 1], &list->classes[at],
 		(list->nr_classes++ - at) * sizeof(struct list_class *));
-	(*class)->id = *id;
+	(*class)->id = id;
 	list->classes[at] = TAKE_PTR(*class);
-	return 0;
+	return id;
 }
 
-/* Sets *to to the class that results if class `from` joins (`in`) or leaves the group. */
-static int step_class(struct address_list *list, uint32_t from, const char *group, bool in,
-		      uint32_t *to)
+/* Returns the class that results if class `from` joins (`in`) or leaves the group. */
+static uint32_t step_class(struct address_list *list, uint32_t from, const char *group, bool in)
 {
 	const struct list_class *old = address_list_class(list, from);
 	const size_t nr = old ? old->nr_groups : 0;
 	_cleanup_free_ struct list_class *class =
-		calloc(1, sizeof(*class) + (nr + 1) * sizeof(const char *));
+		must_have(calloc(1, sizeof(*class) + (nr + 1) * sizeof(const char *)));
 	size_t i = 0;
 
-	if (!class)
-		return -ENOMEM;
 	for (; i < nr && strcmp(old->groups[i], group) < 0; i++)
 		class->groups[class->nr_groups++] = old->groups[i];
 	if (in)
@@ -79,55 +79,195 @@ static int step_class(struct address_list *list, uint32_t from, const char *grou
 	for (; i < nr; i++)
 		if (strcmp(old->groups[i], group) != 0)
 			class->groups[class->nr_groups++] = old->groups[i];
-	*to = 0;
-	return class->nr_groups ? intern_class(list, &class, to) : 0;
+	if (!class->nr_groups)
+		return 0;
+	return intern_class(list, &class);
 }
 
-static size_t *users_of(struct address_list *list, uint32_t id)
+/* ---- From prefixes to ranges ----------------------------------------------------------------- */
+
+struct list_range prefix_span(const struct dfw_addr *address, uint32_t bits)
 {
-	return id ? &address_list_class(list, id)->users : &list->nr_tombstones;
+	const number hosts = bits < DFW_ADDR_BITS ? LIST_LAST_ADDRESS >> bits : 0;
+	const number first = addr_number(address) & ~hosts;
+
+	return (struct list_range){.first = first, .last = first | hosts};
+}
+
+static struct number_range span_of(const struct group_prefix *prefix)
+{
+	const struct list_range span = prefix_span(&prefix->address, prefix->bits);
+
+	return (struct number_range){span.first, span.last};
+}
+
+static void free_spans(struct ranges *spans)
+{
+	free(spans->items);
+}
+
+/* Appends a range that does not begin before the last one, or lengthens that. */
+static void append_span(struct ranges *spans, struct number_range span)
+{
+	struct number_range *last = spans->nr ? &spans->items[spans->nr - 1] : NULL;
+
+	if (last && (span.low <= last->high || span.low - 1 == last->high))
+		last->high = MAX(last->high, span.high);
+	else
+		ranges_add(NULL, spans, span.low, span.high);
+}
+
+/* An IPv6 prefix has neither the IPv4 addresses nor the pseudo-addresses of host names. */
+static void append_prefix(struct ranges *spans, const struct group_prefix *prefix)
+{
+	static const struct group_prefix holes[] = {
+		{{.bytes = {[10] = 0xff, 0xff}}, .bits = DFW_V4_PREFIX_BITS},
+		{{.bytes = {DFW_NAME_FIRST >> 8, DFW_NAME_FIRST & 0xff}}, .bits = DFW_NAME_BITS},
+	};
+	struct number_range rest = span_of(prefix);
+	const bool may_meet_hole =
+		!addr_is_v4(&prefix->address) && prefix->address.bytes[0] == DFW_NAME_FIRST >> 8;
+
+	for (size_t i = 0; may_meet_hole && i < ARRAY_SIZE(holes); i++) {
+		const struct number_range hole = span_of(&holes[i]);
+
+		if (hole.high < rest.low || rest.high < hole.low)
+			continue;
+		if (rest.low < hole.low)
+			append_span(spans, (struct number_range){rest.low, hole.low - 1});
+		if (rest.high <= hole.high)
+			return;
+		rest.low = hole.high + 1;
+	}
+	append_span(spans, rest);
+}
+
+/* Returns the union of two malloc'd sets, and frees them. */
+static struct ranges unite_spans(struct ranges a, struct ranges b)
+{
+	struct ranges both = {};
+
+	if (!b.nr) {
+		free(b.items);
+		return a;
+	}
+	for (size_t i = 0, k = 0; i < a.nr || k < b.nr;) {
+		if (k == b.nr || (i < a.nr && a.items[i].low < b.items[k].low))
+			append_span(&both, a.items[i++]);
+		else
+			append_span(&both, b.items[k++]);
+	}
+	free(a.items);
+	free(b.items);
+	return both;
+}
+
+/* Returns the addresses of `nr` sorted prefixes as malloc'd ranges. It is a merge sort, in which
+ * the prefixes of one length are in order already. */
+static struct ranges spans_of(const struct group_prefix *prefixes, size_t nr)
+{
+	struct ranges spans = {};
+
+	if (nr && prefixes[0].bits != prefixes[nr - 1].bits) {
+		const uint32_t middle = (prefixes[0].bits + prefixes[nr - 1].bits) / 2;
+		const size_t split = LOWER_BOUND(i, 0, nr, prefixes[i].bits <= middle);
+
+		return unite_spans(spans_of(prefixes, split),
+				   spans_of(&prefixes[split], nr - split));
+	}
+	for (size_t i = 0; i < nr; i++)
+		append_prefix(&spans, &prefixes[i]);
+	return spans;
+}
+
+/* Returns the addresses of those members that overlap one of the spans. It skips the others. */
+static struct ranges spans_overlapping(const struct prefix_list *members,
+				       const struct ranges *spans)
+{
+	_cleanup_prefixes_ struct prefix_list found = {};
+
+	for (size_t at = 0; spans->nr && at < members->nr;) {
+		const struct group_prefix *member = &members->items[at];
+		const struct number_range own = span_of(member);
+		const size_t k = LOWER_BOUND(i, 0, spans->nr, spans->items[i].high < own.low);
+		struct group_prefix next = {.bits = member->bits};
+
+		if (k < spans->nr && spans->items[k].low <= own.high) {
+			*list_push(NULL, &found) = members->items[at++];
+			continue;
+		}
+		if (k < spans->nr) {
+			next.address = addr_of_number(spans->items[k].low);
+			addr_mask(&next.address, next.bits);
+		} else {
+			next.bits++;
+		}
+		at++;
+		prefix_list_seek(members, &at, &next);
+	}
+	return spans_of(found.items, found.nr);
 }
 
 /* ---- Changing -------------------------------------------------------------------------------- */
 
-int address_list_plan(struct address_list *list, const char *group,
-		      const struct prefix_list *members, bool in)
+/* Makes addresses join a group, or leave it. */
+struct list_step {
+	struct address_list *list;
+	const char *group;
+	bool in;
+	uint32_t from, to; /* the result of the last call of step_class() */
+};
+
+static int plan_range(void *data, const struct list_range *range)
 {
-	const struct prefix_list whole = prefix_list_part(members, true);
-	uint32_t from = 0, to = 0;
-	int r = prefix_list_reserve(&list->next, whole.nr);
+	struct list_step *step = data;
 
-	if (r == 0)
-		r = prefix_list_reserve(&list->now, in ? whole.nr : 0);
-	for (size_t i = 0, at = 0; i < whole.nr && r == 0; i++) {
-		const struct group_prefix *there =
-			prefix_list_seek(&list->now, &at, &whole.items[i]);
-		const uint8_t *bytes = whole.items[i].address.bytes;
-
-		if (i == 0 || from != (there ? there->class : 0)) {
-			from = there ? there->class : 0;
-			r = step_class(list, from, group, in, &to);
-		}
-		/* The pseudo-addresses that represent host names cannot join a group. */
-		if (r < 0 || to == from || (bytes[0] << 8 | bytes[1]) == DFW_NAME_FIRST)
-			continue;
-		list->next.items[list->next.nr] = whole.items[i];
-		list->next.items[list->next.nr++].class = to;
+	if (range->class != step->from) {
+		step->from = range->class;
+		step->to = step_class(step->list, step->from, step->group, step->in);
 	}
-	return r;
+	if (step->to != step->from)
+		*list_push(NULL, &step->list->next) = (struct list_range){
+			range->first, range->last, .class = step->to, .previous = step->from};
+	return 0;
+}
+
+void address_list_plan(struct address_list *list, const struct member_changes *changes,
+		       const struct prefix_list *members)
+{
+	_cleanup_(free_spans) struct ranges removed =
+		spans_of(changes->removed.items, changes->removed.nr);
+	_cleanup_(free_spans) struct ranges joining =
+		unite_spans(spans_of(changes->added.items, changes->added.nr),
+			    spans_overlapping(members, &removed));
+	struct list_step join = {list, changes->group, .in = true, .from = DFW_LIST_SINGLE};
+	struct list_step leave = {list, changes->group, .in = false, .from = DFW_LIST_SINGLE};
+	const struct ranges *leaving = &removed;
+	_cleanup_arena_ struct arena arena = {};
+
+	if (removed.nr)
+		leaving = ranges_both(&arena, &removed,
+				      ranges_others(&arena, &joining, LIST_LAST_ADDRESS));
+	for (size_t i = 0, k = 0; i < joining.nr || k < leaving->nr;) {
+		const bool in = k == leaving->nr ||
+				(i < joining.nr && joining.items[i].low < leaving->items[k].low);
+		const struct number_range span = in ? joining.items[i++] : leaving->items[k++];
+
+		list_tree_each(&list->now, span.low, span.high, plan_range, in ? &join : &leave);
+	}
 }
 
 void address_list_commit(struct address_list *list)
 {
-	for (size_t i = 0, at = 0; i < list->next.nr; i++) {
-		const struct group_prefix *there =
-			prefix_list_seek(&list->now, &at, &list->next.items[i]);
+	list_for_each (range, &list->next) {
+		const number nr = range->last - range->first + 1;
 
-		if (there)
-			(*users_of(list, there->class))--;
-		(*users_of(list, list->next.items[i].class))++;
+		if (range->previous)
+			address_list_class(list, range->previous)->users -= nr;
+		if (range->class)
+			address_list_class(list, range->class)->users += nr;
 	}
-	prefix_list_put(&list->now, &list->next);
+	list_tree_set(&list->now, &list->next);
 	address_list_cancel(list);
 }
 
@@ -135,7 +275,8 @@ void address_list_cancel(struct address_list *list)
 {
 	size_t nr = 0;
 
-	prefix_list_free(&list->next);
+	free(list->next.items);
+	list->next = (struct list_ranges){};
 	for (size_t i = 0; i < list->nr_classes; i++)
 		if (list->classes[i]->users)
 			list->classes[nr++] = list->classes[i];
@@ -144,23 +285,12 @@ void address_list_cancel(struct address_list *list)
 	list->nr_classes = nr;
 }
 
-void address_list_purge(struct address_list *list)
-{
-	size_t nr = 0;
-
-	for (size_t i = 0; i < list->now.nr; i++)
-		if (list->now.items[i].class)
-			list->now.items[nr++] = list->now.items[i];
-	prefix_list_cut(&list->now, nr);
-	list->nr_tombstones = 0;
-}
-
 void address_list_free(struct address_list *list)
 {
 	for (size_t i = 0; i < list->nr_classes; i++)
 		free(list->classes[i]);
 	free(list->classes);
-	prefix_list_free(&list->now);
-	prefix_list_free(&list->next);
+	list_tree_free(&list->now);
+	free(list->next.items);
 	*list = (struct address_list){};
 }

@@ -551,7 +551,7 @@ struct compiled {
 	struct remote_compiler *remote; /* instead of `compiler`, if a sandbox has that state */
 };
 
-/* Compiles the policy. `list`, which may be NULL, holds the single addresses that were added to
+/* Compiles the policy. `list`, which may be NULL, holds the members that were added to
  * groups at run time. It is not copied, and must stay valid for later incremental changes.
  *
  * Returns 0, -EINVAL with *errors filled, or -ENOMEM. The errors (an unknown profile, an address of

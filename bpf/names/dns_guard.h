@@ -61,9 +61,10 @@ struct dns_option {
 /* Looks up an address, or the hash of a name, in the classifier's tables. Returns its class, the
  * number that selects the bitmap of matching rules. As a global function it is verified only
  * once. */
-DFW_STEP __u32 name_class(__u32 tables, const struct dfw_addr *address, __u32 in_space)
+DFW_STEP __u32 name_class(__u32 tables, const struct dfw_addr *address, __u32 in_space,
+			  __u32 list_class)
 {
-	return address ? class_of_address(tables, address, in_space) : CLASS_UNKNOWN;
+	return address ? class_of_address(tables, address, in_space, list_class) : CLASS_UNKNOWN;
 }
 
 /* One step of name_allowed: examines the next rule between the VM's address and a pattern that
@@ -89,13 +90,12 @@ DFW_STEP int name_rule_step(const struct packet *p, struct host_name *name)
 	query->common = query->filed = ~0U;
 	index = name->slot / DFW_DIRECTIONS;
 	barrier_var(index);
-	index = name_class(header->tables, &name->matches[index & (DFW_NAME_MATCHES - 1)], 0);
+	index = name_class(header->tables, &name->matches[index & (DFW_NAME_MATCHES - 1)], 0, 0);
 	if (unlikely(header->overridden))
 		override_prepare(p);
-	if (header->spaces)
-		classes_in_space(p, header->tables);
+	classes_prepare(p, header->tables, header->spaces);
 	local = name_class(header->tables, &p->key.local,
-			   header->spaces ? query->space_classes[0] : 0);
+			   header->spaces ? query->space_classes[0] : 0, query->list_classes[0]);
 	if (take_row(refs, header, query, DFW_DIM_REMOTE, index) &&
 	    (name->own ? take_row(refs, header, query, DFW_DIM_LOCAL_OWN, local)
 		       : take_row(refs, header, query, DFW_DIM_LOCAL_FOREIGN, local))) {

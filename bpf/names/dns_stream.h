@@ -181,7 +181,8 @@ DFW_STEP int dns_stream_prolong(const struct packet *p, const struct dfw_flow_ke
 /* Handles a segment that cannot be read now. If the vport enforces rules with host names, the
  * segment is dropped, so that its sender retransmits it; with `reset`, the sender gets a RST and
  * connects again. Otherwise the segment passes, and is counted as unread. */
-DFW_STEP int dns_refuse_segment(struct packet *p, const struct dfw_vport_config *config, bool reset)
+static __always_inline int dns_refuse_segment(struct packet *p,
+					      const struct dfw_vport_config *config, bool reset)
 {
 	if (!p || !config)
 		return 0;

@@ -147,11 +147,19 @@ const char *addr_range_parse(const char *text, struct addr_range *range)
 
 unsigned __int128 addr_number(const struct dfw_addr *addr)
 {
-	unsigned __int128 number = 0;
+	uint64_t halves[2];
 
-	for (size_t i = 0; i < sizeof(addr->bytes); i++)
-		number = number << 8 | addr->bytes[i];
-	return number;
+	memcpy(halves, addr->bytes, sizeof(halves));
+	return (unsigned __int128)be64toh(halves[0]) << 64 | be64toh(halves[1]);
+}
+
+struct dfw_addr addr_of_number(unsigned __int128 number)
+{
+	const uint64_t halves[2] = {htobe64((uint64_t)(number >> 64)), htobe64((uint64_t)number)};
+	struct dfw_addr addr;
+
+	memcpy(addr.bytes, halves, sizeof(halves));
+	return addr;
 }
 
 bool addr_range_next(struct addr_range *range, struct dfw_addr *addr, uint32_t *bits)

@@ -45,6 +45,8 @@ bool addr_is_v4(const struct dfw_addr *addr);
 bool addr_is_unicast(const struct dfw_addr *addr);
 /* Returns the 16 bytes of an address as one number. */
 unsigned __int128 addr_number(const struct dfw_addr *addr);
+/* The reverse of addr_number(). */
+struct dfw_addr addr_of_number(unsigned __int128 number);
 bool addr_is_link_local6(const struct dfw_addr *addr);
 /* Returns the link-local address that a NIC derives from its MAC: fe80::/64 and the modified EUI-64
  * (RFC 4291, appendix A). */

@@ -21,6 +21,7 @@
 #define MORE_DIGIT  '<' /* the digit 0, if more digits follow */
 #define LAST_DIGIT  '_' /* the digit 0, as the last digit of a number */
 #define NEW_LENGTH  '/'
+#define NEW_UNIT    '.' /* like NEW_LENGTH, and the differences then count whole prefixes */
 
 /* ---- Order ----------------------------------------------------------------------------------- */
 
@@ -127,6 +128,11 @@ int prefix_list_sort(struct prefix_list *list)
 
 /* ---- Searching ------------------------------------------------------------------------------- */
 
+bool prefix_sorts_before(const struct group_prefix *a, const struct group_prefix *b)
+{
+	return sorts_before(a, b);
+}
+
 /* Returns the first index from `low` to `high` whose item does not sort before the prefix. */
 static size_t bisect(const struct prefix_list *list, size_t low, size_t high,
 		     const struct group_prefix *prefix)
@@ -152,12 +158,6 @@ struct group_prefix *prefix_list_seek(const struct prefix_list *list, size_t *at
 	if (*at < list->nr && !sorts_before(prefix, &list->items[*at]))
 		return &list->items[*at];
 	return NULL;
-}
-
-static struct prefix_list slice_of(const struct prefix_list *list, size_t begin, size_t end)
-{
-	return (struct prefix_list){.items = begin < end ? &list->items[begin] : NULL,
-				    .nr = end - begin};
 }
 
 const struct group_prefix *prefix_list_covering(const struct prefix_list *list,
@@ -197,30 +197,6 @@ const struct group_prefix *prefix_list_overlapping(const struct prefix_list *lis
 			return &list->items[at];
 	}
 	return NULL;
-}
-
-struct prefix_list prefix_list_within(const struct prefix_list *list,
-				      const struct dfw_addr *address, uint32_t bits)
-{
-	struct group_prefix border = {.address = *address, .bits = DFW_ADDR_BITS};
-	const size_t begin = bisect(list, 0, list->nr, &border);
-	size_t end = begin;
-
-	for (uint32_t bit = bits; bit < DFW_ADDR_BITS; bit++)
-		border.address.bytes[bit / 8] |= (uint8_t)(0x80 >> bit % 8);
-	if (prefix_list_seek(list, &end, &border))
-		end++;
-	return slice_of(list, begin, end);
-}
-
-struct prefix_list prefix_list_part(const struct prefix_list *list, bool whole)
-{
-	const size_t first =
-		bisect(list, 0, list->nr, &(struct group_prefix){.bits = DFW_ADDR_BITS});
-
-	if (whole)
-		return slice_of(list, first, list->nr);
-	return slice_of(list, 0, first);
 }
 
 /* ---- Changing -------------------------------------------------------------------------------- */
@@ -367,28 +343,45 @@ static char *pack_number(char *text, unsigned __int128 number)
 	return text + 1;
 }
 
-static json_t *packed_json(const struct prefix_list *list)
+/* Returns the malloc'd text, or NULL without memory. `mark` is NEW_LENGTH or NEW_UNIT. */
+static char *pack_list(const struct prefix_list *list, char mark)
 {
-	_cleanup_free_ char *text = malloc(list->nr * (3 + MOST_DIGITS));
+	char *text = malloc(list->nr * (3 + MOST_DIGITS) + 1), *end = text;
 	unsigned __int128 before = 0;
-	char *end = text;
 
 	if (!text)
 		return NULL;
 	for (size_t i = 0; i < list->nr; i++) {
 		const struct group_prefix *item = &list->items[i];
-		const unsigned __int128 address = (unsigned __int128)half_of_address(item, 0)
-							  << 64 |
-						  half_of_address(item, 1);
+		unsigned __int128 address = addr_number(&item->address);
 
 		if (i == 0 || item->bits != item[-1].bits) {
-			*end++ = NEW_LENGTH;
+			*end++ = mark;
 			end = pack_number(end, item->bits);
+			if (mark == NEW_UNIT)
+				before = 0;
 		}
+		if (mark == NEW_UNIT && item->bits)
+			address >>= DFW_ADDR_BITS - item->bits;
 		end = pack_number(end, address - before);
 		before = address;
 	}
-	return json_stringn_nocheck(text, (size_t)(end - text));
+	*end = '\0';
+	return text;
+}
+
+char *prefix_list_pack(const struct prefix_list *list)
+{
+	_cleanup_free_ char *roomy = pack_list(list, NEW_UNIT);
+
+	return roomy ? strdup(roomy) : NULL;
+}
+
+static json_t *packed_json(const struct prefix_list *list)
+{
+	_cleanup_free_ char *text = pack_list(list, NEW_LENGTH);
+
+	return text ? json_string_nocheck(text) : NULL;
 }
 
 json_t *prefix_list_json(const struct prefix_list *list)
@@ -414,49 +407,74 @@ size_t prefix_list_packed(const json_t *json)
 	size_t nr = 0;
 
 	for (const char *text = json_string_value(json) ?: ""; *text; text++)
-		nr += *text == NEW_LENGTH ? (size_t)-1 : *text >= LAST_DIGIT;
+		nr += *text == NEW_LENGTH || *text == NEW_UNIT ? (size_t)-1 : *text >= LAST_DIGIT;
 	return nr;
 }
 
-/* Parses a number that pack_number() wrote. Returns the rest of the text, or NULL if malformed. */
-static const char *unpack_number(const char *text, unsigned __int128 *number)
+/* The place in a packed list, and the item before it. */
+struct unpacking {
+	const char *at, *end;
+	uint32_t bits;
+	uint32_t unit_bits; /* the differences count in units of 1 << unit_bits */
+	unsigned __int128 address;
+};
+
+/* Parses a number that pack_number() wrote. Returns false if it is malformed. */
+static bool unpack_number(struct unpacking *from, unsigned __int128 *number)
 {
 	*number = 0;
-	for (int i = 0; i < MOST_DIGITS; i++, text++) {
-		const bool last = *text >= LAST_DIGIT;
-		const unsigned int digit = (unsigned int)(*text - (last ? LAST_DIGIT : MORE_DIGIT));
+	for (int i = 0; i < MOST_DIGITS && from->at < from->end; i++) {
+		const char letter = *from->at++;
+		const bool last = letter >= LAST_DIGIT;
+		const unsigned int digit =
+			(unsigned int)(letter - (last ? LAST_DIGIT : MORE_DIGIT));
 
 		if (digit >= DIGITS)
 			break;
 		*number |= (unsigned __int128)digit << (i * DIGIT_BITS);
 		if (last)
-			return text + 1;
+			return true;
 	}
-	return NULL;
+	return false;
 }
 
-/* Parses the next packed item into *item and *address, which hold the previous one on entry.
- * Returns the rest of the text, or NULL if it is malformed. */
-static const char *unpack_item(const char *text, unsigned __int128 *address,
-			       struct group_prefix *item)
+/* Parses the next item. Returns false if it is malformed. */
+static bool unpack_item(struct unpacking *from)
 {
+	const char mark = *from->at;
 	unsigned __int128 number;
-	uint64_t halves[2];
 
-	if (*text == NEW_LENGTH) {
-		text = unpack_number(text + 1, &number);
-		if (!text || number > DFW_ADDR_BITS)
-			return NULL;
-		item->bits = (uint32_t)number;
+	if (mark == NEW_LENGTH || mark == NEW_UNIT) {
+		from->at++;
+		if (!unpack_number(from, &number) || number > DFW_ADDR_BITS)
+			return false;
+		from->bits = (uint32_t)number;
+		from->unit_bits = 0;
 	}
-	text = unpack_number(text, &number);
-	*address += number;
-	halves[0] = htobe64((uint64_t)(*address >> 64));
-	halves[1] = htobe64((uint64_t)*address);
-	memcpy(&item->address, halves, sizeof(halves));
-	if (item->bits < DFW_ADDR_BITS && *address << item->bits != 0)
-		return NULL;
-	return text;
+	if (mark == NEW_UNIT) {
+		from->unit_bits = (DFW_ADDR_BITS - from->bits) % DFW_ADDR_BITS;
+		from->address = 0;
+	}
+	if (!unpack_number(from, &number))
+		return false;
+	from->address += number << from->unit_bits;
+	return from->bits == DFW_ADDR_BITS || from->address << from->bits == 0;
+}
+
+int prefix_list_unpack(struct prefix_list *list, const char *text, size_t bytes, size_t max)
+{
+	struct unpacking from = {text, text + bytes, .bits = DFW_ADDR_BITS};
+
+	for (size_t nr = 0; from.at < from.end; nr++) {
+		if (!unpack_item(&from))
+			return -EINVAL;
+		if (nr == max)
+			return -E2BIG;
+		if (prefix_list_push(list, &(struct group_prefix){addr_of_number(from.address),
+								  .bits = from.bits}) < 0)
+			return -ENOMEM;
+	}
+	return 0;
 }
 
 int prefix_list_push_text(struct prefix_list *list, const char *text, const char **fault)
@@ -483,28 +501,24 @@ int prefix_list_push_text(struct prefix_list *list, const char *text, const char
 
 int prefix_list_read(struct prefix_list *list, const json_t *json, size_t max)
 {
-	const char *text = json_string_value(json) ?: "", *end = text + json_string_length(json);
-	struct group_prefix item = {.bits = DFW_ADDR_BITS};
-	unsigned __int128 address = 0;
+	int r = prefix_list_unpack(list, json_string_value(json) ?: "", json_string_length(json),
+				   max);
 
-	for (size_t i = 0; text < end || i < json_array_size(json); i++) {
+	if (r == -EINVAL)
+		return fail(-EINVAL, "address %zu of the packed list is wrong", list->nr + 1);
+	for (size_t i = 0; i < json_array_size(json) && r == 0; i++) {
 		const char *given = json_string_value(json_array_get(json, i)) ?: "", *fault = NULL;
-		int r;
 
-		if (text < end && !(text = unpack_item(text, &address, &item)))
-			return fail(-EINVAL, "address %zu of the packed list is wrong", i + 1);
-		if (json_is_array(json))
-			r = prefix_list_push_text(list, given, &fault);
-		else
-			r = prefix_list_push(list, &item);
-		if (r < 0) {
-			if (fault)
-				return fail(-EINVAL, "\"%s\" %s", given, fault);
-			return fail_errno(-ENOMEM, "cannot read the list");
-		}
-		if (list->nr > max)
-			return fail(-EINVAL, "a list has at most %zu addresses", max);
+		r = prefix_list_push_text(list, given, &fault);
+		if (fault)
+			return fail(-EINVAL, "\"%s\" %s", given, fault);
+		if (r == 0 && list->nr > max)
+			r = -E2BIG;
 	}
+	if (r == -E2BIG)
+		return fail(-EINVAL, "a list has at most %zu addresses", max);
+	if (r < 0)
+		return fail_errno(-ENOMEM, "cannot read the list");
 	if (prefix_list_sort(list) < 0)
 		return fail_errno(-ENOMEM, "cannot sort the list");
 	return 0;

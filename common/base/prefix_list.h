@@ -45,6 +45,8 @@ int prefix_list_push_text(struct prefix_list *list, const char *text, const char
  * compared. */
 int prefix_list_sort(struct prefix_list *list);
 
+/* The order of a list. */
+bool prefix_sorts_before(const struct group_prefix *a, const struct group_prefix *b);
 /* Moves *at forward to the first item that is not before `prefix`. Returns that item if it equals
  * the prefix, else NULL. The time is the logarithm of the distance. */
 struct group_prefix *prefix_list_seek(const struct prefix_list *list, size_t *at,
@@ -57,12 +59,6 @@ const struct group_prefix *prefix_list_covering(const struct prefix_list *list,
 /* Returns an item that has an address in common with the prefix, or NULL. */
 const struct group_prefix *prefix_list_overlapping(const struct prefix_list *list,
 						   const struct group_prefix *prefix);
-/* Returns the list's single addresses within a prefix of `bits` out of 128. The result points into
- * the list, and must not be freed. */
-struct prefix_list prefix_list_within(const struct prefix_list *list,
-				      const struct dfw_addr *address, uint32_t bits);
-/* Like prefix_list_within(), for either all single addresses or all shorter prefixes. */
-struct prefix_list prefix_list_part(const struct prefix_list *list, bool whole);
 
 /* Adds or replaces the items of `more`. The caller has reserved space for all of them. */
 void prefix_list_put(struct prefix_list *list, const struct prefix_list *more);
@@ -89,5 +85,13 @@ size_t prefix_list_packed(const json_t *json);
  * Returns 0, or logs the error and returns a negative errno. The caller frees the list either
  * way. */
 int prefix_list_read(struct prefix_list *list, const json_t *json, size_t max);
+
+/* Returns a sorted list as malloc'd text, or NULL without memory. It is the densest packed form: a
+ * '.' in place of the '/' sets the previous address to 0, and the differences then count prefixes
+ * of that length. Release 0.7 cannot read it. */
+char *prefix_list_pack(const struct prefix_list *list);
+/* Appends the items of either packed form, in their order. Returns 0, -ENOMEM, -E2BIG if there are
+ * over `max`, or -EINVAL. */
+int prefix_list_unpack(struct prefix_list *list, const char *text, size_t bytes, size_t max);
 
 #endif

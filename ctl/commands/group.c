@@ -417,7 +417,7 @@ static const struct option_spec group_add_options[] = {
 		"remove the addresses after this time (10m, 2h); adding them again restarts the "
 		"time, but a permanent member stays permanent"),
 	{.name = "--replace",
-	 .help = "then remove all other addresses that were added; only the differences are "
+	 .help = "also remove all other addresses that were added; only the differences are "
 		 "applied"},
 };
 
@@ -461,7 +461,8 @@ const struct command group_add_command = {
 	.help = "add addresses to a group",
 	.details =
 		"The change is active when the command returns. Existing flows are re-evaluated on "
-		"their next packet. The change is atomic for each address. The addresses stay in "
+		"their next packet. Packets see all of it at once; with --network, address by "
+		"address. The addresses stay in "
 		"the group when a new policy has a group of that name, and when dfwd starts again. "
 		"A range is added as the equivalent list of prefixes.\n"
 		"A line of a file has addresses, prefixes, ranges or ADDRESS NETMASK. Counts, "
@@ -473,8 +474,8 @@ const struct command group_add_command = {
 		"prefix length is used if its name says so, or --field does. A line that is not "
 		"understood whole is reported, "
 		"and nothing is changed.\n"
-		"`feed add` follows a published list. With --replace, new "
-		"addresses are added before old ones are removed. An empty file is refused.\n"
+		"`feed add` follows a published list. With --replace, the "
+		"additions and the removals are one change. An empty file is refused.\n"
 		"In a cluster the change enters the cluster log. Unreachable hosts are reported "
 		"with exit status 4, and receive the change when they return, as do new hosts. A "
 		"change with --local or --host does not enter the cluster log; a member that is "

@@ -24,7 +24,8 @@
  *                     ARRAY_OF_MAPS [ruleset]
  *   rules             ARRAY struct dfw_rule_text: the active policy's rules, in their order
  *   addr_exact, addr_prefix4, addr_prefix, addr_spaces, l4_classes
- *                     ARRAY_OF_MAPS [tables]; addr_exact also has [DFW_LISTED]
+ *                     ARRAY_OF_MAPS [tables]
+ *   addr_list         ARRAY_OF_MAPS [1] of ARRAY struct dfw_list_node
  *   overrides         LPM_TRIE struct dfw_override_key -> struct dfw_override
  *   decisions         PERCPU_ARRAY struct dfw_decision_index
  *   staged_rulesets   ARRAY[slot] struct dfw_staged_policy
@@ -77,7 +78,7 @@
 /* Raise this when a map changes its shape or meaning. A new member in `reserved` (see
  * <dfw/types.h>) needs no new version. */
 #ifndef DFW_LAYOUT_VERSION /* the upgrade test builds a later version */
-#define DFW_LAYOUT_VERSION 28
+#define DFW_LAYOUT_VERSION 29
 #endif
 /* The oldest layout version with the present format of flows. An upgrade can keep the flows only if
  * the previous build has this number, or that of 0.6; dfwd refuses other pins. */
@@ -88,8 +89,6 @@
 #define DFW_BANKS	 2
 #define DFW_MAX_RULESETS 10000
 #define DFW_MAX_TABLES	 4
-/* index in addr_exact of the hash with the groups' run-time members */
-#define DFW_LISTED	 DFW_MAX_TABLES
 #define DFW_EVENTS_BYTES (2U << 20)
 
 /* Returns the index in `flows` of the larger map that a growing vport is about to get. */

@@ -31,11 +31,10 @@
  * A prefix's class includes the memberships of all enclosing prefixes. An address that is not found
  * has class 0, which is a member of nothing.
  *
- * The whole addresses that groups get at run time are in no tables. They are in one hash beside all
- * of them, which outlasts policies:
- *   addr_exact[DFW_LISTED]  dfw_addr -> list class, a set of groups; 0: none
- * Such an address has a class and a list class. The tables' addr_exact has an element for that
- * pair, see dfw_pair_address(), and the rules are asked for that element's class.
+ * The members that groups get at run time are in no tables. They are in the address list
+ * (<dfw/list.h>), which stands beside all of them and outlasts policies. Such an address has a
+ * class and a list class. The tables' addr_exact has an element for that pair, see
+ * dfw_pair_address(), and the rules are asked for that element's class.
  *
  * rule set (one index, three arrays):
  *   rule_info    [rule]            struct dfw_rule_info; [nr_rules] is the default

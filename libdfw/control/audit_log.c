@@ -48,7 +48,7 @@ static json_t *logged_value(struct arena *arena, const char *key, json_t *value)
 
 	if (streq(key, "token") || streq(key, "tokens"))
 		value = without_hashes(arena, value);
-	if (streq(key, "members") && string)
+	if ((streq(key, "members") || streq(key, "removed")) && string)
 		return json_sprintf("... (%zu in all)", prefix_list_packed(value));
 	if (string && string[0])
 		return json_string(clipped_text(arena, string, ARGUMENT_BYTES));

@@ -3,7 +3,8 @@
  * Stores the run-time members of groups in state.db. A group may have a million members, and a row
  * for each would make loading such a list slow. So a row holds a chunk of consecutive members,
  * which fits one page, under the key of the last one. A change rewrites only the chunks that it
- * touches.
+ * touches. If it is long, it writes chunks of permanent members in the form of prefix_list_pack(),
+ * which takes a seventh of the space.
  *
  * A member's reason is a row of the same table, so that a restore keeps the two together. Its name
  * is the group's after a newline, its key is the member's, and its chunk is the text.
@@ -14,6 +15,7 @@
 #include "libdfw/store/members.h"
 
 #define CHUNK_MEMBERS 180
+#define DENSE_MARK    0xff /* begins a chunk in the dense form; no prefix is so long */
 #define ALL_CHUNKS    " FROM members WHERE name >= ' '"
 #define REASONS_OF    " FROM members WHERE name = char(10) || ?"
 
@@ -48,12 +50,29 @@ static int fail_damaged(const char *group)
 	return fail(-EBADMSG, STATE_DB_FILE ": the members of group %s are damaged", group);
 }
 
+static int unpack_dense(const char *text, size_t bytes, const char *group, struct prefix_list *list)
+{
+	const size_t first = list->nr;
+	const int r = prefix_list_unpack(list, text, bytes, CHUNK_MEMBERS);
+
+	if (r == -ENOMEM)
+		out_of_memory();
+	if (r < 0 || list->nr == first)
+		return fail_damaged(group);
+	for (size_t i = first ? first : 1; i < list->nr; i++)
+		if (!prefix_sorts_before(&list->items[i - 1], &list->items[i]))
+			return fail_damaged(group);
+	return 0;
+}
+
 /* Appends the chunk in the first column of the current row to a sorted list. */
 static int unpack_chunk(struct db_query *query, const char *group, struct prefix_list *list)
 {
 	size_t bytes;
 	const struct packed_member *chunk = db_blob(query, 0, &bytes);
 
+	if (bytes > 0 && *(const uint8_t *)chunk == DENSE_MARK)
+		return unpack_dense((const char *)chunk + 1, bytes - 1, group, list);
 	if (bytes == 0 || bytes % sizeof(*chunk) != 0)
 		return fail_damaged(group);
 	for (size_t i = 0; i < bytes / sizeof(*chunk); i++) {
@@ -161,22 +180,56 @@ int saved_reasons_set(struct db *db, const char *group, const struct prefix_list
 
 /* ---- Writing --------------------------------------------------------------------------------- */
 
-/* Inserts a sorted list as chunks of equal size, so that an overfull chunk splits into halves. */
-static void insert_chunks(struct db *db, const char *group, const struct prefix_list *list)
+static void insert_row(struct db *db, const char *group, const struct prefix_list *members,
+		       const void *chunk, size_t bytes)
+{
+	const struct member_key last = key_of(&members->items[members->nr - 1]);
+
+	db_run(db, "INSERT INTO members VALUES (?, ?, ?)", DB_TEXT(group),
+	       DB_BLOB(&last, sizeof(last)), DB_BLOB(chunk, bytes));
+}
+
+static void insert_dense(struct db *db, const char *group, const struct prefix_list *members)
+{
+	_cleanup_free_ char *text = must_have(prefix_list_pack(members));
+	const size_t bytes = strlen(text);
+
+	memmove(text + 1, text, bytes);
+	text[0] = (char)DENSE_MARK;
+	insert_row(db, group, members, text, bytes + 1);
+}
+
+static void insert_chunk(struct db *db, const char *group, const struct prefix_list *members,
+			 bool may_be_dense)
+{
+	struct packed_member chunk[CHUNK_MEMBERS];
+
+	list_for_each (member, members)
+		may_be_dense &= !member->until;
+	if (may_be_dense) {
+		insert_dense(db, group, members);
+		return;
+	}
+	for (size_t i = 0; i < members->nr; i++) {
+		chunk[i].key = key_of(&members->items[i]);
+		chunk[i].until = htonl(members->items[i].until);
+	}
+	insert_row(db, group, members, chunk, members->nr * sizeof(*chunk));
+}
+
+/* Inserts a sorted list as chunks of equal size, so that an overfull chunk splits into halves.
+ * `nr_changes` is the size of the whole change. */
+static void insert_chunks(struct db *db, const char *group, const struct prefix_list *list,
+			  size_t nr_changes)
 {
 	size_t chunks_left = (list->nr + CHUNK_MEMBERS - 1) / CHUNK_MEMBERS;
 
 	for (size_t at = 0; chunks_left > 0; chunks_left--) {
-		const size_t nr = (list->nr - at) / chunks_left;
-		struct packed_member chunk[CHUNK_MEMBERS];
+		const struct prefix_list members = {.items = &list->items[at],
+						    .nr = (list->nr - at) / chunks_left};
 
-		for (size_t i = 0; i < nr; i++, at++) {
-			chunk[i].key = key_of(&list->items[at]);
-			chunk[i].until = htonl(list->items[at].until);
-		}
-		db_run(db, "INSERT INTO members VALUES (?, ?, ?)", DB_TEXT(group),
-		       DB_BLOB(&chunk[nr - 1].key, sizeof(struct member_key)),
-		       DB_BLOB(chunk, nr * sizeof(*chunk)));
+		insert_chunk(db, group, &members, nr_changes > PREFIX_LIST_SHORT);
+		at += members.nr;
 	}
 }
 
@@ -226,7 +279,7 @@ int saved_members_change(struct db *db, unsigned int mode, const char *group,
 			return r;
 		changes.nr = count_belonging(&chunk, &changes);
 		group_members_list_change(&chunk, &changes, in);
-		insert_chunks(db, group, &chunk);
+		insert_chunks(db, group, &chunk, list->nr);
 		at += changes.nr;
 	}
 	if (!in && saved_reasons_exist(db, group))
@@ -244,7 +297,8 @@ int saved_members_replace(struct db *db, const struct group_members *members)
 		return r;
 	db_run(db, "DELETE" ALL_CHUNKS);
 	for (size_t i = 0; i < members->nr_groups; i++)
-		insert_chunks(db, members->groups[i].name, &members->groups[i].list);
+		insert_chunks(db, members->groups[i].name, &members->groups[i].list,
+			      members->groups[i].list.nr);
 	state_db_count_change(db);
 	return db_commit(&transaction);
 }

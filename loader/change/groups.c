@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Adds, removes and expires the run-time members of groups.
  *
- * Members that are single addresses are normally kept in the address list, which is a hash map in
- * the kernel and has a copy in dfwd. Other members are compiled into the policy's lookup tables. An
+ * Members are kept in the address list, which is a tree in the kernel and has a copy in dfwd. Only
+ * those that are limited to one address space are compiled into the policy's lookup tables. An
  * address class is a set of addresses that no rule tells apart. The override map has entries that
  * correct the active rules while no new tables can be built. */
 #include <errno.h>
@@ -42,49 +42,74 @@ static int or_compile(struct realised *realised, int r)
 	return realise_tidy(realised);
 }
 
-/* Updates the members that are compiled into the tables: prefixes, and members that are limited to
- * one address space. */
-static int enforce_prefixes(struct realised *realised, const struct group *group, uint64_t space,
+/* Adds (`in`) or removes members that are limited to one address space, in the active tables. */
+static int change_in_tables(struct realised *realised, const char *name,
 			    const struct prefix_list *list, bool in, bool *changed)
-{
-	const struct prefix_list part = space ? *list : prefix_list_part(list, false);
-	_cleanup_free_ struct policy_member *members = calloc(part.nr + 1, sizeof(*members));
-
-	if (!members)
-		return fail_errno(-ENOMEM, "group %s", group_name(group));
-	for (size_t i = 0; i < part.nr; i++)
-		members[i] = (struct policy_member){group, part.items[i].address,
-						    part.items[i].bits, space};
-	if (part.nr)
-		return live_change_members(&realised->live, realised->object, members, part.nr, in,
-					   changed);
-	return 0;
-}
-
-/* Applies a saved change of members to the kernel. Returns 0 once the change is active. */
-static int enforce_members(struct realised *realised, const char *name,
-			   const struct prefix_list *list, bool in)
 {
 	uint64_t space = DFW_SPACE_ALL;
 	const struct group *group = policy_members_target(realised->policy, name, &space);
+	_cleanup_free_ struct policy_member *members = NULL;
+	bool written = false;
+	int r;
+
+	if (!group || !list->nr)
+		return 0;
+	members = calloc(list->nr, sizeof(*members));
+	if (!members)
+		return fail_errno(-ENOMEM, "group %s", name);
+	for (size_t i = 0; i < list->nr; i++)
+		members[i] = (struct policy_member){group, list->items[i].address,
+						    list->items[i].bits, space};
+	r = live_change_members(&realised->live, realised->object, members, list->nr, in, &written);
+	*changed |= written;
+	return r;
+}
+
+static bool is_in_list(const struct member_changes *changes)
+{
+	return !strchr(changes->group, MEMBERS_ZONE);
+}
+
+static void plan_list(struct realised *realised, const struct member_changes *changes)
+{
+	address_list_plan(&realised->lists.list, changes,
+			  group_members_of(&realised->members, changes->group));
+}
+
+/* Makes the active tables follow a change, or plans it in the address list and prepares them for
+ * that. After an error, the policy must be compiled. */
+static int update_in_place(struct realised *realised, const struct member_changes *changes,
+			   bool *changed)
+{
+	int r;
+
+	if (is_in_list(changes)) {
+		plan_list(realised, changes);
+		*changed |= realised->lists.list.next.nr > 0;
+		return live_follow_list(&realised->live, realised->object);
+	}
+	/* Additions come first, so that a block that is replaced leaves no gap. */
+	r = change_in_tables(realised, changes->group, &changes->added, true, changed);
+	if (r < 0)
+		return r;
+	return change_in_tables(realised, changes->group, &changes->removed, false, changed);
+}
+
+/* Applies a saved change of members to the kernel. Returns 0 once the change is active. */
+static int enforce_members(struct realised *realised, const struct member_changes *changes)
+{
 	struct listed *listed = &realised->lists;
 	bool changed = false;
-	int r = listed_restore(listed, realised->object, &changed), in_place = 0;
+	int r = listed_restore(listed, realised->object, &changed), in_place;
 
-	if (r == 0 && !space && address_list_plan(&listed->list, name, list, in) < 0)
-		r = fail_errno(-ENOMEM, "group %s", name);
-	if (r == 0) {
-		bool written = false;
-
-		in_place = group ? enforce_prefixes(realised, group, space, list, in, &written) : 0;
-		in_place = in_place ?: live_follow_list(&realised->live, realised->object);
-		if (in_place < 0)
-			live_forget(&realised->live);
-		changed |= written || listed->list.next.nr;
-		r = or_compile(realised, in_place);
-		if (r == 0)
-			r = listed_write(listed, realised->object);
-	}
+	if (r < 0)
+		return r;
+	in_place = update_in_place(realised, changes, &changed);
+	if (in_place < 0)
+		live_forget(&realised->live);
+	r = or_compile(realised, in_place);
+	if (r == 0)
+		r = listed_write(listed, realised->object);
 	address_list_cancel(&listed->list);
 	if (r == 0 && in_place == 0)
 		realised->changes.in_place++;
@@ -93,21 +118,14 @@ static int enforce_members(struct realised *realised, const char *name,
 	return r;
 }
 
-/* Records a change only in dfwd's address list. The next rebuild writes that list to the kernel. */
-static int defer_members(struct realised *realised, const char *name,
-			 const struct prefix_list *list, bool in)
+/* Records a saved change only in dfwd's address list. The next rebuild writes that list to the
+ * kernel. */
+static void defer_members(struct realised *realised, const struct member_changes *changes)
 {
-	struct address_list *addresses = &realised->lists.list;
-
-	if (policy_members_space(name) != DFW_SPACE_ALL)
-		return 0;
-	if (address_list_plan(addresses, name, list, in) < 0) {
-		address_list_cancel(addresses);
-		return fail_errno(-ENOMEM, "group %s", name);
-	}
-	address_list_commit(addresses);
-	realised->lists.stale = true;
-	return 0;
+	if (!is_in_list(changes))
+		return;
+	plan_list(realised, changes);
+	listed_defer(&realised->lists);
 }
 
 /* Whether the change blocks addresses or removes expired members, and so must not wait. */
@@ -162,30 +180,55 @@ int groups_sync(struct realised *realised)
 	return 0;
 }
 
-/* Adds the prefixes to the group, or removes them. If the tables cannot be updated, a mandatory
- * (`binding`) change is enforced through the override map. After an error the change is undone. */
-static int change_members_now(struct realised *realised, const char *group,
-			      const struct prefix_list *list, bool in, bool binding)
+/* Like record_members(), for the additions and the removals together. */
+static int record_changes(struct realised *realised, const struct member_changes *changes)
 {
-	int r = record_members(realised, group, list, in);
+	int r = record_members(realised, changes->group, &changes->added, true);
 
 	if (r < 0)
 		return r;
-	realised->trim |= list->nr > PREFIX_LIST_SHORT;
+	r = record_members(realised, changes->group, &changes->removed, false);
+	if (r < 0)
+		record_members(realised, changes->group, &changes->added, false);
+	return r;
+}
+
+static int override_changes(struct realised *realised, const struct member_changes *changes)
+{
+	int r = 0;
+
+	if (changes->added.nr)
+		r = overrides_change_members(realised, changes->group, &changes->added, true);
+	if (r == 0 && changes->removed.nr)
+		r = overrides_change_members(realised, changes->group, &changes->removed, false);
+	return r;
+}
+
+/* Changes the group's members. If the tables cannot be updated, a mandatory (`binding`) change is
+ * enforced through the override map. After an error the change is undone. */
+static int change_members_now(struct realised *realised, struct member_changes changes,
+			      bool binding)
+{
+	struct member_changes undoing;
+	int r = record_changes(realised, &changes);
+
+	if (r < 0)
+		return r;
 	/* The address list stores this pointer, so use the group's own copy of the name. */
-	group = group_members_group(&realised->members, group)->name;
+	changes.group = group_members_group(&realised->members, changes.group)->name;
 	if (!realised_lags(realised)) {
-		r = enforce_members(realised, group, list, in);
+		r = enforce_members(realised, &changes);
 		if (r == 0)
 			return 0;
 		realised_fail(realised, r);
 	}
 	if (binding)
-		r = overrides_change_members(realised, group, list, in);
-	if (r == 0)
-		r = defer_members(realised, group, list, in);
-	if (r < 0 && record_members(realised, group, list, !in) == 0)
-		defer_members(realised, group, list, !in);
+		r = override_changes(realised, &changes);
+	undoing = (struct member_changes){changes.group, changes.removed, changes.added};
+	if (r < 0 && record_changes(realised, &undoing) == 0)
+		defer_members(realised, &undoing);
+	else
+		defer_members(realised, &changes);
 	return r;
 }
 
@@ -220,8 +263,11 @@ static void forget_groups(struct realised *realised, const struct policy *previo
 		r = prefix_list_reserve(&all, group->list.nr);
 		if (r == 0) {
 			prefix_list_put(&all, &group->list);
+			realised->trim = true;
 			if (enforced)
-				r = change_members_now(realised, group->name, &all, false, true);
+				r = change_members_now(
+					realised,
+					(struct member_changes){group->name, .removed = all}, true);
 			else
 				r = record_members(realised, group->name, &all, false);
 		}
@@ -238,7 +284,6 @@ void groups_prune(struct realised *realised, const struct policy *previous)
 
 int groups_restore(struct realised *realised)
 {
-	struct address_list *list = &realised->lists.list;
 	int r = saved_members_read(realised->instance->db, &realised->members);
 
 	groups_time(realised);
@@ -248,10 +293,8 @@ int groups_restore(struct realised *realised)
 	for (size_t i = 0; i < realised->members.nr_groups; i++) {
 		const struct member_group *group = &realised->members.groups[i];
 
-		if (!strchr(group->name, MEMBERS_ZONE) &&
-		    address_list_plan(list, group->name, &group->list, true) < 0)
-			return fail_errno(-ENOMEM, "group %s", group->name);
-		address_list_commit(list);
+		defer_members(realised,
+			      &(struct member_changes){group->name, .added = group->list});
 	}
 	realised->lists.stale = realised->trim = true;
 	return 0;
@@ -285,6 +328,7 @@ static void end_members(struct realised *realised)
 
 		if (r < 0 || plan.removed.nr == 0)
 			return;
+		realised->trim |= plan.removed.nr > PREFIX_LIST_SHORT;
 		if (groups_apply(realised, &plan, PLAN_DECIDED) < 0) {
 			log_error("group %s: cannot remove %zu members that have expired",
 				  plan.group, plan.removed.nr);
@@ -298,8 +342,10 @@ void groups_tick(struct realised *realised)
 {
 	end_members(realised);
 	groups_sync(realised);
-	if (!realised_lags(realised))
+	if (!realised_lags(realised) && listed_is_untidy(&realised->lists)) {
 		listed_tidy(&realised->lists, realised->object);
+		realised->trim = true;
+	}
 	/* Return the memory of a long list to the system, which malloc does not do by itself. */
 	if (realised->trim)
 		malloc_trim(0);
@@ -416,54 +462,55 @@ enum group_presence groups_presence(struct realised *realised, const char *group
 	return GROUP_ABSENT;
 }
 
-/* Makes the additions (`in`) or the removals of a plan. */
-static int change_members(struct realised *realised, const char *group, struct prefix_list *list,
-			  bool in, enum plan_mode mode)
+/* Reduces the plan to what really changes, and checks that. See select_prefixes(). */
+static int check_plan(struct realised *realised, struct group_plan *plan, bool binding,
+		      struct prefix_list *renewed)
 {
-	const bool binding = mode == PLAN_DECIDED || !in || policy_members_are_blocks(group);
-	_cleanup_prefixes_ struct prefix_list renewed = {};
 	int r;
 
 	/* While the kernel's tables are outdated, even a member that dfwd knows may be missing
 	 * there. */
 	if (realised_lags(realised) && !binding)
-		return fail(-EIO, GROUP_LAGS_FORMAT, group, realised->failure);
-	r = select_prefixes(realised, group, list, in, &renewed);
+		return fail(-EIO, GROUP_LAGS_FORMAT, plan->group, realised->failure);
+	r = select_prefixes(realised, plan->group, &plan->added, true, renewed);
+	if (r == 0)
+		r = select_prefixes(realised, plan->group, &plan->removed, false, renewed);
 	if (r < 0)
 		return r;
-	if (in && realised->members.nr + list->nr > GROUP_MEMBERS_MAX)
+	if (realised->members.nr + plan->added.nr > GROUP_MEMBERS_MAX + plan->removed.nr)
 		return fail_detail(
 			ERROR_LIMIT,
 			"all groups together have at most %u members that were added at run time",
 			GROUP_MEMBERS_MAX);
-	if (mode == PLAN_DRY_RUN)
-		return 0;
-	r = record_members(realised, group, &renewed, true);
-	if (r < 0)
-		return r;
-	if (list->nr == 0)
-		return 0;
-	r = change_members_now(realised, group, list, in, binding);
-	if (r < 0)
-		return r;
-	report_group(realised->events, group, list->nr, in);
 	return 0;
 }
 
-/* Additions come first, so that a block that is replaced leaves no gap. */
 int groups_apply(struct realised *realised, struct group_plan *plan, enum plan_mode mode)
 {
 	const char *group = plan->group;
-	int r = 0;
+	const bool binding =
+		mode == PLAN_DECIDED || !plan->adds || policy_members_are_blocks(group);
+	_cleanup_prefixes_ struct prefix_list renewed = {};
+	int r;
 
 	if (!group_exists(realised, group) ||
 	    (plan->adds && mode != PLAN_DECIDED && !group_may_grow(realised, group)))
 		return fail_with(CODED(NO_GROUP, .group = group));
-	if (plan->adds)
-		r = change_members(realised, group, &plan->added, true, mode);
+	r = check_plan(realised, plan, binding, &renewed);
+	if (r < 0 || mode == PLAN_DRY_RUN)
+		return r;
+	r = record_members(realised, group, &renewed, true);
+	if (r < 0 || (!plan->added.nr && !plan->removed.nr))
+		return r;
+	r = change_members_now(realised, (struct member_changes){group, plan->added, plan->removed},
+			       binding);
 	if (r < 0)
 		return r;
-	return change_members(realised, group, &plan->removed, false, mode);
+	if (plan->added.nr)
+		report_group(realised->events, group, plan->added.nr, true);
+	if (plan->removed.nr)
+		report_group(realised->events, group, plan->removed.nr, false);
+	return 0;
 }
 
 /* ---- Resolving an update --------------------------------------------------------------------- */
@@ -528,7 +575,9 @@ int groups_plan(struct realised *realised, const struct group_update *update, bo
 	int r;
 
 	plan->group = update->group;
+	realised->trim |= json_is_string(update->removed);
 	list_for_each (addition, &update->added) {
+		realised->trim |= json_is_string(addition->members);
 		r = plan_addition(members, addition, now, plan);
 		if (r < 0)
 			return r;
@@ -538,9 +587,13 @@ int groups_plan(struct realised *realised, const struct group_update *update, bo
 	if (!update->removed)
 		return 0;
 	r = as_invalid(prefix_list_read(&plan->removed, update->removed, GROUP_MEMBERS_MAX));
-	if (r == 0 && if_present)
+	if (r < 0)
+		return r;
+	if (if_present)
 		keep_present(&plan->removed, members, false);
-	return r;
+	/* A prefix that is named for both stays. */
+	prefix_list_remove(&plan->removed, &plan->added);
+	return 0;
 }
 
 int groups_save_reasons(struct realised *realised, const struct group_update *update)

@@ -49,7 +49,7 @@ enum plan_mode {
 	PLAN_DECIDED,	/* from the cluster log or an expiry: applied even if compiling fails */
 };
 
-/* Makes the additions, all or none, and then likewise the removals. The plan's lists then have only
+/* Makes the additions and the removals, all or none. The plan's lists then have only
  * the prefixes that joined or left. Returns 0 or fail(); -EINVAL: no such group, or no such member
  * to remove. */
 int groups_apply(struct realised *realised, struct group_plan *plan, enum plan_mode mode);

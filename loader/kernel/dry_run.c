@@ -90,7 +90,7 @@ static bool is_only_read(const char *name)
 	static const char *const names[] = {
 		"active",      "secrets",     "rulesets",   "staged_rulesets", "configs",
 		"rule_infos",  "row_refs",    "row_chunks", "addr_exact",      "addr_prefix4",
-		"addr_prefix", "addr_spaces", "l4_classes", "overrides"};
+		"addr_prefix", "addr_spaces", "addr_list",  "l4_classes",      "overrides"};
 
 	for (size_t i = 0; i < ARRAY_SIZE(names); i++)
 		if (strcmp(name, names[i]) == 0)

@@ -64,6 +64,7 @@
 	X(addr_prefix4)      \
 	X(addr_prefix)       \
 	X(addr_spaces)       \
+	X(addr_list)         \
 	X(l4_classes)
 
 /* The parameters for creating an inner map, from its template in bpf/maps.h. */

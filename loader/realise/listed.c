@@ -1,23 +1,24 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Maintains the kernel's hash map of the single addresses that were added to groups at run time. An
- * address's value is its class: a number for the set of groups that contain it, or 0 for none. */
+/* Maintains the kernel's copy of the address list, which has the members that were added to groups
+ * at run time. */
 #include <errno.h>
+#include <sys/mman.h>
 
 #include <bpf/bpf.h>
 
-#include "libdfw/pins/view_pins.h"
 #include "common/base/hash.h"
 #include "loader/realise/listed.h"
 #include "loader/kernel/maps.h"
 #include "common/base/log.h"
 #include "common/base/util.h"
 
-#define SPARE_ELEMENTS 4096
-#define INSERT_AT_ONCE 1024
+/* The room for further nodes in a new array. A single addition takes one node for each level of the
+ * tree, and an array's replacement takes some milliseconds. */
+#define SPARE_MIN      256
+#define SPARE_PER_NODE 4
+#define SPARE_MAX      4096
 
-static const uint32_t listed_index = DFW_LISTED;
-
-static void keep_hash(struct listed *listed, int map, size_t capacity)
+static void keep_array(struct listed *listed, int map, size_t capacity)
 {
 	if (listed->capacity)
 		cleanup_close(&listed->map);
@@ -27,192 +28,157 @@ static void keep_hash(struct listed *listed, int map, size_t capacity)
 
 void listed_close(struct listed *listed)
 {
-	keep_hash(listed, -1, 0);
+	keep_array(listed, -1, 0);
 	address_list_free(&listed->list);
 }
 
 /* ---- Writing --------------------------------------------------------------------------------- */
 
-/* Inserts the addresses that are still in some group, and are not in `except`. */
-static int insert_listed(int map, const struct prefix_list *items, const struct prefix_list *except)
+/* Copies the tree's nodes from `first` on into the array, and then switches to its root. */
+static int write_nodes(int map, const struct list_tree *tree, size_t first)
 {
-	struct dfw_addr keys[INSERT_AT_ONCE];
-	uint32_t classes[INSERT_AT_ONCE], nr = 0;
-	int r = 0;
+	const size_t bytes = tree->nr * sizeof(*tree->items);
+	struct dfw_list_node *nodes = map_mmap(map, bytes);
 
-	for (size_t i = 0, at = 0; i < items->nr && r == 0; i++) {
-		if (items->items[i].class && !prefix_list_seek(except, &at, &items->items[i])) {
-			keys[nr] = items->items[i].address;
-			classes[nr++] = items->items[i].class;
-		}
-		if (nr < INSERT_AT_ONCE && (i + 1 < items->nr || nr == 0))
-			continue;
-		r = bpf_map_update_batch(map, keys, classes, &nr, NULL);
-		nr = 0;
-	}
-	return r;
+	if (!nodes)
+		return -errno;
+	memcpy(&nodes[first], &tree->items[first], (tree->nr - first) * sizeof(*nodes));
+	/* Release: a packet that sees the root must also see the nodes below it. */
+	__atomic_store_n(&nodes[0].words[0], tree->items[0].words[0], __ATOMIC_RELEASE);
+	munmap(nodes, bytes);
+	return 0;
 }
 
-/* Writes the planned class of each address that is in the kernel's hash already. */
-static int reclass_listed(const struct address_list *list, const struct object *object)
+static size_t spare_nodes(const struct list_tree *tree)
 {
-	struct dfw_reclass_request request = {.tables = DFW_LISTED};
-	int r = 0;
-
-	for (size_t i = 0, at = 0; i < list->next.nr && r == 0; i++) {
-		const struct group_prefix *item = &list->next.items[i];
-
-		if (prefix_list_seek(&list->now, &at, item))
-			request.entries[request.nr++] = (struct dfw_reclass_entry){
-				.address = item->address, .class = item->class};
-		if (request.nr < DFW_RECLASS_MAX && (i + 1 < list->next.nr || request.nr == 0))
-			continue;
-		r = object_reclass(object, &request);
-		request.nr = 0;
-	}
-	return r;
+	return MIN(SPARE_MIN + SPARE_PER_NODE * (tree->nr - tree->nr_dead), SPARE_MAX);
 }
 
-/* Counts the addresses that are in a group after the planned change. */
-static size_t count_listed(const struct address_list *list)
+static bool has_many_dead(const struct list_tree *tree)
 {
-	size_t nr = list->now.nr - list->nr_tombstones;
-
-	for (size_t i = 0, at = 0; i < list->next.nr; i++) {
-		const struct group_prefix *there =
-			prefix_list_seek(&list->now, &at, &list->next.items[i]);
-
-		if (list->next.items[i].class != 0)
-			nr++;
-		if (there && there->class)
-			nr--;
-	}
-	return nr;
+	return tree->nr_dead > spare_nodes(tree) / 2;
 }
 
-/* Replaces the hash by a new one that has the planned change, and commits that. */
-static int rebuild_listed(struct listed *listed, const struct object *object)
+/* Gives the kernel a new array with dfwd's list. */
+static int replace_array(struct listed *listed, const struct object *object)
 {
-	struct address_list *list = &listed->list;
-	const size_t nr = count_listed(list), capacity = nr ? 2 * nr + SPARE_ELEMENTS : 0;
+	struct list_tree *tree = &listed->list.now;
 	_cleanup_close_ int map = -1;
+	size_t capacity = 0;
 	int r;
 
-	if (nr) {
-		map = object_make_map(object, &object->addr_exact.inner, "listed",
+	if (!listed->list.nr_classes)
+		list_tree_free(tree);
+	else if (has_many_dead(tree))
+		list_tree_compact(tree);
+	if (tree->nr) {
+		capacity = tree->nr + spare_nodes(tree);
+		map = object_make_map(object, &object->addr_list.inner, "addr_list",
 				      (uint32_t)capacity);
-		if (map < 0)
-			r = map;
-		else
-			r = insert_listed(map, &list->now, &list->next);
+		r = map < 0 ? map : write_nodes(map, tree, 0);
 		if (r == 0)
-			r = insert_listed(map, &list->next, &(struct prefix_list){});
-		if (r == 0)
-			r = map_put(object->addr_exact.fd, &listed_index, &map);
+			r = map_put(object->addr_list.fd, ONLY_KEY, &map);
 	} else {
-		r = map_remove(object->addr_exact.fd, &listed_index);
+		r = map_remove(object->addr_list.fd, ONLY_KEY);
 	}
+	listed->stale = r < 0;
 	if (r < 0)
-		return fail_errno(r, "cannot make the table of the %zu addresses in groups", nr);
-	keep_hash(listed, TAKE_FD(map), capacity);
-	address_list_commit(list);
-	address_list_purge(list);
-	listed->stale = false;
+		return fail_errno(r, "cannot make the table of the addresses in groups");
+	keep_array(listed, TAKE_FD(map), capacity);
 	return 0;
 }
 
 int listed_write(struct listed *listed, const struct object *object)
 {
 	struct address_list *list = &listed->list;
+	const size_t nr_written = list->now.nr;
 	int r;
 
 	if (!list->next.nr)
 		return 0;
-	if (list->now.nr + list->next.nr > listed->capacity ||
-	    list->next.nr > count_listed(list) + SPARE_ELEMENTS)
-		return rebuild_listed(listed, object);
-	r = insert_listed(listed->map, &list->next, &list->now);
-	if (r == 0)
-		r = reclass_listed(list, object);
+	address_list_commit(list);
+	if (listed->stale || list->now.nr > listed->capacity)
+		return replace_array(listed, object);
+	r = write_nodes(listed->map, &list->now, nr_written);
 	listed->stale = r < 0;
 	if (r < 0)
 		return fail_errno(r, "cannot change the table of the addresses in groups");
-	address_list_commit(list);
 	return 0;
+}
+
+void listed_defer(struct listed *listed)
+{
+	address_list_commit(&listed->list);
+	if (has_many_dead(&listed->list.now))
+		list_tree_compact(&listed->list.now);
+	listed->stale = true;
+}
+
+bool listed_is_untidy(const struct listed *listed)
+{
+	if (listed->stale || !listed->capacity)
+		return false;
+	return !listed->list.nr_classes || has_many_dead(&listed->list.now);
 }
 
 int listed_tidy(struct listed *listed, const struct object *object)
 {
-	if (2 * listed->list.nr_tombstones > listed->list.now.nr)
-		return rebuild_listed(listed, object);
-	return 0;
+	return replace_array(listed, object);
 }
 
 /* ---- Comparing ------------------------------------------------------------------------------- */
 
-struct list_sum {
-	uint64_t hash; /* a sum, since the kernel returns elements in any order */
-	size_t nr;     /* elements, including addresses that have left all groups */
-};
-
-static int sum_listed(const void *address, const void *value, void *data)
+static int hash_range(void *data, const struct list_range *range)
 {
-	const uint32_t class = *(const uint32_t *)value;
-	struct list_sum *sum = data;
+	uint64_t *hash = data;
 
-	sum->hash += class ? hash_bytes(class, address, sizeof(struct dfw_addr)) : 0;
-	sum->nr++;
+	*hash = hash_bytes(*hash, range, sizeof(*range));
 	return 0;
 }
 
-/* Computes checksums of dfwd's address list and the kernel's. *map gets the descriptor of the
- * kernel's hash map, or is negative if there is none. */
-static int sum_lists(const struct listed *listed, const struct object *object, int *map,
-		     struct list_sum *found, struct list_sum *wanted)
+static uint64_t hash_tree(const struct list_tree *tree)
 {
-	const struct prefix_list *now = &listed->list.now;
+	uint64_t hash = 0;
 
-	for (size_t i = 0; i < now->nr; i++)
-		sum_listed(&now->items[i].address, &now->items[i].class, wanted);
-	*map = map_open_inner(object->addr_exact.fd, DFW_LISTED);
-	if (*map == -ENOENT)
+	if (list_tree_each(tree, 0, LIST_LAST_ADDRESS, hash_range, &hash) < 0)
 		return 0;
-	if (*map < 0)
-		return *map;
-	return map_each(*map, sum_listed, found);
+	return hash;
 }
 
 int listed_hashes(const struct listed *listed, const struct object *object, uint64_t *found,
 		  uint64_t *wanted)
 {
-	struct list_sum sums[2] = {};
-	_cleanup_close_ int map = -1;
-	int r = sum_lists(listed, object, &map, &sums[0], &sums[1]);
+	_cleanup_close_ int map = map_open_inner(object->addr_list.fd, 0);
+	struct list_tree theirs = {};
+	struct bpf_map_info info;
+	int r = map < 0 ? map : map_info(map, &info);
 
-	*found = sums[0].hash;
-	*wanted = sums[1].hash;
-	return r;
+	*wanted = hash_tree(&listed->list.now);
+	*found = hash_tree(&theirs);
+	if (r == -ENOENT)
+		return 0;
+	if (r < 0)
+		return r;
+	theirs.nr = info.max_entries;
+	theirs.items = map_mmap(map, theirs.nr * sizeof(*theirs.items));
+	if (!theirs.items)
+		return -errno;
+	*found = hash_tree(&theirs);
+	munmap(theirs.items, theirs.nr * sizeof(*theirs.items));
+	return 0;
 }
 
 int listed_restore(struct listed *listed, const struct object *object, bool *changed)
 {
-	struct list_sum found = {}, wanted = {};
-	struct bpf_map_info info = {};
-	_cleanup_close_ int map = -1;
+	uint64_t found, wanted;
 	int r;
 
 	if (!listed->stale)
 		return 0;
-	address_list_purge(&listed->list);
-	r = sum_lists(listed, object, &map, &found, &wanted);
-	if (r == 0 && map >= 0)
-		r = map_info(map, &info);
+	r = listed_hashes(listed, object, &found, &wanted);
 	if (r < 0)
 		return fail_errno(r, "cannot read the table of the addresses in groups");
-	*changed |= found.hash != wanted.hash;
-	if (found.hash != wanted.hash || found.nr != wanted.nr)
-		return rebuild_listed(listed, object);
-	keep_hash(listed, TAKE_FD(map), info.max_entries);
-	listed->stale = false;
-	return 0;
+	*changed |= found != wanted;
+	/* Even an equal list may have other nodes, to which ours cannot be appended. */
+	return replace_array(listed, object);
 }

@@ -53,7 +53,7 @@ struct realised {
 	/* The last changes of `members` are written, but not synced to disk. */
 	bool members_unsynced;
 	bool members_unsaved; /* the database lacks a change of members */
-	struct listed lists;  /* the members that are single addresses */
+	struct listed lists;  /* those that hold in all address spaces */
 	/* a large list of members was processed, so malloc_trim() is due */
 	bool trim;
 	char policy_object[POLICY_OBJECT_LEN]; /* the policy's hash in a cluster, or "" */

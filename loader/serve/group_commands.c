@@ -121,7 +121,7 @@ static void find_still_covered(const struct group_members *members, struct arena
 		describe_cover(arena, group_members_of(members, result->group), removed);
 }
 
-/* Applies the update of a command, which either adds or removes. */
+/* Applies the update of a command, which adds, removes, or does both to replace a list. */
 static int apply_requested(struct dfwd *d, struct arena *arena,
 			   const struct host_members_arguments *arguments,
 			   const struct group_update *update, struct members_result *result)
@@ -158,7 +158,7 @@ static int apply_requested(struct dfwd *d, struct arena *arena,
 	result->permanent = plan.permanent;
 	if (plan.adds)
 		result->added = SOME_I64(plan.added.nr);
-	else
+	if (!plan.adds || arguments->removed)
 		result->removed = SOME_I64(plan.removed.nr);
 	return 0;
 }
@@ -171,7 +171,7 @@ static int add_members(const struct dfwd_request *request, struct arena *arena,
 	const int64_t now = groups_time(&request->d->realised);
 	struct member_addition addition = {
 		.members = change->members, .reason = change->reason, .keeps = KEEP_PERMANENT};
-	struct group_update update = {.group = change->name};
+	struct group_update update = {.group = change->name, .removed = arguments->removed};
 
 	if (change->seconds > UINT32_MAX - now)
 		return fail_invalid("seconds: the time is too long");

@@ -119,6 +119,8 @@ OPERATION_DECLARE(group_del, group_change_arguments, members_result);
 /* The first step of adding or removing members: the change in one host's dfwd. */
 #define HOST_MEMBERS_ARGUMENTS_FIELDS(F)                                                        \
 	F(members_change, change, OPERATOR, "", .embedded = true)                               \
+	F(encoded_prefixes, removed, OPERATOR, "with an addition: members that leave at once",  \
+	  .omit_empty = true)                                                                   \
 	F(boolean, if_present, OPERATOR, "it is no error to remove a prefix that is no member") \
 	F(boolean, dry_run, OPERATOR, "only check and count")
 RECORD_DECLARE(host_members_arguments, HOST_MEMBERS_ARGUMENTS_FIELDS);

@@ -114,7 +114,7 @@ static void publish_update(const struct dfw_context *context, const struct updat
 	const struct members_change *wanted = &update->arguments.change;
 	struct member_addition addition = {
 		.members = wanted->members, .reason = wanted->reason, .keeps = KEEP_PERMANENT};
-	struct group_update group = {.group = wanted->name};
+	struct group_update group = {.group = wanted->name, .removed = update->arguments.removed};
 	const struct state_change change = {.groups = {.items = &group, .nr = 1},
 					    .who = audit_user(context->user)};
 	const uint64_t nr = result->members + (uint64_t)result->removed.value;
@@ -231,35 +231,17 @@ static int find_replacement(const struct dfw_context *context, struct arena *are
 	return unite_prefixes(&replacement->extra, found.extra);
 }
 
-/* Makes the additions or the removals of a replacement, and updates its result. */
-static int replace_half(const struct dfw_context *context, struct update *update,
-			struct members_result *result)
-{
-	struct members_result done;
-	int r;
-
-	/* Skip the checks for this half, since the replacement has passed them as a whole. */
-	update->arguments.change.force.checks = CHECK_LOCKOUT | CHECK_COVERED_VPORT;
-	r = change_members(context, update, &done);
-	if (r < 0)
-		return r;
-	keep_highest(result, &done);
-	result->members = done.members;
-	if (done.local)
-		result->local = true;
-	return 0;
-}
-
-/* Replaces a group's members by sending only the differences. Additions come first, so that an
- * address covered by both the old and the new list is never briefly unblocked. */
+/* Replaces a group's members by sending only the differences, as one change. */
 static int replace_members(const struct dfw_context *context, struct arena *arena,
 			   const struct members_change *wanted, struct members_result *result)
 {
 	const struct members_compare_arguments comparison = {.change = *wanted, .replace = true};
-	struct update addition = {.arena = arena, .adds = true, .arguments.change = *wanted};
-	struct update removal = {.arena = arena,
-				 .arguments = {.change.name = wanted->name, .if_present = true}};
+	struct update update = {.arena = arena, .adds = true, .arguments.change = *wanted};
+	struct members_change *change = &update.arguments.change;
 	_cleanup_(replacement_free) struct replacement replacement = {};
+	/* Members that remain in the group also get the new expiry and reason. */
+	const bool renews = wanted->seconds > 0 || wanted->reason;
+	struct members_result done;
 	int r;
 
 	if (context->host)
@@ -276,21 +258,27 @@ static int replace_members(const struct dfw_context *context, struct arena *aren
 	if (!context->local && find_replacement(context, arena, &operation_record_compare,
 						&comparison, &replacement) < 0)
 		reply_lacks(context, NULL, failure_text(-EIO));
-
-	if (wanted->seconds > 0 || wanted->reason) {
-		/* Members that remain in the group also get the new expiry and reason. */
-		r = replace_half(context, &addition, result);
-	} else if (replacement.missing.nr) {
-		addition.arguments.change.members = encode_prefixes(arena, &replacement.missing);
-		r = replace_half(context, &addition, result);
+	if (!renews)
+		change->members = encode_prefixes(arena, &replacement.missing);
+	if (replacement.extra.nr) {
+		update.arguments.removed = encode_prefixes(arena, &replacement.extra);
+		update.arguments.if_present = true;
 	}
-	if (r < 0 || !replacement.extra.nr)
-		return r;
-
-	removal.arguments.change.members = encode_prefixes(arena, &replacement.extra);
-	r = replace_half(context, &removal, result);
+	if (!replacement.missing.nr && !renews) {
+		if (!replacement.extra.nr)
+			return 0;
+		update.adds = false;
+		*change = (struct members_change){.name = wanted->name,
+						  .members = TAKE_PTR(update.arguments.removed)};
+	}
+	/* Skip the checks for the differences, since the replacement has passed them as a whole. */
+	change->force.checks = CHECK_LOCKOUT | CHECK_COVERED_VPORT;
+	r = change_members(context, &update, &done);
 	if (r < 0)
-		return fail(-EIO, "%s; the new members are added", failure_text(r));
+		return r;
+	keep_highest(result, &done);
+	result->members = done.members;
+	result->local = done.local;
 	return 0;
 }
 

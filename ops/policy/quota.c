@@ -134,8 +134,8 @@ static const bool *find_reached_groups(struct arena *arena, const struct policy 
 }
 
 /* Lists the group members, added at run time, that count against the tier's quota: all members of
- * its own groups, but only the prefixes of other groups nested in them. The single addresses of a
- * nested group cost nothing extra, since they are stored only once. */
+ * its own groups, but of other groups nested in them only those limited to one address space. The
+ * rest cost nothing extra, since the address list has them only once. */
 static void list_members(struct arena *arena, const struct group_members *all, const bool *reached,
 			 struct quota_request *request)
 {
@@ -146,13 +146,12 @@ static void list_members(struct arena *arena, const struct group_members *all, c
 		uint64_t space = DFW_SPACE_ALL;
 		const struct group *group =
 			policy_members_target(policy, all->groups[i].name, &space);
-		struct prefix_list list = all->groups[i].list;
 
 		if (!group || !reached[group->index])
 			continue;
-		if (!quota_tier_pays(policy, request->tier, group->name))
-			list = prefix_list_part(&list, false);
-		list_for_each (prefix, &list)
+		if (space == DFW_SPACE_ALL && !quota_tier_pays(policy, request->tier, group->name))
+			continue;
+		list_for_each (prefix, &all->groups[i].list)
 			*list_push(arena, &members) =
 				(struct policy_member){group, prefix->address, prefix->bits, space};
 	}

@@ -870,7 +870,8 @@ static void make_compiled_capacity(struct compiler *compiler)
 	compiler->classes.capacity_addresses = (uint32_t)space->max_classes;
 }
 
-static int list_address(void *data, const struct dfw_addr *address, uint32_t bits, uint32_t class)
+static int add_table_address(void *data, const struct dfw_addr *address, uint32_t bits,
+			     uint32_t class)
 {
 	struct compiled *out = data;
 	struct compiled_address *place;
@@ -904,7 +905,7 @@ static int list_layer_address(void *data, const struct dfw_addr *address, uint32
 		return 0;
 	}
 	dfw_space_address(listing->layer, address, &key);
-	return list_address(out, &key, bits, class);
+	return add_table_address(out, &key, bits, class);
 }
 
 static void list_addresses(struct compiler *compiler)
@@ -917,7 +918,7 @@ static void list_addresses(struct compiler *compiler)
 	out->prefixes4 = must_have(calloc(space->nr_prefixes + 1, sizeof(*out->prefixes4)));
 	out->space_prefixes = must_have(
 		calloc(out->spaces ? space->nr_prefixes + 1 : 1, sizeof(*out->space_prefixes)));
-	address_space_each(space, DFW_SPACE_ALL, list_address, out);
+	address_space_each(space, DFW_SPACE_ALL, add_table_address, out);
 	for (size_t i = 1; i < space->layers.nr; i++)
 		address_space_each(space, space->layers.items[i]->id, list_layer_address,
 				   &(struct layer_listing){out, space->layers.items[i]->id});

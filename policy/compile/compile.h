@@ -176,7 +176,7 @@ struct address_set {
 struct compiled_group {
 	/* the group or its exceptions name addresses, in the policy or at run time */
 	bool has_addresses;
-	bool listed;		 /* it has single addresses that were added at run time */
+	bool listed;		 /* it has members in the address list */
 	struct set_list sets;	 /* the sets that contain all its addresses */
 	struct set_list present; /* its members at run time, by index in compiler.members */
 };
@@ -288,7 +288,7 @@ static inline uint32_t compile_keyed_set(struct compiler *compiler, const void *
 
 /* Records that a tenant's tier applies to the vport. Call it in the order of the tiers. */
 void note_tenant_tier(struct compiled_vport *vport, const struct tier *tier);
-/* Sets `listed` for the groups to which single addresses were added at run time. */
+/* Sets `listed` for the groups that have members in the address list. */
 void groups_note_list(struct compiler *compiler);
 /* Whether the group can gain members without a full compile. Its first address changes which vports
  * its rules apply to, and the rules of built-in groups are left out while these are empty. */
@@ -301,7 +301,7 @@ void pair_all(struct compiler *compiler);
 int pair_prefix(struct compiler *compiler, uint64_t layer, const struct dfw_addr *address,
 		uint32_t bits, struct address_changes *changes);
 int pair_planned(struct compiler *compiler, struct address_changes *changes);
-/* Returns the most run-time addresses within one prefix that are examined one by one. A prefix with
+/* Returns the most ranges of the list within one prefix that are examined one by one. A prefix with
  * more is assumed to contain every class of the list. */
 size_t pair_scan_limit(const struct address_list *list);
 /* Makes the compiled tables point to the current tree of IPv4 prefixes. */

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Runs the compiler, in a sandbox (an unprivileged child process) if the program has enabled
  * sandboxes. This file has both the parent's and the child's side of each request: the full
- * compile, and the incremental changes that follow it. The address list holds the single addresses
+ * compile, and the incremental changes that follow it. The address list holds the members
  * that were added to groups at run time. */
 #include "policy/compile/compile_job.h"
 #include "common/system/sandbox.h"
 #include "common/base/util.h"
-#include "policy/language/traffic.h"
+#include "common/base/ranges.h"
 
 /* A request about at most this many vports or addresses has the short time limit. */
 #define FEW_ITEMS 256
@@ -17,25 +17,33 @@ static struct address_list own_list;
 
 /* ---- The address list ------------------------------------------------------------------------ */
 
-/* The list of run-time addresses may have millions of entries. A request has only those that the
- * compiler reads: the ones within the prefixes of its input, see pairs.c. */
+/* The address list may have millions of ranges. A request has only those that the compiler reads:
+ * the ones within the prefixes of its input, see pairs.c. */
 struct excerpt {
-	const struct prefix_list *all;
-	size_t per_prefix;	 /* the most addresses to take from one prefix */
-	struct range_list taken; /* indices into `all` */
+	const struct list_tree *all;
+	size_t per_prefix;   /* the most ranges to take from one prefix */
+	size_t nr_of_prefix; /* those taken from the current prefix */
+	struct ranges taken; /* their addresses */
+	struct list_ranges ranges;
 	struct arena arena;
 };
 
+static int take_range(void *data, const struct list_range *range)
+{
+	struct excerpt *excerpt = data;
+
+	if (!range->class)
+		return 0;
+	ranges_add(&excerpt->arena, &excerpt->taken, range->first, range->last);
+	return ++excerpt->nr_of_prefix == excerpt->per_prefix;
+}
+
 static void take_prefix(struct excerpt *excerpt, const struct dfw_addr *address, uint32_t bits)
 {
-	const struct prefix_list within = prefix_list_within(excerpt->all, address, bits);
-	const uint32_t nr = (uint32_t)MIN(within.nr, excerpt->per_prefix);
-	uint32_t first;
+	const struct list_range span = prefix_span(address, bits);
 
-	if (!nr)
-		return;
-	first = (uint32_t)(within.items - excerpt->all->items);
-	*list_push(&excerpt->arena, &excerpt->taken) = (struct range){first, first + nr - 1};
+	excerpt->nr_of_prefix = 0;
+	list_tree_each(excerpt->all, span.first, span.last, take_range, excerpt);
 }
 
 static void take_operands(struct excerpt *excerpt, const struct operand_list *operands)
@@ -84,26 +92,35 @@ static void take_vports_and_members(struct excerpt *excerpt, const struct compil
 		take_prefix(excerpt, &input->members[i].address, input->members[i].prefix_bits);
 }
 
-/* Encodes the address list with only the entries that the excerpt selects, and frees the
- * excerpt. */
+static int copy_range(void *data, const struct list_range *range)
+{
+	struct excerpt *excerpt = data;
+
+	*list_push(&excerpt->arena, &excerpt->ranges) = *range;
+	return 0;
+}
+
+/* Encodes the address list with only the ranges that the excerpt selects, and frees the excerpt. */
 static void encode_excerpt(struct codec *codec, const struct address_list *list,
 			   struct excerpt *excerpt)
 {
-	struct address_list part = *list;
+	struct address_list copy = *list;
 
-	part.now = (struct prefix_list){};
-	range_list_normalise(&excerpt->taken);
-	list_for_each (range, &excerpt->taken)
-		for (size_t i = range->low; i <= range->high; i++)
-			*list_push(&excerpt->arena, &part.now) = list->now.items[i];
-	codec_address_list(codec, &part);
+	ranges_tidy(&excerpt->taken);
+	list_for_each (span, &excerpt->taken)
+		list_tree_each(&list->now, span->low, span->high, copy_range, excerpt);
+	codec_address_list(codec, &copy, &excerpt->ranges);
 	arena_free(&excerpt->arena);
 }
 
 static void decode_excerpt(struct codec *codec)
 {
+	struct list_ranges ranges = {};
+
+	list_tree_free(&own_list.now);
 	own_list = (struct address_list){};
-	codec_address_list(codec, &own_list);
+	codec_address_list(codec, &own_list, &ranges);
+	list_tree_set(&own_list.now, &ranges);
 }
 
 /* ---- Requests after a compile ---------------------------------------------------------------- */
@@ -136,7 +153,7 @@ static void code_change(struct codec *codec, struct change_job *job)
 }
 
 /* Encodes a request for an incremental change. A changed prefix affects all table entries within
- * it, and only the child knows where those are. So the request carries every entry of the address
+ * it, and only the child knows where those are. So the request carries every range of the address
  * list that lies in such a prefix. */
 static void encode_change_request(struct codec *codec, void *data)
 {
@@ -145,7 +162,7 @@ static void encode_change_request(struct codec *codec, void *data)
 	struct excerpt excerpt = {.all = &list->now, .per_prefix = SIZE_MAX};
 
 	code_change(codec, job);
-	if (list->now.nr) {
+	if (list->nr_classes) {
 		take_vports_and_members(&excerpt, &job->before);
 		take_vports_and_members(&excerpt, &job->after);
 	}
@@ -331,7 +348,7 @@ static void encode_compile_request(struct codec *codec, void *data)
 				  .per_prefix = pair_scan_limit(job->list) + 1};
 
 	codec_compile_input(codec, &job->input, false);
-	if (job->list->now.nr) {
+	if (job->list->nr_classes) {
 		take_policy_prefixes(&excerpt, job->input.policy);
 		take_vports_and_members(&excerpt, &job->input);
 	}

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Combines the compiled tables with the address list, which holds the single addresses that were
+/* Combines the compiled tables with the address list, which holds the addresses that were
  * added to groups at run time.
  *
  * Each of the two gives an address a class, a number that stands for its memberships. Every pair of
@@ -9,14 +9,16 @@
 #include <errno.h>
 #include <stdio.h>
 
-#include <dfw/name.h>
-
 #include "policy/compile/compile.h"
+#include "common/base/addr.h"
+#include "common/base/sorted.h"
 #include "common/base/util.h"
 
-/* A range of the address list with more than this many addresses per class is not scanned, but
+/* A prefix with more than this many ranges of the list per class is not scanned to its end, but
  * assumed to contain all classes. A needless pair does no harm. */
 #define READ_PER_CLASS 8
+/* So many planned ranges are always looked up one by one, which makes fewer needless pairs. */
+#define FEW_LOOKUPS 64
 
 /* Returns the group that "GROUP" or "GROUP@FEED" names, or NULL. */
 static const struct group *listed_group(const struct compiler *compiler, const char *name)
@@ -30,6 +32,7 @@ static const struct group *listed_group(const struct compiler *compiler, const c
 struct pairing {
 	struct compiler *compiler;
 	struct address_changes *changes; /* receives the new entries; NULL during a full compile */
+	bool only_planned;		 /* the current addresses have their pairs already */
 	struct hash_table done;		 /* the pairs that this run has made */
 };
 
@@ -85,115 +88,120 @@ size_t pair_scan_limit(const struct address_list *list)
 	return READ_PER_CLASS * list->nr_classes;
 }
 
-/* Pairs a class of the compiled tables with each class in `part`, a range of the address list. */
-static int pair_part(struct pairing *pairing, uint32_t class, const struct prefix_list part)
+/* The search for the list's classes within a prefix, which has `class` in the compiled tables. */
+struct pair_scan {
+	struct pairing *pairing;
+	uint32_t class;
+	size_t nr_ranges;
+};
+
+#define SCAN_IS_DONE 1
+
+static int pair_range(void *data, const struct list_range *range)
 {
-	const struct address_list *list = pairing->compiler->list;
-	const bool all = part.nr > pair_scan_limit(list);
+	struct pair_scan *scan = data;
+	const struct address_list *list = scan->pairing->compiler->list;
 	int r = 0;
 
-	if (all) {
-		for (size_t i = 0; i < list->nr_classes && r == 0; i++)
-			r = pair_classes(pairing, class, list->classes[i]->id);
-	} else {
-		for (size_t i = 0; i < part.nr && r == 0; i++)
-			r = pair_classes(pairing, class, part.items[i].class);
-	}
-	return r;
+	if (!range->class)
+		return 0;
+	if (++scan->nr_ranges <= pair_scan_limit(list))
+		return pair_classes(scan->pairing, scan->class, range->class);
+	for (size_t i = 0; i < list->nr_classes && r == 0; i++)
+		r = pair_classes(scan->pairing, scan->class, list->classes[i]->id);
+	if (r < 0)
+		return r;
+	return SCAN_IS_DONE;
 }
 
-/* Pairs the class of a prefix with the current and the planned classes of the run-time addresses
- * inside it. */
+/* Pairs the class of a prefix with the current and the planned classes of the ranges that overlap
+ * it. */
 static int pair_element(void *data, const struct dfw_addr *address, uint32_t bits, uint32_t class)
 {
-	struct pairing *pairing = data;
-	const struct address_list *list = pairing->compiler->list;
-	int r = pair_part(pairing, class, prefix_list_within(&list->now, address, bits));
+	struct pair_scan scan = {.pairing = data, .class = class};
+	const struct address_list *list = scan.pairing->compiler->list;
+	const struct list_range span = prefix_span(address, bits);
+	const struct list_ranges *next = &list->next;
+	size_t at = LOWER_BOUND(i, 0, next->nr, next->items[i].last < span.first);
+	int r = 0;
+
+	if (!scan.pairing->only_planned)
+		r = list_tree_each(&list->now, span.first, span.last, pair_range, &scan);
+	for (; at < next->nr && next->items[at].first <= span.last && r == 0; at++)
+		r = pair_range(&scan, &next->items[at]);
+	return MIN(r, 0);
+}
+
+/* Makes the pairs for a prefix and for the table entries within it. */
+static int pair_within(struct pairing *pairing, uint64_t layer, const struct dfw_addr *address,
+		       uint32_t bits)
+{
+	uint32_t class;
+	/* Pairs have a tree of their own, so they do not disturb this walk. */
+	const int r = address_space_within(&pairing->compiler->addresses, layer, address, bits,
+					   pair_element, pairing, &class);
 
 	if (r != 0)
 		return r;
-	return pair_part(pairing, class, prefix_list_within(&list->next, address, bits));
+	return pair_element(pairing, address, bits, class);
 }
 
 int pair_prefix(struct compiler *compiler, uint64_t layer, const struct dfw_addr *address,
 		uint32_t bits, struct address_changes *changes)
 {
 	struct pairing pairing = {.compiler = compiler, .changes = changes};
-	uint32_t class;
-	int r;
 
 	if (!compiler->list->nr_classes)
 		return 0;
-	/* Pairs have a tree of their own, so they do not disturb this walk. */
-	r = address_space_within(&compiler->addresses, layer, address, bits, pair_element, &pairing,
-				 &class);
-	if (r != 0)
-		return r;
-	return pair_element(&pairing, address, bits, class);
+	return pair_within(&pairing, layer, address, bits);
 }
 
-/* Makes the pairs for the table entries that belong to a single address space. */
-static int pair_layers(struct pairing *pairing)
+/* Makes the pairs within the longest prefix that has both addresses, in each address space. */
+static int pair_between(struct pairing *pairing, list_address first, list_address last)
 {
+	static const struct dfw_addr all_v4 = {.bytes = {[10] = 0xff, 0xff}};
+	const struct list_range v4 = prefix_span(&all_v4, DFW_V4_PREFIX_BITS);
 	const struct address_space *space = &pairing->compiler->addresses;
+	struct dfw_addr address = addr_of_number(first);
+	uint32_t bits = DFW_ADDR_BITS;
+	bool crosses_v4;
 	int r = 0;
 
-	for (size_t i = 1; i < space->layers.nr && r == 0; i++)
-		r = address_space_each(space, space->layers.items[i]->id, pair_element, pairing);
+	for (list_address differing = first ^ last; differing; differing >>= 1)
+		bits--;
+	addr_mask(&address, bits);
+	/* The tables keep the IPv4 prefixes apart from an IPv6 prefix that surrounds them. */
+	crosses_v4 = bits < DFW_V4_PREFIX_BITS && first <= v4.last && v4.first <= last;
+	for (size_t i = 0; i < space->layers.nr && r == 0; i++) {
+		const uint64_t layer = space->layers.items[i]->id;
+
+		r = pair_within(pairing, layer, &address, bits);
+		if (r == 0 && crosses_v4)
+			r = pair_within(pairing, layer, &all_v4, DFW_V4_PREFIX_BITS);
+	}
 	return r;
 }
 
 void pair_all(struct compiler *compiler)
 {
-	static const struct {
-		struct dfw_addr address;
-		uint32_t bits;
-	} families[] = {
-		{{}, 0},
-		{{.bytes = {[10] = 0xff, 0xff}}, DFW_V4_PREFIX_BITS},
-		{{.bytes = {DFW_NAME_FIRST >> 8, DFW_NAME_FIRST & 0xff}}, DFW_NAME_BITS},
-	};
-
-	/* These calls cannot fail: the tables have no size limit yet, and groups_note_list() has
+	/* This cannot fail: the tables have no size limit yet, and groups_note_list() has
 	 * registered all groups of the list. */
-	for (size_t i = 0; i < ARRAY_SIZE(families); i++)
-		pair_prefix(compiler, DFW_SPACE_ALL, &families[i].address, families[i].bits, NULL);
 	if (compiler->list->nr_classes)
-		pair_layers(&(struct pairing){.compiler = compiler});
-}
-
-/* Makes the pairs for the planned addresses in one address space (`layer`). */
-static int pair_next(struct pairing *pairing, uint64_t layer)
-{
-	const struct compiler *compiler = pairing->compiler;
-	const struct prefix_list *next = &compiler->list->next;
-	uint32_t class = 0;
-	int r = 0;
-
-	for (size_t i = 0; i < next->nr && r == 0; i++) {
-		const uint32_t before = class;
-
-		class = address_space_class(&compiler->addresses, layer, &next->items[i].address);
-		if (i == 0 || class != before || next->items[i].class != next->items[i - 1].class)
-			r = pair_classes(pairing, class, next->items[i].class);
-	}
-	return r;
+		pair_between(&(struct pairing){.compiler = compiler}, 0, LIST_LAST_ADDRESS);
 }
 
 int pair_planned(struct compiler *compiler, struct address_changes *changes)
 {
-	struct pairing pairing = {.compiler = compiler, .changes = changes};
+	struct pairing pairing = {.compiler = compiler, .changes = changes, .only_planned = true};
 	const struct address_space *space = &compiler->addresses;
-	int r = pair_next(&pairing, DFW_SPACE_ALL);
+	const struct list_ranges *next = &compiler->list->next;
+	int r = 0;
 
-	/* Choose the cheaper join: look up each planned address in each address space, or each
-	 * table entry in the list. */
-	if (compiler->list->next.nr * space->layers.nr > space->nr_exact + space->nr_prefixes) {
-		if (r != 0)
-			return r;
-		return pair_layers(&pairing);
-	}
-	for (size_t i = 1; i < space->layers.nr && r == 0; i++)
-		r = pair_next(&pairing, space->layers.items[i]->id);
+	/* Choose the cheaper join: look up each table entry among the planned ranges, or each of
+	 * those in each address space. */
+	if (next->nr * space->layers.nr > space->nr_exact + space->nr_prefixes + FEW_LOOKUPS)
+		return pair_between(&pairing, 0, LIST_LAST_ADDRESS);
+	for (size_t i = 0; i < next->nr && r == 0; i++)
+		r = pair_between(&pairing, next->items[i].first, next->items[i].last);
 	return r;
 }

@@ -69,9 +69,9 @@ void codec_compile_input(struct codec *codec, struct compile_input *input, bool 
 	codec_vports_and_members(codec, input);
 }
 
-void codec_address_list(struct codec *codec, struct address_list *list)
+void codec_address_list(struct codec *codec, struct address_list *list, struct list_ranges *now)
 {
-	codec_plain_array(codec, list->now.items, list->now.nr);
+	codec_plain_array(codec, now->items, now->nr);
 	codec_plain_array(codec, list->next.items, list->next.nr);
 	codec_array(codec, list->classes, list->nr_classes);
 	for (size_t i = 0; i < list->nr_classes; i++) {

@@ -23,7 +23,8 @@ void codec_vports_and_members(struct codec *codec, struct compile_input *input);
 /* Encodes or decodes all of the input. `with_clock` includes the times that policy_set_time() has
  * set in the policy. */
 void codec_compile_input(struct codec *codec, struct compile_input *input, bool with_clock);
-void codec_address_list(struct codec *codec, struct address_list *list);
+/* Encodes or decodes the list's classes and planned ranges, and `now` in place of its tree. */
+void codec_address_list(struct codec *codec, struct address_list *list, struct list_ranges *now);
 
 /* ---- From the sandbox ------------------------------------------------------------------------ */
 

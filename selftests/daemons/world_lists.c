@@ -3,12 +3,14 @@
  * the members. */
 #include <sys/random.h>
 
+#include <dfw/list.h>
 #include <dfw/maps.h>
 
 #include "common/base/addr.h"
 #include "libdfw/pins/view.h"
 #include "selftests/daemons/dfwd_ctl.h"
 #include "common/base/file.h"
+#include "common/base/hash.h"
 #include "selftests/support/classifier/random.h"
 
 #define LIST_FILE "/etc/dfw/list"
@@ -132,7 +134,6 @@ static bool changes_members(int group)
 	enum { ADD, DEL, REPLACE } how = below(3);
 	static const int ballasts[] = {0, 0, 0, 0, 0, 0, 600, 4500};
 	const int ballast = ballasts[below(ARRAY_SIZE(ballasts))];
-	/* Without prefixes, a change is made in place more often. */
 	const int most = below(3) ? 2 * PEERS : MEMBERS, share = group == BLOCKED ? 16 : 5;
 	_cleanup_free_ char *command =
 		host_text("group %s %s --force --file " LIST_FILE "%s", how == DEL ? "del" : "add",
@@ -218,25 +219,45 @@ static void test_random(void)
 
 /* ---- The kernel's list ----------------------------------------------------------------------- */
 
-/* Returns the id of a map in addr_exact, or 0. */
-static uint32_t exact_id(uint32_t index)
+/* Returns the id of the array with the list's nodes, or 0. */
+static uint32_t list_id(void)
 {
 	char path[PATH_MAX];
-	_cleanup_close_ int outer = bpf_obj_get(pin_path(host->instance, "addr_exact", path));
+	_cleanup_close_ int outer = bpf_obj_get(pin_path(host->instance, "addr_list", path));
 	uint32_t id = 0;
 
-	bpf_map_lookup_elem(outer, &index, &id);
+	bpf_map_lookup_elem(outer, &(uint32_t){0}, &id);
 	return id;
 }
 
-/* Gives an address another list class, as another tool might. */
-static bool tampers(const char *text, uint32_t class)
+/* Returns the index of the list's root in the kernel. */
+static uint32_t list_root(void)
 {
-	_cleanup_close_ int map = bpf_map_get_fd_by_id(exact_id(DFW_LISTED));
-	struct dfw_addr address;
+	_cleanup_close_ int map = bpf_map_get_fd_by_id(list_id());
+	struct dfw_list_node node = {};
 
-	return addr_parse(text, &address) == 0 &&
-	       bpf_map_update_elem(map, &address, &class, BPF_EXIST) == 0;
+	bpf_map_lookup_elem(map, &(uint32_t){0}, &node);
+	return node.words[0];
+}
+
+/* Gives all addresses one list class, as another tool might. */
+static bool tampers(uint32_t class)
+{
+	_cleanup_close_ int map = bpf_map_get_fd_by_id(list_id());
+	const struct dfw_list_node leaf = {
+		.nr = 1, .key_words = 4, .is_leaf = 1, .words[DFW_LIST_WORDS - 1] = class};
+	const uint32_t root = list_root();
+
+	return bpf_map_update_elem(map, &root, &leaf, BPF_EXIST) == 0;
+}
+
+/* Returns the key of the pair of class 0 and the list class of the addresses that only h has. */
+static struct dfw_addr pair_of_h(void)
+{
+	struct dfw_addr key;
+
+	dfw_pair_address(0, hash_bytes(0, "h", 1) % DFW_LIST_SINGLE, &key);
+	return key;
 }
 
 static bool passes_from(const struct dfw_addr *address)
@@ -251,16 +272,21 @@ static bool passes_from(const struct dfw_addr *address)
 	return frame_passes(1, true, &f);
 }
 
-/* Sends from the key of the pair of class 0 and the member's list class. */
-static bool pair_passes(const struct dfw_addr *member)
+/* Whether the active tables have this key in addr_exact. */
+static bool is_exact_key(const struct dfw_addr *key)
 {
-	_cleanup_close_ int map = bpf_map_get_fd_by_id(exact_id(DFW_LISTED));
-	struct dfw_addr key;
-	uint32_t class = 0;
+	char path[PATH_MAX];
+	_cleanup_close_ int outer = bpf_obj_get(pin_path(host->instance, "addr_exact", path));
+	bool found = false;
 
-	CHECK(bpf_map_lookup_elem(map, member, &class) == 0);
-	dfw_pair_address(0, class, &key);
-	return passes_from(&key);
+	for (uint32_t tables = 0, id, class; tables < DFW_MAX_TABLES; tables++) {
+		_cleanup_close_ int map = -1;
+
+		if (bpf_map_lookup_elem(outer, &tables, &id) == 0)
+			map = bpf_map_get_fd_by_id(id);
+		found |= map >= 0 && bpf_map_lookup_elem(map, key, &class) == 0;
+	}
+	return found;
 }
 
 static bool blocks_ballast(int nr, const char *more, const char *wanted)
@@ -284,9 +310,9 @@ static void test_list(void)
 	TEST("--replace changes the differences, and makes a member with a time permanent")
 	{
 		CHECK(enforces("r: allow in service tcp 80\n"));
-		CHECK(blocks_ballast(1000, "10.77.0.20\n", "{'members':1001}"));
+		CHECK(blocks_ballast(1000, "10.77.0.20\n", "{'members':1001}") && dfwd_restarts());
 		CHECK(does("block 10.77.0.21 --for 2s"));
-		id = exact_id(DFW_LISTED);
+		id = list_id();
 		CHECK(blocks_ballast(990, "10.77.0.21\n10.77.0.22\n",
 				     "{'added':1,'removed':11,'members':992}"));
 		CHECK(blocks_ballast(990, "10.77.0.21\n10.77.0.22\n",
@@ -295,14 +321,11 @@ static void test_list(void)
 		CHECK(reaches(20, 1, 80) && !reaches(21, 1, 80) && !reaches(22, 1, 80));
 		CHECK(shows("audit", "in all)"));
 	}
-	TEST("neither that nor a policy writes the list anew; a restart does only for tombstones")
+	TEST("neither that nor a policy writes the list anew")
 	{
 		CHECK(enforces("r: allow in from 10.0.0.0/8, 100.64.1.0/24 service tcp 80\n"));
-		CHECK(does("policy rollback") && id && exact_id(DFW_LISTED) == id);
-		CHECK(dfwd_restarts() && exact_id(DFW_LISTED) != id);
-		id = exact_id(DFW_LISTED);
-		CHECK(dfwd_restarts() && exact_id(DFW_LISTED) == id);
-		CHECK(reaches(20, 1, 80) && !reaches(21, 1, 80));
+		CHECK(does("policy rollback") && id && list_id() == id);
+		CHECK(dfwd_restarts() && reaches(20, 1, 80) && !reaches(21, 1, 80));
 	}
 	TEST("a wrong or empty list replaces nothing")
 	{
@@ -316,32 +339,29 @@ static void test_list(void)
 	}
 	TEST("a changed element is drift, an unknown list class is denied, and a policy repairs it")
 	{
-		CHECK(does("status --drift") && tampers("10.77.0.21", 0) && reaches(21, 1, 80));
-		CHECK(tampers("10.77.0.22", 77) && !reaches(22, 1, 80));
+		CHECK(does("status --drift") && tampers(0) && reaches(21, 1, 80));
+		CHECK(tampers(77) && !reaches(22, 1, 80));
 		CHECK(fails("status --drift", 1, "classes of addresses"));
 		CHECK(enforces("s: allow in service tcp 80\n") && does("status --drift"));
-		CHECK(!reaches(21, 1, 80) && tampers("10.77.0.21", 0));
+		CHECK(!reaches(21, 1, 80) && tampers(0));
 		CHECK(dfwd_restarts() && !reaches(21, 1, 80) && reaches(20, 1, 80));
 	}
 	TEST("a packet that has the key of a pair as its address is in no group")
 	{
+		const struct dfw_addr key = pair_of_h();
 		struct dfw_addr member;
 
 		CHECK(enforces("group h { }\nr: allow in from h service udp 80\n"));
-		CHECK(does("group add h fd77::17") && addr_parse("fd77::17", &member) == 0);
-		CHECK(passes_from(&member) && !pair_passes(&member));
+		CHECK(does("group add h fd77::117") && addr_parse("fd77::117", &member) == 0);
+		CHECK(is_exact_key(&key) && passes_from(&member) && !passes_from(&key));
 	}
 	TEST("a vport that has the key of a pair as its address gives the pair no rights")
 	{
-		_cleanup_close_ int map = -1;
+		const struct dfw_addr key = pair_of_h();
 		char text[ADDR_TEXT_LEN], command[160];
-		struct dfw_addr member, key;
-		uint32_t class = 0;
+		struct dfw_addr member;
 
-		CHECK(enforces(WEB_OR_H("81")) && addr_parse("fd77::17", &member) == 0);
-		map = bpf_map_get_fd_by_id(exact_id(DFW_LISTED));
-		CHECK(bpf_map_lookup_elem(map, &member, &class) == 0);
-		dfw_pair_address(0, class, &key);
+		CHECK(enforces(WEB_OR_H("81")) && addr_parse("fd77::117", &member) == 0);
 		snprintf(command, sizeof(command), "vport set vm1 --tag app=web --ip +%s",
 			 addr_format(&key, text));
 		CHECK(does(command) && !passes_from(&member));
@@ -367,10 +387,19 @@ static void test_list(void)
 		CHECK(writes(POLICY_FILE, "group a { }\ngroup b { }\ngroup c { }\ngroup h { }\n"
 					  "group g { }\nr: allow in from g service tcp 80\n"));
 		CHECK(does("policy apply --force=lost-denial " POLICY_FILE));
-		CHECK(does("group del g 10.77.0.23 10.77.0.24") && exact_id(DFW_LISTED));
-		CHECK(does("block --replace 10.77.0.20/30"));
+		CHECK(does("group del g 10.77.0.23 10.77.0.24"));
+		CHECK(does("block --replace 10.77.0.20/30") && list_id() && !reaches(21, 1, 80));
+		CHECK(does("unblock 10.77.0.20/30"));
 		poll(NULL, 0, 2000);
-		CHECK(!exact_id(DFW_LISTED) && !reaches(21, 1, 80));
+		CHECK(!list_id() && does("block 10.77.0.20/30") && !reaches(21, 1, 80));
+	}
+	TEST("a list of prefixes is replaced by one switch of the root")
+	{
+		const uint32_t root = list_root();
+
+		CHECK(does("block --replace 10.77.0.32/30 fd77::30/126"));
+		/* The list is one leaf, so each change appends one node. */
+		CHECK_EQ(list_root(), root + 1);
 	}
 	TEST("a range joins, is blocked and is excepted, and `group show` and trace say so")
 	{

@@ -7,6 +7,7 @@
 #include "common/base/json.h"
 #include "common/base/log.h"
 #include "common/base/prefix_list.h"
+#include "common/base/util.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes);
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes)
@@ -14,6 +15,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes)
 	_cleanup_json_ json_t *text = json_stringn_nocheck((const char *)data, bytes);
 	_cleanup_prefixes_ struct prefix_list list = {}, again = {};
 	_cleanup_json_ json_t *json = NULL;
+	_cleanup_free_ char *dense = NULL;
 
 	log_set_level(LOG_CRIT);
 	if (prefix_list_read(&list, text, 2 * PREFIX_LIST_SHORT) < 0)
@@ -21,7 +23,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes)
 	for (size_t i = 0; i < list.nr; i++)
 		if (prefix_list_seek(&list, &(size_t){0}, &list.items[i]) != &list.items[i])
 			abort();
-	json = prefix_list_json(&list);
+	dense = prefix_list_pack(&list);
+	json = bytes % 2 ? json_string(dense) : prefix_list_json(&list);
 	if (prefix_list_read(&again, json, SIZE_MAX) < 0 || again.nr != list.nr ||
 	    (list.nr && memcmp(again.items, list.items, list.nr * sizeof(*list.items)) != 0))
 		abort();

@@ -88,9 +88,12 @@ static bool serve_errand(struct codec *request, struct codec *reply)
 static int run_errand(enum deed deed, uint32_t number)
 {
 	struct errand errand = {deed, number};
-	const struct sandbox_request request = {serve_errand,	       code_errand,
-						code_errand,	       &errand,
-						.brief = deed == HANG || number == BRIEFLY, .refusal_is_final = true};
+	const struct sandbox_request request = {serve_errand,
+						code_errand,
+						code_errand,
+						&errand,
+						.brief = deed == HANG || number == BRIEFLY,
+						.refusal_is_final = true};
 	const int r = sandbox_run(&request, NULL);
 
 	return r < 0 ? r : (int)errand.number;
@@ -266,12 +269,14 @@ static void plan_listed(unsigned int nr)
 	_cleanup_prefixes_ struct prefix_list addresses = {};
 
 	while (nr--) {
-		const struct group_prefix address = random_prefix(DFW_ADDR_BITS);
+		const struct group_prefix address =
+			random_prefix(DFW_ADDR_BITS - (below(4) ? 0 : below(7)));
 
 		prefix_list_push(&addresses, &address);
 	}
 	prefix_list_sort(&addresses);
-	address_list_plan(&listed, groups[below(3)], &addresses, true);
+	address_list_plan(&listed, &(struct member_changes){groups[below(3)], .added = addresses},
+			  &addresses);
 }
 
 static int write_entry(void *out, const struct dfw_addr *address, uint32_t bits, uint32_t class)

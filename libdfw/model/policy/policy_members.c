@@ -50,29 +50,26 @@ const struct group *policy_members_target(const struct policy *policy, const cha
 	return target;
 }
 
-/* Returns the group's prefixes. Single addresses are included with `whole`, or if the members are
- * limited to one address space. */
+/* Returns the group's members. Those of the address list are included only with `all`. */
 static struct prefix_list wanted_members(const struct group_members *members, size_t group,
-					 bool whole)
+					 bool all)
 {
-	const struct prefix_list *all = &members->groups[group].list;
-
-	if (whole || strchr(members->groups[group].name, MEMBERS_ZONE))
-		return *all;
-	return prefix_list_part(all, false);
+	if (all || strchr(members->groups[group].name, MEMBERS_ZONE))
+		return members->groups[group].list;
+	return (struct prefix_list){};
 }
 
-/* Lists the run-time members. Single addresses are included only with `whole`. */
+/* Lists the run-time members. Those of the address list are included only with `all`. */
 static struct policy_member *list_members(const struct group_members *members,
 					  const json_t *management, const struct policy *policy,
-					  bool whole, size_t *nr)
+					  bool all, size_t *nr)
 {
 	size_t most = json_array_size(management), i;
 	struct policy_member *list;
 	const json_t *entry;
 
 	for (i = 0; i < members->nr_groups; i++)
-		most += wanted_members(members, i, whole).nr;
+		most += wanted_members(members, i, all).nr;
 	*nr = 0;
 	list = calloc(most + 1, sizeof(*list));
 	if (!list)
@@ -88,7 +85,7 @@ static struct policy_member *list_members(const struct group_members *members,
 		uint64_t space = DFW_SPACE_ALL;
 		const struct group *group =
 			policy_members_target(policy, members->groups[i].name, &space);
-		const struct prefix_list part = wanted_members(members, i, whole);
+		const struct prefix_list part = wanted_members(members, i, all);
 
 		for (size_t k = 0; group && k < part.nr; k++)
 			list[(*nr)++] = (struct policy_member){group, part.items[k].address,
@@ -103,9 +100,9 @@ struct policy_member *policy_members(const struct group_members *members, const 
 	return list_members(members, management, policy, true, nr);
 }
 
-struct policy_member *policy_prefix_members(const struct group_members *members,
-					    const json_t *management, const struct policy *policy,
-					    size_t *nr)
+struct policy_member *policy_compiled_members(const struct group_members *members,
+					      const json_t *management, const struct policy *policy,
+					      size_t *nr)
 {
 	return list_members(members, management, policy, false, nr);
 }

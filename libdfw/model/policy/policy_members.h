@@ -11,7 +11,7 @@
 /* Combines a policy with the addresses that were added to its groups at run time.
  *
  * Members that are limited to one address space are stored under the name GROUP%NETWORK, as in RFC
- * 4007 11. They are always compiled into the policy's tables. Other single addresses go into the
+ * 4007 11. They are always compiled into the policy's tables. All others go into the
  * address list, a kernel map that changes without a compilation. */
 #define MEMBERS_ZONE '%'
 
@@ -33,9 +33,9 @@ bool policy_members_are_blocks(const char *name);
 struct policy_member *policy_members(const struct group_members *members, const json_t *management,
 				     const struct policy *policy, size_t *nr);
 /* Likewise, without the members that belong into the address list: see policy/address_list.h. */
-struct policy_member *policy_prefix_members(const struct group_members *members,
-					    const json_t *management, const struct policy *policy,
-					    size_t *nr);
+struct policy_member *policy_compiled_members(const struct group_members *members,
+					      const json_t *management, const struct policy *policy,
+					      size_t *nr);
 
 /* Whether a follower has defined the group, so that its members are local to this host. */
 bool policy_members_are_followed(const struct policy *policy, const char *name);

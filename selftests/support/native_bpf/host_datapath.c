@@ -27,6 +27,7 @@ void host_begin(void)
 	HOST_LOADED(addr_prefix4);
 	HOST_LOADED(addr_prefix);
 	HOST_LOADED(addr_spaces);
+	HOST_LOADED(addr_list);
 	HOST_LOADED(l4_classes);
 	HOST_MAP(staged_rulesets);
 	HOST_MAP(disagreements);
