@@ -17,8 +17,9 @@
 /* checkpoints keep expired members this long, to allow for clock skew */
 #define EXPIRED_FOR_S 86400
 #define BYTES_RECENT  (8U << 20)
-#define MEMBER_LEN    128
 #define HOST_KEY_LEN  16
+/* member_history_all() removes duplicates whenever its list has doubled, and grown by so many. */
+#define UNSORTED_MAX (1U << 21)
 
 /* The highest (clock, name) wins, whatever the order of arrival. Any entry is later than NULL. */
 static bool is_later(const struct log_entry *entry, const struct log_entry *other)
@@ -30,62 +31,247 @@ static bool is_later(const struct log_entry *entry, const struct log_entry *othe
 	return strcmp(entry->hex_name, other->hex_name) > 0;
 }
 
-/* Copies the next word of *at, and advances. Returns false at the end. */
-static bool next_member(const char **at, char member[MEMBER_LEN])
-{
-	const char *word = *at + strspn(*at, " ");
-	const size_t bytes = strcspn(word, " ");
-	const size_t copied = MIN(bytes, MEMBER_LEN - 1);
+/* ---- The members of a group ------------------------------------------------------------------ */
 
-	memcpy(member, word, copied);
-	member[copied] = '\0';
-	*at = word + bytes;
-	return bytes > 0;
+static void member_history_release(void *history)
+{
+	free(((struct member_history *)history)->items);
+	free(history);
 }
 
-/* ---- The state ------------------------------------------------------------------------------- */
+static size_t history_size(const struct member_history *history)
+{
+	return history ? history->nr : 0;
+}
+
+const struct log_entry *member_history_entry(const struct member_history *history, uint32_t index)
+{
+	if (index >= history_size(history))
+		return NULL;
+	return history->items[index];
+}
+
+static void sort_members(struct prefix_list *members)
+{
+	if (prefix_list_sort(members) < 0)
+		out_of_memory();
+}
+
+/* Like member_history_all(), for the entries from this arrival on. */
+static struct prefix_list named_since(const struct member_history *history, uint64_t arrival)
+{
+	struct prefix_list all = {};
+	size_t nr_sorted = 0;
+
+	for (size_t i = 0; i < history_size(history); i++) {
+		const size_t first = all.nr;
+
+		if (history->items[i]->arrival < arrival)
+			continue;
+		members_entry_unpack(history->items[i], &all);
+		for (size_t k = first; k < all.nr; k++)
+			all.items[k].class = (uint32_t)i;
+		if (all.nr < 2 * nr_sorted + UNSORTED_MAX)
+			continue;
+		sort_members(&all);
+		nr_sorted = all.nr;
+	}
+	sort_members(&all);
+	return all;
+}
+
+struct prefix_list member_history_all(const struct member_history *history)
+{
+	return named_since(history, 0);
+}
+
+/* Returns the places in the sorted list of the members that the entry names, as the `class` of the
+ * result's items. */
+static struct prefix_list find_named(const struct log_entry *entry, const struct prefix_list *list)
+{
+	struct prefix_list named = {};
+	size_t at = 0, end, nr = 0;
+
+	prefix_list_seek(list, &at, &entry->members.first);
+	end = at;
+	if (!prefix_list_seek(list, &end, &entry->members.last) && end == at)
+		return named;
+	members_entry_unpack(entry, &named);
+	for (size_t i = 0; i < named.nr; i++)
+		if (prefix_list_seek(list, &at, &named.items[i]))
+			named.items[nr++].class = (uint32_t)at;
+	named.nr = nr;
+	return named;
+}
+
+void member_history_find(const struct member_history *history, struct prefix_list *members)
+{
+	list_for_each (member, members)
+		member->class = NO_ENTRY;
+	for (size_t i = 0; members->nr && i < history_size(history); i++) {
+		_cleanup_prefixes_ struct prefix_list places =
+			find_named(history->items[i], members);
+
+		list_for_each (place, &places)
+			members->items[place->class].class = (uint32_t)i;
+	}
+}
+
+/* Adds the names of the entries that a checkpoint must keep: those that add a member which is still
+ * current at `now`. For each entry that is kept, also those that override its members, or removed
+ * members would return. */
+static void member_history_keep(const struct member_history *history, int64_t now,
+				struct string_set *keeps)
+{
+	_cleanup_prefixes_ struct prefix_list all = member_history_all(history);
+	_cleanup_free_ bool *stays = must_have(calloc(history->nr, sizeof(*stays)));
+
+	list_for_each (member, &all)
+		stays[member->class] |= members_entry_holds(history->items[member->class], now);
+	for (size_t i = 0; i < history->nr; i++) {
+		const struct log_entry *entry = history->items[i];
+		_cleanup_prefixes_ struct prefix_list places = {};
+
+		if (!stays[i] && !dict_has(keeps, entry->hex_name))
+			continue;
+		string_set_add(keeps, entry->hex_name);
+		places = find_named(entry, &all);
+		list_for_each (place, &places)
+			stays[all.items[place->class].class] = true;
+	}
+}
+
+/* ---- Changed members ------------------------------------------------------------------------- */
+
+static void release_changed(void *changed)
+{
+	prefix_list_free(&((struct changed_members *)changed)->list);
+	free(changed);
+}
 
 struct changed_members *changed_group(struct changed_groups *changed, const char *group)
 {
-	return dict_inner(changed, group);
+	return dict_ensure(changed, group, release_changed);
 }
 
-void changed_groups_add(struct changed_groups *changed, const char *group, const char *member,
-			int64_t until)
+void changed_members_add(struct changed_members *changed, const struct prefix_list *members)
 {
-	struct changed_members *members = changed_group(changed, group);
-	int64_t *noted = dict_ensure(members, member, free);
+	_cleanup_prefixes_ struct prefix_list missing = {};
+	size_t at = 0;
 
-	*noted = MAX(*noted, until);
+	list_for_each (member, members) {
+		struct group_prefix *noted = prefix_list_seek(&changed->list, &at, member);
+
+		if (noted)
+			noted->until = MAX(noted->until, member->until);
+		else
+			*list_push(NULL, &missing) = *member;
+	}
+	if (!changed->list.nr) {
+		prefix_list_free(&changed->list);
+		changed->list = missing;
+		missing = (struct prefix_list){};
+	}
+	if (prefix_list_reserve(&changed->list, missing.nr) < 0)
+		out_of_memory();
+	prefix_list_put(&changed->list, &missing);
 }
 
-/* Returns the expiry of the entry's members: INT64_MAX if they are permanent, or 0 if they are
- * removed or expired. */
-static int64_t holds_until(const struct log_entry *entry, int64_t now)
+/* Returns the expiry of the entry's members: WAS_PERMANENT, or 0 if they are removed or expired. */
+static uint32_t holds_until(const struct log_entry *entry, int64_t now)
 {
 	if (!members_entry_holds(entry, now))
 		return 0;
 	if (!entry->members.until)
-		return INT64_MAX;
-	return entry->members.until;
+		return WAS_PERMANENT;
+	return (uint32_t)MIN(entry->members.until, WAS_PERMANENT - 1);
 }
 
-static void fold_members(struct entries *set, const struct log_entry *entry,
-			 struct changed_groups *changed, int64_t now)
+/* Records the members that the unsettled entries have changed. */
+static void changed_members_settle(struct changed_members *changed,
+				   const struct member_history *history, int64_t now)
 {
-	struct entry_dict *members = dict_inner(&set->members, entry->members.group);
-	char member[MEMBER_LEN];
+	_cleanup_prefixes_ struct prefix_list named = {};
+	_cleanup_free_ const struct log_entry **newest = NULL;
+	const uint64_t unsettled = changed->unsettled;
+	size_t nr = 0;
 
-	for (const char *at = entry->members.members; next_member(&at, member);) {
-		const struct log_entry *previous = dict_get(members, member);
+	if (!unsettled)
+		return;
+	changed->unsettled = 0;
+	named = named_since(history, unsettled);
+	newest = must_have(calloc(named.nr + 1, sizeof(const struct log_entry *)));
+	list_for_each (member, &named)
+		member->until = 0;
+	for (size_t i = 0; i < history_size(history); i++) {
+		const struct log_entry *entry = history->items[i];
+		_cleanup_prefixes_ struct prefix_list places = find_named(entry, &named);
 
-		if (!is_later(entry, previous))
-			continue;
-		if (changed)
-			changed_groups_add(changed, entry->members.group, member,
-					   holds_until(previous, now));
-		dict_put(members, member, entry);
+		list_for_each (place, &places) {
+			uint32_t *previous = &named.items[place->class].until;
+
+			if (entry->arrival < unsettled)
+				*previous = 0;
+			else
+				*previous = MAX(*previous, holds_until(newest[place->class], now));
+			newest[place->class] = entry;
+		}
 	}
+	/* An entry that has arrived late changes nothing that a newer one has decided. */
+	for (size_t i = 0; i < named.nr; i++)
+		if (newest[i]->arrival >= unsettled)
+			named.items[nr++] = named.items[i];
+	named.nr = nr;
+	changed_members_add(changed, &named);
+}
+
+/* Records the members that differ between two histories, of which `after` has lost entries. */
+static void changed_members_compare(struct changed_groups *changed, const char *group,
+				    const struct member_history *before,
+				    const struct member_history *after, int64_t now)
+{
+	_cleanup_prefixes_ struct prefix_list old = {}, new = {};
+	size_t at = 0, nr = 0;
+
+	if (history_size(before) == history_size(after))
+		return;
+	old = member_history_all(before);
+	new = member_history_all(after);
+	list_for_each (member, &old) {
+		const struct group_prefix *found = prefix_list_seek(&new, &at, member);
+		const struct log_entry *entry = found ? after->items[found->class] : NULL;
+		const struct log_entry *previous = before->items[member->class];
+
+		member->until = holds_until(previous, now);
+		if (entry != previous && (entry || member->until))
+			old.items[nr++] = *member;
+	}
+	old.nr = nr;
+	if (nr)
+		changed_members_add(changed_group(changed, group), &old);
+}
+
+/* ---- The state ------------------------------------------------------------------------------- */
+
+static void fold_members(struct entries *set, const struct log_entry *entry,
+			 struct changed_groups *changed)
+{
+	const char *group = entry->members.group;
+	struct member_history *history = dict_ensure(&set->members, group, member_history_release);
+	size_t at = history->nr;
+
+	*list_push(NULL, history) = entry;
+	for (; at && is_later(history->items[at - 1], entry); at--)
+		history->items[at] = history->items[at - 1];
+	history->items[at] = entry;
+	if (changed && !changed_group(changed, group)->unsettled)
+		changed_group(changed, group)->unsettled = entry->arrival;
+}
+
+void entries_settle(struct entries *set, int64_t now)
+{
+	dict_for_each (changed, &set->changed)
+		changed_members_settle(changed, dict_get(&set->members, dict_key(changed)), now);
 }
 
 static void fold_record(struct entries *set, const struct log_entry *entry)
@@ -100,7 +286,7 @@ static void fold_record(struct entries *set, const struct log_entry *entry)
 
 /* Applies an entry to the state. The members that it changes go into `changed`, unless NULL. */
 static void fold_entry(struct entries *set, const struct log_entry *entry,
-		       struct changed_groups *changed, int64_t now)
+		       struct changed_groups *changed)
 {
 	dict_put(&set->names, entry->hex_name, entry);
 	list_for_each (parent, &entry->parents) {
@@ -112,7 +298,7 @@ static void fold_entry(struct entries *set, const struct log_entry *entry,
 	if (entry->key)
 		fold_record(set, entry);
 	if (entry->type == LOG_MEMBERS)
-		fold_members(set, entry, changed, now);
+		fold_members(set, entry, changed);
 	if (entry->type == LOG_CHECKPOINT) {
 		struct checkpoint *checkpoint = list_push(NULL, &set->checkpoints);
 
@@ -140,24 +326,17 @@ static void forget_state(struct entries *set)
  * that removed a member, if a checkpoint has discarded that entry meanwhile. */
 static void fold_anew(struct entries *set, int64_t now)
 {
-	_cleanup_dict_ struct entry_dicts before = set->members;
+	_cleanup_dict_ struct member_histories before = {};
 
-	set->members = (struct entry_dicts){};
+	entries_settle(set, now);
+	before = set->members;
+	set->members = (struct member_histories){};
 	forget_state(set);
 	list_for_each (entry, set)
-		fold_entry(set, *entry, NULL, now);
-	dict_for_each (group, &before) {
-		const struct entry_dict *after = dict_get(&set->members, dict_key(group));
-
-		dict_for_each (previous, group) {
-			const struct log_entry *entry = dict_get(after, dict_key(previous));
-			const int64_t until = holds_until(previous, now);
-
-			if (entry != previous && (entry || until))
-				changed_groups_add(&set->changed, dict_key(group),
-						   dict_key(previous), until);
-		}
-	}
+		fold_entry(set, *entry, NULL);
+	dict_for_each (history, &before)
+		changed_members_compare(&set->changed, dict_key(history), history,
+					dict_get(&set->members, dict_key(history)), now);
 }
 
 /* ---- Adding and removing --------------------------------------------------------------------- */
@@ -234,7 +413,7 @@ bool entries_user_has_space(const struct entries *set, const char *who)
 	list_for_each (entry, set) {
 		if ((*entry)->who && strncmp((*entry)->who, who, name_bytes + 1) == 0) {
 			nr++;
-			bytes += (*entry)->bytes;
+			bytes += (*entry)->cost;
 		}
 	}
 	return nr < LOG_ENTRIES_MAX / 64 && bytes < LOG_BYTES_MAX / 64;
@@ -262,7 +441,7 @@ void entries_drop(struct entries *set, bool (*is_void)(void *data, const struct 
 	set->policy_changes++;
 	fold_anew(set, now);
 	list_for_each (entry, &dropped) {
-		set->bytes -= (*entry)->bytes;
+		set->bytes -= (*entry)->cost;
 		log_entry_free(*entry);
 	}
 }
@@ -280,11 +459,11 @@ int entries_add(struct entries *set, struct log_entry *entry, int64_t now)
 	for (; at && is_later(set->items[at - 1], entry); at--)
 		set->items[at] = set->items[at - 1];
 	set->items[at] = entry;
-	set->bytes += entry->bytes;
-	set->changes++;
+	set->bytes += entry->cost;
+	entry->arrival = ++set->changes;
 	if (is_policy_entry(entry))
 		set->policy_changes++;
-	fold_entry(set, entry, &set->changed, now);
+	fold_entry(set, entry, &set->changed);
 	if (entry->type == LOG_CHECKPOINT) {
 		entries_drop(set, NULL, NULL, now);
 		set->kept = set->nr;
@@ -386,26 +565,6 @@ bool entries_want_checkpoint(const struct entries *set)
 	return set->bytes > (set->kept_bytes + LOG_BYTES_MAX) / 2;
 }
 
-/* Adds the entry to `keeps` if one of the members that it added is still current. For a kept entry,
- * also keeps the later ones that override its members, or removed members would return. */
-static void keep_members(const struct entries *set, struct string_set *keeps,
-			 const struct log_entry *entry, int64_t now)
-{
-	const struct entry_dict *members = dict_get(&set->members, entry->members.group);
-	const bool adds = members_entry_holds(entry, now - EXPIRED_FOR_S);
-	bool stays = dict_has(keeps, entry->hex_name);
-	const char *at = entry->members.members;
-	char member[MEMBER_LEN];
-
-	while (adds && !stays && next_member(&at, member))
-		stays = dict_get(members, member) == entry;
-	if (!stays)
-		return;
-	string_set_add(keeps, entry->hex_name);
-	for (at = entry->members.members; next_member(&at, member);)
-		string_set_add(keeps, dict_get(members, member)->hex_name);
-}
-
 /* Adds the newest entry for this record to `keeps`. A deletion is needed only if the entry that it
  * overrides is kept. */
 static void keep_record(const struct entries *set, struct string_set *keeps,
@@ -430,7 +589,7 @@ static void keep_recent(const struct entries *set, struct string_set *keeps)
 		if ((back < LOG_RECENT && bytes < BYTES_RECENT) ||
 		    (is_revision && policies++ < LOG_POLICIES))
 			string_set_add(keeps, entry->hex_name);
-		bytes += entry->bytes;
+		bytes += entry->cost;
 	}
 }
 
@@ -456,9 +615,9 @@ json_t *entries_checkpoint(const struct entries *set, int64_t now, struct string
 		cover(covers, author_key(entry, author), entry->clock);
 		if (entry->key)
 			keep_record(set, parents, entry);
-		if (entry->type == LOG_MEMBERS)
-			keep_members(set, parents, entry, now);
 	}
+	dict_for_each (history, &set->members)
+		member_history_keep(history, now - EXPIRED_FOR_S, parents);
 	return json_pack("{s:o}", "covers", covers);
 }
 
@@ -474,7 +633,7 @@ void entries_seal(const struct entries *set, uint32_t revoked, int64_t now_ms,
 		 * a checkpoint dated in the future. */
 		if (entry->host == revoked) {
 			nr++;
-			bytes += entry->bytes;
+			bytes += entry->cost;
 			if (nr > (size_t)LOG_ENTRIES_MAX / 4 * 3 ||
 			    bytes > (size_t)LOG_BYTES_MAX / 4 * 3)
 				continue;

@@ -31,14 +31,52 @@ struct entry_dicts {
 	DICT_OF(struct entry_dict);
 };
 
-/* Maps each changed member of a group to its expiry before the change: seconds since 1970,
- * INT64_MAX if it was permanent, or 0 if it was not a member. */
+/* ---- The members of a group ------------------------------------------------------------------ */
+
+/* The newest entry that names a member decides it. A group may have a million members, so there is
+ * no index of them: they stay packed in their entries, and a question unpacks the entries that can
+ * answer it. These functions may call out_of_memory(). */
+
+/* The entries that add members to a group or remove them, oldest first. NULL is an empty one. */
+struct member_history {
+	LIST_OF(const struct log_entry *); /* malloc'd */
+};
+
+/* Returns every member that an entry names. Its `class` is the index of the newest such entry. */
+struct prefix_list member_history_all(const struct member_history *history);
+
+#define NO_ENTRY UINT32_MAX
+/* Sets the `class` of each of the sorted members to the index of its newest entry, or to
+ * NO_ENTRY. */
+void member_history_find(const struct member_history *history, struct prefix_list *members);
+/* Returns the entry with an index from the functions above; NULL for NO_ENTRY. */
+const struct log_entry *member_history_entry(const struct member_history *history, uint32_t index);
+
+#define WAS_PERMANENT UINT32_MAX
+
+/* The members of a group that have changed. */
 struct changed_members {
-	DICT_OF(int64_t);
+	/* Each one's `until` is its expiry before the change: WAS_PERMANENT, or 0 if it was not a
+	 * member. */
+	struct prefix_list list;
+	/* The entries whose `arrival` is at least this have yet to be looked at; 0: there are none.
+	 * So many entries cost one pass over the history, not one for each. */
+	uint64_t unsettled;
 };
 
 struct changed_groups {
 	DICT_OF(struct changed_members);
+};
+
+/* Returns the changed members of a group, which is added if it is missing. */
+struct changed_members *changed_group(struct changed_groups *changed, const char *group);
+/* Records the sorted members as changed. Of two previous expiries, the later one wins. */
+void changed_members_add(struct changed_members *changed, const struct prefix_list *members);
+
+/* ---- The set --------------------------------------------------------------------------------- */
+
+struct member_histories {
+	DICT_OF(struct member_history);
 };
 
 struct checkpoint {
@@ -58,18 +96,18 @@ struct seals {
 
 struct entries {
 	LIST_OF(struct log_entry *); /* sorted by clock, then by name */
-	size_t bytes;
-	size_t kept, kept_bytes; /* the set's size just after the last checkpoint */
-	uint64_t changes;	 /* grows whenever entries come or go */
-	uint64_t drops;		 /* grows whenever entries go */
-	uint64_t record_changes; /* grows with each change of `records` */
-	uint64_t policy_changes; /* grows when entries about the policy may have come or gone */
+	size_t bytes;		     /* the sum of their costs */
+	size_t kept, kept_bytes;     /* the set's size just after the last checkpoint */
+	uint64_t changes;	     /* grows whenever entries come or go */
+	uint64_t drops;		     /* grows whenever entries go */
+	uint64_t record_changes;     /* grows with each change of `records` */
+	uint64_t policy_changes;     /* grows when entries about the policy may have come or gone */
 	struct entry_dict names;
 	struct string_set parents; /* the names that some entry has as a parent */
 	struct string_set heads;   /* the names of entries that are not yet any entry's parent */
 	LIST_OF(struct checkpoint) checkpoints;
-	struct entry_dicts records; /* the newest entry, by kind and key */
-	struct entry_dicts members; /* the newest entry, by group and member */
+	struct entry_dicts records;	 /* the newest entry, by kind and key */
+	struct member_histories members; /* by group */
 	/* changed group members; the caller removes those that it has handled */
 	struct changed_groups changed;
 	struct seals seals; /* no checkpoint discards these; set by the caller */
@@ -93,12 +131,8 @@ bool entries_lack(const struct entries *set, const struct log_entry *entry);
 void entries_drop(struct entries *set, bool (*is_void)(void *data, const struct log_entry *entry),
 		  void *data, int64_t now);
 void entries_free(struct entries *set);
-/* Returns the changed members of a group, which is added if it is missing. */
-struct changed_members *changed_group(struct changed_groups *changed, const char *group);
-/* Records a member as changed, with its previous expiry `until`. If it is recorded already, the
- * later expiry wins. */
-void changed_groups_add(struct changed_groups *changed, const char *group, const char *member,
-			int64_t until);
+/* Completes `changed`, whose lists may lack the members of the latest entries until then. */
+void entries_settle(struct entries *set, int64_t now);
 
 /* Returns one hash over all names. It is zero for an empty set. */
 struct digest entries_head(const struct entries *set);

@@ -2,10 +2,12 @@
 /* Decodes the untrusted lines of the cluster log into typed entries. */
 #include <sodium.h>
 
+#include "common/base/addr.h"
 #include "common/base/json.h"
 #include "sync/log_entry.h"
 
-#define CLOCK_MAX (INT64_MAX / 2)
+#define CLOCK_MAX   (INT64_MAX / 2)
+#define MEMBER_COST 12 /* about the bytes of an address as text */
 
 static const char *const kinds[] = {
 	[LOG_MEMBERS] = "members",   [LOG_CHECKPOINT] = "checkpoint", [LOG_SEAL] = "seal",
@@ -54,16 +56,97 @@ static uint32_t number_in(const json_t *object, const char *key)
 	return (uint32_t)number;
 }
 
+/* Packs members that are given as text. Words that are no prefixes are left out. */
+static char *convert_members(const char *text)
+{
+	_cleanup_prefixes_ struct prefix_list list = {};
+
+	for (text += strspn(text, " "); *text; text += strspn(text, " ")) {
+		const size_t bytes = strcspn(text, " ");
+		struct group_prefix prefix = {};
+		char word[PREFIX_TEXT_LEN] = "";
+
+		if (bytes < sizeof(word))
+			memcpy(word, text, bytes);
+		if (prefix_parse(word, &prefix.address, &prefix.bits) == 0)
+			*list_push(NULL, &list) = prefix;
+		text += bytes;
+	}
+	if (prefix_list_sort(&list) < 0)
+		out_of_memory();
+	return must_have(prefix_list_pack(&list));
+}
+
+/* Checks the packed members, and notes their number and bounds. */
+static bool measure_members(struct members_content *members)
+{
+	_cleanup_prefixes_ struct prefix_list list = {};
+	const int r = prefix_list_unpack(&list, members->packed, members->packed_bytes,
+					 ENTRY_LINE_MAX / 3);
+
+	if (r == -ENOMEM)
+		out_of_memory();
+	if (r < 0)
+		return false;
+	for (size_t i = 1; i < list.nr; i++)
+		if (!prefix_sorts_before(&list.items[i - 1], &list.items[i]))
+			return false;
+	members->nr = list.nr;
+	if (list.nr) {
+		members->first = list.items[0];
+		members->last = list.items[list.nr - 1];
+	}
+	return true;
+}
+
 static bool decode_members(struct log_entry *entry)
 {
-	entry->members = (struct members_content){
+	const char *text = json_text(entry->content, "members");
+	const char *packed = json_text(entry->content, "packed");
+	struct members_content *members = &entry->members;
+
+	*members = (struct members_content){
 		.group = json_text(entry->content, "group"),
-		.members = json_text(entry->content, "members"),
 		.reason = json_text(entry->content, "reason"),
 		.in = json_is_true(json_object_get(entry->content, "in")),
 		.until = json_number(entry->content, "until"),
 	};
-	return entry->members.group && entry->members.members;
+	if (text)
+		packed = members->packed = members->converted = convert_members(text);
+	else if (packed)
+		members->packed = strstr(entry->text, packed);
+	if (!members->group || !members->packed)
+		return false;
+	members->packed_bytes = strlen(packed);
+	if (!measure_members(members))
+		return false;
+	if (!text)
+		entry->cost += members->nr * MEMBER_COST;
+	/* Free the decoder's copy of the members. */
+	json_object_del((json_t *)entry->content, "members");
+	json_object_del((json_t *)entry->content, "packed");
+	return true;
+}
+
+void members_entry_unpack(const struct log_entry *entry, struct prefix_list *list)
+{
+	const struct members_content *members = &entry->members;
+
+	if (prefix_list_reserve(list, members->nr) < 0 ||
+	    prefix_list_unpack(list, members->packed, members->packed_bytes, members->nr) < 0)
+		out_of_memory();
+}
+
+const char *members_text(struct arena *arena, const struct prefix_list *members)
+{
+	char *text = arena_alloc(arena, members->nr * PREFIX_TEXT_LEN + 1), *end = text;
+
+	list_for_each (member, members) {
+		if (end > text)
+			*end++ = ' ';
+		end += strlen(prefix_format(&member->address, member->bits, end));
+	}
+	return text;
 }
 
 static bool decode_policy(struct log_entry *entry)
@@ -168,7 +251,7 @@ struct log_entry *log_entry_read(const char *line, size_t bytes)
 	entry = must_have(calloc(1, sizeof(*entry)));
 	entry->name = name_line(line, bytes, entry->hex_name);
 	entry->line = must_have(strndup(line, bytes));
-	entry->bytes = bytes;
+	entry->bytes = entry->cost = bytes;
 	entry->signature = entry->line + ENTRY_NAME_LEN + 1;
 	space = strchr(entry->signature, ' ');
 	if (!space || memcmp(line, entry->hex_name, ENTRY_NAME_LEN) != 0)
@@ -196,6 +279,7 @@ void log_entry_free(struct log_entry *entry)
 	if (!entry)
 		return;
 	free(entry->line);
+	free(entry->members.converted);
 	free(entry->parents.items);
 	json_decref(entry->json);
 	free(entry);

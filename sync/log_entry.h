@@ -4,6 +4,7 @@
 
 #include <jansson.h>
 
+#include "common/base/prefix_list.h"
 #include "common/encoding/record.h"
 #include "sync/messages.h"
 
@@ -32,10 +33,15 @@ enum log_type {
 	LOG_RENUMBER,	/* a policy that has lost after a split brain gets a new number */
 };
 
+/* An entry has its members as text, separated by spaces, or in the form of prefix_list_pack(). */
 struct members_content {
 	const char *group;
-	const char *members; /* separated by spaces */
-	const char *reason;  /* may be NULL */
+	const char *packed; /* the members; within the line, or else `converted` */
+	size_t packed_bytes;
+	char *converted; /* malloc'd, for an entry with text */
+	size_t nr;
+	struct group_prefix first, last; /* they are sorted */
+	const char *reason;		 /* may be NULL */
 	bool in;
 	int64_t until; /* the members' expiry in seconds since 1970; 0: never */
 };
@@ -56,7 +62,11 @@ struct log_entry {
 	struct digest name;
 	char hex_name[ENTRY_NAME_LEN + 1];
 	char *line;
-	size_t bytes;		      /* the length of the line */
+	size_t bytes; /* the length of the line */
+	/* What it counts against the log's limit. Packed members count like text, since they take
+	 * as much memory while they are unpacked. */
+	size_t cost;
+	uint64_t arrival;	      /* orders the entries of one set by when they were added */
 	const char *signature, *text; /* within the line; a space ends the signature */
 	json_t *json;		      /* TEXT. It owns the strings and the content below. */
 
@@ -102,6 +112,10 @@ static inline bool is_policy_entry(const struct log_entry *entry)
 	return entry->type >= LOG_TAKEOVER;
 }
 
+/* Appends the entry's members to the list, in their order. It may call out_of_memory(). */
+void members_entry_unpack(const struct log_entry *entry, struct prefix_list *list);
+/* Returns the members as text, separated by spaces. */
+const char *members_text(struct arena *arena, const struct prefix_list *members);
 /* Whether the entry adds members that have not expired at `now` (seconds since 1970). False for
  * NULL. */
 bool members_entry_holds(const struct log_entry *entry, int64_t now);

@@ -484,6 +484,8 @@ int host_info_encode(const struct host_info *info, uint8_t value[ENTRY_VALUE_MAX
 	put_digest(&writer, info->head);
 	put_u8(&writer, info->head_is_covered);
 	put_u64(&writer, info->version);
+	if (info->reads_packed)
+		put_u8(&writer, info->reads_packed);
 	return value_end(&writer, nr);
 }
 
@@ -508,6 +510,8 @@ int host_info_decode(struct slice value, struct host_info *info)
 	get_digest(&reader, &info->head);
 	get_u8(&reader, &info->head_is_covered);
 	get_u64(&reader, &info->version);
+	if (reader_left(&reader))
+		get_u8(&reader, &info->reads_packed);
 	if (reader.bad)
 		return -EBADMSG;
 	return 0;

@@ -38,13 +38,28 @@ static int append(struct entries *set, int host, const char *kind, const char *k
 	return entries_add(set, must_have(log_entry_make("signature", text)), 0);
 }
 
+static struct group_prefix nth_member(int n)
+{
+	return (struct group_prefix){{.bytes = {0xfd, [14] = (uint8_t)(n >> 8), (uint8_t)n}},
+				     .bits = DFW_ADDR_BITS};
+}
+
+/* The entry has the two members as text, or packed. */
 static bool change(int host, int first, int second, bool in)
 {
+	struct group_prefix both[] = {nth_member(MIN(first, second)),
+				      nth_member(MAX(first, second))};
+	_cleanup_free_ char *packed =
+		prefix_list_pack(&(struct prefix_list){.items = both, .nr = 1 + (first != second)});
+	json_t *content = json_pack("{s:s, s:b}", "group", "g", "in", in);
+
+	if (second % 3)
+		json_object_set_new(content, "members",
+				    json_sprintf("fd00::%x fd00::%x", first, second));
+	else
+		json_object_set_new(content, "packed", json_string(packed));
 	twin[first] = twin[second] = in;
-	return append(&sets[host], host + 1, "members", NULL,
-		      json_pack("{s:s, s:b, s:o}", "group", "g", "in", in, "members",
-				json_sprintf("%d %d", first, second)),
-		      NULL) == 1;
+	return append(&sets[host], host + 1, "members", NULL, content, NULL) == 1;
 }
 
 static bool checkpoint(int host)
@@ -79,11 +94,14 @@ static size_t pull(int host)
 
 static bool agrees_with_twin(int host)
 {
-	const struct entry_dict *members = dict_get(&sets[host].members, "g");
+	const struct member_history *history = dict_get(&sets[host].members, "g");
+	struct prefix_list *changed = &changed_group(&sets[host].changed, "g")->list;
 
-	dict_for_each_key (member, dict_get(&sets[host].changed, "g"))
-		enforced[host][strtol(member, NULL, 10)] =
-			members_entry_holds(dict_get(members, member), 0);
+	entries_settle(&sets[host], 0);
+	member_history_find(history, changed);
+	list_for_each (member, changed)
+		enforced[host][member->address.bytes[14] << 8 | member->address.bytes[15]] =
+			members_entry_holds(member_history_entry(history, member->class), 0);
 	dict_clear(&sets[host].changed);
 	return memcmp(enforced[host], twin, sizeof(twin)) == 0;
 }
@@ -206,9 +224,9 @@ int main(void)
 	}
 	TEST("a user who has filled half of the log adds no more members, but others do")
 	{
-		struct log_entry large = {.who = "ann@h1/1", .bytes = LOG_BYTES_MAX / 2};
+		struct log_entry large = {.who = "ann@h1/1", .cost = LOG_BYTES_MAX / 2};
 		struct log_entry *items[] = {&large};
-		struct entries set = {.items = items, .nr = 1, .bytes = large.bytes - 1};
+		struct entries set = {.items = items, .nr = 1, .bytes = large.cost - 1};
 
 		CHECK(entries_user_has_space(&set, "ann@h1/1"));
 		set.bytes++;

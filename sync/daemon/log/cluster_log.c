@@ -485,20 +485,15 @@ SYNCD_SERVES(cluster_log_append, append_decision);
 
 /* Returns a shortened copy of a change of an address group, for listing. It has only the first
  * LISTED_MAX members, and the total number in "count". */
-static json_t *shorten_members(const json_t *change)
+static json_t *shorten_members(struct arena *arena, const struct log_entry *entry)
 {
-	const char *members = json_text(change, "members");
-	json_t *copy = json_copy((json_t *)change);
-	size_t count = 1, bytes = 0;
+	_cleanup_prefixes_ struct prefix_list members = {};
+	json_t *copy = json_copy((json_t *)entry->content);
 
-	for (const char *at = members; *at; at++) {
-		if (*at == ' ')
-			count++;
-		if (count <= LISTED_MAX)
-			bytes++;
-	}
-	json_object_set_new(copy, "members", json_stringn(members, bytes));
-	json_object_set_new(copy, "count", json_integer((json_int_t)count));
+	members_entry_unpack(entry, &members);
+	members.nr = MIN(members.nr, LISTED_MAX);
+	json_object_set_new(copy, "members", json_string(members_text(arena, &members)));
+	json_object_set_new(copy, "count", json_integer((json_int_t)entry->members.nr));
 	return copy;
 }
 
@@ -519,7 +514,7 @@ static struct listed_decision describe_entry(struct arena *arena, const struct l
 	};
 
 	if (entry->type == LOG_MEMBERS)
-		decision.content = arena_take_json(arena, shorten_members(entry->content));
+		decision.content = arena_take_json(arena, shorten_members(arena, entry));
 	return decision;
 }
 

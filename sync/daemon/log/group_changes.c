@@ -2,6 +2,7 @@
 /* Records blocks (blocked addresses) and the run-time members of address groups in the cluster log,
  * and hands them to dfwd. */
 #include <errno.h>
+#include <malloc.h>
 #include <time.h>
 
 #include "common/base/addr.h"
@@ -12,67 +13,97 @@
 #include "sync/daemon/control.h"
 #include "sync/daemon/daemon.h"
 
-#define ADDED_MEMBERS_MAX 20000 /* members per log entry, and per request to dfwd */
+/* Members per log entry. A request to dfwd that has so many takes no further group. */
+#define ADDED_MEMBERS_MAX 20000
+#define PLAIN_MEMBERS_MAX 8 /* more go to dfwd packed */
 #define RETRY_MS	  5000
 #define PROBE_MS	  500
 #define SKEW_MIN_S	  3 /* smaller clock skew is ignored, since it may be only network delay */
 
 RECORD_DEFINE(members_entry, MEMBERS_ENTRY_FIELDS);
 
-/* Returns the newest entry for each member of the group, or NULL. */
-static const struct entry_dict *logged_members(const struct syncd *d, const char *group)
+static const struct member_history *history_of(const struct syncd *d, const char *group)
 {
 	return dict_get(&d->log.set->members, group);
 }
 
-/* Fills the empty list with the group's unexpired members. Each item's `until` is only a flag here:
+/* Returns the group's members that are unexpired at `now`. Each item's `until` is only a flag here:
  * 0 for a permanent member, and 1 for a member that will expire. */
-static void list_members(const struct syncd *d, const char *group, struct prefix_list *list)
+static struct prefix_list current_members(struct syncd *d, const char *group, int64_t now)
 {
-	const int64_t now = time(NULL);
+	const struct member_history *history = history_of(d, group);
+	struct prefix_list list = member_history_all(history);
+	size_t nr = 0;
 
-	dict_for_each (entry, logged_members(d, group)) {
-		struct group_prefix prefix = {.until = !members_entry_holds(entry, INT64_MAX)};
+	d->group_changes.trim |= list.nr > PREFIX_LIST_SHORT;
+	list_for_each (member, &list) {
+		const struct log_entry *entry = member_history_entry(history, member->class);
 
-		if (!members_entry_holds(entry, now) ||
-		    prefix_parse(dict_key(entry), &prefix.address, &prefix.bits) < 0)
-			continue;
-		if (prefix_list_push(list, &prefix) < 0)
-			out_of_memory();
+		member->until = !members_entry_holds(entry, INT64_MAX);
+		if (members_entry_holds(entry, now))
+			list.items[nr++] = *member;
 	}
-	if (prefix_list_sort(list) < 0)
-		out_of_memory();
+	list.nr = nr;
+	return list;
 }
 
 /* ---- Recording ------------------------------------------------------------------------------- */
 
+struct reader_poll {
+	const struct sync *sync;
+	bool all_read_packed;
+};
+
+static void poll_reader(void *data, const struct member_record *member)
+{
+	struct reader_poll *poll = data;
+	struct host_info info;
+
+	if (sync_host_info(poll->sync, member->host, &info) < 0 || !info.reads_packed)
+		poll->all_read_packed = false;
+}
+
+/* Whether every host, also one that is away, has said that it reads packed members. */
+static bool all_read_packed(const struct syncd *d)
+{
+	struct reader_poll poll = {d->cluster.sync, cluster_log_caught_up(d)};
+
+	sync_each_member(d->cluster.sync, poll_reader, &poll);
+	return poll.all_read_packed;
+}
+
+static void drop_permanent(const struct member_history *history, struct prefix_list *list)
+{
+	size_t nr = 0;
+
+	member_history_find(history, list);
+	list_for_each (member, list)
+		if (!members_entry_holds(member_history_entry(history, member->class), INT64_MAX))
+			list->items[nr++] = *member;
+	list->nr = nr;
+}
+
 /* Appends the change `entry` to the cluster log for all members in `list`, split over as many log
- * entries as needed. If the change has an expiry, it skips members that are already permanent, so
- * that they stay permanent. */
-static int append_list(struct syncd *d, struct members_entry entry, const struct prefix_list *list,
+ * entries as needed. If the change has an expiry, it first takes the members that are already
+ * permanent out of the list, so that they stay permanent. */
+static int append_list(struct syncd *d, struct members_entry entry, struct prefix_list *list,
 		       const char *who)
 {
-	_cleanup_free_ char *text =
-		must_have(malloc(MIN(list->nr, ADDED_MEMBERS_MAX) * PREFIX_TEXT_LEN + 1));
+	const bool packs = list->nr > PREFIX_LIST_SHORT && all_read_packed(d);
 	int r = 0;
 
-	entry.members = text + 1;
-	for (size_t at = 0; at < list->nr && r == 0;) {
-		const struct entry_dict *known = logged_members(d, entry.group);
-		const size_t end = MIN(at + ADDED_MEMBERS_MAX, list->nr);
-		size_t used = 0;
+	if (entry.until)
+		drop_permanent(history_of(d, entry.group), list);
+	for (size_t at = 0; at < list->nr && r == 0; at += ADDED_MEMBERS_MAX) {
+		const struct prefix_list part = {.items = &list->items[at],
+						 .nr = MIN(list->nr - at, ADDED_MEMBERS_MAX)};
+		_cleanup_free_ char *packed = packs ? must_have(prefix_list_pack(&part)) : NULL;
+		_cleanup_arena_ struct arena arena = {};
 
-		for (; at < end; at++) {
-			char member[PREFIX_TEXT_LEN];
-
-			prefix_format(&list->items[at].address, list->items[at].bits, member);
-			if (!entry.until ||
-			    !members_entry_holds(dict_get(known, member), INT64_MAX))
-				used += (size_t)sprintf(text + used, " %s", member);
-		}
-		if (used)
-			r = cluster_log_append(d, "members", NULL, who,
-					       record_encode(members_entry, &entry));
+		entry.packed = packed;
+		entry.members = packs ? NULL : members_text(&arena, &part);
+		r = cluster_log_append(d, "members", NULL, who,
+				       record_encode(members_entry, &entry));
 	}
 	return r;
 }
@@ -115,12 +146,11 @@ int group_changes_append(struct syncd *d, const struct group_update *update, con
 static int compare_with_log(struct syncd *d, struct control_call *call, struct arena *arena,
 			    const struct members_compare_arguments *arguments)
 {
-	_cleanup_prefixes_ struct prefix_list members = {};
+	_cleanup_prefixes_ struct prefix_list members =
+		current_members(d, arguments->change.name, time(NULL));
 	struct members_difference result = {};
-	int r;
+	const int r = members_compare(&members, &arguments->change, arena, &result);
 
-	list_members(d, arguments->change.name, &members);
-	r = members_compare(&members, &arguments->change, arena, &result);
 	if (r == 0)
 		control_result(record_compare, call, &result);
 	return r;
@@ -132,15 +162,15 @@ SYNCD_SERVES(record_compare, compare_with_log);
 /* Marks the members that are unexpired at `now` as changed, so that dfwd gets them again. */
 static void repeat_group(struct syncd *d, const char *group, int64_t now, bool only_timed)
 {
-	struct changed_groups *changed = &d->log.set->changed;
+	_cleanup_prefixes_ struct prefix_list members = current_members(d, group, now);
+	size_t nr = 0;
 
-	changed_group(changed, group);
-	dict_for_each (entry, logged_members(d, group)) {
-		if (only_timed && members_entry_holds(entry, INT64_MAX))
-			continue;
-		if (members_entry_holds(entry, now))
-			changed_groups_add(changed, group, dict_key(entry), 0);
-	}
+	list_for_each (member, &members)
+		if (member->until || !only_timed)
+			members.items[nr++] =
+				(struct group_prefix){member->address, .bits = member->bits};
+	members.nr = nr;
+	changed_members_add(changed_group(&d->log.set->changed, group), &members);
 }
 
 /* Whether this host is the writer, and dfwd has just listed the groups of the cluster's policy. */
@@ -171,16 +201,17 @@ static void follow_group(struct syncd *d, const struct group_outcome *outcome)
 	snprintf(delivery->error, sizeof(delivery->error), "%s", string_or(error, ""));
 	if (outcome->presence != GROUP_ABSENT || !may_remove_groups(d))
 		return;
-	list_members(d, outcome->group, &gone);
+	gone = current_members(d, outcome->group, time(NULL));
 	append_list(d, (struct members_entry){.group = outcome->group}, &gone, NULL);
 }
 
 static void copy_changes(struct changed_groups *to, const char *group,
 			 const struct changed_members *members)
 {
-	changed_group(to, group);
-	dict_for_each (until, members)
-		changed_groups_add(to, group, dict_key(until), *until);
+	struct changed_members *copy = changed_group(to, group);
+
+	if (members)
+		changed_members_add(copy, &members->list);
 }
 
 /* Puts undelivered changes back into the queue for dfwd. */
@@ -247,22 +278,20 @@ static void on_members_changed(void *data, int status, const struct dfwd_reply *
 		changes->error[0] = '\0';
 }
 
-static bool has_members(const struct syncd *d, const char *group)
+static bool has_members(struct syncd *d, const char *group)
 {
-	const int64_t now = time(NULL);
+	_cleanup_prefixes_ struct prefix_list members = current_members(d, group, time(NULL));
 
-	dict_for_each (entry, logged_members(d, group))
-		if (members_entry_holds(entry, now))
-			return true;
-	return false;
+	return members.nr > 0;
 }
 
-int group_changes_progress(const struct syncd *d, const char *group)
+int group_changes_progress(struct syncd *d, const char *group)
 {
 	const struct group_changes *changes = &d->group_changes;
 	const struct group_delivery *delivery = dict_get(&changes->groups, group);
+	const struct changed_members *queued = dict_get(&d->log.set->changed, group);
 
-	if (dict_size(dict_get(&d->log.set->changed, group)) || dict_has(&changes->sent, group))
+	if ((queued && (queued->list.nr || queued->unsettled)) || dict_has(&changes->sent, group))
 		return -EINPROGRESS;
 	/* A host that lacks the group has nothing to do once its last member is removed. */
 	if (delivery && delivery->skipped && has_members(d, group))
@@ -292,94 +321,106 @@ void group_changes_correct_skew(struct syncd *d, const struct awaited_change *aw
 /* Decides whether an expiry that dfwd already has survives the update. A later one does, unless the
  * cluster has shortened the member's lifetime. `previous` is the expiry in the log before the
  * change. */
-static enum expiry_kept expiry_to_keep(int64_t previous, uint32_t until)
+static enum expiry_kept expiry_to_keep(uint32_t previous, uint32_t until)
 {
-	if (previous == INT64_MAX)
+	if (previous == WAS_PERMANENT)
 		return KEEP_NONE;
 	return previous > until ? KEEP_PERMANENT : KEEP_LATER;
 }
 
-/* Consecutive additions to one group that come from the same entry. */
-struct run {
-	const struct log_entry *entry;
-	int64_t previous;
-	struct prefix_list members;
+#define EXPIRY_KINDS (KEEP_NONE + 1)
+
+/* The additions to one group that come from the same entry, by what they keep. */
+struct entry_additions {
+	struct prefix_list members[EXPIRY_KINDS];
 };
 
-/* Moves the members of a run into the update. */
-static void end_run(const struct clock_skew *skew, struct arena *arena, struct run *run,
-		    struct group_update *update)
+/* Encodes a sorted list for dfwd, and frees it. */
+static json_t *take_for_dfwd(struct arena *arena, struct prefix_list *list)
 {
-	struct member_addition addition = {};
-	bool is_skewed;
+	_cleanup_prefixes_ struct prefix_list taken = *list;
+	_cleanup_free_ char *packed = NULL;
 
-	if (run->members.nr == 0)
-		return;
-	addition.until = (uint32_t)run->entry->members.until;
-	addition.reason = run->entry->members.reason;
-	addition.decided_at = run->entry->time;
-	is_skewed = run->entry->host == skew->author && addition.decided_at >= skew->since;
-	if (prefix_list_sort(&run->members) < 0)
-		out_of_memory();
-	addition.members = encode_prefixes(arena, &run->members);
-	addition.keeps = expiry_to_keep(run->previous, addition.until);
-	if (addition.until && is_skewed)
-		addition.until = (uint32_t)MIN(addition.until + skew->seconds, UINT32_MAX);
-	*list_push(arena, &update->added) = addition;
-	prefix_list_free(&run->members);
+	*list = (struct prefix_list){};
+	if (taken.nr <= PLAIN_MEMBERS_MAX)
+		return encode_prefixes(arena, &taken);
+	packed = must_have(prefix_list_pack(&taken));
+	return arena_take_json(arena, must_have(json_string_nocheck(packed)));
 }
 
-/* Returns the update that makes dfwd agree with the log about the `changed` members. */
-static struct group_update make_update(const struct syncd *d, struct arena *arena,
-				       const char *group, const struct changed_members *changed)
+/* Moves the additions of an entry into the update. */
+static void take_additions(const struct clock_skew *skew, struct arena *arena,
+			   const struct log_entry *entry, struct entry_additions *additions,
+			   struct group_update *update)
 {
-	_cleanup_prefixes_ struct prefix_list removed = {};
-	const struct entry_dict *logged = logged_members(d, group);
-	struct group_update update = {.group = group};
-	struct run run = {};
+	struct member_addition addition = {.until = (uint32_t)entry->members.until,
+					   .reason = entry->members.reason,
+					   .decided_at = entry->time};
 
-	dict_for_each (previous, changed) {
-		const char *member = dict_key(previous);
-		const struct log_entry *entry = dict_get(logged, member);
-		const bool is_added = members_entry_holds(entry, 0);
-		struct group_prefix prefix = {};
-
-		if (prefix_parse(member, &prefix.address, &prefix.bits) < 0)
+	if (addition.until && entry->host == skew->author && entry->time >= skew->since)
+		addition.until = (uint32_t)MIN(addition.until + skew->seconds, UINT32_MAX);
+	for (int keeps = 0; keeps < EXPIRY_KINDS; keeps++) {
+		if (!additions->members[keeps].nr)
 			continue;
-		if (is_added && (entry != run.entry || *previous != run.previous)) {
-			end_run(&d->group_changes.skew, arena, &run, &update);
-			run.entry = entry;
-			run.previous = *previous;
-		}
-		if (prefix_list_push(is_added ? &run.members : &removed, &prefix) < 0)
-			out_of_memory();
+		addition.keeps = (enum expiry_kept)keeps;
+		addition.members = take_for_dfwd(arena, &additions->members[keeps]);
+		*list_push(arena, &update->added) = addition;
 	}
-	end_run(&d->group_changes.skew, arena, &run, &update);
-	if (prefix_list_sort(&removed) < 0)
-		out_of_memory();
-	update.removed = encode_prefixes(arena, &removed);
+}
+
+/* Returns the update that makes dfwd agree with the log about the `changed` members. Removals
+ * beyond what one update can have go back into the queue. */
+static struct group_update make_update(struct syncd *d, struct arena *arena, const char *group,
+				       const struct prefix_list *changed)
+{
+	_cleanup_prefixes_ struct prefix_list found = {}, removed = {}, postponed = {};
+	const struct member_history *history = history_of(d, group);
+	const size_t nr_entries = history && changed->nr ? history->nr : 0;
+	_cleanup_free_ struct entry_additions **additions =
+		must_have(calloc(nr_entries + 1, sizeof(struct entry_additions *)));
+	struct group_update update = {.group = group};
+
+	list_for_each (member, changed)
+		*list_push(NULL, &found) = *member;
+	member_history_find(history, &found);
+	for (size_t i = 0; i < found.nr; i++) {
+		const uint32_t index = found.items[i].class;
+		const struct log_entry *entry = member_history_entry(history, index);
+		const struct group_prefix *member = &changed->items[i];
+		struct prefix_list *to = removed.nr < GROUP_MEMBERS_MAX ? &removed : &postponed;
+
+		if (members_entry_holds(entry, 0)) {
+			if (!additions[index])
+				additions[index] = arena_new(arena, struct entry_additions, 1);
+			to = &additions[index]->members[expiry_to_keep(
+				member->until, (uint32_t)entry->members.until)];
+		}
+		*list_push(NULL, to) = *member;
+	}
+	for (size_t i = 0; i < nr_entries; i++)
+		if (additions[i])
+			take_additions(&d->group_changes.skew, arena, history->items[i],
+				       additions[i], &update);
+	update.removed = take_for_dfwd(arena, &removed);
+	if (postponed.nr)
+		changed_members_add(changed_group(&d->log.set->changed, group), &postponed);
 	return update;
 }
 
-/* Moves pending changes from `changed` to `sent`, until their count *nr reaches ADDED_MEMBERS_MAX.
- * With `blocks` it takes only blocked addresses, and otherwise only the members of ordinary
- * groups. */
+/* Moves the changes of groups from `changed` to `sent`, until their count *nr reaches
+ * ADDED_MEMBERS_MAX. A group moves whole, so that packets never see a part of a list. With `blocks`
+ * it takes only blocked addresses, and otherwise only the members of ordinary groups. */
 static void take_changes(struct changed_groups *changed, bool blocks, struct changed_groups *sent,
 			 size_t *nr)
 {
 	dict_for_each (members, changed) {
 		const char *group = dict_key(members);
 
-		if (policy_members_are_blocks(group) != blocks)
+		if (policy_members_are_blocks(group) != blocks || *nr >= ADDED_MEMBERS_MAX)
 			continue;
-		changed_group(sent, group);
-		dict_for_each (until, members) {
-			if (*nr == ADDED_MEMBERS_MAX)
-				return;
-			(*nr)++;
-			changed_groups_add(sent, group, dict_key(until), *until);
-			dict_remove(members, dict_key(until));
-		}
+		*nr += members->list.nr;
+		changed_group(sent, group)->list = members->list;
+		members->list = (struct prefix_list){};
 		dict_remove(changed, group);
 	}
 }
@@ -394,8 +435,10 @@ static void send_changes(struct syncd *d)
 	struct state_change change = {};
 	size_t nr = 0;
 
+	entries_settle(d->log.set, time(NULL));
 	take_changes(&d->log.set->changed, true, sent, &nr);
 	take_changes(&d->log.set->changed, false, sent, &nr);
+	changes->trim |= nr > PREFIX_LIST_SHORT;
 	changes->hurried = false;
 	changes->recounting = changes->recount;
 	changes->recount = false;
@@ -404,7 +447,7 @@ static void send_changes(struct syncd *d)
 			changed_group(sent, group);
 	dict_for_each (members, sent)
 		*list_push(&arena, &change.groups) =
-			make_update(d, &arena, dict_key(members), members);
+			make_update(d, &arena, dict_key(members), &members->list);
 	if (dfwd_call(d, link_change, &change, on_members_changed, d) == 0)
 		return;
 	request_failed(d, sent, NULL);
@@ -470,6 +513,10 @@ void group_changes_turn(struct syncd *d)
 	changes->skew = (struct clock_skew){};
 	if (!dict_size(&changes->retries))
 		cluster_log_mark_applied(d);
+	/* Return the memory of a long list to the system, which malloc does not do by itself. */
+	if (changes->trim)
+		malloc_trim(0);
+	changes->trim = false;
 }
 
 void group_changes_stop(struct syncd *d)

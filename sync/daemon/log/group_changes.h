@@ -11,12 +11,15 @@
 struct syncd;
 
 /* The content of an entry of the kind "members". */
-#define MEMBERS_ENTRY_FIELDS(F)                                                          \
-	F(string, group, OPERATOR, "the group's name")                                   \
-	F(boolean, in, OPERATOR, "true: the members are added; false: they are removed") \
-	F(u32, until, OPERATOR, "their expiry, in seconds since 1970; 0: none")          \
-	F(optional_string, reason, OPERATOR, "why they are added", .omit_empty = true)   \
-	F(string, members, OPERATOR, "addresses and prefixes, separated by spaces")
+#define MEMBERS_ENTRY_FIELDS(F)                                                              \
+	F(string, group, OPERATOR, "the group's name")                                       \
+	F(boolean, in, OPERATOR, "true: the members are added; false: they are removed")     \
+	F(u32, until, OPERATOR, "their expiry, in seconds since 1970; 0: none")              \
+	F(optional_string, reason, OPERATOR, "why they are added", .omit_empty = true)       \
+	F(optional_string, members, OPERATOR, "addresses and prefixes, separated by spaces", \
+	  .omit_empty = true)                                                                \
+	F(optional_string, packed, OPERATOR, "instead: as prefix_list_pack() writes them",   \
+	  .omit_empty = true)
 RECORD_DECLARE(members_entry, MEMBERS_ENTRY_FIELDS);
 
 /* What dfwd has last answered about a group. */
@@ -35,6 +38,7 @@ struct group_changes {
 	bool repeat;	 /* send all members again, since dfwd may have lost some */
 	bool recount;	 /* the policy has changed, so ask dfwd which groups it has now */
 	bool recounting; /* the pending request asks that */
+	bool trim;	 /* a long list was processed, so malloc_trim() is due */
 	bool hurried;	 /* dfwd has been told not to defer the pending request */
 	/* Corrects clock skew: `seconds` is added to the expiry of entries that the host `author`
 	 * has signed from `since` on. */
@@ -51,7 +55,7 @@ int group_changes_append(struct syncd *d, const struct group_update *update, con
 void group_changes_correct_skew(struct syncd *d, const struct awaited_change *awaited,
 				int64_t seconds);
 /* Returns 0 if dfwd enforces the log's members of the group, -EINPROGRESS, or fail(). */
-int group_changes_progress(const struct syncd *d, const char *group);
+int group_changes_progress(struct syncd *d, const char *group);
 /* Called once per event loop iteration. */
 void group_changes_turn(struct syncd *d);
 void group_changes_stop(struct syncd *d);
