@@ -34,6 +34,8 @@ it "the bench measures an operator's commands" has_rows "operations --shrink 100
 it "the bench measures a change in Kubernetes" has_rows "kubernetes --shrink 100" \
     "Kubernetes, one of many policies"
 it "the bench measures a long list" has_rows lists "list, memory of dfwd" "list, block --file / nft"
+it "the bench measures lists in a cluster" has_rows "list-costs --shrink 10" \
+    "a million addresses, memory / nft" "a million addresses, apply / without"
 it "the bench measures rules by server name" has_rows names "connections under server-name" \
     "a DNS query, more with learn-names on"
 it "the bench measures a member of a cluster" has_rows "deployed --shrink 20" \

@@ -1,0 +1,129 @@
+# SPDX-License-Identifier: GPL-2.0
+"""Rows of long lists in a cluster of two hosts, as shares of what nftables takes for each.
+
+The lists are a million addresses, one country, and all countries but three. The countries come from
+Debian's package tor-geoipdb, or from its files in the folder DFW_GEOIP. Memory is what a list adds
+to the kernel, dfwd and dfwsyncd of the host that receives it. The kernel's part is that of the
+whole machine, which must be idle."""
+import ipaddress
+import os
+import random
+import socket
+import statistics
+import time
+import fleet
+import place
+from frames import progress
+
+ADDRESSES = 1000000
+GEOIP = os.environ.get("DFW_GEOIP", "/usr/share/tor")
+DAEMONS = ("dfwd", "dfwsyncd")
+CHANGES = 5   # of each kind, with the list and without it
+SETTLE_S = 4  # the kernel and the daemons free memory late
+
+
+def addresses(number):
+    return [socket.inet_ntoa(one.to_bytes(4, "big"))
+            for one in random.Random(1).sample(range(11 << 24, 100 << 24), number)]
+
+
+def prefixes(is_wanted):
+    """The prefixes of the countries whose code is wanted."""
+    for name, read in (("geoip", lambda word: ipaddress.IPv4Address(int(word))),
+                       ("geoip6", ipaddress.IPv6Address)):
+        with open(f"{GEOIP}/{name}", encoding="ascii") as file:
+            rows = [line.strip().split(",") for line in file if line[0] != "#"]
+        for first, last, country in rows:
+            if country != "??" and is_wanted(country):
+                yield from map(str, ipaddress.summarize_address_range(read(first), read(last)))
+
+
+def kernel_mb():
+    time.sleep(SETTLE_S)
+    with open("/proc/meminfo", encoding="ascii") as file:
+        return sum(int(line.split()[1]) for line in file
+                   if line.startswith(("Slab", "VmallocUsed", "Percpu"))) / 1024
+
+
+def daemons_mb(host):
+    kilobytes = 0
+    for name in DAEMONS:
+        with open(f"/proc/{host.daemons[name].pid}/status", encoding="ascii") as file:
+            kilobytes += sum(int(line.split()[1]) for line in file if line.startswith("VmRSS"))
+    return kilobytes / 1024
+
+
+def seconds(work):
+    begin = time.monotonic()
+    work()
+    return time.monotonic() - begin
+
+
+def applies(host, port):
+    host.ctl("policy", "apply", host.file(
+        "policy", "group listed { }\nweb: allow in from listed service https\n"
+        f"ssh: allow in from 192.168.0.0/16 service tcp {port}\ndefault out allow\n"))
+
+
+def change_costs(host, first_port):
+    """The daemons' processor time in ms for an apply, and for a quarantine."""
+    def cost(work):
+        before = sum(fleet.work_ms(host.daemons[name].pid) for name in DAEMONS)
+        work()
+        time.sleep(fleet.PACE)
+        return sum(fleet.work_ms(host.daemons[name].pid) for name in DAEMONS) - before
+
+    costs = []
+    for turn in range(CHANGES):
+        costs.append((cost(lambda port=first_port + turn: applies(host, port)),
+                      cost(lambda: host.ctl("quarantine", host.vports[2].name))))
+        host.ctl("unquarantine", host.vports[2].name)
+    return [statistics.median(kind) for kind in zip(*costs)]
+
+
+def nft_costs(host, entries):
+    """The MB of sets with the entries, and the seconds to load them."""
+    flags = "flags interval; auto-merge; " if any("/" in entry for entry in entries) else ""
+    sets = ""
+    for version in (4, 6):
+        elements = ",".join(entry for entry in entries if (":" in entry) == (version == 6))
+        if elements:
+            sets += (f"set s{version} {{ type ipv{version}_addr; {flags}"
+                     f"elements = {{ {elements} }}\n}}\n")
+    path = host.file("nft", f"table inet bench {{\n{sets}}}\n")
+    before = kernel_mb()
+    took = seconds(lambda: place.inside(host.space, "nft", "-f", path))
+    return kernel_mb() - before, took
+
+
+def list_rows(number, title, entries, memory_limit, load_limit):
+    progress(f"{title}: {len(entries):,} entries")
+    first, second = fleet.Fleet(f"c{number}", place.BUILD, 2, 20).hosts
+    path = first.file("list", "\n".join(entries) + "\n")
+    applies(first, 22)
+    without = change_costs(first, 100)
+    kernel, daemons = kernel_mb(), daemons_mb(second)
+    took = seconds(lambda: first.ctl("group", "add", "listed", "--file", path))
+    beside = change_costs(first, 200)
+    memory = (kernel_mb() - kernel) / 2 + daemons_mb(second) - daemons
+    nft_memory, nft_took = nft_costs(first, entries)
+    place.clear_away()
+    return [{"name": f"{title}, {name}", "figure": figure, "unit": unit, "limit": limit}
+            for name, figure, unit, limit in (
+                ("memory", memory, "MB", None),
+                ("memory / nft", 100 * memory / nft_memory, "%", memory_limit),
+                ("load", 1000 * took, "ms", None),
+                ("load / nft", 100 * took / nft_took, "%", load_limit),
+                ("apply / without", 100 * beside[0] / without[0], "%", 200),
+                ("quarantine / without", 100 * beside[1] / without[1], "%", 200))]
+
+
+def list_costs(options):
+    rows = list_rows(0, "a million addresses", addresses(ADDRESSES // options.shrink), 50, 50)
+    if not os.path.exists(GEOIP + "/geoip"):
+        return {"rows": rows, "skipped": [("lists of countries", "tor-geoipdb is not installed")]}
+    countries = {"one country": lambda code: code == "US",
+                 "all countries but three": lambda code: code not in ("DE", "AT", "CH")}
+    for number, (title, is_wanted) in enumerate(countries.items(), 1):
+        rows += list_rows(number, title, list(prefixes(is_wanted))[::options.shrink], 300, 50)
+    return {"rows": rows}
